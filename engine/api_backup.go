@@ -63,22 +63,22 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 	if err := e.catchUpForBackup(ctx, o.Wait); err != nil {
 		return err
 	}
-	tables, err := e.core.store.chosen(o.Tables, section.Tables)
+	tables, err := e.shared.store.chosen(o.Tables, section.Tables)
 	if err == nil {
 		err = e.awaitAllComplete(ctx, o.Tables)
 	}
 	if err != nil {
 		return err
 	}
-	used := e.core.usedBy(tables)
+	used := e.shared.usedBy(tables)
 	isWanted := func(p catalogue.Plugin) bool { return len(o.Tables) == 0 || slices.ContainsFunc(used, isOf(p)) }
-	head := e.core.backupHead(section, tables, used, isWanted)
+	head := e.shared.backupHead(section, tables, used, isWanted)
 	head.IsPartial, head.Lineage = len(o.Tables) > 0, e.archivedLineage()
 	to, err := archive.NewWriter(w, head)
 	if err != nil {
 		return err
 	}
-	if err := e.core.backUpPlugins(to, isWanted); err != nil {
+	if err := e.shared.backUpPlugins(to, isWanted); err != nil {
 		return err
 	}
 	for _, t := range tables {
@@ -95,11 +95,11 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 }
 
 // backupHead returns the head of a backup of these tables, handlers and plugins, which determines its format.
-func (c *Core) backupHead(section BackupSection, tables []*table, used []archive.Handler, isWanted func(catalogue.Plugin) bool) archive.Head {
+func (sh *sharedState) backupHead(section BackupSection, tables []*table, used []archive.Handler, isWanted func(catalogue.Plugin) bool) archive.Head {
 	hasAdditions := slices.ContainsFunc(used, func(h archive.Handler) bool { return h.Merge != "" || h.Config != "" || h.RolledBackFrom != "" }) ||
-		slices.ContainsFunc(c.store.plugins(), func(p catalogue.Plugin) bool { return isWanted(p) && (hasPerByte(p.Limits) || p.Standby) })
+		slices.ContainsFunc(sh.store.plugins(), func(p catalogue.Plugin) bool { return isWanted(p) && (hasPerByte(p.Limits) || p.Standby) })
 	return archive.Head{
-		Made: c.cfg.Now().UnixMilli(), Release: c.cfg.Release, Cluster: c.cfg.Cluster, Node: c.cfg.Name, StrongVersion: section.StrongVersion,
+		Made: sh.cfg.Now().UnixMilli(), Release: sh.cfg.Release, Cluster: sh.cfg.Cluster, Node: sh.cfg.Name, StrongVersion: section.StrongVersion,
 		HasWatchPrevious: section.HasWatchPrevious, HasIndexesOrBags: section.HasIndexesOrBags, HasShards: section.HasShards,
 		HasRedisTables:     section.HasRedisTables || slices.ContainsFunc(tables, (*table).hasTypedValues),
 		HasMergeModes:      hasAdditions,
@@ -107,7 +107,7 @@ func (c *Core) backupHead(section BackupSection, tables []*table, used []archive
 		HasCaches:          slices.ContainsFunc(tables, func(t *table) bool { return kinds.IsCache(t.options) }),
 		HasSiteOptions:     slices.ContainsFunc(tables, func(t *table) bool { return kinds.UsesSites(t.options) }),
 		HasOwnedTables:     slices.ContainsFunc(tables, (*table).hasOwnedKeys),
-		HasContentTables:   len(c.store.tablesWhere(func(t *table) bool { return t.hasReferences() && slices.Contains(section.Tables, t.name) })) > 0,
+		HasContentTables:   len(sh.store.tablesWhere(func(t *table) bool { return t.hasReferences() && slices.Contains(section.Tables, t.name) })) > 0,
 	}
 }
 
@@ -132,9 +132,9 @@ func isOf(p catalogue.Plugin) func(archive.Handler) bool {
 }
 
 // usedBy lists the current and earlier handlers of the tables.
-func (c *Core) usedBy(tables []*table) (out []archive.Handler) {
+func (sh *sharedState) usedBy(tables []*table) (out []archive.Handler) {
 	for _, t := range tables {
-		out = append(out, handlersIn(c.archived(t))...)
+		out = append(out, handlersIn(sh.archived(t))...)
 	}
 	return out
 }
@@ -147,7 +147,7 @@ func handlersIn(t archive.Table) []archive.Handler {
 }
 
 // archived returns the backup record of a table.
-func (c *Core) archived(t *table) archive.Table {
+func (sh *sharedState) archived(t *table) archive.Table {
 	out := archive.Table{Name: t.name, Options: t.options, OptionalIndexes: t.indexDefinitions()}
 	if t.hasReferences() {
 		out.Options = withoutRedis(out.Options)
@@ -155,15 +155,12 @@ func (c *Core) archived(t *table) archive.Table {
 	out.Options.AcceptOldWrites = false // every restore sets it
 	// If left empty, the restoring node's default would apply.
 	out.Options.Storage = orDefault(out.Options.Storage, InMemory)
-	c.store.mu.RLock()
-	active, hasHandler := c.store.facts.Handler(t.name, t.epoch, t.options.Handler)
-	earlier := c.store.facts.Earlier(t.name, t.epoch)
-	c.store.mu.RUnlock()
+	handlers, hasHandler := sh.store.handlers(t)
 	if hasHandler {
-		out.Handler = new(archivedHandler(active))
-		out.Handler.RolledBackFrom = c.rolledBackFrom(active)
+		out.Handler = new(archivedHandler(handlers.Active))
+		out.Handler.RolledBackFrom = sh.rolledBackFrom(handlers.Active)
 	}
-	for _, h := range earlier {
+	for _, h := range handlers.Earlier {
 		out.Earlier = append(out.Earlier, archivedHandler(h))
 	}
 	return out
@@ -175,12 +172,12 @@ func archivedHandler(h catalogue.Handler) archive.Handler {
 
 // backUpPlugins writes the wanted modules in order of installation. It skips a module whose bytes
 // are missing.
-func (c *Core) backUpPlugins(to *archive.Writer, wanted func(catalogue.Plugin) bool) error {
-	for _, p := range c.store.plugins() {
+func (sh *sharedState) backUpPlugins(to *archive.Writer, wanted func(catalogue.Plugin) bool) error {
+	for _, p := range sh.store.plugins() {
 		if !wanted(p) {
 			continue
 		}
-		module, err := c.store.module(p.SHA256)
+		module, err := sh.store.module(p.SHA256)
 		if err != nil {
 			continue
 		}
@@ -201,7 +198,7 @@ func (e *Engine) backUpTable(ctx context.Context, to *archive.Writer, t *table) 
 		// The caller backs up the content tables that it knew of, so this one is newer.
 		return fmt.Errorf("back up table %s: %w", t.name, errBecameContent)
 	}
-	about := e.core.archived(t)
+	about := e.shared.archived(t)
 	if err := to.Write(archive.Record{Table: &about}); err != nil {
 		return err
 	}
@@ -242,19 +239,19 @@ func (e *Engine) backupEntry(ctx context.Context, t *table, key string, all []re
 	switch {
 	case ctx.Err() != nil:
 		return nil, nil, ctx.Err()
-	case e.core.store.becameRedis(t, versions):
+	case e.shared.store.becameRedis(t, versions):
 		return nil, nil, errBecameRedis
-	case e.core.store.becameContent(t):
+	case e.shared.store.becameContent(t):
 		return nil, nil, errBecameContent
 	case len(versions) == 0:
 		return nil, nil, nil
 	case len(all) > 1 && t.isThreeWay():
 		return e.copyMerged(ctx, t, key)
 	}
-	return e.core.archivedEntry(key, versions), nil, nil
+	return e.shared.archivedEntry(key, versions), nil, nil
 }
 
-func (c *Core) archivedEntry(key string, versions []replica.Version) *archive.Entry {
+func (sh *sharedState) archivedEntry(key string, versions []replica.Version) *archive.Entry {
 	out := &archive.Entry{Key: []byte(key), Versions: make([]archive.Version, len(versions))}
 	for i, v := range versions {
 		out.Versions[i] = archivedVersion(v)
@@ -282,11 +279,11 @@ func (e *Engine) ExportPlugin(ctx context.Context, plugin string) ([]byte, error
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
-	rec, err := e.core.store.findPlugin(plugin)
+	rec, err := e.shared.store.findPlugin(plugin)
 	if err != nil {
-		return nil, e.core.explainNoPlugin(plugin, err)
+		return nil, e.shared.explainNoPlugin(plugin, err)
 	}
-	module, err := e.core.store.module(rec.SHA256)
+	module, err := e.shared.store.module(rec.SHA256)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotReady, err)
 	}

@@ -19,7 +19,7 @@ import (
 const aheadTimeout = 200 * time.Millisecond
 
 // Time returns the cluster time, by which keys expire.
-func (e *Engine) Time() time.Time { return timeOf(e.core.time()) }
+func (e *Engine) Time() time.Time { return timeOf(e.shared.time()) }
 
 // CatchUp waits until this node has every write that a ready, connected member had acknowledged, as
 // Backup does, but raises no alarm if one goes down. The error is ErrNotReady or ErrClosed.
@@ -33,12 +33,12 @@ func (e *Engine) TableDefinitions() ([]TableInfo, error) {
 	if !e.Ready() {
 		return nil, ErrNotReady
 	}
-	tables := e.core.store.servedTables()
+	tables := e.shared.store.servedTables()
 	all := make([]TableInfo, len(tables))
 	for i, t := range tables {
 		all[i] = TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options}
 		if t.mergeMode() == kv.MergeThreeWay {
-			handler, _ := e.core.store.handler(t) // a three-way table has one
+			handler, _ := e.shared.store.handler(t) // a three-way table has one
 			all[i].Options.Merge, all[i].Active = kv.MergeThreeWay, &kv.Handler{Plugin: handler.Plugin, Config: handler.Config}
 		}
 		for _, x := range t.indexDefinitions() {
@@ -70,7 +70,7 @@ type ChangeLog struct {
 //
 // Errors: ErrNoTable, kv.ErrBadToken, and kv.ErrCompacted if it cannot resume from the token.
 func (e *Engine) OpenChangeLog(ctx context.Context, table string, epoch uint64, since string) (*ChangeLog, error) {
-	t, err := e.core.store.tableAt(table, epoch)
+	t, err := e.shared.store.tableAt(table, epoch)
 	if err != nil || t.hasReferences() {
 		return nil, ErrNoTable
 	}
@@ -116,7 +116,7 @@ func (l *ChangeLog) Narrow(isWanted func(key string) bool) { l.isWanted = isWant
 // Errors: ErrNoTable, and ErrOverloaded if the log has dropped changes that were not read.
 func (l *ChangeLog) Read(ctx context.Context, visit func(*Entry) bool) (isAtEnd bool, err error) {
 	var entry Entry
-	for f, store := l.feed, l.feed.engine.core.store; ; {
+	for f, store := l.feed, l.feed.engine.shared.store; ; {
 		key, isAtEnd, err := l.next()
 		if isAtEnd || err != nil {
 			return isAtEnd, err

@@ -20,7 +20,7 @@ import (
 )
 
 // ContentSource returns the access to an engine that content tables need. It is for package kvnode.
-func ContentSource(e *Engine) source.Engine { return contentSource{e: e, store: e.core.store} }
+func ContentSource(e *Engine) source.Engine { return contentSource{e: e, store: e.shared.store} }
 
 // contentSource implements source.Engine, which documents its methods. Those of source.Cluster are
 // in api_content_cluster.go.
@@ -42,7 +42,7 @@ func (s contentSource) Options(name string) (TableOptions, bool) {
 }
 
 func (s contentSource) Marker(ctx context.Context) (ref.Marker, error) {
-	m, isKnown := s.firstMarker()
+	m, isKnown := s.store.firstMarker()
 	if isKnown {
 		return m, nil
 	}
@@ -53,21 +53,8 @@ func (s contentSource) Marker(ctx context.Context) (ref.Marker, error) {
 	return m, err
 }
 
-func (s contentSource) firstMarker() (m ref.Marker, isKnown bool) {
-	s.store.mu.RLock()
-	defer s.store.mu.RUnlock()
-	for _, marker := range s.store.facts.Markers {
-		if len(marker) == len(m) {
-			return ref.Marker([]byte(marker)), true
-		}
-	}
-	return m, false
-}
-
 func (s contentSource) HasMarker(m ref.Marker) bool {
-	s.store.mu.RLock()
-	defer s.store.mu.RUnlock()
-	return slices.Contains(s.store.facts.Markers, string(m[:]))
+	return s.store.hasMarker(m)
 }
 
 func (s contentSource) CheckCreate(name string, o TableOptions) error {
@@ -76,7 +63,7 @@ func (s contentSource) CheckCreate(name string, o TableOptions) error {
 	}
 	o, err := kinds.NormalizeEventual(o, name)
 	if err == nil {
-		_, err = s.e.core.creatable(o, "create the table with --storage memory")
+		_, err = s.e.shared.creatable(o, "create the table with --storage memory")
 	}
 	return err
 }
@@ -87,10 +74,10 @@ func (s contentSource) CheckWrite(ctx context.Context, name, key string, o Write
 	if err != nil {
 		return err
 	}
-	if err := s.e.core.checkLevel(t, ws, operationFor(t, o).Level); err != nil {
+	if err := s.e.shared.checkLevel(t, ws, operationFor(t, o).Level); err != nil {
 		return err
 	}
-	if err := s.e.core.checkNewKey(t, key); err != nil {
+	if err := s.e.shared.checkNewKey(t, key); err != nil {
 		return err
 	}
 	return s.checkCondition(ctx, t, key, o)
@@ -111,12 +98,12 @@ func (s contentSource) checkCondition(ctx context.Context, t *table, key string,
 }
 
 func (s contentSource) checkUnchanged(ctx context.Context, t *table, key string, o WriteOptions) error {
-	seen, err := s.e.core.readCondition(t, key, o.Context)
-	if err != nil || !t.hasChanged(key, seen, s.e.core.time()) {
+	seen, err := s.e.shared.readCondition(t, key, o.Context)
+	if err != nil || !t.hasChanged(key, seen, s.e.shared.time()) {
 		return err
 	}
 	_, err = s.e.update(ctx, t, key, operationFor(t, o), func(Entry) (replica.Write, error) {
-		if t.hasChanged(key, seen, s.e.core.time()) {
+		if t.hasChanged(key, seen, s.e.shared.time()) {
 			return replica.Write{}, refusal(key, ErrConflict)
 		}
 		return replica.Write{}, kv.ErrLeaveKey
@@ -127,10 +114,8 @@ func (s contentSource) checkUnchanged(ctx context.Context, t *table, key string,
 // hasChanged reports whether the local copy of a key is later than each of the reads. It is false if
 // one of them may have seen a write that has not arrived here yet.
 func (t *table) hasChanged(key string, seen []replica.Precondition, now replica.Instant) bool {
-	p := t.partition(key)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	err := p.rep.Check(replica.Write{Key: key, If: seen, Time: now})
+	var err error
+	t.partition(key).update(func(r *replica.Replica) { err = r.Check(replica.Write{Key: key, If: seen, Time: now}) })
 	return errors.Is(err, ErrConflict) && !errors.Is(err, replica.ErrBehind) &&
 		!slices.ContainsFunc(seen, func(read replica.Precondition) bool { return read.Standing == nil })
 }
@@ -152,7 +137,7 @@ func (s contentSource) Settle(ctx context.Context, name, key string, out *Settle
 	if !isDecided {
 		return nil
 	}
-	if err := cmp.Or(s.e.core.reachable(t, t.options.Ack), prepare(w.Value)); err != nil {
+	if err := cmp.Or(s.e.shared.reachable(t, t.options.Ack), prepare(w.Value)); err != nil {
 		return err
 	}
 	return s.e.writeSettlements(ctx, t, []replica.Write{w}, []string{id}, out)
@@ -163,13 +148,13 @@ func (s contentSource) Export(name string) (archive.Table, iter.Seq[source.ReadE
 	if err != nil {
 		return archive.Table{}, nil, err
 	}
-	about := s.e.core.archived(t)
+	about := s.e.shared.archived(t)
 	about.Earlier = nil
 	return about, func(yield func(source.ReadEntry) bool) {
 		t.allKeys()(func(key string) bool {
 			return yield(func() *archive.Entry {
 				if versions := t.archivable(t.siblings(key)); len(versions) > 0 {
-					return s.e.core.archivedEntry(key, versions)
+					return s.e.shared.archivedEntry(key, versions)
 				}
 				return nil
 			})

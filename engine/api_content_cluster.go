@@ -27,19 +27,19 @@ var (
 func (s contentSource) Ready() bool { return s.e.Ready() && s.e.ctx.Err() == nil }
 
 func (s contentSource) Members() []source.Member {
-	cfg, v := &s.e.core.cfg, s.e.core.published.Load()
+	cfg, v := &s.e.shared.cfg, s.e.shared.published.Load()
 	all := append(make([]source.Member, 0, len(v.known)+1), source.Member{
 		Placement: cfg.Placement, Name: cfg.Name, ID: cfg.Actor.String(), IsConnected: true, IsReady: v.ready, HasDisk: v.hasDisk,
 	})
 	for _, p := range v.peers {
 		all = append(all, source.Member{
-			Placement: s.placementOf(p.name), Name: p.name, ID: p.actor.String(),
+			Placement: s.store.placementOf(p.name), Name: p.name, ID: p.actor.String(),
 			IsConnected: p.awaited, IsReady: p.ready, HasDisk: p.disk,
 		})
 	}
 	for _, m := range v.known {
 		if m.Name != cfg.Name && !v.isConnected(m) {
-			all = append(all, source.Member{Placement: s.placementOf(m.Name), Name: m.Name, ID: m.Actor.String(), HasDisk: v.hasDiskByActor[m.Actor]})
+			all = append(all, source.Member{Placement: s.store.placementOf(m.Name), Name: m.Name, ID: m.Actor.String(), HasDisk: v.hasDiskByActor[m.Actor]})
 		}
 	}
 	for i := range all {
@@ -50,13 +50,13 @@ func (s contentSource) Members() []source.Member {
 }
 
 // placementOf gives no chunks to a new member until its records have arrived.
-func (s contentSource) placementOf(member string) source.Placement {
-	s.store.mu.RLock()
-	defer s.store.mu.RUnlock()
-	if _, isKnown := s.store.facts.Members[member]; !isKnown {
+func (s *store) placementOf(member string) source.Placement {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if _, isKnown := s.facts.Members[member]; !isKnown {
 		return source.Placement{Slots: source.NoSlots}
 	}
-	p := s.store.facts.Placements[member]
+	p := s.facts.Placements[member]
 	return source.Placement{Slots: p.Slots, Weight: p.Weight}
 }
 
@@ -125,7 +125,7 @@ func (s contentSource) CatchUp(ctx context.Context, members []source.Member) err
 		if err != nil {
 			return err
 		}
-		if m.Name != s.e.core.cfg.Name {
+		if m.Name != s.e.shared.cfg.Name {
 			w.sources = append(w.sources, &catchUpSource{name: p.name, actor: p.actor, restarts: p.restarts, targets: []*targetClocks{{}}})
 		}
 	}
@@ -148,12 +148,12 @@ func (s contentSource) CatchUp(ctx context.Context, members []source.Member) err
 
 // peerOf fails unless a member is this node, or is connected in the same incarnation.
 func (s contentSource) peerOf(m source.Member) (peerView, error) {
-	for _, p := range s.e.core.published.Load().peers {
+	for _, p := range s.e.shared.published.Load().peers {
 		if p.name == m.Name && p.actor.String() == m.ID {
 			return p, nil
 		}
 	}
-	if m.Name == s.e.core.cfg.Name {
+	if m.Name == s.e.shared.cfg.Name {
 		return peerView{}, nil
 	}
 	return peerView{}, fmt.Errorf("node %s: it is down or has restarted", m.Name)
@@ -190,7 +190,7 @@ func (done awaitDurable) apply(c *Core) {
 }
 
 func (s contentSource) Sync(ctx context.Context) error {
-	if s.e.core.cfg.Disk == nil {
+	if s.e.shared.cfg.Disk == nil {
 		return nil
 	}
 	done := make(awaitDurable, 1)
@@ -264,7 +264,7 @@ func (s contentSource) Await(ctx context.Context, position []byte) error {
 	if err != nil {
 		return fmt.Errorf("decode a position: %w", err)
 	}
-	return s.poll(ctx, s.e.core.cfg.AckTimeout, func() (bool, error) {
+	return s.poll(ctx, s.e.shared.cfg.AckTimeout, func() (bool, error) {
 		if parts = slices.DeleteFunc(parts, s.hasSeen); len(parts) > 0 {
 			return false, errWritesMissing
 		}

@@ -38,38 +38,38 @@ func (e *Engine) erase(ctx context.Context, rec catalogue.Erasure, keys []string
 	for _, key := range keys {
 		rec.Keys = append(rec.Keys, catalogue.HashKey(key))
 	}
-	if err := e.core.checkErasure(t, rec); err != nil {
+	if err := e.shared.checkErasure(t, rec); err != nil {
 		return err
 	}
 	newest := t.newestStamp(keys, rec.IsOfAllKeys) // its writer's clock may be ahead of this node's
 	if err := remove(); err != nil || len(keys) == 0 && !rec.IsOfAllKeys {
 		return err
 	}
-	rec.Until = clock.TimestampOf(max(newest, e.core.stamp()).Time().Add(time.Millisecond))
+	rec.Until = clock.TimestampOf(max(newest, e.shared.stamp()).Time().Add(time.Millisecond))
 	if !t.isReplicated() { // the other members' keys of these names are their own
 		erased := catalogue.ErasedTables{}
 		erased.Add(rec)
-		e.core.purge(erased, true)
+		e.shared.purge(erased, true)
 		return nil
 	}
-	v := e.core.published.Load()
+	v := e.shared.published.Load()
 	rec.Absent = v.disconnectedNames(v.known)
-	encoded := e.core.codec.Encode(rec)
+	encoded := e.shared.codec.Encode(rec)
 	return e.decide(ctx, catalogue.KeyOfErasure(encoded), func([]replica.Version) ([]byte, error) { return encoded, nil })
 }
 
 // checkErasure refuses an erasure whose record could not be written.
-func (en *env) checkErasure(t *table, rec catalogue.Erasure) error {
+func (sh *sharedState) checkErasure(t *table, rec catalogue.Erasure) error {
 	if !t.isReplicated() {
 		return nil
 	}
-	if err := en.requireRelease(releaseFourteen, "erasing"); err != nil {
+	if err := sh.requireRelease(releaseFourteen, "erasing"); err != nil {
 		return err
 	}
-	if en.store.erasureBytes()+rec.Size() > maxErasureBytes {
+	if sh.store.erasureBytes()+rec.Size() > maxErasureBytes {
 		return errTooManyErasures
 	}
-	return en.checkCatalogueDisks()
+	return sh.checkCatalogueDisks()
 }
 
 // newestStamp returns the latest timestamp among the versions of the given keys, or of all.
@@ -93,8 +93,5 @@ func (t *table) newestStamp(keys []string, isOfAllKeys bool) (newest clock.Times
 // ErasureVersion returns a number that changes when the node learns of an erasure, and at times without one. It is
 // for package kvnode.
 func ErasureVersion(e *Engine) uint64 {
-	s := e.core.store
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.facts.Erasures.Version
+	return e.shared.store.versions().erasures
 }

@@ -30,16 +30,16 @@ func (e *Engine) expire(ctx context.Context, table, key string, o WriteOptions, 
 			return replica.Write{}, ErrNotFound
 		}
 		if t.isThreeWay() { // rewritten siblings would have no records, and so merge differently
-			if err := e.core.store.checkResolved(t, there, WriteOptions{}); err != nil {
+			if err := e.shared.store.checkResolved(t, there, WriteOptions{}); err != nil {
 				return replica.Write{}, err
 			}
 		}
-		item := e.core.store.rewriteOf(t, there)
+		item := e.shared.store.rewriteOf(t, there)
 		if err := prepare(item); err != nil {
 			return replica.Write{}, err
 		}
 		w, err := writeOf(item)
-		end := e.core.expiryAfter(*o.TTL)
+		end := e.shared.expiryAfter(*o.TTL)
 		eachExpiry(&w, func(m *replica.Instant) { *m = end })
 		return w, err
 	})
@@ -67,8 +67,8 @@ func (s *store) rewriteOf(t *table, there Entry) KV {
 
 // applyTTL gives each value without an expiry time the TTL of the write options, or else that of
 // the table.
-func (en *env) applyTTL(t *table, ws []replica.Write, kvs []KV, o WriteOptions) {
-	end := en.expiryAfter(ttlOf(t, o))
+func (sh *sharedState) applyTTL(t *table, ws []replica.Write, kvs []KV, o WriteOptions) {
+	end := sh.expiryAfter(ttlOf(t, o))
 	for i := range kvs {
 		eachExpiry(&ws[i], func(m *replica.Instant) {
 			if t.noteGivenExpiry(ws[i].Key, *m); m.IsNever() && !kvs[i].Persistent {
@@ -117,32 +117,32 @@ func ttlOf(t *table, o WriteOptions) time.Duration {
 }
 
 // expiryAfter returns the cluster time at which ttl will have passed.
-func (en *env) expiryAfter(ttl time.Duration) replica.Instant {
+func (sh *sharedState) expiryAfter(ttl time.Duration) replica.Instant {
 	if ttl == kv.Forever {
 		return replica.Instant{}
 	}
-	return replica.InstantOf(en.time().UnixMilli() + ttl.Milliseconds())
+	return replica.InstantOf(sh.time().UnixMilli() + ttl.Milliseconds())
 }
 
 // unexpired returns versions, or nil if the key has expired. It reads the clock only for keys with
 // an expiry time.
-func (en *env) unexpired(t *table, versions []replica.Version) []replica.Version {
+func (sh *sharedState) unexpired(t *table, versions []replica.Version) []replica.Version {
 	rule := t.expiryRule()
 	if rule.ExpiryOf(versions).IsNever() {
 		return versions
 	}
-	return rule.Unexpired(versions, en.time())
+	return rule.Unexpired(versions, sh.time())
 }
 
 // showExpiry fills in the expiry fields of an entry.
-func (en *env) showExpiry(e *Entry, t *table, versions []replica.Version) {
+func (sh *sharedState) showExpiry(e *Entry, t *table, versions []replica.Version) {
 	end := t.expiryRule().ExpiryOf(versions)
 	if end.IsNever() {
 		e.Persistent = len(versions) > 0 && t.options.TTL != ""
 		return
 	}
 	e.Expires = timeOf(end)
-	e.TTL = max(e.Expires.Sub(timeOf(en.time())), kv.MinTTL)
+	e.TTL = max(e.Expires.Sub(timeOf(sh.time())), kv.MinTTL)
 }
 
 // maxInstant is the last millisecond of the year 9999, the latest time that JSON can represent.
@@ -194,7 +194,7 @@ func (s *sweeper) sweep() {
 	if len(parts) == 0 || !s.members.mayBeHome() || s.outgoing.isWindowFull() {
 		return
 	}
-	now, isConfirmed := s.store.clusterClock.safeTime(s.published.Load(), s.now, s.wall)
+	now, isConfirmed := s.process.clusterClock.safeTime(s.published.Load(), s.now, s.wall)
 	s.sweeps++
 	budget := min(expireKeys+s.carryOver, maxExpireKeys)
 	s.carryOver -= budget - expireKeys

@@ -28,7 +28,7 @@ func (e *Engine) Explain(ctx context.Context, table, key string) (kv.Explanation
 		return kv.Explanation{}, err
 	}
 	members = slices.DeleteFunc(members, func(m Member) bool { return !t.isReplicated() && !m.Self })
-	out := kv.Explanation{Entry: e.read(ctx, t, key), Options: t.options, Handler: e.core.info(t).Active}
+	out := kv.Explanation{Entry: e.read(ctx, t, key), Options: t.options, Handler: e.shared.info(t).Active}
 	replies := e.queryMembers(ctx, t, key, members)
 	newest := newestOf(replies)
 	for i, m := range members {

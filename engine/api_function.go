@@ -43,7 +43,7 @@ func (e *Engine) CallCommand(ctx context.Context, source functions.Source, table
 		if out, err = e.runFunction(ctx, fn, c, there); err != nil {
 			return w, err
 		}
-		w, err = e.core.commandWrite(t, there, out.Writes[0])
+		w, err = e.shared.commandWrite(t, there, out.Writes[0])
 		return t.checkRevision(there, w, err)
 	})
 	if err != nil && !errors.Is(err, ErrNotAcknowledged) {
@@ -103,7 +103,7 @@ func (e *Engine) runFunction(ctx context.Context, fn functions.Function, c kv.Fu
 	if there.Exists() {
 		record = functions.Record{Key: there.Key, Value: there.Value, TTL: there.TTL}
 	}
-	return fn.Run(ctx, functions.Input{Arg: c.Arg, Now: timeOf(e.core.time()), Records: []functions.Record{record}})
+	return fn.Run(ctx, functions.Input{Arg: c.Arg, Now: timeOf(e.shared.time()), Records: []functions.Record{record}})
 }
 
 // errUnresolved refuses a call on a key with unresolved siblings.
@@ -118,7 +118,7 @@ func errUnresolved(there Entry) error {
 
 // commandWrite converts what a command does to a key into the write for Engine.update. It returns
 // kv.ErrLeaveKey if the command leaves the key unchanged.
-func (en *env) commandWrite(t *table, there Entry, w functions.Write) (replica.Write, error) {
+func (sh *sharedState) commandWrite(t *table, there Entry, w functions.Write) (replica.Write, error) {
 	ends := instantAt(there.Expires)
 	switch w.Action {
 	case functions.Keep:
@@ -127,11 +127,11 @@ func (en *env) commandWrite(t *table, there Entry, w functions.Write) (replica.W
 		return replica.Write{Delete: true}, nil
 	case functions.Set:
 		if !there.Exists() {
-			ends = en.expiryAfter(ttlOf(t, WriteOptions{}))
+			ends = sh.expiryAfter(ttlOf(t, WriteOptions{}))
 		}
 	case functions.SetWithTTL:
 		if ends = (replica.Instant{}); w.TTL > 0 {
-			ends = en.expiryAfter(w.TTL)
+			ends = sh.expiryAfter(w.TTL)
 		}
 	}
 	return replica.Write{Value: w.Value, Ends: ends}, checkValue(there.Key, w.Value)

@@ -34,7 +34,7 @@ func (e *Engine) AddIndex(ctx context.Context, table string, wanted kv.Index) (k
 	if err := cmp.Or(kinds.Of(t.options).Refuse(kinds.Indexes, t.name), checkIndex(wanted)); err != nil {
 		return kv.Job{}, err
 	}
-	if err := e.core.checkRoomForIndex(t, wanted); err != nil {
+	if err := e.shared.checkRoomForIndex(t, wanted); err != nil {
 		return kv.Job{}, err
 	}
 	existed, err := e.defineIndex(ctx, t, wanted, kv.MaxIndexes)
@@ -45,7 +45,7 @@ func (e *Engine) AddIndex(ctx context.Context, table string, wanted kv.Index) (k
 	if !exists {
 		return kv.Job{}, fmt.Errorf("%w: the index or its table was dropped at the same time", kv.ErrCancelled)
 	}
-	job := x.job(t, x.IsReady(), e.core.info(t).Keys)
+	job := x.job(t, x.IsReady(), e.shared.info(t).Keys)
 	job.Existed = existed
 	return job, nil
 }
@@ -56,13 +56,13 @@ func (e *Engine) DropIndex(ctx context.Context, table, field string) error {
 	if err != nil {
 		return err
 	}
-	stamp := e.core.nextIndexStamp(table)
+	stamp := e.shared.nextIndexStamp(table)
 	return e.decide(ctx, catalogue.KeyOfIndex(table, field), func(held []replica.Version) ([]byte, error) {
-		is := catalogue.IndexOf(e.core.codec.Codec, held)
+		is := catalogue.IndexOf(e.shared.codec.Codec, held)
 		if !is.Live || is.Epoch != t.epoch {
 			return nil, cmp.Or(kinds.Of(t.options).Refuse(kinds.Indexes, t.name), jsonindex.NoIndex(field))
 		}
-		return e.core.codec.Encode(catalogue.Index{Epoch: t.epoch, Stamp: max(stamp, is.Stamp+1)}), nil
+		return e.shared.codec.Encode(catalogue.Index{Epoch: t.epoch, Stamp: max(stamp, is.Stamp+1)}), nil
 	})
 }
 
@@ -105,9 +105,9 @@ func checkIndex(x kv.Index) error {
 // defineIndex writes the record of an index, unless the table has that index or would have more than
 // limit. Either way it waits until the connected members have the record.
 func (e *Engine) defineIndex(ctx context.Context, t *table, wanted kv.Index, limit int) (existed bool, err error) {
-	key, stamp := catalogue.KeyOfIndex(t.name, wanted.Field), e.core.nextIndexStamp(t.name)
+	key, stamp := catalogue.KeyOfIndex(t.name, wanted.Field), e.shared.nextIndexStamp(t.name)
 	err = e.decide(ctx, key, func(held []replica.Version) ([]byte, error) {
-		is := catalogue.IndexOf(e.core.codec.Codec, held)
+		is := catalogue.IndexOf(e.shared.codec.Codec, held)
 		switch exists := is.Live && is.Epoch == t.epoch; {
 		case is.Epoch > t.epoch:
 			return nil, ErrNoTable
@@ -118,39 +118,42 @@ func (e *Engine) defineIndex(ctx context.Context, t *table, wanted kv.Index, lim
 		case len(t.indexes()) >= limit:
 			return nil, jsonindex.ErrTooManyIndexes
 		}
-		return e.core.codec.Encode(catalogue.IndexFact{Index: wanted, Stamp: max(stamp, is.Stamp+1)}.Record(t.epoch)), nil
+		return e.shared.codec.Encode(catalogue.IndexFact{Index: wanted, Stamp: max(stamp, is.Stamp+1)}.Record(t.epoch)), nil
 	})
 	if !errors.Is(err, errUnchanged) {
 		return false, err
 	}
-	e.core.report(e.core.store.refresh([]string{key})...) // the call that wrote the record may not have got that far
-	return true, e.awaitRecord(ctx, e.core.store.recordDots(key)...)
+	e.shared.report(e.shared.store.refresh([]string{key})...) // the call that wrote the record may not have got that far
+	return true, e.awaitRecord(ctx, e.shared.store.recordDots(key)...)
 }
 
 // nextIndexStamp returns the stamp for a change of a table's indexes.
-func (en *env) nextIndexStamp(table string) uint64 {
-	en.store.mu.RLock()
-	defer en.store.mu.RUnlock()
-	_, latest := en.store.facts.IndexedFields(table)
-	return max(en.unixMilli(), latest+1)
+func (sh *sharedState) nextIndexStamp(table string) uint64 {
+	_, latest := sh.store.indexedFields(table)
+	return max(sh.unixMilli(), latest+1)
+}
+
+// indexedFields returns the fields for which a table's name has index records, and the latest stamp of those.
+func (s *store) indexedFields(table string) (fields []string, latest uint64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.facts.IndexedFields(table)
 }
 
 // dropIndexes deletes the index records of a dropped table. Records of a later table of that name
 // are kept.
-func (en *env) dropIndexes(table string) {
-	en.store.mu.RLock()
-	fields, _ := en.store.facts.IndexedFields(table)
-	epoch := en.store.facts.Tables[table].Epoch
-	en.store.mu.RUnlock()
+func (sh *sharedState) dropIndexes(table string) {
+	fields, _ := sh.store.indexedFields(table)
+	fact, _ := sh.store.tableFact(table)
 	for _, field := range fields {
-		_, events, err := en.decideCatalogue(catalogue.KeyOfIndex(table, field), en.stamp(), func(held []replica.Version) ([]byte, error) {
-			if catalogue.IndexOf(en.codec.Codec, held).Epoch >= epoch {
+		_, events, err := sh.decideCatalogue(catalogue.KeyOfIndex(table, field), sh.stamp(), func(held []replica.Version) ([]byte, error) {
+			if catalogue.IndexOf(sh.codec.Codec, held).Epoch >= fact.Epoch {
 				return nil, errUnchanged
 			}
 			return nil, nil
 		})
 		if !errors.Is(err, errUnchanged) {
-			en.reportWritten(events, err)
+			sh.reportWritten(events, err)
 		}
 	}
 }

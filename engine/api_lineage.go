@@ -23,11 +23,11 @@ var errNothingToAccept = reword.As("the cluster has no tables, so the devices wo
 // Lineage returns the hashes that identify the cluster, of which it has several if clusters have
 // merged, and the time of its last restore in Unix milliseconds, or 0. It is for package kvnode.
 func Lineage(e *Engine) (origins []uint64, restoredAt uint64) {
-	s := e.core.store
+	s := e.shared.store
 	if secrets := s.secrets(); len(secrets) > 0 {
 		origins = originsOf(secrets)
 	}
-	return origins, catalogue.LastRestoreOf(e.core.codec.Codec, s.catalogue.versions(catalogue.KeyLastRestore))
+	return origins, catalogue.LastRestoreOf(e.shared.codec.Codec, s.catalogue.versions(catalogue.KeyLastRestore))
 }
 
 // NoteRestore records that a restore has succeeded, and waits until the connected members know. It is
@@ -35,14 +35,14 @@ func Lineage(e *Engine) (origins []uint64, restoredAt uint64) {
 func NoteRestore(ctx context.Context, e *Engine) error {
 	now := uint64(e.Time().UnixMilli())
 	return e.decideWhenReady(ctx, catalogue.KeyLastRestore, func(held []replica.Version) ([]byte, error) {
-		at := max(now, catalogue.LastRestoreOf(e.core.codec.Codec, held)+1)
-		return e.core.codec.Encode(catalogue.LastRestore{Time: at}), nil
+		at := max(now, catalogue.LastRestoreOf(e.shared.codec.Codec, held)+1)
+		return e.shared.codec.Encode(catalogue.LastRestore{Time: at}), nil
 	})
 }
 
 // Ancestors returns what the cluster has been restored from. It is for package kvnode.
 func Ancestors(e *Engine) catalogue.Ancestors {
-	return catalogue.AncestorsOf(e.core.codec.Codec, e.core.store.catalogue.versions(catalogue.KeyAncestors))
+	return catalogue.AncestorsOf(e.shared.codec.Codec, e.shared.store.catalogue.versions(catalogue.KeyAncestors))
 }
 
 // AcceptCluster implements [kv.ClusterAccepter]. It returns when the connected members know.
@@ -50,7 +50,7 @@ func (e *Engine) AcceptCluster(ctx context.Context) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
-	tables := e.core.store.servedTables()
+	tables := e.shared.store.servedTables()
 	hasStrongTables := slices.ContainsFunc(e.Censuses(), func(d backend.TableDirectory) bool { return len(d.Names) > 0 })
 	if len(tables) == 0 && !hasStrongTables {
 		return errNothingToAccept
@@ -69,7 +69,7 @@ func (e *Engine) AcceptCluster(ctx context.Context) error {
 // archivedLineage returns the lineage for the head of a backup.
 func (e *Engine) archivedLineage() *archive.Lineage {
 	ancestors := Ancestors(e)
-	return &archive.Lineage{Origins: originsOf(e.core.store.secrets()), Ancestors: ancestors.Origins, AcceptedAt: ancestors.AcceptedAt}
+	return &archive.Lineage{Origins: originsOf(e.shared.store.secrets()), Ancestors: ancestors.Origins, AcceptedAt: ancestors.AcceptedAt}
 }
 
 // noteAncestors records the cluster that a restored backup comes from, and the restored tables. The lineage of a
@@ -87,7 +87,7 @@ func (e *Engine) noteAncestors(ctx context.Context, from *archive.Lineage, table
 func (e *Engine) changeAncestors(ctx context.Context, change func(held catalogue.Ancestors, now uint64) catalogue.Ancestors) error {
 	now := uint64(e.Time().UnixMilli())
 	return e.decide(ctx, catalogue.KeyAncestors, func(held []replica.Version) ([]byte, error) {
-		return e.core.codec.Encode(change(catalogue.AncestorsOf(e.core.codec.Codec, held), now)), nil
+		return e.shared.codec.Encode(change(catalogue.AncestorsOf(e.shared.codec.Codec, held), now)), nil
 	})
 }
 

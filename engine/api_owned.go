@@ -70,8 +70,8 @@ func (current ownedStore) Tables() (all []owned.Table, _ error) {
 	if e == nil || !e.Ready() {
 		return nil, ErrNotReady
 	}
-	for _, t := range e.core.store.tablesWhere((*table).hasOwnedKeys) {
-		if grace, err := t.options.Owned.Duration(); err == nil && !e.core.store.isRenamed(t) {
+	for _, t := range e.shared.store.tablesWhere((*table).hasOwnedKeys) {
+		if grace, err := t.options.Owned.Duration(); err == nil && !e.shared.store.isRenamed(t) {
 			all = append(all, owned.Table{Name: t.name, ID: t.epoch, Grace: grace})
 		}
 	}
@@ -111,6 +111,6 @@ func (current ownedStore) find(id owned.Table) (*Engine, *table, error) {
 	if e == nil || !e.Ready() {
 		return nil, nil, ErrNotReady
 	}
-	t, err := e.core.store.tableAt(id.Name, id.ID)
+	t, err := e.shared.store.tableAt(id.Name, id.ID)
 	return e, t, err
 }

@@ -85,7 +85,7 @@ func (e *Engine) Push(ctx context.Context, user string, writes []push.Write) ([]
 // KnowsDevice reports whether the table of a write has a receipt of its device ID under this user. It is for
 // package kvnode.
 func (e *Engine) KnowsDevice(user string, w *push.Write) bool {
-	t, err := e.core.store.table(w.Table)
+	t, err := e.shared.store.table(w.Table)
 	return err == nil && slices.ContainsFunc(t.parts[:], func(p *partition) (has bool) {
 		p.view(func(r *replica.Replica) { has = r.Receipts().Has(receipt.Sender{User: user, Device: w.Device}) })
 		return has
@@ -102,7 +102,7 @@ func (e *Engine) applyPush(ctx context.Context, user string, writes []push.Write
 	}
 	b := &pushBatch{answers: make([]push.Answer, len(writes)), waiters: make([]*waiter, len(writes))}
 	for i, w := range writes {
-		t, err := e.core.pushedTable(&w)
+		t, err := e.shared.pushedTable(&w)
 		if err == nil {
 			err = e.expandPushed(ctx, t, &w)
 		}
@@ -114,20 +114,20 @@ func (e *Engine) applyPush(ctx context.Context, user string, writes []push.Write
 			b.answers[i] = refusedPush(err)
 			continue
 		}
-		b.answers[i] = push.Answer{Outcome: push.Delivered, Context: e.core.tokenOfPush(t, &w, made.Dot), TableID: e.core.store.tableID(t)}
-		b.waiters[i] = e.core.pushWaiter(t, &w, made.Carrier)
+		b.answers[i] = push.Answer{Outcome: push.Delivered, Context: e.shared.tokenOfPush(t, &w, made.Dot), TableID: e.shared.store.tableID(t)}
+		b.waiters[i] = e.shared.pushWaiter(t, &w, made.Carrier)
 	}
 	return b, nil
 }
 
 // pushedTable returns the table of a write, if that accepts it now. If the write is for a predecessor of the
 // table, it loses its context.
-func (c *Core) pushedTable(w *push.Write) (*table, error) {
-	t, err := c.store.table(w.Table)
+func (sh *sharedState) pushedTable(w *push.Write) (*table, error) {
+	t, err := sh.store.table(w.Table)
 	if err != nil {
 		return nil, reword.As(fmt.Sprintf("table %.64q does not exist: create it with --accept-old-writes, or run 'kvnode pending rm'", w.Table), err)
 	}
-	if !c.store.isTableID(t, w.TableID) {
+	if !sh.store.isTableID(t, w.TableID) {
 		if w.Context != push.RebaseContext {
 			w.Context = ""
 		}
@@ -145,7 +145,7 @@ func (c *Core) pushedTable(w *push.Write) (*table, error) {
 	if t.isIncomplete() {
 		return nil, errUnsynced
 	}
-	if c.isNewcomer() {
+	if sh.isNewcomer() {
 		return nil, errNewcomer
 	}
 	return t, nil
@@ -153,11 +153,11 @@ func (c *Core) pushedTable(w *push.Write) (*table, error) {
 
 // pushOne applies a write unless an earlier attempt has, and returns its receipt.
 func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Write) (receipt.Receipt, error) {
-	ws, err := e.core.pushedWrite(t, user, w)
+	ws, err := e.shared.pushedWrite(t, user, w)
 	if err != nil {
 		return receipt.Receipt{}, err
 	}
-	erased := e.core.checkErased(t, &ws[0], w)
+	erased := e.shared.checkErased(t, &ws[0], w)
 	check := func() (receipt.Receipt, error) { return e.checkPushedLocked(t, ws) }
 	if w.Context == push.RebaseContext && !w.IsDelete {
 		check = e.prepareRebase(ctx, t, ws, w)
@@ -172,9 +172,9 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 		ws[0].Receipt.SendTime = w.SendTime // this may run more than once
 		earlier, err = check()
 		if err == nil && request.endUser != nil {
-			err = e.core.checkEndUserReceiptsLocked(t, ws[0].Receipt)
+			err = e.shared.checkEndUserReceiptsLocked(t, ws[0].Receipt)
 		}
-		e.core.dateReceiptLocked(t, &ws[0])
+		e.shared.dateReceiptLocked(t, &ws[0])
 		return cmp.Or(err, erased, invalid) // neither concerns a write that an earlier attempt has applied
 	})
 	switch {
@@ -188,12 +188,12 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 }
 
 // pushedWrite validates and converts a device's write.
-func (c *Core) pushedWrite(t *table, user string, w *push.Write) ([]replica.Write, error) {
+func (sh *sharedState) pushedWrite(t *table, user string, w *push.Write) ([]replica.Write, error) {
 	if err := cmp.Or(tablerules.CheckKey(w.Key), tablerules.CheckTTL(w.TTL), checkValue(w.Key, w.Value), checkValue(w.Key, w.Base)); err != nil {
 		return nil, err
 	}
-	ws := []replica.Write{{Key: w.Key, Delete: w.IsDelete, EditTime: c.editTime(w.EditTime), Receipt: c.receiptOf(user, w)}}
-	c.usePushedContext(t, &ws[0], w)
+	ws := []replica.Write{{Key: w.Key, Delete: w.IsDelete, EditTime: sh.editTime(w.EditTime), Receipt: sh.receiptOf(user, w)}}
+	sh.usePushedContext(t, &ws[0], w)
 	if w.IsDelete {
 		return ws, nil
 	}
@@ -201,7 +201,7 @@ func (c *Core) pushedWrite(t *table, user string, w *push.Write) ([]replica.Writ
 		backdate(t, &ws[0])
 	}
 	ws[0].Value, ws[0].Ends = w.Value, instantAt(w.Expires)
-	c.applyTTL(t, ws, []KV{{}}, WriteOptions{TTL: w.TTL})
+	sh.applyTTL(t, ws, []KV{{}}, WriteOptions{TTL: w.TTL})
 	return ws, nil
 }
 
@@ -218,7 +218,7 @@ func backdate(t *table, w *replica.Write) {
 // checkPushedLocked is the guard of a device's write. With errDelivered it returns the receipt of an earlier
 // attempt.
 func (e *Engine) checkPushedLocked(t *table, ws []replica.Write) (receipt.Receipt, error) {
-	earlier, isFound, err := e.core.findReceiptLocked(t, &ws[0])
+	earlier, isFound, err := e.shared.findReceiptLocked(t, &ws[0])
 	switch {
 	case err != nil:
 	case isFound:
@@ -233,7 +233,7 @@ func (e *Engine) checkPushedLocked(t *table, ws []replica.Write) (receipt.Receip
 
 // findReceiptLocked looks for an earlier attempt at a write. The error says that it must not be applied here,
 // although there is none.
-func (en *env) findReceiptLocked(t *table, w *replica.Write) (found receipt.Receipt, ok bool, err error) {
+func (sh *sharedState) findReceiptLocked(t *table, w *replica.Write) (found receipt.Receipt, ok bool, err error) {
 	rep := t.partition(w.Key).rep
 	found, ok = rep.Receipts().Find(w.Key, w.Receipt)
 	isBelowMark := func(p *partition) bool { return w.Receipt.Number < p.rep.Receipts().Mark(w.Receipt.Sender) }
@@ -249,7 +249,7 @@ func (en *env) findReceiptLocked(t *table, w *replica.Write) (found receipt.Rece
 		return found, false, errDiverged
 	case w.Receipt.SendTime != 0 && w.Receipt.SendTime < t.horizonLocked():
 		return found, false, errForgotten(w.Receipt.SendTime)
-	case slices.ContainsFunc(t.parts[:], isUnsynced) && !en.published.Load().isOnlyMember():
+	case slices.ContainsFunc(t.parts[:], isUnsynced) && !sh.published.Load().isOnlyMember():
 		return found, false, errUnsynced
 	case rep.Receipts().IsFull(w.Key, w.Receipt):
 		return found, false, errReceiptsFull
@@ -258,12 +258,12 @@ func (en *env) findReceiptLocked(t *table, w *replica.Write) (found receipt.Rece
 }
 
 // tokenOfPush returns the partial context that names only a device's own write.
-func (c *Core) tokenOfPush(t *table, w *push.Write, d clock.Dot) string {
+func (sh *sharedState) tokenOfPush(t *table, w *push.Write, d clock.Dot) string {
 	form, own := formOwnValue, []clock.Dot{d}
 	if w.IsDelete {
 		form = formOwnDelete
 	}
-	return c.editToken(t, w.Key, form, merge.Edit{Parents: own}, own, []replica.Version{{Dot: d}})
+	return sh.editToken(t, w.Key, form, merge.Edit{Parents: own}, own, []replica.Version{{Dot: d}})
 }
 
 // refusedPush returns the answer to a write that has failed with err. It is blocked if only a person can

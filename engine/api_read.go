@@ -25,7 +25,7 @@ func (e *Engine) Get(ctx context.Context, table, key string) (entry Entry, err e
 		return Entry{}, err
 	}
 	if e.readInto(ctx, &entry, t, key, true); t.countsReads() {
-		e.core.store.caches.countRead(t, key, entry.Exists())
+		e.shared.store.caches.countRead(t, key, entry.Exists())
 	}
 	if !entry.Exists() {
 		return entry, ErrNotFound
@@ -46,7 +46,7 @@ func (e *Engine) Value(ctx context.Context, table, key string) (value []byte, ve
 	}
 	value, version, err = e.value(ctx, t, key)
 	if t.countsReads() {
-		e.core.store.caches.countRead(t, key, err == nil)
+		e.shared.store.caches.countRead(t, key, err == nil)
 	}
 	return value, version, err
 }
@@ -55,19 +55,16 @@ func (e *Engine) value(ctx context.Context, t *table, key string) ([]byte, clock
 	if t.hasTypedValues() {
 		return e.redisValueOf(ctx, t, strings.Clone(key))
 	}
-	p := t.partition(key)
-	p.mu.RLock() // p.sole would copy the version twice more
-	v, isSole := p.rep.Sole(key)
-	p.mu.RUnlock()
-	if isSole && !v.Deleted && (v.Ends.IsNever() || len(e.core.unexpired(t, []replica.Version{v})) > 0) {
-		return v.Value, v.Dot, nil
+	value, dot, ends, isSole := t.partition(key).soleValue(key)
+	if isSole && (ends.IsNever() || len(e.shared.unexpired(t, []replica.Version{{Ends: ends}})) > 0) {
+		return value, dot, nil
 	}
 	return e.resolvedValue(ctx, t, key)
 }
 
 // resolvedValue is value for a key that is absent, has expired or has siblings.
 func (e *Engine) resolvedValue(ctx context.Context, t *table, key string) (value []byte, version clock.Dot, err error) {
-	versions := t.readable(key, replica.Canonical(e.core.unexpired(t, t.partition(key).versions(key))))
+	versions := t.readable(key, replica.Canonical(e.shared.unexpired(t, t.partition(key).versions(key))))
 	if len(versions) > 1 && t.isThreeWay() {
 		var entry Entry
 		if e.readMerged(ctx, &entry, t, strings.Clone(key), true); entry.Exists() {
@@ -99,7 +96,7 @@ func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]En
 			return nil, err
 		}
 		if e.readInto(ctx, &entries[i], t, key, true); t.countsReads() {
-			e.core.store.caches.countRead(t, key, entries[i].Exists())
+			e.shared.store.caches.countRead(t, key, entries[i].Exists())
 		}
 	}
 	return entries, nil
@@ -110,7 +107,7 @@ func (e *Engine) readable(ctx context.Context, name string) (*table, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
-	t, err := e.core.store.table(name)
+	t, err := e.shared.store.table(name)
 	if err == nil && t.isIncomplete() {
 		err = e.awaitComplete(ctx, t)
 	}
@@ -131,39 +128,39 @@ func (e *Engine) readNow(ctx context.Context, t *table, key string) (entry Entry
 // readInto is read for callers that would otherwise copy the entry. out must be zero.
 func (e *Engine) readInto(ctx context.Context, out *Entry, t *table, key string, mayWait bool) {
 	all, seen := t.partition(key).readDots(key, make([]clock.Dot, 0, usualActors))
-	versions := e.core.unexpired(t, all)
+	versions := e.shared.unexpired(t, all)
 	if t.needsEditToken(all, versions) {
 		var merged Entry // out must not escape to the heap
 		r := e.readMerged(ctx, &merged, t, key, mayWait)
-		*out, out.Context = merged, e.core.tokenOfRead(t, r, &merged)
+		*out, out.Context = merged, e.shared.tokenOfRead(t, r, &merged)
 		return
 	}
 	if len(versions) == 1 && !versions[0].Deleted && !t.hasTypedValues() && !isTyped(versions[0]) {
 		out.Key, out.Value, out.State, out.Siblings = key, versions[0].Value, Single, anonymousVersions(versions)
-		e.core.showExpiry(out, t, versions)
+		e.shared.showExpiry(out, t, versions)
 	} else {
 		*out = e.entry(ctx, t, key, canonical(versions))
 	}
-	out.Context = e.core.tokenOf(t, key, seen, all, versions)
+	out.Context = e.shared.tokenOf(t, key, seen, all, versions)
 }
 
 // entry builds the Entry that a reader sees of versions, which must be in canonical order. It may
 // modify the slice.
 func (e *Engine) entry(ctx context.Context, t *table, key string, versions []replica.Version) Entry {
-	if e.core.store.becameRedis(t, versions) {
-		t = e.core.store.current(t)
+	if e.shared.store.becameRedis(t, versions) {
+		t = e.shared.store.current(t)
 	}
 	versions = t.readable(key, versions)
 	v := e.visibleView(ctx, t, key, versions)
 	out := Entry{Key: key, Value: v.value, Deleted: v.absent, State: v.state, Siblings: anonymousVersions(t.shown(versions)), Reason: v.reason}
-	e.core.showExpiry(&out, t, versions)
+	e.shared.showExpiry(&out, t, versions)
 	if len(versions) > 1 {
 		out.Conflict, out.Merged = conflictID(t.name, t.epoch, key, siblingsHash(versions)), v.state == Resolved && t.isThreeWay()
 		out.Base, out.New = orDefault(v.origin, originOf(versions)).public()
-		e.core.showOverlaps(&out, v)
+		e.shared.showOverlaps(&out, v)
 	}
 	if t.hasTypedValues() {
-		e.core.showRedisEntry(&out, t, v)
+		e.shared.showRedisEntry(&out, t, v)
 	}
 	return out
 }
@@ -173,7 +170,7 @@ func (e *Engine) visibleView(ctx context.Context, t *table, key string, versions
 	if len(versions) == 1 {
 		return view{state: Single, value: versions[0].Value}
 	}
-	return e.core.viewOfSiblings(ctx, t, key, versions)
+	return e.shared.viewOfSiblings(ctx, t, key, versions)
 }
 
 // canonical is like replica.Canonical, but returns a single version without copying it. That is
@@ -229,7 +226,7 @@ func (e *Engine) DeleteMatching(ctx context.Context, table string, p Pattern, op
 	case o.Context != "" || o.Unchanged || o.Exists != nil:
 		return 0, fmt.Errorf("%w (contexts and conditions are for writes of one key)", ErrBadContext)
 	}
-	if t, err := e.core.store.table(table); err == nil && t.hasOwnedKeys() {
+	if t, err := e.shared.store.table(table); err == nil && t.hasOwnedKeys() {
 		return 0, owned.ErrPutOrDelete
 	}
 	p.Deleted = false
@@ -276,7 +273,7 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 		if !isSelected {
 			continue
 		}
-		if e.core.store.becameContent(t) {
+		if e.shared.store.becameContent(t) {
 			return errBecameContent
 		}
 		if s.Limit--; !yield(entry) || s.Limit == 0 {
@@ -292,7 +289,7 @@ func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key s
 	if !m.Range.Has(key) || !m.MatchKey(key) {
 		return Entry{}, false
 	}
-	switch versions := e.core.unexpired(t, t.partition(key).versions(key)); {
+	switch versions := e.shared.unexpired(t, t.partition(key).versions(key)); {
 	case t.hasTypedValues(): // the stored value may not be what readers see
 	case replica.IsAbsent(versions), len(versions) == 1 && !m.MatchValue(versions[0].Value):
 		return Entry{}, false

@@ -21,18 +21,18 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	if err := e.AwaitReady(ctx); err != nil {
 		return Written{}, err
 	}
-	entry, err := e.core.findConflict(id)
+	entry, err := e.shared.findConflict(id)
 	if err != nil {
 		return Written{}, err
 	}
-	t, err := e.core.store.table(entry.Table)
+	t, err := e.shared.store.table(entry.Table)
 	if err != nil {
 		return Written{}, fmt.Errorf("%w: its table was dropped", ErrNotOpen)
 	}
 	if t.hasOwnedKeys() {
 		return Written{}, owned.ErrPutOrDelete
 	}
-	versions, seen := t.state(entry.Key, e.core.time())
+	versions, seen := t.state(entry.Key, e.shared.time())
 	if conflictID(t.name, t.epoch, entry.Key, siblingsHash(versions)) != entry.ID {
 		return Written{}, ErrNotOpen
 	}
@@ -64,7 +64,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 // endConflicts records in the journal how conflicts ended, and notifies the other members.
 func (e *Engine) endConflicts(t *table, how State, ids ...string) {
 	for _, id := range ids {
-		e.core.journal.end(id, how)
+		e.shared.journal.end(id, how)
 	}
 	if len(ids) > 0 && t.isReplicated() {
 		e.post(conflictsEnded{endedFrame{End: how, IDs: ids}})
@@ -136,7 +136,7 @@ func (e *Engine) Settle(ctx context.Context, table string, keys ...string) (Sett
 
 // settleBatch settles keys and waits for the acknowledgements of what was written.
 func (e *Engine) settleBatch(ctx context.Context, t *table, keys []string, out *Settlement) error {
-	if err := e.core.reachable(t, t.options.Ack); err != nil {
+	if err := e.shared.reachable(t, t.options.Ack); err != nil {
 		return err
 	}
 	if t.isReplicated() {
@@ -227,12 +227,12 @@ func (e *Engine) settleKeys(
 // settlement returns the write that settles a key, and the ID of its conflict. If the key has no
 // resolved conflict, decided is false, and the reason is counted in the Settlement.
 func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Settlement) (w replica.Write, id string, decided bool) {
-	versions, seen := t.state(key, e.core.time())
+	versions, seen := t.state(key, e.shared.time())
 	if len(versions) < 2 {
 		out.Single++
 		return w, "", false
 	}
-	v := e.core.viewOfSiblings(ctx, t, key, versions)
+	v := e.shared.viewOfSiblings(ctx, t, key, versions)
 	switch v.state {
 	case Kept:
 		out.Kept++

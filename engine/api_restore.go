@@ -80,7 +80,7 @@ func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, external R
 	if err != nil {
 		return o.out, o.failure(err)
 	}
-	if v := e.core.published.Load(); o.isReplicated() {
+	if v := e.shared.published.Load(); o.isReplicated() {
 		o.out.Unreached = v.disconnectedNames(v.known)
 	}
 	return o.out, nil

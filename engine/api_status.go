@@ -13,12 +13,12 @@ import (
 )
 
 // Ready reports whether the node has caught up with its peers and serves requests.
-func (e *Engine) Ready() bool { return e.core.published.Load().ready }
+func (e *Engine) Ready() bool { return e.shared.published.Load().ready }
 
 // ReadyPeer returns the HTTP address of a ready member, for requests that arrive before this node
 // is ready.
 func (e *Engine) ReadyPeer() (string, bool) {
-	v := e.core.published.Load()
+	v := e.shared.published.Load()
 	for _, p := range slices.Concat(v.within(true).peers, v.peers) { // its own site first
 		if p.ready && !p.leaving && p.http != "" {
 			return p.http, true
@@ -31,8 +31,8 @@ func (e *Engine) ReadyPeer() (string, bool) {
 func (e *Engine) Members(context.Context) ([]Member, error) { return e.members(), nil }
 
 func (e *Engine) members() []Member {
-	cfg := e.core.cfg
-	v := e.core.published.Load()
+	cfg := e.shared.cfg
+	v := e.shared.published.Load()
 	out := []Member{{
 		Name: cfg.Name, Incarnation: cfg.Actor, HTTP: cfg.HTTP, Route: cfg.Route, Self: true, Connected: true, Ready: v.ready,
 		Restarts: cfg.Restarts, Uptime: e.uptime().Round(time.Second).String(), Release: cfg.Release, Disc: v.hasDisk,
@@ -43,7 +43,7 @@ func (e *Engine) members() []Member {
 			Name: p.name, Incarnation: p.actor, HTTP: p.http, Route: p.route, Connected: true, Ready: p.ready, Restarts: p.restarts,
 			Uptime: cfg.Now().Sub(p.since).Round(time.Second).String(), Release: p.release, Disc: p.disk, DiskFull: p.diskState&diskLow != 0,
 			MemoryFull: p.memoryState&memoryFull != 0, MemoryExhausted: p.memoryState&memoryExhausted != 0,
-			RoundTrip: e.core.measuredRoundTrip(p.actor),
+			RoundTrip: e.shared.measuredRoundTrip(p.actor),
 		})
 	}
 	for _, m := range v.known {
@@ -60,7 +60,7 @@ func (e *Engine) members() []Member {
 }
 
 func (e *Engine) uptime() time.Duration {
-	return e.core.cfg.Now().Sub(e.opened)
+	return e.shared.cfg.Now().Sub(e.opened)
 }
 
 // Status describes this node.
@@ -69,22 +69,22 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	cfg := e.core.cfg
+	cfg := e.shared.cfg
 	out := Status{
 		Name: cfg.Name, Cluster: cfg.Cluster, Actor: cfg.Actor, Ready: e.Ready(), Uptime: e.uptime(), Restarts: cfg.Restarts, Members: members,
-		Findings: e.core.audit.findings.Load(), Release: max(Release(e.core.store.release.Load()), FirstRelease),
-		CatchingUp: e.core.isCatchingUp.Load(), Unresolved: e.core.numUnresolved(), Receipts: SummarizeReceipts(e), Site: cfg.Site, SiteLag: e.core.leastLag(),
+		Findings: e.shared.auditFindings.Load(), Release: max(Release(e.shared.store.release.Load()), FirstRelease),
+		CatchingUp: e.shared.isCatchingUp.Load(), Unresolved: e.shared.numUnresolved(), Receipts: SummarizeReceipts(e), Site: cfg.Site, SiteLag: e.shared.leastLag(),
 	}
-	out.MissingLinks, out.NotAtomic = e.core.missingLinks()
+	out.MissingLinks, out.NotAtomic = e.shared.missingLinks()
 	if bytes := e.EvictableBytes(); bytes > 0 {
 		out.Memory = &kv.MemoryStatus{EvictableBytes: bytes}
 	}
-	if used, limit := e.core.historyUse(); used > 0 {
+	if used, limit := e.shared.historyUse(); used > 0 {
 		out.HistoryBytes, out.HistoryLimit = used, limit
 	}
-	hasDisk := e.core.published.Load().hasDisk
-	for _, t := range e.core.store.servedTables() {
-		info := e.core.info(t)
+	hasDisk := e.shared.published.Load().hasDisk
+	for _, t := range e.shared.store.servedTables() {
+		info := e.shared.info(t)
 		if hasDisk && kinds.IsVolatile(info.Options) {
 			out.MemoryTables = append(out.MemoryTables, info.Name)
 		}
@@ -96,13 +96,13 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 			out.IndexBytes += x.Bytes
 		}
 	}
-	for _, p := range e.core.everyPartition() {
+	for _, p := range e.shared.everyPartition() {
 		known := p.clock()
 		out.Incarnations = max(out.Incarnations, known.Len())
 		out.ClockBytes = max(out.ClockBytes, len(known.AppendBinary(nil)))
 	}
 	var all uint64
-	for _, d := range e.core.digests() {
+	for _, d := range e.shared.digests() {
 		all = all*31 + d.Clocks
 	}
 	out.Digest = fmt.Sprintf("%016x", all)
@@ -169,7 +169,7 @@ type counters struct {
 // Stats returns the node's statistics. It never blocks for long, and works while the node is not
 // ready. Safe for concurrent use.
 func (e *Engine) Stats() Stats {
-	s := e.core.store
+	s := e.shared.store
 	waiting, refused := s.backlog.counts()
 	out := Stats{
 		Watchers: int(s.watches.open.Load()), WatchersOverloaded: s.watches.overloaded.Load(),
@@ -178,15 +178,13 @@ func (e *Engine) Stats() Stats {
 		ShadowEqual: s.counters.shadowEqual.Load(), ShadowDifferent: s.counters.shadowDifferent.Load(),
 		RepairsByLog: s.counters.byLog.Load(), RepairsByFull: s.counters.byFull.Load(), RepairBytes: s.counters.repaired.Load(),
 		PatchedBytes: s.counters.patchedBytes.Load(), MissedPatches: s.counters.missedPatches.Load(),
-		Unresolved: e.core.numUnresolved(),
+		Unresolved: e.shared.numUnresolved(),
 	}
-	out.HistoryBytes, out.HistoryLimit = e.core.historyUse()
-	out.MissingLinks, out.NotAtomic = e.core.missingLinks()
+	out.HistoryBytes, out.HistoryLimit = e.shared.historyUse()
+	out.MissingLinks, out.NotAtomic = e.shared.missingLinks()
 	for _, t := range s.sortedTables() {
-		out.Tables = append(out.Tables, e.core.info(t))
+		out.Tables = append(out.Tables, e.shared.info(t))
 	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	out.Quarantines = len(s.facts.Quarantines)
+	out.Quarantines = s.numQuarantines()
 	return out
 }

@@ -19,7 +19,7 @@ type TableReader struct {
 
 // OpenTableReader returns a reader, which needs no closing. It fails like OpenChangeLog.
 func (e *Engine) OpenTableReader(ctx context.Context, table string, epoch uint64) (TableReader, error) {
-	t, err := e.core.store.tableAt(table, epoch)
+	t, err := e.shared.store.tableAt(table, epoch)
 	if err != nil || t.hasReferences() {
 		return TableReader{}, ErrNoTable
 	}
@@ -56,7 +56,7 @@ func (r TableReader) scanKeys(prefixes []string) iter.Seq[string] {
 
 // Get returns the entry of a key as a ChangeLog does. The error is ErrNoTable once the table is gone.
 func (r TableReader) Get(ctx context.Context, key string) (Entry, error) {
-	store := r.engine.core.store
+	store := r.engine.shared.store
 	entry := r.engine.readNow(ctx, store.current(r.table), key)
 	// The check follows the read, because the keys of a table that is gone look deleted.
 	if t, err := store.tableAt(r.table.name, r.table.epoch); err != nil || t.hasReferences() {

@@ -24,7 +24,7 @@ import (
 // o.IfNotExists is set. If both sides of a network split create a table, the earlier options win when they reconnect, and TableInfo lists
 // the rejected ones.
 func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
-	info, err := e.createTable(ctx, name, kinds.WithPreset(o), func() error { return cmp.Or(e.core.checkPreset(o), e.core.checkRoomForTable()) })
+	info, err := e.createTable(ctx, name, kinds.WithPreset(o), func() error { return cmp.Or(e.shared.checkPreset(o), e.shared.checkRoomForTable()) })
 	if kinds.AcceptsExisting(o, err) {
 		info, err = e.Table(ctx, name)
 		info.Existed = err == nil
@@ -49,25 +49,25 @@ func (e *Engine) createTable(ctx context.Context, name string, o TableOptions, c
 	if err := e.AwaitReady(ctx); err != nil {
 		return TableInfo{}, err
 	}
-	if err := cmp.Or(checkConfigOption(o, config), e.core.checkMergeOption(kinds.WithoutDefaults(o), o.Handler, asked != "", mode)); err != nil {
+	if err := cmp.Or(checkConfigOption(o, config), e.shared.checkMergeOption(kinds.WithoutDefaults(o), o.Handler, asked != "", mode)); err != nil {
 		return TableInfo{}, err
 	}
 	if err := e.installBuiltin(ctx, asked); err != nil {
 		return TableInfo{}, err
 	}
 	first, refusal := e.firstHandler(ctx, kinds.WithoutDefaults(o), mode, config) // irrelevant if the table exists
-	there, _ := e.core.store.tableFact(name)
+	there, _ := e.shared.store.tableFact(name)
 	err = e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
-		return e.core.createRecordWith(name, first, func(held []replica.Version) ([]byte, error) {
-			value, err := e.core.creationAsked(held, there, o)
+		return e.shared.createRecordWith(name, first, func(held []replica.Version) ([]byte, error) {
+			value, err := e.shared.creationAsked(held, there, o)
 			return value, cmp.Or(err, refusal, checkRoom())
 		})
 	})
 	existed := errors.Is(err, errUnchanged)
 	if existed {
-		mode, err = "", cmp.Or(e.core.store.checkSameMode(name, mode), e.core.store.checkSameConfig(name, config))
+		mode, err = "", cmp.Or(e.shared.store.checkSameMode(name, mode), e.shared.store.checkSameConfig(name, config))
 	}
-	if t, missing := e.core.store.table(name); missing == nil && (err == nil || errors.Is(err, ErrNotAcknowledged)) {
+	if t, missing := e.shared.store.table(name); missing == nil && (err == nil || errors.Is(err, ErrNotAcknowledged)) {
 		err = cmp.Or(err, e.finishHandler(ctx, t, mode)) // a table that exists must have its mode
 	}
 	if err != nil {
@@ -90,17 +90,17 @@ func (e *Engine) finishHandler(ctx context.Context, t *table, mode kv.MergeMode)
 // creationAsked returns the record for CreateTable, or errUnchanged if an equal table exists. held
 // is the table's record in the catalogue, which has the options that it was created with. The
 // parameter there supplies its current options, which may have been altered since.
-func (en *env) creationAsked(held []replica.Version, there catalogue.TableFact, o TableOptions) ([]byte, error) {
-	fact, known := catalogue.TableOf(en.codec.Codec, held)
+func (sh *sharedState) creationAsked(held []replica.Version, there catalogue.TableFact, o TableOptions) ([]byte, error) {
+	fact, known := catalogue.TableOf(sh.codec.Codec, held)
 	if there.Live && there.Epoch == fact.Epoch {
 		fact.Options = there.Options
 	}
 	if !known || !fact.Live {
-		o, err := en.creatable(o, "create the table with --storage memory")
+		o, err := sh.creatable(o, "create the table with --storage memory")
 		if err != nil {
 			return nil, err
 		}
-		return en.creation(held, o)
+		return sh.creation(held, o)
 	}
 	if same := kinds.MatchedTo(o, fact.Options); fact.Options != same {
 		return nil, fmt.Errorf("%w: it has %s", ErrTableExists, kinds.DescribeDifferences(fact.Options, same))
@@ -111,19 +111,19 @@ func (en *env) creationAsked(held []replica.Version, there catalogue.TableFact, 
 // creatable returns the options of a new table as the catalogue stores them, or an error if the
 // cluster cannot support them. The parameter instead is the advice for that error; see
 // resolveStorage.
-func (en *env) creatable(o TableOptions, instead string) (TableOptions, error) {
-	o, err := en.resolveStorage(en.withContentStorage(o), instead)
+func (sh *sharedState) creatable(o TableOptions, instead string) (TableOptions, error) {
+	o, err := sh.resolveStorage(sh.withContentStorage(o), instead)
 	o = kinds.WithoutDefaults(o)
-	return o, cmp.Or(err, en.require(kinds.Requirements(o)...))
+	return o, cmp.Or(err, sh.require(kinds.Requirements(o)...))
 }
 
 // creation returns the record of a new table, or errUnchanged if the table exists.
-func (en *env) creation(held []replica.Version, o TableOptions) ([]byte, error) {
-	fact, known := catalogue.TableOf(en.codec.Codec, held)
+func (sh *sharedState) creation(held []replica.Version, o TableOptions) ([]byte, error) {
+	fact, known := catalogue.TableOf(sh.codec.Codec, held)
 	if known && fact.Live {
 		return nil, errUnchanged
 	}
-	return en.codec.Encode(catalogue.Table{Epoch: firstEpochFrom(max(fact.Epoch, 1), o), Live: true, Options: o}), nil
+	return sh.codec.Encode(catalogue.Table{Epoch: firstEpochFrom(max(fact.Epoch, 1), o), Live: true, Options: o}), nil
 }
 
 // DropTable removes a table and all its entries from all nodes. A drop wins over concurrent writes.
@@ -134,16 +134,16 @@ func (e *Engine) DropTable(ctx context.Context, name string) error {
 		return err
 	}
 	err := e.drop(ctx, name, func(held []replica.Version) ([]byte, error) {
-		fact, known := catalogue.TableOf(e.core.codec.Codec, held)
+		fact, known := catalogue.TableOf(e.shared.codec.Codec, held)
 		if !known || !fact.Live {
 			return nil, ErrNoTable
 		}
-		return e.core.codec.Encode(catalogue.Table{Epoch: fact.Epoch + 1, Options: fact.Options}), nil
+		return e.shared.codec.Encode(catalogue.Table{Epoch: fact.Epoch + 1, Options: fact.Options}), nil
 	})
 	if err == nil {
-		e.core.dropAltered(name)
-		e.core.dropHandlers(name)
-		e.core.dropIndexes(name)
+		e.shared.dropAltered(name)
+		e.shared.dropHandlers(name)
+		e.shared.dropIndexes(name)
 	}
 	return err
 }
@@ -151,35 +151,40 @@ func (e *Engine) DropTable(ctx context.Context, name string) error {
 // dropHandlers deletes the handler and shadow records of a dropped table. They would otherwise
 // apply to a table with the same name and epoch that was created elsewhere. Records of a later
 // table are kept.
-func (en *env) dropHandlers(table string) {
-	var keys []string
-	en.store.mu.RLock()
-	facts := en.store.facts
-	if h, has := facts.Handlers[table]; has && h.Active.TableEpoch < facts.Tables[table].Epoch {
-		keys = append(keys, catalogue.KeyHandler+table)
-	}
-	if w, has := facts.Shadows[table]; has && w.TableEpoch < facts.Tables[table].Epoch {
-		keys = append(keys, catalogue.KeyShadow+table)
-	}
-	epoch := facts.Tables[table].Epoch
-	en.store.mu.RUnlock()
+func (sh *sharedState) dropHandlers(table string) {
+	keys, epoch := sh.store.outdatedHandlerKeys(table)
 	for _, key := range keys {
-		_, events, err := en.decideCatalogue(key, en.stamp(), func(held []replica.Version) ([]byte, error) {
-			_, hasHandler := catalogue.HandlersOf(en.codec.Codec, held, epoch)
-			if _, hasShadow := catalogue.ShadowOf(en.codec.Codec, held, epoch); hasHandler || hasShadow {
+		_, events, err := sh.decideCatalogue(key, sh.stamp(), func(held []replica.Version) ([]byte, error) {
+			_, hasHandler := catalogue.HandlersOf(sh.codec.Codec, held, epoch)
+			if _, hasShadow := catalogue.ShadowOf(sh.codec.Codec, held, epoch); hasHandler || hasShadow {
 				return nil, errUnchanged
 			}
 			return nil, nil
 		})
 		if !errors.Is(err, errUnchanged) {
-			en.reportWritten(events, err)
+			sh.reportWritten(events, err)
 		}
 	}
 }
 
+// outdatedHandlerKeys returns the current epoch of a table's name, and the keys of its handler and shadow records
+// from earlier epochs.
+func (s *store) outdatedHandlerKeys(table string) (keys []string, epoch uint64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	epoch = s.facts.Tables[table].Epoch
+	if h, has := s.facts.Handlers[table]; has && h.Active.TableEpoch < epoch {
+		keys = append(keys, catalogue.KeyHandler+table)
+	}
+	if w, has := s.facts.Shadows[table]; has && w.TableEpoch < epoch {
+		keys = append(keys, catalogue.KeyShadow+table)
+	}
+	return keys, epoch
+}
+
 // drop writes the tombstone that decide returns, and waits until the connected members have it.
 func (e *Engine) drop(ctx context.Context, name string, decide decision) error {
-	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) { return e.core.dropRecord(name, decide) })
+	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) { return e.shared.dropRecord(name, decide) })
 }
 
 // ClearTable deletes all entries that this node knows of. Writes that it has not seen survive.
@@ -207,8 +212,8 @@ func (e *Engine) Tables(ctx context.Context) ([]TableInfo, error) {
 		return nil, err
 	}
 	out := []TableInfo{}
-	for _, t := range e.core.store.servedTables() {
-		out = append(out, e.core.info(t))
+	for _, t := range e.shared.store.servedTables() {
+		out = append(out, e.shared.info(t))
 	}
 	return out, nil
 }
@@ -219,14 +224,32 @@ func (e *Engine) Table(ctx context.Context, name string) (TableInfo, error) {
 	if err != nil {
 		return TableInfo{}, err
 	}
-	return e.core.info(t), nil
+	return e.shared.info(t), nil
 }
 
-func (en *env) info(t *table) TableInfo {
-	s, now := en.store, en.time()
-	s.mu.RLock()
-	out := TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options, RejectedOptions: slices.Clone(s.facts.Tables[t.name].Rejected)}
+func (sh *sharedState) info(t *table) TableInfo {
+	out, now := sh.store.describe(t), sh.time()
 	out.Home, _ = t.batches.homeName.Load().(string)
+	for _, p := range t.parts {
+		p.view(func(r *replica.Replica) {
+			numExpired := r.NumEnded(now)
+			out.Keys += r.Len() - numExpired
+			out.Expiring += r.NumExpiring() - numExpired
+			out.Bytes += r.Bytes()
+			out.Conflicts += t.numConflicts(r)
+			out.Unstable += r.NumUnstable()
+		})
+	}
+	out.Counts, out.Undecided = t.counts.public(), sh.numUndecided(t, &out)
+	t.describeIndexes(&out)
+	return out
+}
+
+// describe returns what the catalogue says about a table.
+func (s *store) describe(t *table) TableInfo {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	out := TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options, RejectedOptions: slices.Clone(s.facts.Tables[t.name].Rejected)}
 	if r, ok := s.facts.Handler(t.name, t.epoch, t.options.Handler); ok {
 		active := s.facts.Public(r)
 		out.Active = &active
@@ -238,19 +261,6 @@ func (en *env) info(t *table) TableInfo {
 	for _, r := range s.facts.Earlier(t.name, t.epoch) {
 		out.Earlier = append(out.Earlier, s.facts.Public(r))
 	}
-	s.mu.RUnlock()
-	for _, p := range t.parts {
-		p.view(func(r *replica.Replica) {
-			numExpired := r.NumEnded(now)
-			out.Keys += r.Len() - numExpired
-			out.Expiring += r.NumExpiring() - numExpired
-			out.Bytes += r.Bytes()
-			out.Conflicts += t.numConflicts(r)
-			out.Unstable += r.NumUnstable()
-		})
-	}
-	out.Counts, out.Undecided = t.counts.public(), en.numUndecided(t, &out)
-	t.describeIndexes(&out)
 	return out
 }
 
@@ -273,14 +283,14 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	if err := cmp.Or(err, schema.Verify(o.Schema)); err != nil {
 		return TableInfo{}, err
 	}
-	current, _ := e.core.store.handler(t)
-	err = e.core.checkMergeOption(wanted, cmp.Or(o.Handler, current.Plugin, wanted.Handler), o.Handler != "", o.Merge)
-	if err := cmp.Or(checkConfigOption(wanted, o.HandlerConfig), err, checkAlteredEviction(t, wanted), e.core.checkDisksForAlter(t, o.Storage)); err != nil {
+	current, _ := e.shared.store.handler(t)
+	err = e.shared.checkMergeOption(wanted, cmp.Or(o.Handler, current.Plugin, wanted.Handler), o.Handler != "", o.Merge)
+	if err := cmp.Or(checkConfigOption(wanted, o.HandlerConfig), err, checkAlteredEviction(t, wanted), e.shared.checkDisksForAlter(t, o.Storage)); err != nil {
 		return TableInfo{}, err
 	}
 	changes := catalogue.Differences(t.options, wanted)
 	awaitsDisk := o.Storage == OnDisk && (t.needsStorageChange(OnDisk) || t.storageChange.Stamp != 0)
-	changesHandler := e.core.store.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil
+	changesHandler := e.shared.store.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil
 	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !changesHandler {
 		return e.Table(ctx, name)
 	}
@@ -291,7 +301,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 		err = e.awaitOnDisk(ctx, t)
 	}
 	if err == nil && (o.Handler != "" || o.Merge != "") {
-		err = e.finishHandler(ctx, e.core.store.current(t), o.Merge)
+		err = e.finishHandler(ctx, e.shared.store.current(t), o.Merge)
 	}
 	if err != nil {
 		return TableInfo{}, err
@@ -304,16 +314,16 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted TableOptions) error {
 	had := kinds.Requirements(t.options)
 	added := slices.DeleteFunc(kinds.Requirements(wanted), func(r kinds.Requirement) bool { return slices.Contains(had, r) })
-	if err := e.core.require(added...); err != nil {
+	if err := e.shared.require(added...); err != nil {
 		return err
 	}
 	if o.Local = !t.isReplicated(); o.Storage == OnDisk {
-		if _, err := e.core.resolveStorage(o, "leave the table as it is"); err != nil {
+		if _, err := e.shared.resolveStorage(o, "leave the table as it is"); err != nil {
 			return err
 		}
 	}
-	_, hasHandler := e.core.store.handler(t)
-	if !e.core.store.hasOtherHandler(t, o.Handler) && (hasHandler || o.Handler == "" || !asksForConfig(o.HandlerConfig)) {
+	_, hasHandler := e.shared.store.handler(t)
+	if !e.shared.store.hasOtherHandler(t, o.Handler) && (hasHandler || o.Handler == "" || !asksForConfig(o.HandlerConfig)) {
 		if err := e.installBuiltin(ctx, o.Handler); err != nil || o.HandlerConfig == nil {
 			return err
 		}
@@ -338,46 +348,48 @@ func (s *store) hasOtherHandler(t *table, wanted string) bool {
 // writeAltered writes one record for each changed option, and waits until the connected members
 // have them.
 func (e *Engine) writeAltered(ctx context.Context, t *table, changes map[string]string, to Storage) error {
-	e.core.store.mu.RLock()
-	fact := e.core.store.facts.Tables[t.name]
-	e.core.store.mu.RUnlock()
+	fact, _ := e.shared.store.tableFact(t.name)
 	var dots []waitDot
 	for _, option := range slices.Sorted(maps.Keys(changes)) {
-		rec := e.core.codec.Encode(catalogue.Altered{Epoch: t.epoch, Value: fact.AlteredValue(option, changes[option])})
-		dot, events, err := e.core.putCatalogue(catalogue.KeyOfAltered(t.name, option), rec, e.core.stamp())
+		rec := e.shared.codec.Encode(catalogue.Altered{Epoch: t.epoch, Value: fact.AlteredValue(option, changes[option])})
+		dot, events, err := e.shared.putCatalogue(catalogue.KeyOfAltered(t.name, option), rec, e.shared.stamp())
 		if err != nil {
 			return fmt.Errorf("alter %s: %w", option, err)
 		}
-		e.core.report(events...)
-		dots = append(dots, waitDot{p: e.core.store.catalogue, dot: dot})
+		e.shared.report(events...)
+		dots = append(dots, waitDot{p: e.shared.store.catalogue, dot: dot})
 	}
 	if t.needsStorageChange(to) {
-		dot, events, err := e.core.beginStorageChange(t, to)
+		dot, events, err := e.shared.beginStorageChange(t, to)
 		if err != nil {
 			return fmt.Errorf("alter storage: %w", err)
 		}
-		e.core.report(events...)
-		dots = append(dots, waitDot{p: e.core.store.catalogue, dot: dot})
+		e.shared.report(events...)
+		dots = append(dots, waitDot{p: e.shared.store.catalogue, dot: dot})
 	}
 	return e.awaitRecord(ctx, dots...)
 }
 
 // dropAltered deletes the altered-option records of a dropped table. Records of a later table of
 // that name are kept.
-func (en *env) dropAltered(table string) {
-	en.store.mu.RLock()
-	keys := en.store.facts.AlteredKeys(table)
-	epoch := en.store.facts.Tables[table].Epoch
-	en.store.mu.RUnlock()
+func (sh *sharedState) dropAltered(table string) {
+	keys, epoch := sh.store.alteredKeys(table)
 	for _, key := range keys {
-		_, events, err := en.decideCatalogue(key, en.stamp(), func(held []replica.Version) ([]byte, error) {
-			if catalogue.AlteredEpoch(en.codec.Codec, held) >= epoch {
+		_, events, err := sh.decideCatalogue(key, sh.stamp(), func(held []replica.Version) ([]byte, error) {
+			if catalogue.AlteredEpoch(sh.codec.Codec, held) >= epoch {
 				return nil, errUnchanged
 			}
 			return nil, nil
 		})
 		if !errors.Is(err, errUnchanged) {
-			en.reportWritten(events, err)
+			sh.reportWritten(events, err)
 		}
 	}
+}
+
+// alteredKeys returns the keys of the altered-option records of a table's name, and its current epoch.
+func (s *store) alteredKeys(table string) (keys []string, epoch uint64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.facts.AlteredKeys(table), s.facts.Tables[table].Epoch
 }

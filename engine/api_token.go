@@ -41,8 +41,8 @@ const (
 
 // token returns the context token of a read. It encodes the causal context seen, and a tag that
 // identifies the versions that were current. versionTag holds those versions, sorted by dot.
-func (c *Core) token(t *table, key string, seen clock.Context, versionTag []replica.Version) string {
-	return c.tokenOf(t, key, appendLastDots(make([]clock.Dot, 0, usualActors), seen), versionTag, versionTag)
+func (sh *sharedState) token(t *table, key string, seen clock.Context, versionTag []replica.Version) string {
+	return sh.tokenOf(t, key, appendLastDots(make([]clock.Dot, 0, usualActors), seen), versionTag, versionTag)
 }
 
 // appendLastDots appends the last dot of each actor in seen, and sorts the result.
@@ -56,8 +56,8 @@ func appendLastDots(dots []clock.Dot, seen clock.Context) []clock.Dot {
 
 // tokenOf is token for a context in the form that appendLastDots returns. all is versionTag and the
 // versions that have expired.
-func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, all, versionTag []replica.Version) string {
-	secrets := c.store.secrets()
+func (sh *sharedState) tokenOf(t *table, key string, seen []clock.Dot, all, versionTag []replica.Version) string {
+	secrets := sh.store.secrets()
 	if len(secrets) == 0 {
 		return "" // there is no secret before a node is ready, and no reader either
 	}
@@ -66,8 +66,8 @@ func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, all, versionTag [
 	hasVersion := func(a clock.Actor) bool {
 		return slices.ContainsFunc(all, func(v replica.Version) bool { return v.Dot.Actor == a })
 	}
-	seen, omitted := c.store.abbreviationFor(t.partition(key), t.isReplicated()).Abbreviate(make([]clock.Dot, 0, usualActors), seen, hasVersion)
-	return backend.JoinContext(tag, c.store.signer.appendToken(make([]byte, 0, 192), secrets[0], binding, seen, omitted))
+	seen, omitted := sh.store.abbreviationFor(t.partition(key), t.isReplicated()).Abbreviate(make([]clock.Dot, 0, usualActors), seen, hasVersion)
+	return backend.JoinContext(tag, sh.store.signer.appendToken(make([]byte, 0, 192), secrets[0], binding, seen, omitted))
 }
 
 // appendToken encodes a token into b, which must be empty.
@@ -90,19 +90,19 @@ func appendTokenEntries(b []byte, seen []clock.Dot, omitted abbreviation.ID) []b
 
 // readContext decodes a context token for this table and key. Anything else, including a bare tag,
 // is ErrBadContext.
-func (c *Core) readContext(t *table, key, text string) (replica.Precondition, error) {
-	seen, err := c.readSeen(t, key, text)
+func (sh *sharedState) readContext(t *table, key, text string) (replica.Precondition, error) {
+	seen, err := sh.readSeen(t, key, text)
 	if err == nil && seen.Context == nil {
 		err = fmt.Errorf("%w (an ETag does not say what was seen, as Kvnode-Context does)", ErrBadContext)
 	}
 	if err == nil {
-		c.followSuccessors(t, key, &seen)
+		sh.followSuccessors(t, key, &seen)
 	}
 	return seen, err
 }
 
 // readSeen decodes a context token or a bare tag. Tokens of the first release have no tag.
-func (c *Core) readSeen(t *table, key, text string) (seen replica.Precondition, err error) {
+func (sh *sharedState) readSeen(t *table, key, text string) (seen replica.Precondition, err error) {
 	tag, token, err := backend.SplitContext(text)
 	switch {
 	case err != nil:
@@ -115,9 +115,9 @@ func (c *Core) readSeen(t *table, key, text string) (seen replica.Precondition, 
 		}
 	}
 	seen.Whole = seen.Standing == nil
-	body, err := c.store.signer.openToken(c.store.secrets(), t, key, token)
+	body, err := sh.store.signer.openToken(sh.store.secrets(), t, key, token)
 	if seen.Context, seen.Edit = body.listed, body.edit; body.omitted != (abbreviation.ID{}) {
-		omitted := c.store.abbreviationWith(body.omitted, t.partition(key), t.isReplicated())
+		omitted := sh.store.abbreviationWith(body.omitted, t.partition(key), t.isReplicated())
 		if omitted == nil && tag == nil {
 			return seen, fmt.Errorf("%w (its tag is missing)", ErrBadContext)
 		}
@@ -125,7 +125,7 @@ func (c *Core) readSeen(t *table, key, text string) (seen replica.Precondition, 
 		seen.IsPartial = omitted == nil
 	}
 	if t.isReplicated() { // a local table's versions keep naming retired actors
-		seen.Over = c.store.takeRetired(seen.Context)
+		seen.Over = sh.store.takeRetired(seen.Context)
 	}
 	return seen, err
 }
@@ -145,9 +145,9 @@ func (s *store) takeRetired(seen clock.Context) clock.Context {
 // readCondition decodes the space-separated tokens of IfUnchanged, of which one must match. If none
 // is valid for this table and key, it returns the error of the first. Of a partial context only the tag
 // counts, which says all that a condition needs.
-func (c *Core) readCondition(t *table, key, tokens string) (seen []replica.Precondition, err error) {
+func (sh *sharedState) readCondition(t *table, key, tokens string) (seen []replica.Precondition, err error) {
 	for token := range strings.FieldsSeq(tokens) {
-		one, bad := c.readSeen(t, key, token)
+		one, bad := sh.readSeen(t, key, token)
 		if one.IsPartial {
 			one = replica.Precondition{Standing: one.Standing, Edit: one.Edit}
 		}

@@ -58,7 +58,7 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 		if there.State == Unavailable {
 			return replica.Write{}, errUnavailable
 		}
-		if err := e.core.store.checkResolved(t, there, o); err != nil {
+		if err := e.shared.store.checkResolved(t, there, o); err != nil {
 			return replica.Write{}, err
 		}
 		value, err := fn(there)
@@ -70,7 +70,7 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 		}
 		w, err := writeOf(KV{Key: key, Value: slices.Clone(value), Expires: there.Expires})
 		if o.TTL != nil || !there.Exists() {
-			w.Ends = e.core.expiryAfter(ttlOf(t, o))
+			w.Ends = e.shared.expiryAfter(ttlOf(t, o))
 		}
 		return t.checkRevision(there, w, err)
 	})
@@ -105,11 +105,11 @@ type revision func(there Entry) (replica.Write, error)
 // update runs a read-modify-write cycle against the key's home node, and retries it on conflict.
 func (e *Engine) update(ctx context.Context, t *table, key string, op operation, revise revision) (Written, error) {
 	for waited := time.Duration(0); ctx.Err() == nil; {
-		out, again, err := e.tryUpdate(ctx, e.core.store.current(t), key, op, revise)
+		out, again, err := e.tryUpdate(ctx, e.shared.store.current(t), key, op, revise)
 		switch {
 		case errors.Is(err, kv.ErrLeaveKey):
 			return out, nil
-		case errors.Is(err, errUnavailable) && waited < e.core.cfg.AckTimeout:
+		case errors.Is(err, errUnavailable) && waited < e.shared.cfg.AckTimeout:
 			waited += unavailablePause
 			wait.Sleep(ctx, unavailablePause)
 		case !again:
@@ -146,7 +146,7 @@ func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operati
 		if t.isWhole() {
 			read.entry.Value = e.storedResult(ctx, t, read.stored, &read.entry)
 		}
-		e.core.recordRead(t, &w, read.stored, read.entry)
+		e.shared.recordRead(t, &w, read.stored, read.entry)
 	}
 	out, err = e.writeTo(ctx, t, []replica.Write{w}, op)
 	isEnded = err == nil
@@ -182,7 +182,7 @@ func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, o
 		if err := checkExists(there, *o.Exists); err != nil {
 			return w, err
 		}
-		return w, e.core.store.checkResolved(t, there, o)
+		return w, e.shared.store.checkResolved(t, there, o)
 	})
 }
 
@@ -216,7 +216,7 @@ func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...
 		return kv.Counted{}, err
 	}
 	op := operationFor(t, o).withTTL(ttlOf(t, o))
-	if err := cmp.Or(e.core.store.checkCountable(t), checkRemoteLevel(t, op.Level)); err != nil {
+	if err := cmp.Or(e.shared.store.checkCountable(t), checkRemoteLevel(t, op.Level)); err != nil {
 		return kv.Counted{}, err
 	}
 	op.Kind, op.By, op.SetsExpiry = opIncr, by, o.TTL != nil
@@ -251,7 +251,7 @@ func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op oper
 			return next, fmt.Errorf("key %.64q: %w: it has %d unresolved versions: put the right number, or give the table a handler such as max",
 				key, ErrConflict, len(there.Siblings))
 		}
-		next = replica.Write{Ends: op.expiryAfterIncr(e.core.expiryAfter(cmp.Or(op.TTL, kv.Forever)), instantAt(there.Expires), there.Exists())}
+		next = replica.Write{Ends: op.expiryAfterIncr(e.shared.expiryAfter(cmp.Or(op.TTL, kv.Forever)), instantAt(there.Expires), there.Exists())}
 		if !there.Exists() {
 			there.Value = []byte("0")
 		}
@@ -345,7 +345,7 @@ const maxCounterBytes = 256 << 10
 
 // addLine merges the versions of a counter, and adds the increment to this incarnation's totals in
 // it. A counter has one line of totals for each writer; see package counter.
-func (en *env) addLine(rep *replica.Replica, versions []replica.Version, by int64) (next []byte, sum int64, err error) {
+func (sh *sharedState) addLine(rep *replica.Replica, versions []replica.Version, by int64) (next []byte, sum int64, err error) {
 	var all []counter.Counter
 	room := maxCounterBytes
 	for _, v := range versions {
@@ -359,19 +359,19 @@ func (en *env) addLine(rep *replica.Replica, versions []replica.Version, by int6
 		all = append(all, c)
 	}
 	c := counter.Merge(all)
-	if err := c.Add(en.cfg.Actor.Origin(), uint64(en.stamp()), by); err != nil {
+	if err := c.Add(sh.cfg.Actor.Origin(), uint64(sh.stamp()), by); err != nil {
 		return nil, 0, err
 	}
-	c.Fold(func(origin uint64) bool { return en.hasCounted(rep, origin) })
+	c.Fold(func(origin uint64) bool { return sh.hasCounted(rep, origin) })
 	sum, err = c.Number()
 	return c.Bytes(), sum, err
 }
 
 // hasCounted reports whether an incarnation is dead and rep has all of its increments, so that its
 // totals in a counter can be folded into those of the other dead incarnations.
-func (en *env) hasCounted(rep *replica.Replica, origin uint64) bool {
-	v := en.published.Load()
-	return origin != en.cfg.Actor.Origin() &&
+func (sh *sharedState) hasCounted(rep *replica.Replica, origin uint64) bool {
+	v := sh.published.Load()
+	return origin != sh.cfg.Actor.Origin() &&
 		!slices.ContainsFunc(v.known, func(m catalogue.Member) bool { return m.Actor.Origin() == origin }) &&
 		!slices.ContainsFunc(rep.Actors(), func(a clock.Actor) bool { return a.Origin() == origin && !rep.IsClosed(a) })
 }

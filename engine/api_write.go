@@ -80,7 +80,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	if err != nil {
 		return Written{}, err
 	}
-	e.core.applyTTL(t, ws, kvs, o)
+	e.shared.applyTTL(t, ws, kvs, o)
 	if t.hasTypedValues() {
 		err = storeAsStrings(ws, kvs)
 	} else if t.options.Deletes != VisibleDeletes {
@@ -93,7 +93,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	if isPlain(kvs) {
 		op = op.withTTL(ttlOf(t, o))
 	}
-	if err := e.core.identify(ctx, t, ws, o); err != nil {
+	if err := e.shared.identify(ctx, t, ws, o); err != nil {
 		return unknownOutcome(len(ws), err), err
 	}
 	if err := e.useContext(t, &ws[0], o); err != nil {
@@ -117,12 +117,12 @@ func (e *Engine) useContext(t *table, w *replica.Write, o WriteOptions) (err err
 	var seen replica.Precondition
 	switch {
 	case o.Unchanged, t.ordersAtHome() && strings.TrimSpace(o.Context) != "":
-		w.If, err = e.core.readCondition(t, w.Key, o.Context)
+		w.If, err = e.shared.readCondition(t, w.Key, o.Context)
 		if at := slices.IndexFunc(w.If, func(p replica.Precondition) bool { return p.Edit != nil && p.Edit.Read == merge.PartialRead }); at >= 0 {
 			seen = w.If[at]
 		}
 	case o.Context != "":
-		seen, err = e.core.readContext(t, w.Key, o.Context)
+		seen, err = e.shared.readContext(t, w.Key, o.Context)
 		w.Context, w.Over, w.Read = seen.Context, seen.Over, seen.Standing
 		w.IsPartial = seen.IsPartial
 	default:
@@ -146,7 +146,7 @@ func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, 
 func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op operation) (Written, error) {
 	level := op.Level
 	if t.needsHome(ws, op) {
-		if err := e.core.checkLevel(t, ws, level); err != nil { // a node that is cut off would wait for the home in vain
+		if err := e.shared.checkLevel(t, ws, level); err != nil { // a node that is cut off would wait for the home in vain
 			return Written{}, err
 		}
 		if t.isThreeWay() {
@@ -241,11 +241,11 @@ func (e *Engine) describe(ctx context.Context, t *table, ws []replica.Write, don
 		if d.Context == nil {
 			continue // the home node did not apply this write
 		}
-		d.Previous = e.core.unexpired(t, d.Previous)
+		d.Previous = e.shared.unexpired(t, d.Previous)
 		if len(d.Previous) < 2 || !t.isThreeWay() || !kv.CallOptionsOf(ctx).OmitPrevious { // a plan may be long
 			out.Previous[i] = e.entry(ctx, t, ws[i].Key, canonical(d.Previous))
 		}
-		out.Contexts[i] = e.core.tokenOfWrite(t, &ws[i], d)
+		out.Contexts[i] = e.shared.tokenOfWrite(t, &ws[i], d)
 		if len(d.Previous) > 1 {
 			if out.Replaced == nil { // allocated lazily: siblings are rare
 				out.Replaced = make([]int, len(ws))
@@ -274,12 +274,12 @@ func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, do
 	if e.sendWithoutAcks(t, done, level) {
 		return 1, nil
 	}
-	return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.core.cfg.AckTimeout))
+	return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.shared.cfg.AckTimeout))
 }
 
 // sendWithoutAcks triggers sending if writes need no waiter, and reports whether that is so.
 func (e *Engine) sendWithoutAcks(t *table, done []replica.Written, level AckLevel) bool {
-	isAlone := !t.isReplicated() || len(e.core.published.Load().peers) == 0
+	isAlone := !t.isReplicated() || len(e.shared.published.Load().peers) == 0
 	// A write that met siblings waits for the step even on a single node, so that the conflict is
 	// in the journal when the call returns.
 	hasNobodyToWaitFor := level == AckAll && isAlone && !slices.ContainsFunc(done, metSiblings)
@@ -315,7 +315,7 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 		return err
 	}
 	if ttl := ttlOf(t, o); ttl != kv.Forever {
-		ws[0].Ends = e.core.expiryAfter(ttl)
+		ws[0].Ends = e.shared.expiryAfter(ttl)
 	}
 	return e.set(ctx, t, ws, operationFor(t, o).Level)
 }

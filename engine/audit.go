@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
@@ -73,8 +72,6 @@ type audit struct {
 	diverging      map[*partition]divergence
 	investigations map[*partition]*investigation
 	next           uint64 // ID of the last investigation
-	// findings counts corrupt keys and diverged partitions, for Status.
-	findings atomic.Int64
 }
 
 type corruptID struct {
@@ -163,7 +160,7 @@ func (a *audit) noteCorrupt(p *partition, keys []string) {
 		id := corruptID{p, key}
 		if a.corrupt[id] == nil && len(a.corrupt) < maxCorruptKeys {
 			a.corrupt[id] = &corruptKey{}
-			a.findings.Add(1)
+			a.auditFindings.Add(1)
 			a.report(a.auditEvent(EventCorrupt, p, key, errCorrupt))
 		}
 	}
@@ -223,7 +220,7 @@ func (a *audit) diverged(from clock.Actor, p *partition) {
 		// Count a finding only if no retirement is deferred or recent. While one is, the two sides
 		// may differ merely because one of them has not applied it yet.
 		if len(a.retirement.deferred) == 0 && a.now.Sub(a.retirement.compared) >= retirementsSettleTime {
-			a.findings.Add(1)
+			a.auditFindings.Add(1)
 			e := a.auditEvent(EventDiverged, p, "", errAudit)
 			e.Peer = from.Short()
 			a.report(e)

@@ -75,7 +75,7 @@ func TestNodeThatHasYetToCatchUpTakesNoDifferenceForDamage(t *testing.T) {
 		}
 		require.Equal(t, lags, s.d.Lags())
 		c.audit.diverged(peerActor(2), p)
-		require.Equal(t, lags, c.audit.findings.Load() == 0)
+		require.Equal(t, lags, c.auditFindings.Load() == 0)
 	}
 }
 

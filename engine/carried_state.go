@@ -13,6 +13,7 @@ import (
 type CarriedState struct {
 	store     *store
 	journal   *journal
+	process   *processState
 	cluster   string
 	actor     clock.Actor
 	former    []clock.Actor
@@ -25,6 +26,24 @@ type CarriedState struct {
 	before boot
 	// routes holds the route addresses of the peers that were connected.
 	routes []string
+}
+
+// processState is the part of the step's state that all incarnations of a process have in common.
+type processState struct {
+	clusterClock clusterClock
+	// runTime is the total time that the incarnations have run. runTimeAtResume is its value when the node
+	// last resumed after a long pause, and lastRunning is when the node last ran; see noteRunning.
+	runTime, runTimeAtResume time.Duration
+	lastRunning              time.Time
+	// reportedRelease is the release that the last event announced.
+	reportedRelease Release
+	// aging is the newest time in the retirement records at the start of this round, and aged that of the round
+	// before; see retire_abbreviation.go.
+	aging, aged uint64
+}
+
+func newProcessState(s *store) *processState {
+	return &processState{clusterClock: clusterClock{heard: map[string]peerClock{}, last: &s.clusterTime}}
 }
 
 // Cluster returns the name of the cluster that the data belongs to, or "" if s is nil.
@@ -40,10 +59,8 @@ func (s *CarriedState) Routes() []string {
 	if s == nil {
 		return nil
 	}
-	s.store.mu.RLock()
-	defer s.store.mu.RUnlock()
 	out := slices.Clone(s.routes)
-	for _, m := range s.store.facts.Members {
+	for _, m := range s.store.members() {
 		if m.Actor != s.actor && m.Route != "" {
 			out = append(out, m.Route)
 		}
@@ -74,7 +91,7 @@ func (c *Core) carryOver() *CarriedState {
 			futileRestarts: c.boot.futileRestarts, journalIncomplete: c.boot.journalIncomplete,
 		},
 		routes:  routes,
-		cluster: c.cfg.Cluster, store: c.store, journal: c.journal, actor: c.cfg.Actor, former: c.members.former, seen: c.conflicts.quarantineSeen,
+		cluster: c.cfg.Cluster, store: c.store, process: c.process, journal: c.journal, actor: c.cfg.Actor, former: c.members.former, seen: c.conflicts.quarantineSeen,
 		deadSince: c.retirement.deadSince, fenced: c.retirement.fenced, retired: c.retirement.retired,
 	}
 }

@@ -36,28 +36,28 @@ import (
 // seen. catalogue_strong.go handles names that strong tables use.
 
 // putCatalogue writes a catalogue record, replacing all versions that this node knows.
-func (en *env) putCatalogue(key string, record []byte, now clock.Timestamp) (clock.Dot, []Event, error) {
-	return en.decideCatalogue(key, now, func([]replica.Version) ([]byte, error) { return record, nil })
+func (sh *sharedState) putCatalogue(key string, record []byte, now clock.Timestamp) (clock.Dot, []Event, error) {
+	return sh.decideCatalogue(key, now, func([]replica.Version) ([]byte, error) { return record, nil })
 }
 
 // deleteCatalogue deletes a catalogue record.
-func (en *env) deleteCatalogue(key string, now clock.Timestamp) (clock.Dot, []Event, error) {
-	return en.decideCatalogue(key, now, func([]replica.Version) ([]byte, error) { return nil, nil })
+func (sh *sharedState) deleteCatalogue(key string, now clock.Timestamp) (clock.Dot, []Event, error) {
+	return sh.decideCatalogue(key, now, func([]replica.Version) ([]byte, error) { return nil, nil })
 }
 
 // deleteRecords deletes obsolete records, and reports any error as an event.
-func (en *env) deleteRecords(keys []string) {
+func (sh *sharedState) deleteRecords(keys []string) {
 	for _, key := range keys {
-		_, events, err := en.deleteCatalogue(key, en.stamp())
-		en.reportWritten(events, err)
+		_, events, err := sh.deleteCatalogue(key, sh.stamp())
+		sh.reportWritten(events, err)
 	}
 }
 
 // reportWritten reports the outcome of a catalogue write that no client is waiting for.
-func (en *env) reportWritten(events []Event, err error) {
-	en.report(events...)
+func (sh *sharedState) reportWritten(events []Event, err error) {
+	sh.report(events...)
 	if err != nil {
-		en.report(Event{Kind: EventError, Err: err})
+		sh.report(Event{Kind: EventError, Err: err})
 	}
 }
 
@@ -67,9 +67,9 @@ type decision func(held []replica.Version) ([]byte, error)
 
 // decideCatalogue replaces a record with the result of decide. Both happen under one lock, so the
 // write never covers a version that decide has not seen.
-func (en *env) decideCatalogue(key string, now clock.Timestamp, decide decision) (clock.Dot, []Event, error) {
+func (sh *sharedState) decideCatalogue(key string, now clock.Timestamp, decide decision) (clock.Dot, []Event, error) {
 	var done replica.Written
-	events, err := en.changeCatalogue([]string{key}, func(r *replica.Replica) error {
+	events, err := sh.changeCatalogue([]string{key}, func(r *replica.Replica) error {
 		record, err := decide(replica.Canonical(r.Get(key)))
 		if err == nil {
 			done, err = r.Write(replica.Write{Key: key, Value: record, Delete: record == nil, Now: now})
@@ -81,24 +81,24 @@ func (en *env) decideCatalogue(key string, now clock.Timestamp, decide decision)
 
 // changeCatalogue runs change under the catalogue's lock, and then refreshes the facts that depend
 // on keys. It returns ErrClosed if a later incarnation has adopted the replica.
-func (en *env) changeCatalogue(keys []string, change func(r *replica.Replica) error) ([]Event, error) {
+func (sh *sharedState) changeCatalogue(keys []string, change func(r *replica.Replica) error) ([]Event, error) {
 	err := ErrClosed
-	en.store.catalogue.update(func(r *replica.Replica) {
-		if r.Self() == en.cfg.Actor {
+	sh.store.catalogue.update(func(r *replica.Replica) {
+		if r.Self() == sh.cfg.Actor {
 			err = change(r)
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	en.store.markToSend(en.store.catalogue)
-	return en.store.refresh(keys), nil
+	sh.store.markToSend(sh.store.catalogue)
+	return sh.store.refresh(keys), nil
 }
 
 // decide replaces one catalogue record with the result of decide, and waits until the connected
 // members have it.
 func (e *Engine) decide(ctx context.Context, key string, decide decision) error {
-	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) { return e.core.decideCatalogue(key, e.core.stamp(), decide) })
+	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) { return e.shared.decideCatalogue(key, e.shared.stamp(), decide) })
 }
 
 func (e *Engine) decideWhenReady(ctx context.Context, key string, decide decision) error {
@@ -114,21 +114,21 @@ func (e *Engine) decideWhenReady(ctx context.Context, key string, decide decisio
 // writeRecord changes the catalogue and waits until the connected members have the change. It fails
 // first if no disk could persist the change.
 func (e *Engine) writeRecord(ctx context.Context, write func() (clock.Dot, []Event, error)) error {
-	if err := e.core.checkCatalogueDisks(); err != nil {
+	if err := e.shared.checkCatalogueDisks(); err != nil {
 		return err
 	}
 	dot, events, err := write()
 	if err != nil {
 		return err
 	}
-	e.core.report(events...)
-	return e.awaitRecord(ctx, waitDot{p: e.core.store.catalogue, dot: dot})
+	e.shared.report(events...)
+	return e.awaitRecord(ctx, waitDot{p: e.shared.store.catalogue, dot: dot})
 }
 
 // awaitRecord waits until all connected members have the given catalogue mutations.
 func (e *Engine) awaitRecord(ctx context.Context, dots ...waitDot) error {
 	e.wakeLoop()
-	_, err := e.awaitWaiter(ctx, &waiter{dots: dots, level: AckAll, timeout: e.core.cfg.AckTimeout})
+	_, err := e.awaitWaiter(ctx, &waiter{dots: dots, level: AckAll, timeout: e.shared.cfg.AckTimeout})
 	return err
 }
 

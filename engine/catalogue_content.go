@@ -37,7 +37,7 @@ var (
 func (e *Engine) routedTable(ctx context.Context, name string) (*table, error) {
 	t, err := e.readable(ctx, name)
 	switch {
-	case err != nil, !e.core.store.hasContent(), t.hasReferences() == source.HasReferences(ctx):
+	case err != nil, !e.shared.store.hasContent(), t.hasReferences() == source.HasReferences(ctx):
 		return t, err
 	case t.hasReferences():
 		return nil, errBecameContent
@@ -47,11 +47,11 @@ func (e *Engine) routedTable(ctx context.Context, name string) (*table, error) {
 
 // withContentStorage puts a content table on disk by default, because losing the references turns all
 // chunks into garbage.
-func (en *env) withContentStorage(o TableOptions) TableOptions {
+func (sh *sharedState) withContentStorage(o TableOptions) TableOptions {
 	if !kinds.Has(o, kinds.References) {
 		return o
 	}
-	if v := en.published.Load(); o.Storage == "" && (v.hasDisk || len(v.membersWithDisks()) > 0) {
+	if v := sh.published.Load(); o.Storage == "" && (v.hasDisk || len(v.membersWithDisks()) > 0) {
 		o.Storage = OnDisk
 	}
 	return o
@@ -77,7 +77,7 @@ func (e *Engine) admitReferences(ctx context.Context, name string, from TableOpt
 		return nil
 	}
 	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
-		return e.core.createRecord(name, func(held []replica.Version) ([]byte, error) { return e.core.carriedCreation(held, from, true) })
+		return e.shared.createRecord(name, func(held []replica.Version) ([]byte, error) { return e.shared.carriedCreation(held, from, true) })
 	})
 }
 
@@ -107,11 +107,25 @@ func hasReference(c Conflict) bool {
 // needs no record.
 func (m *membership) registerPlacement() {
 	own := catalogue.Placement{Slots: m.cfg.Placement.Slots, Weight: m.cfg.Placement.Weight}
-	m.store.mu.RLock()
-	isListed := m.store.facts.Placements[m.cfg.Name] == own
-	m.store.mu.RUnlock()
-	if !isListed {
+	if m.ownRecords().placement != own {
 		_, events, err := m.putCatalogue(catalogue.KeyPlacement+m.cfg.Name, m.codec.Encode(own), m.stamp())
 		m.reportWritten(events, err)
 	}
+}
+
+func (s *store) firstMarker() (m ref.Marker, isKnown bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, marker := range s.facts.Markers {
+		if len(marker) == len(m) {
+			return ref.Marker([]byte(marker)), true
+		}
+	}
+	return m, false
+}
+
+func (s *store) hasMarker(m ref.Marker) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Contains(s.facts.Markers, string(m[:]))
 }

@@ -84,24 +84,24 @@ func creationsIn(c record.Codec, versions []replica.Version) (out []creation) {
 
 // createRecord adds the record that decide returns as a sibling of the table's other records.
 // Overwriting them could hide a surviving creation before its table has been moved.
-func (en *env) createRecord(name string, decide decision) (clock.Dot, []Event, error) {
-	return en.createRecordWith(name, nil, decide)
+func (sh *sharedState) createRecord(name string, decide decision) (clock.Dot, []Event, error) {
+	return sh.createRecordWith(name, nil, decide)
 }
 
 // createRecordWith is createRecord, and also activates a handler unless that is nil. Both records are
 // written under one lock, so that nobody finds the table without its handler.
-func (en *env) createRecordWith(name string, handler *catalogue.Handler, decide decision) (dot clock.Dot, events []Event, err error) {
-	key, now := catalogue.KeyTable+name, en.stamp()
+func (sh *sharedState) createRecordWith(name string, handler *catalogue.Handler, decide decision) (dot clock.Dot, events []Event, err error) {
+	key, now := catalogue.KeyTable+name, sh.stamp()
 	keys := []string{key}
 	if handler != nil {
 		keys = append(keys, catalogue.KeyHandler+name)
 	}
-	events, err = en.changeCatalogue(keys, func(r *replica.Replica) error {
+	events, err = sh.changeCatalogue(keys, func(r *replica.Replica) error {
 		value, err := decide(replica.Canonical(r.Get(key)))
 		if err == nil && handler != nil {
-			created, _ := decode[catalogue.Table](en.codec, value) // just encoded
+			created, _ := decode[catalogue.Table](sh.codec, value) // just encoded
 			first := catalogue.Handlers{}.Then(*handler).At(created.Epoch)
-			_, err = r.Write(replica.Write{Key: keys[1], Value: en.codec.Encode(first), Now: now})
+			_, err = r.Write(replica.Write{Key: keys[1], Value: sh.codec.Encode(first), Now: now})
 		}
 		if err == nil {
 			dot = r.AddSibling(key, replica.Version{Stamp: creationStamp(r, now), Value: value})
@@ -123,30 +123,30 @@ func creationStamp(r *replica.Replica, now clock.Timestamp) clock.Timestamp {
 // keys to replay, a new creation record is written even then, so that they survive a drop of the
 // cluster's table that may be in flight. An owned table becomes an ordinary one before it gets the
 // keys of an ordinary table.
-func (en *env) carriedCreation(held []replica.Version, o TableOptions, hasKeys bool) ([]byte, error) {
-	if fact, _ := catalogue.TableOf(en.codec.Codec, held); fact.Live && hasKeys {
+func (sh *sharedState) carriedCreation(held []replica.Version, o TableOptions, hasKeys bool) ([]byte, error) {
+	if fact, _ := catalogue.TableOf(sh.codec.Codec, held); fact.Live && hasKeys {
 		if kinds.Has(fact.Options, kinds.OwnedKeys) && !kinds.Has(o, kinds.OwnedKeys) {
 			fact.Epoch, fact.Options = firstEpochFrom(fact.Epoch, o), o
 		}
 		fact.Options = catalogue.WithContentOf(fact.Options, o)
-		return en.codec.Encode(fact.Table), nil
+		return sh.codec.Encode(fact.Table), nil
 	}
-	return en.creation(held, o)
+	return sh.creation(held, o)
 }
 
 // dropRecord overwrites all records of a table with the tombstone that decide returns. Beside it, it
 // adds one tombstone with the timestamp of each creation that this or an earlier drop has removed, and
 // the records that say what the drops have seen.
-func (en *env) dropRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
-	key, now, described := catalogue.KeyTable+name, en.stamp(), en.describeDrop(name)
-	events, err = en.changeCatalogue([]string{key}, func(r *replica.Replica) error {
+func (sh *sharedState) dropRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
+	key, now, described := catalogue.KeyTable+name, sh.stamp(), sh.describeDrop(name)
+	events, err = sh.changeCatalogue([]string{key}, func(r *replica.Replica) error {
 		held := replica.Canonical(r.Get(key))
 		tombstone, err := decide(held)
 		if err != nil {
 			return err
 		}
-		removed := removedIn(en.codec.Codec, held, 0)
-		for _, c := range creationsIn(en.codec.Codec, held) {
+		removed := removedIn(sh.codec.Codec, held, 0)
+		for _, c := range creationsIn(sh.codec.Codec, held) {
 			removed = append(removed, c.stamp)
 		}
 		done, err := r.Write(replica.Write{Key: key, Value: tombstone, Now: now})
@@ -157,7 +157,7 @@ func (en *env) dropRecord(name string, decide decision) (dot clock.Dot, events [
 		for _, stamp := range removed[max(0, len(removed)-maxRemoved):] {
 			dot = r.AddSibling(key, replica.Version{Stamp: stamp, Value: tombstone})
 		}
-		for _, v := range en.dropRecords(held, described, now) {
+		for _, v := range sh.dropRecords(held, described, now) {
 			dot = r.AddSibling(key, v)
 		}
 		return nil
@@ -357,20 +357,17 @@ func (s *store) coverRetiredLocked(moved *replica.Replica, from catalogue.Partit
 	}
 }
 
-func (t *table) hasMoved() bool {
+func (t *table) hasMoved() (isMoved bool) {
 	p := t.parts[0]
-	p.mu.RLock()
-	defer p.mu.RUnlock()
-	return p.isMoved
+	p.view(func(*replica.Replica) { isMoved = p.isMoved })
+	return isMoved
 }
 
 // noteMoved processes the tables that have moved since the last step. The other members may have
 // retired a renamed actor long ago. This node then applies that retirement again, like a node that
 // was down when it happened.
 func (c *Core) noteMoved() {
-	c.store.mu.Lock()
-	c.moved, c.store.moved = c.store.moved, nil
-	c.store.mu.Unlock()
+	c.moved = c.store.takeMoved()
 	if len(c.moved) == 0 {
 		return
 	}
@@ -380,6 +377,14 @@ func (c *Core) noteMoved() {
 			c.outgoing.changed(t.parts[0], t.conflicts())
 		}
 	}
+}
+
+func (s *store) takeMoved() []Moved {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	moved := s.moved
+	s.moved = nil
+	return moved
 }
 
 // tablesNotCoveredBy returns the names of the tables to which a retirement record must not be

@@ -40,26 +40,26 @@ type droppedTable struct {
 
 // describeDrop returns the Drop record for the current table of a name, or nil. It locks the table's
 // partitions, so the catalogue must not be locked.
-func (en *env) describeDrop(name string) []byte {
-	t, _ := en.store.table(name) // no table, nothing to describe
-	if t == nil || en.cfg.Release < releaseFourteen {
+func (sh *sharedState) describeDrop(name string) []byte {
+	t, _ := sh.store.table(name) // no table, nothing to describe
+	if t == nil || sh.cfg.Release < releaseFourteen {
 		return nil
 	}
 	var present []clock.Actor
-	for _, p := range en.published.Load().peers {
+	for _, p := range sh.published.Load().peers {
 		present = append(present, p.actor)
 	}
 	clocks := make([]clock.Clock, len(t.parts))
 	for i, p := range t.parts {
 		clocks[i] = p.clock()
 	}
-	return en.codec.Encode(catalogue.NewDrop(t.epoch, present, clocks))
+	return sh.codec.Encode(catalogue.NewDrop(t.epoch, present, clocks))
 }
 
 // dropRecords returns the Drop records that follow a drop: the result of describeDrop, and the earlier ones
 // among held, which the drop overwrites.
-func (en *env) dropRecords(held []replica.Version, described []byte, now clock.Timestamp) []replica.Version {
-	records := catalogue.EarlierDrops(en.codec.Codec, held)
+func (sh *sharedState) dropRecords(held []replica.Version, described []byte, now clock.Timestamp) []replica.Version {
+	records := catalogue.EarlierDrops(sh.codec.Codec, held)
 	if described != nil {
 		records = append(records, replica.Version{Stamp: now, Value: described})
 	}
@@ -82,10 +82,7 @@ func (s *store) noteDroppedLocked(t *table, handler catalogue.Handler, records [
 
 // setAsideDroppedWrites processes the tables that have been dropped since the last step.
 func (c *Core) setAsideDroppedWrites() {
-	c.store.mu.Lock()
-	tables := c.store.dropped
-	c.store.dropped = nil
-	c.store.mu.Unlock()
+	tables := c.store.takeDropped()
 	if c.cfg.Dropped == nil {
 		return
 	}
@@ -103,6 +100,14 @@ func (c *Core) setAsideDroppedWrites() {
 	}
 }
 
+func (s *store) takeDropped() []droppedTable {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	tables := s.dropped
+	s.dropped = nil
+	return tables
+}
+
 // isConnectedSince reports whether the author of a record has been a peer ever since it wrote it.
 func (m *membership) isConnectedSince(v replica.Version) bool {
 	p := m.peers[v.Dot.Actor]
@@ -111,18 +116,18 @@ func (m *membership) isConnectedSince(v replica.Version) bool {
 
 // unseenEntries yields, in a fixed order, the keys of a closed table that have a value, and a version that
 // the drop has not seen.
-func (en *env) unseenEntries(t droppedTable, drop catalogue.Drop, yield func(Entry) bool) {
+func (sh *sharedState) unseenEntries(t droppedTable, drop catalogue.Drop, yield func(Entry) bool) {
 	for i, p := range t.parts {
 		if drop.HasSeenAll(i, p.clock()) {
 			continue
 		}
 		isUnseen := func(v replica.Version) bool { return !drop.HasSeen(i, v.Dot) }
 		for _, key := range slices.Sorted(slices.Values(p.allKeys())) {
-			versions := en.unexpired(t.table, p.versions(key))
+			versions := sh.unexpired(t.table, p.versions(key))
 			if !slices.ContainsFunc(versions, isUnseen) {
 				continue
 			}
-			if e := en.droppedEntry(t, key, replica.Canonical(versions)); !e.Deleted && !yield(e) {
+			if e := sh.droppedEntry(t, key, replica.Canonical(versions)); !e.Deleted && !yield(e) {
 				return
 			}
 		}
@@ -131,52 +136,52 @@ func (en *env) unseenEntries(t droppedTable, drop catalogue.Drop, yield func(Ent
 
 // droppedEntry returns what is set aside of a key. The siblings of a three-way table cannot be merged without
 // their records, which no file has, so their result is set aside instead.
-func (en *env) droppedEntry(t droppedTable, key string, versions []replica.Version) Entry {
+func (sh *sharedState) droppedEntry(t droppedTable, key string, versions []replica.Version) Entry {
 	if !t.isThreeWay() {
-		return en.unmergedEntry(t.table, key, t.visible(versions))
+		return sh.unmergedEntry(t.table, key, t.visible(versions))
 	}
 	versions = t.readable(key, versions)
-	v, isMerged := en.mergeDropped(t, key, versions)
+	v, isMerged := sh.mergeDropped(t, key, versions)
 	if !isMerged {
-		return en.unmergedEntry(t.table, key, t.visible(versions))
+		return sh.unmergedEntry(t.table, key, t.visible(versions))
 	}
 	e := Entry{Key: key, Value: v.value, Deleted: v.absent}
-	if en.showExpiry(&e, t.table, versions); t.hasTypedValues() {
-		en.showRedisEntry(&e, t.table, v)
+	if sh.showExpiry(&e, t.table, versions); t.hasTypedValues() {
+		sh.showRedisEntry(&e, t.table, v)
 	}
 	return e
 }
 
 // mergeDropped runs the handler that a closed table had. isMerged is false if the versions need none, or get no
 // result that can be imported.
-func (en *env) mergeDropped(t droppedTable, key string, versions []replica.Version) (_ view, isMerged bool) {
+func (sh *sharedState) mergeDropped(t droppedTable, key string, versions []replica.Version) (_ view, isMerged bool) {
 	distinct, isPlanned := t.distinct(key, versions)
-	needsHandler := len(distinct) > 1 && (!t.hasTypedValues() || en.needsRedisHandler(t.table, key, versions))
+	needsHandler := len(distinct) > 1 && (!t.hasTypedValues() || sh.needsRedisHandler(t.table, key, versions))
 	if !needsHandler || t.handler.Disabled {
 		return view{}, false
 	}
-	job, _ := en.jobOfDistinct(t.table, key, versions, distinct, isPlanned)
-	job.handler, job.record, job.isShadow = t.handler, t.handler.ID(en.codec.Codec), true // nothing is to be journaled
+	job, _ := sh.jobOfDistinct(t.table, key, versions, distinct, isPlanned)
+	job.handler, job.record, job.isShadow = t.handler, t.handler.ID(sh.codec.Codec), true // nothing is to be journaled
 	v, isCached := t.views.get(key, job.input())
 	if !isCached || v.state != Resolved {
 		ctx, cancel := context.WithTimeout(context.Background(), droppedMergeTimeout)
 		defer cancel()
-		v, _ = en.loader.run(ctx, job) // after an error, the view has no state
+		v, _ = sh.loader.run(ctx, job) // after an error, the view has no state
 	}
 	return v, v.state == Resolved && len(v.value) <= MaxValueBytes
 }
 
 // unmergedEntry is Engine.entry without a handler.
-func (en *env) unmergedEntry(t *table, key string, versions []replica.Version) Entry {
+func (sh *sharedState) unmergedEntry(t *table, key string, versions []replica.Version) Entry {
 	if len(versions) == 0 {
 		return Entry{Deleted: true}
 	}
 	v := t.orMerged(latest(versions, Kept, ""), versions)
 	e := Entry{Key: key, Value: v.value, Siblings: anonymousVersions(versions)}
-	en.showExpiry(&e, t, versions)
+	sh.showExpiry(&e, t, versions)
 	switch {
 	case t.hasTypedValues():
-		en.showRedisEntry(&e, t, v)
+		sh.showRedisEntry(&e, t, v)
 		e.Siblings = nil // only their merged value can be imported
 	case len(versions) > 1 && t.isThreeWay():
 		from, _ := t.soleOrigin(key, versions)

@@ -36,15 +36,16 @@ func (e *Engine) Invite(ctx context.Context, precheck func() error) error {
 
 // Invited returns a channel that is closed once this node knows of an invitation or of any table
 // directory.
-func (e *Engine) Invited() <-chan struct{} { return e.core.store.invited }
+func (e *Engine) Invited() <-chan struct{} { return e.shared.store.invited }
 
 // IsInvited is a cheaper way to check whether Invited is closed.
-func (e *Engine) IsInvited() bool { return e.core.store.isInvited.Load() }
+func (e *Engine) IsInvited() bool { return e.shared.store.isInvited.Load() }
 
 // Censuses returns the latest known table directory of each group. The directory of a group that
 // has since been recovered has no names.
-func (e *Engine) Censuses() (all []backend.TableDirectory) {
-	s := e.core.store
+func (e *Engine) Censuses() []backend.TableDirectory { return e.shared.store.tableDirectories() }
+
+func (s *store) tableDirectories() (all []backend.TableDirectory) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, key := range slices.Sorted(maps.Keys(s.facts.Censuses)) {
@@ -63,7 +64,7 @@ func (e *Engine) NoteCensus(ctx context.Context, c backend.TableDirectory) error
 	return e.decideWhenReady(ctx, next.Key(), func(held []replica.Version) ([]byte, error) {
 		isNews := len(held) != 1 // siblings are replaced by one version
 		for _, v := range held {
-			old, err := record.Decode[catalogue.TableDirectory](e.core.codec.Codec, v.Value)
+			old, err := record.Decode[catalogue.TableDirectory](e.shared.codec.Codec, v.Value)
 			if err != nil || old.Version > next.Version {
 				return nil, errUnchanged
 			}
@@ -72,7 +73,7 @@ func (e *Engine) NoteCensus(ctx context.Context, c backend.TableDirectory) error
 		if !isNews {
 			return nil, errUnchanged
 		}
-		return e.core.codec.Encode(next), nil
+		return e.shared.codec.Encode(next), nil
 	})
 }
 
@@ -92,7 +93,10 @@ func (e *Engine) Whose(name string) (isOwn, isTaken bool) {
 // Classify is like Whose, and also reports whether the engine's own table is a content table. It takes
 // the lock only once, because it runs for every request.
 func (e *Engine) Classify(name string) (isOwn, isContent, isTaken bool) {
-	s := e.core.store
+	return e.shared.store.classify(name)
+}
+
+func (s *store) classify(name string) (isOwn, isContent, isTaken bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	t, isOpen := s.tables[name]
@@ -115,11 +119,14 @@ func (s *store) inviteLocked() {
 
 // Contested returns the names of the tables that clash with a strong table. It returns none while this
 // node is not ready, since its catalogue may be outdated.
-func (e *Engine) Contested() (names []string) {
-	s := e.core.store
+func (e *Engine) Contested() []string {
 	if !e.Ready() {
 		return nil
 	}
+	return e.shared.store.contestedNames()
+}
+
+func (s *store) contestedNames() (names []string) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for name := range s.facts.Taken {
@@ -138,42 +145,48 @@ func (e *Engine) Displace(ctx context.Context, name string, isTaken func() bool)
 	if err != nil || !isTaken() {
 		return err
 	}
-	if err := e.catchUp(ctx, e.core.cfg.AckTimeout); err != nil { // a drop of the table may be in flight
+	if err := e.catchUp(ctx, e.shared.cfg.AckTimeout); err != nil { // a drop of the table may be in flight
 		return err
 	}
 	if isOwn, _ := e.Whose(name); !isOwn {
 		return nil
 	}
-	d := catalogue.Renamed{Epoch: t.epoch, To: e.core.successorOf(t)}
-	return e.decide(ctx, catalogue.KeyRenamed+name, func([]replica.Version) ([]byte, error) { return e.core.codec.Encode(d), nil })
+	d := catalogue.Renamed{Epoch: t.epoch, To: e.shared.successorOf(t)}
+	return e.decide(ctx, catalogue.KeyRenamed+name, func([]replica.Version) ([]byte, error) { return e.shared.codec.Encode(d), nil })
 }
 
 // successorOf picks an unused name for a renamed table. The suffix is the name of the member that
 // created the table, or else that of this node.
-func (c *Core) successorOf(t *table) string {
-	node, creations := c.cfg.Name, creationsIn(c.codec.Codec, c.store.catalogue.versions(catalogue.KeyTable+t.name))
-	for _, m := range slices.Backward(c.published.Load().known) {
+func (sh *sharedState) successorOf(t *table) string {
+	node, creations := sh.cfg.Name, creationsIn(sh.codec.Codec, sh.store.catalogue.versions(catalogue.KeyTable+t.name))
+	for _, m := range slices.Backward(sh.published.Load().known) {
 		if slices.ContainsFunc(creations, func(by creation) bool { return by.actor == m.Actor }) {
 			node = m.Name
 		}
 	}
-	c.store.mu.RLock()
-	defer c.store.mu.RUnlock()
 	node = "." + node[:min(len(node), tablerules.MaxNameBytes/2)]
 	for i, suffix := 2, node; ; i, suffix = i+1, node+"."+strconv.Itoa(i) {
 		name := t.name[:min(len(t.name), tablerules.MaxNameBytes-len(suffix))] + suffix
-		if _, isKnown := c.store.facts.Tables[name]; !isKnown && !c.store.facts.Taken[name] {
+		if sh.store.isUnusedName(name) {
 			return name
 		}
 	}
 }
 
+// isUnusedName reports whether no eventual table has ever had a name, and no strong table has it.
+func (s *store) isUnusedName(name string) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	_, isKnown := s.facts.Tables[name]
+	return !isKnown && !s.facts.Taken[name]
+}
+
 // MoveDisplaced moves the keys of renamed tables to their successors. Every node must call it
 // periodically. The keys of replicated tables are moved by the ready member whose name sorts first.
 func (e *Engine) MoveDisplaced(ctx context.Context) (err error) {
-	v := e.core.published.Load()
+	v := e.shared.published.Load()
 	isFirst := !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.ready && p.name < v.self })
-	for _, t := range e.core.store.renamedTables() {
+	for _, t := range e.shared.store.renamedTables() {
 		if v.ready && (isFirst || !t.isReplicated()) {
 			err = errors.Join(err, e.move(ctx, t))
 		}
@@ -184,18 +197,18 @@ func (e *Engine) MoveDisplaced(ctx context.Context) (err error) {
 // Vacate moves the remaining keys of a renamed table and drops it, so that its name can be reused.
 // It fails with ErrNoQuorum while a member that may still have keys is down.
 func (e *Engine) Vacate(ctx context.Context, name string) error {
-	t, _ := e.core.store.table(name) // no table, nothing to vacate
-	if t == nil || !e.core.store.isRenamed(t) {
+	t, _ := e.shared.store.table(name) // no table, nothing to vacate
+	if t == nil || !e.shared.store.isRenamed(t) {
 		return nil
 	}
 	if err := e.drainRenamed(ctx, t); err != nil {
 		return err
 	}
 	err := e.drop(ctx, name, func(held []replica.Version) ([]byte, error) {
-		if fact, _ := catalogue.TableOf(e.core.codec.Codec, held); !fact.Live || fact.Epoch != t.epoch {
+		if fact, _ := catalogue.TableOf(e.shared.codec.Codec, held); !fact.Live || fact.Epoch != t.epoch {
 			return nil, errUnchanged // another node dropped it first, and may have created a new one
 		}
-		return e.core.codec.Encode(catalogue.Table{Epoch: t.epoch + 1, Options: t.options}), nil
+		return e.shared.codec.Encode(catalogue.Table{Epoch: t.epoch + 1, Options: t.options}), nil
 	})
 	if errors.Is(err, errUnchanged) {
 		return nil
@@ -206,14 +219,14 @@ func (e *Engine) Vacate(ctx context.Context, name string) error {
 // drainRenamed moves the keys that any member has of a renamed table, after making sure that all
 // members know of the rename and accept no more writes.
 func (e *Engine) drainRenamed(ctx context.Context, t *table) error {
-	v := e.core.published.Load()
+	v := e.shared.published.Load()
 	if away := v.disconnected(v.known); away != "" {
 		return fmt.Errorf("%w: an earlier table of this name was renamed, and members that are down may still bring keys for it: start %s", ErrNoQuorum, away)
 	}
-	if err := e.awaitRecord(ctx, e.core.store.recordDots(catalogue.KeyRenamed+t.name)...); err != nil {
+	if err := e.awaitRecord(ctx, e.shared.store.recordDots(catalogue.KeyRenamed+t.name)...); err != nil {
 		return err
 	}
-	if err := e.catchUp(ctx, e.core.cfg.AckTimeout); err != nil {
+	if err := e.catchUp(ctx, e.shared.cfg.AckTimeout); err != nil {
 		return err
 	}
 	return e.move(ctx, t)
@@ -222,11 +235,8 @@ func (e *Engine) drainRenamed(ctx context.Context, t *table) error {
 func (e *Engine) move(ctx context.Context, t *table) error {
 	e.moving.Lock()
 	defer e.moving.Unlock()
-	to := &restored{Table: e.core.archived(t)}
-	e.core.store.mu.RLock()
-	name, _ := e.core.store.facts.Successor(t.name, t.epoch)
-	_, wasMade := e.core.store.facts.Tables[name]
-	e.core.store.mu.RUnlock()
+	to := &restored{Table: e.shared.archived(t)}
+	name, wasMade := e.shared.store.successor(t)
 	if wasMade && !slices.ContainsFunc(t.parts[:], (*partition).hasKeys) {
 		return nil
 	}
@@ -248,25 +258,34 @@ func (e *Engine) move(ctx context.Context, t *table) error {
 	return nil
 }
 
+// successor returns the new name of a renamed table, and whether a table has been created under it.
+func (s *store) successor(t *table) (name string, wasMade bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	name, _ = s.facts.Successor(t.name, t.epoch)
+	_, wasMade = s.facts.Tables[name]
+	return name, wasMade
+}
+
 // makeSuccessor creates the successor table with the original's indexes, and gives it the original's
 // handler unless it was there with one. A new table may have a handler by its name, but not the
 // original's mode or configuration.
 func (o *restoration) makeSuccessor(ctx context.Context) error {
-	_, absent := o.core.store.table(o.current.Name)
+	_, absent := o.shared.store.table(o.current.Name)
 	if err := o.makeTable(ctx, o.current); err != nil {
 		return err
 	}
 	if err := o.admitReferences(ctx, o.current.Name, o.current.Options); err != nil {
 		return err
 	}
-	t, err := o.core.store.table(o.current.Name)
+	t, err := o.shared.store.table(o.current.Name)
 	if err != nil {
 		return err
 	}
 	if err := o.addMissingIndexes(ctx, t, o.current.OptionalIndexes); err != nil {
 		return err
 	}
-	if _, hasHandler := o.core.store.handler(t); hasHandler && absent == nil || o.current.Handler == nil {
+	if _, hasHandler := o.shared.store.handler(t); hasHandler && absent == nil || o.current.Handler == nil {
 		return nil
 	}
 	return o.writeHandler(ctx, o.current)
@@ -310,7 +329,7 @@ func (o *restoration) entryToMove(ctx context.Context, from *table, key string, 
 	case len(versions) > 1 && from.isThreeWay() && !mayBeMoved:
 		return o.copyMerged(ctx, from, key)
 	}
-	return o.core.archivedEntry(key, shown), seen, nil
+	return o.shared.archivedEntry(key, shown), seen, nil
 }
 
 func (s *store) isRenamed(t *table) bool {

@@ -5,8 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"log/slog"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -184,10 +182,8 @@ func (c *conflictManager) rebuildJournal() {
 	for _, t := range c.store.sortedTables() {
 		c.noticeConflict(t, t.conflicts()...)
 	}
-	c.store.mu.RLock()
-	defer c.store.mu.RUnlock()
-	for _, key := range slices.Sorted(maps.Keys(c.store.facts.Quarantines)) {
-		c.listQuarantineLocked(c.store.facts.Quarantines[key])
+	for _, q := range inOrder(c.store.quarantines()) {
+		c.listQuarantine(q)
 	}
 }
 

@@ -105,8 +105,8 @@ func newAuthor(user string, device [16]byte) *merge.Author {
 
 // tagWrites marks writes as a user's, who may be "", and those with a receipt as their sender's. A
 // settlement is the node's own, whoever has caused it.
-func (en *env) tagWrites(user string, ws []replica.Write) {
-	tagged, storesAuthors := en.userTags.of(user), en.store.understands(releaseFourteen)
+func (sh *sharedState) tagWrites(user string, ws []replica.Write) {
+	tagged, storesAuthors := sh.userTags.of(user), sh.store.understands(releaseFourteen)
 	if !storesAuthors {
 		tagged.author = nil
 	} else if tagged.author == nil {
@@ -124,11 +124,11 @@ func (en *env) tagWrites(user string, ws []replica.Write) {
 }
 
 // publishAuthors writes this incarnation's record to the catalogue.
-func (en *env) publishAuthors() {
-	en.userTags.isUnpublished.Store(false)
-	own := catalogue.Authors{Node: en.cfg.Name, Users: en.userTags.all()}
-	_, events, err := en.putCatalogue(catalogue.KeyAuthors+en.cfg.Actor.String(), en.codec.Encode(own), en.stamp())
-	en.reportWritten(events, err)
+func (sh *sharedState) publishAuthors() {
+	sh.userTags.isUnpublished.Store(false)
+	own := catalogue.Authors{Node: sh.cfg.Name, Users: sh.userTags.all()}
+	_, events, err := sh.putCatalogue(catalogue.KeyAuthors+sh.cfg.Actor.String(), sh.codec.Encode(own), sh.stamp())
+	sh.reportWritten(events, err)
 }
 
 // publishNewUsers must precede the sending of mutations in a step.
@@ -139,24 +139,28 @@ func (c *Core) publishNewUsers() {
 }
 
 // dropAuthors deletes the record of an actor, if it has one.
-func (en *env) dropAuthors(a clock.Actor) {
-	if key := catalogue.KeyAuthors + a.String(); len(en.store.catalogue.versions(key)) > 0 {
-		en.deleteRecords([]string{key})
+func (sh *sharedState) dropAuthors(a clock.Actor) {
+	if key := catalogue.KeyAuthors + a.String(); len(sh.store.catalogue.versions(key)) > 0 {
+		sh.deleteRecords([]string{key})
 	}
 }
 
 // authorsOf returns what is known about an actor. One from a data directory older than 0.1.0 has no
 // record, and is known only until its member restarts.
-func (en *env) authorsOf(a clock.Actor) catalogue.Authors {
-	if a == en.cfg.Actor {
-		return catalogue.Authors{Node: en.cfg.Name, Users: en.userTags.all()}
+func (sh *sharedState) authorsOf(a clock.Actor) catalogue.Authors {
+	if a == sh.cfg.Actor {
+		return catalogue.Authors{Node: sh.cfg.Name, Users: sh.userTags.all()}
 	}
-	en.store.mu.RLock()
-	defer en.store.mu.RUnlock()
-	if known, ok := en.store.facts.Authors[a]; ok {
+	return sh.store.authorsOf(a)
+}
+
+func (s *store) authorsOf(a clock.Actor) catalogue.Authors {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if known, ok := s.facts.Authors[a]; ok {
 		return known
 	}
-	for _, m := range en.store.facts.Members {
+	for _, m := range s.facts.Members {
 		if m.Actor == a {
 			return catalogue.Authors{Node: m.Name}
 		}
@@ -200,15 +204,15 @@ func (b *boot) withReplayedAuthors(l *replaySet, versions []replica.Version) []r
 
 // authorOfOtherSide returns the author of the newest sibling that a save does not replace, or nil. A settlement before
 // that save keeps this name, so that the conflict still says whose edit the save has met.
-func (en *env) authorOfOtherSide(siblings []replica.Version, parents []clock.Dot) *merge.Author {
-	if !en.store.understands(releaseFourteen) {
+func (sh *sharedState) authorOfOtherSide(siblings []replica.Version, parents []clock.Dot) *merge.Author {
+	if !sh.store.understands(releaseFourteen) {
 		return nil
 	}
 	for _, v := range slices.Backward(siblings) {
 		if slices.Contains(parents, v.Dot) {
 			continue
 		}
-		if user := replica.TagOf(v.Stamp).Among(en.authorsOf(v.Dot.Actor).Users); user != "" {
+		if user := replica.TagOf(v.Stamp).Among(sh.authorsOf(v.Dot.Actor).Users); user != "" {
 			return newAuthor(user, [16]byte{})
 		}
 		return v.Author()
@@ -237,35 +241,35 @@ func authorBytes(v Version) int {
 
 // nameAuthors adds the authors that an entry lacks, as far as they are known. It modifies nothing that the
 // entry shares.
-func (en *env) nameAuthors(entry *Conflict) {
-	entry.Versions, entry.Edits = en.withAuthors(entry.Versions), en.withAuthors(entry.Edits)
-	entry.Base = en.baseWithAuthor(entry.Base, !entry.ThreeWay && entry.NumCalls == 0)
+func (sh *sharedState) nameAuthors(entry *Conflict) {
+	entry.Versions, entry.Edits = sh.withAuthors(entry.Versions), sh.withAuthors(entry.Edits)
+	entry.Base = sh.baseWithAuthor(entry.Base, !entry.ThreeWay && entry.NumCalls == 0)
 	entry.Calls = slices.Clone(entry.Calls)
 	for i, call := range entry.Calls {
-		entry.Calls[i].Versions, entry.Calls[i].Base = en.withAuthors(call.Versions), en.baseWithAuthor(call.Base, false)
+		entry.Calls[i].Versions, entry.Calls[i].Base = sh.withAuthors(call.Versions), sh.baseWithAuthor(call.Base, false)
 	}
 	entry.Details = slices.Clone(entry.Details)
 	for i := range entry.Details {
 		sides := slices.Clone(entry.Details[i].Sides)
 		for n, side := range sides {
 			if !side.Merged {
-				sides[n].Version = en.withAuthor(side.Version)
+				sides[n].Version = sh.withAuthor(side.Version)
 			}
 		}
 		entry.Details[i].Sides = sides
 	}
 }
 
-func (en *env) withAuthors(versions []Version) []Version {
+func (sh *sharedState) withAuthors(versions []Version) []Version {
 	versions = slices.Clone(versions)
 	for i, v := range versions {
-		versions[i] = en.withAuthor(v)
+		versions[i] = sh.withAuthor(v)
 	}
 	return versions
 }
 
 // withAuthor adds the node to the author that a version has stored, or the node and the user of its tag.
-func (en *env) withAuthor(v Version) Version {
+func (sh *sharedState) withAuthor(v Version) Version {
 	var author kv.Author
 	if v.Author != nil {
 		author = *v.Author
@@ -274,7 +278,7 @@ func (en *env) withAuthor(v Version) Version {
 	if isComplete || v.Actor.IsZero() {
 		return v
 	}
-	known := en.authorsOf(v.Actor)
+	known := sh.authorsOf(v.Actor)
 	if known.Node == "" {
 		return v
 	}
@@ -285,11 +289,11 @@ func (en *env) withAuthor(v Version) Version {
 
 // baseWithAuthor names the user only if the base has its own timestamp. That of an edit's base is the time
 // of the read, which may have seen other versions too.
-func (en *env) baseWithAuthor(base *Version, hasOwnStamp bool) *Version {
+func (sh *sharedState) baseWithAuthor(base *Version, hasOwnStamp bool) *Version {
 	if base == nil {
 		return nil
 	}
-	named := en.withAuthor(*base)
+	named := sh.withAuthor(*base)
 	if !hasOwnStamp && named.Author != nil {
 		named.Author = &kv.Author{Node: named.Author.Node}
 	}
@@ -305,11 +309,11 @@ type userRequestFrame struct {
 }
 
 // forUser returns the frame that carries a request together with its user, if it has one.
-func (en *env) forUser(user string, kind frameKind, request any) (frameKind, any) {
+func (sh *sharedState) forUser(user string, kind frameKind, request any) (frameKind, any) {
 	if user == "" {
 		return kind, request
 	}
-	return frameUserRequest, userRequestFrame{User: validText(user), Kind: kind, Body: en.codec.Encode(request)}
+	return frameUserRequest, userRequestFrame{User: validText(user), Kind: kind, Body: sh.codec.Encode(request)}
 }
 
 func (rs *requesters) onUserRequest(from clock.Actor, f userRequestFrame) error {

@@ -96,8 +96,8 @@ func (e *Engine) endangeredBy(t *table, w *replica.Write, versions []replica.Ver
 	if hasReadResult || isResolution || w.Settles || writesAllBack(w, versions) {
 		return found, false
 	}
-	found.siblings = t.mergeable(canonical(e.core.unexpired(t, versions)))
-	return found, e.core.examine(e.ctx, t, &found)
+	found.siblings = t.mergeable(canonical(e.shared.unexpired(t, versions)))
+	return found, e.shared.examine(e.ctx, t, &found)
 }
 
 // writesAllBack reports whether a write has the values of all versions as siblings again, as one does that
@@ -110,15 +110,15 @@ func writesAllBack(w *replica.Write, versions []replica.Version) bool {
 }
 
 // examine sets the view of the siblings, and reports whether replacing them discards values.
-func (en *env) examine(ctx context.Context, t *table, found *endangered) (discards bool) {
+func (sh *sharedState) examine(ctx context.Context, t *table, found *endangered) (discards bool) {
 	if len(found.siblings) < 2 {
 		return false
 	}
-	job, hasHandler := en.job(t, found.key, found.siblings)
+	job, hasHandler := sh.job(t, found.key, found.siblings)
 	if !hasHandler || job.isRoutine || len(job.versions) < 2 {
 		return false
 	}
-	found.view = en.knownOrNewView(ctx, job, found.siblings)
+	found.view = sh.knownOrNewView(ctx, job, found.siblings)
 	switch found.view.state { //nolint:exhaustive // a view has no others
 	case Failed, Quarantined, Disabled:
 		return true
@@ -135,15 +135,15 @@ func (en *env) examine(ctx context.Context, t *table, found *endangered) (discar
 
 // knownOrNewView returns the view of a job's siblings. It does not run the handler if the journal has its
 // verdict, which is usually the merger's.
-func (en *env) knownOrNewView(ctx context.Context, job Job, siblings []replica.Version) view {
+func (sh *sharedState) knownOrNewView(ctx context.Context, job Job, siblings []replica.Version) view {
 	if _, isCached := job.cached(); !isCached && !job.handler.Disabled {
-		known := en.journal.withVerdict(job.conflict())
+		known := sh.journal.withVerdict(job.conflict())
 		isOfThisHandler := known.SHA256 == job.handler.SHA256 && known.Config == job.handler.Config
 		if known.Verdict != "" && isOfThisHandler {
 			return view{state: known.State, verdict: known.Verdict, value: known.Value, reason: known.Reason, fuel: known.Fuel, took: known.Took}
 		}
 	}
-	return en.resolve(ctx, job.t, job.key, siblings)
+	return sh.resolve(ctx, job.t, job.key, siblings)
 }
 
 // withVerdict returns the recent entry of a conflict if that has a verdict, and otherwise the log's, which may
@@ -160,12 +160,12 @@ func (j *journal) withVerdict(id string) Conflict {
 func (e *Engine) keepReplaced(t *table, found endangered, remaining []replica.Version) {
 	if replaced := replacedVersions(found.siblings, remaining); len(replaced) < len(found.siblings) {
 		// A further sibling arrived after the client's read, and stays. It may be the only one at fault.
-		if found.siblings = t.mergeable(replaced); !e.core.examine(e.ctx, t, &found) {
+		if found.siblings = t.mergeable(replaced); !e.shared.examine(e.ctx, t, &found) {
 			return
 		}
 	}
-	job, _ := e.core.job(t, found.key, found.siblings)
-	e.core.storeDiscarded(job, found.view)
+	job, _ := e.shared.job(t, found.key, found.siblings)
+	e.shared.storeDiscarded(job, found.view)
 }
 
 // replacedVersions returns, in a new slice, the previous versions that do not remain.
@@ -176,9 +176,9 @@ func replacedVersions(previous, remaining []replica.Version) []replica.Version {
 }
 
 // storeDiscarded is keepOverlaps for siblings that a write has discarded.
-func (en *env) storeDiscarded(job Job, v view) {
+func (sh *sharedState) storeDiscarded(job Job, v view) {
 	head := journallog.Head{ID: job.conflict(), Table: job.t.name, Key: job.key, Epoch: job.t.epoch, Handler: discardedByWrite, Rank: journallog.Merged}
-	if known, _ := en.journal.log.Find(head.ID); known.Rank == head.Rank {
+	if known, _ := sh.journal.log.Find(head.ID); known.Rank == head.Rank {
 		return // the overlaps of some handler have already put all versions there, and the edits too
 	}
 	if v.state == Quarantined {
@@ -187,15 +187,15 @@ func (en *env) storeDiscarded(job Job, v view) {
 	if v.isPending() { // no verdict will come, because the records of the edits are gone with the siblings
 		v.reason = "the key was unresolved when the client read it"
 	}
-	entry := en.verdictEntry(job, v)
+	entry := sh.verdictEntry(job, v)
 	entry.Versions, entry.ThreeWay = publicVersions(job.versions), job.t.isThreeWay()
 	entry.Overlaps, entry.NumOverlaps, entry.Discarded = []string{""}, 1, true
-	known := en.journal.withVerdict(head.ID)
+	known := sh.journal.withVerdict(head.ID)
 	entry.Calls, entry.NumCalls = known.Calls, known.NumCalls
 	addOrigin(&entry, known.Base, known.New)
-	isNew := en.journal.beginOverlaps(&head, &entry)
-	en.storeOverlaps(head, entry)
+	isNew := sh.journal.beginOverlaps(&head, &entry)
+	sh.storeOverlaps(head, entry)
 	if isNew {
-		en.notify(overlapsFound{job.t, overlapsFrame{Verdict: job.verdictFrame(v), Handler: head.Handler, Places: entry.Overlaps, Count: entry.NumOverlaps}})
+		sh.notify(overlapsFound{job.t, overlapsFrame{Verdict: job.verdictFrame(v), Handler: head.Handler, Places: entry.Overlaps, Count: entry.NumOverlaps}})
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // Job is one run of a handler: a specific handler record on a specific set of siblings.
 type Job struct {
-	env      *env
+	shared   *sharedState
 	t        *table
 	key      string
 	versions []replica.Version // canonical order
@@ -21,7 +21,7 @@ type Job struct {
 	handler  catalogue.Handler
 	record   string
 	isShadow bool
-	// isRoutine is the result of env.isRoutineMerge. The job then has no origin.
+	// isRoutine is the result of sharedState.isRoutineMerge. The job then has no origin.
 	isRoutine bool
 	// winnerKeepsTime is read once, so that the result is cached under the rule that has produced it.
 	winnerKeepsTime bool
@@ -64,7 +64,7 @@ func (j Job) cached() (view, bool) {
 // cache makes a view available to other readers, once the journal has its overlaps.
 func (j Job) cache(v view) {
 	if v.isJournaled = v.hasOverlaps(); v.isJournaled {
-		j.env.keepOverlaps(j, v)
+		j.shared.keepOverlaps(j, v)
 	}
 	if v.fallback != nil {
 		j.settleLater(v)
@@ -95,22 +95,22 @@ func (j Job) resolveWith(ctx context.Context, loaded LoadedHandler) (view, error
 
 // job builds the run of the active handler on versions, which must be in canonical order. If the
 // table has no handler, have is false and the job has the zero record.
-func (en *env) job(t *table, key string, versions []replica.Version) (job Job, have bool) {
+func (sh *sharedState) job(t *table, key string, versions []replica.Version) (job Job, have bool) {
 	distinct, isPlanned := t.distinct(key, versions)
-	return en.jobOfDistinct(t, key, versions, distinct, isPlanned)
+	return sh.jobOfDistinct(t, key, versions, distinct, isPlanned)
 }
 
 // jobOfDistinct is job for a caller that has the results of table.distinct.
-func (en *env) jobOfDistinct(t *table, key string, versions, distinct []replica.Version, isPlanned bool) (job Job, have bool) {
-	rec, have := en.store.handler(t)
-	if have && t.hasTypedValues() && !en.needsRedisHandler(t, key, versions) {
+func (sh *sharedState) jobOfDistinct(t *table, key string, versions, distinct []replica.Version, isPlanned bool) (job Job, have bool) {
+	rec, have := sh.store.handler(t)
+	if have && t.hasTypedValues() && !sh.needsRedisHandler(t, key, versions) {
 		rec, have = catalogue.Handler{}, false
 	}
-	job = Job{env: en, t: t, key: key, siblings: siblingsHash(versions), handler: rec, record: t.views.record.of(rec, func() string { return rec.ID(en.codec.Codec) })}
-	job.winnerKeepsTime = en.winnerKeepsTime(t)
+	job = Job{shared: sh, t: t, key: key, siblings: siblingsHash(versions), handler: rec, record: t.views.record.of(rec, func() string { return rec.ID(sh.codec.Codec) })}
+	job.winnerKeepsTime = sh.winnerKeepsTime(t)
 	if job.versions = distinct; isPlanned {
 		job.planned = versions
-	} else if job.isRoutine = en.isRoutineMerge(t, versions); !job.isRoutine {
+	} else if job.isRoutine = sh.isRoutineMerge(t, versions); !job.isRoutine {
 		job.origin = originOf(t.shown(versions))
 	}
 	return job, have
@@ -118,11 +118,11 @@ func (en *env) jobOfDistinct(t *table, key string, versions, distinct []replica.
 
 // viewOfSiblings returns what a reader sees of a key's visible versions. It may run the handler, on
 // the caller's goroutine, so no lock may be held.
-func (en *env) viewOfSiblings(ctx context.Context, t *table, key string, versions []replica.Version) view {
-	return t.orMerged(en.resolve(ctx, t, key, versions), versions)
+func (sh *sharedState) viewOfSiblings(ctx context.Context, t *table, key string, versions []replica.Version) view {
+	return t.orMerged(sh.resolve(ctx, t, key, versions), versions)
 }
 
-func (en *env) resolve(ctx context.Context, t *table, key string, versions []replica.Version) view {
+func (sh *sharedState) resolve(ctx context.Context, t *table, key string, versions []replica.Version) view {
 	distinct, isPlanned := t.distinct(key, versions)
 	switch len(distinct) {
 	case 0:
@@ -130,12 +130,12 @@ func (en *env) resolve(ctx context.Context, t *table, key string, versions []rep
 	case 1:
 		return view{state: Single, value: distinct[0].Value}
 	}
-	job, have := en.jobOfDistinct(t, key, versions, distinct, isPlanned)
+	job, have := sh.jobOfDistinct(t, key, versions, distinct, isPlanned)
 	if !have {
 		return policyView(distinct, t.options.Unresolved)
 	}
-	switch v, ok := en.loader.cached(job); {
-	case ok && en.lacksOverlaps(job, v):
+	switch v, ok := sh.loader.cached(job); {
+	case ok && sh.lacksOverlaps(job, v):
 		t.views.forget(key)
 	case ok:
 		return v
@@ -143,24 +143,24 @@ func (en *env) resolve(ctx context.Context, t *table, key string, versions []rep
 	if job.handler.Disabled {
 		return latest(distinct, Disabled, job.handler.WhyDisabled())
 	}
-	if q, ok := en.store.quarantined(job); ok {
+	if q, ok := sh.store.quarantined(job); ok {
 		return latest(distinct, Quarantined, q.Reason)
 	}
 	if v, ok := job.cached(); ok && v.state == Quarantined {
 		return v
 	}
 	if job.planned != nil {
-		return en.runShared(ctx, job)
+		return sh.runShared(ctx, job)
 	}
-	return en.run(ctx, job)
+	return sh.run(ctx, job)
 }
 
 // run runs the handler for a reader. If it traps, that is only cached for this node's other
 // readers, and no quarantine is written. A quarantine would keep the merger from running the
 // handler, and thus from restarting.
-func (en *env) run(ctx context.Context, job Job) view {
-	en.store.runs.byReaders.Add(1)
-	v, err := en.runCounted(ctx, job)
+func (sh *sharedState) run(ctx context.Context, job Job) view {
+	sh.store.runs.byReaders.Add(1)
+	v, err := sh.runCounted(ctx, job)
 	if trap, ok := asTrap(err); ok {
 		v = latest(job.versions, Quarantined, trap.Reason)
 		job.cache(v)
@@ -169,42 +169,42 @@ func (en *env) run(ctx context.Context, job Job) view {
 	if err != nil {
 		return latest(job.versions, Unavailable, err.Error())
 	}
-	en.noteVerdict(job, v)
+	sh.noteVerdict(job, v)
 	return v
 }
 
 // runCounted runs a handler on the caller's goroutine, and counts the outcome.
-func (en *env) runCounted(ctx context.Context, job Job) (view, error) {
-	v, err := en.loader.run(ctx, job)
-	en.store.runs.lackedMemory.note(job, err)
+func (sh *sharedState) runCounted(ctx context.Context, job Job) (view, error) {
+	v, err := sh.loader.run(ctx, job)
+	sh.store.runs.lackedMemory.note(job, err)
 	if !errors.Is(err, errHistoryMissing) {
-		en.store.runs.add(job.handler.SHA256, runOf(v, err))
+		sh.store.runs.add(job.handler.SHA256, runOf(v, err))
 	}
 	if _, isTrap := asTrap(err); isTrap && !job.isShadow {
-		en.journal.noteCalls(job.conflict(), v.calls)
+		sh.journal.noteCalls(job.conflict(), v.calls)
 	}
 	return v, err
 }
 
 // noteVerdict records a verdict in the journal.
-func (en *env) noteVerdict(job Job, v view) {
+func (sh *sharedState) noteVerdict(job Job, v view) {
 	if job.isRoutine {
 		return
 	}
-	entry := en.verdictEntry(job, v)
+	entry := sh.verdictEntry(job, v)
 	if v.hasOverlaps() {
 		entry.Overlaps, entry.NumOverlaps = v.overlaps.places, v.overlaps.count
 	}
-	if en.journal.noteOf(job.t.epoch, job.versions, entry); v.calls != nil {
-		en.journal.noteCalls(entry.ID, v.calls)
+	if sh.journal.noteOf(job.t.epoch, job.versions, entry); v.calls != nil {
+		sh.journal.noteCalls(entry.ID, v.calls)
 	}
 }
 
 // verdictEntry returns the journal entry for a verdict, without its versions, calls and overlaps.
-func (en *env) verdictEntry(job Job, v view) Conflict {
+func (sh *sharedState) verdictEntry(job Job, v view) Conflict {
 	return withOrigin(Conflict{
 		ID: job.conflict(), Table: job.t.name, Key: job.key, Type: job.t.conflictType(job.versions),
-		State: v.state, Verdict: v.verdict, Value: v.value, Reason: v.reason, Fuel: v.fuel, Took: v.took, Time: en.cfg.Now().UTC(),
+		State: v.state, Verdict: v.verdict, Value: v.value, Reason: v.reason, Fuel: v.fuel, Took: v.took, Time: sh.cfg.Now().UTC(),
 		Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Config: job.handler.Config,
 	}, orDefault(v.origin, job.origin))
 }

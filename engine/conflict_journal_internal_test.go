@@ -82,7 +82,7 @@ func inConflict(t *testing.T, f *testCluster, keys ...string) *table {
 	for _, key := range keys {
 		for _, value := range []string{"x", "y"} {
 			f.call("a", func(ctx context.Context, e *Engine) error {
-				_, err := e.Put(ctx, "t", []KV{{Key: key, Value: []byte(value)}}, WithContext(e.core.token(on, key, clock.Context{}, nil)))
+				_, err := e.Put(ctx, "t", []KV{{Key: key, Value: []byte(value)}}, WithContext(e.shared.token(on, key, clock.Context{}, nil)))
 				return err
 			})
 		}

@@ -40,33 +40,33 @@ func (e *Engine) Conflicts(ctx context.Context, opts ...JournalOption) ([]Confli
 			return nil, err
 		}
 	}
-	return e.core.listedFor(o, caller.JournalFilterOf(ctx))
+	return e.shared.listedFor(o, caller.JournalFilterOf(ctx))
 }
 
 // listed returns the journal entries that o selects, newest first, with their current state. It ignores
 // o.Before.
-func (c *Core) listed(o JournalOptions) []Conflict {
+func (sh *sharedState) listed(o JournalOptions) []Conflict {
 	o.Before = ""
-	out, _ := c.listedFor(o, nil) // only Before can fail
+	out, _ := sh.listedFor(o, nil) // only Before can fail
 	return out
 }
 
 // listedFor is listed for the entries that a filter accepts, if there is one.
-func (c *Core) listedFor(o JournalOptions, filter caller.JournalFilter) (_ []Conflict, err error) {
+func (sh *sharedState) listedFor(o JournalOptions, filter caller.JournalFilter) (_ []Conflict, err error) {
 	start := newestHead()
-	if c.storeHeard(); o.Before != "" {
-		if start, err = c.findHead(o.Before, filter); err != nil {
+	if sh.storeHeard(); o.Before != "" {
+		if start, err = sh.findHead(o.Before, filter); err != nil {
 			return nil, err
 		}
 	}
-	out, room, limit := []Conflict{}, int(c.budget(journallog.MaxLoadedBytes, listingDivisor)), kv.MaxListedConflicts
+	out, room, limit := []Conflict{}, int(sh.budget(journallog.MaxLoadedBytes, listingDivisor)), kv.MaxListedConflicts
 	if o.Limit > 0 {
 		limit = min(limit, o.Limit)
 	}
-	for h := range c.heads(start, func(h journallog.Head) bool {
-		return c.isSelected(h, o) && (filter == nil || filter(h.Table, h.Key, h.ID))
+	for h := range sh.heads(start, func(h journallog.Head) bool {
+		return sh.isSelected(h, o) && (filter == nil || filter(h.Table, h.Key, h.ID))
 	}) {
-		entry, ok := c.entryWithin(h.ID, o.Brief, &room)
+		entry, ok := sh.entryWithin(h.ID, o.Brief, &room)
 		if ok && (entry.Open || !o.Open) {
 			out = append(out, entry)
 		}
@@ -79,8 +79,8 @@ func (c *Core) listedFor(o JournalOptions, filter caller.JournalFilter) (_ []Con
 
 // entryWithin is listedEntry, and takes what it reads from the log out of room. The first entry that does not
 // fit is brief, and so are all later ones.
-func (c *Core) entryWithin(id string, isBrief bool, room *int) (Conflict, bool) {
-	entry, isLoaded, ok := c.listedEntry(id, isBrief || *room < 0)
+func (sh *sharedState) entryWithin(id string, isBrief bool, room *int) (Conflict, bool) {
+	entry, isLoaded, ok := sh.listedEntry(id, isBrief || *room < 0)
 	if isLoaded {
 		if *room -= journallog.Size(&entry); *room < 0 {
 			entry = entry.WithoutValues()
@@ -89,14 +89,14 @@ func (c *Core) entryWithin(id string, isBrief bool, room *int) (Conflict, bool) 
 	return entry, ok
 }
 
-func (c *Core) isSelected(h journallog.Head, o JournalOptions) bool {
+func (sh *sharedState) isSelected(h journallog.Head, o JournalOptions) bool {
 	if o.Table != "" && h.Table != o.Table || o.Key != "" && h.Key != o.Key || o.Overlaps && h.Rank == journallog.Plain {
 		return false
 	}
 	if !o.Open {
 		return true
 	}
-	t, err := c.store.table(h.Table)
+	t, err := sh.store.table(h.Table)
 	if err != nil {
 		return false
 	}
@@ -113,23 +113,23 @@ func (t *table) openSiblings(key, id string) []replica.Version {
 }
 
 // listedEntry returns an entry with its current state, and whether its values were read from the log.
-func (c *Core) listedEntry(id string, isBrief bool) (entry Conflict, isLoaded, ok bool) {
+func (sh *sharedState) listedEntry(id string, isBrief bool) (entry Conflict, isLoaded, ok bool) {
 	if !isBrief {
-		entry, isLoaded, ok = c.entry(id, withValues)
-		c.refreshEntry(&entry)
+		entry, isLoaded, ok = sh.entry(id, withValues)
+		sh.refreshEntry(&entry)
 		return entry, isLoaded, ok
 	}
-	entry, _, ok = c.entry(id, brief)
-	c.refreshEntry(&entry)
+	entry, _, ok = sh.entry(id, brief)
+	sh.refreshEntry(&entry)
 	return entry.WithoutValues(), false, ok
 }
 
 func newestHead() journallog.Head { return journallog.Head{Position: math.MaxInt64} }
 
 // heads yields the wanted heads of all entries that are older than start, newest first.
-func (c *Core) heads(start journallog.Head, isWanted func(journallog.Head) bool) iter.Seq[journallog.Head] {
+func (sh *sharedState) heads(start journallog.Head, isWanted func(journallog.Head) bool) iter.Seq[journallog.Head] {
 	return func(yield func(journallog.Head) bool) {
-		epochs, seen := c.store.tableEpochs(), map[string]bool{}
+		epochs, seen := sh.store.tableEpochs(), map[string]bool{}
 		offer := func(h journallog.Head) (more bool) {
 			if isDropped := h.Rank > journallog.Plain && h.Epoch < epochs[h.Table]; isDropped || seen[h.ID] || !isWanted(h) {
 				return true
@@ -137,7 +137,7 @@ func (c *Core) heads(start journallog.Head, isWanted func(journallog.Head) bool)
 			seen[h.ID] = true // an entry may reach the log meanwhile
 			return yield(h)
 		}
-		mergeHeads(c.journal.unloggedBefore(start), c.journal.log.Before(start), offer)
+		mergeHeads(sh.journal.unloggedBefore(start), sh.journal.log.Before(start), offer)
 	}
 }
 
@@ -159,16 +159,16 @@ func mergeHeads(some []journallog.Head, others iter.Seq[journallog.Head], yield 
 }
 
 // findHead returns the head of the one entry whose ID starts with prefix. filter may be nil.
-func (c *Core) findHead(prefix string, filter caller.JournalFilter) (journallog.Head, error) {
+func (sh *sharedState) findHead(prefix string, filter caller.JournalFilter) (journallog.Head, error) {
 	var found []journallog.Head
 	isWanted := func(h journallog.Head) bool {
 		return strings.HasPrefix(h.ID, prefix) && (filter == nil || filter(h.Table, h.Key, h.ID))
 	}
-	switch h, ok := c.journal.head(prefix); {
+	switch h, ok := sh.journal.head(prefix); {
 	case ok && isWanted(h):
 		return h, nil
 	case prefix != "":
-		found = slices.Collect(c.heads(newestHead(), isWanted))
+		found = slices.Collect(sh.heads(newestHead(), isWanted))
 	}
 	switch len(found) {
 	case 0:
@@ -182,15 +182,15 @@ func (c *Core) findHead(prefix string, filter caller.JournalFilter) (journallog.
 func errNoConflict(id string) error { return fmt.Errorf("%w (asked for %.40q)", ErrNoConflict, id) }
 
 // findConflict returns the one journal entry whose ID starts with id.
-func (c *Core) findConflict(id string) (Conflict, error) { return c.findEntry(id, withValues) }
+func (sh *sharedState) findConflict(id string) (Conflict, error) { return sh.findEntry(id, withValues) }
 
-func (c *Core) findEntry(id string, x extent) (Conflict, error) {
-	c.storeHeard()
-	h, err := c.findHead(id, nil)
+func (sh *sharedState) findEntry(id string, x extent) (Conflict, error) {
+	sh.storeHeard()
+	h, err := sh.findHead(id, nil)
 	if err != nil {
 		return Conflict{}, err
 	}
-	entry, _, ok := c.entry(h.ID, x)
+	entry, _, ok := sh.entry(h.ID, x)
 	if !ok {
 		return entry, errNoConflict(id)
 	}
@@ -198,20 +198,20 @@ func (c *Core) findEntry(id string, x extent) (Conflict, error) {
 }
 
 // entry combines what the memory and the log have of a conflict.
-func (c *Core) entry(id string, x extent) (_ Conflict, isLoaded, ok bool) {
-	if c.isErased(id) {
+func (sh *sharedState) entry(id string, x extent) (_ Conflict, isLoaded, ok bool) {
+	if sh.isErased(id) {
 		return Conflict{}, false, false
 	}
-	recent, isRecent := c.journal.get(id)
-	if h, isLogged := c.journal.log.Find(id); !isLogged || h.Rank == journallog.Plain && len(recent.Versions) > 0 && recent.Verdict != "" {
+	recent, isRecent := sh.journal.get(id)
+	if h, isLogged := sh.journal.log.Find(id); !isLogged || h.Rank == journallog.Plain && len(recent.Versions) > 0 && recent.Verdict != "" {
 		return recent, false, isRecent
 	}
-	entry, ok := c.journal.log.Load(id, x != brief)
+	entry, ok := sh.journal.log.Load(id, x != brief)
 	if !ok {
 		return recent, false, isRecent
 	}
 	if x == withDetails && !hasReference(entry) && !hasReference(Conflict{Versions: entry.Edits}) {
-		c.nameAuthors(&entry)
+		sh.nameAuthors(&entry)
 		describeOverlaps(&entry)
 	} else {
 		entry.Details, entry.Edits = nil, nil
@@ -244,23 +244,23 @@ func addRecent(entry *Conflict, recent Conflict) {
 
 // refreshEntry updates a copy of a journal entry: who wrote its versions, whether the conflict is still
 // open, and what readers see of it.
-func (c *Core) refreshEntry(entry *Conflict) {
-	t, versions := c.refreshOpen(entry)
-	if c.nameAuthors(entry); entry.Type != "" {
+func (sh *sharedState) refreshEntry(entry *Conflict) {
+	t, versions := sh.refreshOpen(entry)
+	if sh.nameAuthors(entry); entry.Type != "" {
 		entry.Versions, entry.Base = showRedisVersions(entry.Versions, entry.Base)
 		entry.Edits, _ = showRedisVersions(entry.Edits, nil)
 	}
 	if !entry.Open {
-		entry.State = orDefault(c.journal.ending(entry.ID), Overwritten)
+		entry.State = orDefault(sh.journal.ending(entry.ID), Overwritten)
 		return
 	}
 	entry.State = orDefault(entry.State, Pending)
-	c.refreshState(t, entry, versions)
+	sh.refreshState(t, entry, versions)
 }
 
 // refreshOpen sets entry.Open, and fills in the versions and origin of an open conflict.
-func (c *Core) refreshOpen(entry *Conflict) (*table, []replica.Version) {
-	t, err := c.store.table(entry.Table)
+func (sh *sharedState) refreshOpen(entry *Conflict) (*table, []replica.Version) {
+	t, err := sh.store.table(entry.Table)
 	if err != nil {
 		return nil, nil
 	}
@@ -278,10 +278,10 @@ func (c *Core) refreshOpen(entry *Conflict) (*table, []replica.Version) {
 }
 
 // refreshState updates an open entry for the handler that is active now, without running it.
-func (c *Core) refreshState(t *table, entry *Conflict, versions []replica.Version) {
-	job, have := c.job(t, entry.Key, versions)
-	q, quarantined := c.store.quarantined(job)
-	v, isCached := c.loader.cached(job)
+func (sh *sharedState) refreshState(t *table, entry *Conflict, versions []replica.Version) {
+	job, have := sh.job(t, entry.Key, versions)
+	q, quarantined := sh.store.quarantined(job)
+	v, isCached := sh.loader.cached(job)
 	isOfAnother := entry.State == Quarantined && !quarantined || entry.SHA256 != "" && (entry.SHA256 != job.handler.SHA256 || entry.Config != job.handler.Config)
 	switch {
 	case !have:
@@ -318,20 +318,20 @@ func keepRecordedVerdict(entry *Conflict) {
 // Conflict returns one conflict, by its ID or an unambiguous prefix. An open conflict is resolved
 // on the spot, as it would be for a reader.
 func (e *Engine) Conflict(ctx context.Context, id string) (Conflict, error) {
-	entry, err := e.core.findEntry(id, brief)
+	entry, err := e.shared.findEntry(id, brief)
 	if err != nil {
 		return Conflict{}, err
 	}
 	var before Conflict
 	var seen Entry
-	if t, _ := e.core.refreshOpen(&entry); entry.Open {
-		before, _, _ = e.core.listedEntry(entry.ID, false)
+	if t, _ := e.shared.refreshOpen(&entry); entry.Open {
+		before, _, _ = e.shared.listedEntry(entry.ID, false)
 		seen = e.read(ctx, t, entry.Key) // which adds the verdict, the calls and the overlaps to the journal
 	}
-	if entry, err = e.core.findEntry(entry.ID, withDetails); err != nil {
+	if entry, err = e.shared.findEntry(entry.ID, withDetails); err != nil {
 		return Conflict{}, err
 	}
-	if e.core.refreshEntry(&entry); entry.Open && seen.State != "" {
+	if e.shared.refreshEntry(&entry); entry.Open && seen.State != "" {
 		entry.Recorded = orDefault(before.Recorded, entry.Recorded)
 		addSeen(&entry, seen)
 	}

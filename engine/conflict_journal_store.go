@@ -89,21 +89,25 @@ func (j *journal) queueHeard(head journallog.Head, entry Conflict) {
 	}
 }
 
-// storeHeard adds the queued entries to the log.
-func (en *env) storeHeard() {
-	j := en.journal
+func (j *journal) takeHeard() []loggedEntry {
 	j.mu.Lock()
+	defer j.mu.Unlock()
 	heard := j.heard
 	j.heard, j.heardBytes = nil, 0
-	j.mu.Unlock()
-	for _, e := range heard {
+	return heard
+}
+
+// storeHeard adds the queued entries to the log.
+func (sh *sharedState) storeHeard() {
+	j := sh.journal
+	for _, e := range j.takeHeard() {
 		if len(e.entry.Versions) == 0 {
 			// A key can stay unresolved for so long that only the log has its versions. They must not be replaced
 			// by an entry without any.
 			logged, _ := j.log.Load(e.head.ID, true)
 			e.entry.Versions, e.entry.Base, e.entry.New, e.entry.Type = logged.Versions, logged.Base, logged.New, logged.Type
 		}
-		en.storeOverlaps(e.head, e.entry)
+		sh.storeOverlaps(e.head, e.entry)
 	}
 }
 
@@ -137,13 +141,13 @@ func (j *journal) takeUnsaved(maxEntries, maxBytes int) (out []loggedEntry, size
 }
 
 // saveEntries writes entries without overlaps to the log, and returns their size.
-func (en *env) saveEntries(maxEntries, maxBytes int) (size int) {
-	unsaved, size := en.journal.takeUnsaved(maxEntries, maxBytes)
+func (sh *sharedState) saveEntries(maxEntries, maxBytes int) (size int) {
+	unsaved, size := sh.journal.takeUnsaved(maxEntries, maxBytes)
 	for _, e := range unsaved {
-		if t, err := en.store.tableAt(e.head.Table, e.head.Epoch); err == nil && en.journal.log.Persists(t.isPersistent) {
+		if t, err := sh.store.tableAt(e.head.Table, e.head.Epoch); err == nil && sh.journal.log.Persists(t.isPersistent) {
 			e.entry.ThreeWay = t.isThreeWay()
-			en.nameAuthors(&e.entry)
-			en.journal.log.Add(e.head, &e.entry, t.isPersistent)
+			sh.nameAuthors(&e.entry)
+			sh.journal.log.Add(e.head, &e.entry, t.isPersistent)
 		}
 	}
 	return size
@@ -151,7 +155,7 @@ func (en *env) saveEntries(maxEntries, maxBytes int) (size int) {
 
 // keepJournal feeds and maintains the journal's log until the engine closes.
 func (e *Engine) keepJournal() {
-	j := e.core.journal
+	j := e.shared.journal
 	var ticks <-chan time.Time
 	if j.log.HasFiles() {
 		ticker := time.NewTicker(journalInterval)
@@ -161,10 +165,10 @@ func (e *Engine) keepJournal() {
 	for allowance := 0; ; {
 		select {
 		case <-j.wake:
-			e.core.storeHeard()
+			e.shared.storeHeard()
 		case <-ticks:
 			allowance = min(allowance, 0) + maxSavedBytes // a large entry is paid for by the following intervals
-			allowance -= e.core.saveEntries(maxSavedEntries, allowance)
+			allowance -= e.shared.saveEntries(maxSavedEntries, allowance)
 			j.log.Maintain()
 		case <-e.ctx.Done():
 			return
@@ -173,11 +177,11 @@ func (e *Engine) keepJournal() {
 }
 
 // flushJournal writes all that is left, when the engine has stopped.
-func (en *env) flushJournal() {
-	if en.storeHeard(); en.journal.log.HasFiles() {
-		en.saveEntries(maxJournal, maxJournalBytes)
-		en.purgeErased()
-		en.journal.log.Maintain()
+func (sh *sharedState) flushJournal() {
+	if sh.storeHeard(); sh.journal.log.HasFiles() {
+		sh.saveEntries(maxJournal, maxJournalBytes)
+		sh.purgeErased()
+		sh.journal.log.Maintain()
 	}
 }
 
@@ -246,8 +250,9 @@ type JournalStats struct {
 }
 
 // JournalStats never blocks for long, and works while the node is not ready.
-func (e *Engine) JournalStats() JournalStats {
-	j := e.core.journal
+func (e *Engine) JournalStats() JournalStats { return e.shared.journal.stats() }
+
+func (j *journal) stats() JournalStats {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return JournalStats{Overlaps: maps.Clone(j.numOverlaps), DiskBytes: j.log.FileBytes(), Evicted: j.log.NumEvicted()}

@@ -31,7 +31,7 @@ func (r *memoryRetries) note(job Job, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.keys == nil {
-		now := job.env.cfg.Now()
+		now := job.shared.cfg.Now()
 		if now.Sub(r.at) > maxMemoryRetry {
 			r.pause = 0
 		}

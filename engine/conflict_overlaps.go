@@ -69,18 +69,18 @@ func overlapsOf(v Verdict) (o overlaps) {
 func (v view) hasOverlaps() bool { return v.overlaps.count > 0 }
 
 // showOverlaps adds the overlaps of a view to its entry.
-func (en *env) showOverlaps(out *Entry, v view) {
+func (sh *sharedState) showOverlaps(out *Entry, v view) {
 	if v.hasOverlaps() {
 		out.Overlaps, out.NumOverlaps = slices.Clone(v.overlaps.places), v.overlaps.count
 	}
 }
 
 // lacksOverlaps reports whether a cached view has overlaps that the journal has evicted.
-func (en *env) lacksOverlaps(job Job, v view) bool {
+func (sh *sharedState) lacksOverlaps(job Job, v view) bool {
 	if !v.hasOverlaps() {
 		return false
 	}
-	h, _ := en.journal.log.Find(job.conflict())
+	h, _ := sh.journal.log.Find(job.conflict())
 	return h.Rank != journallog.Merged
 }
 
@@ -89,31 +89,31 @@ func handlerHash(h catalogue.Handler) uint64 { return xxh3.HashString(h.SHA256 +
 
 // keepOverlaps adds a run of the handler to the journal, and has it announced if its overlaps are new. It
 // may wait for the disk.
-func (en *env) keepOverlaps(job Job, v view) {
+func (sh *sharedState) keepOverlaps(job Job, v view) {
 	head := journallog.Head{ID: job.conflict(), Table: job.t.name, Key: job.key, Epoch: job.t.epoch, Handler: handlerHash(job.handler), Rank: journallog.Merged}
-	if known, _ := en.journal.log.Find(head.ID); known.Rank == head.Rank && known.Handler == head.Handler {
+	if known, _ := sh.journal.log.Find(head.ID); known.Rank == head.Rank && known.Handler == head.Handler {
 		return
 	}
-	entry := en.verdictEntry(job, v)
+	entry := sh.verdictEntry(job, v)
 	entry.Versions, entry.ThreeWay = publicVersions(job.versions), job.t.isThreeWay()
 	entry.Overlaps, entry.NumOverlaps = v.overlaps.places, v.overlaps.count
 	if v.calls != nil {
 		entry.Calls, entry.NumCalls, entry.Details = v.calls.public(true), v.calls.count, v.calls.unlisted.Details
 		entry.Edits = replacedEdits(v.edits, job.versions)
 	}
-	isNew := en.journal.beginOverlaps(&head, &entry)
-	en.storeOverlaps(head, entry)
+	isNew := sh.journal.beginOverlaps(&head, &entry)
+	sh.storeOverlaps(head, entry)
 	if isNew {
-		en.notify(overlapsFound{job.t, overlapsFrame{Verdict: job.verdictFrame(v), Handler: head.Handler, Places: v.overlaps.places, Count: v.overlaps.count}})
+		sh.notify(overlapsFound{job.t, overlapsFrame{Verdict: job.verdictFrame(v), Handler: head.Handler, Places: v.overlaps.places, Count: v.overlaps.count}})
 	}
 }
 
 // storeOverlaps completes what journal.beginOverlaps has begun. It may wait for the disk.
-func (en *env) storeOverlaps(head journallog.Head, entry Conflict) {
-	t, err := en.store.table(head.Table)
-	en.nameAuthors(&entry)
-	en.journal.log.Add(head, &entry, err == nil && t.isPersistent)
-	en.journal.endOverlaps(head.ID)
+func (sh *sharedState) storeOverlaps(head journallog.Head, entry Conflict) {
+	t, err := sh.store.table(head.Table)
+	sh.nameAuthors(&entry)
+	sh.journal.log.Add(head, &entry, err == nil && t.isPersistent)
+	sh.journal.endOverlaps(head.ID)
 }
 
 // replacedEdits returns the edits of a plan that are not among the siblings.

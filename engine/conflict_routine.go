@@ -12,14 +12,14 @@ import (
 // that two sites use has new siblings all the time, which would push everything else out of the journal
 // and the log. Their merge cannot fail and needs no base, so it is left to the readers. The same goes for
 // Redis values whose merge discards nothing, unless the handler gets whole values.
-func (en *env) isRoutineMerge(t *table, versions []replica.Version) bool {
+func (sh *sharedState) isRoutineMerge(t *table, versions []replica.Version) bool {
 	if !t.isPerSite() {
 		return false
 	}
 	if t.hasTypedValues() {
 		return !t.isWhole() && value.DiscardsNothing(redisValues(versions))
 	}
-	rec, hasHandler := en.store.handler(t)
+	rec, hasHandler := sh.store.handler(t)
 	return hasHandler && rec.Plugin == counterHandler && !rec.Disabled && !slices.ContainsFunc(versions, isNotCounter)
 }
 

@@ -77,18 +77,6 @@ func quarantineKey(j Job) string {
 	return catalogue.KeyQuarantine + conflictID(j.t.name, j.t.epoch, j.key, j.roots()) + "/" + j.record
 }
 
-// quarantined returns the quarantine of the job's handler record on exactly these siblings, if
-// there is one.
-func (s *store) quarantined(j Job) (catalogue.Quarantine, bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if len(s.facts.Quarantines) == 0 {
-		return catalogue.Quarantine{}, false
-	}
-	q, ok := s.facts.Quarantines[quarantineKey(j)]
-	return q, ok
-}
-
 // trapped quarantines the handler on these siblings, and restarts this node, the merger. It does
 // not restart if another member is restarting, or if the module has used up its restarts; in the
 // latter case it disables the module for the table.
@@ -220,10 +208,8 @@ func (c *conflictManager) goDown(exit bool) {
 // member sends its own quarantine before it acknowledges another's, so a node that has all acks
 // knows all rivals.
 func (c *conflictManager) rivalRestarts() bool {
-	c.store.mu.RLock()
-	defer c.store.mu.RUnlock()
-	for key, q := range c.store.facts.Quarantines {
-		if !q.Restart || q.Actor == c.cfg.Actor || c.now.Sub(c.quarantineSeen[key]) >= restartTimeout || c.cameBack(q) {
+	for key, q := range c.store.quarantinesWithRestart() {
+		if q.Actor == c.cfg.Actor || c.now.Sub(c.quarantineSeen[key]) >= restartTimeout || c.cameBack(q) {
 			continue
 		}
 		if _, up := c.members.peers[q.Actor]; !up || q.Actor.Compare(c.cfg.Actor) < 0 {
@@ -273,25 +259,24 @@ func (c *conflictManager) hasAll(member clock.Actor) bool {
 // noteQuarantines records when this node learned of each quarantine. One that it learns during
 // startup may be older; see estimateAge.
 func (c *conflictManager) noteQuarantines() {
-	c.store.mu.RLock()
-	defer c.store.mu.RUnlock()
+	quarantines := c.store.quarantines()
 	var news []string
-	for key := range c.store.facts.Quarantines {
+	for key := range quarantines {
 		if _, ok := c.quarantineSeen[key]; !ok {
 			news = append(news, key)
 		}
 	}
 	slices.Sort(news)
 	for _, key := range news {
-		q := c.store.facts.Quarantines[key]
+		q := quarantines[key]
 		c.quarantineSeen[key] = c.now
 		if !c.boot.ready {
 			c.estimateAge(key, q, c.now)
 		}
-		c.listQuarantineLocked(q)
+		c.listQuarantine(q)
 	}
 	for key := range c.quarantineSeen {
-		if _, ok := c.store.facts.Quarantines[key]; !ok {
+		if _, ok := quarantines[key]; !ok {
 			delete(c.quarantineSeen, key)
 			delete(c.undated, key)
 		}
@@ -316,19 +301,18 @@ func (c *conflictManager) estimateAge(key string, q catalogue.Quarantine, learne
 // reestimateAges dates a member's quarantines again when it is first heard from. Until then the
 // local clock was used in place of its own.
 func (c *conflictManager) reestimateAges(author string) {
-	c.store.mu.RLock()
-	defer c.store.mu.RUnlock()
+	quarantines := c.store.quarantines()
 	for key, learned := range c.undated {
-		if q := c.store.facts.Quarantines[key]; q.Who == author {
+		if q := quarantines[key]; q.Who == author {
 			c.estimateAge(key, q, learned)
 		}
 	}
 }
 
-// listQuarantineLocked adds a quarantine and its reason to the journal.
-func (c *conflictManager) listQuarantineLocked(q catalogue.Quarantine) {
-	entry := c.quarantinedConflictLocked(q)
-	if _, isResolved := c.journal.resolvedBy(entry.ID); c.isActiveLocked(q) || !isResolved {
+// listQuarantine adds a quarantine and its reason to the journal.
+func (c *conflictManager) listQuarantine(q catalogue.Quarantine) {
+	entry := c.quarantinedConflict(q)
+	if _, isResolved := c.journal.resolvedBy(entry.ID); c.isActive(q) || !isResolved {
 		c.journal.noteOf(q.Epoch, nil, entry)
 	}
 }
@@ -344,23 +328,23 @@ func (c *conflictManager) wallOf(name string) (at time.Time, isHeard bool) {
 	return now, false
 }
 
-// isActiveLocked reports whether the handler that trapped is still the table's active one.
-func (c *conflictManager) isActiveLocked(q catalogue.Quarantine) bool {
-	t, ok := c.store.tables[q.Table]
-	if !ok {
+// isActive reports whether the handler that trapped is still the table's active one.
+func (c *conflictManager) isActive(q catalogue.Quarantine) bool {
+	t, err := c.store.table(q.Table)
+	if err != nil {
 		return false
 	}
-	rec, _ := c.store.facts.Handler(t.name, t.epoch, t.options.Handler)
+	rec, _ := c.store.handler(t)
 	return rec == q.Handler
 }
 
-// quarantinedConflictLocked returns the journal entry for a quarantine record.
-func (c *conflictManager) quarantinedConflictLocked(q catalogue.Quarantine) Conflict {
+// quarantinedConflict returns the journal entry for a quarantine record.
+func (c *conflictManager) quarantinedConflict(q catalogue.Quarantine) Conflict {
 	entry := Conflict{
 		ID: conflictID(q.Table, q.Epoch, string(q.Key), q.Siblings), Table: q.Table, Key: string(q.Key), State: Quarantined, Verdict: kv.VerdictTrap,
 		Reason: q.Reason, Plugin: q.Handler.Plugin, SHA256: q.Handler.SHA256, Config: q.Handler.Config, Time: c.now.UTC(),
 	}
-	if t, ok := c.store.tables[q.Table]; ok {
+	if t, err := c.store.table(q.Table); err == nil {
 		if versions := t.siblings(string(q.Key)); siblingsHash(versions) == q.Siblings {
 			entry.Versions, entry.Type = publicVersions(t.shown(versions)), t.conflictType(versions)
 			entry = withOrigin(entry, originOf(versions))
@@ -375,12 +359,10 @@ func (c *conflictManager) quarantinedConflictLocked(q catalogue.Quarantine) Conf
 // restartsOf counts the restarts that the job's module has caused within intensityWindow, in all
 // tables and on all members. Without a module it counts those of the table's policy.
 func (c *conflictManager) restartsOf(job Job) int {
-	c.store.mu.RLock()
-	defer c.store.mu.RUnlock()
 	n := 0
-	for key, q := range c.store.facts.Quarantines {
+	for key, q := range c.store.quarantinesWithRestart() {
 		sameCause := q.Handler.SHA256 == job.handler.SHA256 && (q.Handler.SHA256 != "" || q.Table == job.t.name)
-		if q.Restart && sameCause && c.now.Sub(c.quarantineSeen[key]) < intensityWindow {
+		if sameCause && c.now.Sub(c.quarantineSeen[key]) < intensityWindow {
 			n++
 		}
 	}
@@ -389,10 +371,8 @@ func (c *conflictManager) restartsOf(job Job) int {
 
 // anyRestarting reports whether some member has gone down for a restart and is not ready again yet.
 func (c *conflictManager) anyRestarting() bool {
-	c.store.mu.RLock()
-	defer c.store.mu.RUnlock()
-	for key, q := range c.store.facts.Quarantines {
-		if q.Restart && c.now.Sub(c.quarantineSeen[key]) < restartTimeout && !c.cameBack(q) {
+	for key, q := range c.store.quarantinesWithRestart() {
+		if c.now.Sub(c.quarantineSeen[key]) < restartTimeout && !c.cameBack(q) {
 			return true
 		}
 	}
@@ -421,9 +401,7 @@ func (c *conflictManager) sweepQuarantines() {
 }
 
 func (c *conflictManager) liftedQuarantines() []string {
-	c.store.mu.RLock()
-	quarantines := maps.Clone(c.store.facts.Quarantines)
-	c.store.mu.RUnlock()
+	quarantines := c.store.quarantines()
 	var out []string
 	for _, key := range slices.Sorted(maps.Keys(quarantines)) {
 		if c.now.Sub(c.quarantineSeen[key]) > intensityWindow && c.mustLift(quarantines[key]) {

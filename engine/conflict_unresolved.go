@@ -273,8 +273,8 @@ func (c *conflictManager) reportUnresolved() {
 
 // numUnresolved returns the number of unresolved keys of each table that has any. Safe for
 // concurrent use.
-func (en *env) numUnresolved() map[string]int {
-	if counts := en.unresolvedCounts.Load(); counts != nil && len(counts.failed) > 0 {
+func (sh *sharedState) numUnresolved() map[string]int {
+	if counts := sh.unresolvedCounts.Load(); counts != nil && len(counts.failed) > 0 {
 		return maps.Clone(counts.failed)
 	}
 	return nil
@@ -282,8 +282,8 @@ func (en *env) numUnresolved() map[string]int {
 
 // numUndecided returns TableInfo.Undecided for a table whose Conflicts and Active are in info. Safe for
 // concurrent use.
-func (en *env) numUndecided(t *table, info *TableInfo) (n int) {
-	switch counts := en.unresolvedCounts.Load(); {
+func (sh *sharedState) numUndecided(t *table, info *TableInfo) (n int) {
+	switch counts := sh.unresolvedCounts.Load(); {
 	case info.Conflicts == 0:
 	case info.Active == nil && info.Options.Unresolved == Keep:
 		n = t.numDiffering()

@@ -7,14 +7,12 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/internal/receipt"
-	"github.com/kvnode/kvnode/engine/record"
 )
 
 // Core is the node's state machine: inputs go in, effects come out. It reads the wall clock only
 // for timestamps, and starts no goroutines except through env.runAll, so the same inputs on the same
-// state produce the same effects. Step must not be called concurrently. The store, which it shares
-// with readers and writers, has its own locks.
+// state produce the same effects. Step must not be called concurrently. What it shares with readers and
+// writers has its own locks.
 type Core struct {
 	env
 
@@ -46,7 +44,6 @@ type Core struct {
 	nextReceiptDrop,
 	nextDeviceForget,
 	nextRetirement time.Time
-	receipts receiptTotals
 	// unfinished is set if the last step left work to do. Another step should follow at once, even
 	// without inputs.
 	unfinished bool
@@ -54,11 +51,10 @@ type Core struct {
 	// lastLimit is the memory limit at the last tick.
 	lastLimit int64
 
-	factsVersion    uint64
-	handlersVersion uint64
-	modulesVersion  uint64
-	routes          []string
-	handlers        map[string]catalogue.Handler
+	// appliedFacts are the versions to which the step has reacted.
+	appliedFacts factVersions
+	routes       []string
+	handlers     map[string]catalogue.Handler
 	// localsToPrune lists the partitions of local tables that may have ancestries to prune.
 	localsToPrune []*partition
 	// restorersAbsentSince has the time since which each actor with a staged table is unreachable.
@@ -74,7 +70,7 @@ type Core struct {
 // NewCore builds the state machine of one incarnation. The resolver also runs handlers for readers.
 func NewCore(cfg Config, resolver Resolver) *Core {
 	c := &Core{
-		env:        env{cfg: cfg, codec: codec{record.NewCodec()}, journal: newJournal(), runAll: runInOrder, notify: func(Input) {}},
+		env:        env{sharedState: newSharedState(cfg, resolver), runAll: runInOrder},
 		members:    newMembership(),
 		outgoing:   newOutgoing(),
 		ackTracker: newAckTracker(),
@@ -86,30 +82,19 @@ func NewCore(cfg Config, resolver Resolver) *Core {
 		home:       newHome(),
 		forwarder:  newForwarder(),
 		handlers:   map[string]catalogue.Handler{},
-		receipts:   receiptTotals{totals: receipt.NewTotals()},
 	}
 	if cfg.Legacy != nil {
-		c.store, c.journal = cfg.Legacy.store, cfg.Legacy.journal
-		c.store.adopt(cfg.Actor)
+		c.process = cfg.Legacy.process
 		c.boot = cfg.Legacy.boot()
 		c.members.former = append(slices.Clone(cfg.Legacy.former), cfg.Legacy.actor)
 		c.conflicts.quarantineSeen = maps.Clone(cfg.Legacy.seen)
 		c.retirement.deadSince, c.retirement.fenced, c.retirement.retired = cfg.Legacy.deadSince, cfg.Legacy.fenced, cfg.Legacy.retired
 	} else {
-		c.store = newStore(cfg.Actor)
-	}
-	if cfg.Journal != nil && c.journal.log != cfg.Journal { // calls to an earlier incarnation may still read it
-		c.journal.log = cfg.Journal
+		c.process = newProcessState(c.store)
 	}
 	c.persister.disk = cfg.Disk
-	if works := cfg.Disk != nil && !cfg.DiskFails; !works || !c.store.hasDisk() {
-		c.store.resetDisk(works && cfg.Legacy == nil)
-	}
 	c.wire()
 	c.receivers = c.newReceivers()
-	c.loader = newLoader(c.store, resolver, cfg.Now, c.report)
-	c.loader.memory = cfg.Memory
-	c.store.clusterClock.last.CompareAndSwap(nil, &clockReading{time: cfg.Now().UnixMilli(), at: cfg.Now()})
 	c.members.publish()
 	return c
 }
@@ -195,7 +180,7 @@ func (c *Core) start() {
 	c.nextSweep, c.nextCleanup = c.now.Add(c.cfg.sweepInterval()), c.now.Add(cleanupInterval)
 	c.members.changed = c.now
 	c.boot.unreadySince, c.boot.noPeersSince = c.now, c.now
-	c.store.noteRunning(c.now, c.cfg.CloseAfter)
+	c.process.noteRunning(c.now, c.cfg.CloseAfter)
 	c.countOtherData()
 	c.boot.advance()
 }
@@ -263,7 +248,7 @@ func (c *Core) tickHomes() {
 
 // cleanUp runs the periodic garbage collection.
 func (c *Core) cleanUp() {
-	c.store.clusterClock.update(c.published.Load(), c.now, c.wall)
+	c.process.clusterClock.update(c.published.Load(), c.now, c.wall)
 	c.sweeper.sweep()
 	c.deleteStagings()
 	c.evictor.tick()
@@ -297,19 +282,17 @@ const cleanupInterval = 5 * time.Second
 // ageChangeLogs frees the change log entries that are too old for any watcher to resume from.
 func (c *Core) ageChangeLogs() {
 	for _, t := range c.store.allTables() {
-		t.log.Age(c.store.runTime)
+		t.log.Age(c.process.runTime)
 	}
 }
 
 // applyCatalogueChanges reacts to changes of the catalogue's facts since the last step.
 func (c *Core) applyCatalogueChanges() {
-	c.store.mu.RLock()
-	version, handlers, modules := c.store.facts.Version, c.store.facts.Judging, c.store.facts.Modules
-	c.store.mu.RUnlock()
-	if version == c.factsVersion {
+	before, now := c.appliedFacts, c.store.versions()
+	if now.all == before.all {
 		return
 	}
-	c.factsVersion = version
+	c.appliedFacts = now
 	c.noteMoved()
 	c.notePromoted()
 	c.setAsideDroppedWrites()
@@ -321,11 +304,10 @@ func (c *Core) applyCatalogueChanges() {
 	c.retirement.startLogEra()
 	c.updateRoutes()
 	c.announceHandlers()
-	if handlers != c.handlersVersion {
+	if now.handlers != before.handlers {
 		c.conflicts.rescan = true
 	}
-	if handlers != c.handlersVersion || modules != c.modulesVersion {
-		c.handlersVersion, c.modulesVersion = handlers, modules
+	if now.handlers != before.handlers || now.modules != before.modules {
 		c.do(PrepareHandlers{})
 	}
 	c.members.publish()
@@ -334,14 +316,12 @@ func (c *Core) applyCatalogueChanges() {
 // updateRoutes gives the network the addresses of all known members, so that the sides of a long
 // network split can reconnect.
 func (c *Core) updateRoutes() {
-	c.store.mu.RLock()
 	var routes []string
-	for name, m := range c.store.facts.Members {
-		if name != c.cfg.Name && m.Route != "" {
+	for _, m := range c.store.members() {
+		if m.Name != c.cfg.Name && m.Route != "" {
 			routes = append(routes, m.Route)
 		}
 	}
-	c.store.mu.RUnlock()
 	slices.Sort(routes)
 	if !slices.Equal(routes, c.routes) {
 		c.routes = routes

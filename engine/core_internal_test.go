@@ -112,7 +112,7 @@ func TestWriteOfAnEarlierIncarnationThatIsUnderWayWritesNothing(t *testing.T) {
 		return err
 	}, func(int, error) {})
 	require.NoError(t, err)
-	carts, err := earlier.engine.core.store.table("carts")
+	carts, err := earlier.core.store.table("carts")
 	require.NoError(t, err)
 	_, carried, err := earlier.Close(time.Now())
 	require.NoError(t, err)
@@ -128,7 +128,7 @@ func TestWriteOfAnEarlierIncarnationThatIsUnderWayWritesNothing(t *testing.T) {
 // An incarnation that pointed to its predecessor would keep all earlier ones in memory.
 func TestIncarnationThatIsOverIsNotKeptInMemory(t *testing.T) {
 	earlier := bootAlone(t, 1, nil)
-	over := weak.Make(earlier.engine.core)
+	over := weak.Make(earlier.core)
 	_, carried, err := earlier.Close(time.Now())
 	require.NoError(t, err)
 	later := bootAlone(t, 2, carried)

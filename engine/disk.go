@@ -155,7 +155,7 @@ func (ps *persister) gate() (out []Effect) {
 		if ps.saving || ps.isClosing || !ps.isDue() {
 			return out
 		}
-		if changes := append(ps.nextBackfillChunk(), ps.collectChanges()...); len(changes) > 0 {
+		if changes := append(ps.store.nextBackfillChunk(volume{number: ps.boot.volumes.Current}), ps.collectChanges()...); len(changes) > 0 {
 			ps.since = time.Time{}
 			ps.number++
 			ps.saving, ps.current, ps.next = true, ps.next, heldOutput{}
@@ -278,24 +278,8 @@ func (ps *persister) flushOnClose(failed uint64) error {
 }
 
 // collectChanges takes a consistent snapshot of everything that has changed.
-func (ps *persister) collectChanges() (out []DiskChange) {
-	ps.store.mu.RLock() // a table's storage changes in the same batch as its record
-	parts := ps.store.dirtySet.Load().take()
-	updateAll(parts, func() {
-		for _, p := range parts {
-			if p != ps.store.catalogue && ps.store.understands(releaseFourteen) { // until then, a node can be downgraded
-				p.rep.StorePatches()
-			}
-			changes := p.takeChangesLocked()
-			ps.store.noteFormatLocked(p, changes)
-			out = append(out, changes...)
-		}
-	})
-	for _, id := range ps.store.dirtySet.Load().takeRemovable(ps.isObsoleteLocked) {
-		prefix := partitionKey(id)
-		out = append(out, DiskChange{Key: prefix, Until: prefixEnd(prefix)})
-	}
-	ps.store.mu.RUnlock()
+func (ps *persister) collectChanges() []DiskChange {
+	out := ps.store.takeDiskChanges(ps.boot.ready)
 	if node := ps.codec.Encode(ps.nodeRecord()); !bytes.Equal(node, ps.node) {
 		ps.node = node
 		out = append(out, DiskChange{Key: nodeKey(), Value: node})
@@ -303,14 +287,37 @@ func (ps *persister) collectChanges() (out []DiskChange) {
 	return ps.inVolume(out)
 }
 
+// takeDiskChanges returns the changes of the partitions, and the removal of the obsolete ones.
+func (s *store) takeDiskChanges(isReady bool) (out []DiskChange) {
+	s.mu.RLock() // a table's storage changes in the same batch as its record
+	defer s.mu.RUnlock()
+	parts := s.dirtySet.Load().take()
+	updateAll(parts, func() {
+		for _, p := range parts {
+			if p != s.catalogue && s.understands(releaseFourteen) { // until then, a node can be downgraded
+				p.rep.StorePatches()
+			}
+			changes := p.takeChangesLocked()
+			s.noteFormatLocked(p, changes)
+			out = append(out, changes...)
+		}
+	})
+	isObsolete := func(id catalogue.PartitionID) bool { return s.isObsoleteLocked(id, isReady) }
+	for _, id := range s.dirtySet.Load().takeRemovable(isObsolete) {
+		prefix := partitionKey(id)
+		out = append(out, DiskChange{Key: prefix, Until: prefixEnd(prefix)})
+	}
+	return out
+}
+
 // isObsoleteLocked reports whether a partition can be removed from disk, because its table was
 // dropped, discarded or is now in memory. A node that is not ready may not know its table yet.
-func (ps *persister) isObsoleteLocked(id catalogue.PartitionID) bool {
-	if ps.store.isDiscardedLocked(id) {
+func (s *store) isObsoleteLocked(id catalogue.PartitionID, isReady bool) bool {
+	if s.isDiscardedLocked(id) {
 		return true
 	}
-	fact, known := ps.store.facts.Tables[id.Table]
-	return ps.boot.ready && known && (fact.Epoch > id.Epoch || fact.Epoch == id.Epoch && fact.Live && !fact.IsKept())
+	fact, known := s.facts.Tables[id.Table]
+	return isReady && known && (fact.Epoch > id.Epoch || fact.Epoch == id.Epoch && fact.Live && !fact.IsKept())
 }
 
 // nodeRecord returns the node's persistent state other than its partitions.
@@ -322,11 +329,7 @@ func (ps *persister) nodeRecord() nodeRecord {
 	for _, key := range slices.Sorted(maps.Keys(ps.conflicts.quarantineSeen)) {
 		r.Seen = append(r.Seen, seenQuarantine{Key: []byte(key), At: ps.conflicts.quarantineSeen[key].UnixMilli()})
 	}
-	ps.store.mu.RLock()
-	defer ps.store.mu.RUnlock()
-	for _, a := range clock.SortedActors(ps.store.facts.Told) {
-		r.Reported = append(r.Reported, ps.store.facts.Told[a])
-	}
+	r.Reported = ps.store.pendingReports()
 	return r
 }
 

@@ -202,10 +202,10 @@ type backfill struct {
 
 // nextBackfillChunk returns the next keys that the disk lacks. The result of collectChanges must
 // follow in the same batch, since it has later writes and the clocks.
-func (ps *persister) nextBackfillChunk() (out []DiskChange) {
-	ps.store.mu.RLock() // no table changes its storage meanwhile
-	defer ps.store.mu.RUnlock()
-	set, here := ps.store.dirtySet.Load(), volume{number: ps.boot.volumes.Current}
+func (s *store) nextBackfillChunk(here volume) (out []DiskChange) {
+	s.mu.RLock() // no table changes its storage meanwhile
+	defer s.mu.RUnlock()
+	set := s.dirtySet.Load()
 	for size := 0; size < backfillBytes; {
 		next := set.nextBackfill()
 		if next == nil || !next.begin() {
@@ -216,7 +216,7 @@ func (ps *persister) nextBackfillChunk() (out []DiskChange) {
 			out = append(out, DiskChange{Key: here.key(objectKey(prefix, o.Key)), Value: o.Object})
 			size += len(o.Key) + len(o.Object)
 		}
-		next.p.view(ps.store.noteStoredAdditions)
+		next.p.view(s.noteStoredAdditions)
 		if len(next.keys) == 0 {
 			set.removeBackfill(next.p)
 			next.p.isPartial.Store(false)

@@ -180,14 +180,12 @@ func reopen(d volume) (l *CarriedState, damage, err error) {
 	l = &CarriedState{
 		cluster: node.Cluster, store: s, journal: newJournal(), actor: node.Actor, former: node.Former, seen: map[string]time.Time{},
 		deadSince: map[clock.Actor]time.Time{}, fenced: setOf(node.Fenced), retired: s.withoutNamed(setOf(node.Retired)),
-		before: boot{standalone: node.Standalone, journalIncomplete: true},
+		before: boot{standalone: node.Standalone, journalIncomplete: true}, process: newProcessState(s),
 	}
 	for _, q := range node.Seen {
 		l.seen[string(q.Key)] = time.UnixMilli(q.At)
 	}
-	for _, reported := range node.Reported {
-		s.facts.Told[reported.Seal.Actor] = reported
-	}
+	s.restoreReports(node.Reported)
 	s.setRetired(l.retired)
 	return l, damage, nil
 }

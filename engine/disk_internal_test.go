@@ -154,9 +154,9 @@ func TestOneBatchHasAllPartitionsThatHaveChanged(t *testing.T) {
 func TestDataStayOnDiskUntilAReadyNodeKnowsOfALaterEpoch(t *testing.T) {
 	f := alone(t)
 	earlier := catalogue.PartitionID{Table: "t"}
-	require.True(t, f.core("a").persister.isObsoleteLocked(earlier))
-	require.False(t, f.core("a").persister.isObsoleteLocked(catalogue.PartitionID{Table: "t", Epoch: 2}))
-	require.False(t, f.core("a").persister.isObsoleteLocked(catalogue.PartitionID{Table: "unknown", Epoch: 1}))
+	require.True(t, f.core("a").store.isObsoleteLocked(earlier, f.core("a").boot.ready))
+	require.False(t, f.core("a").store.isObsoleteLocked(catalogue.PartitionID{Table: "t", Epoch: 2}, f.core("a").boot.ready))
+	require.False(t, f.core("a").store.isObsoleteLocked(catalogue.PartitionID{Table: "unknown", Epoch: 1}, f.core("a").boot.ready))
 	f.start("a")
-	require.False(t, f.core("a").persister.isObsoleteLocked(earlier), "it is not ready")
+	require.False(t, f.core("a").store.isObsoleteLocked(earlier, f.core("a").boot.ready), "it is not ready")
 }

@@ -51,24 +51,22 @@ func (m *membership) reregisterDisk() {
 }
 
 func (m *membership) hasUnregisteredDisk() bool {
-	m.store.mu.RLock()
-	defer m.store.mu.RUnlock()
-	return m.store.hasDisk() && !m.store.facts.HasDisc(catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor})
+	return m.store.hasDisk() && !m.ownRecords().hasDisk
 }
 
 // resolveStorage determines the storage of a new table. It refuses OnDisk if no member could
 // persist the table. instead is the alternative that the error suggests.
-func (en *env) resolveStorage(o TableOptions, instead string) (TableOptions, error) {
-	if o.Storage = cmp.Or(o.Storage, en.cfg.Storage); o.Storage != OnDisk {
+func (sh *sharedState) resolveStorage(o TableOptions, instead string) (TableOptions, error) {
+	if o.Storage = cmp.Or(o.Storage, sh.cfg.Storage); o.Storage != OnDisk {
 		if o.Storage = ""; o.Sync != "" {
 			return o, fmt.Errorf("%w: sync %q: give the table storage disk too", ErrBadOption, o.Sync)
 		}
 		return o, nil
 	}
-	v := en.published.Load()
+	v := sh.published.Load()
 	isLocal := kinds.Has(o, kinds.Unreplicated)
 	if !v.hasDisk && (isLocal || !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.disk })) {
-		if en.cfg.Disk != nil || !isLocal && en.store.knowsOfDisk() {
+		if sh.cfg.Disk != nil || !isLocal && sh.store.knowsOfDisk() {
 			return o, fmt.Errorf("%w (storage disk: no connected member has a working disk; try again when one is back and has room, or %s)", ErrNoQuorum, instead)
 		}
 		return o, fmt.Errorf("%w: storage disk: no connected member has a working disk: start members with a data directory (--data), or %s", ErrBadOption, instead)

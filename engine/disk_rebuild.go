@@ -62,7 +62,7 @@ func (ps *persister) nextRebuildBatch() []Effect {
 	if f == nil || ps.saving || ps.isClosing {
 		return nil
 	}
-	changes := ps.nextBackfillChunk()
+	changes := ps.store.nextBackfillChunk(volume{number: ps.boot.volumes.Current})
 	changes = append(changes, ps.collectChanges()...)
 	// A replay set may exist only on the old disk, so the rebuild cannot finish before the replay.
 	f.isLast = ps.store.dirtySet.Load().nextBackfill() == nil && len(ps.boot.toReplay) == 0

@@ -87,11 +87,11 @@ func (e *Engine) leastDiskRoom(ctx context.Context, includesPeers bool) (diskRoo
 // It is for package kvnode.
 func (e *Engine) PeerRooms(ctx context.Context) (rooms []restoring.Room, _ error) {
 	least, err := e.leastDiskRoom(ctx, true)
-	if least.member != "" && least.member != e.core.cfg.Name {
+	if least.member != "" && least.member != e.shared.cfg.Name {
 		rooms = append(rooms, restoring.Room{Member: least.member, Bytes: least.bytes})
 	}
-	kept := e.core.replicatedBytes(func(*table) bool { return true })
-	for _, p := range e.core.published.Load().peers {
+	kept := e.shared.replicatedBytes(func(*table) bool { return true })
+	for _, p := range e.shared.published.Load().peers {
 		if !p.disk && p.writeCeiling > 0 {
 			share := p.writeCeiling - p.writeCeiling/9 // strong tables get no part of the reserve
 			rooms = append(rooms, restoring.Room{Member: p.name, Bytes: share - kept, MemoryLimit: 2 * share})

@@ -71,11 +71,11 @@ func withDiskState(digests []tableDigest, s diskState) []tableDigest {
 }
 
 // checkSpace refuses writes for which fewer disks have room than their level needs.
-func (en *env) checkSpace(t *table, ws []replica.Write, level AckLevel) error {
+func (sh *sharedState) checkSpace(t *table, ws []replica.Write, level AckLevel) error {
 	if !t.isPersistent {
 		return nil
 	}
-	v, bad := en.published.Load().within(t.isPerSite()), diskExhausted
+	v, bad := sh.published.Load().within(t.isPerSite()), diskExhausted
 	if slices.ContainsFunc(ws, func(w replica.Write) bool { return !w.Delete }) {
 		bad = diskLow
 	}
@@ -91,18 +91,18 @@ func (en *env) checkSpace(t *table, ws []replica.Write, level AckLevel) error {
 
 // checkDisksForAlter is checkCatalogueDisks, and also refuses to move a table to disk while no disk
 // has room for new values.
-func (en *env) checkDisksForAlter(t *table, to Storage) error {
-	usable, full := en.published.Load().countDisks(diskLow, !t.isReplicated())
+func (sh *sharedState) checkDisksForAlter(t *table, to Storage) error {
+	usable, full := sh.published.Load().countDisks(diskLow, !t.isReplicated())
 	if to == OnDisk && !t.isPersistent && usable == 0 && len(full) > 0 {
 		return errNoRoom(full)
 	}
-	return en.checkCatalogueDisks()
+	return sh.checkCatalogueDisks()
 }
 
 // checkCatalogueDisks refuses a change of the catalogue that a restart would undo, because there
 // are members with disks but none of them can write.
-func (en *env) checkCatalogueDisks() error {
-	v := en.published.Load()
+func (sh *sharedState) checkCatalogueDisks() error {
+	v := sh.published.Load()
 	usable, failed := v.countDisks(diskExhausted|diskFailed, false)
 	if usable > 0 || len(failed) == 0 {
 		return nil

@@ -36,8 +36,8 @@ func digestOfStorageChange(id catalogue.PartitionID, stamp uint64) tableDigest {
 }
 
 // withStorageChanges adds those tables to the digests of a hello.
-func (en *env) withStorageChanges(digests []tableDigest) []tableDigest {
-	for _, t := range en.store.tablesWhere(func(t *table) bool { return t.storageChange.Stamp != 0 && en.hasWholeOnDisk(t) }) {
+func (sh *sharedState) withStorageChanges(digests []tableDigest) []tableDigest {
+	for _, t := range sh.store.tablesWhere(func(t *table) bool { return t.storageChange.Stamp != 0 && sh.hasWholeOnDisk(t) }) {
 		digests = append(digests, digestOfStorageChange(t.parts[0].id, t.storageChange.Stamp))
 	}
 	return digests
@@ -45,8 +45,8 @@ func (en *env) withStorageChanges(digests []tableDigest) []tableDigest {
 
 // hasWholeOnDisk reports whether all of a table is on this node's disk, or will be with the next
 // batch.
-func (en *env) hasWholeOnDisk(t *table) bool {
-	return t.isPersistent && en.store.hasDisk() && !slices.ContainsFunc(t.parts[:], func(p *partition) bool { return p.isPartial.Load() })
+func (sh *sharedState) hasWholeOnDisk(t *table) bool {
+	return t.isPersistent && sh.store.hasDisk() && !slices.ContainsFunc(t.parts[:], func(p *partition) bool { return p.isPartial.Load() })
 }
 
 // hasCompletedStorageChange reports whether a member has finished moving a partition's table to
@@ -125,21 +125,21 @@ var (
 )
 
 // beginStorageChange writes the record that starts to move a table.
-func (en *env) beginStorageChange(t *table, to Storage) (clock.Dot, []Event, error) {
-	now, next := en.stamp(), catalogue.StorageChange{Epoch: t.epoch, Stage: catalogue.InMemory}
+func (sh *sharedState) beginStorageChange(t *table, to Storage) (clock.Dot, []Event, error) {
+	now, next := sh.stamp(), catalogue.StorageChange{Epoch: t.epoch, Stage: catalogue.InMemory}
 	if to == OnDisk {
 		next.Stage = catalogue.ToDisk
 	}
-	return en.decideCatalogue(catalogue.KeyOfStorageChange(t.name), now, func(held []replica.Version) ([]byte, error) {
-		before := catalogue.StorageChangeOf(en.codec.Codec, held)
+	return sh.decideCatalogue(catalogue.KeyOfStorageChange(t.name), now, func(held []replica.Version) ([]byte, error) {
+		before := catalogue.StorageChangeOf(sh.codec.Codec, held)
 		if before.Epoch > t.epoch {
 			return nil, ErrNoTable
 		}
 		if to == OnDisk && before.Epoch == t.epoch && before.Stage != catalogue.InMemory {
-			return en.codec.Encode(before), nil // another member has started it already
+			return sh.codec.Encode(before), nil // another member has started it already
 		}
 		next.Stamp = max(uint64(now), before.Stamp+1)
-		return en.codec.Encode(next), nil
+		return sh.codec.Encode(next), nil
 	})
 }
 
@@ -150,7 +150,7 @@ func (e *Engine) awaitOnDisk(ctx context.Context, t *table) error {
 	if err != nil {
 		return err
 	}
-	if err := e.awaitRecord(ctx, e.core.store.storageChangeDots(t)...); err != nil {
+	if err := e.awaitRecord(ctx, e.shared.store.storageChangeDots(t)...); err != nil {
 		return err
 	}
 	if t.isReplicated() {
@@ -158,7 +158,7 @@ func (e *Engine) awaitOnDisk(ctx context.Context, t *table) error {
 			return err
 		}
 	}
-	return e.awaitRecord(ctx, e.core.store.storageChangeDots(t)...) // returns after this node's next batch
+	return e.awaitRecord(ctx, e.shared.store.storageChangeDots(t)...) // returns after this node's next batch
 }
 
 // storageChangeDots returns the mutations of a table's storage record.

@@ -12,6 +12,10 @@
 // offers the API; [Driver] runs it under a simulator. Reads and ordinary writes bypass the step:
 // they lock one of the table's 16 partitions and call its replica (package replica) directly.
 //
+// A receiver says which goroutine runs a method. Core and the components that embed env belong to the
+// step. Engine, sharedState and store may be used from any goroutine, and cannot reach the step's state.
+// The test in internal/test/enginerules enforces this.
+//
 // The network, the handler runtime and the disk are behind [Peers], [Resolver] and [Disk].
 //
 // # Terms
@@ -31,7 +35,8 @@
 //
 // Files are grouped by prefix. The first file named for each protocol begins with its overview.
 //
-//   - core*.go, env.go, engine.go, driver*.go: the state machine, and the two ways to run it.
+//   - core*.go, env.go, engine*.go, driver*.go: the state machine, and the two ways to run it.
+//   - shared_state.go: what the step shares with the other goroutines.
 //   - store*.go: tables and partitions in memory. wire*.go: the frames.
 //   - api_*.go: the public verbs.
 //   - write_request.go, write_*.go: the write path and acknowledgements.

@@ -18,6 +18,7 @@ import (
 // the production code. Not safe for concurrent use.
 type Driver struct {
 	engine      *Engine
+	core        *Core
 	pending     []Input
 	reissued    []Reissued // this and the next three fields describe the last Step
 	reaped      []Reaped
@@ -37,7 +38,8 @@ func NewDriver(cfg Config, resolver Resolver) (*Driver, error) {
 		return nil, err
 	}
 	e.isDriven = true
-	return &Driver{engine: e}, nil
+	e.loop.core.runAll = runInOrder
+	return &Driver{engine: e, core: e.loop.core}, nil
 }
 
 // Step processes the inputs that calls have queued and then events, all at the time now, and
@@ -48,7 +50,7 @@ func (d *Driver) Step(now time.Time, events ...Input) []Effect {
 	d.reissued, d.reaped, d.didSetAside, d.moved, d.numMovesSeen = nil, nil, false, nil, 0
 	events, d.pending = append(d.pending, events...), nil
 	effects := d.step(now, events...)
-	for d.engine.core.unfinished {
+	for d.core.unfinished {
 		effects = append(effects, d.step(now)...)
 	}
 	if d.engine.Ready() {
@@ -58,8 +60,8 @@ func (d *Driver) Step(now time.Time, events ...Input) []Effect {
 }
 
 func (d *Driver) step(now time.Time, events ...Input) []Effect {
-	effects := d.engine.core.Step(now, events...)
-	c := d.engine.core
+	effects := d.core.Step(now, events...)
+	c := d.core
 	d.reissued, d.reaped, d.didSetAside = append(d.reissued, c.reissued...), append(d.reaped, c.reaped...), d.didSetAside || c.didSetAside
 	d.moved = append(d.moved, c.moved...)
 	return effects
@@ -156,7 +158,7 @@ func (d *Driver) Ready() bool { return d.engine.Ready() }
 // Release returns the release that the node believes all members support, or 0 while it is not
 // ready.
 func (d *Driver) Release() Release {
-	return Release(d.engine.core.store.release.Load())
+	return Release(d.core.store.release.Load())
 }
 
 // MadeAgain returns the mutations that the last Step reissued.
@@ -170,19 +172,19 @@ func (d *Driver) Moved() []Moved { return d.moved[min(d.numMovesSeen, len(d.move
 
 // Lags reports whether the node has retirements that it missed while it was down, and cannot apply
 // until it has synced from a ready member.
-func (d *Driver) Lags() bool { return len(d.engine.core.retirement.deferred) > 0 }
+func (d *Driver) Lags() bool { return len(d.core.retirement.deferred) > 0 }
 
 // HasOutlasted reports whether the node's data is older than the retirement horizon but is kept
 // anyway, because the node has been up so long that it is a cluster of its own.
 func (d *Driver) HasOutlasted() bool {
-	c := d.engine.core
-	return c.boot.retirementsKnownUntil < c.store.facts.Dropped && c.store.runTime-c.store.runTimeAtResume >= c.cfg.forgetDelay()
+	c := d.core
+	return c.boot.retirementsKnownUntil < c.store.retirementHorizon() && c.process.runTime-c.process.runTimeAtResume >= c.cfg.forgetDelay()
 }
 
 // Awaited returns the members for which a write at level AckAll waits.
 func (d *Driver) Awaited() (out []clock.Actor) {
-	for _, p := range d.engine.core.members.sorted {
-		if d.engine.core.boot.awaits(p) {
+	for _, p := range d.core.members.sorted {
+		if d.core.boot.awaits(p) {
 			out = append(out, p.actor)
 		}
 	}
@@ -191,7 +193,7 @@ func (d *Driver) Awaited() (out []clock.Actor) {
 
 // Copying returns the members among those of Awaited that are exempt for now, because they are starting.
 func (d *Driver) Copying() (out []clock.Actor) {
-	for _, p := range d.engine.core.members.sorted {
+	for _, p := range d.core.members.sorted {
 		if p.isCopying {
 			out = append(out, p.actor)
 		}
@@ -203,7 +205,7 @@ func (d *Driver) Copying() (out []clock.Actor) {
 func (d *Driver) Packed() bool { return d.didSetAside }
 
 // HasLuggage reports whether the node has standalone writes left to replay.
-func (d *Driver) HasLuggage() bool { return len(d.engine.core.boot.toReplay) > 0 }
+func (d *Driver) HasLuggage() bool { return len(d.core.boot.toReplay) > 0 }
 
 // Judge runs a handler and returns its outcome, which the caller passes to Step at the time when
 // the run would have ended.
@@ -230,7 +232,7 @@ func (d *Driver) MoveTo(disk Spare) { d.pending = append(d.pending, moveTo{disk}
 // The driver must not be used afterwards.
 func (d *Driver) Close(now time.Time) ([]Effect, *CarriedState, error) {
 	effects := d.Step(now, Leave{})
-	d.engine.abandon()
+	d.core.ackTracker.abandon()
 	carried, err := d.engine.Close()
 	return effects, carried, err
 }
@@ -238,7 +240,7 @@ func (d *Driver) Close(now time.Time) ([]Effect, *CarriedState, error) {
 // Transfers returns the IDs of the node's incoming transfers, in the order in which they began.
 func (d *Driver) Transfers() []uint64 {
 	var out []uint64
-	for _, t := range d.engine.core.repair.incoming {
+	for _, t := range d.core.repair.incoming {
 		out = append(out, t.id)
 	}
 	slices.Sort(out)
@@ -248,7 +250,7 @@ func (d *Driver) Transfers() []uint64 {
 // TableEpoch returns a table's epoch in the node's catalogue, or 0 if it has none, and whether the
 // table exists.
 func (d *Driver) TableEpoch(name string) (epoch uint64, live bool) {
-	f, _ := d.engine.core.store.tableFact(name)
+	f, _ := d.core.store.tableFact(name)
 	return f.Epoch, f.Live
 }
 
@@ -259,9 +261,9 @@ type Mark struct{ Epoch, Clock, Sum uint64 }
 // table name means the catalogue.
 func (d *Driver) Mark(table, key string) Mark {
 	if table == "" {
-		return markOf(d.engine.core.store.catalogue)
+		return markOf(d.core.store.catalogue)
 	}
-	t, ok := d.engine.core.store.tables[table]
+	t, ok := d.core.store.tables[table]
 	if !ok {
 		return Mark{}
 	}
@@ -297,25 +299,25 @@ type Held struct {
 // Held reads one key, even if the node is not ready. It returns ErrNoTable if there is no such
 // table.
 func (d *Driver) Held(table, key string) (Held, error) {
-	t, err := d.engine.core.store.table(table)
+	t, err := d.core.store.table(table)
 	if err != nil {
 		return Held{}, err
 	}
 	p := t.partition(key)
 	lost := func(dot clock.Dot) bool {
-		rt := &d.engine.core.retirement
-		rec, isRecorded := d.engine.core.store.retirement(dot.Actor)
+		rt := &d.core.retirement
+		rec, isRecorded := d.core.store.retirement(dot.Actor)
 		return isRecorded && t.isReplicated() && !rec.Of(p.id).Has(dot.Counter) &&
 			!rt.tablesNotCoveredBy(rec, rt.epochsOfPeers())[table]
 	}
 	renamed := func(dot clock.Dot) clock.Dot {
 		for lost(dot) {
-			rec, _ := d.engine.core.store.retirement(dot.Actor)
-			dot.Actor = d.engine.core.successorActor(rec)
+			rec, _ := d.core.store.retirement(dot.Actor)
+			dot.Actor = d.core.successorActor(rec)
 		}
 		return dot
 	}
-	held := Held{Epoch: t.epoch, retired: d.engine.core.store.isRetired, lost: lost, renamed: renamed}
+	held := Held{Epoch: t.epoch, retired: d.core.store.isRetired, lost: lost, renamed: renamed}
 	p.view(func(r *replica.Replica) {
 		held.Versions, held.Known, held.Newest, held.clock = r.Get(key), r.Context(key), r.Newest(key), r.Clock()
 		held.Vague = r.IsVague()
@@ -349,7 +351,7 @@ func (h Held) Made(by clock.Actor) uint64 { return h.clock.Base(by) }
 
 // Logs reports whether the node's dot log still maps the mutation to this key.
 func (d *Driver) Logs(table, key string, dot clock.Dot) (is bool) {
-	if t, err := d.engine.core.store.table(table); err == nil {
+	if t, err := d.core.store.table(table); err == nil {
 		t.partition(key).view(func(r *replica.Replica) { is = r.Logs(dot) })
 	}
 	return is
@@ -359,7 +361,7 @@ func (d *Driver) Logs(table, key string, dot clock.Dot) (is bool) {
 // clocks and data. Nodes with equal lines have the same state.
 func (d *Driver) Digests() []string {
 	var out []string
-	for _, t := range d.engine.core.digests() {
+	for _, t := range d.core.digests() {
 		out = append(out, fmt.Sprintf("%q epoch %d clocks %016x sum %016x", t.Table, t.Epoch, t.Clocks, t.Sum))
 	}
 	return out
@@ -369,46 +371,39 @@ func (d *Driver) Digests() []string {
 // every known member.
 func (d *Driver) Unstable() int {
 	n := 0
-	for _, p := range d.engine.core.everyPartition() {
+	for _, p := range d.core.everyPartition() {
 		p.view(func(r *replica.Replica) { n += r.NumUnstable() })
 	}
 	return n
 }
 
 // Lone counts the tombstones of all tables: keys of which only deletes remain.
-func (d *Driver) Lone() int { return d.engine.core.store.numTombstones() }
+func (d *Driver) Lone() int { return d.core.store.numTombstones() }
 
 // Knows reports whether the node's catalogue lists a member.
 func (d *Driver) Knows(member string) bool {
-	s := d.engine.core.store
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	_, is := s.facts.Members[member]
-	return is
+	return !d.core.store.listedActor(member).IsZero()
 }
 
 // KeepsHistoryFor reports whether the three-way tables wait for a member, which may have been forgotten.
 func (d *Driver) KeepsHistoryFor(member string) bool {
-	s := d.engine.core.store
-	s.mu.RLock()
-	_, isKept := s.facts.Forgotten[member]
-	s.mu.RUnlock()
+	isKept := slices.ContainsFunc(d.core.store.forgottenMembers(), func(f forgottenMember) bool { return f.name == member })
 	return isKept || d.Knows(member)
 }
 
 // ReleaseForgotten ends the keeping of history for forgotten members, as if its time had passed.
-func (d *Driver) ReleaseForgotten() { d.engine.core.limitForgottenHistory(math.MaxInt64, 0) }
+func (d *Driver) ReleaseForgotten() { d.core.limitForgottenHistory(math.MaxInt64, 0) }
 
 // HistoryBytes returns the memory that the records of three-way tables take.
 func (d *Driver) HistoryBytes() int64 {
-	used, _ := d.engine.core.historyUse()
+	used, _ := d.core.historyUse()
 	return used
 }
 
 // Quarantined reports whether the node knows that the active handler has trapped on exactly the
 // key's current siblings.
 func (d *Driver) Quarantined(table, key string) bool {
-	c := d.engine.core
+	c := d.core
 	t, err := c.store.table(table)
 	if err != nil {
 		return false

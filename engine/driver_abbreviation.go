@@ -18,12 +18,12 @@ type Expansion struct {
 
 // ExpandContext decodes a causal context as a write would.
 func (d *Driver) ExpandContext(table, key, context string) (Expansion, error) {
-	s := d.engine.core.store
+	s := d.core.store
 	t, err := s.table(table)
 	if err != nil {
 		return Expansion{}, err
 	}
-	seen, err := d.engine.core.readSeen(t, key, context)
+	seen, err := d.core.readSeen(t, key, context)
 	if err != nil {
 		return Expansion{}, err
 	}
@@ -36,7 +36,7 @@ func (d *Driver) ExpandContext(table, key, context string) (Expansion, error) {
 // ExpandClocks decodes the abbreviated clocks in a mutation frame as their receiver would. That of a
 // table which the node lacks is partial.
 func (d *Driver) ExpandClocks(frame []byte) (out []Expansion, _ error) {
-	c := d.engine.core
+	c := d.core
 	kind, body, err := c.codec.open(frame)
 	if err != nil || kind != frameMutations {
 		return nil, err

@@ -34,7 +34,7 @@ func (noObserver) Confirmed(int, error) {}
 // a Step. During that call MadeAgain, Reaped and Moved return what the step has done so far, and
 // they do not return it again later.
 func (d *Driver) WatchDecisions(watch func(Decision) Observer) {
-	c := d.engine.core
+	c := d.core
 	c.home.observe = func(r *request) Observer {
 		d.reissued, d.reaped = append(d.reissued, c.reissued...), append(d.reaped, c.reaped...)
 		earlier := d.moved
@@ -49,7 +49,7 @@ func (d *Driver) WatchDecisions(watch func(Decision) Observer) {
 // Home returns the home of a key in this node's view, or the zero Actor if the table's keys have
 // none.
 func (d *Driver) Home(table, key string) clock.Actor {
-	c := d.engine.core
+	c := d.core
 	if t, err := c.store.table(table); err == nil && t.isReplicated() && d.Ready() {
 		return c.members.homeOf(t, key)
 	}
@@ -134,5 +134,9 @@ func (c *coroutine) isWaiting() bool {
 	if c.fetch == nil {
 		return c.call.open > 0
 	}
-	return slices.Contains(c.d.engine.core.conflicts.keyFetches, c.fetch) || slices.Contains(c.d.pending, Input(c.fetch))
+	return c.d.isFetching(c.fetch)
+}
+
+func (d *Driver) isFetching(l *keyFetch) bool {
+	return slices.Contains(d.core.conflicts.keyFetches, l) || slices.Contains(d.pending, Input(l))
 }

@@ -54,7 +54,7 @@ func (e *Engine) useRead(t *table, w *replica.Write, read *merge.Edit, sent *[]b
 	hasReadMerged := read != nil && read.IsMerged
 	needsNoBase := read != nil && read.Base.Kind != merge.Missing
 	switch {
-	case hasReadMerged && e.core.store.mergedValues.fill(t.partition(w.Key), read):
+	case hasReadMerged && e.shared.store.mergedValues.fill(t.partition(w.Key), read):
 		// This node still has the merged value that the client has read.
 	case sent == nil, needsNoBase:
 	case hasReadMerged && mergedID(t, w.Key, *sent) != read.MergedID:

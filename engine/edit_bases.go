@@ -45,18 +45,18 @@ func mergedID(t *table, key string, value []byte) merge.ID {
 }
 
 // keepMerged notes that the merged value of some siblings has been read. It is not copied.
-func (c *Core) keepMerged(t *table, key string, id merge.ID, value []byte, siblings []replica.Version) {
-	m := &c.store.mergedValues
+func (sh *sharedState) keepMerged(t *table, key string, id merge.ID, value []byte, siblings []replica.Version) {
+	m := &sh.store.mergedValues
 	if m.refresh(id, siblings) {
 		return
 	}
-	v := &mergedValue{id: id, value: value, table: t.name, key: strings.Clone(key), firstRead: c.stamp()}
+	v := &mergedValue{id: id, value: value, table: t.name, key: strings.Clone(key), firstRead: sh.stamp()}
 	if at := slices.IndexFunc(siblings, func(s replica.Version) bool { return !s.Deleted }); at >= 0 && len(value) >= patch.MinBytes {
 		if p := patch.Make(siblings[at].Value, value, patch.XXH3); p != nil {
 			v.value, v.source = p, siblings[at].Dot
 		}
 	}
-	m.add(v, c.mergedBytes(v.value))
+	m.add(v, sh.mergedBytes(v.value))
 }
 
 // refresh notes another read of a value, and reports whether it is kept. A patch counts only if its source is among
@@ -169,7 +169,7 @@ func (e *Engine) mergeAgain(ctx context.Context, t *table, key string, edit *mer
 			read = append(read, handlerVersion(v))
 		}
 	})
-	job, have := e.core.job(t, key, t.mergeable(replica.Canonical(read)))
+	job, have := e.shared.job(t, key, t.mergeable(replica.Canonical(read)))
 	hasAllParents := len(read) >= len(edit.Parents)
 	canRunPlan := have && job.planned != nil && !job.handler.Disabled
 	if !hasAllParents || !canRunPlan {
@@ -177,11 +177,11 @@ func (e *Engine) mergeAgain(ctx context.Context, t *table, key string, edit *mer
 	}
 	v, ok := job.cached()
 	if !ok {
-		v, _ = e.core.loader.run(ctx, job) // without a result, the members are asked
+		v, _ = e.shared.loader.run(ctx, job) // without a result, the members are asked
 	}
 	hasValue := v.state == Resolved && !v.absent
 	if hasValue && mergedID(t, key, v.value) == edit.MergedID {
-		e.core.keepMerged(t, key, edit.MergedID, v.value, read)
+		e.shared.keepMerged(t, key, edit.MergedID, v.value, read)
 		edit.Base = merge.Value{Bytes: v.value}
 	}
 }

@@ -37,10 +37,10 @@ func (e *Engine) copyMerged(ctx context.Context, t *table, key string) (*archive
 	case !shown.Exists():
 		return nil, contextOf(r.seen), nil
 	case isDecided(shown) && len(shown.Value) <= MaxValueBytes:
-		return e.core.archivedEntry(key, t.resultAsVersion(versions, shown.Value)), contextOf(r.seen), nil
+		return e.shared.archivedEntry(key, t.resultAsVersion(versions, shown.Value)), contextOf(r.seen), nil
 	}
 	// The key has no result, or one that is too large to be written again. It is copied as its siblings.
-	out := e.core.archivedEntry(key, versions)
+	out := e.shared.archivedEntry(key, versions)
 	if from, ok := t.soleOrigin(key, r.versions); ok && len(versions) > 1 {
 		if from.base != nil { // a sibling's edit time may be earlier, and a restore drops a base that is newer
 			from.base.Stamp = min(from.base.Stamp, versions[0].Time())

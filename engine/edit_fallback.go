@@ -21,17 +21,17 @@ type fallbackRead struct {
 // isHistoryLost reports whether all members have been asked for the missing records. One that is absent may have them,
 // and get another result than a fallback plan gives.
 func (j Job) isHistoryLost() bool {
-	return j.t.views.isWaived(j.key, j.siblings) && !j.env.published.Load().hasAbsentMembers()
+	return j.t.views.isWaived(j.key, j.siblings) && !j.shared.published.Load().hasAbsentMembers()
 }
 
 // planFallback returns the fallback plan of a job, and what it merges.
 func (j Job) planFallback() (plan merge.Plan, read *fallbackRead, err error) {
-	origins := j.env.store.originsIn(j.t.partition(j.key).id)
+	origins := j.shared.store.originsIn(j.t.partition(j.key).id)
 	plan, err = j.planBy(func(r *replica.Replica, key string, vs []replica.Version) (merge.Plan, error) {
 		if j.t.hasExactly(r, key, j.planned) {
 			read = &fallbackRead{versions: r.Get(key), seen: r.Context(key)}
 		}
-		return r.PlanFallback(key, vs, clock.TimestampOf(j.env.cfg.Now()), origins)
+		return r.PlanFallback(key, vs, clock.TimestampOf(j.shared.cfg.Now()), origins)
 	})
 	return plan, read, err
 }
@@ -83,7 +83,7 @@ func (j Job) settleLater(v view) {
 		w.Value, w.Ends = value, j.t.resultAsVersion(j.versions, value)[0].Ends
 		edit.Base = merge.Value{Bytes: value}
 	}
-	j.env.store.fallbacks.add(fallbackResult{j.id(), w})
+	j.shared.store.fallbacks.add(fallbackResult{j.id(), w})
 }
 
 func (f *fallbackResults) add(result fallbackResult) {

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
@@ -38,24 +37,24 @@ const (
 )
 
 // forgetMember removes a member from the catalogue.
-func (en *env) forgetMember(m catalogue.Member) (dot clock.Dot, events []Event, err error) {
-	if events, err = en.keepHistoryFor(m); err != nil {
+func (sh *sharedState) forgetMember(m catalogue.Member) (dot clock.Dot, events []Event, err error) {
+	if events, err = sh.keepHistoryFor(m); err != nil {
 		return dot, events, err
 	}
-	dot, more, err := en.deleteCatalogue(catalogue.KeyMember+m.Name, en.stamp())
+	dot, more, err := sh.deleteCatalogue(catalogue.KeyMember+m.Name, sh.stamp())
 	return dot, append(events, more...), err
 }
 
 // keepHistoryFor makes the three-way tables keep their history for a node that the catalogue does not list.
 // That includes a disposable member. Two nodes with --forget-on-leave forget each other after a network split of a day,
 // although both are running and accept edits.
-func (en *env) keepHistoryFor(m catalogue.Member) ([]Event, error) {
-	needsHistory := en.store.understands(releaseFourteen) && en.store.hasReplicatedEdits()
+func (sh *sharedState) keepHistoryFor(m catalogue.Member) ([]Event, error) {
+	needsHistory := sh.store.understands(releaseFourteen) && sh.store.hasReplicatedEdits()
 	if !needsHistory {
 		return nil, nil
 	}
-	rec := catalogue.Forgotten{Actor: m.Actor, Time: unixMilliOf(en.cfg.Now())}
-	_, events, err := en.putCatalogue(catalogue.KeyForgotten+m.Name, en.codec.Encode(rec), en.stamp())
+	rec := catalogue.Forgotten{Actor: m.Actor, Time: unixMilliOf(sh.cfg.Now())}
+	_, events, err := sh.putCatalogue(catalogue.KeyForgotten+m.Name, sh.codec.Encode(rec), sh.stamp())
 	return events, err
 }
 
@@ -74,11 +73,10 @@ func (t *table) replicatesEdits() bool { return t.isThreeWay() && t.isReplicated
 
 func (s *store) hasReplicatedEdits() bool { return len(s.tablesWhere((*table).replicatesEdits)) > 0 }
 
-// forgottenActorsLocked returns the last incarnations of the forgotten members for which history is kept.
-func (m *membership) forgottenActorsLocked() (out []clock.Actor) {
-	for name, rec := range m.store.facts.Forgotten {
-		_, isListed := m.store.facts.Members[name]
-		isPresent := isListed || name == m.cfg.Name || slices.ContainsFunc(m.sorted, func(p *peer) bool { return p.hello.Name == name })
+// forgottenActors returns the last incarnations of the forgotten members for which history is kept.
+func (m *membership) forgottenActors() (out []clock.Actor) {
+	for _, rec := range m.store.forgottenMembers() {
+		isPresent := rec.isListed() || rec.name == m.cfg.Name || m.hasPeerNamed(rec.name)
 		if !isPresent {
 			out = append(out, rec.Actor)
 		}
@@ -88,9 +86,7 @@ func (m *membership) forgottenActorsLocked() (out []clock.Actor) {
 
 // withForgotten returns the members for which three-way tables keep their history, sorted. known must be sorted too.
 func (m *membership) withForgotten(known []clock.Actor) []clock.Actor {
-	m.store.mu.RLock()
-	defer m.store.mu.RUnlock()
-	forgotten := m.forgottenActorsLocked()
+	forgotten := m.forgottenActors()
 	if len(forgotten) == 0 {
 		return known
 	}
@@ -104,40 +100,35 @@ func (c *Core) limitForgottenHistory(used, limit int64) {
 	if memory := c.cfg.Memory.Bytes(); memory > 0 {
 		limit = min(limit, memory/forgottenMemoryShare)
 	}
-	c.store.mu.RLock()
-	forgotten, members := maps.Clone(c.store.facts.Forgotten), maps.Clone(c.store.facts.Members)
-	c.store.mu.RUnlock()
-	for _, name := range slices.Sorted(maps.Keys(forgotten)) {
-		rec := forgotten[name]
+	for _, rec := range c.store.forgottenMembers() {
 		age := c.wall.Sub(time.UnixMilli(int64(rec.Time)))
 		// The record is written before the member's own is deleted, and may arrive first.
-		member, isListed := members[name]
-		isBack := isListed && (member.Actor != rec.Actor || c.members.isConnected(member.Actor))
+		isBack := rec.isListed() && (rec.listedActor != rec.Actor || c.members.isConnected(rec.listedActor))
 		switch {
 		case isBack:
 		case used > limit || age > retirementRetention:
-			c.report(Event{Kind: EventHistoryReleased, Peer: name, Attrs: []slog.Attr{slog.Int64("bytes", used)}})
+			c.report(Event{Kind: EventHistoryReleased, Peer: rec.name, Attrs: []slog.Attr{slog.Int64("bytes", used)}})
 		default:
 			continue
 		}
-		c.deleteRecords([]string{catalogue.KeyForgotten + name})
+		c.deleteRecords([]string{catalogue.KeyForgotten + rec.name})
 	}
 }
 
 // successorActor returns the actor that gets the lost edits of a finalized one. A record that is narrowed has another,
 // because the first successor's clock entry covers the mutations that were accepted until then.
-func (en *env) successorActor(rec catalogue.Retirement) clock.Actor {
+func (sh *sharedState) successorActor(rec catalogue.Retirement) clock.Actor {
 	id := rec.Actor.Bytes()
 	accepted := slices.DeleteFunc(slices.Clone(rec.Entries), func(e catalogue.RetirementEntry) bool { return len(e.Known) == 0 })
-	hash := xxh3.Hash128(append(en.codec.Encode(append([]catalogue.RetirementEntry{}, accepted...)), id[:]...)).Bytes()
+	hash := xxh3.Hash128(append(sh.codec.Encode(append([]catalogue.RetirementEntry{}, accepted...)), id[:]...)).Bytes()
 	copy(id[len(id)/2:], hash[:]) // the first half says which node has written a version
 	return clock.ActorFrom(id)
 }
 
 // followSuccessors makes a client's context cover the lost edits that it has read under their new dots, as far as those
 // have arrived.
-func (c *Core) followSuccessors(t *table, key string, seen *replica.Precondition) {
-	records := c.store.finals.load()
+func (sh *sharedState) followSuccessors(t *table, key string, seen *replica.Precondition) {
+	records := sh.store.finals.load()
 	if len(records.records) == 0 || !t.replicatesEdits() {
 		return
 	}
@@ -152,7 +143,7 @@ func (c *Core) followSuccessors(t *table, key string, seen *replica.Precondition
 	}
 	for _, last := range lost {
 		rec, _ := records.find(last.Actor)
-		c.followSuccessor(p, seen, rec, last.Counter)
+		sh.followSuccessor(p, seen, rec, last.Counter)
 	}
 }
 
@@ -166,13 +157,13 @@ func isLostIn(p *partition, rec catalogue.Retirement, d clock.Dot) bool {
 }
 
 // followSuccessor is followSuccessors for one actor, of whose writes the context covers those up to last.
-func (c *Core) followSuccessor(p *partition, seen *replica.Precondition, rec catalogue.Retirement, last uint64) {
+func (sh *sharedState) followSuccessor(p *partition, seen *replica.Precondition, rec catalogue.Retirement, last uint64) {
 	// A client read an edit at a member that was cut off and forgotten. That member is back, and the edit has
 	// the successor's dot. With its old context, the client's write would not replace the version that it has read.
 	parents := parentsOf(seen)
-	successor := c.successorActor(rec)
+	successor := sh.successorActor(rec)
 	switch {
-	case c.store.isRetired(successor):
+	case sh.store.isRetired(successor):
 		seen.Over[successor] = last
 	case p.entry(successor).IsEmpty():
 		// The lost edits have not arrived here under their new dots.
@@ -189,8 +180,8 @@ func (c *Core) followSuccessor(p *partition, seen *replica.Precondition, rec cat
 		seen.Edit = editOfTag(parents)
 	}
 	// The successor may have been finalized without these edits too, so that they have passed to its own successor.
-	if next, isFinal := c.store.finals.load().find(successor); isFinal && hasReadLost(p, next, last, parents) {
-		c.followSuccessor(p, seen, next, last)
+	if next, isFinal := sh.store.finals.load().find(successor); isFinal && hasReadLost(p, next, last, parents) {
+		sh.followSuccessor(p, seen, next, last)
 	}
 }
 

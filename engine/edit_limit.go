@@ -49,9 +49,9 @@ type historyReduced struct{ dropped int64 }
 func (reduceHistory) effect() {}
 
 // historyUse returns the memory that the records take, and its bound.
-func (en *env) historyUse() (used, limit int64) {
+func (sh *sharedState) historyUse() (used, limit int64) {
 	var data int64
-	for _, t := range en.store.sortedTables() {
+	for _, t := range sh.store.sortedTables() {
 		for _, p := range t.parts {
 			p.view(func(r *replica.Replica) {
 				used += r.Edits().Bytes()
@@ -61,7 +61,7 @@ func (en *env) historyUse() (used, limit int64) {
 			})
 		}
 	}
-	return used, cmp.Or(en.cfg.HistoryBytes, baseHistoryBytes+historyFactor*data)
+	return used, cmp.Or(sh.cfg.HistoryBytes, baseHistoryBytes+historyFactor*data)
 }
 
 // checkHistory starts a reduction if the records exceed their bound.
@@ -103,16 +103,16 @@ func (e *Engine) reduceHistory(f reduceHistory) {
 		e.awaitHistoryCollection()
 	}
 	var dropped int64
-	if excess := e.core.historyExcess(); excess > 0 && e.ctx.Err() == nil {
-		dropped = e.core.store.shrinkLargest(excess)
+	if excess := e.shared.historyExcess(); excess > 0 && e.ctx.Err() == nil {
+		dropped = e.shared.store.shrinkLargest(excess)
 	}
 	e.post(historyReduced{dropped})
 }
 
 // historyExcess returns how many bytes to free, or 0 while the records are within their bound. That
 // includes some room, so that the next write does not cause another reduction.
-func (en *env) historyExcess() int64 {
-	used, limit := en.historyUse()
+func (sh *sharedState) historyExcess() int64 {
+	used, limit := sh.historyUse()
 	if used <= limit {
 		return 0
 	}
@@ -122,7 +122,7 @@ func (en *env) historyExcess() int64 {
 // settleLargest settles the keys with the largest histories, until those make up the excess. A local
 // table does not depend on absent members.
 func (e *Engine) settleLargest(isAnyAbsent bool) {
-	s, excess := e.core.store, e.core.historyExcess()
+	s, excess := e.shared.store, e.shared.historyExcess()
 	tables := slices.DeleteFunc(s.servedTables(), func(t *table) bool { return isAnyAbsent && t.isReplicated() })
 	mustFreeMore := func() bool { return excess > 0 && e.ctx.Err() == nil }
 	for batch := range slices.Chunk(largestHistories(tables), settleBatch) {
@@ -142,7 +142,7 @@ func (e *Engine) settleLargest(isAnyAbsent bool) {
 
 // awaitHistoryCollection waits until the records are within their bound, for as long as a writer would.
 func (e *Engine) awaitHistoryCollection() {
-	isExceeded := func() bool { return e.ctx.Err() == nil && e.core.historyExcess() > 0 }
+	isExceeded := func() bool { return e.ctx.Err() == nil && e.shared.historyExcess() > 0 }
 	for pauses := 0; pauses < collectionPauses && isExceeded(); pauses++ {
 		e.awaitCollection(e.ctx, nil, pauses)
 	}

@@ -26,21 +26,21 @@ import (
 const originDigest = "/origin"
 
 // identityOf returns the identity of the cluster that has this catalogue.
-func (en *env) identityOf(r *replica.Replica) catalogue.Identity {
+func (sh *sharedState) identityOf(r *replica.Replica) catalogue.Identity {
 	id := catalogue.Identity{Founded: math.MaxUint64}
 	for _, secret := range r.Get(catalogue.KeySecret) {
 		id.Origins = append(id.Origins, originsOf([][]byte{secret.Value})[0]^uint64(secret.Stamp)) // two clusters may be given one secret
 		id.Founded = min(id.Founded, unixMilliOf(secret.Stamp.Time()))
 	}
 	id.Restored = max(
-		catalogue.LastRestoreOf(en.codec.Codec, r.Get(catalogue.KeyLastRestore)),
-		catalogue.AncestorsOf(en.codec.Codec, r.Get(catalogue.KeyAncestors)).Time,
+		catalogue.LastRestoreOf(sh.codec.Codec, r.Get(catalogue.KeyLastRestore)),
+		catalogue.AncestorsOf(sh.codec.Codec, r.Get(catalogue.KeyAncestors)).Time,
 	)
 	return id
 }
 
-func (en *env) identity() (id catalogue.Identity) {
-	en.store.catalogue.view(func(r *replica.Replica) { id = en.identityOf(r) })
+func (sh *sharedState) identity() (id catalogue.Identity) {
+	sh.store.catalogue.view(func(r *replica.Replica) { id = sh.identityOf(r) })
 	return id
 }
 

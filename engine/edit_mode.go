@@ -87,22 +87,22 @@ func modeRefusal(o TableOptions, mode kv.MergeMode) error {
 
 // checkMergeOption is checkMergeMode for CreateTable and AlterTable. The mode needs a handler, unless
 // it is kv.MergeSiblings and none is named.
-func (en *env) checkMergeOption(o TableOptions, plugin string, isNamed bool, mode kv.MergeMode) error {
+func (sh *sharedState) checkMergeOption(o TableOptions, plugin string, isNamed bool, mode kv.MergeMode) error {
 	needsHandler := mode != "" && (mode != kv.MergeSiblings || isNamed)
 	if err := checkMergeMode(o, plugin, mode); err != nil || !needsHandler {
 		return err
 	}
-	_, isBuiltin := en.builtin(plugin)
+	_, isBuiltin := sh.builtin(plugin)
 	isNamedBuiltin := isBuiltin && isNamed
-	if _, err := en.store.findPlugin(plugin); err != nil && !isNamedBuiltin {
+	if _, err := sh.store.findPlugin(plugin); err != nil && !isNamedBuiltin {
 		return fmt.Errorf("merge %s: the mode belongs to the table's handler, which must be installed first: %w", mode, err)
 	}
 	return nil
 }
 
 // modeFor returns the mode with which a module is activated in place of before, if asked is wanted.
-func (en *env) modeFor(o TableOptions, p catalogue.Plugin, before catalogue.Handler, asked kv.MergeMode) kv.MergeMode {
-	own, _ := en.builtinOf(p.Name, p.SHA256)
+func (sh *sharedState) modeFor(o TableOptions, p catalogue.Plugin, before catalogue.Handler, asked kv.MergeMode) kv.MergeMode {
+	own, _ := sh.builtinOf(p.Name, p.SHA256)
 	asksForThreeWay := p.ThreeWay || own.ThreeWay
 	switch {
 	case !catalogue.AllowsMode(o, asked):

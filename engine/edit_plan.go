@@ -84,8 +84,8 @@ func (j Job) lacksHistory() bool {
 
 // winnerKeepsTime reports whether plans follow merge.DeleteRules.WinnerKeepsTime. They do not while a member runs
 // version 0.1.0, which would get another result.
-func (en *env) winnerKeepsTime(t *table) bool {
-	return t.options.Deletes == VisibleDeletes && !en.store.hasOlderMember.Load()
+func (sh *sharedState) winnerKeepsTime(t *table) bool {
+	return t.options.Deletes == VisibleDeletes && !sh.store.hasOlderMember.Load()
 }
 
 // runPlan merges the siblings of a three-way table. The view has the calls even if there is an error.
@@ -103,10 +103,10 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 	}
 	copies := planBytes(plan.Len(), j.versions)
 	if copies > 0 {
-		if err := j.env.cfg.Memory.Reserve(ctx, copies); err != nil {
+		if err := j.shared.cfg.Memory.Reserve(ctx, copies); err != nil {
 			return v, fmt.Errorf("merge %d edits: %w", plan.Len(), err)
 		}
-		defer j.env.cfg.Memory.Release(copies)
+		defer j.shared.cfg.Memory.Release(copies)
 	}
 	run := planRun{key: j.key, loaded: loaded, plugin: j.handler.Plugin, calls: &mergeCalls{unlisted: overlap.Describer{Config: j.handler.Config}}}
 	run.overlaps.Config = j.handler.Config

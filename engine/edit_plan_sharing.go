@@ -88,8 +88,8 @@ func (r *runningPlans) end(id runningPlan) (hasGivenUp bool) {
 	return waiters.hasGivenUp
 }
 
-// runShared is env.run for a plan.
-func (en *env) runShared(ctx context.Context, job Job) view {
+// runShared is sharedState.run for a plan.
+func (sh *sharedState) runShared(ctx context.Context, job Job) view {
 	id := runningPlan{job.key, job.input()}
 	isFirst, err := job.t.views.running.begin(ctx, id)
 	switch {
@@ -101,7 +101,7 @@ func (en *env) runShared(ctx context.Context, job Job) view {
 	if v, ok := job.cached(); ok {
 		return v
 	}
-	return en.run(ctx, job)
+	return sh.run(ctx, job)
 }
 
 // endSharedRun announces the key again if a reader has given up. That may have been a watcher or the feed of a device,

@@ -19,7 +19,7 @@ const readAttempts = 4
 func (e *Engine) readMerged(ctx context.Context, out *Entry, t *table, key string, mayWait bool) (r seenKey) {
 	isComplete := func() bool {
 		r.versions, r.seen = t.partition(key).readDots(key, make([]clock.Dot, 0, usualActors))
-		*out = e.entry(ctx, t, key, canonical(e.core.unexpired(t, r.versions)))
+		*out = e.entry(ctx, t, key, canonical(e.shared.unexpired(t, r.versions)))
 		return !lacksRecords(out)
 	}
 	for range readAttempts {

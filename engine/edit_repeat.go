@@ -40,7 +40,7 @@ var errUndecidable = reword.As("not acknowledged: no node within reach can tell 
 
 // identify gives the writes the ID of the call, if it has an idempotency key. It refuses a retry
 // that the table could not recognize.
-func (c *Core) identify(ctx context.Context, t *table, ws []replica.Write, o WriteOptions) error {
+func (sh *sharedState) identify(ctx context.Context, t *table, ws []replica.Write, o WriteOptions) error {
 	call := kv.CallOptionsOf(ctx)
 	hasIDs := call.IdempotencyKey != "" && t.mergeMode() == kv.MergeThreeWay && !slices.ContainsFunc(ws, func(w replica.Write) bool { return w.Fork != nil })
 	recognizesRetry := hasIDs && o.Exists == nil
@@ -55,7 +55,7 @@ func (c *Core) identify(ctx context.Context, t *table, ws []replica.Write, o Wri
 		attempt.RetryAge = max(call.Retry.Milliseconds(), 1)
 	} else {
 		// Members of an earlier release cannot be asked, so most of these writes would be refused after a restart.
-		attempt.IsUnmarked = caller.SaveOf(ctx) != caller.FirstSave && c.store.understands(releaseFourteen)
+		attempt.IsUnmarked = caller.SaveOf(ctx) != caller.FirstSave && sh.store.understands(releaseFourteen)
 	}
 	for i := range ws {
 		attempt.ID = writeID(call.IdempotencyKey, o.Context, &ws[i])
@@ -106,7 +106,7 @@ func (t *table) hasAttempt(w replica.Write) (has bool) {
 // searchAttempts asks the members for the earlier attempts at a write, and reports whether the write can now be
 // recognized or applied.
 func (e *Engine) searchAttempts(ctx context.Context, t *table, w *replica.Write) bool {
-	if w.Edit == nil || !e.core.store.understands(releaseFourteen) {
+	if w.Edit == nil || !e.shared.store.understands(releaseFourteen) {
 		return false
 	}
 	p, question := t.partition(w.Key), attemptQuestion{ID: w.Edit.ID}
@@ -189,7 +189,7 @@ func (c *Core) idBytes() int64 {
 }
 
 // LimitIDs bounds the ID logs to less than a configuration can, so that a short history fills them.
-func (d *Driver) LimitIDs(bytes int64) { d.engine.core.simulatedIDBytes = bytes }
+func (d *Driver) LimitIDs(bytes int64) { d.core.simulatedIDBytes = bytes }
 
 // forgetIDs ages the ID logs. Beyond maxBytes, the largest lose their oldest entries.
 func forgetIDs(parts []*partition, runTime time.Duration, maxBytes int64) {

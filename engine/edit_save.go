@@ -39,8 +39,8 @@ func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, k
 	}
 	w := &ws[0]
 	keepsExpiry := o.TTL == nil && w.Ends.IsNever()
-	e.core.applyTTL(t, ws, kvs, o)
-	if err := e.core.identify(ctx, t, ws, o); err != nil {
+	e.shared.applyTTL(t, ws, kvs, o)
+	if err := e.shared.identify(ctx, t, ws, o); err != nil {
 		return unknownOutcome(len(ws), err), err
 	}
 	if err := e.useSavedRead(t, w, o); err != nil {
@@ -64,7 +64,7 @@ func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, k
 
 // useSavedRead makes w an edit of what the client of a save has read.
 func (e *Engine) useSavedRead(t *table, w *replica.Write, o WriteOptions) error {
-	seen, err := e.core.readSaved(t, w.Key, o)
+	seen, err := e.shared.readSaved(t, w.Key, o)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (e *Engine) useSavedRead(t *table, w *replica.Write, o WriteOptions) error 
 		return err
 	}
 	edit := w.Edit
-	if !e.core.dropLostParents(t, w, &seen) {
+	if !e.shared.dropLostParents(t, w, &seen) {
 		// What is left of the read cannot be used. The save replaces nothing, and counts by its base alone.
 		seen = replica.Precondition{Context: clock.Context{}}
 		edit.Read, edit.Parents, edit.IsMerged = merge.FullRead, nil, true
@@ -83,7 +83,7 @@ func (e *Engine) useSavedRead(t *table, w *replica.Write, o WriteOptions) error 
 }
 
 // readSaved decodes the context of a save. Its Edit is never nil if there is no error.
-func (c *Core) readSaved(t *table, key string, o WriteOptions) (replica.Precondition, error) {
+func (sh *sharedState) readSaved(t *table, key string, o WriteOptions) (replica.Precondition, error) {
 	switch {
 	case o.Context == caller.AbsentContext:
 		return readOfNoVersion(merge.Value{Kind: merge.Absent}), nil
@@ -91,7 +91,7 @@ func (c *Core) readSaved(t *table, key string, o WriteOptions) (replica.Precondi
 		// The device may have queued an earlier attempt, which would count too.
 		return replica.Precondition{}, errSaveFromDevice
 	}
-	seen, err := c.readEdited(t, key, partial.Narrow(o.Context))
+	seen, err := sh.readEdited(t, key, partial.Narrow(o.Context))
 	if err == nil {
 		return seen, nil
 	}
@@ -128,9 +128,9 @@ func describeForeignContext(context string) (wasAbsent, isContext bool) {
 
 // keepExpiryLocked gives a write the expiry time of its key. If readers see that as absent, the write keeps its own,
 // unless it is a device's edit of a value whose time has been shortened since.
-func (en *env) keepExpiryLocked(t *table, w *replica.Write) {
+func (sh *sharedState) keepExpiryLocked(t *table, w *replica.Write) {
 	rule, rep := t.expiryRule(), t.partition(w.Key).rep
-	if versions := rule.Unexpired(rep.Get(w.Key), en.time()); !replica.IsAbsent(versions) {
+	if versions := rule.Unexpired(rep.Get(w.Key), sh.time()); !replica.IsAbsent(versions) {
 		w.Ends = rule.ExpiryOf(t.visible(replica.Canonical(versions)))
 		return
 	}

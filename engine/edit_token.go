@@ -59,18 +59,18 @@ func (r seenKey) edit(shown *Entry) merge.Edit {
 
 // editOfRead is seenKey.edit, and keeps a merged value for the writes that may be based on it. Even if
 // no client has asked here, one may have got the same value from a read replica.
-func (c *Core) editOfRead(t *table, r seenKey, shown *Entry) merge.Edit {
+func (sh *sharedState) editOfRead(t *table, r seenKey, shown *Entry) merge.Edit {
 	e := r.edit(shown)
 	if e.Base.Kind == merge.Present && !t.hasTypedValues() {
 		e.MergedID = mergedID(t, shown.Key, shown.Value)
-		c.keepMerged(t, shown.Key, e.MergedID, shown.Value, r.versions)
+		sh.keepMerged(t, shown.Key, e.MergedID, shown.Value, r.versions)
 	}
 	return e
 }
 
 // tokenOfRead returns the token of a read that has shown the entry.
-func (c *Core) tokenOfRead(t *table, r seenKey, shown *Entry) string {
-	e, form := c.editOfRead(t, r, shown), formAbsent
+func (sh *sharedState) tokenOfRead(t *table, r seenKey, shown *Entry) string {
+	e, form := sh.editOfRead(t, r, shown), formAbsent
 	switch e.Base.Kind {
 	case merge.Present:
 		form = formMerged
@@ -82,7 +82,7 @@ func (c *Core) tokenOfRead(t *table, r seenKey, shown *Entry) string {
 		e.Parents[0], e.Parents[at], form = e.Parents[at], e.Parents[0], formUnresolved
 	case merge.Absent, merge.Missing, merge.Expired:
 	}
-	token := c.editToken(t, shown.Key, form, e, r.seen, c.unexpired(t, r.versions))
+	token := sh.editToken(t, shown.Key, form, e, r.seen, sh.unexpired(t, r.versions))
 	if shown.State == Unavailable { // the node is about to merge these siblings, so nobody should replace them
 		return partial.Narrow(token)
 	}
@@ -91,13 +91,13 @@ func (c *Core) tokenOfRead(t *table, r seenKey, shown *Entry) string {
 
 // tokenOfWrite returns the token of a write. In a three-way table it covers only what the client has
 // written, and not the siblings that it has not seen.
-func (c *Core) tokenOfWrite(t *table, w *replica.Write, d replica.Written) string {
+func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Written) string {
 	isOwn := len(d.Versions) == 1 && (d.Versions[0].Dot == d.Dot || d.Dot.IsZero()) // a home tells the dot only if it may differ
 	hasEditTokens := t.isThreeWay() && !t.hasTypedValues() && w.Fork == nil
 	leavesOnlyOwnValue, leavesNothing := isOwn && !w.Delete, w.Delete && len(d.Versions) == 0
 	isOrdinaryEnough := leavesOnlyOwnValue || leavesNothing
 	if !hasEditTokens || isOrdinaryEnough {
-		return c.token(t, w.Key, d.Context, d.Versions)
+		return sh.token(t, w.Key, d.Context, d.Versions)
 	}
 	// Anna's put has become a sibling of Bob's, and she writes again with the token that it returns. If that
 	// covered the whole key, her second put would discard Bob's edit, which she has never seen.
@@ -112,19 +112,19 @@ func (c *Core) tokenOfWrite(t *table, w *replica.Write, d replica.Written) strin
 			seen = append(seen, d.Dot)
 			slices.SortFunc(seen, clock.Dot.Compare)
 		}
-		return c.editToken(t, w.Key, formOwnValue, e, seen, own)
+		return sh.editToken(t, w.Key, formOwnValue, e, seen, own)
 	case replica.IsAbsent(d.Versions):
-		return c.editToken(t, w.Key, formAbsent, seenKey{versions: d.Versions}.edit(&Entry{State: Single}), seen, nil)
+		return sh.editToken(t, w.Key, formAbsent, seenKey{versions: d.Versions}.edit(&Entry{State: Single}), seen, nil)
 	case d.New && !d.Dot.IsZero():
 		// The delete has left a tombstone beside a value that its client has not seen.
-		return c.editToken(t, w.Key, formOwnDelete, e, seen, own)
+		return sh.editToken(t, w.Key, formOwnDelete, e, seen, own)
 	}
 	// The delete has written nothing, and the key has a value that its client has not seen. The token covers nothing.
-	return c.editToken(t, w.Key, formAbsent, merge.Edit{}, nil, nil)
+	return sh.editToken(t, w.Key, formAbsent, merge.Edit{}, nil, nil)
 }
 
-func (c *Core) editToken(t *table, key string, form byte, e merge.Edit, seen []clock.Dot, current []replica.Version) string {
-	secrets := c.store.secrets()
+func (sh *sharedState) editToken(t *table, key string, form byte, e merge.Edit, seen []clock.Dot, current []replica.Version) string {
+	secrets := sh.store.secrets()
 	if len(secrets) == 0 {
 		return ""
 	}
@@ -132,7 +132,7 @@ func (c *Core) editToken(t *table, key string, form byte, e merge.Edit, seen []c
 	isParent := func(a clock.Actor) bool {
 		return slices.ContainsFunc(e.Parents, func(p clock.Dot) bool { return p.Actor == a })
 	}
-	seen, omitted := c.store.abbreviationFor(t.partition(key), t.isReplicated()).Abbreviate(make([]clock.Dot, 0, usualActors), seen, isParent)
+	seen, omitted := sh.store.abbreviationFor(t.partition(key), t.isReplicated()).Abbreviate(make([]clock.Dot, 0, usualActors), seen, isParent)
 	b := append(binary.BigEndian.AppendUint64(append(make([]byte, 0, 256), partial.FullToken), binding), form)
 	if form == formMerged {
 		b = append(b, e.MergedID[:]...)
@@ -143,7 +143,7 @@ func (c *Core) editToken(t *table, key string, form byte, e merge.Edit, seen []c
 		b = binary.AppendUvarint(b, p.Counter)
 	}
 	b = appendTokenEntries(b, seen, omitted)
-	return backend.JoinContext(appendTag(make([]byte, 0, 64), binding, replica.VersionTagOf(current)), c.store.signer.appendCode(b, secrets[0], b))
+	return backend.JoinContext(appendTag(make([]byte, 0, 64), binding, replica.VersionTagOf(current)), sh.store.signer.appendCode(b, secrets[0], b))
 }
 
 var errTruncatedToken = fmt.Errorf("%w (truncated)", ErrBadContext)

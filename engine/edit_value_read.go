@@ -10,7 +10,7 @@ import (
 // node still has it, and otherwise nil. It asks no member. The value is only a candidate for the source of a patch, so
 // the caller must verify it by a checksum, and must not change it. It is for package kvnode.
 func (e *Engine) ValueRead(ctx context.Context, table, key, token string) []byte {
-	t, err := e.core.store.table(table)
+	t, err := e.shared.store.table(table)
 	if err != nil || !t.isThreeWay() {
 		return nil
 	}
@@ -18,7 +18,7 @@ func (e *Engine) ValueRead(ctx context.Context, table, key, token string) []byte
 }
 
 func (e *Engine) valueRead(ctx context.Context, t *table, key, token string) []byte {
-	seen, err := e.core.readEdited(t, key, token)
+	seen, err := e.shared.readEdited(t, key, token)
 	if err != nil {
 		return nil
 	}
@@ -26,7 +26,7 @@ func (e *Engine) valueRead(ctx context.Context, t *table, key, token string) []b
 	case edit.Base.Kind == merge.Absent, len(edit.Parents) == 0:
 		return nil
 	case edit.MergedID != merge.ID{}:
-		if !e.core.store.mergedValues.fill(t.partition(key), edit) { // the client has read at another node
+		if !e.shared.store.mergedValues.fill(t.partition(key), edit) { // the client has read at another node
 			e.mergeAgain(ctx, t, key, edit)
 		}
 		return edit.Base.Bytes
@@ -38,7 +38,7 @@ func (e *Engine) valueRead(ctx context.Context, t *table, key, token string) []b
 // FindValue returns a value of a key of a three-way table for which isWanted is true, or nil. It looks at the key's
 // versions, and at the result of ValueRead. It is for the node's feed.
 func (e *Engine) FindValue(ctx context.Context, table, key, token string, isWanted func([]byte) bool) []byte {
-	t, err := e.core.store.table(table)
+	t, err := e.shared.store.table(table)
 	if err != nil || !t.isThreeWay() {
 		return nil
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,7 +19,8 @@ import (
 // maintains indexes, and short-lived ones that load modules, write to disk and pass on routes. Close
 // stops and awaits them all.
 type Engine struct {
-	core   *Core
+	shared *sharedState
+	loop   *eventLoop
 	peers  Peers
 	inputs chan Input
 	jobs   chan Job // the merger's jobs; large enough that sending never blocks
@@ -34,15 +34,14 @@ type Engine struct {
 	// isStopping is set by FinishRequests.
 	isStopping atomic.Bool
 
-	stepState    stepState
 	settling     settling
 	redisReaders sync.Pool
 	writeOptions sync.Pool // of zero *WriteOptions
 
-	ctx    context.Context //nolint:containedctx // the engine's own lifetime, which its goroutines share
-	cancel context.CancelFunc
-	loop   sync.WaitGroup
-	work   sync.WaitGroup
+	ctx     context.Context //nolint:containedctx // the engine's own lifetime, which its goroutines share
+	cancel  context.CancelFunc
+	looping sync.WaitGroup
+	work    sync.WaitGroup
 
 	// routes holds addresses not yet passed to the network. routesMu serializes passing them.
 	routes   atomic.Pointer[[]string]
@@ -79,9 +78,9 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.peers, e.core.runAll = peers, runConcurrently
+	e.peers = peers
 	if direct, is := peers.(DirectPeers); is {
-		direct.ListenDirect(e.arrive)
+		direct.ListenDirect(e.loop.arrive)
 	} else {
 		peers.Listen(func(from string, _ int, payload []byte) { e.post(Arrived{From: from, Payload: payload}) })
 	}
@@ -90,7 +89,7 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 	}
 	e.work.Go(e.maintainIndexes)
 	e.work.Go(e.keepJournal)
-	e.loop.Go(e.run)
+	e.looping.Go(e.loop.run)
 	return e, nil
 }
 
@@ -101,7 +100,6 @@ func newEngine(cfg Config, resolver Resolver) (*Engine, error) {
 		return nil, err
 	}
 	e := &Engine{
-		core:   NewCore(cfg, resolver),
 		inputs: make(chan Input, inputBacklog),
 		jobs:   make(chan Job, maxHandlerRuns),
 		wake:   make(chan struct{}, 1),
@@ -111,7 +109,8 @@ func newEngine(cfg Config, resolver Resolver) (*Engine, error) {
 	}
 	e.largeBytes = redis.LargeBytes
 	e.ctx, e.cancel = context.WithCancel(context.Background())
-	e.core.notify, e.untrackMemory = e.post, e.core.trackMemory()
+	e.loop, e.shared = newEventLoop(e, cfg, resolver)
+	e.untrackMemory = e.shared.trackMemory()
 	return e, nil
 }
 
@@ -136,15 +135,15 @@ func (e *Engine) Close() (*CarriedState, error) {
 	}
 	e.post(Leave{})
 	e.cancel()
-	e.loop.Wait()
+	e.looping.Wait()
 	e.work.Wait()
-	for _, t := range e.core.store.sortedTables() {
+	for _, t := range e.shared.store.sortedTables() {
 		t.log.Close()
 	}
-	e.core.flushJournal()
+	e.shared.flushJournal()
 	e.untrackMemory()
-	err := errors.Join(e.core.persister.flushOnClose(e.failedBatch.Load()), e.core.loader.close())
-	return e.core.carryOver(), err
+	carried, err := e.loop.finish()
+	return carried, errors.Join(err, e.shared.loader.close())
 }
 
 func (e *Engine) perform(effect Effect) {
@@ -160,7 +159,7 @@ func (e *Engine) perform(effect Effect) {
 	case reduceHistory:
 		e.work.Go(func() { e.reduceHistory(f) })
 	case purgeErased:
-		e.work.Go(e.core.purgeErased)
+		e.work.Go(e.shared.purgeErased)
 	case PrepareHandlers:
 		e.work.Go(e.prepare)
 	case SetRoutes:
@@ -178,7 +177,7 @@ func (e *Engine) perform(effect Effect) {
 }
 
 func (e *Engine) save(f Save) {
-	e.core.journal.log.Sync() // the batch may overwrite the only other copy of what lost a merge
+	e.shared.journal.log.Sync() // the batch may overwrite the only other copy of what lost a merge
 	err := f.Write()
 	if err != nil {
 		e.failedBatch.Store(f.Number) // for Close, since the loop may have exited
@@ -207,7 +206,7 @@ func (e *Engine) recycle(frame []byte) {
 // sent.
 func (e *Engine) check(op string, err error) {
 	if err != nil && e.ctx.Err() == nil {
-		e.core.cfg.Events(Event{Kind: EventError, Err: fmt.Errorf("%s: %w", op, err)})
+		e.shared.cfg.Events(Event{Kind: EventError, Err: fmt.Errorf("%s: %w", op, err)})
 	}
 }
 
@@ -225,15 +224,15 @@ func (e *Engine) merge() {
 }
 
 func (e *Engine) runAsMerger(job Job) {
-	v, err := e.core.runCounted(e.ctx, job)
+	v, err := e.shared.runCounted(e.ctx, job)
 	if err == nil {
-		e.core.noteVerdict(job, v)
+		e.shared.noteVerdict(job, v)
 	}
 	e.post(handlerFinished{job: job, view: v, err: err})
 }
 
 func (e *Engine) shadow(f ShadowConflict) {
-	v, err := e.core.runCounted(e.ctx, f.Job)
+	v, err := e.shared.runCounted(e.ctx, f.Job)
 	e.post(shadowFinished{job: f.Job, live: f.live, view: v, err: err})
 }
 
@@ -245,9 +244,9 @@ func (e *Engine) prepare() {
 // prepareHandlers loads the active modules, and notifies the watchers of conflicts whose handler
 // has become available or unavailable.
 func (e *Engine) prepareHandlers(ctx context.Context) error {
-	changed, err := e.core.loader.prepare(ctx)
-	for _, t := range e.core.store.sortedTables() {
-		if rec, ok := e.core.store.handler(t); ok && slices.Contains(changed, moduleOf(rec)) {
+	changed, err := e.shared.loader.prepare(ctx)
+	for _, t := range e.shared.store.sortedTables() {
+		if rec, ok := e.shared.store.handler(t); ok && slices.Contains(changed, moduleOf(rec)) {
 			t.log.Rejudge(t.conflicts()...)
 		}
 	}
@@ -270,17 +269,6 @@ func (e *Engine) end(why Ending) {
 	}
 }
 
-// abandon fails all writers that are still waiting for acknowledgements.
-func (e *Engine) abandon() {
-	for _, p := range sortedPartitions(e.core.ackTracker.waiters) {
-		for _, w := range e.core.ackTracker.waiters[p] {
-			if !w.over {
-				w.end(1, fmt.Errorf("%w: %w", ErrNotAcknowledged, ErrClosed))
-			}
-		}
-	}
-}
-
 // AwaitReady waits until this node has caught up with its peers. It returns ErrNotReady after
 // AckTimeout.
 func (e *Engine) AwaitReady(ctx context.Context) error {
@@ -290,7 +278,7 @@ func (e *Engine) AwaitReady(ctx context.Context) error {
 	if e.Ready() {
 		return nil
 	}
-	timer := time.NewTimer(e.core.cfg.AckTimeout)
+	timer := time.NewTimer(e.shared.cfg.AckTimeout)
 	defer timer.Stop()
 	select {
 	case <-e.ready:
@@ -304,40 +292,9 @@ func (e *Engine) AwaitReady(ctx context.Context) error {
 	}
 }
 
-const (
-	// inputBacklog bounds the inputs queued for the step. When it is full the network blocks, and
-	// whatever the network then drops is repaired.
-	inputBacklog = 1024
-	// stepInputs bounds the inputs of one step.
-	stepInputs = 256
-)
-
-// stepState is owned by whichever goroutine runs a step: the event loop, or the network goroutine
-// that received a frame. Inputs are dequeued under its lock, so they keep their order.
-type stepState struct {
-	mu sync.Mutex // guards what follows, and the Core
-	// ticker is nil before the first step and after the last.
-	ticker   *time.Ticker
-	nextTick time.Time // the next tick, or zero if it comes at the regular interval
-	batch    []Input
-}
-
-// pace schedules the next tick after rest, unless an earlier call has scheduled it. If rest is not
-// positive, it restores the regular interval.
-func (s *stepState) pace(now time.Time, rest time.Duration) {
-	switch {
-	case rest > 0 && s.nextTick.IsZero():
-		s.nextTick = now.Add(rest)
-		s.ticker.Reset(rest)
-	case rest <= 0 && s.nextTick.After(now.Add(TickInterval)):
-		s.resumeTicks()
-	}
-}
-
-func (s *stepState) resumeTicks() {
-	s.nextTick = time.Time{}
-	s.ticker.Reset(TickInterval)
-}
+// inputBacklog bounds the inputs queued for the step. When it is full the network blocks, and
+// whatever the network then drops is repaired.
+const inputBacklog = 1024
 
 // post queues an input for the step, and wakes the loop. It blocks while the queue is full.
 func (e *Engine) post(in Input) {
@@ -376,82 +333,5 @@ func (e *Engine) wakeLoop() {
 	select {
 	case e.wake <- struct{}{}:
 	default:
-	}
-}
-
-// arrive queues a frame. If no step is running, it handles a fast-lane frame on the network's
-// goroutine, which saves a context switch.
-func (e *Engine) arrive(from string, lane int, payload []byte, more bool) {
-	e.enqueue(Arrived{From: from, Payload: payload})
-	switch {
-	case more:
-	case lane == LaneFast && e.stepState.mu.TryLock():
-		e.stepLocked(Flush{})
-		e.stepState.mu.Unlock()
-	default:
-		e.wakeLoop()
-	}
-}
-
-// run is the event loop. It steps until the engine closes.
-func (e *Engine) run() {
-	s, ticker := &e.stepState, time.NewTicker(TickInterval)
-	defer ticker.Stop()
-	for in := Input(Tick{}); in != (Leave{}); in = e.next(ticker) {
-		s.mu.Lock()
-		if s.ticker = ticker; in == (Tick{}) && !s.nextTick.IsZero() {
-			s.resumeTicks()
-		}
-		e.stepLocked(in)
-		s.mu.Unlock()
-	}
-	s.mu.Lock()
-	e.stepLocked(Leave{})
-	e.abandon()
-	s.ticker = nil
-	s.mu.Unlock()
-}
-
-// next waits for a reason to step.
-func (e *Engine) next(ticker *time.Ticker) Input {
-	select {
-	case <-e.wake:
-		if e.writers.Load() > 1 {
-			runtime.Gosched() // let runnable writers join the same frame
-		}
-		return Flush{}
-	case <-ticker.C:
-		return Tick{}
-	case <-e.ctx.Done():
-		return Leave{}
-	}
-}
-
-// stepLocked runs one step on the queued inputs followed by last, and performs its effects.
-func (e *Engine) stepLocked(last Input) {
-	s := &e.stepState
-	if s.ticker == nil {
-		return
-	}
-	for range min(len(e.inputs), stepInputs) {
-		s.batch = append(s.batch, <-e.inputs)
-	}
-	s.batch = append(s.batch, last)
-	for _, effect := range e.core.Step(e.core.cfg.Now(), s.batch...) {
-		e.perform(effect)
-	}
-	for _, in := range s.batch {
-		if arrived, ok := in.(Arrived); ok {
-			e.recycle(arrived.Payload)
-		}
-	}
-	clear(s.batch)
-	s.batch = s.batch[:0]
-	s.pace(e.core.now, e.core.tickDelay())
-	if e.core.unfinished || len(e.inputs) > 0 {
-		e.wakeLoop()
-	}
-	if e.core.published.Load().ready {
-		e.readyOnce.Do(func() { close(e.ready) })
 	}
 }

@@ -61,19 +61,21 @@ func (s *store) erasureBytes() int {
 	return s.facts.Erasures.Bytes
 }
 
+// erasureRecords returns a copy of the Erasure records by catalogue key, and their version.
+func (s *store) erasureRecords() (map[string]catalogue.Erasure, uint64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.facts.Erasures.All(), s.facts.Erasures.Version
+}
+
 // erasedTables returns the effect of the Erasure records, and their version.
-func (s *store) erasedTables() (catalogue.ErasedTables, uint64) {
-	es := &s.erasures
+func (s *store) erasedTables() (catalogue.ErasedTables, uint64) { return s.erasures.refresh(s) }
+
+func (es *erasures) refresh(s *store) (catalogue.ErasedTables, uint64) {
 	es.mu.Lock()
 	defer es.mu.Unlock()
-	s.mu.RLock()
-	version := s.facts.Erasures.Version
-	var records map[string]catalogue.Erasure
-	if version != es.version {
-		records = s.facts.Erasures.All()
-	}
-	s.mu.RUnlock()
-	if version != es.version {
+	if s.versions().erasures != es.version {
+		records, version := s.erasureRecords()
 		es.tables, es.version = catalogue.ErasedTables{}, version
 		for _, rec := range records {
 			es.tables.Add(rec)
@@ -89,9 +91,7 @@ func (c *Core) tickErasures() {
 	}
 	c.do(purgeErased{}) // after the last record has gone, this frees what was derived from it
 	c.eraseForgottenHistory()
-	c.store.mu.RLock()
-	records := c.store.facts.Erasures.All()
-	c.store.mu.RUnlock()
+	records, _ := c.store.erasureRecords()
 	var seen map[string]time.Time
 	if len(records) > 0 {
 		seen = make(map[string]time.Time, len(records))
@@ -142,33 +142,36 @@ func (c *Core) awaitsForgotten(rec catalogue.Erasure) bool {
 }
 
 // purgeErased applies the Erasure records. It may wait for the disk.
-func (en *env) purgeErased() {
-	erased, version := en.store.erasedTables()
-	es := &en.store.erasures
+func (sh *sharedState) purgeErased() {
+	erased, version := sh.store.erasedTables()
+	sh.purge(erased, sh.store.erasures.notePurged(version))
+}
+
+// notePurged reports whether the records have changed since the last purge.
+func (es *erasures) notePurged(version uint64) (hasChanged bool) {
 	es.purgeMu.Lock()
-	hasChanged := version != es.purgedVersion
+	defer es.purgeMu.Unlock()
+	hasChanged = version != es.purgedVersion
 	es.purgedVersion = version
-	es.purgeMu.Unlock()
-	en.purge(erased, hasChanged)
+	return hasChanged
 }
 
 // purge removes erased values from the journal and the caches. With searchesFiles, the journal's files are
 // searched even if its index has no erased entry, since they may have superseded ones.
-func (en *env) purge(erased catalogue.ErasedTables, searchesFiles bool) {
-	ids := en.erasedEntries(erased)
+func (sh *sharedState) purge(erased catalogue.ErasedTables, searchesFiles bool) {
+	ids := sh.store.erasures.erasedEntries(sh, erased)
 	for name, keys := range erased {
 		if searchesFiles || len(ids[name]) > 0 {
-			en.journal.erase(name, ids[name])
+			sh.journal.erase(name, ids[name])
 		}
-		if t, err := en.store.table(name); err == nil {
-			en.purgeCaches(t, keys)
+		if t, err := sh.store.table(name); err == nil {
+			sh.purgeCaches(t, keys)
 		}
 	}
 }
 
 // erasedEntries returns the IDs of the journal entries to remove, by table.
-func (en *env) erasedEntries(erased catalogue.ErasedTables) map[string][]string {
-	es := &en.store.erasures
+func (es *erasures) erasedEntries(sh *sharedState, erased catalogue.ErasedTables) map[string][]string {
 	es.purgeMu.Lock()
 	defer es.purgeMu.Unlock()
 	ids, spared := map[string][]string{}, map[journallog.Head]clock.Timestamp{}
@@ -176,11 +179,11 @@ func (en *env) erasedEntries(erased catalogue.ErasedTables) map[string][]string 
 		es.spared = nil
 		return nil
 	}
-	en.storeHeard()
-	mergeHeads(en.journal.unloggedBefore(newestHead()), en.journal.log.Before(newestHead()), func(h journallog.Head) bool {
+	sh.storeHeard()
+	mergeHeads(sh.journal.unloggedBefore(newestHead()), sh.journal.log.Before(newestHead()), func(h journallog.Head) bool {
 		switch until := erased[h.Table].Until(h.Key); {
-		case until == 0, en.isOpenConflict(h):
-		case es.spared[h] == until || !en.hasErasedValues(h, until):
+		case until == 0, sh.isOpenConflict(h):
+		case es.spared[h] == until || !sh.hasErasedValues(h, until):
 			spared[h] = until
 		default:
 			ids[h.Table] = append(ids[h.Table], h.ID)
@@ -192,32 +195,32 @@ func (en *env) erasedEntries(erased catalogue.ErasedTables) map[string][]string 
 }
 
 // isErased reports whether the next purge will remove a journal entry. It may wait for the disk.
-func (en *env) isErased(id string) bool {
-	erased, _ := en.store.erasedTables()
+func (sh *sharedState) isErased(id string) bool {
+	erased, _ := sh.store.erasedTables()
 	if len(erased) == 0 {
 		return false
 	}
-	h, _ := en.journal.head(id)
+	h, _ := sh.journal.head(id)
 	until := erased[h.Table].Until(h.Key)
-	return until != 0 && !en.isOpenConflict(h) && en.hasErasedValues(h, until)
+	return until != 0 && !sh.isOpenConflict(h) && sh.hasErasedValues(h, until)
 }
 
-func (en *env) isOpenConflict(h journallog.Head) bool {
-	t, err := en.store.table(h.Table)
+func (sh *sharedState) isOpenConflict(h journallog.Head) bool {
+	t, err := sh.store.table(h.Table)
 	return err == nil && t.openSiblings(h.Key, h.ID) != nil
 }
 
 // hasErasedValues reports whether a journal entry may have a value from before until.
-func (en *env) hasErasedValues(h journallog.Head, until clock.Timestamp) bool {
+func (sh *sharedState) hasErasedValues(h journallog.Head, until clock.Timestamp) bool {
 	if h.Position < until.Time().UnixNano() {
 		return true
 	}
-	recent, _ := en.journal.get(h.ID)
-	logged, _ := en.journal.log.Load(h.ID, true)
+	recent, _ := sh.journal.get(h.ID)
+	logged, _ := sh.journal.log.Load(h.ID, true)
 	versions := slices.Concat(datedVersions(recent), datedVersions(logged))
 	if len(versions) == 0 {
 		// Only a verdict has arrived, perhaps from a member that has returned with the old siblings.
-		t, err := en.store.table(h.Table)
+		t, err := sh.store.table(h.Table)
 		return err != nil || t.lacksValue(h.Key)
 	}
 	return slices.ContainsFunc(versions, func(v Version) bool { return !v.Deleted && v.Stamp < until })
@@ -250,7 +253,7 @@ func (j *journal) erase(table string, ids []string) {
 
 // purgeCaches removes a table's erased values from the overwritten and the merged values, the views, and the
 // report on its shadow.
-func (en *env) purgeCaches(t *table, erased *catalogue.Erased) {
+func (sh *sharedState) purgeCaches(t *table, erased *catalogue.Erased) {
 	for _, p := range t.parts {
 		p.update(func(r *replica.Replica) { r.EraseCachedValues(erased.Until, erased.UntilByFastHash) })
 	}
@@ -259,8 +262,8 @@ func (en *env) purgeCaches(t *table, erased *catalogue.Erased) {
 		until := erased.Until(key)
 		return until != 0 && (computed < until || t.lacksValue(key))
 	}
-	en.store.mergedValues.erase(t.name, isErased)
-	en.store.shadows.erase(t.name, isErased)
+	sh.store.mergedValues.erase(t.name, isErased)
+	sh.store.shadows.erase(t.name, isErased)
 	for key, siblings := range t.views.siblingsByKey() {
 		if erased.Until(key) != 0 && siblings != siblingsHash(t.siblings(key)) {
 			t.views.forget(key)

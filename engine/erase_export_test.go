@@ -11,7 +11,7 @@ import (
 // Copies names the places in which a node's memory has something of a key of the table carts. overwritten is
 // a version that the key has had.
 func Copies(e *Engine, key string, overwritten clock.Dot) (places []string) {
-	s, j := e.core.store, e.core.journal
+	s, j := e.shared.store, e.shared.journal
 	t, _ := s.table("carts")
 	note := func(place string, has bool) {
 		if has {
@@ -38,7 +38,7 @@ func Copies(e *Engine, key string, overwritten clock.Dot) (places []string) {
 
 // Erasures returns a node's Erasure records as they are stored, with their keys.
 func Erasures(e *Engine) (all []string) {
-	e.core.store.catalogue.view(func(r *replica.Replica) {
+	e.shared.store.catalogue.view(func(r *replica.Replica) {
 		for key, versions := range r.Prefix(catalogue.KeyErasure) {
 			all = append(all, key+string(versions[0].Value))
 		}
@@ -48,7 +48,7 @@ func Erasures(e *Engine) (all []string) {
 
 // HasRecord reports whether a node has the record of an edit of a key of the table carts.
 func HasRecord(e *Engine, key string, d clock.Dot) (has bool) {
-	t, _ := e.core.store.table("carts")
+	t, _ := e.shared.store.table("carts")
 	t.partition(key).view(func(r *replica.Replica) { has = r.Edits().HasRecord(key, d) })
 	return has
 }

@@ -79,7 +79,7 @@ func (c *tableCounts) addReads(hits, misses int) {
 }
 
 // EvictableBytes returns the memory of the tables that evict keys. It takes no lock, and is for internal use.
-func (e *Engine) EvictableBytes() int64 { return e.core.evictableBytes() }
+func (e *Engine) EvictableBytes() int64 { return e.shared.evictableBytes() }
 
 // evicts reports whether the table loses keys instead of refusing writes.
 func (t *table) evicts() bool { return t.options.Evict == kv.EvictLRU }
@@ -164,14 +164,14 @@ func (c *caches) noteReceivedLocked(p *partition, keys []string) {
 
 // makeRoom evicts keys if the writes, which may be to any table, would not fit otherwise. If memory is
 // short, it also spares their ancestries. The caller must hold no partition's lock.
-func (en *env) makeRoom(t *table, ws []replica.Write) {
-	en.omitAncestries(t, ws)
-	c := &en.store.caches
+func (sh *sharedState) makeRoom(t *table, ws []replica.Write) {
+	sh.omitAncestries(t, ws)
+	c := &sh.store.caches
 	if c.tables.Load() == nil {
 		return
 	}
 	if t.evicts() {
-		en.prepareCacheWrites(t, ws)
+		sh.prepareCacheWrites(t, ws)
 	}
 	var size int64
 	for i := range ws {
@@ -185,7 +185,7 @@ func (en *env) makeRoom(t *table, ws []replica.Write) {
 	size += evictionBytes
 	// Writers at other nodes see the same excess, so each evicts only a little more than its own part.
 	for left := 2 * size; left > 0; {
-		freed, _ := en.evictRound(size)
+		freed, _ := sh.store.caches.evictRound(sh, size)
 		if left -= freed; freed == 0 {
 			break
 		}
@@ -196,27 +196,26 @@ func (en *env) makeRoom(t *table, ws []replica.Write) {
 // prepareCacheWrites records the use of the keys, before anything is evicted for them. Without a
 // handler, it also spares the memory of the overwritten values, which would be kept as bases for as
 // long as a member is down.
-func (en *env) prepareCacheWrites(t *table, ws []replica.Write) {
-	_, hasHandler := en.store.handler(t)
+func (sh *sharedState) prepareCacheWrites(t *table, ws []replica.Write) {
+	_, hasHandler := sh.store.handler(t)
 	for i := range ws {
-		en.store.caches.noteWrite(t.name, ws[i].Key)
+		sh.store.caches.noteWrite(t.name, ws[i].Key)
 		ws[i].OmitsAncestry = ws[i].OmitsAncestry || !hasHandler
 	}
 }
 
 // freeBytes returns how much this node's data may grow before it evicts. It is negative if they must shrink.
-func (en *env) freeBytes() int64 {
-	share := en.cfg.Memory.DataShare()
-	return share - share/evictionSlack - en.dataBytes()
+func (sh *sharedState) freeBytes() int64 {
+	share := sh.cfg.Memory.DataShare()
+	return share - share/evictionSlack - sh.dataBytes()
 }
 
 // evictRound evicts some keys unless all connected members have room for that many more bytes. It
 // returns about how much it has freed.
-func (en *env) evictRound(wanted int64) (freed int64, numKeys int) {
-	c := &en.store.caches
+func (c *caches) evictRound(sh *sharedState, wanted int64) (freed int64, numKeys int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own, peers := en.freeBytes(), int64(math.MaxInt64)
+	own, peers := sh.freeBytes(), int64(math.MaxInt64)
 	if room := c.peersRoom.Load(); room != nil {
 		peers = *room - c.replicatedBytes()
 	}
@@ -230,7 +229,7 @@ func (en *env) evictRound(wanted int64) (freed int64, numKeys int) {
 		switch {
 		case !found:
 			return freed, numKeys
-		case en.evictLocked(v):
+		case sh.evictLocked(v):
 			freed, numKeys = freed+v.bytes, numKeys+1
 		default:
 			numMissed++
@@ -240,10 +239,10 @@ func (en *env) evictRound(wanted int64) (freed int64, numKeys int) {
 }
 
 // evictLocked deletes a key, unless it has been used since it was chosen.
-func (en *env) evictLocked(v victim) (isEvicted bool) {
-	c, p := &en.store.caches, v.t.partition(v.key)
+func (sh *sharedState) evictLocked(v victim) (isEvicted bool) {
+	c, p := &sh.store.caches, v.t.partition(v.key)
 	p.update(func(r *replica.Replica) {
-		mayEvict := c.has(p) && c.uses.Age(useHash(v.t.name, v.key)) >= v.age && en.checkWritableLocked([]*partition{p}) == nil
+		mayEvict := c.has(p) && c.uses.Age(useHash(v.t.name, v.key)) >= v.age && sh.checkWritableLocked([]*partition{p}) == nil
 		if isEvicted = mayEvict && r.Evict(v.key, v.dots); isEvicted && !v.t.isReplicated() {
 			dropReplicationState(r)
 		}
@@ -252,7 +251,7 @@ func (en *env) evictLocked(v victim) (isEvicted bool) {
 		return false
 	}
 	if v.t.isReplicated() {
-		en.store.markToSend(p)
+		sh.store.markToSend(p)
 	}
 	if v.hasValue {
 		v.t.counts.evicted.Add(1)

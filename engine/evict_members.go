@@ -101,7 +101,7 @@ func (e *evictor) tick() {
 func (e *evictor) evictExcess() {
 	evictsForAll := e.evictsForAll() && !e.outgoing.isWindowFull()
 	for left := maxEvictedKeys; left > 0 && (evictsForAll || e.dataBytes() > e.cfg.Memory.DataShare()); {
-		_, numKeys := e.evictRound(0)
+		_, numKeys := e.store.caches.evictRound(e.sharedState, 0)
 		if left -= numKeys; numKeys == 0 {
 			return
 		}

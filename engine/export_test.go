@@ -11,11 +11,11 @@ import (
 
 // ForgeToken makes a well-formed token of any context, as only a member can.
 func ForgeToken(e *Engine, table, key string, seen clock.Context) (string, error) {
-	t, err := e.core.store.table(table)
+	t, err := e.shared.store.table(table)
 	if err != nil {
 		return "", err
 	}
-	return e.core.token(t, key, seen, nil), nil
+	return e.shared.token(t, key, seen, nil), nil
 }
 
 // NumActors counts the entries of a key's full context.
@@ -32,16 +32,14 @@ func IsPartial(e *Engine, table, key, context string) bool {
 
 // NumQuarantines counts the quarantine records of the catalogue.
 func NumQuarantines(e *Engine) int {
-	e.core.store.mu.RLock()
-	defer e.core.store.mu.RUnlock()
-	return len(e.core.store.facts.Quarantines)
+	return e.shared.store.numQuarantines()
 }
 
 // Unstable counts the mutations, those of the catalogue included, that are not known to be at every
 // known member.
 func Unstable(e *Engine) int {
 	n := 0
-	for _, p := range e.core.everyPartition() {
+	for _, p := range e.shared.everyPartition() {
 		p.mu.RLock()
 		n += p.rep.NumUnstable()
 		p.mu.RUnlock()
@@ -52,8 +50,8 @@ func Unstable(e *Engine) int {
 // LoseModule removes a module's first chunk, as if the node that had it died before it was
 // replicated.
 func LoseModule(e *Engine, sha256 string) error {
-	_, events, err := e.core.deleteCatalogue(chunkKey(sha256, 0), e.core.stamp())
-	e.core.report(events...)
+	_, events, err := e.shared.deleteCatalogue(chunkKey(sha256, 0), e.shared.stamp())
+	e.shared.report(events...)
 	return err
 }
 
@@ -89,7 +87,7 @@ func Remove(e *Engine, table, key string) {
 
 // Give lets a node receive objects of a key, as if a member had sent them.
 func Give(e *Engine, table, key string, deltas ...replica.Delta) error {
-	t, err := e.core.store.table(table)
+	t, err := e.shared.store.table(table)
 	if err != nil {
 		return err
 	}
@@ -115,7 +113,7 @@ func Sums(e *Engine, table, key string) [2]uint64 {
 
 // CatalogueKey returns the first key of the catalogue with a prefix.
 func CatalogueKey(e *Engine, prefix string) string {
-	p := e.core.store.catalogue
+	p := e.shared.store.catalogue
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	for key := range p.rep.Prefix(prefix) {
@@ -126,9 +124,9 @@ func CatalogueKey(e *Engine, prefix string) string {
 
 func auditedPartition(e *Engine, table, key string) *partition {
 	if table == "" {
-		return e.core.store.catalogue
+		return e.shared.store.catalogue
 	}
-	t, err := e.core.store.table(table)
+	t, err := e.shared.store.table(table)
 	if err != nil {
 		panic("no table " + table)
 	}
@@ -137,7 +135,7 @@ func auditedPartition(e *Engine, table, key string) *partition {
 
 // WatchLog is the number of changes that are kept for a table's watchers, outdated ones included.
 func WatchLog(e *Engine, table string) int {
-	t, err := e.core.store.table(table)
+	t, err := e.shared.store.table(table)
 	if err != nil {
 		return 0
 	}
@@ -145,29 +143,29 @@ func WatchLog(e *Engine, table string) int {
 }
 
 // WatchBytes is what the change logs of all tables count against the node's bound.
-func WatchBytes(e *Engine) int64 { return e.core.store.changeLogs.Used() }
+func WatchBytes(e *Engine) int64 { return e.shared.store.changeLogs.Used() }
 
 // Remembers reports whether a node still tracks which catalogue mutations another incarnation has.
 func Remembers(e *Engine, member clock.Actor) bool {
-	p := e.core.store.catalogue
+	p := e.shared.store.catalogue
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.rep.Knows(member, clock.Dot{Actor: p.rep.Self(), Counter: 1})
 }
 
 // NumRetirements counts the retirement records that a node knows.
-func NumRetirements(e *Engine) int { return len(e.core.store.retirements()) }
+func NumRetirements(e *Engine) int { return len(e.shared.store.retirements()) }
 
 // NumShadowTallies counts the tables for which a node has a shadow report.
 func NumShadowTallies(e *Engine) int {
-	b := e.core.store.shadows
+	b := e.shared.store.shadows
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.m)
 }
 
 // NumTombstones counts the keys of all tables of which nothing but deletes is left.
-func NumTombstones(e *Engine) int { return e.core.store.numTombstones() }
+func NumTombstones(e *Engine) int { return e.shared.store.numTombstones() }
 
 // inStep is an input that runs in the step.
 type inStep func(*Core)
@@ -183,7 +181,7 @@ func HomeOf(e *Engine, table, key string) clock.Actor {
 
 // NumHeld counts the stored keys of a table, including expired ones.
 func NumHeld(e *Engine, table string) (n int) {
-	t, _ := e.core.store.table(table)
+	t, _ := e.shared.store.table(table)
 	for _, p := range t.parts {
 		n += p.numKeys()
 	}
@@ -192,7 +190,7 @@ func NumHeld(e *Engine, table string) (n int) {
 
 // WriteUnsent writes a value whose mutation is lost on its way to all other members.
 func WriteUnsent(e *Engine, table, key string, value []byte) (err error) {
-	t, _ := e.core.store.table(table)
+	t, _ := e.shared.store.table(table)
 	t.partition(key).update(func(r *replica.Replica) {
 		_, err = r.Write(replica.Write{Key: key, Value: value})
 		r.Drain(MaxValueBytes)
@@ -209,13 +207,13 @@ func MaybeRunBatches(d *Driver, effect Effect) {
 
 // HistoryBytes returns the memory that the node's records of edits take.
 func HistoryBytes(e *Engine) int64 {
-	used, _ := e.core.historyUse()
+	used, _ := e.shared.historyUse()
 	return used
 }
 
 // WatchRelease returns a function that reports whether all replicas of a table have become garbage.
 func WatchRelease(e *Engine, table string) (isReleased func() bool) {
-	t, _ := e.core.store.table(table)
+	t, _ := e.shared.store.table(table)
 	var replicas []weak.Pointer[replica.Replica]
 	for _, p := range t.parts {
 		p.view(func(r *replica.Replica) { replicas = append(replicas, weak.Make(r)) })
@@ -232,12 +230,12 @@ func HoldStep(e *Engine, release <-chan struct{}) { e.post(inStep(func(*Core) { 
 
 // ForgetResults drops the merged values that a node has cached for a table.
 func ForgetResults(e *Engine, table string) {
-	if t, err := e.core.store.table(table); err == nil {
+	if t, err := e.shared.store.table(table); err == nil {
 		t.views.clear()
 	}
 }
 
 // ForgetMergedValues drops the merged values that clients have read of a table, as a lack of room does.
 func ForgetMergedValues(e *Engine, table string) {
-	e.core.store.mergedValues.erase(table, func(string, clock.Timestamp) bool { return true })
+	e.shared.store.mergedValues.erase(table, func(string, clock.Timestamp) bool { return true })
 }

@@ -18,7 +18,7 @@ import (
 
 // NumViews counts the cached views of a table.
 func NumViews(e *Engine, name string) int {
-	t, err := e.core.store.table(name)
+	t, err := e.shared.store.table(name)
 	if err != nil {
 		return 0
 	}
@@ -77,7 +77,7 @@ func newSoloWithHandler(t *testing.T, resolver Resolver, change ...func(*Config)
 	return s
 }
 
-func (s *solo) core() *Core { return s.d.engine.core }
+func (s *solo) core() *Core { return s.d.core }
 
 // step lets one tick pass, after these events.
 func (s *solo) step(events ...Input) []Effect {
@@ -135,7 +135,7 @@ func (s *solo) forkIn(table, key string) {
 	for _, value := range []string{"x", "y"} {
 		s.call(func(ctx context.Context, e *Engine) error {
 			kv := KV{Key: key, Value: []byte(value)}
-			_, err := e.Put(ctx, table, []KV{kv}, WithAck(AckLocal), WithContext(e.core.token(t, key, clock.Context{}, nil)))
+			_, err := e.Put(ctx, table, []KV{kv}, WithAck(AckLocal), WithContext(e.shared.token(t, key, clock.Context{}, nil)))
 			return err
 		})
 	}
@@ -283,17 +283,17 @@ func (s testSpare) Install() error {
 func (f *testCluster) replaceDisk() { f.nodes["a"].d.MoveTo(testSpare{Records{}, f, "a"}) }
 
 func (f *testCluster) transmit(from *testNode, e Transmit) {
-	self := from.d.engine.core.cfg.Actor.String()
+	self := from.d.core.cfg.Actor.String()
 	for _, name := range slices.Sorted(maps.Keys(f.nodes)) {
 		to := f.nodes[name]
-		isTo := e.To == "" || e.To == to.d.engine.core.cfg.Actor.String()
+		isTo := e.To == "" || e.To == to.d.core.cfg.Actor.String()
 		if to != from && isTo && (f.deliver == nil || f.deliver(from.name, name, e)) {
 			to.in = append(to.in, Arrived{From: self, Payload: slices.Clone(e.Payload)})
 		}
 	}
 }
 
-func (f *testCluster) core(name string) *Core { return f.nodes[name].d.engine.core }
+func (f *testCluster) core(name string) *Core { return f.nodes[name].d.core }
 
 func (f *testCluster) call(name string, do func(ctx context.Context, e *Engine) error) {
 	f.t.Helper()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -83,8 +82,6 @@ type home struct {
 	// stop is the graceful stop in progress, and bye its last step. Each is otherwise nil.
 	stop *gracefulStop
 	bye  *confirmedBye
-	// unsentBytes is what the batches hold that have run and are not answered yet.
-	unsentBytes atomic.Int64
 	// observe is called before each decision; see Driver.WatchDecisions.
 	observe func(*request) Observer
 }

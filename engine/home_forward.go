@@ -51,7 +51,7 @@ func (e *Engine) forward(ctx context.Context, r *forwardedCall) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("ask the home of the key: %w", err)
 	}
-	if e.core.frozen.Load() {
+	if e.shared.frozen.Load() {
 		return ErrClosed // the step may not run again, and the client would be left in doubt
 	}
 	r.user = caller.User(ctx)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
@@ -23,8 +22,6 @@ type requesters struct {
 	home *home
 
 	by map[clock.Actor]*requester
-	// retainedBytes is the size of the results of batches among the answers.
-	retainedBytes atomic.Int64
 }
 
 // requester is what a home remembers of one member's requests.

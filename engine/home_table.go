@@ -57,8 +57,8 @@ type grant struct {
 }
 
 // validGrant returns this node's grant for a table, or nil. Safe for concurrent use.
-func (en *env) validGrant(t *table, now time.Time) *grant {
-	if g := t.batches.grant.Load(); g != nil && g.holder == en.cfg.Actor && now.Before(*g.until.Load()) {
+func (sh *sharedState) validGrant(t *table, now time.Time) *grant {
+	if g := t.batches.grant.Load(); g != nil && g.holder == sh.cfg.Actor && now.Before(*g.until.Load()) {
 		return g
 	}
 	return nil

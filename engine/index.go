@@ -147,7 +147,7 @@ func (s *store) wakeIndexer() {
 
 // maintainIndexes is the background task. It builds new indexes, and keeps the work of lookups short.
 func (e *Engine) maintainIndexes() {
-	s := e.core.store
+	s := e.shared.store
 	select {
 	case <-e.ready: // before that, handlers would get incomplete siblings
 	case <-e.ctx.Done():
@@ -189,10 +189,9 @@ type indexSource struct {
 
 // Rules implements memindex.Source. All three counters only grow.
 func (s indexSource) Rules() uint64 {
-	store := s.e.core.store
-	store.mu.RLock()
-	defer store.mu.RUnlock()
-	return store.facts.Judging + store.facts.Modules + store.viewsVersion.Load()
+	store := s.e.shared.store
+	facts := store.versions()
+	return facts.handlers + facts.modules + store.viewsVersion.Load()
 }
 
 // Bytes implements memindex.Source.
@@ -227,7 +226,7 @@ func (s indexSource) Read(ctx context.Context, key string) memindex.Document {
 	if replica.IsAbsent(all) {
 		return d
 	}
-	t := s.e.core.store.current(s.t) // its options must not be older than Rules
+	t := s.e.shared.store.current(s.t) // its options must not be older than Rules
 	v := s.e.visibleView(ctx, t, key, t.readable(key, replica.Canonical(all)))
 	if d.Kind = memindex.Resolved; v.state == Unavailable || v.isIncomplete {
 		d.Kind = memindex.Provisional
@@ -245,9 +244,9 @@ func (e *Engine) readableIndex(ctx context.Context, t *table, field string) (ind
 	if !exists {
 		return x, cmp.Or(kinds.Of(t.options).Refuse(kinds.Indexes, t.name), jsonindex.NoIndex(field))
 	}
-	start := e.core.cfg.Now()
+	start := e.shared.cfg.Now()
 	for i := range t.parts {
-		if !x.IsReady() && e.core.cfg.Now().Sub(start) > e.core.cfg.AckTimeout {
+		if !x.IsReady() && e.shared.cfg.Now().Sub(start) > e.shared.cfg.AckTimeout {
 			return x, jsonindex.Building(field)
 		}
 		if err := e.catchUpIndex(ctx, t, x, i); err != nil {
@@ -276,7 +275,7 @@ func (e *Engine) scanIndex(ctx context.Context, t *table, q kv.Query, s backend.
 		if !isSelected || !entry.Exists() || !checker.Has(name, entry.Value) {
 			continue
 		}
-		if e.core.store.becameContent(t) {
+		if e.shared.store.becameContent(t) {
 			return errBecameContent
 		}
 		if q.KeysOnly {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
 // Membership.
@@ -187,7 +188,7 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 	p.noteStandalone(m.now)
 	p.pulls.note(h, m.now)
 	p.since = m.now.Add(-time.Duration(h.Uptime) * time.Millisecond)
-	m.store.clusterClock.observe(p, m.now)
+	m.process.clusterClock.observe(p, m.now)
 	p.clockOffset = h.wall().Sub(m.cfg.Now())
 	if !known {
 		m.conflicts.reestimateAges(h.Name)
@@ -347,29 +348,23 @@ func (m *membership) sendBye() {
 // knownActors returns the incarnations of all other known or connected members. A mutation is
 // stable once all of them have it.
 func (m *membership) knownActors() []clock.Actor {
-	m.store.mu.RLock()
-	defer m.store.mu.RUnlock()
-	var out []clock.Actor
-	for name, r := range m.store.facts.Members {
-		if name != m.cfg.Name {
-			out = append(out, r.Actor)
+	out := m.store.otherActors(m.cfg.Name)
+	for _, p := range m.sorted {
+		if !slices.Contains(out, p.actor) { // the catalogue does not list this incarnation yet
+			out = append(out, p.actor)
 		}
 	}
-	out = append(out, m.unlistedActorsLocked()...)
 	slices.SortFunc(out, clock.Actor.Compare)
 	return out
 }
 
-// unlistedActorsLocked returns the peers that the catalogue does not list yet, or lists with
-// another incarnation.
-func (m *membership) unlistedActorsLocked() []clock.Actor {
-	var out []clock.Actor
-	for _, p := range m.sorted {
-		if m.store.facts.Members[p.hello.Name].Actor != p.actor {
-			out = append(out, p.actor)
-		}
-	}
-	return out
+// ownRecords returns what the catalogue says about this incarnation.
+func (m *membership) ownRecords() memberRecords {
+	return m.store.recordsOf(catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor})
+}
+
+func (m *membership) hasPeerNamed(name string) bool {
+	return slices.ContainsFunc(m.sorted, func(p *peer) bool { return p.hello.Name == name })
 }
 
 // liveActors returns the actors that may still write: this node, its peers, and the known members.

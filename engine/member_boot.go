@@ -186,13 +186,7 @@ func (b *boot) goesFirst() bool {
 
 // expectsPeers reports whether there are other members to wait for.
 func (b *boot) expectsPeers() bool {
-	b.store.mu.RLock()
-	defer b.store.mu.RUnlock()
-	others := len(b.store.facts.Members)
-	if _, listed := b.store.facts.Members[b.cfg.Name]; listed {
-		others--
-	}
-	return b.cfg.ExpectPeers || b.hadPeers || others > 0
+	return b.cfg.ExpectPeers || b.hadPeers || len(b.store.otherActors(b.cfg.Name)) > 0
 }
 
 // chooseDonor returns the best candidate by compareDonors, and of those the first by name. It keeps
@@ -491,13 +485,7 @@ func (b *boot) noteAnswer(from clock.Actor) {
 
 // hasAbsentMembers reports whether a known member is not connected.
 func (b *boot) hasAbsentMembers() bool {
-	b.store.mu.RLock()
-	defer b.store.mu.RUnlock()
-	for name := range b.store.facts.Members {
-		isIt := func(p *peer) bool { return p.hello.Name == name }
-		if name != b.cfg.Name && !slices.ContainsFunc(b.members.sorted, isIt) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(b.store.members(), func(m memberRecords) bool {
+		return m.Name != b.cfg.Name && !b.members.hasPeerNamed(m.Name)
+	})
 }

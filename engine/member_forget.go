@@ -97,18 +97,16 @@ func (m *membership) forgetAbsent() {
 
 // mayForget reports whether this node is to forget a member whose delay is over.
 func (m *membership) mayForget(v *clusterView, r catalogue.Member) bool {
-	m.store.mu.RLock()
-	isDisposable, hasData := m.store.facts.IsDisposable(r), m.store.facts.HasDataDirectory(r)
-	m.store.mu.RUnlock()
+	records := m.store.recordsOf(r)
 	switch {
 	case m.cfg.ForgetsAll():
 		return m.hasSmallestActor()
-	case hasData && !isDisposable:
+	case records.hasDataDirectory && !records.isDisposable:
 		return false
 	case v.siteOf(r.Name) != v.site || !v.hasSmallestActorInSite(m.cfg.Actor) || m.mayBeHeardByPeer(r.Name):
 		return false
 	}
-	return isDisposable || !m.majoritySince.IsZero() && m.now.Sub(m.majoritySince) >= min(majoritySettleTime, m.cfg.forgetDelay())
+	return records.isDisposable || !m.majoritySince.IsZero() && m.now.Sub(m.majoritySince) >= min(majoritySettleTime, m.cfg.forgetDelay())
 }
 
 func (v *clusterView) hasSmallestActorInSite(own clock.Actor) bool {
@@ -117,15 +115,13 @@ func (v *clusterView) hasSmallestActorInSite(own clock.Actor) bool {
 
 // noteMajority tracks since when this node has been connected to a majority of its site.
 func (m *membership) noteMajority(v *clusterView) {
-	m.store.mu.RLock()
-	defer m.store.mu.RUnlock()
 	var present, missed int
 	for _, r := range v.known {
 		switch _, isAbsent := m.absent[r.Name]; {
 		case v.siteOf(r.Name) != v.site:
 		case !isAbsent:
 			present++
-		case !m.store.facts.IsDisposable(r):
+		case !m.store.recordsOf(r).isDisposable:
 			missed++
 		}
 	}
@@ -168,9 +164,7 @@ func (m *membership) recordAbsence(r catalogue.Member, a absence) {
 	}
 	a.isRecorded = true
 	m.absent[r.Name] = a
-	m.store.mu.RLock()
-	recorded := time.UnixMilli(int64(m.store.facts.LastHeard(r)))
-	m.store.mu.RUnlock()
+	recorded := time.UnixMilli(int64(m.store.recordsOf(r).lastHeard))
 	if at := m.wallAt(a.lastHeard); at.Sub(recorded) > recordAbsenceAfter {
 		rec := catalogue.Absence{Actor: r.Actor, LastHeard: uint64(at.UnixMilli())}
 		_, events, err := m.putCatalogue(catalogue.KeyAbsence+r.Name, m.codec.Encode(rec), m.stamp())
@@ -183,15 +177,15 @@ func (m *membership) wallAt(t time.Time) time.Time {
 	return time.UnixMilli(m.wall.Add(t.Sub(m.now)).UnixMilli()).UTC()
 }
 
-// lastHeardLocked returns, by name, when each known member was last heard, where that is known. The
+// lastHeard returns, by name, when each known member was last heard, where that is known. The
 // result means nothing for a connected member.
-func (m *membership) lastHeardLocked(known []catalogue.Member) map[string]time.Time {
+func (m *membership) lastHeard(known []memberRecords) map[string]time.Time {
 	times := map[string]time.Time{}
 	for _, r := range known {
 		if own := m.absent[r.Name].lastHeard; !own.IsZero() {
 			times[r.Name] = m.wallAt(own)
 		}
-		if ms := m.store.facts.LastHeard(r); ms > 0 && times[r.Name].UnixMilli() < int64(ms) {
+		if ms := r.lastHeard; ms > 0 && times[r.Name].UnixMilli() < int64(ms) {
 			times[r.Name] = time.UnixMilli(int64(ms)).UTC()
 		}
 	}
@@ -202,32 +196,25 @@ func (m *membership) lastHeardLocked(known []catalogue.Member) map[string]time.T
 // longer ago than the delay.
 func (e *Engine) describeAbsence(v *clusterView, m *Member) {
 	m.LastHeard = v.lastHeard[m.Name]
-	m.Overdue = e.core.cfg.Now().Sub(orDefault(m.LastHeard, e.opened)) >= e.core.cfg.forgetDelay()
+	m.Overdue = e.shared.cfg.Now().Sub(orDefault(m.LastHeard, e.opened)) >= e.shared.cfg.forgetDelay()
 }
 
 // registerExpectation makes the catalogue say whether this member is expected back, and removes what it says
 // about an earlier absence.
 func (m *membership) registerExpectation() {
-	self := catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor}
-	m.store.mu.RLock()
-	isDisposable := m.store.facts.IsDisposable(self)
-	_, wasAbsent := m.store.facts.Absences[self.Name]
-	m.store.mu.RUnlock()
-	if m.cfg.Disposable && !isDisposable {
+	self := m.ownRecords()
+	if m.cfg.Disposable && !self.isDisposable {
 		_, events, err := m.putCatalogue(catalogue.KeyDisposable+self.Name, m.codec.Encode(catalogue.Disposable{Actor: self.Actor}), m.stamp())
 		m.reportWritten(events, err)
 	}
-	if wasAbsent {
+	if self.hasAbsence {
 		m.deleteRecords([]string{catalogue.KeyAbsence + self.Name})
 	}
 }
 
 // deregisterDataDirectory deletes the disk record of an earlier incarnation, if this one has no data directory.
 func (m *membership) deregisterDataDirectory() {
-	m.store.mu.RLock()
-	isListed := m.store.facts.HasDataDirectory(catalogue.Member{Name: m.cfg.Name})
-	m.store.mu.RUnlock()
-	if isListed && m.cfg.Disk == nil {
+	if m.ownRecords().hasDataDirectory && m.cfg.Disk == nil {
 		m.deleteRecords([]string{catalogue.KeyDisk + m.cfg.Name})
 	}
 }
@@ -236,11 +223,11 @@ func (m *membership) deregisterDataDirectory() {
 // the delay even without a majority. Call it before the last Close of a node that keeps no data. It returns
 // when the connected members know, and does nothing if the node is not ready.
 func (e *Engine) MarkDisposable(ctx context.Context) error {
-	c := e.core
-	if !e.Ready() || c.cfg.Disposable {
+	sh := e.shared
+	if !e.Ready() || sh.cfg.Disposable {
 		return nil
 	}
 	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
-		return c.putCatalogue(catalogue.KeyDisposable+c.cfg.Name, c.codec.Encode(catalogue.Disposable{Actor: c.cfg.Actor}), c.stamp())
+		return sh.putCatalogue(catalogue.KeyDisposable+sh.cfg.Name, sh.codec.Encode(catalogue.Disposable{Actor: sh.cfg.Actor}), sh.stamp())
 	})
 }

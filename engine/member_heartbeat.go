@@ -86,7 +86,7 @@ func (hb *heartbeats) hello() helloFrame {
 	tables = hb.repair.withProgress(tables)
 	tables = withSite(tables, hb.cfg.Site)
 	tables = withRelease(tables, hb.cfg.Release, hb.began)
-	hb.store.clusterClock.addToHello(tables)
+	hb.process.clusterClock.addToHello(tables)
 	if hb.store.hasDisk() {
 		tables = withDiskFlag(tables)
 	}

@@ -19,11 +19,11 @@ func (e *Engine) Forget(ctx context.Context, name string) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
-	if err := e.core.checkCatalogueDisks(); err != nil {
+	if err := e.shared.checkCatalogueDisks(); err != nil {
 		return err
 	}
-	v := e.core.published.Load()
-	connected := name == e.core.cfg.Name || slices.ContainsFunc(v.peers, func(p peerView) bool { return p.name == name })
+	v := e.shared.published.Load()
+	connected := name == e.shared.cfg.Name || slices.ContainsFunc(v.peers, func(p peerView) bool { return p.name == name })
 	at := slices.IndexFunc(v.known, func(m catalogue.Member) bool { return m.Name == name })
 	switch {
 	case connected:
@@ -31,12 +31,12 @@ func (e *Engine) Forget(ctx context.Context, name string) error {
 	case at < 0:
 		return fmt.Errorf("%w (asked for %.40q)", ErrNoMember, name)
 	}
-	dot, events, err := e.core.forgetMember(v.known[at])
+	dot, events, err := e.shared.forgetMember(v.known[at])
 	if err != nil {
 		return fmt.Errorf("catalogue: %w", err)
 	}
-	e.core.report(append(events, Event{Kind: EventForgotten, Peer: name})...)
-	return e.awaitRecord(ctx, waitDot{p: e.core.store.catalogue, dot: dot})
+	e.shared.report(append(events, Event{Kind: EventForgotten, Peer: name})...)
+	return e.awaitRecord(ctx, waitDot{p: e.shared.store.catalogue, dot: dot})
 }
 
 // forgetSeen drops the record of which mutations an incarnation has.
@@ -48,9 +48,7 @@ func (m *membership) forgetSeen(a clock.Actor) {
 
 // isListed reports whether the catalogue lists this incarnation of a member.
 func (m *membership) isListed(name string, a clock.Actor) bool {
-	m.store.mu.RLock()
-	defer m.store.mu.RUnlock()
-	return m.store.facts.Members[name].Actor == a
+	return m.store.listedActor(name) == a
 }
 
 // noteForgotten drops the state of members that the catalogue no longer lists. It registers this
@@ -58,13 +56,10 @@ func (m *membership) isListed(name string, a clock.Actor) bool {
 // it was down. Such a node misses no data: if the others have removed mutations from their logs
 // meanwhile, repair falls back to a full transfer.
 func (m *membership) noteForgotten() {
-	m.store.mu.RLock()
 	current := map[clock.Actor]struct{}{}
-	for _, r := range m.store.facts.Members {
+	for _, r := range m.store.members() {
 		current[r.Actor] = struct{}{}
 	}
-	listed := m.store.facts.Members[m.cfg.Name]
-	m.store.mu.RUnlock()
 	for _, r := range m.published.Load().known {
 		if _, still := current[r.Actor]; still || r.Actor == m.cfg.Actor || m.peers[r.Actor] != nil {
 			continue
@@ -74,7 +69,7 @@ func (m *membership) noteForgotten() {
 	if m.leaving != nil && m.leaving.isDeregistered {
 		return
 	}
-	if m.boot.ready && listed.Actor != m.cfg.Actor {
+	if m.boot.ready && !m.isListed(m.cfg.Name, m.cfg.Actor) {
 		m.report(Event{Kind: EventForgotten, Peer: m.cfg.Name})
 		m.boot.register()
 	} else if m.boot.ready {

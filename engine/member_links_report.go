@@ -65,8 +65,8 @@ func (m *membership) areAllCandidatesPartial(inSite bool) bool {
 }
 
 // missingLinks returns the latest linkReport. Safe for concurrent use.
-func (en *env) missingLinks() (_ [][2]string, notAtomic bool) {
-	if r := en.linkReport.Load(); r != nil {
+func (sh *sharedState) missingLinks() (_ [][2]string, notAtomic bool) {
+	if r := sh.linkReport.Load(); r != nil {
 		return slices.Clone(r.missingLinks), r.notAtomic
 	}
 	return nil, false

@@ -56,17 +56,17 @@ func withRelease(digests []tableDigest, r Release, began time.Time) []tableDiges
 }
 
 // requireRelease refuses a feature of a release while some member does not support it.
-func (en *env) requireRelease(r Release, feature string) error {
-	if en.store.understands(r) {
+func (sh *sharedState) requireRelease(r Release, feature string) error {
+	if sh.store.understands(r) {
 		return nil
 	}
-	return fmt.Errorf("%s: %w (%s)", feature, kv.ErrOldMembers, en.published.Load().membersBelow(r))
+	return fmt.Errorf("%s: %w (%s)", feature, kv.ErrOldMembers, sh.published.Load().membersBelow(r))
 }
 
 // require is requireRelease for what the options of a table need.
-func (en *env) require(all ...kinds.Requirement) error {
+func (sh *sharedState) require(all ...kinds.Requirement) error {
 	for _, r := range all {
-		if err := en.requireRelease(r.Level, r.Feature); err != nil {
+		if err := sh.requireRelease(r.Level, r.Feature); err != nil {
 			return err
 		}
 	}
@@ -85,8 +85,8 @@ func (m *membership) noteReleases() {
 		m.store.alignExpiryRules()
 		m.conflicts.reviewAll()
 	}
-	if said := m.store.reportedRelease; m.boot.ready && said != least {
-		if m.store.reportedRelease = least; said != 0 {
+	if said := m.process.reportedRelease; m.boot.ready && said != least {
+		if m.process.reportedRelease = least; said != 0 {
 			m.report(Event{Kind: EventRelease, Attrs: []slog.Attr{slog.Int("release", int(least))}})
 		}
 	}
@@ -100,12 +100,10 @@ func (m *membership) leastRelease() Release {
 	for _, p := range m.sorted {
 		least = min(least, p.hello.release())
 	}
-	m.store.mu.RLock()
-	defer m.store.mu.RUnlock()
-	for name, r := range m.store.facts.Members {
+	for _, r := range m.store.members() {
 		_, connected := m.peers[r.Actor]
-		if name != m.cfg.Name && !connected {
-			least = min(least, m.store.facts.ReleaseOf(r))
+		if r.Name != m.cfg.Name && !connected {
+			least = min(least, r.release)
 		}
 	}
 	return max(least, oldestRelease)
@@ -114,10 +112,7 @@ func (m *membership) leastRelease() Release {
 // registerRelease writes this incarnation's release to the catalogue, unless it is there.
 func (m *membership) registerRelease() {
 	own := catalogue.Release{Actor: m.cfg.Actor, Release: m.cfg.Release}
-	m.store.mu.RLock()
-	listed := m.store.facts.Releases[m.cfg.Name] == own
-	m.store.mu.RUnlock()
-	if listed {
+	if m.ownRecords().releaseRecord == own {
 		return
 	}
 	_, events, err := m.putCatalogue(catalogue.KeyRelease+m.cfg.Name, m.codec.Encode(own), m.stamp())
@@ -128,28 +123,13 @@ func (m *membership) registerRelease() {
 // until every remaining member has learned that they were forgotten. A node that still
 // listed one of them, and found no release record, would assume the oldest release.
 func (m *membership) dropReleases() {
-	m.store.mu.RLock()
-	f := m.store.facts
-	gone := slices.Concat(keysOfForgotten(f, catalogue.KeyRelease, f.Releases), keysOfForgotten(f, catalogue.KeyDisk, f.Discs),
-		keysOfForgotten(f, catalogue.KeyPlacement, f.Placements), keysOfForgotten(f, catalogue.KeySite, f.Sites),
-		keysOfForgotten(f, catalogue.KeyDisposable, f.Disposables), keysOfForgotten(f, catalogue.KeyAbsence, f.Absences))
-	m.store.mu.RUnlock()
+	gone := m.store.orphanedMemberKeys()
 	mayList := func(p *peer) bool { return !m.retirement.hasSameCatalogue(p) }
 	if len(gone) == 0 || !m.retirement.allConnected() || slices.ContainsFunc(m.sorted, mayList) {
 		return
 	}
 	slices.Sort(gone)
 	m.deleteRecords(gone)
-}
-
-// keysOfForgotten returns the keys of those records, given by member name, that have no member.
-func keysOfForgotten[T any](f *catalogue.Facts, prefix string, records map[string]T) (keys []string) {
-	for name := range records {
-		if _, isKnown := f.Members[name]; !isKnown {
-			keys = append(keys, prefix+name)
-		}
-	}
-	return keys
 }
 
 // isTooOld reports whether a joining node must be refused, because it lacks a release that all

@@ -133,8 +133,8 @@ func (m *membership) publishRoundTrips() {
 
 // measuredRoundTrip returns the round-trip time to a peer, or 0 if none was measured. Safe for
 // concurrent use.
-func (en *env) measuredRoundTrip(member clock.Actor) time.Duration {
-	if all := en.publishedRoundTrips.Load(); all != nil {
+func (sh *sharedState) measuredRoundTrip(member clock.Actor) time.Duration {
+	if all := sh.publishedRoundTrips.Load(); all != nil {
 		return (*all)[member]
 	}
 	return 0

@@ -42,9 +42,7 @@ func (h helloFrame) site() string {
 
 // registerSite makes the catalogue's record of this member's site agree with its configuration.
 func (m *membership) registerSite() {
-	m.store.mu.RLock()
-	listed := m.store.facts.Sites[m.cfg.Name].Name
-	m.store.mu.RUnlock()
+	listed := m.ownRecords().site
 	switch key := catalogue.KeySite + m.cfg.Name; m.cfg.Site {
 	case listed:
 	case "":
@@ -58,10 +56,10 @@ func (m *membership) registerSite() {
 }
 
 // addSites notes the sites of this node, its peers and the known members in a new view.
-func (v *clusterView) addSites(own string, listed map[string]catalogue.Site) {
+func (v *clusterView) addSites(own string, known []memberRecords) {
 	v.site, v.sites = own, map[string]string{}
-	for _, m := range v.known {
-		v.sites[m.Name] = listed[m.Name].Name
+	for _, m := range known {
+		v.sites[m.Name] = m.site
 	}
 	for _, p := range v.peers {
 		v.sites[p.name] = p.site
@@ -95,6 +93,6 @@ func (e *Engine) Sites() []kv.SiteStatus {
 
 // newSiteStatus returns the status of a member's site, without what depends on its members.
 func (e *Engine) newSiteStatus(m Member) kv.SiteStatus {
-	t := e.core.store.counters.traffic.of(m.Site)
-	return kv.SiteStatus{Name: m.SiteName(), Lag: e.core.lagOf(m.Site), BytesSent: t.sent, BytesReceived: t.received}
+	t := e.shared.store.counters.traffic.of(m.Site)
+	return kv.SiteStatus{Name: m.SiteName(), Lag: e.shared.lagOf(m.Site), BytesSent: t.sent, BytesReceived: t.received}
 }

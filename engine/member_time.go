@@ -33,12 +33,13 @@ const (
 // that has heard enough, and is then left with too few because members are forgotten, counts the
 // extrapolated cluster time in place of each missing clock.
 type clusterClock struct {
-	// heard holds the other members' clocks, by name. The step owns it.
+	// heard holds the other members' clocks, by name.
 	heard map[string]peerClock
-	last  atomic.Pointer[clockReading]
-	// steady is this node's own clock without its jumps forward. The step owns it.
+	// last is where the cluster time is published.
+	last *atomic.Pointer[clockReading]
+	// steady is this node's own clock without its jumps forward.
 	steady peerClock
-	// lastMedian is the latest median of enough clocks, if there has been one. The step owns it.
+	// lastMedian is the latest median of enough clocks, if there has been one.
 	lastMedian peerClock
 }
 

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,7 +16,7 @@ func TestClockThatJumpsWithoutAMajorityDeletesNothingEarly(t *testing.T) {
 	start := time.UnixMilli(1_800_000_000_000)
 	for _, heard := range [][]string{nil, {"b"}, {"b", "c"}} {
 		v := &clusterView{self: "a", known: []catalogue.Member{{Name: "a"}, {Name: "b"}, {Name: "c"}}}
-		c := clusterClock{heard: map[string]peerClock{}}
+		c := clusterClock{last: new(atomic.Pointer[clockReading]), heard: map[string]peerClock{}}
 		for _, name := range heard {
 			c.heard[name] = peerClock{began: start.UnixMilli(), since: start}
 		}
@@ -41,7 +42,7 @@ func TestWrongClockGainsNoInfluenceWhenMembersAreForgotten(t *testing.T) {
 	for _, skew := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
 		members := []catalogue.Member{{Name: "a"}, {Name: "b"}, {Name: "c"}}
 		correct := peerClock{began: start.UnixMilli(), since: start}
-		c := clusterClock{heard: map[string]peerClock{"b": correct, "c": correct}}
+		c := clusterClock{last: new(atomic.Pointer[clockReading]), heard: map[string]peerClock{"b": correct, "c": correct}}
 		for now := start; len(members) > 0; now, members = now.Add(time.Hour), members[:len(members)-1] {
 			v := &clusterView{self: "a", known: members}
 			c.update(v, now, now.Add(skew))

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -63,7 +62,7 @@ type peerView struct {
 
 	diskState   diskState
 	memoryState memoryState
-	// writeCeiling is the peer's env.writeCeiling, or 0 if it announces none.
+	// writeCeiling is the peer's sharedState.writeCeiling, or 0 if it announces none.
 	writeCeiling int64
 	// hasSharedCatalogue points to the field of the peer, which changes without a new snapshot.
 	hasSharedCatalogue *atomic.Bool
@@ -86,18 +85,19 @@ func (m *membership) publish() {
 	}
 	v.memoryState = m.announcedMemory
 	v.addMemoryStates()
-	m.store.mu.RLock()
-	v.known = slices.SortedFunc(maps.Values(m.store.facts.Members), func(a, b catalogue.Member) int { return strings.Compare(a.Name, b.Name) })
-	for _, r := range v.known {
-		v.releases[r.Name] = m.store.facts.ReleaseOf(r)
-		v.hasDiskByActor[r.Actor] = m.store.facts.HasDisc(r)
+	known := m.store.members()
+	for _, r := range known {
+		v.known = append(v.known, r.Member)
+		v.releases[r.Name] = r.release
+		v.hasDiskByActor[r.Actor] = r.hasDisk
 	}
-	v.lastHeard, v.hasForgotten = m.lastHeardLocked(v.known), len(m.forgottenActorsLocked()) > 0
-	v.addSites(m.cfg.Site, m.store.facts.Sites)
-	m.store.mu.RUnlock()
+	v.lastHeard = m.lastHeard(known)
+	// A member's record is deleted after the one that keeps its history is written, so in this order it is in one of the two.
+	v.hasForgotten = len(m.forgottenActors()) > 0
+	v.addSites(m.cfg.Site, known)
 	v.upgradesBuiltins = m.boot.ready && m.store.understands(m.cfg.Release) && m.hasSmallestActor()
 	if v.ready {
-		m.store.clusterClock.update(v, m.now, m.wall)
+		m.process.clusterClock.update(v, m.now, m.wall)
 	}
 	v.ownSite = v.onlyOwnSite()
 	if before := m.published.Swap(v); v.upgradesBuiltins && (before == nil || !before.upgradesBuiltins) {

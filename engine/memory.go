@@ -68,7 +68,7 @@ type memoryAccount struct {
 	// saving that of the batch that is being written to disk.
 	sampled, queued, saving atomic.Int64
 	// floor is the least that data has been since the node has reached the end of its reserve; see
-	// env.reserveLeft.
+	// sharedState.reserveLeft.
 	floor atomic.Int64
 	// numTables counts the open tables. Those beyond freeTables are part of data.
 	numTables atomic.Int64
@@ -157,43 +157,43 @@ func (t *table) indexBytes() (n int64) {
 }
 
 // dataBytes returns the size of all the node's data. It only loads a few counters.
-func (en *env) dataBytes() int64 {
-	a := &en.store.memory
+func (sh *sharedState) dataBytes() int64 {
+	a := &sh.store.memory
 	return a.data.Load() + a.indexes.Load() + a.others.Load()
 }
 
 // evictableBytes returns the part of dataBytes that belongs to tables that evict.
-func (en *env) evictableBytes() int64 {
-	a := &en.store.memory
+func (sh *sharedState) evictableBytes() int64 {
+	a := &sh.store.memory
 	return a.evictable.Load() + a.evictableIndexes.Load()
 }
 
 // reserveBytes returns the size of the reserve, or 0 without a limit.
-func (en *env) reserveBytes() int64 {
-	return en.cfg.Memory.DataShareWithReserve() - en.cfg.Memory.DataShare()
+func (sh *sharedState) reserveBytes() int64 {
+	return sh.cfg.Memory.DataShareWithReserve() - sh.cfg.Memory.DataShare()
 }
 
 // trackMemory reports the engine's memory to the node's limit, until untrack is called.
-func (c *Core) trackMemory() (untrack func()) {
-	a := &c.store.memory
+func (sh *sharedState) trackMemory() (untrack func()) {
+	a := &sh.store.memory
 	gauges := []struct {
 		use   memlimit.Use
 		bytes func() int64
 	}{
 		{memlimit.Tables, func() int64 { return a.data.Load() - min(a.history.Load(), a.data.Load()) }},
-		{memlimit.Tables, c.store.caches.uses.Bytes},
+		{memlimit.Tables, sh.store.caches.uses.Bytes},
 		{memlimit.Tables, a.toReplay.Load},
 		{memlimit.History, func() int64 { return min(a.history.Load(), a.data.Load()) }},
 		{memlimit.Indexes, a.indexes.Load},
 		{memlimit.Caches, func() int64 { return a.caches.Load() + a.sampled.Load() }},
 		{memlimit.Storage, func() int64 { return a.unsaved.Load() + a.saving.Load() }},
 		{memlimit.Network, a.queued.Load},
-		{memlimit.Caches, c.store.watchBytes},
-		{memlimit.Network, c.home.resultBytes},
+		{memlimit.Caches, sh.store.watchBytes},
+		{memlimit.Network, sh.resultBytes},
 	}
 	var all []func()
 	for _, g := range gauges {
-		all = append(all, c.cfg.Memory.Track(g.use, g.bytes))
+		all = append(all, sh.cfg.Memory.Track(g.use, g.bytes))
 	}
 	return func() {
 		for _, do := range all {
@@ -241,8 +241,9 @@ func (c *Core) countTables(tables []*table) {
 }
 
 // countIndexes adds up the memory of all indexes. Safe for concurrent use.
-func (s *store) countIndexes() {
-	a := &s.memory
+func (s *store) countIndexes() { s.memory.countIndexes(s) }
+
+func (a *memoryAccount) countIndexes(s *store) {
 	a.indexMu.Lock()
 	defer a.indexMu.Unlock()
 	var all, evictable int64
@@ -259,23 +260,23 @@ func (s *store) countIndexes() {
 // mustForgetDeleted reports whether deleted values must be freed although a conflict may yet need them as
 // its base. They are otherwise kept until all members have the delete, which a member that is down or
 // exhausted prevents.
-func (en *env) mustForgetDeleted() bool {
-	v := en.published.Load()
+func (sh *sharedState) mustForgetDeleted() bool {
+	v := sh.published.Load()
 	if v.memoryState&memoryFull != 0 || len(v.fullPeers) > 0 {
 		return true
 	}
-	share := en.cfg.Memory.DataShare()
-	return en.dataBytes()-en.evictableBytes() > share-share/4 && v.hasAbsentMembers()
+	share := sh.cfg.Memory.DataShare()
+	return sh.dataBytes()-sh.evictableBytes() > share-share/4 && v.hasAbsentMembers()
 }
 
 // mustForgetOverwritten is mustForgetDeleted for overwritten values, which could double the data while a
 // member is down. It applies only to tables without a handler, since no merge needs their bases.
-func (en *env) mustForgetOverwritten() bool {
-	v := en.published.Load()
-	if en.cfg.Memory.Bytes() == 0 && len(v.fullPeers) == 0 { // every write asks
+func (sh *sharedState) mustForgetOverwritten() bool {
+	v := sh.published.Load()
+	if sh.cfg.Memory.Bytes() == 0 && len(v.fullPeers) == 0 { // every write asks
 		return false
 	}
-	return en.mustForgetDeleted() && v.hasAbsentMembers()
+	return sh.mustForgetDeleted() && v.hasAbsentMembers()
 }
 
 func (v *clusterView) hasAbsentMembers() bool { return v.knownConnected() < len(v.known) }
@@ -287,8 +288,8 @@ func (s *store) needsBases(t *table) bool {
 }
 
 // omitAncestries keeps writes from adding to the values that forgetOverwritten must free.
-func (en *env) omitAncestries(t *table, ws []replica.Write) {
-	if !en.mustForgetOverwritten() || !t.isReplicated() || en.store.needsBases(t) {
+func (sh *sharedState) omitAncestries(t *table, ws []replica.Write) {
+	if !sh.mustForgetOverwritten() || !t.isReplicated() || sh.store.needsBases(t) {
 		return
 	}
 	for i := range ws {
@@ -396,18 +397,18 @@ func (h helloFrame) memoryState() memoryState {
 	return memoryState(h.Tables[len(h.Tables)-1].Clocks) & memoryStates
 }
 
-// memoryDigest is the pseudo-table under which a hello announces the sender's env.writeCeiling, in Epoch.
+// memoryDigest is the pseudo-table under which a hello announces the sender's sharedState.writeCeiling, in Epoch.
 const memoryDigest = "/memory"
 
 // withWriteCeiling adds it to the digests of a hello, if there is a limit and the node is ready.
-func (en *env) withWriteCeiling(digests []tableDigest) []tableDigest {
-	if en.cfg.Memory.Bytes() == 0 || !en.store.isReady() {
+func (sh *sharedState) withWriteCeiling(digests []tableDigest) []tableDigest {
+	if sh.cfg.Memory.Bytes() == 0 || !sh.store.isReady() {
 		return digests
 	}
-	return append(digests, tableDigest{Table: memoryDigest, Epoch: uint64(en.writeCeiling())})
+	return append(digests, tableDigest{Table: memoryDigest, Epoch: uint64(sh.writeCeiling())})
 }
 
-// writeCeiling returns the sender's env.writeCeiling, or 0 if it announces none.
+// writeCeiling returns the sender's sharedState.writeCeiling, or 0 if it announces none.
 func (h helloFrame) writeCeiling() int64 {
 	if i := slices.IndexFunc(h.Tables, func(d tableDigest) bool { return d.Table == memoryDigest }); i >= 0 {
 		return int64(min(h.Tables[i].Epoch, math.MaxInt64))

@@ -40,8 +40,8 @@ const defaultLateBytes = memlimit.FullLateBytes
 
 // budget returns a part of the limit, but at most full. A limit below the least that users may set, which
 // only tests have, counts as that.
-func (en *env) budget(full, divisor int64) int64 {
-	limit := en.cfg.Memory.Bytes()
+func (sh *sharedState) budget(full, divisor int64) int64 {
+	limit := sh.cfg.Memory.Bytes()
 	if limit == 0 {
 		return full
 	}
@@ -49,39 +49,39 @@ func (en *env) budget(full, divisor int64) int64 {
 }
 
 // lateBytes returns the bound on overwritten values; see Config.LateBytes.
-func (en *env) lateBytes() int64 {
-	if en.hasFixedLateBytes() {
-		return en.cfg.LateBytes
+func (sh *sharedState) lateBytes() int64 {
+	if sh.hasFixedLateBytes() {
+		return sh.cfg.LateBytes
 	}
-	return en.cfg.Memory.LateBytes()
+	return sh.cfg.Memory.LateBytes()
 }
 
-func (en *env) hasFixedLateBytes() bool {
-	return en.cfg.FixLateBytes || en.cfg.LateBytes != defaultLateBytes
+func (sh *sharedState) hasFixedLateBytes() bool {
+	return sh.cfg.FixLateBytes || sh.cfg.LateBytes != defaultLateBytes
 }
 
 // mergedBytes returns the bound on merged values, which by default has room for the given one.
-func (en *env) mergedBytes(value []byte) int64 {
-	if en.hasFixedLateBytes() {
-		return en.cfg.LateBytes
+func (sh *sharedState) mergedBytes(value []byte) int64 {
+	if sh.hasFixedLateBytes() {
+		return sh.cfg.LateBytes
 	}
-	return max(en.lateBytes(), min((&mergedValue{value: value}).size(), defaultLateBytes))
+	return max(sh.lateBytes(), min((&mergedValue{value: value}).size(), defaultLateBytes))
 }
 
-func (en *env) windowLimit() int { return int(en.budget(windowBytes, windowDivisor)) }
+func (sh *sharedState) windowLimit() int { return int(sh.budget(windowBytes, windowDivisor)) }
 
 // isDiskBehind reports whether so many changes wait for the disk that no more may be put off.
-func (en *env) isDiskBehind() bool {
-	return en.store.memory.unsaved.Load() > en.budget(math.MaxInt64, unsavedDivisor)
+func (sh *sharedState) isDiskBehind() bool {
+	return sh.store.memory.unsaved.Load() > sh.budget(math.MaxInt64, unsavedDivisor)
 }
 
 // noteSaving counts a batch while it is being written. The disk makes a second copy of it.
-func (en *env) noteSaving(changes []DiskChange) {
+func (sh *sharedState) noteSaving(changes []DiskChange) {
 	var n int64
 	for i := range changes {
 		n += 2 * int64(len(changes[i].Key)+len(changes[i].Value))
 	}
-	en.store.memory.saving.Store(n)
+	sh.store.memory.saving.Store(n)
 }
 
 // applyBudgets bounds and counts the caches and queues.
@@ -172,17 +172,17 @@ const minReservedBytes = 64 << 10
 // release returns what was reserved, which may be nothing.
 func (e *Engine) release(bytes int64) {
 	if bytes > 0 {
-		e.core.cfg.Memory.Release(bytes)
+		e.shared.cfg.Memory.Release(bytes)
 	}
 }
 
 // keysToScan is table.keys, and reserves the memory in which the keys of an unordered table are sorted.
 func (e *Engine) keysToScan(ctx context.Context, t *table, s backend.Selection) (_ iter.Seq[string], reserved int64, _ error) {
-	if e.core.cfg.Memory.Bytes() == 0 || s.Order == backend.AnyOrder && t.options.Type != OrderedSet || t.parts[0].isOrdered() {
+	if e.shared.cfg.Memory.Bytes() == 0 || s.Order == backend.AnyOrder && t.options.Type != OrderedSet || t.parts[0].isOrdered() {
 		return t.keys(s), 0, nil
 	}
 	const bytesPerKey = 2 * stringBytes
-	keys, budget := t.keys(s), e.core.budget(math.MaxInt64, sortDivisor)
+	keys, budget := t.keys(s), e.shared.budget(math.MaxInt64, sortDivisor)
 	for _, p := range t.parts {
 		reserved += bytesPerKey * int64(p.numKeys())
 	}
@@ -192,7 +192,7 @@ func (e *Engine) keysToScan(ctx context.Context, t *table, s backend.Selection) 
 	if reserved > budget {
 		keys, reserved = t.sortedInPasses(s.Range.After(s.Last, s.Order), s.Order, int(budget/bytesPerKey)), budget
 	}
-	if err := e.core.cfg.Memory.Reserve(ctx, reserved); err != nil {
+	if err := e.shared.cfg.Memory.Reserve(ctx, reserved); err != nil {
 		return nil, 0, fmt.Errorf("sort the keys: %w", err)
 	}
 	return keys, reserved, nil
@@ -210,7 +210,7 @@ func (e *Engine) countCopy(entry *archive.Entry) (bytes int64) {
 	if bytes < backend.RestoreBytes {
 		return 0
 	}
-	e.core.cfg.Memory.Force(bytes)
+	e.shared.cfg.Memory.Force(bytes)
 	return bytes
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 func TestViewsOfAllTablesShareOneBudget(t *testing.T) {
-	c := &Core{env: env{cfg: Config{Memory: memlimit.New(memlimit.MinBytes)}}}
+	c := &Core{env: env{sharedState: &sharedState{cfg: Config{Memory: memlimit.New(memlimit.MinBytes)}}}}
 	const budget = memlimit.MinBytes / viewsDivisor
 	var tables []*table
 	for _, numViews := range []int{100, 100, 3} {
@@ -51,7 +51,7 @@ func TestSortingInPassesYieldsEveryKeyOnceInOrder(t *testing.T) {
 }
 
 func TestOnlyDefaultBudgetsShrinkWithTheLimit(t *testing.T) {
-	en := &env{cfg: DefaultConfig()}
+	en := &sharedState{cfg: DefaultConfig()}
 	for limit, want := range map[int64]int64{0: 64 << 20, 64 << 30: 64 << 20, 8 << 30: 64 << 20, 512 << 20: 4 << 20} {
 		en.cfg.Memory = memlimit.New(limit)
 		require.Equal(t, want, en.lateBytes())

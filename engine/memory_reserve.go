@@ -53,17 +53,17 @@ type reserveState struct {
 }
 
 // marginBytes is how far deletes and the like may take the data beyond the reserve.
-func (en *env) marginBytes() int64 { return en.reserveBytes() / 8 }
+func (sh *sharedState) marginBytes() int64 { return sh.reserveBytes() / 8 }
 
 // reserveLeft returns how much the data may grow until they exceed the reserve by the margin. A node whose
 // limit was lowered, or that was started with too much data, may be far beyond that. The margin then counts
 // from the least that its tables have had since.
-func (en *env) reserveLeft(margin int64) int64 {
-	if en.cfg.Memory.Bytes() == 0 {
+func (sh *sharedState) reserveLeft(margin int64) int64 {
+	if sh.cfg.Memory.Bytes() == 0 {
 		return math.MaxInt64 / 2
 	}
-	left := en.cfg.Memory.DataShareWithReserve() - en.dataBytes()
-	if a := &en.store.memory; margin > 0 {
+	left := sh.cfg.Memory.DataShareWithReserve() - sh.dataBytes()
+	if a := &sh.store.memory; margin > 0 {
 		return margin + max(left, min(a.floor.Load()-a.data.Load(), 0))
 	}
 	return left

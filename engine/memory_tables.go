@@ -25,15 +25,15 @@ func (s *store) countOpenTablesLocked() {
 
 // checkRoomForTable refuses a new table that would take the data of some member far beyond their share. Tables
 // may use a quarter of the reserve, so that a full node can still create some.
-func (en *env) checkRoomForTable() error {
-	v, numTables := en.published.Load(), en.store.memory.numTables.Load()
+func (sh *sharedState) checkRoomForTable() error {
+	v, numTables := sh.published.Load(), sh.store.memory.numTables.Load()
 	if numTables < freeTables {
 		return nil
 	}
-	kept := en.dataBytes() - en.evictableBytes()
+	kept := sh.dataBytes() - sh.evictableBytes()
 	var full []string
-	if kept > en.cfg.Memory.DataShare()+en.reserveBytes()/4-tableBytes {
-		full = append(full, en.cfg.Name)
+	if kept > sh.cfg.Memory.DataShare()+sh.reserveBytes()/4-tableBytes {
+		full = append(full, sh.cfg.Name)
 	}
 	for _, p := range v.peers {
 		if p.memoryState.isFullAndExhausted() || p.memoryState&memoryFull != 0 && kept > p.writeCeiling-tableBytes {

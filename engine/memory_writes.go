@@ -7,11 +7,9 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/memindex"
-	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -53,8 +51,8 @@ func errMemoryFull(members ...string) error {
 
 // withAbsentMembers adds to a refusal that memory is kept for members that are down, if it is. It does not
 // advise to forget them while another member lacks data.
-func (en *env) withAbsentMembers(v *clusterView, refused error) error {
-	if !en.store.memory.keepsBases.Load() || !v.hasAbsentMembers() || v.memoryState&memoryExhausted != 0 || len(v.exhaustedPeers) > 0 {
+func (sh *sharedState) withAbsentMembers(v *clusterView, refused error) error {
+	if !sh.store.memory.keepsBases.Load() || !v.hasAbsentMembers() || v.memoryState&memoryExhausted != 0 || len(v.exhaustedPeers) > 0 {
 		return refused
 	}
 	return fmt.Errorf("%w; tables with a handler also keep overwritten values for members that are down (%s): "+
@@ -62,8 +60,8 @@ func (en *env) withAbsentMembers(v *clusterView, refused error) error {
 }
 
 // errTooLargeForMemory refuses something that would take the data from below their share to far above it.
-func (en *env) errTooLargeForMemory(what string, needed, free int64) error {
-	return errTooLargeAt(en.cfg.Name, what, needed, free)
+func (sh *sharedState) errTooLargeForMemory(what string, needed, free int64) error {
+	return errTooLargeAt(sh.cfg.Name, what, needed, free)
 }
 
 func errTooLargeAt(member, what string, needed, free int64) error {
@@ -73,7 +71,7 @@ func errTooLargeAt(member, what string, needed, free int64) error {
 
 // writeCeiling returns the size of the data that no client's write may exceed by adding to them. The other
 // half of the reserve is only for replication.
-func (en *env) writeCeiling() int64 { return en.cfg.Memory.DataShare() + en.reserveBytes()/2 }
+func (sh *sharedState) writeCeiling() int64 { return sh.cfg.Memory.DataShare() + sh.reserveBytes()/2 }
 
 // memoryOfWrites returns about the most that writes add to the data.
 func memoryOfWrites(ws []replica.Write) (n int64) {
@@ -84,83 +82,83 @@ func memoryOfWrites(ws []replica.Write) (n int64) {
 }
 
 // checkMemoryLocked refuses writes for which there is no room. parts are their locked partitions.
-func (en *env) checkMemoryLocked(t *table, ws []replica.Write, parts []*partition) error {
-	v := en.published.Load()
-	if en.cfg.Memory.Bytes() == 0 && len(v.fullPeers)+len(v.exhaustedPeers) == 0 {
+func (sh *sharedState) checkMemoryLocked(t *table, ws []replica.Write, parts []*partition) error {
+	v := sh.published.Load()
+	if sh.cfg.Memory.Bytes() == 0 && len(v.fullPeers)+len(v.exhaustedPeers) == 0 {
 		return nil
 	}
 	size := memoryOfWrites(ws)
-	refused := en.checkRoom(v, t, size, 0)
+	refused := sh.checkRoom(v, t, size, 0)
 	if refused == nil {
-		return en.chargeLocked(v, t, ws, parts, size)
+		return sh.chargeLocked(v, t, ws, parts, size)
 	}
-	return en.admitWithoutRoomLocked(v, t, ws, refused)
+	return sh.admitWithoutRoomLocked(v, t, ws, refused)
 }
 
 // chargeLocked counts large writes before they are applied, and checks again, so that concurrent ones
 // cannot all take the same room. Unlocking the partitions corrects the estimate.
-func (en *env) chargeLocked(v *clusterView, t *table, ws []replica.Write, parts []*partition, size int64) error {
+func (sh *sharedState) chargeLocked(v *clusterView, t *table, ws []replica.Write, parts []*partition, size int64) error {
 	last := &parts[len(parts)-1].memory // which is unlocked last
 	if size <= 2*maxGranule || last.account == nil {
 		return nil
 	}
 	last.add(replica.Memory{Data: size})
-	if refused := en.checkRoom(v, t, size, size); refused != nil {
+	if refused := sh.checkRoom(v, t, size, size); refused != nil {
 		last.add(replica.Memory{Data: -size})
-		return en.admitWithoutRoomLocked(v, t, ws, refused)
+		return sh.admitWithoutRoomLocked(v, t, ws, refused)
 	}
 	return nil
 }
 
 // checkRoom refuses to add size bytes to a table, of which charged are counted already.
-func (en *env) checkRoom(v *clusterView, t *table, size, charged int64) error {
-	data, share := en.dataBytes()-charged, en.cfg.Memory.DataShare()
+func (sh *sharedState) checkRoom(v *clusterView, t *table, size, charged int64) error {
+	data, share := sh.dataBytes()-charged, sh.cfg.Memory.DataShare()
 	isShort := v.memoryState&memoryExhausted != 0 || t.isReplicated() && len(v.fullPeers)+len(v.exhaustedPeers) > 0
 	if !isShort && data <= share-size {
 		return nil
 	}
-	permanent := en.dataBytes() - en.evictableBytes()
+	permanent := sh.dataBytes() - sh.evictableBytes()
 	if !t.evicts() {
 		permanent -= charged
 	}
 	var full []string
 	if permanent >= share || v.memoryState.isFullAndExhausted() {
-		full = []string{en.cfg.Name}
+		full = []string{sh.cfg.Name}
 	}
 	if t.isReplicated() {
 		full = append(full, v.fullPeers...)
 	}
 	switch {
 	case len(full) > 0:
-		return en.withAbsentMembers(v, errMemoryFull(full...))
-	case permanent > en.writeCeiling()-size:
-		return en.errTooLargeForMemory("this write", size, share-permanent)
+		return sh.withAbsentMembers(v, errMemoryFull(full...))
+	case permanent > sh.writeCeiling()-size:
+		return sh.errTooLargeForMemory("this write", size, share-permanent)
 	case t.isReplicated() && len(v.exhaustedPeers) > 0:
 		return errEvictingAt(v.exhaustedPeers...)
-	case isShort || data > en.writeCeiling()-size:
-		return errEvictingAt(en.cfg.Name)
+	case isShort || data > sh.writeCeiling()-size:
+		return errEvictingAt(sh.cfg.Name)
 	}
 	return nil
 }
 
 // admitWithoutRoomLocked admits the writes if none of them adds data, and returns refused otherwise.
-func (en *env) admitWithoutRoomLocked(v *clusterView, t *table, ws []replica.Write, refused error) error {
+func (sh *sharedState) admitWithoutRoomLocked(v *clusterView, t *table, ws []replica.Write, refused error) error {
 	worst := freesMemory
 	for i := 0; i < len(ws) && worst < addsData; i++ {
 		worst = max(worst, t.growthLocked(&ws[i]))
 	}
 	switch {
 	case worst == freesMemory,
-		worst == maintainsKey && en.reserveLeft(en.marginBytes()) > 0,
-		worst == replacesValue && en.mayUseReserve(v, t, 0):
+		worst == maintainsKey && sh.reserveLeft(sh.marginBytes()) > 0,
+		worst == replacesValue && sh.mayUseReserve(v, t, 0):
 		return nil
 	}
 	return refused
 }
 
 // mayUseReserve reports whether a client may add size bytes to the first half of the reserve.
-func (en *env) mayUseReserve(v *clusterView, t *table, size int64) bool {
-	return en.dataBytes() <= en.writeCeiling()-size && v.memoryState&memoryExhausted == 0 && (!t.isReplicated() || len(v.exhaustedPeers) == 0)
+func (sh *sharedState) mayUseReserve(v *clusterView, t *table, size int64) bool {
+	return sh.dataBytes() <= sh.writeCeiling()-size && v.memoryState&memoryExhausted == 0 && (!t.isReplicated() || len(v.exhaustedPeers) == 0)
 }
 
 func (t *table) growthLocked(w *replica.Write) growth {
@@ -200,18 +198,18 @@ func (t *table) isSameValue(a, b []byte) bool {
 func isRemoval(w replica.Write) bool { return w.Delete || w.IsRemoval }
 
 // checkNewKey refuses early, before its value is stored elsewhere, a write that would add a key.
-func (en *env) checkNewKey(t *table, key string) error {
+func (sh *sharedState) checkNewKey(t *table, key string) error {
 	if !replica.IsAbsent(t.partition(key).versions(key)) {
 		return nil
 	}
-	return en.checkRoom(en.published.Load(), t, int64(len(key)+replica.KeyBytes), 0)
+	return sh.checkRoom(sh.published.Load(), t, int64(len(key)+replica.KeyBytes), 0)
 }
 
 // indexSample is the number of keys in each partition from which the size of an index is estimated.
 const indexSample = 32
 
 // checkRoomForIndex refuses a new index whose rows would not fit.
-func (en *env) checkRoomForIndex(t *table, x kv.Index) error {
+func (sh *sharedState) checkRoomForIndex(t *table, x kv.Index) error {
 	if _, exists := t.findIndex(x.Field); exists {
 		return nil
 	}
@@ -219,11 +217,11 @@ func (en *env) checkRoomForIndex(t *table, x kv.Index) error {
 	for _, p := range t.parts {
 		size += p.estimateIndex(memindex.Define(x))
 	}
-	if err := en.checkRoom(en.published.Load(), t, 0, 0); err != nil && !errors.Is(err, errEvicting) {
+	if err := sh.checkRoom(sh.published.Load(), t, 0, 0); err != nil && !errors.Is(err, errEvicting) {
 		return err
 	}
-	if free := en.cfg.Memory.DataShare() - (en.dataBytes() - en.evictableBytes()); size > free {
-		return en.errTooLargeForMemory("the index", size, free)
+	if free := sh.cfg.Memory.DataShare() - (sh.dataBytes() - sh.evictableBytes()); size > free {
+		return sh.errTooLargeForMemory("the index", size, free)
 	}
 	return nil
 }
@@ -245,27 +243,27 @@ func (p *partition) estimateIndex(d memindex.Definition) int64 {
 
 // roomForIndexes returns how much the rows of indexes may grow. An index is defined for the whole cluster, so
 // it may use the reserve, like the data of other members.
-func (en *env) roomForIndexes() int64 {
-	if en.cfg.Memory.Bytes() == 0 {
+func (sh *sharedState) roomForIndexes() int64 {
+	if sh.cfg.Memory.Bytes() == 0 {
 		return math.MaxInt64 / 2
 	}
-	return en.reserveLeft(0) + en.evictableBytes()
+	return sh.reserveLeft(0) + sh.evictableBytes()
 }
 
 // Room implements memindex.Source.
-func (s indexSource) Room() int64 { return s.e.core.roomForIndexes() }
+func (s indexSource) Room() int64 { return s.e.shared.roomForIndexes() }
 
 // catchUpIndex brings one partition of an index up to date, as far as there is room.
 func (e *Engine) catchUpIndex(ctx context.Context, t *table, x index, partition int) error {
-	a := &e.core.store.memory
+	a := &e.shared.store.memory
 	before := x.Bytes()
 	err := x.CatchUp(ctx, partition, indexSource{e, t, t.parts[partition]})
 	if x.Bytes()-before > a.granule.Load() {
-		e.core.store.countIndexes()
+		e.shared.store.countIndexes()
 	}
 	if errors.Is(err, memindex.ErrNoRoom) {
 		a.isIndexWaiting.Store(true)
-		err = errMemoryFull(e.core.cfg.Name)
+		err = errMemoryFull(e.shared.cfg.Name)
 	}
 	if err != nil {
 		return fmt.Errorf("update the index: %w", err)
@@ -274,37 +272,19 @@ func (e *Engine) catchUpIndex(ctx context.Context, t *table, x index, partition 
 }
 
 // isNearlyFull reports whether members of this node's size may be full.
-func (en *env) isNearlyFull() bool {
-	return en.dataBytes() >= en.cfg.Memory.DataShare()-en.reserveBytes()/4
+func (sh *sharedState) isNearlyFull() bool {
+	return sh.dataBytes() >= sh.cfg.Memory.DataShare()-sh.reserveBytes()/4
 }
 
 // admitRestoredLocked is checkMemoryLocked for a batch of a restore. That may use half of the reserve, since the
 // backup of a full cluster must fit into one of the same size, whichever member is the smallest.
-func (en *env) admitRestoredLocked(t *table, ws []replica.Write) error {
-	v, size := en.published.Load(), memoryOfWrites(ws)
+func (sh *sharedState) admitRestoredLocked(t *table, ws []replica.Write) error {
+	v, size := sh.published.Load(), memoryOfWrites(ws)
 	lacksRoom := func(p peerView) bool {
-		return p.memoryState&memoryFull != 0 && en.dataBytes()-en.evictableBytes() > p.writeCeiling-size
+		return p.memoryState&memoryFull != 0 && sh.dataBytes()-sh.evictableBytes() > p.writeCeiling-size
 	}
-	if (en.isNearlyFull() || len(v.fullPeers) > 0 && !slices.ContainsFunc(v.peers, lacksRoom)) && en.mayUseReserve(v, t, size) {
+	if (sh.isNearlyFull() || len(v.fullPeers) > 0 && !slices.ContainsFunc(v.peers, lacksRoom)) && sh.mayUseReserve(v, t, size) {
 		return nil
 	}
-	return en.checkRoom(v, t, size, 0)
-}
-
-// restoreRoomWait is how long a restore waits for room. The members need a moment to report that the tables
-// which it replaces are gone.
-const restoreRoomWait = 2 * time.Second
-
-// applyWhenRoom is apply, but does not give up at once for lack of memory.
-func (o *restoration) applyWhenRoom(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
-	for waited := time.Duration(0); ; waited += TickInterval {
-		o.core.makeRoom(t, ws)
-		done, err := o.apply(ctx, t, ws)
-		if waited >= restoreRoomWait || !errors.Is(err, kv.ErrMemoryFull) && !errors.Is(err, errEvicting) {
-			return done, err
-		}
-		if !wait.Sleep(ctx, TickInterval) {
-			return nil, err
-		}
-	}
+	return sh.checkRoom(v, t, size, 0)
 }

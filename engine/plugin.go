@@ -44,8 +44,8 @@ func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, 
 	if err := e.checkBuiltinName(ctx, name, module); err != nil {
 		return PluginInfo{}, err
 	}
-	if e.core.reserveLeft(e.core.marginBytes()) <= 0 { // a handler may be needed to resolve conflicts, but modules are data too
-		return PluginInfo{}, errMemoryFull(e.core.cfg.Name)
+	if e.shared.reserveLeft(e.shared.marginBytes()) <= 0 { // a handler may be needed to resolve conflicts, but modules are data too
+		return PluginInfo{}, errMemoryFull(e.shared.cfg.Name)
 	}
 	return e.installAfter(ctx, catalogue.Plugin{}, name, module, l, opts...)
 }
@@ -62,7 +62,7 @@ func (e *Engine) installAfter(
 		return PluginInfo{}, fmt.Errorf("%w (this one has %d bytes)", ErrModuleTooLarge, len(module))
 	}
 	isLimited := l != Limits{}
-	rec, asked := e.core.newPlugin(name, module, isLimited), GatherInstallOptions(opts...)
+	rec, asked := e.shared.newPlugin(name, module, isLimited), GatherInstallOptions(opts...)
 	rec.Time, rec.Number, rec.Standby = max(rec.Time, after.Time+1), after.Number, after.Standby
 	if rec.Check = asked.Check; len(rec.Check) > 0 {
 		if _, err := ReadCheck(rec.Check, rec.SHA256); err != nil {
@@ -72,27 +72,27 @@ func (e *Engine) installAfter(
 	if err := e.AwaitReady(ctx); err != nil {
 		return PluginInfo{}, err
 	}
-	rec.Limits = e.core.installedLimits(l)
-	info, err := e.core.loader.resolver.Check(ctx, module, rec.Limits)
+	rec.Limits = e.shared.installedLimits(l)
+	info, err := e.shared.loader.resolver.Check(ctx, module, rec.Limits)
 	if err != nil {
 		return PluginInfo{}, err
 	}
-	own, _ := e.core.builtinOf(name, rec.SHA256)
+	own, _ := e.shared.builtinOf(name, rec.SHA256)
 	rec.Imports, rec.ThreeWay = boundedImports(info.Imports), info.ThreeWay || own.ThreeWay
 	return e.install(ctx, rec, module)
 }
 
 // installedLimits returns the limits that an installation records if it is asked for these.
-func (en *env) installedLimits(asked Limits) Limits {
-	return tablerules.InstalledLimits(asked, en.loader.resolver.Defaults())
+func (sh *sharedState) installedLimits(asked Limits) Limits {
+	return tablerules.InstalledLimits(asked, sh.loader.resolver.Defaults())
 }
 
 // install writes whatever is missing of a module that has passed its check.
 func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byte) (PluginInfo, error) {
-	if err := e.core.checkCatalogueDisks(); err != nil {
+	if err := e.shared.checkCatalogueDisks(); err != nil {
 		return PluginInfo{}, err
 	}
-	s := e.core.store
+	s := e.shared.store
 	held, known := s.plugin(rec.Key())
 	switch others := s.modulesOf(rec.Name); {
 	case known:
@@ -106,11 +106,11 @@ func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byt
 	missing := !known || !s.hasModule(rec.SHA256)
 	if missing {
 		var err error
-		if dots, err = e.core.storeModule(rec, module); err != nil {
+		if dots, err = e.shared.storeModule(rec, module); err != nil {
 			return PluginInfo{}, err
 		}
 	}
-	rec, written, err := e.core.writePlugin(rec, missing) // rewritten with new bytes, to survive a concurrent removal
+	rec, written, err := e.shared.writePlugin(rec, missing) // rewritten with new bytes, to survive a concurrent removal
 	if err != nil {
 		return PluginInfo{}, err
 	}
@@ -121,10 +121,10 @@ func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byt
 }
 
 // newPlugin builds the record of a module, except for its limits. isLimited says that the caller gave limits.
-func (c *Core) newPlugin(name string, module []byte, isLimited bool) catalogue.Plugin {
+func (sh *sharedState) newPlugin(name string, module []byte, isLimited bool) catalogue.Plugin {
 	rec := catalogue.Plugin{
 		Name: name, SHA256: hashOf(module), Size: len(module), Chunks: (len(module) + moduleChunk - 1) / moduleChunk,
-		Time: c.unixMilli(), Rewriter: c.loader.rewriter(),
+		Time: sh.unixMilli(), Rewriter: sh.loader.rewriter(),
 	}
 	if isLimited {
 		rec.Given = rec.Time
@@ -168,14 +168,14 @@ func chunkKey(sha string, i int) string { return fmt.Sprintf("%s%s/%05d", catalo
 
 // storeModule writes a module's chunks to the catalogue. They must precede the record that names
 // them.
-func (c *Core) storeModule(r catalogue.Plugin, module []byte) ([]waitDot, error) {
+func (sh *sharedState) storeModule(r catalogue.Plugin, module []byte) ([]waitDot, error) {
 	var dots []waitDot
 	for chunk := range slices.Chunk(slices.Clone(module), moduleChunk) {
-		dot, _, err := c.putCatalogue(chunkKey(r.SHA256, len(dots)), chunk, c.stamp())
+		dot, _, err := sh.putCatalogue(chunkKey(r.SHA256, len(dots)), chunk, sh.stamp())
 		if err != nil {
 			return nil, fmt.Errorf("store module: %w", err)
 		}
-		dots = append(dots, waitDot{p: c.store.catalogue, dot: dot})
+		dots = append(dots, waitDot{p: sh.store.catalogue, dot: dot})
 	}
 	return dots, nil
 }
@@ -223,8 +223,8 @@ func (e *Engine) Plugins(ctx context.Context) ([]PluginInfo, error) {
 		return nil, err
 	}
 	out := []PluginInfo{}
-	for _, r := range e.core.store.plugins() {
-		out = append(out, e.core.pluginInfo(r))
+	for _, r := range e.shared.store.plugins() {
+		out = append(out, e.shared.pluginInfo(r))
 	}
 	return out, nil
 }
@@ -236,18 +236,18 @@ func (e *Engine) Plugin(ctx context.Context, plugin string) ([]PluginInfo, error
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
-	s := e.core.store
+	s := e.shared.store
 	records := s.modulesOf(plugin)
 	if len(records) == 0 {
 		found, err := s.findPlugin(plugin)
 		if err != nil {
-			return nil, e.core.explainNoPlugin(plugin, err)
+			return nil, e.shared.explainNoPlugin(plugin, err)
 		}
 		records = append(records, found)
 	}
 	out := make([]PluginInfo, len(records))
 	for i, r := range records {
-		out[i] = e.core.pluginInfo(r)
+		out[i] = e.shared.pluginInfo(r)
 		ran := s.runs.of(r.SHA256)
 		out[i].Check, out[i].Imports, out[i].Runs = r.Check, r.Imports, &ran
 	}
@@ -256,7 +256,7 @@ func (e *Engine) Plugin(ctx context.Context, plugin string) ([]PluginInfo, error
 
 // PluginsChanged returns a channel that is closed when a module is next installed, removed or given
 // other limits. Until then it returns the same channel. It takes no lock.
-func (e *Engine) PluginsChanged() <-chan struct{} { return *e.core.store.pluginsChanged.Load() }
+func (e *Engine) PluginsChanged() <-chan struct{} { return *e.shared.store.pluginsChanged.Load() }
 
 func (s *store) notePluginsChanged() {
 	next := make(chan struct{})
@@ -284,15 +284,15 @@ func (s *store) plugins() []catalogue.Plugin {
 	return s.facts.SortedPlugins()
 }
 
-func (c *Core) pluginInfo(r catalogue.Plugin) PluginInfo {
-	s := c.store
+func (sh *sharedState) pluginInfo(r catalogue.Plugin) PluginInfo {
+	s := sh.store
 	out := PluginInfo{
 		Name: r.Name, SHA256: r.SHA256, Number: r.Number, Size: r.Size, Installed: time.UnixMilli(int64(r.Time)).UTC(), Limits: r.Limits,
-		Rewriter: r.Rewriter, Here: s.hasModule(r.SHA256), Tables: []string{}, Builtin: c.isBuiltin(r),
+		Rewriter: r.Rewriter, Here: s.hasModule(r.SHA256), Tables: []string{}, Builtin: sh.isBuiltin(r),
 	}
-	own, _ := c.builtinOf(r.Name, r.SHA256)
+	own, _ := sh.builtinOf(r.Name, r.SHA256)
 	out.ThreeWay = r.ThreeWay || own.ThreeWay
-	if checked, err := backend.ReadCheck(r.Check, r.SHA256, r.Limits, c.loader.resolver.Defaults()); err == nil {
+	if checked, err := backend.ReadCheck(r.Check, r.SHA256, r.Limits, sh.loader.resolver.Defaults()); err == nil {
 		out.Checked = &checked
 	}
 	for _, t := range s.sortedTables() {
@@ -340,17 +340,17 @@ func (s *store) namedBy(ref string) []catalogue.Plugin {
 // writePlugin writes a module's record, merged with the existing one. It skips an unchanged record,
 // unless the parameter anyway is true. It returns the resulting record, and the mutations to wait
 // for.
-func (c *Core) writePlugin(rec catalogue.Plugin, anyway bool) (catalogue.Plugin, []waitDot, error) {
+func (sh *sharedState) writePlugin(rec catalogue.Plugin, anyway bool) (catalogue.Plugin, []waitDot, error) {
 	isRenewed := false
-	dot, events, err := c.decideCatalogue(rec.Key(), c.stamp(), func(held []replica.Version) ([]byte, error) {
-		if before, known := catalogue.PluginOf(c.codec.Codec, held); known {
+	dot, events, err := sh.decideCatalogue(rec.Key(), sh.stamp(), func(held []replica.Version) ([]byte, error) {
+		if before, known := catalogue.PluginOf(sh.codec.Codec, held); known {
 			var changed bool
 			if rec, changed = before.Renewed(rec); !changed && !anyway {
 				return nil, errUnchanged
 			}
 			isRenewed = rec.Limits != before.Limits || rec.Rewriter != before.Rewriter
 		}
-		return c.codec.Encode(rec), nil
+		return sh.codec.Encode(rec), nil
 	})
 	switch {
 	case errors.Is(err, errUnchanged):
@@ -358,19 +358,19 @@ func (c *Core) writePlugin(rec catalogue.Plugin, anyway bool) (catalogue.Plugin,
 	case err != nil:
 		return rec, nil, fmt.Errorf("write the record of the module: %w", err)
 	}
-	c.report(events...)
+	sh.report(events...)
 	if isRenewed {
-		c.reportRenewed(rec)
+		sh.reportRenewed(rec)
 	}
-	return rec, []waitDot{{p: c.store.catalogue, dot: dot}}, nil
+	return rec, []waitDot{{p: sh.store.catalogue, dot: dot}}, nil
 }
 
 // reportRenewed reports an activation for each table that uses p. Limits are part of a handler's
 // identity, and p has new ones.
-func (c *Core) reportRenewed(p catalogue.Plugin) {
-	for _, t := range c.store.sortedTables() {
-		if h, ok := c.store.handler(t); ok && h.Runs(p) && !h.Disabled {
-			c.report(Event{Kind: EventHandlerActive, Table: t.name})
+func (sh *sharedState) reportRenewed(p catalogue.Plugin) {
+	for _, t := range sh.store.sortedTables() {
+		if h, ok := sh.store.handler(t); ok && h.Runs(p) && !h.Disabled {
+			sh.report(Event{Kind: EventHandlerActive, Table: t.name})
 		}
 	}
 }
@@ -378,7 +378,7 @@ func (c *Core) reportRenewed(p catalogue.Plugin) {
 // installed describes a module that was just written. If a table uses it, it also loads it, so that
 // the first conflict does not wait for compilation.
 func (e *Engine) installed(ctx context.Context, p catalogue.Plugin, err error) (PluginInfo, error) {
-	out := e.core.pluginInfo(p)
+	out := e.shared.pluginInfo(p)
 	if err != nil || len(out.Tables)+len(out.Shadows) == 0 {
 		return out, err
 	}
@@ -399,21 +399,21 @@ func (e *Engine) RemovePlugin(ctx context.Context, plugin string) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
-	if err := e.core.checkCatalogueDisks(); err != nil {
+	if err := e.shared.checkCatalogueDisks(); err != nil {
 		return err
 	}
-	s := e.core.store
+	s := e.shared.store
 	rec, err := s.onePlugin(plugin)
 	if err != nil {
-		return e.core.explainNoPlugin(plugin, err)
+		return e.shared.explainNoPlugin(plugin, err)
 	}
 	if users := s.users(rec); len(users) > 0 {
 		return fmt.Errorf("%w (by %s)", ErrPluginInUse, strings.Join(users, ", "))
 	}
 	var dots []waitDot
 	for _, key := range s.keysOf(rec) {
-		dot, events, err := e.core.deleteCatalogue(key, e.core.stamp())
-		e.core.report(events...)
+		dot, events, err := e.shared.deleteCatalogue(key, e.shared.stamp())
+		e.shared.report(events...)
 		if err != nil {
 			return err
 		}

@@ -39,15 +39,15 @@ func (e *Engine) ActivateWith(ctx context.Context, table, plugin string, a kv.Ac
 	if err != nil {
 		return Handler{}, err
 	}
-	current, _ := e.core.store.handler(t)
-	next, err := e.core.loader.withConfig(ctx, p.Handler(t.epoch, e.core.unixMilli()), current, a.Config)
+	current, _ := e.shared.store.handler(t)
+	next, err := e.shared.loader.withConfig(ctx, p.Handler(t.epoch, e.shared.unixMilli()), current, a.Config)
 	switch {
 	case err != nil:
 		return Handler{}, err
 	case a.Shadow:
 		return e.startShadow(ctx, t, next)
 	}
-	next.Merge = e.core.modeFor(t.options, p, current, a.Merge)
+	next.Merge = e.shared.modeFor(t.options, p, current, a.Merge)
 	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
 		return before.Then(next), nil
 	})
@@ -70,7 +70,7 @@ func (e *Engine) candidate(ctx context.Context, name, plugin string, config *str
 	if err != nil {
 		return nil, catalogue.Plugin{}, err
 	}
-	p, err := e.core.moduleToActivate(plugin)
+	p, err := e.shared.moduleToActivate(plugin)
 	if errors.Is(err, ErrNoPlugin) && asksForConfig(config) {
 		err = errConfigNoPlugin
 	}
@@ -88,7 +88,7 @@ func (e *Engine) adjustHandler(ctx context.Context, t *table, change func(*catal
 		if err := change(&next); err != nil || next == before.Active {
 			return before, cmp.Or(err, errUnchanged)
 		}
-		next.Time = e.core.unixMilli()
+		next.Time = e.shared.unixMilli()
 		return before.Then(next), nil
 	})
 }
@@ -116,10 +116,10 @@ func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 	if err != nil {
 		return Handler{}, err
 	}
-	installed := e.core.store.plugins()
+	installed := e.shared.store.plugins()
 	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
-		after, err := before.Back(e.core.unixMilli(), installed)
-		if own, _ := e.core.builtinOf(after.Active.Plugin, after.Active.SHA256); own.ThreeWay && after.Active.Merge == "" {
+		after, err := before.Back(e.shared.unixMilli(), installed)
+		if own, _ := e.shared.builtinOf(after.Active.Plugin, after.Active.SHA256); own.ThreeWay && after.Active.Merge == "" {
 			after.Active.Merge = kv.MergeSiblings // so that upgradeBuiltin leaves it
 		}
 		return after, err
@@ -132,8 +132,8 @@ func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 
 // activated reports an activation and loads its module.
 func (e *Engine) activated(ctx context.Context, t *table, rec catalogue.Handler) (Handler, error) {
-	e.core.report(Event{Kind: EventHandlerActive, Table: t.name})
-	out := e.core.store.publicHandler(rec)
+	e.shared.report(Event{Kind: EventHandlerActive, Table: t.name})
+	out := e.shared.store.publicHandler(rec)
 	if err := e.prepareHandlers(ctx); err != nil {
 		return out, errors.Join(errors.New("activated, but this node cannot run it now"), err)
 	}
@@ -154,15 +154,15 @@ func (e *Engine) Disable(ctx context.Context, table string) (Handler, error) {
 		}
 		// A handler disabled for its traps must not become a rollback target.
 		byHand := !before.Active.Disabled || before.Active.ByHand
-		before.Active = before.Active.Disable(e.core.unixMilli())
+		before.Active = before.Active.Disable(e.shared.unixMilli())
 		before.Active.ByHand = byHand
 		return before, nil
 	})
 	if err != nil {
 		return Handler{}, err
 	}
-	e.core.report(Event{Kind: EventHandlerStopped, Table: t.name})
-	return e.core.store.publicHandler(rec), nil
+	e.shared.report(Event{Kind: EventHandlerStopped, Table: t.name})
+	return e.shared.store.publicHandler(rec), nil
 }
 
 // decideHandler replaces a table's handler record with the result of the callback decide, which
@@ -170,13 +170,13 @@ func (e *Engine) Disable(ctx context.Context, table string) (Handler, error) {
 // decideHandler returns the new active handler once all connected members have it. If that module
 // was the table's shadow, the shadow ends.
 func (e *Engine) decideHandler(ctx context.Context, t *table, decide func(before catalogue.Handlers, found bool) (catalogue.Handlers, error)) (catalogue.Handler, error) {
-	if err := e.core.checkCatalogueDisks(); err != nil {
+	if err := e.shared.checkCatalogueDisks(); err != nil {
 		return catalogue.Handler{}, err
 	}
-	first, installed := e.core.store.handler(t)
+	first, installed := e.shared.store.handler(t)
 	var after catalogue.Handlers
-	dot, events, err := e.core.decideCatalogue(catalogue.KeyHandler+t.name, e.core.stamp(), func(held []replica.Version) ([]byte, error) {
-		before, found := catalogue.HandlersOf(e.core.codec.Codec, held, t.epoch)
+	dot, events, err := e.shared.decideCatalogue(catalogue.KeyHandler+t.name, e.shared.stamp(), func(held []replica.Version) ([]byte, error) {
+		before, found := catalogue.HandlersOf(e.shared.codec.Codec, held, t.epoch)
 		if !found && installed {
 			before.Active = first // implicitly active: the first module under the table's handler name
 		}
@@ -184,17 +184,17 @@ func (e *Engine) decideHandler(ctx context.Context, t *table, decide func(before
 		if after, err = decide(before, found || installed); err != nil {
 			return nil, err
 		}
-		return e.core.codec.Encode(after), nil
+		return e.shared.codec.Encode(after), nil
 	})
 	if err != nil {
 		return catalogue.Handler{}, err
 	}
-	e.core.report(events...)
-	dots, err := e.core.endShadowOf(t, after.Active)
+	e.shared.report(events...)
+	dots, err := e.shared.endShadowOf(t, after.Active)
 	if err != nil {
 		return after.Active, err
 	}
-	return after.Active, e.awaitRecord(ctx, append(dots, waitDot{p: e.core.store.catalogue, dot: dot})...)
+	return after.Active, e.awaitRecord(ctx, append(dots, waitDot{p: e.shared.store.catalogue, dot: dot})...)
 }
 
 // publicHandler converts a record to its API form, with the limits that its module has now.

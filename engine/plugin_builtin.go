@@ -43,46 +43,46 @@ func (b Builtin) lists(sha string) bool {
 }
 
 // builtinOf returns the built-in handler of which a module is a version. It takes no lock.
-func (en *env) builtinOf(name, sha string) (Builtin, bool) {
-	if own, ok := en.cfg.Builtin(name); ok && (own.Hashes == nil || own.lists(sha)) {
+func (sh *sharedState) builtinOf(name, sha string) (Builtin, bool) {
+	if own, ok := sh.cfg.Builtin(name); ok && (own.Hashes == nil || own.lists(sha)) {
 		return own, true
 	}
 	return Builtin{}, false
 }
 
 // isBuiltinVersion reports whether a module is a version of the built-in handler of its name.
-func (en *env) isBuiltinVersion(p catalogue.Plugin) bool {
-	_, ok := en.builtinOf(p.Name, p.SHA256)
+func (sh *sharedState) isBuiltinVersion(p catalogue.Plugin) bool {
+	_, ok := sh.builtinOf(p.Name, p.SHA256)
 	return ok
 }
 
 // builtin returns the built-in handler that a name means. There is none if a user's plugin had the name
 // first.
-func (en *env) builtin(name string) (Builtin, bool) {
-	if first, ok := en.store.firstPlugin(name); ok {
-		return en.builtinOf(name, first.SHA256)
+func (sh *sharedState) builtin(name string) (Builtin, bool) {
+	if first, ok := sh.store.firstPlugin(name); ok {
+		return sh.builtinOf(name, first.SHA256)
 	}
-	return en.cfg.Builtin(name)
+	return sh.cfg.Builtin(name)
 }
 
 // moduleToActivate is findPlugin, except that the name of a built-in handler means its current version,
 // even if an earlier one was installed after it.
-func (en *env) moduleToActivate(ref string) (catalogue.Plugin, error) {
-	if own, isBuiltin := en.builtin(ref); isBuiltin {
-		if p, installed := en.currentVersion(ref, own); installed {
+func (sh *sharedState) moduleToActivate(ref string) (catalogue.Plugin, error) {
+	if own, isBuiltin := sh.builtin(ref); isBuiltin {
+		if p, installed := sh.currentVersion(ref, own); installed {
 			return p, nil
 		}
 	}
-	return en.store.findPlugin(ref)
+	return sh.store.findPlugin(ref)
 }
 
 // currentVersion returns the installed version of a built-in handler that tables are to use: this
 // release's, or the newest while some member is older.
-func (en *env) currentVersion(name string, own Builtin) (catalogue.Plugin, bool) {
-	if en.store.understands(en.cfg.Release) {
-		return en.store.plugin(catalogue.PluginKey(name, hashOf(own.Module)))
+func (sh *sharedState) currentVersion(name string, own Builtin) (catalogue.Plugin, bool) {
+	if sh.store.understands(sh.cfg.Release) {
+		return sh.store.plugin(catalogue.PluginKey(name, hashOf(own.Module)))
 	}
-	for _, p := range slices.Backward(en.store.plugins()) {
+	for _, p := range slices.Backward(sh.store.plugins()) {
 		if p.Name == name && (own.Hashes == nil || own.lists(p.SHA256)) {
 			return p, true
 		}
@@ -91,17 +91,17 @@ func (en *env) currentVersion(name string, own Builtin) (catalogue.Plugin, bool)
 }
 
 // installableVersion returns the version of a built-in handler that all members agree on.
-func (en *env) installableVersion(name string, own Builtin) (Builtin, error) {
-	err := en.requireRelease(en.cfg.Release, "the built-in handler "+name)
+func (sh *sharedState) installableVersion(name string, own Builtin) (Builtin, error) {
+	err := sh.requireRelease(sh.cfg.Release, "the built-in handler "+name)
 	if err == nil || own.Previous == nil {
 		return own, nil
 	}
-	for release := en.cfg.Release - 1; own.Previous != nil; release-- {
+	for release := sh.cfg.Release - 1; own.Previous != nil; release-- {
 		previous, ok := own.Previous()
 		if !ok {
 			break
 		}
-		if en.store.understands(release) {
+		if sh.store.understands(release) {
 			return previous, nil
 		}
 		own = previous
@@ -112,7 +112,7 @@ func (en *env) installableVersion(name string, own Builtin) (Builtin, error) {
 
 // installBuiltin installs the built-in handler that a name means, if there is one.
 func (e *Engine) installBuiltin(ctx context.Context, name string) error {
-	own, ok := e.core.builtin(name)
+	own, ok := e.shared.builtin(name)
 	if !ok {
 		return nil
 	}
@@ -121,11 +121,11 @@ func (e *Engine) installBuiltin(ctx context.Context, name string) error {
 
 // installCurrentVersion makes sure that currentVersion finds a module.
 func (e *Engine) installCurrentVersion(ctx context.Context, name string, own Builtin) error {
-	held, installed := e.core.currentVersion(name, own)
-	if installed && !e.core.lacksPerByte(held, own) {
+	held, installed := e.shared.currentVersion(name, own)
+	if installed && !e.shared.lacksPerByte(held, own) {
 		return nil
 	}
-	own, err := e.core.installableVersion(name, own)
+	own, err := e.shared.installableVersion(name, own)
 	if err != nil {
 		return err
 	}
@@ -134,8 +134,8 @@ func (e *Engine) installCurrentVersion(ctx context.Context, name string, own Bui
 	}
 	// Date the installation after all activations so far. upgradeBuiltin takes an activation that
 	// is later than the installation to be an operator's rollback.
-	after := catalogue.Plugin{Time: e.core.store.lastActivation()}
-	if first, ok := e.core.store.firstPlugin(name); ok && !e.core.isBuiltinVersion(first) {
+	after := catalogue.Plugin{Time: e.shared.store.lastActivation()}
+	if first, ok := e.shared.store.firstPlugin(name); ok && !e.shared.isBuiltinVersion(first) {
 		after.Time, after.Standby = max(after.Time, first.Time), true // the name stays the user's
 	}
 	if _, err := e.installAfter(ctx, after, name, own.Module, own.Limits, WithCheck(own.Check)); err != nil {
@@ -146,9 +146,9 @@ func (e *Engine) installCurrentVersion(ctx context.Context, name string, own Bui
 
 // lacksPerByte reports whether a built-in module was installed before the cluster had limits per byte, and
 // is now due to get them. It is not if an operator has given it limits.
-func (en *env) lacksPerByte(held catalogue.Plugin, own Builtin) bool {
-	due := en.installedLimits(own.Limits)
-	return hasPerByte(due) && !hasPerByte(held.Limits) && held.Given == 0 && en.store.understands(en.cfg.Release)
+func (sh *sharedState) lacksPerByte(held catalogue.Plugin, own Builtin) bool {
+	due := sh.installedLimits(own.Limits)
+	return hasPerByte(due) && !hasPerByte(held.Limits) && held.Given == 0 && sh.store.understands(sh.cfg.Release)
 }
 
 // hasPerByte reports whether some limit grows with the input.
@@ -167,11 +167,11 @@ func (s *store) lastActivation() (last uint64) {
 // upgradeBuiltins replaces the built-in handlers of earlier releases with this release's, in all
 // tables. One member does so, once all members run this release.
 func (e *Engine) upgradeBuiltins(ctx context.Context) error {
-	if !e.core.published.Load().upgradesBuiltins {
+	if !e.shared.published.Load().upgradesBuiltins {
 		return nil
 	}
 	var errs []error
-	for _, t := range e.core.store.sortedTables() {
+	for _, t := range e.shared.store.sortedTables() {
 		errs = append(errs, e.upgradeBuiltin(ctx, t))
 	}
 	return errors.Join(errs...)
@@ -180,17 +180,17 @@ func (e *Engine) upgradeBuiltins(ctx context.Context) error {
 // upgradeBuiltin replaces one table's built-in handler with this release's, and gives it its default
 // merge mode, unless an operator has disabled the handler, rolled it back or chosen a mode.
 func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
-	s := e.core.store
+	s := e.shared.store
 	before, ok := s.handler(t)
-	if !ok || before.Disabled && before.ByHand || !s.understands(e.core.cfg.Release) {
+	if !ok || before.Disabled && before.ByHand || !s.understands(e.shared.cfg.Release) {
 		return nil
 	}
-	own, ok := e.core.builtinOf(before.Plugin, before.SHA256)
+	own, ok := e.shared.builtinOf(before.Plugin, before.SHA256)
 	if !ok {
 		return nil
 	}
 	sha := hashOf(own.Module)
-	if e.core.rolledBackFrom(before) != "" {
+	if e.shared.rolledBackFrom(before) != "" {
 		return nil
 	}
 	switch err := e.installCurrentVersion(ctx, before.Plugin, own); {
@@ -209,13 +209,13 @@ func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
 
 // rolledBackFrom returns the SHA-256 of this release's built-in module if an operator has preferred an
 // earlier one in h, and "" otherwise.
-func (en *env) rolledBackFrom(h catalogue.Handler) string {
-	own, ok := en.builtinOf(h.Plugin, h.SHA256)
+func (sh *sharedState) rolledBackFrom(h catalogue.Handler) string {
+	own, ok := sh.builtinOf(h.Plugin, h.SHA256)
 	if !ok {
 		return ""
 	}
 	sha := hashOf(own.Module)
-	if held, installed := en.store.plugin(catalogue.PluginKey(h.Plugin, sha)); sha != h.SHA256 && installed && h.Time > held.Time {
+	if held, installed := sh.store.plugin(catalogue.PluginKey(h.Plugin, sha)); sha != h.SHA256 && installed && h.Time > held.Time {
 		return sha
 	}
 	return ""
@@ -224,15 +224,15 @@ func (en *env) rolledBackFrom(h catalogue.Handler) string {
 // replaceModule activates another module of the plugin in before, with the same configuration. It does
 // nothing if before is no longer the table's handler, so that it never undoes an operator's change.
 func (e *Engine) replaceModule(ctx context.Context, t *table, before catalogue.Handler, sha string) error {
-	p, err := e.core.store.findPlugin(before.Plugin + "@" + sha)
+	p, err := e.shared.store.findPlugin(before.Plugin + "@" + sha)
 	if err != nil {
 		return err
 	}
-	next, err := e.core.loader.withConfig(ctx, p.Handler(t.epoch, e.core.unixMilli()), before, nil)
+	next, err := e.shared.loader.withConfig(ctx, p.Handler(t.epoch, e.shared.unixMilli()), before, nil)
 	if err != nil {
 		return err
 	}
-	next.Merge = e.core.modeFor(t.options, p, before, "")
+	next.Merge = e.shared.modeFor(t.options, p, before, "")
 	return e.changeHandler(ctx, t, func(held catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
 		if !held.Active.SameActivation(before) {
 			return held, errUnchanged
@@ -252,11 +252,11 @@ func (e *uninstalledBuiltinError) Error() string {
 func (e *uninstalledBuiltinError) Unwrap() error { return ErrNoPlugin }
 
 // explainNoPlugin makes ErrNoPlugin more helpful if ref names a built-in handler.
-func (c *Core) explainNoPlugin(ref string, err error) error {
+func (sh *sharedState) explainNoPlugin(ref string, err error) error {
 	if !errors.Is(err, ErrNoPlugin) {
 		return err
 	}
-	if _, ok := c.builtin(ref); ok {
+	if _, ok := sh.builtin(ref); ok {
 		return &uninstalledBuiltinError{name: ref}
 	}
 	return err
@@ -265,13 +265,13 @@ func (c *Core) explainNoPlugin(ref string, err error) error {
 // checkBuiltinName refuses to install a module under the name of a built-in handler, unless it is a
 // version of that handler that the members may have.
 func (e *Engine) checkBuiltinName(ctx context.Context, name string, module []byte) error {
-	if _, ok := e.core.cfg.Builtin(name); !ok {
+	if _, ok := e.shared.cfg.Builtin(name); !ok {
 		return nil
 	}
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
-	own, ok := e.core.builtin(name)
+	own, ok := e.shared.builtin(name)
 	sha := hashOf(module)
 	switch {
 	case !ok:
@@ -281,14 +281,14 @@ func (e *Engine) checkBuiltinName(ctx context.Context, name string, module []byt
 	case sha != hashOf(own.Module):
 		return nil
 	}
-	if agreed, err := e.core.installableVersion(name, own); err != nil || hashOf(agreed.Module) == sha {
+	if agreed, err := e.shared.installableVersion(name, own); err != nil || hashOf(agreed.Module) == sha {
 		return err
 	}
-	return e.core.requireRelease(e.core.cfg.Release, "this version of the built-in handler "+name)
+	return e.shared.requireRelease(e.shared.cfg.Release, "this version of the built-in handler "+name)
 }
 
 // isBuiltin reports whether a plugin record is known to describe a built-in handler.
-func (c *Core) isBuiltin(r catalogue.Plugin) bool {
-	own, ok := c.cfg.Builtin(r.Name)
+func (sh *sharedState) isBuiltin(r catalogue.Plugin) bool {
+	own, ok := sh.cfg.Builtin(r.Name)
 	return ok && own.lists(r.SHA256)
 }

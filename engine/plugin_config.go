@@ -100,13 +100,13 @@ func (e *Engine) firstHandler(ctx context.Context, o TableOptions, mode kv.Merge
 	if !asksForConfig(config) {
 		return nil, nil
 	}
-	p, err := e.core.moduleToActivate(o.Handler)
+	p, err := e.shared.moduleToActivate(o.Handler)
 	if err != nil || p.Name != o.Handler {
 		return nil, errConfigNoPlugin
 	}
-	first := p.Handler(0, e.core.unixMilli())
-	first.Merge, first.Config = e.core.modeFor(o, p, catalogue.Handler{}, mode), *config
-	return &first, e.core.loader.checkConfig(ctx, first)
+	first := p.Handler(0, e.shared.unixMilli())
+	first.Merge, first.Config = e.shared.modeFor(o, p, catalogue.Handler{}, mode), *config
+	return &first, e.shared.loader.checkConfig(ctx, first)
 }
 
 // checkSameConfig is the part of CreateTable's comparison with an existing table that concerns the
@@ -132,12 +132,12 @@ func (e *Engine) reconfigure(ctx context.Context, t *table, mode kv.MergeMode, c
 	if err := e.upgradeBuiltin(ctx, t); err != nil { // the module of an earlier release may take none
 		return err
 	}
-	checked, found := e.core.store.handler(t)
+	checked, found := e.shared.store.handler(t)
 	if !found && config != "" {
 		return errConfigNoPlugin
 	}
 	checked.Config = config
-	if err := e.core.loader.checkConfig(ctx, checked); err != nil {
+	if err := e.shared.loader.checkConfig(ctx, checked); err != nil {
 		return err
 	}
 	return e.adjustHandler(ctx, t, func(h *catalogue.Handler) error {

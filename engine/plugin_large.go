@@ -15,7 +15,7 @@ type largeJobs struct {
 
 // isLarge estimates whether a call of the job may use more than largeCallBytes. A call gets at most all
 // versions, and a base that is assumed to be as large as the largest of them.
-func (en *env) isLarge(job Job) bool {
+func (sh *sharedState) isLarge(job Job) bool {
 	var sum, base uint64
 	for _, v := range job.versions {
 		sum, base = sum+uint64(len(v.Value)), max(base, uint64(len(v.Value)))
@@ -24,7 +24,7 @@ func (en *env) isLarge(job Job) bool {
 		base = uint64(len(given.Value))
 	}
 	l := job.handler.Limits
-	return cmp.Or(l.MemoryBytes, en.loader.resolver.Defaults().MemoryBytes)+l.MemoryPerByte*(sum+base) > largeCallBytes
+	return cmp.Or(l.MemoryBytes, sh.loader.resolver.Defaults().MemoryBytes)+l.MemoryPerByte*(sum+base) > largeCallBytes
 }
 
 // startJob marks a job as running and returns true, unless it has to wait for another large one. Its

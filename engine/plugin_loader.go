@@ -168,7 +168,7 @@ func (l *loader) load(ctx context.Context, r catalogue.Handler) (LoadedHandler, 
 // concurrent callers compiles it, and the others wait.
 func (l *loader) loadModule(ctx context.Context, r catalogue.Handler) (LoadedHandler, error) {
 	for {
-		version := l.store.modulesVersion()
+		version := l.store.versions().modules
 		if !l.store.hasModule(r.SHA256) {
 			return nil, errModuleMissing
 		}
@@ -185,7 +185,7 @@ func (l *loader) loadModule(ctx context.Context, r catalogue.Handler) (LoadedHan
 		case <-ctx.Done():
 			return nil, fmt.Errorf("wait for the module: %w", ctx.Err())
 		}
-		if l.store.modulesVersion() == version {
+		if l.store.versions().modules == version {
 			return m.handler, m.err
 		}
 	}

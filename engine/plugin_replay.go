@@ -36,7 +36,7 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 		return nil, err
 	}
 	if q.Plugin != "" {
-		if _, err := e.core.store.findPlugin(q.Plugin); errors.Is(err, ErrNoPlugin) {
+		if _, err := e.shared.store.findPlugin(q.Plugin); errors.Is(err, ErrNoPlugin) {
 			return e.replayBuiltin(ctx, q, chosen, err)
 		}
 	}
@@ -47,7 +47,7 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 			return nil, err
 		}
 		entry.Plugin, entry.Config = rec.Plugin, rec.Config
-		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.core.cfg.Now, e.core.replayHere)
+		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.shared.cfg.Now, e.shared.replayHere)
 		if err != nil {
 			return nil, err
 		}
@@ -62,31 +62,31 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 // loadReplayer returns the installed module and the handler record with which a query replays the
 // conflicts of a table.
 func (e *Engine) loadReplayer(ctx context.Context, table string, q ReplayQuery) (LoadedHandler, catalogue.Handler, error) {
-	rec, err := e.core.store.replayer(table, q.Plugin)
+	rec, err := e.shared.store.replayer(table, q.Plugin)
 	if err != nil {
 		return nil, rec, err
 	}
-	if rec.Rewriter != e.core.loader.rewriter() {
+	if rec.Rewriter != e.shared.loader.rewriter() {
 		return nil, rec, errRewriter
 	}
 	if q.HandlerConfig != nil {
 		rec.Config = *q.HandlerConfig
-		if err := e.core.loader.checkConfig(ctx, rec); err != nil {
+		if err := e.shared.loader.checkConfig(ctx, rec); err != nil {
 			return nil, rec, err
 		}
 	}
-	loaded, err := e.core.loader.loadModule(ctx, rec)
+	loaded, err := e.shared.loader.loadModule(ctx, rec)
 	return loaded, rec, err
 }
 
 // replayBuiltin replays with a built-in handler that is not installed yet. If there is no such
 // handler, it returns the error that the caller passed as none.
 func (e *Engine) replayBuiltin(ctx context.Context, q ReplayQuery, chosen iter.Seq[Conflict], none error) ([]Replayed, error) {
-	own, ok := e.core.cfg.Builtin(q.Plugin)
+	own, ok := e.shared.cfg.Builtin(q.Plugin)
 	if !ok {
 		return nil, none
 	}
-	loaded, err := e.core.loader.resolver.Load(ctx, own.Module, tablerules.InstalledLimits(own.Limits, e.core.loader.resolver.Defaults()))
+	loaded, err := e.shared.loader.resolver.Load(ctx, own.Module, tablerules.InstalledLimits(own.Limits, e.shared.loader.resolver.Defaults()))
 	if err != nil {
 		return nil, fmt.Errorf("load the built-in handler %s: %w", q.Plugin, err)
 	}
@@ -100,7 +100,7 @@ func (e *Engine) replayBuiltin(ctx context.Context, q ReplayQuery, chosen iter.S
 	out := journallog.Replays{All: []Replayed{}}
 	for entry := range chosen {
 		entry.Plugin, entry.Config = q.Plugin, config
-		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.core.cfg.Now, e.core.replayHere)
+		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.shared.cfg.Now, e.shared.replayHere)
 		if err != nil {
 			return nil, errors.Join(err, loaded.Close())
 		}
@@ -120,9 +120,9 @@ func (e *Engine) replayable(q ReplayQuery) (iter.Seq[Conflict], error) {
 		for _, entry := range chosen {
 			isKnown := true
 			if entry.Brief {
-				entry, _, isKnown = e.core.listedEntry(entry.ID, false)
+				entry, _, isKnown = e.shared.listedEntry(entry.ID, false)
 			}
-			if isKnown && !hasReference(entry) && !yield(e.core.withStoredVersions(entry)) {
+			if isKnown && !hasReference(entry) && !yield(e.shared.withStoredVersions(entry)) {
 				return
 			}
 		}
@@ -132,16 +132,16 @@ func (e *Engine) replayable(q ReplayQuery) (iter.Seq[Conflict], error) {
 // selectConflicts returns the journal entries that a query selects, with their current state.
 func (e *Engine) selectConflicts(q ReplayQuery) ([]Conflict, error) {
 	if q.ID == "" {
-		if _, err := e.core.store.table(q.Table); err != nil {
+		if _, err := e.shared.store.table(q.Table); err != nil {
 			return nil, err
 		}
-		return e.core.listed(JournalOptions{Table: q.Table, Limit: q.Limit}), nil
+		return e.shared.listed(JournalOptions{Table: q.Table, Limit: q.Limit}), nil
 	}
-	entry, err := e.core.findConflict(q.ID)
+	entry, err := e.shared.findConflict(q.ID)
 	if err != nil {
 		return nil, err
 	}
-	e.core.refreshEntry(&entry)
+	e.shared.refreshEntry(&entry)
 	return []Conflict{entry}, nil
 }
 
@@ -256,12 +256,12 @@ func replayRedis(ctx context.Context, loaded LoadedHandler, entry Conflict, vers
 }
 
 // withStoredVersions undoes the display of a conflict of a Redis table, if the journal still has it.
-func (c *Core) withStoredVersions(entry Conflict) Conflict {
+func (sh *sharedState) withStoredVersions(entry Conflict) Conflict {
 	if entry.Type == "" {
 		return entry
 	}
-	if stored, err := c.findConflict(entry.ID); err == nil {
-		c.refreshOpen(&stored)
+	if stored, err := sh.findConflict(entry.ID); err == nil {
+		sh.refreshOpen(&stored)
 		entry.Versions, entry.Base = stored.Versions, stored.Base
 	}
 	return entry

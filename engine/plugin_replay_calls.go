@@ -13,13 +13,13 @@ import (
 
 // replayHere is replayOne at a node, which has the records of the open conflicts of three-way tables.
 // Those also give the calls that the journal lacks, or that came after one that failed.
-func (c *Core) replayHere(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool) {
-	t, err := c.store.table(entry.Table)
+func (sh *sharedState) replayHere(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool) {
+	t, err := sh.store.table(entry.Table)
 	if err != nil || !t.isThreeWay() {
 		return replayOne(ctx, loaded, entry)
 	}
-	job, _ := c.job(t, entry.Key, t.siblings(entry.Key))
-	if job.conflict() != entry.ID || len(job.versions) < 2 || t.isWhole() && !c.needsRedisHandler(t, entry.Key, job.versions) {
+	job, _ := sh.job(t, entry.Key, t.siblings(entry.Key))
+	if job.conflict() != entry.ID || len(job.versions) < 2 || t.isWhole() && !sh.needsRedisHandler(t, entry.Key, job.versions) {
 		return replayOne(ctx, loaded, entry)
 	}
 	job.handler.Plugin = entry.Plugin

@@ -22,18 +22,18 @@ import (
 // inspectPlugin fails if a module of the backup could not be installed.
 func (o *restoration) inspectPlugin(ctx context.Context, p *archive.Plugin) error {
 	o.savedPlugins = append(o.savedPlugins, archive.Plugin{Name: p.Name, SHA256: p.SHA256, Number: p.Number, Standby: p.Standby})
-	if own, ok := o.core.builtinOf(p.Name, p.SHA256); ok {
-		_, err := o.core.installableVersion(p.Name, own)
+	if own, ok := o.shared.builtinOf(p.Name, p.SHA256); ok {
+		_, err := o.shared.installableVersion(p.Name, own)
 		return err
 	}
-	_, err := o.core.loader.resolver.Check(ctx, p.Module, p.Limits)
+	_, err := o.shared.loader.resolver.Check(ctx, p.Module, p.Limits)
 	return err
 }
 
 // clashesWithBuiltin reports whether a module is a user's, and has the name of a built-in handler.
-func (c *Core) clashesWithBuiltin(p *archive.Plugin) bool {
-	_, hasName := c.cfg.Builtin(p.Name)
-	_, isBuiltin := c.builtinOf(p.Name, p.SHA256)
+func (sh *sharedState) clashesWithBuiltin(p *archive.Plugin) bool {
+	_, hasName := sh.cfg.Builtin(p.Name)
+	_, isBuiltin := sh.builtinOf(p.Name, p.SHA256)
 	return hasName && !isBuiltin
 }
 
@@ -124,7 +124,7 @@ func (o *restoration) planPlugins(isChosen func(*archive.Plugin) bool) map[strin
 		if !slices.ContainsFunc(modules, func(p archive.Plugin) bool { return o.wants(p.SHA256) }) {
 			continue
 		}
-		isNewName := len(o.core.store.modulesOf(name)) == 0
+		isNewName := len(o.shared.store.modulesOf(name)) == 0
 		for i, planned := range planModules(modules, isNewName) {
 			// A name that is restored for a table's sake also gets the module that its calls ran.
 			if p := modules[i]; o.wants(p.SHA256) || planned.pass == newestModules {
@@ -154,14 +154,14 @@ func planModules(modules []archive.Plugin, isNewName bool) []plannedModule {
 // replaced by the current version, and is installed as well only if a table was rolled back to it.
 func (o *restoration) writePlugin(ctx context.Context, p *archive.Plugin, planned plannedModule) error {
 	isActive := func(h archive.Handler) bool { return h.Plugin == p.Name && h.SHA256 == p.SHA256 }
-	if own, ok := o.core.builtinOf(p.Name, p.SHA256); ok {
+	if own, ok := o.shared.builtinOf(p.Name, p.SHA256); ok {
 		err := o.installCurrentVersion(ctx, p.Name, own)
-		if err != nil || !o.activates(func(h archive.Handler) bool { return isActive(h) && o.core.keepsRollback(h) }) {
+		if err != nil || !o.activates(func(h archive.Handler) bool { return isActive(h) && o.shared.keepsRollback(h) }) {
 			return err
 		}
 		planned.pass = standbyModules
 	}
-	s := o.core.store
+	s := o.shared.store
 	switch held, known := s.plugin(catalogue.PluginKey(p.Name, p.SHA256)); {
 	case known && s.hasModule(p.SHA256):
 		return nil
@@ -187,9 +187,9 @@ func (o *restoration) activates(matches func(archive.Handler) bool) bool {
 
 // keepsRollback reports whether a handler of the backup was preferred to the built-in module that tables
 // get here. An upgrade ends any other rollback too.
-func (c *Core) keepsRollback(h archive.Handler) bool {
-	own, ok := c.builtinOf(h.Plugin, h.SHA256)
-	return ok && h.RolledBackFrom == hashOf(own.Module) && c.store.understands(c.cfg.Release)
+func (sh *sharedState) keepsRollback(h archive.Handler) bool {
+	own, ok := sh.builtinOf(h.Plugin, h.SHA256)
+	return ok && h.RolledBackFrom == hashOf(own.Module) && sh.store.understands(sh.cfg.Release)
 }
 
 // installRestored installs a module of the backup; see installAfter.
@@ -206,7 +206,7 @@ func (o *restoration) installRestored(ctx context.Context, p *archive.Plugin, af
 
 // writeHandler restores a table's active handler and its rollback history.
 func (o *restoration) writeHandler(ctx context.Context, was *restored) error {
-	t, err := o.core.store.table(was.Name)
+	t, err := o.shared.store.table(was.Name)
 	if err != nil {
 		return err
 	}
@@ -233,15 +233,15 @@ func (o *restoration) writeHandler(ctx context.Context, was *restored) error {
 
 // restoredHandlers returns the handler record that a table of the backup gets, if it can have one.
 func (o *restoration) restoredHandlers(ctx context.Context, t *table, was *restored) (out catalogue.Handlers, found bool, _ error) {
-	if out.Active, found = o.core.restoredHandler(t, *was.Handler); !found {
+	if out.Active, found = o.shared.restoredHandler(t, *was.Handler); !found {
 		return out, false, nil
 	}
-	out.Active.Merge = o.core.restoredActiveMode(t, *was.Handler)
-	if err := o.core.loader.checkConfig(ctx, out.Active); err != nil {
+	out.Active.Merge = o.shared.restoredActiveMode(t, *was.Handler)
+	if err := o.shared.loader.checkConfig(ctx, out.Active); err != nil {
 		return out, false, err
 	}
 	for _, h := range was.Earlier {
-		if r, isInstalled := o.core.restoredHandler(t, h); isInstalled {
+		if r, isInstalled := o.shared.restoredHandler(t, h); isInstalled {
 			out.Earlier = append(out.Earlier, r)
 		}
 	}
@@ -256,12 +256,12 @@ func isRestoredAs(active catalogue.Handler, restored catalogue.Handlers) bool {
 
 // restoredHandler returns the record for a handler of the backup, if its module is installed and the
 // table can have its configuration.
-func (c *Core) restoredHandler(t *table, h archive.Handler) (catalogue.Handler, bool) {
-	p, installed := c.store.plugin(catalogue.PluginKey(h.Plugin, h.SHA256))
-	activated := c.unixMilli()
-	if own, ok := c.builtinOf(h.Plugin, h.SHA256); ok {
-		current, hasCurrent := c.currentVersion(h.Plugin, own)
-		if installed && c.keepsRollback(h) {
+func (sh *sharedState) restoredHandler(t *table, h archive.Handler) (catalogue.Handler, bool) {
+	p, installed := sh.store.plugin(catalogue.PluginKey(h.Plugin, h.SHA256))
+	activated := sh.unixMilli()
+	if own, ok := sh.builtinOf(h.Plugin, h.SHA256); ok {
+		current, hasCurrent := sh.currentVersion(h.Plugin, own)
+		if installed && sh.keepsRollback(h) {
 			activated = max(activated, current.Time+1) // so that upgradeBuiltin leaves it
 		} else {
 			p, installed = current, hasCurrent
@@ -271,12 +271,12 @@ func (c *Core) restoredHandler(t *table, h archive.Handler) (catalogue.Handler, 
 		return catalogue.Handler{}, false
 	}
 	out := p.Handler(t.epoch, activated)
-	out.Disabled, out.ByHand, out.Merge, out.Config = h.Disabled, h.ByHand, c.restoredMode(t, h), h.Config
+	out.Disabled, out.ByHand, out.Merge, out.Config = h.Disabled, h.ByHand, sh.restoredMode(t, h), h.Config
 	return out, true
 }
 
 // restoredMode returns the merge mode of a handler of the backup, if the table can have it.
-func (c *Core) restoredMode(t *table, h archive.Handler) kv.MergeMode {
+func (sh *sharedState) restoredMode(t *table, h archive.Handler) kv.MergeMode {
 	if !catalogue.AllowsMode(t.options, h.Merge) || checkMergeMode(t.options, h.Plugin, h.Merge) != nil {
 		return ""
 	}
@@ -286,18 +286,18 @@ func (c *Core) restoredMode(t *table, h archive.Handler) kv.MergeMode {
 // restoredActiveMode is restoredMode for the active handler. A built-in one without a mode gets its
 // default, as it would in an upgrade. It raises an alarm if the table will merge in another way than
 // it did.
-func (c *Core) restoredActiveMode(t *table, h archive.Handler) kv.MergeMode {
-	own, _ := c.builtinOf(h.Plugin, h.SHA256)
-	if c.keepsRollback(h) {
-		return c.restoredMode(t, h)
+func (sh *sharedState) restoredActiveMode(t *table, h archive.Handler) kv.MergeMode {
+	own, _ := sh.builtinOf(h.Plugin, h.SHA256)
+	if sh.keepsRollback(h) {
+		return sh.restoredMode(t, h)
 	}
 	isDefaultThreeWay := own.ThreeWay && !t.hasTypedValues()
 	if h.Merge == "" && isDefaultThreeWay {
 		h.Merge = kv.MergeThreeWay
 	}
-	mode := c.restoredMode(t, h)
+	mode := sh.restoredMode(t, h)
 	if mode == "" && (isDefaultThreeWay != (h.Merge == kv.MergeThreeWay) || h.Merge == kv.MergeWhole) {
-		c.report(Event{Kind: EventAlarm, Table: t.name, Err: fmt.Errorf("the table was restored without its merge mode %.40q, which it cannot have here: "+
+		sh.report(Event{Kind: EventAlarm, Table: t.name, Err: fmt.Errorf("the table was restored without its merge mode %.40q, which it cannot have here: "+
 			"check it with 'kvnode table info %s'", h.Merge, t.name)})
 	}
 	return mode

@@ -31,17 +31,17 @@ func (e *Engine) ActivateShadow(ctx context.Context, table, plugin string) (Hand
 
 func (e *Engine) startShadow(ctx context.Context, t *table, rec catalogue.Handler) (Handler, error) {
 	err := e.decide(ctx, catalogue.KeyShadow+t.name, func(held []replica.Version) ([]byte, error) {
-		before, _ := catalogue.ShadowOf(e.core.codec.Codec, held, t.epoch)
+		before, _ := catalogue.ShadowOf(e.shared.codec.Codec, held, t.epoch)
 		rec.Epoch = before.Epoch + 1
-		return e.core.codec.Encode(rec), nil
+		return e.shared.codec.Encode(rec), nil
 	})
 	if err != nil {
 		return Handler{}, err
 	}
 	if err := e.prepareHandlers(ctx); err != nil {
-		return e.core.store.publicHandler(rec), errors.Join(errors.New("activated as a shadow, but this node cannot run it now"), err)
+		return e.shared.store.publicHandler(rec), errors.Join(errors.New("activated as a shadow, but this node cannot run it now"), err)
 	}
-	return e.core.store.publicHandler(rec), nil
+	return e.shared.store.publicHandler(rec), nil
 }
 
 // Shadow reports on the shadow of a table. Errors: ErrNoTable, ErrNoShadow, ErrNotReady.
@@ -50,12 +50,12 @@ func (e *Engine) Shadow(ctx context.Context, table string) (ShadowReport, error)
 	if err != nil {
 		return ShadowReport{}, err
 	}
-	rec, ok := e.core.store.shadow(t)
+	rec, ok := e.shared.store.shadow(t)
 	if !ok {
 		return ShadowReport{}, ErrNoShadow
 	}
-	out := e.core.store.shadows.report(table, rec.ID(e.core.codec.Codec))
-	out.Table, out.Handler = table, e.core.store.publicHandler(rec)
+	out := e.shared.store.shadows.report(table, rec.ID(e.shared.codec.Codec))
+	out.Table, out.Handler = table, e.shared.store.publicHandler(rec)
 	return out, nil
 }
 
@@ -71,12 +71,12 @@ func (e *Engine) EndShadow(ctx context.Context, table string) (ShadowReport, err
 
 // endShadowOf ends a table's shadow if its module and configuration have become active, which leaves
 // nothing to compare. It returns the mutations to wait for.
-func (c *Core) endShadowOf(t *table, active catalogue.Handler) ([]waitDot, error) {
-	if w, ok := c.store.shadow(t); !ok || !w.DecidesAlike(active) || active.Disabled {
+func (sh *sharedState) endShadowOf(t *table, active catalogue.Handler) ([]waitDot, error) {
+	if w, ok := sh.store.shadow(t); !ok || !w.DecidesAlike(active) || active.Disabled {
 		return nil, nil
 	}
-	dot, events, err := c.decideCatalogue(catalogue.KeyShadow+t.name, c.stamp(), func(held []replica.Version) ([]byte, error) {
-		if w, ok := catalogue.ShadowOf(c.codec.Codec, held, t.epoch); !ok || !w.DecidesAlike(active) {
+	dot, events, err := sh.decideCatalogue(catalogue.KeyShadow+t.name, sh.stamp(), func(held []replica.Version) ([]byte, error) {
+		if w, ok := catalogue.ShadowOf(sh.codec.Codec, held, t.epoch); !ok || !w.DecidesAlike(active) {
 			return nil, errUnchanged // another one was started meanwhile
 		}
 		return nil, nil
@@ -87,8 +87,8 @@ func (c *Core) endShadowOf(t *table, active catalogue.Handler) ([]waitDot, error
 	case err != nil:
 		return nil, fmt.Errorf("end the shadow: %w", err)
 	}
-	c.report(events...)
-	return []waitDot{{p: c.store.catalogue, dot: dot}}, nil
+	sh.report(events...)
+	return []waitDot{{p: sh.store.catalogue, dot: dot}}, nil
 }
 
 // shadow returns the shadow of an open table.

@@ -36,8 +36,8 @@ const (
 )
 
 // parentStateOf returns the state of a write to a key at this node.
-func (c *Core) parentStateOf(t *table, key string, d clock.Dot) (state parentState) {
-	if c.store.isRetired(d.Actor) {
+func (sh *sharedState) parentStateOf(t *table, key string, d clock.Dot) (state parentState) {
+	if sh.store.isRetired(d.Actor) {
 		return parentArrived
 	}
 	t.partition(key).view(func(r *replica.Replica) {
@@ -52,33 +52,33 @@ func (c *Core) parentStateOf(t *table, key string, d clock.Dot) (state parentSta
 			state = parentAwaited
 		}
 	})
-	if state == parentUnknown && !c.isUnknownToAll(d.Actor) {
+	if state == parentUnknown && !sh.isUnknownToAll(d.Actor) {
 		return parentAwaited
 	}
 	return state
 }
 
 // awaitsParent reports whether a version that the client of a write has read may still arrive.
-func (c *Core) awaitsParent(t *table, w *replica.Write) bool {
+func (sh *sharedState) awaitsParent(t *table, w *replica.Write) bool {
 	parents := w.Edit.Parents
 	if w.Edit.Read == merge.NoRead && w.Read != nil {
 		parents = w.Read.Dots()
 	}
 	// Without parents, the client has found the key absent after a delete that is on its way.
-	return len(parents) == 0 || slices.ContainsFunc(parents, func(p clock.Dot) bool { return c.parentStateOf(t, w.Key, p) == parentAwaited })
+	return len(parents) == 0 || slices.ContainsFunc(parents, func(p clock.Dot) bool { return sh.parentStateOf(t, w.Key, p) == parentAwaited })
 }
 
 // isUnknownToAll reports whether no member knows an actor. Every actor registers in the catalogue before it
 // writes, and stays in its clock until it is retired.
-func (c *Core) isUnknownToAll(a clock.Actor) bool {
-	v := c.published.Load()
+func (sh *sharedState) isUnknownToAll(a clock.Actor) bool {
+	v := sh.published.Load()
 	mayKnow := func(p peerView) bool { return p.actor == a || !p.hasSharedCatalogue.Load() }
-	return !v.hasAbsentMembers() && !slices.ContainsFunc(v.peers, mayKnow) && c.store.catalogue.entry(a).IsEmpty()
+	return !v.hasAbsentMembers() && !slices.ContainsFunc(v.peers, mayKnow) && sh.store.catalogue.entry(a).IsEmpty()
 }
 
 // readEdited is readContext for an edit that may be very old. Its Edit is never nil if there is no error.
-func (c *Core) readEdited(t *table, key, context string) (replica.Precondition, error) {
-	seen, err := c.readContext(t, key, context)
+func (sh *sharedState) readEdited(t *table, key, context string) (replica.Precondition, error) {
+	seen, err := sh.readContext(t, key, context)
 	switch {
 	case err != nil, seen.Edit != nil:
 	case seen.Standing == nil:
@@ -98,9 +98,9 @@ func readOfNoVersion(base merge.Value) replica.Precondition {
 }
 
 // usePushedContext makes w an edit of what the device has read.
-func (c *Core) usePushedContext(t *table, w *replica.Write, pushed *push.Write) {
-	seen, err := c.readEdited(t, w.Key, pushed.Context)
-	if err != nil || !c.dropLostParents(t, w, &seen) {
+func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push.Write) {
+	seen, err := sh.readEdited(t, w.Key, pushed.Context)
+	if err != nil || !sh.dropLostParents(t, w, &seen) {
 		seen = readWithoutContext(t, pushed)
 	}
 	w.Context, w.Over, w.IsPartial, w.Edit = seen.Context, seen.Over, seen.IsPartial, seen.Edit
@@ -125,14 +125,14 @@ func readWithoutContext(t *table, pushed *push.Write) replica.Precondition {
 }
 
 // dropLostParents removes the lost versions from a read, and reports whether the rest of it can be used.
-func (c *Core) dropLostParents(t *table, w *replica.Write, seen *replica.Precondition) (isUsable bool) {
+func (sh *sharedState) dropLostParents(t *table, w *replica.Write, seen *replica.Precondition) (isUsable bool) {
 	e, key := seen.Edit, w.Key
-	if !w.Delete && slices.ContainsFunc(e.Parents, func(d clock.Dot) bool { return c.mayBeBroughtBack(t, key, d) }) {
+	if !w.Delete && slices.ContainsFunc(e.Parents, func(d clock.Dot) bool { return sh.mayBeBroughtBack(t, key, d) }) {
 		return false
 	}
 	var left []clock.Dot
 	for _, d := range e.Parents {
-		switch c.parentStateOf(t, key, d) {
+		switch sh.parentStateOf(t, key, d) {
 		case parentArrived, parentAwaited:
 			left = append(left, d)
 		case parentLost:
@@ -146,9 +146,9 @@ func (c *Core) dropLostParents(t *table, w *replica.Write, seen *replica.Precond
 }
 
 // mayBeBroughtBack reports whether a write is lost, but a forgotten member may have it.
-func (c *Core) mayBeBroughtBack(t *table, key string, d clock.Dot) bool {
-	rec, isFinal := c.store.finals.load().find(d.Actor)
-	return isFinal && t.isReplicated() && c.published.Load().hasForgotten && isLostIn(t.partition(key), rec, d)
+func (sh *sharedState) mayBeBroughtBack(t *table, key string, d clock.Dot) bool {
+	rec, isFinal := sh.store.finals.load().find(d.Actor)
+	return isFinal && t.isReplicated() && sh.published.Load().hasForgotten && isLostIn(t.partition(key), rec, d)
 }
 
 // HasDelivery reports whether reads of the key at this node include a delivered write, or waiting for that
@@ -157,11 +157,11 @@ func (e *Engine) HasDelivery(d push.Delivery) bool {
 	if !e.Ready() {
 		return false
 	}
-	t, err := e.core.store.table(d.Table)
-	if err != nil || !e.core.store.isTableID(t, d.TableID) {
+	t, err := e.shared.store.table(d.Table)
+	if err != nil || !e.shared.store.isTableID(t, d.TableID) {
 		return true
 	}
-	seen, err := e.core.readEdited(t, d.Key, d.Context)
-	isAwaited := func(p clock.Dot) bool { return e.core.parentStateOf(t, d.Key, p) == parentAwaited }
+	seen, err := e.shared.readEdited(t, d.Key, d.Context)
+	isAwaited := func(p clock.Dot) bool { return e.shared.parentStateOf(t, d.Key, p) == parentAwaited }
 	return err != nil || !slices.ContainsFunc(seen.Edit.Parents, isAwaited)
 }

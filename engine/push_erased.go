@@ -18,8 +18,8 @@ var errErasedBase = errors.New("the key has been erased since the device read it
 
 // checkErased refuses a put unless its base is known to be newer than the erasures of its key. A creation and a delete
 // bring nothing back. No partition may be locked.
-func (en *env) checkErased(t *table, w *replica.Write, pushed *push.Write) error {
-	erased, _ := en.store.erasedTables()
+func (sh *sharedState) checkErased(t *table, w *replica.Write, pushed *push.Write) error {
+	erased, _ := sh.store.erasedTables()
 	until := erased[t.name].Until(w.Key)
 	if until == 0 || pushed.IsNew || pushed.IsDelete {
 		return nil

@@ -33,19 +33,19 @@ func errForgotten(sendTime int64) error {
 // SendTime returns the send time that feeds announce for a table, or 0 unless all members know send times. It is for
 // package kvnode.
 func SendTime(e *Engine, table string) int64 {
-	t, err := e.core.store.table(table)
-	if err != nil || !e.core.store.understands(releaseFourteen) {
+	t, err := e.shared.store.table(table)
+	if err != nil || !e.shared.store.understands(releaseFourteen) {
 		return 0
 	}
-	return e.core.sendTime(t.horizon())
+	return e.shared.sendTime(t.horizon())
 }
 
 // sendTime returns the cluster time, rounded up to a step. A horizon may stem from a clock that was ahead, or from a
 // member with a shorter period. New writes must then still have the whole period before they fall below it.
-func (en *env) sendTime(horizon int64) int64 {
-	period := en.cfg.ForgetDevicesAfter.Milliseconds()
+func (sh *sharedState) sendTime(horizon int64) int64 {
+	period := sh.cfg.ForgetDevicesAfter.Milliseconds()
 	step := max(period/sendTimeSteps, 1)
-	return max(en.time().UnixMilli()/step*step+step, horizon+period)
+	return max(sh.time().UnixMilli()/step*step+step, horizon+period)
 }
 
 // horizon returns the highest horizon of the table's partitions, or 0.
@@ -65,13 +65,13 @@ func (t *table) horizonLocked() (horizon int64) {
 
 // dateReceiptLocked raises the send time in the receipt of a write that is about to be applied. The receipt's mark
 // replaces the receipts of writes with lower numbers, which may have been sent later than this one was first.
-func (en *env) dateReceiptLocked(t *table, w *replica.Write) {
+func (sh *sharedState) dateReceiptLocked(t *table, w *replica.Write) {
 	r := w.Receipt
-	if r.SendTime == 0 || !en.store.understands(releaseFourteen) {
+	if r.SendTime == 0 || !sh.store.understands(releaseFourteen) {
 		r.SendTime = 0
 		return
 	}
-	r.SendTime = max(r.SendTime, en.sendTime(t.horizonLocked()))
+	r.SendTime = max(r.SendTime, sh.sendTime(t.horizonLocked()))
 	for _, p := range t.parts {
 		r.SendTime = max(r.SendTime, p.rep.Receipts().SendTime(r.Sender))
 	}
@@ -83,11 +83,11 @@ func (c *Core) forgetDevices() {
 		return
 	}
 	c.nextDeviceForget = c.now.Add(receiptDropInterval)
-	defer c.maybeUpdateReceiptTotals() // so that no report has much to count
+	defer c.receipts.maybeUpdate(c.store) // so that no report has much to count
 	if !c.store.understands(releaseFourteen) {
 		return
 	}
-	now, isConfirmed := c.store.clusterClock.safeTime(c.published.Load(), c.now, c.wall)
+	now, isConfirmed := c.process.clusterClock.safeTime(c.published.Load(), c.now, c.wall)
 	mayRaise := isConfirmed && c.leaving == nil && !c.frozen.Load()
 	limit, known := now.UnixMilli()-c.cfg.ForgetDevicesAfter.Milliseconds(), c.members.knownActors()
 	for _, t := range c.store.sortedTables() {

@@ -8,13 +8,13 @@ import (
 // ContextOfUnknownActor returns the context of a version whose actor was retired so long ago that no
 // record of it is left.
 func ContextOfUnknownActor(e *Engine, table, key string) string {
-	t, _ := e.core.store.table(table)
+	t, _ := e.shared.store.table(table)
 	d := clock.Dot{Actor: clock.ActorFrom([clock.ActorSize]byte{0xee, 0xee}), Counter: 7}
-	return e.core.token(t, key, clock.Context{d.Actor: d.Counter}, []replica.Version{{Dot: d}})
+	return e.shared.token(t, key, clock.Context{d.Actor: d.Counter}, []replica.Version{{Dot: d}})
 }
 
 // FillBacklog makes writes wait for room until release is called.
 func FillBacklog(e *Engine) (release func()) {
-	e.core.store.backlog.reserve(maxBacklog)
-	return func() { e.core.store.backlog.release(maxBacklog) }
+	e.shared.store.backlog.reserve(maxBacklog)
+	return func() { e.shared.store.backlog.release(maxBacklog) }
 }

@@ -16,17 +16,14 @@ import (
 var errNewcomer = fmt.Errorf("%w: this core has just joined, and no member has confirmed that yet: check its connection to them", ErrNotReady)
 
 // isJoiningAsNew reports whether the catalogue lists members, but not this node.
-func (en *env) isJoiningAsNew() bool {
-	en.store.mu.RLock()
-	defer en.store.mu.RUnlock()
-	_, isListed := en.store.facts.Members[en.cfg.Name]
-	return !isListed && len(en.store.facts.Members) > 0
+func (sh *sharedState) isJoiningAsNew() bool {
+	return sh.store.listedActor(sh.cfg.Name).IsZero() && len(sh.store.otherActors(sh.cfg.Name)) > 0
 }
 
 // isNewcomer reports whether there are other members, and none is known to have heard of this node. Safe for
 // concurrent use.
-func (en *env) isNewcomer() bool {
-	registration, v := en.firstRegistration.Load(), en.published.Load()
+func (sh *sharedState) isNewcomer() bool {
+	registration, v := sh.firstRegistration.Load(), sh.published.Load()
 	if registration == nil || v.isOnlyMember() {
 		return false
 	}
@@ -38,11 +35,11 @@ func (en *env) isNewcomer() bool {
 		others = append(others, p.actor)
 	}
 	var isKnown bool
-	en.store.catalogue.view(func(r *replica.Replica) {
-		isKnown = slices.ContainsFunc(others, func(a clock.Actor) bool { return a != en.cfg.Actor && r.Knows(a, *registration) })
+	sh.store.catalogue.view(func(r *replica.Replica) {
+		isKnown = slices.ContainsFunc(others, func(a clock.Actor) bool { return a != sh.cfg.Actor && r.Knows(a, *registration) })
 	})
 	if isKnown {
-		en.firstRegistration.Store(nil)
+		sh.firstRegistration.Store(nil)
 	}
 	return !isKnown
 }

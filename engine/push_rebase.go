@@ -56,7 +56,7 @@ func (e *Engine) rebase(ctx context.Context, t *table, w *replica.Write, pushed 
 	if err != nil {
 		return err
 	}
-	edit := e.core.editOfRead(t, r, &entry)
+	edit := e.shared.editOfRead(t, r, &entry)
 	edit.ID, edit.Writer, edit.IsRebased = w.Receipt.ID, merge.Device, true
 	w.Value, w.Context, w.Edit = value, contextOf(r.seen), &edit
 	return nil
@@ -74,12 +74,12 @@ func (e *Engine) applyChange(ctx context.Context, t *table, entry *Entry, w *rep
 		}
 	}
 	edited := replica.Version{Value: w.Value, Stamp: clock.TimestampOf(timeOf(w.EditTime))}
-	handler, _ := e.core.store.handler(t) // a three-way table has one
+	handler, _ := e.shared.store.handler(t) // a three-way table has one
 	if handler.Disabled {
 		return nil, fmt.Errorf("%w: %s", ErrNotReady, handler.WhyDisabled())
 	}
-	v, err := e.core.loader.run(ctx, Job{
-		env: &e.core.env, t: t, key: w.Key, versions: []replica.Version{present, edited}, handler: handler,
+	v, err := e.shared.loader.run(ctx, Job{
+		shared: e.shared, t: t, key: w.Key, versions: []replica.Version{present, edited}, handler: handler,
 		isShadow: true, // these are not the key's siblings, so the result must not be cached
 		origin:   origin{base: &replica.Ancestor{Version: replica.Version{Value: base}}},
 	})

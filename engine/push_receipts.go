@@ -17,7 +17,7 @@ import (
 // receiptOf returns the receipt that a write gets if it is applied now, without its dots. The ID leaves out
 // the table's ID and the context, so that it stays the same if the table accepts old writes. It leaves out
 // the user too, who may change between two attempts.
-func (en *env) receiptOf(user string, w *push.Write) *receipt.Receipt {
+func (sh *sharedState) receiptOf(user string, w *push.Write) *receipt.Receipt {
 	b := binary.BigEndian.AppendUint64(append(make([]byte, 0, 128), w.Device[:]...), w.Number)
 	for _, sum := range [...]xxh3.Uint128{xxh3.HashString128(w.Key), hashIf(!w.IsDelete, w.Value), hashIf(!w.IsNew, w.Base)} {
 		part := sum.Bytes()
@@ -25,7 +25,7 @@ func (en *env) receiptOf(user string, w *push.Write) *receipt.Receipt {
 	}
 	return &receipt.Receipt{
 		Sender: receipt.Sender{User: user, Device: w.Device}, Number: w.Number, Mark: min(w.Mark, w.Number),
-		ID: hash128(b), Time: en.time().UnixMilli(), SendTime: w.SendTime,
+		ID: hash128(b), Time: sh.time().UnixMilli(), SendTime: w.SendTime,
 	}
 }
 
@@ -42,8 +42,8 @@ var errUserReceiptsFull = fmt.Errorf("%w: the nodes keep too many receipts for t
 // checkEndUserReceiptsLocked keeps a stranger from filling the node with receipts, by writing and deleting many keys under
 // a mark that never rises. Above the limit, it accepts only a device's oldest undelivered write, whose receipt replaces
 // all earlier ones. So an honest device gets slower, but is never stuck.
-func (c *Core) checkEndUserReceiptsLocked(t *table, r *receipt.Receipt) error {
-	if !c.receipts.totals.IsLargeUser(r.User) {
+func (sh *sharedState) checkEndUserReceiptsLocked(t *table, r *receipt.Receipt) error {
+	if !sh.receipts.totals.IsLargeUser(r.User) {
 		return nil
 	}
 	reusesNumber := func(p *partition) bool { return p.rep.Receipts().HasNumber(r.Sender, r.Number) }

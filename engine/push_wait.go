@@ -50,8 +50,8 @@ func pushLevel(t *table) AckLevel {
 
 // pushWaiter returns a waiter for the carrier of a write's receipt. Whoever has that has the write. It waits
 // for the disks even if the table syncs lazily.
-func (c *Core) pushWaiter(t *table, w *push.Write, carrier clock.Dot) *waiter {
-	out := newWaiter(t, []replica.Write{{Key: w.Key, Delete: w.IsDelete}}, []replica.Written{{Dot: carrier}}, pushLevel(t), c.cfg.AckTimeout)
+func (sh *sharedState) pushWaiter(t *table, w *push.Write, carrier clock.Dot) *waiter {
+	out := newWaiter(t, []replica.Write{{Key: w.Key, Delete: w.IsDelete}}, []replica.Written{{Dot: carrier}}, pushLevel(t), sh.cfg.AckTimeout)
 	out.lazySync = false
 	return out
 }

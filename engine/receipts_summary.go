@@ -25,26 +25,26 @@ type receiptTotals struct {
 	totals *receipt.Totals
 }
 
-// withReceiptTotals brings the totals up to date, and passes them to read.
-func (c *Core) withReceiptTotals(read func(*receipt.Totals, map[string]*table)) {
-	c.receipts.mu.Lock()
-	defer c.receipts.mu.Unlock()
-	read(c.receipts.totals, c.updateReceiptTotalsLocked())
+// read brings the totals up to date, and passes them to do.
+func (rt *receiptTotals) read(s *store, do func(*receipt.Totals, map[string]*table)) {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	do(rt.totals, rt.updateLocked(s))
 }
 
-// maybeUpdateReceiptTotals is for the event loop, which must not wait while a report lists all devices. That report
+// maybeUpdate is for the event loop, which must not wait while a report lists all devices. That report
 // has just updated the totals.
-func (c *Core) maybeUpdateReceiptTotals() {
-	if c.receipts.mu.TryLock() {
-		defer c.receipts.mu.Unlock()
-		c.updateReceiptTotalsLocked()
+func (rt *receiptTotals) maybeUpdate(s *store) {
+	if rt.mu.TryLock() {
+		defer rt.mu.Unlock()
+		rt.updateLocked(s)
 	}
 }
 
-// updateReceiptTotalsLocked returns the tables that it has counted.
-func (c *Core) updateReceiptTotalsLocked() map[string]*table {
-	totals, tables := c.receipts.totals, map[string]*table{}
-	for _, t := range c.store.sortedTables() {
+// updateLocked returns the tables that it has counted.
+func (rt *receiptTotals) updateLocked(s *store) map[string]*table {
+	totals, tables := rt.totals, map[string]*table{}
+	for _, t := range s.sortedTables() {
 		tables[t.name] = t
 		totals.Update(t.name, func(visit func(int, *receipt.Store)) {
 			for i, p := range t.parts {
@@ -58,12 +58,12 @@ func (c *Core) updateReceiptTotalsLocked() map[string]*table {
 
 // SummarizeReceipts returns Status.Receipts. Its cost does not depend on the number of devices. It is for package kvnode.
 func SummarizeReceipts(e *Engine) (out []kv.TableReceipts) {
-	e.core.withReceiptTotals(func(totals *receipt.Totals, tables map[string]*table) {
+	e.shared.receipts.read(e.shared.store, func(totals *receipt.Totals, tables map[string]*table) {
 		for _, sum := range totals.Tables() {
 			t, largest := tables[sum.Name], sum.Largest()
 			out = append(out, kv.TableReceipts{
 				Table: t.name, InMemory: t.options.Storage != OnDisk, Devices: sum.NumDevices(), Bytes: sum.Bytes,
-				LaggingBytes: sum.LaggingBytes, Lagging: e.core.holdingBackReceipts(t, sum),
+				LaggingBytes: sum.LaggingBytes, Lagging: e.shared.holdingBackReceipts(t, sum),
 				LargestDevice: push.DeviceID(largest.Device.Device).String(), LargestBytes: largest.OwnBytes(),
 			})
 		}
@@ -73,10 +73,10 @@ func SummarizeReceipts(e *Engine) (out []kv.TableReceipts) {
 
 // Receipts describes the receipts of every device in each table that has any, sorted by table. It is for tests.
 func (e *Engine) Receipts() (out []push.Receipts) {
-	e.core.withReceiptTotals(func(totals *receipt.Totals, tables map[string]*table) {
+	e.shared.receipts.read(e.shared.store, func(totals *receipt.Totals, tables map[string]*table) {
 		for _, sum := range totals.Tables() {
 			t := tables[sum.Name]
-			all := push.Receipts{Table: t.name, InMemory: t.options.Storage != OnDisk, Lagging: e.core.holdingBackReceipts(t, sum)}
+			all := push.Receipts{Table: t.name, InMemory: t.options.Storage != OnDisk, Lagging: e.shared.holdingBackReceipts(t, sum)}
 			for s := range sum.Shares() {
 				all.Devices = append(all.Devices, push.DeviceReceipts{
 					User: s.Device.User, Device: s.Device.Device, Count: s.Count, Bytes: s.Bytes, BelowMark: s.BelowMark, LastWrite: time.UnixMilli(s.LastTime).UTC(),
@@ -92,16 +92,16 @@ func (e *Engine) Receipts() (out []push.Receipts) {
 }
 
 // holdingBackReceipts names the members that are not known to have the mark of a device that has receipts below it.
-func (en *env) holdingBackReceipts(t *table, sum *receipt.TableTotals) (names []string) {
+func (sh *sharedState) holdingBackReceipts(t *table, sum *receipt.TableTotals) (names []string) {
 	var samples []*receipt.Share
 	for s := range sum.Lagging() {
 		if samples = append(samples, s); len(samples) == maxLaggingSamples {
 			break
 		}
 	}
-	for _, m := range en.published.Load().known {
+	for _, m := range sh.published.Load().known {
 		lacksMark := func(s *receipt.Share) bool { return !t.parts[s.Partition].isKnownTo(m.Actor, s.Carrier) }
-		if m.Name != en.cfg.Name && slices.ContainsFunc(samples, lacksMark) {
+		if m.Name != sh.cfg.Name && slices.ContainsFunc(samples, lacksMark) {
 			names = append(names, m.Name)
 		}
 	}
@@ -116,7 +116,7 @@ func (p *partition) isKnownTo(member clock.Actor, d clock.Dot) (is bool) {
 // ViewWriters calls read with the devices that have receipts at this node. It must not keep them, nor call the engine.
 // It is for package kvnode.
 func ViewWriters(e *Engine, read func(push.Writers)) {
-	e.core.withReceiptTotals(func(totals *receipt.Totals, _ map[string]*table) { read(writers{totals}) })
+	e.shared.receipts.read(e.shared.store, func(totals *receipt.Totals, _ map[string]*table) { read(writers{totals}) })
 }
 
 // writers implements push.Writers.

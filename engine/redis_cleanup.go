@@ -153,7 +153,7 @@ func (c *redisCleaner) examine(t *table, w *cleanupWalk, s storedKey) (mergedByt
 		outcome = value.Newest // no verdict outlives that
 	}
 	merged := outcome(redisValues(s.versions))
-	now, isAgreed := c.store.clusterClock.agreed(c.published.Load(), c.now, c.wall)
+	now, isAgreed := c.process.clusterClock.agreed(c.published.Load(), c.now, c.wall)
 	if isAgreed {
 		// Without a majority, one wrong clock could make the home remove a key that has not expired.
 		merged.ExpireAt(now.UnixMilli())

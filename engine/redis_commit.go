@@ -44,7 +44,7 @@ type batchRunner struct {
 
 // runGranted runs a batch on its client's goroutine, and waits for the acknowledgements.
 func (e *Engine) runGranted(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) error {
-	acks, err := e.runInTurn(ctx, t, g, b, r)
+	acks, err := t.batches.runInTurn(ctx, e, t, g, b, r)
 	if acks != nil {
 		_, err = e.awaitWaiter(ctx, acks)
 	}
@@ -52,8 +52,7 @@ func (e *Engine) runGranted(ctx context.Context, t *table, g *grant, b *redis.Ba
 }
 
 // runInTurn waits for the table's mutex. It returns a waiter if the batch needs acknowledgements.
-func (e *Engine) runInTurn(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) (*waiter, error) {
-	run := t.batches
+func (run *batchRunner) runInTurn(ctx context.Context, e *Engine, t *table, g *grant, b *redis.Batch, r *redis.Result) (*waiter, error) {
 	run.mu.Lock()
 	defer run.unlock()
 	deadline, hasDeadline := ctx.Deadline()
@@ -71,7 +70,7 @@ func (e *Engine) runInTurn(ctx context.Context, t *table, g *grant, b *redis.Bat
 
 // runLocked runs a batch and commits it. After an error nothing was written.
 func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) error {
-	if err := redis.PredictLargeWrite(e.core.cfg.LargeKeys, t.name, b); err != nil {
+	if err := redis.PredictLargeWrite(e.shared.cfg.LargeKeys, t.name, b); err != nil {
 		return err
 	}
 	e.beginBatchLocked(ctx, t)
@@ -84,9 +83,9 @@ func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Bat
 func (e *Engine) beginBatchLocked(ctx context.Context, t *table) {
 	run := t.batches
 	run.keyspace.begin(ctx, e, t, true)
-	run.tx.Scripts, run.metSiblings = e.core.cfg.Scripts, false
+	run.tx.Scripts, run.metSiblings = e.shared.cfg.Scripts, false
 	run.tx.DefaultTTL, run.tx.LargeBytes = ttlOf(t, WriteOptions{}), e.largeBytes
-	run.tx.Missing = e.core.missingWrites(t)
+	run.tx.Missing = e.shared.missingWrites(t)
 }
 
 // commitBatchLocked commits what the table's Tx has written.
@@ -96,14 +95,14 @@ func (e *Engine) commitBatchLocked(ctx context.Context, t *table, g *grant) erro
 		return err
 	}
 	t.counts.addReads(run.tx.Reads())
-	run.collect(t, e.core.store.hasHandler(t))
+	run.collect(t, e.shared.store.hasHandler(t))
 	if len(run.parts) == 0 {
 		return nil
 	}
-	e.core.noteGivenExpiries(t, run)
+	e.shared.noteGivenExpiries(t, run)
 	request := writeRequest{table: t, user: caller.User(ctx), level: t.options.Ack, policy: rerunBatch, locks: run.parts}
 	run.brief = slices.Grow(run.brief[:0], len(run.writes)+1)[:len(run.writes)] // never nil
-	if _, err := e.attempt(ctx, request, run.writes, func() error { return e.core.validateBatchLocked(t, g) }, run.brief); err != nil {
+	if _, err := e.attempt(ctx, request, run.writes, func() error { return e.shared.validateBatchLocked(t, g) }, run.brief); err != nil {
 		return err
 	}
 	for i, done := range run.brief {
@@ -146,21 +145,21 @@ func (run *batchRunner) collect(t *table, hasHandler bool) {
 }
 
 // validateBatchLocked is the guard of a batch: its node must still be the home, and its reads still be true.
-func (en *env) validateBatchLocked(t *table, g *grant) error {
-	if en.validGrant(t, en.cfg.Now()) != g || !en.validateReadsLocked(t) {
+func (sh *sharedState) validateBatchLocked(t *table, g *grant) error {
+	if sh.validGrant(t, sh.cfg.Now()) != g || !sh.validateReadsLocked(t) {
 		return errStaleBatch
 	}
 	return nil
 }
 
 // validateReadsLocked reports whether the keys that a batch has read allow it to commit.
-func (en *env) validateReadsLocked(t *table) bool {
+func (sh *sharedState) validateReadsLocked(t *table) bool {
 	for i, read := range t.batches.keyspace.reads {
 		if !read.hasChangedLocked() {
 			continue
 		}
 		// Another site's home writes at any time. Its version becomes a sibling, and the batch need not run again.
-		isFromOtherSite := t.isPerSite() && en.overlookInBatchLocked(t, i)
+		isFromOtherSite := t.isPerSite() && sh.overlookInBatchLocked(t, i)
 		if !isFromOtherSite {
 			return false
 		}

@@ -53,7 +53,7 @@ func (t *table) mergedWrite(key string, v view) replica.Write {
 	return w
 }
 
-// archivable returns the versions of a key for a table with the options of Core.archived.
+// archivable returns the versions of a key for a table with the options of sharedState.archived.
 func (t *table) archivable(versions []replica.Version) []replica.Version {
 	if !t.hasReferences() {
 		return versions

@@ -11,9 +11,9 @@ import (
 )
 
 // deletionIn returns how a Redis table deletes. Nothing is concurrent with the writes of a sole member.
-func (en *env) deletionIn(t *table) value.Deletion {
+func (sh *sharedState) deletionIn(t *table) value.Deletion {
 	switch {
-	case en.published.Load().isOnlyMember():
+	case sh.published.Load().isOnlyMember():
 		return value.LeaveTombstone
 	case t.isPerSite():
 		// Each site has its own home. One site deletes a counter that it has drained while another increments it, and
@@ -53,8 +53,8 @@ const (
 
 // missingWrites returns what noteMissing has recorded, if there is room for deletes of absent keys. It is safe for
 // concurrent use.
-func (en *env) missingWrites(t *table) redis.Missing {
-	if g := t.batches.grant.Load(); g != nil && t.batches.absentDeleteBytes.Load() < en.cfg.Memory.Scale(maxAbsentDeleteBytes) {
+func (sh *sharedState) missingWrites(t *table) redis.Missing {
+	if g := t.batches.grant.Load(); g != nil && t.batches.absentDeleteBytes.Load() < sh.cfg.Memory.Scale(maxAbsentDeleteBytes) {
 		return redis.Missing(g.missing.Load())
 	}
 	return redis.MissingNowhere
@@ -77,9 +77,9 @@ func (c *redisCleaner) renewAbsentDeletes(t *table) {
 
 // asRedisCommandsLocked returns the writes of the ordinary verbs with each delete as DEL would store
 // it, and each put of a zero as SET would. It leaves ws unchanged, since the request may be decided again.
-func (en *env) asRedisCommandsLocked(t *table, ws []replica.Write) []replica.Write {
+func (sh *sharedState) asRedisCommandsLocked(t *table, ws []replica.Write) []replica.Write {
 	hasRedisValues := t.hasTypedValues() && !t.hasReferences()
-	if !hasRedisValues || en.deletionIn(t) == value.LeaveTombstone {
+	if !hasRedisValues || sh.deletionIn(t) == value.LeaveTombstone {
 		return ws
 	}
 	ws = slices.Clone(ws)
@@ -88,25 +88,25 @@ func (en *env) asRedisCommandsLocked(t *table, ws []replica.Write) []replica.Wri
 		// Both sides of a split set a counter to 0, and increment it. As two strings, one side's count would be lost.
 		emptiesKey := w.Delete || string(w.Value) == "0"
 		if w.Fork == nil && emptiesKey {
-			en.emptyLocked(t, w)
+			sh.emptyLocked(t, w)
 		}
 	}
 	return ws
 }
 
 // emptyLocked turns a delete, or the put of a zero, into the put of a value that says what it has removed.
-func (en *env) emptyLocked(t *table, w *replica.Write) {
+func (sh *sharedState) emptyLocked(t *table, w *replica.Write) {
 	p := t.partition(w.Key)
 	versions := p.rep.Get(w.Key)
 	if w.Context != nil {
 		versions = slices.DeleteFunc(slices.Clone(versions), func(v replica.Version) bool { return !w.Context.Covers(v.Dot) })
 	}
 	v := value.Merge(redisValues(versions))
-	change := en.changeOf(t, w, &v)
+	change := sh.changeOf(t, w, &v)
 	if change == nil {
 		return
 	}
-	by := en.authorLocked(t, p, versions, v.Created)
+	by := sh.authorLocked(t, p, versions, v.Created)
 	if w.Context != nil {
 		// A horizon promises that the value includes every earlier write. The versions that this client has not read
 		// are not in it, and may be older.
@@ -120,10 +120,10 @@ func (en *env) emptyLocked(t *table, w *replica.Write) {
 }
 
 // changeOf returns the method of v that implements a delete or the put of a zero, or nil if a tombstone does.
-func (en *env) changeOf(t *table, w *replica.Write, v *value.Value) func(value.Author) {
+func (sh *sharedState) changeOf(t *table, w *replica.Write, v *value.Value) func(value.Author) {
 	missing := redis.MissingNowhere
 	if w.Context == nil && w.If == nil { // otherwise the client has said which versions it deletes
-		missing = en.missingWrites(t)
+		missing = sh.missingWrites(t)
 	}
 	switch {
 	case !w.Delete:

@@ -108,8 +108,8 @@ func (rs *requesters) retain(one *receivedRequest, size int) {
 	rs.retainedBytes.Add(one.retainedBytes)
 }
 
-// resultBytes returns the memory of the batches that have run, and of their results. It only loads counters.
-func (h *home) resultBytes() int64 { return h.unsentBytes.Load() + h.requesters.retainedBytes.Load() }
+// resultBytes returns the memory of the batches that have run, and of their results.
+func (sh *sharedState) resultBytes() int64 { return sh.unsentBytes.Load() + sh.retainedBytes.Load() }
 
 // runBatches is the effect that runs batches of one table in order. Each comes back as an input.
 type runBatches struct{ jobs []*batchJob }
@@ -165,18 +165,17 @@ func (e *Engine) runJobs(jobs []*batchJob) {
 	ctx, cancel := context.WithTimeout(e.ctx, redis.Timeout/2)
 	defer cancel()
 	if g := jobs[0].group; g != nil {
-		e.runGroup(ctx, g)
+		g.jobs[0].t.batches.runGroup(ctx, e, g)
 		e.post(g)
 		return
 	}
 	for _, job := range jobs {
-		e.runJob(caller.WithUser(ctx, job.user), job)
+		job.t.batches.runJob(caller.WithUser(ctx, job.user), e, job)
 		e.post(job)
 	}
 }
 
-func (e *Engine) runJob(ctx context.Context, job *batchJob) {
-	run := job.t.batches
+func (run *batchRunner) runJob(ctx context.Context, e *Engine, job *batchJob) {
 	run.mu.Lock()
 	defer run.unlock()
 	if job.err = e.checkJob(job); job.err != nil {
@@ -191,23 +190,23 @@ func (e *Engine) runJob(ctx context.Context, job *batchJob) {
 // checkJob returns an error if a job must not start.
 func (e *Engine) checkJob(job *batchJob) error {
 	switch {
-	case !e.core.cfg.Now().Before(job.lateAt):
+	case !e.shared.cfg.Now().Before(job.lateAt):
 		return errBatchLate
-	case e.core.home.unsentBytes.Load() >= e.core.cfg.Memory.Scale(maxUnsentBytes):
+	case e.shared.unsentBytes.Load() >= e.shared.cfg.Memory.Scale(maxUnsentBytes):
 		return errFull
 	}
 	return nil
 }
 
 func (e *Engine) deadlineOf(job *batchJob) time.Time {
-	return time.Now().Add(job.lateAt.Sub(e.core.cfg.Now()) + minBatchTime)
+	return time.Now().Add(job.lateAt.Sub(e.shared.cfg.Now()) + minBatchTime)
 }
 
 // noteCommitted prepares the answer. The table's mutex must still be held.
 func (e *Engine) noteCommitted(job *batchJob, keys []string) {
 	job.keys, job.acks = keys, job.t.batches.newWaiter(job.t)
 	job.resultBytes = job.measureResult()
-	e.core.home.unsentBytes.Add(job.heldBytes())
+	e.shared.unsentBytes.Add(job.heldBytes())
 }
 
 func (job *batchJob) heldBytes() int64 { return int64(len(job.batch.Commands) + job.resultBytes) }

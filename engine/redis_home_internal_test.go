@@ -128,7 +128,7 @@ func TestResultThatTheHomeCannotRetainIsInDoubtIfItsFrameIsLost(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
 		const room = 4 << 10
-		retained, long := &home.core.home.requesters.retainedBytes, strings.Repeat("k", 1000)
+		retained, long := &home.core.retainedBytes, strings.Repeat("k", 1000)
 		retained.Store(maxRetainedResultBytes - room)
 		loseFirstAnswer := func(command string) error {
 			w.dropped = frameBatchAnswer
@@ -148,7 +148,7 @@ func TestResultThatTheHomeCannotRetainIsInDoubtIfItsFrameIsLost(t *testing.T) {
 
 func TestHomeRefusesBatchesWhileTooManyResultsAwaitAcknowledgements(t *testing.T) {
 	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
-		home.core.home.unsentBytes.Store(maxUnsentBytes - 1)
+		home.core.unsentBytes.Store(maxUnsentBytes - 1)
 		w.nodes[1].isPaused = true
 		other.spawn(func(task *simTask) { _ = (&simClient{simTask: task}).submit("INCR n") })
 		w.after(resendAfter, w.nodes[1].resume) // then both run at once

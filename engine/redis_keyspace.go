@@ -19,7 +19,7 @@ import (
 type keyspace struct {
 	ctx    context.Context //nolint:containedctx // it lives for one batch
 	engine *Engine
-	en     *env
+	shared *sharedState
 	now    int64
 	t      *table
 	// reads is filled only for a batch that will be validated.
@@ -47,8 +47,8 @@ func (r keyRead) hasChangedLocked() bool {
 }
 
 func (k *keyspace) begin(ctx context.Context, e *Engine, t *table, isValidated bool) {
-	k.ctx, k.engine, k.en, k.t, k.isValidated = ctx, e, &e.core.env, t, isValidated
-	k.now = k.en.time().UnixMilli()
+	k.ctx, k.engine, k.shared, k.t, k.isValidated = ctx, e, e.shared, t, isValidated
+	k.now = k.shared.time().UnixMilli()
 }
 
 func (k *keyspace) end() { *k = keyspace{reads: emptied(k.reads), contexts: emptied(k.contexts)} }
@@ -56,7 +56,7 @@ func (k *keyspace) end() { *k = keyspace{reads: emptied(k.reads), contexts: empt
 func (k *keyspace) Now() int64 { return k.now }
 
 func (k *keyspace) Elapsed() time.Duration {
-	return time.Duration(k.en.time().UnixMilli()-k.now) * time.Millisecond
+	return time.Duration(k.shared.time().UnixMilli()-k.now) * time.Millisecond
 }
 
 func (k *keyspace) MaxWriteBytes() int { return redis.MaxBytes }
@@ -65,7 +65,7 @@ func (k *keyspace) Load(key string) (redis.Row, error) {
 	p := k.t.partition(key)
 	if !k.isValidated {
 		if v, isSole := p.sole(key); isSole {
-			k.en.store.caches.noteRead(k.t, key)
+			k.shared.store.caches.noteRead(k.t, key)
 			return redis.Row{Value: redisValue(v)}, nil
 		}
 	}
@@ -74,7 +74,7 @@ func (k *keyspace) Load(key string) (redis.Row, error) {
 	}
 	versions := k.read(p, key)
 	if len(versions) > 0 {
-		k.en.store.caches.noteRead(k.t, key)
+		k.shared.store.caches.noteRead(k.t, key)
 	}
 	row := k.rowOf(key, versions)
 	if k.isValidated {
@@ -108,10 +108,10 @@ func (k *keyspace) rowAndView(key string, versions []replica.Version) (redis.Row
 	switch {
 	case len(versions) < 2:
 		return k.rowOf(key, versions), view{}
-	case replica.IsAbsent(k.en.unexpired(k.t, versions)):
+	case replica.IsAbsent(k.shared.unexpired(k.t, versions)):
 		return redis.Row{Value: value.Merge(redisValues(versions))}, view{}
 	}
-	v := k.en.viewOfSiblings(k.ctx, k.t, strings.Clone(key), replica.Canonical(versions))
+	v := k.shared.viewOfSiblings(k.ctx, k.t, strings.Clone(key), replica.Canonical(versions))
 	return redis.Row{Value: value.Decode(v.redis.stored), IsUndecided: v.state != Single && v.state != Resolved}, v
 }
 
@@ -130,28 +130,28 @@ func (k *keyspace) watchedVersions(key string) []replica.Version {
 	return k.t.partition(key).versions(key)
 }
 
-func (k *keyspace) Author(_ string, loaded *redis.Row) value.Author {
+func (k *keyspace) Author(_ string, loaded *redis.Row) (by value.Author) {
 	read := k.reads[loaded.Handle]
-	read.p.mu.Lock()
-	defer read.p.mu.Unlock()
-	by := k.en.authorLocked(k.t, read.p, read.versions, loaded.Created)
-	if k.t.isPerSite() && read.hasChangedLocked() {
-		by.Horizon = 0 // the batch may commit beside a version that the horizon has passed
-	}
+	read.p.update(func(*replica.Replica) {
+		by = k.shared.authorLocked(k.t, read.p, read.versions, loaded.Created)
+		if k.t.isPerSite() && read.hasChangedLocked() {
+			by.Horizon = 0 // the batch may commit beside a version that the horizon has passed
+		}
+	})
 	return by
 }
 
-func (k *keyspace) Deletion() value.Deletion { return k.en.deletionIn(k.t) }
+func (k *keyspace) Deletion() value.Deletion { return k.shared.deletionIn(k.t) }
 
 // authorLocked returns the author of a change to a key with these versions. A handler's verdict is
 // created after all of them.
-func (en *env) authorLocked(t *table, p *partition, versions []replica.Version, created clock.Timestamp) value.Author {
+func (sh *sharedState) authorLocked(t *table, p *partition, versions []replica.Version, created clock.Timestamp) value.Author {
 	floor := created
 	for _, v := range versions {
 		floor = max(floor, v.Stamp)
 	}
 	return value.Author{
-		Origin: en.cfg.Actor.Origin(), Stamp: p.rep.NextStamp(en.stamp(), floor), Horizon: p.rep.Horizon(),
-		Deletion: en.deletionIn(t),
+		Origin: sh.cfg.Actor.Origin(), Stamp: p.rep.NextStamp(sh.stamp(), floor), Horizon: p.rep.Horizon(),
+		Deletion: sh.deletionIn(t),
 	}
 }

@@ -140,9 +140,8 @@ func (g *batchGroup) keysToSend(tr *ackTracker, keys []string, to clock.Actor) [
 }
 
 // runGroup commits as many jobs as it can, and marks the others to be routed again.
-func (e *Engine) runGroup(ctx context.Context, g *batchGroup) {
+func (run *batchRunner) runGroup(ctx context.Context, e *Engine, g *batchGroup) {
 	t := g.jobs[0].t
-	run := t.batches
 	run.mu.Lock()
 	defer run.unlock()
 	var jobs []*batchJob
@@ -163,7 +162,7 @@ func (e *Engine) runGroup(ctx context.Context, g *batchGroup) {
 	var keys []string
 	if err == nil {
 		keys, g.acks = run.usedKeys(), run.newWaiter(t)
-		run.tx.NoteWrites(e.core.cfg.LargeKeys, t.name)
+		run.tx.NoteWrites(e.shared.cfg.LargeKeys, t.name)
 	}
 	for _, job := range jobs[:n] {
 		if job.err = err; err == nil {

@@ -23,7 +23,6 @@ type simNode struct {
 	*Driver
 
 	w             *simWorld
-	core          *Core
 	name, address string
 	disk          Records
 	saving        *Save
@@ -62,7 +61,7 @@ func (w *simWorld) start(name string, disk Records, carried *CarriedState) *simN
 	n.Driver, err = NewDriver(cfg, simMerger{w: w})
 	require.NoError(w.t, err)
 	n.engine.largeBytes = cmp.Or(w.largeBytes, n.engine.largeBytes)
-	n.core, n.address, w.nodes = n.engine.core, cfg.Actor.String(), append(w.nodes, n)
+	n.address, w.nodes = cfg.Actor.String(), append(w.nodes, n)
 	n.tick()
 	for i := range 3 {
 		n.spawn(func(task *simTask) { (&simClient{simTask: task}).work(i == 0) })
@@ -153,7 +152,7 @@ func (n *simNode) finishSave() {
 func (n *simNode) stop() *CarriedState {
 	n.finishSave()
 	n.stepWith(Leave{})
-	n.engine.abandon()
+	n.core.ackTracker.abandon()
 	n.kill()
 	carried, err := n.engine.Close()
 	require.NoError(n.w.t, err)

@@ -144,7 +144,7 @@ func (w *simWorld) checkEnd() {
 	}
 	w.await("no request is left", func() bool {
 		return !slices.ContainsFunc(w.nodes, func(n *simNode) bool {
-			return n.core.home.bytes != 0 || n.core.home.unsentBytes.Load() != 0 || len(n.core.forwarder.requests) > 0
+			return n.core.home.bytes != 0 || n.core.unsentBytes.Load() != 0 || len(n.core.forwarder.requests) > 0
 		})
 	})
 }

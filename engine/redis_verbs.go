@@ -61,9 +61,9 @@ func (e *Engine) rewriteRedis(ctx context.Context, t *table, key string, op oper
 			return replica.Write{}, ErrNotFound
 		}
 		// If these are not the versions of the entry any more, the write's condition fails.
-		w := t.mergedWrite(key, e.core.viewOfSiblings(ctx, t, key, t.siblings(key)))
+		w := t.mergedWrite(key, e.shared.viewOfSiblings(ctx, t, key, t.siblings(key)))
 		if ttl != nil {
-			w.Ends = e.core.expiryAfter(*ttl)
+			w.Ends = e.shared.expiryAfter(*ttl)
 		}
 		return w, checkValue(key, w.Value)
 	})
@@ -93,7 +93,7 @@ func (en *env) countRedisLocked(t *table, r *request, mergesHere bool, now repli
 }
 
 // canMergeInStep reports whether value.Merge gives what readers see of siblings, and is quick.
-func (en *env) canMergeInStep(versions []replica.Version, hasNoHandler bool) bool {
+func (sh *sharedState) canMergeInStep(versions []replica.Version, hasNoHandler bool) bool {
 	size := 0
 	for _, v := range versions {
 		size += len(v.Value)

@@ -117,7 +117,7 @@ func plainVersion(of replica.Version, v *value.Value) replica.Version {
 
 // redisValueOf implements Value.
 func (e *Engine) redisValueOf(ctx context.Context, t *table, key string) (_ []byte, version clock.Dot, _ error) {
-	versions := e.core.unexpired(t, t.siblings(key))
+	versions := e.shared.unexpired(t, t.siblings(key))
 	entry := e.entry(ctx, t, key, versions)
 	if !entry.Exists() {
 		return nil, version, ErrNotFound
@@ -129,15 +129,15 @@ func (e *Engine) redisValueOf(ctx context.Context, t *table, key string) (_ []by
 }
 
 // showRedisEntry converts an entry that was built from stored values and their view.
-func (en *env) showRedisEntry(e *Entry, t *table, v view) {
+func (sh *sharedState) showRedisEntry(e *Entry, t *table, v view) {
 	e.Siblings, e.Base = showRedisVersions(e.Siblings, e.Base)
 	if len(e.Siblings) == 1 {
 		e.Value, e.Type, e.Deleted = e.Siblings[0].Value, e.Siblings[0].Type, e.Siblings[0].Deleted
 	} else {
 		merged := []replica.Version{{Ends: redisExpiry(v.redis.stored.Expires)}}
-		e.Type, e.Deleted = v.redis.valueType, v.absent || en.unexpired(t, merged) == nil
+		e.Type, e.Deleted = v.redis.valueType, v.absent || sh.unexpired(t, merged) == nil
 		e.Expires, e.TTL = timeOf(replica.Instant{}), 0
-		en.showExpiry(e, t, merged)
+		sh.showExpiry(e, t, merged)
 	}
 	if e.Deleted {
 		e.Value, e.Type, e.Expires, e.TTL = nil, "", timeOf(replica.Instant{}), 0

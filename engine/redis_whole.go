@@ -41,7 +41,7 @@ var errMergePending = fmt.Errorf("%w: its siblings cannot be merged yet", errSta
 func (t *table) isWhole() bool { return t.hasTypedValues() && t.isThreeWay() }
 
 // needsRedisHandler reports whether the handler of a Redis table is asked about siblings.
-func (en *env) needsRedisHandler(t *table, key string, versions []replica.Version) bool {
+func (sh *sharedState) needsRedisHandler(t *table, key string, versions []replica.Version) bool {
 	from := originOf(versions)
 	if !t.isWhole() {
 		return value.NeedsHandler(redisValues(versions), from.redisBase())
@@ -219,7 +219,7 @@ func (e *Engine) storedResult(ctx context.Context, t *table, versions []replica.
 	if !t.hasTypedValues() || !shown.Exists() {
 		return shown.Value
 	}
-	return e.core.viewOfSiblings(ctx, t, shown.Key, canonical(versions)).redis.stored.Bytes
+	return e.shared.viewOfSiblings(ctx, t, shown.Key, canonical(versions)).redis.stored.Bytes
 }
 
 // isPending reports whether a view will soon have a verdict.
@@ -242,7 +242,7 @@ func (k *keyspace) loadWhole(p *partition, key string) (redis.Row, error) {
 		row, v = k.rowAndView(key, versions)
 	}
 	if len(versions) > 0 {
-		k.en.store.caches.noteRead(k.t, key)
+		k.shared.store.caches.noteRead(k.t, key)
 	}
 	switch {
 	case !k.isValidated:

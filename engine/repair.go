@@ -78,9 +78,9 @@ func newRepairs() repairs {
 }
 
 // digests returns the digests of the catalogue and of each replicated table, in that order.
-func (en *env) digests() []tableDigest {
-	out := []tableDigest{digestOf("", 0, []*partition{en.store.catalogue})}
-	for _, t := range en.store.allTables() {
+func (sh *sharedState) digests() []tableDigest {
+	out := []tableDigest{digestOf("", 0, []*partition{sh.store.catalogue})}
+	for _, t := range sh.store.allTables() {
 		if t.isReplicated() {
 			out = append(out, digestOf(t.name, t.epoch, t.parts[:]))
 		}

@@ -273,7 +273,7 @@ func (e *Engine) catchUp(ctx context.Context, timeout time.Duration) error {
 
 // catchUpForBackup is catchUp, but continues without a member that goes down meanwhile.
 func (e *Engine) catchUpForBackup(ctx context.Context, timeout time.Duration) error {
-	isExhausted := func() bool { return e.core.published.Load().memoryState.isFullAndExhausted() }
+	isExhausted := func() bool { return e.shared.published.Load().memoryState.isFullAndExhausted() }
 	if timeout == 0 && isExhausted() {
 		timeout = 2 * catchUpRetry
 	}

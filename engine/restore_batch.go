@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -27,7 +28,7 @@ func (o *restoration) target() (*table, error) {
 		}
 		return t, nil
 	}
-	t, err := o.core.store.table(o.current.Name)
+	t, err := o.shared.store.table(o.current.Name)
 	if err != nil || !t.understandsValuesOf(o.current.Options) || kinds.Has(o.current.Options, kinds.References) && !t.hasReferences() {
 		return nil, fmt.Errorf("it was dropped meanwhile: %w", ErrNoTable) // another kind of table may have the name
 	}
@@ -86,15 +87,13 @@ func (o *restoration) keepsValues(t *table) bool {
 // hasExpired reports whether a key of the backup has expired. A staged table does not have its rule yet.
 func (o *restoration) hasExpired(t *table, siblings []replica.Version) bool {
 	if !t.isStaged || len(siblings) < 2 || o.current.Handler != nil || o.current.hasHandler {
-		return o.core.unexpired(t, siblings) == nil
+		return o.shared.unexpired(t, siblings) == nil
 	}
-	o.core.store.mu.RLock()
-	defer o.core.store.mu.RUnlock()
 	rule := replica.ExpireWithLast
-	if o.core.store.newestWinsLocked(t) {
+	if o.shared.store.newestWins(t) {
 		rule = replica.ExpireWithNewest
 	}
-	return rule.Unexpired(siblings, o.core.time()) == nil
+	return rule.Unexpired(siblings, o.shared.time()) == nil
 }
 
 func restoredWrite(e archive.Entry) replica.Write {
@@ -170,7 +169,7 @@ func (o *restoration) count(t *table, ws []replica.Write, done []replica.Written
 		case !d.New:
 			countUnwritten(count, d.Versions, saved)
 			continue
-		case !replica.IsAbsent(o.core.unexpired(t, d.Previous)):
+		case !replica.IsAbsent(o.shared.unexpired(t, d.Previous)):
 			count.Beside++
 		}
 		count.Written++
@@ -187,9 +186,27 @@ func hideDeletes(ws []replica.Write) {
 	}
 }
 
+// restoreRoomWait is how long a restore waits for room. The members need a moment to report that the tables
+// which it replaces are gone.
+const restoreRoomWait = 2 * time.Second
+
+// applyWhenRoom is apply, but does not give up at once for lack of memory.
+func (o *restoration) applyWhenRoom(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
+	for waited := time.Duration(0); ; waited += TickInterval {
+		o.shared.makeRoom(t, ws)
+		done, err := o.apply(ctx, t, ws)
+		if waited >= restoreRoomWait || !errors.Is(err, kv.ErrMemoryFull) && !errors.Is(err, errEvicting) {
+			return done, err
+		}
+		if !wait.Sleep(ctx, TickInterval) {
+			return nil, err
+		}
+	}
+}
+
 // apply applies a batch, waiting as long as necessary for room in the send backlog.
 func (o *restoration) apply(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
-	if err := o.core.checkSpace(t, ws, t.options.Ack); err != nil {
+	if err := o.shared.checkSpace(t, ws, t.options.Ack); err != nil {
 		return nil, err
 	}
 	size := sizeOf(ws)
@@ -207,22 +224,22 @@ func (o *restoration) apply(ctx context.Context, t *table, ws []replica.Write) (
 	parts := t.partitionsOf(ws)
 	updateAll(parts, func() { done, err = o.restoreLocked(t, ws, parts) })
 	if done == nil && t.isReplicated() {
-		o.core.store.backlog.release(size)
+		o.shared.store.backlog.release(size)
 	}
 	return done, err
 }
 
 // restoreLocked applies every write that it can, and returns the error of one that it cannot.
 func (o *restoration) restoreLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
-	c := o.core
-	if err := c.checkWritableLocked(parts); err != nil {
+	sh := o.shared
+	if err := sh.checkWritableLocked(parts); err != nil {
 		return nil, err
 	}
-	if err := c.admitRestoredLocked(t, ws); err != nil {
+	if err := sh.admitRestoredLocked(t, ws); err != nil {
 		return nil, err
 	}
 	var refused error
-	now := c.time()
+	now := sh.time()
 	done := make([]replica.Written, len(ws))
 	for i, w := range ws {
 		w.Origin, w.Time = true, now
@@ -232,10 +249,10 @@ func (o *restoration) restoreLocked(t *table, ws []replica.Write, parts []*parti
 		case err != nil:
 			refused = refusal(w.Key, err)
 		case isAsSaved:
-			done[i].Others = c.restoreReceipts(t.partition(w.Key).rep, w.Key, o.receipts[i], done[i])
+			done[i].Others = sh.restoreReceipts(t.partition(w.Key).rep, w.Key, o.receipts[i], done[i])
 		}
 	}
-	c.queue(&writeRequest{table: t}, ws)
+	sh.queue(&writeRequest{table: t}, ws)
 	return done, refused
 }
 
@@ -243,7 +260,7 @@ func (o *restoration) restoreLocked(t *table, ws []replica.Write, parts []*parti
 func (o *restoration) restoreKeyLocked(t *table, w replica.Write) (_ replica.Written, isAsSaved bool, _ error) {
 	rep, saved := t.partition(w.Key).rep, w.Fork.Siblings
 	held := rep.Get(w.Key)
-	hasValue := !replica.IsAbsent(o.core.unexpired(t, held))
+	hasValue := !replica.IsAbsent(o.shared.unexpired(t, held))
 	switch unchanged := (replica.Written{Previous: held, Versions: held}); {
 	case len(saved) == 0:
 		return unchanged, !hasValue, nil

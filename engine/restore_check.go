@@ -45,7 +45,7 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 		o.current = nil
 	case r.Horizon != 0 && o.current != nil:
 		o.current.horizon = r.Horizon
-		return o.core.requireRelease(releaseFourteen, "a table that has forgotten devices")
+		return o.shared.requireRelease(releaseFourteen, "a table that has forgotten devices")
 	case r.Entry != nil && o.current != nil && slices.ContainsFunc(r.Entry.Versions, func(v archive.Version) bool { return v.Expires != 0 }):
 		o.current.hasExpiringSiblings = o.current.hasExpiringSiblings || len(r.Entry.Versions) > 1
 	}
@@ -79,8 +79,8 @@ func (o *restoration) optionsFor(t TableOptions) TableOptions {
 // checkOptions fails if the table could not be created.
 func (o *restoration) checkOptions(t *archive.Table) error {
 	options, err := kinds.NormalizeEventual(t.Options, t.Name)
-	if _, absent := o.core.store.table(t.Name); err == nil && (absent != nil || o.asked.Mode == kv.RestoreReplace) {
-		_, err = o.core.creatable(options, "restore into memory with --storage memory")
+	if _, absent := o.shared.store.table(t.Name); err == nil && (absent != nil || o.asked.Mode == kv.RestoreReplace) {
+		_, err = o.shared.creatable(options, "restore into memory with --storage memory")
 	}
 	return err
 }
@@ -111,18 +111,18 @@ func (o *restoration) wants(sha string) bool {
 func (o *restoration) checkExisting() error {
 	var full []string
 	for _, name := range o.names() {
-		t, err := o.core.store.table(name)
+		t, err := o.shared.store.table(name)
 		if isOwn, _ := o.Whose(name); err != nil || !isOwn || o.asked.Mode == kv.RestoreReplace {
 			continue
 		}
 		var active catalogue.Handler
-		active, o.tables[name].hasHandler = o.core.store.handler(t)
+		active, o.tables[name].hasHandler = o.shared.store.handler(t)
 		want, _ := kinds.NormalizeEventual(o.tables[name].Options, name)
 		switch want = kinds.MatchedTo(want, t.options); {
 		case (t.hasTypedValues() && !t.hasReferences()) != kinds.Has(o.tables[name].Options, kinds.TypedValues):
 			return fmt.Errorf("%w: %s has type=%s, and type=%s in the backup: drop it, or restore with --replace", ErrTableExists, name, t.options.Type, want.Type)
 		case o.asked.Mode == kv.RestoreMerge:
-		case o.core.info(t).Keys > 0, t.isIncomplete():
+		case o.shared.info(t).Keys > 0, t.isIncomplete():
 			full = append(full, name)
 		case want != t.options:
 			return fmt.Errorf("%w: %s is empty and has %s: drop it, or restore with --replace", ErrTableExists, name, kinds.DescribeDifferences(t.options, want))

@@ -105,7 +105,7 @@ func (e *Engine) awaitComplete(ctx context.Context, t *table) error {
 	case e.isDriven:
 		return errIncomplete
 	}
-	timer := time.NewTimer(e.core.cfg.AckTimeout)
+	timer := time.NewTimer(e.shared.cfg.AckTimeout)
 	defer timer.Stop()
 	select {
 	case <-r.done:
@@ -124,7 +124,7 @@ func (e *Engine) awaitComplete(ctx context.Context, t *table) error {
 
 // awaitAllComplete is awaitComplete for the named tables, or for all if there are no names.
 func (e *Engine) awaitAllComplete(ctx context.Context, names []string) error {
-	for _, t := range e.core.store.tablesWhere(func(t *table) bool { return len(names) == 0 || slices.Contains(names, t.name) }) {
+	for _, t := range e.shared.store.tablesWhere(func(t *table) bool { return len(names) == 0 || slices.Contains(names, t.name) }) {
 		if err := e.awaitComplete(ctx, t); err != nil {
 			return fmt.Errorf("table %s: %w", t.name, err)
 		}

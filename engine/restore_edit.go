@@ -31,6 +31,6 @@ func (o *restoration) recreateLocked(t *table, key string, saved replica.Version
 	}
 	t.noteGivenExpiry(key, saved.Ends)
 	ws := []replica.Write{{Key: key, Value: saved.Value, Ends: saved.Ends, Anew: true, EditTime: instantAt(saved.Stamp.Time()), Edit: edit}}
-	o.core.stampWrites(t, ws)
+	o.shared.stampWrites(t, ws)
 	return rep.Write(ws[0]) //nolint:wrapcheck // the caller adds the key
 }

@@ -47,7 +47,7 @@ func (r room) whileWritten() room { return room{r.memory + r.memory/8, r.disk + 
 
 // plan refuses a backup that does not fit, and decides how each table is restored.
 func (o *restoration) plan(ctx context.Context) error {
-	o.core.discardUnreachable(o.names())
+	o.shared.discardUnreachable(o.names())
 	if err := o.checkMemory(); err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ type planner struct {
 
 // place plans one table, and reports whether it fits. With isFinal it trusts checkMemory.
 func (p *planner) place(t *restored, isFinal bool) bool {
-	old, _ := p.core.store.table(t.Name) // nil if there is none
+	old, _ := p.shared.store.table(t.Name) // nil if there is none
 	replaces := old != nil && p.asked.Mode == kv.RestoreReplace
 	t.isInPlace = old != nil && p.asked.Mode == kv.RestoreMerge
 	need := p.prepare(t)
@@ -149,10 +149,10 @@ func roomOf(t *table) (r room) {
 
 // freeRoom returns the least room among the connected members that get some of the backup.
 func (o *restoration) freeRoom(ctx context.Context) (free room, err error) {
-	c, v := o.core, o.core.published.Load()
-	free.memory = min(c.writeCeiling(), unlimited) - (c.dataBytes() - c.evictableBytes())
+	sh, v := o.shared, o.shared.published.Load()
+	free.memory = min(sh.writeCeiling(), unlimited) - (sh.dataBytes() - sh.evictableBytes())
 	if o.isReplicated() {
-		kept := c.replicatedBytes(func(*table) bool { return true })
+		kept := sh.replicatedBytes(func(*table) bool { return true })
 		for _, p := range v.peers {
 			if p.writeCeiling > 0 {
 				free.memory = min(free.memory, p.writeCeiling-kept)
@@ -169,8 +169,8 @@ func (o *restoration) isReplicated() bool {
 }
 
 // replicatedBytes returns the memory that the chosen replicated tables take permanently.
-func (en *env) replicatedBytes(isChosen func(*table) bool) (n int64) {
-	for _, t := range en.store.allTables() {
+func (sh *sharedState) replicatedBytes(isChosen func(*table) bool) (n int64) {
+	for _, t := range sh.store.allTables() {
 		if t.isReplicated() && !t.evicts() && isChosen(t) {
 			n += t.memoryBytes() + t.indexBytes()
 		}
@@ -209,7 +209,7 @@ func (o *restoration) measure(e *archive.Entry) {
 		return
 	}
 	w := restoredWrite(*e)
-	if end := replica.ExpiryOf(w.Fork.Siblings); end.IsNever() || end.UnixMilli() > o.core.time().UnixMilli() {
+	if end := replica.ExpiryOf(w.Fork.Siblings); end.IsNever() || end.UnixMilli() > o.shared.time().UnixMilli() {
 		o.current.memory += replica.MemoryOf(w.Key, w.Fork.Siblings, replicaOptions(o.current.Options))
 		if o.current.Options.Storage == OnDisk {
 			o.current.disk.add(w.Key, w.Fork.Siblings)
@@ -220,7 +220,7 @@ func (o *restoration) measure(e *archive.Entry) {
 // checkMemory fails, before anything is dropped, if the tables of a backup would not fit. The size of an
 // existing table is subtracted: it is either replaced, or may have the same keys.
 func (o *restoration) checkMemory() error {
-	c, v := o.core, o.core.published.Load()
+	sh, v := o.shared, o.shared.published.Load()
 	var needed, existing, replicated int64
 	isReplicated := false
 	for name, r := range o.tables {
@@ -231,20 +231,20 @@ func (o *restoration) checkMemory() error {
 		if !kinds.Has(r.Options, kinds.Unreplicated) {
 			replicated += r.memory
 		}
-		if t, err := c.store.table(name); err == nil && !t.evicts() {
+		if t, err := sh.store.table(name); err == nil && !t.evicts() {
 			existing += t.memoryBytes()
 		}
 	}
 	needed += o.newTablesBytes()
-	kept := c.dataBytes() - c.evictableBytes()
+	kept := sh.dataBytes() - sh.evictableBytes()
 	isReplacing := o.asked.Mode == kv.RestoreReplace
 	switch {
 	case needed == 0:
-	case kept-existing >= c.cfg.Memory.DataShare(), !isReplacing && kept >= c.cfg.Memory.DataShare():
-		return errMemoryFull(c.cfg.Name)
-	case kept-existing > c.writeCeiling()-needed:
-		return c.errTooLargeForMemory("the backup", needed, c.cfg.Memory.DataShare()-(kept-existing))
-	case isReplicated && len(v.fullPeers) > 0 && !c.isNearlyFull() && (!isReplacing || needed > existing-existing/4):
+	case kept-existing >= sh.cfg.Memory.DataShare(), !isReplacing && kept >= sh.cfg.Memory.DataShare():
+		return errMemoryFull(sh.cfg.Name)
+	case kept-existing > sh.writeCeiling()-needed:
+		return sh.errTooLargeForMemory("the backup", needed, sh.cfg.Memory.DataShare()-(kept-existing))
+	case isReplicated && len(v.fullPeers) > 0 && !sh.isNearlyFull() && (!isReplacing || needed > existing-existing/4):
 		return errMemoryFull(v.fullPeers...)
 	case isReplicated:
 		return o.checkPeersMemory(v, replicated)
@@ -254,10 +254,10 @@ func (o *restoration) checkMemory() error {
 
 // newTablesBytes returns what the tables that the restore adds take while they are empty.
 func (o *restoration) newTablesBytes() int64 {
-	before := o.core.store.memory.numTables.Load()
+	before := o.shared.store.memory.numTables.Load()
 	after := before
 	for name := range o.tables {
-		if _, err := o.core.store.table(name); err != nil {
+		if _, err := o.shared.store.table(name); err != nil {
 			after++
 		}
 	}
@@ -267,7 +267,7 @@ func (o *restoration) newTablesBytes() int64 {
 // checkPeersMemory fails if the backup's replicated tables, which need that much, would not fit into some
 // connected member beside the other replicated tables.
 func (o *restoration) checkPeersMemory(v *clusterView, needed int64) error {
-	kept := o.core.replicatedBytes(func(t *table) bool { return t.isStaged || o.tables[t.name] == nil })
+	kept := o.shared.replicatedBytes(func(t *table) bool { return t.isStaged || o.tables[t.name] == nil })
 	for _, p := range v.peers {
 		if p.writeCeiling > 0 && kept > p.writeCeiling-needed {
 			return errTooLargeAt(p.name, "the backup", needed, p.writeCeiling-kept)

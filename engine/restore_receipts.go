@@ -128,11 +128,11 @@ func backUpHorizon(to *archive.Writer, t *table) error {
 
 // restoreReceipts adds the receipts of a key that has just got the backup's value, with the outcome done. It
 // returns the dots of the further mutations that this takes.
-func (en *env) restoreReceipts(rep *replica.Replica, key string, saved []archive.Receipt, done replica.Written) (dots []clock.Dot) {
+func (sh *sharedState) restoreReceipts(rep *replica.Replica, key string, saved []archive.Receipt, done replica.Written) (dots []clock.Dot) {
 	isVersionFree := done.New && len(done.Versions) == 1
 	for _, s := range saved {
 		r := receipt.Receipt{Sender: receipt.Sender{User: s.User, Device: s.Device}, Number: s.Number, ID: s.ID, Time: s.Time}
-		if en.store.understands(releaseFourteen) { // a send time on disk would keep this node from going back to 0.1.0
+		if sh.store.understands(releaseFourteen) { // a send time on disk would keep this node from going back to 0.1.0
 			r.SendTime = s.SendTime
 		}
 		if s.IsCurrent && isVersionFree {
@@ -156,14 +156,14 @@ func (o *restoration) restoreHorizon(ctx context.Context) error {
 	p := t.parts[0]
 	var raised []replica.Reissued
 	p.update(func(r *replica.Replica) {
-		if err = o.core.checkWritableLocked(t.parts[:1]); err == nil {
+		if err = o.shared.checkWritableLocked(t.parts[:1]); err == nil {
 			raised = r.RaiseHorizon(horizonKey(p.id.Index), o.current.horizon)
 		}
 	})
 	if len(raised) == 0 {
 		return err
 	}
-	o.core.store.markToSend(p)
+	o.shared.store.markToSend(p)
 	o.wakeLoop()
 	_, err = o.awaitWaiter(ctx, &waiter{dots: []waitDot{{p: p, dot: raised[0].Dots[0]}}, level: AckAll, timeout: restoreTimeout, isStaged: t.isStaged})
 	return err

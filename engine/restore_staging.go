@@ -138,10 +138,7 @@ func (s *store) promoteStagedLocked(name string, want catalogue.TableFact) (prom
 // notePromoted looks for conflicts in the staged tables that have become current since the last step. It
 // restarts the node if one of them had been discarded here.
 func (c *Core) notePromoted() {
-	c.store.mu.Lock()
-	promoted, hasReopened := c.store.promoted, c.store.hasReopened
-	c.store.promoted, c.store.hasReopened = nil, false
-	c.store.mu.Unlock()
+	promoted, hasReopened := c.store.takePromoted()
 	if hasReopened {
 		c.retirement.reincarnate("a restore has succeeded whose data this node had discarded")
 	}
@@ -150,6 +147,14 @@ func (c *Core) notePromoted() {
 			c.outgoing.changed(t.parts[0], t.conflicts())
 		}
 	}
+}
+
+func (s *store) takePromoted() (promoted []tableID, hasReopened bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	promoted, hasReopened = s.promoted, s.hasReopened
+	s.promoted, s.hasReopened = nil, false
+	return promoted, hasReopened
 }
 
 // isRestoredAfter reports whether a restore has replaced a table that was closed.
@@ -250,14 +255,14 @@ func (c *Core) isAbandoned(rec catalogue.Staging, absentSince time.Time) bool {
 
 // discardUnreachable discards what unreachable nodes have staged of some tables, without waiting for
 // abandonAfter. An operator who repeats their restore needs the room.
-func (en *env) discardUnreachable(tables []string) {
+func (sh *sharedState) discardUnreachable(tables []string) {
 	var keys []string
-	v := en.published.Load()
-	for _, rec := range en.store.stagings() {
-		isReachable := rec.Actor == en.cfg.Actor || slices.ContainsFunc(v.peers, func(p peerView) bool { return p.actor == rec.Actor })
-		if fact, _ := en.store.tableFact(rec.Table); !isReachable && fact.Epoch < rec.Epoch && slices.Contains(tables, rec.Table) {
+	v := sh.published.Load()
+	for _, rec := range sh.store.stagings() {
+		isReachable := rec.Actor == sh.cfg.Actor || slices.ContainsFunc(v.peers, func(p peerView) bool { return p.actor == rec.Actor })
+		if fact, _ := sh.store.tableFact(rec.Table); !isReachable && fact.Epoch < rec.Epoch && slices.Contains(tables, rec.Table) {
 			keys = append(keys, rec.Key())
 		}
 	}
-	en.deleteRecords(keys)
+	sh.deleteRecords(keys)
 }

@@ -37,9 +37,9 @@ func (o *restoration) stage(ctx context.Context, t *restored) error {
 		return err
 	}
 	return o.writeRecord(ctx, func() (dot clock.Dot, events []Event, err error) {
-		t.staging = o.core.newStaging(t.Name, options)
-		dot, events, err = o.core.putCatalogue(t.staging.Key(), o.core.codec.Encode(t.staging), o.core.stamp())
-		if t.staged = o.core.store.openAt(t.Name, t.staging.Epoch); err == nil && t.staged == nil {
+		t.staging = o.shared.newStaging(t.Name, options)
+		dot, events, err = o.shared.putCatalogue(t.staging.Key(), o.shared.codec.Encode(t.staging), o.shared.stamp())
+		if t.staged = o.shared.store.openAt(t.Name, t.staging.Epoch); err == nil && t.staged == nil {
 			err = errStagingDiscarded
 		}
 		return dot, events, err
@@ -48,7 +48,7 @@ func (o *restoration) stage(ctx context.Context, t *restored) error {
 
 // stagedOptions returns the options that a table will have: its own, if it exists and is not replaced.
 func (o *restoration) stagedOptions(t *restored) (TableOptions, error) {
-	if kept, absent := o.core.store.table(t.Name); absent == nil && o.asked.Mode != kv.RestoreReplace {
+	if kept, absent := o.shared.store.table(t.Name); absent == nil && o.asked.Mode != kv.RestoreReplace {
 		if !kept.understandsValuesOf(t.Options) || kept.hasReferences() != kinds.Has(t.Options, kinds.References) {
 			return TableOptions{}, errChangedMeanwhile
 		}
@@ -58,16 +58,16 @@ func (o *restoration) stagedOptions(t *restored) (TableOptions, error) {
 	if err != nil {
 		return options, err
 	}
-	return o.core.creatable(options, "restore into memory with --storage memory")
+	return o.shared.creatable(options, "restore into memory with --storage memory")
 }
 
 // newStaging returns the record of a staged table, with an epoch that no other attempt will pick.
-func (en *env) newStaging(name string, options TableOptions) catalogue.Staging {
-	fact, _ := en.store.tableFact(name)
-	id, numChanges := en.cfg.Actor.Bytes(), en.store.catalogue.entry(en.cfg.Actor).Max()
+func (sh *sharedState) newStaging(name string, options TableOptions) catalogue.Staging {
+	fact, _ := sh.store.tableFact(name)
+	id, numChanges := sh.cfg.Actor.Bytes(), sh.store.catalogue.entry(sh.cfg.Actor).Max()
 	random := xxh3.Hash(binary.BigEndian.AppendUint64(append(id[:], name...), numChanges))
 	epoch := firstEpochFrom(fact.Epoch+minEpochStep+random%minEpochStep, options)
-	return catalogue.Staging{Table: name, Epoch: epoch, Options: options, Node: en.cfg.Name, Actor: en.cfg.Actor}
+	return catalogue.Staging{Table: name, Epoch: epoch, Options: options, Node: sh.cfg.Name, Actor: sh.cfg.Actor}
 }
 
 // discardStaged discards the staged tables that have not become current. A node that is closing leaves
@@ -75,7 +75,7 @@ func (en *env) newStaging(name string, options TableOptions) catalogue.Staging {
 func (o *restoration) discardStaged() {
 	for _, t := range o.order {
 		if t.staged != nil && o.ctx.Err() == nil {
-			o.core.deleteRecords([]string{t.staging.Key()})
+			o.shared.deleteRecords([]string{t.staging.Key()})
 		}
 	}
 	o.wakeLoop()
@@ -94,15 +94,15 @@ func (o *restoration) swapFilled(ctx context.Context) error {
 			return fmt.Errorf("restore table %s: %w", t.Name, err)
 		}
 	}
-	if err := cmp.Or(ctx.Err(), o.core.checkCatalogueDisks()); err != nil {
+	if err := cmp.Or(ctx.Err(), o.shared.checkCatalogueDisks()); err != nil {
 		return err
 	}
 	for i, t := range filled {
-		dot, err := o.core.swapIn(swaps[i])
+		dot, err := o.shared.swapIn(swaps[i])
 		if err != nil {
 			return fmt.Errorf("restore table %s: %w", t.Name, err)
 		}
-		dots[i] = waitDot{p: o.core.store.catalogue, dot: dot}
+		dots[i] = waitDot{p: o.shared.store.catalogue, dot: dot}
 		t.state, t.staged, o.hasReplaced = whole, nil, o.hasReplaced || swaps[i].replaces
 	}
 	o.wakeLoop()
@@ -130,7 +130,7 @@ type swap struct {
 // prepareSwap does everything that can fail or wait before a table becomes current.
 func (o *restoration) prepareSwap(ctx context.Context, t *restored) (swap, error) {
 	s := swap{staging: t.staging, staged: t.staged, replaces: o.asked.Mode == kv.RestoreReplace, indexes: t.OptionalIndexes}
-	kept, absent := o.core.store.table(t.Name)
+	kept, absent := o.shared.store.table(t.Name)
 	switch {
 	case absent != nil || s.replaces:
 		if err := o.installBuiltin(ctx, t.askedHandler()); err != nil {
@@ -149,7 +149,7 @@ func (o *restoration) prepareSwap(ctx context.Context, t *restored) (swap, error
 	}
 	next := &table{name: t.Name, epoch: t.staging.Epoch, options: t.staging.Options, traits: kinds.TraitsOf(&t.staging.Options)}
 	handlers, found, err := o.restoredHandlers(ctx, next, t)
-	if implicit, _ := o.core.store.handler(next); found && !isRestoredAs(implicit, handlers) {
+	if implicit, _ := o.shared.store.handler(next); found && !isRestoredAs(implicit, handlers) {
 		handlers.Active.Epoch = 1
 		s.handlers = &handlers
 	}
@@ -157,36 +157,36 @@ func (o *restoration) prepareSwap(ctx context.Context, t *restored) (swap, error
 }
 
 // swapWrites returns the records of a swap that replace others, including the one for the table's own key.
-func (en *env) swapWrites(s swap, now clock.Timestamp) (ws []replica.Write) {
+func (sh *sharedState) swapWrites(s swap, now clock.Timestamp) (ws []replica.Write) {
 	name := s.staging.Table
 	add := func(key string, rec any) {
-		ws = append(ws, replica.Write{Key: key, Value: en.codec.Encode(rec), Now: now})
+		ws = append(ws, replica.Write{Key: key, Value: sh.codec.Encode(rec), Now: now})
 	}
 	if s.handlers != nil {
 		add(catalogue.KeyHandler+name, *s.handlers)
 	}
 	for i, x := range s.indexes {
-		add(catalogue.KeyOfIndex(name, x.Field), catalogue.IndexFact{Index: x, Stamp: en.nextIndexStamp(name) + uint64(i)}.Record(s.staging.Epoch))
+		add(catalogue.KeyOfIndex(name, x.Field), catalogue.IndexFact{Index: x, Stamp: sh.nextIndexStamp(name) + uint64(i)}.Record(s.staging.Epoch))
 	}
-	restore := catalogue.Restore{Epoch: s.staging.Epoch, Actor: en.cfg.Actor, Replaces: s.replaces}
+	restore := catalogue.Restore{Epoch: s.staging.Epoch, Actor: sh.cfg.Actor, Replaces: s.replaces}
 	for _, p := range s.staged.parts {
-		restore.Counters = append(restore.Counters, p.entry(en.cfg.Actor).Max())
+		restore.Counters = append(restore.Counters, p.entry(sh.cfg.Actor).Max())
 	}
 	add(catalogue.KeyTable+name, restore)
 	return ws
 }
 
 // swapIn writes all records of a swap under one lock, so that nobody finds the table without its handler.
-func (en *env) swapIn(s swap) (dot clock.Dot, err error) {
-	name, now := s.staging.Table, en.stamp()
-	key, ws, described := catalogue.KeyTable+name, en.swapWrites(s, now), en.describeDrop(name)
+func (sh *sharedState) swapIn(s swap) (dot clock.Dot, err error) {
+	name, now := s.staging.Table, sh.stamp()
+	key, ws, described := catalogue.KeyTable+name, sh.swapWrites(s, now), sh.describeDrop(name)
 	keys := make([]string, len(ws))
 	for i, w := range ws {
 		keys[i] = w.Key
 	}
-	events, err := en.changeCatalogue(keys, func(r *replica.Replica) error {
+	events, err := sh.changeCatalogue(keys, func(r *replica.Replica) error {
 		held := replica.Canonical(r.Get(key))
-		if fact, _ := catalogue.TableOf(en.codec.Codec, held); fact.Epoch >= s.staging.Epoch || len(r.Get(s.staging.Key())) == 0 || s.staged.parts[0].isClosed.Load() {
+		if fact, _ := catalogue.TableOf(sh.codec.Codec, held); fact.Epoch >= s.staging.Epoch || len(r.Get(s.staging.Key())) == 0 || s.staged.parts[0].isClosed.Load() {
 			return errStagingDiscarded
 		}
 		for _, w := range ws {
@@ -194,29 +194,29 @@ func (en *env) swapIn(s swap) (dot clock.Dot, err error) {
 				return err
 			}
 		}
-		for _, v := range append(en.recordsAfter(s, held, creationStamp(r, now)), en.dropRecords(held, described, now)...) {
+		for _, v := range append(sh.recordsAfter(s, held, creationStamp(r, now)), sh.dropRecords(held, described, now)...) {
 			dot = r.AddSibling(key, v)
 		}
 		return nil
 	})
-	if en.report(events...); err == nil && s.replaces {
-		en.dropAltered(name)
-		en.dropHandlers(name)
-		en.dropIndexes(name)
+	if sh.report(events...); err == nil && s.replaces {
+		sh.dropAltered(name)
+		sh.dropHandlers(name)
+		sh.dropIndexes(name)
 	}
 	return dot, err
 }
 
 // recordsAfter returns the records that a table has after a swap, in place of held. A creation is known by its
 // timestamp, so those that are to survive keep theirs. If there is none, the table gets the timestamp created.
-func (en *env) recordsAfter(s swap, held []replica.Version, created clock.Timestamp) (out []replica.Version) {
+func (sh *sharedState) recordsAfter(s swap, held []replica.Version, created clock.Timestamp) (out []replica.Version) {
 	live := catalogue.Table{Epoch: s.staging.Epoch, Live: true, Options: s.staging.Options}
-	removed := removedIn(en.codec.Codec, held, 0)
+	removed := removedIn(sh.codec.Codec, held, 0)
 	var surviving []clock.Timestamp
-	for _, c := range creationsIn(en.codec.Codec, held) {
+	for _, c := range creationsIn(sh.codec.Codec, held) {
 		switch {
 		case slices.Contains(removed, c.stamp), slices.Contains(surviving, c.stamp):
-		case s.replaces || en.store.isRetired(c.actor):
+		case s.replaces || sh.store.isRetired(c.actor):
 			removed = append(removed, c.stamp)
 		default:
 			surviving = append(surviving, c.stamp)
@@ -226,10 +226,10 @@ func (en *env) recordsAfter(s swap, held []replica.Version, created clock.Timest
 		surviving = append(surviving, created)
 	}
 	for _, stamp := range removed[max(0, len(removed)-maxRemoved):] {
-		out = append(out, replica.Version{Stamp: stamp, Value: en.codec.Encode(catalogue.Table{Epoch: live.Epoch, Options: live.Options})})
+		out = append(out, replica.Version{Stamp: stamp, Value: sh.codec.Encode(catalogue.Table{Epoch: live.Epoch, Options: live.Options})})
 	}
 	for _, stamp := range surviving {
-		out = append(out, replica.Version{Stamp: stamp, Value: en.codec.Encode(live)})
+		out = append(out, replica.Version{Stamp: stamp, Value: sh.codec.Encode(live)})
 	}
 	return out
 }
@@ -237,7 +237,7 @@ func (en *env) recordsAfter(s swap, held []replica.Version, created clock.Timest
 // loadHandler loads the handler of a table that has become current. written is its record, or nil if the
 // table has its handler by name.
 func (o *restoration) loadHandler(ctx context.Context, name string, written *catalogue.Handlers) error {
-	t, err := o.core.store.table(name)
+	t, err := o.shared.store.table(name)
 	switch {
 	case err != nil, written != nil && written.Active.Disabled:
 		return nil //nolint:nilerr // a table that has been dropped since was still restored

@@ -22,7 +22,7 @@ func (o *restoration) write(ctx context.Context) error {
 		return t.needsSwaps || t.dropsFirst || t.isInPlace && t.needsHandlerFirst()
 	})
 	// Creating a table would give the name of a user's module to the built-in handler.
-	if err := o.writePlugins(ctx, func(p *archive.Plugin) bool { return needsPluginsFirst || o.core.clashesWithBuiltin(p) }); err != nil {
+	if err := o.writePlugins(ctx, func(p *archive.Plugin) bool { return needsPluginsFirst || o.shared.clashesWithBuiltin(p) }); err != nil {
 		return err
 	}
 	for _, isPostponed := range []bool{false, true} {
@@ -128,7 +128,7 @@ func (o *restoration) dropFirst(ctx context.Context, t *restored) error {
 		return err
 	}
 	err := o.DropTable(ctx, t.Name)
-	if _, absent := o.core.store.table(t.Name); absent != nil { // even if the drop was not acknowledged
+	if _, absent := o.shared.store.table(t.Name); absent != nil { // even if the drop was not acknowledged
 		t.state, t.count.DroppedFirst, o.hasReplaced = incomplete, true, true
 	}
 	if errors.Is(err, ErrNoTable) {
@@ -157,13 +157,13 @@ func (o *restoration) endTable(ctx context.Context) error {
 
 // makeTable creates a table, unless it exists.
 func (o *restoration) makeTable(ctx context.Context, t *restored) error {
-	if _, absent := o.core.store.table(t.Name); absent == nil {
+	if _, absent := o.shared.store.table(t.Name); absent == nil {
 		return nil
 	}
 	options := t.Options
 	options.Handler = t.askedHandler()
 	_, err := o.createTable(ctx, t.Name, options, func() error { return nil }) // checkMemory has counted it
-	if _, absent := o.core.store.table(t.Name); absent == nil {
+	if _, absent := o.shared.store.table(t.Name); absent == nil {
 		t.state = incomplete
 	}
 	return err
@@ -185,7 +185,7 @@ func (o *restoration) finishInPlace(ctx context.Context, was *restored) error {
 			return fmt.Errorf("restore its handler: %w", err)
 		}
 	}
-	t, err := o.core.store.table(was.Name)
+	t, err := o.shared.store.table(was.Name)
 	if err == nil {
 		err = o.addMissingIndexes(ctx, t, was.OptionalIndexes)
 	}

@@ -39,9 +39,6 @@ import (
 // finalEntries publishes the retirement records for abbreviation. The zero value has none.
 type finalEntries struct {
 	published atomic.Pointer[finalRecords]
-	// aging is the newest time in the records at the start of this round, and aged that of the round
-	// before. The step owns both.
-	aging, aged uint64
 }
 
 // finalRecords is an immutable snapshot of the retirement records.
@@ -91,9 +88,9 @@ func (rt *retirement) publishRecords(records []catalogue.Retirement) {
 		next.newest = max(next.newest, s.Time)
 	}
 	if !rt.boot.ready || rt.now.Sub(rt.started) < round {
-		f.aged = max(f.aged, min(next.newest, unixMilliOf(rt.now.Add(-round))))
+		rt.process.aged = max(rt.process.aged, min(next.newest, unixMilliOf(rt.now.Add(-round))))
 	}
-	next.cutoff = min(f.aged, next.newest)
+	next.cutoff = min(rt.process.aged, next.newest)
 	if !slices.EqualFunc(last.records, records, finalRecord.isSame) {
 		next.records = make([]finalRecord, len(records))
 		for i, s := range records {
@@ -109,10 +106,9 @@ func unixMilliOf(t time.Time) uint64 { return uint64(max(0, t.UnixMilli())) }
 
 // advanceCutoff is called at the start of each round.
 func (rt *retirement) advanceCutoff() {
-	f := &rt.store.finals
-	last := f.load()
-	f.aged, f.aging = max(f.aged, f.aging), last.newest
-	if min(f.aged, last.newest) != last.cutoff {
+	last := rt.store.finals.load()
+	rt.process.aged, rt.process.aging = max(rt.process.aged, rt.process.aging), last.newest
+	if min(rt.process.aged, last.newest) != last.cutoff {
 		rt.publishRecords(rt.store.retirements())
 	}
 }

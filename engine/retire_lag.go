@@ -66,9 +66,7 @@ func (b *boot) anyPeerLagsLess() bool {
 // hasMissedNothing reports whether a peer, ready or not, has removed every actor that this node
 // knows to be retired. One hello must show both the same catalogue and no lag.
 func (rt *retirement) hasMissedNothing(p *peer) bool {
-	rt.store.mu.RLock()
-	isAllRecorded := len(rt.store.facts.Told) == 0
-	rt.store.mu.RUnlock()
+	isAllRecorded := len(rt.store.pendingReports()) == 0
 	// The same catalogue does not show that the peer knows a record which has only been reported here.
 	return isAllRecorded && rt.hasSameCatalogue(p) && p.hello.lag().missed == 0
 }
@@ -145,9 +143,7 @@ func (rt *retirement) numOld(over []catalogue.Retirement) int {
 // advanceHorizon stores the time of the newest record that is about to be dropped. The horizon
 // never moves back.
 func (rt *retirement) advanceHorizon(at uint64) {
-	rt.store.mu.RLock()
-	at = max(at, rt.store.facts.Dropped)
-	rt.store.mu.RUnlock()
+	at = max(at, rt.store.retirementHorizon())
 	_, events, err := rt.putCatalogue(catalogue.KeyRetirementHorizon, rt.codec.Encode(catalogue.RetirementHorizon{Time: at}), rt.stamp())
 	rt.reportWritten(events, err)
 }
@@ -156,9 +152,7 @@ func (rt *retirement) advanceHorizon(at uint64) {
 // identifies the cluster to which it applies. If clusters have merged, there are several secrets,
 // and the horizon is added once for each that existed at its time.
 func (b *boot) withHorizon(digests []tableDigest) []tableDigest {
-	b.store.mu.RLock()
-	defer b.store.mu.RUnlock()
-	if at := b.store.facts.Dropped; at > 0 {
+	if at := b.store.retirementHorizon(); at > 0 {
 		for _, origin := range originsOf(b.store.secretsAt(at)) {
 			digests = append(digests, tableDigest{Table: horizonDigest, Epoch: at, Sum: origin})
 		}
@@ -236,7 +230,7 @@ func (s *store) retirementsAppliedUntil() uint64 {
 
 // noteRunning records that the node is running. After a pause so long that the others may have
 // finalized its actor, the uptime before the pause no longer counts in isOlderThan.
-func (s *store) noteRunning(now time.Time, closeAfter time.Duration) {
+func (s *processState) noteRunning(now time.Time, closeAfter time.Duration) {
 	if now.Sub(s.lastRunning) >= closeAfter {
 		s.runTimeAtResume = s.runTime
 	}
@@ -248,7 +242,7 @@ func (s *store) noteRunning(now time.Time, closeAfter time.Duration) {
 // as long as the delay of forgetting is a cluster of its own, and keeps its data.
 func (b *boot) isOlderThan(horizon uint64) bool {
 	hasDataOfCluster := b.cfg.Disk != nil && !b.standalone && len(b.toReplay) == 0
-	isOwnCluster := b.store.runTime-b.store.runTimeAtResume >= b.cfg.forgetDelay()
+	isOwnCluster := b.process.runTime-b.process.runTimeAtResume >= b.cfg.forgetDelay()
 	mayBeStale := hasDataOfCluster && !isOwnCluster
 	if horizon == 0 || !mayBeStale {
 		return false
@@ -263,10 +257,7 @@ func (b *boot) isOlderThan(horizon uint64) bool {
 // still needed while it was syncing from them. The records are then gone from its catalogue too. It
 // would never remove those actors, and would keep their outdated versions and pass them on.
 func (b *boot) horizonPassedDuringSync() bool {
-	b.store.mu.RLock()
-	dropped := b.store.facts.Dropped
-	b.store.mu.RUnlock()
-	return !b.ready && b.isOlderThan(dropped)
+	return !b.ready && b.isOlderThan(b.store.retirementHorizon())
 }
 
 // discardData ends this incarnation, and asks for the next to start empty.

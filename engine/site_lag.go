@@ -153,22 +153,22 @@ func (v *clusterView) absenceOf(site string, wall time.Time) time.Duration {
 }
 
 // lagOf returns the lag of a site. Safe for concurrent use.
-func (en *env) lagOf(site string) time.Duration {
-	if all := en.laggingSince.Load(); all != nil && !(*all)[site].IsZero() {
-		return max(en.cfg.Now().Sub((*all)[site]), 0)
+func (sh *sharedState) lagOf(site string) time.Duration {
+	if all := sh.laggingSince.Load(); all != nil && !(*all)[site].IsZero() {
+		return max(sh.cfg.Now().Sub((*all)[site]), 0)
 	}
 	return 0
 }
 
 // leastLag returns the least lag of the other sites, or 0 if there are none. Safe for concurrent use.
-func (en *env) leastLag() time.Duration {
-	all := en.laggingSince.Load()
+func (sh *sharedState) leastLag() time.Duration {
+	all := sh.laggingSince.Load()
 	if all == nil || len(*all) == 0 {
 		return 0
 	}
 	var lags []time.Duration
 	for site := range *all {
-		lags = append(lags, en.lagOf(site))
+		lags = append(lags, sh.lagOf(site))
 	}
 	return slices.Min(lags)
 }

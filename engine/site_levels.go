@@ -18,7 +18,7 @@ import (
 // The write then survives the loss of any one site, even if its home node is not where its client is.
 
 // reachableBySite is reachable for a table whose scope is the site, or for kv.AckRemote.
-func (en *env) reachableBySite(v *clusterView, t *table, level AckLevel) error {
+func (sh *sharedState) reachableBySite(v *clusterView, t *table, level AckLevel) error {
 	if level == kv.AckRemote {
 		if err := cmp.Or(checkRemoteLevel(t, level), v.reachesTwoSites(t)); err != nil {
 			return err

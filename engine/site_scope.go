@@ -49,10 +49,10 @@ func (en *env) inScope(t *table, actors []clock.Actor) []clock.Actor {
 }
 
 // clockInScope is inScope for the entries of a clock.
-func (en *env) clockInScope(t *table, c clock.Clock) clock.Clock {
+func (sh *sharedState) clockInScope(t *table, c clock.Clock) clock.Clock {
 	if t.isPerSite() {
 		for _, a := range c.Actors() {
-			if en.published.Load().isElsewhere(a) {
+			if sh.published.Load().isElsewhere(a) {
 				c.Drop(a)
 			}
 		}

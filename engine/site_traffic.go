@@ -34,8 +34,8 @@ func (t *siteTraffic) of(site string) traffic {
 // node's site. The engine does not count its own frames, because strong and content tables use the same
 // network. Nodes that are not peers are ignored. It does not block.
 func (e *Engine) CountTraffic(node string, sent, received uint64) {
-	peers := e.core.published.Load().peers
+	peers := e.shared.published.Load().peers
 	if i := slices.IndexFunc(peers, func(p peerView) bool { return p.actor.String() == node }); i >= 0 {
-		e.core.store.counters.traffic.add(peers[i].site, sent, received)
+		e.shared.store.counters.traffic.add(peers[i].site, sent, received)
 	}
 }

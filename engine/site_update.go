@@ -33,11 +33,11 @@ func (s *store) checkCountable(t *table) error {
 
 // recordRead gives the write of an update the result that it has read, if it has read siblings of a
 // three-way table. The key may have others by the time it is written. stored are the versions of the entry.
-func (c *Core) recordRead(t *table, w *replica.Write, stored []replica.Version, there Entry) {
+func (sh *sharedState) recordRead(t *table, w *replica.Write, stored []replica.Version, there Entry) {
 	if !t.isThreeWay() || len(stored) < 2 || w.Fork != nil {
 		return
 	}
-	edit := c.editOfRead(t, seenKey{versions: stored}, &there)
+	edit := sh.editOfRead(t, seenKey{versions: stored}, &there)
 	if w.Edit != nil {
 		edit.Attempt = w.Edit.Attempt
 	}
@@ -46,14 +46,14 @@ func (c *Core) recordRead(t *table, w *replica.Write, stored []replica.Version, 
 
 // overlookOtherSitesLocked drops the condition of an update's write if the key has been changed, but
 // only by other sites.
-func (en *env) overlookOtherSitesLocked(t *table, w *replica.Write, now replica.Instant) {
+func (sh *sharedState) overlookOtherSitesLocked(t *table, w *replica.Write, now replica.Instant) {
 	if len(w.If) != 1 || w.If[0].Standing == nil || w.If[0].Context == nil {
 		return
 	}
 	read, rep := w.If[0], t.partition(w.Key).rep
 	versions := rep.Get(w.Key)
 	hasExpired := len(t.expiryRule().Unexpired(versions, now)) < len(versions)
-	if hasExpired || replica.VersionTagOf(versions) == *read.Standing || rep.MayHaveChanged(w.Key, read.Context, en.published.Load().isElsewhere) {
+	if hasExpired || replica.VersionTagOf(versions) == *read.Standing || rep.MayHaveChanged(w.Key, read.Context, sh.published.Load().isElsewhere) {
 		return
 	}
 	late := *w
@@ -77,10 +77,10 @@ func lateEdit(e merge.Edit) *merge.Edit {
 
 // overlookInBatchLocked reports whether only other sites have changed the key of a batch's read. If so,
 // it limits the batch's write of that key to the versions that were read.
-func (en *env) overlookInBatchLocked(t *table, index int) bool {
+func (sh *sharedState) overlookInBatchLocked(t *table, index int) bool {
 	run := t.batches
 	read, seen := run.keyspace.reads[index], run.keyspace.contexts[index]
-	if read.p.rep.MayHaveChanged(read.key, seen, en.published.Load().isElsewhere) {
+	if read.p.rep.MayHaveChanged(read.key, seen, sh.published.Load().isElsewhere) {
 		return false
 	}
 	i := slices.IndexFunc(run.writes, func(w replica.Write) bool { return w.Key == read.key })

@@ -1,12 +1,10 @@
 package engine
 
 import (
-	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/zeebo/xxh3"
 
@@ -20,10 +18,12 @@ import (
 // store holds this node's data: the catalogue and the tables. It is shared by the step and by
 // client goroutines, and is carried over to the next incarnation.
 type store struct {
-	self clock.Actor
+	self  clock.Actor
+	codec record.Codec
 	// catalogue is the built-in replica that holds the metadata; see catalogue.go.
 	catalogue *partition
-	// mu guards tables and facts. A partition's lock is taken after it, never before.
+
+	// mu guards the fields down to dropped. A partition's lock is taken after it, never before.
 	mu     sync.RWMutex
 	tables map[string]*table
 	facts  *catalogue.Facts
@@ -32,9 +32,9 @@ type store struct {
 	// lists the epoch moves that the step has yet to process.
 	creations map[string][]creation
 	moved     []Moved
-	codec     record.Codec
 	// dropped lists the tables that other nodes have dropped, and that the step has yet to process.
 	dropped []droppedTable
+
 	// invited is closed, and isInvited set, when the first table directory is known.
 	invited   chan struct{}
 	isInvited atomic.Bool
@@ -55,16 +55,10 @@ type store struct {
 	retired atomic.Pointer[map[clock.Actor]struct{}]
 	// release is the latest release that every known member supports, or 0 while this node is not ready.
 	release atomic.Int64
-	// reportedRelease is the release that the last event announced. The step owns it.
-	reportedRelease Release
-	// runTime is the total time that the incarnations of this process have run. The step owns it.
-	runTime time.Duration
 	// unprunedBytes is the size of the mutations made and received since the last pruneHistory.
 	unprunedBytes atomic.Int64
-	// runTimeAtResume is the value of runTime when the node last resumed after a long pause, and
-	// lastRunning is when it last ran; see noteRunning.
-	runTimeAtResume time.Duration
-	lastRunning     time.Time
+	// clusterTime is the latest result of the step's clusterClock.
+	clusterTime atomic.Pointer[clockReading]
 
 	memory       memoryAccount
 	signer       signer
@@ -72,7 +66,6 @@ type store struct {
 	mergedValues mergedValues
 	fallbacks    fallbackResults
 	erasures     erasures
-	clusterClock clusterClock
 	caches       caches
 	watches      watchCounts
 	counters     counters
@@ -111,7 +104,6 @@ func newStore(self clock.Actor) *store {
 		codec:        record.NewCodec(),
 		contentInUse: make(chan struct{}),
 		invited:      make(chan struct{}),
-		clusterClock: clusterClock{heard: map[string]peerClock{}},
 		backlog:      newBacklog(),
 		changeLogs:   changes.NewBudget(changes.MaxBytes),
 		indexWork:    make(chan struct{}, 1),
@@ -205,6 +197,14 @@ func (s *store) handler(t *table) (catalogue.Handler, bool) {
 	return s.facts.Handler(t.name, t.epoch, t.options.Handler)
 }
 
+// handlers is handler together with the earlier records.
+func (s *store) handlers(t *table) (_ catalogue.Handlers, hasActive bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	active, hasActive := s.facts.Handler(t.name, t.epoch, t.options.Handler)
+	return catalogue.Handlers{Active: active, Earlier: s.facts.Earlier(t.name, t.epoch)}, hasActive
+}
+
 // hasHandler reports whether handler would find a record.
 func (s *store) hasHandler(t *table) bool {
 	s.mu.RLock()
@@ -212,56 +212,14 @@ func (s *store) hasHandler(t *table) bool {
 	return s.facts.HasHandler(t.name, t.epoch, t.options.Handler)
 }
 
-// modulesVersion is incremented whenever the stored bytes of some module change.
-func (s *store) modulesVersion() uint64 {
+// factVersions count the changes of the facts: all of them, those that may affect how conflicts are
+// resolved, those of the modules' stored bytes, and those of the erasures.
+type factVersions struct{ all, handlers, modules, erasures uint64 }
+
+func (s *store) versions() factVersions {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.facts.Modules
-}
-
-// retirements returns all retirement records, including those only reported by peers, sorted by
-// actor.
-func (s *store) retirements() []catalogue.Retirement {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	all := maps.Clone(s.facts.Seals)
-	for a := range s.facts.Told {
-		all[a], _ = s.facts.Seal(a)
-	}
-	return slices.SortedFunc(maps.Values(all), func(a, b catalogue.Retirement) int { return a.Actor.Compare(b.Actor) })
-}
-
-// retirement returns the retirement record of an actor.
-func (s *store) retirement(a clock.Actor) (catalogue.Retirement, bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.facts.Seal(a)
-}
-
-// setRetired publishes a copy of the set of retired actors.
-func (s *store) setRetired(actors map[clock.Actor]struct{}) {
-	set := maps.Clone(actors)
-	s.retired.Store(&set)
-}
-
-// isRetired reports whether an actor has been removed from all local clocks.
-func (s *store) isRetired(a clock.Actor) bool {
-	_, retired := (*s.retired.Load())[a]
-	return retired
-}
-
-// hasLostMutation reports whether an object contains a mutation of a retired actor that the
-// retirement record declares lost. Its sender will reissue that mutation. Until then no part of the
-// object may be applied, or the versions that the mutation replaced would vanish with nothing in
-// their place. For actors that are not yet retired, the replicas make this check themselves.
-func (s *store) hasLostMutation(p *partition, object replica.Packed) bool {
-	return object.Brings(func(d clock.Dot) bool {
-		if !s.isRetired(d.Actor) {
-			return false
-		}
-		rec, known := s.retirement(d.Actor)
-		return known && !rec.Of(p.id).Has(d.Counter)
-	})
+	return factVersions{all: s.facts.Version, handlers: s.facts.Judging, modules: s.facts.Modules, erasures: s.facts.Erasures.Version}
 }
 
 // secrets returns the keys that authenticate tokens, the current one first. The caller must not

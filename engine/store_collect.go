@@ -150,8 +150,8 @@ const historyPruneRounds = 4
 // affect.
 func (c *Core) pruneHistory() {
 	s, lateBytes := c.store, c.lateBytes()
-	s.runTime += max(c.now.Sub(c.lastTick), 0)
-	s.noteRunning(c.now, c.cfg.CloseAfter)
+	c.process.runTime += max(c.now.Sub(c.lastTick), 0)
+	c.process.noteRunning(c.now, c.cfg.CloseAfter)
 	// Large values can fill the history many times over within one interval.
 	if c.now.Before(c.nextHistoryPrune) && s.unprunedBytes.Load() < lateBytes/8 {
 		return
@@ -162,7 +162,7 @@ func (c *Core) pruneHistory() {
 	for _, t := range s.sortedTables() {
 		parts = append(parts, t.parts[:]...)
 	}
-	now, before := stampAfter(s.runTime), stampAfter(max(s.runTime-historyRetention, 0))
+	now, before := stampAfter(c.process.runTime), stampAfter(max(c.process.runTime-historyRetention, 0))
 	forget := func(room int64) (sizes []int64, all int64) {
 		for _, p := range parts {
 			sizes = append(sizes, p.pruneHistory(now, before, room))
@@ -178,7 +178,7 @@ func (c *Core) pruneHistory() {
 			_, left = forget(share)
 		}
 	}
-	forgetIDs(parts, s.runTime, c.idBytes())
+	forgetIDs(parts, c.process.runTime, c.idBytes())
 	s.counters.lateBytes.Store(left + s.mergedValues.size())
 	s.catalogue.pruneHistory(now, clock.MaxTimestamp, 0) // catalogue records are never merged by a handler
 }

@@ -42,6 +42,12 @@ func (s *store) alignExpiryRulesLocked() {
 	}
 }
 
+func (s *store) newestWins(t *table) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.newestWinsLocked(t)
+}
+
 // newestWinsLocked reports whether the table resolves every conflict to its newest version. A Redis
 // table does not, whatever its policy, since it merges values and expiry times by type. Nor does a
 // disabled handler, whose keys wait for a decision with all of their siblings.

@@ -43,15 +43,15 @@ func (t *table) noteGivenExpiry(key string, end replica.Instant) {
 }
 
 // isClockUnchecked reports whether there are other members, and this node has heard none of their clocks.
-func (en *env) isClockUnchecked() bool {
-	return !en.store.clusterClock.last.Load().hasOtherClocks && !en.published.Load().isOnlyMember()
+func (sh *sharedState) isClockUnchecked() bool {
+	return !sh.store.clusterTime.Load().hasOtherClocks && !sh.published.Load().isOnlyMember()
 }
 
 // noteKeptExpiriesLocked records the expiry times that writes keep from other incarnations or from a backup.
-func (en *env) noteKeptExpiriesLocked(t *table, ws []replica.Write) {
+func (sh *sharedState) noteKeptExpiriesLocked(t *table, ws []replica.Write) {
 	for i := range ws {
 		w := &ws[i]
-		isKept := func(v replica.Version) bool { return v.Ends == w.Ends && v.Dot.Actor != en.cfg.Actor }
+		isKept := func(v replica.Version) bool { return v.Ends == w.Ends && v.Dot.Actor != sh.cfg.Actor }
 		if w.Fork != nil || !w.Ends.IsNever() && slices.ContainsFunc(t.partition(w.Key).rep.Get(w.Key), isKept) {
 			eachExpiry(w, func(end *replica.Instant) { t.noteGivenExpiry(w.Key, *end) })
 		}
@@ -60,14 +60,14 @@ func (en *env) noteKeptExpiriesLocked(t *table, ws []replica.Write) {
 
 // noteGivenExpiries records the expiry times that the commands of a batch may have named, or have moved from
 // one key to another.
-func (en *env) noteGivenExpiries(t *table, run *batchRunner) {
-	if !en.isClockUnchecked() {
+func (sh *sharedState) noteGivenExpiries(t *table, run *batchRunner) {
+	if !sh.isClockUnchecked() {
 		return
 	}
 	wasRead := map[replica.Instant]bool{}
 	for _, read := range run.keyspace.reads {
 		for _, v := range read.versions {
-			if v.Dot.Actor != en.cfg.Actor || read.p.givenExpiries.contains(v.Ends) {
+			if v.Dot.Actor != sh.cfg.Actor || read.p.givenExpiries.contains(v.Ends) {
 				wasRead[v.Ends] = true
 			}
 		}

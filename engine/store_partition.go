@@ -124,6 +124,14 @@ func (p *partition) sole(key string) (replica.Version, bool) {
 	return p.rep.Sole(key)
 }
 
+// soleValue is sole for the hottest reads. It copies less, and ignores a delete.
+func (p *partition) soleValue(key string) (value []byte, dot clock.Dot, ends replica.Instant, ok bool) {
+	p.mu.RLock()
+	v, isSole := p.rep.Sole(key)
+	p.mu.RUnlock()
+	return v.Value, v.Dot, v.Ends, isSole && !v.Deleted
+}
+
 // abandon resets the partition's share of the send backlog, and returns it.
 func (p *partition) abandon() (size int) {
 	p.update(func(*replica.Replica) { size, p.backlogBytes = p.backlogBytes, 0 })

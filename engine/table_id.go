@@ -47,17 +47,17 @@ func (s *store) isTableID(t *table, id uint64) bool {
 // TableID returns the ID with which the feed announces a table that TableDefinitions has listed. It is
 // for package kvnode.
 func TableID(e *Engine, table TableInfo) uint64 {
-	t, err := e.core.store.tableAt(table.Name, table.Epoch)
+	t, err := e.shared.store.tableAt(table.Name, table.Epoch)
 	if err != nil {
 		return table.Epoch
 	}
-	return e.core.store.tableID(t)
+	return e.shared.store.tableID(t)
 }
 
 // EpochOf is the inverse of TableID. If the table has another ID by now, no table has the epoch that it
 // returns. It is for package kvnode.
 func EpochOf(e *Engine, table string, id uint64) uint64 {
-	if t, err := e.core.store.table(table); err == nil && e.core.store.tableID(t) == id {
+	if t, err := e.shared.store.table(table); err == nil && e.shared.store.tableID(t) == id {
 		return t.epoch
 	}
 	return 0
@@ -67,7 +67,7 @@ func EpochOf(e *Engine, table string, id uint64) uint64 {
 // of a key that is still to be restored would have nothing to merge with.
 func (o *restoration) acceptOldWrites(ctx context.Context) error {
 	for _, restored := range o.order {
-		t, absent := o.core.store.table(restored.Name)
+		t, absent := o.shared.store.table(restored.Name)
 		if absent != nil {
 			continue
 		}

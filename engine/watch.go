@@ -89,10 +89,10 @@ func (e *Engine) WatchSince(ctx context.Context, table string, p Pattern, since 
 		return nil, err
 	}
 	f.narrow(p)
-	e.core.store.watches.open.Add(1)
+	e.shared.store.watches.open.Add(1)
 	end := sync.OnceFunc(func() {
 		f.close()
-		e.core.store.watches.open.Add(-1)
+		e.shared.store.watches.open.Add(-1)
 	})
 	unsubscribe := context.AfterFunc(ctx, end)
 	return func(yield func(Change, error) bool) {
@@ -183,7 +183,7 @@ func (w *watch) finalError(ctx context.Context, err error) error {
 	case err != nil && w.engine.ctx.Err() != nil:
 		return ErrClosed
 	case errors.Is(err, ErrOverloaded):
-		w.engine.core.store.watches.overloaded.Add(1)
+		w.engine.shared.store.watches.overloaded.Add(1)
 	}
 	return err
 }
@@ -213,7 +213,7 @@ type feed struct {
 // openFeed subscribes to a table. resume returns nil if the changes since a position cannot be
 // listed.
 func (e *Engine) openFeed(t *table, s backend.Selection, since string, resume func(changes.Position) *resumption) (*feed, error) {
-	f := &feed{engine: e, table: t, selection: s, rulesHash: e.core.viewRulesHash(t), needsSnapshot: since != kv.SinceNow && since != ""}
+	f := &feed{engine: e, table: t, selection: s, rulesHash: e.shared.viewRulesHash(t), needsSnapshot: since != kv.SinceNow && since != ""}
 	if f.needsSnapshot && since != kv.SinceStart {
 		token, err := parseWatchToken(t.name, since)
 		if err != nil {
@@ -260,7 +260,7 @@ func (f *feed) drain(take consumer) (news <-chan struct{}, err error) {
 		switch key, news, err = f.reader.Next(); {
 		case errors.Is(err, changes.ErrOverrun):
 			return nil, errWatchOverloaded
-		case err != nil && (f.table.hasMoved() || f.engine.core.store.isRestoredAfter(f.table)):
+		case err != nil && (f.table.hasMoved() || f.engine.shared.store.isRestoredAfter(f.table)):
 			return nil, errWatchMoved
 		case err != nil:
 			return nil, ErrNoTable
@@ -309,11 +309,11 @@ func (f *feed) emitFromPeer(take consumer) bool {
 // emitReresolved emits all conflicts if the rules that resolve them have changed since the watcher
 // saw them.
 func (f *feed) emitReresolved(take consumer) bool {
-	now := f.engine.core.store.viewsVersion.Load() + 1
+	now := f.engine.shared.store.viewsVersion.Load() + 1
 	if now == f.compared {
 		return true
 	}
-	rulesHash := f.engine.core.viewRulesHash(f.table)
+	rulesHash := f.engine.shared.viewRulesHash(f.table)
 	if rulesHash != f.rulesHash && slices.ContainsFunc(f.table.conflicts(), func(key string) bool { return !f.emit(key, take) }) {
 		return false
 	}
@@ -333,7 +333,7 @@ func (f *feed) emitSynced(take consumer) bool {
 func (f *feed) change(ctx context.Context, key string, mark kv.WatchMark) (c Change, isShown bool) {
 	c = Change{Table: f.table.name, Mark: mark}
 	if mark == "" {
-		c.Entry = f.engine.readNow(ctx, f.engine.core.store.current(f.table), key)
+		c.Entry = f.engine.readNow(ctx, f.engine.shared.store.current(f.table), key)
 		c.Deleted = isAbsent(c.Entry)
 		f.noteUnresolved(c.Entry)
 		if c.Deleted && f.needsSnapshot || !c.Deleted && !f.selection.MatchValue(c.Entry.Value) {
@@ -346,7 +346,7 @@ func (f *feed) change(ctx context.Context, key string, mark kv.WatchMark) (c Cha
 
 // checkTable returns the error that ends a feed instead of the entry that it has just read.
 func (f *feed) checkTable(isAbsent bool) error {
-	switch store := f.engine.core.store; {
+	switch store := f.engine.shared.store; {
 	case isAbsent && store.isRenamed(f.table): // the key may only have moved
 		return ErrNoTable
 	case store.becameContent(f.table):
@@ -363,7 +363,7 @@ func (f *feed) noteUnresolved(e Entry) {
 	if len(e.Siblings) < 2 {
 		return
 	}
-	if f.engine.core.viewRulesHash(f.table) != f.rulesHash {
+	if f.engine.shared.viewRulesHash(f.table) != f.rulesHash {
 		f.rulesHash, f.compared = unknownRules, 0
 	}
 	if e.State == Unavailable {

@@ -23,10 +23,12 @@ func (s *store) watchBytes() int64 {
 }
 
 // scaleChangeLogs applies the current memory limit.
-func (en *env) scaleChangeLogs() { en.store.changeLogs.Resize(en.watchBudget(changes.MaxBytes)) }
+func (sh *sharedState) scaleChangeLogs() {
+	sh.store.changeLogs.Resize(sh.watchBudget(changes.MaxBytes))
+}
 
 // watchBudget scales a budget, but leaves room for some changes even at the tiny limits of simulations.
-func (en *env) watchBudget(full int64) int64 { return max(en.cfg.Memory.Scale(full), 64<<10) }
+func (sh *sharedState) watchBudget(full int64) int64 { return max(sh.cfg.Memory.Scale(full), 64<<10) }
 
 // admitListed counts the keys of a resumption, which a paused watcher keeps. If they do not fit, it closes
 // the resumption, and the watcher gets all entries instead, page by page.
@@ -38,7 +40,7 @@ func (f *feed) admitListed(r *resumption) bool {
 	if size == 0 {
 		return true
 	}
-	core := f.engine.core
+	core := f.engine.shared
 	listed := &core.store.watches.listedBytes
 	if total := listed.Add(size); total > size && total > core.watchBudget(maxAllListedBytes) {
 		listed.Add(-size)

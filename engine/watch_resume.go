@@ -51,7 +51,7 @@ func (e *Engine) resume(ctx context.Context, t *table, from changes.Position) *r
 	defer cancel()
 	own := func(p changes.Position) (*changes.Reader, error) { return t.awaitPosition(ctx, p) }
 	var others []func(queryFrame) replyFrame
-	for _, p := range e.core.published.Load().peers {
+	for _, p := range e.shared.published.Load().peers {
 		others = append(others, func(q queryFrame) replyFrame { return e.queryPeer(ctx, p.actor, q) })
 	}
 	return t.resume(from, own, others)
@@ -166,10 +166,10 @@ const unknownRules = 0
 
 // viewRulesHash hashes everything that determines how a table's siblings are resolved. It is the
 // same on all nodes.
-func (en *env) viewRulesHash(t *table) uint64 {
-	t = en.store.current(t)
-	rec, _ := en.store.handler(t)
-	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, t.expiryRule(), t.isThreeWay() && en.winnerKeepsTime(t)}
+func (sh *sharedState) viewRulesHash(t *table) uint64 {
+	t = sh.store.current(t)
+	rec, _ := sh.store.handler(t)
+	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, t.expiryRule(), t.isThreeWay() && sh.winnerKeepsTime(t)}
 	return t.views.rulesHash.of(r, func() uint64 {
 		text := fmt.Append(nil, handlerText(r.handler), r.unresolved, r.deletes, true) // all releases must hash the same text
 		if r.winnerKeepsTime {

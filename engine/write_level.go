@@ -9,24 +9,24 @@ import (
 )
 
 // checkLevel refuses writes that cannot be acknowledged at their level, before anything is applied.
-func (en *env) checkLevel(t *table, ws []replica.Write, level AckLevel) error {
-	if err := en.checkSpace(t, ws, level); err != nil {
+func (sh *sharedState) checkLevel(t *table, ws []replica.Write, level AckLevel) error {
+	if err := sh.checkSpace(t, ws, level); err != nil {
 		return err
 	}
-	return en.reachable(t, level)
+	return sh.reachable(t, level)
 }
 
 // reachable fails if the acknowledgement level cannot be met with the connected members. It is
 // called before anything is applied.
-func (en *env) reachable(t *table, level AckLevel) error {
-	v := en.published.Load().withoutLeaving()
+func (sh *sharedState) reachable(t *table, level AckLevel) error {
+	v := sh.published.Load().withoutLeaving()
 	if level == kv.AckRemote || t.isPerSite() {
-		return en.reachableBySite(v, t, level)
+		return sh.reachableBySite(v, t, level)
 	}
 	return v.reachable(t, level)
 }
 
-// reachable is env.reachable for the members of this view, and any level but kv.AckRemote.
+// reachable is sharedState.reachable for the members of this view, and any level but kv.AckRemote.
 func (v *clusterView) reachable(t *table, level AckLevel) error {
 	switch {
 	case t.options.Storage == OnDisk:

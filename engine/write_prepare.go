@@ -100,7 +100,7 @@ func (e *Engine) removeObstacle(ctx context.Context, t *table, ws []replica.Writ
 			return err
 		}
 	case lacksRead(err):
-		return e.core.waiveMissingRead(t, w, err)
+		return e.shared.waiveMissingRead(t, w, err)
 	case errors.Is(err, merge.ErrUnmergeable) && e.mayGetResult(ctx, t, w.Key):
 		// Readers would get only one of the siblings from now on, and the next put would discard the others.
 		return staleContext(w, err)
@@ -115,8 +115,8 @@ func (e *Engine) removeObstacle(ctx context.Context, t *table, ws []replica.Writ
 // waiveMissingRead deals with a write of which no member has supplied what its client has read. A client with an
 // idempotency key knows how to send the base. Any other may be older than that possibility, so its write is stored
 // if it can be merged: now, or once its parents have arrived from the other side of a network split.
-func (c *Core) waiveMissingRead(t *table, w *replica.Write, err error) error {
-	isAhead := errors.Is(err, merge.ErrParentsMissing) && c.awaitsParent(t, w)
+func (sh *sharedState) waiveMissingRead(t *table, w *replica.Write, err error) error {
+	isAhead := errors.Is(err, merge.ErrParentsMissing) && sh.awaitsParent(t, w)
 	switch {
 	case w.Edit.ID == merge.ID{}:
 		w.Edit.Waived |= merge.MissingRead
@@ -159,12 +159,12 @@ func (e *Engine) applyOrPostpone(ctx context.Context, r writeRequest, ws []repli
 }
 
 // finalWritesLocked returns the writes that a request commits.
-func (en *env) finalWritesLocked(r *writeRequest, ws []replica.Write) []replica.Write {
+func (sh *sharedState) finalWritesLocked(r *writeRequest, ws []replica.Write) []replica.Write {
 	if r.keepsExpiry {
-		en.keepExpiryLocked(r.table, &ws[0])
+		sh.keepExpiryLocked(r.table, &ws[0])
 	}
 	if r.policy == waiveObstacles { // a put or delete reaches a Redis table through its home node
-		return en.asRedisCommandsLocked(r.table, ws)
+		return sh.asRedisCommandsLocked(r.table, ws)
 	}
 	return ws
 }
@@ -249,7 +249,7 @@ func (e *Engine) applyFetching(ctx context.Context, r writeRequest, ws []replica
 	t, edit := r.table, editOf(&ws[0])
 	err = merge.ErrBaseMissing
 	try := func() bool {
-		if edit.IsMerged && !e.core.store.mergedValues.fill(t.partition(ws[0].Key), edit) {
+		if edit.IsMerged && !e.shared.store.mergedValues.fill(t.partition(ws[0].Key), edit) {
 			e.mergeAgain(ctx, t, ws[0].Key, edit)
 		}
 		done, err = e.applyAfterSettlements(ctx, r, ws)
@@ -279,12 +279,12 @@ func (e *Engine) mergeSiblings(ctx context.Context, t *table, ws []replica.Write
 			continue
 		}
 		var entry Entry
-		r, _ := e.readAvailable(ctx, &entry, t, w.Key, e.core.cfg.AckTimeout)
+		r, _ := e.readAvailable(ctx, &entry, t, w.Key, e.shared.cfg.AckTimeout)
 		if len(r.versions) < 2 {
 			continue
 		}
 		entry.Value = e.storedResult(ctx, t, r.versions, &entry)
-		own, edit := editOf(w), e.core.editOfRead(t, r, &entry)
+		own, edit := editOf(w), e.shared.editOfRead(t, r, &entry)
 		edit.Attempt, edit.Writer = own.Attempt, merge.BlindClient
 		edit.Waived = own.Waived&merge.Uncollected | merge.Unsettled // the write itself settles the key
 		switch {
@@ -307,14 +307,14 @@ func (e *Engine) settleBefore(ctx context.Context, t *table, next *replica.Write
 	if !isDecided(entry) || len(r.versions) == 0 || len(entry.Value) > MaxValueBytes {
 		return
 	}
-	edit := e.core.editOfRead(t, r, &entry)
+	edit := e.shared.editOfRead(t, r, &entry)
 	edit.Writer, edit.Waived = merge.Settler, merge.Unsettled|merge.Uncollected
 	w := replica.Write{
 		Key: key, Value: entry.Value, Delete: !entry.Exists(), Ends: instantAt(entry.Expires), Anew: true,
 		Context: contextOf(r.seen), Edit: &edit, Settles: true,
 	}
 	if writer := editOf(next).Writer; writer == merge.Saver || writer == merge.Device {
-		w.Author = e.core.authorOfOtherSide(r.versions, next.Edit.Parents)
+		w.Author = e.shared.authorOfOtherSide(r.versions, next.Edit.Parents)
 	}
 	_, err := e.applyAfterSettlements(ctx, writeRequest{table: t, level: uncheckedLevel}, []replica.Write{w})
 	if err == nil && entry.Conflict != "" {

@@ -91,7 +91,7 @@ func (e *Engine) attempt(ctx context.Context, r writeRequest, ws []replica.Write
 	if brief != nil && slices.ContainsFunc(r.locks, (*partition).hasConflicts) {
 		defer e.keepIfDiscarded(r.table, e.findEndangered(r.table, ws))
 	}
-	return e.core.attemptReserved(&r, ws, reserved, guard, brief)
+	return e.shared.attemptReserved(&r, ws, reserved, guard, brief)
 }
 
 // attemptInStep is attempt for the step. That must not block, since it is what drains the backlog.
@@ -124,13 +124,13 @@ func (r *writeRequest) partitionOf(key string) *partition {
 
 // attemptReserved continues an attempt that has chosen its locks and reserved room in the backlog. It returns the room
 // that it has not used.
-func (en *env) attemptReserved(r *writeRequest, ws []replica.Write, reserved int, guard writeGuard, brief []replica.Done) (done []replica.Written, err error) {
-	en.tagWrites(r.user, ws)
+func (sh *sharedState) attemptReserved(r *writeRequest, ws []replica.Write, reserved int, guard writeGuard, brief []replica.Done) (done []replica.Written, err error) {
+	sh.tagWrites(r.user, ws)
 	if r.endUser != nil && len(ws) == 1 { // a batch has no contexts, and so leaves no siblings
 		ws[0].MaxSiblingBytes = r.endUser.MaxSiblingBytes(r.table.name, ws[0].Key)
 	}
 	if len(ws) > 0 {
-		en.makeRoom(r.table, ws)
+		sh.makeRoom(r.table, ws)
 	}
 	used := 0
 	updateAll(r.locks, func() {
@@ -140,27 +140,27 @@ func (en *env) attemptReserved(r *writeRequest, ws []replica.Write, reserved int
 		if err != nil {
 			return
 		}
-		final := en.finalWritesLocked(r, ws)
-		if done, err = en.commitLocked(r, final, brief); err == nil {
-			used = en.queue(r, final)
+		final := sh.finalWritesLocked(r, ws)
+		if done, err = sh.commitLocked(r, final, brief); err == nil {
+			used = sh.queue(r, final)
 		}
 	})
 	if used != reserved {
-		en.store.backlog.release(reserved - used)
+		sh.store.backlog.release(reserved - used)
 	}
 	return done, err
 }
 
 // commitLocked completes the admission, and applies all of the writes or none. There may be no writes, if the
 // request only validates what its caller has read.
-func (en *env) commitLocked(r *writeRequest, ws []replica.Write, brief []replica.Done) (done []replica.Written, err error) {
+func (sh *sharedState) commitLocked(r *writeRequest, ws []replica.Write, brief []replica.Done) (done []replica.Written, err error) {
 	if len(ws) == 0 {
-		return nil, en.checkWritableLocked(r.locks)
+		return nil, sh.checkWritableLocked(r.locks)
 	}
-	if err := en.admitLocked(r, ws); err != nil {
+	if err := sh.admitLocked(r, ws); err != nil {
 		return nil, err
 	}
-	en.stampWrites(r.table, ws)
+	sh.stampWrites(r.table, ws)
 	if err := r.checkBatchLocked(ws); err != nil {
 		return nil, err
 	}
@@ -181,16 +181,16 @@ func (en *env) commitLocked(r *writeRequest, ws []replica.Write, brief []replica
 }
 
 // admitLocked refuses writes that this node cannot take now, whatever their keys contain.
-func (en *env) admitLocked(r *writeRequest, ws []replica.Write) error {
+func (sh *sharedState) admitLocked(r *writeRequest, ws []replica.Write) error {
 	if r.level != uncheckedLevel {
-		if err := en.checkLevel(r.table, ws, r.level); err != nil {
+		if err := sh.checkLevel(r.table, ws, r.level); err != nil {
 			return err
 		}
 	}
-	if err := en.checkWritableLocked(r.locks); err != nil {
+	if err := sh.checkWritableLocked(r.locks); err != nil {
 		return err
 	}
-	return en.checkMemoryLocked(r.table, ws, r.locks)
+	return sh.checkMemoryLocked(r.table, ws, r.locks)
 }
 
 // checkBatchLocked makes sure that no write of a batch is refused after others have been applied.
@@ -211,14 +211,14 @@ func (r *writeRequest) checkBatchLocked(ws []replica.Write) error {
 
 // checkWritableLocked refuses writes while this incarnation is shutting down or the table is moving
 // to a new epoch.
-func (en *env) checkWritableLocked(parts []*partition) error {
-	if parts[0].rep.Self() != en.cfg.Actor {
+func (sh *sharedState) checkWritableLocked(parts []*partition) error {
+	if parts[0].rep.Self() != sh.cfg.Actor {
 		return ErrClosed // a later incarnation has adopted the replicas
 	}
 	if slices.ContainsFunc(parts, func(p *partition) bool { return p.isMoved }) {
 		return fmt.Errorf("%w: the table is being merged with another one of its name", ErrNotReady)
 	}
-	if en.frozen.Load() {
+	if sh.frozen.Load() {
 		return ErrClosed // shutting down: a peer may have confirmed that it has all our data
 	}
 	return nil
@@ -226,13 +226,13 @@ func (en *env) checkWritableLocked(parts []*partition) error {
 
 // stampWrites sets the timestamp of the writes, and the flags that depend on the table and the
 // cluster.
-func (en *env) stampWrites(t *table, ws []replica.Write) {
-	now := en.stamp()
-	v := en.published.Load()
+func (sh *sharedState) stampWrites(t *table, ws []replica.Write) {
+	now := sh.stamp()
+	v := sh.published.Load()
 	keepsHistory := v.hasForgotten && t.isThreeWay()
 	alone := !t.isReplicated() || v.isOnlyMember() && !keepsHistory
-	if en.isClockUnchecked() {
-		en.noteKeptExpiriesLocked(t, ws)
+	if sh.isClockUnchecked() {
+		sh.noteKeptExpiriesLocked(t, ws)
 	}
 	for i := range ws {
 		w := &ws[i]
@@ -240,7 +240,7 @@ func (en *env) stampWrites(t *table, ws []replica.Write) {
 		// An expired value fails a condition, and is no base for an edit.
 		mayMeetExpiry := w.If != nil || t.isThreeWay() && t.partition(w.Key).expires.Load()
 		if mayMeetExpiry {
-			w.Time = en.time()
+			w.Time = sh.time()
 		}
 		w.Now, w.Visible = now, t.options.Deletes == VisibleDeletes
 		w.Anew = w.Anew || t.hasTypedValues() // WATCH must notice a write of an equal value
@@ -249,17 +249,17 @@ func (en *env) stampWrites(t *table, ws []replica.Write) {
 
 // queue schedules applied writes for sending, and returns the room that they take in the backlog. Their partitions
 // must be locked.
-func (en *env) queue(r *writeRequest, ws []replica.Write) (used int) {
+func (sh *sharedState) queue(r *writeRequest, ws []replica.Write) (used int) {
 	for i := range ws {
 		p, size := r.partitionOf(ws[i].Key), writeSize(&ws[i])
 		if r.table.isReplicated() {
 			p.backlogBytes += size
 			used += size
-			en.store.markToSend(p)
+			sh.store.markToSend(p)
 			continue
 		}
 		dropReplicationState(p.rep)
-		en.store.unprunedBytes.Add(int64(size)) // those of other tables are counted when they are sent
+		sh.store.unprunedBytes.Add(int64(size)) // those of other tables are counted when they are sent
 	}
 	return used
 }

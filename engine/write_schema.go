@@ -52,7 +52,7 @@ func (s *store) checkerOf(ctx context.Context, t *table) valueChecker {
 // checkWrites refuses a put whose values, or the base that was sent with them, break the table's schema or an end user's limits.
 // A write that already counts passes, since those may have changed since its first attempt.
 func (e *Engine) checkWrites(ctx context.Context, t *table, ws []replica.Write, base *[]byte) error {
-	checker := e.core.store.checkerOf(ctx, t)
+	checker := e.shared.store.checkerOf(ctx, t)
 	if !checker.isNeeded() {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (t *table) checkRevision(there Entry, w replica.Write, err error) (replica.
 // checkPushed checks the write of a device. Of one that was rebased, w has the value without the discarded edit,
 // which may be just the edit that broke the schema.
 func (e *Engine) checkPushed(ctx context.Context, t *table, w replica.Write, pushed *push.Write) error {
-	checker := e.core.store.checkerOf(ctx, t)
+	checker := e.shared.store.checkerOf(ctx, t)
 	if !checker.isNeeded() {
 		return nil
 	}
@@ -164,18 +164,18 @@ func (c valueChecker) checkSchema(w replica.Write, base *[]byte, read func() Ent
 
 // incrChecked is Incr for a table with a schema. It is an update, because a home node cannot check the sum in its step.
 func (e *Engine) incrChecked(ctx context.Context, t *table, key string, op operation) (kv.Counted, error) {
-	if e.core.store.isCounter(t) {
+	if e.shared.store.isCounter(t) {
 		return kv.Counted{}, errCounterWithSchema
 	}
 	return e.incrResolved(ctx, t, key, op)
 }
 
 // checkPreset refuses to create a table with the preset while some member is older, even without its schema.
-func (en *env) checkPreset(asked TableOptions) error {
+func (sh *sharedState) checkPreset(asked TableOptions) error {
 	if !asked.Documents {
 		return nil
 	}
-	return en.require(kinds.Schemas())
+	return sh.require(kinds.Schemas())
 }
 
 // withoutSchema strips the schema of a standalone node's table if some member would not obey it.

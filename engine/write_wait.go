@@ -329,3 +329,14 @@ func (tr *ackTracker) checkCatalogueSaved(w *waiter) error {
 	}
 	return fmt.Errorf("%w: no disk has it, so a restart may undo it: see 'kvnode cluster health'", ErrNotAcknowledged)
 }
+
+// abandon fails all writers that are still waiting for acknowledgements.
+func (tr *ackTracker) abandon() {
+	for _, p := range sortedPartitions(tr.waiters) {
+		for _, w := range tr.waiters[p] {
+			if !w.over {
+				w.end(1, fmt.Errorf("%w: %w", ErrNotAcknowledged, ErrClosed))
+			}
+		}
+	}
+}

@@ -201,13 +201,13 @@ func (b *backlog) counts() (bytes int, refused uint64) {
 // awaitRoom reserves backlog room for a write. It fails with ErrOverloaded after waiting for
 // AckTimeout.
 func (e *Engine) awaitRoom(ctx context.Context, size int) error {
-	b := e.core.store.backlog
+	b := e.shared.store.backlog
 	again := b.reserve(size)
 	if again == nil {
 		return nil
 	}
 	e.wakeLoop()
-	timer := time.NewTimer(e.core.cfg.AckTimeout)
+	timer := time.NewTimer(e.shared.cfg.AckTimeout)
 	defer timer.Stop()
 	for ; again != nil; again = b.reserve(size) {
 		select {

@@ -1,0 +1,45 @@
+package engine
+
+import (
+	"maps"
+
+	"github.com/kvnode/kvnode/engine/catalogue"
+)
+
+// quarantined returns the quarantine of the job's handler record on exactly these siblings, if
+// there is one.
+func (s *store) quarantined(j Job) (catalogue.Quarantine, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if len(s.facts.Quarantines) == 0 {
+		return catalogue.Quarantine{}, false
+	}
+	q, ok := s.facts.Quarantines[quarantineKey(j)]
+	return q, ok
+}
+
+// quarantines returns a copy of the quarantine records, by catalogue key.
+func (s *store) quarantines() map[string]catalogue.Quarantine {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return maps.Clone(s.facts.Quarantines)
+}
+
+// quarantinesWithRestart returns only those for which a member restarts.
+func (s *store) quarantinesWithRestart() map[string]catalogue.Quarantine {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	out := map[string]catalogue.Quarantine{}
+	for key, q := range s.facts.Quarantines {
+		if q.Restart {
+			out[key] = q
+		}
+	}
+	return out
+}
+
+func (s *store) numQuarantines() int {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return len(s.facts.Quarantines)
+}
