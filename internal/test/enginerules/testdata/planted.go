@@ -1,0 +1,3 @@
+package engine
+
+func hasNoSubject() {} // breach: this file has no row

@@ -1,0 +1,41 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+func (e *Engine) readsTheStep() bool {
+	return e.loop.core.boot.ready // breach: uses the step's state outside the step
+}
+
+func (*sharedState) takesAPeer(p *peer) bool {
+	return p.isCopying // breach: uses the step's state outside the step
+}
+
+func (c *Core) leavesTheStep(e *Engine) {
+	go c.noteActivity() // breach: the step starts a goroutine
+	e.post(Flush{})     // breach: the step uses the Engine
+	c.cfg.Restarts++    // breach: assigns to the shared state
+}
+
+func (sh *sharedState) takesOthersLocks(p *partition) {
+	sh.store.mu.RLock()           // breach: takes the mutex of store
+	p.mu.Lock()                   // breach: takes the mutex of partition
+	_ = sh.store.facts            // breach: facts needs the store's mutex
+	sh.store.sortedTablesLocked() // breach: sortedTablesLocked needs the store's mutex
+}
+
+func (e *Engine) changesEverything(ctx context.Context, r *replica.Replica) {
+	r.Write(replica.Write{})       // breach: changes keys
+	e.shared.evictLocked(victim{}) // breach: changes keys
+	e.Put(ctx, "", nil)            // breach: changes writes
+	e.shared.deleteRecords(nil)    // breach: changes catalogue
+	r.Retire(clock.Actor{})        // breach: changes clocks
+	_ = r.ShrinkEdits              // breach: changes history
+	_ = r.Receipts().DropBelow     // breach: changes receipts
+	_ = e.shared.cfg.Disk.Write    // breach: changes disk
+	_ = r.Take                     // breach: say what Take changes
+}
