@@ -8,7 +8,7 @@ import test from "node:test";
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
 const feed = await internal("feed-codec.js");
 const { BLOCKED, decodeAnswers, DELIVERED, encodePush, LATER } = await internal("push-codec.js");
-const { Queue } = await internal("queue.js");
+const { Queue } = await internal("queue/queue.js");
 const { idOf, Reader } = await internal("wire.js");
 
 const bytes = (text, encoding) => new Uint8Array(Buffer.from(text, encoding));
@@ -115,8 +115,8 @@ class Player {
   }
 
   push() {
-    const copies = new Map(this.#queue.lackingContext().map(({ position, key }) => [position, this.#copyOf(key)]));
-    this.#sent = this.#queue.next(this.#now, { isLarge: false, limit: 256, copies });
+    const copies = new Map(this.#queue.pushes.lackingContext().map(({ position, key }) => [position, this.#copyOf(key)]));
+    this.#sent = this.#queue.pushes.next(this.#now, { isLarge: false, limit: 256, copies });
     return this.#sent.map(({ key, base, value, context, device, number, mark, editTime, sendTime, ttl, keepsExpiry }) => [
       `${key} ${textOf(base)}>${textOf(value)} @${context} id${device} #${number - EPOCH * 1000 + 1} mark${mark - EPOCH * 1000 + 1}`,
       editTime !== EPOCH && `edited${(editTime - EPOCH) / 1000}`, sendTime && `sent${(sendTime - EPOCH) / 1000}`, ttl && `ttl${ttl / 1000}`,
@@ -126,15 +126,15 @@ class Player {
 
   answer(...words) {
     const answerOf = (word) => word.startsWith("dot") ? { outcome: DELIVERED, context: word } : { outcome: word === "later" ? LATER : BLOCKED, reason: word };
-    this.#sent.forEach((sent, i) => this.#queue.answer(this.#now, sent, answerOf(words[i])));
+    this.#sent.forEach((sent, i) => this.#queue.pushes.answer(this.#now, sent, answerOf(words[i])));
   }
 
   confirm() {
-    for (const delivery of this.#queue.deliveries()) this.#queue.confirm(delivery);
+    for (const delivery of this.#queue.deliveries.unconfirmed()) this.#queue.deliveries.confirm(delivery);
   }
 
   reconnect() {
-    this.#queue.forgetConfirmations();
+    this.#queue.deliveries.forgetConfirmations();
   }
 
   wait(seconds) {

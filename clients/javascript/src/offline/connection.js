@@ -133,10 +133,10 @@ export class Connection {
     }
     await this.#write({ tables: [], confirmed: [] }, frame);
     const { queue } = this.#leader.database;
-    if (queue.due(now(), false) === 0 || queue.due(now(), true) === 0) return;
+    if (queue.pushes.due(now(), false) === 0 || queue.pushes.due(now(), true) === 0) return;
     // The device's own writes may fill the space that their rows need. The next feed brings them back.
     await this.#leader.transact("write", (step) => {
-      step.queue.forgetDelivered();
+      step.queue.deliveries.forgetShown();
       step.meta.syncedRound = 0;
     });
     throw this.#fullError;
@@ -159,7 +159,7 @@ export class Connection {
         step.updateTable(update);
         for (const row of update.rows.values()) noteOverlaps(step, update.table, row);
       }
-      for (const delivery of confirmed) queue.confirm(delivery);
+      for (const delivery of confirmed) queue.deliveries.confirm(delivery);
       await Promise.all(confirmed.map(async ({ table, key }) => noteOverlaps(step, table, await step.row(table, key))));
       meta.cluster = cluster ?? meta.cluster;
       meta.syncedRound = Math.max(meta.syncedRound, round);
@@ -179,7 +179,7 @@ export class Connection {
       }
       if (this.#named.size === 0) this.#askDelay = 0;
       if (time.elapsed >= this.#askAgainAt) this.#named.clear();
-      const deliveries = queue.deliveries().filter((one) => !this.#named.has(one.context) && follower.canConfirm(one));
+      const deliveries = queue.deliveries.unconfirmed().filter((one) => !this.#named.has(one.context) && follower.canConfirm(one));
       const isUrgent = queue.header.round > this.#round || follower.wantsSync;
       // Only the wall clock shows that the machine has slept, and only the other that a wall clock has gone back.
       const pause = SYNC_INTERVAL_MS - Math.max(time.wall - this.#syncedAt.wall, time.elapsed - this.#syncedAt.elapsed);

@@ -10,7 +10,7 @@
 // message having arrived.
 
 import { KvnodeError, UnavailableError } from "../errors.js";
-import { Queue } from "./queue.js";
+import { Queue } from "./queue/queue.js";
 import { keepReserve, releaseReserve } from "./reserve.js";
 import { now, randomHex, serial } from "./tasks.js";
 import { idOf } from "./wire.js";

@@ -10,7 +10,7 @@ import { idOf, keyBytes } from "./wire.js";
 
 /** @import { Step } from "./database.js" */
 /** @import { Row, Version } from "./feed-codec.js" */
-/** @import { Copy, Origin, Seen } from "./queue.js" */
+/** @import { Copy, Origin, Seen } from "./queue/types.js" */
 /** @import { Bytes, Key } from "./wire.js" */
 
 const CONTEXT = /^pending\.(\w+)\.(\d+)\.([\d-]*)(m?)\.([\w-]*)$/;

@@ -1,7 +1,7 @@
 // kvnode/offline: a device in the browser. It keeps a copy of some tables, queues its writes, and delivers each exactly
 // once. Start with open.
 //
-// The rules are in queue.js, follower.js and lineage.js, which do no I/O. All tabs share the records of database.js, and
+// The rules are in queue/, follower.js and lineage.js, which do no I/O. All tabs share the records of database.js, and
 // the one that leads (tabs.js) follows the feed (connection.js) and pushes (pusher.js).
 
 import { KvnodeError } from "../errors.js";

@@ -105,7 +105,7 @@ export class Leader {
         const copy = tables.get(table)?.copy;
         if (copy) held.set(table, { origin: copy.origin, isProtected: copy.isOnDisk && (await step.rows(table, { limit: 1 })).length > 0 });
       }
-      step.queue.forgetConfirmations();
+      step.queue.deliveries.forgetConfirmations();
       return { tables, cluster, held };
     });
     const selected = this.tables.filter((table) => !this.#uncopyable.has(table));

@@ -1,6 +1,6 @@
 // Finds the overlaps of a device's own edits.
 
-import { digestOf } from "./queue.js";
+import { digestOf } from "./queue/links.js";
 import { idOf } from "./wire.js";
 
 /** @import { Step } from "./database.js" */

@@ -6,7 +6,7 @@ import { KvnodeError } from "../errors.js";
 import { copyOf } from "./entries.js";
 import { narrow } from "./feed-codec.js";
 import { BLOCKED, decodeAnswers, encodePush, LATER, NO_WRITE, UNEXPANDED, withPatches } from "./push-codec.js";
-import { MAX_WRITES } from "./queue.js";
+import { MAX_WRITES } from "./queue/pushes.js";
 import { asKvnodeError, UnsentError } from "./remote.js";
 import { now, pauseAfter, sha256Hex } from "./tasks.js";
 import { need } from "./wire.js";
@@ -15,7 +15,7 @@ import { need } from "./wire.js";
 /** @import { Step } from "./database.js" */
 /** @import { Leader } from "./leader.js" */
 /** @import { Answer } from "./push-codec.js" */
-/** @import { Sent } from "./queue.js" */
+/** @import { Sent } from "./queue/types.js" */
 
 /**
  * Attempt says how far a push has got.
@@ -56,7 +56,7 @@ export class Pusher {
     const leader = this.#leader;
     for (;;) {
       const time = now();
-      const pause = time.wall - connection.answeredAt < MAX_ANSWER_AGE_MS ? leader.database.queue.due(time, this.#isLarge) : Infinity;
+      const pause = time.wall - connection.answeredAt < MAX_ANSWER_AGE_MS ? leader.database.queue.pushes.due(time, this.#isLarge) : Infinity;
       if (pause > 0) {
         await connection.wait(pause);
         continue;
@@ -69,11 +69,11 @@ export class Pusher {
   /** @param {Step} step */
   async #next(step) {
     const copies = new Map();
-    for (const { table, key, position } of step.queue.lackingContext()) {
+    for (const { table, key, position } of step.queue.pushes.lackingContext()) {
       const copy = await copyOf(step, table, key);
       copies.set(position, { ...copy, context: copy.isUnresolved ? narrow(copy.context) : copy.context });
     }
-    return step.queue.next(step.now, { isLarge: this.#isLarge, limit: this.#isLarge ? 1 : this.#maxWrites, copies });
+    return step.queue.pushes.next(step.now, { isLarge: this.#isLarge, limit: this.#isLarge ? 1 : this.#maxWrites, copies });
   }
 
   /**
@@ -96,7 +96,7 @@ export class Pusher {
       else if (count < 2) this.#unexpanded.set(position, count + 1);
       else answers[i] = { outcome: LATER };
     });
-    await leader.transact("write", ({ queue, now }) => push.forEach((sent, i) => queue.answer(now, sent, answers[i])));
+    await leader.transact("write", ({ queue, now }) => push.forEach((sent, i) => queue.pushes.answer(now, sent, answers[i])));
     const { message } = leader.database.queue.undelivered().find((write) => write.state === "sent" && write.message) ?? {};
     leader.notePush(message ? new KvnodeError("postponed", message) : undefined);
   }
@@ -162,10 +162,10 @@ export class Pusher {
     const isPostponed = countsAsFailure && this.#isLarge;
     if (status !== 429) [this.#maxWrites, this.#partBytes] = [Math.max(push.length >> 1, 1), Math.max(this.#partBytes >> 1, MIN_PART_BYTES)];
     await leader.transact("write", ({ queue, now }) => {
-      if (hadNoEffect) for (const sent of push) queue.notApplied(sent);
-      if (status === 413 && !canShrink) queue.answer(now, push[0], { outcome: BLOCKED, reason: "too_large", message });
-      else if (isPostponed) queue.postpone(now, push[0], message);
-      else if (countsAsFailure) queue.failed(now, push, message);
+      if (hadNoEffect) for (const sent of push) queue.pushes.notApplied(sent);
+      if (status === 413 && !canShrink) queue.pushes.answer(now, push[0], { outcome: BLOCKED, reason: "too_large", message });
+      else if (isPostponed) queue.pushes.postpone(now, push[0], message);
+      else if (countsAsFailure) queue.pushes.failed(now, push, message);
     });
     connection.signal.throwIfAborted();
     leader.notePush(error);

@@ -4,7 +4,7 @@
 // none of them could ever be delivered. So whatever adds data also keeps a record of random bytes, which any other
 // transaction may delete when the storage is full.
 
-/** @import { Write } from "./queue.js" */
+/** @import { Write } from "./queue/types.js" */
 /** @import { Records } from "./types.js" */
 
 /** This is enough for a whole push of small writes. */

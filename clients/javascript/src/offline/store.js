@@ -4,7 +4,7 @@ import { ConflictError, nodeError, UnavailableError } from "../errors.js";
 import { abortable } from "../wait.js";
 import { closedError } from "./database.js";
 import { plainEntry, savedEntry } from "./entries.js";
-import { needsRetry } from "./queue.js";
+import { needsRetry } from "./queue/blocked.js";
 import { bytesOf, checkWrite, DeviceTable } from "./table.js";
 import { Tabs } from "./tabs.js";
 import { Wakeup } from "./tasks.js";
@@ -13,7 +13,7 @@ import { notify } from "./view.js";
 /** @import { Abortable, Value } from "../types.js" */
 /** @import { Changed, Database, Step } from "./database.js" */
 /** @import { Handler } from "./handler.js" */
-/** @import { Write } from "./queue.js" */
+/** @import { Write } from "./queue/types.js" */
 /** @import { Locks, OpenOptions, Overlap, PendingWrite, Status, Storage } from "./types.js" */
 /** @import { LiveView } from "./view.js" */
 

@@ -12,7 +12,7 @@ import { idOf, isEqual, keyBytes, toKey } from "./wire.js";
 
 /** @import { Abortable, Data, StoredEntry, TTL, Value } from "../types.js" */
 /** @import { Step } from "./database.js" */
-/** @import { Expiry } from "./queue.js" */
+/** @import { Expiry } from "./queue/types.js" */
 /** @import { DeviceStore } from "./store.js" */
 /** @import { Mode, Range } from "./types.js" */
 /** @import { Bytes, Key } from "./wire.js" */

@@ -1,0 +1,23 @@
+package javascript_test
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"testing"
+
+	"github.com/kvnode/kvnode/clients/javascript"
+)
+
+// A new folder needs a pattern of its own. Without it, the page of 'kvnode demo --app' would not load.
+func TestEveryModuleIsEmbedded(t *testing.T) {
+	err := fs.WalkDir(os.DirFS("."), "src", func(name string, _ fs.DirEntry, err error) error {
+		if err == nil && path.Ext(name) == ".js" {
+			_, err = fs.Stat(javascript.Files, name)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,91 @@
+// A delivered write is shown until the feed confirms that the copy has it. Other writes may await that confirmation.
+
+import { idOf } from "../wire.js";
+import { digestOf, isBasedOn, isRebased } from "./links.js";
+import { isUndelivered } from "./records.js";
+
+/** @import { Delivery } from "../feed-codec.js" */
+/** @import { Records } from "./records.js" */
+/** @import { Write } from "./types.js" */
+
+/** Deliveries tracks the writes between a node's answer and the feed's confirmation. */
+export class Deliveries {
+  #records;
+  /** @type {Map<number, string[]>} For each write, the contexts of the awaited ones that the current node has. */
+  #confirmed;
+
+  /** @param {Records} records */
+  constructor(records) {
+    this.#records = records;
+    this.#confirmed = records.newMapByPosition();
+  }
+
+  /**
+   * Marks a write as delivered, and gives the context of its answer to the writes that are based on it.
+   * @param {Write} write
+   * @param {bigint} tableID
+   * @param {string} context
+   */
+  add(write, tableID, context) {
+    const records = this.#records, id = idOf(write), { position } = write;
+    for (const other of records.writesOf(id)) {
+      if (!isUndelivered(other)) records.remove(other);
+      else if (other.parent === position) records.update(other, { parent: undefined, tableID, context });
+      else if (isBasedOn(other, position)) {
+        const awaited = other.awaited.map((one) => one.position === position ? { position, tableID, context } : one);
+        records.update(other, { tableID, awaited });
+      }
+    }
+    const base = write.base && new Uint8Array(); // only its existence still matters
+    records.update(write, { state: "delivered", base, awaited: [], reason: undefined, tableID, context });
+    const digest = isRebased(write) ? undefined : digestOf(write.value);
+    records.setVersion({ position, id, tableID, context, digest });
+  }
+
+  /**
+   * Returns the delivered writes to ask the feed about: those that are still shown, and those that others await.
+   * @returns {Delivery[]}
+   */
+  unconfirmed() {
+    return [...this.#records.writes.values()].flatMap((write) => {
+      const { table, key } = write;
+      const named = isUndelivered(write) ? this.awaitedBy(write) : [write];
+      return named.map(({ tableID = 0n, context = "" }) => ({ table, tableID, key, context }));
+    });
+  }
+
+  /**
+   * Returns the unconfirmed writes for which the next write of a key waits. Later writes do not wait for any yet.
+   * @param {Write} write
+   */
+  awaitedBy(write) {
+    const confirmed = this.#confirmed.get(write.position);
+    const awaited = write.awaited.filter(({ context = "" }) => !confirmed?.includes(context));
+    return awaited.length > 0 && this.#records.isNext(write) ? awaited : [];
+  }
+
+  /**
+   * Removes a delivered write that the copy has, and releases the writes that await it.
+   * @param {Delivery} delivery
+   */
+  confirm(delivery) {
+    const { context } = delivery;
+    for (const write of this.#records.writesOf(idOf(delivery))) {
+      const isAwaited = this.awaitedBy(write).some((one) => one.context === context);
+      if (isAwaited) this.#confirmed.set(write.position, [...this.#confirmed.get(write.position) ?? [], context]);
+      if (!isUndelivered(write) && write.context === context) this.#records.remove(write);
+    }
+  }
+
+  /** Removes the delivered writes that are the last of their keys, which then show the copy's older entries. */
+  forgetShown() {
+    for (const write of this.#records.writes.values()) {
+      if (!isUndelivered(write) && write === this.#records.last(idOf(write))) this.#records.remove(write);
+    }
+  }
+
+  /** Must be called when the feed has connected again, since its node may lack what the last one had. */
+  forgetConfirmations() {
+    this.#confirmed.clear();
+  }
+}

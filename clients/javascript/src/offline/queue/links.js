@@ -1,0 +1,143 @@
+// A link says what a write is an edit of. In Go, these rules are in save.go and rebase.go.
+//
+// A node prefers its own value of a version to the base that is sent. So a write names a version only if its base is
+// exactly that version's value:
+//
+//   The entry that was edited                  The write has
+//   was in the copy                            the context that came with it
+//   is a write that still has that value       that write's dot, once it is delivered
+//   is a write whose value was then replaced   no context, and it awaits that write
+//   was merged here from several writes        no context, and it awaits them all
+//   is a forgotten, undone or diverged write   no context, and it is rebased
+//
+// A save from any other write that was discarded or replaced is refused, since it would lose that write's edit.
+//
+// A write that awaits others is sent only to a node whose feed has confirmed them.
+
+import { KvnodeError, StaleContextError } from "../../errors.js";
+import { idOf, isEqual } from "../wire.js";
+import { xxh3 } from "../xxh3.js";
+import { isUndelivered } from "./records.js";
+
+/** @import { Bytes } from "../wire.js" */
+/** @import { Records } from "./records.js" */
+/** @import { Copy, Edit, Link, Origin, Seen, Version, Write } from "./types.js" */
+
+/**
+ * Returns the link of an edit of the key's last write, or else of the copy.
+ * @param {Write | undefined} last
+ * @param {Bytes} base
+ * @param {Copy} copy
+ * @returns {Link}
+ */
+export function successorOf(last, base, copy) {
+  const { tableID, context } = last ?? copy;
+  const link = { tableID, base, context: "", awaited: [] };
+  if (last && isRebased(last)) {
+    // The version that the node makes has another value than the write, so no later one may name it.
+    const { position } = last;
+    const awaited = [isUndelivered(last) ? { position } : { position, tableID, context }];
+    return { ...link, hasDiscardedBase: true, awaited };
+  }
+  return last && isUndelivered(last) ? { ...link, parent: last.position } : { ...link, context };
+}
+
+/**
+ * Returns the link of an edit whose entry is not the one that the key's last write, or else the copy, has now.
+ * @param {Records} records
+ * @param {Edit} edit
+ * @param {Seen} seen
+ */
+export function branchOf(records, edit, { value: base, origin }) {
+  const id = idOf(edit);
+  /** @type {Link} */
+  const link = { tableID: origin.tableID, base, context: origin.context ?? "", awaited: [] };
+  for (const position of origin.positions) {
+    const pending = records.undeliveredOf(id).find((write) => write.position === position);
+    const version = records.versions.get(position);
+    if (pending) linkToPending(link, pending, origin);
+    // A profile that was restored from a backup uses its positions again, perhaps for other keys.
+    else if (version?.id === id) linkToVersion(link, version, origin);
+    else {
+      checkNotDropped(records, position);
+      link.hasDiscardedBase = true;
+    }
+  }
+  // The write that was read may have been delivered to a new table, of which the device has no copy yet.
+  const isOfOldTable = ![link.tableID, origin.tableID].includes(edit.copy.tableID);
+  if (isOfOldTable && !edit.acceptsOldWrites) {
+    throw new KvnodeError("bad_context",
+      "the entry was read from another table, or before this one was restored or created again: read the key again");
+  }
+  return link;
+}
+
+/**
+ * @param {Link} link
+ * @param {Write} read
+ * @param {Origin} origin
+ */
+function linkToPending(link, read, { isMerged }) {
+  link.tableID = read.tableID;
+  link.hasDiscardedBase ||= isRebased(read);
+  const versionWillHaveBase = !isMerged && !isRebased(read) && isEqual(read.value, link.base);
+  if (versionWillHaveBase) link.parent = read.position;
+  else link.awaited.push({ position: read.position });
+}
+
+/**
+ * @param {Link} link
+ * @param {Version} read
+ * @param {Origin} origin
+ */
+function linkToVersion(link, { position, tableID, context, digest }, { isMerged }) {
+  link.tableID = tableID;
+  link.hasDiscardedBase ||= digest === undefined;
+  if (!isMerged && digest === digestOf(link.base)) link.context = context;
+  else link.awaited.push({ position, tableID, context });
+}
+
+/**
+ * @param {Records} records
+ * @param {number} position
+ */
+function checkNotDropped({ header }, position) {
+  if (!header.dropped?.some(([first, last]) => first <= position && position <= last)) return;
+  throw new StaleContextError("stale_context",
+    "the entry has an edit that was discarded or replaced, so nothing was saved: get the key again");
+}
+
+/**
+ * Returns where the base of an undone write was read, so that an edit of that value depends on the same writes.
+ * @param {Records} records
+ * @param {Write} write
+ * @returns {Origin}
+ */
+export function originOfBase({ versions }, write) {
+  const { tableID, position, parent, awaited, context, hasDiscardedBase } = write, id = idOf(write);
+  const source = parent ?? [...versions.values()].find((one) => one.id === id && one.context === context)?.position;
+  const positions = source ? [source] : awaited.map((one) => one.position);
+  // The write itself is gone, so naming it gets the edit rebased.
+  return { tableID, positions: hasDiscardedBase ? [...positions, position] : positions, isMerged: awaited.length > 0 };
+}
+
+/**
+ * Reports whether the node stores the write's change, and not its value.
+ * @param {Write} write
+ */
+export function isRebased({ hasDiscardedBase, value, base }) {
+  return Boolean(hasDiscardedBase && value && base);
+}
+
+/**
+ * @param {Write} write
+ * @param {number} position
+ */
+export function isBasedOn({ parent, awaited }, position) {
+  return parent === position || awaited.some((one) => one.position === position);
+}
+
+/** @param {Bytes} value */
+export function digestOf(value) {
+  return value ? xxh3(value) : 0n;
+}

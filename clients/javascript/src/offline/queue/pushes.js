@@ -1,0 +1,270 @@
+// Which writes to send and when, and what their answers mean. In Go, these rules are in push.go.
+
+import { BLOCKED, DELIVERED, LATER, UNEXPANDED } from "../push-codec.js";
+import { idOf, isEqual } from "../wire.js";
+import { needsRetry } from "./blocked.js";
+import { combineRefused } from "./corrections.js";
+import { isRebased } from "./links.js";
+import { isUndelivered, sizeOf, WRITE_OVERHEAD } from "./records.js";
+
+/** @import { Answer } from "../push-codec.js" */
+/** @import { Deliveries } from "./deliveries.js" */
+/** @import { Records } from "./records.js" */
+/** @import { Copy, Sent, Time, Write } from "./types.js" */
+
+/** @typedef {{count: number, since: number}} Streak It counts consecutive failures. */
+/** @typedef {{count: number, round: number, due: number, postponed?: Streak}} Refusal When to repeat a write. */
+
+export const MAX_WRITES = 256;
+const MAX_BATCH_BYTES = 64 << 10, MAX_SMALL_BYTES = 16 << 10, MAX_MESSAGE = 512;
+const FIRST_PAUSE_MS = 250, MAX_PAUSE_MS = 16_000, BLOCKED_PAUSE_MS = 60_000;
+const STALL_AFTER_MS = 180_000, MIN_STALL_ATTEMPTS = 12;
+const REBASE_CONTEXT = "(rebase)";
+
+/** Pushes schedules the attempts of the leading tab. */
+export class Pushes {
+  #records;
+  #deliveries;
+  /** @type {Map<number, Refusal>} They are not stored, so a new leader repeats every write at once. */
+  #refusals;
+  /** @type {Streak | undefined} */
+  #failures;
+
+  /**
+   * @param {Records} records
+   * @param {Deliveries} deliveries
+   */
+  constructor(records, deliveries) {
+    this.#records = records;
+    this.#deliveries = deliveries;
+    this.#refusals = records.newMapByPosition();
+  }
+
+  /**
+   * Returns the milliseconds until `next` has a write, or Infinity if time alone will not give it one.
+   * @param {Time} now
+   * @param {boolean} isLarge
+   */
+  due(now, isLarge) {
+    return this.#sendable(isLarge).reduce((least, write) => Math.min(least, this.#pauseOf(write, now)), Infinity);
+  }
+
+  /** Returns the writes for which `next` needs the key's entry in the copy. */
+  lackingContext() {
+    const lacksContext = (/** @type {Write} */ write) => write.state === "waiting" && write.awaited.length > 0;
+    return this.#records.undelivered().filter((write) => lacksContext(write) && this.#isSendable(write));
+  }
+
+  /**
+   * Returns the next push: the oldest small writes and then refused ones, or else one large write. Call it only while
+   * a node is connected, because a write that has been sent can no longer absorb later ones.
+   * @param {Time} now
+   * @param {{isLarge: boolean, limit: number, copies: Map<number, Copy>}} options The copies are by position.
+   * @returns {Sent[]}
+   */
+  next(now, { isLarge, limit, copies }) {
+    const marks = marksOf(this.#records.undelivered()), { round } = this.#records.header;
+    return this.#choose(now, isLarge, limit).map((write) => {
+      const sent = this.#markSent(write, copies.get(write.position));
+      const context = isRebased(sent) ? REBASE_CONTEXT : sent.context;
+      return { ...sent, context, mark: marks.get(sent.device + sent.table) ?? 0, round };
+    });
+  }
+
+  /** @param {number} position */
+  makeDue(position) {
+    this.#refusals.delete(position);
+  }
+
+  /**
+   * Applies the answer to a write from `next`. One that is missing counts as "later".
+   * @param {Time} now
+   * @param {Sent} sent
+   * @param {Answer | undefined} answer
+   */
+  answer(now, sent, { outcome, context, tableID, reason, message = "" } = { outcome: LATER }) {
+    this.#failures = undefined;
+    if (outcome === BLOCKED || outcome === UNEXPANDED) this.notApplied(sent);
+    const write = this.#awaitingAnswer(sent);
+    if (!write || outcome === UNEXPANDED) return;
+    if (outcome === DELIVERED && context) this.#deliver(write, tableID || write.tableID, context);
+    else if (outcome === BLOCKED && reason) this.#block(now, write, { round: sent.round, reason, message });
+    else this.postpone(now, sent, message);
+  }
+
+  /**
+   * Pauses a write that may or may not have been applied. If that keeps happening, it is blocked.
+   * @param {Time} now
+   * @param {Sent} sent
+   * @param {string} message
+   */
+  postpone(now, sent, message) {
+    const write = this.#awaitingAnswer(sent);
+    if (!write) return;
+    const { count = 0, postponed: earlier } = this.#refusals.get(write.position) ?? {};
+    const postponed = withFailure(earlier, now);
+    const reason = isStalled(postponed, now) ? "stalled" : undefined;
+    const pause = reason ? MAX_PAUSE_MS : Math.min(FIRST_PAUSE_MS * 2 ** count, MAX_PAUSE_MS);
+    this.#refuse(write, { round: sent.round, due: now.elapsed + pause, reason, message, postponed });
+  }
+
+  /**
+   * Notes that an attempt has certainly had no effect.
+   * @param {Sent} sent
+   */
+  notApplied(sent) {
+    const write = this.#awaitingAnswer(sent);
+    if (write?.unanswered === 1) this.#records.update(write, { unanswered: 0 });
+    combineRefused(this.#records, idOf(sent));
+  }
+
+  /**
+   * Notes that a push got no answer. Its writes stay due, so the caller must pause. If pushes keep failing, their
+   * writes are blocked.
+   * @param {Time} now
+   * @param {Sent[]} push
+   * @param {string} message
+   */
+  failed(now, push, message) {
+    this.#failures = withFailure(this.#failures, now);
+    if (!isStalled(this.#failures, now)) return;
+    for (const sent of push) {
+      const write = this.#awaitingAnswer(sent), { round } = sent;
+      if (!write) continue;
+      this.#refusals.set(write.position, { count: MIN_STALL_ATTEMPTS, round, due: now.elapsed + MAX_PAUSE_MS });
+      this.#records.update(write, { state: "blocked", reason: "stalled", message, round });
+    }
+  }
+
+  /**
+   * @param {Time} now
+   * @param {boolean} isLarge
+   * @param {number} limit
+   */
+  #choose(now, isLarge, limit) {
+    /** @param {Write} write */
+    const refusalOf = (write) => this.#refusals.get(write.position) ?? { round: write.reason ? 0 : -1, due: 0 };
+    const due = this.#sendable(isLarge).filter((write) => this.#pauseOf(write, now) === 0);
+    due.sort((a, b) => refusalOf(a).round - refusalOf(b).round || refusalOf(a).due - refusalOf(b).due);
+    let bytes = 0;
+    return due.slice(0, limit).filter((write, i) => {
+      bytes += sizeOf(write);
+      return i === 0 || bytes <= MAX_BATCH_BYTES;
+    });
+  }
+
+  /**
+   * Stores what must be on disk before an attempt.
+   * @param {Write} write
+   * @param {Copy | undefined} copy
+   */
+  #markSent(write, copy) {
+    const { sendTimes, clock } = this.#records.header;
+    const sendTime = write.isDated ? Math.max(sendTimes?.[write.table] ?? 0, clock?.reportedAt ?? 1) : 0;
+    // A delete without a context would lose against the very versions that the person has deleted.
+    const isOfCopy = copy?.tableID === write.tableID && isEqual(copy.value, write.base) && !isRebased(write);
+    return this.#records.update(write, {
+      ...isOfCopy && { context: copy.context, awaited: [] },
+      state: write.state === "blocked" ? "blocked" : "sent",
+      unanswered: Math.min(write.unanswered + 1, 2),
+      sendTime: write.sendTime || sendTime,
+    });
+  }
+
+  /**
+   * @param {Write} write
+   * @param {bigint} tableID
+   * @param {string} context
+   */
+  #deliver(write, tableID, context) {
+    this.#deliveries.add(write, tableID, context);
+    const freesSpace = (write.value?.length ?? -1) < (write.base?.length ?? -1);
+    if (!freesSpace) return;
+    for (const position of this.#refusals.keys()) {
+      if (this.#records.writes.get(position)?.reason === "quota_exceeded") this.makeDue(position);
+    }
+  }
+
+  /**
+   * @param {Time} now
+   * @param {Write} write
+   * @param {{round: number, reason: string, message: string}} refusal
+   */
+  #block(now, write, refusal) {
+    // The profile was copied, and the other copy has used this ID for other writes. New writes need a new ID.
+    const isClone = refusal.reason === "diverged" && write.device === this.#records.header.device;
+    if (isClone) this.#records.setHeader({ device: undefined });
+    this.#refuse(write, { ...refusal, due: now.elapsed + BLOCKED_PAUSE_MS });
+    combineRefused(this.#records, idOf(write));
+  }
+
+  /**
+   * @param {Write} write
+   * @param {Omit<Refusal, "count"> & {reason?: string, message: string}} refusal A reason blocks the write.
+   */
+  #refuse(write, { round, due, postponed, reason, message }) {
+    const count = (this.#refusals.get(write.position)?.count ?? 0) + 1, state = reason ? "blocked" : "sent";
+    this.#refusals.set(write.position, { count, round, due, postponed });
+    this.#records.update(write, { state, reason, message: message.slice(0, MAX_MESSAGE), round });
+  }
+
+  /** @param {boolean} wantsLarge */
+  #sendable(wantsLarge) {
+    return this.#records.undelivered().filter((write) => isLargeWrite(write) === wantsLarge && this.#isSendable(write));
+  }
+
+  /** @param {Write} write */
+  #isSendable(write) {
+    return this.#records.isNext(write) && !needsRetry(write) && this.#deliveries.awaitedBy(write).length === 0;
+  }
+
+  /**
+   * @param {Write} write
+   * @param {Time} now
+   */
+  #pauseOf(write, now) {
+    const refusal = this.#refusals.get(write.position);
+    return refusal?.round === this.#records.header.round ? Math.max(refusal.due - now.elapsed, 0) : 0;
+  }
+
+  /** @param {Sent} sent */
+  #awaitingAnswer({ position, number }) {
+    const write = this.#records.writes.get(position);
+    return write?.number === number && isUndelivered(write) ? write : undefined;
+  }
+}
+
+/**
+ * Returns the lowest number for each device ID and table.
+ * @param {Write[]} writes
+ */
+function marksOf(writes) {
+  /** @type {Map<string, number>} */
+  const marks = new Map();
+  for (const { table, device, number } of writes) {
+    marks.set(device + table, Math.min(number, marks.get(device + table) ?? number));
+  }
+  return marks;
+}
+
+/** @param {Write} write */
+function isLargeWrite(write) {
+  return sizeOf(write) - WRITE_OVERHEAD > MAX_SMALL_BYTES;
+}
+
+/**
+ * @param {Streak | undefined} streak
+ * @param {Time} now
+ * @returns {Streak}
+ */
+function withFailure(streak, now) {
+  return streak ? { ...streak, count: streak.count + 1 } : { count: 1, since: now.elapsed };
+}
+
+/**
+ * @param {Streak} streak
+ * @param {Time} now
+ */
+function isStalled({ count, since }, now) {
+  return count >= MIN_STALL_ATTEMPTS && now.elapsed - since >= STALL_AFTER_MS;
+}

@@ -1,0 +1,117 @@
+// The pending writes of a device. This is a state machine without clock or I/O. It follows internal/device/queue in Go,
+// which explains the rules, and both run the scenarios in that package's testdata.
+//
+// A write is waiting, sent, blocked or delivered. A key has at most one delivered write, which is shown until the copy
+// has it, and then undelivered ones, of which only the first may be sent. Readers see the last.
+//
+//   records.js       what is stored, and what readers see
+//   write.js         what an edit does to the queue
+//   links.js         which base and context a write gets
+//   pushes.js        which writes are sent when, and what the answers mean
+//   deliveries.js    delivered writes, until the feed confirms them
+//   corrections.js   how an edit takes the place of a refused value
+//   blocked.js       discarding, replacing and retrying
+//
+// The caller stores `changes` atomically, and only then acknowledges a write or sends a push.
+
+import { errorOf } from "../clock.js";
+import { blockedAt, discardAlone, discardWithDependents, needsRetry, renew, replace } from "./blocked.js";
+import { Deliveries } from "./deliveries.js";
+import { Pushes } from "./pushes.js";
+import { Records } from "./records.js";
+import { Writer } from "./write.js";
+
+/** @import { Report } from "../feed-codec.js" */
+/** @import { Bytes } from "../wire.js" */
+/** @import { Edit, Time } from "./types.js" */
+
+/** Queue holds the pending writes of all tabs. Each tab has its own, and loads the changes of the others. */
+export class Queue extends Records {
+  deliveries = new Deliveries(this);
+  pushes = new Pushes(this, this.deliveries);
+  #writer = new Writer(this);
+
+  /**
+   * Queues an edit, unless it changes nothing. Returns the origin of its value.
+   * @param {Time} now
+   * @param {Edit} edit
+   */
+  write(now, edit) {
+    return this.#writer.write(now, edit);
+  }
+
+  /**
+   * Removes a blocked write and the edits that are based on it. Those of a diverged write stay, and are rebased: that
+   * is discarded because the cluster has it, which says nothing about later edits.
+   * @param {number} position
+   */
+  discard(position) {
+    const write = blockedAt(this, position);
+    if (write.reason === "diverged") discardAlone(this, write);
+    else discardWithDependents(this, write);
+  }
+
+  /**
+   * Removes a blocked write and the edits that are based on it, and queues another value as an edit of its base.
+   * @param {Time} now
+   * @param {number} position
+   * @param {Bytes} value
+   * @param {bigint} tableID That of the copy.
+   */
+  replace(now, position, value, tableID) {
+    return replace(this, now, blockedAt(this, position), { value, tableID });
+  }
+
+  /**
+   * Turns a diverged or erased write into a new one.
+   * @param {Time} now
+   * @param {number} position
+   */
+  retry(now, position) {
+    const write = blockedAt(this, position);
+    if (!needsRetry(write)) return;
+    renew(this, now, write);
+    this.pushes.makeDue(position);
+  }
+
+  /** Makes all refused writes due, except for diverged and erased ones. Returns the new round. */
+  makeAllDue() {
+    this.setHeader({ round: this.header.round + 1 });
+    return this.header.round;
+  }
+
+  /**
+   * Notes the time that a node has just reported, and corrects the writes that have not been sent.
+   * @param {number} reported
+   * @param {Time} now
+   */
+  observeTime(reported, now) {
+    const { clock, position } = this.header, error = reported - this.clusterTime(now);
+    for (const write of this.writes.values()) {
+      const shift = clock && write.state === "waiting" && errorOf(clock, error, write);
+      if (shift) this.update(write, { editTime: write.editTime + shift });
+    }
+    this.setHeader({ clock: { at: reported, wall: now.wall, reportedAt: reported, reportedAfter: position } });
+  }
+
+  /**
+   * @param {string} table
+   * @param {number} time
+   */
+  observeSendTime(table, time) {
+    const { sendTimes } = this.header;
+    if (time > (sendTimes?.[table] ?? 0)) this.setHeader({ sendTimes: { ...sendTimes, [table]: time } });
+  }
+
+  /**
+   * @param {Time} now
+   * @returns {Report}
+   */
+  report(now) {
+    const writes = this.undelivered(), time = this.clusterTime(now);
+    return {
+      device: this.header.device ?? "", writes: writes.length, blocked: writes.filter(({ reason }) => reason).length,
+      bytes: this.bytes, maxBytes: this.maxBytes, ageMs: Math.max(time - (writes[0]?.editTime ?? time), 0),
+    };
+  }
+}

@@ -1,0 +1,234 @@
+// The stored state of the queue, and its index by key. Every change goes through this file.
+
+import { UnavailableError } from "../../errors.js";
+import { clusterTime } from "../clock.js";
+import { idOf } from "../wire.js";
+
+/** @import { Header, Seen, Time, Version, Write } from "./types.js" */
+
+/** What a write counts for besides its texts. */
+export const WRITE_OVERHEAD = 128;
+const MAX_VERSIONS = 2048;
+
+/** Records holds the header, the writes and the versions, and collects their changes for the caller to store. */
+export class Records {
+  /** @type {Header} */
+  header = { position: 0, number: 0, round: 1 };
+  /** @type {Map<number, Write>} In the order of their positions. */
+  writes = new Map();
+  /** @type {Map<number, Version>} The latest delivered writes, from whose entries an editor may save again. */
+  versions = new Map();
+  /** @type {Map<string, Header | Write | Version | undefined>} The records to store or remove, by name. */
+  changes = new Map();
+  /** @type {Set<string>} The keys whose writes have changed. The caller clears it. */
+  touched = new Set();
+  /** The size of all writes, which maxBytes limits. */
+  bytes = 0;
+
+  /** @type {Map<string, number[]>} */
+  #positions = new Map();
+  /** @type {Map<number, unknown>[]} */
+  #mapsByPosition = [this.writes];
+  #newID;
+
+  /**
+   * @param {number} maxBytes
+   * @param {() => string} newID
+   */
+  constructor(maxBytes, newID) {
+    this.maxBytes = maxBytes;
+    this.#newID = newID;
+  }
+
+  /**
+   * Applies a stored record or its removal. New writes must come in the order of their names.
+   * @param {string} name
+   * @param {any} record
+   */
+  load(name, record) {
+    const position = Number(name.slice(1));
+    if (name === "h") this.header = record;
+    else if (name[0] === "w" && record) this.#index(record);
+    else if (name[0] === "w") this.#unindex(position);
+    else if (record) this.versions.set(position, record);
+    else this.versions.delete(position);
+  }
+
+  /**
+   * Returns a map for what only this tab knows about writes. An entry is deleted when any tab removes its write.
+   * @template T
+   * @returns {Map<number, T>}
+   */
+  newMapByPosition() {
+    const map = new Map();
+    this.#mapsByPosition.push(map);
+    return map;
+  }
+
+  /**
+   * Returns the write of a key that readers see.
+   * @param {string} id
+   */
+  last(id) {
+    return this.writes.get(this.#positions.get(id)?.at(-1) ?? 0);
+  }
+
+  /** @param {string} id */
+  writesOf(id) {
+    return (this.#positions.get(id) ?? []).map((position) => /** @type {Write} */ (this.writes.get(position)));
+  }
+
+  /** @param {string} id */
+  undeliveredOf(id) {
+    return this.writesOf(id).filter(isUndelivered);
+  }
+
+  undelivered() {
+    return [...this.writes.values()].filter(isUndelivered);
+  }
+
+  /**
+   * Reports whether a write is the first undelivered one of its key.
+   * @param {Write} write
+   */
+  isNext(write) {
+    const [first, second] = this.#positions.get(idOf(write)) ?? [];
+    return write.position === (this.writes.get(first)?.state === "delivered" ? second : first);
+  }
+
+  /** @param {Time} now */
+  clusterTime(now) {
+    return clusterTime(this.header.clock, now.wall);
+  }
+
+  /**
+   * @param {Write} write
+   * @param {Time} now
+   */
+  hasExpired({ expires = Infinity }, now) {
+    return expires <= this.clusterTime(now);
+  }
+
+  /**
+   * Returns what readers see of a key's last write.
+   * @param {Write} write
+   * @param {Time} now
+   * @returns {Seen}
+   */
+  show(write, now) {
+    const { tableID, position, merged, mergedFrom = [] } = write;
+    const isMerged = merged !== undefined;
+    const origin = { tableID, positions: [...mergedFrom, position], isMerged };
+    if (this.hasExpired(write, now)) return { value: null, origin };
+    return { value: isMerged ? merged : write.value, origin };
+  }
+
+  /** @param {number} growth */
+  checkRoom(growth) {
+    if (growth <= 0 || this.bytes + growth <= this.maxBytes) return;
+    const message = `the pending writes have ${this.bytes} of at most ${this.maxBytes} bytes: connect the device`;
+    throw new UnavailableError("overloaded", message);
+  }
+
+  /**
+   * Returns the identity for a new write. Numbers follow the wall clock, so that a profile that is restored from a
+   * backup does not use them again.
+   * @param {Time} now
+   */
+  identify(now) {
+    if (!this.header.device) this.setHeader({ device: this.#newID(), isDated: Boolean(this.header.sendTimes) });
+    this.setHeader({ number: Math.max(this.header.number + 1, now.wall * 1000) });
+    const { device = "", number, isDated } = this.header;
+    return { device, number, isDated, sendTime: 0 };
+  }
+
+  /**
+   * Adds a waiting write, and returns its position.
+   * @param {Time} now
+   * @param {Omit<Write, "device" | "number" | "position" | "state" | "unanswered">} fields
+   */
+  add(now, fields) {
+    const position = this.header.position + 1;
+    this.setHeader({ position });
+    this.#set("w", position, { ...fields, ...this.identify(now), position, state: "waiting", unanswered: 0 });
+    return position;
+  }
+
+  /**
+   * @param {Write} write
+   * @param {Partial<Write>} fields
+   */
+  update(write, fields) {
+    const next = { ...write, ...fields };
+    this.#set("w", write.position, next);
+    return next;
+  }
+
+  /** @param {Write} write */
+  remove(write) {
+    this.#set("w", write.position, undefined);
+  }
+
+  /** @param {Partial<Header>} fields */
+  setHeader(fields) {
+    this.header = { ...this.header, ...fields };
+    this.changes.set("h", this.header);
+  }
+
+  /**
+   * Stores a version, and drops the oldest if there are too many.
+   * @param {Version} version
+   */
+  setVersion(version) {
+    this.#set("v", version.position, version);
+    const [oldest] = this.versions.keys();
+    if (this.versions.size > MAX_VERSIONS) this.#set("v", oldest, undefined);
+  }
+
+  /**
+   * @param {"w" | "v"} kind
+   * @param {number} position
+   * @param {Write | Version | undefined} record
+   */
+  #set(kind, position, record) {
+    const name = kind + String(position).padStart(16, "0");
+    this.changes.set(name, record);
+    this.load(name, record);
+  }
+
+  /** @param {Write} write */
+  #index(write) {
+    const id = idOf(write), old = this.writes.get(write.position);
+    this.touched.add(id);
+    this.bytes += storedSizeOf(write) - (old ? storedSizeOf(old) : 0);
+    if (!old) this.#positions.set(id, [...this.#positions.get(id) ?? [], write.position]);
+    this.writes.set(write.position, write);
+  }
+
+  /** @param {number} position */
+  #unindex(position) {
+    const old = this.writes.get(position);
+    if (!old) return;
+    const id = idOf(old), positions = this.#positions.get(id) ?? [];
+    this.touched.add(id);
+    this.bytes -= storedSizeOf(old);
+    for (const map of this.#mapsByPosition) map.delete(position);
+    positions.splice(positions.indexOf(position), 1);
+    if (positions.length === 0) this.#positions.delete(id);
+  }
+}
+
+/** @param {Write} write */
+export function isUndelivered({ state }) {
+  return state !== "delivered";
+}
+
+/** @param {Pick<Write, "table" | "key" | "value" | "base" | "context" | "merged">} write */
+export function storedSizeOf(write) {
+  return sizeOf(write) + (write.merged?.length ?? 0);
+}
+
+/** @param {Pick<Write, "table" | "key" | "value" | "base" | "context">} write */
+export function sizeOf({ table, key, value, base, context }) {
+  return WRITE_OVERHEAD + table.length + key.length + (value?.length ?? 0) + (base?.length ?? 0) + context.length;
+}

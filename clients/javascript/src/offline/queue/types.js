@@ -1,0 +1,78 @@
+// The types of the queue. Header, Write and Version are stored, so their fields are part of the database's format.
+
+/** @import { Clock } from "../clock.js" */
+/** @import { Pushed } from "../push-codec.js" */
+/** @import { Bytes, Key } from "../wire.js" */
+
+/** @typedef {{wall: number, elapsed: number}} Time The wall clock and a monotonic one, in milliseconds. */
+/** @typedef {{ttl?: number, expires?: number}} Expiry A time to live starts when a node applies the write. */
+/**
+ * Origin says where an entry was read: in the copy, or from the writes at some positions.
+ * @typedef {{tableID: bigint, context?: string, positions: number[], isMerged?: boolean}} Origin
+ */
+/** @typedef {{value: Bytes, origin: Origin}} Seen */
+/** @typedef {Expiry & {tableID: bigint, value: Bytes, context: string, isUnresolved?: boolean}} Copy */
+/**
+ * @typedef {object} EditFields
+ * @property {string} table
+ * @property {Key} key
+ * @property {Bytes} value
+ * @property {Copy} copy
+ * @property {Seen} [seen] The entry of a save. Other edits replace whatever is shown.
+ * @property {Bytes} [merged] What to show in place of the value.
+ * @property {boolean} [keepsExpiry]
+ * @property {boolean} [hasDefaultTTL]
+ * @property {boolean} [acceptsOldWrites]
+ */
+/** @typedef {EditFields & Expiry} Edit */
+/**
+ * Link says what a write is an edit of.
+ * @typedef {object} Link
+ * @property {bigint} tableID
+ * @property {Bytes} base
+ * @property {string} context Of a delivered write, this is that of its answer.
+ * @property {number} [parent] The undelivered write whose dot becomes the context.
+ * @property {{position: number, tableID?: bigint, context?: string}[]} awaited
+ * @property {boolean} [hasDiscardedBase]
+ */
+/**
+ * @typedef {object} WriteFields
+ * @property {number} position Orders the writes. Unlike the number, it never changes.
+ * @property {number} [firstPosition] That of the refused write whose edit it includes.
+ * @property {"waiting" | "sent" | "blocked" | "delivered"} state
+ * @property {number} editTime
+ * @property {boolean} keepsExpiry
+ * @property {boolean} [isDated]
+ * @property {Bytes} [merged]
+ * @property {number[]} [mergedFrom] The other writes whose edits `merged` has.
+ * @property {number} unanswered Counts the attempts that may have been applied, up to two.
+ * @property {number} [round] That in which it was last refused.
+ * @property {string} [reason]
+ * @property {string} [message]
+ */
+/** @typedef {Omit<Pushed, "mark"> & Link & WriteFields} Write It is never modified, only replaced. */
+/** @typedef {Write & {mark: number, round: number}} Sent */
+/**
+ * Version is what remains of a delivered write.
+ * @typedef {object} Version
+ * @property {number} position
+ * @property {string} id
+ * @property {bigint} [digest] That of its value. A rebased write has none.
+ * @property {bigint} tableID
+ * @property {string} context
+ * @property {boolean} [isReported]
+ */
+/**
+ * @typedef {object} Header
+ * @property {number} position
+ * @property {number} number
+ * @property {number} round Counts the calls of makeAllDue.
+ * @property {string} [device] It is drawn for the first write, and again for a clone.
+ * @property {boolean} [isDated] The writes with this ID get send times.
+ *   A mark with one must not stand for a write without.
+ * @property {Record<string, number>} [sendTimes] The highest that feeds have announced, by table.
+ * @property {Clock} [clock]
+ * @property {number[][]} [dropped] The first and last positions of the writes that may have had a discarded edit.
+ */
+
+export {};
