@@ -1,9 +1,12 @@
 package device
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -26,9 +29,6 @@ const (
 	stallAfter = 3 * time.Minute
 )
 
-// blockedTooLarge is the reason of a write whose push is refused for its size.
-const blockedTooLarge kv.BlockReason = "too_large"
-
 // ErrPushTooLarge marks an error of Transport.Push which means that a core or a proxy refuses the size.
 var ErrPushTooLarge = errors.New("the push is too large")
 
@@ -40,6 +40,9 @@ type pusher struct {
 	// maxWrites is halved by each failure and doubled by each success. So pushes become small enough for a
 	// link that is cut more often than a full one takes.
 	maxWrites int
+
+	// unapplied has the writes of the current call of pushNext that no core can have applied, and that have no answer.
+	unapplied map[push.WriteID]push.Write
 
 	// uploads has those of the large writes that are being sent.
 	uploads map[uploadID]*parts.Upload
@@ -92,14 +95,53 @@ func (p *pusher) pushNext(ctx context.Context, core follower.Core) (idle time.Du
 		}
 		return idle, err
 	}
+	p.unapplied = make(map[push.WriteID]push.Write, len(writes))
+	for _, w := range writes {
+		p.unapplied[w.ID()] = w
+	}
+	err = p.send(ctx, core, writes)
+	return 0, cmp.Or(err, p.reportUnapplied(ctx))
+}
+
+// send may leave some writes for later: small ones after a failure, and large ones until their upload is complete.
+func (p *pusher) send(ctx context.Context, core follower.Core, writes []push.Write) error {
 	sent := p.encode(core, writes)
 	small, large := splitBySize(writes)
 	if n := min(len(small), p.maxWrites); n > 0 {
 		if err := p.deliver(ctx, core, push.Request{Writes: small[:n]}, push.Request{Writes: sent[:n]}); err != nil {
-			return 0, err
+			return err
 		}
 	}
-	return 0, p.advanceLarge(ctx, core, large, sent[len(small):])
+	return p.advanceLarge(ctx, core, large, sent[len(small):])
+}
+
+// reportUnapplied tells the queue which attempts have had no effect, so that those writes can still be corrected.
+func (p *pusher) reportUnapplied(ctx context.Context) error {
+	writes := slices.Collect(maps.Values(p.unapplied))
+	p.unapplied = nil
+	if len(writes) == 0 {
+		return nil
+	}
+	return p.device.do(ctx, func(s *step) error {
+		s.addEdits(s.queue.NotApplied(writes...))
+		return nil
+	})
+}
+
+// noteAttempt is called for the writes that a core has answered, or may have applied.
+func (p *pusher) noteAttempt(r push.Request) {
+	for _, w := range r.Writes {
+		delete(p.unapplied, w.ID())
+	}
+}
+
+// hadNoEffect reports whether a failed push got no connection, or was refused as a whole.
+func hadNoEffect(cause error) bool {
+	if failed, ok := errors.AsType[*net.OpError](cause); ok && failed.Op == "dial" {
+		return true
+	}
+	refusals := []error{ErrPushTooLarge, access.ErrUnauthenticated, access.ErrForbidden, access.ErrTooManyRequests, kv.ErrNotReady, kv.ErrOverloaded}
+	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(cause, refusal) })
 }
 
 // encode returns the writes with patches, if the core accepts those.
@@ -131,17 +173,21 @@ func (p *pusher) deliver(ctx context.Context, core follower.Core, request, sent 
 		p.coreWithoutPatches = core
 		return nil
 	case err != nil:
+		if !hadNoEffect(err) {
+			p.noteAttempt(request)
+		}
 		return p.handleFailure(ctx, request, err)
 	}
 	if !request.Writes[0].IsLarge() {
 		p.maxWrites = min(2*p.maxWrites, push.MaxWrites)
 	}
 	request, answers = p.patcher.Answer(request, answers)
+	p.noteAttempt(request)
 	if len(request.Writes) == 0 {
 		return nil // the writes stay due
 	}
 	err = p.device.do(ctx, func(s *step) error {
-		s.add(s.queue.Answer(s.now, request, answers))
+		s.addEdits(s.queue.Answer(s.now, request, answers))
 		return nil
 	})
 	if !slices.ContainsFunc(answers, func(a push.Answer) bool { return a.Outcome == push.Delivered }) {
@@ -184,11 +230,11 @@ func (p *pusher) handleFailure(ctx context.Context, r push.Request, cause error)
 	answer := push.Answer{Outcome: push.Later, Message: cause.Error()}
 	// A push of several writes is halved below. A single write cannot get any smaller, and needs a person.
 	if errors.Is(cause, ErrPushTooLarge) && len(r.Writes) == 1 {
-		answer = push.Answer{Outcome: push.Blocked, Reason: blockedTooLarge, Message: cause.Error() + ": raise that limit, or run 'kvnode pending rm'"}
+		answer = push.Answer{Outcome: push.Blocked, Reason: push.BlockedTooLarge, Message: cause.Error() + ": raise that limit, write a smaller value, or run 'kvnode pending rm'"}
 	}
 	if answer.Outcome == push.Blocked || r.Writes[0].IsLarge() {
 		return p.device.do(ctx, func(s *step) error {
-			s.add(s.queue.Answer(s.now, r, []push.Answer{answer}))
+			s.addEdits(s.queue.Answer(s.now, r, []push.Answer{answer}))
 			return nil
 		})
 	}

@@ -16,11 +16,11 @@ import (
 
 // uploadID identifies the value and base of a write in one encoding.
 type uploadID struct {
-	write    push.WriteID
+	write    push.ContentID
 	encoding push.Encoding
 }
 
-func idOf(w *push.Write) uploadID { return uploadID{w.ID(), w.Encoding} }
+func idOf(w *push.Write) uploadID { return uploadID{w.ContentID(), w.Encoding} }
 
 // advanceLarge takes one step for each of the large writes. It forgets the uploads of all others, which the
 // core continues if they are chosen again. sent has the writes in the encoding in which they travel.

@@ -44,7 +44,7 @@ func (s *step) add(c queue.Changes) {
 	}
 }
 
-// addEdits is add for the changes of a client's write.
+// addEdits is add for changes that may undo a write: those of a client's edit, or of a refusal that finds a correction.
 func (s *step) addEdits(c queue.Changes) {
 	s.add(c)
 	for _, key := range c.Keys {

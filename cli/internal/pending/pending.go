@@ -41,7 +41,8 @@ func (sh *commands) listCommand() *cli.Command {
 			"what to do:\n\n" +
 			"  forbidden       grant the device's user the right to write the key\n" +
 			"  table_replaced  run 'kvnode table alter TABLE --accept-old-writes'\n" +
-			"  invalid_value   change the table's schema, or discard the write and redo it\n" +
+			"  invalid_value   write a corrected value, or change the table's schema\n" +
+			"  quota_exceeded  write a smaller value, or delete other keys\n" +
 			"  too_large       raise the request size limit of the proxy or the nodes\n" +
 			"  stalled         it has failed for minutes; its message has the cause\n" +
 			"  discarded_base  it contains a discarded edit; its message says what to do\n" +

@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { readdirSync, readFileSync } from "node:fs";
 import test from "node:test";
+import { Player } from "./player.js";
 
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
 const feed = await internal("feed-codec.js");
 const { BLOCKED, decodeAnswers, DELIVERED, encodePush, LATER } = await internal("push-codec.js");
-const { Queue } = await internal("queue/queue.js");
-const { idOf, Reader } = await internal("wire.js");
+const { Reader } = await internal("wire.js");
 
 const bytes = (text, encoding) => new Uint8Array(Buffer.from(text, encoding));
 const hex = (message) => Buffer.from(message).toString("hex");
@@ -74,113 +74,6 @@ test("frames and answers are decoded as in Go, however they are divided", async 
   assert.deepEqual(answers.map(Object.values), [[DELIVERED, "ctx", 7n, "", ""], [LATER, "", 0n, "", "no quorum"], [BLOCKED, "", 0n, "forbidden", "no right"]]);
 });
 
-const EPOCH = Date.parse("2026-01-01T00:00:00Z");
-const valueOf = (text) => text === "-" ? null : bytes(text);
-const textOf = (value) => value ? Buffer.from(value).toString() : "-";
-
-/** Player has a method for each command in internal/device/queue/scenario_test.go. */
-class Player {
-  #now = { wall: EPOCH, elapsed: 0 };
-  #stored = new Map();
-  #copies = new Map();
-  #entries = new Map();
-  #numIDs = 0;
-  #queue;
-  #sent;
-
-  constructor() {
-    this.restart();
-    this.report(0);
-  }
-
-  copy(key, value, context = "") {
-    this.#copies.set(key, { tableID: 1n, value: valueOf(value), context });
-  }
-
-  put(key, value, seconds) {
-    this.#queue.write(this.#now, { table: "stock", key, value: valueOf(value), copy: this.#copyOf(key), ttl: seconds && seconds * 1000 });
-  }
-
-  read(name, key) {
-    const last = this.#last(key), { value, context } = this.#copyOf(key);
-    const seen = last ? this.#queue.show(last, this.#now) : { value, origin: { tableID: 1n, positions: [], context } };
-    this.#entries.set(name, { key, seen });
-    return textOf(seen.value);
-  }
-
-  save(name, text, result) {
-    const { key, seen } = this.#entries.get(name), value = valueOf(text);
-    const origin = this.#queue.write(this.#now, { table: "stock", key, value, copy: this.#copyOf(key), seen, keepsExpiry: true, ttl: this.#last(key)?.ttl });
-    this.#entries.set(result, { key, seen: { value, origin } });
-  }
-
-  push() {
-    const copies = new Map(this.#queue.pushes.lackingContext().map(({ position, key }) => [position, this.#copyOf(key)]));
-    this.#sent = this.#queue.pushes.next(this.#now, { isLarge: false, limit: 256, copies });
-    return this.#sent.map(({ key, base, value, context, device, number, mark, editTime, sendTime, ttl, keepsExpiry }) => [
-      `${key} ${textOf(base)}>${textOf(value)} @${context} id${device} #${number - EPOCH * 1000 + 1} mark${mark - EPOCH * 1000 + 1}`,
-      editTime !== EPOCH && `edited${(editTime - EPOCH) / 1000}`, sendTime && `sent${(sendTime - EPOCH) / 1000}`, ttl && `ttl${ttl / 1000}`,
-      value && !keepsExpiry && "sets-expiry",
-    ].filter(Boolean).join(" ")).join("; ") || "none";
-  }
-
-  answer(...words) {
-    const answerOf = (word) => word.startsWith("dot") ? { outcome: DELIVERED, context: word } : { outcome: word === "later" ? LATER : BLOCKED, reason: word };
-    this.#sent.forEach((sent, i) => this.#queue.pushes.answer(this.#now, sent, answerOf(words[i])));
-  }
-
-  confirm() {
-    for (const delivery of this.#queue.deliveries.unconfirmed()) this.#queue.deliveries.confirm(delivery);
-  }
-
-  reconnect() {
-    this.#queue.deliveries.forgetConfirmations();
-  }
-
-  wait(seconds) {
-    this.#now = { wall: this.#now.wall + seconds * 1000, elapsed: this.#now.elapsed + seconds * 1000 };
-  }
-
-  restart(seconds = 0) {
-    for (const [name, record] of this.#queue?.changes ?? []) this.#stored.set(name, structuredClone(record));
-    this.#now = { wall: this.#now.wall + seconds * 1000, elapsed: 0 };
-    this.#queue = new Queue(1 << 20, () => String(++this.#numIDs));
-    for (const name of [...this.#stored.keys()].sort()) this.#queue.load(name, this.#stored.get(name));
-  }
-
-  report(seconds) {
-    this.#queue.observeTime(EPOCH + seconds * 1000, this.#now);
-  }
-
-  announce(seconds) {
-    this.#queue.observeSendTime("stock", EPOCH + seconds * 1000);
-  }
-
-  due() {
-    this.#queue.makeAllDue();
-  }
-
-  list() {
-    return this.#queue.undelivered().map(({ key, value, reason, state }) => `${key} ${textOf(value)} ${reason ?? state}`).join("; ") || "none";
-  }
-
-  discard(key) {
-    this.#queue.discard(this.#queue.undelivered().find((write) => write.key === key).position);
-  }
-
-  retry(key) {
-    this.#queue.retry(this.#now, this.#queue.undelivered().find((write) => write.key === key).position);
-  }
-
-  #last(key) {
-    return this.#queue.last(idOf({ table: "stock", key }));
-  }
-
-  #copyOf(key) {
-    return this.#copies.get(key) ?? { tableID: 1n, value: bytes("10"), context: "copy" };
-  }
-}
-
 test("a delivered write that frees space repeats those that are blocked by the quota", () => {
   for (const [value, expected] of [["-", /^tea [^;]*$/], ["1", /^tea [^;]*$/], ["11", /^none$/]]) {
     const player = new Player();
@@ -218,8 +111,9 @@ for (const file of readdirSync(SCENARIOS)) {
     test(`${file}: ${name}`, () => {
       const player = new Player();
       lines.forEach((line, i) => {
-        const [command, expected] = line.split(" -> "), [verb, ...args] = command.split(" ");
-        if (verb !== "#") assert.deepEqual([i + 1, command, player[verb](...args)], [i + 1, command, expected]);
+        if (line.startsWith("#")) return;
+        const [command, results] = line.split(" -> "), expected = results?.split(" | browser: ").at(-1);
+        assert.deepEqual([i + 1, command, player.run(command) ?? "ok"], [i + 1, command, expected ?? "ok"]);
       });
     });
   }

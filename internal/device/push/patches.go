@@ -42,7 +42,7 @@ var errNoBase = errors.New("the node does not have the base of the write")
 
 const checksumBytes = 8
 
-// WriteID identifies a write that has been sent, whose value and base no longer change.
+// WriteID identifies a write that has been sent.
 type WriteID struct {
 	Device DeviceID
 	Number uint64
@@ -51,12 +51,23 @@ type WriteID struct {
 // ID returns the write's ID.
 func (w *Write) ID() WriteID { return WriteID{w.Device, w.Number} }
 
+// ContentID identifies a write together with its value. The correction of a refused write has the same WriteID and
+// base, but must not be sent with that write's patch or upload.
+type ContentID struct {
+	write    WriteID
+	value    string
+	isDelete bool
+}
+
+// ContentID returns the write's ContentID.
+func (w *Write) ContentID() ContentID { return ContentID{w.ID(), string(nameOf(w.Value)), w.IsDelete} }
+
 // Patcher chooses the encodings of one device's writes. The zero value is ready.
 type Patcher struct {
 	// MinBytes is the size of the smallest base that is not sent whole. Zero means patch.MinBytes.
 	MinBytes int
 
-	chosen map[WriteID]encoded
+	chosen map[ContentID]encoded
 }
 
 // encoded has the fields of a write that depend on its encoding.
@@ -75,13 +86,13 @@ func (p *Patcher) Encode(writes []Write) []Write {
 			continue
 		}
 		if p.chosen == nil {
-			p.chosen, sent = map[WriteID]encoded{}, append([]Write(nil), writes...)
+			p.chosen, sent = map[ContentID]encoded{}, append([]Write(nil), writes...)
 		}
-		e, isChosen := before[w.ID()]
+		e, isChosen := before[w.ContentID()]
 		if !isChosen {
 			e = withNamedBase(w)
 		}
-		p.chosen[w.ID()] = e
+		p.chosen[w.ContentID()] = e
 		sent[i].Encoding, sent[i].Value, sent[i].Base = e.encoding, e.value, e.base
 	}
 	return sent
@@ -104,13 +115,13 @@ func (p *Patcher) Answer(r Request, answers []Answer) (Request, []Answer) {
 	var restAnswers []Answer
 	for i, a := range answers[:min(len(answers), len(r.Writes))] {
 		w := &r.Writes[i]
-		switch was := p.chosen[w.ID()].encoding; {
+		switch was := p.chosen[w.ContentID()].encoding; {
 		case a.Outcome != Unexpanded, was == Whole:
 			rest.Writes, restAnswers = append(rest.Writes, *w), append(restAnswers, a)
 		case was == PatchedBase:
-			p.chosen[w.ID()] = encoded{Whole, w.Value, w.Base}
+			p.chosen[w.ContentID()] = encoded{Whole, w.Value, w.Base}
 		default:
-			p.chosen[w.ID()] = withPatchedBase(w)
+			p.chosen[w.ContentID()] = withPatchedBase(w)
 		}
 	}
 	return rest, restAnswers

@@ -130,6 +130,16 @@ type Answer struct {
 // the cluster would accept it once it has forgotten the erasure.
 const BlockedErased kv.BlockReason = "erased"
 
+// The reasons for a write that a smaller value may unblock.
+const (
+	// BlockedValueTooLarge means that the value exceeds a limit of the cluster or of the user.
+	BlockedValueTooLarge kv.BlockReason = "value_too_large"
+	// BlockedTooLarge means that a core or a proxy refuses the size of a push with only this write.
+	BlockedTooLarge kv.BlockReason = "too_large"
+	// BlockedQuota means that the user has no space left.
+	BlockedQuota kv.BlockReason = "quota_exceeded"
+)
+
 // Outcome says what the device has to do with a write.
 type Outcome uint8
 

@@ -74,7 +74,9 @@ func (w *write) takesEdits(now Time) bool {
 	if w == nil || w.state != kv.PendingWaiting {
 		return false
 	}
-	return !w.isLoaded && now.Elapsed-w.startedAt < combineWindow
+	// A correction includes a write that was sent, which a copy of the directory may have too.
+	mayBeCopied := w.isLoaded || w.corrects != 0
+	return !mayBeCopied && now.Elapsed-w.startedAt < combineWindow
 }
 
 // isUnchanged reports whether an edit puts the very value and expiry time that its client has read.

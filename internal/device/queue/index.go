@@ -15,7 +15,9 @@ import (
 // index keeps the writes in each order in which the queue needs them.
 type index struct {
 	// These are sorted by position.
-	delivered, undelivered, blocked writeSet
+	delivered, undelivered writeSet
+	// These are sorted by the position of the oldest edit that a write includes.
+	blocked, corrections writeSet
 	// chained has the writes that a full queue may combine with the one before, sorted by position.
 	chained writeSet
 	// unconfirmed and confirmed have the writes that need a confirmation, sorted by position. The former may
@@ -33,13 +35,16 @@ type index struct {
 
 func newIndex() index {
 	return index{
-		delivered: newWriteSet(comparePositions), undelivered: newWriteSet(comparePositions), blocked: newWriteSet(comparePositions),
+		delivered: newWriteSet(comparePositions), undelivered: newWriteSet(comparePositions),
+		blocked: newWriteSet(compareFirstPositions), corrections: newWriteSet(compareFirstPositions),
 		ready: newWriteSet(comparePositions), refused: newWriteSet(compareRefusals), byNumber: newWriteSet(compareNumbers),
 		unconfirmed: newWriteSet(comparePositions), confirmed: newWriteSet(comparePositions), chained: newWriteSet(comparePositions),
 	}
 }
 
 func comparePositions(a, b *write) int { return cmp.Compare(a.position, b.position) }
+
+func compareFirstPositions(a, b *write) int { return cmp.Compare(a.firstPosition(), b.firstPosition()) }
 
 func compareRefusals(a, b *write) int {
 	return cmp.Or(cmp.Compare(a.refusal.round, b.refusal.round), cmp.Compare(a.refusal.due, b.refusal.due), comparePositions(a, b))
@@ -82,6 +87,9 @@ func (x *index) placesOf(w *write) ([]writeSet, *int64) {
 	sets := []writeSet{x.undelivered, x.byNumber}
 	if w.state == kv.PendingBlocked {
 		sets = append(sets, x.blocked)
+	}
+	if w.corrects != 0 {
+		sets = append(sets, x.corrections)
 	}
 	if w.needsConfirmation() && w.isConfirmed {
 		sets = append(sets, x.confirmed)

@@ -26,10 +26,11 @@ func (q *Queue) Position() Position { return q.header.position }
 func (q *Queue) Progress(upTo Position, now Time) Progress {
 	oldest, blocked, refused := q.index.undelivered.first(), q.index.blocked.first(), q.index.refused.first()
 	awaitsNewAnswer := refused != nil && refused.refusal.round < q.round
+	isIncluded := func(w *write) bool { return w != nil && w.firstPosition() <= upTo }
 	switch {
-	case oldest == nil || oldest.position > upTo:
+	case !isIncluded(oldest) && !isIncluded(q.index.corrections.first()):
 		return Progress{IsDone: true}
-	case blocked == nil || blocked.position > upTo:
+	case !isIncluded(blocked):
 		return Progress{}
 	case !blocked.needsRetry() && awaitsNewAnswer:
 		// An operator has granted the missing right, and now waits for the queue. The old refusal must not end that wait.
@@ -76,6 +77,8 @@ func (q *Queue) describe(w *write, now Time) kv.PendingWrite {
 		State: w.state, Reason: w.reason, Message: w.message,
 	}
 	switch {
+	case w.isRefusedForValue() && w.attempts == earlierUnknown:
+		p.Message += uncorrectableAdvice
 	case w.state == kv.PendingBlocked:
 	case q.index.unconfirmed.has(w):
 		p.Message = "it waits until the device's core has an earlier write of the key"
@@ -113,6 +116,7 @@ func (q *Queue) Retry(now Time, which kv.PendingKeys) (int, Changes) {
 		}
 		q.update(&c, w, func() {
 			q.identify(w, now)
+			w.attempts = noneApplied
 			// It is not waiting, since it may have a successor that is based on its value.
 			w.state, w.reason, w.message, w.refusal = kv.PendingSent, "", "", refusal{}
 		})

@@ -54,7 +54,7 @@ func (s *streak) add(now Time, limit time.Duration) (isStalled bool) {
 // Next returns the next push, which has no writes if none is due. It has the oldest small writes, then
 // refused ones, and at its end up to two large ones, which the caller sends separately. Call it only when a
 // core is connected, because a write that has been sent can no longer absorb later ones, and gets its send
-// time. The values in the request must not be modified.
+// time. The values in the request must not be modified. Pass the writes that are then not sent to NotApplied.
 func (q *Queue) Next(now Time) (push.Request, Changes) {
 	chosen := q.choose(now)
 	var request push.Request
@@ -243,7 +243,12 @@ func (q *Queue) block(c *Changes, w *write, answer push.Answer, now Time) {
 		q.header.isClone = true
 	}
 	w.refusal.postponed = streak{}
+	numBlocked := len(c.Blocked)
 	q.refuse(c, w, kv.PendingBlocked, answer, now, blockedPause)
+	q.notApplied(c, w)
+	if isCorrected := !q.index.undelivered.has(w); isCorrected {
+		c.Blocked = c.Blocked[:numBlocked] // nobody needs to be told
+	}
 }
 
 func (q *Queue) postpone(c *Changes, w *write, answer push.Answer, now Time) {

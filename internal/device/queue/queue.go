@@ -6,7 +6,7 @@
 //   - waiting: it has never been sent. For a minute, another put of the key replaces its value (combine.go).
 //   - sent: a core may have applied it. It no longer changes, and is repeated until it is answered.
 //   - blocked: it was refused for a reason that needs a person. It is repeated at least once a minute,
-//     unless it has diverged or its key was erased.
+//     unless it has diverged or its key was erased. If its value was refused, an edit may correct it (corrections.go).
 //   - delivered: a core has answered with its dot. It is shown until the device's copy has it.
 //
 // A key has at most one delivered write, then at most one that is sent or blocked, and then waiting ones.
@@ -122,6 +122,11 @@ type write struct {
 	created time.Time
 	// request identifies the client's request, or is zero.
 	request requestHash
+	// attempts is stored in the write's note, and storedNote has the flags of that record.
+	attempts   attempts
+	storedNote byte
+	// corrects is the position of the refused write whose edit this one includes, or zero. It is not stored.
+	corrects Position
 	// refusal is not stored, so that a restart repeats every write at once.
 	refusal refusal
 	// isLoaded is set if the write is from an earlier run. It then lacks the fields below.
@@ -243,6 +248,7 @@ func (q *Queue) insert(c *Changes, w *write) {
 func (q *Queue) update(c *Changes, w *write, change func()) {
 	q.index.update(w, change)
 	c.Records = append(c.Records, w.record())
+	w.storeNote(c)
 }
 
 func (q *Queue) remove(c *Changes, w *write) {
@@ -256,6 +262,7 @@ func (q *Queue) remove(c *Changes, w *write) {
 	q.index.remove(w)
 	q.header.writes--
 	c.Records = append(c.Records, Record{Key: recordKey(w.position)})
+	w.setNote(c, 0)
 }
 
 // finish adds the header to changes that are not empty.

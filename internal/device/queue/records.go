@@ -20,6 +20,11 @@ package queue
 //	         the send time, which is 0 before the first attempt
 //	save     request hash, position, table ID, uptime. Its key is saveRecords plus its number
 //	version  digests of key and value, table ID, context. Its key is versionRecords plus its write's position
+//
+// Format 3 adds a record, which exists only while one of its flags is set. It is separate from its write, so that
+// repeating a blocked write does not store the value again:
+//
+//	note     flags. Its key is noteRecords plus its write's position
 
 import (
 	"cmp"
@@ -49,10 +54,12 @@ type Record struct{ Key, Value []byte }
 const (
 	formatVersion = 1
 	formatOfSaves = 2
+	formatOfNotes = 3
 )
 
 // The highest two bits of a record's key give its kind. Positions and numbers stay below them.
 const (
+	noteRecords    Position = 1 << 62
 	saveRecords    Position = 2 << 62
 	versionRecords Position = 3 << 62
 	kindOfRecord   Position = 3 << 62
@@ -79,6 +86,13 @@ const (
 	flagDiscardedBase
 	flagDated
 	writeFlags = 1<<iota - 1
+)
+
+// The flags of a note.
+const (
+	// flagNotApplied says of a sent or blocked write that none of its attempts has been applied.
+	flagNotApplied = 1 << iota
+	noteFlags      = 1<<iota - 1
 )
 
 // storedStates returns the states in the order of their stored numbers.
@@ -184,6 +198,31 @@ func (d *decoder) write(position Position) *write {
 	return w
 }
 
+// storeNote stores or deletes the write's note, if that has changed.
+func (w *write) storeNote(c *Changes) {
+	// A write that is blocked for another reason, such as a missing right, is repeated without using the disk.
+	mayNeedCorrection := w.state == kv.PendingSent || w.isRefusedForValue()
+	w.setNote(c, varfield.FlagIf(mayNeedCorrection && w.attempts == noneApplied, flagNotApplied))
+}
+
+func (w *write) setNote(c *Changes, flags byte) {
+	switch flags {
+	case w.storedNote:
+	case 0:
+		c.Records = append(c.Records, Record{Key: recordKey(noteRecords | w.position)})
+	default:
+		c.Records = append(c.Records, newRecord(noteRecords|w.position, []byte{formatOfNotes, flags}))
+	}
+	w.storedNote = flags
+}
+
+func (w *write) loadNote(flags byte) {
+	w.storedNote = flags
+	if w.state != kv.PendingWaiting && flags&flagNotApplied == 0 {
+		w.attempts = earlierUnknown
+	}
+}
+
 func (s loggedSave) record() Record {
 	b := binary.AppendUvarint(binary.AppendUvarint([]byte{formatOfSaves}, uint64(s.request)), uint64(s.position))
 	return newRecord(saveRecords|Position(s.number), binary.AppendUvarint(binary.AppendUvarint(b, s.tableID), uint64(s.uptime)))
@@ -205,10 +244,11 @@ type contents struct {
 	writes   []*write
 	saves    []loggedSave
 	versions *versionLog
+	notes    map[Position]byte
 }
 
 func decodeRecords(records []Record) (contents, error) {
-	all := contents{versions: new(versionLog)}
+	all := contents{versions: new(versionLog), notes: map[Position]byte{}}
 	for _, r := range records {
 		key, d, err := openRecord(r)
 		if err != nil {
@@ -218,6 +258,9 @@ func decodeRecords(records []Record) (contents, error) {
 		if d.End() != nil {
 			return contents{}, fmt.Errorf("%w: record %d is malformed", ErrDamaged, key)
 		}
+	}
+	for _, w := range all.writes {
+		w.loadNote(all.notes[w.position])
 	}
 	slices.SortFunc(all.writes, comparePositions)
 	slices.SortFunc(all.saves, func(a, b loggedSave) int { return cmp.Compare(a.number, b.number) })
@@ -233,6 +276,8 @@ func (all *contents) decode(key Position, d *decoder) {
 	switch kind := key & kindOfRecord; {
 	case key == 0:
 		all.header = d.header()
+	case kind == noteRecords:
+		all.notes[key&^kind] = d.byte(noteFlags)
 	case kind == saveRecords:
 		all.saves = append(all.saves, d.save(uint64(key&^kind)))
 	case kind == versionRecords:
@@ -274,7 +319,7 @@ func openRecord(r Record) (Position, *decoder, error) {
 	if !hasValidSize || binary.BigEndian.Uint32(r.Value[end:]) != checksum(r.Key, r.Value[:end]) {
 		return 0, nil, fmt.Errorf("%w: record %.16x has a wrong checksum", ErrDamaged, r.Key)
 	}
-	if r.Value[0] != formatVersion && r.Value[0] != formatOfSaves {
+	if r.Value[0] < formatVersion || r.Value[0] > formatOfNotes {
 		return 0, nil, fmt.Errorf("format %d: %w", r.Value[0], ErrNewer)
 	}
 	return Position(binary.BigEndian.Uint64(r.Key)), &decoder{varfield.NewParser(r.Value[1:end], ErrDamaged), r.Value[0]}, nil

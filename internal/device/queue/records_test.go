@@ -96,7 +96,7 @@ func TestDamageIsAnError(t *testing.T) {
 		wantError(t, open(moved), queue.ErrDamaged)
 	}
 	newer := d.records()
-	newer[1] = withChecksum(newer[1].Key, []byte{3})
+	newer[1] = withChecksum(newer[1].Key, []byte{4})
 	wantError(t, open(newer), queue.ErrNewer)
 }
 

@@ -2,7 +2,8 @@ package queue_test
 
 // The files in testdata/scenarios run against this queue and against that of the browser, in
 // clients/javascript/test/offline-rules.test.js. A line is a command, and its result follows " -> ". After a change, run
-// this test with -rewrite, which fills in the results, and read the difference.
+// this test with -rewrite, which fills in the results, and read the difference. In differences.txt, the browser's own
+// result follows " | browser: ".
 //
 //	scenario TEXT          start again; the copy has the value 10 for every key, and the clocks agree
 //	copy KEY VALUE CONTEXT change the copy
@@ -11,13 +12,14 @@ package queue_test
 //	save NAME VALUE NEW    save an entry, and keep the result
 //	push                   show the next push: base>value @context, ID, number, mark, and the other fields
 //	answer ANSWER...       answer its writes with "later", the reason of a block, or a context that starts with "dot"
+//	unsent                 the push has certainly had no effect
 //	confirm, reconnect     the feed has all delivered writes; it connects again
 //	wait SECONDS           let time pass
 //	restart [SECONDS]      load the queue, while the wall clock jumps
 //	report SECONDS         the feed reports the cluster's time
 //	announce SECONDS       it announces a send time
 //	due, list              make refused writes due; show the undelivered ones
-//	discard KEY, retry KEY decide about a diverged write
+//	discard KEY, retry KEY decide about a blocked write
 
 import (
 	"cmp"
@@ -37,10 +39,15 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the results into the scenarios")
+var (
+	rewrite   = flag.Bool("rewrite", false, "write the results into the scenarios")
+	scenarios = flag.String("scenarios", "testdata/scenarios/*.txt", "the files of scenarios to play")
+)
+
+const browserResult = " | browser: "
 
 func TestScenarios(t *testing.T) {
-	paths, err := filepath.Glob("testdata/scenarios/*.txt")
+	paths, err := filepath.Glob(*scenarios)
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
 	for _, path := range paths {
@@ -68,7 +75,11 @@ func play(t *testing.T, text string) string {
 			p = &player{device: newDevice(t), copies: map[string]queue.Copy{}, entries: map[string]queue.Save{}}
 			p.commit(p.ObserveTime(epoch(), p.now))
 		default:
-			if result := p.run(words[0], words[1:]); result != "" {
+			result := p.run(words[0], words[1:])
+			if _, inBrowser, differs := strings.Cut(line, browserResult); differs {
+				result = cmp.Or(result, "ok") + browserResult + inBrowser
+			}
+			if result != "" {
 				lines[i] += " -> " + result
 			}
 		}
@@ -105,6 +116,8 @@ func (p *player) run(command string, args []string) (result string) {
 		return joinAll(p.sent.Writes, describeSent)
 	case "answer":
 		p.answer(args)
+	case "unsent":
+		p.commit(p.NotApplied(p.sent.Writes...))
 	case "confirm":
 		p.confirmAll()
 	case "reconnect":

@@ -174,6 +174,7 @@ func (q *Queue) write(c *Changes, e *Edit, now Time) {
 		w.Base, w.position = bytes.Clone(w.Base), q.header.position
 		q.insert(c, w)
 		c.Keys = append(c.Keys, e.key())
+		q.combineRefused(c, e.key())
 	}
 }
 

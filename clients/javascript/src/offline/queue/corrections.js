@@ -1,6 +1,6 @@
 // A write that a node has refused for its value is combined with the later edits of that value. So saving a shorter
 // text or deleting the key ends the refusal. If a schema refuses the change from 10 to 999, and the person changes 999
-// to 9, the cluster gets one write, from 10 to 9.
+// to 9, the cluster gets one write, from 10 to 9. In Go, these rules are in corrections.go.
 
 import { idOf, isEqual } from "../wire.js";
 import { isBasedOn } from "./links.js";

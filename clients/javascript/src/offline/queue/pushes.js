@@ -84,12 +84,13 @@ export class Pushes {
    */
   answer(now, sent, { outcome, context, tableID, reason, message = "" } = { outcome: LATER }) {
     this.#failures = undefined;
-    if (outcome === BLOCKED || outcome === UNEXPANDED) this.notApplied(sent);
     const write = this.#awaitingAnswer(sent);
-    if (!write || outcome === UNEXPANDED) return;
+    if (!write) return;
     if (outcome === DELIVERED && context) this.#deliver(write, tableID || write.tableID, context);
     else if (outcome === BLOCKED && reason) this.#block(now, write, { round: sent.round, reason, message });
-    else this.postpone(now, sent, message);
+    else if (outcome !== UNEXPANDED) this.postpone(now, sent, message);
+    // This comes last, since the new reason decides about a correction: an invalid write may now be a diverged one.
+    if (outcome === BLOCKED || outcome === UNEXPANDED) this.notApplied(sent);
   }
 
   /**
@@ -195,7 +196,6 @@ export class Pushes {
     const isClone = refusal.reason === "diverged" && write.device === this.#records.header.device;
     if (isClone) this.#records.setHeader({ device: undefined });
     this.#refuse(write, { ...refusal, due: now.elapsed + BLOCKED_PAUSE_MS });
-    combineRefused(this.#records, idOf(write));
   }
 
   /**

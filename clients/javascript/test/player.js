@@ -1,0 +1,150 @@
+// Plays the scenarios of internal/device/queue against the browser's queue.
+
+const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
+const { BLOCKED, DELIVERED, LATER } = await internal("push-codec.js");
+const { Queue } = await internal("queue/queue.js");
+const { idOf } = await internal("wire.js");
+
+const EPOCH = Date.parse("2026-01-01T00:00:00Z");
+const valueOf = (text) => text === "-" ? null : new TextEncoder().encode(text);
+const textOf = (value) => value ? new TextDecoder().decode(value) : "-";
+
+/** Player has a method for each command in internal/device/queue/scenario_test.go. */
+export class Player {
+  #now = { wall: EPOCH, elapsed: 0 };
+  #stored = new Map();
+  #copies = new Map();
+  #entries = new Map();
+  #numIDs = 0;
+  #queue;
+  #sent;
+
+  constructor() {
+    this.restart();
+    this.report(0);
+  }
+
+  /** Runs a line without a result, and returns its result or the code of its error. */
+  run(command) {
+    const [verb, ...args] = command.split(" ");
+    try {
+      return this[verb](...args);
+    } catch (error) {
+      if (error.code !== "stale_context") throw error;
+      return error.code;
+    }
+  }
+
+  /** Returns the first undelivered write of a key. */
+  first(key) {
+    return this.#queue.undelivered().find((write) => write.key === key);
+  }
+
+  copy(key, value, context = "") {
+    this.#copies.set(key, { tableID: 1n, value: valueOf(value), context });
+  }
+
+  put(key, value, seconds) {
+    this.#queue.write(this.#now, { ...this.#editOf(key, value), ttl: seconds && seconds * 1000 });
+  }
+
+  read(name, key) {
+    const last = this.#last(key), { value, context } = this.#copyOf(key);
+    const seen = last ? this.#queue.show(last, this.#now) : { value, origin: { tableID: 1n, positions: [], context } };
+    this.#entries.set(name, { key, seen });
+    return textOf(seen.value);
+  }
+
+  save(name, text, result) {
+    const { key, seen } = this.#entries.get(name), edit = this.#editOf(key, text);
+    const origin = this.#queue.write(this.#now, { ...edit, seen, keepsExpiry: true, ttl: this.#last(key)?.ttl });
+    this.#entries.set(result, { key, seen: { value: edit.value, origin } });
+  }
+
+  push() {
+    const lacking = this.#queue.pushes.lackingContext();
+    const copies = new Map(lacking.map(({ position, key }) => [position, this.#copyOf(key)]));
+    this.#sent = this.#queue.pushes.next(this.#now, { isLarge: false, limit: 256, copies });
+    return this.#sent.map(describeSent).join("; ") || "none";
+  }
+
+  answer(...words) {
+    this.#sent.forEach((sent, i) => this.#queue.pushes.answer(this.#now, sent, answerOf(words[i])));
+  }
+
+  unsent() {
+    for (const sent of this.#sent) this.#queue.pushes.notApplied(sent);
+  }
+
+  confirm() {
+    for (const delivery of this.#queue.deliveries.unconfirmed()) this.#queue.deliveries.confirm(delivery);
+  }
+
+  reconnect() {
+    this.#queue.deliveries.forgetConfirmations();
+  }
+
+  wait(seconds) {
+    this.#now = { wall: this.#now.wall + seconds * 1000, elapsed: this.#now.elapsed + seconds * 1000 };
+  }
+
+  restart(seconds = 0) {
+    for (const [name, record] of this.#queue?.changes ?? []) this.#stored.set(name, structuredClone(record));
+    this.#now = { wall: this.#now.wall + seconds * 1000, elapsed: 0 };
+    this.#queue = new Queue(1 << 20, () => String(++this.#numIDs));
+    for (const name of [...this.#stored.keys()].sort()) this.#queue.load(name, this.#stored.get(name));
+  }
+
+  report(seconds) {
+    this.#queue.observeTime(EPOCH + seconds * 1000, this.#now);
+  }
+
+  announce(seconds) {
+    this.#queue.observeSendTime("stock", EPOCH + seconds * 1000);
+  }
+
+  due() {
+    this.#queue.makeAllDue();
+  }
+
+  list() {
+    const describe = ({ key, value, reason, state }) => `${key} ${textOf(value)} ${reason ?? state}`;
+    return this.#queue.undelivered().map(describe).join("; ") || "none";
+  }
+
+  discard(key) {
+    this.#queue.discard(this.first(key).position);
+  }
+
+  retry(key) {
+    this.#queue.retry(this.#now, this.first(key).position);
+  }
+
+  #editOf(key, text) {
+    return { table: "stock", key, value: valueOf(text), copy: this.#copyOf(key) };
+  }
+
+  #last(key) {
+    return this.#queue.last(idOf({ table: "stock", key }));
+  }
+
+  #copyOf(key) {
+    return this.#copies.get(key) ?? { tableID: 1n, value: valueOf("10"), context: "copy" };
+  }
+}
+
+function answerOf(word) {
+  if (word.startsWith("dot")) return { outcome: DELIVERED, context: word };
+  return word === "later" ? { outcome: LATER } : { outcome: BLOCKED, reason: word };
+}
+
+function describeSent({ key, base, value, context, device, number, mark, editTime, sendTime, ttl, keepsExpiry }) {
+  return [
+    `${key} ${textOf(base)}>${textOf(value)} @${context}`,
+    `id${device} #${number - EPOCH * 1000 + 1} mark${mark - EPOCH * 1000 + 1}`,
+    editTime !== EPOCH && `edited${(editTime - EPOCH) / 1000}`,
+    sendTime && `sent${(sendTime - EPOCH) / 1000}`,
+    ttl && `ttl${ttl / 1000}`,
+    value && !keepsExpiry && "sets-expiry",
+  ].filter(Boolean).join(" ");
+}

@@ -1,0 +1,51 @@
+package queue_test
+
+import (
+	"testing"
+
+	"github.com/kvnode/kvnode/internal/device/queue"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// refused returns a device whose write of 999 is blocked as invalid.
+func refused(t *testing.T) *device {
+	t.Helper()
+	d := newDevice(t)
+	d.mustWrite(edit("tea", "999"))
+	d.push("tea 10>999 @copy id1 #1 mark1", blocked(kv.BlockedInvalidValue))
+	return d
+}
+
+func TestWaitForARefusedWriteIncludesItsCorrection(t *testing.T) {
+	d := refused(t)
+	upTo := d.Position()
+	d.mustWrite(edit("rice", "3"), edit("tea", "99"))
+	equal(t, "the progress", d.Progress(upTo, d.now), queue.Progress{})
+	d.push("rice 10>3 @copy id1 #2 mark1; tea 10>99 @copy id1 #1 mark1", blocked(kv.BlockedForbidden), blocked(kv.BlockedInvalidValue))
+	equal(t, "the blocked key", d.Progress(upTo, d.now).Blocked.Key, "tea")
+	d.mustWrite(edit("tea", "9"))
+	d.push("tea 10>9 @copy id1 #1 mark1", delivered("dot"))
+	equal(t, "the progress", d.Progress(upTo, d.now), queue.Progress{IsDone: true})
+}
+
+func TestCorrectedWriteIsNotReportedAsBlocked(t *testing.T) {
+	_, c := chained(t, "999", "9").push("tea 10>999 @copy id1 #1 mark1", blocked(kv.BlockedInvalidValue))
+	equal(t, "the number of blocked writes", len(c.Blocked), 0)
+}
+
+func TestRepeatingARefusedValueDoesNotStoreItAgain(t *testing.T) {
+	d := refused(t)
+	d.MakeAllDue()
+	_, c := d.push("tea 10>999 @copy id1 #1 mark1", blocked(kv.BlockedInvalidValue))
+	equal(t, "the records, which are the note and the header", len(c.Records), 2)
+}
+
+// The sample is never rewritten once the format is released.
+func TestStoredFormatOfNotes(t *testing.T) {
+	d := refused(t)
+	d.opensLike("testdata/format3.txt")
+	d.mustWrite(edit("tea", "9"))
+	d.push("tea 10>9 @copy id1 #1 mark1", delivered("dot"))
+	d.confirmAll()
+	equal(t, "the number of records", len(d.store), 1)
+}

@@ -1,0 +1,99 @@
+package systemtest_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// offlineWithOldSchema returns a node that allows a stock of at most 500, and a device that does not know that yet.
+func offlineWithOldSchema(t *testing.T, tea string) (*kvnode.Node, *shopDevice) {
+	t.Helper()
+	n := open(t, local(t, "a"))
+	createStock(t, n)
+	must(n.Put(testContext(t), "stock", oneKey("tea", tea)))
+	d := openDevice(t, n, kvnode.ReplicaConfig{})
+	d.disconnect()
+	must(n.AlterTable(testContext(t), "stock", kv.TableOptions{Schema: `{"properties":{"n":{"maximum":500}}}`}))
+	return n, d
+}
+
+func TestADeviceDeliversTheCorrectionOfABlockedWrite(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		oldPhotoBytes, newPhotoBytes int
+		restarts                     bool
+	}{
+		"connected":       {},
+		"across restarts": {restarts: true},
+		"as a patch":      {oldPhotoBytes: 2000, newPhotoBytes: 2000},
+		"in parts":        {newPhotoBytes: 200_000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			document := func(stock, photoBytes int) string {
+				photo := make([]byte, photoBytes)
+				must(rand.NewChaCha8([32]byte{}).Read(photo))
+				return fmt.Sprintf(`{"n":%d,"photo":"%x"}`, stock, photo)
+			}
+			ctx := testContext(t)
+			n, d := offlineWithOldSchema(t, document(10, c.oldPhotoBytes))
+			must(d.Put(ctx, "stock", oneKey("tea", document(999, c.newPhotoBytes))))
+			require.ErrorContains(t, d.deliverTo(n), "correct the value")
+			must(n.Put(ctx, "stock", oneKey("tea", document(110, c.oldPhotoBytes))))
+
+			if c.restarts {
+				d.disconnect()
+				d.restart()
+			}
+			must(d.Put(ctx, "stock", oneKey("tea", document(9, c.newPhotoBytes))))
+			if c.restarts {
+				d.restart()
+				d.deliverWithoutAnswer(n)
+				d.restart()
+			}
+			require.NoError(t, d.deliverTo(n))
+			awaitStock(t, "tea", 109, n, d)
+		})
+	}
+}
+
+func TestADeviceDeliversACorrectionAfterAProxyHasRefusedThePush(t *testing.T) {
+	t.Parallel()
+	n, d := offlineWithOldSchema(t, `{"n":10}`)
+	d.link.intercept.Store(new(func(w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path != "/v1/push" {
+			return false
+		}
+		d.link.intercept.Store(nil)
+		w.WriteHeader(http.StatusRequestEntityTooLarge)
+		return true
+	}))
+	d.sell("rice", -1) // after the refusal, the device sends this write alone, and holds the next back
+	d.sell("tea", -989)
+	require.ErrorContains(t, d.deliverTo(n), "correct the value")
+	d.sell("tea", 990)
+	require.NoError(t, d.deliverTo(n))
+	awaitStock(t, "tea", 9, n, d)
+}
+
+func TestADeviceSaysHowToCorrectAWriteThatMayHaveCounted(t *testing.T) {
+	t.Parallel()
+	n, d := offlineWithOldSchema(t, `{"n":10}`)
+	d.sell("tea", -989)
+	d.deliverWithoutAnswer(n)
+	d.sell("tea", 990)
+	require.ErrorContains(t, d.deliverTo(n), "run 'kvnode pending rm'")
+	require.Equal(t, "tea:invalid_value tea:waiting", d.pending())
+
+	must(d.DiscardPending(testContext(t), kv.PendingKeys{Table: "stock", Key: "tea"}))
+	d.sell("tea", 1)
+	require.NoError(t, d.deliverTo(n))
+	awaitStock(t, "tea", 9, n, d)
+}
