@@ -250,6 +250,11 @@ func (d *device) push() {
 		return
 	}
 	d.follow(feedOf(d.core))
+	d.store(d.queue.UseCopy(func(key queue.Key) queue.Copy {
+		_, _, copied, _ := d.read(key)
+		copied.IsUnresolved = !isResolved(d.copy.entries[key])
+		return copied
+	}))
 	request, changes := d.queue.Next(d.now())
 	if len(request.Writes) == 0 || d.crashesAt("before it stores a push") {
 		return
@@ -464,7 +469,7 @@ func (d *device) attend() {
 }
 
 func (d *device) discard(key queue.Key) {
-	if w := d.queue.KeyProgress(key, d.now()).Blocked; w != nil && w.Reason == kv.BlockedDiverged {
+	if w := d.queue.KeyProgress(key, d.queue.Round(), d.now()).Blocked; w != nil && w.Reason == kv.BlockedDiverged {
 		for _, c := range d.sent[key].changes {
 			c.hasDiverged = true
 		}

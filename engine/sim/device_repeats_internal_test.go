@@ -185,6 +185,6 @@ func TestDeviceDiscardsADivergedWriteAndDeliversTheNext(t *testing.T) {
 	entry, err = s.read(n, missing)
 	require.NoError(t, err)
 	require.False(t, entry.Exists(), "the next edit has brought the discarded creation along")
-	require.Equal(t, blockedDiscardedBase, d.queue.KeyProgress(missing, d.now()).Blocked.Reason)
+	require.Equal(t, blockedDiscardedBase, d.queue.KeyProgress(missing, d.queue.Round(), d.now()).Blocked.Reason)
 	requireSoundEnd(t, s)
 }

@@ -107,10 +107,11 @@ func (d *Device) awaitDelivery(ctx context.Context, table string, selectKeys fun
 		if len(left) > 0 {
 			d.pushNow(s)
 		}
+		round := s.queue.Round()
 		return func(s *step) (bool, error) {
 			// The second test ends the wait for a key that keeps getting new writes.
-			for ; len(left) > 0 && !s.queue.Progress(upTo, s.now).IsDone; left = left[1:] {
-				if p := s.queue.KeyProgress(left[0], s.now); !p.IsDone {
+			for ; len(left) > 0 && !s.queue.Progress(upTo, round, s.now).IsDone; left = left[1:] {
+				if p := s.queue.KeyProgress(left[0], round, s.now); !p.IsDone {
 					return s.outcome(p)
 				}
 			}

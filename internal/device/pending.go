@@ -73,8 +73,8 @@ func (d *Device) awaitCurrent(ctx context.Context) error {
 	defer d.follower.AddWaiter()()
 	err := d.await(ctx, func(s *step) condition {
 		d.pushNow(s)
-		upTo := s.queue.Position()
-		return func(s *step) (bool, error) { return s.outcome(s.queue.Progress(upTo, s.now)) }
+		upTo, round := s.queue.Position(), s.queue.Round()
+		return func(s *step) (bool, error) { return s.outcome(s.queue.Progress(upTo, round, s.now)) }
 	})
 	if err == nil {
 		err = d.await(ctx, untilConfirmed)

@@ -80,6 +80,7 @@ func (p *pusher) run(ctx context.Context) {
 func (p *pusher) pushNext(ctx context.Context, core follower.Core) (idle time.Duration, _ error) {
 	var writes []push.Write
 	err := p.device.do(ctx, func(s *step) error {
+		s.add(s.queue.UseCopy(s.copied))
 		next, changes := s.queue.Next(s.now)
 		s.add(changes)
 		writes, idle = next.Writes, kv.Forever

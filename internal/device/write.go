@@ -221,6 +221,16 @@ func (s *step) writable(t feed.Table, key queue.Key) (kv.Entry, error) {
 	return e, nil
 }
 
+// copied returns what the copy has for a key, even if a pending write hides that.
+func (s *step) copied(key queue.Key) queue.Copy {
+	e, hasCopy := s.snapshot.Copied(key.Table, key.Key, s.copyTime)
+	if !hasCopy {
+		return queue.Copy{}
+	}
+	t, _ := s.snapshot.Table(key.Table)
+	return copyOf(t, e, "")
+}
+
 // copyOf returns the base of an edit. As at a core, a client that has read only the newest sibling of
 // an unresolved key replaces only that.
 func copyOf(t feed.Table, e kv.Entry, read string) queue.Copy {

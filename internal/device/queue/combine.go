@@ -175,6 +175,7 @@ func (q *Queue) combine(c *Changes, first, second *write) {
 		q.remove(c, first)
 		return
 	}
+	first.isCombined = true
 	q.update(c, first, func() { first.absorb(second) })
 }
 

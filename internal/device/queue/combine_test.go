@@ -80,7 +80,7 @@ func TestSaveThatLeavesNoWriteCanBeRepeatedAndContinued(t *testing.T) {
 	unchanged := d.mustSave(merged(saveOf(ten(), "10")))
 	equal(t, "the writes", d.values(), "")
 	d.mustSave(merged(saveOf(unchanged, "9")))
-	d.push("tea 10>9 @ id1 #2 mark2")
+	d.push("tea 10>9 @copy id1 #2 mark2")
 }
 
 func TestFullQueueCombinesItsOldestWritesThatAreNotSent(t *testing.T) {
@@ -133,4 +133,20 @@ func (d *device) deliverNext() string {
 	request := d.next()
 	d.commit(d.Answer(d.now, request, []push.Answer{delivered("dot")}))
 	return request.Writes[0].Context
+}
+
+func TestSaveOfACombinedWriteAwaitsTheOneThatHasItsEdit(t *testing.T) {
+	d := chained(t, "9", "8")
+	eight := entry{"8", d.shown("tea").Context}
+	d.maxBytes = 300
+	d.restart()
+	d.mustWrite(edit("tea", "7"))
+	d.maxBytes = 0
+	d.restart()
+	d.mustSave(saveOf(eight, "5"))
+	d.push("tea 10>8 @copy id1 #1 mark1", delivered("dot1"))
+	d.push("tea 8>7 @dot1 id1 #3 mark3", delivered("dot2"))
+	d.push("")
+	d.confirmAll()
+	d.push("tea 8>5 @(rebase) id1 #4 mark4")
 }

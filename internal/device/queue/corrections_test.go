@@ -20,12 +20,12 @@ func TestWaitForARefusedWriteIncludesItsCorrection(t *testing.T) {
 	d := refused(t)
 	upTo := d.Position()
 	d.mustWrite(edit("rice", "3"), edit("tea", "99"))
-	equal(t, "the progress", d.Progress(upTo, d.now), queue.Progress{})
+	equal(t, "the progress", d.Progress(upTo, d.Round(), d.now), queue.Progress{})
 	d.push("rice 10>3 @copy id1 #2 mark1; tea 10>99 @copy id1 #1 mark1", blocked(kv.BlockedForbidden), blocked(kv.BlockedInvalidValue))
-	equal(t, "the blocked key", d.Progress(upTo, d.now).Blocked.Key, "tea")
+	equal(t, "the blocked key", d.Progress(upTo, d.Round(), d.now).Blocked.Key, "tea")
 	d.mustWrite(edit("tea", "9"))
 	d.push("tea 10>9 @copy id1 #1 mark1", delivered("dot"))
-	equal(t, "the progress", d.Progress(upTo, d.now), queue.Progress{IsDone: true})
+	equal(t, "the progress", d.Progress(upTo, d.Round(), d.now), queue.Progress{IsDone: true})
 }
 
 func TestCorrectedWriteIsNotReportedAsBlocked(t *testing.T) {

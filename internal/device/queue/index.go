@@ -27,6 +27,8 @@ type index struct {
 	ready writeSet
 	// refused has the other writes that may be sent, sorted by when they are due.
 	refused writeSet
+	// overQuota has the writes that pause because the user's quota was exceeded, sorted by position.
+	overQuota writeSet
 	// byNumber has the undelivered writes, sorted by table, device ID and number.
 	byNumber writeSet
 
@@ -35,7 +37,7 @@ type index struct {
 
 func newIndex() index {
 	return index{
-		delivered: newWriteSet(comparePositions), undelivered: newWriteSet(comparePositions),
+		delivered: newWriteSet(comparePositions), undelivered: newWriteSet(comparePositions), overQuota: newWriteSet(comparePositions),
 		blocked: newWriteSet(compareFirstPositions), corrections: newWriteSet(compareFirstPositions),
 		ready: newWriteSet(comparePositions), refused: newWriteSet(compareRefusals), byNumber: newWriteSet(compareNumbers),
 		unconfirmed: newWriteSet(comparePositions), confirmed: newWriteSet(comparePositions), chained: newWriteSet(comparePositions),
@@ -87,6 +89,9 @@ func (x *index) placesOf(w *write) ([]writeSet, *int64) {
 	sets := []writeSet{x.undelivered, x.byNumber}
 	if w.state == kv.PendingBlocked {
 		sets = append(sets, x.blocked)
+	}
+	if w.reason == push.BlockedQuota && w.refusal.count > 0 {
+		sets = append(sets, x.overQuota)
 	}
 	if w.corrects != 0 {
 		sets = append(sets, x.corrections)

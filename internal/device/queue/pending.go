@@ -10,6 +10,9 @@ import (
 // Position is the place of a write in the order in which the device made them.
 type Position uint64
 
+// Round counts the calls of MakeAllDue.
+type Round uint64
+
 // Progress says how far some writes have come.
 type Progress struct {
 	// IsDone is set if all of them have been delivered or discarded.
@@ -21,11 +24,14 @@ type Progress struct {
 // Position returns the position of the latest write.
 func (q *Queue) Position() Position { return q.header.position }
 
-// Progress describes the writes up to a position. After MakeAllDue, it reports no blocked write until the
-// refused ones have been answered again, since the reason may be gone.
-func (q *Queue) Progress(upTo Position, now Time) Progress {
+// Round returns the current round.
+func (q *Queue) Round() Round { return q.round }
+
+// Progress describes the writes up to a position. It reports no blocked write until the refused ones have been
+// sent again since the start of a round, and answered, because the reason may be gone.
+func (q *Queue) Progress(upTo Position, since Round, now Time) Progress {
 	oldest, blocked, refused := q.index.undelivered.first(), q.index.blocked.first(), q.index.refused.first()
-	awaitsNewAnswer := refused != nil && refused.refusal.round < q.round
+	awaitsNewAnswer := refused != nil && refused.refusal.round < since
 	isIncluded := func(w *write) bool { return w != nil && w.firstPosition() <= upTo }
 	switch {
 	case !isIncluded(oldest) && !isIncluded(q.index.corrections.first()):
@@ -40,14 +46,14 @@ func (q *Queue) Progress(upTo Position, now Time) Progress {
 }
 
 // KeyProgress is like Progress for all writes of one key.
-func (q *Queue) KeyProgress(key Key, now Time) Progress {
+func (q *Queue) KeyProgress(key Key, since Round, now Time) Progress {
 	writes := q.undelivered(key)
 	if len(writes) == 0 {
 		return Progress{IsDone: true}
 	}
 	w := writes[0]
-	isBlockedInThisRound := w.state == kv.PendingBlocked && w.refusal.round == q.round
-	if w.needsRetry() || isBlockedInThisRound {
+	isBlockedAgain := w.state == kv.PendingBlocked && w.refusal.round >= since
+	if w.needsRetry() || isBlockedAgain {
 		return Progress{Blocked: new(q.describe(w, now))}
 	}
 	return Progress{}

@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +25,7 @@ const maxMessageBytes = 512
 // refusal says when to repeat a write that was answered, but not delivered.
 type refusal struct {
 	count int
-	round uint64
+	round Round
 	// due is a value of Time.Elapsed.
 	due time.Duration
 	// postponed counts the answers push.Later.
@@ -185,6 +186,9 @@ func (q *Queue) Answer(now Time, request push.Request, answers []push.Answer) Ch
 		}
 		switch {
 		case answer.Outcome == push.Delivered && answer.Context != "":
+			if w.freesSpace() {
+				q.repeatOverQuota()
+			}
 			q.deliver(&c, w, answer)
 		case answer.Outcome == push.Blocked && answer.Reason != "":
 			q.block(&c, w, answer, now)
@@ -193,6 +197,15 @@ func (q *Queue) Answer(now Time, request push.Request, answers []push.Answer) Ch
 		}
 	}
 	return q.finish(c)
+}
+
+func (w *write) freesSpace() bool { return !w.IsNew && (w.IsDelete || len(w.Value) < len(w.Base)) }
+
+// repeatOverQuota makes the writes due that are blocked by the user's quota.
+func (q *Queue) repeatOverQuota() {
+	for _, w := range slices.Collect(q.index.overQuota.all()) {
+		q.index.update(w, func() { w.refusal = refusal{} })
+	}
 }
 
 // awaiting returns the write that was sent as given, or nil if it no longer needs an answer.
@@ -214,8 +227,10 @@ func (q *Queue) deliver(c *Changes, w *write, answer push.Answer) {
 		w.state, w.reason, w.message, w.refusal = kv.PendingDelivered, "", "", refusal{}
 		w.Base, w.Context, w.TableID, w.link = nil, answer.Context, cmp.Or(answer.TableID, w.TableID), follows
 		w.KeepsExpiry, w.isDated, w.SendTime = false, false, 0
+		w.isCombined = false
 	})
-	if records := q.versions.add(w); !q.saves.isEmpty() {
+	records := q.versions.add(w)
+	if hasFormat2 := q.header.isDated || !q.saves.isEmpty(); hasFormat2 {
 		c.Records = append(c.Records, records...)
 	}
 	if next != nil {
@@ -270,7 +285,7 @@ func (q *Queue) refuse(c *Changes, w *write, state kv.PendingState, answer push.
 	q.index.update(w, func() {
 		w.state, w.reason = state, answer.Reason
 		w.message = strings.Clone(strings.ToValidUTF8(answer.Message[:min(len(answer.Message), maxMessageBytes)], ""))
-		w.refusal = refusal{count: w.refusal.count + 1, round: q.round, due: now.Elapsed + pause, postponed: w.refusal.postponed}
+		w.refusal = refusal{count: w.refusal.count + 1, round: w.sentRound, due: now.Elapsed + pause, postponed: w.refusal.postponed}
 	})
 	if !isChanged {
 		return

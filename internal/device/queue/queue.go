@@ -27,7 +27,7 @@
 // none itself, because its marks promise that the writes below them will never be sent again.
 //
 // The cost of a call is logarithmic in the length of the queue, and linear in the writes of its key. Only a
-// listing, a correction of the time and a write to a full queue may look at all writes.
+// listing, a correction of the time, a write to a full queue and an answer that frees space may look at all writes.
 package queue
 
 import (
@@ -90,8 +90,8 @@ type Queue struct {
 	sendTimes map[string]int64
 	// corrected has the writes whose times have changed since they were stored.
 	corrected []*write
-	// round counts the calls of MakeAllDue. A write that was refused in an earlier round is due.
-	round uint64
+	// round is the current one. A refused write that was sent in an earlier round is due.
+	round Round
 	// failure says why the last push got no answer, and unanswered counts such pushes.
 	failure    string
 	unanswered streak
@@ -122,11 +122,15 @@ type write struct {
 	created time.Time
 	// request identifies the client's request, or is zero.
 	request requestHash
-	// attempts is stored in the write's note, and storedNote has the flags of that record.
+	// isCombined is set if a full queue has moved later writes into this one.
+	isCombined bool
+	// attempts and isCombined are stored in the write's note, and storedNote has the flags of that record.
 	attempts   attempts
 	storedNote byte
 	// corrects is the position of the refused write whose edit this one includes, or zero. It is not stored.
 	corrects Position
+	// sentRound is the round of the last attempt. Its refusal may be older than a right that was granted since.
+	sentRound Round
 	// refusal is not stored, so that a restart repeats every write at once.
 	refusal refusal
 	// isLoaded is set if the write is from an earlier run. It then lacks the fields below.

@@ -280,6 +280,18 @@ func TestMarkIsTheLowestUndeliveredNumberOfItsTable(t *testing.T) {
 	equal(t, "the table of a write after one that the new table has accepted", request.Writes[0].TableID, 2)
 }
 
+func TestRefusalEndsOnlyTheWaitsFromBeforeItsAttempt(t *testing.T) {
+	d := newDevice(t)
+	d.mustWrite(edit("tea", "7"))
+	before, request := d.Round(), d.next()
+	d.MakeAllDue()
+	d.commit(d.Answer(d.now, request, []push.Answer{blocked(kv.BlockedForbidden)}))
+	for round, want := range map[queue.Round]bool{before: true, d.Round(): false} {
+		equal(t, "whether the queue is blocked", d.Progress(d.Position(), round, d.now).Blocked != nil, want)
+		equal(t, "whether the key is blocked", d.KeyProgress(keyOf("tea"), round, d.now).Blocked != nil, want)
+	}
+}
+
 func TestRefusedWritesGoLastAndAfterAPause(t *testing.T) {
 	d := newDevice(t)
 	d.mustWrite(edit("a", "1"), edit("b", "1"))
@@ -308,7 +320,7 @@ func TestProgressReportsABlockedWriteOnlyAfterItWasRepeated(t *testing.T) {
 	d.mustWrite(edit("a", "1"))
 	position := d.Position()
 	states := func() string {
-		all, key := d.Progress(position, d.now), d.KeyProgress(keyOf("a"), d.now)
+		all, key := d.Progress(position, d.Round(), d.now), d.KeyProgress(keyOf("a"), d.Round(), d.now)
 		equal(t, "the progress of the key", key, all)
 		return fmt.Sprint(all.IsDone, all.Blocked != nil)
 	}
@@ -353,7 +365,7 @@ func TestEditOfAnErasedKeyWaitsForAPerson(t *testing.T) {
 	d.pass(day)
 	d.MakeAllDue()
 	d.push("")
-	equal(t, "blocked", d.Progress(d.Position(), d.now).Blocked != nil, true)
+	equal(t, "blocked", d.Progress(d.Position(), d.Round(), d.now).Blocked != nil, true)
 	n, c := d.Retry(d.now, kv.PendingKeys{All: true})
 	d.commit(c)
 	equal(t, "retried", n, 1)
@@ -473,7 +485,7 @@ func BenchmarkWrite(b *testing.B) {
 				d.Answer(d.now, d.next(), []push.Answer{delivered("dot")})
 				d.commit(d.Confirm(*d.shown("tea").Delivery))
 				d.Summary(d.now)
-				d.Progress(d.Position(), d.now)
+				d.Progress(d.Position(), d.Round(), d.now)
 			}
 		})
 	}

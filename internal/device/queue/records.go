@@ -92,7 +92,8 @@ const (
 const (
 	// flagNotApplied says of a sent or blocked write that none of its attempts has been applied.
 	flagNotApplied = 1 << iota
-	noteFlags      = 1<<iota - 1
+	flagCombined
+	noteFlags = 1<<iota - 1
 )
 
 // storedStates returns the states in the order of their stored numbers.
@@ -202,7 +203,7 @@ func (d *decoder) write(position Position) *write {
 func (w *write) storeNote(c *Changes) {
 	// A write that is blocked for another reason, such as a missing right, is repeated without using the disk.
 	mayNeedCorrection := w.state == kv.PendingSent || w.isRefusedForValue()
-	w.setNote(c, varfield.FlagIf(mayNeedCorrection && w.attempts == noneApplied, flagNotApplied))
+	w.setNote(c, varfield.FlagIf(mayNeedCorrection && w.attempts == noneApplied, flagNotApplied)|varfield.FlagIf(w.isCombined, flagCombined))
 }
 
 func (w *write) setNote(c *Changes, flags byte) {
@@ -218,6 +219,7 @@ func (w *write) setNote(c *Changes, flags byte) {
 
 func (w *write) loadNote(flags byte) {
 	w.storedNote = flags
+	w.isCombined = flags&flagCombined != 0
 	if w.state != kv.PendingWaiting && flags&flagNotApplied == 0 {
 		w.attempts = earlierUnknown
 	}

@@ -23,6 +23,7 @@ package queue
 // accepts only the entries that it has issued itself.
 
 import (
+	"bytes"
 	"cmp"
 	"iter"
 	"slices"
@@ -111,7 +112,7 @@ func (q *Queue) Save(now Time, s Save) (context string, _ Changes, _ error) {
 		}
 	}
 	isUnchanged := q.effectOf(&e, now) == changesNothing
-	c, err := q.Write(now, e)
+	c, undone, err := q.writeAll(now, []Edit{e})
 	if err != nil {
 		return "", Changes{}, err
 	}
@@ -125,14 +126,35 @@ func (q *Queue) Save(now Time, s Save) (context string, _ Changes, _ error) {
 		// the same write as this one would have.
 		_, from := cutOrigin(s.Context)
 		saved.position, saved.tableID = from.position, cmp.Or(from.tableID, saved.tableID)
-	case w != nil: // it is nil if the save has undone the key's only write
+	case undone != nil:
+		saved.position, saved.tableID = q.positionOfBase(undone), cmp.Or(undone.TableID, saved.tableID)
+	case w != nil:
 		saved.position, saved.tableID = w.position, q.tableIDOf(w)
 	}
 	q.saves.add(&c, saved, now)
 	return q.contextOfSave(&s, saved), c, nil
 }
 
+// positionOfBase returns where the base of an undone write was read, so that a save of that value depends on the
+// same write. It is zero for the copy.
+func (q *Queue) positionOfBase(undone *write) Position {
+	switch {
+	case undone.isChained():
+		return q.last(undone.key()).position
+	case undone.parent != 0:
+		return undone.parent
+	case undone.hasDiscardedBase && undone.Context == "":
+		return undone.position // the write is gone, so naming it gets the save rebased
+	}
+	return q.versions.positionOf(undone.key(), undone.Context)
+}
+
 func (q *Queue) contextOfSave(s *Save, logged loggedSave) string {
+	// An entry of the copy was saved unchanged. The next save from it must still name the version that was read.
+	_, from := cutOrigin(s.Context)
+	if isOfCopy := from.issuer != 0 && !IsContext(s.Context); isOfCopy && logged.position == 0 {
+		return s.Context
+	}
 	return ContextOf(s.key(), s.Value, true) + origin{q.config.Issuer, logged.tableID, logged.position}.String()
 }
 
@@ -189,7 +211,7 @@ func (q *Queue) linkTo(w *write, read Position, base digest) {
 	case isKnown:
 		w.Context, w.TableID = delivered.context, delivered.tableID
 		w.linkToVersion(delivered.value == base, delivered.value == digest{})
-	case i > 0: // a full queue may have combined it with the write before it
+	case i > 0 && pending[i-1].isCombined: // a full queue may have combined it with the write before it
 		w.followRebased(pending[i-1].position)
 	default:
 		// The write that was read has been discarded, or has left the log of versions. The saved value contains its
@@ -240,6 +262,32 @@ func (q *Queue) confirmAwaited(d push.Delivery) {
 	if writes := q.undelivered(Key{d.Table, d.Key}); len(writes) > 0 && writes[0].delivery() == d {
 		q.index.update(writes[0], func() { writes[0].isConfirmed = true })
 	}
+}
+
+// UseCopy gives the copy's context to the writes that are about to be sent without one, if the copy has exactly their
+// base. Call it before Next. Without a context, a delete competes with the very versions that it has deleted.
+func (q *Queue) UseCopy(copyOf func(Key) Copy) Changes {
+	var c Changes
+	for _, w := range slices.Collect(q.index.confirmed.all()) {
+		if w.state != kv.PendingWaiting || w.isRebased() {
+			continue
+		}
+		copied := copyOf(w.key())
+		if copied.IsUnresolved { // the base is only one of the siblings
+			copied.Context = partial.Narrow(copied.Context)
+		}
+		if copied.TableID == w.TableID && w.hasBase(copied) {
+			q.update(&c, w, func() { w.link, w.Context = branches, copied.Context })
+		}
+	}
+	return q.finish(c)
+}
+
+func (w *write) hasBase(copied Copy) bool {
+	if w.IsNew {
+		return !copied.Exists
+	}
+	return copied.Exists && bytes.Equal(copied.Value, w.Base)
 }
 
 // ForgetConfirmations must be called when the feed has connected again, since its core may lack what the last

@@ -7,7 +7,7 @@ package queue
 //
 // The log of versions has the dots of delivered writes. An editor saves again from the entry that its last save
 // returned, and by then that write has usually left the queue. The log is stored only once the device has had a
-// save, so that other devices keep format 1.
+// save or uses send times, so that other devices keep format 1.
 
 import (
 	"time"
@@ -99,6 +99,16 @@ type versionLog struct{ btree.Map[Position, version] }
 func (l *versionLog) find(key Key, position Position) (_ version, isKnown bool) {
 	v, isKnown := l.Get(position)
 	return v, isKnown && v.key == digestOf(key, nil, false)
+}
+
+// positionOf returns the position of the write that was answered with a context, or zero. It scans the log.
+func (l *versionLog) positionOf(key Key, context string) Position {
+	for position, v := range l.Reverse {
+		if v.context == context && v.key == digestOf(key, nil, false) {
+			return position
+		}
+	}
+	return 0
 }
 
 // add notes a delivered write, and returns the changes to the stored log.

@@ -41,7 +41,7 @@ import (
 
 var (
 	rewrite   = flag.Bool("rewrite", false, "write the results into the scenarios")
-	scenarios = flag.String("scenarios", "testdata/scenarios/*.txt", "the files of scenarios to play")
+	scenarios = flag.String("scenarios", "testdata/scenarios/*.txt", "the files of scenarios to play") //nolint:gochecknoglobals // a flag
 )
 
 const browserResult = " | browser: "
@@ -112,6 +112,7 @@ func (p *player) run(command string, args []string) (result string) {
 	case "save":
 		p.saveEntry(args[0], args[1], args[2])
 	case "push":
+		p.commit(p.UseCopy(func(key queue.Key) queue.Copy { return p.editOf(key.Key, "").Copy }))
 		p.sent = p.next()
 		return joinAll(p.sent.Writes, describeSent)
 	case "answer":

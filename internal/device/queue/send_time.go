@@ -14,6 +14,7 @@ func (q *Queue) ObserveSendTime(table string, unixMilli int64) {
 
 // markSent stores what must be on disk before an attempt at a write.
 func (q *Queue) markSent(c *Changes, w *write, now Time) {
+	w.sentRound = q.round
 	w.attempts = min(w.attempts+1, earlierUnknown)
 	w.storeNote(c)
 	lacksSendTime := w.isDated && w.SendTime == 0

@@ -116,22 +116,28 @@ func (q *Queue) tableIDOf(w *write) (id uint64) {
 // Write takes all the edits or none. One that changes nothing is not queued. Errors: kv.ErrNotAcknowledged for
 // a client's retry, kv.ErrValueTooLarge, kv.ErrStaleContext, kv.ErrOverloaded.
 func (q *Queue) Write(now Time, edits ...Edit) (Changes, error) {
+	c, _, err := q.writeAll(now, edits)
+	return c, err
+}
+
+// writeAll also returns the write that the last edit has undone, or nil.
+func (q *Queue) writeAll(now Time, edits []Edit) (_ Changes, undone *write, _ error) {
 	for i := range edits {
 		if err := q.check(&edits[i], now); err != nil {
-			return Changes{}, err
+			return Changes{}, nil, err
 		}
 	}
 	if !q.hasRoom(edits, now) {
-		return Changes{}, reword.As(fmt.Sprintf("overloaded: the pending writes have %d of at most %d bytes: "+
+		return Changes{}, nil, reword.As(fmt.Sprintf("overloaded: the pending writes have %d of at most %d bytes: "+
 			"connect the device to the cluster, or raise --pending-bytes", q.index.bytes(), q.config.MaxBytes), kv.ErrOverloaded)
 	}
 	q.header.time = q.clock.save(now)
 	var c Changes
 	for i := range edits {
-		q.write(&c, &edits[i], now)
+		undone = q.write(&c, &edits[i], now)
 	}
 	q.shrink(&c)
-	return q.finish(c), nil
+	return q.finish(c), undone, nil
 }
 
 func (q *Queue) check(e *Edit, now Time) error {
@@ -157,12 +163,13 @@ func (q *Queue) isShown(e *Edit) bool {
 	return read == e.Copy.Context || read == ContextOf(e.key(), e.Copy.Value, e.Copy.Exists)
 }
 
-func (q *Queue) write(c *Changes, e *Edit, now Time) {
+func (q *Queue) write(c *Changes, e *Edit, now Time) (undone *write) {
 	q.retries.add(e.hash(), now)
 	switch last := q.last(e.key()); q.effectOf(e, now) {
 	case changesNothing:
 	case undoesWrite:
 		q.remove(c, last)
+		return last
 	case replacesValue:
 		later := q.newWrite(last, e, now)
 		q.update(c, last, func() { last.absorb(later) })
@@ -174,8 +181,9 @@ func (q *Queue) write(c *Changes, e *Edit, now Time) {
 		w.Base, w.position = bytes.Clone(w.Base), q.header.position
 		q.insert(c, w)
 		c.Keys = append(c.Keys, e.key())
-		q.combineRefused(c, e.key())
+		return q.combineRefused(c, e.key())
 	}
+	return nil
 }
 
 // newWrite returns the write of an edit, without an identity or a position.

@@ -83,6 +83,7 @@ func (d *device) present(s *Snapshot) (changes []Change) {
 	if s.problem == nil {
 		s.problem = s.storageError
 	}
+	s.copies = stored.tables
 	if len(d.overlays) > 0 {
 		s.tables = maps.Clone(s.tables)
 	}
@@ -131,7 +132,15 @@ func (m *Machine) completeSync(r *feed.Sync) (extra time.Duration) {
 // Shown returns what a device shows for a key, however stale its copy is. hasCopy is false if it cannot
 // read the table. The entry of a pending delete has Deleted, Pending and its Context.
 func (s *Snapshot) Shown(table, key string, now time.Duration) (_ kv.Entry, hasCopy bool) {
-	t := s.tables[table]
+	return s.entryIn(s.tables[table], key, now)
+}
+
+// Copied is like Shown, but ignores the pending writes.
+func (s *Snapshot) Copied(table, key string, now time.Duration) (_ kv.Entry, hasCopy bool) {
+	return s.entryIn(s.copies[table], key, now)
+}
+
+func (s *Snapshot) entryIn(t *table, key string, now time.Duration) (_ kv.Entry, hasCopy bool) {
 	if !t.hasCopy() {
 		return kv.Entry{}, false
 	}

@@ -53,6 +53,8 @@ type Snapshot struct {
 	// Only a device has these.
 	confirmed    []push.Delivery
 	storageError error
+	// copies has the tables without the pending writes.
+	copies map[string]*table
 	// sendTimes has the highest feed.Access.SendTime of each table in this run, even if its catch-up is not complete.
 	sendTimes map[string]int64
 	// attempts has the start of the oldest last attempt at any address, and the first refusal.

@@ -1,14 +1,18 @@
 package systemtest_test
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/http"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -96,4 +100,29 @@ func TestADeviceSaysHowToCorrectAWriteThatMayHaveCounted(t *testing.T) {
 	d.sell("tea", 1)
 	require.NoError(t, d.deliverTo(n))
 	awaitStock(t, "tea", 9, n, d)
+}
+
+func TestADeviceNamesWhatItDeletesAfterARebasedSave(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	n, d := offlineWithOldSchema(t, `{"n":10}`)
+	d.sell("tea", 3)
+	seen := must(d.Get(ctx, "stock", "tea"))
+	must(d.DiscardPending(ctx, kv.PendingKeys{All: true}))
+	must(n.Put(ctx, "stock", oneKey("tea", `{"n":7}`)))
+	must(d.Save(ctx, "stock", seen, stockOf(6)))
+	must(d.Delete(ctx, "stock", []string{"tea"}))
+	var last atomic.Pointer[push.Write]
+	d.link.intercept.Store(new(func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path == "/v1/push" {
+			body := must(io.ReadAll(r.Body))
+			r.Body = io.NopCloser(bytes.NewReader(body))
+			last.Store(&must(push.DecodeRequest(body)).Writes[0])
+		}
+		return false
+	}))
+	require.NoError(t, d.deliverTo(n))
+	require.True(t, last.Load().IsDelete)
+	require.NotEmpty(t, last.Load().Context)
+	require.ErrorIs(t, errOf(n.Get(ctx, "stock", "tea")), kv.ErrNotFound)
 }

@@ -56,7 +56,8 @@ export class Pusher {
     const leader = this.#leader;
     for (;;) {
       const time = now();
-      const pause = time.wall - connection.answeredAt < MAX_ANSWER_AGE_MS ? leader.database.queue.pushes.due(time, this.#isLarge) : Infinity;
+      const hasRecentAnswer = time.wall - connection.answeredAt < MAX_ANSWER_AGE_MS;
+      const pause = hasRecentAnswer ? leader.database.queue.pushes.due(time, this.#isLarge) : Infinity;
       if (pause > 0) {
         await connection.wait(pause);
         continue;

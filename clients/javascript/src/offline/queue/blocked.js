@@ -2,7 +2,7 @@
 
 import { StaleContextError } from "../../errors.js";
 import { idOf, isEqual } from "../wire.js";
-import { isBasedOn, originOfBase } from "./links.js";
+import { hashOfKey, isBasedOn, isRebased, originOfBase } from "./links.js";
 
 /** @import { Bytes } from "../wire.js" */
 /** @import { Records } from "./records.js" */
@@ -36,7 +36,8 @@ export function needsRetry({ reason }) {
  */
 export function discardWithDependents(records, write) {
   const { header } = records;
-  const dropped = [...header.dropped ?? [], [write.firstPosition ?? write.position, header.position]];
+  const range = [write.firstPosition ?? write.position, header.position, hashOfKey(idOf(write))];
+  const dropped = [...header.dropped ?? [], range];
   if (dropped.length > MAX_DROPPED) dropped.splice(0, 2, [0, dropped[1][1]]);
   records.setHeader({ dropped });
   for (const dependent of discard(records, write)) records.remove(dependent);
@@ -48,10 +49,14 @@ export function discardWithDependents(records, write) {
  * @param {Write} write
  */
 export function discardAlone(records, write) {
+  const withEdit = [write];
   for (const dependent of discard(records, write)) {
+    // The key was deleted and created again after the discarded write. The new value does not contain its edit.
+    if (!withEdit.some(({ position }) => isBasedOn(dependent, position))) continue;
     const parents = dependent.parent ? [{ position: dependent.parent }] : [];
     const awaited = [...dependent.awaited, ...parents].filter(({ position }) => position !== write.position);
-    records.update(dependent, { parent: undefined, awaited, hasDiscardedBase: true });
+    const updated = records.update(dependent, { parent: undefined, awaited, hasDiscardedBase: true });
+    if (isRebased(updated)) withEdit.push(updated);
   }
 }
 

@@ -1,6 +1,7 @@
 // A delivered write is shown until the feed confirms that the copy has it. Other writes may await that confirmation.
 
 import { idOf } from "../wire.js";
+import { needsRetry } from "./blocked.js";
 import { digestOf, isBasedOn, isRebased } from "./links.js";
 import { isUndelivered } from "./records.js";
 
@@ -48,6 +49,7 @@ export class Deliveries {
    */
   unconfirmed() {
     return [...this.#records.writes.values()].flatMap((write) => {
+      if (needsRetry(write)) return [];
       const { table, key } = write;
       const named = isUndelivered(write) ? this.awaitedBy(write) : [write];
       return named.map(({ tableID = 0n, context = "" }) => ({ table, tableID, key, context }));

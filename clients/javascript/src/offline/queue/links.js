@@ -59,7 +59,7 @@ export function branchOf(records, edit, { value: base, origin }) {
     // A profile that was restored from a backup uses its positions again, perhaps for other keys.
     else if (version?.id === id) linkToVersion(link, version, origin);
     else {
-      checkNotDropped(records, position);
+      checkNotDropped(records, id, position);
       link.hasDiscardedBase = true;
     }
   }
@@ -99,10 +99,12 @@ function linkToVersion(link, { position, tableID, context, digest }, { isMerged 
 
 /**
  * @param {Records} records
+ * @param {string} id
  * @param {number} position
  */
-function checkNotDropped({ header }, position) {
-  if (!header.dropped?.some(([first, last]) => first <= position && position <= last)) return;
+function checkNotDropped({ header }, id, position) {
+  const ranges = header.dropped?.filter(([, , hash]) => hash === undefined || hash === hashOfKey(id));
+  if (!ranges?.some(([first, last]) => first <= position && position <= last)) return;
   throw new StaleContextError("stale_context",
     "the entry has an edit that was discarded or replaced, so nothing was saved: get the key again");
 }
@@ -140,4 +142,9 @@ export function isBasedOn({ parent, awaited }, position) {
 /** @param {Bytes} value */
 export function digestOf(value) {
   return value ? xxh3(value) : 0n;
+}
+
+/** @param {string} id */
+export function hashOfKey(id) {
+  return Number(BigInt.asUintN(32, xxh3(new TextEncoder().encode(id))));
 }

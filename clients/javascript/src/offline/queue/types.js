@@ -72,7 +72,8 @@
  *   A mark with one must not stand for a write without.
  * @property {Record<string, number>} [sendTimes] The highest that feeds have announced, by table.
  * @property {Clock} [clock]
- * @property {number[][]} [dropped] The first and last positions of the writes that may have had a discarded edit.
+ * @property {number[][]} [dropped] The first and last positions of the writes that may have had a discarded edit,
+ *   and the hash of their key. A range without one applies to all keys.
  */
 
 export {};
