@@ -77,6 +77,15 @@ steps:
     in: [gate, check]
     run: go test ./...
 
+  - name: offline
+    about: The browser's device follows its rules, agrees with the Go queue in random scenarios, and syncs with a real node.
+    in: [gate]
+    run: |
+      node clients/javascript/pack-handlers.js
+      for name in rules random short; do node --test-reporter=spec "clients/javascript/test/offline-$name.test.js"; done
+    needs: [build]
+    packages: [npm]
+
   - name: edits
     about: Clients in four languages edit documents during faults, and each edit must count once.
     in: [gate]
