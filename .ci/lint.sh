@@ -51,6 +51,7 @@ lint_javascript() {
 	# All other files follow the client's rules. InternalError belongs to QuickJS, which runs the plugins.
 	files '*.js' '*.mjs' "${projects[@]/#/:!}" |
 		xargs -0 clients/javascript/node_modules/.bin/eslint --max-warnings 0 --config clients/javascript/eslint.config.js --global InternalError
+	files '*.js' '*.mjs' ':!internal/console' | xargs -0 python3 .ci/limits.py
 	(
 		cd plugins/examples/yjs
 		[[ node_modules/.package-lock.json -nt package-lock.json ]] || npm ci --prefer-offline --ignore-scripts --no-audit --no-fund
@@ -59,7 +60,13 @@ lint_javascript() {
 }
 
 lint_guests() {
-	files plugins/'*'.{c,h,cpp,hpp} | xargs -0 clang-format --dry-run --Werror
+	local file narrow='--style={BasedOnStyle: InheritParentConfig, ColumnLimit: 120}'
+	local advice="wrap lines with: clang-format -i '$narrow' FILE"
+	files '*'.{c,h,cpp,hpp} | xargs -0 python3 .ci/limits.py || { echo "$advice" >&2 && return 1; }
+	# The older files are wrapped at the 150 columns of plugins/.clang-format.
+	files plugins/'*'.{c,h,cpp,hpp} | while IFS= read -r -d '' file; do
+		clang-format --dry-run --Werror "$file" 2>/dev/null || clang-format --dry-run --Werror "$narrow" "$file"
+	done
 	files '*.rs' | xargs -0 rustfmt --check
 	plugins/sdk/zig/zig.sh >/dev/null 2>&1 || scripts/toolchains.sh zig
 	files '*.zig' | xargs -0 "$(plugins/sdk/zig/zig.sh)" fmt --check
