@@ -5,10 +5,59 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
+	"slices"
+	"strconv"
+	"sync"
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/plugins/examples"
 )
+
+// Two writers read the same version, and then write concurrently.
+func Example_conflict() {
+	ctx := context.Background()
+	node, err := kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer func() { _ = node.Close(ctx) }()
+	if _, err := node.CreateTable(ctx, "carts", kvnode.TableOptions{Unresolved: kvnode.Keep}); err != nil {
+		log.Fatal(err)
+	}
+
+	nothing, err := node.Get(ctx, "carts", "anna")
+	fmt.Println("absent:", errors.Is(err, kvnode.ErrNotFound))
+	for _, value := range []string{"apples", "pears"} {
+		if _, err := node.Put(ctx, "carts", []kvnode.KV{{Key: "anna", Value: []byte(value)}}, kvnode.WithContext(nothing.Context)); err != nil {
+			log.Fatal(err)
+		}
+	}
+	both, err := node.Get(ctx, "carts", "anna")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(both.State)
+	for _, version := range both.Siblings {
+		fmt.Printf("- %s\n", version.Value)
+	}
+
+	// A write that has seen both siblings resolves the conflict.
+	if _, err := node.Put(ctx, "carts", []kvnode.KV{{Key: "anna", Value: []byte("apples and pears")}}, kvnode.WithContext(both.Context)); err != nil {
+		log.Fatal(err)
+	}
+	one, err := node.Get(ctx, "carts", "anna")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s: %s\n", one.State, one.Value)
+	// Output:
+	// absent: true
+	// kept
+	// - apples
+	// - pears
+	// single: apples and pears
+}
 
 // withConflict is withCarts with two siblings at one key, and no handler to merge them.
 func withConflict() (ctx context.Context, node *kvnode.Node, done func()) {
@@ -220,4 +269,104 @@ func ExampleNode_HandlerLog() {
 	// Output:
 	// apples
 	// plums
+}
+
+func ExampleNode_Modify() {
+	ctx, node, done := withCarts()
+	defer done()
+
+	must(node.CreateTable(ctx, "stock", kvnode.TableOptions{Handler: "json-merge"}))
+	check(node.Set(ctx, "stock", "fruit", []byte(`{"apples":1,"pears":1}`)))
+
+	must(node.Modify(ctx, "stock", "fruit", func(entry kvnode.Entry) ([]byte, error) {
+		// Another client writes between the read and the write of this one.
+		check(node.Set(ctx, "stock", "fruit", []byte(`{"apples":1,"pears":5}`)))
+		return bytes.Replace(entry.Value, []byte(`"apples":1`), []byte(`"apples":2`), 1), nil
+	}))
+	fmt.Printf("%s\n", must(node.Get(ctx, "stock", "fruit")).Value)
+	// Output: {"apples":2,"pears":5}
+}
+
+func ExampleNode_Save() {
+	ctx, node, done := withCarts()
+	defer done()
+
+	must(node.CreateTable(ctx, "pages", kvnode.TableOptions{Handler: "json-merge"}))
+	check(node.Set(ctx, "pages", "home", []byte(`{"title":"Plan","owner":"anna"}`)))
+
+	seen := must(node.Get(ctx, "pages", "home")) // a form opens
+	check(node.Set(ctx, "pages", "home", []byte(`{"title":"Plan","owner":"bob"}`)))
+	seen = must(node.Save(ctx, "pages", seen, []byte(`{"title":"Draft","owner":"anna"}`)))
+	must(node.Save(ctx, "pages", seen, []byte(`{"title":"Final","owner":"anna"}`)))
+	fmt.Printf("%s\n", must(node.Get(ctx, "pages", "home")).Value)
+	// Output: {"title":"Final","owner":"bob"}
+}
+
+func ExampleNode_ActivateAs() {
+	ctx, node, done := withCarts()
+	defer done()
+
+	fmt.Println(must(node.ActivateAs(ctx, "carts", "json-merge", kvnode.MergeSiblings)).Merge)
+	// Output: siblings
+}
+
+func ExampleNode_ActivateWith() {
+	ctx, node, done := withCarts()
+	defer done()
+
+	rules := `{"/pears":"sum"}`
+	must(node.ActivateWith(ctx, "carts", "json-merge", kvnode.Activation{Config: &rules}))
+	check(node.Set(ctx, "carts", "anna", []byte(`{"pears":1}`)))
+
+	must(node.Modify(ctx, "carts", "anna", func(kvnode.Entry) ([]byte, error) {
+		// Another client adds a pear at the same time.
+		check(node.Set(ctx, "carts", "anna", []byte(`{"pears":2}`)))
+		return []byte(`{"pears":2}`), nil
+	}))
+	fmt.Printf("%s\n", must(node.Get(ctx, "carts", "anna")).Value)
+	// Output: {"pears":3}
+}
+
+// nextNumber returns a number that is unique as long as the nodes are connected.
+func nextNumber(ctx context.Context, node *kvnode.Node) (next int64, err error) {
+	_, err = node.Update(ctx, "sequences", "invoice", func(e kvnode.Entry) ([]byte, error) {
+		last, err := e.Number() // 0 while the key is absent
+		next = last + 1
+		return strconv.AppendInt(nil, next, 10), err
+	})
+	return next, err
+}
+
+// Two nodes hand out sequence numbers at the same time. During a split both sides would hand out
+// the same ones; afterwards the handler max continues the sequence from the higher one.
+func Example_sequenceNumber() {
+	ctx := context.Background()
+	lab, err := kvnode.OpenLab(ctx, []string{"a", "b"}, nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer func() { _ = lab.Close(ctx) }()
+	if _, err := lab.Node("a").CreateTable(ctx, "sequences", kvnode.TableOptions{Handler: "max"}); err != nil {
+		log.Fatal(err)
+	}
+
+	numbers := make([]int64, 400)
+	var clients sync.WaitGroup
+	for name, own := range map[string][]int64{"a": numbers[:200], "b": numbers[200:]} {
+		clients.Go(func() {
+			for i := range own {
+				n, err := nextNumber(ctx, lab.Node(name))
+				if err != nil {
+					log.Fatal(err)
+				}
+				own[i] = n
+			}
+		})
+	}
+	clients.Wait()
+
+	slices.Sort(numbers)
+	numbers = slices.Compact(numbers)
+	fmt.Println(len(numbers), "different numbers, from", numbers[0], "to", numbers[len(numbers)-1])
+	// Output: 400 different numbers, from 1 to 400
 }

@@ -55,6 +55,37 @@ func ExampleNode_Value() {
 	// Output: apples <nil>
 }
 
+func ExampleNode_Put() {
+	ctx := context.Background()
+	node, err := kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer func() { _ = node.Close(ctx) }()
+	if _, err := node.CreateTable(ctx, "carts", kvnode.TableOptions{Type: kvnode.OrderedSet}); err != nil {
+		log.Fatal(err)
+	}
+
+	if _, err := node.Put(ctx, "carts", []kvnode.KV{{Key: "anna", Value: []byte("apples")}}); err != nil {
+		log.Fatal(err)
+	}
+	read, err := node.Get(ctx, "carts", "anna")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("anna has %s\n", read.Value)
+
+	pears := []kvnode.KV{{Key: "anna", Value: []byte("pears")}}
+	_, err = node.Put(ctx, "carts", pears, kvnode.IfUnchanged(read.Context))
+	fmt.Println("first:", err)
+	_, err = node.Put(ctx, "carts", pears, kvnode.IfUnchanged(read.Context))
+	fmt.Println("again, changed meanwhile:", errors.Is(err, kvnode.ErrConflict))
+	// Output:
+	// anna has apples
+	// first: <nil>
+	// again, changed meanwhile: true
+}
+
 func ExampleNode_Set() {
 	ctx, node, done := withCarts() // anna, bert and cleo have apples
 	defer done()
@@ -125,6 +156,33 @@ func ExampleNode_Count() {
 
 	fmt.Println(must(node.Count(ctx, "carts", kvnode.Query{Prefix: "b"})))
 	// Output: 1
+}
+
+func ExampleNode_Watch() {
+	ctx := context.Background()
+	node, err := kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer func() { _ = node.Close(ctx) }()
+	if _, err := node.CreateTable(ctx, "carts", kvnode.TableOptions{}); err != nil {
+		log.Fatal(err)
+	}
+
+	changes := node.Watch(ctx, "carts", kvnode.Pattern{Key: "a*"}) // sees every write from here on
+	for _, key := range []string{"bert", "anna"} {
+		if _, err := node.Put(ctx, "carts", []kvnode.KV{{Key: key, Value: []byte("apples")}}); err != nil {
+			log.Fatal(err)
+		}
+	}
+	for change, err := range changes {
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%s has %s\n", change.Entry.Key, change.Entry.Value)
+		break
+	}
+	// Output: anna has apples
 }
 
 func ExampleNode_WatchSince() {
