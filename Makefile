@@ -95,7 +95,7 @@ build: ## Build bin/kvnode.
 
 .PHONY: dist
 dist: ## Build binaries for five systems, .deb, .rpm and checksums into dist/ (TARGETS=linux/amd64 for one).
-	scripts/dist.sh $(TARGETS)
+	packaging/dist.sh $(TARGETS)
 
 .PHONY: deb
 deb: ## Install, start, upgrade and purge the .deb of dist/ on a bare Debian (root, Debian).

@@ -1,4 +1,4 @@
-# The .deb and the .rpm. scripts/dist.sh sets the variables.
+# The .deb and the .rpm. packaging/dist.sh sets the variables.
 name: kvnode
 version: ${VERSION}
 arch: ${ARCH}

@@ -38,7 +38,7 @@ isolate() {
 	if [[ -n ${KVNODE:-} ]] && use_kvnode && ! quietly ldd "$KVNODE"; then
 		cp "$KVNODE" "$WORK/bin/kvnode"
 	else
-		build_static_kvnode "$WORK/bin/kvnode"
+		packaging/binary.sh "$WORK/bin/kvnode"
 	fi
 	env -i PATH="$WORK/bin:$PATH" HOME="$WORK" WORK="$WORK" \
 		unshare --net --pid --mount-proc --kill-child scripts/containers.sh --isolated "$@" &

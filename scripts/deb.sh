@@ -2,7 +2,7 @@
 # The .deb of dist/ on a bare Debian that is booted with systemd, in a container without a network: install, demo, start, join a second node, put, reload,
 # upgrade, crash, remove, purge. The commands are those of docs/start/installing.md. Debian comes from this machine's apt source, or from MIRROR.
 #
-# Usage: scripts/deb.sh     as root on Debian, after scripts/dist.sh; needs the packages debootstrap and systemd-container
+# Usage: scripts/deb.sh     as root on Debian, after packaging/dist.sh; needs the packages debootstrap and systemd-container
 # BASE=DIR keeps the bare Debian there for the next run.
 set -euo pipefail
 cd "$(dirname "$0")/.."

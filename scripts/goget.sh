@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/lib.sh
 
-VERSION=$(scripts/package-version.sh)
+VERSION=$(packaging/package-version.sh)
 readonly PAGE=$PWD/docs/start/installing.md NUMBER=${VERSION%%+*}
 
 # follow HEADING: do what the manual says there.
@@ -28,7 +28,7 @@ trap cleanup EXIT
 mkdir "$WORK/origin" "$WORK/program"
 git archive HEAD | tar -x -C "$WORK/origin"
 GOPROXY=file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)
-# With the flags of scripts/dist.sh, both use the same compiled packages.
+# With the flags of packaging/binary.sh, both use the same compiled packages.
 export GOPROXY GOMODCACHE=$WORK/modules GOBIN=$WORK/bin GOSUMDB=off CGO_ENABLED=0 GOFLAGS='-trimpath -modcacherw'
 export GIT_CONFIG_GLOBAL=$WORK/gitconfig GIT_ALLOW_PROTOCOL=file REPOSITORY=file://$WORK/origin
 

@@ -103,11 +103,6 @@ build_kvnode() {
 	go build "${@:2}" -o "$1" ./cmd/kvnode
 }
 
-# build_static_kvnode FILE [GO_FLAG...]: build as for a release.
-# Releases are built without profile-guided optimisation. A profile of mixed work saved 3% of the servers' CPU
-# time in the median of five workloads, and 7% at best, which does not pay for keeping a profile current.
-build_static_kvnode() { CGO_ENABLED=0 build_kvnode "$1" -trimpath -ldflags '-s -w' "${@:2}"; }
-
 # use_kvnode: export KVNODE as the absolute path of the binary that the caller has named in it, or else of a new build in WORK.
 use_kvnode() {
 	local path

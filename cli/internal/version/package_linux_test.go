@@ -21,7 +21,7 @@ func TestPackageVersionsRiseWithEveryCommit(t *testing.T) {
 			t.Skip(err)
 		}
 	}
-	const script, source = "scripts/package-version.sh", "cli/internal/version/version.go"
+	const script, source = "packaging/package-version.sh", "cli/internal/version/version.go"
 	dir, date := t.TempDir(), ""
 	read := func(name string) string {
 		text, err := os.ReadFile(filepath.Join("..", "..", "..", name))

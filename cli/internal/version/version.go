@@ -12,7 +12,7 @@ import (
 )
 
 // Number is the version of kvnode. To raise it, also start a section of that number in CHANGELOG.md.
-// scripts/package-version.sh reads this line.
+// packaging/package-version.sh reads this line.
 const Number = "0.3.0"
 
 // The feature levels of the numbered versions.

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Builds what a release consists of into dist/: static binaries, a .deb and an .rpm for each Linux, and SHA256SUMS. The binaries have
-# the number in cli/internal/version, and Go adds the commit. scripts/package-version.sh makes the packages' version from both.
+# the number in cli/internal/version, and Go adds the commit. packaging/package-version.sh makes the packages' version from both.
 #
-# Usage: scripts/dist.sh [OS/ARCH...]     all five by default
+# Usage: packaging/dist.sh [OS/ARCH...]     all five by default
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/lib.sh
@@ -11,7 +11,7 @@ source scripts/lib.sh
 build() {
 	local os=$1 arch=$2 binary=dist/kvnode-$1-$2 format
 	[[ $os != windows ]] || binary+=.exe
-	GOOS=$os GOARCH=$arch build_static_kvnode "$binary" -buildvcs=true
+	GOOS=$os GOARCH=$arch packaging/binary.sh "$binary" -buildvcs=true
 	[[ $(go version -m "$binary") == *"vcs.revision=$COMMIT"* ]] || fail "$binary lacks its commit: build in a clone, not in a git worktree"
 	if [[ $os == linux ]]; then
 		for format in deb rpm; do
@@ -25,7 +25,7 @@ build() {
 need go git shasum
 (($# > 0)) || set -- linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 COMMIT=$(git rev-parse HEAD) || fail "the commit comes from git: build in a clone"
-VERSION=$(scripts/package-version.sh)
+VERSION=$(packaging/package-version.sh)
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export VERSION SOURCE_DATE_EPOCH
 rm -rf dist
