@@ -107,3 +107,16 @@ func TestTheIndexLinksEveryPage(t *testing.T) {
 		}
 	}
 }
+
+func TestTheIndexOfTestdataIsComplete(t *testing.T) {
+	t.Parallel()
+	const index = "testdata/README.md"
+	// A property test that fails leaves the folder rapid behind, which git ignores.
+	known := append(links(t, index), index, "testdata/rapid")
+	names, _ := fs.Glob(repository(), "testdata/[^.]*") // The pattern is well formed.
+	for _, name := range names {
+		if !slices.Contains(known, name) {
+			t.Errorf("%s does not link to %s", index, name)
+		}
+	}
+}
