@@ -18,17 +18,36 @@ export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS)) $(BUIL
 
 .DEFAULT_GOAL := help
 
+# A line "##@ TITLE" starts a group. A check without parameters needs no target, only its step in .ci/steps.yaml.
 .PHONY: help
-help: ## Show this list.
-	@awk 'BEGIN {FS = ":.*## "; print "make TARGET, where TARGET is one of\n"} \
-	/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
+help:
+	@awk 'BEGIN {FS = ":.*## "; print "Usage: make TARGET"} /^##@ / {print "\n" substr($$0, 5)} \
+	/^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
+	@printf '\nRun a single step with ".ci/run STEP". ".ci/run --list" explains them:\n'
+	@sed -n 's/^  - name: //p' .ci/steps.yaml | sort | xargs | fold -s -w 100 | sed 's/^/  /'
+
+##@ Build
+
+.PHONY: build
+build: ## Build bin/kvnode.
+	$(GO) build -o bin/kvnode ./cmd/kvnode
+
+.PHONY: dist
+dist: ## Build binaries for five systems, .deb, .rpm and checksums into dist/ (TARGETS=linux/amd64 for one).
+	packaging/dist.sh $(TARGETS)
+
+.PHONY: clean
+clean: ## Remove what `make build` and `make dist` made.
+	rm -rf bin dist
+
+##@ Run the steps of .ci/steps.yaml
 
 .PHONY: check
 check: ## What must pass before a push. It needs no root, and stops at the first failure.
 	@.ci/run --check
 
 .PHONY: ci
-ci: ## The gate, which CI runs (as root, it installs packages). `.ci/run --list` explains the steps.
+ci: ## The gate, which CI runs (as root, it installs packages).
 	@.ci/run
 
 .PHONY: long
@@ -40,13 +59,11 @@ long: ## Run the stalest long step, then those that fit into MINUTES (25), and u
 release: ## Every check, with fresh seeds; updates .ci/passed (root, installs packages; STEPS='deb fuzz' for some).
 	@.ci/run --release $(STEPS)
 
+##@ Lint and test the Go code
+
 .PHONY: fmt
 fmt: ## Format the Go files in place (gofumpt).
 	$(LINTER) fmt
-
-.PHONY: fmt-check
-fmt-check: ## Show what `make fmt` would change, and fail if anything.
-	@$(LINTER) fmt --diff || { echo "not formatted: run make fmt"; exit 1; }
 
 # With a cold cache, the linter and the compilers that it starts would spend much of their time collecting garbage.
 .PHONY: lint
@@ -83,35 +100,139 @@ repeat: RUNS = 10
 repeat: ## Run all tests RUNS (10) times beside busy loops, without and with the race detector (PKG=./rest for some).
 	scripts/repeat.sh $(RUNS) $(PKG)
 
+# This prints a line "PACKAGE TARGET" for each fuzz target that FUZZ matches.
+FUZZERS = grep -rEo --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[A-Za-z0-9_]*' . | sed 's|/[^/]*:func | |' | grep -E '$(FUZZ)' | sort
+
+# The go command fuzzes one target of one package at a time. Without a bound it spends most of the time on making each new input smaller.
+.PHONY: fuzz
+fuzz: ## Run every fuzz target for FUZZTIME (10s), or those that FUZZ=regexp matches.
+	@$(FUZZERS) | { count=0 failed=; while read -r pkg target; do \
+		echo "==> $$pkg $$target"; count=$$((count + 1)); \
+		$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x "$$pkg" </dev/null || failed="$$failed $$target"; \
+	done; echo "$$count fuzz targets; failed:$${failed:- none}"; [ $$count -gt 0 ] && [ -z "$$failed" ]; }
+
+##@ Regenerate committed files
+
 .PHONY: docs
 docs: ## Regenerate the pages in docs/generated.
 	$(GO) test ./cli -run 'TestGeneratedPage|TestWhoMayDoWhat' -rewrite
 	$(GO) test ./internal/redis -run CommandsPage -rewrite
 	$(GO) test ./internal/test/systemtest/conformance -run TestEveryVerb -rewrite
 
-.PHONY: build
-build: ## Build bin/kvnode.
-	$(GO) build -o bin/kvnode ./cmd/kvnode
+.PHONY: modules
+modules: ## Rebuild the committed WebAssembly modules of the tests (needs wabt, clang, lld).
+	testdata/modules/build.sh
 
-.PHONY: dist
-dist: ## Build binaries for five systems, .deb, .rpm and checksums into dist/ (TARGETS=linux/amd64 for one).
-	packaging/dist.sh $(TARGETS)
+.PHONY: examples
+examples: ## Rebuild the committed example handlers (scripts/toolchains.sh installs what that needs).
+	plugins/examples/build.sh
 
-.PHONY: deb
-deb: ## Install, start, upgrade and purge the .deb of dist/ on a bare Debian (root, Debian).
-	scripts/deb.sh
+.PHONY: console-picture
+console-picture: ## Take README's picture of the console again (the same, and the font Inter).
+	scripts/console.sh picture
 
-.PHONY: goget
-goget: ## Install the command and import the library from a git URL.
-	scripts/goget.sh
+.PHONY: figures
+figures: ## Measure all published figures, and write them into README.md, the page on performance and bench/RESULTS.md (as bench-peers; 15 minutes).
+	@mkdir -p bin
+	@$(GO) run -C bench . -only published -rounds 5 -duration 600ms -timeout 3m -tries 2 -json ../bin/figures.json -publish .. $(ARGS)
 
-.PHONY: demo
-demo: ## Three nodes in one process: a split, a conflict, a heal.
-	$(GO) run ./cmd/kvnode demo
+##@ Simulate
+
+# The counts of the tests are too small for them to demand rare events, which new seeds need not produce.
+.PHONY: seeds
+seeds: SEED := $(or $(SEED),$(shell od -An -N4 -tu4 /dev/urandom | tr -d ' '))
+seeds: SCALE = 1
+seeds: COMMAND = $(or $(KVNODE),$(GO) run ./cmd/kvnode)
+seeds: ## Play a few histories of the simulations of tables, starting at SEED (random); SCALE=5 for five times as many.
+	$(COMMAND) torture --seed $(SEED) --seeds $$((20 * $(SCALE)))
+	$(COMMAND) torture --storage disk --seed $(SEED) --seeds $$((10 * $(SCALE)))
+	$(COMMAND) torture --consistency strong --seed $(SEED) --seeds $$((30 * $(SCALE)))
+	$(GO) test ./engine/enginetest/model -run 'TestHistories$$' -first $(SEED) -histories $$((200 * $(SCALE)))
+	$(GO) test ./engine/internal/merge -run 'TestHistories$$' -first $(SEED) -histories 39
+	$(GO) test ./engine/sim -run 'TestEveryEditCountsExactlyOnce$$' -sim.first $(SEED) -sim.edits $$((12 * $(SCALE)))
+	$(GO) test ./strong/sim -run 'Test(Document|Shard)Histories$$' -sim.first $(SEED) -sim.histories $$((3 * $(SCALE)))
+
+.PHONY: histories
+histories: ## Play HISTORIES (10000) simulated histories that nobody has seen yet; run it before a change of the engine is done.
+	$(GO) test ./engine/enginetest/model -run 'TestHistories' -timeout 1h -first $$(shuf -i 10000000-4000000000 -n 1) -histories $$((4 * $(HISTORIES)))
+	$(GO) test ./engine/internal/merge -run 'TestHistories$$' -timeout 1h -first $$(shuf -i 10000000-4000000000 -n 1) -histories $(HISTORIES)
+	$(GO) test ./engine/sim -run TestEveryIndex -timeout 1h -sim.indexes $$(($(HISTORIES) / 10))
+	$(GO) test ./engine/sim -run TestSplitsOfWeeks -timeout 1h -sim.long-splits $$(($(HISTORIES) / 10))
+	$(GO) test ./engine/sim -run TestMemoryLimits -timeout 1h -sim.limits $$(($(HISTORIES) / 10))
+	$(GO) test ./engine/sim -run TestEveryExpanded -timeout 1h -sim.contexts $$(($(HISTORIES) / 10))
+	$(GO) test ./engine/sim -run TestRestoresAreWhole -timeout 1h -sim.restores $$(($(HISTORIES) / 10))
+	$(GO) run ./cmd/kvnode torture --seeds $(HISTORIES)
+	$(GO) run ./cmd/kvnode torture --storage disk --seeds $$((($(HISTORIES) + 3) / 4))
+	$(GO) run ./cmd/kvnode torture --sites 2 --seeds $$((($(HISTORIES) + 9) / 10))
+
+.PHONY: histories-strong
+histories-strong: HISTORIES = 20000
+histories-strong: ## Simulate HISTORIES (20000) new histories of strong tables, and a twentieth as many of restores; also fails if some kind of fault was rare.
+	$(GO) run ./cmd/kvnode torture --consistency strong --seeds $(HISTORIES)
+	GOGC=1000 $(GO) test -v -cpu 1 -timeout 6h -run 'TestRestoreHistories$$' ./strong/sim -sim.first $(or $(FIRST),$$(shuf -i 10000000-4000000000 -n 1)) -sim.histories $$(($(HISTORIES) / 20 + 10))
+
+.PHONY: histories-shards
+histories-shards: HISTORIES = 20000
+histories-shards: ## Simulate HISTORIES (20000) histories of sharded tables on one core, from the seed FIRST (random).
+	GOGC=1000 $(GO) test -v -cpu 1 -timeout 6h -run 'TestShardHistories$$' ./strong/sim -sim.first $(or $(FIRST),$$(shuf -i 10000000-4000000000 -n 1)) -sim.histories $(HISTORIES)
+
+.PHONY: sequences
+sequences: SEQUENCES = 20000
+sequences: ## Compare SEQUENCES (20000) random sequences of operations on indexes, bags and transforms with a model.
+	$(GO) test -v -timeout 30m -run MatchAModel ./strong/sim -sim.sequences $(SEQUENCES)
+
+.PHONY: mutate
+mutate: ## Inject bugs one at a time; a simulation or a checker must notice each (MUTANT=regexp ALL=1).
+	$(GO) run ./engine/enginetest/mutate $(if $(ALL),-all) -run '$(MUTANT)'
+
+##@ Test real nodes, for longer than the steps do
+
+.PHONY: torture
+torture: ## Inject faults into five real nodes and three read replicas for MINUTES (10), then as long into nodes on disk with a content table.
+	$(GO) run ./cmd/kvnode torture --real --nodes 5 --replicas 3 --minutes $(MINUTES)
+	$(GO) run ./cmd/kvnode torture --real --nodes 5 --storage disk --content --minutes $(MINUTES)
+
+.PHONY: torture-strong
+torture-strong: MINUTES = 30
+torture-strong: ## Inject faults into strong tables on five real nodes and three read replicas for MINUTES (30): each kind of fault comes 50 times or more.
+	$(GO) run ./cmd/kvnode torture --real --consistency strong --nodes 5 --replicas 3 --minutes $(MINUTES)
+
+.PHONY: torture-sites
+torture-sites: ## Inject faults into six real nodes in two sites for MINUTES (10), then as long into strong tables in three sites.
+	$(GO) run ./cmd/kvnode torture --real --nodes 6 --sites 2 --storage disk --minutes $(MINUTES)
+	$(GO) run ./cmd/kvnode torture --real --nodes 6 --sites 3 --consistency strong --minutes $(MINUTES)
+
+.PHONY: power
+power: ## Kill all three nodes at once, ROUNDS (300) times, while clients write to tables on disk and a content table; damage one disk in between.
+	$(GO) run ./cmd/kvnode torture --real --nodes 3 --storage disk --content --faults power,bit-flip,lost-disk --episodes $(ROUNDS)
+
+.PHONY: edits
+edits: ## Let 16 clients in Go, Python, JavaScript and curl edit documents and a sum through faults for MINUTES (10): each edit must count once.
+	MINUTES=$(MINUTES) scripts/edits.sh
+
+.PHONY: memory
+memory: $(if $(KVNODE),,build)
+memory: ## Give three nodes of 512 MiB every kind of load, also when full and in a network split (Linux; ARGS='-limit 256 -run Alone').
+	$(GO) test ./internal/test/memorytest -v -count=1 -timeout 30m -kvnode "$(abspath $(or $(KVNODE),bin/kvnode))" $(ARGS)
+
+.PHONY: containers
+containers: ## Build the image, and run the Compose file and the Kubernetes manifests in namespaces (root, Linux, four minutes).
+	scripts/containers.sh
+
+.PHONY: capacity
+capacity: ## Fill six small disks with a sharded table that none could hold, add a node, lose one, and drop the table (root, Linux, 10 GiB of memory, seven minutes).
+	scripts/capacity.sh
+
+##@ Measure
 
 .PHONY: bench
 bench: ## Run benchmarks (PKG=./engine/replica BENCH=Receive BENCHTIME=5s).
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchtime $(BENCHTIME) -benchmem $(PKG)
+
+.PHONY: bench-peers
+bench-peers: ## Run the same work on kvnode, Redis, etcd and NATS (Linux, redis-server; ARGS='-only targets').
+	@mkdir -p bin
+	@$(GO) run -C bench . -json ../bin/bench-peers.json $(ARGS)
 
 .PHONY: bench-indexes
 bench-indexes: KEYS = 1000000
@@ -138,35 +259,14 @@ bench-devices: build
 bench-devices: ## Measure the traffic, memory and processor time of offline devices on real processes (Linux, 15 minutes; BENCH=Idle for one).
 	$(GO) test -C bench -run '^$$' -bench '^BenchmarkDevices($(BENCH))' -benchtime 1x -timeout 30m -v $(ARGS)
 
-.PHONY: bench-peers
-bench-peers: ## Run the same work on kvnode, Redis, etcd and NATS (Linux, redis-server; ARGS='-only targets').
-	@mkdir -p bin
-	@$(GO) run -C bench . -json ../bin/bench-peers.json $(ARGS)
+.PHONY: bench-browsers
+bench-browsers: ## Measure kvnode/offline beside PouchDB (Node.js 20, Chromium, CouchDB).
+	BROWSERS=chromium scripts/browsers.sh bench
 
-.PHONY: figures
-figures: ## Measure all published figures, and write them into README.md, the page on performance and bench/RESULTS.md (as bench-peers; 15 minutes).
-	@mkdir -p bin
-	@$(GO) run -C bench . -only published -rounds 5 -duration 600ms -timeout 3m -tries 2 -json ../bin/figures.json -publish .. $(ARGS)
-
-.PHONY: bench-short
-bench-short: ## Test bench/, and run each kind of row briefly: results are checked, times mean nothing.
-	$(GO) test -C bench .
-	$(GO) run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'core-get,core-put,put-all-64,further-node,ycsb-a,heal-conflicts,memory,idle,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1,heal-json-merge,document-spread-1k,document-hot-100k,document-merge-*' $(ARGS)
-
-# This prints a line "PACKAGE TARGET" for each fuzz target that FUZZ matches.
-FUZZERS = grep -rEo --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[A-Za-z0-9_]*' . | sed 's|/[^/]*:func | |' | grep -E '$(FUZZ)' | sort
-
-# The go command fuzzes one target of one package at a time. Without a bound it spends most of the time on making each new input smaller.
-.PHONY: fuzz
-fuzz: ## Run every fuzz target for FUZZTIME (10s), or those that FUZZ=regexp matches.
-	@$(FUZZERS) | { count=0 failed=; while read -r pkg target; do \
-		echo "==> $$pkg $$target"; count=$$((count + 1)); \
-		$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x "$$pkg" </dev/null || failed="$$failed $$target"; \
-	done; echo "$$count fuzz targets; failed:$${failed:- none}"; [ $$count -gt 0 ] && [ -z "$$failed" ]; }
-
-.PHONY: fuzz-handlers
-fuzz-handlers: ## Fuzz json-merge and text-merge under the sanitizers, with RUNS (100000) inputs each (clang and its runtime libraries).
-	scripts/fuzz-handlers.sh
+.PHONY: snapshot
+snapshot: MIB = 512
+snapshot: ## Give a new node a strong table of MIB (512) mebibytes, and print its peak memory (Linux; takes four times that on disk).
+	scripts/sizes.sh snapshot $(MIB)
 
 .PHONY: merges
 merges: ## Merge the real files in the folder CASES with json-merge, text-merge and git, and measure the fuel of the worst inputs.
@@ -175,198 +275,3 @@ merges: ## Merge the real files in the folder CASES with json-merge, text-merge 
 .PHONY: typing
 typing: ## Replay the recorded typing in the folder TRACES through two nodes, under each rule of text-merge.
 	scripts/typing.sh "$(abspath $(or $(TRACES),$(error set TRACES to a folder; see docs/internals/contributing.md)))"
-
-.PHONY: corpus
-corpus: ## Load 10,000 damaged copies of small modules, and 100 of large ones; none may do harm (half a minute of one processor).
-	$(GO) test -v -run DamagedCopies ./plugins -mutants 10000 -large-mutants 100
-
-.PHONY: arm64
-arm64: ## Run example and generated handlers as compiled for arm64, in an emulator, and compare with this machine.
-	scripts/arm64.sh
-
-.PHONY: mutate
-mutate: ## Inject bugs one at a time; a simulation or a checker must notice each (MUTANT=regexp ALL=1).
-	$(GO) run ./engine/enginetest/mutate $(if $(ALL),-all) -run '$(MUTANT)'
-
-.PHONY: torture
-torture: ## Inject faults into five real nodes and three read replicas for MINUTES (10), then as long into nodes on disk with a content table.
-	$(GO) run ./cmd/kvnode torture --real --nodes 5 --replicas 3 --minutes $(MINUTES)
-	$(GO) run ./cmd/kvnode torture --real --nodes 5 --storage disk --content --minutes $(MINUTES)
-
-.PHONY: torture-strong
-torture-strong: MINUTES = 30
-torture-strong: ## Inject faults into strong tables on five real nodes and three read replicas for MINUTES (30): each kind of fault comes 50 times or more.
-	$(GO) run ./cmd/kvnode torture --real --consistency strong --nodes 5 --replicas 3 --minutes $(MINUTES)
-
-.PHONY: torture-sites
-torture-sites: ## Inject faults into six real nodes in two sites for MINUTES (10), then as long into strong tables in three sites.
-	$(GO) run ./cmd/kvnode torture --real --nodes 6 --sites 2 --storage disk --minutes $(MINUTES)
-	$(GO) run ./cmd/kvnode torture --real --nodes 6 --sites 3 --consistency strong --minutes $(MINUTES)
-
-.PHONY: torture-defects
-torture-defects: ## Build kvnode with known defects of strong tables; the torture test must find each (MUTANT='reads use a lease' for one).
-	scripts/defects.sh $(if $(MUTANT),'$(MUTANT)')
-
-.PHONY: edits
-edits: ## Let 16 clients in Go, Python, JavaScript and curl edit documents and a sum through faults for MINUTES (10): each edit must count once.
-	MINUTES=$(MINUTES) scripts/edits.sh
-
-.PHONY: saves
-saves: MINUTES = 2
-saves: ## Let people in the same four languages hold entries across faults for MINUTES (2), save them, and repeat the saves: each must count once.
-	MINUTES=$(MINUTES) scripts/saves.sh
-
-.PHONY: power
-power: ## Kill all three nodes at once, ROUNDS (300) times, while clients write to tables on disk and a content table; damage one disk in between.
-	$(GO) run ./cmd/kvnode torture --real --nodes 3 --storage disk --content --faults power,bit-flip,lost-disk --episodes $(ROUNDS)
-
-.PHONY: histories
-histories: ## Play HISTORIES (10000) simulated histories that nobody has seen yet; run it before a change of the engine is done.
-	$(GO) test ./engine/enginetest/model -run 'TestHistories' -timeout 1h -first $$(shuf -i 10000000-4000000000 -n 1) -histories $$((4 * $(HISTORIES)))
-	$(GO) test ./engine/internal/merge -run 'TestHistories$$' -timeout 1h -first $$(shuf -i 10000000-4000000000 -n 1) -histories $(HISTORIES)
-	$(GO) test ./engine/sim -run TestEveryIndex -timeout 1h -sim.indexes $$(($(HISTORIES) / 10))
-	$(GO) test ./engine/sim -run TestSplitsOfWeeks -timeout 1h -sim.long-splits $$(($(HISTORIES) / 10))
-	$(GO) test ./engine/sim -run TestMemoryLimits -timeout 1h -sim.limits $$(($(HISTORIES) / 10))
-	$(GO) test ./engine/sim -run TestEveryExpanded -timeout 1h -sim.contexts $$(($(HISTORIES) / 10))
-	$(GO) test ./engine/sim -run TestRestoresAreWhole -timeout 1h -sim.restores $$(($(HISTORIES) / 10))
-	$(GO) run ./cmd/kvnode torture --seeds $(HISTORIES)
-	$(GO) run ./cmd/kvnode torture --storage disk --seeds $$((($(HISTORIES) + 3) / 4))
-	$(GO) run ./cmd/kvnode torture --sites 2 --seeds $$((($(HISTORIES) + 9) / 10))
-
-# The counts of the tests are too small for them to demand rare events, which new seeds need not produce.
-.PHONY: seeds
-seeds: SEED := $(or $(SEED),$(shell od -An -N4 -tu4 /dev/urandom | tr -d ' '))
-seeds: SCALE = 1
-seeds: COMMAND = $(or $(KVNODE),$(GO) run ./cmd/kvnode)
-seeds: ## Play a few histories of the simulations of tables, starting at SEED (random); SCALE=5 for five times as many.
-	$(COMMAND) torture --seed $(SEED) --seeds $$((20 * $(SCALE)))
-	$(COMMAND) torture --storage disk --seed $(SEED) --seeds $$((10 * $(SCALE)))
-	$(COMMAND) torture --consistency strong --seed $(SEED) --seeds $$((30 * $(SCALE)))
-	$(GO) test ./engine/enginetest/model -run 'TestHistories$$' -first $(SEED) -histories $$((200 * $(SCALE)))
-	$(GO) test ./engine/internal/merge -run 'TestHistories$$' -first $(SEED) -histories 39
-	$(GO) test ./engine/sim -run 'TestEveryEditCountsExactlyOnce$$' -sim.first $(SEED) -sim.edits $$((12 * $(SCALE)))
-	$(GO) test ./strong/sim -run 'Test(Document|Shard)Histories$$' -sim.first $(SEED) -sim.histories $$((3 * $(SCALE)))
-
-.PHONY: histories-strong
-histories-strong: HISTORIES = 20000
-histories-strong: ## Simulate HISTORIES (20000) new histories of strong tables, and a twentieth as many of restores; also fails if some kind of fault was rare.
-	$(GO) run ./cmd/kvnode torture --consistency strong --seeds $(HISTORIES)
-	GOGC=1000 $(GO) test -v -cpu 1 -timeout 6h -run 'TestRestoreHistories$$' ./strong/sim -sim.first $(or $(FIRST),$$(shuf -i 10000000-4000000000 -n 1)) -sim.histories $$(($(HISTORIES) / 20 + 10))
-
-.PHONY: histories-shards
-histories-shards: HISTORIES = 20000
-histories-shards: ## Simulate HISTORIES (20000) histories of sharded tables on one core, from the seed FIRST (random).
-	GOGC=1000 $(GO) test -v -cpu 1 -timeout 6h -run 'TestShardHistories$$' ./strong/sim -sim.first $(or $(FIRST),$$(shuf -i 10000000-4000000000 -n 1)) -sim.histories $(HISTORIES)
-
-.PHONY: sequences
-sequences: SEQUENCES = 20000
-sequences: ## Compare SEQUENCES (20000) random sequences of operations on indexes, bags and transforms with a model.
-	$(GO) test -v -timeout 30m -run MatchAModel ./strong/sim -sim.sequences $(SEQUENCES)
-
-.PHONY: split
-split: ## Split a real cluster of three in network namespaces (root, Linux).
-	scripts/split.sh
-
-.PHONY: upgrade
-upgrade: ## Upgrade three nodes of the released commit one by one, under load, and compare all that clients see (redis-cli, Python 3.11, Node.js 20).
-	scripts/upgrade.sh
-
-.PHONY: switchover
-switchover: ## Switch three nodes to TLS and then to a new secret, under load (root, Linux).
-	scripts/switchover.sh
-
-.PHONY: births
-births: ## Test bootstrap and node loss of strong tables with real processes (SCENES=guests for the five-minute scenario).
-	scripts/births.sh $(SCENES)
-
-.PHONY: proxy
-proxy: ## Use a node through nginx, with its defaults and with the recipe of docs/reference/http.md (needs nginx).
-	scripts/proxy.sh
-
-.PHONY: slow
-slow: ## Send large values over slow links, in network namespaces (root, Linux).
-	scripts/slow.sh
-
-.PHONY: full
-full: ## Let disks fill: one of three while clients write, then all, and get out of that by a drop (root, Linux).
-	scripts/full.sh
-	scripts/space.sh
-
-.PHONY: memory
-memory: $(if $(KVNODE),,build)
-memory: ## Give three nodes of 512 MiB every kind of load, also when full and in a network split (Linux; ARGS='-limit 256 -run Alone').
-	$(GO) test ./internal/test/memorytest -v -count=1 -timeout 30m -kvnode "$(abspath $(or $(KVNODE),bin/kvnode))" $(ARGS)
-
-.PHONY: console
-console: ## Lint, type-check and test the web console (Node.js 20, Chromium).
-	scripts/console.sh
-
-.PHONY: end-users
-end-users: ## Log in at a real OpenID Connect server, and let keys rotate and tokens expire (Node.js 20, Python, Chromium).
-	scripts/end-users.sh
-
-.PHONY: console-picture
-console-picture: ## Take README's picture of the console again (the same, and the font Inter).
-	scripts/console.sh picture
-
-.PHONY: browsers
-browsers: ## Test kvnode/offline, its example and its tutorial in real browsers (Node.js 20, Chromium, Firefox, nginx).
-	scripts/browsers.sh
-
-.PHONY: bench-browsers
-bench-browsers: ## Measure kvnode/offline beside PouchDB (Node.js 20, Chromium, CouchDB).
-	BROWSERS=chromium scripts/browsers.sh bench
-
-.PHONY: clients
-clients: ## Lint, type-check, package and test the JavaScript and Python clients (Node.js 20, Python 3.11).
-	scripts/clients.sh
-
-.PHONY: tutorial
-tutorial: ## Run the commands of docs/start/tutorial.md, and compare their output with the page (Python 3.11, curl).
-	scripts/tutorial.sh
-
-.PHONY: redis-clients
-redis-clients: ## Test Redis libraries for Go, Node.js and Python against three nodes, which are killed in turn.
-	scripts/redis-clients.sh
-
-.PHONY: monitoring
-monitoring: ## Test the alerting rules and the dashboard's queries (promtool).
-	scripts/monitoring.sh
-
-.PHONY: containers
-containers: ## Build the image, and run the Compose file and the Kubernetes manifests in namespaces (root, Linux, four minutes).
-	scripts/containers.sh
-
-.PHONY: capacity
-capacity: ## Fill six small disks with a sharded table that none could hold, add a node, lose one, and drop the table (root, Linux, 10 GiB of memory, seven minutes).
-	scripts/capacity.sh
-
-.PHONY: snapshot
-snapshot: MIB = 512
-snapshot: ## Give a new node a strong table of MIB (512) mebibytes, and print its peak memory (Linux; takes four times that on disk).
-	scripts/sizes.sh snapshot $(MIB)
-
-.PHONY: raft-log
-raft-log: ## Overwrite one large key of a strong table until the log would have filled a small disk (root, Linux).
-	scripts/sizes.sh log
-
-.PHONY: modules
-modules: ## Rebuild the committed WebAssembly modules of the tests (needs wabt, clang, lld).
-	testdata/modules/build.sh
-
-.PHONY: examples
-examples: ## Rebuild the committed example handlers (scripts/toolchains.sh installs what that needs).
-	plugins/examples/build.sh
-
-.PHONY: handlers
-handlers: ## Test SDKs and examples in all languages, and hold what is built from source against the committed modules.
-	scripts/handlers.sh
-	$(GO) test ./plugins/examples -run WorstInputs -largest
-
-.PHONY: platform
-platform: ## From nothing to a handler and a function that run on two nodes, in each language whose tools are here.
-	scripts/platform.sh
-
-.PHONY: clean
-clean: ## Remove what `make build` and `make dist` made.
-	rm -rf bin dist

@@ -30,7 +30,7 @@ steps:
   - name: format
     about: The Go files are formatted.
     in: [gate, check]
-    run: make fmt-check
+    run: scripts/golangci-lint.sh fmt --diff || { echo "not formatted; run make fmt"; exit 1; }
 
   - name: shellcheck
     about: Lint all shell scripts.
@@ -177,7 +177,7 @@ steps:
   - name: upgrade
     about: A rolling upgrade from the released commit, under load.
     in: [long]
-    run: make upgrade
+    run: scripts/upgrade.sh
     needs: [build]
     packages: [npm, redis-tools, xz-utils]
     limit: 15m
@@ -222,7 +222,7 @@ steps:
   - name: saves
     about: People hold entries across faults, save them at nodes and a device, and repeat the saves. Each must count once.
     in: [long]
-    run: make saves
+    run: scripts/saves.sh
     needs: [build]
     packages: [npm]
     limit: 12m
@@ -230,7 +230,7 @@ steps:
   - name: split
     about: Split a cluster in network namespaces.
     in: [long]
-    run: make split
+    run: scripts/split.sh
     needs: [build]
     packages: [iproute2, iptables]
     limit: 24m
@@ -238,7 +238,7 @@ steps:
   - name: slow
     about: Send large values over slow links.
     in: [long]
-    run: make slow
+    run: scripts/slow.sh
     needs: [build]
     packages: [iproute2, iptables]
     limit: 15m
@@ -246,7 +246,7 @@ steps:
   - name: switchover
     about: Switch a cluster to TLS and to a new secret, under load.
     in: [long]
-    run: make switchover
+    run: scripts/switchover.sh
     needs: [build]
     packages: [iproute2, openssl, tcpdump]
     limit: 9m
@@ -277,14 +277,14 @@ steps:
   - name: raft-log
     about: The Raft log stays within a small disk.
     in: [long]
-    run: make raft-log
+    run: scripts/sizes.sh log
     needs: [build]
     limit: 10m
 
   - name: proxy
     about: Use a node through nginx.
     in: [long]
-    run: make proxy
+    run: scripts/proxy.sh
     needs: [build]
     packages: [nginx-light]
     limit: 6m
@@ -292,7 +292,7 @@ steps:
   - name: console
     about: Test the web console in a browser.
     in: [long]
-    run: make console
+    run: scripts/console.sh
     needs: [build]
     packages: [chromium, npm, redis-tools]
     limit: 20m
@@ -300,7 +300,7 @@ steps:
   - name: end-users
     about: Log in at a real OpenID Connect server, let keys rotate and tokens expire, and use HTTP/2 in a browser.
     in: [long]
-    run: make end-users
+    run: scripts/end-users.sh
     needs: [build]
     packages: [chromium, npm]
     limit: 10m
@@ -308,7 +308,7 @@ steps:
   - name: browsers
     about: Test kvnode/offline, its example and its tutorial in Chromium and Firefox, with 1,000 edits during faults.
     in: [long]
-    run: make browsers
+    run: scripts/browsers.sh
     needs: [build]
     packages: [chromium, firefox-esr, nginx-light, npm]
     limit: 40m
@@ -316,7 +316,7 @@ steps:
   - name: clients
     about: Package and test the JavaScript and Python clients.
     in: [long]
-    run: make clients
+    run: scripts/clients.sh
     needs: [build]
     packages: [npm, python3-flake8, python3-mypy, python3-build, python3-pip, python3-setuptools, python3-wheel]
     limit: 20m
@@ -324,14 +324,14 @@ steps:
   - name: tutorial
     about: Follow the tutorial, and compare the output with the page.
     in: [long]
-    run: make tutorial
+    run: scripts/tutorial.sh
     needs: [build]
     limit: 10m
 
   - name: redis
     about: Redis libraries use three nodes, which are killed in turn.
     in: [long]
-    run: make redis-clients
+    run: scripts/redis-clients.sh
     needs: [build]
     packages: [npm, redis-tools, python3-flake8, python3-django, python3-django-redis, python3-redis, php-cli, php-redis, php-symfony-cache]
     limit: 10m
@@ -347,28 +347,30 @@ steps:
   - name: monitoring
     about: Test the alerting rules and the dashboard's queries.
     in: [long]
-    run: make monitoring
+    run: scripts/monitoring.sh
     packages: [prometheus]
     limit: 2m
 
   - name: peers
     about: Run each benchmark briefly, and check its results.
     in: [long]
-    run: make bench-short
+    run: |
+      go test -C bench .
+      go run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'core-get,core-put,put-all-64,further-node,ycsb-a,heal-conflicts,memory,idle,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1,heal-json-merge,document-spread-1k,document-hot-100k,document-merge-*'
     packages: [npm, redis-server]
     limit: 30m
 
   - name: bootstrap
     about: Bootstrap strong tables, and lose nodes and disks.
     in: [long]
-    run: make births
+    run: scripts/births.sh
     needs: [build]
     limit: 15m
 
   - name: defects
     about: The torture test finds three known defects of strong tables.
     in: [long]
-    run: make torture-defects
+    run: scripts/defects.sh
     limit: 70m
 
   # Plugins.
@@ -387,13 +389,13 @@ steps:
   - name: corpus
     about: Load 10,000 damaged modules.
     in: [long]
-    run: make corpus
+    run: go test -v -run DamagedCopies ./plugins -mutants 10000 -large-mutants 100
     limit: 24m
 
   - name: arm64
     about: Handlers give the same results on arm64, in an emulator.
     in: [long]
-    run: make arm64
+    run: scripts/arm64.sh
     packages: [qemu-user-static]
     limit: 15m
 
@@ -402,13 +404,14 @@ steps:
     in: [long]
     run: |
       scripts/toolchains.sh c cpp rust zig assemblyscript javascript wat
-      make handlers
+      scripts/handlers.sh
+      go test ./plugins/examples -run WorstInputs -largest
     limit: 40m
 
   - name: fuzz-handlers
     about: Fuzz json-merge and text-merge under the sanitizers.
     in: [long]
-    run: make fuzz-handlers
+    run: scripts/fuzz-handlers.sh
     packages: [clang, libclang-rt-dev]
     limit: 10m
 
@@ -434,7 +437,7 @@ steps:
     about: Install, upgrade and purge the Debian package on a bare system.
     in: [long]
     # The script takes the address of its mirror from apt's lists.
-    run: apt-get update -qq && make deb
+    run: apt-get update -qq && scripts/deb.sh
     needs: [dist]
     packages: [debootstrap, systemd-container]
     limit: 20m
@@ -442,5 +445,5 @@ steps:
   - name: goget
     about: Install the command and import the library from a git URL.
     in: [long]
-    run: make goget
+    run: scripts/goget.sh
     limit: 20m

@@ -82,7 +82,7 @@ package meter
 //     added afterwards, unless the next instruction is known to be safe.
 //
 // Replacements cost the same fuel and trap the same way as the original, so nodes without them still agree. A
-// remainder takes a nanosecond longer. "make arm64" compares the two architectures in an emulator. Rejected: helper
+// remainder takes a nanosecond longer. scripts/arm64.sh compares the two architectures in an emulator. Rejected: helper
 // functions, because a call spills all registers; and a new rewriter version, because nodes would then refuse
 // installed plugins.
 //

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes a commit the release that later ones stay compatible with: writes its public names to testdata/released.
-# `make upgrade` then starts from that commit, and check.sh looks for its names.
+# scripts/upgrade.sh then starts from that commit, and check.sh looks for its names.
 #
 # Usage: scripts/released/update.sh COMMIT
 set -euo pipefail

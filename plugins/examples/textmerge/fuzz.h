@@ -1,4 +1,4 @@
-// The libFuzzer target of a handler, which includes this file and then its own source. `make fuzz-handlers` runs it under the sanitizers.
+// The libFuzzer target of a handler, which includes this file and then its own source. `.ci/run fuzz-handlers` runs it under the sanitizers.
 //
 // An input is a configuration, a base and up to four versions, separated by the byte 0x1f. A part that is the single byte 0x1e is a delete.
 #ifndef FUZZ_H
