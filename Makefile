@@ -56,7 +56,7 @@ long: ## Run the stalest long step, then those that fit into MINUTES (25), and u
 	@.ci/run --long $(MINUTES)
 
 .PHONY: release
-release: ## Every check, with fresh seeds; updates .ci/passed (root, installs packages; STEPS='deb fuzz' for some).
+release: ## Run the long steps that have not passed on this product code, and the gate; update .ci/passed (root, installs packages; STEPS='deb fuzz' for some).
 	@.ci/run --release $(STEPS)
 
 ##@ Lint and test the Go code

@@ -1,6 +1,6 @@
 # Every check of the project. docs/internals/contributing.md explains how they are run. A step has these fields:
 #
-#   in        Its suites: either gate (CI) or long (`make long`), and also check if `make check` runs it. `make release` runs every step.
+#   in        Its suites: either gate (CI) or long (`make long`), and also check if `make check` runs it. A release needs every step.
 #   run       A bash script. It runs in the root of the repository with -euo pipefail, and with these variables:
 #               KVNODE       the binary of the step "build"
 #               SEED         a number that is derived from the commit, or random in a release
@@ -15,6 +15,15 @@ deadline: 70m
 
 # What every step may rely on, besides Go and git.
 packages: [make, gcc, libc6-dev, curl, jq, procps, python3]
+
+# A release needs a pass of each long step on the same product code, which is every file but these (git pathspecs).
+# The pages below plugins/sdk and plugins/project are product code, because the binary embeds them.
+not_product: [
+  docs, README.md, CHANGELOG.md, 'clients/*.md', 'plugins/examples/*.md',
+  .ci, .golangci.yml, internal/ci, scripts, bench,
+  '*_test.go', testdata, '*/testdata/*', internal/console/test,
+  clients/browsers, clients/scenarios, clients/javascript/test, clients/python/tests,
+]
 
 steps:
   # The gate must stay within 15 minutes on two cores, or 30 with empty caches. To add a step, make room for it.

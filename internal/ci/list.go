@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -24,9 +25,10 @@ const (
 )
 
 type list struct {
-	Deadline time.Duration
-	Packages []string
-	Steps    []step
+	Deadline   time.Duration
+	Packages   []string
+	NotProduct []string `yaml:"not_product"`
+	Steps      []step
 }
 
 type step struct {
@@ -87,6 +89,9 @@ func (s step) validate(earlier []step) error {
 }
 
 func (s step) isIn(suite string) bool { return slices.Contains(s.In, suite) }
+
+// releaseScript returns what a release runs.
+func (s step) releaseScript() string { return cmp.Or(s.Release, s.Run) }
 
 func indexOf(steps []step, name string) int {
 	return slices.IndexFunc(steps, func(s step) bool { return s.Name == name })

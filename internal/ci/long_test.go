@@ -53,7 +53,7 @@ func TestLongCountsTheTimeThatHasPassed(t *testing.T) {
 	s.commit(queueFile, "a old 0\nb old 0\n")
 	ran, _ := s.ci(0, "--long", "0.01")
 	require.Empty(t, ran)
-	require.Regexp(t, `\nb old 0\na [0-9a-f]{8} [1-9]\d*$`, s.read(queueFile))
+	require.Regexp(t, `\nb old 0\na [0-9a-f]{8} [1-9]\d* [0-9a-f]{12}$`, s.read(queueFile))
 }
 
 func TestNewStepComesFirstAndTheTopLineRunsToo(t *testing.T) {
@@ -131,7 +131,7 @@ func TestOnlyAPassOfAnUnchangedCommitIsRecorded(t *testing.T) {
 func TestReleaseRunsAndRecordsEverything(t *testing.T) {
 	s := newSandbox(t, smallList)
 	ran, _ := s.ci(0, "--release")
-	require.Equal(t, "lint edits race full-fresh dist deb", ran)
+	require.Equal(t, "race full-fresh dist deb lint edits", ran)
 	require.Equal(t, "race:HEAD full:HEAD dist:HEAD deb:HEAD", s.queued())
 
 	require.NoError(t, s.write("ran.broken", ""))

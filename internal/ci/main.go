@@ -7,7 +7,8 @@
 //
 // All other steps are long steps, which together take more than an hour. They wait in a queue,
 // .ci/passed, with the one that passed longest ago at the front (queue.go). "make long" works on
-// that queue for a given time, and "make release" runs every step.
+// that queue for a given time. "make release" runs those that have not passed on the present product
+// code, and the gate (release.go).
 //
 // A step is a shell command with a log file (runner.go). It runs once and is never retried. The
 // report ends with the line "N passed, N failed, N skipped" (report.go).
@@ -19,7 +20,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -34,8 +34,8 @@ const usage = `Usage: .ci/run                      the gate, which CI runs
        .ci/run --check              what must pass before a push; stops at the first failure
        .ci/run --long MINUTES       the stalest long step, and then those that fit into the time
        .ci/run STEP...              these steps, and those that they need
-       .ci/run --release            all steps, with fresh seeds
-       .ci/run --release STEP...    these steps, as a release runs them
+       .ci/run --release            the long steps that have not passed on this product code, and the gate
+       .ci/run --release STEP...    these steps, as a release runs them, even if they have passed
        .ci/run --list               explain the steps
 
 The result of a long step goes to .ci/passed, unless the work tree has uncommitted changes.
@@ -170,16 +170,6 @@ func (p project) long(ctx context.Context, budget time.Duration) error {
 		}
 	}
 	return r.finish(ctx)
-}
-
-// release runs the given steps, or else all.
-func (p project) release(ctx context.Context, steps []step) error {
-	r := p.runner(seedFrom(rand.Uint32()))
-	r.isRelease = true
-	if len(steps) == 0 {
-		steps = p.list.Steps
-	}
-	return p.runAndRecord(ctx, r, steps)
 }
 
 func (p project) runAndRecord(ctx context.Context, r *runner, steps []step) error {

@@ -10,11 +10,12 @@ import (
 	"time"
 )
 
-// queueFile has a line "STEP COMMIT SECONDS" for each long step that has ever passed.
+// queueFile has a line "STEP COMMIT SECONDS [FINGERPRINT]" for each long step that has ever passed.
 const queueFile = ".ci/passed"
 
-const queueHeader = `# The last pass of each long step: STEP COMMIT SECONDS. "make long" starts at the top.
+const queueHeader = `# The last pass of each long step: STEP COMMIT SECONDS [FINGERPRINT]. "make long" starts at the top.
 # A step that passes moves to the bottom, and one that fails moves to the top.
+# "make release" skips a step whose fingerprint matches the product code and the step's script.
 `
 
 // queue is the order in which the long steps are due. The order is that of the lines, and does not
@@ -25,6 +26,8 @@ type queue []pass
 type pass struct {
 	step, commit string
 	took         time.Duration
+	// fingerprint is that of the last pass that counts for a release. It is empty if the step has failed since.
+	fingerprint string
 }
 
 func parseQueue(text string) (queue, error) {
@@ -34,14 +37,26 @@ func parseQueue(text string) (queue, error) {
 		if len(fields) == 0 || strings.HasPrefix(fields[0], "#") {
 			continue
 		}
-		seconds, err := strconv.ParseUint(fields[len(fields)-1], 10, 32)
-		if len(fields) != 3 || err != nil {
-			return nil, fmt.Errorf("%s:%d: %q is not STEP COMMIT SECONDS: correct or delete the line", queueFile, i+1, line)
+		p, ok := parsePass(fields)
+		if !ok {
+			return nil, fmt.Errorf("%s:%d: %q is not STEP COMMIT SECONDS [FINGERPRINT]: correct or delete the line", queueFile, i+1, line)
 		}
 		// A merge can leave two lines for one step. The later one is the more recent.
-		q = q.passed(pass{step: fields[0], commit: fields[1], took: time.Duration(seconds) * time.Second})
+		q = q.passed(p)
 	}
 	return q, nil
+}
+
+func parsePass(fields []string) (pass, bool) {
+	if len(fields) != 3 && len(fields) != 4 {
+		return pass{}, false
+	}
+	seconds, err := strconv.ParseUint(fields[2], 10, 32)
+	p := pass{step: fields[0], commit: fields[1], took: time.Duration(seconds) * time.Second}
+	if len(fields) == 4 {
+		p.fingerprint = fields[3]
+	}
+	return p, err == nil
 }
 
 // String returns the text of the file.
@@ -49,7 +64,8 @@ func (q queue) String() string {
 	var text strings.Builder
 	text.WriteString(queueHeader)
 	for _, p := range q {
-		fmt.Fprintf(&text, "%s %s %.0f\n", p.step, p.commit, p.took.Seconds())
+		line := fmt.Sprintf("%s %s %.0f %s", p.step, p.commit, p.took.Seconds(), p.fingerprint)
+		text.WriteString(strings.TrimSpace(line) + "\n")
 	}
 	return text.String()
 }
@@ -73,16 +89,27 @@ func (q queue) estimate(steps []step) time.Duration {
 	return total
 }
 
+// fingerprint returns the one in a step's line, or "".
+func (q queue) fingerprint(name string) string {
+	if i := q.index(name); i >= 0 {
+		return q[i].fingerprint
+	}
+	return ""
+}
+
 // passed returns the queue with the step at its end.
 func (q queue) passed(p pass) queue { return append(q.without(p.step), p) }
 
-// failed returns the queue with the step at its front. The line still describes the last pass.
+// failed returns the queue with the step at its front. The line still describes the last pass,
+// which no longer counts for a release.
 func (q queue) failed(name string) queue {
 	i := q.index(name)
 	if i < 0 {
 		return q
 	}
-	return append(queue{q[i]}, q.without(name)...)
+	last := q[i]
+	last.fingerprint = ""
+	return append(queue{last}, q.without(name)...)
 }
 
 // only returns the queue without the lines of other steps, such as one that has been deleted.

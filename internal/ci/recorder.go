@@ -16,14 +16,20 @@ type recorder struct {
 	project
 	// commit is what the run tests, or "" if the work tree had uncommitted changes at its start.
 	commit string
+	code   productCode
 }
 
 func (p project) newRecorder(ctx context.Context) recorder {
 	commit, err := p.repo.cleanCommit(ctx)
+	var code productCode
+	if err == nil {
+		code, err = p.productCodeAt(ctx, commit)
+	}
 	if err != nil {
 		p.out.printf("nothing will be recorded in %s: %v\n", queueFile, err)
+		return recorder{project: p}
 	}
-	return recorder{project: p, commit: commit}
+	return recorder{project: p, commit: commit, code: code}
 }
 
 func (rec recorder) record(ctx context.Context, j *job) error {
@@ -43,13 +49,22 @@ func (rec recorder) record(ctx context.Context, j *job) error {
 		rec.out.printf("not recorded in %s: the work tree has changed during the run\n", queueFile)
 		return nil
 	default:
-		q = q.passed(pass{step: j.Name, commit: rec.commit, took: j.took})
+		q = q.passed(pass{step: j.Name, commit: rec.commit, took: j.took, fingerprint: rec.fingerprintAfter(j, q)})
 	}
 	if err := rec.repo.write(queueFile, q.String()); err != nil {
 		return fmt.Errorf("record the result: %w", err)
 	}
 	rec.out.printf("recorded in %s: commit that file\n", queueFile)
 	return nil
+}
+
+// fingerprintAfter returns the fingerprint to record for a job that has passed. The lighter variant of
+// a step does not count for a release, but neither does it undo an earlier pass that does.
+func (rec recorder) fingerprintAfter(j *job, q queue) string {
+	if j.script != j.releaseScript() {
+		return q.fingerprint(j.Name)
+	}
+	return rec.code.fingerprint(j.step)
 }
 
 // readQueue returns the lines of the steps that are still in the list.

@@ -44,9 +44,10 @@ type runner struct {
 // job is one run of a step.
 type job struct {
 	step
-	log  string
-	took time.Duration
-	err  error
+	script string
+	log    string
+	took   time.Duration
+	err    error
 }
 
 // runAll runs the steps, and then finishes the run.
@@ -97,7 +98,10 @@ func (r *runner) hasFailed() bool {
 }
 
 func (r *runner) runJob(ctx context.Context, s step) {
-	j := &job{step: s, log: logDir + "/" + s.Name + ".log"}
+	j := &job{step: s, script: s.Run, log: logDir + "/" + s.Name + ".log"}
+	if r.isRelease {
+		j.script = s.releaseScript()
+	}
 	r.jobs = append(r.jobs, j)
 	r.out.printf("\n==> %s: %s\n", s.Name, s.About)
 	if err := r.prepare(ctx, j); err != nil {
@@ -138,11 +142,7 @@ func (r *runner) execute(ctx context.Context, j *job) error {
 		ctx, cancel = context.WithTimeoutCause(ctx, j.Limit, fmt.Errorf("not finished after %v", j.Limit))
 		defer cancel()
 	}
-	script := j.Run
-	if r.isRelease && j.Release != "" {
-		script = j.Release
-	}
-	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
+	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", j.script)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = string(r.repo), log, log
 	cmd.Env = append(cmd.Environ(), "KVNODE="+r.repo.path("bin/kvnode"), "SEED="+r.seed, "DEBIAN_FRONTEND=noninteractive",
 		"GO_PACKAGES="+strings.Join(r.goPackages, " "))
