@@ -4,28 +4,44 @@
 //
 // The directory is a copy of clients/javascript in which `npm ci` has installed TypeScript. A line names an export,
 // a base class, a member, a property of a type, or an option of a method. Adding any of these only adds lines, so a
-// later version must print every line of a release.
+// later version must print every line of a release. The lines of an entry point other than the main one start with
+// its path, such as "./offline".
 
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 
 /** @import { Signature, Symbol, Type } from "typescript" */
 
-const index = resolve(process.argv[2], "src/index.js");
+const directory = resolve(process.argv[2]);
+const require = createRequire(`${directory}/`);
+/** @type {Record<string, {default: string}>} */
+const entryPoints = require("./package.json").exports;
+const files = Object.values(entryPoints).map((entryPoint) => resolve(directory, entryPoint.default));
 /** @type {typeof import("typescript")} */
-const ts = createRequire(index)("typescript");
-const program = ts.createProgram([index], { checkJs: true, strict: true, types: [], target: ts.ScriptTarget.ES2022,
+const ts = require("typescript");
+const program = ts.createProgram(files, { checkJs: true, strict: true, types: [], target: ts.ScriptTarget.ES2022,
   module: ts.ModuleKind.NodeNext });
 const checker = program.getTypeChecker();
 
 /** @returns {Iterable<string>} */
 function* packageNames() {
-  for (const exported of checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(index)))) {
+  for (const [i, path] of Object.keys(entryPoints).entries()) {
+    for (const name of moduleNames(files[i])) yield path === "." ? name : `${path} ${name}`;
+  }
+}
+
+/**
+ * @param {string} file
+ * @returns {Iterable<string>}
+ */
+function* moduleNames(file) {
+  for (const exported of checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)))) {
     const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
     const type = checker.getDeclaredTypeOfSymbol(symbol);
     yield exported.name;
     yield* memberNames(exported.name, type);
     for (const base of type.getBaseTypes() ?? []) yield* baseNames(exported.name, base);
+    yield* optionNames(exported.name, checker.getTypeOfSymbol(symbol).getCallSignatures());
     // Only the package itself calls the constructors of other classes.
     if (/^Client$|Error$/.test(exported.name)) {
       yield* optionNames(`new ${exported.name}`, checker.getTypeOfSymbol(symbol).getConstructSignatures());
@@ -54,9 +70,7 @@ function* memberNames(name, type) {
   for (const member of publicProperties(type)) {
     const fullName = `${name}.${checker.symbolToString(member)}`;
     yield fullName;
-    if (member.flags & ts.SymbolFlags.Method) {
-      yield* optionNames(fullName, checker.getTypeOfSymbol(member).getCallSignatures());
-    }
+    yield* optionNames(fullName, checker.getTypeOfSymbol(member).getCallSignatures());
   }
 }
 

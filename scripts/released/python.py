@@ -9,16 +9,26 @@ import dataclasses
 import inspect
 import typing
 from collections.abc import Callable, Iterator
+from types import ModuleType
 
 import kvnode
+import kvnode.asyncio
 
-PROTOCOL_METHODS = {"__enter__", "__exit__", "__iter__", "__next__"}
+PROTOCOL_METHODS = {
+    "__enter__", "__exit__", "__iter__", "__next__",
+    "__aenter__", "__aexit__", "__aiter__", "__anext__",
+}
 
 
 def package_names() -> Iterator[str]:
-    for name in kvnode.__all__:
+    yield from module_names(kvnode)
+    yield from (f"asyncio.{name}" for name in module_names(kvnode.asyncio))
+
+
+def module_names(module: ModuleType) -> Iterator[str]:
+    for name in module.__all__:
         yield name
-        export = getattr(kvnode, name)
+        export = getattr(module, name)
         if typing.is_typeddict(export):
             yield from (f"{name}[{key}]" for key in export.__annotations__)
         elif inspect.isclass(export):
@@ -32,7 +42,7 @@ def class_names(name: str, cls: type) -> Iterator[str]:
         if not is_own(base) or base.__name__ in kvnode.__all__:
             yield f"{name} extends {base.__name__}"
     # Only the package itself calls the constructors of other classes.
-    if cls is kvnode.Client or issubclass(cls, Exception) or dataclasses.is_dataclass(cls):
+    if name == "Client" or issubclass(cls, Exception) or dataclasses.is_dataclass(cls):
         yield from parameter_names(name, cls)
     for owner in filter(is_own, cls.__mro__):
         for member in filter(is_public, [*vars(owner), *inspect.get_annotations(owner), *attributes(owner)]):

@@ -19,6 +19,7 @@ import (
 	torture "github.com/kvnode/kvnode/cli/torture"
 	ledger "github.com/kvnode/kvnode/cli/torture/ledger"
 	workload "github.com/kvnode/kvnode/cli/torture/workload"
+	javascript "github.com/kvnode/kvnode/clients/javascript"
 	clock "github.com/kvnode/kvnode/clock"
 	disk "github.com/kvnode/kvnode/disk"
 	engine "github.com/kvnode/kvnode/engine"
@@ -243,6 +244,7 @@ var _ = kv.Activation{Merge: *new(kv.MergeMode), Config: *new(*string), Shadow: 
 var _ map[kv.Activation]bool
 var _ func() kv.WriteOption = kv.AllowUnresolved
 
+const _ = kv.AnyJSON
 const _ kv.Order = kv.AnyOrder
 
 type impl1 struct{}
@@ -254,7 +256,7 @@ func (impl1) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOpt
 
 var _ kv.Archivist = impl1{}
 var _ func(n int) kv.JournalOption = kv.AtMost
-var _ = kv.Author{Node: *new(string), User: *new(string)}
+var _ = kv.Author{Node: *new(string), User: *new(string), Device: *new(string)}
 var _ map[kv.Author]bool
 var _ func(ctx context.Context, s kv.TableDescriber, job kv.Job, progress func(kv.Job)) (kv.Job, error) = kv.AwaitJob
 var _ = kv.BackupOption(*new(func(*kv.BackupOptions)))
@@ -279,6 +281,7 @@ var _ = kv.BlockReason(*new(string))
 
 const _ kv.BlockReason = kv.BlockedDiverged
 const _ kv.BlockReason = kv.BlockedForbidden
+const _ kv.BlockReason = kv.BlockedInvalidValue
 const _ kv.BlockReason = kv.BlockedTableReplaced
 
 var _ func() kv.JournalOption = kv.Briefly
@@ -304,10 +307,16 @@ var _ map[kv.CheckedLaw]bool
 var _ = kv.CheckedProperty{Name: *new(string), Needed: *new(bool), State: *new(kv.PropertyState), Problem: *new(string)}
 var _ map[kv.CheckedProperty]bool
 
+type impl3 struct{}
+
+func (impl3) AcceptCluster(ctx context.Context) error { panic(0) }
+
+var _ kv.ClusterAccepter = impl3{}
+
 const _ kv.Scope = kv.ClusterScope
 
 var _ = kv.Condition{Table: *new(string), Key: *new(string), Version: *new(*uint64), Exists: *new(*bool), Value: *new([]byte), Min: *new(*int64), Max: *new(*int64)}
-var _ = kv.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
+var _ = kv.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), Discarded: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
 var _ func(kv.Conflict) []kv.Version = kv.Conflict.Inputs
 var _ func(kv.Conflict) kv.Outcome = kv.Conflict.Outcome
 var _ func(kv.Conflict) kv.Conflict = kv.Conflict.WithoutValues
@@ -319,32 +328,32 @@ var _ = kv.ContentCheck{Keys: *new(int), NumLacking: *new(int), Lacking: *new([]
 var _ func(opened io.Reader) *kv.Content = kv.ContentOf
 var _ = kv.ContentStatus{Name: *new(string), Slots: *new(string), Weight: *new(int), Error: *new(string), Chunks: *new(int), Bytes: *new(int64), MaxBytes: *new(int64), Full: *new(bool), GarbageBytes: *new(int64), Missing: *new(int), Unplaced: *new(int), SoleHolder: *new(bool), Repairing: *new(bool), Collected: *new(time.Time), CollectionError: *new(string), BlockedBy: *new([]string)}
 
-type impl3 struct{}
-
-func (impl3) CheckContent(ctx context.Context, table string) (kv.ContentCheck, error) { panic(0) }
-func (impl3) ContentStatus(ctx context.Context) ([]kv.ContentStatus, error)           { panic(0) }
-func (impl3) OpenValue(ctx context.Context, table string, key string) (io.ReadSeekCloser, error) {
-	panic(0)
-}
-func (impl3) PutFrom(ctx context.Context, table string, key string, value io.Reader, opts ...kv.WriteOption) (kv.Written, error) {
-	panic(0)
-}
-
-var _ kv.ContentStore = impl3{}
-
 type impl4 struct{}
 
-func (impl4) VerifyContent(ctx context.Context, table string) (kv.ContentCheck, error) { panic(0) }
+func (impl4) CheckContent(ctx context.Context, table string) (kv.ContentCheck, error) { panic(0) }
+func (impl4) ContentStatus(ctx context.Context) ([]kv.ContentStatus, error)           { panic(0) }
+func (impl4) OpenValue(ctx context.Context, table string, key string) (io.ReadSeekCloser, error) {
+	panic(0)
+}
+func (impl4) PutFrom(ctx context.Context, table string, key string, value io.Reader, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
 
-var _ kv.ContentVerifier = impl4{}
+var _ kv.ContentStore = impl4{}
 
 type impl5 struct{}
 
-func (impl5) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
+func (impl5) VerifyContent(ctx context.Context, table string) (kv.ContentCheck, error) { panic(0) }
+
+var _ kv.ContentVerifier = impl5{}
+
+type impl6 struct{}
+
+func (impl6) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
 	panic(0)
 }
 
-var _ kv.Converser = impl5{}
+var _ kv.Converser = impl6{}
 var _ = kv.CopyStatus{Version: *new(uint64), Leader: *new(string), Problem: *new(string), Shards: *new(*kv.ShardHealth)}
 var _ map[kv.CopyStatus]bool
 var _ = kv.Counted{Written: *new(kv.Written), Number: *new(int64)}
@@ -355,6 +364,9 @@ var _ []int = new(kv.Counted).Replaced
 var _ bool = new(kv.Counted).Late
 var _ int = new(kv.Counted).Copies
 var _ bool = new(kv.Counted).Pending
+var _ string = new(kv.Counted).Conflict
+var _ []string = new(kv.Counted).Overlaps
+var _ int = new(kv.Counted).NumOverlaps
 
 const _ kv.ValueType = kv.CounterValue
 const _ time.Duration = kv.DefaultLockTTL
@@ -363,32 +375,32 @@ const _ = kv.DefaultSite
 
 var _ = kv.Deletes(*new(string))
 
-type impl6 struct{}
+type impl7 struct{}
 
-func (impl6) AwaitPending(ctx context.Context) error                                { panic(0) }
-func (impl6) DiscardPending(ctx context.Context, which kv.PendingKeys) (int, error) { panic(0) }
-func (impl6) Pending(ctx context.Context) ([]kv.PendingWrite, error)                { panic(0) }
-func (impl6) RetryPending(ctx context.Context, which kv.PendingKeys) (int, error)   { panic(0) }
+func (impl7) AwaitPending(ctx context.Context) error                                { panic(0) }
+func (impl7) DiscardPending(ctx context.Context, which kv.PendingKeys) (int, error) { panic(0) }
+func (impl7) Pending(ctx context.Context) ([]kv.PendingWrite, error)                { panic(0) }
+func (impl7) RetryPending(ctx context.Context, which kv.PendingKeys) (int, error)   { panic(0) }
 
-var _ kv.Device = impl6{}
+var _ kv.Device = impl7{}
 var _ = kv.DeviceInfo{ID: *new(string), LastHeard: *new(time.Time), Pending: *new(*kv.PendingSummary), Receipts: *new(int)}
 var _ map[kv.DeviceInfo]bool
 var _ = kv.Difference{ID: *new(string), Key: *new(string), Live: *new(kv.Outcome), Shadow: *new(kv.Outcome), Time: *new(time.Time)}
 
 const _ kv.State = kv.Disabled
 
-type impl7 struct{}
-
-func (impl7) HasConsistentTables() bool { panic(0) }
-
-var _ kv.Discerner = impl7{}
-
 type impl8 struct{}
 
-func (impl8) SetVoters(ctx context.Context, names []string) error { panic(0) }
-func (impl8) Voters(ctx context.Context) (kv.Voters, error)       { panic(0) }
+func (impl8) HasConsistentTables() bool { panic(0) }
 
-var _ kv.Electorate = impl8{}
+var _ kv.Discerner = impl8{}
+
+type impl9 struct{}
+
+func (impl9) SetVoters(ctx context.Context, names []string) error { panic(0) }
+func (impl9) Voters(ctx context.Context) (kv.Voters, error)       { panic(0) }
+
+var _ kv.Electorate = impl9{}
 var _ = kv.Entry{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Merged: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool), IndexPosition: *new(string), Content: *new(*kv.Content), Type: *new(kv.ValueType), Overlaps: *new([]string), NumOverlaps: *new(int), Pending: *new(bool)}
 var _ func(kv.Entry) bool = kv.Entry.Exists
 var _ func(kv.Entry) kv.KV = kv.Entry.KV
@@ -425,6 +437,7 @@ var _ error = kv.ErrDiskFull
 var _ error = kv.ErrDuplicate
 var _ error = kv.ErrIndexBuilding
 var _ error = kv.ErrIndexExists
+var _ error = kv.ErrInvalidValue
 var _ error = kv.ErrLeaveKey
 var _ error = kv.ErrLockHeld
 var _ error = kv.ErrLockLost
@@ -482,20 +495,22 @@ var _ *kv.Content = new(kv.Excerpt).Content
 var _ kv.ValueType = new(kv.Excerpt).Type
 var _ *kv.Author = new(kv.Excerpt).Author
 
-type impl9 struct{}
+type impl10 struct{}
 
-func (impl9) Explain(ctx context.Context, table string, key string) (kv.Explanation, error) { panic(0) }
+func (impl10) Explain(ctx context.Context, table string, key string) (kv.Explanation, error) {
+	panic(0)
+}
 
-var _ kv.Explainer = impl9{}
+var _ kv.Explainer = impl10{}
 var _ = kv.Explanation{Entry: *new(kv.Entry), Options: *new(kv.TableOptions), Handler: *new(*kv.Handler), Members: *new([]kv.MemberVersions)}
 
 const _ kv.State = kv.Failed
 
-type impl10 struct{}
+type impl11 struct{}
 
-func (impl10) ForceForget(ctx context.Context, member string) error { panic(0) }
+func (impl11) ForceForget(ctx context.Context, member string) error { panic(0) }
 
-var _ kv.ForceForgetter = impl10{}
+var _ kv.ForceForgetter = impl11{}
 
 const _ time.Duration = kv.Forever
 
@@ -503,16 +518,16 @@ var _ = kv.FullCopy{Table: *new(string), Finished: *new(time.Time), Duration: *n
 var _ map[kv.FullCopy]bool
 var _ = kv.FunctionCall{Plugin: *new(string), Keys: *new([]string), Arg: *new([]byte), IfExists: *new(bool)}
 
-type impl11 struct{}
+type impl12 struct{}
 
-func (impl11) CallCommand(ctx context.Context, table string, c kv.FunctionCall, opts ...kv.WriteOption) (kv.FunctionResult, error) {
+func (impl12) CallCommand(ctx context.Context, table string, c kv.FunctionCall, opts ...kv.WriteOption) (kv.FunctionResult, error) {
 	panic(0)
 }
-func (impl11) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (kv.FunctionResult, error) {
+func (impl12) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (kv.FunctionResult, error) {
 	panic(0)
 }
 
-var _ kv.FunctionCaller = impl11{}
+var _ kv.FunctionCaller = impl12{}
 var _ = kv.FunctionError{Trapped: *new(bool), Reason: *new(string), SHA256: *new(string)}
 var _ map[kv.FunctionError]bool
 var _ func(*kv.FunctionError) string = (*kv.FunctionError).Error
@@ -531,17 +546,19 @@ const _ kv.Grace = kv.GraceForever
 var _ = kv.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string), Merge: *new(kv.MergeMode), Config: *new(string)}
 var _ map[kv.Handler]bool
 
-type impl12 struct{}
+type impl13 struct{}
 
-func (impl12) ActivateWith(ctx context.Context, table string, plugin string, a kv.Activation) (kv.Handler, error) {
+func (impl13) ActivateWith(ctx context.Context, table string, plugin string, a kv.Activation) (kv.Handler, error) {
 	panic(0)
 }
 
-var _ kv.HandlerConfigurer = impl12{}
+var _ kv.HandlerConfigurer = impl13{}
 
 const _ kv.ValueType = kv.HashValue
 const _ kv.Deletes = kv.HiddenDeletes
 
+var _ = kv.HiddenWrites{User: *new(string), Writes: *new(int)}
+var _ map[kv.HiddenWrites]bool
 var _ = kv.Holding{Name: *new(string), Incarnation: *new(string), Self: *new(bool), Connected: *new(bool), Answered: *new(bool), Has: *new([]string), Lacks: *new([]string), Outdated: *new([]string)}
 
 const _ kv.Order = kv.HomeOrder
@@ -566,22 +583,27 @@ var _ = kv.IndexQuery{Field: *new(string), Equal: *new(any), From: *new(any), To
 var _ map[kv.IndexQuery]bool
 var _ func(kv.IndexQuery) bool = kv.IndexQuery.IsZero
 
-type impl13 struct{}
+type impl14 struct{}
 
-func (impl13) AddIndex(ctx context.Context, table string, index kv.Index) (kv.Job, error) { panic(0) }
-func (impl13) DropIndex(ctx context.Context, table string, field string) error            { panic(0) }
+func (impl14) AddIndex(ctx context.Context, table string, index kv.Index) (kv.Job, error) { panic(0) }
+func (impl14) DropIndex(ctx context.Context, table string, field string) error            { panic(0) }
 
-var _ kv.Indexer = impl13{}
+var _ kv.Indexer = impl14{}
 var _ = kv.InstallOption(*new(func(*kv.InstallOptions)))
 var _ = kv.InstallOptions{Check: *new(json.RawMessage)}
 
-type impl14 struct{}
+type impl15 struct{}
 
-func (impl14) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
+func (impl15) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
 	panic(0)
 }
 
-var _ kv.InteractiveTransactor = impl14{}
+var _ kv.InteractiveTransactor = impl15{}
+var _ = kv.IssuerKeys(*new(string))
+
+const _ kv.IssuerKeys = kv.IssuerKeysNone
+const _ kv.IssuerKeys = kv.IssuerKeysOld
+
 var _ = kv.Job{Table: *new(string), ID: *new(uint64), Kind: *new(kv.JobKind), State: *new(kv.JobState), Field: *new(string), Plugin: *new(string), SHA256: *new(string), Done: *new(int), Total: *new(int), Code: *new(string), Message: *new(string), Existed: *new(bool)}
 var _ map[kv.Job]bool
 var _ func(kv.Job) error = kv.Job.Err
@@ -608,17 +630,17 @@ var _ map[kv.KeyCopies]bool
 var _ = kv.KeyGroup{Table: *new(string), Key: *new(string)}
 var _ map[kv.KeyGroup]bool
 
-type impl15 struct{}
+type impl16 struct{}
 
-func (impl15) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+func (impl16) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
 	panic(0)
 }
-func (impl15) Get(ctx context.Context, table string, key string) (kv.Entry, error) { panic(0) }
-func (impl15) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+func (impl16) Get(ctx context.Context, table string, key string) (kv.Entry, error) { panic(0) }
+func (impl16) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
 	panic(0)
 }
 
-var _ kv.KeyStore = impl15{}
+var _ kv.KeyStore = impl16{}
 
 const _ kv.Policy = kv.LWW
 const _ kv.PropertyState = kv.LawBroken
@@ -632,34 +654,34 @@ const _ = kv.LevelTrap
 var _ = kv.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset), FuelPerByte: *new(uint64), MemoryPerByte: *new(uint64)}
 var _ map[kv.Limits]bool
 
-type impl16 struct{}
+type impl17 struct{}
 
-func (impl16) Condition() kv.Condition  { panic(0) }
-func (impl16) Context() context.Context { panic(0) }
-func (impl16) Err() error               { panic(0) }
-func (impl16) Expires() time.Time       { panic(0) }
-func (impl16) Release() error           { panic(0) }
-func (impl16) Token() uint64            { panic(0) }
+func (impl17) Condition() kv.Condition  { panic(0) }
+func (impl17) Context() context.Context { panic(0) }
+func (impl17) Err() error               { panic(0) }
+func (impl17) Expires() time.Time       { panic(0) }
+func (impl17) Release() error           { panic(0) }
+func (impl17) Token() uint64            { panic(0) }
 
-var _ kv.Lock = impl16{}
+var _ kv.Lock = impl17{}
 var _ = kv.LockHolder{Name: *new(string), Token: *new(uint64)}
 var _ map[kv.LockHolder]bool
 var _ = kv.LockOptions{TTL: *new(time.Duration), Wait: *new(time.Duration), Name: *new(string)}
 var _ map[kv.LockOptions]bool
 
-type impl17 struct{}
+type impl18 struct{}
 
-func (impl17) Lock(ctx context.Context, table string, key string, o kv.LockOptions) (kv.Lock, error) {
+func (impl18) Lock(ctx context.Context, table string, key string, o kv.LockOptions) (kv.Lock, error) {
 	panic(0)
 }
-func (impl17) LockHolder(ctx context.Context, table string, key string) (kv.LockHolder, error) {
+func (impl18) LockHolder(ctx context.Context, table string, key string) (kv.LockHolder, error) {
 	panic(0)
 }
-func (impl17) WatchLock(ctx context.Context, table string, key string) iter.Seq2[kv.LockHolder, error] {
+func (impl18) WatchLock(ctx context.Context, table string, key string) iter.Seq2[kv.LockHolder, error] {
 	panic(0)
 }
 
-var _ kv.Locker = impl17{}
+var _ kv.Locker = impl18{}
 var _ = kv.LogLine{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
 var _ map[kv.LogLine]bool
 
@@ -679,6 +701,7 @@ const _ = kv.MaxKeyBytes
 const _ = kv.MaxListedConflicts
 const _ = kv.MaxLockNameBytes
 const _ = kv.MaxModuleBytes
+const _ = kv.MaxSchemaBytes
 const _ = kv.MaxShards
 const _ time.Duration = kv.MaxSync
 const _ time.Duration = kv.MaxTTL
@@ -690,13 +713,13 @@ var _ func(kv.Member) string = kv.Member.SiteName
 var _ = kv.MemberVersions{Name: *new(string), Incarnation: *new(string), Self: *new(bool), Connected: *new(bool), Answered: *new(bool), Has: *new([]string), Lacks: *new([]string), Outdated: *new([]string)}
 var _ = kv.MemoryStatus{Limit: *new(int64), DataLimit: *new(int64), DataBytes: *new(int64), EvictableBytes: *new(int64), Uses: *new(map[string]int64)}
 
-type impl18 struct{}
+type impl19 struct{}
 
-func (impl18) ActivateAs(ctx context.Context, table string, plugin string, mode kv.MergeMode) (kv.Handler, error) {
+func (impl19) ActivateAs(ctx context.Context, table string, plugin string, mode kv.MergeMode) (kv.Handler, error) {
 	panic(0)
 }
 
-var _ kv.MergeActivator = impl18{}
+var _ kv.MergeActivator = impl19{}
 var _ = kv.MergeCall{Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Verdict: *new(string), Value: *new([]byte), Merged: *new(int), Overlaps: *new([]string), NumOverlaps: *new(int)}
 var _ = kv.MergeMode(*new(string))
 
@@ -709,6 +732,7 @@ const _ time.Duration = kv.MinTTL
 var _ func(ctx context.Context, store kv.KeyStore, table string, key string, fn kv.UpdateFunc, opts ...kv.WriteOption) (kv.Written, error) = kv.Modify
 
 const _ kv.Eviction = kv.NoEviction
+const _ = kv.NoSchema
 const _ = kv.NoShardLimit
 const _ kv.TTL = kv.NoTTL
 
@@ -763,11 +787,11 @@ const _ kv.PendingState = kv.PendingWaiting
 
 var _ = kv.PendingWrite{Table: *new(string), Key: *new(string), Value: *new([]byte), Deleted: *new(bool), Age: *new(time.Duration), State: *new(kv.PendingState), Reason: *new(kv.BlockReason), Message: *new(string)}
 
-type impl19 struct{}
+type impl20 struct{}
 
-func (impl19) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) { panic(0) }
+func (impl20) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) { panic(0) }
 
-var _ kv.PluginExporter = impl19{}
+var _ kv.PluginExporter = impl20{}
 var _ = kv.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), ThreeWay: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
 var _ = kv.Policy(*new(string))
 var _ = kv.PreviousValue{Value: *new([]byte), Values: *new([][]byte), Absent: *new(bool), Omitted: *new(bool), Type: *new(kv.ValueType)}
@@ -781,7 +805,7 @@ var _ = kv.PropertyState(*new(string))
 
 const _ kv.State = kv.Quarantined
 
-var _ = kv.Query{Pattern: *new(kv.Pattern), Index: *new(kv.IndexQuery), Prefix: *new(string), From: *new(string), To: *new(string), Reverse: *new(bool), AnyOrder: *new(bool), Limit: *new(int), KeysOnly: *new(bool), After: *new(string), Content: *new(string)}
+var _ = kv.Query{Pattern: *new(kv.Pattern), Index: *new(kv.IndexQuery), Prefix: *new(string), From: *new(string), To: *new(string), Reverse: *new(bool), AnyOrder: *new(bool), Limit: *new(int), KeysOnly: *new(bool), After: *new(string), Content: *new(string), WithoutPending: *new(bool)}
 var _ string = new(kv.Query).Key
 var _ string = new(kv.Query).Value
 var _ bool = new(kv.Query).Deleted
@@ -794,26 +818,39 @@ var _ = kv.ReadReplica{Name: *new(string), Started: *new(time.Time), User: *new(
 const _ kv.ReadReplicaState = kv.ReadReplicaCopying
 const _ kv.ReadReplicaState = kv.ReadReplicaFollowing
 
-type impl20 struct{}
+type impl21 struct{}
 
-func (impl20) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) { panic(0) }
+func (impl21) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) { panic(0) }
 
-var _ kv.ReadReplicaLister = impl20{}
+var _ kv.ReadReplicaLister = impl21{}
 
 const _ kv.ReadReplicaState = kv.ReadReplicaOffline
+
+var _ = kv.ReadReplicaPage{Replicas: *new([]kv.ReadReplica), Next: *new(string)}
+
+type impl22 struct{}
+
+func (impl22) ReadReplicaPage(ctx context.Context, q kv.ReadReplicaQuery) (kv.ReadReplicaPage, error) {
+	panic(0)
+}
+
+var _ kv.ReadReplicaPager = impl22{}
+var _ = kv.ReadReplicaQuery{After: *new(string), Limit: *new(int)}
+var _ map[kv.ReadReplicaQuery]bool
+
 const _ kv.ReadReplicaState = kv.ReadReplicaSilent
 
 var _ = kv.ReadReplicaState(*new(string))
-var _ = kv.ReadReplicaStatus{Core: *new(string), Staleness: *new(time.Duration), Selection: *new([]string), Missing: *new([]string), Bytes: *new(int64), Problem: *new(string), NeedsOperator: *new(bool), Pending: *new(*kv.PendingSummary)}
+var _ = kv.ReadReplicaStatus{Core: *new(string), Staleness: *new(time.Duration), Selection: *new([]string), Missing: *new([]string), Bytes: *new(int64), Problem: *new(string), NeedsOperator: *new(bool), Pending: *new(*kv.PendingSummary), Hidden: *new([]kv.HiddenWrites)}
 var _ = kv.RecoveredRange{Table: *new(string), From: *new(string), To: *new(string), Node: *new(string)}
 var _ map[kv.RecoveredRange]bool
 
-type impl21 struct{}
+type impl23 struct{}
 
-func (impl21) Adopt(ctx context.Context) ([]kv.RestoredTable, error)           { panic(0) }
-func (impl21) Recover(ctx context.Context, lost []string) (kv.Recovery, error) { panic(0) }
+func (impl23) Adopt(ctx context.Context) ([]kv.RestoredTable, error)           { panic(0) }
+func (impl23) Recover(ctx context.Context, lost []string) (kv.Recovery, error) { panic(0) }
 
-var _ kv.Recoverer = impl21{}
+var _ kv.Recoverer = impl23{}
 var _ = kv.Recovery{Lost: *new([]string), Node: *new(string), Version: *new(uint64), Done: *new(bool), Ranges: *new([]kv.RecoveredRange)}
 
 const _ kv.TableType = kv.Redis
@@ -830,26 +867,29 @@ var _ []int = new(kv.Removal).Replaced
 var _ bool = new(kv.Removal).Late
 var _ int = new(kv.Removal).Copies
 var _ bool = new(kv.Removal).Pending
+var _ string = new(kv.Removal).Conflict
+var _ []string = new(kv.Removal).Overlaps
+var _ int = new(kv.Removal).NumOverlaps
 
-type impl22 struct{}
+type impl24 struct{}
 
-func (impl22) Remove(ctx context.Context, table string, key string, value []byte, opts ...kv.WriteOption) (kv.Removal, error) {
+func (impl24) Remove(ctx context.Context, table string, key string, value []byte, opts ...kv.WriteOption) (kv.Removal, error) {
 	panic(0)
 }
 
-var _ kv.Remover = impl22{}
+var _ kv.Remover = impl24{}
 var _ = kv.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string), HandlerConfig: *new(*string)}
 var _ map[kv.ReplayQuery]bool
 var _ = kv.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(kv.Outcome), After: *new(kv.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
 var _ = kv.ReplicaStatus{Version: *new(uint64), Leader: *new(string), Problem: *new(string), Shards: *new(*kv.ShardHealth)}
 var _ map[kv.ReplicaStatus]bool
 
-type impl23 struct{}
+type impl25 struct{}
 
-func (impl23) Adopt(ctx context.Context) ([]kv.RestoredTable, error)           { panic(0) }
-func (impl23) Recover(ctx context.Context, lost []string) (kv.Recovery, error) { panic(0) }
+func (impl25) Adopt(ctx context.Context) ([]kv.RestoredTable, error)           { panic(0) }
+func (impl25) Recover(ctx context.Context, lost []string) (kv.Recovery, error) { panic(0) }
 
-var _ kv.Rescuer = impl23{}
+var _ kv.Rescuer = impl25{}
 var _ = kv.Reset(*new(string))
 
 const _ kv.Reset = kv.ResetNone
@@ -879,42 +919,43 @@ var _ = kv.Restored{Tables: *new([]kv.RestoredTable), Plugins: *new([]string), U
 var _ = kv.RestoredTable{Name: *new(string), Written: *new(int), Beside: *new(int), Equal: *new(int), Expired: *new(int), Kept: *new(int), DroppedFirst: *new(bool)}
 var _ map[kv.RestoredTable]bool
 
-type impl24 struct{}
-
-func (impl24) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
-	panic(0)
-}
-
-var _ kv.Resumer = impl24{}
-var _ = kv.RunStats{Runs: *new(uint64), Values: *new(uint64), Deletes: *new(uint64), Keeps: *new(uint64), Errors: *new(uint64), Traps: *new(uint64), Failures: *new(uint64), Fuel: *new(uint64), Took: *new(time.Duration)}
-var _ map[kv.RunStats]bool
-
-type impl25 struct{}
-
-func (impl25) CallCommand(ctx context.Context, table string, c kv.FunctionCall, opts ...kv.WriteOption) (kv.FunctionResult, error) {
-	panic(0)
-}
-func (impl25) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (kv.FunctionResult, error) {
-	panic(0)
-}
-func (impl25) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
-	panic(0)
-}
-
-var _ kv.ScanCaller = impl25{}
-
 type impl26 struct{}
 
-func (impl26) Count(ctx context.Context, table string, q kv.Query) (int, error) { panic(0) }
-func (impl26) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (int, error) {
-	panic(0)
-}
-func (impl26) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) { panic(0) }
-func (impl26) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
+func (impl26) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
 	panic(0)
 }
 
-var _ kv.Scanner = impl26{}
+var _ kv.Resumer = impl26{}
+var _ = kv.RunStats{Runs: *new(uint64), Values: *new(uint64), Deletes: *new(uint64), Keeps: *new(uint64), Errors: *new(uint64), Traps: *new(uint64), Failures: *new(uint64), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ map[kv.RunStats]bool
+var _ func(ctx context.Context, store kv.KeyStore, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error) = kv.Save
+
+type impl27 struct{}
+
+func (impl27) CallCommand(ctx context.Context, table string, c kv.FunctionCall, opts ...kv.WriteOption) (kv.FunctionResult, error) {
+	panic(0)
+}
+func (impl27) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (kv.FunctionResult, error) {
+	panic(0)
+}
+func (impl27) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
+	panic(0)
+}
+
+var _ kv.ScanCaller = impl27{}
+
+type impl28 struct{}
+
+func (impl28) Count(ctx context.Context, table string, q kv.Query) (int, error) { panic(0) }
+func (impl28) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (int, error) {
+	panic(0)
+}
+func (impl28) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) { panic(0) }
+func (impl28) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
+	panic(0)
+}
+
+var _ kv.Scanner = impl28{}
 var _ = kv.Scope(*new(string))
 var _ = kv.Seat{Node: *new(string), Votes: *new(bool), Leads: *new(bool), Connected: *new(bool), Lost: *new(bool), Lag: *new(uint64), Behind: *new(bool)}
 var _ map[kv.Seat]bool
@@ -931,112 +972,112 @@ var _ = kv.ShardCopy{Node: *new(string), Votes: *new(bool), Leads: *new(bool), C
 var _ map[kv.ShardCopy]bool
 var _ = kv.ShardHealth{Unavailable: *new([]string), AtRisk: *new([]string), Orphaned: *new([]string), IsLeaving: *new(bool)}
 
-type impl27 struct{}
+type impl29 struct{}
 
-func (impl27) MergeShard(ctx context.Context, table string, key string) error { panic(0) }
-func (impl27) Shards(ctx context.Context, table string) ([]kv.Shard, error)   { panic(0) }
-func (impl27) SplitShard(ctx context.Context, table string, key string) error { panic(0) }
+func (impl29) MergeShard(ctx context.Context, table string, key string) error { panic(0) }
+func (impl29) Shards(ctx context.Context, table string) ([]kv.Shard, error)   { panic(0) }
+func (impl29) SplitShard(ctx context.Context, table string, key string) error { panic(0) }
 
-var _ kv.ShardManager = impl27{}
+var _ kv.ShardManager = impl29{}
 var _ = kv.ShardPolicy{Min: *new(int), Max: *new(int), Separator: *new(string), Keys: *new(int64), Bytes: *new(int64), Load: *new(int64)}
 var _ map[kv.ShardPolicy]bool
 var _ func(kv.ShardPolicy) bool = kv.ShardPolicy.IsZero
 
-type impl28 struct{}
+type impl30 struct{}
 
-func (impl28) OpenSibling(ctx context.Context, table string, key string, dot string) (io.ReadSeekCloser, error) {
+func (impl30) OpenSibling(ctx context.Context, table string, key string, dot string) (io.ReadSeekCloser, error) {
 	panic(0)
 }
 
-var _ kv.SiblingOpener = impl28{}
+var _ kv.SiblingOpener = impl30{}
 
 const _ = kv.SinceNow
 const _ = kv.SinceStart
 const _ kv.State = kv.Single
 
-type impl29 struct{}
+type impl31 struct{}
 
-func (impl29) Sites(ctx context.Context) ([]kv.SiteStatus, error) { panic(0) }
+func (impl31) Sites(ctx context.Context) ([]kv.SiteStatus, error) { panic(0) }
 
-var _ kv.SiteLister = impl29{}
+var _ kv.SiteLister = impl31{}
 var _ = kv.SiteRisk{Tables: *new([]string), Problem: *new(string), Remedy: *new(string), Expected: *new(bool)}
 
 const _ kv.Scope = kv.SiteScope
 
 var _ = kv.SiteStatus{Name: *new(string), Self: *new(bool), Members: *new([]string), Down: *new([]string), RoundTrip: *new(time.Duration), Lag: *new(time.Duration), BytesSent: *new(uint64), BytesReceived: *new(uint64), Voters: *new([]string), MayBeLost: *new(bool), Risks: *new([]kv.SiteRisk), Notes: *new([]kv.SiteRisk)}
 var _ = kv.State(*new(string))
-var _ = kv.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
+var _ = kv.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), FailingIssuers: *new(map[string]kv.IssuerKeys), ReadReplica: *new(*kv.ReadReplicaStatus)}
 var _ = kv.Step{Op: *new(kv.Op), Table: *new(string), Key: *new(string), Value: *new([]byte), By: *new(int64), TTL: *new(kv.TTL), Query: *new(kv.Query)}
 var _ = kv.Storage(*new(string))
 var _ func(kv.Storage) kv.Storage = kv.Storage.Canonical
 
-type impl30 struct{}
+type impl32 struct{}
 
-func (impl30) Activate(ctx context.Context, table string, plugin string) (kv.Handler, error) {
+func (impl32) Activate(ctx context.Context, table string, plugin string) (kv.Handler, error) {
 	panic(0)
 }
-func (impl30) ActivateShadow(ctx context.Context, table string, plugin string) (kv.Handler, error) {
+func (impl32) ActivateShadow(ctx context.Context, table string, plugin string) (kv.Handler, error) {
 	panic(0)
 }
-func (impl30) AwaitReady(ctx context.Context) error                         { panic(0) }
-func (impl30) ClearTable(ctx context.Context, name string) error            { panic(0) }
-func (impl30) Conflict(ctx context.Context, id string) (kv.Conflict, error) { panic(0) }
-func (impl30) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
+func (impl32) AwaitReady(ctx context.Context) error                         { panic(0) }
+func (impl32) ClearTable(ctx context.Context, name string) error            { panic(0) }
+func (impl32) Conflict(ctx context.Context, id string) (kv.Conflict, error) { panic(0) }
+func (impl32) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
 	panic(0)
 }
-func (impl30) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+func (impl32) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	panic(0)
 }
-func (impl30) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+func (impl32) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
 	panic(0)
 }
-func (impl30) Disable(ctx context.Context, table string) (kv.Handler, error)        { panic(0) }
-func (impl30) DropTable(ctx context.Context, name string) error                     { panic(0) }
-func (impl30) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
-func (impl30) Forget(ctx context.Context, member string) error                      { panic(0) }
-func (impl30) Get(ctx context.Context, table string, key string) (kv.Entry, error)  { panic(0) }
-func (impl30) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
+func (impl32) Disable(ctx context.Context, table string) (kv.Handler, error)        { panic(0) }
+func (impl32) DropTable(ctx context.Context, name string) error                     { panic(0) }
+func (impl32) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl32) Forget(ctx context.Context, member string) error                      { panic(0) }
+func (impl32) Get(ctx context.Context, table string, key string) (kv.Entry, error)  { panic(0) }
+func (impl32) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
 	panic(0)
 }
-func (impl30) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
+func (impl32) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
 	panic(0)
 }
-func (impl30) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
+func (impl32) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
 	panic(0)
 }
-func (impl30) Members(ctx context.Context) ([]kv.Member, error)                   { panic(0) }
-func (impl30) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) { panic(0) }
-func (impl30) Plugins(ctx context.Context) ([]kv.PluginInfo, error)               { panic(0) }
-func (impl30) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+func (impl32) Members(ctx context.Context) ([]kv.Member, error)                   { panic(0) }
+func (impl32) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) { panic(0) }
+func (impl32) Plugins(ctx context.Context) ([]kv.PluginInfo, error)               { panic(0) }
+func (impl32) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
 	panic(0)
 }
-func (impl30) Ready() bool                                                                 { panic(0) }
-func (impl30) ReadyPeer() (httpAddr string, ok bool)                                       { panic(0) }
-func (impl30) RemovePlugin(ctx context.Context, plugin string) error                       { panic(0) }
-func (impl30) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error)         { panic(0) }
-func (impl30) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) { panic(0) }
-func (impl30) Rollback(ctx context.Context, table string) (kv.Handler, error)              { panic(0) }
-func (impl30) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
+func (impl32) Ready() bool                                                                 { panic(0) }
+func (impl32) ReadyPeer() (httpAddr string, ok bool)                                       { panic(0) }
+func (impl32) RemovePlugin(ctx context.Context, plugin string) error                       { panic(0) }
+func (impl32) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error)         { panic(0) }
+func (impl32) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) { panic(0) }
+func (impl32) Rollback(ctx context.Context, table string) (kv.Handler, error)              { panic(0) }
+func (impl32) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
 	panic(0)
 }
-func (impl30) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
-func (impl30) Status(ctx context.Context) (kv.Status, error)                     { panic(0) }
-func (impl30) Table(ctx context.Context, name string) (kv.TableInfo, error)      { panic(0) }
-func (impl30) Tables(ctx context.Context) ([]kv.TableInfo, error)                { panic(0) }
-func (impl30) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
+func (impl32) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl32) Status(ctx context.Context) (kv.Status, error)                     { panic(0) }
+func (impl32) Table(ctx context.Context, name string) (kv.TableInfo, error)      { panic(0) }
+func (impl32) Tables(ctx context.Context) ([]kv.TableInfo, error)                { panic(0) }
+func (impl32) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
 	panic(0)
 }
 
-var _ kv.Store = impl30{}
+var _ kv.Store = impl32{}
 
 const _ kv.ValueType = kv.StringValue
 const _ kv.Consistency = kv.Strong
 
-type impl31 struct{}
+type impl33 struct{}
 
-func (impl31) HasConsistentTables() bool { panic(0) }
+func (impl33) HasConsistentTables() bool { panic(0) }
 
-var _ kv.StrongTableReporter = impl31{}
+var _ kv.StrongTableReporter = impl33{}
 var _ = kv.Sync(*new(string))
 var _ func(kv.Sync) time.Duration = kv.Sync.Patience
 
@@ -1048,23 +1089,23 @@ var _ = kv.TTL(*new(string))
 var _ func(kv.TTL) (time.Duration, error) = kv.TTL.Duration
 var _ func(d time.Duration) kv.TTL = kv.TTLOf
 
-type impl32 struct{}
+type impl34 struct{}
 
-func (impl32) AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+func (impl34) AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	panic(0)
 }
 
-var _ kv.TableAlterer = impl32{}
+var _ kv.TableAlterer = impl34{}
 var _ = kv.TableCounts{Hits: *new(uint64), Misses: *new(uint64), Evicted: *new(uint64), Expired: *new(uint64), RoutineMerges: *new(uint64)}
 var _ map[kv.TableCounts]bool
 
-type impl33 struct{}
+type impl35 struct{}
 
-func (impl33) Table(ctx context.Context, name string) (kv.TableInfo, error) { panic(0) }
+func (impl35) Table(ctx context.Context, name string) (kv.TableInfo, error) { panic(0) }
 
-var _ kv.TableDescriber = impl33{}
+var _ kv.TableDescriber = impl35{}
 var _ = kv.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Undecided: *new(int), TotalBytes: *new(int64), Expiring: *new(int), Counts: *new(kv.TableCounts), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
-var _ = kv.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string)}
+var _ = kv.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string), Schema: *new(string), Documents: *new(bool), IfNotExists: *new(bool)}
 var _ map[kv.TableOptions]bool
 var _ func(kv.TableOptions) string = kv.TableOptions.String
 var _ = kv.TableReceipts{Table: *new(string), InMemory: *new(bool), Devices: *new(int), Bytes: *new(int64), LaggingBytes: *new(int64), Lagging: *new([]string), LargestDevice: *new(string), LargestBytes: *new(int64)}
@@ -1073,42 +1114,46 @@ var _ func(context string) string = kv.Tag
 var _ = kv.Terms{Local: *new(bool), AtLeast: *new(uint64), IdempotencyKey: *new(string), Retry: *new(time.Duration), OmitPrevious: *new(bool), KeyGroup: *new(kv.KeyGroup), Report: *new(func(kv.VersionInfo))}
 var _ func(ctx context.Context) kv.CallOptions = kv.TermsOf
 
-type impl34 struct{}
+type impl36 struct{}
 
-func (impl34) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) { panic(0) }
+func (impl36) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) { panic(0) }
 
-var _ kv.Transactor = impl34{}
+var _ kv.Transactor = impl36{}
 var _ = kv.Transform{Plugin: *new(string), Arg: *new([]byte)}
 
 const _ kv.JobKind = kv.TransformJob
 
-type impl35 struct{}
+type impl37 struct{}
 
-func (impl35) CancelTransform(ctx context.Context, table string) error                     { panic(0) }
-func (impl35) Transform(ctx context.Context, table string, t kv.Transform) (kv.Job, error) { panic(0) }
+func (impl37) CancelTransform(ctx context.Context, table string) error                     { panic(0) }
+func (impl37) Transform(ctx context.Context, table string, t kv.Transform) (kv.Job, error) { panic(0) }
 
-var _ kv.Transformer = impl35{}
+var _ kv.Transformer = impl37{}
 var _ = kv.Txn{If: *new([]kv.Condition), Then: *new([]kv.Step), Else: *new([]kv.Step)}
 var _ = kv.TxnPart(*new(func(kv.Txn) (kv.TxnResult, error)))
 var _ = kv.TxnResult{Succeeded: *new(bool), Version: *new(uint64), Entries: *new([]kv.Entry), Pages: *new([]kv.Page)}
 
 const _ kv.State = kv.Unavailable
 
+var _ = kv.UnconfirmedSaveError{IdempotencyKey: *new(string)}
+var _ map[kv.UnconfirmedSaveError]bool
+var _ func(*kv.UnconfirmedSaveError) string = (*kv.UnconfirmedSaveError).Error
+var _ func(*kv.UnconfirmedSaveError) error = (*kv.UnconfirmedSaveError).Unwrap
 var _ = kv.UpdateFunc(*new(func(kv.Entry) ([]byte, error)))
 
-type impl36 struct{}
+type impl38 struct{}
 
-func (impl36) Expire(ctx context.Context, table string, key string, ttl time.Duration, opts ...kv.WriteOption) (kv.Written, error) {
+func (impl38) Expire(ctx context.Context, table string, key string, ttl time.Duration, opts ...kv.WriteOption) (kv.Written, error) {
 	panic(0)
 }
-func (impl36) Incr(ctx context.Context, table string, key string, by int64, opts ...kv.WriteOption) (kv.Counted, error) {
+func (impl38) Incr(ctx context.Context, table string, key string, by int64, opts ...kv.WriteOption) (kv.Counted, error) {
 	panic(0)
 }
-func (impl36) Persist(ctx context.Context, table string, key string, opts ...kv.WriteOption) (kv.Written, error) {
+func (impl38) Persist(ctx context.Context, table string, key string, opts ...kv.WriteOption) (kv.Written, error) {
 	panic(0)
 }
 
-var _ kv.Updater = impl36{}
+var _ kv.Updater = impl38{}
 
 const _ kv.UsersMismatch = kv.UsersDifferent
 
@@ -1136,12 +1181,12 @@ var _ map[kv.VersionInfo]bool
 
 const _ kv.Deletes = kv.VisibleDeletes
 
-type impl37 struct{}
+type impl39 struct{}
 
-func (impl37) SetVoters(ctx context.Context, names []string) error { panic(0) }
-func (impl37) Voters(ctx context.Context) (kv.Voters, error)       { panic(0) }
+func (impl39) SetVoters(ctx context.Context, names []string) error { panic(0) }
+func (impl39) Voters(ctx context.Context) (kv.Voters, error)       { panic(0) }
 
-var _ kv.VoterManager = impl37{}
+var _ kv.VoterManager = impl39{}
 var _ = kv.Voters{Seats: *new([]kv.Seat), Fixed: *new(bool), Changing: *new(bool)}
 var _ func(kv.Voters) (names []string) = kv.Voters.Names
 var _ = kv.WatchMark(*new(string))
@@ -1156,7 +1201,7 @@ var _ func(ctx context.Context, t kv.CallOptions) context.Context = kv.WithTerms
 var _ = kv.WriteOption(*new(func(*kv.WriteOptions)))
 var _ = kv.WriteOptions{Context: *new(string), Unchanged: *new(bool), Ack: *new(kv.AckLevel), Exists: *new(*bool), TTL: *new(*time.Duration), Base: *new(*[]byte), AllowUnresolved: *new(bool), ContentType: *new(string)}
 var _ map[kv.WriteOptions]bool
-var _ = kv.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool)}
+var _ = kv.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool), Conflict: *new(string), Overlaps: *new([]string), NumOverlaps: *new(int)}
 
 const _ uint64 = kv.ZeroPerByte
 
@@ -1385,12 +1430,15 @@ var _ bool = new(replica.Ancestor).Deleted
 var _ replica.Instant = new(replica.Ancestor).Ends
 var _ replica.Instant = new(replica.Ancestor).EditTime
 var _ *replica.Ancestry = new(replica.Ancestor).Past
+var _ = (*replica.Ancestor).Author
 var _ func(replica.Ancestor, replica.Version) bool = replica.Ancestor.Equals
 var _ = replica.Ancestor.ForMerge
 var _ func(*replica.Ancestor) clock.Timestamp = (*replica.Ancestor).Time
+var _ = replica.Ancestor.WithAuthor
 var _ = replica.Ancestry{}
 var _ = replica.Answer{Delta: *new(replica.Delta), Stage: *new(replica.Stage), Dot: *new(clock.Dot), Place: *new(uint64), Clock: *new(*clock.Clock), Sums: *new([]uint64), Gone: *new([]bool), Owes: *new(bool)}
 var _ func(*replica.Answer, []byte) []byte = (*replica.Answer).AppendBinary
+var _ func(b []byte) bool = replica.AnswerHasPatches
 var _ func(siblings []replica.Version) *replica.Ancestor = replica.Base
 var _ = replica.Buffer{}
 var _ func(vs []replica.Version) []replica.Version = replica.Canonical
@@ -1404,7 +1452,12 @@ const _ = replica.DefaultMaxSiblings
 var _ = replica.Delta{Base: *new(clock.Context), Objects: *new([]replica.Packed)}
 var _ = replica.Delta.AppendAbbreviated
 var _ func(replica.Delta, []byte) []byte = replica.Delta.AppendBinary
+var _ func(replica.Delta) int = replica.Delta.ExpandedBytes
+var _ func(replica.Delta) []clock.Dot = replica.Delta.MissingSources
+var _ func(replica.Delta) (n int) = replica.Delta.ValueBytes
+var _ func(replica.Delta) replica.Delta = replica.Delta.WithPatches
 var _ func(replica.Delta, func(clock.Actor) bool) replica.Delta = replica.Delta.Without
+var _ func(replica.Delta) replica.Delta = replica.Delta.WithoutAuthors
 var _ = replica.Done{Dot: *new(clock.Dot), New: *new(bool), NumPrevious: *new(int)}
 var _ map[replica.Done]bool
 var _ func(vs []replica.Version) replica.Instant = replica.EndOf
@@ -1441,7 +1494,7 @@ var _ func(*replica.IncomingTransfer) clock.Clock = (*replica.Intake).Clock
 var _ func(*replica.IncomingTransfer) bool = (*replica.Intake).IsFull
 var _ func(*replica.IncomingTransfer) []replica.Reissued = (*replica.Intake).MadeAgain
 var _ func(vs []replica.Version) bool = replica.IsAbsent
-var _ = replica.Kept{State: *new([]byte), Objects: *new([]replica.PersistedObject), Records: *new([]replica.PersistedObject)}
+var _ = replica.Kept{State: *new([]byte), Objects: *new([]replica.PersistedObject), Records: *new([]replica.PersistedObject), IDs: *new([]replica.PersistedObject)}
 var _ = replica.KeptObject{Key: *new(string), Object: *new([]byte)}
 
 const _ = replica.KeyBytes
@@ -1450,13 +1503,13 @@ var _ = replica.KeyChange{Learnt: *new([]replica.Learnt), Known: *new(clock.Cloc
 var _ = replica.Learnt{Dot: *new(clock.Dot), Base: *new(uint64)}
 var _ map[replica.Learnt]bool
 
-type impl38 struct{}
+type impl40 struct{}
 
-func (impl38) Changed(key string, n replica.KeyChange)               { panic(0) }
-func (impl38) Missed()                                               { panic(0) }
-func (impl38) Skipped(a clock.Actor, last uint64, known clock.Entry) { panic(0) }
+func (impl40) Changed(key string, n replica.KeyChange)               { panic(0) }
+func (impl40) Missed()                                               { panic(0) }
+func (impl40) Skipped(a clock.Actor, last uint64, known clock.Entry) { panic(0) }
 
-var _ replica.Listener = impl38{}
+var _ replica.Listener = impl40{}
 var _ func(vs []replica.Version, now replica.Instant) []replica.Version = replica.Living
 
 const _ replica.Tag = replica.MaxTag
@@ -1488,11 +1541,12 @@ var _ func(b []byte) (*replica.Answer, error) = replica.ParseAnswer
 var _ func(buf *replica.Buffer, b []byte) (*replica.Answer, error) = replica.ParseAnswerTo
 var _ func(b []byte) (replica.Delta, error) = replica.ParseDelta
 var _ func(buf *replica.Buffer, b []byte) (replica.Delta, error) = replica.ParseDeltaTo
+var _ = replica.ParsePatchedTo
 var _ func(b []byte) (replica.Question, error) = replica.ParseQuestion
 var _ func(b []byte) (replica.VersionTag, error) = replica.ParseStanding
 var _ func(b []byte) (replica.VersionTag, error) = replica.ParseVersionTag
 var _ = replica.Past{}
-var _ = replica.PersistBatch{State: *new([]byte), Objects: *new([]replica.PersistedObject), Records: *new([]replica.PersistedObject)}
+var _ = replica.PersistBatch{State: *new([]byte), Objects: *new([]replica.PersistedObject), Records: *new([]replica.PersistedObject), IDs: *new([]replica.PersistedObject)}
 var _ = replica.PersistedObject{Key: *new(string), Object: *new([]byte)}
 var _ = replica.Plan{Full: *new(bool), Clock: *new(clock.Clock)}
 var _ = replica.Precondition{Context: *new(clock.Context), Over: *new(clock.Context), Standing: *new(*replica.VersionTag), Whole: *new(bool), IsPartial: *new(bool)}
@@ -1518,6 +1572,7 @@ var _ func(*replica.Replica, string) iter.Seq2[string, []replica.Version] = (*re
 var _ func(*replica.Replica, *replica.IncomingTransfer, int) replica.Question = (*replica.Replica).Ask
 var _ func(*replica.Replica) *replica.IncomingTransfer = (*replica.Replica).Begin
 var _ func(*replica.Replica) = (*replica.Replica).BeginKeeping
+var _ func(*replica.Replica, *replica.Write) (age int64) = (*replica.Replica).BeginSearch
 var _ func(*replica.Replica, string) iter.Seq[string] = (*replica.Replica).Behind
 var _ func(*replica.Replica, string, string, bool) iter.Seq[string] = (*replica.Replica).Between
 var _ func(*replica.Replica, string, []replica.Version) []clock.Dot = (*replica.Replica).Bring
@@ -1533,6 +1588,7 @@ var _ func(*replica.Replica) = (*replica.Replica).CompactReceipts
 var _ func(*replica.Replica) iter.Seq[string] = (*replica.Replica).Conflicts
 var _ func(*replica.Replica, string) clock.Context = (*replica.Replica).Context
 var _ func(*replica.Replica, string, []replica.Version) bool = (*replica.Replica).Correct
+var _ func(*replica.Replica, clock.Actor, clock.Entry) = (*replica.Replica).CoverRetired
 var _ func(*replica.Replica, clock.Actor, clock.Clock) bool = (*replica.Replica).Covers
 var _ func(*replica.Replica, replica.Span, replica.Survey) (parts []replica.Span, keys []string) = (*replica.Replica).Differences
 var _ func(*replica.Replica) = (*replica.Replica).Discard
@@ -1540,6 +1596,8 @@ var _ func(*replica.Replica, int) (replica.Delta, []clock.Dot) = (*replica.Repli
 var _ func(*replica.Replica, *replica.Buffer, int) (replica.Delta, []clock.Dot) = (*replica.Replica).DrainTo
 var _ = (*replica.Replica).Edits
 var _ func(*replica.Replica, clock.Actor) clock.Entry = (*replica.Replica).Entry
+var _ func(*replica.Replica, func(key string) clock.Timestamp, func(uint64) clock.Timestamp) = (*replica.Replica).EraseCachedValues
+var _ func(*replica.Replica, func(key string) clock.Timestamp, []clock.Actor) = (*replica.Replica).EraseEdits
 var _ func(*replica.Replica, string, []clock.Dot) bool = (*replica.Replica).Evict
 var _ func(*replica.Replica, replica.Instant, int) (keys []string) = (*replica.Replica).Expire
 var _ func(*replica.Replica, replica.Instant, int, func(replica.Instant) bool) (keys []string) = (*replica.Replica).ExpireOwn
@@ -1551,13 +1609,18 @@ var _ func(*replica.Replica) int = (*replica.Replica).ForgetOverwritten
 var _ func(*replica.Replica, clock.Timestamp, clock.Timestamp, int64) = (*replica.Replica).ForgetTrails
 var _ func(*replica.Replica, uint64, func(hash uint64, key string, versions []replica.Version) bool) = (*replica.Replica).FromHash
 var _ func(*replica.Replica, string) []replica.Version = (*replica.Replica).Get
+var _ func(*replica.Replica, clock.Dot) bool = (*replica.Replica).Has
+var _ func(*replica.Replica, clock.Context) bool = (*replica.Replica).HasAllOf
 var _ func(*replica.Replica) bool = (*replica.Replica).HasAllOfTheDead
+var _ func(*replica.Replica) bool = (*replica.Replica).HasAuthors
 var _ func(*replica.Replica) bool = (*replica.Replica).HasEndings
+var _ func(*replica.Replica) bool = (*replica.Replica).HasStoredPatches
 var _ func(*replica.Replica) clock.Timestamp = (*replica.Replica).Horizon
 var _ func(*replica.Replica, string, clock.Dot) bool = (*replica.Replica).Includes
 var _ func(*replica.Replica, clock.Actor) bool = (*replica.Replica).IsClosed
 var _ func(*replica.Replica, string, []replica.Version) bool = (*replica.Replica).IsCurrent
 var _ func(*replica.Replica, clock.Dot) bool = (*replica.Replica).IsLost
+var _ func(*replica.Replica, clock.Actor) bool = (*replica.Replica).IsOpen
 var _ func(*replica.Replica) bool = (*replica.Replica).IsOrdered
 var _ func(*replica.Replica, clock.Actor) bool = (*replica.Replica).IsOver
 var _ func(*replica.Replica, string, []replica.Version) bool = (*replica.Replica).IsRecorded
@@ -1577,11 +1640,13 @@ var _ func(*replica.Replica, string, clock.Context, func(clock.Actor) bool) bool
 var _ func(*replica.Replica) replica.Memory = (*replica.Replica).Memory
 var _ func(*replica.Replica, string, []replica.Version) bool = (*replica.Replica).Mend
 var _ func(*replica.Replica, *replica.Packed, clock.Context) replica.MergeCost = (*replica.Replica).MergeCost
+var _ func(*replica.Replica, clock.Actor, []string) = (*replica.Replica).NameTags
 var _ func(*replica.Replica, clock.Actor) []clock.Actor = (*replica.Replica).Named
 var _ func(*replica.Replica, clock.Actor, clock.Entry) []replica.Reissued = (*replica.Replica).Narrow
 var _ func(*replica.Replica, string) clock.Dot = (*replica.Replica).Newest
 var _ func(*replica.Replica, clock.Timestamp, clock.Timestamp) clock.Timestamp = (*replica.Replica).NextStamp
 var _ func(*replica.Replica) = (*replica.Replica).NoteChanges
+var _ = (*replica.Replica).NoteReport
 var _ func(*replica.Replica) = (*replica.Replica).NoteState
 var _ func(*replica.Replica) int = (*replica.Replica).NumConflicts
 var _ func(*replica.Replica) int = (*replica.Replica).NumContested
@@ -1597,28 +1662,40 @@ var _ func(*replica.Replica, []string, int) replica.Delta = (*replica.Replica).P
 var _ func(*replica.Replica, string, clock.Clock) replica.Delta = (*replica.Replica).PackHistory
 var _ func(*replica.Replica) int = (*replica.Replica).Pending
 var _ func(*replica.Replica, clock.Actor, clock.Clock, bool) *replica.Plan = (*replica.Replica).Plan
+var _ func(*replica.Replica, bool) = (*replica.Replica).PlanCollected
+var _ = (*replica.Replica).PlanFallback
 var _ = (*replica.Replica).PlanMerge
 var _ func(*replica.Replica, string) iter.Seq2[string, []replica.Version] = (*replica.Replica).Prefix
+var _ func(*replica.Replica, string, int64) []replica.Reissued = (*replica.Replica).RaiseHorizon
 var _ func(*replica.Replica, []clock.Actor, []clock.Actor) []replica.Reaped = (*replica.Replica).Reap
 var _ func(*replica.Replica, clock.Actor, func(key string) bool) []replica.Reissued = (*replica.Replica).Reassign
 var _ func(*replica.Replica, clock.Actor) []replica.Reissued = (*replica.Replica).ReassignReceipts
+var _ func(*replica.Replica) = (*replica.Replica).RebaseEdits
 var _ = (*replica.Replica).Receipts
+var _ = (*replica.Replica).ReceiptsOf
 var _ func(*replica.Replica, replica.Delta) ([]string, error) = (*replica.Replica).Receive
 var _ func(*replica.Replica, string, []replica.Version, clock.Timestamp) []clock.Dot = (*replica.Replica).Reissue
 var _ func(*replica.Replica, replica.Options, func(clock.Actor) clock.Actor) *replica.Replica = (*replica.Replica).Renamed
 var _ func(*replica.Replica, *replica.Write) (out replica.Replaced) = (*replica.Replica).Replaced
+var _ = (*replica.Replica).ReportAttempts
 var _ func(*replica.Replica, replica.Write) (replica.Written, error) = (*replica.Replica).Restore
+var _ func(*replica.Replica, iter.Seq2[[]byte, []byte]) error = (*replica.Replica).RestoreIDs
+var _ = (*replica.Replica).RestoreReceipt
 var _ func(*replica.Replica, []byte) error = (*replica.Replica).RestoreRecord
 var _ func(*replica.Replica, clock.Actor) (changed []string) = (*replica.Replica).Retire
 var _ func(*replica.Replica, *replica.Scrub, int, int64) replica.Scrubbed = (*replica.Replica).Scrub
 var _ func(*replica.Replica, clock.Actor, clock.Entry) (reissued []replica.Reissued, err error) = (*replica.Replica).Seal
+var _ func(*replica.Replica, clock.Actor, clock.Entry, clock.Actor) []replica.Reissued = (*replica.Replica).SealEdits
 var _ func(*replica.Replica) clock.Actor = (*replica.Replica).Self
 var _ func(*replica.Replica, replica.Write) (replica.Done, error) = (*replica.Replica).Set
 var _ func(*replica.Replica, replica.ExpiryRule) = (*replica.Replica).SetExpiryRule
+var _ func(*replica.Replica) = (*replica.Replica).SetOutdated
 var _ func(*replica.Replica, bool) = (*replica.Replica).SetThreeWay
+var _ func(*replica.Replica, string) replica.Instant = (*replica.Replica).ShortenedExpiry
 var _ func(*replica.Replica, string, int64) (freed int64) = (*replica.Replica).ShrinkEdits
 var _ func(*replica.Replica, string) (v replica.Version, ok bool) = (*replica.Replica).Sole
 var _ func(*replica.Replica) = (*replica.Replica).StopKeeping
+var _ func(*replica.Replica) = (*replica.Replica).StorePatches
 var _ func(*replica.Replica) [2]uint64 = (*replica.Replica).Sum
 var _ func(*replica.Replica, replica.Span) replica.Survey = (*replica.Replica).Survey
 var _ func(*replica.Replica, *replica.IncomingTransfer, *replica.Answer) (changed []string, done bool, err error) = (*replica.Replica).Take
@@ -1639,6 +1716,12 @@ var _ map[replica.Scrub]bool
 var _ = replica.Scrubbed{Broken: *new([]string), Keys: *new(int), Bytes: *new(int64), Done: *new(bool)}
 var _ = replica.Seen{Context: *new(clock.Context), Over: *new(clock.Context), Standing: *new(*replica.VersionTag), Whole: *new(bool), IsPartial: *new(bool)}
 var _ = new(replica.Seen).Edit
+
+type impl41 struct{}
+
+func (impl41) ValueOf(key string, d clock.Dot) []byte { panic(0) }
+
+var _ replica.Sources = impl41{}
 var _ = replica.Span{First: *new(uint64), Bits: *new(int)}
 var _ map[replica.Span]bool
 var _ func(replica.Span) bool = replica.Span.IsValid
@@ -1661,18 +1744,22 @@ var _ = replica.SurveyedKey{Key: *new(string), Sum: *new(uint64)}
 var _ map[replica.SurveyedKey]bool
 var _ func(a replica.Object, b replica.Object) replica.Object = replica.Sync
 var _ = replica.Tag(*new(uint16))
+var _ func(replica.Tag, []string) string = replica.Tag.Among
 var _ func(t clock.Timestamp) replica.Tag = replica.TagOf
 var _ func(vs []replica.Version, now replica.Instant) []replica.Version = replica.Unexpired
 var _ = replica.Version{Dot: *new(clock.Dot), Stamp: *new(clock.Timestamp), Value: *new([]byte), Deleted: *new(bool), Ends: *new(replica.Instant), EditTime: *new(replica.Instant), Past: *new(*replica.Ancestry)}
+var _ = (*replica.Version).Author
 var _ func(replica.Version, replica.Version) bool = replica.Version.Equals
 var _ = replica.Version.ForMerge
 var _ func(*replica.Version) clock.Timestamp = (*replica.Version).Time
+var _ = replica.Version.WithAuthor
 var _ = replica.VersionTag(*new(string))
 var _ func(replica.VersionTag) (dots []clock.Dot) = replica.VersionTag.Dots
 var _ func(vs []replica.Version) replica.VersionTag = replica.VersionTagOf
-var _ = replica.Write{Key: *new(string), Value: *new([]byte), Ends: *new(replica.Instant), EditTime: *new(replica.Instant), Settles: *new(bool), Anew: *new(bool), Delete: *new(bool), IsRemoval: *new(bool), Visible: *new(bool), Fork: *new(*replica.Fork), Context: *new(clock.Context), IsPartial: *new(bool), Over: *new(clock.Context), Read: *new(*replica.VersionTag), IfCovered: *new(bool), If: *new([]replica.Precondition), Origin: *new(bool), OmitsAncestry: *new(bool), Alone: *new(bool), Tag: *new(replica.Tag), Now: *new(clock.Timestamp), Time: *new(replica.Instant)}
+var _ = replica.Write{Key: *new(string), Value: *new([]byte), Ends: *new(replica.Instant), EditTime: *new(replica.Instant), Settles: *new(bool), Anew: *new(bool), Delete: *new(bool), IsRemoval: *new(bool), Visible: *new(bool), MaxSiblingBytes: *new(int), Fork: *new(*replica.Fork), Context: *new(clock.Context), IsPartial: *new(bool), Over: *new(clock.Context), Read: *new(*replica.VersionTag), IfCovered: *new(bool), If: *new([]replica.Precondition), Origin: *new(bool), OmitsAncestry: *new(bool), Alone: *new(bool), Tag: *new(replica.Tag), Now: *new(clock.Timestamp), Time: *new(replica.Instant)}
 var _ = new(replica.Write).Edit
 var _ = new(replica.Write).Receipt
+var _ = new(replica.Write).Author
 var _ = replica.Written{Dot: *new(clock.Dot), Others: *new([]clock.Dot), New: *new(bool), Previous: *new([]replica.Version), Versions: *new([]replica.Version), Context: *new(clock.Context)}
 
 // Package github.com/kvnode/kvnode/kv/backend.
@@ -1744,6 +1831,11 @@ var _ func(o kv.TableOptions, mode kv.MergeMode) bool = catalogue.AllowsMode
 var _ = catalogue.Altered{Epoch: *new(uint64), Value: *new(string)}
 var _ map[catalogue.Altered]bool
 var _ func(c record.Codec, versions []replica.Version) uint64 = catalogue.AlteredEpoch
+var _ = catalogue.Ancestors{Origins: *new([]uint64), Time: *new(uint64), AcceptedAt: *new(uint64), Tables: *new([]uint64)}
+var _ func(catalogue.Ancestors, string) bool = catalogue.Ancestors.HasTable
+var _ func(catalogue.Ancestors, ...uint64) catalogue.Ancestors = catalogue.Ancestors.WithOrigins
+var _ func(catalogue.Ancestors, ...string) catalogue.Ancestors = catalogue.Ancestors.WithTables
+var _ func(c record.Codec, versions []replica.Version) (all catalogue.Ancestors) = catalogue.AncestorsOf
 var _ = catalogue.Authors{Node: *new(string), Users: *new([]string)}
 var _ func(o kv.TableOptions) bool = catalogue.CanBeIndexed
 var _ func(o kv.TableOptions) bool = catalogue.CanBeThreeWay
@@ -1759,10 +1851,24 @@ var _ = catalogue.Displaced{Epoch: *new(uint64), To: *new(string)}
 var _ map[catalogue.Displaced]bool
 var _ = catalogue.Disposable{Actor: *new(clock.Actor)}
 var _ map[catalogue.Disposable]bool
+var _ = catalogue.Drop{Epoch: *new(uint64), Present: *new([]clock.Actor), Seen: *new(map[clock.Actor][]uint64)}
+var _ func(catalogue.Drop, int, clock.Dot) bool = catalogue.Drop.HasSeen
+var _ func(catalogue.Drop, int, clock.Clock) bool = catalogue.Drop.HasSeenAll
+var _ func(c record.Codec, versions []replica.Version, epoch uint64) (_ catalogue.Drop, found bool) = catalogue.DropOf
 var _ = catalogue.Dropped{Time: *new(uint64)}
 var _ map[catalogue.Dropped]bool
 var _ func(c record.Codec, versions []replica.Version) uint64 = catalogue.DroppedOf
-var _ = catalogue.Facts{Tables: *new(map[string]catalogue.TableFact), Handlers: *new(map[string]catalogue.Handlers), Shadows: *new(map[string]catalogue.Handler), Plugins: *new(map[string]catalogue.Plugin), Quarantines: *new(map[string]catalogue.Quarantine), Members: *new(map[string]catalogue.Member), Releases: *new(map[string]catalogue.Release), Discs: *new(map[string]catalogue.Disk), Sites: *new(map[string]catalogue.Site), Disposables: *new(map[string]catalogue.Disposable), Absences: *new(map[string]catalogue.Absence), Seals: *new(map[clock.Actor]catalogue.Retirement), Authors: *new(map[clock.Actor]catalogue.Authors), Dropped: *new(uint64), Censuses: *new(map[string]catalogue.TableDirectory), Taken: *new(map[string]bool), Stagings: *new(map[string]catalogue.Staging), Markers: *new([]string), Placements: *new(map[string]catalogue.Placement), Told: *new(map[clock.Actor]catalogue.ReportedRetirement), Secrets: *new([][]byte), Complete: *new(map[string]bool), Version: *new(uint64), Judging: *new(uint64), Modules: *new(uint64)}
+var _ func(c record.Codec, versions []replica.Version) (kept []replica.Version) = catalogue.EarlierDrops
+var _ = catalogue.Erased{}
+var _ func(*catalogue.Erased, string) clock.Timestamp = (*catalogue.Erased).Until
+var _ func(*catalogue.Erased, uint64) clock.Timestamp = (*catalogue.Erased).UntilByFastHash
+var _ = catalogue.ErasedTables(*new(map[string]*catalogue.Erased))
+var _ func(catalogue.ErasedTables, catalogue.Erasure) = catalogue.ErasedTables.Add
+var _ = catalogue.Erasure{Table: *new(string), Until: *new(clock.Timestamp), Keys: *new([]catalogue.KeyHash), IsOfAllKeys: *new(bool), Absent: *new([]string)}
+var _ func(catalogue.Erasure) int = catalogue.Erasure.Size
+var _ = catalogue.Erasures{Bytes: *new(int), Version: *new(uint64)}
+var _ func(*catalogue.Erasures) map[string]catalogue.Erasure = (*catalogue.Erasures).All
+var _ = catalogue.Facts{Tables: *new(map[string]catalogue.TableFact), Handlers: *new(map[string]catalogue.Handlers), Shadows: *new(map[string]catalogue.Handler), Plugins: *new(map[string]catalogue.Plugin), Quarantines: *new(map[string]catalogue.Quarantine), Members: *new(map[string]catalogue.Member), Releases: *new(map[string]catalogue.Release), Discs: *new(map[string]catalogue.Disk), Sites: *new(map[string]catalogue.Site), Disposables: *new(map[string]catalogue.Disposable), Absences: *new(map[string]catalogue.Absence), Forgotten: *new(map[string]catalogue.Forgotten), Meetings: *new(map[string]catalogue.Meeting), Seals: *new(map[clock.Actor]catalogue.Retirement), Authors: *new(map[clock.Actor]catalogue.Authors), Dropped: *new(uint64), Censuses: *new(map[string]catalogue.TableDirectory), Taken: *new(map[string]bool), Stagings: *new(map[string]catalogue.Staging), Erasures: *new(catalogue.Erasures), Markers: *new([]string), Placements: *new(map[string]catalogue.Placement), Told: *new(map[clock.Actor]catalogue.ReportedRetirement), Secrets: *new([][]byte), Complete: *new(map[string]bool), Version: *new(uint64), Judging: *new(uint64), Modules: *new(uint64)}
 var _ func(*catalogue.Facts, string) (keys []string) = (*catalogue.Facts).AlteredKeys
 var _ func(*catalogue.Facts, catalogue.Handler) catalogue.Handler = (*catalogue.Facts).AsInstalled
 var _ func(*catalogue.Facts, string, uint64) (out []catalogue.Handler) = (*catalogue.Facts).Earlier
@@ -1770,6 +1876,7 @@ var _ func(*catalogue.Facts, string) (catalogue.Plugin, bool) = (*catalogue.Fact
 var _ func(*catalogue.Facts, string, uint64, string) (catalogue.Handler, bool) = (*catalogue.Facts).Handler
 var _ func(*catalogue.Facts, catalogue.Member) bool = (*catalogue.Facts).HasDataDirectory
 var _ func(*catalogue.Facts, catalogue.Member) bool = (*catalogue.Facts).HasDisc
+var _ func(*catalogue.Facts, string, uint64, string) bool = (*catalogue.Facts).HasHandler
 var _ func(*catalogue.Facts, catalogue.Retirement) bool = (*catalogue.Facts).HasSeal
 var _ func(*catalogue.Facts, catalogue.TableDirectory) catalogue.TableDirectory = (*catalogue.Facts).InForce
 var _ func(*catalogue.Facts, string) (fields []string, stamp uint64) = (*catalogue.Facts).IndexedFields
@@ -1788,6 +1895,8 @@ var _ func(*catalogue.Facts) uint64 = (*catalogue.Facts).Youngest
 
 const _ kv.Release = catalogue.FirstRelease
 
+var _ = catalogue.Forgotten{Actor: *new(clock.Actor), Time: *new(uint64)}
+var _ map[catalogue.Forgotten]bool
 var _ = catalogue.Handler{TableEpoch: *new(uint64), Plugin: *new(string), SHA256: *new(string), Epoch: *new(uint64), Time: *new(uint64), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), ByHand: *new(bool), Merge: *new(kv.MergeMode), Config: *new(string)}
 var _ map[catalogue.Handler]bool
 var _ func(catalogue.Handler, catalogue.Handler) bool = catalogue.Handler.DecidesAlike
@@ -1807,6 +1916,10 @@ var _ func(catalogue.Handlers, uint64, []catalogue.Plugin) (catalogue.Handlers, 
 var _ func(catalogue.Handlers, catalogue.Handler) catalogue.Handlers = catalogue.Handlers.Then
 var _ func(c record.Codec, versions []replica.Version, tableEpoch uint64) (winner catalogue.Handlers, found bool) = catalogue.HandlersOf
 var _ func(key string, versions []replica.Version) bool = catalogue.HasAdditions
+var _ func(key string) catalogue.KeyHash = catalogue.HashKey
+var _ = catalogue.Identity{Origins: *new([]uint64), Founded: *new(uint64), Restored: *new(uint64)}
+var _ func(catalogue.Identity, catalogue.Identity) bool = catalogue.Identity.MayHaveRestored
+var _ func(catalogue.Identity, catalogue.Identity) bool = catalogue.Identity.MayShareEdits
 
 const _ catalogue.Stage = catalogue.InMemory
 
@@ -1822,6 +1935,7 @@ var _ func(c record.Codec, versions []replica.Version) (winner catalogue.Index) 
 
 const _ = catalogue.KeyAbsence
 const _ = catalogue.KeyAltered
+const _ = catalogue.KeyAncestors
 const _ = catalogue.KeyAuthors
 const _ = catalogue.KeyCensus
 const _ = catalogue.KeyDisc
@@ -1829,14 +1943,22 @@ const _ = catalogue.KeyDisk
 const _ = catalogue.KeyDisplaced
 const _ = catalogue.KeyDisposable
 const _ = catalogue.KeyDropped
+const _ = catalogue.KeyErasure
+const _ = catalogue.KeyForgotten
 const _ = catalogue.KeyHandler
+
+var _ = catalogue.KeyHash{Fast: *new(uint64), Strong: *new([8]byte)}
+var _ map[catalogue.KeyHash]bool
+
 const _ = catalogue.KeyIndex
 const _ = catalogue.KeyLastRestore
 const _ = catalogue.KeyMarker
+const _ = catalogue.KeyMeeting
 const _ = catalogue.KeyMember
 const _ = catalogue.KeyModule
 
 var _ func(table string, option string) string = catalogue.KeyOfAltered
+var _ func(encoded []byte) string = catalogue.KeyOfErasure
 var _ func(table string, field string) string = catalogue.KeyOfIndex
 var _ func(table string) string = catalogue.KeyOfShift
 var _ func(table string) string = catalogue.KeyOfStorageChange
@@ -1859,8 +1981,14 @@ const _ = catalogue.KeyTableDirectory
 var _ = catalogue.LastRestore{Time: *new(uint64)}
 var _ map[catalogue.LastRestore]bool
 var _ func(c record.Codec, versions []replica.Version) (at uint64) = catalogue.LastRestoreOf
+
+const _ = catalogue.MaxAncestors
+const _ = catalogue.MaxRestoredTables
+
+var _ = catalogue.Meeting{Identity: *new(catalogue.Identity), Time: *new(uint64), Clocks: *new([]catalogue.PartitionClock)}
 var _ = catalogue.Member{Name: *new(string), Actor: *new(clock.Actor), HTTP: *new(string), Route: *new(string)}
 var _ map[catalogue.Member]bool
+var _ func(epoch uint64, present []clock.Actor, clocks []clock.Clock) catalogue.Drop = catalogue.NewDrop
 var _ func() *catalogue.Facts = catalogue.NewFacts
 var _ func(id catalogue.PartitionID, e clock.Entry) catalogue.RetirementEntry = catalogue.NewRetirementEntry
 var _ func(id catalogue.PartitionID, e clock.Entry) catalogue.RetirementEntry = catalogue.NewSealEntry
@@ -1868,6 +1996,7 @@ var _ func(id catalogue.PartitionID, e clock.Entry) catalogue.RetirementEntry = 
 const _ catalogue.Stage = catalogue.OnDisc
 const _ catalogue.Stage = catalogue.OnDisk
 
+var _ = catalogue.PartitionClock{ID: *new(catalogue.PartitionID), Last: *new([]clock.Dot)}
 var _ = catalogue.PartitionID{Table: *new(string), Epoch: *new(uint64), Index: *new(int)}
 var _ map[catalogue.PartitionID]bool
 var _ = catalogue.Placement{Slots: *new(string), Weight: *new(int)}
@@ -2008,12 +2137,13 @@ var _ = archive.Chunked{Hash: *new([32]byte), Size: *new(int64), Chunks: *new([]
 var _ = archive.Contents{Made: *new(time.Time), Release: *new(kv.Release), Cluster: *new(string), Node: *new(string), Tables: *new([]archive.TableContents), Plugins: *new([]archive.PluginContents)}
 var _ func(*archive.Contents, archive.Record) = (*archive.Contents).Add
 var _ func(*archive.Contents) int = (*archive.Contents).Keys
-var _ = archive.Entry{Key: *new([]byte), Versions: *new([]archive.Version), Base: *new(*archive.Version), New: *new(bool)}
+var _ = archive.Entry{Key: *new([]byte), Versions: *new([]archive.Version), Base: *new(*archive.Version), New: *new(bool), Receipts: *new([]archive.Receipt)}
 var _ = archive.Handler{Plugin: *new(string), SHA256: *new(string), Disabled: *new(bool), ByHand: *new(bool), Merge: *new(kv.MergeMode), Config: *new(string), RolledBackFrom: *new(string)}
 var _ map[archive.Handler]bool
-var _ = archive.Head{Made: *new(int64), Release: *new(kv.Release), Cluster: *new(string), Node: *new(string), HasWatchPrevious: *new(bool), HasIndexesOrBags: *new(bool), HasOwnedTables: *new(bool), HasContentTables: *new(bool), HasShards: *new(bool), HasRedisTables: *new(bool), HasMergeModes: *new(bool), HasOptionalIndexes: *new(bool), HasCaches: *new(bool), HasSiteOptions: *new(bool), StrongVersion: *new(uint64), IsPartial: *new(bool)}
+var _ = archive.Head{Made: *new(int64), Release: *new(kv.Release), Cluster: *new(string), Node: *new(string), HasWatchPrevious: *new(bool), HasIndexesOrBags: *new(bool), HasOwnedTables: *new(bool), HasContentTables: *new(bool), HasShards: *new(bool), HasRedisTables: *new(bool), HasMergeModes: *new(bool), HasOptionalIndexes: *new(bool), HasCaches: *new(bool), HasSiteOptions: *new(bool), StrongVersion: *new(uint64), IsPartial: *new(bool), Lineage: *new(*archive.Lineage)}
 var _ map[archive.Head]bool
 var _ func(archive.Head) time.Time = archive.Head.Time
+var _ = archive.Lineage{Origins: *new([]uint64), Ancestors: *new([]uint64), AcceptedAt: *new(uint64)}
 
 const _ = archive.Major
 const _ = archive.Minor
@@ -2024,7 +2154,9 @@ var _ = archive.Plugin{Name: *new(string), SHA256: *new(string), Number: *new(in
 var _ = archive.PluginContents{Name: *new(string), Number: *new(int), SHA256: *new(string), Size: *new(int)}
 var _ map[archive.PluginContents]bool
 var _ func(from io.Reader) iter.Seq2[archive.Record, error] = archive.Read
-var _ = archive.Record{Head: *new(*archive.Head), Plugin: *new(*archive.Plugin), Table: *new(*archive.Table), Entry: *new(*archive.Entry), Consistent: *new(*archive.Table), Row: *new(*archive.Entry), ContentTable: *new(*archive.Table), Chunk: *new(*archive.Chunk), ContentEntry: *new(*archive.Entry)}
+var _ = archive.Receipt{User: *new(string), Device: *new([16]byte), Number: *new(uint64), ID: *new([16]byte), Time: *new(int64), IsCurrent: *new(bool), SendTime: *new(int64)}
+var _ map[archive.Receipt]bool
+var _ = archive.Record{Head: *new(*archive.Head), Plugin: *new(*archive.Plugin), Table: *new(*archive.Table), Entry: *new(*archive.Entry), Consistent: *new(*archive.Table), Row: *new(*archive.Entry), ContentTable: *new(*archive.Table), Chunk: *new(*archive.Chunk), ContentEntry: *new(*archive.Entry), AbsentKey: *new(*archive.Entry), Horizon: *new(int64)}
 var _ = new(archive.Record).End
 var _ map[archive.Record]bool
 var _ = archive.Table{Name: *new(string), Options: *new(kv.TableOptions), Handler: *new(*archive.Handler), Earlier: *new([]archive.Handler), Indexes: *new([]kv.Index), OptionalIndexes: *new([]kv.Index)}
@@ -2049,6 +2181,7 @@ const _ kv.AckLevel = engine.AckLocal
 const _ kv.AckLevel = engine.AckOne
 const _ kv.AckLevel = engine.AckQuorum
 
+var _ func(e *engine.Engine) catalogue.Ancestors = engine.Ancestors
 var _ = engine.Annex{Tables: *new([]string), Write: *new(func(*archive.Writer) error), HasWatchPrevious: *new(bool), HasIndexesOrBags: *new(bool), HasEachIndexes: *new(bool), HasShards: *new(bool), HasRedisTables: *new(bool), StrongVersion: *new(uint64)}
 var _ = engine.Annexed{Tables: *new([]string), Prepare: *new(func(context.Context) error)}
 var _ = new(engine.Annexed).Write
@@ -2071,22 +2204,23 @@ var _ func(*engine.ChangeLog) string = (*engine.ChangeLog).Token
 var _ = engine.CheckSummary{Needed: *new(int), NeededHeld: *new(int), Good: *new(int), GoodHeld: *new(int), OtherLimits: *new(bool)}
 var _ map[engine.CheckSummary]bool
 var _ func(kv.CheckSummary) string = engine.CheckSummary.String
-var _ = engine.Config{Name: *new(string), Cluster: *new(string), Site: *new(string), Actor: *new(clock.Actor), HTTP: *new(string), Route: *new(string), ExpectPeers: *new(bool), Attached: *new(func() bool), ReadyWait: *new(time.Duration), HelloInterval: *new(time.Duration), SuspectAfter: *new(time.Duration), SyncInterval: *new(time.Duration), StableView: *new(time.Duration), AckTimeout: *new(time.Duration), ForgetAfter: *new(time.Duration), ForgetAll: *new(bool), ForgetDelay: *new(time.Duration), Disposable: *new(bool), LateBytes: *new(int64), HistoryBytes: *new(int64), CloseAfter: *new(time.Duration), KeepRetired: *new(int), Restarts: *new(int), OnTrap: *new(engine.TrapAction), Secret: *new([]byte), Random: *new(*rand.Rand), Now: *new(func() time.Time), Events: *new(func(engine.Event)), Builtin: *new(func(name string) (h engine.Builtin, ok bool)), Release: *new(engine.Release), Legacy: *new(*engine.CarriedState), Disk: *new(engine.Disk), DiskFails: *new(bool), Storage: *new(engine.Storage), MayForget: *new(func(member string) bool)}
+var _ = engine.Config{Name: *new(string), Cluster: *new(string), Site: *new(string), Actor: *new(clock.Actor), HTTP: *new(string), Route: *new(string), ExpectPeers: *new(bool), Attached: *new(func() bool), ReadyWait: *new(time.Duration), HelloInterval: *new(time.Duration), SuspectAfter: *new(time.Duration), SyncInterval: *new(time.Duration), StableView: *new(time.Duration), AckTimeout: *new(time.Duration), ForgetAfter: *new(time.Duration), ForgetAll: *new(bool), ForgetDelay: *new(time.Duration), ForgetDevicesAfter: *new(time.Duration), Disposable: *new(bool), LateBytes: *new(int64), FixLateBytes: *new(bool), HistoryBytes: *new(int64), CloseAfter: *new(time.Duration), KeepRetired: *new(int), Restarts: *new(int), OnTrap: *new(engine.TrapAction), Secret: *new([]byte), Random: *new(*rand.Rand), Now: *new(func() time.Time), Events: *new(func(engine.Event)), Builtin: *new(func(name string) (h engine.Builtin, ok bool)), Release: *new(engine.Release), Legacy: *new(*engine.CarriedState), Disk: *new(engine.Disk), DiskFails: *new(bool), Storage: *new(engine.Storage), MayForget: *new(func(member string) bool)}
 var _ = new(engine.Config).Placement
 var _ = new(engine.Config).Scripts
 var _ = new(engine.Config).LargeKeys
 var _ = new(engine.Config).Journal
+var _ = new(engine.Config).Dropped
 var _ = new(engine.Config).Memory
 var _ func(engine.Config) bool = engine.Config.ForgetsAll
 var _ func(engine.Config) error = engine.Config.Validate
 
-type impl39 struct{}
+type impl42 struct{}
 
-func (impl39) CheckConfig(ctx context.Context, config string) error { panic(0) }
-func (impl39) WithConfig(config string) engine.LoadedHandler        { panic(0) }
+func (impl42) CheckConfig(ctx context.Context, config string) error { panic(0) }
+func (impl42) WithConfig(config string) engine.LoadedHandler        { panic(0) }
 
-var _ engine.ConfigurableHandler = impl39{}
-var _ = engine.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
+var _ engine.ConfigurableHandler = impl42{}
+var _ = engine.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), Discarded: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
 var _ func(kv.Conflict) []kv.Version = engine.Conflict.Inputs
 var _ func(kv.Conflict) kv.Outcome = engine.Conflict.Outcome
 var _ func(kv.Conflict) kv.Conflict = engine.Conflict.WithoutValues
@@ -2100,37 +2234,37 @@ var _ func() engine.Config = engine.DefaultConfig
 var _ = engine.Deletes(*new(string))
 var _ = engine.Difference{ID: *new(string), Key: *new(string), Live: *new(kv.Outcome), Shadow: *new(kv.Outcome), Time: *new(time.Time)}
 
-type impl40 struct{}
+type impl43 struct{}
 
-func (impl40) ListenDirect(receive func(from string, lane int, payload []byte, more bool)) { panic(0) }
+func (impl43) ListenDirect(receive func(from string, lane int, payload []byte, more bool)) { panic(0) }
 
-var _ engine.DirectPeers = impl40{}
+var _ engine.DirectPeers = impl43{}
 
 const _ kv.State = engine.Disabled
 
-type impl41 struct{}
+type impl44 struct{}
 
-func (impl41) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
+func (impl44) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
 	panic(0)
 }
 
-var _ engine.Discerner = impl41{}
+var _ engine.Discerner = impl44{}
 
-type impl42 struct{}
+type impl45 struct{}
 
-func (impl42) Scan(from []byte, until []byte, yield func(key []byte, value []byte) bool) error {
+func (impl45) Scan(from []byte, until []byte, yield func(key []byte, value []byte) bool) error {
 	panic(0)
 }
-func (impl42) Write(changes []engine.DiskChange) error { panic(0) }
+func (impl45) Write(changes []engine.DiskChange) error { panic(0) }
 
-var _ engine.Disk = impl42{}
+var _ engine.Disk = impl45{}
 var _ = engine.DiskChange{Key: *new([]byte), Until: *new([]byte), Value: *new([]byte)}
 
-type impl43 struct{}
+type impl46 struct{}
 
-func (impl43) Doubt() error { panic(0) }
+func (impl46) Doubt() error { panic(0) }
 
-var _ engine.Doubter = impl43{}
+var _ engine.Doubter = impl46{}
 var _ = engine.Driver{}
 var _ func(*engine.Driver) (out []clock.Actor) = (*engine.Driver).Awaited
 var _ func(*engine.Driver, func(ctx context.Context, e *engine.Engine) error, func(nodes int, err error)) (waits bool, err error) = (*engine.Driver).Call
@@ -2149,8 +2283,10 @@ var _ func(*engine.Driver, string, string) (engine.Held, error) = (*engine.Drive
 var _ func(*engine.Driver) int64 = (*engine.Driver).HistoryBytes
 var _ func(*engine.Driver, string, string) clock.Actor = (*engine.Driver).Home
 var _ func(*engine.Driver, engine.Job) engine.Input = (*engine.Driver).Judge
+var _ func(*engine.Driver, string) bool = (*engine.Driver).KeepsHistoryFor
 var _ func(*engine.Driver, string) bool = (*engine.Driver).Knows
 var _ func(*engine.Driver) bool = (*engine.Driver).Lags
+var _ func(*engine.Driver, int64) = (*engine.Driver).LimitIDs
 var _ func(*engine.Driver, string, string, clock.Dot) (is bool) = (*engine.Driver).Logs
 var _ func(*engine.Driver) int = (*engine.Driver).Lone
 var _ func(*engine.Driver) []engine.Reissued = (*engine.Driver).MadeAgain
@@ -2165,6 +2301,7 @@ var _ func(*engine.Driver, string, string) bool = (*engine.Driver).Quarantined
 var _ func(*engine.Driver) bool = (*engine.Driver).Ready
 var _ func(*engine.Driver) []engine.Reaped = (*engine.Driver).Reaped
 var _ func(*engine.Driver) engine.Release = (*engine.Driver).Release
+var _ func(*engine.Driver) = (*engine.Driver).ReleaseForgotten
 var _ func(*engine.Driver, io.ReadSeeker, kv.RestoreMode, func(error)) (next func() bool, stop func()) = (*engine.Driver).Restore
 var _ func(*engine.Driver) (some bool) = (*engine.Driver).Resume
 var _ func(*engine.Driver, engine.ShadowConflict) engine.Input = (*engine.Driver).Shadow
@@ -2179,6 +2316,7 @@ var _ engine.Effect
 var _ = engine.Ending{Restart: *new(bool), Exit: *new(bool), Empty: *new(bool), Reason: *new(string), Err: *new(error)}
 var _ map[engine.Ending]bool
 var _ = engine.Engine{}
+var _ func(*engine.Engine, context.Context) error = (*engine.Engine).AcceptCluster
 var _ func(*engine.Engine, context.Context, string, string) (engine.Handler, error) = (*engine.Engine).Activate
 var _ func(*engine.Engine, context.Context, string, string, kv.MergeMode) (engine.Handler, error) = (*engine.Engine).ActivateAs
 var _ func(*engine.Engine, context.Context, string, string) (engine.Handler, error) = (*engine.Engine).ActivateShadow
@@ -2217,10 +2355,13 @@ var _ func(*engine.Engine, context.Context, string, string) error = (*engine.Eng
 var _ func(*engine.Engine, context.Context, string) error = (*engine.Engine).DropTable
 var _ func(*engine.Engine, context.Context, string) (engine.ShadowReport, error) = (*engine.Engine).EndShadow
 var _ func(*engine.Engine) <-chan engine.Ending = (*engine.Engine).Ended
+var _ func(*engine.Engine, context.Context, string, []string, func() error) error = (*engine.Engine).Erase
+var _ func(*engine.Engine, context.Context, string, func() error) error = (*engine.Engine).EraseTable
 var _ func(*engine.Engine) int64 = (*engine.Engine).EvictableBytes
 var _ func(*engine.Engine, context.Context, string, string, time.Duration, ...engine.WriteOption) (engine.Written, error) = (*engine.Engine).Expire
 var _ func(*engine.Engine, context.Context, string, string) (kv.Explanation, error) = (*engine.Engine).Explain
 var _ func(*engine.Engine, context.Context, string) ([]byte, error) = (*engine.Engine).ExportPlugin
+var _ func(*engine.Engine, context.Context, string, string, string, func([]byte) bool) []byte = (*engine.Engine).FindValue
 var _ func(*engine.Engine, context.Context) error = (*engine.Engine).FinishRequests
 var _ func(*engine.Engine, context.Context, string) error = (*engine.Engine).Forget
 var _ func(*engine.Engine, context.Context, string, string) (entry engine.Entry, err error) = (*engine.Engine).Get
@@ -2234,6 +2375,7 @@ var _ func(*engine.Engine) <-chan struct{} = (*engine.Engine).Invited
 var _ func(*engine.Engine) bool = (*engine.Engine).IsInvited
 var _ func(*engine.Engine, context.Context) bool = (*engine.Engine).IsOnOtherDisks
 var _ func(*engine.Engine) engine.JournalStats = (*engine.Engine).JournalStats
+var _ = (*engine.Engine).KnowsDevice
 var _ func(*engine.Engine, context.Context) error = (*engine.Engine).MarkDisposable
 var _ func(*engine.Engine, context.Context, string, engine.Pattern) iter.Seq2[engine.Entry, error] = (*engine.Engine).Match
 var _ func(*engine.Engine, context.Context) ([]engine.Member, error) = (*engine.Engine).Members
@@ -2276,6 +2418,7 @@ var _ func(*engine.Engine, context.Context, string, string, kv.UpdateFunc, ...en
 var _ func(*engine.Engine, context.Context, string, kv.UpdateFunc, ...engine.WriteOption) (updated int, err error) = (*engine.Engine).UpdateAll
 var _ func(*engine.Engine, context.Context, string) error = (*engine.Engine).Vacate
 var _ func(*engine.Engine, context.Context, string, string) (value []byte, version clock.Dot, err error) = (*engine.Engine).Value
+var _ func(*engine.Engine, context.Context, string, string, string) []byte = (*engine.Engine).ValueRead
 var _ func(*engine.Engine, context.Context, string, engine.Pattern) iter.Seq2[engine.Change, error] = (*engine.Engine).Watch
 var _ func(*engine.Engine, context.Context, string, engine.Pattern, string) (iter.Seq2[engine.Change, error], error) = (*engine.Engine).WatchSince
 var _ func(*engine.Engine, string) (isOwn bool, isTaken bool) = (*engine.Engine).Whose
@@ -2284,6 +2427,7 @@ var _ func(kv.Entry) bool = engine.Entry.Exists
 var _ func(kv.Entry) kv.KV = engine.Entry.KV
 var _ func(kv.Entry) (n int64, err error) = engine.Entry.Number
 var _ func(e *engine.Engine, table string, id uint64) uint64 = engine.EpochOf
+var _ func(e *engine.Engine) uint64 = engine.ErasureVersion
 var _ error = engine.ErrAmbiguous
 var _ error = engine.ErrBadBackup
 var _ error = engine.ErrBadCheck
@@ -2341,6 +2485,7 @@ const _ engine.EventKind = engine.EventForgotten
 const _ engine.EventKind = engine.EventHandlerActive
 const _ engine.EventKind = engine.EventHandlerDisabled
 const _ engine.EventKind = engine.EventHandlerStopped
+const _ engine.EventKind = engine.EventHistoryReleased
 const _ engine.EventKind = engine.EventImpure
 const _ engine.EventKind = engine.EventJudged
 
@@ -2390,6 +2535,7 @@ var _ func(engine.Held, clock.Dot) bool = engine.Held.Has
 var _ func(engine.Held, clock.Dot) bool = engine.Held.Lost
 var _ func(engine.Held, clock.Actor) uint64 = engine.Held.Made
 var _ func(engine.Held, clock.Dot) bool = engine.Held.Over
+var _ func(engine.Held, clock.Dot) clock.Dot = engine.Held.Renamed
 
 const _ kv.Deletes = engine.HiddenDeletes
 
@@ -2409,14 +2555,14 @@ var _ = engine.JournalOptions{Table: *new(string), Key: *new(string), Open: *new
 var _ map[engine.JournalOptions]bool
 var _ = engine.JournalStats{Overlaps: *new(map[string]uint64), DiskBytes: *new(int64), Evicted: *new(uint64)}
 
-type impl44 struct{}
+type impl47 struct{}
 
-func (impl44) Close() error { panic(0) }
-func (impl44) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
+func (impl47) Close() error { panic(0) }
+func (impl47) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
 	panic(0)
 }
 
-var _ engine.Judge = impl44{}
+var _ engine.Judge = impl47{}
 var _ = engine.JudgeConflict{Job: *new(engine.Job)}
 var _ = engine.KV{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool), Type: *new(kv.ValueType), ContentType: *new(string)}
 
@@ -2439,14 +2585,14 @@ var _ = engine.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes
 var _ map[engine.Limits]bool
 var _ func(e *engine.Engine) (origins []uint64, restoredAt uint64) = engine.Lineage
 
-type impl45 struct{}
+type impl48 struct{}
 
-func (impl45) Close() error { panic(0) }
-func (impl45) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
+func (impl48) Close() error { panic(0) }
+func (impl48) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
 	panic(0)
 }
 
-var _ engine.LoadedHandler = impl45{}
+var _ engine.LoadedHandler = impl48{}
 var _ = engine.Log{}
 var _ func(*engine.Log, engine.LogLine) = (*engine.Log).Add
 var _ func(*engine.Log, context.Context, bool, func(engine.LogLine) bool) iter.Seq2[engine.LogLine, error] = (*engine.Log).Lines
@@ -2477,22 +2623,22 @@ var _ func(engine.Moved, clock.Actor) clock.Actor = engine.Moved.Actor
 var _ func(cfg engine.Config, resolver engine.Resolver) *engine.Core = engine.NewCore
 var _ func(cfg engine.Config, resolver engine.Resolver) (*engine.Driver, error) = engine.NewDriver
 
-type impl46 struct{}
+type impl49 struct{}
 
-func (impl46) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
+func (impl49) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
 	panic(0)
 }
 
-var _ engine.NewKeyHandler = impl46{}
+var _ engine.NewKeyHandler = impl49{}
 var _ func() *engine.Log = engine.NewLog
 var _ func(ctx context.Context, e *engine.Engine) error = engine.NoteRestore
 
-type impl47 struct{}
+type impl50 struct{}
 
-func (impl47) Confirmed(nodes int, err error) { panic(0) }
-func (impl47) Decided(err error)              { panic(0) }
+func (impl50) Confirmed(nodes int, err error) { panic(0) }
+func (impl50) Decided(err error)              { panic(0) }
 
-var _ engine.Observer = impl47{}
+var _ engine.Observer = impl50{}
 var _ func(key string) engine.JournalOption = engine.OfKey
 var _ func(name string) engine.JournalOption = engine.OfTable
 
@@ -2516,14 +2662,14 @@ const _ = engine.Partitions
 var _ = engine.Pattern{Key: *new(string), Value: *new(string), Deleted: *new(bool), JSONKey: *new(string)}
 var _ map[engine.Pattern]bool
 
-type impl48 struct{}
+type impl51 struct{}
 
-func (impl48) Broadcast(lane int, payload []byte) error                   { panic(0) }
-func (impl48) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
-func (impl48) Send(to string, lane int, payload []byte) error             { panic(0) }
-func (impl48) SetRoutes(addrs []string) error                             { panic(0) }
+func (impl51) Broadcast(lane int, payload []byte) error                   { panic(0) }
+func (impl51) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
+func (impl51) Send(to string, lane int, payload []byte) error             { panic(0) }
+func (impl51) SetRoutes(addrs []string) error                             { panic(0) }
 
-var _ engine.Peers = impl48{}
+var _ engine.Peers = impl51{}
 
 const _ kv.State = engine.Pending
 
@@ -2532,11 +2678,11 @@ var _ = engine.Policy(*new(string))
 var _ = engine.PrepareHandlers{}
 var _ map[engine.PrepareHandlers]bool
 
-type impl49 struct{}
+type impl52 struct{}
 
-func (impl49) Doubt() error { panic(0) }
+func (impl52) Doubt() error { panic(0) }
 
-var _ engine.PurityReporter = impl49{}
+var _ engine.PurityReporter = impl52{}
 
 const _ kv.State = engine.Quarantined
 
@@ -2567,18 +2713,18 @@ var _ = engine.Resolution{Value: *new([]byte), Pick: *new(int), Delete: *new(boo
 
 const _ kv.State = engine.Resolved
 
-type impl50 struct{}
+type impl53 struct{}
 
-func (impl50) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
+func (impl53) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
 	panic(0)
 }
-func (impl50) Defaults() engine.Limits { panic(0) }
-func (impl50) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
+func (impl53) Defaults() engine.Limits { panic(0) }
+func (impl53) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
 	panic(0)
 }
-func (impl50) Rewriter() int { panic(0) }
+func (impl53) Rewriter() int { panic(0) }
 
-var _ engine.Resolver = impl50{}
+var _ engine.Resolver = impl53{}
 var _ = engine.Restart{Reason: *new(string), Exit: *new(bool)}
 var _ map[engine.Restart]bool
 
@@ -2594,6 +2740,7 @@ var _ = engine.Save{Number: *new(uint64), Changes: *new([]engine.DiskChange)}
 var _ func(engine.Save) error = engine.Save.Write
 var _ = engine.Saved{Number: *new(uint64), Err: *new(error)}
 var _ map[engine.Saved]bool
+var _ func(e *engine.Engine, table string) int64 = engine.SendTime
 
 const _ kv.TableType = engine.Set
 
@@ -2608,20 +2755,20 @@ var _ = engine.ShadowReport{Table: *new(string), Handler: *new(kv.Handler), Comp
 
 const _ kv.State = engine.Single
 
-type impl51 struct{}
+type impl54 struct{}
 
-func (impl51) Install() error { panic(0) }
-func (impl51) Scan(from []byte, until []byte, yield func(key []byte, value []byte) bool) error {
+func (impl54) Install() error { panic(0) }
+func (impl54) Scan(from []byte, until []byte, yield func(key []byte, value []byte) bool) error {
 	panic(0)
 }
-func (impl51) Write(changes []engine.DiskChange) error { panic(0) }
+func (impl54) Write(changes []engine.DiskChange) error { panic(0) }
 
-var _ engine.Spare = impl51{}
+var _ engine.Spare = impl54{}
 var _ = engine.StartEmpty{Reason: *new(string)}
 var _ map[engine.StartEmpty]bool
 var _ = engine.State(*new(string))
-var _ = engine.Stats{Tables: *new([]engine.TableInfo), Quarantines: *new(int), Unresolved: *new(map[string]int), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Runs: *new(engine.RunStats), ShadowEqual: *new(uint64), ShadowDifferent: *new(uint64), Watchers: *new(int), WatchersOverloaded: *new(uint64), Unconfirmed: *new(int), Behind: *new(int), Waiting: *new(int), Refused: *new(uint64), LateBytes: *new(int64), HistoryBytes: *new(int64), HistoryLimit: *new(int64), RepairsByLog: *new(uint64), RepairsByFull: *new(uint64), RepairBytes: *new(uint64)}
-var _ = engine.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
+var _ = engine.Stats{Tables: *new([]engine.TableInfo), Quarantines: *new(int), Unresolved: *new(map[string]int), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Runs: *new(engine.RunStats), ShadowEqual: *new(uint64), ShadowDifferent: *new(uint64), Watchers: *new(int), WatchersOverloaded: *new(uint64), Unconfirmed: *new(int), Behind: *new(int), Waiting: *new(int), Refused: *new(uint64), LateBytes: *new(int64), HistoryBytes: *new(int64), HistoryLimit: *new(int64), RepairsByLog: *new(uint64), RepairsByFull: *new(uint64), RepairBytes: *new(uint64), PatchedBytes: *new(uint64), MissedPatches: *new(uint64)}
+var _ = engine.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), FailingIssuers: *new(map[string]kv.IssuerKeys), ReadReplica: *new(*kv.ReadReplicaStatus)}
 var _ = engine.Stop{Err: *new(error)}
 var _ map[engine.Stop]bool
 var _ = engine.Storage(*new(string))
@@ -2632,6 +2779,7 @@ var _ func(*engine.Subscription) (out []engine.Change, err error) = (*engine.Sub
 var _ func(*engine.Subscription) = (*engine.Subscription).Close
 var _ func(*engine.Subscription, func(key string, mark kv.WatchMark, token string) bool) error = (*engine.Subscription).Keys
 var _ func(*engine.Subscription, string) []replica.Version = (*engine.Subscription).Versions
+var _ func(e *engine.Engine) (out []kv.TableReceipts) = engine.SummarizeReceipts
 var _ = engine.Sync(*new(string))
 var _ func(kv.Sync) time.Duration = engine.Sync.Patience
 
@@ -2640,7 +2788,7 @@ const _ kv.Sync = engine.SyncNever
 
 var _ func(e *engine.Engine, table engine.TableInfo) uint64 = engine.TableID
 var _ = engine.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Undecided: *new(int), TotalBytes: *new(int64), Expiring: *new(int), Counts: *new(kv.TableCounts), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
-var _ = engine.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string)}
+var _ = engine.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string), Schema: *new(string), Documents: *new(bool), IfNotExists: *new(bool)}
 var _ map[engine.TableOptions]bool
 var _ func(kv.TableOptions) string = engine.TableOptions.String
 var _ = engine.TableReader{}
@@ -2675,6 +2823,7 @@ var _ = engine.VerdictKind(*new(string))
 const _ kv.VerdictKind = engine.VerdictValue
 
 var _ = engine.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), Content: *new(*kv.Content), Type: *new(kv.ValueType), Author: *new(*kv.Author)}
+var _ = engine.ViewWriters
 
 const _ kv.Deletes = engine.VisibleDeletes
 
@@ -2684,7 +2833,7 @@ var _ func(token string) engine.WriteOption = engine.WithContext
 var _ = engine.WriteOption(*new(func(*kv.WriteOptions)))
 var _ = engine.WriteOptions{Context: *new(string), Unchanged: *new(bool), Ack: *new(kv.AckLevel), Exists: *new(*bool), TTL: *new(*time.Duration), Base: *new(*[]byte), AllowUnresolved: *new(bool), ContentType: *new(string)}
 var _ map[engine.WriteOptions]bool
-var _ = engine.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool)}
+var _ = engine.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool), Conflict: *new(string), Overlaps: *new([]string), NumOverlaps: *new(int)}
 
 // Package github.com/kvnode/kvnode/disk.
 
@@ -2719,7 +2868,7 @@ var _ func(dir string, to string) error = disk.Rename
 var _ func(dir string) (moved string, err error) = disk.SetAside
 var _ = disk.Span{From: *new([]byte), To: *new([]byte)}
 var _ func(disk.Span) string = disk.Span.String
-var _ = disk.Stats{Bytes: *new(uint64), FreeBytes: *new(uint64), Refusal: *new(error)}
+var _ = disk.Stats{Bytes: *new(uint64), FreeBytes: *new(uint64), TotalBytes: *new(uint64), Refusal: *new(error)}
 var _ map[disk.Stats]bool
 var _ = disk.Store{}
 var _ func(*disk.Store, int, bool, func(*disk.Batch) error) error = (*disk.Store).Build
@@ -2748,41 +2897,63 @@ var _ func(name string) error = access.CheckName
 var _ func(pattern string) error = access.CheckPattern
 var _ = access.Credentials{Token: *new(string), User: *new(string), Password: *new(string), Certified: *new(string), From: *new(string)}
 var _ map[access.Credentials]bool
+var _ func(token string) (hash string, user string) = access.DescribeToken
 var _ error = access.ErrForbidden
+var _ error = access.ErrQuotaExceeded
 var _ error = access.ErrTooManyRequests
 var _ error = access.ErrUnauthenticated
 var _ func(role access.Role) access.Right = access.Everywhere
-var _ = access.File{RequestsPerSecond: *new(uint32), Users: *new([]*access.User)}
+var _ = access.Explanation{Session: *new(access.Session), Err: *new(error), Unused: *new([]string)}
+var _ = access.File{RequestsPerSecond: *new(uint32), Users: *new([]*access.User), Issuers: *new([]*access.Issuer)}
 var _ func(*access.File) ([]byte, error) = (*access.File).Encode
 var _ func(*access.File) string = (*access.File).Fingerprint
+var _ func(*access.File, string) *access.Issuer = (*access.File).Issuer
 var _ func(*access.File, *access.User) uint32 = (*access.File).RateOf
 var _ func(*access.File, string) *access.User = (*access.File).User
+var _ func(*access.File) (warnings []string) = (*access.File).Warnings
+var _ = access.Grant{Role: *new(access.Role), Table: *new(string), Prefix: *new(string)}
+var _ map[access.Grant]bool
 var _ = access.Guard{}
 var _ func(*access.Guard, string, access.Right) bool = (*access.Guard).Allows
+var _ func(*access.Guard, context.Context, string) access.Explanation = (*access.Guard).Explain
+var _ func(*access.Guard) map[string]kv.IssuerKeys = (*access.Guard).FailingIssuers
 var _ func(*access.Guard) string = (*access.Guard).Fingerprint
+var _ func(*access.Guard) bool = (*access.Guard).HasIssuers
 var _ func(*access.Guard, context.Context, access.Credentials) (access.Session, error) = (*access.Guard).Login
 var _ func(*access.Guard) error = (*access.Guard).Reload
+var _ func(*access.Guard, <-chan struct{}) = (*access.Guard).Run
 var _ func(password string) (string, error) = access.HashPassword
+var _ = access.Issuer{Name: *new(string), Issuer: *new(string), Audience: *new(string), Keys: *new(string), Secret: *new(string), Read: *new([]string), Write: *new([]string), Limits: *new(access.Limits)}
+var _ func(*access.Issuer) error = (*access.Issuer).Check
+var _ func(*access.Issuer, access.Role) *[]string = (*access.Issuer).Patterns
 var _ = access.Keys{All: *new(bool), Prefixes: *new([]string)}
 var _ func(access.Keys, access.Keys) bool = access.Keys.Equal
 var _ func(access.Keys, string) bool = access.Keys.Has
 var _ func(access.Keys) bool = access.Keys.IsEmpty
+var _ = access.Limits{RequestsPerSecond: *new(uint32), Streams: *new(uint32), NewDevicesPerDay: *new(uint32), CPUPercent: *new(uint32), ValueBytes: *new(access.Size), StoredBytes: *new(access.Size), ContentValueBytes: *new(access.Size), ContentStoredBytes: *new(access.Size)}
+var _ map[access.Limits]bool
 
 const _ = access.MaxFileBytes
 const _ = access.MaxPasswordBytes
 
 var _ func() access.Right = access.Metrics
 var _ func() (token string, hash string) = access.NewToken
+var _ func(user string) (token string, hash string) = access.NewTokenFor
 var _ func(role access.Role, tables ...string) access.Right = access.On
 var _ func(role access.Role) access.Right = access.OnAny
 var _ func(role access.Role, table string, keys ...string) access.Right = access.OnKeys
+var _ func(role access.Role, table string, prefix string) access.Right = access.OnPrefix
 var _ func(path string) (*access.Guard, error) = access.Open
+var _ func(path string, o access.Options) (*access.Guard, error) = access.OpenWith
+var _ = access.Options{KeyDir: *new(string), Logger: *new(*slog.Logger)}
+var _ map[access.Options]bool
 var _ func(raw []byte) (*access.File, error) = access.Parse
 
 const _ access.Role = access.Read
 
 var _ func(path string) (*access.File, error) = access.ReadFile
 var _ = access.Right{}
+var _ func(access.Right) access.Right = access.Right.WithEndUsers
 var _ = access.Role(*new(int))
 var _ func(access.Role) string = access.Role.String
 var _ func() []access.Role = access.Roles
@@ -2790,9 +2961,16 @@ var _ = access.Session{}
 var _ map[access.Session]bool
 var _ func(access.Session, access.Right) error = access.Session.Check
 var _ func(access.Session) error = access.Session.Count
+var _ func(access.Session) time.Time = access.Session.Expires
+var _ func(access.Session) (grants []access.Grant) = access.Session.Grants
+var _ func(access.Session) bool = access.Session.IsEndUser
 var _ func(access.Session, access.Role, string) access.Keys = access.Session.Keys
+var _ func(access.Session) access.Limits = access.Session.Limits
 var _ func(access.Session) string = access.Session.Name
 var _ func(access.Session, access.Right, func(error)) (stop func()) = access.Session.OnLoss
+var _ = access.Size(*new(int64))
+var _ func(access.Size) ([]byte, error) = access.Size.MarshalYAML
+var _ func(access.Size) string = access.Size.String
 var _ func(hash string) string = access.TokenID
 var _ = access.User{Name: *new(string), Password: *new(string), Tokens: *new([]string), Certificate: *new(bool), Read: *new([]string), Write: *new([]string), Admin: *new([]string), Metrics: *new(bool), RequestsPerSecond: *new(uint32)}
 var _ func(*access.User, access.Role) *[]string = (*access.User).Patterns
@@ -3102,6 +3280,7 @@ var _ func(host string) error = rest.CheckHost
 var _ func(origin string) error = rest.CheckOrigin
 var _ = rest.Client{}
 var _ map[rest.Client]bool
+var _ func(*rest.Client, context.Context) error = (*rest.Client).AcceptCluster
 var _ func(*rest.Client, context.Context, string, string) (kv.Handler, error) = (*rest.Client).Activate
 var _ func(*rest.Client, context.Context, string, string, kv.MergeMode) (kv.Handler, error) = (*rest.Client).ActivateAs
 var _ func(*rest.Client, context.Context, string, string) (kv.Handler, error) = (*rest.Client).ActivateShadow
@@ -3128,10 +3307,13 @@ var _ func(*rest.Client, context.Context, string, kv.TableOptions) (kv.TableInfo
 var _ func(*rest.Client, context.Context, string, []string, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Delete
 var _ func(*rest.Client, context.Context, string, kv.Pattern, ...rest.WriteOption) (int, error) = (*rest.Client).DeleteMatching
 var _ func(*rest.Client, context.Context, string) (kv.Handler, error) = (*rest.Client).Disable
+var _ func(*rest.Client, context.Context, string) (int, error) = (*rest.Client).DiscardHidden
 var _ func(*rest.Client, context.Context, kv.PendingKeys) (int, error) = (*rest.Client).DiscardPending
 var _ func(*rest.Client, context.Context, string, string) error = (*rest.Client).DropIndex
 var _ func(*rest.Client, context.Context, string) error = (*rest.Client).DropTable
 var _ func(*rest.Client, context.Context, string) (kv.ShadowReport, error) = (*rest.Client).EndShadow
+var _ func(*rest.Client, context.Context, string, []string, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Erase
+var _ func(*rest.Client, context.Context, string) error = (*rest.Client).EraseTable
 var _ func(*rest.Client, context.Context, string, string, time.Duration, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Expire
 var _ func(*rest.Client, context.Context, string, string) (kv.Explanation, error) = (*rest.Client).Explain
 var _ func(*rest.Client, context.Context, string) ([]byte, error) = (*rest.Client).ExportPlugin
@@ -3151,6 +3333,7 @@ var _ func(*rest.Client, context.Context) ([]kv.Member, error) = (*rest.Client).
 var _ func(*rest.Client, context.Context, string, string) error = (*rest.Client).MergeShard
 var _ func(*rest.Client, context.Context, string, string, kv.UpdateFunc, ...kv.WriteOption) (kv.Written, error) = (*rest.Client).Modify
 var _ = (*rest.Client).OpenFeed
+var _ = (*rest.Client).OpenFeedEntry
 var _ func(*rest.Client, context.Context, string, string, string) (io.ReadSeekCloser, error) = (*rest.Client).OpenSibling
 var _ func(*rest.Client, context.Context, string, string) (io.ReadSeekCloser, error) = (*rest.Client).OpenValue
 var _ func(*rest.Client, context.Context) ([]kv.PendingWrite, error) = (*rest.Client).Pending
@@ -3159,8 +3342,10 @@ var _ func(*rest.Client, context.Context, string) ([]kv.PluginInfo, error) = (*r
 var _ func(*rest.Client, context.Context) ([]kv.PluginInfo, error) = (*rest.Client).Plugins
 var _ func(*rest.Client, context.Context, string, []kv.KV, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Put
 var _ func(*rest.Client, context.Context, string, string, io.Reader, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).PutFrom
+var _ func(*rest.Client, context.Context, kv.ReadReplicaQuery) (page kv.ReadReplicaPage, err error) = (*rest.Client).ReadReplicaPage
 var _ func(*rest.Client, context.Context) ([]kv.ReadReplica, error) = (*rest.Client).ReadReplicas
 var _ func(*rest.Client, context.Context, []string) (kv.Recovery, error) = (*rest.Client).Recover
+var _ func(*rest.Client, context.Context, string) (int, error) = (*rest.Client).ReleaseHidden
 var _ func(*rest.Client, context.Context, string, string, []byte, ...kv.WriteOption) (kv.Removal, error) = (*rest.Client).Remove
 var _ func(*rest.Client, context.Context, string) error = (*rest.Client).RemovePlugin
 var _ func(*rest.Client, context.Context, kv.ReplayQuery) ([]kv.Replayed, error) = (*rest.Client).Replay
@@ -3168,6 +3353,7 @@ var _ func(*rest.Client, context.Context, string, kv.Resolution) (kv.Written, er
 var _ func(*rest.Client, context.Context, io.Reader, ...kv.RestoreOption) (kv.Restored, error) = (*rest.Client).Restore
 var _ func(*rest.Client, context.Context, kv.PendingKeys) (int, error) = (*rest.Client).RetryPending
 var _ func(*rest.Client, context.Context, string) (kv.Handler, error) = (*rest.Client).Rollback
+var _ func(*rest.Client, context.Context, string, kv.Entry, []byte, ...kv.WriteOption) (kv.Entry, error) = (*rest.Client).Save
 var _ func(*rest.Client, context.Context, string, kv.Query) iter.Seq2[kv.Entry, error] = (*rest.Client).Scan
 var _ func(*rest.Client, context.Context, string, kv.Query, func(kv.Entry) bool) (next string, err error) = (*rest.Client).ScanEach
 var _ func(*rest.Client, context.Context, string, kv.Query) (page kv.Page, err error) = (*rest.Client).ScanPage
@@ -3183,15 +3369,17 @@ var _ func(*rest.Client, context.Context, string) (kv.TableInfo, error) = (*rest
 var _ func(*rest.Client, context.Context) ([]kv.TableInfo, error) = (*rest.Client).Tables
 var _ func(*rest.Client, context.Context, string, kv.Transform) (kv.Job, error) = (*rest.Client).Transform
 var _ func(*rest.Client, context.Context, kv.Txn) (kv.TxnResult, error) = (*rest.Client).Txn
+var _ func(*rest.Client, context.Context) (string, error) = (*rest.Client).UserName
 var _ func(*rest.Client, context.Context, string, string) ([]byte, error) = (*rest.Client).Value
 var _ func(*rest.Client, context.Context, string) (kv.ContentCheck, error) = (*rest.Client).VerifyContent
 var _ func(*rest.Client, context.Context) (voters kv.Voters, err error) = (*rest.Client).Voters
 var _ func(*rest.Client, context.Context, string, kv.Pattern) (iter.Seq2[kv.Change, error], error) = (*rest.Client).Watch
 var _ func(*rest.Client, context.Context, string, string) iter.Seq2[kv.LockHolder, error] = (*rest.Client).WatchLock
 var _ func(*rest.Client, context.Context, string, kv.Pattern, string) (iter.Seq2[kv.Change, error], error) = (*rest.Client).WatchSince
-var _ = rest.ClientConfig{Addrs: *new([]string), User: *new(string), Password: *new(string), Token: *new(string), TLS: *new(*tls.Config), Patience: *new(time.Duration)}
+var _ func(*rest.Client, context.Context) (rest.Identity, error) = (*rest.Client).WhoAmI
+var _ = rest.ClientConfig{Addrs: *new([]string), User: *new(string), Password: *new(string), Token: *new(string), TokenFunc: *new(func(context.Context) (string, error)), TLS: *new(*tls.Config), Proxy: *new(string), Patience: *new(time.Duration)}
 var _ func(rest.ClientConfig) error = rest.ClientConfig.Validate
-var _ = rest.Config{Store: *new(rest.Store), Metrics: *new(http.Handler), Logger: *new(*slog.Logger), Heartbeat: *new(time.Duration), RequestTimeout: *new(time.Duration), MaxRequests: *new(int), MaxStreams: *new(int), MaxBodyBytes: *new(int64), MaxStreamBytes: *new(int64), MaxConnections: *new(int), Users: *new(*access.Guard), Builtins: *new([]string), OpenMetrics: *new(bool), TLS: *new(*certs.Source), RequireClientCert: *new(bool), AllowOrigins: *new([]string), OwnHosts: *new([]string), AllowHosts: *new([]string), Console: *new(http.Handler)}
+var _ = rest.Config{Store: *new(rest.Store), Metrics: *new(http.Handler), Logger: *new(*slog.Logger), Heartbeat: *new(time.Duration), RequestTimeout: *new(time.Duration), MaxRequests: *new(int), MaxStreams: *new(int), MaxBodyBytes: *new(int64), MaxStreamBytes: *new(int64), MaxConnections: *new(int), Users: *new(*access.Guard), Builtins: *new([]string), OpenMetrics: *new(bool), TLS: *new(*certs.Source), RequireClientCert: *new(bool), AllowOrigins: *new([]string), OwnHosts: *new([]string), AllowHosts: *new([]string), Console: *new(http.Handler), Erasures: *new(func() uint64)}
 var _ = new(rest.Config).Requests
 var _ = new(rest.Config).Connections
 var _ = new(rest.Config).Feed
@@ -3199,11 +3387,11 @@ var _ = new(rest.Config).PlainTable
 var _ = new(rest.Config).ReplayModule
 var _ = new(rest.Config).Memory
 var _ func(rest.Config) error = rest.Config.Validate
-var _ = rest.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
+var _ = rest.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), Discarded: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
 var _ func(kv.Conflict) []kv.Version = rest.Conflict.Inputs
 var _ func(kv.Conflict) kv.Outcome = rest.Conflict.Outcome
 var _ func(kv.Conflict) kv.Conflict = rest.Conflict.WithoutValues
-var _ = rest.ConflictJSON{ID: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Versions: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Reason: *new(string), Recorded: *new(*rest.OutcomeJSON), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]rest.MergeCallJSON), NumCalls: *new(int), ThreeWay: *new(bool), Config: *new(string), Overlaps: *new([]string), NumOverlaps: *new(int), EarlierOverlaps: *new(bool), MergedAt: *new(string), Details: *new([]rest.OverlapJSON), Edits: *new([]rest.VersionJSON), Brief: *new(bool), NumVersions: *new(int)}
+var _ = rest.ConflictJSON{ID: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Versions: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Reason: *new(string), Recorded: *new(*rest.OutcomeJSON), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]rest.MergeCallJSON), NumCalls: *new(int), ThreeWay: *new(bool), Config: *new(string), Overlaps: *new([]string), NumOverlaps: *new(int), EarlierOverlaps: *new(bool), Discarded: *new(bool), MergedAt: *new(string), Details: *new([]rest.OverlapJSON), Edits: *new([]rest.VersionJSON), Brief: *new(bool), NumVersions: *new(int)}
 var _ = new(rest.ConflictJSON).Key
 var _ []byte = new(rest.ConflictJSON).KeyBase64
 var _ = new(rest.ConflictJSON).Value
@@ -3230,7 +3418,7 @@ var _ = rest.Entry{Key: *new(string), Value: *new([]byte), Values: *new([][]byte
 var _ func(kv.Entry) bool = rest.Entry.Exists
 var _ func(kv.Entry) kv.KV = rest.Entry.KV
 var _ func(kv.Entry) (n int64, err error) = rest.Entry.Number
-var _ = rest.EntryJSON{KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Values: *new([]rest.ValueJSON), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTLMillis: *new(int64), Persistent: *new(bool), Absent: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Merged: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Pending: *new(bool)}
+var _ = rest.EntryJSON{KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Values: *new([]rest.ValueJSON), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTLMillis: *new(int64), Persistent: *new(bool), Absent: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Merged: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Pending: *new(bool), ValuePatch: *new([]byte)}
 var _ = new(rest.EntryJSON).Key
 var _ []byte = new(rest.EntryJSON).KeyBase64
 var _ = new(rest.EntryJSON).Value
@@ -3241,6 +3429,7 @@ var _ func(rest.EntryJSON) rest.EntryJSON = rest.EntryJSON.OrAbsent
 var _ error = rest.ErrBadAnswer
 var _ error = rest.ErrBadMediaType
 var _ error = rest.ErrBadMethod
+var _ error = rest.ErrBadPatch
 var _ error = rest.ErrBadRequest
 var _ error = rest.ErrCertificateRefused
 var _ error = rest.ErrCrossOrigin
@@ -3278,10 +3467,15 @@ var _ func(*kv.FunctionError) error = (*rest.FunctionError).Unwrap
 var _ = rest.FunctionResult{Reply: *new([]byte), SHA256: *new(string)}
 var _ = rest.FunctionResultJSON{ReplyBase64: *new([]byte), SHA256: *new(string)}
 var _ = new(rest.FunctionResultJSON).Reply
+var _ = rest.Grant{Role: *new(string), Table: *new(string), Prefix: *new(string)}
+var _ map[rest.Grant]bool
+var _ func(rest.Grant) string = rest.Grant.String
 var _ = rest.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string), Merge: *new(kv.MergeMode), Config: *new(string)}
 var _ map[rest.Handler]bool
 var _ = rest.HealthJSON{Status: *new(string)}
 var _ map[rest.HealthJSON]bool
+var _ = rest.Identity{Name: *new(string), IsEndUser: *new(bool), Expires: *new(time.Time), Grants: *new([]rest.Grant)}
+var _ func(user access.Session) rest.Identity = rest.IdentityOf
 var _ func() rest.WriteOption = rest.IfAbsent
 var _ func() rest.WriteOption = rest.IfPresent
 var _ func(token string) rest.WriteOption = rest.IfUnchanged
@@ -3363,7 +3557,7 @@ var _ = rest.OverlapJSON{Place: *new(string), Call: *new(int), Sides: *new([]res
 var _ = rest.PageJSON{Entries: *new([]rest.EntryJSON), Next: *new(string)}
 var _ = rest.Pattern{Key: *new(string), Value: *new(string), Deleted: *new(bool), JSONKey: *new(string)}
 var _ map[rest.Pattern]bool
-var _ = rest.PendingJSON{Writes: *new([]rest.PendingWriteJSON)}
+var _ = rest.PendingJSON{Writes: *new([]rest.PendingWriteJSON), Hidden: *new([]kv.HiddenWrites)}
 var _ = rest.PendingWriteJSON{Table: *new(string), KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Deleted: *new(bool), AgeMillis: *new(int64), State: *new(kv.PendingState), Reason: *new(kv.BlockReason), Message: *new(string)}
 var _ = new(rest.PendingWriteJSON).Key
 var _ []byte = new(rest.PendingWriteJSON).KeyBase64
@@ -3420,66 +3614,66 @@ var _ func(rest.ShadowJSON) (kv.ShadowReport, error) = rest.ShadowJSON.Report
 var _ = rest.ShadowReport{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]kv.Difference)}
 var _ = rest.ShardsJSON{}
 var _ = new(rest.ShardsJSON).Shards
-var _ = rest.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
+var _ = rest.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), FailingIssuers: *new(map[string]kv.IssuerKeys), ReadReplica: *new(*kv.ReadReplicaStatus)}
 
-type impl52 struct{}
+type impl55 struct{}
 
-func (impl52) Activate(ctx context.Context, table string, plugin string) (kv.Handler, error) {
+func (impl55) Activate(ctx context.Context, table string, plugin string) (kv.Handler, error) {
 	panic(0)
 }
-func (impl52) ActivateShadow(ctx context.Context, table string, plugin string) (kv.Handler, error) {
+func (impl55) ActivateShadow(ctx context.Context, table string, plugin string) (kv.Handler, error) {
 	panic(0)
 }
-func (impl52) AwaitReady(ctx context.Context) error                         { panic(0) }
-func (impl52) ClearTable(ctx context.Context, name string) error            { panic(0) }
-func (impl52) Conflict(ctx context.Context, id string) (kv.Conflict, error) { panic(0) }
-func (impl52) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
+func (impl55) AwaitReady(ctx context.Context) error                         { panic(0) }
+func (impl55) ClearTable(ctx context.Context, name string) error            { panic(0) }
+func (impl55) Conflict(ctx context.Context, id string) (kv.Conflict, error) { panic(0) }
+func (impl55) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
 	panic(0)
 }
-func (impl52) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+func (impl55) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	panic(0)
 }
-func (impl52) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+func (impl55) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
 	panic(0)
 }
-func (impl52) Disable(ctx context.Context, table string) (kv.Handler, error)        { panic(0) }
-func (impl52) DropTable(ctx context.Context, name string) error                     { panic(0) }
-func (impl52) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
-func (impl52) Forget(ctx context.Context, member string) error                      { panic(0) }
-func (impl52) Get(ctx context.Context, table string, key string) (kv.Entry, error)  { panic(0) }
-func (impl52) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
+func (impl55) Disable(ctx context.Context, table string) (kv.Handler, error)        { panic(0) }
+func (impl55) DropTable(ctx context.Context, name string) error                     { panic(0) }
+func (impl55) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl55) Forget(ctx context.Context, member string) error                      { panic(0) }
+func (impl55) Get(ctx context.Context, table string, key string) (kv.Entry, error)  { panic(0) }
+func (impl55) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
 	panic(0)
 }
-func (impl52) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
+func (impl55) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
 	panic(0)
 }
-func (impl52) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
+func (impl55) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
 	panic(0)
 }
-func (impl52) Members(ctx context.Context) ([]kv.Member, error)                   { panic(0) }
-func (impl52) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) { panic(0) }
-func (impl52) Plugins(ctx context.Context) ([]kv.PluginInfo, error)               { panic(0) }
-func (impl52) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+func (impl55) Members(ctx context.Context) ([]kv.Member, error)                   { panic(0) }
+func (impl55) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) { panic(0) }
+func (impl55) Plugins(ctx context.Context) ([]kv.PluginInfo, error)               { panic(0) }
+func (impl55) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
 	panic(0)
 }
-func (impl52) Ready() bool                                                                 { panic(0) }
-func (impl52) ReadyPeer() (httpAddr string, ok bool)                                       { panic(0) }
-func (impl52) RemovePlugin(ctx context.Context, plugin string) error                       { panic(0) }
-func (impl52) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error)         { panic(0) }
-func (impl52) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) { panic(0) }
-func (impl52) Rollback(ctx context.Context, table string) (kv.Handler, error)              { panic(0) }
-func (impl52) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
+func (impl55) Ready() bool                                                                 { panic(0) }
+func (impl55) ReadyPeer() (httpAddr string, ok bool)                                       { panic(0) }
+func (impl55) RemovePlugin(ctx context.Context, plugin string) error                       { panic(0) }
+func (impl55) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error)         { panic(0) }
+func (impl55) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) { panic(0) }
+func (impl55) Rollback(ctx context.Context, table string) (kv.Handler, error)              { panic(0) }
+func (impl55) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
 	panic(0)
 }
-func (impl52) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
-func (impl52) Status(ctx context.Context) (kv.Status, error)                     { panic(0) }
-func (impl52) Table(ctx context.Context, name string) (kv.TableInfo, error)      { panic(0) }
-func (impl52) Tables(ctx context.Context) ([]kv.TableInfo, error)                { panic(0) }
-func (impl52) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
+func (impl55) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl55) Status(ctx context.Context) (kv.Status, error)                     { panic(0) }
+func (impl55) Table(ctx context.Context, name string) (kv.TableInfo, error)      { panic(0) }
+func (impl55) Tables(ctx context.Context) ([]kv.TableInfo, error)                { panic(0) }
+func (impl55) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
 	panic(0)
 }
 
-var _ rest.Store = impl52{}
+var _ rest.Store = impl55{}
 var _ = rest.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Undecided: *new(int), TotalBytes: *new(int64), Expiring: *new(int), Counts: *new(kv.TableCounts), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
 var _ = rest.TableJSON{TableInfo: *new(kv.TableInfo), Kind: *new(string), Warning: *new(string)}
 var _ string = new(rest.TableJSON).Name
@@ -3502,7 +3696,7 @@ var _ []string = new(rest.TableJSON).Voters
 var _ []kv.IndexInfo = new(rest.TableJSON).Indexes
 var _ []kv.Job = new(rest.TableJSON).Jobs
 var _ bool = new(rest.TableJSON).Existed
-var _ = rest.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string)}
+var _ = rest.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string), Schema: *new(string), Documents: *new(bool), IfNotExists: *new(bool)}
 var _ map[rest.TableOptions]bool
 var _ func(kv.TableOptions) string = rest.TableOptions.String
 var _ = rest.TableType(*new(string))
@@ -3517,7 +3711,7 @@ var _ func(raw []byte) ([]byte, error) = rest.UnpackModule
 var _ = rest.ValueJSON{ValueBase64: *new([]byte)}
 var _ = new(rest.ValueJSON).Value
 var _ = rest.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), Content: *new(*kv.Content), Type: *new(kv.ValueType), Author: *new(*kv.Author)}
-var _ = rest.VersionJSON{ValueJSON: *new(rest.ValueJSON), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), TTLMillis: *new(int64), Content: *new(*kv.Content), Type: *new(kv.ValueType), Author: *new(*kv.Author), SameValue: *new(bool)}
+var _ = rest.VersionJSON{ValueJSON: *new(rest.ValueJSON), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), TTLMillis: *new(int64), Content: *new(*kv.Content), Type: *new(kv.ValueType), Author: *new(*kv.Author), SameValue: *new(bool), ValuePatch: *new([]byte)}
 var _ = new(rest.VersionJSON).Value
 var _ []byte = new(rest.VersionJSON).ValueBase64
 var _ func(level kv.AckLevel) rest.WriteOption = rest.WithAck
@@ -3526,8 +3720,8 @@ var _ func(mediaType string) rest.WriteOption = rest.WithContentType
 var _ func(token string) rest.WriteOption = rest.WithContext
 var _ func() rest.WriteOption = rest.WithPrevious
 var _ func(ttl time.Duration) rest.WriteOption = rest.WithTTL
-var _ = rest.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool)}
-var _ = rest.WrittenEntryJSON{KeyJSON: *new(rest.KeyJSON), Context: *new(string), Replaced: *new(int), Previous: *new(*rest.EntryJSON)}
+var _ = rest.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool), Conflict: *new(string), Overlaps: *new([]string), NumOverlaps: *new(int)}
+var _ = rest.WrittenEntryJSON{KeyJSON: *new(rest.KeyJSON), Context: *new(string), Replaced: *new(int), Conflict: *new(string), Overlaps: *new([]string), NumOverlaps: *new(int), Previous: *new(*rest.EntryJSON)}
 var _ = new(rest.WrittenEntryJSON).Key
 var _ []byte = new(rest.WrittenEntryJSON).KeyBase64
 var _ = rest.WrittenJSON{Acked: *new(int), Entries: *new([]rest.WrittenEntryJSON), Copies: *new(int), Pending: *new(bool)}
@@ -3568,15 +3762,15 @@ const _ store.Kind = store.Clear
 const _ store.Order = store.Descending
 const _ = store.FlushBytes
 
-type impl53 struct{}
+type impl56 struct{}
 
-func (impl53) Close()                         { panic(0) }
-func (impl53) Get(key string) ([]byte, error) { panic(0) }
-func (impl53) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+func (impl56) Close()                         { panic(0) }
+func (impl56) Get(key string) ([]byte, error) { panic(0) }
+func (impl56) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
 	panic(0)
 }
 
-var _ store.Frozen = impl53{}
+var _ store.Frozen = impl56{}
 var _ = store.Kind(*new(uint8))
 
 const _ store.Kind = store.Lift
@@ -3605,26 +3799,26 @@ var _ func(reads int) *store.Throttle = store.NewThrottle
 var _ = store.Op{Kind: *new(store.Kind), Key: *new(string), To: *new(string), Value: *new([]byte), Tail: *new([]byte)}
 var _ = store.Order(*new(bool))
 
-type impl54 struct{}
+type impl57 struct{}
 
-func (impl54) Get(key string) ([]byte, error) { panic(0) }
-func (impl54) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+func (impl57) Get(key string) ([]byte, error) { panic(0) }
+func (impl57) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
 	panic(0)
 }
 
-var _ store.Reader = impl54{}
+var _ store.Reader = impl57{}
 
 const _ store.Kind = store.Set
 
-type impl55 struct{}
+type impl58 struct{}
 
-func (impl55) Freeze() store.Frozen           { panic(0) }
-func (impl55) Get(key string) ([]byte, error) { panic(0) }
-func (impl55) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+func (impl58) Freeze() store.Frozen           { panic(0) }
+func (impl58) Get(key string) ([]byte, error) { panic(0) }
+func (impl58) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
 	panic(0)
 }
 
-var _ store.Store = impl55{}
+var _ store.Store = impl58{}
 var _ = store.Throttle{}
 var _ map[store.Throttle]bool
 var _ func(*store.Throttle) bool = (*store.Throttle).IsActive
@@ -3809,12 +4003,12 @@ var _ map[shard.Reign]bool
 
 const _ shard.Verb = shard.Release
 
-type impl56 struct{}
+type impl59 struct{}
 
-func (impl56) Close()                             { panic(0) }
-func (impl56) Fetch(query []byte) ([]byte, error) { panic(0) }
+func (impl59) Close()                             { panic(0) }
+func (impl59) Fetch(query []byte) ([]byte, error) { panic(0) }
 
-var _ shard.RemoteSource = impl56{}
+var _ shard.RemoteSource = impl59{}
 var _ = shard.Replica{}
 var _ func(*shard.Replica) = (*shard.Replica).Advance
 var _ func(*shard.Replica, uint64, uint64) (shard.Answer, bool) = (*shard.Replica).Answer
@@ -3960,12 +4154,12 @@ var _ = new(strong.Call).Command
 var _ map[strong.Call]bool
 var _ func(ctx context.Context, node strong.Caller, call strong.Call) strong.Reply = strong.CallShard
 
-type impl57 struct{}
+type impl60 struct{}
 
-func (impl57) Call(ctx context.Context, call strong.Call) strong.Reply { panic(0) }
-func (impl57) Now() time.Duration                                      { panic(0) }
+func (impl60) Call(ctx context.Context, call strong.Call) strong.Reply { panic(0) }
+func (impl60) Now() time.Duration                                      { panic(0) }
 
-var _ strong.Caller = impl57{}
+var _ strong.Caller = impl60{}
 var _ = strong.Cancel{ID: *new(uint64)}
 var _ map[strong.Cancel]bool
 var _ = strong.Client{Node: *new(strong.Caller), Shard: *new(shard.ID)}
@@ -3993,27 +4187,27 @@ const _ strong.GenerationStatus = strong.Current
 const _ shard.ID = strong.Data
 const _ time.Duration = strong.DefaultTimeout
 
-type impl58 struct{}
+type impl61 struct{}
 
-func (impl58) Freeze() store.Frozen           { panic(0) }
-func (impl58) Get(key string) ([]byte, error) { panic(0) }
-func (impl58) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+func (impl61) Freeze() store.Frozen           { panic(0) }
+func (impl61) Get(key string) ([]byte, error) { panic(0) }
+func (impl61) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
 	panic(0)
 }
-func (impl58) Write(b store.Batch) error { panic(0) }
+func (impl61) Write(b store.Batch) error { panic(0) }
 
-var _ strong.Disc = impl58{}
+var _ strong.Disc = impl61{}
 
-type impl59 struct{}
+type impl62 struct{}
 
-func (impl59) Freeze() store.Frozen           { panic(0) }
-func (impl59) Get(key string) ([]byte, error) { panic(0) }
-func (impl59) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+func (impl62) Freeze() store.Frozen           { panic(0) }
+func (impl62) Get(key string) ([]byte, error) { panic(0) }
+func (impl62) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
 	panic(0)
 }
-func (impl59) Write(b store.Batch) error { panic(0) }
+func (impl62) Write(b store.Batch) error { panic(0) }
 
-var _ strong.Disk = impl59{}
+var _ strong.Disk = impl62{}
 var _ = strong.Effects{Write: *new(*store.Batch), Frames: *new([]strong.Frame), Replies: *new([]strong.Reply), Events: *new([]shard.Event), Wake: *new(time.Duration)}
 var _ error = strong.ErrCopiedDisc
 var _ error = strong.ErrCopiedDisk
@@ -4071,12 +4265,12 @@ var _ map[strong.OutcomeUnknownError]bool
 var _ func(*strong.OutcomeUnknownError) string = (*strong.OutcomeUnknownError).Error
 var _ func(*strong.OutcomeUnknownError) error = (*strong.OutcomeUnknownError).Unwrap
 
-type impl60 struct{}
+type impl63 struct{}
 
-func (impl60) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
-func (impl60) Send(to string, lane int, payload []byte) error             { panic(0) }
+func (impl63) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
+func (impl63) Send(to string, lane int, payload []byte) error             { panic(0) }
 
-var _ strong.Port = impl60{}
+var _ strong.Port = impl63{}
 var _ = strong.QueuedCall{Queue: *new(string), Token: *new(string), Bytes: *new(int), Do: *new(func(*strong.Tx) error), Client: *new(*strong.Client)}
 var _ = strong.Queues{}
 var _ func(*strong.Queues, context.Context, strong.QueuedCall) (shard.Version, error) = (*strong.Queues).Transact
@@ -4090,12 +4284,12 @@ var _ map[strong.Reply]bool
 
 const _ shard.EventKind = strong.Resumed
 
-type impl61 struct{}
+type impl64 struct{}
 
-func (impl61) Await(ctx context.Context, done <-chan struct{}, timeout time.Duration) { panic(0) }
-func (impl61) Go(func())                                                              { panic(0) }
+func (impl64) Await(ctx context.Context, done <-chan struct{}, timeout time.Duration) { panic(0) }
+func (impl64) Go(func())                                                              { panic(0) }
 
-var _ strong.Scheduler = impl61{}
+var _ strong.Scheduler = impl64{}
 var _ = strong.Sighted{Address: *new(shard.Address)}
 var _ string = new(strong.Sighted).Node
 var _ uint64 = new(strong.Sighted).Disc
@@ -4213,24 +4407,24 @@ var _ func(*tables.Backup, context.Context, *archive.Writer) error = (*tables.Ba
 var _ func(name string, o kv.TableOptions) error = tables.Check
 var _ func(name string, o kv.TableOptions) error = tables.CheckArchived
 
-type impl62 struct{}
+type impl65 struct{}
 
-func (impl62) AwaitCopies(ctx context.Context, v shard.Version) (int, error) { panic(0) }
+func (impl65) AwaitCopies(ctx context.Context, v shard.Version) (int, error) { panic(0) }
 
-var _ tables.Copies = impl62{}
+var _ tables.Copies = impl65{}
 
-type impl63 struct{}
+type impl66 struct{}
 
-func (impl63) JobFinished(j kv.Job) { panic(0) }
+func (impl66) JobFinished(j kv.Job) { panic(0) }
 
-var _ tables.JobObserver = impl63{}
+var _ tables.JobObserver = impl66{}
 var _ = tables.Lineage{IsCeded: *new(bool), Adopted: *new([]string)}
 
-type impl64 struct{}
+type impl67 struct{}
 
-func (impl64) CheckName(table string) error { panic(0) }
+func (impl67) CheckName(table string) error { panic(0) }
 
-var _ tables.NameChecker = impl64{}
+var _ tables.NameChecker = impl67{}
 var _ func(node strong.Caller) *tables.Store = tables.New
 var _ = tables.NoTableError{Table: *new(string), Err: *new(error)}
 var _ map[tables.NoTableError]bool
@@ -4239,17 +4433,17 @@ var _ func(*tables.NoTableError) error = (*tables.NoTableError).Unwrap
 var _ = tables.ReceiptStats{Bytes: *new(int64), ResultBytes: *new(int64), BudgetBytes: *new(int64), NumOmitted: *new(uint64)}
 var _ map[tables.ReceiptStats]bool
 
-type impl65 struct{}
+type impl68 struct{}
 
-func (impl65) AwaitCopies(ctx context.Context, v shard.Version) (int, error) { panic(0) }
+func (impl68) AwaitCopies(ctx context.Context, v shard.Version) (int, error) { panic(0) }
 
-var _ tables.ReplicaWaiter = impl65{}
+var _ tables.ReplicaWaiter = impl68{}
 
-type impl66 struct{}
+type impl69 struct{}
 
-func (impl66) CheckName(table string) error { panic(0) }
+func (impl69) CheckName(table string) error { panic(0) }
 
-var _ tables.Rivals = impl66{}
+var _ tables.Rivals = impl69{}
 var _ = tables.Store{}
 var _ map[tables.Store]bool
 var _ func(*tables.Store, context.Context, string, kv.Index) (kv.Job, error) = (*tables.Store).AddIndex
@@ -4399,13 +4593,13 @@ var _ func(member.Member, context.Context, string, kv.Pattern) iter.Seq2[kv.Chan
 var _ func(member.Member, context.Context, string, kv.Pattern, string) (iter.Seq2[kv.Change, error], error) = member.Member.WatchSince
 var _ func(cfg member.Config) *member.Slot = member.NewSlot
 
-type impl67 struct{}
+type impl70 struct{}
 
-func (impl67) Broadcast(lane int, payload []byte) error                   { panic(0) }
-func (impl67) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
-func (impl67) Send(to string, lane int, payload []byte) error             { panic(0) }
+func (impl70) Broadcast(lane int, payload []byte) error                   { panic(0) }
+func (impl70) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
+func (impl70) Send(to string, lane int, payload []byte) error             { panic(0) }
 
-var _ member.Port = impl67{}
+var _ member.Port = impl70{}
 var _ = member.ShardStats{Shards: *new(int), Unavailable: *new(int), AtRisk: *new(int), Copies: *new(int), Leaderships: *new(int)}
 var _ map[member.ShardStats]bool
 var _ = member.Slot{}
@@ -4433,7 +4627,7 @@ var _ func(*member.Slot) <-chan struct{} = (*member.Slot).Wanted
 
 // Package github.com/kvnode/kvnode/readreplica.
 
-var _ = readreplica.Config{Cores: *new([]string), Dial: *new(map[string]string), Tables: *new([]string), Name: *new(string), User: *new(string), Password: *new(string), Token: *new(string), TLS: *new(*tls.Config), MaxBytes: *new(int64), MaxStaleness: *new(time.Duration), ReadLocal: *new(bool), OnEvent: *new(func(readreplica.Event))}
+var _ = readreplica.Config{Cores: *new([]string), Dial: *new(map[string]string), Tables: *new([]string), Name: *new(string), User: *new(string), Password: *new(string), Token: *new(string), TokenFunc: *new(func(context.Context) (string, error)), TLS: *new(*tls.Config), Proxy: *new(string), MaxBytes: *new(int64), MaxStaleness: *new(time.Duration), ReadLocal: *new(bool), OnEvent: *new(func(readreplica.Event))}
 var _ func(readreplica.Config) error = readreplica.Config.Validate
 
 const _ readreplica.EventKind = readreplica.Connected
@@ -4502,6 +4696,7 @@ var _ func(*readreplica.Replica, context.Context, string) ([]kv.PluginInfo, erro
 var _ func(*readreplica.Replica, context.Context) ([]kv.PluginInfo, error) = (*readreplica.Replica).Plugins
 var _ func(*readreplica.Replica, context.Context, string, []kv.KV, ...kv.WriteOption) (kv.Written, error) = (*readreplica.Replica).Put
 var _ func(*readreplica.Replica, context.Context, string, string, io.Reader, ...kv.WriteOption) (kv.Written, error) = (*readreplica.Replica).PutFrom
+var _ func(*readreplica.Replica, context.Context, kv.ReadReplicaQuery) (kv.ReadReplicaPage, error) = (*readreplica.Replica).ReadReplicaPage
 var _ func(*readreplica.Replica, context.Context) ([]kv.ReadReplica, error) = (*readreplica.Replica).ReadReplicas
 var _ func(*readreplica.Replica) bool = (*readreplica.Replica).Ready
 var _ func(*readreplica.Replica) (httpAddr string, ok bool) = (*readreplica.Replica).ReadyPeer
@@ -4510,6 +4705,7 @@ var _ func(*readreplica.Replica, context.Context, string) error = (*readreplica.
 var _ func(*readreplica.Replica, context.Context, kv.ReplayQuery) ([]kv.Replayed, error) = (*readreplica.Replica).Replay
 var _ func(*readreplica.Replica, context.Context, string, kv.Resolution) (kv.Written, error) = (*readreplica.Replica).Resolve
 var _ func(*readreplica.Replica, context.Context, string) (kv.Handler, error) = (*readreplica.Replica).Rollback
+var _ func(*readreplica.Replica, context.Context, string, kv.Entry, []byte, ...kv.WriteOption) (kv.Entry, error) = (*readreplica.Replica).Save
 var _ func(*readreplica.Replica, context.Context, string, kv.Query) iter.Seq2[kv.Entry, error] = (*readreplica.Replica).Scan
 var _ func(*readreplica.Replica, context.Context, string, kv.Query) (page kv.Page, err error) = (*readreplica.Replica).ScanPage
 var _ func(*readreplica.Replica, readreplica.Config) error = (*readreplica.Replica).SetLogin
@@ -4560,11 +4756,12 @@ var _ = kvnode.Activation{Merge: *new(kv.MergeMode), Config: *new(*string), Shad
 var _ map[kvnode.Activation]bool
 var _ func() kvnode.WriteOption = kvnode.AllowUnresolved
 
+const _ = kvnode.AnyJSON
 const _ kv.Order = kvnode.AnyOrder
 
 var _ func(n int) kvnode.JournalOption = kvnode.AtMost
 var _ func(n int) kvnode.TxOption = kvnode.Attempts
-var _ = kvnode.Author{Node: *new(string), User: *new(string)}
+var _ = kvnode.Author{Node: *new(string), User: *new(string), Device: *new(string)}
 var _ map[kvnode.Author]bool
 var _ = kvnode.BackupOption(*new(func(*kv.BackupOptions)))
 var _ func(names ...string) kvnode.BackupOption = kvnode.BackupTables
@@ -4585,12 +4782,12 @@ var _ func(kv.CheckSummary) string = kvnode.CheckSummary.String
 
 const _ kv.Scope = kvnode.ClusterScope
 
-var _ = kvnode.Config{Name: *new(string), HTTP: *new(string), RESP: *new(string), RESPAdvertise: *new(string), Route: *new(string), Advertise: *new(string), Join: *new([]string), Dial: *new(map[string]string), Cluster: *new(string), Site: *new(string), DataDir: *new(string), Storage: *new(kvnode.Storage), CacheDir: *new(string), NATSURL: *new(string), OnTrap: *new(string), ReadyWait: *new(time.Duration), AwaitOthers: *new(bool), ForgetAfter: *new(time.Duration), ForgetAll: *new(bool), MaxMemory: *new(int64), LateBytes: *new(int64), HistoryBytes: *new(int64), JournalBytes: *new(int64), JournalAge: *new(time.Duration), JournalSkipMemoryTables: *new(bool), ForgetOnLeave: *new(bool), LeaveTimeout: *new(time.Duration), StaleAfter: *new(time.Duration), DisableCompression: *new(bool), Content: *new(kvnode.ContentConfig), PlainTable: *new(string), ClusterSecretFile: *new(string), RouteTLS: *new(kvnode.TLSFiles), NATSTLS: *new(kvnode.TLSFiles), NATSCredentialsFile: *new(string), TLS: *new(kvnode.TLSFiles), RequireClientCert: *new(bool), UsersFile: *new(string), OpenMetrics: *new(bool), DisableConsole: *new(bool), AllowOrigins: *new([]string), AllowHosts: *new([]string), MaxConnections: *new(int), Logger: *new(*slog.Logger), Events: *new(func(kvnode.Event)), Metrics: *new(prometheus.Registerer), WrapBus: *new(func(bus.Config) bus.Config)}
+var _ = kvnode.Config{Name: *new(string), HTTP: *new(string), RESP: *new(string), RESPAdvertise: *new(string), Route: *new(string), Advertise: *new(string), Join: *new([]string), Dial: *new(map[string]string), Cluster: *new(string), Site: *new(string), DataDir: *new(string), Storage: *new(kvnode.Storage), CacheDir: *new(string), NATSURL: *new(string), OnTrap: *new(string), ReadyWait: *new(time.Duration), AwaitOthers: *new(bool), ForgetAfter: *new(time.Duration), ForgetAll: *new(bool), ForgetDevicesAfter: *new(time.Duration), MaxMemory: *new(int64), LateBytes: *new(int64), FixLateBytes: *new(bool), HistoryBytes: *new(int64), JournalBytes: *new(int64), JournalAge: *new(time.Duration), JournalSkipMemoryTables: *new(bool), ForgetOnLeave: *new(bool), LeaveTimeout: *new(time.Duration), StaleAfter: *new(time.Duration), DisableCompression: *new(bool), Content: *new(kvnode.ContentConfig), PlainTable: *new(string), ClusterSecretFile: *new(string), RouteTLS: *new(kvnode.TLSFiles), NATSTLS: *new(kvnode.TLSFiles), NATSCredentialsFile: *new(string), TLS: *new(kvnode.TLSFiles), RequireClientCert: *new(bool), UsersFile: *new(string), OpenMetrics: *new(bool), DisableConsole: *new(bool), AllowOrigins: *new([]string), AllowHosts: *new([]string), MaxConnections: *new(int), Logger: *new(*slog.Logger), Events: *new(func(kvnode.Event)), Metrics: *new(prometheus.Registerer), WrapBus: *new(func(bus.Config) bus.Config)}
 var _ func(kvnode.Config) error = kvnode.Config.Validate
 var _ = kvnode.ConfigError{Field: *new(string), Given: *new(string), Want: *new(string)}
 var _ map[kvnode.ConfigError]bool
 var _ func(*kvnode.ConfigError) string = (*kvnode.ConfigError).Error
-var _ = kvnode.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
+var _ = kvnode.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), Discarded: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
 var _ func(kv.Conflict) []kv.Version = kvnode.Conflict.Inputs
 var _ func(kv.Conflict) kv.Outcome = kvnode.Conflict.Outcome
 var _ func(kv.Conflict) kv.Conflict = kvnode.Conflict.WithoutValues
@@ -4610,6 +4807,9 @@ var _ []int = new(kvnode.Counted).Replaced
 var _ bool = new(kvnode.Counted).Late
 var _ int = new(kvnode.Counted).Copies
 var _ bool = new(kvnode.Counted).Pending
+var _ string = new(kvnode.Counted).Conflict
+var _ []string = new(kvnode.Counted).Overlaps
+var _ int = new(kvnode.Counted).NumOverlaps
 
 const _ = kvnode.DefaultCluster
 
@@ -4664,6 +4864,7 @@ var _ error = kvnode.ErrDuplicate
 var _ error = kvnode.ErrExitOnTrap
 var _ error = kvnode.ErrIndexBuilding
 var _ error = kvnode.ErrIndexExists
+var _ error = kvnode.ErrInvalidValue
 var _ error = kvnode.ErrLeaveKey
 var _ error = kvnode.ErrLockHeld
 var _ error = kvnode.ErrLockLost
@@ -4722,6 +4923,7 @@ const _ engine.EventKind = kvnode.EventForgotten
 const _ engine.EventKind = kvnode.EventHandlerActive
 const _ engine.EventKind = kvnode.EventHandlerDisabled
 const _ engine.EventKind = kvnode.EventHandlerStopped
+const _ engine.EventKind = kvnode.EventHistoryReleased
 const _ engine.EventKind = kvnode.EventImpure
 const _ engine.EventKind = kvnode.EventJudged
 
@@ -4839,16 +5041,16 @@ const _ = kvnode.LevelTrap
 var _ = kvnode.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset), FuelPerByte: *new(uint64), MemoryPerByte: *new(uint64)}
 var _ map[kvnode.Limits]bool
 
-type impl68 struct{}
+type impl71 struct{}
 
-func (impl68) Condition() kv.Condition  { panic(0) }
-func (impl68) Context() context.Context { panic(0) }
-func (impl68) Err() error               { panic(0) }
-func (impl68) Expires() time.Time       { panic(0) }
-func (impl68) Release() error           { panic(0) }
-func (impl68) Token() uint64            { panic(0) }
+func (impl71) Condition() kv.Condition  { panic(0) }
+func (impl71) Context() context.Context { panic(0) }
+func (impl71) Err() error               { panic(0) }
+func (impl71) Expires() time.Time       { panic(0) }
+func (impl71) Release() error           { panic(0) }
+func (impl71) Token() uint64            { panic(0) }
 
-var _ kvnode.Lock = impl68{}
+var _ kvnode.Lock = impl71{}
 var _ = kvnode.LockHolder{Name: *new(string), Token: *new(uint64)}
 var _ map[kvnode.LockHolder]bool
 var _ = kvnode.LockOptions{TTL: *new(time.Duration), Wait: *new(time.Duration), Name: *new(string)}
@@ -4863,6 +5065,7 @@ const _ = kvnode.MaxCallKeys
 const _ = kvnode.MaxCheckBytes
 const _ = kvnode.MaxKeyBytes
 const _ = kvnode.MaxModuleBytes
+const _ = kvnode.MaxSchemaBytes
 const _ = kvnode.MaxShards
 const _ time.Duration = kvnode.MaxTTL
 const _ = kvnode.MaxValueBytes
@@ -4879,10 +5082,12 @@ const _ kv.MergeMode = kvnode.MergeSiblings
 const _ kv.MergeMode = kvnode.MergeThreeWay
 const _ kv.MergeMode = kvnode.MergeWhole
 const _ time.Duration = kvnode.MinTTL
+const _ = kvnode.NoSchema
 const _ = kvnode.NoShardLimit
 const _ kv.TTL = kvnode.NoTTL
 
 var _ = kvnode.Node{}
+var _ func(*kvnode.Node, context.Context) error = (*kvnode.Node).AcceptCluster
 var _ func(*kvnode.Node, context.Context, string, string) (kvnode.Handler, error) = (*kvnode.Node).Activate
 var _ func(*kvnode.Node, context.Context, string, string, kvnode.MergeMode) (kvnode.Handler, error) = (*kvnode.Node).ActivateAs
 var _ func(*kvnode.Node, context.Context, string, string) (kvnode.Handler, error) = (*kvnode.Node).ActivateShadow
@@ -4911,6 +5116,8 @@ var _ func(*kvnode.Node) = (*kvnode.Node).Drain
 var _ func(*kvnode.Node, context.Context, string, string) error = (*kvnode.Node).DropIndex
 var _ func(*kvnode.Node, context.Context, string) error = (*kvnode.Node).DropTable
 var _ func(*kvnode.Node, context.Context, string) (kvnode.ShadowReport, error) = (*kvnode.Node).EndShadow
+var _ func(*kvnode.Node, context.Context, string, []string, ...kvnode.WriteOption) (written kvnode.Written, _ error) = (*kvnode.Node).Erase
+var _ func(*kvnode.Node, context.Context, string) error = (*kvnode.Node).EraseTable
 var _ func(*kvnode.Node, context.Context, string, string, time.Duration, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Expire
 var _ func(*kvnode.Node, context.Context, string, string) (kvnode.Explanation, error) = (*kvnode.Node).Explain
 var _ func(*kvnode.Node, context.Context, string) ([]byte, error) = (*kvnode.Node).ExportPlugin
@@ -4939,6 +5146,7 @@ var _ func(*kvnode.Node, context.Context) ([]kvnode.PluginInfo, error) = (*kvnod
 var _ func(*kvnode.Node, context.Context, string, []kvnode.KV, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Put
 var _ func(*kvnode.Node, context.Context, string, string, io.Reader, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).PutFrom
 var _ func(*kvnode.Node) string = (*kvnode.Node).RESPAddr
+var _ func(*kvnode.Node, context.Context, kv.ReadReplicaQuery) (kv.ReadReplicaPage, error) = (*kvnode.Node).ReadReplicaPage
 var _ func(*kvnode.Node, context.Context) ([]kv.ReadReplica, error) = (*kvnode.Node).ReadReplicas
 var _ func(*kvnode.Node) bool = (*kvnode.Node).Ready
 var _ func(*kvnode.Node) (string, bool) = (*kvnode.Node).ReadyPeer
@@ -4951,6 +5159,7 @@ var _ func(*kvnode.Node, context.Context, string, kvnode.Resolution) (kvnode.Wri
 var _ func(*kvnode.Node, context.Context, io.ReadSeeker, ...kvnode.RestoreOption) (kvnode.Restored, error) = (*kvnode.Node).Restore
 var _ func(*kvnode.Node, context.Context, string) (kvnode.Handler, error) = (*kvnode.Node).Rollback
 var _ func(*kvnode.Node) string = (*kvnode.Node).RouteAddr
+var _ func(*kvnode.Node, context.Context, string, kvnode.Entry, []byte, ...kvnode.WriteOption) (kvnode.Entry, error) = (*kvnode.Node).Save
 var _ func(*kvnode.Node, context.Context, string, kvnode.Query) iter.Seq2[kvnode.Entry, error] = (*kvnode.Node).Scan
 var _ func(*kvnode.Node, context.Context, string, kvnode.Query) (kvnode.Page, error) = (*kvnode.Node).ScanPage
 var _ func(*kvnode.Node, context.Context, string, string, []byte, ...kvnode.WriteOption) error = (*kvnode.Node).Set
@@ -5011,7 +5220,7 @@ var _ = kvnode.PreviousValue{Value: *new([]byte), Values: *new([][]byte), Absent
 const _ kv.WatchMark = kvnode.Progressed
 const _ kv.State = kvnode.Quarantined
 
-var _ = kvnode.Query{Pattern: *new(kv.Pattern), Index: *new(kv.IndexQuery), Prefix: *new(string), From: *new(string), To: *new(string), Reverse: *new(bool), AnyOrder: *new(bool), Limit: *new(int), KeysOnly: *new(bool), After: *new(string), Content: *new(string)}
+var _ = kvnode.Query{Pattern: *new(kv.Pattern), Index: *new(kv.IndexQuery), Prefix: *new(string), From: *new(string), To: *new(string), Reverse: *new(bool), AnyOrder: *new(bool), Limit: *new(int), KeysOnly: *new(bool), After: *new(string), Content: *new(string), WithoutPending: *new(bool)}
 var _ string = new(kvnode.Query).Key
 var _ string = new(kvnode.Query).Value
 var _ bool = new(kvnode.Query).Deleted
@@ -5032,6 +5241,9 @@ var _ []int = new(kvnode.Removal).Replaced
 var _ bool = new(kvnode.Removal).Late
 var _ int = new(kvnode.Removal).Copies
 var _ bool = new(kvnode.Removal).Pending
+var _ string = new(kvnode.Removal).Conflict
+var _ []string = new(kvnode.Removal).Overlaps
+var _ int = new(kvnode.Removal).NumOverlaps
 var _ func(ctx context.Context, module []byte, l kvnode.Limits, conflicts []kvnode.Conflict) (replayed []kvnode.Replayed, err error) = kvnode.ReplayOffline
 var _ = kvnode.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string), HandlerConfig: *new(*string)}
 var _ map[kvnode.ReplayQuery]bool
@@ -5061,6 +5273,7 @@ var _ func(kvnode.Replica, context.Context, string, kv.TableOptions) (kv.TableIn
 var _ func(*kvnode.Replica, context.Context, string, []string, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Replica).Delete
 var _ func(*kvnode.Replica, context.Context, string, kvnode.Pattern, ...kvnode.WriteOption) (int, error) = (*kvnode.Replica).DeleteMatching
 var _ func(kvnode.Replica, context.Context, string) (kv.Handler, error) = kvnode.Replica.Disable
+var _ func(*kvnode.Replica, context.Context, string) (int, error) = (*kvnode.Replica).DiscardHidden
 var _ func(*kvnode.Replica, context.Context, kv.PendingKeys) (int, error) = (*kvnode.Replica).DiscardPending
 var _ func(*kvnode.Replica) = (*kvnode.Replica).Drain
 var _ func(kvnode.Replica, context.Context, string, string) error = kvnode.Replica.DropIndex
@@ -5089,9 +5302,11 @@ var _ func(kvnode.Replica, context.Context, string) ([]kv.PluginInfo, error) = k
 var _ func(kvnode.Replica, context.Context) ([]kv.PluginInfo, error) = kvnode.Replica.Plugins
 var _ func(*kvnode.Replica, context.Context, string, []kvnode.KV, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Replica).Put
 var _ func(*kvnode.Replica, context.Context, string, string, io.Reader, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Replica).PutFrom
+var _ func(kvnode.Replica, context.Context, kv.ReadReplicaQuery) (kv.ReadReplicaPage, error) = kvnode.Replica.ReadReplicaPage
 var _ func(kvnode.Replica, context.Context) ([]kv.ReadReplica, error) = kvnode.Replica.ReadReplicas
 var _ func(kvnode.Replica) bool = kvnode.Replica.Ready
 var _ func(kvnode.Replica) (httpAddr string, ok bool) = kvnode.Replica.ReadyPeer
+var _ func(*kvnode.Replica, context.Context, string) (int, error) = (*kvnode.Replica).ReleaseHidden
 var _ func(*kvnode.Replica, context.Context, kvnode.ReplicaConfig) (needRestart []string, err error) = (*kvnode.Replica).Reload
 var _ func(*kvnode.Replica, context.Context, string, string, []byte, ...kvnode.WriteOption) (kvnode.Removal, error) = (*kvnode.Replica).Remove
 var _ func(kvnode.Replica, context.Context, string) error = kvnode.Replica.RemovePlugin
@@ -5099,6 +5314,7 @@ var _ func(kvnode.Replica, context.Context, kv.ReplayQuery) ([]kv.Replayed, erro
 var _ func(kvnode.Replica, context.Context, string, kv.Resolution) (kv.Written, error) = kvnode.Replica.Resolve
 var _ func(*kvnode.Replica, context.Context, kv.PendingKeys) (int, error) = (*kvnode.Replica).RetryPending
 var _ func(kvnode.Replica, context.Context, string) (kv.Handler, error) = kvnode.Replica.Rollback
+var _ func(*kvnode.Replica, context.Context, string, kvnode.Entry, []byte, ...kvnode.WriteOption) (kvnode.Entry, error) = (*kvnode.Replica).Save
 var _ func(*kvnode.Replica, context.Context, string, kvnode.Query) iter.Seq2[kvnode.Entry, error] = (*kvnode.Replica).Scan
 var _ func(*kvnode.Replica, context.Context, string, kvnode.Query) (kvnode.Page, error) = (*kvnode.Replica).ScanPage
 var _ func(kvnode.Replica, readreplica.Config) error = kvnode.Replica.SetLogin
@@ -5122,7 +5338,7 @@ var _ func(*kvnode.Replica) error = (*kvnode.Replica).Wait
 var _ func(*kvnode.Replica, context.Context, string, kvnode.Pattern) iter.Seq2[kvnode.Change, error] = (*kvnode.Replica).Watch
 var _ func(kvnode.Replica, context.Context, string, string) iter.Seq2[kv.LockHolder, error] = kvnode.Replica.WatchLock
 var _ func(*kvnode.Replica, context.Context, string, kvnode.Pattern, string) (iter.Seq2[kvnode.Change, error], error) = (*kvnode.Replica).WatchSince
-var _ = kvnode.ReplicaConfig{Follow: *new([]string), Tables: *new([]string), FollowUser: *new(string), FollowPassword: *new(string), FollowToken: *new(string), FollowTLS: *new(kvnode.TLSFiles), DataDir: *new(string), PendingBytes: *new(int64), Dial: *new(map[string]string), MaxBytes: *new(int64), MaxStaleness: *new(time.Duration), ReadLocal: *new(bool), OnEvent: *new(func(readreplica.Event)), Name: *new(string), HTTP: *new(string), TLS: *new(kvnode.TLSFiles), RequireClientCert: *new(bool), UsersFile: *new(string), OpenMetrics: *new(bool), DisableConsole: *new(bool), AllowOrigins: *new([]string), AllowHosts: *new([]string), MaxConnections: *new(int), Logger: *new(*slog.Logger), Metrics: *new(prometheus.Registerer)}
+var _ = kvnode.ReplicaConfig{Follow: *new([]string), Tables: *new([]string), FollowUser: *new(string), FollowPassword: *new(string), FollowToken: *new(string), FollowTokenFunc: *new(func(context.Context) (string, error)), FollowTLS: *new(kvnode.TLSFiles), FollowProxy: *new(string), DataDir: *new(string), PendingBytes: *new(int64), DiskReserve: *new(int64), Dial: *new(map[string]string), MaxBytes: *new(int64), MaxStaleness: *new(time.Duration), ReadLocal: *new(bool), OnEvent: *new(func(readreplica.Event)), Name: *new(string), HTTP: *new(string), TLS: *new(kvnode.TLSFiles), RequireClientCert: *new(bool), UsersFile: *new(string), OpenMetrics: *new(bool), DisableConsole: *new(bool), AllowOrigins: *new([]string), AllowHosts: *new([]string), MaxConnections: *new(int), Logger: *new(*slog.Logger), Metrics: *new(prometheus.Registerer)}
 var _ func(kvnode.ReplicaConfig) error = kvnode.ReplicaConfig.Validate
 var _ = kvnode.Reset(*new(string))
 
@@ -5175,7 +5391,7 @@ const _ kv.Scope = kvnode.SiteScope
 
 var _ = kvnode.SiteStatus{Name: *new(string), Self: *new(bool), Members: *new([]string), Down: *new([]string), RoundTrip: *new(time.Duration), Lag: *new(time.Duration), BytesSent: *new(uint64), BytesReceived: *new(uint64), Voters: *new([]string), MayBeLost: *new(bool), Risks: *new([]kv.SiteRisk), Notes: *new([]kv.SiteRisk)}
 var _ = kvnode.State(*new(string))
-var _ = kvnode.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
+var _ = kvnode.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), FailingIssuers: *new(map[string]kv.IssuerKeys), ReadReplica: *new(*kv.ReadReplicaStatus)}
 var _ = kvnode.Storage(*new(string))
 var _ func(kv.Storage) kv.Storage = kvnode.Storage.Canonical
 
@@ -5193,7 +5409,7 @@ var _ map[kvnode.TLSFiles]bool
 var _ = kvnode.TTL(*new(string))
 var _ func(kv.TTL) (time.Duration, error) = kvnode.TTL.Duration
 var _ = kvnode.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Undecided: *new(int), TotalBytes: *new(int64), Expiring: *new(int), Counts: *new(kv.TableCounts), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
-var _ = kvnode.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string)}
+var _ = kvnode.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string), Schema: *new(string), Documents: *new(bool), IfNotExists: *new(bool)}
 var _ map[kvnode.TableOptions]bool
 var _ func(kv.TableOptions) string = kvnode.TableOptions.String
 var _ = kvnode.TableType(*new(string))
@@ -5222,6 +5438,10 @@ var _ = kvnode.TxOption(*new(func(*strong.TxOptions)))
 
 const _ kv.State = kvnode.Unavailable
 
+var _ = kvnode.UnconfirmedSaveError{IdempotencyKey: *new(string)}
+var _ map[kvnode.UnconfirmedSaveError]bool
+var _ func(*kv.UnconfirmedSaveError) string = (*kvnode.UnconfirmedSaveError).Error
+var _ func(*kv.UnconfirmedSaveError) error = (*kvnode.UnconfirmedSaveError).Unwrap
 var _ = kvnode.UpdateFunc(*new(func(kv.Entry) ([]byte, error)))
 var _ = kvnode.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), Content: *new(*kv.Content), Type: *new(kv.ValueType), Author: *new(*kv.Author)}
 
@@ -5235,7 +5455,7 @@ var _ func(mediaType string) kvnode.WriteOption = kvnode.WithContentType
 var _ func(token string) kvnode.WriteOption = kvnode.WithContext
 var _ func(ttl time.Duration) kvnode.WriteOption = kvnode.WithTTL
 var _ = kvnode.WriteOption(*new(func(*kv.WriteOptions)))
-var _ = kvnode.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool)}
+var _ = kvnode.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool), Conflict: *new(string), Overlaps: *new([]string), NumOverlaps: *new(int)}
 
 // Package github.com/kvnode/kvnode/plugins/fixture.
 
@@ -5260,11 +5480,11 @@ var _ = fixture.NewCall
 var _ func(r io.Reader) ([]fixture.Case, error) = fixture.Read
 var _ func(path string) ([]fixture.Case, error) = fixture.ReadFile
 
-type impl69 struct{}
+type impl72 struct{}
 
-func (impl69) Resolve(ctx context.Context, in plugins.Input) (plugins.Verdict, error) { panic(0) }
+func (impl72) Resolve(ctx context.Context, in plugins.Input) (plugins.Verdict, error) { panic(0) }
 
-var _ fixture.Resolver = impl69{}
+var _ fixture.Resolver = impl72{}
 var _ = fixture.Result{Case: *new(string), Passed: *new(bool), Want: *new(*fixture.Want), Got: *new(*fixture.Want), Trap: *new(string), Difference: *new(string), Fuel: *new(uint64)}
 var _ map[fixture.Result]bool
 var _ func(ctx context.Context, r fixture.Resolver, cases []fixture.Case) ([]fixture.Result, error) = fixture.Run
@@ -5295,6 +5515,10 @@ var _ func(*gauge.Histogram, float64) uint64 = (*gauge.Histogram).Quantile
 var _ = gauge.Latency{P50: *new(time.Duration), P90: *new(time.Duration), P99: *new(time.Duration), Max: *new(time.Duration)}
 var _ map[gauge.Latency]bool
 var _ func(ctx context.Context, module []byte, c gauge.Config) (gauge.Figures, error) = gauge.Measure
+
+// Package github.com/kvnode/kvnode/clients/javascript.
+
+var _ embed.FS = javascript.Files
 
 // Package github.com/kvnode/kvnode/plugins/check.
 
@@ -5488,7 +5712,7 @@ const _ = torture.MaxSites
 const _ torture.Fault = torture.MoveNode
 const _ torture.Fault = torture.OneWay
 
-var _ = torture.Options{Program: *new(string), Logs: *new(string), Nodes: *new(int), Sites: *new(int), Replicas: *new(int), Devices: *new(int), Content: *new(bool), Duration: *new(time.Duration), Episodes: *new(int), OnDisc: *new(bool), Consistent: *new(bool), Seed: *new(uint64), Faults: *new([]torture.Fault), Clients: *new(int), Editors: *new([]string), Merge: *new(kv.MergeMode), Progress: *new(func(torture.Progress))}
+var _ = torture.Options{Program: *new(string), Logs: *new(string), Nodes: *new(int), Sites: *new(int), Replicas: *new(int), Devices: *new(int), Content: *new(bool), Duration: *new(time.Duration), Episodes: *new(int), OnDisc: *new(bool), Consistent: *new(bool), Seed: *new(uint64), Faults: *new([]torture.Fault), Clients: *new(int), Editors: *new([]string), Saves: *new(bool), Merge: *new(kv.MergeMode), Progress: *new(func(torture.Progress))}
 var _ func(text string) ([]torture.Fault, error) = torture.ParseContentTableFaults
 var _ func(text string) ([]torture.Fault, error) = torture.ParseFaults
 var _ func(text string) ([]torture.Fault, error) = torture.ParseFaultsOfConsistent
@@ -5802,6 +6026,7 @@ var _ func(handlers.Resolver, context.Context, []byte, engine.Limits) (engine.Lo
 var _ func(handlers.Resolver) int = enginetest.Handlers.Rewriter
 var _ func(tb testing.TB, seed uint64) *enginetest.Cluster = enginetest.NewCluster
 var _ = enginetest.Node{Engine: *new(*engine.Engine), Name: *new(string), Restarts: *new(int)}
+var _ func(enginetest.Node, context.Context) error = enginetest.Node.AcceptCluster
 var _ func(enginetest.Node, context.Context, string, string) (engine.Handler, error) = enginetest.Node.Activate
 var _ func(enginetest.Node, context.Context, string, string, kv.MergeMode) (engine.Handler, error) = enginetest.Node.ActivateAs
 var _ func(enginetest.Node, context.Context, string, string) (engine.Handler, error) = enginetest.Node.ActivateShadow
@@ -5840,10 +6065,13 @@ var _ func(enginetest.Node, context.Context, string, string) error = enginetest.
 var _ func(enginetest.Node, context.Context, string) error = enginetest.Node.DropTable
 var _ func(enginetest.Node, context.Context, string) (engine.ShadowReport, error) = enginetest.Node.EndShadow
 var _ func(*enginetest.Node) <-chan engine.Ending = (*enginetest.Node).Ended
+var _ func(enginetest.Node, context.Context, string, []string, func() error) error = enginetest.Node.Erase
+var _ func(enginetest.Node, context.Context, string, func() error) error = enginetest.Node.EraseTable
 var _ func(enginetest.Node) int64 = enginetest.Node.EvictableBytes
 var _ func(enginetest.Node, context.Context, string, string, time.Duration, ...engine.WriteOption) (engine.Written, error) = enginetest.Node.Expire
 var _ func(enginetest.Node, context.Context, string, string) (kv.Explanation, error) = enginetest.Node.Explain
 var _ func(enginetest.Node, context.Context, string) ([]byte, error) = enginetest.Node.ExportPlugin
+var _ func(enginetest.Node, context.Context, string, string, string, func([]byte) bool) []byte = enginetest.Node.FindValue
 var _ func(enginetest.Node, context.Context) error = enginetest.Node.FinishRequests
 var _ func(enginetest.Node, context.Context, string) error = enginetest.Node.Forget
 var _ func(enginetest.Node, context.Context, string, string) (entry engine.Entry, err error) = enginetest.Node.Get
@@ -5857,6 +6085,7 @@ var _ func(enginetest.Node) <-chan struct{} = enginetest.Node.Invited
 var _ func(enginetest.Node) bool = enginetest.Node.IsInvited
 var _ func(enginetest.Node, context.Context) bool = enginetest.Node.IsOnOtherDisks
 var _ func(enginetest.Node) engine.JournalStats = enginetest.Node.JournalStats
+var _ = enginetest.Node.KnowsDevice
 var _ func(enginetest.Node, context.Context) error = enginetest.Node.MarkDisposable
 var _ func(enginetest.Node, context.Context, string, engine.Pattern) iter.Seq2[engine.Entry, error] = enginetest.Node.Match
 var _ func(enginetest.Node, context.Context) ([]engine.Member, error) = enginetest.Node.Members
@@ -5900,6 +6129,7 @@ var _ func(enginetest.Node, context.Context, string, string, kv.UpdateFunc, ...e
 var _ func(enginetest.Node, context.Context, string, kv.UpdateFunc, ...engine.WriteOption) (updated int, err error) = enginetest.Node.UpdateAll
 var _ func(enginetest.Node, context.Context, string) error = enginetest.Node.Vacate
 var _ func(*enginetest.Node, context.Context, string, string) string = (*enginetest.Node).Value
+var _ func(enginetest.Node, context.Context, string, string, string) []byte = enginetest.Node.ValueRead
 var _ func(enginetest.Node, context.Context, string, engine.Pattern) iter.Seq2[engine.Change, error] = enginetest.Node.Watch
 var _ func(enginetest.Node, context.Context, string, engine.Pattern, string) (iter.Seq2[engine.Change, error], error) = enginetest.Node.WatchSince
 var _ func(enginetest.Node, string) (isOwn bool, isTaken bool) = enginetest.Node.Whose
@@ -5922,17 +6152,17 @@ var _ func(*fire.Crew) = (*fire.Crew).Stop
 var _ func(*fire.Crew, map[string][]string) []string = (*fire.Crew).Verify
 var _ func(ctx context.Context, cfg fire.Config) *fire.Crew = fire.Start
 
-type impl70 struct{}
+type impl73 struct{}
 
-func (impl70) Delete(ctx context.Context, table string, keys []string, opts ...engine.WriteOption) (engine.Written, error) {
+func (impl73) Delete(ctx context.Context, table string, keys []string, opts ...engine.WriteOption) (engine.Written, error) {
 	panic(0)
 }
-func (impl70) Get(ctx context.Context, table string, key string) (engine.Entry, error) { panic(0) }
-func (impl70) Put(ctx context.Context, table string, kvs []engine.KV, opts ...engine.WriteOption) (engine.Written, error) {
+func (impl73) Get(ctx context.Context, table string, key string) (engine.Entry, error) { panic(0) }
+func (impl73) Put(ctx context.Context, table string, kvs []engine.KV, opts ...engine.WriteOption) (engine.Written, error) {
 	panic(0)
 }
 
-var _ fire.Store = impl70{}
+var _ fire.Store = impl73{}
 
 // Package github.com/kvnode/kvnode/engine/enginetest/heap.
 
@@ -6048,6 +6278,7 @@ var _ func(outcomes.Printer, context.Context) error = outcomes.Printer.Generated
 
 var _ func(t interface{ Cleanup(end func()) }) *resttest.Store = resttest.New
 var _ = resttest.Store{Engine: *new(*engine.Engine)}
+var _ func(*resttest.Store, context.Context) error = (*resttest.Store).AcceptCluster
 var _ func(resttest.Store, context.Context, string, string) (engine.Handler, error) = resttest.Store.Activate
 var _ func(resttest.Store, context.Context, string, string, kv.MergeMode) (engine.Handler, error) = resttest.Store.ActivateAs
 var _ func(resttest.Store, context.Context, string, string) (engine.Handler, error) = resttest.Store.ActivateShadow
@@ -6089,11 +6320,14 @@ var _ func(resttest.Store, context.Context, string, string) error = resttest.Sto
 var _ func(resttest.Store, context.Context, string) error = resttest.Store.DropTable
 var _ func(*resttest.Store, context.Context, string) (kv.ShadowReport, error) = (*resttest.Store).EndShadow
 var _ func(resttest.Store) <-chan engine.Ending = resttest.Store.Ended
+var _ func(resttest.Store, context.Context, string, []string, func() error) error = resttest.Store.Erase
+var _ func(resttest.Store, context.Context, string, func() error) error = resttest.Store.EraseTable
 var _ func(resttest.Store) int64 = resttest.Store.EvictableBytes
 var _ func(resttest.Store, context.Context, string, string, time.Duration, ...engine.WriteOption) (engine.Written, error) = resttest.Store.Expire
 var _ func(resttest.Store, context.Context, string, string) (kv.Explanation, error) = resttest.Store.Explain
 var _ func(resttest.Store, context.Context, string) ([]byte, error) = resttest.Store.ExportPlugin
 var _ func(*resttest.Store, error) = (*resttest.Store).Fail
+var _ func(resttest.Store, context.Context, string, string, string, func([]byte) bool) []byte = resttest.Store.FindValue
 var _ func(resttest.Store, context.Context) error = resttest.Store.FinishRequests
 var _ func(*resttest.Store, context.Context, string) error = (*resttest.Store).Forget
 var _ func(resttest.Store, context.Context, string, string) (entry engine.Entry, err error) = resttest.Store.Get
@@ -6108,6 +6342,7 @@ var _ func(resttest.Store) <-chan struct{} = resttest.Store.Invited
 var _ func(resttest.Store) bool = resttest.Store.IsInvited
 var _ func(resttest.Store, context.Context) bool = resttest.Store.IsOnOtherDisks
 var _ func(resttest.Store) engine.JournalStats = resttest.Store.JournalStats
+var _ = resttest.Store.KnowsDevice
 var _ func(resttest.Store, context.Context) error = resttest.Store.MarkDisposable
 var _ func(resttest.Store, context.Context, string, engine.Pattern) iter.Seq2[engine.Entry, error] = resttest.Store.Match
 var _ func(*resttest.Store, context.Context) ([]kv.Member, error) = (*resttest.Store).Members
@@ -6153,6 +6388,7 @@ var _ func(resttest.Store, context.Context, string, string, kv.UpdateFunc, ...en
 var _ func(resttest.Store, context.Context, string, kv.UpdateFunc, ...engine.WriteOption) (updated int, err error) = resttest.Store.UpdateAll
 var _ func(resttest.Store, context.Context, string) error = resttest.Store.Vacate
 var _ func(resttest.Store, context.Context, string, string) (value []byte, version clock.Dot, err error) = resttest.Store.Value
+var _ func(resttest.Store, context.Context, string, string, string) []byte = resttest.Store.ValueRead
 var _ func(*resttest.Store, context.Context, string, kv.Pattern) iter.Seq2[kv.Change, error] = (*resttest.Store).Watch
 var _ func(resttest.Store, context.Context, string, engine.Pattern, string) (iter.Seq2[engine.Change, error], error) = resttest.Store.WatchSince
 var _ func(resttest.Store, string) (isOwn bool, isTaken bool) = resttest.Store.Whose
