@@ -184,12 +184,22 @@ steps:
   # Real nodes.
 
   - name: upgrade
-    about: A rolling upgrade from the released commit, under load.
+    about: A rolling upgrade from the last release under load, and one with end users, a schema and pending writes in a browser.
     in: [long]
-    run: scripts/upgrade.sh
+    run: |
+      scripts/upgrade.sh
+      scripts/upgrade/browser.sh
+    needs: [build]
+    packages: [chromium, npm, redis-tools, xz-utils]
+    limit: 40m
+
+  - name: upgrade-0.1.0
+    about: A rolling upgrade from 0.1.0, under load.
+    in: [long]
+    run: scripts/upgrade.sh 32091be8
     needs: [build]
     packages: [npm, redis-tools, xz-utils]
-    limit: 15m
+    limit: 30m
 
   - name: torture
     about: Inject faults into three real nodes with eventual tables, and two read replicas.

@@ -7,13 +7,15 @@
 # release wrote.
 #
 # The files in scripts/upgrade add the steps for three-way tables, built-in handlers, sites, devices, the conflict journal, the
-# release's Python and JavaScript clients, and the data of an older release.
+# release's Python and JavaScript clients, and the data of an older release. upgrade/browser.sh is a separate test, for end users and
+# browsers.
 #
 # Usage: scripts/upgrade.sh [COMMIT]     the release in testdata/released/COMMIT by default
 # KVNODE names today's binary; by default it is built. KEEP=1 leaves the nodes' logs behind.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/lib.sh
+source scripts/upgrade/build.sh
 source scripts/upgrade/builtins.sh
 source scripts/upgrade/clients.sh
 source scripts/upgrade/devices.sh
@@ -22,24 +24,12 @@ source scripts/upgrade/merges.sh
 source scripts/upgrade/older.sh
 source scripts/upgrade/sites.sh
 
-readonly RELEASED=${1:-$(cat testdata/released/COMMIT)}
 # The tables that are filled before the upgrade, and those that clients write during it. 0 and 1 are Redis databases.
 readonly -a FIXED_TABLES=(plain both tags counts carts profiles bank people roles orders media cache locks)
 readonly -a DURABLE_TABLES=(durable ledger files 0 1 visits shipments regional)
 readonly -a LOADED_TABLES=(load "${DURABLE_TABLES[@]}")
 declare -A REPLICA_PIDS=() REPLICA_HTTP=() RELAYS=()
 declare -a UPGRADED=()
-
-build() {
-	git cat-file -e "$RELEASED^{commit}" 2>/dev/null || fail "commit $RELEASED is not in this clone: 'git fetch --unshallow' brings the history"
-	mkdir "$WORK/source"
-	git archive "$RELEASED" | tar -x -C "$WORK/source"
-	# Without -trimpath the temporary directory would be part of the build cache's keys.
-	(cd "$WORK/source" && build_kvnode "$WORK/released" -trimpath)
-	use_kvnode
-	ln -s "$KVNODE" "$WORK/today"
-	ok "$RELEASED and today's kvnode are built"
-}
 
 # start NODE PROGRAM: start a node in its data directory, joined to those that run, and wait until it says where it listens.
 start() {
@@ -541,7 +531,7 @@ upgrade_under_load() {
 main() {
 	need go git jq curl tar xz sha256sum shuf redis-cli python3 node
 	make_work_dir
-	build
+	build "$@"
 	use_release
 	upgrade_under_load
 	refused

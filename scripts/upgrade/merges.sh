@@ -93,7 +93,7 @@ merges_after_upgrade() {
 	put_with_old_context b absent '{"n":1}'
 	await 30 "a context of the release creates its key" has_result a docs absent 'single {"n":1}'
 
-	# The base of this write is gone. The release would accept it, and leave the key failed.
+	# The base of this write is gone. Version 0.1.0 would accept it, and leave the key failed.
 	[[ $(code kv released b put docs overwritten '{"a":0,"b":1}' --context "${OLD_CONTEXTS[overwritten]}") == 4 ]] ||
 		fail "a write with an outdated context of the release is not refused as a conflict"
 	printf '{"a":0,"b":0}' | kv today b put docs overwritten '{"a":0,"b":1}' --context "${OLD_CONTEXTS[overwritten]}" --base-file - >/dev/null ||

@@ -14,7 +14,7 @@ func TestTargetsAndStepsThatPagesNameExist(t *testing.T) {
 	}
 	for _, file := range append(pages(t, ""), list) {
 		for command, names := range known {
-			for _, name := range captures("(?:`|run: |release: )"+command+` ([a-z][\w-]*)`, read(t, file)) {
+			for _, name := range captures("(?:`|run: |release: )"+command+` ([a-z][\w.-]*)`, read(t, file)) {
 				if !slices.Contains(names, name) {
 					t.Errorf("%s names `%s %s`, which does not exist", file, command, name)
 				}

@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Upgrades a web application: its three nodes, which have end users and a schema, and its pages, which have pending writes in the
+# release's IndexedDB database. browser.test.js has the steps.
+#
+# Usage: scripts/upgrade/browser.sh [COMMIT]     0.2.0 or later; the release in testdata/released/COMMIT by default
+# KVNODE names today's binary; by default it is built. CHROMIUM names the browser.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+# shellcheck source=../lib.sh
+source scripts/lib.sh
+source scripts/upgrade/build.sh
+
+# pack SOURCE NAME: unpack the JavaScript client into WORK/package/NAME, as a user would install it.
+pack() {
+	local folder=$WORK/package/$2
+	mkdir -p "$folder"
+	check "pack the JavaScript client: $2" npm pack --pack-destination "$folder" "$1/clients/javascript"
+	tar -x -C "$folder" --strip-components 1 -f "$folder"/kvnode-*.tgz
+}
+
+need go git tar node npm "${CHROMIUM:=chromium}"
+export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false npm_config_prefer_offline=true
+make_work_dir
+build "$@"
+pack "$WORK/source" released
+pack . today
+[[ clients/browsers/node_modules/.package-lock.json -nt clients/browsers/package-lock.json ]] ||
+	check "install Puppeteer" npm ci --prefix clients/browsers --ignore-scripts
+
+export WORK
+PACKAGE_DIR=$WORK BROWSER=$(command -v "$CHROMIUM") node --test --test-timeout 900000 --test-reporter spec scripts/upgrade/browser.test.js
+ok "a web application is upgraded from $RELEASED"

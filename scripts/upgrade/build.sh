@@ -1,0 +1,15 @@
+# Builds the two programs of an upgrade test.
+# shellcheck shell=bash
+
+# build [COMMIT]: put the release's files into WORK/source, and the programs into WORK/released and WORK/today.
+build() {
+	readonly RELEASED=${1:-$(cat testdata/released/COMMIT)}
+	git cat-file -e "$RELEASED^{commit}" 2>/dev/null || fail "commit $RELEASED is not in this clone: 'git fetch --unshallow' brings the history"
+	mkdir "$WORK/source"
+	git archive "$RELEASED" | tar -x -C "$WORK/source"
+	# Without -trimpath the temporary directory would be part of the build cache's keys.
+	(cd "$WORK/source" && build_kvnode "$WORK/released" -trimpath)
+	use_kvnode
+	ln -s "$KVNODE" "$WORK/today"
+	ok "$RELEASED and today's kvnode are built"
+}
