@@ -194,9 +194,11 @@ steps:
     limit: 40m
 
   - name: upgrade-0.1.0
-    about: A rolling upgrade from 0.1.0, under load.
+    about: A rolling upgrade from 0.1.0, under load. A node that is older still is refused.
     in: [long]
-    run: scripts/upgrade.sh 32091be8
+    run: |
+      scripts/upgrade.sh 32091be8
+      scripts/upgrade/unsupported.sh
     needs: [build]
     packages: [npm, redis-tools, xz-utils]
     limit: 30m
