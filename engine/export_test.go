@@ -26,7 +26,7 @@ func NumActors(e *Engine, table, key string) int {
 
 // IsPartial reports whether a node cannot expand a context.
 func IsPartial(e *Engine, table, key, context string) bool {
-	got, err := (&Driver{engine: e}).ExpandContext(table, key, context)
+	got, err := (&Driver{engine: e, core: e.loop.core}).ExpandContext(table, key, context)
 	return err == nil && got.IsPartial
 }
 

@@ -45,7 +45,7 @@ func newCluster(t *testing.T, counts ...int) *cluster {
 	for i, n := range counts {
 		name := strconv.Itoa(i)
 		c := &core{cluster: all, member: kv.Member{
-			Name: name, HTTP: name, Connected: true, Ready: true, Release: 8, Incarnation: clock.ActorFrom([clock.ActorSize]byte{byte(i + 1)}),
+			Name: name, HTTP: name, Connected: true, Ready: true, Incarnation: clock.ActorFrom([clock.ActorSize]byte{byte(i + 1)}),
 		}}
 		for j := range n {
 			c.replicas = append(c.replicas, kv.ReadReplica{Name: fmt.Sprintf("r%d.%d", i, j)})
@@ -138,10 +138,10 @@ func TestReplicasAreSpreadEvenlyAndThenLeftAlone(t *testing.T) {
 
 func TestNoReplicaIsSentToACoreThatCannotServeIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := newCluster(t, 9, 0, 0, 0, 0)
+		all := newCluster(t, 9, 0, 0, 0)
 		all.after(0, func() {
-			all.cores[1].member.Release, all.cores[2].member.HTTP = 6, ""
-			all.cores[3].member.Ready, all.cores[4].member.Connected = false, false
+			all.cores[1].member.HTTP = ""
+			all.cores[2].member.Ready, all.cores[3].member.Connected = false, false
 		})
 		all.after(10*time.Second, func() { require.Zero(t, all.requests) })
 	})

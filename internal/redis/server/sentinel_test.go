@@ -158,15 +158,3 @@ func TestTheOthersAnnounceASwitchFromANodeThatFallsSilent(t *testing.T) {
 		require.Equal(t, "[pong ]", application("PING"), "no pattern matches it")
 	})
 }
-
-func TestAnOlderNodeCannotPublishAnEventOfSentinel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newPeer(t)
-		listener := p.listener.dial()
-		p.call(listener, "SUBSCRIBE +switch-master")
-		p.expect(listener, "[subscribe +switch-master 1]")
-		p.send("*3\r\n$7\r\nmessage\r\n$14\r\n+switch-master\r\n$4\r\ntext\r\n")
-		p.call(listener, "PING")
-		p.expect(listener, "[pong ]")
-	})
-}
