@@ -162,7 +162,7 @@ func (m *membership) refuseUnsupported(from clock.Actor, h helloFrame) error {
 	reason := unsupportedMember(h.Name)
 	if h.Ready {
 		m.boot.unsupportedDonor = h.Name
-	} else if m.boot.ready && !m.boot.standalone {
+	} else if m.boot.ready && h.Restarts == 0 { // one that has restarted in place may have its data only in memory
 		m.send(from, LaneFast, m.codec.frame(frameRefused, refusedFrame{Actor: from, Reason: reason}))
 	}
 	return m.refuse(from, fmt.Errorf("%w: %s", errForeign, reason))

@@ -144,6 +144,16 @@ func TestNodeStopsRatherThanServeBesideAClusterThatIsTooOld(t *testing.T) {
 	})
 }
 
+func TestSoleNodeTellsAJoinerThatItIsTooOld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a")
+		old := c.Start("old", ofRelease(release010-1))
+		c.Pass(time.Second)
+		require.Len(t, old.Ended(), 1)
+		require.ErrorContains(t, (<-old.Ended()).Err, upgradeStepByStep)
+	})
+}
+
 func TestStrayNodeThatIsTooOldStopsNoMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
