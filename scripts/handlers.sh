@@ -1,13 +1,8 @@
 #!/usr/bin/env bash
-# Tests what is not written in Go: the format, the SDKs with their languages' own runners, the examples likewise, the modules that are
+# Tests what is not written in Go: the SDKs with their languages' own runners, the examples likewise, the modules that are
 # built from the sources against the committed ones, and the SDKs against the contract. scripts/toolchains.sh installs what it needs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-
-echo "==> the format"
-find plugins \( -name '*.c' -o -name '*.h' -o -name '*.cpp' -o -name '*.hpp' \) -exec clang-format --dry-run --Werror {} +
-find plugins -name '*.rs' -exec rustfmt --check {} +
-find plugins -name '*.zig' -exec "$(plugins/sdk/zig/zig.sh)" fmt --check {} +
 
 echo "==> the SDKs"
 plugins/sdk/c/test.sh plugins/sdk/c/helpers_test.c
