@@ -44,7 +44,7 @@ func (sh *sharedState) identify(ctx context.Context, t *table, ws []replica.Writ
 	call := kv.CallOptionsOf(ctx)
 	hasIDs := call.IdempotencyKey != "" && t.mergeMode() == kv.MergeThreeWay && !slices.ContainsFunc(ws, func(w replica.Write) bool { return w.Fork != nil })
 	recognizesRetry := hasIDs && o.Exists == nil
-	if call.Retry > 0 && !recognizesRetry {
+	if call.Retry > 0 && (!recognizesRetry || sh.predatesCluster(t, call.Retry)) {
 		return errUndecidable
 	}
 	if !hasIDs {
@@ -62,6 +62,17 @@ func (sh *sharedState) identify(ctx context.Context, t *table, ws []replica.Writ
 		editOf(&ws[i]).Attempt = attempt
 	}
 	return nil
+}
+
+// predatesCluster reports whether a first attempt of that age is older than the cluster that this node has begun for
+// lack of its peers. For example, a member applies a save, loses its memory, and starts again during a network split.
+// If it applied the retry, it would later replay that into the cluster that has the first attempt.
+func (sh *sharedState) predatesCluster(t *table, age time.Duration) bool {
+	missesPeers := sh.cfg.ExpectPeers && sh.published.Load().isOnlyMember()
+	if !missesPeers || !t.isReplicated() {
+		return false
+	}
+	return len(sh.store.secretsAt(unixMilliOf(sh.cfg.Now().Add(-age)))) == 0
 }
 
 // writeID depends on the whole request, so that an idempotency key that is used again by mistake

@@ -69,6 +69,27 @@ func TestNodeThatHasRestartedEmptyAsksTheMembers(t *testing.T) {
 	})
 }
 
+func TestNodeThatServesAloneRefusesARetryFromBeforeItsStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openSums(t, engine.TableOptions{})
+		send := func(key string, age time.Duration) error {
+			return tryPut(identified(t.Context(), "delivery", age), c.Node("a"), key, "5")
+		}
+		firstSent := time.Now()
+		require.NoError(t, send("stock", 0))
+		c.Crash("a")
+		c.Net().Cut([]string{"a"}, c.Names())
+		create(t, c.Start("a"), "carts", "sum") // as a program does at its start
+		require.ErrorIs(t, send("stock", time.Since(firstSent)), engine.ErrNotAcknowledged)
+
+		c.Pass(time.Minute)
+		require.NoError(t, send("other", time.Second), "its own clients can still retry")
+		heal(c)
+		require.NoError(t, send("stock", time.Since(firstSent)))
+		everywhere(t, c, "stock", "5")
+	})
+}
+
 func TestMembersThatAllHaveAGapStillKnowTheirOwnWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := openSumsOnDisks(t)

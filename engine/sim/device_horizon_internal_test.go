@@ -23,7 +23,7 @@ const (
 )
 
 func TestForgottenDevicesNeverCountAWriteTwice(t *testing.T) {
-	const enough = 16
+	const enough = 24
 	first, n := uint64(1), testsize.Pick[uint64](2, enough)
 	flag.Visit(func(f *flag.Flag) {
 		switch number, _ := strconv.ParseUint(f.Value.String(), 10, 64); f.Name {
