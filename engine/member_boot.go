@@ -64,9 +64,8 @@ type boot struct {
 	// noPeersSince is since when this node has had no peers.
 	noPeersSince time.Time
 	// hadPeers is set if an earlier incarnation had peers.
-	hadPeers bool
-	// unsupportedDonor names a ready node that this one cannot sync from, because it is older than oldestRelease.
-	unsupportedDonor string
+	hadPeers    bool
+	unsupported unsupportedNode
 
 	// journalIncomplete is set while the journal lacks the conflicts that were read from disk.
 	journalIncomplete bool
@@ -100,10 +99,14 @@ func (b *boot) advance() {
 		b.unreadySince, b.noPeersSince, b.coldStart.lastReadyPeer = b.now, b.now, b.now
 		return
 	}
+	if b.hasSkippedRelease() {
+		b.stopForSkippedRelease()
+		return
+	}
 	if len(b.members.sorted) == 0 {
 		b.unreadySince = b.now
 		if !b.expectsPeers() || b.now.Sub(b.noPeersSince) >= b.firstPeerWait() {
-			b.startWithoutDonor("alone")
+			b.becomeReady("alone")
 		}
 		return
 	}
@@ -114,7 +117,7 @@ func (b *boot) advance() {
 			b.unreadySince, b.coldStart.lastReadyPeer = b.now, b.now // a ready member is restarting, and will be back
 		}
 		if b.goesFirst() && b.now.Sub(b.unreadySince) >= coldStartDelay && b.mergedAllPeers() {
-			b.startWithoutDonor("first of a cluster that starts")
+			b.becomeReady("first of a cluster that starts")
 		}
 		return
 	}

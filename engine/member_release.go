@@ -152,6 +152,12 @@ func (m *membership) refuseOld(from clock.Actor, h helloFrame) error {
 	return m.refuse(from, fmt.Errorf("%w: %s understands release %d, this cluster uses release %d: upgrade it", errForeign, h.Name, h.release(), m.store.release.Load()))
 }
 
+// unsupportedNode is the ready node older than oldestRelease whose hello has arrived last.
+type unsupportedNode struct {
+	name  string
+	heard time.Time
+}
+
 // unsupportedMember describes a node that is older than oldestRelease.
 func unsupportedMember(name string) string {
 	return "node " + name + " is older than 0.1.0: upgrade all members to 0.1.0 first, and then to this version"
@@ -161,22 +167,26 @@ func unsupportedMember(name string) string {
 func (m *membership) refuseUnsupported(from clock.Actor, h helloFrame) error {
 	reason := unsupportedMember(h.Name)
 	if h.Ready {
-		m.boot.unsupportedDonor = h.Name
+		m.boot.unsupported = unsupportedNode{name: h.Name, heard: m.now}
 	} else if m.boot.ready && h.Restarts == 0 { // one that has restarted in place may have its data only in memory
 		m.send(from, LaneFast, m.codec.frame(frameRefused, refusedFrame{Actor: from, Reason: reason}))
 	}
 	return m.refuse(from, fmt.Errorf("%w: %s", errForeign, reason))
 }
 
-// startWithoutDonor is becomeReady for a node that has found no ready peer.
-func (b *boot) startWithoutDonor(how string) {
-	switch {
-	case b.unsupportedDonor == "" || b.cfg.Restarts > 0:
-		b.becomeReady(how)
-	case !b.stopped:
-		// An operator has skipped 0.1.0 in a rolling upgrade. If this node served, it would accept writes that the
-		// other members never get. One that has restarted in place was serving already.
-		b.members.stopForRelease(reword.As(unsupportedMember(b.unsupportedDonor), kv.ErrOldMembers))
+// hasSkippedRelease reports whether an operator has started this node before all members had oldestRelease. If it
+// served, it would accept writes that the older ones never get. An old node is merely a stray one if a node of this
+// release serves beside it, or if this node did before it restarted in place.
+func (b *boot) hasSkippedRelease() bool {
+	hearsUnsupported := b.now.Sub(b.unsupported.heard) < 2*helloEvery*b.cfg.HelloInterval
+	servesWithoutIt := func(p *peer) bool { return p.hello.Ready && p.hello.release() >= releaseFifteen }
+	return hearsUnsupported && b.cfg.Restarts == 0 && !slices.ContainsFunc(b.members.sorted, servesWithoutIt)
+}
+
+// stopForSkippedRelease stops this node once it has had time to hear from all members.
+func (b *boot) stopForSkippedRelease() {
+	if !b.stopped && b.now.Sub(b.started) >= b.livePeerWait() {
+		b.members.stopForRelease(reword.As(unsupportedMember(b.unsupported.name), kv.ErrOldMembers))
 	}
 }
 

@@ -144,6 +144,19 @@ func TestNodeStopsRatherThanServeBesideAClusterThatIsTooOld(t *testing.T) {
 	})
 }
 
+func TestNodeStopsInAClusterThatIsOnlyHalfUpgradedToTheOldestRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		c.Net().Cut([]string{"old"}, []string{"b"}) // unlike real nodes of their releases, these would refuse each other
+		require.NoError(t, c.Start("old", ofRelease(release010-1)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("b", ofRelease(release010)).AwaitReady(t.Context()))
+		a := c.Start("a")
+		c.Pass(5 * time.Second)
+		require.False(t, a.Ready())
+		require.ErrorContains(t, (<-a.Ended()).Err, upgradeStepByStep)
+	})
+}
+
 func TestSoleNodeTellsAJoinerThatItIsTooOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
