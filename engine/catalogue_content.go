@@ -57,9 +57,8 @@ func (sh *sharedState) withContentStorage(o TableOptions) TableOptions {
 	return o
 }
 
-// contentClash returns an alarm if a content table was also created as an ordinary one. The store
-// must be locked.
-func (s *store) contentClash(name string, versions []replica.Version) []Event {
+// contentClashLocked returns an alarm if a content table was also created as an ordinary one.
+func (s *store) contentClashLocked(name string, versions []replica.Version) []Event {
 	fact := s.facts.Tables[name]
 	for _, v := range versions {
 		t, err := record.Decode[catalogue.Table](s.codec, v.Value)

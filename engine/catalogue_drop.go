@@ -221,7 +221,7 @@ func (s *store) learnTableLocked(name string) (events []Event) {
 	s.creations[name] = creationsIn(s.codec, versions)
 	if _, differ := s.facts.Learn(key, versions); differ {
 		events = append(events, optionsDiffer(name, s.facts.Tables[name]))
-		events = append(events, s.contentClash(name, versions)...)
+		events = append(events, s.contentClashLocked(name, versions)...)
 	}
 	if survives {
 		s.closeLocked(old.table)

@@ -152,10 +152,14 @@ func (c changeFinder) changesOf(caller function, call *ast.Ident) []string {
 		return found
 	case strings.HasPrefix(c.fileOf(callee.Pos()), "write_"):
 		return slices.DeleteFunc(slices.Clone(found), func(change string) bool { return change != "writes" })
-	case c.step.names[c.receiverOf(callee)]:
+	case c.isComponent(c.receiverOf(callee)):
 		return nil
 	}
 	return found
+}
+
+func (c changeFinder) isComponent(name string) bool {
+	return c.step.names[name] && name != "Core" && name != "env"
 }
 
 func (c changeFinder) check(f function, calls []*ast.Ident) {

@@ -2,6 +2,7 @@ package enginerules_test
 
 import (
 	"go/ast"
+	"go/token"
 	"go/types"
 	"slices"
 )
@@ -99,13 +100,26 @@ func (step stepTypes) checkOutside(body ast.Node) {
 // checkInside checks code of the step.
 func (step stepTypes) checkInside(body ast.Node) {
 	for n := range ast.Preorder(body) {
-		if _, ok := n.(*ast.GoStmt); ok {
+		switch n := n.(type) {
+		case *ast.GoStmt:
 			step.report(n.Pos(), "the step starts a goroutine: return an effect instead")
+		case *ast.Ident:
+			if f, ok := step.Uses[n].(*types.Func); ok && waitsOrStarts(f) {
+				step.report(n.Pos(), "the step waits or starts a goroutine with %s: return an effect instead", n.Name)
+			}
+		case *ast.UnaryExpr:
+			if n.Op == token.ARROW {
+				step.report(n.Pos(), "the step waits for a channel: post an input instead")
+			}
 		}
 		if e, ok := n.(ast.Expr); ok && step.nameOf(step.TypeOf(e)) == "Engine" {
 			step.report(n.Pos(), "the step uses the Engine, whose methods may wait for the step: return an effect instead")
 		}
 	}
+}
+
+func waitsOrStarts(f *types.Func) bool {
+	return slices.Contains([]string{"Go", "AfterFunc", "Sleep", "Wait"}, f.Name())
 }
 
 // checkAssignments keeps state that needs a lock out of sharedState.
@@ -117,6 +131,10 @@ func (step stepTypes) checkAssignments(f function) {
 			targets = n.Lhs
 		case *ast.IncDecStmt:
 			targets = []ast.Expr{n.X}
+		case *ast.CallExpr:
+			if name := types.ExprString(n.Fun); name == "delete" || name == "clear" {
+				targets = n.Args[:1]
+			}
 		}
 		if slices.ContainsFunc(targets, step.isInSharedState) {
 			step.report(n.Pos(), "assigns to the shared state: use an atomic value, or a type with its own mutex")

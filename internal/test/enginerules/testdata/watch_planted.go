@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"sync"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
@@ -17,6 +18,9 @@ func (*sharedState) takesAPeer(p *peer) bool {
 
 func (c *Core) leavesTheStep(e *Engine) {
 	go c.noteActivity() // breach: the step starts a goroutine
+	e.work.Go(nil)      // breach: starts a goroutine with Go
+	<-c.store.invited   // breach: the step waits for a channel
+	c.collect()         // breach: changes history
 	e.post(Flush{})     // breach: the step uses the Engine
 	c.cfg.Restarts++    // breach: assigns to the shared state
 }
@@ -24,8 +28,20 @@ func (c *Core) leavesTheStep(e *Engine) {
 func (sh *sharedState) takesOthersLocks(p *partition) {
 	sh.store.mu.RLock()           // breach: takes the mutex of store
 	p.mu.Lock()                   // breach: takes the mutex of partition
-	_ = sh.store.facts            // breach: facts needs the store's mutex
-	sh.store.sortedTablesLocked() // breach: sortedTablesLocked needs the store's mutex
+	_ = sh.store.facts            // breach: facts needs the mutex of store
+	sh.store.sortedTablesLocked() // breach: sortedTablesLocked needs the mutex of store
+}
+
+func (l *eventLoop) takesNoLock() bool {
+	return l.core.boot.ready // breach: core needs the mutex of eventLoop
+}
+
+func (s *store) takesNoLock() int {
+	return len(s.staged) // breach: staged needs the mutex of store
+}
+
+type unowned struct {
+	sync.Mutex // breach: embeds a mutex
 }
 
 func (e *Engine) changesEverything(ctx context.Context, r *replica.Replica) {
