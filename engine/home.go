@@ -40,8 +40,6 @@ import (
 // A write is applied at most once. If its home stops answering, the client gets ErrNotAcknowledged
 // and the request is never sent to another home, unless the first has confirmed that it will not
 // decide it. A home that stops gracefully answers everything first (home_stop.go).
-//
-// While some member's release lacks homes, conditions are decided locally (home_fallback.go).
 
 const (
 	// maxRequestBytes bounds the undecided requests at a home. Each counts as requestBytes plus its

@@ -45,8 +45,7 @@ func (rt *retirement) knowsRetirementsOf(member clock.Actor, digest uint64) bool
 	case digest == 0 || digest == p.knownRetirements:
 		return true
 	case digest == rt.digest && rt.hasComparedWith(p):
-		// Equal digests alone are not enough. They may cover only the actors, which the two nodes may
-		// have finalized differently.
+		// Both nodes have applied the same change since they last compared their records.
 		p.knownRetirements = rt.digest
 		return true
 	}

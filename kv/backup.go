@@ -129,7 +129,7 @@ type RestoredTable struct {
 	// Kept counts the keys of a three-way or strong table that were skipped because they have a different value.
 	Kept int `json:"kept,omitempty"`
 	// DroppedFirst says that RestoreReplace had to drop the old table before it wrote the new one,
-	// because there was no room for both, or because a member runs an earlier release.
+	// because there was no room for both.
 	DroppedFirst bool `json:"dropped_first,omitempty"`
 }
 

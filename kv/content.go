@@ -69,8 +69,8 @@ type ForceForgetter interface {
 }
 
 // WithContentType stores a media type such as "image/png" with a value of a content table. PutFrom
-// fails with ErrUnsupported in other tables, with ErrBadOption if the type is malformed, and with
-// ErrOldMembers until all members support types. In a batch, use KV.ContentType.
+// fails with ErrUnsupported in other tables, and with ErrBadOption if the type is malformed.
+// In a batch, use KV.ContentType.
 //
 // The type is stored in a canonical spelling, and "application/octet-stream" means none. A put
 // replaces it together with the value. Expire, Update, Modify and picking a sibling keep it.

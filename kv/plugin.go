@@ -68,7 +68,7 @@ type Activation struct {
 type HandlerConfigurer interface {
 	// ActivateWith is Store.Activate with further choices, which all take effect in one step. It returns
 	// ErrBadOption if the module is missing or does not accept the configuration, and ErrOldMembers if
-	// some member does not support a choice.
+	// the oldest member lacks that built-in handler.
 	ActivateWith(ctx context.Context, table, plugin string, a Activation) (Handler, error)
 }
 

@@ -36,8 +36,8 @@ func (anc *Ancestry) overwritten() []ancestorRef {
 // lateWriter is what is known about the client of a late write.
 type lateWriter struct {
 	seen clock.Context
-	// read lists the versions that the client read, or is nil if its token does not say. No token
-	// does while the cluster has members of the first release. isReadInferred is set in that case,
+	// read lists the versions that the client read, or is nil if its token does not say, like
+	// those of the first release. isReadInferred is set in that case,
 	// and what the client read is inferred from seen.
 	read           []readVersion
 	isReadInferred bool

@@ -11,8 +11,7 @@ source scripts/upgrade/build.sh
 
 has_exited() { ! quietly kill -0 "${PIDS[$1]}"; }
 
-# is_refused PROGRAM MEMBER_PROGRAM: a node of the first program joins a cluster of the second. That has two members, because a
-# standalone node never stops another: it may be the one that has to join.
+# is_refused PROGRAM MEMBER_PROGRAM: a node of the first program joins a cluster of the second. That has two members.
 is_refused() {
 	local joiner=$1-joiner member=$2-member second=$2-second code=0
 	KVNODE=$WORK/$2 start_node "$member"

@@ -62,9 +62,7 @@ func (sh *commands) restoreCommand() *cli.Command {
 			"table is unchanged: free some space or drop the old table, and try again. To make room for a content table, the node may " +
 			"remove deleted values early, which ends any download of them.\n\n" +
 			"If the backup adds a module to a plugin that is already installed, only the restored tables use that module. A built-in " +
-			"handler from another version of kvnode is replaced by the current one, unless its table had been rolled back to it. While a " +
-			"member is older than 0.1.0, merge modes and limits per byte are not restored, and the node logs an alarm that says what to do " +
-			"after the upgrade.",
+			"handler from another version of kvnode is replaced by the current one, unless its table had been rolled back to it.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{
 				Name: "merge",
