@@ -63,6 +63,25 @@ func TestDebtsKeepAUserToTheRate(t *testing.T) {
 	})
 }
 
+func TestAFeedDoesNotPostponeALargeRequestForEver(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, users *userlimit.Users, _ *userlimit.Storage) {
+		t.Helper()
+		_, err := users.Begin(user("anna"), true, 199)
+		require.NoError(t, err)
+		first, err := users.Begin(user("anna"), false, 100)
+		require.NoError(t, err)
+		require.NoError(t, first.Cover(1<<30))
+		for _, isStream := range []bool{false, true} {
+			_, err = users.Begin(user("anna"), isStream, 1<<30)
+			require.ErrorIs(t, err, access.ErrTooManyRequests, "only one at a time")
+		}
+		first.End()
+		_, err = users.Begin(user("anna"), false, 1<<30)
+		require.NoError(t, err)
+	})
+}
+
 func TestOpenRequestsAreLimited(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, users *userlimit.Users, _ *userlimit.Storage) {

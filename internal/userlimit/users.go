@@ -106,7 +106,7 @@ func (us *Users) Begin(user User, isStream bool, bodyBytes int64) (Ticket, error
 		return Ticket{}, throttle(time.Second, "%d requests of this user are in progress (requests_per_second)", u.numRequests)
 	}
 	maxBytes := maxBodies * user.MaxBodyBytes()
-	if err := checkBodies(maxBytes, u.bodyBytes, bodyBytes); err != nil {
+	if err := checkBodies(maxBytes, u.bodyBytes, bodyBytes, !isStream && u.numRequests == 0); err != nil {
 		return Ticket{}, err
 	}
 	if isStream {
@@ -126,16 +126,20 @@ func (t *Ticket) Cover(bodyBytes int64) error {
 	t.users.mu.Lock()
 	defer t.users.mu.Unlock()
 	others := t.usage.bodyBytes - t.bodyBytes
-	if err := checkBodies(t.maxBytes, others, bodyBytes); err != nil {
+	if err := checkBodies(t.maxBytes, others, bodyBytes, !t.isStream && t.usage.numRequests == 1); err != nil {
 		return err
 	}
 	t.usage.bodyBytes, t.bodyBytes = others+bodyBytes, bodyBytes
 	return nil
 }
 
-func checkBodies(maxBytes, others, own int64) error {
+func checkBodies(maxBytes, others, own int64, isOnlyRequest bool) error {
+	if others == 0 || isOnlyRequest {
+		// A device's feed stays open. A push that waited for it to end would never learn that its value is too large.
+		return nil
+	}
 	// Small requests always pass, so that a large one does not stop the user's others.
-	if others > 0 && own > smallBodyBytes && others+own > maxBytes {
+	if own > smallBodyBytes && others+own > maxBytes {
 		return throttle(time.Second, "this user's requests in progress have %d bytes, as much as value_bytes allows", others)
 	}
 	return nil
