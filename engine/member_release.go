@@ -160,7 +160,7 @@ type unsupportedNode struct {
 
 // unsupportedMember describes a node that is older than oldestRelease.
 func unsupportedMember(name string) string {
-	return "node " + name + " is older than 0.1.0: upgrade all members to 0.1.0 first, and then to this version"
+	return "node " + name + " is older than 0.1.0: upgrade all members to 0.1.0 first, or stop all older ones before you start this version"
 }
 
 // refuseUnsupported handles the hello of a node that is older than oldestRelease.

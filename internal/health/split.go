@@ -58,6 +58,28 @@ func (c Cluster) adviseOnSplit() {
 		for i := 0; len(unknown) == 0 && i < len(h.Problems); i++ {
 			h.Problems[i] = adviceOnLoss.ReplaceAllString(h.Problems[i], "")
 		}
+		if refused := h.refusedAmong(running); len(refused) > 0 {
+			h.addProblem(Degraded, "refuses the members that are older than 0.1.0 ("+strings.Join(refused, ", ")+"): upgrade them")
+			continue
+		}
 		h.waitFor("is cut off from running nodes (" + strings.Join(running, ", ") + "): if that lasts, repair the network between them")
 	}
+}
+
+// Nodes from refusingRelease on refuse the members below oldestRelease, which is that of version 0.1.0.
+const oldestRelease, refusingRelease kv.Release = 13, 15
+
+// refusedAmong returns those of the named members that are too old for h.
+func (h *Member) refusedAmong(names []string) (refused []string) {
+	members := h.report.Status.Members
+	if !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Self && m.Release >= refusingRelease }) {
+		return nil
+	}
+	for _, m := range members {
+		isKnown := m.Release > 1 // see kv.Member.Release
+		if isKnown && m.Release < oldestRelease && slices.Contains(names, m.Name) {
+			refused = append(refused, m.Name)
+		}
+	}
+	return refused
 }
