@@ -98,6 +98,7 @@ class Scenario {
   #feed() {
     const value = this.#value(), entry = `${value} copy${String(this.#counter++).padStart(4, "0")}`;
     const copy = `copy ${this.#pick(...KEYS)} ${this.#pick(entry, entry, "-")}`;
+    if (this.#pick(true, false, false, false)) this.#run(`conflict ${this.#pick(...KEYS)}`);
     // Announced times are ahead of the clock, since the two devices estimate the time differently.
     this.#run(this.#pick("confirm", "confirm", "confirm", "reconnect", copy, `announce ${100 * this.#counter}`));
   }
@@ -162,6 +163,47 @@ function playInGo(scenarios) {
     rmSync(directory, { recursive: true });
   }
 }
+
+/** A value is a stock, plus this amount if it has a mistake. */
+const MISTAKE = 1_000_000;
+
+/** Sells from several forms, and corrects what is shown after each refusal. Returns the sales that went missing. */
+function sellAndCorrect(seed) {
+  const random = createHash("shake128", { outputLength: 8 * STEPS }).update(String(seed)).digest().values();
+  const pick = (...choices) => choices[random.next().value % choices.length];
+  const player = new Player(), values = {};
+  let missing = 0;
+  const read = (name) => { values[name] = Number(player.read(name, "tea")); };
+  const save = (name, change, mistake, result) => {
+    values[result] = values[name] % MISTAKE + change + mistake;
+    player.save(name, String(values[result]), result);
+    missing += change;
+  };
+  const exchange = (step) => {
+    player.confirm();
+    const [, base, value] = /(\d+)>(\d+)/.exec(player.push()) ?? [];
+    if (value < MISTAKE) missing -= value - base % MISTAKE;
+    player.answer(value < MISTAKE ? `dot${step}` : "invalid_value");
+  };
+  ENTRIES.forEach(read);
+  for (let step = 0; step < STEPS; step++) {
+    const sell = () => save(pick(...ENTRIES), pick(0, 1, 7), pick(0, MISTAKE), pick(...ENTRIES));
+    pick(sell, sell, exchange, () => read(pick(...ENTRIES)))(step);
+  }
+  for (let step = STEPS; player.first("tea"); step++) {
+    assert.ok(step < 4 * STEPS, `seed ${seed} stays blocked: ${player.list()}`);
+    read("shown");
+    if (player.first("tea").reason) save("shown", 0, 0, "shown");
+    exchange(step);
+  }
+  return missing;
+}
+
+test("correcting what is shown ends every refusal, and each edit counts once", () => {
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + SCENARIOS; seed++) {
+    assert.equal(sellAndCorrect(seed), 0, `seed ${seed}`);
+  }
+});
 
 test(`both queues give the same results in ${SCENARIOS} random scenarios`, () => {
   const inBrowser = Array.from({ length: SCENARIOS }, (_, i) => new Scenario(FIRST_SEED + i).lines);

@@ -200,11 +200,12 @@ scenario("a blocked write keeps its value, and is replaced together with the edi
   await assert.rejects(table.put("k", "{"), { code: "invalid_value" });
   await remote.alter({ schema: { properties: { title: { type: "string" } } } });
   const seen = await table.get("k");
-  await table.save(seen, { n: 11, title: 1 });
-  await assert.rejects(store.sync(), { code: "blocked" });
   browser.goOffline();
+  await table.save(seen, { n: 11, title: 1 });
   await table.save(seen, { n: 1010 });
   await table.modify("k", add(100));
+  await assert.rejects(reconnect(), { code: "blocked" });
+  browser.goOffline();
   const [write] = store.status().blocked;
   assert.deepEqual([write.reason, write.mayHaveCounted, write.value.json()], ["invalid_value", false, { n: 11, title: 1 }]);
   await assert.rejects(store.destroy(), { code: "pending_writes" });
@@ -212,6 +213,38 @@ scenario("a blocked write keeps its value, and is replaced together with the edi
   await reconnect();
   assert.deepEqual((await remote.get("k")).json(), { n: 1011, title: "1" });
 });
+
+const invalidSale = ({ table }) => table.modify("k", (entry) => ({ ...add(-10)(entry), title: 1 }));
+const validSale = ({ table }) => table.modify("k", add(-1));
+const formSale = ({ table }, form) => table.save(form, { n: 6 });
+const invalidFormSale = ({ table }, form) => table.save(form, { n: 6, title: 2 });
+const withValidTitle = (entry) => ({ ...entry.json(), title: "ok" });
+const modifyShown = ({ table }) => table.modify("k", withValidTitle);
+const replaceByShown = async ({ table, store }) => {
+  await store.replace(store.status().blocked[0], withValidTitle(await table.get("k")));
+};
+
+for (const [sales, correct, n] of [
+  [[invalidSale, formSale], modifyShown, -4],
+  [[invalidSale, formSale], replaceByShown, -4],
+  [[invalidSale, formSale, validSale], modifyShown, -5],
+  [[invalidSale, invalidFormSale], modifyShown, -4],
+  [[validSale, invalidFormSale], modifyShown, 5],
+  [[validSale, invalidFormSale], replaceByShown, 5],
+  [[validSale, invalidFormSale, validSale], modifyShown, 4],
+]) {
+  scenario(`each sale counts once: ${[...sales, correct].map(({ name }) => name).join(", ")}`, async (tab) => {
+    const { remote, browser, table, reconnect } = tab, form = await table.get("k");
+    browser.goOffline();
+    await remote.alter({ schema: { properties: { title: { type: "string" } } } });
+    for (const sell of sales) await sell(tab, form);
+    for (let round = 0; await reconnect().catch(({ code }) => code) === "blocked"; round++) {
+      assert.ok(round < 2, "the key stays blocked");
+      await correct(tab);
+    }
+    assert.deepEqual((await remote.get("k")).json(), { n, title: "ok" });
+  });
+}
 
 for (const isKnown of [true, false]) {
   scenario(`a correction or a delete ${isKnown ? "after" : "before"} the refusal takes the place of a refused value`, async ({ remote, browser, store, table, openTab, reconnect }) => {

@@ -44,12 +44,16 @@ export class Player {
     this.#copies.set(key, { tableID: 1n, value: valueOf(value), context });
   }
 
+  conflict(key) {
+    this.#copies.set(key, { ...this.#copyOf(key), isUnresolved: true });
+  }
+
   put(key, value, seconds) {
     this.#queue.write(this.#now, { ...this.#editOf(key, value), ttl: seconds && seconds * 1000 });
   }
 
   read(name, key) {
-    const last = this.#last(key), { value, context } = this.#copyOf(key);
+    const last = this.#shown(key), { value, context } = this.#copyOf(key);
     const seen = last ? this.#queue.show(last, this.#now) : { value, origin: { tableID: 1n, positions: [], context } };
     this.#entries.set(name, { key, seen });
     return textOf(seen.value);
@@ -57,7 +61,8 @@ export class Player {
 
   save(name, text, result) {
     const { key, seen } = this.#entries.get(name), edit = this.#editOf(key, text);
-    const origin = this.#queue.write(this.#now, { ...edit, seen, keepsExpiry: true, ttl: this.#last(key)?.ttl });
+    edit.copy = { ...edit.copy, isUnresolved: false }; // a save replaces only the sibling that was read
+    const origin = this.#queue.write(this.#now, { ...edit, seen, keepsExpiry: true, ttl: this.#shown(key)?.ttl });
     this.#entries.set(result, { key, seen: { value: edit.value, origin } });
   }
 
@@ -124,8 +129,8 @@ export class Player {
     return { table: "stock", key, value: valueOf(text), copy: this.#copyOf(key) };
   }
 
-  #last(key) {
-    return this.#queue.last(idOf({ table: "stock", key }));
+  #shown(key) {
+    return this.#queue.shown(idOf({ table: "stock", key }));
   }
 
   #copyOf(key) {

@@ -37,9 +37,9 @@ const (
 	undoesWrite
 )
 
-// effectOf compares an edit with what its client sees, and with the key's last write.
+// effectOf compares an edit with what its client sees, and with the write that is shown.
 func (q *Queue) effectOf(e *Edit, now Time) effect {
-	last := q.last(e.key())
+	last := q.shown(e.key())
 	seen := seenBy(e, last)
 	switch {
 	case e.isUnchanged(seen):
@@ -47,6 +47,9 @@ func (q *Queue) effectOf(e *Edit, now Time) effect {
 	case e.branch != nil, !last.takesEdits(now):
 		// 10 was saved as 7, and another client then saves its entry 10 as 9. If that save took the place of the
 		// waiting write, the change from 10 to 7 would be lost.
+		return addsWrite
+	case last != q.last(e.key()):
+		// A waiting correction is shown in place of a later save, which may be based on its value.
 		return addsWrite
 	case last.isUndoneBy(e, seen):
 		return undoesWrite
@@ -104,10 +107,10 @@ func (w *write) isUndoneBy(e *Edit, seen entry) bool {
 func (q *Queue) hasRoom(edits []Edit, now Time) bool {
 	var growth, saved int64
 	for i := range edits {
-		e, last := &edits[i], q.last(edits[i].key())
+		e, last := &edits[i], q.shown(edits[i].key())
 		switch q.effectOf(e, now) {
 		case addsWrite:
-			w := successor(last, e)
+			w := q.successor(last, e)
 			w.Value = e.value()
 			growth, saved = growth+w.size(), saved+bytesSaved(last, w)
 		case replacesValue:
@@ -175,7 +178,6 @@ func (q *Queue) combine(c *Changes, first, second *write) {
 		q.remove(c, first)
 		return
 	}
-	first.isCombined = true
 	q.update(c, first, func() { first.absorb(second) })
 }
 

@@ -6,13 +6,17 @@ package queue
 // refuses the change from 10 to 999, and a client changes 999 to 9, the cluster gets one write, from 10 to 9.
 // Otherwise the second write would wait behind the first for ever.
 //
-// That is safe only if no attempt at the refused write has been applied. Suppose that a core applies it, the
+// A client can correct only what it reads. Suppose that one form saves 10 as 999, and another saves 10 as 11. An edit
+// of the 11 says nothing about the 999. So while the first write is refused, readers see it in place of the second.
+//
+// Combining is safe only if no attempt at the refused write has been applied. Suppose that a core applies it, the
 // answer is lost, and another core refuses the repetition under a newer schema. The cluster would then count
 // both 10 to 999 and 10 to 9. So the queue keeps track of the attempts, also across restarts.
 
 import (
 	"bytes"
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/device/push"
@@ -59,34 +63,88 @@ func (w *write) isRefusedForValue() bool {
 	return slices.Contains([]kv.BlockReason{kv.BlockedInvalidValue, push.BlockedValueTooLarge, push.BlockedTooLarge, push.BlockedQuota}, w.reason)
 }
 
-// combineRefused combines a key's refused write with its corrections. If nothing is left to send, it returns the
-// write that it has removed.
-func (q *Queue) combineRefused(c *Changes, key Key) (undone *write) {
-	refused := q.undelivered(key)[0]
-	if refused.attempts != noneApplied || !refused.isRefusedForValue() {
-		return nil
-	}
-	w, next := refused, q.firstDependent(refused)
-	for next != nil && next.isEditOf(w) {
-		q.moveInto(c, w, next)
-		w, next = next, q.firstDependent(next)
-	}
-	if isUndone := w != refused && next == nil && w.hasNoEffect(); !isUndone {
-		return nil
-	}
-	q.withdraw(c, w)
-	return w
+// hasRefusedValue reports whether the next write of a key is refused for its value.
+func (q *Queue) hasRefusedValue(key Key) bool {
+	writes := q.undelivered(key)
+	return len(writes) > 0 && writes[0].isRefusedForValue()
 }
 
-// firstDependent returns the oldest write whose base was read from an undelivered one, or nil.
-func (q *Queue) firstDependent(w *write) *write {
-	writes := q.keys[w.key()]
-	for i, later := range writes[slices.Index(writes, w)+1:] {
-		if isSuccessor := i == 0 && later.link == follows; isSuccessor || later.parent == w.position {
-			return later
+// shown returns the write of a key that readers see, or nil. That is the last one, unless a value needs a correction.
+func (q *Queue) shown(key Key) *write {
+	if !q.hasRefusedValue(key) {
+		return q.last(key)
+	}
+	// A correction stays a separate write while the outcome of an attempt is unknown.
+	w := q.undelivered(key)[0]
+	for {
+		next, isObsolete := q.nextEdit(w)
+		switch {
+		case isObsolete:
+			return q.last(key)
+		case next == nil:
+			return w
+		}
+		w = next
+	}
+}
+
+// combineRefused combines a key's refused write with its corrections. If nothing is left to send, it removes it.
+func (q *Queue) combineRefused(c *Changes, key Key) (placed placement) {
+	w := q.undelivered(key)[0]
+	if w.attempts != noneApplied || !w.isRefusedForValue() {
+		return placement{}
+	}
+	for next, _ := q.nextEdit(w); next != nil; next, _ = q.nextEdit(w) {
+		if next == q.firstDependent(w) {
+			q.moveInto(c, w, next)
+			w = next
+		} else {
+			// 10 was put as 7 and then as 999 in one write, and a save from the 7 awaits that. The correction
+			// must be sent before that save.
+			q.correctInPlace(c, w, next)
+		}
+		placed.corrected = w
+	}
+	if isUndone := placed.corrected != nil && q.firstDependent(w) == nil && w.hasNoEffect(); isUndone {
+		q.withdraw(c, w)
+		return placement{undone: w}
+	}
+	return placed
+}
+
+// dependents yields the writes whose bases were read from an undelivered one, oldest first.
+func (q *Queue) dependents(w *write) iter.Seq[*write] {
+	return func(yield func(*write) bool) {
+		writes := q.keys[w.key()]
+		at, _ := slices.BinarySearchFunc(writes, w, comparePositions)
+		for i, later := range writes[at+1:] {
+			isSuccessor := i == 0 && later.link == follows
+			if isDependent := isSuccessor || later.parent == w.position; isDependent && !yield(later) {
+				return
+			}
 		}
 	}
+}
+
+func (q *Queue) firstDependent(w *write) *write {
+	for later := range q.dependents(w) {
+		return later
+	}
 	return nil
+}
+
+// nextEdit returns the oldest write that can be combined with w, or nil. isObsolete says that there will be none,
+// because the key was created again after w had deleted it or had expired.
+func (q *Queue) nextEdit(w *write) (_ *write, isObsolete bool) {
+	for later := range q.dependents(w) {
+		switch {
+		case later.isEditOf(w):
+			return later, false
+		case later.IsNew:
+			return nil, true
+		}
+	}
+	return nil, false
 }
 
 // isEditOf reports whether one write can stand for w and the earlier one on which it depends.
@@ -102,7 +160,8 @@ func (w *write) hasNoEffect() bool {
 	if w.IsNew || w.IsDelete {
 		return w.IsNew && w.IsDelete
 	}
-	return w.KeepsExpiry && bytes.Equal(w.Value, w.Base)
+	// A key has the siblings 10 and 12, and shows 10. Correcting 999 to 10 must still replace the 12.
+	return w.KeepsExpiry && !w.endsConflict && bytes.Equal(w.Value, w.Base)
 }
 
 // moveInto removes a write, and lets the next edit of its value start from its base.
@@ -114,6 +173,7 @@ func (q *Queue) moveInto(c *Changes, w, next *write) {
 		next.Context, next.link, next.parent = w.Context, w.link, 0
 		next.created, next.corrects = w.created, w.firstPosition()
 		next.KeepsExpiry = next.KeepsExpiry && w.KeepsExpiry
+		next.endsConflict = w.endsConflict
 		switch {
 		case isAdjacent:
 			// The old number lets a core notice if a copy of the directory has delivered the refused write.
@@ -129,6 +189,28 @@ func (q *Queue) moveInto(c *Changes, w, next *write) {
 			q.update(c, other, func() { other.link, other.parent = awaits, next.position })
 		}
 	}
+	c.Keys = append(c.Keys, w.key())
+}
+
+// correctInPlace gives a write the value of its next edit, and removes that.
+func (q *Queue) correctInPlace(c *Changes, w, next *write) {
+	for _, other := range slices.Collect(q.dependents(w)) { // the value that it has read will have no version
+		q.update(c, other, func() { other.link, other.parent = awaits, w.position })
+	}
+	for _, other := range slices.Collect(q.dependents(next)) {
+		q.update(c, other, func() {
+			other.parent = w.position
+			if other.link == follows {
+				other.link = branches
+			}
+		})
+	}
+	q.remove(c, next)
+	q.update(c, w, func() {
+		w.absorb(next)
+		w.corrects = w.firstPosition()
+		w.state, w.reason, w.message, w.refusal = kv.PendingWaiting, "", "", refusal{}
+	})
 	c.Keys = append(c.Keys, w.key())
 }
 

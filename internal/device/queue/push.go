@@ -227,7 +227,7 @@ func (q *Queue) deliver(c *Changes, w *write, answer push.Answer) {
 		w.state, w.reason, w.message, w.refusal = kv.PendingDelivered, "", "", refusal{}
 		w.Base, w.Context, w.TableID, w.link = nil, answer.Context, cmp.Or(answer.TableID, w.TableID), follows
 		w.KeepsExpiry, w.isDated, w.SendTime = false, false, 0
-		w.isCombined = false
+		w.endsConflict, w.corrects = false, 0 // a delivered write has no note
 	})
 	records := q.versions.add(w)
 	if hasFormat2 := q.header.isDated || !q.saves.isEmpty(); hasFormat2 {
@@ -261,7 +261,7 @@ func (q *Queue) block(c *Changes, w *write, answer push.Answer, now Time) {
 	numBlocked := len(c.Blocked)
 	q.refuse(c, w, kv.PendingBlocked, answer, now, blockedPause)
 	q.notApplied(c, w)
-	if isCorrected := !q.index.undelivered.has(w); isCorrected {
+	if isCorrected := !q.index.undelivered.has(w) || w.state == kv.PendingWaiting; isCorrected {
 		c.Blocked = c.Blocked[:numBlocked] // nobody needs to be told
 	}
 }
@@ -282,6 +282,7 @@ func (q *Queue) stall(c *Changes, w *write, message string, now Time) {
 // refuse stores the write only if its state or reason changes, so that repetitions do not wear the disk.
 func (q *Queue) refuse(c *Changes, w *write, state kv.PendingState, answer push.Answer, now Time, pause time.Duration) {
 	isChanged := w.state != state || w.reason != answer.Reason
+	shownBefore := q.shown(w.key())
 	q.index.update(w, func() {
 		w.state, w.reason = state, answer.Reason
 		w.message = strings.Clone(strings.ToValidUTF8(answer.Message[:min(len(answer.Message), maxMessageBytes)], ""))
@@ -289,6 +290,9 @@ func (q *Queue) refuse(c *Changes, w *write, state kv.PendingState, answer push.
 	})
 	if !isChanged {
 		return
+	}
+	if q.shown(w.key()) != shownBefore {
+		c.Keys = append(c.Keys, w.key())
 	}
 	c.Records = append(c.Records, w.record())
 	if state == kv.PendingBlocked {

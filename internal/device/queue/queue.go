@@ -10,7 +10,9 @@
 //   - delivered: a core has answered with its dot. It is shown until the device's copy has it.
 //
 // A key has at most one delivered write, then at most one that is sent or blocked, and then waiting ones.
-// Readers see the last. A write that follows an undelivered one is held until that is answered. Its base
+// Readers see the last, unless a value needs a correction.
+//
+// A write that follows an undelivered one is held until that is answered. Its base
 // is the earlier value, and its context is the dot in the answer, so that it replaces nothing else. A save of
 // an older entry is held too, but has that entry as its base (save.go).
 //
@@ -122,12 +124,12 @@ type write struct {
 	created time.Time
 	// request identifies the client's request, or is zero.
 	request requestHash
-	// isCombined is set if a full queue has moved later writes into this one.
-	isCombined bool
-	// attempts and isCombined are stored in the write's note, and storedNote has the flags of that record.
+	// attempts, endsConflict and corrects are stored in the write's note. storedNote is what that record has.
 	attempts   attempts
-	storedNote byte
-	// corrects is the position of the refused write whose edit this one includes, or zero. It is not stored.
+	storedNote note
+	// endsConflict is set if the base was read from an unresolved key.
+	endsConflict bool
+	// corrects is the position of the refused write whose edit this one includes, or zero.
 	corrects Position
 	// sentRound is the round of the last attempt. Its refusal may be older than a right that was granted since.
 	sentRound Round
@@ -138,9 +140,8 @@ type write struct {
 	// startedAt is the Time.Elapsed of its first edit.
 	startedAt time.Duration
 	editedAt  editReading
-	// expiryBefore is that of its base, and endsConflict is set if that was read from an unresolved key.
+	// expiryBefore is that of its base.
 	expiryBefore expiry
-	endsConflict bool
 }
 
 func (w *write) key() Key { return Key{w.Table, w.Key} }
@@ -215,7 +216,7 @@ func (q *Queue) ID() push.DeviceID { return q.header.id }
 // Keys returns the keys that have a write, delivered or not, in no particular order.
 func (q *Queue) Keys() iter.Seq[Key] { return maps.Keys(q.keys) }
 
-// last returns the write of a key that readers see, or nil.
+// last returns the latest write of a key, or nil.
 func (q *Queue) last(key Key) *write {
 	if writes := q.keys[key]; len(writes) > 0 {
 		return writes[len(writes)-1]
@@ -246,6 +247,7 @@ func (q *Queue) insert(c *Changes, w *write) {
 	q.index.add(w)
 	q.header.writes++
 	c.Records = append(c.Records, w.record())
+	w.storeNote(c)
 }
 
 // update changes a write and stores it.
@@ -257,7 +259,7 @@ func (q *Queue) update(c *Changes, w *write, change func()) {
 
 func (q *Queue) remove(c *Changes, w *write) {
 	key := w.key()
-	if q.last(key) == w {
+	if mayBeShown := q.last(key) == w || q.hasRefusedValue(key); mayBeShown {
 		c.Keys = append(c.Keys, key)
 	}
 	if q.keys[key] = slices.DeleteFunc(q.keys[key], func(other *write) bool { return other == w }); len(q.keys[key]) == 0 {
@@ -266,7 +268,7 @@ func (q *Queue) remove(c *Changes, w *write) {
 	q.index.remove(w)
 	q.header.writes--
 	c.Records = append(c.Records, Record{Key: recordKey(w.position)})
-	w.setNote(c, 0)
+	w.setNote(c, note{})
 }
 
 // finish adds the header to changes that are not empty.

@@ -24,7 +24,7 @@ package queue
 // Format 3 adds a record, which exists only while one of its flags is set. It is separate from its write, so that
 // repeating a blocked write does not store the value again:
 //
-//	note     flags. Its key is noteRecords plus its write's position
+//	note     flags, and with flagCorrects the position of the refused write. Its key is noteRecords plus its write's position
 
 import (
 	"cmp"
@@ -92,7 +92,8 @@ const (
 const (
 	// flagNotApplied says of a sent or blocked write that none of its attempts has been applied.
 	flagNotApplied = 1 << iota
-	flagCombined
+	flagEndsConflict
+	flagCorrects
 	noteFlags = 1<<iota - 1
 )
 
@@ -199,28 +200,53 @@ func (d *decoder) write(position Position) *write {
 	return w
 }
 
+// note is what format 3 stores beside a write. The zero value has no record.
+type note struct {
+	flags    byte
+	corrects Position
+}
+
+func (n note) record(position Position) Record {
+	if n.flags == 0 {
+		return Record{Key: recordKey(noteRecords | position)}
+	}
+	b := []byte{formatOfNotes, n.flags}
+	if n.flags&flagCorrects != 0 {
+		b = binary.AppendUvarint(b, uint64(n.corrects))
+	}
+	return newRecord(noteRecords|position, b)
+}
+
+func (d *decoder) note(position Position) note {
+	n := note{flags: d.byte(noteFlags)}
+	if n.flags&flagCorrects != 0 {
+		n.corrects = Position(d.Number())
+		d.Need(n.corrects <= position)
+	}
+	return n
+}
+
 // storeNote stores or deletes the write's note, if that has changed.
 func (w *write) storeNote(c *Changes) {
 	// A write that is blocked for another reason, such as a missing right, is repeated without using the disk.
 	mayNeedCorrection := w.state == kv.PendingSent || w.isRefusedForValue()
-	w.setNote(c, varfield.FlagIf(mayNeedCorrection && w.attempts == noneApplied, flagNotApplied)|varfield.FlagIf(w.isCombined, flagCombined))
+	flags := varfield.FlagIf(mayNeedCorrection && w.attempts == noneApplied, flagNotApplied) |
+		varfield.FlagIf(w.endsConflict, flagEndsConflict) | varfield.FlagIf(w.corrects != 0, flagCorrects)
+	w.setNote(c, note{flags, w.corrects})
 }
 
-func (w *write) setNote(c *Changes, flags byte) {
-	switch flags {
-	case w.storedNote:
-	case 0:
-		c.Records = append(c.Records, Record{Key: recordKey(noteRecords | w.position)})
-	default:
-		c.Records = append(c.Records, newRecord(noteRecords|w.position, []byte{formatOfNotes, flags}))
+func (w *write) setNote(c *Changes, n note) {
+	if n != w.storedNote {
+		c.Records = append(c.Records, n.record(w.position))
 	}
-	w.storedNote = flags
+	w.storedNote = n
 }
 
-func (w *write) loadNote(flags byte) {
-	w.storedNote = flags
-	w.isCombined = flags&flagCombined != 0
-	if w.state != kv.PendingWaiting && flags&flagNotApplied == 0 {
+func (w *write) loadNote(n note) {
+	w.storedNote = n
+	w.corrects = n.corrects
+	w.endsConflict = n.flags&flagEndsConflict != 0
+	if w.state != kv.PendingWaiting && n.flags&flagNotApplied == 0 {
 		w.attempts = earlierUnknown
 	}
 }
@@ -246,11 +272,11 @@ type contents struct {
 	writes   []*write
 	saves    []loggedSave
 	versions *versionLog
-	notes    map[Position]byte
+	notes    map[Position]note
 }
 
 func decodeRecords(records []Record) (contents, error) {
-	all := contents{versions: new(versionLog), notes: map[Position]byte{}}
+	all := contents{versions: new(versionLog), notes: map[Position]note{}}
 	for _, r := range records {
 		key, d, err := openRecord(r)
 		if err != nil {
@@ -279,7 +305,7 @@ func (all *contents) decode(key Position, d *decoder) {
 	case key == 0:
 		all.header = d.header()
 	case kind == noteRecords:
-		all.notes[key&^kind] = d.byte(noteFlags)
+		all.notes[key&^kind] = d.note(key &^ kind)
 	case kind == saveRecords:
 		all.saves = append(all.saves, d.save(uint64(key&^kind)))
 	case kind == versionRecords:

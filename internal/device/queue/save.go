@@ -112,7 +112,7 @@ func (q *Queue) Save(now Time, s Save) (context string, _ Changes, _ error) {
 		}
 	}
 	isUnchanged := q.effectOf(&e, now) == changesNothing
-	c, undone, err := q.writeAll(now, []Edit{e})
+	c, placed, err := q.writeAll(now, []Edit{e})
 	if err != nil {
 		return "", Changes{}, err
 	}
@@ -120,14 +120,14 @@ func (q *Queue) Save(now Time, s Save) (context string, _ Changes, _ error) {
 		q.versions.storeAll(&c)
 	}
 	saved := loggedSave{request: s.hash(), tableID: s.Copy.TableID}
-	switch w := q.last(e.key()); {
+	switch w := cmp.Or(placed.corrected, q.last(e.key())); {
 	case isUnchanged:
 		// The save has left no write. Its client gets the origin of its entry back, so that its next save depends on
 		// the same write as this one would have.
 		_, from := cutOrigin(s.Context)
 		saved.position, saved.tableID = from.position, cmp.Or(from.tableID, saved.tableID)
-	case undone != nil:
-		saved.position, saved.tableID = q.positionOfBase(undone), cmp.Or(undone.TableID, saved.tableID)
+	case placed.undone != nil:
+		saved.position, saved.tableID = q.positionOfBase(placed.undone), cmp.Or(placed.undone.TableID, saved.tableID)
 	case w != nil:
 		saved.position, saved.tableID = w.position, q.tableIDOf(w)
 	}
@@ -203,6 +203,7 @@ func (q *Queue) branchOf(s *Save) (*write, error) {
 func (q *Queue) linkTo(w *write, read Position, base digest) {
 	pending := q.undelivered(w.key())
 	i, isPending := slices.BinarySearchFunc(pending, &write{position: read}, comparePositions)
+	correction := correctionOf(pending[i:], read)
 	switch delivered, isKnown := q.versions.find(w.key(), read); {
 	case read == 0: // the entry is that of an absent key, or of a put that has left no write
 	case isPending:
@@ -211,13 +212,27 @@ func (q *Queue) linkTo(w *write, read Position, base digest) {
 	case isKnown:
 		w.Context, w.TableID = delivered.context, delivered.tableID
 		w.linkToVersion(delivered.value == base, delivered.value == digest{})
-	case i > 0 && pending[i-1].isCombined: // a full queue may have combined it with the write before it
+	case correction != nil:
+		// 999 was refused and corrected to 9, and a form still has the 999. Its change applies to the 9.
+		w.followRebased(correction.position)
+	case i > 0:
+		// A full queue may have combined it with the write before it. Or it was an edit of that write, and was undone.
 		w.followRebased(pending[i-1].position)
 	default:
 		// The write that was read has been discarded, or has left the log of versions. The saved value contains its
 		// edit, so storing that value could bring a discarded edit back.
 		w.hasDiscardedBase = !w.IsNew
 	}
+}
+
+// correctionOf returns the last of some later writes that may have taken over the edit at a position, or nil.
+func correctionOf(later []*write, read Position) *write {
+	for _, w := range slices.Backward(later) {
+		if w.firstPosition() <= read {
+			return w
+		}
+	}
+	return nil
 }
 
 // linkToVersion keeps a branch from naming a version that has another value than its base.

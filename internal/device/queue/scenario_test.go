@@ -7,6 +7,7 @@ package queue_test
 //
 //	scenario TEXT          start again; the copy has the value 10 for every key, and the clocks agree
 //	copy KEY VALUE CONTEXT change the copy
+//	conflict KEY           the key is unresolved in the copy
 //	put KEY VALUE [TTL]    VALUE "-" is a delete, and TTL is in seconds
 //	read NAME KEY          show a key, and keep its entry
 //	save NAME VALUE NEW    save an entry, and keep the result
@@ -105,6 +106,10 @@ func (p *player) run(command string, args []string) (result string) {
 	switch command {
 	case "copy":
 		p.copies[args[0]] = queue.Copy{TableID: 1, Exists: args[1] != "-", Value: []byte(args[1]), Context: args[2]}
+	case "conflict":
+		copied := p.editOf(args[0], "").Copy
+		copied.IsUnresolved = true
+		p.copies[args[0]] = copied
 	case "put":
 		p.put(args[0], args[1], args[2])
 	case "read":

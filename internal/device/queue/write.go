@@ -74,7 +74,7 @@ func (s Shown) HasExpired(at time.Time) bool { return hasExpired(s.Expires, at) 
 
 // Shown returns the write of a key that readers see, or false if they see the copy.
 func (q *Queue) Shown(key Key) (Shown, bool) {
-	w := q.last(key)
+	w := q.shown(key)
 	if w == nil {
 		return Shown{}, false
 	}
@@ -120,24 +120,27 @@ func (q *Queue) Write(now Time, edits ...Edit) (Changes, error) {
 	return c, err
 }
 
-// writeAll also returns the write that the last edit has undone, or nil.
-func (q *Queue) writeAll(now Time, edits []Edit) (_ Changes, undone *write, _ error) {
+// placement says what has become of an edit. It is zero unless the edit has undone or corrected a write.
+type placement struct{ undone, corrected *write }
+
+// writeAll also returns the placement of the last edit.
+func (q *Queue) writeAll(now Time, edits []Edit) (_ Changes, placed placement, _ error) {
 	for i := range edits {
 		if err := q.check(&edits[i], now); err != nil {
-			return Changes{}, nil, err
+			return Changes{}, placement{}, err
 		}
 	}
 	if !q.hasRoom(edits, now) {
-		return Changes{}, nil, reword.As(fmt.Sprintf("overloaded: the pending writes have %d of at most %d bytes: "+
+		return Changes{}, placement{}, reword.As(fmt.Sprintf("overloaded: the pending writes have %d of at most %d bytes: "+
 			"connect the device to the cluster, or raise --pending-bytes", q.index.bytes(), q.config.MaxBytes), kv.ErrOverloaded)
 	}
 	q.header.time = q.clock.save(now)
 	var c Changes
 	for i := range edits {
-		undone = q.write(&c, &edits[i], now)
+		placed = q.write(&c, &edits[i], now)
 	}
 	q.shrink(&c)
-	return q.finish(c), undone, nil
+	return q.finish(c), placed, nil
 }
 
 func (q *Queue) check(e *Edit, now Time) error {
@@ -157,19 +160,19 @@ func (q *Queue) check(e *Edit, now Time) error {
 // isShown reports whether the client has read what the device shows now.
 func (q *Queue) isShown(e *Edit) bool {
 	read := WithoutOrigin(e.Context)
-	if last := q.last(e.key()); last != nil {
+	if last := q.shown(e.key()); last != nil {
 		return read == ContextOf(e.key(), last.Value, !last.isAbsentFor(e))
 	}
 	return read == e.Copy.Context || read == ContextOf(e.key(), e.Copy.Value, e.Copy.Exists)
 }
 
-func (q *Queue) write(c *Changes, e *Edit, now Time) (undone *write) {
+func (q *Queue) write(c *Changes, e *Edit, now Time) placement {
 	q.retries.add(e.hash(), now)
-	switch last := q.last(e.key()); q.effectOf(e, now) {
+	switch last := q.shown(e.key()); q.effectOf(e, now) {
 	case changesNothing:
 	case undoesWrite:
 		q.remove(c, last)
-		return last
+		return placement{undone: last}
 	case replacesValue:
 		later := q.newWrite(last, e, now)
 		q.update(c, last, func() { last.absorb(later) })
@@ -183,12 +186,12 @@ func (q *Queue) write(c *Changes, e *Edit, now Time) (undone *write) {
 		c.Keys = append(c.Keys, e.key())
 		return q.combineRefused(c, e.key())
 	}
-	return nil
+	return placement{}
 }
 
 // newWrite returns the write of an edit, without an identity or a position.
 func (q *Queue) newWrite(last *write, e *Edit, now Time) *write {
-	w, seen := successor(last, e), seenBy(e, last)
+	w, seen := q.successor(last, e), seenBy(e, last)
 	w.Value, w.IsDelete, w.request = bytes.Clone(e.value()), e.IsDelete, e.hash()
 	w.EditTime, w.created = q.clock.editTime(now), q.clock.now(now)
 	w.startedAt, w.editedAt = now.Elapsed, editReading{now, q.clock.numReports}
@@ -209,7 +212,7 @@ type entry struct {
 	expiry               expiry
 }
 
-// seenBy returns the entry of the key's last write, or that of the copy if last is nil.
+// seenBy returns the entry of the write that is shown, or that of the copy if last is nil.
 func seenBy(e *Edit, last *write) entry {
 	if last == nil {
 		return entry{exists: e.Copy.Exists, isUnresolved: e.Copy.IsUnresolved, value: e.Copy.Value, expiry: expiry{at: e.Copy.Expires}}
@@ -220,9 +223,9 @@ func seenBy(e *Edit, last *write) entry {
 // isAbsentFor reports whether the client of an edit sees no value in the write.
 func (w *write) isAbsentFor(e *Edit) bool { return w.IsDelete || hasExpired(w.Expires, e.ReadTime) }
 
-// successor returns a waiting write without a value. Unless it is a branch, it is based on the key's last write
-// or else on the copy.
-func successor(last *write, e *Edit) *write {
+// successor returns a waiting write without a value. Unless it is a branch, it is based on the write that is
+// shown, or else on the copy.
+func (q *Queue) successor(last *write, e *Edit) *write {
 	if e.branch != nil {
 		return e.branch
 	}
@@ -234,6 +237,9 @@ func successor(last *write, e *Edit) *write {
 		w.TableID, w.Base, w.IsNew, w.Context = last.TableID, last.Value, last.isAbsentFor(e), last.Context
 	default:
 		w.Base, w.IsNew, w.isHeld = last.Value, last.isAbsentFor(e), true
+		if last != q.last(e.key()) { // a refused value is shown in place of another form's save
+			w.link, w.parent, w.TableID = branches, last.position, q.tableIDOf(last)
+		}
 	}
 	if w.IsNew {
 		w.Base = nil

@@ -87,6 +87,20 @@ func TestADeviceDeliversACorrectionAfterAProxyHasRefusedThePush(t *testing.T) {
 	awaitStock(t, "tea", 9, n, d)
 }
 
+func TestADeviceShowsARefusedValueInPlaceOfALaterSave(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	n, d := offlineWithOldSchema(t, `{"n":100}`)
+	form := must(d.Get(ctx, "stock", "tea"))
+	must(d.Put(ctx, "stock", oneKey("tea", `{"n":900}`)))
+	must(d.Save(ctx, "stock", form, stockOf(96)))
+	require.ErrorContains(t, d.deliverTo(n), "correct the value")
+	require.JSONEq(t, `{"n":900}`, string(must(d.Get(ctx, "stock", "tea")).Value))
+	must(d.Put(ctx, "stock", oneKey("tea", `{"n":90}`)))
+	require.NoError(t, d.deliverTo(n))
+	awaitStock(t, "tea", 86, n, d)
+}
+
 func TestADeviceSaysHowToCorrectAWriteThatMayHaveCounted(t *testing.T) {
 	t.Parallel()
 	n, d := offlineWithOldSchema(t, `{"n":10}`)

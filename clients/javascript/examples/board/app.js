@@ -157,14 +157,21 @@ function editorNotice(failed) {
  */
 function blockedNotice(write) {
   const discard = () => store.discard(write);
+  const isValueRefused = /invalid_value|too_large|quota_exceeded/.test(write.reason ?? "");
   const keep = async () => {
     // What is shown has the edits of all tabs. The last write may have only those of one.
     const open = editors.get(String(write.key));
     const shown = open?.hasUnsavedEdits ? open.value : entries.find(({ key }) => key === write.key)?.json();
     await createPrivateBoard(shown ?? write.value.json());
+    // A refused value is shown alone, and another tab may have edited the board since.
+    const last = store.status().pending.filter(({ table, key }) => table === write.table && key === write.key).at(-1);
+    const hasHiddenEdits = isValueRefused && last?.value.exists && last.id !== write.id;
+    if (hasHiddenEdits) await createPrivateBoard(last.value.json());
     await discard();
   };
-  const text = `A change to “${titleOf(write.value)}” was refused: ${write.message}`;
+  // The editor's next save takes the place of a refused value.
+  const advice = isValueRefused && !write.mayHaveCounted ? ". Edit the board to correct it." : "";
+  const text = `A change to “${titleOf(write.value)}” was refused: ${write.message}${advice}`;
   return { text, actions: { "Keep a private copy": keep, "Discard": discard } };
 }
 

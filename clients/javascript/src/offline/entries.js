@@ -1,4 +1,4 @@
-// What readers see of a key: its last pending write, or else its row in the copy.
+// What readers see of a key: a pending write, or else its row in the copy.
 //
 // The context of such an entry says where it was read, which is all that a later save needs. Nodes refuse it.
 
@@ -38,7 +38,7 @@ export async function copyOf(step, table, key) {
  * @param {Row | undefined} stored
  */
 export function entryOf(step, table, key, stored) {
-  const { queue, meta, now } = step, write = queue.last(idOf({ table, key }));
+  const { queue, meta, now } = step, write = queue.shown(idOf({ table, key }));
   if (write) {
     const { value, origin } = queue.show(write, now);
     return plainEntry(key, value, { context: contextOf(meta.issuer, origin), pending: true, expires: timestamp(write.expires) });

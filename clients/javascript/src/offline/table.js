@@ -147,7 +147,7 @@ export class DeviceTable {
     const { name: table } = this, { queue, now, meta } = step;
     const { hasDefaultTTL, acceptsOldWrites, handler, config } = checkWrite(step, table, key, value);
     let copy = await copyOf(step, table, key);
-    const last = queue.last(idOf({ table, key })), shown = last ? queue.show(last, now).value : copy.value;
+    const last = queue.shown(idOf({ table, key })), shown = last ? queue.show(last, now).value : copy.value;
     const seen = entry && seenOf(meta.issuer, entry);
     // Of an unresolved key, the person has seen one sibling, and replaces only that.
     if (seen) copy = { ...copy, context: narrow(copy.context), isUnresolved: false };

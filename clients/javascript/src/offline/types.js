@@ -50,6 +50,7 @@
  *   Those of a "diverged" write stay.
  * @property {(write: PendingWrite, value: Value | null) => Promise<Entry>} replace Drops a blocked write and the
  *   edits that are based on it, and saves a value as an edit of its base. Null deletes the key. Returns the entry for the next save.
+ *   Derive the value from `write.value`. To correct a value and keep all edits, use `save` or `modify` instead.
  * @property {(write: PendingWrite) => Promise<void>} retry Sends a write that is blocked as "diverged" or "erased" as a new
  *   one. Other blocked writes are repeated every minute anyway.
  * @property {(overlap: Overlap) => Promise<void>} dismiss Removes an overlap from the status.

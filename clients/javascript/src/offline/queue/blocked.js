@@ -85,11 +85,13 @@ function discard(records, discarded) {
 export function replace(records, now, old, { value, tableID }) {
   records.checkRoom((value?.length ?? 0) - (old.value?.length ?? 0));
   discardWithDependents(records, old);
-  if (isEqual(value, old.base)) return originOfBase(records, old);
+  // A key has the siblings 10 and 12, and shows 10. A replacement of 999 by 10 must still replace the 12.
+  const { endsConflict } = old;
+  if (isEqual(value, old.base) && !endsConflict) return originOfBase(records, old);
   const { table, key, base, context, awaited, hasDiscardedBase, ttl, expires, keepsExpiry } = old;
   const link = tableID === old.tableID ? { context, awaited } : { context: "", awaited: [] };
   const fields = { table, tableID, key, base, ...link, hasDiscardedBase, value, ttl, expires, keepsExpiry };
-  return { tableID, positions: [records.add(now, { ...fields, editTime: records.clusterTime(now) })] };
+  return { tableID, positions: [records.add(now, { ...fields, endsConflict, editTime: records.clusterTime(now) })] };
 }
 
 /**

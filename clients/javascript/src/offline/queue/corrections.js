@@ -1,6 +1,9 @@
 // A write that a node has refused for its value is combined with the later edits of that value. So saving a shorter
 // text or deleting the key ends the refusal. If a schema refuses the change from 10 to 999, and the person changes 999
 // to 9, the cluster gets one write, from 10 to 9. In Go, these rules are in corrections.go.
+//
+// A person can correct only what is shown. Suppose that one form saves 10 as 999, and another saves 10 as 11. Neither
+// the 11 nor the merge of both can take the place of the 999. So while that is refused, readers see it alone.
 
 import { idOf, isEqual } from "../wire.js";
 import { isBasedOn } from "./links.js";
@@ -12,22 +15,46 @@ import { isBasedOn } from "./links.js";
 const CONTENT_REASONS = ["invalid_value", "value_too_large", "too_large", "quota_exceeded"];
 
 /**
- * Combines a key's refused write with its corrections. If nothing is left to send, it returns the removed write.
+ * Returns the write of a key that readers see. That is the last one, unless a value needs a correction.
  * @param {Records} records
  * @param {string} id
+ * @returns {Write | undefined}
+ */
+export function shownWrite(records, id) {
+  const first = records.firstUndelivered(id);
+  if (!first || !CONTENT_REASONS.includes(first.reason ?? "")) return records.last(id);
+  // A correction stays a separate write while the outcome of an attempt is unknown.
+  let write = first;
+  for (const later of records.undeliveredOf(id)) {
+    if (!isBasedOn(later, write.position)) continue;
+    if (isEditOf(later, write)) write = later;
+    else if (createsKey(later)) return records.last(id);
+  }
+  return { ...write, merged: undefined, mergedFrom: [] };
+}
+
+/**
+ * Combines a key's refused write with its corrections. If nothing is left to send, it removes it.
+ * @param {Records} records
+ * @param {string} id
+ * @returns {{undone?: Write, corrected?: Write}}
  */
 export function combineRefused(records, id) {
-  const [refused] = records.undeliveredOf(id);
-  if (!refused || !isCorrectable(refused)) return undefined;
-  let write = refused, next = firstDependent(records, write);
-  while (next && isEditOf(next, write)) {
-    write = moveInto(records, write, next);
-    next = firstDependent(records, write);
+  const refused = records.firstUndelivered(id);
+  if (!refused || !isCorrectable(refused)) return {};
+  let write = refused;
+  for (let next = nextEdit(records, write); next; next = nextEdit(records, write)) {
+    // 10 was put as 7 and then as 999 in one write, and a save from the 7 awaits that. The correction must be sent
+    // before that save.
+    const mustGoFirst = next !== dependentsOf(records, write)[0];
+    write = mustGoFirst ? correctInPlace(records, write, next) : moveInto(records, write, next);
   }
-  const isUndone = write !== refused && !next && hasNoEffect(write);
-  if (!isUndone) return undefined;
+  if (write === refused) return {};
+  const isUndone = dependentsOf(records, write).length === 0 && hasNoEffect(write);
+  if (!isUndone) return { corrected: write };
   records.remove(write);
-  return write;
+  forgetMerges(records, id);
+  return { undone: write };
 }
 
 /** @param {Write} write */
@@ -40,8 +67,24 @@ function isCorrectable({ unanswered, reason = "" }) {
  * @param {Records} records
  * @param {Write} write
  */
-function firstDependent(records, write) {
-  return records.undeliveredOf(idOf(write)).find((other) => isBasedOn(other, write.position));
+function dependentsOf(records, write) {
+  return records.undeliveredOf(idOf(write)).filter((other) => isBasedOn(other, write.position));
+}
+
+/**
+ * Returns the oldest write that can be combined with one. There is none if the key was created again after the write
+ * had deleted it or had expired.
+ * @param {Records} records
+ * @param {Write} write
+ */
+function nextEdit(records, write) {
+  const next = dependentsOf(records, write).find((later) => isEditOf(later, write) || createsKey(later));
+  return next && isEditOf(next, write) ? next : undefined;
+}
+
+/** @param {Write} write */
+function createsKey({ base }) {
+  return base === null;
 }
 
 /**
@@ -56,8 +99,42 @@ function isEditOf(later, { position, value, base }) {
 }
 
 /** @param {Write} write */
-function hasNoEffect({ value, base, keepsExpiry }) {
-  return isEqual(value, base) && (!base || keepsExpiry);
+function hasNoEffect({ value, base, keepsExpiry, endsConflict }) {
+  if (!base) return !value;
+  // A key has the siblings 10 and 12, and shows 10. Correcting 999 to 10 must still replace the 12.
+  return isEqual(value, base) && keepsExpiry && !endsConflict;
+}
+
+/**
+ * Gives a write the value of its next edit, and removes that. Returns the combined write.
+ * @param {Records} records
+ * @param {Write} write
+ * @param {Write} next
+ */
+function correctInPlace(records, write, next) {
+  const { position, firstPosition = position } = write, { value, ttl, expires, editTime } = next;
+  records.remove(next);
+  for (const other of dependentsOf(records, write)) redirect(records, other, position, position);
+  for (const other of dependentsOf(records, next)) {
+    if (other.parent === next.position) records.update(other, { parent: position });
+    else redirect(records, other, next.position, position);
+  }
+  forgetMerges(records, idOf(write));
+  return records.update(write, {
+    value, ttl, expires, editTime, firstPosition, keepsExpiry: write.keepsExpiry && next.keepsExpiry,
+    state: "waiting", round: undefined, reason: undefined, message: undefined, merged: undefined, mergedFrom: [],
+  });
+}
+
+/**
+ * Stops showing the merges of a key, which may contain the refused value.
+ * @param {Records} records
+ * @param {string} id
+ */
+function forgetMerges(records, id) {
+  for (const write of records.undeliveredOf(id)) {
+    if (write.merged !== undefined) records.update(write, { merged: undefined, mergedFrom: [] });
+  }
 }
 
 /**
@@ -68,12 +145,12 @@ function hasNoEffect({ value, base, keepsExpiry }) {
  */
 function moveInto(records, write, next) {
   const { position, firstPosition = position, device, number, isDated, sendTime } = write;
-  const { tableID, base, context, awaited, hasDiscardedBase } = write;
+  const { tableID, base, context, awaited, hasDiscardedBase, endsConflict } = write;
   const id = idOf(write), writes = records.undeliveredOf(id);
   // The old number lets a node notice if a copied profile has delivered the write. But a key's numbers must rise.
   const isAdjacent = next === writes[writes.indexOf(write) + 1];
   const identity = isAdjacent ? { device, number, isDated, sendTime } : {};
-  const link = { tableID, base, context, awaited, hasDiscardedBase, parent: undefined };
+  const link = { tableID, base, context, awaited, hasDiscardedBase, endsConflict, parent: undefined };
   const keepsExpiry = write.keepsExpiry && next.keepsExpiry;
   records.remove(write);
   const combined = records.update(next, { ...identity, ...link, firstPosition, keepsExpiry });

@@ -60,7 +60,7 @@ export function branchOf(records, edit, { value: base, origin }) {
     else if (version?.id === id) linkToVersion(link, version, origin);
     else {
       checkNotDropped(records, id, position);
-      link.hasDiscardedBase = true;
+      linkToForgotten(link, records.undeliveredOf(id), position);
     }
   }
   // The write that was read may have been delivered to a new table, of which the device has no copy yet.
@@ -95,6 +95,22 @@ function linkToVersion(link, { position, tableID, context, digest }, { isMerged 
   link.hasDiscardedBase ||= digest === undefined;
   if (!isMerged && digest === digestOf(link.base)) link.context = context;
   else link.awaited.push({ position, tableID, context });
+}
+
+/**
+ * @param {Link} link
+ * @param {Write[]} pending
+ * @param {number} read
+ */
+function linkToForgotten(link, pending, read) {
+  link.hasDiscardedBase = true;
+  // 999 was refused and corrected to 9, and a form still has the 999. Its change applies to the 9.
+  const corrections = pending.filter(({ position, firstPosition = position }) => {
+    return firstPosition <= read && read < position;
+  });
+  // Otherwise it may have been an edit of the write before it, and was undone.
+  const source = corrections.at(-1) ?? pending.filter(({ position }) => position < read).at(-1);
+  if (source) link.awaited.push({ position: source.position });
 }
 
 /**

@@ -5,7 +5,7 @@ import { idOf, isEqual } from "../wire.js";
 import { needsRetry } from "./blocked.js";
 import { combineRefused } from "./corrections.js";
 import { isRebased } from "./links.js";
-import { isUndelivered, sizeOf, WRITE_OVERHEAD } from "./records.js";
+import { sizeOf, WRITE_OVERHEAD } from "./records.js";
 
 /** @import { Answer } from "../push-codec.js" */
 /** @import { Deliveries } from "./deliveries.js" */
@@ -144,7 +144,7 @@ export class Pushes {
    */
   #choose(now, isLarge, limit) {
     /** @param {Write} write */
-    const refusalOf = (write) => this.#refusals.get(write.position) ?? { round: write.reason ? 0 : -1, due: 0 };
+    const refusalOf = (write) => this.#refusalOf(write) ?? { round: write.reason ? 0 : -1, due: 0 };
     const due = this.#sendable(isLarge).filter((write) => this.#pauseOf(write, now) === 0);
     due.sort((a, b) => refusalOf(a).round - refusalOf(b).round || refusalOf(a).due - refusalOf(b).due);
     let bytes = 0;
@@ -160,6 +160,7 @@ export class Pushes {
    * @param {Copy | undefined} copy
    */
   #markSent(write, copy) {
+    if (write.state === "waiting") this.makeDue(write.position);
     const { sendTimes, clock } = this.#records.header;
     const sendTime = write.isDated ? Math.max(sendTimes?.[write.table] ?? 0, clock?.reportedAt ?? 1) : 0;
     // A delete without a context would lose against the very versions that the person has deleted.
@@ -223,14 +224,21 @@ export class Pushes {
    * @param {Time} now
    */
   #pauseOf(write, now) {
-    const refusal = this.#refusals.get(write.position);
+    const refusal = this.#refusalOf(write);
     return refusal?.round === this.#records.header.round ? Math.max(refusal.due - now.elapsed, 0) : 0;
+  }
+
+  /** @param {Write} write */
+  #refusalOf({ state, position }) {
+    // Any tab may correct a refused write in place, which makes it a waiting one again.
+    return state === "waiting" ? undefined : this.#refusals.get(position);
   }
 
   /** @param {Sent} sent */
   #awaitingAnswer({ position, number }) {
     const write = this.#records.writes.get(position);
-    return write?.number === number && isUndelivered(write) ? write : undefined;
+    const isSent = write?.state === "sent" || write?.state === "blocked";
+    return isSent && write.number === number ? write : undefined;
   }
 }
 

@@ -2,7 +2,8 @@
 // which explains the rules, and both run the scenarios in that package's testdata.
 //
 // A write is waiting, sent, blocked or delivered. A key has at most one delivered write, which is shown until the copy
-// has it, and then undelivered ones, of which only the first may be sent. Readers see the last.
+// has it, and then undelivered ones, of which only the first may be sent. Readers see the last, unless a value
+// needs a correction.
 //
 //   records.js       what is stored, and what readers see
 //   write.js         what an edit does to the queue
@@ -16,6 +17,7 @@
 
 import { errorOf } from "../clock.js";
 import { blockedAt, discardAlone, discardWithDependents, needsRetry, renew, replace } from "./blocked.js";
+import { shownWrite } from "./corrections.js";
 import { Deliveries } from "./deliveries.js";
 import { Pushes } from "./pushes.js";
 import { Records } from "./records.js";
@@ -30,6 +32,14 @@ export class Queue extends Records {
   deliveries = new Deliveries(this);
   pushes = new Pushes(this, this.deliveries);
   #writer = new Writer(this);
+
+  /**
+   * Returns the write of a key that readers see.
+   * @param {string} id
+   */
+  shown(id) {
+    return shownWrite(this, id);
+  }
 
   /**
    * Queues an edit, unless it changes nothing. Returns the origin of its value.

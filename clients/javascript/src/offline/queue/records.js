@@ -66,7 +66,7 @@ export class Records {
   }
 
   /**
-   * Returns the write of a key that readers see.
+   * Returns the latest write of a key.
    * @param {string} id
    */
   last(id) {
@@ -83,6 +83,12 @@ export class Records {
     return this.writesOf(id).filter(isUndelivered);
   }
 
+  /** @param {string} id */
+  firstUndelivered(id) {
+    const [first, second] = this.#positions.get(id) ?? [];
+    return this.writes.get(this.writes.get(first)?.state === "delivered" ? second : first);
+  }
+
   undelivered() {
     return [...this.writes.values()].filter(isUndelivered);
   }
@@ -92,8 +98,7 @@ export class Records {
    * @param {Write} write
    */
   isNext(write) {
-    const [first, second] = this.#positions.get(idOf(write)) ?? [];
-    return write.position === (this.writes.get(first)?.state === "delivered" ? second : first);
+    return write.position === this.firstUndelivered(idOf(write))?.position;
   }
 
   /** @param {Time} now */
@@ -110,7 +115,7 @@ export class Records {
   }
 
   /**
-   * Returns what readers see of a key's last write.
+   * Returns what readers see of a write.
    * @param {Write} write
    * @param {Time} now
    * @returns {Seen}

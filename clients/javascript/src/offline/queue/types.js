@@ -42,6 +42,7 @@
  * @property {"waiting" | "sent" | "blocked" | "delivered"} state
  * @property {number} editTime
  * @property {boolean} keepsExpiry
+ * @property {boolean} [endsConflict] Its base was read from an unresolved key.
  * @property {boolean} [isDated]
  * @property {Bytes} [merged]
  * @property {number[]} [mergedFrom] The other writes whose edits `merged` has.

@@ -3,7 +3,7 @@
 
 import { advance } from "../clock.js";
 import { idOf, isEqual } from "../wire.js";
-import { combineRefused } from "./corrections.js";
+import { combineRefused, shownWrite } from "./corrections.js";
 import { branchOf, originOfBase, successorOf } from "./links.js";
 import { storedSizeOf } from "./records.js";
 
@@ -12,12 +12,12 @@ import { storedSizeOf } from "./records.js";
 /** @import { Edit, Expiry, Link, Origin, Seen, Time, Write } from "./types.js" */
 
 /** @typedef {Expiry & {value: Bytes, isUnresolved?: boolean}} Current A key's last write, or else its copy. */
-/** @typedef {{startedAt: number, expiryBefore: Expiry, endsConflict?: boolean}} FirstEdit It has made a write. */
+/** @typedef {{startedAt: number, expiryBefore: Expiry}} FirstEdit It has made a write. */
 /**
  * Change is an edit together with the state of its key.
  * @typedef {object} Change
  * @property {Edit} edit
- * @property {Write | undefined} last
+ * @property {Write | undefined} last The write that is shown.
  * @property {Current} current
  * @property {Seen | undefined} seen
  * @property {boolean} isBranch The entry that was edited is not the current one.
@@ -71,7 +71,7 @@ export class Writer {
    * @returns {Change}
    */
   #changeOf(now, edit) {
-    const records = this.#records, last = records.last(idOf(edit));
+    const records = this.#records, last = shownWrite(records, idOf(edit));
     const current = last ? { ...last, value: records.hasExpired(last, now) ? null : last.value } : edit.copy;
     // Two forms have saved 10 as 7 and as 9, and the device shows their merge, 6. A put is then an edit of 6, not of 9.
     const seen = edit.seen ?? (last?.merged === undefined ? undefined : records.show(last, now));
@@ -89,6 +89,8 @@ export class Writer {
   #openWrite(now, { last, isBranch }) {
     // 10 was saved as 7, and another form saves its 10 as 9. In place of the first write, it would lose that change.
     if (isBranch || last?.state !== "waiting") return undefined;
+    // A waiting correction is shown in place of a later save, which may be based on its value.
+    if (last.position !== this.#records.last(idOf(last))?.position) return undefined;
     // A write that was loaded may come from a copied profile, whose original has delivered it since. The same goes for
     // the refused write that a correction includes.
     const firstEdit = this.#firstEdits.get(last.position), isCorrection = last.firstPosition !== undefined;
@@ -127,12 +129,13 @@ export class Writer {
     const editTime = this.#advanceClock(now);
     const shownFrom = last && merged !== undefined ? records.show(last, now).origin.positions : [];
     const mergedFrom = shownFrom.filter((earlier) => earlier !== link.parent).slice(-MAX_MERGED_FROM);
-    const position = records.add(now, { ...fields, editTime, mergedFrom });
+    const position = records.add(now, { ...fields, editTime, mergedFrom, endsConflict: current.isUnresolved });
     const expiryBefore = { ttl: current.ttl, expires: current.expires };
-    this.#firstEdits.set(position, { startedAt: now.wall, expiryBefore, endsConflict: current.isUnresolved });
+    this.#firstEdits.set(position, { startedAt: now.wall, expiryBefore });
     // If a node has refused the change from 10 to 999, an edit to 9 corrects that write, and an edit to 10 undoes it.
-    const undone = combineRefused(records, idOf(edit));
-    return undone ? originOfBase(records, undone) : { tableID: link.tableID, positions: [position] };
+    const { undone, corrected } = combineRefused(records, idOf(edit));
+    if (undone) return originOfBase(records, undone);
+    return { tableID: link.tableID, positions: [corrected?.position ?? position] };
   }
 
   /**
@@ -173,14 +176,14 @@ function changesNothing({ edit, link, current, keepsExpiry }) {
  * @param {Write} write
  * @param {FirstEdit} firstEdit
  */
-function undoes({ edit, keepsExpiry }, write, { expiryBefore, endsConflict }) {
+function undoes({ edit, keepsExpiry }, write, { expiryBefore }) {
   if (!isEqual(edit.value, write.base)) return false;
   const deletesNewKey = edit.value === null;
   if (deletesNewKey) return true;
   const bothKeepExpiry = write.keepsExpiry && keepsExpiry;
   const restoresExpiry = bothKeepExpiry || setsSameExpiry(edit, expiryBefore);
   // A key has the siblings 10 and 12, and shows 10. Putting 7 and then 10 must still replace the 12.
-  return restoresExpiry && !endsConflict;
+  return restoresExpiry && !write.endsConflict;
 }
 
 /**
