@@ -262,6 +262,10 @@ func (d *device) push() {
 	d.store(changes)
 	p := &sentPush{from: d.name, whole: request.Writes, encoded: d.encode(request), keepExpiry: request.EncodeKeepExpiry()}
 	for _, w := range request.Writes {
+		if w.IsLarge() {
+			_, begun := d.queue.BeginLargePush(&w)
+			d.store(begun)
+		}
 		changes := d.changesOf(w)
 		if p.changes = append(p.changes, changes); len(changes) > 0 {
 			d.checkUnnamed(w, changes[0])

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/device/parts"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/device/queue"
 	"github.com/kvnode/kvnode/internal/feed/follower"
 )
 
@@ -45,10 +46,10 @@ func (p *pusher) advanceWrite(ctx context.Context, core follower.Core, w, sent p
 	switch {
 	case p.coreWithoutParts == core, p.sender.IsNeedless(u):
 		u.Doubt() // if this push fails, parts may still get through
-		return p.deliver(ctx, core, whole, push.Request{Writes: []push.Write{sent}})
+		return p.deliverLarge(ctx, core, whole, push.Request{Writes: []push.Write{sent}})
 	case u.IsComplete():
 		u.Doubt()
-		return p.deliver(ctx, core, whole, push.WithUpload(w, u.Digest()))
+		return p.deliverLarge(ctx, core, whole, push.WithUpload(w, u.Digest()))
 	}
 	before := u.Received()
 	err := p.sender.Step(ctx, u, func(ctx context.Context, part push.Part) (received int, err error) {
@@ -68,4 +69,19 @@ func (p *pusher) advanceWrite(ctx context.Context, core follower.Core, w, sent p
 		})
 	}
 	return nil
+}
+
+// deliverLarge stores that a core may apply a large write from now on, and then pushes it.
+func (p *pusher) deliverLarge(ctx context.Context, core follower.Core, whole, sent push.Request) error {
+	var isPending bool
+	err := p.device.do(ctx, func(s *step) error {
+		var changes queue.Changes
+		isPending, changes = s.queue.BeginLargePush(&whole.Writes[0])
+		s.add(changes)
+		return nil
+	})
+	if err != nil || !isPending {
+		return err
+	}
+	return p.deliver(ctx, core, whole, sent)
 }

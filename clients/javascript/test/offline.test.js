@@ -296,6 +296,19 @@ scenario("a form cannot save from a write that was discarded or replaced", async
   assert.deepEqual((await remote.get("k")).json(), { n: 21, title: "3" });
 });
 
+scenario("a large write may have counted only once it is pushed", async ({ browser, store, table }) => {
+  const seen = new Set();
+  browser.intercept = async (path, send) => {
+    if (!path.startsWith("/v1/push")) return send();
+    const response = await send();
+    seen.add(`${path} ${store.status().pending[0].mayHaveCounted}`);
+    return response;
+  };
+  await table.put("k", { photo: noise(50_000, 1).join() });
+  await store.sync();
+  assert.deepEqual([...seen], ["/v1/push/parts false", "/v1/push true"]);
+});
+
 scenario("a refused write that may have counted is not combined with its correction", async ({ remote, browser, store, table }) => {
   await remote.alter({ schema: { properties: { title: { type: "string" } } } });
   let numPushes = 0;

@@ -56,6 +56,7 @@ func (s *streak) add(now Time, limit time.Duration) (isStalled bool) {
 // refused ones, and at its end up to two large ones, which the caller sends separately. Call it only when a
 // core is connected, because a write that has been sent can no longer absorb later ones, and gets its send
 // time. The values in the request must not be modified. Pass the writes that are then not sent to NotApplied.
+// Call BeginLargePush before the push of a large one.
 func (q *Queue) Next(now Time) (push.Request, Changes) {
 	chosen := q.choose(now)
 	var request push.Request
@@ -102,6 +103,18 @@ func (q *Queue) choose(now Time) (chosen []*write) {
 		chosen = append(chosen, first)
 	}
 	return chosen
+}
+
+// BeginLargePush notes that a large write from Next is about to be pushed, after any upload. It returns false if the
+// write has been corrected or discarded since, and must not be pushed.
+func (q *Queue) BeginLargePush(sent *push.Write) (isPending bool, c Changes) {
+	w := q.awaiting(sent)
+	if w == nil {
+		return false, Changes{}
+	}
+	w.attempts = max(w.attempts, lastUnknown)
+	w.storeNote(&c)
+	return true, q.finish(c)
 }
 
 // Progressed notes that a part of a large write has reached a core, so that it does not count as stalled.

@@ -15,7 +15,12 @@ func (q *Queue) ObserveSendTime(table string, unixMilli int64) {
 // markSent stores what must be on disk before an attempt at a write.
 func (q *Queue) markSent(c *Changes, w *write, now Time) {
 	w.sentRound = q.round
-	w.attempts = min(w.attempts+1, earlierUnknown)
+	switch {
+	case w.attempts != noneApplied:
+		w.attempts = earlierUnknown
+	case !w.IsLarge(): // the parts of an upload apply nothing, so a large write counts from BeginLargePush on
+		w.attempts = lastUnknown
+	}
 	w.storeNote(c)
 	lacksSendTime := w.isDated && w.SendTime == 0
 	if w.state != kv.PendingWaiting && !lacksSendTime {

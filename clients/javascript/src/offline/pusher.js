@@ -119,6 +119,10 @@ export class Pusher {
       body = await encodePush([{ ...writes[0], value: value && none, base: base && none, encoding: 0 }]);
     }
     const headers = { "Replica-Feed": feed, "Keep-Expiry": push.map(({ keepsExpiry }) => Number(keepsExpiry)).join("") };
+    if (this.#isLarge) {
+      const isPending = await this.#leader.transact("sync", ({ queue }) => queue.pushes.beginLargePush(push[0]));
+      if (!isPending) return [];
+    }
     signal.throwIfAborted();
     attempt.isSent = true;
     return decodeAnswers(await this.#leader.remote.call("/v1/push", { body, headers, query: { upload }, series: this.#isLarge ? "large" : "small" }, signal));

@@ -71,6 +71,17 @@ export class Pushes {
     });
   }
 
+  /**
+   * Notes that a large write from `next` is about to be pushed, after any upload. Returns false if it has been
+   * corrected or discarded since, and must not be pushed.
+   * @param {Sent} sent
+   */
+  beginLargePush(sent) {
+    const write = this.#awaitingAnswer(sent);
+    if (write?.unanswered === 0) this.#records.update(write, { unanswered: 1 });
+    return write !== undefined;
+  }
+
   /** @param {number} position */
   makeDue(position) {
     this.#refusals.delete(position);
@@ -165,10 +176,12 @@ export class Pushes {
     const sendTime = write.isDated ? Math.max(sendTimes?.[write.table] ?? 0, clock?.reportedAt ?? 1) : 0;
     // A delete without a context would lose against the very versions that the person has deleted.
     const isOfCopy = copy?.tableID === write.tableID && isEqual(copy.value, write.base) && !isRebased(write);
+    // The parts of an upload apply nothing, so a large write counts from beginLargePush on.
+    const firstCount = isLargeWrite(write) ? 0 : 1;
     return this.#records.update(write, {
       ...isOfCopy && { context: copy.context, awaited: [] },
       state: write.state === "blocked" ? "blocked" : "sent",
-      unanswered: Math.min(write.unanswered + 1, 2),
+      unanswered: write.unanswered > 0 ? 2 : firstCount,
       sendTime: write.sendTime || sendTime,
     });
   }
@@ -235,10 +248,12 @@ export class Pushes {
   }
 
   /** @param {Sent} sent */
-  #awaitingAnswer({ position, number }) {
+  #awaitingAnswer({ position, number, value }) {
     const write = this.#records.writes.get(position);
     const isSent = write?.state === "sent" || write?.state === "blocked";
-    return isSent && write.number === number ? write : undefined;
+    // A correction may have the position and the number of a large write, and be sent during that one's upload.
+    const isSame = write?.number === number && isEqual(write.value, value);
+    return isSent && isSame ? write : undefined;
   }
 }
 
