@@ -58,7 +58,8 @@ func (e *Engine) checkWrites(ctx context.Context, t *table, ws []replica.Write, 
 	}
 	for i := range ws {
 		w := ws[i] // a copy, so that the writes to other tables stay on the stack
-		if edit := w.Edit; base != nil && len(*base) == 0 && (edit == nil || !edit.IsBaseBorrowed) {
+		usesSentBase := w.Edit != nil && w.Edit.IsBaseBorrowed && w.Edit.Base.Kind == merge.Present
+		if base != nil && len(*base) == 0 && !usesSentBase {
 			base = nil // that of a key that was absent
 		}
 		refusal := checker.check(w, base, func() Entry { return e.read(ctx, t, w.Key) })

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -65,6 +66,17 @@ func TestSchemaIsCheckedOnEveryWayIn(t *testing.T) {
 			require.NoError(t, putCart(ctx, b, "k", "text"))
 		})
 	}
+}
+
+func TestSaveOfAnAbsentKeyMaySendAnEmptyBase(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openSums(t, engine.TableOptions{Schema: notNegative})
+		ctx := caller.WithSave(kv.WithCallOptions(t.Context(), kv.CallOptions{IdempotencyKey: "first"}), caller.FirstSave)
+		absent := []engine.WriteOption{kv.WithContext(caller.AbsentContext), kv.WithBase([]byte{})}
+		require.ErrorIs(t, putCart(ctx, c.Node("a"), "new", "-1", absent...), kv.ErrInvalidValue)
+		require.NoError(t, putCart(ctx, c.Node("a"), "new", "1", absent...))
+		everywhere(t, c, "new", "1")
+	})
 }
 
 func TestMergedViolationIsToleratedOnlyWhileTheNodeShowsIt(t *testing.T) {
