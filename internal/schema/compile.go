@@ -34,6 +34,7 @@ type validator struct {
 	root *jsonschema.Schema
 	// source is the schema as it was written, from which errors quote a rule.
 	source any
+	unions map[rule]*taggedUnion
 }
 
 func compile(text string) (*validator, error) {
@@ -63,6 +64,7 @@ func compile(text string) (*validator, error) {
 			return nil, errChain
 		}
 	}
+	v.unions = findUnions(all)
 	for _, s := range all {
 		v.instrument(s)
 	}

@@ -24,6 +24,9 @@ type violation struct {
 	subschema, keyword string
 	// number is set instead for a number beyond maxDigits.
 	number json.Number
+	// tag is the member to correct if the object selects no branch of a tagged union. The place remains the object,
+	// because nothing could check an edit of its other members.
+	tag string
 	// text is set by explain.
 	text string
 }
@@ -39,6 +42,7 @@ func compareViolations(a, b *violation) int {
 type findings struct {
 	root       any
 	violations []*violation
+	unions     map[rule]*taggedUnion
 }
 
 var errTooManyViolations = fmt.Errorf("it breaks the table's schema in more than %d places: see the schema with 'kvnode table info'", maxViolations)
@@ -53,7 +57,7 @@ func (v *validator) examine(text []byte, size dimensions) (findings, error) {
 	if err != nil {
 		return findings{}, err
 	}
-	found := findings{root: d.root, violations: d.outOfRange}
+	found := findings{root: d.root, violations: d.outOfRange, unions: v.unions}
 	if invalid != nil {
 		found.collect(invalid)
 	}
@@ -93,6 +97,9 @@ func (f *findings) firstNew(shown findings) *violation {
 
 // collect adds the violations in a tree of errors.
 func (f *findings) collect(e *jsonschema.ValidationError) {
+	if f.collectTagged(e) {
+		return
+	}
 	if causes := causesOf(e); causes != nil {
 		for _, cause := range causes {
 			f.collect(cause)
@@ -108,6 +115,26 @@ func (f *findings) collect(e *jsonschema.ValidationError) {
 			f.add(&violation{place: append(slices.Clip(e.InstanceLocation), name), subschema: e.SchemaURL, keyword: keyword})
 		}
 	}
+}
+
+// collectTagged is collect for an object that breaks a tagged union. It returns false for other errors.
+func (f *findings) collectTagged(e *jsonschema.ValidationError) bool {
+	keyword, _ := ruleOf(e.ErrorKind)
+	union := f.unions[rule{e.SchemaURL, keyword}]
+	if union == nil {
+		return false
+	}
+	value, _ := valueAt(f.root, e.InstanceLocation)
+	object, isObject := value.(map[string]any)
+	if !isObject {
+		return false
+	}
+	if i, ok := union.branchOf(object); ok && i < len(e.Causes) { // there is one cause for each branch
+		f.collect(e.Causes[i])
+	} else {
+		f.add(&violation{place: e.InstanceLocation, subschema: e.SchemaURL, keyword: keyword, tag: union.tag})
+	}
+	return true
 }
 
 func (f *findings) add(v *violation) {
@@ -190,6 +217,11 @@ func (v *validator) explain(found *violation) error {
 	_, fragment, _ := strings.Cut(found.subschema, "#")
 	if decoded, err := url.PathUnescape(fragment); err == nil {
 		fragment = decoded
+	}
+	if found.tag != "" {
+		found.text = fmt.Sprintf("%.300q selects no branch of the rule %q at #%.200s in the table's schema: set it to one of %.300s",
+			pointer(append(slices.Clip(found.place), found.tag)), found.keyword, fragment, v.unions[rule{found.subschema, found.keyword}].quoteValues())
+		return found
 	}
 	found.text = fmt.Sprintf("%s breaks the rule %s at #%.200s in the table's schema: correct the value", place, v.quoteRule(fragment, found.keyword), fragment)
 	return found
