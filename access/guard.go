@@ -96,6 +96,9 @@ func (g *Guard) Reload() error {
 // HasIssuers reports whether end users can log in.
 func (g *Guard) HasIssuers() bool { return g != nil && len(g.users.Load().providers) > 0 }
 
+// HasCertificateUsers reports whether some user can log in with a client certificate.
+func (g *Guard) HasCertificateUsers() bool { return g != nil && g.users.Load().hasCertificateUsers }
+
 func (g *Guard) recheckAll() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -137,6 +140,8 @@ func (g *Guard) Login(ctx context.Context, c Credentials) (Session, error) {
 		return g.byToken(users, c.Token)
 	case c.User != "" || c.Password != "":
 		return g.byPassword(ctx, users, c)
+	case c.Certified == "" && !users.hasCertificateUsers: // so the client was not asked for one
+		return Session{}, fmt.Errorf("%w: this node has users; give a name and password, or a token (no user logs in with a certificate)", ErrUnauthenticated)
 	case c.Certified == "":
 		return Session{}, fmt.Errorf("%w: this node has users; give a name and password, a token or a certificate", ErrUnauthenticated)
 	}
@@ -220,6 +225,8 @@ type userSet struct {
 	// decoy is a hash that is verified for names without a password, so that timing does not reveal
 	// which names exist.
 	decoy string
+
+	hasCertificateUsers bool
 }
 
 type account struct {
@@ -240,6 +247,7 @@ func newUserSet(f *File) *userSet {
 		for _, hash := range u.Tokens {
 			r.byToken[hash] = a
 		}
+		r.hasCertificateUsers = r.hasCertificateUsers || u.Certificate
 		r.decoy = cmp.Or(r.decoy, u.Password)
 	}
 	return r

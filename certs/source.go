@@ -87,14 +87,18 @@ func (s *Source) Expires() time.Time {
 // Server returns a server configuration that follows changes to the files. With Files.CA, it
 // verifies the certificate of any client that presents one. Session resumption is off, so every
 // connection is checked against the current files.
-func (s *Source) Server() *tls.Config {
+func (s *Source) Server() *tls.Config { return s.ServerAskingIf(func() bool { return true }) }
+
+// ServerAskingIf is like Server, but asks a client for its certificate only if isUseful, which is called for each
+// handshake. A browser that is asked may show a dialog, or fail the other requests that it has begun.
+func (s *Source) ServerAskingIf(isUseful func() bool) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		now := s.current()
 		config := &tls.Config{MinVersion: tls.VersionTLS12, SessionTicketsDisabled: true}
 		if now.own != nil {
 			config.Certificates = []tls.Certificate{*now.own}
 		}
-		if now.cas != nil {
+		if now.cas != nil && isUseful() {
 			config.ClientAuth, config.ClientCAs = tls.VerifyClientCertIfGiven, now.cas
 		}
 		return config, nil

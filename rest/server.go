@@ -73,7 +73,8 @@ type Config struct {
 	// access.Metrics.
 	OpenMetrics bool
 	// TLS makes Serve use HTTPS, and offer HTTP/2. Its CAs verify the certificates of clients, and of peers to which
-	// requests are forwarded. Default: plain HTTP.
+	// requests are forwarded. Clients are asked for a certificate only if it is required, or if some user logs in
+	// with one. Default: plain HTTP.
 	TLS *certs.Source
 	// RequireClientCert refuses clients without a certificate from one of those CAs, on every route
 	// that needs a login.
@@ -254,7 +255,8 @@ func (s *Server) Serve(listener net.Listener) error {
 		listener = newMeteredListener(listener, s.config)
 	}
 	if s.config.TLS != nil {
-		listener = tls.NewListener(listener, withHTTP2(s.config.TLS.Server()))
+		secured := s.config.TLS.ServerAskingIf(func() bool { return s.config.RequireClientCert || s.config.Users.HasCertificateUsers() })
+		listener = tls.NewListener(listener, withHTTP2(secured))
 	}
 	if err := s.http.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve http: %w", err)

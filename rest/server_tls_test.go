@@ -1,6 +1,7 @@
 package rest_test
 
 import (
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -82,6 +83,23 @@ func TestAClientCertificateLogsInIfItIsValid(t *testing.T) {
 		require.ErrorIs(t, ca.read(t, addr, pair, ""), rest.ErrUnreachable)
 		require.Eventually(t, func() bool { return strings.Contains(log.String(), why) }, time.Minute, time.Millisecond)
 	}
+}
+
+func TestAClientIsAskedForACertificateOnlyIfSomeUserLogsInWithOne(t *testing.T) {
+	t.Parallel()
+	g, ca := newGuarded(t, "read: [t]"), newTestCA(t)
+	secured := func(c *rest.Config) { c.TLS = ca.node(t, "a") }
+	foreign := newTestCA(t).client(t, "root", time.Hour) // it fails the handshake if it is asked for
+	require.NoError(t, ca.read(t, start(t, g, secured), foreign, ""))
+
+	require.NoError(t, os.WriteFile(g.path, fmt.Appendf(nil, "users: [{name: root, tokens: [%q], admin: ['*']}]", g.hash), 0o600))
+	require.NoError(t, g.guard.Reload())
+	addr, root := start(t, g, g.users, secured), ca.client(t, "root", time.Hour)
+	require.ErrorContains(t, ca.read(t, addr, root, ""), "no user logs in with a certificate")
+	require.NoError(t, ca.read(t, addr, foreign, g.token))
+
+	g.give(t, "read: [t]")
+	require.NoError(t, ca.read(t, addr, root, ""))
 }
 
 func TestAServerFollowsItsFilesToAnotherCA(t *testing.T) {
