@@ -74,9 +74,6 @@ func verifyToken(ctx context.Context, users *userSet, text string) (*endUser, er
 	case err != nil:
 		return nil, err
 	}
-	if _, err := p.grant(token); err != nil {
-		return nil, refuseToken(err)
-	}
 	return &endUser{token: strings.Clone(text), name: p.nameOf(token), key: key, expires: token.Expires}, nil
 }
 
@@ -110,23 +107,21 @@ func (s *userSet) providerOf(t *issuer.Token) (*provider, error) {
 
 func (p *provider) nameOf(t *issuer.Token) string { return p.Name + ":" + t.Subject }
 
-// grant returns the user that a token describes.
-func (p *provider) grant(t *issuer.Token) (*User, error) {
-	u, numPrefixes := &User{Name: p.nameOf(t)}, 0
+// grant returns the account that a token describes.
+func (p *provider) grant(t *issuer.Token) *account {
+	a := &account{User: &User{Name: p.nameOf(t)}, limits: &p.limits}
 	for role, templates := range map[Role][]issuer.Template{Read: p.read, Write: p.write} {
 		for _, template := range templates {
-			grants, err := template.Expand(t)
-			if len(template.Claims()) > 0 {
-				numPrefixes += len(grants)
-			}
-			if err != nil || numPrefixes > issuer.MaxPrefixes {
-				return nil, issuer.ErrTooManyPrefixes
+			grants, isTruncated := template.Expand(t)
+			if isTruncated {
+				a.truncated = append(a.truncated, template.String())
 			}
 			isTooLong := func(grant string) bool { return CheckGrant(role, grant) != nil }
-			*u.Patterns(role) = append(*u.Patterns(role), slices.DeleteFunc(grants, isTooLong)...)
+			*a.Patterns(role) = append(*a.Patterns(role), slices.DeleteFunc(grants, isTooLong)...)
 		}
 	}
-	return u, nil
+	slices.Sort(a.truncated)
+	return a
 }
 
 // deadline is when the token is no longer accepted.
@@ -157,8 +152,8 @@ func (u *endUser) derive(users *userSet) *derivedRights {
 		return d
 	}
 	d.keys = d.provider.source.Keys()
-	if granted, err := d.provider.grant(token); err == nil && granted.Name == u.name && d.keys.Has(u.key) {
-		d.account = &account{User: granted, limits: &d.provider.limits}
+	if d.provider.nameOf(token) == u.name && d.keys.Has(u.key) {
+		d.account = d.provider.grant(token)
 	}
 	return d
 }

@@ -73,17 +73,12 @@ func TestSubjectsNeverReachEachOthersKeys(t *testing.T) {
 func TestWrongTokensAreRefusedWithTheReason(t *testing.T) {
 	t.Parallel()
 	app := newApplication(t, "write: ['t:team/{teams}/'], read: ['u:team/{teams}/', catalogue]")
-	teams := make([]int, 33)
-	for i := range teams {
-		teams[i] = i
-	}
 	for reason, claims := range map[string]map[string]any{
 		"has expired":      {"exp": time.Now().Add(-61 * time.Second).Unix()},
 		"not valid before": {"nbf": time.Now().Add(time.Hour).Unix()},
 		`audience "other"`: {"aud": "other"},
 		"has no issuer":    {"iss": "urn:other"},
 		"exactly like":     {"iss": "urn:app/"},
-		"more than 64":     {"teams": teams},
 	} {
 		_, err := app.login(t, "anna", claims)
 		require.ErrorIs(t, err, access.ErrUnauthenticated)
@@ -93,9 +88,31 @@ func TestWrongTokensAreRefusedWithTheReason(t *testing.T) {
 	require.ErrorIs(t, err, access.ErrUnauthenticated)
 	require.ErrorContains(t, err, "not signed with a key of its issuer")
 
-	user, err := app.login(t, "anna", map[string]any{"teams": teams[:32], "aud": []string{"other", "kvnode"}})
+	user, err := app.login(t, "anna", map[string]any{"teams": 7, "aud": []string{"other", "kvnode"}})
 	require.NoError(t, err)
-	require.Len(t, user.Grants(), 65)
+	require.Len(t, user.Grants(), 3)
+}
+
+func TestTooManyTeamsTakeNoOtherRightsAway(t *testing.T) {
+	t.Parallel()
+	app := newApplication(t, "write: ['u:team/{teams}/', 'v:team/{teams}/', 't:team/{teams}/', 't:user/{sub}/']")
+	teams := make([]int, 200)
+	for i := range teams {
+		teams[i] = i
+	}
+	user, err := app.login(t, "anna", map[string]any{"teams": teams})
+	require.NoError(t, err)
+	require.NoError(t, user.Check(writing("user/anna/x")))
+	for _, team := range teams[:64] {
+		require.NoError(t, user.Check(writing(fmt.Sprintf("team/%d/x", team))))
+	}
+	require.Len(t, user.TruncatedGrants(), 3)
+	require.ErrorContains(t, user.Check(writing("team/64/x")), "get a token with fewer")
+
+	user, err = app.login(t, "anna", map[string]any{"teams": teams[1:65]})
+	require.NoError(t, err)
+	require.NoError(t, user.Check(writing("team/64/x")))
+	require.Empty(t, user.TruncatedGrants())
 }
 
 func TestEndUsersHaveOnlyTheRightsThatAreOpenedToThem(t *testing.T) {

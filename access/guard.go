@@ -234,6 +234,8 @@ type account struct {
 
 	requests *rate.Limiter // nil if there is no limit
 	limits   *Limits       // nil unless it is an end user
+	// truncated is the result of Session.TruncatedGrants.
+	truncated []string
 }
 
 func newUserSet(f *File) *userSet {

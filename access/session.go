@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/kvnode/kvnode/internal/issuer"
 )
 
 var (
@@ -82,6 +84,15 @@ func (s Session) Grants() (grants []Grant) {
 	return grants
 }
 
+// TruncatedGrants lists the grants of an end user's issuer for which the token has too many values. Each gives only
+// the prefixes of the first 64.
+func (s Session) TruncatedGrants() []string {
+	if a := s.account(); a != nil {
+		return slices.Clone(a.truncated)
+	}
+	return nil
+}
+
 // Check returns nil if the user has the right. Otherwise it returns ErrForbidden, or
 // ErrUnauthenticated if the credentials have been revoked.
 func (s Session) Check(right Right) error {
@@ -100,6 +111,9 @@ func (s Session) Check(right Right) error {
 	switch lack := a.lacks(right); {
 	case lack == "":
 		return nil
+	case len(a.truncated) > 0:
+		return fmt.Errorf("%w: the user %s lacks %s; only the token's first %d values count for %.200s: if it is a later one, get a token with fewer",
+			ErrForbidden, s.name, lack, issuer.MaxPrefixes, strings.Join(a.truncated, ", "))
 	case s.IsEndUser():
 		return fmt.Errorf("%w: the user %s lacks %s; 'kvnode whoami' and GET /v1/whoami list what the token grants", ErrForbidden, s.name, lack)
 	default:

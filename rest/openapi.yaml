@@ -1806,6 +1806,7 @@ paths:
                   name: {type: string, description: "`ISSUER:SUBJECT` for an end user; absent if the node has no users"}
                   end_user: {type: boolean, description: The client has sent the token of an identity provider}
                   expires: {type: string, format: date-time, description: When that token expires}
+                  truncated: {type: array, items: {type: string}, description: The issuer's grants for which only the token's first 64 values count}
                   grants:
                     type: array
                     items:

@@ -18,6 +18,8 @@ type Identity struct {
 	// Expires is when an end user's token expires. It is zero for other logins.
 	Expires time.Time `json:"expires,omitzero"`
 	Grants  []Grant   `json:"grants"`
+	// Truncated lists the issuer's grants that give only some of their prefixes, because a claim has too many values.
+	Truncated []string `json:"truncated,omitempty"`
 }
 
 // Grant is the role read, write or admin on the tables that match a pattern. With a Prefix, it covers
@@ -38,7 +40,7 @@ func (g Grant) String() string {
 
 // IdentityOf describes a login.
 func IdentityOf(user access.Session) Identity {
-	id := Identity{Name: user.Name(), IsEndUser: user.IsEndUser(), Expires: user.Expires(), Grants: []Grant{}}
+	id := Identity{Name: user.Name(), IsEndUser: user.IsEndUser(), Expires: user.Expires(), Grants: []Grant{}, Truncated: user.TruncatedGrants()}
 	for _, grant := range user.Grants() {
 		id.Grants = append(id.Grants, Grant{Role: grant.Role.String(), Table: grant.Table, Prefix: grant.Prefix})
 	}

@@ -8,11 +8,9 @@ import (
 	"strings"
 )
 
-// MaxPrefixes is the number of grants that one token may expand to.
+// MaxPrefixes is the number of grants that one template may expand to. Each has its own limit, so that a long
+// claim takes nothing from the others.
 const MaxPrefixes = 64
-
-// ErrTooManyPrefixes refuses a token that expands to more than MaxPrefixes grants.
-var ErrTooManyPrefixes = fmt.Errorf("the token grants more than %d key prefixes: have the provider put fewer values into its claims", MaxPrefixes)
 
 // Template is a grant whose key prefix may contain claims, as in "boards:team/{teams}/".
 type Template struct {
@@ -67,30 +65,27 @@ func (t Template) Example() string {
 }
 
 // Expand returns one grant for each combination of the claims' values. There is none if a claim has no value.
-func (t Template) Expand(token *Token) ([]string, error) {
+// Of more than MaxPrefixes, it keeps those whose values come first in the token.
+func (t Template) Expand(token *Token) (grants []string, isTruncated bool) {
 	if len(t.claims) == 0 {
-		return []string{t.text}, nil
+		return []string{t.text}, false
 	}
-	values := make([][]string, len(t.claims))
+	grants = []string{t.table + ":" + t.texts[0]}
 	for i, claim := range t.claims {
-		if values[i] = token.Values(claim); len(values[i]) == 0 {
-			return nil, nil
+		values := token.Values(claim)
+		if len(values) == 0 {
+			return nil, false
 		}
-	}
-	grants := []string{t.table + ":" + t.texts[0]}
-	for i := range values {
-		if len(grants)*len(values[i]) > MaxPrefixes {
-			return nil, ErrTooManyPrefixes
-		}
-		var longer []string
-		for _, grant := range grants {
-			for _, value := range values[i] {
-				longer = append(longer, grant+Encode(value)+t.texts[i+1])
-			}
+		combinations := len(grants) * len(values)
+		isTruncated = isTruncated || combinations > MaxPrefixes
+		longer := make([]string, min(combinations, MaxPrefixes))
+		for n := range longer {
+			longer[n] = grants[n/len(values)] + Encode(values[n%len(values)]) + t.texts[i+1]
 		}
 		grants = longer
 	}
-	return grants, nil
+	slices.Sort(grants)
+	return grants, isTruncated
 }
 
 // Encode percent-encodes all bytes but ASCII letters, digits, '-' and '_'.

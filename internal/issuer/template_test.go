@@ -72,8 +72,8 @@ func TestClaimsExpandToPrefixes(t *testing.T) {
 		"t:{sub}/{missing}/":                   "",
 		"t:{https://example.com/app.missing}/": "",
 	} {
-		grants, err := template(t, text).Expand(token)
-		require.NoError(t, err)
+		grants, isTruncated := template(t, text).Expand(token)
+		require.False(t, isTruncated)
 		require.Equal(t, want, strings.Join(grants, " "), text)
 	}
 }
@@ -85,8 +85,9 @@ func TestCombinationsOfClaimsAreBounded(t *testing.T) {
 		numbers = append(numbers, strconv.Itoa(i))
 	}
 	list := "[" + strings.Join(numbers, ",") + "]"
-	_, err := template(t, "t:{a}/{b}/{c}/").Expand(parse(t, sign(t, ecKey(t), nil, `"a":`+list+`,"b":`+list+`,"c":`+list)))
-	require.ErrorIs(t, err, issuer.ErrTooManyPrefixes)
+	grants, isTruncated := template(t, "t:{a}/{b}/{c}/").Expand(parse(t, sign(t, ecKey(t), nil, `"a":`+list+`,"b":`+list+`,"c":`+list)))
+	require.True(t, isTruncated)
+	require.Len(t, grants, issuer.MaxPrefixes)
 }
 
 func FuzzPrefixesOfDifferentClaimsAreDisjoint(f *testing.F) {

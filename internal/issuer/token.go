@@ -138,13 +138,14 @@ func (t *Token) Values(name string) []string {
 		list = []any{claim}
 	}
 	var values []string
+	isListed := map[string]bool{}
 	for _, item := range list {
-		if value := scalarOf(item); value != "" {
+		if value := scalarOf(item); value != "" && !isListed[value] {
+			isListed[value] = true
 			values = append(values, value)
 		}
 	}
-	slices.Sort(values)
-	return slices.Compact(values)
+	return values
 }
 
 // find prefers the longest member name, because names that are URLs contain dots themselves:

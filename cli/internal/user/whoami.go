@@ -38,4 +38,7 @@ func writeIdentity(w *shell.TableWriter, id rest.Identity) {
 	for _, grant := range id.Grants {
 		w.Row(grant.Role, shell.Printable(grant.String()))
 	}
+	for _, grant := range id.Truncated {
+		w.Row("truncated", shell.Printable(grant)+" (the token has too many values, and only those above count)")
+	}
 }
