@@ -17,7 +17,10 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-var errExpired = refuseToken(issuer.ErrExpired)
+var (
+	errExpired    = refuseToken(issuer.ErrExpired)
+	errBoundToken = errors.New("the token is bound to a key by its claim cnf, which the node cannot check: ask the provider for a bearer token")
+)
 
 func refuseToken(why error) error { return fmt.Errorf("%w: %w", ErrUnauthenticated, why) }
 
@@ -94,10 +97,14 @@ func (s *userSet) providerOf(t *issuer.Token) (*provider, error) {
 	err := fmt.Errorf("the users file has no issuer %.200q: add it with 'kvnode user issuer add'", t.Issuer)
 	for _, p := range s.providers {
 		switch {
-		case p.Issuer.Issuer == t.Issuer && t.IsFor(p.Audience):
-			return p, nil
 		case p.Issuer.Issuer == t.Issuer:
-			err = fmt.Errorf("the token is for the audience %.200q: ask the provider for one for %q", strings.Join(t.Audience, ", "), p.Audience)
+			if err = t.CheckAudience(p.Audience, p.AudienceClaim); err != nil {
+				continue
+			}
+			if p.RefuseBoundTokens && t.IsBound() {
+				return nil, errBoundToken
+			}
+			return p, nil
 		case strings.TrimSuffix(p.Issuer.Issuer, "/") == strings.TrimSuffix(t.Issuer, "/"):
 			err = fmt.Errorf("the token's issuer is %q, and the users file has %q: write it exactly like the token", t.Issuer, p.Issuer.Issuer)
 		}

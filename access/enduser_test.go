@@ -168,6 +168,54 @@ func TestARightIsLostWhenItsTokenExpires(t *testing.T) {
 	})
 }
 
+func TestAnIssuerCanAcceptTokensWithoutAnAudience(t *testing.T) {
+	t.Parallel()
+	for _, claim := range []string{"azp", "client_id"} {
+		app := newApplication(t, "write: [t]")
+		claims, before := map[string]any{"aud": nil, claim: "kvnode"}, app.guard.Fingerprint()
+		_, err := app.login(t, "anna", claims)
+		require.ErrorContains(t, err, "audience_claim: "+claim)
+		app.reload(t, app.Section("write: [t], audience_claim: "+claim))
+		_, err = app.login(t, "anna", claims)
+		require.NoError(t, err)
+		require.NotEqual(t, before, app.guard.Fingerprint())
+		for _, wrong := range []map[string]any{{"aud": nil}, {"aud": []string{}}, {"aud": nil, claim: "other"}, {"aud": "other", claim: "kvnode"}} {
+			_, err = app.login(t, "anna", wrong)
+			require.ErrorIs(t, err, access.ErrUnauthenticated, wrong)
+		}
+	}
+}
+
+func TestAGrantCanTakeTheNamesInAnObject(t *testing.T) {
+	t.Parallel()
+	const roles = "urn:zitadel:iam:org:project:roles"
+	app := newApplication(t, "write: ['t:role/{"+roles+".*}/', 't:org/{"+roles+".editor.*}/', 't:plain/{"+roles+"}/']")
+	user, err := app.login(t, "anna", map[string]any{roles: map[string]any{"editor": map[string]any{"17": "example.com"}, "a/b": true, "admin": false}})
+	require.NoError(t, err)
+	require.Equal(t, []string{"org/17/", "role/a%2Fb/", "role/editor/"}, user.Keys(access.Write, "t").Prefixes)
+}
+
+func TestAnIssuerCanRefuseBoundTokens(t *testing.T) {
+	t.Parallel()
+	app, bound := newApplication(t, "write: [t]"), map[string]any{"cnf": map[string]any{"jkt": "x"}}
+	user, err := app.login(t, "anna", bound)
+	require.NoError(t, err)
+	app.reload(t, app.Section("write: [t], refuse_bound_tokens: true"))
+	require.ErrorIs(t, user.Check(writing("k")), access.ErrUnauthenticated)
+	_, err = app.login(t, "anna", bound)
+	require.ErrorContains(t, err, "bearer token")
+	_, err = app.login(t, "anna", nil)
+	require.NoError(t, err)
+}
+
+func TestAnIssuerForManyTenantsCausesAWarning(t *testing.T) {
+	t.Parallel()
+	for tenant, numWarnings := range map[string]int{"common": 1, "organizations": 1, "{tenantid}": 1, "11111111-2222-3333-4444-555555555555": 0} {
+		f := access.File{Issuers: []*access.Issuer{{Name: "a", Issuer: "https://login.microsoftonline.com/" + tenant + "/v2.0"}}}
+		require.Len(t, f.Warnings(), numWarnings, tenant)
+	}
+}
+
 func TestMistakesInIssuersAreExplained(t *testing.T) {
 	t.Parallel()
 	const valid = "{name: a, issuer: 'https://a.example.com', audience: x"
@@ -176,6 +224,7 @@ func TestMistakesInIssuersAreExplained(t *testing.T) {
 		"{name: 'a:b', issuer: i, audience: x}":                  "bad issuer name",
 		"{name: a, issuer: 'https://a.example.com'}":             "audience is missing",
 		"{name: a, issuer: 'http://a.example.com', audience: x}": "only over HTTPS",
+		valid + ", audience_claim: sub}":                         "azp or client_id",
 		valid + ", admin: [t]}":                                  "unknown field",
 		valid + ", write: ['t:{sub}']}":                          "separator",
 		valid + ", write: ['t:{sub}/x']}":                        "separator",

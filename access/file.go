@@ -94,6 +94,9 @@ func (f *File) Fingerprint() string {
 	for _, i := range f.Issuers {
 		lines = append(lines, fmt.Sprintf("issuer %q %q %q %q %q %q %q %v", i.Name, i.Issuer, i.Audience, i.Keys, i.Secret,
 			set(i.Read), set(i.Write), i.Limits.withDefaults()))
+		if i.AudienceClaim != "" || i.RefuseBoundTokens { // other files must have the same fingerprint as in 0.2.0
+			lines = append(lines, fmt.Sprintf("tokens %q %q %t", i.Name, i.AudienceClaim, i.RefuseBoundTokens))
+		}
 	}
 	sum := sha256.Sum256([]byte(strings.Join(set(lines), "\n")))
 	return hex.EncodeToString(sum[:8])

@@ -19,6 +19,11 @@ type Issuer struct {
 	// Issuer must equal a token's claim "iss", and Audience must be in its claim "aud".
 	Issuer   string `yaml:"issuer"`
 	Audience string `yaml:"audience"`
+	// AudienceClaim is "azp" or "client_id". That claim then stands in for "aud" in a token that has none.
+	AudienceClaim string `yaml:"audience_claim,omitempty"`
+	// RefuseBoundTokens refuses tokens with the claim "cnf". A node checks no proof of possession, so without this
+	// it accepts such a token from whoever has stolen it.
+	RefuseBoundTokens bool `yaml:"refuse_bound_tokens,omitempty"`
 	// Keys is the URL or file of a JSON Web Key Set, and Secret the file of a shared secret for HS256. Files
 	// are relative to the users file. If both are empty, the keys are found by OpenID Connect discovery.
 	Keys   string `yaml:"keys,omitempty"`
@@ -92,6 +97,8 @@ func (i *Issuer) Check() error {
 		return errors.New("the issuer is missing: give the claim iss of the provider's tokens")
 	case i.Audience == "":
 		return errors.New("the audience is missing: give the claim aud of the provider's tokens for this application")
+	case i.AudienceClaim != "" && !slices.Contains(issuer.AudienceClaims(), i.AudienceClaim):
+		return errors.New("bad audience claim: give azp or client_id, or leave it out if the tokens have the claim aud")
 	}
 	for _, grant := range slices.Concat(i.Read, i.Write) {
 		if err := checkTemplate(grant); err != nil {
@@ -173,6 +180,9 @@ func (f *File) checkIssuers() error {
 // Warnings describes what is valid in the file, but may not be intended.
 func (f *File) Warnings() (warnings []string) {
 	for n, i := range f.Issuers {
+		if issuer.IsMultiTenant(i.Issuer) {
+			warnings = append(warnings, fmt.Sprintf("nobody can log in with the issuer %s, because %v", i.Name, issuer.ErrMultiTenant))
+		}
 		own := templates(i.Read, i.Write)
 		if a, b, ok := findPair(own, own, issuer.Template.MixesSubjects); ok {
 			warnings = append(warnings, fmt.Sprintf("the grants %s and %s of the issuer %s cover the same keys, so a claim can grant a user's own keys: "+

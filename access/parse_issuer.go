@@ -19,6 +19,10 @@ func (r *reader) issuer(entry ast.Node) *Issuer {
 			i.Issuer = r.text(value)
 		case "audience":
 			i.Audience = r.text(value)
+		case "audience_claim":
+			i.AudienceClaim = r.text(value)
+		case "refuse_bound_tokens":
+			i.RefuseBoundTokens = r.boolean(value)
 		case "keys":
 			i.Keys = r.text(value)
 		case "secret":
@@ -30,7 +34,7 @@ func (r *reader) issuer(entry ast.Node) *Issuer {
 		case "limits":
 			i.Limits = r.limits(value)
 		default:
-			r.check(field.Key, errors.New("unknown field; known here: name, issuer, audience, keys, secret, read, write, limits"))
+			r.check(field.Key, errors.New("unknown field; known here: name, issuer, audience, audience_claim, refuse_bound_tokens, keys, secret, read, write, limits"))
 		}
 	}
 	r.check(entry, i.Check())

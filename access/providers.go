@@ -46,6 +46,9 @@ func (g *Guard) openProviders(f *File) ([]*provider, error) {
 			}
 			remote[i.location(dir)] = source
 		}
+		if err := source.Keys().CheckNotEmpty(); err != nil {
+			g.options.Logger.Warn("an issuer has no keys, so all its tokens are refused", "issuer", i.Name, "error", err)
+		}
 		if source.IsRemote() {
 			source.MakeDue()
 		}
@@ -77,21 +80,22 @@ func (g *Guard) Run(done <-chan struct{}) {
 	refreshing.Wait()
 }
 
-// FailingIssuers returns the issuers whose keys could not be fetched the last time, by name.
+// FailingIssuers returns the issuers whose keys could not be fetched the last time, or that have none, by name.
 func (g *Guard) FailingIssuers() map[string]kv.IssuerKeys {
 	if g == nil {
 		return nil
 	}
 	var failing map[string]kv.IssuerKeys
 	for _, p := range g.users.Load().providers {
-		if !p.source.IsFailing() {
+		isEmpty := p.source.Keys().CheckNotEmpty() != nil
+		if !p.source.IsFailing() && !isEmpty {
 			continue
 		}
 		if failing == nil {
 			failing = map[string]kv.IssuerKeys{}
 		}
 		failing[p.Name] = kv.IssuerKeysOld
-		if p.source.Keys() == nil {
+		if p.source.Keys() == nil || isEmpty {
 			failing[p.Name] = kv.IssuerKeysNone
 		}
 	}

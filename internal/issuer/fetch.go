@@ -35,6 +35,20 @@ type Location struct {
 	Keys, Secret string
 }
 
+// ErrMultiTenant explains why no token matches an issuer for which IsMultiTenant is true.
+var ErrMultiTenant = errors.New("the issuer's URL stands for many tenants, but each token names its own: " +
+	"add one issuer for each tenant, with the tenant's ID in the URL, as in the claim iss")
+
+// IsMultiTenant reports whether an issuer is one of Microsoft Entra's shared endpoints, or the template that their
+// discovery documents give as the issuer.
+func IsMultiTenant(issuer string) bool {
+	issuer = strings.ToLower(issuer)
+	rest, isEntra := strings.CutPrefix(issuer, "https://login.microsoftonline.com/")
+	tenant, _, _ := strings.Cut(rest, "/")
+	isShared := tenant == "common" || tenant == "organizations"
+	return isEntra && isShared || strings.Contains(issuer, "{tenantid}")
+}
+
 // IsURL reports whether Location.Keys is a URL rather than a path.
 func IsURL(keys string) bool { return strings.Contains(keys, "://") }
 
@@ -110,6 +124,8 @@ func (l Location) fetch(ctx context.Context) ([]byte, error) {
 	switch {
 	case json.Unmarshal(document, &provider) != nil || provider.Keys == "":
 		return nil, fmt.Errorf("%s is not an OpenID Connect configuration: check the issuer, or give the URL of its keys", l.url())
+	case IsMultiTenant(provider.Issuer):
+		return nil, ErrMultiTenant
 	case provider.Issuer != l.Issuer: // OpenID Connect Discovery 1.0, section 4.3
 		return nil, fmt.Errorf("the provider calls itself %.200q and not %q: write the issuer exactly like that", provider.Issuer, l.Issuer)
 	}

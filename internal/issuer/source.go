@@ -109,7 +109,7 @@ func (s *Source) Verify(ctx context.Context, t *Token, now time.Time) (KeyID, er
 	if failure != nil {
 		return KeyID{}, fmt.Errorf("%w: %w", ErrNoKeys, failure)
 	}
-	return KeyID{}, ErrBadSignature
+	return KeyID{}, current.refusal(t)
 }
 
 // Refresh fetches the keys if that is due. Call it every few seconds.
@@ -142,6 +142,7 @@ func (s *Source) retryInterval() time.Duration {
 }
 
 func (s *Source) fetchLocked(ctx context.Context, now time.Time) {
+	before := s.Keys()
 	err := s.load(ctx)
 	if ctx.Err() != nil { // the node is stopping
 		return
@@ -149,6 +150,8 @@ func (s *Source) fetchLocked(ctx context.Context, now time.Time) {
 	switch {
 	case err != nil && s.failure == nil:
 		s.log.Warn("the keys of an issuer cannot be fetched, so only tokens with known keys are accepted", "has_keys", s.Keys() != nil, "error", err)
+	case s.Keys() != before && s.Keys().CheckNotEmpty() != nil:
+		s.log.Warn("an issuer has no keys, so all its tokens are refused", "error", s.Keys().CheckNotEmpty())
 	case err == nil && s.failure != nil:
 		s.log.Info("the keys of an issuer were fetched again")
 	}
@@ -191,6 +194,9 @@ func (s *Source) set(raw []byte) error {
 		parse = parseSecret
 	}
 	keys, err := parse(raw)
+	if err == nil && !s.IsRemote() && len(keys.skipped) > 0 {
+		err = keys.CheckNotEmpty() // an operator who withdraws all keys leaves the list empty, so this is the wrong file
+	}
 	if err == nil {
 		s.raw, s.isStored = raw, false
 		s.keys.Store(keys)

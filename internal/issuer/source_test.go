@@ -98,7 +98,7 @@ func TestTheLastGoodKeysOutlastAnOutageAndARestart(t *testing.T) {
 	p.serve(keySet(t, key.Public()))
 	require.NoError(t, verify(t, source, sign(t, key, nil, ""), now.Add(5*time.Second)))
 
-	for _, broken := range []string{"", "<html>", `{"keys":[]}`, strings.Repeat(" ", 2<<20) + keySet(t, new(ecKey(t)).Public())} {
+	for _, broken := range []string{"", "<html>", `{}`, `{"keys":null}`, `{"keys":[{"kty":"RSA"}]}`, strings.Repeat(" ", 2<<20) + keySet(t, new(ecKey(t)).Public())} {
 		p.serve(broken)
 		restarted := open(t, p.location(), dir)
 		restarted.Refresh(t.Context(), now)
@@ -121,6 +121,7 @@ func TestKeysComeOnlyFromTheIssuerAndOverASafeConnection(t *testing.T) {
 	key := ecKey(t)
 	for advice, configure := range map[string]func(*provider){
 		"calls itself":    func(p *provider) { p.name = p.URL },
+		"for each tenant": func(p *provider) { p.name = p.URL + "/{tenantid}/v2.0" },
 		"only over HTTPS": func(p *provider) { p.keysURL = p.URL + "/moved" },
 	} {
 		p := newProvider(t, keySet(t, key.Public()))
@@ -128,5 +129,33 @@ func TestKeysComeOnlyFromTheIssuerAndOverASafeConnection(t *testing.T) {
 		configure(p)
 		p.mu.Unlock()
 		require.ErrorContains(t, verify(t, open(t, p.location(), ""), sign(t, key, nil, ""), time.Now()), advice)
+	}
+}
+
+func TestASetWithoutTheKeyWithdrawsItAndSaysWhy(t *testing.T) {
+	t.Parallel()
+	key, now := ecKey(t), time.Now()
+	good, token := keySet(t, key.Public()), sign(t, key, nil, "")
+	with := func(member string) string { return strings.Replace(good, `"alg":"ES256"`, member, 1) }
+	for why, set := range map[string]string{
+		"withdrawn all keys":  `{"keys":[]}`,
+		`its use is "enc"`:    with(`"use":"enc"`),
+		"its key_ops lack":    with(`"key_ops":["encrypt","wrapKey"]`),
+		`algorithm "ECDH-ES"`: with(`"alg":"ECDH-ES"`),
+		"it has 1008 bits":    keySet(t, map[string]string{"kid": key.KeyID, "kty": "RSA", "e": "AQAB", "n": strings.Repeat("_", 168)}),
+	} {
+		p, dir := newProvider(t, good), t.TempDir()
+		source := open(t, p.location(), dir)
+		require.NoError(t, verify(t, source, token, now))
+		p.serve(set)
+		source.Refresh(t.Context(), now.Add(time.Hour))
+		err := verify(t, source, token, now.Add(time.Hour))
+		require.ErrorIs(t, err, issuer.ErrBadSignature)
+		require.ErrorContains(t, err, why)
+
+		p.serve("")
+		require.Error(t, verify(t, open(t, p.location(), dir), token, now), "a restart does not bring the key back")
+		p.serve(with(`"key_ops":["verify"]`))
+		require.NoError(t, verify(t, source, token, now.Add(time.Hour+time.Minute)))
 	}
 }

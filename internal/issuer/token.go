@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -64,6 +65,10 @@ func ParseToken(text string) (*Token, error) {
 	if decoder.Decode(&t.claims) != nil {
 		return nil, errors.New("the token's claims are not a JSON object")
 	}
+	// The type is optional in a logout token, but this event is not (OpenID Connect Back-Channel Logout 1.0, section 2.4).
+	if events, _ := t.claims["events"].(map[string]any); events["http://schemas.openid.net/event/backchannel-logout"] != nil {
+		return nil, errors.New("this is a logout token: send an access token or an ID token")
+	}
 	return t, t.readRegisteredClaims()
 }
 
@@ -90,8 +95,6 @@ func (t *Token) readRegisteredClaims() error {
 		return errors.New("the token's claim sub is not an integer or a string without control characters: have the provider send the user's ID")
 	case t.Subject == "":
 		lacking = "sub"
-	case len(t.Audience) == 0:
-		lacking = "aud"
 	case !hasExpiry:
 		lacking = "exp"
 	case t.Expires.Unix() == maxSeconds:
@@ -115,8 +118,33 @@ func timeOf(claim any) (time.Time, bool) {
 	return time.UnixMilli(int64(min(max(seconds, 0), maxSeconds) * 1000)).UTC(), true
 }
 
-// IsFor reports whether the token names an audience.
-func (t *Token) IsFor(audience string) bool { return slices.Contains(t.Audience, audience) }
+// AudienceClaims returns the claims that can stand in for "aud". They name the application that got the token.
+func AudienceClaims() []string { return []string{"azp", "client_id"} }
+
+// CheckAudience returns an error unless the token names an audience. fallback is one of AudienceClaims, or empty.
+// It counts only in a token without "aud", because the same application may also get tokens for other services.
+func (t *Token) CheckAudience(audience, fallback string) error {
+	named, lacksAudience := t.Audience, t.claims["aud"] == nil
+	if lacksAudience && fallback != "" {
+		named = t.Values(fallback)
+	}
+	switch {
+	case slices.Contains(named, audience):
+		return nil
+	case len(named) > 0:
+		return fmt.Errorf("the token is for the audience %.200q: ask the provider for one for %q", strings.Join(named, ", "), audience)
+	}
+	for _, claim := range AudienceClaims() {
+		if values := t.Values(claim); lacksAudience && len(values) > 0 {
+			return fmt.Errorf("the token has no claim aud: if %.200q is your application, make that the issuer's audience, "+
+				"and set 'audience_claim: %s' in the users file", values[0], claim)
+		}
+	}
+	return errors.New("the token has no valid claim aud: have the provider add it, or send the token of a user who has logged in")
+}
+
+// IsBound reports whether the token is meant to be valid only with the proof of a key (RFC 7800), as with DPoP.
+func (t *Token) IsBound() bool { return t.claims["cnf"] != nil }
 
 // CheckTime returns an error unless the token is valid now.
 func (t *Token) CheckTime(now time.Time) error {
@@ -130,7 +158,8 @@ func (t *Token) CheckTime(now time.Time) error {
 }
 
 // Values returns the distinct values of a claim that is a string, an integer or a list of them. Other values
-// are left out. A name may lead into nested objects, as "app_metadata.teams" does.
+// are left out. A name may lead into nested objects, as "app_metadata.teams" does, and may end in ".*" for the
+// names of an object's members.
 func (t *Token) Values(name string) []string {
 	claim := find(t.claims, name)
 	list, isList := claim.([]any)
@@ -154,12 +183,26 @@ func find(object map[string]any, name string) any {
 	if claim, ok := object[name]; ok {
 		return claim
 	}
+	if name == "*" {
+		return memberNames(object)
+	}
 	for dot := strings.LastIndexByte(name, '.'); dot > 0; dot = strings.LastIndexByte(name[:dot], '.') {
 		if inner, ok := object[name[:dot]].(map[string]any); ok {
 			return find(inner, name[dot+1:])
 		}
 	}
 	return nil
+}
+
+// memberNames leaves out the members that are false, zero, null or empty, since {"admin": false} denies that role.
+func memberNames(object map[string]any) (names []any) {
+	for _, name := range slices.Sorted(maps.Keys(object)) {
+		text, _ := json.Marshal(object[name]) //nolint:errchkjson // it was decoded from JSON
+		if !slices.Contains([]string{`false`, `0`, `null`, `""`, `[]`, `{}`}, string(text)) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // scalarOf returns a string or an integer as text, and otherwise "". The JSON decoder turns all invalid

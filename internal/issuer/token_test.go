@@ -88,7 +88,7 @@ func TestMalformedTokensAreRefused(t *testing.T) {
 		{sign(t, key, nil, `"x":"`+strings.Repeat("x", issuer.MaxTokenBytes)+`"`), "limit"},
 		{sign(t, key, new(jose.SignerOptions).WithType("logout+jwt"), ""), "type"},
 		{sign(t, key, nil, `"iss":null`), "claim iss"},
-		{sign(t, key, nil, `"aud":[]`), "claim aud"},
+		{sign(t, key, nil, `"events":{"http://schemas.openid.net/event/backchannel-logout":{}}`), "logout token"},
 		{sign(t, key, nil, `"exp":null,"EXP":1000`), "claim exp"},
 		{sign(t, key, nil, `"exp":"1000"`), "claim exp"},
 		{sign(t, key, nil, `"nbf":"soon"`), "claim nbf"},

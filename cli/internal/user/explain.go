@@ -50,7 +50,7 @@ func (sh *commands) explain(c *cli.Context) error {
 	return sh.Show(c, shown, func(w *shell.TableWriter) {
 		writeIdentity(w, shown.Identity)
 		for _, grant := range shown.Unused {
-			w.Row("nothing", shell.Printable(grant)+" (the token has no string or integer in that claim)")
+			w.Row("nothing", shell.Printable(grant)+" (the token has no string or integer in that claim; for the names in an object, write {CLAIM.*})")
 		}
 	})
 }

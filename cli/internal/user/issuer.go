@@ -43,19 +43,23 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 		Description: "Whoever logs in with a token of this provider gets the user name NAME:SUBJECT, where SUBJECT is the token's " +
 			"subject.\n\n" +
 			"A right can contain a claim in braces, as in 'notes:team/{teams}/'. It then grants one key prefix for each value of that " +
-			"claim, so use only claims that users cannot edit. Write a nested claim as {app_metadata.teams}.\n\n" +
+			"claim, so use only claims that users cannot edit. Write a nested claim as {app_metadata.teams}, and the names of an " +
+			"object's members as {roles.*}.\n\n" +
 			"The provider's keys are found by OpenID Connect discovery, unless --keys, --secret-file or --dev is given. To change an " +
-			"issuer's limits, edit the file. Upgrade all nodes first: 0.1.0 refuses a file with issuers.",
+			"issuer's limits, edit the file. Upgrade all nodes first: 0.1.0 refuses a file with issuers, and 0.2.0 accepts " +
+			"only an issuer that was added with --allow-bound-tokens and without --audience-claim.",
 		Flags: []cli.Flag{
 			usersFileFlag(),
 			&cli.StringFlag{Name: "issuer", Usage: "the `URL` in the claim iss of the provider's tokens"},
 			&cli.StringFlag{Name: "audience", Usage: "the `NAME` that the claim aud must contain"},
+			&cli.StringFlag{Name: "audience-claim", Usage: "the `CLAIM` that has the audience in tokens without aud: azp or client_id"},
+			&cli.BoolFlag{Name: "allow-bound-tokens", Usage: "accept tokens with the claim cnf, although nodes check no proof of possession"},
 			&cli.StringFlag{Name: "keys", Usage: "`URL` or file of the provider's JSON Web Key Set"},
 			&cli.StringFlag{Name: "secret-file", Usage: "`FILE` with the secret of a provider that signs with HS256"},
 			&cli.BoolFlag{Name: "dev", Usage: "use no provider: create a key pair beside the users file, for 'kvnode user issuer sign'"},
 			&cli.StringSliceFlag{Name: "read", Usage: "let users read the keys of this `PATTERN:PREFIX`, or the tables of a PATTERN"},
 			&cli.StringSliceFlag{Name: "write", Usage: "let users also write the keys of this `PATTERN:PREFIX`, or the tables of a PATTERN"},
-			&cli.BoolFlag{Name: "replace", Usage: "replace an issuer of this name, and keep its limits"},
+			&cli.BoolFlag{Name: "replace", Usage: "replace an issuer of this name, and keep its limits and whether it allows bound tokens"},
 		},
 	}, "kvnode user issuer add trial --dev --write 'notes:user/{sub}/' --users users.yaml",
 		"kvnode user issuer add app --issuer https://login.example.com --audience kvnode --write 'notes:user/{sub}/' --users users.yaml")
@@ -72,6 +76,9 @@ func (sh *commands) addIssuer(c *cli.Context) error {
 	}
 	var warnings []string
 	err = changeUsers(c, false, func(f *access.File) error {
+		if old := f.Issuer(i.Name); old != nil && !c.IsSet("allow-bound-tokens") {
+			i.RefuseBoundTokens = old.RefuseBoundTokens
+		}
 		if err := putIssuer(f, i, c.Bool("replace")); err != nil {
 			return err
 		}
@@ -104,6 +111,7 @@ func issuerOf(c *cli.Context, dir string) (*access.Issuer, error) {
 	i := &access.Issuer{
 		Name: args[0], Issuer: c.String("issuer"), Audience: c.String("audience"), Read: c.StringSlice("read"), Write: c.StringSlice("write"),
 		Keys: relativeTo(dir, c.String("keys")), Secret: relativeTo(dir, c.String("secret-file")),
+		AudienceClaim: c.String("audience-claim"), RefuseBoundTokens: !c.Bool("allow-bound-tokens"),
 	}
 	switch {
 	case len(i.Read)+len(i.Write) == 0:
@@ -135,10 +143,13 @@ func relativeTo(dir, path string) string {
 	return relative
 }
 
-// checkKeyFile refuses keys with which a node would not start.
+// checkKeyFile refuses keys with which a node would not start, or nobody could log in.
 func checkKeyFile(i *access.Issuer, dir string) error {
-	_, err := issuer.Open(issuer.Location{Issuer: i.Issuer, Keys: i.Keys, Secret: i.Secret}.Within(dir), "", nil)
-	return err
+	source, err := issuer.Open(issuer.Location{Issuer: i.Issuer, Keys: i.Keys, Secret: i.Secret}.Within(dir), "", nil)
+	if err != nil {
+		return err
+	}
+	return source.Keys().CheckNotEmpty()
 }
 
 func putIssuer(f *access.File, i *access.Issuer, mayReplace bool) error {
@@ -149,6 +160,8 @@ func putIssuer(f *access.File, i *access.Issuer, mayReplace bool) error {
 		return cli.Exit(fmt.Sprintf("the issuer %s already exists: add --replace, or edit the file", i.Name), rest.ExitConflict)
 	default:
 		old.Issuer, old.Audience, old.Keys, old.Secret, old.Read, old.Write = i.Issuer, i.Audience, i.Keys, i.Secret, i.Read, i.Write
+		old.AudienceClaim = i.AudienceClaim
+		old.RefuseBoundTokens = i.RefuseBoundTokens
 	}
 	return nil
 }
@@ -191,6 +204,9 @@ type issuerJSON struct {
 	Secret   string   `json:"secret_file,omitempty"`
 	Read     []string `json:"read,omitempty"`
 	Write    []string `json:"write,omitempty"`
+
+	AudienceClaim     string `json:"audience_claim,omitempty"`
+	RefuseBoundTokens bool   `json:"refuse_bound_tokens,omitempty"`
 }
 
 func (sh *commands) listIssuers(c *cli.Context) error {
@@ -203,7 +219,10 @@ func (sh *commands) listIssuers(c *cli.Context) error {
 	}
 	issuers := make([]issuerJSON, len(f.Issuers))
 	for n, i := range f.Issuers {
-		issuers[n] = issuerJSON{Name: i.Name, Issuer: i.Issuer, Audience: i.Audience, Keys: i.Keys, Secret: i.Secret, Read: i.Read, Write: i.Write}
+		issuers[n] = issuerJSON{
+			Name: i.Name, Issuer: i.Issuer, Audience: i.Audience, Keys: i.Keys, Secret: i.Secret, Read: i.Read, Write: i.Write,
+			AudienceClaim: i.AudienceClaim, RefuseBoundTokens: i.RefuseBoundTokens,
+		}
 	}
 	list := func(grants []string) string { return shell.OrDash(shell.Printable(strings.Join(grants, ","))) }
 	return sh.Show(c, issuers, func(w *shell.TableWriter) {

@@ -29,6 +29,9 @@ func Subject(token string) (subject string, ok bool) {
 		return "", false
 	}
 	slices.Sort(audiences)
+	if len(audiences) == 0 { // a node then selects the issuer's entry by one of these
+		audiences = slices.Concat(stringsOf(claims["azp"]), stringsOf(claims["client_id"]))
+	}
 	var quoted []byte
 	for _, claim := range slices.Concat(issuer, sub, audiences) {
 		quoted = strconv.AppendQuote(quoted, claim)
