@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -181,7 +182,8 @@ func (sh *sharedState) checkPreset(asked TableOptions) error {
 
 // withoutSchema strips the schema of a standalone node's table if some member would not obey it.
 func (b *boot) withoutSchema(name string, o TableOptions) TableOptions {
-	if o.Schema != "" && b.members.leastRelease() < kinds.Schemas().Level {
+	isUnmet := func(r kinds.Requirement) bool { return b.members.leastRelease() < r.Level }
+	if slices.ContainsFunc(kinds.Requirements(TableOptions{Schema: o.Schema}), isUnmet) {
 		o.Schema = ""
 		b.report(Event{Kind: EventAlarm, Table: name, Err: errSchemaStripped})
 	}

@@ -185,6 +185,35 @@ func TestSchemaAndDocumentsAreRefusedWhileAMemberIsOld(t *testing.T) {
 	})
 }
 
+func TestPatternsBeyondRE2AreRefusedWhileAMemberIsOld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := tagCluster(t, 1), t.Context()
+		require.NoError(t, c.Start("old", ofRelease(14)).AwaitReady(ctx))
+		a := c.Start("a")
+		require.NoError(t, a.AwaitReady(ctx))
+		_, err := a.CreateTable(ctx, "carts", engine.TableOptions{Schema: `{"pattern":"\\s"}`})
+		require.NoError(t, err)
+		const lookahead = `{"maximum":1e399,"allOf":[{"pattern":"^(?!a)"}]}`
+		for _, schema := range []string{lookahead, `{"patternProperties":{"\\u00C0":false}}`} {
+			_, err = a.CreateTable(ctx, "new", engine.TableOptions{Schema: schema})
+			require.ErrorIs(t, err, kv.ErrOldMembers)
+			_, err = a.AlterTable(ctx, "carts", engine.TableOptions{Schema: schema})
+			require.ErrorIs(t, err, kv.ErrOldMembers)
+		}
+
+		_, err = startAlone(t, c).CreateTable(ctx, "alone", engine.TableOptions{Schema: lookahead})
+		require.NoError(t, err)
+		c.Converge()
+		require.Empty(t, info(t, c.Node("old"), "alone").Options.Schema)
+
+		c.Crash("old")
+		require.NoError(t, c.Start("old", ofRelease(15)).AwaitReady(ctx))
+		c.Converge()
+		setSchema(t, c.Node("a"), lookahead)
+		require.ErrorIs(t, putCart(ctx, c.Node("old"), "k", `"a"`), kv.ErrInvalidValue)
+	})
+}
+
 func TestTableThatMergesWithARedisTableLosesItsSchema(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := tagCluster(t, 1, "a", "b")

@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/kvnode/kvnode/internal/schema/ecma"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -30,6 +32,35 @@ func WithPreset(o kv.TableOptions) kv.TableOptions {
 
 // Schemas returns the feature level of the options Schema and Documents.
 func Schemas() Requirement { return Requirement{14, "--schema or --documents"} }
+
+// hasNewPatterns reports whether a schema has a pattern that version 0.2.0 cannot compile.
+func hasNewPatterns(schema string) bool {
+	var root any
+	_ = json.Unmarshal([]byte(schema), &root) // it continues after a number that is too large
+	return slices.ContainsFunc(appendPatterns(nil, root), ecma.IsBeyondRE2)
+}
+
+// appendPatterns looks into every object, because $ref can make any of them a subschema.
+func appendPatterns(patterns []string, value any) []string {
+	switch v := value.(type) {
+	case []any:
+		for _, element := range v {
+			patterns = appendPatterns(patterns, element)
+		}
+	case map[string]any:
+		if pattern, ok := v["pattern"].(string); ok {
+			patterns = append(patterns, pattern)
+		}
+		byPattern, _ := v["patternProperties"].(map[string]any)
+		for pattern := range byPattern {
+			patterns = append(patterns, pattern)
+		}
+		for _, member := range v {
+			patterns = appendPatterns(patterns, member)
+		}
+	}
+	return patterns
+}
 
 // AcceptsExisting reports whether the creation of a table, which has ended with err, succeeds with the table that
 // has the name already.

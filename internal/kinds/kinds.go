@@ -130,6 +130,9 @@ func Requirements(o kv.TableOptions) []Requirement {
 			all = append(all, option.needs)
 		}
 	}
+	if hasNewPatterns(o.Schema) {
+		all = append(all, Requirement{15, `a schema whose patterns are not RE2, as with lookaheads or \u`})
+	}
 	return all
 }
 

@@ -3,12 +3,11 @@ package schema
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
-	"regexp"
-	"regexp/syntax"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+
+	"github.com/kvnode/kvnode/internal/schema/ecma"
 )
 
 // The validator cannot be cancelled, and a short schema can take exponential time: a oneOf whose two branches
@@ -32,6 +31,10 @@ const (
 
 	// stepsPerFailure is how many times more a subschema costs if it refuses the value's type or content.
 	stepsPerFailure = 8
+	// lookaroundFactor is how many times more a pattern costs if it has lookarounds.
+	lookaroundFactor = 8
+	// lookaroundSetupBytes is added to the length of each text, because such a pattern allocates even for an empty one.
+	lookaroundSetupBytes = 4
 )
 
 var (
@@ -163,12 +166,13 @@ func (m *meter) stepsFor(p price, value any) int {
 	return steps
 }
 
-// pattern is a regular expression that counts its steps. Go's take at most the product of both sizes.
+// pattern is a regular expression that counts its steps. It takes at most the product of both sizes.
 type pattern struct {
-	*regexp.Regexp
-
-	meter        *meter
-	instructions int
+	text           string
+	matcher        ecma.Matcher
+	meter          *meter
+	instructions   int
+	hasLookarounds bool
 }
 
 // compilePattern is the validator's jsonschema.RegexpEngine. That is asked twice for each pattern.
@@ -176,16 +180,16 @@ func (m *meter) compilePattern(text string) (jsonschema.Regexp, error) {
 	if p := m.patterns[text]; p != nil {
 		return p, nil
 	}
-	parsed, err := syntax.Parse(text, syntax.Perl)
+	parsed, err := ecma.Parse(text)
 	if err != nil {
-		return nil, fmt.Errorf("patterns have the syntax of RE2: %w", err)
+		return nil, err
 	}
-	p := &pattern{meter: m, instructions: instructionsOf(parsed)}
+	p := &pattern{text: text, meter: m, instructions: parsed.Instructions(), hasLookarounds: parsed.HasLookarounds()}
 	if m.instructions += p.instructions; m.instructions > maxInstructions {
 		return nil, errLargePattern
 	}
-	if p.Regexp, err = regexp.Compile(text); err != nil {
-		return nil, fmt.Errorf("compile the pattern: %w", err)
+	if p.matcher, err = parsed.Compile(); err != nil {
+		return nil, err
 	}
 	if m.patterns == nil {
 		m.patterns = map[string]*pattern{}
@@ -194,22 +198,17 @@ func (m *meter) compilePattern(text string) (jsonschema.Regexp, error) {
 	return p, nil
 }
 
-// instructionsOf estimates the size of a pattern without compiling it, which may take over 100 MiB.
-func instructionsOf(r *syntax.Regexp) int {
-	n := 1
-	if r.Op == syntax.OpLiteral {
-		n = len(r.Rune)
-	}
-	for _, sub := range r.Sub {
-		n += instructionsOf(sub)
-	}
-	return n * max(1, r.Min, r.Max)
-}
+// String implements jsonschema.Regexp.
+func (p *pattern) String() string { return p.text }
 
 // MatchString implements jsonschema.Regexp.
 func (p *pattern) MatchString(s string) bool {
-	p.meter.spend(1 + int(min(int64(len(s))*int64(p.instructions)/bytesPerStep, maxSteps)))
-	return p.Regexp.MatchString(s)
+	bytes := int64(len(s))
+	if p.hasLookarounds {
+		bytes = (bytes + lookaroundSetupBytes) * lookaroundFactor
+	}
+	p.meter.spend(1 + int(min(bytes*int64(p.instructions)/bytesPerStep, maxSteps)))
+	return p.matcher.MatchString(s)
 }
 
 // uniqueItems replaces the validator's keyword. That hashes [[1],2] like [[1,2]], so a client could make it compare
