@@ -18,6 +18,8 @@ type TableJSON struct {
 	Kind string `json:"kind"`
 	// Warning is set if the handler that the table names is not installed.
 	Warning string `json:"warning,omitempty"`
+	// SchemaWarning is set in the answer to a request whose schema has unknown keywords.
+	SchemaWarning string `json:"schema_warning,omitempty"`
 }
 
 // TablesJSON is the list of tables.

@@ -2747,6 +2747,7 @@ components:
         home: {type: string, description: The home node of an eventual Redis table.}
         rejected_options: {type: array, items: {$ref: "#/components/schemas/TableOptions"}}
         warning: {type: string, description: Present if the handler that the table names is not installed}
+        schema_warning: {type: string, description: Present in the answer to a request whose schema has unknown keywords}
     Limits:
       type: object
       properties:

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/schema/keywords"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -44,7 +45,7 @@ func (s *Server) putTable(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, NewTableJSON(table))
+	return writeChangedTable(w, table, options)
 }
 
 // alterTable changes the options that the body names.
@@ -57,7 +58,14 @@ func (s *Server) alterTable(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, NewTableJSON(table))
+	return writeChangedTable(w, table, options)
+}
+
+// writeChangedTable answers a request that has created or altered a table.
+func writeChangedTable(w *responseWriter, table kv.TableInfo, asked kv.TableOptions) error {
+	body := NewTableJSON(table)
+	body.SchemaWarning = keywords.Warning(asked.Schema)
+	return writeJSON(w, body)
 }
 
 // readTableOptions takes an empty option for an absent one, as programs with their own structs send it.

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/schema/keywords"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -132,6 +133,9 @@ func (sh *commands) tableOptions(c *cli.Context) (o kv.TableOptions, err error) 
 	}
 	if o.Schema, err = sh.askedSchema(c); err != nil {
 		return o, err
+	}
+	if warning := keywords.Warning(o.Schema); warning != "" {
+		sh.Notef("kvnode: warning: %s", warning)
 	}
 	o.Shards, err = shardPolicy(c)
 	return o, err

@@ -46,7 +46,7 @@ export class Table {
    * @param {TableOptions & Abortable} [options]
    */
   async create({ signal, ...options } = {}) {
-    await this.#send("PUT", "", { json: settingsBody(options), signal });
+    warnOfSchema(await this.#send("PUT", "", { json: settingsBody(options), signal }));
     return this;
   }
 
@@ -56,7 +56,7 @@ export class Table {
    * @returns {Promise<TableInfo>}
    */
   async alter({ signal, ...options }) {
-    return this.#send("PATCH", "", { json: settingsBody(options), signal });
+    return warnOfSchema(await this.#send("PATCH", "", { json: settingsBody(options), signal }));
   }
 
   /**
@@ -625,6 +625,15 @@ export class Table {
   async #send(method, route, request) {
     return (await this.#transport.request(method, this.#path + route, request)).json();
   }
+}
+
+/**
+ * Logs the node's warning about a schema, if any, and returns the table.
+ * @param {TableInfo} info
+ */
+function warnOfSchema(info) {
+  if (info.schema_warning) console.warn(`kvnode: table ${info.name}: ${info.schema_warning}`);
+  return info;
 }
 
 /**

@@ -142,3 +142,11 @@ test("a misspelled option is refused", async () => {
   ];
   for (const call of calls) await assertRefused(() => call({ misspelled: true }), "misspelled");
 });
+
+test("a schema that checks nothing causes a warning", async (t) => {
+  const { mock } = t.mock.method(console, "warn", () => {});
+  const checked = await client.table("javascript-schema").create({ schema: { def: { type: "object" } } });
+  await checked.alter({ schema: { requried: ["a"] } });
+  await checked.alter({ schema: { required: ["a"] } });
+  assert.deepEqual(mock.calls.map((call) => /zod|requried/.exec(call.arguments[0])[0]), ["zod", "requried"]);
+});

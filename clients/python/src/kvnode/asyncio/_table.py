@@ -1,5 +1,6 @@
 """The operations on one table."""
 
+import logging
 import sys
 import time
 import uuid
@@ -50,12 +51,12 @@ class Table:
 
         Without documents=True or storage="disk" it may be in memory, and then loses its keys when all nodes stop.
         """
-        await self._send(Request("PUT", self._path).with_json(encode_table_options(options)))
+        await self._send_options("PUT", options)
         return self
 
     async def alter(self, **options: Unpack[TableOptions]) -> dict[str, Any]:
         """Change these options and keep the others. Return what `info` would."""
-        return await self._send(Request("PATCH", self._path).with_json(encode_table_options(options)))
+        return await self._send_options("PATCH", options)
 
     async def info(self) -> dict[str, Any]:
         """Return the table's options and sizes, as in the HTTP API."""
@@ -473,6 +474,12 @@ class Table:
             return bool((await self.info())["options"].get("consistency") == "strong")
         except KvnodeError:
             return False
+
+    async def _send_options(self, method: str, options: Mapping[str, Any]) -> dict[str, Any]:
+        info = await self._send(Request(method, self._path).with_json(encode_table_options(options)))
+        if warning := info.get("schema_warning"):
+            logging.getLogger("kvnode").warning("table %s: %s", self.name, warning)
+        return info
 
     async def _send(self, request: Request) -> dict[str, Any]:
         reply = await self._transport.send(request, self._is_strong)  # an eventual table needs the rules of send_edit

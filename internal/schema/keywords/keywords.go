@@ -1,0 +1,87 @@
+// Package keywords finds the keywords of a JSON Schema that check nothing because no draft has them. The standard
+// allows those, so they are not refused. The package is separate from the validator, which clients need not link.
+package keywords
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kvnode/kvnode/internal/util/spelling"
+)
+
+// maxListed bounds the keywords in a warning.
+const maxListed = 5
+
+// The keywords of drafts 4 to 2020-12, by what their values are. pydantic adds discriminator.
+const (
+	withSchemas = `additionalItems additionalProperties allOf anyOf contains contentSchema else if items not oneOf
+		prefixItems propertyNames then unevaluatedItems unevaluatedProperties`
+	withNamedSchemas = `$defs definitions dependencies dependentSchemas patternProperties properties`
+	withData         = `$anchor $comment $dynamicAnchor $dynamicRef $id $recursiveAnchor $recursiveRef $ref $schema $vocabulary
+		const contentEncoding contentMediaType default dependentRequired deprecated description discriminator enum examples
+		exclusiveMaximum exclusiveMinimum format id maxContains maxItems maxLength maxProperties maximum minContains minItems
+		minLength minProperties minimum multipleOf pattern readOnly required title type uniqueItems writeOnly`
+)
+
+// Warning describes the first mistakes in a schema. It returns "" if there are none, or if the text is not JSON.
+func Warning(schema string) string {
+	var root any
+	_ = json.Unmarshal([]byte(schema), &root) // it continues after a number that is too large
+	var s search
+	s.visit(root, nil)
+	switch {
+	case s.hasZodObject:
+		return "the schema has a zod object, whose rules are not checked: convert it with z.toJSONSchema, and alter the table"
+	case len(s.unknown) > 0:
+		return "the schema has unknown keywords, which check nothing: " + strings.Join(s.unknown, ", ") +
+			`: correct them, or begin your own with "x-"`
+	}
+	return ""
+}
+
+type search struct {
+	unknown      []string
+	hasZodObject bool
+}
+
+// visit examines a subschema, or a list of them.
+func (s *search) visit(value any, place []string) {
+	list, _ := value.([]any)
+	for i, element := range list {
+		s.visit(element, append(place, strconv.Itoa(i)))
+	}
+	object, _ := value.(map[string]any)
+	for _, keyword := range slices.Sorted(maps.Keys(object)) {
+		members, _ := object[keyword].(map[string]any)
+		switch {
+		case isAmong(withData, keyword), strings.HasPrefix(keyword, "x-"):
+		case isAmong(withSchemas, keyword):
+			s.visit(object[keyword], append(place, keyword))
+		case isAmong(withNamedSchemas, keyword):
+			for _, name := range slices.Sorted(maps.Keys(members)) {
+				s.visit(members[name], append(place, keyword, name))
+			}
+		case keyword == "_def" && members["typeName"] != nil, keyword == "def" && members["type"] != nil: // zod 3 and 4
+			s.hasZodObject = true
+		case len(s.unknown) < maxListed:
+			s.unknown = append(s.unknown, describe(keyword, place))
+		}
+	}
+}
+
+func isAmong(list, keyword string) bool { return slices.Contains(strings.Fields(list), keyword) }
+
+func describe(keyword string, place []string) string {
+	text := fmt.Sprintf("%.60q", keyword)
+	if len(place) > 0 {
+		text += fmt.Sprintf(" in %.200q", strings.Join(place, "/"))
+	}
+	if meant := spelling.Nearest(strings.Fields(withSchemas+" "+withNamedSchemas+" "+withData), keyword); meant != "" {
+		text += fmt.Sprintf(" (did you mean %q?)", meant)
+	}
+	return text
+}
