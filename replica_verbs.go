@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/content/valueio"
+	"github.com/kvnode/kvnode/internal/util/jwtclaims"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -134,12 +135,12 @@ func (r *Replica) DeleteMatching(ctx context.Context, table string, p Pattern, o
 
 // Modify reads a key, and writes the result of fn; see [readreplica.Replica.Modify].
 func (r *Replica) Modify(ctx context.Context, table, key string, fn UpdateFunc, opts ...WriteOption) (Written, error) {
-	return kv.Modify(ctx, r, table, key, fn, opts...)
+	return kv.Modify(jwtclaims.WithAuthor(ctx, &jwtclaims.Author{}), r, table, key, fn, opts...)
 }
 
 // Save writes value as an edit of the entry seen; see [readreplica.Replica.Save].
 func (r *Replica) Save(ctx context.Context, table string, seen Entry, value []byte, opts ...WriteOption) (Entry, error) {
-	return kv.Save(ctx, r, table, seen, value, opts...)
+	return kv.Save(jwtclaims.WithAuthor(ctx, &jwtclaims.Author{}), r, table, seen, value, opts...)
 }
 
 // Update replaces the value of a key with the result of fn; see [readreplica.Replica.Update].

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/jwtclaims"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -100,14 +101,14 @@ func (r *Replica) Persist(ctx context.Context, table, key string, opts ...kv.Wri
 // Modify reads a key from the copy, and writes the result of fn at the core, with the context of that
 // read; see [kv.Modify].
 func (r *Replica) Modify(ctx context.Context, table, key string, fn kv.UpdateFunc, opts ...kv.WriteOption) (kv.Written, error) {
-	return kv.Modify(ctx, r, table, key, fn, opts...)
+	return kv.Modify(jwtclaims.WithAuthor(ctx, &jwtclaims.Author{}), r, table, key, fn, opts...)
 }
 
 // Save writes value as an edit of the entry seen, however old that is; see [kv.Save].
 //
 // A device queues the save of an entry that was read at it, and forwards that of a node's entry.
 func (r *Replica) Save(ctx context.Context, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
-	return kv.Save(ctx, r, table, seen, value, opts...)
+	return kv.Save(jwtclaims.WithAuthor(ctx, &jwtclaims.Author{}), r, table, seen, value, opts...)
 }
 
 // Update replaces the value of a key with the result of fn. It reads the key at the core, and writes it

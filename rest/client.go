@@ -64,6 +64,7 @@ type Client struct {
 	hasProxy bool
 	// remembered has the large values that Get, Modify and Save have seen last.
 	remembered *rememberedValues
+	authors    *saveAuthors
 }
 
 // NewClient returns a client for the node at addr, which is host:port or an http or https URL. It
@@ -82,6 +83,7 @@ func NewClientWith(config ClientConfig) (*Client, error) {
 	transport := newClientTransport(config)
 	c := &Client{http: &http.Client{Transport: transport, CheckRedirect: config.checkRedirect}, hasProxy: config.Proxy != ""}
 	c.pushHandle, c.remembered = push.NewHandle(pushSender{c}), &rememberedValues{}
+	c.authors = &saveAuthors{}
 	c.nodes = &endpoints{all: all, timeout: config.Patience, probe: c.probe}
 	for _, node := range all {
 		node.plain = newPlainClient(node.url, transport)

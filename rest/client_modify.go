@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/format/patch"
 	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/jwtclaims"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -14,6 +15,9 @@ import (
 // whose options it takes. If a response is lost, it repeats the write in a way that cannot count twice,
 // at the other addresses too. Written.Previous holds only the key.
 func (c *Client) Modify(ctx context.Context, table, key string, fn kv.UpdateFunc, opts ...kv.WriteOption) (kv.Written, error) {
+	if c.tokenFunc() != nil {
+		ctx = jwtclaims.WithAuthor(ctx, &jwtclaims.Author{})
+	}
 	return kv.Modify(ctx, &keyStore{Client: c}, table, key, fn, opts...)
 }
 
@@ -21,7 +25,18 @@ func (c *Client) Modify(ctx context.Context, table, key string, fn kv.UpdateFunc
 // It also tries the other addresses if a node lacks the version that was read. If no node's release has
 // saves, the error is kv.ErrOldMembers.
 func (c *Client) Save(ctx context.Context, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
-	return kv.Save(ctx, &keyStore{Client: c, hasNoBase: !seen.Exists(), source: seen.Value}, table, seen, value, opts...)
+	store := &keyStore{Client: c, hasNoBase: !seen.Exists(), source: seen.Value}
+	if c.tokenFunc() == nil {
+		return kv.Save(ctx, store, table, seen, value, opts...)
+	}
+	givenKey := kv.CallOptionsOf(ctx).IdempotencyKey
+	author := c.authors.of(givenKey)
+	saved, err := kv.Save(jwtclaims.WithAuthor(ctx, author), store, table, seen, value, opts...)
+	// A key that the caller has chosen is not remembered, because another user may choose the same.
+	if unconfirmed, ok := errors.AsType[*kv.UnconfirmedSaveError](err); ok && givenKey == "" {
+		c.authors.add(unconfirmed.IdempotencyKey, author)
+	}
+	return saved, err
 }
 
 // lacksSave reports whether a node of an earlier release has refused a save.

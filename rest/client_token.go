@@ -69,6 +69,9 @@ func (e *endpoint) sendWithToken(ctx context.Context, r request, send func(reque
 	if r.token, err = e.token.current(ctx); err != nil {
 		return nil, err
 	}
+	if !jwtclaims.MaySend(ctx, r.token) {
+		return nil, errOtherUser
+	}
 	resp, err := send(r)
 	if !errors.Is(err, access.ErrUnauthenticated) || r.stream != nil {
 		return resp, err
@@ -76,6 +79,9 @@ func (e *endpoint) sendWithToken(ctx context.Context, r request, send func(reque
 	next, nextErr := e.token.current(ctx)
 	if nextErr != nil || next == r.token {
 		return resp, err
+	}
+	if !r.reads() && !jwtclaims.IsSamePerson(r.token, next) {
+		return resp, errOtherUser
 	}
 	r.token = next
 	return send(r)

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"net/http"
+	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/test/issuertest"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -35,6 +38,41 @@ func TestARefusedRequestIsRepeatedWithTheNextToken(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "anna", name)
 	require.EqualValues(t, 4, numCalls.Load())
+}
+
+func TestAnUnansweredSaveIsRepeatedOnlyByItsAuthor(t *testing.T) {
+	t.Parallel()
+	app := issuertest.New(t)
+	ben := app.Token(t, "ben", nil)
+	var token atomic.Pointer[string]
+	var numPuts atomic.Int64
+	token.Store(new(app.Token(t, "anna", nil)))
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut && numPuts.Add(1) == 1 {
+			token.Store(&ben)
+			panic(http.ErrAbortHandler)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write([]byte(`{"entries":[{"key":"k","context":"c"}]}`))
+	}))
+	defer node.Close()
+	client, err := rest.NewClientWith(rest.ClientConfig{
+		Addrs: []string{node.URL}, TokenFunc: func(context.Context) (string, error) { return *token.Load(), nil },
+	})
+	require.NoError(t, err)
+	defer client.Close()
+	save := func(idempotencyKey string) error {
+		_, err := client.Save(kv.WithCallOptions(t.Context(), kv.CallOptions{IdempotencyKey: idempotencyKey}), "t", kv.Entry{Key: "k"}, []byte("1"))
+		return err
+	}
+
+	var unconfirmed *kv.UnconfirmedSaveError
+	require.ErrorAs(t, save(""), &unconfirmed)
+	require.ErrorContains(t, save(unconfirmed.IdempotencyKey), "its author has logged in again")
+	require.EqualValues(t, 1, numPuts.Load())
+	require.NoError(t, save(""), "Ben's own save")
+	token.Store(new(app.Token(t, "anna", map[string]any{"aud": []string{"kvnode", "account"}})))
+	require.NoError(t, save(unconfirmed.IdempotencyKey))
 }
 
 func TestAFunctionWithoutATokenIsNotTakenForANodeThatIsDown(t *testing.T) {

@@ -1,4 +1,4 @@
-import { toBase64 } from "./encoding.js";
+import { fromBase64, toBase64, toText } from "./encoding.js";
 import { AccessError } from "./errors.js";
 import { abortable } from "./wait.js";
 
@@ -30,6 +30,34 @@ export class Login {
    */
   async header(signal) {
     return this.#source ? abortable(ask(this.#source), signal) : this.#fixed;
+  }
+}
+
+/**
+ * Refuses to continue a write with the token of another end user. A node keeps the idempotency keys of end users
+ * apart, so the write would count twice, and as theirs.
+ * @param {string} first The Authorization header of the write's first attempt.
+ * @param {string} next
+ */
+export function requireSameUser(first, next) {
+  if (first === next || userOf(first) === userOf(next)) return;
+  const advice = "repeat the write when its author has logged in again";
+  throw new AccessError("unauthenticated", `the access token is now another user's: ${advice}`);
+}
+
+/**
+ * Returns the issuer and subject of a JWT, or "" for any other login.
+ * @param {string} header
+ */
+function userOf(header) {
+  try {
+    const payload = header.split(".")[1].replaceAll("-", "+").replaceAll("_", "/");
+    // Integers become strings, because rounding could give two users the same ID.
+    const text = toText(fromBase64(payload)).replace(/("sub"\s*:\s*)(\d+)(?=\s*[,}])/g, '$1"$2"');
+    const { iss, sub } = JSON.parse(text);
+    return JSON.stringify([iss, sub]);
+  } catch {
+    return "";
   }
 }
 

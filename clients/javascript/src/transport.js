@@ -12,7 +12,7 @@
 // held between attempts, or by a stream, so a request never waits for one that its caller has yet to finish.
 //
 // Each attempt asks for the current access token. If a node refuses it, nothing was written, and the attempt is made
-// once more, provided that the token has changed meanwhile.
+// once more, provided that the token has changed meanwhile. All attempts at a write are by the same end user.
 //
 // The writes of Table.modify and Table.save have rules of their own; see EditCall and SaveCall.
 
@@ -22,7 +22,7 @@ import {
   CommittedError, isAmbiguous, KvnodeError, outcomeUnknown, StaleContextError, UnavailableError, unconfirmedSave,
 } from "./errors.js";
 import { Limiter } from "./limiter.js";
-import { Login } from "./login.js";
+import { Login, requireSameUser } from "./login.js";
 import { makePatch } from "./patch.js";
 import { Remembered } from "./remembered.js";
 import { abortable, backoff, sleep } from "./wait.js";
@@ -31,12 +31,15 @@ import { abortable, backoff, sleep } from "./wait.js";
 /** @import { ClientOptions, Data, RequestOptions } from "./types.js" */
 
 const DEFINITIVE_CODES = ["conflict", "duplicate", "not_found", "not_number", "refused", "trapped"];
+const MAX_UNCONFIRMED_SAVES = 1000;
 
 /** Transport sends each request to one of a client's addresses. */
 export class Transport {
   #endpoints;
   #retryTimeout;
   #limiter;
+  /** @type {Map<string, string | undefined>} The authors of the latest unconfirmed saves, by idempotency key. */
+  #authors = new Map();
   remembered = new Remembered();
 
   /**
@@ -107,10 +110,15 @@ export class Transport {
    */
   async sendSave(path, options, base, key) {
     const call = new SaveCall(key, base, "PUT", path, options, this.login, this.#retryTimeout);
+    call.author = this.#authors.get(key.text);
     await call.preparePatch();
     try {
       return await this.#run(call);
     } catch (error) {
+      // A key that the caller has chosen is not remembered, because another user may choose the same.
+      if (call.isInDoubt && key.isNew) this.#authors.set(key.text, call.author);
+      const [oldest] = this.#authors.keys();
+      if (this.#authors.size > MAX_UNCONFIRMED_SAVES) this.#authors.delete(oldest);
       throw call.isAbortedWith(error) && call.isInDoubt ? unconfirmedSave(key.text, error) : error;
     }
   }
@@ -172,6 +180,8 @@ class Call {
   #isIdempotent;
   /** @type {KvnodeError | undefined} The error of an attempt that may have been applied. */
   ambiguous;
+  /** @type {string | undefined} The Authorization header of the first attempt. */
+  author;
 
   /**
    * @param {string} method
@@ -224,6 +234,8 @@ class Call {
   async #updateLogin() {
     const header = await this.#login?.header(this.signal);
     if (!header || header === this.init.headers.get("Authorization")) return false;
+    this.author ??= header;
+    if (this.#isWrite) requireSameUser(this.author, header);
     this.init.headers.set("Authorization", header);
     return true;
   }

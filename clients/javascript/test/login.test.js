@@ -44,6 +44,25 @@ test("a function that fails does not hide an attempt that may have been applied"
   await assert.rejects(write(), AccessError);
 });
 
+test("an unanswered save is repeated only by its author", async () => {
+  const jwt = (sub, exp) => `e30.${btoa(`{"iss":"i","sub":${sub},"exp":${exp}}`).replaceAll("=", "")}.x`;
+  for (const [author, other] of [['"anna"', '"ben"'], ["9007199254740992", "9007199254740993"]]) {
+    let token = jwt(author, 1);
+    const { client, requests } = connect(() => token, () => {
+      if (requests.length > 1) return Response.json({ entries: [{ context: "c" }] });
+      token = jwt(other, 1);
+      throw new TypeError("connection reset");
+    });
+    const save = (idempotencyKey) => client.table("t").save({ key: "k", absent: true }, "1", { idempotencyKey });
+    const error = await save().catch((error) => error);
+    assert.ok(error instanceof OutcomeUnknownError);
+    await assert.rejects(save(error.idempotencyKey), /its author has logged in again/);
+    token = jwt(author, 2);
+    await save(error.idempotencyKey);
+    assert.deepEqual(requests.map((r) => r.token), [jwt(author, 1), jwt(author, 2)]);
+  }
+});
+
 test("a watch waits for a new token, and resumes", async () => {
   let token = "old";
   const { client, requests } = connect(() => token, (token) => {

@@ -1,5 +1,6 @@
 """Access tokens from a function. The node is simulated."""
 
+import base64
 import json
 import threading
 import unittest
@@ -7,7 +8,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, urlsplit
 
 import kvnode.asyncio
-from kvnode import AccessError, Client, Grant
+from kvnode import AccessError, Client, Grant, UnconfirmedSaveError
 
 REFUSAL = {"code": "unauthenticated", "message": "the token has expired"}
 IDENTITY = {"name": "app:anna", "end_user": True, "grants": [{"role": "read", "table": "t", "prefix": "anna/"}]}
@@ -22,13 +23,24 @@ class Node(BaseHTTPRequestHandler):
         if token:
             self.server.requests.append((token, since))
         status, lines = 401, [REFUSAL]
-        if token == "new":
+        if self.path == "/healthz":
+            status, lines = 200, [{}]
+        elif token == "new":
             status, lines = 200, [{"type": "ready"}, {"type": "synced", "token": "second"}] if since else [IDENTITY]
         elif since == "now":
             status, lines = 200, [{"type": "ready"}, {"type": "synced", "token": "first"}, {"error": REFUSAL}]
         self.send_response(status)
         self.end_headers()
         self.wfile.write("".join(json.dumps(line) + "\n" for line in lines).encode())
+
+    def do_PUT(self):
+        """Leave the first write unanswered."""
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.requests.append(self.headers["Authorization"].removeprefix("Bearer "))
+        if len(self.server.requests) > 1:
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(b'{"entries": [{"context": "c"}]}')
 
     def log_message(self, *_):
         pass
@@ -52,6 +64,20 @@ class LoginTest(unittest.IsolatedAsyncioTestCase):
             identity = await client.whoami()
         self.assertEqual((identity.name, identity.grants), ("app:anna", [Grant("read", "t", "anna/")]))
         self.assertEqual(self.requests, [("old", None), ("new", None)])
+
+    def test_unanswered_save_is_repeated_only_by_its_author(self):
+        def jwt(subject, expires):
+            claims = json.dumps({"iss": "i", "sub": subject, "exp": expires}).encode()
+            return f"e30.{base64.urlsafe_b64encode(claims).decode().rstrip('=')}.x"
+
+        tokens = iter([jwt("anna", 1), jwt("ben", 1), jwt("ben", 1), jwt("anna", 2)])
+        table, seen = Client(self.address, token=lambda: next(tokens)).table("t"), {"key": "k", "absent": True}
+        with self.assertRaises(UnconfirmedSaveError) as caught:
+            table.save(seen, "1")
+        with self.assertRaisesRegex(AccessError, "its author has logged in again"):
+            table.save(seen, "1", idempotency_key=caught.exception.idempotency_key)
+        table.save(seen, "1", idempotency_key=caught.exception.idempotency_key)
+        self.assertEqual(self.requests, [jwt("anna", 1), jwt("anna", 2)])
 
     def test_same_token_is_not_sent_again(self):
         self.assertRaises(AccessError, Client(self.address, token=lambda: "old").whoami)

@@ -14,29 +14,34 @@ import (
 // subject. A node that accepts both takes them for the same user. ok is false if the token is not a JWT with an
 // issuer and a subject.
 func Subject(token string) (subject string, ok bool) {
+	var quoted []byte
+	for _, claim := range namesOf(token) {
+		quoted = strconv.AppendQuote(quoted, claim)
+	}
+	return string(quoted), quoted != nil
+}
+
+// namesOf returns a token's issuer, subject and audiences, or nil.
+func namesOf(token string) []string {
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
-		return "", false
+		return nil
 	}
 	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
 	// A struct would also match "SUB", which a node ignores.
 	var claims map[string]json.RawMessage
 	if err != nil || json.Unmarshal(payload, &claims) != nil {
-		return "", false
+		return nil
 	}
 	issuer, sub, audiences := stringsOf(claims["iss"]), stringsOf(claims["sub"]), stringsOf(claims["aud"])
 	if len(issuer) != 1 || len(sub) != 1 || sub[0] == "" {
-		return "", false
+		return nil
 	}
 	slices.Sort(audiences)
 	if len(audiences) == 0 { // a node then selects the issuer's entry by one of these
 		audiences = slices.Concat(stringsOf(claims["azp"]), stringsOf(claims["client_id"]))
 	}
-	var quoted []byte
-	for _, claim := range slices.Concat(issuer, sub, audiences) {
-		quoted = strconv.AppendQuote(quoted, claim)
-	}
-	return string(quoted), true
+	return slices.Concat(issuer, sub, audiences)
 }
 
 // stringsOf returns the elements of a claim that may be a list. Some providers have numbers as subjects, so other

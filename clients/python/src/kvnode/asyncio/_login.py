@@ -1,5 +1,7 @@
 """The login of a client."""
 
+import base64
+import json
 import re
 from collections.abc import Callable
 
@@ -34,6 +36,25 @@ class Login:
             return _bearer(await result_of(self._source()))
         except Exception as error:
             raise AccessError("unauthenticated", f"the function that gives the access token failed: {error}") from error
+
+
+def require_same_user(first: str | None, current: str | None) -> None:
+    """Refuse to continue a write whose Authorization header is now that of another end user.
+
+    A node keeps the idempotency keys of end users apart, so the write would count twice, and as theirs.
+    """
+    if first != current and _user_of(first or "") != _user_of(current or ""):
+        advice = "repeat the write when its author has logged in again"
+        raise AccessError("unauthenticated", f"the access token is now another user's: {advice}")
+
+
+def _user_of(header: str) -> tuple[str, str] | None:
+    """Return the issuer and subject of a JWT, or None for any other login."""
+    try:
+        claims = json.loads(base64.urlsafe_b64decode(header.split(".")[1] + "=="))
+        return str(claims["iss"]), str(claims["sub"])
+    except (LookupError, TypeError, ValueError):
+        return None
 
 
 def _bearer(token: object) -> str:

@@ -11,7 +11,7 @@ A limited number of attempts are in flight, and the others wait. An attempt choo
 has come, so the failure of a node affects only those that were in flight.
 
 Each attempt asks for the current access token. If a node refuses it, nothing was written, and the attempt is
-made once more, provided that the token has changed meanwhile.
+made once more, provided that the token has changed meanwhile. All attempts at a write are by the same end user.
 
 The writes of Table.modify and Table.save have rules of their own; see _EditCall and _SaveCall.
 """
@@ -19,12 +19,13 @@ The writes of Table.modify and Table.save have rules of their own; see _EditCall
 import math
 import random
 import time
+from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import NoReturn, TypeAlias
 
 from .._errors import (
-    AMBIGUOUS_CODES, CommittedError, KvnodeError, StaleContextError, UnavailableError, outcome_unknown,
-    unconfirmed_save,
+    AMBIGUOUS_CODES, CommittedError, KvnodeError, StaleContextError, UnavailableError, UnconfirmedSaveError,
+    outcome_unknown, unconfirmed_save,
 )
 from .._patch import make_patch
 from .._remembered import Remembered
@@ -33,7 +34,7 @@ from .._save import SaveKey
 from ._connection import Connection
 from ._endpoint import Endpoint
 from ._limit import Limit
-from ._login import Login
+from ._login import Login, require_same_user
 from ._reply import Reply
 from ._runtime import sleep
 
@@ -41,6 +42,7 @@ IsStrong: TypeAlias = Callable[[], Awaitable[bool]]
 """Asks whether a table is strong, and so applies the attempts of a write with an idempotency key once."""
 
 _DEFINITIVE_CODES = {"conflict", "duplicate", "not_found", "not_number", "refused", "trapped"}
+_MAX_UNCONFIRMED_SAVES = 1000
 
 
 class Transport:
@@ -60,6 +62,8 @@ class Transport:
         self._timeout = timeout
         self._in_flight = Limit(max_in_flight)
         self.remembered = Remembered()
+        # The idempotency keys and authors of the latest unconfirmed saves.
+        self._authors: deque[tuple[str, str | None]] = deque(maxlen=_MAX_UNCONFIRMED_SAVES)
 
     @property
     def current(self) -> Endpoint:
@@ -88,7 +92,15 @@ class Transport:
 
     async def send_save(self, request: Request, base: bytes | None, key: SaveKey) -> Reply:
         """Send the put of a save. `base` is the value that was read, if any, and `key` is in the request."""
-        return await self._run(_SaveCall(self._prepare(request), self._retry_timeout, base, key))
+        call = _SaveCall(self._prepare(request), self._retry_timeout, base, key)
+        if not key.is_new:
+            call.author = dict(self._authors.copy()).get(key.text)
+        try:
+            return await self._run(call)
+        except UnconfirmedSaveError:
+            if key.is_new:  # another user may choose the same key as the caller
+                self._authors.append((key.text, call.author))
+            raise
 
     def _prepare(self, request: Request) -> Request:
         request.timeout = request.timeout or self._timeout
@@ -139,6 +151,7 @@ class _Call:
     ) -> None:
         self.is_urgent = request.is_urgent
         self.is_limited = not (request.stream or request.is_urgent or request.waits_for_job or chunks)
+        self.author: str | None = None  # the Authorization header of the first attempt
         self._request = request
         self._retry_timeout = retry_timeout
         self._is_strong = is_strong if request.headers.get("Idempotency-Key") else None
@@ -167,8 +180,12 @@ class _Call:
         if self._request.has_own_login:
             return False
         headers = self._request.headers
-        previous, headers["Authorization"] = headers.get("Authorization"), await login.header()
-        return headers["Authorization"] != previous
+        previous, current = headers.get("Authorization"), await login.header()
+        self.author = self.author or current
+        if not self._request.read_only:
+            require_same_user(self.author, current)
+        headers["Authorization"] = current
+        return current != previous
 
     async def attempt(self, endpoint: Endpoint, since: float) -> Reply:
         """Send the request once. It has been waiting for its turn since that time."""
