@@ -107,6 +107,25 @@ test("a photo that no board has leaves the cache", async () => {
   await eventually(async () => assert.deepEqual((await anna.evaluate(cached)).map((url) => url === old), [false]));
 });
 
+test("the script in a colleague's SVG does not run when the photo is opened", async () => {
+  const hasRun = await ben.evaluate(async () => {
+    const { Client } = await import("kvnode"), { token, url } = await import("./login.js");
+    const { loadPhoto } = await import("./photos.js");
+    const photos = new Client(url, { token }).table("photos");
+    const svg = '<svg xmlns="http://www.w3.org/2000/svg"><script>parent.hasRun = true</script></svg>';
+    await photos.putStream("user/ben/svg", new Blob([svg], { type: "image/svg+xml" }));
+    const blob = await loadPhoto(photos, "user/ben/svg");
+    const frame = Object.assign(document.createElement("iframe"), { src: URL.createObjectURL(blob) });
+    await new Promise((resolve) => {
+      frame.onload = resolve;
+      document.body.append(frame);
+    });
+    frame.remove();
+    return globalThis.hasRun === true;
+  });
+  assert.equal(hasRun, false);
+});
+
 test("a board may have any key and any IDs, and an edit that is not saved outlasts a visit to another", async () => {
   const mia = await logIn(browser, demo, "mia"), first = await mia.$eval("#title", (title) => title.value);
   await mia.evaluate(async () => {
