@@ -118,3 +118,13 @@ for (const file of readdirSync(SCENARIOS)) {
     });
   }
 }
+
+test("a full queue takes a correction that needs no room", () => {
+  const player = new Player(2000);
+  player.put("tea", "9".repeat(1500));
+  player.push();
+  player.answer("invalid_value");
+  assert.throws(() => player.put("tea", "9".repeat(2500)), { code: "overloaded" });
+  player.put("tea", "9");
+  assert.equal(player.push(), "tea 10>9 @copy id1 #1 mark1");
+});

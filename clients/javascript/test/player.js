@@ -18,8 +18,10 @@ export class Player {
   #numIDs = 0;
   #queue;
   #sent;
+  #maxBytes;
 
-  constructor() {
+  constructor(maxBytes = 1 << 20) {
+    this.#maxBytes = maxBytes;
     this.restart();
     this.report(0);
   }
@@ -96,7 +98,7 @@ export class Player {
   restart(seconds = 0) {
     for (const [name, record] of this.#queue?.changes ?? []) this.#stored.set(name, structuredClone(record));
     this.#now = { wall: this.#now.wall + seconds * 1000, elapsed: 0 };
-    this.#queue = new Queue(1 << 20, () => String(++this.#numIDs));
+    this.#queue = new Queue(this.#maxBytes, () => String(++this.#numIDs));
     for (const name of [...this.#stored.keys()].sort()) this.#queue.load(name, this.#stored.get(name));
   }
 

@@ -112,6 +112,11 @@ func (q *Queue) hasRoom(edits []Edit, now Time) bool {
 		case addsWrite:
 			w := q.successor(last, e)
 			w.Value = e.value()
+			if isCorrection := e.branch == nil && last != nil && last.isCorrectable() && w.isEditOf(last); isCorrection {
+				// A queue that is full of refused values could otherwise never be emptied by correcting them.
+				growth += int64(len(w.Value) - len(last.Value))
+				continue
+			}
 			growth, saved = growth+w.size(), saved+bytesSaved(last, w)
 		case replacesValue:
 			growth += int64(len(e.value()) - len(last.Value))

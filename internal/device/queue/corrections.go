@@ -36,7 +36,7 @@ const (
 )
 
 const uncorrectableAdvice = "; an earlier attempt may have been applied, so a correction cannot replace this write: " +
-	"run 'kvnode pending rm', read the key, and edit it again if necessary"
+	"keep a copy of the value, run 'kvnode pending rm', read the key, and edit it again if necessary"
 
 // NotApplied notes that the latest attempt at some writes from Next was not made, or has certainly had no effect.
 // The writes stay due.
@@ -88,10 +88,12 @@ func (q *Queue) shown(key Key) *write {
 	}
 }
 
+func (w *write) isCorrectable() bool { return w.attempts == noneApplied && w.isRefusedForValue() }
+
 // combineRefused combines a key's refused write with its corrections. If nothing is left to send, it removes it.
 func (q *Queue) combineRefused(c *Changes, key Key) (placed placement) {
 	w := q.undelivered(key)[0]
-	if w.attempts != noneApplied || !w.isRefusedForValue() {
+	if !w.isCorrectable() {
 		return placement{}
 	}
 	for next, _ := q.nextEdit(w); next != nil; next, _ = q.nextEdit(w) {

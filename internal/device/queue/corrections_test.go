@@ -1,6 +1,7 @@
 package queue_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -28,6 +29,16 @@ func TestWaitForARefusedWriteIncludesItsCorrection(t *testing.T) {
 	d.mustWrite(edit("tea", "9"))
 	d.push("tea 10>9 @copy id1 #1 mark1", delivered("dot"))
 	equal(t, "the progress", d.Progress(upTo, d.Round(), d.now), queue.Progress{IsDone: true})
+}
+
+func TestFullQueueTakesACorrectionThatNeedsNoRoom(t *testing.T) {
+	d := refused(t)
+	d.maxBytes = d.Summary(d.now).Bytes
+	d.restart()
+	_, err := d.Write(d.now, edit("tea", "9999"))
+	equal(t, "a longer value is refused", errors.Is(err, kv.ErrOverloaded), true)
+	d.mustWrite(edit("tea", "9"))
+	d.push("tea 10>9 @copy id1 #1 mark1", delivered("dot"))
 }
 
 func TestCorrectedWriteIsNotReportedAsBlocked(t *testing.T) {

@@ -58,7 +58,7 @@ export function combineRefused(records, id) {
 }
 
 /** @param {Write} write */
-function isCorrectable({ unanswered, reason = "" }) {
+export function isCorrectable({ unanswered, reason = "" }) {
   // If an answer was lost, another node may have applied the write. A correction would then count its edit again.
   return unanswered === 0 && CONTENT_REASONS.includes(reason);
 }

@@ -3,7 +3,7 @@
 
 import { advance } from "../clock.js";
 import { idOf, isEqual } from "../wire.js";
-import { combineRefused, shownWrite } from "./corrections.js";
+import { combineRefused, isCorrectable, shownWrite } from "./corrections.js";
 import { branchOf, originOfBase, successorOf } from "./links.js";
 import { storedSizeOf } from "./records.js";
 
@@ -122,10 +122,12 @@ export class Writer {
    * @param {Change} change
    * @returns {Origin}
    */
-  #add(now, { edit, last, current, link, merged, keepsExpiry }) {
+  #add(now, { edit, last, current, isBranch, link, merged, keepsExpiry }) {
     const records = this.#records, { table, key, value, ttl, expires } = edit;
     const fields = { table, key, ...link, value, merged, ttl, expires, keepsExpiry };
-    records.checkRoom(storedSizeOf(fields));
+    // A correction takes the room of the refused value. A queue that is full of those could otherwise never be emptied.
+    const isCorrection = !isBranch && last !== undefined && current.value !== null && isCorrectable(last);
+    records.checkRoom(isCorrection ? storedSizeOf({ ...last, value }) - storedSizeOf(last) : storedSizeOf(fields));
     const editTime = this.#advanceClock(now);
     const shownFrom = last && merged !== undefined ? records.show(last, now).origin.positions : [];
     const mergedFrom = shownFrom.filter((earlier) => earlier !== link.parent).slice(-MAX_MERGED_FROM);
