@@ -46,20 +46,20 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 			"claim, so use only claims that users cannot edit. Write a nested claim as {app_metadata.teams}, and the names of an " +
 			"object's members as {roles.*}.\n\n" +
 			"The provider's keys are found by OpenID Connect discovery, unless --keys, --secret-file or --dev is given. To change an " +
-			"issuer's limits, edit the file. Upgrade all nodes first: 0.1.0 refuses a file with issuers, and 0.2.0 accepts " +
-			"only an issuer that was added with --allow-bound-tokens and without --audience-claim.",
+			"issuer's limits, edit the file. Upgrade all nodes first: 0.1.0 refuses a file with issuers, and 0.2.0 one with " +
+			"--audience-claim or --refuse-bound-tokens.",
 		Flags: []cli.Flag{
 			usersFileFlag(),
 			&cli.StringFlag{Name: "issuer", Usage: "the `URL` in the claim iss of the provider's tokens"},
 			&cli.StringFlag{Name: "audience", Usage: "the `NAME` that the claim aud must contain"},
 			&cli.StringFlag{Name: "audience-claim", Usage: "the `CLAIM` that has the audience in tokens without aud: azp or client_id"},
-			&cli.BoolFlag{Name: "allow-bound-tokens", Usage: "accept tokens with the claim cnf, although nodes check no proof of possession"},
+			&cli.BoolFlag{Name: "refuse-bound-tokens", Usage: "refuse tokens with the claim cnf, because nodes check no proof of possession"},
 			&cli.StringFlag{Name: "keys", Usage: "`URL` or file of the provider's JSON Web Key Set"},
 			&cli.StringFlag{Name: "secret-file", Usage: "`FILE` with the secret of a provider that signs with HS256"},
 			&cli.BoolFlag{Name: "dev", Usage: "use no provider: create a key pair beside the users file, for 'kvnode user issuer sign'"},
 			&cli.StringSliceFlag{Name: "read", Usage: "let users read the keys of this `PATTERN:PREFIX`, or the tables of a PATTERN"},
 			&cli.StringSliceFlag{Name: "write", Usage: "let users also write the keys of this `PATTERN:PREFIX`, or the tables of a PATTERN"},
-			&cli.BoolFlag{Name: "replace", Usage: "replace an issuer of this name, and keep its limits and whether it allows bound tokens"},
+			&cli.BoolFlag{Name: "replace", Usage: "replace an issuer of this name, and keep its limits and whether it refuses bound tokens"},
 		},
 	}, "kvnode user issuer add trial --dev --write 'notes:user/{sub}/' --users users.yaml",
 		"kvnode user issuer add app --issuer https://login.example.com --audience kvnode --write 'notes:user/{sub}/' --users users.yaml")
@@ -76,7 +76,7 @@ func (sh *commands) addIssuer(c *cli.Context) error {
 	}
 	var warnings []string
 	err = changeUsers(c, false, func(f *access.File) error {
-		if old := f.Issuer(i.Name); old != nil && !c.IsSet("allow-bound-tokens") {
+		if old := f.Issuer(i.Name); old != nil && !c.IsSet("refuse-bound-tokens") {
 			i.RefuseBoundTokens = old.RefuseBoundTokens
 		}
 		if err := putIssuer(f, i, c.Bool("replace")); err != nil {
@@ -111,7 +111,7 @@ func issuerOf(c *cli.Context, dir string) (*access.Issuer, error) {
 	i := &access.Issuer{
 		Name: args[0], Issuer: c.String("issuer"), Audience: c.String("audience"), Read: c.StringSlice("read"), Write: c.StringSlice("write"),
 		Keys: relativeTo(dir, c.String("keys")), Secret: relativeTo(dir, c.String("secret-file")),
-		AudienceClaim: c.String("audience-claim"), RefuseBoundTokens: !c.Bool("allow-bound-tokens"),
+		AudienceClaim: c.String("audience-claim"), RefuseBoundTokens: c.Bool("refuse-bound-tokens"),
 	}
 	switch {
 	case len(i.Read)+len(i.Write) == 0:
