@@ -133,7 +133,7 @@ func (b *boot) copyFrom(donor *peer) {
 	if !b.takeDonor(donor) {
 		return
 	}
-	if b.pulledAll() && b.hasSyncedAll() {
+	if b.pulledAll() && !b.awaitsUnsupported() && b.hasSyncedAll() {
 		b.complete(donor)
 	}
 }

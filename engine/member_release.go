@@ -183,6 +183,16 @@ func (b *boot) hasSkippedRelease() bool {
 	return hearsUnsupported && b.cfg.Restarts == 0 && !slices.ContainsFunc(b.members.sorted, servesWithoutIt)
 }
 
+// awaitsUnsupported reports whether the catalogue lists a member older than oldestRelease whose hello may yet
+// arrive. A small cluster is copied faster than all its members are heard.
+func (b *boot) awaitsUnsupported() bool {
+	isUnsupported := func(m memberRecords) bool {
+		isKnown := m.release > FirstRelease
+		return isKnown && m.release < oldestRelease && m.Name != b.cfg.Name && !b.members.hasPeerNamed(m.Name)
+	}
+	return b.now.Sub(b.started) < b.livePeerWait() && slices.ContainsFunc(b.store.members(), isUnsupported)
+}
+
 // stopForSkippedRelease stops this node once it has had time to hear from all members.
 func (b *boot) stopForSkippedRelease() {
 	if !b.stopped && b.now.Sub(b.started) >= b.livePeerWait() {

@@ -147,10 +147,19 @@ func TestNodeStopsRatherThanServeBesideAClusterThatIsTooOld(t *testing.T) {
 func TestNodeStopsInAClusterThatIsOnlyHalfUpgradedToTheOldestRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		c.Net().Cut([]string{"old"}, []string{"b"}) // unlike real nodes of their releases, these would refuse each other
+		// Unlike real nodes of their releases, these two would refuse each other. So b learns of old from its disk.
+		var disk enginetest.Disk
+		create(t, c.Start("old", ofRelease(release010-1), disk.Use), "carts", "")
+		c.Pass(time.Second)
+		c.Crash("old")
+		c.Net().Cut([]string{"old"}, []string{"a", "b"})
+		require.NoError(t, c.Start("b", ofRelease(release010), disk.Use).AwaitReady(t.Context()))
 		require.NoError(t, c.Start("old", ofRelease(release010-1)).AwaitReady(t.Context()))
-		require.NoError(t, c.Start("b", ofRelease(release010)).AwaitReady(t.Context()))
+		require.Equal(t, release010-1, member(t, c.Node("b"), "old").Release)
+
 		a := c.Start("a")
+		c.Pass(time.Second) // it has its donor's data before it hears from old
+		c.Net().Heal()
 		c.Pass(5 * time.Second)
 		require.False(t, a.Ready())
 		require.ErrorContains(t, (<-a.Ended()).Err, upgradeStepByStep)
