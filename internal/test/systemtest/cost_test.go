@@ -56,6 +56,9 @@ func TestCostOfOperationsAtThreeNodes(t *testing.T) {
 	must(a.InstallPlugin(ctx, "lists", examples.Union(), kv.Limits{}))
 	must(a.CreateTable(ctx, "documents", kv.TableOptions{Storage: kv.InMemory, Handler: "json-merge"}))
 	redis := respAt(t, a)
+	// Writes to a new table are larger until its first garbage collection. On a fast machine, all windows precede that.
+	must(a.Put(ctx, "carts", costlyWrite(-1)))
+	await(t, func() bool { return must(a.Table(ctx, "carts")).Unstable == 0 })
 
 	requireCost(t, "put", cost{105, 370}, nodes, func(i int) { must(a.Put(ctx, "carts", costlyWrite(i))) })
 	requireCost(t, "get", cost{4, 0}, nodes, func(int) { must(a.Get(ctx, "carts", "k")) })
