@@ -131,6 +131,7 @@ func TestTokensWithoutATagStillWork(t *testing.T) {
 		}
 		read, absent := withoutTag("k"), withoutTag("absent")
 		require.Equal(t, read, engine.Tag(read), "no tag")
+		require.ErrorIs(t, tryPut(t.Context(), c.Node("b"), "other", "v", engine.WithContext(read)), engine.ErrBadContext)
 
 		put(t, c.Node("c"), "carts", "k", "new", engine.IfUnchanged(read))
 		remove(t, c.Node("a"), "k")
