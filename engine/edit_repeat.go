@@ -44,7 +44,7 @@ func (sh *sharedState) identify(ctx context.Context, t *table, ws []replica.Writ
 	call := kv.CallOptionsOf(ctx)
 	hasIDs := call.IdempotencyKey != "" && t.mergeMode() == kv.MergeThreeWay && !slices.ContainsFunc(ws, func(w replica.Write) bool { return w.Fork != nil })
 	recognizesRetry := hasIDs && o.Exists == nil
-	if call.Retry > 0 && (!recognizesRetry || sh.predatesCluster(t, call.Retry)) {
+	if call.Retry > 0 && !recognizesRetry {
 		return errUndecidable
 	}
 	if !hasIDs {
@@ -60,6 +60,10 @@ func (sh *sharedState) identify(ctx context.Context, t *table, ws []replica.Writ
 	for i := range ws {
 		attempt.ID = writeID(call.IdempotencyKey, o.Context, &ws[i])
 		editOf(&ws[i]).Attempt = attempt
+		// Clients round the age up, so an attempt in this node's first second can seem older than the node.
+		if call.Retry > 0 && sh.predatesCluster(t, call.Retry) && !t.hasAttempt(ws[i]) {
+			return errUndecidable
+		}
 	}
 	return nil
 }

@@ -81,6 +81,8 @@ func TestNodeThatServesAloneRefusesARetryFromBeforeItsStart(t *testing.T) {
 		c.Net().Cut([]string{"a"}, c.Names())
 		create(t, c.Start("a"), "carts", "sum") // as a program does at its start
 		require.ErrorIs(t, send("stock", time.Since(firstSent)), engine.ErrNotAcknowledged)
+		require.NoError(t, send("early", 0))
+		require.NoError(t, send("early", time.Second), "it knows this attempt, although the age is rounded up")
 
 		c.Pass(time.Minute)
 		require.NoError(t, send("other", time.Second), "its own clients can still retry")
