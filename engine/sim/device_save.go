@@ -250,10 +250,19 @@ func (d *device) needsOldWrites(f form) bool {
 	switch {
 	case f.value == nil, bytes.Equal(f.value, shown):
 		return false
+	case d.awaitsCopyOf(f.key): // it cannot tell which of the two tables is newer, and leaves that to the node
+		return false
 	case f.shows == nil:
 		return d.isOfReplacedTable(f)
 	}
 	return len(f.shows.applied) > 0 && !slices.ContainsFunc(f.shows.applied, isInCurrent)
+}
+
+// awaitsCopyOf reports whether the device has an unconfirmed delivery of a key to another table than that of its copy.
+func (d *device) awaitsCopyOf(key queue.Key) bool {
+	return slices.ContainsFunc(slices.Collect(d.queue.Deliveries()), func(v push.Delivery) bool {
+		return v.Table == key.Table && v.Key == key.Key && v.TableID != d.copy.tableIDs[key.Table]
+	})
 }
 
 // saveAcrossReplacement is called before the device takes a new copy. If that has another stock, clients read the

@@ -146,6 +146,7 @@ export class Player {
 }
 
 function answerOf(word) {
+  if (word === "dotRestored") return { outcome: DELIVERED, context: word, tableID: 2n };
   if (word.startsWith("dot")) return { outcome: DELIVERED, context: word };
   return word === "later" ? { outcome: LATER } : { outcome: BLOCKED, reason: word };
 }

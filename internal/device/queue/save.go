@@ -207,7 +207,8 @@ func (q *Queue) branchOf(s *Save) (*write, error) {
 		}
 	}
 	// The write that was read may have been delivered to a new table, of which the device has no copy yet.
-	isOfOldTable := w.TableID != s.Copy.TableID && from.tableID != s.Copy.TableID
+	awaitsCopy := slices.ContainsFunc(q.keys[s.key()], func(o *write) bool { return o.state == kv.PendingDelivered && o.TableID == w.TableID })
+	isOfOldTable := w.TableID != s.Copy.TableID && from.tableID != s.Copy.TableID && !awaitsCopy
 	if isOfOldTable && !s.AcceptsOldWrites {
 		return nil, errOldTable // a core would block it, and with it all later writes of the key
 	}

@@ -147,14 +147,6 @@ func TestSaveIsRefusedWithoutAUsableEntry(t *testing.T) {
 	equal(t, "the table", d.next().Writes[0].TableID, 1)
 }
 
-func TestSaveIsAcceptedWhileTheCopyLacksTheTableThatHasItsBase(t *testing.T) {
-	d := newDevice(t)
-	seven := d.mustSave(saveOf(ten(), "7"))
-	d.push("tea 10>7 @copy id1 #1 mark1", push.Answer{Outcome: push.Delivered, Context: "dot", TableID: 2})
-	d.mustWrite(edit("tea", "1"))
-	d.mustSave(saveOf(seven, "6"))
-}
-
 // The entries of version 0.1.0 do not say which device has issued them.
 func TestSaveOfAnEntryWithoutAnOriginIsNotRetried(t *testing.T) {
 	d := newDevice(t)

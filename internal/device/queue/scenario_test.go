@@ -209,6 +209,9 @@ func (p *player) answer(words []string) {
 	for i, word := range words {
 		if strings.HasPrefix(word, "dot") {
 			answers[i] = delivered(word)
+			if word == "dotRestored" {
+				answers[i].TableID = 2
+			}
 		} else if word != "later" {
 			answers[i] = blocked(kv.BlockReason(word))
 		}

@@ -71,7 +71,8 @@ export function branchOf(records, edit, { value: base, origin }) {
     }
   }
   // The write that was read may have been delivered to a new table, of which the device has no copy yet.
-  const isOfOldTable = ![link.tableID, origin.tableID].includes(edit.copy.tableID);
+  const awaitsCopy = records.writesOf(id).some((write) => !isUndelivered(write) && write.tableID === link.tableID);
+  const isOfOldTable = ![link.tableID, origin.tableID].includes(edit.copy.tableID) && !awaitsCopy;
   if (isOfOldTable && !edit.acceptsOldWrites) {
     throw new KvnodeError("bad_context",
       "the entry was read from another table, or before this one was restored or created again: read the key again");
