@@ -51,7 +51,7 @@ func (s *Store) SetMark(k *Key, e *Edit, d *Draft, isDelete bool) {
 		return
 	}
 	r := &d.record
-	d.mark = e.Mark
+	d.mark, d.mayMeetUndo = e.Mark, e.KeepsLast
 	switch {
 	case !isDelete, !e.KeepsLast, r.Value.Kind == Expired:
 	case r.Base.Kind == Present:
@@ -105,5 +105,24 @@ func (h *history) wouldHideMark(start clock.Dot, end *Record) bool {
 	return slices.ContainsFunc(h.more.marked, func(d clock.Dot) bool {
 		isAfterStart := d != start && !first.Past.Covers(d)
 		return isAfterStart && end.Past.Covers(d)
+	})
+}
+
+// maxRecordsForUndos is the length of a history from which runs include all edits again, so that plans stay short.
+const maxRecordsForUndos = 1024
+
+// wouldHideRevival reports whether a run from start to end would include an edit of a read from before the view. A card with 5
+// votes is removed, and an absent member undoes that. Here a late vote brings the card back with 6. By itself that is an edit
+// of the card, but a run would add the card as new, and give 11.
+func (s *Store) wouldHideRevival(k *Key, start clock.Dot, end *Record) bool {
+	h := s.histories[k.Name]
+	first := h.find(start)
+	if first == nil || len(h.records) >= maxRecordsForUndos {
+		return false
+	}
+	return slices.ContainsFunc(h.records, func(r *Record) bool {
+		isAfterStart := r != first && !first.Past.Covers(r.Dot)
+		mayBeOfOldRead := r.Start.IsZero() && s.lacksSharedWrite(k, r)
+		return isAfterStart && end.Past.Covers(r.Dot) && mayBeOfOldRead
 	})
 }

@@ -104,9 +104,11 @@ type Draft struct {
 	// write can then be accepted by members that lack these, so no run may hide its ID.
 	isRebased bool
 	mark      Mark
-	readTime  clock.Timestamp
-	expired   []clock.Dot
-	record    Record
+	// mayMeetUndo is set if the table keeps a history.
+	mayMeetUndo bool
+	readTime    clock.Timestamp
+	expired     []clock.Dot
+	record      Record
 }
 
 // Replaces reports whether the write replaces a version.
@@ -390,7 +392,9 @@ func (s *Store) addDraft(k *Key, d *Draft, v Version, after []Version) {
 	// A run keeps no IDs from its middle. If this node has chosen the write's parents, an absent member may accept
 	// another attempt without them, and only this record would show that the two are duplicates.
 	mayJoinRun := !d.isRebased || r.ID == (ID{})
-	if start := s.startOf(h, k, r, read); mayJoinRun && !h.wouldHideMark(start, r) {
+	start := s.startOf(h, k, r, read)
+	hidesEdit := h.wouldHideMark(start, r) || d.mayMeetUndo && s.wouldHideRevival(k, start, r)
+	if mayJoinRun && !hidesEdit {
 		r.Start = start
 		r.HasExpiredInRun = h.hasExpiredInRun(r)
 	}
@@ -506,7 +510,11 @@ func (s *Store) canStartRun(h *history, k *Key, p *Record) bool {
 	}
 	// A member made an edit just before it was cut off, and that arrives here after p was written. A run from p would
 	// include an edit that this member has. It could not be applied there in one call, and its middle would be gone.
-	isUnseenWrite := func(d clock.Dot) bool { return !p.Past.Covers(d) && !k.IsRetired(d.Actor) }
 	isUnseenOlderEdit := func(o *Record) bool { return o.View != s.view.ID && !p.Past.Covers(o.Dot) }
-	return !slices.ContainsFunc(s.caughtUpAt, isUnseenWrite) && !slices.ContainsFunc(h.records, isUnseenOlderEdit)
+	return !s.lacksSharedWrite(k, p) && !slices.ContainsFunc(h.records, isUnseenOlderEdit)
+}
+
+// lacksSharedWrite reports whether the client of a write may not have seen one that the absent members have too.
+func (s *Store) lacksSharedWrite(k *Key, r *Record) bool {
+	return slices.ContainsFunc(s.caughtUpAt, func(d clock.Dot) bool { return !r.Past.Covers(d) && !k.IsRetired(d.Actor) })
 }

@@ -232,6 +232,8 @@ func TestUndosAcrossANetworkSplitDoubleNothing(t *testing.T) {
 	sold, restored, revived, voted := newStockItem(t, a, "sold"), newStockItem(t, a, "restored"), newStockItem(t, a, "revived"), newStockItem(t, a, "voted")
 	twice, stockForm, cardForm := newStockItem(t, a, "twice"), revived.read(), voted.read()
 	sale, removal := sold.change(`"n":100`, `"n":90`), voted.change(lampCard, "")
+	busy := newStockItem(t, a, "busy")
+	busyForm, busyRemoval := busy.read(), busy.change(lampCard, "")
 	sold.change(`"n":90`, `"n":89`)
 	restored.remove()
 	revived.remove()
@@ -252,6 +254,12 @@ func TestUndosAcrossANetworkSplitDoubleNothing(t *testing.T) {
 		twice.change(`"n":100`, `"n":60`)
 		newestDelete = twice.remove()
 		twice.at(b).remove()
+		busy.at(b).change(`"n":100`, `"n":99`) // the vote is in the middle of a run
+		busy.at(b).change(`"n":99`, `"n":98`)
+		busy.at(b).save(busyForm, `"votes":5`, `"votes":6`)
+		busy.at(b).change(`"n":98`, `"n":97`)
+		require.NoError(t, busy.undo(busyRemoval))
+		busy.change("old", "new")
 	})
 	for _, n := range []*kvnode.Node{a, b} {
 		sold.at(n).requireHas(`"n":98`)
@@ -260,6 +268,7 @@ func TestUndosAcrossANetworkSplitDoubleNothing(t *testing.T) {
 		restored.at(n).requireHas(`"n":100`)
 		revived.at(n).requireHas(`"n":99`)
 		voted.at(n).requireHas(`"votes":6`, "new")
+		busy.at(n).requireHas(`"votes":6`, `"n":97`, "new")
 	}
 }
 
