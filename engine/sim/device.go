@@ -224,6 +224,12 @@ func (d *device) deletedToPutBack(key queue.Key, shown []byte) []byte {
 	if shown != nil || last == nil || !isKept || !d.s.x.mayPutBack(last.edit) {
 		return nil
 	}
+	for earlier := last.previous; earlier != nil; earlier = earlier.previous {
+		isDiscarded := earlier.hasDiverged && len(earlier.attempts) == 0
+		if isDiscarded && decodeDocument(last.value).mark(earlier.index).times > 0 { // see closeForms
+			return nil
+		}
+	}
 	return last.value
 }
 

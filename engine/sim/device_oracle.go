@@ -87,6 +87,14 @@ func (c *change) isSeparated() bool {
 
 // excusesOf returns the reasons for which a key outside the table of edits may be failed.
 func (s *devices) excusesOf(key queue.Key, held engine.Held) (set exceptions) {
+	// Both sides of a network split have restored the key, and nobody knows what the two backups have in common.
+	isRestoredSeparately := func(b *backup) bool {
+		_, hasKey := b.versions[key.Key]
+		return hasKey && slices.Contains(s.stock.moved, b.restore.epoch)
+	}
+	if key.Table == stockTable && slices.ContainsFunc(s.stock.restores, isRestoredSeparately) {
+		set |= separateTables
+	}
 	for _, c := range s.changes[key] {
 		if c.isSeparated() {
 			set |= separateTables
@@ -276,6 +284,14 @@ func (s *devices) onAnswer(n *node, p *pushedWrite, a push.Answer, awaited await
 	s.w.counts[countPushed]++
 	s.w.counts[fmt.Sprint(countExpanded, " ", p.sentAs)]++
 	isAttempt := func(a attempt) bool { return a.device == p.Device && a.number == p.Number }
+	isSameRestore := func(c *change) bool {
+		return c != last && c.putsBack != nil && bytes.Equal(c.written, last.written) && slices.ContainsFunc(c.applied, isAttempt)
+	}
+	if at := slices.IndexFunc(s.changes[p.key()], isSameRestore); at >= 0 {
+		// Two clones have each put back what their image had deleted, under the same number. That is one write.
+		last.applied = slices.Clone(s.changes[p.key()][at].applied)
+		return
+	}
 	if !slices.ContainsFunc(last.applied, isAttempt) {
 		s.w.fail("%s answers that %v is delivered, which no node has stored", n.name, last)
 		return

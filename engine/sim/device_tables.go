@@ -281,6 +281,8 @@ type stock struct {
 	origins map[uint64][]*backup
 	// restores lists the restores that have been started.
 	restores []*backup
+	// moved has the epochs whose tables have been merged with another of that name.
+	moved []uint64
 }
 
 // backup has the versions that the keys of stockTable had at some time.

@@ -51,6 +51,7 @@ const (
 	unknownMember
 	carriedValue
 	separateTables
+	oldMeeting
 )
 
 func (set exceptions) names() (out []string) {
@@ -58,6 +59,7 @@ func (set exceptions) names() (out []string) {
 		"forgotten member", "standalone node", "lost write", "one-way link", "write without an ID whose parents had not arrived",
 		"conflict ended by hand", "switch of the mode", "member that was cut off before it was known",
 		"value that an old write has carried to a separate cluster", "tables that began separately",
+		"separate clusters with a member of version 0.1.0",
 	} {
 		if set&(1<<i) != 0 {
 			out = append(out, name)
@@ -82,7 +84,7 @@ func (x *editors) exceptionsOf(k *editedKey) exceptions {
 
 // excusesOf returns the reasons for which a key may be failed. Each has concerned that very key.
 func (x *editors) excusesOf(k *editedKey) exceptions {
-	set := k.exceptions & (mergedByHand | unknownBase | modeSwitch | carriedValue)
+	set := k.exceptions & (mergedByHand | unknownBase | modeSwitch | carriedValue | oldMeeting)
 	if slices.ContainsFunc(k.dots, (*trackedDot).isGone) {
 		set |= lostWrite
 	}
@@ -109,6 +111,11 @@ func (x *editors) mayLackEdits(n *node) bool {
 func (x *editors) onEvent(n *node, e engine.Event) {
 	if e.Kind == engine.EventMemberUp || e.Kind == engine.EventMemberDown || e.Kind == engine.EventReady {
 		x.lastChange = x.w.now
+	}
+	if e.Kind == engine.EventMemberUp && n.release == oldestRelease && x.exceptions&standaloneNode != 0 {
+		for _, k := range x.keys { // that version does not record which cluster has made an edit
+			k.exceptions |= oldMeeting
+		}
 	}
 	switch {
 	case e.Kind == engine.EventClosed, e.Kind == engine.EventRetired:

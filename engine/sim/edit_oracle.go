@@ -88,6 +88,9 @@ type edit struct {
 	// isInBase is set if a device has discarded the edit, and a node has stored a later write that is based on
 	// it.
 	isInBase bool
+	// isCarried is set if an old write has taken the edit to a separate cluster, in its base and so without its field stamps.
+	// isImportUnknown says that this was before version 0.3.0, which is the first to note it.
+	isCarried, isImportUnknown bool
 	// numCopies counts the different writes as which the clones of a device have delivered the edit.
 	numCopies int
 	// holders are the nodes that had the edit when it was acknowledged.
@@ -161,7 +164,7 @@ func (x *editors) applied(n *node, e *edit, dot clock.Dot, versions []replica.Ve
 		e.isUnchecked = true
 	}
 	if x.carriesValue(n, e) {
-		e.key.exceptions |= carriedValue
+		x.noteCarried(e)
 	}
 	attempt := &trackedDot{Dot: dot, edit: e, at: holder{name: n.name, memory: n.memory}}
 	if at := slices.IndexFunc(versions, func(v replica.Version) bool { return v.Dot == dot }); at >= 0 && e.key.name == keptKey {
@@ -193,6 +196,18 @@ func (x *editors) carriesValue(n *node, e *edit) bool {
 	return slices.ContainsFunc(e.key.edits, func(seen *edit) bool {
 		return base.mark(seen.index).times > 0 && len(seen.attempts) > 0 && coverage[seen.index] != present
 	})
+}
+
+// noteCarried is called for such a write.
+func (x *editors) noteCarried(e *edit) {
+	e.key.exceptions |= carriedValue
+	hasOldMember := slices.ContainsFunc(x.w.nodes, func(n *node) bool { return n.release != 0 && n.release < engine.LatestRelease })
+	for i, m := range decodeDocument(e.value).marks {
+		if seen := e.key.edits[i]; m.times > 0 {
+			seen.isCarried = true
+			seen.isImportUnknown = seen.isImportUnknown || hasOldMember
+		}
+	}
 }
 
 func (x *editors) acceptsOldWrites(n *node) bool {
@@ -499,7 +514,7 @@ func (x *editors) mostTimes(e *edit) int {
 		return len(e.attempts) + len(e.contestedBy)
 	case len(e.contestedBy) > 0 && (x.hidesDeletes() || e.key.mayExpire): // each time that it is hidden, a concurrent edit may bring it back
 		return x.mostAttempts(e) + len(e.contestedBy)
-	case e.isOvertaken && e.key.exceptions&mergedByHand != 0:
+	case e.isOvertaken && e.key.exceptions&mergedByHand != 0, e.isImportUnknown:
 		return x.mostAttempts(e) + 1
 	}
 	return x.mostAttempts(e)
@@ -549,7 +564,7 @@ func (x *editors) noteBase(n *node, e *edit) {
 		}
 		// In a new cluster the key may be absent, and then gets the whole value.
 		isOfOldCluster := slices.ContainsFunc(seen.attempts, func(d *trackedDot) bool { return d.predatesCluster })
-		seen.isInBase, seen.isOvertaken = true, seen.isOvertaken || isOfOldCluster
+		seen.isInBase, seen.isOvertaken = true, seen.isOvertaken || isOfOldCluster || seen.isCarried
 	}
 }
 

@@ -147,7 +147,7 @@ func excuseOfLoss(newest *edit, in document) string {
 	switch {
 	case newest.rebasedFrom != 0:
 		return "rebased after a discard"
-	case slices.ContainsFunc(newest.attempts, mayBeGone): // the document may have it only from the base of an old form
+	case slices.ContainsFunc(newest.attempts, mayBeGone), newest.isCarried: // the document may have it only from the base of an old form
 		return "lost write"
 	case slices.ContainsFunc(newest.key.edits, isDatedBeforeRead):
 		return "slow clock without a context"

@@ -17,9 +17,9 @@ type disk struct {
 
 	// pending is the batch being written, if its number is not 0.
 	pending engine.Save
-	// isFull is set while writes fail. recoveredAt is when the disk last became usable again.
+	// isFull is set while writes fail. recoveredAt is when the disk last became usable again, without the days that a history skips.
 	isFull      bool
-	recoveredAt time.Time
+	recoveredAt time.Duration
 	// lacks is set once a write has failed, so that the contents are out of date.
 	lacks bool
 	// isLow is set while the free space is down to the reserve, which the node keeps for changes
@@ -60,7 +60,7 @@ func (s spare) Write(changes []engine.DiskChange) error {
 // Install implements engine.Spare.
 func (s spare) Install() error {
 	s.w.counts[CountDiskReplaced]++
-	s.disk.Records, s.disk.lacks, s.disk.recoveredAt = s.Records, false, s.w.now
+	s.disk.Records, s.disk.lacks, s.disk.recoveredAt = s.Records, false, s.w.now.Sub(s.w.begin)
 	return nil
 }
 
@@ -179,7 +179,7 @@ func (h *history) fillDiskOf(n *node) {
 	full.isFull = true
 	h.after(h.about(3*time.Second), func() {
 		h.note("the disk of %s has space again", n.name)
-		full.isFull, full.recoveredAt = false, h.now
+		full.isFull, full.recoveredAt = false, h.now.Sub(h.begin)
 		if n.isUp() && n.disk == full && (full.lacks || h.chance(0.3)) { // or an operator replaces the disk
 			n.moveToSpare()
 		}
@@ -206,7 +206,7 @@ func (n *node) scheduleDiskRebuild() {
 // disk. It may not while the disk is full or out of date, nor for settleTime afterwards, since a
 // write may have begun before the recovery. It is true for a node without a disk.
 func (n *node) hasReliableDisk() bool {
-	return n.disk == nil || !n.disk.isFull && !n.disk.lacks && (n.disk.recoveredAt.IsZero() || n.w.now.Sub(n.disk.recoveredAt) > settleTime)
+	return n.disk == nil || !n.disk.isFull && !n.disk.lacks && (n.disk.recoveredAt == 0 || n.w.now.Sub(n.w.begin)-n.disk.recoveredAt > settleTime)
 }
 
 // isAnyDiskFull reports whether some node is running without a usable disk.

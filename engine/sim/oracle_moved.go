@@ -80,7 +80,7 @@ func (n *node) moved(moves []engine.Moved) {
 	for _, m := range moves {
 		n.w.counts[CountMoved]++
 		n.w.noteMovedRestores(m)
-		n.w.devices.markSeparated(wasBeforeMove(m))
+		n.w.devices.noteMoved(m)
 		n.w.note("%s moves %s from epoch %d to %d", n.name, m.Table, m.From, m.To)
 		if !n.w.creations[m.Table].areIndependent {
 			n.w.fail("%s keeps table %s after a drop that must have known it", n.name, m.Table)
@@ -104,8 +104,12 @@ func (n *node) moved(moves []engine.Moved) {
 	n.checkCreations()
 }
 
-func wasBeforeMove(m engine.Moved) func(*change, attempt) bool {
-	return func(c *change, a attempt) bool { return c.at.Table == m.Table && a.epoch == m.From }
+// noteMoved records that a table has been merged with another of its name. s may be nil.
+func (s *devices) noteMoved(m engine.Moved) {
+	s.markSeparated(func(c *change, a attempt) bool { return c.at.Table == m.Table && a.epoch == m.From })
+	if s != nil && m.Table == stockTable {
+		s.stock.moved = append(s.stock.moved, m.From)
+	}
 }
 
 // moveStory copies the writes of a key from its story in the old epoch to that in the new one,

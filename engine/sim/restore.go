@@ -137,6 +137,9 @@ func (n *node) continueRestore() (isSwapped bool) {
 	n.w.note("%s makes restore %d current, in epoch %d", n.name, r.number, after)
 	if r.epoch = after; r.mode == kv.RestoreReplace {
 		n.w.noteDrop(r.table)
+		if r.table == stockTable {
+			n.w.devices.noteDropped(n)
+		}
 	} else if isLive {
 		n.w.counts[countRestoreMerged]++
 	}
