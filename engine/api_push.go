@@ -168,14 +168,14 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	if err != nil {
 		return pushResult{}, err
 	}
-	wrongBase := cmp.Or(checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks))
+	wrongBase := cmp.Or(checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks), e.shared.checkClaimedCreation(t, &ws[0], push.CreationOf(w.Context)))
 	check := func() (receipt.Receipt, error) { return e.checkPushedLocked(t, ws) }
 	if push.IsRebase(w.Context) && !w.IsDelete {
 		check = e.prepareRebase(ctx, t, ws, w)
 	}
 	invalid := cmp.Or(wrongBase, e.checkPushed(ctx, t, ws[0], w)) // this does not concern a write that has a receipt
 	if invalid == nil && e.shared.mayImport(t, &ws[0], w) {
-		invalid = e.shared.noteImport(t.name, w.Key)
+		invalid = e.shared.noteImport(t, w.Key)
 	}
 	// The whole table is locked, because the device's mark is in any partition, and a receipt may be dropped as
 	// soon as a higher mark arrives.

@@ -67,7 +67,11 @@ func (sh *sharedState) infoOf(t *table, created erasure.Time, value *[]byte) (in
 
 // infoOfRead is infoOf for a client that has read these versions.
 func (sh *sharedState) infoOfRead(t *table, key string, versions []replica.Version, value *[]byte) readinfo.Info {
-	info := sh.infoOf(t, sh.creationOfRead(t, key, versions), value)
+	created := sh.creationOfRead(t, key, versions)
+	if len(versions) == 0 && t.isThreeWay() {
+		created = sh.erased(t, key).Latest // whatever the client creates is newer than this mark
+	}
+	info := sh.infoOf(t, created, value)
 	info.Time = sh.timeOfRead(t, versions)
 	return info
 }

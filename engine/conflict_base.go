@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
@@ -99,7 +100,7 @@ func (c *conflictManager) fetchBase(job Job) bool {
 		q = &baseFetch{siblings: job.siblings, began: c.now}
 		c.bases[job.id()] = q
 	}
-	if q.rounds == baseRounds && c.now.Sub(q.began) < healTimeout && c.members.reachesLessThanPeer() {
+	if q.rounds == baseRounds && c.now.Sub(q.began) < healTimeout && c.mayLearnMore(job) {
 		c.deferJob(job)
 		return true
 	}
@@ -170,4 +171,11 @@ func (c *conflictManager) onObjects(from clock.Actor, f objectsFrame) error {
 		}
 	}
 	return nil
+}
+
+// mayLearnMore reports whether a conflict may yet get its base, although all peers have been asked.
+func (c *conflictManager) mayLearnMore(job Job) bool {
+	// A member of another cluster has sent its versions, but not yet the record of the meeting that a fallback plan needs.
+	awaitsCatalogue := slices.ContainsFunc(c.members.sorted, func(p *peer) bool { return !c.retirement.hasSameCatalogue(p) })
+	return job.planned != nil && awaitsCatalogue || c.members.reachesLessThanPeer()
 }

@@ -40,8 +40,12 @@ func (sh *sharedState) mayImport(t *table, w *replica.Write, pushed *push.Write)
 }
 
 // noteImport is called before a key gets such a value.
-func (sh *sharedState) noteImport(table, key string) error {
-	return sh.noteImports(table, slices.Values([]string{key}))
+func (sh *sharedState) noteImport(t *table, key string) error {
+	keys := []string{key}
+	if replica.IsAbsent(t.partition(key).versions(key)) {
+		keys = append(keys, imported.WholeValue(key))
+	}
+	return sh.noteImports(t.name, slices.Values(keys))
 }
 
 // noteImport is called before restored keys of a table become visible.
@@ -49,7 +53,7 @@ func (o *restoration) noteImport(t *restored) error {
 	if t.Handler == nil { // the backup has no edits of it
 		return nil
 	}
-	return o.shared.noteImport(t.Name, imported.WholeTable)
+	return o.shared.noteImports(t.Name, slices.Values([]string{imported.WholeTable}))
 }
 
 func (sh *sharedState) noteImports(table string, keys iter.Seq[string]) error {
@@ -87,11 +91,18 @@ func (sh *sharedState) noteImports(table string, keys iter.Seq[string]) error {
 // A device has carried a stock of 100 to a rebuilt cluster. A member of the old one returns, and still has the key's whole
 // history. No record is missing then, but the plan would add the 100 again.
 func (sh *sharedState) mayRepeatImport(t *table, key string, plan merge.Plan) bool {
-	_, records := sh.store.meetings()
+	meetings, replays := sh.store.meetings()
+	// A standalone node has looked for imports before its replay, but the member that had one may have been down. The
+	// old writes that its devices deliver after the replay do not count, since the key then gets only their changes.
+	return sh.appliesImported(t, key, plan, meetings, key) || len(replays) > 0 && sh.appliesImported(t, key, plan, replays, imported.WholeValue(key))
+}
+
+// appliesImported is mayRepeatImport for the creations that some records cover, and the imports that are noted under a name.
+func (sh *sharedState) appliesImported(t *table, key string, plan merge.Plan, records []catalogue.Meeting, name string) bool {
 	if len(records) == 0 {
 		return false
 	}
-	id := imported.IDOf(t.name, key)
+	id := imported.IDOf(t.name, name)
 	bucket := sh.importsOf(sh.store.catalogue.versions(id.RecordKey()))
 	covers := func(rec catalogue.Meeting, d clock.Dot) bool { return writtenIn(rec, t.partition(key).id).Covers(d) }
 	return slices.ContainsFunc(records, func(source catalogue.Meeting) bool {

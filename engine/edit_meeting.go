@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
@@ -76,7 +77,7 @@ func (b *boot) noteMeeting(h helloFrame) {
 	}
 	// Only the first record counts. Later clocks may cover writes whose clients have read the other cluster's edits.
 	isOurs := func(rec catalogue.Meeting) bool { return slices.Equal(rec.Identity.Origins, ours) }
-	if _, records := b.store.meetings(); slices.ContainsFunc(records, isOurs) {
+	if records, _ := b.store.meetings(); slices.ContainsFunc(records, isOurs) {
 		return
 	}
 	rec := catalogue.Meeting{Identity: b.identity(), Time: unixMilliOf(b.wall)}
@@ -105,20 +106,36 @@ func appendClocks(out []catalogue.PartitionClock, t *table) []catalogue.Partitio
 	return out
 }
 
-// meetings returns the records of meetings, in the order of their keys.
-func (s *store) meetings() (keys []string, records []catalogue.Meeting) {
+// meetings returns the records of meetings and those of replays, in the order of their keys.
+func (s *store) meetings() (meetings, replays []catalogue.Meeting) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	keys = slices.Sorted(maps.Keys(s.facts.Meetings))
-	for _, key := range keys {
-		records = append(records, s.facts.Meetings[key])
+	for _, key := range slices.Sorted(maps.Keys(s.facts.Meetings)) {
+		if strings.HasSuffix(key, replaySuffix) {
+			replays = append(replays, s.facts.Meetings[key])
+		} else {
+			meetings = append(meetings, s.facts.Meetings[key])
+		}
 	}
-	return keys, records
+	return meetings, replays
+}
+
+// meetingsBefore returns the sorted keys of the records that are older than a time.
+func (s *store) meetingsBefore(end time.Time) (keys []string) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for key, rec := range s.facts.Meetings {
+		if time.UnixMilli(int64(rec.Time)).Before(end) {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
 }
 
 // originsIn returns merge.Key.OriginsOf for a key.
 func (sh *sharedState) originsIn(t *table, key string) func(clock.Dot) merge.Origins {
-	_, records := sh.store.meetings()
+	records, _ := sh.store.meetings()
 	if len(records) == 0 {
 		return nil
 	}
@@ -194,10 +211,7 @@ func writtenIn(rec catalogue.Meeting, id catalogue.PartitionID) (last merge.Vect
 
 // dropOldMeetings deletes the records of meetings whose keys have long been settled.
 func (c *Core) dropOldMeetings() {
-	keys, records := c.store.meetings()
-	for i, rec := range records {
-		if c.wall.Sub(time.UnixMilli(int64(rec.Time))) > retirementRetention {
-			c.deleteRecords(keys[i : i+1])
-		}
+	if keys := c.store.meetingsBefore(c.wall.Add(-retirementRetention)); len(keys) > 0 {
+		c.deleteRecords(keys)
 	}
 }

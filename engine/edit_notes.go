@@ -164,8 +164,11 @@ func (sh *sharedState) useReadInfo(t *table, w *replica.Write, seen *replica.Pre
 	sh.useHashOfRead(t, w, seen)
 }
 
-// useHashOfRead notes what a delete has read, and recognizes the put that takes it back.
+// useHashOfRead notes what a creation or a delete has read, and recognizes the put that takes it back.
 func (sh *sharedState) useHashOfRead(t *table, w *replica.Write, seen *replica.Precondition) {
+	if w.Edit != nil {
+		w.Edit.ReadCreated = seen.Info.Created
+	}
 	foundAbsent := seen.Edit != nil && seen.Edit.Base.Kind == merge.Absent
 	hash := seen.Info.Hash
 	if seen.Edit != nil && seen.Edit.MergedID != (merge.ID{}) {

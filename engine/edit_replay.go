@@ -143,3 +143,25 @@ func (b *boot) replayEdits(l *replaySet, t *table, key string, edits []replayedE
 	}
 	return dots, true
 }
+
+// replaySuffix ends the key of a catalogue.Meeting that has the identity of a standalone node, and covers its replay.
+const replaySuffix = "/replay"
+
+// noteReplay records which writes this node has replayed, since an absent member may have imported one of their values.
+func (b *boot) noteReplay(l *replaySet) {
+	if b.members.leastRelease() < releaseFifteen || len(l.own.Origins) == 0 {
+		return
+	}
+	rec := catalogue.Meeting{Identity: l.own, Time: unixMilliOf(b.wall)}
+	for _, t := range b.store.tablesWhere((*table).replicatesEdits) {
+		for _, p := range t.parts {
+			if last := p.entry(b.cfg.Actor).Max(); last > 0 { // this incarnation has not served yet
+				rec.Clocks = append(rec.Clocks, catalogue.PartitionClock{ID: p.id, Last: []clock.Dot{{Actor: b.cfg.Actor, Counter: last}}})
+			}
+		}
+	}
+	if len(rec.Clocks) > 0 {
+		_, events, err := b.putCatalogue(catalogue.KeyMeeting+b.cfg.Actor.String()+replaySuffix, b.codec.Encode(rec), b.stamp())
+		b.reportWritten(events, err)
+	}
+}

@@ -135,7 +135,10 @@ func (sh *sharedState) infoOfWrite(t *table, w *replica.Write, d *replica.Writte
 	created := sh.creationOfWrite(t, w)
 	mayBeRepeated := !d.New && !d.Dot.IsZero() && w.Edit != nil
 	if mayBeRepeated {
-		created = sh.creationOfRepeated(t, w, d.Dot, sh.erasureTime()-erasure.Time(w.Edit.Age()))
+		// A key is erased and created again, and a proxy repeats that within ten minutes. Only the context shows that the
+		// first attempt came after the erasure. Without it, the client's next edit would be refused.
+		since := max(sh.erasureTime()-erasure.Time(w.Edit.Age()), erasure.Time(w.Edit.ReadCreated))
+		created = sh.creationOfRepeated(t, w, d.Dot, since)
 	}
 	switch {
 	case w.Delete && sh.writesNotes(t):

@@ -262,6 +262,7 @@ func (b *boot) replay() (done bool) {
 			bytes -= size
 			continue
 		}
+		b.noteReplay(l)
 		b.toReplay = b.toReplay[1:]
 		b.report(Event{Kind: EventWritesReplayed, Attrs: []slog.Attr{slog.Int("keys", l.written)}})
 	}

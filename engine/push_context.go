@@ -75,6 +75,16 @@ func (sh *sharedState) hasLost(t *table, key string, d clock.Dot) bool {
 	return sh.store.retirementHorizon() == 0
 }
 
+// wasRetiredWithout reports whether the actor of a write has been retired, and no member had the write by then. A crash
+// loses the creation of a note, and a device that has read it returns a day later. Nobody has deleted that note.
+func (sh *sharedState) wasRetiredWithout(t *table, key string, d clock.Dot) bool {
+	if !sh.store.isRetired(d.Actor) {
+		return false
+	}
+	rec, isKnown := sh.store.retirement(d.Actor)
+	return isKnown && isLostIn(t.partition(key), rec, d)
+}
+
 // awaitsParent reports whether a version that the client of a write has read may still arrive.
 func (sh *sharedState) awaitsParent(t *table, w *replica.Write) bool {
 	parents := parentsOfWrite(w)
@@ -125,7 +135,7 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 	if w.BaseCreated == 0 && !pushed.IsNew {
 		w.BaseCreated = sh.claimedCreation(t, w.Key, push.CreationOf(pushed.Context))
 	}
-	isLost := func(d clock.Dot) bool { return sh.hasLost(t, w.Key, d) }
+	isLost := func(d clock.Dot) bool { return sh.hasLost(t, w.Key, d) || sh.wasRetiredWithout(t, w.Key, d) }
 	hasLostParent := err == nil && slices.ContainsFunc(seen.Edit.Parents, isLost)
 	isOfPredecessor := err != nil && !sh.store.isTableID(t, pushed.TableID)
 	if err != nil || !sh.dropLostParents(t, w, &seen) {

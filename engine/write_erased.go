@@ -177,9 +177,25 @@ func (sh *sharedState) claimedCreation(t *table, key string, claimed int64) eras
 	}
 	latest := max(sh.erasureTime(), sh.erased(t, key).Latest)
 	if erasure.Time(claimed) > latest {
+		latest = max(latest, sh.creationOfRead(t, key, t.partition(key).versions(key)))
 		// The erasing node's clock was ahead, and the key's new value has arrived here before its mark.
 		p := t.partition(key)
 		p.view(func(*replica.Replica) { latest = max(latest, sh.erasedLocked(t, p, key).Latest) })
 	}
 	return max(min(erasure.Time(claimed), latest), erasure.LongAgo)
+}
+
+var errMarkAwaited = fmt.Errorf("%w: the value was created after an erasure that has not reached this node: "+
+	"if a member is down, bring it back or forget it", ErrNotReady)
+
+// checkClaimedCreation delays a device's write whose creation time has been limited, while the mark with that time may be on
+// its way. A node with a fast clock erases a key during a network split, and a device creates it again. If the other side
+// stored the device's next edit with an earlier time, the mark would remove it.
+func (sh *sharedState) checkClaimedCreation(t *table, w *replica.Write, claimed int64) error {
+	ahead := claimed - int64(w.BaseCreated)
+	mayBeOfFastClock := w.BaseCreated != 0 && ahead > 0 && ahead <= maxZoneError.Milliseconds()
+	if mayBeOfFastClock && sh.datesCreations(t, sh.stamp()) {
+		return errMarkAwaited
+	}
+	return nil
 }

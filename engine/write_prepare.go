@@ -122,7 +122,7 @@ func (sh *sharedState) waiveMissingRead(t *table, w *replica.Write, err error) e
 		w.Edit.Waived |= merge.MissingRead
 		w.Edit.MustMerge = !isAhead
 		if errors.Is(err, merge.ErrParentsMissing) { // they may be those of another cluster with the same secret
-			return sh.noteImport(t.name, w.Key)
+			return sh.noteImport(t, w.Key)
 		}
 		return nil
 	case isAhead:

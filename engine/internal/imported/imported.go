@@ -22,6 +22,9 @@ const (
 	WholeTable = ""
 )
 
+// WholeValue returns the name under which an import is noted again if its key was absent, and so got the whole value.
+func WholeValue(key string) string { return "\x00whole\x00" + key }
+
 // ID is the hash of a key and its table.
 type ID uint64
 

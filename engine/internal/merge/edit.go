@@ -50,6 +50,8 @@ type Edit struct {
 	IsReadLost bool
 	// ReadTime is 0, or the time of the newest version that was read, as the context says.
 	ReadTime clock.Timestamp
+	// ReadCreated is for the caller. It is 0, or the creation time in the context, in Unix milliseconds.
+	ReadCreated int64
 	// Listed is nil unless the version gets field stamps.
 	Listed *Listed
 	// Overlaps is nil unless the write is a settlement that keeps some.
