@@ -24,7 +24,7 @@ func (e *Engine) Time() time.Time { return timeOf(e.shared.time()) }
 // CatchUp waits until this node has every write that a ready, connected member had acknowledged, as
 // Backup does, but raises no alarm if one goes down. The error is ErrNotReady or ErrClosed.
 func (e *Engine) CatchUp(ctx context.Context) error {
-	return e.awaitCatchUp(ctx, &catchUp{skipsDown: true, done: make(chan struct{})}, 0)
+	return e.awaitCatchUp(ctx, &catchUp{skipsDown: true, isShared: true, done: make(chan struct{})}, 0)
 }
 
 // TableDefinitions is like Tables, but sets only Name, Epoch, Options and the definitions in Indexes,
@@ -71,6 +71,12 @@ type ChangeLog struct {
 //
 // Errors: ErrNoTable, kv.ErrBadToken, and kv.ErrCompacted if it cannot resume from the token.
 func (e *Engine) OpenChangeLog(ctx context.Context, table string, epoch uint64, since string) (*ChangeLog, error) {
+	return OpenChangeLogOf(ctx, e, table, epoch, since, "")
+}
+
+// OpenChangeLogOf is like [Engine.OpenChangeLog], but the log may leave out the keys that have none of the prefixes.
+// It is for package kvnode.
+func OpenChangeLogOf(ctx context.Context, e *Engine, table string, epoch uint64, since string, prefixes ...string) (*ChangeLog, error) {
 	t, err := e.shared.store.tableAt(table, epoch)
 	if err != nil || t.hasReferences() {
 		return nil, ErrNoTable
@@ -82,7 +88,7 @@ func (e *Engine) OpenChangeLog(ctx context.Context, table string, epoch uint64, 
 	if err != nil {
 		return nil, err
 	}
-	f, err := e.openFeed(t, all, since, func(from changes.Position) *resumption { return e.resumeUnlessAhead(ctx, t, from) })
+	f, err := e.openFeed(t, all, since, func(from changes.Position) *resumption { return e.resumeUnlessAhead(ctx, t, from, prefixes) })
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +102,7 @@ func (e *Engine) OpenChangeLog(ctx context.Context, table string, epoch uint64, 
 	return l, nil
 }
 
-func (e *Engine) resumeUnlessAhead(ctx context.Context, t *table, from changes.Position) *resumption {
+func (e *Engine) resumeUnlessAhead(ctx context.Context, t *table, from changes.Position, prefixes []string) *resumption {
 	brief, cancel := context.WithTimeout(ctx, aheadTimeout)
 	defer cancel()
 	switch r, err := t.awaitPosition(brief, from); {
@@ -105,7 +111,7 @@ func (e *Engine) resumeUnlessAhead(ctx context.Context, t *table, from changes.P
 	case errors.Is(err, changes.ErrAhead):
 		return nil
 	}
-	return e.resume(ctx, t, from)
+	return e.resume(ctx, t, from, keysWithPrefixes(prefixes...))
 }
 
 // Narrow makes Read skip the keys that are not wanted, without reading their entries.

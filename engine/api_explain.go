@@ -54,7 +54,7 @@ func (e *Engine) queryMembers(ctx context.Context, t *table, key string, members
 			replies[i] = t.describeKey(key)
 		} else if m.Connected {
 			asking.Go(func() {
-				replies[i] = e.queryPeer(ctx, m.Incarnation, queryFrame{Table: t.name, Epoch: t.epoch, Key: []byte(key)})
+				replies[i] = e.queryPeer(ctx, m.Incarnation, queryFrame{Table: t.name, Epoch: t.epoch, Key: []byte(key)}, everyKey())
 			})
 		}
 	}
@@ -106,6 +106,13 @@ type queryFrame struct {
 	Since  []byte
 }
 
+// prefixQueryFrame is a query for only those changed keys that have one of the prefixes.
+type prefixQueryFrame struct {
+	_        struct{} `cbor:",toarray"`
+	Query    queryFrame
+	Prefixes keyPrefixes
+}
+
 // replyFrame answers a queryFrame with Versions and Seen, or with Keys and Position. These are
 // empty unless Knows is set.
 type replyFrame struct {
@@ -122,6 +129,7 @@ type replyFrame struct {
 type peerQuery struct {
 	to       clock.Actor
 	frame    queryFrame
+	wanted   keyPrefixes
 	deadline time.Time
 	reply    chan replyFrame
 }
@@ -138,8 +146,9 @@ type peerQueries struct {
 }
 
 // queryPeer sends a query and waits for the reply. The reply is empty if the member does not answer.
-func (e *Engine) queryPeer(ctx context.Context, to clock.Actor, f queryFrame) (reply replyFrame) {
-	q := &peerQuery{to: to, frame: f, reply: make(chan replyFrame, 1)}
+// During an upgrade, it may list more than the wanted keys.
+func (e *Engine) queryPeer(ctx context.Context, to clock.Actor, f queryFrame, wanted keyPrefixes) (reply replyFrame) {
+	q := &peerQuery{to: to, frame: f, wanted: wanted, reply: make(chan replyFrame, 1)}
 	e.post(q)
 	select {
 	case reply = <-q.reply:
@@ -156,13 +165,21 @@ func (qs *peerQueries) ask(q *peerQuery) {
 	qs.last++
 	q.frame.Number, q.deadline = qs.last, qs.now.Add(queryTimeout)
 	qs.open[qs.last] = q
-	qs.send(q.to, LaneFast, qs.codec.frame(frameQuery, q.frame))
+	if q.wanted.hasEveryKey() || !qs.store.understands(releaseFifteen) {
+		qs.send(q.to, LaneFast, qs.codec.frame(frameQuery, q.frame))
+		return
+	}
+	qs.send(q.to, LaneFast, qs.codec.frame(framePrefixQuery, prefixQueryFrame{Query: q.frame, Prefixes: q.wanted}))
+}
+
+func (qs *peerQueries) onPrefixQuery(from clock.Actor, f prefixQueryFrame) error {
+	qs.due = append(qs.due, peerQuery{to: from, frame: f.Query, wanted: f.Prefixes, deadline: qs.now.Add(queryTimeout)})
+	return nil
 }
 
 func (qs *peerQueries) onQuery(from clock.Actor, f queryFrame) error {
 	if len(f.Key) == 0 {
-		qs.due = append(qs.due, peerQuery{to: from, frame: f, deadline: qs.now.Add(queryTimeout)})
-		return nil
+		return qs.onPrefixQuery(from, prefixQueryFrame{Query: f, Prefixes: everyKey()})
 	}
 	var reply replyFrame
 	if t, err := qs.store.tableAt(f.Table, f.Epoch); err == nil {
@@ -181,7 +198,7 @@ func (qs *peerQueries) serveDue() (more bool) {
 	}
 	q, reply := qs.due[0], replyFrame{}
 	if qs.changeListing == nil && qs.now.Before(q.deadline) {
-		qs.changeListing = qs.store.listChanges(q.frame)
+		qs.changeListing = qs.store.listChanges(q.frame, q.wanted)
 	}
 	if r := qs.changeListing; r != nil {
 		if !r.gather(stepKeys) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -35,13 +36,27 @@ func (r TableReader) Keys(prefixes ...string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, prefix := range prefixes {
 			s, _ := backend.Select(r.table.name, kv.Query{Prefix: prefix}) // every prefix is valid
-			for key := range r.table.mergedKeys(s.Range, s.Order) {
-				if !yield(key) {
-					return
-				}
+			if !r.yieldRange(s.Range, yield) {
+				return
 			}
 		}
 	}
+}
+
+// yieldRange reads one partition after another, which is several times faster than merging them.
+func (r TableReader) yieldRange(within backend.Range, yield func(string) bool) (wantsMore bool) {
+	walk := func(rep *replica.Replica, last string) iter.Seq[string] {
+		left := within.After(last, backend.Ascending)
+		return rep.Between(left.From, left.To, false)
+	}
+	for _, p := range r.table.parts {
+		for c := (cursor{p: p, walk: walk}); c.more(); {
+			if !yield(c.take()) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 func (r TableReader) scanKeys(prefixes []string) iter.Seq[string] {

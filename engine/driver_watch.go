@@ -33,7 +33,7 @@ func (d *Driver) WatchSince(table string, p Pattern, since string, members []*Dr
 	}
 	var others []func(queryFrame) replyFrame
 	for _, m := range members {
-		others = append(others, m.listChanges)
+		others = append(others, func(q queryFrame) replyFrame { return m.listChanges(q, keysWithPrefixes(s.Prefix())) })
 	}
 	f, err := d.engine.openFeed(t, s, since, func(from changes.Position) *resumption { return t.resume(from, t.log.Resume, others) })
 	if err != nil {
@@ -43,8 +43,8 @@ func (d *Driver) WatchSince(table string, p Pattern, since string, members []*Dr
 	return &Subscription{feed: f}, nil
 }
 
-func (d *Driver) listChanges(f queryFrame) replyFrame {
-	r := d.core.store.listChanges(f)
+func (d *Driver) listChanges(f queryFrame, wanted keyPrefixes) replyFrame {
+	r := d.core.store.listChanges(f, wanted)
 	if r == nil {
 		return replyFrame{}
 	}

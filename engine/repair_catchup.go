@@ -21,6 +21,9 @@ import (
 // first acknowledge a fence, which is an empty mutation frame. A sender's frames arrive in order,
 // so whatever the member says after that ack is recent enough. Nodes of every release understand
 // these frames. A starting node catches up in the same way (member_final_sync.go).
+//
+// A feed catches up before each comparison, and a thousand devices may connect at once. They cannot
+// join a catch-up whose fence has been sent, so they wait for its end, and then share the next.
 
 const (
 	// catchUpTimeout is how long catching up may take, unless the caller sets a limit.
@@ -31,6 +34,9 @@ const (
 	catchUpGrace = 3 * time.Second
 	// catchUpAsks bounds the tables for which one step probes a member.
 	catchUpAsks = 256
+	// catchUpQueueTime is the longest that shared catch-ups wait for earlier ones, which may be waiting for a
+	// member that is down.
+	catchUpQueueTime = 100 * time.Millisecond
 )
 
 var errDownDuringBackup = errors.New("a member went down as a backup began: writes that only it had are not in that backup")
@@ -45,6 +51,9 @@ type catchUps struct {
 	retirement *retirement
 
 	waits []*catchUp
+	// queued holds the shared catch-ups that have not started, and sharedAt is when the last ones did.
+	queued   []*catchUp
+	sharedAt time.Time
 }
 
 // catchUp is one wait until this node has everything that its peers had when the wait began.
@@ -58,6 +67,8 @@ type catchUp struct {
 	hasFixedSources bool
 	// isBackground says that no client waits for it, so it leaves the repair between sites to the pullers.
 	isBackground bool
+	// isShared lets it have the same sources as others. It continues on each answer, instead of the next tick.
+	isShared bool
 
 	sources []*catchUpSource
 	// left names the members still waited for, for the timeout error.
@@ -100,16 +111,53 @@ func (w *catchUp) apply(c *Core) {
 			w.sources = append(w.sources, newCatchUpSource(p)) // also unready ones, whose hello may be stale
 		}
 	}
+	if w.isShared {
+		c.catchUps.enqueue(w)
+		return
+	}
 	c.catchUps.waits = append(c.catchUps.waits, w)
 	c.catchUps.tick()
+}
+
+// enqueue gives a shared catch-up the sources of the one before it in the queue, as far as their members are the same.
+func (cu *catchUps) enqueue(w *catchUp) {
+	if n := len(cu.queued); n > 0 {
+		for _, shared := range cu.queued[n-1].sources {
+			if i := slices.IndexFunc(w.sources, func(a *catchUpSource) bool { return a.actor == shared.actor }); i >= 0 {
+				w.sources[i] = shared
+			}
+		}
+	}
+	cu.queued = append(cu.queued, w)
+	cu.maybeStartQueued()
+}
+
+func (cu *catchUps) maybeStartQueued() {
+	mustWait := cu.hasShared() && cu.now.Sub(cu.sharedAt) < catchUpQueueTime
+	if len(cu.queued) == 0 || mustWait {
+		return
+	}
+	cu.waits = append(cu.waits, cu.queued...)
+	cu.queued = nil
+	cu.sharedAt = cu.now
+	cu.advance()
+}
+
+func (cu *catchUps) hasShared() bool {
+	return slices.ContainsFunc(cu.waits, func(w *catchUp) bool { return w.isShared })
 }
 
 func newCatchUpSource(p *peer) *catchUpSource {
 	return &catchUpSource{name: p.hello.Name, actor: p.actor, restarts: p.hello.Restarts, targets: []*targetClocks{{}}}
 }
 
-// tick sends the fences and probes that are due, and completes finished catch-ups.
 func (cu *catchUps) tick() {
+	cu.advance()
+	cu.maybeStartQueued()
+}
+
+// advance sends the fences and probes that are due, and completes finished catch-ups.
+func (cu *catchUps) advance() {
 	var fence uint64
 	cu.waits = slices.DeleteFunc(cu.waits, func(w *catchUp) bool {
 		if w.canceled.Load() {
@@ -226,14 +274,23 @@ func (o *outgoing) sendFence() uint64 {
 
 // confirmed checks whether a member's acks include the fence.
 func (cu *catchUps) confirmed(by clock.Actor, f ackFrame) {
+	hasAnswered := false
 	cu.eachOf(by, func(a *catchUpSource) {
-		a.isRecent = a.isRecent || a.fence > 0 && slices.ContainsFunc(f.Acks, func(k frameAcked) bool { return k.Sequence >= a.fence })
+		awaitsAck := !a.isRecent && a.fence > 0
+		if awaitsAck && slices.ContainsFunc(f.Acks, func(k frameAcked) bool { return k.Sequence >= a.fence }) {
+			a.isRecent = true
+			hasAnswered = true
+		}
 	})
+	if hasAnswered && cu.hasShared() {
+		cu.tick()
+	}
 }
 
 // onClocks takes a member's first answer after the fence as the target for that table.
 func (cu *catchUps) onClocks(by clock.Actor, f clocksFrame) error {
 	var failed error
+	hasAnsweredAll := false
 	cu.eachOf(by, func(a *catchUpSource) {
 		i := slices.IndexFunc(a.targets, func(g *targetClocks) bool { return g.table == f.Table && g.epoch == f.Epoch })
 		if i < 0 || !a.isRecent || a.targets[i].known {
@@ -249,8 +306,16 @@ func (cu *catchUps) onClocks(by clock.Actor, f clocksFrame) error {
 			}
 			g.clocks[pc.Index] = theirs
 		}
+		hasAnsweredAll = hasAnsweredAll || a.knowsAllTargets()
 	})
+	if hasAnsweredAll && cu.hasShared() {
+		cu.tick()
+	}
 	return failed
+}
+
+func (a *catchUpSource) knowsAllTargets() bool {
+	return !slices.ContainsFunc(a.targets, func(g *targetClocks) bool { return !g.known })
 }
 
 func (cu *catchUps) eachOf(member clock.Actor, do func(*catchUpSource)) {

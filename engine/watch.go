@@ -33,7 +33,7 @@ import (
 //   - waits briefly until it has everything that the watcher has seen, so that the watcher never
 //     sees time go backwards;
 //   - continues from its own log if that reaches back far enough;
-//   - otherwise asks a peer for the keys changed since the position;
+//   - otherwise asks a peer for the keys with the watcher's prefix that have changed since the position;
 //   - and failing that sends the mark kv.Restarted and then all entries.
 //
 // What readers see of a conflict can change without a mutation, for example when another handler is
@@ -84,7 +84,8 @@ func (e *Engine) WatchSince(ctx context.Context, table string, p Pattern, since 
 		return nil, err
 	}
 	e.awaitFirstEra(ctx, t)
-	f, err := e.openFeed(t, s, since, func(from changes.Position) *resumption { return e.resume(ctx, t, from) })
+	wanted := keysWithPrefixes(s.Prefix())
+	f, err := e.openFeed(t, s, since, func(from changes.Position) *resumption { return e.resume(ctx, t, from, wanted) })
 	if err != nil {
 		return nil, err
 	}

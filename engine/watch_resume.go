@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -35,6 +37,28 @@ type resumption struct {
 	reader   *changes.Reader
 }
 
+// keyPrefixes selects the keys that have one of its prefixes. They are sorted, and none begins with another.
+type keyPrefixes [][]byte
+
+func keysWithPrefixes(prefixes ...string) (all keyPrefixes) {
+	for _, prefix := range slices.Sorted(slices.Values(prefixes)) {
+		if !all.has([]byte(prefix)) {
+			all = append(all, []byte(prefix))
+		}
+	}
+	return all
+}
+
+func everyKey() keyPrefixes { return keyPrefixes{{}} }
+
+func (all keyPrefixes) hasEveryKey() bool { return all.has(nil) }
+
+func (all keyPrefixes) has(key []byte) bool {
+	i, isEqual := slices.BinarySearchFunc(all, key, bytes.Compare)
+	isUnderPrevious := i > 0 && bytes.HasPrefix(key, all[i-1])
+	return isEqual || isUnderPrevious
+}
+
 // awaitFirstEra waits for a step if the table's log has no era yet, since a token from before the
 // first era cannot be resumed. A step begins the era of a new table, and CreateTable may return earlier.
 func (e *Engine) awaitFirstEra(ctx context.Context, t *table) {
@@ -46,14 +70,15 @@ func (e *Engine) awaitFirstEra(ctx context.Context, t *table) {
 	}
 }
 
-// resume returns nil if neither this node nor a peer can list the changes since a position.
-func (e *Engine) resume(ctx context.Context, t *table, from changes.Position) *resumption {
+// resume returns nil if neither this node nor a peer can list the changes since a position. A peer
+// need not list keys that are not wanted.
+func (e *Engine) resume(ctx context.Context, t *table, from changes.Position, wanted keyPrefixes) *resumption {
 	ctx, cancel := context.WithTimeout(ctx, resumeTimeout)
 	defer cancel()
 	own := func(p changes.Position) (*changes.Reader, error) { return t.awaitPosition(ctx, p) }
 	var others []func(queryFrame) replyFrame
 	for _, p := range e.shared.published.Load().peers {
-		others = append(others, func(q queryFrame) replyFrame { return e.queryPeer(ctx, p.actor, q) })
+		others = append(others, func(q queryFrame) replyFrame { return e.queryPeer(ctx, p.actor, q, wanted) })
 	}
 	return t.resume(from, own, others)
 }
@@ -96,13 +121,14 @@ func (t *table) resume(from changes.Position, own func(changes.Position) (*chang
 // them.
 type changeListing struct {
 	reader *changes.Reader
+	wanted keyPrefixes
 	reply  replyFrame
 	bytes  int
 }
 
 // listChanges starts a changeListing. It returns nil if the local log cannot answer the query
 // either.
-func (s *store) listChanges(f queryFrame) *changeListing {
+func (s *store) listChanges(f queryFrame, wanted keyPrefixes) *changeListing {
 	t, err := s.tableAt(f.Table, f.Epoch)
 	if err != nil {
 		return nil
@@ -115,10 +141,10 @@ func (s *store) listChanges(f queryFrame) *changeListing {
 	if err != nil {
 		return nil
 	}
-	return &changeListing{reader: r}
+	return &changeListing{reader: r, wanted: wanted}
 }
 
-// gather adds up to the given number of keys, and reports whether the reply is complete.
+// gather examines up to the given number of keys, and reports whether the reply is complete.
 func (r *changeListing) gather(keys int) (done bool) {
 	for range keys {
 		key, news, err := r.reader.Next()
@@ -126,7 +152,7 @@ func (r *changeListing) gather(keys int) (done bool) {
 			r.reply = replyFrame{}
 			return true
 		}
-		if news == nil {
+		if news == nil && r.wanted.has([]byte(key)) {
 			r.reply.Keys, r.bytes = append(r.reply.Keys, []byte(key)), r.bytes+len(key)
 		}
 		if r.reader.IsCaughtUp() {

@@ -68,6 +68,7 @@ const (
 	frameAttempt
 	// These are sent only once all members have releaseFifteen.
 	frameNotedRequest
+	framePrefixQuery
 )
 
 // frames gives each kind of frame its name in traces, and its receiver. No receiver may call
@@ -129,6 +130,8 @@ var frames = [...]struct {
 
 	frameAskAttempt: {"ask attempt", func(c *Core) receiver { return on(c, c.conflicts.onAskAttempt) }},
 	frameAttempt:    {"attempt", func(c *Core) receiver { return on(c, c.conflicts.onAttempt) }},
+
+	framePrefixQuery: {"prefix query", func(c *Core) receiver { return on(c, c.queries.onPrefixQuery) }},
 }
 
 // FrameName names the kind of a payload, for traces.

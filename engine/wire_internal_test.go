@@ -144,6 +144,9 @@ func goldenFrames() []struct {
 			History: historyFrame{Objects: objectsFrame{ID: id, Retirements: 8, Delta: []byte("delta")}, Number: 7},
 			Key:     []byte("k"), Question: attemptQuestion{ID: merge.ID{9}, Age: 10}, Found: dots[:1], Checked: dots, IsComplete: true,
 		}},
+		{"prefix query", framePrefixQuery, prefixQueryFrame{
+			Query: queryFrame{Number: 7, Table: "carts", Epoch: 2, Since: []byte("since")}, Prefixes: [][]byte{{'k', 0xff}},
+		}},
 	}
 }
 
@@ -258,6 +261,8 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[objectsFrame](c, body)
 		case frameQuery:
 			back, err = decode[queryFrame](c, body)
+		case framePrefixQuery:
+			back, err = decode[prefixQueryFrame](c, body)
 		case frameReply:
 			back, err = decode[replyFrame](c, body)
 		case frameEnded:

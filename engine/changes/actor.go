@@ -75,6 +75,9 @@ func (l listener) Changed(key string, n replica.KeyChange) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.unparkForLocked(key)
+	if l.bookmarked != nil {
+		l.bookmarked.noteChange(key)
+	}
 	k, hasGaps := kindOf(n), false
 	if len(n.Learnt) == 0 {
 		l.appendLocked(key, k, nil)
@@ -117,6 +120,7 @@ func kindOf(n replica.KeyChange) kind {
 func (l listener) Skipped(a clock.Actor, last uint64, known clock.Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.bookmarked = nil // the partition may have got another replica, whose keys are not reported
 	state := l.actorLocked(a)
 	state.base.raise(l.partition, known.Base)
 	state.top.raise(l.partition, known.Max())

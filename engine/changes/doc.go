@@ -5,7 +5,8 @@
 // Each partition's replica feeds the [Log] through a listener (actor.go). A key that changes again
 // moves to the end of the log, so a hot key does not evict others. A [Reader] is little more than
 // an offset, so a slow one never blocks writers; if it falls off the end, it gets ErrOverrun
-// (reader.go). One that wants only some keys is not woken for the others (filter.go).
+// (reader.go). One that wants only some keys is not woken for the others (filter.go). A cache
+// uses a [Bookmark] instead.
 //
 // Nodes receive mutations in different orders, so an offset in one node's log means nothing to
 // another. A [Position] is expressed in mutations instead, with two counters for each actor and

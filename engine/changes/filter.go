@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// filter holds the readers that have one prefix.
+// filter holds the readers that have one prefix, or counts the bookmarks that have it.
 type filter struct {
 	prefix string
 	// parent has the longest other prefix with which this one begins. It may be nil.
@@ -26,6 +26,8 @@ type filter struct {
 	bySuffix map[string]readerSet
 	// suffixLengths has each length that a reader's suffix has had, once.
 	suffixLengths []int
+	// changedAt is set only for bookmarks.
+	changedAt *[HashRanges]uint64
 }
 
 type readerSet map[*Reader]struct{}
@@ -125,8 +127,9 @@ func (l *Log) unparkForLocked(key string) {
 	}
 }
 
-// wakeAllLocked also wakes the parked readers.
+// wakeAllLocked also wakes the parked readers, and outdates all bookmarks.
 func (l *Log) wakeAllLocked() {
+	l.bookmarked = nil
 	for _, f := range l.filters {
 		unparkAllLocked(f.exact)
 		for _, readers := range f.bySuffix {

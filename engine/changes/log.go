@@ -64,6 +64,8 @@ type Log struct {
 	closed  bool
 	// generation counts calls of Reopen. Readers of an earlier generation are closed.
 	generation int
+	// bookmarked is nil while there are no bookmarks, or only outdated ones.
+	bookmarked *bookmarked
 }
 
 // slot is one offset in the log. It is outdated once its record has moved to a later offset.
@@ -135,7 +137,7 @@ func (l *Log) Rejudge(keys ...string) {
 // called before the log is shared.
 func (l *Log) OnRejudge(do func(keys []string)) { l.rejudged = do }
 
-// Wake wakes the waiting readers without recording a change.
+// Wake wakes the waiting readers without recording a change. For bookmarks, all keys count as changed.
 func (l *Log) Wake() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,0 +1,92 @@
+package changes
+
+// Bookmarks, for caches of what has been computed from the keys of some prefixes.
+//
+// A reader would keep records in the log, and could be overrun by the changes of other keys. A bookmark takes
+// constant memory for any time, but tells only roughly what has changed: each bookmarked prefix has the number
+// of the last change in each range of its keys' hashes.
+
+import (
+	"sync"
+
+	"github.com/zeebo/xxh3"
+)
+
+const (
+	// HashRanges is the number of equal ranges into which bookmarks divide the XXH3 hashes of keys.
+	HashRanges    = 1 << hashRangeBits
+	hashRangeBits = 7
+)
+
+// bookmarked holds the prefixes of a log's bookmarks. It does not refer to the log, so a bookmark does not keep a
+// dropped table in memory. A log abandons it when any key may have changed.
+type bookmarked struct {
+	mu         sync.Mutex // guards the fields below; taken after Log.mu
+	filters    filters
+	numChanges uint64
+}
+
+// Bookmark is a point in the history of some prefixes.
+type Bookmark struct {
+	owner   *bookmarked
+	filters []*filter
+	at      uint64
+}
+
+// Bookmark returns a bookmark at the present. Changes are tracked until it is closed.
+func (l *Log) Bookmark(prefixes ...string) *Bookmark {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.bookmarked == nil {
+		l.bookmarked = &bookmarked{}
+	}
+	return l.bookmarked.add(prefixes)
+}
+
+// ChangedSince reports in which ranges keys may have changed after an earlier bookmark of the same prefixes. The result
+// covers at least the time up to b. Both must be open. It ignores the changes that Rejudge announces.
+func (b *Bookmark) ChangedSince(earlier *Bookmark) (isChanged [HashRanges]bool) {
+	b.owner.mu.Lock()
+	defer b.owner.mu.Unlock()
+	for _, f := range b.filters {
+		for i, at := range f.changedAt {
+			if at > earlier.at || b.owner != earlier.owner {
+				isChanged[i] = true
+			}
+		}
+	}
+	return isChanged
+}
+
+// Close releases the bookmark.
+func (b *Bookmark) Close() {
+	b.owner.mu.Lock()
+	defer b.owner.mu.Unlock()
+	for _, f := range b.filters {
+		b.owner.filters.remove(f)
+	}
+	b.filters = nil
+}
+
+func (all *bookmarked) add(prefixes []string) *Bookmark {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	b := &Bookmark{owner: all, at: all.numChanges}
+	for _, prefix := range prefixes {
+		f := all.filters.add(prefix)
+		if f.changedAt == nil {
+			f.changedAt = new([HashRanges]uint64)
+		}
+		b.filters = append(b.filters, f)
+	}
+	return b
+}
+
+func (all *bookmarked) noteChange(key string) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.numChanges++
+	for f := all.filters.longest(key); f != nil; f = f.parent {
+		f.changedAt[xxh3.HashString(key)>>(64-hashRangeBits)] = all.numChanges
+	}
+}

@@ -1,0 +1,10 @@
+package replica
+
+import "github.com/zeebo/xxh3"
+
+// SoleHash is like Sole, but returns the XXH3 hash of the value instead of the value. Of the version, only Dot, Ends
+// and Deleted are set.
+func (r *Replica) SoleHash(key string) (v Version, hash uint64, ok bool) {
+	v, ok = r.Sole(key)
+	return Version{Dot: v.Dot, Ends: v.Ends, Deleted: v.Deleted}, xxh3.Hash(v.Value), ok
+}
