@@ -8,13 +8,14 @@ package feed
 import (
 	"bufio"
 	"bytes"
-	"compress/flate"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"sync"
+
+	"github.com/klauspost/compress/flate"
 )
 
 const (
@@ -56,6 +57,11 @@ func (c *Compressor) appendBlock(b, contents []byte) []byte {
 			return append(binary.AppendUvarint(b, uint64(d.out.Len())<<1|1), d.out.Bytes()...)
 		}
 	}
+	return AppendStoredBlock(b, contents)
+}
+
+// AppendStoredBlock appends a block that is not compressed. It must have at most MaxBlockBytes.
+func AppendStoredBlock(b, contents []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(contents))<<1), contents...)
 }
 

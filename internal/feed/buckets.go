@@ -43,8 +43,7 @@ func BucketOf(key string, buckets int) int {
 // key, the value and the expiry time to the microsecond. It ignores the rest of the context, which
 // differs between cores and changes with writes to other keys; an older one still covers these versions.
 func HashOf(e *kv.Entry) uint64 {
-	b := varfield.AppendText(varfield.AppendText(make([]byte, 0, 256), e.Key), kv.Tag(e.Context))
-	b = binary.BigEndian.AppendUint64(appendFlags(b, e.Persistent), xxh3.Hash(e.Value))
+	b := appendHashed(make([]byte, 0, 256), e.Key, []byte(kv.Tag(e.Context)), e.Persistent, xxh3.Hash(e.Value))
 	for _, value := range e.Values {
 		b = binary.BigEndian.AppendUint64(b, xxh3.Hash(value))
 	}
@@ -55,6 +54,17 @@ func HashOf(e *kv.Entry) uint64 {
 		b = binary.AppendVarint(b, e.Expires.UnixMicro())
 	}
 	return xxh3.Hash(b)
+}
+
+// HashOfSingle is HashOf for an entry that has one version and does not expire.
+func HashOfSingle(key string, tag []byte, isPersistent bool, valueHash uint64) uint64 {
+	return xxh3.Hash(appendHashed(make([]byte, 0, 256), key, tag, isPersistent, valueHash))
+}
+
+// appendHashed appends the fields that the hash of every entry covers.
+func appendHashed(b []byte, key string, tag []byte, isPersistent bool, valueHash uint64) []byte {
+	b = varfield.AppendText(varfield.AppendText(b, key), tag)
+	return binary.BigEndian.AppendUint64(appendFlags(b, isPersistent), valueHash)
 }
 
 // Sums is a device's answer to a Compare section. It describes the device's private copy of the table.

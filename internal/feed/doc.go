@@ -150,6 +150,11 @@ package feed
 // shows a merge. And only three-way tables keep earlier values. Rejected: noting what each replica has, which takes
 // memory and a patch for each of them.
 //
+// Why does a core cache its sums, instead of updating them with every write?
+//
+// Each user has other keys and another number of buckets, and the sum of a conflict needs its handler. Rejected: a
+// token that resumes after any time, because no core knows which keys were deleted before its log begins.
+//
 // Why does a device send its sums in a sync, and not when it connects?
 //
 // They take up to 2 MiB for each table, and are needed only if the token fails, which the core alone knows.

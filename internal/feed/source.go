@@ -64,6 +64,11 @@ type TableReader interface {
 	Keys(keys access.Keys) iter.Seq[string]
 	// Get returns a key's entry, whose Exists may be false. The error is kv.ErrNoTable after a drop.
 	Get(ctx context.Context, key string) (kv.Entry, error)
+	// Count returns about how many keys Keys yields.
+	Count(keys access.Keys) int
+	// Sums returns the Sums.Buckets of the entries of some keys, with every change before the call. The caller must
+	// not modify them. It fails like Get.
+	Sums(ctx context.Context, keys access.Keys, buckets int) ([]uint64, error)
 }
 
 // Table describes a table of a core.

@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/internal/feed/publisher"
 	"github.com/kvnode/kvnode/internal/feed/registry"
 	"github.com/kvnode/kvnode/internal/feed/replicapage"
+	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -50,13 +51,16 @@ func (n *Node) ReadReplicaPage(ctx context.Context, q kv.ReadReplicaQuery) (kv.R
 // registry opens its port only on demand, because the node's account there may not allow further
 // subjects or connections.
 func (i *incarnation) openFeed(n *Node) error {
-	source := nodesource.Source{ClusterName: n.cfg.Cluster, Engine: i.engine, StrongView: n.Strong.FeedView}
+	source := nodesource.Source{ClusterName: n.cfg.Cluster, Engine: i.engine, StrongView: n.Strong.FeedView, Sums: nodesource.NewSumCache(n.memory)}
 	i.publisher = publisher.New(publisher.Config{Source: source, Devices: source, Metrics: &n.Metrics.Feed, Memory: n.memory, Erasures: n.erasureVersion})
 	i.replicas = registry.New(registry.Config{
 		Core: n.cfg.Name, Publisher: i.publisher, Members: source.Members, ForgetAfter: n.cfg.Engine.ForgetDevicesAfter,
 		OpenPort: func() (registry.Port, error) { return i.bus.Port(registry.PortName) },
 	})
-	i.tasks.Go(func() { i.replicas.Run(i.engine.Done()) })
+	i.tasks.Go(func() {
+		defer n.memory.Track(memlimit.Network, source.Sums.Bytes)()
+		i.replicas.Run(i.engine.Done())
+	})
 	if n.cfg.Bus.URL != "" {
 		return nil
 	}

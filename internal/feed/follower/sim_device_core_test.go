@@ -7,6 +7,7 @@ import (
 	"context"
 	"io"
 	"iter"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/feed/feedtest"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -70,6 +72,12 @@ func (r *tableReader) Keys(keys access.Keys) iter.Seq[string] {
 		}
 		yield(expiringKey)
 	}
+}
+
+func (r *tableReader) Count(keys access.Keys) int { return len(slices.Collect(r.Keys(keys))) }
+
+func (r *tableReader) Sums(ctx context.Context, keys access.Keys, buckets int) ([]uint64, error) {
+	return feedtest.Sums(ctx, r, keys, buckets)
 }
 
 func (r *tableReader) Get(ctx context.Context, key string) (kv.Entry, error) {

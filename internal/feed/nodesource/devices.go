@@ -14,7 +14,7 @@ var _ feed.DeviceSource = Source{}
 
 // ResumeKeys implements feed.DeviceSource.
 func (s Source) ResumeKeys(ctx context.Context, t feed.Table, token string, keys access.Keys) (feed.Log, error) {
-	log, err := s.Resume(ctx, t, token)
+	log, err := s.resume(ctx, t, token, feed.PrefixesOf(keys)...)
 	if changes, ok := log.(*engine.ChangeLog); ok {
 		changes.Narrow(func(key string) bool { return feed.HasKey(keys, key) })
 	}
@@ -24,7 +24,7 @@ func (s Source) ResumeKeys(ctx context.Context, t feed.Table, token string, keys
 // OpenTable implements feed.DeviceSource.
 func (s Source) OpenTable(ctx context.Context, t feed.Table) (feed.TableReader, error) {
 	r, err := s.Engine.OpenTableReader(ctx, t.Name, engine.EpochOf(s.Engine, t.Name, t.ID))
-	return tableReader{r}, err
+	return tableReader{TableReader: r, name: t.Name, cache: s.Sums}, err
 }
 
 // HasDelivery implements feed.DeviceSource.
@@ -35,11 +35,13 @@ func (s Source) FindValue(ctx context.Context, t feed.Table, key, causal string,
 	return s.Engine.FindValue(ctx, t.Name, key, causal, isWanted)
 }
 
-type tableReader struct{ engine.TableReader }
+type tableReader struct {
+	engine.TableReader
+
+	name  string
+	cache *SumCache
+}
 
 func (r tableReader) Keys(keys access.Keys) iter.Seq[string] {
-	if keys.All {
-		return r.TableReader.Keys("")
-	}
-	return r.TableReader.Keys(keys.Prefixes...)
+	return r.TableReader.Keys(feed.PrefixesOf(keys)...)
 }

@@ -59,9 +59,13 @@ func (s sink) Write(p []byte) (int, error) { return s.write(p) }
 
 func (sink) Flush() error { return nil }
 
+func sourceOf(n *enginetest.Node) nodesource.Source {
+	return nodesource.Source{Engine: n.Engine, StrongView: func() feed.StrongView { return nil }, Sums: nodesource.NewSumCache(nil)}
+}
+
 // connect opens a feed of the table t, which lasts until ctx ends or stop is called.
 func (l *link) connect(ctx context.Context, n *enginetest.Node) (frames io.Reader, send func(string, feed.Sync) error, stop func()) {
-	source := nodesource.Source{Engine: n.Engine, StrongView: func() feed.StrongView { return nil }}
+	source := sourceOf(n)
 	p := publisher.New(publisher.Config{Source: source, Devices: source})
 	client := publisher.Client{
 		MayRead: func(string) bool { return l.keys.All },

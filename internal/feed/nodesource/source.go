@@ -27,6 +27,8 @@ type Source struct {
 	Engine      *engine.Engine
 	// StrongView returns a view of the strong tables, or nil if the node has no replica.
 	StrongView func() feed.StrongView
+	// Sums is needed only for devices.
+	Sums *SumCache
 }
 
 var _ feed.Source = Source{}
@@ -100,28 +102,32 @@ func (v restoredView) Tables() []feed.Table {
 
 // Follow implements feed.Source.
 func (s Source) Follow(t feed.Table) (feed.Log, error) {
-	return s.open(context.Background(), t, kv.SinceNow)
+	return s.open(context.Background(), t, kv.SinceNow, "")
 }
 
 // Copy implements feed.Source.
 func (s Source) Copy(t feed.Table) (feed.Log, error) {
-	return s.open(context.Background(), t, kv.SinceStart)
+	return s.open(context.Background(), t, kv.SinceStart, "")
 }
 
 // Resume implements feed.Source. A token that it cannot read may be from a later release.
 func (s Source) Resume(ctx context.Context, t feed.Table, token string) (feed.Log, error) {
+	return s.resume(ctx, t, token, "")
+}
+
+func (s Source) resume(ctx context.Context, t feed.Table, token string, prefixes ...string) (feed.Log, error) {
 	if token == "" || token == kv.SinceNow || token == kv.SinceStart {
 		return nil, feed.ErrCannotResume
 	}
-	log, err := s.open(ctx, t, token)
+	log, err := s.open(ctx, t, token, prefixes...)
 	if errors.Is(err, kv.ErrCompacted) || errors.Is(err, kv.ErrBadToken) {
 		return nil, feed.ErrCannotResume
 	}
 	return log, err
 }
 
-func (s Source) open(ctx context.Context, t feed.Table, since string) (feed.Log, error) {
-	log, err := s.Engine.OpenChangeLog(ctx, t.Name, engine.EpochOf(s.Engine, t.Name, t.ID), since)
+func (s Source) open(ctx context.Context, t feed.Table, since string, prefixes ...string) (feed.Log, error) {
+	log, err := engine.OpenChangeLogOf(ctx, s.Engine, t.Name, engine.EpochOf(s.Engine, t.Name, t.ID), since, prefixes...)
 	if err != nil {
 		return nil, err
 	}

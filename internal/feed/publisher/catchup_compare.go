@@ -2,10 +2,10 @@ package publisher
 
 // The core's side of a comparison; see package feed.
 //
-// No table is ordered by bucket, and sorting all of its keys for every device would take too much memory.
-// So a comparison makes up to maxPasses passes through the readable keys. Each collects those of the next
-// range of buckets, and then reads their entries bucket by bucket. A key that changes meanwhile is also
-// in a Live section, which the device applies last.
+// The core first computes its own sums, and then sends the buckets that differ. No table is ordered by bucket, and
+// sorting all of its keys for every device would take too much memory. So that takes up to maxPasses passes through
+// the readable keys. Each collects those of the next buckets, and then reads their entries bucket by bucket. A key
+// that changes meanwhile is also in a Live section, which the device applies last.
 
 import (
 	"cmp"
@@ -24,8 +24,8 @@ import (
 const (
 	// A pass collects about minPassKeys, or more if it would otherwise take over maxPasses.
 	minPassKeys, maxPasses = 16 << 10, 16
-	// Estimates of the memory of a placedKey, with room to grow, and of a sum.
-	bytesPerPlacedKey, bytesPerSum = 32, 8
+	// Estimates of the memory of a placedKey, with room to grow, and of a bucket with its number and both its sums.
+	bytesPerPlacedKey, bytesPerBucket = 32, 28
 )
 
 // comparison is a Compare section that has been sent.
@@ -97,36 +97,70 @@ func (t *strongTable) Get(_ context.Context, key string) (kv.Entry, error) {
 	return t.view.Get(t.table, key)
 }
 
+func (t *strongTable) Count(keys access.Keys) (n int) {
+	for range t.Keys(keys) {
+		n++
+	}
+	return n
+}
+
+func (t *strongTable) Sums(ctx context.Context, _ access.Keys, buckets int) ([]uint64, error) {
+	sums := feed.Sums{Buckets: make([]uint64, buckets)}
+	err := t.view.Scan(t.table, func(e *kv.Entry) bool {
+		if e.Exists() {
+			sums.Add(e)
+		}
+		return ctx.Err() == nil
+	})
+	return sums.Buckets, cmp.Or(err, ctx.Err())
+}
+
 // compare takes the place of a full copy for a device.
 func (c *catchUp) compare(ctx context.Context, table feed.TableReader, cluster *feed.Cluster) error {
 	c.mode, c.turn = feed.FullCopy, c.publisher.comparisonTurn
 	if c.awaitTurn(ctx); c.err != nil {
 		return c.err
 	}
-	numKeys, began := 0, time.Now()
-	for range table.Keys(c.table.Access.Read) {
-		numKeys++
-	}
-	buckets, passes := feed.BucketsFor(numKeys), min(1+numKeys/minPassKeys, maxPasses)
-	counted := &countedTable{TableReader: table, spent: time.Since(began) * time.Duration(1+passes)}
-	if table = counted; c.device.charge != nil {
+	began := time.Now()
+	numKeys := table.Count(c.table.Access.Read)
+	counted := &countedTable{TableReader: table, spent: time.Since(began)}
+	if c.device.charge != nil {
 		defer func() { c.device.charge(c.table.Name, counted.spent) }()
 	}
-	sums, err := c.askForSums(ctx, buckets, cluster)
+	buckets, passes := feed.BucketsFor(numKeys), min(1+numKeys/minPassKeys, maxPasses)
+	theirs, err := c.askForSums(ctx, buckets, cluster)
 	if err != nil {
 		return err
 	}
-	bytes := int64(len(sums.Buckets)*bytesPerSum + numKeys/passes*bytesPerPlacedKey)
+	bytes := int64(buckets*bytesPerBucket + numKeys/passes*bytesPerPlacedKey)
 	if err := c.reserve(ctx, bytes); err != nil {
 		return err
 	}
 	defer c.publisher.cfg.Memory.Release(bytes)
-	c.startChunk(ctx)
-	for pass := 0; pass < passes && c.err == nil; pass++ {
-		from, to := buckets*pass/passes, buckets*(pass+1)/passes
-		c.compareRange(ctx, table, sums, c.keysOfRange(table, from, to, buckets), from, to)
+	if c.startChunk(ctx); c.err != nil {
+		return c.err
+	}
+	began = time.Now()
+	ours, err := table.Sums(ctx, c.table.Access.Read, buckets)
+	counted.spent += time.Since(began)
+	if err != nil {
+		return err
+	}
+	for due := range slices.Chunk(differingBuckets(ours, theirs), (buckets+passes-1)/passes) {
+		if c.err == nil {
+			c.sendBuckets(ctx, counted, due, c.keysOfBuckets(counted, due, buckets), theirs)
+		}
 	}
 	return c.err
+}
+
+func differingBuckets(ours []uint64, theirs *feed.Sums) (buckets []int) {
+	for bucket, sum := range ours {
+		if sum != theirs.Of(bucket) {
+			buckets = append(buckets, bucket)
+		}
+	}
+	return buckets
 }
 
 // countedTable estimates the processor time of a comparison, which also waits for the device.
@@ -167,47 +201,33 @@ func (c *catchUp) askForSums(ctx context.Context, buckets int, cluster *feed.Clu
 	}
 }
 
-// keysOfRange returns the readable keys of a range of buckets, sorted by bucket and key.
-func (c *catchUp) keysOfRange(table feed.TableReader, from, to, buckets int) (keys []placedKey) {
+// keysOfBuckets returns the readable keys of some of the buckets, sorted by bucket and key.
+func (c *catchUp) keysOfBuckets(table *countedTable, due []int, buckets int) (keys []placedKey) {
+	began, isDue := time.Now(), make([]bool, buckets)
+	for _, bucket := range due {
+		isDue[bucket] = true
+	}
 	for key := range table.Keys(c.table.Access.Read) {
-		if bucket := feed.BucketOf(key, buckets); bucket >= from && bucket < to {
+		if bucket := feed.BucketOf(key, buckets); isDue[bucket] {
 			keys = append(keys, placedKey{bucket, key})
 		}
 	}
 	slices.SortFunc(keys, func(a, b placedKey) int { return cmp.Or(a.bucket-b.bucket, strings.Compare(a.key, b.key)) })
+	table.spent += time.Since(began)
 	return keys
 }
 
-// compareRange sends the buckets of a range that differ, including those that have become empty.
-func (c *catchUp) compareRange(ctx context.Context, table feed.TableReader, sums *feed.Sums, keys []placedKey, from, to int) {
-	for bucket := from; bucket < to && c.err == nil; bucket++ {
+// sendBuckets sends the buckets that are due, including those that have become empty.
+func (c *catchUp) sendBuckets(ctx context.Context, table feed.TableReader, due []int, keys []placedKey, theirs *feed.Sums) {
+	for i := 0; i < len(due) && c.err == nil; i++ {
 		n := 0
-		for n < len(keys) && keys[n].bucket == bucket {
+		for n < len(keys) && keys[n].bucket == due[i] {
 			n++
 		}
-		if c.differs(ctx, table, keys[:n], sums.Of(bucket)) {
-			c.sendBucket(ctx, table, bucket, keys[:n], sums.Of(bucket))
-		}
-		keys, c.err = keys[n:], cmp.Or(c.err, ctx.Err())
+		c.sendBucket(ctx, table, due[i], keys[:n], theirs.Of(due[i]))
+		keys = keys[n:]
+		c.err = cmp.Or(c.err, ctx.Err())
 	}
-}
-
-// differs reports whether the entries of a bucket have another sum than the device's.
-func (c *catchUp) differs(ctx context.Context, table feed.TableReader, keys []placedKey, theirs uint64) bool {
-	var sum uint64
-	for _, k := range keys {
-		switch e, err := table.Get(ctx, k.key); {
-		case err != nil:
-			c.err = err
-			return false
-		case !e.Exists():
-		case theirs == 0: // as in a first copy, which then reads most entries only once
-			return true
-		default:
-			sum += feed.HashOf(&e)
-		}
-	}
-	return sum != theirs
 }
 
 func (c *catchUp) sendBucket(ctx context.Context, table feed.TableReader, bucket int, keys []placedKey, theirs uint64) {

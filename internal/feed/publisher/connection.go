@@ -184,11 +184,11 @@ func (c *connection) isDueLocked(b *batch, isRegular bool, now time.Time) bool {
 	if c.sync != nil && b.complete >= c.sync.step && (isRegular || c.sync.isUrgent) {
 		return true
 	}
-	if c.device.hasConfirmationLocked(b) {
+	isStarting := c.startStep != 0 && b.complete >= c.startStep
+	if isStarting || c.device.hasConfirmationLocked(b) {
 		return true
 	}
-	isStarting := c.startStep != 0 && b.complete >= c.startStep
-	return isRegular && (c.next < c.ring.end() || isStarting || c.progress.mustAsk || !now.Before(c.heartbeatAt))
+	return isRegular && (c.next < c.ring.end() || c.progress.mustAsk || !now.Before(c.heartbeatAt))
 }
 
 // take returns the next batch, or else the latest state. Its batch is nil before the first step.
@@ -196,6 +196,7 @@ func (c *connection) take() (delivery, error) {
 	c.publisher.mu.Lock()
 	defer c.publisher.mu.Unlock()
 	r := c.ring
+	r.unparkLocked(c)
 	d := delivery{batch: r.idle, isLast: true}
 	switch {
 	case r.err != nil:
@@ -360,5 +361,8 @@ func (c *connection) endCatchUp(result error) error {
 	c.publisher.mu.Lock()
 	defer c.publisher.mu.Unlock()
 	c.startStep = c.ring.step + 1
+	if c.device != nil { // a person is probably waiting
+		signal(c.ring.urgent)
+	}
 	return result
 }

@@ -45,6 +45,9 @@ type device struct {
 
 	// readable has the keys that the device gets of each announced table, as in the ring's deviceIndex.
 	readable map[string]access.Keys
+	// isParked says that the connection is in ring.parked, at parkedIndex.
+	isParked    bool
+	parkedIndex int
 	// comparison is the latest one of the feed, or nil.
 	comparison *comparison
 	// confirmations is ordered by step, and confirmationBytes is its size.
@@ -53,14 +56,17 @@ type device struct {
 }
 
 // skipLocked moves the devices that have nothing to do for a batch past it. It must be the last one that
-// was stored, and must not change the directory.
+// was stored, and must neither change the directory nor follow lost changes.
 func (r *ring) skipLocked(b *batch) {
-	if r.publisher.numDevices == 0 || !b.hasChanges() || len(b.lost) > 0 {
+	if r.publisher.numDevices == 0 || !b.hasChanges() {
 		return
 	}
 	end := r.end()
-	r.devices.mark(b, end)
-	for _, c := range r.connections {
+	r.devices.each(b, func(c *connection) {
+		r.unparkLocked(c)
+		c.needsUpTo = end
+	})
+	for _, c := range r.active {
 		if c.device != nil && !c.isDelivering && c.startStep == 0 && c.next+1 == end && c.needsUpTo < end {
 			c.next = end
 		}
@@ -89,13 +95,14 @@ func (c *connection) deliverToDevice(d delivery, f *feed.Frame) {
 	}
 	areTokensDue := c.tables.owesTokens || time.Since(c.device.tokensAt) >= deviceTokenInterval
 	if d.isStarted && areTokensDue {
-		parts, c.device.tokensAt = append(parts, part{plain: c.tables.changedTokens(&d.state)}), time.Now()
+		parts, c.device.tokensAt = append(parts, plainPart(c.tables.changedTokens(&d.state))), time.Now()
 	}
 	if len(d.confirmations) > 0 {
-		parts = append(parts, part{plain: d.confirmations})
+		parts = append(parts, plainPart(d.confirmations))
 	}
 	if f.Answered != 0 || f.Cluster != nil || len(f.Sections) > 0 || sizeOf(parts) > 0 {
 		c.noteSent(changes)
+		c.out.hasChanges = c.out.hasChanges || changes > 0
 		c.out.writeParts(f, parts)
 	}
 }

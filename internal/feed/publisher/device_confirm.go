@@ -43,6 +43,7 @@ func (p *Publisher) Confirm(user, id string, deliveries []push.Delivery) {
 	if len(sections) == 0 || c.device.confirmationBytes+len(sections) > maxConfirmationBytes {
 		return
 	}
+	c.ring.unparkLocked(c)
 	c.device.confirmations = append(c.device.confirmations, confirmation{step: c.ring.step + 1, sections: sections})
 	c.device.confirmationBytes += len(sections)
 	signal(c.ring.urgent)

@@ -61,31 +61,31 @@ func (x deviceIndex) remove(c *connection, table, prefix string) {
 	}
 }
 
-// mark keeps the devices that get something of a batch from skipping it. end is the position after it.
-func (x deviceIndex) mark(b *batch, end uint64) {
+// each visits the devices that get something of a batch, some of them repeatedly.
+func (x deviceIndex) each(b *batch, visit func(*connection)) {
 	for i := range b.sections {
 		s := &b.sections[i]
 		if t := x[s.table.name]; t != nil && s.changes > 0 {
-			t.mark("", end)
-			t.markPrefixes(s.forDevices.spans, end)
+			t.eachWith("", visit)
+			t.eachOf(s.forDevices.spans, visit)
 		}
 	}
 }
 
-func (t *tableDevices) markPrefixes(spans []span, end uint64) {
+func (t *tableDevices) eachOf(spans []span, visit func(*connection)) {
 	for length := range t.lengths {
 		last := "" // the keys are sorted, so those with one prefix are neighbors
 		for _, s := range spans {
 			if length > 0 && length <= len(s.key) && (last == "" || !strings.HasPrefix(s.key, last)) {
 				last = s.key[:length]
-				t.mark(last, end)
+				t.eachWith(last, visit)
 			}
 		}
 	}
 }
 
-func (t *tableDevices) mark(prefix string, end uint64) {
+func (t *tableDevices) eachWith(prefix string, visit func(*connection)) {
 	for c := range t.byPrefix[prefix] {
-		c.needsUpTo = end
+		visit(c)
 	}
 }

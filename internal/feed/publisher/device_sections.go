@@ -10,8 +10,12 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// bytesPerSpan estimates the memory of a span without its key.
-const bytesPerSpan = 80
+const (
+	// bytesPerSpan estimates the memory of a span without its key.
+	bytesPerSpan = 80
+	// The compressed runs of a section may take sharedForms times its size, up to maxSharedBytes.
+	sharedForms, maxSharedBytes = 2, 1 << 20
+)
 
 // deviceSection is what devices need of a section. It is made only while one is connected.
 type deviceSection struct {
@@ -22,6 +26,19 @@ type deviceSection struct {
 	hasLarge, hasLargeUnpatched bool
 	// blocks and patchedBlocks return the two forms of the section, compressed once for all devices.
 	blocks, patchedBlocks func() []byte
+	compressor            *feed.Compressor
+
+	mu sync.Mutex // guards the fields below
+	// shared has the blocks of the runs that devices have asked for. room is how many more bytes they may take. It runs
+	// out only if the devices follow nested prefixes, or need different forms.
+	shared map[run]func() []byte
+	room   int
+}
+
+// run is the spans of one prefix, in one form.
+type run struct {
+	from, to                    int
+	usesPatches, usesReferences bool
 }
 
 // span is the place of an entry in an encoded section.
@@ -56,7 +73,9 @@ func (b *batch) prepareForDevices(compressor *feed.Compressor) {
 		slices.SortStableFunc(s.forDevices.spans, func(a, b span) int { return strings.Compare(a.key, b.key) })
 		s.forDevices.hasLarge = slices.ContainsFunc(s.forDevices.spans, func(s span) bool { return s.reference != nil })
 		s.forDevices.blocks = sync.OnceValue(func() []byte { return compressor.AppendBlocks(nil, s.encoded) })
-		b.bytes += len(s.encoded) + len(s.forDevices.spans)*bytesPerSpan // blocks are at most about as large
+		s.forDevices.compressor = compressor
+		s.forDevices.room = min(sharedForms*len(s.encoded), maxSharedBytes)
+		b.bytes += len(s.encoded) + s.forDevices.room + len(s.forDevices.spans)*bytesPerSpan // blocks are at most about as large
 		if s.patched != nil {
 			s.forDevices.hasLargeUnpatched = slices.ContainsFunc(s.forDevices.spans, func(s span) bool { return s.reference != nil && s.patched == nil })
 			s.forDevices.patchedBlocks = sync.OnceValue(func() []byte { return compressor.AppendBlocks(nil, s.patched) })
@@ -68,40 +87,91 @@ func (b *batch) prepareForDevices(compressor *feed.Compressor) {
 // hasAny reports whether the section has an entry for one of the keys.
 func (s *section) hasAny(keys access.Keys) bool {
 	return keys.All && s.changes > 0 ||
-		slices.ContainsFunc(keys.Prefixes, func(prefix string) bool { return len(s.forDevices.spansWith(prefix)) > 0 })
+		slices.ContainsFunc(keys.Prefixes, func(prefix string) bool { return s.forDevices.runOf(prefix).numSpans() > 0 })
 }
 
-func (d *deviceSection) spansWith(prefix string) []span {
+func (d *deviceSection) runOf(prefix string) run {
 	from, _ := slices.BinarySearchFunc(d.spans, prefix, func(s span, prefix string) int { return strings.Compare(s.key, prefix) })
 	to := from
 	for to < len(d.spans) && strings.HasPrefix(d.spans[to].key, prefix) {
 		to++
 	}
-	return d.spans[from:to]
+	return run{from: from, to: to}
 }
+
+func (r run) numSpans() int { return r.to - r.from }
 
 // partsFor returns a section that has only the entries of the keys, and their number.
 func (s *section) partsFor(a feed.Access, fetchesLarge, getsPatches bool) (parts []part, changes uint64) {
-	all, hasLarge := part{plain: s.encoded, blocks: s.forDevices.blocks}, s.forDevices.hasLarge
+	whole, blocks, hasLarge := s.encoded, s.forDevices.blocks, s.forDevices.hasLarge
 	if getsPatches {
-		all, hasLarge = part{plain: s.patched, blocks: s.forDevices.patchedBlocks}, s.forDevices.hasLargeUnpatched
+		whole, blocks, hasLarge = s.patched, s.forDevices.patchedBlocks, s.forDevices.hasLargeUnpatched
 	}
 	usesReferences := fetchesLarge && hasLarge
 	if a.Read.All && !usesReferences {
-		return []part{all}, s.changes
-	}
-	parts = []part{{plain: feed.StartSection(nil, feed.Live, s.table.name)}}
-	for _, prefix := range feed.PrefixesOf(a.Read) {
-		for _, entry := range s.forDevices.spansWith(prefix) {
-			encoded := s.encoded[entry.from:entry.to]
-			switch {
-			case getsPatches && entry.patched != nil:
-				encoded = entry.patched
-			case usesReferences && entry.reference != nil:
-				encoded = entry.reference
-			}
-			parts, changes = append(parts, part{plain: encoded}), changes+1
+		if len(whole) < minSharedBytes {
+			return []part{plainPart(whole)}, s.changes
 		}
+		return []part{{size: len(whole), blocks: blocks}}, s.changes
 	}
-	return append(parts, part{plain: feed.EndSection(nil, s.forDevices.token+suffixOf(a))}), changes
+	parts = append(make([]part, 0, 4), plainPart(feed.StartSection(nil, feed.Live, s.table.name)))
+	for _, prefix := range feed.PrefixesOf(a.Read) {
+		r := s.forDevices.runOf(prefix)
+		r.usesPatches, r.usesReferences = getsPatches, usesReferences
+		parts = s.appendRun(parts, r)
+		changes += uint64(r.numSpans())
+	}
+	return append(parts, plainPart(feed.EndSection(nil, s.forDevices.token+suffixOf(a)))), changes
+}
+
+// appendRun appends the entries of a run, if possible as blocks that are compressed once for all devices.
+func (s *section) appendRun(parts []part, r run) []part {
+	size := 0
+	for i := r.from; i < r.to; i++ {
+		size += len(s.entryAt(i, r))
+	}
+	if blocks := s.sharedBlocks(r, size); blocks != nil {
+		return append(parts, part{size: size, blocks: blocks})
+	}
+	for i := r.from; i < r.to; i++ {
+		parts = append(parts, plainPart(s.entryAt(i, r)))
+	}
+	return parts
+}
+
+// entryAt returns the entry of a span, in the form of a run.
+func (s *section) entryAt(i int, r run) []byte {
+	switch entry := &s.forDevices.spans[i]; {
+	case r.usesPatches && entry.patched != nil:
+		return entry.patched
+	case r.usesReferences && entry.reference != nil:
+		return entry.reference
+	default:
+		return s.encoded[entry.from:entry.to]
+	}
+}
+
+// sharedBlocks returns nil if a run of the given size is too small to share, or if there is no room for it.
+func (s *section) sharedBlocks(r run, size int) func() []byte {
+	if size < minSharedBytes {
+		return nil
+	}
+	d := s.forDevices
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if blocks := d.shared[r]; blocks != nil || size > d.room {
+		return blocks
+	}
+	if d.shared == nil {
+		d.shared = map[run]func() []byte{}
+	}
+	d.room -= size
+	d.shared[r] = sync.OnceValue(func() []byte {
+		plain := make([]byte, 0, size)
+		for i := r.from; i < r.to; i++ {
+			plain = append(plain, s.entryAt(i, r)...)
+		}
+		return d.compressor.AppendBlocks(nil, plain)
+	})
+	return d.shared[r]
 }

@@ -40,6 +40,7 @@ func CutSpacesVersion(req *feed.Request) (highest uint64) {
 func (c *connection) recheckRights() {
 	c.publisher.mu.Lock()
 	defer c.publisher.mu.Unlock()
+	c.ring.unparkLocked(c)
 	c.heartbeatAt = time.Time{}
 	signal(c.wake)
 }

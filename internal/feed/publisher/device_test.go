@@ -62,6 +62,12 @@ func (t fakeTable) Keys(keys access.Keys) iter.Seq[string] {
 	}
 }
 
+func (t fakeTable) Count(keys access.Keys) int { return len(slices.Collect(t.Keys(keys))) }
+
+func (t fakeTable) Sums(ctx context.Context, keys access.Keys, buckets int) ([]uint64, error) {
+	return feedtest.Sums(ctx, t, keys, buckets)
+}
+
 func (t fakeTable) Get(_ context.Context, key string) (kv.Entry, error) {
 	all := t.current()
 	return *all[slices.IndexFunc(all, func(w fakeWrite) bool { return w.key == key })].entry(), nil
@@ -74,6 +80,8 @@ type shop struct {
 	received, checks atomic.Int64
 	// onCheck, if set, runs at each of those.
 	onCheck func(access.Role)
+	// onWrite, if set, gets each write to its feeds.
+	onWrite func([]byte)
 
 	mu          sync.Mutex
 	read, write access.Keys
@@ -110,11 +118,14 @@ func (s *shop) keys(role access.Role, _ string, o kv.TableOptions) access.Keys {
 type countingSink struct {
 	pipeSink
 
-	bytes *atomic.Int64
+	shop *shop
 }
 
 func (s countingSink) Write(p []byte) (int, error) {
-	s.bytes.Add(int64(len(p)))
+	s.shop.received.Add(int64(len(p)))
+	if s.shop.onWrite != nil {
+		s.shop.onWrite(p)
+	}
 	return s.pipeSink.Write(p)
 }
 
@@ -125,7 +136,7 @@ func (s *shop) open(req feed.Request) *feedtest.Reader {
 	context.AfterFunc(r.ctx, func() { _ = from.Close() })
 	req.IsDevice = true
 	r.feeds.Go(func() {
-		_ = to.CloseWithError(r.publisher.Serve(r.ctx, client, req, countingSink{pipeSink{to}, &s.received}))
+		_ = to.CloseWithError(r.publisher.Serve(r.ctx, client, req, countingSink{pipeSink{to}, s}))
 	})
 	return feedtest.NewReader(r.t, feed.Decompress(from), func(id string, s feed.Sync) error { return r.publisher.Sync("shop", id, s) })
 }

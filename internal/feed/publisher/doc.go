@@ -23,7 +23,8 @@
 // way, so its tables are being read before their catch-ups start.
 //
 // A device shares the ring buffer, but is woken only for batches that have some of its keys, and gets only
-// those (device*.go). Its comparisons take turns of their own (catchup_compare.go). It fetches large entries
+// those (device*.go). The entries of a prefix are compressed once for all its devices.
+// Its comparisons take turns of their own (catchup_compare.go). It fetches large entries
 // beside its feed (device_large.go).
 //
 // A step also makes the patches of large values, once for all replicas (patches*.go).

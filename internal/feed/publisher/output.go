@@ -16,8 +16,8 @@ type output struct {
 	buffer    *bufio.Writer
 	// sendsLineage and sendsAncestors are set if the replica can read those.
 	sendsLineage, sendsAncestors bool
-	// compresses is set for a device.
-	compresses bool
+	// compresses is set for a device. hasChanges says that it has got live changes since the last flush.
+	compresses, hasChanges bool
 	// hidesAddresses is that of the Client.
 	hidesAddresses bool
 	// err is the sink's first error. Nothing is written after it.
@@ -84,5 +84,6 @@ func (o *output) flush() error {
 	o.buffer.Reset(nil)
 	o.publisher.buffers.Put(o.buffer)
 	o.buffer = nil
+	o.hasChanges = false
 	return o.err
 }

@@ -1,21 +1,32 @@
 package publisher
 
-import "github.com/kvnode/kvnode/internal/feed"
+import (
+	"encoding/binary"
 
-// minSharedBytes is the size from which a section's shared blocks are sent. A smaller one costs less
-// together with the rest of its frame.
-const minSharedBytes = 512
+	"github.com/kvnode/kvnode/internal/feed"
+)
 
-// part is a piece of the sections of a device's frame.
+const (
+	// minSharedBytes is the size from which entries are compressed for all their devices.
+	minSharedBytes = 512
+	// minOwnBytes is the size from which the rest of a frame with changes is compressed for one device. That takes longer
+	// than sending it, and a thousand devices may get the same change.
+	minOwnBytes = 2 << 10
+)
+
+// part is a piece of the sections of a device's frame. It has either plain or blocks.
 type part struct {
-	plain []byte
-	// blocks returns the same, compressed. It may be nil.
+	// size is that before compression.
+	size   int
+	plain  []byte
 	blocks func() []byte
 }
 
+func plainPart(b []byte) part { return part{size: len(b), plain: b} }
+
 func sizeOf(parts []part) (bytes int) {
 	for _, p := range parts {
-		bytes += len(p.plain)
+		bytes += p.size
 	}
 	return bytes
 }
@@ -26,7 +37,7 @@ func (o *output) writeParts(f *feed.Frame, parts []part) {
 	for _, p := range parts {
 		switch {
 		case o.err != nil:
-		case p.blocks == nil || len(p.plain) < minSharedBytes:
+		case p.blocks == nil:
 			_, o.err = o.buffer.Write(p.plain)
 		default:
 			if o.err = o.buffer.Flush(); o.err == nil {
@@ -46,6 +57,9 @@ func (o *output) writeBlocks(blocks []byte) error {
 type compressingWriter struct{ out *output }
 
 func (w compressingWriter) Write(p []byte) (n int, err error) {
+	if w.out.hasChanges && len(p) < minOwnBytes {
+		return len(p), w.out.writeBlocks(feed.AppendStoredBlock(make([]byte, 0, len(p)+binary.MaxVarintLen16), p))
+	}
 	for n < len(p) && err == nil {
 		contents := p[n:min(len(p), n+feed.MaxBlockBytes)]
 		n, err = n+len(contents), w.out.writeBlocks(w.out.publisher.compressor.AppendBlocks(nil, contents))

@@ -195,6 +195,9 @@ func (p *Publisher) Sync(user, id string, s feed.Sync) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.feeds[id] != c {
+		return ErrNoFeed // it has ended meanwhile
+	}
 	if c.device != nil && s.ID <= c.lastSync {
 		return nil // the device has repeated a request that seemed lost
 	}
@@ -206,8 +209,11 @@ func (p *Publisher) Sync(user, id string, s feed.Sync) error {
 		if len(wanted) > feed.MaxPatterns {
 			return wanted.Validate()
 		}
-		c.wanted, c.ring.isSelectionStale = wanted, true
+		c.ring.countWantsLocked(c, -1)
+		c.wanted = wanted
+		c.ring.countWantsLocked(c, 1)
 	}
+	c.ring.unparkLocked(c)
 	c.lastSync = s.ID
 	c.sync = &pendingSync{id: s.ID, isUrgent: s.IsUrgent, step: c.ring.step + 1, selection: c.wanted, confirmed: confirmed}
 	if c.device != nil {
@@ -232,7 +238,8 @@ func (p *Publisher) attach(ctx context.Context, c *connection) error {
 		p.ring = startRing(context.WithoutCancel(ctx), p)
 	}
 	c.ring, c.next, p.feeds[c.id] = p.ring, p.ring.end(), c
-	c.ring.connections, c.ring.isSelectionStale = append(c.ring.connections, c), true
+	c.ring.active = append(c.ring.active, c)
+	c.ring.countWantsLocked(c, 1)
 	p.cfg.Metrics.Feeds.Add(1)
 	return nil
 }
@@ -247,8 +254,10 @@ func (p *Publisher) detach(c *connection) {
 		r.devices.set(c, nil)
 		p.noteDepartureLocked(c)
 	}
-	r.connections, r.isSelectionStale = slices.DeleteFunc(r.connections, func(other *connection) bool { return other == c }), true
-	isLast := len(r.connections) == 0
+	r.unparkLocked(c)
+	r.active = slices.DeleteFunc(r.active, func(other *connection) bool { return other == c })
+	r.countWantsLocked(c, -1)
+	isLast := len(r.active)+len(r.parked) == 0
 	if isLast && p.ring == r {
 		p.ring = nil
 	}

@@ -82,7 +82,7 @@ func (p *Publisher) AskToMove() {
 func (c *connection) numOtherReplicas() (n int) {
 	c.publisher.mu.Lock()
 	defer c.publisher.mu.Unlock()
-	for _, other := range c.publisher.feeds {
+	for _, other := range c.ring.active { // only devices are parked
 		if other != c && len(other.wanted) > 0 && other.device == nil {
 			n++
 		}

@@ -2,6 +2,7 @@ package publisher
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -22,6 +23,8 @@ const (
 	idleStepInterval = 2 * stepInterval
 	// urgentInterval is the pause after a step for urgent syncs, so that concurrent ones share a step.
 	urgentInterval = time.Millisecond
+	// urgentBurst is how many such steps between two regular ones have no pause. A device that connects needs four.
+	urgentBurst = 16
 )
 
 // ring is the ring buffer of batches, with the goroutine that fills it. It exists from the first
@@ -33,9 +36,15 @@ type ring struct {
 	cancel    context.CancelFunc
 	done      chan struct{}
 
-	connections []*connection
-	devices     deviceIndex
-	// isSelectionStale says that the tables which the connections want may have changed.
+	// Each connection is either active or parked; see device_parked.go.
+	active   []*connection
+	parked   parkedDevices
+	parkedAt uint64
+	devices  deviceIndex
+	// numWanting counts the connections that want each pattern of tables, and numPatchReaders those that read patches.
+	numWanting      map[string]int
+	numPatchReaders int
+	// isSelectionStale says that the patterns may have changed.
 	isSelectionStale bool
 	// step is the number of the last step that has begun.
 	step uint64
@@ -54,7 +63,7 @@ type ring struct {
 }
 
 func startRing(ctx context.Context, p *Publisher) *ring {
-	r := &ring{publisher: p, devices: deviceIndex{}, urgent: make(chan struct{}, 1), periodic: make(chan struct{}, 1), done: make(chan struct{})}
+	r := &ring{publisher: p, devices: deviceIndex{}, numWanting: map[string]int{}, urgent: make(chan struct{}, 1), periodic: make(chan struct{}, 1), done: make(chan struct{})}
 	ctx, r.cancel = context.WithCancel(ctx)
 	go func() {
 		defer close(r.done)
@@ -78,6 +87,7 @@ func (r *ring) fill(ctx context.Context) error {
 	defer reader.close()
 	ticker := time.NewTicker(stepInterval)
 	defer ticker.Stop()
+	numUrgent := 0
 	for isRegular, wasIdle := true, false; ctx.Err() == nil; {
 		b, err := reader.read(ctx, r.beginStep(reader))
 		if err != nil {
@@ -90,16 +100,20 @@ func (r *ring) fill(ctx context.Context) error {
 		case wasIdle && !isIdle:
 			ticker.Reset(stepInterval)
 		}
+		numUrgent++
+		if isRegular {
+			numUrgent = 0
+		}
 		if wasIdle = isIdle; !b.isFull {
-			isRegular = r.awaitStep(ctx, ticker.C, !isRegular)
+			isRegular = r.awaitStep(ctx, ticker.C, numUrgent > urgentBurst)
 		}
 	}
 	return ctx.Err()
 }
 
 // awaitStep waits for the next step, and reports whether it is a regular one.
-func (r *ring) awaitStep(ctx context.Context, ticks <-chan time.Time, wasUrgent bool) bool {
-	if wasUrgent {
+func (r *ring) awaitStep(ctx context.Context, ticks <-chan time.Time, pauses bool) bool {
+	if pauses {
 		wait.Sleep(ctx, urgentInterval)
 	}
 	// A regular step that is due goes first. A random choice would keep a simulation from replaying.
@@ -134,17 +148,27 @@ func (r *ring) noteSyncLocked(isUrgent bool, now time.Time) {
 	}
 }
 
+// countWantsLocked adds what a connection wants to the counts, or with a delta of -1 removes it.
+func (r *ring) countWantsLocked(c *connection, delta int) {
+	for _, pattern := range c.wanted {
+		r.numWanting[pattern] += delta
+		if r.numWanting[pattern] == 0 {
+			delete(r.numWanting, pattern)
+		}
+	}
+	if c.readsPatches {
+		r.numPatchReaders += delta
+	}
+	r.isSelectionStale = true
+}
+
 // beginStep returns the number of a new step, and tells the reader which tables are wanted in it.
 func (r *ring) beginStep(reader *reader) uint64 {
 	r.publisher.mu.Lock()
 	defer r.publisher.mu.Unlock()
 	if r.isSelectionStale {
-		wanted := make([]feed.Selection, len(r.connections))
-		for i, c := range r.connections {
-			wanted[i] = c.wanted
-		}
-		reader.servesPatches = slices.ContainsFunc(r.connections, func(c *connection) bool { return c.readsPatches })
-		if all := union(wanted...); !slices.Equal(all, reader.selector.patterns) {
+		reader.servesPatches = r.numPatchReaders > 0
+		if all := feed.Selection(slices.Sorted(maps.Keys(r.numWanting))); !slices.Equal(all, reader.selector.patterns) {
 			reader.selector = newSelector(all)
 		}
 	}
@@ -154,26 +178,33 @@ func (r *ring) beginStep(reader *reader) uint64 {
 }
 
 // add stores the result of a step. A regular step wakes every connection that has something to send,
-// and any other only those with an urgent sync or a confirmation. It reports whether the ring is idle.
+// and any other only those that are starting or have an urgent sync or a confirmation. It reports whether the ring is idle.
 func (r *ring) add(b *batch, isRegular bool) (isIdle bool) {
 	r.publisher.mu.Lock()
 	defer r.publisher.mu.Unlock()
 	now := time.Now()
+	// One person saves, and others are watching. Waiting for a regular step is of use only if more changes follow.
+	isFirstChange := b.hasChanges() && now.Sub(r.changedAt) >= stepInterval
 	hasNewDirectory := r.idle == nil || r.idle.directory != b.directory
 	if b.hasChanges() || hasNewDirectory {
 		r.batches, r.changedAt = append(r.batches, b), now
 		r.resizeLocked(b.bytes)
 	}
 	r.idle = &batch{state: b.state}
-	if !hasNewDirectory {
+	if hasNewDirectory || len(b.lost) > 0 {
+		r.unparkAllLocked()
+	} else {
 		r.skipLocked(b)
 	}
+	r.parkedAt = r.end()
+	r.unparkDueLocked(now)
+	r.active = slices.DeleteFunc(r.active, func(c *connection) bool { return r.maybeParkLocked(c, now) })
 	needed := r.end()
-	for _, c := range r.connections {
+	for _, c := range r.active {
 		if c.next >= r.first {
 			needed = min(needed, c.next)
 		}
-		if c.isDueLocked(b, isRegular, now) {
+		if c.isDueLocked(b, isRegular || isFirstChange && c.device != nil, now) {
 			signal(c.wake)
 		}
 	}
@@ -210,7 +241,8 @@ func (r *ring) fail(err error) {
 	if r.batches, r.err = nil, err; p.ring == r {
 		p.ring = nil
 	}
-	for _, c := range r.connections {
+	r.unparkAllLocked()
+	for _, c := range r.active {
 		signal(c.wake)
 	}
 }
