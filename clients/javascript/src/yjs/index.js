@@ -11,7 +11,7 @@ import { notify } from "../offline/view.js";
 import { makeOpaque } from "../opaque.js";
 import { shareAwareness } from "./awareness.js";
 import {
-  applyMember, compact, covers, dueForCompaction, missingFrom, newMember, templateMember, textOf,
+  applyMember, compact, covers, dueForCompaction, missingFrom, newMember, revertingUpdate, templateMember, textOf,
 } from "./members.js";
 
 /** @import { Entry } from "../entry.js" */
@@ -128,6 +128,19 @@ export class KvnodeProvider {
     });
   }
 
+  /**
+   * Changes the Y.Doc back to its content in an earlier value of the key, as a new edit. Saving that value or using
+   * the table's `undo` would only remove stored updates, which every open Y.Doc keeps and saves again.
+   * @example provider.revertTo((await pages.revision(key, id)).after.json());
+   * @param {unknown} value The whole document. Its other fields are ignored.
+   */
+  revertTo(value) {
+    if (!valueAt(value, this.#path)) {
+      throw new KvnodeError("invalid_value", `${this.#options.pointer} is missing: pass a revision's after.json()`);
+    }
+    Y.applyUpdate(this.doc, revertingUpdate(this.#membersOf(value), this.doc));
+  }
+
   /** Disconnects the Y.Doc, and saves what is left, as `flush` does. Destroying the Y.Doc does that too. */
   async destroy() {
     this.doc.off("update", this.#noteUpdate);
@@ -156,7 +169,12 @@ export class KvnodeProvider {
     try {
       this.#read(entry);
     } catch (error) {
-      this.#fail(error);
+      if (entry) return this.#fail(error);
+      // A key also leaves the copy when its user is removed from the space. Only a read tells that from a delete.
+      this.#table.get(this.#options.key).then(
+        () => this.#fail(error),
+        (refusal) => this.#fail(refusal.code === "forbidden" ? refusal : error),
+      );
     }
   }
 
@@ -192,6 +210,8 @@ export class KvnodeProvider {
       const message = `${this.#options.key} was deleted or erased, so nothing is saved: start with a new Y.Doc`;
       throw new NotFoundError("not_found", message);
     }
+    // The key is back, as from the trash. If it is deleted again, that must be reported again.
+    if (this.#wasDeleted) this.#error = undefined;
     this.#wasDeleted = false;
     // A pending write may not know its creation time, which then seems to fall and rise again.
     this.#created = created === undefined ? undefined : Math.max(created, this.#created ?? 0);
@@ -240,8 +260,8 @@ export class KvnodeProvider {
     const { key, onWarning } = this.#options, { store: { pendingStructs }, subdocs } = this.doc;
     // Somebody has continued a sentence offline, and meanwhile a backup without that sentence was restored.
     if (pendingStructs && !this.#hasGap) {
-      const message = `${key} has typing that cannot be shown, because the edits before it are gone, as after a ` +
-        "restore: copy it from this warning's details.text";
+      const message = `${key} has typing that cannot be shown, because the edits before it are gone: if an undo ` +
+        "has removed them, undo that undo; after a restore, copy the typing from this warning's details.text";
       const details = { text: textOf(pendingStructs.update) };
       notify(onWarning, new KvnodeError("missing_update", message, { details }));
     }

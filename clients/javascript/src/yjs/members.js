@@ -101,6 +101,23 @@ export function missingFrom(members, source) {
 }
 
 /**
+ * Returns an update that gives a document the content of earlier members. The document has forgotten its removed text,
+ * so this loads the members, applies all later changes to them, and lets Yjs undo those.
+ * @param {Members} members
+ * @param {Y.Doc} current
+ */
+export function revertingUpdate(members, current) {
+  const { doc } = load(members, Object.keys(members));
+  // Updates do not name the type of a root. Yjs tracks only roots that have one, but any type will do.
+  const roots = [...current.share.keys()].map((name) => doc.getMap(name));
+  // Yjs tidies up formatting in a second transaction, which must be part of the same step.
+  const later = new Y.UndoManager(roots, { doc, captureTimeout: Infinity });
+  Y.applyUpdate(doc, Y.encodeStateAsUpdate(current));
+  later.undo();
+  return Y.encodeStateAsUpdate(doc, Y.encodeStateVector(current));
+}
+
+/**
  * Reports whether the members have all insertions up to a state vector.
  * @param {Members} members
  * @param {Map<number, number>} clocks

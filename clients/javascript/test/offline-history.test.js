@@ -1,0 +1,174 @@
+// A table's history together with spaces, schemas, restores and fields of Yjs.
+
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { KvnodeProvider } from "kvnode/yjs";
+import * as Y from "yjs";
+import { Browser, command, directory, Node, openNotes, until } from "./nodes.js";
+
+const LIMIT = { timeout: 120_000 }, USERS = ["--users", "users.yaml"], FORBIDDEN = { code: "forbidden" };
+const root = command("user", "add", "root", "--admin", "*", "--token", ...USERS);
+writeFileSync(join(directory, "token"), root);
+const TABLES = ["--spaces", "members", "--shared", "notes", "--authored", "comments", "--authored", "here"];
+command("user", "issuer", "add", "dev", "--dev", ...TABLES, ...USERS);
+const node = await new Node("a", ...USERS).start(), admin = node.client({ token: root });
+await admin.table("members").create({ consistency: "strong" });
+await admin.table("here").create({ storage: "memory" });
+await admin.table("comments").create({ documents: true, history: "1d" });
+const notes = await admin.table("notes").create({ documents: true, history: "1d" });
+
+const administer = (...args) => command(...args, "--addr", node.address, "--token-file", "token");
+const lastEdit = async (table, key) => (await table.history(key)).edits[0].id;
+let numUsers = 0;
+
+async function logIn(t) {
+  const name = `user${numUsers++}`, token = command("user", "issuer", "sign", "dev", name, ...USERS);
+  const [store, table] = await openNotes(t, new Browser([node], { token }), { tables: ["notes", "comments", "here"] });
+  await store.sync();
+  return { store, table, user: `dev:${name}`, client: node.client({ token }) };
+}
+
+async function share(t, role = "writer") {
+  const owner = await logIn(t), member = await logIn(t);
+  owner.space = await owner.store.spaces.create();
+  member.space = await member.store.spaces.join((await owner.store.spaces.invite(owner.space.id, { role })).code);
+  return { owner, member, key: `${owner.space.prefix}k` };
+}
+
+async function openPage(t, { store, table }, key) {
+  await store.sync();
+  const doc = new Y.Doc(), text = doc.getText(), reports = [], report = (error) => reports.push(error);
+  const provider = new KvnodeProvider(doc, { table, key, pointer: "/body", onError: report, onWarning: report });
+  t.after(() => provider.destroy());
+  await provider.ready;
+  const deliver = () => provider.flush().then(() => store.sync()).then(() => lastEdit(table, key));
+  const type = (words) => {
+    text.insert(text.length, words);
+    return deliver();
+  };
+  return { doc, text, provider, reports, deliver, type };
+}
+
+test("a removed member loses the history and the room, and is told why", LIMIT, async (t) => {
+  const { owner, member, key } = await share(t), { table } = member, codes = [];
+  const page = await openPage(t, member, key), id = await page.type("mine");
+  const [ofOwner, ofMember] = [owner, member].map(({ store, space: { authorPrefix } }) => {
+    return store.presence("here", key, { authorPrefix, onError: ({ code }) => codes.push(code) });
+  });
+  ofOwner.set("owner");
+  await until(() => ofMember.others.length === 1);
+
+  await owner.store.spaces.remove(owner.space.id, member.user);
+  await until(() => ofMember.others.length === 0 && page.reports.length > 0);
+  ofMember.set("member");
+  await until(() => codes.length > 0);
+  assert.deepEqual([codes, page.reports[0].code, ofOwner.others], [["forbidden"], "forbidden", []]);
+  await assert.rejects(table.history(key), FORBIDDEN);
+  await assert.rejects(table.revision(key, id), FORBIDDEN);
+  await assert.rejects(table.undo(key, id), FORBIDDEN);
+  await assert.rejects(table.trash({ prefix: owner.space.prefix }), FORBIDDEN);
+  assert.equal((await owner.table.revision(key, id)).user, member.user);
+});
+
+test("only its author undoes a comment, and only an owner erases it from the trash", LIMIT, async (t) => {
+  const { owner, member } = await share(t, "reader"), key = `${member.space.authorPrefix}c`;
+  const [ofOwner, ofAuthor] = [owner, member].map(({ client }) => client.table("comments"));
+  const trash = async () => (await ofOwner.trash({ prefix: owner.space.prefix })).edits;
+  await ofAuthor.put(key, { text: "Good" });
+  await ofAuthor.delete(key);
+  const [{ id }] = await trash();
+  await assert.rejects(ofOwner.undo(key, id), FORBIDDEN);
+  await ofAuthor.undo(key, id);
+  assert.deepEqual((await ofOwner.get(key)).json(), { text: "Good" });
+
+  await ofAuthor.delete(key);
+  const [again] = await trash();
+  await assert.rejects(ofAuthor.erase(key), FORBIDDEN);
+  await ofOwner.erase(key);
+  assert.deepEqual([await trash(), (await ofAuthor.history(key)).edits], [[], []]);
+  await assert.rejects(ofAuthor.undo(key, again.id), { code: "erased" });
+});
+
+test("an undo obeys a newer schema, and the old value can be corrected and saved", LIMIT, async () => {
+  const table = await admin.table("checked").create({ documents: true, history: "1d" }), keys = ["edited", "deleted"];
+  for (const key of keys) await table.put(key, { title: "Plan", seats: 1 });
+  await table.put("edited", { title: "Launch", seats: 9 });
+  await table.delete("deleted");
+  administer("table", "alter", "checked", "--schema", '{"properties":{"seats":{"minimum":5}}}');
+  for (const key of keys) {
+    const id = await lastEdit(table, key);
+    await assert.rejects(table.undo(key, id), { code: "invalid_value", message: /\/seats/ });
+    await table.put(key, { ...(await table.revision(key, id)).before.json(), seats: 5 });
+    assert.deepEqual((await table.get(key)).json(), { title: "Plan", seats: 5 });
+  }
+});
+
+test("an open Y.Doc reports each delete, and continues once that is undone", LIMIT, async (t) => {
+  const { owner, member, key } = await share(t), page = await openPage(t, member, key);
+  await page.type("one");
+  for (const count of [1, 2]) {
+    await notes.delete(key);
+    await until(() => page.reports.length === count);
+    await notes.undo(key, await lastEdit(notes, key));
+    await member.store.sync();
+  }
+  await page.type(" two");
+  assert.deepEqual(page.reports.map(({ code }) => code), ["not_found", "not_found"]);
+  assert.equal(String((await openPage(t, owner, key)).text), "one two");
+});
+
+test("the typing that an undo has hidden is reported, and a redo shows it again", LIMIT, async (t) => {
+  const { owner, member, key } = await share(t), { type } = await openPage(t, member, key);
+  await type("one");
+  const id = await type(" two");
+  await type(" three");
+  const undo = await notes.undo(key, id), { text, reports: [warning] } = await openPage(t, owner, key);
+  assert.deepEqual([warning.code, warning.details.text], ["missing_update", " three"]);
+  assert.match(warning.message, /undo that undo/);
+  await notes.undo(key, undo.id);
+  await until(() => String(text) === "one two three");
+});
+
+test("going back to a revision reaches open pages, and survives their typing", LIMIT, async (t) => {
+  const { owner, member, key } = await share(t), typist = await openPage(t, member, key);
+  const contentOf = ({ doc, text }) => [text.toDelta(), String(doc.getXmlFragment("rich")), doc.getMap("new").size];
+  const rich = typist.doc.getXmlFragment("rich"), heading = new Y.XmlElement("heading");
+  rich.push([heading]);
+  heading.setAttribute("level", "1");
+  heading.push([new Y.XmlText("Plan")]);
+  const id = await typist.type("one two"), wanted = contentOf(typist);
+  rich.delete(0);
+  typist.doc.getMap("new").set("a", 1);
+  typist.text.delete(0, 4);
+  typist.text.format(0, 3, { bold: true });
+  await typist.type(" three");
+
+  const page = await openPage(t, owner, key), { after } = await owner.table.revision(key, id);
+  assert.throws(() => page.provider.revertTo(after), { code: "invalid_value" });
+  page.provider.revertTo(after.json());
+  page.provider.revertTo(after.json());
+  await page.deliver();
+  await until(() => !String(typist.text).includes("three"));
+  assert.deepEqual(contentOf(typist), wanted);
+  await typist.type("!");
+  assert.equal(String((await openPage(t, owner, key)).text), "one two!");
+});
+
+test("a restore empties the history, and a lost entry enters it unless an owner erases it", LIMIT, async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const { owner, member: { store, user }, key } = await share(t), secret = `${key}/secret`;
+  const usersOf = async (name) => (await notes.history(name)).edits.map((edit) => edit.user);
+  await notes.put(key, { n: 1 });
+  administer("backup", "backup", "notes");
+  for (const name of [key, secret]) await notes.put(name, { n: 2 });
+  await store.sync();
+  administer("restore", "backup", "notes", "--replace");
+  await until(() => store.status().lost.length === 2);
+  await owner.client.table("notes").erase(secret);
+  await store.sync();
+  assert.deepEqual(store.status().lost.map((entry) => entry.key), [key]);
+  await store.recover(store.status().lost[0]);
+  assert.deepEqual([await usersOf(key), await usersOf(secret)], [[user], []]);
+});
