@@ -246,3 +246,32 @@ func TestDamageInALargeValueIsFoundQuickly(t *testing.T) {
 		require.Fail(t, "the scan still looks for the bit")
 	}
 }
+
+func TestMissingFileIsFoundOrDoesNoHarm(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, key := range []string{"in a table", "in the log"} {
+		s := open(t, dir)
+		set(t, s, key, "1")
+		require.NoError(t, s.Close())
+	}
+	names, _ := filesOf(t, dir, "")
+	for _, name := range names {
+		damaged := copyOf(t, dir)
+		require.NoError(t, os.Remove(filepath.Join(damaged, "pebble", filepath.Base(name))))
+		tables, _ := filesOf(t, damaged, ".sst")
+		s, err := disk.Open(damaged, disk.Options{})
+		if err == nil {
+			require.Len(t, content(t, s, nil, nil), 2, name)
+			require.NoError(t, s.Close())
+			continue
+		}
+		left, _ := filesOf(t, damaged, ".sst")
+		require.Subset(t, left, tables, name)
+		if filepath.Ext(name) == ".log" {
+			_, advised, _ := strings.Cut(err.Error(), "create the empty file ")
+			require.NoError(t, os.WriteFile(advised, nil, 0o600))
+			require.Equal(t, []string{"in a table=1"}, content(t, open(t, damaged), nil, nil))
+		}
+	}
+}

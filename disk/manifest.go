@@ -31,19 +31,68 @@ func checkManifest(files vfs.FS, dir string) error {
 	if isTransient(err) {
 		return err
 	}
-	if found == nil || !found.Exists {
-		// There is no manifest yet, or Pebble will report the problem.
+	if found == nil {
+		// There is no database yet, or Pebble will report the problem.
 		return nil
 	}
+	if !found.Exists {
+		return checkIsNew(files, dir)
+	}
 	state, isWhole, err := readManifest(files, found.ManifestFilename)
-	if err != nil || isWhole {
+	if err != nil {
 		return err
+	}
+	if isWhole {
+		return checkHasLog(files, dir, found.ManifestFilename, state)
 	}
 	first, err := firstUnflushed(files, data, state)
 	if err != nil || first > 0 && first <= max(state.last+1, firstSequence) {
 		return err
 	}
 	return &Damage{Dir: dir, Err: fmt.Errorf("%s cannot be read to its end", found.ManifestFilename)}
+}
+
+// checkIsNew returns a *Damage if a store has data, but no marker file that names its manifest. Pebble
+// would create an empty database, and delete the sstables.
+func checkIsNew(files vfs.FS, dir string) error {
+	names, err := files.List(filepath.Join(dir, dataFolder))
+	for _, name := range names {
+		if filepath.Ext(name) == tableSuffix {
+			return &Damage{Dir: dir, Err: fmt.Errorf("it has the table %s, but no file marker.manifest.*", name)}
+		}
+	}
+	return err
+}
+
+// checkHasLog returns a *Damage if the current WAL is gone, for example because a script has removed all files
+// named *.log. Pebble would start without the latest commits.
+//
+// When Pebble opens, it writes a manifest, a WAL and a file of options, in this order and with rising numbers.
+// So a WAL is certain to have existed only if the options are newer than the manifest.
+func checkHasLog(files vfs.FS, dir, manifest string, state manifestState) error {
+	data := filepath.Join(dir, dataFolder)
+	names, err := files.List(data)
+	if err != nil {
+		return err
+	}
+	options := highestNumber("OPTIONS-%d", names...)
+	hadLog := options > highestNumber("MANIFEST-%d", filepath.Base(manifest))
+	if !hadLog || highestNumber("%d"+logSuffix, names...) >= state.firstLog {
+		return nil
+	}
+	log := filepath.Join(data, fmt.Sprintf("%06d%s", state.firstLog, logSuffix))
+	return &Damage{Dir: dir, Err: fmt.Errorf("the log with its latest commits is missing; to open it without them, create the empty file %s", log)}
+}
+
+// highestNumber returns the highest number in the names that have a format, or 0.
+func highestNumber(format string, names ...string) (highest uint64) {
+	for _, name := range names {
+		var n uint64
+		if _, err := fmt.Sscanf(name, format, &n); err == nil {
+			highest = max(highest, n)
+		}
+	}
+	return highest
 }
 
 // firstUnflushed returns the first sequence number in the WALs that a manifest still needs, or 0.

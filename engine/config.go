@@ -39,6 +39,9 @@ type Config struct {
 	// Attached reports whether the node has been admitted to the network. It does not become ready
 	// while this returns false. Default: always true.
 	Attached func() bool
+	// IsIncomplete, unless it is nil, reports whether some of the node's stored data was unreadable. While it
+	// does, a member becomes ready only with a peer that has the cluster's data. It must not block.
+	IsIncomplete func() bool
 	// ReadyWait is how long a joining node waits for a first peer. Default 3 s. A longer time
 	// delays a start without peers. Peers that the node has already found get at least 3 s to answer.
 	ReadyWait time.Duration

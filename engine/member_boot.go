@@ -22,7 +22,8 @@ import (
 //
 // There are two cases without a donor. If no peer appears, the node serves alone, after ReadyWait
 // if it expects peers (see member_standalone.go). If there are peers but none is ready, the one
-// with the highest joinRank performs a cold start, and becomes the donor of the rest.
+// with the highest joinRank performs a cold start, and becomes the donor of the rest. A node whose store was
+// damaged does neither until a peer with the cluster's data is connected.
 
 // coldStartDelay is how long all connected members must have been unready before one of them begins
 // a cold start.
@@ -103,6 +104,10 @@ func (b *boot) advance() {
 		b.stopForSkippedRelease()
 		return
 	}
+	if b.awaitsLostData() {
+		b.unreadySince, b.coldStart.lastReadyPeer = b.now, b.now
+		return
+	}
 	if len(b.members.sorted) == 0 {
 		b.unreadySince = b.now
 		if !b.expectsPeers() || b.now.Sub(b.noPeersSince) >= b.firstPeerWait() {
@@ -122,6 +127,17 @@ func (b *boot) advance() {
 		return
 	}
 	b.copyFrom(donor)
+}
+
+// awaitsLostData reports whether this node has lost data that no connected peer can supply. A standalone
+// node does not wait, because it has never shared its data.
+func (b *boot) awaitsLostData() bool {
+	isIncomplete := b.cfg.IsIncomplete != nil && b.cfg.IsIncomplete()
+	return isIncomplete && !b.standalone && !b.hasPeerWithClusterState()
+}
+
+func (b *boot) hasPeerWithClusterState() bool {
+	return slices.ContainsFunc(b.members.sorted, func(p *peer) bool { return p.joinRank().state == clusterState })
 }
 
 // copyFrom is advance for a node that has found a donor.
@@ -171,7 +187,7 @@ func (b *boot) mayDonate(p *peer) bool {
 		return false
 	case !p.isStandalone():
 		return true
-	case slices.ContainsFunc(b.members.sorted, func(q *peer) bool { return q.joinRank().state == clusterState }):
+	case b.hasPeerWithClusterState():
 		return false
 	}
 	ours := b.joinRank()

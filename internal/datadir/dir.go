@@ -182,6 +182,9 @@ func (d *Dir) Open(ctx context.Context) (*engine.CarriedState, error) {
 	if err == nil && state == nil {
 		err = d.protectChunks()
 	}
+	if err == nil {
+		err = d.awaitLostData()
+	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrStore, err), d.Close())
 	}
@@ -245,6 +248,9 @@ func (d *Dir) load(ctx context.Context, hasPeers bool) (*engine.CarriedState, er
 	d.current.damage = lost
 	d.isUpToDate = d.acceptsWritesLocked() && (lost == nil || d.checkRoomLocked() != nil)
 	d.loss.err = lost
+	if lost != nil && hasPeers {
+		return state, d.markIncomplete()
+	}
 	return state, nil
 }
 
@@ -275,6 +281,9 @@ func (d *Dir) awaitStoreLocked(ctx context.Context) error {
 func (d *Dir) replaceUnreadableLocked(damage error, hasPeers bool) error {
 	if !hasPeers {
 		return fmt.Errorf("%w; no other member is known that may have the data: move %s away to start without it, and restore a backup if you have one", damage, d.storePath)
+	}
+	if err := d.markIncomplete(); err != nil {
+		return errors.Join(damage, err)
 	}
 	d.loss.err = damage
 	moved, err := d.setAsideLocked()
@@ -379,6 +388,7 @@ func (d *Dir) Close() error {
 	_ = d.dropped.Flush() // it reports its own failure
 	d.mu.Lock()
 	defer d.unlock()
+	d.maybeEndWaitLocked()
 	d.loss.clearIfRecovered()
 	d.abortRebuildLocked()
 	if err := d.closeCurrentLocked(); d.isUpToDate {

@@ -7,6 +7,7 @@
 //	store.next/     a replacement store that is being written
 //	store.whole/    a complete replacement that has not been renamed to store yet
 //	store.aside-N/  a damaged store, kept for the operator; see loss.go for its file LOST
+//	store.incomplete  keeps the node from serving alone; see incomplete.go
 //	members.json    the addresses of the known members
 //	content/        the chunks of content tables (package chunkstore)
 //	content.used    says that content is not new, even if it is empty (package chunkstore)

@@ -33,6 +33,9 @@ type loss struct {
 	// of them may have lost their stores.
 	hasDonor   atomic.Bool
 	firstReady sync.Once
+	wasReady   atomic.Bool
+	// isAwaited says that the node becomes ready only with a member that has data; see incomplete.go.
+	isAwaited atomic.Bool
 }
 
 // clearIfRecovered forgets the loss once other members have supplied the data.
@@ -70,8 +73,10 @@ func (d *Dir) NoteEvent(e engine.Event) {
 		isAlone := slices.ContainsFunc(e.Attrs, func(a slog.Attr) bool { return a.Equal(slog.String("how", "alone")) })
 		hasDonor := slices.ContainsFunc(e.Attrs, func(a slog.Attr) bool { return a.Key == "how" && strings.HasPrefix(a.Value.String(), "repaired from ") })
 		d.loss.firstReady.Do(func() {
-			d.loss.isRecovered.Store(!isAlone)
+			// If the operator has ended the wait, the other members may be empty too.
+			d.loss.isRecovered.Store(!isAlone && d.IsIncomplete())
 			d.loss.hasDonor.Store(hasDonor)
+			d.loss.wasReady.Store(true)
 		})
 	}
 }
@@ -94,6 +99,10 @@ func (d *Dir) Problems() string {
 	}
 	d.mu.Lock()
 	defer d.unlock()
+	d.maybeEndWaitLocked()
+	if d.IsIncomplete() {
+		return d.incompleteAdvice()
+	}
 	d.loss.clearIfRecovered()
 	var all []string
 	switch {

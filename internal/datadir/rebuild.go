@@ -48,6 +48,7 @@ func (d *Dir) paths() (current, next, complete string) {
 func (d *Dir) maybeStartRebuild() *store {
 	d.mu.Lock()
 	defer d.unlock()
+	d.maybeEndWaitLocked()
 	d.loss.clearIfRecovered()
 	if d.next != nil || d.isUpToDate && d.current.damage == nil || time.Since(d.failedAt) < d.backoff {
 		return nil

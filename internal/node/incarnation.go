@@ -137,6 +137,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 		cfg.Attached = func() bool { return i.bus.Health() == nil }
 	}
 	cfg.Disk, cfg.DiskFails = n.dir.EngineDisk()
+	cfg.IsIncomplete = n.dir.IsIncomplete
 	cfg.Dropped = n.dir.Dropped()
 	network := &peers{NATS: i.bus, members: n.dir.MemberSaver()}
 	if i.engine, err = engine.Open(cfg, network, handlers.Resolver{Host: i.host, Recent: n.verdicts}); err != nil {

@@ -188,6 +188,79 @@ func damageOneBlock(t *testing.T, dir string) {
 	require.NoError(t, os.WriteFile(name, largest, 0o600))
 }
 
+func TestMemberWithADamagedStoreDoesNotServeAlone(t *testing.T) {
+	t.Parallel()
+	const keys = 500
+	for name, c := range map[string]struct {
+		harm        func(*testing.T, string)
+		peerReturns bool
+	}{
+		"every file":       {damage, true},
+		"one block":        {damageOneBlock, true},
+		"the peer is lost": {damageOneBlock, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			first, second := onDisk(t, "a", t.TempDir()), onDisk(t, "b", t.TempDir())
+			first.ReadyWait = time.Millisecond
+			a := open(t, first)
+			_, err := a.CreateTable(t.Context(), "t", kvnode.TableOptions{})
+			require.NoError(t, err)
+			var all []kvnode.KV
+			for i := range keys {
+				all = append(all, kvnode.KV{Key: strconv.Itoa(i), Value: []byte(rand.Text() + strings.Repeat("-", 1000))})
+			}
+			_, err = a.Put(t.Context(), "t", all)
+			require.NoError(t, err)
+			second.Join = []string{a.RouteAddr()}
+			b := open(t, second)
+			require.NoError(t, b.AwaitReady(testContext(t)))
+			closeNode(t, b)
+			closeNode(t, a)
+			first.AwaitOthers = true
+			closeNode(t, open(t, first)) // a start flushes the write-ahead log into sstables
+			c.harm(t, first.DataDir)
+
+			startUnready := func() *kvnode.Node {
+				n, err := kvnode.Open(t.Context(), first)
+				require.NoError(t, err)
+				t.Cleanup(func() { _ = n.Close(context.WithoutCancel(t.Context())) })
+				require.Never(t, n.Ready, 300*time.Millisecond, 10*time.Millisecond)
+				return n
+			}
+			diskProblems := func() string {
+				s, err := a.Status(testContext(t))
+				require.NoError(t, err)
+				return s.Disc
+			}
+			a = startUnready()
+			await(t, func() bool {
+				_, err := os.Stat(filepath.Join(first.DataDir, "store.aside-1"))
+				return err == nil
+			})
+			closeNode(t, a)
+			a = startUnready() // its new store is not damaged
+			marker := filepath.Join(first.DataDir, "store.incomplete")
+			require.Contains(t, diskProblems(), "start the other members, or remove "+marker)
+
+			if !c.peerReturns {
+				require.NoError(t, os.Remove(marker))
+				require.NoError(t, a.AwaitReady(testContext(t)))
+				require.Contains(t, diskProblems(), "may be lost")
+				return
+			}
+			second.Join, second.ReadyWait = []string{a.RouteAddr()}, time.Minute
+			open(t, second)
+			require.NoError(t, a.AwaitReady(testContext(t)))
+			info, err := a.Table(t.Context(), "t")
+			require.NoError(t, err)
+			require.Equal(t, keys, info.Keys)
+			await(t, func() bool { return diskProblems() == "" })
+			require.NoFileExists(t, marker)
+		})
+	}
+}
+
 func TestDataLossOfAStandaloneNodeIsReportedUntilTheOperatorClearsIt(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
