@@ -113,7 +113,7 @@ func (s *Store) Commit(b *Batch, sync bool) error {
 	if err := changes.Apply(b.all(), nil); err != nil {
 		return fmt.Errorf("copy batch: %w", err)
 	}
-	s.usage.noteValue(b.largestValue)
+	s.noteValue(b.largestValue)
 	return s.submit(changes, b.numDeletions, sync)
 }
 
@@ -128,8 +128,16 @@ func (s *Store) Build(size int, sync bool, fill func(*Batch) error) error {
 	if err := s.check(&b); err != nil {
 		return err
 	}
-	s.usage.noteValue(b.largestValue)
+	s.noteValue(b.largestValue)
 	return s.submit(b.external, b.numDeletions, sync)
+}
+
+// noteValue is called with the size of the largest value in each batch.
+func (s *Store) noteValue(size int) {
+	s.usage.noteValue(size)
+	if size >= blobValueBytes {
+		s.reclaimer.sweeper.hasWritten.Store(true)
+	}
 }
 
 // newBatch returns a batch with room for size bytes. Pebble would replace a new buffer by one whose size

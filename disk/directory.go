@@ -16,9 +16,9 @@ import (
 // lowest version that supports its options.
 const (
 	firstFormat = 1
-	// queueFormat allows values in separate blob files.
-	queueFormat  = 2
-	latestFormat = queueFormat
+	// blobFormat allows values in separate blob files.
+	blobFormat   = 2
+	latestFormat = blobFormat
 )
 
 const (

@@ -18,7 +18,7 @@
 //
 // store.go opens and closes a store, and directory.go locks its directory and checks its format.
 // commit.go is the write path, with group commit. view.go has snapshots, and queue.go the special
-// handling of a key range that is used as a log.
+// handling of a key range that is used as a log. blobs.go keeps large values out of compactions.
 package disk
 
 // Design decisions.

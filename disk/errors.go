@@ -45,7 +45,7 @@ func (s Span) String() string {
 type Damage struct {
 	Dir string
 	// Lost holds the unreadable key ranges, in order. It is empty in an error from Open, where the
-	// whole store is lost.
+	// whole store is lost, and in a notice about a blob file, whose keys are not known.
 	Lost []Span
 	// Err is the first error encountered.
 	Err error

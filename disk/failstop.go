@@ -32,10 +32,12 @@ type failStopFS struct {
 	// openFiles has each *failStopFile that is open.
 	openFiles   sync.Map
 	isAbandoned atomic.Bool
+	// onBlobDamage is told about each corrupt or missing blob file.
+	onBlobDamage func(error)
 }
 
 func newFailStopFS(files vfs.FS) *failStopFS {
-	return &failStopFS{FS: files, stopped: make(chan struct{})}
+	return &failStopFS{FS: files, stopped: make(chan struct{}), onBlobDamage: func(error) {}}
 }
 
 // stop blocks all further writes. Only the first reason is kept.
@@ -115,7 +117,7 @@ func (g *failStopFS) Create(name string, use vfs.DiskWriteCategory) (vfs.File, e
 		switch filepath.Ext(name) {
 		case logSuffix:
 			f = &preallocatedWAL{File: f}
-		case queueSuffix:
+		case blobSuffix:
 			f = queueFile{f}
 		}
 		if err == nil && mustBeNamedFirst(name) {

@@ -15,12 +15,8 @@ import (
 // written once to separate blob files, which compactions do not rewrite and which are kept out of
 // the page cache.
 
-const (
-	// queueValueBytes is the size from which a queue's value goes into a blob file.
-	queueValueBytes = 1 << 10
-	// queueSuffix is the extension of blob files.
-	queueSuffix = ".blob"
-)
+// queueValueBytes is the size from which a queue's value goes into a blob file.
+const queueValueBytes = 1 << 10
 
 // separateValues configures Pebble's value separation for a queue.
 func separateValues(queue Span, o *pebble.Options) {
@@ -48,12 +44,13 @@ func separateValues(queue Span, o *pebble.Options) {
 	}
 }
 
-func (s *Store) isQueued(key []byte) bool {
-	return bytes.Compare(key, s.queue.From) >= 0 && bytes.Compare(key, s.queue.To) < 0
+func (s *Store) mayBeInBlob(key []byte) bool {
+	isQueued := bytes.Compare(key, s.queue.From) >= 0 && bytes.Compare(key, s.queue.To) < 0
+	return isQueued || s.blobs.isChecked.Load()
 }
 
-// getQueued is Get for a key in the queue. It reads through valueAt, which recovers from panics.
-func (s *Store) getQueued(key []byte) ([]byte, error) {
+// getSeparated is Get for a value that may be in a blob file. It reads through valueAt, which recovers from panics.
+func (s *Store) getSeparated(key []byte) ([]byte, error) {
 	view := s.View()
 	defer view.Close()
 	found, missing := []byte(nil), ErrNotFound
@@ -65,7 +62,7 @@ func (s *Store) getQueued(key []byte) ([]byte, error) {
 }
 
 // valueAt returns an iterator's current value. Pebble panics, with no lock held, if the value's
-// blob file is missing or its end is corrupt; valueAt turns that into an error.
+// blob file was missing at the start; valueAt turns that into an error.
 func valueAt(keys *pebble.Iterator) (value []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {

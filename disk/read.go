@@ -15,8 +15,8 @@ import (
 // Get returns a copy of a key's value, ErrNotFound, a *Damage if it is corrupt, or an error of
 // the file system.
 func (s *Store) Get(key []byte) ([]byte, error) {
-	if s.isQueued(key) {
-		return s.getQueued(key)
+	if s.mayBeInBlob(key) {
+		return s.getSeparated(key)
 	}
 	if !s.reading.TryRLock() {
 		return nil, ErrClosed

@@ -22,6 +22,7 @@ import (
 //  2. It divides the key space into regions, one for each file of the lowest level, and estimates
 //     the garbage in each from Pebble's table statistics and from the deletions that it has seen.
 //  3. It compacts the regions that are worth it, one at a time, so that little free space is needed.
+//  4. It has the blob files rewritten in which that leaves garbage (blobs.go).
 
 const (
 	// reclaimInterval is the time between checks of the store.
@@ -57,6 +58,7 @@ type reclaimer struct {
 	space       *spaceMonitor
 	bufferBytes uint64
 	report      func(Notice)
+	sweeper     sweeper
 
 	// Only run uses the next three fields. lastBytes is pending.bytes at the last check, and
 	// numPostponed counts the checks that were skipped because the store was busy.
@@ -83,6 +85,7 @@ func (r *reclaimer) note(b *pebble.Batch, numDeletions int) activity {
 		case kind == pebble.InternalKeyKindDelete:
 			a.deletions = append(a.deletions, Span{From: bytes.Clone(key), To: after(key)})
 		case kind == pebble.InternalKeyKindRangeDelete:
+			r.sweeper.hasDeletedRange.Store(true)
 			a.deletions = append(a.deletions, Span{From: bytes.Clone(key), To: bytes.Clone(end)})
 		}
 	}
@@ -110,7 +113,7 @@ func (r *reclaimer) run(ctx context.Context, interval time.Duration) {
 		case <-tick.C:
 		}
 		// Corruption is reported by the event listener.
-		if err := r.check(ctx); err != nil && ctx.Err() == nil && !pebble.IsCorruptionError(err) {
+		if err := r.check(ctx); err != nil && ctx.Err() == nil && !isCorruption(err) {
 			r.report(Notice{Text: backgroundFailed, Err: err})
 		}
 	}
@@ -118,7 +121,9 @@ func (r *reclaimer) run(ctx context.Context, interval time.Duration) {
 
 func (r *reclaimer) check(ctx context.Context) error {
 	a, isQuiet := r.take()
-	if r.isWorthAFlush(a) {
+	// Pebble looks for blob files to rewrite only after a flush or a compaction.
+	hasStartedSweep := r.maybeStartSweep()
+	if hasStartedSweep || r.isWorthAFlush(a) {
 		if err := r.flush(ctx, isQuiet); err != nil {
 			return err
 		}
@@ -134,6 +139,12 @@ func (r *reclaimer) check(ctx context.Context) error {
 	}
 	r.numRechecks--
 	return r.compact(ctx, a.deletions)
+}
+
+func (r *reclaimer) maybeStartSweep() bool {
+	free := r.space.free()
+	hasRoom := free >= max(r.space.reserve, 3*r.bufferBytes) // for a flush, a log and a blob file
+	return hasRoom && r.sweeper.policy.isChecked.Load() && r.sweeper.maybeStart(r.db, free)
 }
 
 // take returns the pending activity if it has deletions and it is time to act on them, and the zero

@@ -40,19 +40,22 @@ func TestIdleStoreReturnsTheSpaceOfWhatWasDeleted(t *testing.T) {
 		remove   func(b *disk.Batch, keys int)
 		queue    disk.Span
 		restarts bool
+		blobs    bool
 	}{
-		"a range":            {size: 1 << 10, remove: byRange},
-		"many small values":  {size: 1 << 10, remove: byKey},
-		"a few large values": {size: 512 << 10, remove: byKey},
-		"a queue":            {size: 4 << 10, remove: byRange, queue: disk.Span{From: []byte("m"), To: []byte("n")}},
-		"before a restart":   {size: 1 << 10, remove: byKey, restarts: true},
+		"a range":             {size: 1 << 10, remove: byRange},
+		"many small values":   {size: 1 << 10, remove: byKey},
+		"a few large values":  {size: 512 << 10, remove: byKey},
+		"a queue":             {size: 4 << 10, remove: byRange, queue: disk.Span{From: []byte("m"), To: []byte("n")}},
+		"a range in blobs":    {size: 16 << 10, remove: byRange, blobs: true},
+		"blobs and a restart": {size: 16 << 10, remove: byKey, blobs: true, restarts: true},
+		"before a restart":    {size: 1 << 10, remove: byKey, restarts: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name != "a range" { // the reclaimer's goroutine takes the same steps in all cases
 				testsize.SkipUnderRace(t)
 			}
 			t.Parallel()
-			dir, o := t.TempDir(), disk.Options{ReserveBytes: 1, BufferBytes: 2 << 20, Queue: c.queue}
+			dir, o := t.TempDir(), disk.Options{ReserveBytes: 1, BufferBytes: 2 << 20, Queue: c.queue, SeparateValues: c.blobs}
 			s, err := disk.OpenReclaiming(dir, o, 20*time.Millisecond)
 			require.NoError(t, err)
 			defer func() { require.NoError(t, s.Close()) }()

@@ -31,6 +31,8 @@ const (
 	dataFolder = "pebble"
 	// backgroundFailed is the text of notices about flushes and compactions.
 	backgroundFailed = "disk work in the background failed"
+	// damageFound is the text of notices about corruption.
+	damageFound = "damage found on disk"
 )
 
 // Options configure a store. The zero value is what a node uses.
@@ -54,6 +56,9 @@ type Options struct {
 	// like a log. Compactions do not rewrite its values. It needs both bounds, and raises the store
 	// to format 2. Default none.
 	Queue Span
+	// SeparateValues keeps large values in blob files, so that compactions rarely copy them. It raises
+	// the store to format 2, and is ignored if there is a Queue. Default false.
+	SeparateValues bool
 	// Memory, unless it is nil, is told how much memory the store uses. It is for internal use.
 	Memory *memlimit.Limit
 
@@ -65,10 +70,10 @@ type Options struct {
 
 // format returns the lowest format that supports these options.
 func (o Options) format() int {
-	if o.Queue.To == nil {
+	if o.Queue.To == nil && !o.SeparateValues {
 		return firstFormat
 	}
-	return queueFormat
+	return blobFormat
 }
 
 // memoryBytes returns the size of Pebble's cache, which includes two memtables.
@@ -90,6 +95,7 @@ type Store struct {
 	db    *pebble.DB
 	space *spaceMonitor
 	queue Span
+	blobs blobPolicy
 
 	memory  *memlimit.Limit
 	usage   usage
@@ -131,6 +137,7 @@ func Open(dir string, o Options) (*Store, error) {
 	if o.timeout == 0 {
 		o.timeout = closeTimeout
 	}
+	o.SeparateValues = o.SeparateValues && o.Queue.To == nil
 	dir, lock, err := claim(o.files, dir, o.format())
 	if err != nil {
 		return nil, explain(dir, err)
@@ -139,6 +146,11 @@ func Open(dir string, o Options) (*Store, error) {
 		dir: dir, files: newFailStopFS(o.files), lock: lock, timeout: o.timeout, queue: o.Queue, memory: o.Memory,
 		space:   &spaceMonitor{files: o.files, dir: dir, reserve: o.ReserveBytes, grace: o.GraceBytes},
 		commits: make(chan *commit), syncs: make(chan *commit, maxSyncs), closing: make(chan struct{}),
+	}
+	s.files.onBlobDamage = func(err error) {
+		if o.SeparateValues && !s.blobs.isDamaged.Swap(true) {
+			o.Report(Notice{Text: damageFound, Err: &Damage{Dir: dir, Err: err}})
+		}
 	}
 	if s.db, err = s.open(o); err != nil {
 		return nil, errors.Join(err, s.release())
@@ -153,7 +165,7 @@ func Open(dir string, o Options) (*Store, error) {
 func (s *Store) startReclaiming(o Options) {
 	s.reclaimer = &reclaimer{
 		db: s.db, files: s.files, dir: filepath.Join(s.dir, dataFolder), space: s.space,
-		bufferBytes: uint64(cmp.Or(o.BufferBytes, memtableBytes)), report: throttled(o.Report),
+		bufferBytes: uint64(cmp.Or(o.BufferBytes, memtableBytes)), report: throttled(o.Report), sweeper: sweeper{policy: &s.blobs},
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	s.stopReclaiming = stop
@@ -184,6 +196,9 @@ func (s *Store) open(o Options) (*pebble.DB, error) {
 			opened <- r
 		}()
 		r.db, r.err = openData(filepath.Join(s.dir, dataFolder), s.options(o))
+		if r.err == nil && o.SeparateValues {
+			s.checkBlobs(r.db)
+		}
 	}()
 	select {
 	case r := <-opened:
@@ -231,7 +246,7 @@ func (s *Store) options(given Options) *pebble.Options {
 			BackgroundError: func(err error) {
 				// Corruption is reported once, below. Pebble hits it at every attempt to compact
 				// the table.
-				if !pebble.IsCorruptionError(err) {
+				if !isCorruption(err) {
 					report(Notice{Text: backgroundFailed, Err: err})
 				}
 			},
@@ -240,7 +255,7 @@ func (s *Store) options(given Options) *pebble.Options {
 					return
 				}
 				lost := []Span{{From: i.Bounds.Start, To: i.Bounds.End.Key}}
-				given.Report(Notice{Text: "damage found on disk", Err: &Damage{Dir: s.dir, Lost: lost, Err: i.Details}})
+				given.Report(Notice{Text: damageFound, Err: &Damage{Dir: s.dir, Lost: lost, Err: i.Details}})
 			},
 		},
 	}
@@ -252,8 +267,11 @@ func (s *Store) options(given Options) *pebble.Options {
 	if given.CacheBytes > 0 {
 		o.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBitsPerKey)
 	}
-	if given.format() == queueFormat {
+	if given.Queue.To != nil {
 		separateValues(given.Queue, o)
+	}
+	if given.SeparateValues {
+		s.blobs.configure(o, s.files.stop)
 	}
 	return o
 }

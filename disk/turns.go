@@ -23,16 +23,20 @@ type turnFS struct {
 	usage  *usage
 }
 
-// Create waits for a turn if the file is an sstable. The turn lasts until the file is closed.
+// blobRewrite is Pebble's category for the only job that writes a blob file without an sstable.
+const blobRewrite = "pebble-blob-file-rewrite"
+
+// Create waits for a turn if the file is a job's main output. The turn lasts until the file is closed.
 func (fs turnFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	file, err := fs.FS.Create(name, category)
-	if err != nil || filepath.Ext(name) != ".sst" {
+	takesTurn := filepath.Ext(name) == tableSuffix || category == blobRewrite
+	if err != nil || !takesTurn {
 		return file, err
 	}
 	return &turnFile{File: file, done: fs.memory.AwaitTurn(fs.usage.jobBytes())}, nil
 }
 
-// turnFile is an sstable whose writer has the turn.
+// turnFile is a file whose writer has the turn.
 type turnFile struct {
 	vfs.File
 

@@ -37,6 +37,8 @@ func (u *usage) noteValue(bytes int) {
 func (u *usage) listen(l *pebble.EventListener) {
 	l.FlushBegin = func(pebble.FlushInfo) { u.numJobs.Add(1) }
 	l.FlushEnd = func(pebble.FlushInfo) { u.numJobs.Add(-1) }
+	l.BlobFileRewriteBegin = func(pebble.BlobFileRewriteInfo) { u.numJobs.Add(1) }
+	l.BlobFileRewriteEnd = func(pebble.BlobFileRewriteInfo) { u.numJobs.Add(-1) }
 	l.CompactionBegin = func(pebble.CompactionInfo) { u.numJobs.Add(1) }
 	l.CompactionEnd = func(pebble.CompactionInfo) { u.numJobs.Add(-1) }
 }

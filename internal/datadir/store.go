@@ -36,6 +36,7 @@ func (s *store) open(path string) error {
 	limit := s.dir.cfg.Memory
 	opened, err := disk.Open(path, disk.Options{
 		Report: s.report, ReserveBytes: minFreeBytes, GraceBytes: graceBytes, BufferBytes: limit.ScaleDownTo(bufferBytes, bufferBytes/2), Memory: limit,
+		SeparateValues: true,
 	})
 	if err == nil {
 		s.Store = opened
