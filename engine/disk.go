@@ -300,6 +300,9 @@ func (s *store) takeDiskChanges(isReady bool) (out []DiskChange) {
 			if p != s.catalogue && s.understands(releaseFourteen) { // until then, a node can be downgraded
 				p.rep.StorePatches()
 			}
+			if p != s.catalogue && s.understands(releaseFifteen) {
+				p.rep.StoreDependentRecords()
+			}
 			changes := p.takeChangesLocked()
 			s.unwrittenEdits.add(p, p.rep.TakeLoggedEdits())
 			s.noteFormatLocked(p, changes)

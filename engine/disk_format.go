@@ -38,7 +38,7 @@ const (
 	authorsDiskFormat = 3
 	// marksDiskFormat added the marks that remove erased versions. An earlier release would write versions without a
 	// creation time, which the next upgrade would remove. It also added histories, from which an earlier release would
-	// not erase anything.
+	// not erase anything, and records that are patches against a current version, which it would take for damage.
 	marksDiskFormat = 4
 	// diskFormat is the latest version.
 	diskFormat = marksDiskFormat
@@ -79,7 +79,8 @@ func (s *store) noteStoredAdditions(r *replica.Replica) {
 	if r.HasAuthors() || r.HasStoredPatches() {
 		s.raiseFormat(authorsDiskFormat)
 	}
-	if r.KnowsErasures() || s.marks.Removes() || r.LogsEdits() {
+	hasMarks := r.KnowsErasures() || s.marks.Removes()
+	if hasMarks || r.LogsEdits() || r.HasStoredDependentRecords() {
 		s.raiseFormat(marksDiskFormat)
 	}
 }

@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
@@ -120,42 +118,6 @@ func (r *Replica) receiveRecords(p *Packed, old *entry, merged []Version, news [
 		// The sender has collected the record of a write that is new here, so this node never learns its ID.
 		edits.NoteGap()
 	}
-}
-
-// keepRecords encodes the records that have changed. Each is stored under its dot, as a delta with an
-// otherwise empty object.
-func (r *Replica) keepRecords() (out []PersistedObject) {
-	for _, c := range r.threeWay.edits.TakeChanges() {
-		actor := c.Dot.Actor.Bytes()
-		o := PersistedObject{Key: string(binary.BigEndian.AppendUint64(actor[:], c.Dot.Counter))}
-		if record, ok := c.Record(); ok {
-			r.objects.hasAuthors = r.objects.hasAuthors || record.Author != nil
-			o.Object = r.appendForDisk(nil, Delta{Objects: []Packed{{Key: c.Key, Records: []merge.Record{record}}}})
-		}
-		out = append(out, o)
-	}
-	return out
-}
-
-// RestoreRecord adds one of [PersistBatch].Records to a replica that [Restore] has just returned. It
-// does not retain b.
-func (r *Replica) RestoreRecord(b []byte) error {
-	d, err := ParseDelta(b)
-	hasOneEntry := len(d.Objects) == 1 && len(d.Objects[0].Records)+len(d.Objects[0].Receipts) == 1
-	if err == nil && !hasOneEntry {
-		err = ErrMalformed
-	}
-	if err != nil {
-		return fmt.Errorf("persisted record: %w", err)
-	}
-	p := d.Objects[0]
-	if len(p.Receipts) > 0 {
-		r.restoreReceipts(&p)
-		return nil
-	}
-	r.threeWay.edits.Receive(p.Key, p.Records, nil, appendEditVersions(nil, r.Get(p.Key)))
-	r.threeWay.edits.TrackChanges(r.dirty != nil, false)
-	return nil
 }
 
 // LacksParents reports whether a peer's object has an edit of a version that has neither arrived here nor

@@ -92,6 +92,7 @@ func (r *Replica) KeepKey(key string) PersistedObject {
 // StopKeeping stops tracking changes and clears the dirty set.
 func (r *Replica) StopKeeping() {
 	r.dirty, r.isStateDirty, r.dirtyBytes = nil, false, 0
+	r.dependents.byKey = nil
 	r.threeWay.edits.TrackChanges(false, false)
 	r.threeWay.receipts.TrackChanges(false, false)
 }

@@ -106,6 +106,7 @@ type Replica struct {
 	restoredClock *clock.Clock        // the clock at Restore, until all members cover it
 
 	storesPatches, hasStoredPatches bool // see StorePatches
+	dependents                      dependentRecords
 }
 
 // scratch holds a key's single version before and after a change, to avoid allocating.

@@ -83,8 +83,11 @@ func (s *Store) markDeferredDirty() {
 	}
 }
 
-func (s *Store) markDirty(key string, r *Record) {
+func (s *Store) markDirty(key string, r *Record) { s.MarkChanged(key, r.Dot) }
+
+// MarkChanged makes the next TakeChanges return the record of a write, or its removal if there is none.
+func (s *Store) MarkChanged(key string, d clock.Dot) {
 	if s.dirty != nil {
-		s.dirty[r.Dot] = key
+		s.dirty[d] = key
 	}
 }
