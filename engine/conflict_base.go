@@ -154,15 +154,22 @@ func (c *conflictManager) onAskObjects(from clock.Actor, f askObjectsFrame) erro
 
 // onObjects merges requested objects, and retries the conflicts that were waiting for a base.
 func (c *conflictManager) onObjects(from clock.Actor, f objectsFrame) error {
+	_, err := c.applyObjects(from, f)
+	return err
+}
+
+// applyObjects merges objects that this node has asked for, and returns the sources of patches that it lacks.
+func (c *conflictManager) applyObjects(from clock.Actor, f objectsFrame) (missingSources []clock.Dot, err error) {
 	if !c.retirement.knowsRetirementsOf(from, f.Retirements) {
-		return nil
+		return nil, nil
 	}
-	if err := c.outgoing.applyGroup(mutationGroup{ID: f.ID, Delta: f.Delta}); err != nil {
-		return err
+	_, missingSources, err = c.outgoing.applyFitting(mutationGroup{ID: f.ID, Delta: f.Delta}, nil)
+	if err != nil {
+		return nil, err
 	}
 	t, err := c.store.table(f.ID.Table)
 	if err != nil {
-		return nil //nolint:nilerr // it was dropped meanwhile
+		return nil, nil //nolint:nilerr // it was dropped meanwhile
 	}
 	for _, id := range c.deferred {
 		if _, asked := c.bases[id]; asked && id.table == t.name {
@@ -170,7 +177,7 @@ func (c *conflictManager) onObjects(from clock.Actor, f objectsFrame) error {
 			t.log.Rejudge(id.key)
 		}
 	}
-	return nil
+	return missingSources, nil
 }
 
 // mayLearnMore reports whether a conflict may yet get its base, although all peers have been asked.

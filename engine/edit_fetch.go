@@ -101,10 +101,13 @@ func (c *conflictManager) askHistory(l *keyFetch) {
 	}
 	ask := askHistoryFrame{ID: l.id, Number: l.number, Key: []byte(l.key), Clock: known.AppendBinary(nil), Base: l.want}
 	var frame []byte
-	if l.attempt == nil {
-		frame = c.codec.frame(frameAskHistory, ask)
-	} else {
+	switch {
+	case l.attempt != nil:
 		frame = c.codec.frame(frameAskAttempt, askAttemptFrame{History: ask, Question: *l.attempt})
+	case c.store.understands(releaseFifteen) && !l.needsWholeValues:
+		frame = c.codec.frame(frameAskPatches, ask)
+	default:
+		frame = c.codec.frame(frameAskHistory, ask)
 	}
 	for _, member := range l.left {
 		c.send(member, LaneFast, frame)
@@ -119,15 +122,18 @@ func (c *conflictManager) askWholeHistory(t *table, key string) {
 }
 
 func (c *conflictManager) onAskHistory(from clock.Actor, f askHistoryFrame) error {
-	answer, p, err := c.answerHistory(f)
+	answer, p, err := c.answerHistory(f, (*replica.Replica).PackHistory)
 	if p != nil {
 		c.send(from, LaneBulk, c.codec.frame(frameHistory, answer))
 	}
 	return err
 }
 
+// historyPacker packs a key for a member that has the given clock.
+type historyPacker func(r *replica.Replica, key string, theirs clock.Clock) replica.Delta
+
 // answerHistory returns the answer to a question, and the partition of its key. That is nil if this node does not answer.
-func (c *conflictManager) answerHistory(f askHistoryFrame) (historyFrame, *partition, error) {
+func (c *conflictManager) answerHistory(f askHistoryFrame, pack historyPacker) (historyFrame, *partition, error) {
 	theirs, err := c.retirement.parseClock(f.Clock)
 	p := c.store.find(f.ID)
 	mayServe := err == nil && p != nil && !c.audit.withholds(p)
@@ -138,7 +144,8 @@ func (c *conflictManager) answerHistory(f askHistoryFrame) (historyFrame, *parti
 	answer.Base, answer.HasBase = c.store.mergedValues.get(p, f.Base.MergedID)
 	var delta replica.Delta
 	p.view(func(r *replica.Replica) {
-		if delta = r.PackHistory(string(f.Key), theirs); len(f.Base.Dots) == 1 {
+		delta = pack(r, string(f.Key), theirs)
+		if len(f.Base.Dots) == 1 {
 			v, ok := r.ValueOf(string(f.Key), f.Base.Dots[0])
 			answer.Base, answer.HasBase = v.Bytes, ok && v.Kind == merge.Present
 		}

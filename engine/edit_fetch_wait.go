@@ -28,6 +28,8 @@ type keyFetch struct {
 	number uint64
 	asked  time.Time
 	base   atomic.Pointer[[]byte]
+	// needsWholeValues is set once an answer had patches that this node could not expand.
+	needsWholeValues bool
 	// attempt is set if the members are also asked for a repeated write; see edit_repeat.go.
 	attempt *attemptQuestion
 }

@@ -166,7 +166,7 @@ type attemptFrame struct {
 }
 
 func (c *conflictManager) onAskAttempt(from clock.Actor, f askAttemptFrame) error {
-	history, p, err := c.answerHistory(f.History)
+	history, p, err := c.answerHistory(f.History, (*replica.Replica).PackHistory)
 	if p == nil {
 		return err
 	}

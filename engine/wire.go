@@ -69,6 +69,8 @@ const (
 	// These are sent only once all members have releaseFifteen.
 	frameNotedRequest
 	framePrefixQuery
+	frameAskPatches
+	framePatches
 )
 
 // frames gives each kind of frame its name in traces, and its receiver. No receiver may call
@@ -122,6 +124,8 @@ var frames = [...]struct {
 	frameEditAnswer:   {"edit answer", func(c *Core) receiver { return on(c, c.forwarder.onEditAnswer) }},
 	frameAskHistory:   {"ask history", func(c *Core) receiver { return on(c, c.conflicts.onAskHistory) }},
 	frameHistory:      {"history", func(c *Core) receiver { return on(c, c.conflicts.onHistory) }},
+	frameAskPatches:   {"ask patches", func(c *Core) receiver { return on(c, c.conflicts.onAskPatches) }},
+	framePatches:      {"patches", func(c *Core) receiver { return on(c, c.conflicts.onPatches) }},
 	frameOverlaps:     {"overlaps", func(c *Core) receiver { return on(c, c.conflicts.onOverlaps) }},
 	frameUserRequest:  {"user request", func(c *Core) receiver { return on(c, c.home.requesters.onUserRequest) }},
 

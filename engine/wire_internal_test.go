@@ -127,6 +127,10 @@ func goldenFrames() []struct {
 		{"history", frameHistory, historyFrame{
 			Objects: objectsFrame{ID: id, Retirements: 8, Delta: []byte("delta")}, Number: 7, HasBase: true, Base: []byte("base"),
 		}},
+		{"ask patches", frameAskPatches, askHistoryFrame{ID: id, Number: 7, Key: []byte("k"), Clock: []byte("clock")}},
+		{"patches", framePatches, patchesFrame{
+			History: historyFrame{Objects: objectsFrame{ID: id, Delta: []byte("delta")}, Number: 7, HasBase: true, Base: []byte("patch")}, BaseSource: dots[:1],
+		}},
 		{"overlaps", frameOverlaps, overlapsFrame{
 			Verdict: verdictFrame{ID: "3f2a", Table: "carts", Key: []byte{'k', 0xff}, Merger: "a"}, Handler: 7, Places: []string{"", "/x"}, Count: 3,
 		}},
@@ -199,7 +203,9 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[notedRequestFrame](c, body)
 		case frameEditAnswer:
 			back, err = decode[editAnswerFrame](c, body)
-		case frameAskHistory:
+		case framePatches:
+			back, err = decode[patchesFrame](c, body)
+		case frameAskHistory, frameAskPatches:
 			back, err = decode[askHistoryFrame](c, body)
 		case frameHistory:
 			back, err = decode[historyFrame](c, body)

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -93,6 +94,48 @@ func TestMemberThatNoLongerHasTheSourceGetsTheWholeValue(t *testing.T) {
 	})
 }
 
+// Only a has shown the merged value, and no node can merge it again.
+func TestBaseThatWasReadElsewhereIsFetchedAsAPatch(t *testing.T) {
+	for name, c := range map[string]struct {
+		release  engine.Release
+		maxBytes uint64
+	}{"upgraded": {engine.LatestRelease, 6000}, "with an older member": {14, 320_000}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := enginetest.NewCluster(t, 1)
+				require.NoError(t, cluster.Start("c", func(cfg *engine.Config) { cfg.Release = c.release }).AwaitReady(t.Context()))
+				cluster.StartAll("a", "b")
+				a, b := cluster.Node("a"), cluster.Node("b")
+				change := func(at *enginetest.Node, read engine.Entry, field string) {
+					value := strings.Replace(string(read.Value), field+`":0`, field+`":1`, 1)
+					require.NoError(t, tryPut(t.Context(), at, "k", value, engine.WithContext(read.Context)))
+				}
+				create(t, a, "carts", "fields")
+				put(t, a, "carts", "k", `{"a":0,"b":0,"c":0,"d":0,"text":"`+strings.Repeat("x", 100_000)+`"}`)
+				first := get(t, a, "k")
+				change(a, first, "a")
+				change(a, first, "b")
+				merged := get(t, a, "k")
+				change(a, merged, "c")
+				requireNoHistory(t, cluster)
+				before := bytesSent(cluster)
+				change(b, merged, "d")
+				cluster.Pass(time.Millisecond)
+				t.Log(bytesSent(cluster)-before, "bytes")
+				require.Less(t, bytesSent(cluster)-before, c.maxBytes)
+				require.Equal(t, 4, strings.Count(string(get(t, a, "k").Value), ":1"))
+			})
+		})
+	}
+}
+
+func bytesSent(c *enginetest.Cluster) (n uint64) {
+	for _, name := range c.Names() {
+		n += c.Node(name).SentBytes()
+	}
+	return n
+}
+
 // countingDisk counts the bytes of the values that are written.
 type countingDisk struct {
 	engine.Disk
@@ -108,7 +151,7 @@ func (d countingDisk) Write(changes []engine.DiskChange) error {
 }
 
 // The database writes them to its log, and those that are not overwritten soon once more to a table.
-func TestEditHandsTheDiskTwiceItsValue(t *testing.T) {
+func TestEditHandsTheDiskItsValueOnce(t *testing.T) {
 	for _, size := range []int{100_000, 1 << 20} {
 		t.Run(strconv.Itoa(size), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -125,9 +168,14 @@ func TestEditHandsTheDiskTwiceItsValue(t *testing.T) {
 				addPadded(t, c.Node("a"), "k", 1, edited(size))
 				requireNoHistory(t, c)
 				written.Store(0)
-				addPadded(t, c.Node("a"), "k", numEdits, edited(size))
+				for range numEdits {
+					addPadded(t, c.Node("a"), "k", 1, edited(size))
+					if size > 100_000 { // the records of larger values get no second patch
+						requireNoHistory(t, c)
+					}
+				}
 				requireNoHistory(t, c)
-				require.InDelta(t, 2, float64(written.Load())/2/numEdits/float64(size), 0.05)
+				require.InDelta(t, 1, float64(written.Load())/2/numEdits/float64(size), 0.05)
 			})
 		})
 	}

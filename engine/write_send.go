@@ -195,12 +195,6 @@ func (o *outgoing) applyMutationGroup(member *peer, f mutationsFrame, i int) *pa
 	return p
 }
 
-// applyGroup is applyFitting for objects that this node has asked for.
-func (o *outgoing) applyGroup(g mutationGroup) error {
-	_, _, err := o.applyFitting(g, nil)
-	return err
-}
-
 // applyFitting merges the objects of one partition. Anything that cannot be applied now is dropped,
 // and recovered later by repair. hasAll is false after an error, if there was no room for some, if their
 // clock could not be expanded, and if sources of patches are missing. sender is nil if this node has asked for the objects.

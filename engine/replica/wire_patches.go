@@ -12,8 +12,9 @@ import (
 // length of each value is multiplied by numValueForms, and its form is added.
 //
 // The first large value of an object is whole, and the others may be patches against it. Such a delta is complete in
-// itself, so it may also be stored. Only in the outbox's deltas may the first value be a patch too, against a version
-// that the receivers probably have. One that lacks that version leaves the object out.
+// itself, so it may also be stored. In the outbox's deltas the first value may be a patch too, against a version
+// that the receivers probably have. One that lacks that version leaves the object out. The same form serves for answers
+// about a key's history, and for stored records (persist_records.go).
 const patchesVersion = 5
 
 // The forms of a value.
@@ -96,6 +97,17 @@ func AnswerHasPatches(b []byte) bool {
 	d := decoder{rest: b, buf: &Buffer{}}
 	d.answer()
 	return len(d.rest) > 0 && d.rest[0] == patchesVersion
+}
+
+// PackHistoryAsPatches is PackHistory with patches against a version in theirs. It also returns that version, or nil.
+func (r *Replica) PackHistoryAsPatches(key string, theirs clock.Clock) (Delta, *merge.Version) {
+	d := r.PackHistory(key, theirs)
+	if len(d.Objects) == 0 {
+		return d, nil
+	}
+	p, lacks := &d.Objects[0], func(d clock.Dot) bool { return !theirs.Has(d) }
+	p.source, p.notesSource = r.patchSourceOf(p, lacks), r.notesSourceOf(p, lacks)
+	return d, p.source
 }
 
 // patchSourceOf chooses the version against which an object from the outbox is sent, or returns nil. isNew reports
