@@ -121,6 +121,23 @@ func TestDeletedValuesLeaveBlobFilesThatAreStillInUse(t *testing.T) {
 	require.Len(t, content(t, s, nil, nil), n-len(deleted))
 }
 
+func TestBusyStoreSweepsAfterARangeIsDeleted(t *testing.T) {
+	t.Parallel()
+	const n = 96
+	dir := storeOfItems(t, n)
+	s, err := disk.OpenReclaiming(dir, withBlobs(), 50*time.Millisecond)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, s.Close()) }()
+	var drop, write disk.Batch
+	drop.DeleteRange(itemKey(0), itemKey(n/4))
+	write.Set([]byte("z"), make([]byte, 8<<10))
+	require.NoError(t, s.Commit(&drop, true))
+	require.Eventually(t, func() bool {
+		_, size := filesOf(t, dir, ".blob")
+		return s.Commit(&write, false) == nil && size < n*itemBytes*7/8
+	}, waitTimeout, 20*time.Millisecond)
+}
+
 // Earlier releases open the store without the option.
 func TestStoreOpensWithAndWithoutSeparateValues(t *testing.T) {
 	t.Parallel()
@@ -175,4 +192,15 @@ func TestDamagedBlobFileThatIsRewrittenEndsNoProcess(t *testing.T) {
 			require.ErrorIs(t, err, disk.ErrFailed, what)
 		}
 	}
+}
+
+func TestLogIsNotPaddedBetweenLargeCommits(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := open(t, dir)
+	_, before := filesOf(t, dir, ".log")
+	set(t, s, "large", string(item(0)))
+	set(t, s, "small", "1")
+	_, after := filesOf(t, dir, ".log")
+	require.Less(t, after-before, itemBytes+1000)
 }

@@ -74,6 +74,10 @@ type reclaimer struct {
 // note describes a batch. Call it before the commit, after which the batch may be empty.
 func (r *reclaimer) note(b *pebble.Batch, numDeletions int) activity {
 	a := activity{bytes: b.Len(), numDeletions: numDeletions}
+	mayLeaveBlobGarbage := numDeletions > 0 && r.sweeper.policy.isChecked.Load()
+	if mayLeaveBlobGarbage && r.deletesLargeRange(b) {
+		r.sweeper.hasDeletedRange.Store(true)
+	}
 	r.mu.Lock()
 	wanted := min(numDeletions, maxDeletions-len(r.pending.deletions))
 	r.mu.Unlock()
@@ -85,11 +89,25 @@ func (r *reclaimer) note(b *pebble.Batch, numDeletions int) activity {
 		case kind == pebble.InternalKeyKindDelete:
 			a.deletions = append(a.deletions, Span{From: bytes.Clone(key), To: after(key)})
 		case kind == pebble.InternalKeyKindRangeDelete:
-			r.sweeper.hasDeletedRange.Store(true)
 			a.deletions = append(a.deletions, Span{From: bytes.Clone(key), To: bytes.Clone(end)})
 		}
 	}
 	return a
+}
+
+// deletesLargeRange tells the drop of a table from its creation, which clears an empty range.
+func (r *reclaimer) deletesLargeRange(b *pebble.Batch) bool {
+	var size uint64
+	for changes := b.Reader(); size < minGarbageBytes; {
+		kind, key, end, ok, _ := changes.Next()
+		if !ok {
+			return false
+		}
+		if kind == pebble.InternalKeyKindRangeDelete {
+			size += r.size(Span{From: key, To: end})
+		}
+	}
+	return true
 }
 
 // add records a batch once it is committed, so that the next flush includes it.

@@ -181,6 +181,9 @@ const (
 	// smallSync is the most bytes in one sync for which padding pays off. The bytes that land in
 	// the padding are written twice, first as zeros.
 	smallSync = preallocBytes / 8
+	// syncsAfterLarge is how many small syncs after a large one get no new padding. The edit of a large
+	// document is followed by the removal of its record, and then by the next edit, which would fill the padding.
+	syncsAfterLarge = 8
 )
 
 // preallocatedWAL is a new WAL file that is padded with zeros ahead of the writes. Syncing a file
@@ -192,6 +195,8 @@ type preallocatedWAL struct {
 	// end is the end of the data, synced its value at the last sync, and length the padded file
 	// size.
 	end, synced, length int64
+	// numUnpadded is the number of further small syncs that get no new padding.
+	numUnpadded int
 }
 
 // Write implements vfs.File.
@@ -203,7 +208,12 @@ func (r *preallocatedWAL) Write(p []byte) (int, error) {
 
 // SyncData implements vfs.File.
 func (r *preallocatedWAL) SyncData() error {
-	if r.end > r.length && r.end-r.synced <= smallSync {
+	switch {
+	case r.end-r.synced > smallSync:
+		r.numUnpadded = syncsAfterLarge
+	case r.numUnpadded > 0:
+		r.numUnpadded--
+	case r.end > r.length:
 		if _, err := r.WriteAt(make([]byte, preallocBytes), r.end); err != nil {
 			return err
 		}
