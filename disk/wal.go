@@ -214,11 +214,23 @@ func (r *preallocatedWAL) SyncData() error {
 	case r.numUnpadded > 0:
 		r.numUnpadded--
 	case r.end > r.length:
-		if _, err := r.WriteAt(make([]byte, preallocBytes), r.end); err != nil {
+		if err := r.pad(); err != nil {
 			return err
 		}
-		r.length = r.end + preallocBytes
 	}
 	r.synced = r.end
 	return r.File.SyncData()
+}
+
+// pad appends the zeros page by page. Linux may cache one large write as a unit, all of which each later
+// commit would make dirty.
+func (r *preallocatedWAL) pad() error {
+	const pageBytes = 4 << 10
+	zeros := make([]byte, pageBytes)
+	for r.length = r.end; r.length < r.end+preallocBytes; r.length += pageBytes {
+		if _, err := r.WriteAt(zeros, r.length); err != nil {
+			return err
+		}
+	}
+	return nil
 }
