@@ -132,7 +132,7 @@ console-picture: ## Take README's picture of the console again (the same, and th
 	scripts/console.sh picture
 
 .PHONY: figures
-figures: ## Measure all published figures, and write them into README.md, the page on performance and bench/RESULTS.md (as bench-peers; 15 minutes).
+figures: ## Measure all published figures, and write them into README.md, the page on performance and bench/RESULTS.md (as bench-peers, and CouchDB; 20 minutes).
 	@mkdir -p bin
 	@$(GO) run -C bench . -only published -rounds 5 -duration 600ms -timeout 3m -tries 2 -json ../bin/figures.json -publish .. $(ARGS)
 

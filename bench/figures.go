@@ -61,6 +61,10 @@ const (
 	diskBytes  metric = "disk_bytes"
 	// historyBytes is for each document instead.
 	historyBytes metric = "history_bytes"
+
+	// These are of the rows about an application.
+	serverResident metric = "server_resident_bytes"
+	firstReturn    metric = "first_return_ms"
 )
 
 // column is a metric as people read it.
@@ -80,6 +84,7 @@ func columns() []column {
 		{totalCPU, "CPU µs"},
 		{nodeCPU, "CPU µs a node"},
 		{clientCPU, "client CPU µs"},
+		{elapsed, "ms"},
 		{serverCPU, "server CPU µs"},
 		{coresCPU, "core nodes' CPU µs"},
 		{clientSyscalls, "client syscalls"},
@@ -95,7 +100,6 @@ func columns() []column {
 		{residentBusy, "resident B a key under requests"},
 		{live, "live B a key"},
 		{coreShare, "% of a core"},
-		{elapsed, "ms"},
 		{valueCPU, "`Value` CPU µs"},
 		{getCPU, "`Get` CPU µs"},
 		{setCPU, "`Set` CPU µs"},
@@ -112,6 +116,8 @@ func columns() []column {
 		{keptBytes, "B kept"},
 		{diskBytes, "B to disk"},
 		{historyBytes, "B of history"},
+		{serverResident, "resident B"},
+		{firstReturn, "first return ms"},
 		{slowest, "slowest call ms"},
 	}
 }
@@ -123,6 +129,8 @@ func (m metric) heading() string {
 
 // isRate reports whether more is better.
 func (m metric) isRate() bool { return m == rate || m == rateToPuts }
+
+func (m metric) isMillis() bool { return m == elapsed || m == firstReturn }
 
 // figures are what one round of a trial has measured.
 type figures map[metric]float64

@@ -11,7 +11,7 @@ import (
 )
 
 // programs are the paths of the servers.
-type programs struct{ KVNode, Redis, Etcd, NATS string }
+type programs struct{ KVNode, Redis, Etcd, NATS, CouchDB string }
 
 // prepare builds the programs that the trials need and no flag names, and returns their versions.
 // One that is missing is reported here, and fails its own trials later.
@@ -49,6 +49,9 @@ func (p *programs) prepare(ctx context.Context, trials []trial, dir string, talk
 	}
 	if needs(automergeSystem) || needs(yjsSystem) {
 		versions = append(append(versions, "Node.js "+firstLine("node", "--version")), prepareCRDTs(ctx, talk)...)
+	}
+	if needs(couchSystem) {
+		versions = append(versions, couchVersion(p.CouchDB))
 	}
 	if needs(gitSystem) {
 		versions = append(versions, firstLine("git", "--version"))

@@ -28,15 +28,18 @@ type publication struct {
 
 	// gaps say how it falls short of a full run.
 	gaps []string
+	// isAppOnly says that only the rows of the application have run. They then replace only their own table.
+	isAppOnly bool
 }
 
 func newPublication(r report) publication {
 	p := publication{report: r}
+	p.isAppOnly = !slices.ContainsFunc(r.Results, func(res *result) bool { return res.Section != appSection })
 	p.Bases, p.Targets, p.Results = nil, nil, nil
 	if r.Scale != 1 {
 		p.gaps = append(p.gaps, fmt.Sprint("the numbers of keys are scaled by ", r.Scale))
 	}
-	for _, t := range publishedTrials(options{Scale: r.Scale}) {
+	for _, t := range p.trials() {
 		res, want := r.result(t.trialID), min(r.Rounds, cmp.Or(t.maxRounds, r.Rounds))
 		if res.Rounds < want {
 			p.gaps = append(p.gaps, fmt.Sprintf("%s on %s has %d of %s", t.Row, t.System, res.Rounds, counted(want, "round")))
@@ -46,7 +49,7 @@ func newPublication(r report) publication {
 		}
 	}
 	p.pair()
-	for _, c := range slices.Concat(mergingSummary(), loadSummary(), costSummary()) {
+	for _, c := range slices.Concat(appSummary(), mergingSummary(), loadSummary(), costSummary()) {
 		for _, id := range append(c.others(), c.trialID) {
 			if res := p.result(id); res.Rounds > 0 && !res.has(c.metric) {
 				p.gaps = append(p.gaps, fmt.Sprintf("%s on %s lacks the figure %s", id.Row, id.System, c.metric))
@@ -56,14 +59,26 @@ func newPublication(r report) publication {
 	return p
 }
 
+// trials returns those that a full run has.
+func (p publication) trials() []trial {
+	if p.isAppOnly {
+		return appTrials(options{Scale: p.Scale})
+	}
+	return publishedTrials(options{Scale: p.Scale})
+}
+
 // publish writes the pages into the repository at root. It writes none of them if one cannot be
 // made, or if the run has gaps that are not allowed.
 func (p publication) publish(root string, allowsGaps bool) error {
 	if len(p.gaps) > 0 && !allowsGaps {
 		return fmt.Errorf("nothing was published, because this is not a full run (run it again, or add -from FILE -partial): %s", strings.Join(p.gaps, "; "))
 	}
+	if p.isAppOnly {
+		return p.publishApp(root)
+	}
 	performance, performanceErr := fillPage(root, performancePage, map[string]string{
 		"run":     "\n" + p.notice() + p.provenance(),
+		"app":     p.peerTable(appSummary()),
 		"merging": p.peerTable(mergingSummary()),
 		"loads":   p.peerTable(loadSummary()),
 		"costs":   p.costTable(),
@@ -74,6 +89,15 @@ func (p publication) publish(root string, allowsGaps bool) error {
 	}
 	write := func(name, text string) error { return os.WriteFile(filepath.Join(root, name), []byte(text), 0o644) }
 	return errors.Join(write(resultsPage, p.results()), write(performancePage, performance), write(frontPage, front))
+}
+
+func (p publication) publishApp(root string) error {
+	text := p.peerTable(appSummary()) + p.notice() + "This table is from a separate run. " + p.provenance()
+	performance, err := fillPage(root, performancePage, map[string]string{"app": text})
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(root, performancePage), []byte(performance), 0o644)
 }
 
 // fillPage returns a page with each text between its markers, <!--NAME--> and <!--/-->.

@@ -50,7 +50,7 @@ func madeUpRun(t *testing.T, rounds func(trialID) []float64) report {
 	for _, tr := range trials {
 		for _, v := range rounds(tr.trialID) {
 			f := figures{}
-			for _, m := range []metric{rate, p50, totalCPU, keyCPU, valueCPU, setCPU, nodeWire, clientWire, keptBytes, diskBytes, historyBytes, resident} {
+			for _, m := range []metric{rate, p50, totalCPU, keyCPU, valueCPU, setCPU, nodeWire, clientWire, keptBytes, diskBytes, historyBytes, resident, elapsed, firstReturn, serverResident} {
 				f[m] = v
 			}
 			samples = append(samples, sample{trialID: tr.trialID, Figures: f})
@@ -100,7 +100,7 @@ func TestTheSummaryFollowsFromTheFigures(t *testing.T) {
 		{"heal-conflicts", togetherSystem}:      {35, 36, 30},
 		{"heal-plain", togetherSystem}:          {10, 10, 10},
 	}
-	root := repositoryWith(t, "<!--run-->old<!--/-->\n<!--merging--><!--/-->\n<!--loads--><!--/-->\n<!--costs--><!--/-->\n", "Speed. <!--speed--><!--/--> More.\n")
+	root := repositoryWith(t, "<!--run-->old<!--/-->\n<!--app--><!--/-->\n<!--merging--><!--/-->\n<!--loads--><!--/-->\n<!--costs--><!--/-->\n", "Speed. <!--speed--><!--/--> More.\n")
 	require.NoError(t, publishFrom(t, madeUpRun(t, func(id trialID) []float64 { return measured[id] }), root, "-partial"))
 	const golden = "testdata/summary.golden"
 	got := readPage(t, root, frontPage) + readPage(t, root, performancePage)
@@ -123,6 +123,24 @@ func TestAFullRunFillsThePagesWithoutBasesOrTargets(t *testing.T) {
 	}
 	require.NoError(t, publishFrom(t, r, root))
 	require.Equal(t, pages, readPages(t, root))
+}
+
+func TestTheApplicationsRowsAloneReplaceOnlyTheirTable(t *testing.T) {
+	root, r := copyOfRepository(t), fullRun(t, 50)
+	r.Results = slices.DeleteFunc(r.Results, func(res *result) bool { return res.Section != appSection })
+	split := func() (table, others string) {
+		before, rest, _ := strings.Cut(readPages(t, root), "<!--app-->")
+		table, after, _ := strings.Cut(rest, "<!--/-->")
+		return table, before + after
+	}
+	_, before := split()
+	require.NoError(t, publishFrom(t, r, root))
+	table, after := split()
+	require.Equal(t, before, after)
+	require.Contains(t, table, "| save | 50 ms | **2.0× faster**")
+	require.Contains(t, table, r.Commit)
+	r.result(trialID{"app-save", couchSystem}).Rounds = 0
+	require.ErrorContains(t, publishFrom(t, r, root), "app-save on couchdb has 0 of 3")
 }
 
 func TestARunWithGapsIsNotPublished(t *testing.T) {

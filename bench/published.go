@@ -14,7 +14,7 @@ type selection struct {
 	maxRounds int
 }
 
-// publishedSet is what `make figures` measures. With two bases it must fit into 20 minutes on two
+// publishedSet is what `make figures` measures. With two bases it must fit into 25 minutes on two
 // cores, so it leaves out the trials that repeat what others show.
 func publishedSet() []selection {
 	embedded := []string{strongLibSystem, etcdLibSystem}
@@ -23,6 +23,8 @@ func publishedSet() []selection {
 		{rows: "heal-*", maxRounds: 3},
 		{rows: "handler-profile"},
 		{rows: "edit-*", maxRounds: 3},
+
+		{rows: "app-*"},
 
 		{rows: "core-get", systems: []string{setSystem, putSystem, mapSystem}},
 		{rows: "core-put", systems: []string{setSystem, mapSystem}},

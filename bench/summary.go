@@ -71,6 +71,25 @@ func mergingSummary() []comparison {
 	}
 }
 
+func appSummary() []comparison {
+	line := func(work, row string, m metric) comparison {
+		return withPeers(work, appPrefix+row, diskSystem, m, couchSystem)
+	}
+	return []comparison{
+		line("first load of 10,000 documents", "load", elapsed),
+		line("return without changes", "return", elapsed),
+		line("… bytes between browser and server", "return", clientWire),
+		line("return after 10 changes", "return-changed", elapsed),
+		line("save", "save", elapsed),
+		line("… bytes to disk", "save", diskBytes),
+		line("save until 1,000 browsers have it", "fan-out", elapsed),
+		line("… memory", "fan-out", serverResident),
+		line("restart with 50,000 documents", "restart", elapsed),
+		line("… the first return after it", "restart", firstReturn),
+		line("… memory", "restart", serverResident),
+	}
+}
+
 func loadSummary() []comparison {
 	return []comparison{
 		withPeers("put", "put-all-64", httpSystem, rate, redisSystem, natsSystem),
@@ -100,7 +119,7 @@ func costSummary() []comparison {
 // productOf returns the name of the product that a peer's system runs.
 func productOf(system string) string {
 	name, _, _ := strings.Cut(system, "-")
-	if proper, ok := map[string]string{redisSystem: "Redis", natsSystem: "NATS", automergeSystem: "Automerge", yjsSystem: "Yjs"}[name]; ok {
+	if proper, ok := map[string]string{redisSystem: "Redis", natsSystem: "NATS", automergeSystem: "Automerge", yjsSystem: "Yjs", couchSystem: "CouchDB"}[name]; ok {
 		return proper
 	}
 	return name
@@ -162,6 +181,10 @@ func (p publication) amount(c comparison) string {
 		return "missing"
 	case c.metric.isRate():
 		return figure.median() + "/s"
+	case c.metric.isMillis():
+		return figure.median() + " ms"
+	case c.metric == serverResident:
+		return number(figure.Median/1e6) + " MB"
 	case strings.Contains(string(c.metric), "bytes"):
 		return figure.median() + " B"
 	}
@@ -178,7 +201,7 @@ type outcome struct {
 
 func (p publication) outcome(c comparison, other trialID) outcome {
 	ratio := p.figure(c.trialID, c.metric).over(p.figure(other, c.metric))
-	o := outcome{factor: ratio, isSpeed: c.metric.isRate() || c.metric == p50, isBetter: c.metric.isRate()}
+	o := outcome{factor: ratio, isSpeed: c.metric.isRate() || c.metric.isMillis() || c.metric == p50, isBetter: c.metric.isRate()}
 	if ratio.Median < 1 {
 		o.factor, o.isBetter = ratio.inverse(), !o.isBetter
 	}
