@@ -50,7 +50,8 @@ func (r TableReader) yieldRange(within backend.Range, yield func(string) bool) (
 		return rep.Between(left.From, left.To, false)
 	}
 	for _, p := range r.table.parts {
-		for c := (cursor{p: p, walk: walk}); c.more(); {
+		c := cursor{p: p, walk: walk} // as a variable of the loop, it would be allocated for each key
+		for c.more() {
 			if !yield(c.take()) {
 				return false
 			}

@@ -227,7 +227,8 @@ func (t *table) placedKeys(last string) iter.Seq[string] {
 			parts = parts[t.partition(last).id.Index:]
 		}
 		for _, p := range parts {
-			for c := (cursor{p: p, last: last, walk: (*replica.Replica).Behind}); c.more(); {
+			c := cursor{p: p, last: last, walk: (*replica.Replica).Behind}
+			for c.more() {
 				if !yield(c.take()) {
 					return
 				}
