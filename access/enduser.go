@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/issuer"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -102,7 +103,7 @@ func (s *userSet) providerOf(t *issuer.Token) (*provider, error) {
 			if err = t.CheckAudience(p.Audience, p.AudienceClaim); err != nil {
 				continue
 			}
-			if t.IsBound() && p.RefusesBoundTokens() {
+			if t.IsBound() && private.Of(p.Issuer).RefusesBoundTokens() {
 				return nil, errBoundToken
 			}
 			return p, nil

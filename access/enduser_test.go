@@ -13,6 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/test/issuertest"
+	"github.com/kvnode/kvnode/internal/util/private"
 )
 
 const onlyAdmin = "users: [{name: root, certificate: true, admin: ['*']}]\n"
@@ -106,13 +107,13 @@ func TestTooManyTeamsTakeNoOtherRightsAway(t *testing.T) {
 	for _, team := range teams[:64] {
 		require.NoError(t, user.Check(writing(fmt.Sprintf("team/%d/x", team))))
 	}
-	require.Len(t, user.TruncatedGrants(), 3)
+	require.Len(t, private.Of(user).TruncatedGrants(), 3)
 	require.ErrorContains(t, user.Check(writing("team/64/x")), "get a token with fewer")
 
 	user, err = app.login(t, "anna", map[string]any{"teams": teams[1:65]})
 	require.NoError(t, err)
 	require.NoError(t, user.Check(writing("team/64/x")))
-	require.Empty(t, user.TruncatedGrants())
+	require.Empty(t, private.Of(user).TruncatedGrants())
 }
 
 func TestEndUsersHaveOnlyTheRightsThatAreOpenedToThem(t *testing.T) {

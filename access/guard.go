@@ -22,6 +22,8 @@ var errWrong = fmt.Errorf("%w: wrong name, password or token", ErrUnauthenticate
 // Guard holds the users of a node. It is safe for concurrent use and starts no goroutines. A nil
 // *Guard stands for a node without users, where everyone may do everything.
 type Guard struct {
+	guardMethods
+
 	path      string
 	options   Options
 	users     atomic.Pointer[userSet]
@@ -101,7 +103,9 @@ func (g *Guard) Reload() error {
 func (g *Guard) HasIssuers() bool { return g != nil && len(g.users.Load().providers) > 0 }
 
 // HasCertificateUsers reports whether some user can log in with a client certificate.
-func (g *Guard) HasCertificateUsers() bool { return g != nil && g.users.Load().hasCertificateUsers }
+func (w privateGuard) HasCertificateUsers() bool {
+	return w.Owner != nil && w.Owner.users.Load().hasCertificateUsers
+}
 
 func (g *Guard) recheckAll() {
 	g.mu.Lock()
@@ -252,7 +256,7 @@ type account struct {
 
 	requests *rate.Limiter // nil if there is no limit
 	limits   *Limits       // nil unless it is an end user
-	// truncated is the result of Session.TruncatedGrants.
+	// truncated is the result of TruncatedGrants.
 	truncated []string
 	// spaces is nil unless the issuer of an end user has them. displayName is for their lists of members.
 	spaces      *spaces.Service

@@ -120,8 +120,9 @@ func (g *Guard) refreshKeys(ctx context.Context) {
 	}
 }
 
-// QuotaRules returns the grants by which a node counts the data of end users. It is for package kvnode.
-func (g *Guard) QuotaRules() *quota.Rules {
+// QuotaRules returns the grants by which a node counts the data of end users.
+func (w privateGuard) QuotaRules() *quota.Rules {
+	g := w.Owner
 	if g == nil {
 		return nil
 	}

@@ -38,6 +38,8 @@ const AllTables = "*"
 
 // Right is the permission that an operation needs. No user has the zero Right.
 type Right struct {
+	rightMethods
+
 	scope  scope
 	role   Role
 	tables []string
@@ -70,8 +72,10 @@ const (
 // AnyUser returns the right that every authenticated user has.
 func AnyUser() Right { return Right{scope: anyUser} }
 
-// AdminOrEndUser returns the right that end users have, and those with the role admin on all tables.
-func AdminOrEndUser() Right { return Right{scope: adminOrEndUser, role: Admin, admitsEndUsers: true} }
+// OrAnyEndUser turns Everywhere(Admin) into a right that every end user has too.
+func (w privateRight) OrAnyEndUser() Right {
+	return Right{scope: adminOrEndUser, role: w.Owner.role, admitsEndUsers: true}
+}
 
 // On returns the right that needs the role on each of the tables. With no tables it is Everywhere.
 func On(role Role, tables ...string) Right {

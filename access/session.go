@@ -18,6 +18,8 @@ var (
 // Session is an authenticated client. Its methods consult the current users, so it may be kept
 // across reloads. Sessions with the same credentials compare equal. The zero Session has no rights.
 type Session struct {
+	sessionMethods
+
 	guard  *Guard
 	name   string
 	method loginMethod
@@ -86,7 +88,8 @@ func (s Session) Grants() (grants []Grant) {
 
 // TruncatedGrants lists the grants of an end user's issuer for which the token has too many values. Each gives only
 // the prefixes of the first 64.
-func (s Session) TruncatedGrants() []string {
+func (w privateSession) TruncatedGrants() []string {
+	s := w.Owner
 	if a := s.account(); a != nil {
 		return slices.Clone(a.truncated)
 	}
@@ -94,7 +97,7 @@ func (s Session) TruncatedGrants() []string {
 }
 
 // Check returns nil if the user has the right. Otherwise it returns ErrForbidden, or
-// ErrUnauthenticated if the credentials have been revoked. For the keys of spaces, see [Session.Authorize].
+// ErrUnauthenticated if the credentials have been revoked. It uses the members of spaces that this node knows.
 func (s Session) Check(right Right) error {
 	if s.method == noUsers {
 		return nil

@@ -24,6 +24,7 @@ import (
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/userlimit"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/util/requeststats"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -223,7 +224,7 @@ func NewServer(config Config) (*Server, error) {
 		uploads: newUploads(config.Memory, config.Erasures),
 	}
 	s.gateway = gateway.New(gateway.Config{
-		Spaces: config.Users.Spaces(),
+		Spaces: private.Of(config.Users).Spaces(),
 		Store:  config.Store, Builtins: config.Builtins, Feed: config.Feed, ReplayModule: config.ReplayModule, Memory: config.Memory, Logger: config.Logger,
 		Limits: gateway.Limits{
 			MaxRequests: config.MaxRequests, MaxStreams: config.MaxStreams,
@@ -260,7 +261,7 @@ func (s *Server) Serve(listener net.Listener) error {
 		listener = newMeteredListener(listener, s.config)
 	}
 	if s.config.TLS != nil {
-		secured := s.config.TLS.ServerAskingIf(func() bool { return s.config.RequireClientCert || s.config.Users.HasCertificateUsers() })
+		secured := s.config.TLS.ServerAskingIf(func() bool { return s.config.RequireClientCert || private.Of(s.config.Users).HasCertificateUsers() })
 		listener = tls.NewListener(listener, withHTTP2(secured))
 	}
 	if err := s.http.Serve(listener); !errors.Is(err, http.ErrServerClosed) {

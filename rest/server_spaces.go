@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/spaces"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -168,21 +169,21 @@ func (s *Server) checkRight(w *responseWriter, r *http.Request, rt *route, right
 	if !w.user.IsEndUser() {
 		return right, w.user.Check(right)
 	}
-	if !w.user.MayNeedSpaces(right) {
-		err := w.user.Authorize(r.Context(), right)
+	if !private.Of(w.user).MayNeedSpaces(right) {
+		err := private.Of(w.user).Authorize(r.Context(), right)
 		if errors.Is(err, access.ErrForbidden) && spaces.PrefixOf(keyOf(r)) != "" { // a device would block its attachment
-			err = cmp.Or(s.config.Users.Spaces().ConfirmSettings(), err)
+			err = cmp.Or(private.Of(s.config.Users).Spaces().ConfirmSettings(), err)
 		}
 		return right, err
 	}
 	if key := keyOf(r); key != "" && rt.selects == nil {
 		right = rt.verb.RightForKeys(r.PathValue("table"), key) // a removal must also end the transfer of an attachment
 	}
-	if s.replica != nil && w.user.MayNeedSpaces(right) {
+	if s.replica != nil && private.Of(w.user).MayNeedSpaces(right) {
 		rt.handle = s.replica.forSpaces(r, *rt)
 		return anyLogin(), nil
 	}
-	err := w.user.Authorize(r.Context(), right)
+	err := private.Of(w.user).Authorize(r.Context(), right)
 	if errors.Is(err, kv.ErrNotReady) && !s.gateway.Ready() {
 		rt.handle = refusing(err) // for the case that dispatch finds no peer
 		return anyLogin(), nil

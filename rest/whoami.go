@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/util/private"
 )
 
 const whoAmIPath = "/v1/whoami"
@@ -50,11 +51,11 @@ func (g Grant) String() string {
 
 // IdentityOf describes a login.
 func IdentityOf(user access.Session) Identity {
-	id := Identity{Name: user.Name(), IsEndUser: user.IsEndUser(), Expires: user.Expires(), Grants: []Grant{}, Truncated: user.TruncatedGrants()}
+	id := Identity{Name: user.Name(), IsEndUser: user.IsEndUser(), Expires: user.Expires(), Grants: []Grant{}, Truncated: private.Of(user).TruncatedGrants()}
 	for _, grant := range user.Grants() {
 		id.Grants = append(id.Grants, Grant{Role: grant.Role.String(), Table: grant.Table, Prefix: grant.Prefix})
 	}
-	for _, s := range user.AllSpaces() {
+	for _, s := range private.Of(user).AllSpaces() {
 		tables := SpaceTables{Issuer: s.Issuer, Shared: append([]string{}, s.Shared...), Authored: append([]string{}, s.Authored...)}
 		if !user.IsEndUser() {
 			tables.Table = s.Table

@@ -21,6 +21,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
 )
@@ -51,12 +52,13 @@ type read struct {
 	sent attempt
 	// batch, if not nil, has the reads that share this one.
 	batch *readBatch
-	// synced is the write that Read.Synced waits for, once it has been requested.
-	synced store.Ticket
+	// awaitsSync is that of the call, and synced the write that it waits for, once that has been requested.
+	awaitsSync bool
+	synced     store.Ticket
 }
 
 func (rs *reads) add(w waiter, call Call, now time.Duration) {
-	rs.pending = append(rs.pending, &read{waiter: w, Read: call.Read, batch: call.batch, arrived: now, round: rs.round + 1})
+	rs.pending = append(rs.pending, &read{waiter: w, Read: call.Read, batch: call.batch, awaitsSync: call.awaitsSync, arrived: now, round: rs.round + 1})
 }
 
 func (rs *reads) refresh(now time.Duration) {
@@ -105,7 +107,7 @@ func (rs *reads) serve(r *shard.Replica, s *shard.Status, disk *store.Buffer, no
 		if q.lacksIndex() || s.Applied < q.index || s.Version < q.AtLeast || r.IsMarked(q.Unmarked) {
 			return false
 		}
-		if q.Synced && !q.awaitSync(r, disk) {
+		if q.awaitsSync && !q.awaitSync(r, disk) {
 			return false
 		}
 		if !q.Local {
@@ -118,7 +120,7 @@ func (rs *reads) serve(r *shard.Replica, s *shard.Status, disk *store.Buffer, no
 // awaitSync requests a sync of the replica, once, and reports whether it has finished.
 func (q *read) awaitSync(r *shard.Replica, disk *store.Buffer) bool {
 	if q.synced == 0 && r.IsServing() {
-		q.synced = r.Sync()
+		q.synced = private.Of(r).Sync()
 	}
 	return q.synced != 0 && disk.IsWritten(q.synced)
 }
@@ -142,7 +144,7 @@ func (rs *reads) viewOf(r *shard.Replica, now time.Duration) Reply {
 
 // refuseLocal fails the plain local reads, which must never wait.
 func (rs *reads) refuseLocal(cause error) {
-	rs.end(func(q *read) bool { return q.Read == Read{Local: true} }, cause)
+	rs.end(func(q *read) bool { return q.Read == Read{Local: true} && !q.awaitsSync }, cause)
 }
 
 func (rs *reads) abandon(which func(waiter) bool, cause error) {

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/strong/internal/multiraft"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
@@ -46,6 +47,8 @@ type (
 // Call is a client's request: a write (Request), a bootstrap (Birth), a Recovery, or otherwise a
 // Read. It gets exactly one Reply.
 type Call struct {
+	callMethods
+
 	// ID is returned in the reply. It must not be 0.
 	ID    uint64
 	Shard shard.ID
@@ -69,6 +72,22 @@ type Call struct {
 	fetch *fetch
 	// batch is set if the call is made on behalf of a read batch.
 	batch *readBatch
+	// awaitsSync is set by Synced.
+	awaitsSync bool
+}
+
+// privateCall has the methods that only this module calls.
+type (
+	privateCall struct{ Owner Call }
+	callMethods = private.Methods[privateCall]
+)
+
+// Synced returns a call whose local read waits until the state that the replica had at its start is on disk. Local reads
+// otherwise go back after a crash, until a leader says what was committed.
+func (w privateCall) Synced() Call {
+	call := w.Owner
+	call.awaitsSync = true
+	return call
 }
 
 // Read requests a view. The zero value is a linearizable read: it sees every write that any node
@@ -82,9 +101,6 @@ type Read struct {
 	Unmarked shard.Age
 	// Prefetch is a key that the caller will read. It saves a round trip if the view is remote.
 	Prefetch shard.Key
-	// Synced waits until the state that the local replica had at the start of the read is on disk. Local reads otherwise
-	// go back after a crash, until a leader says what was committed. It is for internal use.
-	Synced bool
 }
 
 // NeverConfirmed is the staleness of a replica that has not reached a leader since the node

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/util/private"
 )
 
 // Verb identifies an operation of the store. Each is named after its method of [View], except for
@@ -142,7 +143,7 @@ func (v Verb) admit(right access.Right) access.Right {
 		return right.WithEndUsers()
 	}
 	if v == Erase {
-		return right.WithSpaceOwners()
+		return private.Of(right).WithSpaceOwners()
 	}
 	return right
 }
@@ -160,7 +161,7 @@ func (v Verb) rightOfUsers(tables []string) access.Right {
 		// It stays open when the last right is revoked, so that the replica is told to drop its tables.
 		return access.AnyUser()
 	case Spaces:
-		return access.AdminOrEndUser()
+		return private.Of(access.Everywhere(access.Admin)).OrAnyEndUser()
 	case BeginSession, UseSession:
 		return access.OnAny(access.Read)
 	case ExportPlugin, HandlerLog, ContentStatus:

@@ -62,11 +62,11 @@ func (v View) Feed(ctx context.Context, req feed.Request, sink publisher.Sink) e
 
 // followSpaces makes the feed of an end user follow the memberships. It fails if the node is behind the device.
 func (v View) followSpaces(ctx context.Context, client *publisher.Client, req *feed.Request) error {
-	seen, s := publisher.CutSpacesVersion(req), v.user.Spaces().Service
+	seen, s := publisher.CutSpacesVersion(req), v.ownSpaces()
 	var hasSpaces atomic.Bool
 	hasSpaces.Store(seen > 0)
 	client.SpacesVersion = func(table string) string {
-		if !v.user.Spaces().Service.Covers(table) || s == nil {
+		if !v.ownSpaces().Covers(table) || s == nil {
 			return ""
 		}
 		version := s.VersionOf(client.User)
@@ -74,7 +74,7 @@ func (v View) followSpaces(ctx context.Context, client *publisher.Client, req *f
 		return strconv.FormatUint(version, 10)
 	}
 	client.CheckLogin = func() error {
-		current := v.user.Spaces().Service
+		current := v.ownSpaces()
 		switch err := v.checkFeed(); {
 		case err != nil:
 			return err
@@ -95,7 +95,7 @@ func (v View) followSpaces(ctx context.Context, client *publisher.Client, req *f
 
 // checkUnsharedCopies keeps a node whose users file is out of date from taking a device's spaces away.
 func (v View) checkUnsharedCopies(req feed.Request) error {
-	s := v.user.Spaces().Service
+	s := v.ownSpaces()
 	req.Copies = slices.DeleteFunc(slices.Clone(req.Copies), func(c feed.Copy) bool { return s.Covers(c.Table) })
 	if publisher.CutSpacesVersion(&req) == 0 {
 		return nil

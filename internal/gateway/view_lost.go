@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/internal/device/lost"
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/spaces"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -35,7 +36,7 @@ func (v View) Lost(ctx context.Context, r lost.Request) ([]lost.Answer, error) {
 		return []lost.Answer{{Verdict: verdict}}, err
 	}
 	var answers []lost.Answer
-	authorize := v.authorizer(ctx)
+	authorize := private.Of(v.user).Authorizer(ctx)
 	for size := 0; len(answers) < len(r.Entries) && size < lost.MaxBaseBytes; {
 		answer, err := v.checkLost(ctx, authorize, store, &r.Entries[len(answers)])
 		if err != nil {
@@ -69,7 +70,7 @@ func (v View) checkLost(ctx context.Context, authorize func(access.Right) error,
 
 // isOfFormerMembers reports whether an entry is in a space, and the table of members was replaced after its epoch.
 func (v View) isOfFormerMembers(e *lost.Entry, epoch string) bool {
-	s := v.user.Spaces().Service
+	s := v.ownSpaces()
 	isInSpace := s.Covers(e.Table) && spaces.PrefixOf(string(e.Key)) != ""
 	return isInSpace && epoch != "" && epoch != s.Epoch()
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/spaces"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -39,7 +40,7 @@ func (v View) Keys(role access.Role, table string, o kv.TableOptions) access.Key
 
 // lacksOnlySpaces reports whether the user has no keys in a table, but would have some as the member of a space.
 func (v View) lacksOnlySpaces(keys access.Keys, table string) bool {
-	return keys.IsEmpty() && v.user.Spaces().Service.Covers(table)
+	return keys.IsEmpty() && v.ownSpaces().Covers(table)
 }
 
 // checkKeys authorizes a verb that takes prefixes, on the keys that it names. With no keys, any prefix will do.
@@ -52,7 +53,7 @@ func (v View) checkKeys(ctx context.Context, verb Verb, table string, keys ...st
 
 // checkPart authorizes a verb for a user who lacks its right on the table, by a right on a part of it.
 func (v View) checkPart(ctx context.Context, verb Verb, table string, right access.Right) error {
-	if err := v.user.Authorize(ctx, right); err != nil {
+	if err := private.Of(v.user).Authorize(ctx, right); err != nil {
 		return err
 	}
 	if takes, err := v.gateway.takesPrefixes(ctx, table); err != nil || takes {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -47,7 +48,7 @@ func (v View) push(ctx context.Context, writes []push.Write) ([]push.Answer, err
 		return nil, err
 	}
 	answers, allowed := make([]push.Answer, len(writes)), make([]push.Write, 0, len(writes))
-	authorize := v.authorizer(ctx)
+	authorize := private.Of(v.user).Authorizer(ctx)
 	for i, w := range writes {
 		if answers[i] = v.refusalOf(ctx, authorize, plan, &w); answers[i] == (push.Answer{}) {
 			allowed = append(allowed, w)

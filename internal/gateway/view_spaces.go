@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/quota"
 	"github.com/kvnode/kvnode/internal/spaces"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -43,7 +44,7 @@ func (v View) Spaces(issuer string) (spaces.Caller, error) {
 		return spaces.Caller{Service: found[0]}, nil
 	default:
 		charge := func(d time.Duration) { v.gateway.users.ChargeCPU(v.limited(), d) }
-		return spaces.Caller{Service: found[0], User: v.user.Name(), Name: v.user.Spaces().Name, Charge: charge, Shortage: v.gateway.shortage()}, nil
+		return spaces.Caller{Service: found[0], User: v.user.Name(), Name: private.Of(v.user).Spaces().Name, Charge: charge, Shortage: v.gateway.shortage()}, nil
 	}
 }
 
@@ -64,7 +65,7 @@ func (v View) checkSpaces() error {
 }
 
 func (v View) spacesOf(issuer string) []*spaces.Service {
-	return without(v.user.AllSpaces(), func(s *spaces.Service) bool { return issuer != "" && s.Issuer != issuer })
+	return without(private.Of(v.user).AllSpaces(), func(s *spaces.Service) bool { return issuer != "" && s.Issuer != issuer })
 }
 
 // EraseUser ends an end user's memberships, and erases what belongs to that user alone. It can be repeated after any error.
@@ -74,7 +75,7 @@ func (v View) EraseUser(ctx context.Context, user string) (spaces.ErasedUser, er
 		return result, err
 	}
 	issuer, _, _ := strings.Cut(user, ":")
-	own, kept, isKnown := v.user.PersonalGrants(user)
+	own, kept, isKnown := private.Of(v.user).PersonalGrants(user)
 	switch {
 	case v.user.IsEndUser() && user != v.user.Name():
 		return result, fmt.Errorf("%w: only an administrator can erase another user", access.ErrForbidden)
@@ -135,7 +136,7 @@ func (v View) admitErasure(table string, marked []string, cost time.Duration) er
 	}
 	v.countKeys(len(marked))
 	v.chargeEndUser(cost)
-	s := v.user.Spaces().Service
+	s := v.ownSpaces()
 	if s == nil || g.countedTable(table) == nil {
 		return kv.ErrNotReady
 	}
@@ -209,7 +210,7 @@ func (q *spaceQuota) markBytes() (bytes int64) {
 func (p *writePlan) assignQuota(w *plannedWrite) {
 	w.prefix.Table = w.table
 	if prefix := spaces.PrefixOf(w.key); prefix != "" {
-		if s := p.view.user.Spaces().Service; s.Covers(w.table) {
+		if s := p.view.ownSpaces(); s.Covers(w.table) {
 			w.prefix.Prefix = prefix
 			p.assignSpaceQuota(w, s)
 			return
@@ -255,40 +256,12 @@ func (p *writePlan) reserveForReader(w *plannedWrite, size, growth int64) error 
 	return err
 }
 
-// authorizer returns access.Session.Authorize for the keys of one request. It asks the majority at most once.
-func (v View) authorizer(ctx context.Context) func(access.Right) error {
-	var hasAsked bool
-	var unconfirmed error
-	return func(right access.Right) error {
-		err := v.user.Check(right)
-		if err == nil {
-			return nil
-		}
-		if !v.user.MayNeedSpaces(right) {
-			return v.user.Authorize(ctx, right)
-		}
-		if !hasAsked {
-			hasAsked = true
-			unconfirmed = v.confirmSpaces(ctx)
-		}
-		if err := v.user.Check(right); err != nil {
-			return cmp.Or(unconfirmed, err)
-		}
-		return nil
-	}
-}
-
-// confirmSpaces brings the node's copy of an end user's memberships up to date; see [spaces.Service.Confirm].
-func (v View) confirmSpaces(ctx context.Context) error {
-	if s := v.user.Spaces().Service; s != nil {
-		return s.Confirm(ctx)
-	}
-	return nil
-}
+// ownSpaces returns the spaces of an end user's issuer, or nil.
+func (v View) ownSpaces() *spaces.Service { return private.Of(v.user).Spaces().Service }
 
 // confirmIfEmpty fails if a table may look empty only because the node has not learned of the user's spaces.
 func (v View) confirmIfEmpty(ctx context.Context, table string) error {
-	if s := v.user.Spaces().Service; s.Covers(table) && v.user.Keys(access.Read, table).IsEmpty() {
+	if s := v.ownSpaces(); s.Covers(table) && v.user.Keys(access.Read, table).IsEmpty() {
 		return s.ConfirmUser(ctx, v.user.Name())
 	}
 	return nil

@@ -18,6 +18,7 @@ import (
 	"github.com/kvnode/kvnode/internal/quota"
 	"github.com/kvnode/kvnode/internal/spaces"
 	"github.com/kvnode/kvnode/internal/test/issuertest"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -86,7 +87,7 @@ func endUserAt(t *testing.T, node spaces.Node) access.Session {
 	text := "users:\n- {name: root, certificate: true, admin: ['*']}\n" + issuer.Section("spaces: members, shared: [t], write: ['own:{sub}/']")
 	require.NoError(t, os.WriteFile(u.path, []byte(text), 0o600))
 	require.NoError(t, u.guard.Reload())
-	t.Cleanup(u.guard.Spaces().Start(node, slog.New(slog.DiscardHandler)))
+	t.Cleanup(private.Of(u.guard).Spaces().Start(node, slog.New(slog.DiscardHandler)))
 	session, err := u.guard.Login(t.Context(), access.Credentials{Token: issuer.Token(t, "anna", nil)})
 	require.NoError(t, err)
 	return session
@@ -113,7 +114,7 @@ func TestAStartingNodeWaitsForALeaderBeforeItServesSpaces(t *testing.T) {
 	t.Parallel()
 	node := &fakeMembers{numLeaderless: 2}
 	right := gateway.Get.RightForKeys("t", "space/aaaaaaaaaaaaaaaaaaaa/k")
-	require.ErrorIs(t, endUserAt(t, node).Authorize(t.Context(), right), access.ErrForbidden)
+	require.ErrorIs(t, private.Of(endUserAt(t, node)).Authorize(t.Context(), right), access.ErrForbidden)
 	require.False(t, node.wasReadEarly.Load())
 }
 

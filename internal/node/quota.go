@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/quota"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -18,7 +19,7 @@ var _ quota.Node = (*Node)(nil)
 // QuotaTable implements quota.Node.
 func (n *Node) QuotaTable(name string) quota.Table {
 	if e := n.Engine(); e != nil && e.Ready() {
-		return engine.QuotaTable(e, n.credentials.Users.QuotaRules(), name)
+		return engine.QuotaTable(e, private.Of(n.credentials.Users).QuotaRules(), name)
 	}
 	return nil
 }
@@ -42,13 +43,13 @@ func (n *Node) ChunkRoom() quota.Room {
 
 // ownerOf implements journal.Config.Owner.
 func (n *Node) ownerOf(table, key string) (prefix string, limit int64) {
-	return n.credentials.Users.QuotaRules().Owner(table, key)
+	return private.Of(n.credentials.Users).QuotaRules().Owner(table, key)
 }
 
 // maintainLedgers starts to count new tables, whose users may write only at other nodes, and releases collected chunks.
 func (n *Node) maintainLedgers(e *engine.Engine) {
 	var bytes int64
-	for _, ledger := range engine.QuotaLedgers(e, n.credentials.Users.QuotaRules()) {
+	for _, ledger := range engine.QuotaLedgers(e, private.Of(n.credentials.Users).QuotaRules()) {
 		ledger.ReleaseGarbage(n.Content.CollectedUntil())
 		bytes += ledger.Bytes()
 	}
@@ -74,7 +75,7 @@ func (n *Node) largestPrefixes(e *engine.Engine, part func(quota.Size) int64) (l
 	bySize := func(a, b kv.PrefixSize) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), strings.Compare(a.Table, b.Table), strings.Compare(a.Prefix, b.Prefix))
 	}
-	for table, ledger := range engine.QuotaLedgers(e, n.credentials.Users.QuotaRules()) {
+	for table, ledger := range engine.QuotaLedgers(e, private.Of(n.credentials.Users).QuotaRules()) {
 		ledger.Each(func(prefix string, size quota.Size) {
 			p := kv.PrefixSize{Table: table, Prefix: prefix, Bytes: part(size)}
 			if at, _ := slices.BinarySearchFunc(largest, p, bySize); p.Bytes > 0 && at < numLargestPrefixes {

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/handlers"
 	"github.com/kvnode/kvnode/internal/redis/server"
+	"github.com/kvnode/kvnode/internal/util/private"
 )
 
 // redisPort is the part of a node that serves Redis clients. It outlives incarnations, so that their
@@ -45,7 +46,7 @@ func (n *Node) prepareRedis(ctx context.Context) error {
 		Cluster: n.cfg.Cluster, Address: n.cfg.announcedRESP(listener.Addr().String(), n.credentials.HTTP != nil), Ready: n.Ready,
 	}
 	if n.credentials.HTTP != nil {
-		cfg.TLS = n.credentials.HTTP.ServerAskingIf(func() bool { return cfg.RequireClientCert || cfg.Users.HasCertificateUsers() })
+		cfg.TLS = n.credentials.HTTP.ServerAskingIf(func() bool { return cfg.RequireClientCert || private.Of(cfg.Users).HasCertificateUsers() })
 	}
 	n.redis = redisPort{server: server.New(cfg), addr: listener.Addr().String(), announced: cfg.Address, listener: listener, stopWaiting: func() {}}
 	if !strings.HasSuffix(n.cfg.RESPAddr, ":0") {

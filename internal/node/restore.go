@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 )
@@ -25,7 +26,7 @@ func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreO
 		return restored, err
 	}
 	log.Info("restore finished", "tables", len(restored.Tables))
-	for _, s := range n.credentials.Users.Spaces().Services() {
+	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
 		if slices.ContainsFunc(restored.Tables, func(t kv.RestoredTable) bool { return t.Name == s.Table }) {
 			_ = s.Confirm(ctx) // the background task tries again
 			log.Warn("spaces have the members of the backup again, and their invitations have ended; devices list their entries of newer spaces as lost", "table", s.Table)
@@ -40,7 +41,7 @@ func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreO
 // pauseErasing protects the keys of the deleted spaces that a restore may bring back.
 func (n *Node) pauseErasing(ctx context.Context, o kv.RestoreOptions, log *slog.Logger) (resumeAll func()) {
 	var resumes []func()
-	for _, s := range n.credentials.Users.Spaces().Services() {
+	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
 		if o.Mode == kv.RestoreReplace && o.Wants(s.Table) {
 			resumes = append(resumes, s.PauseErasing(ctx, log))
 		}
@@ -57,7 +58,7 @@ func (n *Node) tablesNotToMerge(ctx context.Context, o kv.RestoreOptions) (table
 	if o.Mode != kv.RestoreMerge {
 		return nil
 	}
-	for _, s := range n.credentials.Users.Spaces().Services() {
+	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
 		if n.Router.IsOutsideEngine(ctx, s.Table) && !s.IsEmpty(ctx) {
 			tables = append(tables, s.Table)
 		}

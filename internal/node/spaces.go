@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/spaces"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/member"
@@ -22,7 +23,7 @@ type spacesHost struct{ node *Node }
 
 // startSpaces returns a function that stops them, and may be called more than once.
 func (n *Node) startSpaces() (stop func()) {
-	registry := n.credentials.Users.Spaces()
+	registry := private.Of(n.credentials.Users).Spaces()
 	if registry == nil {
 		return func() {}
 	}
@@ -79,10 +80,7 @@ func (h spacesHost) CatchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !m.HasLeader() && !m.KnowsLeaderNow(ctx) {
-		return kv.ErrNoQuorum
-	}
-	return m.AwaitRead(ctx, strong.Read{})
+	return private.Of(m).CatchUp(ctx)
 }
 
 func (h spacesHost) Transact(ctx context.Context, do func(spaces.Tx) error) error {
@@ -132,7 +130,7 @@ func (s *membersSnapshot) Position() spaces.Position { return s.position }
 func (s *membersSnapshot) Close() { s.view.Close() }
 
 func (s *membersSnapshot) Sync(ctx context.Context) error {
-	return s.member.AwaitRead(ctx, strong.Read{Local: true, Synced: true})
+	return private.Of(s.member).Sync(ctx)
 }
 
 func (s *membersSnapshot) Changes(after uint64, visit func(*kv.Entry)) error {

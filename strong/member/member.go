@@ -99,6 +99,7 @@ type Config struct {
 // Member serves the strong tables from one store. Its Slot stops its goroutines. It is safe for
 // concurrent use.
 type Member struct {
+	memberMethods
 	*tables.Store
 
 	cfg       Config
@@ -189,12 +190,6 @@ func (m *Member) IsFounded() bool { return m.isBootstrapped.Load() || m.network.
 
 // HasLeader reports whether this node recently knew of a leader.
 func (m *Member) HasLeader() bool { return m.hasLeader.Load() }
-
-// KnowsLeaderNow is HasLeader without the delay, but takes a turn in the event loop. It is for internal use.
-func (m *Member) KnowsLeaderNow(ctx context.Context) bool {
-	status, _ := m.status(ctx) // on error it knows none
-	return status.Shards[strong.Data].Reign.Leader != 0
-}
 
 // Found bootstraps the groups. All the named nodes must take part.
 func (m *Member) Found(ctx context.Context, nodes []string) error {

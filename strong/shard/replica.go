@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/store"
 )
@@ -18,6 +19,8 @@ import (
 // Propose and so on), then calls Advance and Dispatch, and only then takes a batch from the host's
 // buffer. A Replica is not safe for concurrent use.
 type Replica struct {
+	replicaMethods
+
 	host  *Host
 	log   log
 	state *state
@@ -365,8 +368,15 @@ func (r *Replica) Err() error { return r.err }
 // of Session, Answer and IsMarked are valid only then.
 func (r *Replica) IsServing() bool { return r.raft != nil && !r.log.hasDiverged }
 
-// Sync makes the state that the replica has applied durable. It is for internal use.
-func (r *Replica) Sync() store.Ticket {
+// privateReplica has the methods that only this module calls.
+type (
+	privateReplica struct{ Owner *Replica }
+	replicaMethods = private.Methods[privateReplica]
+)
+
+// Sync makes the state that the replica has applied durable.
+func (w privateReplica) Sync() store.Ticket {
+	r := w.Owner
 	r.log.save() // the state may have been written without a sync, and a store may skip an empty batch
 	return r.host.Disc.Sync()
 }

@@ -42,15 +42,6 @@ func (s *Store) FeedView(ctx context.Context) (feed.StrongView, error) {
 	return v, nil
 }
 
-// AwaitRead waits until a read could be served, so that later results of FeedView meet its conditions. It is for internal use.
-func (s *Store) AwaitRead(ctx context.Context, r strong.Read) error {
-	view, _, err := s.data.View(ctx, r)
-	if err == nil {
-		view.Close()
-	}
-	return err
-}
-
 func feedTime(t shard.Time) time.Time { return time.Unix(0, int64(t)).UTC() }
 
 // feedView implements feed.StrongView.

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/issuer"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -85,9 +86,9 @@ func (sh *commands) addIssuer(c *cli.Context) error {
 	err = changeUsers(c, false, func(f *access.File) error {
 		switch old, isChosen := f.Issuer(i.Name), c.IsSet("refuse-bound-tokens"); {
 		case old == nil:
-			i.SetBoundTokensDirective(!isChosen)
+			private.Of(i).SetBoundTokensDirective(!isChosen)
 		case isChosen:
-			old.SetBoundTokensDirective(false)
+			private.Of(old).SetBoundTokensDirective(false)
 		default:
 			i.RefuseBoundTokens = old.RefuseBoundTokens
 		}
@@ -238,7 +239,7 @@ func (sh *commands) listIssuers(c *cli.Context) error {
 	for n, i := range f.Issuers {
 		issuers[n] = issuerJSON{
 			Name: i.Name, Issuer: i.Issuer, Audience: i.Audience, Keys: i.Keys, Secret: i.Secret, Read: i.Read, Write: i.Write,
-			AudienceClaim: i.AudienceClaim, RefuseBoundTokens: i.RefusesBoundTokens(), Spaces: i.Spaces, Shared: i.Shared, Authored: i.Authored,
+			AudienceClaim: i.AudienceClaim, RefuseBoundTokens: private.Of(i).RefusesBoundTokens(), Spaces: i.Spaces, Shared: i.Shared, Authored: i.Authored,
 		}
 	}
 	list := func(grants []string) string { return shell.OrDash(shell.Printable(strings.Join(grants, ","))) }
