@@ -44,6 +44,9 @@ func (c *Client) openDeviceFeed(ctx context.Context, r feed.Request) (io.ReadClo
 	open.header.Set(headerReplicaAncestors, "true")
 	open.header.Set(headerReplicaFetches, strconv.FormatBool(r.FetchesLarge))
 	open.header.Set(headerReplicaPatches, strconv.FormatBool(r.ReadsPatches))
+	if r.PausesSpaces {
+		open.header.Set(headerReplicaPauses, "true")
+	}
 	if r.IsPolled {
 		open.header.Set(headerReplicaPolls, "true")
 	}

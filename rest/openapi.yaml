@@ -1658,6 +1658,7 @@ paths:
         - {name: Replica-Ancestors, in: header, description: The device can decode which clusters this one was restored from, schema: {type: boolean}}
         - {name: Replica-Fetches, in: header, description: "The device accepts references in place of large entries, and comparisons of strong tables", schema: {type: boolean}}
         - {name: Replica-Polls, in: header, description: "The device wants a response that ends. Its header Replica-Poll-Id then has the ID to poll", schema: {type: boolean}}
+        - {name: Replica-Pauses, in: header, description: The device keeps its spaces while the feed announces them as paused, schema: {type: boolean}}
         - {name: Replica-Patches, in: header, description: The replica accepts patches in place of large values, schema: {type: boolean}}
       requestBody:
         required: true
@@ -3690,8 +3691,8 @@ components:
                     bytes: {type: integer}
         failing_issuers:
           type: object
-          description: The identity providers whose keys the node cannot fetch, by name, and which keys it has instead. With empty, it has fetched a set without a usable key
-          additionalProperties: {type: string, enum: [old, none, empty]}
+          description: The identity providers whose keys the node cannot fetch, by name, and which keys it has instead. With empty, it has fetched a set without a usable key. With no_members or renamed, its spaces are unavailable
+          additionalProperties: {type: string, enum: [old, none, empty, no_members, renamed]}
         findings: {type: integer, description: What the self-audit has found since this incarnation began}
         unresolved: {$ref: "#/components/schemas/Unresolved"}
         memory_tables:

@@ -89,6 +89,7 @@ const (
 	headerReplicaAncestors = "Replica-Ancestors"
 	headerReplicaFetches   = "Replica-Fetches"
 	headerReplicaPatches   = "Replica-Patches"
+	headerReplicaPauses    = "Replica-Pauses"
 )
 
 // With preferValueOnce in headerPrefer, the only sibling of an entry need not repeat its value.

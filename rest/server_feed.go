@@ -54,6 +54,7 @@ func (s *Server) feed(w *responseWriter, r *http.Request) error {
 		req.ReadsOverlaps = r.Header.Get(headerReplicaOverlaps) == "true"
 		req.ReadsLineage = r.Header.Get(headerReplicaLineage) == "true"
 		req.ReadsAncestors = r.Header.Get(headerReplicaAncestors) == "true"
+		req.PausesSpaces = r.Header.Get(headerReplicaPauses) == "true"
 		req.FetchesLarge = r.Header.Get(headerReplicaFetches) == "true"
 		req.ReadsPatches = r.Header.Get(headerReplicaPatches) == "true"
 		if req.IsDevice {

@@ -50,13 +50,18 @@ type Access struct {
 	Spaces string `json:"spaces,omitempty"`
 	// SpacesEpoch changes when the table of members is restored or created again, which ends rights without a removal.
 	SpacesEpoch string `json:"spaces_epoch,omitempty"`
+	// SpacesProofs has a proof of membership for each space in Read, by its prefix; see EpochOf.
+	SpacesProofs map[string]string `json:"spaces_proofs,omitempty"`
+	// SpacesPaused says that the core does not know the user's memberships. Read and Write then have no spaces, and the
+	// device keeps those of its copy; see WithSpacesOf. It does not change within a feed.
+	SpacesPaused bool `json:"spaces_paused,omitempty"`
 }
 
-// Equal reports whether all fields are equal.
+// Equal reports whether all fields are equal, apart from SpacesProofs, which follow from the others.
 func (a Access) Equal(other Access) bool {
 	return a.Read.Equal(other.Read) && a.Write.Equal(other.Write) && a.AllowsOfflineWrites == other.AllowsOfflineWrites &&
 		a.IsRestored == other.IsRestored && a.SendTime == other.SendTime && a.Spaces == other.Spaces && a.SpacesEpoch == other.SpacesEpoch &&
-		a.Handler == other.Handler && a.HandlerConfig == other.HandlerConfig && a.HandlerSHA256 == other.HandlerSHA256
+		a.Handler == other.Handler && a.HandlerConfig == other.HandlerConfig && a.HandlerSHA256 == other.HandlerSHA256 && a.SpacesPaused == other.SpacesPaused
 }
 
 // isOfDevice reports whether the sync needs DeviceVersion.

@@ -52,6 +52,8 @@ type Request struct {
 	// ReadsPatches says that the replica can decode what AppendPatched appends. It implies ReadsOverlaps, and
 	// travels like it.
 	ReadsPatches bool
+	// PausesSpaces says that a device understands Access.SpacesPaused, and travels like ReadsOverlaps.
+	PausesSpaces bool
 	// IsPolled asks the transport to carry a device's feed in responses that end; see package poll.
 	IsPolled bool
 	// Followed, unless it is nil, narrows a device's feed to these keys. The transport leaves it out for a core that is
@@ -69,7 +71,7 @@ type Copy struct {
 	// MustCompare asks for a comparison even if the token is still good. A device sets it after an
 	// interrupted catch-up, because only a comparison keeps the progress of that.
 	MustCompare bool
-	// Keys is the Access.Read of the copy, if that was made with another Request.Followed. Otherwise it is nil.
+	// Keys is the Access.Read of the copy, if the feed may have other keys, as with another Request.Followed. Otherwise it is nil.
 	Keys *access.Keys
 }
 

@@ -60,7 +60,8 @@ func (v View) Feed(ctx context.Context, req feed.Request, sink publisher.Sink) e
 	return v.gateway.feeds.Serve(ctx, client, req, sink)
 }
 
-// followSpaces makes the feed of an end user follow the memberships. It fails if the node is behind the device.
+// followSpaces makes the feed of an end user follow the memberships. If the node is behind the device, it pauses the
+// spaces, or fails.
 func (v View) followSpaces(ctx context.Context, client *publisher.Client, req *feed.Request) error {
 	seen, s := publisher.CutSpacesVersion(req), v.ownSpaces()
 	var hasSpaces atomic.Bool
@@ -81,7 +82,7 @@ func (v View) followSpaces(ctx context.Context, client *publisher.Client, req *f
 		case !current.HasMembersOf(s):
 			return errSpacesReplaced
 		case s != nil && hasSpaces.Load():
-			return s.Ready() // a table that is dropped for a restore must not look like a removal from all spaces
+			return current.Ready() // a table that is dropped for a restore must not look like a removal from all spaces
 		}
 		return nil
 	}
@@ -90,7 +91,13 @@ func (v View) followSpaces(ctx context.Context, client *publisher.Client, req *f
 	}
 	client.SpacesEpoch = s.Epoch
 	client.OnChange = func(changed func()) func() { return s.Watch(client.User, changed) }
-	return v.awaitMembers(ctx, s, req, seen)
+	client.SpacesProofs = func(prefixes []string) map[string]string { return s.Proofs(client.User, prefixes) }
+	err := v.awaitMembers(ctx, s, req, seen)
+	if err == nil || !v.canPauseSpaces(req, seen) {
+		return err
+	}
+	v.pauseSpaces(ctx, client, s, seen)
+	return nil
 }
 
 // checkUnsharedCopies keeps a node whose users file is out of date from taking a device's spaces away.

@@ -50,8 +50,8 @@ func (v View) Lost(ctx context.Context, r lost.Request) ([]lost.Answer, error) {
 }
 
 func (v View) checkLost(ctx context.Context, authorize func(access.Right) error, store lostChecker, e *lost.Entry) (lost.Answer, error) {
-	var epoch string
-	e.Context, epoch = feed.CutSpacesEpoch(e.Context)
+	var epoch, proof string
+	e.Context, epoch, proof = feed.CutSpacesEpoch(e.Context)
 	err := authorize(Get.RightForKeys(e.Table, string(e.Key)))
 	if err == nil {
 		err = v.checkKeys(ctx, Get, e.Table, string(e.Key))
@@ -59,7 +59,9 @@ func (v View) checkLost(ctx context.Context, authorize func(access.Right) error,
 	switch {
 	case errors.Is(err, kv.ErrNoTable) && v.user.Keys(access.Read, e.Table).Has(string(e.Key)): // it may be being restored
 	case errors.Is(err, access.ErrForbidden) && v.isOfFormerMembers(e, epoch):
-		return checkVanished(ctx, store, *e)
+		return v.checkVanished(ctx, store, *e, proof)
+	case errors.Is(err, kv.ErrNotReady) && epoch != "": // the entries outside spaces must not wait for the members
+		return lost.Answer{Verdict: lost.Undecided}, nil
 	case errors.Is(err, kv.ErrNoTable), errors.Is(err, access.ErrForbidden):
 		return lost.Answer{Verdict: lost.Gone}, nil
 	case err != nil:
@@ -76,8 +78,12 @@ func (v View) isOfFormerMembers(e *lost.Entry, epoch string) bool {
 }
 
 // checkVanished answers for an entry of a space that the user has lost without a removal. That is only the device's word,
-// so the answer must not depend on the space's keys. It says only whether the whole space was erased, as by its deletion.
-func checkVanished(ctx context.Context, store lostChecker, e lost.Entry) (lost.Answer, error) {
+// so the answer must not depend on the space's keys. It says only whether the whole space was erased, as by its deletion,
+// and only to a former member.
+func (v View) checkVanished(ctx context.Context, store lostChecker, e lost.Entry, proof string) (lost.Answer, error) {
+	if s := v.ownSpaces(); s == nil || !s.WasMember(v.user.Name(), string(e.Key), proof) {
+		return lost.Answer{Verdict: lost.Lost}, nil
+	}
 	e.Key, e.Hash = []byte(spaces.PrefixOf(string(e.Key))), 0
 	answer, err := store.CheckLost(ctx, &e)
 	if answer.Verdict == lost.Gone {
@@ -87,7 +93,7 @@ func checkVanished(ctx context.Context, store lostChecker, e lost.Entry) (lost.A
 }
 
 func (v View) recoverLost(ctx context.Context, store lostChecker, e *lost.Entry) (lost.Verdict, error) {
-	e.Context, _ = feed.CutSpacesEpoch(e.Context)
+	e.Context, _, _ = feed.CutSpacesEpoch(e.Context)
 	put := []kv.KV{{Key: string(e.Key), Persistent: e.Expires == 0}}
 	if e.Expires != 0 {
 		put[0].Expires = time.UnixMilli(e.Expires)

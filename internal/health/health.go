@@ -336,7 +336,7 @@ func (h *Member) assessMaintenance(s kv.Status) {
 	for _, mismatch := range UsersMismatches(s) {
 		h.addProblem(Degraded, mismatch)
 	}
-	h.assessIssuers(s.FailingIssuers)
+	h.assessIssuers(s)
 	h.assessEndUserRoom(s.EndUserRoom)
 	if s.Exposed {
 		h.Notes = append(h.Notes, ExposedWarning)

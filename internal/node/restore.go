@@ -3,11 +3,14 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/spaces"
 	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
@@ -21,6 +24,9 @@ func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreO
 	log.Info("restore started")
 	defer n.pauseErasing(ctx, o, log)()
 	restored, err := n.Router.Restore(ctx, r, n.tablesNotToMerge(ctx, o), opts...)
+	if o.Mode == kv.RestoreMerge {
+		err = cmp.Or(err, n.eraseRevived(context.WithoutCancel(ctx), restored))
+	}
 	if err != nil {
 		log.Warn("restore failed", "error", err)
 		return restored, err
@@ -51,6 +57,21 @@ func (n *Node) pauseErasing(ctx context.Context, o kv.RestoreOptions, log *slog.
 			resume()
 		}
 	}
+}
+
+// eraseRevived follows a merge, even one that has failed halfway. Without members, no space counts as deleted.
+func (n *Node) eraseRevived(ctx context.Context, restored kv.Restored) error {
+	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
+		for _, t := range restored.Tables {
+			if !s.Covers(t.Name) {
+				continue
+			}
+			if err := s.EraseRevived(ctx, t.Name); err != nil && !errors.Is(err, spaces.ErrMissingTable) {
+				return fmt.Errorf("the merge may have brought back the keys of deleted spaces, so repeat it: %w", err)
+			}
+		}
+	}
+	return nil
 }
 
 // tablesNotToMerge returns the tables that have members of spaces. Their missing keys are those of removed members.

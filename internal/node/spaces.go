@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"sync"
 
 	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/health"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/spaces"
@@ -33,6 +35,25 @@ func (n *Node) startSpaces() (stop func()) {
 		stopTasks()
 		untrack()
 	})
+}
+
+// addSpacesStatus adds the issuers whose spaces need an operator, unless their users cannot even log in.
+func (n *Node) addSpacesStatus(ctx context.Context, status *kv.Status) {
+	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
+		problem := health.IssuerWithoutMembers
+		switch err, keys := s.Problem(ctx), status.FailingIssuers[s.Issuer]; {
+		case keys == kv.IssuerKeysNone, keys == kv.IssuerKeysEmpty:
+			continue
+		case errors.Is(err, spaces.ErrRenamedIssuer):
+			problem = health.IssuerRenamed
+		case !errors.Is(err, spaces.ErrMissingTable):
+			continue
+		}
+		if status.FailingIssuers == nil {
+			status.FailingIssuers = map[string]kv.IssuerKeys{}
+		}
+		status.FailingIssuers[s.Issuer] = problem
+	}
 }
 
 // member never waits for the node to become ready.
@@ -98,6 +119,14 @@ func (h spacesHost) Transact(ctx context.Context, do func(spaces.Tx) error) erro
 func (h spacesHost) ErasePrefix(ctx context.Context, table, prefix string) error {
 	_, err := h.node.cfg.Eraser.ErasePrefix(ctx, table, prefix)
 	return err
+}
+
+func (h spacesHost) Keys(ctx context.Context, table, prefix string) iter.Seq2[kv.Entry, error] {
+	b, err := h.node.Router.Backend(ctx, table)
+	if err != nil {
+		return func(yield func(kv.Entry, error) bool) { yield(kv.Entry{}, err) }
+	}
+	return b.Scan(ctx, table, kv.Query{Prefix: prefix, KeysOnly: true})
 }
 
 func (h spacesHost) Names() (self string, all []string, _ error) {

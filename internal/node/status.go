@@ -29,6 +29,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	disk, _ := n.dir.Stats()
 	status.MemoryBytes, status.DiskFreeBytes = MemoryBytes(), disk.FreeBytes
 	status.Memory = n.memoryStatus(e)
+	n.addSpacesStatus(ctx, &status)
 	status.EndUserRoom = n.endUserRoom(e)
 	return status, err
 }

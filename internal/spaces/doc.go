@@ -11,9 +11,10 @@
 //   - It shows a change only after the replica has synced it, so a crash cannot bring back a removed member.
 //   - A right that it lacks is refused only after [Service.Confirm]. If that fails, the answer is kv.ErrNotReady.
 //   - Each user's memberships have a version, which a device keeps in its resume tokens. A node that has not reached
-//     that version serves no feed to the device ([Service.Await]).
+//     that version leaves the spaces in the device's copy as they are ([Service.Await]).
 //
-// Deleting a space leaves a row until every node has erased the space's keys (erase.go).
+// Deleting a space leaves a row until every node has erased the space's keys (erase.go). A restore can leave keys
+// without members (orphans.go).
 //
 // Package access turns memberships into rights, and package gateway enforces those and the quotas.
 package spaces

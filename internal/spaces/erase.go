@@ -66,10 +66,15 @@ func (s *Service) EndMemberships(ctx context.Context, result *ErasedUser) error 
 	}
 	return changeOnly(kv.WithCallOptions(ctx, kv.CallOptions{}), c, nil, func(t *txn) error {
 		var row userRow
-		if t.get(userRows+c.User, &row) && row.NumSpaces > 0 {
+		if !t.get(userRows+c.User, &row) {
+			return nil
+		}
+		if row.NumSpaces > 0 {
 			return fmt.Errorf("%w: the user has joined a space meanwhile", kv.ErrLocked)
 		}
 		t.delete(userRows + c.User)
+		// If the version fell, the user's devices would take that for a start from snapshots, and keep their entries.
+		t.put(erasedRows+hashOf(c.User), struct{}{})
 		return nil
 	})
 }
@@ -142,12 +147,16 @@ func (s *Service) eraseKeys(ctx context.Context, id string) error {
 			return err
 		}
 		err := s.node().ErasePrefix(ctx, table, prefixOfID(id))
-		hasNoSpaces := errors.Is(err, kv.ErrNoTable) || errors.Is(err, kv.ErrUnsupported)
-		if err != nil && !hasNoSpaces {
+		if err != nil && !hasNoSpaces(err) {
 			return fmt.Errorf("erase %s in the table %s: %w", prefixOfID(id), table, err)
 		}
 	}
 	return nil
+}
+
+// hasNoSpaces reports whether an error says that a table is missing, or of a kind that members cannot write.
+func hasNoSpaces(err error) bool {
+	return errors.Is(err, kv.ErrNoTable) || errors.Is(err, kv.ErrUnsupported)
 }
 
 func (s *Service) noteErased(ctx context.Context, id, self string, all []string) error {

@@ -21,16 +21,29 @@ var (
 	ErrBadRequest = errors.New("bad request")
 )
 
+// Causes of an error of Service.Ready that only an operator can remove.
 var (
-	errNotOwner    = fmt.Errorf("%w: only an owner of the space can do this", ErrForbidden)
-	errRestoring   = fmt.Errorf("%w: the members of spaces are being restored", kv.ErrNotReady)
-	errUnconfirmed = reword.As("not ready: this node cannot confirm who is a member of a space: try again, here or at another node", kv.ErrNotReady)
+	ErrMissingTable  = errors.New("the table of members is missing")
+	ErrRenamedIssuer = errors.New("the members are those of another issuer")
+)
+
+var (
+	errAdoptionNeedsOwner = reword.As("no such space: to bring back one that a restore has lost, first give it an owner", ErrNoSpace)
+	errNotOwner           = fmt.Errorf("%w: only an owner of the space can do this", ErrForbidden)
+	errRestoring          = fmt.Errorf("%w: the members of spaces are being restored", kv.ErrNotReady)
+	errUnconfirmed        = reword.As("not ready: this node cannot confirm who is a member of a space: try again, here or at another node", kv.ErrNotReady)
 )
 
 func missingTableError(table string) error {
 	return reword.As(fmt.Sprintf("not ready: the members of spaces belong in the strong table %s, which this node lacks: "+
 		"restore it with 'kvnode restore FILE %[1]s' or, only if there have never been spaces, "+
-		"create it with 'kvnode table create %[1]s --consistency strong'", table), kv.ErrNotReady)
+		"create it with 'kvnode table create %[1]s --consistency strong'", table), kv.ErrNotReady, ErrMissingTable)
+}
+
+func renamedError(table, former, current string) error {
+	return reword.As(fmt.Sprintf("not ready: the members in the table %s are users of the issuer %s, which is now named %s: "+
+		"name it %[2]s again in the users file, and reload that; to start without its spaces, name another table of members",
+		table, former, current), kv.ErrNotReady, ErrRenamedIssuer)
 }
 
 func lastOwnerError(ids string) error {

@@ -47,13 +47,16 @@ func (c Caller) Members(ctx context.Context, id string) ([]Member, error) {
 	})
 }
 
-// SetMember changes a member. Only an administrator can add one this way.
+// SetMember changes a member. Only an administrator can add one this way, or adopt an orphan.
 func (c Caller) SetMember(ctx context.Context, id, user string, to MemberChange) (Member, error) {
 	if err := cmp.Or(c.checkUser(user), to.check()); err != nil {
 		return Member{}, err
 	}
 	return change(ctx, c, []any{"set", id, user, to}, func(t *txn) (Member, error) {
 		s, err := t.open(id, Reader)
+		if t.mayBeOrphan(id, err) {
+			s, err = t.adopt(id, user, to.Role)
+		}
 		if err != nil {
 			return Member{}, err
 		}

@@ -36,11 +36,15 @@ func newMirror(table string) *mirror {
 	return &mirror{table: table, turn: make(chan struct{}, 1), problem: errUnconfirmed, index: newIndex()}
 }
 
-func (m *mirror) current() (Position, error) {
+// current fails unless the mirror has the members of an issuer.
+func (m *mirror) current(issuer string) (Position, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.problem != nil {
 		return Position{}, m.problem
+	}
+	if counts := m.index.numMemberships; len(counts) > 0 && counts[issuer] == 0 {
+		return Position{}, renamedError(m.table, slices.Min(slices.Collect(maps.Keys(counts))), issuer)
 	}
 	return m.position, nil
 }
@@ -48,7 +52,13 @@ func (m *mirror) current() (Position, error) {
 func (m *mirror) membershipsOf(user string) memberships {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.index.users[user]
+	return m.index.membershipsOf(user)
+}
+
+func (m *mirror) secret() string {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.index.secret
 }
 
 func (m *mirror) accountOf(id string) (name string, prefixes []string) {
@@ -61,7 +71,7 @@ func (m *mirror) accountOf(id string) (name string, prefixes []string) {
 func (m *mirror) spacesOf(user string) (Page, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	page := Page{Spaces: []Space{}, Version: m.index.users[user].version, Epoch: m.position.Epoch}
+	page := Page{Spaces: []Space{}, Version: m.index.membershipsOf(user).version, Epoch: m.position.Epoch}
 	for _, member := range m.index.users[user].list {
 		id := idOfPrefix(member.prefix)
 		page.Spaces = append(page.Spaces, describe(id, m.index.spaces[id].Name, user, member.role))
@@ -179,7 +189,11 @@ type index struct {
 	// accounts has the prefixes of each account's spaces. A list is replaced, and never modified.
 	accounts  map[string][]string
 	deletions map[string]deletion
-	bytes     int64
+	// erased has the versions of erasedRows, and numMemberships counts by the issuer's name.
+	erased         map[string]uint64
+	numMemberships map[string]int
+	secret         string
+	bytes          int64
 }
 
 type deletion struct {
@@ -189,7 +203,18 @@ type deletion struct {
 }
 
 func newIndex() *index {
-	return &index{users: map[string]memberships{}, spaces: map[string]spaceRow{}, accounts: map[string][]string{}, deletions: map[string]deletion{}}
+	return &index{
+		users: map[string]memberships{}, spaces: map[string]spaceRow{}, accounts: map[string][]string{}, deletions: map[string]deletion{},
+		erased: map[string]uint64{}, numMemberships: map[string]int{},
+	}
+}
+
+func (x *index) membershipsOf(user string) memberships {
+	ms, exists := x.users[user]
+	if !exists && len(x.erased) > 0 {
+		ms.version = x.erased[hashOf(user)]
+	}
+	return ms
 }
 
 // apply records a row. One that cannot be decoded counts as deleted. touched has the users whose lists no reader has seen yet.
@@ -200,6 +225,13 @@ func (x *index) apply(e *kv.Entry, touched map[string]bool) {
 		x.setSpace(strings.Clone(name), e.Value)
 	case deletionRows:
 		x.setDeletion(strings.Clone(name), e.Value)
+	case secretRow:
+		x.secret = string(e.Value)
+	case erasedRows:
+		if _, exists := x.erased[name]; !exists {
+			x.bytes += userBytes
+		}
+		x.erased[strings.Clone(name)], _ = strconv.ParseUint(e.Context, 10, 64)
 	case userRows:
 		version, _ := strconv.ParseUint(e.Context, 10, 64) // that of a deleted row is 0
 		x.changeUser(name, touched, func(ms *memberships) { ms.version = version })
@@ -218,7 +250,13 @@ func (x *index) changeUser(user string, touched map[string]bool, change func(*me
 		ms.list = slices.Clone(ms.list)
 	}
 	x.bytes -= ms.bytes(user)
+	issuer, _, _ := strings.Cut(user, ":")
+	x.numMemberships[issuer] -= len(ms.list)
 	change(&ms)
+	x.numMemberships[issuer] += len(ms.list)
+	if x.numMemberships[issuer] == 0 {
+		delete(x.numMemberships, issuer)
+	}
 	x.bytes += ms.bytes(user)
 	x.users[user] = ms
 	if ms.bytes(user) == 0 {

@@ -18,7 +18,7 @@ const pauseTTL, pauseRenewal = 5 * time.Minute, 10 * time.Second
 
 // Epoch returns the Position.Epoch of this node's copy of the members.
 func (s *Service) Epoch() string {
-	at, _ := s.mirror.current()
+	at, _ := s.mirror.current(s.Issuer)
 	return at.Epoch
 }
 

@@ -21,6 +21,9 @@ const (
 	receiptRows    = "receipt/"    // the hash of a user and an idempotency key
 	deletionRows   = "deleted/"    // ID
 	restoreRows    = "restore/"    // a random ID
+	retiredRows    = "retired/"    // the ID of a deleted space, permanently
+	erasedRows     = "erased/"     // the hash of an erased user; its version takes the place of the userRow's
+	secretRow      = "secret/"     // the key of Service.Proofs
 )
 
 type spaceRow struct {

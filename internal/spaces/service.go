@@ -47,6 +47,8 @@ type Node interface {
 	// Transact runs a serializable transaction, repeatedly if necessary.
 	Transact(ctx context.Context, do func(Tx) error) error
 	ErasePrefix(ctx context.Context, table, prefix string) error
+	// Keys yields the keys with a prefix in a table of spaces, without their values.
+	Keys(ctx context.Context, table, prefix string) iter.Seq2[kv.Entry, error]
 	// Names returns the name of this node, and those of all known nodes. It fails unless the node is ready.
 	Names() (self string, all []string, err error)
 	// HasCommonUsers reports whether the node reaches a majority, and all that it reaches have its users file.
@@ -179,7 +181,7 @@ func (r *Registry) maybeBegin() {
 }
 
 func (r *Registry) keepRefreshing(ctx context.Context, log *slog.Logger) {
-	wasMissing := map[string]bool{}
+	logged := map[string]string{}
 	for isRunning := true; isRunning; isRunning = wait.Sleep(ctx, refreshInterval) {
 		if !r.tryMajority(ctx) {
 			continue
@@ -188,11 +190,11 @@ func (r *Registry) keepRefreshing(ctx context.Context, log *slog.Logger) {
 			if s.mirror.refresh(ctx, s.node()) != nil {
 				continue // the health of the strong tables has the reason
 			}
-			isMissing := s.Ready() != nil
-			if isMissing && !wasMissing[s.Table] {
-				log.Warn("spaces are unavailable", "issuer", s.Issuer, "error", s.Ready())
+			problem := s.Ready()
+			if problem != nil && problem.Error() != logged[s.Table] {
+				log.Warn("spaces are unavailable", "issuer", s.Issuer, "error", problem)
 			}
-			wasMissing[s.Table] = isMissing
+			logged[s.Table] = fmt.Sprint(problem)
 		}
 	}
 }
@@ -251,8 +253,18 @@ func (s *Service) HasMembersOf(earlier *Service) bool {
 
 // Ready returns an error that wraps kv.ErrNotReady unless the node has a copy of the members, however old.
 func (s *Service) Ready() error {
-	_, err := s.mirror.current()
+	_, err := s.mirror.current(s.Issuer)
 	return err
+}
+
+// Problem is Ready for a status, which must not report a table as missing that was created a moment ago.
+func (s *Service) Problem(ctx context.Context) error {
+	if errors.Is(s.Ready(), ErrMissingTable) {
+		limited, cancel := context.WithTimeout(ctx, confirmTimeout)
+		defer cancel()
+		_ = s.mirror.refresh(limited, s.node()) // the health of the strong tables has the reason
+	}
+	return s.Ready()
 }
 
 // Confirm returns nil once the node knows every change that was made before the call. Otherwise its error wraps
@@ -276,7 +288,7 @@ func (s *Service) Confirm(ctx context.Context) error {
 // reached that version. With one, any version will do, since it may be from another cluster.
 func (s *Service) Await(ctx context.Context, version uint64) error {
 	err := s.Confirm(ctx)
-	if at, _ := s.mirror.current(); at.Version >= version {
+	if at, _ := s.mirror.current(s.Issuer); at.Version >= version {
 		return nil
 	}
 	return err

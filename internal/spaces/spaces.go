@@ -3,6 +3,7 @@ package spaces
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 
 	"github.com/kvnode/kvnode/kv"
@@ -92,8 +93,7 @@ func (c Caller) Create(ctx context.Context, o Options) (Space, error) {
 		return Space{}, err
 	}
 	return change(ctx, c, []any{"create", o}, func(t *txn) (Space, error) {
-		s := &openSpace{txn: t, id: newID(), row: spaceRow{Name: o.Name, Account: hashOf(owner)}, role: Owner}
-		account := t.changeAccount(s.row.Account, func(a *accountRow) { a.NumCreated++ })
+		s, account := t.newSpace(newID(), o.Name, owner)
 		if account.NumCreated > t.limits.Spaces {
 			return Space{}, fmt.Errorf("%w: a user may have created %d spaces (spaces): delete one", ErrLimit, t.limits.Spaces)
 		}
@@ -103,6 +103,15 @@ func (c Caller) Create(ctx context.Context, o Options) (Space, error) {
 		}
 		return s.describe(), cmp.Or(t.countShare(), s.setMember(owner, memberRow{Role: Owner, Name: c.memberName(o.MemberName)}))
 	})
+}
+
+// newSpace counts a space as created by a user. It is stored with its first member.
+func (t *txn) newSpace(id, name, creator string) (*openSpace, accountRow) {
+	if !t.get(secretRow, new(string)) {
+		t.put(secretRow, rand.Text())
+	}
+	s := &openSpace{txn: t, id: id, row: spaceRow{Name: name, Account: hashOf(creator)}, role: Owner}
+	return s, t.changeAccount(s.row.Account, func(a *accountRow) { a.NumCreated++ })
 }
 
 // Get describes a space.
@@ -165,10 +174,13 @@ func (c Caller) Rename(ctx context.Context, id, name string) (Space, error) {
 	})
 }
 
-// Delete ends all rights in a space. Its keys are erased in the background.
+// Delete ends all rights in a space. Its keys are erased in the background. An administrator can also delete an orphan.
 func (c Caller) Delete(ctx context.Context, id string) error {
 	return changeOnly(ctx, c, []any{"delete", id}, func(t *txn) error {
 		s, err := t.open(id, Owner)
+		if t.mayBeOrphan(id, err) {
+			return t.deleteOrphan(ctx, id)
+		}
 		if err == nil {
 			s.dissolve()
 		}
@@ -187,5 +199,11 @@ func (s *openSpace) dissolve() {
 		a.NumDeleted++
 	})
 	s.delete(spaceRows + s.id)
-	s.put(deletionRows+s.id, deletionRow{})
+	s.retire(s.id)
+}
+
+// retire makes all nodes erase the keys of a space, and keeps its ID from being used again.
+func (t *txn) retire(id string) {
+	t.put(deletionRows+id, deletionRow{})
+	t.put(retiredRows+id, struct{}{})
 }

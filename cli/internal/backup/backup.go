@@ -58,7 +58,7 @@ func (sh *commands) restoreCommand() *cli.Command {
 			"With --merge, a table keeps its options and handler, and gets back the keys that it lacks. In a bag or a three-way table, " +
 			"keys that exist stay as they are. For a three-way table, the output says how many of them differ from the backup.\n\n" +
 			"Restoring the table of an issuer's --spaces brings back the members of that time, and ends all invitations. With --merge, " +
-			"that table is skipped unless it is missing or empty.\n\n" +
+			"that table is skipped unless it is missing or empty, and the keys of deleted spaces are erased again.\n\n" +
 			"Versions keep their timestamps, and keys their expiry times. A sharded table starts with one shard and splits again.\n\n" +
 			"The node can only estimate how much space a table needs. If the space runs out while a strong table is restored, the old " +
 			"table is unchanged: free some space or drop the old table, and try again. To make room for a content table, the node may " +
@@ -338,7 +338,7 @@ func (sh *commands) warnOfSpaces(ctx context.Context, client *rest.Client, out k
 				"remove them once more. All invitations have ended. Newer spaces and memberships are gone, and devices list their entries as lost", s.Issuer)
 		case o.Mode == kv.RestoreMerge && o.Wants(s.Table):
 			sh.Notef("%s was left as it is, because merging would bring back removed members of spaces: "+
-				"to go back to those of the backup, run 'kvnode restore --replace FILE %[1]s'", s.Table)
+				"to go back to those of the backup, run 'kvnode restore --replace FILE %[1]s', and merge again for the keys of deleted spaces", s.Table)
 		}
 	}
 }

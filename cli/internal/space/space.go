@@ -43,7 +43,8 @@ func (sh *commands) spaceCommands() []*cli.Command {
 		sh.command(sh.rename, &cli.Command{Name: "rename", Usage: "change the name of a space", ArgsUsage: "ID NAME"}, `"$space" Roadmap`),
 		sh.command(sh.delete, &cli.Command{
 			Name: "rm", Aliases: []string{"delete"}, Usage: "delete a space, and erase its keys", ArgsUsage: "ID",
-			Description: "All rights end at once. The nodes then erase the keys and their history in the background.",
+			Description: "All rights end at once. The nodes then erase the keys and their history in the background. " +
+				"That also works for the keys of a space that a restore has left without members.",
 		}, `"$space"`),
 	}
 }
@@ -53,7 +54,8 @@ func (sh *commands) memberCommands() []*cli.Command {
 		sh.command(sh.members, &cli.Command{Name: "members", Usage: "list the members of a space", ArgsUsage: "ID", Description: shell.JSONArray}, `"$space"`),
 		sh.command(sh.grant, &cli.Command{
 			Name: "grant", Usage: "make a user a reader, writer or owner", ArgsUsage: "ID USER ROLE", Flags: []cli.Flag{memberNameFlag()},
-			Description: "Only an administrator can add a member this way. A demotion ends the space's open invitations.",
+			Description: "Only an administrator can add a member this way. A demotion ends the space's open invitations. " +
+				"To bring back a space that a restore has lost, give it an owner.",
 		}, `"$space" app:ben writer`),
 		sh.command(sh.remove, &cli.Command{
 			Name: "remove", Usage: "remove a member, and end the open invitations", ArgsUsage: "ID USER",

@@ -179,6 +179,14 @@ test("its held delete and its unfinished first copy open whole", LIMIT, async (t
   assert.deepEqual([[...rows.keys()], [...copy.awaited.keys()]], [["small"], ["large"]]);
 });
 
+test("its followed prefixes, spaces and members open whole", LIMIT, async (t) => {
+  const [store, table] = await openSample(t, "offline-format1-spaces"), [{ id, prefix }] = await store.spaces.list();
+  assert.deepEqual(store.status().prefixes, [prefix, "user/anna/a/"]);
+  assert.deepEqual((await table.get(`${prefix}k`)).json(), { n: 1 });
+  await assert.rejects(table.get("user/anna/b/k"), { code: "not_followed" });
+  assert.deepEqual((await store.spaces.members(id)).map(({ user }) => user), ["app:anna"]);
+});
+
 async function checkFormat1(t, options) {
   const [store, table] = await openSample(t, "offline-format1", options);
   assert.deepEqual(store.status().pending.map(({ key, state, reason, base, value }) => [key, reason ?? state, base.json(), value.json()]), [

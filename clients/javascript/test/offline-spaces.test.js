@@ -13,7 +13,7 @@ const root = command("user", "add", "root", "--admin", "*", "--token", ...USERS)
 const rootFile = join(directory, "token");
 writeFileSync(rootFile, root);
 const TABLES = ["--spaces", "members", "--shared", "notes", "--shared", "photos"];
-command("user", "issuer", "add", "dev", "--dev", ...TABLES, ...USERS);
+command("user", "issuer", "add", "dev", "--dev", ...TABLES, "--write", "notes:user/{sub}/", ...USERS);
 const node = await new Node("a", ...USERS).start(), admin = node.client({ token: root });
 await admin.table("members").create({ consistency: "strong" });
 await admin.table("photos").create({ copies: 1 });
@@ -179,6 +179,13 @@ test("a restore keeps the entries of newer spaces, until a removal", LIMIT, asyn
     await assert.rejects(one.recover(entry), { code: "forbidden" });
   }
   assert.equal(await (await photos.get(newer.key)).text(), "photo");
+
+  member.browser.goOffline();
+  await node.client({ token: root }).spaces.setRole(newer.id, owner.user, "owner");
+  await owner.store.recover(owner.store.status().lost.find(({ key }) => key === newer.key));
+  await owner.spaces.delete(newer.id);
+  member.browser.isOffline = false;
+  await until(() => store.status().lost.length === 0);
 });
 
 test("the list does not go back when the feed announces an earlier change", LIMIT, async () => {
@@ -204,4 +211,89 @@ test("an open editor shows its document only while the user is a member", LIMIT,
   assert.deepEqual([editor.value, editor.error.code], [null, "forbidden"]);
   await node.client({ token: root }).spaces.setRole(id, member.user, "writer");
   await until(() => editor.value?.n === 1 && !editor.error);
+});
+
+test("private keys sync while the members are missing, and the spaces stay", LIMIT, async (t) => {
+  const owner = await logIn(t, "jan"), member = await logIn(t, "kim"), { store, table, browser } = member;
+  const { key } = await share(owner, member), login = () => ["--addr", node.address, "--token-file", rootFile];
+  const remote = () => node.client({ token: root }).table("notes");
+  command("backup", "paused", ...login());
+  command("table", "drop", "members", ...login());
+  await until(() => store.status().spacesPaused);
+  await remote().put(`${key}/new`, {});
+  for (const n of [1, 2]) {
+    await table.put("user/kim/up", { n });
+    await remote().put("user/kim/down", { n });
+    await store.sync();
+    const entries = [await remote().get("user/kim/up"), await table.get("user/kim/down"), await table.get(key)];
+    assert.deepEqual(entries.map((entry) => entry.json().n), [n, n, 1]);
+    browser.goOffline();
+    await node.kill(); // the next feed has to compare
+    await node.start();
+    browser.isOffline = false;
+  }
+  assert.deepEqual([listed(store), (await table.get(`${key}/new`)).exists], ["Launch:writer", false]);
+  await table.put(key, { n: 2 });
+  command("restore", "paused", "members", ...login());
+  await until(() => !store.status().spacesPaused);
+  await store.sync();
+  assert.deepEqual([(await remote().get(key)).json(), (await table.get(`${key}/new`)).exists], [{ n: 2 }, true]);
+  assert.deepEqual(store.status().lost, []);
+});
+
+test("a start from a snapshot keeps the entries of newer spaces, and erasing the user does not", LIMIT, async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const owner = await logIn(t, "lea"), member = await logIn(t, "max"), erased = await logIn(t, "ned");
+  await share(owner, erased);
+  await node.client({ token: root }).eraseUser(erased.user);
+  await until(() => listed(erased) === "");
+  await erased.store.sync();
+  assert.deepEqual(erased.store.status().lost, []);
+
+  const putBack = node.snapshot(), { key } = await share(owner, member), photos = member.store.attachments("photos");
+  await photos.put(key, new Blob(["photo"]));
+  await member.store.sync();
+  await node.kill();
+  putBack();
+  await node.start();
+  await until(() => listed(member) === "");
+  await member.store.sync();
+  assert.deepEqual(member.store.status().lost.map((entry) => entry.key), [key]);
+  assert.equal(await (await photos.get(key)).text(), "photo");
+});
+
+test("the members are there offline, and leaving or deleting resolves once the keys are gone", LIMIT, async (t) => {
+  const owner = await logIn(t, "olga"), member = await logIn(t, "paul"), { id, key } = await share(owner, member);
+  for (const [{ browser, spaces, table }, verb] of [[member, "leave"], [owner, "delete"]]) {
+    const members = await spaces.members(id);
+    browser.goOffline();
+    assert.deepEqual(await spaces.members(id), members);
+    browser.isOffline = false;
+    await spaces[verb](id);
+    browser.goOffline();
+    await assert.rejects(table.get(key), { code: "forbidden" });
+    await assert.rejects(spaces.members(id), { code: "unreachable" });
+  }
+});
+
+test("the editor of a demoted member takes a refused change back", LIMIT, async (t) => {
+  const owner = await logIn(t, "rita"), member = await logIn(t, "sam"), { id, key } = await share(owner, member);
+  const editor = await member.table.edit(key, { onError() {} });
+  await owner.spaces.setRole(id, member.user, "reader");
+  await until(() => listed(member) === "Launch:reader");
+  editor.change((note) => note.n = 100);
+  await assert.rejects(editor.flush(), { code: "forbidden" });
+  assert.deepEqual([editor.value, editor.unsaved, editor.error.details.value], [{ n: 1 }, false, { n: 100 }]);
+  await owner.table.put(key, { n: 2 });
+  await until(() => editor.value.n === 2);
+});
+
+test("joining costs no comparison of the keys that the store has", LIMIT, async (t) => {
+  const own = Array.from({ length: 4000 }, (_, n) => [`user/uma/${n}`, { n }]);
+  await node.client({ token: root }).table("notes").putMany(own);
+  const owner = await logIn(t, "tom"), member = await logIn(t, "uma"), before = member.browser.bytes;
+  const { key } = await share(owner, member), bytes = member.browser.bytes - before;
+  t.diagnostic(`joining beside ${own.length} keys: ${bytes} bytes`);
+  assert.ok(bytes < 4000, `${bytes} bytes`);
+  assert.ok((await member.table.get(key)).exists && (await member.table.get("user/uma/7")).exists);
 });

@@ -25,6 +25,7 @@ func (m *Machine) applyOnDevice(d *draft, s *feed.Section, old *table) (err erro
 	case before == announced && d.phase == catchingUp:
 		m.device.keep(s, d)
 		d.dropOtherKeys(old)
+		d.forgetPausedEntries()
 		if s.Kind == feed.Compare {
 			m.conn.sums, m.conn.wantsSync = d.sum(s, m.conn.isInline), true
 		}
@@ -62,6 +63,9 @@ func (d *device) keep(s *feed.Section, next *draft) {
 // takeRows starts a comparison with the rows of an unfinished catch-up, or else with the published ones.
 func (d *draft) takeRows(unfinished *draft, old *table) {
 	d.phase, d.isFullCopy = catchingUp, true
+	if hasChangedSpaces := unfinished != nil && !unfinished.access.SpacesPaused; hasChangedSpaces && d.access.SpacesPaused {
+		unfinished = nil // it may have half of a change to the spaces, which this comparison would not complete
+	}
 	switch {
 	case unfinished != nil && unfinished.id == d.id && unfinished.isStrong() == d.isStrong():
 		d.rows, d.segment, d.changed, d.writtenBytes = unfinished.rows, unfinished.segment, unfinished.changed, unfinished.writtenBytes
@@ -78,6 +82,9 @@ func (d *draft) sum(compare *feed.Section, isInline bool) *feed.Sums {
 	sums := feed.NewSums(compare)
 	d.buckets = make([][]string, compare.Buckets)
 	d.rows.tree.Scan(func(key string, r *row) bool {
+		if d.access.IsPaused(key) {
+			return true
+		}
 		bucket := feed.BucketOf(key, compare.Buckets)
 		switch {
 		case r.awaited == nil:

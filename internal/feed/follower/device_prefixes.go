@@ -90,10 +90,16 @@ func (m *Machine) changePrefixes(now time.Duration, added []string) error {
 	}
 	m.isChanged = true
 	if c := m.conn; c != nil && !areSameKeys(c.followed, m.state.followed) {
-		m.dropConnection(errOtherPrefixes)
-		m.connect(now, c.name, c.Addr)
+		m.reopen(now, errOtherPrefixes)
 	}
 	return nil
+}
+
+// reopen replaces the connection by one to the same core.
+func (m *Machine) reopen(now time.Duration, cause error) {
+	c := m.conn
+	m.dropConnection(cause)
+	m.connect(now, c.name, c.Addr)
 }
 
 // setPrefixes replaces the prefixes that the device follows beyond those of its configuration.
@@ -114,7 +120,11 @@ func (m *Machine) setPrefixes(added []string) error {
 func (m *Machine) requestPrefixes(r *feed.Request) {
 	r.Followed = m.state.followed
 	for i, c := range r.Copies {
-		if t := m.state.tables[c.Table]; r.Followed != nil && !areSameKeys(t.followed, r.Followed) {
+		t := m.state.tables[c.Table]
+		r.PausesSpaces = r.PausesSpaces || t.access.Spaces != ""
+		hasOtherPrefixes := m.state.followed != nil && !areSameKeys(t.followed, m.state.followed)
+		if hasOtherPrefixes || t.hasLiveSpaces() { // the user may have joined a space since
+			r.Followed = cmp.Or(r.Followed, &access.Keys{All: true})
 			r.Copies[i].Keys = &t.access.Read
 		}
 	}

@@ -32,8 +32,14 @@ func noon() time.Time { return time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC) }
 // startDevice starts a device of all tables that start with t, at a time after noon. No core answers yet.
 func startDevice(t *testing.T, d *disk, after time.Duration, cores ...string) *script {
 	t.Helper()
+	return startWithPrefixes(t, d, nil, after, cores...)
+}
+
+func startWithPrefixes(t *testing.T, d *disk, prefixes []string, after time.Duration, cores ...string) *script {
+	t.Helper()
 	cfg := follower.Config{
-		Started: noon().Add(after), Cores: cores, Tables: feed.Selection{"t*"}, MaxBytes: 1 << 30, Device: &follower.DeviceConfig{Storage: d},
+		Started: noon().Add(after), Cores: cores, Tables: feed.Selection{"t*"}, MaxBytes: 1 << 30,
+		Device: &follower.DeviceConfig{Storage: d, Prefixes: prefixes},
 	}
 	s := &script{t: t, machine: follower.NewMachine(cfg, rand.New(rand.NewPCG(1, 2))), failure: io.ErrClosedPipe, disk: d, started: cfg.Started}
 	s.fetches = map[string]follower.Fetch{}

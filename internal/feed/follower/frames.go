@@ -80,8 +80,12 @@ func (m *Machine) applySection(now time.Duration, s *feed.Section) error {
 	}
 	m.reportNoCopy(s, old)
 	m.noteSendTime(s)
+	old.addPausedSpaces(s)
 	switch s.Kind {
 	case feed.Begin:
+		if c.drafts[s.Table].addsSpace(s) {
+			return errMoreSpaces
+		}
 		c.drafts[s.Table] = newDraft(s)
 		if !old.hasCopy() {
 			m.setTable(s.Table, &table{name: s.Table, status: copying, id: s.ID, options: s.Options, traits: kinds.TraitsOf(&s.Options), access: s.Access})

@@ -24,6 +24,8 @@ const (
 	maxAsideBytes = 64 << 20
 	// asideOverhead is what an entry counts for besides its key and values.
 	asideOverhead = 1 << 10
+	// endedEpoch stands for the members before a start from snapshots, which keeps their epoch.
+	endedEpoch = "ended"
 )
 
 // Aside returns the entries that are set aside. Do not modify them.
@@ -78,11 +80,15 @@ func (m *Machine) setAside(old *table, d *draft) {
 	if !d.isFullCopy && !keepsOldRights {
 		return
 	}
+	former := old.access
+	if d.access.HasOlderSpacesThan(former) {
+		former.SpacesEpoch = endedEpoch
+	}
 	var found []*lost.Entry
 	for _, key := range m.device.keysAtRisk(old, d) {
 		mayWrite := d.access.Write.Has(key) || keepsOldRights && old.access.Write.Has(key)
 		if e := m.replacedEntry(old, d, key); e != nil && mayWrite {
-			e.Context = feed.WithSpacesEpoch(e.Context, old.access.SpacesEpoch)
+			e.Context = feed.WithSpacesEpoch(e.Context, former.EpochOf(key))
 			found = append(found, e)
 		}
 	}
@@ -90,9 +96,10 @@ func (m *Machine) setAside(old *table, d *draft) {
 	m.state.aside, m.state.numOmitted = all, m.state.numOmitted+numOmitted
 }
 
-// hasOtherMembers reports whether the table with the members of spaces was replaced between two announcements.
+// hasOtherMembers reports whether the table with the members of spaces was replaced, or has gone back, between two announcements.
 func hasOtherMembers(old, next feed.Access) bool {
-	return old.SpacesEpoch != "" && old.SpacesEpoch != next.SpacesEpoch
+	isReplaced := old.SpacesEpoch != "" && old.SpacesEpoch != next.SpacesEpoch
+	return isReplaced || next.HasOlderSpacesThan(old)
 }
 
 // renewEpochs notes which entries are of spaces that the user has after a restore, so that a later removal drops them.
@@ -103,7 +110,7 @@ func (m *Machine) renewEpochs(old *table, d *draft) {
 	m.state.aside = slices.Clone(m.state.aside)
 	for i, e := range m.state.aside {
 		next := *e
-		next.Context = feed.WithSpacesEpoch(e.Context, d.access.SpacesEpoch)
+		next.Context = feed.WithSpacesEpoch(e.Context, d.access.EpochOf(string(e.Key)))
 		isReadable := e.Table == old.name && d.access.Read.Has(string(e.Key))
 		if isReadable && next.Context != e.Context {
 			m.state.aside[i] = &next

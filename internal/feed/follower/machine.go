@@ -194,7 +194,10 @@ func (m *Machine) Receive(now time.Duration, stream uint64, f *feed.Frame) {
 		m.Fail(now, stream, f.Refusal)
 	case m.isConnection(stream):
 		m.conn.heardAt, m.isChanged = now, true
-		if err := m.applyFrame(now, f); err != nil {
+		switch err := m.applyFrame(now, f); {
+		case errors.Is(err, errMoreSpaces):
+			m.reopen(now, err)
+		case err != nil:
 			m.disconnect(now, err)
 		}
 		m.advanceDownloads(now)
@@ -283,7 +286,7 @@ func (m *Machine) connect(now time.Duration, name, addr string) {
 	m.conn = &connection{
 		Core: m.open(addr, r), name: name, openedAt: now, heardAt: now, minoritySince: never, drafts: map[string]*draft{},
 		strongClock: m.state.strongClock, sent: syncRequest{numSelected: len(r.Tables)}, wantsSync: true, isInline: !r.FetchesLarge,
-		followed: r.Followed,
+		followed: m.state.followed,
 	}
 }
 

@@ -71,6 +71,10 @@ func (m *Machine) publishDraft(now time.Duration, old *table, d *draft) {
 	if m.device != nil {
 		t.origin = cmp.Or(c.cluster.Lineage.Origins...)
 		t.followed = followedIn(t, c.followed)
+		if d.access.SpacesPaused && old.hasCopy() {
+			t.followed = followedInPause(t.followed, old.followed)
+			t.freshAt = min(t.freshAt, old.freshAt)
+		}
 		m.setAside(old, d)
 		m.renewEpochs(old, d)
 		m.device.adopt(t, old, d)

@@ -1,6 +1,7 @@
 package publisher
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,8 @@ type connection struct {
 	device       *device
 	heartbeat    time.Duration
 	readsPatches bool
+	// pausedCopies has the IDs of the device's copies of Client.PausedTables.
+	pausedCopies map[string]uint64
 
 	// The shared fields, which Publisher.mu guards.
 	next   uint64         // the position in the ring
@@ -93,6 +96,8 @@ func newConnection(p *Publisher, id string, client Client, req feed.Request, sin
 		c.device, c.heartbeat = &device{fetchesLarge: req.FetchesLarge, charge: client.Charge, tokensAt: time.Now()}, deviceHeartbeatInterval
 		c.tables.keysOf, c.catchUps.device = client.Keys, c.device
 		c.tables.spacesOf, c.tables.spacesEpoch = client.SpacesVersion, client.SpacesEpoch
+		c.pausedCopies = pausedCopiesOf(client, req)
+		c.tables.paused = client.PausedTables
 	}
 	c.heartbeatAt = time.Now().Add(c.heartbeat)
 	return c
@@ -309,7 +314,7 @@ func (c *connection) announce(d delivery, f *feed.Frame) error {
 		c.cluster = f.Cluster
 	}
 	c.catchUps.enqueue(f.Sections, &c.tables)
-	return c.checkLogin() // a revoked login must not look like the loss of all rights
+	return cmp.Or(c.checkLogin(), c.completeSpaces(f.Sections)) // a revoked login must not look like the loss of all rights
 }
 
 // answer answers a sync that is due, unless a selected table is pending.

@@ -53,7 +53,10 @@ func (p *Publisher) Confirm(user, id string, deliveries []push.Delivery) {
 func (p *Publisher) confirm(client Client, deliveries []push.Delivery) (confirmed []bool) {
 	for _, d := range deliveries {
 		mayRead := client.Keys(access.Read, d.Table, kv.TableOptions{}).Has(d.Key)
-		confirmed = append(confirmed, !mayRead || p.cfg.Devices.HasDelivery(d))
+		// The device keeps an older entry of a paused key, which it would show in place of its write.
+		isPaused := feed.Access{SpacesPaused: slices.Contains(client.PausedTables, d.Table)}.IsPaused(d.Key)
+		isSettled := !mayRead || p.cfg.Devices.HasDelivery(d)
+		confirmed = append(confirmed, isSettled && !isPaused)
 	}
 	return confirmed
 }

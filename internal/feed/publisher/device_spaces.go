@@ -3,6 +3,7 @@ package publisher
 // The feed of a device whose user can have spaces; see package spaces.
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,7 +24,7 @@ func suffixOf(a feed.Access) string {
 }
 
 // CutSpacesVersion removes the versions of memberships from the tokens of a request, and returns the highest. If the core
-// has not reached that, it must not serve the feed, or the device would drop the spaces that it has joined since.
+// has not reached that, it must not serve the spaces, or the device would drop those that it has joined since.
 func CutSpacesVersion(req *feed.Request) (highest uint64) {
 	req.Copies = slices.Clone(req.Copies)
 	for i, c := range req.Copies {
@@ -54,4 +55,28 @@ func (s *subscriptions) alter(t feed.Table) {
 		s.owesTokens = true
 	}
 	sub.table = t
+}
+
+func pausedCopiesOf(client Client, req feed.Request) map[string]uint64 {
+	ids := map[string]uint64{}
+	for _, c := range req.Copies {
+		if slices.Contains(client.PausedTables, c.Table) {
+			ids[c.Table] = c.ID
+		}
+	}
+	return ids
+}
+
+// completeSpaces adds the proofs to announcements. It fails if one would replace a copy whose spaces are paused, as when
+// a restore has brought back the documents, and not yet the members. Only those can tell which entries are lost.
+func (c *connection) completeSpaces(sections []feed.Section) error {
+	for i, s := range sections {
+		if id, isPaused := c.pausedCopies[s.Table]; isPaused && s.ID != id {
+			return fmt.Errorf("table %s has been replaced, and the members of its spaces are unavailable: see 'kvnode cluster health'", s.Table)
+		}
+		if s.Access.Spaces != "" && c.client.SpacesProofs != nil {
+			sections[i].Access.SpacesProofs = c.client.SpacesProofs(s.Access.Read.Prefixes)
+		}
+	}
+	return nil
 }

@@ -99,6 +99,10 @@ type Client struct {
 	CheckLogin func() error
 	// SpacesEpoch returns feed.Access.SpacesEpoch. It may be nil.
 	SpacesEpoch func() string
+	// SpacesProofs returns feed.Access.SpacesProofs for some readable prefixes. It may be nil.
+	SpacesProofs func(prefixes []string) map[string]string
+	// PausedTables get feed.Access.SpacesPaused. Keys must have no spaces in them.
+	PausedTables []string
 	// SpacesVersion returns feed.Access.Spaces, and OnChange registers a function for when that changes. Both may be nil.
 	SpacesVersion func(table string) string
 	OnChange      func(changed func()) (stop func())

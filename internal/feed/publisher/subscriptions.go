@@ -23,6 +23,8 @@ type subscriptions struct {
 	// spacesOf is Client.SpacesVersion. owesTokens says that one has changed without a Begin section.
 	spacesOf   func(table string) string
 	owesTokens bool
+	// paused is Client.PausedTables.
+	paused []string
 	// followed is that of the request.
 	followed *access.Keys
 	// active holds the tables that have been announced with Begin.
@@ -105,6 +107,7 @@ func (s *subscriptions) withRights(t feed.Table) feed.Table {
 	}
 	if s.spacesOf != nil {
 		t.Access.Spaces = s.spacesOf(t.Name) // after the keys, so that it is never older than they are
+		t.Access.SpacesPaused = slices.Contains(s.paused, t.Name)
 	}
 	return t
 }

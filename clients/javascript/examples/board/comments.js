@@ -28,7 +28,7 @@ export function showComments(store, key, space) {
     setChildren($("#comments div"), here.map((entry) => showComment(items.get(entry.key), comments, entry, space)));
     showNames();
     const hasUnknownAuthor = here.some((entry) => !authorOf(String(entry.key)));
-    if (hasUnknownAuthor) store.spaces.members(space.id).then(showNames, () => {}); // offline, subjects must do
+    if (hasUnknownAuthor) store.spaces.members(space.id).then(showNames, () => {}); // else subjects must do
   });
   $("#comments form").onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault();

@@ -1,11 +1,11 @@
 // One feed of the leading tab, with its syncs and its requests for large entries. Any failure ends them all.
 
-import { KvnodeError, UnavailableError } from "../errors.js";
+import { UnavailableError } from "../errors.js";
 import { onAbort } from "../wait.js";
 import { isStorageFull } from "./database.js";
 import { Downloads } from "./downloads.js";
 import { COMPARE, encodeRequest, encodeSync, readBlocks, readFrames } from "./feed-codec.js";
-import { Follower } from "./follower.js";
+import { Follower, REOPEN } from "./follower.js";
 import { setAside } from "./lost.js";
 import { openFeed } from "./open-feed.js";
 import { confirmWrites, noteOverlaps } from "./overlaps.js";
@@ -31,7 +31,6 @@ const MAX_NOTED_ROWS = 1024;
 const SYNC_PENDING = 400;
 /** A node before version 0.3.0 says this about a request with prefixes. The error has no code of its own. */
 const UNKNOWN_VERSION = "unknown version of the feed";
-export const REOPEN = new KvnodeError("not_ready", "the feed is being opened again");
 
 /** Connection is a feed. Call `run` once. */
 export class Connection {
@@ -159,10 +158,11 @@ export class Connection {
   async *#open(tables) {
     const { remote, database } = this.#leader;
     const name = `browser-${database.meta.issuer.slice(0, 8)}`, copies = this.#follower.copies(tables);
+    const prefixes = this.#prefixes ?? (copies.some(({ keys }) => keys) ? [""] : undefined);
     try {
-      yield* openFeed(remote, encodeRequest(name, tables, copies, this.#prefixes), this.signal);
+      yield* openFeed(remote, encodeRequest(name, tables, copies, prefixes), this.signal);
     } catch (error) {
-      if (!this.#prefixes || !asKvnodeError(error).message.includes(UNKNOWN_VERSION)) throw error;
+      if (!prefixes || !asKvnodeError(error).message.includes(UNKNOWN_VERSION)) throw error;
       yield* openFeed(remote, encodeRequest(name, tables, copies), this.signal);
     }
   }

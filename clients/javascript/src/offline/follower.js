@@ -13,6 +13,7 @@ import { updateHeldDeletes } from "./held-deletes.js";
 import { checkCluster } from "./lineage.js";
 import { areSame } from "./prefixes.js";
 import { IS_FOLDING_ENABLED } from "./queue/folds.js";
+import { addPausedSpaces, addsSpace, canContinue, followedBy, isPaused } from "./space-copy.js";
 import { timeSlices } from "./tasks.js";
 import { need, toKey } from "./wire.js";
 
@@ -33,7 +34,7 @@ import { need, toKey } from "./wire.js";
 /**
  * Unfinished is what a comparison takes over from an interrupted catch-up.
  * @typedef {object} Unfinished
- * @property {Pick<Copied, "id" | "awaited">} copy
+ * @property {Pick<Copied, "id" | "awaited"> & {spacesPaused?: boolean}} copy
  * @property {boolean} isNew `rows` has all rows, and not only those that differ from the stored copy.
  * @property {Map<Key, Row | undefined>} rows
  * @property {number} bytes
@@ -62,6 +63,7 @@ const MAX_BATCH_ENTRIES = 256, MAX_BATCH_BYTES = 4 << 20;
 const MAX_DRAFT_BYTES = 512 << 20;
 /** @type {Record<string, string>} A feed has its own names for these errors of the HTTP API. */
 const CODES_OF_REFUSALS = { unauthorized: "unauthenticated", overrun: "overloaded" };
+export const REOPEN = new KvnodeError("not_ready", "the feed is being opened again");
 
 /** UncopyableError ends a feed because of one table, which `details.table` names. */
 export class UncopyableError extends KvnodeError {}
@@ -156,7 +158,8 @@ export class Follower {
       const { copy } = this.#stored.tables.get(table) ?? {};
       if (!copy) return [];
       const mustCompare = Boolean(this.#unfinished.get(table)?.rows.size);
-      const keys = areSame(copy.followed, this.#stored.prefixes) ? undefined : copy.read;
+      const mayHaveJoined = copy.spaces !== undefined && !copy.spacesPaused;
+      const keys = mayHaveJoined || !areSame(copy.followed, this.#stored.prefixes) ? copy.read : undefined;
       return { table, id: copy.id, token: copy.token, mustCompare, keys };
     });
   }
@@ -236,12 +239,11 @@ export class Follower {
   /** @param {Section} section */
   async #applySection(section) {
     const { kind, table, items } = section;
-    if (kind === BEGIN && section.announcement.consistency === "strong") throw uncopyable(table, "is strong");
-    if (kind === BEGIN) return void this.drafts.set(table, new Draft(section));
+    if (kind === BEGIN) return this.#begin(section);
     const draft = this.drafts.get(table);
     need(draft);
     draft.isChanged = true;
-    if (kind === ALTER) Object.assign(draft.copy, describe(section.announcement));
+    if (kind === ALTER) this.#alter(draft, section);
     else if (kind === LIVE) draft.copy.token = section.token;
     else if ([RESUME, FULL_COPY, COMPARE].includes(kind)) await this.#beginCatchUp(draft, section);
     else need(draft.phase === CATCHING_UP && [BUCKET, CATCH_UP, SYNCED].includes(kind));
@@ -256,6 +258,21 @@ export class Follower {
       if (kind === LIVE && draft.phase < FOLLOWED) draft.buffered.set(key, item);
       else await this.#apply(draft, item);
     }
+  }
+
+  /** @param {Section} section */
+  #begin(section) {
+    const { table, announcement } = section, draft = new Draft(section);
+    if (announcement.consistency === "strong") throw uncopyable(table, "is strong");
+    addPausedSpaces(draft.copy, this.#stored.tables.get(table)?.copy);
+    if (addsSpace(draft.copy, this.drafts.get(table))) throw REOPEN;
+    this.drafts.set(table, draft);
+  }
+
+  /** @type {(draft: Draft, section: Section) => void} */
+  #alter({ copy }, { table, announcement }) {
+    Object.assign(copy, describe(announcement));
+    addPausedSpaces(copy, this.#stored.tables.get(table)?.copy);
   }
 
   /**
@@ -275,16 +292,22 @@ export class Follower {
     const { copy } = this.#stored.tables.get(table) ?? {}, unfinished = this.#unfinished.get(table);
     need(draft.phase === ANNOUNCED && (kind !== RESUME || copy?.id === draft.copy.id));
     let awaited = draft.copy.awaited;
-    if (kind === COMPARE && unfinished?.copy.id === draft.copy.id) {
+    if (kind === COMPARE && unfinished && canContinue(draft.copy, unfinished)) {
       [draft.rows, draft.isNew, draft.bytes, awaited] = [unfinished.rows, unfinished.isNew, unfinished.bytes, unfinished.copy.awaited];
       draft.unsaved = unfinished.unsaved;
     } else if (kind !== FULL_COPY && copy?.id === draft.copy.id) [draft.isNew, awaited] = [false, copy.awaited];
-    draft.copy.awaited = new Map([...awaited].map(([key, one]) => [key, { ...one, shownSync: 0 }]));
+    // The large entries of paused spaces cannot be fetched, and the next comparison finds them again.
+    const due = [...awaited].filter(([key, { bytes }]) => bytes === 0 || !isPaused(draft.copy, key));
+    draft.copy.awaited = new Map(due.map(([key, one]) => [key, { ...one, shownSync: 0 }]));
     draft.phase = CATCHING_UP;
     this.#unfinished.set(table, draft);
     await this.#dropOtherKeys(draft);
-    if (kind !== COMPARE) return;
+    if (kind === COMPARE) await this.#sumBuckets(draft, id, numBuckets);
+  }
 
+  /** @type {(draft: Draft, id: Section["id"], numBuckets: number) => Promise<void>} */
+  async #sumBuckets(draft, id, numBuckets) {
+    const { table } = draft;
     const stored = draft.isNew ? [] : await this.#stored.rows(table);
     draft.compared = new Map([...stored.map((row) => /** @type {const} */ ([row.key, row])), ...draft.rows]);
     const buckets = Array(numBuckets).fill(0n);
@@ -292,7 +315,7 @@ export class Follower {
     for (const key of new Set([...draft.compared.keys(), ...draft.copy.awaited.keys()])) {
       const row = draft.compared.get(key), sum = draft.copy.awaited.get(key)?.sum ?? (row && sumOf(row));
       await this.#yieldToPage();
-      if (sum === undefined) continue;
+      if (sum === undefined || isPaused(draft.copy, key)) continue;
       const bucket = bucketOf(key, numBuckets);
       buckets[bucket] = BigInt.asUintN(64, buckets[bucket] + sum);
       (draft.buckets[bucket] ??= []).push(key);
@@ -363,7 +386,8 @@ export class Follower {
     const tables = due.map((draft) => {
       const { table, isNew, rows, unsaved } = draft;
       const copy = { ...draft.copy, awaited: new Map(draft.copy.awaited), origin: this.#cluster?.origins[0] };
-      if (this.#stored.prefixes) copy.followed = this.#stored.prefixes;
+      const { prefixes } = this.#stored;
+      if (prefixes) copy.followed = followedBy(prefixes, copy, this.#stored.tables.get(table)?.copy);
       Object.assign(draft, { isNew: false, isChanged: false, rows: new Map(), bytes: 0, unsaved: undefined });
       this.#unfinished.delete(table);
       this.#stored.tables.set(table, { copy });
@@ -477,6 +501,8 @@ function describe({ access = {}, storage, schema, ttl, handler, accept_old_write
     write: prefixes(access.write),
     spaces: access.spaces === undefined ? undefined : Number(access.spaces),
     spacesEpoch: /** @type {string | undefined} */ (access.spaces_epoch),
+    spacesProofs: /** @type {Record<Key, string> | undefined} */ (access.spaces_proofs),
+    spacesPaused: Boolean(access.spaces_paused),
     allowsOfflineWrites: Boolean(access.offline),
     acceptsOldWrites: Boolean(accept_old_writes),
     hasDefaultTTL: Boolean(ttl) && ttl !== "none",

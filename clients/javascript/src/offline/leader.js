@@ -3,9 +3,9 @@
 import { KvnodeError } from "../errors.js";
 import { onAbort } from "../wait.js";
 import { cacheLimit } from "./attachments.js";
-import { Connection, REOPEN } from "./connection.js";
+import { Connection } from "./connection.js";
 import { StoredDrafts } from "./drafts.js";
-import { UncopyableError } from "./follower.js";
+import { REOPEN, UncopyableError } from "./follower.js";
 import { isOwner, loginOf } from "./identity.js";
 import { runLostChecks } from "./lost.js";
 import { spanOf } from "./prefixes.js";

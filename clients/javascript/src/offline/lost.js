@@ -10,6 +10,7 @@ import { plainEntry } from "./entries.js";
 import { hasKey } from "./follower.js";
 import { areSame } from "./prefixes.js";
 import { asKvnodeError } from "./remote.js";
+import { epochOf, hasGoneBack } from "./space-copy.js";
 import { now, pauseAfter } from "./tasks.js";
 import { idOf, isEqual, keyBytes, need } from "./wire.js";
 import { xxh3 } from "./xxh3.js";
@@ -46,6 +47,8 @@ const MIN_PAUSE_MS = 2000, MAX_PAUSE_MS = 600_000;
 const NO_ROUTE = [403, 404, 405];
 /** How long an entry is kept about which no node can be asked. No erasure reaches it. */
 const MAX_UNANSWERED_MS = 7 * 86_400_000;
+/** It stands for the members of spaces before a start from snapshots, which keeps their epoch. */
+const ENDED_EPOCH = "ended";
 
 /**
  * Keeps the entries that the result of a comparison is about to replace, or whose table or space has vanished.
@@ -58,25 +61,26 @@ export async function setAside(step, update, isCompared) {
   const mayHaveLost = isCompared || refusal === "no_table" || hasOtherMembers(old, copy);
   if (mayHaveLost) await addAside(step, await replacedBy(step, update));
   if (!copy?.spacesEpoch || !step.meta.aside?.count) return;
-  if (old?.spacesEpoch !== copy.spacesEpoch || !areSame(old.read, copy.read)) await renewEpochs(step, table, copy);
+  const hasSameSpaces = old?.spacesEpoch === copy.spacesEpoch && areSame(old.read, copy.read);
+  if (!hasSameSpaces || hasOtherMembers(old, copy)) await renewEpochs(step, table, copy);
 }
 
 /**
- * Reports whether the table with the members of spaces was restored or created again between two copies.
+ * Reports whether the table with the members of spaces was replaced, or has gone back, between two copies.
  * @type {(old?: Copied, next?: Copied) => boolean}
  */
 function hasOtherMembers(old, next) {
-  return old?.spacesEpoch && next ? old.spacesEpoch !== next.spacesEpoch : false;
+  return old?.spacesEpoch && next ? old.spacesEpoch !== next.spacesEpoch || hasGoneBack(old, next) : false;
 }
 
 /**
  * Notes which entries are of spaces that the user has after a restore, so that a later removal drops them.
  * @type {(step: Step, table: string, copy: Copied) => Promise<void>}
  */
-async function renewEpochs(step, table, { read, spacesEpoch: epoch }) {
-  const readable = (await readAside(step)).filter((entry) => entry.table === table && hasKey(read, entry.key));
-  for (const entry of readable.filter((one) => one.epoch !== epoch)) {
-    step.records.put(nameOf(entry), { ...entry, epoch });
+async function renewEpochs(step, table, copy) {
+  const readable = (await readAside(step)).filter((entry) => entry.table === table && hasKey(copy.read, entry.key));
+  for (const entry of readable.filter((one) => one.epoch !== epochOf(copy, one.key))) {
+    step.records.put(nameOf(entry), { ...entry, epoch: epochOf(copy, entry.key) });
     summaryOf(step.meta).additions++; // a node can now compare it with its key
   }
 }
@@ -102,9 +106,10 @@ export async function replacedBy(step, { table, copy, isNew, rows }) {
     const wasWritable = hasOtherMembers(old, copy) && hasKey(old.write, one.key);
     return !stays && (wasWritable || hasKey((copy ?? old).write, one.key));
   });
+  const former = hasGoneBack(old, copy) ? { ...old, spacesEpoch: ENDED_EPOCH } : old;
   return replaced.map((one) => {
     // A row that awaits a large value is outdated, and the backup may have that value.
-    const isOutdated = old.awaited.has(one.key), epoch = old.spacesEpoch;
+    const isOutdated = old.awaited.has(one.key), epoch = epochOf(former, one.key);
     return { ...one, table, tableID: old.id, hash: xxh3(one.value), epoch, seenAt: isOutdated ? one.editedAt : seenAt };
   });
 }

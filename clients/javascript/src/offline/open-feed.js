@@ -9,7 +9,9 @@ import { now, pauseAfter } from "./tasks.js";
 
 /** @import { Remote } from "./remote.js" */
 
-const HEADERS = { "Replica-Ancestors": "true", "Replica-Fetches": "true", "Replica-Patches": "true" };
+const HEADERS = {
+  "Replica-Ancestors": "true", "Replica-Fetches": "true", "Replica-Patches": "true", "Replica-Pauses": "true",
+};
 const ATTEMPT_DELAY_MS = 2000;
 /**
  * The error of a repetition counts only this long after the first attempt, so that a quick 502 does not cancel a slow

@@ -1,4 +1,4 @@
-// The stored list of a user's spaces, in the record "spaces".
+// The stored list of a user's spaces, in the record "spaces". The record "members" has their last known members.
 //
 // The feed announces the version of the user's memberships with each table of spaces. When that changes, the leading
 // tab fetches the list again. So a store whose user has never had a space sends no request.
@@ -9,7 +9,7 @@ import { decodeSpace } from "../spaces.js";
 import { hasKey } from "./follower.js";
 import { pauseAfter } from "./tasks.js";
 
-/** @import { Space } from "../types.js" */
+/** @import { Member, Space } from "../types.js" */
 /** @import { Connection } from "./connection.js" */
 /** @import { Database, Meta, Step } from "./database.js" */
 /** @import { Leader } from "./leader.js" */
@@ -21,6 +21,27 @@ import { pauseAfter } from "./tasks.js";
  * @property {number} announced That of the feed at the time.
  * @property {string} [epoch] It changes when the table of members is restored or created again.
  */
+
+const MAX_MEMBERS_BYTES = 2 << 20;
+
+/** @type {(step: Step) => Promise<{id: string, members: Member[]}[]>} */
+export async function readMembers(step) {
+  return await step.records.get("members") ?? [];
+}
+
+/**
+ * Stores the members of a listed space. Those that were asked for the longest ago make room.
+ * @type {(step: Step, id: string, members: Member[]) => Promise<void>}
+ */
+export async function storeMembers(step, id, members) {
+  if (!(await readSpaces(step)).some((space) => space.id === id)) return;
+  const all = [{ id, members }, ...(await readMembers(step)).filter((other) => other.id !== id)];
+  let bytes = 0;
+  step.records.put("members", all.filter((one) => {
+    bytes += JSON.stringify(one).length;
+    return bytes <= MAX_MEMBERS_BYTES;
+  }));
+}
 
 /** @type {(step: Step) => Promise<Space[]>} */
 export async function readSpaces(step) {
@@ -75,7 +96,9 @@ export async function fetchSpaces(database, remote, signal) {
     const least = stored && stored.announced <= announced ? Math.max(stored.version, announced) : announced;
     if (version < least) throw new UnavailableError("not_ready", "the node lacks a change of the spaces: try again");
     const ended = (await readSpaces(step)).filter(({ id }) => !ids.has(id)).map(({ prefix }) => prefix);
-    if (ended.length > 0) await (stored ? dropRemains : keepAttachments)(step, ended);
+    const isRemoval = stored && version >= stored.version;
+    if (ended.length > 0) await (isRemoval ? dropRemains : keepAttachments)(step, ended);
+    if (ended.length > 0) records.put("members", (await readMembers(step)).filter(({ id }) => ids.has(id)));
     records.put("spaces", spaces);
     meta.spaces = { version, announced, epoch };
   });

@@ -7,7 +7,7 @@ import { Spaces } from "../spaces.js";
 import { abortable, onAbort, sleep } from "../wait.js";
 import { hasKey } from "./follower.js";
 import { asKvnodeError, UnsentError } from "./remote.js";
-import { fetchSpaces, readSpaces } from "./space-list.js";
+import { fetchSpaces, readMembers, readSpaces, storeMembers } from "./space-list.js";
 import { pauseAfter } from "./tasks.js";
 import { notify } from "./view.js";
 
@@ -22,6 +22,8 @@ import { notify } from "./view.js";
 const MAX_ATTEMPTS = 6;
 /** How often a call that waits for a space asks whether the user is still a member. */
 const MEMBERSHIP_CHECK_MS = 5000;
+/** How long a call waits for the feed to drop a space. The change has been made, so it must not wait for ever. */
+const DEPARTURE_WAIT_MS = 30_000;
 
 /** StoreSpaces is `store.spaces`. It fits React: `useSyncExternalStore(spaces.subscribe, spaces.getSnapshot)`. */
 export class StoreSpaces extends Spaces {
@@ -85,6 +87,54 @@ export class StoreSpaces extends Spaces {
    */
   async join(code, options = {}) {
     return this.#awaitSpace(await super.join(code, options), options.signal);
+  }
+
+  /**
+   * Asks a node for the members. Without an answer, it returns the last result for that space.
+   * @type {Spaces["members"]}
+   */
+  async members(id, options = {}) {
+    const { database } = this.#device.store;
+    try {
+      const members = await super.members(id, options);
+      await database.transact("write", (step) => storeMembers(step, id, members)).catch(() => {}); // it may be full
+      return members;
+    } catch (error) {
+      const mayUseStored = isTemporary(/** @type {KvnodeError} */ (error)) && !this.#device.closed.aborted;
+      const stored = mayUseStored && (await database.transact("read", readMembers)).find((one) => one.id === id);
+      if (stored) return stored.members;
+      throw error;
+    }
+  }
+
+  /**
+   * Deletes a space. Resolves once the store has dropped its keys.
+   * @type {Spaces["delete"]}
+   */
+  async delete(id, options = {}) {
+    await super.delete(id, options);
+    await this.#awaitDeparture(id, options.signal);
+  }
+
+  /**
+   * Removes a member. If that is the store's user, as in `leave`, it resolves once the store has dropped the keys.
+   * @type {Spaces["remove"]}
+   */
+  async remove(id, user, options = {}) {
+    await super.remove(id, user, options);
+    if (["me", this.#device.store.identity.name].includes(user)) await this.#awaitDeparture(id, options.signal);
+  }
+
+  /** @type {(id: string, signal?: AbortSignal) => Promise<void>} */
+  async #awaitDeparture(id, signal) {
+    const { store } = this.#device, late = AbortSignal.timeout(DEPARTURE_WAIT_MS);
+    const isCopied = () => [...store.database.meta.tables.values()].some(({ copy }) => {
+      return copy?.read.some((prefix) => prefix.startsWith(`space/${id}/`));
+    });
+    await store.database.transact("write", ({ queue }) => queue.makeAllDue()); // the leading tab connects at once
+    await abortable(store.until(() => !isCopied(), late), signal).catch((error) => {
+      if (error !== late.reason) throw error;
+    });
   }
 
   /** @type {(space: Space, signal?: AbortSignal) => Promise<Space>} */

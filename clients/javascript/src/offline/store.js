@@ -69,6 +69,7 @@ export class DeviceStore {
   #status = {
     ready: false, connected: false, error: null, pending: [], blocked: [], overlaps: [], persistent: false,
     closed: false, copying: [], lost: [], undecided: 0, omitted: 0, warnings: [], prefixes: null,
+    spacesPaused: false,
   };
   /** @type {Followed} Those of the status. */
   #prefixes;
@@ -390,7 +391,8 @@ export class DeviceStore {
     const copying = this.#options.tables.filter((name) => !meta.tables.has(name)).map((name) => this.#progressOf(name));
     const ready = this.#status.ready || copying.length === 0;
     const blocked = pending.filter(({ state }) => state === "blocked");
-    this.#setStatus({ ready, copying, pending, blocked, overlaps, prefixes });
+    const spacesPaused = [...meta.tables.values()].some(({ copy }) => copy?.spacesPaused);
+    this.#setStatus({ ready, copying, pending, blocked, overlaps, prefixes, spacesPaused });
     this.#loadSpaces().catch((error) => this.#status.closed || console.error(error));
   }
 

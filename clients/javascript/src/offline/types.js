@@ -93,6 +93,7 @@
  * @property {{code: string, handler: string, message: string}[]} warnings Why a handler does not run in this page. The
  *   codes are "handler_forbidden", "handler_missing" and "handler_failed".
  * @property {string[] | null} prefixes Those that the store follows, or null if it copies everything.
+ * @property {boolean} spacesPaused The node lacks the members of spaces, so only the other keys are being updated.
  * @property {boolean} connected The copy is following a node.
  * @property {{code: string, message: string} | null} error Why it is not, or why pushes fail or are "postponed".
  * @property {PendingWrite[]} pending The writes that are saved here but not delivered, oldest first.

@@ -101,7 +101,7 @@ export class Editor {
     return this.#due !== undefined || this.#withheld !== undefined;
   }
 
-  /** Why the key could not be saved or read. The changes are kept, and `flush` or the next change tries again. */
+  /** Why the key could not be saved or read. Unless it is read-only, `flush` or the next change tries again. */
   get error() {
     return this.#error;
   }
@@ -157,10 +157,7 @@ export class Editor {
   /** Gives up the changes that could not be saved, and shows the store's value. */
   async discard() {
     await this.#work;
-    this.#due = undefined;
-    this.#withheld = undefined;
-    this.#value = this.#decode(this.#seen.text());
-    this.#publish();
+    this.#dropUnsaved();
     await this.#schedule();
   }
 
@@ -192,9 +189,9 @@ export class Editor {
   async #saveAndRead() {
     this.#isScheduled = false;
     try {
-      await this.#save();
+      const refusal = await this.#save().catch((error) => this.#revertIfReadOnly(error));
       await this.#read();
-      this.#setError(undefined);
+      this.#setError(refusal ?? undefined);
     } catch (error) {
       const { code, details } = /** @type {any} */ (error) ?? {};
       // The user has been removed from the key's space, so the copy has dropped it. Unsaved changes are kept.
@@ -203,6 +200,28 @@ export class Editor {
       this.#setError(/** @type {Error} */ (error));
       if (hasLostAccess) this.#publish(); // the error may be that of an earlier save
     }
+  }
+
+  /**
+   * Takes back the changes of a user who may only read the key, as after a demotion. They would look saved, and hide
+   * those of others. Returns the error with the refused document in `details.value`, and throws any other.
+   * @param {any} error
+   * @returns {Promise<Error>}
+   */
+  async #revertIfReadOnly(error) {
+    if (error?.code !== "forbidden") throw error;
+    await this.#table.get(this.key).catch(() => { throw error; });
+    error.details.value = this.#value;
+    this.#error = undefined; // each refusal is reported
+    this.#dropUnsaved();
+    return error;
+  }
+
+  #dropUnsaved() {
+    this.#due = undefined;
+    this.#withheld = undefined;
+    this.#value = this.#decode(this.#seen.text());
+    this.#publish();
   }
 
   /** Stops showing the document, after a logout in any tab, or once the user may no longer read it. */
