@@ -36,8 +36,8 @@ var (
 
 func missingTableError(table string) error {
 	return reword.As(fmt.Sprintf("not ready: the members of spaces belong in the strong table %s, which this node lacks: "+
-		"restore it with 'kvnode restore FILE %[1]s' or, only if there have never been spaces, "+
-		"create it with 'kvnode table create %[1]s --consistency strong'", table), kv.ErrNotReady, ErrMissingTable)
+		"restore it with 'kvnode restore FILE %[1]s', or "+
+		"create it with 'kvnode table create %[1]s --consistency strong' only if there have never been spaces", table), kv.ErrNotReady, ErrMissingTable)
 }
 
 func renamedError(table, former, current string) error {
