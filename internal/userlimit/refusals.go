@@ -20,6 +20,7 @@ var (
 	forOperators = regexp.MustCompile(`'kvnode |(^|[ (])--[a-z]|\b(drop a table|free (disk )?space|forget (it|them)|bring (it|the absent members) back|` +
 		`upgrade (it|them)|start (one|them|a node)|add a node|raise the limit|node's log|if a member is down)\b`)
 	remark    = regexp.MustCompile(` \([^()]*\)`)
+	condition = regexp.MustCompile(`^(only )?if [^,]*, $`)
 	separator = regexp.MustCompile(`[:;.] |, (or |and )?|$`)
 )
 
@@ -43,6 +44,9 @@ func WithoutOperatorAdvice(message string) string {
 	var out strings.Builder
 	start, lead := 0, ""
 	for _, at := range separator.FindAllStringIndex(masked, -1) {
+		if start > 0 && condition.MatchString(masked[start:at[1]]) {
+			continue // "if it is X, run Y" stays or goes as a whole
+		}
 		isKept := start == 0 || !forOperators.MatchString(masked[start:at[0]])
 		if isKept {
 			out.WriteString(lead + message[start:at[0]])

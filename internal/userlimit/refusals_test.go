@@ -18,6 +18,9 @@ func TestOnlyAnOperatorsAdviceIsRemoved(t *testing.T) {
 		{"replaced: run 'kvnode table alter t --accept-old-writes', or discard the write", "replaced: discard the write"},
 		{"unknown (--forget-devices-after): look at the key, and retry or discard the write", "unknown: look at the key, and retry or discard the write"},
 		{"busy: nothing was written; bring the absent members back, or see 'kvnode cluster health'", "busy: nothing was written"},
+		{"no history: if it is a table of documents, start one with 'kvnode table alter'", "no history"},
+		{"missing: run 'kvnode restore' or, only if there have never been spaces, run 'kvnode table create'", "missing"},
+		{"unknown (--flag): if the key has the edit, discard the write", "unknown: if the key has the edit, discard the write"},
 		{"late: if a member is down, bring it back or forget it", "late"},
 		{`bad: key "a, --b \" 'kvnode x'" is long`, `bad: key "a, --b \" 'kvnode x'" is long`},
 	} {
