@@ -29,3 +29,16 @@ func TestAPutGetsNoAdviceThatMayNotApply(t *testing.T) {
 	require.Contains(t, errOut, "offline")
 	require.NotContains(t, errOut, "another node")
 }
+
+func TestARefusedLostEntryNamesTheCommandThatDropsIt(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusConflict)
+		_, _ = io.WriteString(w, `{"code":"conflict","message":"the key has changed since the entry was lost"}`)
+	}))
+	defer server.Close()
+	_, errOut, _ := run(t, []string{"pending", "retry", "--lost", "stock", "salt", "--addr", server.URL})
+	require.Contains(t, errOut, "'kvnode pending rm --lost stock salt'")
+	_, errOut, _ = run(t, []string{"pending", "retry", "--lost", "--all", "--addr", server.URL})
+	require.Contains(t, errOut, "'kvnode pending rm --lost TABLE KEY'")
+}

@@ -111,12 +111,24 @@ func (sh *commands) backup(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("back up: %w", err)
 		}
+		sh.warnOfUnresolvedKeys(contents)
 		if file == "-" {
 			return nil
 		}
 		sh.Notef("wrote %s: a backup of %s", file, cmp.Or(shell.JoinList(tables), "all tables"))
 		return sh.showContents(c, contents)
 	})
+}
+
+// warnOfUnresolvedKeys names the three-way tables that were saved with siblings. A backup has the merged
+// value of a resolved key, and lacks the bases that are needed to merge the others later.
+func (sh *commands) warnOfUnresolvedKeys(contents archive.Contents) {
+	for _, t := range contents.Tables {
+		if t.Merge == kv.MergeThreeWay && t.Siblings > 0 {
+			sh.Notef("kvnode: warning: table %s has %s, which no handler can merge after a restore", t.Name, shell.Plural(t.Siblings, "unresolved key"))
+			sh.Notef("  next: see 'kvnode conflict ls --open --table %s', fix the handler or resolve them, and take another backup", t.Name)
+		}
+	}
 }
 
 // checkNotTableName refuses a file name that is also the name of a table, since the user almost

@@ -18,6 +18,8 @@ import (
 
 const keysUsage = "TABLE KEY | --all"
 
+const lostConflictHint = "'kvnode pending ls' lists the entries that are left: put the right value, and run 'kvnode pending rm --lost TABLE KEY'"
+
 // commands has the actions of this package as its methods.
 type commands struct{ *shell.Shell }
 
@@ -229,6 +231,9 @@ func (sh *commands) changing(verb, done string, ofWrites, ofLost func(*rest.Clie
 		}
 		return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 			n, err := change(client, ctx, which)
+			if c.Bool("lost") && errors.Is(err, kv.ErrConflict) {
+				return &shell.KeyError{Step: verb + " lost entries", Table: which.Table, Key: which.Key, Hint: lostConflictHint, Err: err}
+			}
 			if err != nil {
 				return fmt.Errorf("%s pending writes: %w", verb, err)
 			}

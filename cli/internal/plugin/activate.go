@@ -150,7 +150,17 @@ func (sh *commands) pluginRollback(c *cli.Context) error {
 }
 
 func (sh *commands) pluginDisable(c *cli.Context) error {
-	return sh.handlerOfTable(c, "disable the handler of", (*rest.Client).Disable)
+	return sh.handlerOfTable(c, "disable the handler of", func(client *rest.Client, ctx context.Context, table string) (kv.Handler, error) {
+		before, _ := client.Table(ctx, table) // only for the warning
+		record, err := client.Disable(ctx, table)
+		if err == nil && before.Conflicts > 0 {
+			sh.Notef("kvnode: warning: the table has %s with siblings, where readers now get only the newest version, "+
+				"and a put discards the others", shell.Plural(before.Conflicts, "key"))
+			sh.Notef("  next: to merge them again: kvnode plugin rollback %s", table)
+			sh.Notef("  to keep the merged values, run 'kvnode conflict settle %s --all' after that, and disable the handler again", table)
+		}
+		return record, err
+	})
 }
 
 // handlerOfTable calls change for the table named on the command line, and prints the resulting

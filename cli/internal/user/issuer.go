@@ -92,13 +92,15 @@ func (sh *commands) addIssuer(c *cli.Context) error {
 		default:
 			i.RefuseBoundTokens = old.RefuseBoundTokens
 		}
+		warnings = droppedRights(f.Issuer(i.Name), i)
 		if err := putIssuer(f, i, c.Bool("replace")); err != nil {
 			return err
 		}
 		if _, err := f.Encode(); err != nil { // before any key is written
 			return err
 		}
-		if warnings = f.Warnings(); c.Bool("dev") {
+		warnings = append(warnings, f.Warnings()...)
+		if c.Bool("dev") {
 			return sh.createDevKey(filepath.Dir(path), i.Name)
 		}
 		return checkKeyFile(i, filepath.Dir(path))
@@ -166,12 +168,31 @@ func checkKeyFile(i *access.Issuer, dir string) error {
 	return source.Keys().CheckNotEmpty()
 }
 
+// droppedRights returns a warning for each right of old, which may be nil, that its replacement does not repeat.
+func droppedRights(old, replacement *access.Issuer) (warnings []string) {
+	if old == nil {
+		return nil
+	}
+	compare := func(flag string, before, after []string) {
+		for _, right := range before {
+			if !slices.Contains(after, right) {
+				warnings = append(warnings, fmt.Sprintf("kvnode: warning: the issuer no longer has --%s %q: to keep that right, repeat the command with it", flag, right))
+			}
+		}
+	}
+	compare("read", old.Read, replacement.Read)
+	compare("write", old.Write, replacement.Write)
+	compare("shared", old.Shared, replacement.Shared)
+	compare("authored", old.Authored, replacement.Authored)
+	return warnings
+}
+
 func putIssuer(f *access.File, i *access.Issuer, mayReplace bool) error {
 	switch old := f.Issuer(i.Name); {
 	case old == nil:
 		f.Issuers = append(f.Issuers, i)
 	case !mayReplace:
-		return cli.Exit(fmt.Sprintf("the issuer %s already exists: add --replace, or edit the file", i.Name), rest.ExitConflict)
+		return cli.Exit(fmt.Sprintf("the issuer %s already exists: edit the file, or add --replace and repeat all rights that it should keep", i.Name), rest.ExitConflict)
 	default:
 		old.Issuer, old.Audience, old.Keys, old.Secret, old.Read, old.Write = i.Issuer, i.Audience, i.Keys, i.Secret, i.Read, i.Write
 		old.Spaces, old.Shared, old.Authored = i.Spaces, i.Shared, i.Authored
