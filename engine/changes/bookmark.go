@@ -8,6 +8,7 @@ package changes
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/zeebo/xxh3"
 )
@@ -23,7 +24,7 @@ const (
 type bookmarked struct {
 	mu         sync.Mutex // guards the fields below; taken after Log.mu
 	filters    filters
-	numChanges uint64
+	numChanges atomic.Uint64 // may be read without the lock
 }
 
 // Bookmark is a point in the history of some prefixes.
@@ -35,12 +36,21 @@ type Bookmark struct {
 
 // Bookmark returns a bookmark at the present. Changes are tracked until it is closed.
 func (l *Log) Bookmark(prefixes ...string) *Bookmark {
+	b := &Bookmark{owner: l.currentBookmarked()}
+	b.at = b.owner.numChanges.Load()
+	for _, prefix := range prefixes { // there may be thousands, so writers get the lock in between
+		b.filters = append(b.filters, b.owner.add(prefix))
+	}
+	return b
+}
+
+func (l *Log) currentBookmarked() *bookmarked {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.bookmarked == nil {
 		l.bookmarked = &bookmarked{}
 	}
-	return l.bookmarked.add(prefixes)
+	return l.bookmarked
 }
 
 // ChangedSince reports in which ranges keys may have changed after an earlier bookmark of the same prefixes. The result
@@ -60,33 +70,33 @@ func (b *Bookmark) ChangedSince(earlier *Bookmark) (isChanged [HashRanges]bool) 
 
 // Close releases the bookmark.
 func (b *Bookmark) Close() {
-	b.owner.mu.Lock()
-	defer b.owner.mu.Unlock()
 	for _, f := range b.filters {
-		b.owner.filters.remove(f)
+		b.owner.remove(f)
 	}
 	b.filters = nil
 }
 
-func (all *bookmarked) add(prefixes []string) *Bookmark {
+func (all *bookmarked) add(prefix string) *filter {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	b := &Bookmark{owner: all, at: all.numChanges}
-	for _, prefix := range prefixes {
-		f := all.filters.add(prefix)
-		if f.changedAt == nil {
-			f.changedAt = new([HashRanges]uint64)
-		}
-		b.filters = append(b.filters, f)
+	f := all.filters.add(prefix)
+	if f.changedAt == nil {
+		f.changedAt = new([HashRanges]uint64)
 	}
-	return b
+	return f
+}
+
+func (all *bookmarked) remove(f *filter) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.filters.remove(f)
 }
 
 func (all *bookmarked) noteChange(key string) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	all.numChanges++
+	number := all.numChanges.Add(1)
 	for f := all.filters.longest(key); f != nil; f = f.parent {
-		f.changedAt[xxh3.HashString(key)>>(64-hashRangeBits)] = all.numChanges
+		f.changedAt[xxh3.HashString(key)>>(64-hashRangeBits)] = number
 	}
 }

@@ -60,6 +60,24 @@ func TestVisitHashesOnlyTheKeysNearItsOwnChanges(t *testing.T) {
 	})
 }
 
+func TestCachedSumsFollowWhatChangesWithoutAWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		c.StartAll("a")
+		a, source, all := c.Node("a"), sourceOf(c.Node("a")), access.Keys{All: true}
+		create(t, a, kv.TableOptions{})
+		fill(t, a, 100)
+		put(t, a, "expiring", "1", kv.WithTTL(60*time.Millisecond))
+		for range 30 { // an expired key is hidden before it is removed
+			checkSums(t, source, all)
+			c.Pass(3 * time.Millisecond)
+		}
+		_, err := a.AlterTable(t.Context(), "t", kv.TableOptions{TTL: "1h"}) // the other keys become persistent
+		require.NoError(t, err)
+		checkSums(t, source, all)
+	})
+}
+
 func TestCachedSumsStayThoseOfTheEntries(t *testing.T) {
 	threeWay := kv.TableOptions{Type: kv.OrderedSet, Handler: "handler", Merge: kv.MergeThreeWay, Deletes: kv.VisibleDeletes}
 	for _, options := range []kv.TableOptions{{}, threeWay} {
