@@ -159,6 +159,7 @@ histories: ## Play HISTORIES (10000) simulated histories that nobody has seen ye
 	$(GO) test ./engine/sim -run TestEveryIndex -timeout 1h -sim.indexes $$(($(HISTORIES) / 10))
 	$(GO) test ./engine/sim -run TestSplitsOfWeeks -timeout 1h -sim.long-splits $$(($(HISTORIES) / 10))
 	$(GO) test ./engine/sim -run TestMemoryLimits -timeout 1h -sim.limits $$(($(HISTORIES) / 10))
+	$(GO) test ./engine/sim -run OutOfMemory -timeout 1h -sim.spills $$(($(HISTORIES) / 10))
 	$(GO) test ./engine/sim -run TestEveryExpanded -timeout 1h -sim.contexts $$(($(HISTORIES) / 10))
 	$(GO) test ./engine/sim -run TestRestoresAreWhole -timeout 1h -sim.restores $$(($(HISTORIES) / 10))
 	$(GO) run ./cmd/kvnode torture --seeds $(HISTORIES)

@@ -516,3 +516,6 @@ const (
 
 // MemoryStatus describes the memory of a node.
 type MemoryStatus = kv.MemoryStatus
+
+// ScratchStatus describes the values that a node has moved out of memory.
+type ScratchStatus = kv.ScratchStatus

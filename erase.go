@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/kvnode/kvnode/internal/util/batches"
 	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -53,15 +54,16 @@ func (n *Node) deletePrefix(ctx context.Context, table, prefix string, opts []Wr
 			keys = append(keys, e.Key)
 			return nil
 		})
-		if err == nil && len(keys) > 0 {
-			_, err = n.Delete(ctx, table, keys, opts...)
-		}
 		if err != nil {
 			return deleted, err
 		}
-		deleted += len(keys)
-		if next == "" {
-			return deleted, nil
+		done, err := batches.Fit(keys, func(some []string) error {
+			_, err := n.Delete(ctx, table, some, opts...)
+			return err
+		})
+		deleted += done
+		if err != nil || next == "" {
+			return deleted, err
 		}
 		q.After = next
 	}

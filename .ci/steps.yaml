@@ -310,6 +310,14 @@ steps:
     needs: [build]
     limit: 20m
 
+  - name: larger-than-memory
+    about: Nodes of 256 MiB keep more documents than that through edits, a trap, kills, a join, a restore and a full disk. A release needs 25 GB of disk.
+    in: [long]
+    run: make memory ARGS='-run LargerThanMemory -limit 256 -size 15 -slowdown 10'
+    release: make memory ARGS='-run LargerThanMemory -limit 256 -size 100 -slowdown 10 -timeout 60m'
+    needs: [build]
+    limit: 60m
+
   - name: raft-log
     about: The Raft log stays within a small disk.
     in: [long]

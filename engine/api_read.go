@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/util/batches"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -23,6 +24,10 @@ func (e *Engine) Get(ctx context.Context, table, key string) (entry Entry, err e
 	t, err := e.routedTable(ctx, table)
 	if err != nil {
 		return Entry{}, err
+	}
+	if t.hasSpilled() && !t.countsReads() {
+		err = e.getSpilled(ctx, t, key, &entry)
+		return entry, err
 	}
 	if e.readInto(ctx, &entry, t, key, true); t.countsReads() {
 		e.shared.store.caches.countRead(t, key, entry.Exists())
@@ -89,6 +94,13 @@ func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]En
 	t, err := e.routedTable(ctx, table)
 	if err != nil {
 		return nil, err
+	}
+	if t.hasSpilled() {
+		reserved, err := e.reserveForReads(ctx, t, keys...)
+		if err != nil {
+			return nil, err
+		}
+		defer e.release(reserved)
 	}
 	entries := make([]Entry, len(keys))
 	for i, key := range keys {
@@ -244,10 +256,14 @@ func (e *Engine) DeleteMatching(ctx context.Context, table string, p Pattern, op
 		if err != nil || len(keys) == 0 {
 			return n, err
 		}
-		if _, err := e.Delete(ctx, table, keys, opts...); err != nil {
+		deleted, err := batches.Fit(keys, func(some []string) error {
+			_, err := e.Delete(ctx, table, some, opts...)
+			return err
+		})
+		if n += deleted; err != nil {
 			return n, fmt.Errorf("after %d keys: %w", n, err)
 		}
-		if n += len(keys); q.After == "" {
+		if q.After == "" {
 			return n, nil
 		}
 	}
@@ -270,11 +286,15 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 		return err
 	}
 	defer e.release(reserved)
+	pick := e.pick
+	if t.hasSpilled() && q.Value == "" {
+		pick = e.pickByKey
+	}
 	for key := range keys {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("read entries: %w", err)
 		}
-		entry, isSelected := e.pick(ctx, t, &s, key, q.KeysOnly)
+		entry, isSelected := pick(ctx, t, &s, key, q.KeysOnly)
 		if !isSelected {
 			continue
 		}
@@ -307,4 +327,19 @@ func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key s
 		entry = Entry{Key: key, Deleted: entry.Deleted}
 	}
 	return entry, isSelected
+}
+
+// pickByKey is pick for a selection that accepts any value. It reads a spilled value only if it returns that.
+func (e *Engine) pickByKey(ctx context.Context, t *table, m *backend.Selection, key string, keyOnly bool) (Entry, bool) {
+	if !m.Range.Has(key) || !m.MatchKey(key) {
+		return Entry{}, false
+	}
+	switch s, isSpilled := t.partition(key).spilled(key); {
+	case !isSpilled:
+		return e.pick(ctx, t, m, key, keyOnly)
+	case keyOnly:
+		return Entry{Key: key}, len(e.shared.unexpired(t, []replica.Version{{Ends: s.Ends()}})) > 0
+	}
+	entry := e.read(ctx, t, key)
+	return entry, entry.Exists()
 }

@@ -223,6 +223,7 @@ type restored struct {
 	hasHandler bool
 	// hasExpiringSiblings is set if some key has siblings, one of which has an expiry time.
 	hasExpiringSiblings bool
+	valueBytes          int64 // of the values that can leave memory
 	count               kv.RestoredTable
 	// horizon is its archive.Record.Horizon.
 	horizon int64

@@ -293,7 +293,8 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	current, _ := e.shared.store.handler(t)
 	err = e.shared.checkMergeOption(wanted, cmp.Or(o.Handler, current.Plugin, wanted.Handler), o.Handler != "", o.Merge)
 	err = cmp.Or(err, e.shared.checkHistoryOption(wanted, cmp.Or(o.Handler, current.Plugin, wanted.Handler), current, o.Merge))
-	if err := cmp.Or(checkConfigOption(wanted, o.HandlerConfig), err, checkAlteredEviction(t, wanted), e.shared.checkDisksForAlter(t, o.Storage)); err != nil {
+	if err := cmp.Or(checkConfigOption(wanted, o.HandlerConfig), err, checkAlteredEviction(t, wanted), e.shared.checkDisksForAlter(t, o.Storage),
+		e.shared.checkRoomInMemory(t, o.Storage)); err != nil {
 		return TableInfo{}, err
 	}
 	changes := catalogue.Differences(t.options, wanted)

@@ -323,6 +323,10 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 
 // set is writeTo for a single write that replaces all known versions of its key.
 func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level AckLevel) error {
+	if t.hasSpilled() {
+		e.awaitSpilling(ctx, 0)
+		t.partition(ws[0].Key).use(ws[0].Key)
+	}
 	var brief [1]replica.Done
 	if _, err := e.attempt(ctx, requestOf(ctx, t, level), ws, nil, brief[:]); err != nil {
 		if errors.Is(err, merge.ErrNeedsResult) || errors.Is(err, merge.ErrMustWait) {

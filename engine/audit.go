@@ -258,7 +258,7 @@ type scrubPace struct {
 func (p *scrubPace) adjust(now time.Time, parts []*partition) {
 	keys, bytes := len(parts), int64(0)
 	for _, part := range parts {
-		part.view(func(r *replica.Replica) { keys, bytes = keys+r.Len(), bytes+r.Bytes() })
+		part.view(func(r *replica.Replica) { keys, bytes = keys+r.Len(), bytes+r.Bytes()-r.SpillCounts().SpilledBytes })
 	}
 	const ticks = int(scrubDuration / TickInterval)
 	p.keys = min(max(p.keys, keys/(ticks*9/10), minScrubKeys), maxScrubKeys)

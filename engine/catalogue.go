@@ -236,6 +236,7 @@ func (s *store) openLocked(t *table) {
 	s.opened.Add(1)
 	s.noteReopenedLocked(t)
 	s.changeLogs.Add(t.log)
+	s.openScratch(t)
 	s.placeTable(t)
 	t.countIn(&s.memory)
 	s.countOpenTablesLocked()
@@ -256,6 +257,7 @@ func (s *store) releaseLocked(t *table) {
 		p.isClosed.Store(true)
 	}
 	t.countIn(nil)
+	s.spill.noteDropped(t)
 	s.countOpenTablesLocked()
 	t.log.Close()
 	t.endWait()

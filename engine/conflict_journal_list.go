@@ -97,7 +97,7 @@ func (sh *sharedState) isSelected(h journallog.Head, o JournalOptions) bool {
 		return true
 	}
 	t, err := sh.store.table(h.Table)
-	if err != nil {
+	if err != nil || t.partition(h.Key).isSpilled(h.Key) {
 		return false
 	}
 	_, isSole := t.partition(h.Key).sole(h.Key)
@@ -106,6 +106,9 @@ func (sh *sharedState) isSelected(h journallog.Head, o JournalOptions) bool {
 
 // openSiblings returns the siblings of a key if they are those of the given conflict, and otherwise nil.
 func (t *table) openSiblings(key, id string) []replica.Version {
+	if t.partition(key).isSpilled(key) {
+		return nil
+	}
 	if versions := t.siblings(key); len(versions) > 1 && conflictID(t.name, t.epoch, key, siblingsHash(versions)) == id {
 		return versions
 	}

@@ -51,6 +51,8 @@ type Core struct {
 
 	// lastLimit is the memory limit at the last tick.
 	lastLimit int64
+	// lastSettleTurn is the last turn that has begun; see spill_settle.go.
+	lastSettleTurn int64
 
 	// appliedFacts are the versions to which the step has reacted.
 	appliedFacts factVersions

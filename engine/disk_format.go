@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // The disk holds the node record and, for each partition, its state, its objects, the records of
@@ -184,7 +185,13 @@ func reopen(d volume) (l *CarriedState, damage, err error) {
 	s := newStore(node.Actor)
 	s.dirtySet.Store(newDirtySet())
 	s.raiseFormat(node.Format)
-	damage = s.reopen(d, node.Actor)
+	s.spill.useScratchOf(d.Disk)
+	s.spill.saved.Store(&d)
+	spiller := &startSpiller{state: &s.spill}
+	damage = s.reopen(d, node.Actor, spiller)
+	if err := spiller.err(); err != nil {
+		return nil, nil, err
+	}
 	l = &CarriedState{
 		cluster: node.Cluster, store: s, journal: newJournal(), actor: node.Actor, former: node.Former, seen: map[string]time.Time{},
 		deadSince: map[clock.Actor]time.Time{}, fenced: setOf(node.Fenced), retired: s.withoutNamed(setOf(node.Retired)),
@@ -195,21 +202,22 @@ func reopen(d volume) (l *CarriedState, damage, err error) {
 	}
 	s.restoreReports(node.Reported)
 	s.setRetired(l.retired)
+	s.finishSpilledStart()
 	return l, damage, nil
 }
 
 // reopen reads the catalogue, and the tables that it says are on disk. Other partitions stay on
 // disk until they are certain to be obsolete.
-func (s *store) reopen(d volume, self clock.Actor) (damage error) {
+func (s *store) reopen(d volume, self clock.Actor, spiller *startSpiller) (damage error) {
 	set := s.dirtySet.Load()
-	damage = loadPartitions(d, self, set, partitionToLoad{s.catalogue, catalogueOptions()})
+	damage = loadPartitions(d, self, set, partitionToLoad{s.catalogue, catalogueOptions(), nil})
 	s.refresh(s.catalogue.allKeys())
 	isThere := map[catalogue.PartitionID]bool{s.catalogue.id: true}
 	var parts []partitionToLoad
 	for _, t := range s.allTables() {
 		for _, p := range t.parts {
 			if isThere[p.id] = t.isPersistent; isThere[p.id] {
-				parts = append(parts, partitionToLoad{p, replicaOptions(t.options)})
+				parts = append(parts, partitionToLoad{p, replicaOptions(t.options), spiller.of(t, p)})
 			}
 		}
 	}
@@ -312,6 +320,9 @@ func Reopen(d Disk) (l *CarriedState, damage, err error) {
 	l.before.volumes = all
 	for _, packed := range all.ToReplay {
 		was, corrupt, err := reopen(volume{d, packed.Volume})
+		if errors.Is(err, kv.ErrMemoryFull) { // not damage, which would lose the writes
+			return nil, nil, err
+		}
 		if damage = errors.Join(damage, corrupt, err); was != nil {
 			next := was.store.setAside()
 			next.replayVolume, next.isPersistent, next.skip = packed, true, packed.Written

@@ -3,11 +3,12 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
@@ -30,6 +31,7 @@ type partitionToLoad struct {
 	*partition
 
 	options replica.Options
+	spiller *partitionSpiller // nil without a scratch file
 }
 
 // maxScansOf returns how many scans may run on a disk at once.
@@ -47,9 +49,15 @@ func loadPartitions(v volume, self clock.Actor, set *dirtySet, parts ...partitio
 		next <- i
 	}
 	close(next)
+	var numRead atomic.Int64
+	progress, showsProgress := v.Disk.(interface{ NoteLoaded(done, all int) })
 	read := func() {
 		for i := range next {
-			loaded[i] = readPartition(v, parts[i].id, self, parts[i].options)
+			loaded[i] = readPartition(v, self, parts[i])
+			parts[i].spiller.finish()
+			if showsProgress && len(parts) > 1 { // the catalogue is read alone
+				progress.NoteLoaded(int(numRead.Add(1)), len(parts))
+			}
 		}
 	}
 	var others sync.WaitGroup
@@ -66,8 +74,8 @@ func loadPartitions(v volume, self clock.Actor, set *dirtySet, parts ...partitio
 	return damage
 }
 
-func readPartition(d Disk, id catalogue.PartitionID, self clock.Actor, o replica.Options) loadedPartition {
-	prefix := partitionKey(id)
+func readPartition(d Disk, self clock.Actor, p partitionToLoad) loadedPartition {
+	prefix := partitionKey(p.id)
 	var state []byte
 	unread := d.Scan(stateKey(prefix), prefixEnd(stateKey(prefix)), func(_, value []byte) bool {
 		state = slices.Clone(value)
@@ -90,9 +98,19 @@ func readPartition(d Disk, id catalogue.PartitionID, self clock.Actor, o replica
 			return loadedPartition{}
 		}
 	}
-	rep, err := replica.Restore(self, o, state, objects)
+	rep, err := p.restore(self, state, objects)
+	if rep == nil { // the spiller has failed, and the node will not start
+		return loadedPartition{}
+	}
 	err = errors.Join(err, restoreIDs(d, prefix, rep), restoreRecords(d, prefix, rep))
 	return loadedPartition{rep: rep, damage: errors.Join(unread, err)}
+}
+
+func (p partitionToLoad) restore(self clock.Actor, state []byte, objects iter.Seq2[string, []byte]) (*replica.Replica, error) {
+	if p.spiller == nil {
+		return replica.Restore(self, p.options, state, objects)
+	}
+	return replica.RestoreWith(p.spiller.values, p.spiller.restored, self, p.options, state, objects)
 }
 
 // restoreIDs reads a partition's log of write IDs. If a part is unreadable, the log has a gap.

@@ -101,7 +101,10 @@ func (e *Engine) PeerRooms(ctx context.Context) (rooms []restoring.Room, _ error
 }
 
 // diskEstimate adds up about what the versions of keys take on disk.
-type diskEstimate struct{ sum restoring.DiskEstimate }
+type diskEstimate struct {
+	sum          restoring.DiskEstimate
+	scratchBytes int64
+}
 
 func (e *diskEstimate) add(key string, versions []replica.Version) {
 	for _, v := range versions {
@@ -110,4 +113,4 @@ func (e *diskEstimate) add(key string, versions []replica.Version) {
 	}
 }
 
-func (e *diskEstimate) bytes() int64 { return e.sum.Bytes() }
+func (e *diskEstimate) bytes() int64 { return e.sum.Bytes() + e.scratchBytes }

@@ -60,7 +60,7 @@ func (d *Driver) Step(now time.Time, events ...Input) []Effect {
 }
 
 func (d *Driver) step(now time.Time, events ...Input) []Effect {
-	effects := d.core.Step(now, events...)
+	effects := d.performSpills(d.core.Step(now, events...))
 	c := d.core
 	d.reissued, d.reaped, d.didSetAside = append(d.reissued, c.reissued...), append(d.reaped, c.reaped...), d.didSetAside || c.didSetAside
 	d.moved = append(d.moved, c.moved...)

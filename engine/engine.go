@@ -82,7 +82,10 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 	if direct, is := peers.(DirectPeers); is {
 		direct.ListenDirect(e.loop.arrive)
 	} else {
-		peers.Listen(func(from string, _ int, payload []byte) { e.post(Arrived{From: from, Payload: payload}) })
+		peers.Listen(func(from string, _ int, payload []byte) {
+			e.shared.loadForFrame(payload)
+			e.post(Arrived{From: from, Payload: payload})
+		})
 	}
 	for range maxHandlerRuns {
 		e.work.Go(e.merge)
@@ -158,6 +161,12 @@ func (e *Engine) perform(effect Effect) {
 		e.work.Go(func() { e.runJobs(f.jobs) })
 	case reduceHistory:
 		e.work.Go(func() { e.reduceHistory(f) })
+	case moveValues:
+		e.work.Go(e.shared.moveValues)
+	case settleQuiet:
+		e.work.Go(e.settleQuiet)
+	case *transferLoad:
+		e.work.Go(func() { e.post(f.perform()) })
 	case purgeErased:
 		e.work.Go(e.shared.purge)
 	case PrepareHandlers:

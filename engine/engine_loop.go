@@ -68,6 +68,7 @@ func (l *eventLoop) next(ticker *time.Ticker) Input {
 // arrive queues a frame. If no step is running, it handles a fast-lane frame on the network's
 // goroutine, which saves a context switch.
 func (l *eventLoop) arrive(from string, lane int, payload []byte, more bool) {
+	l.engine.shared.loadForFrame(payload)
 	l.engine.enqueue(Arrived{From: from, Payload: payload})
 	switch {
 	case more:

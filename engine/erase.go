@@ -87,7 +87,8 @@ func (er *eraser) removeByName(t *table, name erasure.Name) {
 func (er *eraser) remove(t *table, p *partition, key string) {
 	var hadConflict bool
 	p.update(func(r *replica.Replica) {
-		hasSiblings := len(r.Get(key)) > 1
+		_, isSpilled := r.Spilled(key)
+		hasSiblings := !isSpilled && len(r.Get(key)) > 1
 		hadConflict = er.removeErasedLocked(t, p, key) && hasSiblings
 	})
 	if hadConflict {
@@ -149,6 +150,12 @@ func (sh *sharedState) erasedLocked(t *table, p *partition, key string) erasure.
 		return erased
 	}
 	scope := sh.store.marks.Scope()
+	if s, isSpilled := p.rep.Spilled(key); isSpilled {
+		if m := s.Provenance().Mark(); m.Scope == scope {
+			return erased.With(m, scope)
+		}
+		return erased
+	}
 	for _, v := range p.rep.Get(key) {
 		if m := v.Provenance().Mark(); m.Scope == scope {
 			erased = erased.With(m, scope)

@@ -54,6 +54,11 @@ func (e *Engine) forward(ctx context.Context, r *forwardedCall) error {
 	if e.shared.frozen.Load() {
 		return ErrClosed // the step may not run again, and the client would be left in doubt
 	}
+	if t, err := e.shared.store.table(r.Table); err == nil {
+		if err := e.loadForWrites(ctx, t, r.ws); err != nil {
+			return err
+		}
+	}
 	r.user = caller.User(ctx)
 	e.post(r)
 	why := ErrClosed

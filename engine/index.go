@@ -196,7 +196,7 @@ func (s indexSource) Rules() uint64 {
 
 // Bytes implements memindex.Source.
 func (s indexSource) Bytes() (n int64) {
-	s.p.view(func(r *replica.Replica) { n = r.Bytes() })
+	s.p.view(func(r *replica.Replica) { n = r.Bytes() - r.SpillCounts().SpilledBytes })
 	return n
 }
 
@@ -204,7 +204,7 @@ func (s indexSource) Bytes() (n int64) {
 func (s indexSource) All() (all []memindex.Document) {
 	s.p.view(func(r *replica.Replica) {
 		all = make([]memindex.Document, 0, r.Len())
-		for key, versions := range r.All() {
+		for key, versions := range r.AllInMemory() { // a spilled value is read later, like the result of siblings
 			d := memindex.Document{Key: key, Kind: memindex.Resolved}
 			if len(versions) == 1 {
 				d.Value, d.Kind = versions[0].Value, memindex.Single

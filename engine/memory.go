@@ -24,6 +24,7 @@ import (
 //     takes only what frees memory (memory_reserve.go). It acknowledges nothing that it has not taken,
 //     so to the others it is like a member that has lost frames, and repair completes it once it has room.
 //   - Caches and queues are bounded in proportion to the limit (memory_budgets.go).
+//   - The values of three-way tables on disk can leave memory, and then do not count (spill.go).
 //
 // One full member stops writes at all nodes, because further writes would only make it fall behind. It cannot
 // make room by dropping keys, or records that a merge needs, since that would lose acknowledged writes. Memory
@@ -157,8 +158,9 @@ func (t *table) indexBytes() (n int64) {
 }
 
 // dataBytes returns the size of all the node's data. It only loads a few counters.
-func (sh *sharedState) dataBytes() int64 {
-	a := &sh.store.memory
+func (sh *sharedState) dataBytes() int64 { return sh.store.memory.dataBytes() }
+
+func (a *memoryAccount) dataBytes() int64 {
 	return a.data.Load() + a.indexes.Load() + a.others.Load()
 }
 
@@ -206,9 +208,10 @@ func (sh *sharedState) trackMemory() (untrack func()) {
 func (c *Core) tickMemory() {
 	tables := c.store.allTables()
 	c.forgetOverwritten(tables)
-	c.countTables(tables)
+	hasOutdated := c.countTables(tables)
 	c.applyBudgets(tables)
 	c.countOtherData()
+	c.tickSpill(tables, hasOutdated)
 	c.repair.checkReserve()
 	c.announceMemoryState(c.memoryState())
 	if a := &c.store.memory; c.roomForIndexes() > 0 && a.isIndexWaiting.Swap(false) {
@@ -217,8 +220,8 @@ func (c *Core) tickMemory() {
 }
 
 // countTables counts what the partitions have left uncounted, and the indexes. It also frees what visible
-// deletes have left, if memory is short.
-func (c *Core) countTables(tables []*table) {
+// deletes have left, if memory is short. It reports whether any replica has outdated keys.
+func (c *Core) countTables(tables []*table) (hasOutdated bool) {
 	a, mustForget := &c.store.memory, c.mustForgetDeleted()
 	var history int64
 	count := func(p *partition) {
@@ -227,6 +230,7 @@ func (c *Core) countTables(tables []*table) {
 				c.noteActivity()
 			}
 			history += r.Edits().Bytes()
+			hasOutdated = hasOutdated || r.HasOutdated()
 			p.memory.count(r.Memory())
 		})
 	}
@@ -238,6 +242,7 @@ func (c *Core) countTables(tables []*table) {
 	}
 	a.history.Store(history)
 	c.store.countIndexes()
+	return hasOutdated
 }
 
 // countIndexes adds up the memory of all indexes. Safe for concurrent use.

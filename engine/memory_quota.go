@@ -44,7 +44,7 @@ func QuotaLedgers(e *Engine, rules *quota.Rules) iter.Seq2[string, *quota.Ledger
 func QuotaRoom(e *Engine) quota.Room { return e.shared.endUserRoom() }
 
 func (sh *sharedState) endUserRoom() quota.Room {
-	room := quota.Room{Used: sh.dataBytes() - sh.evictableBytes()}
+	room := quota.Room{Used: sh.lastingBytes()}
 	if sh.cfg.Memory.Bytes() > 0 {
 		room.Capacity = memlimit.UncrowdedShare(sh.cfg.Memory.DataShare())
 	}
@@ -125,11 +125,17 @@ func (t *table) ownerOf(key string) erasure.Owner {
 }
 
 func (m *tableMeter) MergeTime(key string) time.Duration {
+	if m.table.partition(key).isSpilled(key) {
+		return 0
+	}
 	return time.Duration(m.table.views.fuelOf(key, siblingsHash(m.table.siblings(key))) / fuelPerNanosecond)
 }
 
 func (m *tableMeter) ValueBytes(key string) (bytes int64, ok bool) {
 	p := m.table.partition(key)
+	if s, isSpilled := p.spilled(key); isSpilled {
+		return int64(s.Size()), true
+	}
 	v, isSole := p.sole(key)
 	if !isSole || v.Deleted {
 		return -1, replica.IsAbsent(p.versions(key))
@@ -142,6 +148,10 @@ func (m *tableMeter) ValueBytes(key string) (bytes int64, ok bool) {
 
 func (m *tableMeter) CountHistory(key string, change int64) {
 	m.ledger.Add(key, quota.Size{Retained: change})
+}
+
+func (m *tableMeter) CountSize(key string, valueBytes, sign int) {
+	m.ledger.Add(key, quota.Size{Stored: int64(sign * (len(key) + quota.KeyOverhead + valueBytes))})
 }
 
 func (m *tableMeter) CountVersions(key string, old, next []replica.Version) {

@@ -83,9 +83,10 @@ func (en *env) newIntake() intake {
 	return intake{room: en.reserveLeft(0), margin: en.reserveLeft(en.marginBytes())}
 }
 
-// fitsAll reports whether a delta of that encoded size is too small to be worth a closer look.
-func (in *intake) fitsAll(d replica.Delta, encodedBytes int) bool {
-	return int64(2*(encodedBytes+d.ExpandedBytes())+4*replica.KeyBytes*len(d.Objects)) <= in.room
+// fitsAll reports whether a delta of that encoded size is too small to be worth a closer look. Even a small one may
+// bring spilled values back.
+func (in *intake) fitsAll(p *partition, d replica.Delta, encodedBytes int) bool {
+	return !p.spill.isOn.Load() && int64(2*(encodedBytes+d.ExpandedBytes())+4*replica.KeyBytes*len(d.Objects)) <= in.room
 }
 
 func (in *intake) take(object replica.MergeCost) bool {
@@ -101,7 +102,7 @@ func (in *intake) take(object replica.MergeCost) bool {
 // keepFitting removes the objects that do not fit from a delta, and reports whether it has kept all.
 func (r *repairs) keepFitting(p *partition, d *replica.Delta, encodedBytes int, isRequested bool) bool {
 	in := r.newIntake()
-	if in.isRequested = isRequested; p == r.store.catalogue || in.fitsAll(*d, encodedBytes) {
+	if in.isRequested = isRequested; p == r.store.catalogue || in.fitsAll(p, *d, encodedBytes) {
 		return true
 	}
 	p.view(func(rep *replica.Replica) {
@@ -117,7 +118,7 @@ func (r *repairs) roomNeeded(t *transfer, d replica.Delta) (needed int64) {
 	if t.finalBytes > 0 {
 		in.room = r.reserveLeft(r.reserveBytes() / 2)
 	}
-	if t.p == r.store.catalogue || in.fitsAll(d, len(t.chunk.Answer)) {
+	if t.p == r.store.catalogue || in.fitsAll(t.p, d, len(t.chunk.Answer)) {
 		return 0
 	}
 	t.p.view(func(rep *replica.Replica) {

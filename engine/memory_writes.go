@@ -162,7 +162,10 @@ func (sh *sharedState) mayUseReserve(v *clusterView, t *table, size int64) bool 
 }
 
 func (t *table) growthLocked(w *replica.Write) growth {
-	if isRemoval(*w) {
+	switch _, isSpilled := t.partition(w.Key).rep.Spilled(w.Key); {
+	case isSpilled && isRemoval(*w): // the value comes back, and stays until all members have the delete
+		return maintainsKey
+	case isRemoval(*w):
 		return freesMemory
 	}
 	old := t.partition(w.Key).rep.Replaced(w)
@@ -220,25 +223,22 @@ func (sh *sharedState) checkRoomForIndex(t *table, x kv.Index) error {
 	if err := sh.checkRoom(sh.published.Load(), t, 0, 0); err != nil && !errors.Is(err, errEvicting) {
 		return err
 	}
-	if free := sh.cfg.Memory.DataShare() - (sh.dataBytes() - sh.evictableBytes()); size > free {
+	if free := sh.cfg.Memory.DataShare() - sh.fixedDataBytes(); size > free {
 		return sh.errTooLargeForMemory("the index", size, free)
 	}
 	return nil
 }
 
 func (p *partition) estimateIndex(d memindex.Definition) int64 {
-	var sample []memindex.Document
-	numKeys := 0
-	p.view(func(r *replica.Replica) {
-		numKeys = r.Len()
-		r.FromHash(0, func(_ uint64, key string, versions []replica.Version) bool {
-			if !replica.IsAbsent(versions) {
-				sample = append(sample, memindex.Document{Key: key, Value: versions[0].Value})
-			}
-			return len(sample) < indexSample
-		})
-	})
-	return d.Estimate(sample, numKeys)
+	var numSampled, sum int64
+	for c := (cursor{p: p, walk: (*replica.Replica).Behind}); numSampled < indexSample && c.more(); {
+		key := c.take()
+		if versions := p.versions(key); !replica.IsAbsent(versions) {
+			sum += d.Estimate([]memindex.Document{{Key: key, Value: versions[0].Value}}, 1)
+			numSampled++
+		}
+	}
+	return sum * int64(p.numKeys()) / max(numSampled, 1)
 }
 
 // roomForIndexes returns how much the rows of indexes may grow. An index is defined for the whole cluster, so

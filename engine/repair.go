@@ -71,6 +71,8 @@ type repairs struct {
 	losses  losses
 	reserve reserveState
 	sites   siteRepair
+	// loading is the served transfer that waits for spilled values, or nil.
+	loading *servedTransfer
 }
 
 func newRepairs() repairs {

@@ -35,6 +35,9 @@ func (r *repairs) takeArrived() bool {
 	if len(r.arrived) == 0 || r.stopped {
 		return false
 	}
+	if r.mustAwaitSpilling() {
+		return false
+	}
 	var merges []*chunkMerge
 	isAnyComplete := false
 	for _, t := range r.dequeueChunks() {
@@ -59,6 +62,13 @@ func (r *repairs) takeArrived() bool {
 		r.boot.advance()
 	}
 	return true
+}
+
+// mustAwaitSpilling reports whether chunks wait until values have left memory. They do not at a ready node with many
+// records, whose collection may be waiting for them.
+func (r *repairs) mustAwaitSpilling() bool {
+	isBulk := !r.boot.ready || r.hasLargeTransfer() && r.store.memory.history.Load() < r.cfg.Memory.DataShare()/64
+	return isBulk && r.isSpillingBehind(0)
 }
 
 // dequeueChunks returns the transfers whose chunks this step handles. A chunk of the catalogue is

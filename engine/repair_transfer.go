@@ -375,6 +375,7 @@ func (r *repairs) serve(to clock.Actor, p *partition, f pullFrame) (*servedTrans
 		}
 		return replaced
 	})
+	plan.LoadFirst()
 	s := &servedTransfer{id: servedID{to: to, id: f.Xfer}, p: p, plan: plan}
 	r.serving[s.id] = s
 	return s, nil
@@ -400,6 +401,9 @@ func (r *repairs) serveDue() (more bool) {
 
 // nextDue returns the index of the first pull that can be answered now, or -1.
 func (r *repairs) nextDue() int {
+	if r.loading != nil {
+		return -1
+	}
 	return slices.IndexFunc(r.due, func(s *servedTransfer) bool {
 		to, connected := r.members.peers[s.id.to]
 		return !connected || to.chunks.bytes < r.windowLimit()
@@ -431,11 +435,14 @@ func (r *repairs) forgetServed(which func(*servedTransfer) bool) {
 	}
 }
 
-// serveSlice adds one slice to the answer, and sends it if it is complete.
-func (r *repairs) serveSlice(s *servedTransfer) (sent bool) {
+// serveSlice adds one slice to the answer, and sends it if it is complete. It returns false if the next slice is due.
+func (r *repairs) serveSlice(s *servedTransfer) bool {
 	var more bool
 	var err error
 	s.p.view(func(rep *replica.Replica) { more, err = rep.Answer(s.plan, s.question, s.answer, chunkBytes) })
+	if r.startLoad(s) {
+		return true
+	}
 	if s.numSlices++; more && err == nil && s.numSlices < maxAnswerSlices {
 		return false
 	}
@@ -445,6 +452,7 @@ func (r *repairs) serveSlice(s *servedTransfer) (sent bool) {
 		s.answer.Delta = r.store.forPeers(s.answer.Delta)
 		r.encoded = s.answer.AppendBinary(r.encoded[:0])
 		chunk.Answer = r.encoded
+		s.plan.DropLoaded()
 	}
 	if to, connected := r.members.peers[s.id.to]; connected {
 		r.sent++

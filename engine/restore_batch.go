@@ -199,6 +199,9 @@ const restoreRoomWait = 2 * time.Second
 func (o *restoration) applyWhenRoom(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
 	for waited := time.Duration(0); ; waited += TickInterval {
 		o.shared.makeRoom(t, ws)
+		if o.loadForWrites(ctx, t, ws) != nil { // the existing values are too large together, so each is read when it is needed
+			o.awaitSpilling(ctx, 0)
+		}
 		done, err := o.apply(ctx, t, ws)
 		if waited >= restoreRoomWait || !errors.Is(err, kv.ErrMemoryFull) && !errors.Is(err, errEvicting) {
 			return done, err

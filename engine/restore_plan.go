@@ -135,14 +135,14 @@ func (p *planner) reclaim() {
 // roomOf returns what dropping a table frees. A cache's memory counts as free already.
 func roomOf(t *table) (r room) {
 	if !t.evicts() {
-		r.memory = t.memoryBytes()
+		r.memory = t.fixedBytes()
 	}
 	if t.isPersistent {
 		var e diskEstimate
 		for key := range t.placedKeys("") {
 			e.add(key, t.partition(key).versions(key))
 		}
-		r.disk = e.bytes()
+		r.disk = e.bytes() + t.spillCounts().SpilledBytes
 	}
 	return r
 }
@@ -150,7 +150,7 @@ func roomOf(t *table) (r room) {
 // freeRoom returns the least room among the connected members that get some of the backup.
 func (o *restoration) freeRoom(ctx context.Context) (free room, err error) {
 	sh, v := o.shared, o.shared.published.Load()
-	free.memory = min(sh.writeCeiling(), unlimited) - (sh.dataBytes() - sh.evictableBytes())
+	free.memory = min(sh.writeCeiling(), unlimited) - sh.fixedDataBytes()
 	if o.isReplicated() {
 		kept := sh.replicatedBytes(func(*table) bool { return true })
 		for _, p := range v.peers {
@@ -172,7 +172,7 @@ func (o *restoration) isReplicated() bool {
 func (sh *sharedState) replicatedBytes(isChosen func(*table) bool) (n int64) {
 	for _, t := range sh.store.allTables() {
 		if t.isReplicated() && !t.evicts() && isChosen(t) {
-			n += t.memoryBytes() + t.indexBytes()
+			n += t.fixedBytes() + t.indexBytes()
 		}
 	}
 	return n
@@ -210,11 +210,44 @@ func (o *restoration) measure(e *archive.Entry) {
 	}
 	w := restoredWrite(*e)
 	if end := replica.ExpiryOf(w.Fork.Siblings); end.IsNever() || end.UnixMilli() > o.shared.time().UnixMilli() {
-		o.current.memory += replica.MemoryOf(w.Key, w.Fork.Siblings, replicaOptions(o.current.Options))
+		o.measureMemory(&w)
 		if o.current.Options.Storage == OnDisk {
 			o.current.disk.add(w.Key, w.Fork.Siblings)
 		}
 	}
+}
+
+// measureMemory adds the memory of a key, and what the scratch file takes of it.
+func (o *restoration) measureMemory(w *replica.Write) {
+	t, options := o.current, replicaOptions(o.current.Options)
+	isThreeWay := t.Handler != nil && t.Handler.Merge == kv.MergeThreeWay
+	spills := isThreeWay && t.Options.Storage == OnDisk && o.shared.store.spill.folder.Load() != nil
+	if !spills {
+		t.memory += replica.MemoryOf(w.Key, w.Fork.Siblings, options)
+		return
+	}
+	memory, spilled := replica.SpilledMemoryOf(w.Key, w.Fork.Siblings, options)
+	t.memory += memory
+	if t.valueBytes += spilled; t.valueBytes > o.shared.cfg.Memory.DataShare()/2 {
+		t.disk.scratchBytes += spilled
+	}
+}
+
+// fixedBytes is memoryBytes without the values that leave when others need their room.
+func (t *table) fixedBytes() int64 {
+	if !t.shouldSpill() {
+		return t.memoryBytes()
+	}
+	return max(t.memoryBytes()-t.spillCounts().LargeBytes, 0)
+}
+
+// fixedDataBytes is fixedBytes for all data but those of caches.
+func (sh *sharedState) fixedDataBytes() int64 {
+	n := sh.dataBytes() - sh.evictableBytes()
+	for _, t := range sh.store.tablesWhere((*table).shouldSpill) {
+		n -= t.memoryBytes() - t.fixedBytes()
+	}
+	return n
 }
 
 // checkMemory fails, before anything is dropped, if the tables of a backup would not fit. The size of an
@@ -232,11 +265,11 @@ func (o *restoration) checkMemory() error {
 			replicated += r.memory
 		}
 		if t, err := sh.store.table(name); err == nil && !t.evicts() {
-			existing += t.memoryBytes()
+			existing += t.fixedBytes()
 		}
 	}
 	needed += o.newTablesBytes()
-	kept := sh.dataBytes() - sh.evictableBytes()
+	kept := sh.fixedDataBytes()
 	isReplacing := o.asked.Mode == kv.RestoreReplace
 	switch {
 	case needed == 0:

@@ -58,7 +58,7 @@ func (b *receiptBackup) keys() iter.Seq[string] {
 			var keys []string
 			p.view(func(r *replica.Replica) {
 				keys = r.Receipts().KeysWhere(func(clock.Dot) bool { return true })
-				for key := range r.All() {
+				for key := range r.AllInMemory() {
 					keys = append(keys, key)
 				}
 			})
@@ -74,11 +74,10 @@ func (b *receiptBackup) keys() iter.Seq[string] {
 
 // read returns the record of a key, or nil if it has neither a value nor a receipt.
 func (b *receiptBackup) read(ctx context.Context, key string) (*archive.Entry, error) {
-	var versions []replica.Version
 	var seen clock.Context
 	var receipts []receipt.Receipt
-	b.table.partition(key).view(func(r *replica.Replica) {
-		versions, seen, receipts = r.Get(key), contextOf(r.AppendContext(nil, key)), r.ReceiptsOf(key)
+	versions := b.table.partition(key).load(key, func(r *replica.Replica) {
+		seen, receipts = contextOf(r.AppendContext(nil, key)), r.ReceiptsOf(key)
 	})
 	entry, seenByMerge, err := b.engine.backupEntry(ctx, b.table, key, versions)
 	if err != nil {

@@ -60,6 +60,7 @@ func newSharedState(cfg Config, resolver Resolver) *sharedState {
 	} else {
 		sh.store, sh.journal = newStore(cfg.Actor), newJournal()
 	}
+	sh.store.spill.useScratchOf(cfg.Disk)
 	if cfg.Journal != nil && sh.journal.log != cfg.Journal { // calls to an earlier incarnation may still read it
 		sh.journal.log = cfg.Journal
 	}

@@ -71,6 +71,7 @@ type store struct {
 	now atomic.Pointer[func() time.Time]
 
 	memory       memoryAccount
+	spill        spillState
 	signer       signer
 	finals       finalEntries
 	mergedValues mergedValues

@@ -23,6 +23,8 @@ type partition struct {
 	indexes []index
 	// memory is what the node has counted of rep. Guarded by mu.
 	memory partitionMemory
+	// spill is for the values that are out of memory.
+	spill partitionSpill
 	// meter counts rep for the quotas of end users, or is nil. Guarded by mu.
 	meter *tableMeter
 	// abbreviations shorten its causal contexts and the clock in its mutation frames.
@@ -88,6 +90,7 @@ func (p *partition) unlock() {
 // replace swaps in another replica, and returns the previous one.
 func (p *partition) replace(by *replica.Replica) (was *replica.Replica) {
 	p.update(func(r *replica.Replica) {
+		p.spill.attach(by)
 		p.meter.move(r, by)
 		by.SetExpiryRule(p.currentExpiryRule())
 		by.SetThreeWay(p.threeWay.Load())
@@ -103,6 +106,11 @@ func (p *partition) replace(by *replica.Replica) (was *replica.Replica) {
 
 // read returns the versions and the causal context of a key.
 func (p *partition) read(key string) ([]replica.Version, clock.Context) {
+	if p.spill.isOn.Load() {
+		var seen clock.Context
+		versions := p.load(key, func(r *replica.Replica) { seen = r.Context(key) })
+		return versions, seen
+	}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.rep.Get(key), p.rep.Context(key)
@@ -110,12 +118,18 @@ func (p *partition) read(key string) ([]replica.Version, clock.Context) {
 
 // readDots is read without allocating a map: it appends the last known dot of each actor to seen.
 func (p *partition) readDots(key string, seen []clock.Dot) ([]replica.Version, []clock.Dot) {
+	if p.spill.isOn.Load() {
+		return p.loadDots(key, seen)
+	}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.rep.Get(key), p.rep.AppendContext(seen, key)
 }
 
 func (p *partition) versions(key string) []replica.Version {
+	if p.spill.isOn.Load() {
+		return p.load(key, nil)
+	}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.rep.Get(key)
@@ -123,6 +137,9 @@ func (p *partition) versions(key string) []replica.Version {
 
 // sole returns the version of a key that has exactly one.
 func (p *partition) sole(key string) (replica.Version, bool) {
+	if p.spill.isOn.Load() {
+		return p.loadSole(key)
+	}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.rep.Sole(key)
@@ -130,6 +147,10 @@ func (p *partition) sole(key string) (replica.Version, bool) {
 
 // soleValue is sole for the hottest reads. It copies less, and ignores a delete.
 func (p *partition) soleValue(key string) (value []byte, dot clock.Dot, ends replica.Instant, ok bool) {
+	if p.spill.isOn.Load() {
+		v, isSole := p.loadSole(key)
+		return v.Value, v.Dot, v.Ends, isSole && !v.Deleted
+	}
 	p.mu.RLock()
 	v, isSole := p.rep.Sole(key)
 	p.mu.RUnlock()
@@ -224,7 +245,7 @@ func (p *partition) allKeys() []string {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	keys := make([]string, 0, p.rep.Len())
-	for key := range p.rep.All() {
+	for key := range p.rep.AllInMemory() {
 		keys = append(keys, key)
 	}
 	return keys

@@ -35,6 +35,7 @@ type waitingGroup struct {
 
 // ValueOf implements replica.Sources.
 func (p *partition) ValueOf(key string, d clock.Dot) (value []byte) {
+	p.use(key)
 	p.view(func(r *replica.Replica) {
 		v, _ := r.ValueOf(key, d)
 		value = v.Bytes
@@ -44,6 +45,7 @@ func (p *partition) ValueOf(key string, d clock.Dot) (value []byte) {
 
 // NotesOf is ValueOf for the notes of a version.
 func (p *partition) NotesOf(key string, d clock.Dot) (notes merge.Notes) {
+	p.use(key)
 	p.view(func(r *replica.Replica) { notes = r.NotesOf(key, d) })
 	return notes
 }

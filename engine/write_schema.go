@@ -126,6 +126,7 @@ func (e *Engine) alreadyCounts(ctx context.Context, t *table, w replica.Write) (
 	if w.Edit == nil || w.Edit.ID == (merge.ID{}) {
 		return false, nil
 	}
+	t.partition(w.Key).use(w.Key)
 	var err error
 	t.partition(w.Key).view(func(r *replica.Replica) { err = r.Check(w) })
 	for searches := 0; errors.Is(err, merge.ErrUndecidable); searches++ {

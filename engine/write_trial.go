@@ -72,6 +72,9 @@ func (e *Engine) trialOf(ctx context.Context, r *writeRequest, ws []replica.Writ
 
 // attemptAfterTrial is attempt for a write that may need a trial merge.
 func (e *Engine) attemptAfterTrial(ctx context.Context, r writeRequest, ws []replica.Write, guard writeGuard) ([]replica.Written, error) {
+	if err := e.loadForWrites(ctx, r.table, ws); err != nil {
+		return nil, err
+	}
 	e.prepareNotes(ctx, r.table, ws)
 	tr := e.trialOf(ctx, &r, ws)
 	if tr == nil {

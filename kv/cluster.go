@@ -161,11 +161,25 @@ type MemoryStatus struct {
 	// Uses estimates the memory by use: "tables", "indexes", "history" and "content", which are the
 	// data, and "caches", "storage", "plugins", "network", "connections" and "requests".
 	Uses map[string]int64 `json:"uses,omitempty"`
+	// Scratch is nil unless values have left memory since the node started.
+	Scratch *ScratchStatus `json:"scratch,omitempty"`
+}
+
+// ScratchStatus describes the values that a node has moved from memory to its scratch files.
+type ScratchStatus struct {
+	// Values is their number, and Bytes the disk space that they take.
+	Values int64 `json:"values"`
+	Bytes  int64 `json:"bytes"`
+	// Reads counts the values that were read. BlockingReads are those for which other requests had to wait.
+	Reads         uint64 `json:"reads"`
+	BlockingReads uint64 `json:"blocking_reads"`
+	// Failures counts the reads and writes that have failed.
+	Failures uint64 `json:"failures"`
 }
 
 // EndUserRoom describes a resource that is running short.
 type EndUserRoom struct {
-	// Resource is "memory" or "content", and Percent says how full it is.
+	// Resource is "memory", "disk" or "content", and Percent says how full it is.
 	Resource string `json:"resource"`
 	Percent  int    `json:"percent"`
 	// Largest has the prefixes of end users that take the most of it, largest first.

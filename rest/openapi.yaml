@@ -3640,6 +3640,16 @@ components:
             data_bytes: {type: integer}
             evictable_bytes: {type: integer, description: The part of the data in tables that evict keys to make room}
             uses: {type: object, additionalProperties: {type: integer}, description: "Estimates by use, such as tables, caches and requests"}
+            scratch:
+              type: object
+              description: The values that have moved from memory to scratch files. Absent if none has since the start
+              required: [values, bytes, reads, blocking_reads, failures]
+              properties:
+                values: {type: integer}
+                bytes: {type: integer, description: Their disk space}
+                reads: {type: integer}
+                blocking_reads: {type: integer, description: The reads for which other requests had to wait}
+                failures: {type: integer, description: The reads and writes that have failed}
         disk_free_bytes: {type: integer, description: "The free space on the disk of the data directory, if there is one. Only for users who may read all tables"}
         clock_bytes: {type: integer, description: Size of that clock in bytes}
         disc: {type: string, description: "A problem with the node's disk, and the data that may be lost with it; absent if there is none"}
@@ -3678,7 +3688,7 @@ components:
             type: object
             required: [resource, percent]
             properties:
-              resource: {type: string, enum: [memory, content]}
+              resource: {type: string, enum: [memory, disk, content]}
               percent: {type: integer}
               largest:
                 type: array

@@ -179,12 +179,19 @@ func (r *Replica) Scrub(s *Scrub, maxKeys int, maxBytes int64) Scrubbed {
 		if out.Keys > 0 && isBudgetUsed {
 			return false
 		}
-		key, vs := k.key(), r.objects.versions(k.cell, &buf)
-		if fingerprint(key, vs) != k.sum {
-			out.Broken = append(out.Broken, strings.Clone(key))
+		var actual sum128
+		if k.isSpilled() { // its value is checked whenever it is read
+			spilled := r.objects.spilled(k.cell)
+			actual = spilled.fingerprint()
+		} else {
+			vs := r.objects.versions(k.cell, &buf)
+			actual = fingerprint(k.key(), vs)
+			out.Bytes += size(k.key(), vs)
+		}
+		if actual != k.sum {
+			out.Broken = append(out.Broken, strings.Clone(k.key()))
 		}
 		out.Keys++
-		out.Bytes += size(key, vs)
 		return true
 	})
 	return out
@@ -299,25 +306,30 @@ func fingerprint(key string, vs []Version) sum128 {
 	b := binary.AppendUvarint(buf[:0], uint64(len(key)))
 	b = append(b, key...)
 	for i := range vs {
-		v := &vs[i]
-		id, value := v.Dot.Actor.Bytes(), xxh3.Hash128(v.Value)
-		b = append(b, id[:]...)
-		b = binary.BigEndian.AppendUint64(b, v.Dot.Counter)
-		b = binary.BigEndian.AppendUint64(b, uint64(v.Stamp))
-		b = binary.BigEndian.AppendUint64(b, value.Hi)
-		b = binary.BigEndian.AppendUint64(b, value.Lo)
-		if v.Deleted {
-			b = append(b, 1)
-		}
-		if !v.Ends.IsNever() {
-			b = append(append(b, 2), v.Ends[:]...)
-		}
-		if !v.EditTime.IsNever() {
-			b = append(append(b, 3), v.EditTime[:]...)
-		}
+		b = vs[i].appendFingerprint(b, xxh3.Hash128(vs[i].Value))
 	}
 	h := xxh3.Hash128(b)
 	return sum128{h.Hi, h.Lo}
+}
+
+// appendFingerprint appends what a fingerprint covers of a version, given the hash of its value.
+func (v *Version) appendFingerprint(b []byte, value xxh3.Uint128) []byte {
+	id := v.Dot.Actor.Bytes()
+	b = append(b, id[:]...)
+	b = binary.BigEndian.AppendUint64(b, v.Dot.Counter)
+	b = binary.BigEndian.AppendUint64(b, uint64(v.Stamp))
+	b = binary.BigEndian.AppendUint64(b, value.Hi)
+	b = binary.BigEndian.AppendUint64(b, value.Lo)
+	if v.Deleted {
+		b = append(b, 1)
+	}
+	if !v.Ends.IsNever() {
+		b = append(append(b, 2), v.Ends[:]...)
+	}
+	if !v.EditTime.IsNever() {
+		b = append(append(b, 3), v.EditTime[:]...)
+	}
+	return b
 }
 
 func (s sum128) plus(t sum128) sum128 {

@@ -50,6 +50,7 @@
 //   - audit.go, persist.go, listener.go: detecting corrupt memory, saving to disk, feeding
 //     watchers.
 //   - memory.go: estimating the replica's memory, and what a write or a merge does to it.
+//   - spill*.go: values that are out of memory, which the caller reads and writes.
 //   - store*.go, wire*.go: the layout of keys in memory, and the encoding of messages.
 package replica
 

@@ -193,6 +193,10 @@ func (r *Replica) MergeCost(p *Packed, base clock.Context) MergeCost {
 	if !arrives.isNew {
 		return MergeCost{}
 	}
+	if s, ok := r.Spilled(p.Key); ok { // nothing is freed, and the old value comes back as the base of an edit
+		bytes := remainsBytes + int64(len(p.Key)+min(len(p.Records), 1)*s.Size()) + arrives.values + arrives.bases
+		return MergeCost{Bytes: bytes, AddsData: arrives.hasValue}
+	}
 	var freed int64
 	numReplaced := 0
 	for _, v := range r.Get(p.Key) {

@@ -13,12 +13,32 @@ func (r *Replica) SetMeter(m meter) {
 	if r.meter == nil && m == nil {
 		return
 	}
-	for key, e := range r.objects.all() {
-		countKey(r.meter, key, e.Versions, nil)
-		countKey(m, key, nil, e.Versions)
+	var buf [1]Version
+	for k := range r.objects.trie.within(span{}) {
+		if !r.countSpilled(r.meter, k.cell, -1) {
+			countKey(r.meter, k.key(), r.objects.versions(k.cell, &buf), nil)
+		}
+		if !r.countSpilled(m, k.cell, 1) {
+			countKey(m, k.key(), nil, r.objects.versions(k.cell, &buf))
+		}
 	}
 	r.meter = m
 	r.threeWay.edits.SetMeter(m)
+}
+
+// sizeMeter is a meter that needs only the size of a spilled value.
+type sizeMeter interface {
+	// CountSize adds a key with one value, or removes it if sign is -1.
+	CountSize(key string, valueBytes, sign int)
+}
+
+// countSpilled counts a cell without reading its value, and reports whether that has been enough.
+func (r *Replica) countSpilled(m meter, c *cell, sign int) bool {
+	if bySize, ok := m.(sizeMeter); ok && c.isSpilled() {
+		bySize.CountSize(c.key(), r.objects.spilled(c).at.valueLen, sign)
+		return true
+	}
+	return m == nil
 }
 
 func countKey(m meter, key string, old, next []Version) {

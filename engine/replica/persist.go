@@ -53,7 +53,7 @@ type PersistedObject struct {
 // BeginKeeping starts tracking changes and marks every existing key as dirty.
 func (r *Replica) BeginKeeping() {
 	r.NoteChanges()
-	for key := range r.objects.all() {
+	for _, key := range r.ToKeep() {
 		r.dirty[key] = struct{}{}
 	}
 }
@@ -184,19 +184,33 @@ func (r *Replica) HasStoredPatches() bool { return r.hasStoredPatches }
 // usable replica, along with an error that describes the damage. That replica's clock claims only
 // the versions that it holds, so that repair fetches the rest.
 func Restore(self clock.Actor, o Options, state []byte, objects iter.Seq2[string, []byte]) (r *Replica, damage error) {
+	return RestoreWith(nil, func(*Replica, string) bool { return true }, self, o, state, objects)
+}
+
+// RestoreWith is Restore for a replica with a Scratch. It calls restored after each key, which may spill values. If that
+// returns false, it gives up, and returns no replica.
+func RestoreWith(
+	s Scratch, restored func(r *Replica, key string) bool, self clock.Actor, o Options, state []byte, objects iter.Seq2[string, []byte],
+) (r *Replica, damage error) {
 	r = New(self, o)
+	r.UseScratch(s)
 	sum, damage := r.readState(state)
 	var buf Buffer
+	contexts := restoredContexts{}
 	for key, b := range objects {
-		if err := r.restoreObject(key, b, &buf); err != nil {
+		if err := r.restoreObject(key, b, &buf, contexts); err != nil {
 			damage = fmt.Errorf("persisted key %.64q: %w", key, err)
 		}
+		if !restored(r, key) {
+			return nil, damage
+		}
 	}
+	contexts.apply(r)
 	if damage == nil && r.sum != sum {
 		damage = fmt.Errorf("persisted keys: %w: their sum does not match", ErrMalformed)
 	}
 	if damage != nil {
-		r = r.withMinimalClock()
+		r = r.withMinimalClock(restored)
 	} else {
 		r.dirty, r.threeWay.wasOn = map[string]struct{}{}, state[1]&flagStoresIDs != 0
 		r.threeWay.edits.TrackChanges(true, false)
@@ -209,9 +223,10 @@ func Restore(self clock.Actor, o Options, state []byte, objects iter.Seq2[string
 }
 
 // withMinimalClock returns a replica with the same versions whose clock contains only their dots.
-// What the old clock implied about each key moves into that key's context.
-func (r *Replica) withMinimalClock() *Replica {
+// What the old clock implied about each key moves into that key's context. r must not be used afterwards.
+func (r *Replica) withMinimalClock(restored func(*Replica, string) bool) *Replica {
 	out := New(r.self, r.options)
+	out.UseScratch(r.objects.scratch)
 	for _, e := range r.objects.all() {
 		for _, v := range e.Versions {
 			out.clock.Add(v.Dot)
@@ -226,6 +241,10 @@ func (r *Replica) withMinimalClock() *Replica {
 			next.Versions[i].Past = v.Past.withoutHistory()
 		}
 		out.swap(entry{at: hashedKey{e.at.keyHash, e.cell.ownedKey(key)}}, next)
+		if e.cell.isSpilled() {
+			r.objects.releaseSpilled(e.cell)
+		}
+		restored(out, key)
 	}
 	return out
 }
@@ -287,7 +306,7 @@ func readFinalEntries(b []byte) (final map[clock.Actor]clock.Entry, finalizing m
 }
 
 // restoreObject stores the output of appendObject. It retains neither b nor any part of buf.
-func (r *Replica) restoreObject(key string, b []byte, buf *Buffer) error {
+func (r *Replica) restoreObject(key string, b []byte, buf *Buffer, contexts restoredContexts) error {
 	if len(b) == 0 || b[0] != persistVersion {
 		return ErrMalformed
 	}
@@ -308,7 +327,12 @@ func (r *Replica) restoreObject(key string, b []byte, buf *Buffer) error {
 			return err
 		}
 	}
-	r.swap(r.objects.load(hashed(key), nil), d.Objects[0].Object)
+	at, object := hashed(key), d.Objects[0].Object
+	if isShared := r.objects.scratch != nil && len(object.Versions) > 0 && len(object.Context) > 0; isShared {
+		contexts.add(r, at, object.Context)
+		object.Context = nil
+	}
+	r.swap(r.objects.load(at, nil), object)
 	return nil
 }
 

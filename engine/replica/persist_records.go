@@ -162,6 +162,9 @@ func (r *Replica) RestoreRecord(b []byte) error {
 	if sources.wasUsed {
 		r.dependents.add(p.Key, p.Records[0].Dot)
 	}
+	if s, ok := r.Spilled(p.Key); ok { // the record will share the value
+		r.Unspill(&s, r.objects.scratch.MustLoad(s))
+	}
 	r.threeWay.edits.Receive(p.Key, p.Records, nil, appendEditVersions(nil, r.Get(p.Key)))
 	r.threeWay.edits.TrackChanges(r.dirty != nil, false)
 	return nil

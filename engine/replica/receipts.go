@@ -163,7 +163,7 @@ func (r *Replica) ReassignReceipts(a clock.Actor) []Reissued {
 // repair sends a dot that is neither logged nor a version's, and it includes every receipt that is lacking.
 func (r *Replica) CompactReceipts() {
 	r.threeWay.receipts.Compact(func(held *receipt.Stored) bool {
-		return r.Logs(held.Carrier) || hasDot(r.Get(held.Key.Name), held.Carrier)
+		return r.Logs(held.Carrier) || slices.Contains(r.dotsOfKey(held.Key.Name), held.Carrier)
 	})
 }
 

@@ -105,8 +105,7 @@ func (r *Replica) Ask(in *IncomingTransfer, maxBytes int) Question {
 
 // held returns the dots of the key's current versions.
 func (r *Replica) held(key string) heldDots {
-	e, _ := r.objects.get(key)
-	return heldDots{key, dotsOf(e.Versions)}
+	return heldDots{key, r.dotsOfKey(key)}
 }
 
 func dotsOf(vs []Version) []clock.Dot {
@@ -345,10 +344,13 @@ func (r *Replica) finish(in *IncomingTransfer) []string {
 	r.notifier.next.IsSkipped = isExplained
 	changed := r.applyPostponed(in)
 	for _, key := range slices.Sorted(maps.Keys(in.compared)) {
-		e, _ := r.objects.get(key)
 		goes := func(v Version) bool {
 			return (in.clock.Has(v.Dot) || in.gone.Has(v.Dot)) && !slices.Contains(in.compared[key], v.Dot)
 		}
+		if s, ok := r.Spilled(key); ok && !goes(s.head) {
+			continue
+		}
+		e, _ := r.objects.get(key)
 		if slices.ContainsFunc(e.Versions, goes) {
 			r.swap(e, Object{Versions: slices.DeleteFunc(slices.Clone(e.Versions), goes), Context: e.Context})
 			changed = append(changed, key)

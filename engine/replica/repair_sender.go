@@ -24,6 +24,7 @@ type Plan struct {
 	sent     clock.Clock // the dots sent in StageLog
 	reported clock.Clock // the clock at the time of the latest sums and removal flags
 	buffer   Buffer      // holds the objects of the latest answer
+	loads    planLoads
 }
 
 // walkKeys limits the keys visited during one hold of the lock.
@@ -133,13 +134,13 @@ func (r *Replica) answerLog(p *Plan, began clock.Dot, a *Answer, left *int) (mor
 		records := r.log.within(actor, iv)
 		// The log may have dropped some of these mutations since the transfer began. Only a full one finds their keys.
 		p.Full = p.Full || lacksSome(records, iv)
-		for _, rec := range records {
+		for i, rec := range records {
 			a.Dot = rec.dot
 			if *left--; *left < 0 {
 				return true
 			}
-			if !r.sendLogged(p, rec.record, began, a) {
-				return false
+			if mustLoad := r.mustLoad(p, r.spilledCell(rec.key)); mustLoad || !r.sendLogged(p, rec.record, began, a) {
+				return mustLoad && r.want(p, a, r.cellsOfLog(records[i:]))
 			}
 			p.sent.Add(rec.dot)
 		}
@@ -198,6 +199,9 @@ func (r *Replica) send(p *Plan, key string, a *Answer) bool {
 
 // add is like send but does not remember the key.
 func (r *Replica) add(p *Plan, key string, a *Answer) bool {
+	if c := r.spilledCell(key); c != nil {
+		return a.out.add(r.packFor(p, r.readFor(p, hashed(key), c, a.out.version())))
+	}
 	return a.out.add(r.packFor(p, r.objects.lookup(key, a.out.version())))
 }
 
@@ -230,6 +234,11 @@ func (r *Replica) answerWalk(p *Plan, a *Answer, left *int) (more bool) {
 		}
 		if *left--; *left < 0 {
 			return false
+		}
+		if k.isSpilled() {
+			var isDone bool
+			isDone, fits = r.walkSpilled(p, a, k)
+			return isDone
 		}
 		e := r.objects.read(k.hashedKey(), k.cell, sole)
 		// A deleted key is sent too if its version lay above a gap in the clock. Only the key's context then says that
@@ -312,8 +321,7 @@ func (r *Replica) answerCompare(p *Plan, q Question, a *Answer) error {
 // versions were then removed by mutations that have not arrived here and so are not in the log.
 // Without the context, the receiver would drop the versions with no record of what replaced them.
 func (r *Replica) sendContext(p *Plan, key string, a *Answer) bool {
-	e, _ := r.objects.get(key)
-	if _, sent := a.seen[key]; sent || !r.isAhead(e.Context) {
+	if _, sent := a.seen[key]; sent || !r.isAhead(r.storedContext(key)) {
 		return true
 	}
 	return r.send(p, key, a)
@@ -341,10 +349,10 @@ func (r *Replica) sendOwed(p *Plan, has clock.Clock, a *Answer) bool {
 // appendGone appends, for each listed version, whether this replica knows that it has been
 // superseded.
 func (r *Replica) appendGone(gone []bool, h heldDots) []bool {
-	e, _ := r.objects.get(h.key)
+	dots, stored := r.dotsOfKey(h.key), r.storedContext(h.key)
 	for _, d := range h.dots {
-		isKnown := d.Counter <= r.clock.Base(d.Actor) || e.Context.Covers(d)
-		gone = append(gone, isKnown && !hasDot(e.Versions, d))
+		isKnown := d.Counter <= r.clock.Base(d.Actor) || stored.Covers(d)
+		gone = append(gone, isKnown && !slices.Contains(dots, d))
 	}
 	return gone
 }

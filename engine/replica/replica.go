@@ -103,6 +103,7 @@ type Replica struct {
 	dirty         map[string]struct{} // keys changed since Keep; nil if changes are not tracked
 	dirtyBytes    int64               // size of those keys and their values
 	isStateDirty  bool                // the clock or its metadata has changed since Keep
+	outdated      []uint64            // hashes of keys; see spill_contexts.go
 	restoredClock *clock.Clock        // the clock at Restore, until all members cover it
 
 	storesPatches, hasStoredPatches bool // see StorePatches
@@ -333,12 +334,12 @@ func (r *Replica) Keys(after string, limit int) []string {
 	if limit <= 0 {
 		return nil
 	}
-	for key := range r.Ascend(after + "\x00") {
-		keys = append(keys, key)
-		if len(keys) == limit {
-			break
+	r.objects.ascendKeys(after+"\x00", func(key string) bool {
+		if r.spilledCell(key) != nil || !IsAbsent(r.Get(key)) {
+			keys = append(keys, key)
 		}
-	}
+		return len(keys) < limit
+	})
 	return keys
 }
 
@@ -366,10 +367,15 @@ func skipTombstones(entries iter.Seq2[string, entry]) iter.Seq2[string, []Versio
 	}
 }
 
-// keysWithVersion returns, sorted, the keys that have a version or tombstone that satisfies is.
-func (r *Replica) keysWithVersion(is func(Version) bool) []string {
+// keysWithVersion returns, sorted, the keys that have a version or tombstone whose dot satisfies is.
+func (r *Replica) keysWithVersion(is func(clock.Dot) bool) []string {
 	var buf [1]Version
-	return r.objects.keysWhere(func(c *cell) bool { return slices.ContainsFunc(r.objects.versions(c, &buf), is) })
+	return r.objects.keysWhere(func(c *cell) bool {
+		if c.isSpilled() {
+			return is(r.objects.spilled(c).head.Dot)
+		}
+		return slices.ContainsFunc(r.objects.versions(c, &buf), func(v Version) bool { return is(v.Dot) })
+	})
 }
 
 // IsOrdered reports whether the replica keeps a sorted index; see [Options].

@@ -110,7 +110,7 @@ func (r *Replica) reissueLost(a clock.Actor, lost []clock.Interval) []Reissued {
 		}
 		r.log.drop(a, iv)
 	}
-	for _, key := range r.keysWithVersion(func(v Version) bool { return r.IsLost(v.Dot) }) {
+	for _, key := range r.keysWithVersion(r.IsLost) {
 		keys[key] = struct{}{}
 	}
 	if r.unknownLosses {
@@ -248,7 +248,7 @@ func (r *Replica) Reassign(a clock.Actor, match func(key string) bool) []Reissue
 		return nil
 	}
 	isOf := func(d clock.Dot) bool { return d.Actor == a }
-	keys := r.keysWithVersion(func(v Version) bool { return isOf(v.Dot) })
+	keys := r.keysWithVersion(isOf)
 	keys = slices.DeleteFunc(keys, func(key string) bool { return !match(key) })
 	for _, key := range keys {
 		r.dropCopies(key, a)
@@ -335,7 +335,7 @@ func (r *Replica) Retire(a clock.Actor) (changed []string) {
 // purge removes the versions that the actor wrote.
 func (r *Replica) purge(a clock.Actor) []string {
 	isOf := func(v Version) bool { return v.Dot.Actor == a }
-	keys := r.keysWithVersion(isOf)
+	keys := r.keysWithVersion(func(d clock.Dot) bool { return d.Actor == a })
 	for _, key := range keys {
 		e, _ := r.objects.get(key)
 		r.swap(e, Object{Versions: slices.DeleteFunc(slices.Clone(e.Versions), isOf), Context: e.Context})

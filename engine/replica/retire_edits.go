@@ -79,7 +79,7 @@ func (r *Replica) addSuccessor(s *merge.Succession) {
 // renameLostVersions gives the lost versions their new dots. edited are the keys that have records of lost mutations.
 func (r *Replica) renameLostVersions(s *merge.Succession, edited []string) []Reissued {
 	keys := map[string]struct{}{}
-	for _, key := range append(edited, r.keysWithVersion(func(v Version) bool { return s.IsLost(v.Dot) })...) {
+	for _, key := range append(edited, r.keysWithVersion(s.IsLost)...) {
 		keys[key] = struct{}{}
 	}
 	// The successor's base is lower than the actor's if the actor has been finalized before, with gaps.

@@ -213,7 +213,7 @@ func (o *order) remove(key string) {
 
 // swap replaces the key's object with next, whose context must be stripped. Every change to a key
 // goes through swap or swapEntry, except the audit's corrections, which call store directly, and
-// setContext, which may clear a context in place.
+// setContext, which may change a context in place.
 func (r *Replica) swap(old entry, next Object) { r.swapEntry(&old, &entry{Object: next}) }
 
 // swapEntry is like swap for an entry whose value may be borrowed. It reports whether the change is
@@ -222,7 +222,9 @@ func (r *Replica) swapEntry(old, e *entry) bool {
 	changed := !sameDots(old.Versions, e.Versions)
 	if e.sum = old.sum; changed {
 		r.updateHistories(old.at, old.Versions, e.Versions)
-		r.noteReplaced(old.at.key, old.Versions, e.Versions)
+		if !r.dropsSpilled(old, e.Versions) {
+			r.noteReplaced(old.at.key, old.Versions, e.Versions)
+		}
 		e.sum, e.isSummed = fingerprint(old.at.key, e.Versions), true
 	}
 	r.store(old, e)

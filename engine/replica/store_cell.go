@@ -19,7 +19,8 @@ type cell struct {
 	sum   sum128 // the key's fingerprint
 	flags uint8
 	// The remaining fields are used by flat cells only. author and context are IDs in the intern
-	// tables of cells; the former is the dot's actor. valueLen includes the bit cellHasAuthor.
+	// tables of cells; the former is the dot's actor. valueLen includes the bit cellHasAuthor and,
+	// also in a wide cell, cellIsSpilled.
 	keyLen          uint8
 	valueLen        uint16
 	author, context uint16
@@ -67,6 +68,8 @@ const (
 	maxFlatValue = 1536
 	// cellHasAuthor is a bit of valueLen, because the flags have none left.
 	cellHasAuthor = 1 << 15
+	// cellIsSpilled is another. It says that the stored value is a locator; see spill.go.
+	cellIsSpilled = 1 << 14
 )
 
 // wide returns c as a wide cell, or nil if c is flat or nil.
@@ -99,7 +102,28 @@ func (c *cell) tail(from, n int) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(c)), flatSize+from+n)[flatSize+from:]
 }
 
-func (c *cell) valueSize() int { return int(c.valueLen &^ cellHasAuthor) }
+func (c *cell) valueSize() int { return int(c.valueLen &^ (cellHasAuthor | cellIsSpilled)) }
+
+// isSpilled reports whether the value is out of memory. c may be nil.
+func (c *cell) isSpilled() bool { return c != nil && c.valueLen&cellIsSpilled != 0 }
+
+func (c *cell) markSpilled() { c.valueLen |= cellIsSpilled }
+
+// soleSize returns the size of the stored value, or 0 unless there is exactly one version.
+func (c *cell) soleSize() int {
+	if w := c.wide(); w != nil {
+		return len(w.one.Value)
+	}
+	return c.valueSize()
+}
+
+// largeBytes returns what a value of that size adds to SpillCounts.LargeBytes.
+func largeBytes(size int) int64 {
+	if size < MinSpilledBytes {
+		return 0
+	}
+	return int64(size)
+}
 
 func (c *cell) hasAuthor() bool { return c.valueLen&cellHasAuthor != 0 }
 
@@ -175,10 +199,38 @@ type cells struct {
 	hasAuthors, knowsErasures bool
 	// latestCreation is the result of Replica.LatestCreation.
 	latestCreation erasure.Time
+	// scratch is nil unless values may leave memory.
+	scratch Scratch
+	counts  SpillCounts
 }
 
 // sole reads the cell's version into v and reports whether it is the only one.
-func (cs *cells) sole(c *cell, v *Version) bool {
+func (cs *cells) sole(c *cell, v *Version) bool { return cs.decode(c, v, cellIsSpilled) }
+
+// spilled decodes a spilled cell without reading its value.
+func (cs *cells) spilled(c *cell) Spilled {
+	s := Spilled{key: c.key()}
+	cs.decode(c, &s.head, 0)
+	s.at = decodeLocator(s.head.Value)
+	s.head.Value = nil
+	return s
+}
+
+func (cs *cells) loadSpilled(c *cell, v *Version) { *v = cs.scratch.MustLoad(cs.spilled(c)) }
+
+func (cs *cells) releaseSpilled(c *cell) {
+	s := cs.spilled(c)
+	cs.counts.NumSpilled--
+	cs.counts.SpilledBytes -= int64(s.Size())
+	cs.scratch.Free(s.Place())
+}
+
+// decode implements sole and spilled, its only callers. It loads the value of a cell that has the bit loadIf.
+func (cs *cells) decode(c *cell, v *Version, loadIf uint16) bool {
+	if c.valueLen&loadIf != 0 {
+		cs.loadSpilled(c, v)
+		return true
+	}
 	if w := c.wide(); w != nil {
 		*v = w.one
 		return w.several == nil
@@ -230,15 +282,20 @@ func (cs *cells) context(c *cell) clock.Context {
 	return cs.contexts.at(c.context)
 }
 
-// clearContext removes the context of a cell that has versions. It returns false, and changes
-// nothing, for one that would become empty.
-func (cs *cells) clearContext(c *cell) bool {
+// setContext replaces the context of a cell in place. It returns false, and changes nothing, if the cell
+// has no versions, or would have to become wide.
+func (cs *cells) setContext(c *cell, ctx clock.Context) bool {
 	switch w := c.wide(); {
-	case w == nil:
+	case w == nil && ctx == nil:
 		cs.contexts.release(c.context)
 		c.context = 0
+	case w == nil && cs.contexts.isFull():
+		return false
+	case w == nil:
+		cs.contexts.release(c.context)
+		c.context = cs.contexts.shareLast(ctx, func(last clock.Context) bool { return isSameMap(last, ctx) })
 	case w.several == nil || len(*w.several) > 0:
-		w.storedContext = nil
+		w.storedContext = ctx
 	default:
 		return false
 	}
@@ -277,7 +334,9 @@ func (cs *cells) replace(old *cell, e *entry) *cell {
 	default:
 		w.several, w.one = new(e.Versions), Version{}
 	}
+	w.valueLen = 0
 	cs.bytes += w.memory()
+	cs.counts.LargeBytes += largeBytes(len(w.one.Value))
 	return &w.cell
 }
 
@@ -286,6 +345,10 @@ func (cs *cells) release(c *cell) {
 	if c == nil {
 		return
 	}
+	if c.isSpilled() {
+		cs.releaseSpilled(c)
+	}
+	cs.counts.LargeBytes -= largeBytes(c.soleSize())
 	if cs.bytes -= c.memory(); c.wide() == nil {
 		cs.authors.release(c.author)
 		cs.contexts.release(c.context)
@@ -302,7 +365,7 @@ func (cs *cells) isFlat(key string, v *Version) bool {
 func (cs *cells) flatten(c *cell, e *entry) *cell {
 	v := &e.Versions[0]
 	flags := flagsOf(v)
-	isReusable := c != nil && c.flags == flags && !c.hasAuthor() && v.Author() == nil
+	isReusable := c != nil && c.flags == flags && !c.hasAuthor() && !c.isSpilled() && v.Author() == nil
 	if !isReusable || !bytes.Equal(c.value(), v.Value) {
 		c = newFlat(e.at.key, v.Value, v.Author(), flags)
 	}
@@ -321,6 +384,7 @@ func (cs *cells) flatten(c *cell, e *entry) *cell {
 		c.context = cs.contexts.shareLast(e.Context, func(last clock.Context) bool { return isSameMap(last, e.Context) })
 	}
 	cs.bytes += c.memory()
+	cs.counts.LargeBytes += largeBytes(len(v.Value))
 	return c
 }
 

@@ -212,8 +212,9 @@ func (r *Replica) setContext(p contextGroup, ctx clock.Context) {
 	for _, keyHash := range p.keyHashes {
 		switch c := r.cellWithContext(p.context, keyHash); {
 		case c == nil:
-		case mayClearInPlace && r.objects.clearContext(c):
+		case mayClearInPlace && r.objects.setContext(c, nil):
 			r.stripQueue.move(keyHash, p.context, nil)
+		case r.stripInMemory(slot{keyHash, c}, ctx):
 		default:
 			e := r.objects.read(hashedKey{keyHash, c.ownedKey(c.key())}, c, &r.scratch.old)
 			r.swap(e, Object{Versions: e.Versions, Context: ctx})

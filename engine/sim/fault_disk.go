@@ -9,12 +9,14 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/internal/scratch"
 )
 
 // disk is simulated storage that survives a node's crashes. It implements engine.Disk.
 type disk struct {
 	engine.Records
 
+	scratch *scratch.Folder // nil unless values leave memory
 	// pending is the batch being written, if its number is not 0.
 	pending engine.Save
 	// isFull is set while writes fail. recoveredAt is when the disk last became usable again, without the days that a history skips.
@@ -137,7 +139,7 @@ func (w *world) disk() *disk {
 	if !w.options.Discs {
 		return nil
 	}
-	return &disk{Records: engine.Records{}}
+	return &disk{Records: engine.Records{}, scratch: w.scratchFolder()}
 }
 
 // storage returns the storage option for new tables.

@@ -304,6 +304,7 @@ func (n *node) step(in ...engine.Input) {
 	n.countRepairs(repairs, in)
 	n.observe()
 	n.checkMemory()
+	n.countSpills()
 	n.checkRestores(false)
 	n.handleEvents()
 	n.beginWaits()

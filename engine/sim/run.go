@@ -25,6 +25,8 @@ type Options struct {
 	Length time.Duration
 	// Discs gives every node a disk and stores all tables on it.
 	Discs bool
+	// Spills moves every value out of memory as soon as it can leave. It needs Discs.
+	Spills bool
 	// Updates makes the clients use updates, counters and expiring keys. Otherwise they do so only
 	// in some histories.
 	Updates bool

@@ -18,6 +18,7 @@ import (
 	devicestore "github.com/kvnode/kvnode/internal/device/store"
 	"github.com/kvnode/kvnode/internal/dropped"
 	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/scratch"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -72,6 +73,8 @@ type Dir struct {
 	// free is the free space in bytes at the last measurement, or nil. Tests set fakeFree to
 	// override it.
 	free, fakeFree atomic.Pointer[uint64]
+	// scratch is nil until the store has been opened.
+	scratch atomic.Pointer[scratch.Folder]
 	// fakeScanErr is the error of scans that tests set before Open, or nil.
 	fakeScanErr error
 
@@ -233,12 +236,12 @@ func (d *Dir) load(ctx context.Context, hasPeers bool) (*engine.CarriedState, er
 		return nil, err
 	}
 	_ = d.removeNext() // left by a process that stopped during a rebuild
-	reader := &faultRecorder{Disk: d.current}
+	reader := &faultRecorder{store: d.current, loggedAt: time.Now()}
 	state, lost, err := engine.Reopen(reader)
 	switch {
 	case reader.fault != nil:
 		return nil, fmt.Errorf("read the store %s: %w; start again, and if the error stays, move the store away or copy it to another disk", d.storePath, reader.fault)
-	case errors.Is(err, engine.ErrLaterFormat):
+	case errors.Is(err, engine.ErrLaterFormat), errors.Is(err, kv.ErrMemoryFull):
 		return nil, err
 	case err != nil:
 		return nil, d.replaceUnreadableLocked(err, hasPeers)
@@ -389,6 +392,9 @@ func (d *Dir) Close() error {
 	d.mu.Lock()
 	defer d.unlock()
 	d.maybeEndWaitLocked()
+	if folder := d.scratch.Swap(nil); folder != nil {
+		_ = folder.Remove() // the next process tries again
+	}
 	d.loss.clearIfRecovered()
 	d.abortRebuildLocked()
 	if err := d.closeCurrentLocked(); d.isUpToDate {
@@ -402,6 +408,7 @@ func (d *Dir) openCurrentLocked() error {
 	err := s.open(d.storePath)
 	if err == nil {
 		d.current = s
+		d.openScratchLocked()
 	}
 	return err
 }

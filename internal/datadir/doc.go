@@ -14,12 +14,13 @@
 //	content.keep    stops their garbage collection; see chunks.go
 //	journal/        the conflict journal (package journal)
 //	dropped/        writes that a drop on another node has discarded (package dropped)
+//	scratch/        the values that have left memory, until the process ends (package scratch)
 //	cache/          compiled handlers (package plugins)
 //	consistent/     the strong tables (package strong/member), which this package does not touch
 //
 // # When the disk fails
 //
-// The engine has all its data in memory, and the store is a durable copy. A store that has refused one
+// The engine has all its data in memory or in scratch files, and the store is a durable copy. A store that has refused one
 // write is out of date and cannot be patched. The node then runs degraded, without its disk, and
 // [Dir.Watch] tries, with exponential backoff, to write everything to a new store beside the old one. A
 // store in which damage was found is rebuilt in the same way.

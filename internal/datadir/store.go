@@ -6,6 +6,8 @@ import (
 	"math"
 	"runtime"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/engine"
@@ -112,12 +114,16 @@ func (s *store) Scan(from, until []byte, yield func(key, value []byte) bool) err
 	return err
 }
 
-// faultRecorder remembers the first scan that failed without finding damage.
+// faultRecorder remembers the first scan that failed without finding damage, and logs the progress.
 type faultRecorder struct {
-	engine.Disk
+	*store
 
-	mu    sync.Mutex // guards fault while scans run
-	fault error
+	readBytes atomic.Int64
+
+	mu       sync.Mutex // guards what follows while scans run
+	fault    error
+	loggedAt time.Time
+	percent  int
 }
 
 // MaxScans lets the engine read a partition on each core.
@@ -125,7 +131,14 @@ func (*faultRecorder) MaxScans() int { return runtime.GOMAXPROCS(0) }
 
 // Scan implements engine.Disk.
 func (r *faultRecorder) Scan(from, until []byte, yield func(key, value []byte) bool) error {
-	err := r.Disk.Scan(from, until, yield)
+	var unnoted int64
+	err := r.store.Scan(from, until, func(key, value []byte) bool {
+		if unnoted += int64(len(key) + len(value)); unnoted >= progressBytes {
+			r.noteRead(unnoted)
+			unnoted = 0
+		}
+		return yield(key, value)
+	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, isDamage := errors.AsType[*disk.Damage](err); !isDamage && r.fault == nil {

@@ -12,7 +12,10 @@ import (
 func (h *Member) assessEndUserRoom(all []kv.EndUserRoom) {
 	for _, r := range all {
 		what, step := "the memory that end users may fill", "raise --max-memory"
-		if r.Resource == "content" {
+		switch r.Resource {
+		case "disk":
+			what, step = "the disk's room for documents", "enlarge the disk"
+		case "content":
 			what, step = "its chunk store", "add room for chunks"
 		}
 		effect := fmt.Sprintf("and from %d%% only small prefixes of end users can grow", quota.TightPercent)

@@ -14,6 +14,7 @@ import (
 // memoryStatus reads the node's gauges of memory.
 func (n *Node) memoryStatus(e *engine.Engine) *kv.MemoryStatus {
 	s := n.dataStatus(e)
+	s.Scratch = engine.ScratchStatus(e)
 	s.Uses = map[string]int64{}
 	for use, bytes := range n.memory.Usage() {
 		s.Uses[string(use)] = bytes

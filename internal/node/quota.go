@@ -24,10 +24,14 @@ func (n *Node) QuotaTable(name string) quota.Table {
 	return nil
 }
 
-// MemoryRoom implements quota.Node.
+// MemoryRoom implements quota.Node. Once values leave memory, it is the room on disk if that is fuller.
 func (n *Node) MemoryRoom() quota.Room {
 	if e := n.Engine(); e != nil {
-		return engine.QuotaRoom(e)
+		memory, disk := engine.QuotaRoom(e), engine.ScratchRoom(e)
+		if disk.Percent() > memory.Percent() {
+			return disk
+		}
+		return memory
 	}
 	return quota.Room{}
 }
@@ -66,7 +70,8 @@ func (n *Node) endUserRoom(e *engine.Engine) (all []kv.EndUserRoom) {
 			all = append(all, kv.EndUserRoom{Resource: resource, Percent: int(room.Percent()), Largest: largest})
 		}
 	}
-	add("memory", n.MemoryRoom(), quota.Size.Memory)
+	add("memory", engine.QuotaRoom(e), quota.Size.Memory)
+	add("disk", engine.ScratchRoom(e), quota.Size.Memory)
 	add("content", n.ChunkRoom(), func(s quota.Size) int64 { return s.Chunks })
 	return all
 }

@@ -29,6 +29,9 @@ func fillMemory(w *shell.TableWriter, s kv.Status) {
 	}
 	w.Row("memory", fmt.Sprintf("%s in the Go runtime; %s", mebibytes(int64(s.MemoryBytes)), limit))
 	w.Row("memory for data", data)
+	if m.Scratch != nil {
+		w.Row("scratch files", fmt.Sprintf("%s, for %d values that have left memory", mebibytes(m.Scratch.Bytes), m.Scratch.Values))
+	}
 	largestFirst := func(a, b string) int { return cmp.Or(cmp.Compare(m.Uses[b], m.Uses[a]), cmp.Compare(a, b)) }
 	rest := int64(s.MemoryBytes)
 	for _, use := range slices.SortedFunc(maps.Keys(m.Uses), largestFirst) {

@@ -219,6 +219,15 @@ func emitMemory(emit emitFunc, s *kv.MemoryStatus, numRefused uint64) {
 	emit("memory_data_bytes", float64(s.DataBytes))
 	emit("memory_evictable_bytes", float64(s.EvictableBytes))
 	emit("memory_refusals_total", float64(numRefused))
+	var scratch kv.ScratchStatus
+	if s.Scratch != nil {
+		scratch = *s.Scratch
+	}
+	emit("scratch_values", float64(scratch.Values))
+	emit("scratch_bytes", float64(scratch.Bytes))
+	emit("scratch_reads_total", float64(scratch.Reads))
+	emit("scratch_blocking_reads_total", float64(scratch.BlockingReads))
+	emit("scratch_failures_total", float64(scratch.Failures))
 	for use, bytes := range s.Uses {
 		emit("memory_used_bytes", float64(bytes), use)
 	}

@@ -46,6 +46,7 @@ type cluster struct {
 	flags  []string // of every node
 	// login is the header Authorization of send, and tokenFile has the same for commands. Both are empty without users.
 	login, tokenFile string
+	diskMiB          int // the size of each node's own file system, or 0
 }
 
 func startCluster(t *testing.T) *cluster {
@@ -67,6 +68,9 @@ func startWith(t *testing.T, configure func(*cluster)) *cluster {
 		c.nodes = append(c.nodes, &node{name: name, http: porttest.Reserve(t), resp: porttest.Reserve(t), dir: t.TempDir()})
 	}
 	for _, n := range c.nodes {
+		if c.diskMiB > 0 {
+			n.mountDisk(t, c.diskMiB)
+		}
 		c.start(t, n)
 	}
 	c.awaitHealthy(t)

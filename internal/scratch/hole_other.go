@@ -1,0 +1,5 @@
+//go:build !linux
+
+package scratch
+
+func punchHole(medium, int64, int64) bool { return false }
