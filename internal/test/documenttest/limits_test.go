@@ -162,6 +162,27 @@ func TestTenTimesTheInputNeedsAtMostTwelveTimesTheFuel(t *testing.T) {
 }
 
 // Each element is a merge of its own here, with two diffs for a dozen bytes.
+func TestAFewEditsOfALargeValueNeedLittleFuelPerByte(t *testing.T) {
+	var lines []string
+	for i := range 1000 {
+		lines = append(lines, fmt.Sprintf(`{"id":"r%d","n":0,"text":"what somebody has written here"}`, i))
+	}
+	base := "[" + strings.Join(lines, ",\n") + "]"
+	edited := func(first, second string) string {
+		return strings.NewReplacer(first+`","n":0`, first+`","n":1`, second+`","n":0`, second+`","n":1`).Replace(base)
+	}
+	in, text := conflict(base, edited("r100", "r600"), edited("r300", "r900")), load(t, examples.TextMerge())
+	for name, c := range map[string]struct {
+		module *plugins.Module
+		config string
+		most   float64
+	}{"text": {text, "", 11}, "prose": {text, prose, 15.5}, "JSON": {load(t, examples.JSONMerge()), "", 35}} {
+		perByte := float64(merge(t, c.module, withConfig(in, c.config)).Fuel) / float64(inputBytes(in))
+		t.Logf("%s: %.1f units of fuel per byte", name, perByte)
+		require.Less(t, perByte, c.most, name)
+	}
+}
+
 func TestArraysOfTinyArraysNeedAtMost600UnitsOfFuelPerByte(t *testing.T) {
 	array := func(element string) string { return "[" + strings.Repeat(element+",", 20_000) + element + "]" }
 	in := conflict(array("[0,1]"), array("[1,0]"), array("[2]"))

@@ -36,14 +36,21 @@ static struct children *list_children(const uint32_t containers[3], enum kind ki
 	return c;
 }
 
-// set_keys makes a member of each element its key, or its whole value if name is 0.
-static inline void set_keys(struct children *c, uint32_t name) {
-	for (enum side side = OLDER; side <= BASE; side++)
-		for (uint32_t i = 0; i < c->sequence[side].len; i++)
-			c->keys[side][i] = node(name ? member_of(c->nodes[side][i], name) : c->nodes[side][i])->class;
+// set_keys makes a member of each element its key, or its whole value if name is 0. It reports false at an element
+// that lacks the member.
+static inline bool set_keys(struct children *c, uint32_t name) {
+	for (enum side side = OLDER; side <= BASE; side++) {
+		uint32_t *key = c->keys[side], *end = key + c->sequence[side].len;
+		for (const uint32_t *element = c->nodes[side]; key < end; key++, element++) {
+			*key = node(name ? member_of(*element, name) : *element)->class;
+			if (!*key) return false;
+		}
+	}
+	return true;
 }
 
 static inline bool are_keys_unique(const struct children *c) {
+	if (are_many_and_unchanged(c->sequence)) return !has_repeats(c->sequence[BASE]);
 	return !has_repeats(c->sequence[OLDER]) && !has_repeats(c->sequence[NEWER]) && !has_repeats(c->sequence[BASE]);
 }
 
@@ -51,11 +58,9 @@ static inline bool are_keys_unique(const struct children *c) {
 static bool key_by_member(struct children *c, struct span name) {
 	uint32_t class = spend(4 * name.len) ? classify(STRING, name.at, name.len, false) : 0;
 	if (!class) return false;
-	for (enum side side = OLDER; side <= BASE; side++)
-		for (uint32_t i = 0; i < c->sequence[side].len; i++)
-			if (!member_of(c->nodes[side][i], class)) return false;
-	set_keys(c, class);
-	if (are_keys_unique(c)) return true;
+	bool is_first_lacking = c->sequence[BASE].len > 0 && !member_of(c->nodes[BASE][0], class);
+	if (is_first_lacking) return false;
+	if (set_keys(c, class) && are_keys_unique(c)) return true;
 	return set_keys(c, 0), false;
 }
 

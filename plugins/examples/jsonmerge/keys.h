@@ -153,8 +153,26 @@ static inline bool has_two_replacements(const struct items *items, const struct 
 	return false;
 }
 
+static inline bool is_same_sequence(struct sequence a, struct sequence b) {
+	return a.len == b.len && equal_bytes((const uint8_t *)a.at, (const uint8_t *)b.at, 4 * a.len) == 4 * a.len;
+}
+
+// are_many_and_unchanged reports whether both sides have just the keys of a long base, as after edits within records.
+static inline bool are_many_and_unchanged(const struct sequence keys[3]) {
+	enum { MANY = 16 };
+	if (keys[BASE].len < MANY) return false;
+	return is_same_sequence(keys[OLDER], keys[BASE]) && is_same_sequence(keys[NEWER], keys[BASE]);
+}
+
+static inline struct steps steps_in_place(uint32_t count) {
+	struct steps out = {temporary((uint64_t)count * sizeof(struct step)), 0};
+	for (; out.at && out.len < count; out.len++) out.at[out.len] = (struct step){{out.len, out.len, out.len}};
+	return out;
+}
+
 // If a side repeats a key, its first element counts.
 static struct steps merge_keys(const struct sequence keys[3], enum key_options options) {
+	if (are_many_and_unchanged(keys) && !has_repeats(keys[BASE])) return steps_in_place(keys[BASE].len);
 	uint64_t of_sides = (uint64_t)keys[OLDER].len + keys[NEWER].len;
 	struct items items = {temporary((of_sides + keys[BASE].len + 1) * sizeof(struct item)), 0, 0};
 	struct steps out = {temporary((of_sides + (options & KEEPS_REMOVED ? keys[BASE].len : 0)) * sizeof(struct step)), 0};

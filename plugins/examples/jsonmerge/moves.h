@@ -75,13 +75,16 @@ static inline void add_object(uint32_t n, uint32_t id, enum side side, bool is_a
 // find_objects notes a container and those in it, and returns its mark. id_name is set for the elements of an array with the rule id:NAME.
 static uint32_t find_objects(struct scope *s, uint32_t n, enum side side, uint32_t id_name) {
 	bool is_object = *node(n)->text.at == '{';
-	bool has_id_name = !is_object && action_of(s) == BY_ID && spend(4ull * s->rule->id.len);
+	bool has_id_name = has_id_rule && !is_object && action_of(s) == BY_ID && spend(4ull * s->rule->id.len);
 	uint32_t name_of_elements = has_id_name ? classify(STRING, s->rule->id.at, s->rule->id.len, false) : 0, id = 0;
 	for (uint32_t key = n + 1, index = 0; key < node(n)->next && !call.error; key = node(key + is_object)->next, index++) {
 		uint32_t value = key + is_object, name = is_object ? node(key)->class : 0;
 		uint8_t first = *node(value)->text.at;
-		if ((first | 0x20) == '{') { // or '['
-			if ((name || !is_object) && find_objects(enter(s, name, index), value, side, name_of_elements)) moves.marks[n] |= HAS_OBJECTS;
+		if ((first | 0x20) == '{') {          // or '['
+			if (is_object && !name) continue; // a later member replaces it
+			// Only the rule id matters here. Without it, any scope but the root's will do.
+			struct scope *inner = has_id_rule ? enter(s, name, index) : scopes + 1;
+			if (find_objects(inner, value, side, name_of_elements)) moves.marks[n] |= HAS_OBJECTS;
 		} else if (name && (id_name ? name == id_name : name == moves.id || (name == moves.underscore_id && !id))) {
 			id = kind_of(node(value)->class) == LITERAL ? 0 : node(value)->class;
 		}

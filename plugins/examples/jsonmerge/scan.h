@@ -75,16 +75,9 @@ static uint32_t read_class(struct cursor *c, uint32_t depth) {
 
 // count_equal returns the number of bytes with which both texts continue.
 static uint32_t count_equal(const struct cursor *first, const struct cursor *second) {
-	const uint8_t *a = first->at, *b = second->at, *end = a + min(bytes_left(first), bytes_left(second));
-	for (; end - a >= 64; a += 64, b += 64) {
-		uint64_t difference = 0;
-		for (uint32_t i = 0; i < 64; i += 8) difference |= kv_word(a + i) ^ kv_word(b + i);
-		if (difference) break;
-	}
-	for (; end - a >= 8 && kv_word(a) == kv_word(b); a += 8) b += 8;
-	for (; a < end && *a == *b; a++) b++;
-	spend(FUEL_PER_EQUAL_BYTE * (uint64_t)(a - first->at));
-	return (uint32_t)(a - first->at);
+	uint32_t count = equal_bytes(first->at, second->at, min(bytes_left(first), bytes_left(second)));
+	spend(FUEL_PER_EQUAL_BYTE * (uint64_t)count);
+	return count;
 }
 
 #endif

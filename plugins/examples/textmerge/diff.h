@@ -59,24 +59,27 @@ static void match_by_myers(struct part p) {
 // match_unique matches the longest ascending run of the elements that occur once in each range, and reports whether there was any.
 static bool match_unique(struct part p) {
 	uint32_t width = p.base_end - p.base, runs = 0;
-	uint32_t *previous = workspace(width + min(width, p.side_end - p.side));
+	uint32_t longest = min(min(width, p.side_end - p.side), classes.count);
+	uint32_t *previous = workspace(width + 2ull * longest);
 	if (!previous) return false;
 	uint32_t *tail = previous + width; // tail[n] is the element of the base that ends the best run of length n + 1
+	uint32_t *tail_in_side = tail + longest;
 	const uint32_t *base = differ.base.at, *side = differ.side.at;
 	for (uint32_t i = p.base; i < p.base_end; i++) ++*note_of(base[i], BASE);
 	for (uint32_t i = p.side; i < p.side_end; i++) ++*note_of(side[i], OLDER), *note_of(side[i], NEWER) = i;
 	for (uint32_t i = p.base; i < p.base_end; i++) {
 		const uint32_t *note = note_of(base[i], 0);
 		if (note[BASE] != 1 || note[OLDER] != 1) continue;
-		uint32_t low = runs && *note_of(base[tail[runs - 1]], NEWER) < note[NEWER] ? runs : 0;
+		uint32_t low = runs && tail_in_side[runs - 1] < note[NEWER] ? runs : 0;
 		for (uint32_t high = runs; low < high; differ.steps--) {
 			uint32_t middle = (low + high) / 2;
-			if (*note_of(base[tail[middle]], NEWER) < note[NEWER])
+			if (tail_in_side[middle] < note[NEWER])
 				low = middle + 1;
 			else
 				high = middle;
 		}
 		previous[i - p.base] = low ? tail[low - 1] : NONE;
+		tail_in_side[low] = note[NEWER];
 		tail[low] = i, runs += low == runs;
 	}
 	for (uint32_t i = runs ? tail[runs - 1] : NONE; i != NONE; i = previous[i - p.base]) differ.match[i] = *note_of(base[i], NEWER);

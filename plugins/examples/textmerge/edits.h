@@ -7,6 +7,7 @@
 
 #include "characters.h"
 #include "diff.h"
+#include "split.h"
 
 enum unit { LINE, WORD, CHARACTER };
 
@@ -81,6 +82,28 @@ static struct tokens split_tokens(struct span s, uint32_t from, uint32_t to, enu
 	return t;
 }
 
+// split_lines_like is split_tokens for the lines of a side, of which it copies those that repeat the base's.
+static __attribute__((noinline)) struct tokens split_lines_like(struct span s, uint32_t from, uint32_t to, struct span base, struct tokens of_base) {
+	bool is_compared = !call.error && is_worth_comparing(of_base.count, base.len);
+	if (!is_compared) return split_tokens(s, from, to, LINE);
+	s.len = to;
+	uint32_t most = count_lines((struct span){s.at + from, to - from});
+	struct tokens t = {temporary(4ull * most), temporary(4ull * most + 4), most};
+	if (call.error) return (struct tokens){0};
+	const struct text model = {base, of_base.class, of_base.start + 1, of_base.count, 0};
+	struct text side = {s, t.class, t.start + 1, 0, 0};
+	number_lines(&model);
+	for (t.start[0] = from; side.lines < most && !call.error;) {
+		uint32_t at = t.start[side.lines], end = end_of_token(s, at, LINE);
+		side.end[side.lines] = end;
+		side.class[side.lines] = classify(STRING, s.at + at, end - at, false);
+		uint32_t number = *note_of(side.class[side.lines++], BASE);
+		if (number && end - at >= MIN_REPEATED_LINE) repeat_lines(&side, &model, number - 1, most - side.lines);
+	}
+	clear_notes((struct sequence){model.class, model.lines});
+	return t;
+}
+
 // is_coincidence reports whether the match between two edits of words or characters is short, and no longer than either. Between two insertions it
 // never is a coincidence, since nothing has been replaced.
 static inline bool is_coincidence(struct part first, struct part second, enum unit unit) {
@@ -100,7 +123,8 @@ static void describe(struct edits *list, const struct edit *whole, struct span b
 	spend(unit == LINE ? 0 : 200 * size);
 	if (is_one_token(base, w.base, w.base_end, unit) && is_one_token(side, w.side, w.side_end, unit)) return add_edit(list, &e);
 	spend(FUEL_PER_REFINEMENT);
-	struct tokens b = split_tokens(base, w.base, w.base_end, unit), s = split_tokens(side, w.side, w.side_end, unit);
+	struct tokens b = split_tokens(base, w.base, w.base_end, unit);
+	struct tokens s = unit == LINE ? split_lines_like(side, w.side, w.side_end, base, b) : split_tokens(side, w.side, w.side_end, unit);
 	if (call.error || !diff((struct sequence){b.class, b.count}, (struct sequence){s.class, s.count}, AS_TEXT)) return;
 	uint32_t first = list->len;
 	for (struct part p = next_change((struct part){0}); !is_empty(p) && spend(FUEL_PER_EDIT); p = next_change(p)) {

@@ -33,6 +33,18 @@ static inline uint32_t converted_end(const struct text t[3]) {
 // has_cr_end reports whether any line ends with a carriage return. The last one may have it without a line feed.
 static inline bool has_cr_end(const struct text *t) { return t->ends > 1 || (t->lines > 0 && end_of(t, t->lines - 1) == CR); }
 
+// write_unchanged copies so many lines of the base from line first on, with their ends. It returns where they end.
+static inline uint8_t *write_unchanged(uint8_t *to, const struct text *base, uint32_t first, uint32_t count) {
+	uint32_t start = first ? base->end[first - 1] : 0, len = base->end[first + count - 1] - start;
+	__builtin_memcpy(to, base->bytes.at + start, len);
+	return to + len;
+}
+
+// start_of_refinement returns the first step of refinement i, or the end if there is none.
+static inline uint32_t start_of_refinement(uint32_t i, struct steps steps) {
+	return i < count_refinements() ? refinements()[i].first_step : steps.len;
+}
+
 // write_lines appends the result of the steps and their refinements to out.
 static inline void write_lines(const struct text t[3], struct steps steps, uint32_t end, struct buffer *out, void (*on_overlap)(uint32_t line)) {
 	// Each side can lack one line end, and a conversion lengthens the other's lines.
@@ -41,11 +53,18 @@ static inline void write_lines(const struct text t[3], struct steps steps, uint3
 	    reserve(out, (uint64_t)t[OLDER].bytes.len + t[NEWER].bytes.len + 4 + (converted ? steps.len : 0) + refined.text.len + refined.list.len);
 	if (call.error) return;
 	bool was_overlap = false, is_plain = !has_cr_end(&t[OLDER]) && !has_cr_end(&t[NEWER]) && !has_cr_end(&t[BASE]);
+	bool copies_runs = is_plain && is_worth_comparing(t[BASE].lines, t[BASE].bytes.len);
 	for (const struct step *s = steps.at; s < steps.at + steps.len; s++) {
+		uint32_t run = copies_runs ? count_unchanged(t, s, steps.at + start_of_refinement(next, steps)) : 0;
+		if (run > 1) { // the last line of the run may lack its end, so it is written like any other
+			to = write_unchanged(to, &t[BASE], s->index[BASE], run - 1);
+			s += run - 1;
+			number += run - 1;
+		}
 		uint32_t base = s->index[BASE] & NONE, line = winning_class(s, (const uint32_t *[]){t[OLDER].class, t[NEWER].class, t[BASE].class});
 		bool is_refined = next < count_refinements() && s == steps.at + refinements()[next].first_step;
-		bool is_overlap = is_refined || is_contested(t, s) || s->index[BASE] & (STEP_CHOSEN | STEP_BOTH_INSERTED);
 		if (!line && !is_refined) continue;
+		bool is_overlap = is_refined || is_contested(t, s) || s->index[BASE] & (STEP_CHOSEN | STEP_BOTH_INSERTED);
 		number++;
 		if (is_overlap && (!was_overlap || base == NONE)) on_overlap(number);
 		was_overlap = is_overlap && base != NONE;
@@ -78,7 +97,7 @@ static inline struct steps find_steps(const struct text t[3], const struct eleme
 static __attribute__((noinline)) void merge_lines(const struct span in[3], bool by_words, struct buffer *out, void (*on_overlap)(uint32_t line)) {
 	const struct element_rules of_lines = {.pair = by_words ? pair_lines : 0, .choices = by_words ? &refined.choices : 0};
 	struct text t[3];
-	for (enum side side = OLDER; side <= BASE; side++) split_lines(&t[side], in[side]);
+	split_texts(t, in);
 	if (call.error) return;
 	struct steps steps = find_steps(t, &of_lines);
 	for (uint32_t i = 0; by_words && i < MAX_CARRIES && carry_edits(t); i++) steps = find_steps(t, &of_lines);

@@ -27,6 +27,19 @@ static inline bool is_contested(const struct text t[3], const struct step *s) {
 	return older != base && newer != base && older != newer;
 }
 
+// count_unchanged returns the number of steps from first on that are consecutive lines of the base, which both sides
+// have kept.
+static inline uint32_t count_unchanged(const struct text t[3], const struct step *first, const struct step *end) {
+	const uint32_t *older = t[OLDER].class, *newer = t[NEWER].class, *base = t[BASE].class;
+	uint32_t i = first->index[BASE];
+	if (i >= NONE) return 0;
+	for (const struct step *s = first; s < end && s->index[BASE] == i; s++, i++) {
+		if ((s->index[OLDER] | s->index[NEWER]) == NONE) break;
+		if (older[s->index[OLDER]] != base[i] || newer[s->index[NEWER]] != base[i]) break;
+	}
+	return i - first->index[BASE];
+}
+
 // pair_lines pairs the lines of a small change that has removed some with those that they resemble most. Otherwise the other side's edit of a removed
 // line would be merged into a similar line that has stayed.
 static void pair_lines(struct part p) {
@@ -104,12 +117,14 @@ static inline bool may_be_misaligned(const struct text t[3], struct steps steps,
 // refine_steps fills refined.list. separator is the line end within a refinement.
 static __attribute__((noinline)) void refine_steps(const struct text t[3], struct steps steps, struct span separator) {
 	const struct choice *blocks = (const struct choice *)refined.choices.at;
-	uint32_t next_block = 0, widened_to = 0;
+	uint32_t num_blocks = refined.choices.len / sizeof *blocks, next_block = 0, widened_to = 0;
+	bool skips_runs = is_worth_comparing(t[BASE].lines, t[BASE].bytes.len);
 	for (uint32_t i = 0; i < steps.len && !call.error; i++) {
+		if (skips_runs) i += count_unchanged(t, steps.at + i, steps.at + steps.len - 1);
 		const struct step *s = &steps.at[i];
-		while (next_block < refined.choices.len / sizeof *blocks && blocks[next_block].first_step < i) next_block++;
+		while (next_block < num_blocks && blocks[next_block].first_step < i) next_block++;
 		uint32_t older = s->index[OLDER], newer = s->index[NEWER], base = s->index[BASE] & NONE;
-		bool is_block = next_block < refined.choices.len / sizeof *blocks && blocks[next_block].first_step == i;
+		bool is_block = next_block < num_blocks && blocks[next_block].first_step == i;
 		if (!is_block && !is_contested(t, s)) continue;
 		struct choice c = is_block ? blocks[next_block] : (struct choice){{older, newer, base}, {older + 1, newer + 1, base + 1}, i, i};
 		bool is_refined = false;

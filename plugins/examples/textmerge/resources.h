@@ -35,9 +35,23 @@ static struct {
 static inline uint32_t min(uint32_t a, uint32_t b) { return a < b ? a : b; }
 static inline uint32_t max(uint32_t a, uint32_t b) { return a > b ? a : b; }
 
+// equal_bytes returns with how many equal bytes a and b begin, up to len.
+static uint32_t equal_bytes(const uint8_t *a, const uint8_t *b, uint32_t len) {
+	const uint8_t *start = a, *end = a + len;
+	for (; end - a >= 64; a += 64, b += 64) {
+		uint64_t difference = 0;
+		for (uint32_t i = 0; i < 64; i += 8) difference |= kv_word(a + i) ^ kv_word(b + i);
+		if (difference) break;
+	}
+	for (; end - a >= 8 && kv_word(a) == kv_word(b); a += 8) b += 8;
+	for (; a < end && *a == *b; a++) b++;
+	return (uint32_t)(a - start);
+}
+
 static inline bool is_same(struct span a, struct span b) {
 	if (!a.at || !b.at) return !a.at && !b.at;
-	return a.len == b.len && kv_compare(a.at, a.len, b.at, b.len) == 0;
+	if (a.len != b.len) return false;
+	return a.len >= 256 ? equal_bytes(a.at, b.at, a.len) == a.len : kv_compare(a.at, a.len, b.at, b.len) == 0;
 }
 
 static inline bool begins_with(struct span text, struct span start) {
