@@ -296,7 +296,7 @@ func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 // getAndRemember is Get that also returns the client's own copy of a large value.
 func (c *Client) getAndRemember(ctx context.Context, table, key string) (_ kv.Entry, own []byte, _ error) {
 	id := tableKey{table, key}
-	e, err := c.get(ctx, table, key, preferPatches, c.remembered.get(id))
+	e, err := c.get(ctx, table, key, preferPatches+", "+preferXXH3, c.remembered.get(id))
 	if errors.Is(err, errPatchFailed) {
 		e, err = c.get(ctx, table, key, preferValueOnce, rememberedValue{})
 	}

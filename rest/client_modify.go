@@ -81,7 +81,7 @@ func (s *keyStore) put(ctx context.Context, table string, kvs []kv.KV, opts []Wr
 	if !isLarge || kv.CallOptionsOf(ctx).Retry > 0 || gather(opts).base != nil {
 		return s.Client.Put(ctx, table, kvs, opts...)
 	}
-	if p := patch.Make(s.source, kvs[0].Value, patch.SHA256); p != nil {
+	if p := patch.Make(s.source, kvs[0].Value, patch.XXH3); p != nil {
 		written, err := s.Client.Put(ctx, table, kvs, append(slices.Clip(opts), func(o *writeOptions) { o.patch = p })...)
 		if !refusesPatch(err) {
 			return written, err

@@ -57,9 +57,9 @@ func (j *EntryJSON) largeValues() (size, count int) {
 
 // usePatches replaces values with patches, and returns their total size. held is the source of the entry's own value,
 // and may be nil.
-func (j *EntryJSON) usePatches(held []byte) (size int) {
+func (j *EntryJSON) usePatches(held []byte, sum patch.Checksum) (size int) {
 	first := j.shared()
-	j.ValuePatch = j.replaceWithPatch(held)
+	j.ValuePatch = j.replaceWithPatch(held, sum)
 	size = len(j.ValuePatch)
 	for i := range j.numVersions() {
 		v := j.version(i)
@@ -67,18 +67,18 @@ func (j *EntryJSON) usePatches(held []byte) (size int) {
 			first = v.shared()
 			continue
 		}
-		v.ValuePatch = v.replaceWithPatch(first)
+		v.ValuePatch = v.replaceWithPatch(first, sum)
 		size += len(v.ValuePatch)
 	}
 	return size
 }
 
 // replaceWithPatch removes the value and returns a patch, or returns nil if that is not worth it.
-func (j *ValueJSON) replaceWithPatch(source []byte) []byte {
+func (j *ValueJSON) replaceWithPatch(source []byte, sum patch.Checksum) []byte {
 	if min(len(source), len(j.shared())) < patch.MinBytes || len(j.shared()) > kv.MaxValueBytes { // a merge can exceed that
 		return nil
 	}
-	p := patch.Make(source, j.shared(), patch.SHA256)
+	p := patch.Make(source, j.shared(), sum)
 	if p != nil {
 		*j = ValueJSON{}
 	}

@@ -103,6 +103,8 @@ const (
 const (
 	preferPatches = "patches"
 	preferBoth    = preferValueOnce + ", " + preferPatches
+	// preferXXH3 asks for the faster checksum in those patches. Earlier releases ignore it.
+	preferXXH3 = "xxh3"
 	headerHave    = "Kvnode-Have"
 )
 

@@ -49,11 +49,12 @@ func (s *Server) getKey(w *responseWriter, r *http.Request) error {
 	if err := w.pinResult(r.Context(), &e); err != nil {
 		return err
 	}
-	tag := etag(e)
+	hasShortAnswer := siblings && err == nil && namesHeldValue(r)
+	tag := etagIfUsed(r, e, hasShortAnswer)
 	if !siblings {
 		e.Context = partial.Context(e)
 	}
-	if hasShortAnswer := siblings && err == nil && namesHeldValue(r); !hasShortAnswer {
+	if !hasShortAnswer {
 		setReadHeaders(w, e, tag)
 	}
 	switch mismatch := checkReadMatches(r, tag); {
@@ -106,6 +107,15 @@ func setEntryHeaders(w *responseWriter, e kv.Entry, tag string) {
 		w.setHeader(headerTTL, strconv.FormatInt(e.TTL.Milliseconds(), 10))
 	}
 	w.setHeader(headerSiblings, strconv.Itoa(len(e.Siblings)))
+}
+
+// etagIfUsed returns "" if the tag is neither sent nor compared. It costs a hash of the whole merged value.
+func etagIfUsed(r *http.Request, e kv.Entry, hasShortAnswer bool) string {
+	hasCondition := r.Header["If-Match"] != nil || r.Header["If-None-Match"] != nil
+	if hasShortAnswer && !hasCondition {
+		return ""
+	}
+	return etag(e)
 }
 
 // etag identifies the versions that were read. For a key with siblings it adds a hash of the

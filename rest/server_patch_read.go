@@ -79,7 +79,11 @@ func sendPatches(ctx context.Context, w *responseWriter, r *http.Request, j *Ent
 	if len(j.shared()) >= patch.MinBytes {
 		source = held.find(ctx, w, r.PathValue("table"), j)
 	}
-	if reserved = int64(j.usePatches(source)); reserved > 0 {
+	sum := patch.SHA256
+	if prefers(r, preferXXH3) {
+		sum = patch.XXH3
+	}
+	if reserved = int64(j.usePatches(source, sum)); reserved > 0 {
 		w.vary(headerPrefer)
 	}
 	memory.Release(working - reserved)

@@ -110,6 +110,13 @@ func TestGetHasAPatchOnlyAgainstWhatTheClientHas(t *testing.T) {
 	require.Equal(t, doc, value)
 	_, err = j.Entry()
 	require.ErrorIs(t, err, rest.ErrBadRequest, "a patch is not an absent value")
+	require.EqualValues(t, patch.SHA256, j.ValuePatch[0])
+
+	a = do(t, addr, http.MethodGet, target, "", "Prefer", "patches, xxh3", "Kvnode-Have", right)
+	require.NoError(t, json.Unmarshal([]byte(a.body), &j))
+	require.EqualValues(t, patch.XXH3, j.ValuePatch[0])
+	tag := do(t, addr, http.MethodGet, target, "").header.Get("ETag")
+	require.Empty(t, do(t, addr, http.MethodGet, target, "", "Prefer", "patches", "Kvnode-Have", right, "If-None-Match", tag).body)
 }
 
 // clientBehind returns a client of addr whose requests pass through a handler, which gets the one that forwards them.
