@@ -199,22 +199,30 @@ func (r *ring) add(b *batch, isRegular bool) (isIdle bool) {
 	r.parkedAt = r.end()
 	r.unparkDueLocked(now)
 	r.active = slices.DeleteFunc(r.active, func(c *connection) bool { return r.maybeParkLocked(c, now) })
-	needed := r.end()
+	r.trimLocked(r.lowestPositionLocked())
 	for _, c := range r.active {
-		if c.next >= r.first {
-			needed = min(needed, c.next)
-		}
-		if c.isDueLocked(b, isRegular || isFirstChange && c.device != nil, now) {
+		sendsNow := isRegular || isFirstChange && c.device != nil
+		if c.isDueLocked(b, sendsNow, now) {
 			signal(c.wake)
 		}
 	}
-	r.trimLocked(needed)
 	if isIdle = now.Sub(r.changedAt) >= idleAfter; !isIdle {
 		r.dueAt = time.Time{}
 	} else if isRegular {
 		r.dueAt = now.Add(stepInterval)
 	}
 	return isIdle
+}
+
+// lowestPositionLocked returns that of the slowest connection that has not fallen out of the buffer.
+func (r *ring) lowestPositionLocked() uint64 {
+	lowest := r.end()
+	for _, c := range r.active {
+		if c.next >= r.first {
+			lowest = min(lowest, c.next)
+		}
+	}
+	return lowest
 }
 
 // trimLocked drops the batches before a position, and those that do not fit. The newest batch stays even
