@@ -13,7 +13,7 @@ import (
 // a write that they have applied too, nothing would show that the two are duplicates. So it takes no pushes
 // until some member has its registration.
 
-var errNewcomer = fmt.Errorf("%w: this core has just joined, and no member has confirmed that yet: check its connection to them", ErrNotReady)
+var errNewcomer = fmt.Errorf("%w: this node has just joined, and no member has confirmed that yet: check its connection to them", ErrNotReady)
 
 // isJoiningAsNew reports whether the catalogue lists members, but not this node.
 func (sh *sharedState) isJoiningAsNew() bool {

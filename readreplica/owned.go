@@ -19,7 +19,7 @@ import (
 // ownerCoreWait is long enough for a move to another core.
 const ownerCoreWait = 500 * time.Millisecond
 
-var errNoCore = errors.New("there is no core")
+var errNoCore = errors.New("no node can be reached")
 
 // startOwner starts the repair of the replica's rows.
 func (r *Replica) startOwner(cfg follower.Config) {
@@ -94,5 +94,5 @@ func (s ownedStore) Write(ctx context.Context, t owned.Table, w owned.Write) (kv
 
 // undelivered is the error of a write that no core has accepted or refused.
 func undelivered(cause error) error {
-	return reword.As(fmt.Sprintf("not acknowledged: the replica keeps the write, and delivers it once it reaches a core (%v)", cause), kv.ErrNotAcknowledged)
+	return reword.As(fmt.Sprintf("not acknowledged: the replica keeps the write, and delivers it once it reaches a node (%v)", cause), kv.ErrNotAcknowledged)
 }

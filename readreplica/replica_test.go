@@ -198,7 +198,7 @@ func TestErrorsSayThatTheNodeServesNoFeed(t *testing.T) {
 	_, writeErr := r.Delete(ctx, "t", []string{"k"})
 	for _, err := range []error{readErr, writeErr, r.AwaitReady(ctx), r.AwaitTables(ctx, "u"), r.Sync(ctx), r.View(ctx, nil)} {
 		require.ErrorIs(t, err, kv.ErrNotReady)
-		require.ErrorContains(t, err, "no core serves the feed")
+		require.ErrorContains(t, err, "no node serves the feed")
 	}
 	require.Equal(t, kv.Forever, r.Staleness())
 	require.ErrorIs(t, r.AwaitTables(ctx, "t*"), kv.ErrBadTableName)

@@ -14,7 +14,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-var errCoreHasNoUsers = fmt.Errorf("%w: the read replica relies on its core to check this request, but that has no users: "+
+var errCoreHasNoUsers = fmt.Errorf("%w: the read replica relies on its node to check this request, but that has no users: "+
 	"give the nodes the same --users", access.ErrForbidden)
 
 // checkingReplicas wraps the handler of a verb at a node.

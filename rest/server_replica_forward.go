@@ -133,11 +133,11 @@ func (f *forwardedRequest) send(r *http.Request) (_ *http.Response, wasSent bool
 	case err == nil:
 		return resp, true, nil
 	case !hasConnection.Load():
-		return nil, false, reword.As("replica not ready: it cannot connect to its core, so nothing was sent: "+err.Error(), kv.ErrNotReady)
+		return nil, false, reword.As("replica not ready: it cannot connect to its node, so nothing was sent: "+err.Error(), kv.ErrNotReady)
 	case f.isRead:
-		return nil, true, reword.As("the replica's core did not answer: "+err.Error(), ErrPeerFailed)
+		return nil, true, reword.As("the replica's node did not answer: "+err.Error(), ErrPeerFailed)
 	default:
-		return nil, true, reword.As("the replica's core did not answer, and the write may have been applied: "+err.Error(), ErrPeerFailed)
+		return nil, true, reword.As("the replica's node did not answer, and the write may have been applied: "+err.Error(), ErrPeerFailed)
 	}
 }
 

@@ -34,7 +34,7 @@ func (s *replicaServer) beginSession(w *responseWriter, r *http.Request) error {
 		resp.Body = io.NopCloser(bytes.NewReader(raw))
 		var begun sessionJSON
 		if err != nil || json.Unmarshal(raw, &begun) != nil {
-			return fmt.Errorf("%w: the replica's core has not named the session: begin again", ErrBadAnswer)
+			return fmt.Errorf("%w: the replica's node has not named the session: begin again", ErrBadAnswer)
 		}
 		return s.sessions.add(begun.Session, f.core)
 	}

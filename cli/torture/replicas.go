@@ -120,7 +120,7 @@ func (s *replicaSet) start(ctx context.Context, rep *replica) error {
 		switch {
 		case strings.Contains(line, `msg="table copied in full"`) && field(line, "table") == replicacheck.Table:
 			s.workload.RecordFullCopy(rep.name)
-		case strings.Contains(line, `msg="following a core"`):
+		case strings.Contains(line, `msg="following a node"`):
 			s.workload.Count("connections to a core", 1)
 		}
 	})

@@ -41,7 +41,7 @@ func (d *Device) AwaitCore(ctx context.Context, table string) (follower.Core, er
 	case isSave(ctx) && refusesSaves(s, table):
 		return core, kinds.RefuseSave(table)
 	case s.Refusal() != nil:
-		return core, reword.As("the device has no core, and this request needs the cluster, so nothing was sent: "+s.Refusal().Error(), kv.ErrNotReady)
+		return core, reword.As("the device reaches no node, and this request needs the cluster, so nothing was sent: "+s.Refusal().Error(), kv.ErrNotReady)
 	case isSave(ctx):
 		return core, reword.As("the device is offline, so nothing was sent: it saves without the cluster only an entry that was read here", kv.ErrNotReady)
 	default:
@@ -68,7 +68,7 @@ func adviceFor(s *follower.Snapshot, table string) string {
 	case isKnown:
 		return "only eventual tables with --merge three-way and without --order home can be written offline"
 	}
-	return "offline it writes three-way tables and reads its copy, that of a strong table with --read local; 'kvnode cluster status' says why it has no core"
+	return "offline it writes three-way tables and reads its copy, that of a strong table with --read local; 'kvnode cluster status' says why it reaches no node"
 }
 
 // AwaitKeys waits until the writes that are pending for some keys of a table have been delivered.

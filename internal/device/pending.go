@@ -109,7 +109,7 @@ func (s *step) outcome(p queue.Progress) (isOver bool, _ error) {
 
 // The errors of a wait that has timed out.
 var (
-	errUndeliveredOffline = reword.As("the pending writes are not delivered, because the device has no core: 'kvnode cluster status' says why", kv.ErrNotReady)
+	errUndeliveredOffline = reword.As("the pending writes are not delivered, because the device reaches no node: 'kvnode cluster status' says why", kv.ErrNotReady)
 	errUndelivered        = reword.As("the pending writes are not delivered yet: see 'kvnode pending ls'", kv.ErrNotReady)
 	errUnconfirmed        = reword.As("the pending writes are delivered, but the device's copy does not have them yet: wait again", kv.ErrNotReady)
 )

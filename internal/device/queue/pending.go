@@ -90,7 +90,7 @@ func (q *Queue) describe(w *write, now Time) kv.PendingWrite {
 	case q.awaitsMove(w):
 		p.Message = "it waits until the cluster has the key to which the value was moved"
 	case q.index.unconfirmed.has(w):
-		p.Message = "it waits until the device's core has an earlier write of the key"
+		p.Message = "it waits until the device's node has an earlier write of the key"
 	case w.state == kv.PendingSent:
 		p.Message = cmp.Or(q.failure, w.message)
 	}

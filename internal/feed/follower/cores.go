@@ -27,7 +27,7 @@ const (
 	maxUnfollowed = 10 * time.Second
 )
 
-var errMinority = fmt.Errorf("it has not reached a majority of the cluster for %s, and another core does", maxMinority)
+var errMinority = fmt.Errorf("it has not reached a majority of the cluster for %s, and another node does", maxMinority)
 
 // search is one round of probes.
 type search struct {
@@ -145,7 +145,7 @@ func (m *Machine) failSearch(now time.Duration, s *search) {
 	if m.conn != nil {
 		return
 	}
-	problem, separator := errors.New("no core serves the feed"), ":"
+	problem, separator := errors.New("no node serves the feed"), ":"
 	for _, addr := range slices.Sorted(maps.Keys(s.results)) {
 		problem, separator = fmt.Errorf("%w%s %s: %w", problem, separator, addr, s.results[addr]), ";"
 	}

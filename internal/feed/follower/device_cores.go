@@ -208,7 +208,7 @@ func (m *Machine) checkOwnCopy(f *feed.Frame) error {
 		delete(m.device.ignored, c.name)
 	case has(feed.Absent) && !m.mayRemoveAll(c.cluster):
 		return reword.As("it has none of the device's tables, and may have restarted empty: "+
-			"the device keeps its copy until a core has one of them; restore a backup there, or create the tables", ErrMisconfigured)
+			"the device keeps its copy until a node has one of them; restore a backup there, or create the tables", ErrMisconfigured)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func needsOperator(err error) bool {
 func (m *Machine) noteFailedAttempt(addr string, startedAt time.Duration, cause error) {
 	attempt := failedAttempt{startedAt: startedAt}
 	if needsOperator(cause) {
-		attempt.refusal = fmt.Errorf("core %s: %w", addr, cause)
+		attempt.refusal = fmt.Errorf("node %s: %w", addr, cause)
 	}
 	m.device.attempts[addr] = attempt
 	m.assessAttempts()

@@ -23,7 +23,7 @@ const (
 
 // ErrMisconfigured marks an error, such as one of Transport.Open, which means that the core is up, but that the
 // replica's settings, such as its login, do not fit it.
-var ErrMisconfigured = errors.New("the replica's settings do not fit the core")
+var ErrMisconfigured = errors.New("the replica's settings do not fit the node")
 
 var errEnded = errors.New("it has ended the feed")
 

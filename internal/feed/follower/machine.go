@@ -22,7 +22,7 @@ const (
 	maxSilence = 3 * time.Second
 )
 
-var errSearching = errors.New("no core has been reached yet")
+var errSearching = errors.New("no node has been reached yet")
 
 // Machine is the state machine of a replica. After each input, call Drain; for a device, call Unsaved
 // first. It is not safe for concurrent use.
@@ -312,7 +312,7 @@ func (m *Machine) disconnect(now time.Duration, cause error) {
 // closeConnection is dropConnection with an event.
 func (m *Machine) closeConnection(kind EventKind, cause error) {
 	c := m.conn
-	problem := fmt.Errorf("core %s: %w", c.name, cause)
+	problem := fmt.Errorf("node %s: %w", c.name, cause)
 	// A device that is offline fails in the same way for days.
 	if m.device == nil || m.state.problem == nil || m.state.problem.Error() != problem.Error() {
 		m.emit(Event{Kind: kind, Core: c.name, Err: problem})

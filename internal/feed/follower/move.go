@@ -13,8 +13,8 @@ import (
 const moveBackoff, failedMoveBackoff = 5 * time.Second, 30 * time.Second
 
 var (
-	errMoving       = errors.New("it has asked the replica to move to a core with fewer replicas")
-	errCannotResume = errors.New("it cannot resume the copies, so the replica returns to its previous core")
+	errMoving       = errors.New("it has asked the replica to move to a node with fewer replicas")
+	errCannotResume = errors.New("it cannot resume the copies, so the replica returns to its previous node")
 )
 
 // origin is the core that a moving replica has left.

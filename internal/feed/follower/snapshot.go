@@ -211,7 +211,7 @@ func (s *Snapshot) whyMissing(name string, sync uint64) (waits bool, _ error) {
 	case t != nil && t.status == copying:
 		return true, s.notReady("the first copy of table %s is not complete", name)
 	case s.Core != Core{} && s.answered.id < sync:
-		return true, s.notReady("the core has not confirmed that table %.128q is still missing", name)
+		return true, s.notReady("the node has not confirmed that table %.128q is still missing", name)
 	case t == nil:
 		return false, fmt.Errorf("table %.128q, among those that the replica may read: %w", name, kv.ErrNoTable)
 	default:
@@ -225,7 +225,7 @@ func (s *Snapshot) refusal(t *table) error {
 	case forbidden:
 		return fmt.Errorf("%w: the replica's user may not read table %s: grant it that right", access.ErrForbidden, t.name)
 	case local:
-		return fmt.Errorf("%w: %s is a local table, which a replica cannot use: connect to a core", kv.ErrUnsupported, t.name)
+		return fmt.Errorf("%w: %s is a local table, which a replica cannot use: connect to a node", kv.ErrUnsupported, t.name)
 	case forwarded:
 		return fmt.Errorf("%w: %s is a content table or a sharded one, of which a replica has no copy: read it outside a view", kv.ErrUnsupported, t.name)
 	case tooLarge:
@@ -322,7 +322,7 @@ func (s *Snapshot) unannounced(name string) error {
 			return s.notReady("%s", why)
 		}
 	}
-	return s.notReady("no core has said whether table %.128q exists", name)
+	return s.notReady("no node has said whether table %.128q exists", name)
 }
 
 func (s *Snapshot) notReady(format string, args ...any) error {

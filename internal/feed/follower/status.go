@@ -73,7 +73,7 @@ func (s *Snapshot) checkTables(now time.Duration) error {
 		}
 	}
 	if s.Cluster != nil && !s.Cluster.IsMajority() {
-		return fmt.Errorf("core %s does not reach a majority of the cluster, and may lack writes: see 'kvnode cluster health' there", s.coreName)
+		return fmt.Errorf("node %s does not reach a majority of the cluster, and may lack writes: see 'kvnode cluster health' there", s.coreName)
 	}
 	return nil
 }

@@ -130,7 +130,7 @@ func (f *Follower) AwaitCore(ctx context.Context) (Core, error) { return f.Await
 func (f *Follower) AwaitOtherCore(ctx context.Context, failed Core) (core Core, err error) {
 	err = f.await(ctx, func(s *Snapshot) (bool, error) {
 		if core = s.Core; core == (Core{}) || core == failed {
-			return true, s.notReady("there is no core, so nothing was sent")
+			return true, s.notReady("no node can be reached, so nothing was sent")
 		}
 		return false, nil
 	})

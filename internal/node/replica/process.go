@@ -204,7 +204,7 @@ func (r *Process) handleEvent(e readreplica.Event) {
 	switch e.Kind {
 	case readreplica.Connected:
 		r.outageLog = r.cfg.newOutageLog()
-		r.log.Info("following a core", "core", e.Core)
+		r.log.Info("following a node", "core", e.Core)
 	case readreplica.FullCopy:
 		r.log.Info("table copied in full", "core", e.Core, "table", e.Table)
 	case readreplica.Started:
@@ -218,9 +218,9 @@ func (r *Process) handleEvent(e readreplica.Event) {
 	case readreplica.StorageFailed:
 		r.log.Error("the copy on disk has a problem", "error", e.Err.Error())
 	case readreplica.Moving:
-		r.log.Info("moving to a core with fewer replicas", "from", e.Core)
+		r.log.Info("moving to a node with fewer replicas", "from", e.Core)
 	case readreplica.Disconnected:
-		r.outageLog.Do(func() { r.log.Warn("replica has no core, and keeps trying", "error", e.Err.Error()) })
+		r.outageLog.Do(func() { r.log.Warn("replica reaches no node, and keeps trying", "error", e.Err.Error()) })
 	case readreplica.Stopped:
 		r.log.Info("replica stopped")
 	}

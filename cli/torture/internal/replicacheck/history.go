@@ -181,11 +181,11 @@ func compareEntries(core, replica map[string]kv.Entry) error {
 	for key, want := range core {
 		switch got, ok := replica[key]; {
 		case !ok:
-			return fmt.Errorf("%w: only the core has %s", errDiffers, key)
+			return fmt.Errorf("%w: only the node has %s", errDiffers, key)
 		case got.State != want.State || !bytes.Equal(got.Value, want.Value):
-			return fmt.Errorf("%w: %s is %s %.60q, but %s %.60q at the core", errDiffers, key, got.State, got.Value, want.State, want.Value)
+			return fmt.Errorf("%w: %s is %s %.60q, but %s %.60q at the node", errDiffers, key, got.State, got.Value, want.State, want.Value)
 		case !slices.EqualFunc(got.Siblings, want.Siblings, isSame):
-			return fmt.Errorf("%w: %s has other versions than at the core", errDiffers, key)
+			return fmt.Errorf("%w: %s has other versions than at the node", errDiffers, key)
 		}
 	}
 	return nil
