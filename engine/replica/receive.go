@@ -77,7 +77,7 @@ func (r *Replica) aheadOf(d Delta) (ahead clock.Context) {
 		if n <= r.clock.Base(a) {
 			continue
 		}
-		if isDeliveredNow := r.incoming == nil && n <= r.baseAfter(d, a); isDeliveredNow {
+		if isDeliveredNow := n <= r.baseAfter(d, a); isDeliveredNow {
 			continue
 		}
 		if ahead == nil {

@@ -58,3 +58,16 @@ func TestRetryThatCannotWaitForAnOvertakenRecordIsUndecidable(t *testing.T) {
 	_, err = s.Draft(k, retry, nil, nil)
 	require.ErrorIs(t, err, merge.ErrUndecidable)
 }
+
+func TestOnlyADevicesCreationDoesNotWaitForAnUnknownActor(t *testing.T) {
+	a, unknown := clock.ActorFrom([clock.ActorSize]byte{1}), clock.ActorFrom([clock.ActorSize]byte{2})
+	first := clock.Dot{Actor: a, Counter: 1}
+	var s merge.Store
+	k := &merge.Key{Name: "k", Versions: receiveEdit(&s, first), Context: merge.Vector{first}}
+	creation, seen := merge.Edit{Read: merge.FullRead, Base: merge.Value{Kind: merge.Absent}}, clock.Context{a: 1, unknown: 1}
+	_, err := s.Draft(k, creation, seen, nil)
+	require.ErrorIs(t, err, merge.ErrParentsMissing)
+	creation.Writer = merge.Device
+	_, err = s.Draft(k, creation, seen, nil)
+	require.NoError(t, err)
+}

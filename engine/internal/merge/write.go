@@ -65,6 +65,8 @@ func (k *Key) lacksRead(e *Edit, seen clock.Context) bool {
 	if slices.ContainsFunc(e.Parents, k.lacksParent) {
 		return true
 	}
+	// A device's context may be so old that it names actors of which no record is left. Those would look like writes that
+	// are still on their way, and the device would wait for ever.
 	return e.Writer != Device && k.lacksDelete(e, seen)
 }
 
