@@ -5,9 +5,9 @@ import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { fetchSpaces } from "../src/offline/space-list.js";
 import { Browser, command, directory, Node, openNotes, until } from "./nodes.js";
 
+const { fetchSpaces } = await import(new URL("space-list.js", import.meta.resolve("kvnode/offline")));
 const LIMIT = { timeout: 240_000 }, USERS = ["--users", "users.yaml"];
 const root = command("user", "add", "root", "--admin", "*", "--token", ...USERS);
 const rootFile = join(directory, "token");
