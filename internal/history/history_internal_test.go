@@ -451,3 +451,18 @@ func TestPageOfTheTrashEndsAfterManyRevivedKeys(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, page.Keys, 1)
 }
+
+func TestOnlyANewUpdateOfYjsIsTakenForTyping(t *testing.T) {
+	t.Parallel()
+	for text, isUpdate := range map[string]bool{
+		"AQHSiduHCwAEAQF0A29uZQA=": true, // an insertion
+		"AAHSiduHCwEAAw==":         true, // a removal
+		"done":                     false,
+		"Annabell":                 false,
+		"0123456789abcdef":         false,
+	} {
+		value := []byte(`{"body":{"00112233aabbccdd":"` + text + `"}}`)
+		require.Equal(t, isUpdate, addsYjsUpdate([]byte(`{"body":{}}`), value), text)
+		require.False(t, addsYjsUpdate(value, value), text)
+	}
+}

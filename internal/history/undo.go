@@ -30,6 +30,9 @@ func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 		return kv.Undone{}, err
 	}
 	acked, err := s.engine.Undo(ctx, q.table, e)
+	if errors.Is(err, kv.ErrInvalidValue) {
+		err = fmt.Errorf("the undo would write a value that the table now refuses, so %s: %w", adviceToSave, err)
+	}
 	if err != nil {
 		return kv.Undone{}, err
 	}
@@ -55,6 +58,8 @@ func (q *query) checkUndo(ctx context.Context, e *Edit) error {
 	case q.evicted > e.Accepted:
 		// A sale is undone while a member is down. The others evict both entries, and it returns with that of the sale.
 		return e.Refuse("a full history has lost later edits, which may have undone it: " + adviceToSave)
+	case e.HasBase() && addsYjsUpdate(e.Base, e.Value):
+		return e.Refuse("it is typing in a field of Yjs, on which later typing depends: go back with the provider's revertTo instead")
 	case e.LacksBase:
 		return e.Refuse("no node knows what its author had read: " + adviceToSave)
 	}

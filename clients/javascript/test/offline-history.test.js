@@ -119,15 +119,13 @@ test("an open Y.Doc reports each delete, and continues once that is undone", LIM
   assert.equal(String((await openPage(t, owner, key)).text), "one two");
 });
 
-test("the typing that an undo has hidden is reported, and a redo shows it again", LIMIT, async (t) => {
+test("an undo of typing is refused, since it would hide what follows", LIMIT, async (t) => {
   const { owner, member, key } = await share(t), { type } = await openPage(t, member, key);
   await type("one");
   const id = await type(" two");
   await type(" three");
-  const undo = await notes.undo(key, id), { text, reports: [warning] } = await openPage(t, owner, key);
-  assert.deepEqual([warning.code, warning.details.text], ["missing_update", " three"]);
-  assert.match(warning.message, /undo that undo/);
-  await notes.undo(key, undo.id);
+  await assert.rejects(notes.undo(key, id), { code: "conflict", message: /revertTo/ });
+  const { text } = await openPage(t, owner, key);
   await until(() => String(text) === "one two three");
 });
 

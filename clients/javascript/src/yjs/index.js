@@ -129,8 +129,8 @@ export class KvnodeProvider {
   }
 
   /**
-   * Changes the Y.Doc back to its content in an earlier value of the key, as a new edit. Saving that value or using
-   * the table's `undo` would only remove stored updates, which every open Y.Doc keeps and saves again.
+   * Changes the Y.Doc back to its content in an earlier value of the key, as a new edit. Saving that value would only
+   * remove stored updates, which every open Y.Doc keeps and saves again.
    * @example provider.revertTo((await pages.revision(key, id)).after.json());
    * @param {unknown} value The whole document. Its other fields are ignored.
    */
@@ -260,8 +260,8 @@ export class KvnodeProvider {
     const { key, onWarning } = this.#options, { store: { pendingStructs }, subdocs } = this.doc;
     // Somebody has continued a sentence offline, and meanwhile a backup without that sentence was restored.
     if (pendingStructs && !this.#hasGap) {
-      const message = `${key} has typing that cannot be shown, because the edits before it are gone: if an undo ` +
-        "has removed them, undo that undo; after a restore, copy the typing from this warning's details.text";
+      const message = `${key} has typing that cannot be shown, because the edits before it are gone, as after a ` +
+        "restore: copy it from this warning's details.text";
       const details = { text: textOf(pendingStructs.update) };
       notify(onWarning, new KvnodeError("missing_update", message, { details }));
     }
