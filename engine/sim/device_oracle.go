@@ -87,10 +87,9 @@ func (c *change) isSeparated() bool {
 
 // excusesOf returns the reasons for which a key outside the table of edits may be failed.
 func (s *devices) excusesOf(key queue.Key, held engine.Held) (set exceptions) {
-	// Both sides of a network split have restored the key, and nobody knows what the two backups have in common.
+	// Both sides of a network split have restored the table, and nobody knows what the two backups have in common.
 	isRestoredSeparately := func(b *backup) bool {
-		_, hasKey := b.versions[key.Key]
-		return hasKey && slices.Contains(s.stock.moved, b.restore.epoch)
+		return slices.Contains(s.stock.moved, b.restore.epoch)
 	}
 	if key.Table == stockTable && slices.ContainsFunc(s.stock.restores, isRestoredSeparately) {
 		set |= separateTables
@@ -147,8 +146,18 @@ func (s *devices) noteAttempt(n *node, p *pushedWrite) {
 			s.x.noteNotRemoved(n, c.edit, c.discardedEditsOfClones())
 		}
 	}
-	if p.Table == editTable && s.x.exceptionsOf(p.changes[0].key) != 0 {
-		s.x.noteOvertaken(n, p.changes[0].edit) // its base may have edits that the cluster has lost
+	if p.Table == editTable {
+		s.notePushedBase(n, p.changes[0].edit)
+	}
+}
+
+// notePushedBase notes the edits that a node has got only in the base of a device's write.
+func (s *devices) notePushedBase(n *node, e *edit) {
+	if e.lacksContext { // a repeated request may reach another node than the one that has confirmed them
+		s.x.noteBase(n, e)
+	}
+	if s.x.exceptionsOf(e.key) != 0 { // the cluster may have lost them
+		s.x.noteOvertaken(n, e)
 	}
 }
 
@@ -449,6 +458,7 @@ func (s *devices) checkGone(n *node, key queue.Key, entry engine.Entry, held eng
 	switch {
 	case creation.expires && entry.Exists() && (entry.Expires.IsZero() || s.doClocksAgree()):
 		s.w.fail("%s still has %v, which should have expired", n.name, key)
+	case creation.hasDiverged: // see discardedEditsOfClones
 	case isDeleted && !isLost && creation.numWrites(anyAttempt) == 1:
 		if s.w.counts[countStaysDeleted]++; entry.Exists() {
 			s.w.fail("%s has %v, which was deleted, siblings %s", n.name, key, n.siblings(key.Table, key.Key))

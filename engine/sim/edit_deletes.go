@@ -116,7 +116,7 @@ func (n *node) hasWholeHistory() bool {
 func (x *editors) decideBy(w *edit, v *replica.Version) {
 	k, d := w.key, decodeDocument(v.Value)
 	if v.Deleted && x.keepsLastValues() {
-		if v.Dot != w.attempts[0].Dot || w.value == nil { // its last value is that of an earlier delete
+		if v.Dot != w.attempts[0].Dot || w.value == nil || w.isMergedByHand { // its last value is that of an earlier delete
 			return
 		}
 		d = decodeDocument(w.value)

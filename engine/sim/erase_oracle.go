@@ -123,9 +123,9 @@ func (x *editors) mayRefuseAsErased() bool {
 	return x.w.counts[countErasedAtStart] > 0 && x.hasSeveralClusters()
 }
 
-// mayBlockAsErased adds that a device cannot know when its clone has delivered a creation that it has discarded.
+// mayBlockAsErased adds that a device has no creation time for a creation that it has discarded, or deleted before sending it.
 func (s *devices) mayBlockAsErased(key queue.Key) bool {
-	isDiscardedCreation := func(c *change) bool { return c.hasDiverged && c.value == nil }
+	isDiscardedCreation := func(c *change) bool { return (c.hasDiverged || c.isCancelled) && c.value == nil }
 	return s.x.mayRefuseAsErased() || s.w.counts[countErasedAtStart] > 0 && slices.ContainsFunc(s.changes[key], isDiscardedCreation)
 }
 
