@@ -117,6 +117,14 @@ func (b *boot) leaveScopeFor(h helloFrame) {
 	}
 }
 
+// awaitsScopeOf reports whether this node must get a peer's catalogue before its tables. A starting node reaches both this
+// cluster and a separate one, and has copied a key from that. Here a mark would remove the key, since the scope has not changed yet.
+func (b *boot) awaitsScopeOf(member clock.Actor) bool {
+	p := b.members.peers[member]
+	isStarting := p != nil && !p.hello.Ready
+	return isStarting && b.ready && b.store.marks.Removes() && !b.retirement.hasSameCatalogue(p)
+}
+
 // putMarks writes the marks that supersede those of their names. It returns the dots of all.
 func (sh *sharedState) putMarks(table string, marks []erasure.Named) (dots []waitDot, _ []Event, _ error) {
 	keys := keysOfMarks(table, marks)

@@ -126,8 +126,20 @@ func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Writte
 		// The delete has left a tombstone beside a value that its client has not seen.
 		return sh.editToken(t, w.Key, formOwnDelete, info, e, seen, own)
 	}
-	// The delete has written nothing, and the key has a value that its client has not seen. The token covers nothing.
-	return sh.editToken(t, w.Key, formAbsent, info, merge.Edit{}, nil, nil)
+	return sh.tokenOfLosingDelete(t, w, info)
+}
+
+// tokenOfLosingDelete returns the token of a delete that has written nothing, if the key has a value that its client has not
+// seen. It covers at most what the client had read.
+func (sh *sharedState) tokenOfLosingDelete(t *table, w *replica.Write, info readinfo.Info) string {
+	parents := parentsOfWrite(w)
+	isPartial := w.IsPartial || w.Edit != nil && w.Edit.Read == merge.PartialRead
+	namesAll := !slices.ContainsFunc(parents, func(d clock.Dot) bool { return !w.Context.Covers(d) })
+	if mayBeTakenBack := info.Hash != 0; !mayBeTakenBack || isPartial || !namesAll {
+		return sh.editToken(t, w.Key, formAbsent, info, merge.Edit{}, nil, nil)
+	}
+	// The client may put the value back at a node that lacks its edits. They would count again when they arrive there.
+	return sh.editToken(t, w.Key, formAbsent, info, merge.Edit{Parents: parents}, appendLastDots(nil, w.Context), nil)
 }
 
 // infoOfWrite returns what the token of a write says about its value.

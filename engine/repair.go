@@ -275,6 +275,9 @@ func (r *repairs) onEqual(from clock.Actor, p *partition, e partitionEqual) {
 
 func (r *repairs) onClock(from clock.Actor, p *partition, theirs clock.Clock) {
 	p.witness(from, theirs)
+	if p != r.store.catalogue && r.boot.awaitsScopeOf(from) {
+		return
+	}
 	if ours := p.clock(); !ours.Covers(theirs) && !r.members.isArriving(from, ours, theirs) && r.mayPull(from, p, ours, theirs) {
 		r.yieldToHandoff(from, p)
 		r.startTransfer(from, p, false)

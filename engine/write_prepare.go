@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/util/reword"
@@ -121,7 +122,9 @@ func (sh *sharedState) waiveMissingRead(t *table, w *replica.Write, err error) e
 	case w.Edit.ID == merge.ID{}:
 		w.Edit.Waived |= merge.MissingRead
 		w.Edit.MustMerge = !isAhead
-		if errors.Is(err, merge.ErrParentsMissing) { // they may be those of another cluster with the same secret
+		isOfStranger := func(d clock.Dot) bool { return sh.store.catalogue.entry(d.Actor).IsEmpty() }
+		if errors.Is(err, merge.ErrParentsMissing) && slices.ContainsFunc(parentsOfWrite(w), isOfStranger) {
+			// They may be those of another cluster with the same secret.
 			return sh.noteImport(t, w.Key)
 		}
 		return nil

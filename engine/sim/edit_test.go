@@ -68,6 +68,8 @@ func TestHistoriesOfEditsWithRareCases(t *testing.T) {
 		"a context of another cluster has no ID":           93001219,
 		"a home node answers a repetition with siblings":   93001551,
 		"a condition overtakes a new handler":              93001853,
+		"a losing delete is taken back across a split":     98000785,
+		"a write without an ID is no import":               98000786,
 		"versions overtake the record of a meeting":        96000101,
 		"a push overtakes a mark from a fast clock":        96000820,
 		"a creation is repeated after an erasure":          96000924,

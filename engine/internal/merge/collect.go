@@ -252,6 +252,9 @@ func (s *Store) dropBefore(h *history, anchor *Record, versions []Version) {
 		return
 	}
 	isObsolete := func(r *Record) bool {
+		if r.IsPartial && !anchor.Past.Covers(r.Parents[0]) && h.find(r.Parents[0]) != nil { // see includeOvertaken
+			return false
+		}
 		return r.precedes(anchor.Rank) && (!s.view.hasAbsentMembers() || r.Start == anchor.Start) && !hasDot(versions, r.Dot)
 	}
 	// A client has repeated its write at another node, and the record of one attempt must stay. If that of the

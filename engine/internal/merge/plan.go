@@ -77,6 +77,7 @@ func (s *Store) planFrom(k *Key, sibling *Record, ranked []*Record) (Plan, error
 	p := planner{history: h, key: k, vector: first.Past, origins: newOriginFinder(h, k)}
 	p.contained = p.origins.of(first.Dot)
 	p.extra.add(first.Dot)
+	p.includeOvertaken()
 	for _, r := range ranked {
 		if err := p.add(r.Dot); err != nil {
 			return Plan{}, err
@@ -93,7 +94,7 @@ func (s *Store) planFrom(k *Key, sibling *Record, ranked []*Record) (Plan, error
 		return Plan{}, ErrIncomplete
 	}
 	stamps := unionOfStamps(k.Versions, func(clock.Dot) bool { return true })
-	plan := Plan{first: first.Version, last: first.lastValue(), steps: p.steps, stamps: stamps.List()}
+	plan := Plan{first: p.dated(first), last: first.lastValue(), steps: p.steps, stamps: stamps.List()}
 	isFallback := k.BaseOf != nil // no member has what is missing, and a revived key does without it
 	if plan.last.Kind == Missing && !isFallback {
 		return Plan{}, ErrIncomplete
@@ -164,6 +165,8 @@ type planner struct {
 	vector Vector // immutable, since it begins as the past of a record
 	extra  dotSet
 	steps  []step
+	// replacedTwins are the duplicates that the plan skips, and that later edits have read.
+	replacedTwins []*Record
 	// contained are the clusters of which the result may have edits.
 	origins   *originFinder
 	contained Origins
@@ -188,6 +191,32 @@ func (p *planner) hasDuplicateOf(r *Record) bool {
 func (p *planner) include(r *Record) {
 	p.vector = p.vector.joined(r.Past)
 	p.extra.add(r.Dot)
+}
+
+// includeOvertaken notes the edits that the first version contains although its past does not cover them. A client creates a
+// key on one side of a network split, and continues from its own write on the other, without an ID. Whoever reads the key there
+// gets the first side's edits, but not their dots.
+func (p *planner) includeOvertaken() {
+	for _, r := range p.all() {
+		for r != nil && r.IsPartial && p.has(r.Dot) && p.lacks(r.Parents[0]) {
+			p.extra.add(r.Parents[0])
+			if r = p.find(r.Parents[0]); r != nil {
+				p.include(r)
+			}
+		}
+	}
+}
+
+// dated returns the first version with the time of its earliest attempt that a later edit has read. A device corrects its
+// clock between two attempts at a creation, and then deletes the key. That must not lose against the misdated attempt.
+func (p *planner) dated(first *Record) Version {
+	v := first.Version
+	for _, twin := range p.replacedTwins {
+		if twin.isDuplicateOf(first) && twin.EditStamp != 0 && twin.Time() < v.Time() {
+			v.EditStamp = twin.Time()
+		}
+	}
+	return v
 }
 
 // add plans the edit d, after those of its ancestors that the result lacks.
@@ -244,6 +273,8 @@ func (p *planner) addEdit(r *Record) error {
 			return ErrIncomplete
 		}
 		p.steps, p.appliesID = append(p.steps, stepOf(r)), p.appliesID || r.ID != ID{}
+	} else if !hasDot(p.key.Versions, r.Dot) {
+		p.replacedTwins = append(p.replacedTwins, r)
 	}
 	p.extra.add(r.Dot)
 	p.contained |= p.origins.of(r.Dot)
