@@ -105,7 +105,7 @@ const (
 	preferBoth    = preferValueOnce + ", " + preferPatches
 	// preferXXH3 asks for the faster checksum in those patches. Earlier releases ignore it.
 	preferXXH3 = "xxh3"
-	headerHave    = "Kvnode-Have"
+	headerHave = "Kvnode-Have"
 )
 
 // paramPatch says that the body of a put is a patch. It is a parameter because every release refuses those that it

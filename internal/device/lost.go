@@ -20,7 +20,7 @@ import (
 const blockedLost kv.BlockReason = "lost"
 
 const (
-	lostMessage = "the cluster has lost this value, as in a restore: send it with 'kvnode pending retry --lost', or drop it with 'kvnode pending rm --lost'"
+	lostMessage = "the cluster has lost this value, as in a restore: send it with 'kvnode pending retry --lost --all', or drop it with 'kvnode pending rm --lost --all'"
 
 	// A lost entry may be erased later, or recovered by another device. So it too is asked about again.
 	minLostPause = 2 * time.Second
