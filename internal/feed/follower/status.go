@@ -67,7 +67,7 @@ func (s *Snapshot) checkTables(now time.Duration) error {
 		case t.status == forbidden && slices.Contains(s.selection, name):
 			return s.refusal(t)
 		case t.access.SpacesPaused:
-			return fmt.Errorf("the spaces in table %s are not updated, because core %s lacks their members: see 'kvnode cluster health' there", name, s.coreName)
+			return fmt.Errorf("the spaces in table %s are not updated, because node %s lacks their members: see 'kvnode cluster health' there", name, s.coreName)
 		case t.hasCopy() && since(now, t.freshAt) > limit:
 			return fmt.Errorf("table %s has not been up to date within %s: check the network, and 'kvnode cluster health' at a node", name, limit)
 		}
