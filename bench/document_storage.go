@@ -12,11 +12,16 @@ import (
 // storageDelay is how long the nodes get to flush their disks and to collect their histories.
 const storageDelay = 2 * time.Second
 
-// storageTrials measure what edits leave at a node: on its disk, and in memory while a member is down.
-func (e editing) storageTrials(name string) []trial {
-	onDisk := row{section: editingSection, title: e.title() + ", on disk", maxRounds: 1, measure: e.measureDisk}
-	absent := row{section: editingSection, title: e.title() + ", with one node down", maxRounds: 1, measure: e.measureHistory}
-	return append(onDisk.on(documentPrefix+"disk-"+name, diskSystem), absent.on(documentPrefix+"absent-"+name, httpSystem)...)
+// diskTrials measure what edits write to a node's disk.
+func (e editing) diskTrials(name string) []trial {
+	r := row{title: e.title() + ", on disk", maxRounds: 1, measure: e.measureDisk}
+	return r.on(documentPrefix+name, diskSystem)
+}
+
+// absentTrials measure what edits leave in a node's memory while a member is down.
+func (e editing) absentTrials(name string) []trial {
+	r := row{title: e.title() + ", with one node down", maxRounds: 1, measure: e.measureHistory}
+	return r.on(documentPrefix+name, httpSystem)
 }
 
 func (e editing) prepare(ctx context.Context, s *site) (scriptedTable, error) {

@@ -20,12 +20,26 @@ func documentTrials(o options) []trial {
 	return slices.Concat(
 		editing{size: 1_000, documents: o.keys(100), steps: o.keys(100)}.trials("spread-1k"),
 		editing{size: 1_000, documents: 1, steps: o.keys(60)}.trials("hot-1k"),
-		editing{size: 100_000, documents: o.keys(16), steps: o.keys(15)}.trials("spread-100k"),
-		editing{size: 100_000, documents: 1, steps: o.keys(10)}.trials("hot-100k"),
 		editing{size: 1 << 20, documents: o.keys(4), steps: o.keys(3)}.trials("spread-1m"),
-		editing{size: 100_000, documents: o.keys(16), steps: o.keys(60)}.storageTrials("100k"),
+		largeDocumentTrials(o),
 		singleMergeTrials(),
 	)
+}
+
+// largeDocumentTrials have so many edits that fetching one whole value adds less than a tenth to their bytes.
+// On disk, the documents are several times as large as a node's write buffers.
+func largeDocumentTrials(o options) []trial {
+	const size = 100_000
+	trials := slices.Concat(
+		editing{size: size, documents: o.keys(16), steps: o.keys(150)}.trials("100k-spread", diskSystem),
+		editing{size: size, documents: 1, steps: o.keys(50)}.trials("100k-hot", diskSystem),
+		editing{size: size, documents: o.keys(200), steps: o.keys(150)}.diskTrials("100k-disk"),
+		editing{size: size, documents: o.keys(16), steps: o.keys(60)}.absentTrials("100k-absent"),
+	)
+	for i := range trials {
+		trials[i].section = largeDocumentSection
+	}
+	return trials
 }
 
 // editing is the whole job of keeping shared documents: clients at three replicas run an
@@ -33,16 +47,19 @@ func documentTrials(o options) []trial {
 // number of edits, not a fixed time, because what an edit costs depends on how many came before.
 type editing struct{ size, documents, steps int }
 
-const editingSection = "Editing documents at three nodes"
+const (
+	editingSection       = "Editing documents at three nodes"
+	largeDocumentSection = "Editing documents of 100 kB at three nodes"
+)
 
 func (e editing) title() string {
 	return fmt.Sprintf("%d kB, %s on %s", e.size/1000, counted(e.steps*numEditors, "edit"), counted(e.documents, "key"))
 }
 
-func (e editing) trials(name string) []trial {
-	r := row{section: editingSection, title: e.title(), keepsCluster: true, maxRounds: 5, measure: e.measure}
+func (e editing) trials(name string, moreSystems ...string) []trial {
+	r := row{section: editingSection, title: e.title(), keepsCluster: true, maxRounds: 3, measure: e.measure}
 	libraries := crdtTrials(documentPrefix+name, r, func() crdtJob { return crdtJob{Script: new(e.script())} })
-	return append(r.on(documentPrefix+name, httpSystem), libraries...)
+	return slices.Concat(r.on(documentPrefix+name, httpSystem), r.on(documentPrefix+name, moreSystems...), libraries)
 }
 
 func (e editing) script() editScript { return newEditScript(e.size, e.documents, e.steps) }
@@ -106,6 +123,7 @@ func (t scriptedTable) measure(ctx context.Context) (figures, error) {
 func (t scriptedTable) create(ctx context.Context) error {
 	// Under the rule sum, an edit that is merged twice changes the total twice, so the check finds it.
 	options := kv.TableOptions{Handler: "json-merge", HandlerConfig: new(`{"/records/*/total":"sum"}`)}
+	options.Documents = t.site.System == diskSystem
 	if _, err := t.clients[0].CreateTable(ctx, t.name, options); err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f.StringVar(&o.Programs.CouchDB, "couchdb", "couchdb", "`program` that starts CouchDB")
 	f.StringVar(&o.Base, "base", "", "`folders` with the binaries kvnode and bench of other commits to compare with, with commas")
 	f.BoolVar(&o.TwinsOnly, "twins-only", false, "leave out the peers, and the trials that no base has")
-	f.StringVar(&o.Publish, "publish", "", "root `folder` of the repository whose pages get the figures; needs -only published, -only 'app-*' or -from")
+	f.StringVar(&o.Publish, "publish", "", "root `folder` of the repository whose pages get the figures; needs -only published, 'app-*' or 'document-100k-*', or -from")
 	f.StringVar(&o.From, "from", "", "`file` of -json to report and publish, instead of measuring")
 	f.BoolVar(&o.Partial, "partial", false, "publish even if rows have failed, are missing or were scaled; the pages say so")
 	switch err := f.Parse(args); {

@@ -28,13 +28,26 @@ type publication struct {
 
 	// gaps say how it falls short of a full run.
 	gaps []string
-	// isAppOnly says that only the rows of the application have run. They then replace only their own table.
-	isAppOnly bool
+	// only is set if just the rows of one table have run. They then replace only that table.
+	only *separateTable
+}
+
+// separateTable is a table of the page on performance that can be measured and published by itself.
+type separateTable struct {
+	marker, section string
+	trials          func(options) []trial
+	lines           []comparison
+}
+
+func separateTables() []separateTable {
+	return []separateTable{
+		{"app", appSection, appTrials, appSummary()},
+		{"documents", largeDocumentSection, largeDocumentTrials, largeDocumentSummary()},
+	}
 }
 
 func newPublication(r report) publication {
-	p := publication{report: r}
-	p.isAppOnly = !slices.ContainsFunc(r.Results, func(res *result) bool { return res.Section != appSection })
+	p := publication{report: r, only: onlyTableOf(r)}
 	p.Bases, p.Targets, p.Results = nil, nil, nil
 	if r.Scale != 1 {
 		p.gaps = append(p.gaps, fmt.Sprint("the numbers of keys are scaled by ", r.Scale))
@@ -49,7 +62,7 @@ func newPublication(r report) publication {
 		}
 	}
 	p.pair()
-	for _, c := range slices.Concat(appSummary(), mergingSummary(), loadSummary(), costSummary()) {
+	for _, c := range slices.Concat(appSummary(), largeDocumentSummary(), mergingSummary(), loadSummary(), costSummary()) {
 		for _, id := range append(c.others(), c.trialID) {
 			if res := p.result(id); res.Rounds > 0 && !res.has(c.metric) {
 				p.gaps = append(p.gaps, fmt.Sprintf("%s on %s lacks the figure %s", id.Row, id.System, c.metric))
@@ -59,10 +72,19 @@ func newPublication(r report) publication {
 	return p
 }
 
+func onlyTableOf(r report) *separateTable {
+	for _, t := range separateTables() {
+		if !slices.ContainsFunc(r.Results, func(res *result) bool { return res.Section != t.section }) {
+			return &t
+		}
+	}
+	return nil
+}
+
 // trials returns those that a full run has.
 func (p publication) trials() []trial {
-	if p.isAppOnly {
-		return appTrials(options{Scale: p.Scale})
+	if p.only != nil {
+		return p.only.trials(options{Scale: p.Scale})
 	}
 	return publishedTrials(options{Scale: p.Scale})
 }
@@ -73,15 +95,16 @@ func (p publication) publish(root string, allowsGaps bool) error {
 	if len(p.gaps) > 0 && !allowsGaps {
 		return fmt.Errorf("nothing was published, because this is not a full run (run it again, or add -from FILE -partial): %s", strings.Join(p.gaps, "; "))
 	}
-	if p.isAppOnly {
-		return p.publishApp(root)
+	if p.only != nil {
+		return p.publishTable(root)
 	}
 	performance, performanceErr := fillPage(root, performancePage, map[string]string{
-		"run":     "\n" + p.notice() + p.provenance(),
-		"app":     p.peerTable(appSummary()),
-		"merging": p.peerTable(mergingSummary()),
-		"loads":   p.peerTable(loadSummary()),
-		"costs":   p.costTable(),
+		"run":       "\n" + p.notice() + p.provenance(),
+		"app":       p.peerTable(appSummary()),
+		"merging":   p.peerTable(mergingSummary()),
+		"documents": p.peerTable(largeDocumentSummary()),
+		"loads":     p.peerTable(loadSummary()),
+		"costs":     p.costTable(),
 	})
 	front, frontErr := fillPage(root, frontPage, map[string]string{"speed": p.notice() + p.headlines()})
 	if err := errors.Join(performanceErr, frontErr); err != nil {
@@ -91,9 +114,9 @@ func (p publication) publish(root string, allowsGaps bool) error {
 	return errors.Join(write(resultsPage, p.results()), write(performancePage, performance), write(frontPage, front))
 }
 
-func (p publication) publishApp(root string) error {
-	text := p.peerTable(appSummary()) + p.notice() + "This table is from a separate run. " + p.provenance()
-	performance, err := fillPage(root, performancePage, map[string]string{"app": text})
+func (p publication) publishTable(root string) error {
+	text := p.peerTable(p.only.lines) + p.notice() + "This table is from a separate run. " + p.provenance()
+	performance, err := fillPage(root, performancePage, map[string]string{p.only.marker: text})
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func madeUpRun(t *testing.T, rounds func(trialID) []float64) report {
 	for _, tr := range trials {
 		for _, v := range rounds(tr.trialID) {
 			f := figures{}
-			for _, m := range []metric{rate, p50, totalCPU, keyCPU, valueCPU, setCPU, nodeWire, clientWire, keptBytes, diskBytes, historyBytes, resident, elapsed, firstReturn, serverResident} {
+			for _, m := range []metric{rate, p50, totalCPU, clientCPU, keyCPU, valueCPU, setCPU, nodeWire, clientWire, keptBytes, diskBytes, historyBytes, resident, elapsed, firstReturn, serverResident} {
 				f[m] = v
 			}
 			samples = append(samples, sample{trialID: tr.trialID, Figures: f})
@@ -100,7 +100,7 @@ func TestTheSummaryFollowsFromTheFigures(t *testing.T) {
 		{"heal-conflicts", togetherSystem}:      {35, 36, 30},
 		{"heal-plain", togetherSystem}:          {10, 10, 10},
 	}
-	root := repositoryWith(t, "<!--run-->old<!--/-->\n<!--app--><!--/-->\n<!--merging--><!--/-->\n<!--loads--><!--/-->\n<!--costs--><!--/-->\n", "Speed. <!--speed--><!--/--> More.\n")
+	root := repositoryWith(t, "<!--run-->old<!--/-->\n<!--app--><!--/-->\n<!--merging--><!--/-->\n<!--documents--><!--/-->\n<!--loads--><!--/-->\n<!--costs--><!--/-->\n", "Speed. <!--speed--><!--/--> More.\n")
 	require.NoError(t, publishFrom(t, madeUpRun(t, func(id trialID) []float64 { return measured[id] }), root, "-partial"))
 	const golden = "testdata/summary.golden"
 	got := readPage(t, root, frontPage) + readPage(t, root, performancePage)

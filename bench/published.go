@@ -19,6 +19,7 @@ type selection struct {
 func publishedSet() []selection {
 	embedded := []string{strongLibSystem, etcdLibSystem}
 	return []selection{
+		{rows: "document-100k-*"},
 		{rows: "document-*", maxRounds: 3},
 		{rows: "heal-*", maxRounds: 3},
 		{rows: "handler-profile"},

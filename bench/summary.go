@@ -45,6 +45,26 @@ func (c comparison) others() (ids []trialID) {
 	return ids
 }
 
+func largeDocumentSummary() []comparison {
+	const prefix = documentPrefix + "100k-"
+	edit := func(work, row, system string, m metric) comparison {
+		return withPeers(work, prefix+row, system, m, automergeSystem, yjsSystem)
+	}
+	return []comparison{
+		edit("edit 100 kB, in memory", "spread", httpSystem, totalCPU),
+		withPeers("… of that, in the client", prefix+"spread", httpSystem, clientCPU),
+		edit("… one hot key", "hot", httpSystem, totalCPU),
+		edit("… bytes between replicas", "spread", httpSystem, nodeWire),
+		edit("… bytes kept", "spread", httpSystem, keptBytes),
+		withPeers("… bytes between client and node", prefix+"spread", httpSystem, clientWire),
+		withPeers("… history of a key while a node is down", prefix+"absent", httpSystem, historyBytes),
+		edit("edit 100 kB, with `--documents`", "spread", diskSystem, totalCPU),
+		edit("… one hot key", "hot", diskSystem, totalCPU),
+		edit("… bytes between replicas", "spread", diskSystem, nodeWire),
+		withPeers("… bytes to each node's disk", prefix+"disk", diskSystem, diskBytes),
+	}
+}
+
 func mergingSummary() []comparison {
 	edit := func(work, row string, m metric) comparison {
 		return withPeers(work, documentPrefix+row, httpSystem, m, automergeSystem, yjsSystem)
@@ -54,13 +74,6 @@ func mergingSummary() []comparison {
 		edit("… bytes between replicas", "spread-1k", nodeWire),
 		edit("… bytes kept", "spread-1k", keptBytes),
 		edit("… one hot key", "hot-1k", totalCPU),
-		edit("edit 100 kB", "spread-100k", totalCPU),
-		edit("… bytes between replicas", "spread-100k", nodeWire),
-		edit("… bytes kept", "spread-100k", keptBytes),
-		edit("… one hot key", "hot-100k", totalCPU),
-		withPeers("… bytes between client and node", documentPrefix+"spread-100k", httpSystem, clientWire),
-		withPeers("… bytes to each node's disk", documentPrefix+"disk-100k", diskSystem, diskBytes),
-		withPeers("… history of a key while a node is down", documentPrefix+"absent-100k", httpSystem, historyBytes),
 		edit("edit 1 MiB", "spread-1m", totalCPU),
 		edit("… bytes between replicas", "spread-1m", nodeWire),
 		edit("… bytes kept", "spread-1m", keptBytes),
