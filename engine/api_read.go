@@ -286,15 +286,11 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 		return err
 	}
 	defer e.release(reserved)
-	pick := e.pick
-	if t.hasSpilled() && q.Value == "" {
-		pick = e.pickByKey
-	}
 	for key := range keys {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("read entries: %w", err)
 		}
-		entry, isSelected := pick(ctx, t, &s, key, q.KeysOnly)
+		entry, isSelected := e.pickFor(ctx, t, &s, key, &q)
 		if !isSelected {
 			continue
 		}
@@ -329,8 +325,12 @@ func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key s
 	return entry, isSelected
 }
 
-// pickByKey is pick for a selection that accepts any value. It reads a spilled value only if it returns that.
-func (e *Engine) pickByKey(ctx context.Context, t *table, m *backend.Selection, key string, keyOnly bool) (Entry, bool) {
+// pickFor is pick, but reads a spilled value only if the query tests or returns it.
+func (e *Engine) pickFor(ctx context.Context, t *table, m *backend.Selection, key string, q *kv.Query) (Entry, bool) {
+	keyOnly := q.KeysOnly
+	if !t.hasSpilled() || q.Value != "" {
+		return e.pick(ctx, t, m, key, keyOnly)
+	}
 	if !m.Range.Has(key) || !m.MatchKey(key) {
 		return Entry{}, false
 	}

@@ -115,6 +115,8 @@ func (er *eraser) scan() {
 			continue
 		}
 		if key := c.take(); er.erased(t, key).Removing.Time != 0 {
+			s, _ := c.p.spilled(key)
+			left -= s.Size() >> 10 // removing it reads its value, and a kilobyte of that counts as a key
 			er.remove(t, c.p, key)
 		}
 	}

@@ -24,7 +24,7 @@ import (
 //   - A worker writes values without a lock, and replaces the cells that are still unchanged (spill_worker.go). A value
 //     must be its key's only version, so the worker also settles quiet conflicts (spill_settle.go). A starting node spills
 //     while it reads the store (spill_start.go).
-//   - A read loads its value without a lock, and leaves it in the file. So a scan displaces nothing, and the kernel's page
+//   - A read loads its value without a lock, and leaves it in the file. So a scan evicts nothing, and the kernel's page
 //     cache keeps what is read often. Transfers do the same between two steps.
 //   - A write needs the old value as its base. It first takes that back into memory, and marks the key as in use for a
 //     few seconds (spill_load.go). The network's goroutine does that for the keys of a frame (spill_frames.go).
@@ -50,8 +50,8 @@ type spillState struct {
 	failure               atomic.Pointer[error] // the latest one that has not been reported
 	// fixed is the size of the data without records, caches and the values that can leave.
 	fixed atomic.Int64
-	// Writers wait while the data exceed ceiling, but not after patientUntil, in Unix nanoseconds.
-	ceiling, patientUntil atomic.Int64
+	// Writers wait while the data exceed ceiling, but not after waitUntil, in Unix nanoseconds.
+	ceiling, waitUntil atomic.Int64
 	// worker belongs to whoever has set isWorking, and lastSettled to whoever has set isSettling.
 	worker      spillWorker
 	lastSettled tableKey
@@ -136,7 +136,7 @@ func (s *store) openScratch(t *table) {
 	}
 	file := folder.NewFile()
 	for _, p := range t.parts {
-		p.spill.values = &spilledValues{File: file, id: p.id, state: &s.spill, memory: &s.memory}
+		p.spill.values = &spilledValues{File: file, id: p.id, state: &s.spill, memory: &s.memory, unprunedBytes: &s.unprunedBytes}
 		p.update(p.spill.attach)
 	}
 }
@@ -176,9 +176,10 @@ func (t *table) spillCounts() (all replica.SpillCounts) {
 type spilledValues struct {
 	*scratch.File
 
-	id     catalogue.PartitionID
-	state  *spillState
-	memory *memoryAccount
+	id            catalogue.PartitionID
+	state         *spillState
+	memory        *memoryAccount
+	unprunedBytes *atomic.Int64 // that of the store
 }
 
 var _ replica.Scratch = (*spilledValues)(nil)
@@ -263,7 +264,7 @@ func (sh *sharedState) checkRoomInMemory(t *table, to Storage) error {
 	if to != InMemory || !t.hasSpilled() {
 		return nil
 	}
-	needed, free := t.spillCounts().SpilledBytes, sh.cfg.Memory.DataShare()-sh.dataBytes()
+	needed, free := t.spillCounts().SpilledBytes, sh.roomToUnspill()
 	if needed > max(free, 0) {
 		return sh.errTooLargeForMemory("the rest of the table", needed, free)
 	}

@@ -99,6 +99,7 @@ func (p *partition) unspill(key string) {
 	}
 	if v, err := p.spill.values.load(&s); err == nil {
 		p.update(func(r *replica.Replica) { r.Unspill(&s, v) })
+		p.spill.values.unprunedBytes.Add(int64(s.Size())) // a small delete is about to add it to the overwritten values
 	}
 }
 
@@ -183,7 +184,7 @@ func (sh *sharedState) isAboveCeiling(bytes int64) bool {
 
 // isSpillingEffective reports whether the worker has lately kept up, or at least freed memory.
 func (sh *sharedState) isSpillingEffective() bool {
-	until := sh.store.spill.patientUntil.Load()
+	until := sh.store.spill.waitUntil.Load()
 	return until != 0 && sh.cfg.Now().UnixNano() < until
 }
 

@@ -13,9 +13,9 @@ import (
 const (
 	// usePeriod is the least time for which a key stays in use.
 	usePeriod = 2 * time.Second
-	// spillPatience is how long writers keep waiting for a worker that frees nothing. Records are collected sooner than
+	// spillTimeout is how long writers keep waiting for a worker that frees nothing. Records are collected sooner than
 	// that, unless a member is down.
-	spillPatience = 5 * time.Second
+	spillTimeout = 5 * time.Second
 	// spillRounds bounds how often one run visits each partition.
 	spillRounds = 8
 	// maxResavedBytes is the size of the unsaved changes up to which outdated keys are added to them.
@@ -165,9 +165,8 @@ func (p *partition) spillNext() (hasMoved bool) {
 
 // unspillUnwanted takes back the values of a table that is no longer three-way or on disk, as far as they fit.
 func (sh *sharedState) unspillUnwanted(t *table) {
-	share := sh.cfg.Memory.DataShare()
 	for _, p := range t.parts {
-		if sh.wantsToSpill(t) || sh.dataBytes() >= share-share/8 {
+		if sh.wantsToSpill(t) || sh.roomToUnspill() <= 0 {
 			return
 		}
 		var keys []string
@@ -181,6 +180,9 @@ func (sh *sharedState) unspillUnwanted(t *table) {
 		}
 	}
 }
+
+// roomToUnspill returns how much of such values may come back, without making the node full.
+func (sh *sharedState) roomToUnspill() int64 { return sh.cfg.Memory.DataShare()/8*7 - sh.dataBytes() }
 
 // saveOutdated has some of the keys stored again whose contexts on disk are outdated.
 func (sh *sharedState) saveOutdated(t *table) {
@@ -229,7 +231,7 @@ func (sh *sharedState) noteSpillProgress(hasMoved bool) {
 	s, data := &sh.store.spill, sh.dataBytes()
 	isEffective := hasMoved || data < s.worker.lastData-maxGranule || !sh.isAboveCeiling(0)
 	if isEffective && s.isOn.Load() && !s.takesAll() {
-		s.patientUntil.Store(sh.cfg.Now().Add(spillPatience).UnixNano())
+		s.waitUntil.Store(sh.cfg.Now().Add(spillTimeout).UnixNano())
 	}
 	s.worker.lastData = data
 }

@@ -125,15 +125,16 @@ func (r *Replica) NumEnded(now Instant) int {
 
 // Expire deletes up to limit keys that have expired by now, and returns them. Each delete removes
 // exactly the versions known here and leaves no tombstone, except a hidden one in a three-way table,
-// so a conflict handler never sees it.
+// so a conflict handler never sees it. It stops sooner if it has to read many spilled values.
 func (r *Replica) Expire(now Instant, limit int) (keys []string) {
 	n := min(limit, r.NumEnded(now))
 	if n <= 0 {
 		return nil
 	}
 	bases := r.clock.Bases()
-	for ; n > 0 && r.HasEndings(); n-- {
+	for loaded := 0; n > 0 && r.HasEndings() && loaded < sweepBytes; n-- {
 		next, _ := r.expiries.queue.Min()
+		loaded += r.spilledSize(next.key)
 		if e, _ := r.objects.get(next.key); r.expiryRule.ExpiryOf(e.Versions).UnixMilli() != next.at {
 			r.expiries.move(next.key, InstantOf(next.at), Instant{}) // memory is corrupt; see Mend
 			continue
@@ -156,13 +157,14 @@ func (r *Replica) ExpireOwn(now Instant, limit int, mustKeep func(Instant) bool)
 	if r.expiries.examined.at > now.UnixMilli() { // the clock was set back
 		r.expiries.examined = expiryItem{}
 	}
-	numSkipped := 0
+	numSkipped, loaded := 0, 0
 	r.expiries.queue.Ascend(r.expiries.examined, func(next expiryItem) bool {
-		isBudgetUsed := len(keys) >= limit || numSkipped >= maxExaminedKeys
+		isBudgetUsed := len(keys) >= limit || numSkipped >= maxExaminedKeys || loaded >= sweepBytes
 		if next.at > now.UnixMilli() || isBudgetUsed {
 			return false
 		}
 		r.expiries.examined = next
+		loaded += r.spilledSize(next.key)
 		versions := r.Get(next.key)
 		// A node restarts alone with a clock that is a day ahead. That error cancels out for the expiry times that it
 		// derives itself, but a key that another actor has written would be deleted a day early.

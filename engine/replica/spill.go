@@ -50,6 +50,14 @@ func (r *Replica) Spilled(key string) (s Spilled, ok bool) {
 	return s, false
 }
 
+// spilledSize returns the size of a key's value if that is out of memory, and otherwise 0.
+func (r *Replica) spilledSize(key string) int {
+	if c := r.spilledCell(key); c != nil {
+		return r.objects.spilled(c).at.valueLen
+	}
+	return 0
+}
+
 // IsStored reports whether the replica has anything of a key. It is read-only.
 func (r *Replica) IsStored(key string) bool { return r.objects.find(key) != nil }
 

@@ -172,3 +172,16 @@ func TestStrippingManyContextsLoadsNothingAndSurvivesACrash(t *testing.T) {
 	require.Equal(t, int64(numKeys*512), sp.takenBytes()-before)
 	require.Equal(t, make([]byte, 512), damaged.Get("7")[0].Value)
 }
+
+func TestOneCallExpiresOnlyAFewSpilledValues(t *testing.T) {
+	sp := newSpiller(t)
+	r := sp.newReplica(1)
+	for i := range 6 {
+		_, err := r.Write(replica.Write{Key: strconv.Itoa(i), Value: make([]byte, 128<<10), Ends: replica.InstantOf(1000)})
+		require.NoError(t, err)
+		r.Discard()
+		require.True(t, sp.spill(r, strconv.Itoa(i)))
+	}
+	require.Len(t, r.Expire(replica.InstantOf(2000), 100), 2)
+	require.Len(t, r.ExpireOwn(replica.InstantOf(2000), 100, func(replica.Instant) bool { return false }), 2)
+}
