@@ -72,3 +72,19 @@ func TestRecordThatDependsOnItsKeyIsRead(t *testing.T) {
 		return "ok"
 	})
 }
+
+func TestStoredRecordMayDependOnASiblingOfAnotherNode(t *testing.T) {
+	a, b, doc := openThreeWay(1), openThreeWay(2), drawing.New(2000, 1)
+	a.BeginKeeping()
+	a.StoreDependentRecords()
+	put(t, a, "k", string(doc))
+	put(t, b, "k", string(drawing.Move(doc, 0)))
+	send(t, b, a)
+	batch, _ := a.Keep()
+	restored, err := replica.Restore(a.Self(), replica.Options{HasTags: true}, batch.State, maps.All(map[string][]byte{"k": batch.Objects[0].Object}))
+	require.NoError(t, err)
+	require.Len(t, batch.Records, 2)
+	for _, o := range batch.Records {
+		require.NoError(t, restored.RestoreRecord(o.Object))
+	}
+}

@@ -192,6 +192,9 @@ func (e *encoder) actors(d Delta, implied []clock.Dot) {
 		for _, dot := range p.Dots {
 			e.index.add(dot.Actor)
 		}
+		if p.source != nil { // a stored record may be a patch of a sibling that its writer has never seen
+			e.index.add(p.source.Dot.Actor)
+		}
 		e.addActorsOf(p.Records)
 		e.addActorsOfReceipts(p.Receipts)
 	}
