@@ -23,7 +23,7 @@ func (d *Dir) IsIncomplete() bool { return d.loss.isAwaited.Load() }
 
 // markIncomplete writes incompleteFile. It must precede any change to the damaged store.
 func (d *Dir) markIncomplete() error {
-	if err := maybe.WriteFile(d.incompletePath(), []byte(d.incompleteAdvice()+"\n"), 0o600); err != nil {
+	if err := maybe.WriteFile(d.incompletePath(), nil, 0o600); err != nil { // an empty file also fits on a full disk
 		return fmt.Errorf("record that the store is incomplete: %w", err)
 	}
 	return nil
