@@ -28,6 +28,8 @@ import (
 const (
 	// scanKeys is how many keys a step examines for the marks of prefixes.
 	scanKeys = 4096
+	// To remove a spilled value, the step has to read it. It stops after scanValues of them, or scanValueBytes.
+	scanValues, scanValueBytes = 32, 1 << 20
 	// purgePeriod is how long a node keeps purging after a new mark, or a change of the members. Once would not be
 	// enough: a member that returns may report the verdict of an old conflict before it gets the mark.
 	purgePeriod = 10 * time.Minute
@@ -115,9 +117,11 @@ func (er *eraser) scan() {
 			continue
 		}
 		if key := c.take(); er.erased(t, key).Removing.Time != 0 {
-			s, _ := c.p.spilled(key)
-			left -= s.Size() >> 10 // removing it reads its value, and a kilobyte of that counts as a key
+			s, wasSpilled := c.p.spilled(key)
 			er.remove(t, c.p, key)
+			if wasSpilled && !c.p.isSpilled(key) {
+				left -= max(scanKeys/scanValues, s.Size()/(scanValueBytes/scanKeys))
+			}
 		}
 	}
 }

@@ -68,7 +68,7 @@ func (s *store) loadForGroups(groups []mutationGroup) {
 	var buffer replica.Buffer
 	for _, g := range groups {
 		if p := s.findSpilling(g.ID); p != nil {
-			delta, _, _ := s.parseGroup(&buffer, p, g.Delta) // which uses the sources of its patches
+			delta, _, _ := s.parseGroup(&buffer, p, g.Delta)
 			p.useAll(delta)
 		}
 	}

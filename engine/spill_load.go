@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/util/wait"
@@ -77,6 +78,24 @@ func (p *partition) loadSole(key string) (replica.Version, bool) {
 	return replica.Version{}, false
 }
 
+// loadValueOf is ValueOf, and leaves a spilled value in its file.
+func (p *partition) loadValueOf(key string, d clock.Dot) []byte {
+	var value merge.Value
+	var isSpilled bool
+	versions := p.load(key, func(r *replica.Replica) {
+		_, isSpilled = r.Spilled(key)
+		if !isSpilled {
+			value, _ = r.ValueOf(key, d)
+		}
+	})
+	if isSpilled {
+		p.view(func(r *replica.Replica) {
+			value, _ = r.Edits().ValueOf(key, []merge.Version{versions[0].ForMerge()}, d)
+		})
+	}
+	return value.Bytes
+}
+
 // use takes the value of a key back into memory if there is room, and keeps it there for a few seconds.
 func (p *partition) use(key string) {
 	if !p.spill.isOn.Load() {
@@ -109,14 +128,16 @@ func (sv *spilledValues) hasRoomFor(bytes int) bool {
 	return sv.memory.dataBytes()+int64(bytes) <= limit.DataShare()/2+limit.DataShareWithReserve()/2
 }
 
-// spilledBytesOf returns the size of the spilled values among n keys. It refuses more than a node can load at once.
+// spilledBytesOf returns the size of the spilled values among n keys. It refuses more than a node can load at once,
+// unless the table would fit into the room for data if no value had left.
 func (sh *sharedState) spilledBytesOf(t *table, n int, keyAt func(int) string) (bytes int64, _ error) {
 	for i := range n {
 		if s, ok := t.partition(keyAt(i)).spilled(keyAt(i)); ok {
 			bytes += int64(s.Size())
 		}
 	}
-	if most := max(sh.cfg.Memory.Bytes(), memlimit.MinBytes) / batchDivisor; bytes > most {
+	most := max(sh.cfg.Memory.Bytes(), memlimit.MinBytes) / batchDivisor
+	if bytes > most && t.spillCounts().SpilledBytes > sh.cfg.Memory.DataShare()-sh.dataBytes() {
 		return 0, &backend.BatchTooLargeError{Size: int(bytes), Limit: int(most), Unit: "bytes of stored values"}
 	}
 	return bytes, nil
@@ -128,10 +149,11 @@ func (e *Engine) reserveForReads(ctx context.Context, t *table, keys ...string) 
 	if err != nil || bytes < minReservedBytes {
 		return 0, err
 	}
-	if err := e.shared.cfg.Memory.Reserve(ctx, bytes); err != nil {
+	reserved = min(bytes, max(e.shared.cfg.Memory.Bytes(), memlimit.MinBytes)/batchDivisor) // the room for data has the rest
+	if err := e.shared.cfg.Memory.Reserve(ctx, reserved); err != nil {
 		return 0, fmt.Errorf("load the values: %w", err)
 	}
-	return bytes, nil
+	return reserved, nil
 }
 
 // getSpilled is Get, and first waits until there is memory for a large spilled value. The server reserves that only once it has the

@@ -108,6 +108,7 @@ func (ps *partitionSpiller) spillAll() {
 }
 
 func (ps *partitionSpiller) spill(found []replica.Spillable) {
+	_ = ps.values.ClearFreed() // a damaged partition is copied, and frees its places; the worker reports a failure
 	found, err := ps.values.store(found)
 	for i := range found {
 		ps.rep.Spill(&found[i], isNeverInUse)

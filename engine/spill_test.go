@@ -309,3 +309,24 @@ func TestATableMovesToMemoryOnlyIfItsValuesFit(t *testing.T) {
 		c.requireValues("a", 0)
 	})
 }
+
+func TestTheSourceOfAPatchForAReaderStaysOutOfMemory(t *testing.T) {
+	withSpilling(t, "a", func(t *testing.T, c spilling) {
+		t.Helper()
+		a, i := c.Node("a"), c.spilledAt("a")
+		require.Equal(t, spillValue(i, 0), string(a.ValueRead(t.Context(), "carts", spillKey(i), get(t, a, spillKey(i)).Context)))
+		require.Equal(t, i, c.spilledAt("a"))
+	})
+}
+
+func TestTheMarkOfAPrefixRemovesSpilledValuesAFewAtATime(t *testing.T) {
+	withSpilling(t, "a", func(t *testing.T, c spilling) {
+		t.Helper()
+		require.NoError(t, c.Node("a").ErasePrefix(t.Context(), "carts", "anna/", func() error { return nil }))
+		synctest.Wait()
+		require.Less(t, c.status("a").BlockingReads, uint64(numDocuments/4))
+		c.Pass(leaveTime)
+		require.Zero(t, info(t, c.Node("a"), "carts").Keys)
+		require.Zero(t, c.status("a").Bytes)
+	})
+}

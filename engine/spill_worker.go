@@ -55,8 +55,7 @@ func (c *Core) tickSpill(tables []*table, hasOutdated bool) {
 	if s.takesAll() {
 		return
 	}
-	share := c.cfg.Memory.DataShare()
-	if c.isSpillingEffective() && c.dataBytes()-c.evictableBytes() > max(share/2, s.fixed.Load())+share/16 {
+	if c.isSpillingEffective() && c.isAboveTarget() {
 		c.repair.syncWithin(urgentSyncInterval) // values cannot leave until their records are collected
 	}
 	c.maybeSettleQuiet()
@@ -184,20 +183,29 @@ func (sh *sharedState) unspillUnwanted(t *table) {
 // roomToUnspill returns how much of such values may come back, without making the node full.
 func (sh *sharedState) roomToUnspill() int64 { return sh.cfg.Memory.DataShare()/8*7 - sh.dataBytes() }
 
-// saveOutdated has some of the keys stored again whose contexts on disk are outdated.
+// saveOutdated has some of the keys stored again whose contexts on disk are outdated. Their values come back for that, so
+// it waits until those of the earlier runs have left.
 func (sh *sharedState) saveOutdated(t *table) {
+	if t.hasSpilled() && sh.isAboveTarget() && !sh.store.spill.takesAll() {
+		return
+	}
 	for _, p := range t.parts {
-		for sh.store.memory.unsaved.Load() < maxResavedBytes && !sh.isSpillingBehind(0) {
-			var keys []string
-			if p.update(func(r *replica.Replica) { keys = r.TakeOutdated() }); len(keys) == 0 {
-				break
-			}
-			for _, key := range keys {
-				p.unspill(key)
-				p.update(func(r *replica.Replica) { r.SaveAgain(key) })
-			}
+		if sh.store.memory.unsaved.Load() >= maxResavedBytes {
+			return
+		}
+		var keys []string
+		p.update(func(r *replica.Replica) { keys = r.TakeOutdated() })
+		for _, key := range keys {
+			p.unspill(key)
+			p.update(func(r *replica.Replica) { r.SaveAgain(key) })
 		}
 	}
+}
+
+// isAboveTarget reports whether clearly more values and records are in memory than should stay there.
+func (sh *sharedState) isAboveTarget() bool {
+	share := sh.cfg.Memory.DataShare()
+	return sh.dataBytes()-sh.evictableBytes() > max(share/2, sh.store.spill.fixed.Load())+share/16
 }
 
 // endPeriod releases the keys that are no longer in use, and the files of dropped tables.

@@ -35,7 +35,9 @@ type waitingGroup struct {
 
 // ValueOf implements replica.Sources.
 func (p *partition) ValueOf(key string, d clock.Dot) (value []byte) {
-	p.use(key)
+	if p.spill.isOn.Load() {
+		return p.loadValueOf(key, d)
+	}
 	p.view(func(r *replica.Replica) {
 		v, _ := r.ValueOf(key, d)
 		value = v.Bytes

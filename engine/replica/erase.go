@@ -38,10 +38,9 @@ func (r *Replica) KeyWithHash(hash uint64) (key string, ok bool) {
 func (r *Replica) RemoveErased(key string, before erasure.Time) bool {
 	isErased := func(v Version) bool { return v.Provenance().Created() < before }
 	r.threeWay.edits.RemoveErased(key, before)
-	if s, ok := r.Spilled(key); ok && !isErased(s.head) {
-		return false
-	}
-	if !slices.ContainsFunc(r.Get(key), isErased) {
+	s, isSpilled := r.Spilled(key)
+	hasErased := isSpilled && isErased(s.head) || !isSpilled && slices.ContainsFunc(r.Get(key), isErased)
+	if !hasErased {
 		return false
 	}
 	old, _ := r.objects.get(strings.Clone(key))

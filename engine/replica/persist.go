@@ -211,6 +211,9 @@ func RestoreWith(
 	}
 	if damage != nil {
 		r = r.withMinimalClock(restored)
+		if r == nil {
+			return nil, damage
+		}
 	} else {
 		r.dirty, r.threeWay.wasOn = map[string]struct{}{}, state[1]&flagStoresIDs != 0
 		r.threeWay.edits.TrackChanges(true, false)
@@ -224,15 +227,18 @@ func RestoreWith(
 
 // withMinimalClock returns a replica with the same versions whose clock contains only their dots.
 // What the old clock implied about each key moves into that key's context. r must not be used afterwards.
+// The result is nil if restored gives up.
 func (r *Replica) withMinimalClock(restored func(*Replica, string) bool) *Replica {
 	out := New(r.self, r.options)
 	out.UseScratch(r.objects.scratch)
-	for _, e := range r.objects.all() {
-		for _, v := range e.Versions {
-			out.clock.Add(v.Dot)
+	for k := range r.objects.trie.within(span{}) {
+		for _, d := range r.dotsOfKey(k.key()) {
+			out.clock.Add(d)
 		}
 	}
-	for key, e := range r.objects.all() {
+	contexts := restoredContexts{}
+	for k := range r.objects.trie.within(span{}) {
+		e := r.objects.read(hashedKey{k.keyHash, k.ownedKey(k.key())}, k.cell, nil)
 		if len(e.Versions) == 0 {
 			continue
 		}
@@ -240,12 +246,15 @@ func (r *Replica) withMinimalClock(restored func(*Replica, string) bool) *Replic
 		for i, v := range next.Versions {
 			next.Versions[i].Past = v.Past.withoutHistory()
 		}
-		out.swap(entry{at: hashedKey{e.at.keyHash, e.cell.ownedKey(key)}}, next)
-		if e.cell.isSpilled() {
-			r.objects.releaseSpilled(e.cell)
+		out.swap(entry{at: e.at}, contexts.take(out, e.at, next))
+		if k.isSpilled() {
+			r.objects.releaseSpilled(k.cell)
 		}
-		restored(out, key)
+		if !restored(out, e.at.key) {
+			return nil
+		}
 	}
+	contexts.apply(out)
 	return out
 }
 
@@ -327,12 +336,8 @@ func (r *Replica) restoreObject(key string, b []byte, buf *Buffer, contexts rest
 			return err
 		}
 	}
-	at, object := hashed(key), d.Objects[0].Object
-	if isShared := r.objects.scratch != nil && len(object.Versions) > 0 && len(object.Context) > 0; isShared {
-		contexts.add(r, at, object.Context)
-		object.Context = nil
-	}
-	r.swap(r.objects.load(at, nil), object)
+	at := hashed(key)
+	r.swap(r.objects.load(at, nil), contexts.take(r, at, d.Objects[0].Object))
 	return nil
 }
 

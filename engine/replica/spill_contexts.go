@@ -93,7 +93,15 @@ type restoredContext struct {
 	keys    []hashedKey
 }
 
-// add takes over the context of a key, which is stored without it for now.
+// take returns the object to store for now, which lacks its context if that can be shared.
+func (all restoredContexts) take(r *Replica, key hashedKey, o Object) Object {
+	if isShared := r.objects.scratch != nil && len(o.Versions) > 0 && len(o.Context) > 0; isShared {
+		all.add(r, key, o.Context)
+		o.Context = nil
+	}
+	return o
+}
+
 func (all restoredContexts) add(r *Replica, key hashedKey, stored clock.Context) {
 	ctx := r.stripped(stored)
 	if !maps.Equal(ctx, stored) {

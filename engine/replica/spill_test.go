@@ -171,6 +171,17 @@ func TestStrippingManyContextsLoadsNothingAndSurvivesACrash(t *testing.T) {
 	require.Error(t, err)
 	require.Equal(t, int64(numKeys*512), sp.takenBytes()-before)
 	require.Equal(t, make([]byte, 512), damaged.Get("7")[0].Value)
+	require.Equal(t, numKeys+1, sp.numReads)
+	require.Less(t, damaged.Memory().Data, int64(numKeys*200))
+	require.Equal(t, after.Context("7"), damaged.Context("7"))
+
+	numCalls := 0
+	givesUpInTheCopy := func(*replica.Replica, string) bool {
+		numCalls++
+		return numCalls <= numKeys
+	}
+	damaged, _ = replica.RestoreWith(sp, givesUpInTheCopy, to.Self(), replica.Options{}, state, maps.All(disk))
+	require.Nil(t, damaged)
 }
 
 func TestOneCallExpiresOnlyAFewSpilledValues(t *testing.T) {

@@ -247,9 +247,10 @@ func (d *Dir) load(ctx context.Context, hasPeers bool) (*engine.CarriedState, er
 		return nil, d.replaceUnreadableLocked(err, hasPeers)
 	}
 	// A partly readable store is rebuilt as soon as the engine runs. If there is no room for a
-	// rebuild, it stays in use.
+	// rebuild, it stays in use. That rewrites the damaged partitions in one batch, so their values must all be in memory.
 	d.current.damage = lost
-	d.isUpToDate = d.acceptsWritesLocked() && (lost == nil || d.checkRoomLocked() != nil)
+	staysInUse := lost == nil || d.checkRoomLocked() != nil && d.scratch.Load().Bytes() == 0
+	d.isUpToDate = d.acceptsWritesLocked() && staysInUse
 	d.loss.err = lost
 	if lost != nil && hasPeers {
 		return state, d.markIncomplete()

@@ -9,8 +9,6 @@ import (
 )
 
 const (
-	// usesScratch lets the values of tables leave memory. Without it, the engine gets no scratch folder.
-	usesScratch   = true
 	scratchFolder = "scratch"
 	// While the store is read, the free space is measured after each progressBytes, and a line is logged after each
 	// progressInterval.
@@ -20,7 +18,7 @@ const (
 
 // openScratchLocked removes the scratch files of an earlier process. The caller must have the store's lock.
 func (d *Dir) openScratchLocked() {
-	if !usesScratch || d.scratch.Load() != nil {
+	if d.scratch.Load() != nil {
 		return
 	}
 	folder := scratch.New(scratch.Config{Dir: filepath.Join(d.cfg.Path, scratchFolder), Room: d.scratchRoom, Memory: d.cfg.Memory})
