@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/internal/schema"
 	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/util/batches"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -201,7 +202,10 @@ func (e *Engine) ClearTable(ctx context.Context, name string) error {
 		if t.hasOwnedKeys() {
 			_, err = e.writeOwned(ctx, t, owned.Delete(batch))
 		} else {
-			_, err = e.Delete(ctx, name, batch)
+			_, err = batches.Fit(batch, func(some []string) error {
+				_, err := e.Delete(ctx, name, some)
+				return err
+			})
 		}
 		if err != nil {
 			return err

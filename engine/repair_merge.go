@@ -68,7 +68,8 @@ func (r *repairs) takeArrived() bool {
 // records, whose collection may be waiting for them.
 func (r *repairs) mustAwaitSpilling() bool {
 	isBulk := !r.boot.ready || r.hasLargeTransfer() && r.store.memory.history.Load() < r.cfg.Memory.DataShare()/64
-	return isBulk && r.isSpillingBehind(0)
+	// A peer that is full may be keeping its values for this very node, so only this node's room counts.
+	return isBulk && r.isSpillingEffective() && r.isAboveOwnCeiling(0)
 }
 
 // dequeueChunks returns the transfers whose chunks this step handles. A chunk of the catalogue is

@@ -180,6 +180,9 @@ func (e *Engine) loadForWrites(ctx context.Context, t *table, ws []replica.Write
 		return err
 	}
 	e.awaitSpilling(ctx, bytes)
+	if err := e.shared.checkRoomForOutage(t, bytes); err != nil {
+		return err
+	}
 	for i := range ws {
 		t.partition(ws[i].Key).use(ws[i].Key)
 	}
@@ -201,7 +204,11 @@ func (sh *sharedState) isSpillingBehind(bytes int64) bool {
 }
 
 func (sh *sharedState) isAboveCeiling(bytes int64) bool {
-	return sh.dataBytes()-sh.evictableBytes()+bytes > sh.store.spill.ceiling.Load() || len(sh.published.Load().fullPeers) > 0
+	return sh.isAboveOwnCeiling(bytes) || len(sh.published.Load().fullPeers) > 0
+}
+
+func (sh *sharedState) isAboveOwnCeiling(bytes int64) bool {
+	return sh.dataBytes()-sh.evictableBytes()+bytes > sh.store.spill.ceiling.Load()
 }
 
 // isSpillingEffective reports whether the worker has lately kept up, or at least freed memory.
