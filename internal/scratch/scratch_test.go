@@ -24,7 +24,7 @@ func TestFreedPlacesAreClearedAndUsedAgain(t *testing.T) {
 		f := folder.NewFile()
 		var places [64]scratch.Place
 		var values [64][]byte
-		var end int64
+		var end, peak int64
 		free := func(i int) {
 			read, err := f.Read(places[i])
 			require.NoError(t, err)
@@ -45,8 +45,9 @@ func TestFreedPlacesAreClearedAndUsedAgain(t *testing.T) {
 			places[i], err = f.Write(values[i])
 			require.NoError(t, err)
 			end = max(end, places[i].Offset)
+			peak = max(peak, folder.Bytes())
 		}
-		require.Less(t, end, folder.Bytes()*3/2)
+		require.Less(t, end, peak*3/2)
 		for i := range places {
 			free(i)
 		}

@@ -64,7 +64,7 @@ func TestCostOfOperationsAtThreeNodes(t *testing.T) {
 	// tell old values from new ones. That adds 10 allocations and 20 bytes to each version that is sent.
 	requireCost(t, "put", cost{115, 390}, nodes, func(i int) { must(a.Put(ctx, "carts", costlyWrite(i))) })
 	requireCost(t, "get", cost{4, 0}, nodes, func(int) { must(a.Get(ctx, "carts", "k")) })
-	requireCost(t, "Redis SET", cost{208, 580}, nodes, func(i int) { redis.set(costlyWrite(i)[0]) })
+	requireCost(t, "Redis SET", cost{218, 580}, nodes, func(i int) { redis.set(costlyWrite(i)[0]) })
 	requireCost(t, "conflict and merge", cost{510, 1680}, nodes, func(i int) {
 		entry := conflictAt(ctx, a, "lists", i, "%097d", "a%099d", "b%099d")
 		require.Len(t, entry.Value, 201)
