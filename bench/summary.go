@@ -179,9 +179,11 @@ func (p publication) headlines() string {
 	}
 	return fmt.Sprintf(`With three nodes, the CPU time of a 1 kB edit is
   %s and %s.
+  At 100 kB it is %s.
   For 64 writers, a strong table is %s. For the same writers, a table that merges is
   %s and %s.`,
 		beside("document-spread-1k", httpSystem, totalCPU, automergeSystem), beside("document-spread-1k", httpSystem, totalCPU, yjsSystem),
+		beside(largeDocumentSummary()[0].Row, httpSystem, totalCPU, automergeSystem),
 		beside("strong-put-64-64b", strongHTTPSystem, rate, etcdGRPCSystem),
 		beside("put-all-64", httpSystem, rate, redisSystem), beside("put-all-64", httpSystem, rate, natsSystem))
 }
@@ -268,6 +270,8 @@ func (o outcome) phrase() string {
 		return "about as fast as"
 	case o.isEven():
 		return "about the same as"
+	case o.isSpeed && o.factor.Min < 1: // one round disagrees
+		return twoDigits(o.factor.Min) + " to " + twoDigits(o.factor.Max) + " times as " + o.word("fast", "slow") + " as"
 	case o.isSpeed:
 		return twoDigits(o.factor.Median) + " times " + o.word("faster", "slower") + " than"
 	}
