@@ -85,7 +85,7 @@ func (h *Member) assessMemory(s kv.Status) {
 	if warning := memoryWarning(s); warning != "" {
 		h.warn(warning)
 	}
-	if s.Scratch != nil && s.Scratch.Failures > 0 {
+	if hasScratch := s.Memory != nil && s.Memory.Scratch != nil; hasScratch && s.Memory.Scratch.Failures > 0 {
 		h.warn("a scratch file could not be read or written: check the disk, and restart the node")
 	}
 	if warning := historyWarning(s); warning != "" {

@@ -40,7 +40,7 @@ func TestAFailedScratchFileIsAWarning(t *testing.T) {
 	t.Parallel()
 	for failures := range uint64(2) {
 		status := kv.Status{Name: "a", Ready: true, Members: []kv.Member{{Name: "a", Self: true, Connected: true}}}
-		status.Scratch = &kv.ScratchStatus{Failures: failures}
+		status.Memory = &kv.MemoryStatus{Scratch: &kv.ScratchStatus{Failures: failures}}
 		require.Equal(t, failures > 0, health.Check(health.Report{Status: status}, nil)[0].HasWarning())
 	}
 }
