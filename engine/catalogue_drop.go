@@ -323,9 +323,10 @@ func (s *store) moveLocked(from, to *table) (m Moved, err error) {
 	m = Moved{Table: from.name, From: from.epoch, To: to.epoch}
 	for i, p := range from.parts {
 		var renamed *replica.Replica
+		spilled := s.newSpilledMove(from, to, i)
 		p.update(func(r *replica.Replica) {
 			p.isMoved = true
-			renamed = r.Renamed(replicaOptions(to.options), m.Actor)
+			renamed = spilled.renamed(r, replicaOptions(to.options), m)
 		})
 		s.coverRetiredLocked(renamed, p.id, m)
 		if from.isPersistent {
@@ -334,6 +335,7 @@ func (s *store) moveLocked(from, to *table) (m Moved, err error) {
 		if to.parts[i].isBlank() {
 			renamed.Listen(to.parts[i].listener)
 			to.parts[i].replace(renamed)
+			spilled.finish()
 		} else {
 			to.parts[i].update(func(r *replica.Replica) { err = errors.Join(err, r.Absorb(renamed)) })
 		}

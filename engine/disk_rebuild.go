@@ -98,6 +98,7 @@ func (ps *persister) onRebuildSaved(failed error) {
 func (ps *persister) endRebuild(hasAll bool) {
 	if hasAll {
 		ps.disk = ps.rebuild.disk
+		ps.store.spill.saved.Store(&volume{ps.disk, ps.boot.volumes.Current})
 		ps.history.SetDisk(historyDisk{ps.disk})
 		ps.store.dirtySet.Load().rebuilding.Store(false)
 	} else {

@@ -37,6 +37,17 @@ type spillingDisk struct {
 
 	folder *scratch.Folder
 	isFull atomic.Bool
+	// largestBatch is in bytes.
+	largestBatch atomic.Int64
+}
+
+func (d *spillingDisk) Write(changes []engine.DiskChange) error {
+	var bytes int64
+	for _, c := range changes {
+		bytes += int64(len(c.Value))
+	}
+	d.largestBatch.Store(max(d.largestBatch.Load(), bytes))
+	return d.Disk.Write(changes)
 }
 
 func (d *spillingDisk) Scratch() *scratch.Folder { return d.folder }
@@ -328,5 +339,28 @@ func TestTheMarkOfAPrefixRemovesSpilledValuesAFewAtATime(t *testing.T) {
 		c.Pass(leaveTime)
 		require.Zero(t, info(t, c.Node("a"), "carts").Keys)
 		require.Zero(t, c.status("a").Bytes)
+	})
+}
+
+func TestASpilledTableSurvivesAnUnseenDropWithoutBeingLoaded(t *testing.T) {
+	withSpilling(t, "a b", func(t *testing.T, c spilling) {
+		t.Helper()
+		c.Crash("a")
+		c.Crash("b")
+		c.start("c")
+		c.start("d")
+		create(t, c.Node("c"), "carts", "")
+		drop(t, c.Node("c"))
+		c.Pass(time.Second)
+		c.start("a")
+		c.start("b")
+		c.Pass(leaveTime)
+		require.Greater(t, info(t, c.Node("a"), "carts").Epoch, uint64(1))
+		require.Less(t, c.disks["a"].largestBatch.Load(), int64(spillLimit/4))
+		for _, name := range c.Names() {
+			c.Crash(name)
+		}
+		c.start("a")
+		c.requireValues("a", 0)
 	})
 }

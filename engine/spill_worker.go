@@ -190,7 +190,8 @@ func (sh *sharedState) saveOutdated(t *table) {
 		return
 	}
 	for _, p := range t.parts {
-		if sh.store.memory.unsaved.Load() >= maxResavedBytes {
+		lacksRoom := t.hasSpilled() && sh.isAboveOwnCeiling(0) && !sh.store.spill.takesAll()
+		if lacksRoom || sh.store.memory.unsaved.Load() >= maxResavedBytes {
 			return
 		}
 		var keys []string

@@ -360,14 +360,25 @@ func cutSum(b []byte) (s sum128, rest []byte, ok bool) {
 // Like a replica that was read from disk, the copy has no log and no outbox: peers get its contents
 // by repair. Versions lose their ancestry.
 func (r *Replica) Renamed(o Options, rename func(clock.Actor) clock.Actor) *Replica {
+	return r.RenamedWith(nil, func(*Replica, string) {}, o, rename)
+}
+
+// RenamedWith is Renamed for a copy with a Scratch. It calls loaded after each key whose value was out of memory, which
+// may spill it again.
+func (r *Replica) RenamedWith(s Scratch, loaded func(out *Replica, key string), o Options, rename func(clock.Actor) clock.Actor) *Replica {
 	out := New(r.self, o)
+	out.UseScratch(s)
 	for a, e := range r.clock.All() {
 		for _, iv := range e.Intervals() {
 			out.clock.AddRange(rename(a), iv.Lo, iv.Hi)
 		}
 	}
-	for key, e := range r.objects.all() {
-		out.swap(entry{at: hashedKey{e.at.keyHash, e.cell.ownedKey(key)}}, e.renamed(rename))
+	for k := range r.objects.trie.within(span{}) {
+		e := r.objects.read(hashedKey{k.keyHash, k.ownedKey(k.key())}, k.cell, nil)
+		out.swap(entry{at: e.at}, e.renamed(rename))
+		if k.isSpilled() {
+			loaded(out, e.at.key)
+		}
 	}
 	out.threeWay.edits.Rename(&r.threeWay.edits, rename)
 	out.threeWay.receipts.Rename(&r.threeWay.receipts, rename)

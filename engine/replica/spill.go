@@ -2,6 +2,7 @@ package replica
 
 import (
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
@@ -56,6 +57,11 @@ func (r *Replica) spilledSize(key string) int {
 		return r.objects.spilled(c).at.valueLen
 	}
 	return 0
+}
+
+// SkipSpilled follows BeginKeeping if the caller has already persisted the keys whose values are out of memory.
+func (r *Replica) SkipSpilled() {
+	maps.DeleteFunc(r.dirty, func(key string, _ struct{}) bool { return r.spilledCell(key) != nil })
 }
 
 // IsStored reports whether the replica has anything of a key. It is read-only.

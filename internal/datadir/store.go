@@ -66,19 +66,24 @@ func (s *store) Write(changes []engine.DiskChange) error {
 		s.dir.writeFailed(s)
 		return err
 	}
-	size := changeBytes
-	for _, c := range changes {
-		size += changeBytes + len(c.Key) + len(c.Until) + len(c.Value)
-	}
-	err := s.Build(size, true, func(b *disk.Batch) error {
-		fill(b, changes)
-		return nil
-	})
+	err := s.WriteAhead(changes)
 	s.measureSpace()
 	if err != nil {
 		s.dir.writeFailed(s)
 	}
 	return err
+}
+
+// WriteAhead is Write for changes that count only with a later batch. It does not call the engine, which holds its locks.
+func (s *store) WriteAhead(changes []engine.DiskChange) error {
+	size := changeBytes
+	for _, c := range changes {
+		size += changeBytes + len(c.Key) + len(c.Until) + len(c.Value)
+	}
+	return s.Build(size, true, func(b *disk.Batch) error {
+		fill(b, changes)
+		return nil
+	})
 }
 
 func fill(b *disk.Batch, changes []engine.DiskChange) {
