@@ -14,3 +14,11 @@ type (
 	rightMethods   = private.Methods[privateRight]
 	sessionMethods = private.Methods[privateSession]
 )
+
+// Only other packages use these fields, through private.Of, which the linter cannot see.
+var (
+	_ = Guard{}.guardMethods
+	_ = Issuer{}.issuerMethods
+	_ = Right{}.rightMethods
+	_ = Session{}.sessionMethods
+)

@@ -63,7 +63,7 @@ func (m *spilledMove) add(r *replica.Replica, key string) {
 }
 
 func (m *spilledMove) flush() {
-	write := m.volume.Disk.Write
+	write := m.volume.Write
 	if d, ok := m.volume.Disk.(interface {
 		WriteAhead(changes []DiskChange) error
 	}); ok {

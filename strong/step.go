@@ -82,6 +82,8 @@ type (
 	callMethods = private.Methods[privateCall]
 )
 
+var _ = Call{}.callMethods // only other packages use it, through private.Of
+
 // Synced returns a call whose local read waits until the state that the replica had at its start is on disk. Local reads
 // otherwise go back after a crash, until a leader says what was committed.
 func (w privateCall) Synced() Call {

@@ -192,9 +192,7 @@ func (e *encoder) actors(d Delta, implied []clock.Dot) {
 		for _, dot := range p.Dots {
 			e.index.add(dot.Actor)
 		}
-		if p.source != nil { // a stored record may be a patch of a sibling that its writer has never seen
-			e.index.add(p.source.Dot.Actor)
-		}
+		e.addActorOfSource(p.source)
 		e.addActorsOf(p.Records)
 		e.addActorsOfReceipts(p.Receipts)
 	}

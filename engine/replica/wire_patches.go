@@ -149,6 +149,13 @@ type valueSources struct {
 	notes *merge.Version
 }
 
+// addActorOfSource is for a stored record that is a patch of a sibling which its writer has never seen. source may be nil.
+func (e *encoder) addActorOfSource(source *merge.Version) {
+	if source != nil {
+		e.index.add(source.Dot.Actor)
+	}
+}
+
 func (e *encoder) value(b []byte) {
 	if !e.hasPatches {
 		e.uvarint(uint64(len(b)))

@@ -14,6 +14,8 @@ type (
 	memberMethods = private.Methods[privateMember]
 )
 
+var _ = Member{}.memberMethods // only other packages use it, through private.Of
+
 // CatchUp returns once FeedView shows everything that was committed before the call. It fails at once without a leader.
 func (w privateMember) CatchUp(ctx context.Context) error {
 	if !w.Owner.HasLeader() { // which may be slightly stale

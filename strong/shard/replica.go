@@ -374,6 +374,8 @@ type (
 	replicaMethods = private.Methods[privateReplica]
 )
 
+var _ = Replica{}.replicaMethods // only other packages use it, through private.Of
+
 // Sync makes the state that the replica has applied durable.
 func (w privateReplica) Sync() store.Ticket {
 	r := w.Owner

@@ -252,10 +252,8 @@ func (s *Store) dropBefore(h *history, anchor *Record, versions []Version) {
 		return
 	}
 	isObsolete := func(r *Record) bool {
-		if r.IsPartial && !anchor.Past.Covers(r.Parents[0]) && h.find(r.Parents[0]) != nil { // see includeOvertaken
-			return false
-		}
-		return r.precedes(anchor.Rank) && (!s.view.hasAbsentMembers() || r.Start == anchor.Start) && !hasDot(versions, r.Dot)
+		return r.precedes(anchor.Rank) && (!s.view.hasAbsentMembers() || r.Start == anchor.Start) && !hasDot(versions, r.Dot) &&
+			!h.hasOvertakenParent(r, anchor)
 	}
 	// A client has repeated its write at another node, and the record of one attempt must stay. If that of the
 	// other were dropped, a plan could apply the first to a version that already contains the second.
@@ -270,4 +268,9 @@ func (s *Store) dropBefore(h *history, anchor *Record, versions []Version) {
 		}
 	}
 	s.drop(h, func(r *Record) bool { return isObsolete(r) && !slices.Contains(starts, r.Dot) && !isKeptTwin(r) })
+}
+
+// hasOvertakenParent reports whether only r shows that the anchor contains the parent of r; see planner.includeOvertaken.
+func (h *history) hasOvertakenParent(r, anchor *Record) bool {
+	return r.IsPartial && !anchor.Past.Covers(r.Parents[0]) && h.find(r.Parents[0]) != nil
 }

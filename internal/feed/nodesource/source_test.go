@@ -1,6 +1,7 @@
 package nodesource_test
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -124,16 +125,18 @@ func TestCatchUpHasTheWritesSinceAnUnfinishedOneBegan(t *testing.T) {
 		create(t, a, kv.TableOptions{})
 		c.Net().SetFaults(bus.Faults{Delay: 10 * time.Millisecond})
 		var devices sync.WaitGroup
-		for i := range 50 {
+		failures := make([]error, 50)
+		for i := range failures {
 			key := fmt.Sprint("k", i)
 			put(t, b, key, "1", kv.WithAck(kv.AckLocal))
 			devices.Go(func() {
-				assert.NoError(t, sourceOf(a).CatchUp(t.Context()))
+				unsynced := sourceOf(a).CatchUp(t.Context())
 				_, err := a.Get(t.Context(), "t", key)
-				assert.NoError(t, err, key)
+				failures[i] = errors.Join(unsynced, err)
 			})
 			c.Pass(3 * time.Millisecond)
 		}
 		devices.Wait()
+		require.NoError(t, errors.Join(failures...))
 	})
 }
