@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus"
@@ -107,10 +106,12 @@ func TestConcurrentCatchUpsShareTheirMessagesAndWaitForNoTick(t *testing.T) {
 		require.LessOrEqual(t, time.Since(began), 8*delay, "it takes three round trips of virtual time")
 		many := trafficOf(c, func() {
 			var devices sync.WaitGroup
-			for range 100 {
-				devices.Go(func() { assert.NoError(t, source.CatchUp(t.Context())) })
+			failures := make([]error, 100)
+			for i := range failures {
+				devices.Go(func() { failures[i] = source.CatchUp(t.Context()) })
 			}
 			devices.Wait()
+			require.NoError(t, errors.Join(failures...))
 		})
 		t.Logf("%d bytes for one, and %d for 100", one, many)
 		require.Less(t, many, 3*one)
