@@ -1,11 +1,13 @@
 package sim
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -192,7 +194,8 @@ type editHolder struct {
 
 // acknowledged records that a node has acknowledged an edit, and which nodes have it.
 func (x *editors) acknowledged(n *node, e *edit) {
-	if len(e.attempts) == 0 && !e.isDelete() { // deleting an absent key may write nothing
+	// Deleting an absent key may write nothing, and so may taking back a delete that has written nothing.
+	if len(e.attempts) == 0 && !e.isDelete() && !e.isBackAt(n) {
 		x.w.fail("%s acknowledges %v, which no node has stored", n.name, e)
 	}
 	if e.holders == nil {
@@ -205,6 +208,12 @@ func (x *editors) acknowledged(n *node, e *edit) {
 			e.holders = append(e.holders, editHolder{holder{name: m.name, memory: m.memory}, isSaved, m.reopened})
 		}
 	}
+}
+
+// isBackAt reports whether a node has the document that the write puts back.
+func (e *edit) isBackAt(n *node) bool {
+	held, _ := e.key.held(n)
+	return e.putsBack != nil && slices.ContainsFunc(held.Versions, func(v replica.Version) bool { return bytes.Equal(v.Value, e.putsBack) })
 }
 
 // isDurable reports whether an edit was acknowledged, and one of its holders has kept its data.
