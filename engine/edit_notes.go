@@ -181,7 +181,19 @@ func (sh *sharedState) useHashOfRead(t *table, w *replica.Write, seen *replica.P
 	case !foundAbsent:
 	case isHashOfRead(hash, t, w.Key, w.Value), t.schema != nil && hash == readinfo.HashOfDeleted(w.Value): // see infoOfWrite
 		editOf(w).PutsBack = true
+	case w.If == nil && t.hasValueOf(w.Key, seen.Edit.Parents):
+		// The client's delete has lost at another node (tokenOfLosingDelete), and it now writes a new value. That must not
+		// replace the deleted one here, since the delete would then count after all.
+		forgetRead(w)
+		seen.Context, seen.Over = w.Context, w.Over
 	}
+}
+
+// hasValueOf reports whether one of these writes is a current version of a key, and not a delete.
+func (t *table) hasValueOf(key string, writes []clock.Dot) bool {
+	return slices.ContainsFunc(t.partition(key).versions(key), func(v replica.Version) bool {
+		return !v.Deleted && slices.Contains(writes, v.Dot)
+	})
 }
 
 func hashOfMerged(id merge.ID) uint64 { return binary.BigEndian.Uint64(id[:]) }

@@ -68,6 +68,7 @@ func TestHistoriesOfEditsWithRareCases(t *testing.T) {
 		"a context of another cluster has no ID":           93001219,
 		"a home node answers a repetition with siblings":   93001551,
 		"a condition overtakes a new handler":              93001853,
+		"a creation follows a losing delete":               99001888,
 		"a losing delete is taken back across a split":     98000785,
 		"a write without an ID is no import":               98000786,
 		"versions overtake the record of a meeting":        96000101,
