@@ -252,8 +252,8 @@ func (s *Store) dropBefore(h *history, anchor *Record, versions []Version) {
 		return
 	}
 	isObsolete := func(r *Record) bool {
-		return r.precedes(anchor.Rank) && (!s.view.hasAbsentMembers() || r.Start == anchor.Start) && !hasDot(versions, r.Dot) &&
-			!h.hasOvertakenParent(r, anchor)
+		isNeededByAbsent := s.view.hasAbsentMembers() && r.Start != anchor.Start
+		return r.precedes(anchor.Rank) && !isNeededByAbsent && !hasDot(versions, r.Dot) && !h.hasOvertakenParent(r, anchor)
 	}
 	// A client has repeated its write at another node, and the record of one attempt must stay. If that of the
 	// other were dropped, a plan could apply the first to a version that already contains the second.
