@@ -89,7 +89,8 @@ func (c *change) isSeparated() bool {
 func (s *devices) excusesOf(key queue.Key, held engine.Held) (set exceptions) {
 	// Both sides of a network split have restored the table, and nobody knows what the two backups have in common.
 	isRestoredSeparately := func(b *backup) bool {
-		return slices.Contains(s.stock.moved, b.restore.epoch)
+		_, hasKey := b.versions[key.Key]
+		return hasKey && slices.Contains(s.stock.moved, b.restore.epoch)
 	}
 	if key.Table == stockTable && slices.ContainsFunc(s.stock.restores, isRestoredSeparately) {
 		set |= separateTables
@@ -455,11 +456,12 @@ func (s *devices) checkGone(n *node, key queue.Key, entry engine.Entry, held eng
 	creation, deletes := s.changes[key][0], s.changes[key][1:]
 	isLost := slices.ContainsFunc(creation.applied, func(a attempt) bool { return a.isLost || a.isSeparated || !held.Has(a.dot) })
 	isDeleted := slices.ContainsFunc(deletes, func(c *change) bool { return s.isDurableIn(c, held.Epoch) })
+	// A clone may deliver a diverged creation after the delete; see discardedEditsOfClones.
+	mayReturn := isLost || creation.hasDiverged || creation.numWrites(anyAttempt) != 1
 	switch {
 	case creation.expires && entry.Exists() && (entry.Expires.IsZero() || s.doClocksAgree()):
 		s.w.fail("%s still has %v, which should have expired", n.name, key)
-	case creation.hasDiverged: // see discardedEditsOfClones
-	case isDeleted && !isLost && creation.numWrites(anyAttempt) == 1:
+	case isDeleted && !mayReturn:
 		if s.w.counts[countStaysDeleted]++; entry.Exists() {
 			s.w.fail("%s has %v, which was deleted, siblings %s", n.name, key, n.siblings(key.Table, key.Key))
 		}

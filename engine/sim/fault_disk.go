@@ -208,7 +208,11 @@ func (n *node) scheduleDiskRebuild() {
 // disk. It may not while the disk is full or out of date, nor for settleTime afterwards, since a
 // write may have begun before the recovery. It is true for a node without a disk.
 func (n *node) hasReliableDisk() bool {
-	return n.disk == nil || !n.disk.isFull && !n.disk.lacks && (n.disk.recoveredAt == 0 || n.w.now.Sub(n.w.begin)-n.disk.recoveredAt > settleTime)
+	if n.disk == nil {
+		return true
+	}
+	hasJustRecovered := n.disk.recoveredAt != 0 && n.w.now.Sub(n.w.begin)-n.disk.recoveredAt <= settleTime
+	return !n.disk.isFull && !n.disk.lacks && !hasJustRecovered
 }
 
 // isAnyDiskFull reports whether some node is running without a usable disk.
