@@ -102,6 +102,7 @@ func NewCore(cfg Config, resolver Resolver) *Core {
 
 // wire connects each component to the environment and to the components that it calls.
 func (c *Core) wire() {
+	c.maySend = c.boot.isSendable
 	g := &c.env
 	c.audit.env, c.audit.members, c.audit.retirement, c.audit.repair = g, &c.members, &c.retirement, &c.repair
 	c.audit.outgoing = &c.outgoing

@@ -41,7 +41,7 @@ func (l *keyFetch) apply(c *Core) {
 			l.left = append(l.left, p.actor)
 		}
 	}
-	if len(l.left) == 0 {
+	if len(l.left) == 0 || c.boot.standalone {
 		close(l.news)
 		return
 	}

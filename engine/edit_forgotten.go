@@ -66,6 +66,15 @@ func (m *membership) noteSilentNewcomer(p *peer) {
 	}
 }
 
+// noteStoppedNewcomer does the same for a peer that has served and said bye, if its registration was lost on the way.
+func (m *membership) noteStoppedNewcomer(p *peer) {
+	isUnregistered := m.store.listedActor(p.hello.Name).IsZero() && !m.store.catalogue.entry(p.actor).Has(1)
+	hasServedWithUs := p.hello.Ready && !p.isStandalone() && m.boot.ready && !m.boot.standalone
+	if isUnregistered && hasServedWithUs {
+		m.reportWritten(m.keepHistoryFor(catalogue.Member{Name: p.hello.Name, Actor: p.actor}))
+	}
+}
+
 // noteNewcomer does the same while the peer is still copying, because this node may crash before it notices a silence.
 func (m *membership) noteNewcomer(p *peer) {
 	isStarting := !p.isNoted && !p.hello.Ready && m.mayHaveGivenData(p)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
@@ -31,11 +32,25 @@ import (
 
 var errSaveFromDevice = fmt.Errorf("%w (the entry was read at a device: save it there)", ErrBadContext)
 
+var errHandlerAwaited = fmt.Errorf("%w: a save needs a three-way table, and this node has missed a change of the tables or their handlers: "+
+	"try again, or at another node", ErrNotReady)
+
+// hasCatalogueGap reports whether a write to the catalogue is missing, although a later one of its actor has arrived.
+func (s *store) hasCatalogueGap() bool {
+	known := s.catalogue.clock()
+	return slices.ContainsFunc(known.Actors(), func(a clock.Actor) bool { return !known.Contiguous(a) })
+}
+
 // putSave implements Put for a save, whose options have been validated.
 func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, kvs []KV, o WriteOptions) (Written, error) {
 	t, err := e.routedTable(ctx, name)
 	if err != nil {
 		return Written{}, err
+	}
+	lacksHandler := !t.isThreeWay() && !e.shared.store.hasHandler(t)
+	if lacksHandler && e.shared.store.hasCatalogueGap() {
+		// The record of a new table has overtaken that of its handler. A client would not repeat a refused save.
+		return Written{}, errHandlerAwaited
 	}
 	if t.mergeMode() != kv.MergeThreeWay || t.ordersAtHome() {
 		return Written{}, kinds.RefuseSave(t.name)

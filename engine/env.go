@@ -20,6 +20,8 @@ type env struct {
 	// runAll calls do for 0 to n-1, and returns when all calls have. A running engine makes them
 	// concurrently, and a simulation in order.
 	runAll func(n int, do func(i int))
+	// maySend is boot.isSendable.
+	maySend func(frameKind) bool
 	// now is the time of the current step, and wall the reading of the wall clock at its start.
 	now, wall    time.Time
 	started      time.Time
@@ -63,7 +65,9 @@ func runConcurrently(n int, do func(i int)) {
 func (en *env) do(e Effect) { en.out = append(en.out, e) }
 
 func (en *env) send(to clock.Actor, lane int, frame []byte) {
-	en.do(Transmit{To: to.String(), Lane: lane, Payload: frame})
+	if en.maySend(frameKind(frame[1])) {
+		en.do(Transmit{To: to.String(), Lane: lane, Payload: frame})
+	}
 }
 
 // memo caches the last result of a pure function whose argument rarely changes. The zero value is

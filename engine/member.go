@@ -307,6 +307,7 @@ func (m *membership) onBye(from clock.Actor, f byeFrame) error {
 		if p, ok := m.peers[from]; ok {
 			m.home.handoff.noteBye(from)
 			m.removePeer(p)
+			m.noteStoppedNewcomer(p)
 		}
 	}
 	return nil
@@ -393,7 +394,7 @@ func (m *membership) hasSmallestActor() bool {
 // sends nothing about its data.
 func (m *membership) broadcast(frame []byte) {
 	kind := frameKind(frame[1])
-	if kind == frameHello || len(m.sorted) > 0 && (!m.boot.standalone || isAcceptedWhenStandalone(kind)) {
+	if kind == frameHello || len(m.sorted) > 0 && m.maySend(kind) {
 		m.do(Transmit{Lane: LaneFast, Payload: frame})
 	}
 }

@@ -126,6 +126,13 @@ func isAcceptedWhenStandalone(kind frameKind) bool {
 	return slices.Contains([]frameKind{frameHello, frameBye, frameBeat, framePing, framePull, frameAskRetirements, frameRetirements, frameRefused}, kind)
 }
 
+// isSendable reports whether this node may send a kind of frame. Peers take any other kind as a sign that a node is no
+// longer standalone. If one asked for the history of a key, a starting member would copy its catalogue, with its drops.
+// Its only chunks are refusals of pulls.
+func (b *boot) isSendable(kind frameKind) bool {
+	return !b.standalone || isAcceptedWhenStandalone(kind) || kind == frameChunk
+}
+
 // probeOutrankingPeers sends a harmless request to each peer that this standalone node must join.
 // An answer proves that frames pass both ways.
 func (b *boot) probeOutrankingPeers() {

@@ -33,7 +33,7 @@ func (sh *sharedState) checkErasedLocked(t *table, p *partition, w *replica.Writ
 	erased := sh.erasedLocked(t, p, w.Key)
 	switch {
 	case w.BaseCreated >= erased.Latest:
-	case w.Edit != nil && w.Edit.Base.Kind == merge.Absent && !w.Edit.PutsBack:
+	case createsKey(w.Edit):
 		// The client has found the key deleted, and creates it. The tombstone that it names is gone with its history.
 		forgetRead(w)
 	case w.Edit != nil && !p.rep.Edits().FindAttempt(w.Key, w.Edit.ID).IsZero():
@@ -48,6 +48,9 @@ func (sh *sharedState) checkErasedLocked(t *table, p *partition, w *replica.Writ
 	}
 	return nil
 }
+
+// createsKey reports whether the client of an edit, which may be nil, has found the key absent, and takes back no delete.
+func createsKey(e *merge.Edit) bool { return e != nil && e.Base.Kind == merge.Absent && !e.PutsBack }
 
 // forgetRead turns a write into one whose client has found no trace of the key.
 func forgetRead(w *replica.Write) {
@@ -157,12 +160,21 @@ func (sh *sharedState) creationOfRepeated(t *table, w *replica.Write, d clock.Do
 	if isEdit {
 		return w.BaseCreated
 	}
+	var stored, logged erasure.Time
+	t.partition(w.Key).view(func(r *replica.Replica) {
+		stored = r.Edits().CreationOf(w.Key, d)
+		if createsKey(w.Edit) {
+			logged = r.Edits().LoggedCreation(w.Edit.ID, d)
+		}
+	})
+	erased := sh.erased(t, w.Key)
+	latest := erased.Latest
 	// A node whose clock is ahead has erased the key, so since is before the mark although the write came after it.
-	var stored erasure.Time
-	t.partition(w.Key).view(func(r *replica.Replica) { stored = r.Edits().CreationOf(w.Key, d) })
-	latest := sh.erased(t, w.Key).Latest
-	if latest != 0 && stored >= latest {
+	if stored = max(stored, logged); latest != 0 && stored >= latest {
 		return stored
+	}
+	if isErased := logged != 0 && logged < erased.Removing.Time; isErased {
+		return logged
 	}
 	if sh.datesCreations(t, sh.stamp()) {
 		return since

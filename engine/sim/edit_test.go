@@ -74,6 +74,10 @@ func TestHistoriesOfEditsWithRareCases(t *testing.T) {
 		"versions overtake the record of a meeting":        96000101,
 		"a push overtakes a mark from a fast clock":        96000820,
 		"a creation is repeated after an erasure":          96000924,
+		"the clocks jump before a creation is repeated":    99001328,
+		"a standalone node asks for an attempt":            99001886,
+		"a node stops before its registration has arrived": 99002098,
+		"a table overtakes its handler":                    99000814,
 	} {
 		_, err := sim.Run(t.Context(), editOptions(seed))
 		require.NoError(t, err, name)

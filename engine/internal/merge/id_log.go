@@ -83,12 +83,12 @@ func (g *gap) extend(o gap) {
 	}
 }
 
-func (l *idLog) add(id ID, d clock.Dot) {
+func (l *idLog) add(id ID, d clock.Dot) (isNew bool) {
 	if id == (ID{}) {
-		return
+		return false
 	}
 	if _, known := l.dots[id]; known {
-		return
+		return false
 	}
 	if l.dots == nil {
 		l.dots = map[ID]clock.Dot{}
@@ -96,6 +96,7 @@ func (l *idLog) add(id ID, d clock.Dot) {
 	l.dots[id] = d
 	l.queue.push(id)
 	l.disk.numUnstored++
+	return true
 }
 
 // NoteGap records that writes have arrived without their records, and so without their IDs.

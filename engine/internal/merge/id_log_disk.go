@@ -14,7 +14,7 @@ import (
 // of a header, under the empty key, and of chunks, under consecutive numbers of eight bytes:
 //
 //	header    version, time, three gaps (each a state and a time), the number of authors, and their dots
-//	chunk     version, time, and up to maxChunkIDs times an ID and its dot
+//	chunk     version, time, and up to maxChunkIDs times an ID and its dot (or its creation time; see id_creations.go)
 //
 // A chunk has the IDs that were added since the last batch, and is deleted once all of them have been dropped.
 // Times continue across restarts, and leave out the time for which the node was down. IDs and gaps are therefore

@@ -105,7 +105,7 @@ func (s *Store) NoteReport(k *Key, id ID, r Report) {
 	case !r.Found.IsZero():
 		delete(s.ids.searches, id)
 		if k.HasArrived(r.Found) || k.IsRetired(r.Found.Actor) { // or this node would acknowledge what it lacks
-			s.ids.add(id, r.Found)
+			s.ids.addCreated(id, r.Found, 0)
 		}
 	case r.Age < open.age: // it answers an earlier search
 	case r.IsComplete && r.Checked.coversAll(open.versions):

@@ -238,7 +238,7 @@ func (s *Store) add(key string, given *Record) {
 		h.compaction.numAdded++
 	}
 	s.writers[r.Dot.Actor]++
-	s.ids.add(r.ID, r.Dot)
+	s.ids.addRecord(r)
 	s.markDirty(h.key, r)
 	s.touch(h)
 	s.isUrgent = s.isUrgent || h.bytes > largeHistory && len(h.records) > leastRecords

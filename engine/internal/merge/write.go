@@ -405,9 +405,10 @@ func (s *Store) addDraft(k *Key, d *Draft, v Version, after []Version) {
 
 // CommitAlone is Commit for a sole version at a node without other members. It is stable at once, so
 // the key needs no record.
-func (s *Store) CommitAlone(k *Key, d *Draft, v clock.Dot) {
+func (s *Store) CommitAlone(k *Key, d *Draft, v Version) {
 	s.Remove(k.Name)
-	s.ids.add(d.record.ID, v)
+	d.record.Version = v
+	s.ids.addRecord(&d.record)
 }
 
 // sortParents puts the highest rank first. Parents without a record come last, in their given order.
