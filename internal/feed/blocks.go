@@ -29,9 +29,30 @@ const (
 type Compressor struct{ pool sync.Pool }
 
 type deflater struct {
-	*flate.Writer
+	// huffman is nil until a block needs it.
+	usual, huffman *flate.Writer
+	out            bytes.Buffer
+}
 
-	out bytes.Buffer
+// deflate returns a complete stream, which is valid until the next call.
+func (d *deflater) deflate(contents []byte) []byte {
+	if out := d.deflateWith(d.usual, contents); len(out) < len(contents) {
+		return out
+	}
+	// The library only stores a block in which it finds no repetition. Base64, as in a Yjs field, has none, but
+	// Huffman coding takes a quarter off.
+	if d.huffman == nil {
+		d.huffman, _ = flate.NewWriter(nil, flate.HuffmanOnly) // the level is valid
+	}
+	return d.deflateWith(d.huffman, contents)
+}
+
+func (d *deflater) deflateWith(w *flate.Writer, contents []byte) []byte {
+	d.out.Reset()
+	w.Reset(&d.out)
+	_, _ = w.Write(contents) // a bytes.Buffer does not fail
+	_ = w.Close()
+	return d.out.Bytes()
 }
 
 // AppendBlocks appends the blocks that contain the data.
@@ -47,14 +68,11 @@ func (c *Compressor) appendBlock(b, contents []byte) []byte {
 		d, ok := c.pool.Get().(*deflater)
 		if !ok {
 			d = &deflater{}
-			d.Writer, _ = flate.NewWriter(nil, flate.DefaultCompression) // the level is valid
+			d.usual, _ = flate.NewWriter(nil, flate.DefaultCompression) // the level is valid
 		}
 		defer c.pool.Put(d)
-		d.out.Reset()
-		d.Reset(&d.out)
-		_, _ = d.Write(contents) // a bytes.Buffer does not fail
-		if _ = d.Close(); d.out.Len() < len(contents) {
-			return append(binary.AppendUvarint(b, uint64(d.out.Len())<<1|1), d.out.Bytes()...)
+		if out := d.deflate(contents); len(out) < len(contents) {
+			return append(binary.AppendUvarint(b, uint64(len(out))<<1|1), out...)
 		}
 	}
 	return AppendStoredBlock(b, contents)
