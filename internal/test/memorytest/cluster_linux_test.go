@@ -167,7 +167,7 @@ func (n *node) statusMiB(field string) int {
 	_, rest, _ := strings.Cut(string(status), field+":")
 	var kib int
 	_, _ = fmt.Sscan(rest, &kib)
-	return kib >> 10
+	return (kib + 1023) >> 10 // a process that is just starting has less than 1 MiB
 }
 
 // saveProfiles saves the node's heap profile and metrics when it is above its limit, at most every
