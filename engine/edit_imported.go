@@ -42,10 +42,28 @@ func (sh *sharedState) mayImport(t *table, w *replica.Write, pushed *push.Write)
 // noteImport is called before a key gets such a value.
 func (sh *sharedState) noteImport(t *table, key string) error {
 	keys := []string{key}
-	if replica.IsAbsent(t.partition(key).versions(key)) {
+	switch versions := t.partition(key).versions(key); {
+	case replica.IsAbsent(versions):
 		keys = append(keys, imported.WholeValue(key))
+	case sh.areOfJoinedClusters(t.partition(key), versions):
+		// Two clusters have joined, and the key has the value of each. Then somebody saves a form that was open all
+		// the time. That cannot have carried anything from one to the other, and must not make the key fail.
+		return nil
 	}
 	return sh.noteImports(t.name, slices.Values(keys))
+}
+
+// areOfJoinedClusters reports whether separate clusters had written some of the versions before they met.
+func (sh *sharedState) areOfJoinedClusters(p *partition, versions []replica.Version) bool {
+	meetings, _ := sh.store.meetings()
+	writers := slices.DeleteFunc(meetings, func(rec catalogue.Meeting) bool {
+		written := writtenIn(rec, p.id)
+		return !slices.ContainsFunc(versions, func(v replica.Version) bool { return written.Covers(v.Dot) })
+	})
+	isOtherCluster := func(rec catalogue.Meeting) bool {
+		return !slices.Equal(rec.Identity.Origins, writers[0].Identity.Origins)
+	}
+	return len(versions) > 1 && slices.ContainsFunc(writers, isOtherCluster)
 }
 
 // noteImport is called before restored keys of a table become visible.
