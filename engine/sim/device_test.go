@@ -69,18 +69,20 @@ func TestDevicesDeliverEveryEditExactlyOnce(t *testing.T) {
 func TestHistoriesOfDevicesWithRareCases(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	for name, seed := range map[string]uint64{
-		"an old cluster returns with the whole history":      94100176,
-		"a save follows a write to a separate cluster":       94100291,
-		"a device alternates between two clusters":           94100531,
-		"a cluster begins again with the same secret":        94100683,
-		"a deleted document is put back in another cluster":  94100841,
-		"a lost write is both edited and repeated":           94100990,
-		"a repeated creation is dated after its delete":      98100063,
-		"a partial write overtakes the creation of its key":  98100383,
-		"a starting node brings a key of another cluster":    98100875,
-		"a lost write is edited after its actor has retired": 97100815,
-		"a replay overtakes the import of its value":         94100819,
-		"a save follows a delivery to a restored table":      94100987,
+		"an old cluster returns with the whole history":        94100176,
+		"a save follows a write to a separate cluster":         94100291,
+		"a device alternates between two clusters":             94100531,
+		"a cluster begins again with the same secret":          94100683,
+		"a deleted document is put back in another cluster":    94100841,
+		"a lost write is both edited and repeated":             94100990,
+		"a repeated creation is dated after its delete":        98100063,
+		"a partial write overtakes the creation of its key":    98100383,
+		"a starting node brings a key of another cluster":      98100875,
+		"a lost write is edited after its actor has retired":   97100815,
+		"a replay overtakes the import of its value":           94100819,
+		"a save follows a delivery to a restored table":        94100987,
+		"a field is removed in another cluster than its key":   91100369,
+		"a crash loses an edit before a second cluster begins": 91100605,
 	} {
 		_, err := sim.Run(t.Context(), deviceOptions(seed))
 		require.NoError(t, err, name)

@@ -87,7 +87,7 @@ func (x *editors) exceptionsOf(k *editedKey) exceptions {
 // excusesOf returns the reasons for which a key may be failed. Each has concerned that very key.
 func (x *editors) excusesOf(k *editedKey) exceptions {
 	set := k.exceptions & (mergedByHand | unknownBase | modeSwitch | carriedValue | oldMeeting)
-	if slices.ContainsFunc(k.dots, (*trackedDot).isGone) {
+	if slices.ContainsFunc(k.dots, func(d *trackedDot) bool { return d.isGone() || d.hasLostRecord }) {
 		set |= lostWrite
 	}
 	return set
@@ -330,6 +330,7 @@ func (x *editors) noteVanished(k *editedKey) {
 			k.markLost(d, lostWrite)
 		}
 		d.isKept = d.isReplayed || held.Has(held.Renamed(d.Dot))
+		d.hasLostRecord = x.isOnlyCovered(k, d, held)
 	}
 }
 

@@ -108,6 +108,8 @@ type trackedDot struct {
 	isLost, isOver bool
 	// isKept is set if a lost version lives on under another dot, and isReplayed if a standalone node has given it that.
 	isKept, isReplayed bool
+	// hasLostRecord is set at the end if only the values of later edits have it.
+	hasLostRecord bool
 	// predatesCluster is set if a node has since begun a new cluster.
 	predatesCluster bool
 	// time is that of an edit's version. unstamped says why that may lack field stamps, or is empty.
@@ -411,10 +413,23 @@ func (x *editors) checkRead(n *node, k *editedKey, entry engine.Entry) {
 func (x *editors) checkPassingFailure(n *node, k *editedKey, entry engine.Entry) {
 	x.w.counts[countPassingFailure]++
 	held, _ := k.held(n)
-	isLacking := func(d *trackedDot) bool { return !held.Has(held.Renamed(d.Dot)) && !d.isReplayed && !d.predatesCluster }
+	isLacking := func(d *trackedDot) bool {
+		isMissing := !held.Has(held.Renamed(d.Dot)) && !d.isReplayed && !d.predatesCluster
+		return isMissing || x.isOnlyCovered(k, d, held)
+	}
 	if !x.mayLackEdits(n) && !slices.ContainsFunc(k.dots, isLacking) {
 		x.w.fail("%s shows %s as failed (%s), although it has all its edits and reaches all members", n.name, k.name, entry.Reason)
 	}
+}
+
+// isOnlyCovered reports whether a node's context covers a version that no node has got. Its author has passed on only the
+// second of two edits, and has crashed.
+func (x *editors) isOnlyCovered(k *editedKey, d *trackedDot, held engine.Held) bool {
+	hasGot := func(n *node) bool {
+		theirs, hasTable := k.held(n)
+		return hasTable && theirs.Got(theirs.Renamed(d.Dot))
+	}
+	return held.Known.Covers(d.Dot) && !d.isOver && !slices.ContainsFunc(x.w.up(), hasGot)
 }
 
 // checkSameResult checks that equal siblings give equal results, on all nodes and at all times.
@@ -478,6 +493,9 @@ func (x *editors) problemWith(e *edit, m mark, coverage []presence, isMerged boo
 	isOtherAttempt := max(int(m.times), 1) < x.mostAttempts(e)
 	// One old write has carried the edit from another cluster, and is still a sibling of the one that removes its field.
 	isInSibling := e.isOvertaken && !isMerged
+	// A device has removed the field in another cluster, and then deleted the document in this one.
+	isDeletedWhole := m.times == 0 && slices.ContainsFunc(e.removedBy, func(r *edit) bool { return coverage[r.index] == present })
+	isFieldDue := e.addsField && field == present && !isDeletedWhole
 	switch isRemovalDue := isMerged && !isOtherAttempt || coverage[e.index] == absent && !isInSibling; {
 	case m.times == 1 && e.isInBase && !isMerged && coverage[e.index] == absent:
 	case m.times > 0 && len(e.attempts) == 0:
@@ -488,7 +506,7 @@ func (x *editors) problemWith(e *edit, m mark, coverage []presence, isMerged boo
 		return fmt.Sprintf("lacks %v, which its context covers", e)
 	case m.times > 0 && itself == absent && isRemovalDue:
 		return fmt.Sprintf("contains %v, which is deleted or not covered by its context", e)
-	case !m.hasField && e.addsField && field == present:
+	case !m.hasField && isFieldDue:
 		return fmt.Sprintf("lacks the field of %v, which its context covers", e)
 	case m.hasField && field == absent && isRemovalDue && !x.isFieldAddedAgain(e, m, coverage):
 		return fmt.Sprintf("has the field of %v, which is removed or not covered by its context", e)
