@@ -69,7 +69,7 @@ static inline int32_t merge_versions(struct kv_frame *f) {
 	differ.workspace = (struct buffer){0}, is_list_full = false;
 	struct span merged = call.error ? (struct span){0} : merge_range(0, f->n);
 	if (call.error) return kv_fail(f, call.error);
-	return merged.at ? kv_set(f, (uint8_t *)merged.at, merged.len) : kv_delete(f);
+	return merged.at ? kv_set(f, merged.at, merged.len) : kv_delete(f);
 }
 
 #endif

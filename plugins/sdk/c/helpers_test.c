@@ -53,6 +53,8 @@ int main(void) {
 	}
 	struct kv_frame *f = kv_expiring(kv_conflict("k", "a", "a"), 1, 1790000000123);
 	check(kv_expires(&f->version[0]) == 0 && kv_expires(&f->version[1]) == 1790000000123, "kv_expires is not the moment");
+	static const uint8_t constant[] = {1, 2};
+	check(kv_set(f, constant, sizeof constant) == 1 && f->out == constant, "kv_set does not take constant data");
 	kv_expect("set o", kv_with_base(kv_as_new(kv_conflict("k", "a", "b")), "o"));
 	kv_expect("error new", kv_as_new(kv_conflict("k", "a", "b")));
 	kv_expect("error not known", kv_conflict("k", "a", "b"));

@@ -103,7 +103,11 @@ static inline uint64_t kv_expires(const struct kv_version *v) { return v->expire
 static inline int32_t kv_keep(struct kv_frame *f) { return (void)f, 0; }
 
 // The n bytes at value are what readers see.
-static inline int32_t kv_set(struct kv_frame *f, uint8_t *value, uint32_t n) { return f->out = value, f->out_len = n, 1; }
+static inline int32_t kv_set(struct kv_frame *f, const uint8_t *value, uint32_t n) {
+	f->out = (uint8_t *)value; // the node only reads it
+	f->out_len = n;
+	return 1;
+}
 
 // The key becomes absent for readers.
 static inline int32_t kv_delete(struct kv_frame *f) { return (void)f, 2; }

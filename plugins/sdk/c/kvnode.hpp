@@ -125,7 +125,7 @@ inline Verdict error(Bytes text) { return {-1, 0, text}; }
 
 // answer writes a verdict into the frame. With set, reply and aux keep the overlaps.
 inline int32_t answer(kv_frame *f, const Verdict &v) {
-	if (v.status == 1) return kv_set(f, const_cast<uint8_t *>(v.bytes.data), v.bytes.size);
+	if (v.status == 1) return kv_set(f, v.bytes.data, v.bytes.size);
 	f->reply = const_cast<uint8_t *>(v.bytes.data);
 	f->reply_len = v.bytes.size;
 	f->aux = v.index;
