@@ -83,6 +83,8 @@ test("two people type into one note at once", async () => {
 test("each sees who else is here, and their caret", async () => {
   await putCaret(anna, "#note", "We open");
   await expectIn(ben, () => document.querySelector("#people").textContent, "anna");
+  const edge = (selector, side) => ben.$eval(selector, (part, name) => part.getBoundingClientRect()[name], side);
+  assert.ok(await edge("#people b", "top") - await edge("#share", "bottom") >= 4, "the badge touches the button");
   await expectIn(ben, () => document.querySelector("#carets div")?.firstChild.textContent, "We open");
   await anna.evaluate(() => globalThis.location.hash = "user/anna/ideas");
   await expectIn(ben, () => document.querySelectorAll("#people b, #carets b").length, 0);
