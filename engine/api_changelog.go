@@ -71,12 +71,12 @@ type ChangeLog struct {
 //
 // Errors: ErrNoTable, kv.ErrBadToken, and kv.ErrCompacted if it cannot resume from the token.
 func (e *Engine) OpenChangeLog(ctx context.Context, table string, epoch uint64, since string) (*ChangeLog, error) {
-	return OpenChangeLogOf(ctx, e, table, epoch, since, "")
+	return privateEngine{e}.OpenChangeLogOf(ctx, table, epoch, since, "")
 }
 
 // OpenChangeLogOf is like [Engine.OpenChangeLog], but the log may leave out the keys that have none of the prefixes.
-// It is for package kvnode.
-func OpenChangeLogOf(ctx context.Context, e *Engine, table string, epoch uint64, since string, prefixes ...string) (*ChangeLog, error) {
+func (p privateEngine) OpenChangeLogOf(ctx context.Context, table string, epoch uint64, since string, prefixes ...string) (*ChangeLog, error) {
+	e := p.Owner
 	t, err := e.shared.store.tableAt(table, epoch)
 	if err != nil || t.hasReferences() {
 		return nil, ErrNoTable

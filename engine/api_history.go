@@ -25,8 +25,9 @@ const editArrivalTimeout = 2 * time.Second
 var errEditAhead = reword.As("not ready: the edit has not arrived at this node: try again, or at another node", ErrNotReady)
 
 // HistorySource returns the engine as package history sees it, and a channel that is closed once any table has had a
-// history. It is for package kvnode.
-func HistorySource(e *Engine) (_ history.Engine, inUse <-chan struct{}) {
+// history.
+func (p privateEngine) HistorySource() (_ history.Engine, inUse <-chan struct{}) {
+	e := p.Owner
 	return historySource{e: e, cluster: contentSource{e: e, store: e.shared.store}}, e.shared.store.historyInUse
 }
 

@@ -29,9 +29,9 @@ var errRecoveryInSplit = fmt.Errorf("%w: another device may recover the key at a
 
 var errBeingRestored = fmt.Errorf("%w: the table is being restored: try again when that has succeeded", ErrNotReady)
 
-// CheckLost says what has become of an entry. It is for package kvnode.
-func CheckLost(ctx context.Context, e *Engine, entry *lost.Entry) (lost.Answer, error) {
-	k, err := e.readLost(ctx, entry)
+// CheckLost says what has become of an entry.
+func (p privateEngine) CheckLost(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {
+	k, err := p.Owner.readLost(ctx, entry)
 	switch {
 	case errors.Is(err, errBeingRestored):
 		return lost.Answer{Verdict: lost.Undecided}, nil
@@ -45,8 +45,9 @@ func CheckLost(ctx context.Context, e *Engine, entry *lost.Entry) (lost.Answer, 
 	return lost.Answer{Verdict: k.verdict}, nil
 }
 
-// PlanRecovery returns the write that brings a lost entry back, or ErrConflict. It is for package kvnode.
-func PlanRecovery(ctx context.Context, e *Engine, entry *lost.Entry) (lost.Recovery, error) {
+// PlanRecovery returns the write that brings a lost entry back, or ErrConflict.
+func (p privateEngine) PlanRecovery(ctx context.Context, entry *lost.Entry) (lost.Recovery, error) {
+	e := p.Owner
 	k, err := e.readLost(ctx, entry)
 	if err != nil || k.verdict == lost.Gone || k.verdict == lost.Present {
 		return lost.Recovery{Verdict: k.verdict}, err

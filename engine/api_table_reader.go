@@ -14,6 +14,8 @@ import (
 // TableReader reads the keys and entries of a table in one epoch, without waiting for other nodes. It is
 // for package kvnode, whose feed compares a device's copy with them.
 type TableReader struct {
+	tableReaderMethods
+
 	engine *Engine
 	table  *table
 }
@@ -24,7 +26,7 @@ func (e *Engine) OpenTableReader(ctx context.Context, table string, epoch uint64
 	if err != nil || t.hasReferences() {
 		return TableReader{}, ErrNoTable
 	}
-	return TableReader{e, t}, e.awaitComplete(ctx, t)
+	return TableReader{engine: e, table: t}, e.awaitComplete(ctx, t)
 }
 
 // Keys yields the keys that have one of the prefixes, in any order and including deleted ones. No prefix

@@ -17,8 +17,9 @@ import (
 // What the prefixes of end users take; package quota has the overview. A table is counted from the first time
 // that somebody asks for it with rules that cover it.
 
-// QuotaTable returns the count of a table under the rules, or nil if they do not cover it. It is for package kvnode.
-func QuotaTable(e *Engine, rules *quota.Rules, name string) quota.Table {
+// QuotaTable returns the count of a table under the rules, or nil if they do not cover it.
+func (p privateEngine) QuotaTable(rules *quota.Rules, name string) quota.Table {
+	e := p.Owner
 	t, err := e.shared.store.table(name)
 	if err != nil {
 		return nil
@@ -29,8 +30,9 @@ func QuotaTable(e *Engine, rules *quota.Rules, name string) quota.Table {
 	return nil
 }
 
-// QuotaLedgers yields the ledgers of the tables that the rules cover, by name. It is for package kvnode.
-func QuotaLedgers(e *Engine, rules *quota.Rules) iter.Seq2[string, *quota.Ledger] {
+// QuotaLedgers yields the ledgers of the tables that the rules cover, by name.
+func (p privateEngine) QuotaLedgers(rules *quota.Rules) iter.Seq2[string, *quota.Ledger] {
+	e := p.Owner
 	return func(yield func(string, *quota.Ledger) bool) {
 		for _, t := range e.shared.store.sortedTables() {
 			if m := t.meters.get(t, rules, e.shared); m.ledger != nil && !yield(t.name, m.ledger) {
@@ -40,8 +42,8 @@ func QuotaLedgers(e *Engine, rules *quota.Rules) iter.Seq2[string, *quota.Ledger
 	}
 }
 
-// QuotaRoom says how full the memory of the smallest member is. It is for package kvnode.
-func QuotaRoom(e *Engine) quota.Room { return e.shared.endUserRoom() }
+// QuotaRoom says how full the memory of the smallest member is.
+func (p privateEngine) QuotaRoom() quota.Room { return p.Owner.shared.endUserRoom() }
 
 func (sh *sharedState) endUserRoom() quota.Room {
 	room := quota.Room{Used: sh.lastingBytes()}

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/issuer"
 	"github.com/kvnode/kvnode/internal/quota"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -31,9 +32,9 @@ func TestTheRunningCountOfAPrefixEqualsANewOne(t *testing.T) {
 				synctest.Wait()
 				for _, name := range slices.Backward(c.Names()) {
 					e := c.Node(name).Engine
-					size = engine.QuotaTable(e, rules, "carts").Ledger().Size("anna/")
-					require.Nil(t, engine.QuotaTable(e, nil, "carts"))
-					require.Equal(t, engine.QuotaTable(e, rules, "carts").Ledger().Size("anna/"), size, name)
+					size = private.Of(e).QuotaTable(rules, "carts").Ledger().Size("anna/")
+					require.Nil(t, private.Of(e).QuotaTable(nil, "carts"))
+					require.Equal(t, private.Of(e).QuotaTable(rules, "carts").Ledger().Size("anna/"), size, name)
 				}
 				return size
 			}
@@ -73,7 +74,7 @@ func TestEndUsersHaveTheRoomOfTheSmallestMember(t *testing.T) {
 		c := openLimited(t, engine.TableOptions{}, 0, smallLimit, 4*smallLimit)
 		c.Pass(2 * time.Second)
 		for _, name := range slices.Backward(c.Names()) {
-			require.InEpsilon(t, smallLimit/2, engine.QuotaRoom(c.Node(name).Engine).Capacity, 0.06, name)
+			require.InEpsilon(t, smallLimit/2, private.Of(c.Node(name).Engine).QuotaRoom().Capacity, 0.06, name)
 		}
 	})
 }

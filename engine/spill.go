@@ -236,9 +236,9 @@ func (sv *spilledValues) store(found []replica.Spillable) ([]replica.Spillable, 
 	return found, nil
 }
 
-// ScratchStatus describes the values that are out of memory, or is nil if none has left. It is for package kvnode.
-func ScratchStatus(e *Engine) *kv.ScratchStatus {
-	s := &e.shared.store.spill
+// ScratchStatus describes the values that are out of memory, or is nil if none has left.
+func (p privateEngine) ScratchStatus() *kv.ScratchStatus {
+	s := &p.Owner.shared.store.spill
 	if !s.isOn.Load() {
 		return nil
 	}
@@ -248,9 +248,9 @@ func ScratchStatus(e *Engine) *kv.ScratchStatus {
 	}
 }
 
-// ScratchRoom says how much of the room on disk the spilled values have taken. It is for package kvnode.
-func ScratchRoom(e *Engine) quota.Room {
-	s := &e.shared.store.spill
+// ScratchRoom says how much of the room on disk the spilled values have taken.
+func (p privateEngine) ScratchRoom() quota.Room {
+	s := &p.Owner.shared.store.spill
 	folder := s.folder.Load()
 	if !s.isOn.Load() || folder.Room == nil {
 		return quota.Room{}

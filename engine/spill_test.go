@@ -16,10 +16,12 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/feed/summary"
 	"github.com/kvnode/kvnode/internal/issuer"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/quota"
 	"github.com/kvnode/kvnode/internal/scratch"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -119,7 +121,7 @@ func (c spilling) start(name string) {
 }
 
 func (c spilling) status(name string) *kv.ScratchStatus {
-	return engine.ScratchStatus(c.Node(name).Engine)
+	return private.Of(c.Node(name).Engine).ScratchStatus()
 }
 
 // requireAll checks the field y of all documents at all nodes, and that none has read a value under a lock.
@@ -179,14 +181,14 @@ func TestCountsQuotasSumsAndScrubbingReadNoSpilledValue(t *testing.T) {
 		n, err := a.Count(t.Context(), "carts", kv.Query{})
 		require.NoError(t, err)
 		require.Equal(t, numDocuments, n)
-		ledger := engine.QuotaTable(a.Engine, &quota.Rules{Grants: []quota.Grant{{Template: template}}}, "carts").Ledger()
+		ledger := private.Of(a.Engine).QuotaTable(&quota.Rules{Grants: []quota.Grant{{Template: template}}}, "carts").Ledger()
 		require.Equal(t, info(t, a, "carts").Bytes+numDocuments*quota.KeyOverhead, ledger.Size("anna/").Stored)
 		reader, err := a.OpenTableReader(t.Context(), "carts", 1)
 		require.NoError(t, err)
 		for i := range numDocuments {
-			var summary engine.EntrySummary
-			require.True(t, reader.Summary(spillKey(i), &summary))
-			require.Equal(t, xxh3.HashString(spillValue(i, 0)), summary.ValueHash)
+			var found summary.Entry
+			require.True(t, private.Of(reader).Summary(spillKey(i), &found))
+			require.Equal(t, xxh3.HashString(spillValue(i, 0)), found.ValueHash)
 		}
 		c.Pass(10 * time.Second)
 		require.Zero(t, c.Count(engine.EventCorrupt))
@@ -285,10 +287,10 @@ func TestValuesStayInMemoryWhileTheScratchFileHasNoRoom(t *testing.T) {
 	withSpilling(t, "a", func(t *testing.T, c spilling) {
 		t.Helper()
 		d := c.disks["a"]
-		require.Less(t, engine.QuotaRoom(c.Node("a").Engine).Percent(), int64(10))
-		require.Zero(t, engine.ScratchRoom(c.Node("a").Engine).Percent())
+		require.Less(t, private.Of(c.Node("a").Engine).QuotaRoom().Percent(), int64(10))
+		require.Zero(t, private.Of(c.Node("a").Engine).ScratchRoom().Percent())
 		d.isFull.Store(true)
-		require.Zero(t, engine.ScratchRoom(c.Node("a").Engine).Allowance(0))
+		require.Zero(t, private.Of(c.Node("a").Engine).ScratchRoom().Allowance(0))
 		var err error
 		for i := numDocuments; err == nil; i++ {
 			err = c.Node("a").Set(t.Context(), "carts", spillKey(i), []byte(spillValue(i, 0)))

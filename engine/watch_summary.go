@@ -5,30 +5,22 @@ package engine
 import (
 	"encoding/base64"
 
-	"github.com/kvnode/kvnode/engine/changes"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/feed/summary"
+	"github.com/kvnode/kvnode/internal/util/private"
 )
-
-// EntrySummary identifies an entry that has one version and does not expire.
-type EntrySummary struct {
-	// Exists and Persistent are as in the entry.
-	Exists, Persistent bool
-	// Tag is the kv.Tag of its context, and ValueHash the XXH3 hash of its value.
-	Tag       []byte
-	ValueHash uint64
-}
 
 // Summary describes what Get would return, and reuses the memory of out. That stays true until a Bookmark shows a change.
 // It returns false if the entry also depends on a handler or on the time, so that the caller needs Get.
-func (r TableReader) Summary(key string, out *EntrySummary) bool {
-	t := r.engine.shared.store.current(r.table)
+func (p privateTableReader) Summary(key string, out *summary.Entry) bool {
+	t := p.Owner.engine.shared.store.current(p.Owner.table)
 	v, hash, isSole := t.partition(key).soleHash(key)
 	isConstant := isSole && v.Ends.IsNever() && !t.hasTypedValues()
 	if !isConstant {
 		return false
 	}
 	tag := appendTag(make([]byte, 0, 64), tokenBinding(t, key), replica.VersionTagOf([]replica.Version{v}))
-	*out = EntrySummary{
+	*out = summary.Entry{
 		Exists: !v.Deleted, Persistent: t.options.TTL != "",
 		Tag: base64.RawURLEncoding.AppendEncode(out.Tag[:0], tag), ValueHash: hash,
 	}
@@ -36,8 +28,8 @@ func (r TableReader) Summary(key string, out *EntrySummary) bool {
 }
 
 // Bookmark starts to track the changes of the keys that have one of the prefixes. The caller must close the result.
-func (r TableReader) Bookmark(prefixes ...string) *changes.Bookmark {
-	return r.table.log.Bookmark(prefixes...)
+func (p privateTableReader) Bookmark(prefixes ...string) summary.Bookmark {
+	return private.Of(p.Owner.table.log).Bookmark(prefixes...)
 }
 
 func (p *partition) soleHash(key string) (replica.Version, uint64, bool) {

@@ -173,6 +173,8 @@ func (c Config) withDefaults() Config {
 // Server serves the HTTP API of one node. It is safe for concurrent use. Use it as an http.Handler
 // in another server, or run it on its own with Serve and Close.
 type Server struct {
+	serverMethods
+
 	config      Config
 	gateway     *gateway.Gateway
 	admission   *gateway.Admission
@@ -208,6 +210,14 @@ type Server struct {
 	closing   chan struct{}
 	closeOnce sync.Once
 }
+
+// privateServer has the methods that only this module calls; see package private.
+type (
+	privateServer struct{ Owner *Server }
+	serverMethods = private.Methods[privateServer]
+)
+
+var _ = Server{}.serverMethods // only other packages use it, through private.Of
 
 var _ http.Handler = (*Server)(nil)
 
@@ -261,7 +271,7 @@ func (s *Server) Serve(listener net.Listener) error {
 		listener = newMeteredListener(listener, s.config)
 	}
 	if s.config.TLS != nil {
-		secured := s.config.TLS.ServerAskingIf(func() bool { return s.config.RequireClientCert || private.Of(s.config.Users).HasCertificateUsers() })
+		secured := private.Of(s.config.TLS).ServerAskingIf(func() bool { return s.config.RequireClientCert || private.Of(s.config.Users).HasCertificateUsers() })
 		listener = tls.NewListener(listener, withHTTP2(secured))
 	}
 	if err := s.http.Serve(listener); !errors.Is(err, http.ErrServerClosed) {

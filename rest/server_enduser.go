@@ -98,7 +98,7 @@ func (rw *responseWriter) errorJSON(err error) *ErrorJSON {
 }
 
 // EndUserRefusals counts the requests and pushed writes of end users that were refused, by limit.
-func (s *Server) EndUserRefusals() map[string]uint64 { return s.gateway.EndUserRefusals() }
+func (p privateServer) EndUserRefusals() map[string]uint64 { return p.Owner.gateway.EndUserRefusals() }
 
 // retryAfter returns the header of that name for a request that was throttled.
 func retryAfter(err error) string {

@@ -11,12 +11,8 @@ import (
 	"sync/atomic"
 
 	"github.com/zeebo/xxh3"
-)
 
-const (
-	// HashRanges is the number of equal ranges into which bookmarks divide the XXH3 hashes of keys.
-	HashRanges    = 1 << hashRangeBits
-	hashRangeBits = 7
+	"github.com/kvnode/kvnode/internal/feed/summary"
 )
 
 // bookmarked holds the prefixes of a log's bookmarks. It does not refer to the log, so a bookmark does not keep a
@@ -27,16 +23,16 @@ type bookmarked struct {
 	numChanges atomic.Uint64 // may be read without the lock
 }
 
-// Bookmark is a point in the history of some prefixes.
-type Bookmark struct {
+// bookmark implements summary.Bookmark.
+type bookmark struct {
 	owner   *bookmarked
 	filters []*filter
 	at      uint64
 }
 
 // Bookmark returns a bookmark at the present. Changes are tracked until it is closed.
-func (l *Log) Bookmark(prefixes ...string) *Bookmark {
-	b := &Bookmark{owner: l.currentBookmarked()}
+func (p privateLog) Bookmark(prefixes ...string) summary.Bookmark {
+	b := &bookmark{owner: p.Owner.currentBookmarked()}
 	b.at = b.owner.numChanges.Load()
 	for _, prefix := range prefixes { // there may be thousands, so writers get the lock in between
 		b.filters = append(b.filters, b.owner.add(prefix))
@@ -53,9 +49,9 @@ func (l *Log) currentBookmarked() *bookmarked {
 	return l.bookmarked
 }
 
-// ChangedSince reports in which ranges keys may have changed after an earlier bookmark of the same prefixes. The result
-// covers at least the time up to b. Both must be open. It ignores the changes that Rejudge announces.
-func (b *Bookmark) ChangedSince(earlier *Bookmark) (isChanged [HashRanges]bool) {
+// ChangedSince ignores the changes that Rejudge announces.
+func (b *bookmark) ChangedSince(other summary.Bookmark) (isChanged [summary.HashRanges]bool) {
+	earlier := other.(*bookmark)
 	b.owner.mu.Lock()
 	defer b.owner.mu.Unlock()
 	for _, f := range b.filters {
@@ -69,7 +65,7 @@ func (b *Bookmark) ChangedSince(earlier *Bookmark) (isChanged [HashRanges]bool) 
 }
 
 // Close releases the bookmark.
-func (b *Bookmark) Close() {
+func (b *bookmark) Close() {
 	for _, f := range b.filters {
 		b.owner.remove(f)
 	}
@@ -81,7 +77,7 @@ func (all *bookmarked) add(prefix string) *filter {
 	defer all.mu.Unlock()
 	f := all.filters.add(prefix)
 	if f.changedAt == nil {
-		f.changedAt = new([HashRanges]uint64)
+		f.changedAt = new([summary.HashRanges]uint64)
 	}
 	return f
 }
@@ -97,6 +93,6 @@ func (all *bookmarked) noteChange(key string) {
 	defer all.mu.Unlock()
 	number := all.numChanges.Add(1)
 	for f := all.filters.longest(key); f != nil; f = f.parent {
-		f.changedAt[xxh3.HashString(key)>>(64-hashRangeBits)] = number
+		f.changedAt[xxh3.HashString(key)>>(64-summary.HashRangeBits)] = number
 	}
 }

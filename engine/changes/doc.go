@@ -6,7 +6,7 @@
 // moves to the end of the log, so a hot key does not evict others. A [Reader] is little more than
 // an offset, so a slow one never blocks writers; if it falls off the end, it gets ErrOverrun
 // (reader.go). One that wants only some keys is not woken for the others (filter.go). A cache
-// uses a [Bookmark] instead.
+// uses a bookmark instead.
 //
 // Nodes receive mutations in different orders, so an offset in one node's log means nothing to
 // another. A [Position] is expressed in mutations instead, with two counters for each actor and

@@ -13,6 +13,8 @@ package changes
 import (
 	"slices"
 	"strings"
+
+	"github.com/kvnode/kvnode/internal/feed/summary"
 )
 
 // filter holds the readers that have one prefix, or counts the bookmarks that have it.
@@ -27,7 +29,7 @@ type filter struct {
 	// suffixLengths has each length that a reader's suffix has had, once.
 	suffixLengths []int
 	// changedAt is set only for bookmarks.
-	changedAt *[HashRanges]uint64
+	changedAt *[summary.HashRanges]uint64
 }
 
 type readerSet map[*Reader]struct{}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine/keyed"
+	"github.com/kvnode/kvnode/internal/util/private"
 )
 
 const (
@@ -33,6 +34,8 @@ const (
 // Log holds the changed keys of a table, each at the offset of its latest change. The zero Log is
 // empty and ready to use. It is safe for concurrent use and never waits for a reader.
 type Log struct {
+	logMethods
+
 	// budget is nil unless the log shares one. charged is the size last reported to it.
 	budget  *Budget
 	charged atomic.Int64
@@ -67,6 +70,14 @@ type Log struct {
 	// bookmarked is nil while there are no bookmarks, or only outdated ones.
 	bookmarked *bookmarked
 }
+
+// privateLog has the methods that only this module calls; see package private.
+type (
+	privateLog struct{ Owner *Log }
+	logMethods = private.Methods[privateLog]
+)
+
+var _ = Log{}.logMethods // only other packages use it, through private.Of
 
 // slot is one offset in the log. It is outdated once its record has moved to a later offset.
 type slot struct {

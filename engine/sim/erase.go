@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -55,7 +56,7 @@ func (h *history) eraseAtStart() {
 		return
 	}
 	for _, table := range []string{"carts", "lists", editTable, notesTable, stockTable} {
-		if err := h.nodes[0].driver.MarkErased(table); err != nil {
+		if err := private.Of(h.nodes[0].driver).MarkErased(table); err != nil {
 			h.fail("erase %s at the start: %w", table, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/device/queue"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -43,7 +44,7 @@ type erasedKey struct {
 
 // erasure is one erasure of a key, alone or by a prefix.
 type erasure struct {
-	// mark is the result of Driver.LatestErasure from which a node knows of it.
+	// mark is the result of LatestErasure from which a node knows of it.
 	mark    int64
 	seen    []*lateWrite
 	holders []editHolder
@@ -80,7 +81,7 @@ func (k *erasedKey) storedAt(n *node) []*lateWrite {
 }
 
 func (k *erasedKey) knownAt(n *node) []*erasure {
-	latest := n.driver.LatestErasure(erasedTable, k.name)
+	latest := private.Of(n.driver).LatestErasure(erasedTable, k.name)
 	return slices.DeleteFunc(slices.Clone(k.erasures), func(e *erasure) bool { return e.mark > latest })
 }
 
@@ -135,7 +136,7 @@ func (n *node) asEditHolder() editHolder {
 
 func (s *erasers) noteErasure(n *node, k *erasedKey, seen []*lateWrite) {
 	s.w.counts[countErasure]++
-	e := &erasure{mark: n.driver.LatestErasure(erasedTable, k.name), seen: seen, holders: []editHolder{n.asEditHolder()}}
+	e := &erasure{mark: private.Of(n.driver).LatestErasure(erasedTable, k.name), seen: seen, holders: []editHolder{n.asEditHolder()}}
 	k.erasures = append(k.erasures, e)
 	s.w.note("%s has erased %s with the mark %d", n.name, k.name, e.mark)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/internal/history"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -53,7 +54,7 @@ func (n *Node) History(ctx context.Context, table string) (kv.HistoryStore, erro
 
 func newHistoryLink(n *Node, i *incarnation) *historyLink {
 	l := &historyLink{bus: i.bus, memory: n.memory}
-	l.source, l.inUse = engine.HistorySource(i.engine)
+	l.source, l.inUse = private.Of(i.engine).HistorySource()
 	l.service = history.NewService(history.Config{Name: n.cfg.Name, Engine: l.source, Call: l.call, Owner: n.ownerOf})
 	return l
 }

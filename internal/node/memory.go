@@ -8,13 +8,14 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/health"
 	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
 // memoryStatus reads the node's gauges of memory.
 func (n *Node) memoryStatus(e *engine.Engine) *kv.MemoryStatus {
 	s := n.dataStatus(e)
-	s.Scratch = engine.ScratchStatus(e)
+	s.Scratch = private.Of(e).ScratchStatus()
 	s.Uses = map[string]int64{}
 	for use, bytes := range n.memory.Usage() {
 		s.Uses[string(use)] = bytes

@@ -3,9 +3,9 @@ package node
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/device/lost"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -25,20 +25,20 @@ func (n *Node) KnowsDevice(user string, w *push.Write) bool {
 	return e != nil && e.KnowsDevice(user, w)
 }
 
-// CheckLost is engine.CheckLost.
+// CheckLost says what has become of an entry that a device has set aside.
 func (n *Node) CheckLost(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {
 	e := n.Engine()
 	if e == nil {
 		return lost.Answer{}, kv.ErrNotReady
 	}
-	return engine.CheckLost(ctx, e, entry)
+	return private.Of(e).CheckLost(ctx, entry)
 }
 
-// PlanRecovery is engine.PlanRecovery.
+// PlanRecovery returns the write that brings a lost entry back.
 func (n *Node) PlanRecovery(ctx context.Context, entry *lost.Entry) (lost.Recovery, error) {
 	e := n.Engine()
 	if e == nil {
 		return lost.Recovery{}, kv.ErrNotReady
 	}
-	return engine.PlanRecovery(ctx, e, entry)
+	return private.Of(e).PlanRecovery(ctx, entry)
 }

@@ -19,7 +19,7 @@ var _ quota.Node = (*Node)(nil)
 // QuotaTable implements quota.Node.
 func (n *Node) QuotaTable(name string) quota.Table {
 	if e := n.Engine(); e != nil && e.Ready() {
-		return engine.QuotaTable(e, private.Of(n.credentials.Users).QuotaRules(), name)
+		return private.Of(e).QuotaTable(private.Of(n.credentials.Users).QuotaRules(), name)
 	}
 	return nil
 }
@@ -27,7 +27,7 @@ func (n *Node) QuotaTable(name string) quota.Table {
 // MemoryRoom implements quota.Node. Once values leave memory, it is the room on disk if that is fuller.
 func (n *Node) MemoryRoom() quota.Room {
 	if e := n.Engine(); e != nil {
-		memory, disk := engine.QuotaRoom(e), engine.ScratchRoom(e)
+		memory, disk := private.Of(e).QuotaRoom(), private.Of(e).ScratchRoom()
 		if disk.Percent() > memory.Percent() {
 			return disk
 		}
@@ -53,7 +53,7 @@ func (n *Node) ownerOf(table, key string) (prefix string, limit int64) {
 // maintainLedgers starts to count new tables, whose users may write only at other nodes, and releases collected chunks.
 func (n *Node) maintainLedgers(e *engine.Engine) {
 	var bytes int64
-	for _, ledger := range engine.QuotaLedgers(e, private.Of(n.credentials.Users).QuotaRules()) {
+	for _, ledger := range private.Of(e).QuotaLedgers(private.Of(n.credentials.Users).QuotaRules()) {
 		ledger.ReleaseGarbage(n.Content.CollectedUntil())
 		bytes += ledger.Bytes()
 	}
@@ -70,8 +70,8 @@ func (n *Node) endUserRoom(e *engine.Engine) (all []kv.EndUserRoom) {
 			all = append(all, kv.EndUserRoom{Resource: resource, Percent: int(room.Percent()), Largest: largest})
 		}
 	}
-	add("memory", engine.QuotaRoom(e), quota.Size.Memory)
-	add("disk", engine.ScratchRoom(e), quota.Size.Memory)
+	add("memory", private.Of(e).QuotaRoom(), quota.Size.Memory)
+	add("disk", private.Of(e).ScratchRoom(), quota.Size.Memory)
 	add("content", n.ChunkRoom(), func(s quota.Size) int64 { return s.Chunks })
 	return all
 }
@@ -80,7 +80,7 @@ func (n *Node) largestPrefixes(e *engine.Engine, part func(quota.Size) int64) (l
 	bySize := func(a, b kv.PrefixSize) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), strings.Compare(a.Table, b.Table), strings.Compare(a.Prefix, b.Prefix))
 	}
-	for table, ledger := range engine.QuotaLedgers(e, private.Of(n.credentials.Users).QuotaRules()) {
+	for table, ledger := range private.Of(e).QuotaLedgers(private.Of(n.credentials.Users).QuotaRules()) {
 		ledger.Each(func(prefix string, size quota.Size) {
 			p := kv.PrefixSize{Table: table, Prefix: prefix, Bytes: part(size)}
 			if at, _ := slices.BinarySearchFunc(largest, p, bySize); p.Bytes > 0 && at < numLargestPrefixes {

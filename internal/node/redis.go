@@ -46,7 +46,7 @@ func (n *Node) prepareRedis(ctx context.Context) error {
 		Cluster: n.cfg.Cluster, Address: n.cfg.announcedRESP(listener.Addr().String(), n.credentials.HTTP != nil), Ready: n.Ready,
 	}
 	if n.credentials.HTTP != nil {
-		cfg.TLS = n.credentials.HTTP.ServerAskingIf(func() bool { return cfg.RequireClientCert || private.Of(cfg.Users).HasCertificateUsers() })
+		cfg.TLS = private.Of(n.credentials.HTTP).ServerAskingIf(func() bool { return cfg.RequireClientCert || private.Of(cfg.Users).HasCertificateUsers() })
 	}
 	n.redis = redisPort{server: server.New(cfg), addr: listener.Addr().String(), announced: cfg.Address, listener: listener, stopWaiting: func() {}}
 	if !strings.HasSuffix(n.cfg.RESPAddr, ":0") {

@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -127,7 +128,7 @@ func (s Source) resume(ctx context.Context, t feed.Table, token string, prefixes
 }
 
 func (s Source) open(ctx context.Context, t feed.Table, since string, prefixes ...string) (feed.Log, error) {
-	log, err := engine.OpenChangeLogOf(ctx, s.Engine, t.Name, engine.EpochOf(s.Engine, t.Name, t.ID), since, prefixes...)
+	log, err := private.Of(s.Engine).OpenChangeLogOf(ctx, t.Name, engine.EpochOf(s.Engine, t.Name, t.ID), since, prefixes...)
 	if err != nil {
 		return nil, err
 	}

@@ -12,15 +12,15 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/engine/changes"
 	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/feed/summary"
+	"github.com/kvnode/kvnode/internal/util/private"
 )
 
 // tableSums has the sums of some keys of a table.
 type tableSums struct {
 	// at was made before any key was read.
-	at      *changes.Bookmark
+	at      summary.Bookmark
 	numKeys int
 	buckets []uint64
 	// isStale marks the buckets that the next comparison must compute.
@@ -29,7 +29,7 @@ type tableSums struct {
 
 // Count implements feed.TableReader.
 func (r tableReader) Count(keys access.Keys) (n int) {
-	now := r.Bookmark(feed.PrefixesOf(keys)...)
+	now := private.Of(r.TableReader).Bookmark(feed.PrefixesOf(keys)...)
 	defer now.Close()
 	if cached, isChanged := r.cache.get(sumsIDOf(r.name, keys), now); cached != nil && !slices.Contains(isChanged[:], true) {
 		return cached.numKeys
@@ -43,7 +43,7 @@ func (r tableReader) Count(keys access.Keys) (n int) {
 // Sums implements feed.TableReader.
 func (r tableReader) Sums(ctx context.Context, keys access.Keys, buckets int) ([]uint64, error) {
 	id := sumsIDOf(r.name, keys)
-	s := &tableSums{at: r.Bookmark(feed.PrefixesOf(keys)...), buckets: make([]uint64, buckets), isStale: slices.Repeat([]bool{true}, buckets)}
+	s := &tableSums{at: private.Of(r.TableReader).Bookmark(feed.PrefixesOf(keys)...), buckets: make([]uint64, buckets), isStale: slices.Repeat([]bool{true}, buckets)}
 	if cached, isChanged := r.cache.get(id, s.at); cached != nil && len(cached.buckets) == buckets {
 		s.reuse(cached, isChanged[:])
 	}
@@ -76,7 +76,7 @@ func (r tableReader) computeStale(ctx context.Context, keys access.Keys, s *tabl
 	isDue := s.isStale
 	s.isStale = make([]bool, len(isDue))
 	s.numKeys = 0
-	var scratch engine.EntrySummary
+	var scratch summary.Entry
 	for key := range r.Keys(keys) {
 		s.numKeys++
 		bucket := feed.BucketOf(key, len(s.buckets))
@@ -95,9 +95,9 @@ func (r tableReader) computeStale(ctx context.Context, keys access.Keys, s *tabl
 }
 
 // hashOf returns what a key adds to the sum of its bucket, and whether only a write can change that.
-func (r tableReader) hashOf(ctx context.Context, key string, s *engine.EntrySummary) (hash uint64, isConstant bool, _ error) {
+func (r tableReader) hashOf(ctx context.Context, key string, s *summary.Entry) (hash uint64, isConstant bool, _ error) {
 	r.cache.numHashed.Add(1)
-	if r.Summary(key, s) {
+	if private.Of(r.TableReader).Summary(key, s) {
 		if s.Exists {
 			hash = feed.HashOfSingle(key, s.Tag, s.Persistent, s.ValueHash)
 		}

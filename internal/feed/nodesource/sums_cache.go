@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/engine/changes"
 	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/feed/summary"
 	"github.com/kvnode/kvnode/internal/format/varfield"
 	"github.com/kvnode/kvnode/internal/memlimit"
 )
@@ -16,7 +16,7 @@ const (
 	// A memory limit scales the cache from maxSumsBytes down to minSumsBytes.
 	maxSumsBytes, minSumsBytes = 64 << 20, 1 << 20
 	// Estimates of the memory of a tableSums, of each of its buckets, and of each prefix of its bookmark.
-	bytesPerSums, bytesPerBucket, bytesPerPrefix = 384, 9, 256 + 8*changes.HashRanges
+	bytesPerSums, bytesPerBucket, bytesPerPrefix = 384, 9, 256 + 8*summary.HashRanges
 )
 
 // SumCache keeps the sums of the latest comparisons. It is safe for concurrent use.
@@ -62,7 +62,7 @@ func sumsIDOf(table string, keys access.Keys) sumsID {
 }
 
 // get returns the cached sums or nil, and what has changed between them and a bookmark. They must not be modified.
-func (c *SumCache) get(id sumsID, now *changes.Bookmark) (_ *tableSums, isChanged [changes.HashRanges]bool) {
+func (c *SumCache) get(id sumsID, now summary.Bookmark) (_ *tableSums, isChanged [summary.HashRanges]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if at := c.byID[id]; at != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
 	"github.com/kvnode/kvnode/internal/security"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -66,7 +67,7 @@ func emitHTTP(emit emitFunc, from *rest.Server) {
 	emit("http_denied_total", float64(l.Unauthenticated), "unauthenticated")
 	emit("http_denied_total", float64(l.Forbidden), "forbidden")
 	emit("http_denied_total", float64(l.Throttled), "too_many_requests")
-	for limit, n := range from.EndUserRefusals() {
+	for limit, n := range private.Of(from).EndUserRefusals() {
 		emit("end_user_refusals_total", float64(n), limit)
 	}
 	emit("http_connections", float64(l.Connections))

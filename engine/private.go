@@ -1,0 +1,21 @@
+package engine
+
+import "github.com/kvnode/kvnode/internal/util/private"
+
+// These types have the methods that only this module calls; see package private.
+type (
+	privateEngine      struct{ Owner *Engine }
+	privateDriver      struct{ Owner *Driver }
+	privateTableReader struct{ Owner TableReader }
+
+	engineMethods      = private.Methods[privateEngine]
+	driverMethods      = private.Methods[privateDriver]
+	tableReaderMethods = private.Methods[privateTableReader]
+)
+
+// Only other packages use these fields, through private.Of, which the linter cannot see.
+var (
+	_ = Engine{}.engineMethods
+	_ = Driver{}.driverMethods
+	_ = TableReader{}.tableReaderMethods
+)
