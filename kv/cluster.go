@@ -141,6 +141,9 @@ type Status struct {
 	OtherUsers map[string]UsersMismatch `json:"other_users,omitempty"`
 	// FailingIssuers names the identity providers whose keys the node cannot fetch or use, and says which keys it has instead.
 	FailingIssuers map[string]IssuerKeys `json:"failing_issuers,omitempty"`
+	// UnavailableSpaces names the identity providers whose spaces need an operator, and says why: "no_members" if the table
+	// of their members is missing, or "renamed" if it was filled under another name of the provider.
+	UnavailableSpaces map[string]string `json:"unavailable_spaces,omitempty"`
 	// EndUserRoom lists the resources that end users use, and that are at least 60% full.
 	EndUserRoom []EndUserRoom `json:"end_user_room,omitempty"`
 	// ReadReplica is set only by a read replica. Tables and Keys then count its copies, and Members

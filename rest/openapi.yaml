@@ -3701,8 +3701,12 @@ components:
                     bytes: {type: integer}
         failing_issuers:
           type: object
-          description: The identity providers whose keys the node cannot fetch, by name, and which keys it has instead. With empty, it has fetched a set without a usable key. With no_members or renamed, its spaces are unavailable
-          additionalProperties: {type: string, enum: [old, none, empty, no_members, renamed]}
+          description: The identity providers whose keys the node cannot fetch, by name, and which keys it has instead. With empty, it has fetched a set without a usable key
+          additionalProperties: {type: string, enum: [old, none, empty]}
+        unavailable_spaces:
+          type: object
+          description: The identity providers whose spaces need an operator, by name. Either the table of members is missing, or the provider has been renamed
+          additionalProperties: {type: string, enum: [no_members, renamed]}
         findings: {type: integer, description: What the self-audit has found since this incarnation began}
         unresolved: {$ref: "#/components/schemas/Unresolved"}
         memory_tables:

@@ -336,7 +336,8 @@ func (h *Member) assessMaintenance(s kv.Status) {
 	for _, mismatch := range UsersMismatches(s) {
 		h.addProblem(Degraded, mismatch)
 	}
-	h.assessIssuers(s)
+	h.assessIssuers(s.FailingIssuers)
+	h.assessSpaces(s)
 	h.assessEndUserRoom(s.EndUserRoom)
 	if s.Exposed {
 		h.Notes = append(h.Notes, ExposedWarning)

@@ -37,22 +37,20 @@ func (n *Node) startSpaces() (stop func()) {
 	})
 }
 
-// addSpacesStatus adds the issuers whose spaces need an operator, unless their users cannot even log in.
+// addSpacesStatus adds the issuers whose spaces need an operator.
 func (n *Node) addSpacesStatus(ctx context.Context, status *kv.Status) {
 	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
-		problem := health.IssuerWithoutMembers
-		switch err, keys := s.Problem(ctx), status.FailingIssuers[s.Issuer]; {
-		case keys == kv.IssuerKeysNone, keys == kv.IssuerKeysEmpty:
-			continue
+		problem := health.SpacesWithoutMembers
+		switch err := s.Problem(ctx); {
 		case errors.Is(err, spaces.ErrRenamedIssuer):
-			problem = health.IssuerRenamed
+			problem = health.SpacesOfRenamedIssuer
 		case !errors.Is(err, spaces.ErrMissingTable):
 			continue
 		}
-		if status.FailingIssuers == nil {
-			status.FailingIssuers = map[string]kv.IssuerKeys{}
+		if status.UnavailableSpaces == nil {
+			status.UnavailableSpaces = map[string]string{}
 		}
-		status.FailingIssuers[s.Issuer] = problem
+		status.UnavailableSpaces[s.Issuer] = problem
 	}
 }
 

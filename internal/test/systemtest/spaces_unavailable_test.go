@@ -95,6 +95,9 @@ func TestRenamingAnIssuerMakesItsSpacesUnavailable(t *testing.T) {
 	require.ErrorIs(t, errOf(app.as("anna", n).Put(ctx, "stock", key)), kv.ErrNotReady)
 	require.ErrorContains(t, errOf(app.root.at(t, n, "").Spaces().List(ctx)), "name it app again")
 	require.Contains(t, problemsOf(t, n)[0], "give it its former name")
+	status := must(app.root.at(t, n, "").Status(ctx))
+	require.Equal(t, map[string]string{"web": "renamed"}, status.UnavailableSpaces)
+	require.Empty(t, status.FailingIssuers)
 
 	editUsers(t, app.file, "name: web", "name: app")
 	must(n.Reload(ctx, cfg))
