@@ -184,11 +184,19 @@ func (c Cluster) noteFewMembers(members []kv.Member) {
 		case m.Disc && len(disks) == 1:
 			h.Notes = append(h.Notes, "the only member with --data: tables on disk depend on it")
 		case len(members) == 2:
-			h.Notes = append(h.Notes, "one of two members: --ack quorum needs both")
+			h.Notes = append(h.Notes, "one of two members: --ack quorum needs both"+unlessSiteScope(members[0], members[1]))
 		case m.Disc && len(disks) == 2:
-			h.Notes = append(h.Notes, "one of two members with --data: --ack quorum on disk needs both")
+			h.Notes = append(h.Notes, "one of two members with --data: --ack quorum on disk needs both"+unlessSiteScope(disks[0], disks[1]))
 		}
 	}
+}
+
+// unlessSiteScope qualifies the note that a quorum needs two members. In different sites, each is its site's quorum.
+func unlessSiteScope(a, b kv.Member) string {
+	if a.SiteName() == b.SiteName() {
+		return ""
+	}
+	return ", except in tables with --scope site"
 }
 
 func (h *Member) addProblem(health, problem string) {

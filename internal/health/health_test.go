@@ -79,6 +79,17 @@ func TestRedundancyThatWasNotChosenIsOnlyNoted(t *testing.T) {
 	}
 }
 
+func TestAQuorumOfOneSiteDoesNotNeedTheMemberInTheOther(t *testing.T) {
+	t.Parallel()
+	for site, want := range map[string]string{"east": "needs both$", "west": "needs both, except in tables with --scope site$"} {
+		all := []kv.Member{{Name: "a", Site: "east", Disc: true, Self: true, Connected: true}, {Name: "b", Site: site, Disc: true}, {Name: "diskless"}}
+		for _, members := range [][]kv.Member{all[:2], all} {
+			c := health.Check(health.Report{Status: kv.Status{Name: "a", Ready: true, Members: members}}, nil)
+			require.Regexp(t, want, strings.Join(c[0].Notes, "; "))
+		}
+	}
+}
+
 func TestAbsentVoterIsNotToBeForgottenWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	members := []kv.Member{{Name: "a", Self: true, Connected: true, Disc: true}, {Name: "b", Disc: true}, {Name: "diskless"}}
