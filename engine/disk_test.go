@@ -140,7 +140,7 @@ func TestStorageThatNobodyNamesIsThatOfTheNodeOrOfTheTable(t *testing.T) {
 		}
 		_, err := create("b", "default", engine.InMemory)
 		require.ErrorIs(t, err, engine.ErrTableExists)
-		require.ErrorContains(t, err, "storage=disc, not memory")
+		require.ErrorContains(t, err, "storage=disk, not memory")
 		_, err = create("b", "other", engine.OnDisk)
 		require.ErrorIs(t, err, engine.ErrTableExists)
 		_, err = create("b", "x", "floppy")

@@ -148,7 +148,7 @@ func MatchedTo(asked, existing kv.TableOptions) kv.TableOptions {
 
 // DescribeDifferences lists the options in which two tables of the engine differ, with both values.
 func DescribeDifferences(o, others kv.TableOptions) string {
-	o.Storage, others.Storage = cmp.Or(o.Storage, kv.InMemory), cmp.Or(others.Storage, kv.InMemory)
+	o.Storage, others.Storage = kv.Storage(StorageName(o.Storage)), kv.Storage(StorageName(others.Storage))
 	var out []string
 	for _, option := range options {
 		unset := cmp.Or(option.implied, [...]string{Text: "no", Boolean: "false", Number: "0", Compound: "no"}[option.Form])

@@ -128,3 +128,8 @@ func TestDifferencesIncludeAnOptionThatOnlyOneSideHas(t *testing.T) {
 	require.Equal(t, "ack=all, not one; watch_previous=false, not true", kinds.DescribeDifferences(without, with))
 	require.Equal(t, "ack=one, not all; watch_previous=true, not false", kinds.DescribeDifferences(with, without))
 }
+
+func TestDifferencesSpellTheStorageAsItsFlagDoes(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, "storage=memory, not disk", kinds.DescribeDifferences(kv.TableOptions{}, kv.TableOptions{Storage: kv.OnDisk}))
+}

@@ -223,12 +223,15 @@ func (option Option) Shown(o kv.TableOptions) string {
 	return cmp.Or(option.Get(o), option.implied)
 }
 
-func showStorage(o kv.TableOptions) string {
-	if o.Storage == kv.OnDisk {
+// StorageName spells a storage for people. JSON keeps the value of [kv.OnDisk], which is "disc".
+func StorageName(s kv.Storage) string {
+	if s == kv.OnDisk {
 		return "disk"
 	}
-	return string(cmp.Or(o.Storage, kv.InMemory))
+	return string(cmp.Or(s, kv.InMemory))
 }
+
+func showStorage(o kv.TableOptions) string { return StorageName(o.Storage) }
 
 func showSync(o kv.TableOptions) string {
 	if o.Storage != kv.OnDisk {

@@ -251,7 +251,7 @@ func checkSameOptions(existing, req kv.TableOptions) error {
 	case existing.Shards != req.Shards:
 		return fmt.Errorf("%w: it is not sharded in the same way: see 'kvnode table info'", kv.ErrTableExists)
 	case existing.Storage != req.Storage:
-		return fmt.Errorf("%w: it has storage=%s", kv.ErrTableExists, existing.Storage)
+		return fmt.Errorf("%w: it has storage=%s", kv.ErrTableExists, kinds.StorageName(existing.Storage))
 	case existing.Ack != req.Ack:
 		return fmt.Errorf("%w: it has ack=%s", kv.ErrTableExists, existing.Ack)
 	case existing.TTL != req.TTL:

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -147,7 +148,7 @@ func (sh *commands) showBench(c *cli.Context, b benchJSON) error {
 	if err := sh.Show(c, b, b.fill); err != nil {
 		return err
 	}
-	sh.Notef("%.0f successful requests per second (target %d) over %s; ack %s, storage %s", b.PerSecond, b.Rate, shell.Rounded(b.Elapsed), b.Ack, shell.StorageName(b.Storage))
+	sh.Notef("%.0f successful requests per second (target %d) over %s; ack %s, storage %s", b.PerSecond, b.Rate, shell.Rounded(b.Elapsed), b.Ack, kinds.StorageName(b.Storage))
 	switch {
 	case b.Interrupted:
 		sh.Notef("interrupted: the results cover the requests scheduled up to that point")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -90,7 +91,7 @@ func (j settingJSON) valueText() string {
 	case isList:
 		return strings.Join(list, ",")
 	case j.Name == "storage":
-		return shell.StorageName(kv.Storage(text))
+		return kinds.StorageName(kv.Storage(text))
 	default:
 		return text
 	}

@@ -80,12 +80,12 @@ func StorageOf(o kv.TableOptions) kv.Storage { return cmp.Or(o.Storage, kv.InMem
 // StorageCell is a table's storage in a list, with the number of copies or shards if it has any.
 func StorageCell(o kv.TableOptions) string {
 	if kinds.Has(o, kinds.References) {
-		return fmt.Sprintf("%s,copies=%d", StorageName(o.Storage), o.Copies)
+		return fmt.Sprintf("%s,copies=%d", kinds.StorageName(o.Storage), o.Copies)
 	}
 	if kinds.Has(o, kinds.KeyRanges) {
-		return fmt.Sprintf("%s,shards=%d..%d", StorageName(o.Storage), o.Shards.Min, o.Shards.Max)
+		return fmt.Sprintf("%s,shards=%d..%d", kinds.StorageName(o.Storage), o.Shards.Min, o.Shards.Max)
 	}
-	return StorageName(o.Storage)
+	return kinds.StorageName(o.Storage)
 }
 
 // BoundCell formats a bound of a key range. It is a dash if the range is unbounded there.
@@ -97,14 +97,6 @@ func BoundCell(key string) string {
 		return `"-"`
 	}
 	return KeyWord(key)
-}
-
-// StorageName spells a storage for people. JSON keeps the value of [kv.OnDisk], which is "disc".
-func StorageName(s kv.Storage) string {
-	if s == kv.OnDisk {
-		return "disk"
-	}
-	return string(cmp.Or(s, kv.InMemory))
 }
 
 // ShowRestored prints the result of a restore or an adoption.

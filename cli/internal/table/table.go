@@ -77,7 +77,7 @@ func fillCreated(w *shell.TableWriter, t kv.TableInfo) {
 	if t.Existed {
 		outcome = "already existed"
 	}
-	summary := fmt.Sprintf("table %s %s: kind %s, storage %s", t.Name, outcome, kinds.Of(t.Options), shell.StorageName(t.Options.Storage))
+	summary := fmt.Sprintf("table %s %s: kind %s, storage %s", t.Name, outcome, kinds.Of(t.Options), kinds.StorageName(t.Options.Storage))
 	if t.Options.Scope != "" {
 		summary += ", scope " + string(t.Options.Scope)
 	}
@@ -231,7 +231,7 @@ func fillEventualTable(w *shell.TableWriter, t kv.TableInfo) {
 	fillIndexes(w, t)
 	for _, o := range t.RejectedOptions {
 		w.Row("rejected", fmt.Sprintf("type %s, ack %s, unresolved %s, deletes %s, handler %s, storage %s, order %s, ttl %s",
-			o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, shell.StorageName(o.Storage), cmp.Or(o.Order, kv.AnyOrder), cmp.Or(o.TTL, kv.NoTTL)))
+			o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, kinds.StorageName(o.Storage), cmp.Or(o.Order, kv.AnyOrder), cmp.Or(o.TTL, kv.NoTTL)))
 	}
 }
 
