@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/kvnode/kvnode/bus"
@@ -90,11 +89,8 @@ func (r *run) tortureForms(ctx context.Context) error {
 	if err := errors.Join(w.createDocuments(ctx), w.openClients(ctx, browserLinks)); err != nil {
 		return err
 	}
-	reporting, stop := context.WithCancel(ctx)
-	var reporter sync.WaitGroup
-	defer reporter.Wait()
-	defer stop()
-	reporter.Go(func() { r.reportProgress(reporting) })
+	stopReporting := r.startReporting(ctx)
+	defer stopReporting()
 
 	r.edits.expectSuccess(ctx, w.playEpisodes(ctx))
 	r.report.Forms = w.history.Counts()

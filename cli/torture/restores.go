@@ -45,11 +45,8 @@ func (r *run) tortureRestores(ctx context.Context) error {
 	if isOnlyForPeople := r.o.Saves || r.o.Forms; isOnlyForPeople || len(r.ledger.Violations()) > 0 {
 		return nil
 	}
-	reporting, stop := context.WithCancel(ctx)
-	var reporter sync.WaitGroup
-	defer reporter.Wait()
-	defer stop()
-	reporter.Go(func() { r.reportProgress(reporting) })
+	stopReporting := r.startReporting(ctx)
+	defer stopReporting()
 	r.setActivity("back up a table of each kind")
 	r.report.Restores = map[string]int{}
 	w := &restoreWorkload{run: r, rand: rand.New(rand.NewPCG(^r.o.Seed, 2))}

@@ -433,6 +433,17 @@ func (r *run) startClients(ctx context.Context, work *sync.WaitGroup) {
 	work.Go(func() { r.reportProgress(ctx) })
 }
 
+// startReporting reports progress in the background. The returned function stops that, and waits for it.
+func (r *run) startReporting(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var reporter sync.WaitGroup
+	reporter.Go(func() { r.reportProgress(ctx) })
+	return func() {
+		cancel()
+		reporter.Wait()
+	}
+}
+
 // reportProgress reports progress until ctx is done.
 func (r *run) reportProgress(ctx context.Context) {
 	poll(ctx, func() bool {

@@ -55,11 +55,8 @@ func (r *run) tortureStrong(ctx context.Context) error {
 	if err := r.startReplicas(ctx, kv.TableOptions{Consistency: kv.Strong}); err != nil {
 		return err
 	}
-	reporting, stop := context.WithCancel(ctx)
-	var reporter sync.WaitGroup
-	defer reporter.Wait()
-	defer stop()
-	reporter.Go(func() { r.reportProgress(reporting) })
+	stopReporting := r.startReporting(ctx)
+	defer stopReporting()
 	plan := planner{rand: rand.New(rand.NewPCG(r.o.Seed, 0)), nodes: r.o.Nodes, faults: r.o.Faults}
 	nextEpisode := r.withSites(plan, newStrongPlanner(plan).next)
 	for ctx.Err() == nil && (r.report.Episodes == 0 || r.hasNextEpisode()) && len(r.ledger.Violations()) == 0 {
