@@ -21,8 +21,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-var errChangedSinceLoss = fmt.Errorf("%w: the key has changed since the entry was lost, and a merge could discard an edit or count one twice: "+
-	"save the value that the key should have, and discard the lost entry", ErrConflict)
+var errChangedSinceLoss = fmt.Errorf("%w: the key has changed since the entry was lost, perhaps by a pending write of this device, "+
+	"and a merge could discard an edit or count one twice: save the value that the key should have, and discard the lost entry", ErrConflict)
 
 var errRecoveryInSplit = fmt.Errorf("%w: another device may recover the key at a member that this node cannot reach: "+
 	"bring the absent members back, or forget them", ErrNotReady)
@@ -127,6 +127,14 @@ type lostKey struct {
 // isChanged reports whether the key has been written since it went back.
 func (k *lostKey) isChanged() bool { return len(k.older) < len(k.read.versions) }
 
+// editedAt is lost.Entry.EditedAt for the present versions.
+func (k *lostKey) editedAt() (at int64) {
+	for _, v := range k.read.versions {
+		at = max(at, v.Time().Time().UnixMilli())
+	}
+	return at
+}
+
 func (k *lostKey) base() []byte {
 	switch {
 	case !k.isChanged():
@@ -165,7 +173,9 @@ func (e *Engine) readLost(ctx context.Context, entry *lost.Entry) (k lostKey, er
 	k.verdict, k.older = sh.verdictOfEntry(&k, entry)
 	// A lost sale has made 9 of 10, and so has another one since the restore. So equal values alone prove nothing.
 	isEqual := k.shown.Exists() && readinfo.HashOf(k.shown.Value) == entry.Hash
-	if isKept := isEqual && !k.isChanged(); isKept {
+	// Monday's backup was restored by mistake, and lost an entry. Tuesday's has it, although the device saw it before Tuesday.
+	isRestoredAgain := k.verdict == lost.Replaced && k.editedAt() == entry.EditedAt
+	if isKept := isEqual && (!k.isChanged() || isRestoredAgain); isKept {
 		k.verdict = lost.Present
 	}
 	return k, nil

@@ -201,8 +201,13 @@ test("the values of a backup that was restored by mistake are not lost", LIMIT, 
   const { node, remote, store, table, whileAway } = await start(t, { k: { n: 1 }, deleted: {} }), older = backUp(node);
   await remote().put("k", { n: 2 });
   await remote().delete("deleted");
-  const newer = backUp(node);
-  await whileAway(older);
+  await table.put("own", {});
+  let newer;
+  await whileAway(() => {
+    newer = backUp(node); // after the last update of the copy
+    older();
+  });
+  assert.deepEqual(lostOf(store), { k: { n: 2 }, own: {} });
   await table.put("between", {});
   await whileAway(newer);
   assert.deepEqual(lostOf(store), { between: {} });
@@ -216,6 +221,26 @@ test("another sale with the same result does not hide a lost one", LIMIT, async 
     await remote().put("k", { n: 9 });
   });
   await assert.rejects(store.recover(store.status().lost[0]), { code: "conflict" });
+});
+
+test("a pending edit merges with a lost one, unless both change a sum", LIMIT, async (t) => {
+  const { node, store, table, whileAway, read } = await start(t, { fields: {}, sum: { n: 10 } });
+  const restore = backUp(node);
+  await table.put("fields", { a: 1 });
+  await table.put("sum", { n: 7 });
+  await whileAway(async () => {
+    await table.modify("fields", set({ b: 1 }));
+    await table.modify("sum", set({ n: 6 }));
+    restore();
+  });
+  const [fields, sum] = store.status().lost;
+  await store.recover(fields);
+  assert.deepEqual([await read("fields"), await read("sum")], [{ a: 1, b: 1 }, { n: 9 }]);
+  await assert.rejects(store.recover(sum), { code: "conflict", message: /pending write.*save the value.*discard/ });
+  await table.modify("sum", set({ n: 6 }));
+  await store.discard(sum);
+  await store.sync();
+  assert.deepEqual([lostOf(store), await read("sum")], [{}, { n: 6 }]);
 });
 
 test("a write that another device has recovered is not repeated", LIMIT, async (t) => {

@@ -64,6 +64,31 @@ func TestDevicesKeepWhatARestoreHasLost(t *testing.T) {
 	awaitStock(t, "rice", 109, n, first)
 }
 
+func TestALostSaleIsCorrectedByHandAfterAPendingOne(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createStock(t, n, "tea")
+	var backup bytes.Buffer
+	require.NoError(t, n.Backup(ctx, &backup))
+	d, tea := openDevice(t, n, kvnode.ReplicaConfig{}), kv.PendingKeys{Table: "stock", Key: "tea"}
+	d.sell("tea", 3)
+	require.NoError(t, d.deliverTo(n))
+	d.disconnect()
+	d.sell("tea", 1)
+	must(n.Restore(ctx, &backup, kv.RestoreAs(kv.RestoreReplace)))
+	require.NoError(t, d.deliverTo(n))
+	awaitStock(t, "tea", 9, n, d)
+
+	_, err := d.client.RecoverLost(ctx, tea)
+	require.ErrorIs(t, err, kv.ErrConflict)
+	require.Regexp(t, "pending write.*save the value.*discard the lost entry", err.Error())
+	d.sell("tea", 3)
+	require.Equal(t, 1, must(d.client.DiscardLost(ctx, tea)))
+	require.NoError(t, d.deliverTo(n))
+	require.Empty(t, d.lostKeys())
+	awaitStock(t, "tea", 6, n, d)
+}
+
 func TestADeviceKeepsWhatADiskSnapshotLacks(t *testing.T) {
 	t.Parallel()
 	cfg, snapshot := local(t, "a"), t.TempDir()
