@@ -341,6 +341,9 @@ func (e *Engine) Conflict(ctx context.Context, id string) (Conflict, error) {
 	if entry, err = e.shared.findEntry(entry.ID, withDetails); err != nil {
 		return Conflict{}, err
 	}
+	if hasTrapped := before.Verdict == kv.VerdictTrap; hasTrapped && len(entry.Calls) == 0 {
+		e.shared.addTrappedCall(ctx, &entry)
+	}
 	if e.shared.refreshEntry(&entry); entry.Open && seen.State != "" {
 		entry.Recorded = orDefault(before.Recorded, entry.Recorded)
 		addSeen(&entry, seen)

@@ -49,6 +49,8 @@ type fixtureExport struct {
 	// call. incomplete counts those whose first calls the node no longer has, and
 	// withoutCalls those that were skipped because it has none.
 	written, incomplete, withoutCalls int
+	// trapped counts those without calls whose handler has trapped. A read does not run that again.
+	trapped int
 }
 
 func (e *fixtureExport) add(f kv.Conflict, want bool) {
@@ -82,7 +84,11 @@ func (e *fixtureExport) add(f kv.Conflict, want bool) {
 // addCalls adds a case for each call of a three-way merge. Its handler never gets all siblings at once.
 func (e *fixtureExport) addCalls(f kv.Conflict, want bool) {
 	if len(f.Calls) == 0 {
-		e.withoutCalls++
+		if f.Verdict == kv.VerdictTrap {
+			e.trapped++
+		} else {
+			e.withoutCalls++
+		}
 		return
 	}
 	if e.written++; f.NumCalls > len(f.Calls) {
@@ -162,6 +168,10 @@ func (e *fixtureExport) summary(file string) string {
 	}
 	if e.withoutCalls > 0 {
 		parts = append(parts, fmt.Sprintf("%d skipped, because this node has no record of their calls: read their keys at this node, and export again", e.withoutCalls))
+	}
+	if e.trapped > 0 {
+		parts = append(parts, fmt.Sprintf("%d skipped, because their handler trapped and only the node that ran it has the calls: "+
+			"export with the --addr of the merger that 'kvnode conflict ls' names, or run 'kvnode conflict replay ID --plugin PLUGIN' here", e.trapped))
 	}
 	if e.unknown > 0 {
 		parts = append(parts, fmt.Sprintf("%d skipped, because this node does not have their versions", e.unknown))

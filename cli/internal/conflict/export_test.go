@@ -32,3 +32,12 @@ func TestExportKeepsVersionsThatDifferOnlyInTheirExpiry(t *testing.T) {
 	require.Zero(t, in.Versions[0].Expires)
 	require.Equal(t, uint64(1790000000123), in.Versions[1].Expires)
 }
+
+func TestATrapIsExportedOrTheSummarySaysWhereItsCallsAre(t *testing.T) {
+	var e fixtureExport
+	f := kv.Conflict{ThreeWay: true, Open: true, Verdict: kv.VerdictTrap}
+	e.add(f, false)
+	f.Calls = []kv.MergeCall{{Versions: make([]kv.Version, 2), Verdict: kv.VerdictTrap}}
+	e.add(f, false)
+	require.Regexp(t, "^1 conflict written; 1 skipped, .*--addr of the merger", e.summary(""))
+}
