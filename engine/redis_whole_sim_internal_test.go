@@ -136,7 +136,7 @@ func TestRedisHistoriesOfWholeValuesWithOneWayCuts(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	p := splitProfile()
 	p.isWhole, p.expected = true, append(p.expected, "handler call")
-	runRedisHistories(t, 6, p)
+	runRedisHistories(t, 12, p)
 }
 
 func TestSitesCountEveryChangeOnceWithAHandlerOfWholeValues(t *testing.T) {

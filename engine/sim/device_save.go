@@ -329,7 +329,17 @@ func (d *device) checkUnnamed(w push.Write, c *change) {
 		return
 	}
 	held, err := d.core.driver.Held(w.Table, w.Key)
-	if err == nil && d.s.epochs[w.TableID] == held.Epoch && d.s.lacks(d.core, held, parent) && !parent.isOfOtherCluster(d.core, w.TableID) {
+	if err != nil || d.s.epochs[w.TableID] != held.Epoch {
+		return
+	}
+	// A node has stored the parent while it ran alone, and has lost its data before it met this cluster.
+	isLostUnheard := func(a attempt) bool {
+		by := d.w.node(a.by.name)
+		hasLostData := by.isRemoved || by.memory != a.by.memory
+		return hasLostData && d.s.x.hasSeveralClusters() && held.Made(a.dot.Actor) == 0
+	}
+	canArrive := !parent.isOfOtherCluster(d.core, w.TableID) && !slices.ContainsFunc(parent.applied, isLostUnheard)
+	if canArrive && d.s.lacks(d.core, held, parent) {
 		d.w.fail("%s sends %v without a context to %s, which lacks %v", d.name, c, d.core.name, parent)
 	}
 }

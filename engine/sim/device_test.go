@@ -14,7 +14,7 @@ import (
 )
 
 // enoughDeviceHistories is the number of histories with devices that must reach the rarer cases.
-const enoughDeviceHistories = 24
+const enoughDeviceHistories = 48
 
 // numDeviceHistories returns -sim.histories, which has a lower default here.
 func numDeviceHistories() uint64 {
