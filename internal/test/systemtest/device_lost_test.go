@@ -75,7 +75,7 @@ func TestALostSaleIsCorrectedByHandAfterAPendingOne(t *testing.T) {
 	require.NoError(t, d.deliverTo(n))
 	d.disconnect()
 	d.sell("tea", 1)
-	must(n.Restore(ctx, &backup, kv.RestoreAs(kv.RestoreReplace)))
+	must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace)))
 	require.NoError(t, d.deliverTo(n))
 	awaitStock(t, "tea", 9, n, d)
 
