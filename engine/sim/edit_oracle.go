@@ -493,9 +493,7 @@ func (x *editors) problemWith(e *edit, m mark, coverage []presence, isMerged boo
 	isOtherAttempt := max(int(m.times), 1) < x.mostAttempts(e)
 	// One old write has carried the edit from another cluster, and is still a sibling of the one that removes its field.
 	isInSibling := e.isOvertaken && !isMerged
-	// A device has removed the field in another cluster, and then deleted the document in this one.
-	isDeletedWhole := m.times == 0 && slices.ContainsFunc(e.removedBy, func(r *edit) bool { return coverage[r.index] == present })
-	isFieldDue := e.addsField && field == present && !isDeletedWhole
+	isFieldDue := e.addsField && field == present && !e.isDeletedWhole(m, coverage)
 	switch isRemovalDue := isMerged && !isOtherAttempt || coverage[e.index] == absent && !isInSibling; {
 	case m.times == 1 && e.isInBase && !isMerged && coverage[e.index] == absent:
 	case m.times > 0 && len(e.attempts) == 0:
@@ -512,6 +510,12 @@ func (x *editors) problemWith(e *edit, m mark, coverage []presence, isMerged boo
 		return fmt.Sprintf("has the field of %v, which is removed or not covered by its context", e)
 	}
 	return ""
+}
+
+// isDeletedWhole reports whether a covered delete has removed an edit. Its client may not have seen the edit's field, if it
+// had removed that in another cluster.
+func (e *edit) isDeletedWhole(m mark, coverage []presence) bool {
+	return m.times == 0 && slices.ContainsFunc(e.removedBy, func(r *edit) bool { return coverage[r.index] == present })
 }
 
 // isFieldAddedAgain reports whether a document contains a repeated edit more often than any of the covered
