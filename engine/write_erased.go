@@ -161,13 +161,15 @@ func (sh *sharedState) creationOfRepeated(t *table, w *replica.Write, d clock.Do
 		return w.BaseCreated
 	}
 	var stored, logged erasure.Time
-	t.partition(w.Key).view(func(r *replica.Replica) {
+	var erased erasure.Erased
+	p := t.partition(w.Key)
+	p.view(func(r *replica.Replica) {
+		erased = sh.erasedLocked(t, p, w.Key) // an edit of the new value may have arrived before the mark
 		stored = r.Edits().CreationOf(w.Key, d)
 		if createsKey(w.Edit) {
 			logged = r.Edits().LoggedCreation(w.Edit.ID, d)
 		}
 	})
-	erased := sh.erased(t, w.Key)
 	latest := erased.Latest
 	// A node whose clock is ahead has erased the key, so since is before the mark although the write came after it.
 	if stored = max(stored, logged); latest != 0 && stored >= latest {

@@ -33,6 +33,8 @@ type priceChange struct {
 	mayLackBase bool
 	// lacksContext is set if a device has delivered it without the context of its read.
 	lacksContext bool
+	// wasSentWithoutHandler is set if the node that has forwarded it to the home node could not list its changes then.
+	wasSentWithoutHandler bool
 	// isContest and hasLost say whether it has been counted.
 	isContest, hasLost bool
 }
@@ -164,7 +166,7 @@ func excuseOfLoss(newest *edit, in document) string {
 
 // whyUnstamped returns the reason for which a node cannot list the changes of an edit, or "".
 func (x *editors) whyUnstamped(n *node, e *edit) string {
-	switch active := n.table(editTable).Active; {
+	switch {
 	case e.value == nil:
 		return "creation"
 	case e.isUnrecorded || !x.isThreeWay(n):
@@ -173,10 +175,15 @@ func (x *editors) whyUnstamped(n *node, e *edit) string {
 		return "conflict ended by hand"
 	case e.mayLackBase:
 		return "write without an ID or a base"
-	case active == nil || active.Disabled || !n.hasModule(active.SHA256):
+	case e.wasSentWithoutHandler, n.lacksEditHandler():
 		return "no handler"
 	}
 	return ""
+}
+
+func (n *node) lacksEditHandler() bool {
+	active := n.table(editTable).Active
+	return active == nil || active.Disabled || !n.hasModule(active.SHA256)
 }
 
 // checkCombined checks the changes that a device has combined into one write, which has the time of the last. That must

@@ -79,6 +79,9 @@ func TestHistoriesOfEditsWithRareCases(t *testing.T) {
 		"a node stops before its registration has arrived":    99002098,
 		"a table overtakes its handler":                       99000814,
 		"an old form is saved after two clusters have joined": 91001996,
+		"a handler is activated while a write is forwarded":   92000761,
+		"a repeated push overtakes the mark before it":        92001398,
+		"a price is repeated after it has lost":               92001928,
 	} {
 		_, err := sim.Run(t.Context(), editOptions(seed))
 		require.NoError(t, err, name)

@@ -3,6 +3,7 @@ package merge
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/format/fieldstamp"
@@ -92,7 +93,7 @@ func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool
 	var stamps fieldstamp.Union
 	knowsChanges := isSettlement || e.Listed.describes(&d.record)
 	if knowsChanges && v.Value.Kind == Present {
-		stamps = unionOfStamps(k.Versions, d.Replaces)
+		stamps = s.histories[k.Name].stampsOf(k.Versions, d.Replaces)
 		if !isSettlement {
 			stamps.AddEdit(e.Listed.Changes, v.Time(), s.earliestTime(k, e, d, v))
 		}
@@ -107,6 +108,23 @@ func (s *Store) earliestTime(k *Key, e *Edit, d *Draft, v Version) clock.Timesta
 	}
 	const window = clock.Timestamp(RepeatWindow) << 16
 	return max(s.TimeOfRead(k, d), v.Stamp-min(window, v.Stamp))
+}
+
+// stampsOf is unionOfStamps without the repetition of a write that has been replaced, unless nothing else is selected.
+// Anna's price loses against Bob's, and then her retry arrives. No plan applies that. If its stamp counted as the newest, it
+// would match neither side when Bob's price meets Carl's. h may be nil.
+func (h *history) stampsOf(versions []Version, isSelected func(clock.Dot) bool) fieldstamp.Union {
+	if h == nil || len(h.twins()) == 0 {
+		return unionOfStamps(versions, isSelected)
+	}
+	isApplied := func(d clock.Dot) bool {
+		r := h.find(d)
+		return isSelected(d) && (r == nil || !h.hasReplacedTwin(r, versions))
+	}
+	if !slices.ContainsFunc(versions, func(v Version) bool { return isApplied(v.Dot) }) {
+		return unionOfStamps(versions, isSelected)
+	}
+	return unionOfStamps(versions, isApplied)
 }
 
 // unionOfStamps collects the stamps of the selected versions that have a value.

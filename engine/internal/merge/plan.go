@@ -93,7 +93,7 @@ func (s *Store) planFrom(k *Key, sibling *Record, ranked []*Record) (Plan, error
 		// record. The plan would not see that the second is a duplicate, and would count it again.
 		return Plan{}, ErrIncomplete
 	}
-	stamps := unionOfStamps(k.Versions, func(clock.Dot) bool { return true })
+	stamps := h.stampsOf(k.Versions, func(clock.Dot) bool { return true })
 	plan := Plan{first: p.dated(first), last: first.lastValue(), steps: p.steps, stamps: stamps.List()}
 	isFallback := k.BaseOf != nil // no member has what is missing, and a revived key does without it
 	if plan.last.Kind == Missing && !isFallback {
