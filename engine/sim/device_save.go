@@ -184,6 +184,7 @@ func (d *device) attemptSave(v *save, attempt queue.Save) {
 	case d.crashesAt("before it stores a save"):
 		d.repeatSoon(v)
 	default:
+		c.savedIn = d.copy.tableIDs[c.at.Table]
 		c.madeAt, c.isTimeLost, c.isCombined, v.context = d.w.now, d.isTimeLost, d.queue.Position() == position, context
 		c.previous = d.latest[c.at]
 		d.storeSave(v, changes, attempt.IsFirst)
@@ -254,6 +255,9 @@ func (d *device) needsOldWrites(f form) bool {
 		return false
 	case f.shows == nil:
 		return d.isOfReplacedTable(f)
+	case f.shows.savedIn == current.TableID:
+		// It was saved in the present table, and then delivered to a node that had missed the drop of the earlier one.
+		return false
 	}
 	return len(f.shows.applied) > 0 && !slices.ContainsFunc(f.shows.applied, isInCurrent)
 }

@@ -61,6 +61,8 @@ type change struct {
 	// previous is the device's change of the key before it. isCancelled is set if a later one has undone it.
 	previous    *change
 	isCancelled bool
+	// savedIn is the ID of the table of which the device had a copy, if the change is a save.
+	savedIn uint64
 	// isCloned is set if an image of the device has the change, and isRetried if a person has had it sent again.
 	isCloned, isRetried bool
 	// hasDiverged is set if a person has discarded it as diverged, which keeps the key's later writes.

@@ -83,6 +83,7 @@ func TestHistoriesOfDevicesWithRareCases(t *testing.T) {
 		"a save follows a delivery to a restored table":        94100987,
 		"a field is removed in another cluster than its key":   91100369,
 		"a crash loses an edit before a second cluster begins": 91100605,
+		"a save reaches a node that has missed a drop":         92100306,
 	} {
 		_, err := sim.Run(t.Context(), deviceOptions(seed))
 		require.NoError(t, err, name)
