@@ -141,9 +141,10 @@ func TestFullDiskRefusesCommitsUntilThereIsRoom(t *testing.T) {
 	require.ErrorIs(t, err, disk.ErrNotFound)
 
 	files.free.Store(256 << 20)
-	require.Eventually(t, func() bool { return s.Commit(&b, true) == nil }, waitTimeout, tick)
-	require.Equal(t, []string{"a=2"}, content(t, s, nil, nil))
 	require.NoError(t, s.Stats().Refusal)
+	require.Equal(t, uint64(256<<20), s.FreeBytes())
+	require.NoError(t, s.Commit(&b, true))
+	require.Equal(t, []string{"a=2"}, content(t, s, nil, nil))
 }
 
 func TestFreeSpaceIsCheckedBeforeLargeWrites(t *testing.T) {

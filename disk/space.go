@@ -59,6 +59,13 @@ func (r *spaceMonitor) free() uint64 {
 	return r.freeLocked()
 }
 
+// expire discards the last measurement.
+func (r *spaceMonitor) expire() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.checked = time.Time{}
+}
+
 func (r *spaceMonitor) freeLocked() uint64 {
 	if r.written > min(spaceCheckBytes, max(r.reserve/4, spaceCheckBytes/16)) || time.Since(r.checked) > spaceCheckInterval {
 		r.checked, r.written, r.avail = time.Now(), 0, math.MaxUint64

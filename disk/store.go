@@ -341,8 +341,9 @@ type Stats struct {
 	Refusal error
 }
 
-// Stats measures the store and its file system.
+// Stats measures the store and its file system. FreeBytes is then up to date too.
 func (s *Store) Stats() Stats {
+	s.space.expire()
 	stats := Stats{Refusal: s.admit(0)}
 	files := s.files.FS
 	data := filepath.Join(s.dir, dataFolder)

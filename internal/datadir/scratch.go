@@ -25,6 +25,10 @@ func (d *Dir) openScratchLocked() {
 	if err := folder.Remove(); err != nil {
 		d.alarmLocked(err)
 	}
+	// A node is killed while its disk is full. The store has measured the free space with the old files, and by that
+	// measurement the values would have nowhere to go.
+	d.current.Stats()
+	d.current.measureSpace()
 	d.scratch.Store(folder)
 }
 
