@@ -178,7 +178,14 @@ func (e *Engine) mergeAgain(ctx context.Context, t *table, key string, edit *mer
 		}
 		isCurrent = r.IsCurrent(key, read)
 	})
-	job, have := e.shared.job(t, key, t.mergeable(replica.Canonical(read)))
+	siblings := t.mergeable(replica.Canonical(read))
+	// The client has read a value beside a hidden delete, which needs no plan.
+	hasOneValue := len(siblings) == 1 && !siblings[0].Deleted
+	if hasOneValue && mergedID(t, key, siblings[0].Value) == edit.MergedID {
+		edit.Base = merge.Value{Bytes: siblings[0].Value}
+		return
+	}
+	job, have := e.shared.job(t, key, siblings)
 	hasAllParents := len(read) >= len(edit.Parents)
 	canRunPlan := have && job.planned != nil && !job.handler.Disabled
 	if !hasAllParents || !canRunPlan {

@@ -82,6 +82,7 @@ func TestHistoriesOfEditsWithRareCases(t *testing.T) {
 		"a handler is activated while a write is forwarded":   92000761,
 		"a repeated push overtakes the mark before it":        92001398,
 		"a price is repeated after it has lost":               92001928,
+		"a value beside a hidden delete is edited elsewhere":  90001711,
 	} {
 		_, err := sim.Run(t.Context(), editOptions(seed))
 		require.NoError(t, err, name)
