@@ -167,17 +167,7 @@ func (e *Engine) mergeAgain(ctx context.Context, t *table, key string, edit *mer
 	if edit.MergedID == (merge.ID{}) { // the read was of one version, which is lost
 		return
 	}
-	var read []replica.Version
-	var isCurrent bool
-	t.partition(key).view(func(r *replica.Replica) {
-		for _, v := range r.Edits().Recorded(key, edit.Parents) {
-			if t.schema != nil { // a record has no field stamps
-				v.Author = v.Author.WithNotes(r.NotesOf(key, v.Dot))
-			}
-			read = append(read, handlerVersion(v))
-		}
-		isCurrent = r.IsCurrent(key, read)
-	})
+	read, isCurrent := t.recordedVersions(key, edit.Parents)
 	siblings := t.mergeable(replica.Canonical(read))
 	// The client has read a value beside a hidden delete, which needs no plan.
 	hasOneValue := len(siblings) == 1 && !siblings[0].Deleted
@@ -201,4 +191,18 @@ func (e *Engine) mergeAgain(ctx context.Context, t *table, key string, edit *mer
 		e.shared.keepMerged(t, key, edit.MergedID, v.value, read)
 		edit.Base = merge.Value{Bytes: v.value}
 	}
+}
+
+// recordedVersions returns the versions of those writes that have records, and whether the key still has exactly these.
+func (t *table) recordedVersions(key string, writes []clock.Dot) (versions []replica.Version, isCurrent bool) {
+	t.partition(key).view(func(r *replica.Replica) {
+		for _, v := range r.Edits().Recorded(key, writes) {
+			if t.schema != nil { // a record has no field stamps
+				v.Author = v.Author.WithNotes(r.NotesOf(key, v.Dot))
+			}
+			versions = append(versions, handlerVersion(v))
+		}
+		isCurrent = r.IsCurrent(key, versions)
+	})
+	return versions, isCurrent
 }
