@@ -123,11 +123,7 @@ func (d *device) boot() {
 	d.bootedAt, d.pushing, d.syncing, d.isTimeLost = d.w.now, 0, 0, d.isTimeLost || d.isWallSet
 	d.feed, d.misdated, d.patcher = feed{}, nil, push.Patcher{}
 	d.hasSynced = false
-	if d.isReleased {
-		d.bootedAt = d.w.now
-	}
 	d.mayUpgrade()
-	d.forgetVersions()
 	var records []queue.Record
 	for _, key := range slices.Sorted(maps.Keys(d.records)) {
 		records = append(records, queue.Record{Key: []byte(key), Value: d.records[key]})
@@ -216,10 +212,10 @@ func (d *device) write(key queue.Key) {
 // deletedToPutBack returns nil, or the document that the device has deleted last, if a client takes that back.
 func (d *device) deletedToPutBack(key queue.Key, shown []byte) []byte {
 	last := d.latest[key]
-	// A device remembers a delivered delete for a day, by clocks that may be hours wrong. The first format of its
-	// queue cannot store that.
-	isInLog := last != nil && last.madeAt.After(d.bootedAt)
-	isRemembered := isInLog && d.w.now.Sub(last.madeAt) < time.Hour
+	// A device remembers a delivered delete for a day, by clocks that may be hours wrong. It may restart with one that
+	// is wrong by more.
+	isOfThisRun := last != nil && last.madeAt.After(d.bootedAt)
+	isRemembered := isOfThisRun && d.w.now.Sub(last.madeAt) < time.Hour
 	isKept := d.delivered[key] == last && isRemembered || slices.Contains(d.unsent[key], last) || slices.Contains(d.sent[key].changes, last)
 	if shown != nil || last == nil || !isKept || !d.s.x.mayPutBack(last.edit) {
 		return nil

@@ -52,9 +52,7 @@ type form struct {
 	context string
 	tableID uint64
 	// shows is the pending change whose value it has, or nil if it is from the copy.
-	shows *change
-	// isForgotten is set if the device need not remember that change; see forgetVersions.
-	isForgotten  bool
+	shows        *change
 	isUnresolved bool
 }
 
@@ -255,8 +253,8 @@ func (d *device) needsOldWrites(f form) bool {
 		return false
 	case f.shows == nil:
 		return d.isOfReplacedTable(f)
-	case f.shows.savedIn == current.TableID:
-		// It was saved in the present table, and then delivered to a node that had missed the drop of the earlier one.
+	case f.shows.savedIn == current.TableID, f.shows.form != nil && f.shows.form.tableID == current.TableID:
+		// It was read or saved in the present table, and then delivered to a node that had missed the drop of the earlier one.
 		return false
 	}
 	return len(f.shows.applied) > 0 && !slices.ContainsFunc(f.shows.applied, isInCurrent)
@@ -299,20 +297,6 @@ func (d *device) mayMoveAcrossCut() {
 	}
 }
 
-// forgetVersions is called at a restart. Before its first save, a device stores no log of versions.
-func (d *device) forgetVersions() {
-	if d.numSaves > 0 {
-		return
-	}
-	d.forms = slices.Clone(d.forms)
-	for i := range d.forms {
-		d.forms[i].isForgotten = true
-	}
-	for _, v := range d.saves {
-		v.change.form.isForgotten = true
-	}
-}
-
 // closeForms is called when a person discards writes of a key, and with them the edits in its open forms.
 func (d *device) closeForms(key queue.Key) {
 	d.forms = slices.DeleteFunc(slices.Clone(d.forms), func(f form) bool { return f.key == key })
@@ -328,7 +312,7 @@ func (d *device) checkUnnamed(w push.Write, c *change) {
 	}
 	d.w.counts[countUnnamedSave]++
 	parent := c.form.shows
-	isGone := c.form.isForgotten || parent.hasDiverged || parent.isCancelled
+	isGone := parent.hasDiverged || parent.isCancelled
 	if !d.core.isServing() || isGone || parent.isSeparated() {
 		return
 	}

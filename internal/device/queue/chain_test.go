@@ -34,7 +34,7 @@ func TestLoadedWriteIsNeverReplaced(t *testing.T) {
 		equal(t, "the value", string(d.shown("tea").Value), "5")
 	}
 	d.commit(d.Confirm(*d.shown("tea").Delivery))
-	equal(t, "the number of records", len(d.store), 1)
+	equal(t, "the number of records", len(withoutVersions(d.store)), 1)
 }
 
 func TestChainOfWritesIsBoundedInBytes(t *testing.T) {
@@ -98,5 +98,5 @@ func TestDiscardRemovesAChainThatHasNotDiverged(t *testing.T) {
 	d.commit(c)
 	equal(t, "discarded", n, 3)
 	d.restart()
-	equal(t, "the number of records", len(d.store), 1)
+	equal(t, "the number of records", len(withoutVersions(d.store)), 1)
 }

@@ -108,5 +108,5 @@ func TestStoredFormatOfNotes(t *testing.T) {
 	d.mustWrite(edit("tea", "9"))
 	d.push("tea 10>9 @copy id1 #1 mark1", delivered("dot"))
 	d.confirmAll()
-	equal(t, "the number of records", len(d.store), 1)
+	equal(t, "the number of records", len(withoutVersions(d.store)), 1)
 }

@@ -245,12 +245,7 @@ func (q *Queue) deliver(c *Changes, w *write, answer push.Answer) {
 		w.awaitsFrom, w.unconfirmed = 0, nil
 		w.endsConflict, w.corrects, w.movedTo = false, 0, "" // a delivered write has no note
 	})
-	records := q.versions.add(w)
-	// A form has read a pending creation of an erased key. Only this record shows that its save is of the new value.
-	followsErasure := push.CreationOf(w.Context) != 0
-	if hasFormat2 := q.header.isDated || !q.saves.isEmpty(); hasFormat2 || followsErasure {
-		c.Records = append(c.Records, records...)
-	}
+	c.Records = append(c.Records, q.versions.add(w)...)
 	if next != nil {
 		q.release(c, w, next, w.Context)
 	}

@@ -199,7 +199,7 @@ func Open(config Config, records []Record, now Time) (*Queue, error) {
 		q.index.add(w)
 		q.retries.add(w.request, now)
 		if w.state == kv.PendingDelivered {
-			q.versions.add(w) // in format 1 it has no record
+			q.versions.add(w) // an earlier release may have stored no record of it
 		}
 	}
 	return q, nil

@@ -49,6 +49,13 @@ func (d *device) records() (records []queue.Record) {
 	return records
 }
 
+// withoutVersions returns the records apart from the log of versions.
+func withoutVersions(store map[string][]byte) map[string][]byte {
+	rest := maps.Clone(store)
+	maps.DeleteFunc(rest, func(key string, _ []byte) bool { return key[0] == 0xc0 })
+	return rest
+}
+
 func (d *device) restart() {
 	d.t.Helper()
 	d.now.Elapsed = 0
@@ -189,7 +196,7 @@ func TestDeliveredWriteIsShownUntilTheCopyHasIt(t *testing.T) {
 	equal(t, "the changed keys", d.commit(d.Confirm(*d.shown("tea").Delivery)).Keys, []queue.Key{keyOf("tea")})
 	d.restart()
 	equal(t, "the keys", slices.Collect(d.Keys()), nil)
-	equal(t, "the number of records", len(d.store), 1)
+	equal(t, "the number of records", len(withoutVersions(d.store)), 1)
 }
 
 func TestDeliveredWriteIsKnownBehindALaterOne(t *testing.T) {

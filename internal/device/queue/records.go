@@ -12,7 +12,7 @@ package queue
 //
 // The header is part of every change, so its count of writes reveals a missing record.
 //
-// Format 2 is used only for the records that need it, so an empty queue without saves or send times is in format 1:
+// Format 2 is used only for the records that need it:
 //
 //	header   with flagTimeLost: the fields above, the last position before the wall clock went back
 //	header   with flagDatedID: the same fields

@@ -30,6 +30,7 @@ func sample(tb testing.TB) *device {
 	d.next()
 	d.mustWrite(edit("tea", ""), edit("salt", "1"))
 	d.push("tea 7>6 @dot id2 #3 mark3; salt 10>1 @copy id2 #5 mark3", push.Answer{Outcome: push.Later}, blocked(kv.BlockedDiverged))
+	d.store = withoutVersions(d.store) // as earlier releases have left it
 	return d
 }
 

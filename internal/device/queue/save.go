@@ -123,9 +123,6 @@ func (q *Queue) Save(now Time, s Save) (context string, _ Changes, _ error) {
 	if err != nil {
 		return "", Changes{}, err
 	}
-	if q.saves.isEmpty() {
-		q.versions.storeAll(&c)
-	}
 	saved := loggedSave{request: s.hash(), tableID: s.Copy.TableID}
 	switch w := cmp.Or(placed.corrected, q.last(e.key())); {
 	case isUnchanged:

@@ -6,8 +6,7 @@ package queue
 // in the log has not been queued, unless its entry was dropped.
 //
 // The log of versions has the dots of delivered writes. An editor saves again from the entry that its last save
-// returned, and by then that write has usually left the queue. The log is stored only once the device has had a
-// save or uses send times, so that other devices keep format 1.
+// returned, and by then that write has usually left the queue. So has a delete that is taken back (restores.go).
 
 import (
 	"time"
@@ -131,10 +130,4 @@ func (l *versionLog) add(w *write) []Record {
 		records = append(records, Record{Key: recordKey(versionRecords | oldest)})
 	}
 	return records
-}
-
-func (l *versionLog) storeAll(c *Changes) {
-	for position, v := range l.Scan {
-		c.Records = append(c.Records, v.record(position))
-	}
 }
