@@ -132,15 +132,20 @@ func (rt *retirement) dropOldRecords() {
 
 // numOld returns how many of the records, which are sorted oldest first, exceed the bounds.
 func (rt *retirement) numOld(over []catalogue.Retirement) int {
-	end := uint64(max(0, rt.now.Add(-retirementRetention).UnixMilli()))
-	old, _ := slices.BinarySearchFunc(over, end, func(s catalogue.Retirement, at uint64) int { return cmp.Compare(s.Time, at) })
+	numBefore := func(t time.Time) int {
+		end := uint64(max(0, t.UnixMilli()))
+		n, _ := slices.BinarySearchFunc(over, end, func(s catalogue.Retirement, at uint64) int { return cmp.Compare(s.Time, at) })
+		return n
+	}
+	old := numBefore(rt.now.Add(-retirementRetention))
 	if slices.ContainsFunc(rt.members.sorted, func(p *peer) bool { return !p.hello.Ready || !rt.hasSameCatalogue(p) }) {
 		old = 0 // after a very long network split, the other side may not have the old records yet
 	}
 	most := rt.cfg.KeepRetired
 	if slices.ContainsFunc(rt.members.sorted, func(p *peer) bool { return p.hello.Ready && !rt.hasSameCatalogue(p) }) {
 		// The frame with the latest records may be lost. If a healthy member got the horizon first, it would discard its data.
-		most *= 4
+		// Any number of actors can be retired at once, when a write replaces the siblings that they have left.
+		most = max(4*most, len(over)-numBefore(rt.now.Add(-retirementsSettleTime)))
 	}
 	return max(0, min(max(old, len(over)-most), len(over)-1))
 }

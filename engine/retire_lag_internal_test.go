@@ -331,6 +331,18 @@ func TestNodeThatWasDownForLongIsNotAClusterOfItsOwn(t *testing.T) {
 	require.Empty(t, f.values("b", "t", "k"))
 }
 
+func TestRecentRecordsAreKeptUntilAReadyMemberHasThem(t *testing.T) {
+	f := withKey(t, func(cfg *Config) { cfg.KeepRetired = 1 })
+	over(t, f.core("b"), every(time.Millisecond, 7, f.now)...)
+	f.core("b").retirement.dropOldRecords()
+	require.Len(t, f.core("b").store.retirements(), 7)
+	f.run(5 * time.Second)
+	f.core("b").retirement.dropOldRecords()
+	require.Len(t, f.core("b").store.retirements(), 1)
+	f.run(5 * time.Second)
+	require.Empty(t, f.emptied)
+}
+
 func TestNodeThatKnowsTheYoungestRecordThatWasDroppedKeepsItsDisk(t *testing.T) {
 	f := newTestCluster(t)
 	f.change = func(cfg *Config) { cfg.KeepRetired, cfg.CloseAfter = 1, time.Second }
