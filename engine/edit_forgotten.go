@@ -62,7 +62,7 @@ func (sh *sharedState) keepHistoryFor(m catalogue.Member) ([]Event, error) {
 // of the data and serve that, although nobody has its registration. So it is treated like a forgotten member.
 func (m *membership) noteSilentNewcomer(p *peer) {
 	if m.mayHaveGivenData(p) && !m.published.Load().hasName(p.hello.Name) {
-		m.reportWritten(m.keepHistoryFor(catalogue.Member{Name: p.hello.Name, Actor: p.actor}))
+		m.keepHistoryForNewcomer(p)
 	}
 }
 
@@ -71,7 +71,7 @@ func (m *membership) noteStoppedNewcomer(p *peer) {
 	isUnregistered := m.store.listedActor(p.hello.Name).IsZero() && !m.store.catalogue.entry(p.actor).Has(1)
 	hasServedWithUs := p.hello.Ready && !p.isStandalone() && m.boot.ready && !m.boot.standalone
 	if isUnregistered && hasServedWithUs {
-		m.reportWritten(m.keepHistoryFor(catalogue.Member{Name: p.hello.Name, Actor: p.actor}))
+		m.keepHistoryForNewcomer(p)
 	}
 }
 
@@ -81,7 +81,7 @@ func (m *membership) noteNewcomer(p *peer) {
 	isNew := isStarting && m.store.listedActor(p.hello.Name).IsZero()
 	if isNew && m.store.hasReplicatedEdits() {
 		p.isNoted = true
-		m.reportWritten(m.keepHistoryFor(catalogue.Member{Name: p.hello.Name, Actor: p.actor}))
+		m.keepHistoryForNewcomer(p)
 	}
 }
 
@@ -94,6 +94,10 @@ func (sh *sharedState) awaitsNewcomer() bool {
 		hasRegistered := rec.isListed() || sh.store.isRetired(rec.Actor) || !sh.store.catalogue.entry(rec.Actor).IsEmpty()
 		return !hasRegistered && sh.cfg.Now().Sub(time.UnixMilli(int64(rec.Time))) < newcomerWait
 	})
+}
+
+func (m *membership) keepHistoryForNewcomer(p *peer) {
+	m.reportWritten(m.keepHistoryFor(catalogue.Member{Name: p.hello.Name, Actor: p.actor}))
 }
 
 func (m *membership) mayHaveGivenData(p *peer) bool {

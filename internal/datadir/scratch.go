@@ -27,7 +27,7 @@ func (d *Dir) openScratchLocked() {
 	}
 	// A node is killed while its disk is full. The store has measured the free space with the old files, and by that
 	// measurement the values would have nowhere to go.
-	d.current.Stats()
+	d.current.Stats() // this asks the file system again
 	d.current.measureSpace()
 	d.scratch.Store(folder)
 }
