@@ -120,6 +120,7 @@ func (s *devices) noteAttempt(n *node, p *pushedWrite) {
 	a.tableID = n.tableID(p.Table)
 	// A member of the old cluster was cut off while the others began a new one, and both sides have accepted the write.
 	a.isSeparated = slices.ContainsFunc(p.changes[0].applied, func(o attempt) bool { return o.epoch == a.epoch && o.tableID != a.tableID })
+	a.isSeparated = a.isSeparated || s.carriesStock(n, p)
 	if p.Number != 0 {
 		a.identity = p.identity()
 		if !s.allowForOldImage(p, &a) {
@@ -152,9 +153,22 @@ func (s *devices) noteAttempt(n *node, p *pushedWrite) {
 	}
 }
 
+// carriesStock reports whether a write to the stock contains an edit from a cluster that its node has not met. If the two
+// have one secret, their tables have the same ID.
+func (s *devices) carriesStock(n *node, p *pushedWrite) bool {
+	if p.Table != stockTable || !s.x.hasSeveralClusters() {
+		return false
+	}
+	written := decodeDocument(p.Value)
+	isOfOtherCluster := func(a attempt) bool { return a.by.name != n.name && !n.driver.Knows(a.by.name) }
+	return slices.ContainsFunc(s.changes[p.key()], func(c *change) bool {
+		return written.mark(c.index).times > 0 && slices.ContainsFunc(c.applied, isOfOtherCluster)
+	})
+}
+
 // notePushedBase notes the edits that a node has got only in the base of a device's write.
 func (s *devices) notePushedBase(n *node, e *edit) {
-	if e.lacksContext { // a repeated request may reach another node than the one that has confirmed them
+	if e.lacksContext { // the node may have restarted since it confirmed them, or the device has discarded them
 		s.x.noteBase(n, e)
 	}
 	if s.x.exceptionsOf(e.key) != 0 { // the cluster may have lost them

@@ -19,7 +19,9 @@ const deviceUser = "shop"
 
 // sentPush is a request of a device, with the changes that each of its writes stands for.
 type sentPush struct {
-	from    string
+	from string
+	// core serves the feed that the request names.
+	core    *node
 	encoded []byte
 	// whole has its writes without patches.
 	whole []push.Write
@@ -63,6 +65,7 @@ func (s *devices) transmit(deliver func()) {
 
 // send sends a push to a node, and its answers back.
 func (s *devices) send(p *sentPush, n *node, hear func([]push.Answer)) {
+	p.core = n
 	s.pushes = append(s.pushes, p)
 	s.transmit(func() {
 		isIsolated := s.mayIsolate(n)
@@ -94,8 +97,28 @@ func (s *devices) repeatOldPush() {
 	if len(s.pushes) > 0 {
 		s.w.counts[countOldPush]++
 		recent := s.pushes[max(len(s.pushes)-pick(s.w, []int{2, 10, len(s.pushes)}), 0):]
-		s.submit(pick(s.w, recent), pick(s.w, s.w.nodes), func([]push.Answer) {})
+		p, n := pick(s.w, recent), pick(s.w, s.w.nodes)
+		// A real node forwards every push to the one that serves its feed. Here it does so only if the push relies on that.
+		if n.isServing() && s.lacksConfirmedEdit(n, p) {
+			n = p.core
+		}
+		s.submit(p, n, func([]push.Answer) {})
 	}
+}
+
+// lacksConfirmedEdit reports whether a node lacks an edit in the base of a write that names no version. A device sends
+// such a write only once its feed has confirmed those edits.
+func (s *devices) lacksConfirmedEdit(n *node, p *sentPush) bool {
+	return slices.ContainsFunc(p.whole, func(w push.Write) bool {
+		if w.Table != editTable || push.NamesVersions(w.Context) {
+			return false
+		}
+		k, base := s.documents[queue.Key{Table: w.Table, Key: w.Key}], decodeDocument(w.Base)
+		coverage := s.x.coverage(n, k)
+		return slices.ContainsFunc(k.edits, func(e *edit) bool {
+			return base.mark(e.index).times > 0 && len(e.attempts) > 0 && coverage[e.index] == absent
+		})
+	})
 }
 
 // submit gives a push to a node, as its gateway does.

@@ -58,14 +58,16 @@ func (x *editors) revise(n *node, k *editedKey, entry kv.Entry) (*edit, error) {
 // runAtHome makes a call that writes an edit at the home node of its key. *e is that edit by the
 // time that the home decides.
 func (x *editors) runAtHome(n *node, k *editedKey, what string, e **edit, call func(context.Context, *engine.Engine) (kv.Written, error), tell func(answer)) {
-	if *e != nil && n.lacksEditHandler() {
-		(*e).wasSentWithoutHandler = true
-	}
+	isWithoutHandler := *e != nil && n.lacksEditHandler()
 	r := &homeCall{what: what, decides: func(home *node, _ engine.Decision) engine.Observer {
 		finish := x.watchWrite(home, *e)
 		return observer{func(error) {
-			if finish() {
-				x.w.counts[countEditAtHome]++
+			if !finish() {
+				return
+			}
+			x.w.counts[countEditAtHome]++
+			if attempts := (*e).attempts; isWithoutHandler { // only the forwarding node lists the changes
+				attempts[len(attempts)-1].unstamped = "no handler"
 			}
 		}, func(int, error) {}}
 	}}

@@ -584,9 +584,11 @@ func (x *editors) noteBase(n *node, e *edit) {
 		if m.times == 0 || coverage[i] != absent {
 			continue
 		}
-		// In a new cluster the key may be absent, and then gets the whole value.
-		isOfOldCluster := slices.ContainsFunc(seen.attempts, func(d *trackedDot) bool { return d.predatesCluster })
-		seen.isInBase, seen.isOvertaken = true, seen.isOvertaken || isOfOldCluster || seen.isCarried
+		// The key may be absent, in a new cluster or after a delete, and then gets the whole value. So an edit can show that
+		// was lost with its node's data.
+		mayBeLost := func(d *trackedDot) bool { return d.predatesCluster || x.w.node(d.at.name).memory != d.at.memory }
+		seen.isInBase = true
+		seen.isOvertaken = seen.isOvertaken || seen.isCarried || slices.ContainsFunc(seen.attempts, mayBeLost)
 	}
 }
 

@@ -33,8 +33,6 @@ type priceChange struct {
 	mayLackBase bool
 	// lacksContext is set if a device has delivered it without the context of its read.
 	lacksContext bool
-	// wasSentWithoutHandler is set if the node that has forwarded it to the home node could not list its changes then.
-	wasSentWithoutHandler bool
 	// isContest and hasLost say whether it has been counted.
 	isContest, hasLost bool
 }
@@ -175,7 +173,7 @@ func (x *editors) whyUnstamped(n *node, e *edit) string {
 		return "conflict ended by hand"
 	case e.mayLackBase:
 		return "write without an ID or a base"
-	case e.wasSentWithoutHandler, n.lacksEditHandler():
+	case n.lacksEditHandler():
 		return "no handler"
 	}
 	return ""

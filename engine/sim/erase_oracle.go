@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/device/queue"
+	"github.com/kvnode/kvnode/internal/format/readinfo"
 	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -242,4 +243,10 @@ func (s *erasers) checkLaterEdits(n *node, k *erasedKey, d document) {
 			s.w.fail("%s lacks %v, which is later than all erasures", n.name, w)
 		}
 	}
+}
+
+// mayPredateMarks reports whether a context is from a rebuilt cluster, to which an old member has since brought the marks from
+// the start. Nothing shows that its value is not an erased one from a backup.
+func (w *world) mayPredateMarks(context string) bool {
+	return w.counts[countErasedAtStart] > 0 && w.counts[CountRebuild] > 0 && readinfo.Of(context).Created == 0
 }
