@@ -165,6 +165,71 @@ func TestEditThatIsRepeatedOnBothSidesOfAForgottenMemberCountsOnce(t *testing.T)
 	})
 }
 
+func TestPushThatAForgottenMemberHasNotAnsweredCountsOnce(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := openForgetting(t, []string{"a", "b"})
+		s := openShop(t, c.Node("a"))
+		isolate(c)
+		forget(t, c.Node("a"), "b")
+		addTenTimes(t, c, "b")
+		sale := s.adds(get(t, c.Node("b"), "k"), -1)
+		s.delivers(c.Node("b"), sale)
+		addTenTimes(t, c, "b")
+		s.delivers(c.Node("a"), sale)
+		addTenTimes(t, c, "a")
+		healRestarting(c)
+		everywhere(t, c, "k", "399")
+	})
+}
+
+func TestSaveThatAForgottenMemberHasNotAnsweredIsNotAppliedAgain(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := openForgetting(t, []string{"a", "b"})
+		isolate(c)
+		forget(t, c.Node("a"), "b")
+		addTenTimes(t, c, "b")
+		seen := get(t, c.Node("b"), "k")
+		_, err := trySave(kv.WithCallOptions(t.Context(), kv.CallOptions{IdempotencyKey: "sale"}), c.Node("b"), seen, -1)
+		require.NoError(t, err)
+		addTenTimes(t, c, "b")
+		_, err = trySave(kv.WithCallOptions(t.Context(), kv.CallOptions{IdempotencyKey: "sale", Retry: 11 * time.Second}), c.Node("a"), seen, -1)
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
+		addTenTimes(t, c, "a")
+		healRestarting(c)
+		everywhere(t, c, "k", "399")
+	})
+}
+
+// addTenTimes adds 100 to k, so slowly that the records of the first edits are collected.
+func addTenTimes(t *testing.T, c *enginetest.Cluster, at string) {
+	t.Helper()
+	for range 10 {
+		add(t, c.Node(at), 10)
+		c.Pass(time.Second)
+	}
+}
+
+func TestCreationThatADeviceCarriesFromAForgottenMemberCountsOnce(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := openForgetting(t, []string{"a", "b"})
+		s := openShop(t, c.Node("a"))
+		isolate(c)
+		stock := s.delivers(c.Node("b"), s.creates("new", 100))
+		forget(t, c.Node("a"), "b")
+		c.Pass(finalizedAfter)
+		s.delivers(c.Node("a"), s.adds(stock, -1))
+		for range 10 {
+			s.delivers(c.Node("a"), s.adds(get(t, c.Node("a"), "new"), -1))
+			c.Pass(time.Second)
+		}
+		healRestarting(c)
+		everywhere(t, c, "new", "89")
+	})
+}
+
 func TestNodeThatRanAloneAddsEachKeyAsOneCreation(t *testing.T) {
 	for name, isProcessRestarted := range map[string]bool{"with its results": false, "without them": true} {
 		t.Run(name, func(t *testing.T) {

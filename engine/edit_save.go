@@ -62,7 +62,7 @@ func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, k
 		return unknownOutcome(len(ws), err), err
 	}
 	if err := e.useSavedRead(t, w, o); err != nil {
-		return Written{}, err
+		return unknownOutcome(len(ws), err), err
 	}
 	if err := e.checkWrites(ctx, t, ws, o.Base); err != nil {
 		return unknownOutcome(len(ws), err), err
@@ -91,9 +91,15 @@ func (e *Engine) useSavedRead(t *table, w *replica.Write, o WriteOptions) error 
 		return err
 	}
 	edit := w.Edit
+	if edit.RetryAge > 0 && e.shared.mayBeBroughtBack(t, w.Key, edit.Parents) && !t.hasAttempt(*w) {
+		// The client has read at a member that is forgotten, and may have saved there. If that member returns, a run may
+		// hide the first attempt.
+		return errUndecidable
+	}
 	if !e.shared.dropLostParents(t, w, &seen) {
 		// What is left of the read cannot be used. The save replaces nothing, and counts by its base alone.
 		seen = replica.Precondition{Context: clock.Context{}}
+		edit.Mark = e.shared.markOfUnusableRead(t, w.Key, edit)
 		edit.Read, edit.Parents, edit.IsMerged = merge.FullRead, nil, true
 	}
 	w.Context, w.Over, w.IsPartial = seen.Context, seen.Over, seen.IsPartial

@@ -246,7 +246,7 @@ func (r *Replica) CollectEdits(v merge.View) (more bool) {
 			return r.IsLost(d) || t.edits.AreRecordsLost(d.Actor)
 		}
 		return r.isStable(d, v.Present) || r.IsLost(d) // no member will ever report a lost write
-	})
+	}, r.mayBeRepeated)
 	r.dropStableClocks()
 	return more
 }

@@ -99,14 +99,17 @@ func (s *Store) touch(h *history) {
 // NoteProgress says that more may have become stable.
 func (s *Store) NoteProgress() { s.unvisited = len(s.due) }
 
+// RepeatTest reports whether a device may have missed the answer to a write, and so repeat it elsewhere.
+type RepeatTest func(key string, write clock.Dot) bool
+
 // Collect visits up to limit histories that may have records to drop, and reports whether more are
 // left. versionsOf returns the current versions of a key, which are used only until its next call.
 // isStable reports whether a write is causally stable among the present members.
-func (s *Store) Collect(limit int, versionsOf func(key string) []Version, isStable func(clock.Dot) bool) (more bool) {
+func (s *Store) Collect(limit int, versionsOf func(key string) []Version, isStable func(clock.Dot) bool, mayBeRepeated RepeatTest) (more bool) {
 	for ; s.unvisited > 0 && limit > 0; s.unvisited-- {
 		h := s.due[0]
 		s.due[0], s.due, limit = nil, s.due[1:], limit-1
-		h.isDue = len(h.records) > 0 && !s.collect(h, versionsOf, isStable)
+		h.isDue = len(h.records) > 0 && !s.collect(h, versionsOf, isStable, mayBeRepeated)
 		// A history that only waits for the members' reports is soon collected, and not worth new patches. While a
 		// member is absent, it stays even after those reports.
 		if willStay := !h.isDue || s.view.hasAbsentMembers(); willStay && h.needsRebase() {
@@ -139,7 +142,7 @@ const leastRecords = 3
 
 // collect drops the records of one key that no plan will need, and reports whether all that remain
 // are shared.
-func (s *Store) collect(h *history, versionsOf func(key string) []Version, isStable func(clock.Dot) bool) (isDone bool) {
+func (s *Store) collect(h *history, versionsOf func(key string) []Version, isStable func(clock.Dot) bool, mayBeRepeated RepeatTest) (isDone bool) {
 	// A version can overtake the records of its ancestors. A member that never got one of those would
 	// not recognize a retry of that write.
 	areAllStable := !slices.ContainsFunc(h.records, func(r *Record) bool { return !isStable(r.Dot) })
@@ -167,7 +170,7 @@ func (s *Store) collect(h *history, versionsOf func(key string) []Version, isSta
 	}
 	isDone = s.noteShared(h, isStable)
 	if anchor := h.anchor(h.highest(versions)); anchor != nil && !s.mayNeedFallback(h, versions) {
-		s.dropBefore(h, anchor, versions)
+		s.dropBefore(h, anchor, versions, mayBeRepeated)
 	}
 	return isDone
 }
@@ -245,14 +248,16 @@ func (h *history) anchor(top *Record) (anchor *Record) {
 
 // dropBefore drops the records that precede the anchor. While a member is absent, it drops only
 // those of the anchor's run. Siblings, the starts of runs and duplicates of remaining records stay.
-func (s *Store) dropBefore(h *history, anchor *Record, versions []Version) {
+func (s *Store) dropBefore(h *history, anchor *Record, versions []Version, mayBeRepeated RepeatTest) {
 	isAnchorInRun := anchor.View == s.view.ID && !anchor.Start.IsZero()
 	if s.view.hasAbsentMembers() && !isAnchorInRun {
 		// The absent member may lack all of these edits. Only a run can be applied to its version in one call.
 		return
 	}
 	isObsolete := func(r *Record) bool {
-		isNeededByAbsent := s.view.hasAbsentMembers() && r.Start != anchor.Start
+		// A device gets no answer here, and moves to the absent members. If they have forgotten this node, they accept its
+		// write without the parents. Only the record then shows that the run contains that write already.
+		isNeededByAbsent := s.view.hasAbsentMembers() && (r.Start != anchor.Start || mayBeRepeated(h.key, r.Dot))
 		return r.precedes(anchor.Rank) && !isNeededByAbsent && !hasDot(versions, r.Dot) && !h.hasOvertakenParent(r, anchor)
 	}
 	// A client has repeated its write at another node, and the record of one attempt must stay. If that of the

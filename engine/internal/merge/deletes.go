@@ -31,6 +31,9 @@ const (
 	Deletes
 	// CarriesLast is the tombstone of a key that was absent already. Its base only holds the last value.
 	CarriesLast
+	// CarriesLost is an edit of an absent key, which therefore gets the whole value. That contains lost edits, with which a
+	// forgotten member may yet return.
+	CarriesLost
 )
 
 // Requested returns the Edit.Mark and Edit.KeepsLast with which another write gets this mark.
@@ -52,6 +55,10 @@ func (s *Store) SetMark(k *Key, e *Edit, d *Draft, isDelete bool) {
 	}
 	r := &d.record
 	d.mark, d.mayMeetUndo = e.Mark, e.KeepsLast
+	storesEditedValue := !isDelete && r.Base.Kind == Present && !k.hasValue()
+	if d.mark == CarriesLost && !storesEditedValue {
+		d.mark = Unmarked
+	}
 	switch {
 	case !isDelete, !e.KeepsLast, r.Value.Kind == Expired:
 	case r.Base.Kind == Present:

@@ -35,10 +35,10 @@
 // # Runs
 //
 // An absent member lacks every new edit, and keeping them all would exhaust any bound. The edits
-// that are made during one [View] therefore form a run, of which only the ends are kept. A plan
-// applies a run in one call, handler(result, end, start). A run starts at an edit that was made in
-// the view and had seen everything from before it. Absent members then have neither that edit nor
-// anything that it lacks.
+// that are made during one [View] therefore form a run, of which only the ends are kept, and the
+// last write of each device. A plan applies a run in one call, handler(result, end, start). A run
+// starts at an edit that was made in the view and had seen everything from before it. Absent members
+// then have neither that edit nor anything that it lacks.
 //
 // # Patches
 //

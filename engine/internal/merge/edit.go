@@ -37,7 +37,7 @@ type Edit struct {
 	// MustMerge refuses the write with ErrUnmergeable if it would leave siblings that cannot be merged.
 	MustMerge bool
 
-	// Mark is Unmarked, Restore or Undo.
+	// Mark is Unmarked, Restore, Undo or CarriesLost.
 	Mark Mark
 	// PutsBack is for the caller, and says that the value is the one that its client has deleted.
 	PutsBack bool

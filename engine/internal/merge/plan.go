@@ -93,6 +93,9 @@ func (s *Store) planFrom(k *Key, sibling *Record, ranked []*Record) (Plan, error
 		// record. The plan would not see that the second is a duplicate, and would count it again.
 		return Plan{}, ErrIncomplete
 	}
+	if h.mayRepeatLostEdit(first, p.steps) {
+		return Plan{}, errRepeatsLostEdit
+	}
 	stamps := h.stampsOf(k.Versions, func(clock.Dot) bool { return true })
 	plan := Plan{first: p.dated(first), last: first.lastValue(), steps: p.steps, stamps: stamps.List()}
 	isFallback := k.BaseOf != nil // no member has what is missing, and a revived key does without it

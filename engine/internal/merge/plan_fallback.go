@@ -2,6 +2,7 @@ package merge
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
@@ -15,6 +16,9 @@ import (
 // The write may repeat one of those edits, which no record shows any more. So only a node whose ID log rules that out
 // uses such a plan. The others get its result once that node has settled the key.
 
+// errRepeatsLostEdit means that a plan must begin with another sibling; see mayRepeatLostEdit.
+var errRepeatsLostEdit = fmt.Errorf("%w", ErrIncomplete)
+
 // FallbackPlan returns the plan that begins with the highest sibling from which the records suffice, or
 // ErrIncomplete. It is for a key of which no member has the records that Plan needs. self is this node's actor.
 func (s *Store) FallbackPlan(k *Key, self clock.Actor, now clock.Timestamp) (Plan, error) {
@@ -25,6 +29,9 @@ func (s *Store) FallbackPlan(k *Key, self clock.Actor, now clock.Timestamp) (Pla
 	h := s.histories[k.Name]
 	first := h.find(plan.first.Dot)
 	if first == h.root(h.highest(k.Versions)) { // it contains no edit whose record an ordinary plan would need
+		return plan, nil
+	}
+	if _, err := s.Plan(k); errors.Is(err, errRepeatsLostEdit) { // no record is gone, so the plan sees every duplicate
 		return plan, nil
 	}
 	origins := newOriginFinder(h, k)
@@ -90,6 +97,23 @@ func (p *planner) addByAncestry(r *Record) (isAdded bool) {
 // context was from before a restore.
 func (r *Record) hasUnnamedEdits() bool {
 	return !r.IsPlaceholder && len(r.Parents) == 0 && r.Base.Kind != Absent
+}
+
+// mayRepeatLostEdit reports whether a plan applies an edit that its first version may have got in the value of another. A
+// device creates a stock of 100 at a member that is then forgotten, and delivers the sale of one to the others, who store 99.
+// When the member returns, the plan must begin with its 100, and not add that to the 99.
+func (h *history) mayRepeatLostEdit(first *Record, steps []step) bool {
+	return h.more != nil && slices.ContainsFunc(h.more.marked, func(d clock.Dot) bool {
+		r := h.find(d)
+		isInFirst := r == first || first.Past.Covers(d)
+		if r == nil || r.mark() != CarriesLost || !isInFirst {
+			return false
+		}
+		return slices.ContainsFunc(steps, func(s step) bool {
+			isOrdinaryPut := s.edit.Value.Kind == Present && s.edit.mark() != CarriesLost
+			return isOrdinaryPut && s.edit.Stamp < r.Stamp
+		})
+	})
 }
 
 // mayRepeatEditOf reports whether first may contain an attempt at r that has no record.

@@ -24,7 +24,7 @@ func TestRecordStaysUntilAllHaveItAlthoughItsSuccessorIsStable(t *testing.T) {
 	versions := receiveEdit(&s, last, overtaken)
 	collect := func(isStable func(clock.Dot) bool) {
 		s.NoteProgress()
-		s.Collect(10, func(string) []merge.Version { return versions }, isStable)
+		s.Collect(10, func(string) []merge.Version { return versions }, isStable, neverRepeated)
 	}
 
 	collect(func(d clock.Dot) bool { return d == last })
@@ -71,3 +71,5 @@ func TestOnlyADevicesCreationDoesNotWaitForAnUnknownActor(t *testing.T) {
 	_, err = s.Draft(k, creation, seen, nil)
 	require.NoError(t, err)
 }
+
+func neverRepeated(string, clock.Dot) bool { return false }

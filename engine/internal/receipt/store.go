@@ -103,6 +103,11 @@ func (s *Store) HasLater(key string, wanted *Receipt) bool {
 	return q != nil && q.keys[key] > 0 && slices.ContainsFunc(q.receipts[q.countBelow(wanted.Number):], isLater)
 }
 
+// IsLatest reports whether a write has a receipt, and is the last of its device to that key.
+func (s *Store) IsLatest(key Key, write clock.Dot) bool {
+	return slices.ContainsFunc(s.AppendCarriedBy(nil, key, write), func(r Receipt) bool { return !s.HasLater(key.Name, &r) })
+}
+
 // HasNumber reports whether the sender has a receipt with this number, for any key.
 func (s *Store) HasNumber(from Sender, number uint64) bool {
 	q := s.senders.get(from)
