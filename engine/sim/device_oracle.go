@@ -168,6 +168,11 @@ func (s *devices) carriesStock(n *node, p *pushedWrite) bool {
 
 // notePushedBase notes the edits that a node has got only in the base of a device's write.
 func (s *devices) notePushedBase(n *node, e *edit) {
+	for i, m := range decodeDocument(e.putsBack).marks {
+		if seen := e.key.edits[i]; m.times > 0 && len(seen.attempts) == 0 {
+			seen.isPutBack = true
+		}
+	}
 	if e.lacksContext { // the node may have restarted since it confirmed them, or the device has discarded them
 		s.x.noteBase(n, e)
 	}

@@ -195,7 +195,7 @@ type editHolder struct {
 // acknowledged records that a node has acknowledged an edit, and which nodes have it.
 func (x *editors) acknowledged(n *node, e *edit) {
 	// Deleting an absent key may write nothing, and so may taking back a delete that has written nothing.
-	if len(e.attempts) == 0 && !e.isDelete() && !e.isBackAt(n) {
+	if len(e.attempts) == 0 && !e.isDelete() && !e.wasBack {
 		x.w.fail("%s acknowledges %v, which no node has stored", n.name, e)
 	}
 	if e.holders == nil {

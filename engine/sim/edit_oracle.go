@@ -88,6 +88,10 @@ type edit struct {
 	// isInBase is set if a device has discarded the edit, and a node has stored a later write that is based on
 	// it.
 	isInBase bool
+	// wasBack is set if the write is a restore, and has reached a node that still had its document.
+	wasBack bool
+	// isPutBack is set if a device has discarded the edit, and has delivered a restore of a document that contains it.
+	isPutBack bool
 	// isCarried is set if an old write has taken the edit to a separate cluster, in its base and so without its field stamps.
 	// isImportUnknown says that this was before version 0.3.0, which is the first to note it.
 	isCarried, isImportUnknown bool
@@ -139,6 +143,7 @@ func (k *editedKey) held(n *node) (held engine.Held, hasTable bool) {
 // just afterwards. It records the attempt if the node has applied one, and reports whether it has.
 func (x *editors) watchWrite(n *node, e *edit) (finish func() bool) {
 	before, hasTable := e.key.held(n)
+	e.wasBack = e.wasBack || e.isBackAt(n)
 	return func() bool {
 		held, stillHasTable := e.key.held(n)
 		if !hasTable || !stillHasTable || held.Made(n.actor) == before.Made(n.actor) {
@@ -435,6 +440,10 @@ func (x *editors) isOnlyCovered(k *editedKey, d *trackedDot, held engine.Held) b
 // checkSameResult checks that equal siblings give equal results, on all nodes and at all times.
 func (x *editors) checkSameResult(n *node, k *editedKey, siblings string, entry engine.Entry) {
 	result := fmt.Sprintf("count %d, checksum %016x, deleted %v", decodeDocument(entry.Value).count, xxh3.Hash(entry.Value), entry.Deleted)
+	// The rules of plans are those of the oldest member, so the end of an upgrade may change a result.
+	if slices.ContainsFunc(n.members(), func(m engine.Member) bool { return m.Release == oldestRelease }) {
+		siblings += " beside version 0.1.0"
+	}
 	if before, isKnown := k.results[siblings]; isKnown && before != result {
 		x.w.fail("%s merges the siblings %s of %s to %s, and others to %s", n.name, siblings, k.name, result, before)
 	}
@@ -496,6 +505,7 @@ func (x *editors) problemWith(e *edit, m mark, coverage []presence, isMerged boo
 	isFieldDue := e.addsField && field == present && !e.isDeletedWhole(m, coverage)
 	switch isRemovalDue := isMerged && !isOtherAttempt || coverage[e.index] == absent && !isInSibling; {
 	case m.times == 1 && e.isInBase && !isMerged && coverage[e.index] == absent:
+	case m.times == 1 && e.isPutBack && len(e.attempts) == 0:
 	case m.times > 0 && len(e.attempts) == 0:
 		return fmt.Sprintf("contains %v, which no node has accepted", e)
 	case int(m.times) > x.mostTimes(e), m.times < 0 && itself != uncertain:
