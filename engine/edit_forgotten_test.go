@@ -214,9 +214,10 @@ func addTenTimes(t *testing.T, c *enginetest.Cluster, at string) {
 func TestCreationThatADeviceCarriesFromAForgottenMemberCountsOnce(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openForgetting(t, []string{"a", "b"})
+		c := openForgetting(t, []string{"a", "b", "c"})
 		s := openShop(t, c.Node("a"))
-		isolate(c)
+		c.Net().Cut([]string{"b"}, []string{"a", "c"})
+		c.Pass(2 * time.Second)
 		stock := s.delivers(c.Node("b"), s.creates("new", 100))
 		forget(t, c.Node("a"), "b")
 		c.Pass(finalizedAfter)
@@ -225,8 +226,56 @@ func TestCreationThatADeviceCarriesFromAForgottenMemberCountsOnce(t *testing.T) 
 			s.delivers(c.Node("a"), s.adds(get(t, c.Node("a"), "new"), -1))
 			c.Pass(time.Second)
 		}
+
+		c.Crash("c")
+		c.Net().Heal()
+		passRestarting(c, 10*time.Second)
+		require.Equal(t, kv.Resolved, get(t, c.Node("a"), "new").State, "while another member is down")
+		c.Start("c", retiringSoon)
 		healRestarting(c)
 		everywhere(t, c, "new", "89")
+	})
+}
+
+func TestValueOfAForgottenMemberIsAddedToAnotherCreation(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := openForgetting(t, []string{"a", "b", "c"})
+		s := openShop(t, c.Node("a"))
+		c.Net().Cut([]string{"b"}, []string{"a", "c"})
+		c.Pass(2 * time.Second)
+		stock := s.delivers(c.Node("b"), s.creates("new", 100))
+		c.Crash("b")
+		forget(t, c.Node("a"), "b")
+		c.Pass(finalizedAfter)
+		c.Net().Cut([]string{"a"}, []string{"c"})
+		c.Pass(2 * time.Second)
+		put(t, c.Node("c"), "carts", "new", "5")
+		c.Pass(time.Second)
+		s.delivers(c.Node("a"), s.adds(stock, -1))
+		s.delivers(c.Node("a"), s.adds(get(t, c.Node("a"), "new"), -1))
+		healRestarting(c)
+		everywhere(t, c, "new", "103")
+	})
+}
+
+func TestSaveIsRepeatedAfterACrashAlthoughAnotherMemberIsForgotten(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := openForgetting(t, []string{"a", "b", "c"})
+		c.Crash("c")
+		c.Pass(5 * time.Second)
+		forget(t, c.Node("a"), "c")
+		c.Net().Cut([]string{"a"}, []string{"b"})
+		add(t, c.Node("b"), 10)
+		seen := get(t, c.Node("b"), "k")
+		c.Crash("b")
+		c.Net().Heal()
+		c.Start("b", retiringSoon)
+		c.Pass(2 * finalizedAfter)
+		_, err := trySave(kv.WithCallOptions(t.Context(), kv.CallOptions{IdempotencyKey: "sale", Retry: 2 * finalizedAfter}), c.Node("a"), seen, -1)
+		require.NoError(t, err)
+		everywhere(t, c, "k", "99")
 	})
 }
 

@@ -91,7 +91,9 @@ func (e *Engine) useSavedRead(t *table, w *replica.Write, o WriteOptions) error 
 		return err
 	}
 	edit := w.Edit
-	if edit.RetryAge > 0 && e.shared.mayBeBroughtBack(t, w.Key, edit.Parents) && !t.hasAttempt(*w) {
+	edit.LostRead = e.shared.parentAtForgotten(t, w.Key, edit)
+	mayBeRepeated := edit.RetryAge > 0 && !t.hasAttempt(*w)
+	if mayBeRepeated && !edit.LostRead.IsZero() {
 		// The client has read at a member that is forgotten, and may have saved there. If that member returns, a run may
 		// hide the first attempt.
 		return errUndecidable
@@ -99,7 +101,6 @@ func (e *Engine) useSavedRead(t *table, w *replica.Write, o WriteOptions) error 
 	if !e.shared.dropLostParents(t, w, &seen) {
 		// What is left of the read cannot be used. The save replaces nothing, and counts by its base alone.
 		seen = replica.Precondition{Context: clock.Context{}}
-		edit.Mark = e.shared.markOfUnusableRead(t, w.Key, edit)
 		edit.Read, edit.Parents, edit.IsMerged = merge.FullRead, nil, true
 	}
 	w.Context, w.Over, w.IsPartial = seen.Context, seen.Over, seen.IsPartial

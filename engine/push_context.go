@@ -142,7 +142,7 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 		unusable := seen
 		seen = readWithoutContext(t, pushed)
 		seen.Info = unusable.Info
-		seen.Edit.Mark = sh.markOfUnusableRead(t, w.Key, unusable.Edit)
+		seen.Edit.LostRead = sh.parentAtForgotten(t, w.Key, unusable.Edit)
 	}
 	w.Context, w.Over, w.IsPartial, w.Edit = seen.Context, seen.Over, seen.IsPartial, seen.Edit
 	w.Edit.ID, w.Edit.Writer, w.Edit.IsDelete = w.Receipt.ID, merge.Device, pushed.IsDelete
@@ -191,7 +191,7 @@ func readWithoutContext(t *table, pushed *push.Write) replica.Precondition {
 // dropLostParents removes the lost versions from a read, and reports whether the rest of it can be used.
 func (sh *sharedState) dropLostParents(t *table, w *replica.Write, seen *replica.Precondition) (isUsable bool) {
 	e, key := seen.Edit, w.Key
-	if !w.Delete && sh.mayBeBroughtBack(t, key, e.Parents) {
+	if !w.Delete && slices.ContainsFunc(e.Parents, func(d clock.Dot) bool { return sh.mayBeBroughtBack(t, key, d) }) {
 		return false
 	}
 	if !w.Delete && sh.mayRepeatLostParent(t, key, e.Parents) {
@@ -212,14 +212,6 @@ func (sh *sharedState) dropLostParents(t *table, w *replica.Write, seen *replica
 	return len(left) > 0 || e.Read != merge.PartialRead && !seen.IsPartial
 }
 
-// markOfUnusableRead returns the mark of an edit that counts by its base alone. read may be nil.
-func (sh *sharedState) markOfUnusableRead(t *table, key string, read *merge.Edit) merge.Mark {
-	if read != nil && sh.writesNotes(t) && sh.mayBeBroughtBack(t, key, read.Parents) {
-		return merge.CarriesLost
-	}
-	return merge.Unmarked
-}
-
 // mayRepeatLostParent reports whether an edit must leave a lost parent to that write's own client. A device sells one of 10,
 // another reads the 9, and the node crashes before it has stored or answered the sale. The first device repeats it. If the
 // second one's edit of the 9 replaced the 10, the sale would count twice.
@@ -230,12 +222,25 @@ func (sh *sharedState) mayRepeatLostParent(t *table, key string, parents []clock
 	return lacksOnlyLost && !replica.IsAbsent(t.partition(key).versions(key))
 }
 
-// mayBeBroughtBack reports whether one of some writes is lost, but a forgotten member may have it.
-func (sh *sharedState) mayBeBroughtBack(t *table, key string, writes []clock.Dot) bool {
-	return t.isReplicated() && sh.published.Load().hasForgotten && slices.ContainsFunc(writes, func(d clock.Dot) bool {
-		rec, isFinal := sh.store.finals.load().find(d.Actor)
-		return isFinal && isLostIn(t.partition(key), rec, d)
-	})
+// mayBeBroughtBack reports whether a write is lost, but a forgotten member may have it.
+func (sh *sharedState) mayBeBroughtBack(t *table, key string, d clock.Dot) bool {
+	rec, isFinal := sh.store.finals.load().find(d.Actor)
+	return isFinal && t.isReplicated() && sh.published.Load().hasForgotten && isLostIn(t.partition(key), rec, d)
+}
+
+// parentAtForgotten returns a version of a read that a forgotten member has made and not passed on, or the zero Dot. An
+// unknown actor may be a later incarnation of that member. read may be nil.
+func (sh *sharedState) parentAtForgotten(t *table, key string, read *merge.Edit) clock.Dot {
+	if read == nil || !sh.published.Load().hasForgotten || !sh.writesNotes(t) {
+		return clock.Dot{}
+	}
+	for _, d := range read.Parents {
+		isOfForgotten := slices.ContainsFunc(sh.store.forgottenMembers(), func(m forgottenMember) bool { return m.Actor == d.Actor })
+		if isOfForgotten && sh.mayBeBroughtBack(t, key, d) || sh.parentStateOf(t, key, d) == parentUnknown {
+			return d
+		}
+	}
+	return clock.Dot{}
 }
 
 // HasDelivery reports whether reads of the key at this node include a delivered write, or waiting for that

@@ -73,7 +73,7 @@ func (a *Author) forRecord() *Author {
 	if len(a.StoredNotes()) <= notesTrailerBytes {
 		return a
 	}
-	out := a.WithNotes(newNotes("", "", a.Notes.Mark()))
+	out := a.WithNotes(newNotes("", a.Notes.lostRead(), a.Notes.Mark()))
 	if out != nil { // these may share their memory with the notes
 		out.User = strings.Clone(out.User)
 		out.Provenance = erasure.Provenance(strings.Clone(string(out.Provenance)))

@@ -246,6 +246,9 @@ func (h *history) anchor(top *Record) (anchor *Record) {
 	return anchor
 }
 
+// maxRecordsForRepeats is the length of a history up to which a run keeps the last write of each device.
+const maxRecordsForRepeats = 128
+
 // dropBefore drops the records that precede the anchor. While a member is absent, it drops only
 // those of the anchor's run. Siblings, the starts of runs and duplicates of remaining records stay.
 func (s *Store) dropBefore(h *history, anchor *Record, versions []Version, mayBeRepeated RepeatTest) {
@@ -254,10 +257,12 @@ func (s *Store) dropBefore(h *history, anchor *Record, versions []Version, mayBe
 		// The absent member may lack all of these edits. Only a run can be applied to its version in one call.
 		return
 	}
+	hasRoom := len(h.records) <= maxRecordsForRepeats
 	isObsolete := func(r *Record) bool {
 		// A device gets no answer here, and moves to the absent members. If they have forgotten this node, they accept its
 		// write without the parents. Only the record then shows that the run contains that write already.
-		isNeededByAbsent := s.view.hasAbsentMembers() && (r.Start != anchor.Start || mayBeRepeated(h.key, r.Dot))
+		mayMeetTwin := s.view.hasAbsentMembers() && hasRoom && mayBeRepeated(h.key, r.Dot)
+		isNeededByAbsent := s.view.hasAbsentMembers() && r.Start != anchor.Start || mayMeetTwin
 		return r.precedes(anchor.Rank) && !isNeededByAbsent && !hasDot(versions, r.Dot) && !h.hasOvertakenParent(r, anchor)
 	}
 	// A client has repeated its write at another node, and the record of one attempt must stay. If that of the

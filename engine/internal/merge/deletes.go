@@ -31,17 +31,16 @@ const (
 	Deletes
 	// CarriesLast is the tombstone of a key that was absent already. Its base only holds the last value.
 	CarriesLast
-	// CarriesLost is an edit of an absent key, which therefore gets the whole value. That contains lost edits, with which a
-	// forgotten member may yet return.
+	// CarriesLost is an edit that gives an absent key the edits of a lost version; see plan_lost.go.
 	CarriesLost
 )
 
 // Requested returns the Edit.Mark and Edit.KeepsLast with which another write gets this mark.
 func (m Mark) Requested() (_ Mark, keepsLast bool) {
-	if m == Deletes || m == CarriesLast {
-		return Unmarked, true
+	if m == Restore || m == Undo {
+		return m, false
 	}
-	return m, false
+	return Unmarked, m == Deletes || m == CarriesLast
 }
 
 func (v Version) mark() Mark { return v.Author.StoredNotes().Mark() }
@@ -55,11 +54,10 @@ func (s *Store) SetMark(k *Key, e *Edit, d *Draft, isDelete bool) {
 	}
 	r := &d.record
 	d.mark, d.mayMeetUndo = e.Mark, e.KeepsLast
-	storesEditedValue := !isDelete && r.Base.Kind == Present && !k.hasValue()
-	if d.mark == CarriesLost && !storesEditedValue {
-		d.mark = Unmarked
-	}
+	editsLostValue := !e.LostRead.IsZero() && !isDelete && r.Base.Kind == Present
 	switch {
+	case editsLostValue && !k.hasValue():
+		d.mark = CarriesLost
 	case !isDelete, !e.KeepsLast, r.Value.Kind == Expired:
 	case r.Base.Kind == Present:
 		d.mark = Deletes

@@ -13,7 +13,7 @@
 // result shares with the edit are exactly those in its base. A plan depends only on the records, so
 // all nodes compute the same result for the same siblings. If a record is missing there is no plan:
 // collection can withhold a result, but never change it. Only if no member has the record may a plan
-// begin with another sibling; see plan_fallback.go.
+// begin with another sibling; see plan_fallback.go. The one other exception is in plan_lost.go.
 //
 // # Notes
 //

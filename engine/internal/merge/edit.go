@@ -37,7 +37,7 @@ type Edit struct {
 	// MustMerge refuses the write with ErrUnmergeable if it would leave siblings that cannot be merged.
 	MustMerge bool
 
-	// Mark is Unmarked, Restore, Undo or CarriesLost.
+	// Mark is Unmarked, Restore or Undo.
 	Mark Mark
 	// PutsBack is for the caller, and says that the value is the one that its client has deleted.
 	PutsBack bool
@@ -48,6 +48,8 @@ type Edit struct {
 	Last      []byte
 	// IsReadLost is for the caller, and says that a Device has read a version which a crash or a restore may have lost.
 	IsReadLost bool
+	// LostRead is zero, or a version that was read and is left out of Parents, with which a forgotten member may return.
+	LostRead clock.Dot
 	// ReadTime is 0, or the time of the newest version that was read, as the context says.
 	ReadTime clock.Timestamp
 	// ReadCreated is for the caller. It is 0, or the creation time in the context, in Unix milliseconds.

@@ -16,6 +16,8 @@ import (
 // Notes are kept in their encoded form, which ends with a byte that UTF-8 never has, and can therefore follow a text:
 //
 //	stamps, overlaps, the length of each (2 bytes), mark, 0xfd
+//
+// The mark CarriesLost includes the name of a version, which takes the place of the overlaps.
 type Notes string
 
 const (
@@ -97,6 +99,9 @@ func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool
 		if !isSettlement {
 			stamps.AddEdit(e.Listed.Changes, v.Time(), s.earliestTime(k, e, d, v))
 		}
+	}
+	if d.mark == CarriesLost {
+		return newNotes(stamps.List(), encodeLostRead(e.LostRead), d.mark)
 	}
 	return newNotes(stamps.List(), e.Overlaps.encode(), d.mark)
 }

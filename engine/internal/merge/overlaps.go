@@ -47,7 +47,7 @@ func (o *Overlaps) encode() string {
 // HasOverlaps reports whether the notes are those of a settlement that keeps overlaps.
 func (n Notes) HasOverlaps() bool {
 	_, size := n.lengths()
-	return size > 0
+	return size > 0 && n.Mark() != CarriesLost
 }
 
 func (n Notes) overlaps() (o Overlaps) {

@@ -50,6 +50,9 @@ func (s *Store) Plan(k *Key) (Plan, error) {
 	if !ok {
 		return Plan{}, ErrIncomplete
 	}
+	if at := s.histories[k.Name].returnedSibling(ranked[0], ranked); at > 0 {
+		ranked[0], ranked[at] = ranked[at], ranked[0]
+	}
 	return s.planFrom(k, ranked[0], ranked)
 }
 
@@ -92,9 +95,6 @@ func (s *Store) planFrom(k *Key, sibling *Record, ranked []*Record) (Plan, error
 		// A client has sent one put to two nodes. An edit of the first attempt has arrived, but not that attempt's
 		// record. The plan would not see that the second is a duplicate, and would count it again.
 		return Plan{}, ErrIncomplete
-	}
-	if h.mayRepeatLostEdit(first, p.steps) {
-		return Plan{}, errRepeatsLostEdit
 	}
 	stamps := h.stampsOf(k.Versions, func(clock.Dot) bool { return true })
 	plan := Plan{first: p.dated(first), last: first.lastValue(), steps: p.steps, stamps: stamps.List()}

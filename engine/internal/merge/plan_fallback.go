@@ -2,7 +2,6 @@ package merge
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
@@ -16,9 +15,6 @@ import (
 // The write may repeat one of those edits, which no record shows any more. So only a node whose ID log rules that out
 // uses such a plan. The others get its result once that node has settled the key.
 
-// errRepeatsLostEdit means that a plan must begin with another sibling; see mayRepeatLostEdit.
-var errRepeatsLostEdit = fmt.Errorf("%w", ErrIncomplete)
-
 // FallbackPlan returns the plan that begins with the highest sibling from which the records suffice, or
 // ErrIncomplete. It is for a key of which no member has the records that Plan needs. self is this node's actor.
 func (s *Store) FallbackPlan(k *Key, self clock.Actor, now clock.Timestamp) (Plan, error) {
@@ -29,9 +25,6 @@ func (s *Store) FallbackPlan(k *Key, self clock.Actor, now clock.Timestamp) (Pla
 	h := s.histories[k.Name]
 	first := h.find(plan.first.Dot)
 	if first == h.root(h.highest(k.Versions)) { // it contains no edit whose record an ordinary plan would need
-		return plan, nil
-	}
-	if _, err := s.Plan(k); errors.Is(err, errRepeatsLostEdit) { // no record is gone, so the plan sees every duplicate
 		return plan, nil
 	}
 	origins := newOriginFinder(h, k)
@@ -57,7 +50,7 @@ func (s *Store) planFromAnySibling(k *Key) (_ Plan, ok bool) {
 	recorded := slices.DeleteFunc(slices.Clone(k.Versions), func(v Version) bool { return h.find(v.Dot) == nil })
 	ranked, _ := h.appendRanked(nil, recorded)
 	for _, sibling := range ranked {
-		if h.root(sibling).hasUnnamedEdits() {
+		if h.root(sibling).hasUnnamedEdits() || h.returnedSibling(sibling, ranked) >= 0 {
 			// A plan that began with this sibling could apply edits that its value already contains.
 			continue
 		}
@@ -99,23 +92,6 @@ func (r *Record) hasUnnamedEdits() bool {
 	return !r.IsPlaceholder && len(r.Parents) == 0 && r.Base.Kind != Absent
 }
 
-// mayRepeatLostEdit reports whether a plan applies an edit that its first version may have got in the value of another. A
-// device creates a stock of 100 at a member that is then forgotten, and delivers the sale of one to the others, who store 99.
-// When the member returns, the plan must begin with its 100, and not add that to the 99.
-func (h *history) mayRepeatLostEdit(first *Record, steps []step) bool {
-	return h.more != nil && slices.ContainsFunc(h.more.marked, func(d clock.Dot) bool {
-		r := h.find(d)
-		isInFirst := r == first || first.Past.Covers(d)
-		if r == nil || r.mark() != CarriesLost || !isInFirst {
-			return false
-		}
-		return slices.ContainsFunc(steps, func(s step) bool {
-			isOrdinaryPut := s.edit.Value.Kind == Present && s.edit.mark() != CarriesLost
-			return isOrdinaryPut && s.edit.Stamp < r.Stamp
-		})
-	})
-}
-
 // mayRepeatEditOf reports whether first may contain an attempt at r that has no record.
 func (s *Store) mayRepeatEditOf(first, r *Record, k *Key, self clock.Actor, now clock.Timestamp) bool {
 	past := first.Past.joined(Vector{first.Dot})
@@ -142,11 +118,11 @@ func (s *Store) mayRepeatEditOf(first, r *Record, k *Key, self clock.Actor, now 
 const maxFallbackRecords = 1024
 
 // mayNeedFallback reports whether the versions have no ordinary plan. A fallback plan applies edits which precede the
-// highest sibling, so their records must stay.
+// highest sibling, so their records must stay. So does the plan of plan_lost.go.
 func (s *Store) mayNeedFallback(h *history, versions []Version) bool {
 	if len(versions) < 2 || len(h.records) > maxFallbackRecords {
 		return false
 	}
 	_, err := s.Plan(&Key{Name: h.key, Versions: versions, IsRetired: func(clock.Actor) bool { return false }})
-	return errors.Is(err, ErrIncomplete)
+	return errors.Is(err, ErrIncomplete) || h.beginsWithReturned(versions)
 }
