@@ -149,7 +149,7 @@ func (s *devices) noteAttempt(n *node, p *pushedWrite) {
 		}
 	}
 	if p.Table == editTable {
-		s.notePushedBase(n, p.changes[0].edit)
+		s.notePushedBase(n, p.changes[0])
 	}
 }
 
@@ -167,10 +167,11 @@ func (s *devices) carriesStock(n *node, p *pushedWrite) bool {
 }
 
 // notePushedBase notes the edits that a node has got only in the base of a device's write.
-func (s *devices) notePushedBase(n *node, e *edit) {
-	for i, m := range decodeDocument(e.putsBack).marks {
-		if seen := e.key.edits[i]; m.times > 0 && len(seen.attempts) == 0 {
-			seen.isPutBack = true
+func (s *devices) notePushedBase(n *node, c *change) {
+	e, restored := c.edit, decodeDocument(c.putsBack)
+	for earlier := c.previous; earlier != nil && c.putsBack != nil; earlier = earlier.previous {
+		if earlier.hasDiverged && restored.mark(earlier.index).times > 0 {
+			earlier.isPutBack = true
 		}
 	}
 	if e.lacksContext { // the node may have restarted since it confirmed them, or the device has discarded them

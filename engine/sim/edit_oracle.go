@@ -504,8 +504,7 @@ func (x *editors) problemWith(e *edit, m mark, coverage []presence, isMerged boo
 	isInSibling := e.isOvertaken && !isMerged
 	isFieldDue := e.addsField && field == present && !e.isDeletedWhole(m, coverage)
 	switch isRemovalDue := isMerged && !isOtherAttempt || coverage[e.index] == absent && !isInSibling; {
-	case m.times == 1 && e.isInBase && !isMerged && coverage[e.index] == absent:
-	case m.times == 1 && e.isPutBack && len(e.attempts) == 0:
+	case m.times == 1 && e.mayShowUndelivered(coverage, isMerged):
 	case m.times > 0 && len(e.attempts) == 0:
 		return fmt.Sprintf("contains %v, which no node has accepted", e)
 	case int(m.times) > x.mostTimes(e), m.times < 0 && itself != uncertain:
@@ -520,6 +519,12 @@ func (x *editors) problemWith(e *edit, m mark, coverage []presence, isMerged boo
 		return fmt.Sprintf("has the field of %v, which is removed or not covered by its context", e)
 	}
 	return ""
+}
+
+// mayShowUndelivered reports whether a read may have an edit only because the value of another write contains it.
+func (e *edit) mayShowUndelivered(coverage []presence, isMerged bool) bool {
+	isInSibling := e.isInBase && !isMerged && coverage[e.index] == absent
+	return isInSibling || e.isPutBack && len(e.attempts) == 0
 }
 
 // isDeletedWhole reports whether a covered delete has removed an edit. Its client may not have seen the edit's field, if it
@@ -588,17 +593,21 @@ func (x *editors) noteNotRemoved(n *node, e *edit, candidates []*edit) {
 // noteBase is called when a node has stored a save. If that counts by its base alone, the sibling also shows the edits
 // in its base, which the key's context need not cover.
 func (x *editors) noteBase(n *node, e *edit) {
+	held, _ := e.key.held(n)
+	isDeleted := slices.ContainsFunc(held.Versions, func(v replica.Version) bool { return v.Deleted })
+	isAtItsNode := func(d *trackedDot) bool { return x.w.node(d.at.name).memory == d.at.memory }
 	coverage := x.coverage(n, e.key)
 	for i, m := range decodeDocument(e.value).marks {
 		seen := e.key.edits[i]
 		if m.times == 0 || coverage[i] != absent {
 			continue
 		}
-		// The key may be absent, in a new cluster or after a delete, and then gets the whole value. So an edit can show that
-		// was lost with its node's data.
-		mayBeLost := func(d *trackedDot) bool { return d.predatesCluster || x.w.node(d.at.name).memory != d.at.memory }
+		// In a new cluster the key may be absent, and then gets the whole value.
+		isOfOldCluster := slices.ContainsFunc(seen.attempts, func(d *trackedDot) bool { return d.predatesCluster })
+		// So does a deleted key, which can thus show an edit that was lost with its node's data.
+		isRevived := isDeleted && len(seen.attempts) > 0 && !slices.ContainsFunc(seen.attempts, isAtItsNode)
 		seen.isInBase = true
-		seen.isOvertaken = seen.isOvertaken || seen.isCarried || slices.ContainsFunc(seen.attempts, mayBeLost)
+		seen.isOvertaken = seen.isOvertaken || isOfOldCluster || seen.isCarried || isRevived
 	}
 }
 
