@@ -400,7 +400,7 @@ steps:
     in: [long]
     run: |
       go test -C bench .
-      go run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'core-get,core-put,put-all-64,further-node,ycsb-a,heal-conflicts,memory,idle,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1,heal-json-merge,document-spread-1k,document-hot-100k,document-merge-*'
+      go run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'core-get,core-put,put-all-64,further-node,ycsb-a,heal-conflicts,memory,idle,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1,heal-json-merge,document-spread-1k,document-100k-hot,document-merge-*'
     packages: [npm, redis-server]
     limit: 30m
 
