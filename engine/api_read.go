@@ -287,10 +287,10 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 	}
 	defer e.release(reserved)
 	for key := range keys {
-		if err := ctx.Err(); err != nil {
+		entry, isSelected, err := e.pickWithinMemory(ctx, t, &s, key, &q)
+		if err != nil {
 			return fmt.Errorf("read entries: %w", err)
 		}
-		entry, isSelected := e.pickFor(ctx, t, &s, key, &q)
 		if !isSelected {
 			continue
 		}
@@ -323,6 +323,23 @@ func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key s
 		entry = Entry{Key: key, Deleted: entry.Deleted}
 	}
 	return entry, isSelected
+}
+
+// pickWithinMemory is pickFor, and first waits for the memory of a spilled value that the query returns.
+func (e *Engine) pickWithinMemory(ctx context.Context, t *table, m *backend.Selection, key string, q *kv.Query) (Entry, bool, error) {
+	if err := ctx.Err(); err != nil {
+		return Entry{}, false, err
+	}
+	mayLoad := t.hasSpilled() && !q.KeysOnly
+	if mayLoad && m.Range.Has(key) && m.MatchKey(key) {
+		reserved, err := e.reserveForStream(ctx, t, key)
+		if err != nil {
+			return Entry{}, false, err
+		}
+		defer e.release(reserved)
+	}
+	entry, isSelected := e.pickFor(ctx, t, m, key, q)
+	return entry, isSelected, nil
 }
 
 // pickFor is pick, but reads a spilled value only if the query tests or returns it.

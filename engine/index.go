@@ -267,11 +267,12 @@ func (e *Engine) scanIndex(ctx context.Context, t *table, q kv.Query, s backend.
 		return err
 	}
 	checker := memindex.Checker{Definition: x.Definition}
+	withValues := kv.Query{Pattern: q.Pattern} // the checker needs them
 	for name := range x.Names(span) {
-		if err := ctx.Err(); err != nil {
+		entry, isSelected, err := e.pickWithinMemory(ctx, t, &s, memindex.KeyOf(name), &withValues)
+		if err != nil {
 			return fmt.Errorf("read entries: %w", err)
 		}
-		entry, isSelected := e.pick(ctx, t, &s, memindex.KeyOf(name), false)
 		if !isSelected || !entry.Exists() || !checker.Has(name, entry.Value) {
 			continue
 		}

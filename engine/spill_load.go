@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -150,10 +151,28 @@ func (e *Engine) reserveForReads(ctx context.Context, t *table, keys ...string) 
 		return 0, err
 	}
 	reserved = min(bytes, max(e.shared.cfg.Memory.Bytes(), memlimit.MinBytes)/batchDivisor) // the room for data has the rest
-	if err := e.shared.cfg.Memory.Reserve(ctx, reserved); err != nil {
+	if err := e.shared.cfg.Memory.ReserveAfterOwn(ctx, reserved); err != nil {
 		return 0, fmt.Errorf("load the values: %w", err)
 	}
 	return reserved, nil
+}
+
+// maxStreamWait is how long a watch or scan waits for the memory of its next value.
+const maxStreamWait = 10 * time.Second
+
+// reserveForStream is reserveForReads for the next key of a watch or scan, which waits longer than a single request. A hundred
+// clients that have stopped reading would otherwise each have a copy of a large value loaded.
+func (e *Engine) reserveForStream(ctx context.Context, t *table, key string) (reserved int64, err error) {
+	if !t.hasSpilled() {
+		return 0, nil
+	}
+	for began := time.Now(); ; {
+		reserved, err = e.reserveForReads(ctx, t, key)
+		mayGetRoom := errors.Is(err, ErrOverloaded) && time.Since(began) < maxStreamWait
+		if !mayGetRoom || !wait.Sleep(ctx, spillPoll) {
+			return reserved, err
+		}
+	}
 }
 
 // getSpilled is Get, and first waits until there is memory for a large spilled value. The server reserves that only once it has the

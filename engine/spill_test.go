@@ -366,3 +366,39 @@ func TestASpilledTableSurvivesAnUnseenDropWithoutBeingLoaded(t *testing.T) {
 		c.requireValues("a", 0)
 	})
 }
+
+func TestWatchesAndScansLoadALargeValueOnlyIfThereIsMemory(t *testing.T) {
+	withSpilling(t, "a", func(t *testing.T, c spilling) {
+		t.Helper()
+		a, memory := c.Node("a"), c.disks["a"].folder.Memory
+		large, pattern := fmt.Sprintf(`{"%s":0}`, strings.Repeat("x", 100_000)), kv.Pattern{Key: "large"}
+		put(t, a, "carts", "large", large)
+		for i := range numDocuments { // so that it leaves memory
+			put(t, a, "carts", spillKey(i), spillValue(i, 1))
+			c.Pass(25 * time.Millisecond)
+		}
+		c.Pass(leaveTime)
+
+		memory.Force(spillLimit)
+		values := make(chan string, 2)
+		changes, err := a.WatchSince(t.Context(), "carts", pattern, kv.SinceStart)
+		require.NoError(t, err)
+		go func() {
+			for change := range changes {
+				if change.Mark == "" {
+					values <- string(change.Entry.Value)
+					return
+				}
+			}
+		}()
+		go func() {
+			for entry := range a.Scan(t.Context(), "carts", kv.Query{Pattern: pattern}) {
+				values <- string(entry.Value)
+			}
+		}()
+		c.Pass(2 * time.Second)
+		require.Empty(t, values)
+		memory.Release(spillLimit)
+		require.Equal(t, []string{large, large}, []string{<-values, <-values})
+	})
+}

@@ -134,8 +134,8 @@ func (w *watch) deliver(ctx context.Context, key string, mark kv.WatchMark) bool
 	if ctx.Err() != nil {
 		return false
 	}
-	c, isShown := w.change(ctx, key, mark)
-	if err := w.checkTable(c.Deleted); err != nil {
+	c, isShown, err := w.load(ctx, key, mark)
+	if err != nil {
 		w.yield(Change{}, err)
 		w.yield = nil
 		return false
@@ -147,6 +147,17 @@ func (w *watch) deliver(ctx context.Context, key string, mark kv.WatchMark) bool
 		w.yield = nil
 	}
 	return w.yield != nil
+}
+
+// load is change, and first waits for the memory of a spilled value.
+func (w *watch) load(ctx context.Context, key string, mark kv.WatchMark) (c Change, isShown bool, _ error) {
+	reserved, err := w.engine.reserveForStream(ctx, w.table, key)
+	if err != nil {
+		return c, false, err
+	}
+	defer w.engine.release(reserved)
+	c, isShown = w.change(ctx, key, mark)
+	return c, isShown, w.checkTable(c.Deleted)
 }
 
 // await blocks until there are changes, sending a progress token meanwhile. It returns false if the

@@ -61,6 +61,22 @@ type waiter struct {
 	refused chan struct{}
 }
 
+// ReserveAfterOwn is Reserve, but first lets an end user's other reservations leave the queue. It is for loading a value,
+// whose response then queues again. If all the user's loads went before those, their values would wait there uncounted.
+func (l *Limit) ReserveAfterOwn(ctx context.Context, bytes int64) error {
+	for began := time.Now(); l != nil && l.queue.has(UserOf(ctx)); {
+		if time.Since(began) >= MaxQueueWait {
+			return l.refuse(bytes)
+		}
+		select {
+		case <-time.After(recheckInterval):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return l.Reserve(ctx, bytes)
+}
+
 func (l *Limit) reserveInTurn(ctx context.Context, u *User, bytes int64) error {
 	l.numWaiting.Add(1)
 	defer l.numWaiting.Add(-1)
@@ -116,6 +132,12 @@ func (q *queue) remove(w *waiter) {
 	defer q.mu.Unlock()
 	q.waiters = slices.DeleteFunc(q.waiters, func(other *waiter) bool { return other == w })
 	q.length.Add(-1)
+}
+
+func (q *queue) has(u *User) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.ContainsFunc(q.waiters, func(w *waiter) bool { return w.user == u })
 }
 
 func (q *queue) isFirst(w *waiter) bool {

@@ -62,3 +62,19 @@ func TestEndUsersDoNotWaitForEachOthersBodies(t *testing.T) {
 		require.NoError(t, <-anna)
 	})
 }
+
+func TestALoadWaitsOnlyForTheReservationsOfItsOwnUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, eve := memlimit.New(256*mib), new(memlimit.User)
+		l.Force(l.Room())
+		response := ask(t.Context(), l, eve, mib)
+		require.NoError(t, l.ReserveAfterOwn(memlimit.WithUser(t.Context(), new(memlimit.User)), 1))
+		load := make(chan error, 1)
+		go func() { load <- l.ReserveAfterOwn(memlimit.WithUser(t.Context(), eve), 1) }()
+		<-time.After(time.Second)
+		require.Empty(t, load)
+		l.Release(2 * mib)
+		require.NoError(t, <-response)
+		require.NoError(t, <-load)
+	})
+}
