@@ -41,3 +41,13 @@ func TestWorkThatNeverEndsDelaysOnlyTheNextTurn(t *testing.T) {
 		require.Zero(t, takeTurn(l, l.Room(), 0))
 	})
 }
+
+func TestATurnWaitsForASecondWhileTheProcessIsShortOfMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, isShort := memlimit.New(memlimit.MinBytes), new(process)
+		l.UseProcess(memlimit.WithProcess(t.Context(), isShort))
+		isShort.Store(true)
+		require.Zero(t, takeTurn(l, mib, 0), "small work takes no turn")
+		require.Equal(t, time.Second, takeTurn(l, l.Room(), 0))
+	})
+}
