@@ -384,15 +384,18 @@ func TestWatchesAndScansLoadALargeValueOnlyIfThereIsMemory(t *testing.T) {
 		changes, err := a.WatchSince(t.Context(), "carts", pattern, kv.SinceStart)
 		require.NoError(t, err)
 		go func() {
-			for change := range changes {
-				if change.Mark == "" {
+			for change, err := range changes {
+				if err != nil || change.Mark == "" {
 					values <- string(change.Entry.Value)
 					return
 				}
 			}
 		}()
 		go func() {
-			for entry := range a.Scan(t.Context(), "carts", kv.Query{Pattern: pattern}) {
+			for entry, err := range a.Scan(t.Context(), "carts", kv.Query{Pattern: pattern}) {
+				if err != nil {
+					t.Error(err)
+				}
 				values <- string(entry.Value)
 			}
 		}()
