@@ -33,7 +33,7 @@ type Limit struct {
 	mu       sync.Mutex
 	gauges   []*gauge      // replaced, never changed in place
 	released chan struct{} // closed when there may be more room; nil if nobody waits
-	lastTurn chan struct{} // closed when the last work that has taken a turn is done; nil at first
+	lastTurn *turn         // nil at first
 }
 
 // New returns a limit of that many bytes. Zero means no limit.

@@ -51,3 +51,17 @@ func TestATurnWaitsForASecondWhileTheProcessIsShortOfMemory(t *testing.T) {
 		require.Equal(t, time.Second, takeTurn(l, l.Room(), 0))
 	})
 }
+
+func TestWorkThatHasWaitedTogetherDoesNotStartTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const takes = 700 * time.Millisecond
+		l, isShort := memlimit.New(memlimit.MinBytes), new(process)
+		l.UseProcess(memlimit.WithProcess(t.Context(), isShort))
+		isShort.Store(true)
+		waits := make(chan time.Duration, 3)
+		for range cap(waits) {
+			go func() { waits <- takeTurn(l, l.Room(), takes) }()
+		}
+		require.Equal(t, []time.Duration{time.Second, time.Second + takes, time.Second + 2*takes}, []time.Duration{<-waits, <-waits, <-waits})
+	})
+}
