@@ -118,12 +118,13 @@ type keyspace struct {
 	retainsValues bool
 	retainedBytes int
 	memory        reservation
+	sizes         *rowSizes
 }
 
 func (s *Store) newKeyspace(from getter, t record, b *redis.Batch) *keyspace {
 	return &keyspace{
 		from: from, table: t, clock: &s.clock, retainsValues: !b.IsPlainRead(), memory: reservation{limit: s.memory, mayWait: !b.Writes},
-		beganUnix: time.Now().UnixMilli(), began: s.clock.Now(), beganShard: s.clock.shardTime(),
+		beganUnix: time.Now().UnixMilli(), began: s.clock.Now(), beganShard: s.clock.shardTime(), sizes: &s.rowSizes,
 	}
 }
 
@@ -135,7 +136,7 @@ func (k *keyspace) Load(key string) (redis.Row, error) {
 	if !k.retainsValues {
 		k.memory.reads = 0
 	}
-	e, err := k.memory.read(func() (row, error) {
+	e, err := k.memory.readNamed(k.sizes, rowName{k.table.name, key}, func() (row, error) {
 		e, err := getOrAbsent(k.from, k.table.rows().Key(key))
 		return row{Entry: e}, err
 	})

@@ -258,17 +258,18 @@ func (tx *Tx) appendRows(out *outcome, t record, keys []string, omitsValues bool
 // appendRow reads a key and adds it to the outcome. A value that the caller does not need is not kept,
 // but counts as if it were, because every replica has to read it.
 func (tx *Tx) appendRow(out *outcome, table, key string) error {
+	if !out.isOptional {
+		r, err := tx.memory.readNamed(&tx.store.rowSizes, rowName{table, key}, func() (row, error) { return tx.get(table, key) })
+		out.rows = append(out.rows, r)
+		return cmp.Or(err, out.count(r))
+	}
 	var found row
 	r, err := tx.memory.read(func() (row, error) {
 		r, err := tx.get(table, key)
-		if out.isOptional {
-			found, r.Value, r.isRedis = r, nil, false
-		}
+		found, r.Value, r.isRedis = r, nil, false
 		return r, err
 	})
-	if out.rows = append(out.rows, r); !out.isOptional {
-		found = r
-	}
+	out.rows = append(out.rows, r)
 	return cmp.Or(err, out.count(found))
 }
 
