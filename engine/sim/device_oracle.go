@@ -58,6 +58,8 @@ type attempt struct {
 	// isSeparated is set if the version may meet a table that shares no history with its own: a node has since begun a
 	// cluster by itself, its node has left such a cluster, or its table has been merged with another of that name.
 	isSeparated bool
+	// isCarried is set if the write contains an edit from another cluster. Its key may fail, but no edit may count twice.
+	isCarried bool
 }
 
 // timeTolerance bounds the error of an edit time, if the clocks of the nodes agree.
@@ -96,7 +98,7 @@ func (s *devices) excusesOf(key queue.Key, held engine.Held) (set exceptions) {
 		set |= separateTables
 	}
 	for _, c := range s.changes[key] {
-		if c.isSeparated() {
+		if slices.ContainsFunc(c.applied, func(a attempt) bool { return a.isSeparated || a.isCarried }) {
 			set |= separateTables
 		}
 		if slices.ContainsFunc(c.applied, func(a attempt) bool { return a.epoch == held.Epoch && (a.isLost || !held.Has(a.dot)) }) {
@@ -120,7 +122,7 @@ func (s *devices) noteAttempt(n *node, p *pushedWrite) {
 	a.tableID = n.tableID(p.Table)
 	// A member of the old cluster was cut off while the others began a new one, and both sides have accepted the write.
 	a.isSeparated = slices.ContainsFunc(p.changes[0].applied, func(o attempt) bool { return o.epoch == a.epoch && o.tableID != a.tableID })
-	a.isSeparated = a.isSeparated || s.carriesStock(n, p)
+	a.isCarried = s.carriesStock(n, p)
 	if p.Number != 0 {
 		a.identity = p.identity()
 		if !s.allowForOldImage(p, &a) {
