@@ -156,10 +156,7 @@ func TestEditThatIsRepeatedOnBothSidesOfAForgottenMemberCountsOnce(t *testing.T)
 		forget(t, c.Node("a"), "b")
 		s.delivers(c.Node("b"), sale)
 		s.delivers(c.Node("a"), sale)
-		for range 10 {
-			add(t, c.Node("a"), 10)
-			c.Pass(time.Second)
-		}
+		addTenTimes(t, c, "a")
 		healRestarting(c)
 		everywhere(t, c, "k", "199")
 	})
