@@ -76,6 +76,7 @@ func TestBothSidesOfASplitWriteContent(t *testing.T) {
 	logger, log := captureLog()
 	l := lab(t, func(c *kvnode.Config) {
 		c.Logger, c.Content = logger, eagerContent()
+		c.StaleAfter = 15 * time.Second // a has the only copies, so it must not count as down on a busy machine
 		if c.Name == "a" {
 			c.Content.Slots = "0-255"
 		}
