@@ -28,3 +28,20 @@ func TestStoreReportsItsMemoryAndSizesALargeBatchExactly(t *testing.T) {
 	require.Zero(t, s.usage.bytes())
 	require.Zero(t, limit.Usage()[memlimit.Storage])
 }
+
+func TestViewKeepsNoIteratorThatHoldsALargeValue(t *testing.T) {
+	s, err := Open(t.TempDir(), Options{ReserveBytes: 1})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, s.Close()) }()
+	require.NoError(t, s.Build(0, true, func(b *Batch) error {
+		b.Set([]byte("large"), make([]byte, maxSpareValueBytes+1))
+		b.Set([]byte("small"), make([]byte, maxSpareValueBytes))
+		return nil
+	}))
+	view := s.View()
+	for _, key := range []string{"small", "large"} {
+		_, err := view.Get([]byte(key))
+		require.NoError(t, err)
+		require.Equal(t, key == "small", view.spare != nil, key)
+	}
+}

@@ -9,6 +9,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
+// maxSpareValueBytes is the largest value after which a view keeps its iterator. That holds the value's block, outside
+// the cache's budget, and a busy node has many views.
+const maxSpareValueBytes = 256 << 10
+
 // View is a snapshot of a store. It pins the files and memory that it needs until it or the store
 // is closed. It is safe for concurrent use.
 type View struct {
@@ -52,7 +56,7 @@ func (v *View) Get(key []byte) (value []byte, err error) {
 		_ = keys.Close()
 		return nil, v.explain(err, key, after(key))
 	}
-	if v.giveBack(keys); !isFound {
+	if v.giveBack(keys, len(value)); !isFound {
 		return nil, ErrNotFound
 	}
 	return value, nil
@@ -126,10 +130,10 @@ func (v *View) borrow() (*pebble.Iterator, error) {
 	return v.clone(nil, nil)
 }
 
-func (v *View) giveBack(keys *pebble.Iterator) {
+func (v *View) giveBack(keys *pebble.Iterator, valueBytes int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.keys == nil || v.spare != nil {
+	if v.keys == nil || v.spare != nil || valueBytes > maxSpareValueBytes {
 		_ = keys.Close()
 		return
 	}
