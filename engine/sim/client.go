@@ -27,6 +27,8 @@ type token struct {
 	// isRevived is set if the reader's node was lagging and showed a version of an actor that
 	// others have retired.
 	isRevived bool
+	// lacksStartMark is set if the reader's node did not know the erasure from the start.
+	lacksStartMark bool
 }
 
 // lapsedAt returns the writes that the client has seen, but that a write with this token does not
@@ -241,6 +243,7 @@ func (c *clients) read(n *node, table, key string) {
 		c.tokens = c.tokens[1:]
 	}
 	t := token{story: story, text: entry.Context, seen: n.known[story.ID], isRevived: n.showsRevived(table, story)}
+	t.lacksStartMark = n.lacksStartMark(table, key)
 	if t.lapsed, t.over = n.omittedFromContext(story); len(t.over.Events()) > 0 {
 		for _, m := range n.members() {
 			t.members = append(t.members, m.Name)

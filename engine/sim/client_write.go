@@ -326,7 +326,7 @@ func (n *node) checkRefusal(a *pendingWrite, err error) {
 		{kv.ErrMemoryFull, n.mayLackMemory(a)},
 		{engine.ErrNoQuorum, a.tableExists && (!isLocal(a.table) || !n.hasReliableDisk())},
 		{engine.ErrBadContext, isForeign || !n.w.profile.oneSecret && a.token != nil},
-		{kv.ErrErased, a.token != nil && n.w.mayPredateMarks(a.token.text)},
+		{kv.ErrErased, a.token != nil && a.token.lacksStartMark && !n.lacksStartMark(a.table, a.token.story.ID.key)},
 		{engine.ErrConflict, a.ifUnchanged && a.token != nil && !isForeign && p.mayRefuse(a)},
 	}
 	if errors.Is(err, replica.ErrBehind) {

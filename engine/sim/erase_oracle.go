@@ -10,7 +10,6 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/device/queue"
-	"github.com/kvnode/kvnode/internal/format/readinfo"
 	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -245,8 +244,8 @@ func (s *erasers) checkLaterEdits(n *node, k *erasedKey, d document) {
 	}
 }
 
-// mayPredateMarks reports whether a context is from a rebuilt cluster, to which an old member has since brought the marks from
-// the start. Nothing shows that its value is not an erased one from a backup.
-func (w *world) mayPredateMarks(context string) bool {
-	return w.counts[countErasedAtStart] > 0 && w.counts[CountRebuild] > 0 && readinfo.Of(context).Created == 0
+// lacksStartMark reports whether a node does not know the erasure from the start, because it has begun again without
+// its data while the members that know it were away. Nothing shows that its values are not erased ones from a backup.
+func (n *node) lacksStartMark(table, key string) bool {
+	return n.w.counts[countErasedAtStart] > 0 && private.Of(n.driver).LatestErasure(table, key) == 0
 }

@@ -220,6 +220,14 @@ func TestOracleGoesByWhatNodesHoldOfWritesThatAreLost(t *testing.T) {
 	}
 }
 
+// Two members lose their memory while the third is cut off. It returns with an erasure that they did not know.
+func TestEditMayBeRefusedIfItsValueWasReadWhileAnErasureWasUnknown(t *testing.T) {
+	testsize.SkipUnlessFull(t)
+	t.Parallel()
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 2979393737})
+	require.NoError(t, err)
+}
+
 func TestNodeThatKeepsLosingAPausedMemberMayRaiseAnAlarm(t *testing.T) {
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 674517018})
