@@ -89,8 +89,12 @@ test("end users behind round robin", LIMIT, async (t) => {
     };
     await (await openTab(t, other))[0].sync();
     await nodes.pop().kill();
-    const response = await fetch(`${first.url}/v1/push`, { method: "POST", headers: { "Authorization": `Bearer ${token}`, "Replica-Feed": feed } });
-    assert.match(await response.text(), /open a new feed/);
+    const refusal = await until(async () => {
+      const response = await fetch(`${first.url}/v1/push`, { method: "POST", headers: { "Authorization": `Bearer ${token}`, "Replica-Feed": feed } });
+      const body = await response.json();
+      return body.code !== "too_many_requests" && body; // the previous test has used up the user's rate
+    });
+    assert.match(refusal.message, /open a new feed/);
     await editOffline(1000);
     await store.sync();
     assert.deepEqual((await remote.get("team/1/k")).json(), { n: 1111 });
