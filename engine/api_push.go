@@ -170,8 +170,10 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	}
 	wrongBase := cmp.Or(checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks), e.shared.checkClaimedCreation(t, &ws[0], push.CreationOf(w.Context)))
 	check := func() (receipt.Receipt, error) { return e.checkPushedLocked(t, ws) }
+	var rebased *rebase
 	if push.IsRebase(w.Context) && !w.IsDelete {
-		check = e.prepareRebase(ctx, t, ws, w)
+		rebased = e.prepareRebase(ctx, t, ws, w.Base)
+		check = rebased.checkLocked
 	}
 	invalid := cmp.Or(wrongBase, e.checkPushed(ctx, t, ws[0], w)) // this does not concern a write that has a receipt
 	if invalid == nil && e.shared.mayImport(t, &ws[0], w) {
@@ -196,6 +198,8 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 		return pushResult{earlier, e.shared.creationOfRepeated(t, &ws[0], earlier.Dot, erasure.Time(earlier.Time))}, nil
 	case err != nil:
 		return pushResult{}, err
+	case rebased != nil:
+		rebased.journalOverlaps()
 	}
 	e.announce(t, ws, done)
 	return pushResult{receipt.Receipt{Dot: done[0].Dot, Carrier: done[0].Dot}, e.shared.creationOfWrite(t, &ws[0])}, nil

@@ -74,7 +74,7 @@ func (e *Engine) listChanges(ctx context.Context, t *table, w *replica.Write) {
 		return
 	}
 	isListed := w.Edit != nil && w.Edit.Listed != nil
-	if isListed && bytes.Equal(w.Edit.Listed.Base, base) {
+	if isListed && (w.Edit.IsRebased || bytes.Equal(w.Edit.Listed.Base, base)) {
 		return
 	}
 	handler := e.shared.stampHandler(ctx, t)

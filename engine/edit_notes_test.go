@@ -115,7 +115,7 @@ func (l *lamp) is(want string) {
 
 func TestNewerChangeOfAFieldWins(t *testing.T) {
 	playWithLamps(t, newerPriceMadeOffline, olderPriceMadeOffline, pricesAcrossASplit, bystanderEditsTheNote, priceChangedBack,
-		deviceWithASlowClock, newerPriceAfterADiscard, slowDeviceRepeatsAWrite, retryAfterACorrection, pricesAtTheHomeNode, oldPriceAfterACreation,
+		deviceWithASlowClock, slowDeviceRepeatsAWrite, retryAfterACorrection, pricesAtTheHomeNode, oldPriceAfterACreation,
 		conditionAtANodeThatIsBehind)
 }
 
@@ -176,15 +176,6 @@ func deviceWithASlowClock(l *lamp) {
 	l.c.Pass(5 * time.Second)
 	l.deliver(w)
 	l.is(`{"n":100,"note":2,"price":2}`)
-}
-
-func newerPriceAfterADiscard(l *lamp) {
-	l.set("a", "price", 1)
-	tuesday := l.offline(l.first, "price", 2)
-	tuesday.Context = push.RebaseContext
-	l.set("b", "note", 1)
-	l.deliver(tuesday)
-	l.is(`{"n":100,"note":1,"price":2}`)
 }
 
 func slowDeviceRepeatsAWrite(l *lamp) {

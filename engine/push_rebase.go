@@ -6,12 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/receipt"
 	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -22,30 +22,55 @@ import (
 // errDiscardedBase needs a person, since only they can say what the key should be.
 var errDiscardedBase = errors.New("the value contains an edit that was discarded, and cannot be written without it")
 
-// prepareRebase rebases a write, and returns what takes the place of checkPushedLocked.
+// rebase applies the change of one pushed write.
+type rebase struct {
+	engine *Engine
+	t      *table
+	// ws has only that write. base is the value that the device has edited.
+	ws   []replica.Write
+	base []byte
+
+	plainID merge.ID
+	failure error
+	// job and result are zero if the handler was not needed.
+	job    Job
+	result view
+}
+
+// prepareRebase rebases a write.
 //
 // The write gets another ID. A clone of the device may send it without having discarded anything. If that matched the
 // receipt, the clone's next write would replace the version, and with it the edits of others. So it diverges instead.
 // If the clone was first, its receipt does count for the rebased write, whose successors name no version.
-func (e *Engine) prepareRebase(ctx context.Context, t *table, ws []replica.Write, pushed *push.Write) func() (receipt.Receipt, error) {
-	w := &ws[0]
-	plainID := w.Receipt.ID
-	w.Receipt.ID = hash128(plainID[:])
-	failure := e.rebase(ctx, t, w, pushed)
-	return func() (receipt.Receipt, error) {
-		earlier, err := e.checkPushedLocked(t, ws)
-		if errors.Is(err, errDiverged) && earlier.ID == plainID {
-			return earlier, errDelivered
-		}
-		return earlier, cmp.Or(err, failure) // a failure does not concern a write that an earlier attempt has applied
+func (e *Engine) prepareRebase(ctx context.Context, t *table, ws []replica.Write, base []byte) *rebase {
+	rb := &rebase{engine: e, t: t, ws: ws, base: base, plainID: ws[0].Receipt.ID}
+	ws[0].Receipt.ID = hash128(rb.plainID[:])
+	rb.failure = rb.run(ctx)
+	return rb
+}
+
+// checkLocked takes the place of checkPushedLocked.
+func (rb *rebase) checkLocked() (receipt.Receipt, error) {
+	earlier, err := rb.engine.checkPushedLocked(rb.t, rb.ws)
+	if errors.Is(err, errDiverged) && earlier.ID == rb.plainID {
+		return earlier, errDelivered
+	}
+	return earlier, cmp.Or(err, rb.failure) // a failure does not concern a write that an earlier attempt has applied
+}
+
+// journalOverlaps keeps what has lost. It is called after the commit, since a refused write overlaps with nothing.
+func (rb *rebase) journalOverlaps() {
+	if rb.result.hasOverlaps() {
+		rb.engine.shared.keepOverlaps(rb.job, rb.result)
 	}
 }
 
-// rebase turns w into an edit of the key as it is. It leaves w unchanged if there is an error.
-func (e *Engine) rebase(ctx context.Context, t *table, w *replica.Write, pushed *push.Write) error {
+// run turns the write into an edit of the key as it is. It leaves the write unchanged if there is an error.
+func (rb *rebase) run(ctx context.Context) error {
+	sh, t, w := rb.engine.shared, rb.t, &rb.ws[0]
 	var entry Entry
-	r := e.readMerged(ctx, &entry, t, w.Key, false)
-	isOfErased := w.BaseCreated < e.shared.erased(t, w.Key).Latest && !bytes.Equal(entry.Value, pushed.Base)
+	r := rb.engine.readMerged(ctx, &entry, t, w.Key, false)
+	isOfErased := w.BaseCreated < sh.erased(t, w.Key).Latest && !bytes.Equal(entry.Value, rb.base)
 	switch {
 	case isOfErased:
 		return kv.ErrErased
@@ -56,20 +81,37 @@ func (e *Engine) rebase(ctx context.Context, t *table, w *replica.Write, pushed 
 	case !entry.Exists():
 		return fmt.Errorf("%w, because the key is absent: discard the write, and put the value that it should have", errDiscardedBase)
 	}
-	value, err := e.applyChange(ctx, t, &entry, r.versions, w, pushed.Base)
+	listed := rb.listChanges(ctx)
+	value, err := rb.applyChange(ctx, &entry, r.versions, listed)
 	if err != nil {
 		return err
 	}
-	edit := e.shared.editOfRead(t, r, &entry)
+	edit := sh.editOfRead(t, r, &entry)
 	edit.ID, edit.Writer, edit.IsRebased = w.Receipt.ID, merge.Device, true
+	edit.Listed, edit.Overlaps = listed, rb.overlapsToKeep(&entry, r.versions)
 	w.Value, w.Context, w.Edit = value, contextOf(r.seen), &edit
-	w.BaseCreated = e.shared.creationOfRead(t, w.Key, r.versions)
+	w.BaseCreated = sh.creationOfRead(t, w.Key, r.versions)
 	return nil
 }
 
-// applyChange returns the value of an entry with the change that a write has made to a base.
-func (e *Engine) applyChange(ctx context.Context, t *table, entry *Entry, versions []replica.Version, w *replica.Write, base []byte) ([]byte, error) {
-	if bytes.Equal(entry.Value, base) {
+func (rb *rebase) editTime() clock.Timestamp { return clock.TimestampOf(timeOf(rb.ws[0].EditTime)) }
+
+// listChanges returns what the device has changed and when, or nil if the write gets no field stamps.
+func (rb *rebase) listChanges(ctx context.Context) *merge.Listed {
+	edit := merge.Edit{Read: merge.FullRead, Base: merge.Value{Bytes: rb.base}}
+	if rb.engine.shared.writesStamps(rb.t) {
+		rb.engine.listChanges(ctx, rb.t, &replica.Write{Key: rb.ws[0].Key, Value: rb.ws[0].Value, Edit: &edit})
+	}
+	if edit.Listed != nil {
+		edit.Listed.RebasedFrom = rb.editTime()
+	}
+	return edit.Listed
+}
+
+// applyChange returns the value of an entry with the write's change. listed may be nil.
+func (rb *rebase) applyChange(ctx context.Context, entry *Entry, versions []replica.Version, listed *merge.Listed) ([]byte, error) {
+	sh, w := rb.engine.shared, &rb.ws[0]
+	if bytes.Equal(entry.Value, rb.base) {
 		return w.Value, nil
 	}
 	present := replica.Version{Value: entry.Value}
@@ -78,17 +120,19 @@ func (e *Engine) applyChange(ctx context.Context, t *table, entry *Entry, versio
 			present.Stamp = max(present.Stamp, v.Stamp)
 		}
 	}
-	edited := replica.Version{Value: w.Value, Stamp: clock.TimestampOf(timeOf(w.EditTime))}
-	handler, _ := e.shared.store.handler(t) // a three-way table has one
+	edited := replica.Version{Value: w.Value, Stamp: rb.editTime()}
+	handler, _ := sh.store.handler(rb.t) // a three-way table has one
 	if handler.Disabled {
 		return nil, fmt.Errorf("%w: %s", ErrNotReady, handler.WhyDisabled())
 	}
-	v, err := e.shared.loader.run(ctx, Job{
-		shared: e.shared, t: t, key: w.Key, versions: []replica.Version{present, edited}, handler: handler, rules: e.shared.planRules(t),
+	rb.job = Job{
+		shared: sh, t: rb.t, key: w.Key, versions: []replica.Version{present, edited}, handler: handler, rules: sh.planRules(rb.t),
 		isShadow:  true, // these are not the key's siblings, so the result must not be cached
-		origin:    origin{base: &replica.Ancestor{Version: replica.Version{Value: base}}},
-		previewed: e.planWithStamps(ctx, t, w.Key, versions, present, edited, base),
-	})
+		siblings:  siblingsHash(versions) + string(w.Receipt.ID[:]),
+		origin:    origin{base: &replica.Ancestor{Version: replica.Version{Value: rb.base}}},
+		previewed: planWithStamps(versions, present, edited, listed),
+	}
+	v, err := sh.loader.run(ctx, rb.job)
 	switch {
 	case err != nil:
 		return nil, err
@@ -96,22 +140,33 @@ func (e *Engine) applyChange(ctx context.Context, t *table, entry *Entry, versio
 		return nil, fmt.Errorf("%w, because the handler gives no value (%s): discard the write, and edit the key again",
 			errDiscardedBase, cmp.Or(v.reason, v.verdict))
 	}
+	rb.result = v
 	return v.value, checkValue(w.Key, v.value)
 }
 
-// planWithStamps returns the plan of a rebase in which the newer change of each field wins, or nil if the table has no
-// field stamps. present is the result of the key's versions.
-func (e *Engine) planWithStamps(ctx context.Context, t *table, key string, versions []replica.Version, present, edited replica.Version, base []byte) *merge.Plan {
-	w := replica.Write{Key: key, Value: edited.Value, Edit: &merge.Edit{Read: merge.FullRead, Base: merge.Value{Bytes: base}}}
-	if e.shared.writesStamps(t) {
-		e.listChanges(ctx, t, &w)
+// overlapsToKeep returns the overlaps of the rebase, and those of the entry, which only the node has read.
+func (rb *rebase) overlapsToKeep(entry *Entry, versions []replica.Version) *merge.Overlaps {
+	sh := rb.engine.shared
+	earlier := sh.overlapsToKeep(rb.t, versions, entry)
+	if !rb.result.hasOverlaps() || !sh.writesNotes(rb.t) {
+		return earlier
 	}
-	if w.Edit.Listed == nil {
+	all := overlaps{slices.Clone(rb.result.overlaps.places), rb.result.overlaps.count}
+	if earlier != nil {
+		all.addUnread([]merge.Overlaps{*earlier})
+	}
+	return &merge.Overlaps{Conflict: rb.job.conflict(), Places: all.places, Count: all.count}
+}
+
+// planWithStamps returns the plan of a rebase in which the newer change of each field wins, or nil if no changes are
+// listed. present is the result of the key's versions.
+func planWithStamps(versions []replica.Version, present, edited replica.Version, listed *merge.Listed) *merge.Plan {
+	if listed == nil {
 		return nil
 	}
 	siblings := make([]merge.Version, len(versions))
 	for i, v := range versions {
 		siblings[i] = v.ForMerge()
 	}
-	return new(merge.PlanOfChange(siblings, present.ForMerge(), edited.ForMerge(), w.Edit.Listed))
+	return new(merge.PlanOfChange(siblings, present.ForMerge(), edited.ForMerge(), listed))
 }

@@ -144,7 +144,7 @@ func (s *devices) noteAttempt(n *node, p *pushedWrite) {
 		s.x.applied(n, c.edit, a.dot, held.Versions)
 		switch {
 		case isRebased:
-			c.rebasedFrom = max(clock.TimestampOf(p.EditTime), 1) // a clock may have been reset to 1970
+			c.attempts[len(c.attempts)-1].noteRebased(p.EditTime)
 			s.x.noteNotRemoved(n, c.edit, c.key.edits)
 		case p.IsDelete:
 			s.x.noteNotRemoved(n, c.edit, c.discardedEditsOfClones())

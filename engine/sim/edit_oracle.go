@@ -119,6 +119,9 @@ type trackedDot struct {
 	// time is that of an edit's version. unstamped says why that may lack field stamps, or is empty.
 	time      clock.Timestamp
 	unstamped string
+	// rebasedFrom is 0, or the edit's own time if its base has a discarded edit. A node has then applied it to the key's
+	// present value, and dated the version after that.
+	rebasedFrom clock.Timestamp
 }
 
 func (e *edit) isDelete() bool { return e.written == nil }

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/kvnode/kvnode/clock"
 )
@@ -26,9 +27,6 @@ type priceChange struct {
 	sets [numPrices]bool
 	// read is the document that its client had read.
 	read document
-	// rebasedFrom is 0, or the edit's own time if its base has a discarded edit. A node has then applied it to the key's
-	// present value, and dated it after that.
-	rebasedFrom clock.Timestamp
 	// mayLackBase is set if it has no ID, and a node has given up looking for what its client had read.
 	mayLackBase bool
 	// lacksContext is set if a device has delivered it without the context of its read.
@@ -54,11 +52,20 @@ func (x *editors) maySetPrices(e *edit, d *document) {
 
 func (e *edit) hasSeen(other *edit) bool { return e.read.mark(other.index).times > 0 }
 
+// noteRebased takes the time that the device has claimed. A node replaces one that is unknown or in the future.
+func (d *trackedDot) noteRebased(claimed time.Time) {
+	if !claimed.IsZero() {
+		d.rebasedFrom = min(d.time, max(clock.TimestampOf(claimed), 1)) // a clock may have been reset to 1970
+	}
+}
+
+func (d *trackedDot) timeOfChanges() clock.Timestamp { return cmp.Or(d.rebasedFrom, d.time) }
+
 // times returns the range of the times of an edit's attempts, of which there must be one.
 func (e *edit) times() (first, last clock.Timestamp) {
-	first = cmp.Or(e.rebasedFrom, e.attempts[0].time)
+	first = e.attempts[0].timeOfChanges()
 	for _, d := range e.attempts {
-		first, last = min(first, d.time), max(last, d.time)
+		first, last = min(first, d.timeOfChanges()), max(last, d.timeOfChanges())
 	}
 	return first, last
 }
@@ -145,8 +152,6 @@ func excuseOfLoss(newest *edit, in document) string {
 	mayBeGone := func(d *trackedDot) bool { return d.isGone() || d.predatesCluster }
 	isDatedBeforeRead := func(e *edit) bool { return e.lacksContext && e.hasSeen(newest) && e.lastTime() <= last }
 	switch {
-	case newest.rebasedFrom != 0:
-		return "rebased after a discard"
 	case slices.ContainsFunc(newest.attempts, mayBeGone), newest.isCarried: // the document may have it only from the base of an old form
 		return "lost write"
 	case slices.ContainsFunc(newest.key.edits, isDatedBeforeRead):

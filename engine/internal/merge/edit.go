@@ -56,7 +56,7 @@ type Edit struct {
 	ReadCreated int64
 	// Listed is nil unless the version gets field stamps.
 	Listed *Listed
-	// Overlaps is nil unless the write is a settlement that keeps some.
+	// Overlaps is nil unless the write is a settlement or is rebased, and keeps some.
 	Overlaps *Overlaps
 }
 

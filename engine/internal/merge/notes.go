@@ -10,8 +10,8 @@ import (
 )
 
 // Notes is what a version carries for later merges and reads: its field stamps, its mark (deletes.go) and, for a
-// settlement, the overlaps that nobody has read (overlaps.go). The node that accepts the write fixes them, so all nodes
-// plan alike. A record keeps only the mark.
+// settlement or a rebased write, the overlaps that nobody has read (overlaps.go). The node that accepts the write fixes
+// them, so all nodes plan alike. A record keeps only the mark.
 //
 // Notes are kept in their encoded form, which ends with a byte that UTF-8 never has, and can therefore follow a text:
 //
@@ -74,6 +74,17 @@ func (n Notes) Mark() Mark {
 type Listed struct {
 	Base    []byte
 	Changes []fieldstamp.Change
+	// RebasedFrom is 0, or the time of an edit that the node applies to a value which its device has not seen.
+	RebasedFrom clock.Timestamp
+}
+
+// addRebasedTo adds the changes of a rebased edit like those of a sibling. A device sets a price on Monday and another on
+// Tuesday, and the office edits the note on Wednesday. The version with Monday's price is dated after the note. If its
+// stamp were too, Tuesday's price would lose.
+func (l *Listed) addRebasedTo(stamps *fieldstamp.Union) {
+	var own fieldstamp.Union
+	own.AddEdit(l.Changes, l.RebasedFrom, l.RebasedFrom)
+	stamps.AddVersion(own.List(), l.RebasedFrom)
 }
 
 // describes reports whether these are the changes of an edit. l may be nil.
@@ -96,7 +107,11 @@ func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool
 	knowsChanges := isSettlement || e.Listed.describes(&d.record)
 	if knowsChanges && v.Value.Kind == Present {
 		stamps = s.histories[k.Name].stampsOf(k.Versions, d.Replaces)
-		if !isSettlement {
+		switch {
+		case isSettlement:
+		case e.Listed.RebasedFrom != 0:
+			e.Listed.addRebasedTo(&stamps)
+		default:
 			stamps.AddEdit(e.Listed.Changes, v.Time(), s.earliestTime(k, e, d, v))
 		}
 	}
@@ -158,10 +173,8 @@ func (s *Store) NotesOf(key string, current []Version, d clock.Dot) Notes {
 // PlanOfChange returns the plan that applies an edit without a record to the result of a key's versions. All attempts
 // at the edit must have the same time.
 func PlanOfChange(versions []Version, result, edit Version, listed *Listed) Plan {
-	var own fieldstamp.Union
-	own.AddEdit(listed.Changes, edit.Time(), edit.Time())
 	stamps := unionOfStamps(versions, func(clock.Dot) bool { return true })
-	stamps.AddVersion(own.List(), edit.Time())
+	listed.addRebasedTo(&stamps)
 	p := PlanWithBase([]Version{result, edit}, Version{Value: Value{Bytes: listed.Base}})
 	p.stamps = stamps.List()
 	return p

@@ -17,7 +17,8 @@ type Overlaps struct {
 	Conflict string
 	Places   []string
 	Count    int
-	// Merged covers the siblings of that conflict. Whoever has read those has seen the overlaps.
+	// Merged covers the siblings of that conflict. Whoever has read those has seen the overlaps. It is empty if they come
+	// from rebasing this version's write, since no earlier read has shown them.
 	Merged Vector
 }
 
@@ -80,7 +81,7 @@ func (s *Store) UnreadOverlaps(key string, versions []Version) (unread []Overlap
 			r := s.histories[key].find(other.Dot)
 			return r.hasEdit() && !other.Author.StoredNotes().HasOverlaps() && r.Past.coversAll(o.Merged)
 		}
-		if !slices.ContainsFunc(versions, hasRead) {
+		if len(o.Merged) == 0 || !slices.ContainsFunc(versions, hasRead) {
 			unread = append(unread, o)
 		}
 	}
