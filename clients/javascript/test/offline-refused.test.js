@@ -102,6 +102,32 @@ for (const situation of ["an old key", "a new key", "a name that somebody else h
   });
 }
 
+for (const others of [0, 100]) {
+  test(`a correction counts after two editors have changed one field, and others have added ${others}`, LIMIT, async (t) => {
+    const page = await openPage(t), { browser, store, table, key, editor } = page;
+    const release = editor.hold();
+    if (others) await remote.put(key, { name: "Pat", note: "One.", n: others });
+    await store.sync();
+    browser.goOffline();
+    await until(() => !store.status().connected); // a write whose answer is lost cannot be corrected
+    editor.change((value) => value.name = LONG_NAME);
+    release();
+    await editor.flush();
+    const editors = [await table.edit(key), editor], releases = editors.map((one) => one.hold());
+    for (const [i, one] of editors.entries()) {
+      one.change((value) => Object.assign(value, { color: i, n: value.n + 1 }));
+      releases[i]();
+      await one.flush();
+    }
+    await until(() => editor.value.n === 2 + others);
+    editor.change((value) => value.name = "Sam");
+    await editor.flush();
+    browser.isOffline = false;
+    assert.deepEqual(await page.delivered(), { name: "Sam", note: "One.", n: 2 + others, color: 1, body: "" });
+    assert.deepEqual(store.status().overlaps.map(({ places }) => places), [["/color"]]);
+  });
+}
+
 test("an editor keeps its saves while a form's refused value is shown and discarded", LIMIT, async (t) => {
   const { store, table, key, editor, refusal, delivered } = await openPage(t);
   const release = editor.hold(), entry = await table.get(key);

@@ -25,6 +25,8 @@ import { deflate } from "./wire.js";
  *   It returns undefined if the handler fails or keeps both sides.
  * @property {(edit: Edit) => {value: Uint8Array, overlaps: string[]} | undefined} fold Is like `merge`, but returns
  *   undefined unless the result is a value that has the changes of both sides.
+ * @property {(edit: Edit) => {value: Uint8Array, overlaps: string[]} | undefined} overwrite Is like `fold`, but a
+ *   change may lose at the listed overlaps.
  * @property {string} [hash] The module's SHA-256. That of a WebAssembly.Module is unknown.
  */
 
@@ -78,6 +80,10 @@ export async function loadHandler(name, { module, onTrap } = {}) {
       const config = toText(toBytes(edit.config ?? ""));
       const hasBoth = overlaps.length === 0 || areAllProse(name, config, overlaps, [edit.shown, edit.value, edit.seen]);
       return hasBoth ? { value, overlaps } : undefined;
+    },
+    overwrite(edit) {
+      const { value, overlaps } = run(edit);
+      return value && overlaps ? { value, overlaps } : undefined;
     },
   };
 }

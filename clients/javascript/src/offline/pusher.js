@@ -141,7 +141,10 @@ export class Pusher {
     const { handler: name = "", handlerHash, config } = connection.rulesOf(table) ?? {};
     const handler = this.#leader.handlers.get(name);
     if (!handlerHash || handler?.hash !== handlerHash) return undefined;
-    return (shown, { key, value, base }) => handler.fold({ key: keyBytes(key), shown, value, seen: base, config });
+    return (shown, { key, value, base }, { mayOverwrite } = {}) => {
+      const edit = { key: keyBytes(key), shown, value, seen: base, config };
+      return mayOverwrite ? handler.overwrite(edit) : handler.fold(edit);
+    };
   }
 
   /**

@@ -22,8 +22,9 @@ import { MAX_VALUE_BYTES, sizeOf } from "./records.js";
 
 /** @typedef {{value: Uint8Array, overlaps: string[]}} Folded */
 /**
- * Apply adds a write's change to a value, as the nodes would. It returns undefined if that fails or discards anything.
- * @typedef {(value: Uint8Array, write: Write) => Folded | undefined} Apply
+ * Apply adds a write's change to a value, as the nodes would. It returns undefined if that fails, or discards anything
+ * without `mayOverwrite`.
+ * @typedef {(value: Uint8Array, write: Write, options?: {mayOverwrite?: boolean}) => Folded | undefined} Apply
  */
 
 /** Without this, a device treats every node like one of 0.2.0: it neither holds nor folds a write. */

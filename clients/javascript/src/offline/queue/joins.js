@@ -57,8 +57,7 @@ export class Joins {
   }
 
   /**
-   * Replaces a refused write and the later ones of its key by one, if it can. Returns the places at which both sides
-   * were kept.
+   * Replaces a refused write and the later ones of its key by one, if it can. Returns the places of the overlaps.
    * @param {Write} first
    * @param {Copy} copy
    * @param {Apply | undefined} apply
@@ -73,7 +72,7 @@ export class Joins {
     this.#attempts.set(first.position, { writes, lacking });
     if (!apply || lacking.length > 0) return [];
     const overCopy = usesCopy ? joinOverCopy(writes, copy, apply) : undefined;
-    const joined = overCopy ?? joinOverFirst(writes, apply);
+    const joined = overCopy ?? joinOverFirst(writes, apply) ?? joinOverlapping(writes, copy, apply);
     return joined && this.#replace(writes, joined.fields) ? joined.overlaps : [];
   }
 
@@ -152,4 +151,20 @@ function joinOverFirst([first, ...others], apply) {
   const { value, overlaps } = result, shown = last.merged ?? last.value;
   const showsMore = first.merged !== undefined && !isEqual(shown, value);
   return { overlaps, fields: { value, merged: showsMore ? shown : undefined } };
+}
+
+/**
+ * Two tabs have both changed the title behind a refused paste. The later change wins, as it does on the screen. A change
+ * of somebody else must not lose here, since it may be the newest.
+ * @param {Write[]} writes
+ * @param {Copy} copy
+ * @param {Apply} apply
+ */
+function joinOverlapping(writes, copy, apply) {
+  /** @type {Apply} */
+  const overwrite = (value, write) => apply(value, write, { mayOverwrite: true });
+  if (haveOneBase(writes)) return joinOverFirst(writes, overwrite);
+  const joined = fitsCopy(writes, copy) && joinOverCopy(writes, copy, overwrite);
+  const keepsOthers = joined && copy.value && apply(copy.value, { ...writes[0], value: joined.fields.value });
+  return keepsOthers ? joined : undefined;
 }
