@@ -7,10 +7,10 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Reads report an overlap until somebody writes who has read the merged value. A node's own settlement does not count,
-// and keeps the overlaps in its version; see merge.Overlaps.
+// Reads report an overlap until somebody writes who has read the merged value. A node's own settlement or rebase does not
+// count, and keeps the overlaps in its version; see merge.Overlaps.
 
-// unreadOverlaps returns the overlaps that settlements among the versions keep.
+// unreadOverlaps returns the overlaps that the versions keep.
 func (t *table) unreadOverlaps(key string, versions []replica.Version) (unread []merge.Overlaps) {
 	if slices.ContainsFunc(versions, func(v replica.Version) bool { return v.Notes().HasOverlaps() }) {
 		t.partition(key).view(func(r *replica.Replica) { unread = r.UnreadOverlaps(key, versions) })
@@ -35,7 +35,7 @@ func (o *overlaps) addUnread(unread []merge.Overlaps) {
 	}
 }
 
-// overlapsToKeep returns what the settlement of versions that readers see as the entry keeps, or nil.
+// overlapsToKeep returns what a node keeps when it replaces versions that readers see as the entry, or nil.
 func (sh *sharedState) overlapsToKeep(t *table, versions []replica.Version, shown *Entry) *merge.Overlaps {
 	if shown.NumOverlaps == 0 || !sh.writesNotes(t) {
 		return nil

@@ -114,13 +114,13 @@ func (rb *rebase) applyChange(ctx context.Context, entry *Entry, versions []repl
 	if bytes.Equal(entry.Value, rb.base) {
 		return w.Value, nil
 	}
-	present := replica.Version{Value: entry.Value}
+	present := replica.Version{Value: entry.Value}.WithAuthor(sh.authorOfOtherSide(versions, nil).WithNotes(""))
 	for _, v := range entry.Siblings {
 		if !v.Deleted { // the entry exists, so a delete has lost
 			present.Stamp = max(present.Stamp, v.Stamp)
 		}
 	}
-	edited := replica.Version{Value: w.Value, Stamp: rb.editTime()}
+	edited := replica.Version{Value: w.Value, Stamp: rb.editTime()}.WithAuthor(newAuthor(w.Receipt.User, w.Receipt.Device))
 	handler, _ := sh.store.handler(rb.t) // a three-way table has one
 	if handler.Disabled {
 		return nil, fmt.Errorf("%w: %s", ErrNotReady, handler.WhyDisabled())

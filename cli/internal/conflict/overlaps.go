@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/format/overlap"
@@ -82,7 +81,7 @@ func writerOf(x kv.Excerpt) string {
 	if x.Merged {
 		return "merged from earlier edits"
 	}
-	return "written " + x.Time.Format(time.RFC3339Nano) + shell.ByAuthor(x.Author) + ", " + x.Dot
+	return shell.Written(x.Version)
 }
 
 // noteOverlaps says where to find what the table of a conflict leaves out.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/kv"
@@ -27,11 +28,20 @@ func FillVersion(w *TableWriter, name string, v kv.Version) {
 		w.Row("", "type "+Cell(mediaType))
 	}
 	if v.Time.Unix() > 0 { // strong tables record no write time, nor does the base of a late edit
-		w.Row("", "written "+v.Time.Format(time.RFC3339Nano)+ByAuthor(v.Author)+", "+v.Dot)
+		w.Row("", Written(v))
 	}
 	if !v.Expires.IsZero() {
 		w.Row("", "expires "+v.Expires.Format(time.RFC3339Nano))
 	}
+}
+
+// Written says when a version was written, and by whom.
+func Written(v kv.Version) string {
+	text := "written " + v.Time.Format(time.RFC3339Nano) + ByAuthor(v.Author)
+	if v.Dot == (clock.Dot{}).String() { // the sides of a rebase were never stored as siblings
+		return text
+	}
+	return text + ", " + v.Dot
 }
 
 // VersionCell formats the value of a version as a table cell.

@@ -17,8 +17,8 @@ type Overlaps struct {
 	Conflict string
 	Places   []string
 	Count    int
-	// Merged covers the siblings of that conflict. Whoever has read those has seen the overlaps. It is empty if they come
-	// from rebasing this version's write, since no earlier read has shown them.
+	// Merged covers the siblings of that conflict. Whoever has read those has seen the overlaps. A rebased write leaves
+	// it empty, which stands for its own version.
 	Merged Vector
 }
 
@@ -45,7 +45,7 @@ func (o *Overlaps) encode() string {
 	return string(b)
 }
 
-// HasOverlaps reports whether the notes are those of a settlement that keeps overlaps.
+// HasOverlaps reports whether the notes keep overlaps.
 func (n Notes) HasOverlaps() bool {
 	_, size := n.lengths()
 	return size > 0 && n.Mark() != CarriesLost
@@ -67,7 +67,7 @@ func (n Notes) overlaps() (o Overlaps) {
 	return o
 }
 
-// UnreadOverlaps returns the overlaps that the settlements among a key's versions keep. It leaves out those that the
+// UnreadOverlaps returns the overlaps that a key's versions keep. It leaves out those that the
 // client of another version has read.
 func (s *Store) UnreadOverlaps(key string, versions []Version) (unread []Overlaps) {
 	for _, v := range versions {
@@ -76,12 +76,15 @@ func (s *Store) UnreadOverlaps(key string, versions []Version) (unread []Overlap
 			continue
 		}
 		o := notes.overlaps()
+		if len(o.Merged) == 0 {
+			o.Merged = Vector{v.Dot}
+		}
 		// Bob reads the merged value, Anna's autosave settles the key, and then Bob saves. He has not replaced the settlement.
 		hasRead := func(other Version) bool {
 			r := s.histories[key].find(other.Dot)
 			return r.hasEdit() && !other.Author.StoredNotes().HasOverlaps() && r.Past.coversAll(o.Merged)
 		}
-		if len(o.Merged) == 0 || !slices.ContainsFunc(versions, hasRead) {
+		if !slices.ContainsFunc(versions, hasRead) {
 			unread = append(unread, o)
 		}
 	}
