@@ -102,31 +102,60 @@ for (const situation of ["an old key", "a new key", "a name that somebody else h
   });
 }
 
+/** Saves a long name and a state offline. Two editors then both set the color, and one corrects the rest. */
+async function overlapBehindLongName({ browser, store, table, key, editor }, others) {
+  const release = editor.hold();
+  if (others) await remote.put(key, { name: "Pat", state: "open", n: others });
+  await store.sync();
+  browser.goOffline();
+  await until(() => !store.status().connected); // a write whose answer is lost cannot be corrected
+  editor.change((value) => Object.assign(value, { name: LONG_NAME, state: "closed" }));
+  release();
+  await editor.flush();
+  const editors = [await table.edit(key), editor], releases = editors.map((one) => one.hold());
+  for (const [i, one] of editors.entries()) {
+    one.change((value) => Object.assign(value, { color: i, n: value.n + 1, state: i ? "open" : "closed" }));
+    releases[i]();
+    await one.flush();
+  }
+  await until(() => editor.value.n === 2 + others);
+  editor.change((value) => value.name = "Sam");
+  await editor.flush();
+}
+
 for (const others of [0, 100]) {
-  test(`a correction counts after two editors have changed one field, and others have added ${others}`, LIMIT, async (t) => {
-    const page = await openPage(t), { browser, store, table, key, editor } = page;
-    const release = editor.hold();
-    if (others) await remote.put(key, { name: "Pat", note: "One.", n: others });
-    await store.sync();
-    browser.goOffline();
-    await until(() => !store.status().connected); // a write whose answer is lost cannot be corrected
-    editor.change((value) => value.name = LONG_NAME);
-    release();
-    await editor.flush();
-    const editors = [await table.edit(key), editor], releases = editors.map((one) => one.hold());
-    for (const [i, one] of editors.entries()) {
-      one.change((value) => Object.assign(value, { color: i, n: value.n + 1 }));
-      releases[i]();
-      await one.flush();
-    }
-    await until(() => editor.value.n === 2 + others);
-    editor.change((value) => value.name = "Sam");
-    await editor.flush();
-    browser.isOffline = false;
-    assert.deepEqual(await page.delivered(), { name: "Sam", note: "One.", n: 2 + others, color: 1, body: "" });
-    assert.deepEqual(store.status().overlaps.map(({ places }) => places), [["/color"]]);
+  test(`a correction counts after an overlap of two editors, while others add ${others}`, LIMIT, async (t) => {
+    const page = await openPage(t, { name: "Pat", state: "open", n: 0 });
+    await overlapBehindLongName(page, others);
+    page.browser.isOffline = false;
+    assert.deepEqual(await page.delivered(), { name: "Sam", state: "open", n: 2 + others, color: 1, body: "" });
+    assert.deepEqual(page.store.status().overlaps.map(({ places }) => places), [["/color"]]);
   });
 }
+
+test("an overlap of two editors does not let them overwrite somebody else's newer change", LIMIT, async (t) => {
+  const page = await openPage(t, { name: "Pat", state: "open", n: 0 }), { browser, store, table, key } = page;
+  await overlapBehindLongName(page, 100);
+  await remote.put(key, { name: "Pat", state: "urgent", n: 100 });
+  await remote.put(`${key}2`, {});
+  const isCopied = async () => (await table.get(`${key}2`)).exists;
+  browser.intercept = (path, send) => path === "/v1/push" ? until(isCopied).then(send) : send();
+  browser.isOffline = false;
+  for (let i = 0; i < 5; i++) await store.sync().catch(() => {});
+  assert.equal((await remote.get(key)).json().state, "urgent");
+});
+
+test("the status lists the overlap of a save from a value that was corrected since", LIMIT, async (t) => {
+  const { store, table, key, refusal, delivered } = await openPage(t, { name: "Pat", state: "open" });
+  const form = await table.save(await table.get(key), { name: LONG_NAME, state: "open" });
+  await refusal("invalid_value");
+  await table.save(await table.get(key), { name: "Sam", state: "open" });
+  await delivered();
+  await remote.put(key, { name: "Sam", state: "urgent" });
+  await table.save(form, { name: LONG_NAME, state: "closed" });
+  assert.equal((await delivered()).name, "Sam");
+  assert.deepEqual(store.status().overlaps.map(({ places }) => places), [["/state"]]);
+});
 
 test("an editor keeps its saves while a form's refused value is shown and discarded", LIMIT, async (t) => {
   const { store, table, key, editor, refusal, delivered } = await openPage(t);

@@ -16,7 +16,9 @@ const MAX_OVERLAPS = 100;
  */
 export async function confirmWrites(step, writes) {
   for (const write of writes) step.queue.deliveries.confirm(write);
-  await Promise.all(writes.map(async ({ table, key }) => noteOverlaps(step, table, await step.row(table, key))));
+  await Promise.all(writes.map(async ({ table, key, context }) => {
+    noteOverlaps(step, table, await step.row(table, key), context);
+  }));
 }
 
 /**
@@ -24,13 +26,16 @@ export async function confirmWrites(step, writes) {
  * @param {Step} step
  * @param {string} table
  * @param {Row | undefined} row
+ * @param {string} [confirmed] The context of a write that has just arrived. A rebased one cannot be told by its value.
  */
-export function noteOverlaps({ meta, queue }, table, row) {
+export function noteOverlaps({ meta, queue }, table, row, confirmed) {
   if (!row?.overlaps) return;
   const { key, overlaps: places, siblings } = row, id = idOf({ table, key });
   const versions = [...queue.versions.values()].filter((version) => version.id === id);
   const digests = versions.length > 0 ? siblings.map(({ value }) => digestOf(value)) : [];
-  const own = versions.filter(({ digest = -1n }) => digests.includes(digest)).at(-1);
+  const own = versions.filter(({ digest, context }) => {
+    return digest === undefined ? context === confirmed : digests.includes(digest);
+  }).at(-1);
   if (!own || own.isReported) return;
   queue.setVersion({ ...own, isReported: true });
   listOverlap(meta, { id: own.position, table, key, places });

@@ -6,6 +6,8 @@
 // A paste is refused, and so would be the words that two fields have saved since, each with the paste in its value.
 // The paste is removed. The cluster gets one write, with only the words.
 
+import { parseJSON, stringifyJSON, toText } from "../../encoding.js";
+import { parsePointer, valueAt } from "../editing/pointer.js";
 import { creationOf } from "../feed-codec.js";
 import { idOf, isEqual } from "../wire.js";
 import { canJoin, isCorrectable, shownWrite } from "./corrections.js";
@@ -154,8 +156,8 @@ function joinOverFirst([first, ...others], apply) {
 }
 
 /**
- * Two tabs have both changed the title behind a refused paste. The later change wins, as it does on the screen. A change
- * of somebody else must not lose here, since it may be the newest.
+ * Two tabs have both changed the title behind a refused paste. The later change wins, as it does on the screen.
+ * Somebody else's change must not lose here, since it may be the newest.
  * @param {Write[]} writes
  * @param {Copy} copy
  * @param {Apply} apply
@@ -164,7 +166,29 @@ function joinOverlapping(writes, copy, apply) {
   /** @type {Apply} */
   const overwrite = (value, write) => apply(value, write, { mayOverwrite: true });
   if (haveOneBase(writes)) return joinOverFirst(writes, overwrite);
-  const joined = fitsCopy(writes, copy) && joinOverCopy(writes, copy, overwrite);
-  const keepsOthers = joined && copy.value && apply(copy.value, { ...writes[0], value: joined.fields.value });
-  return keepsOthers ? joined : undefined;
+  if (!fitsCopy(writes, copy)) return undefined;
+  /** @type {Apply} */
+  const overwriteOwn = (value, write) => {
+    const result = overwrite(value, write);
+    return result?.overlaps.every((place) => isSameAt(place, [writes[0].base, copy.value])) ? result : undefined;
+  };
+  return joinOverCopy(writes, copy, (value, write) => apply(value, write) ?? overwriteOwn(value, write));
+}
+
+/**
+ * Reports whether two documents agree in the whole top-level field around a place. Elements within it may have moved.
+ * @param {string} place
+ * @param {(Uint8Array | null)[]} documents
+ */
+function isSameAt(place, documents) {
+  try {
+    const path = parsePointer(place).slice(0, 1);
+    const [one, other] = documents.map((bytes) => {
+      const root = bytes && parseJSON(toText(bytes));
+      return stringifyJSON({ field: Array.isArray(root) ? root : valueAt(root, path) });
+    });
+    return one === other;
+  } catch {
+    return false; // they are not JSON
+  }
 }
