@@ -117,7 +117,7 @@ steps:
     run: |
       [[ $GO_PACKAGES != ./... ]] || GOFLAGS+=" -count=1"
       if [[ -n $GO_PACKAGES ]]; then make race PKG="$GO_PACKAGES"; else echo "no package has changed"; fi
-    limit: 40m
+    limit: 60m # with empty caches, two cores need more than 40 minutes
 
   - name: test-full
     about: The tests at their full size, which includes fixed seeds of every simulation and their replay.
