@@ -160,3 +160,21 @@ func TestDamagedLogHasAGap(t *testing.T) {
 		require.False(t, l.reachesBack(minute))
 	}
 }
+
+// A node restarts many times, and each of its actors is finalized without a lost write, and retired. Their successors are
+// in no clock and are never retired, so a log that listed them would grow with every restart.
+func TestStoredLogDoesNotGrowWithActorsThatHaveLostNothing(t *testing.T) {
+	storedBytes := func(restarts byte) int {
+		l := newStoredLog()
+		for i := range restarts {
+			actor, successor := clock.ActorFrom([clock.ActorSize]byte{1, i}), clock.ActorFrom([clock.ActorSize]byte{2, i})
+			l.NoteAuthor(actor)
+			l.RenameLost(&merge.Succession{Actor: actor, Successor: successor, Accepted: clock.Entry{Base: 1}, Had: clock.Entry{Base: 1}})
+			l.Retire(actor, func(clock.Dot) bool { return false })
+		}
+		l.write()
+		l.store()
+		return len(slices.Concat(slices.Collect(maps.Values(l.disk))...))
+	}
+	require.LessOrEqual(t, storedBytes(20), storedBytes(1))
+}

@@ -141,3 +141,88 @@ func TestOutdatedReplicaRefusesWhatMayRepeatAnEditOfItsVersions(t *testing.T) {
 	s.SetUnsynced(false)
 	require.NoError(t, check(versionAt(1), true))
 }
+
+// A client finds a key expired at a node that is ahead in other keys, and creates it again here. If the expired value
+// were taken for a deleted one, the write would wait for a delete that nobody has made.
+func TestCreationOfAnExpiredKeyWaitsForNoDelete(t *testing.T) {
+	var s merge.Store
+	expired := versionAt(5)
+	k := &merge.Key{Name: theKey, Versions: []merge.Version{expired}, Context: merge.Vector{expired.Dot}, HasExpired: true}
+	creation := merge.Edit{Read: merge.FullRead, Base: merge.Value{Kind: merge.Absent}}
+	d, err := s.Draft(k, creation, clock.Context{expired.Dot.Actor: 6}, nil)
+	require.NoError(t, err)
+	require.True(t, d.Replaces(expired.Dot))
+}
+
+// versionBy is versionAt for any actor.
+func versionBy(actor byte, counter uint64) merge.Version {
+	v := versionAt(counter)
+	v.Dot.Actor = clock.ActorFrom([clock.ActorSize]byte{actor})
+	return v
+}
+
+// A run starts at a node that has retired an actor, but its end and the other side's edit are made at nodes that have not
+// yet. If that actor's writes counted as part of the run, the plan would need the run's middle, which has been collected.
+func TestRetiredActorDoesNotKeepARunFromBeingApplied(t *testing.T) {
+	var s merge.Store
+	retired, other := versionBy(3, 1).Dot, versionBy(2, 9)
+	start, middle, end := versionAt(2), versionAt(3), versionAt(4)
+	k := &merge.Key{Name: theKey, Versions: []merge.Version{end, other}, IsRetired: func(a clock.Actor) bool { return a == retired.Actor }}
+	s.Receive(theKey, []merge.Record{
+		{Version: start},
+		{Version: end, Parents: []clock.Dot{middle.Dot}, Past: merge.Vector{middle.Dot, retired}, Start: start.Dot},
+		{Version: other, Past: merge.Vector{retired}, Rank: merge.Rank{Class: merge.Current}},
+	}, nil, k.Versions)
+	plan, err := s.Plan(k)
+	require.NoError(t, err)
+	require.Equal(t, []merge.Version{other, start, end}, plan.Edits())
+}
+
+// The damaged records of two partial writes name each other as their parent. A read that followed them back to their
+// first edit would never return.
+func TestPartialWritesThatFormACycleHaveNoPlan(t *testing.T) {
+	var s merge.Store
+	a, b := versionBy(1, 5), versionBy(2, 5)
+	k := &merge.Key{Name: theKey, Versions: []merge.Version{a, b}, IsRetired: func(clock.Actor) bool { return false }}
+	s.Receive(theKey, []merge.Record{
+		{Version: a, Parents: []clock.Dot{b.Dot}, IsPartial: true},
+		{Version: b, Parents: []clock.Dot{a.Dot}, IsPartial: true},
+	}, nil, k.Versions)
+	_, err := s.Plan(k)
+	require.ErrorIs(t, err, merge.ErrIncomplete)
+}
+
+func number(n byte) merge.Value { return merge.Value{Bytes: []byte{n}} }
+
+// requireSum checks the result of a plan whose values are counters.
+func requireSum(t *testing.T, plan merge.Plan, want byte) {
+	t.Helper()
+	sum, err := plan.Run(merge.Rules{}, func(older, newer, base merge.Version, _ merge.Stamps) (merge.Value, error) {
+		n := older.Value.Bytes[0] + newer.Value.Bytes[0]
+		if base.Value.Kind == merge.Present {
+			n -= base.Value.Bytes[0]
+		}
+		return number(n), nil
+	})
+	require.NoError(t, err)
+	require.Equal(t, number(want), sum)
+}
+
+// Two clients edit the same version in a run, one by a partial write, which has no past. A plan that applied the run up to
+// that write in one call would not know what it contains, and would add the shared parent again for the other edit.
+func TestRunDoesNotEndAtAPartialWrite(t *testing.T) {
+	var s merge.Store
+	other, start, shared, partial, late := versionBy(2, 9), versionAt(1), versionAt(2), versionAt(3), versionAt(4)
+	other.Value, start.Value, shared.Value, partial.Value, late.Value = number(100), number(10), number(30), number(31), number(32)
+	k := &merge.Key{Name: theKey, Versions: []merge.Version{partial, late, other}, IsRetired: func(clock.Actor) bool { return false }}
+	s.Receive(theKey, []merge.Record{
+		{Version: other, Rank: merge.Rank{Class: merge.Current}},
+		{Version: start, Base: merge.Value{Kind: merge.Absent}},
+		{Version: shared, Base: start.Value, Parents: []clock.Dot{start.Dot}, Past: merge.Vector{start.Dot}, Start: start.Dot},
+		{Version: partial, Base: shared.Value, Parents: []clock.Dot{shared.Dot}, IsPartial: true, Start: start.Dot},
+		{Version: late, Base: shared.Value, Parents: []clock.Dot{shared.Dot}, Past: merge.Vector{shared.Dot}, Start: start.Dot},
+	}, nil, k.Versions)
+	plan, err := s.Plan(k)
+	require.NoError(t, err)
+	requireSum(t, plan, 133)
+}
