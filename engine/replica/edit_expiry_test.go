@@ -49,12 +49,7 @@ func TestPlanLeavesOutTheEditsOfExpiredParents(t *testing.T) {
 			putOnDay(t, late, "late", 1005)
 			putOnDay(t, late, "first", 1006)
 			pull(t, r, late, false)
-			plan, err := late.PlanMerge("k", replica.Canonical(late.Get("k")))
-			require.NoError(t, err)
-			var edits []string
-			for _, edit := range plan.Edits() {
-				edits = append(edits, string(edit.Value.Bytes))
-			}
+			edits := plannedEdits(t, late)
 			require.Equal(t, "first", edits[0])
 			require.Contains(t, edits, "again")
 			require.NotContains(t, edits, "expired")
@@ -77,4 +72,36 @@ func TestRecordWithExpiredParentsMatchesGoldenFile(t *testing.T) {
 		require.True(t, record.HasExpiredInRun)
 		return hex.Dump(b)
 	})
+}
+
+type allContending struct{}
+
+func (allContending) Among(siblings []replica.Version) []replica.Version { return siblings }
+
+// A client reads two merged siblings, and they expire before it writes. Its base contains their edits, so a plan that
+// left those out would apply the write's change to a value that lacks them.
+func TestPlanKeepsTheEditsOfParentsThatExpireAfterTheRead(t *testing.T) {
+	r, other, late := replica.New(actor(1), replica.Options{Contending: allContending{}}), openThreeWay(2), openThreeWay(3)
+	r.SetThreeWay(true)
+	for value, at := range map[string]*replica.Replica{"ours": r, "theirs": other} {
+		write(t, at, replica.Write{Key: "k", Value: []byte(value), Now: clock.TimestampOf(onDay(1001)), Ends: instantOnDay(1002)})
+	}
+	send(t, other, r)
+	edit := &merge.Edit{Read: merge.ExactRead, IsMerged: true, Parents: []clock.Dot{dot(1, 1), dot(2, 1)}, Base: merge.Value{Bytes: []byte("both")}}
+	write(t, r, replica.Write{Key: "k", Value: []byte("edited"), Edit: edit, Now: clock.TimestampOf(onDay(1003)), Time: instantOnDay(1003)})
+	putOnDay(t, late, "late", 1005)
+	putOnDay(t, late, "first", 1006)
+	pull(t, r, late, false)
+	require.Equal(t, []string{"first", "ours", "theirs", "edited"}, plannedEdits(t, late))
+}
+
+// plannedEdits returns the values that the plan for the key "k" merges, in its order.
+func plannedEdits(t *testing.T, r *replica.Replica) (edits []string) {
+	t.Helper()
+	plan, err := r.PlanMerge("k", replica.Canonical(r.Get("k")))
+	require.NoError(t, err)
+	for _, edit := range plan.Edits() {
+		edits = append(edits, string(edit.Value.Bytes))
+	}
+	return edits
 }

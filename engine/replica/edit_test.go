@@ -41,3 +41,31 @@ func TestRecordOfALostWriteIsCollected(t *testing.T) {
 		require.True(t, r.IsOver(dead))
 	})
 }
+
+// A client reads a new key, and writes it on the other side of a network split, where it has never been. If that node took
+// the key for deleted, the edit would conflict with a delete that nobody has made.
+func TestEditOfAKeyThatHasNotArrivedMeetsNoDelete(t *testing.T) {
+	a, b := openThreeWay(1), openThreeWay(2)
+	edit := offlineEdit(putOnDay(t, a, "created", 1001), "edited", 1002)
+	edit.Visible, edit.Edit.Waived = true, merge.MissingRead
+	write(t, b, edit)
+	send(t, a, b)
+	require.Equal(t, []string{"edited"}, values(b, "k"))
+}
+
+// So many nodes delete a key at once that their tombstones reach the limit of siblings, and then a late edit arrives. It
+// replaces them with one tombstone, so refusing it as one sibling too many would be wrong.
+func TestTombstonesDoNotCountAsSiblingsOfALateEdit(t *testing.T) {
+	r := replica.New(actor(1), replica.Options{MaxSiblings: 3})
+	r.SetThreeWay(true)
+	created := putOnDay(t, r, "created", 1001)
+	others := []*replica.Replica{openThreeWay(2), openThreeWay(3), openThreeWay(4)}
+	send(t, r, others...)
+	for _, other := range others {
+		del(t, other, "k")
+		send(t, other, r)
+	}
+	require.Len(t, r.Get("k"), 3)
+	write(t, r, offlineEdit(created, "edited", 1002))
+	require.Equal(t, []string{"", "edited"}, values(r, "k"))
+}

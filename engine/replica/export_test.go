@@ -21,6 +21,9 @@ func BreakFingerprint(r *Replica, key string, half int) {
 // BreakKeyHash flips a bit in the hash that a wide cell stores.
 func BreakKeyHash(r *Replica, key string) { r.objects.find(key).wide().keyHash ^= 1 << 63 }
 
+// MaxStripKeys limits the contexts stripped by one call.
+const MaxStripKeys = maxStripKeys
+
 // NumWaiting returns the number of entries in the strip queue.
 func NumWaiting(r *Replica) int { return r.stripQueue.listed + len(r.stripQueue.open.keyHashes) }
 

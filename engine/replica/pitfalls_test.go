@@ -246,3 +246,24 @@ func TestClaimBeyondAFinalEntryStillCoversAcceptedMutations(t *testing.T) {
 	pull(t, b, joiner, true)
 	require.Equal(t, []string{"w"}, values(joiner, "k"), "w had seen v")
 }
+
+// A forgotten member has a lost mutation in its clock, and sends a write to another key. If that key's context took over
+// the claim, it would be stored until a mutation arrived that never will.
+func TestSendersClaimBeyondAFinalEntryIsNotStored(t *testing.T) {
+	_, a, _, back, _ := away(t)
+	put(t, back, "other", "v")
+	send(t, back, a)
+	require.Equal(t, []string{"v"}, values(a, "other"))
+	require.Equal(t, a.Clock().Bases(), a.Context("other"))
+}
+
+// A forgotten member sends two writes, and the first is rejected because its sibling is lost. If that counted as delivered,
+// no context would cover the second, and a client that has read it could not replace it.
+func TestWriteThatFollowsARejectedOneCanBeReplaced(t *testing.T) {
+	_, a, _, back, _ := away(t)
+	write(t, back, replica.Write{Key: "k", Value: []byte("sibling"), Context: clock.Context{}})
+	put(t, back, "other", "v")
+	require.Equal(t, []string{"other"}, receive(t, a, drain(t, back)))
+	write(t, a, replica.Write{Key: "other", Value: []byte("w"), Context: a.Context("other")})
+	require.Equal(t, []string{"w"}, values(a, "other"))
+}

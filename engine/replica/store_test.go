@@ -216,3 +216,15 @@ func TestReadsOfALargeReplicaSeeEveryChange(t *testing.T) {
 	}
 	require.Equal(t, map[string]int{"old": numKeys - 1000, "new": 500, "": 500}, count())
 }
+
+// A peer sends more writes in one delta than one call strips contexts, and none is missing. If each key were first given
+// a context, the rest would keep theirs until the next delta.
+func TestDeltaWithoutAGapStoresNoContexts(t *testing.T) {
+	t.Parallel()
+	a, b := open(1), open(2)
+	for i := range replica.MaxStripKeys + 1 {
+		put(t, a, strconv.Itoa(i), "v")
+	}
+	send(t, a, b)
+	require.Zero(t, replica.NumWaiting(b))
+}

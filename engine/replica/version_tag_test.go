@@ -159,3 +159,16 @@ func TestObjectThatWasAskedForBringsTheMutationsThatMadeIt(t *testing.T) {
 	require.NotEqual(t, c.ClockHash(), b.ClockHash(), "they hold different data")
 	require.Equal(t, a.ClockHash(), b.ClockHash())
 }
+
+// A client reads a version that is then lost with its node, and makes a conditional write elsewhere. ErrBehind would
+// make the caller wait for a version that will never arrive.
+func TestConditionOnALostVersionIsAPlainConflict(t *testing.T) {
+	dead, a := open(1), open(2)
+	put(t, dead, "k", "lost with its node")
+	seen := read(dead)
+	require.ErrorIs(t, try(a, "w", seen), replica.ErrBehind)
+	seal(t, a, actor(1), clock.Entry{})
+	err := try(a, "w", seen)
+	require.ErrorIs(t, err, replica.ErrConflict)
+	require.NotErrorIs(t, err, replica.ErrBehind)
+}
