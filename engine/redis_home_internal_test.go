@@ -90,6 +90,20 @@ func TestPauseDoesNotCountAsWaitingForTheHandoff(t *testing.T) {
 	})
 }
 
+// A client empties a set, and the home then loses its grant. Another node may be acting as the home, and adding a member
+// to the set that this one would remove.
+func TestCleanupWaitsForTheGrant(t *testing.T) {
+	runRedisScenario(t, func(w *simWorld, home, _ *simNode) {
+		require.NoError(w.t, home.submit("SADD s x", "SREM s x"))
+		w.stallHandoffs(home)
+		w.run(3 * shortCleanupPause)
+		require.Nil(w.t, home.grant())
+		require.False(w.t, home.isClean())
+		w.dropped = 0
+		w.await("the empty set is gone", home.isClean)
+	})
+}
+
 func TestCleanupWaitsUntilAForcedHandoffIsComplete(t *testing.T) {
 	runRedisScenario(t, func(w *simWorld, home, _ *simNode) {
 		w.stallHandoffs(home)
@@ -109,6 +123,21 @@ func TestCleanupWaitsForAMemberThatDoesNotHearTheHome(t *testing.T) {
 		home.core.home.handoff.newRound()
 		w.run(4 * shortCleanupPause)
 		require.False(w.t, home.isClean(), "the handoff has left that member out")
+		w.await("the empty set is gone", home.isClean)
+	})
+}
+
+// A client empties a set, and then a slow member's window fills up. The cleanup cannot be blocked as a client is, so its
+// removals would pile up in the outboxes.
+func TestCleanupWaitsWhileNothingCanBeSent(t *testing.T) {
+	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
+		const stall, unconfirmed = 3 * shortCleanupPause, 1 << 60
+		require.NoError(w.t, home.submit("SADD s x", "SREM s x"))
+		slow := &home.core.members.peers[other.core.cfg.Actor].window
+		slow.add(unconfirmed, windowBytes, home.core.now.Add(stall)) // dated so that the member is not skipped as behind
+		w.run(stall)
+		require.False(w.t, home.isClean())
+		slow.confirm(unconfirmed)
 		w.await("the empty set is gone", home.isClean)
 	})
 }

@@ -310,3 +310,13 @@ func TestNodeTellsItsPeersWhenAReportNarrowsARecord(t *testing.T) {
 	require.False(t, rec.Of(c.store.catalogue.id).Has(2))
 	require.True(t, rec.Of(c.store.catalogue.id).Has(1))
 }
+
+// A faulty peer sends an empty reply to a node that has never proposed anything. It looks like the answer to round 0,
+// and storing it would crash the node.
+func TestRetirementReplyBeforeAnyRoundIsIgnored(t *testing.T) {
+	f := newTestCluster(t, "a", "b")
+	f.run(6 * time.Second)
+	require.Zero(t, f.core("b").retirement.round)
+	f.transmit(f.nodes["a"], Transmit{Payload: f.core("a").codec.frame(frameRetireReply, retireReplyFrame{})})
+	require.NotPanics(t, func() { f.run(TickInterval) })
+}

@@ -360,3 +360,25 @@ func TestNodeThatKnowsTheYoungestRecordThatWasDroppedKeepsItsDisk(t *testing.T) 
 	require.Empty(t, f.emptied)
 	require.Len(t, f.ready(), 2)
 }
+
+// A standalone node begins to join a cluster, gets the catalogue, and is then down while the horizon passes. If it
+// discarded its disk as too stale, it would lose its own writes, which exist nowhere else.
+func TestWritesToReplaySurviveTheHorizon(t *testing.T) {
+	f, _ := withReplaySet(t)
+	f.kill("c")
+	f.withholdTables()
+	f.run(10 * time.Second)
+	require.False(t, f.core("a").store.catalogue.isBlank())
+	require.NotEmpty(t, f.core("a").boot.toReplay)
+	f.kill("a")
+	f.core("b").cfg.KeepRetired = 1
+	f.run(5 * time.Second)
+	over(t, f.core("b"), every(time.Second, 2, f.now)...)
+	f.core("b").retirement.dropOldRecords()
+	require.Positive(t, f.core("b").store.facts.Dropped)
+	f.deliver = nil
+	f.start("a")
+	f.run(20 * time.Second)
+	require.Empty(t, f.emptied)
+	require.Equal(t, "v", f.values("b", "ours", "k"))
+}
