@@ -65,7 +65,8 @@ const testTimeout = 2 * time.Minute
 
 func testContext(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	// Under the race detector, a test that takes ten seconds alone can take two minutes beside the others.
+	ctx, cancel := context.WithTimeout(t.Context(), testsize.UnderRace(4*testTimeout, testTimeout))
 	t.Cleanup(cancel)
 	return ctx
 }
