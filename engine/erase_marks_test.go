@@ -219,6 +219,27 @@ func TestErasureDuringAnUpgradeLasts(t *testing.T) {
 	})
 }
 
+func TestClusterWithAnErasureReachesTheLatestLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const level030 engine.Release = 15
+		level := level030
+		c := openForgetting(t, []string{"a", "b"}, func(cfg *engine.Config) { cfg.Release = level })
+		erasePrefix(t, c.Node("a"), "")
+		c.Pass(time.Second)
+
+		level = engine.LatestRelease
+		require.NoError(t, c.Restart("a").AwaitReady(t.Context()))
+		c.Net().Cut([]string{"a"}, []string{"b"})
+		c.Pass(10 * time.Second)
+		require.Equal(t, level030, agreed(t, c.Node("a")), "an unreachable member keeps its level")
+
+		c.Net().Heal()
+		require.NoError(t, c.Restart("b").AwaitReady(t.Context()))
+		c.Pass(10 * time.Second)
+		require.Equal(t, engine.LatestRelease, agreed(t, c.Node("a")))
+	})
+}
+
 func TestErasingALocalTableConcernsOneNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{Local: true})

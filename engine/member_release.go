@@ -29,11 +29,13 @@ const (
 	oldestRelease Release = 13
 	// releaseFourteen is that of version 0.2.0.
 	releaseFourteen Release = 14
-	// releaseFifteen is shared by everything that is added between the versions 0.2.0 and 0.3.0. Builds
-	// from between the two need not work with each other.
+	// releaseFifteen is that of version 0.3.0.
 	releaseFifteen Release = 15
+	// releaseSixteen is shared by everything that is added between the versions 0.3.0 and 0.4.0. Builds
+	// from between the two need not work with each other.
+	releaseSixteen Release = 16
 	// LatestRelease is the release that this program implements.
-	LatestRelease = releaseFifteen
+	LatestRelease = releaseSixteen
 )
 
 // releaseDigest is the pseudo-table under which a hello announces its sender's release. It is the
@@ -97,16 +99,17 @@ func (m *membership) noteReleases() {
 // catalogue for the others. If a peer has the name of a listed member but another incarnation, both
 // count, since the peer may yet be refused.
 func (m *membership) leastRelease() Release {
-	least := m.leastPeerRelease()
+	floor := oldestRelease
 	if m.store.marks.Removes() {
 		// All members had release 15 when the mark was made. One whose release record has not arrived yet must not count
 		// as old: versions would be sent without their authors and creation times, and be removed.
-		return max(min(least, releaseFifteen), oldestRelease)
+		floor = releaseFifteen
 	}
+	least := m.leastPeerRelease()
 	for _, r := range m.store.members() {
 		_, connected := m.peers[r.Actor]
 		if r.Name != m.cfg.Name && !connected {
-			least = min(least, r.release)
+			least = min(least, max(r.release, floor))
 		}
 	}
 	return max(least, oldestRelease)

@@ -285,7 +285,7 @@ func (x *editors) newRequest(client int, b basis) *request {
 // repetition of a creation may create a deleted key again, and members of an earlier release promise nothing.
 func (x *editors) mayRepeatUnmarked(e *edit) bool {
 	mayCreateAgain := e.value == nil && e.key.name == deletedKey
-	return x.w.chance(x.unmarked) && !mayCreateAgain && !x.switches && x.w.profile.upgrade == 0
+	return x.w.chance(x.unmarked) && !mayCreateAgain && !x.switches && !x.w.startsBefore(releaseFifteen)
 }
 
 // sendLater sends a request after a delay, to the node that nodeFor picks then.

@@ -208,6 +208,6 @@ func (x *editors) mayPutBack(deletion *edit) bool {
 		return false
 	}
 	// Members of an earlier release, and nodes in the mode "siblings", take that for a creation.
-	marksRestores := x.w.profile.upgrade == 0 && !x.switches
+	marksRestores := !x.w.startsBefore(releaseFifteen) && !x.switches
 	return marksRestores && deletion.key.name == deletedKey && !x.subtractsDeletes(deletedKey) && x.w.chance(0.5)
 }

@@ -211,7 +211,7 @@ func (x *editors) carriesValue(n *node, e *edit) bool {
 // noteCarried is called for such a write.
 func (x *editors) noteCarried(e *edit) {
 	e.key.exceptions |= carriedValue
-	hasOldMember := slices.ContainsFunc(x.w.nodes, func(n *node) bool { return n.release != 0 && n.release < engine.LatestRelease })
+	hasOldMember := slices.ContainsFunc(x.w.nodes, func(n *node) bool { return n.release != 0 && n.release < releaseFifteen })
 	for i, m := range decodeDocument(e.value).marks {
 		if seen := e.key.edits[i]; m.times > 0 {
 			seen.isCarried = true

@@ -175,15 +175,32 @@ func drawUpgrade(o Options) time.Duration {
 	return time.Duration(2+r.IntN(12)) * time.Second
 }
 
-// oldestRelease is that of version 0.1.0. The seed chooses among it and the later ones.
-const oldestRelease engine.Release = 13
+// The protocol levels of the versions 0.1.0 and 0.3.0.
+const (
+	oldestRelease  engine.Release = 13
+	releaseFifteen engine.Release = 15
+)
 
 // release returns the release of a node that starts now.
 func (w *world) release() engine.Release {
 	if w.now.Sub(w.begin) < w.profile.upgrade {
-		return oldestRelease + engine.Release(w.options.Seed%uint64(engine.LatestRelease-oldestRelease))
+		return levelBeforeUpgrade(w.options.Seed)
 	}
 	return engine.LatestRelease
+}
+
+// levelBeforeUpgrade chooses the level from which a history upgrades. The random source is one that selects none of
+// the seeds that tests pin for a fault with an earlier level.
+func levelBeforeUpgrade(seed uint64) engine.Release {
+	if rand.NewPCG(seed, 0x151).Uint64()%4 == 0 {
+		return releaseFifteen
+	}
+	return oldestRelease + engine.Release(seed%2)
+}
+
+// startsBefore reports whether the history's first nodes lack a level.
+func (w *world) startsBefore(level engine.Release) bool {
+	return w.profile.upgrade > 0 && levelBeforeUpgrade(w.options.Seed) < level
 }
 
 // upgrade replaces the nodes one by one, at fixed intervals. Each loses its memory.
