@@ -182,7 +182,7 @@ type awaitDurable chan error
 
 func (done awaitDurable) apply(c *Core) {
 	c.persister.whenDurable(func(failed error) {
-		if !c.store.hasDisk() {
+		if !c.shared.store.hasDisk() {
 			failed = cmp.Or(failed, errDiskFailed)
 		}
 		done <- failed

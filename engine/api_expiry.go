@@ -194,7 +194,7 @@ func (s *sweeper) sweep() {
 	if len(parts) == 0 || !s.members.mayBeHome() || s.outgoing.isWindowFull() {
 		return
 	}
-	now, isConfirmed := s.process.clusterClock.safeTime(s.published.Load(), s.now, s.wall)
+	now, isConfirmed := s.process.clusterClock.safeTime(s.shared.published.Load(), s.now, s.wall)
 	s.sweeps++
 	budget := min(expireKeys+s.carryOver, maxExpireKeys)
 	s.carryOver -= budget - expireKeys
@@ -221,9 +221,9 @@ type tablePart struct {
 
 // expiring lists the partitions that have keys with an expiry time and that this node must sweep.
 func (s *sweeper) expiring() (parts []tablePart) {
-	for _, t := range s.store.sortedTables() {
+	for _, t := range s.shared.store.sortedTables() {
 		for _, p := range t.parts {
-			if p.expires.Load() && s.members.homeOf(t, "") == s.cfg.Actor {
+			if p.expires.Load() && s.members.homeOf(t, "") == s.shared.cfg.Actor {
 				parts = append(parts, tablePart{t, p})
 				p.update(func(r *replica.Replica) { s.carryOver += r.TakeFreshEndings() })
 			}
@@ -241,7 +241,7 @@ func (s *sweeper) expire(t *table, p *partition, remove func(*replica.Replica) [
 		}
 	})
 	if len(keys) > 0 && t.isReplicated() {
-		s.store.markToSend(p)
+		s.shared.store.markToSend(p)
 	}
 	t.counts.expired.Add(uint64(len(keys)))
 	s.outgoing.changed(p, keys)

@@ -165,11 +165,11 @@ func (qs *peerQueries) ask(q *peerQuery) {
 	qs.last++
 	q.frame.Number, q.deadline = qs.last, qs.now.Add(queryTimeout)
 	qs.open[qs.last] = q
-	if q.wanted.hasEveryKey() || !qs.store.understands(releaseFifteen) {
-		qs.send(q.to, LaneFast, qs.codec.frame(frameQuery, q.frame))
+	if q.wanted.hasEveryKey() || !qs.shared.store.understands(releaseFifteen) {
+		qs.send(q.to, LaneFast, qs.shared.codec.frame(frameQuery, q.frame))
 		return
 	}
-	qs.send(q.to, LaneFast, qs.codec.frame(framePrefixQuery, prefixQueryFrame{Query: q.frame, Prefixes: q.wanted}))
+	qs.send(q.to, LaneFast, qs.shared.codec.frame(framePrefixQuery, prefixQueryFrame{Query: q.frame, Prefixes: q.wanted}))
 }
 
 func (qs *peerQueries) onPrefixQuery(from clock.Actor, f prefixQueryFrame) error {
@@ -182,11 +182,11 @@ func (qs *peerQueries) onQuery(from clock.Actor, f queryFrame) error {
 		return qs.onPrefixQuery(from, prefixQueryFrame{Query: f, Prefixes: everyKey()})
 	}
 	var reply replyFrame
-	if t, err := qs.store.tableAt(f.Table, f.Epoch); err == nil {
+	if t, err := qs.shared.store.tableAt(f.Table, f.Epoch); err == nil {
 		reply = t.describeKey(string(f.Key))
 	}
 	reply.Number = f.Number
-	qs.send(from, LaneFast, qs.codec.frame(frameReply, reply))
+	qs.send(from, LaneFast, qs.shared.codec.frame(frameReply, reply))
 	return nil
 }
 
@@ -198,7 +198,7 @@ func (qs *peerQueries) serveDue() (more bool) {
 	}
 	q, reply := qs.due[0], replyFrame{}
 	if qs.changeListing == nil && qs.now.Before(q.deadline) {
-		qs.changeListing = qs.store.listChanges(q.frame, q.wanted)
+		qs.changeListing = qs.shared.store.listChanges(q.frame, q.wanted)
 	}
 	if r := qs.changeListing; r != nil {
 		if !r.gather(stepKeys) {
@@ -208,7 +208,7 @@ func (qs *peerQueries) serveDue() (more bool) {
 		reply = r.reply
 	}
 	reply.Number, qs.due, qs.changeListing = q.frame.Number, qs.due[1:], nil
-	qs.send(q.to, LaneBulk, qs.codec.frame(frameReply, reply))
+	qs.send(q.to, LaneBulk, qs.shared.codec.frame(frameReply, reply))
 	return len(qs.due) > 0
 }
 

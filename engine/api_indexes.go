@@ -161,17 +161,17 @@ func (sh *sharedState) dropIndexes(table string) {
 // replayIndexes adds the indexes that a table had on this node while it was standalone, except on
 // fields for which the cluster has a record.
 func (b *boot) replayIndexes(l *replaySet, was *table) {
-	t, err := b.store.table(was.name)
+	t, err := b.shared.store.table(was.name)
 	all := l.facts.Indexes(was.name, was.epoch)
 	if err != nil || len(all) == 0 {
 		return
 	}
 	for _, x := range all {
 		b.replayRecord(catalogue.KeyOfIndex(t.name, x.Field), func(held []replica.Version) ([]byte, error) {
-			if catalogue.IndexOf(b.codec.Codec, held).Epoch >= t.epoch {
+			if catalogue.IndexOf(b.shared.codec.Codec, held).Epoch >= t.epoch {
 				return nil, errUnchanged
 			}
-			return b.codec.Encode(x.Record(t.epoch)), nil
+			return b.shared.codec.Encode(x.Record(t.epoch)), nil
 		})
 	}
 }

@@ -99,7 +99,7 @@ func (e *Engine) changeAncestors(ctx context.Context, change func(held catalogue
 // replayLineage makes a standalone node an ancestor of the cluster that it joins, which gets its data. Otherwise its
 // devices would take that for a cluster that has started empty.
 func (b *boot) replayLineage(l *replaySet) {
-	l.clusterAncestors = catalogue.AncestorsOf(b.codec.Codec, b.store.catalogue.versions(catalogue.KeyAncestors))
+	l.clusterAncestors = catalogue.AncestorsOf(b.shared.codec.Codec, b.shared.store.catalogue.versions(catalogue.KeyAncestors))
 	hasStoredKeys := func(t *table) bool { return t.isPersistent && slices.ContainsFunc(t.parts[:], (*partition).hasKeys) }
 	if len(l.facts.Secrets) == 0 || !slices.ContainsFunc(l.tables, hasStoredKeys) {
 		return
@@ -112,7 +112,7 @@ func (b *boot) replayLineage(l *replaySet) {
 		names = append(names, directory.Names...)
 	}
 	b.replayRecord(catalogue.KeyAncestors, func(held []replica.Version) ([]byte, error) {
-		a := catalogue.AncestorsOf(b.codec.Codec, held)
-		return b.codec.Encode(a.WithOrigins(originsOf(l.facts.Secrets)...).WithTables(names...)), nil
+		a := catalogue.AncestorsOf(b.shared.codec.Codec, held)
+		return b.shared.codec.Encode(a.WithOrigins(originsOf(l.facts.Secrets)...).WithTables(names...)), nil
 	})
 }

@@ -28,7 +28,7 @@ func TestSettlingDoesNotBringBackWhatIsDeletedMeanwhile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var s *solo
 			s = newSoloWithHandler(t, interrupted{by: func(key string) {
-				table, err := s.core().store.table("carts")
+				table, err := s.core().shared.store.table("carts")
 				require.NoError(t, err)
 				_, err = s.d.engine.applyPrepared(t.Context(), writeRequest{table: table}, []replica.Write{{Key: key, Delete: true}})
 				require.NoError(t, err)

@@ -50,7 +50,8 @@ type RestoreSection struct {
 // restores. It refuses any other strong table that was chosen.
 func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, external RestoreSection, opts ...kv.RestoreOption) (kv.Restored, error) {
 	o := &restoration{
-		Engine: e, asked: kv.GatherRestoreOptions(opts...), external: external.Tables, from: r, tables: map[string]*restored{}, modules: map[string]error{},
+		engine: e, shared: e.shared, asked: kv.GatherRestoreOptions(opts...), external: external.Tables, from: r,
+		tables: map[string]*restored{}, modules: map[string]error{},
 		out: kv.Restored{Tables: []kv.RestoredTable{}, Plugins: []string{}},
 	}
 	if err := o.checkRequest(); err != nil {
@@ -102,7 +103,7 @@ func (o *restoration) finish(ctx context.Context, external RestoreSection) error
 	if err := o.acceptOldWrites(ctx); err != nil {
 		return err
 	}
-	return o.noteAncestors(ctx, o.lineage, slices.Concat(o.names(), external.Tables)) // last, because devices then give up their copies
+	return o.engine.noteAncestors(ctx, o.lineage, slices.Concat(o.names(), external.Tables)) // last, because devices then give up their copies
 }
 
 func (o *restoration) checkRequest() error {
@@ -124,7 +125,7 @@ func (o *restoration) check(ctx context.Context) error {
 		return err
 	}
 	for _, name := range o.names() {
-		if err := o.Vacate(ctx, name); err != nil {
+		if err := o.engine.Vacate(ctx, name); err != nil {
 			return err
 		}
 	}
@@ -181,7 +182,8 @@ func (o *restoration) failure(cause error) error {
 
 // restoration is the state of one restore.
 type restoration struct {
-	*Engine
+	engine *Engine
+	shared *sharedState
 
 	asked    kv.RestoreOptions
 	external []string

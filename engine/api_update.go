@@ -305,7 +305,7 @@ func (en *env) countLocked(t *table, r *request, mergesHere bool, now replica.In
 	w.Ends = r.expiryAfterIncr(w.Ends, t.expiryRule().ExpiryOf(versions), len(versions) > 0)
 	switch {
 	case mergesHere:
-		w.Value, sum, err = en.addLine(rep, versions, r.By)
+		w.Value, sum, err = en.shared.addLine(rep, versions, r.By)
 	case len(versions) > 1:
 		return 0, errHasSiblings
 	case len(versions) == 0:

@@ -130,8 +130,8 @@ func (a *audit) scrub() {
 
 // allPartitions lists every partition of this node, those of local tables included.
 func (a *audit) allPartitions() []*partition {
-	out := []*partition{a.store.catalogue}
-	for _, t := range a.store.sortedTables() {
+	out := []*partition{a.shared.store.catalogue}
+	for _, t := range a.shared.store.sortedTables() {
 		out = append(out, t.parts[:]...)
 	}
 	return out
@@ -160,8 +160,8 @@ func (a *audit) noteCorrupt(p *partition, keys []string) {
 		id := corruptID{p, key}
 		if a.corrupt[id] == nil && len(a.corrupt) < maxCorruptKeys {
 			a.corrupt[id] = &corruptKey{}
-			a.auditFindings.Add(1)
-			a.report(a.auditEvent(EventCorrupt, p, key, errCorrupt))
+			a.shared.auditFindings.Add(1)
+			a.shared.report(a.auditEvent(EventCorrupt, p, key, errCorrupt))
 		}
 	}
 	a.investigateCorrupt(p)
@@ -220,10 +220,10 @@ func (a *audit) diverged(from clock.Actor, p *partition) {
 		// Count a finding only if no retirement is deferred or recent. While one is, the two sides
 		// may differ merely because one of them has not applied it yet.
 		if len(a.retirement.deferred) == 0 && a.now.Sub(a.retirement.compared) >= retirementsSettleTime {
-			a.auditFindings.Add(1)
+			a.shared.auditFindings.Add(1)
 			e := a.auditEvent(EventDiverged, p, "", errAudit)
 			e.Peer = from.Short()
-			a.report(e)
+			a.shared.report(e)
 		}
 		a.repair.startTransfer(from, p, true)
 	case !a.now.Before(d.nextSurvey):

@@ -16,7 +16,7 @@ func TestAuditFramesThatCannotBeAreRefused(t *testing.T) {
 	s.create("carts")
 	s.step()
 	c, stranger := s.core(), clock.ActorFrom([16]byte{9})
-	tab, err := c.store.table("carts")
+	tab, err := c.shared.store.table("carts")
 	require.NoError(t, err)
 	id := tab.parts[0].id
 	long := make([]byte, MaxKeyBytes+1)
@@ -66,16 +66,16 @@ func TestNodeThatHasYetToCatchUpTakesNoDifferenceForDamage(t *testing.T) {
 		s.create("carts")
 		s.run(retirementsSettleTime)
 		c, gone := s.core(), peerActor(3)
-		p := c.store.tables["carts"].parts[0]
+		p := c.shared.store.tables["carts"].parts[0]
 		if lags {
 			missed := catalogue.Retirement{Actor: gone, Retired: true, Entries: []catalogue.RetirementEntry{{ID: p.id, Known: []uint64{1, 1}}}}
-			_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(missed), c.stamp())
+			_, _, err := c.shared.putCatalogue(catalogue.KeyRetirement+gone.String(), c.shared.codec.Encode(missed), c.shared.stamp())
 			require.NoError(t, err)
 			s.step()
 		}
 		require.Equal(t, lags, s.d.Lags())
 		c.audit.diverged(peerActor(2), p)
-		require.Equal(t, lags, c.auditFindings.Load() == 0)
+		require.Equal(t, lags, c.shared.auditFindings.Load() == 0)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestMembersThatDoNotAnswerDelayAnInvestigationOnlyUntilItsTimeout(t *testin
 	s.create("carts")
 	s.step()
 	c := s.core()
-	tab, err := c.store.table("carts")
+	tab, err := c.shared.store.table("carts")
 	require.NoError(t, err)
 	c.members.addPeer(helloFrame{Name: "mute", Actor: clock.ActorFrom([16]byte{9}), Tables: withRelease(nil, LatestRelease, s.now)})
 	c.audit.survey(clock.ActorFrom([16]byte{9}), tab.parts[0])
@@ -102,7 +102,7 @@ func (s *solo) held() *partition {
 		_, err := e.Put(ctx, "carts", []KV{{Key: "k", Value: []byte("apple")}}, WithAck(AckLocal))
 		return err
 	})
-	t, err := s.core().store.table("carts")
+	t, err := s.core().shared.store.table("carts")
 	require.NoError(s.t, err)
 	return t.partition("k")
 }

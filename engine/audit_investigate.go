@@ -75,12 +75,12 @@ func (a *audit) continueSurvey(q *investigation) {
 	for _, s := range q.surveyed {
 		f.Spans = append(f.Spans, surveySpan{First: s.First, Bits: s.Bits})
 	}
-	a.send(q.peer, LaneFast, a.codec.frame(frameSurvey, f))
+	a.send(q.peer, LaneFast, a.shared.codec.frame(frameSurvey, f))
 }
 
 // onSurvey answers with this node's checksums for the requested spans.
 func (a *audit) onSurvey(from clock.Actor, f surveyFrame) error {
-	p := a.store.find(f.ID)
+	p := a.shared.store.find(f.ID)
 	if p == nil {
 		return nil
 	}
@@ -95,13 +95,13 @@ func (a *audit) onSurvey(from clock.Actor, f surveyFrame) error {
 		}
 		answer.Surveys = append(answer.Surveys, p.survey(span))
 	}
-	a.send(from, LaneFast, a.codec.frame(frameSurveyed, answer))
+	a.send(from, LaneFast, a.shared.codec.frame(frameSurveyed, answer))
 	return nil
 }
 
 // onSurveyed descends into the spans that differ.
 func (a *audit) onSurveyed(from clock.Actor, f surveyedFrame) error {
-	q := a.investigations[a.store.find(f.ID)]
+	q := a.investigations[a.shared.store.find(f.ID)]
 	if q == nil || q.id != f.Investigation || q.peer != from || q.step != f.Step || q.surveyed == nil {
 		return nil
 	}
@@ -180,7 +180,7 @@ func (a *audit) inspect(q *investigation, keys []string) {
 
 // holders returns the peers that also have the partition: none if its table is local or gone.
 func (a *audit) holders(q *investigation) []*peer {
-	if a.store.find(q.p.id) != q.p {
+	if a.shared.store.find(q.p.id) != q.p {
 		return nil
 	}
 	return a.members.sorted
@@ -202,7 +202,7 @@ func (a *audit) requestReport(q *investigation, member clock.Actor) {
 		}
 	}
 	if len(f.Keys) > 0 {
-		a.send(member, LaneFast, a.codec.frame(frameInspect, f))
+		a.send(member, LaneFast, a.shared.codec.frame(frameInspect, f))
 	}
 }
 
@@ -212,7 +212,7 @@ func (a *audit) isComplete(q *investigation) bool {
 
 // onInspect reports this node's versions of some keys. It omits keys that are corrupt here.
 func (a *audit) onInspect(from clock.Actor, f inspectFrame) error {
-	p := a.store.find(f.ID)
+	p := a.shared.store.find(f.ID)
 	if p == nil {
 		return nil
 	}
@@ -232,9 +232,9 @@ func (a *audit) onInspect(from clock.Actor, f inspectFrame) error {
 				others = append(others, string(key))
 			}
 		}
-		answer.Delta = a.store.forPeers(r.Pack(others, chunkBytes)).AppendBinary(nil)
+		answer.Delta = a.shared.store.forPeers(r.Pack(others, chunkBytes)).AppendBinary(nil)
 	})
-	a.send(from, LaneBulk, a.codec.frame(frameInspected, answer))
+	a.send(from, LaneBulk, a.shared.codec.frame(frameInspected, answer))
 	a.noteCorrupt(p, corrupt)
 	return nil
 }
@@ -242,7 +242,7 @@ func (a *audit) onInspect(from clock.Actor, f inspectFrame) error {
 // onInspected records a member's report. A corrupt key is repaired from the first report that has
 // the stored fingerprint.
 func (a *audit) onInspected(from clock.Actor, f inspectedFrame) error {
-	q := a.investigations[a.store.find(f.ID)]
+	q := a.investigations[a.shared.store.find(f.ID)]
 	if q == nil || q.id != f.Investigation || q.surveyed != nil {
 		return nil
 	}
@@ -295,13 +295,13 @@ func (a *audit) reportRepaired(p *partition, from clock.Actor, key, how string) 
 	delete(a.corrupt, corruptID{p, key})
 	e := a.auditEvent(EventCorruptionRepaired, p, key, nil)
 	e.Peer, e.Attrs = from.Short(), append(e.Attrs, slog.String("how", how))
-	a.report(e)
+	a.shared.report(e)
 	a.invalidateKey(p, key)
 }
 
 // invalidateKey discards what was derived from a key's old data, and processes the key as changed.
 func (a *audit) invalidateKey(p *partition, key string) {
-	if t, err := a.store.table(p.id.Table); err == nil && t.epoch == p.id.Epoch {
+	if t, err := a.shared.store.table(p.id.Table); err == nil && t.epoch == p.id.Epoch {
 		t.views.drop(key)
 	}
 	a.outgoing.changed(p, []string{key})
@@ -341,7 +341,7 @@ func (a *audit) concludeUnrepaired(q *investigation, key string) {
 	b := a.corrupt[corruptID{q.p, key}]
 	if b != nil && !b.isReported {
 		b.isReported = true
-		a.report(a.auditEvent(EventCorruptionUnrepaired, q.p, key, errUnrepaired))
+		a.shared.report(a.auditEvent(EventCorruptionUnrepaired, q.p, key, errUnrepaired))
 	}
 }
 
@@ -371,11 +371,11 @@ func (a *audit) vote(q *investigation, key string, mine []replica.Version) {
 		holders := slices.Concat(holdersOf(candidates)...)
 		switch {
 		case 2*len(best.holders) <= len(holders):
-			decider = decider && slices.MinFunc(holders, clock.Actor.Compare) == a.cfg.Actor
+			decider = decider && slices.MinFunc(holders, clock.Actor.Compare) == a.shared.cfg.Actor
 			for _, s := range candidates {
 				rivals = append(rivals, s.version)
 			}
-		case best.holders[0] != a.cfg.Actor:
+		case best.holders[0] != a.shared.cfg.Actor:
 			right, from = append(right, best.version), best.holders[0]
 		}
 	}
@@ -390,7 +390,7 @@ func (a *audit) vote(q *investigation, key string, mine []replica.Version) {
 // candidates lists the values that members have for the dot of the local version, mine. This node's
 // value comes first.
 func (a *audit) candidates(q *investigation, key string, mine replica.Version) []candidate {
-	out := []candidate{{version: mine, holders: []clock.Actor{a.cfg.Actor}}}
+	out := []candidate{{version: mine, holders: []clock.Actor{a.shared.cfg.Actor}}}
 	for _, m := range a.holders(q) {
 		o, said := q.reports[m.actor][key]
 		at := slices.IndexFunc(o.versions, func(v replica.Version) bool { return v.Dot == mine.Dot })
@@ -440,17 +440,17 @@ func (a *audit) correct(p *partition, from clock.Actor, key string, right []repl
 func (a *audit) keepAsSiblings(p *partition, key string, rivals []replica.Version) {
 	var values []replica.Version
 	p.update(func(r *replica.Replica) {
-		if r.Self() == a.cfg.Actor {
+		if r.Self() == a.shared.cfg.Actor {
 			values = distinct(append(rivals, r.Get(key)...))
-			r.Reissue(key, values, a.stamp())
+			r.Reissue(key, values, a.shared.stamp())
 		}
 	})
 	if len(values) == 0 {
 		return // a later incarnation has adopted the replica
 	}
 	delete(a.diverging, p)
-	a.store.markToSend(p)
-	a.members.broadcast(a.codec.frame(frameDisputed, disputedFrame{ID: p.id, Key: []byte(key), Values: len(values)}))
+	a.shared.store.markToSend(p)
+	a.members.broadcast(a.shared.codec.frame(frameDisputed, disputedFrame{ID: p.id, Key: []byte(key), Values: len(values)}))
 	a.disputed(p, "", key, len(values))
 	a.invalidateKey(p, key)
 }
@@ -468,12 +468,12 @@ func distinct(vs []replica.Version) (out []replica.Version) {
 func (a *audit) disputed(p *partition, peer, key string, values int) {
 	e := a.auditEvent(EventDisputed, p, key, nil)
 	e.Peer, e.Attrs = peer, append(e.Attrs, slog.Int("values", values))
-	a.report(e)
+	a.shared.report(e)
 }
 
 // onDisputed reports a dispute that another member has ended.
 func (a *audit) onDisputed(from clock.Actor, f disputedFrame) error {
-	p := a.store.find(f.ID)
+	p := a.shared.store.find(f.ID)
 	if p == nil {
 		return nil
 	}

@@ -91,7 +91,8 @@ func (c *Core) carryOver() *CarriedState {
 			futileRestarts: c.boot.futileRestarts, journalIncomplete: c.boot.journalIncomplete,
 		},
 		routes:  routes,
-		cluster: c.cfg.Cluster, store: c.store, process: c.process, journal: c.journal, actor: c.cfg.Actor, former: c.members.former, seen: c.conflicts.quarantineSeen,
+		cluster: c.shared.cfg.Cluster, store: c.shared.store, process: c.process, journal: c.shared.journal,
+		actor: c.shared.cfg.Actor, former: c.members.former, seen: c.conflicts.quarantineSeen,
 		deadSince: c.retirement.deadSince, fenced: c.retirement.fenced, retired: c.retirement.retired,
 	}
 }

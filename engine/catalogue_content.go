@@ -105,10 +105,10 @@ func hasReference(c Conflict) bool {
 // registerPlacement writes this member's placement to the catalogue, unless it is there. The default
 // needs no record.
 func (m *membership) registerPlacement() {
-	own := catalogue.Placement{Slots: m.cfg.Placement.Slots, Weight: m.cfg.Placement.Weight}
+	own := catalogue.Placement{Slots: m.shared.cfg.Placement.Slots, Weight: m.shared.cfg.Placement.Weight}
 	if m.ownRecords().placement != own {
-		_, events, err := m.putCatalogue(catalogue.KeyPlacement+m.cfg.Name, m.codec.Encode(own), m.stamp())
-		m.reportWritten(events, err)
+		_, events, err := m.shared.putCatalogue(catalogue.KeyPlacement+m.shared.cfg.Name, m.shared.codec.Encode(own), m.shared.stamp())
+		m.shared.reportWritten(events, err)
 	}
 }
 

@@ -369,13 +369,13 @@ func (t *table) hasMoved() (isMoved bool) {
 // retired a renamed actor long ago. This node then applies that retirement again, like a node that
 // was down when it happened.
 func (c *Core) noteMoved() {
-	c.moved = c.store.takeMoved()
+	c.moved = c.shared.store.takeMoved()
 	if len(c.moved) == 0 {
 		return
 	}
-	c.store.setRetired(c.store.withoutNamed(c.retirement.retired))
+	c.shared.store.setRetired(c.shared.store.withoutNamed(c.retirement.retired))
 	for _, m := range c.moved {
-		if t, err := c.store.tableAt(m.Table, m.To); err == nil {
+		if t, err := c.shared.store.tableAt(m.Table, m.To); err == nil {
 			c.outgoing.changed(t.parts[0], t.conflicts())
 		}
 	}
@@ -407,7 +407,7 @@ func (rt *retirement) tablesNotCoveredBy(s catalogue.Retirement, ofPeers tableEp
 		if _, isDecided := names[name]; isDecided { // a record has an entry for each partition
 			return
 		}
-		if t, err := rt.store.table(name); err == nil && t.epoch < epoch {
+		if t, err := rt.shared.store.table(name); err == nil && t.epoch < epoch {
 			isOfTable := func(e catalogue.RetirementEntry) bool { return e.ID.Table == name && e.ID.Epoch == t.epoch }
 			names[name] = !slices.ContainsFunc(s.Entries, isOfTable)
 		}

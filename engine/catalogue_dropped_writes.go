@@ -82,20 +82,20 @@ func (s *store) noteDroppedLocked(t *table, handler catalogue.Handler, records [
 
 // setAsideDroppedWrites processes the tables that have been dropped since the last step.
 func (c *Core) setAsideDroppedWrites() {
-	tables := c.store.takeDropped()
-	if c.cfg.Dropped == nil {
+	tables := c.shared.store.takeDropped()
+	if c.shared.cfg.Dropped == nil {
 		return
 	}
 	for _, t := range tables {
-		drop, isDescribed := catalogue.DropOf(c.codec.Codec, t.records, t.epoch)
-		wasListed := !isDescribed || slices.Contains(drop.Present, c.cfg.Actor)
+		drop, isDescribed := catalogue.DropOf(c.shared.codec.Codec, t.records, t.epoch)
+		wasListed := !isDescribed || slices.Contains(drop.Present, c.shared.cfg.Actor)
 		// Being listed is not enough: the link may have failed a moment before the drop, and for hours.
 		if wasListed && c.members.isConnectedSince(t.latest) {
 			continue
 		}
-		c.cfg.Dropped.Add(dropped.Writes{
+		c.shared.cfg.Dropped.Add(dropped.Writes{
 			Table: t.name, HasReferences: t.hasReferences(),
-			Entries: func(yield func(Entry) bool) { c.unseenEntries(t, drop, yield) },
+			Entries: func(yield func(Entry) bool) { c.shared.unseenEntries(t, drop, yield) },
 		})
 	}
 }

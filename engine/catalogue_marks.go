@@ -103,17 +103,17 @@ func scopeOf(parts []uint64) erasure.Scope {
 // A table was erased last year. Then a site starts with empty disks during a network split, and fills that table.
 // The mark would remove all of the site's keys.
 func (b *boot) leaveScopeFor(h helloFrame) {
-	if b.standalone || !h.Ready || !b.store.marks.Removes() {
+	if b.standalone || !h.Ready || !b.shared.store.marks.Removes() {
 		return
 	}
-	ours := b.store.scopeParts()
+	ours := b.shared.store.scopeParts()
 	isForeign := func(d tableDigest) bool { return d.Table == originDigest && !slices.Contains(ours, d.Sum) }
 	isStandalone := func(d tableDigest) bool { return d.Table == standaloneDigest }                               // it replays its keys as creations
 	hasOlderMember := !slices.ContainsFunc(h.Tables, func(d tableDigest) bool { return d.Table == originDigest }) // see withOrigins
 	ignoresMarks := (h.release() < releaseFifteen || hasOlderMember) && !slices.ContainsFunc(h.Tables, isStandalone)
 	if ignoresMarks || slices.ContainsFunc(h.Tables, isForeign) {
-		_, events, err := b.putCatalogue(erasure.KeyScope, []byte(h.Actor.String()+b.stamp().String()), b.stamp())
-		b.reportWritten(events, err)
+		_, events, err := b.shared.putCatalogue(erasure.KeyScope, []byte(h.Actor.String()+b.shared.stamp().String()), b.shared.stamp())
+		b.shared.reportWritten(events, err)
 	}
 }
 
@@ -122,7 +122,7 @@ func (b *boot) leaveScopeFor(h helloFrame) {
 func (b *boot) awaitsScopeOf(member clock.Actor) bool {
 	p := b.members.peers[member]
 	isStarting := p != nil && !p.hello.Ready
-	return isStarting && b.ready && b.store.marks.Removes() && !b.retirement.hasSameCatalogue(p)
+	return isStarting && b.ready && b.shared.store.marks.Removes() && !b.retirement.hasSameCatalogue(p)
 }
 
 // putMarks writes the marks that supersede those of their names. It returns the dots of all.
@@ -187,12 +187,12 @@ func (b *boot) replayMarks(l *replaySet, t *table, isInCluster bool) {
 	for key, versions := range l.catalogue.Prefix(erasure.KeyMark + t.name + "/") {
 		_, name, _ := erasure.ParseKey(key)
 		if !isInCluster || !name.IsPrefix() {
-			marks = append(marks, erasure.Named{Record: latestMark(b.codec.Codec, versions), Name: name})
+			marks = append(marks, erasure.Named{Record: latestMark(b.shared.codec.Codec, versions), Name: name})
 		}
 	}
 	if len(marks) > 0 {
-		_, events, err := b.putMarks(b.markTable(t), marks)
-		b.reportWritten(events, err)
+		_, events, err := b.shared.putMarks(b.shared.markTable(t), marks)
+		b.shared.reportWritten(events, err)
 	}
 }
 

@@ -245,7 +245,7 @@ func (e *Engine) move(ctx context.Context, t *table) error {
 	}
 	to.Name, to.count.Name = name, name
 	to.Options.Owned = "" // the owners have no rows under the new name, and would delete the keys
-	o := &restoration{Engine: e, current: to}
+	o := &restoration{engine: e, shared: e.shared, current: to}
 	err := o.makeSuccessor(ctx)
 	for keys := range slices.Chunk(slices.Collect(t.allKeys()), backend.RestoreKeys) {
 		if err == nil {
@@ -275,14 +275,14 @@ func (o *restoration) makeSuccessor(ctx context.Context) error {
 	if err := o.makeTable(ctx, o.current); err != nil {
 		return err
 	}
-	if err := o.admitReferences(ctx, o.current.Name, o.current.Options); err != nil {
+	if err := o.engine.admitReferences(ctx, o.current.Name, o.current.Options); err != nil {
 		return err
 	}
 	t, err := o.shared.store.table(o.current.Name)
 	if err != nil {
 		return err
 	}
-	if err := o.addMissingIndexes(ctx, t, o.current.OptionalIndexes); err != nil {
+	if err := o.engine.addMissingIndexes(ctx, t, o.current.OptionalIndexes); err != nil {
 		return err
 	}
 	if _, hasHandler := o.shared.store.handler(t); hasHandler && absent == nil || o.current.Handler == nil {
@@ -311,8 +311,8 @@ func (o *restoration) moveKeys(ctx context.Context, from *table, keys []string, 
 	if from.isThreeWay() {
 		withoutObstacles(deletes)
 	}
-	_, err := o.applyAfterSettlements(ctx, requestOf(ctx, from, uncheckedLevel), deletes)
-	o.wakeLoop()
+	_, err := o.engine.applyAfterSettlements(ctx, requestOf(ctx, from, uncheckedLevel), deletes)
+	o.engine.wakeLoop()
 	return err
 }
 
@@ -327,7 +327,7 @@ func (o *restoration) entryToMove(ctx context.Context, from *table, key string, 
 	case len(shown) == 0:
 		return nil, seen, nil
 	case len(versions) > 1 && from.isThreeWay() && !mayBeMoved:
-		return o.copyMerged(ctx, from, key)
+		return o.engine.copyMerged(ctx, from, key)
 	}
 	return o.shared.archivedEntry(key, shown), seen, nil
 }

@@ -148,7 +148,7 @@ func (c *conflictManager) noticeConflict(t *table, keys ...string) {
 		if distinct, _ := t.distinct(key, versions); len(distinct) < 2 {
 			continue
 		}
-		if c.isRoutineMerge(t, versions) {
+		if c.shared.isRoutineMerge(t, versions) {
 			t.counts.routineMerges.Add(1)
 			continue
 		}
@@ -161,12 +161,12 @@ func (c *conflictManager) noticeConflict(t *table, keys ...string) {
 
 // recordConflict journals and queues a conflict, and reports it unless it was known.
 func (c *conflictManager) recordConflict(t *table, key string, versions []replica.Version, merger string) {
-	first := c.journal.noteOf(t.epoch, t.shown(versions), withOrigin(Conflict{
+	first := c.shared.journal.noteOf(t.epoch, t.shown(versions), withOrigin(Conflict{
 		ID: conflictID(t.name, t.epoch, key, siblingsHash(versions)), Table: t.name, Key: key,
 		Merger: merger, Time: c.now.UTC(), Type: t.conflictType(versions),
 	}, originOf(versions)))
 	if first {
-		c.report(Event{Kind: EventConflict, Table: t.name, Key: key, Attrs: []slog.Attr{slog.Int("siblings", len(versions))}})
+		c.shared.report(Event{Kind: EventConflict, Table: t.name, Key: key, Attrs: []slog.Attr{slog.Int("siblings", len(versions))}})
 	}
 	if !c.isRescanDue() {
 		c.enqueue(tableKey{t.name, t.epoch, key})
@@ -179,10 +179,10 @@ func (c *conflictManager) isRescanDue() bool { return c.rescan || c.members.gene
 
 // rebuildJournal adds all open conflicts and their quarantines to the journal.
 func (c *conflictManager) rebuildJournal() {
-	for _, t := range c.store.sortedTables() {
+	for _, t := range c.shared.store.sortedTables() {
 		c.noticeConflict(t, t.conflicts()...)
 	}
-	for _, q := range inOrder(c.store.quarantines()) {
+	for _, q := range inOrder(c.shared.store.quarantines()) {
 		c.listQuarantine(q)
 	}
 }
@@ -195,12 +195,12 @@ func (c *conflictManager) merger(t *table, key string) string {
 // mergerCandidates returns the names of the members that can be mergers for a table.
 func (c *conflictManager) mergerCandidates(t *table) []string {
 	if !t.isReplicated() {
-		return []string{c.cfg.Name}
+		return []string{c.shared.cfg.Name}
 	}
 	rewriter := c.rewriterOf(t)
 	names := make([]string, 0, 1+len(c.members.sorted))
-	if c.boot.ready && c.leaving == nil && c.loader.rewriter() == rewriter {
-		names = append(names, c.cfg.Name)
+	if c.boot.ready && c.leaving == nil && c.shared.loader.rewriter() == rewriter {
+		names = append(names, c.shared.cfg.Name)
 	}
 	for _, p := range c.members.sorted {
 		if p.hello.Ready && !p.hello.Leaving && p.hello.Rewriter == rewriter {
@@ -226,10 +226,10 @@ func chooseMerger(candidates []string, table, key string) string {
 // rewriterOf returns the metering version that the table's handler requires. A node with another
 // version cannot run it, and so cannot be a merger.
 func (c *conflictManager) rewriterOf(t *table) int {
-	if rec, ok := c.store.handler(t); ok {
+	if rec, ok := c.shared.store.handler(t); ok {
 		return rec.Rewriter
 	}
-	return c.loader.rewriter()
+	return c.shared.loader.rewriter()
 }
 
 // tick processes the queue, once the membership is stable.
@@ -258,7 +258,7 @@ func (c *conflictManager) tick() {
 // isBusy reports whether a transfer is running, or readers have run more than maxConsideredWhenBusy
 // handlers since the last call.
 func (c *conflictManager) isBusy() bool {
-	return c.store.runs.byReaders.Swap(0) > maxConsideredWhenBusy || len(c.repair.incoming) > 0
+	return c.shared.store.runs.byReaders.Swap(0) > maxConsideredWhenBusy || len(c.repair.incoming) > 0
 }
 
 // considerPending processes the queue as far as this tick's allowance permits.
@@ -276,12 +276,12 @@ func (c *conflictManager) considerPending() {
 
 // mustWait reports whether this node may not act as a merger now.
 func (c *conflictManager) mustWait() bool {
-	return !c.boot.ready || c.leaving != nil || c.now.Sub(c.members.changed) < c.cfg.StableView
+	return !c.boot.ready || c.leaving != nil || c.now.Sub(c.members.changed) < c.shared.cfg.StableView
 }
 
 // enqueueAll queues every key with siblings.
 func (c *conflictManager) enqueueAll() {
-	for _, t := range c.store.sortedTables() {
+	for _, t := range c.shared.store.sortedTables() {
 		for _, key := range t.conflicts() {
 			c.enqueue(tableKey{t.name, t.epoch, key})
 		}
@@ -308,7 +308,7 @@ func (c *conflictManager) deferJob(job Job) {
 
 // consider decides what to do about one conflict: nothing, apply the policy, or run the handler.
 func (c *conflictManager) consider(id tableKey) {
-	t, err := c.store.table(id.table)
+	t, err := c.shared.store.table(id.table)
 	if err != nil || t.epoch != id.epoch {
 		return
 	}
@@ -317,7 +317,7 @@ func (c *conflictManager) consider(id tableKey) {
 		t.views.drop(id.key)
 		return
 	}
-	job, have := c.job(t, id.key, versions)
+	job, have := c.shared.job(t, id.key, versions)
 	if job.isRoutine {
 		return
 	}
@@ -325,10 +325,10 @@ func (c *conflictManager) consider(id tableKey) {
 	if have && len(job.versions) > 1 && c.fetchBase(job) {
 		return
 	}
-	if len(job.versions) < 2 || c.merger(t, id.key) != c.cfg.Name && !c.replacesMerger(job) {
+	if len(job.versions) < 2 || c.merger(t, id.key) != c.shared.cfg.Name && !c.replacesMerger(job) {
 		return
 	}
-	_, isQuarantined := c.store.quarantined(job)
+	_, isQuarantined := c.shared.store.quarantined(job)
 	switch {
 	case isQuarantined, job.handler.Disabled:
 	case !have && t.options.Unresolved == RestartNode:
@@ -343,11 +343,11 @@ func (c *conflictManager) consider(id tableKey) {
 // resolveAsMerger runs the handler on a conflict, unless its result is cached or a run is in
 // progress.
 func (c *conflictManager) resolveAsMerger(job Job) {
-	if v, done := c.loader.cached(job); done {
+	if v, done := c.shared.loader.cached(job); done {
 		// Record the cached verdict unless the journal already has this handler's. During a split,
 		// another handler may have resolved the conflict since.
-		if by, isResolved := c.journal.resolvedBy(job.conflict()); !isResolved || by != job.handler.SHA256+job.handler.Config {
-			c.noteVerdict(job, v)
+		if by, isResolved := c.shared.journal.resolvedBy(job.conflict()); !isResolved || by != job.handler.SHA256+job.handler.Config {
+			c.shared.noteVerdict(job, v)
 			c.broadcastVerdict(job, v)
 		}
 		return
@@ -371,11 +371,11 @@ func (c *conflictManager) onHandlerFinished(e handlerFinished) {
 	case e.err != nil:
 		c.deferJob(e.job)
 		if !errors.Is(e.err, errBaseMissing) && !errors.Is(e.err, errHistoryMissing) { // not a failure: the base is fetched again, since a new peer may have it
-			c.report(Event{Kind: EventError, Table: e.job.t.name, Key: e.job.key, Err: e.err})
+			c.shared.report(Event{Kind: EventError, Table: e.job.t.name, Key: e.job.key, Err: e.err})
 		}
 	default:
 		c.broadcastVerdict(e.job, e.view)
-		c.report(Event{
+		c.shared.report(Event{
 			Kind: EventResolved, Table: e.job.t.name, Key: e.job.key,
 			Attrs: []slog.Attr{slog.String("verdict", e.view.verdict), slog.Uint64("fuel", e.view.fuel)},
 		})
@@ -405,8 +405,8 @@ func (c *conflictManager) broadcastVerdict(job Job, v view) {
 		return
 	}
 	f := job.verdictFrame(v)
-	f.Merger = c.cfg.Name
-	c.members.broadcast(c.codec.frame(frameVerdict, f))
+	f.Merger = c.shared.cfg.Name
+	c.members.broadcast(c.shared.codec.frame(frameVerdict, f))
 }
 
 // verdictFrame returns the frame for a verdict, without its merger.
@@ -425,7 +425,7 @@ func (j Job) verdictFrame(v view) verdictFrame {
 // they appear as overwritten.
 func (c *conflictManager) onEnded(_ clock.Actor, f endedFrame) error {
 	for _, id := range f.IDs {
-		c.journal.end(id, f.End)
+		c.shared.journal.end(id, f.End)
 	}
 	return nil
 }
@@ -435,16 +435,16 @@ func (c *conflictManager) onEnded(_ clock.Actor, f endedFrame) error {
 func (c *conflictManager) onVerdict(_ clock.Actor, f verdictFrame) error {
 	c.noticeVerdict(f)
 	entry, epoch := f.entry(c.now), uint64(0)
-	if t, err := c.store.table(f.Table); err == nil {
+	if t, err := c.shared.store.table(f.Table); err == nil {
 		epoch = t.epoch
-		if rec, _ := c.store.handler(t); rec.SHA256 == f.SHA256 {
+		if rec, _ := c.shared.store.handler(t); rec.SHA256 == f.SHA256 {
 			entry.Config = rec.Config
 		}
 		if lacksHistory(entry) { // see replacesMerger
 			c.enqueue(tableKey{t.name, t.epoch, entry.Key})
 		}
 	}
-	c.journal.noteOf(epoch, nil, entry)
+	c.shared.journal.noteOf(epoch, nil, entry)
 	return nil
 }
 

@@ -133,8 +133,8 @@ func (sh *sharedState) publishAuthors() {
 
 // publishNewUsers must precede the sending of mutations in a step.
 func (c *Core) publishNewUsers() {
-	if c.userTags.isUnpublished.Load() && c.boot.ready {
-		c.publishAuthors()
+	if c.shared.userTags.isUnpublished.Load() && c.boot.ready {
+		c.shared.publishAuthors()
 	}
 }
 
@@ -187,7 +187,7 @@ func (rt *retirement) usersToReissue(a clock.Actor) []string {
 	if rt.members.leastRelease() < releaseFourteen {
 		return nil
 	}
-	return rt.authorsOf(a).Users
+	return rt.shared.authorsOf(a).Users
 }
 
 // withReplayedAuthors returns a copy of a standalone node's versions, which are about to lose their tags. They store
@@ -324,13 +324,13 @@ func (sh *sharedState) forUser(user string, kind frameKind, request any) (frameK
 func (rs *requesters) onUserRequest(from clock.Actor, f userRequestFrame) error {
 	switch f.Kind { //nolint:exhaustive // only requests have a user
 	case frameRequest:
-		return receiveAs(rs.codec, from, f, rs.onRequest, func(r *requestFrame) *requestFrame { return r })
+		return receiveAs(rs.shared.codec, from, f, rs.onRequest, func(r *requestFrame) *requestFrame { return r })
 	case frameEditRequest:
-		return receiveAs(rs.codec, from, f, rs.onEditRequest, func(r *editRequestFrame) *requestFrame { return &r.Request })
+		return receiveAs(rs.shared.codec, from, f, rs.onEditRequest, func(r *editRequestFrame) *requestFrame { return &r.Request })
 	case frameNotedRequest:
-		return receiveAs(rs.codec, from, f, rs.onNotedRequest, func(r *notedRequestFrame) *requestFrame { return &r.Request })
+		return receiveAs(rs.shared.codec, from, f, rs.onNotedRequest, func(r *notedRequestFrame) *requestFrame { return &r.Request })
 	case frameBatch:
-		return receiveAs(rs.codec, from, f, rs.onBatch, func(r *batchFrame) *requestFrame { return &r.Request })
+		return receiveAs(rs.shared.codec, from, f, rs.onBatch, func(r *batchFrame) *requestFrame { return &r.Request })
 	}
 	return fmt.Errorf("%w: a user's request of kind %d", errFrame, f.Kind)
 }

@@ -33,13 +33,13 @@ func TestWritesAreMarkedWithTheirUserAndDevice(t *testing.T) {
 		{name: "a long name", user: strings.Repeat("x", 40_000), author: &kv.Author{User: strings.Repeat("x", maxAuthorBytes)}},
 	} {
 		ws := []replica.Write{tc.write}
-		c.tagWrites(tc.user, ws)
+		c.shared.tagWrites(tc.user, ws)
 		require.Equal(t, tc.tag, ws[0].Tag, tc.name)
 		require.Equal(t, tc.author, publicAuthor(ws[0].Author), tc.name)
 	}
 
 	ws := []replica.Write{{Receipt: pushed}}
-	c.store.release.Store(int64(oldestRelease))
-	c.tagWrites("anna", ws)
+	c.shared.store.release.Store(int64(oldestRelease))
+	c.shared.tagWrites("anna", ws)
 	require.Equal(t, replica.Write{Receipt: pushed, Tag: 1}, ws[0], "an old member can read only a tag")
 }

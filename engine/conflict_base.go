@@ -59,8 +59,8 @@ func runHandler(ctx context.Context, loaded LoadedHandler, key string, versions 
 // may now resolve differently; see planRules.
 func (c *conflictManager) reviewAll() {
 	c.rescan = true
-	for _, t := range c.store.sortedTables() {
-		c.store.invalidateViews(t)
+	for _, t := range c.shared.store.sortedTables() {
+		c.shared.store.invalidateViews(t)
 	}
 }
 
@@ -113,7 +113,7 @@ func (c *conflictManager) fetchBase(job Job) bool {
 	q.rounds++
 	switch {
 	case job.planned == nil:
-		c.members.broadcast(c.codec.frame(frameAskObjects, askObjectsFrame{ID: job.t.partition(job.key).id, Keys: [][]byte{[]byte(job.key)}}))
+		c.members.broadcast(c.shared.codec.frame(frameAskObjects, askObjectsFrame{ID: job.t.partition(job.key).id, Keys: [][]byte{[]byte(job.key)}}))
 	case q.rounds > 1: // a whole history can be large, and the missing record is usually on its way
 		c.askWholeHistory(job.t, job.key)
 	}
@@ -126,7 +126,7 @@ func (c *conflictManager) retryWaivedBases() {
 	for _, q := range c.bases {
 		q.rounds = 0
 	}
-	for _, t := range c.store.sortedTables() {
+	for _, t := range c.shared.store.sortedTables() {
 		t.views.clearWaivers()
 	}
 }
@@ -138,7 +138,7 @@ func (c *conflictManager) forgetBases() {
 
 // onAskObjects sends the requested objects with their complete ancestry.
 func (c *conflictManager) onAskObjects(from clock.Actor, f askObjectsFrame) error {
-	p := c.store.find(f.ID)
+	p := c.shared.store.find(f.ID)
 	if p == nil || len(f.Keys) == 0 || c.audit.withholds(p) {
 		return nil
 	}
@@ -148,7 +148,8 @@ func (c *conflictManager) onAskObjects(from clock.Actor, f askObjectsFrame) erro
 	}
 	var delta replica.Delta
 	p.view(func(r *replica.Replica) { delta = r.Pack(keys, chunkBytes) })
-	c.send(from, LaneBulk, c.codec.frame(frameObjects, objectsFrame{ID: f.ID, Retirements: c.retirement.digest, Delta: c.store.forPeers(delta).AppendBinary(nil)}))
+	reply := objectsFrame{ID: f.ID, Retirements: c.retirement.digest, Delta: c.shared.store.forPeers(delta).AppendBinary(nil)}
+	c.send(from, LaneBulk, c.shared.codec.frame(frameObjects, reply))
 	return nil
 }
 
@@ -167,7 +168,7 @@ func (c *conflictManager) applyObjects(from clock.Actor, f objectsFrame) (missin
 	if err != nil {
 		return nil, err
 	}
-	t, err := c.store.table(f.ID.Table)
+	t, err := c.shared.store.table(f.ID.Table)
 	if err != nil {
 		return nil, nil //nolint:nilerr // it was dropped meanwhile
 	}

@@ -15,7 +15,7 @@ import (
 // numAncestries counts the keys of carts whose versions have an ancestry.
 func (s *solo) numAncestries() (n int) {
 	s.t.Helper()
-	t, err := s.core().store.table("carts")
+	t, err := s.core().shared.store.table("carts")
 	require.NoError(s.t, err)
 	for _, p := range t.parts {
 		n += p.numAncestries()
@@ -65,7 +65,7 @@ func TestSearchForABaseWaitsForAMemberThatOnlyAPeerReaches(t *testing.T) {
 	s.create("carts")
 	s.step(s.hello("b", peerActor(2)))
 	c := s.core()
-	carts, err := c.store.table("carts")
+	carts, err := c.shared.store.table("carts")
 	require.NoError(t, err)
 	numAttempts := func(key string) (n int) {
 		job := Job{t: carts, key: key, siblings: "x y", origin: origin{base: &replica.Ancestor{Lacks: true}}}

@@ -62,10 +62,10 @@ func TestOneStepConsidersABoundedNumberOfConflicts(t *testing.T) {
 
 func TestCatalogueWriteThatChangesNoHandlerConsidersNoConflict(t *testing.T) {
 	s := conflicted(t, 10)
-	version := s.core().store.facts.Version
+	version := s.core().shared.store.facts.Version
 	s.core().boot.register()
 	s.d.Step(s.now)
-	require.Greater(t, s.core().store.facts.Version, version)
+	require.Greater(t, s.core().shared.store.facts.Version, version)
 	require.False(t, s.core().conflicts.rescan)
 }
 
@@ -110,11 +110,11 @@ func TestMergerTellsItsVerdictAgainAfterThatOfAnotherHandler(t *testing.T) {
 	require.NotEmpty(t, jobs)
 	s.step(s.d.Judge(jobs[0]))
 	c, id, sha := s.core(), jobs[0].conflict(), s.active().SHA256
-	resolvedBy := func() string { by, _ := c.journal.resolvedBy(id); return by }
+	resolvedBy := func() string { by, _ := c.shared.journal.resolvedBy(id); return by }
 	require.Equal(t, sha, resolvedBy())
 
 	// From the merger during a split.
-	c.journal.note(Conflict{ID: id, State: Resolved, Verdict: "value", SHA256: "another"})
+	c.shared.journal.note(Conflict{ID: id, State: Resolved, Verdict: "value", SHA256: "another"})
 	require.Equal(t, "another", resolvedBy())
 	c.conflicts.rescan = true
 	s.run(time.Second)
@@ -130,7 +130,7 @@ func TestResolvedConflictDoesNotQueueBehindTheOthersAgain(t *testing.T) {
 		s.fork(strconv.Itoa(i))
 	}
 	job := handlerJobs(s.run(3 * time.Second))[0]
-	v, err := s.core().runCounted(t.Context(), job)
+	v, err := s.core().shared.runCounted(t.Context(), job)
 	require.NoError(t, err)
 	require.Len(t, handlerJobs(s.step(handlerFinished{job: job, view: v})), 1)
 	require.NotContains(t, s.core().conflicts.pending, job.id())
@@ -145,7 +145,7 @@ func TestMergerResolvesABoundedNumberOfConflictsBetweenTicks(t *testing.T) {
 		s.fork(strconv.Itoa(i))
 	}
 	for jobs := handlerJobs(s.run(3 * time.Second)); len(jobs) > 0; jobs = jobs[1:] {
-		v, err := s.core().runCounted(t.Context(), jobs[0])
+		v, err := s.core().shared.runCounted(t.Context(), jobs[0])
 		require.NoError(t, err)
 		jobs = append(jobs, handlerJobs(s.d.Step(s.now, handlerFinished{job: jobs[0], view: v}))...)
 	}
@@ -157,7 +157,7 @@ func TestMergerSlowsDownWhileReadersResolve(t *testing.T) {
 	t.Parallel()
 	s, job := inFlight(t, "union")
 	for range maxConsidered + 1 {
-		s.core().run(t.Context(), job)
+		s.core().shared.run(t.Context(), job)
 	}
 	for _, want := range []int{maxConsideredWhenBusy, maxConsidered} {
 		s.step()

@@ -78,7 +78,7 @@ func inConflict(t *testing.T, f *testCluster, keys ...string) *table {
 		_, err := e.Activate(ctx, "t", "m")
 		return err
 	})
-	on, err := f.core("a").store.table("t")
+	on, err := f.core("a").shared.store.table("t")
 	require.NoError(t, err)
 	for _, key := range keys {
 		for _, value := range []string{"x", "y"} {
@@ -94,7 +94,7 @@ func inConflict(t *testing.T, f *testCluster, keys ...string) *table {
 func TestConflictsThatAreOnDiskAreListedAfterAStart(t *testing.T) {
 	f := alone(t)
 	on := inConflict(t, f, "trapped", "quiet")
-	job, _ := f.core("a").job(on, "trapped", on.siblings("trapped"))
+	job, _ := f.core("a").shared.job(on, "trapped", on.siblings("trapped"))
 	_, err := f.core("a").conflicts.quarantine(job, "unreachable", false)
 	require.NoError(t, err)
 	f.run(4 * time.Second)
@@ -103,7 +103,7 @@ func TestConflictsThatAreOnDiskAreListedAfterAStart(t *testing.T) {
 	f.start("a")
 	f.run(8 * time.Second)
 	states := map[string]State{}
-	for _, entry := range f.core("a").listed(JournalOptions{Open: true}) {
+	for _, entry := range f.core("a").shared.listed(JournalOptions{Open: true}) {
 		require.Equal(t, "a", entry.Merger)
 		states[entry.Key] = entry.State
 	}
@@ -113,18 +113,18 @@ func TestConflictsThatAreOnDiskAreListedAfterAStart(t *testing.T) {
 func TestVerdictOfAnotherHandlerThatComesLateHidesNothingOfTheOneInForce(t *testing.T) {
 	f := alone(t)
 	on, c := inConflict(t, f, "trapped", "judged"), f.core("a")
-	trapped, _ := c.job(on, "trapped", on.siblings("trapped"))
+	trapped, _ := c.shared.job(on, "trapped", on.siblings("trapped"))
 	_, err := c.conflicts.quarantine(trapped, "unreachable", false)
 	require.NoError(t, err)
 	f.run(time.Second)
-	hasHandler, _ := c.job(on, "judged", on.siblings("judged"))
+	hasHandler, _ := c.shared.job(on, "judged", on.siblings("judged"))
 	hasHandler.cache(view{state: Resolved, verdict: string(VerdictValue), value: []byte("xy")})
 	for _, job := range []Job{trapped, hasHandler} {
 		late := verdictFrame{ID: job.conflict(), Table: "t", Key: []byte(job.key), State: Kept, Verdict: string(VerdictKeep), SHA256: "earlier"}
 		require.NoError(t, c.conflicts.onVerdict(clock.Actor{}, late))
 	}
 	states := map[string]State{}
-	for _, entry := range c.listed(JournalOptions{Open: true}) {
+	for _, entry := range c.shared.listed(JournalOptions{Open: true}) {
 		require.Equal(t, Kept, entry.Outcome().State, "it stays on record")
 		states[entry.Key] = entry.State
 	}

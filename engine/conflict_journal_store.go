@@ -200,15 +200,15 @@ func (s *store) tableEpochs() map[string]uint64 {
 // are evicted, and show that their conflicts have ended. It must follow Core.noteMoved.
 func (c *conflictManager) dropJournalEntries() {
 	for _, m := range c.moved {
-		c.journal.move(m)
+		c.shared.journal.move(m)
 	}
-	epochs := c.store.tableEpochs()
+	epochs := c.shared.store.tableEpochs()
 	if maps.Equal(epochs, c.journalEpochs) {
 		return
 	}
 	isDropped := func(table string) bool { return epochs[table] != c.journalEpochs[table] && c.journalEpochs[table] != 0 }
 	maps.DeleteFunc(c.overlapEvents, func(table string, _ overlapEvents) bool { return isDropped(table) })
-	c.journal.drop(epochs, isDropped)
+	c.shared.journal.drop(epochs, isDropped)
 	c.journalEpochs = epochs
 }
 

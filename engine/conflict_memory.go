@@ -54,13 +54,13 @@ func (r *memoryRetries) takeDue(now time.Time) (keys map[tableKey]struct{}, last
 
 // retryForMemory has the conflicts whose handler has lacked memory resolved again.
 func (c *conflictManager) retryForMemory() {
-	keys, last := c.store.runs.lackedMemory.takeDue(c.now)
+	keys, last := c.shared.store.runs.lackedMemory.takeDue(c.now)
 	if keys == nil {
 		return
 	}
-	c.report(last)
+	c.shared.report(last)
 	for id := range keys {
-		if t, err := c.store.table(id.table); err == nil {
+		if t, err := c.shared.store.table(id.table); err == nil {
 			t.log.Rejudge(id.key)
 			c.enqueue(id)
 		}

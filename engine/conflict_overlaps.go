@@ -164,21 +164,21 @@ type overlapsFound struct {
 
 func (e overlapsFound) apply(c *Core) {
 	f := e.frame
-	if f.Handler == discardedByWrite && !c.store.understands(releaseFourteen) {
+	if f.Handler == discardedByWrite && !c.shared.store.understands(releaseFourteen) {
 		// An older member would take this for a handler's overlap. As the merger is not told, this node counts it.
-		f.Verdict.Merger = c.cfg.Name
+		f.Verdict.Merger = c.shared.cfg.Name
 		c.conflicts.countOverlaps(f)
 		return
 	}
 	if f.Verdict.Merger = c.conflicts.merger(e.t, string(f.Verdict.Key)); e.t.isReplicated() {
-		c.members.broadcast(c.codec.frame(frameOverlaps, f))
+		c.members.broadcast(c.shared.codec.frame(frameOverlaps, f))
 	}
 	c.conflicts.countOverlaps(f)
 }
 
 // onOverlaps queues another member's overlaps for the journal.
 func (c *conflictManager) onOverlaps(from clock.Actor, f overlapsFrame) error {
-	t, err := c.store.table(f.Verdict.Table)
+	t, err := c.shared.store.table(f.Verdict.Table)
 	if err != nil || f.Count <= 0 {
 		return nil //nolint:nilerr // it was dropped meanwhile
 	}
@@ -190,13 +190,13 @@ func (c *conflictManager) onOverlaps(from clock.Actor, f overlapsFrame) error {
 	if p := c.members.peers[from]; p != nil {
 		entry.MergedAt = p.hello.Name
 	}
-	if rec, _ := c.store.handler(t); handlerHash(rec) == f.Handler || entry.Discarded && rec.SHA256 == entry.SHA256 {
+	if rec, _ := c.shared.store.handler(t); handlerHash(rec) == f.Handler || entry.Discarded && rec.SHA256 == entry.SHA256 {
 		entry.Config = rec.Config
 	}
 	c.addVersions(t, &entry)
 	head := journallog.Head{ID: entry.ID, Table: t.name, Key: entry.Key, Epoch: t.epoch, Handler: f.Handler, Rank: journallog.Heard}
-	if c.journal.beginOverlaps(&head, &entry) {
-		c.journal.queueHeard(head, entry)
+	if c.shared.journal.beginOverlaps(&head, &entry) {
+		c.shared.journal.queueHeard(head, entry)
 		c.countOverlaps(f)
 	}
 	return nil
@@ -207,12 +207,12 @@ func (c *conflictManager) onOverlaps(from clock.Actor, f overlapsFrame) error {
 func (c *conflictManager) addVersions(t *table, entry *Conflict) {
 	versions := t.openSiblings(entry.Key, entry.ID)
 	if versions == nil {
-		if known, ok := c.journal.get(entry.ID); ok {
+		if known, ok := c.shared.journal.get(entry.ID); ok {
 			entry.Versions, entry.Base, entry.New, entry.Type = known.Versions, known.Base, known.New, known.Type
 		}
 		return
 	}
-	job, _ := c.job(t, entry.Key, versions)
+	job, _ := c.shared.job(t, entry.Key, versions)
 	from := job.origin
 	if job.planned != nil {
 		if plan, _, err := job.plan(); err == nil {
@@ -232,11 +232,11 @@ type overlapEvents struct {
 
 // countOverlaps counts and reports overlaps, if this node is their merger.
 func (c *conflictManager) countOverlaps(f overlapsFrame) {
-	if f.Verdict.Merger != c.cfg.Name {
+	if f.Verdict.Merger != c.shared.cfg.Name {
 		return
 	}
 	table := f.Verdict.Table
-	c.journal.countOverlaps(table, f.Count)
+	c.shared.journal.countOverlaps(table, f.Count)
 	limit := c.overlapEvents[table]
 	if c.now.Sub(limit.since) >= overlapEventInterval {
 		limit.since, limit.events = c.now, 0
@@ -254,5 +254,6 @@ func (c *conflictManager) countOverlaps(f overlapsFrame) {
 		attrs = append(attrs, slog.Int("conflicts not logged", limit.skipped))
 	}
 	c.overlapEvents[table] = overlapEvents{since: limit.since, events: limit.events + 1}
-	c.report(Event{Kind: EventOverlaps, Table: table, Key: string(f.Verdict.Key), Attrs: append(attrs, slog.String("next", "kvnode conflict show "+f.Verdict.ID))})
+	attrs = append(attrs, slog.String("next", "kvnode conflict show "+f.Verdict.ID))
+	c.shared.report(Event{Kind: EventOverlaps, Table: table, Key: string(f.Verdict.Key), Attrs: attrs})
 }

@@ -82,16 +82,16 @@ func quarantineKey(j Job) string {
 // not restart if another member is restarting, or if the module has used up its restarts; in the
 // latter case it disables the module for the table.
 func (c *conflictManager) trapped(job Job, reason string) {
-	c.journal.noteOf(job.t.epoch, nil, withOrigin(Conflict{
+	c.shared.journal.noteOf(job.t.epoch, nil, withOrigin(Conflict{
 		ID: job.conflict(), Table: job.t.name, Key: job.key, Versions: publicVersions(job.versions), Type: job.t.conflictType(job.versions),
 		State: Quarantined, Verdict: kv.VerdictTrap, Reason: reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Time: c.now.UTC(),
 		Config: job.handler.Config,
 	}, job.origin))
-	if _, already := c.store.quarantined(job); already || !c.isCurrent(job) {
+	if _, already := c.shared.store.quarantined(job); already || !c.isCurrent(job) {
 		return
 	}
-	endUser := c.endUserOf(job)
-	if endUser != "" && !c.store.hasRoomForQuarantine(endUser) {
+	endUser := c.shared.endUserOf(job)
+	if endUser != "" && !c.shared.store.hasRoomForQuarantine(endUser) {
 		c.keepTrapAsVerdict(job, reason)
 		return
 	}
@@ -103,10 +103,10 @@ func (c *conflictManager) trapped(job Job, reason string) {
 	restart := noneRestarting && !spent
 	dot, err := c.quarantine(job, reason, restart)
 	if err != nil {
-		c.report(Event{Kind: EventError, Table: job.t.name, Key: job.key, Err: err})
+		c.shared.report(Event{Kind: EventError, Table: job.t.name, Key: job.key, Err: err})
 		return
 	}
-	c.report(Event{
+	c.shared.report(Event{
 		Kind: EventTrap, Table: job.t.name, Key: job.key,
 		Attrs: []slog.Attr{slog.String("reason", reason), slog.Bool("restart", restart), slog.String("plugin", job.handler.Plugin), slog.String("module", job.handler.SHA256)},
 	})
@@ -131,7 +131,7 @@ func (c *conflictManager) checkIntensity(job Job, isOfEndUser bool) (spent, must
 // isCurrent reports whether the job still matches the key's siblings and the active handler. The
 // outcome of a stale job is ignored.
 func (c *conflictManager) isCurrent(job Job) bool {
-	t, err := c.store.table(job.t.name)
+	t, err := c.shared.store.table(job.t.name)
 	if err != nil || t.epoch != job.t.epoch {
 		return false
 	}
@@ -139,43 +139,43 @@ func (c *conflictManager) isCurrent(job Job) bool {
 	if len(versions) < 2 {
 		return false
 	}
-	now, _ := c.job(t, job.key, versions)
+	now, _ := c.shared.job(t, job.key, versions)
 	return now.roots() == job.roots() && now.record == job.record
 }
 
 func (c *conflictManager) quarantineOf(job Job, reason string, restart bool) catalogue.Quarantine {
 	q := catalogue.Quarantine{
 		Table: job.t.name, Epoch: job.t.epoch, Key: []byte(job.key), Siblings: job.roots(), Handler: job.handler, Reason: reason,
-		Restart: restart, Who: c.cfg.Name, Actor: c.cfg.Actor, Time: uint64(c.cfg.Now().UnixMilli()),
+		Restart: restart, Who: c.shared.cfg.Name, Actor: c.shared.cfg.Actor, Time: uint64(c.shared.cfg.Now().UnixMilli()),
 	}
-	if c.store.understands(releaseFifteen) {
-		q.EndUser = c.endUserOf(job)
+	if c.shared.store.understands(releaseFifteen) {
+		q.EndUser = c.shared.endUserOf(job)
 	}
 	return q
 }
 
 func (c *conflictManager) quarantine(job Job, reason string, restart bool) (waitDot, error) {
 	rec := c.quarantineOf(job, reason, restart)
-	dot, events, err := c.putCatalogue(quarantineKey(job), c.codec.Encode(rec), c.stamp())
-	c.report(events...)
-	return waitDot{p: c.store.catalogue, dot: dot}, err
+	dot, events, err := c.shared.putCatalogue(quarantineKey(job), c.shared.codec.Encode(rec), c.shared.stamp())
+	c.shared.report(events...)
+	return waitDot{p: c.shared.store.catalogue, dot: dot}, err
 }
 
 // disable disables a module for its table. Siblings are kept, and readers see the latest version.
 func (c *conflictManager) disable(job Job) {
-	_, events, err := c.decideCatalogue(catalogue.KeyHandler+job.t.name, c.stamp(), func(held []replica.Version) ([]byte, error) {
-		entry, activated := catalogue.HandlersOf(c.codec.Codec, held, job.t.epoch)
+	_, events, err := c.shared.decideCatalogue(catalogue.KeyHandler+job.t.name, c.shared.stamp(), func(held []replica.Version) ([]byte, error) {
+		entry, activated := catalogue.HandlersOf(c.shared.codec.Codec, held, job.t.epoch)
 		if activated && !entry.Active.SameActivation(job.handler) {
 			return nil, errUnchanged // another one was activated meanwhile
 		}
-		entry.Active = job.handler.Disable(uint64(c.cfg.Now().UnixMilli()))
-		return c.codec.Encode(entry), nil
+		entry.Active = job.handler.Disable(uint64(c.shared.cfg.Now().UnixMilli()))
+		return c.shared.codec.Encode(entry), nil
 	})
 	if errors.Is(err, errUnchanged) {
 		return
 	}
-	c.report(events...)
-	c.report(Event{Kind: EventHandlerDisabled, Table: job.t.name, Err: err, Attrs: []slog.Attr{slog.String("plugin", job.handler.Plugin)}})
+	c.shared.report(events...)
+	c.shared.report(Event{Kind: EventHandlerDisabled, Table: job.t.name, Err: err, Attrs: []slog.Attr{slog.String("plugin", job.handler.Plugin)}})
 }
 
 // beginRestart announces that this node is leaving, so that others take over as mergers, and waits
@@ -204,7 +204,7 @@ func (c *conflictManager) checkLeaving() {
 		c.cancelRestart()
 		return
 	}
-	exit := c.cfg.OnTrap == ExitProcess && !c.store.hasLocalKeys() // no other node has the data of local tables
+	exit := c.shared.cfg.OnTrap == ExitProcess && !c.shared.store.hasLocalKeys() // no other node has the data of local tables
 	if exit && c.now.Before(l.deadline) && !c.freezeAndCheckMirrored() {
 		return
 	}
@@ -216,9 +216,9 @@ func (c *conflictManager) checkLeaving() {
 func (c *conflictManager) goDown(exit bool) {
 	l := c.leaving
 	l.gone = true
-	c.frozen.Store(true)
-	c.journal.note(Conflict{ID: l.job.conflict(), Restarted: c.cfg.Name})
-	c.report(Event{Kind: EventRestart, Table: l.job.t.name, Key: l.job.key, Attrs: []slog.Attr{slog.String("reason", l.reason)}})
+	c.shared.frozen.Store(true)
+	c.shared.journal.note(Conflict{ID: l.job.conflict(), Restarted: c.shared.cfg.Name})
+	c.shared.report(Event{Kind: EventRestart, Table: l.job.t.name, Key: l.job.key, Attrs: []slog.Attr{slog.String("reason", l.reason)}})
 	c.members.sendBye()
 	c.do(Restart{Reason: l.reason, Exit: exit})
 }
@@ -228,11 +228,11 @@ func (c *conflictManager) goDown(exit bool) {
 // member sends its own quarantine before it acknowledges another's, so a node that has all acks
 // knows all rivals.
 func (c *conflictManager) rivalRestarts() bool {
-	for key, q := range c.store.quarantinesWithRestart() {
-		if q.Actor == c.cfg.Actor || c.now.Sub(c.quarantineSeen[key]) >= restartTimeout || c.cameBack(q) {
+	for key, q := range c.shared.store.quarantinesWithRestart() {
+		if q.Actor == c.shared.cfg.Actor || c.now.Sub(c.quarantineSeen[key]) >= restartTimeout || c.cameBack(q) {
 			continue
 		}
-		if _, up := c.members.peers[q.Actor]; !up || q.Actor.Compare(c.cfg.Actor) < 0 {
+		if _, up := c.members.peers[q.Actor]; !up || q.Actor.Compare(c.shared.cfg.Actor) < 0 {
 			return true
 		}
 	}
@@ -243,19 +243,19 @@ func (c *conflictManager) rivalRestarts() bool {
 func (c *conflictManager) cancelRestart() {
 	job, reason := c.leaving.job, c.leaving.reason
 	c.leaving = nil
-	c.frozen.Store(false)
+	c.shared.frozen.Store(false)
 	c.nextHello = c.now
-	_, events, err := c.decideCatalogue(quarantineKey(job), c.stamp(), func(held []replica.Version) ([]byte, error) {
+	_, events, err := c.shared.decideCatalogue(quarantineKey(job), c.shared.stamp(), func(held []replica.Version) ([]byte, error) {
 		for _, v := range held {
-			if q, err := decode[catalogue.Quarantine](c.codec, v.Value); err == nil && q.Restart && q.Actor != c.cfg.Actor {
+			if q, err := decode[catalogue.Quarantine](c.shared.codec, v.Value); err == nil && q.Restart && q.Actor != c.shared.cfg.Actor {
 				return v.Value, nil // keep the rival's record of the same conflict, whose restart counts
 			}
 		}
-		return c.codec.Encode(c.quarantineOf(job, reason, false)), nil
+		return c.shared.codec.Encode(c.quarantineOf(job, reason, false)), nil
 	})
-	c.report(events...)
+	c.shared.report(events...)
 	if err != nil {
-		c.report(Event{Kind: EventError, Table: job.t.name, Key: job.key, Err: err})
+		c.shared.report(Event{Kind: EventError, Table: job.t.name, Key: job.key, Err: err})
 	}
 }
 
@@ -263,9 +263,9 @@ func (c *conflictManager) cancelRestart() {
 // data. It first stops the node from accepting data from clients and peers, because under load no
 // peer would ever catch up. A write in progress holds its partition's lock, and so is included.
 func (c *conflictManager) freezeAndCheckMirrored() bool {
-	c.frozen.Store(true)
+	c.shared.frozen.Store(true)
 	c.repair.syncSoon()
-	ours := c.digests()
+	ours := c.shared.digests()
 	return slices.ContainsFunc(c.members.sorted, func(p *peer) bool {
 		return p.hello.Ready && !p.hello.Leaving && (slices.Equal(ours, p.hello.digests()) || c.hasAll(p.actor))
 	})
@@ -273,13 +273,13 @@ func (c *conflictManager) freezeAndCheckMirrored() bool {
 
 // hasAll reports whether a member is known to have all of this node's data.
 func (c *conflictManager) hasAll(member clock.Actor) bool {
-	return !slices.ContainsFunc(c.everyPartition(), func(p *partition) bool { return !p.isCoveredBy(member) })
+	return !slices.ContainsFunc(c.shared.everyPartition(), func(p *partition) bool { return !p.isCoveredBy(member) })
 }
 
 // noteQuarantines records when this node learned of each quarantine. One that it learns during
 // startup may be older; see estimateAge.
 func (c *conflictManager) noteQuarantines() {
-	quarantines := c.store.quarantines()
+	quarantines := c.shared.store.quarantines()
 	var news []string
 	for key := range quarantines {
 		if _, ok := c.quarantineSeen[key]; !ok {
@@ -321,7 +321,7 @@ func (c *conflictManager) estimateAge(key string, q catalogue.Quarantine, learne
 // reestimateAges dates a member's quarantines again when it is first heard from. Until then the
 // local clock was used in place of its own.
 func (c *conflictManager) reestimateAges(author string) {
-	quarantines := c.store.quarantines()
+	quarantines := c.shared.store.quarantines()
 	for key, learned := range c.undated {
 		if q := quarantines[key]; q.Who == author {
 			c.estimateAge(key, q, learned)
@@ -332,14 +332,14 @@ func (c *conflictManager) reestimateAges(author string) {
 // listQuarantine adds a quarantine and its reason to the journal.
 func (c *conflictManager) listQuarantine(q catalogue.Quarantine) {
 	entry := c.quarantinedConflict(q)
-	if _, isResolved := c.journal.resolvedBy(entry.ID); c.isActive(q) || !isResolved {
-		c.journal.noteOf(q.Epoch, nil, entry)
+	if _, isResolved := c.shared.journal.resolvedBy(entry.ID); c.isActive(q) || !isResolved {
+		c.shared.journal.noteOf(q.Epoch, nil, entry)
 	}
 }
 
 // wallOf returns a member's wall clock. It returns this node's if the member is not connected.
 func (c *conflictManager) wallOf(name string) (at time.Time, isHeard bool) {
-	now := c.cfg.Now()
+	now := c.shared.cfg.Now()
 	for _, p := range c.members.sorted {
 		if p.hello.Name == name {
 			return now.Add(p.clockOffset), true
@@ -350,11 +350,11 @@ func (c *conflictManager) wallOf(name string) (at time.Time, isHeard bool) {
 
 // isActive reports whether the handler that trapped is still the table's active one.
 func (c *conflictManager) isActive(q catalogue.Quarantine) bool {
-	t, err := c.store.table(q.Table)
+	t, err := c.shared.store.table(q.Table)
 	if err != nil {
 		return false
 	}
-	rec, _ := c.store.handler(t)
+	rec, _ := c.shared.store.handler(t)
 	return rec == q.Handler
 }
 
@@ -364,7 +364,7 @@ func (c *conflictManager) quarantinedConflict(q catalogue.Quarantine) Conflict {
 		ID: conflictID(q.Table, q.Epoch, string(q.Key), q.Siblings), Table: q.Table, Key: string(q.Key), State: Quarantined, Verdict: kv.VerdictTrap,
 		Reason: q.Reason, Plugin: q.Handler.Plugin, SHA256: q.Handler.SHA256, Config: q.Handler.Config, Time: c.now.UTC(),
 	}
-	if t, err := c.store.table(q.Table); err == nil {
+	if t, err := c.shared.store.table(q.Table); err == nil {
 		if versions := t.siblings(string(q.Key)); siblingsHash(versions) == q.Siblings {
 			entry.Versions, entry.Type = publicVersions(t.shown(versions)), t.conflictType(versions)
 			entry = withOrigin(entry, originOf(versions))
@@ -379,7 +379,7 @@ func (c *conflictManager) quarantinedConflict(q catalogue.Quarantine) Conflict {
 // restartsOf counts the restarts that the job's module has caused within a window, in all
 // tables and on all members. Without a module it counts those of the table's policy.
 func (c *conflictManager) restartsOf(job Job, window time.Duration) (all, ofEndUsers int) {
-	for key, q := range c.store.quarantinesWithRestart() {
+	for key, q := range c.shared.store.quarantinesWithRestart() {
 		sameCause := q.Handler.SHA256 == job.handler.SHA256 && (q.Handler.SHA256 != "" || q.Table == job.t.name)
 		if !sameCause || c.now.Sub(c.quarantineSeen[key]) >= window {
 			continue
@@ -394,7 +394,7 @@ func (c *conflictManager) restartsOf(job Job, window time.Duration) (all, ofEndU
 
 // anyRestarting reports whether some member has gone down for a restart and is not ready again yet.
 func (c *conflictManager) anyRestarting() bool {
-	for key, q := range c.store.quarantinesWithRestart() {
+	for key, q := range c.shared.store.quarantinesWithRestart() {
 		if c.now.Sub(c.quarantineSeen[key]) < restartTimeout && !c.cameBack(q) {
 			return true
 		}
@@ -404,8 +404,8 @@ func (c *conflictManager) anyRestarting() bool {
 
 // cameBack reports whether the member that restarted for q is ready again, as a later incarnation.
 func (c *conflictManager) cameBack(q catalogue.Quarantine) bool {
-	if q.Who == c.cfg.Name {
-		return q.Actor != c.cfg.Actor
+	if q.Who == c.shared.cfg.Name {
+		return q.Actor != c.shared.cfg.Actor
 	}
 	return slices.ContainsFunc(c.members.sorted, func(p *peer) bool {
 		return p.hello.Name == q.Who && p.actor != q.Actor && p.hello.Ready
@@ -420,11 +420,11 @@ func (c *conflictManager) sweepQuarantines() {
 	if !c.boot.ready || c.now.Sub(c.boot.readySince) <= intensityWindow {
 		return
 	}
-	c.deleteRecords(c.liftedQuarantines())
+	c.shared.deleteRecords(c.liftedQuarantines())
 }
 
 func (c *conflictManager) liftedQuarantines() []string {
-	quarantines := c.store.quarantines()
+	quarantines := c.shared.store.quarantines()
 	var out []string
 	for _, key := range slices.Sorted(maps.Keys(quarantines)) {
 		if c.now.Sub(c.quarantineSeen[key]) > retentionOf(quarantines[key]) && c.mustLift(quarantines[key]) {
@@ -436,16 +436,16 @@ func (c *conflictManager) liftedQuarantines() []string {
 
 // mustLift reports whether a quarantine no longer applies, and this node is the one to remove it.
 func (c *conflictManager) mustLift(q catalogue.Quarantine) bool {
-	if f, known := c.store.tableFact(q.Table); !known || f.Epoch < q.Epoch {
+	if f, known := c.shared.store.tableFact(q.Table); !known || f.Epoch < q.Epoch {
 		return false // this node may not have heard of the table yet
 	}
-	t, err := c.store.table(q.Table)
+	t, err := c.shared.store.table(q.Table)
 	if err != nil || t.epoch != q.Epoch {
 		return c.members.hasSmallestActor()
 	}
-	if !t.isReplicated() && q.Who != c.cfg.Name || c.merger(t, string(q.Key)) != c.cfg.Name {
+	if !t.isReplicated() && q.Who != c.shared.cfg.Name || c.merger(t, string(q.Key)) != c.shared.cfg.Name {
 		return false // only the node that trapped knows the siblings of a local table
 	}
-	rec, _ := c.store.handler(t)
+	rec, _ := c.shared.store.handler(t)
 	return rec != q.Handler || t.rootsHash(string(q.Key), t.siblings(string(q.Key))) != q.Siblings
 }

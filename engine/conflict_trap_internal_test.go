@@ -31,7 +31,7 @@ func trapAfter(t *testing.T, who func(i int) catalogue.Quarantine) (*solo, Job) 
 		spent.key = "spent" + strconv.Itoa(i)
 		rec := s.core().conflicts.quarantineOf(spent, "unreachable", true)
 		rec.Who, rec.Actor = who(i).Who, who(i).Actor
-		_, _, err := s.core().putCatalogue(quarantineKey(spent), s.core().codec.Encode(rec), s.core().stamp())
+		_, _, err := s.core().shared.putCatalogue(quarantineKey(spent), s.core().shared.codec.Encode(rec), s.core().shared.stamp())
 		require.NoError(t, err)
 	}
 	s.step()
@@ -94,7 +94,7 @@ func TestRestartIsDatedByTheClockOfTheMemberThatRestarted(t *testing.T) {
 	rec := c.conflicts.quarantineOf(spent, "unreachable", true)
 	rec.Who, rec.Actor, rec.Time = "b", peerActor(3), uint64(theirs.UnixMilli())
 	c.boot.ready = false
-	_, _, err := c.putCatalogue(quarantineKey(spent), c.codec.Encode(rec), c.stamp())
+	_, _, err := c.shared.putCatalogue(quarantineKey(spent), c.shared.codec.Encode(rec), c.shared.stamp())
 	require.NoError(t, err)
 	c.applyCatalogueChanges()
 	c.boot.ready = true

@@ -137,7 +137,7 @@ func (c *conflictManager) noticeUnresolved(job Job, hasHandler bool) {
 // noticeVerdict starts tracking a conflict for which its merger reports an error or keep. Any other
 // verdict withdraws that.
 func (c *conflictManager) noticeVerdict(f verdictFrame) {
-	t, err := c.store.table(f.Table)
+	t, err := c.shared.store.table(f.Table)
 	if err != nil {
 		return
 	}
@@ -159,7 +159,7 @@ func (c *conflictManager) undecidedState(job Job, known handlerFailure) State {
 	if len(job.versions) < 2 {
 		return ""
 	}
-	v, isCached := c.loader.cached(job)
+	v, isCached := c.shared.loader.cached(job)
 	switch {
 	case isCached && (v.state == Failed || v.state == Kept):
 		return v.state
@@ -168,7 +168,7 @@ func (c *conflictManager) undecidedState(job Job, known handlerFailure) State {
 	case isCached:
 		return ""
 	}
-	switch _, isQuarantined := c.store.quarantined(job); {
+	switch _, isQuarantined := c.shared.store.quarantined(job); {
 	case isQuarantined, job.handler.Disabled:
 		return Failed
 	case known.state != "" && known.isAbout(job.conflict(), job.handler.SHA256):
@@ -200,7 +200,7 @@ func (c *conflictManager) tickUnresolved() {
 	}
 	if u.isChanged {
 		u.isChanged = false
-		c.unresolvedCounts.Store(&unresolvedCounts{failed: maps.Clone(u.counts.failed), kept: maps.Clone(u.counts.kept)})
+		c.shared.unresolvedCounts.Store(&unresolvedCounts{failed: maps.Clone(u.counts.failed), kept: maps.Clone(u.counts.kept)})
 	}
 	c.reportUnresolved()
 }
@@ -215,7 +215,7 @@ func (c *conflictManager) checkSuspect(id tableKey, s *suspect) (keep bool) {
 	if c.unresolved.setCounted(id.table, s, state); state == "" {
 		return c.now.Sub(s.failureHeard) < failureRepeatInterval
 	}
-	if v, ok := c.loader.cached(job); ok {
+	if v, ok := c.shared.loader.cached(job); ok {
 		s.failure = handlerFailure{job.conflict(), job.handler.SHA256, state} // outlasts the cached view
 		c.repeatFailure(job, v, s)
 	}
@@ -224,15 +224,15 @@ func (c *conflictManager) checkSuspect(id tableKey, s *suspect) (keep bool) {
 
 // jobOfKey returns the job for a key's current siblings, if it has any and they need a handler.
 func (c *conflictManager) jobOfKey(id tableKey) (job Job, ok bool) {
-	t, err := c.store.tableAt(id.table, id.epoch)
+	t, err := c.shared.store.tableAt(id.table, id.epoch)
 	if err != nil {
 		return job, false
 	}
-	versions := c.unexpired(t, t.siblings(id.key))
+	versions := c.shared.unexpired(t, t.siblings(id.key))
 	if len(versions) < 2 {
 		return job, false
 	}
-	return c.job(t, id.key, versions)
+	return c.shared.job(t, id.key, versions)
 }
 
 // repeatFailure broadcasts a handler's error or keep if this node is the merger, and some member may have
@@ -243,7 +243,7 @@ func (c *conflictManager) repeatFailure(job Job, v view, s *suspect) {
 		s.numRepeats = 0
 	}
 	isDue := s.generation != c.members.generation || c.now.Sub(s.failureHeard) >= failureRepeatInterval<<s.numRepeats
-	if isDue && !c.mustWait() && c.merger(job.t, job.key) == c.cfg.Name {
+	if isDue && !c.mustWait() && c.merger(job.t, job.key) == c.shared.cfg.Name {
 		if s.generation == c.members.generation {
 			s.numRepeats = min(s.numRepeats+1, maxDoublings)
 		}
@@ -270,7 +270,7 @@ func (c *conflictManager) reportUnresolved() {
 			u.reports = map[string]unresolvedReport{}
 		}
 		u.reports[table] = unresolvedReport{at: c.now, count: count}
-		c.report(Event{Kind: EventUnresolved, Table: table, Attrs: []slog.Attr{
+		c.shared.report(Event{Kind: EventUnresolved, Table: table, Attrs: []slog.Attr{
 			slog.Int("count", count), slog.String("next", "kvnode conflict ls --open --table "+table),
 		}})
 	}

@@ -71,7 +71,7 @@ type Core struct {
 // NewCore builds the state machine of one incarnation. The resolver also runs handlers for readers.
 func NewCore(cfg Config, resolver Resolver) *Core {
 	c := &Core{
-		env:        env{sharedState: newSharedState(cfg, resolver), runAll: runInOrder},
+		env:        env{shared: newSharedState(cfg, resolver), runAll: runInOrder},
 		members:    newMembership(),
 		outgoing:   newOutgoing(),
 		ackTracker: newAckTracker(),
@@ -91,7 +91,7 @@ func NewCore(cfg Config, resolver Resolver) *Core {
 		c.conflicts.quarantineSeen = maps.Clone(cfg.Legacy.seen)
 		c.retirement.deadSince, c.retirement.fenced, c.retirement.retired = cfg.Legacy.deadSince, cfg.Legacy.fenced, cfg.Legacy.retired
 	} else {
-		c.process = newProcessState(c.store)
+		c.process = newProcessState(c.shared.store)
 	}
 	c.persister.disk = cfg.Disk
 	c.wire()
@@ -148,7 +148,7 @@ func (c *Core) wireHome(by piggyback) {
 // Step processes inputs in order, all at the same time now, and returns the effects to perform, in
 // order.
 func (c *Core) Step(now time.Time, events ...Input) []Effect {
-	c.now, c.wall, c.reissued, c.reaped, c.didSetAside = now, c.cfg.Now(), nil, nil, false
+	c.now, c.wall, c.reissued, c.reaped, c.didSetAside = now, c.shared.cfg.Now(), nil, nil, false
 	c.moved = nil
 	if c.started.IsZero() {
 		c.start()
@@ -174,17 +174,17 @@ func (c *Core) Step(now time.Time, events ...Input) []Effect {
 	c.completeRestored()
 	c.outgoing.countWindows()
 	c.announceShortage()
-	c.isCatchingUp.Store(c.repair.hasLargeTransfer())
+	c.shared.isCatchingUp.Store(c.repair.hasLargeTransfer())
 	c.noteStepActivity(events)
 	return c.persister.gate()
 }
 
 func (c *Core) start() {
 	c.started, c.lastTick, c.nextHello = c.now, c.now, c.now
-	c.nextSweep, c.nextCleanup = c.now.Add(c.cfg.sweepInterval()), c.now.Add(cleanupInterval)
+	c.nextSweep, c.nextCleanup = c.now.Add(c.shared.cfg.sweepInterval()), c.now.Add(cleanupInterval)
 	c.members.changed = c.now
 	c.boot.unreadySince, c.boot.noPeersSince = c.now, c.now
-	c.process.noteRunning(c.now, c.cfg.CloseAfter)
+	c.process.noteRunning(c.now, c.shared.cfg.CloseAfter)
 	c.countOtherData()
 	c.boot.advance()
 }
@@ -228,7 +228,7 @@ func (c *Core) tick() {
 		c.lags.update()
 	}
 	if !c.now.Before(c.nextSweep) {
-		c.nextSweep = c.now.Add(c.cfg.sweepInterval())
+		c.nextSweep = c.now.Add(c.shared.cfg.sweepInterval())
 		c.conflicts.sweepQuarantines()
 		c.members.forgetAbsent()
 		c.dropOldMeetings()
@@ -237,7 +237,7 @@ func (c *Core) tick() {
 		c.retirement.applyRetirements()
 	}
 	if !c.now.Before(c.nextRetirement) {
-		c.nextRetirement = c.now.Add(c.cfg.CloseAfter / retirementRounds)
+		c.nextRetirement = c.now.Add(c.shared.cfg.CloseAfter / retirementRounds)
 		c.retirement.startRound()
 	}
 	c.cleanUp()
@@ -253,7 +253,7 @@ func (c *Core) tickHomes() {
 
 // cleanUp runs the periodic garbage collection.
 func (c *Core) cleanUp() {
-	c.process.clusterClock.update(c.published.Load(), c.now, c.wall)
+	c.process.clusterClock.update(c.shared.published.Load(), c.now, c.wall)
 	c.sweeper.sweep()
 	c.deleteStagings()
 	c.evictor.tick()
@@ -261,7 +261,7 @@ func (c *Core) cleanUp() {
 	c.home.cleaner.tick()
 	c.pruneHistory()
 	c.queries.expire()
-	c.scaleChangeLogs()
+	c.shared.scaleChangeLogs()
 	c.retirement.startLogEra()
 	c.settleFallbacks()
 	c.collect()
@@ -287,14 +287,14 @@ const cleanupInterval = 5 * time.Second
 
 // ageChangeLogs frees the change log entries that are too old for any watcher to resume from.
 func (c *Core) ageChangeLogs() {
-	for _, t := range c.store.allTables() {
+	for _, t := range c.shared.store.allTables() {
 		t.log.Age(c.process.runTime)
 	}
 }
 
 // applyCatalogueChanges reacts to changes of the catalogue's facts since the last step.
 func (c *Core) applyCatalogueChanges() {
-	before, now := c.appliedFacts, c.store.versions()
+	before, now := c.appliedFacts, c.shared.store.versions()
 	if now.all == before.all {
 		return
 	}
@@ -324,8 +324,8 @@ func (c *Core) applyCatalogueChanges() {
 // network split can reconnect.
 func (c *Core) updateRoutes() {
 	var routes []string
-	for _, m := range c.store.members() {
-		if m.Name != c.cfg.Name && m.Route != "" {
+	for _, m := range c.shared.store.members() {
+		if m.Name != c.shared.cfg.Name && m.Route != "" {
 			routes = append(routes, m.Route)
 		}
 	}
@@ -339,13 +339,13 @@ func (c *Core) updateRoutes() {
 // announceHandlers notifies the watchers of each table whose handler has changed, since its
 // conflicts may now resolve differently.
 func (c *Core) announceHandlers() {
-	for _, t := range c.store.sortedTables() {
-		rec, _ := c.store.handler(t)
+	for _, t := range c.shared.store.sortedTables() {
+		rec, _ := c.shared.store.handler(t)
 		if c.handlers[t.name] == rec {
 			continue
 		}
 		c.handlers[t.name] = rec
-		c.store.invalidateViews(t)
+		c.shared.store.invalidateViews(t)
 	}
 }
 
@@ -393,13 +393,13 @@ func (c *Core) idleFor() time.Duration {
 	if !c.isIdle() || c.needsTicks() {
 		return 0
 	}
-	longest := min(maxIdleTicks*TickInterval, c.cfg.SuspectAfter/4) // a longer gap would look like a process pause
+	longest := min(maxIdleTicks*TickInterval, c.shared.cfg.SuspectAfter/4) // a longer gap would look like a process pause
 	return min(c.nextHello.Sub(c.now), c.lastTick.Add(longest).Sub(c.now))
 }
 
 // needsTicks reports whether a deadline is pending, or work remains that is spread over ticks.
 func (c *Core) needsTicks() bool {
-	isQuiet := func(p *peer) bool { return c.now.Sub(p.heard) > c.cfg.SuspectAfter/2 }
+	isQuiet := func(p *peer) bool { return c.now.Sub(p.heard) > c.shared.cfg.SuspectAfter/2 }
 	return !c.boot.ready || c.stopped || c.leaving != nil || !c.persister.since.IsZero() || !c.audit.pace.allowsIdle() ||
 		len(c.ackTracker.waiters)+len(c.forwarder.requests)+len(c.forwarder.parked)+len(c.conflicts.pending)+len(c.localsToPrune)+len(c.eraser.scans) > 0 ||
 		slices.ContainsFunc(c.members.sorted, isQuiet)
@@ -412,7 +412,7 @@ func (c *Core) tickDelay() time.Duration {
 	if c.boot.ready {
 		return c.idleFor()
 	}
-	if left := c.cfg.ReadyWait - c.now.Sub(c.started); left < TickInterval {
+	if left := c.shared.cfg.ReadyWait - c.now.Sub(c.started); left < TickInterval {
 		return left
 	}
 	return 0

@@ -75,7 +75,7 @@ func TestIdleNodeMissesAMemberAsSoonAsAnyOther(t *testing.T) {
 		s.now = s.now.Add(time.Millisecond)
 		s.d.Step(s.now, Tick{})
 	}
-	require.Equal(t, s.core().cfg.SuspectAfter+time.Millisecond, s.now.Sub(silent))
+	require.Equal(t, s.core().shared.cfg.SuspectAfter+time.Millisecond, s.now.Sub(silent))
 }
 
 func TestNewMemberIsGreetedBeforeItIsAskedAnything(t *testing.T) {
@@ -112,7 +112,7 @@ func TestWriteOfAnEarlierIncarnationThatIsUnderWayWritesNothing(t *testing.T) {
 		return err
 	}, func(int, error) {})
 	require.NoError(t, err)
-	carts, err := earlier.core.store.table("carts")
+	carts, err := earlier.core.shared.store.table("carts")
 	require.NoError(t, err)
 	_, carried, err := earlier.Close(time.Now())
 	require.NoError(t, err)

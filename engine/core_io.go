@@ -94,7 +94,9 @@ func (e handlerFinished) apply(c *Core) { c.conflicts.onHandlerFinished(e) }
 
 func (e shadowFinished) apply(c *Core) { c.conflicts.onShadowFinished(e) }
 
-func (e conflictsEnded) apply(c *Core) { c.members.broadcast(c.codec.frame(frameEnded, e.frame)) }
+func (e conflictsEnded) apply(c *Core) {
+	c.members.broadcast(c.shared.codec.frame(frameEnded, e.frame))
+}
 
 // Effect is an action that the caller of Step must perform.
 type Effect interface{ effect() }
@@ -153,13 +155,13 @@ func (c *Core) receive(e Arrived) {
 	if c.stopped {
 		return
 	}
-	kind, body, err := c.codec.open(e.Payload)
+	kind, body, err := c.shared.codec.open(e.Payload)
 	if err != nil {
-		c.report(Event{Kind: EventError, Peer: e.From, Err: err})
+		c.shared.report(Event{Kind: EventError, Peer: e.From, Err: err})
 		return
 	}
 	from, err := clock.ParseActor(e.From)
-	if err != nil || from == c.cfg.Actor || slices.Contains(c.members.former, from) {
+	if err != nil || from == c.shared.cfg.Actor || slices.Contains(c.members.former, from) {
 		return
 	}
 	if c.retirement.isFenced(from) {
@@ -180,7 +182,7 @@ func (c *Core) receive(e Arrived) {
 		return
 	}
 	if err := c.dispatch(kind, from, body); err != nil {
-		c.report(Event{Kind: EventError, Peer: e.From, Err: err})
+		c.shared.report(Event{Kind: EventError, Peer: e.From, Err: err})
 	}
 	if kind == frameHello {
 		c.receiveEarly(from)
@@ -203,7 +205,7 @@ func (c *Core) newReceivers() []receiver {
 
 func on[T any](c *Core, do func(clock.Actor, T) error) receiver {
 	return func(from clock.Actor, body []byte) error {
-		f, err := decode[T](c.codec, body)
+		f, err := decode[T](c.shared.codec, body)
 		if err != nil {
 			return err
 		}

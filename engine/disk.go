@@ -128,7 +128,7 @@ type heldOutput struct {
 // whenDurable calls do once everything that is known now is on disk, or at once if there is no
 // disk.
 func (ps *persister) whenDurable(do func(failed error)) {
-	if ps.store.hasDisk() {
+	if ps.shared.store.hasDisk() {
 		ps.next.callbacks = append(ps.next.callbacks, do)
 		return
 	}
@@ -147,7 +147,7 @@ func (ps *persister) gate() (out []Effect) {
 	for {
 		wanted := ps.out
 		ps.out = nil
-		if !ps.store.hasDisk() {
+		if !ps.shared.store.hasDisk() {
 			if wanted = append(wanted, ps.nextRebuildBatch()...); len(out) == 0 {
 				return wanted
 			}
@@ -157,12 +157,12 @@ func (ps *persister) gate() (out []Effect) {
 		if ps.saving || ps.isClosing || !ps.isDue() {
 			return out
 		}
-		if changes := append(ps.store.nextBackfillChunk(volume{number: ps.boot.volumes.Current}), ps.collectChanges()...); len(changes) > 0 {
+		if changes := append(ps.shared.store.nextBackfillChunk(volume{number: ps.boot.volumes.Current}), ps.collectChanges()...); len(changes) > 0 {
 			ps.since = time.Time{}
 			ps.number++
 			ps.saving, ps.current, ps.next = true, ps.next, heldOutput{}
-			ps.noteSaving(changes)
-			return append(out, Save{Number: ps.number, Changes: changes, shared: ps.sharedState, disk: ps.disk})
+			ps.shared.noteSaving(changes)
+			return append(out, Save{Number: ps.number, Changes: changes, shared: ps.shared, disk: ps.disk})
 		}
 		out = append(out, ps.release(&ps.next, nil)...) // nothing to write; the callbacks may produce more effects
 	}
@@ -171,11 +171,11 @@ func (ps *persister) gate() (out []Effect) {
 // isDue reports whether a batch must start: something waits for it, a backfill is pending, or
 // changes have waited as long as their tables allow.
 func (ps *persister) isDue() bool {
-	delay, some := ps.store.dirtySet.Load().pending()
+	delay, some := ps.shared.store.dirtySet.Load().pending()
 	if len(ps.next.callbacks) > 0 || slices.ContainsFunc(ps.next.effects, func(e Effect) bool { return !e.(Transmit).lazy }) {
 		return true
 	}
-	if ps.store.dirtySet.Load().nextBackfill() != nil {
+	if ps.shared.store.dirtySet.Load().nextBackfill() != nil {
 		return true
 	}
 	if some && ps.since.IsZero() {
@@ -218,7 +218,7 @@ func (ps *persister) onSaved(e Saved) {
 		return
 	}
 	ps.saving = false
-	ps.noteSaving(nil)
+	ps.shared.noteSaving(nil)
 	if ps.rebuild != nil {
 		ps.onRebuildSaved(e.Err)
 		return
@@ -228,9 +228,9 @@ func (ps *persister) onSaved(e Saved) {
 		ps.announceDiskState()
 		return
 	}
-	ps.store.dirtySet.Load().failed.Store(true)
-	ps.history.SetDisk(nil)
-	ps.report(Event{Kind: EventAlarm, Err: fmt.Errorf("changes from now on are kept only in memory: %w", e.Err)})
+	ps.shared.store.dirtySet.Load().failed.Store(true)
+	ps.shared.history.SetDisk(nil)
+	ps.shared.report(Event{Kind: EventAlarm, Err: fmt.Errorf("changes from now on are kept only in memory: %w", e.Err)})
 	if ps.restartIfDiskFailed() { // waiting clients get the error, and the held frames are dropped
 		ps.release(&ps.current, e.Err)
 		ps.release(&ps.next, e.Err)
@@ -248,8 +248,8 @@ func (ps *persister) onSaved(e Saved) {
 // other members would keep counting its acks as durable copies. After that it sends nothing but its
 // bye.
 func (ps *persister) restartIfDiskFailed() bool {
-	set := ps.store.dirtySet.Load()
-	if set == nil || !set.failed.Load() || !ps.store.hasTablesOnDisk() {
+	set := ps.shared.store.dirtySet.Load()
+	if set == nil || !set.failed.Load() || !ps.shared.store.hasTablesOnDisk() {
 		return false
 	}
 	ps.retirement.reincarnate("the disk has failed")
@@ -264,26 +264,26 @@ func (ps *persister) flushOnClose(failed uint64) error {
 	case ps.rebuild != nil:
 		ps.endRebuild(ps.saving && !hasFailed && ps.rebuild.isLast)
 	case hasFailed:
-		ps.store.dirtySet.Load().failed.Store(true)
+		ps.shared.store.dirtySet.Load().failed.Store(true)
 	}
-	if !ps.store.hasDisk() {
+	if !ps.shared.store.hasDisk() {
 		return nil
 	}
 	changes := ps.collectChanges()
 	if len(changes) == 0 {
 		return nil
 	}
-	err := ps.writeBatch(ps.disk, changes)
+	err := ps.shared.writeBatch(ps.disk, changes)
 	if err != nil {
-		ps.store.dirtySet.Load().failed.Store(true)
+		ps.shared.store.dirtySet.Load().failed.Store(true)
 	}
 	return err
 }
 
 // collectChanges takes a consistent snapshot of everything that has changed.
 func (ps *persister) collectChanges() []DiskChange {
-	out := ps.store.takeDiskChanges(ps.boot.ready)
-	if node := ps.codec.Encode(ps.nodeRecord()); !bytes.Equal(node, ps.node) {
+	out := ps.shared.store.takeDiskChanges(ps.boot.ready)
+	if node := ps.shared.codec.Encode(ps.nodeRecord()); !bytes.Equal(node, ps.node) {
 		ps.node = node
 		out = append(out, DiskChange{Key: nodeKey(), Value: node})
 	}
@@ -330,13 +330,13 @@ func (s *store) isObsoleteLocked(id catalogue.PartitionID, isReady bool) bool {
 // nodeRecord returns the node's persistent state other than its partitions.
 func (ps *persister) nodeRecord() nodeRecord {
 	r := nodeRecord{
-		Format: ps.store.diskFormat(), Cluster: ps.cfg.Cluster, Actor: ps.cfg.Actor, Former: ps.members.former, Standalone: ps.boot.standalone,
+		Format: ps.shared.store.diskFormat(), Cluster: ps.shared.cfg.Cluster, Actor: ps.shared.cfg.Actor, Former: ps.members.former, Standalone: ps.boot.standalone,
 		Retired: clock.SortedActors(ps.retirement.retired), Fenced: clock.SortedActors(ps.retirement.fenced),
 	}
 	for _, key := range slices.Sorted(maps.Keys(ps.conflicts.quarantineSeen)) {
 		r.Seen = append(r.Seen, seenQuarantine{Key: []byte(key), At: ps.conflicts.quarantineSeen[key].UnixMilli()})
 	}
-	r.Reported = ps.store.pendingReports()
+	r.Reported = ps.shared.store.pendingReports()
 	return r
 }
 

@@ -334,8 +334,8 @@ func Reopen(d Disk) (l *CarriedState, damage, err error) {
 
 // nextVolume freezes the current volume for a replay set, and switches to a new one.
 func (ps *persister) nextVolume() (packed replayVolume, isPersistent bool) {
-	ps.history.Discard() // the replay makes new edits, so each could otherwise be undone twice
-	if !ps.store.hasDisk() {
+	ps.shared.history.Discard() // the replay makes new edits, so each could otherwise be undone twice
+	if !ps.shared.store.hasDisk() {
 		return replayVolume{}, false
 	}
 	ps.leftover = ps.collectChanges() // changes since the last batch belong to the old volume
@@ -371,5 +371,5 @@ func (ps *persister) inVolume(changes []DiskChange) []DiskChange {
 		}
 	}
 	all.ToReplay = packed
-	return append(changes, DiskChange{Key: []byte{volumesMark}, Value: ps.codec.Encode(*all)})
+	return append(changes, DiskChange{Key: []byte{volumesMark}, Value: ps.shared.codec.Encode(*all)})
 }

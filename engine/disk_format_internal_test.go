@@ -95,7 +95,7 @@ func TestReplayedWritesAreNotReplayedAgainAfterACrash(t *testing.T) {
 	f.start("a")
 	f.run(10 * time.Second)
 	require.Len(t, f.ready(), 3)
-	_, err := f.core("a").store.table("ours")
+	_, err := f.core("a").shared.store.table("ours")
 	require.ErrorIs(t, err, ErrNoTable, "another process had created it, and somebody has dropped it since")
 }
 

@@ -99,7 +99,7 @@ func reportedAround(t *testing.T, frame func(a *Core) []byte) (before, afterward
 	step(f.nodes["b"].in...)
 	f.put("b", "t", "k", "v")
 	f.core("b").nextHello = f.now
-	before = step(Arrived{From: f.core("a").cfg.Actor.String(), Payload: frame(f.core("a"))}, Tick{})
+	before = step(Arrived{From: f.core("a").shared.cfg.Actor.String(), Payload: frame(f.core("a"))}, Tick{})
 	afterwards = step(saved...)
 	f.start("b")
 	require.Equal(t, "v", f.values("b", "t", "k"))
@@ -108,7 +108,7 @@ func reportedAround(t *testing.T, frame func(a *Core) []byte) (before, afterward
 
 func TestHellosAndClocksWaitForTheDisk(t *testing.T) {
 	before, afterwards := reportedAround(t, func(a *Core) []byte {
-		return a.codec.frame(frameProbe, probeOf("t", 1, a.store.replicated("t", 1)))
+		return a.shared.codec.frame(frameProbe, probeOf("t", 1, a.shared.store.replicated("t", 1)))
 	})
 	require.Equal(t, []frameKind{frameMutations}, before)
 	require.Subset(t, afterwards, []frameKind{frameHello, frameClocks})
@@ -121,7 +121,7 @@ func retirementProposal(c *Core) []retireProposal {
 
 func TestAgreementWaitsForTheDisk(t *testing.T) {
 	before, afterwards := reportedAround(t, func(a *Core) []byte {
-		return a.codec.frame(frameRetire, retireFrame{Round: 1, Actors: retirementProposal(a)})
+		return a.shared.codec.frame(frameRetire, retireFrame{Round: 1, Actors: retirementProposal(a)})
 	})
 	require.NotContains(t, before, frameRetireReply)
 	require.Contains(t, afterwards, frameRetireReply)
@@ -133,9 +133,9 @@ func TestConclusionOfAnAgreementWaitsForTheDisk(t *testing.T) {
 	f.put("a", "t", "k", "v")
 	a.retirement.proposed = retirementProposal(a)
 	a.retirement.concludeRound()
-	require.Empty(t, a.store.retirements(), "the record is a mutation, and would leave at once")
+	require.Empty(t, a.shared.store.retirements(), "the record is a mutation, and would leave at once")
 	f.run(time.Second)
-	require.Len(t, a.store.retirements(), 1)
+	require.Len(t, a.shared.store.retirements(), 1)
 }
 
 func TestOneBatchHasAllPartitionsThatHaveChanged(t *testing.T) {
@@ -154,9 +154,9 @@ func TestOneBatchHasAllPartitionsThatHaveChanged(t *testing.T) {
 func TestDataStayOnDiskUntilAReadyNodeKnowsOfALaterEpoch(t *testing.T) {
 	f := alone(t)
 	earlier := catalogue.PartitionID{Table: "t"}
-	require.True(t, f.core("a").store.isObsoleteLocked(earlier, f.core("a").boot.ready))
-	require.False(t, f.core("a").store.isObsoleteLocked(catalogue.PartitionID{Table: "t", Epoch: 2}, f.core("a").boot.ready))
-	require.False(t, f.core("a").store.isObsoleteLocked(catalogue.PartitionID{Table: "unknown", Epoch: 1}, f.core("a").boot.ready))
+	require.True(t, f.core("a").shared.store.isObsoleteLocked(earlier, f.core("a").boot.ready))
+	require.False(t, f.core("a").shared.store.isObsoleteLocked(catalogue.PartitionID{Table: "t", Epoch: 2}, f.core("a").boot.ready))
+	require.False(t, f.core("a").shared.store.isObsoleteLocked(catalogue.PartitionID{Table: "unknown", Epoch: 1}, f.core("a").boot.ready))
 	f.start("a")
-	require.False(t, f.core("a").store.isObsoleteLocked(earlier, f.core("a").boot.ready), "it is not ready")
+	require.False(t, f.core("a").shared.store.isObsoleteLocked(earlier, f.core("a").boot.ready), "it is not ready")
 }

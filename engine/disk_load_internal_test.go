@@ -54,7 +54,7 @@ func TestConcurrentLoadHasTheResultAndTheErrorsOfASequentialOne(t *testing.T) {
 		return err
 	})
 	f.run(time.Second)
-	written, err := f.core("a").store.table("t")
+	written, err := f.core("a").shared.store.table("t")
 	require.NoError(t, err)
 	disk, damaged := f.disks["a"], kvs[:5]
 	for _, kv := range damaged {

@@ -32,8 +32,9 @@ func (m *membership) registerDisk() {
 	if !m.hasUnregisteredDisk() {
 		return
 	}
-	_, events, err := m.putCatalogue(catalogue.KeyDisk+m.cfg.Name, m.codec.Encode(catalogue.Disk{Actor: m.cfg.Actor}), m.stamp())
-	m.reportWritten(events, err)
+	sh := m.shared
+	_, events, err := sh.putCatalogue(catalogue.KeyDisk+sh.cfg.Name, sh.codec.Encode(catalogue.Disk{Actor: sh.cfg.Actor}), sh.stamp())
+	m.shared.reportWritten(events, err)
 }
 
 // reregisterDisk writes the record of registerDisk again, if another node has deleted it on
@@ -51,7 +52,7 @@ func (m *membership) reregisterDisk() {
 }
 
 func (m *membership) hasUnregisteredDisk() bool {
-	return m.store.hasDisk() && !m.ownRecords().hasDisk
+	return m.shared.store.hasDisk() && !m.ownRecords().hasDisk
 }
 
 // resolveStorage determines the storage of a new table. It refuses OnDisk if no member could

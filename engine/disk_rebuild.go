@@ -44,12 +44,12 @@ func (m moveTo) apply(c *Core) {
 func (e *Engine) MoveTo(disk Spare) { e.post(moveTo{disk}) }
 
 func (ps *persister) beginRebuild(disk Spare) {
-	if ps.store.hasDisk() { // its writes go to the old disk until this incarnation has closed
+	if ps.shared.store.hasDisk() { // its writes go to the old disk until this incarnation has closed
 		ps.retirement.reincarnate("the disk is being replaced")
 		return
 	}
 	ps.rebuild = &rebuild{disk: disk}
-	ps.store.startRebuild()
+	ps.shared.store.startRebuild()
 	ps.saving, ps.volumesUnsaved, ps.leftover, ps.node = false, true, nil, nil
 	for _, l := range ps.boot.toReplay {
 		l.isPersistent = false
@@ -62,22 +62,22 @@ func (ps *persister) nextRebuildBatch() []Effect {
 	if f == nil || ps.saving || ps.isClosing {
 		return nil
 	}
-	changes := ps.store.nextBackfillChunk(volume{number: ps.boot.volumes.Current})
+	changes := ps.shared.store.nextBackfillChunk(volume{number: ps.boot.volumes.Current})
 	changes = append(changes, ps.collectChanges()...)
 	// A replay set may exist only on the old disk, so the rebuild cannot finish before the replay.
-	f.isLast = ps.store.dirtySet.Load().nextBackfill() == nil && len(ps.boot.toReplay) == 0
+	f.isLast = ps.shared.store.dirtySet.Load().nextBackfill() == nil && len(ps.boot.toReplay) == 0
 	if !f.isLast && len(changes) == 0 {
 		return nil
 	}
 	ps.number++
 	ps.saving = true
-	return []Effect{Save{Number: ps.number, Changes: changes, shared: ps.sharedState, disk: f.disk, install: f.isLast, old: ps.disk}}
+	return []Effect{Save{Number: ps.number, Changes: changes, shared: ps.shared, disk: f.disk, install: f.isLast, old: ps.disk}}
 }
 
 // onRebuildSaved handles the outcome of a rebuild batch.
 func (ps *persister) onRebuildSaved(failed error) {
 	if failed != nil {
-		ps.report(Event{Kind: EventAlarm, Err: fmt.Errorf("%w: %w", errRebuildFailed, failed)})
+		ps.shared.report(Event{Kind: EventAlarm, Err: fmt.Errorf("%w: %w", errRebuildFailed, failed)})
 	}
 	if failed == nil && !ps.rebuild.isLast {
 		return
@@ -98,11 +98,11 @@ func (ps *persister) onRebuildSaved(failed error) {
 func (ps *persister) endRebuild(hasAll bool) {
 	if hasAll {
 		ps.disk = ps.rebuild.disk
-		ps.store.spill.saved.Store(&volume{ps.disk, ps.boot.volumes.Current})
-		ps.history.SetDisk(historyDisk{ps.disk})
-		ps.store.dirtySet.Load().rebuilding.Store(false)
+		ps.shared.store.spill.saved.Store(&volume{ps.disk, ps.boot.volumes.Current})
+		ps.shared.history.SetDisk(historyDisk{ps.disk})
+		ps.shared.store.dirtySet.Load().rebuilding.Store(false)
 	} else {
-		ps.store.resetDisk(false)
+		ps.shared.store.resetDisk(false)
 	}
 	ps.rebuild = nil
 }

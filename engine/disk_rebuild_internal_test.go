@@ -31,11 +31,11 @@ func withoutDisk(t *testing.T, keys int) *testCluster {
 		f.put("a", "t", fmt.Sprint("key ", i), value)
 	}
 	f.run(time.Second)
-	f.core("a").store.dirtySet.Load().failed.Store(true)
+	f.core("a").shared.store.dirtySet.Load().failed.Store(true)
 	f.change = func(c *Config) { c.DiskFails = c.Name == "a" }
 	f.run(6 * time.Second)
 	require.Contains(t, f.ready(), "a")
-	require.False(t, f.core("a").store.hasDisk())
+	require.False(t, f.core("a").shared.store.hasDisk())
 	return f
 }
 
@@ -44,7 +44,7 @@ func TestDiskGetsEverythingInChunksAndCountsAtTheEnd(t *testing.T) {
 	f := withoutDisk(t, keys)
 	old, isInstalled := len(f.disks["a"]), false
 	f.replaceDisk()
-	for chunks := 0; !f.core("a").store.hasDisk(); chunks++ {
+	for chunks := 0; !f.core("a").shared.store.hasDisk(); chunks++ {
 		require.Less(t, chunks, 100)
 		f.put("a", "t", fmt.Sprint("key ", chunks), "changed")
 		f.put("a", "t", fmt.Sprint("new ", chunks), "new")
@@ -80,10 +80,10 @@ func TestTableThatIsDroppedMeanwhileIsNotOnTheNewDisk(t *testing.T) {
 	f.put("a", "other", "k", "v")
 	f.replaceDisk()
 	f.run(TickInterval)
-	require.False(t, f.core("a").store.hasDisk())
+	require.False(t, f.core("a").shared.store.hasDisk())
 	f.call("a", func(ctx context.Context, e *Engine) error { return e.DropTable(ctx, "t") })
 	f.run(time.Second)
-	require.True(t, f.core("a").store.hasDisk())
+	require.True(t, f.core("a").shared.store.hasDisk())
 	for key := range f.disks["a"] {
 		require.False(t, strings.HasPrefix(key, string(partitionMark)+"t\x00"), "%q", key)
 	}
@@ -96,15 +96,15 @@ func TestTableThatIsDroppedMeanwhileIsNotOnTheNewDisk(t *testing.T) {
 func TestNodeWhoseDiskIsReplacedIsAnotherIncarnation(t *testing.T) {
 	f := alone(t)
 	f.put("a", "t", "k", "v")
-	before := f.core("a").cfg.Actor
+	before := f.core("a").shared.cfg.Actor
 	f.change = func(c *Config) { c.DiskFails = c.Name == "a" }
 	f.replaceDisk()
 	f.run(time.Second)
-	require.NotEqual(t, before, f.core("a").cfg.Actor)
-	require.False(t, f.core("a").store.hasDisk())
+	require.NotEqual(t, before, f.core("a").shared.cfg.Actor)
+	require.False(t, f.core("a").shared.store.hasDisk())
 	f.replaceDisk()
 	f.run(time.Second)
-	require.True(t, f.core("a").store.hasDisk())
+	require.True(t, f.core("a").shared.store.hasDisk())
 	f.kill("a")
 	f.start("a")
 	require.Equal(t, "v", f.values("a", "t", "k"))
@@ -131,7 +131,7 @@ func TestNodeThatClosesWithTheLastChunkHasItsDisk(t *testing.T) {
 	require.NoError(t, err)
 	f.change = nil
 	f.boot("a", carried)
-	require.True(t, f.core("a").store.hasDisk())
+	require.True(t, f.core("a").shared.store.hasDisk())
 	f.kill("a")
 	f.start("a")
 	require.Equal(t, "v", f.values("a", "t", "later"))
@@ -139,7 +139,7 @@ func TestNodeThatClosesWithTheLastChunkHasItsDisk(t *testing.T) {
 
 func TestWritesToReplayStayOnTheOldDiskUntilTheyAreReplayed(t *testing.T) {
 	f, slow := withReplaySet(t)
-	f.core("a").store.dirtySet.Load().failed.Store(true)
+	f.core("a").shared.store.dirtySet.Load().failed.Store(true)
 	f.change = func(c *Config) { c.DiskFails = c.Name == "a" }
 	f.run(time.Second)
 	f.replaceDisk()
@@ -160,10 +160,10 @@ func TestQuorumCountsNobodyWhoseDiskLacksTheWrite(t *testing.T) {
 	f.run(6 * time.Second)
 	f.create("b", "t", TableOptions{Storage: OnDisk})
 	f.run(time.Second)
-	f.core("a").store.dirtySet.Load().failed.Store(true)
+	f.core("a").shared.store.dirtySet.Load().failed.Store(true)
 	f.change = func(c *Config) { c.DiskFails = c.Name == "a" }
 	f.run(6 * time.Second)
-	require.False(t, f.core("a").store.hasDisk())
+	require.False(t, f.core("a").shared.store.hasDisk())
 	f.deliver = func(from, to string, _ Transmit) bool { return from != "c" || to != "b" } // c is silent towards b for a moment
 
 	// a's saves are slow: each is written when the test says so
@@ -224,7 +224,7 @@ func TestProcessThatExitsAsItsDiskIsReplacedFindsEverythingAgain(t *testing.T) {
 		}
 		f.kill("a")
 		f.start("a")
-		table, err := f.core("a").store.table("t")
+		table, err := f.core("a").shared.store.table("t")
 		require.NoError(t, err)
 		require.Len(t, slices.Collect(table.allKeys()), keys)
 	}

@@ -21,7 +21,7 @@ type roomReporter interface {
 const diskRoomDigest = "/disk"
 
 func (ps *persister) room() (bytes int64, isKnown bool) {
-	if d, ok := ps.disk.(roomReporter); ok && ps.store.hasDisk() {
+	if d, ok := ps.disk.(roomReporter); ok && ps.shared.store.hasDisk() {
 		return d.Room()
 	}
 	return 0, false
@@ -58,7 +58,7 @@ type diskRoomQuery struct {
 func (q diskRoomQuery) apply(c *Core) {
 	least := diskRoom{bytes: unlimited}
 	if bytes, isKnown := c.persister.room(); isKnown {
-		least = diskRoom{c.cfg.Name, min(bytes, unlimited)}
+		least = diskRoom{c.shared.cfg.Name, min(bytes, unlimited)}
 	}
 	for _, p := range c.members.sorted {
 		i := slices.IndexFunc(p.hello.Tables, func(d tableDigest) bool { return d.Table == diskRoomDigest })

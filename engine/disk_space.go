@@ -40,7 +40,7 @@ func (ps *persister) diskState() (s diskState) {
 	if ps.disk == nil {
 		return 0
 	}
-	if !ps.store.hasDisk() {
+	if !ps.shared.store.hasDisk() {
 		s |= diskFailed
 	}
 	if d, ok := ps.disk.(spaceReporter); ok {
@@ -56,7 +56,7 @@ func (ps *persister) diskState() (s diskState) {
 
 // announceDiskState notifies writers and other members if the state has changed.
 func (ps *persister) announceDiskState() {
-	if ps.diskState() != ps.published.Load().diskState {
+	if ps.diskState() != ps.shared.published.Load().diskState {
 		ps.members.publish()
 		ps.nextHello = ps.now
 	}
@@ -156,13 +156,13 @@ func (q *coverCheck) apply(c *Core) {
 	isOnlyHere := func(t *table) bool {
 		return t.isPersistent && !t.isReplicated() && slices.ContainsFunc(t.parts[:], (*partition).hasKeys)
 	}
-	if !c.boot.ready || len(c.boot.toReplay) > 0 || len(c.store.tablesWhere(isOnlyHere)) > 0 ||
-		len(peers) < quorum(len(c.published.Load().membersWithDisks())) {
+	if !c.boot.ready || len(c.boot.toReplay) > 0 || len(c.shared.store.tablesWhere(isOnlyHere)) > 0 ||
+		len(peers) < quorum(len(c.shared.published.Load().membersWithDisks())) {
 		q.answer <- false
 		return
 	}
-	isCovered := !slices.ContainsFunc(peers, func(p *peer) bool { return !c.store.catalogue.isCoveredBy(p.actor) })
-	for _, t := range c.store.tablesWhere(func(t *table) bool { return t.isPersistent && t.isReplicated() }) {
+	isCovered := !slices.ContainsFunc(peers, func(p *peer) bool { return !c.shared.store.catalogue.isCoveredBy(p.actor) })
+	for _, t := range c.shared.store.tablesWhere(func(t *table) bool { return t.isPersistent && t.isReplicated() }) {
 		if q.clocks[t] == nil {
 			for _, p := range t.parts {
 				q.clocks[t] = append(q.clocks[t], p.clock())

@@ -52,7 +52,7 @@ func (sh *sharedState) hasWholeOnDisk(t *table) bool {
 // hasCompletedStorageChange reports whether a member has finished moving a partition's table to
 // disk, if it was moved.
 func (m *membership) hasCompletedStorageChange(member clock.Actor, p *partition) bool {
-	if member == m.cfg.Actor {
+	if member == m.shared.cfg.Actor {
 		return !p.isPartial.Load()
 	}
 	stamp := p.storageStamp.Load()
@@ -65,7 +65,7 @@ func (m *membership) hasCompletedStorageChange(member clock.Actor, p *partition)
 
 // advanceStorageChanges completes the storage changes that are ready for it.
 func (ps *persister) advanceStorageChanges() {
-	for _, t := range ps.store.tablesWhere(func(t *table) bool {
+	for _, t := range ps.shared.store.tablesWhere(func(t *table) bool {
 		return t.storageChange.Stage == catalogue.ToDisk || t.parts[0].leavingDisk.Load() != 0
 	}) {
 		switch {
@@ -97,21 +97,21 @@ func (ps *persister) isOnAllDisks(t *table) bool {
 	if slices.ContainsFunc(peers, func(p *peer) bool { return !ps.members.hasCompletedStorageChange(p.actor, t.parts[0]) }) {
 		return false
 	}
-	return ps.hasWholeOnDisk(t) || !ps.store.hasDisk() && len(peers) > 0
+	return ps.shared.hasWholeOnDisk(t) || !ps.shared.store.hasDisk() && len(peers) > 0
 }
 
 // concludeStorageChange records that a table is on disk, unless its record has changed meanwhile.
 func (ps *persister) concludeStorageChange(t *table) {
-	_, events, err := ps.decideCatalogue(catalogue.KeyOfStorageChange(t.name), ps.stamp(), func(held []replica.Version) ([]byte, error) {
-		change := catalogue.StorageChangeOf(ps.codec.Codec, held)
+	_, events, err := ps.shared.decideCatalogue(catalogue.KeyOfStorageChange(t.name), ps.shared.stamp(), func(held []replica.Version) ([]byte, error) {
+		change := catalogue.StorageChangeOf(ps.shared.codec.Codec, held)
 		if change != t.storageChange {
 			return nil, errUnchanged
 		}
 		change.Stage = catalogue.OnDisk
-		return ps.codec.Encode(change), nil
+		return ps.shared.codec.Encode(change), nil
 	})
 	if !errors.Is(err, errUnchanged) {
-		ps.reportWritten(events, err)
+		ps.shared.reportWritten(events, err)
 	}
 }
 
@@ -192,7 +192,7 @@ func (ps *persister) disksCover(t *table, clocks []clock.Clock) bool {
 		}
 		if !covers {
 			all = false
-			ps.send(member.actor, LaneFast, ps.codec.frame(frameProbe, probeOf(t.name, t.epoch, t.parts[:])))
+			ps.send(member.actor, LaneFast, ps.shared.codec.frame(frameProbe, probeOf(t.name, t.epoch, t.parts[:])))
 		}
 	}
 	return all
@@ -207,11 +207,11 @@ type storageCheck struct {
 }
 
 func (q storageCheck) apply(c *Core) {
-	switch now, err := c.store.table(q.t.name); {
+	switch now, err := c.shared.store.table(q.t.name); {
 	case len(q.over) > 0:
 	case err != nil || now.epoch != q.t.epoch || !now.isPersistent:
 		q.over <- errStorageChangeUndone
-	case !c.store.hasDisk() && len(c.persister.peersWithDisks()) == 0:
+	case !c.shared.store.hasDisk() && len(c.persister.peersWithDisks()) == 0:
 		q.over <- errNoDiskLeft
 	case q.reached(&c.persister, now):
 		q.over <- nil

@@ -40,7 +40,7 @@ func (f *testCluster) changeStorage(to Storage) {
 }
 
 func (f *testCluster) isOnDisk() bool {
-	fact, _ := f.core("a").store.tableFact("t")
+	fact, _ := f.core("a").shared.store.tableFact("t")
 	return fact.Options.Storage == OnDisk
 }
 
@@ -149,7 +149,7 @@ func TestNothingStaysOnDiskOfATableInMemory(t *testing.T) {
 		f.removeThen("0", AckLocal, func() { require.Empty(t, f.found("a"), "a crash would bring the key back") })
 		f.run(time.Second)
 		for name, disk := range f.disks {
-			require.False(t, f.core(name).store.tables["t"].parts[0].isPersistent(), "writers do not wait for a disk")
+			require.False(t, f.core(name).shared.store.tables["t"].parts[0].isPersistent(), "writers do not wait for a disk")
 			for key := range disk {
 				require.NotContains(t, key, string(partitionMark)+"t\x00")
 			}
@@ -174,17 +174,17 @@ func TestTableThatMovesToDiskDuringARebuildGetsThere(t *testing.T) {
 	f.run(TickInterval / 2)
 	f.changeStorage(OnDisk)
 	f.run(2 * time.Second)
-	require.True(t, f.core("a").store.hasDisk())
+	require.True(t, f.core("a").shared.store.hasDisk())
 	require.Len(t, f.found("a"), 300)
 }
 
 func TestSecondChangeToDiskLeavesTheTableThere(t *testing.T) {
 	f := withBackfill(t, InMemory)
-	stale, err := f.core("a").store.table("t")
+	stale, err := f.core("a").shared.store.table("t")
 	require.NoError(t, err)
 	f.changeStorage(OnDisk)
 	f.run(2 * time.Second)
-	_, _, err = f.core("a").beginStorageChange(stale, OnDisk)
+	_, _, err = f.core("a").shared.beginStorageChange(stale, OnDisk)
 	require.NoError(t, err)
 	require.True(t, f.isOnDisk())
 }
@@ -196,7 +196,7 @@ func TestDropThatEndsLateLeavesTheNextTableOnDisk(t *testing.T) {
 	f.create("a", "t", TableOptions{})
 	f.changeStorage(OnDisk)
 	f.run(time.Second)
-	f.core("b").dropAltered("t")
+	f.core("b").shared.dropAltered("t")
 	f.run(time.Second)
 	require.True(t, f.isOnDisk())
 }

@@ -160,7 +160,7 @@ func (d *Driver) Ready() bool { return d.engine.Ready() }
 // Release returns the release that the node believes all members support, or 0 while it is not
 // ready.
 func (d *Driver) Release() Release {
-	return Release(d.core.store.release.Load())
+	return Release(d.core.shared.store.release.Load())
 }
 
 // MadeAgain returns the mutations that the last Step reissued.
@@ -180,7 +180,7 @@ func (d *Driver) Lags() bool { return len(d.core.retirement.deferred) > 0 }
 // anyway, because the node has been up so long that it is a cluster of its own.
 func (d *Driver) HasOutlasted() bool {
 	c := d.core
-	return c.boot.retirementsKnownUntil < c.store.retirementHorizon() && c.process.runTime-c.process.runTimeAtResume >= c.cfg.forgetDelay()
+	return c.boot.retirementsKnownUntil < c.shared.store.retirementHorizon() && c.process.runTime-c.process.runTimeAtResume >= c.shared.cfg.forgetDelay()
 }
 
 // Awaited returns the members for which a write at level AckAll waits.
@@ -252,7 +252,7 @@ func (d *Driver) Transfers() []uint64 {
 // TableEpoch returns a table's epoch in the node's catalogue, or 0 if it has none, and whether the
 // table exists.
 func (d *Driver) TableEpoch(name string) (epoch uint64, live bool) {
-	f, _ := d.core.store.tableFact(name)
+	f, _ := d.core.shared.store.tableFact(name)
 	return f.Epoch, f.Live
 }
 
@@ -263,9 +263,9 @@ type Mark struct{ Epoch, Clock, Sum uint64 }
 // table name means the catalogue.
 func (d *Driver) Mark(table, key string) Mark {
 	if table == "" {
-		return markOf(d.core.store.catalogue)
+		return markOf(d.core.shared.store.catalogue)
 	}
-	t, ok := d.core.store.tables[table]
+	t, ok := d.core.shared.store.tables[table]
 	if !ok {
 		return Mark{}
 	}
@@ -301,25 +301,25 @@ type Held struct {
 // Held reads one key, even if the node is not ready. It returns ErrNoTable if there is no such
 // table.
 func (d *Driver) Held(table, key string) (Held, error) {
-	t, err := d.core.store.table(table)
+	t, err := d.core.shared.store.table(table)
 	if err != nil {
 		return Held{}, err
 	}
 	p := t.partition(key)
 	lost := func(dot clock.Dot) bool {
 		rt := &d.core.retirement
-		rec, isRecorded := d.core.store.retirement(dot.Actor)
+		rec, isRecorded := d.core.shared.store.retirement(dot.Actor)
 		return isRecorded && t.isReplicated() && !rec.Of(p.id).Has(dot.Counter) &&
 			!rt.tablesNotCoveredBy(rec, rt.epochsOfPeers())[table]
 	}
 	renamed := func(dot clock.Dot) clock.Dot {
 		for lost(dot) {
-			rec, _ := d.core.store.retirement(dot.Actor)
-			dot.Actor = d.core.successorActor(rec)
+			rec, _ := d.core.shared.store.retirement(dot.Actor)
+			dot.Actor = d.core.shared.successorActor(rec)
 		}
 		return dot
 	}
-	held := Held{Epoch: t.epoch, retired: d.core.store.isRetired, lost: lost, renamed: renamed}
+	held := Held{Epoch: t.epoch, retired: d.core.shared.store.isRetired, lost: lost, renamed: renamed}
 	p.view(func(r *replica.Replica) {
 		held.Versions, held.Known, held.Newest, held.clock = r.Get(key), r.Context(key), r.Newest(key), r.Clock()
 		held.Vague = r.IsVague()
@@ -353,7 +353,7 @@ func (h Held) Made(by clock.Actor) uint64 { return h.clock.Base(by) }
 
 // Logs reports whether the node's dot log still maps the mutation to this key.
 func (d *Driver) Logs(table, key string, dot clock.Dot) (is bool) {
-	if t, err := d.core.store.table(table); err == nil {
+	if t, err := d.core.shared.store.table(table); err == nil {
 		t.partition(key).view(func(r *replica.Replica) { is = r.Logs(dot) })
 	}
 	return is
@@ -363,7 +363,7 @@ func (d *Driver) Logs(table, key string, dot clock.Dot) (is bool) {
 // clocks and data. Nodes with equal lines have the same state.
 func (d *Driver) Digests() []string {
 	var out []string
-	for _, t := range d.core.digests() {
+	for _, t := range d.core.shared.digests() {
 		out = append(out, fmt.Sprintf("%q epoch %d clocks %016x sum %016x", t.Table, t.Epoch, t.Clocks, t.Sum))
 	}
 	return out
@@ -373,23 +373,23 @@ func (d *Driver) Digests() []string {
 // every known member.
 func (d *Driver) Unstable() int {
 	n := 0
-	for _, p := range d.core.everyPartition() {
+	for _, p := range d.core.shared.everyPartition() {
 		p.view(func(r *replica.Replica) { n += r.NumUnstable() })
 	}
 	return n
 }
 
 // Lone counts the tombstones of all tables: keys of which only deletes remain.
-func (d *Driver) Lone() int { return d.core.store.numTombstones() }
+func (d *Driver) Lone() int { return d.core.shared.store.numTombstones() }
 
 // Knows reports whether the node's catalogue lists a member.
 func (d *Driver) Knows(member string) bool {
-	return !d.core.store.listedActor(member).IsZero()
+	return !d.core.shared.store.listedActor(member).IsZero()
 }
 
 // KeepsHistoryFor reports whether the three-way tables wait for a member, which may have been forgotten.
 func (d *Driver) KeepsHistoryFor(member string) bool {
-	isKept := slices.ContainsFunc(d.core.store.forgottenMembers(), func(f forgottenMember) bool { return f.name == member })
+	isKept := slices.ContainsFunc(d.core.shared.store.forgottenMembers(), func(f forgottenMember) bool { return f.name == member })
 	return isKept || d.Knows(member)
 }
 
@@ -398,7 +398,7 @@ func (d *Driver) ReleaseForgotten() { d.core.limitForgottenHistory(math.MaxInt64
 
 // HistoryBytes returns the memory that the records of three-way tables take.
 func (d *Driver) HistoryBytes() int64 {
-	used, _ := d.core.historyUse()
+	used, _ := d.core.shared.historyUse()
 	return used
 }
 
@@ -406,11 +406,11 @@ func (d *Driver) HistoryBytes() int64 {
 // key's current siblings.
 func (d *Driver) Quarantined(table, key string) bool {
 	c := d.core
-	t, err := c.store.table(table)
+	t, err := c.shared.store.table(table)
 	if err != nil {
 		return false
 	}
-	job, _ := c.job(t, key, t.siblings(key))
-	_, known := c.store.quarantined(job)
+	job, _ := c.shared.job(t, key, t.siblings(key))
+	_, known := c.shared.store.quarantined(job)
 	return known
 }

@@ -18,12 +18,12 @@ type Expansion struct {
 
 // ExpandContext decodes a causal context as a write would.
 func (d *Driver) ExpandContext(table, key, context string) (Expansion, error) {
-	s := d.core.store
+	s := d.core.shared.store
 	t, err := s.table(table)
 	if err != nil {
 		return Expansion{}, err
 	}
-	seen, err := d.core.readSeen(t, key, context)
+	seen, err := d.core.shared.readSeen(t, key, context)
 	if err != nil {
 		return Expansion{}, err
 	}
@@ -37,11 +37,11 @@ func (d *Driver) ExpandContext(table, key, context string) (Expansion, error) {
 // table which the node lacks is partial.
 func (d *Driver) ExpandClocks(frame []byte) (out []Expansion, _ error) {
 	c := d.core
-	kind, body, err := c.codec.open(frame)
+	kind, body, err := c.shared.codec.open(frame)
 	if err != nil || kind != frameMutations {
 		return nil, err
 	}
-	f, err := decode[mutationsFrame](c.codec, body)
+	f, err := decode[mutationsFrame](c.shared.codec, body)
 	if err != nil {
 		return nil, err
 	}
@@ -50,8 +50,8 @@ func (d *Driver) ExpandClocks(frame []byte) (out []Expansion, _ error) {
 			continue
 		}
 		e := Expansion{IsAbbreviated: true, IsPartial: true}
-		if p := c.store.find(g.ID); p != nil {
-			delta, ok, err := c.store.parseGroup(&replica.Buffer{}, p, g.Delta)
+		if p := c.shared.store.find(g.ID); p != nil {
+			delta, ok, err := c.shared.store.parseGroup(&replica.Buffer{}, p, g.Delta)
 			if err != nil {
 				return nil, err
 			}

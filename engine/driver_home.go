@@ -38,7 +38,7 @@ func (d *Driver) WatchDecisions(watch func(Decision) Observer) {
 	c.home.observe = func(r *request) Observer {
 		d.reissued, d.reaped = append(d.reissued, c.reissued...), append(d.reaped, c.reaped...)
 		earlier := d.moved
-		d.moved = slices.Concat(earlier, c.moved, c.store.moved)
+		d.moved = slices.Concat(earlier, c.moved, c.shared.store.moved)
 		defer func() { d.moved, d.numMovesSeen = earlier, len(d.moved) }()
 		observer := watch(Decision{Ticket: r.Ticket, Table: r.Table, Keys: keysOf(r.ws), Level: r.Level})
 		d.reissued, d.reaped, c.reissued, c.reaped = nil, nil, nil, nil
@@ -50,7 +50,7 @@ func (d *Driver) WatchDecisions(watch func(Decision) Observer) {
 // none.
 func (d *Driver) Home(table, key string) clock.Actor {
 	c := d.core
-	if t, err := c.store.table(table); err == nil && t.isReplicated() && d.Ready() {
+	if t, err := c.shared.store.table(table); err == nil && t.isReplicated() && d.Ready() {
 		return c.members.homeOf(t, key)
 	}
 	return clock.Actor{}

@@ -75,4 +75,4 @@ func (d *Driver) HasPending() bool {
 }
 
 // NumStaged counts the tables that restores are filling, or have left behind.
-func (d *Driver) NumStaged() int { return len(d.core.store.staged) }
+func (d *Driver) NumStaged() int { return len(d.core.shared.store.staged) }

@@ -27,7 +27,7 @@ func (d *Driver) WatchSince(table string, p Pattern, since string, members []*Dr
 	if err != nil {
 		return nil, err
 	}
-	t, err := d.core.store.table(table)
+	t, err := d.core.shared.store.table(table)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (d *Driver) WatchSince(table string, p Pattern, since string, members []*Dr
 }
 
 func (d *Driver) listChanges(f queryFrame, wanted keyPrefixes) replyFrame {
-	r := d.core.store.listChanges(f, wanted)
+	r := d.core.shared.store.listChanges(f, wanted)
 	if r == nil {
 		return replyFrame{}
 	}

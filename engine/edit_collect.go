@@ -25,7 +25,7 @@ const peersDigest = "/peers"
 
 // connectedActors returns this node and its peers, sorted.
 func (m *membership) connectedActors() []clock.Actor {
-	actors := []clock.Actor{m.cfg.Actor}
+	actors := []clock.Actor{m.shared.cfg.Actor}
 	for _, p := range m.sorted {
 		actors = append(actors, p.actor)
 	}
@@ -85,7 +85,7 @@ func (m *membership) editView(known []clock.Actor) merge.View {
 // collectEditsLocked drops the records of a partition that no merge will need. A node that is not ready
 // may not know all members yet.
 func (c *Core) collectEditsLocked(p *partition, v merge.View) {
-	p.rep.PlanCollected(!c.store.hasOlderMember.Load())
+	p.rep.PlanCollected(!c.shared.store.hasOlderMember.Load())
 	if !c.boot.ready && p.rep.Edits().Len() > 0 {
 		// Without this, a node that is catching up keeps a whole old value for each key, which can fill its memory.
 		p.rep.RebaseEdits()
@@ -121,8 +121,8 @@ func (b *boot) noteUnsynced() {
 		return
 	}
 	// An actor registers once it is ready. Otherwise the disk may be that of an interrupted first sync.
-	wasMember := slices.ContainsFunc(b.members.former, func(a clock.Actor) bool { return !b.store.catalogue.entry(a).IsEmpty() })
-	for _, p := range b.everyPartition() {
+	wasMember := slices.ContainsFunc(b.members.former, func(a clock.Actor) bool { return !b.shared.store.catalogue.entry(a).IsEmpty() })
+	for _, p := range b.shared.everyPartition() {
 		switch {
 		case !p.threeWay.Load():
 		case p.isBlank():
@@ -133,7 +133,7 @@ func (b *boot) noteUnsynced() {
 				// earlier attempts.
 				p.isIntact = p.isIntact && wasMember
 			})
-		case b.cfg.DiskFails && p.isPersistent():
+		case b.shared.cfg.DiskFails && p.isPersistent():
 			p.update((*replica.Replica).SetOutdated)
 		}
 	}

@@ -42,7 +42,7 @@ func (c *conflictManager) replacesMerger(job Job) bool {
 	if job.planned == nil || !job.isHistoryLost() {
 		return false
 	}
-	if entry, ok := c.journal.get(job.conflict()); !ok || !lacksHistory(entry) {
+	if entry, ok := c.shared.journal.get(job.conflict()); !ok || !lacksHistory(entry) {
 		return false
 	}
 	_, read, err := job.plan()
@@ -112,8 +112,8 @@ func (f *fallbackResults) take() (all []fallbackResult) {
 
 // settleFallbacks writes the queued settlements. If one is refused, the key's next read queues it again.
 func (c *Core) settleFallbacks() {
-	for _, result := range c.store.fallbacks.take() {
-		t, err := c.store.tableAt(result.id.table, result.id.epoch)
+	for _, result := range c.shared.store.fallbacks.take() {
+		t, err := c.shared.store.tableAt(result.id.table, result.id.epoch)
 		if err != nil || !t.isThreeWay() {
 			continue
 		}

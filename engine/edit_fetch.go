@@ -96,18 +96,18 @@ const askHistoryInterval = 3 * TickInterval
 func (c *conflictManager) askHistory(l *keyFetch) {
 	l.asked = c.now
 	var known clock.Clock
-	if p := c.store.find(l.id); p != nil {
+	if p := c.shared.store.find(l.id); p != nil {
 		known = p.clock()
 	}
 	ask := askHistoryFrame{ID: l.id, Number: l.number, Key: []byte(l.key), Clock: known.AppendBinary(nil), Base: l.want}
 	var frame []byte
 	switch {
 	case l.attempt != nil:
-		frame = c.codec.frame(frameAskAttempt, askAttemptFrame{History: ask, Question: *l.attempt})
-	case c.store.understands(releaseFifteen) && !l.needsWholeValues:
-		frame = c.codec.frame(frameAskPatches, ask)
+		frame = c.shared.codec.frame(frameAskAttempt, askAttemptFrame{History: ask, Question: *l.attempt})
+	case c.shared.store.understands(releaseFifteen) && !l.needsWholeValues:
+		frame = c.shared.codec.frame(frameAskPatches, ask)
 	default:
-		frame = c.codec.frame(frameAskHistory, ask)
+		frame = c.shared.codec.frame(frameAskHistory, ask)
 	}
 	for _, member := range l.left {
 		c.send(member, LaneFast, frame)
@@ -118,13 +118,13 @@ func (c *conflictManager) askHistory(l *keyFetch) {
 func (c *conflictManager) askWholeHistory(t *table, key string) {
 	p, have := t.partition(key), clock.Clock{}
 	p.view(func(r *replica.Replica) { have = r.Edits().Complete(key) })
-	c.members.broadcast(c.codec.frame(frameAskHistory, askHistoryFrame{ID: p.id, Key: []byte(key), Clock: have.AppendBinary(nil)}))
+	c.members.broadcast(c.shared.codec.frame(frameAskHistory, askHistoryFrame{ID: p.id, Key: []byte(key), Clock: have.AppendBinary(nil)}))
 }
 
 func (c *conflictManager) onAskHistory(from clock.Actor, f askHistoryFrame) error {
 	answer, p, err := c.answerHistory(f, (*replica.Replica).PackHistory)
 	if p != nil {
-		c.send(from, LaneBulk, c.codec.frame(frameHistory, answer))
+		c.send(from, LaneBulk, c.shared.codec.frame(frameHistory, answer))
 	}
 	return err
 }
@@ -135,13 +135,13 @@ type historyPacker func(r *replica.Replica, key string, theirs clock.Clock) repl
 // answerHistory returns the answer to a question, and the partition of its key. That is nil if this node does not answer.
 func (c *conflictManager) answerHistory(f askHistoryFrame, pack historyPacker) (historyFrame, *partition, error) {
 	theirs, err := c.retirement.parseClock(f.Clock)
-	p := c.store.find(f.ID)
+	p := c.shared.store.find(f.ID)
 	mayServe := err == nil && p != nil && !c.audit.withholds(p)
 	if !mayServe {
 		return historyFrame{}, nil, err
 	}
 	answer := historyFrame{Objects: objectsFrame{ID: f.ID, Retirements: c.retirement.digest}, Number: f.Number}
-	answer.Base, answer.HasBase = c.store.mergedValues.get(p, f.Base.MergedID)
+	answer.Base, answer.HasBase = c.shared.store.mergedValues.get(p, f.Base.MergedID)
 	var delta replica.Delta
 	p.view(func(r *replica.Replica) {
 		delta = pack(r, string(f.Key), theirs)
@@ -150,7 +150,7 @@ func (c *conflictManager) answerHistory(f askHistoryFrame, pack historyPacker) (
 			answer.Base, answer.HasBase = v.Bytes, ok && v.Kind == merge.Present
 		}
 	})
-	answer.Objects.Delta = c.store.forPeers(delta).AppendBinary(nil)
+	answer.Objects.Delta = c.shared.store.forPeers(delta).AppendBinary(nil)
 	return answer, p, nil
 }
 

@@ -36,7 +36,7 @@ func (c *conflictManager) onAskPatches(from clock.Actor, f askHistoryFrame) erro
 			answer.History.Base, answer.BaseSource = base, []clock.Dot{source.Dot}
 		}
 	}
-	c.send(from, LaneBulk, c.codec.frame(framePatches, answer))
+	c.send(from, LaneBulk, c.shared.codec.frame(framePatches, answer))
 	return nil
 }
 
@@ -63,7 +63,7 @@ func (c *conflictManager) expandBase(l *keyFetch, f *patchesFrame) bool {
 	if len(f.BaseSource) == 0 {
 		return true
 	}
-	p := c.store.find(l.id)
+	p := c.shared.store.find(l.id)
 	if p == nil {
 		return false
 	}

@@ -16,7 +16,7 @@ func TestAnswerWhosePatchLacksItsSourceIsAskedForAgainWhole(t *testing.T) {
 	f.create("a", "t", TableOptions{})
 	f.run(time.Second)
 	a, b := f.core("a"), f.core("b")
-	table, err := a.store.table("t")
+	table, err := a.shared.store.table("t")
 	require.NoError(t, err)
 	lastSent := func() frameKind { return frameKind(a.out[len(a.out)-1].(Transmit).Payload[1]) }
 	fetch := newHistoryFetch(table, "k", wantedBase{})
@@ -27,8 +27,8 @@ func TestAnswerWhosePatchLacksItsSourceIsAskedForAgainWhole(t *testing.T) {
 	answer, _, err := b.conflicts.answerHistory(question, (*replica.Replica).PackHistory)
 	require.NoError(t, err)
 	answer.Base, answer.HasBase = []byte("a patch"), true
-	unknown := []clock.Dot{{Actor: b.cfg.Actor, Counter: 99}}
-	require.NoError(t, a.conflicts.onPatches(b.cfg.Actor, patchesFrame{History: answer, BaseSource: unknown}))
+	unknown := []clock.Dot{{Actor: b.shared.cfg.Actor, Counter: 99}}
+	require.NoError(t, a.conflicts.onPatches(b.shared.cfg.Actor, patchesFrame{History: answer, BaseSource: unknown}))
 	require.Nil(t, fetch.base.Load())
 	require.Len(t, fetch.left, 1)
 	require.Equal(t, frameAskHistory, lastSent())

@@ -61,14 +61,14 @@ func (sh *sharedState) keepHistoryFor(m catalogue.Member) ([]Event, error) {
 // noteSilentNewcomer is called for a peer that has fallen silent. If it was joining under a new name, it may have a part
 // of the data and serve that, although nobody has its registration. So it is treated like a forgotten member.
 func (m *membership) noteSilentNewcomer(p *peer) {
-	if m.mayHaveGivenData(p) && !m.published.Load().hasName(p.hello.Name) {
+	if m.mayHaveGivenData(p) && !m.shared.published.Load().hasName(p.hello.Name) {
 		m.keepHistoryForNewcomer(p)
 	}
 }
 
 // noteStoppedNewcomer does the same for a peer that has served and said bye, if its registration was lost on the way.
 func (m *membership) noteStoppedNewcomer(p *peer) {
-	isUnregistered := m.store.listedActor(p.hello.Name).IsZero() && !m.store.catalogue.entry(p.actor).Has(1)
+	isUnregistered := m.shared.store.listedActor(p.hello.Name).IsZero() && !m.shared.store.catalogue.entry(p.actor).Has(1)
 	hasServedWithUs := p.hello.Ready && !p.isStandalone() && m.boot.ready && !m.boot.standalone
 	if isUnregistered && hasServedWithUs {
 		m.keepHistoryForNewcomer(p)
@@ -78,8 +78,8 @@ func (m *membership) noteStoppedNewcomer(p *peer) {
 // noteNewcomer does the same while the peer is still copying, because this node may crash before it notices a silence.
 func (m *membership) noteNewcomer(p *peer) {
 	isStarting := !p.isNoted && !p.hello.Ready && m.mayHaveGivenData(p)
-	isNew := isStarting && m.store.listedActor(p.hello.Name).IsZero()
-	if isNew && m.store.hasReplicatedEdits() {
+	isNew := isStarting && m.shared.store.listedActor(p.hello.Name).IsZero()
+	if isNew && m.shared.store.hasReplicatedEdits() {
 		p.isNoted = true
 		m.keepHistoryForNewcomer(p)
 	}
@@ -97,7 +97,7 @@ func (sh *sharedState) awaitsNewcomer() bool {
 }
 
 func (m *membership) keepHistoryForNewcomer(p *peer) {
-	m.reportWritten(m.keepHistoryFor(catalogue.Member{Name: p.hello.Name, Actor: p.actor}))
+	m.shared.reportWritten(m.shared.keepHistoryFor(catalogue.Member{Name: p.hello.Name, Actor: p.actor}))
 }
 
 func (m *membership) mayHaveGivenData(p *peer) bool {
@@ -112,8 +112,8 @@ func (s *store) hasReplicatedEdits() bool { return len(s.tablesWhere((*table).re
 
 // forgottenActors returns the last incarnations of the forgotten members for which history is kept.
 func (m *membership) forgottenActors() (out []clock.Actor) {
-	for _, rec := range m.store.forgottenMembers() {
-		isPresent := rec.isListed() || rec.name == m.cfg.Name || m.hasPeerNamed(rec.name)
+	for _, rec := range m.shared.store.forgottenMembers() {
+		isPresent := rec.isListed() || rec.name == m.shared.cfg.Name || m.hasPeerNamed(rec.name)
 		if !isPresent {
 			out = append(out, rec.Actor)
 		}
@@ -134,21 +134,21 @@ func (m *membership) withForgotten(known []clock.Actor) []clock.Actor {
 // be kept any longer. used and limit are the result of historyUse.
 func (c *Core) limitForgottenHistory(used, limit int64) {
 	limit /= forgottenHistoryShare
-	if memory := c.cfg.Memory.Bytes(); memory > 0 {
+	if memory := c.shared.cfg.Memory.Bytes(); memory > 0 {
 		limit = min(limit, memory/forgottenMemoryShare)
 	}
-	for _, rec := range c.store.forgottenMembers() {
+	for _, rec := range c.shared.store.forgottenMembers() {
 		age := c.wall.Sub(time.UnixMilli(int64(rec.Time)))
 		// The record is written before the member's own is deleted, and may arrive first.
 		isBack := rec.isListed() && (rec.listedActor != rec.Actor || c.members.isConnected(rec.listedActor))
 		switch {
 		case isBack:
 		case used > limit || age > retirementRetention:
-			c.report(Event{Kind: EventHistoryReleased, Peer: rec.name, Attrs: []slog.Attr{slog.Int64("bytes", used)}})
+			c.shared.report(Event{Kind: EventHistoryReleased, Peer: rec.name, Attrs: []slog.Attr{slog.Int64("bytes", used)}})
 		default:
 			continue
 		}
-		c.deleteRecords([]string{catalogue.KeyForgotten + rec.name})
+		c.shared.deleteRecords([]string{catalogue.KeyForgotten + rec.name})
 	}
 }
 

@@ -72,7 +72,7 @@ func (c *Core) checkHistory() {
 		return
 	}
 	h.nextCheck = c.now.Add(historyCheckInterval)
-	used, limit := c.historyUse()
+	used, limit := c.shared.historyUse()
 	c.limitForgottenHistory(used, limit)
 	switch {
 	case used > limit:
@@ -89,10 +89,10 @@ func (e historyReduced) apply(c *Core) {
 	if e.dropped > 0 && !h.hasAlarmed {
 		h.hasAlarmed = true
 		err := errHistoryDropped
-		if v := c.published.Load(); v.hasAbsentMembers() {
+		if v := c.shared.published.Load(); v.hasAbsentMembers() {
 			err = fmt.Errorf("%w (absent: %s)", err, v.disconnected(v.known))
 		}
-		c.report(Event{Kind: EventAlarm, Err: err, Attrs: []slog.Attr{slog.Int64("bytes", e.dropped)}})
+		c.shared.report(Event{Kind: EventAlarm, Err: err, Attrs: []slog.Attr{slog.Int64("bytes", e.dropped)}})
 	}
 }
 

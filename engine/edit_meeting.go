@@ -53,10 +53,10 @@ func (sh *sharedState) identity() (id catalogue.Identity) {
 // withOrigins adds the cluster's origins to the digests of a hello, with whatever else makes the scope of its marks. A
 // member of version 0.1.0 would take them for tables.
 func (b *boot) withOrigins(digests []tableDigest) []tableDigest {
-	if b.store.hasOlderMember.Load() {
+	if b.shared.store.hasOlderMember.Load() {
 		return digests
 	}
-	for _, origin := range b.store.scopeParts() {
+	for _, origin := range b.shared.store.scopeParts() {
 		digests = append(digests, tableDigest{Table: originDigest, Sum: origin})
 	}
 	return digests
@@ -66,29 +66,29 @@ func (b *boot) withOrigins(digests []tableDigest) []tableDigest {
 // cluster, it records the clocks of the three-way tables that both have.
 func (b *boot) noteMeeting(h helloFrame) {
 	isOrigin := func(d tableDigest) bool { return d.Table == originDigest }
-	recordsMeetings := !b.standalone && b.cfg.Release >= releaseFourteen // a standalone node replays its keys instead
+	recordsMeetings := !b.standalone && b.shared.cfg.Release >= releaseFourteen // a standalone node replays its keys instead
 	if !recordsMeetings || !slices.ContainsFunc(h.Tables, isOrigin) {
 		return
 	}
-	ours := b.identity().Origins
+	ours := b.shared.identity().Origins
 	isShared := func(d tableDigest) bool { return isOrigin(d) && slices.Contains(ours, d.Sum) }
 	if len(ours) == 0 || slices.ContainsFunc(h.Tables, isShared) {
 		return
 	}
 	// Only the first record counts. Later clocks may cover writes whose clients have read the other cluster's edits.
 	isOurs := func(rec catalogue.Meeting) bool { return slices.Equal(rec.Identity.Origins, ours) }
-	if records, _ := b.store.meetings(); slices.ContainsFunc(records, isOurs) {
+	if records, _ := b.shared.store.meetings(); slices.ContainsFunc(records, isOurs) {
 		return
 	}
-	rec := catalogue.Meeting{Identity: b.identity(), Time: unixMilliOf(b.wall)}
-	for _, t := range b.store.tablesWhere((*table).replicatesEdits) {
+	rec := catalogue.Meeting{Identity: b.shared.identity(), Time: unixMilliOf(b.wall)}
+	for _, t := range b.shared.store.tablesWhere((*table).replicatesEdits) {
 		if slices.ContainsFunc(h.Tables, func(d tableDigest) bool { return d.Table == t.name }) {
 			rec.Clocks = appendClocks(rec.Clocks, t)
 		}
 	}
 	if len(rec.Clocks) > 0 {
-		_, events, err := b.putCatalogue(catalogue.KeyMeeting+b.cfg.Actor.String(), b.codec.Encode(rec), b.stamp())
-		b.reportWritten(events, err)
+		_, events, err := b.shared.putCatalogue(catalogue.KeyMeeting+b.shared.cfg.Actor.String(), b.shared.codec.Encode(rec), b.shared.stamp())
+		b.shared.reportWritten(events, err)
 	}
 }
 
@@ -211,7 +211,7 @@ func writtenIn(rec catalogue.Meeting, id catalogue.PartitionID) (last merge.Vect
 
 // dropOldMeetings deletes the records of meetings whose keys have long been settled.
 func (c *Core) dropOldMeetings() {
-	if keys := c.store.meetingsBefore(c.wall.Add(-retirementRetention)); len(keys) > 0 {
-		c.deleteRecords(keys)
+	if keys := c.shared.store.meetingsBefore(c.wall.Add(-retirementRetention)); len(keys) > 0 {
+		c.shared.deleteRecords(keys)
 	}
 }

@@ -181,7 +181,7 @@ func (c *conflictManager) onAskAttempt(from clock.Actor, f askAttemptFrame) erro
 	if !report.Found.IsZero() {
 		answer.Found = []clock.Dot{report.Found}
 	}
-	c.send(from, LaneBulk, c.codec.frame(frameAttempt, answer))
+	c.send(from, LaneBulk, c.shared.codec.frame(frameAttempt, answer))
 	return nil
 }
 
@@ -191,7 +191,7 @@ func (c *conflictManager) onAttempt(from clock.Actor, f attemptFrame) error {
 	if len(f.Found) > 0 {
 		report.Found = f.Found[0]
 	}
-	if p := c.store.find(f.History.Objects.ID); p != nil {
+	if p := c.shared.store.find(f.History.Objects.ID); p != nil {
 		p.update(func(r *replica.Replica) { r.NoteReport(string(f.Key), f.Question.ID, report) })
 	}
 	c.noteHistoryAnswer(from, f.History)
@@ -200,7 +200,7 @@ func (c *conflictManager) onAttempt(from clock.Actor, f attemptFrame) error {
 
 // idBytes returns the bound on the ID logs of all tables.
 func (c *Core) idBytes() int64 {
-	return cmp.Or(c.simulatedIDBytes, max(c.lateBytes(), minIDBytes))
+	return cmp.Or(c.simulatedIDBytes, max(c.shared.lateBytes(), minIDBytes))
 }
 
 // LimitIDs bounds the ID logs to less than a configuration can, so that a short history fills them.
@@ -225,7 +225,7 @@ func forgetIDs(parts []*partition, runTime time.Duration, maxBytes int64) {
 // noteCopied is called when the node begins to serve. Unless it has read a partition from its disk, it has copied
 // it from the members, and with it the writes of actors that it has never heard of.
 func (b *boot) noteCopied() {
-	for _, p := range b.everyPartition() {
+	for _, p := range b.shared.everyPartition() {
 		p.update(func(r *replica.Replica) {
 			if !p.isIntact {
 				r.Edits().NoteUnknownAuthors()

@@ -26,11 +26,11 @@ type replayedEdit struct {
 
 // compareIdentities notes the identities of both sides, as far as they concern the current table of a replay set.
 func (b *boot) compareIdentities(l *replaySet) {
-	own, cluster := b.identityOf(l.catalogue), b.identity()
-	if isNeverRestored(l.current, catalogue.AncestorsOf(b.codec.Codec, l.catalogue.Get(catalogue.KeyAncestors))) {
+	own, cluster := b.shared.identityOf(l.catalogue), b.shared.identity()
+	if isNeverRestored(l.current, catalogue.AncestorsOf(b.shared.codec.Codec, l.catalogue.Get(catalogue.KeyAncestors))) {
 		own.Restored = 0
 	}
-	if t, err := b.store.table(l.current.name); err == nil && isNeverRestored(t, l.clusterAncestors) {
+	if t, err := b.shared.store.table(l.current.name); err == nil && isNeverRestored(t, l.clusterAncestors) {
 		cluster.Restored = 0
 	}
 	l.own, l.cluster = own, cluster
@@ -39,8 +39,8 @@ func (b *boot) compareIdentities(l *replaySet) {
 // mayShareEdits reports whether the cluster may have some of the edits that a standalone node has of a key.
 func (b *boot) mayShareEdits(l *replaySet, key string) bool {
 	own, cluster := l.own, l.cluster
-	own.Restored = max(own.Restored, b.lastImport(l.catalogue.Get, l.current.name, key))
-	cluster.Restored = max(cluster.Restored, b.lastImport(b.store.catalogue.versions, l.current.name, key))
+	own.Restored = max(own.Restored, b.shared.lastImport(l.catalogue.Get, l.current.name, key))
+	cluster.Restored = max(cluster.Restored, b.shared.lastImport(b.shared.store.catalogue.versions, l.current.name, key))
 	return len(own.Origins) == 0 || own.MayShareEdits(cluster)
 }
 
@@ -61,7 +61,7 @@ func (b *boot) replayedVersions(l *replaySet, from *partition, key string) []rep
 	}
 	siblings := t.siblings(key)
 	rec, _ := l.facts.Handler(t.name, t.epoch, t.options.Handler)
-	input := viewInput{siblings: siblingsHash(siblings), handler: rec.ID(b.codec.Codec), deletes: t.options.Deletes}
+	input := viewInput{siblings: siblingsHash(siblings), handler: rec.ID(b.shared.codec.Codec), deletes: t.options.Deletes}
 	v := t.views.underAnyRules(key, input) // meeting a member of an earlier release may just have changed them
 	switch {
 	case len(siblings) < 2:
@@ -127,8 +127,8 @@ func (b *boot) replayEdits(l *replaySet, t *table, key string, edits []replayedE
 		var done replica.Written
 		var err error
 		t.partition(key).update(func(r *replica.Replica) {
-			b.stampWrites(t, ws)
-			ws[0].Provenance = b.provenanceOfCopyLocked(t, key)
+			b.shared.stampWrites(t, ws)
+			ws[0].Provenance = b.shared.provenanceOfCopyLocked(t, key)
 			ws[0].Alone = !t.isReplicated() // the node may not know the members yet
 			if done, err = r.Write(ws[0]); !t.isReplicated() {
 				dropReplicationState(r)
@@ -153,15 +153,15 @@ func (b *boot) noteReplay(l *replaySet) {
 		return
 	}
 	rec := catalogue.Meeting{Identity: l.own, Time: unixMilliOf(b.wall)}
-	for _, t := range b.store.tablesWhere((*table).replicatesEdits) {
+	for _, t := range b.shared.store.tablesWhere((*table).replicatesEdits) {
 		for _, p := range t.parts {
-			if last := p.entry(b.cfg.Actor).Max(); last > 0 { // this incarnation has not served yet
-				rec.Clocks = append(rec.Clocks, catalogue.PartitionClock{ID: p.id, Last: []clock.Dot{{Actor: b.cfg.Actor, Counter: last}}})
+			if last := p.entry(b.shared.cfg.Actor).Max(); last > 0 { // this incarnation has not served yet
+				rec.Clocks = append(rec.Clocks, catalogue.PartitionClock{ID: p.id, Last: []clock.Dot{{Actor: b.shared.cfg.Actor, Counter: last}}})
 			}
 		}
 	}
 	if len(rec.Clocks) > 0 {
-		_, events, err := b.putCatalogue(catalogue.KeyMeeting+b.cfg.Actor.String()+replaySuffix, b.codec.Encode(rec), b.stamp())
-		b.reportWritten(events, err)
+		_, events, err := b.shared.putCatalogue(catalogue.KeyMeeting+b.shared.cfg.Actor.String()+replaySuffix, b.shared.codec.Encode(rec), b.shared.stamp())
+		b.shared.reportWritten(events, err)
 	}
 }

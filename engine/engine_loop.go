@@ -26,9 +26,9 @@ type eventLoop struct {
 // newEventLoop builds the Core of an engine, and returns the part of it that the engine may use.
 func newEventLoop(e *Engine, cfg Config, resolver Resolver) (*eventLoop, *sharedState) {
 	core := NewCore(cfg, resolver)
-	core.notify = e.post
+	core.shared.notify = e.post
 	core.runAll = runConcurrently
-	return &eventLoop{engine: e, core: core}, core.sharedState
+	return &eventLoop{engine: e, core: core}, core.shared
 }
 
 // run steps until the engine closes.
@@ -89,7 +89,7 @@ func (l *eventLoop) stepLocked(last Input) {
 		l.batch = append(l.batch, <-l.engine.inputs)
 	}
 	l.batch = append(l.batch, last)
-	for _, effect := range l.core.Step(l.core.cfg.Now(), l.batch...) {
+	for _, effect := range l.core.Step(l.core.shared.cfg.Now(), l.batch...) {
 		l.engine.perform(effect)
 	}
 	for _, in := range l.batch {
@@ -103,7 +103,7 @@ func (l *eventLoop) stepLocked(last Input) {
 	if l.core.unfinished || len(l.engine.inputs) > 0 {
 		l.engine.wakeLoop()
 	}
-	if l.core.published.Load().ready {
+	if l.core.shared.published.Load().ready {
 		l.engine.readyOnce.Do(func() { close(l.engine.ready) })
 	}
 }

@@ -14,7 +14,8 @@ import (
 // env is the environment that all components of the Core embed: the shared state, the time of the
 // current step, and its pending effects. It belongs to the step, and so does every type that embeds it.
 type env struct {
-	*sharedState
+	// shared is not embedded, because the compiler would then generate a wrapper of each of its methods for every component.
+	shared *sharedState
 
 	process *processState
 	// runAll calls do for 0 to n-1, and returns when all calls have. A running engine makes them

@@ -58,14 +58,14 @@ type eraser struct {
 // applyMarks removes the versions that new marks apply to. A node cannot write before it is ready, and then examines
 // all keys, since it may have stopped between storing a mark and applying it.
 func (er *eraser) applyMarks() {
-	version := er.store.marks.Version()
+	version := er.shared.store.marks.Version()
 	if version == er.applied || !er.boot.ready {
 		return
 	}
 	isFirst := er.applied == 0
 	er.applied, er.appliedAt = version, er.now
-	for _, t := range er.markedTables() {
-		news := er.store.marks.TakeNews(er.markTable(t))
+	for _, t := range er.shared.markedTables() {
+		news := er.shared.store.marks.TakeNews(er.shared.markTable(t))
 		for _, name := range news.Keys {
 			er.removeByName(t, name)
 		}
@@ -91,7 +91,7 @@ func (er *eraser) remove(t *table, p *partition, key string) {
 	p.update(func(r *replica.Replica) {
 		_, isSpilled := r.Spilled(key)
 		hasSiblings := !isSpilled && len(r.Get(key)) > 1
-		hadConflict = er.removeErasedLocked(t, p, key) && hasSiblings
+		hadConflict = er.shared.removeErasedLocked(t, p, key) && hasSiblings
 	})
 	if hadConflict {
 		er.conflicts.noticeConflict(t, strings.Clone(key))
@@ -111,12 +111,12 @@ func (er *eraser) scheduleScan(t *table) {
 func (er *eraser) scan() {
 	for left := scanKeys; left > 0 && len(er.scans) > 0; left-- {
 		c := er.scans[0]
-		t, err := er.store.tableAt(c.p.id.Table, c.p.id.Epoch)
+		t, err := er.shared.store.tableAt(c.p.id.Table, c.p.id.Epoch)
 		if err != nil || !c.more() {
 			er.scans = slices.Delete(er.scans, 0, 1)
 			continue
 		}
-		if key := c.take(); er.erased(t, key).Removing.Time != 0 {
+		if key := c.take(); er.shared.erased(t, key).Removing.Time != 0 {
 			s, wasSpilled := c.p.spilled(key)
 			er.remove(t, c.p, key)
 			if wasSpilled && !c.p.isSpilled(key) {
@@ -175,11 +175,11 @@ func (er *eraser) cleanUp() {
 	er.convertOldRecords()
 	isRecent := func(t time.Time) bool { return er.now.Sub(t) < purgePeriod }
 	mayHaveCopies := isRecent(er.appliedAt) || isRecent(er.members.changed)
-	if !er.store.marks.IsEmpty() && mayHaveCopies {
+	if !er.shared.store.marks.IsEmpty() && mayHaveCopies {
 		er.do(purgeErased{})
 		er.eraseForgottenHistory()
 	}
-	if er.store.understands(releaseFifteen) && er.members.hasSmallestActor() {
+	if er.shared.store.understands(releaseFifteen) && er.members.hasSmallestActor() {
 		er.deleteOldRecords()
 	}
 }
@@ -191,9 +191,9 @@ func (er *eraser) eraseForgottenHistory() {
 	if !er.boot.ready || len(er.members.withForgotten(known)) == len(known) {
 		return
 	}
-	for _, t := range er.markedTables() {
+	for _, t := range er.shared.markedTables() {
 		until := func(key string) clock.Timestamp {
-			if erased := er.erased(t, key); erased.Latest > erased.Removing.Time {
+			if erased := er.shared.erased(t, key); erased.Latest > erased.Removing.Time {
 				return stampOf(erased.Latest)
 			}
 			return 0
@@ -206,17 +206,17 @@ func (er *eraser) eraseForgottenHistory() {
 
 // convertOldRecords writes the marks for the erasures of version 0.2.0.
 func (er *eraser) convertOldRecords() {
-	if !er.boot.ready || er.store.versions().erasures == er.convertedAt {
+	if !er.boot.ready || er.shared.store.versions().erasures == er.convertedAt {
 		return
 	}
-	records, version := er.store.erasureRecords()
+	records, version := er.shared.store.erasureRecords()
 	converted := make(map[string]bool, len(records))
 	for _, key := range slices.Sorted(maps.Keys(records)) {
 		converted[key] = true
 		rec := records[key]
-		if _, err := er.store.table(rec.Table); err == nil && !er.converted[key] {
-			_, events, err := er.putMarks(rec.Table, marksOfOldRecord(rec))
-			er.reportWritten(events, err)
+		if _, err := er.shared.store.table(rec.Table); err == nil && !er.converted[key] {
+			_, events, err := er.shared.putMarks(rec.Table, marksOfOldRecord(rec))
+			er.shared.reportWritten(events, err)
 		}
 	}
 	er.converted, er.convertedAt = converted, version
@@ -237,5 +237,5 @@ func marksOfOldRecord(rec catalogue.Erasure) (marks []erasure.Named) {
 func (er *eraser) deleteOldRecords() {
 	const maxDeletes = 1024
 	keys := slices.Sorted(maps.Keys(er.converted))
-	er.deleteRecords(keys[:min(len(keys), maxDeletes)])
+	er.shared.deleteRecords(keys[:min(len(keys), maxDeletes)])
 }

@@ -22,24 +22,24 @@ const doubtPeriod = 5 * time.Second
 
 // renewLease runs at each tick, before a pause of this node is excused.
 func (er *eraser) renewLease() {
-	peers, term := er.members.sorted, er.cfg.SuspectAfter*3/4
-	held, left := er.store.markLease.Load(), term
+	peers, term := er.members.sorted, er.shared.cfg.SuspectAfter*3/4
+	held, left := er.shared.store.markLease.Load(), term
 	for _, p := range peers {
 		left = min(left, term-er.now.Sub(p.heard))
 	}
 	wasPaused := er.now.Sub(er.lastTick) >= term
-	missesThisNode := func(p *peer) bool { return p.hello.Ready && p.links.has(er.cfg.Name, linkUnheard) }
+	missesThisNode := func(p *peer) bool { return p.hello.Ready && p.links.has(er.shared.cfg.Name, linkUnheard) }
 	hasOtherCatalogue := func(p *peer) bool { return !er.members.retirement.hasSameCatalogue(p) }
 	switch {
 	case len(peers) == 0: // the view says whether any member is absent
-		er.store.markLease.Store(math.MaxUint64)
+		er.shared.store.markLease.Store(math.MaxUint64)
 	case left <= 0, wasPaused, slices.ContainsFunc(peers, missesThisNode):
 		er.doubtsUntil = er.now.Add(doubtPeriod)
-		er.store.markLease.Store(0)
+		er.shared.store.markLease.Store(0)
 	case er.now.Before(er.doubtsUntil):
 	case held == 0 && slices.ContainsFunc(peers, hasOtherCatalogue):
 	default:
-		er.store.markLease.CompareAndSwap(held, uint64(clock.TimestampOf(er.wall.Add(left))))
+		er.shared.store.markLease.CompareAndSwap(held, uint64(clock.TimestampOf(er.wall.Add(left))))
 	}
 }
 

@@ -77,7 +77,7 @@ type evictor struct {
 }
 
 func (e *evictor) tick() {
-	c := &e.store.caches
+	c := &e.shared.store.caches
 	tables := c.list()
 	if len(tables) == 0 && !e.hadCaches {
 		return
@@ -100,8 +100,8 @@ func (e *evictor) tick() {
 // evictExcess evicts what no writer has.
 func (e *evictor) evictExcess() {
 	evictsForAll := e.evictsForAll() && !e.outgoing.isWindowFull()
-	for left := maxEvictedKeys; left > 0 && (evictsForAll || e.dataBytes() > e.cfg.Memory.DataShare()); {
-		_, numKeys := e.store.caches.evictRound(e.sharedState, 0)
+	for left := maxEvictedKeys; left > 0 && (evictsForAll || e.shared.dataBytes() > e.shared.cfg.Memory.DataShare()); {
+		_, numKeys := e.shared.store.caches.evictRound(e.shared, 0)
 		if left -= numKeys; numKeys == 0 {
 			return
 		}
@@ -121,7 +121,7 @@ func (c *caches) takeConflicts() (conflicts []victim) {
 // evictsForAll reports whether this node is the one that evicts an excess at any member.
 func (e *evictor) evictsForAll() bool {
 	isBefore := func(p *peer) bool {
-		return p.mayBeHome() && p.actor.Compare(e.cfg.Actor) < 0
+		return p.mayBeHome() && p.actor.Compare(e.shared.cfg.Actor) < 0
 	}
 	return e.members.mayBeHome() && !slices.ContainsFunc(e.members.sorted, isBefore)
 }
@@ -129,7 +129,7 @@ func (e *evictor) evictsForAll() bool {
 // sendReport tells the peers what was read, and the room if it has changed. A node does so before it
 // is ready too, because the others may have to evict before it can take their data.
 func (e *evictor) sendReport(tables []*table) {
-	c := &e.store.caches
+	c := &e.shared.store.caches
 	var to []clock.Actor
 	for _, p := range e.members.sorted {
 		to = append(to, p.actor)
@@ -138,13 +138,13 @@ func (e *evictor) sendReport(tables []*table) {
 		c.reads.take(0)
 		return
 	}
-	f := cacheFrame{Room: max(e.freeBytes()+c.replicatedBytes(), 0), Reads: c.reads.take(c.uses.Now())}
+	f := cacheFrame{Room: max(e.shared.freeBytes()+c.replicatedBytes(), 0), Reads: c.reads.take(c.uses.Now())}
 	isSameRoom := max(f.Room-e.reportedRoom, e.reportedRoom-f.Room) < evictionBytes
 	if len(f.Reads) == 0 && isSameRoom && slices.Equal(to, e.reportedTo) && e.now.Before(e.nextReport) {
 		return
 	}
 	e.reportedRoom, e.reportedTo, e.nextReport = f.Room, to, e.now.Add(cacheReportInterval)
-	frame := e.codec.frame(frameCache, f)
+	frame := e.shared.codec.frame(frameCache, f)
 	for _, member := range to {
 		e.do(Transmit{To: member.String(), Lane: LaneFast, Payload: frame, early: true})
 	}
@@ -154,7 +154,7 @@ func (e *evictor) onReport(from clock.Actor, f cacheFrame) error {
 	e.rooms[from] = max(f.Room, 0)
 	e.updatePeersRoom()
 	for _, hash := range f.Reads {
-		e.store.caches.uses.Touch(hash)
+		e.shared.store.caches.uses.Touch(hash)
 	}
 	return nil
 }
@@ -168,5 +168,5 @@ func (e *evictor) updatePeersRoom() {
 			least = &room
 		}
 	}
-	e.store.caches.peersRoom.Store(least)
+	e.shared.store.caches.peersRoom.Store(least)
 }

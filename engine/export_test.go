@@ -176,7 +176,7 @@ func (do inStep) apply(c *Core) { do(c) }
 // HomeOf returns the name of a key's home in a node's view.
 func HomeOf(e *Engine, table, key string) clock.Actor {
 	home := make(chan clock.Actor)
-	e.post(inStep(func(c *Core) { home <- c.members.homeOf(c.store.tables[table], key) }))
+	e.post(inStep(func(c *Core) { home <- c.members.homeOf(c.shared.store.tables[table], key) }))
 	return <-home
 }
 

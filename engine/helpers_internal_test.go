@@ -131,7 +131,7 @@ func (s *solo) fork(key string) {
 
 func (s *solo) forkIn(table, key string) {
 	s.t.Helper()
-	t, err := s.core().store.table(table)
+	t, err := s.core().shared.store.table(table)
 	require.NoError(s.t, err)
 	for _, value := range []string{"x", "y"} {
 		s.call(func(ctx context.Context, e *Engine) error {
@@ -144,11 +144,11 @@ func (s *solo) forkIn(table, key string) {
 }
 
 func (s *solo) active() catalogue.Handler {
-	t, err := s.core().store.table("carts")
+	t, err := s.core().shared.store.table("carts")
 	require.NoError(s.t, err)
-	s.core().store.mu.RLock()
-	defer s.core().store.mu.RUnlock()
-	rec, _ := s.core().store.facts.Handler(t.name, t.epoch, t.options.Handler)
+	s.core().shared.store.mu.RLock()
+	defer s.core().shared.store.mu.RUnlock()
+	rec, _ := s.core().shared.store.facts.Handler(t.name, t.epoch, t.options.Handler)
 	return rec
 }
 
@@ -284,10 +284,10 @@ func (s testSpare) Install() error {
 func (f *testCluster) replaceDisk() { f.nodes["a"].d.MoveTo(testSpare{Records{}, f, "a"}) }
 
 func (f *testCluster) transmit(from *testNode, e Transmit) {
-	self := from.d.core.cfg.Actor.String()
+	self := from.d.core.shared.cfg.Actor.String()
 	for _, name := range slices.Sorted(maps.Keys(f.nodes)) {
 		to := f.nodes[name]
-		isTo := e.To == "" || e.To == to.d.core.cfg.Actor.String()
+		isTo := e.To == "" || e.To == to.d.core.shared.cfg.Actor.String()
 		if to != from && isTo && (f.deliver == nil || f.deliver(from.name, name, e)) {
 			to.in = append(to.in, Arrived{From: self, Payload: slices.Clone(e.Payload)})
 		}

@@ -141,7 +141,7 @@ func (r *request) key() tableKey { return tableKey{r.Table, r.Epoch, r.ws[0].Key
 
 // admit queues a request, or refuses it if too many are waiting.
 func (h *home) admit(r *request) {
-	if int64(h.bytes) >= h.budget(maxRequestBytes, requestsDivisor) && r.Lease == 0 {
+	if int64(h.bytes) >= h.shared.budget(maxRequestBytes, requestsDivisor) && r.Lease == 0 {
 		r.reply(answer{err: errFull})
 		return
 	}
@@ -186,7 +186,7 @@ func (h *home) decideDue() {
 
 // consider decides a request, refuses it, or leaves it waiting for a lease or a handoff read.
 func (h *home) consider(r *request) {
-	t, err := h.store.tableAt(r.Table, r.Epoch)
+	t, err := h.shared.store.tableAt(r.Table, r.Epoch)
 	if err != nil || t.isIncomplete() || !h.serves(t, r) || r.Kind == opReleaseLease || r.batch != nil && !t.hasSingleHome() {
 		h.answerUnwritten(r, answer{err: errNotHome})
 		return
@@ -195,7 +195,7 @@ func (h *home) consider(r *request) {
 	for i, w := range r.ws {
 		homes[i] = h.members.homeOf(t, w.Key)
 	}
-	isHome := !slices.ContainsFunc(homes, func(a clock.Actor) bool { return a != h.cfg.Actor })
+	isHome := !slices.ContainsFunc(homes, func(a clock.Actor) bool { return a != h.shared.cfg.Actor })
 	switch {
 	case !isHome && !r.isFinal:
 		h.answerUnwritten(r, answer{err: errNotHome, homes: homes})
@@ -217,9 +217,9 @@ func (h *home) consider(r *request) {
 
 // serves reports whether this node can decide r now.
 func (h *home) serves(t *table, r *request) bool {
-	isUp := h.members.boot.ready && !h.isClosed && !h.stopped && !h.frozen.Load()
+	isUp := h.members.boot.ready && !h.isClosed && !h.stopped && !h.shared.frozen.Load()
 	servesOthers := t.isReplicated() && !h.isSelfStale()
-	return isUp && !r.isCanceled && h.members.isConnected(r.Asker) && (servesOthers || r.Asker == h.cfg.Actor)
+	return isUp && !r.isCanceled && h.members.isConnected(r.Asker) && (servesOthers || r.Asker == h.shared.cfg.Actor)
 }
 
 // isLate reports whether a request has waited so long that too little time is left to get its write
@@ -232,11 +232,11 @@ func (h *home) timeToDecide(r *request) time.Duration {
 	if r.batch != nil {
 		return r.timeout*3/4 - h.now.Sub(r.arrived)
 	}
-	return max(h.cfg.AckTimeout/2, 2*handoffTimeout) - h.now.Sub(r.arrived)
+	return max(h.shared.cfg.AckTimeout/2, 2*handoffTimeout) - h.now.Sub(r.arrived)
 }
 
 func (h *home) decide(t *table, r *request) {
-	a := answer{time: h.time()}
+	a := answer{time: h.shared.time()}
 	if r.Kind == opAcquireLease {
 		h.leases.grant(r, h.now)
 		h.answerUnwritten(r, a)
@@ -258,7 +258,7 @@ func (h *home) decide(t *table, r *request) {
 // write applies a request.
 func (h *home) write(t *table, r *request, a *answer) (err error) {
 	if r.TTL > 0 {
-		r.ws[0].Ends = h.expiryAfter(r.TTL)
+		r.ws[0].Ends = h.shared.expiryAfter(r.TTL)
 	}
 	// A conditional write creates a new version even if the value is unchanged. Otherwise a second
 	// write with the same condition would succeed too.
@@ -270,13 +270,13 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 	if !r.writes() { // an increment by 0 only reads the number
 		ws = nil
 	}
-	mergesHere := r.Kind == opIncr && h.store.mergesCountersAtHome(t)
+	mergesHere := r.Kind == opIncr && h.shared.store.mergesCountersAtHome(t)
 	local := writeRequest{table: t, user: r.user, level: r.Level, policy: waiveObstacles, locks: t.partitionsOf(r.ws)}
 	a.done, err = h.attemptInStep(local, ws, func() (err error) {
 		if r.Kind == opIncr {
 			a.count, err = h.countLocked(t, r, mergesHere, a.time)
 		} else if r.Lease != 0 && t.isPerSite() {
-			h.overlookOtherSitesLocked(t, &r.ws[0], a.time)
+			h.shared.overlookOtherSitesLocked(t, &r.ws[0], a.time)
 		}
 		return err
 	})
@@ -288,7 +288,7 @@ func (h *home) confirm(t *table, r *request, a answer, observer Observer) {
 	r.isDecided = true
 	h.release(r)
 	noticeConflicts(r.ws, a.done, func(key string) { h.conflicts.noticeConflict(t, key) })
-	w := newWaiter(t, r.ws, a.done, r.Level, max(h.cfg.AckTimeout-h.now.Sub(r.arrived), h.cfg.AckTimeout/2))
+	w := newWaiter(t, r.ws, a.done, r.Level, max(h.shared.cfg.AckTimeout-h.now.Sub(r.arrived), h.shared.cfg.AckTimeout/2))
 	w.done = func(acked int, err error) {
 		observer.Confirmed(acked, err)
 		a.acked, a.err = acked, err
@@ -328,7 +328,7 @@ func (h *home) close() {
 // and then, for a table on disk, those with a disk. Members that are stale for lack of memory are
 // left out. Without any candidate it returns this node.
 func (m *membership) homeOf(t *table, key string) clock.Actor {
-	best := m.cfg.Actor
+	best := m.shared.cfg.Actor
 	if !t.isReplicated() || m.boot.standalone {
 		return best
 	}
@@ -346,7 +346,7 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 		}
 	}
 	if m.mayBeHome() && !m.isSelfStale() {
-		vote(m.cfg.Name, m.cfg.Actor, m.store.hasDisk(), &m.links)
+		vote(m.shared.cfg.Name, m.shared.cfg.Actor, m.shared.store.hasDisk(), &m.links)
 	}
 	for _, p := range m.sorted {
 		if m.isInScope(p, t.isPerSite()) && p.mayBeHome() && !p.hello.memoryState().isStale() {
@@ -373,7 +373,7 @@ func (m *membership) homesView(isPerSite bool) uint64 {
 	if isPerSite {
 		view = m.siteChanges.count
 	}
-	view += m.store.scopeChanges.Load()
+	view += m.shared.store.scopeChanges.Load()
 	add := func(facts ...bool) {
 		for _, is := range facts {
 			if view *= 3; is {
@@ -381,7 +381,7 @@ func (m *membership) homesView(isPerSite bool) uint64 {
 			}
 		}
 	}
-	add(m.mayBeHome() && !m.isSelfStale(), m.store.hasDisk(), m.boot.standalone)
+	add(m.mayBeHome() && !m.isSelfStale(), m.shared.store.hasDisk(), m.boot.standalone)
 	for _, p := range m.sorted {
 		if m.isInScope(p, isPerSite) {
 			add(p.mayBeHome() && !p.hello.memoryState().isStale(), p.hello.hasDisk())

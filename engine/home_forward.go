@@ -192,7 +192,7 @@ func newForwardedCall(t *table, op operation, ws ...replica.Write) *forwardedCal
 
 // apply implements Input. It starts the call.
 func (call *forwardedCall) apply(c *Core) {
-	if call.deadline = c.now.Add(c.cfg.AckTimeout + handoffTimeout); call.batch != nil {
+	if call.deadline = c.now.Add(c.shared.cfg.AckTimeout + handoffTimeout); call.batch != nil {
 		call.deadline = c.now.Add(call.timeout)
 	}
 	all := &forwardedRequest{call: call, indexes: make([]int, len(call.ws))}
@@ -226,9 +226,9 @@ func (g cancelCall) apply(c *Core) {
 // named, if any, and otherwise this node's view.
 func (fw *forwarder) route(was *forwardedRequest, named []clock.Actor) {
 	e := was.call
-	t, err := fw.store.tableAt(e.Table, e.Epoch)
+	t, err := fw.shared.store.tableAt(e.Table, e.Epoch)
 	switch {
-	case fw.stopped || fw.frozen.Load():
+	case fw.stopped || fw.shared.frozen.Load():
 		err = ErrClosed
 	case !fw.now.Before(e.deadline):
 		err = errNoHome
@@ -274,7 +274,7 @@ func (fw *forwarder) canForwardTo(a clock.Actor) bool {
 	if p := fw.members.peers[a]; p != nil {
 		return p.isResponsive() && fw.members.boot.awaits(p)
 	}
-	return a == fw.cfg.Actor && fw.members.mayBeHome()
+	return a == fw.shared.cfg.Actor && fw.members.mayBeHome()
 }
 
 func (fw *forwarder) begin(r *forwardedRequest) {
@@ -282,9 +282,9 @@ func (fw *forwarder) begin(r *forwardedRequest) {
 	r.number, r.began, fw.requests[fw.last] = fw.last, fw.now, r
 	r.call.requests = append(r.call.requests, r)
 	if r.call.sent != nil {
-		r.call.sent(Ticket{fw.cfg.Actor, r.number})
+		r.call.sent(Ticket{fw.shared.cfg.Actor, r.number})
 	}
-	if r.home != fw.cfg.Actor {
+	if r.home != fw.shared.cfg.Actor {
 		fw.sendRequest(r)
 		return
 	}
@@ -308,7 +308,7 @@ func (r *forwardedRequest) writes() []replica.Write {
 func (fw *forwarder) sendRequest(r *forwardedRequest) {
 	e, ws := r.call, r.writes()
 	f := requestFrame{
-		Number: r.number, Floor: fw.floor, Retirements: fw.retirement.digest, View: fw.members.homesView(fw.store.isPerSite(e.Table)),
+		Number: r.number, Floor: fw.floor, Retirements: fw.retirement.digest, View: fw.members.homesView(fw.shared.store.isPerSite(e.Table)),
 		Final: r.isFinal, Operation: e.operation,
 	}
 	for i, w := range ws {
@@ -331,7 +331,7 @@ func (fw *forwarder) sendRequest(r *forwardedRequest) {
 }
 
 func (fw *forwarder) transmitRequest(r *forwardedRequest, kind frameKind, msg any) {
-	kind, msg = fw.forUser(r.call.user, kind, msg)
+	kind, msg = fw.shared.forUser(r.call.user, kind, msg)
 	r.resendAt = fw.now.Add(resendAfter + fw.members.answerDelay(r.home) + fw.transmit(r.home, kind, msg))
 }
 
@@ -402,8 +402,8 @@ func (fw *forwarder) complete(r *forwardedRequest, a answer) {
 // finishWhenDurable finishes a request. If the table is durable, it first waits until the home's
 // write is on the local disk too.
 func (fw *forwarder) finishWhenDurable(r *forwardedRequest, a answer) {
-	t, err := fw.store.tableAt(r.call.Table, r.call.Epoch)
-	if err != nil || a.err != nil || r.home == fw.cfg.Actor || !r.call.writes() || !t.parts[0].isPersistent() || t.parts[0].isLazySync() {
+	t, err := fw.shared.store.tableAt(r.call.Table, r.call.Epoch)
+	if err != nil || a.err != nil || r.home == fw.shared.cfg.Actor || !r.call.writes() || !t.parts[0].isPersistent() || t.parts[0].isLazySync() {
 		fw.finish(r, a)
 		return
 	}
@@ -439,7 +439,7 @@ func (fw *forwarder) maybeReleaseLease(e *forwardedCall) {
 	if !e.isCanceled || e.open > 0 || e.lastAnswer.err != nil {
 		return
 	}
-	if t, err := fw.store.tableAt(e.Table, e.Epoch); err == nil {
+	if t, err := fw.shared.store.tableAt(e.Table, e.Epoch); err == nil {
 		back := newForwardedCall(t, operation{Kind: opReleaseLease, Lease: e.lastRequest.number}, e.ws...)
 		back.deadline = fw.now.Add(leaseDuration)
 		fw.begin(&forwardedRequest{call: back, indexes: e.lastRequest.indexes, versionsBefore: e.lastRequest.versionsBefore, home: e.lastRequest.home})
@@ -452,7 +452,7 @@ func (fw *forwarder) tick() {
 	for _, r := range fw.inFlight() {
 		isOver := fw.stopped || !fw.members.isReachable(r.home) || !fw.now.Before(r.call.deadline)
 		switch {
-		case r.home == fw.cfg.Actor: // the local home always answers
+		case r.home == fw.shared.cfg.Actor: // the local home always answers
 		case isOver && r.call.writes():
 			fw.complete(r, answer{err: errUnanswered})
 		case isOver:

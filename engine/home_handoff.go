@@ -134,7 +134,9 @@ func (hr *handoffReads) noteViewIn(isPerSite bool) *handoffRound {
 
 // wasPaused reports whether this process has just been paused for so long that the others may have
 // chosen another home meanwhile.
-func (hr *handoffReads) wasPaused() bool { return hr.now.Sub(hr.lastTick) >= hr.cfg.SuspectAfter/2 }
+func (hr *handoffReads) wasPaused() bool {
+	return hr.now.Sub(hr.lastTick) >= hr.shared.cfg.SuspectAfter/2
+}
 
 // newRound discards all completed reads, and makes those in progress stale.
 func (hr *handoffReads) newRound() {
@@ -205,11 +207,11 @@ func (hr *handoffReads) isAwaited(a clock.Actor) bool {
 	if p := hr.members.peers[a]; p != nil {
 		return !p.isStandalone() && !p.reachability.isUnresponsive
 	}
-	return a != hr.cfg.Actor && hr.isNew() && !slices.Contains(hr.left, a)
+	return a != hr.shared.cfg.Actor && hr.isNew() && !slices.Contains(hr.left, a)
 }
 
 // isNew reports whether this node has started so recently that it may not have met all running members.
-func (hr *handoffReads) isNew() bool { return hr.now.Sub(hr.started) < hr.cfg.SuspectAfter }
+func (hr *handoffReads) isNew() bool { return hr.now.Sub(hr.started) < hr.shared.cfg.SuspectAfter }
 
 // noteBye keeps a new node from waiting for a peer that has left, as if it had yet to meet it.
 func (hr *handoffReads) noteBye(from clock.Actor) {
@@ -260,7 +262,7 @@ func (hr *handoffReads) onHandoff(from clock.Actor, f handoffFrame) error {
 		return nil
 	}
 	var keys []string
-	if t, err := hr.store.tableAt(f.Table, f.Epoch); err == nil {
+	if t, err := hr.shared.store.tableAt(f.Table, f.Epoch); err == nil {
 		for i, b := range f.Keys {
 			key := string(b)
 			delete(hr.roundOf(t.isPerSite()).known, handoffKey(t, key)) // another node is now deciding this key

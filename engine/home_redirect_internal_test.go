@@ -22,7 +22,7 @@ func TestNodeThatIsNotTheHomeDecidesOnlyAFinalRequest(t *testing.T) {
 	b, key := f.core("b"), ""
 	for i := 0; key == ""; i++ {
 		require.Less(t, i, 1000)
-		if k := fmt.Sprint("k", i); f.nodes["a"].d.Home("t", k) == b.cfg.Actor && f.nodes["b"].d.Home("t", k) == f.core("c").cfg.Actor {
+		if k := fmt.Sprint("k", i); f.nodes["a"].d.Home("t", k) == b.shared.cfg.Actor && f.nodes["b"].d.Home("t", k) == f.core("c").shared.cfg.Actor {
 			key = k
 		}
 	}

@@ -74,7 +74,7 @@ func (rs *requesters) onRequest(from clock.Actor, f requestFrame) error {
 
 // noteView starts a new handoff round if the requester may have used another home meanwhile.
 func (rs *requesters) noteView(a *requester, f requestFrame) {
-	view, isPerSite := &a.clusterView, rs.store.isPerSite(f.Operation.Table)
+	view, isPerSite := &a.clusterView, rs.shared.store.isPerSite(f.Operation.Table)
 	if isPerSite {
 		view = &a.siteView
 	}
@@ -93,7 +93,7 @@ func (rs *requesters) read(from clock.Actor, f requestFrame) (*receivedRequest, 
 	r := &request{operation: f.Operation, Ticket: Ticket{from, f.Number}, isFinal: f.Final}
 	has, hasEdits := make([]replica.VersionTag, n), f.edits != nil
 	for i, sent := range f.Writes {
-		w, err := sent.write(rs.store)
+		w, err := sent.write(rs.shared.store)
 		if err != nil {
 			return nil, err
 		}
@@ -104,7 +104,7 @@ func (rs *requesters) read(from clock.Actor, f requestFrame) (*receivedRequest, 
 	}
 	one := &receivedRequest{request: r, keys: keysOf(r.ws), until: rs.now.Add(answerRetention)}
 	r.reply = func(a answer) {
-		if one.answer, r.ws = rs.store.sendAnswer(a, has), nil; r.batch != nil {
+		if one.answer, r.ws = rs.shared.store.sendAnswer(a, has), nil; r.batch != nil {
 			one.keys, r.batch = a.keys, nil
 		}
 		if hasEdits {
@@ -173,7 +173,7 @@ func (rs *requesters) raiseFloor(a *requester, floor uint64) {
 	at, _ := a.find(a.floor)
 	for _, one := range a.requests[:at] {
 		one.isCanceled = true
-		rs.retainedBytes.Add(-one.retainedBytes)
+		rs.shared.retainedBytes.Add(-one.retainedBytes)
 	}
 	clear(a.requests[:at])
 	if a.requests = a.requests[at:]; len(a.requests) == 0 {

@@ -79,7 +79,7 @@ func (f finishRequests) apply(c *Core) {
 		return
 	}
 	h.handoff.last++
-	h.stop = &gracefulStop{core: c, done: f.done, deadline: c.now.Add(c.cfg.AckTimeout), number: h.handoff.last}
+	h.stop = &gracefulStop{core: c, done: f.done, deadline: c.now.Add(c.shared.cfg.AckTimeout), number: h.handoff.last}
 	h.stop.announce()
 	h.stop.maybeEnd()
 }
@@ -106,7 +106,7 @@ func (s *gracefulStop) tick() {
 	for _, p := range c.members.sorted {
 		if s.awaits(p) {
 			p.reachability.expect(c.now)
-			c.send(p.actor, LaneFast, c.codec.frame(frameHandoff, handoffFrame{Number: s.number, Table: leaveQuestion}))
+			c.send(p.actor, LaneFast, c.shared.codec.frame(frameHandoff, handoffFrame{Number: s.number, Table: leaveQuestion}))
 		}
 	}
 }
@@ -131,7 +131,7 @@ func (s *gracefulStop) maybeEnd() bool {
 	default:
 		err = errUnfinished
 	}
-	c.frozen.Store(true)
+	c.shared.frozen.Store(true)
 	c.home.stop = nil
 	s.done(err)
 	return true
@@ -140,7 +140,7 @@ func (s *gracefulStop) maybeEnd() bool {
 // hasAnsweredAll reports whether no request or write is in progress at this node.
 func (s *gracefulStop) hasAnsweredAll() bool {
 	c := s.core
-	unsent, _ := c.store.backlog.counts()
+	unsent, _ := c.shared.store.backlog.counts()
 	unsaved := len(c.persister.current.callbacks) + len(c.persister.next.callbacks)
 	return c.home.bytes+len(c.forwarder.requests)+len(c.forwarder.parked)+len(c.ackTracker.waiters)+unsent+unsaved == 0
 }
@@ -164,9 +164,9 @@ func (h *home) mayLeave(p *peer) bool {
 // members that stay. For kv.AckRemote, a member that has acknowledged counts only while it is connected.
 func (tr *ackTracker) needs(member clock.Actor) bool {
 	for p, waiters := range tr.waiters {
-		t, err := tr.store.tableAt(p.id.Table, p.id.Epoch)
+		t, err := tr.shared.store.tableAt(p.id.Table, p.id.Epoch)
 		if err == nil && slices.ContainsFunc(waiters, func(w *waiter) bool {
-			return !w.over && (w.level == kv.AckRemote || !tr.knows(member, w)) && tr.reachable(t, w.level) != nil
+			return !w.over && (w.level == kv.AckRemote || !tr.knows(member, w)) && tr.shared.reachable(t, w.level) != nil
 		}) {
 			return true
 		}

@@ -108,7 +108,7 @@ type tableHandoff struct {
 // waiting requests are due again.
 func (hs *tableHandoffs) acquire(t *table, waiting ...*request) *grant {
 	hs.home.handoff.noteViewIn(t.isPerSite())
-	if g := hs.validGrant(t, hs.wall); g != nil {
+	if g := hs.shared.validGrant(t, hs.wall); g != nil {
 		return g
 	}
 	h := hs.byTable[t.name]
@@ -192,8 +192,8 @@ func (hs *tableHandoffs) wake(h *tableHandoff) {
 
 // publishHomes records the name of each Redis table's home.
 func (hs *tableHandoffs) publishHomes() {
-	for _, t := range hs.store.tablesWhere((*table).hasSingleHome) {
-		name := hs.cfg.Name
+	for _, t := range hs.shared.store.tablesWhere((*table).hasSingleHome) {
+		name := hs.shared.cfg.Name
 		if p := hs.members.peers[hs.members.homeOf(t, "")]; p != nil {
 			name = p.hello.Name
 		}
@@ -204,7 +204,7 @@ func (hs *tableHandoffs) publishHomes() {
 func (hs *tableHandoffs) tick() {
 	hs.publishHomes()
 	for _, h := range inOrder(hs.byTable) {
-		t, err := hs.store.table(h.t.name)
+		t, err := hs.shared.store.table(h.t.name)
 		switch g := h.t.batches.grant.Load(); {
 		case err != nil || !h.isFor(t) || hs.stopped || hs.home.isClosed:
 			hs.abandon(h)
@@ -214,7 +214,7 @@ func (hs *tableHandoffs) tick() {
 				hs.advance(h)
 			}
 			hs.noteMissing(h.t, g)
-		case len(h.waiting) == 0 && hs.members.homeOf(t, "") != hs.cfg.Actor && (h.number == 0 || hs.isSelfStale()):
+		case len(h.waiting) == 0 && hs.members.homeOf(t, "") != hs.shared.cfg.Actor && (h.number == 0 || hs.isSelfStale()):
 			hs.abandon(h)
 		case !h.since.IsZero():
 			hs.excusePause(h)
@@ -241,14 +241,16 @@ func (hs *tableHandoffs) dropStalledTransfers(h *tableHandoff) {
 	})
 }
 
-func (hs *tableHandoffs) extend(g *grant) { g.until.Store(new(hs.wall.Add(hs.cfg.SuspectAfter / 2))) }
+func (hs *tableHandoffs) extend(g *grant) {
+	g.until.Store(new(hs.wall.Add(hs.shared.cfg.SuspectAfter / 2)))
+}
 
 // advance sends what is due, and takes the grant once no member is left to wait for.
 func (hs *tableHandoffs) advance(h *tableHandoff) {
 	if hs.noteActivity(); hs.isClosed || hs.now.Before(h.notBefore) || hs.home.handoff.wasPaused() {
 		return
 	}
-	if hs.isSelfStale() && hs.members.homeOf(h.t, "") == hs.cfg.Actor {
+	if hs.isSelfStale() && hs.members.homeOf(h.t, "") == hs.shared.cfg.Actor {
 		hs.takeGrantIfWanted(h) // it cannot catch up, and serves only its own clients
 		return
 	}
@@ -280,7 +282,7 @@ func (hs *tableHandoffs) takeGrantIfWanted(h *tableHandoff) {
 }
 
 func (hs *tableHandoffs) takeGrant(h *tableHandoff) {
-	g := &grant{holder: hs.cfg.Actor, isForced: true}
+	g := &grant{holder: hs.shared.cfg.Actor, isForced: true}
 	hs.extend(g)
 	hs.noteMissing(h.t, g)
 	h.t.batches.grant.Store(g)
@@ -303,7 +305,7 @@ func (hs *tableHandoffs) ask(h *tableHandoff, member clock.Actor) {
 		return
 	}
 	if target.due = hs.now.Add(resendAfter + hs.members.answerDelay(member)); target.known {
-		hs.send(member, LaneFast, hs.codec.frame(frameProbe, probeOf(h.t.name, h.t.epoch, h.t.parts[:])))
+		hs.send(member, LaneFast, hs.shared.codec.frame(frameProbe, probeOf(h.t.name, h.t.epoch, h.t.parts[:])))
 		return
 	}
 	if p := hs.members.peers[member]; p != nil {
@@ -321,7 +323,7 @@ func (hs *tableHandoffs) giveUpWaiting(h *tableHandoff) bool {
 	isOver := waited >= tableHandoffTimeout
 	if isOver {
 		h.forcedAt = hs.now
-		hs.report(Event{Kind: EventAlarm, Table: h.t.name, Err: errForcedGrant})
+		hs.shared.report(Event{Kind: EventAlarm, Table: h.t.name, Err: errForcedGrant})
 	}
 	return isOver
 }
@@ -335,10 +337,10 @@ func (hs *tableHandoffs) onHandoff(from clock.Actor, f tableHandoffFrame) error 
 		hs.yield(h, from)
 	}
 	reply := tableHandoffReplyFrame{Number: f.Number, Table: f.Table, Peers: clock.SortedActors(hs.members.peers)}
-	for _, p := range hs.store.replicated(f.Table, f.Epoch) {
+	for _, p := range hs.shared.store.replicated(f.Table, f.Epoch) {
 		reply.Clocks = append(reply.Clocks, p.clock().AppendBinary(nil)) // waits for a commit in progress
 	}
-	if t, err := hs.store.table(f.Table); err == nil {
+	if t, err := hs.shared.store.table(f.Table); err == nil {
 		reply.Peers = hs.inScope(t, reply.Peers) // the asker may not know their sites yet
 	}
 	hs.transmit(from, frameTableHandoffReply, reply)
@@ -350,7 +352,7 @@ func (hs *tableHandoffs) onHandoff(from clock.Actor, f tableHandoffFrame) error 
 func (hs *tableHandoffs) yield(h *tableHandoff, to clock.Actor) {
 	h.revoke()
 	pause := resendAfter + hs.members.answerDelay(to)
-	if h.notBefore = hs.now.Add(pause / 2); to.Compare(hs.cfg.Actor) < 0 {
+	if h.notBefore = hs.now.Add(pause / 2); to.Compare(hs.shared.cfg.Actor) < 0 {
 		h.notBefore = hs.now.Add(2 * pause)
 	}
 }
@@ -369,7 +371,7 @@ func (hs *tableHandoffs) onReply(from clock.Actor, f tableHandoffReplyFrame) (er
 		if target.clocks[i], err = hs.retirement.parseClock(encoded); err != nil {
 			return err
 		}
-		target.clocks[i] = hs.clockInScope(h.t, target.clocks[i])
+		target.clocks[i] = hs.shared.clockInScope(h.t, target.clocks[i])
 	}
 	h.targets[from] = target
 	h.include(hs.inScope(h.t, f.Peers))

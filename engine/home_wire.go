@@ -354,7 +354,7 @@ type piggyback struct {
 // pack encodes the local versions of the keys for the member to. It omits the keys of which that
 // member is known to have everything.
 func (pb piggyback) pack(table string, epoch uint64, keys []string, to clock.Actor) (out []mutationGroup) {
-	t, err := pb.store.tableAt(table, epoch)
+	t, err := pb.shared.store.tableAt(table, epoch)
 	if err != nil || !t.isReplicated() {
 		return nil
 	}
@@ -370,7 +370,7 @@ func (pb piggyback) pack(table string, epoch uint64, keys []string, to clock.Act
 		}
 		p.view(func(r *replica.Replica) {
 			if news := slices.DeleteFunc(byPart[i], func(key string) bool { return r.KnowsKey(to, key) }); len(news) > 0 {
-				out = append(out, mutationGroup{ID: p.id, Delta: pb.store.forPeers(r.Pack(news, room)).AppendBinary(nil)})
+				out = append(out, mutationGroup{ID: p.id, Delta: pb.shared.store.forPeers(r.Pack(news, room)).AppendBinary(nil)})
 				room -= len(out[len(out)-1].Delta)
 			}
 		})
@@ -395,7 +395,7 @@ func (pb piggyback) join(from clock.Actor, records uint64, objects []mutationGro
 // transmit sends a frame without waiting for the disk, as for mutations, and returns its estimated
 // transit time. Large frames take the bulk lane, so that they do not delay heartbeats.
 func (pb piggyback) transmit(to clock.Actor, kind frameKind, msg any) time.Duration {
-	f := Transmit{To: to.String(), Lane: LaneFast, Payload: pb.codec.frame(kind, msg), early: true}
+	f := Transmit{To: to.String(), Lane: LaneFast, Payload: pb.shared.codec.frame(kind, msg), early: true}
 	if len(f.Payload) > frameBytes {
 		f.Lane = LaneBulk
 	}

@@ -155,13 +155,13 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 	switch {
 	case h.Actor != from:
 		return fmt.Errorf("%w: hello of %s from %s", errFrame, h.Actor, from)
-	case h.Cluster != m.cfg.Cluster:
-		return m.refuse(from, fmt.Errorf("%w: its cluster is %q, this one is %q", errForeign, h.Cluster, m.cfg.Cluster))
+	case h.Cluster != m.shared.cfg.Cluster:
+		return m.refuse(from, fmt.Errorf("%w: its cluster is %q, this one is %q", errForeign, h.Cluster, m.shared.cfg.Cluster))
 	case h.Partitions != Partitions:
 		return m.refuse(from, fmt.Errorf("%w: it has %d partitions, this cluster has %d", errForeign, h.Partitions, Partitions))
 	case h.release() < oldestRelease:
 		return m.refuseUnsupported(from, h)
-	case h.Name == m.cfg.Name:
+	case h.Name == m.shared.cfg.Name:
 		m.resolveNameClash(h)
 		return nil
 	}
@@ -192,7 +192,7 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 	p.pulls.note(h, m.now)
 	p.since = m.now.Add(-time.Duration(h.Uptime) * time.Millisecond)
 	m.process.clusterClock.observe(p, m.now)
-	p.clockOffset = h.wall().Sub(m.cfg.Now())
+	p.clockOffset = h.wall().Sub(m.shared.cfg.Now())
 	if !known {
 		m.conflicts.reestimateAges(h.Name)
 	}
@@ -235,10 +235,10 @@ func (m *membership) resolveNameClash(h helloFrame) {
 	case ahead.Abs() > uptimeSlack:
 		stay = ahead > 0
 	default:
-		stay = m.cfg.Actor.Compare(h.Actor) < 0
+		stay = m.shared.cfg.Actor.Compare(h.Actor) < 0
 	}
 	if stay {
-		m.send(h.Actor, LaneFast, m.codec.frame(frameBye, byeFrame{Refuse: h.Actor}))
+		m.send(h.Actor, LaneFast, m.shared.codec.frame(frameBye, byeFrame{Refuse: h.Actor}))
 		return
 	}
 	m.stopForNameClash()
@@ -247,8 +247,8 @@ func (m *membership) resolveNameClash(h helloFrame) {
 // stopForNameClash stops this node permanently, because another has its name.
 func (m *membership) stopForNameClash() {
 	m.stopped = true
-	m.report(Event{Kind: EventNameTaken, Peer: m.cfg.Name, Err: ErrNameTaken})
-	m.do(Stop{Err: fmt.Errorf("%w (name %q)", ErrNameTaken, m.cfg.Name)})
+	m.shared.report(Event{Kind: EventNameTaken, Peer: m.shared.cfg.Name, Err: ErrNameTaken})
+	m.do(Stop{Err: fmt.Errorf("%w (name %q)", ErrNameTaken, m.shared.cfg.Name)})
 }
 
 func (m *membership) addPeer(h helloFrame) *peer {
@@ -270,7 +270,7 @@ func (m *membership) addPeer(h helloFrame) *peer {
 		}
 		return a.actor.Compare(b.actor)
 	})
-	m.report(Event{Kind: EventMemberUp, Peer: h.Name, Attrs: []slog.Attr{slog.String("incarnation", h.Actor.Short())}})
+	m.shared.report(Event{Kind: EventMemberUp, Peer: h.Name, Attrs: []slog.Attr{slog.String("incarnation", h.Actor.Short())}})
 	m.viewChanged()
 	m.nextHello = m.now // introduce ourselves at once
 	return p
@@ -291,16 +291,16 @@ func (m *membership) removePeer(p *peer) {
 	if !m.isListed(p.hello.Name, p.actor) { // it deregistered before it left, or never registered
 		m.forgetSeen(p.actor)
 	}
-	m.report(Event{Kind: EventMemberDown, Peer: p.hello.Name, Attrs: []slog.Attr{slog.String("incarnation", p.actor.Short())}})
+	m.shared.report(Event{Kind: EventMemberDown, Peer: p.hello.Name, Attrs: []slog.Attr{slog.String("incarnation", p.actor.Short())}})
 	m.viewChanged()
 	m.ackTracker.checkAllWaiters()
 }
 
 func (m *membership) onBye(from clock.Actor, f byeFrame) error {
 	switch {
-	case f.Refuse == m.cfg.Actor:
+	case f.Refuse == m.shared.cfg.Actor:
 		m.stopForNameClash()
-	case f.Closed == m.cfg.Actor:
+	case f.Closed == m.shared.cfg.Actor:
 		m.retirement.reincarnate(reasonRetired)
 	case !f.Refuse.IsZero(), !f.Closed.IsZero():
 	default:
@@ -325,7 +325,7 @@ func (m *membership) viewChanged() {
 // so their silence means nothing.
 func (m *membership) excuseOwnPause() {
 	gap := m.now.Sub(m.lastTick)
-	if gap < m.cfg.SuspectAfter/2 {
+	if gap < m.shared.cfg.SuspectAfter/2 {
 		return
 	}
 	for _, p := range m.sorted {
@@ -347,13 +347,13 @@ func (m *membership) expirePeers() {
 
 func (m *membership) sendBye() {
 	m.home.close()
-	m.broadcast(m.codec.frame(frameBye, byeFrame{}))
+	m.broadcast(m.shared.codec.frame(frameBye, byeFrame{}))
 }
 
 // knownActors returns the incarnations of all other known or connected members. A mutation is
 // stable once all of them have it.
 func (m *membership) knownActors() []clock.Actor {
-	out := m.store.otherActors(m.cfg.Name)
+	out := m.shared.store.otherActors(m.shared.cfg.Name)
 	for _, p := range m.sorted {
 		if !slices.Contains(out, p.actor) { // the catalogue does not list this incarnation yet
 			out = append(out, p.actor)
@@ -365,7 +365,7 @@ func (m *membership) knownActors() []clock.Actor {
 
 // ownRecords returns what the catalogue says about this incarnation.
 func (m *membership) ownRecords() memberRecords {
-	return m.store.recordsOf(catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor})
+	return m.shared.store.recordsOf(catalogue.Member{Name: m.shared.cfg.Name, Actor: m.shared.cfg.Actor})
 }
 
 func (m *membership) hasPeerNamed(name string) bool {
@@ -374,7 +374,7 @@ func (m *membership) hasPeerNamed(name string) bool {
 
 // liveActors returns the actors that may still write: this node, its peers, and the known members.
 func (m *membership) liveActors() map[clock.Actor]struct{} {
-	live := map[clock.Actor]struct{}{m.cfg.Actor: {}}
+	live := map[clock.Actor]struct{}{m.shared.cfg.Actor: {}}
 	for a := range m.peers {
 		live[a] = struct{}{}
 	}
@@ -387,7 +387,7 @@ func (m *membership) liveActors() map[clock.Actor]struct{} {
 // hasSmallestActor reports whether this node's actor is smaller than that of every peer. This
 // elects one node for housekeeping.
 func (m *membership) hasSmallestActor() bool {
-	return !slices.ContainsFunc(m.sorted, func(p *peer) bool { return m.cfg.Actor.Compare(p.actor) > 0 })
+	return !slices.ContainsFunc(m.sorted, func(p *peer) bool { return m.shared.cfg.Actor.Compare(p.actor) > 0 })
 }
 
 // broadcast sends a frame to all members. Without peers only hellos are sent, and a standalone node
@@ -432,18 +432,20 @@ func (p *peer) isStandalone() bool { return !p.standaloneSince.IsZero() }
 func (m *membership) receiveFenced(kind frameKind, from clock.Actor, body []byte) {
 	switch kind { //nolint:exhaustive // nothing else is heard of it
 	case frameHello:
-		m.send(from, LaneFast, m.codec.frame(frameBye, byeFrame{Closed: from}))
+		m.send(from, LaneFast, m.shared.codec.frame(frameBye, byeFrame{Closed: from}))
 	case frameBye:
-		if f, err := decode[byeFrame](m.codec, body); err == nil && f.Closed == m.cfg.Actor {
+		if f, err := decode[byeFrame](m.shared.codec, body); err == nil && f.Closed == m.shared.cfg.Actor {
 			m.retirement.reincarnate(reasonRetired)
 		}
 	}
 }
 
 // isConnected reports whether an incarnation is this node or a peer.
-func (m *membership) isConnected(a clock.Actor) bool { return a == m.cfg.Actor || m.peers[a] != nil }
+func (m *membership) isConnected(a clock.Actor) bool {
+	return a == m.shared.cfg.Actor || m.peers[a] != nil
+}
 
 // isReachable reports whether an incarnation is this node, or connected in both directions.
 func (m *membership) isReachable(a clock.Actor) bool {
-	return a == m.cfg.Actor || m.peers[a] != nil && !m.peers[a].reachability.isUnresponsive
+	return a == m.shared.cfg.Actor || m.peers[a] != nil && !m.peers[a].reachability.isUnresponsive
 }

@@ -95,7 +95,7 @@ func (b *boot) advance() {
 	if b.ready {
 		return
 	}
-	if !b.cfg.Attached() {
+	if !b.shared.cfg.Attached() {
 		// Silence means nothing without a network.
 		b.unreadySince, b.noPeersSince, b.coldStart.lastReadyPeer = b.now, b.now, b.now
 		return
@@ -132,7 +132,7 @@ func (b *boot) advance() {
 // awaitsLostData reports whether this node has lost data that no connected peer can supply. A standalone
 // node does not wait, because it has never shared its data.
 func (b *boot) awaitsLostData() bool {
-	isIncomplete := b.cfg.IsIncomplete != nil && b.cfg.IsIncomplete()
+	isIncomplete := b.shared.cfg.IsIncomplete != nil && b.shared.cfg.IsIncomplete()
 	return isIncomplete && !b.standalone && !b.hasPeerWithClusterState()
 }
 
@@ -160,11 +160,11 @@ func (b *boot) firstPeerWait() time.Duration {
 	if b.hadPeers {
 		return b.livePeerWait()
 	}
-	return b.cfg.ReadyWait
+	return b.shared.cfg.ReadyWait
 }
 
 // livePeerWait returns how long the node waits for a peer that it has just heard from.
-func (b *boot) livePeerWait() time.Duration { return max(b.cfg.ReadyWait, minLivePeerWait) }
+func (b *boot) livePeerWait() time.Duration { return max(b.shared.cfg.ReadyWait, minLivePeerWait) }
 
 // complete makes the node ready once it has everything from its donor.
 func (b *boot) complete(donor *peer) {
@@ -205,7 +205,7 @@ func (b *boot) goesFirst() bool {
 
 // expectsPeers reports whether there are other members to wait for.
 func (b *boot) expectsPeers() bool {
-	return b.cfg.ExpectPeers || b.hadPeers || len(b.store.otherActors(b.cfg.Name)) > 0
+	return b.shared.cfg.ExpectPeers || b.hadPeers || len(b.shared.store.otherActors(b.shared.cfg.Name)) > 0
 }
 
 // chooseDonor returns the best candidate by compareDonors, and of those the first by name. It keeps
@@ -231,7 +231,7 @@ func (b *boot) chooseDonor() *peer {
 // becomeReady lets the node serve, once it has replayed its standalone writes. A node whose
 // catalogue is still empty becomes standalone.
 func (b *boot) becomeReady(how string) {
-	b.standalone = b.standalone || b.store.catalogue.isBlank()
+	b.standalone = b.standalone || b.shared.store.catalogue.isBlank()
 	if b.replaying = !b.replay(); b.replaying {
 		return
 	}
@@ -243,7 +243,7 @@ func (b *boot) becomeReady(how string) {
 	b.toReplay = nil // an empty slice would keep its elements alive
 	b.register()
 	b.shareSecret()
-	b.report(Event{Kind: EventReady, Attrs: []slog.Attr{slog.String("how", how)}})
+	b.shared.report(Event{Kind: EventReady, Attrs: []slog.Attr{slog.String("how", how)}})
 	b.nextHello = b.now
 	b.conflicts.rescan = true
 	if b.journalIncomplete {
@@ -255,33 +255,33 @@ func (b *boot) becomeReady(how string) {
 
 // shareSecret writes the cluster's token secret, unless there is one.
 func (b *boot) shareSecret() {
-	_, events, err := b.decideCatalogue(catalogue.KeySecret, b.stamp(), func(held []replica.Version) ([]byte, error) {
+	_, events, err := b.shared.decideCatalogue(catalogue.KeySecret, b.shared.stamp(), func(held []replica.Version) ([]byte, error) {
 		if len(held) > 0 {
 			return nil, errUnchanged
 		}
-		return b.cfg.Secret, nil
+		return b.shared.cfg.Secret, nil
 	})
 	if err != nil && !errors.Is(err, errUnchanged) {
-		b.report(Event{Kind: EventError, Err: err})
+		b.shared.report(Event{Kind: EventError, Err: err})
 	}
-	b.report(events...)
+	b.shared.report(events...)
 }
 
 // register writes this node's current incarnation to the catalogue.
 func (b *boot) register() {
 	b.members.registerPlacement() // first, so that no member takes this one for having the default
 	b.members.registerSite()
-	m := catalogue.Member{Name: b.cfg.Name, Actor: b.cfg.Actor, HTTP: b.cfg.HTTP, Route: b.cfg.Route}
-	isNew := b.isJoiningAsNew()
-	dot, events, err := b.putCatalogue(catalogue.KeyMember+m.Name, b.codec.Encode(m), b.stamp())
-	if b.reportWritten(events, err); isNew {
-		b.firstRegistration.Store(new(dot))
+	m := catalogue.Member{Name: b.shared.cfg.Name, Actor: b.shared.cfg.Actor, HTTP: b.shared.cfg.HTTP, Route: b.shared.cfg.Route}
+	isNew := b.shared.isJoiningAsNew()
+	dot, events, err := b.shared.putCatalogue(catalogue.KeyMember+m.Name, b.shared.codec.Encode(m), b.shared.stamp())
+	if b.shared.reportWritten(events, err); isNew {
+		b.shared.firstRegistration.Store(new(dot))
 	}
 	b.members.registerRelease()
 	b.members.registerDisk()
 	b.members.deregisterDataDirectory()
 	b.members.registerExpectation()
-	b.publishAuthors()
+	b.shared.publishAuthors()
 }
 
 const (
@@ -316,7 +316,7 @@ type askedTable struct {
 // pulledAll starts the next comparisons and transfers, and reports whether the node has everything
 // from its donor.
 func (b *boot) pulledAll() bool {
-	if !b.pulledFrom(b.store.catalogue) {
+	if !b.pulledFrom(b.shared.store.catalogue) {
 		return false
 	}
 	b.planSync()
@@ -329,9 +329,9 @@ func (b *boot) pulledAll() bool {
 // planSync rebuilds the plan if the donor or the set of tables has changed.
 func (b *boot) planSync() {
 	m := &b.syncPlan
-	if opened := b.store.opened.Load(); m.donor != b.donor || m.opened != opened {
+	if opened := b.shared.store.opened.Load(); m.donor != b.donor || m.opened != opened {
 		*m = syncPlan{donor: b.donor, opened: opened, asked: map[string]askedTable{}}
-		for _, t := range b.store.sortedTables() {
+		for _, t := range b.shared.store.sortedTables() {
 			isMissing := func(p *partition) bool { return !b.hasPulled(p) }
 			if t.isReplicated() && slices.ContainsFunc(t.parts[:], isMissing) {
 				m.unasked = append(m.unasked, t)
@@ -347,7 +347,7 @@ func (b *boot) askTables() {
 		t := m.unasked[0]
 		m.unasked = m.unasked[1:]
 		m.asked[t.name] = askedTable{table: t, at: b.now}
-		b.send(m.donor, LaneFast, b.codec.frame(frameProbe, probeOf(t.name, t.epoch, t.parts[:])))
+		b.send(m.donor, LaneFast, b.shared.codec.frame(frameProbe, probeOf(t.name, t.epoch, t.parts[:])))
 	}
 }
 
@@ -424,7 +424,7 @@ func (b *boot) forceFullSync() {
 	b.finalSync = finalSync{}
 	b.pulled, b.syncPlan = map[*partition]clock.Actor{}, syncPlan{}
 	b.repair.forgetTransfers(func(*transfer) bool { return true })
-	for _, p := range b.everyPartition() {
+	for _, p := range b.shared.everyPartition() {
 		p.update((*replica.Replica).ForgetMembers)
 	}
 }
@@ -465,7 +465,7 @@ func (b *boot) mergedAllPeers() bool {
 	if b.coldStart.lastReadyPeer.After(began) {
 		began = b.coldStart.lastReadyPeer
 	}
-	return b.now.Sub(began) >= b.cfg.ReadyWait || !b.hasAbsentMembers()
+	return b.now.Sub(began) >= b.shared.cfg.ReadyWait || !b.hasAbsentMembers()
 }
 
 // mergedPeer pulls from p, and reports whether there is nothing more to wait for from it.
@@ -504,7 +504,7 @@ func (b *boot) noteAnswer(from clock.Actor) {
 
 // hasAbsentMembers reports whether a known member is not connected.
 func (b *boot) hasAbsentMembers() bool {
-	return slices.ContainsFunc(b.store.members(), func(m memberRecords) bool {
-		return m.Name != b.cfg.Name && !b.members.hasPeerNamed(m.Name)
+	return slices.ContainsFunc(b.shared.store.members(), func(m memberRecords) bool {
+		return m.Name != b.shared.cfg.Name && !b.members.hasPeerNamed(m.Name)
 	})
 }

@@ -16,7 +16,7 @@ func TestReadyButLeavingDonorMakesNobodyFirst(t *testing.T) {
 		t.Run("donor ready "+strconv.FormatBool(serves), func(t *testing.T) {
 			s := newSolo(t, func(cfg *Config) { cfg.ExpectPeers = true })
 			donor := clock.ActorFrom([16]byte{2})
-			require.Negative(t, s.core().cfg.Actor.Compare(donor))
+			require.Negative(t, s.core().shared.cfg.Actor.Compare(donor))
 			hello := s.hello("donor", donor, func(h *helloFrame) {
 				h.Ready, h.Leaving = serves, true
 				h.Tables = []tableDigest{{Clocks: clock.Clock{}.Hash()}} // an empty catalogue

@@ -41,7 +41,7 @@ func (b *confirmedBye) apply(c *Core) {
 	}
 	c.leaving.gone = true
 	c.home.tables.close()
-	b.pending, b.deadline = clock.SortedActors(c.members.peers), c.now.Add(min(c.cfg.SuspectAfter, c.cfg.AckTimeout))
+	b.pending, b.deadline = clock.SortedActors(c.members.peers), c.now.Add(min(c.shared.cfg.SuspectAfter, c.shared.cfg.AckTimeout))
 	c.home.bye = b
 	c.persister.whenDurable(func(error) {
 		b.isDue = true
@@ -53,7 +53,7 @@ func (b *confirmedBye) apply(c *Core) {
 func (h *home) repeatBye() {
 	if h.bye != nil && !h.maybeEndBye() && h.bye.isDue {
 		h.members.sendBye()
-		h.do(Transmit{Lane: LaneFast, Payload: h.codec.frame(frameBeat, beatFrame{Digest: h.members.heartbeats.digest}), early: true})
+		h.do(Transmit{Lane: LaneFast, Payload: h.shared.codec.frame(frameBeat, beatFrame{Digest: h.members.heartbeats.digest}), early: true})
 	}
 }
 

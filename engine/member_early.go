@@ -38,7 +38,7 @@ func (f earlyFrame) size() int { return len(f.Payload) + 128 }
 // holdEarly keeps a frame of an unknown sender, if it is of such a kind and there is room. A sender stops
 // once its window is full, so the same limit is enough here.
 func (c *Core) holdEarly(kind frameKind, from clock.Actor, e Arrived) {
-	if kind != frameMutations && kind != framePull || c.early.bytes >= c.windowLimit() {
+	if kind != frameMutations && kind != framePull || c.early.bytes >= c.shared.windowLimit() {
 		return
 	}
 	e.Payload = slices.Clone(e.Payload) // the original is recycled after the step
@@ -58,7 +58,7 @@ func (c *Core) receiveEarly(from clock.Actor) {
 
 // expireEarly drops the frames that no hello has followed.
 func (c *Core) expireEarly() {
-	c.early.take(func(f earlyFrame) bool { return c.now.Sub(f.at) > c.cfg.SuspectAfter })
+	c.early.take(func(f earlyFrame) bool { return c.now.Sub(f.at) > c.shared.cfg.SuspectAfter })
 }
 
 // take removes and returns the frames that which selects.

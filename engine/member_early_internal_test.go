@@ -31,7 +31,7 @@ func TestEditsOfACrashedMemberArriveWithoutAGapAfterAStall(t *testing.T) {
 	var stalled []Input
 	f.deliver = func(from, _ string, e Transmit) bool {
 		if from == "b" {
-			stalled = append(stalled, Arrived{From: f.core("b").cfg.Actor.String(), Payload: slices.Clone(e.Payload)})
+			stalled = append(stalled, Arrived{From: f.core("b").shared.cfg.Actor.String(), Payload: slices.Clone(e.Payload)})
 		}
 		return from != "b"
 	}
@@ -48,7 +48,7 @@ func TestEditsOfACrashedMemberArriveWithoutAGapAfterAStall(t *testing.T) {
 	f.run(3 * time.Second)
 
 	require.ElementsMatch(t, []string{"12", "210"}, strings.Fields(f.values("a", "t", "k")))
-	table, err := f.core("a").store.table("t")
+	table, err := f.core("a").shared.store.table("t")
 	require.NoError(t, err)
 	table.partition("k").view(func(r *replica.Replica) { _, err = r.PlanMerge("k", r.Get("k")) })
 	require.NoError(t, err)
@@ -57,11 +57,11 @@ func TestEditsOfACrashedMemberArriveWithoutAGapAfterAStall(t *testing.T) {
 func TestFramesThatNoHelloFollowsAreBoundedAndDropped(t *testing.T) {
 	s := newSolo(t)
 	c := s.core()
-	frame := c.codec.frame(frameMutations, mutationsFrame{Groups: []mutationGroup{{Delta: make([]byte, windowBytes/4)}}})
+	frame := c.shared.codec.frame(frameMutations, mutationsFrame{Groups: []mutationGroup{{Delta: make([]byte, windowBytes/4)}}})
 	for range 8 {
 		s.step(Arrived{From: peerActor(9).String(), Payload: frame})
 	}
 	require.Len(t, c.early.frames, 4)
-	s.run(2 * c.cfg.SuspectAfter)
+	s.run(2 * c.shared.cfg.SuspectAfter)
 	require.Zero(t, c.early)
 }

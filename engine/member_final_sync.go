@@ -75,7 +75,7 @@ func (b *boot) reportUnsynced() {
 		}
 	}
 	if len(names) > 0 && b.repair.reserve.needed == 0 { // lack of memory has its own alarm
-		b.report(Event{Kind: EventAlarm, Err: fmt.Errorf("this node serves before it has the latest writes of %s, which did not answer in time: "+
+		b.shared.report(Event{Kind: EventAlarm, Err: fmt.Errorf("this node serves before it has the latest writes of %s, which did not answer in time: "+
 			"repair will bring them; check the network", joinNames(names))})
 	}
 }
@@ -113,7 +113,7 @@ func (b *boot) syncSource(a *finalSource, p *peer, fence *uint64) bool {
 func (b *boot) dropLostSources() {
 	s, mustRepeat := &b.finalSync, false
 	for actor, a := range s.sources {
-		isSilent := !a.isDone && !a.waitingSince.IsZero() && b.now.Sub(a.waitingSince) > 2*b.cfg.SuspectAfter+b.members.answerDelay(actor)
+		isSilent := !a.isDone && !a.waitingSince.IsZero() && b.now.Sub(a.waitingSince) > 2*b.shared.cfg.SuspectAfter+b.members.answerDelay(actor)
 		if isSilent {
 			s.silent[actor] = true
 		}

@@ -113,7 +113,7 @@ func TestJoinerIsReadySoonWhicheverPullOrChunkIsLost(t *testing.T) {
 				if frameKind(e.Payload[1]) != kind {
 					return true
 				}
-				if pull, err := decode[pullFrame](f.core("a").codec, e.Payload[2:]); err == nil && pull.Step == noMoreSteps {
+				if pull, err := decode[pullFrame](f.core("a").shared.codec, e.Payload[2:]); err == nil && pull.Step == noMoreSteps {
 					return true // it asks for nothing
 				}
 				seen++
@@ -136,7 +136,7 @@ func TestJoinerNeverContinuesATransferThatItsSenderBeganAgain(t *testing.T) {
 			clear(f.core(donor).repair.serving)
 		},
 		"the network repeats the pull": func(f *testCluster, firstPull Arrived) {
-			f.core(donor).repair.dropTransfers(f.core("b").cfg.Actor)
+			f.core(donor).repair.dropTransfers(f.core("b").shared.cfg.Actor)
 			f.nodes[donor].in = append(f.nodes[donor].in, firstPull)
 		},
 	} {
@@ -176,7 +176,7 @@ func TestJoinerNeverContinuesATransferThatItsSenderBeganAgain(t *testing.T) {
 
 func (f *testCluster) keysOfFirstPartition(n int) (keys []string) {
 	f.t.Helper()
-	table, err := f.core("a").store.table("t")
+	table, err := f.core("a").shared.store.table("t")
 	require.NoError(f.t, err)
 	for i := 0; len(keys) < n; i++ {
 		if key := fmt.Sprint("k", i); table.partition(key) == table.parts[0] {
@@ -191,11 +191,11 @@ func (f *testCluster) keysOfFirstPartition(n int) (keys []string) {
 func (f *testCluster) delayFirstPartition() (pulls, chunks *[]Arrived) {
 	pulls, chunks = new([]Arrived), new([]Arrived)
 	f.deliver = func(from, to string, e Transmit) bool {
-		kind, frame := frameKind(e.Payload[1]), Arrived{From: f.core(from).cfg.Actor.String(), Payload: slices.Clone(e.Payload)}
-		if pull, err := decode[pullFrame](f.core(from).codec, e.Payload[2:]); err == nil && kind == framePull && pull.ID.Table == "t" && pull.ID.Index == 0 {
+		kind, frame := frameKind(e.Payload[1]), Arrived{From: f.core(from).shared.cfg.Actor.String(), Payload: slices.Clone(e.Payload)}
+		if pull, err := decode[pullFrame](f.core(from).shared.codec, e.Payload[2:]); err == nil && kind == framePull && pull.ID.Table == "t" && pull.ID.Index == 0 {
 			*pulls = append(*pulls, frame)
 		}
-		if chunk, err := decode[chunkFrame](f.core(from).codec, e.Payload[2:]); err == nil && kind == frameChunk && chunk.ID.Table == "t" && chunk.ID.Index == 0 {
+		if chunk, err := decode[chunkFrame](f.core(from).shared.codec, e.Payload[2:]); err == nil && kind == frameChunk && chunk.ID.Table == "t" && chunk.ID.Index == 0 {
 			*chunks = append(*chunks, frame)
 			return false
 		}

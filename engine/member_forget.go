@@ -72,7 +72,7 @@ type absence struct {
 
 // forgetAbsent forgets the members that have been absent for the delay, as far as the rules allow.
 func (m *membership) forgetAbsent() {
-	v := m.published.Load()
+	v := m.shared.published.Load()
 	m.noteAbsent(v)
 	if !m.boot.ready {
 		return
@@ -85,10 +85,10 @@ func (m *membership) forgetAbsent() {
 		a, isAbsent := m.absent[r.Name]
 		switch {
 		case !isAbsent:
-		case m.now.Sub(a.since) >= m.cfg.forgetDelay() && m.mayForget(v, r) && (m.cfg.MayForget == nil || m.cfg.MayForget(r.Name)):
-			_, events, err := m.forgetMember(r)
-			m.report(events...)
-			m.report(Event{Kind: EventForgotten, Peer: r.Name, Err: err})
+		case m.now.Sub(a.since) >= m.shared.cfg.forgetDelay() && m.mayForget(v, r) && (m.shared.cfg.MayForget == nil || m.shared.cfg.MayForget(r.Name)):
+			_, events, err := m.shared.forgetMember(r)
+			m.shared.report(events...)
+			m.shared.report(Event{Kind: EventForgotten, Peer: r.Name, Err: err})
 		default:
 			m.recordAbsence(r, a)
 		}
@@ -97,16 +97,16 @@ func (m *membership) forgetAbsent() {
 
 // mayForget reports whether this node is to forget a member whose delay is over.
 func (m *membership) mayForget(v *clusterView, r catalogue.Member) bool {
-	records := m.store.recordsOf(r)
+	records := m.shared.store.recordsOf(r)
 	switch {
-	case m.cfg.ForgetsAll():
+	case m.shared.cfg.ForgetsAll():
 		return m.hasSmallestActor()
 	case records.hasDataDirectory && !records.isDisposable:
 		return false
-	case v.siteOf(r.Name) != v.site || !v.hasSmallestActorInSite(m.cfg.Actor) || m.mayBeHeardByPeer(r.Name):
+	case v.siteOf(r.Name) != v.site || !v.hasSmallestActorInSite(m.shared.cfg.Actor) || m.mayBeHeardByPeer(r.Name):
 		return false
 	}
-	return records.isDisposable || !m.majoritySince.IsZero() && m.now.Sub(m.majoritySince) >= min(majoritySettleTime, m.cfg.forgetDelay())
+	return records.isDisposable || !m.majoritySince.IsZero() && m.now.Sub(m.majoritySince) >= min(majoritySettleTime, m.shared.cfg.forgetDelay())
 }
 
 func (v *clusterView) hasSmallestActorInSite(own clock.Actor) bool {
@@ -121,7 +121,7 @@ func (m *membership) noteMajority(v *clusterView) {
 		case v.siteOf(r.Name) != v.site:
 		case !isAbsent:
 			present++
-		case !m.store.recordsOf(r).isDisposable:
+		case !m.shared.store.recordsOf(r).isDisposable:
 			missed++
 		}
 	}
@@ -147,7 +147,7 @@ func (m *membership) noteAbsent(v *clusterView) {
 		}
 		a := before[r.Name]
 		a.since = orDefault(a.since, m.now)
-		if !m.cfg.ForgetsAll() && slices.ContainsFunc(m.sorted, func(p *peer) bool { return p.links.has(r.Name, linkWorks|linkOneWay) }) {
+		if !m.shared.cfg.ForgetsAll() && slices.ContainsFunc(m.sorted, func(p *peer) bool { return p.links.has(r.Name, linkWorks|linkOneWay) }) {
 			a, isAnyHeard = absence{since: m.now, lastHeard: m.now}, true
 		}
 		m.absent[r.Name] = a
@@ -164,11 +164,11 @@ func (m *membership) recordAbsence(r catalogue.Member, a absence) {
 	}
 	a.isRecorded = true
 	m.absent[r.Name] = a
-	recorded := time.UnixMilli(int64(m.store.recordsOf(r).lastHeard))
+	recorded := time.UnixMilli(int64(m.shared.store.recordsOf(r).lastHeard))
 	if at := m.wallAt(a.lastHeard); at.Sub(recorded) > recordAbsenceAfter {
 		rec := catalogue.Absence{Actor: r.Actor, LastHeard: uint64(at.UnixMilli())}
-		_, events, err := m.putCatalogue(catalogue.KeyAbsence+r.Name, m.codec.Encode(rec), m.stamp())
-		m.reportWritten(events, err)
+		_, events, err := m.shared.putCatalogue(catalogue.KeyAbsence+r.Name, m.shared.codec.Encode(rec), m.shared.stamp())
+		m.shared.reportWritten(events, err)
 	}
 }
 
@@ -203,19 +203,19 @@ func (e *Engine) describeAbsence(v *clusterView, m *Member) {
 // about an earlier absence.
 func (m *membership) registerExpectation() {
 	self := m.ownRecords()
-	if m.cfg.Disposable && !self.isDisposable {
-		_, events, err := m.putCatalogue(catalogue.KeyDisposable+self.Name, m.codec.Encode(catalogue.Disposable{Actor: self.Actor}), m.stamp())
-		m.reportWritten(events, err)
+	if m.shared.cfg.Disposable && !self.isDisposable {
+		_, events, err := m.shared.putCatalogue(catalogue.KeyDisposable+self.Name, m.shared.codec.Encode(catalogue.Disposable{Actor: self.Actor}), m.shared.stamp())
+		m.shared.reportWritten(events, err)
 	}
 	if self.hasAbsence {
-		m.deleteRecords([]string{catalogue.KeyAbsence + self.Name})
+		m.shared.deleteRecords([]string{catalogue.KeyAbsence + self.Name})
 	}
 }
 
 // deregisterDataDirectory deletes the disk record of an earlier incarnation, if this one has no data directory.
 func (m *membership) deregisterDataDirectory() {
-	if m.ownRecords().hasDataDirectory && m.cfg.Disk == nil {
-		m.deleteRecords([]string{catalogue.KeyDisk + m.cfg.Name})
+	if m.ownRecords().hasDataDirectory && m.shared.cfg.Disk == nil {
+		m.shared.deleteRecords([]string{catalogue.KeyDisk + m.shared.cfg.Name})
 	}
 }
 

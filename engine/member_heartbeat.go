@@ -54,9 +54,9 @@ func (hb *heartbeats) greetNewPeers() {
 
 // sendHeartbeat broadcasts a hello if anything has changed or one is due, and a beat otherwise.
 func (hb *heartbeats) sendHeartbeat() {
-	hb.nextHello = hb.now.Add(hb.cfg.HelloInterval)
+	hb.nextHello = hb.now.Add(hb.shared.cfg.HelloInterval)
 	if hb.isIdle() { // align to round times, when the peers' heartbeats wake the process anyway
-		hb.nextHello = hb.nextHello.Add(hb.now.Truncate(hb.cfg.HelloInterval).Sub(hb.now))
+		hb.nextHello = hb.nextHello.Add(hb.now.Truncate(hb.shared.cfg.HelloInterval).Sub(hb.now))
 	}
 	if hb.leaving != nil && hb.leaving.gone {
 		return // it has already said bye
@@ -65,14 +65,14 @@ func (hb *heartbeats) sendHeartbeat() {
 	h := hb.hello()
 	news := h
 	news.Uptime, news.Sequence = 0, 0
-	last := hb.codec.Encode(news)
+	last := hb.shared.codec.Encode(news)
 	if len(hb.members.sorted) > 0 && !hb.isHelloRequested && hb.generation == hb.members.generation && hb.now.Before(hb.due) && bytes.Equal(last, hb.last) {
-		hb.members.broadcast(hb.codec.frame(frameBeat, beatFrame{Sequence: h.Sequence, Digest: hb.digest}))
+		hb.members.broadcast(hb.shared.codec.frame(frameBeat, beatFrame{Sequence: h.Sequence, Digest: hb.digest}))
 		return
 	}
 	hb.last, hb.digest, hb.generation, hb.isHelloRequested = last, hb.tablesHash(h), hb.members.generation, false
-	hb.due = hb.now.Add(helloEvery * hb.cfg.HelloInterval)
-	hb.members.broadcast(hb.codec.frame(frameHello, h))
+	hb.due = hb.now.Add(helloEvery * hb.shared.cfg.HelloInterval)
+	hb.members.broadcast(hb.shared.codec.frame(frameHello, h))
 }
 
 func (hb *heartbeats) hello() helloFrame {
@@ -80,28 +80,28 @@ func (hb *heartbeats) hello() helloFrame {
 	if began := hb.wall.Round(0).Add(-uptime); began.Sub(hb.began).Abs() > clockSlack {
 		hb.began = began
 	}
-	tables := hb.withWriteCeiling(hb.persister.withDiskRoom(hb.withStorageChanges(hb.boot.helloDigests())))
+	tables := hb.shared.withWriteCeiling(hb.persister.withDiskRoom(hb.shared.withStorageChanges(hb.boot.helloDigests())))
 	tables = hb.members.withAnnouncement(tables)
 	tables = withLinks(tables, hb.members.links)
 	tables = hb.repair.withProgress(tables)
-	tables = withSite(tables, hb.cfg.Site)
-	tables = withRelease(tables, hb.cfg.Release, hb.began)
+	tables = withSite(tables, hb.shared.cfg.Site)
+	tables = withRelease(tables, hb.shared.cfg.Release, hb.began)
 	hb.process.clusterClock.addToHello(tables)
-	if hb.store.hasDisk() {
+	if hb.shared.store.hasDisk() {
 		tables = withDiskFlag(tables)
 	}
-	tables = withDiskState(tables, hb.published.Load().diskState)
+	tables = withDiskState(tables, hb.shared.published.Load().diskState)
 	tables = withMemoryState(tables, hb.announcedMemory)
 	return helloFrame{
-		Cluster: hb.cfg.Cluster, Name: hb.cfg.Name, Actor: hb.cfg.Actor, Partitions: Partitions,
+		Cluster: hb.shared.cfg.Cluster, Name: hb.shared.cfg.Name, Actor: hb.shared.cfg.Actor, Partitions: Partitions,
 		Uptime: uint64(uptime.Milliseconds()), Ready: hb.boot.ready, Leaving: hb.leaving != nil,
-		HTTP: hb.cfg.HTTP, Route: hb.cfg.Route, Restarts: hb.cfg.Restarts, Rewriter: hb.loader.rewriter(),
+		HTTP: hb.shared.cfg.HTTP, Route: hb.shared.cfg.Route, Restarts: hb.shared.cfg.Restarts, Rewriter: hb.shared.loader.rewriter(),
 		Sequence: hb.outgoing.sequence, Tables: tables,
 	}
 }
 
 func (hb *heartbeats) tablesHash(h helloFrame) uint64 {
-	return xxh3.Hash(hb.codec.Encode(h.Tables))
+	return xxh3.Hash(hb.shared.codec.Encode(h.Tables))
 }
 
 // onBeat handles a beat like a repetition of the sender's last hello. If this node has missed that
@@ -127,7 +127,7 @@ func (hb *heartbeats) askHello(from clock.Actor) {
 	_, gone := hb.members.replaced[from]
 	_, foreign := hb.members.foreign[from]
 	if !gone && !foreign {
-		hb.send(from, LaneFast, hb.codec.frame(frameBeat, beatFrame{Ask: true}))
+		hb.send(from, LaneFast, hb.shared.codec.frame(frameBeat, beatFrame{Ask: true}))
 	}
 }
 

@@ -41,14 +41,14 @@ func (e *Engine) Forget(ctx context.Context, name string) error {
 
 // forgetSeen drops the record of which mutations an incarnation has.
 func (m *membership) forgetSeen(a clock.Actor) {
-	for _, p := range m.everyPartition() {
+	for _, p := range m.shared.everyPartition() {
 		p.update(func(r *replica.Replica) { r.ForgetMember(a) })
 	}
 }
 
 // isListed reports whether the catalogue lists this incarnation of a member.
 func (m *membership) isListed(name string, a clock.Actor) bool {
-	return m.store.listedActor(name) == a
+	return m.shared.store.listedActor(name) == a
 }
 
 // noteForgotten drops the state of members that the catalogue no longer lists. It registers this
@@ -57,11 +57,11 @@ func (m *membership) isListed(name string, a clock.Actor) bool {
 // meanwhile, repair falls back to a full transfer.
 func (m *membership) noteForgotten() {
 	current := map[clock.Actor]struct{}{}
-	for _, r := range m.store.members() {
+	for _, r := range m.shared.store.members() {
 		current[r.Actor] = struct{}{}
 	}
-	for _, r := range m.published.Load().known {
-		if _, still := current[r.Actor]; still || r.Actor == m.cfg.Actor || m.peers[r.Actor] != nil {
+	for _, r := range m.shared.published.Load().known {
+		if _, still := current[r.Actor]; still || r.Actor == m.shared.cfg.Actor || m.peers[r.Actor] != nil {
 			continue
 		}
 		m.forgetSeen(r.Actor)
@@ -69,8 +69,8 @@ func (m *membership) noteForgotten() {
 	if m.leaving != nil && m.leaving.isDeregistered {
 		return
 	}
-	if m.boot.ready && !m.isListed(m.cfg.Name, m.cfg.Actor) {
-		m.report(Event{Kind: EventForgotten, Peer: m.cfg.Name})
+	if m.boot.ready && !m.isListed(m.shared.cfg.Name, m.shared.cfg.Actor) {
+		m.shared.report(Event{Kind: EventForgotten, Peer: m.shared.cfg.Name})
 		m.boot.register()
 	} else if m.boot.ready {
 		m.registerRelease()
@@ -131,16 +131,16 @@ func (c *conflictManager) deregister(l *leaving) {
 		return
 	}
 	l.isDeregistered = true
-	c.frozen.Store(true)
-	alone := len(c.published.Load().known) < 2
-	dot, events, err := c.deleteCatalogue(catalogue.KeyMember+c.cfg.Name, c.stamp())
-	c.report(events...)
+	c.shared.frozen.Store(true)
+	alone := len(c.shared.published.Load().known) < 2
+	dot, events, err := c.shared.deleteCatalogue(catalogue.KeyMember+c.shared.cfg.Name, c.shared.stamp())
+	c.shared.report(events...)
 	if err != nil {
 		l.resigned(fmt.Errorf("catalogue: %w", err))
 		return
 	}
 	c.ackTracker.await(&waiter{
-		dots: []waitDot{{p: c.store.catalogue, dot: dot}}, level: AckAll, timeout: leaveTimeout,
+		dots: []waitDot{{p: c.shared.store.catalogue, dot: dot}}, level: AckAll, timeout: leaveTimeout,
 		done: func(acked int, _ error) {
 			switch {
 			case acked < 2 && !alone:

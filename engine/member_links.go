@@ -110,9 +110,9 @@ func (m *membership) updateLinks() {
 	before, since := m.links.missing, m.suspectedSince
 	m.links, m.suspectedSince = links{}, nil
 	if m.boot.ready && !m.boot.standalone {
-		v := m.published.Load()
+		v := m.shared.published.Load()
 		for _, r := range v.known {
-			if r.Name != m.cfg.Name {
+			if r.Name != m.shared.cfg.Name {
 				m.updateLink(r.Name, v.siteOf(r.Name), since)
 			}
 		}
@@ -134,11 +134,11 @@ func (m *membership) updateLink(member, site string, since map[suspectedLink]tim
 	}
 	m.links.add(member, down)
 	for _, p := range m.sorted {
-		if !p.links.has(member, linkWorks) || p.links.has(m.cfg.Name, linkUnheard) {
+		if !p.links.has(member, linkWorks) || p.links.has(m.shared.cfg.Name, linkUnheard) {
 			continue
 		}
 		m.suspect(suspectedLink{member, linkMissing}, since)
-		if site == m.cfg.Site && p.hello.site() == site {
+		if site == m.shared.cfg.Site && p.hello.site() == site {
 			m.suspect(suspectedLink{member, linkMissingInSite}, since)
 		}
 	}
@@ -150,7 +150,7 @@ func (m *membership) linkTo(member string) linkState {
 	switch {
 	case i < 0:
 		return linkUnheard
-	case m.sorted[i].links.has(m.cfg.Name, linkUnheard):
+	case m.sorted[i].links.has(m.shared.cfg.Name, linkUnheard):
 		return linkOneWay
 	}
 	return 0

@@ -13,19 +13,19 @@ type linkReport struct {
 
 // reportLinks publishes the links that this node and its peers miss, and logs them when they change.
 func (m *membership) reportLinks() {
-	r := linkReport{missingLinks: m.links.appendMissing(nil, m.cfg.Name)}
+	r := linkReport{missingLinks: m.links.appendMissing(nil, m.shared.cfg.Name)}
 	for _, p := range m.sorted {
 		r.missingLinks = p.links.appendMissing(r.missingLinks, p.hello.Name)
 	}
 	if len(r.missingLinks) == 0 {
-		m.linkReport.Store(nil)
+		m.shared.linkReport.Store(nil)
 		return
 	}
 	slices.SortFunc(r.missingLinks, func(a, b [2]string) int { return slices.Compare(a[:], b[:]) })
 	r.missingLinks = slices.Compact(r.missingLinks)
-	hasSiteScope := len(m.store.tablesWhere((*table).isPerSite)) > 0
+	hasSiteScope := len(m.shared.store.tablesWhere((*table).isPerSite)) > 0
 	r.notAtomic = m.areAllCandidatesPartial(false) || hasSiteScope && m.areAllCandidatesPartial(true)
-	if last := m.linkReport.Swap(&r); last != nil && last.notAtomic == r.notAtomic && slices.Equal(last.missingLinks, r.missingLinks) {
+	if last := m.shared.linkReport.Swap(&r); last != nil && last.notAtomic == r.notAtomic && slices.Equal(last.missingLinks, r.missingLinks) {
 		return
 	}
 	kind := EventLinksMissing
@@ -36,7 +36,7 @@ func (m *membership) reportLinks() {
 	for _, link := range r.missingLinks {
 		names = append(names, link[0]+" and "+link[1])
 	}
-	m.report(Event{Kind: kind, Attrs: []slog.Attr{slog.String("between", joinNames(names)), slog.String("next", "repair the network between these members")}})
+	m.shared.report(Event{Kind: kind, Attrs: []slog.Attr{slog.String("between", joinNames(names)), slog.String("next", "repair the network between these members")}})
 }
 
 // appendMissing appends the missing links of the node called owner, each with its ends sorted.

@@ -79,18 +79,18 @@ func (sh *sharedState) require(all ...kinds.Requirement) error {
 // know the members yet, and has none.
 func (m *membership) noteReleases() {
 	least := m.leastRelease()
-	m.store.hasOlderMember.Store(least < releaseFourteen)
-	m.store.peerRelease.Store(int64(m.leastPeerRelease()))
+	m.shared.store.hasOlderMember.Store(least < releaseFourteen)
+	m.shared.store.peerRelease.Store(int64(m.leastPeerRelease()))
 	if !m.boot.ready {
 		least = 0
 	}
-	if before := Release(m.store.release.Swap(int64(least))); before != least {
-		m.store.alignExpiryRules()
+	if before := Release(m.shared.store.release.Swap(int64(least))); before != least {
+		m.shared.store.alignExpiryRules()
 		m.conflicts.reviewAll()
 	}
 	if said := m.process.reportedRelease; m.boot.ready && said != least {
 		if m.process.reportedRelease = least; said != 0 {
-			m.report(Event{Kind: EventRelease, Attrs: []slog.Attr{slog.Int("release", int(least))}})
+			m.shared.report(Event{Kind: EventRelease, Attrs: []slog.Attr{slog.Int("release", int(least))}})
 		}
 	}
 }
@@ -100,15 +100,15 @@ func (m *membership) noteReleases() {
 // count, since the peer may yet be refused.
 func (m *membership) leastRelease() Release {
 	floor := oldestRelease
-	if m.store.marks.Removes() {
+	if m.shared.store.marks.Removes() {
 		// All members had release 15 when the mark was made. One whose release record has not arrived yet must not count
 		// as old: versions would be sent without their authors and creation times, and be removed.
 		floor = releaseFifteen
 	}
 	least := m.leastPeerRelease()
-	for _, r := range m.store.members() {
+	for _, r := range m.shared.store.members() {
 		_, connected := m.peers[r.Actor]
-		if r.Name != m.cfg.Name && !connected {
+		if r.Name != m.shared.cfg.Name && !connected {
 			least = min(least, max(r.release, floor))
 		}
 	}
@@ -116,7 +116,7 @@ func (m *membership) leastRelease() Release {
 }
 
 func (m *membership) leastPeerRelease() Release {
-	least := m.cfg.Release
+	least := m.shared.cfg.Release
 	for _, p := range m.sorted {
 		least = min(least, p.hello.release())
 	}
@@ -125,25 +125,25 @@ func (m *membership) leastPeerRelease() Release {
 
 // registerRelease writes this incarnation's release to the catalogue, unless it is there.
 func (m *membership) registerRelease() {
-	own := catalogue.Release{Actor: m.cfg.Actor, Release: m.cfg.Release}
+	own := catalogue.Release{Actor: m.shared.cfg.Actor, Release: m.shared.cfg.Release}
 	if m.ownRecords().releaseRecord == own {
 		return
 	}
-	_, events, err := m.putCatalogue(catalogue.KeyRelease+m.cfg.Name, m.codec.Encode(own), m.stamp())
-	m.reportWritten(events, err)
+	_, events, err := m.shared.putCatalogue(catalogue.KeyRelease+m.shared.cfg.Name, m.shared.codec.Encode(own), m.shared.stamp())
+	m.shared.reportWritten(events, err)
 }
 
 // dropReleases deletes the remaining records of forgotten members. It waits
 // until every remaining member has learned that they were forgotten. A node that still
 // listed one of them, and found no release record, would assume the oldest release.
 func (m *membership) dropReleases() {
-	gone := m.store.orphanedMemberKeys()
+	gone := m.shared.store.orphanedMemberKeys()
 	mayList := func(p *peer) bool { return !m.retirement.hasSameCatalogue(p) }
 	if len(gone) == 0 || !m.retirement.allConnected() || slices.ContainsFunc(m.sorted, mayList) {
 		return
 	}
 	slices.Sort(gone)
-	m.deleteRecords(gone)
+	m.shared.deleteRecords(gone)
 }
 
 // isTooOld reports whether a joining node must be refused, because it lacks a release that all
@@ -155,15 +155,16 @@ func (m *membership) dropReleases() {
 //   - The other node has restarted in place, and so was a member before.
 //   - This node is standalone, and so may be the one that has to join.
 func (m *membership) isTooOld(h helloFrame) bool {
-	return m.boot.ready && !m.boot.standalone && !h.Ready && h.Restarts == 0 && m.store.understands(h.release()+1)
+	return m.boot.ready && !m.boot.standalone && !h.Ready && h.Restarts == 0 && m.shared.store.understands(h.release()+1)
 }
 
 // refuseOld tells a node that it is too old, which stops it. Left running alone, it would accept
 // writes that no other node gets.
 func (m *membership) refuseOld(from clock.Actor, h helloFrame) error {
-	reason := fmt.Sprintf("all members of %s understand release %d, and this node release %d: upgrade it", m.cfg.Cluster, m.store.release.Load(), h.release())
-	m.send(from, LaneFast, m.codec.frame(frameRefused, refusedFrame{Actor: from, Reason: reason}))
-	return m.refuse(from, fmt.Errorf("%w: %s understands release %d, this cluster uses release %d: upgrade it", errForeign, h.Name, h.release(), m.store.release.Load()))
+	agreed := m.shared.store.release.Load()
+	reason := fmt.Sprintf("all members of %s understand release %d, and this node release %d: upgrade it", m.shared.cfg.Cluster, agreed, h.release())
+	m.send(from, LaneFast, m.shared.codec.frame(frameRefused, refusedFrame{Actor: from, Reason: reason}))
+	return m.refuse(from, fmt.Errorf("%w: %s understands release %d, this cluster uses release %d: upgrade it", errForeign, h.Name, h.release(), agreed))
 }
 
 // unsupportedNode is the ready node older than oldestRelease whose hello has arrived last.
@@ -183,7 +184,7 @@ func (m *membership) refuseUnsupported(from clock.Actor, h helloFrame) error {
 	if h.Ready {
 		m.boot.unsupported = unsupportedNode{name: h.Name, heard: m.now}
 	} else if m.boot.ready && h.Restarts == 0 { // one that has restarted in place may have its data only in memory
-		m.send(from, LaneFast, m.codec.frame(frameRefused, refusedFrame{Actor: from, Reason: reason}))
+		m.send(from, LaneFast, m.shared.codec.frame(frameRefused, refusedFrame{Actor: from, Reason: reason}))
 	}
 	return m.refuse(from, fmt.Errorf("%w: %s", errForeign, reason))
 }
@@ -192,9 +193,9 @@ func (m *membership) refuseUnsupported(from clock.Actor, h helloFrame) error {
 // served, it would accept writes that the older ones never get. An old node is merely a stray one if a node of this
 // release serves beside it, or if this node did before it restarted in place.
 func (b *boot) hasSkippedRelease() bool {
-	hearsUnsupported := b.now.Sub(b.unsupported.heard) < 2*helloEvery*b.cfg.HelloInterval
+	hearsUnsupported := b.now.Sub(b.unsupported.heard) < 2*helloEvery*b.shared.cfg.HelloInterval
 	servesWithoutIt := func(p *peer) bool { return p.hello.Ready && p.hello.release() >= releaseFifteen }
-	return hearsUnsupported && b.cfg.Restarts == 0 && !slices.ContainsFunc(b.members.sorted, servesWithoutIt)
+	return hearsUnsupported && b.shared.cfg.Restarts == 0 && !slices.ContainsFunc(b.members.sorted, servesWithoutIt)
 }
 
 // awaitsUnsupported reports whether the catalogue lists a member older than oldestRelease whose hello may yet
@@ -202,9 +203,9 @@ func (b *boot) hasSkippedRelease() bool {
 func (b *boot) awaitsUnsupported() bool {
 	isUnsupported := func(m memberRecords) bool {
 		isKnown := m.release > FirstRelease
-		return isKnown && m.release < oldestRelease && m.Name != b.cfg.Name && !b.members.hasPeerNamed(m.Name)
+		return isKnown && m.release < oldestRelease && m.Name != b.shared.cfg.Name && !b.members.hasPeerNamed(m.Name)
 	}
-	return b.now.Sub(b.started) < b.livePeerWait() && slices.ContainsFunc(b.store.members(), isUnsupported)
+	return b.now.Sub(b.started) < b.livePeerWait() && slices.ContainsFunc(b.shared.store.members(), isUnsupported)
 }
 
 // stopForSkippedRelease stops this node once it has had time to hear from all members.
@@ -216,7 +217,7 @@ func (b *boot) stopForSkippedRelease() {
 
 // onRefused stops this node because a cluster of a later release has refused it.
 func (m *membership) onRefused(_ clock.Actor, f refusedFrame) error {
-	if f.Actor != m.cfg.Actor || m.boot.ready {
+	if f.Actor != m.shared.cfg.Actor || m.boot.ready {
 		return nil
 	}
 	m.stopForRelease(fmt.Errorf("%w: %s", ErrOldRelease, f.Reason))
@@ -225,6 +226,6 @@ func (m *membership) onRefused(_ clock.Actor, f refusedFrame) error {
 
 func (m *membership) stopForRelease(err error) {
 	m.stopped = true
-	m.report(Event{Kind: EventAlarm, Err: err})
+	m.shared.report(Event{Kind: EventAlarm, Err: err})
 	m.do(Stop{Err: err})
 }

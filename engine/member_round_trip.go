@@ -50,7 +50,7 @@ type roundTrips struct {
 
 // newRoundTrips returns the state for the sender of a hello.
 func (en *env) newRoundTrips(h helloFrame) roundTrips {
-	return roundTrips{isMeasured: h.site() != en.cfg.Site}
+	return roundTrips{isMeasured: h.site() != en.shared.cfg.Site}
 }
 
 func (r *roundTrips) add(sample time.Duration) {
@@ -71,12 +71,12 @@ func (p *peer) roundTrip() time.Duration {
 
 // failureTimeout returns how long a peer may be silent before it counts as disconnected.
 func (en *env) failureTimeout(p *peer) time.Duration {
-	return en.cfg.SuspectAfter + failureRoundTrips*p.roundTrip()
+	return en.shared.cfg.SuspectAfter + failureRoundTrips*p.roundTrip()
 }
 
 // longestFailureTimeout returns the longest failure timeout of any peer.
 func (m *membership) longestFailureTimeout() time.Duration {
-	longest := m.cfg.SuspectAfter
+	longest := m.shared.cfg.SuspectAfter
 	for _, p := range m.sorted {
 		longest = max(longest, m.failureTimeout(p))
 	}
@@ -106,7 +106,7 @@ func (m *membership) sendPings() {
 
 // sendPing does not wait for the disk, whose latency is not that of the link.
 func (m *membership) sendPing(to clock.Actor, f pingFrame) {
-	m.do(Transmit{To: to.String(), Lane: LaneFast, Payload: m.codec.frame(framePing, f), early: true})
+	m.do(Transmit{To: to.String(), Lane: LaneFast, Payload: m.shared.codec.frame(framePing, f), early: true})
 }
 
 // onPing answers a ping, or takes a sample from the answer to one.
@@ -128,7 +128,7 @@ func (m *membership) publishRoundTrips() {
 	for _, p := range m.sorted {
 		all[p.actor] = p.roundTrips.median
 	}
-	m.publishedRoundTrips.Store(&all)
+	m.shared.publishedRoundTrips.Store(&all)
 }
 
 // measuredRoundTrip returns the round-trip time to a peer, or 0 if none was measured. Safe for

@@ -45,7 +45,7 @@ func TestTheFailureTimeoutFollowsTheRoundTrip(t *testing.T) {
 	t.Parallel()
 	c := newDistantCluster(t, "e1", "e2", "u1", "u2")
 	timeToNotice := func(member string) float64 {
-		actor := c.core(member).cfg.Actor
+		actor := c.core(member).shared.cfg.Actor
 		c.kill(member)
 		return c.await(time.Minute, func() bool { return c.core("e1").members.peers[actor] == nil }).Seconds()
 	}

@@ -43,15 +43,15 @@ func (h helloFrame) site() string {
 // registerSite makes the catalogue's record of this member's site agree with its configuration.
 func (m *membership) registerSite() {
 	listed := m.ownRecords().site
-	switch key := catalogue.KeySite + m.cfg.Name; m.cfg.Site {
+	switch key := catalogue.KeySite + m.shared.cfg.Name; m.shared.cfg.Site {
 	case listed:
 	case "":
-		m.deleteRecords([]string{key})
-		m.report(Event{Kind: EventAlarm, Err: fmt.Errorf("this node was in site %s and now has none, so it counts as another site, "+
+		m.shared.deleteRecords([]string{key})
+		m.shared.report(Event{Kind: EventAlarm, Err: fmt.Errorf("this node was in site %s and now has none, so it counts as another site, "+
 			"also for the level remote: unless that is intended, restart it with --site %[1]s", listed)})
 	default:
-		_, events, err := m.putCatalogue(key, m.codec.Encode(catalogue.Site{Name: m.cfg.Site}), m.stamp())
-		m.reportWritten(events, err)
+		_, events, err := m.shared.putCatalogue(key, m.shared.codec.Encode(catalogue.Site{Name: m.shared.cfg.Site}), m.shared.stamp())
+		m.shared.reportWritten(events, err)
 	}
 }
 

@@ -88,11 +88,11 @@ func (r joinRank) outranks(other joinRank) bool {
 
 // joinRank returns this node's rank.
 func (b *boot) joinRank() joinRank {
-	s := joinRank{state: noState, name: b.cfg.Name, actor: b.cfg.Actor}
+	s := joinRank{state: noState, name: b.shared.cfg.Name, actor: b.shared.cfg.Actor}
 	switch {
 	case b.standalone:
 		s.state, s.keys = standaloneState, b.keys
-	case !b.store.catalogue.isBlank():
+	case !b.shared.store.catalogue.isBlank():
 		s.state = clusterState
 	}
 	return s
@@ -109,10 +109,10 @@ func (b *boot) awaits(p *peer) bool {
 // count.
 func (b *boot) helloDigests() []tableDigest {
 	if !b.standalone {
-		return b.withOrigins(b.withLag(b.withHorizon(b.digests())))
+		return b.withOrigins(b.withLag(b.withHorizon(b.shared.digests())))
 	}
 	b.keys = 0
-	for _, t := range b.store.sortedTables() {
+	for _, t := range b.shared.store.sortedTables() {
 		for _, p := range t.parts {
 			b.keys += uint64(p.numKeys())
 		}
@@ -142,7 +142,7 @@ func (b *boot) probeOutrankingPeers() {
 	for _, p := range b.members.sorted {
 		if b.isDonor(p) && b.now.Sub(p.askedRetirements) >= retirementsRetry {
 			p.askedRetirements = b.now
-			b.send(p.actor, LaneFast, b.codec.frame(frameAskRetirements, askRetirementsFrame{}))
+			b.send(p.actor, LaneFast, b.shared.codec.frame(frameAskRetirements, askRetirementsFrame{}))
 		}
 	}
 }
@@ -175,7 +175,7 @@ func (b *boot) mayRestartToRejoin() bool {
 	}
 	if !b.warned {
 		b.warned = true
-		b.report(Event{Kind: EventAlarm, Err: errFutileRestarts, Attrs: []slog.Attr{slog.Int("restarts", b.futileRestarts)}})
+		b.shared.report(Event{Kind: EventAlarm, Err: errFutileRestarts, Attrs: []slog.Attr{slog.Int("restarts", b.futileRestarts)}})
 	}
 	return false
 }
@@ -250,7 +250,7 @@ func (s *store) setAside() *replaySet {
 func (c *Core) setAsideForReplay() {
 	c.repair.forgetTransfers(func(*transfer) bool { return true })
 	volume, isPersistent := c.persister.nextVolume()
-	aside := c.store.setAside()
+	aside := c.shared.store.setAside()
 	aside.replayVolume, aside.isPersistent = volume, isPersistent
 	c.boot.toReplay = append(c.boot.toReplay, aside)
 	c.boot.standalone, c.boot.hasReplicas, c.boot.pulled, c.boot.retirementsKnownUntil = false, false, newBoot().pulled, newBoot().retirementsKnownUntil
@@ -271,7 +271,7 @@ func (b *boot) replay() (done bool) {
 		}
 		b.noteReplay(l)
 		b.toReplay = b.toReplay[1:]
-		b.report(Event{Kind: EventWritesReplayed, Attrs: []slog.Attr{slog.Int("keys", l.written)}})
+		b.shared.report(Event{Kind: EventWritesReplayed, Attrs: []slog.Attr{slog.Int("keys", l.written)}})
 	}
 	return len(b.toReplay) == 0
 }
@@ -330,11 +330,11 @@ func (l *replaySet) needsReplay() bool {
 
 // replayKey writes the versions of a key as siblings of the current ones.
 func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
-	t, err := b.store.table(from.id.Table)
+	t, err := b.shared.store.table(from.id.Table)
 	if err != nil {
 		return 0 // another member has just dropped the table
 	}
-	versions := b.unexpired(t, convertVersions(b.replayedVersions(l, from, key), l.facts.Tables[t.name].Options, t.options))
+	versions := b.shared.unexpired(t, convertVersions(b.replayedVersions(l, from, key), l.facts.Tables[t.name].Options, t.options))
 	versions = b.withReplayedAuthors(l, versions)
 	p := t.partition(key)
 	again := replica.Reissued{Key: key}
@@ -345,7 +345,7 @@ func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 	if !areEdits {
 		p.update(func(r *replica.Replica) {
 			for i, v := range versions {
-				versions[i] = v.WithAuthor(v.Author().WithProvenance(b.provenanceOfCopyLocked(t, key)))
+				versions[i] = v.WithAuthor(v.Author().WithProvenance(b.shared.provenanceOfCopyLocked(t, key)))
 			}
 			if again.Dots = append(again.Dots, r.Bring(key, versions)...); !t.isReplicated() {
 				dropReplicationState(r)
@@ -365,7 +365,7 @@ func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 // replayCatalogue writes the tables, modules and handlers that the cluster lacks.
 func (b *boot) replayCatalogue(l *replaySet) {
 	there := map[string]bool{}
-	for _, t := range b.store.sortedTables() {
+	for _, t := range b.shared.store.sortedTables() {
 		there[t.name] = true
 	}
 	b.replayPlugins(l)
@@ -373,12 +373,12 @@ func (b *boot) replayCatalogue(l *replaySet) {
 	for _, t := range l.tables {
 		o := b.withoutSchema(t.name, t.options)
 		hasKeys := slices.ContainsFunc(t.parts[:], (*partition).hasKeys)
-		_, events, err := b.createRecord(t.name, func(held []replica.Version) ([]byte, error) { return b.carriedCreation(held, o, hasKeys) })
+		_, events, err := b.shared.createRecord(t.name, func(held []replica.Version) ([]byte, error) { return b.shared.carriedCreation(held, o, hasKeys) })
 		if !errors.Is(err, errUnchanged) {
-			b.reportWritten(events, err)
+			b.shared.reportWritten(events, err)
 		}
-		if now, err := b.store.table(t.name); err == nil && t.hasTypedValues() && !now.hasTypedValues() {
-			b.report(Event{Kind: EventAlarm, Table: t.name, Err: errRedisStripped})
+		if now, err := b.shared.store.table(t.name); err == nil && t.hasTypedValues() && !now.hasTypedValues() {
+			b.shared.report(Event{Kind: EventAlarm, Table: t.name, Err: errRedisStripped})
 		}
 		if !there[t.name] {
 			b.replayHandlers(l, t)
@@ -404,12 +404,12 @@ func (b *boot) replayPlugins(l *replaySet) {
 
 // replayHandlers restores a table's handler and shadow.
 func (b *boot) replayHandlers(l *replaySet, was *table) {
-	t, err := b.store.table(was.name)
+	t, err := b.shared.store.table(was.name)
 	if err != nil {
 		return
 	}
 	write := func(key string, record any) {
-		b.replayRecord(key, func([]replica.Version) ([]byte, error) { return b.codec.Encode(record), nil })
+		b.replayRecord(key, func([]replica.Version) ([]byte, error) { return b.shared.codec.Encode(record), nil })
 	}
 	if e, ok := l.facts.Handlers[was.name]; ok && e.Active.TableEpoch == was.epoch {
 		write(catalogue.KeyHandler+t.name, e.At(t.epoch))
@@ -422,8 +422,8 @@ func (b *boot) replayHandlers(l *replaySet, was *table) {
 
 // replayRecord writes the catalogue record that decide returns.
 func (b *boot) replayRecord(key string, decide decision) {
-	_, events, err := b.decideCatalogue(key, b.stamp(), decide)
+	_, events, err := b.shared.decideCatalogue(key, b.shared.stamp(), decide)
 	if !errors.Is(err, errUnchanged) {
-		b.reportWritten(events, err)
+		b.shared.reportWritten(events, err)
 	}
 }

@@ -95,8 +95,8 @@ func TestNodeThatRestartsFutilelyWaitsAndRaisesAnAlarm(t *testing.T) {
 	s.create("carts")
 	c, gone := s.core(), peerActor(3)
 	c.boot.futileRestarts = maxFutileRestarts
-	missed := catalogue.Retirement{Actor: gone, Retired: true, Entries: []catalogue.RetirementEntry{{ID: c.store.tables["carts"].parts[0].id, Known: []uint64{1, 1}}}}
-	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(missed), c.stamp())
+	missed := catalogue.Retirement{Actor: gone, Retired: true, Entries: []catalogue.RetirementEntry{{ID: c.shared.store.tables["carts"].parts[0].id, Known: []uint64{1, 1}}}}
+	_, _, err := c.shared.putCatalogue(catalogue.KeyRetirement+gone.String(), c.shared.codec.Encode(missed), c.shared.stamp())
 	require.NoError(t, err)
 	peer := s.hello("b", peerActor(2))
 	require.False(t, restarts(s.hearing(futileRestartPause-time.Second, peer)))
@@ -127,7 +127,7 @@ func TestStatusMayBeAskedWhileAStandaloneNodeSetsAsideWhatItHas(t *testing.T) {
 // though no other node knows it.
 func TestNoTableStaysWhenAStandaloneNodeSetsAsideWhatItHas(t *testing.T) {
 	s := newSolo(t)
-	space := s.core().store
+	space := s.core().shared.store
 	space.mu.RLock()
 	aside := make(chan *replaySet)
 	go func() { aside <- space.setAside() }()
@@ -149,7 +149,7 @@ func TestReplayedWritesAreNotInMemoryTwice(t *testing.T) {
 		return err
 	})
 	c := s.core()
-	brought := weak.Make(c.store.tables["carts"])
+	brought := weak.Make(c.shared.store.tables["carts"])
 	c.boot.ready = false
 	c.setAsideForReplay()
 	s.run(time.Second)

@@ -72,7 +72,10 @@ type peerView struct {
 func (m *membership) publish() {
 	m.noteActivity()
 	m.noteReleases()
-	v := &clusterView{self: m.cfg.Name, ready: m.boot.ready, releases: map[string]Release{}, hasDisk: m.store.hasDisk(), hasDiskByActor: map[clock.Actor]bool{}}
+	v := &clusterView{
+		self: m.shared.cfg.Name, ready: m.boot.ready, releases: map[string]Release{},
+		hasDisk: m.shared.store.hasDisk(), hasDiskByActor: map[clock.Actor]bool{},
+	}
 	v.diskState = m.retirement.persister.diskState()
 	for _, p := range m.sorted {
 		v.hasLeaving = v.hasLeaving || p.hello.Leaving
@@ -85,7 +88,7 @@ func (m *membership) publish() {
 	}
 	v.memoryState = m.announcedMemory
 	v.addMemoryStates()
-	known := m.store.members()
+	known := m.shared.store.members()
 	for _, r := range known {
 		v.known = append(v.known, r.Member)
 		v.releases[r.Name] = r.release
@@ -94,13 +97,13 @@ func (m *membership) publish() {
 	v.lastHeard = m.lastHeard(known)
 	// A member's record is deleted after the one that keeps its history is written, so in this order it is in one of the two.
 	v.hasForgotten = len(m.forgottenActors()) > 0
-	v.addSites(m.cfg.Site, known)
-	v.upgradesBuiltins = m.boot.ready && m.store.understands(m.cfg.Release) && m.hasSmallestActor()
+	v.addSites(m.shared.cfg.Site, known)
+	v.upgradesBuiltins = m.boot.ready && m.shared.store.understands(m.shared.cfg.Release) && m.hasSmallestActor()
 	if v.ready {
 		m.process.clusterClock.update(v, m.now, m.wall)
 	}
 	v.ownSite = v.onlyOwnSite()
-	before := m.published.Swap(v)
+	before := m.shared.published.Swap(v)
 	mayUpgradeMore := before == nil || !before.upgradesBuiltins || before.hasAbsentMembers() && !v.hasAbsentMembers()
 	if v.upgradesBuiltins && mayUpgradeMore {
 		m.do(PrepareHandlers{})

@@ -206,7 +206,7 @@ func (sh *sharedState) trackMemory() (untrack func()) {
 
 // tickMemory completes the account, applies the budgets, and finds out whether there is room again.
 func (c *Core) tickMemory() {
-	tables := c.store.allTables()
+	tables := c.shared.store.allTables()
 	c.forgetOverwritten(tables)
 	hasOutdated := c.countTables(tables)
 	c.applyBudgets(tables)
@@ -214,15 +214,15 @@ func (c *Core) tickMemory() {
 	c.tickSpill(tables, hasOutdated)
 	c.repair.checkReserve()
 	c.announceMemoryState(c.memoryState())
-	if a := &c.store.memory; c.roomForIndexes() > 0 && a.isIndexWaiting.Swap(false) {
-		c.store.wakeIndexer()
+	if a := &c.shared.store.memory; c.shared.roomForIndexes() > 0 && a.isIndexWaiting.Swap(false) {
+		c.shared.store.wakeIndexer()
 	}
 }
 
 // countTables counts what the partitions have left uncounted, and the indexes. It also frees what visible
 // deletes have left, if memory is short. It reports whether any replica has outdated keys.
 func (c *Core) countTables(tables []*table) (hasOutdated bool) {
-	a, mustForget := &c.store.memory, c.mustForgetDeleted()
+	a, mustForget := &c.shared.store.memory, c.shared.mustForgetDeleted()
 	var history int64
 	count := func(p *partition) {
 		p.update(func(r *replica.Replica) {
@@ -234,14 +234,14 @@ func (c *Core) countTables(tables []*table) (hasOutdated bool) {
 			p.memory.count(r.Memory())
 		})
 	}
-	count(c.store.catalogue)
+	count(c.shared.store.catalogue)
 	for _, t := range tables {
 		for _, p := range t.parts {
 			count(p)
 		}
 	}
 	a.history.Store(history)
-	c.store.countIndexes()
+	c.shared.store.countIndexes()
 	return hasOutdated
 }
 
@@ -305,18 +305,18 @@ func (sh *sharedState) omitAncestries(t *table, ws []replica.Write) {
 // forgetOverwritten frees the overwritten values that are kept for an absent member, if memory is short.
 func (c *Core) forgetOverwritten(tables []*table) {
 	keepsBases := false
-	if c.mustForgetOverwritten() {
+	if c.shared.mustForgetOverwritten() {
 		for _, t := range tables {
 			switch {
 			case !t.isReplicated():
-			case c.store.needsBases(t):
+			case c.shared.store.needsBases(t):
 				keepsBases = keepsBases || slices.ContainsFunc(t.parts[:], (*partition).keepsBases)
 			default:
 				c.forgetOverwrittenIn(t)
 			}
 		}
 	}
-	c.store.memory.keepsBases.Store(keepsBases)
+	c.shared.store.memory.keepsBases.Store(keepsBases)
 }
 
 // keepsBases reports whether the partition has ancestries or records of edits.
@@ -337,7 +337,7 @@ func (c *Core) forgetOverwrittenIn(t *table) {
 
 // countOtherData finds the size of the data outside the engine, and follows changes of the limit.
 func (c *Core) countOtherData() {
-	a, limit := &c.store.memory, c.cfg.Memory.Bytes()
+	a, limit := &c.shared.store.memory, c.shared.cfg.Memory.Bytes()
 	granule := int64(maxGranule)
 	if limit > 0 {
 		granule = min(granule, limit/8192)
@@ -345,11 +345,11 @@ func (c *Core) countOtherData() {
 	a.granule.Store(granule)
 	// The limit knows only the sum, so a write during Refresh must not be taken for other data.
 	before := a.data.Load() + a.indexes.Load()
-	all := c.cfg.Memory.Refresh()
+	all := c.shared.cfg.Memory.Refresh()
 	if own := a.data.Load() + a.indexes.Load(); abs(own-before) <= maxGranule {
 		a.others.Store(max(all-max(own, before), 0))
 	}
-	if data := a.data.Load(); limit != c.lastLimit || c.dataBytes() < c.cfg.Memory.DataShareWithReserve() || data < a.floor.Load() {
+	if data := a.data.Load(); limit != c.lastLimit || c.shared.dataBytes() < c.shared.cfg.Memory.DataShareWithReserve() || data < a.floor.Load() {
 		a.floor.Store(data)
 	}
 	c.lastLimit = limit
@@ -357,17 +357,17 @@ func (c *Core) countOtherData() {
 
 // memoryState returns the present state of this node.
 func (c *Core) memoryState() (s memoryState) {
-	if c.cfg.Memory.Bytes() == 0 {
+	if c.shared.cfg.Memory.Bytes() == 0 {
 		return 0
 	}
-	data, evictable := c.dataBytes(), c.evictableBytes()
+	data, evictable := c.shared.dataBytes(), c.shared.evictableBytes()
 	switch {
 	case c.repair.reserve.needed > 0:
 		s = memoryExhausted | memoryStale
-	case data >= c.cfg.Memory.DataShareWithReserve():
+	case data >= c.shared.cfg.Memory.DataShareWithReserve():
 		s = memoryExhausted
 	}
-	if data-evictable >= c.cfg.Memory.DataShare() || s != 0 && evictable == 0 {
+	if data-evictable >= c.shared.cfg.Memory.DataShare() || s != 0 && evictable == 0 {
 		s |= memoryFull
 	}
 	return s

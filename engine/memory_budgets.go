@@ -86,10 +86,10 @@ func (sh *sharedState) noteSaving(changes []DiskChange) {
 
 // applyBudgets bounds and counts the caches and queues.
 func (c *Core) applyBudgets(tables []*table) {
-	a := &c.store.memory
-	c.store.backlog.setLimit(int(c.budget(maxBacklog, backlogDivisor)))
+	a := &c.shared.store.memory
+	c.shared.store.backlog.setLimit(int(c.shared.budget(maxBacklog, backlogDivisor)))
 	c.trimDotLogs(tables)
-	sampled := c.trimViews(tables) + c.journal.trim(int(c.budget(maxJournalBytes, cacheDivisor))) + c.store.mergedValues.size()
+	sampled := c.trimViews(tables) + c.shared.journal.trim(int(c.shared.budget(maxJournalBytes, cacheDivisor))) + c.shared.store.mergedValues.size()
 	sampled += c.countReplaySets()
 	a.sampled.Store(sampled + int64(min(len(tables), freeTables))*tableBytes)
 	queued := c.home.bytes + cap(c.repair.encoded)
@@ -123,15 +123,15 @@ func (c *Core) countReplaySets() (cacheBytes int64) {
 			count(t, t.parts[:])
 		}
 	}
-	c.store.memory.toReplay.Store(data)
+	c.shared.store.memory.toReplay.Store(data)
 	return cacheBytes
 }
 
 // trimDotLogs bounds the dot logs of all tables together, which fill up while a member is down. The largest
 // lose their oldest records, and that member then needs a full transfer of those partitions.
 func (c *Core) trimDotLogs(tables []*table) {
-	budget := c.budget(math.MaxInt64, dotLogDivisor)
-	if c.store.memory.caches.Load() <= budget {
+	budget := c.shared.budget(math.MaxInt64, dotLogDivisor)
+	if c.shared.store.memory.caches.Load() <= budget {
 		return
 	}
 	var sizes []int64
@@ -150,7 +150,7 @@ func (c *Core) trimDotLogs(tables []*table) {
 
 // trimViews bounds the cached views of all tables together, and returns their memory.
 func (c *Core) trimViews(tables []*table) (left int64) {
-	budget, sizes := c.budget(math.MaxInt64, viewsDivisor), make([]int64, len(tables))
+	budget, sizes := c.shared.budget(math.MaxInt64, viewsDivisor), make([]int64, len(tables))
 	for i, t := range tables {
 		sizes[i] = t.views.trim(budget, true)
 		left += sizes[i]

@@ -80,7 +80,7 @@ type intake struct {
 }
 
 func (en *env) newIntake() intake {
-	return intake{room: en.reserveLeft(0), margin: en.reserveLeft(en.marginBytes())}
+	return intake{room: en.shared.reserveLeft(0), margin: en.shared.reserveLeft(en.shared.marginBytes())}
 }
 
 // fitsAll reports whether a delta of that encoded size is too small to be worth a closer look. Even a small one may
@@ -102,7 +102,7 @@ func (in *intake) take(object replica.MergeCost) bool {
 // keepFitting removes the objects that do not fit from a delta, and reports whether it has kept all.
 func (r *repairs) keepFitting(p *partition, d *replica.Delta, encodedBytes int, isRequested bool) bool {
 	in := r.newIntake()
-	if in.isRequested = isRequested; p == r.store.catalogue || in.fitsAll(p, *d, encodedBytes) {
+	if in.isRequested = isRequested; p == r.shared.store.catalogue || in.fitsAll(p, *d, encodedBytes) {
 		return true
 	}
 	p.view(func(rep *replica.Replica) {
@@ -116,9 +116,9 @@ func (r *repairs) keepFitting(p *partition, d *replica.Delta, encodedBytes int, 
 func (r *repairs) roomNeeded(t *transfer, d replica.Delta) (needed int64) {
 	in := r.newIntake()
 	if t.finalBytes > 0 {
-		in.room = r.reserveLeft(r.reserveBytes() / 2)
+		in.room = r.shared.reserveLeft(r.shared.reserveBytes() / 2)
 	}
-	if t.p == r.store.catalogue || in.fitsAll(t.p, d, len(t.chunk.Answer)) {
+	if t.p == r.shared.store.catalogue || in.fitsAll(t.p, d, len(t.chunk.Answer)) {
 		return 0
 	}
 	t.p.view(func(rep *replica.Replica) {
@@ -137,7 +137,7 @@ func (r *repairs) roomNeeded(t *transfer, d replica.Delta) (needed int64) {
 // mayMergeAtOnce reports whether the chunks fit even though their merges do not see each other.
 func (r *repairs) mayMergeAtOnce(transfers []*transfer) bool {
 	const expansion = 64 // of the smallest objects
-	room := r.reserveLeft(0)
+	room := r.shared.reserveLeft(0)
 	for _, t := range transfers {
 		if t.chunk == nil {
 			continue
@@ -154,7 +154,7 @@ func (r *repairs) mayMergeAtOnce(transfers []*transfer) bool {
 // that it does not start all transfers again for each key that is deleted.
 func (r *repairs) noteRefused(needed int64) {
 	if needed > 0 {
-		r.reserve.needed, r.reserve.since = max(r.reserve.needed, needed, r.marginBytes()), r.now
+		r.reserve.needed, r.reserve.since = max(r.reserve.needed, needed, r.shared.marginBytes()), r.now
 	}
 }
 
@@ -189,8 +189,8 @@ func (b *boot) reportIncomplete() {
 		_, wasRefused := b.refused[p.id]
 		return wasRefused && b.pulled[p].IsZero()
 	}
-	for _, t := range b.store.tablesWhere(func(t *table) bool { return !t.evicts() && slices.ContainsFunc(t.parts[:], isIncomplete) }) {
-		b.report(Event{Kind: EventAlarm, Table: t.name, Err: errIncompleteCopy})
+	for _, t := range b.shared.store.tablesWhere(func(t *table) bool { return !t.evicts() && slices.ContainsFunc(t.parts[:], isIncomplete) }) {
+		b.shared.report(Event{Kind: EventAlarm, Table: t.name, Err: errIncompleteCopy})
 	}
 	b.refused = nil
 }
@@ -202,7 +202,7 @@ func (r *repairs) checkReserve() {
 		return
 	}
 	maps.DeleteFunc(s.stalled, func(_ catalogue.PartitionID, at time.Time) bool { return r.now.Sub(at) >= stallRetry })
-	if r.reserveLeft(0) >= s.needed || r.dataBytes() < r.cfg.Memory.DataShare() && r.now.Sub(s.since) >= shrinkRetry {
+	if r.shared.reserveLeft(0) >= s.needed || r.shared.dataBytes() < r.shared.cfg.Memory.DataShare() && r.now.Sub(s.since) >= shrinkRetry {
 		*s = reserveState{}
 		r.syncSoon()
 	}
@@ -240,7 +240,7 @@ func (r *repairs) maybeShrink(from clock.Actor, p *partition, theirs clock.Clock
 	for _, t := range r.incoming {
 		running += t.finalBytes
 	}
-	if size > 1+p.memoryBytes()+max(r.reserveLeft(0), 0) || running > 0 && running+size > r.reserveBytes()/2 {
+	if size > 1+p.memoryBytes()+max(r.shared.reserveLeft(0), 0) || running > 0 && running+size > r.shared.reserveBytes()/2 {
 		return
 	}
 	delete(r.reserve.stalled, p.id)

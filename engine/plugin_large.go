@@ -32,7 +32,7 @@ func (sh *sharedState) isLarge(job Job) bool {
 func (c *conflictManager) startJob(job Job) bool {
 	id, large := job.id(), &c.large
 	switch {
-	case !c.isLarge(job):
+	case !c.shared.isLarge(job):
 	case large.running == nil:
 		large.running = &id
 	case large.isWaiting[id]:

@@ -34,16 +34,16 @@ func (s slow) Judge(context.Context, string, []replica.Version, *replica.Version
 func TestWhatARunTookIsWithoutTheLoadingOfTheModule(t *testing.T) {
 	s := newSolo(t)
 	now := time.Unix(1, 0)
-	s.core().loader = newLoader(s.core().store, slow{now: &now}, func() time.Time { return now }, s.core().report)
+	s.core().shared.loader = newLoader(s.core().shared.store, slow{now: &now}, func() time.Time { return now }, s.core().shared.report)
 	s.create("carts")
 	s.install("carts", "module")
 	s.forkIn("carts", "k")
 	s.value("carts", "k")
 	require.Equal(t, time.Unix(1, 0).Add(time.Second+10*time.Millisecond), now, "it was loaded for this run")
-	entry := s.core().journal.list()[0]
+	entry := s.core().shared.journal.list()[0]
 	require.Equal(t, "keep", entry.Verdict)
 	require.Equal(t, 10*time.Millisecond, entry.Took)
-	require.Equal(t, 10*time.Millisecond, s.core().store.runs.all().Took)
+	require.Equal(t, 10*time.Millisecond, s.core().shared.store.runs.all().Took)
 }
 
 // recordsLoads notes each module that it loads.
@@ -61,7 +61,7 @@ func (r recordsLoads) Load(_ context.Context, module []byte, _ Limits) (LoadedHa
 func TestTheMostRecentlyUsedModulesStayLoaded(t *testing.T) {
 	s := newSolo(t)
 	var loads []string
-	s.core().loader = newLoader(s.core().store, recordsLoads{loads: &loads}, s.core().cfg.Now, s.core().report)
+	s.core().shared.loader = newLoader(s.core().shared.store, recordsLoads{loads: &loads}, s.core().shared.cfg.Now, s.core().shared.report)
 	s.create("carts")
 	const numModules = 5 * maxIdleModules
 	use := func(i int) {
@@ -89,8 +89,8 @@ func late(t *testing.T) *solo {
 	s.create("bills")
 	s.install("carts", "module")
 	s.activate("bills", "carts")
-	closed := s.core().loader
-	s.core().loader = newLoader(s.core().store, anyModule{}, s.core().cfg.Now, s.core().report)
+	closed := s.core().shared.loader
+	s.core().shared.loader = newLoader(s.core().shared.store, anyModule{}, s.core().shared.cfg.Now, s.core().shared.report)
 	require.NoError(t, closed.close())
 	sum := sha256.Sum256([]byte("module"))
 	require.NoError(t, LoseModule(s.d.engine, hex.EncodeToString(sum[:])))
@@ -116,15 +116,15 @@ func (invalidReasonHandler) Judge(_ context.Context, key string, _ []replica.Ver
 
 func TestReasonsThatTravelAreTexts(t *testing.T) {
 	s := newSolo(t)
-	s.core().loader = newLoader(s.core().store, invalidReasonHandler{}, s.core().cfg.Now, s.core().report)
+	s.core().shared.loader = newLoader(s.core().shared.store, invalidReasonHandler{}, s.core().shared.cfg.Now, s.core().shared.report)
 	s.create("carts")
 	s.install("carts", "module")
 	for _, key := range []string{"trap", "fail"} {
 		s.fork(key)
-		carts, err := s.core().store.table("carts")
+		carts, err := s.core().shared.store.table("carts")
 		require.NoError(t, err)
-		job, _ := s.core().job(carts, key, carts.siblings(key))
-		v, err := s.core().loader.run(t.Context(), job)
+		job, _ := s.core().shared.job(carts, key, carts.siblings(key))
+		v, err := s.core().shared.loader.run(t.Context(), job)
 		if trap, ok := asTrap(err); ok {
 			require.Equal(t, "trap", key)
 			require.Equal(t, &Trap{Reason: "no ? cart", Fuel: 7}, trap)
@@ -158,7 +158,7 @@ func TestReaderSeesNoVerdictOfAModuleWhoseBytesHaveGone(t *testing.T) {
 	s := late(t)
 	s.install("carts", "module")
 	require.Equal(t, Kept, s.state("carts"))
-	require.NoError(t, LoseModule(s.d.engine, s.core().store.activeHandlers()[0].SHA256))
+	require.NoError(t, LoseModule(s.d.engine, s.core().shared.store.activeHandlers()[0].SHA256))
 	require.Equal(t, Unavailable, s.state("carts"), "handlers were not prepared again meanwhile")
 	s.install("carts", "module")
 	require.Equal(t, Kept, s.state("carts"))
@@ -167,11 +167,11 @@ func TestReaderSeesNoVerdictOfAModuleWhoseBytesHaveGone(t *testing.T) {
 func TestModuleWhoseBytesAreMissingIsNotLookedForUntilMoreArrive(t *testing.T) {
 	s := late(t)
 	require.Equal(t, Unavailable, s.state("carts"))
-	sha := s.core().store.activeHandlers()[0].SHA256
+	sha := s.core().shared.store.activeHandlers()[0].SHA256
 	s.create("other")
-	require.Contains(t, s.core().store.facts.Complete, sha, "that they are missing is known")
+	require.Contains(t, s.core().shared.store.facts.Complete, sha, "that they are missing is known")
 	require.Equal(t, Unavailable, s.state("carts"))
-	require.Empty(t, s.core().loader.loaded, "nobody has tried to load it")
+	require.Empty(t, s.core().shared.loader.loaded, "nobody has tried to load it")
 }
 
 func TestWatchersOfAllTablesAreToldOfAModuleThatAReaderLoadedFirst(t *testing.T) {
@@ -226,7 +226,7 @@ func (c impureLater) Judge(_ context.Context, key string, _ []replica.Version, _
 func TestWhatAHandlerSaidBeforeItWasFoundNotToBePureIsComputedAgain(t *testing.T) {
 	var reported []Event
 	s := newSolo(t, func(c *Config) { c.Events = func(e Event) { reported = append(reported, e) } })
-	s.core().loader = newLoader(s.core().store, impureLater{impurity: new(error)}, s.core().cfg.Now, s.core().report)
+	s.core().shared.loader = newLoader(s.core().shared.store, impureLater{impurity: new(error)}, s.core().shared.cfg.Now, s.core().shared.report)
 	s.create("carts")
 	s.create("bills")
 	s.install("carts", "module")
@@ -277,7 +277,7 @@ func TestOneFindingIsReportedOnceForAllLimitsOfAModule(t *testing.T) {
 			}
 		}
 	})
-	s.core().loader = newLoader(s.core().store, &impureAtOnce{}, s.core().cfg.Now, s.core().report)
+	s.core().shared.loader = newLoader(s.core().shared.store, &impureAtOnce{}, s.core().shared.cfg.Now, s.core().shared.report)
 	for table, fuel := range map[string]uint64{"carts": 1, "bills": 2} {
 		s.create(table)
 		s.call(func(ctx context.Context, e *Engine) error {
@@ -320,12 +320,12 @@ func TestStrictResetIsTheSameRecordAsNone(t *testing.T) {
 		})
 	}
 	s.activate("carts", "carts")
-	t1, err := s.core().store.table("carts")
+	t1, err := s.core().shared.store.table("carts")
 	require.NoError(t, err)
-	rec, _ := s.core().store.handler(t1)
+	rec, _ := s.core().shared.store.handler(t1)
 	require.Equal(t, Limits{}, rec.Limits)
 	s.activate("carts", "quick")
-	rec, _ = s.core().store.handler(t1)
+	rec, _ = s.core().shared.store.handler(t1)
 	require.Equal(t, Limits{Reset: ResetNone}, rec.Limits)
 }
 
@@ -333,11 +333,11 @@ func TestALoadedModuleIsFoundEvenIfTheCallIsCanceled(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
 	s.install("carts", "module")
-	l := newLoader(s.core().store, invalidReasonHandler{}, s.core().cfg.Now, s.core().report)
+	l := newLoader(s.core().shared.store, invalidReasonHandler{}, s.core().shared.cfg.Now, s.core().shared.report)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	for range 64 {
-		_, err := l.load(ctx, s.core().store.activeHandlers()[0])
+		_, err := l.load(ctx, s.core().shared.store.activeHandlers()[0])
 		require.NoError(t, err)
 		cancel()
 	}

@@ -155,7 +155,7 @@ func planModules(modules []archive.Plugin, isNewName bool) []plannedModule {
 func (o *restoration) writePlugin(ctx context.Context, p *archive.Plugin, planned plannedModule) error {
 	isActive := func(h archive.Handler) bool { return h.Plugin == p.Name && h.SHA256 == p.SHA256 }
 	if own, ok := o.shared.builtinOf(p.Name, p.SHA256); ok {
-		err := o.installCurrentVersion(ctx, p.Name, own)
+		err := o.engine.installCurrentVersion(ctx, p.Name, own)
 		if err != nil || !o.activates(func(h archive.Handler) bool { return isActive(h) && o.shared.keepsRollback(h) }) {
 			return err
 		}
@@ -166,7 +166,7 @@ func (o *restoration) writePlugin(ctx context.Context, p *archive.Plugin, planne
 	case known && s.hasModule(p.SHA256):
 		return nil
 	case known: // only its bytes were lost, so it keeps its limits
-		_, err := o.install(ctx, held, p.Module)
+		_, err := o.engine.install(ctx, held, p.Module)
 		return err
 	case planned.pass != standbyModules:
 		return o.installRestored(ctx, p, catalogue.Plugin{Number: planned.number})
@@ -196,7 +196,7 @@ func (sh *sharedState) keepsRollback(h archive.Handler) bool {
 func (o *restoration) installRestored(ctx context.Context, p *archive.Plugin, after catalogue.Plugin) error {
 	l := p.Limits
 	l.FuelPerByte, l.MemoryPerByte = tablerules.ExactPerByte(l.FuelPerByte), tablerules.ExactPerByte(l.MemoryPerByte)
-	info, err := o.installAfter(ctx, after, p.Name, p.Module, l, WithCheck(p.Check))
+	info, err := o.engine.installAfter(ctx, after, p.Name, p.Module, l, WithCheck(p.Check))
 	if err != nil {
 		return fmt.Errorf("restore the handler %s@%d: %w", p.Name, p.Number, err)
 	}
@@ -214,7 +214,7 @@ func (o *restoration) writeHandler(ctx context.Context, was *restored) error {
 	if !found {
 		return err
 	}
-	rec, err := o.decideHandler(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
+	rec, err := o.engine.decideHandler(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
 		if isRestoredAs(before.Active, handlers) {
 			return before, errUnchanged
 		}
@@ -227,7 +227,7 @@ func (o *restoration) writeHandler(ctx context.Context, was *restored) error {
 	case err != nil || rec.Disabled:
 		return err
 	}
-	_, err = o.activated(ctx, t, rec)
+	_, err = o.engine.activated(ctx, t, rec)
 	return err
 }
 

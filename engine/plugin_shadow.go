@@ -210,14 +210,14 @@ func (v view) endsAs(w view) bool {
 
 // compareShadow runs the table's shadow, if it has one, on a conflict whose live outcome is known.
 func (c *conflictManager) compareShadow(job Job, have, isQuarantined bool) {
-	rec, ok := c.store.shadow(job.t)
-	if !ok || rec.DecidesAlike(job.handler) || rec.Rewriter != c.loader.rewriter() || !have && c.fetchBase(job) {
+	rec, ok := c.shared.store.shadow(job.t)
+	if !ok || rec.DecidesAlike(job.handler) || rec.Rewriter != c.shared.loader.rewriter() || !have && c.fetchBase(job) {
 		return
 	}
 	shadow := job
 	shadow.handler, shadow.record, shadow.isShadow = rec, c.shadowID(rec), true
 	live, isKnown := c.liveView(job, have, isQuarantined)
-	if _, running := c.running[job.id()]; running || !isKnown || c.store.shadows.knows(job.t.name, shadow.record, job.conflict()) {
+	if _, running := c.running[job.id()]; running || !isKnown || c.shared.store.shadows.knows(job.t.name, shadow.record, job.conflict()) {
 		return
 	}
 	if c.startJob(shadow) {
@@ -226,7 +226,7 @@ func (c *conflictManager) compareShadow(job Job, have, isQuarantined bool) {
 }
 
 func (c *conflictManager) shadowID(rec catalogue.Handler) string {
-	return c.store.shadows.id.of(rec, func() string { return rec.ID(c.codec.Codec) })
+	return c.shared.store.shadows.id.of(rec, func() string { return rec.ID(c.shared.codec.Codec) })
 }
 
 // liveView returns what readers see of a conflict, if that is known without running a handler.
@@ -241,7 +241,7 @@ func (c *conflictManager) liveView(job Job, have, isQuarantined bool) (live view
 		live.verdict = kv.VerdictTrap
 		return live, true
 	}
-	return c.loader.cached(job)
+	return c.shared.loader.cached(job)
 }
 
 // onShadowFinished counts and broadcasts the outcome of a shadow's run.
@@ -255,7 +255,7 @@ func (c *conflictManager) onShadowFinished(e shadowFinished) {
 	case e.err != nil:
 		c.deferJob(e.job)
 		if !errors.Is(e.err, errHistoryMissing) { // the key has changed, or a record is on its way
-			c.report(Event{Kind: EventError, Table: e.job.t.name, Key: e.job.key, Err: e.err})
+			c.shared.report(Event{Kind: EventError, Table: e.job.t.name, Key: e.job.key, Err: e.err})
 		}
 		return
 	}
@@ -266,14 +266,14 @@ func (c *conflictManager) onShadowFinished(e shadowFinished) {
 	}
 	c.noteShadow(f)
 	if e.job.t.isReplicated() {
-		c.members.broadcast(c.codec.frame(frameShadow, f))
+		c.members.broadcast(c.shared.codec.frame(frameShadow, f))
 	}
-	counted := &c.store.counters.shadowDifferent
+	counted := &c.shared.store.counters.shadowDifferent
 	if f.Equal {
-		counted = &c.store.counters.shadowEqual
+		counted = &c.shared.store.counters.shadowEqual
 	}
 	counted.Add(1)
-	c.report(Event{
+	c.shared.report(Event{
 		Kind: EventShadowed, Table: e.job.t.name, Key: e.job.key,
 		Attrs: []slog.Attr{
 			slog.Bool("equal", f.Equal), slog.String("live", f.Live.Verdict), slog.String("shadow", f.Shadow.Verdict), slog.String("reason", f.Shadow.Reason),
@@ -290,27 +290,27 @@ func (c *conflictManager) onShadow(_ clock.Actor, f shadowFrame) error {
 }
 
 func (c *conflictManager) noteShadow(f shadowFrame) {
-	t, err := c.store.table(f.Table)
+	t, err := c.shared.store.table(f.Table)
 	if err != nil {
 		return
 	}
 	active := ""
-	if rec, ok := c.store.shadow(t); ok {
+	if rec, ok := c.shared.store.shadow(t); ok {
 		active = c.shadowID(rec)
 	}
-	d := Difference{ID: f.ID, Key: string(f.Key), Live: f.Live.public(), Shadow: f.Shadow.public(), Time: c.cfg.Now().UTC()}
-	c.store.shadows.note(f.Table, f.Record, active, d, f.Equal)
+	d := Difference{ID: f.ID, Key: string(f.Key), Live: f.Live.public(), Shadow: f.Shadow.public(), Time: c.shared.cfg.Now().UTC()}
+	c.shared.store.shadows.note(f.Table, f.Record, active, d, f.Equal)
 }
 
 // dropEndedShadowReports drops the reports on shadows that have ended.
 func (c *conflictManager) dropEndedShadowReports() {
 	active := map[string]string{}
-	for _, t := range c.store.sortedTables() {
-		if rec, ok := c.store.shadow(t); ok {
-			active[t.name] = rec.ID(c.codec.Codec)
+	for _, t := range c.shared.store.sortedTables() {
+		if rec, ok := c.shared.store.shadow(t); ok {
+			active[t.name] = rec.ID(c.shared.codec.Codec)
 		}
 	}
-	c.store.shadows.keep(active)
+	c.shared.store.shadows.keep(active)
 }
 
 func frameOfOutcome(o Outcome) outcomeFrame {

@@ -83,18 +83,18 @@ func (c *Core) forgetDevices() {
 		return
 	}
 	c.nextDeviceForget = c.now.Add(receiptDropInterval)
-	defer c.receipts.maybeUpdate(c.store) // so that no report has much to count
-	if !c.store.understands(releaseFourteen) {
+	defer c.shared.receipts.maybeUpdate(c.shared.store) // so that no report has much to count
+	if !c.shared.store.understands(releaseFourteen) {
 		return
 	}
-	now, isConfirmed := c.process.clusterClock.safeTime(c.published.Load(), c.now, c.wall)
-	mayRaise := isConfirmed && c.leaving == nil && !c.frozen.Load()
-	limit, known := now.UnixMilli()-c.cfg.ForgetDevicesAfter.Milliseconds(), c.members.knownActors()
-	for _, t := range c.store.sortedTables() {
+	now, isConfirmed := c.process.clusterClock.safeTime(c.shared.published.Load(), c.now, c.wall)
+	mayRaise := isConfirmed && c.leaving == nil && !c.shared.frozen.Load()
+	limit, known := now.UnixMilli()-c.shared.cfg.ForgetDevicesAfter.Milliseconds(), c.members.knownActors()
+	for _, t := range c.shared.store.sortedTables() {
 		for _, p := range t.parts {
 			var raised []replica.Reissued
 			p.update(func(r *replica.Replica) {
-				if next, ok := r.Receipts().NextHorizon(limit); ok && mayRaise && r.Self() == c.cfg.Actor {
+				if next, ok := r.Receipts().NextHorizon(limit); ok && mayRaise && r.Self() == c.shared.cfg.Actor {
 					raised = r.RaiseHorizon(horizonKey(p.id.Index), next)
 				}
 				r.Receipts().Forget(isAtAll(r, known), maxForgottenSenders)

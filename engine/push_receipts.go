@@ -65,7 +65,7 @@ func (c *Core) dropReceipts(known []clock.Actor) {
 		return
 	}
 	c.nextReceiptDrop = c.now.Add(receiptDropInterval)
-	for _, t := range c.store.sortedTables() {
+	for _, t := range c.shared.store.sortedTables() {
 		marks := receipt.Marks{}
 		for _, p := range t.parts {
 			p.view(func(r *replica.Replica) { r.Receipts().AddDue(marks) })

@@ -61,9 +61,9 @@ func (w *cleanupWalk) dueBy(at time.Time) {
 func (c *redisCleaner) tick() {
 	before := c.walks
 	c.walks = nil
-	for _, t := range c.store.tablesWhere((*table).hasTypedValues) {
+	for _, t := range c.shared.store.tablesWhere((*table).hasTypedValues) {
 		c.renewAbsentDeletes(t)
-		isHome := c.members.mayBeHome() && !c.frozen.Load() && c.members.homeOf(t, "") == c.cfg.Actor
+		isHome := c.members.mayBeHome() && !c.shared.frozen.Load() && c.members.homeOf(t, "") == c.shared.cfg.Actor
 		if !isHome || !c.members.reachesAllMembers() {
 			continue
 		}
@@ -87,7 +87,7 @@ func (c *redisCleaner) advanceHorizons(t *table, w *cleanupWalk) {
 	w.nextHorizonAt = c.now.Add(horizonInterval)
 	known, isWaiting := c.members.knownActors(), false
 	for _, p := range t.parts {
-		p.update(func(r *replica.Replica) { isWaiting = r.AdvanceHorizon(c.stamp(), known) || isWaiting })
+		p.update(func(r *replica.Replica) { isWaiting = r.AdvanceHorizon(c.shared.stamp(), known) || isWaiting })
 	}
 	if isWaiting && c.now.Before(w.asksUntil) {
 		for _, member := range known {
@@ -148,14 +148,14 @@ func (c *redisCleaner) examine(t *table, w *cleanupWalk, s storedKey) (mergedByt
 		mergedBytes += len(v.Value)
 	}
 	outcome := value.Merge
-	if _, hasHandler := c.job(t, s.key, replica.Canonical(s.versions)); hasHandler {
+	if _, hasHandler := c.shared.job(t, s.key, replica.Canonical(s.versions)); hasHandler {
 		if !t.isWhole() {
 			return mergedBytes // it may decide otherwise
 		}
 		outcome = value.Newest // no verdict outlives that
 	}
 	merged := outcome(redisValues(s.versions))
-	now, isAgreed := c.process.clusterClock.agreed(c.published.Load(), c.now, c.wall)
+	now, isAgreed := c.process.clusterClock.agreed(c.shared.published.Load(), c.now, c.wall)
 	if isAgreed {
 		// Without a majority, one wrong clock could make the home remove a key that has not expired.
 		merged.ExpireAt(now.UnixMilli())
@@ -165,7 +165,7 @@ func (c *redisCleaner) examine(t *table, w *cleanupWalk, s storedKey) (mergedByt
 		w.asksUntil = c.now.Add(shortCleanupPause)
 	}
 	if isUnstable || merged.RemainingExpiry() != 0 {
-		left := time.Duration(max(merged.RemainingExpiry()-c.time().UnixMilli(), 0)) * time.Millisecond
+		left := time.Duration(max(merged.RemainingExpiry()-c.shared.time().UnixMilli(), 0)) * time.Millisecond
 		w.dueBy(c.now.Add(left + shortCleanupPause))
 	}
 	return mergedBytes
@@ -177,7 +177,7 @@ func (c *redisCleaner) remove(t *table, s storedKey) (isRemoved bool) {
 		// An empty value remembers what a delete has seen. If it were removed while another site's concurrent write is
 		// on its way, that write would bring back what was deleted.
 		if !(keyRead{s.key, p, s.versions}).hasChangedLocked() && r.AreStable(s.versions) {
-			w := replica.Write{Key: s.key, Delete: true, Now: c.stamp()}
+			w := replica.Write{Key: s.key, Delete: true, Now: c.shared.stamp()}
 			if t.isThreeWay() {
 				w.Edit = editReplacing(s.versions)
 			}
@@ -186,7 +186,7 @@ func (c *redisCleaner) remove(t *table, s storedKey) (isRemoved bool) {
 		}
 	})
 	if isRemoved {
-		c.store.markToSend(p)
+		c.shared.store.markToSend(p)
 		t.views.drop(s.key)
 	}
 	return isRemoved

@@ -29,7 +29,7 @@ func (hs *tableHandoffs) noteMissing(t *table, g *grant) {
 	switch {
 	case t.isWhole():
 		// Its handler would see a delete of an absent key as no change.
-	case hs.isNearlyFull():
+	case hs.shared.isNearlyFull():
 		// Deletes are never refused for memory, so those of absent keys would add data without a bound.
 	case g.isForced && !t.isPerSite():
 		// The home serves before it has caught up, so even a connected member may have a key that it lacks. With a home

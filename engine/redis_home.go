@@ -72,7 +72,7 @@ func (rs *requesters) onBatch(from clock.Actor, f batchFrame) error {
 	if f.Request.Operation.Kind != opWrite {
 		return fmt.Errorf("%w: a batch with the verb %d", errFrame, f.Request.Operation.Kind)
 	}
-	f.Batch.Memory, f.Batch.Seed = rs.cfg.Memory, from.Origin()+f.Request.Number
+	f.Batch.Memory, f.Batch.Seed = rs.shared.cfg.Memory, from.Origin()+f.Request.Number
 	f.Request.Operation.batch, f.Request.Operation.timeout = &f.Batch, min(f.Timeout, answerRetention)
 	return rs.onRequest(from, f.Request)
 }
@@ -85,10 +85,10 @@ func (fw *forwarder) onBatchAnswer(from clock.Actor, f batchAnswerFrame) error {
 // isFrozenRedisTable reports whether a Redis table takes no more mutations, because this node is about
 // to stop or restart.
 func (fw *forwarder) isFrozenRedisTable(name string) bool {
-	if !fw.frozen.Load() {
+	if !fw.shared.frozen.Load() {
 		return false
 	}
-	t, err := fw.store.table(name)
+	t, err := fw.shared.store.table(name)
 	return err == nil && t.hasSingleHome()
 }
 
@@ -99,13 +99,13 @@ func (rs *requesters) retain(one *receivedRequest, size int) {
 		return
 	}
 	// The result with one value of the largest size must not crowd out the small ones after it.
-	budget := min(rs.cfg.Memory.Scale(maxRetainedResultBytes)+MaxValueBytes, maxRetainedResultBytes)
-	if retained := rs.retainedBytes.Load(); retained+int64(size) > budget && (retained > 0 || size > maxRetainedResultBytes) {
-		one.answer, one.keys = rs.store.sendAnswer(answer{err: errUnanswered}, nil), nil
+	budget := min(rs.shared.cfg.Memory.Scale(maxRetainedResultBytes)+MaxValueBytes, maxRetainedResultBytes)
+	if retained := rs.shared.retainedBytes.Load(); retained+int64(size) > budget && (retained > 0 || size > maxRetainedResultBytes) {
+		one.answer, one.keys = rs.shared.store.sendAnswer(answer{err: errUnanswered}, nil), nil
 		return
 	}
 	one.retainedBytes = int64(size)
-	rs.retainedBytes.Add(one.retainedBytes)
+	rs.shared.retainedBytes.Add(one.retainedBytes)
 }
 
 // resultBytes returns the memory of the batches that have run, and of their results.
@@ -247,7 +247,7 @@ func (job *batchJob) finish(h *home) {
 	case job.err != nil:
 		h.answerUnwritten(r, answer{err: job.err})
 	case job.acks == nil:
-		h.unsentBytes.Add(-job.heldBytes())
+		h.shared.unsentBytes.Add(-job.heldBytes())
 		h.answerUnwritten(r, a)
 	default:
 		h.release(r)
@@ -259,7 +259,7 @@ func (job *batchJob) finish(h *home) {
 			if job.group != nil {
 				a.keys = job.group.keysToSend(h.ackTracker, a.keys, r.Asker)
 			}
-			h.unsentBytes.Add(-job.heldBytes())
+			h.shared.unsentBytes.Add(-job.heldBytes())
 			r.reply(a)
 		}
 		h.ackTracker.await(job.acks)

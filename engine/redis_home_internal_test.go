@@ -133,7 +133,7 @@ func TestCleanupWaitsWhileNothingCanBeSent(t *testing.T) {
 	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
 		const stall, unconfirmed = 3 * shortCleanupPause, 1 << 60
 		require.NoError(w.t, home.submit("SADD s x", "SREM s x"))
-		slow := &home.core.members.peers[other.core.cfg.Actor].window
+		slow := &home.core.members.peers[other.core.shared.cfg.Actor].window
 		slow.add(unconfirmed, windowBytes, home.core.now.Add(stall)) // dated so that the member is not skipped as behind
 		w.run(stall)
 		require.False(w.t, home.isClean())
@@ -157,7 +157,7 @@ func TestResultThatTheHomeCannotRetainIsInDoubtIfItsFrameIsLost(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
 		const room = 4 << 10
-		retained, long := &home.core.retainedBytes, strings.Repeat("k", 1000)
+		retained, long := &home.core.shared.retainedBytes, strings.Repeat("k", 1000)
 		retained.Store(maxRetainedResultBytes - room)
 		loseFirstAnswer := func(command string) error {
 			w.dropped = frameBatchAnswer
@@ -177,7 +177,7 @@ func TestResultThatTheHomeCannotRetainIsInDoubtIfItsFrameIsLost(t *testing.T) {
 
 func TestHomeRefusesBatchesWhileTooManyResultsAwaitAcknowledgements(t *testing.T) {
 	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
-		home.core.unsentBytes.Store(maxUnsentBytes - 1)
+		home.core.shared.unsentBytes.Store(maxUnsentBytes - 1)
 		w.nodes[1].isPaused = true
 		other.spawn(func(task *simTask) { _ = (&simClient{simTask: task}).submit("INCR n") })
 		w.after(resendAfter, w.nodes[1].resume) // then both run at once
@@ -212,7 +212,7 @@ func TestHomeGivesUpItsGrantWhenAMemberThatHearsNobodyWrites(t *testing.T) {
 		w.run(2 * time.Second)
 		require.True(w.t, home.hasValidGrant())
 		require.NoError(w.t, other.submit("INCR n"))
-		w.run(2 * home.core.cfg.HelloInterval)
+		w.run(2 * home.core.shared.cfg.HelloInterval)
 		require.False(w.t, home.hasValidGrant())
 	})
 }
@@ -227,7 +227,7 @@ func TestNodeThatIsAboutToRestartConfirmsOnlyWritesThatItCanRead(t *testing.T) {
 		w.await("all have the new level", w.isConverged)
 		home.isPaused = true
 		w.after(resendAfter, func() {
-			other.core.frozen.Store(true)
+			other.core.shared.frozen.Store(true)
 			home.resume()
 		})
 		require.ErrorIs(w.t, other.submit("INCR n"), ErrNotAcknowledged)

@@ -117,7 +117,7 @@ func (n *simNode) receive(in Input) {
 }
 
 func (n *simNode) stepWith(in Input) {
-	for _, effect := range n.Step(n.core.cfg.Now(), in) {
+	for _, effect := range n.Step(n.core.shared.cfg.Now(), in) {
 		switch e := effect.(type) {
 		case Transmit:
 			n.w.transmit(n, e)
@@ -167,11 +167,11 @@ func (n *simNode) kill() {
 }
 
 // servesTable is false for a new node that a network split has cut off before it had the catalogue.
-func (n *simNode) servesTable() bool { return n.Ready() && n.core.store.tables[simTable] != nil }
+func (n *simNode) servesTable() bool { return n.Ready() && n.core.shared.store.tables[simTable] != nil }
 
 // grant returns the grant that a client would try, even if it has expired.
 func (n *simNode) grant() *grant {
-	if t := n.core.store.tables[simTable]; t != nil {
+	if t := n.core.shared.store.tables[simTable]; t != nil {
 		return t.batches.grant.Load()
 	}
 	return nil

@@ -71,13 +71,13 @@ func (w *simWorld) checkGrants(n *simNode) {
 // hasAllOf compares versions rather than clocks, because any member may reap a tombstone.
 func (n *simNode) hasAllOf(other *simNode) bool {
 	return !slices.ContainsFunc(other.storedKeys(), func(s storedKey) bool {
-		rep := n.core.store.tables[simTable].partition(s.key).rep
-		return slices.ContainsFunc(s.versions, func(v replica.Version) bool { return !rep.Knows(n.core.cfg.Actor, v.Dot) })
+		rep := n.core.shared.store.tables[simTable].partition(s.key).rep
+		return slices.ContainsFunc(s.versions, func(v replica.Version) bool { return !rep.Knows(n.core.shared.cfg.Actor, v.Dot) })
 	})
 }
 
 func (n *simNode) storedKeys() (keys []storedKey) {
-	t := n.core.store.tables[simTable]
+	t := n.core.shared.store.tables[simTable]
 	for cursor := uint64(0); t != nil && cursor < endOfKeys; {
 		keys, cursor = t.pageAt(cursor, 1<<20, keys)
 	}
@@ -87,13 +87,13 @@ func (n *simNode) storedKeys() (keys []storedKey) {
 // isDisconnectedByChance reports whether losses and delays have added up to a network split. A run
 // fails unless that is rare.
 func (w *simWorld) isDisconnectedByChance(n, other *simNode) bool {
-	suspectAfter := n.core.cfg.SuspectAfter
+	suspectAfter := n.core.shared.cfg.SuspectAfter
 	isExpected := w.promise == promiseOrdered && (other.isPaused || w.now-max(n.resumedAt, other.resumedAt) < suspectAfter)
-	return !isExpected && w.now-max(n.startedAt, other.startedAt) >= suspectAfter && !n.core.members.isReachable(other.core.cfg.Actor)
+	return !isExpected && w.now-max(n.startedAt, other.startedAt) >= suspectAfter && !n.core.members.isReachable(other.core.shared.cfg.Actor)
 }
 
 func (n *simNode) hasValidGrant() bool {
-	return n.grant() != nil && n.core.validGrant(n.core.store.tables[simTable], n.core.cfg.Now()) != nil
+	return n.grant() != nil && n.core.shared.validGrant(n.core.shared.store.tables[simTable], n.core.shared.cfg.Now()) != nil
 }
 
 func (w *simWorld) isConverged() bool {
@@ -113,7 +113,7 @@ func (n *simNode) survey() (siblings, garbage int) {
 		if n.w.isWhole {
 			merged = value.Newest(redisValues(s.versions)) // the handler's deletes stay until they are settled
 		}
-		if merged.ExpireAt(n.core.time().UnixMilli()); !merged.Exists() {
+		if merged.ExpireAt(n.core.shared.time().UnixMilli()); !merged.Exists() {
 			garbage++
 		}
 		siblings += min(len(s.versions)-1, 1)
@@ -144,7 +144,7 @@ func (w *simWorld) checkEnd() {
 	}
 	w.await("no request is left", func() bool {
 		return !slices.ContainsFunc(w.nodes, func(n *simNode) bool {
-			return n.core.home.bytes != 0 || n.core.unsentBytes.Load() != 0 || len(n.core.forwarder.requests) > 0
+			return n.core.home.bytes != 0 || n.core.shared.unsentBytes.Load() != 0 || len(n.core.forwarder.requests) > 0
 		})
 	})
 }

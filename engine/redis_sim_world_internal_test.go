@@ -233,7 +233,7 @@ func (w *simWorld) injectFaults() {
 // victim prefers the home node.
 func (w *simWorld) victim() *simNode {
 	nodes := w.serving()
-	i := slices.IndexFunc(nodes, func(n *simNode) bool { return n.Home(simTable, "") == n.core.cfg.Actor })
+	i := slices.IndexFunc(nodes, func(n *simNode) bool { return n.Home(simTable, "") == n.core.shared.cfg.Actor })
 	if i < 0 || w.chance(0.3) {
 		i = w.rand.IntN(len(nodes))
 	}

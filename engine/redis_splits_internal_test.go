@@ -41,7 +41,7 @@ func (n *simNode) restart() *simNode {
 }
 
 func (n *simNode) storedBytes(key string) (size int) {
-	for _, v := range n.core.store.tables[simTable].siblings(key) {
+	for _, v := range n.core.shared.store.tables[simTable].siblings(key) {
 		size += len(v.Value)
 	}
 	return size
@@ -152,7 +152,7 @@ func runSitesWith(t *testing.T, p simProfile, seed, nodesPerSite int, scenario f
 	})
 }
 
-func (n *simNode) isInEurope() bool { return n.core.cfg.Site == "eu" }
+func (n *simNode) isInEurope() bool { return n.core.shared.cfg.Site == "eu" }
 
 // drainLedger is what the clients of two sites have been told. Only one site drains.
 type drainLedger struct {
@@ -240,9 +240,9 @@ func TestOnlyMergesThatDiscardSomethingReachTheJournalOfASite(t *testing.T) {
 			n.do("INCR n", fmt.Sprintf("HSET cart %s 1", n.name), "SET motto "+n.name)
 		}
 		w.heal()
-		conflicts := w.nodes[0].core.listed(JournalOptions{})
+		conflicts := w.nodes[0].core.shared.listed(JournalOptions{})
 		require.Len(w.t, conflicts, 1)
 		require.Equal(w.t, "motto", conflicts[0].Key)
-		require.GreaterOrEqual(w.t, w.nodes[0].core.store.tables[simTable].counts.routineMerges.Load(), uint64(2))
+		require.GreaterOrEqual(w.t, w.nodes[0].core.shared.store.tables[simTable].counts.routineMerges.Load(), uint64(2))
 	})
 }

@@ -40,7 +40,7 @@ func TestDeleteAtANewHomeOverridesASetThatOnlyThePreviousHomeHas(t *testing.T) {
 		require.Equal(w.t, want, other.do(reads...))
 
 		other.do("DEL absent")
-		require.Empty(w.t, home.core.store.tables[simTable].siblings("absent"), "a home that has all writes stores nothing")
+		require.Empty(w.t, home.core.shared.store.tables[simTable].siblings("absent"), "a home that has all writes stores nothing")
 	})
 }
 

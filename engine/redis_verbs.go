@@ -75,7 +75,7 @@ func (en *env) countRedisLocked(t *table, r *request, mergesHere bool, now repli
 	w := &r.ws[0]
 	p := t.partition(w.Key)
 	versions := p.rep.Get(w.Key)
-	if len(versions) > 1 && !replica.IsAbsent(replica.Unexpired(versions, now)) && (!t.isPerSite() || t.isWhole() || !en.canMergeInStep(versions, mergesHere)) {
+	if len(versions) > 1 && !replica.IsAbsent(replica.Unexpired(versions, now)) && (!t.isPerSite() || t.isWhole() || !en.shared.canMergeInStep(versions, mergesHere)) {
 		return 0, errHasSiblings
 	}
 	v := value.Merge(redisValues(versions))
@@ -84,7 +84,7 @@ func (en *env) countRedisLocked(t *table, r *request, mergesHere bool, now repli
 	if _, isNumber := v.Number(); v.Exists() && !isNumber {
 		return 0, notNumber(w.Key, fmt.Errorf("it is a %s without a 64-bit number", redis.TypeName(v.Kind)))
 	}
-	sum, fits := v.Add(en.authorLocked(t, p, versions, v.Created), r.By)
+	sum, fits := v.Add(en.shared.authorLocked(t, p, versions, v.Created), r.By)
 	if !fits {
 		return 0, notNumber(w.Key, errors.New("the sum does not fit into 64 bits"))
 	}

@@ -35,7 +35,7 @@ func (w *simWorld) apart(a, b *simNode, atA, atB string) {
 }
 
 func (n *simNode) get(key string) (entry Entry) {
-	n.w.asClient(n, func(c *simClient) { entry = n.engine.read(c.newCall(), n.core.store.tables[simTable], key) })
+	n.w.asClient(n, func(c *simClient) { entry = n.engine.read(c.newCall(), n.core.shared.store.tables[simTable], key) })
 	return entry
 }
 
@@ -188,7 +188,7 @@ func TestSiteIncrementOfSiblingsAsksTheHandlerOfWholeValues(t *testing.T) {
 	runSitesWith(t, simProfile{isLossless: true, isWhole: true}, 1, 1, func(w *simWorld) {
 		w.handler = func(_, _, _, _ string) Verdict { return valueVerdict("100") }
 		w.apart(w.nodes[0], w.nodes[1], "INCR n", "INCR n")
-		require.Len(w.t, w.nodes[0].core.listed(JournalOptions{}), 1)
+		require.Len(w.t, w.nodes[0].core.shared.listed(JournalOptions{}), 1)
 		require.NoError(w.t, w.nodes[0].call(func(ctx context.Context, e *Engine) error {
 			_, err := e.Incr(ctx, simTable, "n", 1)
 			return err
@@ -218,7 +218,7 @@ func TestVerdictThatFitsNoTypeLeavesTheKeyToAPerson(t *testing.T) {
 		require.NoError(w.t, resolve(`{"f":"c"}`))
 		require.Equal(w.t, "1 f c x y", home.do("HSET h x y", "HGETALL h"))
 
-		discarded := home.core.listed(JournalOptions{Overlaps: true})
+		discarded := home.core.shared.listed(JournalOptions{Overlaps: true})
 		require.Len(w.t, discarded, 1, "by DEL, and not by the resolution")
 		require.Equal(w.t, "gone", discarded[0].Key)
 		require.True(w.t, discarded[0].Discarded)
@@ -264,7 +264,7 @@ func TestWriteWaitsForTheRecordsOfItsSiblings(t *testing.T) {
 	runWholeScenario(t, func(w *simWorld, home, other *simNode) {
 		home.do("HSET h padding " + strings.Repeat("x", 4000))
 		w.apart(home, other, "HINCRBY h n 1", "HINCRBY h n 1")
-		table := home.core.store.tables[simTable]
+		table := home.core.shared.store.tables[simTable]
 		table.partition("h").update(func(r *replica.Replica) {
 			r.Edits().KeyBytes = 1 // Receive then makes the records lose their values
 			r.Edits().Receive("h", nil, nil, []merge.Version{r.Get("h")[0].ForMerge(), r.Get("h")[1].ForMerge()})

@@ -203,7 +203,7 @@ func TestBatchThatCommitsBesideAnotherSitesVersionKeepsIt(t *testing.T) {
 			}
 			replies := c.do(append(increments, slices.Repeat([]string{slowScript}, numScripts)...)...)
 			require.Equal(w.t, []string{"11", "13"}, replies[:2], "the batch runs once")
-			require.Len(w.t, eu.core.store.tables[simTable].siblings("sole"), 2)
+			require.Len(w.t, eu.core.shared.store.tables[simTable].siblings("sole"), 2)
 		})
 		w.heal()
 		require.Equal(w.t, "12 14", us.do("HGET sole n", "HGET siblings n"))

@@ -111,7 +111,7 @@ func digestWithClocks(name string, epoch uint64, parts []*partition) (d tableDig
 // everything that we have.
 func (r *repairs) compareDigests(p *peer) {
 	for _, theirs := range p.hello.Tables {
-		parts := r.store.replicated(theirs.Table, theirs.Epoch)
+		parts := r.shared.store.replicated(theirs.Table, theirs.Epoch)
 		if parts == nil {
 			continue
 		}
@@ -170,15 +170,15 @@ func (r *repairs) syncPeers() {
 		if r.now.Before(p.nextSync) {
 			continue
 		}
-		jitter := 0.5 + r.cfg.Random.Float64()
-		p.nextSync = r.now.Add(time.Duration(float64(r.cfg.SyncInterval) * jitter))
+		jitter := 0.5 + r.shared.cfg.Random.Float64()
+		p.nextSync = r.now.Add(time.Duration(float64(r.shared.cfg.SyncInterval) * jitter))
 		r.probe(p)
 	}
 }
 
 func (r *repairs) probe(p *peer) {
 	for _, theirs := range p.hello.Tables {
-		parts := r.store.replicated(theirs.Table, theirs.Epoch)
+		parts := r.shared.store.replicated(theirs.Table, theirs.Epoch)
 		if parts == nil {
 			continue
 		}
@@ -186,7 +186,7 @@ func (r *repairs) probe(p *peer) {
 		if ours.Clocks == theirs.Clocks && ours.Sum == theirs.Sum {
 			continue
 		}
-		r.send(p.actor, LaneFast, r.codec.frame(frameProbe, probeOf(theirs.Table, theirs.Epoch, parts)))
+		r.send(p.actor, LaneFast, r.shared.codec.frame(frameProbe, probeOf(theirs.Table, theirs.Epoch, parts)))
 	}
 }
 
@@ -203,7 +203,7 @@ func probeOf(name string, epoch uint64, parts []*partition) probeFrame {
 
 // onProbe answers with the clocks of the partitions that differ.
 func (r *repairs) onProbe(from clock.Actor, f probeFrame) error {
-	parts := r.store.replicated(f.Table, f.Epoch)
+	parts := r.shared.store.replicated(f.Table, f.Epoch)
 	if parts == nil || len(f.Hashes) != len(parts) || len(f.Sums) != len(parts) {
 		return nil
 	}
@@ -216,13 +216,13 @@ func (r *repairs) onProbe(from clock.Actor, f probeFrame) error {
 		}
 		answer.Clocks = append(answer.Clocks, partitionClock{Index: i, Clock: p.clock().AppendBinary(nil)})
 	}
-	r.send(from, LaneFast, r.codec.frame(frameClocks, r.withSizes(answer, from, parts)))
+	r.send(from, LaneFast, r.shared.codec.frame(frameClocks, r.withSizes(answer, from, parts)))
 	return nil
 }
 
 // onClocks records what a peer has, and starts transfers for what is missing here.
 func (r *repairs) onClocks(from clock.Actor, f clocksFrame) error {
-	parts := r.store.replicated(f.Table, f.Epoch)
+	parts := r.shared.store.replicated(f.Table, f.Epoch)
 	touched := make([]*partition, 0, Partitions)
 	for _, e := range f.Equal {
 		if e.Index < 0 || e.Index >= len(parts) {
@@ -258,7 +258,7 @@ func (r *repairs) askClocks(member clock.Actor, f probeFrame) {
 	for i, hash := range f.Hashes {
 		f.Hashes[i] = ^hash
 	}
-	r.send(member, LaneFast, r.codec.frame(frameProbe, f))
+	r.send(member, LaneFast, r.shared.codec.frame(frameProbe, f))
 }
 
 func (r *repairs) onEqual(from clock.Actor, p *partition, e partitionEqual) {
@@ -275,7 +275,7 @@ func (r *repairs) onEqual(from clock.Actor, p *partition, e partitionEqual) {
 
 func (r *repairs) onClock(from clock.Actor, p *partition, theirs clock.Clock) {
 	p.witness(from, theirs)
-	if p != r.store.catalogue && r.boot.awaitsScopeOf(from) {
+	if p != r.shared.store.catalogue && r.boot.awaitsScopeOf(from) {
 		return
 	}
 	if ours := p.clock(); !ours.Covers(theirs) && !r.members.isArriving(from, ours, theirs) && r.mayPull(from, p, ours, theirs) {
@@ -291,7 +291,7 @@ func (r *repairs) restartIfOwnActor(err error) error {
 	if !errors.Is(err, replica.ErrOwnActor) {
 		return err
 	}
-	r.report(Event{Kind: EventAlarm, Err: err})
+	r.shared.report(Event{Kind: EventAlarm, Err: err})
 	r.do(Restart{Reason: err.Error()})
 	return nil
 }

@@ -196,7 +196,7 @@ func (cu *catchUps) hasCaughtUp(a *catchUpSource, fence *uint64) bool {
 	a.targets = slices.DeleteFunc(a.targets, cu.isReached)
 	if len(a.targets) == 0 && !a.isAsked {
 		a.isAsked = true
-		for _, t := range cu.store.allTables() {
+		for _, t := range cu.shared.store.allTables() {
 			if t.isReplicated() {
 				a.targets = append(a.targets, &targetClocks{table: t.name, epoch: t.epoch})
 			}
@@ -231,14 +231,14 @@ func (cu *catchUps) staysDown(a *catchUpSource, alarm error) bool {
 		return false
 	}
 	if alarm != nil {
-		cu.report(Event{Kind: EventAlarm, Peer: a.name, Err: alarm})
+		cu.shared.report(Event{Kind: EventAlarm, Peer: a.name, Err: alarm})
 	}
 	return true
 }
 
 // isReached reports whether the local clocks cover the target, or the table is gone.
 func (cu *catchUps) isReached(g *targetClocks) bool {
-	parts := cu.store.replicated(g.table, g.epoch)
+	parts := cu.shared.store.replicated(g.table, g.epoch)
 	if parts == nil {
 		return true
 	}
@@ -261,14 +261,14 @@ func (cu *catchUps) ask(a *catchUpSource) {
 		}
 		asked++
 		g.due = cu.now.Add(catchUpRetry + cu.members.answerDelay(a.actor))
-		cu.send(a.actor, LaneFast, cu.codec.frame(frameProbe, probeOf(g.table, g.epoch, cu.store.replicated(g.table, g.epoch))))
+		cu.send(a.actor, LaneFast, cu.shared.codec.frame(frameProbe, probeOf(g.table, g.epoch, cu.shared.store.replicated(g.table, g.epoch))))
 	}
 }
 
 // sendFence broadcasts an empty mutation frame, and returns its sequence number.
 func (o *outgoing) sendFence() uint64 {
 	o.sequence++
-	o.members.broadcast(o.codec.frame(frameMutations, mutationsFrame{Sequence: o.sequence, Retirements: o.retirement.digest, Groups: []mutationGroup{}}))
+	o.members.broadcast(o.shared.codec.frame(frameMutations, mutationsFrame{Sequence: o.sequence, Retirements: o.retirement.digest, Groups: []mutationGroup{}}))
 	return o.sequence
 }
 
@@ -296,7 +296,7 @@ func (cu *catchUps) onClocks(by clock.Actor, f clocksFrame) error {
 		if i < 0 || !a.isRecent || a.targets[i].known {
 			return
 		}
-		g, parts := a.targets[i], cu.store.replicated(f.Table, f.Epoch)
+		g, parts := a.targets[i], cu.shared.store.replicated(f.Table, f.Epoch)
 		g.known, g.clocks = true, map[int]clock.Clock{}
 		for _, pc := range f.Clocks {
 			theirs, err := cu.retirement.parseClock(pc.Clock)

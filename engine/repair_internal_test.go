@@ -19,10 +19,10 @@ import (
 func TestHelloConfirmsNoWriteThatComesWhileItIsCompared(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
-	carts, err := s.core().store.table("carts")
+	carts, err := s.core().shared.store.table("carts")
 	require.NoError(t, err)
 	first, last := carts.parts[0], carts.parts[Partitions-1]
-	member := &peer{actor: clock.ActorFrom([16]byte{2}), hello: helloFrame{Tables: s.core().digests()}}
+	member := &peer{actor: clock.ActorFrom([16]byte{2}), hello: helloFrame{Tables: s.core().shared.digests()}}
 
 	var step sync.WaitGroup
 	last.mu.RLock()
@@ -56,7 +56,7 @@ func TestMutationsAreAcknowledgedBeforeAllChunksAreServed(t *testing.T) {
 	s.create("carts")
 	peer := clock.ActorFrom([16]byte{2})
 	arrived := func(kind frameKind, msg any) Input {
-		return Arrived{From: peer.String(), Payload: s.core().codec.frame(kind, msg)}
+		return Arrived{From: peer.String(), Payload: s.core().shared.codec.frame(kind, msg)}
 	}
 	s.step(arrived(frameHello, helloFrame{Cluster: "kvnode", Name: "b", Actor: peer, Partitions: Partitions, Tables: withRelease(nil, LatestRelease, time.Time{})}))
 	var ins []Input
@@ -84,7 +84,7 @@ func TestLateFirstPullDoesNotBeginATransferAgain(t *testing.T) {
 	s.create("carts")
 	peer := clock.ActorFrom([16]byte{2})
 	arrived := func(kind frameKind, msg any) Input {
-		return Arrived{From: peer.String(), Payload: s.core().codec.frame(kind, msg)}
+		return Arrived{From: peer.String(), Payload: s.core().shared.codec.frame(kind, msg)}
 	}
 	s.step(arrived(frameHello, helloFrame{Cluster: "kvnode", Name: "b", Actor: peer, Ready: true, Partitions: Partitions, Tables: withRelease(nil, LatestRelease, time.Time{})}))
 	isServed := func(xfer uint64) bool {
@@ -106,12 +106,12 @@ func TestMutationsAreAcknowledgedBeforeAllChunksAreTaken(t *testing.T) {
 	s.create("carts")
 	peer := clock.ActorFrom([16]byte{2})
 	arrived := func(kind frameKind, msg any) Input {
-		return Arrived{From: peer.String(), Payload: s.core().codec.frame(kind, msg)}
+		return Arrived{From: peer.String(), Payload: s.core().shared.codec.frame(kind, msg)}
 	}
 	s.step(arrived(frameHello, helloFrame{Cluster: "kvnode", Name: "b", Actor: peer, Partitions: Partitions, Tables: withRelease(nil, LatestRelease, time.Time{})}))
 	done := (&replica.Answer{Stage: replica.StageDone}).AppendBinary(nil)
 	var ins []Input
-	for _, p := range s.core().everyPartition()[1:] {
+	for _, p := range s.core().shared.everyPartition()[1:] {
 		s.core().repair.startTransfer(peer, p, false)
 		ins = append(ins, arrived(frameChunk, chunkFrame{ID: p.id, Xfer: s.core().repair.incoming[p.id].id, Step: 1, Answer: done}))
 	}
@@ -157,7 +157,7 @@ func TestRepairUnderWayToAMemberIsBoundedInBytes(t *testing.T) {
 		toA, _ = arrivals(b, b.step(toB...))
 		toB = nil
 	}
-	require.Equal(t, 3*Partitions, b.core().info(b.core().store.sortedTables()[0]).Keys)
+	require.Equal(t, 3*Partitions, b.core().shared.info(b.core().shared.store.sortedTables()[0]).Keys)
 	require.Empty(t, a.core().repair.finishing, "the last chunks are known to have arrived")
 }
 
@@ -165,7 +165,7 @@ func TestRepairUnderWayToAMemberIsBoundedInBytes(t *testing.T) {
 func arrivals(from *solo, effects []Effect) (small, bulk []Input) {
 	for _, e := range effects {
 		f, ok := e.(Transmit)
-		in := Arrived{From: from.core().cfg.Actor.String(), Payload: f.Payload}
+		in := Arrived{From: from.core().shared.cfg.Actor.String(), Payload: f.Payload}
 		switch {
 		case !ok:
 		case f.Lane == LaneBulk:
@@ -260,7 +260,7 @@ func TestWriteIsConfirmedThoughTheClockMovesOnWhileItIsCompared(t *testing.T) {
 	}
 	put("waits", AckAll, func(n int, _ error) { acked = n })
 	s.run(2 * overdueAfter)
-	carts, err := s.core().store.table("carts")
+	carts, err := s.core().shared.store.table("carts")
 	require.NoError(t, err)
 	p := carts.partition("k")
 	hash, _ := p.digest()

@@ -54,7 +54,7 @@ func (r *repairs) takeArrived() bool {
 	r.runAll(len(merges), func(i int) { merges[i].err = r.mergeChunk(merges[i], known) })
 	for _, m := range merges {
 		if err := r.continueTransfer(m); err != nil {
-			r.report(Event{Kind: EventError, Table: m.p.id.Table, Peer: m.peer.Short(), Err: err})
+			r.shared.report(Event{Kind: EventError, Table: m.p.id.Table, Peer: m.peer.Short(), Err: err})
 		}
 		isAnyComplete = isAnyComplete || m.isLast
 	}
@@ -67,16 +67,16 @@ func (r *repairs) takeArrived() bool {
 // mustAwaitSpilling reports whether chunks wait until values have left memory. They do not at a ready node with many
 // records, whose collection may be waiting for them.
 func (r *repairs) mustAwaitSpilling() bool {
-	isBulk := !r.boot.ready || r.hasLargeTransfer() && r.store.memory.history.Load() < r.cfg.Memory.DataShare()/64
+	isBulk := !r.boot.ready || r.hasLargeTransfer() && r.shared.store.memory.history.Load() < r.shared.cfg.Memory.DataShare()/64
 	// A peer that is full may be keeping its values for this very node, so only this node's room counts.
-	return isBulk && r.isSpillingEffective() && r.isAboveOwnCeiling(0)
+	return isBulk && r.shared.isSpillingEffective() && r.shared.isAboveOwnCeiling(0)
 }
 
 // dequeueChunks returns the transfers whose chunks this step handles. A chunk of the catalogue is
 // handled alone, because it can drop tables and retire actors.
 func (r *repairs) dequeueChunks() []*transfer {
 	n := min(len(r.arrived), maxMerges)
-	isCatalogue := func(t *transfer) bool { return t.p == r.store.catalogue }
+	isCatalogue := func(t *transfer) bool { return t.p == r.shared.store.catalogue }
 	if r.boot.ready || slices.ContainsFunc(r.arrived[:n], isCatalogue) || !r.mayMergeAtOnce(r.arrived[:n]) {
 		n = 1
 	}
@@ -88,7 +88,7 @@ func (r *repairs) dequeueChunks() []*transfer {
 // canMerge reports whether the transfer's chunk has data that its partition can accept.
 func (r *repairs) canMerge(t *transfer) bool {
 	f := t.chunk
-	return !f.Gone && !f.Same && r.store.find(f.ID) == t.p && !r.isFrozen(t.p) &&
+	return !f.Gone && !f.Same && r.shared.store.find(f.ID) == t.p && !r.shared.isFrozen(t.p) &&
 		r.retirement.knowsRetirementsOf(t.peer, f.Retirements)
 }
 
@@ -99,7 +99,7 @@ func (r *repairs) mergeChunk(m *chunkMerge, known []clock.Actor) error {
 	if err != nil {
 		return err
 	}
-	isLost := func(object replica.Packed) bool { return r.store.hasLostMutation(m.p, object) }
+	isLost := func(object replica.Packed) bool { return r.shared.store.hasLostMutation(m.p, object) }
 	if slices.ContainsFunc(answer.Delta.Objects, isLost) {
 		return replica.ErrStale
 	}
@@ -108,11 +108,11 @@ func (r *repairs) mergeChunk(m *chunkMerge, known []clock.Actor) error {
 	}
 	m.keys += len(answer.Delta.Objects)
 	m.bytes += len(m.chunk.Answer)
-	answer.Delta = answer.Delta.Without(r.store.isRetired)
+	answer.Delta = answer.Delta.Without(r.shared.store.isRetired)
 	if answer.Clock != nil {
 		r.retirement.dropRetired(answer.Clock)
 	}
-	r.store.counters.repaired.Add(uint64(len(m.chunk.Answer)))
+	r.shared.store.counters.repaired.Add(uint64(len(m.chunk.Answer)))
 	if m.intake.IsFull() { // Take then logs only the mutations that one of these members may lack
 		m.p.update(func(rep *replica.Replica) { rep.Collect(known) })
 	}

@@ -41,7 +41,7 @@ func TestOnlyANodeThatIsCatchingUpMergesChunksTogether(t *testing.T) {
 
 func TestChunkOfTheCatalogueIsMergedAlone(t *testing.T) {
 	c := newTestCluster(t, "a").core("a")
-	ofTable, ofCatalogue := &transfer{p: &partition{}}, &transfer{p: c.store.catalogue}
+	ofTable, ofCatalogue := &transfer{p: &partition{}}, &transfer{p: c.shared.store.catalogue}
 	c.repair.arrived = []*transfer{ofTable, ofCatalogue, ofTable, ofTable}
 	for _, want := range []int{1, 1, 2} {
 		require.Len(t, c.repair.dequeueChunks(), want)

@@ -115,7 +115,7 @@ func (r *repairs) syncOwnSiteFirst() {
 func (r *repairs) mayPull(from clock.Actor, p *partition, ours, theirs clock.Clock) bool {
 	source := r.members.peers[from]
 	switch {
-	case source == nil || !source.isRemote() || p == r.store.catalogue || r.isUrgent(from, p):
+	case source == nil || !source.isRemote() || p == r.shared.store.catalogue || r.isUrgent(from, p):
 		return true
 	case !r.boot.ready:
 		return false // it copies from its donor
@@ -151,7 +151,7 @@ func (r *repairs) isAwaitedByHandoff(member clock.Actor, p *partition) bool {
 // pullersBefore returns the peers that come before this node in a partition's order, and can pull from source.
 func (r *repairs) pullersBefore(id catalogue.PartitionID, source *peer) (before []*peer) {
 	seed := xxh3.HashStringSeed(id.Table, uint64(id.Index))
-	own := xxh3.HashStringSeed(r.cfg.Name, seed)
+	own := xxh3.HashStringSeed(r.shared.cfg.Name, seed)
 	for _, p := range r.members.sorted {
 		isAble := p.hello.Ready && !p.isStandalone() && p.hello.memoryState()&memoryExhausted == 0 && !p.links.has(source.hello.Name, linkMissing)
 		if isAble && p.sharesRepair() && xxh3.HashStringSeed(p.hello.Name, seed) > own {
@@ -194,7 +194,7 @@ func (en *env) areStuck(before []*peer, since time.Time) bool {
 // expirePullWaits forgets the waits for partitions that have not been found lacking for several rounds.
 func (r *repairs) expirePullWaits() {
 	maps.DeleteFunc(r.sites.waits, func(_ catalogue.PartitionID, w *pullWait) bool {
-		return r.now.Sub(w.lastLacked) > pullerTimeout+2*r.cfg.SyncInterval
+		return r.now.Sub(w.lastLacked) > pullerTimeout+2*r.shared.cfg.SyncInterval
 	})
 }
 
@@ -262,5 +262,5 @@ func (b *boot) leavesCopyToSite(donor *peer) bool {
 // isOlder reports whether a peer started before this node. Both compare the times in their hellos, and so
 // agree even if their clocks differ.
 func (b *boot) isOlder(p *peer) bool {
-	return cmp.Or(cmp.Compare(p.hello.began(), b.members.heartbeats.began.UnixMilli()), strings.Compare(p.hello.Name, b.cfg.Name)) < 0
+	return cmp.Or(cmp.Compare(p.hello.began(), b.members.heartbeats.began.UnixMilli()), strings.Compare(p.hello.Name, b.shared.cfg.Name)) < 0
 }

@@ -48,15 +48,15 @@ func TestALossRepeatsOnlyThePullsThatAreOverdue(t *testing.T) {
 func TestAHandoffInASiteDoesNotWaitForATransferFromAnother(t *testing.T) {
 	t.Parallel()
 	c := newDistantCluster(t, "e1", "u1", "u2")
-	from, u1 := c.core("u2").cfg.Actor, c.core("u1")
-	carts, err := u1.store.table("carts")
+	from, u1 := c.core("u2").shared.cfg.Actor, c.core("u1")
+	carts, err := u1.shared.store.table("carts")
 	require.NoError(t, err)
 	c.drops = func(_, to, kind string) bool { return to == "u1" && kind == "mutations" }
 	c.put("u2", "carts", "k", "v")
 	c.pass(TickInterval)
 	p := carts.partition("k")
-	u1.repair.startTransfer(c.core("e1").cfg.Actor, p, false)
-	theirs := c.core("u2").store.find(p.id).clock()
+	u1.repair.startTransfer(c.core("e1").shared.cfg.Actor, p, false)
+	theirs := c.core("u2").shared.store.find(p.id).clock()
 
 	u1.repair.onClock(from, p, theirs)
 	require.NotEqual(t, from, u1.repair.incoming[p.id].peer, "ordinary repair waits for its turn")
@@ -105,7 +105,7 @@ func TestABackgroundCatchUpWaitsForThePuller(t *testing.T) {
 	bytes := c.fill("e1", 300)
 	c.drops = nil
 	for _, name := range []string{"u1", "u2"} {
-		source := &catchUpSource{name: "e1", actor: c.core("e1").cfg.Actor, targets: []*targetClocks{{}}}
+		source := &catchUpSource{name: "e1", actor: c.core("e1").shared.cfg.Actor, targets: []*targetClocks{{}}}
 		c.nodes[name].in = append(c.nodes[name].in, &catchUp{hasFixedSources: true, isBackground: true, sources: []*catchUpSource{source}, done: make(chan struct{})})
 	}
 	c.await(10*time.Second, func() bool {
@@ -121,14 +121,14 @@ func TestWhatTheOwnSiteHasDoesNotCrossTheLink(t *testing.T) {
 		c.drops = func(_, to, kind string) bool { return to == "u1" && (kind == "mutations" || kind == "clocks") }
 		bytes := c.fill("e1", 100)
 		c.drops = nil
-		c.core("u1").members.peers[c.core("u2").cfg.Actor].nextSync = c.now.Add(time.Second)
-		c.core("u1").members.peers[c.core("e1").cfg.Actor].nextSync = c.now
+		c.core("u1").members.peers[c.core("u2").shared.cfg.Actor].nextSync = c.now.Add(time.Second)
+		c.core("u1").members.peers[c.core("e1").shared.cfg.Actor].nextSync = c.now
 		c.await(3*time.Second, c.isInSync)
 		require.Less(t, c.bytesCrossed["chunk"], bytes/20, "repair")
 	}
 	c.start("u3")
 	c.drops = func(from, to, _ string) bool { return from[0] == 'u' && to == "u3" }
-	c.await(time.Second, func() bool { return c.core("u3").boot.donor == c.core("e1").cfg.Actor })
+	c.await(time.Second, func() bool { return c.core("u3").boot.donor == c.core("e1").shared.cfg.Actor })
 	c.drops = nil // it hears its own site a little later than the other
 	c.await(5*time.Second, c.isInSync)
 	require.Less(t, c.bytesCrossed["chunk"], 10_000, "the first copy")

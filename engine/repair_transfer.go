@@ -93,7 +93,7 @@ func (r *repairs) ask(t *transfer, f pullFrame) {
 	if t.lastPull, t.numRepeats = nil, 0; !r.boot.ready {
 		t.lastPull = f.repetition()
 	}
-	r.send(t.peer, LaneFast, r.codec.frame(framePull, f))
+	r.send(t.peer, LaneFast, r.shared.codec.frame(framePull, f))
 }
 
 // repetition returns what to send if the pull gets no answer. A first pull must not be repeated: a sender that
@@ -122,7 +122,7 @@ func (r *repairs) repeatPulls() {
 		t := r.incoming[id]
 		if t.lastPull != nil && t.chunk == nil && min(r.now.Sub(t.asked), r.now.Sub(t.alive)) >= (pullRetry+r.members.answerDelay(t.peer))<<t.numRepeats {
 			t.numRepeats++
-			r.send(t.peer, LaneFast, r.codec.frame(framePull, *t.lastPull))
+			r.send(t.peer, LaneFast, r.shared.codec.frame(framePull, *t.lastPull))
 		}
 	}
 }
@@ -159,7 +159,7 @@ func (r *repairs) hasLargeTransfer() bool {
 // sendFinalAck tells the peer that its last chunk has arrived.
 func (r *repairs) sendFinalAck(t *transfer) {
 	f := pullFrame{ID: t.p.id, Xfer: t.id, Step: noMoreSteps, Question: replica.Question{}.AppendBinary(nil)}
-	r.send(t.peer, LaneFast, r.codec.frame(framePull, f))
+	r.send(t.peer, LaneFast, r.shared.codec.frame(framePull, f))
 }
 
 // extendTransfers gives the transfers from a peer more time, because it is alive and the link may
@@ -178,7 +178,7 @@ func (r *repairs) finishTransfer(t *transfer) {
 	t.p.witness(t.peer, t.intake.Clock())
 	t.p.stripContexts()
 	r.countRepair(t.intake.IsFull())
-	r.report(Event{
+	r.shared.report(Event{
 		Kind: EventRepaired, Table: t.p.id.Table, Peer: t.peer.Short(),
 		Attrs: []slog.Attr{slog.Int("partition", t.p.id.Index), slog.Int("keys", t.keys), slog.Bool("full", t.intake.IsFull())},
 	})
@@ -198,7 +198,7 @@ func (r *repairs) endTransfer(t *transfer, complete bool) {
 	if t.finalBytes > 0 { // other partitions may be waiting for their turn
 		r.syncSoon()
 	}
-	if t.p == r.store.catalogue {
+	if t.p == r.shared.store.catalogue {
 		r.syncSoon()
 	}
 }
@@ -302,7 +302,7 @@ func (r *repairs) onPull(from clock.Actor, f pullFrame) error {
 		return nil
 	}
 	s, known := r.serving[id]
-	p := r.store.find(f.ID)
+	p := r.shared.store.find(f.ID)
 	switch {
 	case !r.canServe(id, f, p):
 		r.sendChunk(from, chunkFrame{ID: f.ID, Xfer: f.Xfer, Step: f.Step, Gone: true})
@@ -406,7 +406,7 @@ func (r *repairs) nextDue() int {
 	}
 	return slices.IndexFunc(r.due, func(s *servedTransfer) bool {
 		to, connected := r.members.peers[s.id.to]
-		return !connected || to.chunks.bytes < r.windowLimit()
+		return !connected || to.chunks.bytes < r.shared.windowLimit()
 	})
 }
 
@@ -449,7 +449,7 @@ func (r *repairs) serveSlice(s *servedTransfer) bool {
 	// After Gone the peer starts a new transfer.
 	chunk := chunkFrame{ID: s.p.id, Xfer: s.id.id, Step: s.step, Gone: err != nil}
 	if err == nil {
-		s.answer.Delta = r.store.forPeers(s.answer.Delta)
+		s.answer.Delta = r.shared.store.forPeers(s.answer.Delta)
 		r.encoded = s.answer.AppendBinary(r.encoded[:0])
 		chunk.Answer = r.encoded
 		s.plan.DropLoaded()
@@ -476,14 +476,14 @@ func (r *repairs) stopServing(s *servedTransfer) {
 
 func (r *repairs) sendChunk(to clock.Actor, f chunkFrame) {
 	f.Retirements = r.retirement.digest
-	r.send(to, LaneBulk, r.codec.frame(frameChunk, f))
+	r.send(to, LaneBulk, r.shared.codec.frame(frameChunk, f))
 }
 
 // countRepair counts a completed transfer.
 func (r *repairs) countRepair(full bool) {
 	if full {
-		r.store.counters.byFull.Add(1)
+		r.shared.store.counters.byFull.Add(1)
 		return
 	}
-	r.store.counters.byLog.Add(1)
+	r.shared.store.counters.byLog.Add(1)
 }

@@ -47,7 +47,7 @@ func (o *restoration) add(ctx context.Context, e *archive.Entry) error {
 			return nil
 		}
 	case t.isThreeWay():
-		if result := o.resultOrSettle(ctx, t, &w, o.keepsValues(t)); result != nil {
+		if result := o.engine.resultOrSettle(ctx, t, &w, o.keepsValues(t)); result != nil {
 			countUnwritten(count, result, w.Fork.Siblings)
 			return nil
 		}
@@ -142,10 +142,10 @@ func (o *restoration) flush(ctx context.Context) error {
 		return fmt.Errorf("restore table %s: %w", o.current.Name, err)
 	}
 	w := &waiter{dots: o.count(t, ws, done), level: AckAll, timeout: restoreTimeout, isStaged: t.isStaged}
-	o.wakeLoop()
+	o.engine.wakeLoop()
 	if !t.isStaged && len(w.dots) > 0 {
 		o.current.state = incomplete
-		o.announce(t, ws, done)
+		o.engine.announce(t, ws, done)
 	}
 	if len(w.dots) == 0 || !t.isReplicated() && !t.parts[0].isPersistent() {
 		return nil
@@ -153,7 +153,7 @@ func (o *restoration) flush(ctx context.Context) error {
 	if !t.isReplicated() {
 		w.level = AckLocal
 	}
-	_, err = o.awaitWaiter(ctx, w)
+	_, err = o.engine.awaitWaiter(ctx, w)
 	return err
 }
 
@@ -199,8 +199,8 @@ const restoreRoomWait = 2 * time.Second
 func (o *restoration) applyWhenRoom(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
 	for waited := time.Duration(0); ; waited += TickInterval {
 		o.shared.makeRoom(t, ws)
-		if o.loadForWrites(ctx, t, ws) != nil { // the existing values are too large together, so each is read when it is needed
-			o.awaitSpilling(ctx, 0)
+		if o.engine.loadForWrites(ctx, t, ws) != nil { // the existing values are too large together, so each is read when it is needed
+			o.engine.awaitSpilling(ctx, 0)
 		}
 		done, err := o.apply(ctx, t, ws)
 		if waited >= restoreRoomWait || !errors.Is(err, kv.ErrMemoryFull) && !errors.Is(err, errEvicting) {
@@ -219,7 +219,7 @@ func (o *restoration) apply(ctx context.Context, t *table, ws []replica.Write) (
 	}
 	size := sizeOf(ws)
 	for t.isReplicated() {
-		err := o.awaitRoom(ctx, size)
+		err := o.engine.awaitRoom(ctx, size)
 		if err == nil {
 			break
 		}

@@ -115,7 +115,7 @@ func (o *restoration) checkExisting() error {
 	var full []string
 	for _, name := range o.names() {
 		t, err := o.shared.store.table(name)
-		if isOwn, _ := o.Whose(name); err != nil || !isOwn || o.asked.Mode == kv.RestoreReplace {
+		if isOwn, _ := o.engine.Whose(name); err != nil || !isOwn || o.asked.Mode == kv.RestoreReplace {
 			continue
 		}
 		var active catalogue.Handler

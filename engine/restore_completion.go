@@ -65,24 +65,24 @@ func (s *store) expectRestoredLocked(name string, versions []replica.Version) {
 // completeRestored ends the wait of the tables that have their keys, or cannot expect more.
 func (c *Core) completeRestored() {
 	isStarting := !c.wasReady
-	if c.wasReady = c.boot.ready; !c.store.hasIncomplete.Load() || !c.store.hasIncomplete.Swap(false) {
+	if c.wasReady = c.boot.ready; !c.shared.store.hasIncomplete.Load() || !c.shared.store.hasIncomplete.Swap(false) {
 		return
 	}
-	for _, t := range c.store.tablesWhere((*table).isIncomplete) {
+	for _, t := range c.shared.store.tablesWhere((*table).isIncomplete) {
 		r := t.completion.awaited.Load()
 		survivesRestarts := t.parts[0].isPersistent() && t.storageChange.Stamp == 0
-		_, isFinalized := c.store.retirement(r.Actor)
+		_, isFinalized := c.shared.store.retirement(r.Actor)
 		if t.hasAllOf(r.Restore) || isFinalized || isStarting && !survivesRestarts || c.hasAllThatExists(t) {
 			t.endWait()
 		} else {
-			c.store.hasIncomplete.Store(true)
+			c.shared.store.hasIncomplete.Store(true)
 		}
 	}
 }
 
 // hasAllThatExists reports whether every known member is connected, and has the table as this node does.
 func (c *Core) hasAllThatExists(t *table) bool {
-	if !c.boot.ready || c.published.Load().hasAbsentMembers() {
+	if !c.boot.ready || c.shared.published.Load().hasAbsentMembers() {
 		return false
 	}
 	ours := digestOf(t.name, t.epoch, t.parts[:])

@@ -59,7 +59,7 @@ func (o *restoration) restoreMarks(ctx context.Context) error {
 			return fmt.Errorf("restore the erasures of table %s: %w", r.Erasures.Table, err)
 		}
 		marks, _ := restoredMarks(r.Erasures) // inspectMarks has verified them
-		return o.writeMarks(ctx, t, marks)
+		return o.engine.writeMarks(ctx, t, marks)
 	})
 }
 

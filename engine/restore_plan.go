@@ -84,7 +84,7 @@ type planner struct {
 
 // place plans one table, and reports whether it fits. With isFinal it trusts checkMemory.
 func (p *planner) place(t *restored, isFinal bool) bool {
-	old, _ := p.shared.store.table(t.Name) // nil if there is none
+	old, _ := p.engine.shared.store.table(t.Name) // nil if there is none
 	replaces := old != nil && p.asked.Mode == kv.RestoreReplace
 	t.isInPlace = old != nil && p.asked.Mode == kv.RestoreMerge
 	need := p.prepare(t)
@@ -159,7 +159,7 @@ func (o *restoration) freeRoom(ctx context.Context) (free room, err error) {
 			}
 		}
 	}
-	least, err := o.leastDiskRoom(ctx, o.isReplicated())
+	least, err := o.engine.leastDiskRoom(ctx, o.isReplicated())
 	free.disk, o.fullestDisk = least.bytes, least.member
 	return free, err
 }
@@ -186,7 +186,7 @@ const reclaimTimeout = 2 * time.Minute
 func (o *restoration) awaitDiskRoom(ctx context.Context, t *restored) error {
 	needed, before := t.disk.bytes(), diskRoom{}
 	for waited := time.Duration(0); o.hasReplaced && needed > 0 && waited < reclaimTimeout; waited += storagePoll {
-		least, err := o.leastDiskRoom(ctx, !kinds.Has(t.Options, kinds.Unreplicated))
+		least, err := o.engine.leastDiskRoom(ctx, !kinds.Has(t.Options, kinds.Unreplicated))
 		if err != nil || least.bytes >= needed {
 			return err
 		}

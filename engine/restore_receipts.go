@@ -163,8 +163,8 @@ func (o *restoration) restoreHorizon(ctx context.Context) error {
 		return err
 	}
 	o.shared.store.markToSend(p)
-	o.wakeLoop()
-	_, err = o.awaitWaiter(ctx, &waiter{dots: []waitDot{{p: p, dot: raised[0].Dots[0]}}, level: AckAll, timeout: restoreTimeout, isStaged: t.isStaged})
+	o.engine.wakeLoop()
+	_, err = o.engine.awaitWaiter(ctx, &waiter{dots: []waitDot{{p: p, dot: raised[0].Dots[0]}}, level: AckAll, timeout: restoreTimeout, isStaged: t.isStaged})
 	return err
 }
 

@@ -138,12 +138,12 @@ func (s *store) promoteStagedLocked(name string, want catalogue.TableFact) (prom
 // notePromoted looks for conflicts in the staged tables that have become current since the last step. It
 // restarts the node if one of them had been discarded here.
 func (c *Core) notePromoted() {
-	promoted, hasReopened := c.store.takePromoted()
+	promoted, hasReopened := c.shared.store.takePromoted()
 	if hasReopened {
 		c.retirement.reincarnate("a restore has succeeded whose data this node had discarded")
 	}
 	for _, id := range promoted {
-		if t, err := c.store.tableAt(id.name, id.epoch); err == nil {
+		if t, err := c.shared.store.tableAt(id.name, id.epoch); err == nil {
 			c.outgoing.changed(t.parts[0], t.conflicts())
 		}
 	}
@@ -225,12 +225,12 @@ func (s *store) mayBeStagedAt(member clock.Actor, id catalogue.PartitionID) bool
 func (c *Core) deleteStagings() {
 	var keys []string
 	var absentSince map[clock.Actor]time.Time
-	for _, rec := range c.store.stagings() {
+	for _, rec := range c.shared.store.stagings() {
 		_, isConnected := c.members.peers[rec.Actor]
-		switch fact, _ := c.store.tableFact(rec.Table); {
-		case fact.Epoch > rec.Epoch, fact.Epoch == rec.Epoch && !c.published.Load().hasAbsentMembers():
+		switch fact, _ := c.shared.store.tableFact(rec.Table); {
+		case fact.Epoch > rec.Epoch, fact.Epoch == rec.Epoch && !c.shared.published.Load().hasAbsentMembers():
 			keys = append(keys, rec.Key())
-		case fact.Epoch == rec.Epoch, isConnected, rec.Actor == c.cfg.Actor:
+		case fact.Epoch == rec.Epoch, isConnected, rec.Actor == c.shared.cfg.Actor:
 		default:
 			if absentSince == nil {
 				absentSince = map[clock.Actor]time.Time{}
@@ -242,14 +242,14 @@ func (c *Core) deleteStagings() {
 	}
 	c.restorersAbsentSince = absentSince
 	if len(keys) > 0 && c.boot.ready && !slices.ContainsFunc(c.members.sorted, func(p *peer) bool { return !c.retirement.hasSameCatalogue(p) }) {
-		c.deleteRecords(keys)
+		c.shared.deleteRecords(keys)
 	}
 }
 
 // isAbandoned reports whether the node of a restore has restarted, or has been unreachable for too long. If
 // the restore is still running then, it fails.
 func (c *Core) isAbandoned(rec catalogue.Staging, absentSince time.Time) bool {
-	return c.now.Sub(absentSince) >= abandonAfter || rec.Node == c.cfg.Name ||
+	return c.now.Sub(absentSince) >= abandonAfter || rec.Node == c.shared.cfg.Name ||
 		slices.ContainsFunc(c.members.sorted, func(p *peer) bool { return p.hello.Name == rec.Node && p.hello.Ready })
 }
 

@@ -36,7 +36,7 @@ func (o *restoration) stage(ctx context.Context, t *restored) error {
 	if err != nil {
 		return err
 	}
-	return o.writeRecord(ctx, func() (dot clock.Dot, events []Event, err error) {
+	return o.engine.writeRecord(ctx, func() (dot clock.Dot, events []Event, err error) {
 		t.staging = o.shared.newStaging(t.Name, options)
 		dot, events, err = o.shared.putCatalogue(t.staging.Key(), o.shared.codec.Encode(t.staging), o.shared.stamp())
 		if t.staged = o.shared.store.openAt(t.Name, t.staging.Epoch); err == nil && t.staged == nil {
@@ -74,11 +74,11 @@ func (sh *sharedState) newStaging(name string, options TableOptions) catalogue.S
 // that to Core.deleteStagings.
 func (o *restoration) discardStaged() {
 	for _, t := range o.order {
-		if t.staged != nil && o.ctx.Err() == nil {
+		if t.staged != nil && o.engine.ctx.Err() == nil {
 			o.shared.deleteRecords([]string{t.staging.Key()})
 		}
 	}
-	o.wakeLoop()
+	o.engine.wakeLoop()
 }
 
 // swapFilled makes the filled tables current, and waits until the connected members have done the same.
@@ -108,8 +108,8 @@ func (o *restoration) swapFilled(ctx context.Context) error {
 		dots[i] = waitDot{p: o.shared.store.catalogue, dot: dot}
 		t.state, t.staged, o.hasReplaced = whole, nil, o.hasReplaced || swaps[i].replaces
 	}
-	o.wakeLoop()
-	if _, err := o.awaitWaiter(ctx, &waiter{dots: dots, level: AckAll, timeout: restoreTimeout}); err != nil {
+	o.engine.wakeLoop()
+	if _, err := o.engine.awaitWaiter(ctx, &waiter{dots: dots, level: AckAll, timeout: restoreTimeout}); err != nil {
 		return err
 	}
 	for i, t := range filled {
@@ -136,7 +136,7 @@ func (o *restoration) prepareSwap(ctx context.Context, t *restored) (swap, error
 	kept, absent := o.shared.store.table(t.Name)
 	switch {
 	case absent != nil || s.replaces:
-		if err := o.installBuiltin(ctx, t.askedHandler()); err != nil {
+		if err := o.engine.installBuiltin(ctx, t.askedHandler()); err != nil {
 			return s, err
 		}
 	case kept.options != t.staging.Options:
@@ -245,8 +245,8 @@ func (o *restoration) loadHandler(ctx context.Context, name string, written *cat
 	case err != nil, written != nil && written.Active.Disabled:
 		return nil //nolint:nilerr // a table that has been dropped since was still restored
 	case written == nil:
-		return o.upgradeBuiltin(ctx, t)
+		return o.engine.upgradeBuiltin(ctx, t)
 	}
-	_, err = o.activated(ctx, t, written.Active)
+	_, err = o.engine.activated(ctx, t, written.Active)
 	return err
 }

@@ -71,7 +71,7 @@ func (o *restoration) writeEntries(ctx context.Context, isChosen func(*restored)
 				return o.beginTable(ctx, t)
 			}
 		case r.Entry != nil && o.current != nil:
-			defer o.release(o.countCopy(r.Entry))
+			defer o.engine.release(o.engine.countCopy(r.Entry))
 			return o.add(ctx, r.Entry)
 		case r.AbsentKey != nil && o.current != nil:
 			return o.add(ctx, r.AbsentKey)
@@ -135,7 +135,7 @@ func (o *restoration) dropFirst(ctx context.Context, t *restored) error {
 			return err
 		}
 	}
-	err := o.DropTable(ctx, t.Name)
+	err := o.engine.DropTable(ctx, t.Name)
 	if _, absent := o.shared.store.table(t.Name); absent != nil { // even if the drop was not acknowledged
 		t.state, t.count.DroppedFirst, o.hasReplaced = incomplete, true, true
 	}
@@ -170,7 +170,7 @@ func (o *restoration) makeTable(ctx context.Context, t *restored) error {
 	}
 	options := t.Options
 	options.Handler = t.askedHandler()
-	_, err := o.createTable(ctx, t.Name, options, func() error { return nil }) // checkMemory has counted it
+	_, err := o.engine.createTable(ctx, t.Name, options, func() error { return nil }) // checkMemory has counted it
 	if _, absent := o.shared.store.table(t.Name); absent == nil {
 		t.state = incomplete
 	}
@@ -195,7 +195,7 @@ func (o *restoration) finishInPlace(ctx context.Context, was *restored) error {
 	}
 	t, err := o.shared.store.table(was.Name)
 	if err == nil {
-		err = o.addMissingIndexes(ctx, t, was.OptionalIndexes)
+		err = o.engine.addMissingIndexes(ctx, t, was.OptionalIndexes)
 	}
 	if err == nil {
 		was.state = whole

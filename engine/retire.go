@@ -118,7 +118,7 @@ type finalizeState struct {
 }
 
 func (rt *retirement) finalizeStateOf(s catalogue.Retirement) finalizeState {
-	at := finalizeState{opened: rt.store.opened.Load(), isNone: len(s.Entries) == 0}
+	at := finalizeState{opened: rt.shared.store.opened.Load(), isNone: len(s.Entries) == 0}
 	if !at.isNone {
 		at.entries = &s.Entries[0]
 	}
@@ -133,7 +133,7 @@ func newRetirement() retirement {
 // their next phases.
 func (rt *retirement) startRound() {
 	rt.rewriteLostReports()
-	if rt.store.dropOutdatedReports() {
+	if rt.shared.store.dropOutdatedReports() {
 		rt.applyRetirements()
 	}
 	rt.noteDeadActors()
@@ -160,7 +160,7 @@ func (rt *retirement) startRound() {
 	if len(rt.proposed) == 0 {
 		return
 	}
-	rt.members.broadcast(rt.codec.frame(frameRetire, retireFrame{Round: rt.round, Actors: rt.proposed}))
+	rt.members.broadcast(rt.shared.codec.frame(frameRetire, retireFrame{Round: rt.round, Actors: rt.proposed}))
 	rt.concludeRound()
 }
 
@@ -168,7 +168,7 @@ func (rt *retirement) startRound() {
 func (rt *retirement) mayPropose() bool {
 	leadsRounds := rt.boot.ready && rt.members.hasSmallestActor()
 	// A record must not show the epoch of a staged table, which may never become current.
-	return leadsRounds && rt.allConnected() && len(rt.store.stagings()) == 0
+	return leadsRounds && rt.allConnected() && len(rt.shared.store.stagings()) == 0
 }
 
 // rewriteLostReports writes a retirement record to the catalogue if a peer has reported it, but the
@@ -178,23 +178,23 @@ func (rt *retirement) rewriteLostReports() {
 	if !rt.boot.ready {
 		return
 	}
-	for _, rec := range rt.store.lostReports() {
-		_, events, err := rt.putCatalogue(catalogue.KeyRetirement+rec.Actor.String(), rt.codec.Encode(rec), rt.stamp())
-		rt.reportWritten(events, err)
+	for _, rec := range rt.shared.store.lostReports() {
+		_, events, err := rt.shared.putCatalogue(catalogue.KeyRetirement+rec.Actor.String(), rt.shared.codec.Encode(rec), rt.shared.stamp())
+		rt.shared.reportWritten(events, err)
 	}
 }
 
 // takeOverRecords reissues a dead actor's catalogue records under this node's actor. It skips
 // module chunks, which are large and rare. It also gives new carriers to the actor's receipts.
 func (rt *retirement) takeOverRecords(a clock.Actor) {
-	p := rt.store.catalogue
+	p := rt.shared.store.catalogue
 	var again []replica.Reissued
 	p.update(func(r *replica.Replica) {
 		again = r.Reassign(a, func(key string) bool { return !strings.HasPrefix(key, catalogue.KeyModule) })
 	})
 	rt.sendReissued(p, again)
 	users := rt.usersToReissue(a)
-	for _, p := range rt.everyPartition() {
+	for _, p := range rt.shared.everyPartition() {
 		p.update(func(r *replica.Replica) {
 			r.NameTags(a, users)
 			again = r.ReassignReceipts(a)
@@ -206,12 +206,12 @@ func (rt *retirement) takeOverRecords(a clock.Actor) {
 // noteDeadActors updates deadSince for all actors in the local clocks and records.
 func (rt *retirement) noteDeadActors() {
 	named := map[clock.Actor]struct{}{}
-	for _, p := range rt.everyPartition() {
+	for _, p := range rt.shared.everyPartition() {
 		for _, a := range p.actors() {
 			named[a] = struct{}{}
 		}
 	}
-	for _, s := range rt.store.retirements() {
+	for _, s := range rt.shared.store.retirements() {
 		named[s.Actor] = struct{}{}
 	}
 	live := rt.members.liveActors()
@@ -241,7 +241,7 @@ func (rt *retirement) allConnected() bool {
 func (rt *retirement) proposals() iter.Seq[retireProposal] {
 	return func(yield func(retireProposal) bool) {
 		for _, a := range clock.SortedActors(rt.deadSince) {
-			if rt.now.Sub(rt.deadSince[a]) >= rt.cfg.CloseAfter && !yield(rt.proposalFor(a)) {
+			if rt.now.Sub(rt.deadSince[a]) >= rt.shared.cfg.CloseAfter && !yield(rt.proposalFor(a)) {
 				return
 			}
 		}
@@ -249,7 +249,7 @@ func (rt *retirement) proposals() iter.Seq[retireProposal] {
 }
 
 func (rt *retirement) proposalFor(a clock.Actor) retireProposal {
-	rec, isRecorded := rt.store.retirement(a)
+	rec, isRecorded := rt.shared.store.retirement(a)
 	q := retireProposal{Actor: a, Retire: isRecorded && !rt.lacksAccepted(rec)}
 	if !q.Retire {
 		q.Digest = rt.entriesDigest(rt.entriesOf(a))
@@ -260,7 +260,7 @@ func (rt *retirement) proposalFor(a clock.Actor) retireProposal {
 // entriesOf returns an actor's non-empty clock entries in all replicated partitions.
 func (rt *retirement) entriesOf(a clock.Actor) []catalogue.RetirementEntry {
 	var out []catalogue.RetirementEntry
-	for _, p := range rt.everyPartition() {
+	for _, p := range rt.shared.everyPartition() {
 		if e := p.entry(a); !e.IsEmpty() {
 			out = append(out, catalogue.NewRetirementEntry(p.id, e))
 		}
@@ -269,7 +269,7 @@ func (rt *retirement) entriesOf(a clock.Actor) []catalogue.RetirementEntry {
 }
 
 func (rt *retirement) entriesDigest(entries []catalogue.RetirementEntry) uint64 {
-	return xxh3.Hash(rt.codec.Encode(entries))
+	return xxh3.Hash(rt.shared.codec.Encode(entries))
 }
 
 // agrees answers a proposal. Agreeing to finalize an actor fences it.
@@ -282,7 +282,7 @@ func (rt *retirement) agrees(q retireProposal) bool {
 	if alive || !mayAnswer {
 		return false
 	}
-	if rt.store.hasDisk() && rt.store.dirtySet.Load().nextBackfill() != nil {
+	if rt.shared.store.hasDisk() && rt.shared.store.dirtySet.Load().nextBackfill() != nil {
 		// Some data has not been written to disk yet, so a restart would lose mutations that the
 		// node had agreed that it has.
 		return false
@@ -300,7 +300,7 @@ func (rt *retirement) agrees(q retireProposal) bool {
 
 // isRetirable reports whether nothing of a finalized actor remains on this node.
 func (rt *retirement) isRetirable(a clock.Actor) bool {
-	return !slices.ContainsFunc(rt.everyPartition(), func(p *partition) bool { return p.hasRemainsOf(a) })
+	return !slices.ContainsFunc(rt.shared.everyPartition(), func(p *partition) bool { return p.hasRemainsOf(a) })
 }
 
 // isFenced reports whether frames from an actor are no longer accepted.
@@ -315,7 +315,7 @@ func (rt *retirement) onRetire(from clock.Actor, f retireFrame) error {
 	for _, q := range f.Actors[:min(len(f.Actors), maxRetirementsPerRound)] {
 		reply.Agreed = append(reply.Agreed, rt.agrees(q))
 	}
-	rt.send(from, LaneFast, rt.codec.frame(frameRetireReply, reply))
+	rt.send(from, LaneFast, rt.shared.codec.frame(frameRetireReply, reply))
 	return nil
 }
 
@@ -357,7 +357,7 @@ func (rt *retirement) concludeRound() {
 
 // recordFor returns the record for a proposal that all members have accepted.
 func (rt *retirement) recordFor(q retireProposal) catalogue.Retirement {
-	rec, known := rt.store.retirement(q.Actor)
+	rec, known := rt.shared.store.retirement(q.Actor)
 	switch {
 	case !known:
 		rec = rt.localRecord(q.Actor)
@@ -371,7 +371,7 @@ func (rt *retirement) recordFor(q retireProposal) catalogue.Retirement {
 		rec = rec.WithFinalizedAt()
 	}
 	// Times increase from round to round, whatever the clock says.
-	rec.Retired, rec.Time = rec.Retired || q.Retire, max(uint64(rt.now.UnixMilli()), rt.store.latestRetirement(), rt.store.finals.load().newest+1)
+	rec.Retired, rec.Time = rec.Retired || q.Retire, max(uint64(rt.now.UnixMilli()), rt.shared.store.latestRetirement(), rt.shared.store.finals.load().newest+1)
 	return rec
 }
 
@@ -380,15 +380,15 @@ func (rt *retirement) recordFor(q retireProposal) catalogue.Retirement {
 func (rt *retirement) localRecord(a clock.Actor) catalogue.Retirement {
 	rec := catalogue.Retirement{Actor: a, Entries: rt.entriesOf(a)}
 	var tables []catalogue.PartitionID
-	for _, t := range rt.store.tablesWhere(func(t *table) bool { return t.isReplicated() }) {
+	for _, t := range rt.shared.store.tablesWhere(func(t *table) bool { return t.isReplicated() }) {
 		tables = append(tables, t.parts[0].id)
 	}
 	return rec.WithEpochs(tables)
 }
 
 func (rt *retirement) writeRetirement(rec catalogue.Retirement) {
-	_, events, err := rt.putCatalogue(catalogue.KeyRetirement+rec.Actor.String(), rt.codec.Encode(rec), rt.stamp())
-	rt.reportWritten(events, err)
+	_, events, err := rt.shared.putCatalogue(catalogue.KeyRetirement+rec.Actor.String(), rt.shared.codec.Encode(rec), rt.shared.stamp())
+	rt.shared.reportWritten(events, err)
 }
 
 // Narrowing a record. A mutation that a record accepts can still disappear, if it was only in
@@ -399,7 +399,7 @@ func (rt *retirement) writeRetirement(rec catalogue.Retirement) {
 // lacksAccepted reports whether this node lacks mutations that the record accepts.
 func (rt *retirement) lacksAccepted(rec catalogue.Retirement) bool {
 	entries := rec.ByPartition()
-	return slices.ContainsFunc(rt.everyPartition(), func(p *partition) bool { return !p.entry(rec.Actor).Covers(entries[p.id]) })
+	return slices.ContainsFunc(rt.shared.everyPartition(), func(p *partition) bool { return !p.entry(rec.Actor).Covers(entries[p.id]) })
 }
 
 // narrowed returns the record without the mutations that this node lacks. The caller has

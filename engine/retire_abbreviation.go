@@ -81,9 +81,9 @@ func (f *finalEntries) load() finalRecords {
 // publishRecords replaces the snapshot if the records or the cutoff have changed. A node that is starting
 // has not seen the records age, and goes by its wall clock.
 func (rt *retirement) publishRecords(records []catalogue.Retirement) {
-	f, round := &rt.store.finals, rt.cfg.CloseAfter/retirementRounds
+	f, round := &rt.shared.store.finals, rt.shared.cfg.CloseAfter/retirementRounds
 	last := f.load()
-	next := finalRecords{version: last.version + 1, newest: rt.store.latestRetirement(), records: last.records}
+	next := finalRecords{version: last.version + 1, newest: rt.shared.store.latestRetirement(), records: last.records}
 	for _, s := range records {
 		next.newest = max(next.newest, s.Time)
 	}
@@ -106,10 +106,10 @@ func unixMilliOf(t time.Time) uint64 { return uint64(max(0, t.UnixMilli())) }
 
 // advanceCutoff is called at the start of each round.
 func (rt *retirement) advanceCutoff() {
-	last := rt.store.finals.load()
+	last := rt.shared.store.finals.load()
 	rt.process.aged, rt.process.aging = max(rt.process.aged, rt.process.aging), last.newest
 	if min(rt.process.aged, last.newest) != last.cutoff {
-		rt.publishRecords(rt.store.retirements())
+		rt.publishRecords(rt.shared.store.retirements())
 	}
 }
 

@@ -73,14 +73,14 @@ func (rt *retirement) hasReportFrom(member clock.Actor) bool {
 // hasSameCatalogue reports whether the member's last hello had the same catalogue digest as this
 // node has.
 func (rt *retirement) hasSameCatalogue(p *peer) bool {
-	return slices.Contains(p.hello.Tables, digestOf("", 0, []*partition{rt.store.catalogue}))
+	return slices.Contains(p.hello.Tables, digestOf("", 0, []*partition{rt.shared.store.catalogue}))
 }
 
 // askRetirements requests a member's records, unless it did so just now.
 func (rt *retirement) askRetirements(p *peer) {
 	if rt.now.Sub(p.askedRetirements) >= retirementsRetry+rt.members.answerDelay(p.actor) {
 		p.askedRetirements = rt.now
-		rt.send(p.actor, LaneFast, rt.codec.frame(frameAskRetirements, askRetirementsFrame{}))
+		rt.send(p.actor, LaneFast, rt.shared.codec.frame(frameAskRetirements, askRetirementsFrame{}))
 	}
 }
 
@@ -94,10 +94,10 @@ type askRetirementsFrame struct{}
 func (rt *retirement) onAskRetirements(from clock.Actor, _ askRetirementsFrame) error {
 	var records []catalogue.ReportedRetirement
 	if !rt.boot.standalone {
-		records = rt.store.reports()
+		records = rt.shared.store.reports()
 	}
 	rt.noteCompared(records)
-	rt.send(from, LaneFast, rt.codec.frame(frameRetirements, retirementsFrame{Retirements: records}))
+	rt.send(from, LaneFast, rt.shared.codec.frame(frameRetirements, retirementsFrame{Retirements: records}))
 	p, isPeer := rt.members.peers[from]
 	knowsNoRecords := isPeer && p.knownRetirements == 0
 	// Two nodes without records would ask each other forever.
@@ -127,14 +127,14 @@ func (rt *retirement) onRetirements(from clock.Actor, f retirementsFrame) error 
 	news, isNarrowed := false, false
 	records := make([]catalogue.Retirement, len(f.Retirements))
 	for i, s := range f.Retirements {
-		held, isHeld := rt.store.retirement(s.Seal.Actor)
-		if rt.store.addReport(s) {
+		held, isHeld := rt.shared.store.retirement(s.Seal.Actor)
+		if rt.shared.store.addReport(s) {
 			news, isNarrowed = true, isNarrowed || isHeld && rt.acceptsMore(held, s.Seal)
 		}
 		records[i] = s.Seal
 	}
 	if isNarrowed { // a digest of the actors alone does not show this, so the peers might not ask
-		rt.members.broadcast(rt.codec.frame(frameRetirements, retirementsFrame{Retirements: rt.store.reports()}))
+		rt.members.broadcast(rt.shared.codec.frame(frameRetirements, retirementsFrame{Retirements: rt.shared.store.reports()}))
 	}
 	if news {
 		rt.applyRetirements()
@@ -169,16 +169,16 @@ func (rt *retirement) sendReissued(p *partition, again []replica.Reissued) {
 		keys[i] = m.Key
 		rt.reissued = append(rt.reissued, Reissued{Table: p.id.Table, Epoch: p.id.Epoch, Again: m})
 	}
-	rt.store.markToSend(p)
+	rt.shared.store.markToSend(p)
 	rt.outgoing.changed(p, keys)
 }
 
 // applyRetirements brings the replicas in line with all retirement records. It restarts the node if
 // its own actor was finalized, or if it must sync to apply a record.
 func (rt *retirement) applyRetirements() {
-	rt.store.dropOutdatedReports()
-	records := rt.store.retirements()
-	if slices.ContainsFunc(records, func(s catalogue.Retirement) bool { return s.Actor == rt.cfg.Actor }) {
+	rt.shared.store.dropOutdatedReports()
+	records := rt.shared.store.retirements()
+	if slices.ContainsFunc(records, func(s catalogue.Retirement) bool { return s.Actor == rt.shared.cfg.Actor }) {
 		// This node was cut off and forgotten, and the others have finalized its actor. They accept no more of its frames.
 		rt.reincarnate(reasonRetired)
 		return
@@ -223,7 +223,7 @@ func (rt *retirement) reincarnate(reason string) {
 		return
 	}
 	rt.stopped = true
-	rt.report(Event{Kind: EventRestart, Attrs: []slog.Attr{slog.String("reason", reason)}})
+	rt.shared.report(Event{Kind: EventRestart, Attrs: []slog.Attr{slog.String("reason", reason)}})
 	rt.members.sendBye()
 	rt.do(Restart{Reason: reason})
 }
@@ -234,8 +234,8 @@ func (rt *retirement) finalize(s catalogue.Retirement, ofPeers tableEpochs) {
 	keys := 0
 	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s, ofPeers)
 	users, keepsEdits := rt.usersToReissue(s.Actor), rt.members.leastRelease() >= releaseFourteen
-	successor, hasSuccessor := sync.OnceValue(func() clock.Actor { return rt.successorActor(s) }), false
-	for _, p := range rt.everyPartition() {
+	successor, hasSuccessor := sync.OnceValue(func() clock.Actor { return rt.shared.successorActor(s) }), false
+	for _, p := range rt.shared.everyPartition() {
 		if skipped[p.id.Table] {
 			// The table has moved to a later epoch while this node was forgotten, and the record does not mention the old
 			// one. All mutations there would count as lost, and reissuing them would bring deleted keys back.
@@ -254,19 +254,19 @@ func (rt *retirement) finalize(s catalogue.Retirement, ofPeers tableEpochs) {
 			again = append(again, r.Narrow(s.Actor, entries[p.id])...)
 		})
 		if err != nil {
-			rt.report(Event{Kind: EventError, Table: p.id.Table, Err: err})
+			rt.shared.report(Event{Kind: EventError, Table: p.id.Table, Err: err})
 		}
 		keys += len(again)
 		rt.sendReissued(p, again)
 	}
 	if keys > 0 {
-		rt.report(Event{Kind: EventRestored, Peer: s.Actor.Short(), Attrs: []slog.Attr{slog.Int("keys", keys)}})
+		rt.shared.report(Event{Kind: EventRestored, Peer: s.Actor.Short(), Attrs: []slog.Attr{slog.Int("keys", keys)}})
 	}
 	if !hasSuccessor {
 		return
 	}
 	// Another member has brought lost edits of this actor before, and this node may have more.
-	if next, isFinal := rt.store.retirement(successor()); isFinal {
+	if next, isFinal := rt.shared.store.retirement(successor()); isFinal {
 		rt.finalize(next, ofPeers)
 	}
 }
@@ -296,7 +296,7 @@ func (rt *retirement) retire(s catalogue.Retirement, ofPeers tableEpochs) {
 func (rt *retirement) retireDeferred(donor clock.Actor) {
 	rt.deferred = nil
 	named, ofPeers := rt.namedBy(donor), rt.epochsOfPeers()
-	rt.removeRetired(slices.DeleteFunc(rt.store.retirements(), func(s catalogue.Retirement) bool {
+	rt.removeRetired(slices.DeleteFunc(rt.shared.store.retirements(), func(s catalogue.Retirement) bool {
 		if _, done := rt.retired[s.Actor]; done || !s.Retired {
 			return true
 		}
@@ -316,12 +316,12 @@ func (rt *retirement) removeRetired(records []catalogue.Retirement) {
 	for _, s := range records {
 		rt.retired[s.Actor] = struct{}{}
 		delete(rt.finalizedBy, s.Actor)
-		rt.report(Event{Kind: EventRetired, Peer: s.Actor.Short()})
+		rt.shared.report(Event{Kind: EventRetired, Peer: s.Actor.Short()})
 	}
 	rt.isEraStarted = false
-	rt.store.setRetired(rt.retired)
-	rt.members.former = slices.DeleteFunc(rt.members.former, rt.store.isRetired)
-	parts := rt.everyPartition()
+	rt.shared.store.setRetired(rt.retired)
+	rt.members.former = slices.DeleteFunc(rt.members.former, rt.shared.store.isRetired)
+	parts := rt.shared.everyPartition()
 	for _, s := range records {
 		for _, p := range parts {
 			var changed []string
@@ -338,11 +338,11 @@ func (rt *retirement) missesAnyOf(s catalogue.Retirement, ofPeers tableEpochs) b
 		p.view(func(r *replica.Replica) { misses = r.NumVersions(s.Actor) > 0 || !r.Entry(s.Actor).Covers(counts) })
 		return misses
 	}
-	if misses(rt.store.catalogue, s.Of(rt.store.catalogue.id)) {
+	if misses(rt.shared.store.catalogue, s.Of(rt.shared.store.catalogue.id)) {
 		return true // the usual case: every actor has written to the catalogue
 	}
 	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s, ofPeers)
-	return slices.ContainsFunc(rt.everyPartition(), func(p *partition) bool {
+	return slices.ContainsFunc(rt.shared.everyPartition(), func(p *partition) bool {
 		awaitsMove := skipped[p.id.Table] && !p.entry(s.Actor).IsEmpty() // see finalize
 		return awaitsMove || misses(p, entries[p.id])
 	})
@@ -355,7 +355,7 @@ func (rt *retirement) noteRecords(records []catalogue.Retirement) {
 		kept[s.Actor] = struct{}{}
 		delete(rt.fenced, s.Actor) // the record fences it from now on
 		if _, known := rt.recorded[s.Actor]; !known {
-			rt.report(Event{Kind: EventClosed, Peer: s.Actor.Short()})
+			rt.shared.report(Event{Kind: EventClosed, Peer: s.Actor.Short()})
 		}
 	}
 	rt.recorded = kept
@@ -367,7 +367,7 @@ func (rt *retirement) noteRecords(records []catalogue.Retirement) {
 		return !still
 	})
 	if len(rt.retired) < before {
-		rt.store.setRetired(rt.retired)
+		rt.shared.store.setRetired(rt.retired)
 	}
 }
 

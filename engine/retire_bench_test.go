@@ -21,13 +21,13 @@ func BenchmarkManyIncarnationsThatAreOver(b *testing.B) {
 	}
 	c := s.core()
 	var entries []catalogue.RetirementEntry
-	for _, p := range c.everyPartition() {
+	for _, p := range c.shared.everyPartition() {
 		entries = append(entries, catalogue.RetirementEntry{ID: p.id, Known: []uint64{1, 9}})
 	}
 	for i := range many {
 		actor := clock.ActorFrom([16]byte{200, byte(i >> 8), byte(i)})
 		rec := catalogue.Retirement{Actor: actor, Retired: true, Time: uint64(s.now.UnixMilli()), Entries: entries}
-		_, _, _ = c.putCatalogue(catalogue.KeyRetirement+actor.String(), c.codec.Encode(rec), c.stamp())
+		_, _, _ = c.shared.putCatalogue(catalogue.KeyRetirement+actor.String(), c.shared.codec.Encode(rec), c.shared.stamp())
 	}
 	began := time.Now()
 	s.step()
@@ -52,7 +52,7 @@ func BenchmarkManyIncarnationsThatAreOver(b *testing.B) {
 	})
 	b.Run("question of a member", func(b *testing.B) {
 		for b.Loop() {
-			c.store.reports()
+			c.shared.store.reports()
 		}
 	})
 }

@@ -16,20 +16,20 @@ func TestNoDataAreTakenFromAMemberBeforeItsNarrowedRecordIsKnown(t *testing.T) {
 	f.run(6 * time.Second)
 	a, b, gone := f.core("a"), f.core("b"), peerActor(99)
 	accepting := func(last uint64) catalogue.Retirement {
-		return catalogue.Retirement{Actor: gone, Entries: []catalogue.RetirementEntry{{ID: a.store.catalogue.id, Known: []uint64{1, last}}}}
+		return catalogue.Retirement{Actor: gone, Entries: []catalogue.RetirementEntry{{ID: a.shared.store.catalogue.id, Known: []uint64{1, last}}}}
 	}
 	b.retirement.writeRetirement(accepting(2))
 	f.run(time.Second)
-	require.True(t, a.retirement.knowsRetirementsOf(b.cfg.Actor, b.retirement.digest))
+	require.True(t, a.retirement.knowsRetirementsOf(b.shared.cfg.Actor, b.retirement.digest))
 
 	f.deliver = func(_, _ string, e Transmit) bool { return isHeartbeat(e.Payload) }
 	b.retirement.writeRetirement(accepting(1))
 	f.run(200 * time.Millisecond)
-	require.False(t, a.retirement.knowsRetirementsOf(b.cfg.Actor, b.retirement.digest))
+	require.False(t, a.retirement.knowsRetirementsOf(b.shared.cfg.Actor, b.retirement.digest))
 
 	f.deliver = func(string, string, Transmit) bool { return true }
 	f.run(2 * time.Second)
-	require.True(t, a.retirement.knowsRetirementsOf(b.cfg.Actor, b.retirement.digest))
-	rec, _ := a.store.retirement(gone)
-	require.False(t, rec.Of(a.store.catalogue.id).Has(2))
+	require.True(t, a.retirement.knowsRetirementsOf(b.shared.cfg.Actor, b.retirement.digest))
+	rec, _ := a.shared.store.retirement(gone)
+	require.False(t, rec.Of(a.shared.store.catalogue.id).Has(2))
 }

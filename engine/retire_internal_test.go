@@ -14,7 +14,7 @@ import (
 // mutation is a frame with a put of a key of carts by another incarnation, on top of what others wrote.
 func (s *solo) mutation(from clock.Actor, sequence uint64, key string, seen clock.Context) Input {
 	s.t.Helper()
-	carts, err := s.core().store.table("carts")
+	carts, err := s.core().shared.store.table("carts")
 	require.NoError(s.t, err)
 	r := replica.New(from, replica.Options{})
 	_, err = r.Write(replica.Write{Key: key, Value: []byte("v"), Context: seen})
@@ -37,9 +37,9 @@ func (s *solo) replies(effects []Effect) (out retireReplyFrame) {
 	s.t.Helper()
 	for _, e := range effects {
 		if f, ok := e.(Transmit); ok && frameKind(f.Payload[1]) == frameRetireReply {
-			_, body, err := s.core().codec.open(f.Payload)
+			_, body, err := s.core().shared.codec.open(f.Payload)
 			require.NoError(s.t, err)
-			out, err = decode[retireReplyFrame](s.core().codec, body)
+			out, err = decode[retireReplyFrame](s.core().shared.codec, body)
 			require.NoError(s.t, err)
 		}
 	}
@@ -69,7 +69,7 @@ func TestNoDataAreTakenFromAMemberThatIsNewBeforeItHasReportedItsRetirements(t *
 	gone, peer, c := peerActor(3), peerActor(2), s.core()
 	s.dead(gone, "k")
 	ours := catalogue.Retirement{Actor: gone, Entries: c.retirement.entriesOf(gone)}
-	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(ours), c.stamp())
+	_, _, err := c.shared.putCatalogue(catalogue.KeyRetirement+gone.String(), c.shared.codec.Encode(ours), c.shared.stamp())
 	require.NoError(t, err)
 	s.step(s.hello("b", peer))
 	theirs := []catalogue.Retirement{{Actor: gone}}
@@ -85,7 +85,7 @@ func TestNoDataAreTakenFromAMemberThatIsNewBeforeItHasReportedItsRetirements(t *
 func TestMemberThatAsksIsSentTheRetirements(t *testing.T) {
 	s := newSolo(t)
 	c := s.core()
-	_, _, err := c.putCatalogue(catalogue.KeyRetirement+peerActor(3).String(), c.codec.Encode(catalogue.Retirement{Actor: peerActor(3)}), c.stamp())
+	_, _, err := c.shared.putCatalogue(catalogue.KeyRetirement+peerActor(3).String(), c.shared.codec.Encode(catalogue.Retirement{Actor: peerActor(3)}), c.shared.stamp())
 	require.NoError(t, err)
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
@@ -124,7 +124,7 @@ func TestNobodyAgreesThatALiveIncarnationIsDead(t *testing.T) {
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
 	c := s.core()
-	for _, live := range []clock.Actor{peer, c.cfg.Actor} {
+	for _, live := range []clock.Actor{peer, c.shared.cfg.Actor} {
 		ask := retireFrame{Round: 1, Actors: []retireProposal{{Actor: live, Digest: c.retirement.entriesDigest(c.retirement.entriesOf(live))}}}
 		require.Equal(t, []bool{false}, s.replies(s.step(s.arrived(peer, frameRetire, ask))).Agreed)
 	}
@@ -151,7 +151,7 @@ func TestFrameThatNamesARetiredIncarnationIsTakenWithoutIt(t *testing.T) {
 	s.create("carts")
 	gone, peer := peerActor(3), peerActor(2)
 	c := s.core()
-	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.stamp())
+	_, _, err := c.shared.putCatalogue(catalogue.KeyRetirement+gone.String(), c.shared.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.shared.stamp())
 	require.NoError(t, err)
 	s.step(s.hello("b", peer))
 	s.step(s.hello("b", peer))
@@ -179,11 +179,11 @@ func TestLostMutationOfARetiredIncarnationRemovesNothing(t *testing.T) {
 			s := newSolo(t)
 			s.create("carts")
 			c := s.core()
-			_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.stamp())
+			_, _, err := c.shared.putCatalogue(catalogue.KeyRetirement+gone.String(), c.shared.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.shared.stamp())
 			require.NoError(t, err)
 			s.step(s.hello("b", peer))
 			s.step(s.mutation(peer, 1, "k", nil))
-			carts, err := c.store.table("carts")
+			carts, err := c.shared.store.table("carts")
 			require.NoError(t, err)
 
 			author := replica.New(gone, replica.Options{})
@@ -201,7 +201,7 @@ func TestIncarnationThatTheOthersHaveFinalizedContinuesAsAnother(t *testing.T) {
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
 	require.False(t, restarts(s.step(s.arrived(peer, frameBye, byeFrame{Closed: peerActor(4)}))), "that is another")
-	require.True(t, restarts(s.step(s.arrived(peer, frameBye, byeFrame{Closed: s.core().cfg.Actor}))))
+	require.True(t, restarts(s.step(s.arrived(peer, frameBye, byeFrame{Closed: s.core().shared.cfg.Actor}))))
 }
 
 // The reported records must match the digest in every frame. Otherwise the receiver would ask
@@ -212,14 +212,14 @@ func TestReportedRetirementsMatchTheDigest(t *testing.T) {
 	s.step(s.hello("b", peer))
 	told := catalogue.ReportedRetirement{Seal: catalogue.Retirement{Actor: gone}, Dots: []clock.Dot{{Actor: peer, Counter: 1}}}
 	s.step(s.arrived(peer, frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{told}}))
-	require.Len(t, c.store.retirements(), 1)
-	_, _, err := c.putCatalogue(catalogue.KeyRetirement+gone.String(), c.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.stamp())
+	require.Len(t, c.shared.store.retirements(), 1)
+	_, _, err := c.shared.putCatalogue(catalogue.KeyRetirement+gone.String(), c.shared.codec.Encode(catalogue.Retirement{Actor: gone, Retired: true}), c.shared.stamp())
 	require.NoError(t, err)
-	reports := c.store.reports()
+	reports := c.shared.store.reports()
 	require.Len(t, reports, 1)
 	require.True(t, reports[0].Seal.Retired)
 	s.step()
-	require.Empty(t, c.store.facts.Told)
+	require.Empty(t, c.shared.store.facts.Told)
 	require.Equal(t, digestOfRecords([]catalogue.Retirement{reports[0].Seal}), c.retirement.digest)
 }
 
@@ -236,24 +236,24 @@ func TestReportedRetirementSurvivesTheLossOfItsMutation(t *testing.T) {
 		_, err := r.Write(replica.Write{Key: key, Value: []byte("v")})
 		require.NoError(t, err)
 		delta, _ := r.Drain(1 << 20)
-		group := mutationGroup{ID: c.store.catalogue.id, Delta: delta.AppendBinary(nil)}
+		group := mutationGroup{ID: c.shared.store.catalogue.id, Delta: delta.AppendBinary(nil)}
 		if i > 0 { // the first one is lost
 			s.step(s.arrived(peer, frameMutations, mutationsFrame{Sequence: 1, Retirements: c.retirement.digest, Groups: []mutationGroup{group}}))
 		}
 	}
-	_, _, err := c.putCatalogue(catalogue.KeyRetirement+peer.String(), c.codec.Encode(catalogue.Retirement{
-		Actor: peer, Entries: []catalogue.RetirementEntry{{ID: c.store.catalogue.id, Known: []uint64{2, 2}}},
-	}), c.stamp())
+	_, _, err := c.shared.putCatalogue(catalogue.KeyRetirement+peer.String(), c.shared.codec.Encode(catalogue.Retirement{
+		Actor: peer, Entries: []catalogue.RetirementEntry{{ID: c.shared.store.catalogue.id, Known: []uint64{2, 2}}},
+	}), c.shared.stamp())
 	require.NoError(t, err)
 	s.step()
 	lost := clock.Dot{Actor: peer, Counter: 1}
-	require.True(t, c.store.catalogue.rep.IsLost(lost) && c.store.catalogue.rep.Knows(c.cfg.Actor, lost), "nobody has it, and the clock says it is known")
+	require.True(t, c.shared.store.catalogue.rep.IsLost(lost) && c.shared.store.catalogue.rep.Knows(c.shared.cfg.Actor, lost), "nobody has it, and the clock says it is known")
 	c.retirement.applyRetirements()
-	rec, known := c.store.retirement(gone)
+	rec, known := c.shared.store.retirement(gone)
 	require.True(t, known && rec.Retired)
 	s.run(3 * time.Second)
-	require.True(t, c.store.facts.Seals[gone].Retired, "it is in the catalogue")
-	require.Empty(t, c.store.facts.Told)
+	require.True(t, c.shared.store.facts.Seals[gone].Retired, "it is in the catalogue")
+	require.Empty(t, c.shared.store.facts.Told)
 }
 
 // After a power failure nobody has what an actor wrote to the table in memory, and everybody waits
@@ -267,10 +267,10 @@ func TestTableInMemoryDoesNotKeepTheDead(t *testing.T) {
 	f.put("a", "disc", "k", "v1")
 	f.put("a", "memory", "k", "m1")
 	f.run(time.Second)
-	gone := f.core("a").cfg.Actor
+	gone := f.core("a").shared.cfg.Actor
 	f.restart("a")
 	f.run(90 * time.Second)
-	rec, isRecorded := f.core("b").store.retirement(gone)
+	rec, isRecorded := f.core("b").shared.store.retirement(gone)
 	require.True(t, isRecorded && !rec.Retired, "what it wrote stands")
 
 	f.kill("a", "b")
@@ -280,7 +280,7 @@ func TestTableInMemoryDoesNotKeepTheDead(t *testing.T) {
 	f.put("b", "disc", "k", "v2")
 	f.run(5 * time.Minute)
 	for _, name := range []string{"a", "b"} {
-		rec, _ = f.core(name).store.retirement(gone)
+		rec, _ = f.core(name).shared.store.retirement(gone)
 		require.True(t, rec.Retired, "at %s nothing is left of it", name)
 		require.Equal(t, "v2", f.values(name, "disc", "k"))
 	}
@@ -292,7 +292,7 @@ func TestNodeTellsItsPeersWhenAReportNarrowsARecord(t *testing.T) {
 	f.run(6 * time.Second)
 	gone := peerActor(99)
 	accepting := func(last uint64) catalogue.Retirement {
-		return catalogue.Retirement{Actor: gone, Entries: []catalogue.RetirementEntry{{ID: f.core("a").store.catalogue.id, Known: []uint64{1, last}}}}
+		return catalogue.Retirement{Actor: gone, Entries: []catalogue.RetirementEntry{{ID: f.core("a").shared.store.catalogue.id, Known: []uint64{1, last}}}}
 	}
 	f.deliver = func(from, to string, e Transmit) bool { return from != "c" && to != "c" || isHeartbeat(e.Payload) }
 	f.core("a").retirement.writeRetirement(accepting(2))
@@ -303,12 +303,12 @@ func TestNodeTellsItsPeersWhenAReportNarrowsARecord(t *testing.T) {
 		return from == "b" && frameKind(e.Payload[1]) == frameRetirements
 	}
 	c := f.core("c")
-	report := c.codec.frame(frameRetirements, retirementsFrame{Retirements: c.store.reports()})
-	f.nodes["b"].in = append(f.nodes["b"].in, Arrived{From: c.cfg.Actor.String(), Payload: report})
+	report := c.shared.codec.frame(frameRetirements, retirementsFrame{Retirements: c.shared.store.reports()})
+	f.nodes["b"].in = append(f.nodes["b"].in, Arrived{From: c.shared.cfg.Actor.String(), Payload: report})
 	f.run(200 * time.Millisecond)
-	rec, _ := f.core("a").store.retirement(gone)
-	require.False(t, rec.Of(c.store.catalogue.id).Has(2))
-	require.True(t, rec.Of(c.store.catalogue.id).Has(1))
+	rec, _ := f.core("a").shared.store.retirement(gone)
+	require.False(t, rec.Of(c.shared.store.catalogue.id).Has(2))
+	require.True(t, rec.Of(c.shared.store.catalogue.id).Has(1))
 }
 
 // A faulty peer sends an empty reply to a node that has never proposed anything. It looks like the answer to round 0,
@@ -317,6 +317,6 @@ func TestRetirementReplyBeforeAnyRoundIsIgnored(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
 	require.Zero(t, f.core("b").retirement.round)
-	f.transmit(f.nodes["a"], Transmit{Payload: f.core("a").codec.frame(frameRetireReply, retireReplyFrame{})})
+	f.transmit(f.nodes["a"], Transmit{Payload: f.core("a").shared.codec.frame(frameRetireReply, retireReplyFrame{})})
 	require.NotPanics(t, func() { f.run(TickInterval) })
 }

@@ -66,7 +66,7 @@ func (b *boot) anyPeerLagsLess() bool {
 // hasMissedNothing reports whether a peer, ready or not, has removed every actor that this node
 // knows to be retired. One hello must show both the same catalogue and no lag.
 func (rt *retirement) hasMissedNothing(p *peer) bool {
-	isAllRecorded := len(rt.store.pendingReports()) == 0
+	isAllRecorded := len(rt.shared.store.pendingReports()) == 0
 	// The same catalogue does not show that the peer knows a record which has only been reported here.
 	return isAllRecorded && rt.hasSameCatalogue(p) && p.hello.lag().missed == 0
 }
@@ -75,7 +75,7 @@ func (rt *retirement) hasMissedNothing(p *peer) bool {
 // sent.
 func (rt *retirement) namedBy(member clock.Actor) map[clock.Actor]struct{} {
 	named := map[clock.Actor]struct{}{}
-	for _, p := range rt.everyPartition() {
+	for _, p := range rt.shared.everyPartition() {
 		p.view(func(r *replica.Replica) {
 			for _, a := range r.Named(member) {
 				named[a] = struct{}{}
@@ -112,7 +112,7 @@ var errTooStale = errors.New("the data on disk is so old that the cluster no lon
 // newest is always kept, since it proves that a node has missed nothing.
 func (rt *retirement) dropOldRecords() {
 	var over []catalogue.Retirement
-	for _, s := range rt.store.retirements() {
+	for _, s := range rt.shared.store.retirements() {
 		if s.Retired {
 			over = append(over, s)
 		}
@@ -124,9 +124,9 @@ func (rt *retirement) dropOldRecords() {
 	}
 	rt.advanceHorizon(over[n-1].Time)
 	for _, s := range over[:n] {
-		_, events, err := rt.deleteCatalogue(catalogue.KeyRetirement+s.Actor.String(), rt.stamp())
-		rt.reportWritten(events, err)
-		rt.dropAuthors(s.Actor)
+		_, events, err := rt.shared.deleteCatalogue(catalogue.KeyRetirement+s.Actor.String(), rt.shared.stamp())
+		rt.shared.reportWritten(events, err)
+		rt.shared.dropAuthors(s.Actor)
 	}
 }
 
@@ -141,7 +141,7 @@ func (rt *retirement) numOld(over []catalogue.Retirement) int {
 	if slices.ContainsFunc(rt.members.sorted, func(p *peer) bool { return !p.hello.Ready || !rt.hasSameCatalogue(p) }) {
 		old = 0 // after a very long network split, the other side may not have the old records yet
 	}
-	most := rt.cfg.KeepRetired
+	most := rt.shared.cfg.KeepRetired
 	if slices.ContainsFunc(rt.members.sorted, func(p *peer) bool { return p.hello.Ready && !rt.hasSameCatalogue(p) }) {
 		// The frame with the latest records may be lost. If a healthy member got the horizon first, it would discard its data.
 		// Any number of actors can be retired at once, when a write replaces the siblings that they have left.
@@ -153,17 +153,17 @@ func (rt *retirement) numOld(over []catalogue.Retirement) int {
 // advanceHorizon stores the time of the newest record that is about to be dropped. The horizon
 // never moves back.
 func (rt *retirement) advanceHorizon(at uint64) {
-	at = max(at, rt.store.retirementHorizon())
-	_, events, err := rt.putCatalogue(catalogue.KeyRetirementHorizon, rt.codec.Encode(catalogue.RetirementHorizon{Time: at}), rt.stamp())
-	rt.reportWritten(events, err)
+	at = max(at, rt.shared.store.retirementHorizon())
+	_, events, err := rt.shared.putCatalogue(catalogue.KeyRetirementHorizon, rt.shared.codec.Encode(catalogue.RetirementHorizon{Time: at}), rt.shared.stamp())
+	rt.shared.reportWritten(events, err)
 }
 
 // withHorizon adds the horizon to the digests of a hello. The hash of the cluster's secret
 // identifies the cluster to which it applies. If clusters have merged, there are several secrets,
 // and the horizon is added once for each that existed at its time.
 func (b *boot) withHorizon(digests []tableDigest) []tableDigest {
-	if at := b.store.retirementHorizon(); at > 0 {
-		for _, origin := range originsOf(b.store.secretsAt(at)) {
+	if at := b.shared.store.retirementHorizon(); at > 0 {
+		for _, origin := range originsOf(b.shared.store.secretsAt(at)) {
 			digests = append(digests, tableDigest{Table: horizonDigest, Epoch: at, Sum: origin})
 		}
 	}
@@ -206,7 +206,7 @@ func (b *boot) isTooStale(horizon []tableDigest) bool {
 	}
 	date := horizon[0].Epoch
 	if date > b.retirementsKnownUntil {
-		ours := originsOf(b.store.secrets())
+		ours := originsOf(b.shared.store.secrets())
 		isRelated := func(d tableDigest) bool { return d.Sum == 0 || slices.Contains(ours, d.Sum) }
 		if ours[0] != 0 && !slices.ContainsFunc(horizon, isRelated) {
 			b.retirementsKnownUntil = date
@@ -251,29 +251,29 @@ func (s *processState) noteRunning(now time.Time, closeAfter time.Duration) {
 // it receives before it is ready do not count. A node that has run without the others for
 // as long as the delay of forgetting is a cluster of its own, and keeps its data.
 func (b *boot) isOlderThan(horizon uint64) bool {
-	hasDataOfCluster := b.cfg.Disk != nil && !b.standalone && len(b.toReplay) == 0
-	isOwnCluster := b.process.runTime-b.process.runTimeAtResume >= b.cfg.forgetDelay()
+	hasDataOfCluster := b.shared.cfg.Disk != nil && !b.standalone && len(b.toReplay) == 0
+	isOwnCluster := b.process.runTime-b.process.runTimeAtResume >= b.shared.cfg.forgetDelay()
 	mayBeStale := hasDataOfCluster && !isOwnCluster
 	if horizon == 0 || !mayBeStale {
 		return false
 	}
 	if b.ready {
-		b.retirementsKnownUntil = max(b.retirementsKnownUntil, b.store.latestRetirement())
+		b.retirementsKnownUntil = max(b.retirementsKnownUntil, b.shared.store.latestRetirement())
 	}
-	return b.retirementsKnownUntil < horizon && !b.store.catalogue.isBlank()
+	return b.retirementsKnownUntil < horizon && !b.shared.store.catalogue.isBlank()
 }
 
 // horizonPassedDuringSync reports whether the others dropped retirement records that this node
 // still needed while it was syncing from them. The records are then gone from its catalogue too. It
 // would never remove those actors, and would keep their outdated versions and pass them on.
 func (b *boot) horizonPassedDuringSync() bool {
-	return !b.ready && b.isOlderThan(b.store.retirementHorizon())
+	return !b.ready && b.isOlderThan(b.shared.store.retirementHorizon())
 }
 
 // discardData ends this incarnation, and asks for the next to start empty.
 func (b *boot) discardData() {
 	b.stopped = true
-	b.report(Event{Kind: EventAlarm, Err: errTooStale, Attrs: []slog.Attr{slog.Time("known until", time.UnixMilli(int64(b.retirementsKnownUntil)))}})
+	b.shared.report(Event{Kind: EventAlarm, Err: errTooStale, Attrs: []slog.Attr{slog.Time("known until", time.UnixMilli(int64(b.retirementsKnownUntil)))}})
 	b.members.sendBye()
 	b.do(StartEmpty{Reason: errTooStale.Error()})
 }
@@ -282,7 +282,7 @@ func (b *boot) discardData() {
 // started from its disk, and does not know yet whether that data is too stale.
 func (b *boot) withholdsFrom(from clock.Actor) bool {
 	p, known := b.members.peers[from]
-	isStartingFromDisk := !b.ready && b.cfg.Disk != nil
+	isStartingFromDisk := !b.ready && b.shared.cfg.Disk != nil
 	isEmpty := known && p.joinRank().state == noState
 	return isStartingFromDisk && isEmpty
 }

@@ -24,7 +24,7 @@ func newCutOff(t *testing.T, knows string) (*testCluster, clock.Actor) {
 	f.create("behind", "carts", TableOptions{})
 	f.run(time.Second)
 	f.put("behind", "carts", "k", "v")
-	gone := f.core("behind").cfg.Actor
+	gone := f.core("behind").shared.cfg.Actor
 	f.restart("behind")
 	f.run(20 * time.Second)
 	f.deliver = func(from, to string, _ Transmit) bool { return from != "behind" && to != "behind" }
@@ -32,7 +32,7 @@ func newCutOff(t *testing.T, knows string) (*testCluster, clock.Actor) {
 	f.call(knows, func(ctx context.Context, e *Engine) error { return e.Forget(ctx, "behind") })
 	f.put(knows, "carts", "k", "later")
 	f.run(20 * time.Second)
-	rec, _ := f.core(knows).store.retirement(gone)
+	rec, _ := f.core(knows).shared.store.retirement(gone)
 	require.True(t, rec.Retired)
 	return f, gone
 }
@@ -46,7 +46,7 @@ func newBehind(t *testing.T, knows string) *testCluster {
 	isReported := false
 	for end := f.now.Add(5 * time.Second); !isReported && f.now.Before(end); {
 		f.run(TickInterval / 2)
-		rec, _ := f.core("behind").store.retirement(gone)
+		rec, _ := f.core("behind").shared.store.retirement(gone)
 		isReported = rec.Retired
 	}
 	require.True(t, isReported)
@@ -117,7 +117,7 @@ func TestFirstToBeReadyStaysBehindBesideOneThatHasTheCatalogueAlone(t *testing.T
 	f, gone := newCutOff(t, "knows")
 	f.kill("behind")
 	f.start("half")
-	for end := f.now.Add(5 * time.Second); !f.core("half").store.facts.Seals[gone].Retired && f.now.Before(end); {
+	for end := f.now.Add(5 * time.Second); !f.core("half").shared.store.facts.Seals[gone].Retired && f.now.Before(end); {
 		f.run(TickInterval / 2)
 	}
 	f.kill("knows")
@@ -131,7 +131,7 @@ func over(t *testing.T, c *Core, dates ...time.Time) {
 	for i, at := range dates {
 		actor := clock.ActorFrom([16]byte{200, byte(i >> 8), byte(i)})
 		rec := catalogue.Retirement{Actor: actor, Retired: true, Time: uint64(at.UnixMilli())}
-		_, _, err := c.putCatalogue(catalogue.KeyRetirement+actor.String(), c.codec.Encode(rec), c.stamp())
+		_, _, err := c.shared.putCatalogue(catalogue.KeyRetirement+actor.String(), c.shared.codec.Encode(rec), c.shared.stamp())
 		require.NoError(t, err)
 	}
 }
@@ -160,12 +160,12 @@ func TestSideOfASplitKeepsItsDiskAlthoughTheRecordsThatItLacksHaveBecomeOld(t *t
 		return from == "b" || !slices.Contains([]frameKind{frameMutations, frameChunk, frameRetirements}, frameKind(e.Payload[1]))
 	}
 	f.run(4 * time.Second)
-	require.Zero(t, f.core("a").store.facts.Dropped, "b lacks the records")
+	require.Zero(t, f.core("a").shared.store.facts.Dropped, "b lacks the records")
 	require.True(t, f.core("a").retirement.allConnected())
 	f.deliver = nil
 	f.run(10 * time.Second)
 	require.Empty(t, f.emptied)
-	require.Positive(t, f.core("b").store.facts.Dropped)
+	require.Positive(t, f.core("b").shared.store.facts.Dropped)
 }
 
 func TestRecordsOfIncarnationsThatAreOverAreKeptForNinetyDays(t *testing.T) {
@@ -174,22 +174,22 @@ func TestRecordsOfIncarnationsThatAreOverAreKeptForNinetyDays(t *testing.T) {
 	dates := every(day, 120, s.now)
 	over(t, s.core(), dates...)
 	s.run(3 * time.Second)
-	require.Len(t, s.core().store.retirements(), 90)
+	require.Len(t, s.core().shared.store.retirements(), 90)
 	require.Len(t, s.core().retirement.retired, 90)
-	require.Equal(t, uint64(dates[29].UnixMilli()), s.core().store.facts.Dropped)
+	require.Equal(t, uint64(dates[29].UnixMilli()), s.core().shared.store.facts.Dropped)
 	s.now = s.now.Add(365 * day)
 	s.run(3 * time.Second)
-	require.Len(t, s.core().store.retirements(), 1, "who has the youngest has missed nothing")
+	require.Len(t, s.core().shared.store.retirements(), 1, "who has the youngest has missed nothing")
 }
 
 func TestRecordsOfIncarnationsThatAreOverAreBounded(t *testing.T) {
 	s := newSolo(t, func(cfg *Config) { cfg.CloseAfter, cfg.KeepRetired = time.Second, 300 })
 	over(t, s.core(), every(time.Second, 320, s.now)...)
 	s.run(3 * time.Second)
-	require.Len(t, s.core().store.retirements(), 300)
-	_, kept := s.core().store.retirement(clock.ActorFrom([16]byte{200, 0, 0}))
+	require.Len(t, s.core().shared.store.retirements(), 300)
+	_, kept := s.core().shared.store.retirement(clock.ActorFrom([16]byte{200, 0, 0}))
 	require.False(t, kept, "the oldest goes")
-	require.NotZero(t, s.core().store.facts.Dropped)
+	require.NotZero(t, s.core().shared.store.facts.Dropped)
 }
 
 // longGone returns a node that has just restarted with k on its disk. Meanwhile k was deleted by
@@ -236,7 +236,7 @@ func (f *testCluster) passHorizon() {
 
 func TestNodeWithADiskOlderThanTheHorizonStartsEmpty(t *testing.T) {
 	f := longGone(t, 1)
-	before := f.core("b").store.facts.Dropped
+	before := f.core("b").shared.store.facts.Dropped
 	require.Positive(t, before)
 	f.run(30 * time.Second)
 	require.Equal(t, []string{"a"}, f.emptied)
@@ -275,7 +275,7 @@ func (f *testCluster) withholdTables() {
 		if from != "b" || frameKind(e.Payload[1]) != frameChunk {
 			return true
 		}
-		chunk, err := decode[chunkFrame](f.core("b").codec, e.Payload[2:])
+		chunk, err := decode[chunkFrame](f.core("b").shared.codec, e.Payload[2:])
 		require.NoError(f.t, err)
 		return chunk.ID.Table == ""
 	}
@@ -290,7 +290,7 @@ func TestNodeThatCatchesUpStartsEmptyWhenWhatItHasMissedIsForgotten(t *testing.T
 	f.deliver = func(from, to string, e Transmit) bool { // the catalogue overtakes the hello with the horizon
 		return isLate(from, to, e) && (from != "b" || frameKind(e.Payload[1]) != frameHello)
 	}
-	f.core("b").cfg.KeepRetired = 1
+	f.core("b").shared.cfg.KeepRetired = 1
 	f.core("b").retirement.dropOldRecords()
 	f.run(500 * time.Millisecond)
 	require.Equal(t, []string{"a"}, f.emptied)
@@ -308,10 +308,10 @@ func TestNodeThatOnlyKnowsOfAnEndIsAsOldAsWhatItHas(t *testing.T) {
 	f.run(2 * time.Second)
 	require.True(t, f.nodes["a"].d.Lags())
 	f.kill("a")
-	f.core("b").cfg.KeepRetired = 1
+	f.core("b").shared.cfg.KeepRetired = 1
 	f.deliver = nil
 	f.run(time.Minute)
-	require.Positive(t, f.core("b").store.facts.Dropped)
+	require.Positive(t, f.core("b").shared.store.facts.Dropped)
 	f.start("a")
 	f.run(30 * time.Second)
 	require.Equal(t, []string{"a"}, f.emptied)
@@ -335,10 +335,10 @@ func TestRecentRecordsAreKeptUntilAReadyMemberHasThem(t *testing.T) {
 	f := withKey(t, func(cfg *Config) { cfg.KeepRetired = 1 })
 	over(t, f.core("b"), every(time.Millisecond, 7, f.now)...)
 	f.core("b").retirement.dropOldRecords()
-	require.Len(t, f.core("b").store.retirements(), 7)
+	require.Len(t, f.core("b").shared.store.retirements(), 7)
 	f.run(5 * time.Second)
 	f.core("b").retirement.dropOldRecords()
-	require.Len(t, f.core("b").store.retirements(), 1)
+	require.Len(t, f.core("b").shared.store.retirements(), 1)
 	f.run(5 * time.Second)
 	require.Empty(t, f.emptied)
 }
@@ -352,7 +352,7 @@ func TestNodeThatKnowsTheYoungestRecordThatWasDroppedKeepsItsDisk(t *testing.T) 
 	f.create("b", "t", TableOptions{Storage: OnDisk})
 	over(t, f.core("b"), every(time.Second, 5, f.now)...)
 	f.run(5 * time.Second)
-	require.Positive(t, f.core("a").store.facts.Dropped)
+	require.Positive(t, f.core("a").shared.store.facts.Dropped)
 	f.kill("a")
 	f.run(time.Second)
 	f.start("a")
@@ -368,14 +368,14 @@ func TestWritesToReplaySurviveTheHorizon(t *testing.T) {
 	f.kill("c")
 	f.withholdTables()
 	f.run(10 * time.Second)
-	require.False(t, f.core("a").store.catalogue.isBlank())
+	require.False(t, f.core("a").shared.store.catalogue.isBlank())
 	require.NotEmpty(t, f.core("a").boot.toReplay)
 	f.kill("a")
-	f.core("b").cfg.KeepRetired = 1
+	f.core("b").shared.cfg.KeepRetired = 1
 	f.run(5 * time.Second)
 	over(t, f.core("b"), every(time.Second, 2, f.now)...)
 	f.core("b").retirement.dropOldRecords()
-	require.Positive(t, f.core("b").store.facts.Dropped)
+	require.Positive(t, f.core("b").shared.store.facts.Dropped)
 	f.deliver = nil
 	f.start("a")
 	f.run(20 * time.Second)

@@ -32,7 +32,7 @@ func (s *solo) hello(name string, actor clock.Actor, change ...func(*helloFrame)
 }
 
 func (s *solo) arrived(from clock.Actor, kind frameKind, frame any) Input {
-	return Arrived{From: from.String(), Payload: s.core().codec.frame(kind, frame)}
+	return Arrived{From: from.String(), Payload: s.core().shared.codec.frame(kind, frame)}
 }
 
 // hearing lets time pass while the same frames come in again and again.
@@ -74,12 +74,12 @@ func TestReplacedIncarnationIsNotHeardAgain(t *testing.T) {
 	s.step(s.hello("b", old))
 	require.Equal(t, []clock.Actor{young}, s.connected(), "a late heartbeat of the one before")
 	asked := s.step(s.arrived(old, frameBeat, beatFrame{Digest: 1}))
-	require.NotContains(t, asked, Transmit{To: old.String(), Lane: LaneFast, Payload: s.core().codec.frame(frameBeat, beatFrame{Ask: true})})
+	require.NotContains(t, asked, Transmit{To: old.String(), Lane: LaneFast, Payload: s.core().shared.codec.frame(frameBeat, beatFrame{Ask: true})})
 }
 
 func TestFormerIncarnationOfThisNodeIsNotItsRival(t *testing.T) {
 	s := newSolo(t)
-	former := s.core().cfg.Actor
+	former := s.core().shared.cfg.Actor
 	_, carried, err := s.d.Close(s.now)
 	require.NoError(t, err)
 	next := newSolo(t, func(cfg *Config) { cfg.Actor, cfg.Legacy, cfg.ExpectPeers = peerActor(9), carried, true })
@@ -94,7 +94,7 @@ func TestConflictGetsAnotherMergerWhenItsMergerLeaves(t *testing.T) {
 	s.install("carts", "any")
 	peer := s.hello("b", peerActor(2))
 	s.step(peer)
-	carts, err := s.core().store.table("carts")
+	carts, err := s.core().shared.store.table("carts")
 	require.NoError(t, err)
 	key := keyOf(s.core(), carts, "b")
 	s.fork(key)
@@ -122,7 +122,7 @@ func TestMergerIsAReadyMemberThatStaysAndCanRunTheHandler(t *testing.T) {
 		s.create("carts")
 		s.step(s.hello("fit", peerActor(2)))
 		s.step(s.hello("unfit", peerActor(3), change))
-		carts, err := s.core().store.table("carts")
+		carts, err := s.core().shared.store.table("carts")
 		require.NoError(t, err)
 		mergers := map[string]int{}
 		for i := range 100 {
@@ -140,7 +140,7 @@ func TestNodeThatStoodStillSuspectsNobodyForIt(t *testing.T) {
 	s.now = s.now.Add(time.Minute)
 	s.step()
 	require.Len(t, s.connected(), 1, "it was this node that did not listen")
-	s.run(s.core().cfg.SuspectAfter + 2*TickInterval)
+	s.run(s.core().shared.cfg.SuspectAfter + 2*TickInterval)
 	require.Empty(t, s.connected())
 }
 
@@ -149,13 +149,13 @@ func TestMutationOfThisIncarnationThatItNeverMadeRestartsTheNode(t *testing.T) {
 	s.create("carts")
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
-	foreign := replica.New(s.core().cfg.Actor, replica.Options{})
+	foreign := replica.New(s.core().shared.cfg.Actor, replica.Options{})
 	for range 3 {
 		_, err := foreign.Write(replica.Write{Key: "k", Context: clock.Context{}})
 		require.NoError(t, err)
 	}
 	delta, _ := foreign.Drain(1 << 20)
-	carts, err := s.core().store.table("carts")
+	carts, err := s.core().shared.store.table("carts")
 	require.NoError(t, err)
 	group := mutationGroup{ID: carts.parts[0].id, Delta: delta.AppendBinary(nil)}
 	require.True(t, restarts(s.step(s.arrived(peer, frameMutations, mutationsFrame{Sequence: 1, Groups: []mutationGroup{group}}))))
@@ -167,7 +167,7 @@ func TestEqualClocksWithDifferentDataAreAnAlarmAndAFullTransfer(t *testing.T) {
 	s.create("carts")
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
-	carts, err := s.core().store.table("carts")
+	carts, err := s.core().shared.store.table("carts")
 	require.NoError(t, err)
 	hash, _ := carts.parts[0].digest()
 	differs := s.arrived(peer, frameClocks, clocksFrame{Table: "carts", Epoch: carts.epoch, Equal: []partitionEqual{{Hash: hash, SumDiffers: true}}})
@@ -180,7 +180,7 @@ func TestEqualClocksWithDifferentDataAreAnAlarmAndAFullTransfer(t *testing.T) {
 	var pulls []pullFrame
 	for _, e := range effects {
 		if f, ok := e.(Transmit); ok && frameKind(f.Payload[1]) == framePull {
-			pull, err := decode[pullFrame](s.core().codec, f.Payload[2:])
+			pull, err := decode[pullFrame](s.core().shared.codec, f.Payload[2:])
 			require.NoError(t, err)
 			pulls = append(pulls, pull)
 		}
@@ -206,9 +206,9 @@ func TestProbeOfAPeerWithEqualClocksIsToldThatItsDataDiffers(t *testing.T) {
 	s := newSolo(t)
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
-	hash, sum := s.core().store.catalogue.digest()
+	hash, sum := s.core().shared.store.catalogue.digest()
 	effects := s.step(s.arrived(peer, frameProbe, probeFrame{Hashes: []uint64{hash}, Sums: []uint64{sum + 1}}))
-	answer := s.core().codec.frame(frameClocks, clocksFrame{Equal: []partitionEqual{{Hash: hash, SumDiffers: true}}})
+	answer := s.core().shared.codec.frame(frameClocks, clocksFrame{Equal: []partitionEqual{{Hash: hash, SumDiffers: true}}})
 	require.Contains(t, effects, Transmit{To: peer.String(), Lane: LaneFast, Payload: answer})
 }
 
@@ -225,7 +225,7 @@ func TestAnswerOfAnotherTransferIsNotTaken(t *testing.T) {
 	s := newSolo(t)
 	peer, other := peerActor(2), peerActor(3)
 	s.step(s.hello("b", peer), s.hello("c", other))
-	catalogue := s.core().store.catalogue
+	catalogue := s.core().shared.store.catalogue
 	s.core().repair.startTransfer(peer, catalogue, true)
 	x := s.core().repair.incoming[catalogue.id]
 	require.NotNil(t, x)
@@ -248,7 +248,7 @@ func TestTablesAreComparedAtOnceWhenTheCatalogueIsComplete(t *testing.T) {
 	s := newSolo(t)
 	peer := peerActor(2)
 	s.step(s.hello("b", peer))
-	catalogue := s.core().store.catalogue
+	catalogue := s.core().shared.store.catalogue
 	s.core().repair.startTransfer(peer, catalogue, false)
 	x := s.core().repair.incoming[catalogue.id]
 	p := s.core().members.peers[peer]
@@ -284,11 +284,11 @@ func TestMemberWhoseLargeFrameArrivesInPartsIsConnected(t *testing.T) {
 	s.create("carts")
 	slow, gone := peerActor(2), peerActor(3)
 	s.step(s.hello("b", slow), s.hello("c", gone))
-	s.core().repair.startTransfer(slow, s.core().everyPartition()[1], true)
+	s.core().repair.startTransfer(slow, s.core().shared.everyPartition()[1], true)
 	s.hearing(2*transferTimeout, Heard{From: slow.String(), Lane: LaneBulk})
 	require.Equal(t, []clock.Actor{slow}, s.connected())
 	require.Len(t, s.core().repair.incoming, 1, "what was asked of it may wait behind the parts")
-	s.run(2 * s.core().cfg.SuspectAfter)
+	s.run(2 * s.core().shared.cfg.SuspectAfter)
 	require.Empty(t, s.connected(), "no part comes any more")
 }
 
@@ -314,28 +314,28 @@ func TestTrapOfAnotherHandlerLeavesTheVerdictOfTheOneInForceInTheJournal(t *test
 	s.fork("k")
 	require.NotEmpty(t, s.value("carts", "k"))
 	c := s.core()
-	carts, err := c.store.table("carts")
+	carts, err := c.shared.store.table("carts")
 	require.NoError(t, err)
-	job, _ := c.job(carts, "k", carts.siblings("k"))
-	require.Equal(t, Kept, c.listed(JournalOptions{})[0].State)
+	job, _ := c.shared.job(carts, "k", carts.siblings("k"))
+	require.Equal(t, Kept, c.shared.listed(JournalOptions{})[0].State)
 	job.handler = catalogue.Handler{}
-	_, _, err = c.putCatalogue(quarantineKey(job), c.codec.Encode(c.conflicts.quarantineOf(job, "the table's policy restarts the merging node", true)), c.stamp())
+	_, _, err = c.shared.putCatalogue(quarantineKey(job), c.shared.codec.Encode(c.conflicts.quarantineOf(job, "the table's policy restarts the merging node", true)), c.shared.stamp())
 	require.NoError(t, err)
 	s.run(time.Second)
-	require.Equal(t, Kept, c.listed(JournalOptions{})[0].State)
+	require.Equal(t, Kept, c.shared.listed(JournalOptions{})[0].State)
 }
 
 // A node may join with its clock hours ahead. What restarted in this very minute counts all the same.
 func TestRestartsAreDatedByTheClockOfWhoWasRestarted(t *testing.T) {
 	s := newSolo(t)
 	c, peer, wall := s.core(), peerActor(2), s.now
-	c.cfg.Now = func() time.Time { return s.now.Add(7 * time.Hour) }
+	c.shared.cfg.Now = func() time.Time { return s.now.Add(7 * time.Hour) }
 	c.boot.ready = false
 	s.step(s.hello("b", peer, func(h *helloFrame) { h.Tables = withRelease(h.Tables, LatestRelease, wall) }))
 	ages := map[string]time.Duration{"now": 0, "hours ago": 3 * time.Hour}
 	for key, age := range ages {
 		rec := catalogue.Quarantine{Table: "carts", Key: []byte(key), Restart: true, Who: "b", Actor: peer, Time: uint64(wall.Add(-age).UnixMilli())}
-		_, _, err := c.putCatalogue(catalogue.KeyQuarantine+key, c.codec.Encode(rec), c.stamp())
+		_, _, err := c.shared.putCatalogue(catalogue.KeyQuarantine+key, c.shared.codec.Encode(rec), c.shared.stamp())
 		require.NoError(t, err)
 	}
 	c.conflicts.noteQuarantines()

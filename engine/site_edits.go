@@ -21,12 +21,12 @@ import (
 // all remain.
 func (o *outgoing) keepMergeable(p *partition, delta *replica.Delta, sender *peer) bool {
 	hasRecords := func(object replica.Packed) bool { return len(object.Records) > 0 }
-	if sender == nil || !slices.ContainsFunc(delta.Objects, hasRecords) || o.isInSite(sender) || !o.store.isPerSite(p.id.Table) {
+	if sender == nil || !slices.ContainsFunc(delta.Objects, hasRecords) || o.isInSite(sender) || !o.shared.store.isPerSite(p.id.Table) {
 		return true
 	}
 	before := len(delta.Objects)
 	p.view(func(r *replica.Replica) {
-		delta.Objects = slices.DeleteFunc(delta.Objects, func(object replica.Packed) bool { return r.LacksParents(object, o.store.isRetired) })
+		delta.Objects = slices.DeleteFunc(delta.Objects, func(object replica.Packed) bool { return r.LacksParents(object, o.shared.store.isRetired) })
 	})
 	if soon := o.now.Add(sender.roundTrip()); len(delta.Objects) < before && sender.nextSync.After(soon) {
 		sender.nextSync = soon

@@ -44,14 +44,14 @@ type partitionLag struct {
 
 // update compares the partitions with what the other sites have, and publishes the result.
 func (l *siteLags) update() {
-	v := l.published.Load()
+	v := l.shared.published.Load()
 	sites := v.actorsOfOtherSites()
 	if !v.ready || len(sites)+len(l.bySite) == 0 {
 		return
 	}
 	l.round++
 	maps.DeleteFunc(l.bySite, func(site string, _ map[catalogue.PartitionID]*partitionLag) bool { return sites[site] == nil })
-	parts, oldest := l.everyPartition()[1:], map[string]time.Time{} // without the catalogue
+	parts, oldest := l.shared.everyPartition()[1:], map[string]time.Time{} // without the catalogue
 	for site, members := range sites {
 		changedAt := l.now
 		if l.bySite[site] == nil {
@@ -60,7 +60,7 @@ func (l *siteLags) update() {
 		}
 		oldest[site] = l.updateSite(l.bySite[site], parts, members, changedAt)
 	}
-	l.laggingSince.Store(&oldest)
+	l.shared.laggingSince.Store(&oldest)
 }
 
 // updateSite is update for one site. It returns the time of the oldest write that the site lacks, or zero.

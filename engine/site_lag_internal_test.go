@@ -15,7 +15,7 @@ func TestLagIsTheAgeOfTheOldestWriteThatASiteLacks(t *testing.T) {
 	requireLag := func(node string, want time.Duration, why string) {
 		t.Helper()
 		require.InDelta(t, want.Seconds(), c.siteAt(node, "u").Lag.Seconds(), 1, why)
-		require.InDelta(t, want.Seconds(), c.core(node).leastLag().Seconds(), 1, why)
+		require.InDelta(t, want.Seconds(), c.core(node).shared.leastLag().Seconds(), 1, why)
 	}
 	c.put("e2", "carts", "old", "v")
 	c.pass(2 * time.Second)
@@ -75,8 +75,8 @@ func TestTrafficIsSummedBySite(t *testing.T) {
 	t.Parallel()
 	c := newDistantCluster(t, "e1", "u1", "u2")
 	e := c.nodes["e1"].d.engine
-	e.CountTraffic(c.core("u1").cfg.Actor.String(), 10, 1)
-	e.CountTraffic(c.core("u2").cfg.Actor.String(), 20, 2)
+	e.CountTraffic(c.core("u1").shared.cfg.Actor.String(), 10, 1)
+	e.CountTraffic(c.core("u2").shared.cfg.Actor.String(), 20, 2)
 	e.CountTraffic("a stranger", 40, 4)
 	c.restart("e1")
 	s := c.siteAt("e1", "u")

@@ -60,8 +60,8 @@ func (v *clusterView) reachesTwoSites(t *table) error {
 // isInTwoSites reports whether the connected members that count for a waiter, and have its dots, are in
 // two sites.
 func (tr *ackTracker) isInTwoSites(w *waiter) bool {
-	countsSelf := (!w.onDisk || tr.store.hasDisk()) && tr.weight(tr.cfg.Actor, w) > 0
-	return tr.published.Load().spansSites(countsSelf, func(m catalogue.Member) bool {
+	countsSelf := (!w.onDisk || tr.shared.store.hasDisk()) && tr.weight(tr.shared.cfg.Actor, w) > 0
+	return tr.shared.published.Load().spansSites(countsSelf, func(m catalogue.Member) bool {
 		p := tr.members.peers[m.Actor]
 		return p != nil && (!w.onDisk || p.hello.hasDisk()) && tr.knows(m.Actor, w) && tr.weight(m.Actor, w) > 0
 	})

@@ -29,7 +29,7 @@ import (
 func (t *table) isPerSite() bool { return t.options.Scope == kv.SiteScope }
 
 // isInSite reports whether a peer is in this node's site.
-func (en *env) isInSite(p *peer) bool { return p.hello.site() == en.cfg.Site }
+func (en *env) isInSite(p *peer) bool { return p.hello.site() == en.shared.cfg.Site }
 
 // isInScope reports whether a peer takes part in the requests that this node gets for a table.
 func (en *env) isInScope(p *peer, isPerSite bool) bool { return !isPerSite || en.isInSite(p) }
@@ -45,7 +45,7 @@ func (en *env) inScope(t *table, actors []clock.Actor) []clock.Actor {
 	if !t.isPerSite() {
 		return actors
 	}
-	return slices.DeleteFunc(actors, en.published.Load().isElsewhere)
+	return slices.DeleteFunc(actors, en.shared.published.Load().isElsewhere)
 }
 
 // clockInScope is inScope for the entries of a clock.
@@ -74,7 +74,7 @@ type siteMember struct {
 
 // noteSiteChange is called after every change of the membership.
 func (m *membership) noteSiteChange() {
-	members := []siteMember{{m.cfg.Actor, m.boot.ready, m.leaving != nil, m.links.isPartial(true)}}
+	members := []siteMember{{m.shared.cfg.Actor, m.boot.ready, m.leaving != nil, m.links.isPartial(true)}}
 	for _, p := range m.sorted {
 		if m.isInSite(p) {
 			members = append(members, siteMember{p.actor, p.hello.Ready, p.hello.Leaving, p.links.isPartial(true)})

@@ -81,7 +81,7 @@ func (c *distantCluster) carry(from, to string, e Transmit) bool {
 		due = due.Add(time.Duration(len(e.Payload)) * time.Second / time.Duration(c.bulkRate))
 	}
 	c.lastDue[connection] = due
-	c.inTransit = append(c.inTransit, frameInTransit{Arrived{From: c.core(from).cfg.Actor.String(), Payload: slices.Clone(e.Payload)}, to, due})
+	c.inTransit = append(c.inTransit, frameInTransit{Arrived{From: c.core(from).shared.cfg.Actor.String(), Payload: slices.Clone(e.Payload)}, to, due})
 	return false
 }
 

@@ -27,7 +27,7 @@ func (settleQuiet) effect() {}
 
 // maybeSettleQuiet starts this node's turn. While a member is absent, the records would stay in memory anyway.
 func (c *Core) maybeSettleQuiet() {
-	s, now := &c.store.spill, c.time().UnixMilli()
+	s, now := &c.shared.store.spill, c.shared.time().UnixMilli()
 	turn := now / settleTurn.Milliseconds()
 	isBeginning := now%settleTurn.Milliseconds() < settleTurn.Milliseconds()/4 && turn != c.lastSettleTurn
 	if !isBeginning || !s.isOn.Load() || !c.boot.ready {
@@ -35,7 +35,7 @@ func (c *Core) maybeSettleQuiet() {
 	}
 	c.lastSettleTurn = turn
 	actors := c.members.connectedActors()
-	isOwn := actors[turn%int64(len(actors))] == c.cfg.Actor
+	isOwn := actors[turn%int64(len(actors))] == c.shared.cfg.Actor
 	if isOwn && !c.members.isAnyAbsent(c.members.knownActors()) && !s.isSettling.Swap(true) {
 		c.do(settleQuiet{})
 	}

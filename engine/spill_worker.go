@@ -39,11 +39,11 @@ func (moveValues) effect() {}
 
 // tickSpill starts the worker if it may have work.
 func (c *Core) tickSpill(tables []*table, hasOutdated bool) {
-	s := &c.store.spill
+	s := &c.shared.store.spill
 	if s.folder.Load() == nil {
 		return
 	}
-	isShort := s.takesAll() || c.dataBytes() > c.cfg.Memory.DataShare()/2 && slices.ContainsFunc(tables, (*table).shouldSpill)
+	isShort := s.takesAll() || c.shared.dataBytes() > c.shared.cfg.Memory.DataShare()/2 && slices.ContainsFunc(tables, (*table).shouldSpill)
 	mayHaveWork := isShort || hasOutdated || s.isOn.Load()
 	if !mayHaveWork {
 		return
@@ -55,7 +55,7 @@ func (c *Core) tickSpill(tables []*table, hasOutdated bool) {
 	if s.takesAll() {
 		return
 	}
-	if c.isSpillingEffective() && c.isAboveTarget() {
+	if c.shared.isSpillingEffective() && c.shared.isAboveTarget() {
 		c.repair.syncWithin(urgentSyncInterval) // values cannot leave until their records are collected
 	}
 	c.maybeSettleQuiet()

@@ -15,7 +15,7 @@ func (c *Core) collect() {
 	known, connected := c.members.knownActors(), c.members.reapers()
 	awaited := c.members.withForgotten(known)
 	view, hasDueReceipts := c.members.editView(awaited), false
-	for _, p := range c.everyPartition() {
+	for _, p := range c.shared.everyPartition() {
 		reaped, needTombstones := false, known
 		if p.threeWay.Load() {
 			needTombstones = awaited
@@ -32,7 +32,7 @@ func (c *Core) collect() {
 			reaped = c.reapLocked(p, needTombstones, connected)
 		})
 		if reaped {
-			c.store.markToSend(p)
+			c.shared.store.markToSend(p)
 		}
 	}
 	if hasDueReceipts {
@@ -63,7 +63,7 @@ func (m *membership) reapers() []clock.Actor {
 // reapLocked removes the tombstones of a partition that are causally stable and that this node is
 // responsible for. A node that is not ready or is shutting down leaves them to others.
 func (c *Core) reapLocked(p *partition, known, connected []clock.Actor) bool {
-	if p.rep.NumLone() == 0 || !c.boot.ready || c.leaving != nil || c.frozen.Load() || p.rep.Self() != c.cfg.Actor {
+	if p.rep.NumLone() == 0 || !c.boot.ready || c.leaving != nil || c.shared.frozen.Load() || p.rep.Self() != c.shared.cfg.Actor {
 		return false
 	}
 	reaped := p.rep.Reap(known, connected)
@@ -75,7 +75,7 @@ func (c *Core) reapLocked(p *partition, known, connected []clock.Actor) bool {
 
 // reapLocals removes the tombstones and records of local tables, which need not wait for other members.
 func (c *Core) reapLocals() {
-	for _, t := range c.store.sortedTables() {
+	for _, t := range c.shared.store.sortedTables() {
 		if t.isReplicated() {
 			continue
 		}
@@ -110,7 +110,7 @@ func (c *Core) planLocalPruning() {
 	if len(c.localsToPrune) > 0 {
 		return
 	}
-	for _, t := range c.store.sortedTables() {
+	for _, t := range c.shared.store.sortedTables() {
 		if t.isReplicated() {
 			continue
 		}
@@ -149,9 +149,9 @@ const historyPruneRounds = 4
 // evict the history of others. Age is measured in run time, which setting the clock does not
 // affect.
 func (c *Core) pruneHistory() {
-	s, lateBytes := c.store, c.lateBytes()
+	s, lateBytes := c.shared.store, c.shared.lateBytes()
 	c.process.runTime += max(c.now.Sub(c.lastTick), 0)
-	c.process.noteRunning(c.now, c.cfg.CloseAfter)
+	c.process.noteRunning(c.now, c.shared.cfg.CloseAfter)
 	// Large values can fill the history many times over within one interval.
 	if c.now.Before(c.nextHistoryPrune) && s.unprunedBytes.Load() < lateBytes/8 {
 		return

@@ -71,7 +71,7 @@ func (o *restoration) acceptOldWrites(ctx context.Context) error {
 		if absent != nil {
 			continue
 		}
-		if err := o.acceptOldWritesIn(ctx, t); err != nil {
+		if err := o.engine.acceptOldWritesIn(ctx, t); err != nil {
 			return err
 		}
 	}

@@ -257,7 +257,7 @@ func (rt *retirement) startLogEra() {
 		return
 	}
 	rt.isEraStarted = true
-	for _, t := range rt.store.sortedTables() {
+	for _, t := range rt.shared.store.sortedTables() {
 		switch {
 		case !t.isReplicated(): // retirement records do not cover local tables
 			t.log.Turn(eraOf(nil), func(clock.Actor) bool { return false })
@@ -280,9 +280,9 @@ func (rt *retirement) suspendResumption() {
 	if len(rt.deferred) == 0 {
 		return
 	}
-	for _, t := range rt.store.sortedTables() {
+	for _, t := range rt.shared.store.sortedTables() {
 		if t.isReplicated() {
-			t.log.Withdraw(rt.cfg.Actor)
+			t.log.Withdraw(rt.shared.cfg.Actor)
 		}
 	}
 }

@@ -14,7 +14,7 @@ func TestWatchDoesNotResumeFromANodeThatHasMissedARetirement(t *testing.T) {
 	f.put("a", "t", "k", "v")
 	f.run(time.Second)
 	moveFromAToB := func() error {
-		from, to := f.core("a").store.tables["t"].log, f.core("b").store.tables["t"].log
+		from, to := f.core("a").shared.store.tables["t"].log, f.core("b").shared.store.tables["t"].log
 		reader := from.Follow()
 		defer reader.Close()
 		resumed, err := to.Resume(reader.Position())
@@ -26,7 +26,7 @@ func TestWatchDoesNotResumeFromANodeThatHasMissedARetirement(t *testing.T) {
 	require.NoError(t, moveFromAToB())
 
 	rt := &f.core("a").retirement
-	rt.deferred = append(rt.deferred, f.core("b").cfg.Actor) // any actor will do
+	rt.deferred = append(rt.deferred, f.core("b").shared.cfg.Actor) // any actor will do
 	rt.suspendResumption()
 	require.Error(t, moveFromAToB())
 }

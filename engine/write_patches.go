@@ -64,7 +64,7 @@ func (p *partition) unarrived(dots []clock.Dot) (lacking []clock.Dot) {
 func (o *outgoing) awaitSources(member *peer, f mutationsFrame, group int, sources []clock.Dot) {
 	o.noteLostFrames(member)
 	g := f.Groups[group]
-	w := waitingGroup{from: member.actor, frame: f, bytes: len(g.Delta), p: o.store.find(g.ID), since: o.now}
+	w := waitingGroup{from: member.actor, frame: f, bytes: len(g.Delta), p: o.shared.store.find(g.ID), since: o.now}
 	// A version that has arrived, but whose value is gone, will not come again.
 	if w.sources = w.p.unarrived(sources); len(w.sources) == 0 || w.bytes > maxWaitingBytes {
 		return

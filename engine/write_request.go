@@ -97,13 +97,13 @@ func (e *Engine) attempt(ctx context.Context, r writeRequest, ws []replica.Write
 // attemptInStep is attempt for the step. That must not block, since it is what drains the backlog.
 func (en *env) attemptInStep(r writeRequest, ws []replica.Write, guard writeGuard) ([]replica.Written, error) {
 	reserved := r.backlogBytes(ws)
-	if reserved > 0 && en.store.backlog.reserve(reserved) != nil {
-		return nil, en.store.backlog.refuse()
+	if reserved > 0 && en.shared.store.backlog.reserve(reserved) != nil {
+		return nil, en.shared.store.backlog.refuse()
 	}
 	if r.locks == nil {
 		r.locks = r.table.partitionsOf(ws)
 	}
-	return en.attemptReserved(&r, ws, reserved, guard, nil)
+	return en.shared.attemptReserved(&r, ws, reserved, guard, nil)
 }
 
 // backlogBytes returns the room that writes take in the send backlog.

@@ -248,7 +248,7 @@ func (b *boot) withoutSchema(name string, o TableOptions) TableOptions {
 	isUnmet := func(r kinds.Requirement) bool { return b.members.leastRelease() < r.Level }
 	if slices.ContainsFunc(kinds.Requirements(TableOptions{Schema: o.Schema}), isUnmet) {
 		o.Schema = ""
-		b.report(Event{Kind: EventAlarm, Table: name, Err: errSchemaStripped})
+		b.shared.report(Event{Kind: EventAlarm, Table: name, Err: errSchemaStripped})
 	}
 	return o
 }

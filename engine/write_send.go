@@ -60,13 +60,13 @@ func newOutgoing() outgoing {
 // holds whatever has accumulated since the last flush.
 func (o *outgoing) flush() {
 	for !o.isWindowFull() && !o.stopped {
-		toSend := o.store.takeToSend()
+		toSend := o.shared.store.takeToSend()
 		if len(toSend) == 0 {
 			return
 		}
 		o.noteActivity()
 		if len(o.members.sorted) == 0 || o.boot.standalone {
-			o.store.unprunedBytes.Add(o.store.discard(toSend)) // peers that connect later catch up by repair
+			o.shared.store.unprunedBytes.Add(o.shared.store.discard(toSend)) // peers that connect later catch up by repair
 			if o.members.home.tables.isInUse() {
 				o.sequence++ // a home that still hears this node must notice a gap, and repeat its handoff
 			}
@@ -81,12 +81,12 @@ func (o *outgoing) flushPartitions(toSend []*partition) {
 	size := 0
 	for i, p := range toSend {
 		if o.isWindowFull() {
-			o.store.putBack(toSend[i:])
+			o.shared.store.putBack(toSend[i:])
 			break
 		}
 		group, own, bytes, more := o.drain(p)
 		if more {
-			o.store.markToSend(p)
+			o.shared.store.markToSend(p)
 		}
 		if len(own) == 0 {
 			continue
@@ -107,12 +107,12 @@ func (o *outgoing) flushPartitions(toSend []*partition) {
 // once their patches are expanded, and whether the outbox has more.
 func (o *outgoing) drain(p *partition) (g mutationGroup, own []clock.Dot, bytes int, more bool) {
 	p.hasOutgoing.Store(false)
-	implied := o.store.abbreviationOfGroup(p)
+	implied := o.shared.store.abbreviationOfGroup(p)
 	p.update(func(r *replica.Replica) {
 		var delta replica.Delta
 		delta, own = r.DrainTo(&o.buffer, frameBytes)
 		start := len(o.encoded)
-		o.encoded = o.store.forPeers(delta).AppendAbbreviated(o.encoded, implied)
+		o.encoded = o.shared.store.forPeers(delta).AppendAbbreviated(o.encoded, implied)
 		g, more = mutationGroup{ID: p.id, Delta: o.encoded[start:]}, r.Pending() > 0
 		bytes = max(len(g.Delta), delta.ValueBytes())
 		sent := p.backlogBytes
@@ -120,7 +120,7 @@ func (o *outgoing) drain(p *partition) (g mutationGroup, own []clock.Dot, bytes 
 			sent = min(bytes, p.backlogBytes)
 		}
 		p.backlogBytes -= sent
-		o.store.backlog.release(sent)
+		o.shared.store.backlog.release(sent)
 	})
 	return g, own, bytes, more
 }
@@ -129,9 +129,9 @@ func (o *outgoing) sendMutations(f mutationsFrame, sent []sentGroup, size int) {
 	o.sequence++
 	f.Sequence, f.Retirements = o.sequence, o.retirement.digest
 	s := &sentFrame{groups: sent, at: o.now}
-	s.missing = o.sendToAll(f.Sequence, o.codec.frame(frameMutations, f), size)
+	s.missing = o.sendToAll(f.Sequence, o.shared.codec.frame(frameMutations, f), size)
 	o.encoded = o.encoded[:0]
-	o.store.unprunedBytes.Add(int64(size))
+	o.shared.store.unprunedBytes.Add(int64(size))
 	if len(s.missing) > 0 {
 		o.sent[f.Sequence] = s
 	}
@@ -171,7 +171,7 @@ func (o *outgoing) applyMutations(member *peer, f mutationsFrame) {
 			ack.Skipped = append(ack.Skipped, i)
 		}
 	}
-	o.acks.add(member.actor, ack, applied, o.isDiskBehind())
+	o.acks.add(member.actor, ack, applied, o.shared.isDiskBehind())
 }
 
 // applyMutationGroup returns the partition of the frame's group i, or nil unless it has applied all of it.
@@ -179,11 +179,11 @@ func (o *outgoing) applyMutationGroup(member *peer, f mutationsFrame, i int) *pa
 	g := f.Groups[i]
 	hasAll, missingSources, err := o.applyFitting(g, member)
 	if err != nil {
-		o.report(Event{Kind: EventError, Table: g.ID.Table, Peer: member.actor.Short(), Err: err})
+		o.shared.report(Event{Kind: EventError, Table: g.ID.Table, Peer: member.actor.Short(), Err: err})
 		return nil
 	}
-	p := o.store.find(g.ID)
-	if p == nil || o.isFrozen(p) {
+	p := o.shared.store.find(g.ID)
+	if p == nil || o.shared.isFrozen(p) {
 		return nil
 	}
 	if len(missingSources) > 0 {
@@ -199,24 +199,24 @@ func (o *outgoing) applyMutationGroup(member *peer, f mutationsFrame, i int) *pa
 // and recovered later by repair. hasAll is false after an error, if there was no room for some, if their
 // clock could not be expanded, and if sources of patches are missing. sender is nil if this node has asked for the objects.
 func (o *outgoing) applyFitting(g mutationGroup, sender *peer) (hasAll bool, missingSources []clock.Dot, _ error) {
-	p := o.store.find(g.ID)
-	if p == nil || o.isFrozen(p) {
+	p := o.shared.store.find(g.ID)
+	if p == nil || o.shared.isFrozen(p) {
 		return true, nil, nil
 	}
-	delta, ok, err := o.store.parseGroup(&o.buffer, p, g.Delta)
+	delta, ok, err := o.shared.store.parseGroup(&o.buffer, p, g.Delta)
 	if !ok {
 		return false, nil, err
 	}
 	missingSources, expandedBytes := delta.MissingSources(), delta.ExpandedBytes()
 	if expandedBytes > 0 || len(missingSources) > 0 {
-		o.store.counters.patchedBytes.Add(uint64(expandedBytes))
-		o.store.counters.missedPatches.Add(uint64(len(missingSources)))
+		o.shared.store.counters.patchedBytes.Add(uint64(expandedBytes))
+		o.shared.store.counters.missedPatches.Add(uint64(len(missingSources)))
 	}
-	delta.Objects = slices.DeleteFunc(delta.Objects, func(object replica.Packed) bool { return o.store.hasLostMutation(p, object) })
-	delta = delta.Without(o.store.isRetired)
+	delta.Objects = slices.DeleteFunc(delta.Objects, func(object replica.Packed) bool { return o.shared.store.hasLostMutation(p, object) })
+	delta = delta.Without(o.shared.store.isRetired)
 	isMergeable := o.keepMergeable(p, &delta, sender)
 	hasAll = o.repair.keepFitting(p, &delta, len(g.Delta), sender == nil) && isMergeable && len(missingSources) == 0
-	o.store.unprunedBytes.Add(int64(len(g.Delta) + expandedBytes))
+	o.shared.store.unprunedBytes.Add(int64(len(g.Delta) + expandedBytes))
 	var changed []string
 	p.update(func(r *replica.Replica) {
 		before := r.NumConflicts()
@@ -236,14 +236,14 @@ func (o *outgoing) applyFitting(g mutationGroup, sender *peer) (hasAll bool, mis
 // removes erased versions, before anybody can read them, and records the keys' use if the table is a cache. The
 // partition must be locked.
 func (o *outgoing) relevantKeys(p *partition, keys []string, conflicts int) []string {
-	if p != o.store.catalogue && o.mayBeErasedLocked(p) {
+	if p != o.shared.store.catalogue && o.shared.mayBeErasedLocked(p) {
 		t := &table{name: p.id.Table} // the store cannot be asked under this lock, and a replicated table needs only its name
 		for _, key := range keys {
-			o.removeErasedLocked(t, p, key)
+			o.shared.removeErasedLocked(t, p, key)
 		}
 	}
-	o.store.caches.noteReceivedLocked(p, keys)
-	if conflicts == 0 && p != o.store.catalogue {
+	o.shared.store.caches.noteReceivedLocked(p, keys)
+	if conflicts == 0 && p != o.shared.store.catalogue {
 		return nil
 	}
 	return keys
@@ -255,11 +255,11 @@ func (o *outgoing) changed(p *partition, keys []string) {
 	if len(keys) == 0 {
 		return
 	}
-	if p == o.store.catalogue {
-		o.report(o.store.refresh(keys)...)
+	if p == o.shared.store.catalogue {
+		o.shared.report(o.shared.store.refresh(keys)...)
 		return
 	}
-	t, err := o.store.tableAt(p.id.Table, p.id.Epoch)
+	t, err := o.shared.store.tableAt(p.id.Table, p.id.Epoch)
 	if err != nil {
 		return
 	}
@@ -354,7 +354,7 @@ func (o *outgoing) sendAcks() {
 			return
 		}
 		for _, to := range clock.SortedActors(acks) {
-			o.do(Transmit{To: to.String(), Lane: LaneFast, Payload: o.codec.frame(kind, ackFrame{Acks: acks[to]}), early: early, lazy: lazy})
+			o.do(Transmit{To: to.String(), Lane: LaneFast, Payload: o.shared.codec.frame(kind, ackFrame{Acks: acks[to]}), early: early, lazy: lazy})
 		}
 		clear(acks)
 	}

@@ -131,7 +131,7 @@ func (tr *ackTracker) checkWaiter(w *waiter) bool {
 // end completes a waiter. If the write must be durable, the writer is answered only once it is on
 // the local disk.
 func (tr *ackTracker) end(w *waiter, acked int, err error) {
-	if w.lazySync && !tr.isDiskBehind() || !slices.ContainsFunc(w.dots, func(d waitDot) bool { return d.p.isPersistent() }) {
+	if w.lazySync && !tr.shared.isDiskBehind() || !slices.ContainsFunc(w.dots, func(d waitDot) bool { return d.p.isPersistent() }) {
 		w.end(acked, cmp.Or(err, tr.checkCatalogueSaved(w)))
 		return
 	}
@@ -158,7 +158,7 @@ func (tr *ackTracker) isAtHome(w *waiter) bool {
 	}
 	return !slices.ContainsFunc(w.dots, func(d waitDot) bool {
 		home := tr.members.homeOf(w.table, d.key)
-		return home != tr.cfg.Actor && !tr.members.peers[home].window.behind && tr.lacks(home, w, d)
+		return home != tr.shared.cfg.Actor && !tr.members.peers[home].window.behind && tr.lacks(home, w, d)
 	})
 }
 
@@ -170,8 +170,8 @@ func (w *waiter) end(acked int, err error) {
 // countAcks counts the members that have the dots, including this one, and reports whether that
 // meets the level. For a table on disk only members that persist it count.
 func (tr *ackTracker) countAcks(w *waiter) (acked int, enough bool) {
-	if !w.onDisk || tr.store.hasDisk() {
-		acked = tr.weight(tr.cfg.Actor, w)
+	if !w.onDisk || tr.shared.store.hasDisk() {
+		acked = tr.weight(tr.shared.cfg.Actor, w)
 	}
 	all := true
 	for _, p := range tr.members.sorted {
@@ -201,15 +201,15 @@ func (tr *ackTracker) countAcks(w *waiter) (acked int, enough bool) {
 // hasQuorum reports whether a majority of the eligible known members has the dots. That includes
 // this node, and members that have disconnected since they acknowledged.
 func (tr *ackTracker) hasQuorum(w *waiter) bool {
-	v := tr.published.Load().within(w.isPerSite)
-	known, n := v.known, tr.weight(tr.cfg.Actor, w)
+	v := tr.shared.published.Load().within(w.isPerSite)
+	known, n := v.known, tr.weight(tr.shared.cfg.Actor, w)
 	if w.onDisk {
-		if known = v.membersWithDisks(); !tr.store.hasDisk() {
+		if known = v.membersWithDisks(); !tr.shared.store.hasDisk() {
 			n = 0
 		}
 	}
 	for _, m := range known {
-		if m.Actor != tr.cfg.Actor && tr.knows(m.Actor, w) {
+		if m.Actor != tr.shared.cfg.Actor && tr.knows(m.Actor, w) {
 			n += tr.weight(m.Actor, w)
 		}
 	}
@@ -236,16 +236,16 @@ func (tr *ackTracker) isOverdue(member clock.Actor, p *partition) bool {
 }
 
 func (tr *ackTracker) lacks(member clock.Actor, w *waiter, d waitDot) bool {
-	return !d.p.knows(member, d.dot) && (!w.lazySync || !tr.hasApplied(member, d)) && !tr.hasRetiredWith(d) || tr.store.mayBeStagedAt(member, d.p.id)
+	return !d.p.knows(member, d.dot) && (!w.lazySync || !tr.hasApplied(member, d)) && !tr.hasRetiredWith(d) || tr.shared.store.mayBeStagedAt(member, d.p.id)
 }
 
 // hasRetiredWith reports whether the dot's actor has been retired, and all members had the dot then. No
 // clock names it any more, but the retry of a write may wait for it.
 func (tr *ackTracker) hasRetiredWith(d waitDot) bool {
-	if !tr.store.isRetired(d.dot.Actor) {
+	if !tr.shared.store.isRetired(d.dot.Actor) {
 		return false
 	}
-	rec, known := tr.store.retirement(d.dot.Actor)
+	rec, known := tr.shared.store.retirement(d.dot.Actor)
 	return known && rec.Of(d.p.id).Has(d.dot.Counter)
 }
 
@@ -314,7 +314,7 @@ func (tr *ackTracker) weight(member clock.Actor, w *waiter) int {
 // checkCatalogueSaved returns an error if a change of the catalogue has reached no disk, because
 // the disks failed after checkCatalogueDisks had admitted it.
 func (tr *ackTracker) checkCatalogueSaved(w *waiter) error {
-	if len(w.dots) == 0 || w.dots[0].p != tr.store.catalogue || tr.store.hasDisk() {
+	if len(w.dots) == 0 || w.dots[0].p != tr.shared.store.catalogue || tr.shared.store.hasDisk() {
 		return nil
 	}
 	hasFailed := tr.persister.disk != nil

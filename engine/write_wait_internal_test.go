@@ -12,7 +12,7 @@ import (
 func TestWriterThatWaitsWhenItsNodeStopsIsToldThatItsWriteIsApplied(t *testing.T) {
 	s := newSolo(t)
 	var outcome error
-	s.step(await{&waiter{level: AckOne, timeout: time.Minute, dots: []waitDot{{p: s.core().store.catalogue}}, done: func(_ int, err error) { outcome = err }}})
+	s.step(await{&waiter{level: AckOne, timeout: time.Minute, dots: []waitDot{{p: s.core().shared.store.catalogue}}, done: func(_ int, err error) { outcome = err }}})
 	_, _, err := s.d.Close(s.now)
 	require.NoError(t, err)
 	require.ErrorIs(t, outcome, ErrClosed)
@@ -22,9 +22,9 @@ func TestWriterThatWaitsWhenItsNodeStopsIsToldThatItsWriteIsApplied(t *testing.T
 func TestWriteThatIsAcknowledgedLocallyWaitsForNoOtherPartition(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
-	parts := s.core().store.tables["carts"].parts
+	parts := s.core().shared.store.tables["carts"].parts
 	key := "k"
-	for s.core().store.tables["carts"].partition(key) == parts[0] {
+	for s.core().shared.store.tables["carts"].partition(key) == parts[0] {
 		key += "k"
 	}
 	parts[0].mu.Lock()
@@ -47,10 +47,10 @@ func TestWriterThatAsksLateIsToldWhoHasItsWriteInMemory(t *testing.T) {
 	f.run(6 * time.Second)
 	f.create("a", "t", TableOptions{Storage: OnDisk, Sync: SyncNever})
 	c := f.core("a")
-	table, err := c.store.table("t")
+	table, err := c.shared.store.table("t")
 	require.NoError(t, err)
-	p, d := table.parts[0], clock.Dot{Actor: c.cfg.Actor, Counter: 1}
-	c.ackTracker.noteApplied(f.core("b").cfg.Actor, p, []clock.Dot{d})
+	p, d := table.parts[0], clock.Dot{Actor: c.shared.cfg.Actor, Counter: 1}
+	c.ackTracker.noteApplied(f.core("b").shared.cfg.Actor, p, []clock.Dot{d})
 	c.ackTracker.checkWaiters([]*partition{p})
 	acked := 0
 	c.ackTracker.await(&waiter{

@@ -93,7 +93,7 @@ func (o *outgoing) isWindowFull() bool {
 // expireWindows detects peers that cannot keep up.
 func (o *outgoing) expireWindows() {
 	for _, p := range o.members.sorted {
-		p.window.limit = o.windowLimit()
+		p.window.limit = o.shared.windowLimit()
 		p.window.noteFull(o.now)
 		if p.window.expire(o.now) {
 			o.reportBehind(p)
@@ -106,14 +106,14 @@ func (o *outgoing) expireWindows() {
 // table's scope is the site. All tables share the frames, so its writes would otherwise slow down to
 // the speed of the link.
 func (o *outgoing) maybeSkipOtherSite(p *peer) {
-	if p.window.isFull() && !p.window.behind && !o.isInSite(p) && len(o.store.tablesWhere((*table).isPerSite)) > 0 {
+	if p.window.isFull() && !p.window.behind && !o.isInSite(p) && len(o.shared.store.tablesWhere((*table).isPerSite)) > 0 {
 		p.window.behind = true
 		o.reportBehind(p)
 	}
 }
 
 func (o *outgoing) reportBehind(p *peer) {
-	o.report(Event{Kind: EventBehind, Peer: p.hello.Name, Attrs: []slog.Attr{slog.Int("unconfirmed_bytes", p.window.bytes)}})
+	o.shared.report(Event{Kind: EventBehind, Peer: p.hello.Name, Attrs: []slog.Attr{slog.Int("unconfirmed_bytes", p.window.bytes)}})
 }
 
 // sendToAll sends a mutation frame to all peers that are not behind, and returns them. It
@@ -130,7 +130,7 @@ func (o *outgoing) sendToAll(sequence uint64, frame []byte, size int) []clock.Ac
 			to = append(to, p.actor)
 		}
 	}
-	if len(to) == len(o.members.sorted) && !o.published.Load().hasAbsentMembers() {
+	if len(to) == len(o.members.sorted) && !o.shared.published.Load().hasAbsentMembers() {
 		o.members.broadcast(frame)
 		return to
 	}
@@ -232,6 +232,6 @@ func (o *outgoing) countWindows() {
 			behind++
 		}
 	}
-	o.store.counters.unconfirmed.Store(int64(most))
-	o.store.counters.behind.Store(int64(behind))
+	o.shared.store.counters.unconfirmed.Store(int64(most))
+	o.shared.store.counters.behind.Store(int64(behind))
 }
