@@ -3,9 +3,8 @@ package replica
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // ancestrySweep is the state of the incremental pass that CollectAged makes over the candidates.
@@ -169,7 +168,7 @@ func (r *Replica) collectableKeys() (due []hashedKey) {
 	left, s := maxSweepKeys, &r.sweep
 	s.needsRerun = s.needsRerun && s.next != hashedKey{}
 	ended := true
-	r.candidates.Ascend(s.next, func(key hashedKey) bool {
+	ordered.Ascend(r.candidates, s.next, func(key hashedKey) bool {
 		if left--; left < 0 {
 			s.next, ended = key, false
 			return false
@@ -221,7 +220,7 @@ func (r *Replica) trackAncestry(key hashedKey, old, next []Version) {
 
 func (r *Replica) addCandidate(key hashedKey) {
 	if r.candidates == nil {
-		r.candidates = btree.NewBTreeGOptions(hashedKey.isBefore, btree.Options{NoLocks: true})
+		r.candidates = ordered.NewTree(hashedKey.isBefore)
 	}
 	r.candidates.Set(key)
 }

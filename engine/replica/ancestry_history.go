@@ -3,9 +3,8 @@ package replica
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // An ancestry is short: usually just the one version that was fully replicated when its successor
@@ -53,10 +52,10 @@ func (q queued) isBefore(other queued) bool {
 
 // histories tracks the age and total size of a replica's histories.
 type histories struct {
-	queue *btree.BTreeG[queued] // oldest first; nil when empty
-	now   clock.Timestamp       // as of the last ForgetTrails
-	bytes int64                 // of those in the queue
-	last  uint64                // the last ID issued
+	queue ordered.Tree[queued] // oldest first; nil when empty
+	now   clock.Timestamp      // as of the last ForgetTrails
+	bytes int64                // of those in the queue
+	last  uint64               // the last ID issued
 	log   stepLog
 }
 
@@ -77,7 +76,7 @@ func (h *histories) extract(key hashedKey, vs ...Version) {
 // enqueue adds a history to the queue, registering it if it is new.
 func (h *histories) enqueue(key hashedKey, t *history) {
 	if h.queue == nil {
-		h.queue = btree.NewBTreeGOptions(queued.isBefore, btree.Options{NoLocks: true})
+		h.queue = ordered.NewTree(queued.isBefore)
 	}
 	if t.id == 0 {
 		h.last++

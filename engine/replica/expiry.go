@@ -6,10 +6,9 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // Instant is a point in time in Unix milliseconds, big-endian. As an expiry time, the zero Instant
@@ -59,8 +58,8 @@ func Unexpired(vs []Version, now Instant) []Version { return ExpireWithLast.Unex
 
 // expiryQueue holds the keys that have an expiry time, earliest first.
 type expiryQueue struct {
-	queue *btree.BTreeG[expiryItem] // nil when empty
-	fresh int                       // keys added since the last TakeFreshEndings
+	queue ordered.Tree[expiryItem] // nil when empty
+	fresh int                      // keys added since the last TakeFreshEndings
 	// examined is the last item that ExpireOwn has looked at.
 	examined expiryItem
 }
@@ -80,7 +79,7 @@ func (s *expiryQueue) move(key string, from, to Instant) {
 		return
 	}
 	if s.queue == nil {
-		s.queue = btree.NewBTreeGOptions(expiryItem.isBefore, btree.Options{NoLocks: true})
+		s.queue = ordered.NewTree(expiryItem.isBefore)
 	}
 	if from.IsNever() {
 		s.fresh++
@@ -158,7 +157,7 @@ func (r *Replica) ExpireOwn(now Instant, limit int, mustKeep func(Instant) bool)
 		r.expiries.examined = expiryItem{}
 	}
 	numSkipped, loaded := 0, 0
-	r.expiries.queue.Ascend(r.expiries.examined, func(next expiryItem) bool {
+	ordered.Ascend(r.expiries.queue, r.expiries.examined, func(next expiryItem) bool {
 		isBudgetUsed := len(keys) >= limit || numSkipped >= maxExaminedKeys || loaded >= sweepBytes
 		if next.at > now.UnixMilli() || isBudgetUsed {
 			return false

@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // A replica estimates its own memory, so that the node can stay within a limit. The estimates are
@@ -275,7 +276,7 @@ func (r *Replica) ForgetDeleted() (more bool) {
 		if delete(r.deletedSince, a); r.tombstones[a] == nil {
 			continue
 		}
-		r.tombstones[a].Ascend(tombstoneKey{counter: since}, func(k tombstoneKey) bool {
+		ordered.Ascend(r.tombstones[a], tombstoneKey{counter: since}, func(k tombstoneKey) bool {
 			if len(keys) == maxSweepKeys {
 				r.deletedSince[a] = k.counter
 				return false
@@ -300,7 +301,7 @@ func (r *Replica) ForgetOverwritten() int {
 	var keys []string
 	from, left := r.forgetFrom, maxSweepKeys
 	r.forgetFrom = hashedKey{}
-	r.candidates.Ascend(from, func(key hashedKey) bool {
+	ordered.Ascend(r.candidates, from, func(key hashedKey) bool {
 		if left--; left < 0 {
 			r.forgetFrom = key
 			return false

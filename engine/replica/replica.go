@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // Defaults for Options.
@@ -66,14 +65,14 @@ type Replica struct {
 	live      int               // number of keys with a value
 	bytes     int64             // size of those keys and their values
 	sum       sum128
-	conflicts btree.Set[string]
+	conflicts ordered.Strings
 	contested int // number of keys with two or more values
 	// differing and differingValues are the results of NumDiffering.
 	differing, differingValues int
 	expiries                   expiryQueue
 	expiryRule                 ExpiryRule
 	scratch                    scratch
-	candidates                 *btree.BTreeG[hashedKey] // keys with ancestors but no history; nil if none
+	candidates                 ordered.Tree[hashedKey] // keys with ancestors but no history; nil if none
 	sweep                      ancestrySweep
 	forgetFrom                 hashedKey // where ForgetOverwritten continues
 	forgotten                  *Ancestry // shared by all forgotten ancestries
@@ -84,13 +83,13 @@ type Replica struct {
 	threeWay                   threeWay
 
 	stripQueue    stripQueue
-	writers       map[clock.Actor]int                         // number of stored versions by actor
-	final         map[clock.Actor]clock.Entry                 // accepted mutations of each dead actor
-	finalizing    map[clock.Actor]struct{}                    // actors in final whose mutations have not all arrived
-	unknownLosses bool                                        // see IsVague
-	tombstones    map[clock.Actor]*btree.BTreeG[tombstoneKey] // keys with only tombstones, by the first one's actor
-	deletedSince  map[clock.Actor]uint64                      // the first of those that may have ancestors; see ForgetDeleted
-	stable        map[clock.Actor]*stableClock                // by member, while tombstones or ancestries exist
+	writers       map[clock.Actor]int                        // number of stored versions by actor
+	final         map[clock.Actor]clock.Entry                // accepted mutations of each dead actor
+	finalizing    map[clock.Actor]struct{}                   // actors in final whose mutations have not all arrived
+	unknownLosses bool                                       // see IsVague
+	tombstones    map[clock.Actor]ordered.Tree[tombstoneKey] // keys with only tombstones, by the first one's actor
+	deletedSince  map[clock.Actor]uint64                     // the first of those that may have ancestors; see ForgetDeleted
+	stable        map[clock.Actor]*stableClock               // by member, while tombstones or ancestries exist
 	horizon       horizon
 
 	notifier notifier
@@ -129,7 +128,7 @@ func New(self clock.Actor, o Options) *Replica {
 		writers:      map[clock.Actor]int{},
 		final:        map[clock.Actor]clock.Entry{},
 		finalizing:   map[clock.Actor]struct{}{},
-		tombstones:   map[clock.Actor]*btree.BTreeG[tombstoneKey]{},
+		tombstones:   map[clock.Actor]ordered.Tree[tombstoneKey]{},
 		stable:       map[clock.Actor]*stableClock{},
 		log:          newDotLog(o.MaxDotKeys),
 		watermarks:   map[clock.Actor]*clock.Clock{},
@@ -384,17 +383,9 @@ func (r *Replica) IsOrdered() bool { return r.options.Ordered }
 // Between yields the keys in the range [from, to), in ascending or descending order. An empty to
 // means no upper bound. Keys without a value are included. The replica must be ordered.
 func (r *Replica) Between(from, to string, reverse bool) iter.Seq[string] {
-	tree := &r.objects.order.keys
+	keys := &r.objects.order.keys
 	return func(yield func(string) bool) {
-		down := func(key string) bool { return key == to || key >= from && yield(key) }
-		switch {
-		case !reverse:
-			tree.Ascend(from, func(key string) bool { return (to == "" || key < to) && yield(key) })
-		case to == "":
-			tree.Reverse(down)
-		default:
-			tree.Descend(to, down)
-		}
+		keys.Walk(ordered.Range[string]{From: from, To: to, Descending: reverse}, yield)
 	}
 }
 

@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/engine/internal/keycache"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // entry is the decoded form of a key, read from its cell or about to be written to it. Invariant: a
@@ -155,7 +154,7 @@ func (s *store) ascend(from string) iter.Seq2[string, entry] {
 
 func (s *store) ascendKeys(from string, yield func(string) bool) {
 	if s.order != nil {
-		s.order.keys.Ascend(from, yield)
+		s.order.keys.Walk(ordered.Range[string]{From: from}, yield)
 		return
 	}
 	keys := s.keysWhere(func(c *cell) bool { return c.key() >= from })
@@ -176,7 +175,7 @@ func (s *store) keysWhere(is func(*cell) bool) (keys []string) {
 
 // order is the sorted index of an ordered replica. Its methods do nothing on a nil receiver.
 type order struct {
-	keys  btree.Set[string]
+	keys  ordered.Strings
 	peak  int   // the most keys since the tree was built
 	bytes int64 // the memory of the tree and its copies of the keys
 }
@@ -204,9 +203,9 @@ func (o *order) remove(key string) {
 	if o.keys.Delete(key); o.peak < looseTree || o.keys.Len() > tightTree {
 		return
 	}
-	left := o.keys.Keys()
+	left := o.keys
 	*o = order{}
-	for _, key := range left {
+	for key := range left.Scan {
 		o.add(key)
 	}
 }

@@ -5,9 +5,8 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // A key stores a context only while that is ahead of the clock, for example after a delta overtook
@@ -33,7 +32,7 @@ func (p contextGroup) isBefore(other contextGroup) bool {
 // has the identical map.
 type stripQueue struct {
 	open   contextGroup // the newest group, not listed yet; usually stripped by the delta that created it
-	lists  map[clock.Actor]*btree.BTreeG[contextGroup]
+	lists  map[clock.Actor]ordered.Tree[contextGroup]
 	keys   int // number of keys with a context
 	listed int // number of hashes in the listed groups
 }
@@ -82,10 +81,10 @@ func (q *stripQueue) list(p contextGroup) {
 		return
 	}
 	if q.lists == nil {
-		q.lists = map[clock.Actor]*btree.BTreeG[contextGroup]{}
+		q.lists = map[clock.Actor]ordered.Tree[contextGroup]{}
 	}
 	if q.lists[p.until.Actor] == nil {
-		q.lists[p.until.Actor] = btree.NewBTreeGOptions(contextGroup.isBefore, btree.Options{NoLocks: true})
+		q.lists[p.until.Actor] = ordered.NewTree(contextGroup.isBefore)
 	}
 	q.lists[p.until.Actor].Set(p)
 	q.listed += len(p.keyHashes)

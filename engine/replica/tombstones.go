@@ -3,9 +3,8 @@ package replica
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // An ordinary delete leaves nothing behind: the clock alone shows that the removed versions were
@@ -79,7 +78,7 @@ func (r *Replica) reapableKeys(known, connected []clock.Actor) []string {
 		if len(keys) >= reapKeys || r.reaperOf(a, connected) != r.self {
 			continue
 		}
-		r.tombstones[a].Scan(func(w tombstoneKey) bool {
+		ordered.Scan(r.tombstones[a], func(w tombstoneKey) bool {
 			if !r.isStable(clock.Dot{Actor: a, Counter: w.counter}, known) {
 				return false
 			}
@@ -121,7 +120,7 @@ func (r *Replica) indexTombstones(key string, old, next []Version) {
 	if is {
 		list := r.tombstones[next[0].Dot.Actor]
 		if list == nil {
-			list = btree.NewBTreeGOptions(tombstoneBefore, btree.Options{NoLocks: true})
+			list = ordered.NewTree(tombstoneBefore)
 			r.tombstones[next[0].Dot.Actor] = list
 		}
 		list.Set(tombstoneKey{next[0].Dot.Counter, key})
@@ -140,7 +139,7 @@ func (r *Replica) dropTombstone(first clock.Dot, key string) {
 		delete(r.tombstones, first.Actor)
 	}
 	if len(r.tombstones) == 0 {
-		r.tombstones = map[clock.Actor]*btree.BTreeG[tombstoneKey]{}
+		r.tombstones = map[clock.Actor]ordered.Tree[tombstoneKey]{}
 		r.deletedSince = nil
 		r.dropStableClocks()
 	}

@@ -8,9 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -115,7 +114,7 @@ type Log struct {
 
 	mu    sync.Mutex // guards what follows, and the items
 	byID  map[string]*item
-	order *btree.BTreeG[*item]
+	order ordered.Tree[*item]
 	// segments lists those whose entries are in the index, and obsolete those whose files must be deleted.
 	segments, obsolete []*segment
 	inMemory           []*item // oldest first
@@ -143,7 +142,7 @@ func Open(cfg Config) *Log {
 		cfg.Report = func(error) {}
 	}
 	isOlder := func(a, b *item) bool { return a.IsOlder(b.Head) }
-	l := &Log{cfg: cfg, byID: map[string]*item{}, order: btree.NewBTreeGOptions(isOlder, btree.Options{NoLocks: true})}
+	l := &Log{cfg: cfg, byID: map[string]*item{}, order: ordered.NewTree(isOlder)}
 	l.memoryByOwner = map[owner]int64{}
 	if l.HasFiles() {
 		l.readSegments()
@@ -271,7 +270,7 @@ func (l *Log) Before(start Head) iter.Seq[Head] {
 func (l *Log) appendBefore(batch []Head, start Head) []Head {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.order.Descend(&item{Head: start}, func(it *item) bool {
+	ordered.Descend(l.order, &item{Head: start}, func(it *item) bool {
 		if it.IsOlder(start) {
 			batch = append(batch, it.Head)
 		}

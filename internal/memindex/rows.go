@@ -28,9 +28,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/internal/format/jsonindex"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -107,13 +106,13 @@ func KeyOf(name string) string {
 
 // Rows is an ordered set of rows. It may be read concurrently as long as only its clones change.
 type Rows struct {
-	tree  *btree.Set[string]
+	tree  ordered.Strings
 	bytes int64
 }
 
 // Build returns the set of the rows of distinct keys. It is much faster than adding them one by one.
 func Build(all iter.Seq2[string, KeyRows]) Rows {
-	r := Rows{tree: &btree.Set[string]{}}
+	var r Rows
 	var names []string
 	for key, rows := range all {
 		for name := range rows.names(key) {
@@ -183,13 +182,5 @@ func (r *Rows) Replace(key string, old, next KeyRows) {
 
 // Walk visits the names in a range, until visit returns false.
 func (r *Rows) Walk(within backend.Range, o backend.Order, visit func(name string) bool) {
-	inRange := func(name string) bool { return within.Has(name) && visit(name) }
-	switch {
-	case o != backend.Descending:
-		r.tree.Ascend(within.From, inRange)
-	case within.To == "":
-		r.tree.Reverse(inRange)
-	default:
-		r.tree.Descend(within.To, func(name string) bool { return name == within.To || inRange(name) })
-	}
+	r.tree.Walk(ordered.Range[string]{From: within.From, To: within.To, Descending: o == backend.Descending}, visit)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // HorizonUser is the user of the receipts that record a horizon, which is their mark. No login has this name.
@@ -38,7 +39,7 @@ func (s *Store) NextHorizon(limit int64) (horizon int64, ok bool) {
 	if s.IsEmpty() {
 		return 0, false
 	}
-	s.expiring.Descend(&sequence{sendTime: limit}, func(q *sequence) bool {
+	ordered.Descend(s.expiring, &sequence{sendTime: limit}, func(q *sequence) bool {
 		horizon = q.sendTime + 1
 		return horizon > limit
 	})

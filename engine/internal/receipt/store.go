@@ -5,15 +5,14 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // Store holds the receipts of one partition. The zero Store is ready to use. Methods that do not
 // change it may run concurrently.
 type Store struct {
-	keys    *btree.BTreeG[*Stored] // nil until the first receipt
+	keys    ordered.Tree[*Stored] // nil until the first receipt
 	senders shrinkingMap[Sender, *sequence]
 	// devices lists the sequences of each device ID. There are several if its user has changed.
 	devices  shrinkingMap[[16]byte, []*sequence]
@@ -21,7 +20,7 @@ type Store struct {
 	// due has the senders whose receipts may have become needless.
 	due shrinkingMap[Sender, struct{}]
 	// expiring has the sequences in which every receipt has a send time.
-	expiring *btree.BTreeG[*sequence]
+	expiring ordered.Tree[*sequence]
 	// sharedHorizon is the highest horizon that all members are known to have.
 	sharedHorizon int64
 	// changed has the senders whose receipts have changed since counter has last counted them.
@@ -137,8 +136,8 @@ func (q *sequence) countBelow(number uint64) int {
 // Add stores a receipt, or gives an existing one its newer carrier.
 func (s *Store) Add(key Key, r Receipt) {
 	if s.keys == nil {
-		s.keys = btree.NewBTreeGOptions(byKey, btree.Options{NoLocks: true})
-		s.expiring, s.carriers = newTree(bySendTime), map[clock.Actor]int{}
+		s.keys = ordered.NewTree(byKey)
+		s.expiring, s.carriers = ordered.NewTree(bySendTime), map[clock.Actor]int{}
 	}
 	q := s.senders.get(r.Sender)
 	if q == nil {
@@ -235,7 +234,7 @@ func (s *Store) From(hash uint64) iter.Seq[*Stored] { return s.ascend(&Stored{Ke
 func (s *Store) ascend(from *Stored) iter.Seq[*Stored] {
 	return func(yield func(*Stored) bool) {
 		if s.keys != nil {
-			s.keys.Ascend(from, yield)
+			ordered.Ascend(s.keys, from, yield)
 		}
 	}
 }
@@ -254,7 +253,7 @@ func (s *Store) AppendCarriedBy(out []Receipt, key Key, carrier clock.Dot) []Rec
 // Before yields the receipts of a key whose carriers are earlier dots of d's actor, newest first.
 func (s *Store) Before(key Key, d clock.Dot, yield func(*Receipt) bool) {
 	if s.HasCarrierBy(d.Actor) {
-		s.keys.Descend(&Stored{Key: key, Receipt: Receipt{Carrier: d}}, func(r *Stored) bool {
+		ordered.Descend(s.keys, &Stored{Key: key, Receipt: Receipt{Carrier: d}}, func(r *Stored) bool {
 			return r.Key == key && r.Carrier.Actor == d.Actor && yield(&r.Receipt)
 		})
 	}

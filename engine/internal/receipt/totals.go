@@ -8,9 +8,8 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // Totals adds up the receipts of a node, so that no report has to visit every device. A device's receipts are spread
@@ -20,7 +19,7 @@ type Totals struct {
 	tables  map[string]*TableTotals
 	devices shrinkingMap[Sender, *Device]
 	// byID and byTime have the same devices.
-	byID, byTime *btree.BTreeG[*Device]
+	byID, byTime ordered.Tree[*Device]
 	// bytesOfUser adds up Share.OwnBytes, and largeUsers has the sums that are above smallUserBytes.
 	bytesOfUser shrinkingMap[string, int64]
 	largeUsers  sync.Map
@@ -40,7 +39,7 @@ type TableTotals struct {
 	Bytes, LaggingBytes int64
 
 	// bySize has the share of each device, and lagging those with receipts below their marks.
-	bySize, lagging *btree.BTreeG[*Share]
+	bySize, lagging ordered.Tree[*Share]
 }
 
 // Device describes the receipts of one sender.
@@ -72,13 +71,9 @@ type Share struct {
 func NewTotals() *Totals {
 	return &Totals{
 		tables: map[string]*TableTotals{},
-		byID:   newTree(func(a, b *Device) bool { return a.compare(b.Sender) < 0 }),
-		byTime: newTree(func(a, b *Device) bool { return cmp.Or(cmp.Compare(a.LastTime, b.LastTime), a.compare(b.Sender)) < 0 }),
+		byID:   ordered.NewTree(func(a, b *Device) bool { return a.compare(b.Sender) < 0 }),
+		byTime: ordered.NewTree(func(a, b *Device) bool { return cmp.Or(cmp.Compare(a.LastTime, b.LastTime), a.compare(b.Sender)) < 0 }),
 	}
-}
-
-func newTree[T any](less func(a, b T) bool) *btree.BTreeG[T] {
-	return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
 }
 
 // Update counts what has changed in a table. eachStore must call its argument with the store of each partition, in
@@ -99,7 +94,7 @@ func (t *Totals) Update(name string, eachStore func(func(partition int, s *Store
 		s.counter, s.changed = t, nil
 	})
 	if table := t.tables[name]; table != nil && hasNewStore {
-		table.bySize.Scan(func(old *Share) bool {
+		ordered.Scan(table.bySize, func(old *Share) bool {
 			shares[old.Device.Sender] = &Share{}
 			return true
 		})
@@ -241,7 +236,7 @@ func (t *Totals) Device(from Sender) *Device { return t.devices.get(from) }
 
 // DevicesFrom yields the devices by ID and user, from an ID on.
 func (t *Totals) DevicesFrom(id [16]byte) iter.Seq[*Device] {
-	return func(yield func(*Device) bool) { t.byID.Ascend(&Device{Sender: Sender{Device: id}}, yield) }
+	return func(yield func(*Device) bool) { ordered.Ascend(t.byID, &Device{Sender: Sender{Device: id}}, yield) }
 }
 
 // Count returns the number of the device's receipts in all tables.
@@ -256,7 +251,7 @@ func newTableTotals(name string) *TableTotals {
 	bySize := func(a, b *Share) bool {
 		return cmp.Or(cmp.Compare(b.OwnBytes(), a.OwnBytes()), a.Device.compare(b.Device.Sender)) < 0
 	}
-	return &TableTotals{Name: name, bySize: newTree(bySize), lagging: newTree(bySize)}
+	return &TableTotals{Name: name, bySize: ordered.NewTree(bySize), lagging: ordered.NewTree(bySize)}
 }
 
 func (t *TableTotals) add(s *Share) {
@@ -282,10 +277,10 @@ func (t *TableTotals) Largest() *Share {
 }
 
 // Shares yields the share of each device.
-func (t *TableTotals) Shares() iter.Seq[*Share] { return t.bySize.Scan }
+func (t *TableTotals) Shares() iter.Seq[*Share] { return ordered.All(t.bySize) }
 
 // Lagging yields the shares that have receipts below their marks.
-func (t *TableTotals) Lagging() iter.Seq[*Share] { return t.lagging.Scan }
+func (t *TableTotals) Lagging() iter.Seq[*Share] { return ordered.All(t.lagging) }
 
 // OwnBytes returns the memory of the receipts that are not below the mark.
 func (s *Share) OwnBytes() int64 { return s.Bytes - s.laggingBytes() }

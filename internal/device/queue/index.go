@@ -6,9 +6,8 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -121,7 +120,7 @@ func (x *index) placesOf(w *write) ([]writeSet, *int64) {
 
 // mark returns the lowest undelivered number with the table and the device ID of an undelivered write.
 func (x *index) mark(w *write) (mark uint64) {
-	x.byNumber.tree.Ascend(&write{Write: push.Write{Table: w.Table, Device: w.Device}}, func(lowest *write) bool {
+	ordered.Ascend(x.byNumber.tree, &write{Write: push.Write{Table: w.Table, Device: w.Device}}, func(lowest *write) bool {
 		mark = lowest.Number
 		return false
 	})
@@ -129,15 +128,15 @@ func (x *index) mark(w *write) (mark uint64) {
 }
 
 // writeSet is a sorted set of writes.
-type writeSet struct{ tree *btree.BTreeG[*write] }
+type writeSet struct{ tree ordered.Tree[*write] }
 
 func newWriteSet(compare func(a, b *write) int) writeSet {
-	return writeSet{btree.NewBTreeGOptions(func(a, b *write) bool { return compare(a, b) < 0 }, btree.Options{NoLocks: true})}
+	return writeSet{ordered.NewTree(func(a, b *write) bool { return compare(a, b) < 0 })}
 }
 
 func (s writeSet) len() int { return s.tree.Len() }
 
-func (s writeSet) all() iter.Seq[*write] { return s.tree.Scan }
+func (s writeSet) all() iter.Seq[*write] { return ordered.All(s.tree) }
 
 // first returns nil if the set is empty.
 func (s writeSet) first() *write {
@@ -147,7 +146,7 @@ func (s writeSet) first() *write {
 
 // after returns the first write that is sorted after w, or nil. w need not be in the set.
 func (s writeSet) after(w *write) (next *write) {
-	s.tree.Ascend(w, func(other *write) bool {
+	ordered.Ascend(s.tree, w, func(other *write) bool {
 		if other != w {
 			next = other
 		}

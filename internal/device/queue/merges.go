@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -158,7 +159,7 @@ func (q *Queue) deliveriesIn(w *write) []push.Delivery {
 		return all
 	}
 	key := digestOf(w.key(), nil, false)
-	q.versions.Ascend(w.awaitsFrom, func(position Position, v version) bool {
+	ordered.WalkMap(q.versions.Map, ordered.Range[Position]{From: w.awaitsFrom}, func(position Position, v version) bool {
 		if isOfKey := v.key == key && v.tableID == w.TableID; isOfKey && v.context != w.Context {
 			all = append(all, push.Delivery{Table: w.Table, TableID: v.tableID, Key: w.Key, Context: v.context})
 		}

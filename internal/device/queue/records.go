@@ -301,7 +301,7 @@ type contents struct {
 }
 
 func decodeRecords(records []Record) (contents, error) {
-	all := contents{versions: new(versionLog), notes: map[Position]note{}}
+	all := contents{versions: newVersionLog(), notes: map[Position]note{}}
 	for _, r := range records {
 		key, d, err := openRecord(r)
 		if err != nil {

@@ -49,7 +49,7 @@ func (q *Queue) forgetOwnDelete(c *Changes, key Key) {
 // lastDelete returns the last version of a key if that is a delete, and otherwise the position zero. It scans the log.
 func (l *versionLog) lastDelete(key Key) (Position, version) {
 	absent := digestOf(key, nil, false)
-	for position, v := range l.Reverse {
+	for position, v := range l.newestFirst {
 		if v.value == absent {
 			return position, v
 		}

@@ -11,7 +11,7 @@ package queue
 import (
 	"time"
 
-	"github.com/tidwall/btree"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // DefaultMaxSaves is the default of Config.MaxSaves. They take about 2 MB.
@@ -95,10 +95,18 @@ type version struct {
 
 // versionLog has the versions by the positions of their writes.
 type versionLog struct {
-	btree.Map[Position, version]
+	ordered.Map[Position, version]
 
 	// storedAt is the last time that the previous run has stored. It stands for madeAt in the versions of earlier runs.
 	storedAt time.Time
+}
+
+func newVersionLog() *versionLog {
+	return &versionLog{Map: ordered.NewMap[Position, version](ordered.DefaultDegree)}
+}
+
+func (l *versionLog) newestFirst(yield func(Position, version) bool) {
+	ordered.WalkMap(l.Map, ordered.Range[Position]{Descending: true}, yield)
 }
 
 // find compares the key too, because a device that was restored from an image uses its positions again.
@@ -109,7 +117,7 @@ func (l *versionLog) find(key Key, position Position) (_ version, isKnown bool) 
 
 // positionOf returns the position of the write that was answered with a context, or zero. It scans the log.
 func (l *versionLog) positionOf(key Key, context string) Position {
-	for position, v := range l.Reverse {
+	for position, v := range l.newestFirst {
 		if v.context == context && v.key == digestOf(key, nil, false) {
 			return position
 		}

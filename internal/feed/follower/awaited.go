@@ -12,9 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // Entries of up to maxMediumBytes are fetched in a lane of their own, so that they do not wait for huge ones.
@@ -60,7 +59,7 @@ func (a *awaited) lane() int {
 // awaitedKeys indexes the notes of some rows. The zero value is empty.
 type awaitedKeys struct {
 	// lanes are sorted by compareAwaited. They are nil until they are used.
-	lanes       [heldLane + 1]*btree.BTreeG[*awaited]
+	lanes       [heldLane + 1]ordered.Tree[*awaited]
 	numRequired int
 }
 
@@ -73,7 +72,7 @@ func (x *awaitedKeys) clone() awaitedKeys {
 	out := awaitedKeys{numRequired: x.numRequired}
 	for i, lane := range x.lanes {
 		if lane != nil && lane.Len() > 0 {
-			out.lanes[i] = lane.Copy()
+			out.lanes[i] = ordered.Copy(lane)
 		}
 	}
 	return out
@@ -92,7 +91,7 @@ func (x *awaitedKeys) update(old, next *awaited) {
 	}
 	if x.lanes[next.lane()] == nil {
 		isLess := func(a, b *awaited) bool { return compareAwaited(a, b) < 0 }
-		x.lanes[next.lane()] = btree.NewBTreeGOptions(isLess, btree.Options{NoLocks: true})
+		x.lanes[next.lane()] = ordered.NewTree(isLess)
 	}
 	x.lanes[next.lane()].Set(next)
 	if next.isRequired {

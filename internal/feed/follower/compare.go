@@ -2,7 +2,10 @@ package follower
 
 // The catch-ups of a device. Package feed describes the comparison.
 
-import "github.com/kvnode/kvnode/internal/feed"
+import (
+	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/util/ordered"
+)
 
 // sumsPerEntry is about how many sums take as long to send as one small entry.
 const sumsPerEntry = 4
@@ -81,7 +84,7 @@ func (d *draft) takeRows(unfinished *draft, old *table) {
 func (d *draft) sum(compare *feed.Section, isInline bool) *feed.Sums {
 	sums := feed.NewSums(compare)
 	d.buckets = make([][]string, compare.Buckets)
-	d.rows.tree.Scan(func(key string, r *row) bool {
+	ordered.ScanMap(d.rows.tree, func(key string, r *row) bool {
 		if d.access.IsPaused(key) {
 			return true
 		}

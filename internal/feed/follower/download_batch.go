@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // maxBatchRequestBytes roughly limits the keys and contexts that a request names.
@@ -16,7 +17,7 @@ const maxBatchRequestBytes = 8 << 10
 // requestsAfter returns those for the next keys in the lane of a download.
 func (m *Machine) requestsAfter(dl *download, first *awaited) (more []feed.EntryRequest) {
 	bytes, requestBytes := first.Bytes, 0
-	m.conn.drafts[dl.table].rows.awaited.lanes[first.lane()].Scan(func(a *awaited) bool {
+	ordered.Scan(m.conn.drafts[dl.table].rows.awaited.lanes[first.lane()], func(a *awaited) bool {
 		if m.device.isDownloading(dl.table, a.key) {
 			return true
 		}

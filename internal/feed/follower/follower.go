@@ -57,7 +57,7 @@ type Follower struct {
 
 // publication is a snapshot with a channel that is closed when there is a newer one.
 type publication struct {
-	*Snapshot
+	snapshot *Snapshot
 	replaced chan struct{}
 }
 
@@ -122,7 +122,7 @@ func (f *Follower) closeLocked(time.Duration) {
 func (f *Follower) Report(e Event) { f.step(func(time.Duration) { f.machine.emit(e) }) }
 
 // Snapshot returns the current snapshot.
-func (f *Follower) Snapshot() *Snapshot { return f.current.Load().Snapshot }
+func (f *Follower) Snapshot() *Snapshot { return f.current.Load().snapshot }
 
 // Now reads a monotonic clock that counts sleep.
 func (f *Follower) Now() time.Duration { return f.running.Elapsed() }
@@ -177,7 +177,7 @@ func (f *Follower) saveLocked() {
 }
 
 func (f *Follower) publishLocked(s *Snapshot, changes []Change) {
-	if old := f.current.Swap(&publication{Snapshot: s, replaced: make(chan struct{})}); old != nil {
+	if old := f.current.Swap(&publication{snapshot: s, replaced: make(chan struct{})}); old != nil {
 		close(old.replaced)
 	}
 	if f.device != nil && f.device.OnPublish != nil {

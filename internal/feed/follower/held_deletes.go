@@ -12,6 +12,8 @@ import (
 	"math/bits"
 	"sync"
 	"time"
+
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // maxHold is how long a table may have held deletes. Only time with a connection counts.
@@ -95,7 +97,7 @@ func (s sizeSet) hasSimilar(bytes int) bool { return (s>>1|s|s<<1)&sizeBit(bytes
 func (x *awaitedKeys) sizes() (s sizeSet) {
 	for _, lane := range x.lanes[:numLanes] {
 		if lane != nil {
-			lane.Scan(func(a *awaited) bool {
+			ordered.Scan(lane, func(a *awaited) bool {
 				s |= sizeBit(a.Bytes)
 				return true
 			})

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/memindex"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -58,7 +59,7 @@ func (rs *rows) setIndexes(wanted []kv.Index) {
 		}
 		x := index{Definition: memindex.Define(definition)}
 		x.rows = memindex.Build(func(yield func(string, memindex.KeyRows) bool) {
-			rs.tree.Scan(func(key string, r *row) bool { return yield(key, x.rowsOf(key, r)) })
+			ordered.ScanMap(rs.tree, func(key string, r *row) bool { return yield(key, x.rowsOf(key, r)) })
 		})
 		rs.indexes, rs.bytes = append(rs.indexes, x), rs.bytes+x.rows.Bytes()
 	}

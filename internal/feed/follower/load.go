@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
 // maxDowntime limits how far a wrong wall clock can advance headRecord.Age at one start.
@@ -206,7 +207,7 @@ func (c *contents) draft(r draftRecord, old *table) *draft {
 	d := &draft{id: r.ID, rows: loaded.rows, writtenBytes: loaded.rows.bytes}
 	if r.IsDelta {
 		d.rows, d.changed, d.writtenBytes = old.rows.clone(), keySet{}, 0
-		loaded.rows.tree.Scan(func(key string, r *row) bool {
+		ordered.ScanMap(loaded.rows.tree, func(key string, r *row) bool {
 			d.set(key, r)
 			return true
 		})

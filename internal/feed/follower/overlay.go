@@ -3,10 +3,9 @@ package follower
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -62,7 +61,7 @@ func (p *pendingRow) confirmed() *pendingRow {
 
 // overlay has the pending writes of one table. They belong to its name, and outlast its copies.
 type overlay struct {
-	pending *btree.Map[string, *pendingRow]
+	pending ordered.Map[string, *pendingRow]
 	// rows is the copy with the pending writes in it, exported the copy with only the delivered ones, and shown
 	// the last table that was made of them. All are zero while there is no copy.
 	rows, exported rows
@@ -104,7 +103,7 @@ func (d *device) setPending(table, key string, next *pendingRow) {
 	case next == nil:
 		o.pending.Delete(key)
 	case o == nil:
-		o = &overlay{pending: btree.NewMap[string, *pendingRow](treeDegree)}
+		o = &overlay{pending: ordered.NewMap[string, *pendingRow](treeDegree)}
 		d.overlays[table] = o
 		fallthrough
 	default:
@@ -133,7 +132,7 @@ func (o *overlay) show(copied *table, touched *touchedKeys) *table {
 	switch {
 	case o.shown == nil, touched != nil && touched.isReplaced, !slices.Equal(o.shown.indexes, copied.indexes):
 		o.rows, o.exported = copied.rows.clone(), copied.rows.clone()
-		o.pending.Scan(func(key string, _ *pendingRow) bool {
+		ordered.ScanMap(o.pending, func(key string, _ *pendingRow) bool {
 			o.update(copied, key)
 			return true
 		})
@@ -146,7 +145,7 @@ func (o *overlay) show(copied *table, touched *touchedKeys) *table {
 		return &next
 	}
 	next.rows, next.exported.rows = o.rows.clone(), o.exported.clone()
-	next.pending, o.shown = o.pending.Copy(), &next
+	next.pending, o.shown = ordered.CopyMap(o.pending), &next
 	return o.shown
 }
 

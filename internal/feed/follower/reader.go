@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -146,15 +147,7 @@ func (r Reader) Scan(ctx context.Context, q kv.Query, yield func(kv.Entry) bool)
 }
 
 func (r Reader) walk(keys backend.Range, isReverse bool, visit func(string, *row) bool) {
-	inRange := func(key string, found *row) bool { return keys.Has(key) && visit(key, found) }
-	switch tree := r.table.rows.tree; {
-	case !isReverse:
-		tree.Ascend(keys.From, inRange)
-	case keys.To == "":
-		tree.Reverse(inRange)
-	default:
-		tree.Descend(keys.To, func(key string, found *row) bool { return key == keys.To || inRange(key, found) })
-	}
+	ordered.WalkMap(r.table.rows.tree, ordered.Range[string]{From: keys.From, To: keys.To, Descending: isReverse}, visit)
 }
 
 // pick returns a row's entry if it is selected. Of a key of a bag it keeps the values that match.

@@ -5,9 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -110,18 +109,18 @@ func (r *row) size(key string) int64 {
 
 // rows is the contents of a table. It may be read concurrently as long as only its clones change.
 type rows struct {
-	tree    *btree.Map[string, *row]
+	tree    ordered.Map[string, *row]
 	indexes []index
 	awaited awaitedKeys
 	// bytes includes the indexes.
 	bytes int64
 }
 
-func newRows() rows { return rows{tree: btree.NewMap[string, *row](treeDegree)} }
+func newRows() rows { return rows{tree: ordered.NewMap[string, *row](treeDegree)} }
 
 // clone takes constant time.
 func (rs *rows) clone() rows {
-	out := rows{tree: rs.tree.Copy(), awaited: rs.awaited.clone(), bytes: rs.bytes}
+	out := rows{tree: ordered.CopyMap(rs.tree), awaited: rs.awaited.clone(), bytes: rs.bytes}
 	for _, x := range rs.indexes {
 		out.indexes = append(out.indexes, index{Definition: x.Definition, rows: x.rows.Clone()})
 	}

@@ -7,13 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/device/lost"
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/ordered"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -112,7 +111,7 @@ type table struct {
 	// Only a device has these. pending is nil unless rows has pending writes over the copy.
 	access  feed.Access
 	segment *segment
-	pending *btree.Map[string, *pendingRow]
+	pending ordered.Map[string, *pendingRow]
 	// exported is then the table with only the delivered ones.
 	exported *table
 	// origin is one of those of the cluster that the copy is from, or 0.

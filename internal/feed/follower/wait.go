@@ -179,10 +179,10 @@ func (f *Follower) requestSync() (id uint64) {
 func (f *Follower) await(ctx context.Context, check func(*Snapshot) (waits bool, _ error)) error {
 	for {
 		p := f.current.Load()
-		if p.isClosed {
+		if p.snapshot.isClosed {
 			return errClosed
 		}
-		waits, err := check(p.Snapshot)
+		waits, err := check(p.snapshot)
 		if !waits {
 			return err
 		}
