@@ -18,14 +18,14 @@ func (c *Client) Modify(ctx context.Context, table, key string, fn kv.UpdateFunc
 	if c.tokenFunc() != nil {
 		ctx = jwtclaims.WithAuthor(ctx, &jwtclaims.Author{})
 	}
-	return kv.Modify(ctx, &keyStore{Client: c}, table, key, fn, opts...)
+	return kv.Modify(ctx, &keyStore{client: c}, table, key, fn, opts...)
 }
 
 // Save writes value as an edit of the entry seen, however old that is; see [kv.Save], whose options it takes.
 // It also tries the other addresses if a node lacks the version that was read. If no node's release has
 // saves, the error is kv.ErrOldMembers.
 func (c *Client) Save(ctx context.Context, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
-	store := &keyStore{Client: c, hasNoBase: !seen.Exists(), source: seen.Value}
+	store := &keyStore{client: c, hasNoBase: !seen.Exists(), source: seen.Value}
 	if c.tokenFunc() == nil {
 		return kv.Save(ctx, store, table, seen, value, opts...)
 	}
@@ -46,7 +46,7 @@ func lacksSave(err error) bool {
 
 // keyStore is a Client that takes the write options of package kv, for one call of Modify or Save.
 type keyStore struct {
-	*Client
+	client *Client
 
 	// hasNoBase is set for a save of an absent key.
 	hasNoBase bool
@@ -58,7 +58,7 @@ var _ kv.KeyStore = (*keyStore)(nil)
 
 // Get implements kv.KeyStore.
 func (s *keyStore) Get(ctx context.Context, table, key string) (e kv.Entry, err error) {
-	e, s.source, err = s.getAndRemember(ctx, table, key) // a copy, because the caller's function may change e.Value in place
+	e, s.source, err = s.client.getAndRemember(ctx, table, key) // a copy, because the caller's function may change e.Value in place
 	if e.Content != nil {
 		s.source = nil // content tables take no patches
 	}
@@ -69,7 +69,7 @@ func (s *keyStore) Get(ctx context.Context, table, key string) (e kv.Entry, err 
 func (s *keyStore) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
 	written, err := s.attempt(ctx, opts, func(o []WriteOption) (kv.Written, error) { return s.put(ctx, table, kvs, o) })
 	if err == nil && len(written.Contexts) == 1 {
-		s.remembered.put(tableKey{table, kvs[0].Key}, written.Contexts[0], kvs[0].Value)
+		s.client.remembered.put(tableKey{table, kvs[0].Key}, written.Contexts[0], kvs[0].Value)
 	}
 	return written, err
 }
@@ -79,16 +79,16 @@ func (s *keyStore) Put(ctx context.Context, table string, kvs []kv.KV, opts ...k
 func (s *keyStore) put(ctx context.Context, table string, kvs []kv.KV, opts []WriteOption) (kv.Written, error) {
 	isLarge := min(len(s.source), len(kvs[0].Value)) >= patch.MinBytes
 	if !isLarge || kv.CallOptionsOf(ctx).Retry > 0 || gather(opts).base != nil {
-		return s.Client.Put(ctx, table, kvs, opts...)
+		return s.client.Put(ctx, table, kvs, opts...)
 	}
 	if p := patch.Make(s.source, kvs[0].Value, patch.XXH3); p != nil {
-		written, err := s.Client.Put(ctx, table, kvs, append(slices.Clip(opts), func(o *writeOptions) { o.patch = p })...)
+		written, err := s.client.Put(ctx, table, kvs, append(slices.Clip(opts), func(o *writeOptions) { o.patch = p })...)
 		if !refusesPatch(err) {
 			return written, err
 		}
 	}
 	s.source = nil
-	return s.Client.Put(ctx, table, kvs, opts...)
+	return s.client.Put(ctx, table, kvs, opts...)
 }
 
 // refusesPatch reports whether a node lacks the source of a patch, or is of a release without patches.
@@ -98,7 +98,7 @@ func refusesPatch(err error) bool {
 
 // Delete implements kv.KeyStore.
 func (s *keyStore) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
-	return s.attempt(ctx, opts, func(o []WriteOption) (kv.Written, error) { return s.Client.Delete(ctx, table, keys, o...) })
+	return s.attempt(ctx, opts, func(o []WriteOption) (kv.Written, error) { return s.client.Delete(ctx, table, keys, o...) })
 }
 
 // attempt makes one attempt of a write. If a node fails a repetition or a save, the client moves on to the
@@ -112,13 +112,13 @@ func (s *keyStore) attempt(ctx context.Context, opts []kv.WriteOption, write fun
 	if o.Base != nil {
 		options = append(options, WithBase(*o.Base))
 	}
-	node, _ := s.nodes.current()
+	node, _ := s.client.nodes.current()
 	written, err := write(options)
 	asksForBase := o.Base == nil && errors.Is(err, kv.ErrStaleContext) && !s.hasNoBase
 	isStuckSave := caller.SaveOf(ctx) != caller.NoSave && (errors.Is(err, kv.ErrStaleContext) || errors.Is(err, kv.ErrNotAcknowledged))
 	isFailedRetry := err != nil && kv.CallOptionsOf(ctx).Retry > 0
 	if (isStuckSave || isFailedRetry) && !asksForBase {
-		s.nodes.skip(node)
+		s.client.nodes.skip(node)
 	}
 	return written, err
 }

@@ -26,7 +26,7 @@ const (
 type pushHandle = push.Handle
 
 // pushSender delivers the pending writes of a device.
-type pushSender struct{ *Client }
+type pushSender struct{ client *Client }
 
 // Send implements push.Sender. A node that is too old for devices gives kv.ErrOldMembers, and one that is too
 // old for the request's patches push.ErrNoPatches.
@@ -34,13 +34,13 @@ type pushSender struct{ *Client }
 // Only ctx limits the call. Health checks would compete with the request for a slow link, and could
 // time out behind it.
 func (c pushSender) Send(ctx context.Context, r push.Request) ([]push.Answer, error) {
-	node, _ := c.nodes.current()
+	node, _ := c.client.nodes.current()
 	req := requestInFeed(r.Feed, pushPath, r.Encode())
 	if r.Upload != (push.Digest{}) {
 		req.query = url.Values{paramUpload: {r.Upload.String()}}
 	}
 	req.header.Set(push.KeepExpiryHeader, r.EncodeKeepExpiry())
-	resp, err := node.sendVia(ctx, c.http, req)
+	resp, err := node.sendVia(ctx, c.client.http, req)
 	switch {
 	case errors.Is(err, ErrNoResource), errors.Is(err, ErrBadMethod):
 		return nil, fmt.Errorf("%w: the node at %s accepts no writes from devices: upgrade it", kv.ErrOldMembers, node.base)
@@ -70,8 +70,8 @@ func (c pushSender) SendPart(ctx context.Context, p push.Part) (received int, _ 
 	req := requestInFeed(p.Feed, partsPath, p.Data)
 	req.query = url.Values{paramUpload: {p.Digest.String()}, "size": {strconv.Itoa(p.Size)}, "offset": {strconv.Itoa(p.Offset)}}
 	req.answer = &answer
-	node, _ := c.nodes.current()
-	resp, err := node.sendVia(ctx, c.http, req) //nolint:bodyclose // it is closed once the answer is decoded
+	node, _ := c.client.nodes.current()
+	resp, err := node.sendVia(ctx, c.client.http, req) //nolint:bodyclose // it is closed once the answer is decoded
 	if lacksRoute(resp) {
 		return 0, push.ErrNoParts
 	}
@@ -86,8 +86,8 @@ func (c pushSender) SendLost(ctx context.Context, r lost.Request) ([]lost.Answer
 	}
 	var response lost.Response
 	req := request{method: http.MethodPost, path: lostPath, header: http.Header{"Content-Type": {"application/json"}}, body: body, answer: &response}
-	node, _ := c.nodes.current()
-	resp, err := node.sendVia(ctx, c.http, req) //nolint:bodyclose // it is closed once the answer is decoded
+	node, _ := c.client.nodes.current()
+	resp, err := node.sendVia(ctx, c.client.http, req) //nolint:bodyclose // it is closed once the answer is decoded
 	switch n := len(response.Answers); {
 	case lacksRoute(resp) && !r.Recovers:
 		return nil, fmt.Errorf("%w: the node at %s cannot tell which entries are lost: upgrade it", kv.ErrOldMembers, node.base)

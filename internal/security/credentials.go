@@ -154,7 +154,7 @@ func (c *Credentials) currentRoutes() RouteCredentials {
 }
 
 // SetRoutes switches a bus to new credentials, and keeps them if the bus accepts them.
-func (c *Credentials) SetRoutes(b *bus.NATS, next RouteCredentials) error {
+func (c *Credentials) SetRoutes(b interface{ SetTLS(bus.RouteTLS) error }, next RouteCredentials) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := b.SetTLS(next.tls); err != nil {

@@ -63,7 +63,7 @@ func (m *Member) planShards(ctx context.Context) (sharding.RecoveryPlan, error) 
 	if h == nil {
 		return sharding.RecoveryPlan{}, err
 	}
-	return h.PlanRecovery(ctx)
+	return h.cluster.PlanRecovery(ctx)
 }
 
 // noLostNode stands for the lost nodes if all nodes answer, as when an earlier recovery is unfinished.
@@ -96,7 +96,7 @@ func checkLost(plan kv.Recovery, named []string) error {
 func (s *Slot) recoverShards(ctx context.Context, lost []shard.Address) (ranges []kv.RecoveredRange, err error) {
 	var h *shardHost
 	if err = errNoHost; s.awaitCopy(ctx) == nil && poll(ctx, func() bool { h = s.Member().shards.Load(); return h != nil }) {
-		ranges, err = h.Recover(ctx, lost)
+		ranges, err = h.cluster.Recover(ctx, lost)
 	}
 	if err != nil {
 		err = errShardsUnfinished(err)

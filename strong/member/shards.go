@@ -43,7 +43,7 @@ type ShardStats = sharding.Stats
 
 // shardHost is an open store of shards with its node.
 type shardHost struct {
-	*sharding.Cluster
+	cluster *sharding.Cluster
 
 	node      *strong.Node
 	disk      strong.Disk
@@ -88,7 +88,7 @@ func (r *shardRunner) logAvailability(h *shardHost) {
 		return
 	}
 	r.checkedAt = time.Now()
-	if problems := h.Health().Unavailable; len(problems) > 0 {
+	if problems := h.cluster.Health().Unavailable; len(problems) > 0 {
 		if r.numFailed++; r.numFailed == checksBeforeWarning {
 			r.member.cfg.Logger.Warn("shards are unavailable", "count", len(problems), "first", problems[0])
 		}
@@ -105,7 +105,7 @@ func (h *shardHost) step(ctx context.Context, env sharding.Environment) error {
 	if d, ok := h.disk.(measuredDisk); ok {
 		env.FreeBytes = max(d.FreeBytes(), 1) // 0 would mean unknown
 	}
-	err := h.Step(ctx, env)
+	err := h.cluster.Step(ctx, env)
 	if err == nil || errors.Is(err, sharding.ErrLostDisk) {
 		return err
 	}
@@ -145,7 +145,7 @@ func (r *shardRunner) open(ctx context.Context, env sharding.Environment) error 
 	if err != nil {
 		return err
 	}
-	h.Cluster, err = m.AttachShards(ctx, sharding.Config{
+	h.cluster, err = m.AttachShards(ctx, sharding.Config{
 		Node: shardGate{h.node, m}, Scheduler: strong.GoScheduler{}, Random: rand.Uint64, Delays: cmp.Or(m.cfg.ShardDelays, sharddelay.Default()),
 		Rules: shard.Rules{ChangeLogBytes: shardChangeLogBytes}, IsVolatile: m.cfg.Dir == "", Report: m.reportShard,
 		ReserveBytes: disk.DefaultReserve,
@@ -190,7 +190,7 @@ func (m *Member) startHost(multi *multiraft.Config) (*shardHost, error) {
 func (r *shardRunner) close() {
 	if h := r.member.shards.Swap(nil); h != nil {
 		r.member.DetachShards()
-		r.member.logFailure("close the store of shards", closeNode(h.node, h.closeDisk, h.Close))
+		r.member.logFailure("close the store of shards", closeNode(h.node, h.closeDisk, h.cluster.Close))
 	}
 }
 
@@ -253,7 +253,7 @@ func (m *Member) reportShard(e sharding.Event) {
 // ShardStats waits for no other node. It is for internal use.
 func (m *Member) ShardStats() ShardStats {
 	if h := m.shards.Load(); h != nil {
-		return h.Stats()
+		return h.cluster.Stats()
 	}
 	return ShardStats{}
 }
@@ -261,13 +261,13 @@ func (m *Member) ShardStats() ShardStats {
 // IsSharded never blocks, and may be out of date. It is for internal use.
 func (m *Member) IsSharded(table string) bool {
 	h := m.shards.Load()
-	return h != nil && h.Table(table) != nil
+	return h != nil && h.cluster.Table(table) != nil
 }
 
 func (m *Member) shardHealth(ctx context.Context) *kv.ShardHealth {
 	switch h, err := m.host(ctx); {
 	case h != nil:
-		return h.Health()
+		return h.cluster.Health()
 	case err != nil:
 		return &kv.ShardHealth{Unavailable: []string{err.Error()}}
 	}
@@ -291,7 +291,7 @@ func (m *Member) host(ctx context.Context) (*shardHost, error) {
 // nothing if the node could not give up its vote in the main shard afterwards. It is for internal use.
 func (m *Member) DrainShards(ctx context.Context, node string) (hadCopies bool, err error) {
 	h, err := m.host(ctx)
-	if h == nil || !h.HasCopies(node) {
+	if h == nil || !h.cluster.HasCopies(node) {
 		return false, err
 	}
 	status, err := m.status(ctx)
@@ -299,7 +299,7 @@ func (m *Member) DrainShards(ctx context.Context, node string) (hadCopies bool, 
 		_, err = seats.Without(status.Shards[strong.Data].Roster, m.nodes(), node)
 	}
 	if err == nil {
-		err = h.Remove(ctx, node, len(m.environment(status).Voters))
+		err = h.cluster.Remove(ctx, node, len(m.environment(status).Voters))
 	}
 	return true, err
 }
@@ -312,7 +312,7 @@ func (m *Member) LeaveShards(ctx context.Context) error {
 	}
 	for before := math.MaxInt; ; {
 		round, cancel := context.WithTimeout(ctx, drainInterval)
-		left, err := h.Drain(round, m.cfg.Name)
+		left, err := h.cluster.Drain(round, m.cfg.Name)
 		if cancel(); !errors.Is(err, kv.ErrOutcomeUnknown) || left == 0 || left >= before {
 			return err
 		}

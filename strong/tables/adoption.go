@@ -145,7 +145,7 @@ func (s *Store) usableAt(view *shard.View, table string) *cachedRecord {
 		return nil
 	}
 	found := s.recordAt(view, table)
-	if found == nil || found.isCeded || found.hasShards() || s.checkName(table) != nil {
+	if found == nil || found.record.isCeded || found.record.hasShards() || s.checkName(table) != nil {
 		return nil
 	}
 	return found

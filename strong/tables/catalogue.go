@@ -104,7 +104,7 @@ func (s *Store) DropTable(ctx context.Context, name string) error {
 		return err
 	}
 	if attached := s.shards.Load(); attached != nil {
-		if err := attached.RetireOrphans(ctx, name); err != nil {
+		if err := attached.cluster.RetireOrphans(ctx, name); err != nil {
 			return err
 		}
 	}

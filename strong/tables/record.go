@@ -120,8 +120,8 @@ func decode(e shard.Entry, fields func(*codec.Coder)) error {
 
 // decoded caches a record together with the bytes that it was decoded from.
 type decoded struct {
-	row []byte
-	record
+	row    []byte
+	record record
 }
 
 // cachedRecord is the record of a live table at one version of the data shard.
@@ -129,8 +129,8 @@ type cachedRecord struct {
 	stateID uint64
 	at      shard.Version
 	// read is the condition that the record has not changed since.
-	read shard.Read
-	*record
+	read   shard.Read
+	record *record
 }
 
 // liveRecord returns the record of a table, or kv.ErrNoTable. A transaction always reads the record,
@@ -154,7 +154,7 @@ func (s *Store) liveRecord(from getter, name string) (record, error) {
 // recordAt returns the record of a live table in a view of the data shard, or nil if lookUp fails.
 // Calls with the same name and version share the result, which must not be modified.
 func (s *Store) recordAt(view *shard.View, name string) *cachedRecord {
-	if last := s.lastLookup.Load(); last != nil && last.stateID == view.StateID() && last.at == view.Version() && last.name == name {
+	if last := s.lastLookup.Load(); last != nil && last.stateID == view.StateID() && last.at == view.Version() && last.record.name == name {
 		return last
 	}
 	r, read, err := s.lookUp(view, name)
@@ -177,12 +177,12 @@ func (s *Store) lookUp(from getter, name string) (*record, shard.Read, error) {
 	d := place.Load()
 	if d == nil || !bytes.Equal(d.row, e.Value) {
 		d = &decoded{row: e.Value}
-		if err := decode(e, d.code); err != nil {
+		if err := decode(e, d.record.code); err != nil {
 			return nil, shard.Read{}, err
 		}
 		place.Store(d)
 	}
-	if !d.isLive {
+	if !d.record.isLive {
 		err = kv.ErrNoTable
 	}
 	return &d.record, shard.Read{Key: e.Key, Version: e.Version}, err

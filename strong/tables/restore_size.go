@@ -44,7 +44,7 @@ func (m *rowMeter) footprint() footprint {
 // nodeShare returns one node's part of a sharded table. That is nothing while the number of nodes is unknown.
 func (s *Store) nodeShare(f footprint) footprint {
 	if attached := s.shards.Load(); attached != nil {
-		return footprint{attached.NodeShare(f.raw), attached.NodeShare(f.onDisk)}
+		return footprint{attached.cluster.NodeShare(f.raw), attached.cluster.NodeShare(f.onDisk)}
 	}
 	return footprint{}
 }
@@ -88,8 +88,8 @@ func (s *Store) rawBytes(view *shard.View, tables []record) (bytes int64, _ erro
 				bytes += size.Bytes + storedRowBytes*size.Keys
 			}
 		case attached != nil:
-			size := attached.Size(t.shardsID)
-			bytes += attached.NodeShare(size.Bytes + storedRowBytes*size.Keys)
+			size := attached.cluster.Size(t.shardsID)
+			bytes += attached.cluster.NodeShare(size.Bytes + storedRowBytes*size.Keys)
 		}
 	}
 	return bytes, nil

@@ -110,7 +110,7 @@ func (s *Store) stage(ctx context.Context, st *staging, t archive.Table, mode kv
 	if err != nil {
 		return err
 	}
-	if st.shardsID, err = attached.CreateSuccessor(ctx, st.asSharded().Definition); err != nil {
+	if st.shardsID, err = attached.cluster.CreateSuccessor(ctx, st.asSharded().Definition); err != nil {
 		return err
 	}
 	return s.renew(ctx, *st, func(stored *staging) { stored.shardsID = st.shardsID })

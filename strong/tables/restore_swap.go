@@ -82,14 +82,14 @@ func (s *Store) swap(ctx context.Context, st staging, mode kv.RestoreMode) error
 func (s *Store) prepareShardsForSwap(ctx context.Context, st staging, mode kv.RestoreMode) (err error) {
 	attached := s.shards.Load()
 	if attached != nil && mode == kv.RestoreReplace {
-		err = attached.RetireOrphans(ctx, st.name)
+		err = attached.cluster.RetireOrphans(ctx, st.name)
 	}
 	if err != nil || attached == nil || !st.hasShards() {
 		return err
 	}
 	version, err := sharding.RaiseMain(ctx, s.data, 0)
 	if err == nil {
-		err = attached.Raise(ctx, st.asSharded().Definition, version+sharding.VersionLead/2)
+		err = attached.cluster.Raise(ctx, st.asSharded().Definition, version+sharding.VersionLead/2)
 	}
 	if errors.Is(err, sharding.ErrDropped) {
 		return errStagingLost
@@ -120,7 +120,7 @@ func (s *Store) decideSwap(ctx context.Context, st staging, old record) error {
 		return reword.As("the restored table could not be confirmed, and may have been dropped or replaced: see 'kvnode table info'", kv.ErrOutcomeUnknown)
 	}
 	if attached := s.shards.Load(); attached != nil && t.hasShards() {
-		_ = attached.Alter(ctx, t.asSharded().Definition) // otherwise the planner does it
+		_ = attached.cluster.Alter(ctx, t.asSharded().Definition) // otherwise the planner does it
 	}
 	return nil
 }
@@ -254,10 +254,10 @@ func (s *Store) swapEmptySharded(ctx context.Context, st staging, old record) er
 
 // freezeEmpty writes the table's definition into its shards, and checks that they have no keys.
 func (t shardedTable) freezeEmpty(ctx context.Context) error {
-	if err := t.shards.Alter(ctx, t.Definition); err != nil {
+	if err := t.shards.cluster.Alter(ctx, t.Definition); err != nil {
 		return err
 	}
-	chain, err := t.shards.Chain(ctx, &t.Definition, strong.Read{})
+	chain, err := t.shards.cluster.Chain(ctx, &t.Definition, strong.Read{})
 	defer sharding.CloseChain(chain)
 	for i := 0; err == nil && i < len(chain); i++ {
 		var refusal error

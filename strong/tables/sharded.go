@@ -29,7 +29,7 @@ import (
 
 // shards is a node's access to all sharded tables.
 type shards struct {
-	*sharding.Cluster
+	cluster *sharding.Cluster
 
 	queues *strong.Queues
 }
@@ -84,7 +84,7 @@ type shardedTable struct {
 func dispatch[T any](ctx context.Context, s *Store, table string, unsharded func() (T, error), sharded func(shardedTable) (T, error)) (T, error) {
 	t := shardedTable{store: s, shards: s.shards.Load()}
 	if t.shards != nil {
-		t.Table = t.shards.Table(table)
+		t.Table = t.shards.cluster.Table(table)
 	}
 	for hasWaited := false; ; {
 		if t.Table != nil {
@@ -161,7 +161,7 @@ func (t shardedTable) inGroup(ctx context.Context, key string, do func(*Store) e
 
 // at runs a request at the shard that serves a position.
 func (t shardedTable) at(ctx context.Context, p sharding.Position, do func(*scope) error) error {
-	return t.shards.Route(ctx, &t.Definition, p, func(h *sharding.Shard, hint backend.Range) error {
+	return t.shards.cluster.Route(ctx, &t.Definition, p, func(h *sharding.Shard, hint backend.Range) error {
 		sc := &scope{Shard: h, table: t, first: p, last: p, hint: hint, numKeys: 1}
 		sc.store = Store{shared: t.store.shared, scope: sc, data: strong.Client{Node: sc, Shard: h.ID}, clock: clock{sc, &h.Began}, queues: t.shards.queues}
 		err := do(sc)
@@ -232,10 +232,10 @@ func (s *Store) recordOf(d *sharding.Descriptor) (record, error) {
 	known := place.Load()
 	if known == nil || string(known.row) != d.Table.Record {
 		known = &decoded{row: []byte(d.Table.Record)}
-		if err := decode(shard.Entry{Key: sharding.DescriptorKey, Value: known.row}, known.code); err != nil {
+		if err := decode(shard.Entry{Key: sharding.DescriptorKey, Value: known.row}, known.record.code); err != nil {
 			return record{}, err
 		}
-		known.movedTo = sharding.Rows
+		known.record.movedTo = sharding.Rows
 		place.Store(known)
 	}
 	return known.record, nil

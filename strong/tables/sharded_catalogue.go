@@ -33,7 +33,7 @@ func (s *Store) Shards(ctx context.Context, table string) ([]kv.Shard, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.shards.Shards(ctx, t.Table), nil
+	return t.shards.cluster.Shards(ctx, t.Table), nil
 }
 
 // SplitShard implements kv.ShardManager.
@@ -42,7 +42,7 @@ func (s *Store) SplitShard(ctx context.Context, table, key string) error {
 	if err := cmp.Or(err, tablerules.CheckKey(key), refuseIdempotencyKey(ctx, "a shard split")); err != nil {
 		return err
 	}
-	return t.shards.Split(ctx, t.Table, key)
+	return t.shards.cluster.Split(ctx, t.Table, key)
 }
 
 // MergeShard implements kv.ShardManager.
@@ -51,7 +51,7 @@ func (s *Store) MergeShard(ctx context.Context, table, key string) error {
 	if err := cmp.Or(err, tablerules.CheckKey(key), refuseIdempotencyKey(ctx, "a merge of shards")); err != nil {
 		return err
 	}
-	return t.shards.Merge(ctx, t.Table, key)
+	return t.shards.cluster.Merge(ctx, t.Table, key)
 }
 
 func (s *Store) findSharded(ctx context.Context, table string) (t shardedTable, err error) {
@@ -129,7 +129,7 @@ func (shardCatalogue) IsReplaced(main *shard.View, t sharding.Definition) bool {
 // enableShards makes the cluster ready for another sharded table.
 func (s *Store) enableShards(ctx context.Context) error {
 	if attached := s.shards.Load(); attached != nil {
-		return attached.CheckRoom()
+		return attached.cluster.CheckRoom()
 	}
 	if err := awaitRaise(ctx, "shards", (*shard.View).AllowsShards, s.meta, s.data); err != nil {
 		return err
@@ -156,7 +156,7 @@ func (s *Store) prepareShards(ctx context.Context, p *publication) error {
 	}
 	d := p.asSharded().Definition
 	if !p.mustUpdateShards() {
-		p.shardsID, err = attached.Create(ctx, d)
+		p.shardsID, err = attached.cluster.Create(ctx, d)
 		return err
 	}
 	if p.isRestore() { // see discardStaging
@@ -172,7 +172,7 @@ func (s *Store) prepareShards(ctx context.Context, p *publication) error {
 		d.Revision = sharding.Dropped
 	}
 	d.ID, p.updated = p.old.shardsID, p.old.shardsID
-	if err := attached.Alter(ctx, d); !errors.Is(err, sharding.ErrDropped) {
+	if err := attached.cluster.Alter(ctx, d); !errors.Is(err, sharding.ErrDropped) {
 		return err
 	}
 	return nil
@@ -187,13 +187,13 @@ func (s *Store) mustPostpone(r record) bool {
 	var old *sharding.Table
 	attached := s.shards.Load()
 	if attached != nil {
-		old = attached.Table(r.name)
+		old = attached.cluster.Table(r.name)
 	}
 	if old == nil && !r.hasShards() {
 		return false
 	}
 	s.pendingSince.CompareAndSwap(0, int64(s.clock.Now()))
-	return s.clock.Now()-time.Duration(s.pendingSince.Load()) < publishDelay || old != nil && !attached.IsAvailable(old.ID)
+	return s.clock.Now()-time.Duration(s.pendingSince.Load()) < publishDelay || old != nil && !attached.cluster.IsAvailable(old.ID)
 }
 
 // revise raises a record's revision. A table's shards may have revisions that the meta group has lost in
@@ -218,7 +218,7 @@ func (s *Store) reconcileShards(ctx context.Context, meta, data *shard.View) (er
 	if attached == nil {
 		return nil
 	}
-	for _, d := range attached.UnpublishedDefinitions() {
+	for _, d := range attached.cluster.UnpublishedDefinitions() {
 		if st, unreadable := loadStaging(data, d.Name); unreadable != nil || st.isFreezing {
 			continue
 		}
@@ -260,7 +260,7 @@ func (s *Store) cedeShards(ctx context.Context) error {
 	}
 	attached, err := s.awaitShards(ctx)
 	for i := 0; err == nil && i < len(all); i++ {
-		err = attached.Alter(ctx, all[i].Definition)
+		err = attached.cluster.Alter(ctx, all[i].Definition)
 	}
 	return err
 }

@@ -117,9 +117,9 @@ func (t shardedTable) scan(ctx context.Context, sc *scan, q kv.Query) (err error
 // size adds up the sizes of the shards. For a local read it is an estimate that waits for no node.
 func (t shardedTable) size(ctx context.Context) (sum shard.Size, _ error) {
 	if kv.CallOptionsOf(ctx).Local {
-		return t.shards.Size(t.ID), nil
+		return t.shards.cluster.Size(t.ID), nil
 	}
-	chain, err := t.shards.Chain(ctx, &t.Definition, strong.Read{})
+	chain, err := t.shards.cluster.Chain(ctx, &t.Definition, strong.Read{})
 	defer sharding.CloseChain(chain)
 	for i := 0; err == nil && i < len(chain); i++ {
 		var size shard.Size

@@ -87,7 +87,7 @@ func (t shardedTable) watch(ctx context.Context, selection backend.Selection, si
 		return nil, err
 	}
 	return func(yield func(kv.Change, error) bool) {
-		w.subscription = t.shards.Subscribe(spanOf(sharding.Rows, w.Range))
+		w.subscription = t.shards.cluster.Subscribe(spanOf(sharding.Rows, w.Range))
 		defer w.subscription.Close()
 		w.run(yield, func() error { return cmp.Or(w.advance(ctx), ctx.Err()) })
 	}, nil
@@ -95,7 +95,7 @@ func (t shardedTable) watch(ctx context.Context, selection backend.Selection, si
 
 // openChain returns a view of each shard, and moves the watcher to those views.
 func (w *shardedWatcher) openChain(ctx context.Context) ([]sharding.Link, error) {
-	chain, err := w.of.shards.Chain(ctx, &w.of.Definition, strong.Read{Local: w.isLocal})
+	chain, err := w.of.shards.cluster.Chain(ctx, &w.of.Definition, strong.Read{Local: w.isLocal})
 	w.shardedToken = shardedToken{tableID: w.of.ID}
 	for _, link := range chain {
 		err = cmp.Or(err, w.takeRecord(link.Descriptor))
@@ -197,7 +197,7 @@ func (w *shardedWatcher) pass(ctx context.Context) error {
 			err = w.readShard(ctx, p, read)
 		}
 		switch isUnreachable := errors.Is(err, kv.ErrNoQuorum); {
-		case isUnreachable && w.of.shards.IsLost(w.tableID, p.id): // after its merge, so no repair has followed
+		case isUnreachable && w.of.shards.cluster.IsLost(w.tableID, p.id): // after its merge, so no repair has followed
 			return errShardGone
 		case isUnreachable && w.isLocal && !mustRead:
 		case err != nil:
@@ -218,7 +218,7 @@ func (w *shardedWatcher) nextRead(ctx context.Context, p *shardPosition) (_ stro
 }
 
 func (w *shardedWatcher) readShard(ctx context.Context, p *shardPosition, read strong.Read) error {
-	h := w.of.shards.Shard(p.id)
+	h := w.of.shards.cluster.Shard(p.id)
 	view, _, err := strong.Client{Node: h, Shard: p.id}.View(ctx, read)
 	if err != nil {
 		return cmp.Or(ctx.Err(), err)

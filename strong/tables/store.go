@@ -240,7 +240,7 @@ func isLocalRead(ctx context.Context) bool {
 func (s *Store) report(ctx context.Context, v shard.Version, staleness time.Duration) {
 	if tell := kv.CallOptionsOf(ctx).Report; tell != nil {
 		if s.scope != nil {
-			v = s.scope.table.shards.MainVersion()
+			v = s.scope.table.shards.cluster.MainVersion()
 		}
 		tell(kv.VersionInfo{Version: uint64(v), Staleness: staleness})
 	}

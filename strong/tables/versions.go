@@ -23,7 +23,7 @@ const maxArchivedVersion = 15 << 49
 func (b *Backup) Version() uint64 {
 	version := b.view.Version()
 	if attached := b.store.shards.Load(); attached != nil {
-		version = max(version, attached.HighestVersion())
+		version = max(version, attached.cluster.HighestVersion())
 	}
 	return uint64(version)
 }
@@ -46,7 +46,7 @@ func (s *Store) continueVersions(ctx context.Context, head archive.Head, table s
 	}
 	t, err := s.findSharded(ctx, table)
 	if err == nil {
-		err = t.shards.Raise(ctx, t.Definition, version)
+		err = t.shards.cluster.Raise(ctx, t.Definition, version)
 	}
 	if errors.Is(err, kv.ErrNoTable) || errors.Is(err, kv.ErrUnsupported) { // it has no shards
 		return nil

@@ -34,7 +34,7 @@ type NodeParts struct {
 	Dir         *datadir.Dir
 	Credentials *security.Credentials
 	Functions   *runner.Runner
-	Strong      *strongkind.Kind
+	Strong      StrongTables
 	Content     *contentkind.Kind
 	// Redis is nil if the node serves no Redis clients.
 	Redis     *server.Server
@@ -43,6 +43,14 @@ type NodeParts struct {
 	KindOf func(table string) requeststats.Kind
 	// Incarnation returns the number of restarts, and the running incarnation, or nil during a restart.
 	Incarnation func() (restarts int, now *Incarnation)
+}
+
+// StrongTables reports on the strong and the sharded tables.
+type StrongTables interface {
+	Stats(ctx context.Context) strongkind.Stats
+	JobStats(ctx context.Context) strongkind.JobStats
+	ShardStats() strongkind.ShardStats
+	Health(ctx context.Context) *kv.ReplicaStatus
 }
 
 // Incarnation is what a node can report only while an incarnation is running.

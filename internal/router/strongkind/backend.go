@@ -24,7 +24,7 @@ var (
 )
 
 func (k *Kind) backendOf(m *member.Member) router.FullBackend {
-	b := k.backend.Load()
+	b, _ := k.backend.Load().(*memberBackend)
 	if b == nil || b.Member != m {
 		b = &memberBackend{Member: m, kind: k}
 		k.backend.Store(b)

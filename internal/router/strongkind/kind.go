@@ -66,7 +66,7 @@ type Kind struct {
 	host Host
 	slot *member.Slot
 	// backend caches the adapter of the current member, so that routing a call does not allocate.
-	backend atomic.Pointer[memberBackend]
+	backend atomic.Value // a *memberBackend; with atomic.Pointer, each importer would compile its promoted methods
 	resumed atomic.Pointer[member.Member]
 	// waived is the set of Config.Join addresses whose promise a bootstrap does not need.
 	waived sync.Map
