@@ -53,20 +53,20 @@ func RestoreStorage(where Storage) RestoreOption { return kv.RestoreStorage(wher
 // ready, connected members had acknowledged when it began. The output is a valid backup only if the
 // error is nil.
 func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...BackupOption) error {
-	return n.router.Backup(ctx, w, opts...)
+	return routerOf(n).Backup(ctx, w, opts...)
 }
 
 // Restore verifies a whole backup and then writes its contents; see [engine.Engine.Restore]. It
 // fails with ErrClosed if the node restarts meanwhile. In that case restore again. If some tables were
 // restored already, that takes RestoreMerge or RestoreReplace.
 func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...RestoreOption) (Restored, error) {
-	return n.parts.Restore(ctx, r, opts...)
+	return partsOf(n).Restore(ctx, r, opts...)
 }
 
 // AcceptCluster lets the devices of an earlier cluster of the same name follow this one, which then
 // replaces their copies; see [kv.ClusterAccepter].
 func (n *Node) AcceptCluster(ctx context.Context) error {
-	e, err := n.parts.AwaitEngine(ctx)
+	e, err := partsOf(n).AwaitEngine(ctx)
 	if err != nil {
 		return err
 	}

@@ -18,10 +18,10 @@ var (
 )
 
 // Members lists all known or connected members, including this one, sorted by name.
-func (n *Node) Members(ctx context.Context) ([]Member, error) { return n.parts.Strong.Members(ctx) }
+func (n *Node) Members(ctx context.Context) ([]Member, error) { return partsOf(n).Strong.Members(ctx) }
 
 // Sites describes the sites of the cluster, and whether each is safe to lose; see [kv.SiteLister].
-func (n *Node) Sites(ctx context.Context) ([]SiteStatus, error) { return n.parts.Sites(ctx) }
+func (n *Node) Sites(ctx context.Context) ([]SiteStatus, error) { return partsOf(n).Sites(ctx) }
 
 // Forget removes a member that is permanently gone, so that nothing waits for it any more. It fails
 // with ErrNoMember or ErrMemberConnected, or with ErrUnsupported if the member is a voter and no
@@ -31,7 +31,7 @@ func (n *Node) Sites(ctx context.Context) ([]SiteStatus, error) { return n.parts
 // member may also be an address of Config.Join at which no member is known. This process can then
 // create the first strong table without the consent of the node at that address.
 func (n *Node) Forget(ctx context.Context, member string) error {
-	if err := n.parts.Content.CheckForget(ctx, member); err != nil {
+	if err := partsOf(n).Content.CheckForget(ctx, member); err != nil {
 		return err
 	}
 	return n.ForceForget(ctx, member)
@@ -39,11 +39,11 @@ func (n *Node) Forget(ctx context.Context, member string) error {
 
 // ForceForget is Forget, but accepts that values of content tables are lost with the member.
 func (n *Node) ForceForget(ctx context.Context, member string) error {
-	hadSeat, err := n.parts.Strong.RemoveSeat(ctx, member)
+	hadSeat, err := partsOf(n).Strong.RemoveSeat(ctx, member)
 	if err != nil {
 		return err
 	}
-	e, err := n.parts.AwaitEngine(ctx)
+	e, err := partsOf(n).AwaitEngine(ctx)
 	if err != nil {
 		return err
 	}
@@ -53,44 +53,46 @@ func (n *Node) ForceForget(ctx context.Context, member string) error {
 	}
 	switch i := slices.IndexFunc(members, func(m Member) bool { return m.Name == member || m.Route == member }); {
 	case i >= 0 && err == nil:
-		n.parts.Strong.Waive(members[i].Route)
-	case i < 0 && errors.Is(err, ErrNoMember) && n.parts.Strong.Waive(member):
+		partsOf(n).Strong.Waive(members[i].Route)
+	case i < 0 && errors.Is(err, ErrNoMember) && partsOf(n).Strong.Waive(member):
 		return nil
 	}
 	return err
 }
 
 // Status describes this node. It also works while the node is not ready.
-func (n *Node) Status(ctx context.Context) (Status, error) { return n.parts.Status(ctx) }
+func (n *Node) Status(ctx context.Context) (Status, error) { return partsOf(n).Status(ctx) }
 
 // ReadyPeer returns the HTTP address of another member that is ready. A node with users returns
 // only a member that has the same users.
-func (n *Node) ReadyPeer() (string, bool) { return n.parts.ReadyPeer() }
+func (n *Node) ReadyPeer() (string, bool) { return partsOf(n).ReadyPeer() }
 
 // Voters lists the voters and learners of the strong tables; see [kv.VoterManager].
-func (n *Node) Voters(ctx context.Context) (kv.Voters, error) { return n.parts.Strong.Voters(ctx) }
+func (n *Node) Voters(ctx context.Context) (kv.Voters, error) { return partsOf(n).Strong.Voters(ctx) }
 
 // SetVoters chooses the voters of the strong tables; see [kv.VoterManager].
 func (n *Node) SetVoters(ctx context.Context, names []string) error {
-	return n.parts.Strong.SetVoters(ctx, names)
+	return partsOf(n).Strong.SetVoters(ctx, names)
 }
 
 // Recover makes the strong tables available again after a majority of their voters has been lost
 // permanently; see [kv.Recoverer].
 func (n *Node) Recover(ctx context.Context, lost []string) (kv.Recovery, error) {
-	return n.parts.Strong.Recover(ctx, lost)
+	return partsOf(n).Strong.Recover(ctx, lost)
 }
 
 // Adopt moves this node's strong tables into another group of voters; see [kv.Recoverer].
-func (n *Node) Adopt(ctx context.Context) ([]RestoredTable, error) { return n.parts.Strong.Adopt(ctx) }
+func (n *Node) Adopt(ctx context.Context) ([]RestoredTable, error) {
+	return partsOf(n).Strong.Adopt(ctx)
+}
 
 // ReadReplicas lists the read replicas of this node and of the connected ones; see
 // [kv.ReadReplicaLister].
 func (n *Node) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) {
-	return n.parts.ReadReplicas(ctx)
+	return partsOf(n).ReadReplicas(ctx)
 }
 
 // ReadReplicaPage returns a part of that list; see [kv.ReadReplicaPager].
 func (n *Node) ReadReplicaPage(ctx context.Context, q kv.ReadReplicaQuery) (kv.ReadReplicaPage, error) {
-	return n.parts.ReadReplicaPage(ctx, q)
+	return partsOf(n).ReadReplicaPage(ctx, q)
 }

@@ -40,7 +40,7 @@ func WithContentType(mediaType string) WriteOption { return kv.WithContentType(m
 // PutFrom reads a value to its end and writes it. A content table takes up to 64 GiB, without
 // holding them in memory; see [kv.ContentStore].
 func (n *Node) PutFrom(ctx context.Context, table, key string, value io.Reader, opts ...WriteOption) (Written, error) {
-	switch t, err := n.contentTable(ctx, table); {
+	switch t, err := contentTable(ctx, n, table); {
 	case err != nil:
 		return Written{}, err
 	case t != nil && claimOf(ctx) == nil:
@@ -71,7 +71,7 @@ func refuseOtherKind(ctx context.Context, s kv.Store, table, feature string) err
 
 // OpenValue opens a value of any size for reading; see [kv.ContentStore].
 func (n *Node) OpenValue(ctx context.Context, table, key string) (io.ReadSeekCloser, error) {
-	switch t, err := n.contentTable(ctx, table); {
+	switch t, err := contentTable(ctx, n, table); {
 	case err != nil:
 		return nil, err
 	case t != nil:
@@ -86,7 +86,7 @@ func (n *Node) OpenValue(ctx context.Context, table, key string) (io.ReadSeekClo
 
 // OpenSibling opens one version of a key of a content table; see [kv.SiblingOpener].
 func (n *Node) OpenSibling(ctx context.Context, table, key, dot string) (io.ReadSeekCloser, error) {
-	switch t, err := n.contentTable(ctx, table); {
+	switch t, err := contentTable(ctx, n, table); {
 	case err != nil:
 		return nil, err
 	case t != nil:
@@ -97,12 +97,12 @@ func (n *Node) OpenSibling(ctx context.Context, table, key, dot string) (io.Read
 
 // ContentStatus describes the chunk store of each member; see [kv.ContentStore].
 func (n *Node) ContentStatus(ctx context.Context) ([]ContentStatus, error) {
-	return n.parts.Content.StatusOfAll(ctx)
+	return partsOf(n).Content.StatusOfAll(ctx)
 }
 
 // CheckContent finds the keys of a content table whose chunks lack copies.
 func (n *Node) CheckContent(ctx context.Context, table string) (ContentCheck, error) {
-	t, err := n.tableToCheck(ctx, table)
+	t, err := tableToCheck(ctx, n, table)
 	if err != nil {
 		return ContentCheck{}, err
 	}
@@ -111,7 +111,7 @@ func (n *Node) CheckContent(ctx context.Context, table string) (ContentCheck, er
 
 // VerifyContent is CheckContent, but has the nodes read their copies; see [kv.ContentVerifier].
 func (n *Node) VerifyContent(ctx context.Context, table string) (ContentCheck, error) {
-	t, err := n.tableToCheck(ctx, table)
+	t, err := tableToCheck(ctx, n, table)
 	if err != nil {
 		return ContentCheck{}, err
 	}
@@ -119,8 +119,8 @@ func (n *Node) VerifyContent(ctx context.Context, table string) (ContentCheck, e
 }
 
 // tableToCheck fails for a table of another kind.
-func (n *Node) tableToCheck(ctx context.Context, table string) (*contentkind.Table, error) {
-	t, err := n.contentTable(ctx, table)
+func tableToCheck(ctx context.Context, n *Node, table string) (*contentkind.Table, error) {
+	t, err := contentTable(ctx, n, table)
 	if t != nil {
 		return t, nil
 	}
@@ -134,11 +134,11 @@ func (n *Node) tableToCheck(ctx context.Context, table string) (*contentkind.Tab
 }
 
 // IsContentTable reports whether this node knows a table to be a content table. It never waits.
-func (n *Node) IsContentTable(table string) bool { return n.parts.Content.Has(table) }
+func (n *Node) IsContentTable(table string) bool { return partsOf(n).Content.Has(table) }
 
 // contentTable returns nil for a table of another kind.
-func (n *Node) contentTable(ctx context.Context, table string) (*contentkind.Table, error) {
-	b, err := n.router.Backend(ctx, table)
+func contentTable(ctx context.Context, n *Node, table string) (*contentkind.Table, error) {
+	b, err := routerOf(n).Backend(ctx, table)
 	t, _ := b.(*contentkind.Table)
 	return t, err
 }

@@ -18,7 +18,7 @@ import (
 //
 // A strong table refuses it with ErrUnsupported. With ErrOldMembers nothing was deleted.
 func (n *Node) Erase(ctx context.Context, table string, keys []string, opts ...WriteOption) (written Written, _ error) {
-	e, err := n.router.ErasingEngine(ctx, table)
+	e, err := routerOf(n).ErasingEngine(ctx, table)
 	if err != nil {
 		return Written{}, err
 	}
@@ -35,7 +35,7 @@ func (n *Node) ErasePrefix(ctx context.Context, table, prefix string, opts ...Wr
 	if prefix == "" {
 		return 0, fmt.Errorf("%w: the prefix is empty: give one, or erase the whole table", kv.ErrBadPattern)
 	}
-	e, err := n.router.ErasingEngine(ctx, table)
+	e, err := routerOf(n).ErasingEngine(ctx, table)
 	if err != nil {
 		return 0, err
 	}
@@ -71,7 +71,7 @@ func (n *Node) deletePrefix(ctx context.Context, table, prefix string, opts []Wr
 
 // EraseTable is ClearTable, and also does what Erase does for all keys that the table has or has had.
 func (n *Node) EraseTable(ctx context.Context, name string) error {
-	e, err := n.router.ErasingEngine(ctx, name)
+	e, err := routerOf(n).ErasingEngine(ctx, name)
 	if err != nil {
 		return err
 	}

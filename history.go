@@ -10,7 +10,7 @@ var _ kv.HistoryStore = (*Node)(nil)
 
 // History lists the edits of a key, newest first. The table needs the option History; see [kv.HistoryStore].
 func (n *Node) History(ctx context.Context, table, key string, q HistoryQuery) (HistoryPage, error) {
-	h, err := n.parts.History(ctx, table)
+	h, err := partsOf(n).History(ctx, table)
 	if err != nil {
 		return HistoryPage{}, err
 	}
@@ -19,7 +19,7 @@ func (n *Node) History(ctx context.Context, table, key string, q HistoryQuery) (
 
 // Revision returns what the author of an edit saw and saved. An edit that is not kept is ErrNotFound.
 func (n *Node) Revision(ctx context.Context, table, key, id string) (Revision, error) {
-	h, err := n.parts.History(ctx, table)
+	h, err := partsOf(n).History(ctx, table)
 	if err != nil {
 		return Revision{}, err
 	}
@@ -29,7 +29,7 @@ func (n *Node) Revision(ctx context.Context, table, key, id string) (Revision, e
 // Undo takes one edit back, and keeps the later ones. It returns ErrConflict, and writes nothing, if a later edit has
 // changed the same place, or if the edit is already undone. So it is safe to repeat. To redo, undo the undo.
 func (n *Node) Undo(ctx context.Context, table, key, id string) (Undone, error) {
-	h, err := n.parts.History(ctx, table)
+	h, err := partsOf(n).History(ctx, table)
 	if err != nil {
 		return Undone{}, err
 	}
@@ -38,7 +38,7 @@ func (n *Node) Undo(ctx context.Context, table, key, id string) (Undone, error) 
 
 // Trash lists the deleted keys in order, each with the delete to undo.
 func (n *Node) Trash(ctx context.Context, table string, q TrashQuery) (TrashPage, error) {
-	h, err := n.parts.History(ctx, table)
+	h, err := partsOf(n).History(ctx, table)
 	if err != nil {
 		return TrashPage{}, err
 	}

@@ -90,7 +90,7 @@ func (l *Lab) AwaitPeers(ctx context.Context, name string, peers int) error {
 		}
 		select {
 		case <-tick.C:
-		case <-n.parts.Done():
+		case <-partsOf(n).Done():
 			return fmt.Errorf("node %s has stopped: %w", n.cfg.Name, ErrClosed)
 		case <-ctx.Done():
 			return fmt.Errorf("node %s: %w", n.cfg.Name, ctx.Err())

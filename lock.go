@@ -38,7 +38,7 @@ type lockStore struct{ *Node }
 // IsTemporary is false for all errors once the node has stopped.
 func (s lockStore) IsTemporary(err error) bool {
 	select {
-	case <-s.parts.Done():
+	case <-partsOf(s.Node).Done():
 		return false
 	default:
 		return rest.ProblemOf(err).Exit == rest.ExitUnavailable

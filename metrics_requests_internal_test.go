@@ -49,7 +49,7 @@ func compareCountingWithReading(b *testing.B, clients int) {
 	_, err = n.CreateTable(ctx, "t", TableOptions{})
 	require.NoError(b, err)
 	require.NoError(b, n.Set(ctx, "t", "k", make([]byte, 100)))
-	route := n.parts.Metrics.Requests().Route("benchmark")
+	route := partsOf(n).Metrics.Requests().Route("benchmark")
 	var reading, counting time.Duration
 	for b.Loop() {
 		reading += processorTime(b, func() { runReader(b, n.HTTPAddr()) })

@@ -6,7 +6,6 @@ import (
 	"github.com/kvnode/kvnode/internal/datadir"
 	"github.com/kvnode/kvnode/internal/node"
 	"github.com/kvnode/kvnode/internal/node/metrics"
-	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/internal/util/sharddelay"
 )
 
@@ -29,9 +28,8 @@ var (
 // gracefully and starts them again, under the same name and with its data. The Node stays valid,
 // and calls made during the restart wait for it.
 type Node struct {
-	cfg    Config // as given to Open, with its defaults
-	parts  *node.Node
-	router *router.Router
+	cfg   Config // as given to Open, with its defaults
+	parts any    // see partsOf
 }
 
 // Open starts a node and returns as soon as it listens. It may still be catching up with its peers;
@@ -45,9 +43,8 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{cfg: cfg}
-	n.parts = node.New(n.partsConfig(), sharddelay.Of(ctx))
-	n.router = n.parts.Router
-	if err := n.parts.Start(ctx); err != nil {
+	n.parts = node.New(partsConfig(n), sharddelay.Of(ctx))
+	if err := partsOf(n).Start(ctx); err != nil {
 		return nil, err
 	}
 	return n, nil
@@ -55,15 +52,17 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 
 // Wait blocks until the node has stopped, and returns the reason: nil after Close, ErrExitOnTrap,
 // ErrNameTaken, or the error that made a restart in place fail.
-func (n *Node) Wait() error { return n.parts.Wait() }
+//
+//go:noinline
+func (n *Node) Wait() error { return partsOf(n).Wait() }
 
 // Close stops the node gracefully: first the HTTP API, then the engine, the handlers and the
 // network. It returns when all have stopped or ctx is done.
-func (n *Node) Close(ctx context.Context) error { return n.parts.Close(ctx) }
+func (n *Node) Close(ctx context.Context) error { return partsOf(n).Close(ctx) }
 
 // Drain makes /readyz fail from now on, and sends new clients of Redis Sentinel elsewhere, while the node
 // keeps serving. Call it some time before Close, so that load balancers can stop sending requests first.
-func (n *Node) Drain() { n.parts.Drain() }
+func (n *Node) Drain() { partsOf(n).Drain() }
 
 // Reload reads the node's users, certificates and cluster secrets again. It takes MaxMemory,
 // ClusterSecretFile and RouteTLS from cfg, which may be the Config that was given to Open. The new
@@ -80,25 +79,29 @@ func (n *Node) Reload(ctx context.Context, cfg Config) (needRestart []string, er
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return n.cfg.changesNeedingRestart(cfg), n.parts.Reload(ctx, cfg.MaxMemory, cfg.securityFiles())
+	return n.cfg.changesNeedingRestart(cfg), partsOf(n).Reload(ctx, cfg.MaxMemory, cfg.securityFiles())
 }
 
 // Ready reports whether the node has caught up with its peers and serves from its own data.
-func (n *Node) Ready() bool { return n.parts.Ready() }
+func (n *Node) Ready() bool { return partsOf(n).Ready() }
 
 // AwaitReady waits until the node has caught up with its peers.
-func (n *Node) AwaitReady(ctx context.Context) error { return n.parts.AwaitReady(ctx) }
+func (n *Node) AwaitReady(ctx context.Context) error { return partsOf(n).AwaitReady(ctx) }
 
 // HTTPAddr returns the address on which the HTTP API listens, or "" if there is none.
-func (n *Node) HTTPAddr() string { return n.parts.HTTPAddr() }
+//
+//go:noinline
+func (n *Node) HTTPAddr() string { return partsOf(n).HTTPAddr() }
 
 // RESPAddr returns the address at which the node serves Redis clients once it is ready, or "" if it
 // does not.
-func (n *Node) RESPAddr() string { return n.parts.RESPAddr() }
+//
+//go:noinline
+func (n *Node) RESPAddr() string { return partsOf(n).RESPAddr() }
 
 // RouteAddr returns the address at which other nodes can join this one, or "" with an external NATS.
-func (n *Node) RouteAddr() string { return n.parts.RouteAddr() }
+func (n *Node) RouteAddr() string { return partsOf(n).RouteAddr() }
 
 // ListenAddr returns the address on which the node accepts routes, or "" with an external NATS. It
 // differs from RouteAddr if Config.Advertise is set.
-func (n *Node) ListenAddr() string { return n.parts.ListenAddr() }
+func (n *Node) ListenAddr() string { return partsOf(n).ListenAddr() }

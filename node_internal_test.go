@@ -31,7 +31,7 @@ func TestOnlyARestoreOfAllTablesIsAnnouncedToReadReplicas(t *testing.T) {
 		require.NoError(t, n.Backup(t.Context(), &backup, BackupTables(backedUp...)))
 		_, err := n.Restore(t.Context(), bytes.NewReader(backup.Bytes()), RestoreTables(restored...), RestoreAs(RestoreReplace))
 		require.NoError(t, err)
-		_, at := engine.Lineage(n.parts.Engine())
+		_, at := engine.Lineage(partsOf(n).Engine())
 		return at
 	}
 	require.Zero(t, restoredAt(nil, []string{"one"}), "a restore of one table")

@@ -21,7 +21,7 @@ func Builtins() []string { return handlers.BuiltinNames() }
 // InstallPlugin validates a WebAssembly module and replicates it to all nodes; see
 // [engine.Engine.InstallPlugin].
 func (n *Node) InstallPlugin(ctx context.Context, name string, module []byte, l Limits, opts ...InstallOption) (PluginInfo, error) {
-	e, err := n.parts.AwaitEngine(ctx)
+	e, err := partsOf(n).AwaitEngine(ctx)
 	if err != nil {
 		return PluginInfo{}, err
 	}
@@ -31,7 +31,7 @@ func (n *Node) InstallPlugin(ctx context.Context, name string, module []byte, l 
 // Plugins lists the installed modules, grouped by name. Both the names and the modules of each name
 // are in the order of their installation.
 func (n *Node) Plugins(ctx context.Context) ([]PluginInfo, error) {
-	e, err := n.parts.AwaitEngine(ctx)
+	e, err := partsOf(n).AwaitEngine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func (n *Node) Plugins(ctx context.Context) ([]PluginInfo, error) {
 // Plugin describes in detail all modules of a name, or the one module that NAME@NUMBER or a SHA-256
 // identifies; see [engine.Engine.Plugin].
 func (n *Node) Plugin(ctx context.Context, plugin string) ([]PluginInfo, error) {
-	e, err := n.parts.AwaitEngine(ctx)
+	e, err := partsOf(n).AwaitEngine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (n *Node) Plugin(ctx context.Context, plugin string) ([]PluginInfo, error) 
 
 // ExportPlugin returns the bytes of a module exactly as they were installed.
 func (n *Node) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) {
-	e, err := n.parts.AwaitEngine(ctx)
+	e, err := partsOf(n).AwaitEngine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (n *Node) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) 
 
 // RemovePlugin removes a module from all nodes; see [engine.Engine.RemovePlugin].
 func (n *Node) RemovePlugin(ctx context.Context, plugin string) error {
-	e, err := n.parts.AwaitEngine(ctx)
+	e, err := partsOf(n).AwaitEngine(ctx)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (n *Node) RemovePlugin(ctx context.Context, plugin string) error {
 
 // Activate makes a plugin the conflict handler of an eventual table; see [engine.Engine.Activate].
 func (n *Node) Activate(ctx context.Context, table, plugin string) (Handler, error) {
-	e, err := n.router.HandlerEngine(ctx, table)
+	e, err := routerOf(n).HandlerEngine(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -77,7 +77,7 @@ func (n *Node) Activate(ctx context.Context, table, plugin string) (Handler, err
 
 // ActivateAs is Activate with a merge mode; see [kv.MergeActivator].
 func (n *Node) ActivateAs(ctx context.Context, table, plugin string, mode MergeMode) (Handler, error) {
-	e, err := n.router.HandlerEngine(ctx, table)
+	e, err := routerOf(n).HandlerEngine(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -86,7 +86,7 @@ func (n *Node) ActivateAs(ctx context.Context, table, plugin string, mode MergeM
 
 // ActivateWith is Activate or ActivateShadow with a handler configuration; see [kv.HandlerConfigurer].
 func (n *Node) ActivateWith(ctx context.Context, table, plugin string, a Activation) (Handler, error) {
-	e, err := n.router.HandlerEngine(ctx, table)
+	e, err := routerOf(n).HandlerEngine(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -95,7 +95,7 @@ func (n *Node) ActivateWith(ctx context.Context, table, plugin string, a Activat
 
 // Rollback reactivates an eventual table's previous handler; see [engine.Engine.Rollback].
 func (n *Node) Rollback(ctx context.Context, table string) (Handler, error) {
-	e, err := n.router.HandlerEngine(ctx, table)
+	e, err := routerOf(n).HandlerEngine(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -105,7 +105,7 @@ func (n *Node) Rollback(ctx context.Context, table string) (Handler, error) {
 // Disable switches off an eventual table's handler until the next Activate or Rollback; see
 // [engine.Engine.Disable].
 func (n *Node) Disable(ctx context.Context, table string) (Handler, error) {
-	e, err := n.router.HandlerEngine(ctx, table)
+	e, err := routerOf(n).HandlerEngine(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -115,7 +115,7 @@ func (n *Node) Disable(ctx context.Context, table string) (Handler, error) {
 // ActivateShadow runs a plugin on an eventual table's conflicts beside the active handler. Its
 // verdicts are compared but have no effect; see [engine.Engine.ActivateShadow].
 func (n *Node) ActivateShadow(ctx context.Context, table, plugin string) (Handler, error) {
-	e, err := n.router.HandlerEngine(ctx, table)
+	e, err := routerOf(n).HandlerEngine(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -124,7 +124,7 @@ func (n *Node) ActivateShadow(ctx context.Context, table, plugin string) (Handle
 
 // Shadow reports how the verdicts of a table's shadow handler differ from those of the active one.
 func (n *Node) Shadow(ctx context.Context, table string) (ShadowReport, error) {
-	e, err := n.router.HandlerEngine(ctx, table)
+	e, err := routerOf(n).HandlerEngine(ctx, table)
 	if err != nil {
 		return ShadowReport{}, err
 	}
@@ -133,7 +133,7 @@ func (n *Node) Shadow(ctx context.Context, table string) (ShadowReport, error) {
 
 // EndShadow stops a table's shadow handler on all nodes, and returns its final report.
 func (n *Node) EndShadow(ctx context.Context, table string) (ShadowReport, error) {
-	e, err := n.router.HandlerEngine(ctx, table)
+	e, err := routerOf(n).HandlerEngine(ctx, table)
 	if err != nil {
 		return ShadowReport{}, err
 	}
@@ -146,13 +146,13 @@ func (n *Node) EndShadow(ctx context.Context, table string) (ShadowReport, error
 // ctx is done. The log survives restarts in place.
 func (n *Node) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[LogLine, error] {
 	if plugin == "" {
-		return n.parts.HandlerLog.Lines(ctx, follow, func(LogLine) bool { return true })
+		return partsOf(n).HandlerLog.Lines(ctx, follow, func(LogLine) bool { return true })
 	}
 	modules, err := n.Plugin(ctx, plugin)
 	if err != nil {
 		return failedSeq[LogLine](err)
 	}
-	return n.parts.HandlerLog.Lines(ctx, follow, func(line LogLine) bool {
+	return partsOf(n).HandlerLog.Lines(ctx, follow, func(line LogLine) bool {
 		return slices.ContainsFunc(modules, func(p PluginInfo) bool { return p.SHA256 == line.SHA256 })
 	})
 }

@@ -22,7 +22,7 @@ var (
 // Get reads one key. With ErrNotFound it still returns an entry, whose Context can make a later
 // write conditional on the key being absent.
 func (n *Node) Get(ctx context.Context, table, key string) (Entry, error) {
-	b, e, err := n.router.Route(ctx, table)
+	b, e, err := routerOf(n).Route(ctx, table)
 	switch {
 	case err != nil:
 		return Entry{}, err
@@ -38,7 +38,7 @@ func (n *Node) Get(ctx context.Context, table, key string) (Entry, error) {
 // The version identifies the write that stored the value, and is the same at all nodes. It is zero
 // while the key has siblings, and has no actor in a strong table.
 func (n *Node) Value(ctx context.Context, table, key string) (value []byte, version clock.Dot, err error) {
-	b, e, err := n.router.Route(ctx, table)
+	b, e, err := routerOf(n).Route(ctx, table)
 	switch {
 	case err != nil:
 		return nil, version, err
@@ -51,7 +51,7 @@ func (n *Node) Value(ctx context.Context, table, key string) (value []byte, vers
 // GetMany returns one entry for each key, in the order of the keys. An absent key is not an error:
 // Exists is false for its entry.
 func (n *Node) GetMany(ctx context.Context, table string, keys []string) ([]Entry, error) {
-	b, err := n.router.Backend(ctx, table)
+	b, err := routerOf(n).Backend(ctx, table)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (n *Node) GetMany(ctx context.Context, table string, keys []string) ([]Entr
 
 // Match yields the entries that a pattern selects.
 func (n *Node) Match(ctx context.Context, table string, p Pattern) iter.Seq2[Entry, error] {
-	b, err := n.router.Backend(ctx, table)
+	b, err := routerOf(n).Backend(ctx, table)
 	if err != nil {
 		return failedSeq[Entry](err)
 	}
@@ -69,7 +69,7 @@ func (n *Node) Match(ctx context.Context, table string, p Pattern) iter.Seq2[Ent
 
 // Scan yields the entries that a query selects, in key order; see [kv.Scanner].
 func (n *Node) Scan(ctx context.Context, table string, q Query) iter.Seq2[Entry, error] {
-	b, err := n.router.Backend(ctx, table)
+	b, err := routerOf(n).Backend(ctx, table)
 	if err != nil {
 		return failedSeq[Entry](err)
 	}
@@ -84,7 +84,7 @@ func (n *Node) ScanPage(ctx context.Context, table string, q Query) (Page, error
 
 // Count returns the number of entries that Scan would yield.
 func (n *Node) Count(ctx context.Context, table string, q Query) (int, error) {
-	b, err := n.router.Backend(ctx, table)
+	b, err := routerOf(n).Backend(ctx, table)
 	if err != nil {
 		return 0, err
 	}
@@ -94,7 +94,7 @@ func (n *Node) Count(ctx context.Context, table string, q Query) (int, error) {
 // Watch yields the keys that a pattern selects as they change; see [engine.Engine.Watch]. If the
 // node restarts in place, the watch may stop with ErrClosed, and has to be started again.
 func (n *Node) Watch(ctx context.Context, table string, p Pattern) iter.Seq2[Change, error] {
-	b, err := n.router.Backend(ctx, table)
+	b, err := routerOf(n).Backend(ctx, table)
 	if err != nil {
 		return failedSeq[Change](err)
 	}
@@ -104,7 +104,7 @@ func (n *Node) Watch(ctx context.Context, table string, p Pattern) iter.Seq2[Cha
 // WatchSince is a Watch that can be resumed. since is the resume token of a change, from any node,
 // or [SinceNow] or [SinceStart]; see [kv.Resumer].
 func (n *Node) WatchSince(ctx context.Context, table string, p Pattern, since string) (iter.Seq2[Change, error], error) {
-	b, err := n.router.Backend(ctx, table)
+	b, err := routerOf(n).Backend(ctx, table)
 	if err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ func BenchmarkDepartedDevices(b *testing.B) {
 		pushFromMany(b, n, numDevices)
 		b.ReportMetric(time.Since(start).Seconds(), "s-pushes")
 		numKnown := func() (known int) {
-			for _, t := range engine.SummarizeReceipts(n.parts.Engine()) {
+			for _, t := range engine.SummarizeReceipts(partsOf(n).Engine()) {
 				known += t.Devices
 			}
 			return known
@@ -60,7 +60,7 @@ func BenchmarkDepartedDevices(b *testing.B) {
 
 func pushFromMany(b *testing.B, n *Node, numDevices int) {
 	b.Helper()
-	e := n.parts.Engine()
+	e := partsOf(n).Engine()
 	tables, err := e.TableDefinitions()
 	require.NoError(b, err)
 	var pushes errgroup.Group
@@ -72,7 +72,7 @@ func pushFromMany(b *testing.B, n *Node, numDevices int) {
 		}
 		binary.LittleEndian.PutUint64(w.Device[:], uint64(i+1))
 		pushes.Go(func() error {
-			answers, err := n.parts.Push(b.Context(), fmt.Sprint("app:", i), []push.Write{w})
+			answers, err := partsOf(n).Push(b.Context(), fmt.Sprint("app:", i), []push.Write{w})
 			if err == nil && answers[0].Outcome != push.Delivered {
 				return fmt.Errorf("write %d: %s", i, answers[0].Message)
 			}

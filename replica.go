@@ -15,7 +15,7 @@ type Replica struct {
 	*readreplica.Replica
 
 	cfg     ReplicaConfig // as given to OpenReplica, with its defaults
-	process *replica.Process
+	process any           // see processOf
 }
 
 // OpenReplica starts a read replica and returns as soon as it listens. It connects in the background,
@@ -27,18 +27,20 @@ func OpenReplica(ctx context.Context, cfg ReplicaConfig) (*Replica, error) {
 		return nil, err
 	}
 	r := &Replica{cfg: cfg.withDefaults()}
-	r.process = replica.New(r.processConfig())
-	if err := r.process.Start(ctx, func(opened *readreplica.Replica) { r.Replica = opened }); err != nil {
+	r.process = replica.New(processConfig(r))
+	if err := processOf(r).Start(ctx, func(opened *readreplica.Replica) { r.Replica = opened }); err != nil {
 		return nil, err
 	}
 	return r, nil
 }
 
 // HTTPAddr returns the address on which the HTTP API listens, or "" if there is none.
-func (r *Replica) HTTPAddr() string { return r.process.HTTPAddr() }
+//
+//go:noinline
+func (r *Replica) HTTPAddr() string { return processOf(r).HTTPAddr() }
 
 // Status describes the replica; see [readreplica.Replica.Status].
-func (r *Replica) Status(ctx context.Context) (Status, error) { return r.process.Status(ctx) }
+func (r *Replica) Status(ctx context.Context) (Status, error) { return processOf(r).Status(ctx) }
 
 // Reload reads the replica's users and certificates again, and takes FollowUser, FollowPassword, FollowToken
 // and FollowTokenFunc from cfg. The copy is kept, unless a device gets another user's login; see [kv.HiddenWrites].
@@ -51,15 +53,17 @@ func (r *Replica) Reload(_ context.Context, cfg ReplicaConfig) (needRestart []st
 	if err := cmp.Or(cfg.Validate(), effective.Validate()); err != nil {
 		return nil, err
 	}
-	return r.cfg.changesNeedingRestart(cfg.withDefaults()), r.process.Reload(effective.client())
+	return r.cfg.changesNeedingRestart(cfg.withDefaults()), processOf(r).Reload(effective.client())
 }
 
 // Wait blocks until the replica has stopped. It returns nil after Close, or else the error of the HTTP
 // server.
-func (r *Replica) Wait() error { return r.process.Wait() }
+//
+//go:noinline
+func (r *Replica) Wait() error { return processOf(r).Wait() }
 
 // Drain makes /readyz fail from now on, like [Node.Drain].
-func (r *Replica) Drain() { r.process.Drain() }
+func (r *Replica) Drain() { processOf(r).Drain() }
 
 // Close stops the replica gracefully. It returns when that is complete or ctx is done.
-func (r *Replica) Close(ctx context.Context) error { return r.process.Close(ctx) }
+func (r *Replica) Close(ctx context.Context) error { return processOf(r).Close(ctx) }

@@ -18,7 +18,7 @@ var _ kv.Store = (*Replica)(nil)
 
 // Get reads one key; see [readreplica.Replica.Get].
 func (r *Replica) Get(ctx context.Context, table, key string) (Entry, error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -27,7 +27,7 @@ func (r *Replica) Get(ctx context.Context, table, key string) (Entry, error) {
 
 // Value is a faster Get that returns only the value; see [readreplica.Replica.Value].
 func (r *Replica) Value(ctx context.Context, table, key string) ([]byte, error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (r *Replica) Value(ctx context.Context, table, key string) ([]byte, error) 
 
 // GetMany returns an entry for each key; see [readreplica.Replica.GetMany].
 func (r *Replica) GetMany(ctx context.Context, table string, keys []string) ([]Entry, error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (r *Replica) GetMany(ctx context.Context, table string, keys []string) ([]E
 
 // Match yields the entries that a pattern selects; see [readreplica.Replica.Match].
 func (r *Replica) Match(ctx context.Context, table string, p Pattern) iter.Seq2[Entry, error] {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return failedSeq[Entry](err)
 	}
@@ -54,7 +54,7 @@ func (r *Replica) Match(ctx context.Context, table string, p Pattern) iter.Seq2[
 
 // Scan yields the entries that a query selects; see [readreplica.Replica.Scan].
 func (r *Replica) Scan(ctx context.Context, table string, q Query) iter.Seq2[Entry, error] {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return failedSeq[Entry](err)
 	}
@@ -63,7 +63,7 @@ func (r *Replica) Scan(ctx context.Context, table string, q Query) iter.Seq2[Ent
 
 // ScanPage returns the entries that Scan yields, and a cursor; see [readreplica.Replica.ScanPage].
 func (r *Replica) ScanPage(ctx context.Context, table string, q Query) (Page, error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return Page{}, err
 	}
@@ -72,7 +72,7 @@ func (r *Replica) ScanPage(ctx context.Context, table string, q Query) (Page, er
 
 // Count returns the number of entries that Scan would yield; see [readreplica.Replica.Count].
 func (r *Replica) Count(ctx context.Context, table string, q Query) (int, error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return 0, err
 	}
@@ -81,7 +81,7 @@ func (r *Replica) Count(ctx context.Context, table string, q Query) (int, error)
 
 // Watch yields keys as they change; see [readreplica.Replica.Watch].
 func (r *Replica) Watch(ctx context.Context, table string, p Pattern) iter.Seq2[Change, error] {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return failedSeq[Change](err)
 	}
@@ -90,7 +90,7 @@ func (r *Replica) Watch(ctx context.Context, table string, p Pattern) iter.Seq2[
 
 // WatchSince is a Watch that can be resumed; see [readreplica.Replica.WatchSince].
 func (r *Replica) WatchSince(ctx context.Context, table string, p Pattern, since string) (iter.Seq2[Change, error], error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (r *Replica) WatchSince(ctx context.Context, table string, p Pattern, since
 
 // Put writes one or more keys; see [readreplica.Replica.Put].
 func (r *Replica) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOption) (Written, error) {
-	b, err := r.process.BackendForGrowth(ctx, table)
+	b, err := processOf(r).BackendForGrowth(ctx, table)
 	if err != nil {
 		return Written{}, err
 	}
@@ -108,7 +108,7 @@ func (r *Replica) Put(ctx context.Context, table string, kvs []KV, opts ...Write
 
 // Delete removes one or more keys; see [readreplica.Replica.Delete].
 func (r *Replica) Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (Written, error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return Written{}, err
 	}
@@ -117,7 +117,7 @@ func (r *Replica) Delete(ctx context.Context, table string, keys []string, opts 
 
 // Remove takes one value out of a key of a strong table; see [readreplica.Replica.Remove].
 func (r *Replica) Remove(ctx context.Context, table, key string, value []byte, opts ...WriteOption) (Removal, error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return Removal{}, err
 	}
@@ -126,7 +126,7 @@ func (r *Replica) Remove(ctx context.Context, table, key string, value []byte, o
 
 // DeleteMatching deletes the keys that a pattern selects; see [readreplica.Replica.DeleteMatching].
 func (r *Replica) DeleteMatching(ctx context.Context, table string, p Pattern, opts ...WriteOption) (int, error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return 0, err
 	}
@@ -145,7 +145,7 @@ func (r *Replica) Save(ctx context.Context, table string, seen Entry, value []by
 
 // Update replaces the value of a key with the result of fn; see [readreplica.Replica.Update].
 func (r *Replica) Update(ctx context.Context, table, key string, fn UpdateFunc, opts ...WriteOption) (Written, error) {
-	b, err := r.process.BackendForGrowth(ctx, table)
+	b, err := processOf(r).BackendForGrowth(ctx, table)
 	if err != nil {
 		return Written{}, err
 	}
@@ -154,7 +154,7 @@ func (r *Replica) Update(ctx context.Context, table, key string, fn UpdateFunc, 
 
 // Incr adds to the integer at a key; see [readreplica.Replica.Incr].
 func (r *Replica) Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (Counted, error) {
-	b, err := r.process.BackendForGrowth(ctx, table)
+	b, err := processOf(r).BackendForGrowth(ctx, table)
 	if err != nil {
 		return Counted{}, err
 	}
@@ -163,7 +163,7 @@ func (r *Replica) Incr(ctx context.Context, table, key string, by int64, opts ..
 
 // Expire sets a key's time to live; see [readreplica.Replica.Expire].
 func (r *Replica) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (Written, error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return Written{}, err
 	}
@@ -172,7 +172,7 @@ func (r *Replica) Expire(ctx context.Context, table, key string, ttl time.Durati
 
 // Persist removes a key's time to live; see [readreplica.Replica.Persist].
 func (r *Replica) Persist(ctx context.Context, table, key string, opts ...WriteOption) (Written, error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return Written{}, err
 	}
@@ -181,7 +181,7 @@ func (r *Replica) Persist(ctx context.Context, table, key string, opts ...WriteO
 
 // Table describes a table; see [readreplica.Replica.Table].
 func (r *Replica) Table(ctx context.Context, table string) (TableInfo, error) {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return TableInfo{}, err
 	}
@@ -190,7 +190,7 @@ func (r *Replica) Table(ctx context.Context, table string) (TableInfo, error) {
 
 // ClearTable deletes all keys of a table; see [readreplica.Replica.ClearTable].
 func (r *Replica) ClearTable(ctx context.Context, table string) error {
-	b, err := r.process.Backend(ctx, table)
+	b, err := processOf(r).Backend(ctx, table)
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (r *Replica) ClearTable(ctx context.Context, table string) error {
 
 // PutFrom reads a value to its end and writes it; see [readreplica.Replica.PutFrom].
 func (r *Replica) PutFrom(ctx context.Context, table, key string, value io.Reader, opts ...WriteOption) (Written, error) {
-	if r.process.IsFromCluster(ctx, table) {
+	if processOf(r).IsFromCluster(ctx, table) {
 		return r.Replica.PutFrom(ctx, table, key, value, opts...)
 	}
 	return putWhole(ctx, r, table, key, value, opts)
@@ -207,7 +207,7 @@ func (r *Replica) PutFrom(ctx context.Context, table, key string, value io.Reade
 
 // OpenValue opens a value of any size for reading; see [readreplica.Replica.OpenValue].
 func (r *Replica) OpenValue(ctx context.Context, table, key string) (io.ReadSeekCloser, error) {
-	if r.process.IsFromCluster(ctx, table) {
+	if processOf(r).IsFromCluster(ctx, table) {
 		return r.Replica.OpenValue(ctx, table, key)
 	}
 	value, err := r.Value(ctx, table, key)

@@ -43,7 +43,7 @@ func InKeyGroup(table, key string) TxOption {
 // The node cannot tell whether two calls pass the same function. So once a transaction has been
 // applied under an idempotency key, any other transaction with that key succeeds without being run.
 func (n *Node) Transact(ctx context.Context, do func(*Tx) error, opts ...TxOption) error {
-	m, err := n.parts.Strong.Member(ctx)
+	m, err := partsOf(n).Strong.Member(ctx)
 	if m == nil {
 		return cmp.Or(err, errNoStrongTables)
 	}
@@ -56,7 +56,7 @@ func (n *Node) Transact(ctx context.Context, do func(*Tx) error, opts ...TxOptio
 
 // Txn runs a transaction that is given as one request of conditions and steps; see [kv.Txn].
 func (n *Node) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
-	m, err := n.parts.Strong.Member(ctx)
+	m, err := partsOf(n).Strong.Member(ctx)
 	if m == nil {
 		return kv.TxnResult{}, cmp.Or(err, errNoStrongTables)
 	}
@@ -67,7 +67,7 @@ func (n *Node) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 // Converse runs an interactive transaction made of several such requests, as a session over HTTP
 // does; see [kv.InteractiveTransactor]. Programs that embed a node should use Transact.
 func (n *Node) Converse(ctx context.Context, run func(kv.TxnPart) error) (version uint64, err error) {
-	m, err := n.parts.Strong.Member(ctx)
+	m, err := partsOf(n).Strong.Member(ctx)
 	if m == nil {
 		return 0, cmp.Or(err, errNoStrongTables)
 	}
@@ -86,7 +86,7 @@ func (n *Node) explainMissingTable(ctx context.Context, err error) error {
 	if !ok {
 		return err
 	}
-	if n.router.IsEventual(ctx, missing.Table) || n.IsContentTable(missing.Table) {
+	if routerOf(n).IsEventual(ctx, missing.Table) || n.IsContentTable(missing.Table) {
 		return kinds.Eventual.Refuse(kinds.Transactions, missing.Table)
 	}
 	return fmt.Errorf("table %.128q: %w", missing.Table, err)

@@ -37,13 +37,13 @@ import (
 //go:embed clients/javascript/src/*.js
 var javaScriptClient embed.FS
 
-func (n *Node) partsConfig() node.Config {
+func partsConfig(n *Node) node.Config {
 	c := n.cfg
 	return node.Config{
 		Name: c.Name, Cluster: c.Cluster, DataDir: c.DataDir, CacheDir: c.CacheDir, MaxMemory: c.MaxMemory,
 		ForgetOnLeave: c.ForgetOnLeave, LeaveTimeout: c.LeaveTimeout,
 		Logger: c.Logger, Events: c.Events, Metrics: c.Metrics, WrapBus: c.WrapBus,
-		HTTPAddr: c.HTTP, HTTP: c.serverConfig(httpStore{n}), RESPAddr: c.RESP, RESPAdvertise: c.RESPAdvertise, RedisStore: n, Eraser: n,
+		HTTPAddr: c.HTTP, HTTP: serverConfig(c, httpStore{n}), RESPAddr: c.RESP, RESPAdvertise: c.RESPAdvertise, RedisStore: n, Eraser: n,
 		Files: c.securityFiles(), ContentKeyFile: c.Content.KeyFile,
 		Bus: bus.Config{
 			Name: c.Name, Cluster: c.Cluster, Route: c.Route, Advertise: c.Advertise, Join: c.Join, URL: c.NATSURL,
@@ -95,7 +95,7 @@ func (c Config) securityFiles() security.Files {
 }
 
 // serverConfig returns the part of the HTTP server's configuration that a node and a replica share.
-func (c Config) serverConfig(store rest.Store) rest.Config {
+func serverConfig(c Config, store rest.Store) rest.Config {
 	return rest.Config{
 		Store: store, Builtins: Builtins(), OpenMetrics: c.OpenMetrics,
 		RequireClientCert: c.RequireClientCert, AllowOrigins: c.AllowOrigins, MaxConnections: c.MaxConnections,
@@ -127,49 +127,51 @@ func (c Config) consoleHandler() http.Handler {
 type httpStore struct{ *Node }
 
 func (s httpStore) ServesWhileNotReady(ctx context.Context, table string) bool {
-	return s.parts.ServesWhileNotReady(ctx, table)
+	return partsOf(s.Node).ServesWhileNotReady(ctx, table)
 }
 
-func (s httpStore) SeemsToLack(table string) bool { return s.parts.SeemsToLack(table) }
+func (s httpStore) SeemsToLack(table string) bool { return partsOf(s.Node).SeemsToLack(table) }
 
-func (s httpStore) MembersWithoutSeats() []Member { return s.parts.MembersWithoutSeats() }
+func (s httpStore) MembersWithoutSeats() []Member { return partsOf(s.Node).MembersWithoutSeats() }
 
-func (s httpStore) IsLocalTable(table string) bool { return s.parts.IsLocalTable(table) }
+func (s httpStore) IsLocalTable(table string) bool { return partsOf(s.Node).IsLocalTable(table) }
 
 func (s httpStore) ValueRead(ctx context.Context, table, key, token string) []byte {
-	return s.parts.ValueRead(ctx, table, key, token)
+	return partsOf(s.Node).ValueRead(ctx, table, key, token)
 }
 
 func (s httpStore) IsPlainTable(ctx context.Context, table string) (bool, error) {
-	if s.parts.SeemsToLack(table) { // the router would leave that answer to the strong tables
+	if partsOf(s.Node).SeemsToLack(table) { // the router would leave that answer to the strong tables
 		return false, ErrNoTable
 	}
-	return s.parts.Router.IsPlain(ctx, table)
+	return partsOf(s.Node).Router.IsPlain(ctx, table)
 }
 
 func (s httpStore) Push(ctx context.Context, user string, writes []push.Write) ([]push.Answer, error) {
-	return s.parts.Push(ctx, user, writes)
+	return partsOf(s.Node).Push(ctx, user, writes)
 }
 
 func (s httpStore) CheckLost(ctx context.Context, e *lost.Entry) (lost.Answer, error) {
-	return s.parts.CheckLost(ctx, e)
+	return partsOf(s.Node).CheckLost(ctx, e)
 }
 
 func (s httpStore) PlanRecovery(ctx context.Context, e *lost.Entry) (lost.Recovery, error) {
-	return s.parts.PlanRecovery(ctx, e)
+	return partsOf(s.Node).PlanRecovery(ctx, e)
 }
 
-func (s httpStore) Quota() quota.Node { return s.parts }
+func (s httpStore) Quota() quota.Node { return partsOf(s.Node) }
 
-func (s httpStore) KnowsDevice(user string, w *push.Write) bool { return s.parts.KnowsDevice(user, w) }
+func (s httpStore) KnowsDevice(user string, w *push.Write) bool {
+	return partsOf(s.Node).KnowsDevice(user, w)
+}
 
-func (r *Replica) processConfig() replica.Config {
+func processConfig(r *Replica) replica.Config {
 	c := r.cfg
 	return replica.Config{
 		Client: c.client(), OnEvent: c.OnEvent, Logger: c.Logger, Metrics: c.Metrics, DataDir: c.DataDir, PendingBytes: c.PendingBytes,
 		Prefixes:    c.Prefixes,
 		DiskReserve: c.DiskReserve,
-		HTTPAddr:    c.HTTP, HTTP: c.shared().serverConfig(replicaStore{r}),
+		HTTPAddr:    c.HTTP, HTTP: serverConfig(c.shared(), replicaStore{r}),
 		Files: security.Files{Users: c.UsersFile, HTTP: c.TLS, Follow: c.FollowTLS},
 	}
 }
@@ -187,15 +189,15 @@ func (c ReplicaConfig) client() readreplica.Config {
 // methods stay out of the public API.
 type replicaStore struct{ *Replica }
 
-func (s replicaStore) Follower() *follower.Follower { return s.process.Follower }
+func (s replicaStore) Follower() *follower.Follower { return processOf(s.Replica).Follower }
 func (s replicaStore) Device() *device.Device       { return device.Of(s.Replica.Replica) }
-func (s replicaStore) CoreTLS() *tls.Config         { return s.process.CoreTLS() }
+func (s replicaStore) CoreTLS() *tls.Config         { return processOf(s.Replica).CoreTLS() }
 func (s replicaStore) CoreProxy() string            { return s.cfg.FollowProxy }
 func (s replicaStore) HasCertificate() bool         { return s.cfg.FollowTLS.Cert != "" }
 
 // IsPlainTable needs no core for a table that the replica knows. Requests for the others are forwarded.
 func (s replicaStore) IsPlainTable(ctx context.Context, table string) (bool, error) {
-	t, isKnown, err := s.process.Follower.Describe(ctx, table)
+	t, isKnown, err := processOf(s.Replica).Follower.Describe(ctx, table)
 	return isKnown && kinds.IsPlain(t.Options), err
 }
 

@@ -25,27 +25,27 @@ var (
 // Put writes values and returns the entries that they replaced; see [engine.Engine.Put] for the
 // errors. If a key occurs more than once, its last value wins. An empty batch writes nothing.
 func (n *Node) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOption) (Written, error) {
-	b, e, err := n.router.Route(ctx, table)
+	b, e, err := routerOf(n).Route(ctx, table)
 	switch claim := claimOf(ctx); {
 	case err != nil:
 		return Written{}, err
 	case (b != nil || claim != nil) && caller.SaveOf(ctx) != caller.NoSave:
 		return Written{}, kinds.RefuseSave(strings.Clone(table))
 	case claim != nil:
-		return n.parts.WriteOwned(ctx, table, owned.Put(kvs, opts...), claim)
+		return partsOf(n).WriteOwned(ctx, table, owned.Put(kvs, opts...), claim)
 	case b != nil:
 		return b.Put(ctx, strings.Clone(table), slices.Clone(kvs), kv.GatherOptions(opts...))
 	}
 	written, err := eventualkind.Put(ctx, e, table, kvs, opts...)
 	if node.IsForOwner(err) {
-		return n.parts.WriteOwned(ctx, table, owned.Put(kvs, opts...), nil)
+		return partsOf(n).WriteOwned(ctx, table, owned.Put(kvs, opts...), nil)
 	}
 	return written, err
 }
 
 // Set is a faster Put for one key that returns no result.
 func (n *Node) Set(ctx context.Context, table, key string, value []byte, opts ...WriteOption) error {
-	b, e, err := n.router.Route(ctx, table)
+	b, e, err := routerOf(n).Route(ctx, table)
 	switch {
 	case err != nil:
 		return err
@@ -53,7 +53,7 @@ func (n *Node) Set(ctx context.Context, table, key string, value []byte, opts ..
 		return b.Set(ctx, strings.Clone(table), key, value, kv.GatherOptions(opts...))
 	}
 	if err = e.Set(ctx, table, key, value, opts...); node.IsForOwner(err) {
-		_, err = n.parts.WriteOwned(ctx, table, owned.Put([]KV{{Key: key, Value: value}}, opts...), claimOf(ctx))
+		_, err = partsOf(n).WriteOwned(ctx, table, owned.Put([]KV{{Key: key, Value: value}}, opts...), claimOf(ctx))
 	}
 	return err
 }
@@ -61,7 +61,7 @@ func (n *Node) Set(ctx context.Context, table, key string, value []byte, opts ..
 // Delete removes keys and returns the entries that they had. A key may occur more than once, and
 // the list may be empty.
 func (n *Node) Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (Written, error) {
-	b, err := n.router.Backend(ctx, table)
+	b, err := routerOf(n).Backend(ctx, table)
 	if err != nil {
 		return Written{}, err
 	}
@@ -71,13 +71,13 @@ func (n *Node) Delete(ctx context.Context, table string, keys []string, opts ...
 			return written, err
 		}
 	}
-	return n.parts.WriteOwned(ctx, table, owned.Delete(keys, opts...), claim)
+	return partsOf(n).WriteOwned(ctx, table, owned.Delete(keys, opts...), claim)
 }
 
 // Remove takes one value out of a key of a bag. In any other strong table it deletes the key only if
 // it has exactly this value; see [kv.Remover].
 func (n *Node) Remove(ctx context.Context, table, key string, value []byte, opts ...WriteOption) (Removal, error) {
-	b, err := router.BackendFor[router.StrongBackend](ctx, n.router, table, kinds.Remove)
+	b, err := router.BackendFor[router.StrongBackend](ctx, routerOf(n), table, kinds.Remove)
 	if err != nil {
 		return Removal{}, err
 	}
@@ -86,13 +86,13 @@ func (n *Node) Remove(ctx context.Context, table, key string, value []byte, opts
 
 // DeleteMatching deletes the keys that a pattern selects, and returns their number; see [kv.Scanner].
 func (n *Node) DeleteMatching(ctx context.Context, table string, p Pattern, opts ...WriteOption) (int, error) {
-	b, err := n.router.Backend(ctx, table)
+	b, err := routerOf(n).Backend(ctx, table)
 	if err != nil {
 		return 0, err
 	}
 	deleted, err := b.DeleteMatching(ctx, table, p, opts...)
 	if node.IsForOwner(err) {
-		return n.parts.DeleteMatchingOwned(ctx, table, p, opts)
+		return partsOf(n).DeleteMatchingOwned(ctx, table, p, opts)
 	}
 	return deleted, err
 }
@@ -114,7 +114,7 @@ func (n *Node) Save(ctx context.Context, table string, seen Entry, value []byte,
 // a strong table this is always atomic. In an eventual table it is atomic as long as the members
 // are connected; see [engine.Engine.Update].
 func (n *Node) Update(ctx context.Context, table, key string, fn UpdateFunc, opts ...WriteOption) (Written, error) {
-	b, err := n.router.Backend(ctx, table)
+	b, err := routerOf(n).Backend(ctx, table)
 	if err != nil {
 		return Written{}, err
 	}
@@ -124,7 +124,7 @@ func (n *Node) Update(ctx context.Context, table, key string, fn UpdateFunc, opt
 // UpdateAll calls Update for each key of a table, and returns the number of keys that were written
 // or deleted. It is not a transaction: updates before an error remain.
 func (n *Node) UpdateAll(ctx context.Context, table string, fn UpdateFunc, opts ...WriteOption) (updated int, err error) {
-	b, err := n.router.Backend(ctx, table)
+	b, err := routerOf(n).Backend(ctx, table)
 	if err != nil {
 		return 0, err
 	}
@@ -133,7 +133,7 @@ func (n *Node) UpdateAll(ctx context.Context, table string, fn UpdateFunc, opts 
 
 // Incr adds to the number at a key and returns the sum; see [engine.Engine.Incr].
 func (n *Node) Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (Counted, error) {
-	b, err := router.BackendFor[router.ValueBackend](ctx, n.router, table, kinds.Incr)
+	b, err := router.BackendFor[router.ValueBackend](ctx, routerOf(n), table, kinds.Incr)
 	if err != nil {
 		return Counted{}, err
 	}
@@ -142,7 +142,7 @@ func (n *Node) Incr(ctx context.Context, table, key string, by int64, opts ...Wr
 
 // Expire sets a key's time to live, counted from now; see [kv.Updater].
 func (n *Node) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (Written, error) {
-	b, err := n.router.Backend(ctx, table)
+	b, err := routerOf(n).Backend(ctx, table)
 	if err != nil {
 		return Written{}, err
 	}
