@@ -100,16 +100,9 @@ repeat: RUNS = 10
 repeat: ## Run all tests RUNS (10) times beside busy loops, without and with the race detector (PKG=./rest for some).
 	scripts/repeat.sh $(RUNS) $(PKG)
 
-# This prints a line "PACKAGE TARGET" for each fuzz target that FUZZ matches.
-FUZZERS = grep -rEo --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[A-Za-z0-9_]*' . | sed 's|/[^/]*:func | |' | grep -E '$(FUZZ)' | sort
-
-# The go command fuzzes one target of one package at a time. Without a bound it spends most of the time on making each new input smaller.
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for FUZZTIME (10s), or those that FUZZ=regexp matches.
-	@$(FUZZERS) | { count=0 failed=; while read -r pkg target; do \
-		echo "==> $$pkg $$target"; count=$$((count + 1)); \
-		$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x "$$pkg" </dev/null || failed="$$failed $$target"; \
-	done; echo "$$count fuzz targets; failed:$${failed:- none}"; [ $$count -gt 0 ] && [ -z "$$failed" ]; }
+	@scripts/fuzz.sh $(FUZZTIME) '$(FUZZ)'
 
 ##@ Regenerate committed files
 
