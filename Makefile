@@ -86,8 +86,8 @@ test-full: ## Run all tests, the long ones at their full size.
 	KVNODE_FULL_TESTS=1 $(GO) test -timeout 30m $(PKG)
 
 # The system tests come last and alone. Under the race detector, their clusters need all processors to meet the nodes' own timeouts.
-# Vet would analyse all dependencies again for this build.
-race_tests = $(if $(1),$(GO) test -race -vet=off -timeout 30m $(1))
+# Vet would analyse all dependencies again for this build, and reports of races need no DWARF.
+race_tests = $(if $(1),$(GO) test -race -vet=off -gcflags=all=-dwarf=false -timeout 30m $(1))
 
 .PHONY: race
 race: export GORACE = atexit_sleep_ms=0

@@ -6,4 +6,5 @@ set -euo pipefail
 
 # Releases are built without profile-guided optimisation. A profile of mixed work saved 3% of the servers' CPU
 # time in the median of five workloads, and 7% at best, which does not pay for keeping a profile current.
-CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' "${@:2}" -o "$1" ./cmd/kvnode
+# The linker leaves out DWARF, so the compiler need not write it.
+CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' "${@:2}" -o "$1" ./cmd/kvnode

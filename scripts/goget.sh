@@ -29,7 +29,7 @@ mkdir "$WORK/origin" "$WORK/program"
 git archive HEAD | tar -x -C "$WORK/origin"
 GOPROXY=file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)
 # With the flags of packaging/binary.sh, both use the same compiled packages.
-export GOPROXY GOMODCACHE=$WORK/modules GOBIN=$WORK/bin GOSUMDB=off CGO_ENABLED=0 GOFLAGS='-trimpath -modcacherw'
+export GOPROXY GOMODCACHE=$WORK/modules GOBIN=$WORK/bin GOSUMDB=off CGO_ENABLED=0 GOFLAGS='-trimpath -gcflags=all=-dwarf=false -modcacherw'
 export GIT_CONFIG_GLOBAL=$WORK/gitconfig GIT_ALLOW_PROTOCOL=file REPOSITORY=file://$WORK/origin
 
 cd "$WORK/origin"
