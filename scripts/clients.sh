@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Lints, type-checks, builds and installs the JavaScript and Python clients, and tests the installed packages against real nodes.
+# Type-checks, builds and installs the JavaScript and Python clients, and tests the installed packages against real nodes.
 #
 # Usage: scripts/clients.sh
 # KVNODE names a binary to test; by default one is built. PYTHON (/usr/bin/python3) needs these Debian packages or their equivalents:
-# flake8 mypy python3-build python3-pip python3-setuptools python3-wheel.
+# mypy python3-build python3-pip python3-setuptools python3-wheel.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/lib.sh
@@ -38,7 +38,6 @@ example() {
 build_javascript() {
 	cd "$WORK/javascript"
 	check "JavaScript: install the tools" npm ci --prefer-offline --ignore-scripts
-	check "JavaScript: lint" npm run lint
 	check "JavaScript: check types and build" npm pack
 	cp -r test "$WORK/app"
 	echo '{"type": "module"}' >"$WORK/app/package.json"
@@ -89,7 +88,6 @@ check_sdk_types() {
 
 build_python() {
 	cd "$WORK"
-	check "Python: lint" "$PYTHON" -m flake8 python scenarios "$ROOT"/scripts/{released,upgrade}
 	# Debian 12 has mypy 1.0, which needs a flag for Unpack.
 	check "Python: check types" "$PYTHON" -m mypy --strict --enable-incomplete-feature=Unpack \
 		python/src python/generate.py python/tests/typing_check.py

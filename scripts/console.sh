@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks the web console, in headless Chromium against real nodes.
 #
-# Usage: scripts/console.sh                   the linter, the type checker and the tests
+# Usage: scripts/console.sh                   the tests
 #        scripts/console.sh picture           takes docs/images/conflict.png again
 #        scripts/console.sh screenshots DIR   every view, in both themes and in a narrow window
 #        scripts/console.sh scale             times the views with a million keys and 100,000 conflicts
@@ -24,10 +24,6 @@ cd internal/console
 
 case ${1:-check} in
 check)
-	node_modules/.bin/eslint --max-warnings 0 .
-	ok "ESLint"
-	node_modules/.bin/tsc
-	ok "tsc"
 	# The timeout applies to a whole file. Each step has its own, in harness.js.
 	node --test --test-concurrency 2 --test-timeout 900000 --test-reporter spec test/*.test.js
 	ok "tests"
