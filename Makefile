@@ -24,7 +24,7 @@ help:
 	@awk 'BEGIN {FS = ":.*## "; print "Usage: make TARGET"} /^##@ / {print "\n" substr($$0, 5)} \
 	/^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
 	@printf '\nRun a single step with ".ci/run STEP". ".ci/run --list" explains them:\n'
-	@sed -n 's/^  - name: //p' .ci/steps.yaml | sort | xargs | fold -s -w 100 | sed 's/^/  /'
+	@sed -n '/^steps:/,$$s/^  - name: //p' .ci/steps.yaml | sort | xargs | fold -s -w 100 | sed 's/^/  /'
 
 ##@ Build
 
@@ -56,7 +56,7 @@ long: ## Run the stalest long step, then those that fit into MINUTES (25), and u
 	@.ci/run --long $(MINUTES)
 
 .PHONY: release
-release: ## Run the long steps that have not passed on this product code, and the gate; update .ci/passed (root, installs packages; STEPS='deb fuzz' for some).
+release: ## Run the long steps that have not passed on their present inputs, and the gate; update .ci/passed (root, installs packages; STEPS='deb fuzz' for some).
 	@.ci/run --release $(STEPS)
 
 ##@ Lint and test the Go code

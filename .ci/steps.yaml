@@ -4,11 +4,20 @@
 #   run       A bash script. It runs in the root of the repository with -euo pipefail, and with these variables:
 #               KVNODE       the binary of the step "build"
 #               SEED         a number that is derived from the commit, or random in a release
-#               GO_PACKAGES  the changed packages in `make check`, and otherwise ./...
+#               GO_PACKAGES  the changed packages in `make check`, and otherwise ./...; in a split step, those of its part
+#               ONLY_CHANGED true if GO_PACKAGES is limited to the changed packages, and otherwise false
 #   release   What a release runs instead.
 #   limit     It ends a long step that hangs, and leaves room for a cold cache on a machine of a third of the usual speed.
 #   needs     Earlier steps that must run, and pass, first.
 #   packages  Debian packages to install, unless there is a program of that name.
+#   split     If true, the step becomes one step for each of the parts below, such as race-engine.
+#   inputs    The files whose change makes a release repeat the step. Without this field, that is every file. With it, they are:
+#               - the inputs of the steps that it needs, and the tests and files of its part
+#               - programs: Go packages, with all that they import and embed on any system
+#               - tests: the same with their tests, the files beside those, and their testdata
+#               - files: files, directories, or patterns with *
+#               - every path with a slash that those tests spell out, or its command, or a script that the command or files reach
+#             So {} is often enough. State the paths that a script or a test computes. An input that matches nothing is an error.
 
 # The gate fails if it has not finished by then. This leaves room for empty caches on a machine of half the usual speed.
 deadline: 70m
@@ -16,14 +25,23 @@ deadline: 70m
 # What every step may rely on, besides Go and git.
 packages: [make, gcc, libc6-dev, curl, jq, procps, python3]
 
-# A release needs a pass of each long step on the same product code, which is every file but these (git pathspecs).
-# The pages below plugins/sdk and plugins/project are product code, because the binary embeds them.
-not_product: [
-  docs, README.md, CHANGELOG.md, 'clients/*.md', 'plugins/examples/*.md',
-  .ci, .golangci.yml, internal/ci, scripts, bench,
-  '*_test.go', testdata, '*/testdata/*', internal/console/test,
-  clients/browsers, clients/scenarios, clients/javascript/test, clients/python/tests,
-]
+# The inputs of every step.
+inputs: [go.mod, go.sum, Makefile, .gitattributes, .gitignore, .ci/run, internal/ci/runner.go]
+
+# A Go package belongs to the first part that matches it. The files are inputs that its tests do not spell out.
+parts:
+  # The tests of the command line read files all over the repository, and so do these others.
+  - name: cli
+    packages: [
+      ., ./cli/..., ./clients/..., ./scripts/..., ./engine/enginetest/mutate, ./internal/ci, ./internal/kinds,
+      ./internal/test/enginerules, ./internal/test/manual, ./internal/test/proptest, ./internal/test/wordlint,
+    ]
+    files: [.]
+  - {name: engine, packages: [./engine/...], files: [testdata/modules]}
+  - {name: strong, packages: [./strong/...], files: [testdata/modules]}
+  - {name: plugins, packages: [./plugins/...], files: [plugins, testdata/modules]}
+  - {name: system, packages: [./internal/test/systemtest/...], files: [testdata]}
+  - {name: other, packages: [./...], files: [plugins/examples, testdata]}
 
 steps:
   # The gate must stay within 15 minutes on two cores, or 30 with empty caches. To add a step, make room for it.
@@ -35,6 +53,11 @@ steps:
     about: No file is larger than 1 MB, apart from a short list.
     in: [gate, check]
     run: .ci/lint.sh sizes
+
+  - name: inputs
+    about: Every input of a long step exists.
+    in: [gate, check]
+    run: bin/ci --affected . >/dev/null
 
   - name: format
     about: The Go files are formatted.
@@ -69,6 +92,12 @@ steps:
     about: Build the binary that the other steps use.
     in: [gate, check]
     run: make build
+    inputs: {programs: [./cmd/kvnode]}
+
+  - name: compiled
+    about: A package that uses kvnode compiles few functions that it did not write.
+    in: [gate, check]
+    run: scripts/compiled.sh
 
   - name: released
     about: Every public name of the last release still exists, in Go, Python and JavaScript.
@@ -115,22 +144,34 @@ steps:
     in: [long, check]
     # Go's cached results would make the time in .ci/passed too short for the next run.
     run: |
-      [[ $GO_PACKAGES != ./... ]] || GOFLAGS+=" -count=1"
+      $ONLY_CHANGED || GOFLAGS+=" -count=1"
       if [[ -n $GO_PACKAGES ]]; then make race PKG="$GO_PACKAGES"; else echo "no package has changed"; fi
-    limit: 60m # with empty caches, two cores need more than 40 minutes
+    split: true
+    inputs: {}
+    limit: 40m
 
   - name: test-full
     about: The tests at their full size, which includes fixed seeds of every simulation and their replay.
     in: [long]
-    run: GOFLAGS="$GOFLAGS -count=1" make test-full
-    release: KVNODE_FRESH_SEEDS=1 GOFLAGS="$GOFLAGS -count=1" make test-full
+    run: GOFLAGS="$GOFLAGS -count=1" make test-full PKG="$GO_PACKAGES"
+    release: KVNODE_FRESH_SEEDS=1 GOFLAGS="$GOFLAGS -count=1" make test-full PKG="$GO_PACKAGES"
+    split: true
     packages: [redis-server, zsh, fish]
+    inputs: {}
     limit: 40m
 
   - name: mutate
     about: The simulations and checkers catch every mutant.
     in: [long]
     run: make mutate
+    inputs:
+      programs: [./engine/enginetest/mutate]
+      tests: [
+        ./cli/torture/internal/replicacheck, ./engine, ./engine/enginetest/model, ./engine/internal/merge, ./engine/replica, ./engine/sim,
+        ./internal/content, ./internal/device/queue, ./internal/device/store, ./internal/feed/follower, ./internal/history,
+        ./internal/lock, ./internal/owned, ./internal/redis, ./internal/test/systemtest, ./strong/sim,
+      ]
+      files: [engine/enginetest/mutate/testdata, testdata]
     limit: 30m
 
   - name: fuzz
@@ -147,18 +188,21 @@ steps:
     run: make seeds
     release: make seeds SCALE=5
     needs: [build]
+    inputs: {tests: [./engine/enginetest/model, ./engine/internal/merge, ./engine/sim, ./strong/sim], files: [testdata/modules]}
     limit: 40m
 
   - name: model
     about: 2,000 histories of replicas without an engine.
     in: [long]
     run: go test ./engine/enginetest/model -run 'TestHistories$' -histories 2000
+    inputs: {tests: [./engine/enginetest/model]}
     limit: 40m
 
   - name: histories
     about: 300 histories of eventual tables, in which every kind of fault must occur, and 60 with sites.
     in: [long]
     run: go test -timeout 40m ./engine/sim -run 'TestHistories$|TestSitesKeep' -sim.histories 300 -sim.sites 60
+    inputs: {tests: [./engine/sim], files: [testdata/modules]}
     limit: 40m
 
   - name: disk
@@ -166,6 +210,7 @@ steps:
     in: [long]
     run: '"$KVNODE" torture --storage disk --seed 1001 --seeds 300'
     needs: [build]
+    inputs: {}
     limit: 40m
 
   - name: strong
@@ -173,12 +218,14 @@ steps:
     in: [long]
     run: '"$KVNODE" torture --consistency strong --seed 1 --seeds 1000'
     needs: [build]
+    inputs: {}
     limit: 40m
 
   - name: shards
     about: 100 histories of sharded tables.
     in: [long]
     run: make histories-shards FIRST=1 HISTORIES=100
+    inputs: {tests: [./strong/sim]}
     limit: 40m
 
   # Real nodes.
@@ -191,6 +238,18 @@ steps:
       scripts/upgrade/browser.sh
     needs: [build]
     packages: [chromium, npm, redis-tools, xz-utils]
+    inputs: {files: [testdata/modules, scripts/upgrade, internal/console/package.json]}
+    limit: 40m
+
+  - name: upgrade-0.2.0
+    about: The same two upgrades from 0.2.0.
+    in: [long]
+    run: |
+      scripts/upgrade.sh 8fcab84b
+      scripts/upgrade/browser.sh 8fcab84b
+    needs: [build]
+    packages: [chromium, npm, redis-tools, xz-utils]
+    inputs: {files: [testdata/modules, scripts/upgrade, internal/console/package.json]}
     limit: 40m
 
   - name: upgrade-0.1.0
@@ -201,6 +260,7 @@ steps:
       scripts/upgrade/unsupported.sh
     needs: [build]
     packages: [npm, redis-tools, xz-utils]
+    inputs: {files: [testdata/modules, scripts/upgrade]}
     limit: 30m
 
   - name: torture
@@ -208,6 +268,7 @@ steps:
     in: [long]
     run: '"$KVNODE" torture --real --nodes 3 --replicas 2 --minutes 0.35'
     needs: [build]
+    inputs: {}
     limit: 6m
 
   - name: demo
@@ -215,6 +276,7 @@ steps:
     in: [long]
     run: '"$KVNODE" demo'
     needs: [build]
+    inputs: {}
     limit: 6m
 
   - name: power
@@ -222,6 +284,7 @@ steps:
     in: [long]
     run: '"$KVNODE" torture --real --nodes 3 --storage disk --content --faults power,bit-flip,lost-disk --episodes 10'
     needs: [build]
+    inputs: {}
     limit: 6m
 
   - name: sites
@@ -231,6 +294,7 @@ steps:
       "$KVNODE" torture --real --sites 2 --nodes 4 --storage disk --clients 1 --faults cut-site,destroy-site --episodes 2
       "$KVNODE" demo --sites
     needs: [build]
+    inputs: {}
     limit: 6m
 
   - name: devices
@@ -238,6 +302,7 @@ steps:
     in: [long]
     run: '"$KVNODE" torture --real --devices 2 --nodes 3 --storage disk --clients 1 --episodes 2'
     needs: [build]
+    inputs: {}
     limit: 8m
 
   - name: saves
@@ -246,6 +311,7 @@ steps:
     run: scripts/saves.sh
     needs: [build]
     packages: [npm]
+    inputs: {files: [clients/javascript/package.json]}
     limit: 12m
 
   - name: forms
@@ -254,6 +320,7 @@ steps:
     run: '"$KVNODE" torture --real --forms --nodes 3 --devices 1 --storage disk --episodes 10'
     needs: [build]
     packages: [npm]
+    inputs: {}
     limit: 12m
 
   - name: split
@@ -262,6 +329,7 @@ steps:
     run: scripts/split.sh
     needs: [build]
     packages: [iproute2, iptables]
+    inputs: {}
     limit: 24m
 
   - name: slow
@@ -270,6 +338,7 @@ steps:
     run: scripts/slow.sh
     needs: [build]
     packages: [iproute2, iptables]
+    inputs: {}
     limit: 15m
 
   - name: switchover
@@ -278,6 +347,7 @@ steps:
     run: scripts/switchover.sh
     needs: [build]
     packages: [iproute2, openssl, tcpdump]
+    inputs: {}
     limit: 9m
 
   - name: full
@@ -286,6 +356,7 @@ steps:
     run: scripts/full.sh
     needs: [build]
     packages: [iproute2, iptables]
+    inputs: {}
     limit: 6m
 
   - name: space
@@ -293,6 +364,7 @@ steps:
     in: [long]
     run: scripts/space.sh
     needs: [build]
+    inputs: {}
     limit: 10m
 
   - name: ten-users
@@ -300,6 +372,7 @@ steps:
     in: [long]
     run: make memory ARGS='-run TenWorstUsers -limit 256 -ten-users 5m -slowdown 10'
     needs: [build]
+    inputs: {tests: [./internal/test/memorytest]}
     limit: 10m
 
   - name: memory
@@ -308,6 +381,7 @@ steps:
     run: make memory ARGS='-run "Split|WorstEndUser" -duration 2s -slowdown 10'
     release: make memory ARGS='-slowdown 10'
     needs: [build]
+    inputs: {tests: [./internal/test/memorytest]}
     limit: 20m
 
   - name: larger-than-memory
@@ -316,6 +390,7 @@ steps:
     run: make memory ARGS='-run LargerThanMemory -limit 256 -size 15 -slowdown 10'
     release: make memory ARGS='-run LargerThanMemory -limit 256 -size 100 -slowdown 10 -timeout 60m'
     needs: [build]
+    inputs: {tests: [./internal/test/memorytest]}
     limit: 60m
 
   - name: raft-log
@@ -323,6 +398,7 @@ steps:
     in: [long]
     run: scripts/sizes.sh log
     needs: [build]
+    inputs: {}
     limit: 10m
 
   - name: proxy
@@ -331,6 +407,7 @@ steps:
     run: scripts/proxy.sh
     needs: [build]
     packages: [nginx-light]
+    inputs: {}
     limit: 6m
 
   - name: console
@@ -339,6 +416,7 @@ steps:
     run: scripts/console.sh
     needs: [build]
     packages: [chromium, npm, redis-tools]
+    inputs: {files: [clients/javascript/package.json]}
     limit: 20m
 
   - name: end-users
@@ -347,6 +425,7 @@ steps:
     run: scripts/end-users.sh
     needs: [build]
     packages: [chromium, npm]
+    inputs: {files: [clients/javascript/package.json]}
     limit: 10m
 
   - name: browsers
@@ -355,6 +434,7 @@ steps:
     run: scripts/browsers.sh
     needs: [build]
     packages: [chromium, firefox-esr, nginx-light, npm]
+    inputs: {files: [internal/console/package.json]}
     limit: 40m
 
   - name: clients
@@ -362,7 +442,8 @@ steps:
     in: [long]
     run: scripts/clients.sh
     needs: [build]
-    packages: [npm, python3-flake8, python3-mypy, python3-build, python3-pip, python3-setuptools, python3-wheel]
+    packages: [npm, python3-mypy, python3-build, python3-pip, python3-setuptools, python3-wheel]
+    inputs: {tests: [./internal/device/queue], files: [clients]}
     limit: 20m
 
   - name: tutorial
@@ -370,6 +451,7 @@ steps:
     in: [long]
     run: scripts/tutorial.sh
     needs: [build]
+    inputs: {}
     limit: 10m
 
   - name: redis
@@ -378,6 +460,7 @@ steps:
     run: scripts/redis-clients.sh
     needs: [build]
     packages: [npm, redis-tools, python3-flake8, python3-django, python3-django-redis, python3-redis, php-cli, php-redis, php-symfony-cache]
+    inputs: {}
     limit: 10m
 
   - name: containers
@@ -386,6 +469,7 @@ steps:
     run: scripts/containers.sh short
     needs: [build]
     packages: [buildah, dnsmasq-base, iproute2, iptables, python3-yaml, redis-tools]
+    inputs: {files: [packaging]}
     limit: 20m
 
   - name: monitoring
@@ -393,6 +477,7 @@ steps:
     in: [long]
     run: scripts/monitoring.sh
     packages: [prometheus]
+    inputs: {}
     limit: 2m
 
   - name: peers
@@ -402,6 +487,7 @@ steps:
       go test -C bench .
       go run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'core-get,core-put,put-all-64,further-node,ycsb-a,heal-conflicts,memory,idle,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1,heal-json-merge,document-spread-1k,document-100k-hot,document-merge-*'
     packages: [npm, redis-server]
+    inputs: {programs: [./cmd/kvnode], tests: [./bench/...], files: [bench, plugins/examples, testdata/modules, README.md, docs/reference/performance.md]}
     limit: 30m
 
   - name: bootstrap
@@ -409,12 +495,14 @@ steps:
     in: [long]
     run: scripts/births.sh
     needs: [build]
+    inputs: {}
     limit: 15m
 
   - name: defects
     about: The torture test finds three known defects of strong tables.
     in: [long]
     run: scripts/defects.sh
+    inputs: {programs: [./cmd/kvnode]}
     limit: 70m
 
   # Plugins.
@@ -428,12 +516,14 @@ steps:
       make modules
       diff <(echo "$before") <(sums) || { echo "these modules were out of date, and have been rebuilt: commit them"; exit 1; }
     packages: [wabt, clang, lld]
+    inputs: {files: [testdata/modules, plugins/sdk/c]}
     limit: 6m
 
   - name: corpus
     about: Load 10,000 damaged modules.
     in: [long]
     run: go test -v -run DamagedCopies ./plugins -mutants 10000 -large-mutants 100
+    inputs: {tests: [./plugins], files: [testdata/modules]}
     limit: 24m
 
   - name: arm64
@@ -441,6 +531,7 @@ steps:
     in: [long]
     run: scripts/arm64.sh
     packages: [qemu-user-static]
+    inputs: {files: ['plugins/examples/*/*.wasm*', 'plugins/examples/*/*.json', testdata/modules]}
     limit: 15m
 
   - name: handlers
@@ -450,6 +541,7 @@ steps:
       scripts/toolchains.sh c cpp rust zig assemblyscript javascript wat
       scripts/handlers.sh
       go test ./plugins/examples -run WorstInputs -largest
+    inputs: {programs: [./plugins/...], tests: [./plugins/examples], files: [plugins, testdata/modules]}
     limit: 40m
 
   - name: fuzz-handlers
@@ -457,6 +549,7 @@ steps:
     in: [long]
     run: scripts/fuzz-handlers.sh
     packages: [clang, libclang-rt-dev]
+    inputs: {}
     limit: 10m
 
   - name: platform
@@ -466,6 +559,7 @@ steps:
       scripts/toolchains.sh c cpp rust zig assemblyscript javascript wat
       scripts/platform.sh go rust c cpp assemblyscript zig javascript wat
     needs: [build]
+    inputs: {}
     limit: 30m
 
   # Packages.
@@ -475,6 +569,7 @@ steps:
     in: [long]
     run: make dist TARGETS="linux/amd64 windows/amd64"
     release: make dist TARGETS="linux/amd64 darwin/arm64 windows/amd64"
+    inputs: {programs: [./cmd/kvnode], files: [packaging, tools/nfpm, docs, CHANGELOG.md, LICENSE, README.md]}
     limit: 80m
 
   - name: deb
@@ -484,6 +579,7 @@ steps:
     run: apt-get update -qq && scripts/deb.sh
     needs: [dist]
     packages: [debootstrap, systemd-container]
+    inputs: {}
     limit: 20m
 
   - name: going-live
@@ -492,6 +588,7 @@ steps:
     run: apt-get update -qq && scripts/going-live.sh
     needs: [dist]
     packages: [chromium, debootstrap, npm, systemd-container]
+    inputs: {}
     limit: 20m
 
   - name: goget

@@ -25,10 +25,11 @@ const (
 )
 
 type list struct {
-	Deadline   time.Duration
-	Packages   []string
-	NotProduct []string `yaml:"not_product"`
-	Steps      []step
+	Deadline time.Duration
+	Packages []string
+	Inputs   []string
+	Parts    []part
+	Steps    []step
 }
 
 type step struct {
@@ -38,6 +39,12 @@ type step struct {
 	Limit        time.Duration
 	Needs        []string
 	Packages     []string
+	Inputs       *inputs
+	Split        bool
+
+	// A step that results from splitting has a part, and the name of the step that was split.
+	part  *part
+	whole string
 }
 
 // readList reads and validates a list.
@@ -52,6 +59,9 @@ func readList(file string) (list, error) {
 	}
 	if l.Deadline <= 0 {
 		return list{}, fmt.Errorf("%s: the deadline is required", file)
+	}
+	if l.Steps, err = l.splitSteps(); err != nil {
+		return list{}, fmt.Errorf("%s: %w", file, err)
 	}
 	for i, s := range l.Steps {
 		if err := s.validate(l.Steps[:i]); err != nil {
@@ -90,6 +100,8 @@ func (s step) validate(earlier []step) error {
 
 func (s step) isIn(suite string) bool { return slices.Contains(s.In, suite) }
 
+func (s step) isCalled(name string) bool { return name == s.Name || s.Split && name == s.whole }
+
 // releaseScript returns what a release runs.
 func (s step) releaseScript() string { return cmp.Or(s.Release, s.Run) }
 
@@ -102,14 +114,14 @@ func (l list) in(suite string) []step {
 	return slices.DeleteFunc(slices.Clone(l.Steps), func(s step) bool { return !s.isIn(suite) })
 }
 
-// named returns the steps of these names, in the order of the list.
+// named returns the steps of these names, in the order of the list. The name of a split step means all its parts.
 func (l list) named(names []string) ([]step, error) {
 	for _, name := range names {
-		if indexOf(l.Steps, name) < 0 {
+		if !slices.ContainsFunc(l.Steps, func(s step) bool { return s.isCalled(name) }) {
 			return nil, fmt.Errorf("there is no step %q: see --list", name)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(l.Steps), func(s step) bool { return !slices.Contains(names, s.Name) }), nil
+	return slices.DeleteFunc(slices.Clone(l.Steps), func(s step) bool { return !slices.ContainsFunc(names, s.isCalled) }), nil
 }
 
 // withNeeds returns a step after all that it needs, directly or not, in the order of the list.

@@ -7,8 +7,10 @@
 //
 // All other steps are long steps, which together take more than an hour. They wait in a queue,
 // .ci/passed, with the one that passed longest ago at the front (queue.go). "make long" works on
-// that queue for a given time. "make release" runs those that have not passed on the present product
-// code, and the gate (release.go).
+// that queue for a given time. "make release" runs those that have not passed on their present
+// inputs, and the gate (release.go). A step's inputs are the files that it reaches through Go's imports
+// and through the paths in scripts and tests (inputs.go). The steps that test all Go packages are split
+// into parts, each with its own pass (parts.go).
 //
 // A step is a shell command with a log file (runner.go). It runs once and is never retried. The
 // report ends with the line "N passed, N failed, N skipped" (report.go).
@@ -34,8 +36,9 @@ const usage = `Usage: .ci/run                      the gate, which CI runs
        .ci/run --check              what must pass before a push; stops at the first failure
        .ci/run --long MINUTES       the stalest long step, and then those that fit into the time
        .ci/run STEP...              these steps, and those that they need
-       .ci/run --release            the long steps that have not passed on this product code, and the gate
+       .ci/run --release            the long steps that have not passed on their present inputs, and the gate
        .ci/run --release STEP...    these steps, as a release runs them, even if they have passed
+       .ci/run --affected PATH...   list the long steps that depend on these files, with their last times
        .ci/run --list               explain the steps
 
 The result of a long step goes to .ci/passed, unless the work tree has uncommitted changes.
@@ -73,6 +76,7 @@ func dispatch(ctx context.Context, root string, args []string, out printer) erro
 	flags := flag.NewFlagSet("ci", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	isCheck, isRelease, isList := flags.Bool("check", false, ""), flags.Bool("release", false, ""), flags.Bool("list", false, "")
+	isAffected := flags.Bool("affected", false, "")
 	var budget time.Duration
 	flags.Func("long", "", func(minutes string) (err error) {
 		budget, err = parseMinutes(minutes)
@@ -82,13 +86,16 @@ func dispatch(ctx context.Context, root string, args []string, out printer) erro
 		return err
 	}
 	names := flags.Args()
-	takesNames := flags.NFlag() == 0 || *isRelease
+	takesNames := flags.NFlag() == 0 || *isRelease || *isAffected
 	if flags.NFlag() > 1 || len(names) > 0 && !takesNames {
 		return errors.New("these arguments cannot be combined: see --help")
 	}
 	p, err := openProject(root, out)
 	if err != nil {
 		return err
+	}
+	if *isAffected {
+		return p.affected(ctx, names)
 	}
 	named, err := p.list.named(names)
 	if err != nil {
@@ -158,7 +165,11 @@ func (p project) long(ctx context.Context, budget time.Duration) error {
 		return err
 	}
 	r := p.runner(p.commitSeed(ctx))
-	r.afterStep = p.newRecorder(ctx).record
+	rec, err := p.newRecorder(ctx)
+	if err != nil {
+		return err
+	}
+	r.afterStep = rec.record
 	for i, s := range q.order(p.list.in(suiteLong)) {
 		pending := r.pending(s)
 		// A new step comes first, but must not keep out one that has failed, which has the top line.
@@ -174,7 +185,11 @@ func (p project) long(ctx context.Context, budget time.Duration) error {
 
 func (p project) runAndRecord(ctx context.Context, r *runner, steps []step) error {
 	if slices.ContainsFunc(steps, func(s step) bool { return s.isIn(suiteLong) }) {
-		r.afterStep = p.newRecorder(ctx).record
+		rec, err := p.newRecorder(ctx)
+		if err != nil {
+			return err
+		}
+		r.afterStep = rec.record
 	}
 	return r.runAll(ctx, steps)
 }
@@ -184,7 +199,7 @@ func (p project) runner(seed string) *runner {
 		seed = given
 	}
 	in := &installer{common: p.list.Packages, isRoot: os.Geteuid() == 0}
-	return &runner{project: p, installer: in, seed: seed, goPackages: []string{"./..."}, began: time.Now()}
+	return &runner{project: p, installer: in, seed: seed, goPackages: []string{allPackages}, began: time.Now()}
 }
 
 func (p project) commitSeed(ctx context.Context) string { return seedFrom(p.repo.commitNumber(ctx)) }

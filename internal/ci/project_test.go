@@ -5,6 +5,9 @@ package main
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,6 +21,23 @@ func TestTheListAndTheQueueCanBeRead(t *testing.T) {
 	require.NoError(t, err)
 	_, err = p.readQueue()
 	require.NoError(t, err)
+}
+
+func TestTheTestsOfAllMutantsAreInputs(t *testing.T) {
+	l, err := readList("../../" + listFile)
+	require.NoError(t, err)
+	tables, err := filepath.Glob("../../engine/enginetest/mutate/testdata/*.txt")
+	require.NoError(t, err)
+	var packages []string
+	for _, table := range tables {
+		text, err := os.ReadFile(table)
+		require.NoError(t, err)
+		for _, match := range regexp.MustCompile(`(?m)^test +(\S+)`).FindAllStringSubmatch(string(text), -1) {
+			packages = append(packages, match[1])
+		}
+	}
+	slices.Sort(packages)
+	require.ElementsMatch(t, slices.Compact(packages), l.Steps[indexOf(l.Steps, "mutate")].Inputs.Tests, "the inputs of mutate in "+listFile)
 }
 
 func TestLargeFileIsRefusedUnlessItIsListed(t *testing.T) {

@@ -15,7 +15,7 @@ const queueFile = ".ci/passed"
 
 const queueHeader = `# The last pass of each long step: STEP COMMIT SECONDS [FINGERPRINT]. "make long" starts at the top.
 # A step that passes moves to the bottom, and one that fails moves to the top.
-# "make release" skips a step whose fingerprint matches the product code and the step's script.
+# "make release" skips a step whose fingerprint matches its inputs and its command.
 `
 
 // queue is the order in which the long steps are due. The order is that of the lines, and does not
@@ -87,6 +87,14 @@ func (q queue) estimate(steps []step) time.Duration {
 		}
 	}
 	return total
+}
+
+// lastTime describes how long a step's last pass took.
+func (q queue) lastTime(name string) string {
+	if i := q.index(name); i >= 0 {
+		return fmt.Sprintf("%4.0f s", q[i].took.Seconds())
+	}
+	return "has never passed"
 }
 
 // fingerprint returns the one in a step's line, or "".

@@ -16,20 +16,18 @@ type recorder struct {
 	project
 	// commit is what the run tests, or "" if the work tree had uncommitted changes at its start.
 	commit string
-	code   productCode
+	// current has the fingerprint of each long step at that commit.
+	current map[string]string
 }
 
-func (p project) newRecorder(ctx context.Context) recorder {
+func (p project) newRecorder(ctx context.Context) (recorder, error) {
 	commit, err := p.repo.cleanCommit(ctx)
-	var code productCode
-	if err == nil {
-		code, err = p.productCodeAt(ctx, commit)
-	}
 	if err != nil {
 		p.out.printf("nothing will be recorded in %s: %v\n", queueFile, err)
-		return recorder{project: p}
+		return recorder{project: p}, nil
 	}
-	return recorder{project: p, commit: commit, code: code}
+	current, err := p.fingerprints(ctx)
+	return recorder{project: p, commit: commit, current: current}, err
 }
 
 func (rec recorder) record(ctx context.Context, j *job) error {
@@ -64,7 +62,7 @@ func (rec recorder) fingerprintAfter(j *job, q queue) string {
 	if j.script != j.releaseScript() {
 		return q.fingerprint(j.Name)
 	}
-	return rec.code.fingerprint(j.step)
+	return rec.current[j.Name]
 }
 
 // readQueue returns the lines of the steps that are still in the list.

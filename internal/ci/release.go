@@ -4,16 +4,17 @@ package main
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
+	"errors"
+	"fmt"
 	"math/rand/v2"
-	"os"
+	"path"
+	"slices"
 )
 
-// release runs the given steps. Without any, it runs the long steps that have not passed on this
-// product code, and then the gate.
+// release runs the given steps. Without any, it runs the long steps that have not passed on their
+// present inputs, and then the gate.
 //
-// The gate always runs, because it also checks the files that are not product code. It comes last, so
+// The gate always runs, because its passes are not recorded. It comes last, so
 // that a release that is interrupted often does not spend each run on it.
 func (p project) release(ctx context.Context, steps []step) error {
 	r := p.runner(seedFrom(rand.Uint32()))
@@ -25,38 +26,52 @@ func (p project) release(ctx context.Context, steps []step) error {
 	if err != nil {
 		return err
 	}
-	rec := p.newRecorder(ctx)
+	rec, err := p.newRecorder(ctx)
+	if err != nil {
+		return err
+	}
 	r.afterStep = rec.record
 	long := p.list.in(suiteLong)
 	for _, s := range long {
-		if rec.commit == "" || q.fingerprint(s.Name) != rec.code.fingerprint(s) {
+		if rec.commit == "" || q.fingerprint(s.Name) != rec.current[s.Name] {
 			steps = append(steps, s)
 		}
 	}
-	p.out.printf("%d of %d long steps have already passed on this product code\n", len(long)-len(steps), len(long))
+	p.out.printf("%d of %d long steps have already passed on their present inputs\n", len(long)-len(steps), len(long))
 	return r.runAll(ctx, append(steps, p.list.in(suiteGate)...))
 }
 
-// productCode lists the path, mode and hash of each file that a release is built from. Unlike a
-// commit's hash, it stays the same after a rebase, and can be compared in a shallow clone.
-type productCode string
-
-func (p project) productCodeAt(ctx context.Context, commit string) (productCode, error) {
-	// git ls-tree cannot exclude paths, so this lists the differences from an empty tree.
-	empty, err := p.repo.output(ctx, "git", "hash-object", "-t", "tree", os.DevNull)
+// affected prints the long steps that a release must repeat after a change to these files or directories.
+func (p project) affected(ctx context.Context, names []string) error {
+	if len(names) == 0 {
+		return errors.New("name a file or a directory: see --help")
+	}
+	q, err := p.readQueue()
 	if err != nil {
-		return "", err
+		return err
 	}
-	args := []string{"diff-tree", "-r", "-z", empty, commit, "--", ":!" + queueFile}
-	for _, pattern := range p.list.NotProduct {
-		args = append(args, ":!"+pattern)
+	t, err := readTree(ctx, p.repo)
+	if err != nil {
+		return err
 	}
-	files, err := p.repo.output(ctx, "git", args...)
-	return productCode(files), err
-}
-
-// fingerprint identifies a run of a step's release script on this code.
-func (c productCode) fingerprint(s step) string {
-	sum := sha256.Sum256([]byte(string(c) + s.releaseScript()))
-	return hex.EncodeToString(sum[:6])
+	changed := map[string]bool{}
+	for _, name := range names {
+		files := t.glob(path.Clean(name))
+		if len(files) == 0 {
+			return fmt.Errorf("%q matches nothing that git tracks", name)
+		}
+		for _, file := range files {
+			changed[file] = true
+		}
+	}
+	for _, s := range p.list.in(suiteLong) {
+		files, err := p.list.inputsOf(s, t)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(files, func(file string) bool { return changed[file] }) {
+			p.out.printf("%-20s %s\n", s.Name, q.lastTime(s.Name))
+		}
+	}
+	return nil
 }

@@ -33,17 +33,11 @@ func TestReleaseContinuesWhereItStopped(t *testing.T) {
 	require.Equal(t, "race", ran, "a step that is named runs again")
 }
 
-func TestOnlyAChangeOfProductCodeRestartsARelease(t *testing.T) {
-	own, err := readList("../../" + listFile)
-	require.NoError(t, err)
-	s := newSandbox(t, smallList+"not_product: ['"+strings.Join(own.NotProduct, "', '")+"']\n")
+func TestStepWithoutInputsDependsOnEveryFile(t *testing.T) {
+	s := newSandbox(t, smallList)
 	s.release(0)
-	s.commit("docs/guides/bus.md", "", "README.md", "", "bus/frame_test.go", "", "bus/testdata/frame", "", "scripts/split.sh", "")
-	require.Empty(t, s.release(0))
-	for _, file := range []string{"bus/frame.go", "plugins/sdk/c/README.md", "clients/javascript/src/index.js"} {
-		s.commit(file, "changed")
-		require.Equal(t, allLongSteps, s.release(0), file)
-	}
+	s.commit("docs/bus.md", "")
+	require.Equal(t, allLongSteps, s.release(0))
 	require.NoError(t, s.write("bus/frame.go", "not committed"))
 	require.Equal(t, allLongSteps, s.release(0))
 }
@@ -60,13 +54,12 @@ func TestLighterVariantDoesNotCountForARelease(t *testing.T) {
 }
 
 func TestReleaseRepeatsAStepThatHasFailedOrChangedSinceItsPass(t *testing.T) {
-	const steps = smallList + "not_product: [.ci]\n"
-	s := newSandbox(t, steps)
+	s := newSandbox(t, smallList)
 	s.release(0)
 	require.NoError(t, s.write("ran.broken", ""))
 	s.ci(1, "dist")
 	require.NoError(t, os.Remove(s.path("ran.broken")))
 	require.Equal(t, "dist", s.release(0))
-	s.commit(listFile, strings.Replace(steps, "full-fresh", "full-longer", 1))
+	s.commit(listFile, strings.Replace(smallList, "full-fresh", "full-longer", 1))
 	require.Equal(t, "full-longer", s.release(0))
 }

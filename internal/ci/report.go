@@ -32,7 +32,7 @@ func (j *job) String() string {
 	if j.err != nil {
 		verdict = fmt.Sprintf("FAILED (%v)", j.err)
 	}
-	return fmt.Sprintf("%-13s %4.0f s  %s", j.Name, j.took.Seconds(), verdict)
+	return fmt.Sprintf("%-20s %4.0f s  %s", j.Name, j.took.Seconds(), verdict)
 }
 
 // report prints the times, and then the failures, so that the end of a long output explains them.
@@ -43,7 +43,7 @@ func (r *runner) report(stopped error) {
 	for _, j := range r.jobs {
 		times.WriteString(j.String() + "\n")
 	}
-	fmt.Fprintf(&times, "%-13s %4.0f s  with SEED=%s\n", "total", time.Since(r.began).Seconds(), r.seed)
+	fmt.Fprintf(&times, "%-20s %4.0f s  with SEED=%s\n", "total", time.Since(r.began).Seconds(), r.seed)
 	r.out.printf("\n%s", &times)
 	if err := r.repo.write(logDir+"/times.txt", times.String()); err != nil {
 		r.out.printf("save the times: %v\n", err)

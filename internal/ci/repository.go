@@ -92,7 +92,7 @@ func (r repository) lastPushed(ctx context.Context) string {
 // unpushedPackages lists the packages with Go files that a push would change. If that is unknown, or
 // the dependencies have changed, it returns "./...".
 func (r repository) unpushedPackages(ctx context.Context) []string {
-	all := []string{"./..."}
+	all := []string{allPackages}
 	changed, err := r.changedSince(ctx, r.lastPushed(ctx))
 	if err != nil || slices.Contains(changed, "go.mod") {
 		return all
@@ -113,7 +113,7 @@ func (r repository) unpushedPackages(ctx context.Context) []string {
 // packageDirs returns the directories of the module's packages, relative to its root.
 func (r repository) packageDirs(ctx context.Context) ([]string, error) {
 	// This prints "." for the root package, and "./bus" for a package below it.
-	out, err := r.output(ctx, "go", "list", "-f", ".{{slice .ImportPath (len .Module.Path)}}", "./...")
+	out, err := r.output(ctx, "go", "list", "-f", ".{{slice .ImportPath (len .Module.Path)}}", allPackages)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -132,6 +133,10 @@ func (r *runner) prepare(ctx context.Context, j *job) error {
 
 // execute runs a step's command in a process group of its own, so that all its processes stop with it.
 func (r *runner) execute(ctx context.Context, j *job) error {
+	packages, err := r.packagesFor(ctx, j.step, r.goPackages)
+	if err != nil {
+		return err
+	}
 	log, err := os.OpenFile(r.repo.path(j.log), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
@@ -145,7 +150,7 @@ func (r *runner) execute(ctx context.Context, j *job) error {
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", j.script)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = string(r.repo), log, log
 	cmd.Env = append(cmd.Environ(), "KVNODE="+r.repo.path("bin/kvnode"), "SEED="+r.seed, "DEBIAN_FRONTEND=noninteractive",
-		"GO_PACKAGES="+strings.Join(r.goPackages, " "))
+		"GO_PACKAGES="+strings.Join(packages, " "), "ONLY_CHANGED="+strconv.FormatBool(!slices.Contains(r.goPackages, allPackages)))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return stopGroup(cmd.Process.Pid) }
 	if err := cmd.Run(); ctx.Err() == nil {
