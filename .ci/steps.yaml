@@ -17,7 +17,8 @@
 #               - tests: the same with their tests, the files beside those, and their testdata
 #               - files: files, directories, or patterns with *
 #               - every path with a slash that those tests spell out, or its command, or a script that the command or files reach
-#             So {} is often enough. State the paths that a script or a test computes. An input that matches nothing is an error.
+#             So {} is often enough. State the paths that a script or a test computes, or that a page of the manual uses.
+#             An input that matches nothing is an error.
 
 # The gate fails if it has not finished by then. This leaves room for empty caches on a machine of half the usual speed.
 deadline: 70m
@@ -451,7 +452,7 @@ steps:
     in: [long]
     run: scripts/tutorial.sh
     needs: [build]
-    inputs: {}
+    inputs: {files: [clients/python/src]}
     limit: 10m
 
   - name: redis
