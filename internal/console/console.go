@@ -4,8 +4,8 @@
 // public HTTP API, through the JavaScript client, so this package knows nothing about the store and
 // needs no login. All its URLs are relative, which lets a proxy serve a node under any path.
 //
-// static/app.js is the entry point and explains the structure. scripts/console.sh runs the linter, the
-// type checker and the browser tests in test/.
+// static/app.js is the entry point and explains the structure. scripts/console.sh runs the browser
+// tests in test/, and ".ci/run javascript" runs the linter and the type checker.
 package console
 
 import (
