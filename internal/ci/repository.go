@@ -5,11 +5,13 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -108,6 +110,19 @@ func (r repository) unpushedPackages(ctx context.Context) []string {
 		}
 	}
 	return packages
+}
+
+// modulePath returns the import path of the root package.
+func (r repository) modulePath() (string, error) {
+	text, err := os.ReadFile(r.path("go.mod"))
+	if err != nil {
+		return "", err
+	}
+	match := regexp.MustCompile(`(?m)^module\s+"?([^\s"]+)`).FindSubmatch(text)
+	if match == nil {
+		return "", errors.New("go.mod names no module")
+	}
+	return string(match[1]), nil
 }
 
 // packageDirs returns the directories of the module's packages, relative to its root.

@@ -34,7 +34,7 @@ func readTree(ctx context.Context, repo repository) (*tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	module, err := repo.output(ctx, "go", "list", "-m")
+	module, err := repo.modulePath()
 	if err != nil {
 		return nil, err
 	}
