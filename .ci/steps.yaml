@@ -34,7 +34,7 @@ parts:
   # The tests of the command line read files all over the repository, and so do these others.
   - name: cli
     packages: [
-      ., ./cli/..., ./clients/..., ./scripts/..., ./engine/enginetest/mutate, ./internal/ci, ./internal/kinds,
+      ., ./cli/..., ./clients/..., ./cmd/..., ./scripts/..., ./engine/enginetest/mutate, ./internal/ci, ./internal/kinds,
       ./internal/test/enginerules, ./internal/test/manual, ./internal/test/proptest, ./internal/test/wordlint,
     ]
     files: [.]
