@@ -90,6 +90,9 @@ func (*Engine) CheckShards() error { return nil }
 // Deprecated: All members support Redis tables.
 func (*Engine) CheckRedis() error { return nil }
 
+// CheckTypes returns nil, because all members can read media types.
+func (contentSource) CheckTypes() error { return nil }
+
 // CheckRedisTTL returns nil.
 //
 // Deprecated: All members support a time to live for Redis tables.

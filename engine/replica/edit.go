@@ -187,7 +187,7 @@ func (r *Replica) noteReplaced(key string, old, next []Version) {
 	}
 	for i := range old {
 		if v := &old[i]; !v.Deleted && !hasDot(next, v.Dot) {
-			edits.NoteOverwritten(key, v.valueForMerge(), newestValue(next).valueForMerge())
+			merge.NoteOverwritten(edits, key, v.valueForMerge(), newestValue(next).valueForMerge())
 		}
 	}
 }
@@ -239,7 +239,7 @@ func (r *Replica) CollectEdits(v merge.View) (more bool) {
 		t.edits.NoteProgress()
 	}
 	defer r.editScratch().release()
-	more = t.edits.Collect(maxCollectKeys, r.editVersionsOf, func(d clock.Dot) bool {
+	more = merge.Collect(&t.edits, maxCollectKeys, r.editVersionsOf, func(d clock.Dot) bool {
 		if !r.clock.Has(d) {
 			// A fetch has brought the record without its dot, and the only node that had the write may have crashed.
 			// Waiting for that dot would keep the record forever, and its actor from being retired.
@@ -269,7 +269,7 @@ func (r *Replica) EraseEdits(until func(key string) clock.Timestamp, members []c
 // late writes, and from the sources of patches. untilByHash is until for the XXH3 hash of a key.
 func (r *Replica) EraseCachedValues(until func(key string) clock.Timestamp, untilByHash func(uint64) clock.Timestamp) {
 	defer r.editScratch().release()
-	r.threeWay.edits.EraseOverwritten(until, untilByHash)
+	merge.EraseOverwritten(&r.threeWay.edits, until, untilByHash)
 	r.threeWay.edits.EraseSources(until, r.editVersionsOf)
 }
 

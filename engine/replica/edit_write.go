@@ -245,7 +245,7 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 	r.swapEntry(old, &next)
 	r.compactGroups()
 	if isAlone && len(kept) == 0 {
-		r.threeWay.edits.CommitAlone(&s.key, d, buf[0].ForMerge())
+		merge.CommitAlone(&r.threeWay.edits, &s.key, d, buf[0].ForMerge())
 		return next.Object
 	}
 	s.after = appendEditVersions(s.after[:0], next.Versions)

@@ -43,7 +43,7 @@ func (o overwritten) size() int64 {
 
 // NoteOverwritten remembers a version that has been replaced, without copying its value. next is the key's
 // newest version with a value from now on, or the zero Version.
-func (s *Store) NoteOverwritten(key string, v, next Version) {
+func NoteOverwritten(s *Store, key string, v, next Version) {
 	o := overwritten{key: xxh3.HashString(key), dot: v.Dot, stamp: v.Stamp, value: v.Value.Bytes, created: v.Author.StoredProvenance().Created()}
 	o.notes = v.Author.StoredNotes()
 	if v.Value.isLarge() && !endsChain(v.Dot) {
@@ -131,6 +131,6 @@ func (s *Store) isCompleteSinceOverwritten(key string, d clock.Dot) bool {
 func (s *Store) OverwrittenBytes() int64 { return s.overwritten.bytes }
 
 // ForgetOverwritten drops the oldest values beyond maxBytes. now is on the clock of ForgetIDs.
-func (s *Store) ForgetOverwritten(now, maxBytes int64) {
+func ForgetOverwritten(s *Store, now, maxBytes int64) {
 	s.overwritten.forget(now, math.MinInt64, maxBytes, nil)
 }
