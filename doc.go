@@ -71,6 +71,7 @@
 //
 //   - This package runs a node. [Lab] runs a whole cluster in one process, for your tests.
 //   - [github.com/kvnode/kvnode/rest] has the Client for a node in another process.
+//   - [github.com/kvnode/kvnode/readreplica] runs a read replica.
 //   - [github.com/kvnode/kvnode/kv] has the types, errors and interfaces that Node and Client
 //     share. The common ones have aliases here.
 //   - [github.com/kvnode/kvnode/plugins/sdk] is for writing conflict handlers in Go.

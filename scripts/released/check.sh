@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Checks that the work tree still has every public name of the release: in the Go packages, the plugin SDK for Go, and the Python and
-# JavaScript clients. The names are in testdata/released, which update.sh writes.
+# Checks that the work tree still has every public name of every release: in the Go packages, the plugin SDK for Go, and the Python and
+# JavaScript clients. The names are in testdata/released, which update.sh writes. It also refuses new Go names outside
+# the packages for users.
 #
 # Usage: scripts/released/check.sh
 set -euo pipefail
@@ -8,7 +9,7 @@ cd "$(dirname "$0")/../.."
 # shellcheck source=../lib.sh
 . scripts/lib.sh
 
-# has_released_names LANGUAGE COMMAND...: the command lists every public name that the release had.
+# has_released_names LANGUAGE COMMAND...: the command lists every public name that a release had.
 has_released_names() {
 	local names missing
 	names=$("${@:2}") || fail "$1: list the public names"
@@ -18,9 +19,10 @@ has_released_names() {
 }
 
 check_go() {
-	go build -o /dev/null ./testdata/released || fail "Go: a program that uses every released name does not compile"
-	ok "Go: has every released name"
-	GOOS=wasip1 GOARCH=wasm go build -o /dev/null ./testdata/released/guest || fail "Go SDK: a plugin that uses every released name does not compile"
+	go run ./scripts/released testdata/released/go || fail "Go: the API differs from the releases"
+	ok "Go: has every released name, and new ones only in the packages for users"
+	go run -exec 'env GOOS=wasip1 GOARCH=wasm' ./scripts/released -packages ./plugins/sdk/... testdata/released/guest ||
+		fail "Go SDK: the API differs from the releases"
 	ok "Go SDK: has every released name"
 }
 

@@ -1,357 +1,59 @@
-// Command released writes a program that uses every exported name of every importable package:
+// Command released compares the Go API of a module with that of all its releases:
 //
-//	go run ./scripts/released [-packages PATTERN] [CHECKOUT]
+//	go run ./scripts/released [-module DIRECTORY] [-packages PATTERN] [-additions] LISTS
 //
-// update.sh runs it on a checkout of each release, and every later commit has to compile its
-// output. The default checkout is the current directory.
+// The API is every exported name of an importable package, and every type that those names lead to,
+// with its exported fields and methods. That includes internal and unexported types: a program
+// cannot name them, but it can call the methods of a value that a function returns.
 //
-// Constants and variables are read, functions and methods are assigned to variables of their types,
-// and fields are set by name and type. Interfaces are implemented, so that an added method breaks
-// the program too, and comparable structs are compared.
+// LISTS is a directory with one file for each release, which has the features that the release
+// added. A feature is a line with a name, a kind and a type:
+//
+//	kvnode/kv.Entry type struct
+//	kvnode/kv.Entry.Key field string
+//
+// The command fails if a released feature is missing, unless LISTS/exceptions.txt has it.
+// It also fails if there is a new name outside the packages for users. With -additions it checks
+// nothing, and prints the features that LISTS lacks.
+//
+// The lists always call a type by the name that it had in its first release. A type may be renamed
+// or moved, and needs an alias only if programs could write its name.
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
-	"go/format"
-	"go/importer"
-	"go/token"
-	"go/types"
-	"io"
-	"iter"
-	"maps"
 	"os"
-	"os/exec"
-	"regexp"
-	"slices"
-	"strings"
 )
 
 func main() {
-	pattern := flag.String("packages", "./...", "the packages to use, as a pattern of the go command")
+	dir := flag.String("module", ".", "the directory of the module")
+	pattern := flag.String("packages", "./...", "the packages to read, as a pattern of the go command")
+	printsAdditions := flag.Bool("additions", false, "print the features that the lists lack, and check nothing")
 	flag.Parse()
-	if err := write(context.Background(), flag.Arg(0), *pattern, os.Stdout); err != nil {
-		fmt.Fprintln(os.Stderr, "released:", err)
+	if flag.NArg() != 1 {
+		flag.Usage()
+		os.Exit(2)
+	}
+	if err := run(context.Background(), *dir, *pattern, flag.Arg(0), *printsAdditions); err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-// listed is what the go command says of a package.
-type listed struct {
-	ImportPath, Name, Export string
-	DepOnly                  bool
-}
-
-func (p listed) isImportable() bool {
-	return !p.DepOnly && p.Name != "main" && !isInternal(p.ImportPath)
-}
-
-func isInternal(path string) bool { return slices.Contains(strings.Split(path, "/"), "internal") }
-
-func write(ctx context.Context, checkout, pattern string, to io.Writer) error {
-	exports, roots, err := list(ctx, checkout, pattern)
+func run(ctx context.Context, dir, pattern, lists string, printsAdditions bool) error {
+	released, exceptions, err := readLists(os.DirFS(lists))
+	if err != nil {
+		return fmt.Errorf("read %s: %w", lists, err)
+	}
+	m, err := load(ctx, dir, pattern)
 	if err != nil {
 		return err
 	}
-	open := func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }
-	load := importer.ForCompiler(token.NewFileSet(), "gc", open)
-	w := &writer{imports: map[string]string{}}
-	for _, path := range roots {
-		p, err := load.Import(path)
-		if err != nil {
-			return fmt.Errorf("load %s: %w", path, err)
-		}
-		w.use(p)
+	if printsAdditions {
+		_, err := os.Stdout.WriteString(additions(m, released))
+		return err
 	}
-	source, err := format.Source(w.file())
-	if err != nil {
-		return fmt.Errorf("format: %w", err)
-	}
-	_, err = to.Write(source)
-	return err
-}
-
-// list compiles the packages and says where the export data of all that they need are.
-func list(ctx context.Context, checkout, pattern string) (exports map[string]string, roots []string, err error) {
-	cmd := exec.CommandContext(ctx, "go", "list", "-export", "-deps", "-json=ImportPath,Name,Export,DepOnly", pattern)
-	cmd.Dir, cmd.Stderr = checkout, os.Stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, nil, fmt.Errorf("go list: %w", err)
-	}
-	exports = map[string]string{}
-	for d := json.NewDecoder(bytes.NewReader(out)); ; {
-		var p listed
-		switch err := d.Decode(&p); {
-		case errors.Is(err, io.EOF):
-			return exports, roots, nil
-		case err != nil:
-			return nil, nil, fmt.Errorf("read what go list says: %w", err)
-		}
-		exports[p.ImportPath] = p.Export
-		if p.isImportable() {
-			roots = append(roots, p.ImportPath)
-		}
-	}
-}
-
-// writer gathers declarations, and the packages that they name.
-type writer struct {
-	imports map[string]string // name by path
-	body    bytes.Buffer
-	count   int
-}
-
-func (w *writer) file() []byte {
-	var out bytes.Buffer
-	out.WriteString("// Code generated by scripts/released. DO NOT EDIT.\n\n")
-	out.WriteString("// Package released uses every exported name of a release. Later ones have to compile it.\npackage released\n\nimport (\n")
-	for _, path := range slices.Sorted(maps.Keys(w.imports)) {
-		fmt.Fprintf(&out, "\t%s %q\n", w.imports[path], path)
-	}
-	out.WriteString(")\n")
-	out.Write(w.body.Bytes())
-	return out.Bytes()
-}
-
-// name qualifies what is of another package; two packages of one name are told apart.
-func (w *writer) name(p *types.Package) string {
-	if name, ok := w.imports[p.Path()]; ok {
-		return name
-	}
-	name := p.Name()
-	for slices.Contains(slices.Collect(maps.Values(w.imports)), name) {
-		name += "_"
-	}
-	w.imports[p.Path()] = name
-	return name
-}
-
-// text is how a type is written. Export data name results that have no name.
-func (w *writer) text(t types.Type) string {
-	return nameless.ReplaceAllString(types.TypeString(t, w.name), "")
-}
-
-var nameless = regexp.MustCompile(`#rv\d+ `)
-
-// next is a name that nobody else has.
-func (w *writer) next() string {
-	w.count++
-	return fmt.Sprintf("impl%d", w.count)
-}
-
-// line declares something. What names an unexported type cannot be written by others either.
-func (w *writer) line(sayable bool, layout string, args ...any) {
-	if sayable {
-		fmt.Fprintf(&w.body, layout+"\n", args...)
-	}
-}
-
-// use declares something for every exported name of a package.
-func (w *writer) use(p *types.Package) {
-	fmt.Fprintf(&w.body, "\n// Package %s.\n\n", p.Path())
-	for _, name := range p.Scope().Names() {
-		o := p.Scope().Lookup(name)
-		if !o.Exported() {
-			continue
-		}
-		full := w.name(p) + "." + name
-		switch o := o.(type) {
-		case *types.TypeName:
-			w.useType(full, o)
-		case *types.Const:
-			w.line(true, "const _ %s = %s", w.constantType(o), full)
-		default:
-			if f, ok := o.Type().(*types.Signature); ok && f.TypeParams().Len() > 0 {
-				w.useGenericFunction(full, f)
-				continue
-			}
-			w.line(sayable(o.Type()), "var _ %s = %s", w.textOf(o.Type()), full)
-			w.line(!sayable(o.Type()), "var _ = %s", full)
-		}
-	}
-}
-
-// useGenericFunction instantiates a function within another that has the same type parameters.
-func (w *writer) useGenericFunction(full string, f *types.Signature) {
-	var declared, names []string
-	for p := range f.TypeParams().TypeParams() {
-		constraint := p.Constraint()
-		if !sayable(constraint) {
-			constraint = constraint.Underlying()
-		}
-		declared, names = append(declared, p.Obj().Name()+" "+w.text(constraint)), append(names, p.Obj().Name())
-	}
-	plain := types.NewSignatureType(nil, nil, nil, f.Params(), f.Results(), f.Variadic())
-	w.line(true, "func _[%s]() { var _ %s = %s[%s] }", strings.Join(declared, ", "), w.textOf(plain), full, strings.Join(names, ", "))
-}
-
-// constantType is the type of a constant as a declaration names it: nothing for an untyped one.
-func (w *writer) constantType(c *types.Const) string {
-	if basic, ok := c.Type().(*types.Basic); ok && basic.Info()&types.IsUntyped != 0 {
-		return ""
-	}
-	return w.textOf(c.Type())
-}
-
-// textOf is the text of a type that can be said, and else nothing: it would import packages for nothing.
-func (w *writer) textOf(t types.Type) string {
-	if !sayable(t) {
-		return ""
-	}
-	return w.text(t)
-}
-
-func (w *writer) useType(full string, o *types.TypeName) {
-	t := o.Type()
-	if g, ok := t.(generic); ok && g.TypeParams().Len() > 0 {
-		t = instantiate(g)
-		full = w.text(t)
-	}
-	named, ok := types.Unalias(t).(*types.Named)
-	if !ok {
-		w.line(true, "var _ %s", full)
-		return
-	}
-	switch under := named.Underlying().(type) {
-	case *types.Struct:
-		w.useFields(full, under)
-		w.usePromotedFields(full, named, under)
-		w.line(types.Comparable(named), "var _ map[%s]bool", full)
-	case *types.Interface:
-		w.implement(full, under)
-		return
-	default:
-		w.line(sayable(under), "var _ = %s(*new(%s))", full, w.textOf(under))
-	}
-	w.useMethods(full, named)
-}
-
-// generic is a named type or an alias. Both can have type parameters.
-type generic interface {
-	types.Type
-	TypeParams() *types.TypeParamList
-}
-
-// instantiate gives a generic type arguments: int, or the constraint itself where that has methods.
-func instantiate(g generic) types.Type {
-	var arguments []types.Type
-	for p := range g.TypeParams().TypeParams() {
-		argument := types.Type(types.Typ[types.Int])
-		if constraint, ok := p.Constraint().Underlying().(*types.Interface); ok && constraint.NumMethods() > 0 {
-			argument = p.Constraint()
-		}
-		arguments = append(arguments, argument)
-	}
-	instance, _ := types.Instantiate(nil, g, arguments, false) // only validation returns an error
-	return instance
-}
-
-// useMethods uses the methods of a type, promoted ones included, through a value where a value has them.
-func (w *writer) useMethods(full string, named *types.Named) {
-	ofValues := types.NewMethodSet(named)
-	for m := range types.NewMethodSet(types.NewPointer(named)).Methods() {
-		signature, ok := m.Obj().Type().(*types.Signature)
-		if !ok || !m.Obj().Exported() {
-			continue
-		}
-		receiver, text := types.Type(types.NewPointer(named)), "(*"+full+")"
-		if ofValues.Lookup(nil, m.Obj().Name()) != nil {
-			receiver, text = named, full
-		}
-		w.line(true, "var _ %s = %s.%s", w.textOf(methodOf(receiver, signature)), text, m.Obj().Name())
-	}
-}
-
-// methodOf is the type of a method that takes its receiver as the first argument.
-func methodOf(receiver types.Type, method *types.Signature) *types.Signature {
-	params := []*types.Var{types.NewParam(token.NoPos, nil, "", receiver)}
-	for v := range method.Params().Variables() {
-		params = append(params, types.NewParam(token.NoPos, nil, "", v.Type()))
-	}
-	return types.NewSignatureType(nil, nil, nil, types.NewTuple(params...), method.Results(), method.Variadic())
-}
-
-func (w *writer) useFields(full string, s *types.Struct) {
-	var fields []string
-	for f := range s.Fields() {
-		if f.Exported() && sayable(f.Type()) {
-			fields = append(fields, fmt.Sprintf("%s: *new(%s)", f.Name(), w.text(f.Type())))
-		}
-	}
-	w.line(true, "var _ = %s{%s}", full, strings.Join(fields, ", "))
-}
-
-// usePromotedFields reads the exported fields that a type gets from the structs that s embeds.
-func (w *writer) usePromotedFields(full string, outer types.Type, s *types.Struct) {
-	for f := range s.Fields() {
-		found, index, _ := types.LookupFieldOrMethod(outer, true, f.Pkg(), f.Name())
-		if found != f {
-			continue // hidden by a field or method that is less deeply embedded
-		}
-		if f.Exported() && (len(index) > 1 || !sayable(f.Type())) {
-			w.line(true, "var _ %s = new(%s).%s", w.textOf(f.Type()), full, f.Name())
-		}
-		inner := f.Type()
-		if pointer, ok := inner.(*types.Pointer); ok {
-			inner = pointer.Elem()
-		}
-		if embedded, ok := inner.Underlying().(*types.Struct); ok && f.Embedded() {
-			w.usePromotedFields(full, outer, embedded)
-		}
-	}
-}
-
-// implement declares a type with just the methods of an interface.
-func (w *writer) implement(full string, i *types.Interface) {
-	for m := range i.Methods() {
-		if !m.Exported() || !sayable(m.Type()) {
-			w.line(true, "var _ %s", full) // nobody else can implement it
-			return
-		}
-	}
-	name := w.next()
-	w.line(true, "type %s struct{}", name)
-	for m := range i.Methods() {
-		w.line(true, "func (%s) %s%s { panic(0) }", name, m.Name(), strings.TrimPrefix(w.text(m.Type()), "func"))
-	}
-	w.line(true, "var _ %s = %s{}", full, name)
-}
-
-// sayable says whether a type can be written down in another package.
-func sayable(t types.Type) bool {
-	switch t := t.(type) {
-	case *types.Alias:
-		return isOpen(t.Obj())
-	case *types.Named:
-		return isOpen(t.Obj()) && areSayable(t.TypeArgs().Types(), func(a types.Type) types.Type { return a })
-	case *types.Signature:
-		return t.TypeParams().Len() == 0 && sayable(t.Params()) && sayable(t.Results())
-	case *types.Tuple:
-		return areSayable(t.Variables(), (*types.Var).Type)
-	case *types.Struct:
-		return areSayable(t.Fields(), (*types.Var).Type)
-	case *types.Map:
-		return sayable(t.Key()) && sayable(t.Elem())
-	case interface{ Elem() types.Type }:
-		return sayable(t.Elem())
-	}
-	return true
-}
-
-func areSayable[T any](parts iter.Seq[T], typeOf func(T) types.Type) bool {
-	for p := range parts {
-		if !sayable(typeOf(p)) {
-			return false
-		}
-	}
-	return true
-}
-
-func isOpen(o *types.TypeName) bool {
-	return o.Pkg() == nil || o.Exported() && !isInternal(o.Pkg().Path())
+	return check(m, released, exceptions)
 }

@@ -75,7 +75,7 @@ func parseRules(list string) (rules, error) {
 }
 
 func releasedNames(tree fs.FS) (map[string]bool, error) {
-	files, err := fs.Glob(tree, "testdata/released/*.go")
+	files, err := fs.Glob(tree, "testdata/released/go/*.txt")
 	if err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ func TestRetiredWordsAreFoundOutsideFixedNames(t *testing.T) {
 		{"old/a.go", "disc", nil},
 	} {
 		findings, err := check(fstest.MapFS{
-			"testdata/released/names.go": {Data: []byte("var _ = kv.OnDisc // disc")},
+			"testdata/released/go/a.txt": {Data: []byte("kvnode/disc.OnDisc const string")},
 			c.file:                       {Data: []byte(c.text)},
 		}, sampleList)
 		require.NoError(t, err)
