@@ -43,13 +43,13 @@ func TestEveryBuiltinModuleIsInTheListOfHashes(t *testing.T) {
 }
 
 func TestTheListOfHashesKeepsThoseOfEarlierReleases(t *testing.T) {
-	const upToRelease14 = 30
+	const upToLevel15 = 34
 	lines := strings.SplitAfter(readText(t, "hashes.txt"), "\n")
-	require.Equal(t, "a4983b85d1c4b347bab1f1222b5a02312d1045744785a528b7f2ea51d1d4f164", hashOf([]byte(strings.Join(lines[:upToRelease14], ""))))
+	require.Equal(t, "28da531719a1e19004d893ab344056f7fef0d2a6afbde6829f5dc8eb470b2f39", hashOf([]byte(strings.Join(lines[:upToLevel15], ""))))
 }
 
 func TestThePreviousHandlersAreThoseOfEachRelease(t *testing.T) {
-	releases := []string{"0.2.0", "0.1.0"}
+	releases := []string{"0.3.0", "0.2.0", "0.1.0"}
 	var commits []string
 	for _, release := range releases {
 		commits = append(commits, readText(t, path.Join("previous", release, "COMMIT")))

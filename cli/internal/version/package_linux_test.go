@@ -12,8 +12,8 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/version"
 )
 
-// releasedPackage is the version of the .deb of 0.2.0.
-const releasedPackage = "0.2.0+20270101113400.2807.g8fcab84b1595"
+// releasedPackage is the version of the .deb of 0.3.0.
+const releasedPackage = "0.3.0+20270102201242.3183.g8225b0477274"
 
 func TestPackageVersionsRiseWithEveryCommit(t *testing.T) {
 	for _, program := range []string{"bash", "git", "dpkg"} {

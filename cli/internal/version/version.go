@@ -13,13 +13,14 @@ import (
 
 // Number is the version of kvnode. To raise it, also start a section of that number in CHANGELOG.md.
 // packaging/package-version.sh reads this line.
-const Number = "0.3.0"
+const Number = "0.4.0"
 
 // The feature levels of the numbered versions.
 const (
 	level010 kv.Release = 13
 	level020 kv.Release = 14
 	level030 kv.Release = 15
+	level040 kv.Release = 16
 )
 
 // OfLevel returns the version that introduced a feature level of the protocol. Nodes and backups report
@@ -34,6 +35,8 @@ func OfLevel(level kv.Release) string {
 		return "0.2.0"
 	case level == level030:
 		return "0.3.0"
+	case level == level040:
+		return "0.4.0"
 	}
 	return ">" + Number
 }
