@@ -6,9 +6,9 @@
 # upgrade on. Both end with the same data as the nodes. Then today's program opens the data directories and a backup that the
 # release wrote.
 #
-# The files in scripts/upgrade add the steps for three-way tables, built-in handlers, sites, devices, the conflict journal, the
-# release's Python and JavaScript clients, and the data of an older release. upgrade/browser.sh is a separate test, for end users and
-# browsers.
+# The files in scripts/upgrade add the steps for three-way tables, built-in handlers, sites, devices, the conflict journal, history,
+# erasures, the protocol level, the release's Python and JavaScript clients, and the data of an older release. upgrade/browser.sh is a
+# separate test, for end users, spaces and browsers.
 #
 # Usage: scripts/upgrade.sh [COMMIT]     the release in testdata/released/COMMIT by default
 # KVNODE names today's binary; by default it is built. KEEP=1 leaves the nodes' logs behind.
@@ -19,7 +19,10 @@ source scripts/upgrade/build.sh
 source scripts/upgrade/builtins.sh
 source scripts/upgrade/clients.sh
 source scripts/upgrade/devices.sh
+source scripts/upgrade/erasures.sh
+source scripts/upgrade/history.sh
 source scripts/upgrade/journal.sh
+source scripts/upgrade/levels.sh
 source scripts/upgrade/merges.sh
 source scripts/upgrade/older.sh
 source scripts/upgrade/sites.sh
@@ -323,6 +326,7 @@ upgrade() {
 	cut_off_devices
 	stop "$node"
 	write_offline "$other"
+	since 0.3.0 erase "down-$node" "$other"
 	start "$node" today
 	UPGRADED+=("$node")
 	await 30 "$node is upgraded, ready, and all see three" all_see_three
@@ -340,6 +344,9 @@ upgrade() {
 	kv released "$node" put services "$node/web" today >/dev/null
 	await 30 "all nodes have the rows of all owners" has_owned_rows
 	has_local_keys || fail "a local table has changed"
+	since 0.3.0 undo_old_edits "$node" "$node" "$other"
+	since 0.3.0 erase "upgraded-$node" "$node"
+	since 0.3.0 stay_erased before "down-$node" "upgraded-$node"
 }
 
 # nothing_lost TABLE...
@@ -469,7 +476,9 @@ use_release() {
 	local node kind
 	for node in a b c; do start "$node" released; done
 	await 30 "three released nodes see each other" all_see_three
+	RELEASED_LEVEL=$(own_level a)
 	for kind in eventual strong content redis per_node merges sites devices journal; do "prepare_$kind" >/dev/null; done
+	for kind in history erasures; do since 0.3.0 "prepare_$kind" >/dev/null; done
 	await 30 "they are equal" equal
 	await 30 "the release merges by the rules of its tables" has_released_merges
 	kv released a backup "$WORK/released.kvnode" >/dev/null 2>&1 || fail "the release makes no backup"
@@ -501,6 +510,7 @@ upgrade_under_load() {
 	start_devices
 
 	upgrade a b
+	level_is_kept
 	upgrade_van b
 	devices_deliver a
 	builtins_while_mixed
@@ -510,10 +520,12 @@ upgrade_under_load() {
 
 	follow_with_till b
 	upgrade b c
+	level_is_kept
 	devices_deliver b
 
 	follow_with_till c
 	upgrade c a
+	level_has_risen
 	devices_deliver c
 	builtins_after_upgrade
 
@@ -542,11 +554,18 @@ main() {
 	await 30 "tables on disk and strong tables have all acknowledged writes" nothing_lost "${DURABLE_TABLES[@]}"
 	await 30 "the other tables and the journals have their contents" has_stored_data
 	await 30 "the edits of the devices still count once" has_sum stock tea "$STOCK"
+	since 0.3.0 await 30 "the undos are still in the history" are_undone a b c
+	since 0.3.0 stay_erased "${ERASURE_STAGES[@]}"
+	level_has_risen
 	restart_all today use_saved_directories
 	await 30 "data directories that only the release has written open whole" has_stored_data
+	since 0.3.0 undo_old_edits stored a b
+	since 0.3.0 stay_erased before
+	level_has_risen
 	restart_all today remove_directories
 	kv today a restore "$WORK/released.kvnode" >"$WORK/restore.log" 2>&1 || fail "the backup of the release is not restored"
 	await 30 "a backup of the release is restored whole into a new cluster" same_contents
+	since 0.3.0 stay_erased before
 	older_data_opens
 	printf '\nupgraded in %d s\n' "$SECONDS"
 }

@@ -13,3 +13,10 @@ build() {
 	ln -s "$KVNODE" "$WORK/today"
 	ok "$RELEASED and today's kvnode are built"
 }
+
+# since VERSION COMMAND...: run the command, unless the release is older than that version.
+since() {
+	local version
+	version=$(grep -m 1 -oP '^## \K[0-9.]+' "$WORK/source/CHANGELOG.md") || fail "the changelog of $RELEASED names no version"
+	if printf '%s\n' "$1" "$version" | sort --version-sort --check=quiet; then "${@:2}"; fi
+}
