@@ -15,10 +15,20 @@ export const ROUND_TRIP_MS = 150;
 
 /** Each node's `client` is an administrator's. */
 export async function startCluster(site, names, ...more) {
+  return startNodes(site, names, await addUsers("--write '*:user/{sub}/' --write '*:team/{teams}/'"), ...more);
+}
+
+/** Writes a users file with an administrator and the site's issuer, and returns the administrator's token. */
+export async function addUsers(issuerFlags) {
   const token = await shell("kvnode user add root --admin '*' --token --users users.yaml");
   writeFileSync(join(scratch, "keys.json"), JSON.stringify(keySet));
   await shell(`kvnode user issuer add app --users users.yaml --issuer ${ISSUER} --audience kvnode --keys keys.json ` +
-    "--write '*:user/{sub}/' --write '*:team/{teams}/'");
+    issuerFlags);
+  return token;
+}
+
+/** Starts nodes with the users file and the token of addUsers. */
+export async function startNodes(site, names, token, ...more) {
   const nodes = [];
   for (const name of names) {
     const flags = ["--data", name, "--storage", "disk", "--users", "users.yaml", "--allow-origin", site.url, ...more];

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Upgrades a web application: its three nodes, which have end users and a schema, and its pages, which have pending writes in the
-# release's IndexedDB database. browser.test.js has the steps.
+# release's IndexedDB database. browser.test.js has the steps, and spaces.test.js has those for spaces, which need 0.3.0.
 #
 # Usage: scripts/upgrade/browser.sh [COMMIT]     0.2.0 or later; the release in testdata/released/COMMIT by default
 # KVNODE names today's binary; by default it is built. CHROMIUM names the browser.
@@ -18,6 +18,9 @@ pack() {
 	tar -x -C "$folder" --strip-components 1 -f "$folder"/kvnode-*.tgz
 }
 
+# run_tests FILE
+run_tests() { PACKAGE_DIR=$WORK BROWSER=$(command -v "$CHROMIUM") node --test --test-timeout 900000 --test-reporter spec "$1"; }
+
 need go git tar node npm "${CHROMIUM:=chromium}"
 export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false npm_config_prefer_offline=true
 make_work_dir
@@ -28,5 +31,6 @@ pack . today
 	check "install Puppeteer" npm ci --prefix clients/browsers --ignore-scripts
 
 export WORK
-PACKAGE_DIR=$WORK BROWSER=$(command -v "$CHROMIUM") node --test --test-timeout 900000 --test-reporter spec scripts/upgrade/browser.test.js
+run_tests scripts/upgrade/browser.test.js
+since 0.3.0 run_tests scripts/upgrade/spaces.test.js
 ok "a web application is upgraded from $RELEASED"

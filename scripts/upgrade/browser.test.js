@@ -10,13 +10,12 @@
 /* global store, docs */
 
 import assert from "node:assert/strict";
-import { join } from "node:path";
-import process from "node:process";
 import test, { after } from "node:test";
 import { Browser, eventually, expectIn } from "../../clients/browsers/browser.js";
 import { Network, restart, startCluster } from "../../clients/browsers/cluster.js";
 import { signToken, startSite } from "../../clients/browsers/site.js";
-import { connect, killAll, TIMEOUT_MS } from "../../internal/console/test/nodes.js";
+import { connect, killAll } from "../../internal/console/test/nodes.js";
+import { blocked, edit, install, numPending, openForm, openStore, pending, read, saveForm, sync } from "./pages.js";
 
 const SHARED = "team/all/plan";
 const CREATED = "user/anna/created", DELETED = "user/anna/deleted", INVALID = "user/anna/invalid";
@@ -24,11 +23,6 @@ const LONG_TEXT = Array.from({ length: 40_000 }, (_, i) => i).join(" ");
 
 const browser = new Browser(), annasBrowser = new Browser();
 after(() => Promise.all([browser.close(), annasBrowser.close()]).finally(killAll));
-
-/** Chooses the program of the nodes that start from now on. */
-function install(version) {
-  process.env.KVNODE = join(process.env.WORK, version);
-}
 
 install("released");
 const site = await startSite();
@@ -48,33 +42,7 @@ const anna = { name: "anna", browser: annasBrowser, network: await Network.start
 const cleo = { name: "cleo", browser, network: await Network.start(nodes[2].url) };
 
 // These run in the page.
-const read = async (key) => (await docs.get(key)).json();
-const numPending = () => store.status().pending.length;
-const blocked = () => store.status().blocked.map(({ key, reason }) => [key, reason]);
-const pending = () => store.status().pending.map(({ id, key, reason, base, value }) =>
-  ({ id, key, reason, base: base.json(), value: value.json() }));
 const takeNumPushes = () => globalThis.requests.splice(0).filter((url) => url.includes("/push")).length;
-
-async function openStore(version, url, user) {
-  const { open } = await import(`/package/${version}/src/offline/index.js`);
-  const token = async () => (await fetch(`/token/${user}`)).text();
-  globalThis.requests = [];
-  const recordingFetch = (target, options) => {
-    globalThis.requests.push(String(target));
-    return fetch(target, options);
-  };
-  globalThis.store = await open({ url, user, token, tables: ["docs"], fetch: recordingFetch });
-  globalThis.docs = store.table("docs");
-}
-
-async function openForm(key) {
-  globalThis.form = await docs.get(key);
-}
-
-async function saveForm(name) {
-  const { n, edits } = globalThis.form.json();
-  await docs.save(globalThis.form, { n: n + 1, edits: { ...edits, [name]: true } });
-}
 
 /** A hidden tab gives up the lead, and does not take it. Headless windows are always visible. */
 function hide() {
@@ -88,15 +56,6 @@ async function openTab(user, version, { isHidden = false } = {}) {
   if (isHidden) await tab.evaluate(hide);
   await tab.evaluate(openStore, version, user.network.url, user.name);
   return tab;
-}
-
-function sync(tab) {
-  return tab.evaluate((ms) => store.sync({ signal: AbortSignal.timeout(ms) }), TIMEOUT_MS);
-}
-
-async function edit(tab, name) {
-  await tab.evaluate(openForm, SHARED);
-  await tab.evaluate(saveForm, name);
 }
 
 function count(...names) {
@@ -162,12 +121,12 @@ test("the release leaves writes that are blocked, sent and waiting in a browser 
 
   // The cluster applies this edit, and the browser does not learn of that.
   anna.network.losesAnswer = () => true;
-  await edit(tab, "anna sent");
+  await edit(tab, SHARED, "anna sent");
   count("anna sent");
   await expectAtAllNodes(SHARED, expected);
   anna.network.cut();
 
-  await edit(tab, "anna waiting");
+  await edit(tab, SHARED, "anna waiting");
   await tab.evaluate((key, text) => docs.put(key, { text }), CREATED, LONG_TEXT);
   await tab.evaluate((key) => docs.delete(key), DELETED);
   await expectIn(tab, () => store.status().pending.map(({ key }) => key), [INVALID, SHARED, SHARED, CREATED, DELETED]);
@@ -182,7 +141,7 @@ test("a new tab opens beside an old one that has pending writes, and both delive
   for (const [user, tab] of [[ben, ben.leader], [cleo, cleo.follower]]) {
     await sync(tab);
     user.network.cut();
-    await edit(tab, `${user.name} alone`);
+    await edit(tab, SHARED, `${user.name} alone`);
     count(`${user.name} alone`);
   }
   ben.follower = await openTab(ben, "today", { isHidden: true });
@@ -209,7 +168,7 @@ test("today's page finds the writes in the release's database, and delivers them
   const tab = await openTab(anna, "today");
   await expectIn(tab, pending, anna.pending);
   assert.deepEqual(await tab.evaluate(read, SHARED), anna.shown);
-  await edit(tab, "anna upgraded");
+  await edit(tab, SHARED, "anna upgraded");
   await tab.evaluate(() => store.replace(store.status().blocked[0], { n: 1, title: "7" }));
 
   anna.network.losesAnswer = () => false;
