@@ -86,7 +86,7 @@ func TestMembersThatDoNotAnswerDelayAnInvestigationOnlyUntilItsTimeout(t *testin
 	c := s.core()
 	tab, err := c.shared.store.table("carts")
 	require.NoError(t, err)
-	c.members.addPeer(helloFrame{Name: "mute", Actor: clock.ActorFrom([16]byte{9}), Tables: withRelease(nil, LatestRelease, s.now)})
+	c.members.addPeer(hello{Name: "mute", Actor: clock.ActorFrom([16]byte{9}), Level: LatestRelease, Began: s.now.UnixMilli()})
 	c.audit.survey(clock.ActorFrom([16]byte{9}), tab.parts[0])
 	c.audit.inspect(c.audit.newInvestigation(tab.parts[1]), []string{"k"})
 	require.Len(t, c.audit.investigations, 2)
@@ -113,7 +113,7 @@ func TestOnlyTheSmallestActorThatHoldsAVersionSettlesADispute(t *testing.T) {
 		s.create("carts")
 		s.step()
 		c, p := s.core(), s.held()
-		c.members.addPeer(helloFrame{Name: "other", Actor: other, Tables: withRelease(nil, LatestRelease, s.now)})
+		c.members.addPeer(hello{Name: "other", Actor: other, Level: LatestRelease, Began: s.now.UnixMilli()})
 		rival := p.rep.Get("k")[0]
 		rival.Value = []byte("poison")
 		q := c.audit.newInvestigation(p)

@@ -430,7 +430,7 @@ type tableEpochs map[string]uint64
 func (rt *retirement) epochsOfPeers() tableEpochs {
 	epochs := tableEpochs{}
 	for _, p := range rt.members.sorted {
-		for _, d := range slices.CompactFunc(p.hello.digests(), func(a, b tableDigest) bool { return a.Table == b.Table }) {
+		for _, d := range slices.CompactFunc(slices.Clone(p.hello.Tables), func(a, b tableDigest) bool { return a.Table == b.Table }) {
 			epochs[d.Table] = max(epochs[d.Table], d.Epoch)
 		}
 	}

@@ -102,16 +102,16 @@ func scopeOf(parts []uint64) erasure.Scope {
 //
 // A table was erased last year. Then a site starts with empty disks during a network split, and fills that table.
 // The mark would remove all of the site's keys.
-func (b *boot) leaveScopeFor(h helloFrame) {
+func (b *boot) leaveScopeFor(h hello) {
 	if b.standalone || !h.Ready || !b.shared.store.marks.Removes() {
 		return
 	}
 	ours := b.shared.store.scopeParts()
-	isForeign := func(d tableDigest) bool { return d.Table == originDigest && !slices.Contains(ours, d.Sum) }
-	isStandalone := func(d tableDigest) bool { return d.Table == standaloneDigest }                               // it replays its keys as creations
-	hasOlderMember := !slices.ContainsFunc(h.Tables, func(d tableDigest) bool { return d.Table == originDigest }) // see withOrigins
-	ignoresMarks := (h.release() < releaseFifteen || hasOlderMember) && !slices.ContainsFunc(h.Tables, isStandalone)
-	if ignoresMarks || slices.ContainsFunc(h.Tables, isForeign) {
+	isForeign := func(origin uint64) bool { return !slices.Contains(ours, origin) }
+	hasOlderMember := len(h.Origins) == 0 // see announcedOrigins
+	// A standalone node replays its keys as creations.
+	ignoresMarks := (h.Level < releaseFifteen || hasOlderMember) && !h.IsStandalone
+	if ignoresMarks || slices.ContainsFunc(h.Origins, isForeign) {
 		_, events, err := b.shared.putCatalogue(erasure.KeyScope, []byte(h.Actor.String()+b.shared.stamp().String()), b.shared.stamp())
 		b.shared.reportWritten(events, err)
 	}

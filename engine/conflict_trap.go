@@ -267,7 +267,7 @@ func (c *conflictManager) freezeAndCheckMirrored() bool {
 	c.repair.syncSoon()
 	ours := c.shared.digests()
 	return slices.ContainsFunc(c.members.sorted, func(p *peer) bool {
-		return p.hello.Ready && !p.hello.Leaving && (slices.Equal(ours, p.hello.digests()) || c.hasAll(p.actor))
+		return p.hello.Ready && !p.hello.Leaving && (slices.Equal(ours, p.hello.Tables) || c.hasAll(p.actor))
 	})
 }
 

@@ -100,7 +100,7 @@ func TestRestartIsDatedByTheClockOfTheMemberThatRestarted(t *testing.T) {
 	c.boot.ready = true
 	restarts, _ := c.conflicts.restartsOf(job, intensityWindow)
 	require.Zero(t, restarts)
-	s.step(s.hello("b", peerActor(2), func(h *helloFrame) { h.Tables = withRelease(nil, LatestRelease, theirs) }))
+	s.step(s.hello("b", peerActor(2), func(h *hello) { h.Began = theirs.UnixMilli() }))
 	restarts, _ = c.conflicts.restartsOf(job, intensityWindow)
 	require.Equal(t, 1, restarts)
 }

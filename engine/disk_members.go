@@ -15,17 +15,6 @@ import (
 // mistake its acks for durable copies, whichever frames are lost. When it gets a working disk, it
 // writes everything there before it announces it (see disk_rebuild.go).
 
-// flagHasDisk is a flag in the release digest.
-const flagHasDisk = 1
-
-// withDiskFlag sets flagHasDisk in the digests of a hello, in place.
-func withDiskFlag(digests []tableDigest) []tableDigest {
-	if n := len(digests); n > 0 && digests[n-1].Table == releaseDigest {
-		digests[n-1].Clocks |= flagHasDisk
-	}
-	return digests
-}
-
 // registerDisk records in the catalogue that this incarnation has a disk, so that quorums count it
 // while it is down.
 func (m *membership) registerDisk() {

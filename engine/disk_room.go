@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"math/bits"
-	"slices"
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/restoring"
@@ -17,9 +16,6 @@ type roomReporter interface {
 	Room() (bytes int64, isKnown bool)
 }
 
-// diskRoomDigest is the pseudo-table under which a hello announces that number, in Epoch.
-const diskRoomDigest = "/disk"
-
 func (ps *persister) room() (bytes int64, isKnown bool) {
 	if d, ok := ps.disk.(roomReporter); ok && ps.shared.store.hasDisk() {
 		return d.Room()
@@ -27,12 +23,10 @@ func (ps *persister) room() (bytes int64, isKnown bool) {
 	return 0, false
 }
 
-// withDiskRoom adds the free space to the digests of a hello, once the node has its data.
-func (ps *persister) withDiskRoom(digests []tableDigest) []tableDigest {
-	if bytes, isKnown := ps.room(); isKnown && ps.boot.ready {
-		return append(digests, tableDigest{Table: diskRoomDigest, Epoch: uint64(roughly(bytes))})
-	}
-	return digests
+// announcedRoom returns the free space for a hello. It is unknown until the node has its data.
+func (ps *persister) announcedRoom() (bytes int64, isKnown bool) {
+	bytes, isKnown = ps.room()
+	return roughly(bytes), isKnown && ps.boot.ready
 }
 
 // roughly rounds down by at most 3 %, so that the hellos of an idle node do not change with every file that
@@ -61,9 +55,8 @@ func (q diskRoomQuery) apply(c *Core) {
 		least = diskRoom{c.shared.cfg.Name, min(bytes, unlimited)}
 	}
 	for _, p := range c.members.sorted {
-		i := slices.IndexFunc(p.hello.Tables, func(d tableDigest) bool { return d.Table == diskRoomDigest })
-		if q.includesPeers && i >= 0 && int64(p.hello.Tables[i].Epoch) < least.bytes {
-			least = diskRoom{p.hello.Name, max(int64(p.hello.Tables[i].Epoch), -unlimited)}
+		if q.includesPeers && p.hello.KnowsDiskRoom && p.hello.DiskRoom < least.bytes {
+			least = diskRoom{p.hello.Name, max(p.hello.DiskRoom, -unlimited)}
 		}
 	}
 	q.answer <- least

@@ -19,15 +19,13 @@ import (
 //   - Mutations from other members use the reserve too. A disk that runs out of it fails, and the
 //     node continues without it (see disk_members.go).
 
-// diskState is a set of flags in the release digest.
+// diskState is a set of flags. Hellos carry their values, and have no room for another.
 type diskState uint64
 
 const (
-	diskLow       diskState = 4 << iota // only the reserve is left
+	diskLow       diskState = 1 << iota // only the reserve is left
 	diskExhausted                       // the reserve is used up too
 	diskFailed                          // the node has a disk, but no longer writes to it
-
-	diskStates = diskLow | diskExhausted | diskFailed
 )
 
 // spaceReporter is a Disk that knows how much room it has. Space must not block.
@@ -60,14 +58,6 @@ func (ps *persister) announceDiskState() {
 		ps.members.publish()
 		ps.nextHello = ps.now
 	}
-}
-
-// withDiskState adds the state to the digests of a hello, in place.
-func withDiskState(digests []tableDigest, s diskState) []tableDigest {
-	if n := len(digests); n > 0 && digests[n-1].Table == releaseDigest {
-		digests[n-1].Clocks |= uint64(s)
-	}
-	return digests
 }
 
 // checkSpace refuses writes for which fewer disks have room than their level needs.

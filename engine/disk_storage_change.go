@@ -27,20 +27,19 @@ import (
 // itself has been saved. Before that, a restart would still load the table from disk, and bring
 // back keys that were deleted since.
 
-// onDiskDigest is the pseudo-table under which a hello announces a table that was moved to disk and
-// is complete there.
-const onDiskDigest = "/shifted"
+// moveToDisk identifies one move of a table to disk, in a hello.
+type moveToDisk struct{ nameHash, epoch, stamp uint64 }
 
-func digestOfStorageChange(id catalogue.PartitionID, stamp uint64) tableDigest {
-	return tableDigest{Table: onDiskDigest, Epoch: id.Epoch, Clocks: stamp, Sum: xxh3.HashString(id.Table)}
+func moveToDiskOf(id catalogue.PartitionID, stamp uint64) moveToDisk {
+	return moveToDisk{nameHash: xxh3.HashString(id.Table), epoch: id.Epoch, stamp: stamp}
 }
 
-// withStorageChanges adds those tables to the digests of a hello.
-func (sh *sharedState) withStorageChanges(digests []tableDigest) []tableDigest {
+// completedMovesToDisk returns the moves whose tables are complete on this node's disk.
+func (sh *sharedState) completedMovesToDisk() (moves []moveToDisk) {
 	for _, t := range sh.store.tablesWhere(func(t *table) bool { return t.storageChange.Stamp != 0 && sh.hasWholeOnDisk(t) }) {
-		digests = append(digests, digestOfStorageChange(t.parts[0].id, t.storageChange.Stamp))
+		moves = append(moves, moveToDiskOf(t.parts[0].id, t.storageChange.Stamp))
 	}
-	return digests
+	return moves
 }
 
 // hasWholeOnDisk reports whether all of a table is on this node's disk, or will be with the next
@@ -60,7 +59,7 @@ func (m *membership) hasCompletedStorageChange(member clock.Actor, p *partition)
 		return true
 	}
 	peer, connected := m.peers[member]
-	return connected && slices.Contains(peer.hello.Tables, digestOfStorageChange(p.id, stamp))
+	return connected && slices.Contains(peer.hello.MovedToDisk, moveToDiskOf(p.id, stamp))
 }
 
 // advanceStorageChanges completes the storage changes that are ready for it.
@@ -87,7 +86,7 @@ func (ps *persister) advanceStorageChanges() {
 
 // peersWithDisks returns the peers with a disk for which a write at level AckAll waits.
 func (ps *persister) peersWithDisks() []*peer {
-	return slices.DeleteFunc(slices.Clone(ps.members.sorted), func(p *peer) bool { return !p.hello.hasDisk() || !ps.boot.awaits(p) })
+	return slices.DeleteFunc(slices.Clone(ps.members.sorted), func(p *peer) bool { return !p.hello.HasDisk || !ps.boot.awaits(p) })
 }
 
 // isOnAllDisks reports whether some connected member has a disk, and each that does has the whole

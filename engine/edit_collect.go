@@ -19,9 +19,11 @@ import (
 // Each also announces its membership generation. The view's ID is a hash of all of these, so the
 // members compute the same one, and another if the same network split happens again.
 
-// peersDigest is the pseudo-table under which a hello makes that announcement. Epoch holds the
-// generation, and Clocks the hash.
-const peersDigest = "/peers"
+// connectedSet is that announcement.
+type connectedSet struct {
+	hash       uint64 // of connectedActors
+	generation uint64
+}
 
 // connectedActors returns this node and its peers, sorted.
 func (m *membership) connectedActors() []clock.Actor {
@@ -38,25 +40,17 @@ func (m *membership) isAnyAbsent(known []clock.Actor) bool {
 	return slices.ContainsFunc(known, func(a clock.Actor) bool { return m.peers[a] == nil })
 }
 
-// announcement returns this node's peersDigest, unless all the known members are connected.
-func (m *membership) announcement(known []clock.Actor) (_ tableDigest, ok bool) {
+// announcement returns this node's connectedSet, unless all the known members are connected.
+func (m *membership) announcement(known []clock.Actor) (_ connectedSet, ok bool) {
 	if !m.boot.ready || !m.isAnyAbsent(known) {
-		return tableDigest{}, false
+		return connectedSet{}, false
 	}
 	var b []byte
 	for _, a := range m.connectedActors() {
 		id := a.Bytes()
 		b = append(b, id[:]...)
 	}
-	return tableDigest{Table: peersDigest, Epoch: m.generation, Clocks: xxh3.Hash(b)}, true
-}
-
-// withAnnouncement appends the announcement, if any, to the digests of a hello.
-func (m *membership) withAnnouncement(digests []tableDigest) []tableDigest {
-	if d, ok := m.announcement(m.withForgotten(m.knownActors())); ok {
-		return append(digests, d)
-	}
-	return digests
+	return connectedSet{hash: xxh3.Hash(b), generation: m.generation}, true
 }
 
 // editView returns the view for collecting records. known must be sorted.
@@ -65,18 +59,18 @@ func (m *membership) editView(known []clock.Actor) merge.View {
 	if !ok {
 		return merge.View{Present: known}
 	}
-	v, b := merge.View{}, binary.BigEndian.AppendUint64(nil, ours.Clocks)
+	v, b := merge.View{}, binary.BigEndian.AppendUint64(nil, ours.hash)
 	for _, a := range m.connectedActors() {
 		theirs := ours
 		if p := m.peers[a]; p != nil {
-			at := slices.IndexFunc(p.hello.Tables, func(d tableDigest) bool { return d.Table == peersDigest && d.Clocks == ours.Clocks })
-			if at < 0 {
+			if !p.hello.MissesMembers || p.hello.Connected.hash != ours.hash {
 				// This peer reaches other nodes than this one does. It may pass the middle of a run on to an absent member.
 				return merge.View{Present: known}
 			}
-			theirs, v.Present = p.hello.Tables[at], append(v.Present, a)
+			theirs = p.hello.Connected
+			v.Present = append(v.Present, a)
 		}
-		b = binary.BigEndian.AppendUint64(b, theirs.Epoch)
+		b = binary.BigEndian.AppendUint64(b, theirs.generation)
 	}
 	v.ID = xxh3.Hash(b) | 1
 	return v

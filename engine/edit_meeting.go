@@ -23,9 +23,6 @@ import (
 // data yet, writes its clocks to the catalogue. A fallback plan (edit_fallback.go) looks up there which cluster a write
 // is from.
 
-// originDigest is the pseudo-table under which a hello announces an origin, as its Sum.
-const originDigest = "/origin"
-
 // identityOf returns the identity of the cluster that has this catalogue.
 func (sh *sharedState) identityOf(r *replica.Replica) catalogue.Identity {
 	id := catalogue.Identity{Founded: math.MaxUint64}
@@ -50,29 +47,25 @@ func (sh *sharedState) identity() (id catalogue.Identity) {
 	return id
 }
 
-// withOrigins adds the cluster's origins to the digests of a hello, with whatever else makes the scope of its marks. A
-// member of version 0.1.0 would take them for tables.
-func (b *boot) withOrigins(digests []tableDigest) []tableDigest {
-	if b.shared.store.hasOlderMember.Load() {
-		return digests
+// announcedOrigins returns the cluster's origins for a hello, with whatever else makes the scope of its marks. There are
+// none while a member has version 0.1.0, which would take them for tables.
+func (s *store) announcedOrigins() []uint64 {
+	if s.hasOlderMember.Load() {
+		return nil
 	}
-	for _, origin := range b.shared.store.scopeParts() {
-		digests = append(digests, tableDigest{Table: originDigest, Sum: origin})
-	}
-	return digests
+	return s.scopeParts()
 }
 
 // noteMeeting is called for each hello, before any data of its sender is accepted. If that belongs to an unrelated
 // cluster, it records the clocks of the three-way tables that both have.
-func (b *boot) noteMeeting(h helloFrame) {
-	isOrigin := func(d tableDigest) bool { return d.Table == originDigest }
+func (b *boot) noteMeeting(h hello) {
 	recordsMeetings := !b.standalone && b.shared.cfg.Release >= releaseFourteen // a standalone node replays its keys instead
-	if !recordsMeetings || !slices.ContainsFunc(h.Tables, isOrigin) {
+	if !recordsMeetings || len(h.Origins) == 0 {
 		return
 	}
 	ours := b.shared.identity().Origins
-	isShared := func(d tableDigest) bool { return isOrigin(d) && slices.Contains(ours, d.Sum) }
-	if len(ours) == 0 || slices.ContainsFunc(h.Tables, isShared) {
+	isShared := func(origin uint64) bool { return slices.Contains(ours, origin) }
+	if len(ours) == 0 || slices.ContainsFunc(h.Origins, isShared) {
 		return
 	}
 	// Only the first record counts. Later clocks may cover writes whose clients have read the other cluster's edits.

@@ -349,8 +349,8 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 		vote(m.shared.cfg.Name, m.shared.cfg.Actor, m.shared.store.hasDisk(), &m.links)
 	}
 	for _, p := range m.sorted {
-		if m.isInScope(p, t.isPerSite()) && p.mayBeHome() && !p.hello.memoryState().isStale() {
-			vote(p.hello.Name, p.actor, p.hello.hasDisk(), &p.links)
+		if m.isInScope(p, t.isPerSite()) && p.mayBeHome() && !p.hello.MemoryState.isStale() {
+			vote(p.hello.Name, p.actor, p.hello.HasDisk, &p.links)
 		}
 	}
 	return best
@@ -384,7 +384,7 @@ func (m *membership) homesView(isPerSite bool) uint64 {
 	add(m.mayBeHome() && !m.isSelfStale(), m.shared.store.hasDisk(), m.boot.standalone)
 	for _, p := range m.sorted {
 		if m.isInScope(p, isPerSite) {
-			add(p.mayBeHome() && !p.hello.memoryState().isStale(), p.hello.hasDisk())
+			add(p.mayBeHome() && !p.hello.MemoryState.isStale(), p.hello.HasDisk)
 		}
 	}
 	return view

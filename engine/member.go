@@ -82,8 +82,9 @@ type membership struct {
 // peer is one connected member.
 type peer struct {
 	actor           clock.Actor
-	hello           helloFrame
-	links           links // from its hello
+	hello           hello
+	helloHash       uint64 // by which its beats refer to that hello
+	links           links  // from its hello
 	heard           time.Time
 	connected       time.Time     // when it became a peer
 	since           time.Time     // when it started, by this node's clock
@@ -151,7 +152,8 @@ func (m *membership) isArriving(from clock.Actor, ours, theirs clock.Clock) bool
 var errForeign = errors.New("ignored a node that is incompatible with this cluster")
 
 // onHello adds or updates a peer.
-func (m *membership) onHello(from clock.Actor, h helloFrame) error {
+func (m *membership) onHello(from clock.Actor, f helloFrame) error {
+	h := f.hello()
 	switch {
 	case h.Actor != from:
 		return fmt.Errorf("%w: hello of %s from %s", errFrame, h.Actor, from)
@@ -159,7 +161,7 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 		return m.refuse(from, fmt.Errorf("%w: its cluster is %q, this one is %q", errForeign, h.Cluster, m.shared.cfg.Cluster))
 	case h.Partitions != Partitions:
 		return m.refuse(from, fmt.Errorf("%w: it has %d partitions, this cluster has %d", errForeign, h.Partitions, Partitions))
-	case h.release() < oldestRelease:
+	case h.Level < oldestRelease:
 		return m.refuseUnsupported(from, h)
 	case h.Name == m.shared.cfg.Name:
 		m.resolveNameClash(h)
@@ -168,7 +170,7 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 	if _, gone := m.replaced[from]; gone {
 		return nil
 	}
-	if m.boot.isTooStale(h.horizon()) {
+	if m.boot.isTooStale(h.Horizon) {
 		m.boot.discardData()
 		return nil
 	}
@@ -182,11 +184,11 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 	m.boot.noteMeeting(h)
 	m.boot.leaveScopeFor(h)
 	wasMissing := p.links.missing
-	p.links = h.links()
+	p.links = h.Links
 	changed := p.hello.Ready != h.Ready || p.hello.Leaving != h.Leaving || p.links.missing != wasMissing
-	diskChanged := p.hello.hasDisk() != h.hasDisk() || p.hello.diskState() != h.diskState()
-	memoryChanged := p.hello.memoryState() != h.memoryState() || p.hello.writeCeiling() != h.writeCeiling()
-	p.hello = h
+	diskChanged := p.hello.HasDisk != h.HasDisk || p.hello.DiskState != h.DiskState
+	memoryChanged := p.hello.MemoryState != h.MemoryState || p.hello.WriteCeiling != h.WriteCeiling
+	p.hello, p.helloHash = h, m.shared.codec.helloHash(f)
 	p.isCopying = p.isCopying && !h.Ready
 	p.noteStandalone(m.now)
 	p.pulls.note(h, m.now)
@@ -226,7 +228,7 @@ func (m *membership) refuse(from clock.Actor, why error) error {
 // resolveNameClash decides which of two live nodes with the same name keeps running: the ready one,
 // else the one that has clearly been up longer, else the one with the smaller actor. The rule is
 // symmetric, so they never both stop.
-func (m *membership) resolveNameClash(h helloFrame) {
+func (m *membership) resolveNameClash(h hello) {
 	ahead := m.now.Sub(m.started) - time.Duration(h.Uptime)*time.Millisecond
 	var stay bool
 	switch {
@@ -251,7 +253,7 @@ func (m *membership) stopForNameClash() {
 	m.do(Stop{Err: fmt.Errorf("%w (name %q)", ErrNameTaken, m.shared.cfg.Name)})
 }
 
-func (m *membership) addPeer(h helloFrame) *peer {
+func (m *membership) addPeer(h hello) *peer {
 	for _, old := range slices.Clone(m.sorted) {
 		if old.hello.Name == h.Name {
 			m.replaced[old.actor] = h.Actor
@@ -406,9 +408,9 @@ func (p *peer) isResponsive() bool { return !p.hello.Leaving && !p.reachability.
 // joinRank returns a peer's rank, from its hello.
 func (p *peer) joinRank() joinRank {
 	s := joinRank{state: clusterState, name: p.hello.Name, actor: p.actor}
-	if i := slices.IndexFunc(p.hello.Tables, func(t tableDigest) bool { return t.Table == standaloneDigest }); i >= 0 {
-		s.state, s.keys = standaloneState, p.hello.Tables[i].Epoch
-	} else if len(p.hello.Tables) == 0 || p.hello.Tables[0].Clocks == (clock.Clock{}).Hash() {
+	if p.hello.IsStandalone {
+		s.state, s.keys = standaloneState, p.hello.NumKeys
+	} else if len(p.hello.Tables) > 0 && p.hello.Tables[0].Clocks == (clock.Clock{}).Hash() {
 		s.state = noState // the first digest is the catalogue's
 	}
 	return s

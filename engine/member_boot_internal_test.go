@@ -17,7 +17,7 @@ func TestReadyButLeavingDonorMakesNobodyFirst(t *testing.T) {
 			s := newSolo(t, func(cfg *Config) { cfg.ExpectPeers = true })
 			donor := clock.ActorFrom([16]byte{2})
 			require.Negative(t, s.core().shared.cfg.Actor.Compare(donor))
-			hello := s.hello("donor", donor, func(h *helloFrame) {
+			hello := s.hello("donor", donor, func(h *hello) {
 				h.Ready, h.Leaving = serves, true
 				h.Tables = []tableDigest{{Clocks: clock.Clock{}.Hash()}} // an empty catalogue
 			})
@@ -126,7 +126,7 @@ func coldStartWithSilentMembers(t *testing.T, readyWait time.Duration) {
 	require.NoError(t, err)
 	var in []Input
 	for i, name := range []string{"b", "c"} {
-		in = append(in, s.hello(name, peerActor(byte(30+i)), func(h *helloFrame) {
+		in = append(in, s.hello(name, peerActor(byte(30+i)), func(h *hello) {
 			h.Ready, h.Tables = false, []tableDigest{{Clocks: 1}}
 		}))
 	}

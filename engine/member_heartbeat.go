@@ -2,11 +2,7 @@ package engine
 
 import (
 	"bytes"
-	"slices"
-	"strings"
 	"time"
-
-	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/clock"
 )
@@ -16,9 +12,6 @@ const helloEvery = 16
 
 // heartbeats sends this node's heartbeats. A hello carries the node's identity and a digest of each
 // table. While none of that changes, a short beat is sent instead.
-//
-// Earlier releases refuse a hello with additional fields. Newer information therefore travels as
-// pseudo-tables among the digests, under names that no table can have, such as releaseDigest.
 type heartbeats struct {
 	*env
 
@@ -29,18 +22,72 @@ type heartbeats struct {
 	persister *persister
 
 	last             []byte // the last hello, without the fields that always change
-	digest           uint64 // hash of its table digests
+	digest           uint64 // its helloHash
 	generation       uint64 // the membership generation when it was sent
 	due              time.Time
 	began            time.Time // start time by the wall clock, as hellos report it
 	isHelloRequested bool      // a peer has missed the last hello
 }
 
+// hello is a full heartbeat: the sender's identity, state and table digests. wire_hello.go encodes it.
+type hello struct {
+	Cluster    string
+	Name       string
+	Actor      clock.Actor
+	Site       string
+	HTTP       string
+	Route      string
+	Level      Release // of the protocol
+	Partitions int
+	Restarts   int
+	Rewriter   int
+
+	Ready    bool
+	Leaving  bool
+	Sequence uint64 // last mutation frame sent
+
+	// Began is the incarnation's start time by its wall clock, in Unix milliseconds. Unlike the
+	// current time, it does not change with every hello.
+	Began  int64
+	Uptime uint64 // milliseconds
+	// HasReliableTime is set if the sender has heard minReliableClocks. Then the cluster time is about
+	// ClusterTimeAhead milliseconds ahead of its wall clock.
+	HasReliableTime  bool
+	ClusterTimeAhead int64
+
+	// A standalone node announces NumKeys in place of Tables, Horizon, Lag and Origins.
+	IsStandalone bool
+	NumKeys      uint64
+	Tables       []tableDigest // the catalogue's is the first
+	Horizon      announcedHorizon
+	Lag          lag
+	Origins      []uint64 // see store.announcedOrigins
+
+	HasDisk       bool // the sender persists tables
+	DiskState     diskState
+	KnowsDiskRoom bool
+	DiskRoom      int64        // bytes; see roomReporter
+	MovedToDisk   []moveToDisk // the moves that are complete on the sender's disk
+
+	MemoryState     memoryState
+	HasWriteCeiling bool
+	WriteCeiling    int64 // see sharedState.writeCeiling; 0 if there is none
+
+	// MissesMembers is set if a known member is not connected to the sender. Then Connected says who is.
+	MissesMembers   bool
+	Connected       connectedSet
+	Links           links
+	NumPulledChunks uint64 // see siteRepair.progress
+}
+
+// wall returns the sender's wall clock.
+func (h *hello) wall() time.Time { return time.UnixMilli(h.Began + int64(h.Uptime)) }
+
 // beatFrame is a heartbeat that says that the last hello is still valid.
 type beatFrame struct {
 	_        struct{} `cbor:",toarray"`
 	Sequence uint64   // last mutation frame sent
-	Digest   uint64   // hash of the last hello's table digests
+	Digest   uint64   // helloHash of the last hello
 	Ask      bool     // requests a full hello from the receiver
 }
 
@@ -63,45 +110,49 @@ func (hb *heartbeats) sendHeartbeat() {
 	}
 	hb.members.updateLinks()
 	h := hb.hello()
-	news := h
+	f := h.frame()
+	news := f
 	news.Uptime, news.Sequence = 0, 0
 	last := hb.shared.codec.Encode(news)
 	if len(hb.members.sorted) > 0 && !hb.isHelloRequested && hb.generation == hb.members.generation && hb.now.Before(hb.due) && bytes.Equal(last, hb.last) {
 		hb.members.broadcast(hb.shared.codec.frame(frameBeat, beatFrame{Sequence: h.Sequence, Digest: hb.digest}))
 		return
 	}
-	hb.last, hb.digest, hb.generation, hb.isHelloRequested = last, hb.tablesHash(h), hb.members.generation, false
+	hb.last, hb.digest, hb.generation, hb.isHelloRequested = last, hb.shared.codec.helloHash(f), hb.members.generation, false
 	hb.due = hb.now.Add(helloEvery * hb.shared.cfg.HelloInterval)
-	hb.members.broadcast(hb.shared.codec.frame(frameHello, h))
+	hb.members.broadcast(hb.shared.codec.frame(frameHello, f))
 }
 
-func (hb *heartbeats) hello() helloFrame {
+// hello returns this node's hello.
+func (hb *heartbeats) hello() hello {
 	uptime := hb.now.Sub(hb.started)
 	if began := hb.wall.Round(0).Add(-uptime); began.Sub(hb.began).Abs() > clockSlack {
 		hb.began = began
 	}
-	tables := hb.shared.withWriteCeiling(hb.persister.withDiskRoom(hb.shared.withStorageChanges(hb.boot.helloDigests())))
-	tables = hb.members.withAnnouncement(tables)
-	tables = withLinks(tables, hb.members.links)
-	tables = hb.repair.withProgress(tables)
-	tables = withSite(tables, hb.shared.cfg.Site)
-	tables = withRelease(tables, hb.shared.cfg.Release, hb.began)
-	hb.process.clusterClock.addToHello(tables)
-	if hb.shared.store.hasDisk() {
-		tables = withDiskFlag(tables)
+	sh := hb.shared
+	h := hello{
+		Cluster: sh.cfg.Cluster, Name: sh.cfg.Name, Actor: sh.cfg.Actor, Site: sh.cfg.Site, HTTP: sh.cfg.HTTP, Route: sh.cfg.Route,
+		Level: sh.cfg.Release, Partitions: Partitions, Restarts: sh.cfg.Restarts, Rewriter: sh.loader.rewriter(),
+		Ready: hb.boot.ready, Leaving: hb.leaving != nil, IsStandalone: hb.boot.standalone, Sequence: hb.outgoing.sequence,
+		Began: hb.began.UnixMilli(), Uptime: uint64(uptime.Milliseconds()),
+		MemoryState: hb.announcedMemory, Links: hb.members.links, NumPulledChunks: hb.repair.sites.progress,
 	}
-	tables = withDiskState(tables, hb.shared.published.Load().diskState)
-	tables = withMemoryState(tables, hb.announcedMemory)
-	return helloFrame{
-		Cluster: hb.shared.cfg.Cluster, Name: hb.shared.cfg.Name, Actor: hb.shared.cfg.Actor, Partitions: Partitions,
-		Uptime: uint64(uptime.Milliseconds()), Ready: hb.boot.ready, Leaving: hb.leaving != nil,
-		HTTP: hb.shared.cfg.HTTP, Route: hb.shared.cfg.Route, Restarts: hb.shared.cfg.Restarts, Rewriter: hb.shared.loader.rewriter(),
-		Sequence: hb.outgoing.sequence, Tables: tables,
+	if h.IsStandalone {
+		h.NumKeys = hb.boot.recountKeys()
+	} else {
+		h.Tables = sh.digests()
+		h.Horizon = sh.store.announcedHorizon()
+		h.Lag = hb.boot.retirement.lag()
+		h.Origins = sh.store.announcedOrigins()
 	}
-}
-
-func (hb *heartbeats) tablesHash(h helloFrame) uint64 {
-	return xxh3.Hash(hb.shared.codec.Encode(h.Tables))
+	h.MovedToDisk = sh.completedMovesToDisk()
+	h.HasDisk = sh.store.hasDisk()
+	h.DiskState = sh.published.Load().diskState
+	h.DiskRoom, h.KnowsDiskRoom = hb.persister.announcedRoom()
+	h.WriteCeiling, h.HasWriteCeiling = sh.announcedWriteCeiling()
+	h.Connected, h.MissesMembers = hb.members.announcement(hb.members.withForgotten(hb.members.knownActors()))
+	h.ClusterTimeAhead, h.HasReliableTime = hb.process.clusterClock.ahead()
+	return h
 }
 
 // onBeat handles a beat like a repetition of the sender's last hello. If this node has missed that
@@ -113,7 +164,7 @@ func (hb *heartbeats) onBeat(from clock.Actor, f beatFrame) error {
 		return nil
 	}
 	p, known := hb.members.peers[from]
-	if !known || hb.tablesHash(p.hello) != f.Digest {
+	if !known || p.helloHash != f.Digest {
 		hb.askHello(from)
 		return nil
 	}
@@ -138,58 +189,4 @@ func (hb *heartbeats) noteSequence(p *peer, sequence uint64) {
 		p.nextSync = hb.now
 		hb.members.home.handoff.invalidate(p)
 	}
-}
-
-// lag returns which retirements the sender has missed and not yet applied.
-func (h helloFrame) lag() lag {
-	for _, d := range h.Tables {
-		if d.Table == lagDigest {
-			return lag{missed: d.Epoch, which: d.Clocks}
-		}
-	}
-	return lag{}
-}
-
-// hasDisk reports whether the sender persists tables.
-func (h helloFrame) hasDisk() bool {
-	return h.Tables[len(h.Tables)-1].Clocks&flagHasDisk != 0
-}
-
-// diskState returns the state of the sender's disk.
-func (h helloFrame) diskState() diskState {
-	return diskState(h.Tables[len(h.Tables)-1].Clocks) & diskStates
-}
-
-// horizon returns the pseudo-tables that carry the sender's retirement horizon, the time before
-// which it has deleted retirement records.
-func (h helloFrame) horizon() (horizon []tableDigest) {
-	for _, d := range h.Tables {
-		if d.Table == horizonDigest {
-			horizon = append(horizon, d)
-		}
-	}
-	return horizon
-}
-
-// release returns the sender's release.
-func (h helloFrame) release() Release {
-	if n := len(h.Tables); n > 0 && h.Tables[n-1].Table == releaseDigest {
-		return Release(min(h.Tables[n-1].Epoch, 1<<30))
-	}
-	return FirstRelease
-}
-
-// wall returns the sender's wall clock.
-func (h helloFrame) wall() time.Time { return time.UnixMilli(h.began() + int64(h.Uptime)) }
-
-// began returns the sender's start time by its wall clock, in Unix milliseconds.
-func (h helloFrame) began() int64 { return int64(h.Tables[len(h.Tables)-1].Sum) }
-
-// digests returns the digests of the sender's tables, without those of the release, horizon, lag,
-// storage changes, memory, disk space, peers, links, repair progress and site.
-func (h helloFrame) digests() []tableDigest {
-	marks := []string{releaseDigest, horizonDigest, lagDigest, onDiskDigest, memoryDigest, diskRoomDigest, peersDigest, pulledDigest, originDigest}
-	return slices.DeleteFunc(slices.Clone(h.Tables), func(d tableDigest) bool {
-		return slices.Contains(marks, d.Table) || strings.HasPrefix(d.Table, siteDigestPrefix) || strings.HasPrefix(d.Table, linkDigestPrefix)
-	})
 }

@@ -1,9 +1,7 @@
 package engine
 
 import (
-	"maps"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -29,10 +27,6 @@ import (
 // partialViewAfter is how long a link must be missing. It exceeds the time that the members take to
 // agree that one of them has come or gone, unless a distant site has a longer failure timeout.
 const partialViewAfter = 5 * time.Second
-
-// linkDigestPrefix begins the pseudo-tables under which a hello describes its sender's links. A
-// member's name follows, and Epoch holds the linkState.
-const linkDigestPrefix = "/link/"
 
 // linkState is what a node says about its link to one member.
 type linkState uint64
@@ -77,27 +71,6 @@ func (l *links) isPartial(inSite bool) bool {
 	return l.missing&linkMissing != 0
 }
 
-// withLinks appends a node's links to the digests of a hello.
-func withLinks(digests []tableDigest, l links) []tableDigest {
-	if len(l.byMember) == 0 {
-		return digests
-	}
-	for _, member := range slices.Sorted(maps.Keys(l.byMember)) {
-		digests = append(digests, tableDigest{Table: linkDigestPrefix + member, Epoch: uint64(l.byMember[member])})
-	}
-	return digests
-}
-
-// links returns what the sender announces about its links.
-func (h helloFrame) links() (l links) {
-	for _, d := range h.Tables {
-		if member, found := strings.CutPrefix(d.Table, linkDigestPrefix); found {
-			l.add(member, linkState(d.Epoch))
-		}
-	}
-	return l
-}
-
 // suspectedLink is a link that is down although a peer reaches its other end. It gets the state
 // missing if that lasts.
 type suspectedLink struct {
@@ -138,7 +111,7 @@ func (m *membership) updateLink(member, site string, since map[suspectedLink]tim
 			continue
 		}
 		m.suspect(suspectedLink{member, linkMissing}, since)
-		if site == m.shared.cfg.Site && p.hello.site() == site {
+		if site == m.shared.cfg.Site && p.hello.Site == site {
 			m.suspect(suspectedLink{member, linkMissingInSite}, since)
 		}
 	}

@@ -57,7 +57,7 @@ func (m *membership) areAllCandidatesPartial(inSite bool) bool {
 		isPartial = append(isPartial, m.links.isPartial(inSite))
 	}
 	for _, p := range m.sorted {
-		if p.mayBeHome() && !p.hello.memoryState().isStale() && m.isInScope(p, inSite) {
+		if p.mayBeHome() && !p.hello.MemoryState.isStale() && m.isInScope(p, inSite) {
 			isPartial = append(isPartial, p.links.isPartial(inSite))
 		}
 	}

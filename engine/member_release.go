@@ -38,23 +38,11 @@ const (
 	LatestRelease = releaseSixteen
 )
 
-// releaseDigest is the pseudo-table under which a hello announces its sender's release. It is the
-// last digest, and its fields are reused: Epoch holds the release, Clocks holds flags, and Sum
-// holds the incarnation's start time by its wall clock.
-// Receivers add the uptime to get the sender's clock. Unlike the current time, the start
-// time does not change with every hello.
-const releaseDigest = "/release"
-
 // refusedFrame tells a node that it cannot join, and why.
 type refusedFrame struct {
 	_      struct{} `cbor:",toarray"`
 	Actor  clock.Actor
 	Reason string
-}
-
-// withRelease appends the release and the incarnation's start time to the digests of a hello.
-func withRelease(digests []tableDigest, r Release, began time.Time) []tableDigest {
-	return append(digests, tableDigest{Table: releaseDigest, Epoch: uint64(r), Sum: uint64(began.UnixMilli())})
 }
 
 // requireRelease refuses a feature of a release while some member does not support it.
@@ -118,7 +106,7 @@ func (m *membership) leastRelease() Release {
 func (m *membership) leastPeerRelease() Release {
 	least := m.shared.cfg.Release
 	for _, p := range m.sorted {
-		least = min(least, p.hello.release())
+		least = min(least, p.hello.Level)
 	}
 	return least
 }
@@ -154,17 +142,17 @@ func (m *membership) dropReleases() {
 //     found.
 //   - The other node has restarted in place, and so was a member before.
 //   - This node is standalone, and so may be the one that has to join.
-func (m *membership) isTooOld(h helloFrame) bool {
-	return m.boot.ready && !m.boot.standalone && !h.Ready && h.Restarts == 0 && m.shared.store.understands(h.release()+1)
+func (m *membership) isTooOld(h hello) bool {
+	return m.boot.ready && !m.boot.standalone && !h.Ready && h.Restarts == 0 && m.shared.store.understands(h.Level+1)
 }
 
 // refuseOld tells a node that it is too old, which stops it. Left running alone, it would accept
 // writes that no other node gets.
-func (m *membership) refuseOld(from clock.Actor, h helloFrame) error {
+func (m *membership) refuseOld(from clock.Actor, h hello) error {
 	agreed := m.shared.store.release.Load()
-	reason := fmt.Sprintf("all members of %s understand release %d, and this node release %d: upgrade it", m.shared.cfg.Cluster, agreed, h.release())
+	reason := fmt.Sprintf("all members of %s understand release %d, and this node release %d: upgrade it", m.shared.cfg.Cluster, agreed, h.Level)
 	m.send(from, LaneFast, m.shared.codec.frame(frameRefused, refusedFrame{Actor: from, Reason: reason}))
-	return m.refuse(from, fmt.Errorf("%w: %s understands release %d, this cluster uses release %d: upgrade it", errForeign, h.Name, h.release(), agreed))
+	return m.refuse(from, fmt.Errorf("%w: %s understands release %d, this cluster uses release %d: upgrade it", errForeign, h.Name, h.Level, agreed))
 }
 
 // unsupportedNode is the ready node older than oldestRelease whose hello has arrived last.
@@ -179,7 +167,7 @@ func unsupportedMember(name string) string {
 }
 
 // refuseUnsupported handles the hello of a node that is older than oldestRelease.
-func (m *membership) refuseUnsupported(from clock.Actor, h helloFrame) error {
+func (m *membership) refuseUnsupported(from clock.Actor, h hello) error {
 	reason := unsupportedMember(h.Name)
 	if h.Ready {
 		m.boot.unsupported = unsupportedNode{name: h.Name, heard: m.now}
@@ -194,7 +182,7 @@ func (m *membership) refuseUnsupported(from clock.Actor, h helloFrame) error {
 // release serves beside it, or if this node did before it restarted in place.
 func (b *boot) hasSkippedRelease() bool {
 	hearsUnsupported := b.now.Sub(b.unsupported.heard) < 2*helloEvery*b.shared.cfg.HelloInterval
-	servesWithoutIt := func(p *peer) bool { return p.hello.Ready && p.hello.release() >= releaseFifteen }
+	servesWithoutIt := func(p *peer) bool { return p.hello.Ready && p.hello.Level >= releaseFifteen }
 	return hearsUnsupported && b.shared.cfg.Restarts == 0 && !slices.ContainsFunc(b.members.sorted, servesWithoutIt)
 }
 

@@ -49,8 +49,8 @@ type roundTrips struct {
 }
 
 // newRoundTrips returns the state for the sender of a hello.
-func (en *env) newRoundTrips(h helloFrame) roundTrips {
-	return roundTrips{isMeasured: h.site() != en.shared.cfg.Site}
+func (en *env) newRoundTrips(h hello) roundTrips {
+	return roundTrips{isMeasured: h.Site != en.shared.cfg.Site}
 }
 
 func (r *roundTrips) add(sample time.Duration) {

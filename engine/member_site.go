@@ -15,31 +15,6 @@ import (
 // tell the site of a peer, and in a record of the catalogue, which tells that of a member that is
 // down. The default site is the empty string, and is announced in neither.
 
-// siteDigestPrefix begins the pseudo-table under which a hello announces its sender's site. The
-// site's name follows.
-const siteDigestPrefix = "/site/"
-
-// withSite appends a site to the digests of a hello.
-func withSite(digests []tableDigest, site string) []tableDigest {
-	if site == "" {
-		return digests
-	}
-	return append(digests, tableDigest{Table: siteDigestPrefix + site})
-}
-
-// site returns the sender's site.
-func (h helloFrame) site() string {
-	for _, d := range slices.Backward(h.Tables) {
-		if site, found := strings.CutPrefix(d.Table, siteDigestPrefix); found {
-			return site
-		}
-		if !strings.HasPrefix(d.Table, "/") { // the tables precede it
-			break
-		}
-	}
-	return ""
-}
-
 // registerSite makes the catalogue's record of this member's site agree with its configuration.
 func (m *membership) registerSite() {
 	listed := m.ownRecords().site

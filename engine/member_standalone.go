@@ -59,10 +59,6 @@ type joinRank struct {
 	actor clock.Actor
 }
 
-// standaloneDigest is the pseudo-table that a standalone node's hello has instead of its tables.
-// Epoch holds its key count. A release that does not know the name finds nothing to compare.
-const standaloneDigest = "/alone"
-
 const (
 	// maxFutileRestarts is how many times in a row a node restarts to rejoin, only to lose its
 	// peers again, before it backs off.
@@ -105,19 +101,15 @@ func (b *boot) awaits(p *peer) bool {
 	return !b.standalone && (!p.isStandalone() || b.now.Sub(p.standaloneSince) < standaloneGrace)
 }
 
-// helloDigests returns the table digests for a hello. A standalone node announces only its key
-// count.
-func (b *boot) helloDigests() []tableDigest {
-	if !b.standalone {
-		return b.withOrigins(b.withLag(b.withHorizon(b.shared.digests())))
-	}
+// recountKeys updates and returns the number of keys that a standalone node announces.
+func (b *boot) recountKeys() uint64 {
 	b.keys = 0
 	for _, t := range b.shared.store.sortedTables() {
 		for _, p := range t.parts {
 			b.keys += uint64(p.numKeys())
 		}
 	}
-	return []tableDigest{{Table: standaloneDigest, Epoch: b.keys}}
+	return b.keys
 }
 
 // isAcceptedWhenStandalone reports whether a standalone node handles this kind of frame. It gets

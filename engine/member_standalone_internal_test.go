@@ -17,7 +17,7 @@ func TestNodeThatServesAloneTakesEverythingOrNothing(t *testing.T) {
 	s, peer := newSolo(t), peerActor(2)
 	s.create("carts")
 	s.core().boot.standalone = true
-	s.step(s.hello("b", peer, func(h *helloFrame) { h.Ready = false }))
+	s.step(s.hello("b", peer, func(h *hello) { h.Ready = false }))
 	s.step(s.mutation(peer, 1, "k", clock.Context{}))
 	require.Zero(t, s.shown("k"))
 	s.core().boot.endStandalone()
@@ -30,17 +30,17 @@ func TestNodeThatServesAloneTakesEverythingOrNothing(t *testing.T) {
 func TestNodeThatServedAloneJoinsTheClusterAndNotAnotherOneThatIsAlone(t *testing.T) {
 	s := newSolo(t)
 	s.core().boot.standalone = true
-	alone := s.hello("b", peerActor(2), func(h *helloFrame) { h.Tables = []tableDigest{{Table: standaloneDigest, Epoch: 9}} })
+	alone := s.hello("b", peerActor(2), func(h *hello) { h.IsStandalone, h.NumKeys = true, 9 })
 	s.step(alone)
 	require.Equal(t, peerActor(2), s.core().boot.chooseDonor().actor, "it has more keys, and there is nobody else")
-	s.step(s.hello("c", peerActor(3), func(h *helloFrame) { h.Tables = []tableDigest{{Clocks: 1}} }))
+	s.step(s.hello("c", peerActor(3), func(h *hello) { h.Tables = []tableDigest{{Clocks: 1}} }))
 	require.Equal(t, peerActor(3), s.core().boot.chooseDonor().actor)
 }
 
 func TestMemberThatTakesPartIsAwaitedBeforeItSaysSo(t *testing.T) {
 	s, peer := newSolo(t), peerActor(2)
 	s.create("carts")
-	s.hearing(standaloneGrace+time.Second, s.hello("b", peer, func(h *helloFrame) { h.Tables = []tableDigest{{Table: standaloneDigest, Epoch: 1}} }))
+	s.hearing(standaloneGrace+time.Second, s.hello("b", peer, func(h *hello) { h.IsStandalone, h.NumKeys = true, 1 }))
 	require.Empty(t, s.d.Awaited())
 	s.step(s.mutation(peer, 1, "k", clock.Context{}))
 	require.Equal(t, []clock.Actor{peer}, s.d.Awaited())
@@ -51,7 +51,7 @@ func TestMemberThatTakesPartIsAwaitedBeforeItSaysSo(t *testing.T) {
 func TestRequestIsPassedOnToAHomeThatHasNotSaidYetThatItIsNoLongerStandalone(t *testing.T) {
 	s, asked, named := newSolo(t), peerActor(2), peerActor(3)
 	s.create("carts")
-	alone := s.hello("c", named, func(h *helloFrame) { h.Tables = []tableDigest{{Table: standaloneDigest}} })
+	alone := s.hello("c", named, func(h *hello) { h.IsStandalone = true })
 	s.step(alone)
 	home, isFinal := s.core().forwarder.redirect(&forwardedRequest{home: asked}, named)
 	require.Equal(t, named, home)
@@ -69,7 +69,7 @@ func TestWriteOfANodeThatServesAloneDoesNotWaitForThoseItHasFound(t *testing.T) 
 	s := newSolo(t)
 	s.create("carts")
 	s.core().boot.standalone = true
-	s.step(s.hello("b", peerActor(2), func(h *helloFrame) { h.Ready = false }))
+	s.step(s.hello("b", peerActor(2), func(h *hello) { h.Ready = false }))
 	acked := 0
 	_, err := s.d.Call(func(ctx context.Context, e *Engine) error {
 		_, err := e.Put(ctx, "carts", []KV{{Key: "k", Value: []byte("v")}})

@@ -18,12 +18,6 @@ const (
 	clockDrift = 1000
 	// minReliableClocks is the number of clocks whose median tolerates one wrong clock.
 	minReliableClocks = 3
-	// flagReliableTime is set in the release digest if the sender has heard that many clocks. The
-	// bits from aheadShift up hold the offset of the cluster time from the sender's clock, in units
-	// of aheadUnit.
-	flagReliableTime = 2
-	aheadShift       = 8
-	aheadUnit        = 250 // milliseconds; a finer unit would change every hello
 )
 
 // clusterClock computes the cluster time, by which keys expire. It is the lower median of the known
@@ -63,11 +57,10 @@ type clockReading struct {
 	hasOtherClocks bool
 }
 
-// addToHello adds this node's view of the cluster time to the digests of a hello.
-func (c *clusterClock) addToHello(digests []tableDigest) {
-	if last := c.last.Load(); last.isReliable {
-		digests[len(digests)-1].Clocks |= flagReliableTime | uint64((last.time-last.at.UnixMilli())/aheadUnit)<<aheadShift
-	}
+// ahead returns how many milliseconds the cluster time is ahead of this node's wall clock.
+func (c *clusterClock) ahead() (millis int64, isReliable bool) {
+	last := c.last.Load()
+	return last.time - last.at.UnixMilli(), last.isReliable
 }
 
 func (h peerClock) timeAt(now time.Time) int64 { return h.began + now.Sub(h.since).Milliseconds() }
@@ -75,8 +68,7 @@ func (h peerClock) timeAt(now time.Time) int64 { return h.began + now.Sub(h.sinc
 // observe records the clock in a peer's hello. Of several hellos, the one with the lowest latency
 // is the best estimate, and is kept.
 func (c *clusterClock) observe(p *peer, now time.Time) {
-	flags := p.hello.Tables[len(p.hello.Tables)-1].Clocks
-	next := peerClock{began: p.hello.began(), since: p.since, at: now, ahead: int64(flags) >> aheadShift * aheadUnit, isReliable: flags&flagReliableTime != 0}
+	next := peerClock{began: p.hello.Began, since: p.since, at: now, ahead: p.hello.ClusterTimeAhead, isReliable: p.hello.HasReliableTime}
 	if last, known := c.heard[p.hello.Name]; known && last.began == next.began {
 		if latest := last.since.Add(now.Sub(last.at) / clockDrift); latest.Before(next.since) {
 			next.since = latest

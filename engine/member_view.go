@@ -81,8 +81,8 @@ func (m *membership) publish() {
 		v.hasLeaving = v.hasLeaving || p.hello.Leaving
 		v.peers = append(v.peers, peerView{
 			name: p.hello.Name, actor: p.actor, ready: p.hello.Ready, leaving: p.hello.Leaving, http: p.hello.HTTP, route: p.hello.Route,
-			restarts: p.hello.Restarts, since: p.since, release: p.hello.release(), awaited: m.boot.awaits(p), disk: p.hello.hasDisk(),
-			diskState: p.hello.diskState(), memoryState: p.hello.memoryState(), writeCeiling: p.hello.writeCeiling(), site: p.hello.site(),
+			restarts: p.hello.Restarts, since: p.since, release: p.hello.Level, awaited: m.boot.awaits(p), disk: p.hello.HasDisk,
+			diskState: p.hello.DiskState, memoryState: p.hello.MemoryState, writeCeiling: p.hello.WriteCeiling, site: p.hello.Site,
 			hasSharedCatalogue: &p.hasSharedCatalogue,
 		})
 	}

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -31,15 +30,13 @@ import (
 // is estimated and not measured, because the heap includes garbage, and would make simulations differ from run
 // to run.
 
-// memoryState is a set of flags in the release digest.
+// memoryState is a set of flags. Hellos carry their values, and have no room for another.
 type memoryState uint64
 
 const (
-	memoryFull      memoryState = 32 << iota // the data have reached their share
-	memoryExhausted                          // the reserve is used up too
-	memoryStale                              // it is exhausted, and lacks data that it has had to refuse
-
-	memoryStates = memoryFull | memoryExhausted | memoryStale
+	memoryFull      memoryState = 1 << iota // the data have reached their share
+	memoryExhausted                         // the reserve is used up too
+	memoryStale                             // it is exhausted, and lacks data that it has had to refuse
 )
 
 // isFullAndExhausted reports whether a node is beyond its reserve, and eviction will not change that.
@@ -389,36 +386,12 @@ func (c *Core) announceMemoryState(s memoryState) {
 	}
 }
 
-// withMemoryState adds the state to the digests of a hello, in place.
-func withMemoryState(digests []tableDigest, s memoryState) []tableDigest {
-	if n := len(digests); n > 0 && digests[n-1].Table == releaseDigest {
-		digests[n-1].Clocks |= uint64(s)
-	}
-	return digests
-}
-
-// memoryState returns the state of the sender's memory.
-func (h helloFrame) memoryState() memoryState {
-	return memoryState(h.Tables[len(h.Tables)-1].Clocks) & memoryStates
-}
-
-// memoryDigest is the pseudo-table under which a hello announces the sender's sharedState.writeCeiling, in Epoch.
-const memoryDigest = "/memory"
-
-// withWriteCeiling adds it to the digests of a hello, if there is a limit and the node is ready.
-func (sh *sharedState) withWriteCeiling(digests []tableDigest) []tableDigest {
+// announcedWriteCeiling returns the writeCeiling for a hello. There is one if there is a limit and the node is ready.
+func (sh *sharedState) announcedWriteCeiling() (bytes int64, ok bool) {
 	if sh.cfg.Memory.Bytes() == 0 || !sh.store.isReady() {
-		return digests
+		return 0, false
 	}
-	return append(digests, tableDigest{Table: memoryDigest, Epoch: uint64(sh.writeCeiling())})
-}
-
-// writeCeiling returns the sender's sharedState.writeCeiling, or 0 if it announces none.
-func (h helloFrame) writeCeiling() int64 {
-	if i := slices.IndexFunc(h.Tables, func(d tableDigest) bool { return d.Table == memoryDigest }); i >= 0 {
-		return int64(min(h.Tables[i].Epoch, math.MaxInt64))
-	}
-	return 0
+	return sh.writeCeiling(), true
 }
 
 // addMemoryStates lists the peers that are short of memory.

@@ -216,7 +216,7 @@ func (r *repairs) isStalled(p *partition) bool {
 // withSizes adds the memory of the differing partitions to the answer to a probe, if its receiver is
 // exhausted.
 func (r *repairs) withSizes(answer clocksFrame, to clock.Actor, parts []*partition) clocksFrame {
-	if p := r.members.peers[to]; p != nil && p.hello.memoryState()&memoryExhausted != 0 {
+	if p := r.members.peers[to]; p != nil && p.hello.MemoryState&memoryExhausted != 0 {
 		for _, pc := range answer.Clocks {
 			answer.Equal = append(answer.Equal, partitionEqual{Index: sizeIndex + pc.Index, Hash: uint64(parts[pc.Index].memoryBytes())})
 		}
@@ -252,7 +252,7 @@ func (r *repairs) maybeShrink(from clock.Actor, p *partition, theirs clock.Clock
 // isExcused reports whether a write need not wait for a member that lacks it. An exhausted member cannot take
 // a delete once its margin is used up, and users must be able to delete.
 func (w *waiter) isExcused(p *peer) bool {
-	return w.isRemoval && p.hello.memoryState()&memoryExhausted != 0
+	return w.isRemoval && p.hello.MemoryState&memoryExhausted != 0
 }
 
 // isStale reports whether a member in this state must not be the home node for others.

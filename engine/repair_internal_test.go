@@ -22,7 +22,7 @@ func TestHelloConfirmsNoWriteThatComesWhileItIsCompared(t *testing.T) {
 	carts, err := s.core().shared.store.table("carts")
 	require.NoError(t, err)
 	first, last := carts.parts[0], carts.parts[Partitions-1]
-	member := &peer{actor: clock.ActorFrom([16]byte{2}), hello: helloFrame{Tables: s.core().shared.digests()}}
+	member := &peer{actor: clock.ActorFrom([16]byte{2}), hello: hello{Tables: s.core().shared.digests()}}
 
 	var step sync.WaitGroup
 	last.mu.RLock()
@@ -58,7 +58,7 @@ func TestMutationsAreAcknowledgedBeforeAllChunksAreServed(t *testing.T) {
 	arrived := func(kind frameKind, msg any) Input {
 		return Arrived{From: peer.String(), Payload: s.core().shared.codec.frame(kind, msg)}
 	}
-	s.step(arrived(frameHello, helloFrame{Cluster: "kvnode", Name: "b", Actor: peer, Partitions: Partitions, Tables: withRelease(nil, LatestRelease, time.Time{})}))
+	s.step(arrived(frameHello, (&hello{Cluster: "kvnode", Name: "b", Actor: peer, Partitions: Partitions, Level: LatestRelease}).frame()))
 	var ins []Input
 	for i := range Partitions {
 		ins = append(ins, arrived(framePull, pullFrame{
@@ -86,7 +86,7 @@ func TestLateFirstPullDoesNotBeginATransferAgain(t *testing.T) {
 	arrived := func(kind frameKind, msg any) Input {
 		return Arrived{From: peer.String(), Payload: s.core().shared.codec.frame(kind, msg)}
 	}
-	s.step(arrived(frameHello, helloFrame{Cluster: "kvnode", Name: "b", Actor: peer, Ready: true, Partitions: Partitions, Tables: withRelease(nil, LatestRelease, time.Time{})}))
+	s.step(arrived(frameHello, (&hello{Cluster: "kvnode", Name: "b", Actor: peer, Ready: true, Partitions: Partitions, Level: LatestRelease}).frame()))
 	isServed := func(xfer uint64) bool {
 		s.step(arrived(framePull, pullFrame{
 			ID: catalogue.PartitionID{Table: "carts", Epoch: 1}, Xfer: xfer, Step: 1, Full: true,
@@ -108,7 +108,7 @@ func TestMutationsAreAcknowledgedBeforeAllChunksAreTaken(t *testing.T) {
 	arrived := func(kind frameKind, msg any) Input {
 		return Arrived{From: peer.String(), Payload: s.core().shared.codec.frame(kind, msg)}
 	}
-	s.step(arrived(frameHello, helloFrame{Cluster: "kvnode", Name: "b", Actor: peer, Partitions: Partitions, Tables: withRelease(nil, LatestRelease, time.Time{})}))
+	s.step(arrived(frameHello, (&hello{Cluster: "kvnode", Name: "b", Actor: peer, Partitions: Partitions, Level: LatestRelease}).frame()))
 	done := (&replica.Answer{Stage: replica.StageDone}).AppendBinary(nil)
 	var ins []Input
 	for _, p := range s.core().shared.everyPartition()[1:] {

@@ -42,9 +42,6 @@ const (
 	slowChunk = time.Second
 )
 
-// pulledDigest is the pseudo-table under which a hello reports progress. Epoch holds siteRepair.progress.
-const pulledDigest = "/pulled"
-
 // siteRepair is the state of repair between sites.
 type siteRepair struct {
 	// progress counts the chunks of long repairs that this node has received from other sites.
@@ -69,19 +66,10 @@ type pullProgress struct {
 	changedAt time.Time
 }
 
-// withProgress appends this node's progress, if any, to the digests of a hello.
-func (r *repairs) withProgress(digests []tableDigest) []tableDigest {
-	if r.sites.progress == 0 {
-		return digests
-	}
-	return append(digests, tableDigest{Table: pulledDigest, Epoch: r.sites.progress})
-}
-
 // note records the progress in a peer's hello.
-func (g *pullProgress) note(h helloFrame, now time.Time) {
-	i := slices.IndexFunc(h.Tables, func(d tableDigest) bool { return d.Table == pulledDigest })
-	if i >= 0 && h.Tables[i].Epoch != g.count {
-		g.count, g.changedAt = h.Tables[i].Epoch, now
+func (g *pullProgress) note(h hello, now time.Time) {
+	if h.NumPulledChunks != 0 && h.NumPulledChunks != g.count {
+		g.count, g.changedAt = h.NumPulledChunks, now
 	}
 }
 
@@ -153,7 +141,7 @@ func (r *repairs) pullersBefore(id catalogue.PartitionID, source *peer) (before 
 	seed := xxh3.HashStringSeed(id.Table, uint64(id.Index))
 	own := xxh3.HashStringSeed(r.shared.cfg.Name, seed)
 	for _, p := range r.members.sorted {
-		isAble := p.hello.Ready && !p.isStandalone() && p.hello.memoryState()&memoryExhausted == 0 && !p.links.has(source.hello.Name, linkMissing)
+		isAble := p.hello.Ready && !p.isStandalone() && p.hello.MemoryState&memoryExhausted == 0 && !p.links.has(source.hello.Name, linkMissing)
 		if isAble && p.sharesRepair() && xxh3.HashStringSeed(p.hello.Name, seed) > own {
 			before = append(before, p)
 		}
@@ -218,7 +206,7 @@ func (r *repairs) abandonLostPulls() {
 // compareDonors orders donors by the retirements that they have missed, and then puts those in this
 // node's site first.
 func compareDonors(a, b *peer) int {
-	by := a.hello.lag().compare(b.hello.lag())
+	by := a.hello.Lag.compare(b.hello.Lag)
 	switch {
 	case by != 0 || a.isRemote() == b.isRemote():
 		return by
@@ -262,5 +250,5 @@ func (b *boot) leavesCopyToSite(donor *peer) bool {
 // isOlder reports whether a peer started before this node. Both compare the times in their hellos, and so
 // agree even if their clocks differ.
 func (b *boot) isOlder(p *peer) bool {
-	return cmp.Or(cmp.Compare(p.hello.began(), b.members.heartbeats.began.UnixMilli()), strings.Compare(p.hello.Name, b.shared.cfg.Name)) < 0
+	return cmp.Or(cmp.Compare(p.hello.Began, b.members.heartbeats.began.UnixMilli()), strings.Compare(p.hello.Name, b.shared.cfg.Name)) < 0
 }

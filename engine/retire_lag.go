@@ -25,9 +25,6 @@ import (
 // every hello announces its sender's lag, the retirements that it has yet to apply, and a node
 // removes only the actors that its donor has removed.
 
-// lagDigest is the pseudo-table under which a hello announces the lag.
-const lagDigest = "/behind"
-
 // lag is the number of retired actors that a node has not been able to remove, and a hash of them.
 // Of two nodes, the one with the greater lag syncs from the other, which reduces it.
 type lag struct{ missed, which uint64 }
@@ -49,18 +46,10 @@ func (rt *retirement) lag() lag {
 	return lag{missed: uint64(len(rt.deferred)), which: which.Sum64()}
 }
 
-// withLag adds this node's lag, if any, to the digests of a hello.
-func (b *boot) withLag(digests []tableDigest) []tableDigest {
-	if l := b.retirement.lag(); l.missed > 0 {
-		return append(digests, tableDigest{Table: lagDigest, Epoch: l.missed, Clocks: l.which})
-	}
-	return digests
-}
-
 // anyPeerLagsLess reports whether a possible donor has less lag than this node.
 func (b *boot) anyPeerLagsLess() bool {
 	ours := b.retirement.lag()
-	return slices.ContainsFunc(b.members.sorted, func(p *peer) bool { return b.mayDonate(p) && p.hello.lag().compare(ours) < 0 })
+	return slices.ContainsFunc(b.members.sorted, func(p *peer) bool { return b.mayDonate(p) && p.hello.Lag.compare(ours) < 0 })
 }
 
 // hasMissedNothing reports whether a peer, ready or not, has removed every actor that this node
@@ -68,7 +57,7 @@ func (b *boot) anyPeerLagsLess() bool {
 func (rt *retirement) hasMissedNothing(p *peer) bool {
 	isAllRecorded := len(rt.shared.store.pendingReports()) == 0
 	// The same catalogue does not show that the peer knows a record which has only been reported here.
-	return isAllRecorded && rt.hasSameCatalogue(p) && p.hello.lag().missed == 0
+	return isAllRecorded && rt.hasSameCatalogue(p) && p.hello.Lag.missed == 0
 }
 
 // namedBy returns the actors that a member has not removed, according to the clocks that it has
@@ -97,8 +86,13 @@ func (rt *retirement) namedBy(member clock.Actor) map[clock.Actor]struct{} {
 // bounds their number.
 const retirementRetention = 90 * 24 * time.Hour
 
-// horizonDigest is the pseudo-table under which a hello announces the horizon, as its Epoch.
-const horizonDigest = "/dropped"
+// announcedHorizon is the horizon as a hello announces it. The zero value means that there is none.
+type announcedHorizon struct {
+	time uint64 // Unix milliseconds
+	// origins identifies the cluster to which it applies, by the hash of its secret. If clusters have
+	// merged, there is one for each secret that existed at that time.
+	origins []uint64
+}
 
 // StartEmpty ends this incarnation and discards the node's state. The data on disk must be set
 // aside, and the next incarnation opened without carried state.
@@ -158,16 +152,12 @@ func (rt *retirement) advanceHorizon(at uint64) {
 	rt.shared.reportWritten(events, err)
 }
 
-// withHorizon adds the horizon to the digests of a hello. The hash of the cluster's secret
-// identifies the cluster to which it applies. If clusters have merged, there are several secrets,
-// and the horizon is added once for each that existed at its time.
-func (b *boot) withHorizon(digests []tableDigest) []tableDigest {
-	if at := b.shared.store.retirementHorizon(); at > 0 {
-		for _, origin := range originsOf(b.shared.store.secretsAt(at)) {
-			digests = append(digests, tableDigest{Table: horizonDigest, Epoch: at, Sum: origin})
-		}
+func (s *store) announcedHorizon() announcedHorizon {
+	at := s.retirementHorizon()
+	if at == 0 {
+		return announcedHorizon{}
 	}
-	return digests
+	return announcedHorizon{time: at, origins: originsOf(s.secretsAt(at))}
 }
 
 // secretsAt returns the secrets generated up to a time in Unix milliseconds. Later ones came with
@@ -200,15 +190,15 @@ func originsOf(secrets [][]byte) (origins []uint64) {
 // the other's backup. But it will soon be replicated into this node's catalogue, where
 // horizonPassedDuringSync would find it. To prevent that from discarding the data, the node
 // advances retirementsKnownUntil to it.
-func (b *boot) isTooStale(horizon []tableDigest) bool {
-	if len(horizon) == 0 {
+func (b *boot) isTooStale(horizon announcedHorizon) bool {
+	if len(horizon.origins) == 0 {
 		return false
 	}
-	date := horizon[0].Epoch
+	date := horizon.time
 	if date > b.retirementsKnownUntil {
 		ours := originsOf(b.shared.store.secrets())
-		isRelated := func(d tableDigest) bool { return d.Sum == 0 || slices.Contains(ours, d.Sum) }
-		if ours[0] != 0 && !slices.ContainsFunc(horizon, isRelated) {
+		isRelated := func(origin uint64) bool { return origin == 0 || slices.Contains(ours, origin) }
+		if ours[0] != 0 && !slices.ContainsFunc(horizon.origins, isRelated) {
 			b.retirementsKnownUntil = date
 		}
 	}

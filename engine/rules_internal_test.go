@@ -20,15 +20,12 @@ import (
 func peerActor(b byte) clock.Actor { return clock.ActorFrom([16]byte{b}) }
 
 // hello is the heartbeat of a ready peer.
-func (s *solo) hello(name string, actor clock.Actor, change ...func(*helloFrame)) Input {
-	h := helloFrame{Cluster: "kvnode", Name: name, Actor: actor, Partitions: Partitions, Ready: true, Rewriter: 1}
+func (s *solo) hello(name string, actor clock.Actor, change ...func(*hello)) Input {
+	h := hello{Cluster: "kvnode", Name: name, Actor: actor, Partitions: Partitions, Ready: true, Rewriter: 1, Level: LatestRelease, Began: s.now.UnixMilli()}
 	for _, f := range change {
 		f(&h)
 	}
-	if h.release() == FirstRelease {
-		h.Tables = withRelease(h.Tables, LatestRelease, s.now)
-	}
-	return s.arrived(actor, frameHello, h)
+	return s.arrived(actor, frameHello, h.frame())
 }
 
 func (s *solo) arrived(from clock.Actor, kind frameKind, frame any) Input {
@@ -83,7 +80,7 @@ func TestFormerIncarnationOfThisNodeIsNotItsRival(t *testing.T) {
 	_, carried, err := s.d.Close(s.now)
 	require.NoError(t, err)
 	next := newSolo(t, func(cfg *Config) { cfg.Actor, cfg.Legacy, cfg.ExpectPeers = peerActor(9), carried, true })
-	late := next.hello("a", former, func(h *helloFrame) { h.Uptime = uint64(time.Hour.Milliseconds()) })
+	late := next.hello("a", former, func(h *hello) { h.Uptime = uint64(time.Hour.Milliseconds()) })
 	require.False(t, slices.ContainsFunc(next.hearing(time.Second, late), func(e Effect) bool { _, is := e.(Stop); return is }))
 	require.Empty(t, next.connected())
 }
@@ -113,10 +110,10 @@ func keyOf(c *Core, of *table, member string) string {
 }
 
 func TestMergerIsAReadyMemberThatStaysAndCanRunTheHandler(t *testing.T) {
-	for unfit, change := range map[string]func(*helloFrame){
-		"not ready":          func(h *helloFrame) { h.Ready = false },
-		"leaving":            func(h *helloFrame) { h.Leaving = true },
-		"of another version": func(h *helloFrame) { h.Rewriter = 2 },
+	for unfit, change := range map[string]func(*hello){
+		"not ready":          func(h *hello) { h.Ready = false },
+		"leaving":            func(h *hello) { h.Leaving = true },
+		"of another version": func(h *hello) { h.Rewriter = 2 },
 	} {
 		s := newSolo(t)
 		s.create("carts")
@@ -331,7 +328,7 @@ func TestRestartsAreDatedByTheClockOfWhoWasRestarted(t *testing.T) {
 	c, peer, wall := s.core(), peerActor(2), s.now
 	c.shared.cfg.Now = func() time.Time { return s.now.Add(7 * time.Hour) }
 	c.boot.ready = false
-	s.step(s.hello("b", peer, func(h *helloFrame) { h.Tables = withRelease(h.Tables, LatestRelease, wall) }))
+	s.step(s.hello("b", peer, func(h *hello) { h.Began = wall.UnixMilli() }))
 	ages := map[string]time.Duration{"now": 0, "hours ago": 3 * time.Hour}
 	for key, age := range ages {
 		rec := catalogue.Quarantine{Table: "carts", Key: []byte(key), Restart: true, Who: "b", Actor: peer, Time: uint64(wall.Add(-age).UnixMilli())}

@@ -63,7 +63,7 @@ func (tr *ackTracker) isInTwoSites(w *waiter) bool {
 	countsSelf := (!w.onDisk || tr.shared.store.hasDisk()) && tr.weight(tr.shared.cfg.Actor, w) > 0
 	return tr.shared.published.Load().spansSites(countsSelf, func(m catalogue.Member) bool {
 		p := tr.members.peers[m.Actor]
-		return p != nil && (!w.onDisk || p.hello.hasDisk()) && tr.knows(m.Actor, w) && tr.weight(m.Actor, w) > 0
+		return p != nil && (!w.onDisk || p.hello.HasDisk) && tr.knows(m.Actor, w) && tr.weight(m.Actor, w) > 0
 	})
 }
 

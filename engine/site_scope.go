@@ -29,7 +29,7 @@ import (
 func (t *table) isPerSite() bool { return t.options.Scope == kv.SiteScope }
 
 // isInSite reports whether a peer is in this node's site.
-func (en *env) isInSite(p *peer) bool { return p.hello.site() == en.shared.cfg.Site }
+func (en *env) isInSite(p *peer) bool { return p.hello.Site == en.shared.cfg.Site }
 
 // isInScope reports whether a peer takes part in the requests that this node gets for a table.
 func (en *env) isInScope(p *peer, isPerSite bool) bool { return !isPerSite || en.isInSite(p) }

@@ -146,24 +146,6 @@ func FrameName(payload []byte) string {
 	return frames[payload[1]].name
 }
 
-// helloFrame is a full heartbeat: the sender's identity, state and table digests.
-type helloFrame struct {
-	_          struct{} `cbor:",toarray"`
-	Cluster    string
-	Name       string
-	Actor      clock.Actor
-	Partitions int
-	Uptime     uint64 // milliseconds
-	Ready      bool
-	Leaving    bool
-	HTTP       string
-	Route      string
-	Restarts   int
-	Rewriter   int
-	Sequence   uint64 // last mutation frame sent
-	Tables     []tableDigest
-}
-
 // tableDigest shows whether two nodes know the same mutations of a table (Clocks) and have the same
 // data (Sum). The catalogue has the empty name.
 type tableDigest struct {

@@ -42,7 +42,7 @@ func goldenFrames() []struct {
 	}{
 		{"hello", frameHello, helloFrame{
 			Cluster: "kvnode", Name: "a", Actor: one, Partitions: Partitions, Uptime: 1500, Ready: true, Leaving: true, HTTP: "127.0.0.1:7070",
-			Route: "127.0.0.1:6222", Restarts: 4, Rewriter: 1, Sequence: 300, Tables: []tableDigest{{Table: "carts", Epoch: 2, Clocks: 5, Sum: 6}},
+			Route: "127.0.0.1:6222", Restarts: 4, Rewriter: 1, Sequence: 300, Digests: []tableDigest{{Table: "carts", Epoch: 2, Clocks: 5, Sum: 6}},
 		}},
 		{"bye", frameBye, byeFrame{Refuse: two, Closed: one}},
 		{"mutations", frameMutations, mutationsFrame{Sequence: 7, Retirements: 8, Groups: []mutationGroup{{ID: id, Delta: []byte("delta")}}}},

@@ -176,7 +176,7 @@ func (tr *ackTracker) countAcks(w *waiter) (acked int, enough bool) {
 	all := true
 	for _, p := range tr.members.sorted {
 		switch {
-		case w.onDisk && !p.hello.hasDisk():
+		case w.onDisk && !p.hello.HasDisk:
 		case w.isPerSite && w.level != kv.AckRemote && !tr.isInSite(p):
 		case tr.knows(p.actor, w):
 			acked += tr.weight(p.actor, w)
@@ -319,10 +319,10 @@ func (tr *ackTracker) checkCatalogueSaved(w *waiter) error {
 	}
 	hasFailed := tr.persister.disk != nil
 	for _, p := range tr.members.sorted {
-		if p.hello.hasDisk() && tr.knows(p.actor, w) {
+		if p.hello.HasDisk && tr.knows(p.actor, w) {
 			return nil
 		}
-		hasFailed = hasFailed || p.hello.diskState()&diskFailed != 0
+		hasFailed = hasFailed || p.hello.DiskState&diskFailed != 0
 	}
 	if !hasFailed {
 		return nil
