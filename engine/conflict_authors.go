@@ -49,7 +49,7 @@ type userTags struct {
 // taggedUser is a user's tag, and the author for those of the user's writes that the replica cannot tag.
 type taggedUser struct {
 	tag    replica.Tag
-	author *merge.Author
+	author *merge.Metadata
 }
 
 // of returns a user's tag, which it assigns if necessary. The result is zero for the empty name, and if no tag
@@ -93,14 +93,14 @@ func (u *userTags) all() []string {
 }
 
 // newAuthor returns nil if there is neither a user nor a device.
-func newAuthor(user string, device [16]byte) *merge.Author {
+func newAuthor(user string, device [16]byte) *merge.Metadata {
 	if user == "" && device == [16]byte{} {
 		return nil
 	}
 	if len(user) > maxAuthorBytes {
 		user = strings.Clone(user[:maxAuthorBytes])
 	}
-	return &merge.Author{User: validText(user), Device: device}
+	return &merge.Metadata{User: validText(user), Device: device}
 }
 
 // tagWrites marks writes as a user's, who may be "", and those with a receipt as their sender's. A
@@ -190,26 +190,26 @@ func (rt *retirement) usersToReissue(a clock.Actor) []string {
 	return rt.shared.authorsOf(a).Users
 }
 
-// withReplayedAuthors returns a copy of a standalone node's versions, which are about to lose their tags. They store
+// withReplayedMetadata returns a copy of a standalone node's versions, which are about to lose their tags. They store
 // their authors if all members can read them, and otherwise none.
-func (b *boot) withReplayedAuthors(l *replaySet, versions []replica.Version) []replica.Version {
+func (b *boot) withReplayedMetadata(l *replaySet, versions []replica.Version) []replica.Version {
 	out, storesAuthors := make([]replica.Version, len(versions)), b.members.leastRelease() >= releaseFourteen
 	for i, v := range versions {
-		author := v.Author()
+		metadata := v.Author()
 		if user := replica.TagOf(v.Stamp).Among(l.facts.Authors[v.Dot.Actor].Users); user != "" {
-			author = newAuthor(user, [16]byte{}).WithNotes(v.Notes())
+			metadata = newAuthor(user, [16]byte{}).WithNotes(v.Notes())
 		}
 		if !storesAuthors {
-			author = nil
+			metadata = nil
 		}
-		out[i] = v.WithAuthor(author)
+		out[i] = v.WithAuthor(metadata)
 	}
 	return out
 }
 
-// authorOfOtherSide returns the author of the newest sibling that a save does not replace, or nil. A settlement before
-// that save keeps this name, so that the conflict still says whose edit the save has met.
-func (sh *sharedState) authorOfOtherSide(siblings []replica.Version, parents []clock.Dot) *merge.Author {
+// metadataOfOtherSide returns the metadata of the newest sibling that a save does not replace, or nil. A settlement before
+// that save keeps its author, so that the conflict still says whose edit the save has met.
+func (sh *sharedState) metadataOfOtherSide(siblings []replica.Version, parents []clock.Dot) *merge.Metadata {
 	if !sh.store.understands(releaseFourteen) {
 		return nil
 	}
@@ -226,7 +226,7 @@ func (sh *sharedState) authorOfOtherSide(siblings []replica.Version, parents []c
 }
 
 // publicAuthor converts a stored author, which may be nil. nameAuthors adds the node.
-func publicAuthor(a *merge.Author) *kv.Author {
+func publicAuthor(a *merge.Metadata) *kv.Author {
 	switch {
 	case !a.IsNamed():
 		return nil

@@ -198,7 +198,7 @@ func (t *table) recordedVersions(key string, writes []clock.Dot) (versions []rep
 	t.partition(key).view(func(r *replica.Replica) {
 		for _, v := range r.Edits().Recorded(key, writes) {
 			if t.schema != nil { // a record has no field stamps
-				v.Author = v.Author.WithNotes(r.NotesOf(key, v.Dot))
+				merge.SetNotes(&v, r.NotesOf(key, v.Dot))
 			}
 			versions = append(versions, handlerVersion(v))
 		}

@@ -241,8 +241,8 @@ func (c *mergeCall) origin() origin {
 }
 
 func (c *mergeCall) size() int {
-	authors := c.versions[0].Author().Bytes() + c.versions[1].Author().Bytes() + c.base.Author().Bytes()
-	return 256 + authors + len(c.stamps.List) + len(c.versions[0].Value) + len(c.versions[1].Value) + len(c.base.Value) + len(c.value) + c.overlaps.size()
+	metadata := c.versions[0].Author().Bytes() + c.versions[1].Author().Bytes() + c.base.Author().Bytes()
+	return 256 + metadata + len(c.stamps.List) + len(c.versions[0].Value) + len(c.versions[1].Value) + len(c.base.Value) + len(c.value) + c.overlaps.size()
 }
 
 func (c *mergeCall) public(withOverlaps bool) kv.MergeCall {

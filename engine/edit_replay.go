@@ -104,7 +104,7 @@ func (b *boot) replayedEdits(l *replaySet, to *table, from *partition, key strin
 		}
 		v := handlerVersion(call.Edit)
 		v.Ends = ends
-		edits = append(edits, replayedEdit{b.withReplayedAuthors(l, []replica.Version{v})[0], call.Base, call.ID, v.Notes().Mark()})
+		edits = append(edits, replayedEdit{b.withReplayedMetadata(l, []replica.Version{v})[0], call.Base, call.ID, v.Notes().Mark()})
 	}
 	return edits, true
 }

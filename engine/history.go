@@ -71,9 +71,9 @@ func (sh *sharedState) historyEdit(l *replica.LoggedEdit) history.Edit {
 		Actor: l.Dot.Actor.Bytes(), Counter: l.Dot.Counter, User: sh.userOf(l.Version),
 		LacksBase: l.Base.Kind == merge.Missing || l.Base.Kind == merge.Unknown,
 	}
-	mark := l.Author.StoredNotes().Mark()
+	mark := merge.NotesOf(l.Version).Mark()
 	e.IsUndo = mark == merge.Undo
-	if created := l.Author.StoredProvenance().Created(); created != erasure.LongAgo {
+	if created := merge.ProvenanceOf(l.Version).Created(); created != erasure.LongAgo {
 		e.Creation = int64(created)
 	}
 	if l.ID == (merge.ID{}) {

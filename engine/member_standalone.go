@@ -327,7 +327,7 @@ func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 		return 0 // another member has just dropped the table
 	}
 	versions := b.shared.unexpired(t, convertVersions(b.replayedVersions(l, from, key), l.facts.Tables[t.name].Options, t.options))
-	versions = b.withReplayedAuthors(l, versions)
+	versions = b.withReplayedMetadata(l, versions)
 	p := t.partition(key)
 	again := replica.Reissued{Key: key}
 	edits, areEdits := b.replayedEdits(l, t, from, key, versions)

@@ -114,7 +114,7 @@ func (rb *rebase) applyChange(ctx context.Context, entry *Entry, versions []repl
 	if bytes.Equal(entry.Value, rb.base) {
 		return w.Value, nil
 	}
-	present := replica.Version{Value: entry.Value}.WithAuthor(sh.authorOfOtherSide(versions, nil).WithNotes(""))
+	present := replica.Version{Value: entry.Value}.WithAuthor(sh.metadataOfOtherSide(versions, nil).WithNotes(""))
 	for _, v := range entry.Siblings {
 		if !v.Deleted { // the entry exists, so a delete has lost
 			present.Stamp = max(present.Stamp, v.Stamp)

@@ -324,7 +324,7 @@ func (e *Engine) settleBefore(ctx context.Context, t *table, next *replica.Write
 		Context: contextOf(r.seen), Edit: &edit, Settles: true, BaseCreated: e.shared.creationOfRead(t, key, r.versions),
 	}
 	if writer := editOf(next).Writer; writer == merge.Saver || writer == merge.Device {
-		w.Author = e.shared.authorOfOtherSide(r.versions, next.Edit.Parents)
+		w.Author = e.shared.metadataOfOtherSide(r.versions, next.Edit.Parents)
 	}
 	_, err := e.applyAfterSettlements(ctx, writeRequest{table: t, level: uncheckedLevel}, []replica.Write{w})
 	if err == nil && entry.Conflict != "" {

@@ -71,8 +71,8 @@ type Ancestry struct {
 	// fromRoot is set if nothing precedes the list: the key was created by these ancestors or, if
 	// there are none, by the version itself.
 	fromRoot bool
-	// hasOnlyAuthor is set if the version has no ancestry, and this one exists only for author.
-	hasOnlyAuthor bool
+	// hasOnlyMetadata is set if the version has no ancestry, and this one exists only for metadata.
+	hasOnlyMetadata bool
 	// The fields from here to history are local to the replica and guarded by its lock. isCandidate is set
 	// once the history is gone and the ancestry is waiting to be forgotten.
 	isCandidate bool
@@ -81,8 +81,8 @@ type Ancestry struct {
 	numLogged  uint32
 	lastLogged uint64
 	history    *history
-	// author is that of the version itself, or nil; see author.go.
-	author *merge.Author
+	// metadata is that of the version itself, or nil; see metadata.go.
+	metadata *merge.Metadata
 }
 
 // ancestorRef is one entry of an ancestry. It is linear if it was not concurrent with any other
@@ -98,7 +98,7 @@ func (v Version) compareAge(w Version) int {
 }
 
 // isNone reports whether the version has no ancestry, not even an empty one.
-func (anc *Ancestry) isNone() bool { return anc == nil || anc.hasOnlyAuthor }
+func (anc *Ancestry) isNone() bool { return anc == nil || anc.hasOnlyMetadata }
 
 // isForgotten reports whether the version had an ancestry that this replica no longer has.
 func (anc *Ancestry) isForgotten() bool {
@@ -400,7 +400,7 @@ func (r *Replica) canOmitValues(vs []Version, isSingleCovering bool) bool {
 // mergeAncestries sets the ancestries of merged, the result of merging the local versions old with
 // those that arrived. It restores a forgotten ancestry from the peer's copy if there is a conflict,
 // and fills in every ancestor's value that either side has. Values from the peer are copied.
-// Each version keeps its author.
+// Each version keeps its metadata.
 func mergeAncestries(merged, old, arrived []Version) {
 	for i, v := range merged {
 		mine, theirs := ancestryOfDot(old, v.Dot), ancestryOfDot(arrived, v.Dot)
@@ -416,11 +416,11 @@ func mergeAncestries(merged, old, arrived []Version) {
 		case isOnlyTheirsListed && needsAncestry(v, merged, old):
 			merged[i].Past = theirs.withValues(old, arrived)
 		}
-		author := mine.storedAuthor()
-		if theirs.storedAuthor() != nil && !hasDot(old, v.Dot) {
-			author = theirs.author
+		metadata := mine.storedMetadata()
+		if theirs.storedMetadata() != nil && !hasDot(old, v.Dot) {
+			metadata = theirs.metadata
 		}
-		merged[i].Past = merged[i].Past.withAuthor(author)
+		merged[i].Past = merged[i].Past.withMetadata(metadata)
 	}
 }
 

@@ -157,7 +157,7 @@ func (r *Replica) CollectAged(known []clock.Actor) int {
 	for _, key := range due {
 		e := r.objects.load(key, &r.scratch.old)
 		r.scratch.next[0] = e.Versions[0]
-		r.scratch.next[0].Past = r.forgotten.withAuthor(e.Versions[0].Author())
+		r.scratch.next[0].Past = r.forgotten.withMetadata(e.Versions[0].metadata())
 		r.swap(e, Object{Versions: r.scratch.next[:], Context: e.Context})
 	}
 	r.scratch = scratch{}

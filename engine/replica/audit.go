@@ -108,7 +108,7 @@ func (r *Replica) Reissue(key string, vs []Version, now clock.Timestamp) []clock
 	for _, v := range vs {
 		dot := r.newDot(key)
 		again := Version{Dot: dot, Stamp: r.nextStamp(now, floor, 0), Value: bytes.Clone(v.Value), Deleted: v.Deleted, Ends: v.Ends}
-		next.Versions = withVersion(next.Versions, again.WithAuthor(v.Author()))
+		next.Versions = withVersion(next.Versions, again.withOnlyMetadata(v.metadata()))
 		r.outbox.add(old.at, dot, false)
 		dots = append(dots, dot)
 	}

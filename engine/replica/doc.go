@@ -45,7 +45,7 @@
 //   - receipts.go: the receipts of devices' writes, which package receipt keeps.
 //   - ancestry*.go: finding the common ancestor of siblings in any other table.
 //   - tombstones.go, expiry.go, version_tag.go: visible deletes, expiry and conditional writes.
-//   - stamp_tag.go, author.go: noting who wrote a version.
+//   - stamp_tag.go, metadata.go: a version's author, creation time and notes.
 //   - erase.go: removing the versions of an erased key.
 //   - audit.go, persist.go, listener.go: detecting corrupt memory, saving to disk, feeding
 //     watchers.

@@ -109,7 +109,7 @@ func (v Version) ForMerge() merge.Version {
 	if v.Deleted {
 		value = merge.Value{Kind: merge.Absent}
 	}
-	return merge.Version{Dot: v.Dot, Stamp: v.Stamp, EditStamp: v.editStamp(), Value: value, Author: v.Author()}
+	return merge.Version{Dot: v.Dot, Stamp: v.Stamp, EditStamp: v.editStamp(), Value: value, Author: v.metadata()}
 }
 
 // IsCurrent reports whether vs, in any order, are exactly the key's versions.
@@ -197,7 +197,7 @@ func (v *Version) valueForMerge() merge.Version {
 	if v == nil {
 		return merge.Version{}
 	}
-	return merge.Version{Dot: v.Dot, Stamp: v.Stamp, Value: merge.Value{Bytes: v.Value}, Author: v.Author()}
+	return merge.Version{Dot: v.Dot, Stamp: v.Stamp, Value: merge.Value{Bytes: v.Value}, Author: v.metadata()}
 }
 
 // newestValue returns the newest of the versions that is not a tombstone, or nil.

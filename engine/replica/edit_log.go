@@ -140,7 +140,7 @@ func (l *editLog) add(e LoggedEdit) {
 
 // isListed leaves out the writes that change nothing, such as a settlement or a new time to live.
 func (e *LoggedEdit) isListed() bool {
-	switch mark := e.Author.StoredNotes().Mark(); {
+	switch mark := merge.NotesOf(e.Version).Mark(); {
 	case mark == merge.Undo, mark == merge.Deletes:
 		return true
 	case mark == merge.CarriesLast:

@@ -226,7 +226,7 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 	if d.IsCreation() && len(old.Versions) == 0 {
 		buf[0].Past = r.rootAncestry // lets two clusters merge their creations after the records are gone
 	}
-	buf[0].Past = buf[0].Past.withAuthor(w.authorAt(buf[0].Stamp, r.notesOf(w, &s.key, d, buf[0])))
+	buf[0].Past = buf[0].Past.withMetadata(w.metadataAt(buf[0].Stamp, r.notesOf(w, &s.key, d, buf[0])))
 	// The token that Anna's put has returned may cover Bob's sibling, which she has never seen. If her next write
 	// stored that context, it would remove his edit.
 	hasWholeContext := !w.IsPartial && !w.hasPartialEdit()

@@ -7,8 +7,8 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/erasure"
 )
 
-// Provenance says when the version's value was created; see package erasure. It is stored with the author.
-func (v *Version) Provenance() erasure.Provenance { return v.Author().StoredProvenance() }
+// Provenance says when the version's value was created; see package erasure. It is stored with the metadata.
+func (v *Version) Provenance() erasure.Provenance { return v.metadata().StoredProvenance() }
 
 // KnowsErasures reports whether the replica has ever stored a version whose provenance has a mark.
 func (r *Replica) KnowsErasures() bool { return r.objects.knowsErasures }

@@ -73,11 +73,11 @@ func (c *cell) memory() int64 {
 	if w := c.wide(); w != nil {
 		return w.memory()
 	}
-	return c.flatMemory(len(c.encodedAuthor()))
+	return c.flatMemory(len(c.encodedMetadata()))
 }
 
-func (c *cell) flatMemory(authorSize int) int64 {
-	size := flatSize + int(c.keyLen) + c.valueSize() + authorSize + timesSize(c.flags&cellHasEditTime)
+func (c *cell) flatMemory(metadataSize int) int64 {
+	size := flatSize + int(c.keyLen) + c.valueSize() + metadataSize + timesSize(c.flags&cellHasEditTime)
 	if c.flags&(cellExpires|cellDeleted) == 0 {
 		return slotBytes + allocated(size)
 	}
@@ -101,12 +101,12 @@ func (w *wideCell) memory() int64 {
 	return n
 }
 
-// memory returns what the value, the author and the ancestry of a version take. Siblings share the values of
+// memory returns what the value, the metadata and the ancestry of a version take. Siblings share the values of
 // their common ancestors, so those in counted, which may be nil, are left out.
 func (v *Version) memory(counted *Ancestry) int64 {
-	n := allocated(len(v.Value)) + int64(v.Author().Bytes())
+	n := allocated(len(v.Value)) + int64(v.metadata().Bytes())
 	refs := v.Past.list()
-	if len(refs) == 0 && v.Author() == nil {
+	if len(refs) == 0 && v.metadata() == nil {
 		return n
 	}
 	n += ancestryBytes + ancestorBytes*int64(len(refs))
@@ -132,7 +132,7 @@ func MemoryOf(key string, vs []Version, o Options) (n int64) {
 	case !new(cells).isFlat(key, &vs[0]):
 		return n + (&wideCell{name: key, one: vs[0]}).memory()
 	}
-	return n + (&cell{flags: flagsOf(&vs[0]), keyLen: uint8(len(key)), valueLen: uint16(len(vs[0].Value))}).flatMemory(authorSize(vs[0].Author()))
+	return n + (&cell{flags: flagsOf(&vs[0]), keyLen: uint8(len(key)), valueLen: uint16(len(vs[0].Value))}).flatMemory(metadataSize(vs[0].metadata()))
 }
 
 // noteDirty adds a key that is about to change from old to next to the dirty set.
@@ -221,7 +221,7 @@ func (r *Replica) MergeCost(p *Packed, base clock.Context) MergeCost {
 // arrival is what an object has that the replica lacks.
 type arrival struct {
 	isNew, hasValue bool
-	// values is the memory of the new values, and bases that of new authors, ancestors and records.
+	// values is the memory of the new values, and bases that of new metadata, ancestors and records.
 	values, bases int64
 }
 
@@ -233,7 +233,7 @@ func (r *Replica) arriving(p *Packed) (a arrival) {
 			continue
 		}
 		a.isNew, a.hasValue, a.values = true, a.hasValue || !v.Deleted, a.values+allocated(len(v.Value))
-		a.bases += int64(v.Author().Bytes())
+		a.bases += int64(v.metadata().Bytes())
 		for _, e := range v.Past.list() {
 			if !r.has(e.Dot) {
 				a.bases += ancestorBytes + allocated(len(e.Value))
@@ -326,7 +326,7 @@ func (r *Replica) forgetAncestries(key string) {
 	for i, v := range next {
 		if v.hasAncestors() {
 			r.histories.remove(v.Past)
-			next[i].Past = r.forgotten.withAuthor(v.Author())
+			next[i].Past = r.forgotten.withMetadata(v.metadata())
 		}
 	}
 	r.swap(e, Object{Versions: next, Context: e.Context})

@@ -26,7 +26,7 @@ func TestMemoryIsCloseToTheHeap(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	self, absent := clock.ActorFrom([16]byte{1}), clock.ActorFrom([16]byte{2})
 	ends, alone := replica.InstantOf(1<<40), replica.Write{Alone: true}
-	author := &merge.Author{User: "0b0e7d3c-5a41-4b6f-9c1d-2f8a6e4b7c90"}
+	author := &merge.Metadata{User: "0b0e7d3c-5a41-4b6f-9c1d-2f8a6e4b7c90"}
 	for _, c := range []struct {
 		name             string
 		keys, valueBytes int
@@ -62,7 +62,7 @@ func TestMemoryIsCloseToTheHeap(t *testing.T) {
 				for i := range c.keys {
 					w.Key, w.Value = fmt.Sprintf("user:%010d", i), value
 					if w.Author != nil { // each write has its own
-						w.Author = &merge.Author{User: strings.Clone(author.User)}
+						w.Author = &merge.Metadata{User: strings.Clone(author.User)}
 					}
 					_, err := r.Set(w)
 					require.NoError(t, err)

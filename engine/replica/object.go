@@ -22,7 +22,7 @@ type Version struct {
 	// when the version becomes an ancestor.
 	EditTime Instant
 	// Past is the version's ancestry: the versions that it overwrote. It is nil if there were none
-	// or the writer did not know them, unless it holds the version's author. See [Base].
+	// or the writer did not know them, unless it holds the version's metadata. See [Base].
 	Past *Ancestry
 }
 

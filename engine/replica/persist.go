@@ -263,7 +263,7 @@ func (anc *Ancestry) withoutHistory() *Ancestry {
 	if anc == nil {
 		return nil
 	}
-	return &Ancestry{ancestors: anc.ancestors, gap: anc.gap, fromRoot: anc.fromRoot, hasOnlyAuthor: anc.hasOnlyAuthor, author: anc.author}
+	return &Ancestry{ancestors: anc.ancestors, gap: anc.gap, fromRoot: anc.fromRoot, hasOnlyMetadata: anc.hasOnlyMetadata, metadata: anc.metadata}
 }
 
 // readState decodes the output of appendState into r and returns the audit sum stored in it.
@@ -399,7 +399,7 @@ func (r *Replica) CoverRetired(a clock.Actor, accepted clock.Entry) {
 
 func (o Object) renamed(rename func(clock.Actor) clock.Actor) (out Object) {
 	for _, v := range o.Versions {
-		v.Dot.Actor, v.Past = rename(v.Dot.Actor), onlyAuthor(v.Author())
+		v.Dot.Actor, v.Past = rename(v.Dot.Actor), onlyMetadata(v.metadata())
 		out.Versions = withVersion(out.Versions, v)
 	}
 	if len(o.Context) > 0 {

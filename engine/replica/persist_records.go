@@ -112,7 +112,7 @@ func (r *Replica) storedSource(key string) *merge.Version {
 }
 
 func (r *Replica) encodeRecord(key string, record merge.Record, mayDepend bool) []byte {
-	r.objects.hasAuthors = r.objects.hasAuthors || record.Author != nil
+	r.objects.hasMetadata = r.objects.hasMetadata || record.Author != nil
 	p := Packed{Key: key, Records: []merge.Record{record}}
 	// A long history that moves to a new disk must not be written all at once when its key next changes.
 	hasRoom := len(r.dependents.byKey[key]) <= maxRepatched

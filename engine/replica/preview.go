@@ -43,7 +43,7 @@ func (r *Replica) previewEdit(w *Write, old *entry) (_ Preview, ok bool) {
 	}
 	v := r.previewVersion(w, old.Versions)
 	v.EditTime = r.editTimeOf(w, &s.key, &d, old.Versions, v.Stamp)
-	v = v.WithAuthor(v.Author().WithNotes(r.notesOf(w, &s.key, &d, v)))
+	v = v.withOnlyMetadata(v.metadata().WithNotes(r.notesOf(w, &s.key, &d, v)))
 	if d.NeedsTombstone {
 		if s.key.HasExpired { // no handler sees that tombstone
 			return Preview{}, false

@@ -17,7 +17,7 @@ type Delta struct {
 	Base    clock.Context
 	Objects []Packed
 
-	omitsAuthors, keepsNotes bool
+	omitsMetadata, keepsNotes bool
 	// The rest is described in wire_patches.go.
 	allowsPatches, allowsPatchedNotes bool
 	expandedBytes                     int
@@ -211,7 +211,7 @@ func (p Packed) copied() Packed {
 	p.Dots, p.Records = slices.Clone(p.Dots), nil
 	p.Object.Versions = slices.Clone(p.Object.Versions)
 	for i, v := range p.Object.Versions {
-		p.Object.Versions[i].Value, p.Object.Versions[i].Past = slices.Clone(v.Value), onlyAuthor(v.Author())
+		p.Object.Versions[i].Value, p.Object.Versions[i].Past = slices.Clone(v.Value), onlyMetadata(v.metadata())
 	}
 	return p
 }
@@ -243,10 +243,10 @@ func copyNewValues(versions, old []Version) (isBorrowed bool) {
 }
 
 // internAncestry replaces an empty ancestry with one of the replica's two shared instances, unless it has
-// an author.
+// metadata.
 func (r *Replica) internAncestry(p *Ancestry) *Ancestry {
 	switch {
-	case p.storedAuthor() != nil:
+	case p.storedMetadata() != nil:
 		return p
 	case p.isForgotten():
 		return r.forgotten

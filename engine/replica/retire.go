@@ -136,7 +136,7 @@ func (r *Replica) reissueKey(key string, isAbandoned func(clock.Dot) bool) []clo
 	var dots []clock.Dot
 	for _, v := range Canonical(old.Versions) { // the new dots order those whose timestamps differ only in their tags
 		if isAbandoned(v.Dot) {
-			v.Past = onlyAuthor(r.taggedUsers.authorOf(&v))
+			v.Past = onlyMetadata(r.taggedUsers.metadataOf(&v))
 			v.Dot = r.newDot(key)
 			v.Stamp = r.untagged(v.Stamp)
 			dots = append(dots, v.Dot)

@@ -30,7 +30,7 @@ func (r *Replica) SealEdits(a clock.Actor, accepted clock.Entry, successor clock
 		}
 		had, accepted = agreed.Intersect(had), agreed.Intersect(accepted)
 	}
-	s := &merge.Succession{Actor: a, Successor: successor, Accepted: accepted, Had: had, AuthorOf: r.authorOfEdit}
+	s := &merge.Succession{Actor: a, Successor: successor, Accepted: accepted, Had: had, AuthorOf: r.metadataOfEdit}
 	lost := had.Minus(accepted)
 	keys := r.threeWay.edits.RenameLost(s)
 	var renamed []Reissued
@@ -51,8 +51,8 @@ func (r *Replica) IsOpen(a clock.Actor) bool {
 	return !isFinal && !r.clock.Entry(a).IsEmpty()
 }
 
-func (r *Replica) authorOfEdit(v merge.Version) *merge.Author {
-	return r.taggedUsers.authorOf(new(Version{Dot: v.Dot, Stamp: v.Stamp}.WithAuthor(v.Author)))
+func (r *Replica) metadataOfEdit(v merge.Version) *merge.Metadata {
+	return r.taggedUsers.metadataOf(new(Version{Dot: v.Dot, Stamp: v.Stamp}.withOnlyMetadata(v.Author)))
 }
 
 // addSuccessor enters the successor into the clock and the stored contexts. It has no mutations with the accepted
@@ -105,15 +105,15 @@ func (r *Replica) renameLostVersions(s *merge.Succession, edited []string) []Rei
 	return out
 }
 
-// withoutAncestors returns the ancestry that a lost version keeps: its author, and whether it has created the key.
+// withoutAncestors returns the ancestry that a lost version keeps: its metadata, and whether it has created the key.
 func (r *Replica) withoutAncestors(v Version) *Ancestry {
-	author := r.taggedUsers.authorOf(&v)
+	metadata := r.taggedUsers.metadataOf(&v)
 	if v.Past.isRoot() {
 		// Once the record has been collected, only this tells keepPlace that a plan can apply the version as a
 		// creation.
-		return r.rootAncestry.withAuthor(author)
+		return r.rootAncestry.withMetadata(metadata)
 	}
-	return onlyAuthor(author)
+	return onlyMetadata(metadata)
 }
 
 // hasOldNames reports whether a peer's delta covers lost edits under their old dots, because the peer has not finalized

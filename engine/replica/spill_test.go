@@ -46,7 +46,7 @@ func (sp *spiller) newReplica(id byte) *replica.Replica {
 }
 
 func (sp *spiller) write(r *replica.Replica, key string, value []byte) {
-	_, err := r.Write(replica.Write{Key: key, Value: value, Now: 1 << 20, Author: &merge.Author{User: "anna"}, OmitsAncestry: true})
+	_, err := r.Write(replica.Write{Key: key, Value: value, Now: 1 << 20, Author: &merge.Metadata{User: "anna"}, OmitsAncestry: true})
 	require.NoError(sp.t, err)
 	r.Discard()
 }

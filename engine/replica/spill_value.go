@@ -74,7 +74,7 @@ func (s *Spilled) With(b []byte) (_ Version, ok bool) {
 	}
 	v := s.head
 	v.Value = b[:n:n]
-	v.Past = v.Past.withAuthor(v.Author().WithNotes(merge.Notes(b[n:])))
+	v.Past = v.Past.withMetadata(v.metadata().WithNotes(merge.Notes(b[n:])))
 	return v, true
 }
 
@@ -129,10 +129,10 @@ func (cs *cells) pastWithoutNotes(v *Version) *Ancestry {
 	case v.Past.isForgotten():
 		past = cs.forgotten
 	}
-	a := v.Author().WithNotes("")
-	if a == nil {
+	m := v.metadata().WithNotes("")
+	if m == nil {
 		return past
 	}
-	provenance := erasure.Provenance(strings.Clone(string(a.Provenance)))
-	return past.withAuthor(&merge.Author{User: strings.Clone(a.User), Device: a.Device, Provenance: provenance})
+	provenance := erasure.Provenance(strings.Clone(string(m.Provenance)))
+	return past.withMetadata(&merge.Metadata{User: strings.Clone(m.User), Device: m.Device, Provenance: provenance})
 }

@@ -10,7 +10,7 @@ import "github.com/kvnode/kvnode/clock"
 // each of the others is one tag. A write takes the next timestamp that has its tag, so a replica has 64
 // tagged timestamps per millisecond, and 8,192 without a tag. If tagged writes come faster, the
 // timestamps run ahead of the time, up to maxTagLead. Further writes get no tag, and store
-// their author instead (see author.go).
+// their author instead (see metadata.go).
 //
 // A tag means something only together with the actor of the version's dot. So a version that gets
 // another dot loses its tag.

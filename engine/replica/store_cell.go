@@ -19,7 +19,7 @@ type cell struct {
 	sum   sum128 // the key's fingerprint
 	flags uint8
 	// The remaining fields are used by flat cells only. author and context are IDs in the intern
-	// tables of cells; the former is the dot's actor. valueLen includes the bit cellHasAuthor and,
+	// tables of cells; the former is the dot's actor. valueLen includes the bit cellHasMetadata and,
 	// also in a wide cell, cellIsSpilled.
 	keyLen          uint8
 	valueLen        uint16
@@ -27,7 +27,7 @@ type cell struct {
 }
 
 // flatCell is the common case: a single version without ancestors. The key, the value, the expiry
-// time, the edit time and the encoded author follow it in the same allocation, which has no pointers
+// time, the edit time and the encoded metadata follow it in the same allocation, which has no pointers
 // for the garbage collector to scan.
 type flatCell struct {
 	cell
@@ -66,8 +66,8 @@ const (
 	// maxFlatValue is the largest value in a flat cell. Above it, rounding up to the allocator's
 	// size class wastes more than a wide cell costs.
 	maxFlatValue = 1536
-	// cellHasAuthor is a bit of valueLen, because the flags have none left.
-	cellHasAuthor = 1 << 15
+	// cellHasMetadata is a bit of valueLen, because the flags have none left.
+	cellHasMetadata = 1 << 15
 	// cellIsSpilled is another. It says that the stored value is a locator; see spill.go.
 	cellIsSpilled = 1 << 14
 )
@@ -102,7 +102,7 @@ func (c *cell) tail(from, n int) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(c)), flatSize+from+n)[flatSize+from:]
 }
 
-func (c *cell) valueSize() int { return int(c.valueLen &^ (cellHasAuthor | cellIsSpilled)) }
+func (c *cell) valueSize() int { return int(c.valueLen &^ (cellHasMetadata | cellIsSpilled)) }
 
 // isSpilled reports whether the value is out of memory. c may be nil.
 func (c *cell) isSpilled() bool { return c != nil && c.valueLen&cellIsSpilled != 0 }
@@ -125,7 +125,7 @@ func largeBytes(size int) int64 {
 	return int64(size)
 }
 
-func (c *cell) hasAuthor() bool { return c.valueLen&cellHasAuthor != 0 }
+func (c *cell) hasMetadata() bool { return c.valueLen&cellHasMetadata != 0 }
 
 func (c *cell) value() []byte { return c.tail(int(c.keyLen), c.valueSize()) }
 
@@ -143,25 +143,25 @@ func (c *cell) editTime() []byte {
 	return c.tail(int(c.keyLen)+c.valueSize()+timesSize(c.flags&cellExpires), len(Instant{}))
 }
 
-func (c *cell) authorOffset() int { return int(c.keyLen) + c.valueSize() + timesSize(c.flags) }
+func (c *cell) metadataOffset() int { return int(c.keyLen) + c.valueSize() + timesSize(c.flags) }
 
-// encodedAuthor returns the encoding of a flat cell's author, or nil if it has none.
-func (c *cell) encodedAuthor() []byte {
-	if !c.hasAuthor() {
+// encodedMetadata returns the encoding of a flat cell's metadata, or nil if it has none.
+func (c *cell) encodedMetadata() []byte {
+	if !c.hasMetadata() {
 		return nil
 	}
-	userLen, deviceLen := parseAuthorHeader(c.tail(c.authorOffset(), authorHeaderSize))
-	return c.tail(c.authorOffset(), authorHeaderSize+userLen+deviceLen)
+	userLen, deviceLen := parseMetadataHeader(c.tail(c.metadataOffset(), metadataHeaderSize))
+	return c.tail(c.metadataOffset(), metadataHeaderSize+userLen+deviceLen)
 }
 
-// decodedAuthor returns the author of a flat cell that has one. Retaining it keeps the cell alive.
-func (c *cell) decodedAuthor() *merge.Author {
-	encoded := c.encodedAuthor()
-	userLen, _ := parseAuthorHeader(encoded)
-	rest := encoded[authorHeaderSize:]
-	a := authorFrom(unsafe.String(unsafe.SliceData(rest), userLen))
-	copy(a.Device[:], rest[userLen:])
-	return a
+// decodedMetadata returns the metadata of a flat cell that has one. Retaining it keeps the cell alive.
+func (c *cell) decodedMetadata() *merge.Metadata {
+	encoded := c.encodedMetadata()
+	userLen, _ := parseMetadataHeader(encoded)
+	rest := encoded[metadataHeaderSize:]
+	m := metadataFrom(unsafe.String(unsafe.SliceData(rest), userLen))
+	copy(m.Device[:], rest[userLen:])
+	return m
 }
 
 // timesSize returns the size of the times that follow the value of a flat cell with these flags.
@@ -195,8 +195,8 @@ type cells struct {
 	forgotten, rootAncestry *Ancestry
 	// bytes is the memory of all cells; see cell.memory.
 	bytes int64
-	// hasAuthors and knowsErasures are the results of those methods of Replica.
-	hasAuthors, knowsErasures bool
+	// hasMetadata and knowsErasures are the results of those methods of Replica.
+	hasMetadata, knowsErasures bool
 	// latestCreation is the result of Replica.LatestCreation.
 	latestCreation erasure.Time
 	// scratch is nil unless values may leave memory.
@@ -252,8 +252,8 @@ func (cs *cells) decode(c *cell, v *Version, loadIf uint16) bool {
 	case c.flags&cellForgotten != 0:
 		v.Past = cs.forgotten
 	}
-	if c.hasAuthor() {
-		v.Past = v.Past.withAuthor(c.decodedAuthor())
+	if c.hasMetadata() {
+		v.Past = v.Past.withMetadata(c.decodedMetadata())
 	}
 	return true
 }
@@ -307,7 +307,7 @@ func (cs *cells) setContext(c *cell, ctx clock.Context) bool {
 func (cs *cells) replace(old *cell, e *entry) *cell {
 	cs.release(old)
 	for i := range e.Versions {
-		cs.hasAuthors = cs.hasAuthors || e.Versions[i].Author() != nil
+		cs.hasMetadata = cs.hasMetadata || e.Versions[i].metadata() != nil
 		if p := e.Versions[i].Provenance(); p != "" {
 			cs.noteProvenance(p)
 		}
@@ -361,13 +361,13 @@ func (cs *cells) isFlat(key string, v *Version) bool {
 }
 
 // flatten returns a flat cell that holds e. It reuses c if the flags and the value are unchanged, and
-// there is no author before or after.
+// there is no metadata before or after.
 func (cs *cells) flatten(c *cell, e *entry) *cell {
 	v := &e.Versions[0]
 	flags := flagsOf(v)
-	isReusable := c != nil && c.flags == flags && !c.hasAuthor() && !c.isSpilled() && v.Author() == nil
+	isReusable := c != nil && c.flags == flags && !c.hasMetadata() && !c.isSpilled() && v.metadata() == nil
 	if !isReusable || !bytes.Equal(c.value(), v.Value) {
-		c = newFlat(e.at.key, v.Value, v.Author(), flags)
+		c = newFlat(e.at.key, v.Value, v.metadata(), flags)
 	}
 	if flags&cellExpires != 0 {
 		copy(c.expiry(), v.Ends[:])
@@ -388,15 +388,15 @@ func (cs *cells) flatten(c *cell, e *entry) *cell {
 	return c
 }
 
-func newFlat(key string, value []byte, author *merge.Author, flags uint8) *cell {
-	size := flatSize + len(key) + len(value) + timesSize(flags) + authorSize(author)
+func newFlat(key string, value []byte, metadata *merge.Metadata, flags uint8) *cell {
+	size := flatSize + len(key) + len(value) + timesSize(flags) + metadataSize(metadata)
 	c := (*cell)(unsafe.Pointer(unsafe.SliceData(make([]uint64, (size+7)/8))))
 	c.flags, c.keyLen, c.valueLen = flags, uint8(len(key)), uint16(len(value))
 	copy(c.tail(0, len(key)), key)
 	copy(c.value(), value)
-	if author != nil {
-		c.valueLen |= cellHasAuthor
-		appendAuthor(c.tail(c.authorOffset(), authorSize(author))[:0], author)
+	if metadata != nil {
+		c.valueLen |= cellHasMetadata
+		appendMetadata(c.tail(c.metadataOffset(), metadataSize(metadata))[:0], metadata)
 	}
 	return c
 }

@@ -124,7 +124,7 @@ func (d *decoder) ancestries(vs []Version) {
 	ancestors := d.ancestors(n - 1)
 	hasNone := true
 	for i := range vs {
-		vs[i].Past = d.ancestry(ancestors).withAuthor(vs[i].Author())
+		vs[i].Past = d.ancestry(ancestors).withMetadata(vs[i].metadata())
 		if p := vs[i].Past; len(p.list()) > 0 && p.ancestors[len(p.ancestors)-1].compareAge(vs[i]) >= 0 {
 			d.fail("ancestor that is not older")
 		}
@@ -148,7 +148,7 @@ func (d *decoder) asFromRoot(p *Ancestry) *Ancestry {
 			d.root = d.buf.ancestries.one()
 			d.root.fromRoot = true
 		}
-		return d.root.withAuthor(p.storedAuthor())
+		return d.root.withMetadata(p.storedMetadata())
 	}
 	p.fromRoot = len(p.ancestors) > 0
 	return p

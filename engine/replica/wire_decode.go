@@ -215,20 +215,20 @@ func (d *decoder) object() Packed {
 // actorIndex reads an index into the list of actors. It returns -1 on error.
 func (d *decoder) actorIndex() int { return d.asActorIndex(d.uvarint()) }
 
-// versionStart is actorIndex where an author and an edit time may come first. v has only these two.
+// versionStart is actorIndex where metadata and an edit time may come first. v has only these two.
 func (d *decoder) versionStart() (v Version, index int) {
 	i := d.uvarint()
 	var notes merge.Notes
-	if i == uint64(len(d.actors)+notesMark) {
+	if i == uint64(len(d.actors)+notesEscape) {
 		notes = d.patchedNotes()
 		i = d.uvarint()
 	}
-	if i == uint64(len(d.actors)+authorMark) {
-		v.Past = onlyAuthor(d.author())
+	if i == uint64(len(d.actors)+metadataEscape) {
+		v.Past = onlyMetadata(d.metadata())
 		i = d.uvarint()
 	}
 	if notes != "" {
-		v.Past = onlyAuthor(v.Author().WithNotes(notes))
+		v.Past = onlyMetadata(v.metadata().WithNotes(notes))
 	}
 	if i == uint64(len(d.actors)) {
 		if copy(v.EditTime[:], d.bytes(len(v.EditTime))); v.EditTime.IsNever() {

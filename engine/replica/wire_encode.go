@@ -42,8 +42,8 @@ const (
 //
 // A delete has one zero before its counter, and no value. A version that expires has two zeros
 // there, followed by its expiry time. A version that has an edit time begins with the number of actors,
-// which is no index, and that time. Only three-way tables have any. A version that stores its author has,
-// before that, the number of actors plus one, and the author; see author.go.
+// which is no index, and that time. Only three-way tables have any. A version that stores its metadata has,
+// before that, the number of actors plus one, and the metadata; see metadata.go.
 //
 // Actors are encoded as indexes into the actor list, and successive dots of one actor as
 // differences. Numbers are unsigned varints; timestamps are eight bytes, big-endian.
@@ -55,7 +55,7 @@ func (d Delta) appendTo(b []byte, implied []clock.Dot) []byte {
 	if version != patchesVersion {
 		b = slices.Grow(b, d.likelySize())
 	}
-	e := encoder{b: append(b, version), omitsAuthors: d.omitsAuthors, keepsNotes: d.keepsNotes, hasPatches: version == patchesVersion}
+	e := encoder{b: append(b, version), omitsMetadata: d.omitsMetadata, keepsNotes: d.keepsNotes, hasPatches: version == patchesVersion}
 	e.actors(d, implied)
 	e.uvarint(uint64(len(d.Objects)))
 	for _, p := range d.Objects {
@@ -79,7 +79,7 @@ func (d Delta) likelySize() int {
 	for i := range d.Objects {
 		n += len(d.Objects[i].Key) + minObjectSize
 		for _, v := range d.Objects[i].Object.Versions {
-			n += versionSize + len(v.Value) + ancestorSize*len(v.Past.list()) + sizeOfAuthor(v.Author())
+			n += versionSize + len(v.Value) + ancestorSize*len(v.Past.list()) + sizeOfMetadata(v.metadata())
 		}
 	}
 	return n
@@ -94,7 +94,7 @@ func (d Delta) sizeOfHead() int {
 func (d Delta) sizeOf(p Packed) int {
 	n := objectSize + len(p.Key)
 	for _, v := range p.Object.Versions {
-		n += versionSize + len(v.Value) + d.sizeOfActor(v.Dot.Actor) + sizeOfAuthor(v.Author())
+		n += versionSize + len(v.Value) + d.sizeOfActor(v.Dot.Actor) + sizeOfMetadata(v.metadata())
 		if !v.Ends.IsNever() {
 			n += 2 + len(v.Ends)
 		}
@@ -136,7 +136,7 @@ type encoder struct {
 	b     []byte
 	index actorList
 
-	omitsAuthors, keepsNotes bool
+	omitsMetadata, keepsNotes bool
 
 	hasPatches    bool
 	sources       valueSources
@@ -226,7 +226,7 @@ func (e *encoder) editTime(at Instant) {
 }
 
 func (e *encoder) version(v Version) {
-	e.author(e.patchedNotes(v.Author()))
+	e.metadata(e.patchedNotes(v.metadata()))
 	e.editTime(v.EditTime)
 	e.actorIndex(v.Dot.Actor)
 	if v.Deleted {

@@ -9,10 +9,10 @@ import (
 )
 
 // A version inherits most of its field stamps, so the outbox sends long notes as a patch against those of an earlier
-// version. Such a version begins with the number of actors plus notesMark, the dot of the source, and the patch with its
+// version. Such a version begins with the number of actors plus notesEscape, the dot of the source, and the patch with its
 // length. A receiver that lacks the source leaves the object out, as it does for the patch of a value.
 const (
-	notesMark = 2
+	notesEscape = 2
 	// minPatchedNotes is the size of four stamps.
 	minPatchedNotes = 128
 	maxNotesBytes   = 16 << 10
@@ -24,14 +24,14 @@ func (d Delta) WithPatchedNotes() Delta {
 	return d
 }
 
-// WithNotes returns a delta that has the authors with notes, despite WithoutAuthors.
+// WithNotes returns a delta that has the metadata with notes, despite WithoutAuthors.
 func (d Delta) WithNotes() Delta {
 	d.keepsNotes = true
 	return d
 }
 
 // Notes returns what the version carries for merges.
-func (v *Version) Notes() merge.Notes { return v.Author().StoredNotes() }
+func (v *Version) Notes() merge.Notes { return v.metadata().StoredNotes() }
 
 // NotesOf returns the notes of a version that a key has or has recently had. It is read-only.
 func (r *Replica) NotesOf(key string, d clock.Dot) merge.Notes {
@@ -63,23 +63,23 @@ func (r *Replica) notesSourceOf(p *Packed, isNew func(clock.Dot) bool) *merge.Ve
 	return &longest
 }
 
-// patchedNotes appends the notes of an author, who may be nil, if they can be a patch. It returns what is left to encode.
-func (e *encoder) patchedNotes(a *merge.Author) *merge.Author {
+// patchedNotes appends the notes of metadata, which may be nil, if they can be a patch. It returns what is left to encode.
+func (e *encoder) patchedNotes(m *merge.Metadata) *merge.Metadata {
 	source := e.sources.notes
-	if source == nil || len(a.StoredNotes()) < minPatchedNotes {
-		return a
+	if source == nil || len(m.StoredNotes()) < minPatchedNotes {
+		return m
 	}
-	p := patch.Make(source.Value.Bytes, []byte(a.Notes), patch.XXH3)
+	p := patch.Make(source.Value.Bytes, []byte(m.Notes), patch.XXH3)
 	if p == nil {
-		return a
+		return m
 	}
-	e.uvarint(uint64(len(e.index.all()) + notesMark))
+	e.uvarint(uint64(len(e.index.all()) + notesEscape))
 	e.dot(source.Dot)
 	e.text(string(p))
-	return a.WithNotes("")
+	return m.WithNotes("")
 }
 
-// patchedNotes reads what follows a notesMark.
+// patchedNotes reads what follows a notesEscape.
 func (d *decoder) patchedNotes() merge.Notes {
 	named := d.dot()
 	p := d.bytes(d.count(1))

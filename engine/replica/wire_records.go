@@ -11,7 +11,7 @@ import (
 // In a delta of recordsVersion, each object is followed by the number of its records, and by these:
 //
 //	record     flags, version, base, parents, rank, past, view, start, ID, number of expired parents
-//	version    the index of one of the object's versions; or an author and an edit time if any, a dot, a timestamp and a value
+//	version    the index of one of the object's versions; or metadata and an edit time if any, a dot, a timestamp and a value
 //	rank       the record's timestamp minus that of its rank
 //	past       pairs of actor and signed distance from its base, wherever the two differ
 //
@@ -50,7 +50,7 @@ func (d Delta) sizeOfRecords(p Packed) (n int) {
 		if !hasDot(p.Object.Versions, r.Dot) {
 			n += len(r.Value.Bytes)
 		}
-		n += sizeOfAuthor(r.Author)
+		n += sizeOfMetadata(r.Author)
 	}
 	return n
 }
@@ -102,7 +102,7 @@ func (e *encoder) record(r *merge.Record, versions []Version, base clock.Context
 	if e.uvarint(flagsOfRecord(r, at >= 0)); at >= 0 {
 		e.uvarint(uint64(at))
 	} else {
-		e.author(r.Author)
+		e.metadata(r.Author)
 		if r.EditStamp != 0 {
 			e.editTime(instantOf(r.EditStamp))
 		}

@@ -73,7 +73,7 @@ type Write struct {
 	Tag Tag
 	// Author, unless it is nil, is stored with the version if that gets no tag. Its user must be shorter
 	// than 32 KiB.
-	Author *merge.Author
+	Author *merge.Metadata
 	// Provenance is stored with the version. BaseCreated is the creation time of what the client has read, or 0 if
 	// that was nothing. The replica ignores it.
 	Provenance  erasure.Provenance
@@ -192,7 +192,7 @@ func (r *Replica) mutate(w *Write, old, next *entry, buf *[1]Version) clock.Dot 
 	next.Context = r.stripped(old.Context, w.Context)
 	if !w.Delete || w.Visible {
 		stamp := r.stamp(w, old, ancestry)
-		buf[0] = Version{Dot: dot, Stamp: stamp, Deleted: w.Delete, Past: ancestry.withAuthor(w.authorAt(stamp, ""))}
+		buf[0] = Version{Dot: dot, Stamp: stamp, Deleted: w.Delete, Past: ancestry.withMetadata(w.metadataAt(stamp, ""))}
 		if !w.Delete {
 			buf[0].Value, buf[0].Ends = w.Value, w.Ends
 		}

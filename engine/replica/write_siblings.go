@@ -40,7 +40,7 @@ func (r *Replica) fork(w Write, old entry, kept []Version) Written {
 	for _, s := range w.Fork.Siblings {
 		stamp = r.nextStamp(w.Now, stamp, w.Tag)
 		done.Dot = r.newDot(w.Key)
-		past := ancestry.withAuthor(w.authorAt(stamp, ""))
+		past := ancestry.withMetadata(w.metadataAt(stamp, ""))
 		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: stamp, Value: s.Value, Deleted: s.Deleted, Ends: s.Ends, Past: past})
 		r.outbox.add(old.at, done.Dot, false)
 	}
@@ -126,7 +126,7 @@ func (r *Replica) Restore(w Write) (Written, error) {
 			return Written{}, fmt.Errorf("restore %q: %w", w.Key, err)
 		}
 	}
-	ancestry = ancestry.withAuthor(w.Author.WithProvenance(w.Provenance))
+	ancestry = ancestry.withMetadata(w.Author.WithProvenance(w.Provenance))
 	done := Written{New: true, Previous: old.Versions}
 	next := Object{Versions: kept, Context: old.Context}
 	for _, v := range missing {
@@ -174,7 +174,7 @@ func (r *Replica) bring(key string, vs []Version, skipsEqual bool) []clock.Dot {
 		if skipsEqual && slices.ContainsFunc(next.Versions, v.Equals) {
 			continue
 		}
-		v.Dot, v.Stamp, v.EditTime, v.Past = r.newDot(key), r.untagged(v.Time()), Instant{}, onlyAuthor(v.Author())
+		v.Dot, v.Stamp, v.EditTime, v.Past = r.newDot(key), r.untagged(v.Time()), Instant{}, onlyMetadata(v.metadata())
 		next.Versions = withVersion(next.Versions, v)
 		dots = append(dots, v.Dot)
 	}

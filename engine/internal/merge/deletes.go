@@ -43,7 +43,7 @@ func (m Mark) Requested() (_ Mark, keepsLast bool) {
 	return Unmarked, m == Deletes || m == CarriesLast
 }
 
-func (v Version) mark() Mark { return v.Author.StoredNotes().Mark() }
+func (v Version) mark() Mark { return NotesOf(v).Mark() }
 
 func (v Version) hasLastValue() bool { return v.mark() == Deletes || v.mark() == CarriesLast }
 

@@ -24,7 +24,7 @@ func (id ID) complement() ID {
 func (l *idLog) addRecord(r *Record) {
 	created := erasure.LongAgo
 	if mayCreateKey := r.Base.Kind != Present; mayCreateKey {
-		created = r.Author.StoredProvenance().Created()
+		created = ProvenanceOf(r.Version).Created()
 	}
 	l.addCreated(r.ID, r.Dot, created)
 }

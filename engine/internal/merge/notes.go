@@ -151,7 +151,7 @@ func (h *history) stampsOf(versions []Version, isSelected func(clock.Dot) bool) 
 func unionOfStamps(versions []Version, isSelected func(clock.Dot) bool) (u fieldstamp.Union) {
 	for _, v := range versions {
 		if v.Value.Kind == Present && isSelected(v.Dot) {
-			u.AddVersion(v.Author.StoredNotes().Stamps(), v.Time())
+			u.AddVersion(NotesOf(v).Stamps(), v.Time())
 		}
 	}
 	return u
@@ -161,7 +161,7 @@ func unionOfStamps(versions []Version, isSelected func(clock.Dot) bool) (u field
 func (s *Store) NotesOf(key string, current []Version, d clock.Dot) Notes {
 	for _, v := range current {
 		if v.Dot == d {
-			return v.Author.StoredNotes()
+			return NotesOf(v)
 		}
 	}
 	if i := s.indexOfOverwritten(key, d); i >= 0 {

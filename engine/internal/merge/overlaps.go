@@ -71,7 +71,7 @@ func (n Notes) overlaps() (o Overlaps) {
 // client of another version has read.
 func (s *Store) UnreadOverlaps(key string, versions []Version) (unread []Overlaps) {
 	for _, v := range versions {
-		notes := v.Author.StoredNotes()
+		notes := NotesOf(v)
 		if !notes.HasOverlaps() {
 			continue
 		}
@@ -82,7 +82,7 @@ func (s *Store) UnreadOverlaps(key string, versions []Version) (unread []Overlap
 		// Bob reads the merged value, Anna's autosave settles the key, and then Bob saves. He has not replaced the settlement.
 		hasRead := func(other Version) bool {
 			r := s.histories[key].find(other.Dot)
-			return r.hasEdit() && !other.Author.StoredNotes().HasOverlaps() && r.Past.coversAll(o.Merged)
+			return r.hasEdit() && !NotesOf(other).HasOverlaps() && r.Past.coversAll(o.Merged)
 		}
 		if !slices.ContainsFunc(versions, hasRead) {
 			unread = append(unread, o)

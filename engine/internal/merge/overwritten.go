@@ -44,15 +44,15 @@ func (o overwritten) size() int64 {
 // NoteOverwritten remembers a version that has been replaced, without copying its value. next is the key's
 // newest version with a value from now on, or the zero Version.
 func NoteOverwritten(s *Store, key string, v, next Version) {
-	o := overwritten{key: xxh3.HashString(key), dot: v.Dot, stamp: v.Stamp, value: v.Value.Bytes, created: v.Author.StoredProvenance().Created()}
-	o.notes = v.Author.StoredNotes()
+	o := overwritten{key: xxh3.HashString(key), dot: v.Dot, stamp: v.Stamp, value: v.Value.Bytes, created: ProvenanceOf(v).Created()}
+	o.notes = NotesOf(v)
 	if v.Value.isLarge() && !endsChain(v.Dot) {
 		if p := patch.Make(next.Value.Bytes, o.value, patch.XXH3); p != nil {
 			o.value, o.source = p, new(next.Dot)
 			o.notes = Notes(strings.Clone(string(o.notes))) // they may share their memory with the whole value
 		}
 	}
-	if next.Dot.IsZero() || next.Author.StoredProvenance() != v.Author.StoredProvenance() {
+	if next.Dot.IsZero() || ProvenanceOf(next) != ProvenanceOf(v) {
 		o.name = new(strings.Clone(key))
 	}
 	s.overwritten.push(o)
@@ -75,7 +75,7 @@ func (s *Store) indexOfOverwritten(key string, d clock.Dot) int {
 // CreationOf returns the creation time of the value that a write has stored, or 0 if that is no longer known.
 func (s *Store) CreationOf(key string, d clock.Dot) erasure.Time {
 	if r := s.histories[key].find(d); r != nil && r.Value.Kind == Present {
-		return r.Author.StoredProvenance().Created()
+		return ProvenanceOf(r.Version).Created()
 	}
 	if i := s.indexOfOverwritten(key, d); i >= 0 {
 		return s.overwritten.items[i].created

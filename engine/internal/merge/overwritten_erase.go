@@ -26,7 +26,7 @@ func EraseOverwritten(s *Store, until func(key string) clock.Timestamp, untilByH
 // RemoveErased drops the records of a key whose values were created before a time.
 func (s *Store) RemoveErased(key string, before erasure.Time) {
 	if h := s.histories[key]; h != nil {
-		s.drop(h, func(r *Record) bool { return r.Author.StoredProvenance().Created() < before })
+		s.drop(h, func(r *Record) bool { return ProvenanceOf(r.Version).Created() < before })
 	}
 }
 

@@ -392,12 +392,12 @@ type Call struct {
 // Calls returns the version with which the plan begins, as a creation, and then each edit. It leaves out the duplicates
 // within runs.
 func (p Plan) Calls() []Call {
-	p.first.Author = p.first.Author.WithNotes("") // as a restore, it would not be added to the value that it meets
+	SetNotes(&p.first, "") // as a restore, it would not be added to the value that it meets
 	calls := []Call{{p.first.whole(), Value{Kind: Absent}, p.firstID}}
 	if p.last.Kind == Present { // a delete keeps its last value only as an edit of that
 		created := p.first
 		created.Value = p.last.whole()
-		p.first.Author = p.first.Author.WithNotes(newNotes("", "", Deletes))
+		SetNotes(&p.first, newNotes("", "", Deletes))
 		calls = []Call{{Edit: created, Base: Value{Kind: Absent}}, {Edit: p.first, Base: created.Value}}
 	}
 	for _, s := range p.steps {

@@ -38,10 +38,10 @@ func (h *history) returnedSibling(other *Record, ranked []*Record) int {
 	}
 	for _, d := range h.more.marked {
 		marked := h.find(d)
-		if marked == nil || marked.Author.StoredNotes().lostRead() == "" {
+		if marked == nil || NotesOf(marked.Version).lostRead() == "" {
 			continue
 		}
-		hasLostRead := func(r *Record) bool { return h.descendsFrom(r, marked.Author.Notes.lostRead()) }
+		hasLostRead := func(r *Record) bool { return h.descendsFrom(r, NotesOf(marked.Version).lostRead()) }
 		first := h.root(other)
 		hasOnlyValue := (first == marked || first.Past.Covers(d)) && !hasLostRead(first)
 		if at := slices.IndexFunc(ranked, hasLostRead); hasOnlyValue && at >= 0 {

@@ -20,7 +20,7 @@ func TestStoredMarkMakesThePlanBeginWithTheLostVersion(t *testing.T) {
 	require.NoError(t, err)
 	lost, carried := versionAt(1), versionAt(2)
 	lost.Dot.Actor = clock.ActorFrom([clock.ActorSize]byte{0: 2, 15: 7}) // the successor
-	carried.Author = &merge.Author{Notes: merge.Notes(notes)}
+	carried.Author = &merge.Metadata{Notes: merge.Notes(notes)}
 	k := &merge.Key{Name: theKey, Versions: []merge.Version{carried, lost}, IsRetired: func(clock.Actor) bool { return false }}
 	var s merge.Store
 	s.Receive(theKey, []merge.Record{{Version: lost}, {Version: carried, Rank: merge.Rank{Class: merge.Current}}}, nil, k.Versions)

@@ -43,8 +43,8 @@ type Version struct {
 	// EditStamp is 0, or says when a device made the write, which was before Stamp.
 	EditStamp clock.Timestamp
 	Value     Value
-	// Author is nil unless the version stores one. A merge passes it on with the dot.
-	Author *Author
+	// Author is all of the version's metadata, or nil. A merge passes it on with the dot.
+	Author *Metadata
 }
 
 func (v Version) compareAge(w Version) int {

@@ -12,8 +12,8 @@ type Succession struct {
 	Actor, Successor clock.Actor
 	// Accepted are the writes that the actor keeps, and Had those that this node has.
 	Accepted, Had clock.Entry
-	// AuthorOf returns the author that a version must store once it has the successor's dot.
-	AuthorOf func(Version) *Author
+	// AuthorOf returns the metadata that a version must store once it has the successor's dot.
+	AuthorOf func(Version) *Metadata
 }
 
 // IsLost reports whether the successor gets a write. A parent that this node has never had keeps its name: under that of

@@ -14,11 +14,11 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-func someAuthors() []*merge.Author {
-	return []*merge.Author{{User: "anna"}, {User: "bob", Device: [16]byte{1, 15: 2}}, {Device: [16]byte{3}}, nil}
+func someAuthors() []*merge.Metadata {
+	return []*merge.Metadata{{User: "anna"}, {User: "bob", Device: [16]byte{1, 15: 2}}, {Device: [16]byte{3}}, nil}
 }
 
-func authorsOfKey(r *replica.Replica) (authors []*merge.Author) {
+func authorsOfKey(r *replica.Replica) (authors []*merge.Metadata) {
 	for _, v := range r.Get("k") {
 		authors = append(authors, v.Author())
 	}
@@ -60,7 +60,7 @@ func TestAuthorStaysWithItsVersion(t *testing.T) {
 					send(t, a, b)
 					a.CollectPasts(nil)
 					for _, r := range []*replica.Replica{a, b, reopened(t, a), reopened(t, b)} {
-						require.Equal(t, []*merge.Author{author}, authorsOfKey(r))
+						require.Equal(t, []*merge.Metadata{author}, authorsOfKey(r))
 						require.True(t, bytes.Equal(w.Value, r.Get("k")[0].Value))
 						require.Equal(t, w.Ends, r.Get("k")[0].Ends)
 					}
@@ -87,7 +87,7 @@ func TestRecordOfAReplacedEditKeepsItsAuthor(t *testing.T) {
 // Authors are kept in ancestries, and must not be mistaken for them.
 func TestAuthorsChangeNothingElseInAMessage(t *testing.T) {
 	for _, w := range []replica.Write{{}, {Origin: true}, {OmitsAncestry: true}} {
-		encode := func(author *merge.Author) (messages [][]byte) {
+		encode := func(author *merge.Metadata) (messages [][]byte) {
 			a, b := open(1), open(2)
 			for round, writer := range []*replica.Replica{a, b, a, a, b} {
 				w.Key, w.Value, w.Author = "k", []byte{byte(round)}, author
@@ -104,29 +104,29 @@ func TestAuthorsChangeNothingElseInAMessage(t *testing.T) {
 			}
 			return messages
 		}
-		require.Equal(t, encode(nil), encode(&merge.Author{User: "anna"}))
+		require.Equal(t, encode(nil), encode(&merge.Metadata{User: "anna"}))
 	}
 }
 
 func TestWriteStoresItsAuthorOnlyIfItGetsNoTag(t *testing.T) {
-	r, anna, now := newTagging(), &merge.Author{User: "anna"}, clock.TimestampOf(time.Unix(1e9, 0))
+	r, anna, now := newTagging(), &merge.Metadata{User: "anna"}, clock.TimestampOf(time.Unix(1e9, 0))
 	for n := range 7000 {
 		v := write(t, r, replica.Write{Key: "k", Value: fmt.Append(nil, n), Now: now, Tag: 1, Author: anna}).Versions[0]
 		require.Equal(t, replica.TagOf(v.Stamp) == 0, v.Author() != nil)
 	}
-	require.Equal(t, []*merge.Author{anna}, authorsOfKey(r))
+	require.Equal(t, []*merge.Metadata{anna}, authorsOfKey(r))
 }
 
 func TestEncodingOfAnAuthorStaysTheSame(t *testing.T) {
 	r := open(1)
-	write(t, r, replica.Write{Key: "k", Value: []byte("v"), Author: &merge.Author{User: "bob", Device: [16]byte{1, 15: 2}}})
+	write(t, r, replica.Write{Key: "k", Value: []byte("v"), Author: &merge.Metadata{User: "bob", Device: [16]byte{1, 15: 2}}})
 	const key, numVersions, mark, author = "016b", "01", "02", "0007" + "626f62" + "01000000000000000000000000000002"
 	require.Contains(t, hex.EncodeToString(drain(t, r).AppendBinary(nil)), key+numVersions+mark+author)
 }
 
 func TestMalformedAuthorsAreRefused(t *testing.T) {
 	r := open(1)
-	write(t, r, replica.Write{Key: "k", Value: []byte("v"), Author: &merge.Author{User: "anna"}})
+	write(t, r, replica.Write{Key: "k", Value: []byte("v"), Author: &merge.Metadata{User: "anna"}})
 	message := drain(t, r).AppendBinary(nil)
 	for name, author := range map[string]string{
 		"empty":            "\x00\x00",
