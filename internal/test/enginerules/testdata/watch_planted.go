@@ -17,12 +17,12 @@ func (*sharedState) takesAPeer(p *peer) bool {
 }
 
 func (c *Core) leavesTheStep(e *Engine) {
-	go c.noteActivity() // breach: the step starts a goroutine
-	e.work.Go(nil)      // breach: starts a goroutine with Go
-	<-c.store.invited   // breach: the step waits for a channel
-	c.collect()         // breach: changes history
-	e.post(Flush{})     // breach: the step uses the Engine
-	c.cfg.Restarts++    // breach: assigns to the shared state
+	go c.noteActivity()      // breach: the step starts a goroutine
+	e.work.Go(nil)           // breach: starts a goroutine with Go
+	<-c.shared.store.invited // breach: the step waits for a channel
+	c.collect()              // breach: changes history
+	e.post(Flush{})          // breach: the step uses the Engine
+	c.shared.cfg.Restarts++  // breach: assigns to the shared state
 }
 
 func (sh *sharedState) takesOthersLocks(p *partition) {
