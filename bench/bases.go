@@ -13,8 +13,8 @@ import (
 	"strings"
 )
 
-// baseMark separates the system of a twin from the name of its base.
-const baseMark = "@"
+// baseSeparator separates the system of a twin from the name of its base.
+const baseSeparator = "@"
 
 // tolerance is the factor by which a trial may cost more than at a base without being reported.
 const tolerance = 1.05
@@ -100,12 +100,12 @@ func (id trialID) needsOnlyServer() bool { return id.Row == "start-large" }
 // isOwn reports whether the system is this commit's kvnode.
 func (id trialID) isOwn() bool { return strings.HasPrefix(id.System, "kvnode") && !id.isTwin() }
 
-func (id trialID) isTwin() bool { return strings.Contains(id.System, baseMark) }
+func (id trialID) isTwin() bool { return strings.Contains(id.System, baseSeparator) }
 
 // at returns the twin for a base. All commits share the trials of peers.
 func (id trialID) at(base string) trialID {
 	if id.isOwn() {
-		id.System += baseMark + base
+		id.System += baseSeparator + base
 	}
 	return id
 }
@@ -118,7 +118,7 @@ func (p *page) regressions(r report) {
 		m, worst := res.cost(), 0.0
 		cells := []string{res.Row, res.System, m.heading(), res.Figures[m].String()}
 		for _, name := range r.Bases {
-			ratio := res.Ratios[baseMark+name][m]
+			ratio := res.Ratios[baseSeparator+name][m]
 			if m.isRate() {
 				ratio = ratio.inverse()
 			}

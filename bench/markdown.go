@@ -111,7 +111,7 @@ func (p *page) section(results []*result, rounds int) {
 	add("system", func(r *result) string { return r.System })
 	add(shown[0].heading, func(r *result) string { return r.Figures[shown[0].metric].String() })
 	for _, peer := range peersOf(results) {
-		name := strings.TrimPrefix(peer, baseMark)
+		name := strings.TrimPrefix(peer, baseSeparator)
 		add("/ "+name, func(r *result) string { return r.Ratios[peer][shown[0].metric].String() })
 		add("CPU / "+name, func(r *result) string { return r.costRatio(peer, shown[0].metric).String() })
 	}
@@ -131,7 +131,7 @@ func (p *page) section(results []*result, rounds int) {
 
 // costRatio is the ratio of processor times to a base, or to a peer that lacks the main figure.
 func (r *result) costRatio(peer string, main metric) spread {
-	if m := r.cost(); m != main && m != r.mainMetric() && (strings.HasPrefix(peer, baseMark) || len(r.Ratios[peer][main].Rounds) == 0) {
+	if m := r.cost(); m != main && m != r.mainMetric() && (strings.HasPrefix(peer, baseSeparator) || len(r.Ratios[peer][main].Rounds) == 0) {
 		return r.Ratios[peer][m]
 	}
 	return spread{}
@@ -141,8 +141,8 @@ func (r *result) costRatio(peer string, main metric) spread {
 func peersOf(results []*result) []string {
 	var peers, bases []string
 	for _, r := range results {
-		if _, name, ok := strings.Cut(r.System, baseMark); ok && !slices.Contains(bases, baseMark+name) {
-			bases = append(bases, baseMark+name)
+		if _, name, ok := strings.Cut(r.System, baseSeparator); ok && !slices.Contains(bases, baseSeparator+name) {
+			bases = append(bases, baseSeparator+name)
 		} else if !ok && !slices.Contains(peers, r.System) {
 			peers = append(peers, r.System)
 		}

@@ -118,7 +118,7 @@ func TestAFullRunFillsThePagesWithoutBasesOrTargets(t *testing.T) {
 	require.Contains(t, r.markdown(), "/ former")
 	require.NoError(t, publishFrom(t, r, root))
 	pages := readPages(t, root)
-	for _, unwanted := range []string{"former", baseMark + "f", "arget", "missing", "not measured", partialNotice} {
+	for _, unwanted := range []string{"former", baseSeparator + "f", "arget", "missing", "not measured", partialNotice} {
 		require.NotContains(t, pages, unwanted)
 	}
 	require.NoError(t, publishFrom(t, r, root))

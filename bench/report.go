@@ -105,8 +105,8 @@ func (r *result) pair(all []*result) {
 	r.Ratios = map[string]map[metric]spread{}
 	for _, peer := range all {
 		name := peer.System
-		if base, ok := strings.CutPrefix(name, r.System+baseMark); ok {
-			name = baseMark + base
+		if base, ok := strings.CutPrefix(name, r.System+baseSeparator); ok {
+			name = baseSeparator + base
 		}
 		if peer.Row != r.Row || strings.HasPrefix(name, "kvnode") {
 			continue

@@ -13,7 +13,7 @@ type target struct {
 	Work   string `json:"work"`
 	Metric metric `json:"metric"`
 	// Peer is the trial that the figure is divided by in each round, if any. A system that ends
-	// in baseMark is the twin at the first base.
+	// in baseSeparator is the twin at the first base.
 	Peer trialID `json:"peer,omitzero"`
 	// Bound is a least rate, or the most of any other metric. With a Peer, it applies to the ratio.
 	Bound float64 `json:"bound"`
@@ -55,7 +55,7 @@ func mainTargets() []target {
 		againstRedis("put-all-1", one, p50, 1.74, 2.6),
 		[]target{
 			relativeTarget("ycsb-b", httpSystem, "95 % reads", rate, redisSystem, 1),
-			relativeTarget("further-node", setSystem, further, nodeCPU, setSystem+baseMark, 0.6),
+			relativeTarget("further-node", setSystem, further, nodeCPU, setSystem+baseSeparator, 0.6),
 			relativeTarget("core-put", setSystem, "`Set` on one core", rate, mapSystem, 0.106),
 			relativeTarget("core-get", putSystem, "`Get` on one core", rate, mapSystem, 0.158),
 			relativeTarget("core-get", setSystem, "`Value` on one core", rate, mapSystem, 0.66),

@@ -36,13 +36,13 @@ func TestWhoMayDoWhat(t *testing.T) {
 	t.Parallel()
 	tr := newTrial(t)
 	tables := tr.table(t, "command", commandTries(t, tr)) + tr.table(t, "route", routeTries(t, tr))
-	const mark = "<!-- generated -->\n"
+	const separator = "<!-- generated -->\n"
 	path := filepath.Join("..", "docs", "generated", "rights.md")
 	text, err := os.ReadFile(path)
 	require.NoError(t, err)
-	prose, written, _ := strings.Cut(string(text), mark)
+	prose, written, _ := strings.Cut(string(text), separator)
 	if *rewrite {
-		require.NoError(t, os.WriteFile(path, []byte(prose+mark+tables), 0o600))
+		require.NoError(t, os.WriteFile(path, []byte(prose+separator+tables), 0o600))
 		return
 	}
 	require.Equal(t, written, tables, "if that is meant, run this test with -rewrite")

@@ -49,7 +49,7 @@ func (e *Engine) EraseTable(ctx context.Context, table string, remove func() err
 func (e *Engine) ErasePrefix(ctx context.Context, table, prefix string, remove func() error) error {
 	t, err := e.readable(ctx, table)
 	if err == nil && prefix != "" {
-		err = cmp.Or(tablerules.CheckKey(prefix), e.shared.requireRelease(releaseFifteen, "erasing a prefix"))
+		err = cmp.Or(tablerules.CheckKey(prefix), e.shared.requireProtocolLevel(level15, "erasing a prefix"))
 	}
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ type erasureRequest struct {
 
 func (e *Engine) erase(ctx context.Context, t *table, r *erasureRequest, remove func() error) error {
 	sh := e.shared
-	isUpgraded := sh.store.understands(releaseFifteen)
+	isUpgraded := sh.store.understands(level15)
 	tellsOlder := t.isReplicated() && !isUpgraded
 	if err := sh.checkErasure(r, tellsOlder); err != nil {
 		return err
@@ -118,7 +118,7 @@ func (e *Engine) writeMarks(ctx context.Context, t *table, marks []erasure.Named
 // checkErasure refuses an erasure whose records could not be written.
 func (sh *sharedState) checkErasure(r *erasureRequest, tellsOlder bool) error {
 	if tellsOlder {
-		if err := sh.requireRelease(releaseFourteen, "erasing"); err != nil {
+		if err := sh.requireProtocolLevel(level14, "erasing"); err != nil {
 			return err
 		}
 		if sh.store.erasureBytes()+r.old.Size() > maxErasureBytes {

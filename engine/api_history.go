@@ -103,7 +103,7 @@ func (s historySource) Undo(ctx context.Context, h *history.Table, edit *history
 	if sh.store.historyID(t) != h.ID || t.mergeMode() != kv.MergeThreeWay {
 		return 0, fmt.Errorf("%w: table %s is no longer the three-way table that the edit was made in", kv.ErrUnsupported, t.name)
 	}
-	if err := sh.requireRelease(releaseFifteen, "undo"); err != nil {
+	if err := sh.requireProtocolLevel(level15, "undo"); err != nil {
 		return 0, err
 	}
 	err = s.cluster.poll(ctx, editArrivalTimeout, func() (isFinal bool, _ error) {

@@ -30,7 +30,7 @@ import (
 //
 //   - It refuses to decide while it may lack receipts, because it started empty and has not synced, or while
 //     no member knows of it (push_newcomer.go).
-//   - With all partitions of the table locked, it looks for the write's receipt and for the device's mark
+//   - With all partitions of the table locked, it looks for the write's receipt and for the device's watermark
 //     (package receipt). If neither is in the way, it applies the write as an edit of its base, and stores
 //     the receipt in the same mutation (this file).
 //   - A core that lacks the first attempt applies the write again. The two records have the same ID, so a
@@ -40,7 +40,7 @@ import (
 //   - A write with patches is expanded first, or else the device sends it again with fewer (push_patches.go).
 //   - The answer waits until the write is at the table's level, also if an earlier attempt has applied it.
 //     The device then forgets the write (push_wait.go).
-//   - Receipts are dropped once all members have a higher mark, or their key has a later one (push_receipts.go).
+//   - Receipts are dropped once all members have a higher watermark, or their key has a later one (push_receipts.go).
 //     Those of a device that stays away are dropped too, and a write that they might stand for is refused (push_horizon.go).
 //
 // A write that cannot be applied yet is answered with push.Later, so that it delays no other.
@@ -179,8 +179,8 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	if invalid == nil && e.shared.mayImport(t, &ws[0], w) {
 		invalid = e.shared.noteImport(t, w.Key)
 	}
-	// The whole table is locked, because the device's mark is in any partition, and a receipt may be dropped as
-	// soon as a higher mark arrives.
+	// The whole table is locked, because the device's watermark is in any partition, and a receipt may be dropped as
+	// soon as a higher watermark arrives.
 	request := writeRequest{table: t, user: user, level: pushLevel(t), policy: answerLater, locks: t.partitions(), keepsExpiry: w.KeepsExpiry && !w.IsDelete}
 	_, request.endUser = caller.Writer(ctx)
 	var earlier receipt.Receipt
@@ -257,14 +257,14 @@ func (e *Engine) checkPushedLocked(t *table, ws []replica.Write) (receipt.Receip
 func (sh *sharedState) findReceiptLocked(t *table, w *replica.Write) (found receipt.Receipt, ok bool, err error) {
 	rep := t.partition(w.Key).rep
 	found, ok = rep.Receipts().Find(w.Key, w.Receipt)
-	isBelowMark := func(p *partition) bool { return w.Receipt.Number < p.rep.Receipts().Mark(w.Receipt.Sender) }
+	isBelowWatermark := func(p *partition) bool { return w.Receipt.Number < p.rep.Receipts().Mark(w.Receipt.Sender) }
 	isUnsynced := func(p *partition) bool { return p.rep.Edits().IsUnsynced() && !p.isIntact }
 	switch {
 	case ok && found.ID != w.Receipt.ID:
 		return found, false, errDiverged
 	case ok:
 		return found, true, nil
-	case slices.ContainsFunc(t.parts[:], isBelowMark): // it may be a clone's, so calling it delivered could lose it
+	case slices.ContainsFunc(t.parts[:], isBelowWatermark): // it may be a clone's, so calling it delivered could lose it
 		return found, false, errDiverged
 	case rep.Receipts().HasLater(w.Key, w.Receipt): // likewise
 		return found, false, errDiverged

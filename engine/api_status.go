@@ -41,14 +41,14 @@ func (e *Engine) members() []Member {
 	for _, p := range v.peers {
 		out = append(out, Member{
 			Name: p.name, Incarnation: p.actor, HTTP: p.http, Route: p.route, Connected: true, Ready: p.ready, Restarts: p.restarts,
-			Uptime: cfg.Now().Sub(p.since).Round(time.Second).String(), Release: p.release, Disc: p.disk, DiskFull: p.diskState&diskLow != 0,
+			Uptime: cfg.Now().Sub(p.since).Round(time.Second).String(), Release: p.level, Disc: p.disk, DiskFull: p.diskState&diskLow != 0,
 			MemoryFull: p.memoryState&memoryFull != 0, MemoryExhausted: p.memoryState&memoryExhausted != 0,
 			RoundTrip: e.shared.measuredRoundTrip(p.actor),
 		})
 	}
 	for _, m := range v.known {
 		if !slices.ContainsFunc(out, func(o Member) bool { return o.Name == m.Name }) {
-			out = append(out, Member{Name: m.Name, Incarnation: m.Actor, HTTP: m.HTTP, Route: m.Route, Release: v.releases[m.Name], Disc: v.hasDiskByActor[m.Actor]})
+			out = append(out, Member{Name: m.Name, Incarnation: m.Actor, HTTP: m.HTTP, Route: m.Route, Release: v.levels[m.Name], Disc: v.hasDiskByActor[m.Actor]})
 			e.describeAbsence(v, &out[len(out)-1])
 		}
 	}
@@ -72,7 +72,7 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 	cfg := e.shared.cfg
 	out := Status{
 		Name: cfg.Name, Cluster: cfg.Cluster, Actor: cfg.Actor, Ready: e.Ready(), Uptime: e.uptime(), Restarts: cfg.Restarts, Members: members,
-		Findings: e.shared.auditFindings.Load(), Release: max(Release(e.shared.store.release.Load()), FirstRelease),
+		Findings: e.shared.auditFindings.Load(), Release: max(Release(e.shared.store.protocolLevel.Load()), FirstRelease),
 		CatchingUp: e.shared.isCatchingUp.Load(), Unresolved: e.shared.numUnresolved(), Receipts: SummarizeReceipts(e), Site: cfg.Site, SiteLag: e.shared.leastLag(),
 	}
 	out.MissingLinks, out.NotAtomic = e.shared.missingLinks()

@@ -52,9 +52,9 @@ func (sh *sharedState) token(t *table, key string, seen clock.Context, versionTa
 }
 
 // infoOf returns what a token says about a value that was created at the given time. value is nil unless the client has
-// got exactly one stored value. Members before release 15 would refuse a token with either.
+// got exactly one stored value. Members before level 15 would refuse a token with either.
 func (sh *sharedState) infoOf(t *table, created erasure.Time, value *[]byte) (info readinfo.Info) {
-	isUpgraded := sh.store.understands(releaseFifteen)
+	isUpgraded := sh.store.understands(level15)
 	// A mark that removes shows that all members are upgraded, even if this node has not heard from the last one yet.
 	if created > erasure.LongAgo && (isUpgraded || sh.store.marks.Removes()) {
 		info.Created = int64(created)
@@ -136,7 +136,7 @@ func (sh *sharedState) readContext(t *table, key, text string) (replica.Precondi
 	return seen, err
 }
 
-// readSeen decodes a context token or a bare tag. Tokens of the first release have no tag.
+// readSeen decodes a context token or a bare tag. Tokens of level 1 have no tag.
 func (sh *sharedState) readSeen(t *table, key, text string) (seen replica.Precondition, err error) {
 	tag, token, err := backend.SplitContext(text)
 	switch {

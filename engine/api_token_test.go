@@ -119,7 +119,7 @@ func TestConditionOnWhatNobodyHasIsRefusedSoon(t *testing.T) {
 	})
 }
 
-// A client may have kept a token of the first release.
+// A client may have kept a token of level 1.
 func TestTokensWithoutATagStillWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")

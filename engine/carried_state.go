@@ -35,8 +35,8 @@ type processState struct {
 	// last resumed after a long pause, and lastRunning is when the node last ran; see noteRunning.
 	runTime, runTimeAtResume time.Duration
 	lastRunning              time.Time
-	// reportedRelease is the release that the last event announced.
-	reportedRelease Release
+	// reportedLevel is the level that the last event announced.
+	reportedLevel Release
 	// aging is the newest time in the retirement records at the start of this round, and aged that of the round
 	// before; see retire_abbreviation.go.
 	aging, aged uint64

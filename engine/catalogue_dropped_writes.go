@@ -42,7 +42,7 @@ type droppedTable struct {
 // partitions, so the catalogue must not be locked.
 func (sh *sharedState) describeDrop(name string) []byte {
 	t, _ := sh.store.table(name) // no table, nothing to describe
-	if t == nil || sh.cfg.Release < releaseFourteen {
+	if t == nil || sh.cfg.Release < level14 {
 		return nil
 	}
 	var present []clock.Actor

@@ -110,7 +110,7 @@ func (b *boot) leaveScopeFor(h hello) {
 	isForeign := func(origin uint64) bool { return !slices.Contains(ours, origin) }
 	hasOlderMember := len(h.Origins) == 0 // see announcedOrigins
 	// A standalone node replays its keys as creations.
-	ignoresMarks := (h.Level < releaseFifteen || hasOlderMember) && !h.IsStandalone
+	ignoresMarks := (h.Level < level15 || hasOlderMember) && !h.IsStandalone
 	if ignoresMarks || slices.ContainsFunc(h.Origins, isForeign) {
 		_, events, err := b.shared.putCatalogue(erasure.KeyScope, []byte(h.Actor.String()+b.shared.stamp().String()), b.shared.stamp())
 		b.shared.reportWritten(events, err)

@@ -110,7 +110,7 @@ type Config struct {
 	// Builtin looks up a built-in handler by name. Such a handler is installed when a new table
 	// names it, or when it is activated. By default there are none.
 	Builtin func(name string) (h Builtin, ok bool)
-	// Release is the protocol release that this node implements. Default LatestRelease; simulations
+	// Release is the protocol level that this node implements. Default LatestRelease; simulations
 	// of an upgrade set an earlier one. Other nodes refuse one below 13, which is that of version 0.1.0.
 	Release Release
 	// Legacy is the state carried over from an earlier incarnation in this process, or read by

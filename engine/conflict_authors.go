@@ -22,7 +22,7 @@ import (
 //     they first write, and publishes its name and theirs in one catalogue record of bounded size.
 //   - An author that is stored with the version (see replica.Version.Author), and takes about as many bytes
 //     as the name has. It serves when the tags have run out, when writes come too fast for tags, when a
-//     version gets another dot, and for all writes of devices. Releases before the fourteenth cannot read it.
+//     version gets another dot, and for all writes of devices. Levels before 14 cannot read it.
 //
 // Neither way would do alone. Storing every author would add half to the size of a small key, even with only
 // one user. An unbounded list of names would grow with every user who has ever written, at every start of every
@@ -106,7 +106,7 @@ func newAuthor(user string, device [16]byte) *merge.Metadata {
 // tagWrites marks writes as a user's, who may be "", and those with a receipt as their sender's. A
 // settlement is the node's own, whoever has caused it.
 func (sh *sharedState) tagWrites(user string, ws []replica.Write) {
-	tagged, storesAuthors := sh.userTags.of(user), sh.store.understands(releaseFourteen)
+	tagged, storesAuthors := sh.userTags.of(user), sh.store.understands(level14)
 	if !storesAuthors {
 		tagged.author = nil
 	} else if tagged.author == nil {
@@ -172,11 +172,11 @@ func (s *store) authorsOf(a clock.Actor) catalogue.Authors {
 // been stored, for example one that was forgotten and returns.
 func (s *store) forPeers(d replica.Delta) replica.Delta {
 	switch {
-	case s.hasPeerBefore(releaseFourteen):
+	case s.hasPeerBefore(level14):
 		return d.WithoutAuthors()
 	case s.hasOlderMember.Load():
 		return d.WithoutAuthors().WithNotes()
-	case !s.understands(releaseFifteen):
+	case !s.understands(level15):
 		return d.WithPatches()
 	}
 	return d.WithPatches().WithPatchedNotes()
@@ -184,7 +184,7 @@ func (s *store) forPeers(d replica.Delta) replica.Delta {
 
 // usersToReissue returns the users of a dead actor's tags, if its reissued versions may store them.
 func (rt *retirement) usersToReissue(a clock.Actor) []string {
-	if rt.members.leastRelease() < releaseFourteen {
+	if rt.members.leastLevel() < level14 {
 		return nil
 	}
 	return rt.shared.authorsOf(a).Users
@@ -193,7 +193,7 @@ func (rt *retirement) usersToReissue(a clock.Actor) []string {
 // withReplayedMetadata returns a copy of a standalone node's versions, which are about to lose their tags. They store
 // their authors if all members can read them, and otherwise none.
 func (b *boot) withReplayedMetadata(l *replaySet, versions []replica.Version) []replica.Version {
-	out, storesAuthors := make([]replica.Version, len(versions)), b.members.leastRelease() >= releaseFourteen
+	out, storesAuthors := make([]replica.Version, len(versions)), b.members.leastLevel() >= level14
 	for i, v := range versions {
 		metadata := v.Author()
 		if user := replica.TagOf(v.Stamp).Among(l.facts.Authors[v.Dot.Actor].Users); user != "" {
@@ -210,7 +210,7 @@ func (b *boot) withReplayedMetadata(l *replaySet, versions []replica.Version) []
 // metadataOfOtherSide returns the metadata of the newest sibling that a save does not replace, or nil. A settlement before
 // that save keeps its author, so that the conflict still says whose edit the save has met.
 func (sh *sharedState) metadataOfOtherSide(siblings []replica.Version, parents []clock.Dot) *merge.Metadata {
-	if !sh.store.understands(releaseFourteen) {
+	if !sh.store.understands(level14) {
 		return nil
 	}
 	for _, v := range slices.Backward(siblings) {

@@ -39,7 +39,7 @@ func TestWritesAreMarkedWithTheirUserAndDevice(t *testing.T) {
 	}
 
 	ws := []replica.Write{{Receipt: pushed}}
-	c.shared.store.release.Store(int64(oldestRelease))
+	c.shared.store.protocolLevel.Store(int64(oldestLevel))
 	c.shared.tagWrites("anna", ws)
 	require.Equal(t, replica.Write{Receipt: pushed, Tag: 1}, ws[0], "an old member can read only a tag")
 }

@@ -196,7 +196,7 @@ func conflictOfUsers(t *testing.T, at *enginetest.Node) {
 func TestNoAuthorIsStoredWhileAMemberIsOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("old", ofRelease(13)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("old", ofProtocolLevel(13)).AwaitReady(t.Context()))
 		c.StartAll("a")
 		create(t, c.Node("a"), "carts", "")
 		conflictOfUsers(t, c.Node("a"))
@@ -208,7 +208,7 @@ func TestNoAuthorIsStoredWhileAMemberIsOld(t *testing.T) {
 func TestOldMemberThatReturnsIsSentNoAuthors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("old", ofRelease(13)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("old", ofProtocolLevel(13)).AwaitReady(t.Context()))
 		c.StartAll("a")
 		a := c.Node("a")
 		create(t, a, "carts", "")

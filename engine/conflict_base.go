@@ -55,7 +55,7 @@ func runHandler(ctx context.Context, loaded LoadedHandler, key string, versions 
 	return loaded.Judge(ctx, key, versions, base) //nolint:wrapcheck // the caller does
 }
 
-// reviewAll invalidates all conflicts after the cluster's release has changed, since they
+// reviewAll invalidates all conflicts after the cluster's level has changed, since they
 // may now resolve differently; see planRules.
 func (c *conflictManager) reviewAll() {
 	c.rescan = true

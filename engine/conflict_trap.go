@@ -148,7 +148,7 @@ func (c *conflictManager) quarantineOf(job Job, reason string, restart bool) cat
 		Table: job.t.name, Epoch: job.t.epoch, Key: []byte(job.key), Siblings: job.roots(), Handler: job.handler, Reason: reason,
 		Restart: restart, Who: c.shared.cfg.Name, Actor: c.shared.cfg.Actor, Time: uint64(c.shared.cfg.Now().UnixMilli()),
 	}
-	if c.shared.store.understands(releaseFifteen) {
+	if c.shared.store.understands(level15) {
 		q.EndUser = c.shared.endUserOf(job)
 	}
 	return q

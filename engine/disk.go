@@ -297,10 +297,10 @@ func (s *store) takeDiskChanges(isReady bool) (out []DiskChange) {
 	parts := s.dirtySet.Load().take()
 	updateAll(parts, func() {
 		for _, p := range parts {
-			if p != s.catalogue && s.understands(releaseFourteen) { // until then, a node can be downgraded
+			if p != s.catalogue && s.understands(level14) { // until then, a node can be downgraded
 				p.rep.StorePatches()
 			}
-			if p != s.catalogue && s.understands(releaseFifteen) {
+			if p != s.catalogue && s.understands(level15) {
 				p.rep.StoreDependentRecords()
 			}
 			changes := p.takeChangesLocked()

@@ -20,12 +20,12 @@ import (
 // its edits, which include receipts, and its log of write IDs. A partition's keys start with its table name,
 // epoch and index.
 const (
-	nodeMark      = 'n'
-	partitionMark = 'p'
-	stateMark     = 's'
-	objectMark    = 'o'
-	recordMark    = 'r'
-	idMark        = 'i'
+	nodeKeyByte      = 'n'
+	partitionKeyByte = 'p'
+	stateKeyByte     = 's'
+	objectKeyByte    = 'o'
+	recordKeyByte    = 'r'
+	idKeyByte        = 'i'
 )
 
 // The versions of the format on disk. A node writes the first until it has something that earlier
@@ -104,25 +104,25 @@ func (s *store) noteFormatLocked(p *partition, changes []DiskChange) {
 	}
 }
 
-func nodeKey() []byte { return []byte{nodeMark} }
+func nodeKey() []byte { return []byte{nodeKeyByte} }
 
 func partitionKey(id catalogue.PartitionID) []byte {
-	b := append([]byte{partitionMark}, id.Table...)
+	b := append([]byte{partitionKeyByte}, id.Table...)
 	return append(binary.BigEndian.AppendUint64(append(b, 0), id.Epoch), byte(id.Index))
 }
 
-func stateKey(partition []byte) []byte { return append(slices.Clip(partition), stateMark) }
+func stateKey(partition []byte) []byte { return append(slices.Clip(partition), stateKeyByte) }
 
 func objectKey(partition []byte, key string) []byte {
-	return append(append(slices.Clip(partition), objectMark), key...)
+	return append(append(slices.Clip(partition), objectKeyByte), key...)
 }
 
 func recordKey(partition []byte, id string) []byte {
-	return append(append(slices.Clip(partition), recordMark), id...)
+	return append(append(slices.Clip(partition), recordKeyByte), id...)
 }
 
 func idKey(partition []byte, key string) []byte {
-	return append(append(slices.Clip(partition), idMark), key...)
+	return append(append(slices.Clip(partition), idKeyByte), key...)
 }
 
 // partitionOf decodes the partition to which a disk key belongs.
@@ -136,7 +136,7 @@ func partitionOf(key []byte) (id catalogue.PartitionID, ok bool) {
 
 // partitionsOn lists the partitions that have any key on a disk.
 func partitionsOn(d Disk) (out []catalogue.PartitionID, damage error) {
-	from, until := []byte{partitionMark}, prefixEnd([]byte{partitionMark})
+	from, until := []byte{partitionKeyByte}, prefixEnd([]byte{partitionKeyByte})
 	for from != nil {
 		next := from
 		from = nil
@@ -258,11 +258,11 @@ func setOf(actors []clock.Actor) map[clock.Actor]struct{} {
 // key prefix, and an earlier volume is removed only when it has been replayed.
 
 const (
-	// volumesMark is the key of the record that lists the volumes.
-	volumesMark = 'v'
-	// volumeMark starts every key of a volume, except in the first volume, whose keys have no
+	// volumesKeyByte is the key of the record that lists the volumes.
+	volumesKeyByte = 'v'
+	// volumeKeyByte starts every key of a volume, except in the first volume, whose keys have no
 	// prefix.
-	volumeMark = 'w'
+	volumeKeyByte = 'w'
 )
 
 // volumes lists the volumes of a disk. Each holds the complete state of a node.
@@ -289,7 +289,7 @@ func (v volume) key(k []byte) []byte {
 	if v.number == 0 || k == nil {
 		return k
 	}
-	return append(binary.BigEndian.AppendUint64([]byte{volumeMark}, v.number), k...)
+	return append(binary.BigEndian.AppendUint64([]byte{volumeKeyByte}, v.number), k...)
 }
 
 // Scan implements Disk.
@@ -303,14 +303,14 @@ func (v volume) removal() []DiskChange {
 	if v.number > 0 {
 		return []DiskChange{{Key: v.key([]byte{}), Until: volume{number: v.number + 1}.key([]byte{})}}
 	}
-	return []DiskChange{{Key: []byte{nodeMark}, Until: prefixEnd([]byte{nodeMark})}, {Key: []byte{partitionMark}, Until: prefixEnd([]byte{partitionMark})}}
+	return []DiskChange{{Key: []byte{nodeKeyByte}, Until: prefixEnd([]byte{nodeKeyByte})}, {Key: []byte{partitionKeyByte}, Until: prefixEnd([]byte{partitionKeyByte})}}
 }
 
 // Reopen reads what an earlier process left on disk: the carried state of its last incarnation, or
 // nil if there is none. Unreadable parts are reported as damage, and are later repaired from other
 // members.
 func Reopen(d Disk) (l *CarriedState, damage, err error) {
-	all, _, err := readRecord[volumes](d, []byte{volumesMark})
+	all, _, err := readRecord[volumes](d, []byte{volumesKeyByte})
 	if err != nil {
 		return nil, nil, fmt.Errorf("read which volumes there are: %w", err)
 	}
@@ -371,5 +371,5 @@ func (ps *persister) inVolume(changes []DiskChange) []DiskChange {
 		}
 	}
 	all.ToReplay = packed
-	return append(changes, DiskChange{Key: []byte{volumesMark}, Value: ps.shared.codec.Encode(*all)})
+	return append(changes, DiskChange{Key: []byte{volumesKeyByte}, Value: ps.shared.codec.Encode(*all)})
 }

@@ -85,7 +85,7 @@ func TestTableThatIsDroppedMeanwhileIsNotOnTheNewDisk(t *testing.T) {
 	f.run(time.Second)
 	require.True(t, f.core("a").shared.store.hasDisk())
 	for key := range f.disks["a"] {
-		require.False(t, strings.HasPrefix(key, string(partitionMark)+"t\x00"), "%q", key)
+		require.False(t, strings.HasPrefix(key, string(partitionKeyByte)+"t\x00"), "%q", key)
 	}
 	f.kill("a")
 	f.start("a")
@@ -235,7 +235,7 @@ func TestKeysWithoutAClockAreDamage(t *testing.T) {
 	f.put("a", "t", "k", "v")
 	f.run(time.Second)
 	for key := range f.disks["a"] {
-		if strings.HasPrefix(key, string(partitionMark)+"t\x00") && key[len(key)-1] == stateMark {
+		if strings.HasPrefix(key, string(partitionKeyByte)+"t\x00") && key[len(key)-1] == stateKeyByte {
 			delete(f.disks["a"], key)
 		}
 	}

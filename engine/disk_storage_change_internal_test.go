@@ -151,7 +151,7 @@ func TestNothingStaysOnDiskOfATableInMemory(t *testing.T) {
 		for name, disk := range f.disks {
 			require.False(t, f.core(name).shared.store.tables["t"].parts[0].isPersistent(), "writers do not wait for a disk")
 			for key := range disk {
-				require.NotContains(t, key, string(partitionMark)+"t\x00")
+				require.NotContains(t, key, string(partitionKeyByte)+"t\x00")
 			}
 		}
 	}

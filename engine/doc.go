@@ -29,7 +29,7 @@
 //     of a conflict is the one node that runs the handler on it without waiting for a reader.
 //   - The catalogue is a built-in replicated table that holds the cluster's metadata.
 //   - A table's epoch counts how often its name has been dropped.
-//   - A release is a protocol feature level. A feature is used only once all members support it.
+//   - A protocol level numbers a set of features. A feature is used only once all members support it.
 //
 // # Files
 //
@@ -41,7 +41,7 @@
 //   - api_*.go: the public verbs.
 //   - write_request.go, write_*.go: the write path and acknowledgements.
 //   - catalogue.go, catalogue_*.go: tables and other metadata.
-//   - member.go, member_*.go: membership, startup and releases; member_standalone.go covers joining
+//   - member.go, member_*.go: membership, startup and protocol levels; member_standalone.go covers joining
 //     after running alone.
 //   - repair.go, repair_*.go: anti-entropy.
 //   - conflict.go, conflict_*.go: conflict resolution; conflict_trap.go covers the restart after a

@@ -157,10 +157,10 @@ func (p *parking) Err() error {
 // Ready reports whether the node serves requests.
 func (d *Driver) Ready() bool { return d.engine.Ready() }
 
-// Release returns the release that the node believes all members support, or 0 while it is not
+// Release returns the level that the node believes all members support, or 0 while it is not
 // ready.
 func (d *Driver) Release() Release {
-	return Release(d.core.shared.store.release.Load())
+	return Release(d.core.shared.store.protocolLevel.Load())
 }
 
 // MadeAgain returns the mutations that the last Step reissued.
@@ -259,22 +259,22 @@ func (d *Driver) TableEpoch(name string) (epoch uint64, live bool) {
 // Mark is a fingerprint of a partition. It changes whenever its data or its clock does.
 type Mark struct{ Epoch, Clock, Sum uint64 }
 
-// Mark returns the mark of a key's partition, or the zero Mark if there is no such table. The empty
+// Mark returns the fingerprint of a key's partition, or the zero Mark if there is no such table. The empty
 // table name means the catalogue.
 func (d *Driver) Mark(table, key string) Mark {
 	if table == "" {
-		return markOf(d.core.shared.store.catalogue)
+		return partitionFingerprint(d.core.shared.store.catalogue)
 	}
 	t, ok := d.core.shared.store.tables[table]
 	if !ok {
 		return Mark{}
 	}
-	return markOf(t.partition(key))
+	return partitionFingerprint(t.partition(key))
 }
 
-// markOf takes no lock, because nothing runs concurrently with a driver and simulations call it for
+// partitionFingerprint takes no lock, because nothing runs concurrently with a driver and simulations call it for
 // every key after every step.
-func markOf(p *partition) Mark {
+func partitionFingerprint(p *partition) Mark {
 	clocks, sum := p.digestLocked()
 	return Mark{Epoch: p.id.Epoch, Clock: clocks, Sum: sum}
 }

@@ -21,7 +21,7 @@ import (
 //   - A replica refuses a write that it cannot record yet, and says why. The writer removes the
 //     obstacle without holding a lock, and tries again (write_prepare.go).
 //   - A write that is repeated counts once (edit_repeat.go), and a save can be of any age (edit_save.go).
-//   - A version gets field stamps, and a mark if it takes a delete back (edit_notes.go).
+//   - A version gets field stamps, and a role if it takes a delete back (edit_notes.go).
 //   - Readers and the merger run the plan (edit_plan.go, edit_read.go). A missing record or base is
 //     fetched from the members (edit_fetch.go).
 //   - The members agree on who is absent, which decides what can be collected (edit_collect.go).
@@ -74,8 +74,8 @@ func (e *Engine) useRead(t *table, w *replica.Write, seen *replica.Precondition,
 	}
 	e.shared.useReadInfo(t, w, seen)
 	hasMergedItself := read != nil && read.Base.Kind == merge.Unknown
-	hasTokenOfFirstRelease := read == nil && w.Read == nil
-	if hasMergedItself || hasTokenOfFirstRelease {
+	hasTokenOfFirstLevel := read == nil && w.Read == nil
+	if hasMergedItself || hasTokenOfFirstLevel {
 		// Nobody has the value that this client has read. If its write became a sibling, the key would fail.
 		editOf(w).MustMerge = true
 	}

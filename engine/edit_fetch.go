@@ -104,7 +104,7 @@ func (c *conflictManager) askHistory(l *keyFetch) {
 	switch {
 	case l.attempt != nil:
 		frame = c.shared.codec.frame(frameAskAttempt, askAttemptFrame{History: ask, Question: *l.attempt})
-	case c.shared.store.understands(releaseFifteen) && !l.needsWholeValues:
+	case c.shared.store.understands(level15) && !l.needsWholeValues:
 		frame = c.shared.codec.frame(frameAskPatches, ask)
 	default:
 		frame = c.shared.codec.frame(frameAskHistory, ask)

@@ -34,7 +34,7 @@ type notedRequestFrame struct {
 
 type sentNotes struct {
 	_                   struct{} `cbor:",toarray"`
-	Mark                merge.Mark
+	Role                merge.Role
 	KeepsLast, IsListed bool
 	Changes             []fieldstamp.Change
 	// Created is the creation time of a lost entry that is recovered, or 0.
@@ -45,7 +45,7 @@ type sentNotes struct {
 func editRequest(f requestFrame, edits []sentEdit) (frameKind, any) {
 	out := notedRequestFrame{Request: f, Edits: edits}
 	hasNotes := func(s sentEdit) bool {
-		return s.notes.Mark != merge.Unmarked || s.notes.KeepsLast || s.notes.IsListed || s.notes.Created != 0
+		return s.notes.Role != merge.NoRole || s.notes.KeepsLast || s.notes.IsListed || s.notes.Created != 0
 	}
 	if !slices.ContainsFunc(edits, hasNotes) {
 		return frameEditRequest, editRequestFrame{Request: f, Edits: edits}
@@ -116,7 +116,7 @@ func sendEdits(ws []replica.Write) []sentEdit {
 	for i, w := range ws {
 		if e := w.Edit; e != nil {
 			out[i] = sentEdit{Parents: e.Parents, IsPartial: e.Read == merge.PartialRead, BaseKind: e.Base.Kind, Base: e.Base.Bytes, ID: e.ID, RetryAge: e.RetryAge}
-			out[i].notes = sentNotes{Mark: e.Mark, KeepsLast: e.KeepsLast, IsListed: e.Listed != nil}
+			out[i].notes = sentNotes{Role: e.Mark, KeepsLast: e.KeepsLast, IsListed: e.Listed != nil}
 			if isRecovery := w.If != nil && e.Read == merge.NoRead; isRecovery {
 				out[i].notes.Created = w.BaseCreated
 			}
@@ -130,7 +130,7 @@ func sendEdits(ws []replica.Write) []sentEdit {
 
 func (s sentEdit) edit() *merge.Edit {
 	e := &merge.Edit{Attempt: merge.Attempt{ID: s.ID, RetryAge: s.RetryAge}, Parents: s.Parents, Base: merge.Value{Bytes: s.Base, Kind: s.BaseKind}}
-	e.Mark, e.KeepsLast = s.notes.Mark, s.notes.KeepsLast
+	e.Mark, e.KeepsLast = s.notes.Role, s.notes.KeepsLast
 	if s.notes.IsListed {
 		e.Listed = &merge.Listed{Changes: s.notes.Changes}
 	}

@@ -59,7 +59,7 @@ func (s *store) announcedOrigins() []uint64 {
 // noteMeeting is called for each hello, before any data of its sender is accepted. If that belongs to an unrelated
 // cluster, it records the clocks of the three-way tables that both have.
 func (b *boot) noteMeeting(h hello) {
-	recordsMeetings := !b.standalone && b.shared.cfg.Release >= releaseFourteen // a standalone node replays its keys instead
+	recordsMeetings := !b.standalone && b.shared.cfg.Release >= level14 // a standalone node replays its keys instead
 	if !recordsMeetings || len(h.Origins) == 0 {
 		return
 	}

@@ -20,14 +20,14 @@ import (
 )
 
 // The notes of a version (merge.Notes) need a handler, a context or the disk. This file gathers that before the write
-// takes its lock. Nothing is gathered until all members have releaseFifteen.
+// takes its lock. Nothing is gathered until all members have level 15.
 
 func (sh *sharedState) writesNotes(t *table) bool {
 	if t.mergeMode() != kv.MergeThreeWay {
 		return false
 	}
-	// A history shows that all members are upgraded, also while the release record of a new one has not arrived.
-	return sh.store.understands(releaseFifteen) || t.keepsHistory() && !sh.store.hasPeerBefore(releaseFifteen)
+	// A history shows that all members are upgraded, also while the level record of a new one has not arrived.
+	return sh.store.understands(level15) || t.keepsHistory() && !sh.store.hasPeerBefore(level15)
 }
 
 // writesStamps reports whether the edits of a table get field stamps, provided that its handler lists changes.

@@ -94,7 +94,7 @@ func (sh *sharedState) planRules(t *table) merge.Rules {
 	return merge.Rules{
 		HidesDeletes:    t.options.Deletes != VisibleDeletes,
 		WinnerKeepsTime: t.options.Deletes == VisibleDeletes && !sh.store.hasOlderMember.Load(),
-		IgnoresNotes:    sh.store.hasPeerBefore(releaseFifteen),
+		IgnoresNotes:    sh.store.hasPeerBefore(level15),
 	}
 }
 

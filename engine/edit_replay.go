@@ -21,7 +21,7 @@ type replayedEdit struct {
 	base merge.Value
 	// id is that of the original write, or zero. Its client may have repeated it at the cluster.
 	id   merge.ID
-	mark merge.Mark
+	role merge.Role
 }
 
 // compareIdentities notes the identities of both sides, as far as they concern the current table of a replay set.
@@ -119,7 +119,7 @@ func (b *boot) replayEdits(l *replaySet, t *table, key string, edits []replayedE
 		id := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(key), l.own.Origins[0]), uint64(i))
 		seen := readOfNoVersion(e.base)
 		seen.Edit.ID, seen.Edit.Waived = cmp.Or(e.id, hash128(id)), merge.AllObstacles
-		seen.Edit.Mark, seen.Edit.KeepsLast = e.mark.Requested()
+		seen.Edit.Mark, seen.Edit.KeepsLast = e.role.Requested()
 		ws := []replica.Write{{
 			Key: key, Value: e.Value, Delete: e.Deleted, Ends: e.Ends, Anew: true, Author: e.Author(),
 			EditTime: instantAt(e.Time().Time()), Context: seen.Context, Edit: seen.Edit,
@@ -149,7 +149,7 @@ const replaySuffix = "/replay"
 
 // noteReplay records which writes this node has replayed, since an absent member may have imported one of their values.
 func (b *boot) noteReplay(l *replaySet) {
-	if b.members.leastRelease() < releaseFifteen || len(l.own.Origins) == 0 {
+	if b.members.leastLevel() < level15 || len(l.own.Origins) == 0 {
 		return
 	}
 	rec := catalogue.Meeting{Identity: l.own, Time: unixMilliOf(b.wall)}

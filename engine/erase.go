@@ -179,7 +179,7 @@ func (er *eraser) cleanUp() {
 		er.do(purgeErased{})
 		er.eraseForgottenHistory()
 	}
-	if er.shared.store.understands(releaseFifteen) && er.members.hasSmallestActor() {
+	if er.shared.store.understands(level15) && er.members.hasSmallestActor() {
 		er.deleteOldRecords()
 	}
 }

@@ -197,8 +197,8 @@ func TestMarksCountAsMemoryUntilOneReplacesThemOrTheirTableIsDropped(t *testing.
 
 func TestErasureDuringAnUpgradeLasts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		release := engine.Release(14)
-		c := openForgetting(t, []string{"a"}, func(cfg *engine.Config) { cfg.Release = release })
+		level := engine.Release(14)
+		c := openForgetting(t, []string{"a"}, func(cfg *engine.Config) { cfg.Release = level })
 		old := get(t, c.Node("a"), "k")
 		require.NoError(t, engine.EraseAsVersion020(t.Context(), c.Node("a").Engine, "k"))
 		c.Pass(time.Second)
@@ -208,7 +208,7 @@ func TestErasureDuringAnUpgradeLasts(t *testing.T) {
 		recent := get(t, c.Node("a"), "k")
 		add(t, c.Node("a"), 10)
 
-		release = engine.LatestRelease
+		level = engine.LatestRelease
 		a := c.Restart("a")
 		require.NoError(t, a.AwaitReady(t.Context()))
 		save(t, a, recent, 100)

@@ -30,7 +30,7 @@ func (sh *sharedState) checkHistoryOption(o TableOptions, plugin string, current
 	if !kinds.HasHistory(o) {
 		return nil
 	}
-	if err := sh.requireRelease(releaseFifteen, "--history"); err != nil {
+	if err := sh.requireProtocolLevel(level15, "--history"); err != nil {
 		return err
 	}
 	own, _ := sh.builtin(plugin)
@@ -71,8 +71,8 @@ func (sh *sharedState) historyEdit(l *replica.LoggedEdit) history.Edit {
 		Actor: l.Dot.Actor.Bytes(), Counter: l.Dot.Counter, User: sh.userOf(l.Version),
 		LacksBase: l.Base.Kind == merge.Missing || l.Base.Kind == merge.Unknown,
 	}
-	mark := merge.NotesOf(l.Version).Mark()
-	e.IsUndo = mark == merge.Undo
+	role := merge.NotesOf(l.Version).Mark()
+	e.IsUndo = role == merge.Undo
 	if created := merge.ProvenanceOf(l.Version).Created(); created != erasure.LongAgo {
 		e.Creation = int64(created)
 	}
@@ -87,7 +87,7 @@ func (sh *sharedState) historyEdit(l *replica.LoggedEdit) history.Edit {
 		e.Kind = history.Expired
 	case l.Value.Kind == merge.Absent:
 		e.Kind, e.Read, e.Parents = history.Deleted, l.Read, l.Parents
-	case l.Base.Kind == merge.Absent && mark != merge.Unmarked:
+	case l.Base.Kind == merge.Absent && role != merge.NoRole:
 		e.Kind = history.Restored
 	case l.Base.Kind == merge.Absent:
 		e.Kind = history.Created

@@ -248,7 +248,7 @@ func (s *store) sendResult(d replica.Written, has replica.VersionTag) sentResult
 	r := sentResult{New: d.New, Context: dotsOf(d.Context)}
 	if replica.VersionTagOf(d.Previous) != has {
 		previous := replica.Delta{Base: d.Context, Objects: []replica.Packed{{Object: replica.Object{Versions: d.Previous}}}}.WithoutAuthors()
-		if len(d.Previous) > 1 && !s.hasPeerBefore(releaseFourteen) {
+		if len(d.Previous) > 1 && !s.hasPeerBefore(level14) {
 			// The requester merges these versions and caches the result. After a repeated write they are still the key's
 			// siblings, so without their stamps its readers would get another value than everybody else.
 			previous = previous.WithNotes()

@@ -38,7 +38,7 @@ import (
 //   - Every change of the peers increments generation and publishes an immutable clusterView
 //     (member_view.go), which client goroutines read without a lock.
 //
-// Hellos also carry each node's release (member_release.go) and its wall clock, from which the
+// Hellos also carry each node's protocol level (member_protocol_level.go) and its wall clock, from which the
 // cluster time is derived (member_time.go). A node that starts empty and finds no peers runs
 // standalone (member_standalone.go). Nodes also tell each other which links are down (member_links.go).
 
@@ -161,7 +161,7 @@ func (m *membership) onHello(from clock.Actor, f helloFrame) error {
 		return m.refuse(from, fmt.Errorf("%w: its cluster is %q, this one is %q", errForeign, h.Cluster, m.shared.cfg.Cluster))
 	case h.Partitions != Partitions:
 		return m.refuse(from, fmt.Errorf("%w: it has %d partitions, this cluster has %d", errForeign, h.Partitions, Partitions))
-	case h.Level < oldestRelease:
+	case h.Level < oldestLevel:
 		return m.refuseUnsupported(from, h)
 	case h.Name == m.shared.cfg.Name:
 		m.resolveNameClash(h)

@@ -100,8 +100,8 @@ func (b *boot) advance() {
 		b.unreadySince, b.noPeersSince, b.coldStart.lastReadyPeer = b.now, b.now, b.now
 		return
 	}
-	if b.hasSkippedRelease() {
-		b.stopForSkippedRelease()
+	if b.hasSkippedLevel() {
+		b.stopForSkippedLevel()
 		return
 	}
 	if b.awaitsLostData() {
@@ -277,7 +277,7 @@ func (b *boot) register() {
 	if b.shared.reportWritten(events, err); isNew {
 		b.shared.firstRegistration.Store(new(dot))
 	}
-	b.members.registerRelease()
+	b.members.registerLevel()
 	b.members.registerDisk()
 	b.members.deregisterDataDirectory()
 	b.members.registerExpectation()

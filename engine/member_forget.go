@@ -79,7 +79,7 @@ func (m *membership) forgetAbsent() {
 	}
 	m.noteMajority(v)
 	if m.hasSmallestActor() {
-		m.dropReleases()
+		m.dropLevels()
 	}
 	for _, r := range v.known {
 		a, isAbsent := m.absent[r.Name]

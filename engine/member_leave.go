@@ -73,7 +73,7 @@ func (m *membership) noteForgotten() {
 		m.shared.report(Event{Kind: EventForgotten, Peer: m.shared.cfg.Name})
 		m.boot.register()
 	} else if m.boot.ready {
-		m.registerRelease()
+		m.registerLevel()
 		m.registerPlacement()
 		m.registerSite()
 		m.reregisterDisk()

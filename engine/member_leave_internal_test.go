@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
-func TestMemberThatIsForgottenElsewhereIsNotTakenForOneOfTheFirstRelease(t *testing.T) {
+func TestMemberThatIsForgottenElsewhereIsNotTakenForOneOfTheFirstLevel(t *testing.T) {
 	f := newTestCluster(t, "a", "b", "c")
 	f.run(6 * time.Second)
 	f.kill("c")

@@ -40,7 +40,7 @@ type pingFrame struct {
 }
 
 // roundTrips measures the round-trip time to one peer. The zero value is that of a peer that is not
-// measured: one in this node's site, or of a release without sites.
+// measured: one in this node's site, or of a level without sites.
 type roundTrips struct {
 	isMeasured bool
 	samples    []time.Duration // oldest first

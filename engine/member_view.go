@@ -29,8 +29,8 @@ type clusterView struct {
 	sites map[string]string
 	// ownSite is this view without the members of other sites, or nil if there are none.
 	ownSite *clusterView
-	// releases holds the release of each known member, by name.
-	releases map[string]Release
+	// levels holds the level of each known member, by name.
+	levels map[string]Release
 	// hasDisk is set if this node persists tables. hasDiskByActor says the same of each known
 	// member.
 	hasDisk        bool
@@ -41,7 +41,7 @@ type clusterView struct {
 	// each state.
 	memoryState               memoryState
 	fullPeers, exhaustedPeers []string
-	// upgradesBuiltins is set if all members support this node's release, and this is the node that
+	// upgradesBuiltins is set if all members support this node's level, and this is the node that
 	// must then activate the built-in handlers of that release.
 	upgradesBuiltins bool
 }
@@ -56,7 +56,7 @@ type peerView struct {
 	route    string
 	restarts int
 	since    time.Time
-	release  Release
+	level    Release
 	awaited  bool
 	disk     bool
 
@@ -71,9 +71,9 @@ type peerView struct {
 // publish replaces the snapshot that client goroutines read.
 func (m *membership) publish() {
 	m.noteActivity()
-	m.noteReleases()
+	m.noteLevels()
 	v := &clusterView{
-		self: m.shared.cfg.Name, ready: m.boot.ready, releases: map[string]Release{},
+		self: m.shared.cfg.Name, ready: m.boot.ready, levels: map[string]Release{},
 		hasDisk: m.shared.store.hasDisk(), hasDiskByActor: map[clock.Actor]bool{},
 	}
 	v.diskState = m.retirement.persister.diskState()
@@ -81,7 +81,7 @@ func (m *membership) publish() {
 		v.hasLeaving = v.hasLeaving || p.hello.Leaving
 		v.peers = append(v.peers, peerView{
 			name: p.hello.Name, actor: p.actor, ready: p.hello.Ready, leaving: p.hello.Leaving, http: p.hello.HTTP, route: p.hello.Route,
-			restarts: p.hello.Restarts, since: p.since, release: p.hello.Level, awaited: m.boot.awaits(p), disk: p.hello.HasDisk,
+			restarts: p.hello.Restarts, since: p.since, level: p.hello.Level, awaited: m.boot.awaits(p), disk: p.hello.HasDisk,
 			diskState: p.hello.DiskState, memoryState: p.hello.MemoryState, writeCeiling: p.hello.WriteCeiling, site: p.hello.Site,
 			hasSharedCatalogue: &p.hasSharedCatalogue,
 		})
@@ -91,7 +91,7 @@ func (m *membership) publish() {
 	known := m.shared.store.members()
 	for _, r := range known {
 		v.known = append(v.known, r.Member)
-		v.releases[r.Name] = r.release
+		v.levels[r.Name] = r.level
 		v.hasDiskByActor[r.Actor] = r.hasDisk
 	}
 	v.lastHeard = m.lastHeard(known)
@@ -193,11 +193,11 @@ func (v *clusterView) reachableOnDisk(t *table, level AckLevel) error {
 	return nil
 }
 
-// membersBelow lists the known members whose release is older than r, for an error message.
+// membersBelow lists the known members whose level is lower than r, for an error message.
 func (v *clusterView) membersBelow(r Release) string {
 	var names []string
 	for _, m := range v.known {
-		if v.releases[m.Name] < r {
+		if v.levels[m.Name] < r {
 			names = append(names, m.Name)
 		}
 	}

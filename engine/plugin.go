@@ -36,7 +36,7 @@ import (
 // that first had them, and replaces the check report and the limits if they are given. Limits are
 // replaced as a whole, so ResetStrict alone means all defaults. New limits apply at once in all
 // tables that use the module as handler or shadow, and their conflicts are resolved again. While some
-// member is of a release without limits per byte, their defaults are zero.
+// member is of a level without limits per byte, their defaults are zero.
 //
 // Errors: ErrBadPluginName, ErrBuiltinName, ErrBadModule, ErrBadLimits, ErrBadCheck, ErrOldMembers,
 // ErrNotReady.

@@ -92,16 +92,16 @@ func (sh *sharedState) currentVersion(name string, own Builtin) (catalogue.Plugi
 
 // installableVersion returns the version of a built-in handler that all members agree on.
 func (sh *sharedState) installableVersion(name string, own Builtin) (Builtin, error) {
-	err := sh.requireRelease(sh.cfg.Release, "the built-in handler "+name)
+	err := sh.requireProtocolLevel(sh.cfg.Release, "the built-in handler "+name)
 	if err == nil || own.Previous == nil {
 		return own, nil
 	}
-	for release := sh.cfg.Release - 1; own.Previous != nil; release-- {
+	for level := sh.cfg.Release - 1; own.Previous != nil; level-- {
 		previous, ok := own.Previous()
 		if !ok {
 			break
 		}
-		if sh.store.understands(release) {
+		if sh.store.understands(level) {
 			return previous, nil
 		}
 		own = previous
@@ -286,7 +286,7 @@ func (e *Engine) checkBuiltinName(ctx context.Context, name string, module []byt
 	if agreed, err := e.shared.installableVersion(name, own); err != nil || hashOf(agreed.Module) == sha {
 		return err
 	}
-	return e.shared.requireRelease(e.shared.cfg.Release, "this version of the built-in handler "+name)
+	return e.shared.requireProtocolLevel(e.shared.cfg.Release, "this version of the built-in handler "+name)
 }
 
 // isBuiltin reports whether a plugin record is known to describe a built-in handler.

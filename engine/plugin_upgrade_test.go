@@ -23,7 +23,7 @@ func hashesOf(modules ...string) (out []string) {
 
 // previousRelease has the built-in handlers "json" and "same".
 func previousRelease(cfg *engine.Config) {
-	cfg.Release = release010
+	cfg.Release = level13
 	cfg.Builtin = func(name string) (engine.Builtin, bool) {
 		own, ok := map[string]engine.Builtin{
 			"json": {Module: []byte("latest"), Limits: engine.Limits{Fuel: 100}},

@@ -34,7 +34,7 @@ func errForgotten(sendTime int64) error {
 // package kvnode.
 func SendTime(e *Engine, table string) int64 {
 	t, err := e.shared.store.table(table)
-	if err != nil || !e.shared.store.understands(releaseFourteen) {
+	if err != nil || !e.shared.store.understands(level14) {
 		return 0
 	}
 	return e.shared.sendTime(t.horizon())
@@ -63,11 +63,11 @@ func (t *table) horizonLocked() (horizon int64) {
 	return horizon
 }
 
-// dateReceiptLocked raises the send time in the receipt of a write that is about to be applied. The receipt's mark
+// dateReceiptLocked raises the send time in the receipt of a write that is about to be applied. The receipt's watermark
 // replaces the receipts of writes with lower numbers, which may have been sent later than this one was first.
 func (sh *sharedState) dateReceiptLocked(t *table, w *replica.Write) {
 	r := w.Receipt
-	if r.SendTime == 0 || !sh.store.understands(releaseFourteen) {
+	if r.SendTime == 0 || !sh.store.understands(level14) {
 		r.SendTime = 0
 		return
 	}
@@ -84,7 +84,7 @@ func (c *Core) forgetDevices() {
 	}
 	c.nextDeviceForget = c.now.Add(receiptDropInterval)
 	defer c.shared.receipts.maybeUpdate(c.shared.store) // so that no report has much to count
-	if !c.shared.store.understands(releaseFourteen) {
+	if !c.shared.store.understands(level14) {
 		return
 	}
 	now, isConfirmed := c.process.clusterClock.safeTime(c.shared.published.Load(), c.now, c.wall)

@@ -127,9 +127,9 @@ func TestAnEndUserWithTooManyReceiptsDeliversOnlyInOrder(t *testing.T) {
 		n := c.Start("a")
 		create(t, n, "carts", "sum")
 		s := openShop(t, n)
-		outcomeOf := func(number, mark uint64) push.Outcome {
+		outcomeOf := func(number, watermark uint64) push.Outcome {
 			w := s.creates(fmt.Sprintf("%01000d", s.number), 1)
-			w.Number, w.Mark = number, mark
+			w.Number, w.Mark = number, watermark
 			answers, err := n.Push(caller.WithEndUser(t.Context(), s.user, unlimitedUser{}), s.user, []push.Write{w})
 			require.NoError(t, err)
 			return answers[0].Outcome

@@ -40,7 +40,7 @@ var errUserReceiptsFull = fmt.Errorf("%w: the nodes keep too many receipts for t
 	"unblock or remove that write", ErrOverloaded)
 
 // checkEndUserReceiptsLocked keeps a stranger from filling the node with receipts, by writing and deleting many keys under
-// a mark that never rises. Above the limit, it accepts only a device's oldest undelivered write, whose receipt replaces
+// a watermark that never rises. Above the limit, it accepts only a device's oldest undelivered write, whose receipt replaces
 // all earlier ones. So an honest device gets slower, but is never stuck.
 func (sh *sharedState) checkEndUserReceiptsLocked(t *table, r *receipt.Receipt) error {
 	// Deletes are never refused for room, so their receipts could take what is kept for small prefixes.
@@ -58,7 +58,7 @@ func (sh *sharedState) checkEndUserReceiptsLocked(t *table, r *receipt.Receipt) 
 // receiptDropInterval is the time between searches for needless receipts.
 const receiptDropInterval = time.Second
 
-// dropReceipts drops the receipts below the marks that all known members have. A node that is not ready may
+// dropReceipts drops the receipts below the watermarks that all known members have. A node that is not ready may
 // not know all members yet.
 func (c *Core) dropReceipts(known []clock.Actor) {
 	if !c.boot.ready || c.now.Before(c.nextReceiptDrop) {
@@ -66,23 +66,23 @@ func (c *Core) dropReceipts(known []clock.Actor) {
 	}
 	c.nextReceiptDrop = c.now.Add(receiptDropInterval)
 	for _, t := range c.shared.store.sortedTables() {
-		marks := receipt.Marks{}
+		watermarks := receipt.Watermarks{}
 		for _, p := range t.parts {
-			p.view(func(r *replica.Replica) { r.Receipts().AddDue(marks) })
+			p.view(func(r *replica.Replica) { r.Receipts().AddDue(watermarks) })
 		}
-		if len(marks) > 0 {
-			t.dropReceiptsOf(marks, known)
+		if len(watermarks) > 0 {
+			t.dropReceiptsOf(watermarks, known)
 		}
 	}
 }
 
-func (t *table) dropReceiptsOf(marks receipt.Marks, known []clock.Actor) {
+func (t *table) dropReceiptsOf(watermarks receipt.Watermarks, known []clock.Actor) {
 	for _, p := range t.parts {
-		p.update(func(r *replica.Replica) { r.Receipts().RaiseToReplicated(marks, isAtAll(r, known)) })
+		p.update(func(r *replica.Replica) { r.Receipts().RaiseToReplicated(watermarks, isAtAll(r, known)) })
 	}
 	for _, p := range t.parts {
 		p.update(func(r *replica.Replica) {
-			r.Receipts().DropBelow(marks)
+			r.Receipts().DropBelow(watermarks)
 			r.CompactReceipts()
 		})
 	}

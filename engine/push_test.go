@@ -31,7 +31,7 @@ func openShop(t *testing.T, at *enginetest.Node) *shop {
 	return &shop{t: t, user: "shop", id: push.DeviceID{1}, tableID: engine.TableID(at.Engine, info(t, at, "carts"))}
 }
 
-// adds returns a write that adds n to what was read. Its mark says that all earlier writes are delivered.
+// adds returns a write that adds n to what was read. Its watermark says that all earlier writes are delivered.
 func (s *shop) adds(read engine.Entry, n int) push.Write {
 	s.number++
 	return push.Write{
@@ -171,7 +171,7 @@ func TestPushOfACloneIsBlocked(t *testing.T) {
 
 		s.number = 100
 		s.delivers(a, s.creates("other", 1))
-		for i := range engine.Partitions { // the mark counts in every partition
+		for i := range engine.Partitions { // the watermark counts in every partition
 			clone.isBlocked(a, clone.creates("new"+strconv.Itoa(i), 1), kv.BlockedDiverged)
 		}
 		answers, err := a.Push(t.Context(), "another user", []push.Write{clone.adds(read, 100)})
@@ -381,7 +381,7 @@ func TestUserCannotBlockThePushesOfAnother(t *testing.T) {
 		a, read, other := c.Node("a"), get(t, c.Node("a"), "k"), *s
 		other.user = "other"
 		other.delivers(a, other.adds(read, 100)) // the same number
-		other.delivers(a, other.adds(read, 100)) // a higher number and mark
+		other.delivers(a, other.adds(read, 100)) // a higher number and watermark
 		s.delivers(a, s.adds(read, 1))
 		everywhere(t, c, "k", "211")
 	})
@@ -590,7 +590,7 @@ func TestCoreThatRestartsAloneFromItsDiskTakesPushes(t *testing.T) {
 	})
 }
 
-func TestReceiptsStayWhileAMemberLacksTheMark(t *testing.T) {
+func TestReceiptsStayWhileAMemberLacksTheWatermark(t *testing.T) {
 	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		b := c.Node("b")

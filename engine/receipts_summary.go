@@ -79,7 +79,7 @@ func (e *Engine) Receipts() (out []push.Receipts) {
 			all := push.Receipts{Table: t.name, InMemory: t.options.Storage != OnDisk, Lagging: e.shared.holdingBackReceipts(t, sum)}
 			for s := range sum.Shares() {
 				all.Devices = append(all.Devices, push.DeviceReceipts{
-					User: s.Device.User, Device: s.Device.Device, Count: s.Count, Bytes: s.Bytes, BelowMark: s.BelowMark, LastWrite: time.UnixMilli(s.LastTime).UTC(),
+					User: s.Device.User, Device: s.Device.Device, Count: s.Count, Bytes: s.Bytes, BelowMark: s.BelowWatermark, LastWrite: time.UnixMilli(s.LastTime).UTC(),
 				})
 			}
 			slices.SortFunc(all.Devices, func(a, b push.DeviceReceipts) int {
@@ -91,7 +91,7 @@ func (e *Engine) Receipts() (out []push.Receipts) {
 	return out
 }
 
-// holdingBackReceipts names the members that are not known to have the mark of a device that has receipts below it.
+// holdingBackReceipts names the members that are not known to have the watermark of a device that has receipts below it.
 func (sh *sharedState) holdingBackReceipts(t *table, sum *receipt.TableTotals) (names []string) {
 	var samples []*receipt.Share
 	for s := range sum.Lagging() {
@@ -100,8 +100,8 @@ func (sh *sharedState) holdingBackReceipts(t *table, sum *receipt.TableTotals) (
 		}
 	}
 	for _, m := range sh.published.Load().known {
-		lacksMark := func(s *receipt.Share) bool { return !t.parts[s.Partition].isKnownTo(m.Actor, s.Carrier) }
-		if m.Name != sh.cfg.Name && slices.ContainsFunc(samples, lacksMark) {
+		lacksWatermark := func(s *receipt.Share) bool { return !t.parts[s.Partition].isKnownTo(m.Actor, s.Carrier) }
+		if m.Name != sh.cfg.Name && slices.ContainsFunc(samples, lacksWatermark) {
 			names = append(names, m.Name)
 		}
 	}

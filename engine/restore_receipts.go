@@ -10,9 +10,9 @@ package engine
 // A restore adds a key's receipts under the same lock as its versions, and only if the key then has the
 // backup's value. They get dots of the restoring node.
 //
-// Marks are not saved. A mark speaks for all keys of the table, of which some were saved before the writes
+// Watermarks are not saved. A watermark speaks for all keys of the table, of which some were saved before the writes
 // below it arrived, and some keep their own value in a merging restore. The device's next write brings a new
-// mark, below which the restored receipts are dropped like any others.
+// watermark, below which the restored receipts are dropped like any others.
 //
 // The horizon is saved after the keys, since their receipts may be forgotten meanwhile. It is restored before them.
 
@@ -131,7 +131,7 @@ func (sh *sharedState) restoreReceipts(rep *replica.Replica, key string, saved [
 	isVersionFree := done.New && len(done.Versions) == 1
 	for _, s := range saved {
 		r := receipt.Receipt{Sender: receipt.Sender{User: s.User, Device: s.Device}, Number: s.Number, ID: s.ID, Time: s.Time}
-		if sh.store.understands(releaseFourteen) { // a send time on disk would keep this node from going back to 0.1.0
+		if sh.store.understands(level14) { // a send time on disk would keep this node from going back to 0.1.0
 			r.SendTime = s.SendTime
 		}
 		if s.IsCurrent && isVersionFree {

@@ -14,7 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// keyBackupTimes is the whole key of the record, which is a list of eventTime. Releases before 15 ignore it.
+// keyBackupTimes is the whole key of the record, which is a list of eventTime. Levels before 15 ignore it.
 const keyBackupTimes = "z/backups"
 
 // maxRestoreTime is how long devices keep the entries of a table that a restore has dropped, and has not brought back.

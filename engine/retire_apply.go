@@ -233,7 +233,7 @@ func (rt *retirement) reincarnate(reason string) {
 func (rt *retirement) finalize(s catalogue.Retirement, ofPeers tableEpochs) {
 	keys := 0
 	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s, ofPeers)
-	users, keepsEdits := rt.usersToReissue(s.Actor), rt.members.leastRelease() >= releaseFourteen
+	users, keepsEdits := rt.usersToReissue(s.Actor), rt.members.leastLevel() >= level14
 	successor, hasSuccessor := sync.OnceValue(func() clock.Actor { return rt.shared.successorActor(s) }), false
 	for _, p := range rt.shared.everyPartition() {
 		if skipped[p.id.Table] {

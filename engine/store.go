@@ -59,8 +59,8 @@ type store struct {
 	// retired is the set of actors that were removed from all local clocks. It is replaced, never
 	// modified.
 	retired atomic.Pointer[map[clock.Actor]struct{}]
-	// release is the latest release that every known member supports, or 0 while this node is not ready.
-	release atomic.Int64
+	// protocolLevel is the latest level that every known member supports, or 0 while this node is not ready.
+	protocolLevel atomic.Int64
 	// unprunedBytes is the size of the mutations made and received since the last pruneHistory.
 	unprunedBytes atomic.Int64
 	// clusterTime is the latest result of the step's clusterClock.
@@ -93,12 +93,12 @@ type store struct {
 	dirtySet atomic.Pointer[dirtySet]
 	// neededFormat is the highest format that anything written to disk has needed, or 0.
 	neededFormat atomic.Int64
-	// hasOlderMember is set while some member lacks releaseFourteen. Unlike understands, it does not assume so
+	// hasOlderMember is set while some member lacks level 14. Unlike understands, it does not assume so
 	// just because this node is not ready, since that would lose the authors of versions in what it sends.
 	hasOlderMember atomic.Bool
-	// peerRelease is the lowest release of this node and its peers. Versions have merge.Notes only once all members have
-	// had releaseFifteen, so a new member whose release record has not arrived must not make a node ignore or omit them.
-	peerRelease atomic.Int64
+	// peerLevel is the lowest level of this node and its peers. Versions have merge.Notes only once all members have
+	// had level 15, so a new member whose level record has not arrived must not make a node ignore or omit them.
+	peerLevel atomic.Int64
 
 	toSendMu sync.Mutex
 	toSend   []*partition
@@ -342,15 +342,15 @@ func (s *store) discard(toSend []*partition) (bytes int64) {
 	return bytes
 }
 
-// hasPeerBefore reports whether this node or a connected member lacks a release.
+// hasPeerBefore reports whether this node or a connected member lacks a level.
 func (s *store) hasPeerBefore(r Release) bool {
-	least := Release(s.peerRelease.Load())
+	least := Release(s.peerLevel.Load())
 	return least != 0 && least < r
 }
 
-// understands reports whether every known member supports a release. It is false while this node is
+// understands reports whether every known member supports a level. It is false while this node is
 // not ready. It is cheap, and safe for concurrent use.
-func (s *store) understands(r Release) bool { return Release(s.release.Load()) >= r }
+func (s *store) understands(r Release) bool { return Release(s.protocolLevel.Load()) >= r }
 
 // isReady reports whether the incarnation that has the store is ready.
-func (s *store) isReady() bool { return s.release.Load() != 0 }
+func (s *store) isReady() bool { return s.protocolLevel.Load() != 0 }

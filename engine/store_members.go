@@ -12,11 +12,11 @@ import (
 type memberRecords struct {
 	catalogue.Member
 
-	release Release
-	// releaseRecord is the latest record of the name, which may be that of another incarnation.
-	releaseRecord catalogue.Release
-	site          string
-	placement     catalogue.Placement
+	level Release
+	// levelRecord is the latest record of the name, which may be that of another incarnation.
+	levelRecord catalogue.Release
+	site        string
+	placement   catalogue.Placement
 	// hasDisk is set if this incarnation persists tables, and hasDataDirectory if any of the name has done so.
 	hasDisk, hasDataDirectory bool
 	isDisposable              bool
@@ -49,7 +49,7 @@ func (s *store) recordsOfLocked(m catalogue.Member) memberRecords {
 	f := s.facts
 	_, hasAbsence := f.Absences[m.Name]
 	return memberRecords{
-		Member: m, release: f.ReleaseOf(m), releaseRecord: f.Releases[m.Name], site: f.Sites[m.Name].Name, placement: f.Placements[m.Name],
+		Member: m, level: f.ReleaseOf(m), levelRecord: f.Releases[m.Name], site: f.Sites[m.Name].Name, placement: f.Placements[m.Name],
 		hasDisk: f.HasDisc(m), hasDataDirectory: f.HasDataDirectory(m), isDisposable: f.IsDisposable(m),
 		hasAbsence: hasAbsence, lastHeard: f.LastHeard(m),
 	}

@@ -199,7 +199,7 @@ func (sh *sharedState) viewRulesHash(t *table) uint64 {
 	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, t.expiryRule(), merge.Rules{IgnoresNotes: true}}
 	if t.isThreeWay() {
 		r.plan = sh.planRules(t)
-		r.plan.IgnoresNotes = !sh.store.understands(releaseFifteen) // so the hash stays while an older member restarts
+		r.plan.IgnoresNotes = !sh.store.understands(level15) // so the hash stays while an older member restarts
 	}
 	return t.views.rulesHash.of(r, func() uint64 {
 		text := fmt.Append(nil, handlerText(r.handler), r.unresolved, r.deletes, true) // all releases must hash the same text

@@ -13,7 +13,7 @@ import (
 
 // Every frame begins with the protocol version and its kind. The rest is one deterministic CBOR
 // array (RFC 8949, section 4.2), so the order of a frame's fields is part of the format. Earlier
-// releases refuse unknown kinds and additional fields; see member_release.go.
+// releases refuse unknown kinds and additional fields; see member_protocol_level.go.
 const protocolVersion = 1
 
 type frameKind byte
@@ -63,10 +63,10 @@ const (
 	frameUserRequest
 	frameCache
 	framePing
-	// These are sent only once all members have releaseFourteen.
+	// These are sent only once all members have level 14.
 	frameAskAttempt
 	frameAttempt
-	// These are sent only once all members have releaseFifteen.
+	// These are sent only once all members have level 15.
 	frameNotedRequest
 	framePrefixQuery
 	frameAskPatches

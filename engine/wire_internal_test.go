@@ -142,7 +142,7 @@ func goldenFrames() []struct {
 		}},
 		{"noted request", frameNotedRequest, notedRequestFrame{
 			Edits: []sentEdit{{}},
-			Notes: []sentNotes{{Mark: merge.Undo, KeepsLast: true, IsListed: true, Changes: []fieldstamp.Change{{Place: 1, Value: 2, Kind: fieldstamp.Added}}}},
+			Notes: []sentNotes{{Role: merge.Undo, KeepsLast: true, IsListed: true, Changes: []fieldstamp.Change{{Place: 1, Value: 2, Kind: fieldstamp.Added}}}},
 		}},
 		{"attempt", frameAttempt, attemptFrame{
 			History: historyFrame{Objects: objectsFrame{ID: id, Retirements: 8, Delta: []byte("delta")}, Number: 7},

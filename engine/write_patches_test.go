@@ -97,13 +97,13 @@ func TestMemberThatNoLongerHasTheSourceGetsTheWholeValue(t *testing.T) {
 // Only a has shown the merged value, and no node can merge it again.
 func TestBaseThatWasReadElsewhereIsFetchedAsAPatch(t *testing.T) {
 	for name, c := range map[string]struct {
-		release  engine.Release
+		level    engine.Release
 		maxBytes uint64
 	}{"upgraded": {engine.LatestRelease, 6000}, "with an older member": {14, 320_000}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cluster := enginetest.NewCluster(t, 1)
-				require.NoError(t, cluster.Start("c", func(cfg *engine.Config) { cfg.Release = c.release }).AwaitReady(t.Context()))
+				require.NoError(t, cluster.Start("c", func(cfg *engine.Config) { cfg.Release = c.level }).AwaitReady(t.Context()))
 				cluster.StartAll("a", "b")
 				a, b := cluster.Node("a"), cluster.Node("b")
 				change := func(at *enginetest.Node, read engine.Entry, field string) {

@@ -245,7 +245,7 @@ func (sh *sharedState) checkPreset(asked TableOptions) error {
 
 // withoutSchema strips the schema of a standalone node's table if some member would not obey it.
 func (b *boot) withoutSchema(name string, o TableOptions) TableOptions {
-	isUnmet := func(r kinds.Requirement) bool { return b.members.leastRelease() < r.Level }
+	isUnmet := func(r kinds.Requirement) bool { return b.members.leastLevel() < r.Level }
 	if slices.ContainsFunc(kinds.Requirements(TableOptions{Schema: o.Schema}), isUnmet) {
 		o.Schema = ""
 		b.shared.report(Event{Kind: EventAlarm, Table: name, Err: errSchemaStripped})

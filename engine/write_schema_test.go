@@ -164,7 +164,7 @@ func TestSchemaSurvivesARestartOfAllNodes(t *testing.T) {
 func TestSchemaAndDocumentsAreRefusedWhileAMemberIsOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := tagCluster(t, 1), t.Context()
-		require.NoError(t, c.Start("old", ofRelease(13)).AwaitReady(ctx))
+		require.NoError(t, c.Start("old", ofProtocolLevel(13)).AwaitReady(ctx))
 		a := c.Start("a")
 		require.NoError(t, a.AwaitReady(ctx))
 		for _, o := range []engine.TableOptions{{Schema: kv.AnyJSON}, {Documents: true, Schema: kv.NoSchema, Storage: kv.InMemory}} {
@@ -188,7 +188,7 @@ func TestSchemaAndDocumentsAreRefusedWhileAMemberIsOld(t *testing.T) {
 func TestPatternsBeyondRE2AreRefusedWhileAMemberIsOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := tagCluster(t, 1), t.Context()
-		require.NoError(t, c.Start("old", ofRelease(14)).AwaitReady(ctx))
+		require.NoError(t, c.Start("old", ofProtocolLevel(14)).AwaitReady(ctx))
 		a := c.Start("a")
 		require.NoError(t, a.AwaitReady(ctx))
 		_, err := a.CreateTable(ctx, "carts", engine.TableOptions{Schema: `{"pattern":"\\s"}`})
@@ -207,7 +207,7 @@ func TestPatternsBeyondRE2AreRefusedWhileAMemberIsOld(t *testing.T) {
 		require.Empty(t, info(t, c.Node("old"), "alone").Options.Schema)
 
 		c.Crash("old")
-		require.NoError(t, c.Start("old", ofRelease(15)).AwaitReady(ctx))
+		require.NoError(t, c.Start("old", ofProtocolLevel(15)).AwaitReady(ctx))
 		c.Converge()
 		setSchema(t, c.Node("a"), lookahead)
 		require.ErrorIs(t, putCart(ctx, c.Node("old"), "k", `"a"`), kv.ErrInvalidValue)

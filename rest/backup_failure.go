@@ -2,7 +2,7 @@ package rest
 
 // A backup can fail after its status has been sent, for example at a lost chunk. The server must
 // then abort the connection, or a client such as curl would report success. That rules out an HTTP
-// trailer, so the reason is sent as the last bytes of the body: failureMark and an ErrorJSON.
+// trailer, so the reason is sent as the last bytes of the body: failurePrefix and an ErrorJSON.
 
 import (
 	"bytes"
@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	failureMark = "\nkvnode backup failed: "
-	// maxFailureBytes is how far from the end of the body a client looks for the mark.
+	failurePrefix = "\nkvnode backup failed: "
+	// maxFailureBytes is how far from the end of the body a client looks for the prefix.
 	maxFailureBytes = 4 << 10
 )
 
 // writeFailure ignores errors, since the connection is about to be aborted.
 func writeFailure(w *responseWriter, cause error) {
 	body, _ := encodeJSON(newErrorJSON(cause))
-	_, _ = w.Write(append([]byte(failureMark), body...))
+	_, _ = w.Write(append([]byte(failurePrefix), body...))
 	_ = w.controller.Flush()
 }
 
@@ -44,7 +44,7 @@ func (h *tailHolder) Write(p []byte) (int, error) {
 // failure returns the reason at the end of an aborted body, or nil if there is none.
 func (h *tailHolder) failure() error {
 	var j ErrorJSON
-	if i := bytes.LastIndex(h.tail, []byte(failureMark)); i >= 0 && json.Unmarshal(h.tail[i+len(failureMark):], &j) == nil {
+	if i := bytes.LastIndex(h.tail, []byte(failurePrefix)); i >= 0 && json.Unmarshal(h.tail[i+len(failurePrefix):], &j) == nil {
 		return j.err()
 	}
 	return nil

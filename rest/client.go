@@ -141,9 +141,9 @@ type request struct {
 	firstSent time.Time
 }
 
-// withRetryMark adds the header of a repetition. It is called for each node that is tried, because
+// withRetryHeader adds the header of a repetition. It is called for each node that is tried, because
 // the time spent on a failover counts.
-func (r request) withRetryMark() request {
+func (r request) withRetryHeader() request {
 	if !r.firstSent.IsZero() {
 		seconds := (time.Since(r.firstSent) + time.Second - 1) / time.Second
 		r.header = withHeader(r.header.Clone(), headerRetry, strconv.FormatInt(int64(seconds), 10))

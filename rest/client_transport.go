@@ -119,7 +119,7 @@ func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.R
 	if err := checkHeader(r.header); err != nil {
 		return nil, err
 	}
-	r = r.withRetryMark()
+	r = r.withRetryHeader()
 	small := plain.Request{
 		Method: r.method, Target: node.prefix + r.target(), Group: r.group, MayMultiplex: r.mayMultiplex,
 		Header: node.withLogin(r), ContentType: r.contentType, Body: r.body,

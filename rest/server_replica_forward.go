@@ -34,8 +34,8 @@ var errLoginForCore = fmt.Errorf("%w: this request is forwarded to the cluster, 
 type forwardedRequest struct {
 	replica *replicaServer
 	verb    gateway.Verb
-	// mark is the value of headerReplica.
-	mark string
+	// replicaHeader is the value of headerReplica.
+	replicaHeader string
 	// isRead says that the request changes nothing, and so needs no sync.
 	isRead bool
 	// table is the one that a write changes, or empty for any.
@@ -64,7 +64,7 @@ func (s *replicaServer) forward(w *responseWriter, r *http.Request, f *forwarded
 	case s.server.config.Users != nil && r.Header.Get("Authorization") == "":
 		return errCertificateLogin
 	}
-	f.replica, f.mark = s, s.markFor(w, r, f.verb)
+	f.replica, f.replicaHeader = s, s.replicaHeaderFor(w, r, f.verb)
 	return s.server.proxy(w, r, url.URL{}, f, func(resp *http.Response) error {
 		if resp.StatusCode == http.StatusUnauthorized && r.Header.Get("Authorization") == "" {
 			return errLoginForCore // the core's "this node has users" would seem to be about the replica
@@ -79,9 +79,9 @@ func (s *replicaServer) forward(w *responseWriter, r *http.Request, f *forwarded
 	})
 }
 
-// markFor returns the value of headerReplica. The core has to check the client's login if the replica
+// replicaHeaderFor returns the value of headerReplica. The core has to check the client's login if the replica
 // cannot enforce its own users for the verb, or if it has none and presents its certificate.
-func (s *replicaServer) markFor(w *responseWriter, r *http.Request, verb gateway.Verb) string {
+func (s *replicaServer) replicaHeaderFor(w *responseWriter, r *http.Request, verb gateway.Verb) string {
 	isLimited := verb.NeedsView() && w.user.Check(access.Everywhere(access.Admin)) != nil ||
 		w.user.IsEndUser() || verb.TakesPrefixes() && w.user.Check(verb.Right(r.PathValue("table"))) != nil
 	isUnchecked := s.server.config.Users == nil && r.Header.Get("Authorization") != "" && s.hasCertificate
@@ -94,7 +94,7 @@ func (s *replicaServer) markFor(w *responseWriter, r *http.Request, verb gateway
 // RoundTrip implements http.RoundTripper. After a failure it waits for the replica's next core and
 // tries that, but only if the request was never sent, or is a read without a body.
 func (f *forwardedRequest) RoundTrip(r *http.Request) (*http.Response, error) {
-	r.Header.Set(headerReplica, f.mark) // the request is the proxy's own copy
+	r.Header.Set(headerReplica, f.replicaHeader) // the request is the proxy's own copy
 	if f.core != (follower.Core{}) {
 		resp, _, err := f.send(r)
 		return resp, err

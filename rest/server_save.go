@@ -1,6 +1,6 @@
 package rest
 
-// A put of one key with the header Kvnode-Save is a save; see kv.Save. The server only passes the mark on.
+// A put of one key with the header Kvnode-Save is a save; see kv.Save. The server only passes the header on.
 
 import (
 	"cmp"

@@ -14,7 +14,7 @@ import (
 // header Vary.
 const maxRepeatedBytes = 1 << 10
 
-// sendValueOnce replaces the value of an entry's only sibling with a mark, if the client prefers that.
+// sendValueOnce replaces the value of an entry's only sibling with a flag, if the client prefers that.
 func sendValueOnce(w *responseWriter, r *http.Request, j *EntryJSON) {
 	if j == nil || len(j.Siblings) != 1 || !repeatsLargeValue(j.ValueJSON, j.Siblings[0].ValueJSON) || !prefersValueOnce(r) {
 		return

@@ -2,13 +2,13 @@ package catalogue
 
 import "github.com/kvnode/kvnode/clock"
 
-// The keys of these records end with a member's name. Releases before 13 ignore them.
+// The keys of these records end with a member's name. Levels before 13 ignore them.
 const (
 	// KeyDisposable begins the key of a Disposable record.
 	KeyDisposable = "x/"
 	// KeyAbsence begins the key of an Absence record.
 	KeyAbsence = "y/"
-	// KeyForgotten begins the key of a Forgotten record. Release 13 ignores it too.
+	// KeyForgotten begins the key of a Forgotten record. Level 13 ignores it too.
 	KeyForgotten = "v/"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// KeyAncestors is the whole key of the Ancestors record. Releases before 14 ignore it.
+// KeyAncestors is the whole key of the Ancestors record. Levels before 14 ignore it.
 const KeyAncestors = "z/from"
 
 // MaxAncestors limits the origins in one version of the record, and MaxRestoredTables its tables.

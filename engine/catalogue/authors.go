@@ -5,7 +5,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// KeyAuthors is the prefix of the Authors records, followed by an actor. Releases before the thirteenth
+// KeyAuthors is the prefix of the Authors records, followed by an actor. Levels before 13
 // ignore them.
 const KeyAuthors = "u/"
 

@@ -15,7 +15,7 @@ const (
 )
 
 // Drop records what a node had of a table when it dropped or replaced it. It is a sibling of the table's own
-// records, so that it arrives together with them. It is a CBOR map, which releases before the fourteenth
+// records, so that it arrives together with them. It is a CBOR map, which levels before 14
 // cannot take for any of those.
 //
 // Those releases store and ignore it, so it is written even before all members are upgraded. Without it, an

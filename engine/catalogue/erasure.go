@@ -13,7 +13,7 @@ import (
 )
 
 // KeyErasure is the prefix of Erasure records, whose keys continue with a hash of the record. They are written
-// only once all members have the fourteenth release.
+// only once all members have level 14.
 const KeyErasure = "E/"
 
 // erasureOverhead is the approximate memory of an Erasure record apart from its value.

@@ -31,13 +31,13 @@ type Facts struct {
 	Absences       map[string]Absence    // by member name
 	Forgotten      map[string]Forgotten  // by member name
 	Meetings       map[string]Meeting    // by catalogue key
-	// allReleases and allDisks include the siblings that lose in Releases and Discs. The winner among a
+	// allLevels and allDisks include the siblings that lose in Releases and Discs. The winner among a
 	// name's member records may be of any of their incarnations.
-	allReleases map[string][]Release
-	allDisks    map[string][]Disk
-	Seals       map[clock.Actor]Retirement
-	Authors     map[clock.Actor]Authors
-	Dropped     uint64 // the retirement horizon; see [RetirementHorizon]
+	allLevels map[string][]Release
+	allDisks  map[string][]Disk
+	Seals     map[clock.Actor]Retirement
+	Authors   map[clock.Actor]Authors
+	Dropped   uint64 // the retirement horizon; see [RetirementHorizon]
 	// Censuses holds the table directories by catalogue key, and Taken the names of all strong
 	// tables in them.
 	Censuses map[string]TableDirectory
@@ -83,7 +83,7 @@ func NewFacts() *Facts {
 		Absences:       map[string]Absence{},
 		Forgotten:      map[string]Forgotten{},
 		Meetings:       map[string]Meeting{},
-		allReleases:    map[string][]Release{},
+		allLevels:      map[string][]Release{},
 		allDisks:       map[string][]Disk{},
 		Seals:          map[clock.Actor]Retirement{},
 		Authors:        map[clock.Actor]Authors{},
@@ -136,7 +136,7 @@ func (f *Facts) Learn(key string, versions []replica.Version) (table string, dif
 		f.Dropped = RetirementHorizonOf(f.codec, versions)
 	case KeyRelease:
 		put(f.Releases, rest, versions, f.codec, latest)
-		putAll(f.allReleases, rest, versions, f.codec)
+		putAll(f.allLevels, rest, versions, f.codec)
 	case KeyDisk:
 		put(f.Discs, rest, versions, f.codec, latest)
 		putAll(f.allDisks, rest, versions, f.codec)
@@ -209,12 +209,12 @@ func putAll[T any](to map[string][]T, key string, versions []replica.Version, c 
 	}
 }
 
-// ReleaseOf returns the release that a known member runs.
+// ReleaseOf returns the level that a known member runs.
 func (f *Facts) ReleaseOf(m Member) kv.Release {
 	if r, ok := f.Releases[m.Name]; ok && r.Actor == m.Actor {
 		return r.Release
 	}
-	for _, r := range f.allReleases[m.Name] {
+	for _, r := range f.allLevels[m.Name] {
 		if r.Actor == m.Actor {
 			return r.Release
 		}

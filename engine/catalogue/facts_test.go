@@ -17,12 +17,12 @@ func TestRecordsOfAMemberCountAlthoughAnotherIncarnationHasLaterOnes(t *testing.
 		return catalogue.Member{Name: "a", Actor: clock.ActorFrom([clock.ActorSize]byte{id})}
 	}
 	f, codec := catalogue.NewFacts(), record.NewCodec()
-	var releases, disks []replica.Version
+	var levels, disks []replica.Version
 	for _, m := range []catalogue.Member{member(1), member(2)} {
-		releases = append(releases, replica.Version{Value: codec.Encode(catalogue.Release{Actor: m.Actor, Release: 12})})
+		levels = append(levels, replica.Version{Value: codec.Encode(catalogue.Release{Actor: m.Actor, Release: 12})})
 		disks = append(disks, replica.Version{Value: codec.Encode(catalogue.Disk{Actor: m.Actor})})
 	}
-	f.Learn(catalogue.KeyRelease+"a", releases)
+	f.Learn(catalogue.KeyRelease+"a", levels)
 	f.Learn(catalogue.KeyDisk+"a", disks)
 	for _, m := range []catalogue.Member{member(1), member(2)} {
 		require.EqualValues(t, 12, f.ReleaseOf(m))

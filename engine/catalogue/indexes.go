@@ -14,7 +14,7 @@ import (
 )
 
 // KeyIndex is the prefix of Index records, whose keys continue with table/field. They are ignored before
-// the thirteenth release.
+// level 13.
 const KeyIndex = "i/"
 
 // Index records that a field of a table has an index (Live), or that it has been dropped. Each field

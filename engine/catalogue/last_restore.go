@@ -5,7 +5,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// KeyLastRestore is the whole key of the LastRestore record. It is ignored before the thirteenth release.
+// KeyLastRestore is the whole key of the LastRestore record. It is ignored before level 13.
 const KeyLastRestore = "z/"
 
 // LastRestore records when a restore last succeeded in this cluster.

@@ -6,7 +6,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// KeyMeeting begins the key of a Meeting record, which continues with the actor that wrote it. Releases before 14
+// KeyMeeting begins the key of a Meeting record, which continues with the actor that wrote it. Levels before 14
 // ignore it.
 const KeyMeeting = "j/"
 

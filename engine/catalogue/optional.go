@@ -107,19 +107,19 @@ func (q *Quarantine) UnmarshalCBOR(b []byte) error {
 	return err
 }
 
-// WithoutAdditions returns the record with only the fields that releases before 13 know.
+// WithoutAdditions returns the record with only the fields that levels before 13 know.
 func (h Handler) WithoutAdditions() Handler {
 	h.Merge, h.Config, h.Limits.FuelPerByte, h.Limits.MemoryPerByte = "", "", 0, 0
 	return h
 }
 
-// WithoutAdditions returns the record with only the fields that releases before 13 know.
+// WithoutAdditions returns the record with only the fields that levels before 13 know.
 func (p Plugin) WithoutAdditions() Plugin {
 	p.ThreeWay, p.Standby, p.Limits.FuelPerByte, p.Limits.MemoryPerByte = false, false, 0, 0
 	return p
 }
 
-// HasAdditions reports whether some version of a catalogue key has a field that releases before 13 do not
+// HasAdditions reports whether some version of a catalogue key has a field that levels before 13 do not
 // know. Quarantines get theirs from such a record.
 func HasAdditions(key string, versions []replica.Version) bool {
 	has := func(h Handler) bool { return h != h.WithoutAdditions() }

@@ -16,14 +16,14 @@ const (
 	KeyMember            = "n/" // name
 	KeySecret            = "k/" // nothing; the secret that authenticates tokens
 	KeyRetirement        = "s/" // actor
-	KeyRelease           = "r/" // name; ignored by the first release
-	KeyDisk              = "d/" // name; ignored before the third release
-	KeyRetirementHorizon = "o/" // nothing; ignored before the third release
-	KeyAltered           = "a/" // option/table; ignored before the fourth release
-	KeyTableDirectory    = "c/" // group of voters; ignored before the sixth release
-	KeyRenamed           = "g/" // table; ignored before the sixth release
-	KeyMarker            = "b/" // hash of the marker; ignored before the tenth release
-	KeyPlacement         = "l/" // name; ignored before the tenth release
+	KeyRelease           = "r/" // name; ignored by level 1
+	KeyDisk              = "d/" // name; ignored before level 3
+	KeyRetirementHorizon = "o/" // nothing; ignored before level 3
+	KeyAltered           = "a/" // option/table; ignored before level 4
+	KeyTableDirectory    = "c/" // group of voters; ignored before level 6
+	KeyRenamed           = "g/" // table; ignored before level 6
+	KeyMarker            = "b/" // hash of the marker; ignored before level 10
+	KeyPlacement         = "l/" // name; ignored before level 10
 )
 
 // Handler records which module resolves conflicts for a table in the epoch TableEpoch. Epoch is
@@ -81,7 +81,7 @@ type Quarantine struct {
 	Who      string
 	Actor    clock.Actor
 	Time     uint64 // Unix milliseconds
-	// EndUser has contributed to the conflict, or is empty. Releases before 15 do not know it; see optional.go.
+	// EndUser has contributed to the conflict, or is empty. Levels before 15 do not know it; see optional.go.
 	EndUser string
 }
 
@@ -94,13 +94,13 @@ type Member struct {
 	Route string
 }
 
-// FirstRelease is the release whose nodes do not announce their version. They reject any frame or
+// FirstRelease is the level whose nodes do not announce their version. They reject any frame or
 // record that has an extra field, and ignore catalogue records and table digests whose names they
 // do not know.
 const FirstRelease kv.Release = 1
 
-// Release records which release an incarnation of a member runs. A member without a record for its
-// current actor runs the first release.
+// Release records which level an incarnation of a member runs. A member without a record for its
+// current actor runs level 1.
 type Release struct {
 	_       struct{} `cbor:",toarray"`
 	Actor   clock.Actor

@@ -10,7 +10,7 @@ import (
 )
 
 // KeyStaging is the prefix of Staging records, whose keys continue with table/epoch. They are written only
-// once all members have the thirteenth release.
+// once all members have level 13.
 const KeyStaging = "f/"
 
 // Staging records that a restore is filling a later epoch of a table, which clients cannot see yet.

@@ -67,8 +67,8 @@ func (r Retirement) LastCounter(id PartitionID) uint64 {
 	return slices.Max(r.Entries[at].Known)
 }
 
-// finalizedTable is the pseudo-table whose epoch is the time at which the actor was finalized. Releases before
-// the thirteenth would refuse a new field, but ignore an empty entry.
+// finalizedTable is the pseudo-table whose epoch is the time at which the actor was finalized. Levels before
+// 13 would refuse a new field, but ignore an empty entry.
 const finalizedTable = "/finalized"
 
 // WithFinalizedAt returns a record that keeps the result of FinalizedAt when its Time changes. And keeps the

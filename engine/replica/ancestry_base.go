@@ -85,7 +85,7 @@ func (anc *Ancestry) excludes(v Version) bool {
 // maxTrunks limits how many siblings trunkOf tries.
 const maxTrunks = 8
 
-// Origin is [Base] extended to late writes, which clusters record from the second release on. Like
+// Origin is [Base] extended to late writes, which clusters record from level 2 on. Like
 // Base, it depends only on the siblings.
 //
 // If base is nil, isSure distinguishes two cases. True means that there never was a common

@@ -17,7 +17,7 @@ import (
 //     several if they were concurrent.
 //   - fromRoot is set if the client had seen nothing but these versions and their ancestors.
 //
-// The list ends in a gap. Nodes of the first release therefore read it as an ancestry whose end is
+// The list ends in a gap. Nodes of level 1 therefore read it as an ancestry whose end is
 // unknown, and find no base.
 
 // isLateWrite reports whether the ancestry starts with the marker of a late write.
@@ -37,7 +37,7 @@ func (anc *Ancestry) overwritten() []ancestorRef {
 type lateWriter struct {
 	seen clock.Context
 	// read lists the versions that the client read, or is nil if its token does not say, like
-	// those of the first release. isReadInferred is set in that case,
+	// those of level 1. isReadInferred is set in that case,
 	// and what the client read is inferred from seen.
 	read           []readVersion
 	isReadInferred bool

@@ -140,10 +140,10 @@ func (l *editLog) add(e LoggedEdit) {
 
 // isListed leaves out the writes that change nothing, such as a settlement or a new time to live.
 func (e *LoggedEdit) isListed() bool {
-	switch mark := merge.NotesOf(e.Version).Mark(); {
-	case mark == merge.Undo, mark == merge.Deletes:
+	switch role := merge.NotesOf(e.Version).Mark(); {
+	case role == merge.Undo, role == merge.Deletes:
 		return true
-	case mark == merge.CarriesLast:
+	case role == merge.CarriesLast:
 		return false
 	case e.Value.Kind == merge.Absent && e.Base.Kind == merge.Present:
 		return false // a delete without a last value is that of an erasure

@@ -30,7 +30,7 @@ func editOf(w *Write) (e merge.Edit) {
 			e.Writer = merge.ConditionalClient
 		}
 	case e.Read != merge.NoRead || w.Context == nil:
-	case w.Read == nil: // a token of the first release has no tag
+	case w.Read == nil: // a token of level 1 has no tag
 		e.Read, e.Base = merge.FullRead, merge.Value{Kind: merge.Unknown}
 	case *w.Read == "":
 		e.Read, e.Base = merge.FullRead, merge.Value{Kind: merge.Absent}
@@ -253,7 +253,7 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 	return next.Object
 }
 
-// notesOf completes a draft with its mark, and returns the notes of its version v. k is the key before the write.
+// notesOf completes a draft with its role, and returns the notes of its version v. k is the key before the write.
 func (r *Replica) notesOf(w *Write, k *merge.Key, d *merge.Draft, v Version) merge.Notes {
 	if w.Edit == nil && !w.Settles {
 		return ""

@@ -120,8 +120,8 @@ func TestWriteStoresItsAuthorOnlyIfItGetsNoTag(t *testing.T) {
 func TestEncodingOfAnAuthorStaysTheSame(t *testing.T) {
 	r := open(1)
 	write(t, r, replica.Write{Key: "k", Value: []byte("v"), Author: &merge.Metadata{User: "bob", Device: [16]byte{1, 15: 2}}})
-	const key, numVersions, mark, author = "016b", "01", "02", "0007" + "626f62" + "01000000000000000000000000000002"
-	require.Contains(t, hex.EncodeToString(drain(t, r).AppendBinary(nil)), key+numVersions+mark+author)
+	const key, numVersions, escape, author = "016b", "01", "02", "0007" + "626f62" + "01000000000000000000000000000002"
+	require.Contains(t, hex.EncodeToString(drain(t, r).AppendBinary(nil)), key+numVersions+escape+author)
 }
 
 func TestMalformedAuthorsAreRefused(t *testing.T) {

@@ -196,7 +196,7 @@ func (p Packed) hasCarrier(is func(clock.Dot) bool) bool {
 	return slices.ContainsFunc(p.Receipts, func(r receipt.Receipt) bool { return is(r.Carrier) })
 }
 
-// mayBeRepeated ignores the device's mark, which also rises when another node has answered the repetition.
+// mayBeRepeated ignores the device's watermark, which also rises when another node has answered the repetition.
 func (r *Replica) mayBeRepeated(key string, write clock.Dot) bool {
 	receipts := &r.threeWay.receipts
 	return !receipts.IsEmpty() && receipts.IsLatest(receipt.Key{Hash: hashKey(key), Name: key}, write)

@@ -119,7 +119,7 @@ func TestReceiptsAreStoredAndCountedButNotAudited(t *testing.T) {
 	require.Equal(t, receiptsOf(a), receiptsOf(again))
 	require.False(t, again.IsUnkept())
 
-	again.Receipts().DropBelow(receipt.Marks{{User: "shop"}: 3})
+	again.Receipts().DropBelow(receipt.Watermarks{{User: "shop"}: 3})
 	removed, _ := again.Keep()
 	require.Equal(t, []replica.PersistedObject{{Key: batch.Records[0].Key}, {Key: batch.Records[1].Key}}, removed.Records)
 	require.Zero(t, again.Memory().Data)

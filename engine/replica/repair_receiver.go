@@ -187,17 +187,17 @@ func (r *Replica) TakeUnsorted(in *IncomingTransfer, a *Answer) (changed []strin
 func (r *Replica) replicatedPart(base clock.Context) clock.Context {
 	var part clock.Context
 	for _, member := range r.members {
-		mark := r.watermarks[member]
+		watermark := r.watermarks[member]
 		switch {
 		case member == r.self:
 			continue
-		case mark == nil:
+		case watermark == nil:
 			return nil
 		case part == nil:
 			part = base.Clone()
 		}
 		for a, n := range part {
-			part[a] = min(n, mark.Base(a))
+			part[a] = min(n, watermark.Base(a))
 		}
 	}
 	return part

@@ -100,11 +100,11 @@ func (r *Replica) Answer(p *Plan, q Question, a *Answer, maxBytes int) (more boo
 
 // addWatermark records what else the receiver is known to have. Those mutations need not be sent,
 // and may have left the log.
-func (p *Plan) addWatermark(mark *clock.Clock) {
+func (p *Plan) addWatermark(watermark *clock.Clock) {
 	// A receiver for which IsVague is true asks for everything, to find the versions that its lost mutations have
 	// removed. Its watermark covers those, so they would not be sent.
-	if mark != nil && !p.wantsAll {
-		p.theirs.Join(*mark)
+	if watermark != nil && !p.wantsAll {
+		p.theirs.Join(*watermark)
 	}
 }
 

@@ -319,8 +319,8 @@ func (r *Replica) Retire(a clock.Actor) (changed []string) {
 	r.clock.Drop(a)
 	merge.Retire(&r.threeWay.edits, a, r.IsLost)
 	r.threeWay.receipts.Retire(a)
-	for _, mark := range r.watermarks {
-		mark.Drop(a)
+	for _, watermark := range r.watermarks {
+		watermark.Drop(a)
 	}
 	r.dropReports()
 	if delete(r.final, a); len(r.final) == 0 {

@@ -38,13 +38,13 @@ func (r *Replica) WitnessDots(member clock.Actor, dots []clock.Dot) {
 	if member == r.self {
 		return
 	}
-	mark := r.watermark(member)
+	watermark := r.watermark(member)
 	for len(dots) > 0 {
 		first, n := dots[0], 1
 		for n < len(dots) && dots[n] == (clock.Dot{Actor: first.Actor, Counter: first.Counter + uint64(n)}) {
 			n++
 		}
-		mark.AddRange(first.Actor, first.Counter, dots[n-1].Counter)
+		watermark.AddRange(first.Actor, first.Counter, dots[n-1].Counter)
 		dots = dots[n:]
 	}
 }
@@ -52,13 +52,13 @@ func (r *Replica) WitnessDots(member clock.Actor, dots []clock.Dot) {
 // Knows reports whether the member is known to have the mutation d. Every member has the zero Dot.
 // For this replica, the clock decides.
 func (r *Replica) Knows(member clock.Actor, d clock.Dot) bool {
-	switch mark := r.watermarks[member]; {
+	switch watermark := r.watermarks[member]; {
 	case d.IsZero():
 		return true
 	case member == r.self:
 		return r.clock.Has(d)
 	default:
-		return mark != nil && mark.Has(d)
+		return watermark != nil && watermark.Has(d)
 	}
 }
 
@@ -77,17 +77,17 @@ func (r *Replica) Covers(member clock.Actor, c clock.Clock) bool {
 	if member == r.self {
 		return r.clock.Covers(c)
 	}
-	mark := r.watermarks[member]
-	if mark == nil {
-		mark = &clock.Clock{}
+	watermark := r.watermarks[member]
+	if watermark == nil {
+		watermark = &clock.Clock{}
 	}
-	return mark.Covers(c)
+	return watermark.Covers(c)
 }
 
 // Named returns the actors in the member's watermark.
 func (r *Replica) Named(member clock.Actor) []clock.Actor {
-	if mark := r.watermarks[member]; mark != nil {
-		return mark.Actors()
+	if watermark := r.watermarks[member]; watermark != nil {
+		return watermark.Actors()
 	}
 	return nil
 }
@@ -111,21 +111,21 @@ func (r *Replica) ForgetMembers() {
 // watermark. The cost is proportional to the number of actors and of dropped records.
 func (r *Replica) Collect(known []clock.Actor) int {
 	r.setMembers(known)
-	marks := make([]*clock.Clock, 0, smallCap)
+	watermarks := make([]*clock.Clock, 0, smallCap)
 	for _, member := range known {
 		if member == r.self {
 			continue
 		}
-		mark := r.watermarks[member]
-		if mark == nil {
+		watermark := r.watermarks[member]
+		if watermark == nil {
 			return 0
 		}
-		marks = append(marks, mark)
+		watermarks = append(watermarks, watermark)
 	}
 	dropped := 0
 	for _, run := range slices.Backward(r.log.runs) { // backwards, because dropping a run's last record deletes the run
 		a := run.actor
-		stable := r.fullyReplicated(a, marks)
+		stable := r.fullyReplicated(a, watermarks)
 		dropped += r.log.drop(a, clock.Interval{Lo: 1, Hi: stable.Base})
 		for _, iv := range stable.Ext {
 			dropped += r.log.drop(a, iv)
@@ -135,10 +135,10 @@ func (r *Replica) Collect(known []clock.Actor) int {
 }
 
 // fullyReplicated returns the mutations of a that are in the clock and in all the watermarks.
-func (r *Replica) fullyReplicated(a clock.Actor, marks []*clock.Clock) clock.Entry {
+func (r *Replica) fullyReplicated(a clock.Actor, watermarks []*clock.Clock) clock.Entry {
 	e := r.clock.Entry(a)
-	for _, mark := range marks {
-		e = e.Intersect(mark.Entry(a))
+	for _, watermark := range watermarks {
+		e = e.Intersect(watermark.Entry(a))
 	}
 	return e
 }

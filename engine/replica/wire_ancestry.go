@@ -33,7 +33,7 @@ func ancestorsOf(vs []Version) []ancestorRef {
 	return all.ancestors
 }
 
-// The fromRoot flag is encoded so that nodes of the first release ignore it: as an extra ancestor
+// The fromRoot flag is encoded so that nodes of level 1 ignore it: as an extra ancestor
 // that no ancestry refers to, a tombstone with timestamp zero and the version's own dot. If every
 // version is a root, an empty list of ancestors says so instead.
 
@@ -43,12 +43,12 @@ func markFromRoot(ancestors []ancestorRef, vs []Version) []ancestorRef {
 		if v.Past == nil || !v.Past.fromRoot {
 			continue
 		}
-		mark := ancestorRef{Ancestor: &Ancestor{Version: Version{Dot: v.Dot, Deleted: true}}}
+		sentinel := ancestorRef{Ancestor: &Ancestor{Version: Version{Dot: v.Dot, Deleted: true}}}
 		all := Ancestry{ancestors: ancestors}
-		if i, found := all.search(mark.Version); found {
-			ancestors[i] = mark
+		if i, found := all.search(sentinel.Version); found {
+			ancestors[i] = sentinel
 		} else {
-			ancestors = slices.Insert(slices.Clip(ancestors), i, mark)
+			ancestors = slices.Insert(slices.Clip(ancestors), i, sentinel)
 		}
 	}
 	return ancestors

@@ -11,7 +11,7 @@ import (
 // A delta of receiptsVersion is one of recordsVersion in which the records of each object are followed by
 // the number of its receipts, and by these:
 //
-//	receipt    user, device, number, number minus mark, ID, dot, time, generation, carrier
+//	receipt    user, device, number, number minus watermark, ID, dot, time, generation, carrier
 //
 // In a delta of patchesVersion, the send time follows the time. Without that version it is left out, so that a member
 // of an earlier release keeps the receipt.

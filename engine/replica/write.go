@@ -396,14 +396,14 @@ func (r *Replica) isRestoredStateReplicated() bool {
 // lacksRestoredState reports whether the member may lack some of the restored mutations that are
 // still in the clock.
 func (r *Replica) lacksRestoredState(member clock.Actor) bool {
-	mark := r.watermarks[member]
-	if member == r.self || mark == nil {
+	watermark := r.watermarks[member]
+	if member == r.self || watermark == nil {
 		return member != r.self
 	}
 	for a, e := range r.restoredClock.All() {
 		// Restored mutations may have been declared lost since, or their actor retired. No member will ever report
 		// those, so every delete of an absent key would stay a mutation.
-		if !mark.Entry(a).Covers(e.Intersect(r.clock.Entry(a))) {
+		if !watermark.Entry(a).Covers(e.Intersect(r.clock.Entry(a))) {
 			return true
 		}
 	}

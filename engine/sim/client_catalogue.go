@@ -143,7 +143,7 @@ func (n *node) alter(what string, call func(ctx context.Context, e *engine.Engin
 	if errors.Is(err, engine.ErrNoQuorum) && slices.ContainsFunc(n.w.nodes, isFull) {
 		return err
 	}
-	// A member has crashed after its registration had left it, but not the record of its release.
+	// A member has crashed after its registration had left it, but not the record of its level.
 	if errors.Is(err, kv.ErrOldMembers) && slices.ContainsFunc(n.members(), func(m engine.Member) bool { return !m.Connected || !m.Ready }) {
 		return err
 	}

@@ -222,7 +222,7 @@ func (d *device) deletedToPutBack(key queue.Key, shown []byte) []byte {
 	}
 	for earlier := last.previous; earlier != nil; earlier = earlier.previous {
 		isDiscarded := earlier.hasDiverged && len(earlier.attempts) == 0
-		if isDiscarded && decodeDocument(last.value).mark(earlier.index).times > 0 { // see closeForms
+		if isDiscarded && decodeDocument(last.value).contribution(earlier.index).times > 0 { // see closeForms
 			return nil
 		}
 	}

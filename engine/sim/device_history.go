@@ -308,7 +308,7 @@ func (s *devices) drain() {
 	}
 }
 
-// finish lets the devices deliver their writes. Each then makes one more in each table, whose mark must
+// finish lets the devices deliver their writes. Each then makes one more in each table, whose watermark must
 // free all its earlier receipts.
 func (s *devices) finish() {
 	if s.w.err != nil {

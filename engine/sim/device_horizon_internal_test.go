@@ -160,8 +160,8 @@ func TestHorizonOfClocksThatWereAheadBlocksNoNewWrite(t *testing.T) {
 	require.Empty(t, w.nodes[0].writers(), "the horizon is years ahead")
 }
 
-// A write that arrives late has a mark that stands for one that was sent much later than itself.
-func TestHorizonKeepsAMarkAsLongAsTheWritesBelowIt(t *testing.T) {
+// A write that arrives late has a watermark that stands for one that was sent much later than itself.
+func TestHorizonKeepsAWatermarkAsLongAsTheWritesBelowIt(t *testing.T) {
 	t.Parallel()
 	s := withDeviceTables(forgetfulShops(t, 1))
 	w, d, n := s.w, s.all[0], s.w.nodes[0]

@@ -164,7 +164,7 @@ func (s *devices) carriesStock(n *node, p *pushedWrite) bool {
 	written := decodeDocument(p.Value)
 	isOfOtherCluster := func(a attempt) bool { return a.by.name != n.name && !n.driver.Knows(a.by.name) }
 	return slices.ContainsFunc(s.changes[p.key()], func(c *change) bool {
-		return written.mark(c.index).times > 0 && slices.ContainsFunc(c.applied, isOfOtherCluster)
+		return written.contribution(c.index).times > 0 && slices.ContainsFunc(c.applied, isOfOtherCluster)
 	})
 }
 
@@ -172,7 +172,7 @@ func (s *devices) carriesStock(n *node, p *pushedWrite) bool {
 func (s *devices) notePushedBase(n *node, c *change) {
 	e, restored := c.edit, decodeDocument(c.putsBack)
 	for earlier := c.previous; earlier != nil && c.putsBack != nil; earlier = earlier.previous {
-		if earlier.hasDiverged && restored.mark(earlier.index).times > 0 {
+		if earlier.hasDiverged && restored.contribution(earlier.index).times > 0 {
 			earlier.isPutBack = true
 		}
 	}
@@ -399,7 +399,7 @@ func (d *device) forgetOwnWritesLackingIn(next deviceCopy) {
 	before, after := shown(d.copy.entries[key]), shown(next.entries[key])
 	mayBeLost := d.s.x.exceptionsOf(d.s.documents[key]) != 0 || !isResolved(next.entries[key])
 	d.own = slices.DeleteFunc(slices.Clone(d.own), func(e *edit) bool {
-		return mayBeLost && len(e.attempts) > 0 || before.mark(e.index).times > 0 && after.mark(e.index).times == 0
+		return mayBeLost && len(e.attempts) > 0 || before.contribution(e.index).times > 0 && after.contribution(e.index).times == 0
 	})
 }
 
@@ -411,7 +411,7 @@ func (d *device) checkOwnWrites() {
 	}
 	document := decodeDocument(value)
 	for _, e := range d.own {
-		if document.mark(e.index).times == 0 {
+		if document.contribution(e.index).times == 0 {
 			d.w.fail("%s does not show its own %v", d.name, e)
 		}
 	}
@@ -523,7 +523,7 @@ func (s *devices) checkStock(n *node, key queue.Key, entry engine.Entry, epoch u
 	for _, c := range s.changes[key] {
 		least, most := 0, c.numWrites(anyAttempt)
 		if isExact {
-			least = int(restored.mark(c.index).times)
+			least = int(restored.contribution(c.index).times)
 			most = least + c.numWrites(func(a attempt) bool { return a.epoch == epoch })
 			s.w.counts[countStockExact]++
 		}
@@ -535,7 +535,7 @@ func (s *devices) checkStock(n *node, key queue.Key, entry engine.Entry, epoch u
 			s.w.counts[countStockSeparated]++
 		}
 		s.w.counts[countStockEdit]++
-		if times := int(d.mark(c.index).times); times < least || times > most {
+		if times := int(d.contribution(c.index).times); times < least || times > most {
 			s.w.fail("at %s, %v in epoch %d contains %v %d times, instead of %d to %d", n.name, key, epoch, c, times, least, most)
 		}
 	}

@@ -116,7 +116,7 @@ func (s *devices) lacksConfirmedEdit(n *node, p *sentPush) bool {
 		k, base := s.documents[queue.Key{Table: w.Table, Key: w.Key}], decodeDocument(w.Base)
 		coverage := s.x.coverage(n, k)
 		return slices.ContainsFunc(k.edits, func(e *edit) bool {
-			return base.mark(e.index).times > 0 && len(e.attempts) > 0 && coverage[e.index] == absent
+			return base.contribution(e.index).times > 0 && len(e.attempts) > 0 && coverage[e.index] == absent
 		})
 	})
 }

@@ -76,7 +76,7 @@ func TestDeviceDoesNotUndoADeleteByRepeatingItsWrite(t *testing.T) {
 	require.Positive(t, s.w.counts[countStaysDeleted])
 }
 
-// Partitions are repaired one by one, so a member may get a write long before the mark that has passed it. If
+// Partitions are repaired one by one, so a member may get a write long before the watermark that has passed it. If
 // the write is in the middle of a run, its record is gone, and only its receipt identifies it.
 func TestDeviceRequestArrivesAgainAtAPartlyRepairedNode(t *testing.T) {
 	t.Parallel()
@@ -157,7 +157,7 @@ func TestDeviceDiscardsADivergedWriteAndDeliversTheNext(t *testing.T) {
 	}
 	image := d.clone()
 	s.clonedIDs[d.queue.ID()] = true
-	for _, key := range keys { // the marks pass the writes of the image
+	for _, key := range keys { // the watermarks pass the writes of the image
 		d.discard(key)
 		d.write(key)
 	}
@@ -179,8 +179,8 @@ func TestDeviceDiscardsADivergedWriteAndDeliversTheNext(t *testing.T) {
 	entry, err := s.read(n, present)
 	require.NoError(t, err)
 	changes := s.changes[present]
-	require.Zero(t, shown(entry).mark(changes[0].index).times, "the discarded edit")
-	require.EqualValues(t, 1, shown(entry).mark(changes[len(changes)-1].index).times, "the next edit")
+	require.Zero(t, shown(entry).contribution(changes[0].index).times, "the discarded edit")
+	require.EqualValues(t, 1, shown(entry).contribution(changes[len(changes)-1].index).times, "the next edit")
 
 	entry, err = s.read(n, missing)
 	require.NoError(t, err)

@@ -201,7 +201,7 @@ func (d *device) storeSave(v *save, changes queue.Changes, isFirst bool) {
 	}
 	if c.at == keptDeviceKey() { // the device shows the saved value, which may lack its other edits
 		saved := decodeDocument(c.written)
-		d.own = slices.DeleteFunc(slices.Clone(d.own), func(e *edit) bool { return saved.mark(e.index).times == 0 })
+		d.own = slices.DeleteFunc(slices.Clone(d.own), func(e *edit) bool { return saved.contribution(e.index).times == 0 })
 	}
 	d.storeWrite(c, changes)
 	if d.crashesAt("before it answers a save") {
@@ -342,7 +342,7 @@ func (c *change) isOfOtherCluster(n *node, tableID uint64) bool {
 // was retired long ago. The oracle of edits remembers those, and the stock never loses an edit.
 func (s *devices) lacks(n *node, held engine.Held, c *change) bool {
 	isGone := func(a attempt) bool { return a.epoch != held.Epoch || held.Lost(a.dot) }
-	contains := func(v replica.Version) bool { return decodeDocument(v.Value).mark(c.index).times > 0 }
+	contains := func(v replica.Version) bool { return decodeDocument(v.Value).contribution(c.index).times > 0 }
 	switch {
 	case c.isIn(held), slices.ContainsFunc(c.applied, isGone):
 		return false

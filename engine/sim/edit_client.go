@@ -56,8 +56,8 @@ type editors struct {
 	forgotten []string
 	// verdicts has recent results of the handler, by the hash of the call.
 	verdicts map[uint64]engine.Verdict
-	// marks has the fingerprint of deletedKey when each node was last observed.
-	marks map[*node]engine.Mark
+	// fingerprints has the fingerprint of deletedKey when each node was last observed.
+	fingerprints map[*node]engine.Mark
 }
 
 // basis is what a client bases a write on: a document, and the causal context that came with it.
@@ -101,7 +101,7 @@ type request struct {
 func newEditors(w *world, length time.Duration) *editors {
 	x := &editors{
 		editProfile: drawEditProfile(w, length), w: w,
-		settling: map[*node]int{}, verdicts: map[uint64]engine.Verdict{}, marks: map[*node]engine.Mark{},
+		settling: map[*node]int{}, verdicts: map[uint64]engine.Verdict{}, fingerprints: map[*node]engine.Mark{},
 	}
 	for _, name := range []string{keptKey, deletedKey} {
 		x.keys = append(x.keys, &editedKey{name: name, tracked: map[*node]trackedAt{}, results: map[string]string{}})
@@ -244,10 +244,10 @@ func (x *editors) newEdit(b basis, mayDelete bool) *edit {
 	d := decodeDocument(b.value)
 	e.by, e.addsField = 1+x.w.rand.Int64N(3), x.w.chance(0.6)
 	d.count, d.padding = d.count+e.by, 0
-	if len(d.marks) > 0 && x.w.chance(0.5) {
-		d.marks[len(d.marks)-1-x.w.rand.IntN(min(len(d.marks), 8))].hasField = false
+	if len(d.contributions) > 0 && x.w.chance(0.5) {
+		d.contributions[len(d.contributions)-1-x.w.rand.IntN(min(len(d.contributions), 8))].hasField = false
 	}
-	*d.markToChange(e.index) = mark{times: 1, hasField: e.addsField}
+	*d.contributionToChange(e.index) = contribution{times: 1, hasField: e.addsField}
 	x.maySetPrices(e, &d)
 	if x.w.usesPatches() {
 		d.padding = patchedPadding
@@ -285,7 +285,7 @@ func (x *editors) newRequest(client int, b basis) *request {
 // repetition of a creation may create a deleted key again, and members of an earlier release promise nothing.
 func (x *editors) mayRepeatUnmarked(e *edit) bool {
 	mayCreateAgain := e.value == nil && e.key.name == deletedKey
-	return x.w.chance(x.unmarked) && !mayCreateAgain && !x.switches && !x.w.startsBefore(releaseFifteen)
+	return x.w.chance(x.unmarked) && !mayCreateAgain && !x.switches && !x.w.startsBefore(level15)
 }
 
 // sendLater sends a request after a delay, to the node that nodeFor picks then.
@@ -395,7 +395,7 @@ func once[T any](do func(T)) func(T) {
 
 func (r *request) String() string {
 	return fmt.Sprintf("%v, send %d (context %v, conditional %v, ID %v, base %v, retry %v, unmarked %v, save %q, expires %v)",
-		r.edit, r.sends, r.context != "", r.isConditional, r.id != "", r.sendsBase, !r.unansweredSince.IsZero(), r.isUnmarked, r.saveMark(), r.expires)
+		r.edit, r.sends, r.context != "", r.isConditional, r.id != "", r.sendsBase, !r.unansweredSince.IsZero(), r.isUnmarked, r.saveHeader(), r.expires)
 }
 
 // call makes the write on an engine.
@@ -405,7 +405,7 @@ func (r *request) call(ctx context.Context, e *engine.Engine, now time.Time) (kv
 		o.Retry = age + 1
 	}
 	if r.person != nil {
-		ctx = caller.WithSave(ctx, r.saveMark())
+		ctx = caller.WithSave(ctx, r.saveHeader())
 	}
 	options := r.options
 	if r.sendsBase && r.value != nil && !r.isMergedByHand {

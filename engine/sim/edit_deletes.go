@@ -104,7 +104,9 @@ func (x *editors) disputesOf(n *node, w *edit) func(*edit) bool {
 		source = nil
 	}
 	d := decodeDocument(source)
-	return func(e *edit) bool { return isDisputed || source != nil && d.mark(e.index).times != e.decision.times }
+	return func(e *edit) bool {
+		return isDisputed || source != nil && d.contribution(e.index).times != e.decision.times
+	}
 }
 
 // hasWholeHistory reports whether a node has run since the start. Simulated nodes do not copy the entries that they have missed.
@@ -127,7 +129,7 @@ func (x *editors) decideBy(w *edit, v *replica.Version) {
 		isFirm := e.decision.by != nil && !e.decision.isDeleted
 		isRead := len(e.attempts) > 0 && !slices.ContainsFunc(e.attempts, isLater)
 		if isRead && !isFirm {
-			e.decision = decision{by: w, times: d.mark(e.index).times, isDeleted: v.Deleted}
+			e.decision = decision{by: w, times: d.contribution(e.index).times, isDeleted: v.Deleted}
 		}
 	}
 }
@@ -147,13 +149,13 @@ func (x *editors) keepsDecision(e, w *edit, disputes bool) bool {
 }
 
 // problemWithDecided describes how a merged value disagrees with the decision about an edit, or returns "".
-func (e *edit) problemWithDecided(m mark, coverage []presence, exists bool) string {
+func (e *edit) problemWithDecided(part contribution, coverage []presence, exists bool) string {
 	d := e.decision
 	isDeletedAgain := d.isDeleted && !exists
-	if m.times == d.times || isDeletedAgain || !e.isDecidedIn(coverage) {
+	if part.times == d.times || isDeletedAgain || !e.isDecidedIn(coverage) {
 		return ""
 	}
-	return fmt.Sprintf("contains %v %d times, but %v, which had read all writes, %d times", e, m.times, d.by, d.times)
+	return fmt.Sprintf("contains %v %d times, but %v, which had read all writes, %d times", e, part.times, d.by, d.times)
 }
 
 // decidingVersion is called when a node has stored a write. It returns that, or the settlement that the node has made for
@@ -187,11 +189,11 @@ func (k *editedKey) voidDecisionsLackingAt(n *node, held engine.Held) {
 
 // noteSettlements is called before each step of a node. It finds the versions that the node has made by itself.
 func (x *editors) noteSettlements(n *node) {
-	mark := n.driver.Mark(editTable, deletedKey) // the keys share a partition
-	if mark == x.marks[n] {
+	fingerprint := n.driver.Mark(editTable, deletedKey) // the keys share a partition
+	if fingerprint == x.fingerprints[n] {
 		return
 	}
-	x.marks[n] = mark
+	x.fingerprints[n] = fingerprint
 	for _, k := range x.keys {
 		if !x.needsDecisions(k) {
 			continue
@@ -208,6 +210,6 @@ func (x *editors) mayPutBack(deletion *edit) bool {
 		return false
 	}
 	// Members of an earlier release, and nodes in the mode "siblings", take that for a creation.
-	marksRestores := !x.w.startsBefore(releaseFifteen) && !x.switches
+	marksRestores := !x.w.startsBefore(level15) && !x.switches
 	return marksRestores && deletion.key.name == deletedKey && !x.subtractsDeletes(deletedKey) && x.w.chance(0.5)
 }

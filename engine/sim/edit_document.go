@@ -16,8 +16,8 @@ type document struct {
 	count int64
 	// prices are fields in which the newest change wins. Each has 1 + the index of the edit that has set it, or 0.
 	prices [numPrices]int
-	// marks has an element for each edit of the key, by edit.index. Those at the end may be left out if they are zero.
-	marks []mark
+	// contributions has an element for each edit of the key, by edit.index. Those at the end may be left out if they are zero.
+	contributions []contribution
 	// padding is the length of a string that makes the value long.
 	padding int
 }
@@ -25,8 +25,8 @@ type document struct {
 // documentRules is the configuration with which json-merge merges documents.
 const documentRules = `{"/calls":"newest", "/count":"sum", "/times/*":"sum", "/padding":"newest"}`
 
-// mark is what a document contains of one edit.
-type mark struct {
+// contribution is what a document contains of one edit.
+type contribution struct {
 	// times is how often the document contains the edit. It is negative if the edit was subtracted too often.
 	times int8
 	// hasField is set if the document has the member of "fields" that the edit added.
@@ -35,33 +35,33 @@ type mark struct {
 
 const (
 	numPrices = 3
-	// marksPerSum is the number of edits that share a member of "times", to keep documents short. Each has one byte of it.
-	marksPerSum = 7
-	// maxTimes is the most that a mark can count.
+	// editsPerSum is the number of edits that share a member of "times", to keep documents short. Each has one byte of it.
+	editsPerSum = 7
+	// maxTimes is the most that a contribution can count.
 	maxTimes = 127
 
 	callsMember = `"calls":"`
 )
 
 func (d document) encode() []byte {
-	b := make([]byte, 0, 128+8*len(d.marks)+d.padding)
+	b := make([]byte, 0, 128+8*len(d.contributions)+d.padding)
 	b = fmt.Appendf(b, `{%s%016x","count":%d,"prices":{`, callsMember, d.calls, d.count)
 	for i, price := range d.prices {
 		b = appendMember(b, i, int64(price))
 	}
 	b = append(b, `},"times":{`...)
-	for first := 0; first < len(d.marks); first += marksPerSum {
+	for first := 0; first < len(d.contributions); first += editsPerSum {
 		var sum int64
-		for i := range marksPerSum {
-			sum += int64(d.mark(first+i).times) << (8 * i)
+		for i := range editsPerSum {
+			sum += int64(d.contribution(first+i).times) << (8 * i)
 		}
 		if sum != 0 {
 			b = appendMember(b, first, sum)
 		}
 	}
 	b = append(b, `},"fields":{`...)
-	for i, m := range d.marks {
-		if m.hasField {
+	for i, part := range d.contributions {
+		if part.hasField {
 			b = appendMember(b, i, 1)
 		}
 	}
@@ -91,11 +91,11 @@ func decodeDocument(b []byte) (d document) {
 	eachMember(b, `"times":{`, func(i int, sum int64) {
 		for ; sum != 0; i++ {
 			times := int8(sum)
-			d.markToChange(i).times = times
+			d.contributionToChange(i).times = times
 			sum = (sum - int64(times)) >> 8
 		}
 	})
-	eachMember(b, `"fields":{`, func(i int, _ int64) { d.markToChange(i).hasField = true })
+	eachMember(b, `"fields":{`, func(i int, _ int64) { d.contributionToChange(i).hasField = true })
 	return d
 }
 
@@ -137,29 +137,29 @@ func withCalls(b []byte, calls uint64) []byte {
 	return b
 }
 
-func (d document) mark(index int) mark {
-	if index < len(d.marks) {
-		return d.marks[index]
+func (d document) contribution(index int) contribution {
+	if index < len(d.contributions) {
+		return d.contributions[index]
 	}
-	return mark{}
+	return contribution{}
 }
 
-func (d *document) markToChange(index int) *mark {
-	if index >= len(d.marks) {
-		d.marks = append(d.marks, make([]mark, index+1-len(d.marks))...)
+func (d *document) contributionToChange(index int) *contribution {
+	if index >= len(d.contributions) {
+		d.contributions = append(d.contributions, make([]contribution, index+1-len(d.contributions))...)
 	}
-	return &d.marks[index]
+	return &d.contributions[index]
 }
 
 // merge applies to d the change that y has made to base, and reports whether any edit is left. Unlike in json-merge, a
-// delete removes exactly the edits that it has seen. No mark goes below zero, since two deletes may both remove an edit.
+// delete removes exactly the edits that it has seen. No contribution goes below zero, since two deletes may both remove an edit.
 func (d document) merge(y, base document) (out document, hasEdits bool) {
-	out = document{count: d.count + y.count - base.count, padding: y.padding, marks: make([]mark, max(len(d.marks), len(y.marks)))}
-	for i := range out.marks {
-		a, b, was := d.mark(i), y.mark(i), base.mark(i)
-		out.marks[i].times = int8(min(max(int(a.times)+int(b.times)-int(was.times), 0), maxTimes))
-		out.marks[i].hasField = a.hasField && b.hasField || (a.hasField || b.hasField) && !was.hasField
-		hasEdits = hasEdits || out.marks[i].times > 0
+	out = document{count: d.count + y.count - base.count, padding: y.padding, contributions: make([]contribution, max(len(d.contributions), len(y.contributions)))}
+	for i := range out.contributions {
+		a, b, was := d.contribution(i), y.contribution(i), base.contribution(i)
+		out.contributions[i].times = int8(min(max(int(a.times)+int(b.times)-int(was.times), 0), maxTimes))
+		out.contributions[i].hasField = a.hasField && b.hasField || (a.hasField || b.hasField) && !was.hasField
+		hasEdits = hasEdits || out.contributions[i].times > 0
 	}
 	return out, hasEdits
 }

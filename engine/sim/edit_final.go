@@ -114,7 +114,7 @@ func (x *editors) onEvent(n *node, e engine.Event) {
 	if e.Kind == engine.EventMemberUp || e.Kind == engine.EventMemberDown || e.Kind == engine.EventReady {
 		x.lastChange = x.w.now
 	}
-	if e.Kind == engine.EventMemberUp && n.release == oldestRelease && x.exceptions&standaloneNode != 0 {
+	if e.Kind == engine.EventMemberUp && n.level == oldestLevel && x.exceptions&standaloneNode != 0 {
 		for _, k := range x.keys { // that version does not record which cluster has made an edit
 			k.exceptions |= oldMeeting
 		}

@@ -94,8 +94,8 @@ func (h editHandler) Judge(_ context.Context, key string, versions []replica.Ver
 
 func withoutFields(value []byte) []byte {
 	d := decodeDocument(value)
-	for i := range d.marks {
-		d.marks[i].hasField = false
+	for i := range d.contributions {
+		d.contributions[i].hasField = false
 	}
 	return d.encode()
 }

@@ -42,7 +42,7 @@ func TestEditMayCountTwiceOnlyWithinTheStatedLimits(t *testing.T) {
 	k := &editedKey{exceptions: forgottenMember}
 	e := &edit{basis: basis{key: k}, written: []byte{}, attempts: []*trackedDot{{at: holder{name: "n0"}}, {at: holder{name: "n1"}}}}
 	isAllowed := func(times int8, c presence) bool {
-		return x.problemWith(e, mark{times: times}, []presence{c}, true) == ""
+		return x.problemWith(e, contribution{times: times}, []presence{c}, true) == ""
 	}
 	require.False(t, isAllowed(2, present), "a forgotten member is no excuse")
 	e.numCopies = 2
@@ -72,7 +72,7 @@ func TestDeletedEditMayRemainOnlyAsACopyThatCountsSeparately(t *testing.T) {
 	e := &edit{basis: basis{key: &editedKey{}}, written: []byte{}, attempts: []*trackedDot{{}, {}}}
 	e.removedBy = []*edit{{index: 1}}
 	isAllowed := func(times int8, c presence) bool {
-		return x.problemWith(e, mark{times: times}, []presence{c, present}, true) == ""
+		return x.problemWith(e, contribution{times: times}, []presence{c, present}, true) == ""
 	}
 	require.False(t, isAllowed(1, present), "the attempts are duplicates")
 	e.numCopies = 2
@@ -85,11 +85,11 @@ func TestRemovedFieldMayReturnOnlyWithACopyThatItsRemovalHadNotSeen(t *testing.T
 	x := &editors{w: newWorld(Options{Seed: 1})}
 	e := &edit{basis: basis{key: &editedKey{}}, written: []byte{}, attempts: []*trackedDot{{}, {}}}
 	removal := func(index int, times int8) *edit {
-		return &edit{index: index, basis: basis{value: document{marks: []mark{{times: times, hasField: true}}}.encode()}}
+		return &edit{index: index, basis: basis{value: document{contributions: []contribution{{times: times, hasField: true}}}.encode()}}
 	}
 	e.addsField, e.fieldRemovedBy = true, []*edit{removal(1, 1), removal(2, 2)}
 	isAllowed := func(times int8, coverage ...presence) bool {
-		return x.problemWith(e, mark{times: times, hasField: true}, coverage, true) == ""
+		return x.problemWith(e, contribution{times: times, hasField: true}, coverage, true) == ""
 	}
 	require.False(t, isAllowed(1, present, present, absent), "the attempts are duplicates")
 	require.False(t, isAllowed(2, present, present, absent), "the attempts are duplicates")
@@ -124,7 +124,7 @@ func TestDeletedEditMayReturnOnlyIfItsTombstoneWentWithoutAForgottenMember(t *te
 	e := &edit{basis: basis{key: k}, written: []byte{}, attempts: []*trackedDot{{at: holder{name: "n0"}}}, removedBy: []*edit{{index: 1}}}
 	k.edits = []*edit{e}
 	isAllowed := func(times int8) bool {
-		return x.problemWith(e, mark{times: times}, []presence{present, present}, true) == ""
+		return x.problemWith(e, contribution{times: times}, []presence{present, present}, true) == ""
 	}
 	x.onReap(deletedKey, func(string) bool { return true })
 	require.False(t, isAllowed(1), "the member had returned")
@@ -140,13 +140,13 @@ func TestContestedEditMustAgreeWithItsDecision(t *testing.T) {
 	put, deletion := &edit{index: 1, written: []byte{}}, &edit{index: 2}
 	e := &edit{basis: basis{key: k}, contestedBy: []*edit{deletion}, decision: decision{by: put, times: 1}}
 	covered := []presence{present, present, present}
-	require.NotEmpty(t, e.problemWithDecided(mark{}, covered, true))
-	require.Empty(t, e.problemWithDecided(mark{}, []presence{present, absent, present}, true), "the node lacks the decision")
+	require.NotEmpty(t, e.problemWithDecided(contribution{}, covered, true))
+	require.Empty(t, e.problemWithDecided(contribution{}, []presence{present, absent, present}, true), "the node lacks the decision")
 	require.False(t, e.isUncheckedIn([]presence{present, absent, absent}), "the node lacks the delete")
 
 	require.True(t, x.keepsDecision(e, deletion, false))
-	require.Empty(t, e.problemWithDecided(mark{}, covered, false))
-	require.NotEmpty(t, e.problemWithDecided(mark{}, covered, true), "every value that can win against the delete has the edit")
+	require.Empty(t, e.problemWithDecided(contribution{}, covered, false))
+	require.NotEmpty(t, e.problemWithDecided(contribution{}, covered, true), "every value that can win against the delete has the edit")
 	require.False(t, x.keepsDecision(e, &edit{written: []byte{}}, true))
 }
 
@@ -165,33 +165,33 @@ func TestOldFormsReviveTheLastValue(t *testing.T) {
 }
 
 func TestJSONMergeCountsEachEditOfADocument(t *testing.T) {
-	base := document{count: 10, marks: []mark{{1, true}, {1, false}}}
-	older := document{count: 11, prices: [numPrices]int{3, 3}, marks: []mark{0: {1, false}, 2: {1, false}}}
-	newer := document{count: 12, prices: [numPrices]int{10}, marks: []mark{0: {1, true}, 2: {1, false}, 9: {1, true}}, padding: 3}
+	base := document{count: 10, contributions: []contribution{{1, true}, {1, false}}}
+	older := document{count: 11, prices: [numPrices]int{3, 3}, contributions: []contribution{0: {1, false}, 2: {1, false}}}
+	newer := document{count: 12, prices: [numPrices]int{10}, contributions: []contribution{0: {1, true}, 2: {1, false}, 9: {1, true}}, padding: 3}
 	versions := []replica.Version{{Value: older.encode(), Stamp: 1}, {Value: newer.encode(), Stamp: 2}}
 	verdict, err := mergeCall{key: keptKey, versions: versions, base: replica.Version{Value: base.encode()}}.runJSONMerge()
 	require.NoError(t, err)
-	marks := []mark{0: {1, false}, 1: {-1, false}, 2: {2, false}, 9: {1, true}}
-	require.Equal(t, document{count: 13, prices: [numPrices]int{10, 3}, marks: marks, padding: 3}, decodeDocument(verdict.Value))
+	contributions := []contribution{0: {1, false}, 1: {-1, false}, 2: {2, false}, 9: {1, true}}
+	require.Equal(t, document{count: 13, prices: [numPrices]int{10, 3}, contributions: contributions, padding: 3}, decodeDocument(verdict.Value))
 }
 
 func TestDocumentsMergeByTheChangeToTheirBase(t *testing.T) {
-	with, without := mark{times: 1, hasField: true}, mark{times: 1}
-	base := document{count: 10, marks: []mark{with, with}}
-	x := document{count: 11, marks: []mark{without, with, with}}
-	y := document{count: 12, marks: []mark{with, with, {}, with}, padding: 3}
+	with, without := contribution{times: 1, hasField: true}, contribution{times: 1}
+	base := document{count: 10, contributions: []contribution{with, with}}
+	x := document{count: 11, contributions: []contribution{without, with, with}}
+	y := document{count: 12, contributions: []contribution{with, with, {}, with}, padding: 3}
 
 	merged, hasEdits := x.merge(y, base)
 	require.True(t, hasEdits)
 	require.Equal(t, int64(13), merged.count)
-	require.Equal(t, []mark{without, with, with, with}, merged.marks)
+	require.Equal(t, []contribution{without, with, with, with}, merged.contributions)
 	require.Equal(t, merged, decodeDocument(merged.encode()))
 
 	swapped, _ := y.merge(x, base)
-	require.Equal(t, merged.marks, swapped.marks)
+	require.Equal(t, merged.contributions, swapped.contributions)
 
 	again, _ := merged.merge(y, base)
-	require.Equal(t, int8(2), again.marks[3].times, "an edit that is applied twice shows")
+	require.Equal(t, int8(2), again.contributions[3].times, "an edit that is applied twice shows")
 
 	_, hasEdits = document{}.merge(document{}, base)
 	require.False(t, hasEdits, "two deletes remove no more than one")

@@ -204,16 +204,16 @@ func (x *editors) carriesValue(n *node, e *edit) bool {
 	}
 	base, coverage := decodeDocument(e.value), x.coverage(n, e.key)
 	return slices.ContainsFunc(e.key.edits, func(seen *edit) bool {
-		return base.mark(seen.index).times > 0 && len(seen.attempts) > 0 && coverage[seen.index] != present
+		return base.contribution(seen.index).times > 0 && len(seen.attempts) > 0 && coverage[seen.index] != present
 	})
 }
 
 // noteCarried is called for such a write.
 func (x *editors) noteCarried(e *edit) {
 	e.key.exceptions |= carriedValue
-	hasOldMember := slices.ContainsFunc(x.w.nodes, func(n *node) bool { return n.release != 0 && n.release < releaseFifteen })
-	for i, m := range decodeDocument(e.value).marks {
-		if seen := e.key.edits[i]; m.times > 0 {
+	hasOldMember := slices.ContainsFunc(x.w.nodes, func(n *node) bool { return n.level != 0 && n.level < level15 })
+	for i, part := range decodeDocument(e.value).contributions {
+		if seen := e.key.edits[i]; part.times > 0 {
 			seen.isCarried = true
 			seen.isImportUnknown = seen.isImportUnknown || hasOldMember
 		}
@@ -232,14 +232,14 @@ func (x *editors) noteRemovals(e *edit) {
 		e.contestedBy = append(e.contestedBy, e)
 	}
 	for _, seen := range e.key.edits[:e.index] {
-		was := before.mark(seen.index)
+		was := before.contribution(seen.index)
 		switch {
 		case e.expires && (was.times != 0 || len(seen.removedBy) > 0), x.mayLose(e) && was.times != 0:
 			seen.contestedBy = append(seen.contestedBy, e)
 		case e.isDelete() && was.times > 0:
 			seen.removedBy = append(seen.removedBy, e)
 		}
-		if was.hasField && !after.mark(seen.index).hasField {
+		if was.hasField && !after.contribution(seen.index).hasField {
 			seen.fieldRemovedBy = append(seen.fieldRemovedBy, e)
 		}
 	}
@@ -283,8 +283,8 @@ func (k *editedKey) markLost(d *trackedDot, why exceptions) {
 	}
 	d.isLost = true
 	if k.exceptions |= why; d.edit != nil {
-		for i, m := range decodeDocument(d.edit.written).marks {
-			k.edits[i].mayReturn = k.edits[i].mayReturn || m.times > 0
+		for i, part := range decodeDocument(d.edit.written).contributions {
+			k.edits[i].mayReturn = k.edits[i].mayReturn || part.times > 0
 		}
 	}
 }
@@ -444,7 +444,7 @@ func (x *editors) isOnlyCovered(k *editedKey, d *trackedDot, held engine.Held) b
 func (x *editors) checkSameResult(n *node, k *editedKey, siblings string, entry engine.Entry) {
 	result := fmt.Sprintf("count %d, checksum %016x, deleted %v", decodeDocument(entry.Value).count, xxh3.Hash(entry.Value), entry.Deleted)
 	// The rules of plans are those of the oldest member, so the end of an upgrade may change a result.
-	if slices.ContainsFunc(n.members(), func(m engine.Member) bool { return m.Release == oldestRelease }) {
+	if slices.ContainsFunc(n.members(), func(m engine.Member) bool { return m.Release == oldestLevel }) {
 		siblings += " beside version 0.1.0"
 	}
 	if before, isKnown := k.results[siblings]; isKnown && before != result {
@@ -462,11 +462,11 @@ func shown(entry engine.Entry) (out document) {
 		return out
 	}
 	for _, v := range entry.Siblings {
-		for i, m := range decodeDocument(v.Value).marks {
-			if i == len(out.marks) {
-				out.marks = append(out.marks, mark{})
+		for i, part := range decodeDocument(v.Value).contributions {
+			if i == len(out.contributions) {
+				out.contributions = append(out.contributions, contribution{})
 			}
-			out.marks[i] = mark{times: max(out.marks[i].times, m.times), hasField: out.marks[i].hasField || m.hasField}
+			out.contributions[i] = contribution{times: max(out.contributions[i].times, part.times), hasField: out.contributions[i].hasField || part.hasField}
 		}
 	}
 	return out
@@ -477,11 +477,11 @@ func (x *editors) checkEdits(n *node, k *editedKey, entry engine.Entry, coverage
 	d, isMerged := shown(entry), isResolved(entry)
 	sum, isSumKnown := int64(0), isMerged && k.name == keptKey
 	for _, e := range k.edits {
-		m := d.mark(e.index)
-		sum, isSumKnown = sum+e.by*int64(m.times), isSumKnown && !e.isUnchecked
-		problem := x.problemWith(e, m, coverage, isMerged)
+		part := d.contribution(e.index)
+		sum, isSumKnown = sum+e.by*int64(part.times), isSumKnown && !e.isUnchecked
+		problem := x.problemWith(e, part, coverage, isMerged)
 		if problem == "" && isMerged {
-			problem = e.problemWithDecided(m, coverage, entry.Exists())
+			problem = e.problemWithDecided(part, coverage, entry.Exists())
 		}
 		if problem != "" && x.w.err == nil {
 			x.noteEdit(e, coverage)
@@ -494,31 +494,31 @@ func (x *editors) checkEdits(n *node, k *editedKey, entry engine.Entry, coverage
 	}
 }
 
-// problemWith describes what is wrong with an edit's mark in a read, or returns "". The siblings of
+// problemWith describes what is wrong with an edit's contribution in a read, or returns "". The siblings of
 // an unresolved key, unlike a merged value, may contain what another sibling has removed.
-func (x *editors) problemWith(e *edit, m mark, coverage []presence, isMerged bool) string {
+func (x *editors) problemWith(e *edit, part contribution, coverage []presence, isMerged bool) string {
 	if e.isDelete() || e.putsBack != nil {
 		return ""
 	}
 	itself, field := e.expected(coverage, e.removedBy), e.expected(coverage, e.fieldRemovedBy)
 	// A removal may have seen only one of the attempts that count.
-	isOtherAttempt := max(int(m.times), 1) < x.mostAttempts(e)
+	isOtherAttempt := max(int(part.times), 1) < x.mostAttempts(e)
 	// One old write has carried the edit from another cluster, and is still a sibling of the one that removes its field.
 	isInSibling := e.isOvertaken && !isMerged
-	isFieldDue := e.addsField && field == present && !e.isDeletedWhole(m, coverage)
+	isFieldDue := e.addsField && field == present && !e.isDeletedWhole(part, coverage)
 	switch isRemovalDue := isMerged && !isOtherAttempt || coverage[e.index] == absent && !isInSibling; {
-	case m.times == 1 && e.mayShowUndelivered(coverage, isMerged):
-	case m.times > 0 && len(e.attempts) == 0:
+	case part.times == 1 && e.mayShowUndelivered(coverage, isMerged):
+	case part.times > 0 && len(e.attempts) == 0:
 		return fmt.Sprintf("contains %v, which no node has accepted", e)
-	case int(m.times) > x.mostTimes(e), m.times < 0 && itself != uncertain:
-		return fmt.Sprintf("contains %v %d times", e, m.times)
-	case m.times == 0 && itself == present:
+	case int(part.times) > x.mostTimes(e), part.times < 0 && itself != uncertain:
+		return fmt.Sprintf("contains %v %d times", e, part.times)
+	case part.times == 0 && itself == present:
 		return fmt.Sprintf("lacks %v, which its context covers", e)
-	case m.times > 0 && itself == absent && isRemovalDue:
+	case part.times > 0 && itself == absent && isRemovalDue:
 		return fmt.Sprintf("contains %v, which is deleted or not covered by its context", e)
-	case !m.hasField && isFieldDue:
+	case !part.hasField && isFieldDue:
 		return fmt.Sprintf("lacks the field of %v, which its context covers", e)
-	case m.hasField && field == absent && isRemovalDue && !x.isFieldAddedAgain(e, m, coverage):
+	case part.hasField && field == absent && isRemovalDue && !x.isFieldAddedAgain(e, part, coverage):
 		return fmt.Sprintf("has the field of %v, which is removed or not covered by its context", e)
 	}
 	return ""
@@ -532,17 +532,17 @@ func (e *edit) mayShowUndelivered(coverage []presence, isMerged bool) bool {
 
 // isDeletedWhole reports whether a covered delete has removed an edit. Its client may not have seen the edit's field, if it
 // had removed that in another cluster.
-func (e *edit) isDeletedWhole(m mark, coverage []presence) bool {
-	return m.times == 0 && slices.ContainsFunc(e.removedBy, func(r *edit) bool { return coverage[r.index] == present })
+func (e *edit) isDeletedWhole(part contribution, coverage []presence) bool {
+	return part.times == 0 && slices.ContainsFunc(e.removedBy, func(r *edit) bool { return coverage[r.index] == present })
 }
 
 // isFieldAddedAgain reports whether a document contains a repeated edit more often than any of the covered
 // writes that removed its field had seen it.
-func (x *editors) isFieldAddedAgain(e *edit, m mark, coverage []presence) bool {
+func (x *editors) isFieldAddedAgain(e *edit, part contribution, coverage []presence) bool {
 	hasSeenAll := func(r *edit) bool {
-		return coverage[r.index] == present && decodeDocument(r.value).mark(e.index).times >= m.times
+		return coverage[r.index] == present && decodeDocument(r.value).contribution(e.index).times >= part.times
 	}
-	return m.times > 1 && x.mostAttempts(e) > 1 && coverage[e.index] != absent && !slices.ContainsFunc(e.fieldRemovedBy, hasSeenAll)
+	return part.times > 1 && x.mostAttempts(e) > 1 && coverage[e.index] != absent && !slices.ContainsFunc(e.fieldRemovedBy, hasSeenAll)
 }
 
 // mostTimes returns how often a document may contain an edit.
@@ -578,8 +578,8 @@ func (x *editors) noteOvertaken(n *node, e *edit) {
 	if e.putsBack != nil { // its client has found the key absent, and writes what it had read before
 		read = e.putsBack
 	}
-	for i, m := range decodeDocument(read).marks {
-		e.key.edits[i].isOvertaken = e.key.edits[i].isOvertaken || m.times > 0 && coverage[i] == absent
+	for i, part := range decodeDocument(read).contributions {
+		e.key.edits[i].isOvertaken = e.key.edits[i].isOvertaken || part.times > 0 && coverage[i] == absent
 	}
 }
 
@@ -600,9 +600,9 @@ func (x *editors) noteBase(n *node, e *edit) {
 	isDeleted := slices.ContainsFunc(held.Versions, func(v replica.Version) bool { return v.Deleted })
 	isAtItsNode := func(d *trackedDot) bool { return x.w.node(d.at.name).memory == d.at.memory }
 	coverage := x.coverage(n, e.key)
-	for i, m := range decodeDocument(e.value).marks {
+	for i, part := range decodeDocument(e.value).contributions {
 		seen := e.key.edits[i]
-		if m.times == 0 || coverage[i] != absent {
+		if part.times == 0 || coverage[i] != absent {
 			continue
 		}
 		// In a new cluster the key may be absent, and then gets the whole value.
@@ -628,15 +628,15 @@ func (x *editors) noteEdit(e *edit, coverage []presence) {
 // siblings contain, without what one of them has removed.
 func (x *editors) mergeByHand(n *node, k *editedKey, entry engine.Entry) []byte {
 	d, coverage := shown(entry), x.coverage(n, k)
-	for i := range d.marks {
-		e, m := k.edits[i], &d.marks[i]
+	for i := range d.contributions {
+		e, part := k.edits[i], &d.contributions[i]
 		itself, field := e.expected(coverage, e.removedBy), e.expected(coverage, e.fieldRemovedBy)
 		if itself == absent {
-			m.times = 0
+			part.times = 0
 		}
-		m.hasField = m.hasField && field != absent
-		e.mayReturn = e.mayReturn || m.times > 0 && itself == uncertain || m.hasField && field == uncertain
-		d.count += e.by * int64(m.times)
+		part.hasField = part.hasField && field != absent
+		e.mayReturn = e.mayReturn || part.times > 0 && itself == uncertain || part.hasField && field == uncertain
+		d.count += e.by * int64(part.times)
 	}
 	for price := range d.prices {
 		if _, newest := k.changesOf(price, d); newest != nil {

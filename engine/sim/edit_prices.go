@@ -50,7 +50,7 @@ func (x *editors) maySetPrices(e *edit, d *document) {
 	}
 }
 
-func (e *edit) hasSeen(other *edit) bool { return e.read.mark(other.index).times > 0 }
+func (e *edit) hasSeen(other *edit) bool { return e.read.contribution(other.index).times > 0 }
 
 // noteRebased takes the time that the device has claimed. A node replaces one that is unknown or in the future.
 func (d *trackedDot) noteRebased(claimed time.Time) {
@@ -78,7 +78,7 @@ func (e *edit) lastTime() clock.Timestamp {
 // changesOf returns the changes of a price that a document contains, and the newest of them, which is nil if there is none.
 func (k *editedKey) changesOf(price int, d document) (changes []*edit, newest *edit) {
 	for _, e := range k.edits {
-		isContained := len(e.attempts) > 0 && d.mark(e.index).times > 0
+		isContained := len(e.attempts) > 0 && d.contribution(e.index).times > 0
 		if !isContained || !e.sets[price] {
 			continue
 		}
@@ -90,7 +90,7 @@ func (k *editedKey) changesOf(price int, d document) (changes []*edit, newest *e
 	return changes, newest
 }
 
-// checkPrices checks the prices in a merged read, whose marks have been checked.
+// checkPrices checks the prices in a merged read, whose contributions have been checked.
 func (x *editors) checkPrices(n *node, k *editedKey, d document) {
 	if x.table.Schema == "" { // such a table has no field stamps
 		return
@@ -159,7 +159,7 @@ func excuseOfLoss(newest *edit, in document) string {
 	}
 	for _, d := range newest.key.dots {
 		// A version without field stamps may have changed any field, so it voids the stamps that are older.
-		isUnstamped := d.unstamped != "" && in.mark(d.edit.index).times > 0
+		isUnstamped := d.unstamped != "" && in.contribution(d.edit.index).times > 0
 		if isUnstamped && d.time >= first {
 			return d.unstamped
 		}

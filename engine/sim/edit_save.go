@@ -69,8 +69,8 @@ func (x *editors) sendSave(p *person, n *node) {
 	x.send(p.saving, n)
 }
 
-// saveMark returns the header Kvnode-Save of a request.
-func (r *request) saveMark() caller.Save {
+// saveHeader returns the header Kvnode-Save of a request.
+func (r *request) saveHeader() caller.Save {
 	switch {
 	case r.person == nil:
 		return caller.NoSave
@@ -121,7 +121,7 @@ func (x *editors) onSaved(r *request, next basis) {
 
 // checkFirstSave is called when a node has not stored an attempt. It must not doubt one that is marked as the first.
 func (x *editors) checkFirstSave(n *node, r *request, err error) {
-	if r.saveMark() == caller.FirstSave && errors.Is(err, engine.ErrNotAcknowledged) && x.isThreeWay(n) {
+	if r.saveHeader() == caller.FirstSave && errors.Is(err, engine.ErrNotAcknowledged) && x.isThreeWay(n) {
 		x.w.fail("%s neither stores nor refuses the first attempt of %v: %w", n.name, r, err)
 	}
 }

@@ -71,7 +71,7 @@ func (k *erasedKey) heldAt(n *node) engine.Held {
 }
 
 func (k *erasedKey) writesIn(d document) []*lateWrite {
-	return slices.DeleteFunc(slices.Clone(k.writes), func(w *lateWrite) bool { return d.mark(w.index).times == 0 })
+	return slices.DeleteFunc(slices.Clone(k.writes), func(w *lateWrite) bool { return d.contribution(w.index).times == 0 })
 }
 
 // storedAt returns the writes that have reached a node, including deleted ones.
@@ -238,7 +238,7 @@ func (s *erasers) checkLaterEdits(n *node, k *erasedKey, d document) {
 		if len(k.erasures) > 0 {
 			s.w.counts[countLaterEdit]++
 		}
-		if d.mark(w.index).times == 0 {
+		if d.contribution(w.index).times == 0 {
 			s.w.fail("%s lacks %v, which is later than all erasures", n.name, w)
 		}
 	}

@@ -107,9 +107,9 @@ func (n *node) returns() {
 	}
 }
 
-// twinMark is appended to a name to tell a twin, a second node started under that name, from the
+// twinSuffix is appended to a name to tell a twin, a second node started under that name, from the
 // first. Only the simulation sees it: the twin's engine is configured with the plain name.
-const twinMark = "'"
+const twinSuffix = "'"
 
 // established is how long a node must have been up before it gets a twin, so that it is clearly the
 // older of the two.
@@ -123,14 +123,14 @@ func (h *history) twin() {
 		return
 	}
 	h.counts[CountTwin]++
-	n.twin = &node{w: h.world, name: n.name + twinMark, skew: h.anySkew()}
+	n.twin = &node{w: h.world, name: n.name + twinSuffix, skew: h.anySkew()}
 	n.twin.boot(nil)
 }
 
 // called returns the name with which the node is configured.
-func (n *node) called() string { return strings.TrimSuffix(n.name, twinMark) }
+func (n *node) called() string { return strings.TrimSuffix(n.name, twinSuffix) }
 
-func isTwin(name string) bool { return strings.HasSuffix(name, twinMark) }
+func isTwin(name string) bool { return strings.HasSuffix(name, twinSuffix) }
 
 func (n *node) isTwin() bool { return isTwin(n.name) }
 
@@ -164,7 +164,7 @@ func (w *world) running() []*node {
 	return out
 }
 
-// drawUpgrade draws when a cluster of an earlier release is upgraded, or returns 0 if it starts with
+// drawUpgrade draws when a cluster of an earlier level is upgraded, or returns 0 if it starts with
 // the latest. It has its own random source, so that it does not change the histories without an
 // upgrade. A replaced node starts empty, so histories with disks have none.
 func drawUpgrade(o Options) time.Duration {
@@ -177,12 +177,12 @@ func drawUpgrade(o Options) time.Duration {
 
 // The protocol levels of the versions 0.1.0 and 0.3.0.
 const (
-	oldestRelease  engine.Release = 13
-	releaseFifteen engine.Release = 15
+	oldestLevel engine.Release = 13
+	level15     engine.Release = 15
 )
 
-// release returns the release of a node that starts now.
-func (w *world) release() engine.Release {
+// level returns the level of a node that starts now.
+func (w *world) level() engine.Release {
 	if w.now.Sub(w.begin) < w.profile.upgrade {
 		return levelBeforeUpgrade(w.options.Seed)
 	}
@@ -193,9 +193,9 @@ func (w *world) release() engine.Release {
 // the seeds that tests pin for a fault with an earlier level.
 func levelBeforeUpgrade(seed uint64) engine.Release {
 	if rand.NewPCG(seed, 0x151).Uint64()%4 == 0 {
-		return releaseFifteen
+		return level15
 	}
-	return oldestRelease + engine.Release(seed%2)
+	return oldestLevel + engine.Release(seed%2)
 }
 
 // startsBefore reports whether the history's first nodes lack a level.
@@ -216,7 +216,7 @@ func (h *history) replace(left []*node) {
 		return
 	}
 	n := left[0]
-	if n.isUp() && !n.stopping && n.release != h.release() {
+	if n.isUp() && !n.stopping && n.level != h.level() {
 		h.counts[CountUpgrade]++
 		h.note("%s is upgraded", n.name)
 		n.closeGracefully()
@@ -226,11 +226,11 @@ func (h *history) replace(left []*node) {
 	h.after(3*time.Second, func() { h.replace(left[1:]) })
 }
 
-// isOutdated reports whether the cluster may reject the node for its release. That is so if the
-// upgrade has begun, and the node still runs the old release and has never been ready in a
-// cluster. If it is rejected, the simulation restarts it with the latest release.
+// isOutdated reports whether the cluster may reject the node for its level. That is so if the
+// upgrade has begun, and the node still runs the old level and has never been ready in a
+// cluster. If it is rejected, the simulation restarts it with the latest level.
 func (n *node) isOutdated() bool {
-	return n.isUp() && n.release < engine.LatestRelease && (!n.isReady || n.isAlone) && n.restarts == 0 && n.w.now.Sub(n.w.begin) >= n.w.profile.upgrade
+	return n.isUp() && n.level < engine.LatestRelease && (!n.isReady || n.isAlone) && n.restarts == 0 && n.w.now.Sub(n.w.begin) >= n.w.profile.upgrade
 }
 
 // refusesOutdated reports whether err is the rejection of a node that is outdated, or recently was.

@@ -119,7 +119,7 @@ func (n *node) setsAside() {
 		}
 	}
 	n.created = nil
-	n.known, n.epochs, n.marks, n.purged = map[storyID]ghost.Set{}, map[string]uint64{}, marks{}, nil
+	n.known, n.epochs, n.fingerprints, n.purged = map[storyID]ghost.Set{}, map[string]uint64{}, fingerprints{}, nil
 }
 
 // forgetHeld releases the cluster from keeping the writes that this node acknowledged to a table

@@ -27,8 +27,8 @@ type node struct {
 	actor  clock.Actor
 	// address is the actor as it appears in frames.
 	address string
-	// release is the release that this incarnation runs.
-	release engine.Release
+	// level is the level that this incarnation runs.
+	level engine.Release
 	// outdatedLeft is when an outdated incarnation stopped (see isOutdated). Its frames may still
 	// be in flight.
 	outdatedLeft time.Time
@@ -80,10 +80,10 @@ type node struct {
 
 	// What the oracle last observed on this node: the writes of each story that it knows, and the
 	// epochs of its tables. They are reset when the node loses its data.
-	known  map[storyID]ghost.Set
-	epochs map[string]uint64
-	marks  marks
-	shown  map[tableKey]bool
+	known        map[storyID]ghost.Set
+	epochs       map[string]uint64
+	fingerprints fingerprints
+	shown        map[tableKey]bool
 	// present holds the writes that each running node knew when this incarnation started.
 	present map[holder]map[storyID]ghost.Set
 	// contextOnly holds, by node name, the writes in present that the node knew only from a causal
@@ -137,7 +137,7 @@ func (n *node) boot(carried *engine.CarriedState) {
 	}
 	n.outcomes, n.present, n.contextOnly = map[tableKey]struct{}{}, n.w.presence(), n.w.contextOnly()
 	n.w.booted, n.bootedAt = n.w.now, n.w.now
-	n.marks, n.shown, n.inbox, n.watches = marks{}, map[tableKey]bool{}, nil, nil
+	n.fingerprints, n.shown, n.inbox, n.watches = fingerprints{}, map[tableKey]bool{}, nil, nil
 	n.unanswered = nil
 	n.awake, n.paused, n.isSlow, n.isReady, n.stopping = false, false, false, false, false
 	var err error
@@ -184,8 +184,8 @@ func (n *node) config(carried *engine.CarriedState) engine.Config {
 	if x := n.w.editors; x != nil && x.lateBytes > 0 {
 		cfg.LateBytes = x.lateBytes
 	}
-	n.release = n.w.release()
-	cfg.Release = n.release
+	n.level = n.w.level()
+	cfg.Release = n.level
 	if n.w.profile.oneSecret {
 		cfg.Secret = []byte("known to all from the start")
 	}

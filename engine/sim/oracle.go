@@ -18,19 +18,19 @@ func tables() []string { return []string{"carts", "lists", local} }
 
 func keys() []string { return []string{"poison", "k3", "k5", "other"} }
 
-// marks holds the fingerprint of each key's partition when the node was last observed. It is
+// fingerprints holds the fingerprint of each key's partition when the node was last observed. It is
 // indexed like tables() and keys().
-type marks [3][4]engine.Mark
+type fingerprints [3][4]engine.Mark
 
 // observe checks every key that may have changed against the oracle.
 func (n *node) observe() {
 	for i, table := range tables() {
 		for j, key := range keys() {
 			m := n.driver.Mark(table, key)
-			if m == n.marks[i][j] {
+			if m == n.fingerprints[i][j] {
 				continue
 			}
-			n.marks[i][j] = m
+			n.fingerprints[i][j] = m
 			if m.Epoch > 0 {
 				n.check(tableKey{table, key})
 			}

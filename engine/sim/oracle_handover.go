@@ -55,7 +55,7 @@ func (n *node) becomesReady(e engine.Event) {
 		return
 	}
 	n.knowsNoPeers = false
-	n.marks = marks{}
+	n.fingerprints = fingerprints{}
 	n.observe() // retirements also affect keys that have not changed
 	member := n.w.node(name).among(n.members())
 	donor := n.presentAt(member)

@@ -178,8 +178,8 @@ func TestRepairedNodeMayLackInvisibleContextOnlyWrites(t *testing.T) {
 func TestSecondNodeOfANameThatHadAWriteIsNoNodeOfTheCluster(t *testing.T) {
 	w := newWorld(Options{Seed: 1})
 	first := w.node("n0")
-	require.False(t, w.remembers([]holder{{name: first.name + twinMark}}))
-	require.True(t, w.remembers([]holder{{name: first.name + twinMark}, {name: first.name}}))
+	require.False(t, w.remembers([]holder{{name: first.name + twinSuffix}}))
+	require.True(t, w.remembers([]holder{{name: first.name + twinSuffix}, {name: first.name}}))
 	require.Len(t, w.staying(), 1)
 }
 

@@ -12,7 +12,7 @@
 //   - A put (put.go) lists its chunks as open, stores them, writes the reference, and then asks each
 //     holder to confirm that it has both the chunks and that write.
 //   - A collection (collect.go) marks the local chunks that it does not need, and deletes them once
-//     it has heard from all known members. Any request to store or confirm a chunk removes its mark.
+//     it has heard from all known members. Any request to store or confirm a chunk unmarks it.
 //
 // So for each put, a collection either finds it open, or catches up with its reference, or loses the
 // mark to one of its requests. A holder that has forgotten the writer cannot ask it, which is why

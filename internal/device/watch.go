@@ -59,10 +59,10 @@ type watcher struct {
 	table   string
 	pattern kv.Pattern
 	matcher backend.Matcher
-	// hasMarks is set for a watch that can be resumed.
-	hasMarks bool
-	wake     signal
-	changed  changedKeys
+	// isResumable is set for a watch that can be resumed.
+	isResumable bool
+	wake        signal
+	changed     changedKeys
 
 	// seen is the table as the caller knows it, and token names that state.
 	seen  follower.Reader
@@ -129,7 +129,7 @@ func (d *Device) Watch(ctx context.Context, table string, p kv.Pattern, since st
 		return nil, err
 	}
 	d.follower.AwaitOnPublish() // the caller may have seen a copy that the watchers have not
-	w := &watcher{device: d, table: table, pattern: p, matcher: matcher, hasMarks: since != "", wake: newSignal()}
+	w := &watcher{device: d, table: table, pattern: p, matcher: matcher, isResumable: since != "", wake: newSignal()}
 	if w.seen, _, w.token, err = w.take(); err != nil {
 		w.close()
 		return nil, err
@@ -187,7 +187,7 @@ func (w *watcher) close() {
 
 // begin yields what comes before the live changes, and reports whether to continue.
 func (w *watcher) begin(ctx context.Context, since string, yield func(kv.Change) bool) bool {
-	if !w.hasMarks {
+	if !w.isResumable {
 		return true
 	}
 	if since != kv.SinceNow && since != w.token {

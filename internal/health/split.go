@@ -66,18 +66,18 @@ func (c Cluster) adviseOnSplit() {
 	}
 }
 
-// Nodes from refusingRelease on refuse the members below oldestRelease, which is that of version 0.1.0.
-const oldestRelease, refusingRelease kv.Release = 13, 15
+// Nodes from refusingLevel on refuse the members below oldestLevel, which is that of version 0.1.0.
+const oldestLevel, refusingLevel kv.Release = 13, 15
 
 // refusedAmong returns those of the named members that are too old for h.
 func (h *Member) refusedAmong(names []string) (refused []string) {
 	members := h.report.Status.Members
-	if !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Self && m.Release >= refusingRelease }) {
+	if !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Self && m.Release >= refusingLevel }) {
 		return nil
 	}
 	for _, m := range members {
 		isKnown := m.Release > 1 // see kv.Member.Release
-		if isKnown && m.Release < oldestRelease && slices.Contains(names, m.Name) {
+		if isKnown && m.Release < oldestLevel && slices.Contains(names, m.Name) {
 			refused = append(refused, m.Name)
 		}
 	}

@@ -111,7 +111,7 @@ func normalizeMerged(o kv.TableOptions, table string) (kv.TableOptions, error) {
 	return o, cmp.Or(err, Redis.CheckExcluded(asRedis))
 }
 
-// WithoutDefaults returns the options as the catalogue stores them. The options that the first release
+// WithoutDefaults returns the options as the catalogue stores them. The options that level 1
 // did not have are left empty if they have their default value.
 func WithoutDefaults(o kv.TableOptions) kv.TableOptions {
 	for _, option := range options {

@@ -9,8 +9,8 @@ import (
 	"github.com/kvnode/kvnode/internal/format/mediatype"
 )
 
-// contentTypesRelease is the protocol release that added media types to content tables.
-const contentTypesRelease = 13
+// contentTypesLevel is the protocol level that added media types to content tables.
+const contentTypesLevel = 13
 
 // Chunk is a part of a value of a content table. It occurs once in each table that uses it, before
 // the first entry that does.

@@ -183,7 +183,7 @@ func (h Head) versionLine() []byte {
 		minor += 4
 	case h.Lineage != nil:
 		minor += 3
-	case h.HasOptionalIndexes, h.HasCaches, h.HasSiteOptions, h.HasMergeModes, h.HasContentTables && h.Release >= contentTypesRelease:
+	case h.HasOptionalIndexes, h.HasCaches, h.HasSiteOptions, h.HasMergeModes, h.HasContentTables && h.Release >= contentTypesLevel:
 		minor += 2
 	case h.HasContentTables:
 		minor++

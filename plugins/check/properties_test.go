@@ -184,17 +184,17 @@ func TestTheFixturesPropertyNamesTheCase(t *testing.T) {
 }
 
 func TestTrapsOfMergedValuesBreakThePropertyOfTraps(t *testing.T) {
-	const mark = "merged:"
+	const prefix = "merged:"
 	d := func(in plugins.Input) (plugins.Verdict, error) {
-		if anyVersion(func(v plugins.Version) bool { return bytes.HasPrefix(v.Value, []byte(mark)) })(in) {
+		if anyVersion(func(v plugins.Version) bool { return bytes.HasPrefix(v.Value, []byte(prefix)) })(in) {
 			return plugins.Verdict{}, &plugins.Trap{Reason: "own value", Fuel: 1}
 		}
-		return plugins.Verdict{Kind: plugins.Set, Value: []byte(mark)}, nil
+		return plugins.Verdict{Kind: plugins.Set, Value: []byte(prefix)}, nil
 	}
 	l := property(t, run(t, subject(d), check.Config{}), "traps")
 	require.Equal(t, check.Broken, l.State)
 	require.Equal(t, "own value", l.Problem)
-	require.Contains(t, []string{mark, ""}, string(l.Counterexample.Versions[0].Value))
+	require.Contains(t, []string{prefix, ""}, string(l.Counterexample.Versions[0].Value))
 }
 
 func TestTheGrowthPropertySaysHowLargeMergedValuesAre(t *testing.T) {

@@ -220,7 +220,7 @@ func (n *network) hasHeardOfGroups() bool {
 const helloFormat = 1
 
 // noLeader is a flag that travels in hello.adopted: the sender knows no leader. It cannot be a
-// field of its own, because nodes of release 6 would drop such a hello. They never send this flag,
+// field of its own, because nodes of level 6 would drop such a hello. They never send this flag,
 // and ignore it because it is not a valid label.
 const noLeader = "no leader"
 

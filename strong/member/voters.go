@@ -157,7 +157,7 @@ func (s *Slot) Leave(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// No other node would remove the seat, and an absent learner keeps the group at its release.
+	// No other node would remove the seat, and an absent learner keeps the group at its level.
 	_, err = m.commitSeats(ctx, func(r shard.Configuration) (shard.Seating, error) { return m.without(r, m.cfg.Name) })
 	return err
 }

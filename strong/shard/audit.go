@@ -3,7 +3,7 @@ package shard
 // Status reports and the self-audit.
 //
 // Each node regularly sends a greeting with a Report for each of its replicas. The reports tell a
-// replica which members are up, how far they have applied, which release they understand, and
+// replica which members are up, how far they have applied, which level they understand, and
 // whether they need a snapshot.
 //
 // They also reveal replicas that diverge through a bug or a corrupt disk. The state machine keeps a
@@ -34,7 +34,7 @@ type Report struct {
 	applied, hash uint64
 	changed       position // the last configuration change applied
 	recoveryPoint LogPosition
-	// understood is the highest release that the node understands.
+	// understood is the highest level that the node understands.
 	understood uint64
 	hasStopped bool
 }
@@ -89,7 +89,7 @@ func (h *hashes) contradict(r Report) bool {
 
 // Report returns this replica's part of the node's greeting.
 func (r *Replica) Report() Report {
-	p := Report{Group: r.log.group, understood: r.host.release(), hasStopped: r.err != nil}
+	p := Report{Group: r.log.group, understood: r.host.level(), hasStopped: r.err != nil}
 	if !r.log.hasDiverged {
 		p.id = r.log.id
 	}

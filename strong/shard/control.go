@@ -25,7 +25,7 @@ import (
 const FirstSharded ID = 2
 
 // AllowsShards reports whether every member of the group understands the records of sharded tables.
-func (v *View) AllowsShards() bool { return v.release >= fourthRelease }
+func (v *View) AllowsShards() bool { return v.level >= level4 }
 
 // Adjustment is what a Control request does before it applies its writes.
 type Adjustment struct {

@@ -27,7 +27,7 @@ const (
 )
 
 // AllowsDiscard reports whether every member of the group understands Discard requests.
-func (v *View) AllowsDiscard() bool { return v.release >= secondRelease }
+func (v *View) AllowsDiscard() bool { return v.level >= level2 }
 
 // discards tracks the dropped tables whose values may still be in the change log. Each has a row in
 // the store, so that the work survives a restart.

@@ -8,7 +8,7 @@ package shard
 // (leaderState.maybeExpire). An index ordered by expiry time finds the keys to remove.
 //
 // An expired key's row may remain for a while, because one entry removes at most maxExpiredPerEntry
-// keys. Until it is removed, views and certification skip it. A group at the first release still
+// keys. Until it is removed, views and certification skip it. A group at level 1 still
 // shows such a row, because its older replicas do.
 //
 // An entry that finds expired rows always removes some, and so takes a new version. All views of
@@ -27,7 +27,7 @@ const maxExpiredPerEntry = 1000
 
 // HidesExpired reports whether the group treats an expired key as absent even before its row is
 // removed.
-func (c contents) HidesExpired() bool { return c.release >= secondRelease }
+func (c contents) HidesExpired() bool { return c.level >= level2 }
 
 func (c contents) isExpired(e *Entry) bool {
 	return e.Ends != 0 && e.Ends <= c.time && c.HidesExpired()

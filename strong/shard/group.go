@@ -77,17 +77,17 @@ func (r *Rules) code(c *codec.Coder) {
 
 // metadata is the part of the state that rarely changes.
 type metadata struct {
-	release uint64
-	keys    Span
-	rules   Rules
-	config  Configuration
+	level  uint64
+	keys   Span
+	rules  Rules
+	config Configuration
 	// recoveryPoint is the end of the log from which this generation was recovered.
 	recoveryPoint LogPosition
 	served        servedKeys
 }
 
 func metadataOf(ch *InitialConfig) metadata {
-	return metadata{release: firstRelease, keys: ch.Keys, config: firstConfiguration(ch.Seats), rules: Rules{
+	return metadata{level: level1, keys: ch.Keys, config: firstConfiguration(ch.Seats), rules: Rules{
 		ChangeLogBytes: cmp.Or(ch.Rules.ChangeLogBytes, 64<<20),
 		SessionLife:    cmp.Or(ch.Rules.SessionLife, 10*time.Minute),
 	}}
@@ -95,7 +95,7 @@ func metadataOf(ch *InitialConfig) metadata {
 
 func (k *metadata) code(c *codec.Coder) {
 	c.Format(format)
-	c.Numbers(&k.release) // first, so that it can be read even if the rest cannot
+	c.Numbers(&k.level) // first, so that it can be read even if the rest cannot
 	k.keys.code(c)
 	k.rules.code(c)
 	k.config.code(c)
@@ -103,47 +103,47 @@ func (k *metadata) code(c *codec.Coder) {
 	codec.Rest(c, (*[]Span)(&k.served), (*Span).code)
 }
 
-// A group's release is its feature level, like etcd's cluster version: it says which kinds of entry
+// A group's feature level is like etcd's cluster version: it says which kinds of entry
 // and which fields the log and the state may contain. An unknown entry stops a replica, so new
-// features are used only after the leader has raised the release, which requires every member to
+// features are used only after the leader has raised the level, which requires every member to
 // understand it.
 const (
-	// firstRelease is where a new group starts. Its leader raises the release as soon as it has
+	// level1 is where a new group starts. Its leader raises the level as soon as it has
 	// heard from every member.
-	firstRelease = 1
-	// secondRelease adds hiding keys as soon as they expire, the Series and Discard requests, and
+	level1 = 1
+	// level2 adds hiding keys as soon as they expire, the Series and Discard requests, and
 	// previous values.
-	secondRelease = 2
-	// thirdRelease adds hidden tables and absolute expiry times.
-	thirdRelease = 3
-	// fourthRelease adds sharded tables. Their own groups start at this release.
-	fourthRelease = 4
-	// fifthRelease adds indexes on the elements of arrays, shortened receipts, and staged restores.
-	fifthRelease = 5
-	// LatestRelease is the highest release that this code understands.
-	LatestRelease = fifthRelease
+	level2 = 2
+	// level3 adds hidden tables and absolute expiry times.
+	level3 = 3
+	// level4 adds sharded tables. Their own groups start at this level.
+	level4 = 4
+	// level5 adds indexes on the elements of arrays, shortened receipts, and staged restores.
+	level5 = 5
+	// LatestRelease is the highest level that this code understands.
+	LatestRelease = level5
 )
 
-// releaseRaise states that all members of the configuration with this epoch understand this
-// release.
-type releaseRaise struct{ release, epoch uint64 }
+// levelRaise states that all members of the configuration with this epoch understand this
+// level.
+type levelRaise struct{ level, epoch uint64 }
 
-func (h *Host) release() uint64 { return cmp.Or(h.Release, LatestRelease) }
+func (h *Host) level() uint64 { return cmp.Or(h.Release, LatestRelease) }
 
-// checkRelease returns an error if the group's release is higher than this node understands.
-func checkRelease(release, understood uint64) error {
-	if release > understood {
-		return fmt.Errorf("%w (the strong tables are at release %d, and it understands %d)", ErrUnknownEntry, release, understood)
+// checkLevel returns an error if the group's level is higher than this node understands.
+func checkLevel(level, understood uint64) error {
+	if level > understood {
+		return fmt.Errorf("%w (the strong tables are at release %d, and it understands %d)", ErrUnknownEntry, level, understood)
 	}
 	return nil
 }
 
-// maybeRaise proposes the highest release that all members understand, provided that all have
+// maybeRaise proposes the highest level that all members understand, provided that all have
 // reported recently.
 func (ls *leaderState) maybeRaise() {
 	s, common := ls.r.state, uint64(math.MaxUint64)
 	// The members of a sharded table's group cannot speak for the nodes to which it may move.
-	if s.release >= ls.r.host.release() || s.id >= FirstSharded {
+	if s.level >= ls.r.host.level() || s.id >= FirstSharded {
 		return
 	}
 	for _, m := range s.config.Members {
@@ -153,35 +153,35 @@ func (ls *leaderState) maybeRaise() {
 		}
 		common = min(common, n.report.understood)
 	}
-	if common > s.release {
-		p := Proposal{Request: Request{Verb: raise, releaseRaise: releaseRaise{common, s.config.Epoch}}}
+	if common > s.level {
+		p := Proposal{Request: Request{Verb: raise, levelRaise: levelRaise{common, s.config.Epoch}}}
 		ls.enqueueCoded(p.code)
 	}
 }
 
-// MayRaise reports whether the group's release may still be raised: this node understands a higher one,
+// MayRaise reports whether the group's level may still be raised: this node understands a higher one,
 // and no member has reported that it does not.
 func (r *Replica) MayRaise() bool {
 	s := r.state
-	if s.release >= r.host.release() || s.id >= FirstSharded {
+	if s.level >= r.host.level() || s.id >= FirstSharded {
 		return false
 	}
 	for _, m := range s.config.Members {
-		if understood := r.peers[m.ID].report.understood; understood != 0 && understood <= s.release {
+		if understood := r.peers[m.ID].report.understood; understood != 0 && understood <= s.level {
 			return false
 		}
 	}
 	return true
 }
 
-// releaseAfter returns the group's release after an entry. A raise is ignored if the seats have
+// levelAfter returns the group's level after an entry. A raise is ignored if the seats have
 // changed since it was proposed, because a new member may not understand it.
-func (s *state) releaseAfter(a *entryPayload) uint64 {
-	release := s.release
+func (s *state) levelAfter(a *entryPayload) uint64 {
+	level := s.level
 	for i := range a.proposals {
-		if p := &a.proposals[i]; p.Verb == raise && p.releaseRaise.epoch == s.config.Epoch {
-			release = max(release, p.releaseRaise.release)
+		if p := &a.proposals[i]; p.Verb == raise && p.levelRaise.epoch == s.config.Epoch {
+			level = max(level, p.levelRaise.level)
 		}
 	}
-	return release
+	return level
 }

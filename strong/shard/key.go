@@ -19,19 +19,19 @@ const FirstHidden Table = 1 << 62
 
 // AllowsHiddenTables reports whether every member of the group understands hidden tables and
 // Write.Ends, and with them indexes, bags and transforms.
-func (v *View) AllowsHiddenTables() bool { return v.release >= thirdRelease }
+func (v *View) AllowsHiddenTables() bool { return v.level >= level3 }
 
 // AllowsEachIndexes reports whether every member of the group understands the record of a table with
 // an index on the elements of arrays.
-func (v *View) AllowsEachIndexes() bool { return v.release >= fifthRelease }
+func (v *View) AllowsEachIndexes() bool { return v.level >= level5 }
 
 // AllowsShortReceipts reports whether every member of the group understands receipts whose results are
 // stored apart.
-func (v *View) AllowsShortReceipts() bool { return v.release >= fifthRelease }
+func (v *View) AllowsShortReceipts() bool { return v.level >= level5 }
 
 // AllowsStagedRestores reports whether every member of the group understands the hidden tables of
 // restores, and the records of the tables that they become.
-func (v *View) AllowsStagedRestores() bool { return v.release >= fifthRelease }
+func (v *View) AllowsStagedRestores() bool { return v.level >= level5 }
 
 // Key is a table ID followed by a name within that table. Comparing keys as strings orders them by
 // table, then by name.

@@ -24,7 +24,7 @@ func Create(h *Host, g Group, rules Rules, initial *Adjustment) (*Replica, error
 		Group: g, Keys: Span{Table(0).Key(""), Table(math.MaxInt64).Key("")}, Seats: []Seat{{h.Address, true}},
 		Rules: rules, Version: initial.MinVersion, Time: h.Now.Wall,
 	}, func(s *state) {
-		s.release = fourthRelease
+		s.level = level4
 		s.adjust(initial)
 	})
 }

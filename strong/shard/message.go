@@ -27,7 +27,7 @@ const (
 	proposalMessage
 	chunkMessage
 	ackMessage
-	ageMessage // only for replicas that understand the second release
+	ageMessage // only for replicas that understand level 2
 )
 
 // IsBulk reports whether the message may be large, or must not overtake large ones. Heartbeats,

@@ -37,7 +37,7 @@ func (p *Previous) code(c *codec.Coder) {
 }
 
 // AllowsPrevious reports whether every member of the group understands Write.RecordsPrevious.
-func (v *View) AllowsPrevious() bool { return v.release >= secondRelease }
+func (v *View) AllowsPrevious() bool { return v.level >= level2 }
 
 // codeFate codes Fate and RecordsPrevious as one number.
 func (e *Entry) codeFate(c *codec.Coder) {

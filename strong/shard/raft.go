@@ -230,7 +230,7 @@ func (r *Replica) applyEntry(e *pb.Entry) error {
 	case len(e.Data) == 0: // the empty entry that starts a leader's term
 		return nil
 	default:
-		return r.state.apply(e.GetIndex(), e.Data, r.host.release())
+		return r.state.apply(e.GetIndex(), e.Data, r.host.level())
 	}
 }
 

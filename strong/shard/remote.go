@@ -57,7 +57,7 @@ func OpenRemote(header []byte, source RemoteSource) (*View, error) {
 
 func (v *View) codeHeader(c *codec.Coder, rows *[]row) {
 	codec.Number(c, &v.id)
-	c.Numbers(&v.origin, &v.release)
+	c.Numbers(&v.origin, &v.level)
 	v.keys.code(c)
 	codec.List(c, (*[]Span)(&v.served), (*Span).code)
 	codec.Number(c, &v.version)

@@ -220,7 +220,7 @@ func (r *Replica) start() {
 	r.dropView()
 	now := r.host.Now.Mono
 	s, err := loadState(r.host, r.log.group.Shard)
-	if err = cmp.Or(checkRelease(s.release, r.host.release()), errors.Join(err, r.log.load(now))); err != nil {
+	if err = cmp.Or(checkLevel(s.level, r.host.level()), errors.Join(err, r.log.load(now))); err != nil {
 		r.stop(err)
 		return
 	}
@@ -357,7 +357,7 @@ func (r *Replica) Status() Status {
 	s := r.state
 	return Status{
 		Group: r.log.group, ID: r.log.id, Reign: Leadership{r.election.leader, r.log.term}, Reach: r.log.lastPosition(), IsConcluding: r.finalized != 0, Err: r.err,
-		Applied: s.applied, Version: s.version, Time: s.time, Hash: s.hash, Keys: s.keys, Rules: s.rules, Roster: s.config, Release: s.release,
+		Applied: s.applied, Version: s.version, Time: s.time, Hash: s.hash, Keys: s.keys, Rules: s.rules, Roster: s.config, Release: s.level,
 	}
 }
 

@@ -40,8 +40,8 @@ func newRig(tb testing.TB, voters int, rules Rules) *rig {
 	return newRigOf(tb, LatestRelease, voters, rules)
 }
 
-// newRigOf is like newRig, for a node that understands only the given release.
-func newRigOf(tb testing.TB, release uint64, voters int, rules Rules) *rig {
+// newRigOf is like newRig, for a node that understands only the given level.
+func newRigOf(tb testing.TB, level uint64, voters int, rules Rules) *rig {
 	tb.Helper()
 	ch := InitialConfig{Group: Group{Origin: 9, Shard: 1}, Keys: table.Span(), Rules: rules, Time: 1000}
 	for i := range voters {
@@ -49,7 +49,7 @@ func newRigOf(tb testing.TB, release uint64, voters int, rules Rules) *rig {
 	}
 	disk := store.NewMemory()
 	host := hostOn(disk)
-	host.Release = release
+	host.Release = level
 	replica, err := Bootstrap(host, ch)
 	require.NoError(tb, err)
 	r := &rig{Replica: replica, disk: disk}
@@ -128,15 +128,15 @@ func TestUnknownEntryStopsTheReplicaBeforeAnyOfItIsApplied(t *testing.T) {
 	}
 }
 
-func TestReleaseRaiseIsIgnoredIfAMemberJoinedMeanwhile(t *testing.T) {
+func TestLevelRaiseIsIgnoredIfAMemberJoinedMeanwhile(t *testing.T) {
 	t.Parallel()
-	r := newRigOf(t, firstRelease, 1, Rules{})
+	r := newRigOf(t, level1, 1, Rules{})
 	r.Propose(&Proposal{1, 1, 1, Request{Verb: Reseat, Seating: Seating{1, []Seat{{Address{"a", 1}, true}, {Address{"b", 2}, false}}, true}}})
 	r.Dispatch()
-	r.host.Release = secondRelease
+	r.host.Release = level2
 	r.pass(TickInterval)
 	require.Len(t, r.Status().Roster.Members, 2)
-	require.EqualValues(t, firstRelease, r.Status().Release)
+	require.EqualValues(t, level1, r.Status().Release)
 }
 
 func TestNumberIsAppliedOnceAndItsAnswerKeptDownToTheFloor(t *testing.T) {
@@ -343,7 +343,7 @@ func TestEncodingIsStable(t *testing.T) {
 			}
 			return out.String()
 		}
-		r := newRigOf(t, firstRelease, 1, Rules{})
+		r := newRigOf(t, level1, 1, Rules{})
 		for _, q := range everyRequest() {
 			r.submit(q)
 		}

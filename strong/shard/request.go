@@ -106,7 +106,7 @@ type Request struct {
 	Adjustment *Adjustment
 	// Seating is the desired membership of a Reseat request.
 	Seating
-	releaseRaise releaseRaise
+	levelRaise levelRaise
 }
 
 // Read is a condition: the key must still have this version.
@@ -257,7 +257,7 @@ func (r *Request) code(c *codec.Coder) {
 	case Discard:
 		codec.Number(c, &r.Table)
 	case raise:
-		c.Numbers(&r.releaseRaise.release, &r.releaseRaise.epoch)
+		c.Numbers(&r.levelRaise.level, &r.levelRaise.epoch)
 	case open, evict:
 	default:
 		c.Require(false)
@@ -298,7 +298,7 @@ func (a *Answer) Code(c *codec.Coder) {
 const MaxSeries = 256
 
 // AllowsSeries reports whether every member of the group understands Series requests.
-func (v *View) AllowsSeries() bool { return v.release >= secondRelease }
+func (v *View) AllowsSeries() bool { return v.level >= level2 }
 
 // transactions yields, for each transaction of a valid request, the index of its first write and
 // its writes.

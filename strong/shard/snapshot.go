@@ -45,7 +45,7 @@ type chunk struct {
 	number   uint64
 	isLast   bool
 	rows     []row
-	release  uint64 // the group's release
+	level    uint64 // the group's level
 }
 
 type row struct {
@@ -60,7 +60,7 @@ func (r *row) code(c *codec.Coder) {
 
 func (k *chunk) code(c *codec.Coder) {
 	c.Format(format)
-	c.Numbers(&k.transfer.term, &k.transfer.number, &k.at.index, &k.at.term, &k.number, &k.release)
+	c.Numbers(&k.transfer.term, &k.transfer.number, &k.at.index, &k.at.term, &k.number, &k.level)
 	k.keys.code(c)
 	c.Bool(&k.isLast)
 	codec.List(c, &k.rows, (*row).code)
@@ -207,7 +207,7 @@ func (s *snapshotSender) begin(to uint64, now time.Duration) {
 	s.r.host.numTransfers++
 	s.current = &transfer{
 		to: to, view: s.r.View(), left: extentsOf(state.id, state.keys, state.compacted), heard: now,
-		head: chunk{transfer: transferID{s.r.log.term, s.count}, at: position{state.applied, term}, keys: state.keys, release: state.release},
+		head: chunk{transfer: transferID{s.r.log.term, s.count}, at: position{state.applied, term}, keys: state.keys, level: state.level},
 	}
 	s.recent = append(slices.DeleteFunc(s.recent, func(t *transfer) bool { return t.to == to }), s.current)
 }

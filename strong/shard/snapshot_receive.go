@@ -50,7 +50,7 @@ type snapshotReceiver struct {
 func (sr *snapshotReceiver) staging() string { return sr.r.log.group.Shard.rows(stagedRows) }
 
 func (sr *snapshotReceiver) receive(m *Message) {
-	if err := checkRelease(m.chunk.release, sr.r.host.release()); err != nil {
+	if err := checkLevel(m.chunk.level, sr.r.host.level()); err != nil {
 		panic(halt{fmt.Errorf("snapshot: %w", err)})
 	}
 	order := 1

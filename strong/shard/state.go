@@ -111,11 +111,11 @@ func (s *state) apply(index uint64, data []byte, understood uint64) error {
 	if codec.Decode(data, a.code) != nil {
 		return ErrUnknownEntry
 	}
-	if release := s.releaseAfter(&a); release > s.release {
-		if err := checkRelease(release, understood); err != nil {
+	if level := s.levelAfter(&a); level > s.level {
+		if err := checkLevel(level, understood); err != nil {
 			return err
 		}
-		s.release = release
+		s.level = level
 		s.saveMetadata()
 	}
 	s.time = max(s.time, a.time)
@@ -172,7 +172,7 @@ func (s *state) due() Time { return min(s.nextExpiry, s.locks.due(), s.sessions.
 func (s *state) contents(rows store.Reader) contents {
 	return contents{
 		rows: rows, cache: s.cache, id: s.id, prefix: s.prefix, keys: s.keys, version: s.version, compacted: s.compacted, open: s.page.changes,
-		release: s.release, time: s.time, nextExpiry: s.nextExpiry, stateID: s.stateID, data: s.data, served: s.served,
+		level: s.level, time: s.time, nextExpiry: s.nextExpiry, stateID: s.stateID, data: s.data, served: s.served,
 	}
 }
 

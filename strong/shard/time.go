@@ -114,11 +114,11 @@ func (r *Replica) sharedAnchor() timeAnchor {
 }
 
 // sendAge responds to a member's greeting with the age of the log, as long as any key has an expiry
-// time. It skips replicas of the first release, which could not decode the message. Learners do not
+// time. It skips replicas of level 1, which could not decode the message. Learners do not
 // tell each other, because a voter tells them as much.
 func (r *Replica) sendAge(to uint64, its *Report) {
 	s := r.state
-	understands := its.id == to && min(its.understood, r.host.release()) >= secondRelease
+	understands := its.id == to && min(its.understood, r.host.level()) >= level2
 	if understands && r.IsServing() && s.nextExpiry != never && to != r.log.id && (s.config.Votes(to) || s.config.Votes(r.log.id)) {
 		r.send(Message{to: to, kind: ageMessage, age: &logAge{s.applied, r.host.Now.Mono - r.sharedAnchor().at}})
 	}

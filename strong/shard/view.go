@@ -117,8 +117,8 @@ type contents struct {
 	served             servedKeys
 	version, compacted Version
 	stateID            uint64
-	// release is the group's release at this version.
-	release uint64
+	// level is the group's level at this version.
+	level uint64
 	// A key is absent if it expires at or before the field time. No key expires before nextExpiry.
 	time, nextExpiry Time
 	// open holds the changes of the entry being applied. It is empty in a View.

@@ -229,7 +229,7 @@ func TestRollingRestartsDoNotLengthenATimeToLive(t *testing.T) {
 	}
 }
 
-func TestGroupOfTheFirstReleaseShowsAKeyUntilItIsRemoved(t *testing.T) {
+func TestGroupOfTheFirstLevelShowsAKeyUntilItIsRemoved(t *testing.T) {
 	t.Parallel()
 	withNodes(t, []strong.Config{{}, {}, {Release: 1}}, func(s *scenario) {
 		s.bootstrap(t.Context(), shard.Rules{}, s.nodes[0])

@@ -185,7 +185,7 @@ func TestIndexesBagsAndTransformsAreRefusedUntilEveryReplicaUnderstandsThem(t *t
 			require.ErrorIs(t, err, kv.ErrOldMembers)
 		}
 		s.nodes[2].restartWith(shard.LatestRelease)
-		s.requireRelease(shard.LatestRelease, s.nodes...)
+		s.requireLevel(shard.LatestRelease, s.nodes...)
 		require.NoError(t, errors.Join(uses()...))
 	})
 }
@@ -199,7 +199,7 @@ func TestEachIsRefusedUntilEveryReplicaUnderstandsIt(t *testing.T) {
 		require.NoError(t, errOf(at.AddIndex(ctx, "t", kv.Index{Field: "x"})))
 		require.ErrorIs(t, errOf(at.AddIndex(ctx, "t", each)), kv.ErrOldMembers)
 		s.nodes[2].restartWith(shard.LatestRelease)
-		s.requireRelease(shard.LatestRelease, s.nodes...)
+		s.requireLevel(shard.LatestRelease, s.nodes...)
 		require.NoError(t, errOf(at.AddIndex(ctx, "t", each)))
 	})
 }

@@ -116,7 +116,7 @@ func TestCopiedDiskIsDetected(t *testing.T) {
 			for n.status(strong.Meta).Leads() {
 				n = s.follower(1)
 			}
-			// Let the group raise its release: a copy without that entry would be detected by its
+			// Let the group raise its level: a copy without that entry would be detected by its
 			// log.
 			s.sleep(time.Second)
 			backup := n.disk.synced()

@@ -93,8 +93,8 @@ func TestReceiptOfABatchKeepsNoKeysThatTheCallerDoesNotNeed(t *testing.T) {
 func TestReceiptsAreNotShortenedWhileAMemberCouldNotReadThem(t *testing.T) {
 	t.Parallel()
 	w := newWorld(1, nil)
-	for _, release := range []uint64{0, 0, 4} {
-		w.addNode(strong.Config{Release: release}).start()
+	for _, level := range []uint64{0, 0, 4} {
+		w.addNode(strong.Config{Release: level}).start()
 	}
 	w.run(func() {
 		s, ctx := &scenario{w, operator{w: w}, t}, t.Context()

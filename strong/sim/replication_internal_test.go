@@ -143,7 +143,7 @@ func TestLogIsKeptForTwoMinutesAndForASnapshotInProgress(t *testing.T) {
 		snapshots int
 	}{0: {119 * time.Second, 0}, 300 * ms: {time.Second, 1}} {
 		cluster(t, 3, strong.Config{Tuning: shard.Tuning{KeepLog: keep, ChunkBytes: 50, SnapshotBytesPerSecond: 200}}, func(s *scenario) {
-			s.sleep(time.Second) // until the groups have raised their release
+			s.sleep(time.Second) // until the groups have raised their level
 			leader, late := s.leader(), s.follower(0)
 			s.net.cut(leader, late, is.downtime)
 			s.put(leader, "k", "before")

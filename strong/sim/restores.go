@@ -65,7 +65,7 @@ func (h *history) playRestores(ctx context.Context) {
 	w.within(convergeTimeout, h.operator.isConverged)
 	r := &restoreHistory{shardHistory: &shardHistory{history: h}, seen: map[int]bool{}, failed: map[int]bool{}}
 	r.cluster = startShardCluster(ctx, w, restoreShardConfig())
-	w.sleep(3 * time.Second) // until the groups have raised their release
+	w.sleep(3 * time.Second) // until the groups have raised their level
 	r.cluster.beforeCall = r.disturb
 	h.injector.setFaultRates()
 	actors := []*actor{w.spawn(h.injector.run), h.repeat(func() { r.read(ctx) }), h.repeat(func() { r.fence(ctx) })}

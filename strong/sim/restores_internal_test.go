@@ -399,8 +399,8 @@ func TestDroppedTableCountsAsWhatItTakesOnDisk(t *testing.T) {
 
 func TestErrorOfARestoreNamesOnlyAnIncompleteTable(t *testing.T) {
 	t.Parallel()
-	for release, isInPlace := range map[uint64]bool{shard.LatestRelease: false, shard.LatestRelease - 1: true} {
-		withNodes(t, []strong.Config{{}, {}, {Release: release}}, func(s *scenario) {
+	for level, isInPlace := range map[uint64]bool{shard.LatestRelease: false, shard.LatestRelease - 1: true} {
+		withNodes(t, []strong.Config{{}, {}, {Release: level}}, func(s *scenario) {
 			ctx := t.Context()
 			s.bootstrap(ctx, shard.Rules{}, s.nodes[0])
 			file, err := archiveOf(archive.Table{Name: "t"}, []kv.KV{{Key: "k", Value: filledWith('k', 2<<20, 2<<20)}, {Key: "l"}})

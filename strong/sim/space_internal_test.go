@@ -16,7 +16,7 @@ import (
 // leaveBehind crashes a follower, and writes about 70 kB of state that it can only get from a
 // snapshot.
 func (s *scenario) leaveBehind() *node {
-	s.sleep(time.Second) // until the groups have raised their release, after which only the data group gets entries
+	s.sleep(time.Second) // until the groups have raised their level, after which only the data group gets entries
 	leader, late := s.leader(), s.follower(0)
 	late.crash()
 	s.together(300, func(i int) { s.put(leader, strconv.Itoa(i), strings.Repeat("v", 100)) })

@@ -54,7 +54,7 @@ func (s *Store) EnsureTable(ctx context.Context, name string, o kv.TableOptions)
 			return true, err
 		}
 	}
-	if err := s.checkRelease(ctx, o); err != nil {
+	if err := s.checkLevel(ctx, o); err != nil {
 		return false, err
 	}
 	r, isNew, err := s.decide(ctx, name, s.setLive(record{name: name, isLive: true, options: normalize(o, kv.TableOptions{})}))

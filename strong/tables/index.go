@@ -41,7 +41,7 @@ func (s *Store) AddIndex(ctx context.Context, table string, wanted kv.Index) (kv
 	if err := jsonindex.CheckField(wanted.Field); err != nil {
 		return kv.Job{}, err
 	}
-	if err := s.checkIndexRelease(ctx, wanted); err != nil {
+	if err := s.checkIndexLevel(ctx, wanted); err != nil {
 		return kv.Job{}, err
 	}
 	return s.changeLayout(ctx, table, request{"add index", wanted}, func(tx *strong.Tx, t record) (job, error) {
@@ -60,8 +60,8 @@ func (s *Store) AddIndex(ctx context.Context, table string, wanted kv.Index) (kv
 	})
 }
 
-// checkIndexRelease returns kv.ErrOldMembers if a replica might not understand an index.
-func (s *Store) checkIndexRelease(ctx context.Context, x kv.Index) error {
+// checkIndexLevel returns kv.ErrOldMembers if a replica might not understand an index.
+func (s *Store) checkIndexLevel(ctx context.Context, x kv.Index) error {
 	if x.Each {
 		return awaitRaise(ctx, "an index with --each", (*shard.View).AllowsEachIndexes, s.data)
 	}

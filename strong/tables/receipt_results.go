@@ -166,7 +166,7 @@ func (o *outcome) sourceTable(tx *Tx) (source shard.Table) {
 	return source
 }
 
-// allowsShortReceipts reports whether all nodes can read shortened receipts. The release of a sharded
+// allowsShortReceipts reports whether all nodes can read shortened receipts. The level of a sharded
 // table's group does not say so, because it is never raised.
 func (tx *Tx) allowsShortReceipts(ctx context.Context) bool {
 	if tx.store.scope == nil {

@@ -167,7 +167,7 @@ func hasExpired(item kv.KV) bool { return !item.Persistent && time.Until(item.Ex
 func (r *restorer) begin(ctx context.Context) (err error) {
 	s, t := r.store, r.current
 	t.Options.Storage = r.options.Storage
-	if err := s.checkReleaseOf(ctx, t.Table); err != nil {
+	if err := s.checkLevelOf(ctx, t.Table); err != nil {
 		return err
 	}
 	if err := s.continueVersions(ctx, r.head, t.Name); err != nil {
@@ -202,17 +202,17 @@ func (r *restorer) stages(ctx context.Context, table string) (bool, error) {
 	return !existing.isLive, err
 }
 
-// checkReleaseOf returns an error unless the cluster can have a table of a backup.
-func (s *Store) checkReleaseOf(ctx context.Context, t archive.Table) error {
+// checkLevelOf returns an error unless the cluster can have a table of a backup.
+func (s *Store) checkLevelOf(ctx context.Context, t archive.Table) error {
 	if err := CheckArchived(t.Name, t.Options); err != nil {
 		return err
 	}
 	for _, x := range t.AllIndexes() {
-		if err := s.checkIndexRelease(ctx, x); err != nil {
+		if err := s.checkIndexLevel(ctx, x); err != nil {
 			return err
 		}
 	}
-	return s.checkRelease(ctx, t.Options)
+	return s.checkLevel(ctx, t.Options)
 }
 
 // add appends an item to the batch, after flushing that if it would be too large. An oversized

@@ -13,7 +13,7 @@
 //	catalogue.go  creating, altering and dropping tables
 //	record.go     table records, and their options
 //	layout.go     the part of a record that says where rows and indexes are
-//	release.go    refusing features that some replica does not understand
+//	level.go      refusing features that some replica does not understand
 //	summary.go    in-memory summaries of the records
 //	tidy.go       finishing interrupted changes, and deleting the keys of dropped tables
 //	read.go       reads of keys

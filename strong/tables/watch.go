@@ -72,7 +72,7 @@ func (p *position) code(c *codec.Coder) {
 // resumeToken is a position in the history of one group.
 type resumeToken struct {
 	position
-	// origins holds the group's origin. It is empty while a member of the first release might have
+	// origins holds the group's origin. It is empty while a member of level 1 might have
 	// to decode the token.
 	origins []uint64
 }
@@ -157,7 +157,7 @@ type watcher struct {
 // seek sets the watcher's starting position from a resume token.
 func (w *watcher) seek(since string, view *shard.View) error {
 	now := view.Version()
-	// HidesExpired serves as a test for the second release, which also added the origin to tokens.
+	// HidesExpired serves as a test for level 2, which also added the origin to tokens.
 	if view.HidesExpired() {
 		w.origins = []uint64{view.Origin()}
 	}

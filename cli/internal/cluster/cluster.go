@@ -83,7 +83,7 @@ func (sh *commands) noteOutdated(members []kv.Member) {
 	}
 	var outdated []string
 	for _, m := range members {
-		if m.Release > 0 && m.Release < latest { // the first release reports no number
+		if m.Release > 0 && m.Release < latest { // level 1 reports no number
 			outdated = append(outdated, shell.Truncate(m.Name))
 		}
 	}
@@ -127,9 +127,9 @@ func (sh *commands) forget(c *cli.Context) error {
 
 // nodesCheckLastCopies reports whether all connected members refuse to forget one that may have a last copy.
 func nodesCheckLastCopies(ctx context.Context, client *rest.Client) bool {
-	const firstRelease = 13
+	const firstLevel = 13
 	members, _ := client.Members(ctx) // after an error, the command line checks
-	return len(members) > 0 && !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Connected && m.Release < firstRelease })
+	return len(members) > 0 && !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Connected && m.Release < firstLevel })
 }
 
 // checkChunksRemain fails if one of the members is down, and may have the last copy of a chunk. It

@@ -33,7 +33,7 @@ func (s *sim) writeAt(n *node, t token) {
 		Key: t.key, Value: []byte(pick(s, []string{"a", "b", "c", ""})), Delete: isDelete, Visible: s.chance(s.visible), Context: t.ctx,
 		IfCovered: s.chance(0.15), Origin: true, Now: s.now(),
 	}
-	if s.steps%5 > 0 { // otherwise act as a client of the first release
+	if s.steps%5 > 0 { // otherwise act as a client of level 1
 		w.Read = t.tag
 	}
 	if t.tag != nil && s.chance(0.2) {

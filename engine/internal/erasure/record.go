@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// KeyMark begins the catalogue key of a Record, which continues with the table, a slash and the Name. Releases
+	// KeyMark begins the catalogue key of a Record, which continues with the table, a slash and the Name. Levels
 	// before 15 replicate these records, and otherwise ignore them.
 	KeyMark = "M/"
 	// KeyScope is the catalogue key of a value that changes the cluster's Scope.

@@ -14,15 +14,15 @@ import (
 //
 // Others sell 40 of 100 and delete the document, and then an old form saves a note. That edit wins against the delete,
 // and would bring the 100 back. So a tombstone can keep the value that was deleted, its last value, to which a plan
-// applies the edit. That value is the base of the tombstone's record. If a node has dropped it, the mark makes the
+// applies the edit. That value is the base of the tombstone's record. If a node has dropped it, the role makes the
 // plan incomplete, so that it is fetched like any other base.
 
-// Mark says that a write has a special meaning for plans. The numbers are stored.
-type Mark uint8
+// Role says that a write has a special meaning for plans. The numbers are stored.
+type Role uint8
 
-// The marks.
+// The roles.
 const (
-	Unmarked Mark = iota
+	NoRole Role = iota
 	// Restore puts a deleted value back.
 	Restore
 	// Undo reverses another edit. Two people can make it from different reads, with the same ID.
@@ -35,35 +35,35 @@ const (
 	CarriesLost
 )
 
-// Requested returns the Edit.Mark and Edit.KeepsLast with which another write gets this mark.
-func (m Mark) Requested() (_ Mark, keepsLast bool) {
-	if m == Restore || m == Undo {
-		return m, false
+// Requested returns the Edit.Mark and Edit.KeepsLast with which another write gets this role.
+func (r Role) Requested() (_ Role, keepsLast bool) {
+	if r == Restore || r == Undo {
+		return r, false
 	}
-	return Unmarked, m == Deletes || m == CarriesLast
+	return NoRole, r == Deletes || r == CarriesLast
 }
 
-func (v Version) mark() Mark { return NotesOf(v).Mark() }
+func (v Version) role() Role { return NotesOf(v).Mark() }
 
-func (v Version) hasLastValue() bool { return v.mark() == Deletes || v.mark() == CarriesLast }
+func (v Version) hasLastValue() bool { return v.role() == Deletes || v.role() == CarriesLast }
 
-// SetMark chooses the mark of a drafted write, and gives a tombstone its last value. e may be nil.
+// SetMark chooses the role of a drafted write, and gives a tombstone its last value. e may be nil.
 func (s *Store) SetMark(k *Key, e *Edit, d *Draft, isDelete bool) {
 	if e == nil {
 		return
 	}
 	r := &d.record
-	d.mark, d.mayMeetUndo = e.Mark, e.KeepsLast
+	d.role, d.mayMeetUndo = e.Mark, e.KeepsLast
 	editsLostValue := !e.LostRead.IsZero() && !isDelete && r.Base.Kind == Present
 	switch {
 	case editsLostValue && !k.hasValue():
-		d.mark = CarriesLost
+		d.role = CarriesLost
 	case !isDelete, !e.KeepsLast, r.Value.Kind == Expired:
 	case r.Base.Kind == Present:
-		d.mark = Deletes
+		d.role = Deletes
 	case r.Base.Kind == Absent:
 		if last := s.lastValue(k, e); last.Kind == Present {
-			d.mark, r.Base = CarriesLast, last
+			d.role, r.Base = CarriesLast, last
 		}
 	}
 }
@@ -98,16 +98,16 @@ func (r *Record) lastValue() Value {
 	return r.Base
 }
 
-// wouldHideMark reports whether a run from start to end would have a marked write in its middle, or at its end.
-func (h *history) wouldHideMark(start clock.Dot, end *Record) bool {
-	if end.mark() != Unmarked {
+// wouldHideRole reports whether a run from start to end would have a write with a role in its middle, or at its end.
+func (h *history) wouldHideRole(start clock.Dot, end *Record) bool {
+	if end.role() != NoRole {
 		return true
 	}
 	first := h.find(start)
 	if first == nil || h.more == nil {
 		return false
 	}
-	return slices.ContainsFunc(h.more.marked, func(d clock.Dot) bool {
+	return slices.ContainsFunc(h.more.withRole, func(d clock.Dot) bool {
 		isAfterStart := d != start && !first.Past.Covers(d)
 		return isAfterStart && end.Past.Covers(d)
 	})

@@ -18,7 +18,7 @@
 // # Notes
 //
 // The order of a plan is not the order in which people made their edits. So a version can carry [Notes]: field stamps,
-// with which a handler lets the newer change of each field win, and a mark for a delete that is taken back.
+// with which a handler lets the newer change of each field win, and a role for a delete that is taken back.
 //
 // # Collection
 //

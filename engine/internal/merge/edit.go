@@ -37,8 +37,8 @@ type Edit struct {
 	// MustMerge refuses the write with ErrUnmergeable if it would leave siblings that cannot be merged.
 	MustMerge bool
 
-	// Mark is Unmarked, Restore or Undo.
-	Mark Mark
+	// Mark is the write's role: NoRole, Restore or Undo.
+	Mark Role
 	// PutsBack is for the caller, and says that the value is the one that its client has deleted.
 	PutsBack bool
 	// ReadHash is for the caller too. It is 0, or the hash that a delete's context has of the value that was read.

@@ -36,8 +36,8 @@ type historyIndex struct {
 	twins []*Record
 	// waiting are the records whose base is the value of a parent that has not arrived.
 	waiting []*Record
-	// marked are the writes that have a Mark.
-	marked []clock.Dot
+	// withRole are the writes that have a Role.
+	withRole []clock.Dot
 }
 
 // shortHistory is the number of records up to which a linear search is faster than a map.
@@ -100,8 +100,8 @@ func (h *history) add(r *Record) {
 	if r.BaseIsParent && r.Base.Kind == Missing {
 		h.index().waiting = append(h.index().waiting, r)
 	}
-	if r.mark() != Unmarked {
-		h.index().marked = append(h.index().marked, r.Dot)
+	if r.role() != NoRole {
+		h.index().withRole = append(h.index().withRole, r.Dot)
 	}
 	h.bytes += h.sizeOf(r)
 	h.records = append(h.records, r)

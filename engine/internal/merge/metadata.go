@@ -80,7 +80,7 @@ func (m *Metadata) With(p erasure.Provenance, n Notes) *Metadata {
 	return &Metadata{Provenance: p, Notes: n}
 }
 
-// forRecord returns the metadata with only the mark as its notes. m may be nil.
+// forRecord returns the metadata with only the role as its notes. m may be nil.
 func (m *Metadata) forRecord() *Metadata {
 	if len(m.StoredNotes()) <= notesTrailerBytes {
 		return m

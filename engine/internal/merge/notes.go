@@ -9,15 +9,15 @@ import (
 	"github.com/kvnode/kvnode/internal/format/fieldstamp"
 )
 
-// Notes is what a version carries for later merges and reads: its field stamps, its mark (deletes.go) and, for a
+// Notes is what a version carries for later merges and reads: its field stamps, its role (deletes.go) and, for a
 // settlement or a rebased write, the overlaps that nobody has read (overlaps.go). The node that accepts the write fixes
-// them, so all nodes plan alike. A record keeps only the mark.
+// them, so all nodes plan alike. A record keeps only the role.
 //
 // Notes are kept in their encoded form, which ends with a byte that UTF-8 never has, and can therefore follow a text:
 //
-//	stamps, overlaps, the length of each (2 bytes), mark, 0xfd
+//	stamps, overlaps, the length of each (2 bytes), role, 0xfd
 //
-// The mark CarriesLost includes the name of a version, which takes the place of the overlaps.
+// The role CarriesLost includes the name of a version, which takes the place of the overlaps.
 type Notes string
 
 const (
@@ -25,11 +25,11 @@ const (
 	notesEnd          = 0xfd
 )
 
-func newNotes(stamps fieldstamp.List, overlaps string, mark Mark) Notes {
-	if len(stamps)+len(overlaps) == 0 && mark == Unmarked {
+func newNotes(stamps fieldstamp.List, overlaps string, role Role) Notes {
+	if len(stamps)+len(overlaps) == 0 && role == NoRole {
 		return ""
 	}
-	trailer := [notesTrailerBytes]byte{4: byte(mark), 5: notesEnd}
+	trailer := [notesTrailerBytes]byte{4: byte(role), 5: notesEnd}
 	binary.BigEndian.PutUint16(trailer[:], uint16(len(stamps)))
 	binary.BigEndian.PutUint16(trailer[2:], uint16(len(overlaps)))
 	return Notes(string(stamps) + overlaps + string(trailer[:]))
@@ -62,12 +62,12 @@ func (n Notes) Stamps() fieldstamp.List {
 	return fieldstamp.List(n[:stamps])
 }
 
-// Mark returns the mark.
-func (n Notes) Mark() Mark {
+// Mark returns the role.
+func (n Notes) Mark() Role {
 	if n == "" {
-		return Unmarked
+		return NoRole
 	}
-	return Mark(n[len(n)-2])
+	return Role(n[len(n)-2])
 }
 
 // Listed is what a handler has found that a write changes in Base. That is nil at a home node.
@@ -115,10 +115,10 @@ func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool
 			stamps.AddEdit(e.Listed.Changes, v.Time(), s.earliestTime(k, e, d, v))
 		}
 	}
-	if d.mark == CarriesLost {
-		return newNotes(stamps.List(), encodeLostRead(e.LostRead), d.mark)
+	if d.role == CarriesLost {
+		return newNotes(stamps.List(), encodeLostRead(e.LostRead), d.role)
 	}
-	return newNotes(stamps.List(), e.Overlaps.encode(), d.mark)
+	return newNotes(stamps.List(), e.Overlaps.encode(), d.role)
 }
 
 // earliestTime returns a time that no attempt at a write precedes.

@@ -38,7 +38,7 @@ type step struct {
 	edit       Version
 	base       Version
 	duplicates []step
-	// last is the last value of the edit, if its mark says that it has one.
+	// last is the last value of the edit, if its role says that it has one.
 	last  Value
 	isRun bool
 	id    ID // zero for a run
@@ -288,7 +288,7 @@ func (p *planner) addEdit(r *Record) error {
 // parents' records is known to every node.
 func stepOf(r *Record) step {
 	s := step{edit: r.Version, base: Version{Value: r.Base}, last: r.lastValue(), id: r.ID}
-	if r.mark() == CarriesLast {
+	if r.role() == CarriesLast {
 		s.base.Value = Value{Kind: Absent}
 	}
 	if r.BaseIsParent {

@@ -7,7 +7,7 @@ func (p Plan) SoleBase(versions []Version) (_ Version, ok bool) {
 		return Version{}, false
 	}
 	s := p.steps[0]
-	mayBeSkipped := s.edit.mark() == Restore || s.edit.mark() == Undo
+	mayBeSkipped := s.edit.role() == Restore || s.edit.role() == Undo
 	if p.first.hasLastValue() || mayBeSkipped {
 		return Version{}, false
 	}

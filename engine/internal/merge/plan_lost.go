@@ -11,7 +11,7 @@ import (
 //
 // A device creates a stock of 100 at a member that is then forgotten, and delivers the sale of one to the others. They
 // lack the key, so it gets the whole value, 99. If the member returns, a plan that began with the 99 would add the 100 to it.
-// So the sale is marked CarriesLost, and its notes name the version that was read. A plan then begins with a sibling that
+// So the sale has the role CarriesLost, and its notes name the version that was read. A plan then begins with a sibling that
 // contains that version, and applies the sale by its base.
 
 const lostReadBytes = 16
@@ -21,7 +21,7 @@ func encodeLostRead(d clock.Dot) string {
 	return string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, d.Actor.Origin()), d.Counter))
 }
 
-// lostRead returns the result of encodeLostRead, or "" if the notes have another mark.
+// lostRead returns the result of encodeLostRead, or "" if the notes have another role.
 func (n Notes) lostRead() string {
 	from, size := n.lengths()
 	if n.Mark() != CarriesLost || size != lostReadBytes {
@@ -36,14 +36,14 @@ func (h *history) returnedSibling(other *Record, ranked []*Record) int {
 	if h.more == nil {
 		return -1
 	}
-	for _, d := range h.more.marked {
-		marked := h.find(d)
-		if marked == nil || NotesOf(marked.Version).lostRead() == "" {
+	for _, d := range h.more.withRole {
+		carrier := h.find(d)
+		if carrier == nil || NotesOf(carrier.Version).lostRead() == "" {
 			continue
 		}
-		hasLostRead := func(r *Record) bool { return h.descendsFrom(r, NotesOf(marked.Version).lostRead()) }
+		hasLostRead := func(r *Record) bool { return h.descendsFrom(r, NotesOf(carrier.Version).lostRead()) }
 		first := h.root(other)
-		hasOnlyValue := (first == marked || first.Past.Covers(d)) && !hasLostRead(first)
+		hasOnlyValue := (first == carrier || first.Past.Covers(d)) && !hasLostRead(first)
 		if at := slices.IndexFunc(ranked, hasLostRead); hasOnlyValue && at >= 0 {
 			return at
 		}

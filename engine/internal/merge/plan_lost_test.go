@@ -13,7 +13,7 @@ import (
 )
 
 // The sample is never rewritten. It has the notes of an edit of the first write of the actor 02.
-func TestStoredMarkMakesThePlanBeginWithTheLostVersion(t *testing.T) {
+func TestStoredRoleMakesThePlanBeginWithTheLostVersion(t *testing.T) {
 	sample, err := os.ReadFile("testdata/lost_read.hex")
 	require.NoError(t, err)
 	notes, err := hex.DecodeString(strings.TrimSpace(string(sample)))

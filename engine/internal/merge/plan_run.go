@@ -26,7 +26,7 @@ type Rules struct {
 	// WinnerKeepsTime lets a value keep its own time if it wins against a newer delete. Otherwise it takes the time of
 	// the delete, as in version 0.1.0.
 	WinnerKeepsTime bool
-	// IgnoresNotes leaves out field stamps and marks, as version 0.2.0 does.
+	// IgnoresNotes leaves out field stamps and roles, as version 0.2.0 does.
 	IgnoresNotes bool
 	// AreHidden is the name that HidesDeletes has in version 0.2.0. Setting either is enough.
 	AreHidden bool
@@ -88,7 +88,7 @@ func (r runner) applyStep(result Version, last Value, s step) (Version, error) {
 	if r.rules.IgnoresNotes {
 		return r.call(result, s.edit, s.base)
 	}
-	isRestore := s.edit.mark() == Restore && s.base.Value.Kind == Absent
+	isRestore := s.edit.role() == Restore && s.base.Value.Kind == Absent
 	if isRestore && result.Value.Kind == Present {
 		return result, nil
 	}
@@ -119,7 +119,7 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 		older, newer = newer, older
 		stamps.Edit = 1
 	}
-	if edit.mark() == Undo && !r.rules.IgnoresNotes {
+	if edit.role() == Undo && !r.rules.IgnoresNotes {
 		stamps.Undo = stamps.Edit
 	}
 	if r.stamps == "" {

@@ -105,7 +105,7 @@ type Draft struct {
 	// isRebased is set if the record has other parents than the client had read. Another attempt at the
 	// write can then be accepted by members that lack these, so no run may hide its ID.
 	isRebased bool
-	mark      Mark
+	role      Role
 	// mayMeetUndo is set if the table keeps a history.
 	mayMeetUndo bool
 	readTime    clock.Timestamp
@@ -395,7 +395,7 @@ func (s *Store) addDraft(k *Key, d *Draft, v Version, after []Version) {
 	// another attempt without them, and only this record would show that the two are duplicates.
 	mayJoinRun := !d.isRebased || r.ID == (ID{})
 	start := s.startOf(h, k, r, read)
-	hidesEdit := h.wouldHideMark(start, r) || d.mayMeetUndo && s.wouldHideRevival(k, start, r)
+	hidesEdit := h.wouldHideRole(start, r) || d.mayMeetUndo && s.wouldHideRevival(k, start, r)
 	if mayJoinRun && !hidesEdit {
 		r.Start = start
 		r.HasExpiredInRun = h.hasExpiredInRun(r)

@@ -23,7 +23,7 @@ func (s *Store) Summaries() iter.Seq2[Sender, Summary] {
 	return func(yield func(Sender, Summary) bool) {
 		for from, q := range s.senders.entries {
 			last := q.receipts[len(q.receipts)-1]
-			if !yield(from, Summary{Count: len(q.receipts), Bytes: q.bytes + sequenceBytes, LastTime: q.lastTime, LastCarrier: last.Carrier, Mark: q.mark}) {
+			if !yield(from, Summary{Count: len(q.receipts), Bytes: q.bytes + sequenceBytes, LastTime: q.lastTime, LastCarrier: last.Carrier, Mark: q.watermark}) {
 				return
 			}
 		}
@@ -31,9 +31,9 @@ func (s *Store) Summaries() iter.Seq2[Sender, Summary] {
 }
 
 // CountBelow returns the number of the sender's receipts whose numbers are below a mark.
-func (s *Store) CountBelow(from Sender, mark uint64) int {
+func (s *Store) CountBelow(from Sender, watermark uint64) int {
 	if q := s.senders.get(from); q != nil {
-		return q.countBelow(mark)
+		return q.countBelow(watermark)
 	}
 	return 0
 }

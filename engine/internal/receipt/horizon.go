@@ -7,7 +7,7 @@ import (
 	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
-// HorizonUser is the user of the receipts that record a horizon, which is their mark. No login has this name.
+// HorizonUser is the user of the receipts that record a horizon, which is their watermark. No login has this name.
 const HorizonUser = "\x00horizon"
 
 // OfHorizon returns the receipt, without its dots, that raises the horizon of a partition.
@@ -57,7 +57,7 @@ func (s *Store) Forget(isReplicated func(carrier clock.Dot) bool, maxSenders int
 			s.sharedHorizon = int64(r.Mark)
 		}
 	}
-	s.DropBelow(Marks{horizons.from: uint64(s.sharedHorizon)})
+	s.DropBelow(Watermarks{horizons.from: uint64(s.sharedHorizon)})
 	for range maxSenders {
 		oldest, ok := s.expiring.Min()
 		if !ok || oldest.sendTime >= s.sharedHorizon {

@@ -1,22 +1,22 @@
 // Package receipt keeps the receipts by which cores recognize a write that a device repeats. It is a
 // pure state machine. Package replica owns one [Store] for each partition.
 //
-// # Receipts and marks
+// # Receipts and watermarks
 //
 // A device numbers its writes, and repeats each until a core answers, which may take months. By then
 // the write may have been overwritten and its record collected. So the core that applies a write
 // stores a [Receipt] in the same mutation, and receipts outlast both.
 //
-// Each write also carries the device's low-water mark: the lowest number for which it has no answer
-// in that table. A node's mark for a device is the highest in the table's receipts. A write below it
+// Each write also carries the device's watermark: the lowest number for which it has no answer
+// in that table. A node's watermark for a device is the highest in the table's receipts. A write below it
 // is never applied, so the receipts below it are needless. A node drops them once all members have a
-// receipt with that mark. Its own mark is not enough, because it might then pass a write on to a
+// receipt with that watermark. Its own watermark is not enough, because it might then pass a write on to a
 // member that has neither.
 //
 // A device sends a write only when the previous one of that key needs no answer, and with a higher number.
-// So a receipt also acts as a mark for its own key, and repair delivers it together with the earlier
+// So a receipt also acts as a watermark for its own key, and repair delivers it together with the earlier
 // writes. [Store.Compact] uses this to keep a busy key from outgrowing a frame while a member is absent, or
-// while a blocked write holds the device's mark back. [Store.IsFull] bounds the number of keys in that case.
+// while a blocked write holds the device's watermark back. [Store.IsFull] bounds the number of keys in that case.
 //
 // # The horizon
 //
@@ -25,7 +25,7 @@
 // its send time is below the horizon of any partition of its table. A sender's receipts are dropped once all members
 // have a horizon above all their send times. A receipt without a send time is kept.
 //
-// A horizon is thus a mark for all senders, and is stored as one: in a receipt of [HorizonUser], in the partition
+// A horizon is thus a watermark for all senders, and is stored as one: in a receipt of [HorizonUser], in the partition
 // whose receipts it replaces. So whoever copies a partition gets either the receipts or the horizon. It rises only
 // when that frees something, and no further than that needs.
 //
@@ -34,7 +34,7 @@
 // Replication knows only dots, so each receipt travels with one, its carrier.
 //
 // Invariant: a replica whose clock has a receipt's carrier has the receipt or a later one of its key, or
-// the node has a higher mark or horizon. A replica that has a receipt has the write's effect on its key.
+// the node has a higher watermark or horizon. A replica that has a receipt has the write's effect on its key.
 //
 // The first carrier is the write's own dot. Before that leaves the clocks, because it is lost or its
 // actor is about to be retired, a node gives the receipt a new one. Receipts therefore keep no actor
@@ -48,7 +48,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Sender identifies a sequence of writes. It includes the user, so that nobody can raise the mark of
+// Sender identifies a sequence of writes. It includes the user, so that nobody can raise the watermark of
 // another's device.
 type Sender struct {
 	User   string
@@ -73,7 +73,7 @@ type Receipt struct {
 	Dot clock.Dot
 	// Time is when the write was applied, in Unix milliseconds.
 	Time int64
-	// SendTime is at least that of the write, and of those that its mark stands for. It is 0 if the write has none.
+	// SendTime is at least that of the write, and of those that its watermark stands for. It is 0 if the write has none.
 	SendTime int64
 	// Carrier is the dot with which the receipt is replicated, and Generation counts its predecessors.
 	Carrier    clock.Dot

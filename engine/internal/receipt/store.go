@@ -39,7 +39,7 @@ type sequence struct {
 	keys     map[string]int // number of receipts by key
 	// numSpared is the surplus after the last Compact, or the lowest since.
 	numSpared int
-	mark      uint64
+	watermark uint64
 	lastTime  int64
 	bytes     int64
 	// sendTime is the highest so far, and numUndated counts the receipts without one.
@@ -67,10 +67,10 @@ func (s *Store) Bytes() int64 { return s.bytes }
 // Has reports whether the sender has any receipt.
 func (s *Store) Has(from Sender) bool { return s.senders.get(from) != nil }
 
-// Mark returns the highest mark in the sender's receipts, or 0.
+// Mark returns the highest watermark in the sender's receipts, or 0.
 func (s *Store) Mark(from Sender) uint64 {
 	if q := s.senders.get(from); q != nil {
-		return q.mark
+		return q.watermark
 	}
 	return 0
 }
@@ -177,7 +177,7 @@ func (s *Store) enter(q *sequence, key Key, r Receipt) *Stored {
 	if r.SendTime == 0 {
 		q.numUndated++
 	}
-	q.mark, q.lastTime, q.sendTime = max(q.mark, r.Mark), max(q.lastTime, r.Time), max(q.sendTime, r.SendTime)
+	q.watermark, q.lastTime, q.sendTime = max(q.watermark, r.Mark), max(q.lastTime, r.Time), max(q.sendTime, r.SendTime)
 	s.noteChange(r.Sender)
 	q.bytes, s.bytes = q.bytes+stored.size(), s.bytes+stored.size()
 	s.markDirty(r.Dot, stored)

@@ -35,10 +35,10 @@ const smallUserBytes = 64 << 10
 // TableTotals adds up the receipts of one table.
 type TableTotals struct {
 	Name string
-	// Bytes is the approximate memory of all receipts. LaggingBytes of them are below their marks.
+	// Bytes is the approximate memory of all receipts. LaggingBytes of them are below their watermarks.
 	Bytes, LaggingBytes int64
 
-	// bySize has the share of each device, and lagging those with receipts below their marks.
+	// bySize has the share of each device, and lagging those with receipts below their watermarks.
 	bySize, lagging ordered.Tree[*Share]
 }
 
@@ -55,16 +55,16 @@ type Device struct {
 type Share struct {
 	Device *Device
 	table  *TableTotals
-	// BelowMark of the Count receipts wait only for members that lack the mark.
-	Count, BelowMark int
-	Bytes            int64
+	// BelowWatermark of the Count receipts wait only for members that lack the watermark.
+	Count, BelowWatermark int
+	Bytes                 int64
 	// LastTime is the latest Receipt.Time.
 	LastTime int64
-	// Partition and Carrier locate a receipt with the sender's mark.
+	// Partition and Carrier locate a receipt with the sender's watermark.
 	Partition int
 	Carrier   clock.Dot
 
-	mark uint64
+	watermark uint64
 }
 
 // NewTotals returns the totals of a node without receipts.
@@ -103,7 +103,7 @@ func (t *Totals) Update(name string, eachStore func(func(partition int, s *Store
 		return
 	}
 	eachStore(func(partition int, s *Store) { s.addTo(shares, partition) })
-	eachStore(func(_ int, s *Store) { s.countBelowMarks(shares) })
+	eachStore(func(_ int, s *Store) { s.countBelowWatermarks(shares) })
 	for from, share := range shares {
 		t.replace(name, from, share)
 	}
@@ -129,19 +129,19 @@ func (s *Store) addTo(shares map[Sender]*Share, partition int) {
 		share.Count += len(q.receipts)
 		share.Bytes += q.bytes + sequenceBytes
 		share.LastTime = max(share.LastTime, q.lastTime)
-		if q.mark >= share.mark {
-			share.mark, share.Partition, share.Carrier = q.mark, partition, q.receipts[len(q.receipts)-1].Carrier
+		if q.watermark >= share.watermark {
+			share.watermark, share.Partition, share.Carrier = q.watermark, partition, q.receipts[len(q.receipts)-1].Carrier
 		}
 	}
 }
 
-func (s *Store) countBelowMarks(shares map[Sender]*Share) {
+func (s *Store) countBelowWatermarks(shares map[Sender]*Share) {
 	for from, share := range shares {
-		if share.Count < 2 { // a receipt is never below its own mark
+		if share.Count < 2 { // a receipt is never below its own watermark
 			continue
 		}
 		if q := s.senders.get(from); q != nil {
-			share.BelowMark += q.countBelow(share.mark)
+			share.BelowWatermark += q.countBelow(share.watermark)
 		}
 	}
 }
@@ -256,7 +256,7 @@ func newTableTotals(name string) *TableTotals {
 
 func (t *TableTotals) add(s *Share) {
 	t.Bytes, t.LaggingBytes = t.Bytes+s.Bytes, t.LaggingBytes+s.laggingBytes()
-	if t.bySize.Set(s); s.BelowMark > 0 {
+	if t.bySize.Set(s); s.BelowWatermark > 0 {
 		t.lagging.Set(s)
 	}
 }
@@ -279,10 +279,10 @@ func (t *TableTotals) Largest() *Share {
 // Shares yields the share of each device.
 func (t *TableTotals) Shares() iter.Seq[*Share] { return ordered.All(t.bySize) }
 
-// Lagging yields the shares that have receipts below their marks.
+// Lagging yields the shares that have receipts below their watermarks.
 func (t *TableTotals) Lagging() iter.Seq[*Share] { return ordered.All(t.lagging) }
 
-// OwnBytes returns the memory of the receipts that are not below the mark.
+// OwnBytes returns the memory of the receipts that are not below the watermark.
 func (s *Share) OwnBytes() int64 { return s.Bytes - s.laggingBytes() }
 
-func (s *Share) laggingBytes() int64 { return s.Bytes * int64(s.BelowMark) / int64(s.Count) }
+func (s *Share) laggingBytes() int64 { return s.Bytes * int64(s.BelowWatermark) / int64(s.Count) }

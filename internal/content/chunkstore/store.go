@@ -1,7 +1,7 @@
 // Package chunkstore keeps the chunks of one node, for all of its content tables.
 //
 // A chunk is named by its SHA-256 and never changes. The bytes are in [Files], on disk or in memory.
-// The store adds an index in memory, a limit in bytes, and the marks of garbage collection.
+// The store adds an index in memory, a limit in bytes, and the candidates for garbage collection.
 //
 // Every read verifies the chunk. One that is corrupt, unreadable or gone is damaged: it no longer
 // counts as a copy. Its file stays, because the fault may pass and there may be no other copy. It

@@ -126,7 +126,7 @@ type referencesKey struct{}
 // WithReferences marks a call of the engine as one that reads and writes references. The engine
 // serves the keys of content tables only to such calls, and those of other tables only to others.
 //
-// The mark is in the context because these calls are the engine's exported verbs, such as Get and Put,
+// The flag is in the context because these calls are the engine's exported verbs, such as Get and Put,
 // whose signatures are released.
 func WithReferences(ctx context.Context) context.Context {
 	return context.WithValue(ctx, referencesKey{}, true)

@@ -10,7 +10,7 @@ package push
 //	                            A core of 0.1.0 refuses that flag.
 //	device ID                   16 bytes, if hasDevice
 //	table, table ID             if hasTable
-//	number, mark                differences from those of the previous write
+//	number, watermark           differences from those of the previous write
 //	key, context, value
 //	base                        the lengths of its common prefix and suffix with the value, and the rest
 //	time to live                in nanoseconds, if hasTTL
@@ -99,12 +99,12 @@ func DecodeAnswers(b []byte) ([]Answer, error) {
 
 // previous has the fields that a write is encoded relative to. Differences wrap around.
 type previous struct {
-	device       DeviceID
-	table        string
-	tableID      uint64
-	number, mark uint64
-	editSeconds  int64
-	sendTime     int64
+	device            DeviceID
+	table             string
+	tableID           uint64
+	number, watermark uint64
+	editSeconds       int64
+	sendTime          int64
 }
 
 func (last *previous) appendWrite(b []byte, w *Write) []byte {
@@ -122,7 +122,7 @@ func (last *previous) appendWrite(b []byte, w *Write) []byte {
 	if flags&hasTable != 0 {
 		b = binary.AppendUvarint(varfield.AppendText(b, w.Table), w.TableID)
 	}
-	b = binary.AppendVarint(binary.AppendVarint(b, int64(w.Number-last.number)), int64(w.Mark-last.mark))
+	b = binary.AppendVarint(binary.AppendVarint(b, int64(w.Number-last.number)), int64(w.Mark-last.watermark))
 	b = appendBase(varfield.AppendText(varfield.AppendText(varfield.AppendText(b, w.Key), w.Context), w.Value), w.Base, w.Value)
 	if flags&hasTTL != 0 {
 		b = binary.AppendVarint(b, int64(*w.TTL))
@@ -136,7 +136,7 @@ func (last *previous) appendWrite(b []byte, w *Write) []byte {
 	if w.SendTime != 0 {
 		b, last.sendTime = binary.AppendVarint(b, w.SendTime-last.sendTime), w.SendTime
 	}
-	last.device, last.table, last.tableID, last.number, last.mark = w.Device, w.Table, w.TableID, w.Number, w.Mark
+	last.device, last.table, last.tableID, last.number, last.watermark = w.Device, w.Table, w.TableID, w.Number, w.Mark
 	return b
 }
 
@@ -156,9 +156,9 @@ func (last *previous) parseWrite(p *varfield.Parser) Write {
 		p.Need(len(last.table) <= maxTableBytes)
 	}
 	last.number += uint64(p.Signed())
-	last.mark += uint64(p.Signed())
+	last.watermark += uint64(p.Signed())
 	w := Write{
-		Device: last.device, Number: last.number, Mark: last.mark, Table: last.table, TableID: last.tableID,
+		Device: last.device, Number: last.number, Mark: last.watermark, Table: last.table, TableID: last.tableID,
 		IsDelete: flags&isDelete != 0, IsNew: flags&isNew != 0, Encoding: encoding,
 		Key: p.Text(), Context: p.Text(), Value: slices.Concat(p.Take(p.Number())),
 	}

@@ -49,7 +49,7 @@ func (w *Write) Size() int { return len(w.Key) + len(w.Value) + len(w.Base) + le
 func (w *Write) IsLarge() bool { return w.Size() > MaxSmallBytes }
 
 // EncodeValues returns the upload of a large write: a request whose only write has the value and the base.
-// It leaves out the rest, because the mark may change while the upload lasts.
+// It leaves out the rest, because the watermark may change while the upload lasts.
 func (w *Write) EncodeValues() []byte {
 	return Request{Writes: []Write{{Value: w.Value, IsDelete: w.IsDelete, Base: w.Base, IsNew: w.IsNew, Encoding: w.Encoding}}}.Encode()
 }

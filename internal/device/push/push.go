@@ -16,7 +16,7 @@
 //     look old, and be blocked as diverged.
 //   - It makes a first attempt only while it has a feed.
 //   - If no feed has announced a time, the write has none, and its receipt is kept. Nor does any later write under
-//     that device ID get one, because its mark stands for the earlier write.
+//     that device ID get one, because its watermark stands for the earlier write.
 //
 // # Large writes
 //
@@ -78,7 +78,7 @@ type Write struct {
 	Device DeviceID
 	// Number increases with each write of the device.
 	Number uint64
-	// Mark is the lowest number that is still undelivered in this table under this device ID.
+	// Mark is the watermark: the lowest number that is still undelivered in this table under this device ID.
 	Mark uint64
 
 	Table string

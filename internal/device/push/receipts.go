@@ -9,8 +9,8 @@ type Receipts struct {
 	InMemory bool
 	// Devices is sorted by user and device.
 	Devices []DeviceReceipts
-	// Lagging names the members that are not known to have the newest marks, sorted. The receipts
-	// below those marks stay until they do.
+	// Lagging names the members that are not known to have the newest watermarks, sorted. The receipts
+	// below those watermarks stay until they do.
 	Lagging []string
 }
 

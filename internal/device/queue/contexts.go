@@ -29,22 +29,22 @@ type origin struct {
 	tableID uint64
 	// position is that of the pending write that was shown, or zero.
 	position Position
-	// created is the creation time of a pending value, or zero; see erasures.go. It precedes the mark, after a tilde.
+	// created is the creation time of a pending value, or zero; see erasures.go. It precedes originPrefix, after a tilde.
 	created int64
 }
 
-// An origin is originMark and three numbers. It consists of whole groups of base64, so it survives when a
+// An origin is originPrefix and three numbers. It consists of whole groups of base64, so it survives when a
 // context is decoded, narrowed and encoded again.
 const (
-	originMark  = "-at-"
-	originBytes = 3 * 8
-	originChars = len(originMark) + originBytes/3*4
+	originPrefix = "-at-"
+	originBytes  = 3 * 8
+	originChars  = len(originPrefix) + originBytes/3*4
 )
 
 func (o origin) String() string {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, originBytes), uint64(o.issuer))
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, o.tableID), uint64(o.position))
-	text := originMark + base64.RawURLEncoding.EncodeToString(b)
+	text := originPrefix + base64.RawURLEncoding.EncodeToString(b)
 	if o.created != 0 {
 		return "~" + strconv.FormatInt(o.created, 10) + text
 	}
@@ -58,9 +58,9 @@ func cutOrigin(context string) (string, origin) {
 	if start < 0 || !push.IsDeviceContext(context) {
 		return context, origin{}
 	}
-	encoded, hasMark := strings.CutPrefix(body[start:], originMark)
+	encoded, hasPrefix := strings.CutPrefix(body[start:], originPrefix)
 	b, err := base64.RawURLEncoding.DecodeString(encoded)
-	isOrigin := hasMark && err == nil && len(b) == originBytes
+	isOrigin := hasPrefix && err == nil && len(b) == originBytes
 	if !isOrigin {
 		return context, origin{}
 	}

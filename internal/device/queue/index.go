@@ -118,13 +118,13 @@ func (x *index) placesOf(w *write) ([]writeSet, *int64) {
 	return sets, &x.undeliveredBytes
 }
 
-// mark returns the lowest undelivered number with the table and the device ID of an undelivered write.
-func (x *index) mark(w *write) (mark uint64) {
+// watermark returns the lowest undelivered number with the table and the device ID of an undelivered write.
+func (x *index) watermark(w *write) (watermark uint64) {
 	ordered.Ascend(x.byNumber.tree, &write{Write: push.Write{Table: w.Table, Device: w.Device}}, func(lowest *write) bool {
-		mark = lowest.Number
+		watermark = lowest.Number
 		return false
 	})
-	return mark
+	return watermark
 }
 
 // writeSet is a sorted set of writes.

@@ -64,7 +64,7 @@ func (q *Queue) Next(now Time) (push.Request, Changes) {
 	for _, w := range chosen {
 		q.markSent(&c, w, now)
 		sent := w.Write
-		sent.Mark = q.index.mark(w)
+		sent.Mark = q.index.watermark(w)
 		switch {
 		case w.isRebased():
 			sent.Context = push.WithoutVersions(q.creationOfBase(w), true)

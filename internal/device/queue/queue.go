@@ -17,7 +17,7 @@
 // an older entry is held too, but has that entry as its base (save.go). Readers see its merge (merges.go).
 //
 // A device ID and a number identify a write to the cores, which keep a receipt for it. Each write of a
-// push also carries a mark, the lowest number that is undelivered in its table under its ID. The mark
+// push also carries a watermark, the lowest number that is undelivered in its table under its ID. The watermark
 // lets the cores drop the receipts below it. It goes by the table's name, because a table may accept the
 // writes that were made in its predecessor.
 //
@@ -26,7 +26,7 @@
 // Call one method at a time, and have one push in flight. Store all Changes in the order in which they
 // were returned, each of them atomically. Acknowledge a write, show it to readers, or send a push only
 // once all Changes up to that call are synced to disk. A push depends on earlier Changes even if it has
-// none itself, because its marks promise that the writes below them will never be sent again.
+// none itself, because its watermarks promise that the writes below them will never be sent again.
 //
 // The cost of a call is logarithmic in the length of the queue, and linear in the writes of its key. Only a
 // listing, a correction of the time, a write to a full queue and an answer that frees space may look at all writes.
@@ -102,7 +102,7 @@ type Queue struct {
 
 // write is a pending write. It must be removed from the index while it is changed.
 type write struct {
-	// Write has no mark. Once it is delivered, it has no base, and the context and table ID of its answer.
+	// Write has no watermark. Once it is delivered, it has no base, and the context and table ID of its answer.
 	push.Write
 
 	// position orders the writes, and is the key of the record. Unlike the number, it never changes.

@@ -273,7 +273,7 @@ func TestRetryOfAClientIsNotQueuedAgain(t *testing.T) {
 	d.mustWrite(e)
 }
 
-func TestMarkIsTheLowestUndeliveredNumberOfItsTable(t *testing.T) {
+func TestWatermarkIsTheLowestUndeliveredNumberOfItsTable(t *testing.T) {
 	d := newDevice(t)
 	other, recreated := edit("x", "1"), edit("c", "1")
 	other.Table, recreated.Copy.TableID = "orders", 2

@@ -12,7 +12,7 @@ package queue_test
 //	move KEY NEW           put the shown value as NEW, and delete KEY
 //	read NAME KEY          show a key, and keep its entry
 //	save NAME VALUE NEW    save an entry, and keep the result
-//	push                   show the next push: base>value @context, ID, number, mark, and the other fields
+//	push                   show the next push: base>value @context, ID, number, watermark, and the other fields
 //	answer ANSWER...       answer its writes with "later", the reason of a block, or a context that starts with "dot"
 //	unsent                 the push has certainly had no effect
 //	confirm, reconnect     the feed has all delivered writes; it connects again

@@ -1,7 +1,7 @@
 package queue
 
 // Send times; see package push. Whether writes get them is decided once for each device ID, when that is drawn. The
-// mark of a write with a send time may be forgotten, so it must not stand for a write without one.
+// watermark of a write with a send time may be forgotten, so it must not stand for a write without one.
 
 import "github.com/kvnode/kvnode/kv"
 

@@ -35,12 +35,12 @@ const (
 	helloFrame        = "hello"    // the node's name, and its address unless it wants no new clients
 	messageFrame      = "message"  // channel, payload
 	shardMessageFrame = "smessage" // the same for a shard channel
-	countFrame        = "count"    // request ID, listingMark or nothing, names
+	countFrame        = "count"    // request ID, listingFlag or nothing, names
 	shardCountFrame   = "scount"   // the same for shard channels
 	countsFrame       = "counts"   // request ID, and pairs of a channel and its subscribers
 )
 
-const listingMark = "p"
+const listingFlag = "p"
 
 const (
 	helloInterval = time.Second
@@ -188,9 +188,9 @@ func (r *Relay) onHello(from string, args [][]byte) {
 func (r *Relay) addCounts(ctx context.Context, counts map[string]int64, q countQuery) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	frame, mark, pending := countFrame, "", maps.Clone(r.peers)
+	frame, flag, pending := countFrame, "", maps.Clone(r.peers)
 	if q.isListing {
-		mark = listingMark
+		flag = listingFlag
 	}
 	if q.by == byShard {
 		frame = shardCountFrame
@@ -203,7 +203,7 @@ func (r *Relay) addCounts(ctx context.Context, counts map[string]int64, q countQ
 	id, request := strconv.FormatInt(r.lastID, 10), &countRequest{counts, pending, make(chan struct{})}
 	r.requests[id] = request
 	r.mu.Unlock()
-	r.broadcast(append([][]byte{[]byte(frame), []byte(id), []byte(mark)}, q.names...)...)
+	r.broadcast(append([][]byte{[]byte(frame), []byte(id), []byte(flag)}, q.names...)...)
 	select {
 	case <-request.done:
 	case <-ctx.Done():

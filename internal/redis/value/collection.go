@@ -10,7 +10,7 @@ package value
 // A field keeps concurrent values, and not only the later one, because a third side may have removed that one.
 //
 // Every restart adds a writer. One of which no field remains is still needed for as long as some version
-// may have such a field. So it is first marked as unused, and dropped when the mark is older than the horizon.
+// may have such a field. So it is first marked as unused, and dropped when that time is older than the horizon.
 //
 // A whole collection is one value, so that expiry, repair, backups and watches work on it as on any key,
 // without hidden rows. The price is that a write copies all of it.
@@ -34,7 +34,7 @@ const keptUnusedWriters = 16
 
 type collection struct {
 	writers []writer
-	// unusedSince has the marks of writers that are to be dropped.
+	// unusedSince has the time at which each writer was marked as unused.
 	unusedSince map[writerID]clock.Timestamp
 	// ends and records are the stored fields; see format.go.
 	ends, records []byte
@@ -196,7 +196,7 @@ func (v *Value) unusedWriters() map[writerID]int {
 	return ranks
 }
 
-// markUnused keeps the earliest mark of a writer.
+// markUnused keeps the earliest time for a writer.
 func (c *collection) markUnused(id writerID, since clock.Timestamp) {
 	if c.unusedSince == nil {
 		c.unusedSince = map[writerID]clock.Timestamp{}

@@ -69,7 +69,7 @@ func TestADiscardedEditDoesNotComeBackWithTheNextOne(t *testing.T) {
 	require.NoError(t, os.CopyFS(image, os.DirFS(original.cfg.DataDir)))
 	original.restart()
 	must(original.client.DiscardPending(ctx, kv.PendingKeys{All: true}))
-	original.sell("rice", 1) // its mark passes the writes of the image
+	original.sell("rice", 1) // its watermark passes the writes of the image
 	require.NoError(t, original.deliverTo(n))
 	seen := must(n.Get(ctx, "stock", "tea"))
 

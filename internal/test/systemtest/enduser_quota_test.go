@@ -153,7 +153,7 @@ func TestLargePrefixesLeaveRoomForSmallOnesAndForTheUsersFile(t *testing.T) {
 	require.Contains(t, s.page("/v1/cluster/health"), "end users cannot add data")
 	must(anna.Put(ctx, "notes", oneKey("anna/1", text(99_000))))
 	number := uint64(1)
-	require.Eventually(t, func() bool { // deletes under a mark that never rises
+	require.Eventually(t, func() bool { // deletes under a watermark that never rises
 		number++
 		w := push.Write{Device: push.DeviceID{2}, Number: number, Mark: 1, Table: "notes", Key: fmt.Sprintf("eve/%0900d", number), IsDelete: true}
 		return strings.Contains(must(push.Via(eve).Send(ctx, push.Request{Writes: []push.Write{w}}))[0].Message, "too many receipts")

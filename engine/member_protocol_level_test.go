@@ -15,15 +15,15 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// release010 is that of version 0.1.0.
-const release010 engine.Release = 13
+// level13 is that of version 0.1.0.
+const level13 engine.Release = 13
 
-// ofRelease starts a node of the given release.
-func ofRelease(r engine.Release) func(*engine.Config) {
-	return func(cfg *engine.Config) { cfg.Release = r }
+// ofProtocolLevel starts a node of the given level.
+func ofProtocolLevel(level engine.Release) func(*engine.Config) {
+	return func(cfg *engine.Config) { cfg.Release = level }
 }
 
-// agreed returns the release that a node believes all members support.
+// agreed returns the level that a node believes all members support.
 func agreed(t *testing.T, n *enginetest.Node) engine.Release {
 	t.Helper()
 	s, err := n.Status(t.Context())
@@ -41,32 +41,32 @@ func errorsOf(c *enginetest.Cluster, nodes ...string) (out []error) {
 	return out
 }
 
-// upgraded returns three ready nodes, of which the first two are of the latest release.
+// upgraded returns three ready nodes, of which the first two are of the latest level.
 func upgraded(t *testing.T) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
 	for _, name := range []string{"c", "a", "b"} {
-		r := engine.LatestRelease
+		level := engine.LatestRelease
 		if name == "c" {
-			r = release010
+			level = level13
 		}
-		require.NoError(t, c.Start(name, ofRelease(r)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start(name, ofProtocolLevel(level)).AwaitReady(t.Context()))
 	}
 	c.Pass(time.Second)
 	return c
 }
 
-func TestWhatAReleaseHasBroughtIsUsedOnceEveryKnownMemberUnderstandsIt(t *testing.T) {
+func TestWhatALevelHasBroughtIsUsedOnceEveryKnownMemberUnderstandsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := upgraded(t)
-		require.Equal(t, release010, agreed(t, c.Node("a")))
-		require.Equal(t, release010, member(t, c.Node("a"), "c").Release, "the members name who lacks it")
+		require.Equal(t, level13, agreed(t, c.Node("a")))
+		require.Equal(t, level13, member(t, c.Node("a"), "c").Release, "the members name who lacks it")
 		require.Equal(t, engine.LatestRelease, member(t, c.Node("a"), "b").Release)
 
 		c.Crash("c")
 		c.Pass(time.Minute)
-		require.Equal(t, release010, agreed(t, c.Node("a")), "who is away is a member")
-		require.Equal(t, release010, member(t, c.Node("b"), "c").Release)
+		require.Equal(t, level13, agreed(t, c.Node("a")), "who is away is a member")
+		require.Equal(t, level13, member(t, c.Node("b"), "c").Release)
 
 		require.NoError(t, c.Start("c").AwaitReady(t.Context()))
 		c.Pass(time.Second)
@@ -79,7 +79,7 @@ func TestWhatAReleaseHasBroughtIsUsedOnceEveryKnownMemberUnderstandsIt(t *testin
 	})
 }
 
-func TestMemberThatIsForgottenHoldsNoReleaseBack(t *testing.T) {
+func TestMemberThatIsForgottenHoldsNoLevelBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := upgraded(t)
 		c.Crash("c")
@@ -96,8 +96,8 @@ func TestOlderNodeThatJoinsAfterwardsIsRefusedAndToldWhy(t *testing.T) {
 		cluster, joiner engine.Release
 		told, logged    string
 	}{
-		{"before 0.1.0", engine.LatestRelease, release010 - 1, upgradeStepByStep, upgradeStepByStep},
-		{"of a later release", release010 + 1, release010, "understand release 14, and this node release 13: upgrade it", "old understands release"},
+		{"before 0.1.0", engine.LatestRelease, level13 - 1, upgradeStepByStep, upgradeStepByStep},
+		{"of a later release", level13 + 1, level13, "understand release 14, and this node release 13: upgrade it", "old understands release"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -105,10 +105,10 @@ func TestOlderNodeThatJoinsAfterwardsIsRefusedAndToldWhy(t *testing.T) {
 				for _, name := range []string{"a", "b"} {
 					var disk enginetest.Disk // frames that make claims wait for it
 					disk.SetSlow(10 * time.Millisecond)
-					require.NoError(t, c.Start(name, ofRelease(tc.cluster), disk.Use).AwaitReady(t.Context()))
+					require.NoError(t, c.Start(name, ofProtocolLevel(tc.cluster), disk.Use).AwaitReady(t.Context()))
 				}
 				c.Pass(time.Second)
-				old := c.Start("old", ofRelease(tc.joiner))
+				old := c.Start("old", ofProtocolLevel(tc.joiner))
 				require.ErrorIs(t, (<-old.Ended()).Err, engine.ErrOldRelease)
 				require.False(t, old.Ready())
 				require.ErrorContains(t, errors.Join(errorsOf(c, "old")...), tc.told)
@@ -127,7 +127,7 @@ const upgradeStepByStep = "node old is older than 0.1.0: upgrade all members to 
 func TestNodeStopsRatherThanServeBesideAClusterThatIsTooOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("old", ofRelease(release010-1)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("old", ofProtocolLevel(level13-1)).AwaitReady(t.Context()))
 		c.Pass(time.Second)
 		a := c.Start("a")
 		err := (<-a.Ended()).Err
@@ -138,7 +138,7 @@ func TestNodeStopsRatherThanServeBesideAClusterThatIsTooOld(t *testing.T) {
 
 		c.Crash("a")
 		c.Crash("old")
-		require.NoError(t, c.Start("old", ofRelease(release010)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("old", ofProtocolLevel(level13)).AwaitReady(t.Context()))
 		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
 		require.Len(t, members(t, c.Node("a")), 2)
 	})
@@ -147,15 +147,15 @@ func TestNodeStopsRatherThanServeBesideAClusterThatIsTooOld(t *testing.T) {
 func TestNodeStopsInAClusterThatIsOnlyHalfUpgradedToTheOldestRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		// Unlike real nodes of their releases, these two would refuse each other. So b learns of old from its disk.
+		// Unlike real nodes of their levels, these two would refuse each other. So b learns of old from its disk.
 		var disk enginetest.Disk
-		create(t, c.Start("old", ofRelease(release010-1), disk.Use), "carts", "")
+		create(t, c.Start("old", ofProtocolLevel(level13-1), disk.Use), "carts", "")
 		c.Pass(time.Second)
 		c.Crash("old")
 		c.Net().Cut([]string{"old"}, []string{"a", "b"})
-		require.NoError(t, c.Start("b", ofRelease(release010), disk.Use).AwaitReady(t.Context()))
-		require.NoError(t, c.Start("old", ofRelease(release010-1)).AwaitReady(t.Context()))
-		require.Equal(t, release010-1, member(t, c.Node("b"), "old").Release)
+		require.NoError(t, c.Start("b", ofProtocolLevel(level13), disk.Use).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("old", ofProtocolLevel(level13-1)).AwaitReady(t.Context()))
+		require.Equal(t, level13-1, member(t, c.Node("b"), "old").Release)
 
 		a := c.Start("a")
 		c.Pass(time.Second) // it has its donor's data before it hears from old
@@ -169,7 +169,7 @@ func TestNodeStopsInAClusterThatIsOnlyHalfUpgradedToTheOldestRelease(t *testing.
 func TestSoleNodeTellsAJoinerThatItIsTooOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
-		old := c.Start("old", ofRelease(release010-1))
+		old := c.Start("old", ofProtocolLevel(level13-1))
 		c.Pass(time.Second)
 		require.Len(t, old.Ended(), 1)
 		require.ErrorContains(t, (<-old.Ended()).Err, upgradeStepByStep)
@@ -180,7 +180,7 @@ func TestStrayNodeThatIsTooOldStopsNoMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		c.Net().Cut([]string{"old"}, []string{"a", "b"})
-		require.NoError(t, c.Start("old", ofRelease(release010-1)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("old", ofProtocolLevel(level13-1)).AwaitReady(t.Context()))
 		c.Net().Heal()
 		c.Crash("b")
 		require.NoError(t, c.Start("b").AwaitReady(t.Context()), "it has a donor")
@@ -192,7 +192,7 @@ func TestStrayNodeThatIsTooOldStopsNoMember(t *testing.T) {
 	})
 }
 
-func TestSecondNodeOfANameSaysNothingAboutTheReleaseOfTheFirst(t *testing.T) {
+func TestSecondNodeOfANameSaysNothingAboutTheLevelOfTheFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := upgraded(t)
 		<-c.Start("impostor", func(cfg *engine.Config) { cfg.Name = "c" }).Ended()
@@ -208,23 +208,23 @@ func TestStrayNodeOfALaterReleaseHarmsNoOlderCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		for _, name := range []string{"a", "b"} {
-			require.NoError(t, c.Start(name, ofRelease(release010)).AwaitReady(t.Context()))
+			require.NoError(t, c.Start(name, ofProtocolLevel(level13)).AwaitReady(t.Context()))
 		}
 		c.Start("stray")
 		c.Net().Cut([]string{"stray"}, []string{"a", "b"})
 		require.NoError(t, c.Node("stray").AwaitReady(t.Context()))
 		require.Equal(t, engine.LatestRelease, agreed(t, c.Node("stray")))
 		c.Converge()
-		require.Equal(t, release010, agreed(t, c.Node("stray")))
+		require.Equal(t, level13, agreed(t, c.Node("stray")))
 		require.Empty(t, c.Node("a").Ended())
 	})
 }
 
 // unites returns a built-in handler "set-union" with one of the test modules, as another release
 // would ship it.
-func unites(module string, r engine.Release) func(*engine.Config) {
+func unites(module string, level engine.Release) func(*engine.Config) {
 	return func(cfg *engine.Config) {
-		cfg.Release = r
+		cfg.Release = level
 		cfg.Builtin = func(name string) (engine.Builtin, bool) {
 			return engine.Builtin{Module: []byte(module)}, name == "set-union"
 		}
@@ -236,7 +236,7 @@ func TestFixedBuiltinHandlerTakesOverOnceAllMembersHaveIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		for _, name := range []string{"a", "b"} {
-			require.NoError(t, c.Start(name, unites("latest", release010)).AwaitReady(t.Context()))
+			require.NoError(t, c.Start(name, unites("latest", level13)).AwaitReady(t.Context()))
 		}
 		for _, table := range []string{"carts", "back"} {
 			_, err := c.Node("a").CreateTable(t.Context(), table, engine.TableOptions{Handler: "set-union"})
@@ -270,7 +270,7 @@ func TestFixedBuiltinHandlerTakesOverOnceAllMembersHaveIt(t *testing.T) {
 	})
 }
 
-func TestRestartInPlaceSaysNothingAboutTheReleasesOfTheMembers(t *testing.T) {
+func TestRestartInPlaceSaysNothingAboutTheLevelsOfTheMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		before := len(eventsOf(c, "a", engine.EventRelease))

@@ -9,15 +9,15 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/receipt"
 )
 
-func TestAMarkCountsAlthoughAnEarlierCarrierIsLost(t *testing.T) {
+func TestAWatermarkCountsAlthoughAnEarlierCarrierIsLost(t *testing.T) {
 	var s receipt.Store
 	from := receipt.Sender{Device: [16]byte{1}}
 	for n := uint64(1); n <= 3; n++ {
 		d := clock.Dot{Counter: n}
 		s.Add(receipt.Key{Name: "k"}, receipt.Receipt{Sender: from, Number: n, Mark: n, Dot: d, Carrier: d})
 	}
-	marks := receipt.Marks{}
-	s.AddDue(marks)
-	s.RaiseToReplicated(marks, func(carrier clock.Dot) bool { return carrier.Counter > 1 })
-	require.EqualValues(t, 3, marks[from])
+	watermarks := receipt.Watermarks{}
+	s.AddDue(watermarks)
+	s.RaiseToReplicated(watermarks, func(carrier clock.Dot) bool { return carrier.Counter > 1 })
+	require.EqualValues(t, 3, watermarks[from])
 }

@@ -14,16 +14,16 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// raiseTimeout is how long a new feature waits for a group to raise its release, as a new group does
+// raiseTimeout is how long a new feature waits for a group to raise its level, as a new group does
 // shortly after its bootstrap. raiseInterval is how often it looks.
 const raiseTimeout, raiseInterval = 3 * time.Second, 20 * time.Millisecond
 
 // slowRaiseTimeout applies instead of raiseTimeout while no member is known to be too old.
 const slowRaiseTimeout = 10 * time.Second
 
-// checkRelease returns kv.ErrOldMembers if a replica might not understand a table with these
+// checkLevel returns kv.ErrOldMembers if a replica might not understand a table with these
 // options. The meta group stores its record, and the data group its writes.
-func (s *Store) checkRelease(ctx context.Context, o kv.TableOptions) error {
+func (s *Store) checkLevel(ctx context.Context, o kv.TableOptions) error {
 	switch {
 	case kinds.Has(o, kinds.KeyRanges):
 		return s.enableShards(ctx)

@@ -13,8 +13,8 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// withFirstRelease runs a scenario with three nodes of the first release, for several seeds.
-func withFirstRelease(t *testing.T, keepLog time.Duration, script func(*scenario)) {
+// withFirstLevel runs a scenario with three nodes of level 1, for several seeds.
+func withFirstLevel(t *testing.T, keepLog time.Duration, script func(*scenario)) {
 	t.Helper()
 	for seed := range uint64(10) {
 		w := newWorld(seed, nil)
@@ -30,9 +30,9 @@ func withFirstRelease(t *testing.T, keepLog time.Duration, script func(*scenario
 	}
 }
 
-func (n *node) restartWith(release uint64) {
+func (n *node) restartWith(level uint64) {
 	n.crash()
-	n.config.Release = release
+	n.config.Release = level
 	n.start()
 }
 
@@ -41,15 +41,15 @@ func (s *scenario) upgradeAll() {
 		n.restartWith(2)
 		s.sleep(s.upTo(time.Second))
 	}
-	s.requireRelease(2, s.nodes...)
+	s.requireLevel(2, s.nodes...)
 }
 
-func (s *scenario) requireRelease(release uint64, nodes ...*node) {
+func (s *scenario) requireLevel(level uint64, nodes ...*node) {
 	s.t.Helper()
 	s.sleep(4 * time.Second)
 	for _, n := range nodes {
-		require.Equal(s.t, release, n.status(strong.Meta).Release, n.name)
-		require.Equal(s.t, release, n.status(strong.Data).Release, n.name)
+		require.Equal(s.t, level, n.status(strong.Meta).Release, n.name)
+		require.Equal(s.t, level, n.status(strong.Data).Release, n.name)
 	}
 }
 
@@ -60,19 +60,19 @@ func (s *scenario) requireTooOld(n *node) {
 	require.ErrorContains(s.t, s.tryPut(n, "k", "old"), "upgrade this node")
 }
 
-func TestReleaseIsRaisedOnlyWhenEveryMemberSaysThatItUnderstandsIt(t *testing.T) {
+func TestLevelIsRaisedOnlyWhenEveryMemberSaysThatItUnderstandsIt(t *testing.T) {
 	t.Parallel()
-	withFirstRelease(t, 0, func(s *scenario) {
+	withFirstLevel(t, 0, func(s *scenario) {
 		a, b, c := s.leader(), s.follower(0), s.follower(1)
 		a.restartWith(2)
 		b.restartWith(3)
-		s.requireRelease(1, a, b, c)
+		s.requireLevel(1, a, b, c)
 		b.crash()
 		s.sleep(2 * time.Second)
 		c.restartWith(2)
-		s.requireRelease(1, a, c) // b's last report may be out of date
+		s.requireLevel(1, a, c) // b's last report may be out of date
 		b.start()
-		s.requireRelease(2, a, b, c)
+		s.requireLevel(2, a, b, c)
 	})
 }
 
@@ -96,15 +96,15 @@ func TestMemberThatIsSlowToReportIsNotTakenForAnOldOne(t *testing.T) {
 	})
 }
 
-func TestReleaseOutlastsRestartsSnapshotsAndARecovery(t *testing.T) {
+func TestLevelOutlastsRestartsSnapshotsAndARecovery(t *testing.T) {
 	t.Parallel()
-	withFirstRelease(t, 0, func(s *scenario) {
+	withFirstLevel(t, 0, func(s *scenario) {
 		s.upgradeAll()
 		s.put(s.leader(), "k", "v")
 		late := s.addNode(strong.Config{Release: 2})
 		late.start()
 		s.reseat(t.Context(), append(s.seats, shard.Seat{Address: late.core.Status().Address}))
-		s.requireRelease(2, late)
+		s.requireLevel(2, late)
 		for _, n := range s.nodes {
 			n.crash()
 		}
@@ -124,7 +124,7 @@ func TestOldNodeThatReturnsStopsAndHarmsNobody(t *testing.T) {
 		keepLog    time.Duration
 		hasApplied bool
 	}{"its state": {0, true}, "the entry": {0, false}, "a snapshot": {300 * ms, false}} {
-		withFirstRelease(t, is.keepLog, func(s *scenario) {
+		withFirstLevel(t, is.keepLog, func(s *scenario) {
 			a, b, old := s.leader(), s.follower(0), s.follower(1)
 			a.restartWith(2)
 			b.restartWith(2)
@@ -137,13 +137,13 @@ func TestOldNodeThatReturnsStopsAndHarmsNobody(t *testing.T) {
 			s.sleep(2 * time.Second)
 			old.crash()
 			s.put(a, "k", "new")
-			s.requireRelease(2, a, b)
+			s.requireLevel(2, a, b)
 			old.restartWith(1)
 			s.requireTooOld(old)
 			require.Equal(t, "new", s.get(b, "k"), meets)
 			s.put(a, "k", "newer")
 			old.restartWith(2)
-			s.requireRelease(2, old)
+			s.requireLevel(2, old)
 			require.Equal(t, "newer", s.get(old, "k"), meets)
 		})
 	}
@@ -151,7 +151,7 @@ func TestOldNodeThatReturnsStopsAndHarmsNobody(t *testing.T) {
 
 func TestOldNodeThatIsGivenASeatStopsNeverVotesAndDelaysNoSnapshot(t *testing.T) {
 	t.Parallel()
-	withFirstRelease(t, 0, func(s *scenario) {
+	withFirstLevel(t, 0, func(s *scenario) {
 		s.upgradeAll()
 		old := s.addNode(strong.Config{Release: 1})
 		old.start()

@@ -2,25 +2,25 @@ package receipt
 
 import "github.com/kvnode/kvnode/clock"
 
-// Marks has a mark for each of some senders. A sender's receipts are spread over the partitions of a
+// Watermarks has a watermark for each of some senders. A sender's receipts are spread over the partitions of a
 // table, so needless ones are found in three iterations over all of those: AddDue, RaiseToReplicated and
 // DropBelow.
-type Marks map[Sender]uint64
+type Watermarks map[Sender]uint64
 
 // HasDue reports whether AddDue would add anything, or some member may lack the horizon.
 func (s *Store) HasDue() bool { return len(s.due.entries) > 0 || s.sharedHorizon < s.Horizon() }
 
-// AddDue adds the senders that have new receipts, or marks that some member may lack.
-func (s *Store) AddDue(m Marks) {
+// AddDue adds the senders that have new receipts, or watermarks that some member may lack.
+func (s *Store) AddDue(m Watermarks) {
 	for from := range s.due.entries {
 		m[from] = 0
 	}
 }
 
-// RaiseToReplicated raises the marks to those in the receipts that all members have. A sender remains due
+// RaiseToReplicated raises the watermarks to those in the receipts that all members have. A sender remains due
 // while it has a higher one.
-func (s *Store) RaiseToReplicated(m Marks, isReplicated func(carrier clock.Dot) bool) {
-	for from, mark := range m {
+func (s *Store) RaiseToReplicated(m Watermarks, isReplicated func(carrier clock.Dot) bool) {
+	for from, watermark := range m {
 		q := s.senders.get(from)
 		if q == nil {
 			continue
@@ -29,27 +29,27 @@ func (s *Store) RaiseToReplicated(m Marks, isReplicated func(carrier clock.Dot) 
 		// An earlier receipt may never count as replicated, if a later write has brought it here, and its own carrier has
 		// died with its node.
 		if last := q.receipts[len(q.receipts)-1]; isReplicated(last.Carrier) {
-			mark = max(mark, last.Mark)
+			watermark = max(watermark, last.Mark)
 		}
 		for _, r := range q.receipts {
-			if r.Mark <= mark {
+			if r.Mark <= watermark {
 				continue
 			}
 			if !isReplicated(r.Carrier) { // nor are the later ones, most likely, and they may be many
 				s.due.set(from, struct{}{})
 				break
 			}
-			mark = r.Mark
+			watermark = r.Mark
 		}
-		m[from] = mark
+		m[from] = watermark
 	}
 }
 
-// DropBelow drops the receipts whose numbers are below their senders' marks.
-func (s *Store) DropBelow(m Marks) {
-	for from, mark := range m {
-		if q := s.senders.get(from); q != nil && q.receipts[0].Number < mark {
-			s.drop(from, func(r *Stored) bool { return r.Number < mark })
+// DropBelow drops the receipts whose numbers are below their senders' watermarks.
+func (s *Store) DropBelow(m Watermarks) {
+	for from, watermark := range m {
+		if q := s.senders.get(from); q != nil && q.receipts[0].Number < watermark {
+			s.drop(from, func(r *Stored) bool { return r.Number < watermark })
 		}
 	}
 }
