@@ -179,7 +179,7 @@ func removedIn(c record.Codec, versions []replica.Version, after uint64) (all []
 
 // survivor is an open table whose epoch was ended by a drop that did not know of it.
 type survivor struct {
-	*table
+	table *table
 
 	// to and toOptions are the epoch and the options with which it continues, and cause says why.
 	to        uint64
@@ -242,7 +242,7 @@ func (s *store) learnTableLocked(name string) (events []Event) {
 
 // moveSurvivorLocked moves a table to its new epoch, and raises an alarm unless a restore has asked for that.
 func (s *store) moveSurvivorLocked(old survivor, versions []replica.Version) (events []Event) {
-	m, err := s.moveLocked(old.table, s.tables[old.name])
+	m, err := s.moveLocked(old.table, s.tables[old.table.name])
 	if err != nil {
 		events = append(events, Event{Kind: EventAlarm, Table: m.Table, Err: err})
 	}
@@ -276,14 +276,14 @@ func (s *store) survivorLocked(name string, versions []replica.Version) (_ survi
 // it can, because those still show the state before the drop. The records may already include the
 // handlers of the dropped table, which can have the same epoch.
 func (s *store) withHandlersLocked(t survivor) survivor {
-	h, has := s.facts.Handlers[t.name]
-	if h.Active.TableEpoch > t.epoch {
-		h, has = catalogue.HandlersOf(s.codec, s.catalogue.versions(catalogue.KeyHandler+t.name), t.epoch)
+	h, has := s.facts.Handlers[t.table.name]
+	if h.Active.TableEpoch > t.table.epoch {
+		h, has = catalogue.HandlersOf(s.codec, s.catalogue.versions(catalogue.KeyHandler+t.table.name), t.table.epoch)
 	}
-	if has && h.Active.TableEpoch == t.epoch {
+	if has && h.Active.TableEpoch == t.table.epoch {
 		t.handlers = new(h.At(t.to))
 	}
-	if w, has := s.facts.Shadows[t.name]; has && w.TableEpoch == t.epoch {
+	if w, has := s.facts.Shadows[t.table.name]; has && w.TableEpoch == t.table.epoch {
 		w.TableEpoch = t.to
 		t.shadow = &w
 	}
@@ -294,17 +294,17 @@ func (s *store) withHandlersLocked(t survivor) survivor {
 // own record.
 func (s *store) recreateLocked(t survivor) replica.Version {
 	if t.handlers != nil {
-		s.addRecordLocked(catalogue.KeyHandler+t.name, t.created, *t.handlers)
+		s.addRecordLocked(catalogue.KeyHandler+t.table.name, t.created, *t.handlers)
 	}
 	if t.shadow != nil {
-		s.addRecordLocked(catalogue.KeyShadow+t.name, t.created, *t.shadow)
+		s.addRecordLocked(catalogue.KeyShadow+t.table.name, t.created, *t.shadow)
 	}
-	for _, x := range t.indexes() {
-		s.addRecordLocked(catalogue.KeyOfIndex(t.name, x.Field), t.created, x.fact().Record(t.to))
+	for _, x := range t.table.indexes() {
+		s.addRecordLocked(catalogue.KeyOfIndex(t.table.name, x.Field), t.created, x.fact().Record(t.to))
 	}
 	rec := catalogue.Table{Epoch: t.to, Live: true, Options: t.toOptions}
 	v := replica.Version{Dot: clock.Dot{Actor: s.self}, Stamp: t.created, Value: s.codec.Encode(rec)}
-	s.catalogue.update(func(r *replica.Replica) { r.Bring(catalogue.KeyTable+t.name, []replica.Version{v}) })
+	s.catalogue.update(func(r *replica.Replica) { r.Bring(catalogue.KeyTable+t.table.name, []replica.Version{v}) })
 	s.markToSend(s.catalogue)
 	return v
 }

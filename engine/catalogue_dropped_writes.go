@@ -30,7 +30,7 @@ const droppedMergeTimeout = 10 * time.Second
 
 // droppedTable is a table that another node's drop has closed, with its catalogue records at that time.
 type droppedTable struct {
-	*table
+	table *table
 
 	handler catalogue.Handler
 	records []replica.Version
@@ -87,14 +87,14 @@ func (c *Core) setAsideDroppedWrites() {
 		return
 	}
 	for _, t := range tables {
-		drop, isDescribed := catalogue.DropOf(c.shared.codec.Codec, t.records, t.epoch)
+		drop, isDescribed := catalogue.DropOf(c.shared.codec.Codec, t.records, t.table.epoch)
 		wasListed := !isDescribed || slices.Contains(drop.Present, c.shared.cfg.Actor)
 		// Being listed is not enough: the link may have failed a moment before the drop, and for hours.
 		if wasListed && c.members.isConnectedSince(t.latest) {
 			continue
 		}
 		c.shared.cfg.Dropped.Add(dropped.Writes{
-			Table: t.name, HasReferences: t.hasReferences(),
+			Table: t.table.name, HasReferences: t.table.hasReferences(),
 			Entries: func(yield func(Entry) bool) { c.shared.unseenEntries(t, drop, yield) },
 		})
 	}
@@ -117,7 +117,7 @@ func (m *membership) isConnectedSince(v replica.Version) bool {
 // unseenEntries yields, in a fixed order, the keys of a closed table that have a value, and a version that
 // the drop has not seen.
 func (sh *sharedState) unseenEntries(t droppedTable, drop catalogue.Drop, yield func(Entry) bool) {
-	for i, p := range t.parts {
+	for i, p := range t.table.parts {
 		if drop.HasSeenAll(i, p.clock()) {
 			continue
 		}
@@ -137,16 +137,16 @@ func (sh *sharedState) unseenEntries(t droppedTable, drop catalogue.Drop, yield 
 // droppedEntry returns what is set aside of a key. The siblings of a three-way table cannot be merged without
 // their records, which no file has, so their result is set aside instead.
 func (sh *sharedState) droppedEntry(t droppedTable, key string, versions []replica.Version) Entry {
-	if !t.isThreeWay() {
-		return sh.unmergedEntry(t.table, key, t.visible(versions))
+	if !t.table.isThreeWay() {
+		return sh.unmergedEntry(t.table, key, t.table.visible(versions))
 	}
-	versions = t.readable(key, versions)
+	versions = t.table.readable(key, versions)
 	v, isMerged := sh.mergeDropped(t, key, versions)
 	if !isMerged {
-		return sh.unmergedEntry(t.table, key, t.visible(versions))
+		return sh.unmergedEntry(t.table, key, t.table.visible(versions))
 	}
 	e := Entry{Key: key, Value: v.value, Deleted: v.absent}
-	if sh.showExpiry(&e, t.table, versions); t.hasTypedValues() {
+	if sh.showExpiry(&e, t.table, versions); t.table.hasTypedValues() {
 		sh.showRedisEntry(&e, t.table, v)
 	}
 	return e
@@ -155,14 +155,14 @@ func (sh *sharedState) droppedEntry(t droppedTable, key string, versions []repli
 // mergeDropped runs the handler that a closed table had. isMerged is false if the versions need none, or get no
 // result that can be imported.
 func (sh *sharedState) mergeDropped(t droppedTable, key string, versions []replica.Version) (_ view, isMerged bool) {
-	distinct, isPlanned := t.distinct(key, versions)
-	needsHandler := len(distinct) > 1 && (!t.hasTypedValues() || sh.needsRedisHandler(t.table, key, versions))
+	distinct, isPlanned := t.table.distinct(key, versions)
+	needsHandler := len(distinct) > 1 && (!t.table.hasTypedValues() || sh.needsRedisHandler(t.table, key, versions))
 	if !needsHandler || t.handler.Disabled {
 		return view{}, false
 	}
 	job, _ := sh.jobOfDistinct(t.table, key, versions, distinct, isPlanned)
 	job.handler, job.record, job.isShadow = t.handler, t.handler.ID(sh.codec.Codec), true // nothing is to be journaled
-	v, isCached := t.views.get(key, job.input())
+	v, isCached := t.table.views.get(key, job.input())
 	if !isCached || v.state != Resolved {
 		ctx, cancel := context.WithTimeout(context.Background(), droppedMergeTimeout)
 		defer cancel()

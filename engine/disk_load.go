@@ -28,7 +28,7 @@ type loadedPartition struct {
 
 // partitionToLoad is a partition with the options of its replica.
 type partitionToLoad struct {
-	*partition
+	partition *partition
 
 	options replica.Options
 	spiller *partitionSpiller // nil without a scratch file
@@ -67,15 +67,15 @@ func loadPartitions(v volume, self clock.Actor, set *dirtySet, parts ...partitio
 	read()
 	others.Wait()
 	for i, p := range parts {
-		if p.install(loaded[i], set); loaded[i].damage != nil {
-			damage = errors.Join(damage, fmt.Errorf("partition %d of table %q: %w", p.id.Index, p.id.Table, loaded[i].damage))
+		if p.partition.install(loaded[i], set); loaded[i].damage != nil {
+			damage = errors.Join(damage, fmt.Errorf("partition %d of table %q: %w", p.partition.id.Index, p.partition.id.Table, loaded[i].damage))
 		}
 	}
 	return damage
 }
 
 func readPartition(d Disk, self clock.Actor, p partitionToLoad) loadedPartition {
-	prefix := partitionKey(p.id)
+	prefix := partitionKey(p.partition.id)
 	var state []byte
 	unread := d.Scan(stateKey(prefix), prefixEnd(stateKey(prefix)), func(_, value []byte) bool {
 		state = slices.Clone(value)

@@ -308,7 +308,7 @@ type syncPlan struct {
 }
 
 type askedTable struct {
-	*table
+	table *table
 
 	at time.Time
 }
@@ -355,13 +355,13 @@ func (b *boot) askTables() {
 func (b *boot) compared(by clock.Actor, f clocksFrame) {
 	m := &b.syncPlan
 	t, asked := m.asked[f.Table]
-	if b.ready || by != m.donor || !asked || f.Epoch != t.epoch {
+	if b.ready || by != m.donor || !asked || f.Epoch != t.table.epoch {
 		return
 	}
 	b.noteAnswer(by)
 	for _, e := range f.Equal {
-		if e.Index >= 0 && e.Index < Partitions && !e.SumDiffers && t.parts[e.Index].equals(e.Hash) {
-			b.pulled[t.parts[e.Index]] = by
+		if e.Index >= 0 && e.Index < Partitions && !e.SumDiffers && t.table.parts[e.Index].equals(e.Hash) {
+			b.pulled[t.table.parts[e.Index]] = by
 		}
 	}
 	b.endComparison(t.table)

@@ -28,7 +28,7 @@ import (
 // RedisTables returns the access to an engine's Redis tables. It is for package kvnode.
 func RedisTables(e *Engine) redis.Tables { return redisTables{e} }
 
-type redisTables struct{ *Engine }
+type redisTables struct{ engine *Engine }
 
 // redisReader runs a batch that only reads.
 type redisReader struct {
@@ -36,51 +36,51 @@ type redisReader struct {
 	keyspace keyspace
 }
 
-func (e redisTables) table(ctx context.Context, name string) (*table, error) {
-	t, err := e.readable(ctx, name)
+func (ts redisTables) table(ctx context.Context, name string) (*table, error) {
+	t, err := ts.engine.readable(ctx, name)
 	if err == nil && !t.hasTypedValues() {
 		return nil, redis.ErrNotRedis
 	}
 	return t, err
 }
 
-func (e redisTables) Run(ctx context.Context, name string, b *redis.Batch, r *redis.Result) error {
-	t, err := e.table(ctx, name)
+func (ts redisTables) Run(ctx context.Context, name string, b *redis.Batch, r *redis.Result) error {
+	t, err := ts.table(ctx, name)
 	switch {
 	case err != nil:
 		return err
 	case b.IsPlainRead():
-		return e.runReads(ctx, t, b, r)
+		return ts.runReads(ctx, t, b, r)
 	}
 	if g := t.batches.grant.Load(); g != nil {
-		if err := e.runGranted(ctx, t, g, b, r); !errors.Is(err, errStaleBatch) && largeWriteOf(err) == nil {
+		if err := ts.engine.runGranted(ctx, t, g, b, r); !errors.Is(err, errStaleBatch) && largeWriteOf(err) == nil {
 			return err
 		}
 	}
-	return e.forwardBatch(ctx, t, b, r)
+	return ts.engine.forwardBatch(ctx, t, b, r)
 }
 
-func (e redisTables) runReads(ctx context.Context, t *table, b *redis.Batch, r *redis.Result) error {
-	reader, ok := e.redisReaders.Get().(*redisReader)
+func (ts redisTables) runReads(ctx context.Context, t *table, b *redis.Batch, r *redis.Result) error {
+	reader, ok := ts.engine.redisReaders.Get().(*redisReader)
 	if !ok {
 		reader = new(redisReader)
 	}
-	reader.keyspace.begin(ctx, e.Engine, t, false)
+	reader.keyspace.begin(ctx, ts.engine, t, false)
 	err := reader.tx.Run(&reader.keyspace, b, r)
 	t.counts.addReads(reader.tx.Reads())
 	reader.tx.Release()
 	reader.keyspace.end()
-	e.redisReaders.Put(reader)
+	ts.engine.redisReaders.Put(reader)
 	return err
 }
 
-func (e redisTables) Scan(ctx context.Context, name string, cursor uint64, count int, visit func(string, value.Kind) bool) (uint64, error) {
-	t, err := e.table(ctx, name)
+func (ts redisTables) Scan(ctx context.Context, name string, cursor uint64, count int, visit func(string, value.Kind) bool) (uint64, error) {
+	t, err := ts.table(ctx, name)
 	if err != nil {
 		return 0, err
 	}
 	var k keyspace
-	k.begin(ctx, e.Engine, t, false)
+	k.begin(ctx, ts.engine, t, false)
 	for page := []storedKey{}; count > 0 && cursor < endOfKeys; count -= len(page) {
 		if err := ctx.Err(); err != nil {
 			return 0, fmt.Errorf("read the keys: %w", err)
