@@ -80,7 +80,7 @@ func (e *Engine) Push(ctx context.Context, user string, writes []push.Write) ([]
 	case <-answered:
 		return b.answers, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: %w", ErrNotAcknowledged, ctx.Err())
+		return nil, fmt.Errorf("%w: %w", ErrNotAcknowledged, e.interruption(ctx))
 	case <-e.ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrNotAcknowledged, ErrClosed)
 	}

@@ -69,7 +69,7 @@ func (e *Engine) leastDiskRoom(ctx context.Context, includesPeers bool) (diskRoo
 	case least := <-q.answer:
 		return least, nil
 	case <-ctx.Done():
-		return diskRoom{}, ctx.Err()
+		return diskRoom{}, e.interruption(ctx)
 	case <-e.ctx.Done():
 		return diskRoom{}, ErrClosed
 	}

@@ -326,6 +326,15 @@ func (e *Engine) enqueue(in Input) {
 	}
 }
 
+// interruption returns the error of a call whose ctx is done. If the engine has closed too, a select chooses between
+// the two at random. Both cases must then give the same error, or a simulation would not replay.
+func (e *Engine) interruption(ctx context.Context) error {
+	if e.ctx.Err() != nil {
+		return ErrClosed
+	}
+	return ctx.Err()
+}
+
 // awaitStep returns once a step has seen all earlier changes of the store, or ctx is done.
 func (e *Engine) awaitStep(ctx context.Context) {
 	for range 2 { // the second barrier is reached only after the step of the first has finished

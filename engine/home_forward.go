@@ -66,9 +66,7 @@ func (e *Engine) forward(ctx context.Context, r *forwardedCall) error {
 	case <-r.finished:
 		return nil
 	case <-ctx.Done():
-		if e.ctx.Err() == nil { // if both are done, do not choose at random: simulations must be deterministic
-			why = ctx.Err()
-		}
+		why = e.interruption(ctx)
 	case <-e.ctx.Done():
 	}
 	select {

@@ -40,7 +40,7 @@ func (e *Engine) awaitWaiter(ctx context.Context, w *waiter) (int, error) {
 	case <-b.answered:
 		return b.acked, b.err
 	case <-ctx.Done():
-		return 1, fmt.Errorf("%w: %w", ErrNotAcknowledged, ctx.Err())
+		return 1, fmt.Errorf("%w: %w", ErrNotAcknowledged, e.interruption(ctx))
 	case <-e.ctx.Done():
 		return 1, fmt.Errorf("%w: %w", ErrNotAcknowledged, ErrClosed)
 	}

@@ -163,6 +163,19 @@ func TestHistoryHasAsManyNodesAndLastsAsLongAsAsked(t *testing.T) {
 	require.NotZero(t, r.Trace)
 }
 
+// In this history a node stops during a restore, whose call then finds both its context done and the engine closed.
+func TestInterruptedRestoreReplaysExactly(t *testing.T) {
+	testsize.SkipUnlessFull(t)
+	t.Parallel()
+	traces := map[uint64]bool{}
+	for range 6 {
+		r, err := sim.Run(t.Context(), sim.Options{Seed: 36, Devices: true})
+		require.NoError(t, err)
+		traces[r.Trace] = true
+	}
+	require.Len(t, traces, 1)
+}
+
 func TestRunRefusesOptionsThatMakeNoSense(t *testing.T) {
 	for _, o := range []sim.Options{{Nodes: -1}, {Nodes: sim.MaxNodes + 1}, {Length: -time.Second}} {
 		_, err := sim.Run(t.Context(), o)
