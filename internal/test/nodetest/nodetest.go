@@ -51,7 +51,10 @@ func AreReady(members []kvnode.Member, names ...string) bool {
 	})
 }
 
-func parts(n *kvnode.Node) *node.Node { return field[*node.Node](n) }
+// parts is not inlined, so that its callers need not compile the generic types of all parts.
+//
+//go:noinline
+func parts(n *kvnode.Node) *node.Node { return field[any](n).(*node.Node) }
 
 // field returns the first field of type T in the struct that owner points to.
 func field[T any](owner any) T {
