@@ -36,10 +36,11 @@ func (k Key) Acquire(ctx context.Context, o kv.LockOptions) (kv.Lock, error) {
 	case len(o.Name) > kv.MaxLockNameBytes || !utf8.ValidString(o.Name):
 		return nil, fmt.Errorf("%w: the holder's name must be UTF-8 text of at most %d bytes", kv.ErrBadLock, kv.MaxLockNameBytes)
 	}
-	return k.acquire(ctx, o)
+	return k.AcquireUnchecked(ctx, o)
 }
 
-func (k Key) acquire(ctx context.Context, o kv.LockOptions) (kv.Lock, error) {
+// AcquireUnchecked is Acquire without defaults and limits, so that a test need not wait long for an expiry.
+func (k Key) AcquireUnchecked(ctx context.Context, o kv.LockOptions) (kv.Lock, error) {
 	c := &contender{key: k, options: o, claim: record{ID: rand.Text(), Name: o.Name}, began: time.Now()}
 	l, err := c.run(ctx)
 	if err != nil {
