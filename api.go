@@ -439,6 +439,10 @@ const (
 // Context of that read; see [kv.WithContext].
 func WithContext(token string) WriteOption { return kv.WithContext(token) }
 
+// EditJSON returns a function for Modify or Update that changes a JSON value through a T, and keeps the
+// members that T lacks; see [kv.EditJSON].
+func EditJSON[T any](change func(*T) error) UpdateFunc { return kv.EditJSON(change) }
+
 // WithBase gives a write the value of the read that its context comes from; see [kv.WithBase].
 func WithBase(value []byte) WriteOption { return kv.WithBase(value) }
 

@@ -278,11 +278,15 @@ func ExampleNode_Modify() {
 	must(node.CreateTable(ctx, "stock", kvnode.TableOptions{Handler: "json-merge"}))
 	check(node.Set(ctx, "stock", "fruit", []byte(`{"apples":1,"pears":1}`)))
 
-	must(node.Modify(ctx, "stock", "fruit", func(entry kvnode.Entry) ([]byte, error) {
+	type fruit struct { // this program does not know of pears
+		Apples int `json:"apples"`
+	}
+	must(node.Modify(ctx, "stock", "fruit", kvnode.EditJSON(func(f *fruit) error {
 		// Another client writes between the read and the write of this one.
 		check(node.Set(ctx, "stock", "fruit", []byte(`{"apples":1,"pears":5}`)))
-		return bytes.Replace(entry.Value, []byte(`"apples":1`), []byte(`"apples":2`), 1), nil
-	}))
+		f.Apples++
+		return nil
+	})))
 	fmt.Printf("%s\n", must(node.Get(ctx, "stock", "fruit")).Value)
 	// Output: {"apples":2,"pears":5}
 }
@@ -318,11 +322,12 @@ func ExampleNode_ActivateWith() {
 	must(node.ActivateWith(ctx, "carts", "json-merge", kvnode.Activation{Config: &rules}))
 	check(node.Set(ctx, "carts", "anna", []byte(`{"pears":1}`)))
 
-	must(node.Modify(ctx, "carts", "anna", func(kvnode.Entry) ([]byte, error) {
+	must(node.Modify(ctx, "carts", "anna", kvnode.EditJSON(func(cart *struct{ Pears int }) error {
 		// Another client adds a pear at the same time.
 		check(node.Set(ctx, "carts", "anna", []byte(`{"pears":2}`)))
-		return []byte(`{"pears":2}`), nil
-	}))
+		cart.Pears++
+		return nil
+	})))
 	fmt.Printf("%s\n", must(node.Get(ctx, "carts", "anna")).Value)
 	// Output: {"pears":3}
 }

@@ -26,6 +26,7 @@
 // context.Context.
 //
 // [Modify] is the usual way to use a context: it reads a key, calls a function, and writes the result.
+// For a JSON value, build that function with [EditJSON].
 //
 // # Conflicts
 //

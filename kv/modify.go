@@ -49,6 +49,8 @@ type KeyStore interface {
 // [HomeOrder], the write is conditional, and fn runs again if the key has changed. For what a person has
 // edited, use [Save]: fn would apply the person's text to a newer value than they have seen.
 //
+// To change JSON through a struct, build fn with [EditJSON], which keeps the members that the struct lacks.
+//
 // The key keeps its expiry time and its media type unless [WithTTL] or [WithContentType] is given. Modify
 // also takes [WithAck] and [AllowUnresolved], but no context, condition or idempotency key. It cannot
 // change a [Bag].

@@ -181,10 +181,13 @@ func (s *shop) kill() {
 
 // change adds to the stock by reading and writing the whole document, as an application would.
 func (d *offlineDemo) change(ctx context.Context, at keyEditor, who string, by int) error {
-	_, err := at.Modify(ctx, stockTable, stockKey, func(e kv.Entry) ([]byte, error) {
-		n, err := stockOf(e)
-		return fmt.Appendf(nil, `{"n":%d}`, n+by), err
-	})
+	type packets struct {
+		N int `json:"n"`
+	}
+	_, err := at.Modify(ctx, stockTable, stockKey, kv.EditJSON(func(stock *packets) error {
+		stock.N += by
+		return nil
+	}))
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", who, stockKey, err)
 	}
