@@ -43,7 +43,7 @@ func (s *Store) CreateTable(ctx context.Context, name string, o kv.TableOptions)
 
 // EnsureTable is like CreateTable, and also reports whether the table existed.
 func (s *Store) EnsureTable(ctx context.Context, name string, o kv.TableOptions) (existed bool, err error) {
-	if err := cmp.Or(Check(name, o), checkSharded(normalize(o, kv.TableOptions{}))); err != nil {
+	if err := cmp.Or(Check(name, o), kinds.CheckSharded(kinds.NormalizeStrong(o, kv.TableOptions{}))); err != nil {
 		return false, err
 	}
 	if kinds.Has(o, kinds.KeyRanges) { // a repeated or refused creation needs no room for a shard, and starts no hosts
@@ -57,7 +57,7 @@ func (s *Store) EnsureTable(ctx context.Context, name string, o kv.TableOptions)
 	if err := s.checkLevel(ctx, o); err != nil {
 		return false, err
 	}
-	r, isNew, err := s.decide(ctx, name, s.setLive(record{name: name, isLive: true, options: normalize(o, kv.TableOptions{})}))
+	r, isNew, err := s.decide(ctx, name, s.setLive(record{name: name, isLive: true, options: kinds.NormalizeStrong(o, kv.TableOptions{})}))
 	return !isNew, cmp.Or(err, checkSameOptions(r.options, o))
 }
 
@@ -68,7 +68,7 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 		return err
 	}
 	r, _, err := s.decide(ctx, name, func(tx *strong.Tx, r *record) error {
-		switch next := normalize(o, r.options); {
+		switch next := kinds.NormalizeStrong(o, r.options); {
 		case !r.isLive || next == r.options:
 		case next.Type != r.options.Type || next.Storage != r.options.Storage:
 			return fmt.Errorf("%w: the type and storage of a strong table are fixed when it is created: create another table, and copy the entries there", kv.ErrBadOption)

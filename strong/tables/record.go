@@ -223,25 +223,10 @@ func Check(name string, o kv.TableOptions) error {
 	return kinds.CheckStrong(o)
 }
 
-// normalize returns validated options in the form in which a record stores them. Options that are
-// unset in the first argument are taken from the second.
-func normalize(o, others kv.TableOptions) kv.TableOptions {
-	out := kv.TableOptions{Ack: kv.AckQuorum, Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage.Canonical(), others.Storage, kv.OnDisk)}
-	out.WatchPrevious = o.WatchPrevious || others.WatchPrevious
-	out.Shards = normalizePolicy(o.Shards, others.Shards)
-	if cmp.Or(o.Ack, others.Ack) == kv.AckAll { // a majority satisfies all other levels
-		out.Ack = kv.AckAll
-	}
-	if ttl, _ := cmp.Or(o.TTL, others.TTL).Duration(); ttl != kv.Forever {
-		out.TTL = kv.TTLOf(ttl)
-	}
-	return out
-}
-
 // checkSameOptions returns an error that says how an existing table differs from the requested one.
 func checkSameOptions(existing, req kv.TableOptions) error {
 	watchPrevious := req.WatchPrevious
-	switch req = normalize(req, existing); {
+	switch req = kinds.NormalizeStrong(req, existing); {
 	case existing.Type != req.Type:
 		return fmt.Errorf("%w: it has type=%s", kv.ErrTableExists, existing.Type)
 	case existing.WatchPrevious != watchPrevious:

@@ -31,7 +31,7 @@ const (
 
 // CheckArchived is like Check, for a table in a backup.
 func CheckArchived(name string, o kv.TableOptions) error {
-	if err := cmp.Or(Check(name, o), checkSharded(normalize(o, kv.TableOptions{}))); err != nil {
+	if err := cmp.Or(Check(name, o), kinds.CheckSharded(kinds.NormalizeStrong(o, kv.TableOptions{}))); err != nil {
 		return fmt.Errorf("%w: %w", kv.ErrBadBackup, err)
 	}
 	return nil
@@ -114,7 +114,7 @@ func (s *Store) findExisting(from getter, name string) (record, error) {
 // restoredRecord returns the options and indexes that a table has after a restore. Those of its
 // indexes that it has already are as in the existing record, and the others have no hidden table.
 func restoredRecord(existing record, t archive.Table, mode kv.RestoreMode) (record, error) {
-	r := record{name: t.Name, isLive: true, options: normalize(t.Options, kv.TableOptions{})}
+	r := record{name: t.Name, isLive: true, options: kinds.NormalizeStrong(t.Options, kv.TableOptions{})}
 	if existing.isLive && mode != kv.RestoreReplace {
 		if r.options, r.indexes = existing.options, slices.Clone(existing.indexes); existing.transform != 0 {
 			return r, errBusy(existing)

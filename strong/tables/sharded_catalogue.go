@@ -265,17 +265,6 @@ func (s *Store) cedeShards(ctx context.Context) error {
 	return err
 }
 
-// checkSharded returns an error if normalized options do not fit together.
-func checkSharded(o kv.TableOptions) error {
-	switch {
-	case o.Shards.IsZero():
-		return nil
-	case o.Shards.Max == 0:
-		return fmt.Errorf("%w: a sharded table needs its maximum number of shards: add --shards 1..16", kv.ErrBadOption)
-	}
-	return cmp.Or(kinds.Sharded.CheckExcluded(o), kinds.CheckShardPolicy(o.Shards))
-}
-
 // checkShardsAltered returns an error if a table cannot get the given normalized options.
 func (r *record) checkShardsAltered(next kv.TableOptions) error {
 	switch {
@@ -284,18 +273,5 @@ func (r *record) checkShardsAltered(next kv.TableOptions) error {
 	case next.Shards.Separator != r.options.Shards.Separator:
 		return fmt.Errorf("%w: the key group separator is fixed when a table is created: create another table, and copy the entries there", kv.ErrBadOption)
 	}
-	return checkSharded(next)
-}
-
-// normalizePolicy is like normalize.
-func normalizePolicy(p, others kv.ShardPolicy) kv.ShardPolicy {
-	if p.IsZero() {
-		return others
-	}
-	return kv.ShardPolicy{
-		Min: cmp.Or(p.Min, others.Min, 1), Max: cmp.Or(p.Max, others.Max), Separator: cmp.Or(p.Separator, others.Separator),
-		Keys:  cmp.Or(p.Keys, others.Keys, kv.NoShardLimit),
-		Bytes: cmp.Or(p.Bytes, others.Bytes, kv.DefaultShardBytes),
-		Load:  cmp.Or(p.Load, others.Load, kv.NoShardLimit),
-	}
+	return kinds.CheckSharded(next)
 }
