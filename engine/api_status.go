@@ -74,6 +74,7 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 		Name: cfg.Name, Cluster: cfg.Cluster, Actor: cfg.Actor, Ready: e.Ready(), Uptime: e.uptime(), Restarts: cfg.Restarts, Members: members,
 		Findings: e.shared.auditFindings.Load(), Release: max(Release(e.shared.store.protocolLevel.Load()), FirstRelease),
 		CatchingUp: e.shared.isCatchingUp.Load(), Unresolved: e.shared.numUnresolved(), Receipts: SummarizeReceipts(e), Site: cfg.Site, SiteLag: e.shared.leastLag(),
+		DefaultStorage: orDefault(cfg.Storage.Canonical(), InMemory),
 	}
 	out.MissingLinks, out.NotAtomic = e.shared.missingLinks()
 	if bytes := e.EvictableBytes(); bytes > 0 {

@@ -279,7 +279,8 @@ func (s *store) describe(t *table) TableInfo {
 // The type of a table, and whether it is replicated, cannot change. If both sides of a network
 // split alter a table, all changes apply, and the later one wins where both changed the same
 // option. A table in memory has no sync option. A replacement handler must be installed or built
-// in, or the error is ErrNoPlugin.
+// in, or the error is ErrNoPlugin. The table's own name is the default handler, and is always accepted:
+// without a plugin of that name, the table then has no handler.
 //
 // With storage OnDisk the call returns once every connected member with a disk has written the
 // whole table. Until then the table works as an in-memory table, and its options say so. After
@@ -314,7 +315,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 		err = e.awaitOnDisk(ctx, t)
 	}
 	if err == nil && (o.Handler != "" || o.Merge != "") {
-		err = e.finishHandler(ctx, e.shared.store.current(t), o.Merge)
+		err = e.finishAlteredHandler(ctx, e.shared.store.current(t), o)
 	}
 	if err != nil {
 		return TableInfo{}, err
@@ -335,6 +336,9 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted TableOp
 			return err
 		}
 	}
+	if e.shared.removesHandler(t, o) {
+		return nil // finishAlteredHandler does it, once the option no longer names the old plugin
+	}
 	_, hasHandler := e.shared.store.handler(t)
 	if !e.shared.store.hasOtherHandler(t, o.Handler) && (hasHandler || o.Handler == "" || !asksForConfig(o.HandlerConfig)) {
 		if err := e.installBuiltin(ctx, o.Handler); err != nil || o.HandlerConfig == nil {
@@ -349,6 +353,26 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted TableOp
 		return fmt.Errorf("replace the handler with %s: %w", o.Handler, err)
 	}
 	return nil
+}
+
+// removesHandler reports whether a change of options asks for the default handler, and there is no such plugin.
+func (sh *sharedState) removesHandler(t *table, o TableOptions) bool {
+	if o.Handler != t.name || asksForConfig(o.HandlerConfig) {
+		return false
+	}
+	_, isBuiltin := sh.builtin(t.name)
+	_, isInstalled := sh.store.firstPlugin(t.name)
+	return !isBuiltin && !isInstalled
+}
+
+// finishAlteredHandler is finishHandler, or deletes the table's handler record if the options ask for that.
+func (e *Engine) finishAlteredHandler(ctx context.Context, t *table, o TableOptions) error {
+	if _, hasHandler := e.shared.store.handler(t); !hasHandler || !e.shared.removesHandler(t, o) {
+		return e.finishHandler(ctx, t, o.Merge)
+	}
+	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
+		return e.shared.deleteCatalogue(catalogue.KeyHandler+t.name, e.shared.stamp())
+	})
 }
 
 // hasOtherHandler reports whether wanted names a handler, and the table's current handler is either

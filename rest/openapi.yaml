@@ -3709,6 +3709,7 @@ components:
           additionalProperties: {type: string, enum: [no_members, renamed]}
         findings: {type: integer, description: What the self-audit has found since this incarnation began}
         unresolved: {$ref: "#/components/schemas/Unresolved"}
+        default_storage: {type: string, enum: [memory, disc], description: Where the node stores a new eventual table that does not say}
         memory_tables:
           type: array
           description: At a node with a data directory, the tables that lose their keys when all nodes stop, apart from those that evict or have owned keys
