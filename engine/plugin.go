@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/tablerules"
@@ -38,6 +39,9 @@ import (
 // tables that use the module as handler or shadow, and their conflicts are resolved again. While some
 // member is of a level without limits per byte, their defaults are zero.
 //
+// If the plugin is some table's handler, a module that is installed again also becomes the newest of
+// its name. It keeps its number.
+//
 // Errors: ErrBadPluginName, ErrBuiltinName, ErrBadModule, ErrBadLimits, ErrBadCheck, ErrOldMembers,
 // ErrNotReady.
 func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, l Limits, opts ...InstallOption) (PluginInfo, error) {
@@ -47,7 +51,50 @@ func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, 
 	if e.shared.reserveLeft(e.shared.marginBytes()) <= 0 { // a handler may be needed to resolve conflicts, but modules are data too
 		return PluginInfo{}, errMemoryFull(e.shared.cfg.Name)
 	}
-	return e.installAfter(ctx, catalogue.Plugin{}, name, module, l, opts...)
+	info, err := e.installAfter(ctx, catalogue.Plugin{}, name, module, l, opts...)
+	isHandler := len(info.Tables)+len(info.CandidateFor) > 0
+	if err != nil || !isHandler || info.Builtin {
+		return info, err
+	}
+	return info, e.makeNewest(ctx, name, info.SHA256)
+}
+
+// makeNewest makes a name mean one of its modules, by putting the later ones on standby. Otherwise a
+// deployment that was reverted would install the earlier module, and then activate the later one by name.
+func (e *Engine) makeNewest(ctx context.Context, name, sha string) error {
+	s := e.shared.store
+	first, _ := s.firstPlugin(name)
+	wanted, _ := s.plugin(catalogue.PluginKey(name, sha))
+	// Tables without an activation run the first module. One that was restored must not take its place.
+	if first.Standby || wanted.Standby && wanted.Number <= first.Number {
+		return nil
+	}
+	for _, p := range s.modulesOf(name) {
+		isLater := p.Number > wanted.Number
+		needsChange := isLater && !p.Standby || p.SHA256 == sha && p.Standby
+		if !needsChange {
+			continue
+		}
+		err := e.writeRecord(ctx, func() (clock.Dot, []Event, error) { return e.shared.setStandby(p.Key(), isLater, first.Time) })
+		if err != nil && !errors.Is(err, errUnchanged) {
+			return err
+		}
+	}
+	return nil
+}
+
+// setStandby rewrites a module's record, unless it was removed meanwhile. It dates the record no earlier than
+// the name's first module, because an earlier module on standby would count as the first.
+func (sh *sharedState) setStandby(key string, isStandby bool, firstTime uint64) (clock.Dot, []Event, error) {
+	return sh.decideCatalogue(key, sh.stamp(), func(held []replica.Version) ([]byte, error) {
+		p, known := catalogue.PluginOf(sh.codec.Codec, held)
+		if !known {
+			return nil, errUnchanged
+		}
+		p.Standby = isStandby
+		p.Time = max(p.Time, firstTime)
+		return sh.codec.Encode(p), nil
+	})
 }
 
 // installAfter is InstallPlugin under any name, with choices for the new record. Its time is later than

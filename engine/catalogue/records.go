@@ -63,8 +63,8 @@ type Plugin struct {
 	Check    []byte // check report in JSON, or empty
 	// ThreeWay makes kv.MergeThreeWay the default mode of the module's tables. See optional.go.
 	ThreeWay bool
-	// Standby marks a module that a restore has added to a name that had others. The name means it only
-	// if none of those is left. See optional.go.
+	// Standby marks a module that a restore has added to a name that had others, or after which an earlier
+	// one was installed again. The name means it only if no other is left. See optional.go.
 	Standby bool
 }
 
