@@ -1,6 +1,6 @@
 // Package plugin implements 'kvnode plugin'.
 //
-// Some of its commands work on a cluster: they install and remove modules (plugin.go), choose the one
+// Some of its commands work on a cluster: they install and remove modules (plugin.go, install.go), choose the one
 // that handles a table's conflicts (activate.go), and print handler logs (logs.go). The others need no
 // node: they create and build a plugin project (project.go), and test, check and benchmark a module
 // in this process, with the same WebAssembly host that a node uses (offline.go).

@@ -43,8 +43,8 @@ func (sh *commands) pluginCommand() *cli.Command {
 					"any table. An eventual table uses the plugin of the same name as its conflict handler, unless 'kvnode plugin " +
 					"activate' chooses another.\n\n" +
 					"The modules of a name are numbered in order of installation. If both sides of a network split have used the same " +
-					"number, name a module by its SHA-256. Installing an earlier module again, or restoring it from a backup, does not " +
-					"make it the newest of its name.\n\n" +
+					"number, name a module by its SHA-256. Installing an earlier module again makes it the newest of its name only " +
+					"if the plugin is some table's handler. Restoring it from a backup never does.\n\n" + activateHelp + "\n\n" +
 					"The limits belong to the module. To change them, install the same file again with all the limits that you want: if " +
 					"you pass any limit, the others return to their defaults. The open conflicts of the module's tables are then resolved " +
 					"again. Limits are rejected if they are too low for the module to start and to resolve two one-byte values. If both " +
@@ -56,6 +56,9 @@ func (sh *commands) pluginCommand() *cli.Command {
 						Usage:       "upload this `REPORT` from 'kvnode plugin check'",
 						DefaultText: "the report next to the module",
 					},
+					shell.RepeatedFlag("activate", "make this module the handler of `TABLE`; may be repeated"),
+					shell.MergeFlag("the one that the module asks for, unless the table has chosen another"),
+					shell.DryRunFlag(),
 				),
 				Action: sh.pluginInstall,
 			}, "kvnode plugin install carts carts.wasm", "kvnode plugin install carts carts.wasm --fuel 5000000"),
@@ -98,15 +101,11 @@ func (sh *commands) pluginInstall(c *cli.Context) error {
 		return err
 	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		info, err := client.InstallPlugin(ctx, name, module, askedLimits(c), kvnode.WithCheck(check))
-		if err != nil {
-			return fmt.Errorf("install plugin %s: %w", shell.Quoted(name), err)
-		}
-		installed := rest.NewInstalledJSON(info, check)
-		if err := sh.Show(c, installed, func(w *shell.TableWriter) { fillPlugins(w, []kv.PluginInfo{info}) }); err != nil {
+		info, err := sh.install(ctx, c, client, installation{name: name, module: module, limits: askedLimits(c), check: check})
+		if err != nil || c.Bool("dry-run") {
 			return err
 		}
-		sh.noteCheckResult(installed, file, outdated)
+		sh.noteCheckResult(rest.NewInstalledJSON(info, check), file, outdated)
 		sh.noteNotActive(ctx, client, info)
 		sh.noteNotNewest(ctx, client, info)
 		if cases, _ := readFixtures("", file); slices.ContainsFunc(cases, fixture.Case.HasDelete) || checkedDeletes(check) {

@@ -1,11 +1,14 @@
 package shell
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -67,4 +70,17 @@ func (sh *Shell) NoteDroppedConfig(ctx context.Context, client *rest.Client, tab
 		sh.Notef("kvnode: note: %s does not get the configuration of %s", t.Active.Plugin, before.Plugin)
 		sh.Notef("  next: if it needs one: kvnode table alter %s --handler-config TEXT", t.Name)
 	}
+}
+
+// MergeMode returns the mode that was asked for, or else the one that a module gives a new table with these
+// options. It fails if the table cannot have that mode. The options must be without defaults.
+func MergeMode(o kv.TableOptions, asked kv.MergeMode, isModuleThreeWay bool) (kv.MergeMode, error) {
+	mode := cmp.Or(asked, kv.MergeSiblings)
+	if asked == "" && isModuleThreeWay && catalogue.CanBeThreeWay(o) {
+		mode = kv.MergeThreeWay
+	}
+	if mode != kv.MergeSiblings && !catalogue.AllowsMode(o, mode) {
+		return "", fmt.Errorf("%w: merge %s: the table's kind or its --evict excludes this mode: leave the option out", kv.ErrBadOption, mode)
+	}
+	return mode, nil
 }

@@ -2,7 +2,8 @@
 // (table.go), manages their indexes (index.go) and transforms them (transform.go). Index builds and
 // transforms are jobs that the cluster runs; job.go starts them, waits for them and describes them.
 // options.go derives the flags and rows of table options from package kinds, and
-// shards.go has the flags and the command of sharded tables.
+// shards.go has the flags and the command of sharded tables. 'create --or-alter' works out what differs
+// (plan.go, plan_handler.go, plan_indexes.go), and then makes those changes (or_alter.go).
 package table
 
 import (

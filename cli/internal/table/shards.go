@@ -85,19 +85,25 @@ func shardLimit(c *cli.Context, flag, wanted string, parse func(string) (int64, 
 
 // fillShardPolicy writes the rows of 'table info' for a sharded table.
 func fillShardPolicy(w *shell.TableWriter, p kv.ShardPolicy) {
+	for _, row := range shardRows(p) {
+		w.Row(row.flag, shell.Cell(row.value))
+	}
+}
+
+type shardRow struct{ flag, value string }
+
+func shardRows(p kv.ShardPolicy) []shardRow {
 	limit := func(n int64) string {
 		if n <= 0 {
 			return noLimit
 		}
 		return strconv.FormatInt(n, 10)
 	}
-	w.Row("shards", fmt.Sprintf("%d..%d", p.Min, p.Max))
+	rows := []shardRow{{"shards", fmt.Sprintf("%d..%d", p.Min, p.Max)}}
 	if p.Separator != "" {
-		w.Row("key-group-separator", shell.Cell(p.Separator))
+		rows = append(rows, shardRow{"key-group-separator", p.Separator})
 	}
-	w.Row("shard-keys", limit(p.Keys))
-	w.Row("shard-bytes", limit(p.Bytes))
-	w.Row("shard-load", limit(p.Load))
+	return append(rows, shardRow{"shard-keys", limit(p.Keys)}, shardRow{"shard-bytes", limit(p.Bytes)}, shardRow{"shard-load", limit(p.Load)})
 }
 
 func (sh *commands) shardsCommand() *cli.Command {

@@ -24,7 +24,7 @@ func (sh *commands) tableCommand() *cli.Command {
 		Subcommands: []*cli.Command{
 			shell.WithExamples(&cli.Command{
 				Name: "create", Usage: "create a table; repeating the same command is not an error", ArgsUsage: "TABLE",
-				Description: describeKinds(), Flags: optionFlags(false), Action: sh.tableCreate,
+				Description: describeKinds() + "\n\n" + orAlterHelp, Flags: append(orAlterFlags(), optionFlags(false)...), Action: sh.tableCreate,
 			}, "kvnode table create carts", "kvnode table create sessions --type ordered_set --ack one --unresolved lww"),
 			shell.WithExamples(&cli.Command{
 				Name: "ls", Usage: "list tables", Action: sh.tableList,
@@ -50,6 +50,12 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := checkOrAlterFlags(c); err != nil {
+		return err
+	}
+	if c.Bool("or-alter") {
+		return sh.createOrAlter(c, args[0], options)
+	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 		defer sh.WarnOfRules(ctx, client, args[0], kinds.WithPreset(options).Handler, options.HandlerConfig)
 		info, err := client.CreateTable(ctx, args[0], options)
@@ -59,16 +65,21 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 		if err := sh.Show(c, rest.NewTableJSON(info), func(w *shell.TableWriter) { fillCreated(w, info) }); err != nil {
 			return err
 		}
-		sh.warnDurability(info)
-		if options.Storage == "" {
-			sh.warnMemoryOnly(ctx, client, info)
-		}
-		if rest.LacksHandler(info) {
-			sh.warnMissingHandler(ctx, client, info)
-		}
-		sh.WarnIfOnlyFunctions(ctx, client, info.Name, info.Active)
+		sh.warnOfCreated(ctx, client, info, options)
 		return nil
 	})
+}
+
+// warnOfCreated warns if a table may not work as its creator expects.
+func (sh *commands) warnOfCreated(ctx context.Context, client *rest.Client, info kv.TableInfo, options kv.TableOptions) {
+	sh.warnDurability(info)
+	if options.Storage == "" {
+		sh.warnMemoryOnly(ctx, client, info)
+	}
+	if rest.LacksHandler(info) {
+		sh.warnMissingHandler(ctx, client, info)
+	}
+	sh.WarnIfOnlyFunctions(ctx, client, info.Name, info.Active)
 }
 
 // fillCreated writes the two lines with which 'table create' answers.
