@@ -279,8 +279,7 @@ func (s *store) describe(t *table) TableInfo {
 // The type of a table, and whether it is replicated, cannot change. If both sides of a network
 // split alter a table, all changes apply, and the later one wins where both changed the same
 // option. A table in memory has no sync option. A replacement handler must be installed or built
-// in, or the error is ErrNoPlugin. The table's own name is the default handler, and is always accepted:
-// without a plugin of that name, the table then has no handler.
+// in, or the error is ErrNoPlugin. Only kv.DefaultHandler can leave the table without one.
 //
 // With storage OnDisk the call returns once every connected member with a disk has written the
 // whole table. Until then the table works as an in-memory table, and its options say so. After
@@ -291,6 +290,10 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 		return TableInfo{}, err
 	}
 	o.Storage = o.Storage.Canonical()
+	removesHandler := e.shared.removesHandler(t, o)
+	if o.Handler == kv.DefaultHandler {
+		o.Handler = name
+	}
 	wanted, err := kinds.AlterEventual(t.options, o, name)
 	if err := cmp.Or(err, schema.Verify(o.Schema)); err != nil {
 		return TableInfo{}, err
@@ -308,14 +311,17 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !changesHandler {
 		return e.Table(ctx, name)
 	}
+	if removesHandler {
+		o.Handler, o.HandlerConfig = "", nil // there is nothing to activate
+	}
 	if err := e.prepareAltered(ctx, t, o, wanted); err != nil {
 		return TableInfo{}, err
 	}
 	if err = e.writeAltered(ctx, t, changes, o.Storage); err == nil && awaitsDisk {
 		err = e.awaitOnDisk(ctx, t)
 	}
-	if err == nil && (o.Handler != "" || o.Merge != "") {
-		err = e.finishAlteredHandler(ctx, e.shared.store.current(t), o)
+	if err == nil {
+		err = e.finishAlteredHandler(ctx, e.shared.store.current(t), o, removesHandler)
 	}
 	if err != nil {
 		return TableInfo{}, err
@@ -336,9 +342,6 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted TableOp
 			return err
 		}
 	}
-	if e.shared.removesHandler(t, o) {
-		return nil // finishAlteredHandler does it, once the option no longer names the old plugin
-	}
 	_, hasHandler := e.shared.store.handler(t)
 	if !e.shared.store.hasOtherHandler(t, o.Handler) && (hasHandler || o.Handler == "" || !asksForConfig(o.HandlerConfig)) {
 		if err := e.installBuiltin(ctx, o.Handler); err != nil || o.HandlerConfig == nil {
@@ -357,7 +360,7 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted TableOp
 
 // removesHandler reports whether a change of options asks for the default handler, and there is no such plugin.
 func (sh *sharedState) removesHandler(t *table, o TableOptions) bool {
-	if o.Handler != t.name || asksForConfig(o.HandlerConfig) {
+	if o.Handler != kv.DefaultHandler || asksForConfig(o.HandlerConfig) {
 		return false
 	}
 	_, isBuiltin := sh.builtin(t.name)
@@ -365,14 +368,18 @@ func (sh *sharedState) removesHandler(t *table, o TableOptions) bool {
 	return !isBuiltin && !isInstalled
 }
 
-// finishAlteredHandler is finishHandler, or deletes the table's handler record if the options ask for that.
-func (e *Engine) finishAlteredHandler(ctx context.Context, t *table, o TableOptions) error {
-	if _, hasHandler := e.shared.store.handler(t); !hasHandler || !e.shared.removesHandler(t, o) {
+// finishAlteredHandler brings the table's handler record in line with its altered options. A handler is removed only
+// now, when the options no longer name its plugin.
+func (e *Engine) finishAlteredHandler(ctx context.Context, t *table, o TableOptions, removesHandler bool) error {
+	switch _, hasHandler := e.shared.store.handler(t); {
+	case removesHandler && hasHandler:
+		return e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
+			return e.shared.deleteCatalogue(catalogue.KeyHandler+t.name, e.shared.stamp())
+		})
+	case o.Handler != "" || o.Merge != "":
 		return e.finishHandler(ctx, t, o.Merge)
 	}
-	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
-		return e.shared.deleteCatalogue(catalogue.KeyHandler+t.name, e.shared.stamp())
-	})
+	return nil
 }
 
 // hasOtherHandler reports whether wanted names a handler, and the table's current handler is either

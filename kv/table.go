@@ -178,6 +178,10 @@ type TableAlterer interface {
 	AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error)
 }
 
+// DefaultHandler, as the Handler in AlterTable, returns a table to the plugin of its own name. If there is no such
+// plugin, the table is left without a handler.
+const DefaultHandler = "-"
+
 // TableOptions configures a table. Zero fields mean the defaults. For an eventual table these are
 // Set, AckAll, Keep, HiddenDeletes and a handler named like the table. For a strong table they are
 // OrderedSet and AckQuorum; it refuses Unresolved, Deletes, Handler, Local, Order and Evict

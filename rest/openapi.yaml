@@ -3095,7 +3095,7 @@ components:
           type: string
           enum: ["", hidden, visible]
           description: "What happens when a delete and a put are concurrent: hidden lets the put win, and visible keeps the delete as a sibling for the handler"
-        handler: {type: string, description: The plugin that resolves the table's conflicts; by default the one named like the table}
+        handler: {type: string, description: "The plugin that resolves the table's conflicts; by default the one named like the table. In a change, `-` returns to that default, even if it leaves the table without a handler"}
         merge: {type: string, enum: ["", three-way, siblings, whole], description: "The merge mode of the handler, which must be installed or built in. In an eventual Redis table, `whole` takes the place of `three-way`: the handler gets whole hashes, sets and counters. Absent means the handler's default. Responses have it in `active` instead."}
         handler_config: {type: string, description: "The handler configuration, at most 16 KiB, which the handler must accept. Empty means none. Absent leaves it unchanged. Responses have it in `active` instead."}
         schema: {type: string, description: "The text of a JSON Schema for the values of a plain eventual table, at most 64 KiB. `true` accepts any JSON, and `none` removes it. A write that breaks it gets 422 `invalid_value`. Responses omit none."}

@@ -173,6 +173,9 @@ func (v View) checkHandler(ctx context.Context, table, ref string) error {
 	if ref == "" || v.readsAll() {
 		return nil
 	}
+	if ref == kv.DefaultHandler {
+		ref = table
+	}
 	var allowed bool
 	switch found, err := v.gateway.store.Plugin(ctx, ref); {
 	case len(found) > 0:

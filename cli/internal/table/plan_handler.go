@@ -101,10 +101,14 @@ func (p *plan) comparePlugin(module kv.PluginInfo) {
 	switch {
 	case from != name:
 		var loss string
-		if active.Plugin != "" && module.Name == "" && name == p.name && p.current.Conflicts > 0 {
+		removesHandler := active.Plugin != "" && module.Name == "" && name == p.name
+		if removesHandler && p.current.Conflicts > 0 {
 			loss = "discards the merged values of " + shell.Plural(p.current.Conflicts, "key") + ", unless 'kvnode conflict settle' stores them first"
 		}
 		p.alteration.Handler = name
+		if removesHandler {
+			p.alteration.Handler = kv.DefaultHandler
+		}
 		p.changes.AddWithLoss("handler", p.shownHandler(from), p.shownHandler(name), loss)
 	case active.Disabled && module.Builtin:
 		p.alteration.Handler = name
