@@ -26,8 +26,8 @@ func (n *Node) Revision(ctx context.Context, table, key, id string) (Revision, e
 	return h.Revision(ctx, table, key, id)
 }
 
-// Undo takes one edit back, and keeps the later ones. It returns ErrConflict, and writes nothing, if a later edit has
-// changed the same place, or if the edit is already undone. So it is safe to repeat. To redo, undo the undo.
+// Undo takes one edit back, and keeps the later ones. It returns ErrConflict, and writes nothing, if that would discard
+// a later edit or change nothing, or if the edit is already undone. So it is safe to repeat. To redo, undo the undo.
 func (n *Node) Undo(ctx context.Context, table, key, id string) (Undone, error) {
 	h, err := partsOf(n).History(ctx, table)
 	if err != nil {

@@ -169,11 +169,11 @@ func (e *Engine) undo(ctx context.Context, t *table, edit *history.Edit) (acked 
 
 // undoHandler returns the table's handler. A trap only refuses the undo, since nothing has been stored.
 func (e *Engine) undoHandler(ctx context.Context, t *table, edit *history.Edit) history.Handler {
-	return func(current, edited, base history.Value) (history.Value, []string, error) {
+	return func(older, newer, base history.Value) (history.Value, []string, error) {
 		version := func(v history.Value, n uint64) replica.Version {
 			return replica.Version{Dot: clock.Dot{Actor: e.shared.cfg.Actor, Counter: n}, Stamp: edit.Time + clock.Timestamp(n), Value: v.Bytes, Deleted: !v.Exists}
 		}
-		verdict, err := e.callHandler(ctx, t, edit.Key, []replica.Version{version(current, 2), version(edited, 3)}, version(base, 1))
+		verdict, err := e.callHandler(ctx, t, edit.Key, []replica.Version{version(older, 2), version(newer, 3)}, version(base, 1))
 		_, isTrap := asTrap(err)
 		isMerged := verdict.Kind == VerdictValue || verdict.Kind == VerdictDelete
 		switch {

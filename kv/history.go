@@ -20,8 +20,9 @@ type HistoryStore interface {
 	History(ctx context.Context, table, key string, q HistoryQuery) (HistoryPage, error)
 	// Revision returns one edit with its values.
 	Revision(ctx context.Context, table, key, id string) (Revision, error)
-	// Undo takes one edit back, and keeps the later ones. It returns ErrConflict, and writes nothing, if a later edit has
-	// changed the same place, or if the edit is already undone. So it is safe to repeat. To redo, undo the undo.
+	// Undo takes one edit back, and keeps the later ones. It returns ErrConflict, and writes nothing, if that would discard a
+	// later edit or change nothing, or if the edit is already undone. So it is safe to repeat.
+	// To redo, undo the undo.
 	Undo(ctx context.Context, table, key, id string) (Undone, error)
 	// Trash lists the deleted keys in order, each with the delete to undo.
 	Trash(ctx context.Context, table string, q TrashQuery) (TrashPage, error)

@@ -674,7 +674,7 @@ paths:
     post:
       operationId: undo
       summary: Take one edit back, and keep the later ones
-      description: The error is `conflict` if a later edit has changed the same place, or if the edit is already undone. So it is safe to repeat.
+      description: The error is `conflict` if the undo would discard a later edit or change nothing, or if the edit is already undone. So it is safe to repeat.
       responses:
         "200":
           description: The undo is written

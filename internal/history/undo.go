@@ -1,7 +1,6 @@
 package history
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -69,42 +68,4 @@ func (q *query) checkUndo(ctx context.Context, e *Edit) error {
 // Refuse returns the error for an edit that cannot be undone.
 func (e *Edit) Refuse(reason string) error {
 	return reword.As(fmt.Sprintf("conflict: edit %.8s of key %.64q cannot be undone: %s", e.ID, e.Key, reason), kv.ErrConflict)
-}
-
-// Value is what a key has.
-type Value struct {
-	Bytes  []byte
-	Exists bool
-}
-
-// Handler applies the change from base to edited to the current value, and lists the places at which it had to choose.
-type Handler func(current, edited, base Value) (_ Value, overlaps []string, _ error)
-
-// Revert returns what a key shows without one of its edits.
-func Revert(e *Edit, shown Value, handler Handler) (Value, error) {
-	base, value := Value{e.Base, e.HasBase()}, Value{e.Value, e.HasValue()}
-	switch {
-	case shown.Exists == value.Exists && bytes.Equal(shown.Bytes, value.Bytes):
-		return base, nil
-	case !value.Exists:
-		return Value{}, e.Refuse("it is a delete, and the key has a value again: " + adviceToSave)
-	case !shown.Exists:
-		return Value{}, e.Refuse("the key is deleted: first undo the delete that 'kvnode trash' lists")
-	}
-	undone, overlaps, err := handler(shown, base, value)
-	if err == nil && len(overlaps) == 0 && undone.Exists && base.Exists {
-		// A card with 5 votes is removed, and a concurrent vote keeps it, with 6. Undoing the removal would add the 5 again.
-		// That shows only when the edit is applied once more, and meets a card that it has not seen.
-		_, overlaps, err = handler(undone, value, base)
-	}
-	switch {
-	case err != nil:
-		return Value{}, err
-	case !base.Exists && (undone.Exists || len(overlaps) > 0):
-		return Value{}, e.Refuse("it has created the key, which has been edited since: delete the key instead")
-	case len(overlaps) > 0:
-		places := overlaps[:min(len(overlaps), maxPlaces)]
-		return Value{}, e.Refuse(fmt.Sprintf("other edits have changed %.128q too: undo those first, or %s", places, adviceToSave))
-	}
-	return undone, nil
 }

@@ -51,7 +51,7 @@ func (sh *commands) historyCommand() *cli.Command {
 func (sh *commands) undoCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "undo", Usage: "take back one edit or delete, and keep the later edits", ArgsUsage: "TABLE KEY ID",
-		Description: "'kvnode history' and 'kvnode trash' list the IDs. Nothing is written if a later edit has changed the same place, or " +
+		Description: "'kvnode history' and 'kvnode trash' list the IDs. Nothing is written if the undo would discard a later edit or change nothing, or " +
 			"if the edit is already undone. To redo an edit, undo its undo.",
 		Action: sh.undo,
 	}, "kvnode undo stock lamp 7f3a09c2", "kvnode undo stock sofa 51be77d0 --output json")

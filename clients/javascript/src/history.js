@@ -103,7 +103,7 @@ export class TableHistory {
 
   /**
    * Takes one edit back, and keeps the later ones. Returns the ID of the undo, which can be undone in turn. Throws
-   * ConflictError if a later edit has changed the same place, or if the edit is already undone.
+   * ConflictError if the undo would discard a later edit or change nothing, or if the edit is already undone.
    * For typing in a field of Yjs, use the provider's `revertTo` instead.
    * @param {Data} key
    * @param {string} id

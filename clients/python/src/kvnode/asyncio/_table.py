@@ -390,7 +390,7 @@ class Table:
     async def undo(self, key: Data, edit_id: str) -> Undone:
         """Take one edit back, and keep the later ones. To redo it, undo the undo.
 
-        Raise ConflictError if a later edit has changed the same place, or if the edit is already undone.
+        Raise ConflictError if the undo would discard a later edit or change nothing, or if the edit is already undone.
         """
         result = await self._send(Request("POST", self._edit_path(edit_id) + "/undo", {"key": to_bytes(key)}))
         return Undone(result["id"], result["acked"])
