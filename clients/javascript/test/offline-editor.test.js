@@ -12,8 +12,9 @@ const LIMIT = { timeout: 120_000 };
 const node = await new Node("a").start(), client = node.client();
 const remote = await client.table("docs").create({ documents: true, handlerConfig: { "/note": "prose", "/n": "sum" } });
 await client.table("texts").create({ documents: true, handler: "text-merge" });
+await client.table("lines").create({ handler: "set-union", merge: "three-way" });
 await client.table("here").create({ storage: "memory" });
-const browsers = [0, 1].map(() => new Browser([node], { tables: ["docs", "texts", "here"] }));
+const browsers = [0, 1].map(() => new Browser([node], { tables: ["docs", "texts", "lines", "here"] }));
 const [store, otherStore] = await Promise.all(browsers.map((browser) => browser.open()));
 const docs = store.table("docs");
 after(() => Promise.all([store.close(), otherStore.close()]));
@@ -426,4 +427,13 @@ test("two people who start an empty text with the same letter keep their words",
     for (const one of stores) await one.sync();
     assert.deepEqual((await remote.get(key)).json().note.trim().split(/\s+/).sort(), ["tell", "the"]);
   }
+});
+
+test("an editor takes text under any handler", async () => {
+  await store.table("lines").put("list", "milk");
+  const editor = await store.table("lines").edit("list", { text: true });
+  editor.change((list) => `${list}\ntea`);
+  await editor.close();
+  await store.sync();
+  assert.equal((await client.table("lines").get("list")).text(), "milk\ntea");
 });

@@ -6,8 +6,10 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
 import process from "node:process";
 import test from "node:test";
+import { gunzipSync } from "node:zlib";
 
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
 const { loadHandler } = await internal("handler.js");
@@ -347,4 +349,27 @@ test("a handler folds only if it discards nothing", async () => {
     [text, {}, "cat", "cats", "catch"],
     [text, { "": "prose" }, "cat", "cats", "\x01cat"],
   ]) assert.equal(fold(...losing), undefined, JSON.stringify(losing.slice(1)));
+});
+
+test("a user's handler folds only if its result does not depend on the order of the sides", async () => {
+  const module = gunzipSync(readFileSync("plugins/examples/profile/profile.wasm.gz"));
+  const profile = await loadHandler("profile", { module });
+  const editOf = (shown, value) => ({ key: "k", seen: encode({}), shown: encode(shown), value: encode(value) });
+  assert.deepEqual(profile.fold(editOf({ visits: 1 }, { visits: 2, a: 1 })).value, encode({ a: 1, visits: 3 }));
+  const prices = editOf({ price: 25 }, { price: 2 });
+  assert.equal(profile.fold(prices), undefined);
+  assert.deepEqual(profile.overwrite(prices), { value: prices.value, overlaps: [""] });
+
+  const own = await loadHandler("own", { module: readFileSync("plugins/examples/jsonmerge/jsonmerge.wasm") });
+  assert.deepEqual(own.fold(editOf({ a: 1 }, { b: 1 })).overlaps, []);
+  const lww = await loadHandler("lww", { module: readFileSync("plugins/examples/newest/newest.wasm") });
+  assert.equal(lww.fold(prices), undefined);
+});
+
+test("a result that contains a made-up time is shown, but not stored", async () => {
+  const counter = await loadHandler("counter", { module: readFileSync("plugins/examples/pncounter/pncounter.wasm") });
+  const edit = { key: "k", seen: encode(1), shown: encode(2), value: encode(3) };
+  assert.match(Buffer.from(counter.merge(edit)).toString(), /@set\.0+2 /);
+  assert.equal(counter.fold(edit), undefined);
+  assert.equal(counter.overwrite(edit), undefined);
 });

@@ -3,12 +3,17 @@
 //
 // Unlike a node, this host does not meter the module, so an endless loop would freeze the page. The
 // frame's times are 1 and 2, and its seed is 0, because only the cluster knows the real ones.
+//
+// A result that is only shown is corrected by the cluster, but a folded one is stored. So it must not depend on those
+// made-up times. A user's handler need not report that the older change has lost, and may write a time into the value.
+// It is therefore called again, with other times and the sides swapped, and the results must agree.
 
-import { fromBase64, toBytes, toText } from "../encoding.js";
+import { fromBase64, parseJSON, stringifyJSON, toBytes, toText } from "../encoding.js";
+import { isContainer } from "./editing/pointer.js";
 import { PACKED_HANDLERS } from "./generated/handlers.js";
 import { areAllProse } from "./prose.js";
 import { sha256Hex } from "./tasks.js";
-import { deflate } from "./wire.js";
+import { deflate, isEqual } from "./wire.js";
 
 /**
  * @typedef {object} Edit
@@ -35,6 +40,8 @@ import { deflate } from "./wire.js";
  * @typedef {{value?: Uint8Array | null, overlaps?: string[]}} Verdict
  */
 
+/** @typedef {(edit: Edit, metadata?: Metadata) => Verdict} Run */
+
 /** @typedef {WebAssembly.Module | BufferSource | URL | string} ModuleSource A module, its bytes, or its URL. */
 
 const ABI_VERSION = 1;
@@ -45,7 +52,13 @@ const MAX_FRAME_BYTES = 32 << 20;
 const MAX_VALUE_BYTES = 8 << 20;
 const MAX_OVERLAP_BYTES = 4 << 10;
 
-const Frame = { SIZE: 0, VERSIONS: 4, KEY: 8, CONFIG: 16, NOW: 24, OUT: 40, REPLY: 48, AUX: 56, FLAGS: 60 };
+/** @typedef {{times: bigint[], origins: number[], seed: number}} Metadata What a frame has besides the values. */
+/** @type {Metadata} */
+const USUAL_METADATA = { times: [1n, 2n], origins: [1, 2], seed: 0 };
+/** @type {Metadata} Its times are years apart. */
+const OTHER_METADATA = { times: [1600000000000n << 16n, 1700000000000n << 16n], origins: [3, 4], seed: 1 };
+
+const Frame = { SIZE: 0, VERSIONS: 4, KEY: 8, CONFIG: 16, NOW: 24, SEED: 32, OUT: 40, REPLY: 48, AUX: 56, FLAGS: 60 };
 const Version = { TIME: 0, ORIGIN: 8, VALUE: 16, FLAGS: 24 };
 const Flag = { DELETE: 1, BASE: 1, NEW: 2 };
 const Status = { SET: 1, DELETE: 2, PICK: 3 };
@@ -62,30 +75,69 @@ export async function loadHandler(name, { module, onTrap } = {}) {
   const { compiled, hash } = await compile(module ?? await builtIn(name));
   const version = instantiate(compiled).kv_abi_version?.();
   if (version !== ABI_VERSION) throw new TypeError(`the module for ${name} is not a handler of ABI version ${ABI_VERSION}`);
-  /** @type {(edit: Edit) => Verdict} */
-  const run = (edit) => {
+  /** @type {Run} */
+  const run = (edit, metadata = USUAL_METADATA) => {
     try {
-      return merge(instantiate(compiled), edit); // a new instance, so that no call depends on an earlier one
+      return merge(instantiate(compiled), edit, metadata); // a new instance, so that no call depends on an earlier one
     } catch (error) {
       onTrap?.(error);
       return {};
     }
   };
+  /** @type {Run} */
+  const runToStore = Object.hasOwn(PACKED_HANDLERS, name) ? run : (edit) => runChecked(run, edit);
   return {
     hash,
     merge: (edit) => run(edit).value,
     fold(edit) {
-      const { value, overlaps } = run(edit);
+      const { value, overlaps } = runToStore(edit);
       if (!value || !overlaps) return undefined;
       const config = toText(toBytes(edit.config ?? ""));
       const hasBoth = overlaps.length === 0 || areAllProse(name, config, overlaps, [edit.shown, edit.value, edit.seen]);
       return hasBoth ? { value, overlaps } : undefined;
     },
     overwrite(edit) {
-      const { value, overlaps } = run(edit);
+      const { value, overlaps } = runToStore(edit);
       return value && overlaps ? { value, overlaps } : undefined;
     },
   };
+}
+
+/**
+ * Runs a user's handler. If it has silently chosen a side by its age, the whole value is an overlap. If its result
+ * depends on the times themselves, there is none.
+ * @param {Run} run
+ * @param {Edit} edit
+ * @returns {Verdict}
+ */
+function runChecked(run, edit) {
+  const verdict = run(edit), { value, overlaps } = verdict;
+  if (!value || !overlaps) return verdict;
+  const agreesWith = (/** @type {Edit} */ other) => isSameDocument(value, run(other, OTHER_METADATA).value);
+  if (agreesWith({ ...edit, shown: edit.value, value: edit.shown })) return verdict;
+  return agreesWith(edit) ? { value, overlaps: overlaps.length > 0 ? overlaps : [""] } : {};
+}
+
+/**
+ * Reports whether two results differ at most in the order of JSON members.
+ * @param {Uint8Array} one
+ * @param {Verdict["value"]} other
+ */
+function isSameDocument(one, other) {
+  if (!other) return false;
+  if (isEqual(one, other)) return true;
+  try {
+    return stringifyJSON(sortMembers(parseJSON(toText(one)))) === stringifyJSON(sortMembers(parseJSON(toText(other))));
+  } catch {
+    return false; // they are not JSON
+  }
+}
+
+/** @type {(value: any) => unknown} */
+function sortMembers(value) {
+  if (Array.isArray(value)) return value.map(sortMembers);
+  if (!isContainer(value)) return value;
+  return Object.fromEntries(Object.keys(value).sort().map((name) => [name, sortMembers(value[name])]));
 }
 
 /** @param {string} name */
@@ -171,10 +223,11 @@ function systemCalls(memory) {
 /**
  * @param {Record<string, any>} guest
  * @param {Edit} edit
+ * @param {Metadata} metadata
  * @returns {Verdict}
  */
-function merge(guest, edit) {
-  const frame = writeFrame(guest, edit);
+function merge(guest, edit, metadata) {
+  const frame = writeFrame(guest, edit, metadata);
   const status = guest.handle_conflict(frame);
   const header = new DataView(guest.memory.buffer, frame, HEADER_BYTES); // the call may have replaced the buffer
   if (status === Status.DELETE) return { value: null };
@@ -201,8 +254,9 @@ function readOverlaps(header) {
  * Writes the two versions and their base into the guest's memory, and returns the frame's address.
  * @param {Record<string, any>} guest
  * @param {Edit} edit
+ * @param {Metadata} metadata
  */
-function writeFrame(guest, { key, shown, value, seen, config }) {
+function writeFrame(guest, { key, shown, value, seen, config }, { times, origins, seed }) {
   const versions = seen ? [shown, value, seen] : [shown, value];
   const recordOf = (/** @type {number} */ i) => HEADER_BYTES + VERSION_BYTES * i;
   const blobs = [{ field: Frame.KEY, bytes: toBytes(key) }];
@@ -219,11 +273,12 @@ function writeFrame(guest, { key, shown, value, seen, config }) {
 
   put(Frame.SIZE, size);
   put(Frame.VERSIONS, 2);
-  put(Frame.NOW, 2);
+  view.setBigUint64(Frame.NOW, times[1], true);
+  put(Frame.SEED, seed);
   put(Frame.FLAGS, seen ? Flag.BASE : Flag.NEW);
   for (const i of [0, 1]) {
-    put(recordOf(i) + Version.TIME, i + 1);
-    put(recordOf(i) + Version.ORIGIN, i + 1);
+    view.setBigUint64(recordOf(i) + Version.TIME, times[i], true);
+    put(recordOf(i) + Version.ORIGIN, origins[i]);
     put(recordOf(i) + Version.FLAGS, versions[i] ? 0 : Flag.DELETE);
   }
   let offset = recordOf(versions.length);

@@ -71,11 +71,11 @@ export class DeviceTable extends TableHistory {
 
   /**
    * @param {Data} key
-   * @param {Abortable & {onError?: (error: Error) => void}} [options]
+   * @param {Abortable & {onError?: (error: Error) => void, text?: boolean}} [options]
    */
-  async edit(key, { signal, onError } = {}) {
+  async edit(key, { signal, onError, text } = {}) {
     const table = this.forTyping(), entry = await table.get(key, { signal });
-    const isText = this.#store.database.meta.tables.get(this.name)?.copy?.handler === "text-merge";
+    const isText = text ?? this.#store.database.meta.tables.get(this.name)?.copy?.handler === "text-merge";
     return new Editor(table, entry, { isText, onError, rebase: this.#rebase.bind(this) });
   }
 

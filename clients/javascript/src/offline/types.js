@@ -150,8 +150,9 @@
  * @typedef {object} Table
  * @property {string} name
  * @property {(key: Data, options?: Abortable) => Promise<Entry>} get An absent key has an entry whose `exists` is false.
- * @property {<T = any>(key: Data, options?: Abortable & Reporting) => Promise<Editor<T>>} edit Returns an editor, which
- *   follows the key and saves its changes until it is closed.
+ * @property {<T = any>(key: Data, options?: Abortable & Reporting & {text?: boolean}) => Promise<Editor<T>>} edit
+ *   Returns an editor, which follows the key and saves its changes until it is closed. With `text`, which is the
+ *   default for text-merge, its value is a string instead of parsed JSON.
  * @property {(range?: Range & Abortable) => AsyncGenerator<Entry, void>} scan
  * @property {(seen: Entry | StoredEntry, value: Value, options?: {ttl?: TTL}) => Promise<Entry>} save Returns an entry
  *   with the caller's own value, for the editor's next save. Fails with "stale_context" if `seen` has a discarded edit.
