@@ -17,6 +17,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/device/lost"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/format/mergecheck"
 	"github.com/kvnode/kvnode/internal/format/readinfo"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -264,14 +265,29 @@ func (e *Engine) mergeLostOnce(ctx context.Context, k *lostKey, entry *lost.Entr
 	if err != nil || !bytes.Equal(once, twice) {
 		return nil, cmp.Or(err, errChangedSinceLoss)
 	}
-	if bytes.Equal(once, k.shown.Value) && !bytes.Equal(once, entry.Value) {
-		// A handler such as lww reports no overlap when it discards the older side.
-		asNewer, err := e.mergeLost(ctx, k.table, once, entry, true)
-		if err != nil || bytes.Equal(asNewer, entry.Value) {
-			return nil, cmp.Or(err, errChangedSinceLoss)
-		}
+	if err := e.checkKeepsBothSides(ctx, k, entry, once); err != nil {
+		return nil, err
 	}
 	return once, nil
+}
+
+// checkKeepsBothSides refuses a merge in which a change has lost because of its time. The lost entry has a price and a
+// note, and the key has got another price since. A handler that lets the newest win may report no overlap, but it gives
+// another result when the sides are swapped.
+func (e *Engine) checkKeepsBothSides(ctx context.Context, k *lostKey, entry *lost.Entry, merged []byte) error {
+	swapped, err := e.mergeLost(ctx, k.table, k.shown.Value, entry, true)
+	switch {
+	case err != nil, mergecheck.Equal(merged, swapped):
+		return err
+	case !mergecheck.EqualInAnyOrder(merged, swapped):
+		return errChangedSinceLoss
+	}
+	// Both sides have added to a list, or both have reordered it. Only in the second case does the entry still change it.
+	again, err := e.mergeLost(ctx, k.table, merged, entry, true)
+	if err != nil || !mergecheck.Equal(merged, again) {
+		return cmp.Or(err, errChangedSinceLoss)
+	}
+	return nil
 }
 
 func (e *Engine) mergeLost(ctx context.Context, t *table, present []byte, entry *lost.Entry, isEntryNewer bool) ([]byte, error) {

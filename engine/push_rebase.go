@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/receipt"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/format/mergecheck"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -21,6 +22,9 @@ import (
 
 // errDiscardedBase needs a person, since only they can say what the key should be.
 var errDiscardedBase = errors.New("the value contains an edit that was discarded, and cannot be written without it")
+
+var errTakesFromBase = fmt.Errorf("%w, because the handler takes more from the write than its change: "+
+	"discard the write, and edit the key again", errDiscardedBase)
 
 // rebase applies the change of one pushed write.
 type rebase struct {
@@ -140,8 +144,45 @@ func (rb *rebase) applyChange(ctx context.Context, entry *Entry, versions []repl
 		return nil, fmt.Errorf("%w, because the handler gives no value (%s): discard the write, and edit the key again",
 			errDiscardedBase, cmp.Or(v.reason, v.verdict))
 	}
+	if err := rb.checkTakesOnlyChange(ctx, entry.Value, v); err != nil {
+		return nil, err
+	}
 	rb.result = v
 	return v.value, checkValue(w.Key, v.value)
+}
+
+// checkTakesOnlyChange refuses a merge that may contain the discarded edit. A sale is discarded, and the next write has
+// changed the note. A handler such as lww takes that write whole, with the sale.
+func (rb *rebase) checkTakesOnlyChange(ctx context.Context, present []byte, merged view) error {
+	values := mergecheck.Rebase{Base: rb.base, Edited: rb.ws[0].Value, Present: present, Merged: merged.value, Overlaps: merged.overlaps.places}
+	switch {
+	case bytes.Equal(merged.value, present):
+		return nil
+	case values.TakesFromBase():
+		return errTakesFromBase
+	case values.HasPlaces():
+		return nil
+	}
+	// In any other format, a write that changes nothing must leave the key as it is, or as the handler rewrites it anyway.
+	withBase, err := rb.mergeUnchanged(ctx, rb.base)
+	if err != nil || withBase.state != Resolved || mergecheck.Equal(withBase.value, present) {
+		return err
+	}
+	rewritten, err := rb.mergeUnchanged(ctx, present)
+	if err != nil || !mergecheck.Equal(withBase.value, rewritten.value) {
+		return cmp.Or(err, errTakesFromBase)
+	}
+	return nil
+}
+
+// mergeUnchanged repeats the job for a write that has read a value, and saved it as it was.
+func (rb *rebase) mergeUnchanged(ctx context.Context, value []byte) (view, error) {
+	job := rb.job
+	job.versions = slices.Clone(job.versions)
+	job.versions[1].Value = value
+	job.origin = origin{base: &replica.Ancestor{Version: replica.Version{Value: value}}}
+	job.previewed = nil
+	return rb.engine.shared.loader.run(ctx, job)
 }
 
 // overlapsToKeep returns the overlaps of the rebase, and those of the entry, which only the node has read.

@@ -11,7 +11,8 @@
 //
 // Many devices may have the same entry, so recovering it is a conditional write whose repetition changes nothing. If
 // the key is still as it was restored, it gets the entry's value. Otherwise the handler merges the two, and the result
-// is written only if there is no overlap, and if merging the entry once more would leave it as it is.
+// is written only if there is no overlap, if it does not depend on which side is newer, and if merging the entry once
+// more would leave it as it is.
 package lost
 
 import (

@@ -74,11 +74,16 @@ func (k *pushedKey) writeOf(writer byte, e timedEdit, base []byte, read push.Ans
 	return w
 }
 
-func (k *pushedKey) send(w push.Write) (answer push.Answer) {
+func (k *pushedKey) answerTo(w push.Write) (answer push.Answer) {
 	await(k.t, func() bool {
 		answer = must(k.sender.Send(k.t.Context(), push.Request{Writes: []push.Write{w}}))[0]
 		return answer.Outcome != push.Later
 	})
+	return answer
+}
+
+func (k *pushedKey) send(w push.Write) push.Answer {
+	answer := k.answerTo(w)
 	require.Equal(k.t, push.Delivered, answer.Outcome, answer.Message)
 	return answer
 }
@@ -217,6 +222,7 @@ func TestQueuedEditsGiveTheSameResultAsSeparateOnes(t *testing.T) {
 	visible.Deletes = kv.VisibleDeletes
 	for name, o := range map[string]kv.TableOptions{
 		"json-merge": stockOptions(), "visible deletes": visible, "lww": {Handler: "lww", Merge: kv.MergeThreeWay},
+		"no overlaps": {Handler: "json-merge", HandlerConfig: new(`{"/price":"newest","/n":"max"}`)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
