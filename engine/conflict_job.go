@@ -27,7 +27,7 @@ type Job struct {
 	// isRoutine is the result of sharedState.isRoutineMerge. The job then has no origin.
 	isRoutine bool
 	// rules are read once, so that the result is cached under those that have produced it.
-	rules merge.Rules
+	rules planRules
 
 	origin
 }

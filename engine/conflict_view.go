@@ -139,7 +139,7 @@ type viewRules struct {
 	unresolved Policy
 	deletes    kv.Deletes
 	expiry     replica.ExpiryRule
-	plan       merge.Rules
+	plan       planRules
 }
 
 // looseViews decides when viewCache.drop reallocates the map: when it has held at least this many
@@ -152,7 +152,7 @@ type viewInput struct {
 	siblings, handler string
 	deletes           kv.Deletes
 	isNew, hasBase    bool
-	rules             merge.Rules
+	rules             planRules
 }
 
 type cachedView struct {

@@ -88,13 +88,24 @@ func (j Job) lacksHistory() bool {
 	return errors.Is(err, merge.ErrIncomplete)
 }
 
+// planRules say how a table's plans are carried out.
+type planRules struct {
+	merge.Rules
+
+	// comparesUndos finds an undo that must be skipped without the handler's help; see edit_plan_undo.go.
+	comparesUndos bool
+}
+
 // planRules returns the rules of a table's plans. They are those of the oldest member, which would otherwise get
 // another result.
-func (sh *sharedState) planRules(t *table) merge.Rules {
-	return merge.Rules{
-		HidesDeletes:    t.options.Deletes != VisibleDeletes,
-		WinnerKeepsTime: t.options.Deletes == VisibleDeletes && !sh.store.hasOlderMember.Load(),
-		IgnoresNotes:    sh.store.hasPeerBefore(level15),
+func (sh *sharedState) planRules(t *table) planRules {
+	return planRules{
+		Rules: merge.Rules{
+			HidesDeletes:    t.options.Deletes != VisibleDeletes,
+			WinnerKeepsTime: t.options.Deletes == VisibleDeletes && !sh.store.hasOlderMember.Load(),
+			IgnoresNotes:    sh.store.hasPeerBefore(level15),
+		},
+		comparesUndos: !sh.store.hasPeerBefore(level16),
 	}
 }
 
@@ -120,7 +131,8 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 	}
 	run := planRun{key: j.key, loaded: loaded, plugin: j.handler.Plugin, calls: &mergeCalls{unlisted: overlap.Describer{Config: j.handler.Config}}}
 	run.overlaps.Config = j.handler.Config
-	result, err := plan.Run(j.rules, func(older, newer, base merge.Version, stamps merge.Stamps) (merge.Value, error) {
+	run.comparesUndos = j.rules.comparesUndos && needsUndosCompared(j.handler.Plugin)
+	result, err := plan.Run(j.rules.Rules, func(older, newer, base merge.Version, stamps merge.Stamps) (merge.Value, error) {
 		if j.t.hasTypedValues() {
 			return run.callWhole(ctx, older, newer, base)
 		}
@@ -168,7 +180,8 @@ type planRun struct {
 	origin origin // of the last call
 	calls  *mergeCalls
 
-	overlaps overlap.Places
+	overlaps      overlap.Places
+	comparesUndos bool
 }
 
 func (r *planRun) call(ctx context.Context, older, newer, base merge.Version, stamps merge.Stamps) (merge.Value, error) {
@@ -176,11 +189,8 @@ func (r *planRun) call(ctx context.Context, older, newer, base merge.Version, st
 	c := mergeCall{versions: versions, base: handlerVersion(base), stamps: stamps}
 	r.origin = c.origin()
 	verdict, err := runHandler(ctx, withStamps(r.loaded, stamps.List, stamps.Edit), r.key, versions[:], r.origin.given(), r.origin.isNew)
-	if stamps.Undo != 0 && len(verdict.Overlaps) > 0 { // see edit_plan_undo.go
-		var isSkipped bool
-		if isSkipped, err = r.doBothAdd(ctx, &c); isSkipped {
-			verdict.Value = versions[2-stamps.Undo].Value
-		}
+	if stamps.Undo != 0 && err == nil {
+		verdict, err = r.maybeSkipUndo(ctx, &c, verdict)
 	}
 	if err := r.record(c, verdict, err); err != nil {
 		return merge.Value{}, err

@@ -196,10 +196,11 @@ const unknownRules = 0
 func (sh *sharedState) viewRulesHash(t *table) uint64 {
 	t = sh.store.current(t)
 	rec, _ := sh.store.handler(t)
-	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, t.expiryRule(), merge.Rules{IgnoresNotes: true}}
+	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, t.expiryRule(), planRules{Rules: merge.Rules{IgnoresNotes: true}}}
 	if t.isThreeWay() {
 		r.plan = sh.planRules(t)
 		r.plan.IgnoresNotes = !sh.store.understands(level15) // so the hash stays while an older member restarts
+		r.plan.comparesUndos = sh.store.understands(level16) && needsUndosCompared(rec.Plugin)
 	}
 	return t.views.rulesHash.of(r, func() uint64 {
 		text := fmt.Append(nil, handlerText(r.handler), r.unresolved, r.deletes, true) // all releases must hash the same text
@@ -208,6 +209,9 @@ func (sh *sharedState) viewRulesHash(t *table) uint64 {
 		}
 		if !r.plan.IgnoresNotes {
 			text = append(text, " notes"...)
+		}
+		if r.plan.comparesUndos {
+			text = append(text, " compares undos"...)
 		}
 		// ExpireWithLast is the seed 0, which gives the hash that earlier releases compute.
 		return xxh3.HashSeed(text, uint64(r.expiry)) | 1

@@ -54,3 +54,22 @@ func TestReformattingDropsNoField(t *testing.T) {
 	require.True(t, mergecheck.IsReformatted(value, []byte(`{"tags":[1,2],"a":1,"amount":1}`)))
 	require.False(t, mergecheck.IsReformatted(value, []byte(`{"tags":[1,2],"amount":1}`)))
 }
+
+func TestAddedTwiceFindsWhatAnUndoAndAnotherEditHaveBothPutBack(t *testing.T) {
+	for _, c := range []struct{ base, undo, other, merged, want string }{
+		{`{}`, `{"a":5}`, `{"a":6}`, `{"a":11}`, "/l/a"},
+		{`{}`, `{"a":5}`, `{"a":6}`, `{"a":5}`, "/l/a"},
+		{`{}`, `{"a":5,"b":1}`, `{"a":6}`, `{"a":6,"b":1}`, ""},
+		{`{"a":4}`, `{"a":5}`, `{"a":6}`, `{"a":7}`, ""},
+		{`[]`, `[{"id":1,"n":5}]`, `[{"id":1,"n":6}]`, `[{"id":1,"n":11}]`, "/l/0"},
+		{`[]`, `[{"sku":1,"n":5}]`, `[{"sku":1,"n":6}]`, `[{"sku":1,"n":11}]`, "/l"},
+		{`[]`, `[{"sku":1}]`, `[{"sku":2}]`, `[{"sku":1},{"sku":2}]`, ""},
+		{`[{"sku":1,"n":4}]`, `[{"sku":1,"n":5}]`, `[{"sku":1,"n":5}]`, `[{"sku":1,"n":6}]`, ""},
+		{`[]`, `["a","b"]`, `["a"]`, `["a","b"]`, ""},
+	} {
+		in := func(value string) []byte { return []byte(`{"l":` + value + `}`) }
+		place, found := mergecheck.ConcurrentUndo{Base: in(c.base), Undo: in(c.undo), Other: in(c.other), Merged: in(c.merged)}.AddedTwice()
+		require.Equal(t, c.want, place, c)
+		require.Equal(t, c.want != "", found, c)
+	}
+}

@@ -194,3 +194,26 @@ func TestRebaseDoesNotBringADiscardedEditBack(t *testing.T) {
 		}
 	})
 }
+
+// The json-merge of 0.2.0 stands for a user's handler that adds sums, and does not export list_changes.
+func TestUndoThatMeetsARevivalDoublesNothingUnderAUsersHandler(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	l, a, b := labWithHistory(t)
+	module := must(os.ReadFile(inRepo("plugins/builtin/previous/0.2.0/json-merge/json-merge.wasm")))
+	must(a.InstallPlugin(ctx, "own", module, kvnode.Limits{}))
+	config := must(a.Table(ctx, "stock")).Active.Config
+	must(a.AlterTable(ctx, "stock", kv.TableOptions{Handler: "own", Merge: kv.MergeThreeWay, HandlerConfig: &config}))
+	voted := newStockItem(t, a, "voted")
+	form := voted.read()
+	removal := voted.change(lampCard, "")
+	duringSplit(t, l, func() {
+		require.NoError(t, voted.undo(removal))
+		voted.at(b).save(form, `"votes":5`, `"votes":6`)
+		voted.at(b).change("old", "new")
+	})
+	for _, n := range []*kvnode.Node{a, b} {
+		voted.at(n).requireHas(`"votes":6`, "new")
+		require.NotEmpty(t, voted.at(n).read().Overlaps)
+	}
+}
