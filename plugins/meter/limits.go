@@ -13,7 +13,7 @@ const (
 	maxTables      = 16
 	maxGlobals     = 1 << 12
 	maxExports     = 1 << 16
-	maxSegments    = 1 << 16
+	maxSegments    = 100_000 // as many as browsers accept, and as Go's linker writes
 	maxElements    = 1 << 20 // entries of all element segments
 	maxLocals      = 50_000 - numScratch
 	maxAllLocals   = 1 << 23
