@@ -88,6 +88,8 @@ type Status struct {
 	// its bound. Both are 0 while there are no records.
 	HistoryBytes int64 `json:"history_bytes,omitempty"`
 	HistoryLimit int64 `json:"history_limit,omitempty"`
+	// NearLimits lists the limits of plugins that calls at this node have come near in the last 24 hours.
+	NearLimits []NearLimit `json:"near_limits,omitempty"`
 	// IndexBytes estimates the memory that the indexes of eventual tables take.
 	IndexBytes int64 `json:"index_bytes,omitempty"`
 	// Incarnations is the number of entries in the largest vector clock at this node, including

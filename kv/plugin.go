@@ -53,6 +53,16 @@ type Limits struct {
 // ZeroPerByte asks an installation for a limit per byte of zero, instead of the default.
 const ZeroPerByte uint64 = math.MaxUint64
 
+// NearLimit says that a call of a plugin has used at least 80% of a limit.
+type NearLimit struct {
+	// Plugin is NAME@NUMBER.
+	Plugin string `json:"plugin"`
+	// Limit is fuel, memory, output_bytes or max_value_bytes.
+	Limit string `json:"limit"`
+	// Percent is the most that a call has used. A merged value can have more than 100% of max_value_bytes.
+	Percent int `json:"percent"`
+}
+
 // Activation holds the choices that can accompany an activation.
 type Activation struct {
 	// Merge is the merge mode, as for MergeActivator. A shadow has none of its own.

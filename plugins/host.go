@@ -18,6 +18,7 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 
 	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/plugins/abi"
 	"github.com/kvnode/kvnode/plugins/meter"
 )
@@ -60,6 +61,8 @@ type Config struct {
 
 // Host checks and loads modules. It is safe for concurrent use.
 type Host struct {
+	hostMethods
+
 	config Config
 	// compiling is a semaphore that admits one compilation at a time, to bound their memory.
 	compiling chan struct{}
@@ -181,6 +184,7 @@ func (h *Host) Load(ctx context.Context, module []byte, l Limits) (*Module, erro
 		throttle: &throttle{logger: h.config.Logger, now: h.config.Now, limit: h.config.LinesPerSecond}, info: infoOf(module, prepared),
 		functions: newFunctionState(&prepared.Info, l, h.config), configErr: acceptsConfig(&prepared.Info),
 		large: newPool(1), largeTurn: h.largeTurn, budget: h.budget,
+		maxValueBytes: pluginlimits.Of(module).MaxValueBytes, peaks: &pluginlimits.Peaks{Now: h.config.Now},
 	}
 	m.info.Configurable = m.configErr == nil
 	m.info.ListsChanges = checkFunction(&prepared.Info, abi.ExportListChanges, "i:i") == nil

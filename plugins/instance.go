@@ -11,6 +11,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/experimental"
 
+	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/plugins/abi"
 	"github.com/kvnode/kvnode/plugins/meter"
 )
@@ -41,6 +42,8 @@ type instance struct {
 	stack   [1]uint64
 	console console
 	random  uint64
+	// peaks is the module's. It is nil during initialisation, which has other limits.
+	peaks *pluginlimits.Peaks
 	// broken means that a call trapped, so the instance must be discarded.
 	broken bool
 	// Under ResetNone, calls counts the instance's calls and sample is the number of the next one
@@ -110,6 +113,7 @@ func (i *instance) start(m *Module) error {
 		return err
 	}
 	i.save()
+	i.peaks = m.peaks
 	return nil
 }
 
@@ -236,6 +240,9 @@ func (i *instance) resolve(f *abi.Frame, size uint64, limits *Limits, v *Verdict
 	}
 	v.setFromOutput(&out, f, limits)
 	v.Fuel = i.used()
+	if v.Kind == Set {
+		i.peaks.Note(pluginlimits.Output, uint64(len(v.Value)), limits.OutputBytes)
+	}
 	return nil
 }
 
@@ -278,6 +285,8 @@ func (i *instance) call(f api.Function, arg uint32) (uint32, error) {
 	case err != nil:
 		return 0, i.trap(err)
 	}
+	i.peaks.Note(pluginlimits.Fuel, i.used(), i.budget)
+	i.peaks.Note(pluginlimits.Memory, i.memory.size, i.memory.limit)
 	return uint32(i.stack[0]), nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tetratelabs/wazero"
 
+	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
@@ -42,6 +43,9 @@ type Module struct {
 	// budget is the host's, and keptBytes what the code and the image count for in it.
 	budget    *budget
 	keptBytes int64
+	// maxValueBytes is the largest value that the module declares, or 0.
+	maxValueBytes int
+	peaks         *pluginlimits.Peaks
 
 	runtime  wazero.Runtime
 	compiled wazero.CompiledModule
@@ -66,7 +70,7 @@ func (m *Module) Limits() Limits { return m.limits }
 //
 // It returns a *Trap if the call was aborted, ErrHost if this node cannot run it now, and ErrInput
 // if the versions are not a valid conflict. Everything else is a Verdict, including an error
-// reported by the handler.
+// reported by the handler, and a call that was aborted on larger values than the module declares.
 func (m *Module) Resolve(ctx context.Context, in Input) (Verdict, error) {
 	if err := in.validate(); err != nil {
 		return Verdict{}, err
@@ -87,6 +91,9 @@ func (m *Module) Resolve(ctx context.Context, in Input) (Verdict, error) {
 	err := m.resolve(ctx, &frame, size, &v)
 	if err != nil {
 		err = m.retryInTurn(ctx, err, &frame, &v)
+	}
+	if m.maxValueBytes > 0 {
+		return m.applyMaxValue(ctx, &in, v, err)
 	}
 	return v, err
 }
@@ -121,6 +128,9 @@ func (m *Module) withPristine(ctx context.Context, frameBytes uint64, call func(
 		return err
 	}
 	err = call(i)
+	if err == nil {
+		pluginlimits.Record(ctx, pluginlimits.Call{InputBytes: frameBytes, Fuel: i.used(), MemoryBytes: i.memory.size})
+	}
 	m.release(i, p, err)
 	return err
 }

@@ -1,6 +1,7 @@
 package meter
 
-// Limits on what a module may declare. Real toolchains stay far below them. A module that exceeds
+// Limits on what a module may declare. Apart from Go's data segments, real modules stay far below them:
+// one of 6 MB with protobuf reaches a sixth of maxAllBranches, and less of the others. A module that exceeds
 // them would make a runtime allocate or compile out of proportion to its size; for example,
 // wazero's compile time is quadratic in a function's branches. Most of the other limits are at or
 // below those of the WebAssembly JavaScript API.

@@ -31,7 +31,7 @@ func (p Project) Build(ctx context.Context, output io.Writer) error {
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil:
-		return nil
+		return p.embedLimits()
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errors.Is(err, exec.ErrNotFound):

@@ -3,7 +3,6 @@ package project
 import (
 	"bytes"
 	"embed"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -53,6 +52,7 @@ func create(dir, name, lang string, overrides []string) (Project, []string, erro
 	if err != nil {
 		return p, nil, err
 	}
+	files[manifestFile] = p.manifest(overrides == nil)
 	if err := makeEmpty(dir); err != nil {
 		return p, nil, err
 	}
@@ -95,13 +95,9 @@ func write(file string, content []byte) error {
 	return os.WriteFile(file, content, mode)
 }
 
-// files returns the contents of all files of the project, keyed by slash-separated path.
+// files returns the contents of the project's files except kvnode.json, keyed by slash-separated path.
 func (p Project) files(l language) (map[string][]byte, error) {
-	manifest, err := json.MarshalIndent(p, "", "  ")
-	if err != nil {
-		return nil, err
-	}
-	files := map[string][]byte{manifestFile: append(manifest, '\n')}
+	files := map[string][]byte{}
 	for _, folder := range append([]string{"common"}, l.templates...) {
 		if err := p.expand(l, path.Join("templates", folder), files); err != nil {
 			return nil, err

@@ -4,17 +4,18 @@
 package project
 
 import (
+	"errors"
 	"fmt"
-	"os"
+	"io/fs"
 	"path/filepath"
 	"strings"
 
-	"github.com/kvnode/kvnode/input"
-	"github.com/kvnode/kvnode/internal/format/strictjson"
+	"github.com/kvnode/kvnode/internal/pluginlimits"
+	"github.com/kvnode/kvnode/internal/util/reword"
 )
 
 // manifestFile is the file that makes a folder a project.
-const manifestFile = "kvnode.json"
+const manifestFile = pluginlimits.ManifestFile
 
 // maxName is how long a name may be.
 const maxName = 128
@@ -34,17 +35,13 @@ type Project struct {
 
 // Open reads the project in a folder. It returns an ErrManifest that says what is wrong.
 func Open(dir string) (Project, error) {
-	p := Project{Dir: dir}
-	raw, err := os.ReadFile(filepath.Join(dir, manifestFile))
-	if err != nil {
+	m, err := pluginlimits.ReadManifest(dir)
+	p := Project{Dir: dir, Name: m.Name, Lang: m.Lang, Source: m.Source}
+	if errors.Is(err, fs.ErrNotExist) {
 		return p, fmt.Errorf("%w: %w", ErrManifest, err)
 	}
-	manifest, err := input.Document(raw)
-	if err != nil {
-		return p, fmt.Errorf("%w: %s: %w", ErrManifest, manifestFile, err)
-	}
-	if err := strictjson.Decode(manifest, &p); err != nil {
-		return p, fmt.Errorf("%w: %s: %w", ErrManifest, manifestFile, err)
+	if err != nil { // a mistake in the file is no reason to create a new project
+		return p, reword.As(err.Error(), ErrManifest, err)
 	}
 	if err := checkName(p.Name); err != nil {
 		return p, fmt.Errorf("%w: %s: %w", ErrManifest, manifestFile, err)

@@ -133,7 +133,7 @@ func resourceHogs() []Module {
 		{"a hundred tables", Refused, (&recipe{tables: slices.Repeat([][]byte{table}, 100)}).module()},
 		{"a million elements behind a table", Resolved, (&recipe{tables: [][]byte{table}, elements: [][]byte{entries}}).module()},
 		{"4,096 globals", Resolved, (&recipe{globals: slices.Repeat([][]byte{global}, 4096)}).module()},
-		{"65,536 data segments", Resolved, (&recipe{data: slices.Repeat([][]byte{passive}, 1<<16)}).module()},
+		{"100,000 data segments", Resolved, (&recipe{data: slices.Repeat([][]byte{passive}, 100_000)}).module()},
 	}
 }
 
