@@ -311,7 +311,8 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 	call := kv.CallOptionsOf(ctx)
 	dependsOnRead := o.Context != "" || o.Exists != nil
 	mayBeRepeated := call.Retry > 0 || call.IdempotencyKey != "" && t.isThreeWay()
-	if dependsOnRead || mayBeRepeated || t.ordersAtHome() || t.schema != nil {
+	needsCheck := t.schema != nil || e.shared.loader.maxValueFor(t, ws...) > 0
+	if dependsOnRead || mayBeRepeated || t.ordersAtHome() || needsCheck {
 		_, err := e.Put(ctx, table, []KV{{Key: key, Value: value}}, opts...)
 		return err
 	}

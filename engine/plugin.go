@@ -42,6 +42,9 @@ import (
 // If the plugin is some table's handler, a module that is installed again also becomes the newest of
 // its name. It keeps its number.
 //
+// Limits that the module declares replace the defaults. If l is zero, a new version keeps the limits of the
+// previous one, unless it declares others than that did.
+//
 // Errors: ErrBadPluginName, ErrBuiltinName, ErrBadModule, ErrBadLimits, ErrBadCheck, ErrOldMembers,
 // ErrNotReady.
 func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, l Limits, opts ...InstallOption) (PluginInfo, error) {
@@ -51,7 +54,10 @@ func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, 
 	if e.shared.reserveLeft(e.shared.marginBytes()) <= 0 { // a handler may be needed to resolve conflicts, but modules are data too
 		return PluginInfo{}, errMemoryFull(e.shared.cfg.Name)
 	}
-	info, err := e.installAfter(ctx, catalogue.Plugin{}, name, module, l, opts...)
+	if err := e.AwaitReady(ctx); err != nil {
+		return PluginInfo{}, err
+	}
+	info, err := e.installAfter(ctx, catalogue.Plugin{}, name, module, e.shared.limitsToInstall(name, module, l), opts...)
 	isHandler := len(info.Tables)+len(info.CandidateFor) > 0
 	if err != nil || !isHandler || info.Builtin {
 		return info, err
@@ -117,6 +123,9 @@ func (e *Engine) installAfter(
 		}
 	}
 	if err := e.AwaitReady(ctx); err != nil {
+		return PluginInfo{}, err
+	}
+	if err := e.shared.checkLoadableByAll(module); err != nil {
 		return PluginInfo{}, err
 	}
 	rec.Limits = e.shared.installedLimits(l)

@@ -40,7 +40,9 @@ type loader struct {
 	uses   uint64 // counts the calls of enter
 	// impure holds the SHA-256 of each module that was reported to be impure.
 	impure map[string]struct{}
-	closed bool
+	// maxValues caches the largest values of active modules, by SHA-256.
+	maxValues map[string]int
+	closed    bool
 }
 
 // moduleID is what a compiled module depends on.
@@ -61,7 +63,10 @@ type loadedModule struct {
 }
 
 func newLoader(s *store, r Resolver, now func() time.Time, report func(...Event)) *loader {
-	return &loader{store: s, resolver: r, now: now, report: report, loaded: map[moduleID]*loadedModule{}, impure: map[string]struct{}{}}
+	return &loader{
+		store: s, resolver: r, now: now, report: report,
+		loaded: map[moduleID]*loadedModule{}, impure: map[string]struct{}{}, maxValues: map[string]int{},
+	}
 }
 
 func (l *loader) rewriter() int { return l.resolver.Rewriter() }
@@ -93,7 +98,7 @@ func (l *loader) run(ctx context.Context, job Job) (view, error) {
 // call runs the job once. The view has the duration even if there is an error.
 func (l *loader) call(ctx context.Context, loaded LoadedHandler, job Job) (view, error) {
 	begin := l.now()
-	w, err := job.resolveWith(ctx, loaded)
+	w, err := job.resolveWith(l.withTrapRule(ctx), loaded)
 	took := l.now().Sub(begin)
 	if trap, ok := asTrap(err); ok {
 		return view{took: took, calls: w.calls, fuel: w.fuel}, &Trap{Reason: validText(trap.Reason), Fuel: trap.Fuel}

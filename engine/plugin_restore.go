@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
@@ -194,9 +195,7 @@ func (sh *sharedState) keepsRollback(h archive.Handler) bool {
 
 // installRestored installs a module of the backup; see installAfter.
 func (o *restoration) installRestored(ctx context.Context, p *archive.Plugin, after catalogue.Plugin) error {
-	l := p.Limits
-	l.FuelPerByte, l.MemoryPerByte = tablerules.ExactPerByte(l.FuelPerByte), tablerules.ExactPerByte(l.MemoryPerByte)
-	info, err := o.engine.installAfter(ctx, after, p.Name, p.Module, l, WithCheck(p.Check))
+	info, err := o.engine.installAfter(ctx, after, p.Name, p.Module, pluginlimits.Exact(p.Limits), WithCheck(p.Check))
 	if err != nil {
 		return fmt.Errorf("restore the handler %s@%d: %w", p.Name, p.Number, err)
 	}

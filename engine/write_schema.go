@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/internal/schema"
 	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/internal/util/reword"
@@ -39,9 +40,13 @@ type valueChecker struct {
 	memory  *memlimit.Limit
 	// needsUTF8 is set if an end user writes what others read as text.
 	needsUTF8 bool
+	// maxValueBytes is the largest value of the table's handler, or 0 if no write exceeds it.
+	maxValueBytes int
 }
 
-func (c valueChecker) isNeeded() bool { return c.schema != nil || c.endUser != nil }
+func (c valueChecker) isNeeded() bool {
+	return c.schema != nil || c.endUser != nil || c.maxValueBytes > 0
+}
 
 // checkerOf gives an end user's values the schema true in a table that json-merge would fail to merge otherwise.
 // One such value would leave a key that others share without a result.
@@ -97,6 +102,7 @@ func (c valueChecker) reserve(ctx context.Context, rules *schema.Schema, value [
 // A write that already counts passes, since those may have changed since its first attempt.
 func (e *Engine) checkWrites(ctx context.Context, t *table, ws []replica.Write, base *[]byte) error {
 	checker := e.shared.checkerOf(ctx, t)
+	checker.maxValueBytes = e.shared.loader.maxValueFor(t, ws...)
 	if !checker.isNeeded() {
 		return nil
 	}
@@ -140,8 +146,12 @@ func (e *Engine) alreadyCounts(ctx context.Context, t *table, w replica.Write) (
 	return t.hasAttempt(w), nil
 }
 
-// checkRevision passes on the result of a revision of an entry, unless its write breaks the schema.
-func (t *table) checkRevision(there Entry, w replica.Write, err error) (replica.Write, error) {
+// checkRevision passes on the result of a revision of an entry, unless its write breaks the schema or is too large
+// for the handler.
+func (sh *sharedState) checkRevision(t *table, there Entry, w replica.Write, err error) (replica.Write, error) {
+	if err == nil {
+		err = pluginlimits.CheckWrite(there.Key, len(w.Value), sh.loader.maxValueFor(t, w), func() int { return len(there.Value) })
+	}
 	if t.schema == nil || err != nil {
 		return w, err
 	}
@@ -154,6 +164,7 @@ func (t *table) checkRevision(there Entry, w replica.Write, err error) (replica.
 // which may be just the edit that broke the schema.
 func (e *Engine) checkPushed(ctx context.Context, t *table, w replica.Write, pushed *push.Write) error {
 	checker := e.shared.checkerOf(ctx, t)
+	checker.maxValueBytes = e.shared.loader.maxValueFor(t, w)
 	if !checker.isNeeded() {
 		return nil
 	}
@@ -166,6 +177,9 @@ func (e *Engine) checkPushed(ctx context.Context, t *table, w replica.Write, pus
 
 // check checks the values of one write. It calls read only if one of them is not valid.
 func (c valueChecker) check(ctx context.Context, w replica.Write, base *[]byte, read func() Entry) error {
+	if err := pluginlimits.CheckWrite(w.Key, largestValueOf(&w), c.maxValueBytes, func() int { return len(read().Value) }); err != nil {
+		return err
+	}
 	if c.endUser == nil {
 		return c.checkSchema(w, base, read)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/journal"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -15,7 +16,7 @@ var errTakesNoHandler = fmt.Errorf("%w: strong tables and content tables run no 
 // ModuleReplayer runs a module that is not installed on recorded conflicts.
 type ModuleReplayer = func(ctx context.Context, module []byte, l kv.Limits, conflicts []kv.Conflict) ([]kv.Replayed, error)
 
-// ReplayModule is Replay for a module that is not installed, with the default limits. It replays the
+// ReplayModule is Replay for a module that is not installed, with the limits that it would get. It replays the
 // table's newest conflicts, or all recorded ones if limit is zero. Calls run one at a time, because
 // each compiles its module outside the node's budget for plugins.
 func (v View) ReplayModule(ctx context.Context, table string, module []byte, limit int) ([]kv.Replayed, error) {
@@ -41,13 +42,14 @@ func (v View) ReplayModule(ctx context.Context, table string, module []byte, lim
 	if err != nil {
 		return nil, err
 	}
+	limits := pluginlimits.InheritedIn(ctx, g.store, table, module)
 	out := journal.Replays{All: []kv.Replayed{}}
 	for isFirst := true; isFirst || len(conflicts) > 0; isFirst = false { // a bad module is refused even without conflicts
 		var batch []kv.Conflict
 		if batch, conflicts, err = v.nextBatch(ctx, conflicts); err != nil {
 			return nil, err
 		}
-		replayed, err := g.replayModule(ctx, module, kv.Limits{}, batch)
+		replayed, err := g.replayModule(ctx, module, limits, batch)
 		if err != nil {
 			return nil, err
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/abi"
@@ -233,7 +233,7 @@ func replay(ctx context.Context, memory *memlimit.Limit, module []byte, l engine
 	}
 	defer func() { err = errors.Join(err, host.Close(context.WithoutCancel(ctx))) }()
 	r := Resolver{Host: host}
-	l = tablerules.InstalledLimits(l, r.Defaults())
+	l = pluginlimits.Of(module).Limits.Installed(l, r.Defaults())
 	if _, err := r.Check(ctx, module, l); err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -59,7 +60,11 @@ func (sh *commands) replay(ctx context.Context, client *rest.Client, q kv.Replay
 	if err != nil {
 		return nil, err
 	}
-	return kvnode.ReplayOffline(ctx, module, kv.Limits{}, conflicts)
+	table := q.Table
+	if len(conflicts) > 0 {
+		table = conflicts[0].Table
+	}
+	return kvnode.ReplayOffline(ctx, module, pluginlimits.InheritedIn(ctx, client, table, module), conflicts)
 }
 
 // recorded fetches the conflicts that a query selects.

@@ -131,7 +131,8 @@ func (sh *commands) put(c *cli.Context) error {
 
 func putError(c *cli.Context, table, key string, err error) error {
 	hint := ""
-	if errors.Is(err, kv.ErrValueTooLarge) {
+	isHandlersLimit := strings.Contains(err.Error(), "max_value_bytes") // that error has its own advice
+	if errors.Is(err, kv.ErrValueTooLarge) && !isHandlersLimit {
 		hint = "a table that is created with --copies takes values of up to 64 GiB"
 	}
 	if c.Bool("if-absent") && rest.ProblemOf(err).Code == "conflict" {
