@@ -3699,6 +3699,16 @@ components:
                     table: {type: string}
                     prefix: {type: string}
                     bytes: {type: integer}
+        near_limits:
+          type: array
+          description: The limits of plugins of which a call at this node has used at least 80% in the last 24 hours
+          items:
+            type: object
+            required: [plugin, limit, percent]
+            properties:
+              plugin: {type: string}
+              limit: {type: string, enum: [fuel, memory, output_bytes, max_value_bytes]}
+              percent: {type: integer}
         failing_issuers:
           type: object
           description: The identity providers whose keys the node cannot fetch, by name, and which keys it has instead. With empty, it has fetched a set without a usable key

@@ -241,6 +241,7 @@ func (h *Member) assess(m kv.Member, r Report, err error) {
 		h.assessMaintenance(r.Status)
 		h.noteReceipts(r.Status.Receipts)
 		h.noteHistory(r.Status)
+		h.noteNearLimits(r.Status.NearLimits)
 		h.assessMemory(r.Status)
 		h.noteUnresolved(r.Status.Unresolved)
 	}

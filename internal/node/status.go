@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/handlers"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -20,6 +21,9 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	status, err := e.Status(ctx)
 	if i := n.current.Load(); i != nil {
 		n.addSecurityStatus(i, &status)
+		if status.Ready { // listing the plugins would wait for that
+			status.NearLimits = handlers.NearLimits(ctx, e.Plugins, i.host, n.Functions.Host())
+		}
 		status.Ready, status.Content = status.Ready && i.contentLink.Ready(), i.contentLink.Status()
 		if problem := i.bus.Health(); problem != nil {
 			status.Network = problem.Error()

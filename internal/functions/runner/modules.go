@@ -44,6 +44,8 @@ type modules struct {
 	// before mu.
 	loadMu sync.Mutex
 	host   *plugins.Host
+	// startedHost is host, for callers that must not wait for a load.
+	startedHost atomic.Pointer[plugins.Host]
 
 	// mu guards the fields below, and module.bytes.
 	mu    sync.Mutex
@@ -148,6 +150,9 @@ func (ms *modules) compile(id moduleID) (*plugins.Module, error) {
 	return nil, fmt.Errorf("%w: this node cannot load it: %w", kv.ErrBadModule, err)
 }
 
+// Host returns the WebAssembly host, or nil before the first call.
+func (r *Runner) Host() *plugins.Host { return r.modules.startedHost.Load() }
+
 // openHost starts the WebAssembly host unless it is running. If the disk has failed, it starts the
 // host without a compilation cache.
 func (ms *modules) openHost() (err error) {
@@ -159,6 +164,7 @@ func (ms *modules) openHost() (err error) {
 		cfg.CacheDir = ""
 		ms.host, err = plugins.NewHost(cfg)
 	}
+	ms.startedHost.Store(ms.host)
 	return err
 }
 

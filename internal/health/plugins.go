@@ -1,0 +1,25 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/kvnode/kvnode/internal/pluginlimits"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// noteNearLimits warns before the calls of a plugin reach one of its limits.
+func (h *Member) noteNearLimits(all []kv.NearLimit) {
+	for _, n := range all {
+		effect, settings := "calls fail", n.Limit
+		switch n.Limit {
+		case pluginlimits.Fuel:
+			effect, settings = "it traps", "fuel or fuel_per_byte"
+		case pluginlimits.Memory:
+			effect, settings = "it traps", "memory_bytes or memory_per_byte"
+		case pluginlimits.ValueSize:
+			effect = "writes are refused"
+		}
+		h.warn(fmt.Sprintf("a call of plugin %s has reached %d%% of its %s limit, beyond which %s: raise %s in its kvnode.json, "+
+			"then build, install and activate it", n.Plugin, n.Percent, n.Limit, effect, settings))
+	}
+}
