@@ -24,7 +24,7 @@
 // from the sequences among the fixtures. If the plugin has only functions, the properties of handlers
 // are replaced by one: that it answers every conflict with an error.
 //
-// properties.go lists the properties. safety.go, algebra.go and scale.go test them. corpus.go,
+// properties.go lists the properties. safety.go, algebra.go, size.go and scale.go test them. corpus.go,
 // generate.go, mutate.go and hostile.go generate conflicts, and shrink.go minimises them. function.go
 // and function_inputs.go do the same for functions. threeway.go has the properties of three-way
 // handlers, history.go generates their histories, and parts.go the edits in those. stamps.go has those
@@ -39,6 +39,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/fixture"
@@ -65,7 +66,7 @@ var ErrConfig = errors.New("bad check configuration")
 type Config struct {
 	// Limits are those that the handler will be installed with. plugins.ResetNone adds the purity
 	// property. All other properties are tested with ResetStrict, which is what a node falls back
-	// to.
+	// to. The zero Limits mean those that the module declares.
 	Limits plugins.Limits
 	// Merge is the mode of the handler's tables. Empty means the module's default.
 	Merge kv.MergeMode
@@ -117,17 +118,26 @@ func Run(ctx context.Context, module []byte, c Config) (Report, error) {
 	if err != nil {
 		return Report{}, fmt.Errorf("%w: %w", plugins.ErrHost, err)
 	}
-	hosts := &hosts{module: module, limits: c.Limits, cache: dir}
+	declared := pluginlimits.Of(module)
+	if c.Limits == (plugins.Limits{}) {
+		l := declared.Limits.Fill(kv.Limits{}, kv.Limits{FuelPerByte: plugins.DefaultFuelPerByte, MemoryPerByte: plugins.DefaultMemoryPerByte})
+		c.Limits = plugins.Limits{
+			Fuel: l.Fuel, FuelPerByte: l.FuelPerByte, MemoryBytes: l.MemoryBytes, MemoryPerByte: l.MemoryPerByte,
+			OutputBytes: l.OutputBytes, Reset: plugins.Reset(l.Reset),
+		}
+	}
+	hosts := &hosts{module: module, declared: declared, limits: c.Limits, cache: dir}
 	report, err := hosts.run(ctx, c)
 	return report, errors.Join(err, hosts.close(context.WithoutCancel(ctx)), os.RemoveAll(dir))
 }
 
 // hosts owns everything that is loaded for one run.
 type hosts struct {
-	module []byte
-	limits plugins.Limits
-	cache  string
-	all    []*plugins.Host
+	module   []byte
+	declared pluginlimits.Declared
+	limits   plugins.Limits
+	cache    string
+	all      []*plugins.Host
 }
 
 func (h *hosts) run(ctx context.Context, c Config) (Report, error) {
@@ -146,7 +156,7 @@ func (h *hosts) run(ctx context.Context, c Config) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	return Examine(ctx, Subject{
+	return examineSubject(ctx, Subject{
 		Info: reused.Info(), Limits: reused.Limits(), Reused: reused, Interpreted: interpreted, Unreset: unreset, Doubt: unreset.Doubt,
 		Fresh: func(ctx context.Context) (fixture.Resolver, error) { return h.load(ctx, compiled, plugins.ResetStrict) },
 		WithFuel: func(ctx context.Context, fuel uint64) (fixture.Resolver, error) {
@@ -154,7 +164,7 @@ func (h *hosts) run(ctx context.Context, c Config) (Report, error) {
 			limits.Fuel, limits.FuelPerByte, limits.Reset = fuel, 0, plugins.ResetStrict
 			return h.loadWith(ctx, compiled, limits)
 		},
-	}, c)
+	}, c, &h.declared)
 }
 
 // load loads the module with the limits of the check and a reset mode.
@@ -183,8 +193,12 @@ func (h *hosts) close(ctx context.Context) error {
 }
 
 // Examine checks a handler that the caller has loaded. An error means that the check could not run,
-// not that the handler is at fault.
+// not that the handler is at fault. It leaves out the property size, which needs the module.
 func Examine(ctx context.Context, s Subject, c Config) (Report, error) {
+	return examineSubject(ctx, s, c, nil)
+}
+
+func examineSubject(ctx context.Context, s Subject, c Config, declared *pluginlimits.Declared) (Report, error) {
 	if c.Runs < 0 {
 		return Report{}, fmt.Errorf("%w: Runs is %d, want at least 0", ErrConfig, c.Runs)
 	}
@@ -211,7 +225,7 @@ func Examine(ctx context.Context, s Subject, c Config) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	k := &checker{subject: s, config: c, corpus: given, costliestLimit: s.Limits.Fuel}
+	k := &checker{subject: s, config: c, corpus: given, declared: declared, costliestLimit: s.Limits.Fuel}
 	if err := k.examineHandler(ctx, &report); err != nil {
 		return Report{}, err
 	}
@@ -281,7 +295,10 @@ func (k *checker) examineHandler(ctx context.Context, r *Report) error {
 		}
 		r.Laws = append(r.Laws, examined)
 	}
-	return k.conclude(ctx, r)
+	if err := k.conclude(ctx, r); err != nil || k.declared == nil {
+		return err
+	}
+	return k.examineSize(ctx, r)
 }
 
 // checker is the state of one check.
@@ -289,6 +306,8 @@ type checker struct {
 	subject Subject
 	config  Config
 	corpus  *corpus
+	// declared is nil if the module is not known.
+	declared *pluginlimits.Declared
 	// fresh holds resolvers that have served few calls.
 	fresh []fixture.Resolver
 	// fuel holds the fuel of each call that did not trap. interpreted is the interpreter's total.

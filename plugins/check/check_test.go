@@ -64,7 +64,7 @@ func TestRunChecksModules(t *testing.T) {
 	}{
 		"union":  {examples.Union(), 20_000_000, ""},
 		"newest": {examples.Newest(), 1000, "commutativity"},
-		"loop":   {examples.Loop(), 1000, "fuel scale"},
+		"loop":   {examples.Loop(), 1000, "fuel size scale"},
 		"cart":   {examples.Cart(), 20_000_000, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

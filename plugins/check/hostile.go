@@ -95,11 +95,15 @@ func (g *generator) confuseType(part any) any {
 	return pick(g.Rand, strange)
 }
 
-// large yields conflicts of two values, from 1 KiB to 1 MiB in steps of four. The key is marked as
-// new, so that handlers which refuse an unknown base still merge them.
-func large(_ *checker, g *generator) iter.Seq[plugins.Input] {
+// large yields conflicts of two values, from 1 KiB to 1 MiB or the declared largest value, in steps of four.
+// The key is marked as new, so that handlers which refuse an unknown base still merge them.
+func large(k *checker, g *generator) iter.Seq[plugins.Input] {
+	largest := 1 << 20
+	if k.declared != nil && k.declared.MaxValueBytes > 0 {
+		largest = min(largest, k.declared.MaxValueBytes)
+	}
 	return func(yield func(plugins.Input) bool) {
-		for size := 1 << 10; size <= 1<<20; size *= 4 {
+		for size := 1 << 10; size <= largest; size *= 4 {
 			in := g.conflict(2)
 			in.New = true
 			in.Versions[0].Value, in.Versions[1].Value = g.grown(size, 0), g.grown(size, 1)

@@ -122,7 +122,7 @@ func requiredProperties() []propertySpec {
 		},
 		{
 			name: propFuel, required: true, inputs: everyKind, test: testFuel,
-			rule: "no call runs out of fuel",
+			rule: "no call runs out of fuel on values of up to max_value_bytes",
 		},
 	}
 }

@@ -17,6 +17,8 @@ type measurement struct {
 	// bytes is the size of each value, and frameBytes that of the whole input.
 	bytes            int
 	frameBytes, fuel uint64
+	// start is the beginning of the first value.
+	start string
 	// trap is the reason of a trap, refusal the text of an error.
 	trap, refusal string
 	refused       bool
@@ -35,6 +37,7 @@ func (s measurement) fuelPerByte() uint64 {
 // measurementOf describes the outcome of a conflict of two large values.
 func measurementOf(in plugins.Input, o outcome) measurement {
 	s := measurement{bytes: min(len(in.Versions[0].Value), len(in.Versions[1].Value)), frameBytes: in.Size(), fuel: o.verdict.Fuel, trap: o.trap}
+	s.start = fmt.Sprintf("%.60q", in.Versions[0].Value)
 	if s.refused = o.trap == "" && o.verdict.Kind == plugins.Failed; s.refused {
 		s.refusal = o.verdict.Message
 	}

@@ -74,21 +74,6 @@ func limitFlags(more ...cli.Flag) []cli.Flag {
 	}, more...)
 }
 
-// offlineLimits returns the limits that a new installation with the flags of limitFlags would get.
-func offlineLimits(c *cli.Context) plugins.Limits {
-	l := plugins.Limits{
-		MemoryBytes: c.Uint64("memory-bytes"), Fuel: c.Uint64("fuel"), OutputBytes: c.Uint64("output-bytes"),
-		MemoryPerByte: c.Uint64("memory-per-byte"), FuelPerByte: c.Uint64("fuel-per-byte"), Reset: plugins.Reset(c.String("reset")),
-	}
-	if l.MemoryBytes == 0 && !c.IsSet("memory-per-byte") {
-		l.MemoryPerByte = plugins.DefaultMemoryPerByte
-	}
-	if l.Fuel == 0 && !c.IsSet("fuel-per-byte") {
-		l.FuelPerByte = plugins.DefaultFuelPerByte
-	}
-	return l
-}
-
 // offlineModule is a module with its limits and fixtures.
 type offlineModule struct {
 	file   string
@@ -119,7 +104,7 @@ func (sh *commands) offlineModule(c *cli.Context) (offlineModule, error) {
 	if err != nil {
 		return offlineModule{}, err
 	}
-	w := offlineModule{file: file, merge: kv.MergeMode(c.String("merge")), limits: offlineLimits(c)}
+	w := offlineModule{file: file, merge: kv.MergeMode(c.String("merge"))}
 	if w.merge == kv.MergeWhole { // the handler is called in the same way
 		w.merge = kv.MergeThreeWay
 	}
@@ -132,6 +117,7 @@ func (sh *commands) offlineModule(c *cli.Context) (offlineModule, error) {
 	if w.module, err = sh.ReadModule(c.Context, w.file); err != nil {
 		return w, err
 	}
+	w.limits = offlineLimits(w.module, askedLimits(c))
 	if w.cases, err = readFixtures(c.String("fixtures"), w.file); err != nil {
 		return w, fmt.Errorf("read the fixtures: %w", err)
 	}
@@ -301,6 +287,7 @@ func (sh *commands) pluginCheckCommand() *cli.Command {
 			&cli.StringFlag{Name: "recorded", Usage: "`FILE` of recorded conflicts, from 'kvnode conflict export'"},
 			&cli.IntFlag{Name: "runs", Value: check.DefaultRuns, Usage: "`NUMBER` of inputs to generate for each property"},
 			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random `SEED` for the generated inputs"},
+			&cli.BoolFlag{Name: "write-limits", Usage: "first raise the limits in kvnode.json and in the module to twice what the handler uses"},
 			&cli.BoolFlag{Name: "no-write", Usage: "do not write a report next to the module"},
 		),
 		Action: sh.pluginCheck,
@@ -325,6 +312,17 @@ func (sh *commands) pluginCheck(c *cli.Context) error {
 	if len(config.Fixtures)+len(config.Recorded) == 0 {
 		sh.Notef("kvnode: there are no fixtures, so arbitrary values are used: create fixtures.json next to the module")
 	}
+	if c.Bool("write-limits") {
+		if w.module, err = sh.writeLimits(c, w, config); err != nil {
+			return err
+		}
+		config.Limits = offlineLimits(w.module, kv.Limits{})
+	}
+	return sh.runCheck(c, w, config)
+}
+
+// runCheck checks the module, and prints and writes the report.
+func (sh *commands) runCheck(c *cli.Context, w offlineModule, config check.Config) error {
 	report, err := check.Run(c.Context, w.module, config)
 	if err != nil {
 		return fmt.Errorf("check %s: %w", shell.Quoted(w.file), err)
@@ -336,6 +334,7 @@ func (sh *commands) pluginCheck(c *cli.Context) error {
 		return fmt.Errorf("write the report: %w", err)
 	}
 	sh.noteMode(report)
+	sh.noteSize(report)
 	if !report.OK() {
 		return fmt.Errorf("%s: %s", w.file, report.Summary())
 	}

@@ -31,7 +31,8 @@ const propertyHelp = `Nodes rely on these required properties of a handler. 'Che
   determinism, interpreter: repeated, compiled and interpreted calls give the same verdict and use the same fuel.
   traps, deletes, base: ordinary conflicts do not trap, even with a delete or a malformed base.
   hostile: no input up to 16 KiB traps, including noise, deep nesting, huge numbers and 256 versions.
-  fuel: no call runs out of fuel.
+  fuel: no call runs out of fuel on values of up to max_value_bytes, which kvnode.json sets. The default is 100000.
+  size: the fixtures do not trap when they are grown to that size. JSON, YAML, protobuf and text can be grown. For other formats, add a fixture of at least 90% of that size.
   purity: with --reset none, a call does not depend on earlier ones.
 
 The others are recommended, and a good handler may violate them on purpose. "Newest wins", for example, is not commutative.

@@ -45,7 +45,8 @@ func (sh *commands) pluginCommand() *cli.Command {
 					"The modules of a name are numbered in order of installation. If both sides of a network split have used the same " +
 					"number, name a module by its SHA-256. Installing an earlier module again makes it the newest of its name only " +
 					"if the plugin is some table's handler. Restoring it from a backup never does.\n\n" + activateHelp + "\n\n" +
-					"The limits belong to the module. To change them, install the same file again with all the limits that you want: if " +
+					"Without flags, a new version keeps the limits of the previous one, except --reset, unless those in kvnode.json have changed. " +
+					"To change the limits of an installed module, install the same file again with all the limits that you want: if " +
 					"you pass any limit, the others return to their defaults. The open conflicts of the module's tables are then resolved " +
 					"again. Limits are rejected if they are too low for the module to start and to resolve two one-byte values. If both " +
 					"sides of a network split change the limits, the later change wins.\n\n" +
@@ -101,11 +102,13 @@ func (sh *commands) pluginInstall(c *cli.Context) error {
 		return err
 	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		info, err := sh.install(ctx, c, client, installation{name: name, module: module, limits: askedLimits(c), check: check})
+		limits := limitsToSend(ctx, client, module, askedLimits(c))
+		info, err := sh.install(ctx, c, client, installation{name: name, module: module, limits: limits, check: check})
 		if err != nil || c.Bool("dry-run") {
 			return err
 		}
 		sh.noteCheckResult(rest.NewInstalledJSON(info, check), file, outdated)
+		sh.noteLimits(ctx, client, info, module, askedLimits(c))
 		sh.noteNotActive(ctx, client, info)
 		sh.noteNotNewest(ctx, client, info)
 		if cases, _ := readFixtures("", file); slices.ContainsFunc(cases, fixture.Case.HasDelete) || checkedDeletes(check) {

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/project"
 )
@@ -125,7 +126,7 @@ func (sh *commands) pluginBuild(c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the module: %w", err)
 	}
-	w := offlineModule{file: p.Module(), module: module}
+	w := offlineModule{file: p.Module(), module: module, limits: offlineLimits(module, kv.Limits{})}
 	return sh.load(c.Context, w, false, func(m *plugins.Module) error { return sh.showBuilt(c, w.file, m.Info()) })
 }
 
@@ -143,7 +144,7 @@ func (sh *commands) showBuilt(c *cli.Context, file string, info plugins.Info) er
 
 // builtModuleHelp is appended to the help of commands that take a module.
 const builtModuleHelp = "If FILE is a project directory, the module that 'kvnode plugin build' built there " +
-	"is used. FILE defaults to the current directory."
+	"is used. FILE defaults to the current directory. Limits from the project's kvnode.json replace the defaults of the flags."
 
 // moduleFile resolves the operand FILE. If it is missing or a directory, the result is the built
 // module of the project there.
@@ -178,6 +179,9 @@ func (sh *commands) builtProject(dir string) (project.Project, error) {
 		return p, &shell.FileError{Message: shell.Printable(p.Module()) + " is not built yet: run: " + build}
 	case err != nil:
 		return p, fmt.Errorf("look for the module: %w", err)
+	}
+	if hasStaleLimits(p) {
+		sh.Notef("kvnode: warning: %s was not built with the limits that are now in kvnode.json\n  next: %s", p.Module(), build)
 	}
 	source, err := os.Stat(filepath.Join(dir, p.Source))
 	if err == nil && source.ModTime().After(module.ModTime()) {
