@@ -16,7 +16,7 @@ import (
 func (sh *sharedState) limitsToInstall(name string, module []byte, asked Limits) Limits {
 	declared := pluginlimits.Of(module).Limits
 	if modules := sh.store.modulesOf(name); asked == (Limits{}) && len(modules) > 0 {
-		previous, isAgain := sh.store.plugin(catalogue.Plugin{Name: name, SHA256: hashOf(module)}.Key())
+		previous, isAgain := sh.store.plugin(catalogue.PluginKey(name, hashOf(module)))
 		if !isAgain {
 			previous = modules[len(modules)-1]
 		}

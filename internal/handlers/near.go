@@ -45,8 +45,13 @@ func NearLimits(ctx context.Context, list func(context.Context) ([]kv.PluginInfo
 
 // isInUse reports whether a table runs the module, or whether it is the newest of its name, which functions run.
 func isInUse(p kv.PluginInfo, installed []kv.PluginInfo) bool {
-	isLater := func(other kv.PluginInfo) bool { return other.Name == p.Name && other.Number > p.Number }
-	return len(p.Tables)+len(p.Shadows) > 0 || !slices.ContainsFunc(installed, isLater)
+	newest := ""
+	for _, other := range installed {
+		if other.Name == p.Name {
+			newest = other.SHA256
+		}
+	}
+	return len(p.Tables)+len(p.Shadows) > 0 || p.SHA256 == newest
 }
 
 func isLoadedAs(p kv.PluginInfo, m *plugins.Module) bool {

@@ -100,13 +100,13 @@ func (sh *commands) installModule(ctx context.Context, client *rest.Client, in *
 	case needsModules && err != nil && !errors.Is(err, kv.ErrNoPlugin):
 		return kv.PluginInfo{}, err
 	case in.changes.DryRun:
-		return sh.predictModule(ctx, in)
+		return sh.predictModule(ctx, client, in)
 	}
 	return client.InstallPlugin(ctx, in.name, in.module, in.limits, kvnode.WithCheck(in.check))
 }
 
 // predictModule checks a module in this process, and describes it as a node would after installing it.
-func (sh *commands) predictModule(ctx context.Context, in *installation) (kv.PluginInfo, error) {
+func (sh *commands) predictModule(ctx context.Context, client *rest.Client, in *installation) (kv.PluginInfo, error) {
 	sum := sha256.Sum256(in.module)
 	sha := hex.EncodeToString(sum[:])
 	info, isKnown := in.find(sha)
@@ -123,7 +123,7 @@ func (sh *commands) predictModule(ctx context.Context, in *installation) (kv.Plu
 		}
 	}
 	if !isKnown || in.limits != (kv.Limits{}) {
-		info.Limits = tablerules.InstalledLimits(in.limits, handlers.Resolver{}.Defaults())
+		info.Limits = in.predictLimits(ctx, client)
 	}
 	host, err := sh.host(false)
 	if err != nil {

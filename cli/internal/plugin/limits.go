@@ -53,6 +53,17 @@ func limitsToSend(ctx context.Context, client *rest.Client, module []byte, asked
 	return declared.Fill(asked, defaultLimits())
 }
 
+// predictLimits returns the limits that a node would record for a new module, or for one that is given limits.
+func (in *installation) predictLimits(ctx context.Context, client *rest.Client) kv.Limits {
+	declared, asked := pluginlimits.Of(in.module).Limits, in.limits
+	if asked == (kv.Limits{}) && len(in.modules) > 0 {
+		previous := in.modules[len(in.modules)-1]
+		code, _ := client.ExportPlugin(ctx, previous.SHA256) // without it, declared limits win
+		asked = declared.Inherited(previous.Limits, code)
+	}
+	return declared.Installed(asked, defaultLimits())
+}
+
 // noteLimits says which limits an installed module has kept from earlier, or has lost since the previous version.
 func (sh *commands) noteLimits(ctx context.Context, client *rest.Client, info kv.PluginInfo, module []byte, asked kv.Limits) {
 	own := pluginlimits.Of(module).Limits.Installed(asked, defaultLimits())
@@ -62,7 +73,7 @@ func (sh *commands) noteLimits(ctx context.Context, client *rest.Client, info kv
 	}
 	modules, _ := client.Plugin(ctx, info.Name) // only for a note
 	at := slices.IndexFunc(modules, func(p kv.PluginInfo) bool { return p.SHA256 == info.SHA256 })
-	if at < 1 {
+	if at < 1 || modules[at-1].Number > info.Number { // after a revert, a later version comes first
 		return
 	}
 	previous := modules[at-1]
