@@ -43,5 +43,5 @@ func TestMaximumCallDepthIsUnchanged(t *testing.T) {
 		return err != nil
 	})
 	require.Equal(t, deepest, calls-1)
-	require.Contains(t, trap(t, m, conflict("k", string(generated.DeepInput(deepest+1)), "")).Reason, "stack")
+	require.Equal(t, "out of stack: calls nest too deep", trap(t, m, conflict("k", string(generated.DeepInput(deepest+1)), "")).Reason)
 }

@@ -255,6 +255,9 @@ func (g guest) log(stack []uint64) {
 // their size in bytes.
 func (g guest) abort(stack []uint64) {
 	reason := fmt.Sprintf("abort at line %d column %d", uint32(stack[2]), uint32(stack[3]))
+	if file := g.utf16(uint32(stack[1])); file != "" {
+		reason += " of " + file
+	}
 	if said := g.utf16(uint32(stack[0])); said != "" {
 		reason += ": " + said
 	}

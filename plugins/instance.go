@@ -20,6 +20,8 @@ import (
 type instance struct {
 	module api.Module
 	memory *linear
+	// moduleName is the one in the name section, with which stack traces qualify each function.
+	moduleName string
 	// alloc and handle are the exports kv_alloc and handle_conflict.
 	alloc, handle api.Function
 	// command and query are the exports of those names, or nil until they are first called.
@@ -85,6 +87,7 @@ func (m *Module) newInstance(frameBytes uint64, a *advance) (*instance, error) {
 	i.memory.limit = m.limits.memoryFor(0) // every instance must initialise alike
 	i.memory.charge = charge{budget: m.budget, advance: a}
 	i.console.out = m.throttle
+	i.moduleName = m.compiled.Name()
 	i.ctx = context.WithValue(context.Background(), instanceKey{}, i)
 	if err := i.start(m); err != nil {
 		return nil, errors.Join(err, i.close(i.ctx))
@@ -300,6 +303,10 @@ func (i *instance) trap(err error) *Trap {
 		t.Reason = fmt.Sprintf("out of fuel: more than %d units", i.budget)
 	case int32(i.depth.Get()) < 0:
 		t.Reason = "out of stack: calls nest too deep"
+	}
+	// After a runtime's panic message, the innermost functions are only those that abort.
+	if len(i.console.cause) == 0 {
+		t.Reason += backtraceSuffix(err, i.moduleName)
 	}
 	return t
 }

@@ -2,6 +2,7 @@
 # Builds the modules of this folder from their sources: build.sh [-o DIR] [NAME...]
 # Without names it builds all; without -o it replaces the committed ones. scripts/toolchains.sh installs what it needs.
 set -eu
+export KVNODE_STRIP=1
 cd "$(dirname "$0")"
 out=
 if [ "${1-}" = -o ]; then

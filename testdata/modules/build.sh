@@ -12,6 +12,8 @@ for wat in *.wat; do
 	# Some of them are wrong on purpose, so that the host can refuse them.
 	wat2wasm --no-check "$wat" -o "${wat%.wat}.wasm"
 done
+../../plugins/sdk/c/build.sh named.c named.wasm
+export KVNODE_STRIP=1
 ../../plugins/sdk/c/build.sh statics.c statics.wasm
 ../../plugins/sdk/c/build.sh stamped.c stamped.wasm
 ../../plugins/sdk/c/build.sh functions.c functions.wasm

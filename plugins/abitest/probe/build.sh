@@ -3,6 +3,7 @@
 # It replaces the committed ones, or with -o makes DIR/LANGUAGE.wasm. scripts/toolchains.sh installs what it needs; the probe in Go is
 # built by the tests.
 set -eu
+export KVNODE_STRIP=1
 out=
 [ "${1-}" != -o ] || out=$(cd "$2" && pwd)
 cd "$(dirname "$0")"

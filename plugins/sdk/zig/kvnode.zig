@@ -142,7 +142,7 @@ pub fn handler(comptime decide: anytype) void {
         }
 
         fn handleConflict(frame: *Frame) callconv(.C) i32 {
-            return frame.answer(decide(frame.conflict()));
+            return frame.answer(@call(ownFrame(decide), decide, .{frame.conflict()}));
         }
     };
     if (guest) {
@@ -150,6 +150,12 @@ pub fn handler(comptime decide: anytype) void {
         @export(alloc, .{ .name = "kv_alloc" });
         @export(exports.handleConflict, .{ .name = "handle_conflict" });
     }
+}
+
+/// Keeps a function from being inlined unless it asks for that, so that a trap can name it.
+fn ownFrame(comptime function: anytype) std.builtin.CallModifier {
+    const info = @typeInfo(@TypeOf(function));
+    return if (info == .Fn and info.Fn.calling_convention != .Inline) .never_inline else .auto;
 }
 
 /// Declares the handler three-way: given two versions and a base, it applies to one the change that the other made to the
