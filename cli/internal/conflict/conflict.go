@@ -215,7 +215,7 @@ func fillConflict(w *shell.TableWriter, f kv.Conflict) {
 		w.Row("value", shell.ValueCell(f.Value, f.Content))
 	}
 	if f.Reason != "" {
-		w.Row("reason", shell.Cell(shell.Reason(f.Reason)))
+		w.Row("reason", shell.ReasonCell(f.Reason))
 	}
 	if f.Recorded != nil {
 		w.Row("recorded", shell.Outcome(*f.Recorded))

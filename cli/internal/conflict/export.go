@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -235,7 +236,7 @@ func wantOf(o kv.Outcome, found plugins.Verdict) (want *fixture.Want, why string
 	case "keep":
 		return fixture.Expect(plugins.Verdict{Kind: plugins.Keep}), ""
 	case "error":
-		return fixture.Expect(plugins.Verdict{Kind: plugins.Failed, Message: o.Reason}), ""
+		return fixture.Expect(plugins.Verdict{Kind: plugins.Failed, Message: withoutSourceLine(o.Reason)}), ""
 	case "trap":
 		return nil, "the handler trapped"
 	case "policy":
@@ -244,3 +245,9 @@ func wantOf(o kv.Outcome, found plugins.Verdict) (want *fixture.Want, why string
 		return nil, "no handler has run on it"
 	}
 }
+
+// sourceLine is what the SDK for JavaScript appends to the message of an exception.
+var sourceLine = regexp.MustCompile(` \(at [^()]+:\d+\)$`)
+
+// withoutSourceLine returns the part of an error that stays the same when the handler's lines move.
+func withoutSourceLine(message string) string { return sourceLine.ReplaceAllString(message, "") }

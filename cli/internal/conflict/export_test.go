@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/format/fieldstamp"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/abi"
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
@@ -40,4 +41,9 @@ func TestATrapIsExportedOrTheSummarySaysWhereItsCallsAre(t *testing.T) {
 	f.Calls = []kv.MergeCall{{Versions: make([]kv.Version, 2), Verdict: kv.VerdictTrap}}
 	e.add(f, false)
 	require.Regexp(t, "^1 conflict written; 1 skipped, .*--addr of the merger", e.summary(""))
+}
+
+func TestAnExportedErrorDoesNotDependOnItsSourceLine(t *testing.T) {
+	want, _ := wantOf(kv.Outcome{Verdict: "error", Reason: "closed (at noon) (at lib/hours.ts:12)"}, plugins.Verdict{})
+	require.Equal(t, "closed (at noon)", want.Message)
 }

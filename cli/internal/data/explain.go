@@ -51,7 +51,7 @@ func (x explanation) fill(w *shell.TableWriter) {
 	}
 	w.Row("because", x.why())
 	if e.Reason != "" {
-		w.Row("reason", shell.Cell(shell.Reason(e.Reason)))
+		w.Row("reason", shell.ReasonCell(e.Reason))
 	}
 	w.Row("handler", x.resolver())
 	if e.Conflict != "" {

@@ -193,7 +193,7 @@ func fillEntry(w *shell.TableWriter, e kv.Entry) {
 		w.Row("value", shownValue(e, value))
 	}
 	if e.Reason != "" {
-		w.Row("reason", shell.Cell(shell.Reason(e.Reason)))
+		w.Row("reason", shell.ReasonCell(e.Reason))
 	}
 	switch {
 	case !e.Expires.IsZero():

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"strconv"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -70,7 +71,7 @@ func Outcome(o kv.Outcome) string {
 		line += " " + Cell(o.Value)
 	}
 	if o.Reason != "" {
-		line += ": " + Cell(Reason(o.Reason))
+		line += ": " + ReasonCell(o.Reason)
 	}
 	return line
 }
@@ -78,10 +79,23 @@ func Outcome(o kv.Outcome) string {
 // Reason returns the reason of a failed conflict for people. WebAssembly names the trap of a panic after
 // its instruction "unreachable", which would read like a fault of the network.
 func Reason(reason string) string {
-	if reason == "unreachable" {
-		return "the handler panicked or aborted (WebAssembly's 'unreachable' instruction)"
+	details, isAbort := strings.CutPrefix(reason, "unreachable")
+	switch {
+	case isAbort && strings.HasPrefix(details, ": panic"):
+		return strings.TrimPrefix(details, ": ")
+	case isAbort && (details == "" || strings.HasPrefix(details, " (")):
+		return "the handler panicked or aborted (WebAssembly's 'unreachable' instruction)" + details
 	}
 	return reason
+}
+
+// ReasonCell formats a [Reason] as a table cell. It is not truncated, because a crash's source line comes last.
+func ReasonCell(reason string) string {
+	text := Reason(reason)
+	if IsUnambiguous(text) {
+		return text
+	}
+	return strconv.Quote(text)
 }
 
 // StorageOf returns a table's storage, with the default filled in.

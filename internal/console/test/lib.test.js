@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { MAX_SHOWN_BYTES, printable, toLines } from "../static/lib/bytes.js";
 import { align } from "../static/lib/diff.js";
-import { shellQuote } from "../static/lib/format.js";
+import { explainReason, shellQuote } from "../static/lib/format.js";
 import { dataPercent, shownHealth, summarize } from "../static/lib/health.js";
 import { indentJSON, sortFields } from "../static/lib/json.js";
 import { parseMetrics, trafficBetween } from "../static/lib/metrics.js";
@@ -74,4 +74,9 @@ test("a full cache does not count as full memory", () => {
     dataPercent({ name: "a", cluster: "c", ready: true, uptime_ns: 1, restarts: 0, members: [], conflicts: 0, memory });
   assert.equal(percentOf({ limit: 200, data_limit: 100, data_bytes: 99, evictable_bytes: 50 }), 49);
   assert.equal(percentOf({ limit: 0, data_limit: 0, data_bytes: 99 }), undefined);
+});
+
+test("a trap is explained, and keeps its location", () => {
+  assert.equal(explainReason("unreachable: panic: no (at src/lib.rs:7)"), "panic: no (at src/lib.rs:7)");
+  assert.match(explainReason("unreachable (in merge)"), /^The handler panicked .* \(in merge\)$/);
 });

@@ -87,3 +87,13 @@ export function counterTotal(value) {
   }
   return numbers.format(total);
 }
+
+/**
+ * WebAssembly names the trap of a panic after its instruction "unreachable", which would read like a network fault.
+ * @param {string | undefined} reason
+ */
+export function explainReason(reason) {
+  const explanation = "The handler panicked or aborted (WebAssembly's 'unreachable' instruction)";
+  if (reason === "unreachable") return `${explanation}.`;
+  return reason?.replace(/^unreachable: (?=panic)/, "").replace(/^unreachable(?= \()/, explanation);
+}

@@ -1,6 +1,7 @@
 // Shows the states of conflicts and the verdicts of handlers.
 
 import { field, keyOf, printable } from "../lib/bytes.js";
+import { explainReason } from "../lib/format.js";
 import { comparison } from "./comparison.js";
 import { fill, h } from "./dom.js";
 import { url } from "./router.js";
@@ -66,13 +67,4 @@ export function differenceList(table, differences, title, firstTitle = "Recorded
       h("a", { href: url(["conflicts"], { table, id, show: "open" }) }, "Open the conflict"));
     return h("details", { id, ontoggle, open: i === 0 }, h("summary.mono", printable(keyOf(key))), body);
   });
-}
-
-/**
- * WebAssembly names the trap of a panic after its instruction "unreachable", which would read like a network fault.
- * @param {string | undefined} reason
- */
-export function explainReason(reason) {
-  if (reason !== "unreachable") return reason;
-  return "The handler panicked or aborted (WebAssembly's 'unreachable' instruction).";
 }

@@ -2,12 +2,11 @@
 
 import { client, get, may } from "../lib/api.js";
 import { keyOf, printable } from "../lib/bytes.js";
-import { clockTime, count } from "../lib/format.js";
+import { clockTime, count, explainReason } from "../lib/format.js";
 import { total } from "../lib/metrics.js";
 import { command } from "../ui/command.js";
 import { h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
-import { explainReason } from "../ui/outcome.js";
 import { url } from "../ui/router.js";
 import { badge, card, dataTable, empty, facts, pageHeading } from "../ui/widgets.js";
 import { callForm } from "./call.js";
