@@ -558,7 +558,7 @@ steps:
     in: [long]
     run: |
       scripts/toolchains.sh c cpp rust zig assemblyscript javascript wat
-      scripts/platform.sh go rust c cpp assemblyscript zig javascript wat
+      scripts/platform.sh go rust c cpp assemblyscript zig javascript typescript wat
     needs: [build]
     inputs: {}
     limit: 30m

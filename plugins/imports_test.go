@@ -47,13 +47,13 @@ func TestTrapsOfHostFunctionsSayWhy(t *testing.T) {
 func TestAPanicInGoIsATrapThatNamesIt(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	m := load(t, plugintest.BuildGo(t, "testdata/modules/maporder"), plugins.Limits{})
-	require.Equal(t, "exit status 2: panic: the key is trap", trap(t, m, conflict("trap", "a", "b")).Reason)
+	require.Equal(t, "exit status 2: panic: the key is trap (at main.go:31)", trap(t, m, conflict("trap", "a", "b")).Reason)
 }
 
 func TestATrapOfGoSaysWhyTheRuntimeEndsAndNotWhatWasPrintedBefore(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	m := load(t, plugintest.BuildGo(t, "testdata/modules/maporder"), plugins.Limits{})
-	require.Equal(t, "exit status 2: panic: the key is noisy", trap(t, m, conflict("noisy", "a", "b")).Reason)
+	require.Equal(t, "exit status 2: panic: the key is noisy (at main.go:34)", trap(t, m, conflict("noisy", "a", "b")).Reason)
 	require.Equal(t, "exit status 3: over", trap(t, m, conflict("exit", "a", "b")).Reason, "the last error line if there is no panic message")
 	require.Equal(t, "exit status 2: thread 'main' panicked at src/lib.rs:3:5: no such item", trap(t, m, conflict("rust", "a", "b")).Reason)
 }

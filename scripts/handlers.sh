@@ -12,7 +12,7 @@ plugins/sdk/c/test.sh plugins/sdk/c/function_test.c
 plugins/sdk/c/test.sh plugins/sdk/c/function_test.cpp
 plugins/sdk/rust/test.sh plugins/sdk/rust
 plugins/sdk/zig/test.sh plugins/sdk/zig/kvnode.zig
-node --test plugins/sdk/javascript/kvnode.test.mjs plugins/sdk/wat/readme.test.mjs
+node --test plugins/sdk/javascript/*.test.mjs plugins/sdk/wat/readme.test.mjs
 
 echo "==> the examples"
 plugins/examples/test.sh

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # From nothing to a handler that resolves conflicts on two nodes, in each language, and how long that takes: begin it, change it, build it, run its
 # own test, its fixtures and the property checks, start two nodes, install it, write on both at once, and read what it makes of both.
+# Plant a crash, whose place must be named.
 # Then the same for functions: create them, and run the commands of their README on those nodes.
 #
 # Usage: scripts/platform.sh [LANGUAGE...]     those whose tools are here by default
@@ -100,6 +101,32 @@ read_both() {
 
 shows() { [[ $(kv "$1" get fruit basket --output json | jq -r .value) == "$2" ]]; }
 
+# crash: plant a crash at the start of the handler. `plugin test` must name its line, or else its function.
+crash() {
+	local source line before='this handler needs two versions' statement want
+	source=$(jq -r .source kvnode.json)
+	case $LANGUAGE in
+	go) before='if len(c.Versions) != 2' statement='c.Key[99]++' ;;
+	rust) before='if c.versions.len() != 2' statement='assert_eq!(c.key.len(), 99);' ;;
+	javascript | typescript) statement='c.versions[99].text();' ;;
+	assemblyscript) statement='assert(c.size == 99);' ;;
+	c | cpp) statement='__builtin_trap();' ;;
+	zig) statement='if (c.key[99] == 0) return .keep;' ;;
+	wat) before='(return (i32.const' statement='(unreachable)' ;;
+	esac
+	line=$(grep -n -m 1 -F "$before" "$source" | cut -d : -f 1) || return
+	case $LANGUAGE in
+	assemblyscript) want="at line $line column [0-9]+ of $source" ;;
+	c) want='\(in kv_handle' ;;
+	cpp) want='\(in merge' ;;
+	zig) want='called from fruit.merge' ;;
+	wat) want='\(in equal' ;;
+	*) want="\\(at $source:$line\\)" ;;
+	esac
+	sed -i "${line}i $statement" "$source" && "$KVNODE" plugin build || return
+	! "$KVNODE" plugin test >"$WORK/crash" && cat "$WORK/crash" && grep -qE "$want" "$WORK/crash"
+}
+
 # readme PATTERN: run the README's commands that match, on node a. A comment after a command is the output that it must have.
 readme() {
 	local line got
@@ -157,6 +184,7 @@ platform() {
 	step read read_both "$want"
 	total=$(($(now_ms) - began))
 	printf '  %-8s %7s s   %s\n' total "$(seconds $total)" "$want"
+	step crash crash
 	cd - >/dev/null
 	walk_functions
 	kill_nodes a b
@@ -174,7 +202,7 @@ need curl jq
 make_work_dir
 use_kvnode
 if (($# == 0)); then
-	for language in go rust c cpp assemblyscript zig javascript wat; do
+	for language in go rust c cpp assemblyscript zig javascript typescript wat; do
 		if has_tools "$language"; then set -- "$@" "$language"; else echo "$language: its tools are not here"; fi
 	done
 fi

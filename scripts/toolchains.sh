@@ -49,9 +49,9 @@ install_rust() {
 	local rustc
 	debian lld
 	if ! rust_with_wasm >/dev/null; then debian rustc libstd-rust-dev-wasm32; fi
-	command -v cargo >/dev/null || debian cargo
 	command -v rustfmt >/dev/null || debian rustfmt
 	rustc=$(rust_with_wasm)
+	[[ -x $(dirname "$(command -v "$rustc")")/cargo ]] || debian cargo
 	echo "$rustc: $("$rustc" --version)"
 	cargo --version
 }
@@ -86,9 +86,11 @@ install_wat() {
 }
 
 install_javascript() {
-	npm_package javascript quickjs-wasi@3.6.2 binaryen@132.0.0
+	npm_package javascript quickjs-wasi@3.6.2 binaryen@132.0.0 esbuild@0.28.2
 	echo "quickjs-wasi 3.6.2, $(node "$toolchains/javascript/node_modules/.bin/wasm-merge" --version)"
 }
+
+install_typescript() { install_javascript; }
 
 (($# > 0)) || { echo "usage: toolchains.sh LANGUAGE..., of: $(declare -F | sed -n 's/.* install_//p' | tr '\n' ' ')" >&2; exit 2; }
 for language; do

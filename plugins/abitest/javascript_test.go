@@ -48,8 +48,15 @@ func TestWhatJavaScriptThrowsIsTheHandlersError(t *testing.T) {
 	} {
 		v, err := m.Resolve(t.Context(), versions(c.key, c.value, "b"))
 		require.NoError(t, err, "%s %.40s", c.key, c.value)
+		v.Message = withoutSourceLine(v.Message)
 		require.True(t, strings.HasPrefix(v.String(), c.want), "%s %.40s: %.200s", c.key, c.value, v)
 	}
+}
+
+// withoutSourceLine removes the location that the SDK appends to an exception.
+func withoutSourceLine(message string) string {
+	text, _, _ := strings.Cut(message, " (at probe.js:")
+	return text
 }
 
 // TestJavaScriptHasTheGlobalsThatLibrariesNeed uses them in calls, and while the module is loaded.
@@ -73,7 +80,7 @@ func TestJavaScriptHasTheGlobalsThatLibrariesNeed(t *testing.T) {
 		require.Equal(t, fmt.Sprintf("set %q", strings.ReplaceAll(want, "?", "\ufffd")), ask("js:decode", value).String())
 	}
 	require.Equal(t, "\ufeffa", string(ask("js:fatal", "\ufeffa").Value))
-	require.Equal(t, "TypeError: not UTF-8", ask("js:fatal", "a\xff").Message)
+	require.Equal(t, "TypeError: not UTF-8", withoutSourceLine(ask("js:fatal", "a\xff").Message))
 	v := ask("js:overlap", "käse")
 	require.Equal(t, []string{"käse", "/ä"}, append([]string{string(v.Value)}, v.Overlaps...), "overlaps follow a string too")
 }

@@ -1,10 +1,12 @@
 package project
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"time"
@@ -15,6 +17,8 @@ const (
 	exitMissing = 127
 	// grace is how long tools may keep writing after a build is cancelled.
 	grace = 2 * time.Second
+	// languageVariable tells build.sh the language, which the name of a source such as a.ts does not.
+	languageVariable = "KVNODE_LANG"
 )
 
 // Build builds the project's module by running build.sh from the project's copy of the SDK, and
@@ -27,6 +31,7 @@ func (p Project) Build(ctx context.Context, output io.Writer) error {
 	}
 	cmd := exec.CommandContext(ctx, "sh", filepath.Join(sdkFolder, "build.sh"), p.Source, p.module())
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = p.Dir, output, output, grace
+	cmd.Env = append(cmd.Environ(), languageVariable+"="+p.Lang)
 	err = cmd.Run()
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	switch {
@@ -38,6 +43,19 @@ func (p Project) Build(ctx context.Context, output io.Writer) error {
 		return fmt.Errorf("%w: %w", ErrTool, err)
 	case exited && exit.ExitCode() == exitMissing:
 		return fmt.Errorf("%w: plugins in %s need %s", ErrTool, l.title, l.needs)
+	case p.sdkIgnoresLibraries():
+		return fmt.Errorf("%w (%w): see the output above; the SDK in %s is too old for libraries, so replace it with that of a new project to use any",
+			ErrBuild, err, filepath.Join(p.Dir, sdkFolder))
 	}
 	return fmt.Errorf("%w (%w): see the output above", ErrBuild, err)
+}
+
+// sdkIgnoresLibraries reports whether the project has the SDK of 0.3.0 or earlier, in a language
+// for which that runs neither cargo nor esbuild.
+func (p Project) sdkIgnoresLibraries() bool {
+	if p.Lang != "rust" && p.Lang != "javascript" {
+		return false
+	}
+	script, err := os.ReadFile(filepath.Join(p.Dir, sdkFolder, "build.sh"))
+	return err == nil && !bytes.Contains(script, []byte(languageVariable))
 }

@@ -150,7 +150,7 @@ func copySDK(l language, files map[string][]byte) error {
 	if l.name != "go" {
 		return nil
 	}
-	for _, part := range []string{"changes", "command", "config", "function.go", "function_guest.go", "guest.go", "native.go", "query", "sdk.go", "stamps.go", "threeway"} {
+	for _, part := range []string{"changes", "command", "config", "function.go", "function_guest.go", "guest.go", "native.go", "panic_guest.go", "query", "sdk.go", "stamps.go", "threeway"} {
 		if err := copyFiles(sdk.Sources, part, sdkFolder+"/plugins/sdk", files); err != nil {
 			return err
 		}

@@ -31,6 +31,8 @@ type language struct {
 const (
 	lineSet    = "it keeps the lines that either side has added, and drops those that either side has removed"
 	toolchains = "${KVNODE_TOOLCHAINS:-~/.cache/kvnode-toolchains}"
+
+	javaScriptTools = "node, and `npm install --prefix " + toolchains + "/javascript quickjs-wasi@3.6.2 binaryen@132.0.0 esbuild@0.28.2`"
 )
 
 // languages returns the languages that have an SDK, in display order.
@@ -42,8 +44,8 @@ func languages() []language {
 		},
 		{
 			name: "rust", title: "Rust", templates: []string{"lines", "rust"}, what: lineSet, source: "src/lib.rs", test: "cargo test",
-			sdk: []string{"rust"}, guide: "kvnode/rust/README.md", ignore: []string{"/target/", "/Cargo.lock"},
-			needs: "Rust 1.63 or later with `rustup target add wasm32-unknown-unknown`, or `apt-get install rustc libstd-rust-dev-wasm32 lld`",
+			sdk: []string{"rust"}, guide: "kvnode/rust/README.md", ignore: []string{"/target/"},
+			needs: "Rust 1.63 or later with `rustup target add wasm32-unknown-unknown`, or `apt-get install cargo rustc libstd-rust-dev-wasm32 lld`",
 		},
 		{
 			name: "c", title: "C", templates: []string{"lines", "c"}, what: lineSet, source: "NAME.c", test: "kvnode/c/test.sh NAME_test.c",
@@ -66,7 +68,12 @@ func languages() []language {
 		{
 			name: "javascript", title: "JavaScript", templates: []string{"lines", "javascript"}, what: lineSet, source: "NAME.js",
 			test: "node --test", sdk: []string{"javascript"}, guide: "kvnode/javascript/README.md",
-			needs: "node, and `npm install --prefix " + toolchains + "/javascript quickjs-wasi@3.6.2 binaryen@132.0.0`",
+			needs: javaScriptTools, ignore: []string{"/node_modules/"},
+		},
+		{
+			name: "typescript", title: "TypeScript", templates: []string{"lines", "typescript"}, what: lineSet, source: "NAME.ts",
+			test: "node --test", sdk: []string{"javascript"}, guide: "kvnode/javascript/README.md",
+			needs: javaScriptTools, ignore: []string{"/node_modules/"},
 		},
 		{
 			name: "wat", title: "WAT", templates: []string{"wat"}, what: "a change wins over an unchanged value, an edit over a delete, and otherwise the newest",

@@ -264,6 +264,44 @@ func TestARustcWithoutTheTargetIsToldHowToGetIt(t *testing.T) {
 	require.Contains(t, said.String(), "rustup target add wasm32-unknown-unknown")
 }
 
+func TestTheLanguageSelectsTheCompilerOfATypeScriptFile(t *testing.T) {
+	t.Setenv("KVNODE_TOOLCHAINS", t.TempDir())
+	t.Setenv("ASC", "")
+	for lang, tool := range map[string]string{"typescript": "esbuild@", "assemblyscript": "assemblyscript@"} {
+		var said bytes.Buffer
+		require.ErrorIs(t, create(t, lang).Build(t.Context(), &said), project.ErrTool)
+		require.Contains(t, said.String(), tool)
+	}
+}
+
+func TestRustIsBuiltByCargoIfThereIsOne(t *testing.T) {
+	const script = `#!/bin/sh
+echo from cargo >"a b.wasm"
+echo '{"filenames":["libkvnode.rlib"]}'
+echo '{"filenames":["a b.wasm","libhandler.rlib"]}'
+`
+	useFakeRustc(t)
+	cargo := filepath.Join(t.TempDir(), "cargo")
+	t.Setenv("RUSTC", "")
+	t.Setenv("CARGO", cargo)
+	p := create(t, "rust")
+	var said bytes.Buffer
+	require.NoError(t, p.Build(t.Context(), &said))
+	require.Contains(t, said.String(), "Cargo.toml is ignored: install cargo")
+
+	require.NoError(t, os.WriteFile(cargo, []byte(script), 0o700))
+	require.NoError(t, p.Build(t.Context(), &said))
+	require.Regexp(t, "^from cargo\n", read(t, p.Module()))
+}
+
+func TestAFailedBuildSaysThatAnOldSDKIgnoresLibraries(t *testing.T) {
+	p := create(t, "rust")
+	require.NoError(t, os.WriteFile(filepath.Join(p.Dir, "kvnode", "build.sh"), []byte("exit 1"), 0o600))
+	err := p.Build(t.Context(), new(bytes.Buffer))
+	require.ErrorIs(t, err, project.ErrBuild)
+	require.ErrorContains(t, err, "too old for libraries")
+}
+
 // useFakeRustc puts a rustc first in PATH that has every target and writes empty files.
 func useFakeRustc(t *testing.T) {
 	t.Helper()

@@ -90,29 +90,3 @@ func frameBytes() []byte {
 }
 
 func address(b []byte) uint32 { return uint32(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) }
-
-// trapOnPanic prints the panic value to standard error, where the node looks for a trap's reason,
-// and exits. The runtime's own panic handling needs a clock.
-func trapOnPanic() {
-	if p := recover(); p != nil {
-		println("panic: " + panicText(p))
-		exit(2)
-	}
-}
-
-// panicText formats a panic value without package fmt, which would add 700 KiB to every module.
-func panicText(p any) string {
-	switch p := p.(type) {
-	case error:
-		return p.Error()
-	case interface{ String() string }:
-		return p.String()
-	case string:
-		return p
-	default:
-		return "a value that is neither error nor string"
-	}
-}
-
-//go:wasmimport wasi_snapshot_preview1 proc_exit
-func exit(code uint32)

@@ -1,15 +1,23 @@
 #!/usr/bin/env node
-// Builds a plugin in JavaScript: node build.mjs HANDLER.js OUT.wasm. README.md says what has to be installed.
+// Builds a plugin in JavaScript or TypeScript: node build.mjs SOURCE OUT.wasm. README.md says what has to be installed.
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { homedir, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
+import { MissingToolError, bundle, packages } from "./bundle.mjs";
 
 const sdk = dirname(fileURLToPath(import.meta.url));
-const packages = join(process.env.KVNODE_TOOLCHAINS ?? join(homedir(), ".cache/kvnode-toolchains"), "javascript/node_modules");
-// The SDK comes first, so that its globals are there while the plugin and its libraries are evaluated.
-const main = 'import { serve } from "kvnode"; import * as plugin from "handler"; globalThis.__kvnode = serve(plugin);';
+
+// mainModule imports the SDK first, so that its globals are there while the plugin and its libraries are evaluated.
+// A stack trace has room for the deepest calls, since the author's frame may lie below many of a library.
+const mainModule = ({ files, positions }) => `
+import { serve } from "kvnode";
+import * as plugin from "handler";
+${readFileSync(join(sdk, "locate.js"), "utf8")}
+const table = { files: ${JSON.stringify(files)}, positions: new Int32Array([${positions}]) };
+Error.stackTraceLimit = 48;
+globalThis.__kvnode = serve(plugin, (stack) => locate(table, stack));`;
 
 // What the node needs of every merged module. The engine exports 450 functions more.
 const exported = ["memory", "kv_abi_version", "kv_alloc", "handle_conflict", "_initialize"];
@@ -24,7 +32,7 @@ const escaped = (bytes) => Array.from(bytes, (b) => "\\" + b.toString(16).padSta
 const terminated = (text) => Buffer.from(text + "\0");
 
 // names are the C strings of the adapter, in one piece, and where each begins.
-function names() {
+function names(main) {
   const texts = {
     TEXT: "__text", UTF8: "__utf8", LOG: "__log", NESTING: "__nesting", DEEP: "calls nest too deep", KVNODE: "__kvnode", ATTACH: "attach", JUDGE: "judge",
     CHECK: "check", COMMAND: "command", QUERY: "query", SDK: "kvnode", HANDLER: "handler", MAIN: main,
@@ -36,7 +44,7 @@ function names() {
     parts.push(terminated(text));
     at += parts.at(-1).length;
   }
-  return { ...fields, NAMES: escaped(Buffer.concat(parts)), NAMES_BYTES: at, MAIN_BYTES: main.length };
+  return { ...fields, NAMES: escaped(Buffer.concat(parts)), NAMES_BYTES: at, MAIN_BYTES: Buffer.byteLength(main) };
 }
 
 // source is one JavaScript module for the adapter.
@@ -45,8 +53,9 @@ function source(name, text) {
   return { [name]: escaped(bytes), [name + "_BYTES"]: bytes.length, [name + "_LENGTH"]: bytes.length - 1 };
 }
 
-function adapter(handler) {
-  const fields = { ...names(), ...source("SDK", readFileSync(join(sdk, "kvnode.js"), "utf8")), ...source("HANDLER", handler) };
+function adapter({ code, table }) {
+  const sdkCode = readFileSync(join(sdk, "kvnode.js"), "utf8");
+  const fields = { ...names(mainModule(table)), ...source("SDK", sdkCode), ...source("HANDLER", code) };
   return readFileSync(join(sdk, "adapter.wat"), "utf8").replace(/@(\w+)@/g, (_, name) => {
     if (!(name in fields)) throw new Error(`adapter.wat: nobody fills @${name}@`);
     return fields[name];
@@ -113,11 +122,11 @@ function guard(module, name) {
   ]);
 }
 
-function build(handlerFile, functions, out) {
+function build(bundled, functions, out) {
   const work = mkdtempSync(join(tmpdir(), "kvnode-js-"));
   const at = (name) => join(work, name);
   try {
-    writeFileSync(at("adapter.wat"), adapter(readFileSync(handlerFile, "utf8")));
+    writeFileSync(at("adapter.wat"), adapter(bundled));
     writeFileSync(at("graph.json"), reachable([...exported, ...functions]));
     const features = ["--enable-bulk-memory", "--enable-bulk-memory-opt", "--enable-sign-ext", "--enable-mutable-globals",
       "--enable-nontrapping-float-to-int", "--enable-multivalue", "--enable-reference-types"];
@@ -133,13 +142,27 @@ function build(handlerFile, functions, out) {
   }
 }
 
+// exitWith ends a build whose sources could not be bundled.
+function exitWith(error) {
+  if (error instanceof MissingToolError) {
+    console.error(`build.mjs: ${error.message}`);
+    process.exit(127);
+  }
+  if (!error?.warnings) throw error; // esbuild has printed its own errors
+  if (error.errors.some(({ text }) => /^Could not resolve "[^.]/.test(text))) {
+    console.error("build.mjs: run npm install for a missing package. A plugin cannot use the modules of Node.js.");
+  }
+  process.exit(1);
+}
+
 const [handlerFile, out] = process.argv.slice(2);
 if (out === undefined || process.argv.length > 4) {
-  console.error("usage: node build.mjs HANDLER.js OUT.wasm");
+  console.error("usage: node build.mjs SOURCE OUT.wasm");
   process.exit(2);
 }
 // What node refuses, the engine refuses as well, and node says where.
-const plugin = await import(pathToFileURL(handlerFile));
+const bundled = await bundle(handlerFile).catch(exitWith);
+const { plugin } = bundled;
 const functions = ["command", "query"].filter((name) => typeof plugin[name] === "function");
 if (typeof plugin.default !== "function" && (plugin.default !== undefined || functions.length === 0)) {
   console.error(`build.mjs: ${basename(handlerFile)} must export a handler function as its default, or else only the functions command or query`);
@@ -153,4 +176,4 @@ if (plugin.checkConfig !== undefined && typeof plugin.checkConfig !== "function"
   console.error(`build.mjs: the export checkConfig of ${basename(handlerFile)} must be a function`);
   process.exit(1);
 }
-build(handlerFile, [...functions, ...(plugin.threeWay ? ["merge_three_way"] : []), ...(plugin.checkConfig ? ["check_config"] : [])], out);
+build(bundled, [...functions, ...(plugin.threeWay ? ["merge_three_way"] : []), ...(plugin.checkConfig ? ["check_config"] : [])], out);

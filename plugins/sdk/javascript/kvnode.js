@@ -1,5 +1,5 @@
 // The SDK for plugins in JavaScript. A handler is a module whose default export takes a Conflict and returns what one of the
-// conflict's methods returns. It is one file, into which any libraries are bundled:
+// conflict's methods returns. It may import other files and npm packages:
 //
 //     export default function newest(c) {
 //       return c.pick(c.versions.length - 1);
@@ -533,13 +533,13 @@ function answerOf(run, call) {
     if (answer instanceof Promise) return call.refuse("the function is asynchronous: it must have its answer when it returns");
     return call.refuse("the function returned no answer: return the result of c.reply, c.replyJSON or c.refuse");
   } catch (e) {
-    if (typeof InternalError === "function" && e instanceof InternalError) throw e;
-    return call.refuse(reason(e));
+    rethrowIfFatal(e);
+    return call.refuse(refusalReason(e));
   }
 }
 
 // ask returns the handler's verdict. What the handler throws is its own error, but for the engine's: out of memory.
-export function ask(handler, conflict) {
+export function ask(handler, conflict, describe = locatedReason) {
   unseeded = conflict._frame;
   try {
     const v = handler(conflict);
@@ -547,8 +547,8 @@ export function ask(handler, conflict) {
     if (v instanceof Promise) return conflict.fail("the handler is asynchronous: a verdict has to be there when it returns");
     return conflict.fail("the handler returned no verdict: return what a method of the conflict returns");
   } catch (e) {
-    if (typeof InternalError === "function" && e instanceof InternalError) throw e;
-    return conflict.fail(reason(e));
+    rethrowIfFatal(e);
+    return conflict.fail(describe(e));
   }
 }
 
@@ -571,9 +571,31 @@ function reason(e) {
   return e.name === "Error" ? e.message : `${e.name}: ${e.message}`;
 }
 
+// sourceLineOf maps a stack trace to "FILE:LINE". Only a built module has the table for that.
+let sourceLineOf = () => "";
+
+// A node keeps 4 KiB of an error, and the location must fit in after the message.
+const MAX_REASON_LENGTH = 1000;
+
+function locatedReason(e) {
+  const line = e instanceof Error ? sourceLineOf(String(e.stack)) : "";
+  return line ? `${reason(e).slice(0, MAX_REASON_LENGTH).toWellFormed()} (at ${line})` : reason(e);
+}
+
+// refusalReason locates only the errors that indicate a bug. Others are thrown on purpose, and callers compare them.
+function refusalReason(e) {
+  return e instanceof TypeError || e instanceof ReferenceError ? locatedReason(e) : reason(e);
+}
+
+// rethrowIfFatal lets the adapter trap if the engine is out of memory.
+function rethrowIfFatal(e) {
+  if (typeof InternalError === "function" && e instanceof InternalError) throw locatedReason(e);
+}
+
 // serve is the module's side of the adapter. judge and check return what answer returns, and command and query what invoke returns.
-export function serve({ default: handler = noHandler, command, query, checkConfig }) {
+export function serve({ default: handler = noHandler, command, query, checkConfig }, locate = sourceLineOf) {
   if (typeof handler !== "function") throw new TypeError("the handler's default export is no function");
+  sourceLineOf = locate;
   let frame, warm;
   return {
     attach(bytes, address) {
@@ -583,7 +605,7 @@ export function serve({ default: handler = noHandler, command, query, checkConfi
     judge() {
       return answer(frame.u32, ask(handler, new Conflict(frame)));
     },
-    check: () => answer(frame.u32, ask(configChecker(checkConfig), new Conflict(frame))),
+    check: () => answer(frame.u32, ask(configChecker(checkConfig), new Conflict(frame), refusalReason)),
     command: () => invoke(command, frame),
     query: () => invoke(query, frame),
   };

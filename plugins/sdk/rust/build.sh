@@ -1,7 +1,7 @@
 #!/bin/sh
-# Builds a handler in Rust without cargo: build.sh SOURCE.rs OUT.wasm [no_std]
+# Builds a handler in Rust: build.sh SOURCE.rs OUT.wasm [no_std]
 # It takes the first rustc that has the target wasm32-unknown-unknown, of $RUSTC, the one in PATH and Debian's, and links with $LINKER or
-# whatever wasm-ld or rust-lld there is.
+# whatever wasm-ld or rust-lld there is. A project is built by $CARGO or the cargo next to that rustc, and anything else by rustc alone.
 set -eu
 [ $# -ge 2 ] || { echo "usage: build.sh SOURCE.rs OUT.wasm [no_std]" >&2; exit 2; }
 sdk=$(cd "$(dirname "$0")" && pwd)
@@ -13,7 +13,7 @@ for rustc in "${RUSTC:-}" rustc /usr/bin/rustc none; do
 	[ -n "$rustc" ] && [ -d "$("$rustc" --print target-libdir --target wasm32-unknown-unknown 2>/dev/null)" ] && break
 done
 add="rustup target add wasm32-unknown-unknown"
-[ "$rustc" != none ] || { echo "build.sh: no rustc has the target wasm32-unknown-unknown: $add, or apt-get install rustc libstd-rust-dev-wasm32 lld" >&2; exit 127; }
+[ "$rustc" != none ] || { echo "build.sh: no rustc has the target wasm32-unknown-unknown: $add, or apt-get install cargo rustc libstd-rust-dev-wasm32 lld" >&2; exit 127; }
 first=${RUSTC:-rustc}
 if [ "$rustc" != "$first" ] && command -v "$first" >/dev/null; then
 	echo "build.sh: $first lacks the target wasm32-unknown-unknown, and $rustc is used: $add" >&2
@@ -22,6 +22,22 @@ echo "build.sh: $("$rustc" --version), $rustc" >&2
 linker=${LINKER:-}
 [ -n "$linker" ] || linker=$(command -v wasm-ld || ls "$("$rustc" --print sysroot)"/lib/rustlib/*/bin/rust-lld 2>/dev/null || true)
 [ -n "$linker" ] || { echo "build.sh: there is neither wasm-ld nor rust-lld: apt-get install lld" >&2; exit 127; }
+
+# A cargo of another version may pass flags that this rustc does not know.
+cargo=${CARGO:-$(dirname "$(command -v "$rustc")")/cargo}
+if [ "${KVNODE_LANG-}" = rust ] && [ -f Cargo.toml ]; then
+	if command -v "$cargo" >/dev/null; then
+		# The stack has room for a parser such as serde_json, which recurses 128 levels deep.
+		messages=$(RUSTC=$rustc CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER=$linker "$cargo" rustc --lib --release \
+			--target wasm32-unknown-unknown --message-format json-render-diagnostics -- -C link-arg=-zstack-size=131072)
+		module=$(printf '%s\n' "$messages" | sed -n 's/.*"\([^"]*\.wasm\)".*/\1/p' | tail -n 1)
+		[ -n "$module" ] || { echo 'build.sh: cargo built no module: set crate-type = ["cdylib"] under [lib] in Cargo.toml' >&2; exit 1; }
+		cp "$module" "$out"
+		chmod 644 "$out"
+		exit
+	fi
+	echo "build.sh: $cargo is missing, so Cargo.toml is ignored: install cargo to use other crates" >&2
+fi
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

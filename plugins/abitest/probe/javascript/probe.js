@@ -20,7 +20,7 @@ export default function probe(c) {
       for (const v of c.versions) c.overlap(v.text());
       return latin1(arg) === "error" ? c.fail("error") : c.set(arg);
     case "error":
-      throw new Error(c.keyText().slice("error:".length));
+      return c.fail(c.keyText().slice("error:".length));
     case "log":
       console.log(latin1(arg));
       return c.keep();

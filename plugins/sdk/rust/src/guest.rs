@@ -190,18 +190,35 @@ pub fn log(level: i32, text: &str) {
     unsafe { host_log(level, text.as_ptr(), text.len() as u32) }
 }
 
-/// Makes panics say what they are in the reason of the trap.
+/// Puts a panic's message and location into the reason of the trap, which is one line of at most 1 KiB.
 #[cfg(feature = "std")]
 fn report_panics() {
-    std::panic::set_hook(Box::new(|info| log(ERROR, &info.to_string())));
+    const MAX_MESSAGE_BYTES: usize = 600;
+    std::panic::set_hook(Box::new(|info| {
+        let formatted = info.payload().downcast_ref::<String>().map(String::as_str);
+        let message = formatted.or_else(|| info.payload().downcast_ref::<&str>().copied()).unwrap_or("no message");
+        let start = message.char_indices().take_while(|&(at, _)| at < MAX_MESSAGE_BYTES);
+        let message: String = start.map(|(_, c)| if c == '\n' { ' ' } else { c }).collect();
+        let (file, line) = info.location().map_or(("", 0), |at| (at.file(), at.line()));
+        log(ERROR, &format!("panic: {message} (at {file}:{line})"));
+    }));
 }
 
 #[cfg(not(feature = "std"))]
 fn report_panics() {}
 
+/// Reports the location without `core::fmt`, which is larger than most modules that have no heap.
 #[cfg(not(feature = "std"))]
 #[panic_handler]
 fn panic(info: &core::panic::PanicInfo) -> ! {
-    log(ERROR, info.location().map_or("panic", |at| at.file()));
+    let (file, line) = info.location().map_or(("", 0), |at| (at.file(), at.line()));
+    let digits = (0..10).rev().filter_map(|n| line.checked_div(10u32.pow(n))).filter(|&n| n > 0);
+    let text = "panic (at ".bytes().chain(file.bytes()).chain([b':']).chain(digits.map(|n| b'0' + (n % 10) as u8));
+    let (mut buffer, mut len) = ([0; 256], 0);
+    for (slot, byte) in buffer.iter_mut().zip(text.chain([b')'])) {
+        *slot = byte;
+        len += 1;
+    }
+    unsafe { host_log(ERROR, buffer.as_ptr(), len) };
     core::arch::wasm32::unreachable()
 }

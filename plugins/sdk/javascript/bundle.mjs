@@ -1,0 +1,114 @@
+// Turns a plugin's sources and npm packages into the one JavaScript module that the engine loads.
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { homedir, tmpdir } from "node:os";
+import { basename, dirname, join, resolve } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+
+const toolchains = process.env.KVNODE_TOOLCHAINS ?? join(homedir(), ".cache/kvnode-toolchains");
+
+/** The folder of the npm packages that build plugins. */
+export const packages = resolve(toolchains, "javascript/node_modules");
+
+const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+
+export class MissingToolError extends Error {
+  constructor(file) {
+    super(`${file} needs esbuild: npm install --prefix ${dirname(packages)} esbuild@0.28.2`);
+  }
+}
+
+/**
+ * Returns the module's code, its exports as Node.js evaluates them, and the table of positions for locate.js.
+ * @param {string | URL} source
+ */
+export async function bundle(source) {
+  const file = source instanceof URL ? fileURLToPath(source) : source;
+  const esbuild = findEsbuild(file);
+  if (!esbuild) return singleFile(file);
+  // The platform "browser" selects the variants of packages that do without the modules of Node.js.
+  const { outputFiles } = await esbuild.build({
+    entryPoints: [resolve(file)], absWorkingDir: resolve(dirname(file)), outfile: "bundle.out.mjs", write: false,
+    bundle: true, format: "esm", platform: "browser", target: "es2024", sourcemap: "external", sourcesContent: false,
+    define: { "process.env.NODE_ENV": '"production"' },
+  });
+  const [code, map] = [".mjs", ".map"].map((suffix) => outputFiles.find(({ path }) => path.endsWith(suffix)).text);
+  const sourceMap = { ...JSON.parse(map), sourceRoot: `${pathToFileURL(dirname(file))}/` };
+  const mapURL = `data:application/json;base64,${Buffer.from(JSON.stringify(sourceMap)).toString("base64")}`;
+  const plugin = await evaluate(file, `${code}//# sourceMappingURL=${mapURL}`);
+  return { code, plugin, table: positionTable(sourceMap) };
+}
+
+function findEsbuild(file) {
+  const require = createRequire(import.meta.url);
+  try {
+    return require(require.resolve("esbuild", { paths: [packages, resolve(dirname(file))] }));
+  } catch (e) {
+    if (e.code === "MODULE_NOT_FOUND") return undefined;
+    throw e;
+  }
+}
+
+// singleFile is bundle without esbuild, which JavaScript that imports nothing does not need.
+async function singleFile(file) {
+  if (!/\.m?js$/.test(file)) throw new MissingToolError(file);
+  const code = readFileSync(file, "utf8");
+  const positions = code.split("\n").flatMap((_, i) => [i + 1, 0, 0, i + 1]);
+  try {
+    return { code, plugin: await evaluate(file, code), table: { files: [basename(file)], positions } };
+  } catch (e) {
+    throw e.code === "ERR_MODULE_NOT_FOUND" ? new MissingToolError(file) : e;
+  }
+}
+
+// evaluate imports code from an empty folder. Like the engine, it then finds none of the project's other files.
+async function evaluate(file, code) {
+  const folder = mkdtempSync(join(tmpdir(), "kvnode-js-"));
+  const copy = join(folder, `${basename(file)}.mjs`);
+  process.setSourceMapsEnabled(true);
+  try {
+    writeFileSync(copy, code);
+    return await import(pathToFileURL(copy));
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
+
+// positionTable reduces a source map (ECMA-426) to the lines of the author's own files, because it takes up the
+// module's memory.
+function positionTable({ sources, mappings }) {
+  const files = sources.filter((source) => !source.includes("node_modules/"));
+  const fileOfSource = sources.map((source) => files.indexOf(source));
+  const positions = [];
+  let source = 0, sourceLine = 1;
+  for (const [i, segments] of mappings.split(";").entries()) {
+    let column = 0;
+    for (const [n, segment] of segments.split(",").filter(Boolean).entries()) {
+      const [columnStep, sourceStep = 0, lineStep = 0] = decodeVLQ(segment);
+      column += columnStep;
+      source += sourceStep;
+      sourceLine += lineStep;
+      const file = fileOfSource[source], line = file < 0 ? 0 : sourceLine;
+      if (positions.at(-2) === file && positions.at(-1) === line) continue;
+      // The engine may report a column in the indentation, which belongs to the line's first segment.
+      positions.push(i + 1, n === 0 ? 0 : column, file, line);
+    }
+  }
+  return { files, positions };
+}
+
+// decodeVLQ reads a segment's numbers. A digit has five bits and a continuation bit. A number's lowest bit is its sign.
+function decodeVLQ(segment) {
+  const numbers = [];
+  let value = 0, shift = 0;
+  for (const character of segment) {
+    const digit = BASE64.indexOf(character);
+    value |= (digit & 31) << shift;
+    shift += 5;
+    if (digit & 32) continue;
+    numbers.push(value & 1 ? -(value >>> 1) : value >>> 1);
+    value = 0;
+    shift = 0;
+  }
+  return numbers;
+}
