@@ -14,7 +14,13 @@
 // The most that all versions together may have, and the most steps for sorting, of a line or 32 bytes each. Three quarters of a call's default fuel
 // are enough for that: a handler that gives up says why, one that runs out of fuel is a trap. plugins/examples/union relies on the fuel per
 // input byte instead, and sorts 32 MiB.
+//
+// A project whose kvnode.json has a largest value, and the fuel for it, may define KV_LINES_UNLIMITED.
+#ifdef KV_LINES_UNLIMITED
+enum { KV_LINES_BYTES = INT32_MAX, KV_LINES_STEPS = INT32_MAX };
+#else
 enum { KV_LINES_BYTES = 192 << 10, KV_LINES_STEPS = 100000 };
+#endif
 
 struct kv_line {
 	uint8_t *at;
