@@ -3,8 +3,8 @@ package shell
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
