@@ -178,7 +178,7 @@ type TableAlterer interface {
 	AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error)
 }
 
-// DefaultHandler, as the Handler in AlterTable, returns a table to the plugin of its own name. If there is no such
+// DefaultHandler is a Handler for AlterTable that returns a table to the plugin of its own name. If there is no such
 // plugin, the table is left without a handler.
 const DefaultHandler = "-"
 

@@ -14,6 +14,9 @@ type privateHost struct{ Owner *Host }
 
 type hostMethods = private.Methods[privateHost]
 
+// Only other packages use this field, through private.Of, which the linter cannot see.
+var _ = Host{}.hostMethods
+
 // NearLimits returns the loaded modules whose recent calls have come near a limit.
 func (p privateHost) NearLimits() map[*Module][]kv.NearLimit {
 	h := p.Owner

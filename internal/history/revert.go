@@ -106,9 +106,11 @@ func (r reversal) merge(older, newer, base Value) (Value, error) {
 func (r reversal) formsOfShown() ([]Value, error) {
 	rewritten, err := r.merge(r.shown, r.shown, r.shown)
 	switch {
-	case err != nil && !errors.Is(err, kv.ErrConflict):
+	case errors.Is(err, kv.ErrConflict):
+		return []Value{r.shown}, nil
+	case err != nil:
 		return nil, err
-	case err != nil, rewritten.isIdentical(r.shown), !mergecheck.IsReformatted(r.shown.Bytes, rewritten.Bytes):
+	case rewritten.isIdentical(r.shown), !mergecheck.IsReformatted(r.shown.Bytes, rewritten.Bytes):
 		return []Value{r.shown}, nil
 	}
 	return []Value{r.shown, rewritten}, nil
