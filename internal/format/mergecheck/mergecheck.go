@@ -70,6 +70,8 @@ func (u undoAt) discarded(place string) (places []string) {
 		return nil
 	case areAll(number, all) && u.differsByRounding(), areAll(array, all) && u.differsByInsertionOrder():
 		return nil
+	case areAll(array, all) && !areArraysOfOneLength(all) && u.keepsEachElement():
+		return nil
 	case !areAll(object, all) && !areArraysOfOneLength(all):
 		return []string{place}
 	}
@@ -81,6 +83,24 @@ func (u undoAt) discarded(place string) (places []string) {
 		}
 	}
 	return places
+}
+
+// keepsEachElement compares arrays by the IDs of their elements. One edit changes two fields of a card, and a later one
+// changes the first back and adds a card. The undo resets only the second field, although the redo changes both.
+func (u undoAt) keepsEachElement() bool {
+	edited, shown, undone, redone := u.edited.byID(), u.shown.byID(), u.undone.byID(), u.redone.byID()
+	for id, element := range shown {
+		if len(undoAt{edited[id], element, undone[id], redone[id]}.discarded("")) > 0 {
+			return false
+		}
+	}
+	for id := range edited {
+		comesBack := undone[id].kind != absent || redone[id].kind != absent
+		if shown[id].kind == absent && comesBack {
+			return false
+		}
+	}
+	return slices.Equal(u.shown.idsIn(undone), u.undone.idsIn(shown)) && slices.Equal(u.shown.idsIn(edited), u.edited.idsIn(shown))
 }
 
 // differsByRounding recognizes a sum of floating-point numbers, whose error is tiny beside both changes.

@@ -161,6 +161,16 @@ func (n node) byID() map[uint64]node {
 	return children
 }
 
+// idsIn returns the IDs of the elements that another array has too, in order.
+func (n node) idsIn(other map[uint64]node) (ids []uint64) {
+	for _, element := range n.children {
+		if id := element.id(); other[id].kind != absent {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 // sharedWith returns the hashes of the elements that another array has too, in order.
 func (n node) sharedWith(other node) (hashes []uint64) {
 	isInOther := make(map[uint64]bool, len(other.children))
