@@ -169,7 +169,7 @@ func (m *module) content(id int, r *reader) error {
 	case sectionCode:
 		return m.vector(id, r, "function bodies", maxFunctions, m.codeEntry)
 	case sectionData:
-		return m.vector(id, r, "data segments", maxSegments, m.dataEntry)
+		return m.vector(id, r, "data segments", maxDataSegments, m.dataEntry)
 	case sectionTag:
 		return unsupported(r.pos, featureExceptions)
 	default:
