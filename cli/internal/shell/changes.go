@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // DryRunFlag returns the flag of the commands that can print their [Changes] instead of making them.
@@ -78,4 +80,18 @@ func cellOrNone(value string) string {
 		return "none"
 	}
 	return Cell(value)
+}
+
+// WarnOfUnseenChanges is for a command that changes only what differs. A member that is cut off may have a later
+// deployment, which the command cannot see, and which applies everywhere when that member returns.
+func (sh *Shell) WarnOfUnseenChanges(members []kv.Member) {
+	var names []string
+	for _, m := range members {
+		if !m.Connected {
+			names = append(names, Quoted(m.Name))
+		}
+	}
+	if len(names) > 0 {
+		sh.Notef("kvnode: warning: changes that were made at unreachable members (%s) may still apply: repeat this command when they are back", JoinList(names))
+	}
 }

@@ -121,6 +121,7 @@ func (a *applier) readCluster(ctx context.Context) (err error) {
 	if p.status, err = a.client.Status(ctx); err != nil && !errors.Is(err, access.ErrForbidden) {
 		return err
 	}
+	a.sh.WarnOfUnseenChanges(p.status.Members)
 	p.plugins, err = a.client.Plugins(ctx)
 	return err
 }
@@ -173,7 +174,11 @@ func (a *applier) create(ctx context.Context) error {
 	}
 	a.sh.warnOfCreated(ctx, a.client, info, a.plan.asked)
 	if err := a.maybeActivateNewest(ctx, info); err != nil {
-		return err
+		// A second run would take the first module for somebody's choice.
+		return &shell.KeyError{
+			Step: "the table was created with the plugin's first module", Err: err,
+			Hint: fmt.Sprintf("run 'kvnode plugin activate %s %s' as an admin, and repeat this command", a.plan.name, info.Active.Plugin),
+		}
 	}
 	return a.addIndexes(ctx)
 }
@@ -282,7 +287,7 @@ func (a *applier) dropIndexes(ctx context.Context, isDue func(kv.Index) bool) er
 		if !isDue(x) {
 			continue
 		}
-		if err := a.client.DropIndex(ctx, a.plan.name, x.Field); err != nil {
+		if err := a.client.DropIndex(ctx, a.plan.name, x.Field); err != nil && !errors.Is(err, kv.ErrNoIndex) { // another run may have dropped it
 			return fmt.Errorf("drop the index %s: %w", shell.Quoted(x.Field), err)
 		}
 		a.undo = append(a.undo, func() error { return a.addIndex(ctx, x) })
