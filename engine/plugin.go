@@ -40,10 +40,10 @@ import (
 // member is of a level without limits per byte, their defaults are zero.
 //
 // If the plugin is some table's handler, a module that is installed again also becomes the newest of
-// its name. It keeps its number.
+// its name, unless that changes the limits of an active module. It keeps its number.
 //
-// Limits that the module declares replace the defaults. If l is zero, a new version keeps the limits of the
-// previous one, unless it declares others than that did.
+// Limits that the module declares replace the defaults. If l is zero, a new version keeps each limit that was
+// raised for the previous or the active one, unless it declares another value than that did.
 //
 // Errors: ErrBadPluginName, ErrBuiltinName, ErrBadModule, ErrBadLimits, ErrBadCheck, ErrOldMembers,
 // ErrNotReady.
@@ -57,10 +57,14 @@ func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, 
 	if err := e.AwaitReady(ctx); err != nil {
 		return PluginInfo{}, err
 	}
+	before, _ := e.shared.store.plugin(catalogue.PluginKey(name, hashOf(module)))
 	info, err := e.installAfter(ctx, catalogue.Plugin{}, name, module, e.shared.limitsToInstall(name, module, l), opts...)
 	isHandler := len(info.Tables)+len(info.CandidateFor) > 0
 	if err != nil || !isHandler || info.Builtin {
 		return info, err
+	}
+	if changesActiveLimits := len(info.Tables) > 0 && info.Limits != before.Limits; changesActiveLimits {
+		return info, nil // version 1 gets more fuel while version 2 waits for its activation
 	}
 	return info, e.makeNewest(ctx, name, info.SHA256)
 }

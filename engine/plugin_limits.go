@@ -8,29 +8,40 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/pluginlimits"
 )
 
 // limitsToInstall completes the limits that an installer has asked for.
 func (sh *sharedState) limitsToInstall(name string, module []byte, asked Limits) Limits {
-	declared := pluginlimits.Of(module).Limits
-	if modules := sh.store.modulesOf(name); asked == (Limits{}) && len(modules) > 0 {
-		previous, isAgain := sh.store.plugin(catalogue.PluginKey(name, hashOf(module)))
-		if !isAgain {
-			previous = modules[len(modules)-1]
-		}
-		switch {
-		case previous.Given == 0 || sh.isBuiltin(previous):
-			// No user has chosen its limits.
-		case isAgain:
-			return pluginlimits.Exact(previous.Limits)
-		default:
-			code, _ := sh.store.module(previous.SHA256) // without it, declared limits win
-			asked = declared.Inherited(previous.Limits, code)
+	declared, defaults := pluginlimits.Of(module).Limits, sh.loader.resolver.Defaults()
+	switch known, isKnown := sh.store.plugin(catalogue.PluginKey(name, hashOf(module))); {
+	case asked != Limits{}:
+		// An installer who gives limits inherits none.
+	case !isKnown:
+		asked = declared.Inherited(defaults, sh.predecessors(name)...)
+	case sh.hasChosenLimits(known):
+		return pluginlimits.Exact(known.Limits)
+	}
+	return declared.Fill(asked, defaults)
+}
+
+// predecessors returns a plugin's newest module, and those that tables run, which differ from it after a rollback.
+func (sh *sharedState) predecessors(name string) (all []pluginlimits.Predecessor) {
+	modules, handlers := sh.store.modulesOf(name), sh.store.activeHandlers()
+	for i, p := range modules {
+		isActive := slices.ContainsFunc(handlers, func(h catalogue.Handler) bool { return h.Plugin == name && h.SHA256 == p.SHA256 })
+		if isInUse := isActive || i == len(modules)-1; isInUse && sh.hasChosenLimits(p) {
+			code, _ := sh.store.module(p.SHA256) // without it, declared limits win
+			all = append(all, pluginlimits.Predecessor{Declared: pluginlimits.Of(code).Limits, Recorded: p.Limits})
 		}
 	}
-	return declared.Fill(asked, sh.loader.resolver.Defaults())
+	return all
+}
+
+func (sh *sharedState) hasChosenLimits(p catalogue.Plugin) bool {
+	return p.Given != 0 && !sh.isBuiltin(p)
 }
 
 // checkLoadableByAll refuses a module that an older member could not load.
@@ -66,6 +77,19 @@ func (l *loader) maxValueFor(t *table, ws ...replica.Write) int {
 		return limit
 	}
 	return 0
+}
+
+// checkSize refuses a write that is too large for the table's handler.
+func (c valueChecker) checkSize(w replica.Write, base *[]byte, read func() Entry) error {
+	// Two accepted edits merge to more than the limit, and the key is deleted. It must still come back from the trash.
+	if w.Edit != nil && w.Edit.Mark == merge.Undo {
+		return nil
+	}
+	baseBytes := 0
+	if base != nil {
+		baseBytes = len(*base)
+	}
+	return pluginlimits.CheckWrite(w.Key, largestValueOf(&w), baseBytes, c.maxValueBytes, func() int { return len(read().Value) })
 }
 
 func largestValueOf(w *replica.Write) int {

@@ -150,7 +150,7 @@ func (e *Engine) alreadyCounts(ctx context.Context, t *table, w replica.Write) (
 // for the handler.
 func (sh *sharedState) checkRevision(t *table, there Entry, w replica.Write, err error) (replica.Write, error) {
 	if err == nil {
-		err = pluginlimits.CheckWrite(there.Key, len(w.Value), sh.loader.maxValueFor(t, w), func() int { return len(there.Value) })
+		err = pluginlimits.CheckWrite(there.Key, len(w.Value), 0, sh.loader.maxValueFor(t, w), func() int { return len(there.Value) })
 	}
 	if t.schema == nil || err != nil {
 		return w, err
@@ -177,7 +177,7 @@ func (e *Engine) checkPushed(ctx context.Context, t *table, w replica.Write, pus
 
 // check checks the values of one write. It calls read only if one of them is not valid.
 func (c valueChecker) check(ctx context.Context, w replica.Write, base *[]byte, read func() Entry) error {
-	if err := pluginlimits.CheckWrite(w.Key, largestValueOf(&w), c.maxValueBytes, func() int { return len(read().Value) }); err != nil {
+	if err := c.checkSize(w, base, read); err != nil {
 		return err
 	}
 	if c.endUser == nil {

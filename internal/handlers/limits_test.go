@@ -80,12 +80,33 @@ func TestLimitsTravelToTheNextVersion(t *testing.T) {
 			{"the same module again", 3, 3000, 0, 9000},
 			{"an unchanged declaration", 4, 3000, 0, 9000},
 			{"a changed declaration", 5, 4000, 0, 4000},
+			{"a removed declaration", 6, 0, 0, 1000},
+			{"a flag that lowers a limit", 6, 0, 10, 10},
+			{"the version after that", 7, 0, 0, 1000},
 			{"an earlier module again", 2, 0, 0, 5000},
 		} {
 			got := r.activate(1000+step.version, pluginlimits.Limits{FuelPerByte: step.declared}, kv.Limits{FuelPerByte: step.asked})
 			require.Equal(t, kv.Limits{FuelPerByte: step.want, MemoryPerByte: 48}, got, step.what)
 		}
 		require.EqualValues(t, 5000, pluginlimits.InheritedIn(t.Context(), r.node, "t", plugintest.Module(t, "greedy")).FuelPerByte)
+	})
+}
+
+func TestClientsKnowTheDefaultLimits(t *testing.T) {
+	require.Equal(t, handlers.Resolver{}.Defaults(), pluginlimits.Defaults())
+}
+
+func TestTheActiveModulesLimitsCountWhileANewerOneWaits(t *testing.T) {
+	withRig(t, engine.LatestRelease, func(t *testing.T, r rig) {
+		t.Helper()
+		r.activate(1001, pluginlimits.Limits{}, kv.Limits{})
+		waiting, err := r.node.InstallPlugin(t.Context(), "t", plugintest.Module(t, "greedy"), kv.Limits{})
+		require.NoError(t, err)
+		r.activate(1001, pluginlimits.Limits{}, kv.Limits{FuelPerByte: 7000})
+		modules, err := r.node.Plugin(t.Context(), "t")
+		require.NoError(t, err)
+		require.Equal(t, waiting.SHA256, modules[len(modules)-1].SHA256, "raising a limit is not a revert")
+		require.EqualValues(t, 7000, r.activate(1002, pluginlimits.Limits{}, kv.Limits{}).FuelPerByte)
 	})
 }
 

@@ -17,9 +17,9 @@ func (h *Member) noteNearLimits(all []kv.NearLimit) {
 		case pluginlimits.Memory:
 			effect, settings = "it traps", "memory_bytes or memory_per_byte"
 		case pluginlimits.ValueSize:
-			effect = "writes are refused"
+			effect = "the tables that run it refuse writes"
 		}
 		h.warn(fmt.Sprintf("a call of plugin %s has reached %d%% of its %s limit, beyond which %s: raise %s in its kvnode.json, "+
-			"then build, install and activate it", n.Plugin, n.Percent, n.Limit, effect, settings))
+			"then build it, run 'kvnode plugin check --write-limits', and install and activate it", n.Plugin, n.Percent, n.Limit, effect, settings))
 	}
 }

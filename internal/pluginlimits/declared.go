@@ -19,11 +19,18 @@ import (
 )
 
 const (
-	// DefaultValueBytes is the largest value of a project that declares none.
+	// DefaultValueBytes is the largest value of a new project, and the size for which a module that declares none is checked.
 	DefaultValueBytes = 100_000
 	// MinValueBytes is the lowest setting, so a write of up to that size needs no look at the handler.
 	MinValueBytes = 1000
 )
+
+// Defaults returns the limits of a plugin that states none. They are those of package plugins, which clients must not link.
+func Defaults() kv.Limits {
+	return kv.Limits{
+		Fuel: 20_000_000, FuelPerByte: 1000, MemoryBytes: 16 << 20, MemoryPerByte: 48, OutputBytes: 8 << 20, Reset: kv.ResetStrict,
+	}
+}
 
 // Declared is what a project or a module declares. It is zero for those of earlier releases.
 type Declared struct {

@@ -1,6 +1,7 @@
 package pluginlimits
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/kvnode/kvnode/internal/tablerules"
@@ -14,16 +15,38 @@ func Exact(recorded kv.Limits) kv.Limits {
 	return recorded
 }
 
+// Predecessor is an installed module from which a new version may inherit limits.
+type Predecessor struct {
+	Declared Limits
+	Recorded kv.Limits
+}
+
 // Inherited returns what to ask for on behalf of a new version that declares l, and whose installer asks for nothing.
-// Those are the previous version's recorded limits, unless the author has declared others since.
 //
-// The reset mode is never inherited, because it is a claim about one module's code.
-func (l Limits) Inherited(recorded kv.Limits, previousModule []byte) kv.Limits {
-	if isRedeclared := l != (Limits{}) && l != Of(previousModule).Limits; isRedeclared {
-		return kv.Limits{}
+// It inherits each limit that an installer has raised for a predecessor, unless the author has declared another
+// value since. It never gets less than its own limits, with which it was checked. The reset mode is not inherited,
+// because it is a claim about one module's code.
+func (l Limits) Inherited(defaults kv.Limits, predecessors ...Predecessor) kv.Limits {
+	var asked kv.Limits
+	for _, p := range predecessors {
+		inherit := func(to *uint64, recorded, before, now, byDefault uint64) {
+			isRedeclared := now != 0 && now != before
+			wasRaised := recorded > max(cmp.Or(before, byDefault), cmp.Or(now, byDefault))
+			if wasRaised && !isRedeclared {
+				*to = max(*to, recorded)
+			}
+		}
+		inherit(&asked.Fuel, p.Recorded.Fuel, p.Declared.Fuel, l.Fuel, defaults.Fuel)
+		inherit(&asked.FuelPerByte, p.Recorded.FuelPerByte, p.Declared.FuelPerByte, l.FuelPerByte, defaults.FuelPerByte)
+		inherit(&asked.MemoryBytes, p.Recorded.MemoryBytes, p.Declared.MemoryBytes, l.MemoryBytes, defaults.MemoryBytes)
+		inherit(&asked.MemoryPerByte, p.Recorded.MemoryPerByte, p.Declared.MemoryPerByte, l.MemoryPerByte, defaults.MemoryPerByte)
+		inherit(&asked.OutputBytes, p.Recorded.OutputBytes, p.Declared.OutputBytes, l.OutputBytes, defaults.OutputBytes)
 	}
-	recorded.Reset = ""
-	return Exact(recorded)
+	if asked != (kv.Limits{}) { // a fixed limit by itself would switch off the limit per byte
+		asked.FuelPerByte = cmp.Or(asked.FuelPerByte, l.FuelPerByte, defaults.FuelPerByte)
+		asked.MemoryPerByte = cmp.Or(asked.MemoryPerByte, l.MemoryPerByte, defaults.MemoryPerByte)
+	}
+	return asked
 }
 
 // Store is a node, or a client of one.
@@ -40,5 +63,5 @@ func InheritedIn(ctx context.Context, s Store, table string, module []byte) kv.L
 		return kv.Limits{}
 	}
 	previous, _ := s.ExportPlugin(ctx, t.Active.Plugin+"@"+t.Active.SHA256) // without it, declared limits win
-	return Of(module).Limits.Inherited(t.Active.Limits, previous)
+	return Of(module).Limits.Inherited(Defaults(), Predecessor{Of(previous).Limits, t.Active.Limits})
 }

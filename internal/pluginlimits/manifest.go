@@ -43,16 +43,14 @@ func ReadManifest(dir string) (Manifest, error) {
 	return m, nil
 }
 
-// Declared returns what the project's module is to declare. A project of an earlier release has neither setting, and
-// declares nothing, so that its tables keep accepting values of any size.
+// Declared returns what the project's module is to declare. A project of an earlier release has no largest value, and
+// its tables keep accepting values of any size, also after its limits are raised.
 func (m Manifest) Declared() Declared {
-	switch {
-	case m.MaxValueBytes != nil:
-		return Declared{*m.MaxValueBytes, m.Limits}
-	case m.Limits != Limits{}:
-		return Declared{DefaultValueBytes, m.Limits}
+	d := Declared{Limits: m.Limits}
+	if m.MaxValueBytes != nil {
+		d.MaxValueBytes = *m.MaxValueBytes
 	}
-	return Declared{}
+	return d
 }
 
 // Encode returns the text of the file.

@@ -30,7 +30,7 @@ func TestOnlyAManifestWithASettingDeclaresALargestValue(t *testing.T) {
 		m, err := pluginlimits.ReadManifest(dir)
 		return m.Declared().MaxValueBytes, err
 	}
-	for text, want := range map[string]int{`{"name":"a"}`: 0, `{"limits":{"fuel":5}}`: 100_000, `{"max_value_bytes":2000}`: 2000} {
+	for text, want := range map[string]int{`{"name":"a"}`: 0, `{"limits":{"fuel":5}}`: 0, `{"max_value_bytes":2000}`: 2000} {
 		got, err := read(text)
 		require.NoError(t, err)
 		require.Equal(t, want, got, text)
@@ -58,6 +58,11 @@ func TestAPeakIsForgottenAfterADay(t *testing.T) {
 	p.Note("fuel", 95, 100)
 	p.Note("fuel", 80, 100)
 	require.Equal(t, []kv.NearLimit{{Limit: "fuel", Percent: 95}}, p.Recent())
+	for range 2 {
+		now = now.Add(13 * time.Hour)
+		p.Note("fuel", 80, 100)
+	}
+	require.Equal(t, []kv.NearLimit{{Limit: "fuel", Percent: 80}}, p.Recent())
 	now = now.Add(24 * time.Hour)
 	require.Empty(t, p.Recent())
 }

@@ -29,7 +29,10 @@ type section struct {
 func Of(module []byte) Declared {
 	s, ok := find(module)
 	var d Declared
-	if !ok || json.Unmarshal(s.content[len(sectionName):], &d) != nil || checkMaxValue(d.MaxValueBytes) != nil {
+	if !ok || json.Unmarshal(s.content[len(sectionName):], &d) != nil {
+		return Declared{}
+	}
+	if d.MaxValueBytes != 0 && checkMaxValue(d.MaxValueBytes) != nil {
 		return Declared{}
 	}
 	return d

@@ -14,9 +14,15 @@ const CheckedValues = 3
 const adviceToRaise = "raise max_value_bytes in the plugin's kvnode.json, then build, check, install and activate it"
 
 // CheckWrite refuses a value above the largest one of a table's handler, with kv.ErrValueTooLarge. A key that is already
-// larger may be edited as long as it does not grow. shownBytes returns its present size.
-func CheckWrite(key string, bytes, maxBytes int, shownBytes func() int) error {
-	if maxBytes == 0 || bytes <= maxBytes || bytes <= shownBytes() {
+// larger may be edited as long as it does not grow. shownBytes returns its present size, and baseBytes is the size
+// that the client has read, or 0.
+func CheckWrite(key string, bytes, baseBytes, maxBytes int, shownBytes func() int) error {
+	if maxBytes == 0 || bytes <= maxBytes {
+		return nil
+	}
+	// Two people shorten a key at once, and the second removes less than the first. A client can claim any base,
+	// so that counts only for as much as one accepted write could add.
+	if shown := shownBytes(); bytes <= max(shown, min(baseBytes, shown+maxBytes)) {
 		return nil
 	}
 	return reword.As(fmt.Sprintf("value too large: key %.64q would have %d bytes, and the table's handler allows %d: %s",

@@ -38,7 +38,8 @@ type Peaks struct {
 
 type peak struct {
 	percent int
-	expires time.Time
+	// reached is when a call has used that much, and expires is a day after the last call near the limit.
+	reached, expires time.Time
 }
 
 // Note records that a call has used so much of the named limit. A nil Peaks and a limit of zero record nothing.
@@ -53,10 +54,12 @@ func (p *Peaks) Note(name string, used, limit uint64) {
 		p.byLimit = map[string]peak{}
 	}
 	now, percent := p.Now(), int(100*used/limit)
-	if last := p.byLimit[name]; now.Before(last.expires) {
-		percent = max(percent, last.percent)
+	highest := p.byLimit[name]
+	if percent >= highest.percent || now.Sub(highest.reached) >= peakLifetime {
+		highest = peak{percent: percent, reached: now}
 	}
-	p.byLimit[name] = peak{percent, now.Add(peakLifetime)}
+	highest.expires = now.Add(peakLifetime)
+	p.byLimit[name] = highest
 }
 
 // Recent returns the limits that calls have recently come near, without the plugin's name.

@@ -63,6 +63,8 @@ func (sh *commands) install(ctx context.Context, c *cli.Context, client *rest.Cl
 		}
 		return info, sh.Show(c, rest.NewInstalledJSON(info, in.check), func(w *shell.TableWriter) { fillPlugins(w, []kv.PluginInfo{info}) })
 	}
+	status, _ := client.Status(ctx) // only for a warning
+	sh.WarnOfUnseenChanges(status.Members)
 	for _, t := range in.tables {
 		if err := sh.activateInstalled(ctx, c, client, &in, info, t); err != nil {
 			return info, fmt.Errorf("activate %s@%d for %s: %w", info.Name, info.Number, shell.Quoted(t.Name), err)
@@ -102,13 +104,12 @@ func (sh *commands) installModule(ctx context.Context, client *rest.Client, in *
 	case in.changes.DryRun:
 		return sh.predictModule(ctx, client, in)
 	}
-	return client.InstallPlugin(ctx, in.name, in.module, in.limits, kvnode.WithCheck(in.check))
+	return client.InstallPlugin(ctx, in.name, in.module, in.limitsToSend(ctx, client), kvnode.WithCheck(in.check))
 }
 
 // predictModule checks a module in this process, and describes it as a node would after installing it.
 func (sh *commands) predictModule(ctx context.Context, client *rest.Client, in *installation) (kv.PluginInfo, error) {
-	sum := sha256.Sum256(in.module)
-	sha := hex.EncodeToString(sum[:])
+	sha := in.sha()
 	info, isKnown := in.find(sha)
 	isBuiltinName := slices.Contains(kvnode.Builtins(), in.name) && (len(in.modules) == 0 || in.modules[0].Builtin)
 	switch {
@@ -122,9 +123,7 @@ func (sh *commands) predictModule(ctx context.Context, client *rest.Client, in *
 			info.Number = max(info.Number, p.Number+1)
 		}
 	}
-	if !isKnown || in.limits != (kv.Limits{}) {
-		info.Limits = in.predictLimits(ctx, client)
-	}
+	info.Limits = in.predictLimits(ctx, client)
 	host, err := sh.host(false)
 	if err != nil {
 		return info, err
@@ -132,6 +131,11 @@ func (sh *commands) predictModule(ctx context.Context, client *rest.Client, in *
 	checked, err := handlers.Resolver{Host: host}.Check(ctx, in.module, info.Limits)
 	info.ThreeWay = info.ThreeWay || checked.ThreeWay
 	return info, cmp.Or(err, host.Close(context.WithoutCancel(ctx)))
+}
+
+func (in *installation) sha() string {
+	sum := sha256.Sum256(in.module)
+	return hex.EncodeToString(sum[:])
 }
 
 func (in *installation) find(sha string) (_ kv.PluginInfo, ok bool) {

@@ -28,45 +28,50 @@ const (
 	ampleMemoryBytes = 512 << 20
 )
 
-// declaredLimitsLevel is the protocol version from which a node reads the limits in a module.
+// declaredLimitsLevel is the protocol level from which a node reads the limits in a module.
 const declaredLimitsLevel = 16
-
-func defaultLimits() kv.Limits { return handlers.Resolver{}.Defaults() }
 
 // offlineLimits returns the limits that a first installation of the module would get.
 func offlineLimits(module []byte, asked kv.Limits) plugins.Limits {
-	l := handlers.HostLimits(pluginlimits.Of(module).Limits.Installed(asked, defaultLimits()))
+	l := handlers.HostLimits(pluginlimits.Of(module).Limits.Installed(asked, pluginlimits.Defaults()))
 	l.Reset = cmp.Or(l.Reset, plugins.ResetStrict)
 	return l
 }
 
-// limitsToSend adds the module's declared limits to those of the flags if the node is too old to read them.
-func limitsToSend(ctx context.Context, client *rest.Client, module []byte, asked kv.Limits) kv.Limits {
-	declared := pluginlimits.Of(module).Limits
-	if declared == (pluginlimits.Limits{}) {
-		return asked
+// limitsToSend completes the limits of the flags if the node is too old to read those that the module declares.
+func (in *installation) limitsToSend(ctx context.Context, client *rest.Client) kv.Limits {
+	if pluginlimits.Of(in.module).Limits == (pluginlimits.Limits{}) {
+		return in.limits
 	}
 	status, _ := client.Status(ctx) // without it, the node counts as old
 	if slices.ContainsFunc(status.Members, func(m kv.Member) bool { return m.Self && m.Release >= declaredLimitsLevel }) {
-		return asked
+		return in.limits
 	}
-	return declared.Fill(asked, defaultLimits())
+	return pluginlimits.Exact(in.predictLimits(ctx, client))
 }
 
-// predictLimits returns the limits that a node would record for a new module, or for one that is given limits.
+// predictLimits returns the limits that a node would record.
 func (in *installation) predictLimits(ctx context.Context, client *rest.Client) kv.Limits {
-	declared, asked := pluginlimits.Of(in.module).Limits, in.limits
-	if asked == (kv.Limits{}) && len(in.modules) > 0 {
-		previous := in.modules[len(in.modules)-1]
-		code, _ := client.ExportPlugin(ctx, previous.SHA256) // without it, declared limits win
-		asked = declared.Inherited(previous.Limits, code)
+	declared := pluginlimits.Of(in.module).Limits
+	if in.limits != (kv.Limits{}) {
+		return declared.Installed(in.limits, pluginlimits.Defaults())
 	}
-	return declared.Installed(asked, defaultLimits())
+	if known, isKnown := in.find(in.sha()); isKnown {
+		return known.Limits
+	}
+	var predecessors []pluginlimits.Predecessor
+	for i, p := range in.modules {
+		if len(p.Tables) > 0 || i == len(in.modules)-1 {
+			code, _ := client.ExportPlugin(ctx, p.Name+"@"+p.SHA256) // without it, declared limits win
+			predecessors = append(predecessors, pluginlimits.Predecessor{Declared: pluginlimits.Of(code).Limits, Recorded: p.Limits})
+		}
+	}
+	return declared.Installed(declared.Inherited(pluginlimits.Defaults(), predecessors...), pluginlimits.Defaults())
 }
 
 // noteLimits says which limits an installed module has kept from earlier, or has lost since the previous version.
 func (sh *commands) noteLimits(ctx context.Context, client *rest.Client, info kv.PluginInfo, module []byte, asked kv.Limits) {
-	own := pluginlimits.Of(module).Limits.Installed(asked, defaultLimits())
+	own := pluginlimits.Of(module).Limits.Installed(asked, pluginlimits.Defaults())
 	if kept := compareLimits(info.Limits, own, func(a, b uint64) bool { return a != b }); kept != "" {
 		sh.Notef("%s@%d keeps the limits of an earlier installation: %s", info.Name, info.Number, kept)
 		sh.Notef("  next: put them into kvnode.json, so that test and check use them too; to drop them, install with --reset strict")
@@ -90,7 +95,7 @@ func compareLimits(a, b kv.Limits, matches func(a, b uint64) bool) string {
 			texts = append(texts, fmt.Sprintf("%s %d instead of %d", name, a, b))
 		}
 	}
-	d := defaultLimits()
+	d := pluginlimits.Defaults()
 	add("fuel", a.Fuel, b.Fuel, d.Fuel)
 	add("fuel_per_byte", a.FuelPerByte, b.FuelPerByte, 0)
 	add("memory_bytes", a.MemoryBytes, b.MemoryBytes, d.MemoryBytes)
@@ -126,7 +131,7 @@ func (sh *commands) writeLimits(c *cli.Context, w offlineModule, config check.Co
 		err := sh.Show(c, report, func(g *shell.TableWriter) { fillReport(g, report) })
 		return nil, cmp.Or(err, fmt.Errorf("%s fails even with very high limits, so none were written: fix the handler, or lower max_value_bytes", w.file))
 	}
-	manifest.Limits = manifest.Limits.RaisedFor(calls, defaultLimits())
+	manifest.Limits = manifest.Limits.RaisedFor(calls, pluginlimits.Defaults())
 	module := manifest.Declared().Embed(w.module)
 	if err := offlineLimits(module, kv.Limits{}).Validate(); err != nil {
 		return nil, fmt.Errorf("the handler needs more than a node allows: %w", err)
@@ -146,7 +151,7 @@ func (sh *commands) noteSize(report check.Report) {
 	switch {
 	case at < 0: // the plugin has only functions
 	case slices.ContainsFunc(report.Laws, hitsLimit):
-		sh.Notef("the handler exceeds its limits\n  next: in its project, run: kvnode plugin check --write-limits")
+		sh.Notef("the handler exceeds its limits\n  next: in its project, run: kvnode plugin check --write-limits (without a project, raise --fuel-per-byte or --memory-per-byte)")
 	case report.Laws[at].State == check.NotApplicable:
 		sh.Notef("large values were not checked, because the handler refuses or skips the grown fixtures")
 		sh.Notef("  next: unless its values are always small, add a fixture whose values have max_value_bytes, or lower that in kvnode.json")

@@ -102,8 +102,7 @@ func (sh *commands) pluginInstall(c *cli.Context) error {
 		return err
 	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		limits := limitsToSend(ctx, client, module, askedLimits(c))
-		info, err := sh.install(ctx, c, client, installation{name: name, module: module, limits: limits, check: check})
+		info, err := sh.install(ctx, c, client, installation{name: name, module: module, limits: askedLimits(c), check: check})
 		if err != nil || c.Bool("dry-run") {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins/examples"
@@ -86,6 +87,7 @@ func TestUndoDiscardsNoLaterEditUnderAnyHandler(t *testing.T) {
 			{`{"best":1,"a":0}`, `{"best":2,"a":1}`, `{"best":3,"a":1}`, `{"best":3,"a":0}`},
 			{`{"n":10}`, `{"n":9}`, `{"n":10}`, `{"n":11}`},
 			{`["a"]`, `["a","b"]`, `["a","b","c"]`, `["a","c"]`},
+			{`[{"id":1,"m":1,"p":1}]`, `[{"id":1,"m":2,"p":2}]`, `[{"id":1,"m":1,"p":2},{"id":3}]`, `[{"id":1,"m":1,"p":1},{"id":3}]`},
 			{`{"text":"a cat sat"}`, `{"text":"a fat cat sat"}`, `{"text":"a fat cat sat down"}`, `{"text":"a cat sat down"}`},
 		},
 		"lww": {
@@ -170,6 +172,7 @@ func TestRebaseDoesNotBringADiscardedEditBack(t *testing.T) {
 		"json-merge": {
 			{`{"price":20}`, `{"price":2}`, `{"price":25}`, `{"price":25}`},
 			{`["a"]`, `["a","b"]`, `["a","b","c"]`, `["a","c"]`},
+			{`[{"id":1,"m":1,"p":1}]`, `[{"id":1,"m":2,"p":2}]`, `[{"id":1,"m":1,"p":2},{"id":3}]`, `[{"id":1,"m":1,"p":1},{"id":3}]`},
 			{`{"at":{"x":0,"y":0}}`, `{"at":{"x":1,"y":0}}`, `{"at":{"x":1,"y":1}}`, refused},
 			{`{"at":["a"]}`, `{"at":[]}`, `{"at":["b"]}`, refused},
 			{`{"cards":[{"id":1,"at":[1,2]}]}`, `{"cards":[{"id":1,"at":[3,2]}]}`, `{"cards":[{"id":1,"at":[3,4]}]}`, refused},
@@ -216,4 +219,27 @@ func TestUndoThatMeetsARevivalDoublesNothingUnderAUsersHandler(t *testing.T) {
 		voted.at(n).requireHas(`"votes":6`, "new")
 		require.NotEmpty(t, voted.at(n).read().Overlaps)
 	}
+}
+
+func TestKeyAboveTheHandlersLargestValueCanBeShortenedAndBroughtBack(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	n := open(t, onDisk(t, "a", t.TempDir()))
+	module := must(os.ReadFile(inRepo("plugins/builtin/previous/0.3.0/json-merge/json-merge.wasm")))
+	must(n.InstallPlugin(ctx, "own", pluginlimits.Declared{MaxValueBytes: 1000}.Embed(module), kvnode.Limits{}))
+	must(n.CreateTable(ctx, "stock", kv.TableOptions{Documents: true, Handler: "own", History: "30d"}))
+	document := func(a, b int) []byte {
+		return []byte(`{"a":"` + strings.Repeat("a", a) + `","b":"` + strings.Repeat("b", b) + `"}`)
+	}
+	require.NoError(t, n.Set(ctx, "stock", "k", document(0, 0)))
+	for _, concurrent := range [][][]byte{{document(900, 0), document(0, 900)}, {document(800, 900), document(900, 890)}} {
+		read := must(n.Get(ctx, "stock", "k"))
+		for _, value := range concurrent {
+			must(n.Put(ctx, "stock", []kv.KV{{Key: "k", Value: value}}, kv.WithContext(read.Context), kv.WithBase(read.Value)))
+		}
+	}
+	require.ErrorIs(t, n.Set(ctx, "stock", "k", document(900, 900)), kv.ErrValueTooLarge)
+	must(n.Delete(ctx, "stock", []string{"k"}))
+	must(n.Undo(ctx, "stock", "k", must(n.History(ctx, "stock", "k", kv.HistoryQuery{})).Edits[0].ID))
+	require.Equal(t, document(800, 890), must(n.Get(ctx, "stock", "k")).Value)
 }
