@@ -95,5 +95,5 @@ func TestEveryPackageIsInOnePart(t *testing.T) {
 
 	s.commit(listFile, strings.Replace(steps, "[./...]", "[./busy]", 1))
 	_, output = s.ci(2, "race")
-	require.Contains(t, output, "requires a last part with ./...")
+	require.Contains(t, output, "requires ./... as the packages of the last part")
 }

@@ -31,7 +31,7 @@ func (l list) splitSteps() ([]step, error) {
 			continue
 		}
 		if !coversAll {
-			return nil, errors.New("a split step requires a last part with " + allPackages)
+			return nil, errors.New("a split step requires " + allPackages + " as the packages of the last part")
 		}
 		s.whole = s.Name
 		for _, p := range l.Parts {
