@@ -69,10 +69,10 @@ func (in *installation) predictLimits(ctx context.Context, client *rest.Client) 
 	return declared.Installed(declared.Inherited(pluginlimits.Defaults(), predecessors...), pluginlimits.Defaults())
 }
 
-// noteLimits says which limits an installed module has kept from earlier, or has lost since the previous version.
+// noteLimits says which raised limits an installed module has kept from earlier, or has lost since the previous version.
 func (sh *commands) noteLimits(ctx context.Context, client *rest.Client, info kv.PluginInfo, module []byte, asked kv.Limits) {
 	own := pluginlimits.Of(module).Limits.Installed(asked, pluginlimits.Defaults())
-	if kept := compareLimits(info.Limits, own, func(a, b uint64) bool { return a != b }); kept != "" {
+	if kept := compareLimits(info.Limits, own, func(a, b uint64) bool { return a > b }); kept != "" {
 		sh.Notef("%s@%d keeps the limits of an earlier installation: %s", info.Name, info.Number, kept)
 		sh.Notef("  next: put them into kvnode.json, so that test and check use them too; to drop them, install with --reset strict")
 	}
