@@ -89,7 +89,7 @@ func FuzzKeyPathRoundTrip(f *testing.F) {
 	server, err := rest.NewServer(rest.Config{Store: keyEchoStore{resttest.New(f)}})
 	require.NoError(f, err)
 	f.Fuzz(func(t *testing.T, table, key string) {
-		if table == "" || table == "." || table == ".." {
+		if table == "" || table == "." || table == ".." || table == "/" {
 			table = "t" // no table has such a name
 		}
 		recorder := newRecorder()
