@@ -32,13 +32,16 @@ fuzz() {
 	! grep -qE 'not built with coverage instrumentation|no fuzz tests to fuzz' "$WORK/output"
 }
 
+# Go's fuzzer sometimes reports the end of its own time as a failure, without a failing input.
+failed_at_deadline() { grep -qx ' *context deadline exceeded' "$WORK/output" && ! grep -q 'Failing input' "$WORK/output"; }
+
 targets >"$WORK/targets" || fail "no fuzz target matches $PATTERN"
 count=0 built='' failed=''
 while read -r package target; do
 	echo "==> $package $target"
 	[[ $package == "$built" ]] || build "$package"
 	built=$package
-	fuzz "$package" "$target" || failed+=" $target"
+	fuzz "$package" "$target" || { failed_at_deadline && fuzz "$package" "$target"; } || failed+=" $target"
 	count=$((count + 1))
 done <"$WORK/targets"
 echo "$count fuzz targets; failed:${failed:- none}"
