@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/plugins/abi"
 )
 
 // An end user's call waits its turn for memory, but not while it has an instance, which other calls may need. So a call
@@ -35,8 +34,16 @@ func (a *advance) take(bytes int64) bool {
 	return true
 }
 
+// withPristineInTurn is withPristine for a call that an end user may have caused.
+func (m *Module) withPristineInTurn(ctx context.Context, frameBytes uint64, call func(*instance) error) error {
+	if err := m.withPristine(ctx, frameBytes, call); err != nil {
+		return m.retryInTurn(ctx, err, frameBytes, call)
+	}
+	return nil
+}
+
 // retryInTurn repeats an end user's call that has failed with err, if it has lacked memory.
-func (m *Module) retryInTurn(ctx context.Context, err error, f *abi.Frame, v *Verdict) error {
+func (m *Module) retryInTurn(ctx context.Context, err error, frameBytes uint64, call func(*instance) error) error {
 	if memlimit.UserOf(ctx) == nil {
 		return err
 	}
@@ -54,24 +61,24 @@ func (m *Module) retryInTurn(ctx context.Context, err error, f *abi.Frame, v *Ve
 			return err
 		}
 		a := advance{bytes}
-		err = m.resolveWithAdvance(ctx, &a, f, v)
+		err = m.withAdvance(ctx, &a, frameBytes, call)
 		m.budget.limit.Release(a.bytes)
 		tried = bytes
 	}
 }
 
-// resolveWithAdvance runs the handler on a new instance. It takes a slot of the pool, so that Close waits for it.
-func (m *Module) resolveWithAdvance(ctx context.Context, a *advance, f *abi.Frame, v *Verdict) error {
-	p := m.poolFor(f.Size())
+// withAdvance runs call on a new instance. It takes a slot of the pool, so that Close waits for it.
+func (m *Module) withAdvance(ctx context.Context, a *advance, frameBytes uint64, call func(*instance) error) error {
+	p := m.poolFor(frameBytes)
 	idle, err := p.acquire(ctx)
 	if err != nil {
 		return err
 	}
 	defer p.release(idle)
-	i, err := m.spawn(f.Size(), a)
+	i, err := m.spawn(frameBytes, a)
 	if err != nil {
 		return err
 	}
 	defer m.closeInstance(i)
-	return i.resolve(f, f.Size(), &m.limits, v)
+	return call(i)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tetratelabs/wazero"
 
 	"github.com/kvnode/kvnode/internal/pluginlimits"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
@@ -22,6 +23,8 @@ const hugePagesFrom = 1 << 20
 
 // Module is a compiled plugin with its pools of instances. It is safe for concurrent use.
 type Module struct {
+	moduleMethods
+
 	info     Info
 	limits   Limits
 	globals  []string
@@ -58,6 +61,14 @@ type Module struct {
 	unregister func()
 }
 
+// privateModule has the methods of a Module that only kvnode's own packages can call.
+type privateModule struct{ Owner *Module }
+
+type moduleMethods = private.Methods[privateModule]
+
+// Only other packages use this field, through private.Of, which the linter cannot see.
+var _ = Module{}.moduleMethods
+
 // Info describes the module.
 func (m *Module) Info() Info { return m.info }
 
@@ -90,7 +101,7 @@ func (m *Module) Resolve(ctx context.Context, in Input) (Verdict, error) {
 	var v Verdict
 	err := m.resolve(ctx, &frame, size, &v)
 	if err != nil {
-		err = m.retryInTurn(ctx, err, &frame, &v)
+		err = m.retryInTurn(ctx, err, size, func(i *instance) error { return i.resolve(&frame, size, &m.limits, &v) })
 	}
 	if m.maxValueBytes > 0 {
 		return m.applyMaxValue(ctx, &in, v, err)

@@ -19,7 +19,7 @@
 //	40 u32 out        value pointer  44 u32 out_len   (written by the guest)
 //	48 u32 reply      text pointer   52 u32 reply_len (written by the guest)
 //	56 u32 aux        picked index, or overlap count  (written by the guest)
-//	60 u32 flags      bit 0: a base follows the versions; bit 1: there never was a base; bit 2: stamps
+//	60 u32 flags      bit 0: a base follows the versions; bit 1: there never was a base; bits 2 to 4: see below
 //	64 version[n], 32 bytes each:
 //	    0 u64 time  8 u64 origin  16 u32 value  20 u32 value_len  24 u32 flags (bit 0: delete)  28 u32 expires
 //
@@ -71,6 +71,43 @@
 //	   0 change  24 u64 time  32 u64 earliest
 //
 // The module must also merge without stamps, since devices and older nodes pass none.
+//
+// # Rules of your own
+//
+// A module may export merge_rules, which a host calls once, with an empty frame. It returns 0 with a configuration of
+// json-merge in out, or a negative number with a message in reply. Paths may have the rule "own" there, alone or in a
+// list with others. `kvnode plugin build` links a copy of json-merge into such a module, which makes it three-way.
+// That copy merges the documents and lists their changes.
+//
+// The host then calls handle_conflict for each value at such a path that both sides have changed, inner values first.
+// Bit 3 of flags is set. The two versions and the base have only the JSON of that value, and the version that changed it
+// last comes second. Bit 1 means that the base lacks the value. The times and origins are 1 and 2, and the seed is 0, so
+// that devices get the same result. This lies between the version records and the key:
+//
+//	0 u32 rule  4 u32 rule_len  8 u32 pointer  12 u32 pointer_len  16 u32 merged  20 u32 merged_len
+//
+// See [Place]. StatusKeep takes merged. StatusSet, whose value must be JSON, and StatusPick replace it, and withdraw
+// json-merge's overlap at that very place. The overlaps of a StatusSet are JSON Pointers within the value, so "" is the
+// place itself. StatusDelete is an error. The calls of one merge share its fuel, and each starts from the state after
+// initialization.
+//
+// # Checking a write
+//
+// A three-way handler may export check_write, which a node calls before it accepts a write. It returns 0 to accept, or a
+// negative number with a message in reply. The frame has one version: the value after the write, or a delete, with its
+// expiry. The base is the value before the write; if there was none, bit 1 of flags is set instead. Their times and
+// origins are 0, and now is the node's time in Unix milliseconds. Bit 4 of flags is set, and this lies between the
+// version records and the key:
+//
+//	 0 u32 user    4 u32 user_len   8 u32 role  12 u32 role_len  16 u32 claims  20 u32 claims_len
+//	24 u32 flags (bit 0: an end user)  28 u32 changes  32 u32 members  36 u32 padding
+//	40 field[changes + members], 24 bytes each:
+//	    0 u32 pointer  4 u32 pointer_len  8 u32 before  12 u32 before_len  16 u32 after  20 u32 after_len
+//
+// See [CheckedWrite]. before and after are offsets in the two values, and not addresses. Values are compared by their meaning,
+// as in json-merge, objects by their names, and arrays by their indexes. A value that was added, removed or given another
+// type is one change. So is a container whose changes do not fit into the list. The only change is therefore at "" if
+// the key is created or deleted, or if a value is not JSON.
 //
 // # Functions
 //
@@ -128,6 +165,11 @@ const (
 	// ExportListChanges is an optional function (frame i32) -> i32 that lists what an edit has changed.
 	// A module without it never gets field stamps.
 	ExportListChanges = "list_changes"
+	// ExportMergeRules is an optional function (frame i32) -> i32 that returns rules for json-merge.
+	ExportMergeRules = "merge_rules"
+	// ExportCheckWrite is an optional function (frame i32) -> i32. It returns StatusDone, or a negative number to
+	// refuse a write.
+	ExportCheckWrite = "check_write"
 	// ExportStart is the entry point of a program; a module that has it and no ExportInitialize is
 	// not a handler.
 	ExportStart = "_start"
@@ -205,6 +247,12 @@ const FlagNew = 2
 
 // FlagStamps in the frame's flags means that field stamps follow the version records.
 const FlagStamps = 4
+
+// FlagPlace in the frame's flags means that a [Place] follows the version records.
+const FlagPlace = 8
+
+// FlagWrite in the frame's flags means that a [CheckedWrite] follows the version records.
+const FlagWrite = 16
 
 // Status is the result of handle_conflict. Any negative number is an error reported by the handler.
 // A positive number that is not listed here violates the ABI.

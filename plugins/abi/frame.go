@@ -35,12 +35,15 @@ type Frame struct {
 	// version whose change is being applied to the other.
 	Stamps []Stamp
 	Edit   int
+	// Place is set in a call for one rule, and Write in a call of check_write. They exclude each other, and Stamps.
+	Place *Place
+	Write *CheckedWrite
 }
 
 // Size returns how many bytes Encode writes. It may exceed what a guest can address; the caller
 // checks that.
 func (f *Frame) Size() uint64 {
-	size := align(HeaderBytes + VersionBytes*uint64(f.records()) + uint64(f.stampsSize()) + uint64(len(f.Key)))
+	size := align(HeaderBytes + VersionBytes*uint64(f.records()) + uint64(f.extensionSize()) + uint64(len(f.Key)))
 	for i := range f.Versions {
 		size = align(size + uint64(len(f.Versions[i].Value)))
 		if f.Versions[i].Expires != 0 {
@@ -50,7 +53,26 @@ func (f *Frame) Size() uint64 {
 	if f.Base != nil {
 		size = align(size + uint64(len(f.Base.Value)))
 	}
+	switch {
+	case f.Place != nil:
+		size += f.Place.blobBytes()
+	case f.Write != nil:
+		size += f.Write.blobBytes()
+	}
 	return align(size + uint64(len(f.Config)))
+}
+
+// extensionSize returns the bytes between the version records and the key.
+func (f *Frame) extensionSize() int {
+	switch {
+	case f.Place != nil:
+		return placeBytes
+	case f.Write != nil:
+		return f.Write.recordBytes()
+	case len(f.Stamps) > 0:
+		return stampsHeaderBytes + StampBytes*len(f.Stamps)
+	}
+	return 0
 }
 
 // records counts the version records, the base's included.
@@ -67,7 +89,7 @@ func (f *Frame) records() int {
 func (f *Frame) Encode(buf []byte, addr uint32) {
 	header, w := (*[HeaderBytes]byte)(buf), writer{buf: buf, addr: addr}
 	*header = [HeaderBytes]byte{}
-	at := w.blob(header[OffKey:], f.Key, HeaderBytes+VersionBytes*f.records()+f.stampsSize())
+	at := w.blob(header[OffKey:], f.Key, HeaderBytes+VersionBytes*f.records()+f.extensionSize())
 	record := HeaderBytes
 	for i := range f.Versions {
 		at = w.version(record, &f.Versions[i], at)
@@ -79,9 +101,16 @@ func (f *Frame) Encode(buf []byte, addr uint32) {
 	} else if f.New {
 		binary.LittleEndian.PutUint32(header[OffFlags:], FlagNew)
 	}
-	if len(f.Stamps) > 0 {
+	switch extension := HeaderBytes + VersionBytes*f.records(); {
+	case f.Place != nil:
+		header[OffFlags] |= FlagPlace
+		at = w.place(extension, f.Place, at)
+	case f.Write != nil:
+		header[OffFlags] |= FlagWrite
+		at = w.write(extension, f.Write, at)
+	case len(f.Stamps) > 0:
 		header[OffFlags] |= FlagStamps
-		f.encodeStamps(buf[HeaderBytes+VersionBytes*f.records():])
+		f.encodeStamps(buf[extension:])
 	}
 	at = w.expiries(f.Versions, at)
 	if len(f.Config) > 0 {
@@ -166,8 +195,13 @@ func Decode(buf []byte, addr uint32) (Frame, error) {
 	if r.u32(OffArgLen) != 0 {
 		f.Config = r.bytes(OffArg)
 	}
-	if flags&FlagStamps != 0 && r.err == nil {
-		r.err = f.decodeStamps(r.buf[HeaderBytes+VersionBytes*f.records():])
+	switch extension := HeaderBytes + VersionBytes*f.records(); {
+	case flags&FlagPlace != 0:
+		f.Place = r.place(extension)
+	case flags&FlagWrite != 0:
+		f.Write = r.write(extension)
+	case flags&FlagStamps != 0 && r.err == nil:
+		r.err = f.decodeStamps(r.buf[extension:])
 	}
 	if r.err != nil {
 		return Frame{}, r.err

@@ -101,14 +101,6 @@ func decodeChange(record []byte) Change {
 	}
 }
 
-// stampsSize returns the bytes between the version records and the key.
-func (f *Frame) stampsSize() int {
-	if len(f.Stamps) == 0 {
-		return 0
-	}
-	return stampsHeaderBytes + StampBytes*len(f.Stamps)
-}
-
 // encodeStamps writes the stamps with their header at the start of buf.
 func (f *Frame) encodeStamps(buf []byte) {
 	binary.LittleEndian.PutUint32(buf, uint32(len(f.Stamps)))

@@ -12,7 +12,7 @@ const (
 	adviceMissing = `These released features are missing or have changed, so programs that use them no longer compile.
 Restore them. Keep an old name as an alias or a wrapper in the package's deprecated.go:`
 
-	advicePublic = `These public names are new, and are not declared in a package for users (kvnode, kv, rest, readreplica, plugins/sdk).
+	advicePublic = `These public names are new, and are not declared in a package for users (kvnode, kv, rest, readreplica, plugins/abi, plugins/sdk).
 A release would have to keep them forever. Unexport them, or move them to a package below internal/.
 If users need one, declare it in a package for users:`
 

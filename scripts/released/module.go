@@ -138,10 +138,10 @@ func isHidden(qualified string) bool {
 	return isWithin(path, rootPackage) && (isInternal(path) || !token.IsExported(name))
 }
 
-// isForUsers reports whether the root package's documentation recommends a package to programs.
+// isForUsers reports whether the manual recommends a package to programs or plugins.
 func isForUsers(path string) bool {
 	isSDK := isWithin(path, "kvnode/plugins/sdk") && !isInternal(path)
-	return isSDK || slices.Contains([]string{rootPackage, "kvnode/kv", "kvnode/readreplica", "kvnode/rest"}, path)
+	return isSDK || slices.Contains([]string{rootPackage, "kvnode/kv", "kvnode/plugins/abi", "kvnode/readreplica", "kvnode/rest"}, path)
 }
 
 func isOwn(object types.Object) bool {
