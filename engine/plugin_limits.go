@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/ownrules"
 	"github.com/kvnode/kvnode/internal/pluginlimits"
 )
 
@@ -46,6 +47,9 @@ func (sh *sharedState) hasChosenLimits(p catalogue.Plugin) bool {
 
 // checkLoadableByAll refuses a module that an older member could not load.
 func (sh *sharedState) checkLoadableByAll(module []byte) error {
+	if ownrules.IsLinked(module) {
+		return sh.requireProtocolLevel(level16, "a plugin with rules of its own")
+	}
 	if !pluginlimits.ExceedsOldSegments(module) {
 		return nil
 	}

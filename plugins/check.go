@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/kvnode/kvnode/internal/ownrules"
 	"github.com/kvnode/kvnode/plugins/abi"
 	"github.com/kvnode/kvnode/plugins/meter"
 )
@@ -163,6 +164,9 @@ func typesOf(signature string) string {
 // node, and can resolve a minimal conflict within its limits. Otherwise ErrTightLimits says which
 // limit is too low and what the module needs.
 func (h *Host) Check(ctx context.Context, module []byte, l Limits) (Info, error) {
+	if ownrules.NeedsLink(module) {
+		return Info{}, fmt.Errorf("%w: it exports %s, but has no copy of json-merge: build it with `kvnode plugin build`", ErrModule, abi.ExportMergeRules)
+	}
 	m, err := h.Load(ctx, module, l)
 	if err != nil {
 		return Info{}, h.explainLoadError(ctx, module, l, err)

@@ -18,6 +18,7 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 
 	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/ownrules"
 	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/plugins/abi"
 	"github.com/kvnode/kvnode/plugins/meter"
@@ -171,9 +172,10 @@ func (h *Host) Load(ctx context.Context, module []byte, l Limits) (*Module, erro
 		return nil, err
 	}
 	defer h.budget.limit.Release(rewriteBytes)
+	plugin, jsonMerge := ownrules.Split(module)
 	var prepared *meter.Result
 	err := catchPanic("the rewriter", func() (err error) {
-		prepared, err = prepare(module, l)
+		prepared, err = prepare(plugin, l)
 		return err
 	})
 	if err != nil {
@@ -195,7 +197,11 @@ func (h *Host) Load(ctx context.Context, module []byte, l Limits) (*Module, erro
 	if err := h.admit(m); err != nil {
 		return nil, err
 	}
-	if err = h.build(ctx, m, prepared); err == nil {
+	err = h.build(ctx, m, prepared)
+	if err == nil && jsonMerge != nil {
+		err = h.loadRules(ctx, m, &prepared.Info, jsonMerge)
+	}
+	if err == nil {
 		err = h.register(m)
 	}
 	if err != nil {

@@ -49,6 +49,9 @@ type Module struct {
 	// maxValueBytes is the largest value that the module declares, or 0.
 	maxValueBytes int
 	peaks         *pluginlimits.Peaks
+	// jsonMerge is the copy that a plugin with rules is linked with, or nil, and rules is its configuration.
+	jsonMerge *Module
+	rules     []byte
 
 	runtime  wazero.Runtime
 	compiled wazero.CompiledModule
@@ -99,8 +102,10 @@ func (m *Module) Resolve(ctx context.Context, in Input) (Verdict, error) {
 		return Verdict{Kind: Failed, Message: m.configErr.Error()}, nil //nolint:nilerr // it is a verdict, the same on every node
 	}
 	var v Verdict
-	err := m.resolve(ctx, &frame, size, &v)
-	if err != nil {
+	var err error
+	if m.jsonMerge != nil {
+		v, err = m.resolveByRules(ctx, in, size)
+	} else if err = m.resolve(ctx, &frame, size, &v); err != nil {
 		err = m.retryInTurn(ctx, err, size, func(i *instance) error { return i.resolve(&frame, size, &m.limits, &v) })
 	}
 	if m.maxValueBytes > 0 {
@@ -287,6 +292,9 @@ func (m *Module) close(ctx context.Context) error {
 		errs = append(errs, m.reused.pool.close(ctx))
 	}
 	errs = append(errs, m.pool.close(ctx), m.large.close(ctx), m.functions.close(ctx), m.closeRuntime(ctx))
+	if m.jsonMerge != nil {
+		errs = append(errs, m.jsonMerge.Close(ctx))
+	}
 	if m.image != nil {
 		errs = append(errs, m.image.close())
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
@@ -36,6 +37,10 @@ func (m *Module) ListChanges(ctx context.Context, e Edit) (Changes, error) {
 	}
 	if len(e.Config) > 0 && m.configErr != nil {
 		return Changes{}, fmt.Errorf("%w: %w", ErrNotListed, m.configErr)
+	}
+	if m.jsonMerge != nil {
+		e.Config = m.rules
+		return m.jsonMerge.ListChanges(pluginlimits.Unmeasured(ctx), e)
 	}
 	in := Input{Key: e.Key, Versions: []Version{{Value: e.Value}}, Base: &Version{Value: e.Base}, Config: e.Config}
 	var frame abi.Frame

@@ -85,6 +85,14 @@ func Measure(ctx context.Context, calls *[]Call) context.Context {
 	return context.WithValue(ctx, callsKey{}, calls)
 }
 
+// Unmeasured returns a context for calls that the plugin's limits do not apply to.
+func Unmeasured(ctx context.Context) context.Context {
+	if ctx.Value(callsKey{}) == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, callsKey{}, nil)
+}
+
 // Record adds a call to the list of a context from Measure, and otherwise does nothing.
 func Record(ctx context.Context, c Call) {
 	if calls, ok := ctx.Value(callsKey{}).(*[]Call); ok {

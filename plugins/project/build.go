@@ -10,6 +10,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"time"
+
+	"github.com/kvnode/kvnode/internal/ownrules"
+	"github.com/kvnode/kvnode/plugins/examples"
 )
 
 const (
@@ -36,6 +39,9 @@ func (p Project) Build(ctx context.Context, output io.Writer) error {
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil:
+		if err := p.linkRules(); err != nil {
+			return err
+		}
 		return p.embedLimits()
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -48,6 +54,15 @@ func (p Project) Build(ctx context.Context, output io.Writer) error {
 			ErrBuild, err, filepath.Join(p.Dir, sdkFolder))
 	}
 	return fmt.Errorf("%w (%w): see the output above", ErrBuild, err)
+}
+
+// linkRules adds json-merge to a module that has rules of its own.
+func (p Project) linkRules() error {
+	module, _ := os.ReadFile(p.Module()) // whoever needs a missing module reports it
+	if !ownrules.NeedsLink(module) {
+		return nil
+	}
+	return os.WriteFile(p.Module(), ownrules.Link(module, examples.JSONMerge()), 0o644)
 }
 
 // sdkIgnoresLibraries reports whether the project has the SDK of 0.3.0 or earlier, in a language

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"runtime"
 
+	"github.com/kvnode/kvnode/internal/ownrules"
+	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -22,7 +24,7 @@ func (sh *Shell) ReadFile(ctx context.Context, file string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-// ReadModule reads a WebAssembly module, and decompresses it if necessary.
+// ReadModule reads a WebAssembly module. If necessary, it decompresses it, and links json-merge into it.
 func (sh *Shell) ReadModule(ctx context.Context, file string) ([]byte, error) {
 	module, err := sh.ReadFile(ctx, file)
 	if err == nil {
@@ -31,7 +33,7 @@ func (sh *Shell) ReadModule(ctx context.Context, file string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the module: %w", err)
 	}
-	return module, nil
+	return ownrules.Link(module, examples.JSONMerge()), nil
 }
 
 // Interruptible returns a reader of r that fails when ctx is done. A read from a terminal cannot be

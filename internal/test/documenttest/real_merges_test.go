@@ -21,6 +21,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/test/rulesplugin"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/examples"
 )
@@ -52,6 +53,7 @@ func TestRealMerges(t *testing.T) {
 	}
 	modules := map[string]*plugins.Module{"json": load(t, examples.JSONMerge()), "text": load(t, examples.TextMerge())}
 	ours, git := map[string]*score{"json": {}, "text": {}}, map[string]*score{"json": {}, "text": {}}
+	offered := load(t, rulesplugin.Module("{"+ownEverywhere+"}"))
 	var asProse score
 	for _, c := range readMerges(t) {
 		require.Contains(t, modules, c.Kind)
@@ -67,7 +69,9 @@ func TestRealMerges(t *testing.T) {
 		ours[c.Kind].fuel += v.Fuel
 		ours[c.Kind].bytes += uint64(inputBytes(in))
 		git[c.Kind].add(c, mergeWithGit(t, c))
-		if c.Kind == "text" {
+		if c.Kind == "json" {
+			requireSameAsJSONMerge(t, modules["json"], offered, in)
+		} else {
 			v = merge(t, modules["text"], withConfig(in, prose))
 			asProse.add(c, outcome{value: string(v.Value), places: v.Overlaps})
 		}

@@ -7,9 +7,13 @@
 // Where the newest change wins, field stamps say which that is (stamps.h). A node makes them from the changes that the
 // handler lists for each edit (changes.h).
 //
+// A copy of this module is linked into each plugin that has rules of its own. It then also lists the places that those
+// decide (own.h).
+//
 // The walk calls itself for 100 levels on a stack of 16 KiB, so whatever needs arrays or spans on the stack is in functions that are not inlined.
 #include "changes.h"
 #include "moves.h"
+#include "own.h"
 #include "stamps.h"
 #include "strings.h"
 #include "sum.h"
@@ -85,10 +89,14 @@ static uint32_t merge_containers(struct scope *s, uint32_t older, uint32_t newer
 
 // copy writes a value as one side has it, apart from the moved objects in it.
 static bool copy(struct scope *s, uint32_t n) {
-	if (n && moves.is_any && has_objects(n))
+	uint32_t start = merger.out.len;
+	if (n && moves.is_any && has_objects(n)) {
 		merge_containers(s, n, n, n);
-	else if (n)
+		if (s->own) note_rewritten(s, n, &merger.out, start);
+	} else if (n) {
 		write_node(n);
+		if (own.agreed) note_copied(n, start);
+	}
 	return n != 0;
 }
 
@@ -237,16 +245,30 @@ static inline bool merge_agreed(struct scope *s, uint32_t older, uint32_t newer,
 	enum kind kind = kind_of(node(newer)->class);
 	bool may_contain_prose = s->has_prose && kind >= ARRAY && has_kind(base, kind);
 	if (moves.is_any) note_agreed_moves(older, newer);
-	if (!may_contain_prose || moves.is_any) return copy(s, newer);
+	if (!may_contain_prose || moves.is_any) {
+		if (s->has_own) note_agreed(s, older, newer, base);
+		return copy(s, newer);
+	}
 	agreed_levels++;
 	merge_containers(s, older, newer, base);
 	agreed_levels--;
 	return true;
 }
 
+// merge_as_offer is merge_changes for a value that the plugin's own rule will decide.
+static __attribute__((noinline)) bool merge_as_offer(struct scope *s, uint32_t older, uint32_t newer, uint32_t base) {
+	uint32_t start = merger.out.len;
+	offers[s->depth] = (struct offer){.is_open = true};
+	merge_changes(s, older, newer, base);
+	offers[s->depth].is_open = false;
+	note_merged(s, older, newer, base, start, merger.out.len);
+	return true;
+}
+
 // merge_changes writes a value that both sides have changed. If it has to drop a container, the rule manual applies also from below.
 static bool merge_changes(struct scope *s, uint32_t older, uint32_t newer, uint32_t base) {
 	if (!older || !newer) return merge_removal(s, older, newer, base);
+	if (s->own && !offers[s->depth].is_open) return merge_as_offer(s, older, newer, base);
 	bool are_equal = node(older)->class == node(newer)->class;
 	if (action_of(s) == NEWEST) return copy(s, latest_of(s, older, newer, base));
 	if (are_equal && !s->has_sum) return merge_agreed(s, older, newer, base);
@@ -293,6 +315,7 @@ static inline bool merge_document(const uint32_t roots[3]) {
 		}
 		if (attempt == MAX_ATTEMPTS) fail("the moves of both sides contradict each other: choose a version, or write the merged document");
 		withdraw_overlaps(before), merger.out.len = start;
+		forget_places();
 	}
 	return !call.error && merge_changes(scopes, roots[OLDER], roots[NEWER], roots[BASE]);
 }
@@ -306,7 +329,7 @@ static inline uint32_t parse_version(struct span text, uint32_t number, uint32_t
 	return 0;
 }
 
-static struct span merge_pair(const struct span in[3], uint32_t first) {
+static inline struct span parse_and_merge(const struct span in[3], uint32_t first) {
 	begin_nodes((uint64_t)in[OLDER].len + in[NEWER].len + in[BASE].len);
 	uint32_t base = parse(in[BASE], 0);
 	merger.is_base_damaged = !base && in[BASE].len > 0;
@@ -315,7 +338,7 @@ static struct span merge_pair(const struct span in[3], uint32_t first) {
 	if (call.error) return in[NEWER];
 	bool are_equal = node(older)->class == node(newer)->class;
 	if (!older && !newer) return in[NEWER];
-	if (!is_base_known() && (!are_equal || scopes->has_sum)) return fail(UNKNOWN_BASE), in[NEWER];
+	if (!is_base_known() && (!are_equal || scopes->has_sum || has_own_rules())) return fail(UNKNOWN_BASE), in[NEWER];
 	if (in[BASE].at && !base && (!older || !newer)) return overlap(scopes), scopes->is_delete_wins ? (struct span){0} : in[newer ? NEWER : OLDER];
 	uint32_t only = only_change(older, newer, base);
 	if (only != NONE) return keep_changes_back(in, in[only == newer ? NEWER : OLDER]);
@@ -331,16 +354,28 @@ static struct span merge_pair(const struct span in[3], uint32_t first) {
 	return keep_changes_back(in, contents(&merger.out));
 }
 
+static struct span merge_pair(const struct span in[3], uint32_t first) {
+	if (has_own_rules() && call.frame->n > 2) fail("the rule own merges two versions at a time");
+	struct span merged = parse_and_merge(in, first);
+	return count_places() > 0 && !call.error ? with_places(merged) : merged;
+}
+
 static void begin(struct kv_frame *f) {
 	begin_call(f);
 	__builtin_memset(&merger, 0, sizeof merger);
 	__builtin_memset(&strings, 0, sizeof strings);
 	json.scratch = place_text = moves.objects = (struct buffer){0};
 	begin_texts();
+	begin_places();
 	read_rules((struct span){f->arg, f->arg_len});
 }
 
-static int32_t check_config(struct kv_frame *f) { return begin(f), call.error ? kv_fail(f, call.error) : 0; }
+static int32_t check_config(struct kv_frame *f) {
+	begin(f);
+	if (!call.error && has_own_rules())
+		fail("the rule own needs your code: create a plugin with `kvnode plugin new NAME --rules`, and put the rules there");
+	return call.error ? kv_fail(f, call.error) : 0;
+}
 
 KV_CHECK_CONFIG(check_config)
 

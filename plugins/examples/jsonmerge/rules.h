@@ -8,11 +8,12 @@ enum action { BY_DEFAULT, SUM, MAXIMUM, MINIMUM, SET, LIST, LINES, TEXT, PROSE, 
 
 static inline bool is_text_action(enum action action) { return action >= LINES && action <= PROSE; }
 
-// A rule is all that the configuration says about one path. One that has only delete-wins has no action.
+// A rule is all that the configuration says about one path. One that has only delete-wins or own has no action.
 struct rule {
 	enum action action;
-	bool is_manual, is_delete_wins;
-	struct span id; // the member that BY_ID matches elements by
+	bool is_manual, is_delete_wins, is_own;
+	struct span path; // if is_own
+	struct span id;   // the member that BY_ID matches elements by
 	struct span *tokens;
 	uint32_t depth;
 };
@@ -20,6 +21,7 @@ struct rule {
 // A scope is one place in the result, with what the configuration says about it.
 struct scope {
 	const struct rule *rule;    // or null
+	const struct rule *own;     // the plugin's own rule, or null
 	const struct rule **deeper; // the rules whose paths lead through this place
 	uint32_t num_deeper, depth;
 	uint32_t name, index;       // the class of a member's name, or 0 and the index of an element
@@ -27,6 +29,8 @@ struct scope {
 	bool is_delete_wins;
 	bool has_sum, has_cells; // a sum applies here or below; the children are summed or compared
 	bool has_prose;          // the rule prose applies below
+	bool has_own;            // the rule own applies below
+	bool has_built_in;       // another rule does
 	bool is_new;             // it has sums below it, and is not in the base
 	// For field stamps.
 	bool is_located;    // its place has been hashed
@@ -52,10 +56,13 @@ static inline void add_to_scope(struct scope *s, const struct rule *rule) {
 	if (rule->depth == s->depth) {
 		s->is_delete_wins |= rule->is_delete_wins;
 		if (rule->action != BY_DEFAULT && (!s->rule || is_more_specific(rule, s->rule))) s->rule = rule;
+		if (rule->is_own && (!s->own || is_more_specific(rule, s->own))) s->own = rule;
 		return;
 	}
 	s->deeper[s->num_deeper++] = rule;
 	s->has_sum |= rule->action == SUM, s->has_manual |= rule->is_manual;
+	s->has_own |= rule->is_own;
+	s->has_built_in |= rule->action != BY_DEFAULT || rule->is_delete_wins;
 	s->has_prose |= rule->action == PROSE;
 	s->has_cells |= rule->depth == s->depth + 1 && rule->action >= SUM && rule->action <= MINIMUM;
 }
@@ -65,6 +72,8 @@ static inline enum action action_of(const struct scope *s) { return s->rule ? s-
 static inline void finish_scope(struct scope *s) {
 	s->is_manual = s->is_manual || (s->rule && s->rule->is_manual);
 	s->has_sum = s->has_sum || action_of(s) == SUM;
+	// {"/*":"own","/notes":"prose"} leaves the notes to prose.
+	if (s->own && s->rule && is_more_specific(s->rule, s->own)) s->own = 0;
 }
 
 // token_of returns the last token of a place's path, which is valid until the next call.
@@ -126,9 +135,17 @@ static inline enum action action_named(struct rule *rule, struct span name) {
 	return id ? BY_ID : BY_DEFAULT;
 }
 
-// read_action adds what one name says to a rule. Only manual and delete-wins go with others.
+static inline void read_own(struct rule *rule, uint32_t path) {
+	struct buffer copy = {0}; // the classes last only until the documents are parsed
+	append(&copy, bytes_of(node(path)->class));
+	rule->path = contents(&copy);
+	rule->is_own = true;
+}
+
+// read_action adds what one name says to a rule. Only manual, delete-wins and own go with others.
 static void read_action(struct rule *rule, uint32_t path, uint32_t name) {
 	struct span text = has_kind(name, STRING) ? bytes_of(node(name)->class) : SPAN("");
+	if (is_same(text, SPAN("own"))) return read_own(rule, path);
 	bool is_delete_wins = is_same(text, SPAN("delete-wins")), has_action = rule->action != BY_DEFAULT && rule->action != MANUAL;
 	enum action action = action_named(rule, text);
 	rule->is_delete_wins |= is_delete_wins, rule->is_manual |= action == MANUAL;
@@ -151,6 +168,8 @@ static inline void read_rule(struct rule *rule, uint32_t name) {
 	bool is_list = has_kind(value, ARRAY) && node(value)->next > value + 1;
 	for (uint32_t n = value + is_list; n < node(value)->next; n = node(n)->next) read_action(rule, name, n);
 }
+
+static inline bool has_own_rules(void) { return scopes->own || scopes->has_own; }
 
 // read_rules reads the call's configuration, and sets the scope of the whole document.
 static void read_rules(struct span config) {

@@ -8,14 +8,12 @@
 
 #include "compare.h"
 #include "moves.h"
-#include "overlaps.h"
+#include "places.h"
 
 enum { FUEL_PER_LOOKUP = 1000, FUEL_PER_STAMP = 50, FUEL_PER_ID_RANK = 150 };
 
 // stamps_of_call returns null unless the call applies one edit and has stamps.
-static inline const struct kv_stamp_list *stamps_of_call(void) {
-	return call.frame->n == 2 ? kv_stamps(call.frame) : 0;
-}
+static inline const struct kv_stamp_list *stamps_of_call(void) { return call.frame->n == 2 ? kv_stamps(call.frame) : 0; }
 
 // class_as_written returns the class of a node without the placeholders of moved objects.
 static __attribute__((noinline)) uint32_t class_as_written(const struct scope *s, uint32_t n) {
@@ -65,9 +63,7 @@ static const struct kv_stamp *stamp_of(const struct scope *s) {
 	return newest;
 }
 
-static inline enum shape shape_of_node(const struct scope *s, uint32_t n) {
-	return n ? shape_of(s, *node(n)->text.at) : WHOLE;
-}
+static inline enum shape shape_of_node(const struct scope *s, uint32_t n) { return n ? shape_of(s, *node(n)->text.at) : WHOLE; }
 
 static bool matches(const struct scope *s, const struct kv_stamp *stamp, uint32_t n) {
 	if (!stamp) return false;
@@ -129,12 +125,45 @@ struct reversal {
 static struct {
 	struct reversal all[KV_MAX_STAMPS];
 	uint32_t count;
+	const uint8_t *result;
 } reversals;
 
 // is_after_edit reports whether a change was certainly made after the edit. Its time does not prove that: a write may
 // be retried after the edit has already corrected it.
-static inline bool is_after_edit(const struct kv_stamp *stamp) {
-	return stamp->earliest > call.frame->version[stamps_of_call()->edit].time;
+static inline bool is_after_edit(const struct kv_stamp *stamp) { return stamp->earliest > call.frame->version[stamps_of_call()->edit].time; }
+
+static struct span value_at(struct cursor c) {
+	const uint8_t *start = c.at;
+	pass_value(&c);
+	return (struct span){start, (uint32_t)(c.at - start)};
+}
+
+// add_places_around lists the values with the rule own at and around a reversal, since both sides have changed them after
+// all. A count goes from 10 to 11 on Monday, and elsewhere to 12 and back on Tuesday: its rule must be able to keep the 11.
+static __attribute__((noinline)) void add_places_around(const struct scope *reversed) {
+	swap_budgets();
+	for (const struct scope *s = scopes; s <= reversed && !call.error; s++) {
+		if (!s->own) continue;
+		const struct cursor *values = comparer.own_values[s->depth];
+		uint32_t start = (uint32_t)(values[AFTER].at - reversals.result);
+		struct own_place *place = place_at(start);
+		if (!place) {
+			struct span of_edit = value_at(values[AFTER]), of_other = value_at(values[BEFORE]);
+			place = add_place(s, of_edit, of_other, of_other);
+			if (!place) break;
+			place->start = start;
+			place->end = start + of_edit.len;
+		}
+		place->num_overlaps += s == reversed && action_of(s) != NEWEST;
+	}
+	swap_budgets();
+}
+
+static inline void shift_places_by_reversals(void) {
+	for (uint32_t i = reversals.count; i-- > 0;) {
+		const struct reversal *r = &reversals.all[i];
+		shift_places((uint32_t)(r->of_result.at - reversals.result), (uint32_t)(r->of_result.end - reversals.result), bytes_left(&r->of_other));
+	}
 }
 
 static void note_change_back(struct scope *s, struct cursor of_other, struct cursor of_result) {
@@ -149,6 +178,7 @@ static void note_change_back(struct scope *s, struct cursor of_other, struct cur
 	// The stamp may be from a later edit of the same person, who has ticked a box and cleared it again. So the rule
 	// manual does not stop here.
 	if (action_of(s) != NEWEST) report(s);
+	if (has_own_rules()) add_places_around(s);
 }
 
 static inline struct span apply_reversals(struct span merged) {
@@ -177,13 +207,19 @@ static __attribute__((noinline)) struct span keep_changes_back(const struct span
 	static const struct visitor finder = {.replaced = note_change_back, .checks_ids = true};
 	if (call.error || !has_stamp_after_edit() || !in[OLDER].at || !in[NEWER].at) return merged;
 	struct reported before = reported_so_far();
+	uint32_t places_before = own.places.len;
 	reversals.count = 0;
+	reversals.result = merged.at;
 	compare_documents(in[!stamps_of_call()->edit], merged, &finder);
 	struct span corrected = reversals.count > 0 ? apply_reversals(merged) : merged;
-	if (!call.error) return corrected;
+	if (!call.error) {
+		shift_places_by_reversals();
+		return corrected;
+	}
 	// A lack of fuel or memory must not fail a merge that has succeeded.
 	call.error = 0;
 	withdraw_overlaps(before);
+	own.places.len = places_before;
 	return merged;
 }
 

@@ -65,7 +65,7 @@ static void note_line_overlap(uint32_t line) { overlap(enter(strings.array, 0, l
 static __attribute__((noinline)) bool merge_line_arrays(struct scope *s, uint32_t older, uint32_t newer, uint32_t base, struct buffer *out) {
 	const uint32_t v[3] = {older, newer, has_kind(base, ARRAY) ? base : 0};
 	enum action action = action_of(s);
-	bool has_other_rule = s->num_deeper > 0 || !(action == BY_DEFAULT || action == MANUAL || action == LIST || is_text_action(action));
+	bool has_other_rule = s->has_built_in || !(action == BY_DEFAULT || action == MANUAL || action == LIST || is_text_action(action));
 	if (has_other_rule || !(is_text_action(action) || begins_with_line(older) || begins_with_line(newer) || begins_with_line(base))) return false;
 	struct span in[3] = {[BASE] = {0}};
 	for (enum side side = OLDER; side <= BASE && v[side]; side++) {

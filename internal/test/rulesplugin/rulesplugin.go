@@ -1,0 +1,45 @@
+// Package rulesplugin has a small plugin with rules of its own, for tests.
+//
+// Its handler configuration says what all its rules do:
+//
+//	(none)        take the offered result
+//	older, newer  pick that side
+//	sum           add up integers
+//	count         set the number of calls that the instance has seen
+//	wrap          set [merged]
+//	sides         set [older,newer,base]
+//	names         set "rule pointer"
+//	overlap       set the older side, and report an overlap
+//	slow          take the offered result, after about a million units of fuel
+//	garbage       set what is not JSON
+//	delete, trap  do that
+//
+// Any other configuration makes them return an error.
+package rulesplugin
+
+import (
+	"bytes"
+	_ "embed" // for the module
+	"fmt"
+
+	"github.com/kvnode/kvnode/internal/ownrules"
+	"github.com/kvnode/kvnode/plugins/examples"
+)
+
+const (
+	placeholder   = `{"/overwritten":"own"}`
+	maxRulesBytes = 512
+)
+
+//go:embed testdata/rules.wasm
+var module string
+
+// Unlinked returns the plugin as a compiler would make it, with rules of up to 512 bytes.
+func Unlinked(rules string) []byte {
+	out := []byte(module)
+	copy(out[bytes.Index(out, []byte(placeholder)):][:maxRulesBytes], fmt.Sprintf("%-*s", maxRulesBytes, rules))
+	return out
+}
+
+// Module is Unlinked with its copy of json-merge.
+func Module(rules string) []byte { return ownrules.Link(Unlinked(rules), examples.JSONMerge()) }
