@@ -102,6 +102,8 @@ type (
 	Outcome = kv.Outcome
 	// Overlap is one place at which a handler had to choose between changes.
 	Overlap = kv.Overlap
+	// Decision is the answer of one of a plugin's own rules.
+	Decision = kv.Decision
 	// Excerpt is what a version has at an overlap.
 	Excerpt = kv.Excerpt
 	// Author says who wrote a version.

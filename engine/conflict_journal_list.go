@@ -218,7 +218,7 @@ func (sh *sharedState) entry(id string, x extent) (_ Conflict, isLoaded, ok bool
 	}
 	if x == withDetails && !hasReference(entry) && !hasReference(Conflict{Versions: entry.Edits}) {
 		sh.nameAuthors(&entry)
-		describeOverlaps(&entry)
+		describeOverlaps(&entry, sh.loader.loadedRules(entry.SHA256))
 	} else {
 		entry.Details, entry.Edits = nil, nil
 	}
@@ -348,6 +348,7 @@ func (e *Engine) Conflict(ctx context.Context, id string) (Conflict, error) {
 		entry.Recorded = orDefault(before.Recorded, entry.Recorded)
 		addSeen(&entry, seen)
 	}
+	e.shared.addDecisions(ctx, &entry)
 	return entry, nil
 }
 

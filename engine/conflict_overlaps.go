@@ -134,8 +134,8 @@ func replacedEdits(edits []merge.Version, siblings []replica.Version) (out []Ver
 
 // describeOverlaps adds to an entry what each side had at the places of its listed calls, or of its only
 // call.
-func describeOverlaps(entry *Conflict) {
-	d := overlap.Describer{Config: entry.Config, Details: entry.Details}
+func describeOverlaps(entry *Conflict, rules string) {
+	d := overlap.Describer{Config: orDefault(rules, entry.Config), Details: entry.Details}
 	switch {
 	case entry.NumOverlaps == 0, entry.Discarded, entry.Type != "" && len(entry.Calls) == 0:
 	case len(entry.Calls) > 0:

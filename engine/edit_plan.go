@@ -129,8 +129,9 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 		}
 		defer j.shared.cfg.Memory.Release(copies)
 	}
-	run := planRun{key: j.key, loaded: loaded, plugin: j.handler.Plugin, calls: &mergeCalls{unlisted: overlap.Describer{Config: j.handler.Config}}}
-	run.overlaps.Config = j.handler.Config
+	rules := orDefault(rulesOf(loaded), j.handler.Config)
+	run := planRun{key: j.key, loaded: loaded, plugin: j.handler.Plugin, calls: &mergeCalls{unlisted: overlap.Describer{Config: rules}}}
+	run.overlaps.Config = rules
 	run.comparesUndos = j.rules.comparesUndos && needsUndosCompared(j.handler.Plugin)
 	result, err := plan.Run(j.rules.Rules, func(older, newer, base merge.Version, stamps merge.Stamps) (merge.Value, error) {
 		if j.t.hasTypedValues() {

@@ -77,7 +77,7 @@ func (l *loader) maxValueFor(t *table, ws ...replica.Write) int {
 	if !ok || h.Disabled {
 		return 0
 	}
-	if limit := l.declaredMaxValue(h.SHA256); largest > limit {
+	if limit := l.sectionsOf(h.SHA256).maxValueBytes; largest > limit {
 		return limit
 	}
 	return 0
@@ -106,25 +106,31 @@ func largestValueOf(w *replica.Write) int {
 	return largest
 }
 
-// declaredMaxValue returns 0 if the module declares nothing or has not arrived. It does not wait for compilation.
-func (l *loader) declaredMaxValue(sha string) int {
+// moduleSections is what a module's custom sections say.
+type moduleSections struct {
+	maxValueBytes int
+	hasRules      bool
+}
+
+// sectionsOf returns nothing if the module has not arrived. It does not wait for compilation.
+func (l *loader) sectionsOf(sha string) moduleSections {
 	l.mu.Lock()
-	limit, isKnown := l.maxValues[sha]
+	sections, isKnown := l.sections[sha]
 	l.mu.Unlock()
 	if isKnown || !l.store.hasModule(sha) {
-		return limit
+		return sections
 	}
 	module, err := l.store.module(sha)
 	if err != nil {
-		return 0
+		return sections
 	}
-	limit = pluginlimits.Of(module).MaxValueBytes
+	sections = moduleSections{maxValueBytes: pluginlimits.Of(module).MaxValueBytes, hasRules: ownrules.IsLinked(module)}
 	active := l.store.activeHandlers()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.maxValues, func(cached string, _ int) bool {
+	maps.DeleteFunc(l.sections, func(cached string, _ moduleSections) bool {
 		return !slices.ContainsFunc(active, func(h catalogue.Handler) bool { return h.SHA256 == cached })
 	})
-	l.maxValues[sha] = limit
-	return limit
+	l.sections[sha] = sections
+	return sections
 }

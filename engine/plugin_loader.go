@@ -40,9 +40,9 @@ type loader struct {
 	uses   uint64 // counts the calls of enter
 	// impure holds the SHA-256 of each module that was reported to be impure.
 	impure map[string]struct{}
-	// maxValues caches the largest values of active modules, by SHA-256.
-	maxValues map[string]int
-	closed    bool
+	// sections caches what active modules declare, by SHA-256.
+	sections map[string]moduleSections
+	closed   bool
 }
 
 // moduleID is what a compiled module depends on.
@@ -65,7 +65,7 @@ type loadedModule struct {
 func newLoader(s *store, r Resolver, now func() time.Time, report func(...Event)) *loader {
 	return &loader{
 		store: s, resolver: r, now: now, report: report,
-		loaded: map[moduleID]*loadedModule{}, impure: map[string]struct{}{}, maxValues: map[string]int{},
+		loaded: map[moduleID]*loadedModule{}, impure: map[string]struct{}{}, sections: map[string]moduleSections{},
 	}
 }
 

@@ -56,8 +56,9 @@ func (sh *sharedState) checkerOf(ctx context.Context, t *table) valueChecker {
 	if endUser == nil {
 		return c
 	}
-	rec, _ := sh.store.handler(t)
-	if c.schema == nil && rec.Plugin == kinds.DocumentHandler {
+	rec, hasHandler := sh.store.handler(t)
+	mergesJSON := rec.Plugin == kinds.DocumentHandler || hasHandler && sh.loader.sectionsOf(rec.SHA256).hasRules
+	if c.schema == nil && mergesJSON {
 		c.schema = schema.New(kv.AnyJSON)
 	}
 	c.needsUTF8 = c.schema != nil || rec.Plugin == kinds.TextHandler

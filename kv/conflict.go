@@ -80,6 +80,26 @@ type Conflict struct {
 	// number of the former.
 	Brief       bool `json:"brief,omitempty"`
 	NumVersions int  `json:"num_versions,omitempty"`
+	// Rules is set if the plugin has rules of its own, and is its configuration of json-merge. Decisions are the first 64
+	// places in Calls for which those rules have set or picked a value. Only Store.Conflict sets them.
+	Rules     string     `json:"rules,omitempty"`
+	Decisions []Decision `json:"decisions,omitempty"`
+}
+
+// Decision is the answer of one of a plugin's own rules. Its values are JSON, but end in "…" after 4 KiB.
+type Decision struct {
+	// Call is the number of the handler's call, from 1.
+	Call int `json:"call"`
+	// Rule is the rule's path, and Place the JSON Pointer at which it has applied.
+	Rule  string `json:"rule"`
+	Place string `json:"place"`
+	// Base is empty if both sides have added the value.
+	Base  string `json:"base,omitempty"`
+	Older string `json:"older"`
+	Newer string `json:"newer"`
+	// Merged is what json-merge has offered, and Result what the rule has returned.
+	Merged string `json:"merged"`
+	Result string `json:"result"`
 }
 
 // Author says who wrote a version. A restored version names the node that restored it, and no user. A

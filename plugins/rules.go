@@ -28,6 +28,9 @@ func (h *Host) loadRules(ctx context.Context, m *Module, exports *meter.Info, js
 	if err := checkFunction(exports, abi.ExportMergeRules, "i:i"); err != nil {
 		return err
 	}
+	if m.singleUse { // a browser could not undo that between two rules
+		return fmt.Errorf("%w: a plugin with rules must not change its function tables or drop segments: build it without threads", ErrModule)
+	}
 	if ownrules.IsLinked(jsonMerge) {
 		return fmt.Errorf("%w: its copy of json-merge has rules itself: build the plugin again", ErrModule)
 	}

@@ -51,6 +51,8 @@ type ConflictJSON struct {
 	Edits           []VersionJSON `json:"edits,omitempty"`
 	Brief           bool          `json:"brief,omitempty"`
 	NumVersions     int           `json:"num_versions,omitempty"`
+	Rules           string        `json:"rules,omitempty"`
+	Decisions       []kv.Decision `json:"decisions,omitempty"`
 }
 
 // OverlapJSON is a kv.Overlap in JSON.
@@ -157,6 +159,7 @@ func NewConflictJSON(c kv.Conflict) ConflictJSON {
 		Restarted: c.Restarted, Time: c.Time, Open: c.Open, New: c.New, Content: c.Content, Type: c.Type, NumCalls: c.NumCalls, ThreeWay: c.ThreeWay,
 		Config: c.Config, Overlaps: c.Overlaps, NumOverlaps: c.NumOverlaps, EarlierOverlaps: c.EarlierOverlaps, MergedAt: c.MergedAt,
 		Edits: newVersionsJSON(c.Edits), Brief: c.Brief, NumVersions: c.NumVersions, Discarded: c.Discarded,
+		Rules: c.Rules, Decisions: c.Decisions,
 	}
 	for _, o := range c.Details {
 		j.Details = append(j.Details, newOverlapJSON(o))
@@ -194,7 +197,7 @@ func (j ConflictJSON) Conflict() (kv.Conflict, error) {
 		Plugin: j.Plugin, SHA256: j.SHA256, Fuel: j.Fuel, Took: j.Took, Merger: j.Merger, Restarted: j.Restarted, Time: j.Time, Open: j.Open, New: j.New,
 		Content: j.Content, Type: j.Type, NumCalls: j.NumCalls, ThreeWay: j.ThreeWay,
 		Config: j.Config, Overlaps: j.Overlaps, NumOverlaps: j.NumOverlaps, EarlierOverlaps: j.EarlierOverlaps, MergedAt: j.MergedAt,
-		Brief: j.Brief, NumVersions: j.NumVersions, Discarded: j.Discarded,
+		Brief: j.Brief, NumVersions: j.NumVersions, Discarded: j.Discarded, Rules: j.Rules, Decisions: j.Decisions,
 	}
 	if c.Details, err = decodeEach("details", j.Details, OverlapJSON.overlap); err != nil {
 		return kv.Conflict{}, err

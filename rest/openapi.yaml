@@ -3412,6 +3412,22 @@ components:
         edits: {type: array, items: {$ref: "#/components/schemas/Version"}, description: "The writes that went into a merge with overlaps, and that later ones had replaced; not in listings"}
         brief: {type: boolean, description: The listing has left out the versions and all values}
         num_versions: {type: integer, description: "The number of versions, if brief is set"}
+        rules: {type: string, description: "The configuration of json-merge within a plugin that has rules of its own; not in listings"}
+        decisions: {type: array, items: {$ref: "#/components/schemas/Decision"}, description: "The first 64 answers of those rules; not in listings"}
+    Decision:
+      type: object
+      description: A value that one of a plugin's own rules has set or picked. The values are JSON, but end in an ellipsis after 4 KiB.
+      required: [call, rule, place, older, newer, merged, result]
+      additionalProperties: false
+      properties:
+        call: {type: integer, description: "The number of the handler's call, from 1"}
+        rule: {type: string, description: The rule's path}
+        place: {type: string, description: A JSON Pointer into the call's result}
+        base: {type: string, description: Absent if both sides have added the value}
+        older: {type: string}
+        newer: {type: string}
+        merged: {type: string, description: What json-merge has offered}
+        result: {type: string}
     Overlaps:
       type: array
       description: "The places at which the handler had to choose between changes: JSON Pointers or line numbers, up to 4 KiB of them"

@@ -31,12 +31,15 @@ interface Entry extends Keyed, Valued, Expiring, Overlapping {
 interface Outcome extends Valued { state?: string; verdict: string; reason?: string }
 interface MergeCall extends Valued, Overlapping { versions: Version[]; base?: Version; new?: boolean; verdict: string }
 interface Excerpt extends Valued { at: string; cut?: boolean; merged?: boolean; version?: Version }
+interface Decision {
+  call: number; rule: string; place: string; base?: string; older: string; newer: string; merged: string; result: string;
+}
 interface Overlap { place: string; call: number; sides: Excerpt[]; base: Excerpt; result: Excerpt }
 interface Conflict extends Keyed, Outcome, Expiring, Overlapping {
   id: string; table: string; time: string; state: string; open: boolean;
   versions: Version[]; base?: Version; new?: boolean;
   recorded?: Outcome; plugin?: string; fuel?: number; took_ns?: number; merger?: string; restarted?: string;
-  calls?: MergeCall[]; num_calls?: number; config?: string;
+  calls?: MergeCall[]; num_calls?: number; config?: string; decisions?: Decision[];
   details?: Overlap[]; edits?: Version[]; earlier_overlaps?: boolean; discarded?: boolean; merged_at?: string;
   /** Set by the console for a conflict that it has read from its key, because the journal lacks it. */
   context?: string;

@@ -16,6 +16,7 @@ import (
 	"unsafe"
 
 	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/ownrules"
 	"github.com/kvnode/kvnode/plugins"
 )
 
@@ -71,7 +72,7 @@ func NewRecentVerdicts(memory *memlimit.Limit) *RecentVerdicts {
 // resolve is m.Resolve, except that the verdict's slices may be shared. r may be nil. Modules with
 // ResetNone always run, because their verdicts are discarded if they turn out to be impure.
 func (r *RecentVerdicts) resolve(ctx context.Context, m *plugins.Module, in plugins.Input) (plugins.Verdict, error) {
-	if r == nil || in.Size() < minRecentBytes || m.Limits().Reset == plugins.ResetNone {
+	if r == nil || in.Size() < minRecentBytes || m.Limits().Reset == plugins.ResetNone || ownrules.IsTraced(ctx) {
 		return m.Resolve(ctx, in)
 	}
 	id := callID{m, [2]uint64{hashOf(r.seeds[0], &in), hashOf(r.seeds[1], &in)}}

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/pluginlimits"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/abi"
@@ -118,6 +119,9 @@ func (h handler) WithConfig(config string) engine.LoadedHandler {
 	h.config = []byte(config)
 	return h
 }
+
+// Rules returns the configuration of json-merge within a plugin that has rules of its own, and otherwise "".
+func (h handler) Rules() string { return string(private.Of(h.module).Rules()) }
 
 // Doubt implements engine.PurityReporter.
 func (h handler) Doubt() error { return h.module.Doubt() }

@@ -236,6 +236,7 @@ func fillConflict(w *shell.TableWriter, f kv.Conflict) {
 	w.Row("open", shell.YesNo(f.Open))
 	w.Row("time", f.Time.Format(time.RFC3339Nano))
 	fillOverlaps(w, f)
+	fillDecisions(w, f)
 	if f.Base != nil {
 		shell.FillVersion(w, "base", *f.Base)
 	}
@@ -244,6 +245,15 @@ func fillConflict(w *shell.TableWriter, f kv.Conflict) {
 		shell.FillVersion(w, fmt.Sprintf("replaced edit %d", i+1), edit)
 	}
 	fillCalls(w, f)
+}
+
+// fillDecisions lists what a plugin's own rules have answered.
+func fillDecisions(w *shell.TableWriter, f kv.Conflict) {
+	for _, d := range f.Decisions {
+		w.Row("rule", fmt.Sprintf("%q decided %s in call %d", d.Rule, shell.Place(d.Place), d.Call))
+		w.Row("  offered", shell.Cell(d.Merged))
+		w.Row("  result", shell.Cell(d.Result))
+	}
 }
 
 // fillCalls lists the handler calls of a three-way merge.

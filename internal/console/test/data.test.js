@@ -200,6 +200,17 @@ test("conflicts are exported, settled, picked and edited", async (t) => {
   assert.equal((await table.get("d")).text(), "2");
 });
 
+test("a conflict shows which of a plugin's rules has decided a place", async (t) => {
+  const module = repositoryFile("internal/ownrules/testdata/linked.wasm");
+  await client.request("PUT", "/v1/plugins/rules", { body: readFileSync(module) });
+  const table = await client.table("ruled").create({ handler: "rules", handlerConfig: "older" });
+  const id = await makeConflict(table, "k", '{"n":"open"}', '{"n":"<b>shipped</b>"}', '{"n":"cancelled"}');
+  const page = await visit(t, `${ui}/conflicts?table=ruled&id=${id}`);
+  await see(section(page, "Decided by your rules"), '/n, by the rule "/n"');
+  await see(section(page, "Offered"), "cancelled");
+  await see(section(page, "Result"), "<b>shipped</b>");
+});
+
 test("a three-way table shows its mode, and each call of a merge", async (t) => {
   const module = repositoryFile("internal/test/sumhandler/sum.wasm");
   await client.request("PUT", "/v1/plugins/sum", { body: readFileSync(module) });

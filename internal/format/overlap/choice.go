@@ -13,6 +13,7 @@ package overlap
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -37,7 +38,7 @@ func Choices(c kv.Conflict, o kv.Overlap, current []byte) (choices []Choice) {
 	if call == nil || c.Type != "" {
 		return nil
 	}
-	m := &merge{MergeCall: call, describer: &Describer{Config: c.Config}}
+	m := &merge{MergeCall: call, describer: &Describer{Config: cmp.Or(c.Rules, c.Config)}}
 	size := 0
 	for side := range call.Versions {
 		value, ok := m.choose(o.Place, firstSide+side, current)

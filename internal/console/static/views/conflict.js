@@ -43,6 +43,7 @@ export function conflictPane(signal, query) {
     return [
       h("article.card.padded.stack", heading(loaded), comparison(columns(loaded))),
       overlapList(signal, loaded),
+      decisionList(conflict),
       editList(conflict, members),
       callList(conflict, members),
       h("div.halves", conflict.open && holdings(conflict, members), details(conflict)),
@@ -202,6 +203,25 @@ function overlapColumns({ place, base, sides, result }, members) {
     };
   };
   return [column("Base", base), ...sides.map((side, i) => column(`Side ${i + 1}`, side)), column("Result", result)];
+}
+
+/**
+ * Lists the places that a plugin's own rules have decided.
+ * @param {Conflict} conflict
+ */
+function decisionList({ id, decisions = [], num_calls: numCalls = 0 }) {
+  const items = decisions.map(({ call, rule, place, base, older, newer, merged, result }, i) => {
+    const inCall = numCalls > 1 ? `, in call ${count(call)}` : "";
+    const title = `${placeName(place)}, by the rule "${printable(rule)}"${inCall}`;
+    return onDemand(`${id}-decision-${i + 1}`, title, () => comparison([
+      { title: "Base", value: base, placeholder: "Nothing here." },
+      { title: "Older change", value: older },
+      { title: "Newer change", value: newer },
+      { title: "Offered", detail: "by json-merge", value: merged },
+      { title: "Result", detail: "of the rule", value: result },
+    ]), i === 0);
+  });
+  return items.length > 0 && card("Decided by your rules", items);
 }
 
 /**
