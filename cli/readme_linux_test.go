@@ -41,17 +41,14 @@ func TestTheCommandsOfTheReadmeWorkInOneSequence(t *testing.T) {
 
 	runBlocks(t, goEnvironment(t)+withoutJQ(text+"```sh"+`
 cd "$HOME"
-kvnode put tags cat soft
-seen=$(kvnode get tags cat --output json | jq -r .context)
-kvnode put tags cat $'soft\nloud' --context "$seen"
-kvnode put tags cat quick --context "$seen" --addr 127.0.0.1:7071
-[ "$(kvnode get tags cat)" = $'loud\nquick' ]
-kvnode conflict settle tags cat
+kvnode put tasks t '{"status":"open"}'
+seen=$(kvnode get tasks t --output json | jq -r .context)
+kvnode put tasks t '{"status":"done"}' --context "$seen"
+kvnode put tasks t '{"status":"started","n":1}' --context "$seen" --addr 127.0.0.1:7071
 kill -KILL $(jobs -p); wait
 `)+strings.Join(starts, "")+awaitCluster+"```\n```console"+`
-$ kvnode get tags cat
-loud
-quick
+$ kvnode get tasks t
+{"status":"done","n":1}
 $ kvnode get bank bob
 30
 `+"```")
