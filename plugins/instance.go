@@ -26,8 +26,8 @@ type instance struct {
 	alloc, handle api.Function
 	// command and query are the exports of those names, or nil until they are first called.
 	command, query api.Function
-	// list is the export list_changes, or nil until it is first called.
-	list api.Function
+	// list and check are the exports list_changes and check_write, or nil until they are first called.
+	list, check api.Function
 	// fuel, rest and depth are the counters that package meter adds to a module. Fuel is handed out
 	// in slices, between which the code yields to the Go runtime. fuel is what is left of the
 	// current slice, rest is the fuel beyond that, and depth is the stack budget left.

@@ -40,6 +40,8 @@ type Module struct {
 	functions *functionState
 	// configErr says why the module accepts no configuration, or is nil.
 	configErr error
+	// checksWrites means that the module exports check_write.
+	checksWrites bool
 	// large has the one instance for large calls, and largeTurn is the host's semaphore for them.
 	large     *pool
 	largeTurn chan struct{}

@@ -1,0 +1,82 @@
+package plugins
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/kvnode/kvnode/internal/format/jsonchanges"
+	"github.com/kvnode/kvnode/internal/writecheck"
+	"github.com/kvnode/kvnode/plugins/abi"
+)
+
+// ChecksWrites reports whether the module exports check_write.
+func (p privateModule) ChecksWrites() bool { return p.Owner.checksWrites }
+
+// CheckWrite asks the module whether it accepts a write. A module without check_write accepts all. The call has the
+// limits of a conflict, and always starts from the state after initialisation. A write that is too large for it is refused.
+//
+// It returns a *Trap if the call was aborted, and ErrHost if this node cannot run it now.
+func (p privateModule) CheckWrite(ctx context.Context, w writecheck.Write) (writecheck.Result, error) {
+	m := p.Owner
+	if !m.checksWrites {
+		return writecheck.Result{}, nil
+	}
+	if len(w.Config) > 0 && m.configErr != nil {
+		return writecheck.Result{Refusal: m.configErr.Error()}, nil //nolint:nilerr // it is an answer, the same on every node
+	}
+	frame := frameOfWrite(&w)
+	size := frame.Size()
+	if reason := m.limits.frameViolation(&frame, size); reason != "" {
+		return writecheck.Result{Refusal: "the value is too large to check: " + reason}, nil
+	}
+	var result writecheck.Result
+	err := m.withPristineInTurn(ctx, size, func(i *instance) (err error) {
+		result.Refusal, err = i.checkWrite(&frame, size, &m.limits)
+		result.Fuel = i.used()
+		return err
+	})
+	return result, err
+}
+
+func frameOfWrite(w *writecheck.Write) abi.Frame {
+	in := Input{Key: w.Key, Versions: []Version{{Deleted: true}}, New: w.Before == nil, Config: w.Config}
+	if w.After != nil {
+		in.Versions[0] = Version{Value: w.After, Expires: min(w.Expires, MaxExpires)}
+	}
+	if w.Before != nil {
+		in.Base = &Version{Value: w.Before}
+	}
+	var frame abi.Frame
+	in.fill(&frame)
+	frame.Now = w.Now
+	frame.Write = &abi.CheckedWrite{User: []byte(w.User.Name), Role: []byte(w.User.Role), Claims: w.User.Claims, IsEndUser: w.User.IsEndUser}
+	frame.Write.Changes, frame.Write.Members = jsonchanges.Find(w.Before, w.After)
+	return frame
+}
+
+// checkWrite calls check_write on a frame of the given size.
+func (i *instance) checkWrite(f *abi.Frame, size uint64, limits *Limits) (refusal string, _ error) {
+	i.grant(limits, size)
+	addr, err := i.frameBuffer(size)
+	if err != nil {
+		return "", err
+	}
+	if addr == 0 {
+		return fmt.Sprintf("the value is too large to check: the handler has no room for a frame of %d bytes", size), nil
+	}
+	if i.check == nil {
+		i.check = i.module.ExportedFunction(abi.ExportCheckWrite)
+	}
+	f.Encode(i.bytes()[addr:], addr)
+	result, err := i.call(i.check, addr)
+	status := abi.Status(result)
+	if err != nil || status == abi.StatusDone {
+		return "", err
+	}
+	reply, err := abi.DecodeReply(i.bytes(), addr, status)
+	if err != nil {
+		return "", i.malformedAnswer(err)
+	}
+	return cmp.Or(message(reply), "the check gave no reason"), nil
+}
