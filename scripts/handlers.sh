@@ -13,6 +13,7 @@ plugins/sdk/c/test.sh plugins/sdk/c/function_test.cpp
 plugins/sdk/rust/test.sh plugins/sdk/rust
 plugins/sdk/zig/test.sh plugins/sdk/zig/kvnode.zig
 node --test plugins/sdk/javascript/*.test.mjs plugins/sdk/wat/readme.test.mjs
+go test -count=1 -run TestTheWATReadme ./plugins/abitest
 
 echo "==> the examples"
 plugins/examples/test.sh

@@ -1,6 +1,7 @@
 package abitest_test
 
 import (
+	"os"
 	"slices"
 	"testing"
 
@@ -33,12 +34,28 @@ func conforms(t *testing.T, probe []byte, optional ...string) {
 
 func TestTheCProbeConforms(t *testing.T) { conforms(t, readProbe(t, "c"), "stamps: one") }
 
-func TestTheCPlusPlusProbeConforms(t *testing.T) { conforms(t, readProbe(t, "cpp")) }
+func TestTheCPlusPlusProbeConforms(t *testing.T) { conforms(t, readProbe(t, "cpp"), "stamps: one") }
 
 func TestTheRustProbeConforms(t *testing.T) { conforms(t, readProbe(t, "rust"), "stamps: one") }
 
-func TestTheZigProbeConforms(t *testing.T) { conforms(t, readProbe(t, "zig")) }
+func TestTheZigProbeConforms(t *testing.T) { conforms(t, readProbe(t, "zig"), "stamps: one") }
 
 func TestTheAssemblyScriptProbeConforms(t *testing.T) {
-	conforms(t, readProbe(t, "assemblyscript"))
+	conforms(t, readProbe(t, "assemblyscript"), "stamps: one")
+}
+
+func TestTheProbesForRulesConform(t *testing.T) {
+	testsize.SkipUnlessFull(t) // each compiles json-merge
+	for _, language := range []string{"c", "cpp", "zig", "assemblyscript"} {
+		t.Run(language, func(t *testing.T) {
+			probe, err := os.ReadFile("probe/" + language + "/rules.wasm")
+			require.NoError(t, err)
+			report, err := abitest.Run(t.Context(), probe)
+			require.NoError(t, err)
+			require.Greater(t, len(report.Checks), 20)
+			for _, c := range report.Checks {
+				require.Empty(t, c.Failure, c.Name)
+			}
+		})
+	}
 }

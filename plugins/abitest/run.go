@@ -13,7 +13,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kvnode/kvnode/internal/ownrules"
 	"github.com/kvnode/kvnode/plugins"
+	"github.com/kvnode/kvnode/plugins/examples"
 )
 
 //go:embed seed.wasm
@@ -26,8 +28,12 @@ const repeats = 3
 // refuses the module (plugins.ErrModule, which says what to change) or cannot run it now. The
 // probe's own faults are in the Report.
 func Run(ctx context.Context, module []byte) (Report, error) {
+	module = ownrules.Link(module, examples.JSONMerge())
 	return run(ctx, module, func(probe, seeds *plugins.Module, log *logLines) ([]Check, error) {
 		s := &suite{probe: probe, seeds: seeds, log: log}
+		if ownrules.IsLinked(module) {
+			return s.checkRules(ctx, probe)
+		}
 		checks, err := s.run(ctx, append(cases(), memoryCase()))
 		if err != nil {
 			return checks, err

@@ -37,6 +37,19 @@ const VALUE: usize = 16;
 const VERSION_FLAGS: usize = 24;
 const EXPIRES: usize = 28;
 
+// The flags, sizes and offsets of the records that can follow the versions.
+const HAS_STAMPS: u32 = 4;
+const HAS_PLACE: u32 = 8;
+const MAX_STAMPS: usize = 128;
+const STAMPS_HEADER_BYTES: usize = 8;
+const STAMP_BYTES: usize = 40;
+const CHANGE_BYTES: usize = 24;
+const WRITE_FLAGS: usize = 24;
+const WRITE_CHANGES: usize = 28;
+const WRITE_MEMBERS: usize = 32;
+const WRITE_BYTES: usize = 40;
+const FIELD_BYTES: usize = 24;
+
 // The most bytes that the list of overlaps can have, with a line end after each place.
 const OVERLAP_BYTES = 4096;
 const NEWLINE: u8 = 0x0a;
@@ -210,6 +223,35 @@ export class Conflict {
     return bytesAt(this.frame + ARG);
   }
 
+  // place is what a rule is called for, or null if the versions are whole values. See mergeRules.
+  get place(): Place | null {
+    if (!(load<u32>(this.frame, FLAGS) & HAS_PLACE)) return null;
+    const record = afterVersions(this.frame);
+    return new Place(bytesAt(record).text(), bytesAt(record + 8).text(), bytesAt(record + 16));
+  }
+
+  // edit is the index of the version whose change is being applied to the other, or -1 if there are no stamps.
+  get edit(): i32 {
+    return load<u32>(this.frame, FLAGS) & HAS_STAMPS ? load<i32>(afterVersions(this.frame), 4) : -1;
+  }
+
+  // stamp returns the newest known change of a place, or null. See listChanges.
+  stamp(place: u64): Stamp | null {
+    if (this.edit < 0) return null;
+    const header = afterVersions(this.frame);
+    let low: usize = 0;
+    let high = load<usize>(header);
+    while (low < high) {
+      const middle = (low + high) / 2;
+      const at = header + STAMPS_HEADER_BYTES + STAMP_BYTES * middle;
+      const found = load<u64>(at);
+      if (found == place) return new Stamp(load<u64>(at, 8), load<i32>(at, 16), load<u64>(at, 24), load<u64>(at, 32));
+      if (found < place) low = middle + 1;
+      else high = middle;
+    }
+    return null;
+  }
+
   // overlap reports that the handler had to choose between changes at a place, such as a JSON Pointer or a line number. Call it before set or
   // setText; other verdicts have no overlaps. A place that no longer fits in 4 KiB, or has a line end in it, is counted but not listed.
   overlap(place: string): void {
@@ -261,6 +303,150 @@ export class Conflict {
     store<i32>(this.frame, text.length, REPLY + 4);
     return ERROR;
   }
+}
+
+// Place is a value that both sides have changed. The conflict's versions and base have only the JSON of that value.
+export class Place {
+  constructor(
+    // rule is the path as the rules have it, and pointer the JSON Pointer of the value in the result.
+    readonly rule: string,
+    readonly pointer: string,
+    // merged is json-merge's result, which keep takes.
+    readonly merged: Bytes,
+  ) {}
+}
+
+export enum ChangeKind {
+  Changed,
+  Added,
+  Removed,
+}
+
+// Stamp is the newest known change of a place. A write that is retried gets a later time with each attempt, and
+// earliest is the earliest time that any of them can have.
+export class Stamp {
+  constructor(
+    readonly value: u64,
+    readonly kind: ChangeKind,
+    readonly time: u64,
+    readonly earliest: u64,
+  ) {}
+}
+
+// Edit is a write whose changes the node asks for.
+export class Edit {
+  readonly key: Bytes;
+  readonly config: Bytes;
+  // base is what the client had read, and value is what it has saved.
+  readonly base: Bytes;
+  readonly value: Bytes;
+
+  constructor(private readonly frame: usize) {
+    const c = new Conflict(frame);
+    this.key = c.key;
+    this.config = c.config;
+    this.base = c.base!.value;
+    this.value = c.versions[0].value;
+    storeBytes(frame + OUT, new Bytes(heap.alloc(MAX_STAMPS * CHANGE_BYTES), 0));
+  }
+
+  // report lists a change by the hashes of its place and its new value. Only the first 128 count.
+  report(place: u64, value: u64, kind: ChangeKind = ChangeKind.Changed): void {
+    const length = load<usize>(this.frame, OUT + 4);
+    if (length == MAX_STAMPS * CHANGE_BYTES) return;
+    const at = load<usize>(this.frame, OUT) + length;
+    store<u64>(at, place);
+    store<u64>(at, value, 8);
+    store<u64>(at, <u64>kind, 16);
+    store<usize>(this.frame, length + CHANGE_BYTES, OUT + 4);
+  }
+}
+
+// Field is a place in a JSON document, with its JSON before and after a write. That is null where it is absent.
+export class Field {
+  constructor(
+    readonly pointer: string,
+    readonly before: Bytes | null,
+    readonly after: Bytes | null,
+  ) {}
+}
+
+// User is who writes.
+export class User {
+  constructor(
+    // name is empty in a cluster without users. role is the one in the key's space, or empty.
+    readonly name: string,
+    readonly role: string,
+    // claims is a JSON object, or empty.
+    readonly claims: Bytes,
+    readonly isEndUser: bool,
+  ) {}
+}
+
+// Write is what a check decides about.
+export class Write {
+  readonly key: Bytes;
+  readonly config: Bytes;
+  // before is null if the key is created, and after if it is deleted.
+  readonly before: Bytes | null;
+  readonly after: Bytes | null;
+  // now is the node's time, and expires the new expiry time or 0, in Unix milliseconds.
+  readonly now: u64;
+  readonly expires: u64;
+  readonly user: User;
+  // changes are the places at which the two values differ.
+  readonly changes: Field[] = [];
+  // members are either all members of the top-level object, or none.
+  readonly members: Field[] = [];
+
+  constructor(frame: usize) {
+    const c = new Conflict(frame);
+    const base = c.base;
+    const record = afterVersions(frame);
+    const isEndUser = (load<u32>(record, WRITE_FLAGS) & 1) != 0;
+    this.key = c.key;
+    this.config = c.config;
+    this.before = base ? base.value : null;
+    this.after = c.versions[0].deleted ? null : c.versions[0].value;
+    this.now = c.now;
+    this.expires = c.versions[0].expires;
+    this.user = new User(bytesAt(record).text(), bytesAt(record + 8).text(), bytesAt(record + 16), isEndUser);
+    const numChanges = load<u32>(record, WRITE_CHANGES);
+    for (let i: u32 = 0; i < numChanges + load<u32>(record, WRITE_MEMBERS); i++) {
+      const at = record + WRITE_BYTES + FIELD_BYTES * i;
+      const list = i < numChanges ? this.changes : this.members;
+      list.push(new Field(bytesAt(at).text(), partAt(at + 8, this.before), partAt(at + 16, this.after)));
+    }
+  }
+
+  // changed says whether the value at a JSON Pointer may have changed. "*" matches any member or element. It is also
+  // true if something around the value was added, removed or replaced, and for a pointer that lacks its first "/".
+  changed(pointer: string): bool {
+    const asked = pointer.split("/");
+    if (asked[0] != "") return true;
+    for (let i = 0; i < this.changes.length; i++) {
+      if (affects(this.changes[i], asked)) return true;
+    }
+    return false;
+  }
+
+  // member returns the top-level member with a pointer such as "/status", or null if it is not listed. If members is
+  // empty, the values may still have it.
+  member(pointer: string): Field | null {
+    for (let i = 0; i < this.members.length; i++) {
+      if (this.members[i].pointer == pointer) return this.members[i];
+    }
+    return null;
+  }
+}
+
+// affects says whether a change is at, within or around the place with these tokens.
+function affects(change: Field, asked: string[]): bool {
+  const found = change.pointer.split("/", asked.length);
+  for (let i = 0; i < found.length; i++) {
+    if (asked[i] != "*" && asked[i] != found[i]) return false;
+  }
+  return true;
 }
 
 // KeyRecord is one key of a call. If a command changes it several times, the last change counts. A change in a query is a trap.
@@ -372,6 +558,24 @@ function bytesAt(at: usize): Bytes {
   return new Bytes(load<usize>(at), load<i32>(at, 4));
 }
 
+// partAt reads an offset and a length, and returns that part of a value.
+function partAt(at: usize, value: Bytes | null): Bytes | null {
+  const length = load<i32>(at, 4);
+  return length > 0 ? new Bytes(value!.at + load<usize>(at), length) : null;
+}
+
+// afterVersions returns the address after the records of the versions and the base.
+function afterVersions(frame: usize): usize {
+  return frame + HEADER_BYTES + VERSION_BYTES * (load<u32>(frame, VERSIONS) + (load<u32>(frame, FLAGS) & 1));
+}
+
+// hash hashes a place or a value, with 64-bit FNV-1a.
+export function hash(bytes: Bytes): u64 {
+  let sum: u64 = 0xcbf29ce484222325;
+  for (let i = 0; i < bytes.length; i++) sum = (sum ^ load<u8>(bytes.at + i)) * 0x100000001b3;
+  return sum;
+}
+
 // log writes a line to the node's log.
 export function log(text: string): void {
   const line = Bytes.of(text);
@@ -390,7 +594,30 @@ export function handle(frame: usize, handler: (c: Conflict) => Verdict): Verdict
 //       return checkConfig(frame, (config) => (config.length > 8 ? "use at most 8 bytes" : null));
 //     }
 export function checkConfig(frame: usize, check: (config: Bytes) => string | null): Answer {
-  const reason = check(bytesAt(frame + ARG));
+  return finish(frame, check(bytesAt(frame + ARG)));
+}
+
+// listChanges implements the export list_changes, which the node calls for each edit. list returns null, or the reason
+// why it cannot list the changes. The edit is then saved without stamps.
+export function listChanges(frame: usize, list: (edit: Edit) => string | null): Answer {
+  return finish(frame, list(new Edit(frame)));
+}
+
+// mergeRules implements the export merge_rules. json-merge then merges the documents with this configuration, and the
+// handler is called only for the paths with the rule "own".
+export function mergeRules(frame: usize, rules: string): Answer {
+  storeBytes(frame + OUT, Bytes.of(rules));
+  return DONE;
+}
+
+// checkWrite implements the export check_write, which the node calls before it accepts a write to a three-way table.
+// check returns the reason for refusing it, or null.
+export function checkWrite(frame: usize, check: (write: Write) => string | null): Answer {
+  return finish(frame, check(new Write(frame)));
+}
+
+// finish returns the status of a call, which has failed if there is a reason.
+function finish(frame: usize, reason: string | null): Answer {
   if (reason === null) return DONE;
   storeBytes(frame + REPLY, Bytes.of(reason));
   return REFUSED;

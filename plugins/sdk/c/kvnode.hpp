@@ -101,6 +101,9 @@ public:
 	// overlap reports that the handler had to choose between changes at a place. It counts only with the verdict set; kv_overlap has the details.
 	void overlap(Bytes place) const { kv_overlap(const_cast<kv_frame *>(f_), place.data, place.size); }
 
+	// frame is the conflict as the functions for C take it.
+	const kv_frame *frame() const { return f_; }
+
 private:
 	const kv_frame *f_;
 };

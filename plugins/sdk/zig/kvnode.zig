@@ -80,6 +80,23 @@ pub const Conflict = struct {
     config: []const u8 = "",
     /// Where overlap reports to. A test that wants to see them points it to an Overlaps.
     overlaps: ?*Overlaps = null,
+    /// The field stamps, ascending by place. See listChanges.
+    stamps: []const Stamp = &.{},
+    /// With stamps, the index of the version whose change is being applied to the other.
+    edit: usize = 0,
+    /// The place that a rule is called for, or null if the versions are whole values. See mergeRules.
+    place: ?Place = null,
+
+    /// Returns the newest known change of a place.
+    pub fn stamp(c: Conflict, place: u64) ?Stamp {
+        var rest = c.stamps;
+        while (rest.len > 0) {
+            const middle = rest.len / 2;
+            if (rest[middle].change.place == place) return rest[middle];
+            rest = if (rest[middle].change.place < place) rest[middle + 1 ..] else rest[0..middle];
+        }
+        return null;
+    }
 
     /// Reports that the handler had to choose between changes at a place, such as a JSON Pointer or a line number. It counts only with the
     /// verdict .set. The place is copied. One that no longer fits in 4 KiB, or has a line end in it, is counted but not listed.
@@ -178,6 +195,154 @@ pub fn checkConfig(comptime check: anytype) void {
         }
     };
     exportFunction("check_config", exports.serve);
+}
+
+/// One difference between an edit's base and its value.
+pub const Change = extern struct {
+    /// The handler's own hashes of a place and of its new value.
+    place: u64,
+    value: u64,
+    kind: enum(u32) { changed, added, removed } = .changed,
+    padding: u32 = 0,
+};
+
+/// The newest known change of a place.
+pub const Stamp = extern struct {
+    change: Change,
+    time: u64,
+    /// A write that is retried gets a later time with each attempt. This is the earliest that any of them can have.
+    earliest: u64,
+};
+
+/// A write whose changes the node asks for.
+pub const Edit = struct {
+    key: []const u8,
+    /// What the client had read, and what it has saved.
+    base: []const u8,
+    value: []const u8,
+    config: []const u8 = "",
+    allocator: std.mem.Allocator,
+};
+
+/// Hashes a place or a value, with 64-bit FNV-1a.
+pub fn hash(bytes: []const u8) u64 {
+    return std.hash.Fnv1a_64.hash(bytes);
+}
+
+/// Makes the node call list(edit) for each edit. It returns a slice of Change that is not on the stack, of which the
+/// node reads 128. After an error, the edit is saved without stamps. A module calls this once, in a comptime block.
+pub fn listChanges(comptime list: anytype) void {
+    const exports = struct {
+        fn serve(frame: *Frame) callconv(.C) i32 {
+            const outcome: anyerror![]const Change = @call(ownFrame(list), list, .{frame.edit()});
+            const changes = outcome catch |e| return frame.finish(e);
+            return frame.output(std.mem.sliceAsBytes(changes));
+        }
+    };
+    if (guest) @export(exports.serve, .{ .name = "list_changes" });
+}
+
+/// A value that both sides have changed. The conflict's two versions and its base have only the JSON of that value.
+pub const Place = struct {
+    /// The path as the rules have it.
+    rule: []const u8,
+    /// The JSON Pointer of the value in the result.
+    pointer: []const u8,
+    /// json-merge's result, which .keep takes.
+    merged: []const u8,
+};
+
+/// Lets json-merge merge the documents with this configuration. The handler is then called only for the paths with the
+/// rule "own". A module calls this once, in a comptime block.
+pub fn mergeRules(comptime rules: []const u8) void {
+    const exports = struct {
+        fn serve(frame: *Frame) callconv(.C) i32 {
+            return frame.output(rules);
+        }
+    };
+    if (guest) @export(exports.serve, .{ .name = "merge_rules" });
+}
+
+/// A place in a JSON document, with its JSON before and after a write. That is null where it is absent.
+pub const Field = struct {
+    pointer: []const u8,
+    before: ?[]const u8 = null,
+    after: ?[]const u8 = null,
+
+    /// Returns whether the field is at, within or around the place of a pointer.
+    fn affects(field: Field, pointer: []const u8) bool {
+        var asked = std.mem.splitScalar(u8, pointer, '/');
+        var found = std.mem.splitScalar(u8, field.pointer, '/');
+        while (asked.next()) |token| {
+            const name = found.next() orelse break;
+            if (!std.mem.eql(u8, token, "*") and !std.mem.eql(u8, token, name)) return false;
+        }
+        return true;
+    }
+};
+
+/// Who writes.
+pub const User = struct {
+    /// Empty in a cluster without users.
+    name: []const u8 = "",
+    /// The role in the key's space, or empty.
+    role: []const u8 = "",
+    /// A JSON object, or empty.
+    claims: []const u8 = "",
+    is_end_user: bool = false,
+};
+
+/// What a check decides about.
+pub const Write = struct {
+    key: []const u8,
+    /// Null if the key is created.
+    before: ?[]const u8,
+    /// Null if the key is deleted.
+    after: ?[]const u8,
+    /// The places at which the two values differ.
+    changes: []const Field,
+    /// Either all members of the top-level object, or none.
+    members: []const Field = &.{},
+    user: User = .{},
+    /// The node's time, and the new expiry time or 0, in Unix milliseconds.
+    now: u64 = 0,
+    expires: u64 = 0,
+    config: []const u8 = "",
+    allocator: std.mem.Allocator,
+
+    /// Returns whether the value at a JSON Pointer may have changed. "*" matches any member or element. It is also true
+    /// if something around the value was added, removed or replaced, and for a pointer that lacks its first "/".
+    pub fn changed(w: Write, pointer: []const u8) bool {
+        if (pointer.len > 0 and pointer[0] != '/') return true;
+        for (w.changes) |change| {
+            if (change.affects(pointer)) return true;
+        }
+        return false;
+    }
+
+    /// Returns the top-level member with a pointer such as "/status". If members is empty, the values may still have it.
+    pub fn member(w: Write, pointer: []const u8) ?Field {
+        for (w.members) |field| {
+            if (std.mem.eql(u8, field.pointer, pointer)) return field;
+        }
+        return null;
+    }
+};
+
+/// Makes the node call check(write) before it accepts a write to a three-way table. It returns null to accept it, and
+/// otherwise the reason, or an error, whose name is the reason. A module calls this once, in a comptime block.
+pub fn checkWrite(comptime check: anytype) void {
+    const exports = struct {
+        fn serve(frame: *Frame) callconv(.C) i32 {
+            return frame.finish(decide(frame));
+        }
+
+        fn decide(frame: *Frame) !Answer {
+            const outcome: anyerror!?[]const u8 = @call(ownFrame(check), check, .{try frame.write()});
+            return if (try outcome) |reason| .{ .refuse = reason } else .{ .reply = "" };
+        }
+    };
+    if (guest) @export(exports.serve, .{ .name = "check_write" });
 }
 
 /// One key of a call. If a command changes it several times, the last change counts. A change in a query is a trap.
@@ -294,6 +459,32 @@ fn noHandler(_: Conflict) Verdict {
     return .{ .fail = "the plugin has no conflict handler" };
 }
 
+/// Bytes in a frame.
+const Blob = extern struct {
+    ptr: [*]const u8,
+    len: u32,
+
+    fn bytes(b: Blob) []const u8 {
+        return if (b.len == 0) "" else b.ptr[0..b.len];
+    }
+};
+
+/// A part of a value.
+const Span = extern struct {
+    offset: u32,
+    len: u32,
+
+    fn of(s: Span, value: ?[]const u8) ?[]const u8 {
+        return if (s.len == 0) null else value.?[s.offset..][0..s.len];
+    }
+};
+
+// The records that can follow a frame's versions.
+const StampsRecord = extern struct { count: u32, edit: u32 };
+const PlaceRecord = extern struct { rule: Blob, pointer: Blob, merged: Blob };
+const WriteRecord = extern struct { user: Blob, role: Blob, claims: Blob, flags: u32, changes: u32, members: u32, padding: u32 };
+const FieldRecord = extern struct { pointer: Blob, before: Span, after: Span };
+
 /// The host's bytes: the versions follow the fixed part, and after them the base, when there is one. In the frame of a
 /// function, records follow instead.
 const Frame = extern struct {
@@ -312,6 +503,9 @@ const Frame = extern struct {
     aux: u32,
     flags: u32,
 
+    const has_stamps = 4;
+    const has_place = 8;
+
     comptime {
         if (guest) {
             std.debug.assert(@sizeOf(Frame) == 64);
@@ -322,6 +516,7 @@ const Frame = extern struct {
 
     fn conflict(f: *const Frame) Conflict {
         const first: [*]const Version = @ptrFromInt(@intFromPtr(f) + @sizeOf(Frame));
+        const stamps = if (f.flags & has_stamps != 0) f.afterVersions(StampsRecord, 0)[0] else std.mem.zeroes(StampsRecord);
         reported.count = 0;
         reported.len = 0;
         return .{
@@ -334,7 +529,61 @@ const Frame = extern struct {
             .allocator = emptyHeap(),
             .config = f.argument(),
             .overlaps = &reported,
+            .stamps = f.afterVersions(Stamp, @sizeOf(StampsRecord))[0..stamps.count],
+            .edit = stamps.edit,
+            .place = f.place(),
         };
+    }
+
+    /// Returns the records that start some bytes after those of the versions and the base.
+    fn afterVersions(f: *const Frame, comptime T: type, offset: usize) [*]const T {
+        return @ptrFromInt(@intFromPtr(f) + @sizeOf(Frame) + @sizeOf(Version) * (f.n + (f.flags & 1)) + offset);
+    }
+
+    fn place(f: *const Frame) ?Place {
+        if (f.flags & has_place == 0) return null;
+        const record = f.afterVersions(PlaceRecord, 0)[0];
+        return .{ .rule = record.rule.bytes(), .pointer = record.pointer.bytes(), .merged = record.merged.bytes() };
+    }
+
+    fn edit(f: *const Frame) Edit {
+        const c = f.conflict();
+        return .{ .key = c.key, .base = c.base.?.value(), .value = c.versions[0].value(), .config = c.config, .allocator = c.allocator };
+    }
+
+    fn write(f: *const Frame) !Write {
+        const c = f.conflict();
+        const before = if (c.base) |base| base.value() else null;
+        const after = if (c.versions[0].deleted()) null else c.versions[0].value();
+        const record = f.afterVersions(WriteRecord, 0)[0];
+        const fields = try c.allocator.alloc(Field, record.changes + record.members);
+        for (fields, f.afterVersions(FieldRecord, @sizeOf(WriteRecord))) |*field, raw| {
+            field.* = .{ .pointer = raw.pointer.bytes(), .before = raw.before.of(before), .after = raw.after.of(after) };
+        }
+        return .{
+            .key = c.key,
+            .before = before,
+            .after = after,
+            .changes = fields[0..record.changes],
+            .members = fields[record.changes..],
+            .user = .{
+                .name = record.user.bytes(),
+                .role = record.role.bytes(),
+                .claims = record.claims.bytes(),
+                .is_end_user = record.flags & 1 != 0,
+            },
+            .now = c.now,
+            .expires = c.versions[0].expires(),
+            .config = c.config,
+            .allocator = c.allocator,
+        };
+    }
+
+    /// Writes the result of list_changes or merge_rules into the frame, and returns the status.
+    fn output(f: *Frame, bytes: []const u8) i32 {
+        f.out_len = @intCast(bytes.len);
+        if (bytes.len > 0) f.out = bytes.ptr; // an empty allocation points outside the memory
+        return 0;
     }
 
     /// Returns a function's argument or a handler's configuration. The address of no bytes may be 0.

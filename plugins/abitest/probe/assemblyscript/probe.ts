@@ -1,5 +1,6 @@
 // The probe of plugins/abitest, in AssemblyScript.
 import { Answer, Bytes, Call, Conflict, KeyRecord, Verdict, Version, checkConfig, handle, log, serve } from "../../../sdk/assemblyscript/kvnode";
+import { ChangeKind, hash, listChanges } from "../../../sdk/assemblyscript/kvnode";
 export { kv_abi_version, kv_alloc } from "../../../sdk/assemblyscript/kvnode";
 
 export function handle_conflict(frame: usize): i32 {
@@ -8,6 +9,14 @@ export function handle_conflict(frame: usize): i32 {
 
 export function check_config(frame: usize): i32 {
   return checkConfig(frame, (config) => (config[0] == 0x21 ? config.slice(1).text() : null));
+}
+
+export function list_changes(frame: usize): i32 {
+  return listChanges(frame, (e) => {
+    e.report(hash(e.key), hash(e.value));
+    e.report(hash(e.config), hash(e.base), ChangeKind.Removed);
+    return e.value.length == 0 ? "empty" : null;
+  });
 }
 
 function probe(c: Conflict): Verdict {
@@ -21,6 +30,10 @@ function probe(c: Conflict): Verdict {
   if (command == "overlaps") {
     for (let i = 0; i < c.versions.length; i++) c.overlap(c.versions[i].value.text());
     return arg.text() == "error" ? c.fail("error") : c.set(arg);
+  }
+  if (command == "stamp") {
+    const s = c.stamp(hash(arg));
+    return s ? c.setText(`${s.value} ${s.kind} ${s.time} ${s.earliest} ${c.edit}`) : c.keep();
   }
   if (command == "echo") return c.set(dump(c));
   if (command == "error") return c.fail(arg.text());

@@ -1,5 +1,6 @@
 // The probe of plugins/abitest, in C++.
 #include "kvnode_function.hpp"
+#include "kvnode_stamps.hpp"
 
 using kvnode::Answer, kvnode::Buffer, kvnode::Bytes, kvnode::Call, kvnode::Conflict, kvnode::Record, kvnode::Verdict, kvnode::Version;
 
@@ -36,6 +37,21 @@ static Verdict overlaps(const Conflict &c, Bytes arg) {
 	return arg == "error" ? kvnode::error(arg) : kvnode::set(arg);
 }
 
+static Verdict stamp(const Conflict &c, Bytes place) {
+	const kv_stamp *s = kvnode::stamp_at(c, kvnode::hash(place));
+	if (!s) return kvnode::keep();
+	Buffer out(128);
+	out << s->change.value << " " << s->change.kind << " " << s->time << " " << s->earliest;
+	out << " " << kvnode::stamps(c)->edit;
+	return kvnode::set(out.bytes());
+}
+
+static Bytes list_changes(const kvnode::Edit &e) {
+	e.report(kvnode::hash(e.key()), kvnode::hash(e.value()));
+	e.report(kvnode::hash(e.config()), kvnode::hash(e.base()), KV_REMOVED);
+	return e.value().empty() ? "empty" : "";
+}
+
 static Verdict probe(const Conflict &c) {
 	Bytes arg = c.key(), command = arg.cut(':');
 	uint64_t n;
@@ -46,6 +62,7 @@ static Verdict probe(const Conflict &c) {
 	if (command == "grow" && arg.number(n)) return grow(n);
 	if (command == "config") return kvnode::set(c.config());
 	if (command == "overlaps") return overlaps(c, arg);
+	if (command == "stamp") return stamp(c, arg);
 	if (command == "echo") return echo(c);
 	if (command == "error") return kvnode::error(arg);
 	if (command == "log") return kv_log(1, reinterpret_cast<const char *>(arg.data), arg.size), kvnode::keep();
@@ -57,6 +74,7 @@ static Bytes check_config(Bytes config) { return config[0] == '!' ? Bytes(config
 
 KVNODE_HANDLER(probe)
 KVNODE_CHECK_CONFIG(check_config)
+KVNODE_LIST_CHANGES(list_changes)
 
 static Answer echo(const Call &c, const char *kind) {
 	uint32_t size = 128 + c.arg().size;

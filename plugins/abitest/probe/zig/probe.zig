@@ -7,13 +7,22 @@ pub const panic = kvnode.panic;
 comptime {
     kvnode.plugin(.{ .handler = probe, .command = probeCommand, .query = probeQuery });
     kvnode.checkConfig(checkConfig);
+    kvnode.listChanges(listChanges);
+}
+
+fn listChanges(e: kvnode.Edit) ![]kvnode.Change {
+    if (e.value.len == 0) return error.empty;
+    return e.allocator.dupe(kvnode.Change, &.{
+        .{ .place = kvnode.hash(e.key), .value = kvnode.hash(e.value) },
+        .{ .place = kvnode.hash(e.config), .value = kvnode.hash(e.base), .kind = .removed },
+    });
 }
 
 fn checkConfig(_: std.mem.Allocator, config: []const u8) ?[]const u8 {
     return if (config[0] == '!') config[1..] else null;
 }
 
-const Command = enum { keep, delete, pick, set, grow, echo, config, overlaps, @"error", log, trap };
+const Command = enum { keep, delete, pick, set, grow, echo, config, overlaps, stamp, @"error", log, trap };
 
 fn probe(c: kvnode.Conflict) !kvnode.Verdict {
     const colon = std.mem.indexOfScalar(u8, c.key, ':') orelse c.key.len;
@@ -30,6 +39,11 @@ fn probe(c: kvnode.Conflict) !kvnode.Verdict {
         .overlaps => {
             for (c.versions) |*v| c.overlap(v.value());
             return if (std.mem.eql(u8, arg, "error")) .{ .fail = arg } else .{ .set = arg };
+        },
+        .stamp => {
+            const s = c.stamp(kvnode.hash(arg)) orelse return .keep;
+            const fields = .{ s.change.value, @intFromEnum(s.change.kind), s.time, s.earliest, c.edit };
+            return .{ .set = try std.fmt.allocPrint(c.allocator, "{d} {d} {d} {d} {d}", fields) };
         },
         .@"error" => return .{ .fail = arg },
         .log => {
