@@ -59,7 +59,7 @@ type Figures struct {
 	InitFuel    uint64 `json:"init_fuel"`
 	// SingleUse says that each call needs a new instance, which is slow.
 	SingleUse bool `json:"single_use"`
-	// Cases, FunctionInputs and Workers are how many conflicts, distinct calls of functions and
+	// Cases, FunctionInputs and Workers are how many conflicts and writes, distinct calls of functions and
 	// workers there were.
 	Cases          int `json:"cases"`
 	FunctionInputs int `json:"function_inputs,omitempty"`
@@ -69,7 +69,7 @@ type Figures struct {
 	Calls   uint64        `json:"calls"`
 	Traps   uint64        `json:"traps"`
 	Elapsed time.Duration `json:"elapsed_ns"`
-	// Refusals counts the calls that a function refused.
+	// Refusals counts the calls that a function or the check of writes refused.
 	Refusals uint64 `json:"refusals,omitempty"`
 	// PerSecond is the throughput of all workers together.
 	PerSecond float64 `json:"calls_per_second"`
@@ -187,7 +187,7 @@ func (c *Config) call(ctx context.Context, m *plugins.Module) (Figures, error) {
 	info, err := m.Info(), context.Cause(ctx)
 	return Figures{
 		SHA256: info.SHA256, Size: info.Size, MemoryBytes: info.MemoryBytes, InitFuel: info.InitFuel, SingleUse: info.SingleUse,
-		Cases: len(inputs.conflicts), FunctionInputs: len(inputs.calls), Workers: c.Workers,
+		Cases: len(inputs.conflicts) + len(inputs.writes), FunctionInputs: len(inputs.calls), Workers: c.Workers,
 		Calls: all.latency.count, Traps: all.traps, Refusals: all.refusals, Elapsed: elapsed,
 		PerSecond: float64(all.latency.count) / elapsed.Seconds(),
 		Latency: Latency{

@@ -7,7 +7,11 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/writecheck"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
+	"github.com/kvnode/kvnode/plugins/abi"
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
@@ -15,6 +19,7 @@ import (
 type workload struct {
 	conflicts []plugins.Input
 	calls     []functions.Call
+	writes    []writecheck.Write
 }
 
 // newWorkload returns the inputs of the cases. It runs each sequence once, to learn which values its
@@ -44,7 +49,12 @@ func newWorkload(ctx context.Context, m *plugins.Module, cases []fixture.Case, c
 
 // add adds the inputs of one case.
 func (w *workload) add(ctx context.Context, m *plugins.Module, c fixture.Case, isThreeWay bool) error {
-	switch {
+	switch write := private.Of(&c).Write(); {
+	case write != nil && !private.Of(m).ChecksWrites():
+		return fmt.Errorf("%w: a case is a write, but the module does not export %s", ErrConfig, abi.ExportCheckWrite)
+	case write != nil:
+		w.writes = append(w.writes, *write)
+		return nil
 	case c.Sequence != nil:
 		calls, err := c.Sequence.Calls(ctx, m)
 		w.calls = append(w.calls, calls...)
@@ -70,11 +80,17 @@ func (r recorder) Resolve(ctx context.Context, in plugins.Input) (plugins.Verdic
 	return r.module.Resolve(ctx, in)
 }
 
-// defaultWorkload has a call of each function, and a conflict if the module has no function or there
+// defaultWorkload has a call of each function and of the check of writes, and a conflict if the module has no function or there
 // is a handler configuration.
 func defaultWorkload(m *plugins.Module, config string, isThreeWay bool) *workload {
 	a, b := []byte(strings.Repeat("a", 64)), []byte(strings.Repeat("b", 64))
+	if private.Of(m).Rules() != nil { // json-merge would refuse those at once
+		a, b = fmt.Appendf(nil, `{"a":"%.56s"}`, a), fmt.Appendf(nil, `{"b":"%.56s"}`, b)
+	}
 	w := &workload{}
+	if private.Of(m).ChecksWrites() {
+		w.writes = []writecheck.Write{{Key: []byte("key"), Before: a, After: b, User: writecheck.User{Name: "ann", IsEndUser: true}, Config: []byte(config)}}
+	}
 	for _, kind := range []functions.Kind{functions.Command, functions.Query} {
 		if m.Exports(kind) == nil {
 			w.calls = append(w.calls, functions.Call{Kind: kind, Input: functions.Input{Records: []functions.Record{{Key: "key", Value: a}}}})
@@ -87,19 +103,30 @@ func defaultWorkload(m *plugins.Module, config string, isThreeWay bool) *workloa
 	return w
 }
 
-func (w *workload) size() int { return len(w.conflicts) + len(w.calls) }
+func (w *workload) size() int { return len(w.conflicts) + len(w.calls) + len(w.writes) }
 
-// maxFrameBytes returns the size of the largest conflict, or 0 if there is none.
+// maxFrameBytes returns the size of the largest conflict or of the values of the largest write, or 0 if there is none.
 func (w *workload) maxFrameBytes() (size uint64) {
 	for i := range w.conflicts {
 		size = max(size, w.conflicts[i].Size())
+	}
+	for i := range w.writes {
+		size = max(size, uint64(len(w.writes[i].Before)+len(w.writes[i].After)))
 	}
 	return size
 }
 
 // run runs the input with the number n in the rotation. It returns the fuel even with an error.
 func (w *workload) run(ctx context.Context, m *plugins.Module, n int) (fuel uint64, err error) {
-	if n %= w.size(); n >= len(w.conflicts) {
+	n %= w.size()
+	if at := n - len(w.conflicts) - len(w.calls); at >= 0 {
+		result, err := private.Of(m).CheckWrite(ctx, w.writes[at])
+		if result.Refusal != "" {
+			err = kv.ErrRefused
+		}
+		return result.Fuel, err
+	}
+	if n >= len(w.conflicts) {
 		c := &w.calls[n-len(w.conflicts)]
 		out, err := m.Call(ctx, c.Kind, c.Input)
 		return out.Fuel, err

@@ -27,7 +27,7 @@ func conflictsLike(cases []fixture.Case, n int, seed uint64) []plugins.Input {
 	}
 	var all []plugins.Input
 	for _, c := range cases {
-		if c.Sequence == nil {
+		if len(c.Versions) > 0 {
 			all = append(all, c.Input())
 			g.learn(c)
 		}
