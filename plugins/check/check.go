@@ -28,7 +28,7 @@
 // generate.go, mutate.go and hostile.go generate conflicts, and shrink.go minimises them. function.go
 // and function_inputs.go do the same for functions. threeway.go has the properties of three-way
 // handlers, history.go generates their histories, and parts.go the edits in those. stamps.go has those
-// of field stamps.
+// of field stamps, rules.go those of a plugin with rules of its own, and write*.go those of check_write.
 package check
 
 import (
@@ -40,6 +40,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/pluginlimits"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/fixture"
@@ -218,9 +219,9 @@ func examineSubject(ctx context.Context, s Subject, c Config, declared *pluginli
 	for _, kind := range functionsOf(s.Reused) {
 		report.Functions = append(report.Functions, string(kind))
 	}
-	var fixtures, recorded []fixture.Case
-	c.Fixtures, fixtures = separate(c.Fixtures)
-	c.Recorded, recorded = separate(c.Recorded)
+	var fixtures, recorded, writes, recordedWrites []fixture.Case
+	c.Fixtures, fixtures, writes = separate(c.Fixtures)
+	c.Recorded, recorded, recordedWrites = separate(c.Recorded)
 	given, err := acceptedCorpus(ctx, s.Reused, &c)
 	if err != nil {
 		return Report{}, err
@@ -229,6 +230,11 @@ func examineSubject(ctx context.Context, s Subject, c Config, declared *pluginli
 	if err := k.examineHandler(ctx, &report); err != nil {
 		return Report{}, err
 	}
+	ofWrites, err := k.examineWrites(ctx, writes, recordedWrites)
+	if err != nil {
+		return Report{}, err
+	}
+	report.Laws = append(report.Laws, ofWrites...)
 	if len(report.Functions)+len(fixtures)+len(recorded) > 0 {
 		examined, err := k.examineFunctions(ctx, fixtures, recorded)
 		if err != nil {
@@ -261,17 +267,21 @@ func acceptedCorpus(ctx context.Context, r fixture.Resolver, c *Config) (*corpus
 	return given, nil
 }
 
-// separate returns the cases for the handler and those for functions. Unnamed ones are named after
+// separate returns the cases for the handler, for functions and for check_write. Unnamed ones are named after
 // their place among all cases.
-func separate(cases []fixture.Case) (conflicts, sequences []fixture.Case) {
+func separate(cases []fixture.Case) (conflicts, sequences, writes []fixture.Case) {
 	for i, c := range cases {
-		if c.Name = c.Label(i); c.Sequence == nil {
-			conflicts = append(conflicts, c)
-		} else {
+		c.Name = c.Label(i)
+		switch {
+		case c.Sequence != nil:
 			sequences = append(sequences, c)
+		case private.Of(&c).Write() != nil:
+			writes = append(writes, c)
+		default:
+			conflicts = append(conflicts, c)
 		}
 	}
-	return conflicts, sequences
+	return conflicts, sequences, writes
 }
 
 // hasDeletes reports whether a version of any case is a delete.
@@ -329,6 +339,8 @@ type checker struct {
 	// trap is the first trap seen while testing another property. exhausted is the first call that
 	// ran out of fuel.
 	trap, exhausted *trapCase
+	// ruleNote describes the first error of a rule on a value of another type.
+	ruleNote string
 }
 
 // isThreeWay reports whether the handler is checked for a three-way table.
@@ -345,6 +357,8 @@ type trapCase struct {
 // outcome is how one call ended.
 type outcome struct {
 	verdict plugins.Verdict
+	// ownFuel is the part of the verdict's fuel that counts against the plugin's limit.
+	ownFuel uint64
 	// trap is the reason of a trap. exhausted means that the call ran out of fuel.
 	trap      string
 	exhausted bool
@@ -364,7 +378,7 @@ func (k *checker) call(ctx context.Context, in plugins.Input) (outcome, error) {
 	switch {
 	case err != nil:
 	case o.trap == "":
-		k.noteFuel(o.verdict.Fuel, k.subject.Limits.FuelFor(in.Size()))
+		k.noteFuel(o.ownFuel, k.subject.Limits.FuelFor(in.Size()))
 		k.ratio = max(k.ratio, ratioOf(in, o.verdict))
 	case o.exhausted && k.exhausted == nil:
 		k.exhausted = &trapCase{in, o.trap}
@@ -408,11 +422,19 @@ func (k *checker) callOn(ctx context.Context, r fixture.Resolver, in plugins.Inp
 		return outcome{}, err
 	}
 	k.calls++
+	if k.rules() != nil {
+		return k.resolveByRules(ctx, r, in)
+	}
+	return k.resolve(ctx, r, in)
+}
+
+func (k *checker) resolve(ctx context.Context, r fixture.Resolver, in plugins.Input) (outcome, error) {
 	v, err := r.Resolve(ctx, in)
 	o := outcome{verdict: v}
 	if trap, ok := errors.AsType[*plugins.Trap](err); ok {
 		o.verdict.Fuel, o.trap, o.exhausted, err = trap.Fuel, trap.Reason, trap.Fuel >= k.subject.Limits.FuelFor(in.Size()), nil
 	}
+	o.ownFuel = o.verdict.Fuel
 	k.spent += o.verdict.Fuel
 	return o, err
 }

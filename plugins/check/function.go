@@ -78,7 +78,7 @@ func functionsOf(r fixture.Resolver) []functions.Kind {
 func (k *checker) examineFunctions(ctx context.Context, fixtures, recorded []fixture.Case) ([]Property, error) {
 	k.interpreted = 0 // the functions get a budget of their own
 	f := &functionChecker{checker: k}
-	expectations, err := f.examineFixtures(ctx, fixtures)
+	expectations, err := k.examineFixtures(ctx, "call-fixtures", fixtures)
 	if err != nil {
 		return nil, err
 	}
@@ -100,10 +100,10 @@ func (k *checker) examineFunctions(ctx context.Context, fixtures, recorded []fix
 	return append(all, expectations), nil
 }
 
-// examineFixtures runs the sequences, up to the first that fails.
-func (f *functionChecker) examineFixtures(ctx context.Context, cases []fixture.Case) (Property, error) {
-	examined := Property{Name: "call-fixtures", Rule: "each fixture gets its expected answers", State: NotApplicable}
-	results, err := fixture.Run(ctx, f.subject.Reused, cases)
+// examineFixtures runs sequences or writes, up to the first that fails.
+func (k *checker) examineFixtures(ctx context.Context, name string, cases []fixture.Case) (Property, error) {
+	examined := Property{Name: name, Rule: "each fixture gets its expected answers", State: NotApplicable}
+	results, err := fixture.Run(ctx, k.subject.Reused, cases)
 	for _, r := range results {
 		examined.State = Held
 		if examined.Count++; !r.Passed {

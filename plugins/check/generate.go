@@ -73,13 +73,18 @@ func usualKinds(_ *checker, g *generator) iter.Seq[plugins.Input] {
 
 // after yields given, and then g.runs generated conflicts.
 func (g *generator) after(given []plugins.Input, next func() plugins.Input) iter.Seq[plugins.Input] {
-	return chain(slices.Values(given), func(yield func(plugins.Input) bool) {
-		for range g.runs {
+	return chain(slices.Values(given), generated(g.runs, next))
+}
+
+// generated yields n results of next.
+func generated[T any](n int, next func() T) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for range n {
 			if !yield(next()) {
 				return
 			}
 		}
-	})
+	}
 }
 
 // withDeletes yields conflicts in which at least one version is a delete.

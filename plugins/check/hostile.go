@@ -66,9 +66,9 @@ func (g *generator) hostile() []byte {
 	}
 }
 
-// confuseType replaces a random part of a document with a value of an unexpected type.
-func (g *generator) confuseType(part any) any {
-	strange := []any{
+// strangeValues returns JSON values of every type.
+func strangeValues() []any {
+	return []any{
 		nil, true, "", "x",
 		[]any{},
 		map[string]any{},
@@ -76,6 +76,10 @@ func (g *generator) confuseType(part any) any {
 		json.Number("1e400"), json.Number("-1"), json.Number("0.5"),
 		json.Number("99999999999999999999"), strings.Repeat("long", 256),
 	}
+}
+
+// confuseType replaces a random part of a document with a value of an unexpected type.
+func (g *generator) confuseType(part any) any {
 	switch part := part.(type) {
 	case map[string]any:
 		if names := sortedNames(part); len(names) > 0 && !g.oneIn(4) {
@@ -92,7 +96,7 @@ func (g *generator) confuseType(part any) any {
 			return part
 		}
 	}
-	return pick(g.Rand, strange)
+	return pick(g.Rand, strangeValues())
 }
 
 // large yields conflicts of two values, from 1 KiB to 1 MiB or the declared largest value, in steps of four.

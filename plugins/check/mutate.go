@@ -10,8 +10,10 @@ import (
 )
 
 // value returns a value from the corpus with up to three mutations.
-func (g *generator) value() []byte {
-	seed := pick(g.Rand, g.corpus.values)
+func (g *generator) value() []byte { return g.vary(pick(g.Rand, g.corpus.values)) }
+
+// vary makes up to three mutations in a value of the corpus.
+func (g *generator) vary(seed []byte) []byte {
 	document, isDocument := documentOf(seed)
 	separator, isList := separatorOf(seed)
 	changes := g.IntN(4)

@@ -74,6 +74,9 @@ const (
 
 // properties returns the properties for the handler's limits and mode, in the order of the report.
 func (k *checker) properties() []propertySpec {
+	if k.rules() != nil {
+		return ruleProperties()
+	}
 	required := requiredProperties()
 	if k.config.Limits.Reset == plugins.ResetNone {
 		required = append(required, propertySpec{
@@ -188,6 +191,8 @@ func (k *checker) conclude(ctx context.Context, r *Report) error {
 		switch l := &r.Laws[i]; l.Name {
 		case propFuel:
 			l.Note = k.fuelNote(k.fuelSummary())
+		case propRuleTypes:
+			l.Note = k.ruleNote
 		case propGrowth:
 			l.Note = cmp.Or(all[i].irrelevantNote(), k.growthNote())
 		case propThreeWay:

@@ -36,7 +36,7 @@ func (s measurement) fuelPerByte() uint64 {
 
 // measurementOf describes the outcome of a conflict of two large values.
 func measurementOf(in plugins.Input, o outcome) measurement {
-	s := measurement{bytes: min(len(in.Versions[0].Value), len(in.Versions[1].Value)), frameBytes: in.Size(), fuel: o.verdict.Fuel, trap: o.trap}
+	s := measurement{bytes: min(len(in.Versions[0].Value), len(in.Versions[1].Value)), frameBytes: in.Size(), fuel: o.ownFuel, trap: o.trap}
 	s.start = fmt.Sprintf("%.60q", in.Versions[0].Value)
 	if s.refused = o.trap == "" && o.verdict.Kind == plugins.Failed; s.refused {
 		s.refusal = o.verdict.Message
@@ -79,7 +79,7 @@ const (
 // merge them. If the call ran out of fuel, it repeats the call with more.
 func (k *checker) measureNeed(ctx context.Context, in plugins.Input, o outcome) error {
 	ample := min(plugins.DefaultLimits().Fuel+ampleFuelPerByte*in.Size(), maxAmpleFuel)
-	if o.exhausted && o.verdict.Fuel < ample && k.subject.WithFuel != nil {
+	if o.exhausted && o.ownFuel < ample && k.subject.WithFuel != nil {
 		r, err := k.subject.WithFuel(ctx, ample)
 		if err != nil {
 			return err

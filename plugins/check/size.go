@@ -58,6 +58,9 @@ type sizeTrial struct {
 
 // examineSize adds the property size to the report, after the property fuel.
 func (k *checker) examineSize(ctx context.Context, r *Report) error {
+	if k.rules() != nil && len(k.ownPaths()) == 0 {
+		return nil // no merge runs any code of the plugin
+	}
 	s := &sizeCheck{checker: k, maxBytes: cmp.Or(k.declared.MaxValueBytes, pluginlimits.DefaultValueBytes)}
 	if err := s.run(ctx); err != nil {
 		return err
@@ -108,7 +111,7 @@ func (s *sizeCheck) try(ctx context.Context, given plugins.Input) error {
 		given.Stamps, given.Edit = nil, 0
 	}
 	original, err := k.callOn(ctx, k.subject.Reused, given)
-	if isDecided := original.trap == "" && original.verdict.Kind != plugins.Failed; err != nil || !isDecided {
+	if err != nil || !k.isOwnDecision(original) {
 		return err
 	}
 	if s.isFullSize(given) {
@@ -128,11 +131,17 @@ func (s *sizeCheck) try(ctx context.Context, given plugins.Input) error {
 		if err != nil {
 			return err
 		}
-		t.isMerged, t.fuel = t.isMerge(o, grown), o.verdict.Fuel
+		t.isMerged, t.fuel = t.isMerge(o, grown), o.ownFuel
 		s.trials = append(s.trials, t)
 		s.hasList = s.hasList || way.IsList
 	}
 	return nil
+}
+
+// isOwnDecision reports whether the plugin has decided a conflict. One that json-merge merges alone says nothing about the rules.
+func (k *checker) isOwnDecision(o outcome) bool {
+	hasRun := k.rules() == nil || o.ownFuel > 0
+	return hasRun && o.trap == "" && o.verdict.Kind != plugins.Failed
 }
 
 // isMerge reports whether the handler has treated grown values like the given ones. A small result means that it has
@@ -209,7 +218,7 @@ func (s *sizeCheck) noteTrap(bytes int, origin string, o outcome) {
 
 func (s *sizeCheck) noteMerged(what string, in plugins.Input, o outcome) {
 	s.merged = append(s.merged, truncate(what, shortProblem))
-	s.fuelPercent = max(s.fuelPercent, 100*o.verdict.Fuel/s.checker.subject.Limits.FuelFor(in.Size()))
+	s.fuelPercent = max(s.fuelPercent, 100*o.ownFuel/s.checker.subject.Limits.FuelFor(in.Size()))
 }
 
 func (s *sizeCheck) property() Property {
@@ -224,6 +233,9 @@ func (s *sizeCheck) property() Property {
 	case !s.isCovered:
 		p.State, p.Count = NotApplicable, 0
 		p.Note = "not checked: the handler has merged no fixture that was grown to this size" + s.refusal
+		if s.checker.rules() != nil {
+			p.Note += "; a fixture counts only if both sides change a value with a rule of your own"
+		}
 	default:
 		p.Note = fmt.Sprintf("it uses at most %d %% of the fuel for: %s", s.fuelPercent, strings.Join(slices.Compact(s.merged), "; "))
 		if s.fuelPercent > 100/pluginlimits.Headroom {

@@ -16,6 +16,7 @@ done
 export KVNODE_STRIP=1
 ../../plugins/sdk/c/build.sh statics.c statics.wasm
 ../../plugins/sdk/c/build.sh stamped.c stamped.wasm
+../../plugins/sdk/c/build.sh checked.c checked.wasm
 ../../plugins/sdk/c/build.sh functions.c functions.wasm
 ../../plugins/sdk/c/build.sh ../../cli/torture/workload/plugin/functions.c ../../cli/torture/workload/plugin/functions.wasm
 wat2wasm ../../plugins/abitest/seed.wat -o ../../plugins/abitest/seed.wasm
