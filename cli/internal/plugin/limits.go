@@ -147,12 +147,12 @@ func (sh *commands) writeLimits(c *cli.Context, w offlineModule, config check.Co
 
 // noteSize gives the next step if a check has hit a limit, or could not try the largest values.
 func (sh *commands) noteSize(report check.Report) {
-	at := slices.IndexFunc(report.Laws, func(l check.Property) bool { return l.Name == "size" })
+	sizes := slices.DeleteFunc(slices.Clone(report.Laws), func(l check.Property) bool { return l.Name != "size" && l.Name != "write-size" })
 	switch {
-	case at < 0: // the plugin has only functions
+	case len(sizes) == 0: // the plugin has only functions or built-in rules
 	case slices.ContainsFunc(report.Laws, hitsLimit):
 		sh.Notef("the handler exceeds its limits\n  next: in its project, run: kvnode plugin check --write-limits (without a project, raise --fuel-per-byte or --memory-per-byte)")
-	case report.Laws[at].State == check.NotApplicable:
+	case slices.ContainsFunc(sizes, func(l check.Property) bool { return l.State == check.NotApplicable }):
 		sh.Notef("large values were not checked, because the handler refuses or skips the grown fixtures")
 		sh.Notef("  next: unless its values are always small, add a fixture whose values have max_value_bytes, or lower that in kvnode.json")
 	}

@@ -10,12 +10,14 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/ownrules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/check"
@@ -31,7 +33,7 @@ func offlineFlags(more ...cli.Flag) []cli.Flag {
 	return append([]cli.Flag{
 		&cli.StringFlag{
 			Name:        "fixtures",
-			Usage:       "`FILE` of conflicts or function calls, and their expected results",
+			Usage:       "`FILE` of conflicts, writes or function calls, and their expected results",
 			DefaultText: "fixtures.json next to the module",
 		},
 		shell.MergeFlag("three-way if the module declares it, otherwise siblings"),
@@ -200,7 +202,8 @@ func (sh *commands) pluginTestCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "test", Usage: "test a module against fixtures, without a node", ArgsUsage: "[FILE]",
 		Description: "The exit code is 1 if a verdict or an answer differs from the expected one or the module traps. " +
-			"'kvnode conflict export' creates fixtures from recorded conflicts.\n\n" +
+			"'kvnode conflict export' creates fixtures from recorded conflicts. " +
+			"If the module has rules of its own, a path that matches nothing in the fixtures gets a warning.\n\n" +
 			builtModuleHelp + "\n\n" + fixtureHelp,
 		Flags: offlineFlags(), Action: sh.pluginTest,
 	}, "kvnode plugin test carts.wasm", "kvnode plugin test carts.wasm --fixtures carts.json --output json")
@@ -249,6 +252,8 @@ func (sh *commands) pluginTest(c *cli.Context) error {
 		if err := sh.Show(c, tested, func(w *shell.TableWriter) { fillResults(w, results) }); err != nil {
 			return err
 		}
+		sh.warnOfUnmatchedRules(m, w.cases)
+		sh.warnOfUnusedCheck(w, m.Info().ThreeWay)
 		if tested.Failed > 0 {
 			return fmt.Errorf("%d of %d cases failed", tested.Failed, len(results))
 		}
@@ -277,7 +282,7 @@ func fillResults(w *shell.TableWriter, results []fixture.Result) {
 func (sh *commands) pluginCheckCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "check", Usage: "check that a module has the properties required of plugins, without a node", ArgsUsage: "[FILE]",
-		Description: "Generates conflicts and function calls from the fixtures and from recorded conflicts. For each violated property it " +
+		Description: "Generates conflicts, writes and function calls from the fixtures and from recorded conflicts. For each violated property it " +
 			"prints a small counterexample as a fixture. The exit code is 1 if a required property is violated.\n\n" +
 			"The report for NAME.wasm is written next to it as NAME.check.json, and 'kvnode plugin install' uploads it with the module. A " +
 			"report for a different module is ignored. Use the same limits for the check as for the installation, or 'kvnode plugin ls' " +
@@ -333,7 +338,10 @@ func (sh *commands) runCheck(c *cli.Context, w offlineModule, config check.Confi
 	if err := sh.writeReport(c, w.file, report); err != nil {
 		return fmt.Errorf("write the report: %w", err)
 	}
-	sh.noteMode(report)
+	if !ownrules.IsLinked(w.module) { // a rule is called alike in every mode
+		sh.noteMode(report)
+	}
+	sh.warnOfUnusedCheck(w, report.Merge == kv.MergeThreeWay)
 	sh.noteSize(report)
 	if !report.OK() {
 		return fmt.Errorf("%s: %s", w.file, report.Summary())
@@ -356,7 +364,8 @@ func (sh *commands) writeReport(c *cli.Context, module string, report check.Repo
 
 func fillReport(w *shell.TableWriter, report check.Report) {
 	inputs := "CONFLICTS"
-	if len(report.Functions) > 0 {
+	hasWrites := slices.ContainsFunc(report.Laws, func(l check.Property) bool { return l.Name == "write-traps" })
+	if len(report.Functions) > 0 || hasWrites {
 		inputs = "INPUTS"
 	}
 	w.Row("PROPERTY", "", "STATE", inputs, "RULE")
@@ -409,7 +418,7 @@ func example(c *fixture.Case) string {
 func (sh *commands) pluginBenchCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "bench", Usage: "benchmark a module, without a node", ArgsUsage: "[FILE]",
-		Description: "Runs the conflicts and function calls of the fixtures in turn. Without fixtures, it calls each function on a 64-byte " +
+		Description: "Runs the conflicts, writes and function calls of the fixtures in turn. Without fixtures, it calls each function on a 64-byte " +
 			"value. If the module has no functions, it calls the handler on two such values. A node runs at most one call per processor at " +
 			"a time.\n\n" +
 			"Most of a short call is spent resetting the module's memory. If 'kvnode plugin check --reset none' passes, you can skip that " +
@@ -437,10 +446,10 @@ func (sh *commands) pluginBench(c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("measure %s: %w", shell.Quoted(w.file), err)
 	}
-	return sh.Show(c, f, func(w *shell.TableWriter) { fillMeasurements(w, f) })
+	return sh.Show(c, f, func(g *shell.TableWriter) { fillMeasurements(g, f, w.module) })
 }
 
-func fillMeasurements(w *shell.TableWriter, f gauge.Figures) {
+func fillMeasurements(w *shell.TableWriter, f gauge.Figures, module []byte) {
 	w.Row("module", f.SHA256)
 	w.Row("bytes", f.Size)
 	w.Row("compile, cold", shell.Rounded(f.Cold))
@@ -450,7 +459,7 @@ func fillMeasurements(w *shell.TableWriter, f gauge.Figures) {
 	if f.SingleUse {
 		w.Row("instances", "a new one for each call: the module changes its tables or drops segments")
 	}
-	w.Row("calls", fmt.Sprintf("%d on %s in %s by %d workers", f.Calls, inputsOf(f), shell.Rounded(f.Elapsed), f.Workers))
+	w.Row("calls", fmt.Sprintf("%d on %s in %s by %d workers", f.Calls, inputsOf(f, module), shell.Rounded(f.Elapsed), f.Workers))
 	if f.Traps > 0 {
 		w.Row("traps", f.Traps)
 	}
@@ -460,16 +469,23 @@ func fillMeasurements(w *shell.TableWriter, f gauge.Figures) {
 	w.Row("calls per second", fmt.Sprintf("%.0f", f.PerSecond))
 	w.Row("latency", fmt.Sprintf("p50 %s, p90 %s, p99 %s, max %s", shell.Rounded(f.Latency.P50), shell.Rounded(f.Latency.P90), shell.Rounded(f.Latency.P99), shell.Rounded(f.Latency.Max)))
 	w.Row("fuel", fmt.Sprintf("p50 %d, p99 %d, max %d, limit %d", f.Fuel.P50, f.Fuel.P99, f.Fuel.Max, f.Fuel.Limit))
+	if ownrules.IsLinked(module) {
+		w.Row("", "this includes the fuel of json-merge, which does not count against the limit")
+	}
 }
 
 // inputsOf says on what a benchmark ran.
-func inputsOf(f gauge.Figures) string {
+func inputsOf(f gauge.Figures, module []byte) string {
+	cases := fmt.Sprintf("%d conflicts", f.Cases)
+	if checksWrites(module) {
+		cases += " and writes"
+	}
 	switch {
 	case f.FunctionInputs == 0:
-		return fmt.Sprintf("%d conflicts", f.Cases)
+		return cases
 	case f.Cases == 0:
 		return fmt.Sprintf("%d function inputs", f.FunctionInputs)
 	default:
-		return fmt.Sprintf("%d conflicts and %d function inputs", f.Cases, f.FunctionInputs)
+		return fmt.Sprintf("%s and %d function inputs", cases, f.FunctionInputs)
 	}
 }

@@ -16,7 +16,16 @@ Besides a "name", a case for a handler has:
 
 A case without "want" fails only if the handler traps. If a case expects set or delete, a pick with the same effect
 passes too. A three-way
-handler gets the versions two at a time, unless the base is unknown. A case for functions has:
+handler gets the versions two at a time, unless the base is unknown. For a module with rules of its own, the values are whole documents.
+
+A case for the check of writes has a "key", may have a "config", and has:
+
+  write.before, write.after: the two values. Without "before" the key is created, and without "after" it is deleted.
+  write.user: any of "name", "end_user": true, "role", and "claims" as an object.
+  write.now, write.expires: the node's time and the new expiry time, in Unix milliseconds. Both are optional.
+  want: a "verdict", which is accept, or refuse with part of the "message".
+
+A case for functions has:
 
   keys: each has a "key", a "value" unless it is absent, and optionally "ttl_ms".
   calls: these run in order. Each has its argument as "command" or "query", and may have "now" in Unix milliseconds, "seed" and "want".
@@ -63,6 +72,19 @@ A three-way handler that exports list_changes has these too, of which the first 
   field-stamps: the handler does not trap on field stamps, whether or not they match a version.
   list-changes: list_changes does not trap, and lists nothing for a value that equals its base.
   newer-change: where the newest version wins, the older one wins instead if it matches the field stamp.
+
+A module with rules of its own leaves the rest of a merge to json-merge, whose fuel is not counted. Of the recommended
+properties it has only fixtures and scale. This one is required too:
+
+  rule-types: no rule traps on a value of another type, such as null for a list, or on one that lacks a part. It may return an error.
+
+A check of writes has these properties, of which the first three are required. A trap refuses the write.
+
+  write-traps: ordinary writes neither trap nor run out of fuel, including creations, deletes and users without a role or claims.
+  write-hostile: the same for any key, user or time, and any values up to 16 KiB.
+  write-size: the same for the fixtures' writes when they are grown to max_value_bytes.
+  write-fixtures: the expectations of the fixtures are met.
+  write-combined: a user who may go from a to b and from b to c may also go from a to c. A device combines its offline edits, and would otherwise be blocked.
 
 Functions have these properties, of which all but the last are required. docs/guides/functions.md says how to fix them.
 

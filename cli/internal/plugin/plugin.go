@@ -75,8 +75,9 @@ func (sh *commands) pluginCommand() *cli.Command {
 				"kvnode plugin ls", "kvnode plugin ls --output json"),
 			shell.WithExamples(&cli.Command{
 				Name: "show", Usage: "show the details of a plugin's modules", ArgsUsage: "PLUGIN",
-				Description: "PLUGIN is a name (meaning all its modules), NAME@NUMBER, or a SHA-256 or a prefix of one. " + shell.JSONArray,
-				Action:      sh.pluginShow,
+				Description: "PLUGIN is a name (meaning all its modules), NAME@NUMBER, or a SHA-256 or a prefix of one. " +
+					"The command downloads each module, to show its rules, whether it checks writes, and its max_value_bytes. " + shell.JSONArray,
+				Action: sh.pluginShow,
 			}, "kvnode plugin show carts", "kvnode plugin show carts@1 --output json"),
 			shell.WithExamples(&cli.Command{
 				Name: "rm", Usage: "remove a module from all nodes", ArgsUsage: "PLUGIN", Action: sh.pluginRemove,
@@ -350,19 +351,26 @@ func (sh *commands) pluginShow(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("list tables: %w", err)
 		}
-		return sh.Show(c, plugins, func(w *shell.TableWriter) {
-			for i, p := range markDisabled(plugins, tables) {
-				if i > 0 {
-					w.Row("")
-				}
-				fillPlugin(w, p)
-			}
-		})
+		shown, err := inspect(ctx, client, plugins)
+		if err != nil {
+			return err
+		}
+		return sh.Show(c, shown, func(w *shell.TableWriter) { fillShown(w, shown, tables) })
 	})
 }
 
-func fillPlugin(w *shell.TableWriter, p kv.PluginInfo) {
-	w.Row("plugin", nameOf(p))
+func fillShown(w *shell.TableWriter, shown []shownPlugin, tables []kv.TableInfo) {
+	for i, p := range shown {
+		if i > 0 {
+			w.Row("")
+		}
+		p.PluginInfo = markDisabled([]kv.PluginInfo{p.PluginInfo}, tables)[0]
+		fillPlugin(w, p)
+	}
+}
+
+func fillPlugin(w *shell.TableWriter, p shownPlugin) {
+	w.Row("plugin", nameOf(p.PluginInfo))
 	w.Row("number", p.Number)
 	w.Row("module", p.SHA256)
 	w.Row("bytes", p.Size)
@@ -372,6 +380,7 @@ func fillPlugin(w *shell.TableWriter, p kv.PluginInfo) {
 	w.Row("default merge", defaultMode(p.ThreeWay))
 	w.OptionalRow("shadow in", shell.JoinList(p.Shadows))
 	w.OptionalRow("functions", shell.JoinList(checkedFunctions(p.Check)))
+	p.fillFromModule(w)
 	w.Row("imports", shell.OrDash(shell.JoinList(p.Imports)))
 	w.Row("metering", p.Rewriter)
 	w.Row("memory", orDefault(p.Limits.MemoryBytes))
@@ -385,7 +394,7 @@ func fillPlugin(w *shell.TableWriter, p kv.PluginInfo) {
 			r.Runs, r.Values, r.Deletes, r.Keeps, r.Errors, r.Traps, r.Failures))
 		w.Row("used", fmt.Sprintf("%d fuel, %s", r.Fuel, r.Took))
 	}
-	w.Row("check", checkOf(p))
+	w.Row("check", checkOf(p.PluginInfo))
 	for _, line := range append(brokenProperties(p.Check), checkLines(p.Check)...) {
 		w.Row("  "+line[0], line[1])
 	}
