@@ -1,5 +1,5 @@
-// Which places with the rule own both sides have changed, and in which order. The merge comes to most of them by itself,
-// but not to those within a value that it copies. stamps.h adds those that a side has changed and changed back.
+// Which places with the rule own both sides have changed, and in which order. The merge comes to most of them by
+// itself, but not to those within a value that it copies. stamps.h adds those that a side has changed and changed back.
 #ifndef OWN_H
 #define OWN_H
 
@@ -11,7 +11,8 @@ static bool is_older_changed_last(struct scope *s, uint32_t older, uint32_t newe
 	// The whole document was last changed by the newer version.
 	if (s == scopes || node(older)->class == node(newer)->class || !stamps_of_call() || !locate(s)) return false;
 	enum shape shape = shape_of_node(s, newer);
-	if (shape != shape_of_node(s, older) || !has_stamped_children(s, shape)) return by_stamps(s, older, newer, base) == older;
+	if (shape != shape_of_node(s, older) || !has_stamped_children(s, shape))
+		return by_stamps(s, older, newer, base) == older;
 	// An address has no stamp of its own when only its street is corrected.
 	uint64_t time = newest_within(s, older);
 	bool is_later = time > newest_within(s, newer) && time > newest_within(s, base);
@@ -19,10 +20,12 @@ static bool is_older_changed_last(struct scope *s, uint32_t older, uint32_t newe
 }
 
 // note_merged lists a value that the merge has just written.
-static __attribute__((noinline)) void note_merged(struct scope *s, uint32_t older, uint32_t newer, uint32_t base, uint32_t start, uint32_t end) {
+static __attribute__((noinline)) void note_merged(struct scope *s, uint32_t older, uint32_t newer, uint32_t base,
+                                                  uint32_t start, uint32_t end) {
 	swap_budgets();
 	bool is_swapped = is_older_changed_last(s, older, newer, base);
-	struct own_place *place = add_place(s, node(is_swapped ? newer : older)->text, node(is_swapped ? older : newer)->text, node(base)->text);
+	struct own_place *place =
+	    add_place(s, node(is_swapped ? newer : older)->text, node(is_swapped ? older : newer)->text, node(base)->text);
 	swap_budgets();
 	if (!place) return;
 	place->start = start;
@@ -40,14 +43,19 @@ static __attribute__((noinline)) void add_agreed(const struct scope *s, uint32_t
 	if (add_place(s, node(older)->text, node(newer)->text, node(base)->text)) own.agreed[newer] = count_places();
 }
 
+static inline bool is_agreed_change(uint32_t older, uint32_t newer, uint32_t base) {
+	return older && newer && node(newer)->class != node(base)->class;
+}
+
 static void find_agreed(struct scope *s, uint32_t older, uint32_t newer, uint32_t base) {
 	enum kind kind = kind_of(node(newer)->class);
 	if (kind < ARRAY || !s->has_own || action_of(s) == NEWEST || s->depth == MAX_DEPTH) return;
 	const struct children *c = match_children(s, kind, older, newer, base);
 	for (uint32_t i = 0; c && i < c->steps.len && !call.error; i++) {
 		const struct step *step = &c->steps.at[i];
-		uint32_t of_older = child_of(c, step, OLDER), of_newer = child_of(c, step, NEWER), of_base = child_of(c, step, BASE);
-		if (!of_older || !of_newer || node(of_newer)->class == node(of_base)->class) continue;
+		uint32_t of_older = child_of(c, step, OLDER), of_newer = child_of(c, step, NEWER),
+		         of_base = child_of(c, step, BASE);
+		if (!is_agreed_change(of_older, of_newer, of_base)) continue;
 		if (moves.is_any && moved_at(of_newer)) continue; // the merge comes to it
 		if (moves.is_any && moved_at(of_base)) of_base = 0;
 		struct scope *inner = enter(s, kind == OBJECT ? node(of_newer - 1)->class : 0, step->index[NEWER]);
@@ -56,8 +64,8 @@ static void find_agreed(struct scope *s, uint32_t older, uint32_t newer, uint32_
 	}
 }
 
-// note_agreed lists the places within a value that both sides have changed alike, before the newer one is copied. A rule
-// that counts must make 12 of {"n":10}, changed to {"n":11} and {"n":11}.
+// note_agreed lists the places within a value that both sides have changed alike, before the newer one is copied. A
+// rule that counts must make 12 of {"n":10}, changed to {"n":11} and {"n":11}.
 static __attribute__((noinline)) void note_agreed(struct scope *s, uint32_t older, uint32_t newer, uint32_t base) {
 	swap_budgets();
 	find_agreed(s, older, newer, base);
@@ -76,7 +84,8 @@ static __attribute__((noinline)) void note_copied(uint32_t value, uint32_t start
 
 // note_rewritten lists a value that has been copied with the moved objects in it. One side drags a card into a column,
 // and the other changes the card's estimate. That counts as its change of the column, whose total is now out of date.
-static __attribute__((noinline)) void note_rewritten(const struct scope *s, uint32_t value, const struct buffer *out, uint32_t start) {
+static __attribute__((noinline)) void note_rewritten(const struct scope *s, uint32_t value, const struct buffer *out,
+                                                     uint32_t start) {
 	if (offers[s->depth].is_open || call.error) return;
 	struct span copied = node(value)->text, written = {out->at + start, out->len - start};
 	struct own_place *place = own.agreed && own.agreed[value] ? nth_place(own.agreed[value] - 1) : 0;

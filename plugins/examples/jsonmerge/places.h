@@ -5,7 +5,12 @@
 
 #include "overlaps.h"
 
-enum { MAX_OWN_PLACES = 16384, FUEL_PER_OWN_PLACE = 1500, FUEL_PER_SEARCHED_PLACE = 20, FUEL_FOR_ALL_PLACES = 100000000 };
+enum {
+	MAX_OWN_PLACES = 16384,
+	FUEL_PER_OWN_PLACE = 1500,
+	FUEL_PER_SEARCHED_PLACE = 20,
+	FUEL_FOR_ALL_PLACES = 100000000
+};
 enum { PLACE_IS_MANUAL = 1, PLACE_NEEDS_DECISION = 2 };
 
 struct own_place {
@@ -22,7 +27,8 @@ struct budget {
 
 static struct {
 	struct buffer places;
-	// agreed has, for each node, the number of the place that it becomes when it is copied, counted from 1. It may be null.
+	// agreed has, for each node, the number of the place that it becomes when it is copied, counted from 1. It may be
+	// null.
 	uint32_t *agreed;
 	struct budget budget;
 } own;
@@ -35,7 +41,9 @@ static inline void forget_places(void) {
 	own.agreed = 0;
 }
 
-static inline struct budget budget_of_call(void) { return (struct budget){call.fuel, call.spare_steps, call.spare_comparisons}; }
+static inline struct budget budget_of_call(void) {
+	return (struct budget){call.fuel, call.spare_steps, call.spare_comparisons};
+}
 
 static inline void begin_places(void) {
 	own.places = (struct buffer){0};
@@ -57,7 +65,8 @@ static inline void swap_budgets(void) {
 // add_place returns a place without a position, or null after an error. It is valid until the next one is added.
 static struct own_place *add_place(const struct scope *s, struct span older, struct span newer, struct span base) {
 	if (count_places() == MAX_OWN_PLACES)
-		fail("both sides have changed more than 16,384 values that have rules: give the rule to the array or object around them");
+		fail("both sides have changed more than 16,384 values that have rules: give the rule to the array or object "
+		     "around them");
 	struct buffer pointer = {0};
 	append(&pointer, place_of(s));
 	struct own_place *place = (struct own_place *)reserve(&own.places, sizeof *place);
@@ -91,7 +100,9 @@ static void shift_places(uint32_t start, uint32_t end, uint32_t len) {
 	}
 }
 
-static void append_word(struct buffer *out, uint32_t word) { append(out, (struct span){(const uint8_t *)&word, sizeof word}); }
+static void append_word(struct buffer *out, uint32_t word) {
+	append(out, (struct span){(const uint8_t *)&word, sizeof word});
+}
 
 static void append_with_length(struct buffer *out, struct span text) {
 	append_word(out, text.len);

@@ -13,7 +13,9 @@
 enum { FUEL_PER_LOOKUP = 1000, FUEL_PER_STAMP = 50, FUEL_PER_ID_RANK = 150 };
 
 // stamps_of_call returns null unless the call applies one edit and has stamps.
-static inline const struct kv_stamp_list *stamps_of_call(void) { return call.frame->n == 2 ? kv_stamps(call.frame) : 0; }
+static inline const struct kv_stamp_list *stamps_of_call(void) {
+	return call.frame->n == 2 ? kv_stamps(call.frame) : 0;
+}
 
 // class_as_written returns the class of a node without the placeholders of moved objects.
 static __attribute__((noinline)) uint32_t class_as_written(const struct scope *s, uint32_t n) {
@@ -63,7 +65,9 @@ static const struct kv_stamp *stamp_of(const struct scope *s) {
 	return newest;
 }
 
-static inline enum shape shape_of_node(const struct scope *s, uint32_t n) { return n ? shape_of(s, *node(n)->text.at) : WHOLE; }
+static inline enum shape shape_of_node(const struct scope *s, uint32_t n) {
+	return n ? shape_of(s, *node(n)->text.at) : WHOLE;
+}
 
 static bool matches(const struct scope *s, const struct kv_stamp *stamp, uint32_t n) {
 	if (!stamp) return false;
@@ -130,7 +134,9 @@ static struct {
 
 // is_after_edit reports whether a change was certainly made after the edit. Its time does not prove that: a write may
 // be retried after the edit has already corrected it.
-static inline bool is_after_edit(const struct kv_stamp *stamp) { return stamp->earliest > call.frame->version[stamps_of_call()->edit].time; }
+static inline bool is_after_edit(const struct kv_stamp *stamp) {
+	return stamp->earliest > call.frame->version[stamps_of_call()->edit].time;
+}
 
 static struct span value_at(struct cursor c) {
 	const uint8_t *start = c.at;
@@ -138,8 +144,9 @@ static struct span value_at(struct cursor c) {
 	return (struct span){start, (uint32_t)(c.at - start)};
 }
 
-// add_places_around lists the values with the rule own at and around a reversal, since both sides have changed them after
-// all. A count goes from 10 to 11 on Monday, and elsewhere to 12 and back on Tuesday: its rule must be able to keep the 11.
+// add_places_around lists the values with the rule own at and around a reversal, since both sides have changed them
+// after all. A count goes from 10 to 11 on Monday, and elsewhere to 12 and back on Tuesday: its rule must be able to
+// keep the 11.
 static __attribute__((noinline)) void add_places_around(const struct scope *reversed) {
 	swap_budgets();
 	for (const struct scope *s = scopes; s <= reversed && !call.error; s++) {
@@ -162,7 +169,8 @@ static __attribute__((noinline)) void add_places_around(const struct scope *reve
 static inline void shift_places_by_reversals(void) {
 	for (uint32_t i = reversals.count; i-- > 0;) {
 		const struct reversal *r = &reversals.all[i];
-		shift_places((uint32_t)(r->of_result.at - reversals.result), (uint32_t)(r->of_result.end - reversals.result), bytes_left(&r->of_other));
+		shift_places((uint32_t)(r->of_result.at - reversals.result), (uint32_t)(r->of_result.end - reversals.result),
+		             bytes_left(&r->of_other));
 	}
 }
 
