@@ -10,7 +10,7 @@ plugins/sdk/c/test.sh plugins/sdk/c/config_test.c
 plugins/sdk/c/test.sh plugins/sdk/c/config_test.cpp
 plugins/sdk/c/test.sh plugins/sdk/c/function_test.c
 plugins/sdk/c/test.sh plugins/sdk/c/function_test.cpp
-plugins/sdk/rust/test.sh plugins/sdk/rust
+CRATES=/usr/share/cargo/registry plugins/sdk/rust/test.sh plugins/sdk/rust --features json
 plugins/sdk/zig/test.sh plugins/sdk/zig/kvnode.zig
 node --test plugins/sdk/javascript/*.test.mjs plugins/sdk/wat/readme.test.mjs
 go test -count=1 -run TestTheWATReadme ./plugins/abitest

@@ -47,7 +47,7 @@ install_cpp() {
 
 install_rust() {
 	local rustc
-	debian lld
+	debian lld librust-serde-derive-dev librust-serde-json-dev
 	if ! rust_with_wasm >/dev/null; then debian rustc libstd-rust-dev-wasm32; fi
 	command -v rustfmt >/dev/null || debian rustfmt
 	rustc=$(rust_with_wasm)

@@ -24,7 +24,7 @@ func TestSourcesAreAllFilesOfTheSDKs(t *testing.T) {
 	}
 	require.NoError(t, fs.WalkDir(os.DirFS("."), ".", func(file string, d fs.DirEntry, err error) error {
 		require.NoError(t, err)
-		if d.IsDir() && slices.Contains([]string{"rust/tests", "rust/target", "zig/zig-cache"}, file) {
+		if d.IsDir() && slices.Contains([]string{"testdata", "rust/tests", "rust/target", "zig/zig-cache"}, file) {
 			return fs.SkipDir
 		}
 		own := file == "sources.go" || strings.Contains(file, "_test.c") || strings.HasSuffix(file, "_test.go") || strings.Contains(file, ".test.") || path.Base(file) == "Cargo.lock"

@@ -7,6 +7,17 @@ use crate::{Answer, Conflict, Stamp, Verdict};
 /// The most bytes that the list of overlaps can have, with a line end after each place.
 pub(crate) const OVERLAP_BYTES: usize = 4096;
 
+/// The part of a document for which json-merge calls a handler. The versions and the base have only its JSON.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RawPlace<'a> {
+    /// The path of the rule, such as `/lines/*/price`.
+    pub rule: &'a [u8],
+    /// The actual place, such as `/lines/2/price`.
+    pub pointer: &'a [u8],
+    /// What json-merge offers. [`Verdict::Keep`] takes it.
+    pub merged: &'a [u8],
+}
+
 /// The optional second parameter of a handler.
 ///
 /// ```
@@ -26,6 +37,8 @@ pub struct Context<'a> {
     pub stamps: &'a [Stamp],
     /// If there are stamps, the index of the version whose change is being applied to the other.
     pub edit: usize,
+    /// It is set in a call for a rule `own`. See [`merge_rules!`](crate::merge_rules).
+    pub place: Option<RawPlace<'a>>,
     count: u32,
     len: usize,
     list: [u8; OVERLAP_BYTES],
@@ -34,7 +47,15 @@ pub struct Context<'a> {
 impl<'a> Context<'a> {
     /// Makes a context with this configuration, for a test.
     pub fn new(config: &'a (impl AsRef<[u8]> + ?Sized)) -> Self {
-        Context { config: config.as_ref(), stamps: &[], edit: 0, count: 0, len: 0, list: [0; OVERLAP_BYTES] }
+        Context {
+            config: config.as_ref(),
+            stamps: &[],
+            edit: 0,
+            place: None,
+            count: 0,
+            len: 0,
+            list: [0; OVERLAP_BYTES],
+        }
     }
 
     /// Returns the stamp of a place, if there is one.
@@ -123,6 +144,30 @@ macro_rules! check_config {
             #[export_name = "check_config"]
             unsafe extern "C" fn kvnode_export(frame: u32) -> i32 {
                 $crate::serve_call(frame, kvnode_answer)
+            }
+        };
+    };
+}
+
+/// Lets json-merge merge the documents, with this configuration. The handler is called only for the paths with the rule
+/// `own`, and gets [`Context::place`]. `json_merge!` is the typed form.
+///
+/// ```
+/// kvnode::merge_rules!(r#"{"/notes": "prose", "/status": "own"}"#);
+/// ```
+#[macro_export]
+macro_rules! merge_rules {
+    ($rules:expr) => {
+        const _: () = {
+            #[allow(dead_code)]
+            fn kvnode_answer() -> &'static [u8] {
+                $crate::IntoBytes::into_bytes($rules)
+            }
+
+            #[cfg(target_arch = "wasm32")]
+            #[export_name = "merge_rules"]
+            unsafe extern "C" fn kvnode_export(frame: u32) -> i32 {
+                $crate::serve_rules(frame, kvnode_answer())
             }
         };
     };

@@ -6,7 +6,9 @@ use core::slice;
 
 use crate::context::OVERLAP_BYTES;
 use crate::function::bytes;
+use crate::write::Blob;
 use crate::{Call, Change, Changes, Conflict, Context, Edit, Record, Stamp, Verdict, Version};
+use crate::{Field, RawPlace, User, Write};
 
 /// The fixed part of the call frame; the versions follow it, and after them the base, when there is one.
 /// In the frame of a function, `n` records follow instead.
@@ -44,6 +46,26 @@ struct StampsHeader {
     edit: u32,
 }
 
+/// The flag of a frame in which the rule, the pointer and the offer of a place follow instead.
+const PLACE: u32 = 8;
+
+/// What follows them in the frame of `check_write`. The changes and the members come next.
+#[repr(C)]
+struct WriteHeader<'a> {
+    user: Blob<'a>,
+    role: Blob<'a>,
+    claims: Blob<'a>,
+    flags: u32,
+    changes: u32,
+    members: u32,
+    padding: u32,
+}
+
+/// The flag of a write by an end user.
+const END_USER: u32 = 1;
+
+const _: [(); 40] = [(); size_of::<WriteHeader>()];
+const _: [(); 24] = [(); size_of::<Field>()];
 const _: [(); 24] = [(); size_of::<Change>()];
 const _: [(); 40] = [(); size_of::<Stamp>()];
 const _: [(); 64] = [(); size_of::<Header>()];
@@ -99,8 +121,13 @@ pub unsafe fn serve(frame: u32, handler: for<'a> fn(Conflict<'a>, &mut Context<'
         seed: header.seed,
     };
     let mut context = Context::new(bytes(header.arg, header.arg_len));
+    let extension = first.add(n + usize::from(base.is_some()));
+    if header.flags & PLACE != 0 {
+        let [rule, pointer, merged] = *(extension as *const [Blob; 3]);
+        context.place = Some(RawPlace { rule: rule.get(), pointer: pointer.get(), merged: merged.get() });
+    }
     if header.flags & STAMPS != 0 {
-        let list = first.add(n + usize::from(base.is_some())) as *const StampsHeader;
+        let list = extension as *const StampsHeader;
         context.stamps = slice::from_raw_parts(list.add(1) as *const Stamp, (*list).n as usize);
         context.edit = (*list).edit as usize;
     }
@@ -174,6 +201,56 @@ pub unsafe fn serve_changes(frame: u32, list: for<'a> fn(Edit<'a>, &mut Changes)
     }
     header.out = changes.as_slice().as_ptr() as *const u8;
     header.out_len = core::mem::size_of_val(changes.as_slice()) as u32;
+    0
+}
+
+/// Writes the rules for json-merge into the frame at this address. For the macro.
+///
+/// # Safety
+///
+/// As for `serve`.
+#[doc(hidden)]
+pub unsafe fn serve_rules(frame: u32, rules: &'static [u8]) -> i32 {
+    let header = &mut *(frame as *mut Header);
+    header.out = rules.as_ptr();
+    header.out_len = rules.len() as u32;
+    0
+}
+
+/// Checks the write in the frame at this address, and writes a refusal into the frame. For the macro.
+///
+/// # Safety
+///
+/// As for `serve`.
+#[doc(hidden)]
+pub unsafe fn serve_write(frame: u32, check: fn(Write<'_>) -> Result<(), &[u8]>) -> i32 {
+    report_panics();
+    let first = (frame as *const Header).add(1) as *const Version;
+    let header = &mut *(frame as *mut Header);
+    let versions = slice::from_raw_parts(first, 1 + usize::from(header.flags & BASE != 0));
+    let record = first.add(versions.len()) as *const WriteHeader;
+    let (fields, record) = (record.add(1) as *const Field, &*record);
+    let write = Write {
+        key: bytes(header.key, header.key_len),
+        before: versions.get(1).map(Version::value),
+        after: (!versions[0].deleted()).then(|| versions[0].value()),
+        user: User {
+            name: record.user.text(),
+            role: record.role.text(),
+            claims: record.claims.text(),
+            is_end_user: record.flags & END_USER != 0,
+        },
+        now: header.now,
+        expires: versions[0].expires(),
+        config: bytes(header.arg, header.arg_len),
+        changes: slice::from_raw_parts(fields, record.changes as usize),
+        members: slice::from_raw_parts(fields.add(record.changes as usize), record.members as usize),
+    };
+    if let Err(reason) = check(write) {
+        header.reply = reason.as_ptr();
+        header.reply_len = reason.len() as u32;
+        return -1;
+    }
     0
 }
 

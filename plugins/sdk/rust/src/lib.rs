@@ -25,18 +25,25 @@ mod function;
 mod guest;
 #[cfg(all(target_arch = "wasm32", feature = "std"))]
 mod heap;
+#[cfg(feature = "json")]
+mod json;
 mod stamps;
+mod write;
 
 #[cfg(target_arch = "wasm32")]
-pub use guest::{alloc, log, serve, serve_call, serve_changes};
+pub use guest::{alloc, log, serve, serve_call, serve_changes, serve_rules, serve_write};
 
 /// The version of the contract between host and module.
 pub const ABI_VERSION: i32 = 1;
 
-pub use context::{Context, Handler};
+pub use context::{Context, Handler, RawPlace};
 pub use frame::Version;
 pub use function::{no_handler, Action, Call, Record};
 pub use stamps::{hash, Change, ChangeKind, Changes, Edit, Stamp};
+pub use write::{Field, User, Write};
+
+#[cfg(feature = "json")]
+pub use json::rules::{Place, Rule, Rules};
 
 /// What a handler decides about.
 #[derive(Clone, Copy, Debug)]
