@@ -218,7 +218,7 @@ linters:
       - path: ^plugins/(examples|abitest/probe)/
         linters: [gochecknoglobals, gochecknoinits]
       # Called by the host, through //go:wasmexport.
-      - path: ^plugins/sdk/((changes|command|config|query|threeway)/.*|guest)\.go$
+      - path: ^plugins/sdk/((changes|command|config|query|rules|threeway|writes)/.*|guest)\.go$
         linters: [unused]
 
 formatters:

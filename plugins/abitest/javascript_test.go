@@ -16,7 +16,7 @@ import (
 	"github.com/kvnode/kvnode/plugins"
 )
 
-func TestTheJavaScriptProbeConforms(t *testing.T) { conforms(t, javaScript(t)) }
+func TestTheJavaScriptProbeConforms(t *testing.T) { conforms(t, javaScript(t), "stamps: one") }
 
 // TestWhatJavaScriptThrowsIsTheHandlersError says what becomes of everything that a handler in
 // JavaScript may do wrong.

@@ -57,7 +57,10 @@ func languages() []language {
 		},
 		{
 			name: "assemblyscript", title: "AssemblyScript", templates: []string{"lines", "assemblyscript"}, what: lineSet, source: "NAME.ts",
-			test: "node --test", sdk: []string{"assemblyscript", "javascript/kvnode.js", "javascript/package.json", "javascript/testing.mjs"}, guide: "kvnode/assemblyscript/README.md",
+			test: "node --test", guide: "kvnode/assemblyscript/README.md",
+			sdk: []string{
+				"assemblyscript", "javascript/json.js", "javascript/kvnode.js", "javascript/package.json", "javascript/testing.mjs", "javascript/write.js",
+			},
 			needs: "node, and `npm install --prefix " + toolchains + "/assemblyscript assemblyscript@0.28.20`",
 		},
 		{

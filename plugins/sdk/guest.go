@@ -3,6 +3,7 @@
 package sdk
 
 import (
+	"errors"
 	"unsafe"
 
 	"github.com/kvnode/kvnode/plugins/abi"
@@ -49,11 +50,16 @@ func handleConflict(frame uint32) int32 {
 // ServeConfigCheck runs check on the configuration in the frame at an address, and returns the
 // status. It implements the export of package config; plugins do not call it.
 func ServeConfigCheck(check func(config []byte) error, frame uint32) int32 {
+	return ServeCheck(func(f abi.Frame) error { return check(f.Config) }, frame)
+}
+
+// ServeCheck runs check on the frame at an address, and returns the status. It implements the export of
+// package writes; plugins do not call it.
+func ServeCheck(check func(abi.Frame) error, frame uint32) int32 {
 	defer trapOnPanic()
-	buf := frameBytes()
-	f, err := abi.Decode(buf, frame)
+	f, err := abi.Decode(frameBytes(), frame)
 	if err == nil {
-		err = check(f.Config)
+		err = check(f)
 	}
 	if err == nil {
 		return int32(abi.StatusDone)
@@ -73,7 +79,20 @@ func ServeChanges(list Lister, frame uint32) int32 {
 	if err != nil {
 		return replyWithError(err)
 	}
-	guest.output = abi.EncodeChanges(changes)
+	return replyWithValue(abi.EncodeChanges(changes))
+}
+
+// ServeRules answers with a configuration of json-merge, and returns the status. It implements the export
+// of package rules; plugins do not call it.
+func ServeRules(rules []byte) int32 {
+	if rules == nil {
+		return replyWithError(errors.New("the module has no rules: call rules.Handle in an init function"))
+	}
+	return replyWithValue(rules)
+}
+
+func replyWithValue(value []byte) int32 {
+	guest.output = value
 	abi.EncodeOutput(frameBytes(), abi.Output{Value: guest.output}, address(guest.output))
 	return int32(abi.StatusDone)
 }

@@ -43,7 +43,8 @@ func panicLocation() string {
 			return innermost + ", called from " + line
 		}
 		isRuntime := strings.HasPrefix(frame.Function, "runtime.") || strings.HasPrefix(frame.Function, "internal/runtime/")
-		if innermost == "" && !isRuntime {
+		repeatsPanic := strings.HasSuffix(frame.Function, "/rawjson.Recover")
+		if innermost == "" && !isRuntime && !repeatsPanic {
 			innermost = line
 		}
 	}

@@ -1,5 +1,10 @@
 // Package sdk is the library for plugins written in Go: conflict handlers and functions.
 //
+// # Rules and checks
+//
+// For JSON documents, start with package rules, which adds your functions to json-merge, and package
+// writes, which refuses writes. `kvnode plugin new NAME --rules` creates a project with both.
+//
 // # Handlers
 //
 // A complete handler:
@@ -109,7 +114,13 @@ type Conflict struct {
 	// any, Edit is the index of the version whose change is being applied to the other.
 	Stamps []Stamp
 	Edit   int
+	// Place is set in a call for one rule of package rules. The versions and the base then have only the
+	// JSON of that place.
+	Place *Place
 }
+
+// Place is a value in a JSON document that both sides have changed.
+type Place = abi.Place
 
 // Size returns the combined size of the versions' values and the base, in bytes. A handler's fuel
 // use grows with it, and running out of fuel is a trap, so refuse oversized conflicts with Fail.
@@ -230,11 +241,17 @@ func (c Conflict) WithConfig(config string) Conflict {
 	return c
 }
 
+// WithPlace returns c as a call for one rule, to which json-merge offers merged. It is for tests.
+func (c Conflict) WithPlace(rule, pointer, merged string) Conflict {
+	c.Place = &Place{Rule: []byte(rule), Pointer: []byte(pointer), Merged: []byte(merged)}
+	return c
+}
+
 // Run calls h the way a node does, for a test: c travels through the frame that a module receives,
 // and the verdict comes back through it. It returns an error for a verdict that a node would treat
 // as a trap.
 func Run(h Handler, c Conflict) (Verdict, error) {
-	frame := abi.Frame{Key: c.Key, Versions: c.Versions, Base: c.Base, New: c.New, Now: c.Now, Seed: c.Seed, Config: c.Config, Stamps: c.Stamps, Edit: c.Edit}
+	frame := abi.Frame{Key: c.Key, Versions: c.Versions, Base: c.Base, New: c.New, Now: c.Now, Seed: c.Seed, Config: c.Config, Stamps: c.Stamps, Edit: c.Edit, Place: c.Place}
 	memory := make([]byte, frame.Size())
 	frame.Encode(memory, 0)
 	v, err := serve(h, memory, 0)
@@ -262,5 +279,5 @@ func serve(h Handler, buf []byte, addr uint32) (Verdict, error) {
 	if h == nil {
 		return Fail("the module has no handler: call sdk.Handle in an init function"), nil
 	}
-	return h(Conflict{Key: f.Key, Versions: f.Versions, Base: f.Base, New: f.New, Now: f.Now, Seed: f.Seed, Config: f.Config, Stamps: f.Stamps, Edit: f.Edit}), nil
+	return h(Conflict{Key: f.Key, Versions: f.Versions, Base: f.Base, New: f.New, Now: f.Now, Seed: f.Seed, Config: f.Config, Stamps: f.Stamps, Edit: f.Edit, Place: f.Place}), nil
 }

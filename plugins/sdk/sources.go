@@ -8,11 +8,12 @@ import "embed"
 // copied into a new project. It is not built into WebAssembly modules.
 //
 //go:embed LICENSE build.sh function.go function_guest.go guest.go native.go panic_guest.go sdk.go stamps.go changes command config query threeway
+//go:embed internal rules writes
 //go:embed assemblyscript/README.md assemblyscript/*.sh assemblyscript/*.ts
 //go:embed c/README.md c/*.h c/*.hpp c/*.sh
 //go:embed javascript/NOTICE javascript/README.md javascript/adapter.wat javascript/package.json javascript/*.sh
 //go:embed javascript/build.mjs javascript/kvnode.js javascript/testing.mjs javascript/kvnode.d.ts javascript/testing.d.mts
-//go:embed javascript/bundle.mjs javascript/locate.js
+//go:embed javascript/bundle.mjs javascript/locate.js javascript/encode.js javascript/json.js javascript/rules.js javascript/rules.d.ts javascript/write.js
 //go:embed rust/Cargo.toml rust/README.md rust/*.sh rust/src
 //go:embed wat/README.md
 //go:embed zig/README.md zig/*.sh zig/*.zig

@@ -2,7 +2,7 @@
 ;;
 ;; _initialize starts the engine, loads kvnode.js and the handler as modules, and keeps what kvnode.js hands out: attach,
 ;; which takes the host's buffer, and judge, which asks the handler about the frame in it. The host keeps the memory as it is
-;; then, so that a call costs no more than judge. check does the same for checkConfig, and command and query for functions.
+;; then, so that a call costs no more than judge. check, write, changes, rules, command and query do the same for the other exports.
 ;;
 ;; A JSValue is an i64 whose upper half is its type: 0 is an int32, 3 undefined, 6 "an exception is pending".
 (module
@@ -46,6 +46,9 @@
   (global $attach (mut i64) (i64.const 0))
   (global $judge (mut i64) (i64.const 0))
   (global $check_config (mut i64) (i64.const 0))
+  (global $write (mut i64) (i64.const 0))
+  (global $changes (mut i64) (i64.const 0))
+  (global $rules (mut i64) (i64.const 0))
   (global $command (mut i64) (i64.const 0))
   (global $query (mut i64) (i64.const 0))
   ;; The buffer that judge looks at, and the last large one.
@@ -80,6 +83,7 @@
     (call $give (local.get $global) (i32.const @AT_UTF8@) (i32.const 4))
     (call $give (local.get $global) (i32.const @AT_LOG@) (i32.const 3))
     (call $give (local.get $global) (i32.const @AT_NESTING@) (i32.const 7))
+    (call $give (local.get $global) (i32.const @AT_HASH@) (i32.const 4))
     (local.set $promise (call $check (call $eval (global.get $context)
       (call $name (i32.const @AT_MAIN@)) (i32.const @MAIN_BYTES@) (call $name (i32.const @AT_KVNODE@)) (i32.const 1))))
     ;; 0 is pending: the handler awaits at its top level, and nothing will ever come.
@@ -88,6 +92,9 @@
     (local.set $kvnode (call $check (call $get (global.get $context) (local.get $global) (call $name (i32.const @AT_KVNODE@)))))
     (global.set $attach (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_ATTACH@)))))
     (global.set $check_config (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_CHECK@)))))
+    (global.set $write (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_WRITE@)))))
+    (global.set $changes (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_CHANGES@)))))
+    (global.set $rules (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_RULES@)))))
     (global.set $command (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_COMMAND@)))))
     (global.set $query (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_QUERY@)))))
     (global.set $judge (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_JUDGE@))))))
@@ -144,7 +151,7 @@
     (call $free_value (global.get $context) (i64.load (local.get $arguments)))
     (global.set $attached (local.get $at)))
 
-  ;; Calls judge, check, command or query on a frame, and keeps the result in $answer.
+  ;; Calls one of those functions on a frame, and keeps the result in $answer.
   (func $ask (param $function i64) (param $frame i32)
     (call $forget)
     (if (i32.ne (local.get $frame) (global.get $attached))
@@ -153,7 +160,7 @@
 
   (func (export "handle_conflict") (param $frame i32) (result i32) (call $decide (global.get $judge) (local.get $frame)))
 
-  ;; Runs judge or check, and returns the status. The function answer of kvnode.js describes their result.
+  ;; Runs any of them but command and query, and returns the status. The function answer of kvnode.js describes their result.
   (func $decide (param $function i64) (param $frame i32) (result i32)
     (local $at i32) (local $length i32)
     (call $ask (local.get $function) (local.get $frame))
@@ -178,6 +185,15 @@
 
   ;; Likewise, unless the plugin exports checkConfig.
   (func (export "check_config") (param $frame i32) (result i32) (call $decide (global.get $check_config) (local.get $frame)))
+
+  ;; Likewise, unless it exports checkWrite, exports listChanges, or has rules.
+  (func (export "check_write") (param $frame i32) (result i32) (call $decide (global.get $write) (local.get $frame)))
+  (func (export "list_changes") (param $frame i32) (result i32) (call $produce (global.get $changes) (local.get $frame)))
+  (func (export "merge_rules") (param $frame i32) (result i32) (call $produce (global.get $rules) (local.get $frame)))
+
+  ;; Like $decide, for the exports that return 0 with a value. The shift turns 1 into 0, and keeps -1.
+  (func $produce (param $function i64) (param $frame i32) (result i32)
+    (i32.shr_s (call $decide (local.get $function) (local.get $frame)) (i32.const 1)))
 
   ;; Likewise, unless the plugin exports threeWay. It is never called.
   (func (export "merge_three_way"))
@@ -256,6 +272,17 @@
         (br $next)))
     (local.get $most))
 
+  ;; The FNV-1a hash of n bytes, at least one, as an array of 8 bytes. In JavaScript, long values would run out of fuel.
+  (func $hash (param $at i32) (param $n i32) (result i64)
+    (local $sum i64)
+    (local.set $sum (i64.const 0xcbf29ce484222325))
+    (loop $next
+      (local.set $sum (i64.mul (i64.xor (local.get $sum) (i64.load8_u (local.get $at))) (i64.const 0x100000001b3)))
+      (local.set $at (i32.add (local.get $at) (i32.const 1)))
+      (br_if $next (local.tee $n (i32.sub (local.get $n) (i32.const 1)))))
+    (i64.store (global.get $scratch) (local.get $sum))
+    (call $new_array_copy (global.get $context) (global.get $scratch) (i32.const 8)))
+
   ;; The engine's own imports.
 
   ;; host_call(name, length, this, count, arguments): arguments points to pointers to values; the result is a pointer
@@ -265,11 +292,14 @@
     (local.set $argument (i64.load (i32.load (local.get $arguments))))
     (local.set $result (i64.const 0x300000000))
     (local.set $first (i32.load8_u (local.get $name)))
-    (if (i32.eq (local.get $first) (i32.const 0x74)) ;; "text": Uint8Array to string, or undefined
+    ;; "text": Uint8Array to string, or undefined; "hash": Uint8Array to Uint8Array
+    (if (i32.or (i32.eq (local.get $first) (i32.const 0x74)) (i32.eq (local.get $first) (i32.const 0x68)))
       (then
         (local.set $at (call $get_array (global.get $context) (global.get $scratch) (local.get $argument)))
         (if (i32.eqz (local.get $at)) (then (return (i32.const 0))))
-        (local.set $result (call $string_of (local.get $at) (i32.load (global.get $scratch)))))
+        (if (i32.eq (local.get $first) (i32.const 0x74))
+          (then (local.set $result (call $string_of (local.get $at) (i32.load (global.get $scratch)))))
+          (else (local.set $result (call $hash (local.get $at) (i32.load (global.get $scratch)))))))
       (else
         (local.set $at (call $to_utf8 (global.get $context) (global.get $scratch) (local.get $argument) (i32.const 0)))
         (if (i32.eqz (local.get $at)) (then (return (i32.const 0))))

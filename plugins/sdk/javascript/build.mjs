@@ -9,15 +9,19 @@ import { MissingToolError, bundle, packages } from "./bundle.mjs";
 
 const sdk = dirname(fileURLToPath(import.meta.url));
 
+// inlined returns files of the SDK as part of the main module, in which they need not import each other.
+const inlined = (...files) =>
+  files.map((file) => readFileSync(join(sdk, file), "utf8").replace(/^import .*/gm, "")).join("");
+
 // mainModule imports the SDK first, so that its globals are there while the plugin and its libraries are evaluated.
 // A stack trace has room for the deepest calls, since the author's frame may lie below many of a library.
-const mainModule = ({ files, positions }) => `
+const mainModule = ({ files, positions }, checksWrites) => `
 import { serve } from "kvnode";
 import * as plugin from "handler";
-${readFileSync(join(sdk, "locate.js"), "utf8")}
+${inlined("locate.js", ...(checksWrites ? ["json.js", "write.js"] : []))}
 const table = { files: ${JSON.stringify(files)}, positions: new Int32Array([${positions}]) };
 Error.stackTraceLimit = 48;
-globalThis.__kvnode = serve(plugin, (stack) => locate(table, stack));`;
+globalThis.__kvnode = serve(plugin, (stack) => locate(table, stack)${checksWrites ? ", writeChecker" : ""});`;
 
 // What the node needs of every merged module. The engine exports 450 functions more.
 const exported = ["memory", "kv_abi_version", "kv_alloc", "handle_conflict", "_initialize"];
@@ -35,6 +39,7 @@ const terminated = (text) => Buffer.from(text + "\0");
 function names(main) {
   const texts = {
     TEXT: "__text", UTF8: "__utf8", LOG: "__log", NESTING: "__nesting", DEEP: "calls nest too deep", KVNODE: "__kvnode", ATTACH: "attach", JUDGE: "judge",
+    HASH: "__hash", WRITE: "write", CHANGES: "changes", RULES: "rules",
     CHECK: "check", COMMAND: "command", QUERY: "query", SDK: "kvnode", HANDLER: "handler", MAIN: main,
   };
   const fields = {}, parts = [];
@@ -53,9 +58,10 @@ function source(name, text) {
   return { [name]: escaped(bytes), [name + "_BYTES"]: bytes.length, [name + "_LENGTH"]: bytes.length - 1 };
 }
 
-function adapter({ code, table }) {
+function adapter({ code, table, plugin }) {
   const sdkCode = readFileSync(join(sdk, "kvnode.js"), "utf8");
-  const fields = { ...names(mainModule(table)), ...source("SDK", sdkCode), ...source("HANDLER", code) };
+  const main = mainModule(table, plugin.checkWrite !== undefined);
+  const fields = { ...names(main), ...source("SDK", sdkCode), ...source("HANDLER", code) };
   return readFileSync(join(sdk, "adapter.wat"), "utf8").replace(/@(\w+)@/g, (_, name) => {
     if (!(name in fields)) throw new Error(`adapter.wat: nobody fills @${name}@`);
     return fields[name];
@@ -155,6 +161,38 @@ function exitWith(error) {
   process.exit(1);
 }
 
+/** @param {string} message @returns {never} */
+function refuse(message) {
+  console.error(`build.mjs: ${message}`);
+  process.exit(1);
+}
+
+/**
+ * optionalExports checks a plugin's exports, and returns those that its module needs besides the usual ones.
+ * @param {Record<string, any>} plugin
+ * @param {string} file
+ */
+function optionalExports(plugin, file) {
+  const functions = ["command", "query"].filter((name) => typeof plugin[name] === "function");
+  if (plugin.checkWrite && !plugin.default) {
+    refuse(`checkWrite needs a handler: add "export default jsonMerge({})" to ${file}`);
+  }
+  if (typeof plugin.default !== "function" && (plugin.default !== undefined || functions.length === 0)) {
+    refuse(`${file} must export a handler function as its default, or else only the functions command or query`);
+  }
+  if (![undefined, true, false].includes(plugin.threeWay)) {
+    refuse(`the export threeWay of ${file} must be true or false`);
+  }
+  const hooks = { checkConfig: "check_config", checkWrite: "check_write", listChanges: "list_changes" };
+  for (const name of Object.keys(hooks).filter((hook) => plugin[hook] !== undefined)) {
+    if (typeof plugin[name] !== "function") refuse(`the export ${name} of ${file} must be a function`);
+    functions.push(hooks[name]);
+  }
+  if (plugin.mergeRules ?? plugin.default?.mergeRules) functions.push("merge_rules", "merge_three_way");
+  else if (plugin.threeWay) functions.push("merge_three_way");
+  return functions;
+}
+
 const [handlerFile, out] = process.argv.slice(2);
 if (out === undefined || process.argv.length > 4) {
   console.error("usage: node build.mjs SOURCE OUT.wasm");
@@ -162,18 +200,4 @@ if (out === undefined || process.argv.length > 4) {
 }
 // What node refuses, the engine refuses as well, and node says where.
 const bundled = await bundle(handlerFile).catch(exitWith);
-const { plugin } = bundled;
-const functions = ["command", "query"].filter((name) => typeof plugin[name] === "function");
-if (typeof plugin.default !== "function" && (plugin.default !== undefined || functions.length === 0)) {
-  console.error(`build.mjs: ${basename(handlerFile)} must export a handler function as its default, or else only the functions command or query`);
-  process.exit(1);
-}
-if (plugin.threeWay !== undefined && typeof plugin.threeWay !== "boolean") {
-  console.error(`build.mjs: the export threeWay of ${basename(handlerFile)} must be true or false`);
-  process.exit(1);
-}
-if (plugin.checkConfig !== undefined && typeof plugin.checkConfig !== "function") {
-  console.error(`build.mjs: the export checkConfig of ${basename(handlerFile)} must be a function`);
-  process.exit(1);
-}
-build(bundled, [...functions, ...(plugin.threeWay ? ["merge_three_way"] : []), ...(plugin.checkConfig ? ["check_config"] : [])], out);
+build(bundled, optionalExports(bundled.plugin, basename(handlerFile)), out);

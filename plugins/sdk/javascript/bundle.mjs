@@ -12,6 +12,9 @@ export const packages = resolve(toolchains, "javascript/node_modules");
 
 const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
+// LIBRARY matches the files of npm packages and of this SDK.
+const LIBRARY = /node_modules\/|(kvnode|sdk)\/javascript\//;
+
 export class MissingToolError extends Error {
   constructor(file) {
     super(`${file} needs esbuild: npm install --prefix ${dirname(packages)} esbuild@0.28.2`);
@@ -77,7 +80,7 @@ async function evaluate(file, code) {
 // positionTable reduces a source map (ECMA-426) to the lines of the author's own files, because it takes up the
 // module's memory.
 function positionTable({ sources, mappings }) {
-  const files = sources.filter((source) => !source.includes("node_modules/"));
+  const files = sources.filter((source) => !LIBRARY.test(source));
   const fileOfSource = sources.map((source) => files.indexOf(source));
   const positions = [];
   let source = 0, sourceLine = 1;

@@ -14,6 +14,79 @@ export type Handler = (c: Conflict) => Verdict;
 /** The export checkConfig. It accepts by returning nothing, and refuses by throwing or with `c.fail`. */
 export type ConfigCheck = (c: Conflict) => Verdict | void;
 
+/** The export checkWrite. It accepts by returning nothing, and refuses by returning a message or by throwing. */
+export type WriteCheck<T = any> = (write: Write<T>) => string | undefined | void;
+
+/** A write that a node is about to accept. Only a schema ensures that its values have the type T. */
+export interface Write<T = any> {
+  readonly key: string;
+  /** It is undefined if the write creates the key. A member is parsed when it is read. Throws if it is not JSON. */
+  readonly before: Readonly<T> | undefined;
+  /** Like before. It is undefined if the write deletes the key. */
+  readonly after: Readonly<T> | undefined;
+  /**
+   * Says whether the value at a JSON Pointer was added, removed or changed. `*` matches any member or element. If the
+   * value before or after is not JSON, every place counts as changed.
+   */
+  readonly changed: (pointer: "" | `/${string}`) => boolean;
+  /** The pointers of up to 256 changed places. A value that was added or removed is one, whatever it contains. */
+  readonly changes: string[];
+  readonly user: User;
+  /** The node's time in Unix milliseconds. */
+  readonly now: number;
+  /** The new expiry time in Unix milliseconds, or 0. */
+  readonly expires: number;
+  /** The table's handler configuration, and the bytes before (`base`) and after (`versions[0]`). */
+  readonly raw: Conflict;
+}
+
+export interface User {
+  /** It is empty in a cluster without users. */
+  readonly name: string;
+  readonly isEndUser: boolean;
+  /** The role in the key's space, or "". */
+  readonly role: string;
+  /** The claims that the user's issuer passes on. */
+  readonly claims: { readonly [name: string]: unknown };
+}
+
+/** The export listChanges. The node reads 128 changes. After an exception, it saves the edit without stamps. */
+export type ChangeLister = (edit: Edit) => Change[];
+
+/** What a client had read, and what it has saved. */
+export interface Edit {
+  readonly key: Uint8Array;
+  readonly config: Uint8Array;
+  readonly base: Version;
+  readonly value: Version;
+  readonly hash: Conflict["hash"];
+}
+
+/** One difference that an edit has made, as hashes of a place and of its new value. */
+export interface Change {
+  place: bigint;
+  value: bigint;
+  kind?: "changed" | "added" | "removed";
+}
+
+/** The newest known change of a place. */
+export interface Stamp extends Required<Change> {
+  /** The time of the edit, comparable with a version's. */
+  time: bigint;
+  /** A write that is retried gets a later time with each attempt. This is the earliest that any of them can have. */
+  earliest: bigint;
+}
+
+/** The part of a document for which json-merge calls a handler that exports mergeRules. */
+export interface RawPlace {
+  /** The path of the rule. */
+  readonly rule: string;
+  readonly pointer: string;
+  /** What json-merge offers. `c.keep()` takes it. */
+  readonly merged: Uint8Array;
+  mergedText(): string;
+}
+
 /** The export command or query. An exception is treated like `c.refuse`. */
 export type PluginFunction = (c: Call) => Answer;
 
@@ -59,6 +132,15 @@ export declare class Conflict {
   configText(): string;
   /** Returns undefined if there is no configuration, and throws if it is not JSON. */
   configJSON<T = unknown>(): T | undefined;
+  /** It is set in a call for a rule "own". The versions and the base then have only the JSON of that place. */
+  readonly place: RawPlace | null;
+  /** The newest known change of up to 128 places, if the plugin exports listChanges. */
+  readonly stamps: Stamp[];
+  /** The index of the version whose change is being applied to the other, if there are stamps. */
+  readonly edit: number;
+  stampAt(place: bigint): Stamp | undefined;
+  /** Hashes a place or a value, with 64-bit FNV-1a. */
+  hash(data: string | Uint8Array): bigint;
   /** Reports a place where the handler had to choose between changes. Call it before set or setJSON. */
   overlap(place: string | number): void;
   /** Keeps all versions. */

@@ -6,13 +6,14 @@
 //     }
 //
 // The module may also, or instead, export the functions command and query, which take a Call and return what one of its methods returns.
-// If it exports checkConfig, tables can configure the handler.
+// If it exports checkConfig, tables can configure the handler. checkWrite can refuse a write, and listChanges gives the
+// handler field stamps.
 //
 // build.mjs makes a WebAssembly module of it. In node the same file is called with conflicts that testing.mjs makes.
 
 // What the engine gives, or its likes in node. __text is undefined for bytes that are no UTF-8.
-const { __text, __utf8, __log, __nesting } = globalThis.__text ? globalThis : forNode();
-for (const name of ["__text", "__utf8", "__log", "__nesting"]) delete globalThis[name];
+const { __text, __utf8, __log, __nesting, __hash } = globalThis.__text ? globalThis : forNode();
+for (const name of ["__text", "__utf8", "__log", "__nesting", "__hash"]) delete globalThis[name];
 if (__nesting) JSON.parse = shallow(JSON.parse);
 globalThis.TextEncoder ??= class TextEncoder {
   encode(text = "") {
@@ -52,7 +53,9 @@ function forNode() {
       return undefined;
     }
   };
-  return { __text: decode, __utf8: (text) => encoder.encode(text), __log: () => {} };
+  const mix = (sum, byte) => BigInt.asUintN(64, (sum ^ BigInt(byte)) * FNV_PRIME);
+  const __hash = (bytes) => BigUint64Array.of(bytes.reduce(mix, FNV_OFFSET));
+  return { __hash, __text: decode, __utf8: (text) => encoder.encode(text), __log: () => {} };
 }
 
 function print(...args) {
@@ -72,6 +75,11 @@ function shallow(parse) {
 const N = 1, KEY = 2, AUX = 14, FLAGS = 15, HEADER = 16, RECORD = 8, VALUE = 4, RECORD_FLAGS = 6, EXPIRES = 7;
 const NOW = 3, SEED = 4, ORIGIN = 1;
 const ERROR = -1, KEEP = 0, SET = 1, DELETE = 2, PICK = 3;
+
+// Flags of the frame, places in the record of a rule's place, and the sizes of a change and a stamp in 64-bit numbers.
+const HAS_STAMPS = 4, HAS_PLACE = 8, POINTER = 2, MERGED = 4, CHANGE = 3, STAMP = 5;
+const CHANGE_KINDS = ["changed", "added", "removed"], MAX_CHANGES = 128;
+const FNV_OFFSET = 0xcbf29ce484222325n, FNV_PRIME = 0x100000001b3n;
 
 // The same for the frame of a function, whose statuses are DONE and ERROR. TTL counts in 64-bit numbers.
 const ARG = 4, REPLY_LENGTH = 13, KEY_VALUE = 2, KEY_FLAGS = 4, ACTION = 5, TTL = 3;
@@ -156,6 +164,50 @@ export class Frame {
   bytes(at) {
     return new Uint8Array(this.u32.buffer, this.start + this.u32[at], this.u32[at + 1]);
   }
+
+  /** @param {number} at */
+  text(at) {
+    return text(this.bytes(at));
+  }
+
+  // extension is the place after the version records, which has the stamps, a rule's place or a write.
+  get extension() {
+    return HEADER + RECORD * (this.u32[N] + (this.u32[FLAGS] & 1));
+  }
+}
+
+// RawPlace is the part of a document for which json-merge calls the handler.
+class RawPlace {
+  /** @param {Frame} frame */
+  constructor(frame) {
+    this._frame = frame;
+  }
+
+  get rule() {
+    return this._frame.text(this._frame.extension);
+  }
+
+  get pointer() {
+    return this._frame.text(this._frame.extension + POINTER);
+  }
+
+  get merged() {
+    return this._frame.bytes(this._frame.extension + MERGED);
+  }
+
+  mergedText() {
+    return text(this.merged);
+  }
+}
+
+/**
+ * hash is 64-bit FNV-1a, as in the other SDKs.
+ * @param {string | Uint8Array} data
+ * @returns {bigint}
+ */
+function hash(data) {
+  const bytes = encoded("hash", data);
+  return bytes.length === 0 ? FNV_OFFSET : new BigUint64Array(__hash(bytes).buffer)[0];
 }
 
 // Version is one of the concurrent versions of a key, or their base.
@@ -277,6 +329,37 @@ export class Conflict {
    */
   configJSON() {
     return this.config.length === 0 ? undefined : JSON.parse(this.configText());
+  }
+
+  // place is null unless json-merge calls the handler for a rule "own".
+  get place() {
+    return this._frame.u32[FLAGS] & HAS_PLACE ? new RawPlace(this._frame) : null;
+  }
+
+  // stamps has the newest known change of up to 128 places, if the plugin exports listChanges.
+  get stamps() {
+    const { u32, u64, extension } = this._frame, length = u32[FLAGS] & HAS_STAMPS ? u32[extension] : 0;
+    return (this._stamps ??= Array.from({ length }, (_, i) => {
+      const at = (extension >> 1) + 1 + STAMP * i, kind = CHANGE_KINDS[u32[2 * (at + 2)]];
+      return { place: u64[at], value: u64[at + 1], kind, time: u64[at + 3], earliest: u64[at + 4] };
+    }));
+  }
+
+  // edit is the index of the version whose change is being applied to the other, if there are stamps.
+  get edit() {
+    const { u32, extension } = this._frame;
+    return u32[FLAGS] & HAS_STAMPS ? u32[extension + 1] : 0;
+  }
+
+  /** @param {bigint} place */
+  stampAt(place) {
+    if (typeof place !== "bigint") throw new TypeError("stampAt takes a hash: use c.hash(place)");
+    return this.stamps.find((stamp) => stamp.place === place);
+  }
+
+  /** @param {string | Uint8Array} data */
+  hash(data) {
+    return hash(data);
   }
 
   /**
@@ -565,6 +648,25 @@ export function configChecker(checkConfig) {
   };
 }
 
+/**
+ * changeLister makes a handler of a plugin's listChanges. Its verdict sets the encoded changes.
+ * @param {import("./kvnode.js").ChangeLister} listChanges
+ * @returns {(c: Conflict) => Verdict}
+ */
+export function changeLister(listChanges) {
+  return (c) => {
+    const changes = listChanges({ key: c.key, config: c.config, base: c.base, value: c.versions[0], hash });
+    if (!Array.isArray(changes)) return c.fail("listChanges must return an array");
+    const listed = changes.slice(0, MAX_CHANGES), words = new BigUint64Array(CHANGE * listed.length);
+    for (const [i, { place, value, kind = "changed" }] of listed.entries()) {
+      const isValid = typeof place === "bigint" && typeof value === "bigint" && CHANGE_KINDS.includes(kind);
+      if (!isValid) return c.fail("a change needs hashes as its place and value, and a known kind");
+      words.set([place, value, BigInt(CHANGE_KINDS.indexOf(kind))], CHANGE * i);
+    }
+    return c.set(bytesOf(words));
+  };
+}
+
 // reason is the message of what was thrown; the name of the error stands before it, when it says more than "Error".
 function reason(e) {
   if (!(e instanceof Error)) return String(e);
@@ -592,8 +694,10 @@ function rethrowIfFatal(e) {
   if (typeof InternalError === "function" && e instanceof InternalError) throw locatedReason(e);
 }
 
-// serve is the module's side of the adapter. judge and check return what answer returns, and command and query what invoke returns.
-export function serve({ default: handler = noHandler, command, query, checkConfig }, locate = sourceLineOf) {
+// serve is the module's side of the adapter. command and query return what invoke returns, and the other calls what
+// answer returns. writeChecker is that of write.js, if the plugin exports checkWrite.
+export function serve(plugin, locate = sourceLineOf, writeChecker = undefined) {
+  const { default: handler = noHandler, command, query, checkConfig, checkWrite, listChanges } = plugin;
   if (typeof handler !== "function") throw new TypeError("the handler's default export is no function");
   sourceLineOf = locate;
   let frame, warm;
@@ -606,6 +710,9 @@ export function serve({ default: handler = noHandler, command, query, checkConfi
       return answer(frame.u32, ask(handler, new Conflict(frame)));
     },
     check: () => answer(frame.u32, ask(configChecker(checkConfig), new Conflict(frame), refusalReason)),
+    write: () => answer(frame.u32, ask(writeChecker(checkWrite), new Conflict(frame), refusalReason)),
+    changes: () => answer(frame.u32, ask(changeLister(listChanges), new Conflict(frame))),
+    rules: () => JSON.stringify(plugin.mergeRules ?? handler.mergeRules),
     command: () => invoke(command, frame),
     query: () => invoke(query, frame),
   };

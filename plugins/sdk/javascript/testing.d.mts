@@ -1,6 +1,6 @@
 // The types of testing.mjs, which runs plugins in Node.js.
 
-import type { ConfigCheck, Handler, PluginFunction } from "./kvnode.js";
+import type { Change, ChangeLister, ConfigCheck, Handler, PluginFunction, WriteCheck } from "./kvnode.js";
 
 /** A key or value as in a fixture. */
 export type Bytes = string | { base64: string } | { json: unknown };
@@ -24,6 +24,36 @@ export interface ConflictFixture {
   /** Every side created the key independently. */
   new?: boolean;
   seed?: Integer;
+  config?: string;
+  stamps?: StampFixture[];
+  /** With stamps, the index of the version that is being applied. */
+  edit?: number;
+}
+
+export interface StampFixture extends Change {
+  time: Integer;
+  earliest?: Integer;
+}
+
+export interface PlaceFixture {
+  older: Bytes;
+  newer: Bytes;
+  base?: Bytes;
+  /** What json-merge would offer. The default is newer. */
+  merged?: Bytes;
+  pointer?: string;
+  key?: Bytes;
+  config?: string;
+}
+
+/** Without before, the write creates the key. Without after, it deletes it. */
+export interface WriteFixture {
+  before?: Bytes;
+  after?: Bytes;
+  user?: { name?: string; role?: string; end_user?: boolean; claims?: object };
+  now?: Integer;
+  expires?: Integer;
+  key?: Bytes;
   config?: string;
 }
 
@@ -85,3 +115,16 @@ export declare function fixtures(file: URL | string): { name: string; check(runn
 export declare function functions(
   plugin: URL | { command?: PluginFunction; query?: PluginFunction },
 ): { command: FunctionRunner; query: FunctionRunner };
+
+/** Runs the rule for one path, and throws its error. isOffered says that it has taken json-merge's result. */
+export declare function runRule(
+  handler: Handler, path: string, place: PlaceFixture,
+): { value: unknown; text: string; isOffered: boolean; overlaps: string[] };
+
+/** Returns why a check refuses a write, or undefined if it accepts it. */
+export declare function runCheck(checkWrite: WriteCheck, write: WriteFixture): string | undefined;
+
+/** Returns the changes of an edit. With a time, they are stamps for `conflict`. */
+export declare function runListChanges(
+  listChanges: ChangeLister, edit: { base: Bytes; value: Bytes; key?: Bytes; config?: string },
+): Required<Change>[];

@@ -11,7 +11,9 @@
 // memory and time are not limited here; `kvnode plugin test` runs a module as a node does. For commands and queries, see functions.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { Conflict, Frame, ask, configChecker, getRandomValues, invoke } from "./kvnode.js";
+import { Conflict, Frame, ask, changeLister, configChecker, getRandomValues, invoke } from "./kvnode.js";
+import { childrenOf, escapeName, isContainer, isEqual } from "./json.js";
+import { writeChecker } from "./write.js";
 
 const HEADER = 64, RECORD = 32, MOMENT = 8, BUFFER = 64 << 10;
 const utf8 = new TextEncoder();
@@ -119,33 +121,45 @@ function instantiate(module, size) {
 
 const records = (c) => (c.base ? [...c.versions, c.base] : c.versions);
 
+// A conflict's extension is what follows its version records: {flag, items}. An item is a 32-bit number, a bigint of
+// 64 bits, or a Uint8Array, whose address and length are written.
+const itemSize = (item) => (typeof item === "number" ? 4 : 8);
+const itemsOf = (c) => c.extension?.items ?? [];
+
 function frameSize(c) {
-  return records(c).reduce((n, v) => n + RECORD + align(v.value.length) + (v.expires ? MOMENT : 0), HEADER + align(c.key.length) + align(c.config?.length ?? 0));
+  const extension = itemsOf(c).reduce((n, item) => n + itemSize(item) + align(item.length ?? 0), 0);
+  return extension + records(c).reduce((n, v) => n + RECORD + align(v.value.length) + (v.expires ? MOMENT : 0), HEADER + align(c.key.length) + align(c.config?.length ?? 0));
 }
 
 // frameWriter begins a frame of n records. blob appends bytes to it, and writes their address and length at an offset.
-function frameWriter(buf, address, n) {
+function frameWriter(buf, address, n, items = []) {
   const view = new DataView(buf.buffer, buf.byteOffset, buf.length);
   buf.fill(0);
-  let at = HEADER + RECORD * n;
+  let itemAt = HEADER + RECORD * n, at = items.reduce((sum, item) => sum + itemSize(item), itemAt);
   const blob = (off, b) => {
     view.setUint32(off, address + at, true);
     view.setUint32(off + 4, b.length, true);
     buf.set(b, at);
     at = align(at + b.length);
   };
+  for (const item of items) {
+    if (typeof item === "number") view.setUint32(itemAt, item, true);
+    else if (typeof item === "bigint") view.setBigUint64(itemAt, item, true);
+    else blob(itemAt, item);
+    itemAt += itemSize(item);
+  }
   view.setUint32(0, buf.length, true);
   return { view, blob, end: () => at };
 }
 
 // encode writes the frame of the contract, which plugins/abi describes.
 function encode(buf, address, c) {
-  const { view, blob, end } = frameWriter(buf, address, records(c).length);
+  const { view, blob, end } = frameWriter(buf, address, records(c).length, itemsOf(c));
   view.setUint32(4, c.versions.length, true);
   blob(8, c.key);
-  view.setBigUint64(24, BigInt(c.versions.at(-1)?.time ?? 0), true);
+  view.setBigUint64(24, BigInt(c.now ?? c.versions.at(-1)?.time ?? 0), true);
   view.setBigUint64(32, BigInt(c.seed ?? 1), true);
-  view.setUint32(60, c.base ? 1 : c.new ? 2 : 0, true);
+  view.setUint32(60, (c.base ? 1 : c.new ? 2 : 0) | (c.extension?.flag ?? 0), true);
   records(c).forEach((v, i) => {
     const off = HEADER + RECORD * i;
     view.setBigUint64(off, BigInt(v.time), true);
@@ -193,13 +207,80 @@ const version = (v, time, origin) => ({ time, origin, deleted: false, ...v, valu
 
 // conflict makes one of what stands in a fixture: values are text, {base64} or {json}; missing times and origins are 1, 2, 3. Without a base it is
 // not known, unless new is true: then every side has made the key anew. config is the table's handler configuration, as text.
-export function conflict({ key, versions, base, new: isNew = false, seed, config }) {
+export function conflict({ key, versions, base, new: isNew = false, seed, config, stamps = [], edit = 0 }) {
   assert.ok(!(base && isNew), "new and base: a key that is new on every side has no base, leave out one of them");
   assert.ok(![base, ...versions.filter((v) => v.deleted)].some((v) => Number(v?.expires)), "expires: a base or a deleted version has none");
   return {
     key: bytes(key), new: isNew, seed, config: bytes(config),
     versions: versions.map((v, i) => version(v, i + 1, i + 1)), base: base && version(base, 0, 0),
+    ...(stamps.length > 0 && { extension: { flag: 4, items: [stamps.length, edit, ...stamps.flatMap(stampItems)] } }),
   };
+}
+
+const KINDS = ["changed", "added", "removed"];
+
+/** @param {import("./testing.mjs").StampFixture} stamp */
+function stampItems({ place, value, kind = "changed", time, earliest = time }) {
+  return [place, value, KINDS.indexOf(kind), time, earliest].map(BigInt);
+}
+
+/** @type {typeof import("./testing.mjs").runListChanges} */
+export function runListChanges(listChanges, { key, base, value, config }) {
+  const v = judge(changeLister(listChanges))(conflict({ key, config, versions: [{ value }], base: { value: base } }));
+  if (v.verdict === "error") throw new Error(v.message);
+  const words = new BigUint64Array(v.value.buffer);
+  const change = (_, i) => ({ place: words[3 * i], value: words[3 * i + 1], kind: KINDS[words[3 * i + 2]] });
+  return Array.from({ length: words.length / 3 }, change);
+}
+
+/** @type {typeof import("./testing.mjs").runRule} */
+export function runRule(handler, path, { older, newer, base, merged = newer, pointer = path, key, config }) {
+  const versions = [{ value: older }, { value: newer }];
+  const c = conflict({ key, config, versions, base: base && { value: base }, new: !base, seed: 0 });
+  const v = judge(handler)({ ...c, extension: { flag: 8, items: [path, pointer, merged].map((b) => bytes(b)) } });
+  if (v.verdict === "error" || v.verdict === "delete") throw new Error(v.message ?? "a rule cannot delete");
+  const text = new TextDecoder().decode(v.value ?? c.versions[v.index]?.value ?? bytes(merged));
+  return { value: JSON.parse(text), text, isOffered: v.verdict === "keep", overlaps: v.overlaps ?? [] };
+}
+
+/** @type {typeof import("./testing.mjs").runCheck} */
+export function runCheck(checkWrite, { key, config, before, after, user = {}, now = 0, expires }) {
+  const versions = [{ value: after, deleted: after === undefined, expires, time: 0, origin: 0 }];
+  const base = before === undefined ? undefined : { value: before };
+  const c = conflict({ key, config, versions, base, new: !base });
+  const values = [before, after].map((value) => (value === undefined ? undefined : Buffer.from(bytes(value))));
+  const { changes, members } = fieldsOf(values);
+  const span = (text, side) => (text ? [values[side].indexOf(text), Buffer.byteLength(text)] : [0, 0]);
+  const items = [
+    bytes(user.name), bytes(user.role), bytes(user.claims && { json: user.claims }),
+    user.end_user ? 1 : 0, changes.length, members.length, 0,
+    ...[...changes, ...members].flatMap(({ pointer, texts }) => [bytes(pointer), ...texts.flatMap(span)]),
+  ];
+  return judge(writeChecker(checkWrite))({ ...c, now, extension: { flag: 16, items } }).message;
+}
+
+/**
+ * fieldsOf lists the changes and the members of a write as a node does, but without a limit on their number.
+ * @param {(Buffer | undefined)[]} values before and after
+ */
+function fieldsOf(values) {
+  try {
+    for (const value of values.filter(Boolean)) JSON.parse(value);
+  } catch {
+    return { changes: [{ pointer: "", texts: values }], members: [] };
+  }
+  const fieldsIn = ({ pointer, texts }) => {
+    const [before, after] = texts.map(childrenOf);
+    const field = (name) => ({ pointer: `${pointer}/${escapeName(name)}`, texts: [before.get(name), after.get(name)] });
+    return Array.from(new Set([...before.keys(), ...after.keys()]), field);
+  };
+  const changesIn = (field) => {
+    const [before, after] = field.texts;
+    if (isEqual(before, after)) return [];
+    return isContainer(before) && before[0] === after?.[0] ? fieldsIn(field).flatMap(changesIn) : [field];
+  };
+  const root = { pointer: "", texts: values.map((value) => value?.toString().trim()) };
+  return { changes: changesIn(root), members: root.texts.some((text) => text?.[0] === "[") ? [] : fieldsIn(root) };
 }
 
 // textOf decodes a file: UTF-8, or UTF-16 as Windows writes it, without its byte order mark.
@@ -209,10 +290,10 @@ function textOf(file) {
   return new TextDecoder(encoding, { fatal: true }).decode(raw);
 }
 
-// fixtures reads the conflicts of a file, and leaves calls of functions to `kvnode plugin test`;
+// fixtures reads the conflicts of a file, and leaves writes and calls of functions to `kvnode plugin test`;
 // check asserts that a module answers as the case wants. Times and origins above 2^53 are strings.
 export function fixtures(file) {
-  const cases = [JSON.parse(textOf(file))].flat().filter((c) => !c.calls);
+  const cases = [JSON.parse(textOf(file))].flat().filter((c) => !c.calls && !c.write);
   return cases.map((c, i) => ({ name: c.name ?? `case ${i + 1}`, check: (module) => check(module(conflict(c)), c.want, conflict(c).versions) }));
 }
 

@@ -1,6 +1,7 @@
 // Compiled by scripts/clients.sh, and never run. Each expected error is a mistake that the declarations must catch.
 
 import type { ConfigCheck, Handler, PluginFunction } from "./kvnode.js";
+import { jsonMerge, type WriteCheck } from "./rules.js";
 import { conflict, functions, judge, pairwise, refusal } from "./testing.mjs";
 
 const newest: Handler = (c) => c.pick(c.versions.length - 1);
@@ -30,3 +31,29 @@ if (outcome.verdict === "set") outcome.value satisfies Uint8Array;
 void (outcome.verdict === "fail");
 refusal({ checkConfig }, "") satisfies string | undefined;
 functions({ command }).command("", [{ key: "k", value: "1" }]).reply satisfies string | undefined;
+
+type Order = { paid: boolean; lines: { qty: number }[]; stock?: Record<string, number>; parts: Order[]; extra: unknown };
+jsonMerge<Order>({
+  "/lines/*/qty": ["sum", ({ merged }) => Math.max(0, merged)],
+  "/stock/*": ({ older, newer, base = 0 }) => older + newer - base,
+  "/parts/*/parts/*/lines/*/qty": "sum",
+  "/extra/a": "newest",
+  "/paid": ({ pick }) => pick("older"),
+});
+// @ts-expect-error a misspelled path
+jsonMerge<Order>({ "/payd": "newest" });
+// @ts-expect-error a misspelled rule
+jsonMerge({ "/paid": "latest" });
+// @ts-expect-error a result of another type
+jsonMerge<Order>({ "/lines/*/qty": ({ newer }) => String(newer) });
+// @ts-expect-error a rule cannot be asynchronous
+jsonMerge<Order>({ "/paid": async ({ newer }) => newer });
+
+export const wrongChecks: WriteCheck<Order>[] = [
+  // @ts-expect-error a check returns a message
+  (write) => write.changed("/paid"),
+  // @ts-expect-error a pointer starts with a slash
+  (write) => void write.changed("paid"),
+  // @ts-expect-error the key may be new
+  (write) => void write.before.paid,
+];

@@ -19,6 +19,8 @@ export default function probe(c) {
     case "overlaps":
       for (const v of c.versions) c.overlap(v.text());
       return latin1(arg) === "error" ? c.fail("error") : c.set(arg);
+    case "stamp":
+      return stamp(c, arg);
     case "error":
       return c.fail(c.keyText().slice("error:".length));
     case "log":
@@ -34,6 +36,20 @@ export default function probe(c) {
 
 export function checkConfig(c) {
   if (c.configText().startsWith("!")) throw new Error(c.configText().slice(1));
+}
+
+export function listChanges({ key, config, base, value, hash }) {
+  if (value.value.length === 0) throw "empty"; // an Error would get its line appended
+  return [
+    { place: hash(key), value: hash(value.value) },
+    { place: hash(config), value: hash(base.value), kind: "removed" },
+  ];
+}
+
+function stamp(c, place) {
+  const s = c.stampAt(c.hash(place));
+  if (!s) return c.keep();
+  return c.set([s.value, ["changed", "added", "removed"].indexOf(s.kind), s.time, s.earliest, c.edit].join(" "));
 }
 
 // Libraries use these globals while they are loaded.
