@@ -28,17 +28,23 @@ const sdkFolder = "kvnode"
 // paths of the author's files, which exclude the SDK. Errors: ErrName, ErrLanguage, ErrNotEmpty, or
 // a file system error. After a failure, files already written remain.
 func Create(dir, name, lang string) (Project, []string, error) {
-	return create(dir, name, lang, nil)
+	return create(dir, name, lang, variantHandler)
 }
 
 // CreateFunction is like Create, but the project has a command and a query instead of a handler.
 func CreateFunction(dir, name, lang string) (Project, []string, error) {
-	return create(dir, name, lang, []string{"function/common", "function/" + lang})
+	return create(dir, name, lang, variantFunction)
 }
 
-// create writes a handler project, in which the files of the template folders named by overrides
-// replace those of the same name.
-func create(dir, name, lang string, overrides []string) (Project, []string, error) {
+// The variants of a project. Each but the first names a folder of templates.
+const (
+	variantHandler  = ""
+	variantFunction = "function"
+	variantRules    = "rules"
+)
+
+// create writes a handler project, in which the variant's templates replace those of the same name.
+func create(dir, name, lang, variant string) (Project, []string, error) {
 	if err := checkName(name); err != nil {
 		return Project{}, nil, err
 	}
@@ -46,13 +52,15 @@ func create(dir, name, lang string, overrides []string) (Project, []string, erro
 	if err != nil {
 		return Project{}, nil, err
 	}
-	l.templates = slices.Concat(l.templates, overrides)
+	if variant != variantHandler {
+		l.templates = append(l.templates, variant+"/common", variant+"/"+lang)
+	}
 	p := Project{Dir: dir, Name: name, Lang: lang, Source: l.source}
 	files, err := p.files(l)
 	if err != nil {
 		return p, nil, err
 	}
-	files[manifestFile] = p.manifest(overrides == nil)
+	files[manifestFile] = p.manifest(variant)
 	if err := makeEmpty(dir); err != nil {
 		return p, nil, err
 	}
@@ -150,7 +158,10 @@ func copySDK(l language, files map[string][]byte) error {
 	if l.name != "go" {
 		return nil
 	}
-	for _, part := range []string{"changes", "command", "config", "function.go", "function_guest.go", "guest.go", "native.go", "panic_guest.go", "query", "sdk.go", "stamps.go", "threeway"} {
+	for _, part := range []string{
+		"function.go", "function_guest.go", "guest.go", "native.go", "panic_guest.go", "sdk.go", "stamps.go",
+		"changes", "command", "config", "internal", "query", "rules", "threeway", "writes",
+	} {
 		if err := copyFiles(sdk.Sources, part, sdkFolder+"/plugins/sdk", files); err != nil {
 			return err
 		}

@@ -8,11 +8,15 @@ import (
 )
 
 // manifest returns the kvnode.json of a new project. Functions get no limits, since those per byte do not apply to them.
-func (p Project) manifest(isHandler bool) []byte {
+func (p Project) manifest(variant string) []byte {
 	m := pluginlimits.Manifest{Name: p.Name, Lang: p.Lang, Source: p.Source}
-	if isHandler {
+	if variant != variantFunction {
 		m.MaxValueBytes = new(pluginlimits.DefaultValueBytes)
 		m.Limits = limitsFor(p.Lang)
+	}
+	if variant == variantRules {
+		// Keeping digits costs most in a document like [1.0,{},{},{}], which any writer can save.
+		m.Limits.FuelPerByte *= 2
 	}
 	return m.Encode()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/project"
@@ -28,9 +29,10 @@ func (sh *commands) pluginNewCommand() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "kind", Value: kindHandler, Usage: "`KIND` of plugin: handler resolves conflicts; function has a command and a query"},
 			&cli.StringFlag{Name: "lang", Value: "go", Usage: "`LANGUAGE` of the plugin: " + shell.JoinList(project.Languages())},
+			&cli.BoolFlag{Name: "rules", Usage: "for JSON documents: add your own rules to json-merge, and check writes (typescript, javascript, go or rust)"},
 		},
 		Action: sh.pluginNew,
-	}, "kvnode plugin new carts", "kvnode plugin new stock plugins/stock --kind function --lang rust")
+	}, "kvnode plugin new tasks --lang typescript --rules", "kvnode plugin new stock plugins/stock --kind function --lang rust")
 }
 
 // newJSON is what `plugin new --output json` prints.
@@ -53,7 +55,13 @@ func (sh *commands) pluginNew(c *cli.Context) error {
 	kind, create, noteNextSteps := c.String("kind"), project.Create, sh.noteHandlerSteps
 	switch kind {
 	case kindHandler:
+		if c.Bool("rules") {
+			create = createWithRules
+		}
 	case kindFunction:
+		if c.Bool("rules") {
+			return shell.Usagef("--rules creates a handler: leave out either it or --kind function")
+		}
 		create, noteNextSteps = project.CreateFunction, sh.noteFunctionSteps
 	default:
 		return shell.Usagef("unknown kind %s: use handler or function", shell.Quoted(kind))
@@ -72,6 +80,10 @@ func (sh *commands) pluginNew(c *cli.Context) error {
 	})
 	noteNextSteps(p)
 	return err
+}
+
+func createWithRules(dir, name, lang string) (project.Project, []string, error) {
+	return private.Of(project.Project{Dir: dir, Name: name, Lang: lang}).CreateWithRules()
 }
 
 func (sh *commands) noteHandlerSteps(p project.Project) {
