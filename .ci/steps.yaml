@@ -564,14 +564,14 @@ steps:
     limit: 30m
 
   - name: orders
-    about: Five handlers with libraries merge orders of up to 100 kB after a network split, and a panic names its line.
+    about: Five handlers with libraries merge orders of up to 100 kB after a network split, and a panic names its line. Plugins with rules pass their checks.
     in: [long]
     run: |
       scripts/toolchains.sh rust typescript
       scripts/orders.sh
     needs: [build]
-    packages: [iproute2, iptables, librust-serde-derive-dev, librust-serde-json-dev, protobuf-compiler, protoc-gen-go]
-    inputs: {files: [docs/guides/handlers.md, scripts/orders, testdata/orders]}
+    packages: [iproute2, iptables, protobuf-compiler, protoc-gen-go]
+    inputs: {files: [docs/guides/handlers.md, scripts/orders, testdata/orders, testdata/shop]}
     limit: 40m
 
   # Packages.

@@ -77,7 +77,12 @@ check_sdk_types() {
 	check "JavaScript SDK: create a handler" "$KVNODE" plugin new merge --lang javascript
 	check "JavaScript SDK: create a function" "$KVNODE" plugin new stock --lang javascript --kind function
 	check "JavaScript SDK: strict types" "${TSC[@]}" --strict --checkJs merge/merge.js stock/stock.js "$sdk/types.test.ts"
-	for heading in "Plugins in JavaScript" "Configuration and overlaps" Functions; do
+	check "JavaScript SDK: create rules" "$KVNODE" plugin new tasks --lang javascript --rules
+	check "JavaScript SDK: create rules in TypeScript" "$KVNODE" plugin new typed --lang typescript --rules
+	cp "$ROOT/testdata/shop/typescript/shop.ts" typed
+	blocks "$sdk/README.md" "Rules of your own" ts >typed/readme.ts
+	check "JavaScript SDK: types of rules" "${TSC[@]}" --strict --checkJs tasks/tasks.js typed/*.ts
+	for heading in "Plugins in JavaScript and TypeScript" "Configuration and overlaps" Functions; do
 		blocks "$sdk/README.md" "$heading" js >"${heading%% *}.js"
 	done
 	cp "$ROOT/plugins/examples/profile/profile.js" .

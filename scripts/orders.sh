@@ -2,6 +2,7 @@
 # Builds and checks five handlers that use libraries, outside the checkout and with the commands of the guide. At three nodes,
 # each then merges orders of 1, 10 and 100 kB after a network split. Last, a planted panic must restart one node, lose nothing,
 # and name its line, and an exception in a library must name the line of TypeScript that called it.
+# It also builds, tests and checks the plugins with rules of their own.
 #
 # Usage: scripts/orders.sh     root, Linux; the step "orders" in .ci/steps.yaml installs the tools
 # KVNODE names a binary to test; by default one is built. KEEP=1 leaves projects and logs behind.
@@ -13,6 +14,7 @@ source scripts/split/run.sh
 source scripts/split/net.sh
 source scripts/split/nodes.sh
 source scripts/orders/projects.sh
+source scripts/orders/rules.sh
 
 readonly SIZES=(1000 10000 100000)
 readonly AWAIT_SECONDS=300 # each node compiles each module
@@ -121,6 +123,7 @@ crash() {
 
 need go cargo npm protoc protoc-gen-go python3
 set_up
+check_all_rules
 for handler in "${HANDLERS[@]}"; do
 	build_project "$handler"
 	check_project "$handler"

@@ -1,0 +1,51 @@
+//! The shop's rules and its check of writes.
+use kvnode::{Place, Write};
+use serde::{Deserialize, Serialize};
+
+#[derive(Deserialize, Serialize)]
+struct Line {
+    qty: f64,
+    price: f64,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Order {
+    #[serde(default)]
+    lines: Vec<Line>,
+    total: Option<f64>,
+}
+
+kvnode::json_merge! {
+    "/notes" => "prose",
+    "/lines/*/qty" => "sum",
+    "/total" => "newest",
+    "/status" => status,
+    "" => total,
+}
+kvnode::check_write!(check);
+
+fn status(place: &Place<String>) -> Result<String, String> {
+    let rank = |status: &String| ["open", "cancelled", "shipped"].iter().position(|name| name == status);
+    Ok(std::cmp::max_by_key(place.older()?, place.newer()?, rank))
+}
+
+fn total(place: &Place<Order>) -> Result<Order, String> {
+    let order = place.merged()?;
+    let sum: f64 = order.lines.iter().map(|line| line.qty * line.price).sum();
+    Ok(Order { total: Some((100.0 * sum).round() / 100.0), ..order })
+}
+
+fn check(write: &Write) -> Result<(), String> {
+    if !write.user.is_end_user || write.user.role == "owner" {
+        return Ok(());
+    }
+    let stays_unpaid = write.before("/paid")? != Some(true) && write.after("/paid")? == Some(false);
+    if write.changed("/paid") && !stays_unpaid {
+        return Err("only staff can change the payment".into());
+    }
+    let changes_shipment = write.changed("/lines") || write.changed("/status");
+    if changes_shipment && write.before("/status")? == Some("shipped".to_string()) {
+        return Err("the order has been shipped".into());
+    }
+    Ok(())
+}

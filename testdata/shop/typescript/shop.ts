@@ -1,0 +1,23 @@
+import { jsonMerge, type Write } from "./kvnode/javascript/rules.js";
+
+type Line = { qty: number; price: number };
+type Order = { status: string; paid: boolean; notes: string; lines?: Line[]; total: number };
+
+const rank = (status: string) => ["open", "cancelled", "shipped"].indexOf(status);
+const sum = (lines: Line[] = []) => Math.round(100 * lines.reduce((n, line) => n + line.qty * line.price, 0)) / 100;
+
+export default jsonMerge<Order>({
+  "/notes": "prose",
+  "/lines/*/qty": "sum",
+  "/total": "newest",
+  "/status": ({ older, newer }) => (rank(older) > rank(newer) ? older : newer),
+  "": ({ merged }) => ({ ...merged, total: sum(merged.lines) }),
+});
+
+export function checkWrite(write: Write<Order>) {
+  if (!write.user.isEndUser || write.user.role === "owner") return;
+  const staysUnpaid = !write.before?.paid && write.after?.paid === false;
+  if (write.changed("/paid") && !staysUnpaid) return "only staff can change the payment";
+  const changesShipment = write.changed("/lines") || write.changed("/status");
+  if (changesShipment && write.before?.status === "shipped") return "the order has been shipped";
+}
