@@ -23,9 +23,9 @@ import (
 	"github.com/kvnode/kvnode/internal/feed/poll"
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/userlimit"
 	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/util/requeststats"
+	"github.com/kvnode/kvnode/internal/util/turns"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -199,7 +199,7 @@ type Server struct {
 	node nodeStore
 	// journalReads has an element for each request that holds values from the conflict journal.
 	journalReads, endUserJournalReads chan struct{}
-	journalTurns                      userlimit.Turns
+	journalTurns                      turns.ByName
 	// uploads has what devices send in parts.
 	uploads *parts.Store
 	// polled has the feeds that devices poll.

@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/internal/spaces"
 	"github.com/kvnode/kvnode/internal/userlimit"
 	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/turns"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -47,7 +48,7 @@ type Gateway struct {
 	feeds     Feeds
 	spaces    *spaces.Registry
 	writers   caller.Cache
-	turns     userlimit.Turns
+	turns     turns.ByName
 	untrack   func()
 	log       *slog.Logger
 
