@@ -1,5 +1,5 @@
-// Package keywords finds the keywords of a JSON Schema that check nothing because no draft has them. The standard
-// allows those, so they are not refused. The package is separate from the validator, which clients need not link.
+// Package keywords finds the keywords of a JSON Schema that check nothing: readOnly, and those that no draft has. The
+// standard allows them, so they are not refused. The package is separate from the validator, which clients need not link.
 package keywords
 
 import (
@@ -33,19 +33,25 @@ func Warning(schema string) string {
 	_ = json.Unmarshal([]byte(schema), &root) // it continues after a number that is too large
 	var s search
 	s.visit(root, nil)
-	switch {
-	case s.hasZodObject:
+	if s.hasZodObject {
 		return "the schema has a zod object, whose rules are not checked: convert it with z.toJSONSchema, and alter the table"
-	case len(s.unknown) > 0:
-		return "the schema has unknown keywords, which check nothing: " + strings.Join(s.unknown, ", ") +
-			`: correct them, or begin your own with "x-"`
 	}
-	return ""
+	var warnings []string
+	if len(s.unknown) > 0 {
+		warnings = append(warnings, "the schema has unknown keywords, which check nothing: "+strings.Join(s.unknown, ", ")+
+			`: correct them, or begin your own with "x-"`)
+	}
+	if s.hasReadOnly {
+		warnings = append(warnings, "the keyword readOnly refuses no write: protect a member with a plugin's check_write, "+
+			"as in the project from 'kvnode plugin new NAME --rules'")
+	}
+	return strings.Join(warnings, "; ")
 }
 
 type search struct {
 	unknown      []string
 	hasZodObject bool
+	hasReadOnly  bool
 }
 
 // visit examines a subschema, or a list of them.
@@ -58,6 +64,8 @@ func (s *search) visit(value any, place []string) {
 	for _, keyword := range slices.Sorted(maps.Keys(object)) {
 		members, _ := object[keyword].(map[string]any)
 		switch {
+		case keyword == "readOnly":
+			s.hasReadOnly = s.hasReadOnly || object[keyword] == true
 		case isAmong(withData, keyword), strings.HasPrefix(keyword, "x-"):
 		case isAmong(withSchemas, keyword):
 			s.visit(object[keyword], append(place, keyword))

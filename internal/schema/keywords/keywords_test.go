@@ -13,13 +13,14 @@ func TestWarningNamesWhatChecksNothing(t *testing.T) {
 	for schema, want := range map[string]string{
 		`{"requried":["a"]}`:                                         `"requried" (did you mean "required"?)`, //nolint:misspell // on purpose
 		`{"properties":{"a":{"anyOf":[{"widget":1}]}}}`:              `"widget" in "properties/a/anyOf/0"`,
+		`{"properties":{"paid":{"readOnly":true}},"widget":1}`:       "check_write",
 		`{"def":{"type":"object","shape":{}},"type":"object"}`:       "z.toJSONSchema",
 		`{"items":{"_def":{"typeName":"ZodObject"},"_cached":null}}`: "z.toJSONSchema",
 	} {
 		require.Contains(t, keywords.Warning(schema), want)
 	}
 	for _, schema := range []string{
-		"", "true", "none", `{"required":["a"],"x-widget":{"a":1}}`, `{"default":{"a":1},"dependencies":{"a":["b"]}}`,
+		"", "true", "none", `{"readOnly":false,"properties":{"readOnly":true}}`, `{"required":["a"],"x-widget":{"a":1}}`, `{"default":{"a":1},"dependencies":{"a":["b"]}}`,
 		`{"properties":{"def":{"type":"string"}},"discriminator":{"propertyName":"def"}}`,
 	} {
 		require.Empty(t, keywords.Warning(schema), schema)
