@@ -10,11 +10,13 @@ import (
 	"github.com/kvnode/kvnode/plugins/sdk/writes"
 )
 
+type line struct {
+	Qty   float64 `json:"qty"`
+	Price float64 `json:"price"`
+}
+
 type order struct {
-	Lines []struct {
-		Qty   float64 `json:"qty"`
-		Price float64 `json:"price"`
-	} `json:"lines"`
+	Lines []line   `json:"lines"`
 	Total *float64 `json:"total"` // a pointer, so that a missing total can become 0
 }
 
@@ -38,13 +40,17 @@ func status(p *rules.Place[string]) (string, error) {
 }
 
 func total(p *rules.Place[order]) (order, error) {
-	o, sum := p.Merged(), 0.0
-	for _, line := range o.Lines {
-		sum += line.Qty * line.Price
-	}
-	sum = math.Round(100*sum) / 100
+	o := p.Merged()
+	sum := sumOf(o.Lines)
 	o.Total = &sum
 	return o, nil
+}
+
+func sumOf(lines []line) (sum float64) {
+	for _, l := range lines {
+		sum += l.Qty * l.Price
+	}
+	return math.Round(100*sum) / 100
 }
 
 func check(w writes.Write) error {
@@ -59,6 +65,12 @@ func check(w writes.Write) error {
 	changesShipment := w.Changed("/lines") || w.Changed("/status")
 	if changesShipment && writes.Before[string](w, "/status") == "shipped" {
 		return errors.New("the order has been shipped")
+	}
+	if total := writes.After[*float64](w, "/total"); total == nil || *total != sumOf(writes.After[[]line](w, "/lines")) {
+		return errors.New("the total must be the sum of the lines")
+	}
+	if w.Expires != 0 {
+		return errors.New("only staff can let an order expire")
 	}
 	return nil
 }

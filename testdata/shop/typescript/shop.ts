@@ -20,4 +20,6 @@ export function checkWrite(write: Write<Order>) {
   if (write.changed("/paid") && !staysUnpaid) return "only staff can change the payment";
   const changesShipment = write.changed("/lines") || write.changed("/status");
   if (changesShipment && write.before?.status === "shipped") return "the order has been shipped";
+  if (write.after?.total !== sum(write.after?.lines)) return "the total must be the sum of the lines";
+  if (write.expires) return "only staff can let an order expire";
 }

@@ -31,8 +31,12 @@ fn status(place: &Place<String>) -> Result<String, String> {
 
 fn total(place: &Place<Order>) -> Result<Order, String> {
     let order = place.merged()?;
-    let sum: f64 = order.lines.iter().map(|line| line.qty * line.price).sum();
-    Ok(Order { total: Some((100.0 * sum).round() / 100.0), ..order })
+    Ok(Order { total: Some(sum(&order.lines)), ..order })
+}
+
+fn sum(lines: &[Line]) -> f64 {
+    let exact: f64 = lines.iter().map(|line| line.qty * line.price).sum();
+    (100.0 * exact).round() / 100.0
 }
 
 fn check(write: &Write) -> Result<(), String> {
@@ -46,6 +50,13 @@ fn check(write: &Write) -> Result<(), String> {
     let changes_shipment = write.changed("/lines") || write.changed("/status");
     if changes_shipment && write.before("/status")? == Some("shipped".to_string()) {
         return Err("the order has been shipped".into());
+    }
+    let lines: Vec<Line> = write.after("/lines")?.unwrap_or_default();
+    if write.after("/total")? != Some(sum(&lines)) {
+        return Err("the total must be the sum of the lines".into());
+    }
+    if write.expires != 0 {
+        return Err("only staff can let an order expire".into());
     }
     Ok(())
 }
