@@ -93,6 +93,8 @@ type (
 	ShadowReport = kv.ShadowReport
 	// Difference is a conflict that the shadow handler resolves differently.
 	Difference = kv.Difference
+	// Refusal is a write that the shadow's check would have refused.
+	Refusal = kv.Refusal
 
 	// Conflict is one entry of the journal.
 	Conflict = kv.Conflict

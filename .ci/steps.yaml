@@ -517,7 +517,7 @@ steps:
       make modules
       diff <(echo "$before") <(sums) || { echo "these modules were out of date, and have been rebuilt: commit them"; exit 1; }
     packages: [wabt, clang, lld]
-    inputs: {files: [testdata/modules, plugins/sdk/c]}
+    inputs: {files: [testdata/modules, plugins/sdk/c, internal/test/rulesplugin/testdata]}
     limit: 6m
 
   - name: corpus

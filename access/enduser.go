@@ -170,6 +170,14 @@ func (u *endUser) derive(users *userSet) *derivedRights {
 	return d
 }
 
+// Claims returns the claims of an end user's token as a JSON object, or nil for other users.
+func (w privateSession) Claims() []byte {
+	if u := w.Owner.endUser; u != nil {
+		return issuer.Payload(u.token)
+	}
+	return nil
+}
+
 // Explanation says what a token of an identity provider grants.
 type Explanation struct {
 	// Session is the login. It is valid only if Err is nil.

@@ -170,12 +170,16 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	}
 	wrongBase := cmp.Or(checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks), e.shared.checkClaimedCreation(t, &ws[0], push.CreationOf(w.Context)))
 	check := func() (receipt.Receipt, error) { return e.checkPushedLocked(t, ws) }
-	var rebased *rebase
+	var rebased *pushedRebase
 	if push.IsRebase(w.Context) && !w.IsDelete {
 		rebased = e.prepareRebase(ctx, t, ws, w.Base)
 		check = rebased.checkLocked
 	}
 	invalid := cmp.Or(wrongBase, e.checkPushed(ctx, t, ws[0], w)) // this does not concern a write that has a receipt
+	var violation error
+	if rebased == nil && e.shared.mayMergeIntoValid(t, &ws[0], invalid) {
+		violation, invalid = invalid, nil
+	}
 	if invalid == nil && e.shared.mayImport(t, &ws[0], w) {
 		invalid = e.shared.noteImport(t, w.Key)
 	}
@@ -183,6 +187,7 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	// soon as a higher watermark arrives.
 	request := writeRequest{table: t, user: user, level: pushLevel(t), policy: answerLater, locks: t.partitions(), keepsExpiry: w.KeepsExpiry && !w.IsDelete}
 	_, request.endUser = caller.Writer(ctx)
+	request.violation = violation
 	var earlier receipt.Receipt
 	done, err := e.applyOrPostpone(ctx, request, ws, func() (err error) {
 		ws[0].Receipt.SendTime = w.SendTime // this may run more than once

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/writecheck"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -165,6 +166,7 @@ type counters struct {
 	// shadowEqual and shadowDifferent count the conflicts on which this node ran a shadow.
 	shadowEqual, shadowDifferent atomic.Uint64
 	traffic                      siteTraffic
+	checks                       writecheck.Counts
 }
 
 // Stats returns the node's statistics. It never blocks for long, and works while the node is not

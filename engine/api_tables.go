@@ -60,6 +60,7 @@ func (e *Engine) createTable(ctx context.Context, name string, o TableOptions, c
 		return TableInfo{}, err
 	}
 	first, refusal := e.firstHandler(ctx, kinds.WithoutDefaults(o), mode, config) // irrelevant if the table exists
+	refusal = cmp.Or(refusal, e.shared.checkModeOfFirstCheck(kinds.WithoutDefaults(o), mode))
 	there, _ := e.shared.store.tableFact(name)
 	err = e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
 		return e.shared.createRecordWith(name, first, func(held []replica.Version) ([]byte, error) {

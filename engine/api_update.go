@@ -104,6 +104,14 @@ type revision func(there Entry) (replica.Write, error)
 
 // update runs a read-modify-write cycle against the key's home node, and retries it on conflict.
 func (e *Engine) update(ctx context.Context, t *table, key string, op operation, revise revision) (Written, error) {
+	return e.updateRead(ctx, t, key, op, func(read *updateRead) (replica.Write, error) { return revise(read.entry) })
+}
+
+// readRevision is a revision that also gets the versions. It returns errKeyChanged to get them again.
+type readRevision func(*updateRead) (replica.Write, error)
+
+// updateRead is update for a readRevision.
+func (e *Engine) updateRead(ctx context.Context, t *table, key string, op operation, revise readRevision) (Written, error) {
 	for waited := time.Duration(0); ctx.Err() == nil; {
 		out, again, err := e.tryUpdate(ctx, e.shared.store.current(t), key, op, revise)
 		switch {
@@ -122,7 +130,7 @@ func (e *Engine) update(ctx context.Context, t *table, key string, op operation,
 // tryUpdate is one attempt: it acquires the key's lease, which also fetches the home's versions,
 // calls revise, and writes on condition that the versions are unchanged. The result again tells the
 // caller to retry, because the key was busy or has changed.
-func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operation, revise revision) (out Written, again bool, err error) {
+func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operation, revise readRevision) (out Written, again bool, err error) {
 	isEnded := false
 	turn := newForwardedCall(t, operation{Kind: opAcquireLease}, replica.Write{Key: key})
 	defer func() {
@@ -138,11 +146,15 @@ func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operati
 	}
 	op.Lease = turn.lastRequest.number
 	read := e.readForUpdate(ctx, t, key, turn.lastAnswer.time)
-	w, err := revise(read.entry)
+	w, err := revise(&read)
 	if err != nil {
+		return out, errors.Is(err, errKeyChanged), err
+	}
+	w.Key, w.If = key, read.unchanged
+	if err := e.checkUpdate(ctx, requestOf(ctx, t, op.Level), &read.entry, &w); err != nil {
 		return out, false, err
 	}
-	if w.Key, w.If = key, read.unchanged; t.isPerSite() {
+	if t.isPerSite() {
 		if t.isWhole() {
 			read.entry.Value = e.storedResult(ctx, t, read.stored, &read.entry)
 		}
@@ -220,7 +232,7 @@ func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...
 		return kv.Counted{}, err
 	}
 	op.Kind, op.By, op.SetsExpiry = opIncr, by, o.TTL != nil
-	if t.schema != nil {
+	if t.schema != nil || t.hasAnyCheck() {
 		return e.incrChecked(ctx, t, key, op)
 	}
 	r := newForwardedCall(t, op, replica.Write{Key: key})

@@ -100,13 +100,19 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 		return Written{}, err
 	}
 	e.shared.identifyRecovery(ctx, t, &ws[0], o)
-	if err := e.checkWrites(ctx, t, ws, o.Base); err != nil {
-		return unknownOutcome(len(ws), err), err
-	}
-	if o.Exists != nil {
+	var out Written
+	switch invalid := e.checkWrites(ctx, t, ws, o.Base); {
+	case e.shared.mayMergeIntoValid(t, &ws[0], invalid):
+		r := requestOf(ctx, t, op.Level)
+		r.violation = invalid
+		out, err = e.writeHere(ctx, r, ws)
+	case invalid != nil:
+		return unknownOutcome(len(ws), invalid), invalid
+	case o.Exists != nil:
 		return e.writeIfExists(ctx, t, ws[0], op, o)
+	default:
+		out, err = e.writeTo(ctx, t, ws, op)
 	}
-	out, err := e.writeTo(ctx, t, ws, op)
 	if err != nil {
 		err = refusalOfAttempt(ctx, t, ws, err)
 	}
@@ -149,6 +155,13 @@ func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op o
 	if t.needsHome(ws, op) {
 		if err := e.shared.checkLevel(t, ws, level); err != nil { // a node that is cut off would wait for the home in vain
 			return Written{}, err
+		}
+		switch r := requestOf(ctx, t, level); {
+		case op.Lease != 0: // the write of an update has been checked
+		case r.isChecked(ctx):
+			return e.updateChecked(ctx, t, ws, op)
+		default:
+			e.showToShadow(ctx, r, ws)
 		}
 		if t.isThreeWay() {
 			return e.editAtHome(ctx, t, ws, op)
@@ -311,7 +324,7 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 	call := kv.CallOptionsOf(ctx)
 	dependsOnRead := o.Context != "" || o.Exists != nil
 	mayBeRepeated := call.Retry > 0 || call.IdempotencyKey != "" && t.isThreeWay()
-	needsCheck := t.schema != nil || e.shared.loader.maxValueFor(t, ws...) > 0
+	needsCheck := t.schema != nil || t.hasAnyCheck() || e.shared.loader.maxValueFor(t, ws...) > 0
 	if dependsOnRead || mayBeRepeated || t.ordersAtHome() || needsCheck {
 		_, err := e.Put(ctx, table, []KV{{Key: key, Value: value}}, opts...)
 		return err

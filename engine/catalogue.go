@@ -183,6 +183,7 @@ func (s *store) refresh(keys []string) []Event {
 	}
 	s.alignExpiryRulesLocked()
 	s.alignMergeModesLocked()
+	s.alignChecksLocked()
 	s.alignCachesLocked()
 	s.wakeIndexer() // conflicts may resolve differently
 	s.inviteLocked()

@@ -64,6 +64,9 @@ func (e *Engine) useRead(t *table, w *replica.Write, seen *replica.Precondition,
 		// The condition of a restore holds only at this node. An edit may have revived the key elsewhere.
 		e.shared.useHashOfRead(t, w, &w.If[0])
 	}
+	if w.If != nil && t.followsRebase(w) { // the version is unchanged, but has edits that the client has not seen
+		return refusal(w.Key, ErrConflict)
+	}
 	if hasOtherMode := isPartial && !t.isThreeWay(); hasOtherMode && e.shared.awaitsParent(t, w) {
 		// The client has read one sibling at a node that has just made the table three-way. Here its write would
 		// contain that sibling's edit without replacing it.
@@ -96,7 +99,8 @@ func (e *Engine) useSentBase(t *table, w *replica.Write, seen *replica.Precondit
 		return errWrongBase
 	case seen.Info.Contradicts(*sent):
 		// A client may have encoded the value again. That does no harm while this node has the original.
-		if parents := parentsOfWrite(w); len(parents) != 1 || t.partition(w.Key).ValueOf(w.Key, parents[0]) == nil {
+		parents := parentsOfWrite(w)
+		if len(parents) != 1 || t.partition(w.Key).ValueOf(w.Key, parents[0]) == nil || t.followsRebase(w) {
 			return errWrongBase
 		}
 	default:

@@ -164,7 +164,7 @@ func (sh *sharedState) useReadInfo(t *table, w *replica.Write, seen *replica.Pre
 	sh.useHashOfRead(t, w, seen)
 }
 
-// useHashOfRead notes what a creation or a delete has read, and recognizes the put that takes it back.
+// useHashOfRead notes what a delete or a partial write has read, and recognizes the put that takes it back.
 func (sh *sharedState) useHashOfRead(t *table, w *replica.Write, seen *replica.Precondition) {
 	if w.Edit != nil {
 		w.Edit.ReadCreated = seen.Info.Created
@@ -176,7 +176,7 @@ func (sh *sharedState) useHashOfRead(t *table, w *replica.Write, seen *replica.P
 	}
 	switch {
 	case hash == 0, !sh.writesNotes(t):
-	case w.Delete:
+	case w.Delete, !foundAbsent && w.Edit != nil && w.Edit.Read == merge.PartialRead:
 		editOf(w).ReadHash = hash
 	case !foundAbsent:
 	case isHashOfRead(hash, t, w.Key, w.Value), t.schema != nil && hash == readinfo.HashOfDeleted(w.Value): // see infoOfWrite

@@ -64,16 +64,16 @@ func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, k
 	if err := e.useSavedRead(t, w, o); err != nil {
 		return unknownOutcome(len(ws), err), err
 	}
-	if err := e.checkWrites(ctx, t, ws, o.Base); err != nil {
-		return unknownOutcome(len(ws), err), err
-	}
 	r := requestOf(ctx, t, operationFor(t, o).Level)
-	r.keepsExpiry = keepsExpiry
+	r.keepsExpiry, r.violation = keepsExpiry, e.checkWrites(ctx, t, ws, o.Base)
+	if r.violation != nil && !e.shared.mayMergeIntoValid(t, w, r.violation) {
+		return unknownOutcome(len(ws), r.violation), r.violation
+	}
 	out, err := e.writeHere(ctx, r, ws)
 	if err != nil {
 		return out, refusalOfAttempt(ctx, t, ws, err)
 	}
-	if _, isSole := t.partition(w.Key).sole(w.Key); !isSole {
+	if v, isSole := t.partition(w.Key).sole(w.Key); !isSole || merge.NotesOf(v.ForMerge()).HasOverlaps() {
 		merged := e.readNow(ctx, t, w.Key)
 		out.Conflict, out.Overlaps, out.NumOverlaps = merged.Conflict, merged.Overlaps, merged.NumOverlaps
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -99,7 +100,8 @@ func (sh *sharedState) tokenOfRead(t *table, r seenKey, shown *Entry) string {
 func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Written) string {
 	isOwn := len(d.Versions) == 1 && (d.Versions[0].Dot == d.Dot || d.Dot.IsZero()) // a home tells the dot only if it may differ
 	hasEditTokens := t.isThreeWay() && !t.hasTypedValues() && w.Fork == nil
-	leavesOnlyOwnValue, leavesNothing := isOwn && !w.Delete, w.Delete && len(d.Versions) == 0
+	wasRebased := hasEditTokens && isOwn && w.Context != nil && (d.Versions[0].Deleted || !bytes.Equal(d.Versions[0].Value, w.Value))
+	leavesOnlyOwnValue, leavesNothing := isOwn && !w.Delete && !wasRebased, w.Delete && len(d.Versions) == 0
 	info := sh.infoOfWrite(t, w, &d)
 	// Only an edit token says that its hash is that of a deleted value.
 	isOrdinaryEnough := leavesOnlyOwnValue || leavesNothing && info.Hash == 0
@@ -111,6 +113,9 @@ func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Writte
 	seen, e := appendLastDots(nil, d.Context), merge.Edit{Parents: []clock.Dot{d.Dot}}
 	own := []replica.Version{{Dot: d.Dot}} // so the tag satisfies no condition while the key has other versions
 	switch {
+	case !w.Delete && d.Dot.IsZero() && w.Context != nil:
+		// The edit was rebased, and has lost against a delete, so nothing was written. The next one counts by its base alone.
+		return sh.editToken(t, w.Key, formMerged, info, merge.Edit{MergedID: mergedID(t, w.Key, w.Value)}, nil, nil)
 	case !w.Delete:
 		if d.Context[d.Dot.Actor] == 0 {
 			// The client has repeated a write whose actor has been retired since, so the context lacks that actor. A

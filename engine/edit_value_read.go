@@ -30,9 +30,14 @@ func (e *Engine) valueRead(ctx context.Context, t *table, key, token string) []b
 			e.mergeAgain(ctx, t, key, edit)
 		}
 		return edit.Base.Bytes
-	default: // the only version, the client's own write, or the sibling that an unresolved key has shown
-		return t.partition(key).ValueOf(key, edit.Parents[0])
 	}
+	// The only version, the client's own write, or the sibling that an unresolved key has shown.
+	version := seen.Edit.Parents[0]
+	value := t.partition(key).ValueOf(key, version)
+	if wasRebased := seen.Edit.Read == merge.PartialRead && seen.Info.Contradicts(value); wasRebased {
+		return e.shared.sentValue(t, key, version, seen.Info.Hash)
+	}
+	return value
 }
 
 // FindValue returns a value of a key of a three-way table for which isWanted is true, or nil. It looks at the key's

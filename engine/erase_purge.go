@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/replica"
 	journallog "github.com/kvnode/kvnode/internal/journal"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Removing the copies of erased values from the conflict journal and the caches; see erase.go. Until a purge has
@@ -167,12 +168,13 @@ func (c *viewCache) siblingsByKey() map[string]string {
 	return all
 }
 
-// erase removes differences from the report on a table's shadow.
+// erase removes differences and refusals from the report on a table's shadow.
 func (sr *shadowReports) erase(table string, isErased func(key string, computed clock.Timestamp) bool) {
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
 	if tally := sr.m[table]; tally != nil {
 		r := &tally.report
 		r.Differences = slices.DeleteFunc(r.Differences, func(d Difference) bool { return isErased(d.Key, clock.TimestampOf(d.Time)) })
+		r.Refusals = slices.DeleteFunc(r.Refusals, func(f kv.Refusal) bool { return isErased(f.Key, clock.TimestampOf(f.Time)) })
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/writecheck"
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
@@ -188,6 +190,9 @@ func (sh *sharedState) newPlugin(name string, module []byte, isLimited bool) cat
 	}
 	if isLimited {
 		rec.Given = rec.Time
+	}
+	if writecheck.IsExportedBy(module) {
+		return private.Of(rec).WithCheck()
 	}
 	return rec
 }

@@ -184,7 +184,7 @@ func (e *Engine) decideHandler(ctx context.Context, t *table, decide func(before
 		if after, err = decide(before, found || installed); err != nil {
 			return nil, err
 		}
-		return e.shared.codec.Encode(after), nil
+		return e.shared.codec.Encode(after), checkModeOfCheck(after.Active)
 	})
 	if err != nil {
 		return catalogue.Handler{}, err

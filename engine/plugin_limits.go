@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/ownrules"
 	"github.com/kvnode/kvnode/internal/pluginlimits"
+	"github.com/kvnode/kvnode/internal/writecheck"
 )
 
 // limitsToInstall completes the limits that an installer has asked for.
@@ -49,6 +50,9 @@ func (sh *sharedState) hasChosenLimits(p catalogue.Plugin) bool {
 func (sh *sharedState) checkLoadableByAll(module []byte) error {
 	if ownrules.IsLinked(module) {
 		return sh.requireProtocolLevel(level16, "a plugin with rules of its own")
+	}
+	if writecheck.IsExportedBy(module) {
+		return sh.requireProtocolLevel(level16, "a plugin that checks writes")
 	}
 	if !pluginlimits.ExceedsOldSegments(module) {
 		return nil

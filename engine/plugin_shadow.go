@@ -122,9 +122,9 @@ type shadowTally struct {
 
 func newShadowReports() *shadowReports { return &shadowReports{m: map[string]*shadowTally{}} }
 
-// note counts a comparison, once for each conflict. record identifies the shadow that was compared.
-// A comparison for another shadow never replaces the tally of the active one.
-func (sr *shadowReports) note(table, record, active string, d Difference, isEqual bool) {
+// note changes a report, once for each ID of a conflict or a write. record identifies the shadow that has run.
+// The outcome of another shadow never replaces the tally of the active one.
+func (sr *shadowReports) note(table, record, active, id string, change func(*ShadowReport)) {
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
 	tally, ok := sr.m[table]
@@ -135,17 +135,17 @@ func (sr *shadowReports) note(table, record, active string, d Difference, isEqua
 		tally = &shadowTally{record: record, compared: map[string]struct{}{}}
 		sr.m[table] = tally
 	}
-	if _, known := tally.compared[d.ID]; !known {
-		tally.add(d, isEqual)
+	if _, known := tally.compared[id]; known {
+		return
 	}
+	if len(tally.compared) >= maxCompared {
+		clear(tally.compared) // open conflicts will be compared and counted again
+	}
+	tally.compared[id] = struct{}{}
+	change(&tally.report)
 }
 
-func (t *shadowTally) add(d Difference, isEqual bool) {
-	if len(t.compared) >= maxCompared {
-		clear(t.compared) // open conflicts will be compared and counted again
-	}
-	t.compared[d.ID] = struct{}{}
-	r := &t.report
+func addComparison(r *ShadowReport, d Difference, isEqual bool) {
 	r.Compared++
 	switch d.Shadow.Verdict {
 	case string(VerdictError):
@@ -190,7 +190,7 @@ func (sr *shadowReports) report(table, record string) ShadowReport {
 		return ShadowReport{}
 	}
 	out := tally.report
-	out.Differences = slices.Clone(out.Differences)
+	out.Differences, out.Refusals = slices.Clone(out.Differences), slices.Clone(out.Refusals)
 	return out
 }
 
@@ -290,7 +290,13 @@ func (c *conflictManager) onShadow(_ clock.Actor, f shadowFrame) error {
 }
 
 func (c *conflictManager) noteShadow(f shadowFrame) {
-	t, err := c.shared.store.table(f.Table)
+	d := Difference{ID: f.ID, Key: string(f.Key), Live: f.Live.public(), Shadow: f.Shadow.public(), Time: c.shared.cfg.Now().UTC()}
+	c.tallyShadow(f.Table, f.Record, f.ID, func(r *ShadowReport) { addComparison(r, d, f.Equal) })
+}
+
+// tallyShadow is shadowReports.note for a table that may have been dropped.
+func (c *conflictManager) tallyShadow(table, record, id string, change func(*ShadowReport)) {
+	t, err := c.shared.store.table(table)
 	if err != nil {
 		return
 	}
@@ -298,8 +304,7 @@ func (c *conflictManager) noteShadow(f shadowFrame) {
 	if rec, ok := c.shared.store.shadow(t); ok {
 		active = c.shadowID(rec)
 	}
-	d := Difference{ID: f.ID, Key: string(f.Key), Live: f.Live.public(), Shadow: f.Shadow.public(), Time: c.shared.cfg.Now().UTC()}
-	c.shared.store.shadows.note(f.Table, f.Record, active, d, f.Equal)
+	c.shared.store.shadows.note(table, record, active, id, change)
 }
 
 // dropEndedShadowReports drops the reports on shadows that have ended.

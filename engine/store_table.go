@@ -34,6 +34,7 @@ type table struct {
 	indexSet *indexSet
 	counts   *tableCounts
 	meters   *meterCache
+	checks   *tableChecks
 	// batches is used only by a Redis table.
 	batches *batchRunner
 	// storageChange is the last change of the table's storage. isPersistent is set if the table is
@@ -49,7 +50,7 @@ func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *tabl
 	t := &table{name: name, epoch: epoch, options: o, views: newViewCache(), log: &changes.Log{}, batches: &batchRunner{}, indexSet: &indexSet{}}
 	t.traits, t.counts, t.completion = kinds.TraitsOf(&o), &tableCounts{}, &completion{}
 	t.schema = schema.New(o.Schema)
-	t.meters = &meterCache{}
+	t.meters, t.checks = &meterCache{}, &tableChecks{}
 	t.log.OnRejudge(t.reindex)
 	for i := range t.parts {
 		t.parts[i] = &partition{

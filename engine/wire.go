@@ -71,6 +71,8 @@ const (
 	framePrefixQuery
 	frameAskPatches
 	framePatches
+	// This is sent only for a plugin that needs level 16.
+	frameRefusal
 )
 
 // frames gives each kind of frame its name in traces, and its receiver. No receiver may call
@@ -136,6 +138,7 @@ var frames = [...]struct {
 	frameAttempt:    {"attempt", func(c *Core) receiver { return on(c, c.conflicts.onAttempt) }},
 
 	framePrefixQuery: {"prefix query", func(c *Core) receiver { return on(c, c.queries.onPrefixQuery) }},
+	frameRefusal:     {"refusal", func(c *Core) receiver { return on(c, c.conflicts.onRefusal) }},
 }
 
 // FrameName names the kind of a payload, for traces.

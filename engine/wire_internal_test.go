@@ -151,6 +151,7 @@ func goldenFrames() []struct {
 		{"prefix query", framePrefixQuery, prefixQueryFrame{
 			Query: queryFrame{Number: 7, Table: "carts", Epoch: 2, Since: []byte("since")}, Prefixes: [][]byte{{'k', 0xff}},
 		}},
+		{"refusal", frameRefusal, refusalFrame{Table: "orders", Record: "9c", ID: []byte{7}, Key: []byte{'k', 0xff}, User: "anna", Message: "no"}},
 	}
 }
 
@@ -203,6 +204,8 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[notedRequestFrame](c, body)
 		case frameEditAnswer:
 			back, err = decode[editAnswerFrame](c, body)
+		case frameRefusal:
+			back, err = decode[refusalFrame](c, body)
 		case framePatches:
 			back, err = decode[patchesFrame](c, body)
 		case frameAskHistory, frameAskPatches:

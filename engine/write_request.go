@@ -27,6 +27,7 @@ import (
 //   - Preparation. The replica of a three-way table may refuse to commit a write yet, for example because it
 //     lacks the value that the client has read. The request's policy says what happens then
 //     (write_prepare.go). Usually the caller removes the obstacle without holding a lock, and begins again.
+//     A write that needs a handler's consent is tried first (write_trial.go) or examined (write_examine.go).
 //   - Replication. The next step drains the outboxes into mutation frames (write_send.go). A frame
 //     carries the whole state of each key, never an operation, so duplicates and reordering are
 //     harmless. Frames are not retransmitted: a receiver that sees a gap in the sequence numbers
@@ -56,6 +57,9 @@ type writeRequest struct {
 	policy obstaclePolicy
 	// keepsExpiry gives the only write the expiry time that its key has.
 	keepsExpiry bool
+	// violation is nil, or says how the value of the only write breaks the schema. It does not apply if the write is late,
+	// and its result is valid.
+	violation error
 	// locks are the partitions that the guard needs, including those of the writes. Nil means only those.
 	locks []*partition
 }

@@ -24,7 +24,7 @@ import (
 //
 // The node that accepts a client's value checks it, on the caller's goroutine and without a lock. A home node does
 // not check it again. Replication, restores and settlements are not checked, and merged results only in the cases of
-// write_trial.go.
+// write_trial.go. A late write whose own value is invalid is rebased, and accepted if the result is valid (write_examine.go).
 
 var (
 	errSchemaStripped = errors.New("this node had a table with a schema while it was standalone, but the cluster has members of an earlier release, " +
@@ -125,6 +125,16 @@ func (e *Engine) checkWrites(ctx context.Context, t *table, ws []replica.Write, 
 		}
 	}
 	return nil
+}
+
+// mayMergeIntoValid reports whether a write that the schema has refused with err is judged by its result instead. A member is
+// added to a document, and then required. A till that has been offline since before then changes only the note.
+func (sh *sharedState) mayMergeIntoValid(t *table, w *replica.Write, err error) bool {
+	if err == nil || !schema.IsViolation(err) {
+		return false
+	}
+	mayBeLate := w.Context != nil && w.If == nil && w.Fork == nil && t.mergeMode() == kv.MergeThreeWay && !t.ordersAtHome()
+	return mayBeLate && sh.store.understands(level16) // an older member would misread the context that a rebased write gets
 }
 
 // alreadyCounts reports whether an earlier attempt at a write was applied. It asks the members if this node cannot
@@ -242,7 +252,7 @@ func (c valueChecker) checkValues(w replica.Write, base *[]byte, shown schema.Sh
 	return err
 }
 
-// incrChecked is Incr for a table with a schema. It is an update, because a home node cannot check the sum in its step.
+// incrChecked is Incr for a table with a schema or a check. It is an update, because a home node cannot check the sum in its step.
 func (e *Engine) incrChecked(ctx context.Context, t *table, key string, op operation) (kv.Counted, error) {
 	if e.shared.store.isCounter(t) {
 		return kv.Counted{}, errCounterWithSchema

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -108,7 +109,7 @@ func TestNewSchemaDoesNotRefuseAWriteThatAlreadyCounts(t *testing.T) {
 		require.NoError(t, attempt(a, "first", 0))
 		pushed := s.adds(seen, -20)
 		s.delivers(a, pushed)
-		put(t, a, "carts", "k", "50")
+		put(t, a, "carts", "k", "5")
 		setSchema(t, a, notNegative)
 		requireNoHistory(t, c)
 
@@ -120,8 +121,25 @@ func TestNewSchemaDoesNotRefuseAWriteThatAlreadyCounts(t *testing.T) {
 			s.delivers(c.Node(name), pushed)
 		}
 		require.ErrorIs(t, attempt(a, "second", 0), kv.ErrInvalidValue)
-		everywhere(t, c, "k", "50")
+		everywhere(t, c, "k", "5")
 	})
+}
+
+func TestALateEditIsJudgedByItsResultOnceAllMembersAreUpgraded(t *testing.T) {
+	for level, want := range map[engine.Release]string{15: "50", engine.LatestRelease: "39"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := openForgetting(t, []string{"a", "b"}, func(cfg *engine.Config) { cfg.Release = level })
+			a := c.Node("a")
+			put(t, a, "carts", "k", "10")
+			seen := get(t, a, "k")
+			put(t, a, "carts", "k", "50")
+			setSchema(t, a, notNegative)
+			require.ErrorIs(t, putCart(t.Context(), a, "k", "-41", kv.WithContext(seen.Context)), kv.ErrInvalidValue)
+			err := putCart(t.Context(), a, "k", "-1", kv.WithContext(seen.Context))
+			require.Equal(t, want == "50", errors.Is(err, kv.ErrInvalidValue), err)
+			everywhere(t, c, "k", want)
+		})
+	}
 }
 
 func TestPushThatBreaksTheSchemaIsBlocked(t *testing.T) {
@@ -227,5 +245,17 @@ func TestTableThatMergesWithARedisTableLosesItsSchema(t *testing.T) {
 		c.Converge()
 		require.Empty(t, info(t, c.Node("a"), "carts").Options.Schema)
 		require.NoError(t, putCart(t.Context(), c.Node("a"), "k", "text"))
+	})
+}
+
+func TestAPluginWithACheckIsRefusedWhileAMemberIsOld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := tagCluster(t, 1), t.Context()
+		require.NoError(t, c.Start("old", ofProtocolLevel(15)).AwaitReady(ctx))
+		a := c.Start("a")
+		require.NoError(t, a.AwaitReady(ctx))
+		const exportsCheck = "\x00asm\x01\x00\x00\x00\x07\x0f\x01\x0bcheck_write\x00\x00"
+		_, err := a.InstallPlugin(ctx, "shop", []byte(exportsCheck), engine.Limits{})
+		require.ErrorIs(t, err, kv.ErrOldMembers)
 	})
 }

@@ -70,11 +70,15 @@ func (e *Engine) trialOf(ctx context.Context, r *writeRequest, ws []replica.Writ
 	return &trial{engine: e, t: t, user: r.user, checker: e.shared.checkerOf(ctx, t)}
 }
 
-// attemptAfterTrial is attempt for a write that may need a trial merge.
+// attemptAfterTrial is attempt for a write that may need a trial merge or an examination.
 func (e *Engine) attemptAfterTrial(ctx context.Context, r writeRequest, ws []replica.Write, guard writeGuard) ([]replica.Written, error) {
 	if err := e.loadForWrites(ctx, r.table, ws); err != nil {
 		return nil, err
 	}
+	if r.needsExamination(ctx, ws) {
+		return e.attemptExamined(ctx, r, ws, guard)
+	}
+	e.showToShadow(ctx, r, ws)
 	e.prepareNotes(ctx, r.table, ws)
 	tr := e.trialOf(ctx, &r, ws)
 	if tr == nil {
@@ -180,7 +184,7 @@ func (tr *trial) examine(ctx context.Context, w *replica.Write) error {
 	case v.state == Failed:
 		return tr.refuseFailure(ctx, w.Key, v.reason)
 	case v.state == Resolved && !v.absent:
-		return tr.checkResult(ctx, w.Key, v.value, checksRules)
+		return tr.checker.checkMerged(ctx, w.Key, v.value, checksRules, func() Entry { return tr.engine.readNow(ctx, tr.t, w.Key) })
 	}
 	// The handler has deleted the key or left it to a person, or this node cannot run it and so cannot tell.
 	return nil
@@ -231,26 +235,30 @@ func (tr *trial) refuseFailure(ctx context.Context, key, reason string) error {
 	if state := tr.engine.readNow(ctx, tr.t, key).State; state == Failed || state == Quarantined {
 		return nil
 	}
+	return errUnmergeable(key, reason)
+}
+
+func errUnmergeable(key, reason string) error {
 	return fmt.Errorf("%w for key %.64q: the table's handler cannot merge this write with the key's other edits (%.200s): %s",
 		kv.ErrInvalidValue, key, reason, adviceAfterTrial)
 }
 
-// checkResult refuses a result that is not readable or, with checksRules, that breaks the schema.
-func (tr *trial) checkResult(ctx context.Context, key string, result []byte, checksRules bool) error {
+// checkMerged refuses a result that is not readable or, with checksRules, that breaks the schema.
+func (c valueChecker) checkMerged(ctx context.Context, key string, result []byte, checksRules bool, read func() Entry) error {
 	shown := func() ([]byte, bool) {
-		entry := tr.engine.readNow(ctx, tr.t, key)
+		entry := read()
 		return entry.Value, entry.Exists()
 	}
-	rules := tr.checker.schema
+	rules := c.schema
 	if rules.HasRules() && !checksRules {
 		rules = schema.New(kv.AnyJSON)
 	}
-	reserved, err := tr.checker.reserve(ctx, rules, result)
+	reserved, err := c.reserve(ctx, rules, result)
 	if err != nil {
 		return err
 	}
-	defer tr.checker.memory.Release(reserved)
-	if err := rules.CheckMerged(result, shown, tr.checker.options()); err != nil {
+	defer c.memory.Release(reserved)
+	if err := rules.CheckMerged(result, shown, c.options()); err != nil {
 		return fmt.Errorf("%w for key %.64q: after a merge of this write with the key's other edits, %w: %s", kv.ErrInvalidValue, key, err, adviceAfterTrial)
 	}
 	return nil

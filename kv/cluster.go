@@ -90,6 +90,9 @@ type Status struct {
 	HistoryLimit int64 `json:"history_limit,omitempty"`
 	// NearLimits lists the limits of plugins that calls at this node have come near in the last 24 hours.
 	NearLimits []NearLimit `json:"near_limits,omitempty"`
+	// WritesPostponed lists the tables that take no writes at this node, because their plugin checks writes, and is disabled
+	// or has not arrived.
+	WritesPostponed []string `json:"writes_postponed,omitempty"`
 	// IndexBytes estimates the memory that the indexes of eventual tables take.
 	IndexBytes int64 `json:"index_bytes,omitempty"`
 	// Incarnations is the number of entries in the largest vector clock at this node, including

@@ -180,6 +180,18 @@ type ShadowReport struct {
 	Traps  int
 	// Differences lists the most recent conflicts with different outcomes, newest first.
 	Differences []Difference
+	// Refused counts the writes that the shadow's check_write would have refused. Refusals lists the most recent, newest first.
+	Refused  int
+	Refusals []Refusal
+}
+
+// Refusal is a write that a shadow would have refused.
+type Refusal struct {
+	Key string
+	// User is empty in a cluster without users.
+	User    string
+	Message string
+	Time    time.Time
 }
 
 // Difference is a conflict that the shadow resolves differently from the active handler.

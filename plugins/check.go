@@ -119,6 +119,7 @@ func checkExports(info *meter.Info) error {
 		{name: abi.ExportVersion, signature: ":i"},
 		{name: abi.ExportAlloc, signature: "i:i"},
 		{name: abi.ExportConflict, signature: "i:i"},
+		{name: abi.ExportCheckWrite, signature: "i:i", optional: true}, // one that was ignored would accept every write
 	} {
 		if _, ok := info.Export(want.name); !ok && want.optional {
 			continue

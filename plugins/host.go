@@ -188,7 +188,7 @@ func (h *Host) Load(ctx context.Context, module []byte, l Limits) (*Module, erro
 		large: newPool(1), largeTurn: h.largeTurn, budget: h.budget,
 		maxValueBytes: pluginlimits.Of(module).MaxValueBytes, peaks: &pluginlimits.Peaks{Now: h.config.Now},
 	}
-	m.checksWrites = checkFunction(&prepared.Info, abi.ExportCheckWrite, "i:i") == nil
+	_, m.checksWrites = prepared.Export(abi.ExportCheckWrite)
 	m.info.Configurable = m.configErr == nil
 	m.info.ListsChanges = checkFunction(&prepared.Info, abi.ExportListChanges, "i:i") == nil
 	m.throttle.logger = h.config.Logger.With("module", m.info.SHA256[:12])

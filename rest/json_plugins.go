@@ -97,6 +97,17 @@ type ShadowJSON struct {
 	Errors      int              `json:"errors"`
 	Traps       int              `json:"traps"`
 	Differences []DifferenceJSON `json:"differences"`
+	Refused     int              `json:"refused"`
+	Refusals    []RefusalJSON    `json:"refusals"`
+}
+
+// RefusalJSON is a kv.Refusal in JSON.
+type RefusalJSON struct {
+	KeyJSON
+
+	User    string    `json:"user,omitempty"`
+	Message string    `json:"message"`
+	Time    time.Time `json:"time"`
 }
 
 // DifferenceJSON is a kv.Difference in JSON.
@@ -113,7 +124,10 @@ type DifferenceJSON struct {
 func NewShadowJSON(r kv.ShadowReport) ShadowJSON {
 	j := ShadowJSON{
 		Table: r.Table, Handler: r.Handler, Compared: r.Compared, Equal: r.Equal, Different: r.Different, Errors: r.Errors, Traps: r.Traps,
-		Differences: make([]DifferenceJSON, len(r.Differences)),
+		Differences: make([]DifferenceJSON, len(r.Differences)), Refused: r.Refused, Refusals: make([]RefusalJSON, len(r.Refusals)),
+	}
+	for i, f := range r.Refusals {
+		j.Refusals[i] = RefusalJSON{KeyJSON: newKeyJSON(f.Key), User: f.User, Message: f.Message, Time: f.Time}
 	}
 	for i, d := range r.Differences {
 		j.Differences[i] = DifferenceJSON{ID: d.ID, KeyJSON: newKeyJSON(d.Key), Live: newOutcomeJSON(d.Live), Shadow: newOutcomeJSON(d.Shadow), Time: d.Time}
@@ -125,6 +139,14 @@ func NewShadowJSON(r kv.ShadowReport) ShadowJSON {
 func (j ShadowJSON) Report() (kv.ShadowReport, error) {
 	r := kv.ShadowReport{
 		Table: j.Table, Handler: j.Handler, Compared: j.Compared, Equal: j.Equal, Different: j.Different, Errors: j.Errors, Traps: j.Traps,
+		Refused: j.Refused,
+	}
+	for _, f := range j.Refusals {
+		key, err := f.key()
+		if err != nil {
+			return kv.ShadowReport{}, err
+		}
+		r.Refusals = append(r.Refusals, kv.Refusal{Key: key, User: f.User, Message: f.Message, Time: f.Time})
 	}
 	for _, d := range j.Differences {
 		key, err := d.key()

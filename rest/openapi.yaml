@@ -3320,6 +3320,20 @@ components:
               live: {$ref: "#/components/schemas/Outcome"}
               shadow: {$ref: "#/components/schemas/Outcome"}
               time: {type: string, format: date-time}
+        refused: {type: integer, description: "The writes that the shadow's check would have refused. Since version 0.4.0"}
+        refusals:
+          type: array
+          description: The most recent of those, newest first
+          items:
+            type: object
+            required: [message, time]
+            additionalProperties: false
+            properties:
+              key: {type: string}
+              key_base64: {type: string, format: byte}
+              user: {type: string}
+              message: {type: string}
+              time: {type: string, format: date-time}
     CheckSummary:
       type: object
       description: The number of required (needed) and recommended (good) properties, and how many of each passed
@@ -3715,6 +3729,10 @@ components:
                     table: {type: string}
                     prefix: {type: string}
                     bytes: {type: integer}
+        writes_postponed:
+          type: array
+          description: The tables that take no writes at this node, because their plugin checks writes, and is disabled or has not arrived
+          items: {type: string}
         near_limits:
           type: array
           description: The limits of plugins of which a call at this node has used at least 80% in the last 24 hours

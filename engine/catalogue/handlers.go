@@ -178,6 +178,7 @@ func (f *Facts) AsInstalled(r Handler) Handler {
 // Handler returns a record that activates the module for a table in the given epoch.
 func (p Plugin) Handler(epoch, now uint64) Handler {
 	h := Handler{TableEpoch: epoch, Plugin: p.Name, SHA256: p.SHA256, Time: now, Limits: p.Limits, Rewriter: p.Rewriter}
+	h.checksWrites = p.checksWrites
 	if p.ThreeWay {
 		h.Merge = kv.MergeThreeWay
 	}

@@ -28,6 +28,7 @@ const (
 
 	emptyText  = byte(record.Text)
 	falseValue = 0xf4
+	trueValue  = 0xf5
 )
 
 // encodeOptional encodes fields without the last ones, whose zero values have one byte each.
@@ -44,6 +45,21 @@ func decodeOptional[T any](b []byte, full, optional, zero byte) (T, error) {
 	return record.Decode[T](codec, b)
 }
 
+// encodeWithCheck encodes all fields, followed by checksWrites, which package cbor cannot see. Level 16 has added it.
+func encodeWithCheck(fields any) []byte {
+	b := codec.Encode(fields)
+	b[0]++
+	return append(b, trueValue)
+}
+
+// cutCheck reverses encodeWithCheck.
+func cutCheck(b []byte, full byte) (fields []byte, checksWrites bool) {
+	if len(b) < 2 || b[0] != full+1 || b[len(b)-1] != trueValue {
+		return b, false
+	}
+	return slices.Concat([]byte{full}, b[1:len(b)-1]), true
+}
+
 // The same fields without the methods.
 type (
 	handlerFields    Handler
@@ -55,6 +71,8 @@ type (
 func (h Handler) MarshalCBOR() ([]byte, error) {
 	omitted := 0
 	switch {
+	case h.checksWrites:
+		return encodeWithCheck(handlerFields(h)), nil
 	case h.Config != "":
 	case h.Merge != "":
 		omitted = 1
@@ -66,8 +84,10 @@ func (h Handler) MarshalCBOR() ([]byte, error) {
 
 // UnmarshalCBOR implements cbor.Unmarshaler.
 func (h *Handler) UnmarshalCBOR(b []byte) error {
+	b, checksWrites := cutCheck(b, fullHandler)
 	fields, err := decodeOptional[handlerFields](b, fullHandler, optionalInHandler, emptyText)
 	*h = Handler(fields)
+	h.checksWrites = checksWrites
 	return err
 }
 
@@ -75,6 +95,8 @@ func (h *Handler) UnmarshalCBOR(b []byte) error {
 func (p Plugin) MarshalCBOR() ([]byte, error) {
 	omitted := 0
 	switch {
+	case p.checksWrites:
+		return encodeWithCheck(pluginFields(p)), nil
 	case p.Standby:
 	case p.ThreeWay:
 		omitted = 1
@@ -86,8 +108,10 @@ func (p Plugin) MarshalCBOR() ([]byte, error) {
 
 // UnmarshalCBOR implements cbor.Unmarshaler.
 func (p *Plugin) UnmarshalCBOR(b []byte) error {
+	b, checksWrites := cutCheck(b, fullPlugin)
 	fields, err := decodeOptional[pluginFields](b, fullPlugin, optionalInPlugin, falseValue)
 	*p = Plugin(fields)
+	p.checksWrites = checksWrites
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -75,4 +76,17 @@ func TestConfigurationAndLimitsPerByteAreAddedToTheReleasedBytes(t *testing.T) {
 	p := catalogue.Plugin{Name: "sum", Limits: h.Limits}
 	require.True(t, catalogue.HasAdditions(p.Key(), written(p)))
 	require.False(t, catalogue.HasAdditions(p.Key(), written(p.WithoutAdditions())))
+}
+
+func TestRecordsOfAModuleWithACheckSaySo(t *testing.T) {
+	limits := kv.Limits{MemoryBytes: 1 << 20, Fuel: 1000}
+	p := private.Of(catalogue.Plugin{
+		Name: "sum", SHA256: "ab", Number: 1, Size: 2, Chunks: 3, Time: 4, Limits: limits, Given: 5, Rewriter: 4, Imports: []string{"i"}, Check: []byte("{}"),
+	}).WithCheck()
+	h := p.Handler(1, 3)
+	h.Epoch, h.Disabled = 2, true
+	require.True(t, private.Of(h).ChecksWrites())
+	requireEncoding(t, "8c"+releasedHandler+"6060f5", h)
+	p.Rewriter = 6
+	requireEncoding(t, "8e"+releasedPlugin+"f4f4f5", p)
 }

@@ -31,6 +31,8 @@ const (
 // at activation; while the module is installed, the ones in its Plugin record apply. See
 // [Facts.AsInstalled].
 type Handler struct {
+	handlerMethods
+
 	_          struct{} `cbor:",toarray"`
 	TableEpoch uint64
 	Plugin     string
@@ -45,10 +47,14 @@ type Handler struct {
 	Merge kv.MergeMode
 	// Config is the handler configuration. See optional.go.
 	Config string
+
+	checksWrites bool // see checks.go and optional.go
 }
 
 // Plugin describes an installed module. Its bytes are in the KeyModule records.
 type Plugin struct {
+	pluginMethods
+
 	_        struct{} `cbor:",toarray"`
 	Name     string
 	SHA256   string
@@ -66,6 +72,8 @@ type Plugin struct {
 	// Standby marks a module that a restore has added to a name that had others, or after which an earlier
 	// one was installed again. The name means it only if no other is left. See optional.go.
 	Standby bool
+
+	checksWrites bool // see checks.go and optional.go
 }
 
 // Quarantine forbids running one handler on one exact set of siblings, because it trapped on them.

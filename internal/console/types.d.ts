@@ -59,6 +59,7 @@ interface Handler {
 interface Shadow {
   handler: Handler; compared: number; different: number; errors: number; traps: number;
   differences: (Keyed & { id: string; live: Outcome; shadow: Outcome })[];
+  refused?: number; refusals?: (Keyed & { user?: string; message: string; time: string })[];
 }
 interface PluginInfo {
   name: string; number: number; sha256: string; size: number; installed: string; builtin?: boolean;

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/internal/device/queue"
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/schema"
 	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
@@ -96,7 +97,7 @@ func (s *step) save(b batch, isFirst bool, obstacle error) (kv.Written, error) {
 		return written, err
 	}
 	if err := s.checkValue(t, b, item, shown); err != nil {
-		return written, err
+		return written, b.askForBase(err, shown)
 	}
 	if !b.call.OmitPrevious {
 		written.Previous[0] = shown
@@ -111,6 +112,15 @@ func (s *step) save(b batch, isFirst bool, obstacle error) (kv.Written, error) {
 	written.Contexts = []string{saved}
 	_, written.Pending = s.queue.Shown(key)
 	return written, err
+}
+
+// askForBase makes the client of a late save send its base, which may have the same violation of the schema.
+func (b batch) askForBase(invalid error, shown kv.Entry) error {
+	isLateEdit := b.options.Context != shown.Context && b.options.Context != caller.AbsentContext
+	if isLateEdit && b.options.Base == nil && schema.IsViolation(invalid) {
+		return fmt.Errorf("key %.64q: %w", b.items[0].Key, kv.ErrStaleContext)
+	}
+	return invalid
 }
 
 // checkSave refuses a save that a table of the copy cannot take at the level that was asked for.

@@ -12,7 +12,7 @@ import (
 type schemas map[string]*schema.Schema
 
 // checkValue refuses a value, or its base, that a core would refuse as far as the device knows. Violations are
-// compared with what the device shows.
+// compared with what the device shows, and with the base.
 func (s *step) checkValue(t feed.Table, b batch, item kv.KV, shown kv.Entry) error {
 	if t.Options.Schema == "" || b.isDelete {
 		return nil
@@ -24,13 +24,16 @@ func (s *step) checkValue(t feed.Table, b batch, item kv.KV, shown kv.Entry) err
 		})
 		s.schemas[t.Name] = schema.New(t.Options.Schema)
 	}
+	rules, base := s.schemas[t.Name], b.options.Base
+	hasBase := base != nil && len(*base) > 0 // an empty one is that of a key that was absent
 	read := func() ([]byte, bool) { return shown.Value, shown.Exists() }
-	if err := s.schemas[t.Name].Check(item.Key, item.Value, read); err != nil {
-		return err
+	err := rules.Check(item.Key, item.Value, read)
+	if hasBase && schema.IsViolation(err) {
+		// A form was opened before a member became required. The core judges such an edit by its result.
+		err = rules.Check(item.Key, item.Value, func() ([]byte, bool) { return *base, true })
 	}
-	base := b.options.Base
-	if base == nil || len(*base) == 0 { // that of a key that was absent
-		return nil
+	if err != nil || !hasBase {
+		return err
 	}
 	return schema.CheckBase(item.Key, *base, read)
 }

@@ -46,7 +46,7 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 	status.MemoryBytes, status.DiskFreeBytes, status.HistoryBytes, status.HistoryLimit = 0, 0, 0, 0
 	status.Memory, status.Receipts, status.Unresolved = nil, nil, maps.Clone(status.Unresolved)
 	maps.DeleteFunc(status.Unresolved, func(table string, _ int) bool { return v.hides(table) })
-	status.EndUserRoom, status.NearLimits = nil, nil
+	status.EndUserRoom, status.NearLimits, status.WritesPostponed = nil, nil, nil
 	status.MemoryTables = slices.DeleteFunc(slices.Clone(status.MemoryTables), v.hides)
 	status.Content, status.Consistent = withoutSizes(status.Content), withoutShardDetails(status.Consistent)
 	if status.Disc != "" { // the text may name tables

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/writecheck"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 )
@@ -33,14 +34,15 @@ func (l *Log) AddFunctionTrap(sha256, reason string) {
 // AddTrap records the reason if the event is a trap of an active or a shadow handler. It ignores other
 // events.
 func (l *Log) AddTrap(e engine.Event) {
-	if e.Kind != engine.EventTrap && e.Kind != engine.EventShadowed {
+	isOfActive := e.Kind == engine.EventTrap || e.Kind == writecheck.TrapEvent
+	if !isOfActive && e.Kind != engine.EventShadowed {
 		return
 	}
 	attrs := map[string]string{}
 	for _, a := range e.Attrs {
 		attrs[a.Key] = a.Value.String()
 	}
-	isTrap := e.Kind == engine.EventTrap || attrs["shadow"] == kv.LevelTrap
+	isTrap := isOfActive || attrs["shadow"] == kv.LevelTrap
 	if !isTrap || attrs["module"] == "" {
 		return
 	}

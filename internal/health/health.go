@@ -242,6 +242,7 @@ func (h *Member) assess(m kv.Member, r Report, err error) {
 		h.noteReceipts(r.Status.Receipts)
 		h.noteHistory(r.Status)
 		h.noteNearLimits(r.Status.NearLimits)
+		h.notePostponedWrites(r.Status.WritesPostponed)
 		h.assessMemory(r.Status)
 		h.noteUnresolved(r.Status.Unresolved)
 	}

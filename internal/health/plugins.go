@@ -23,3 +23,11 @@ func (h *Member) noteNearLimits(all []kv.NearLimit) {
 			"then build it, run 'kvnode plugin check --write-limits', and install and activate it", n.Plugin, n.Percent, n.Limit, effect, settings))
 	}
 }
+
+// notePostponedWrites warns of tables whose check cannot run. That is no problem of the member, and must not stop a rollout.
+func (h *Member) notePostponedWrites(tables []string) {
+	for _, table := range tables {
+		h.warn(fmt.Sprintf("table %s takes no writes, because its plugin checks them, and is disabled or missing: "+
+			"run 'kvnode plugin install --activate %[1]s' with a working one", table))
+	}
+}

@@ -2,6 +2,7 @@ package issuer
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -70,6 +71,14 @@ func ParseToken(text string) (*Token, error) {
 		return nil, errors.New("this is a logout token: send an access token or an ID token")
 	}
 	return t, t.readRegisteredClaims()
+}
+
+// Payload returns the claims of a token that ParseToken has accepted, as they were signed.
+func Payload(text string) []byte {
+	_, rest, _ := strings.Cut(text, ".")
+	encoded, _, _ := strings.Cut(rest, ".")
+	payload, _ := base64.RawURLEncoding.DecodeString(encoded) // ParseToken has decoded it before
+	return payload
 }
 
 // checkType refuses what an issuer has signed for another purpose, such as a logout token (RFC 8725, section 3.11).

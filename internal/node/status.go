@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/handlers"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -31,6 +32,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	}
 	status.Disc, status.Consistent = n.diskProblems(), n.Strong.Health(ctx)
 	disk, _ := n.dir.Stats()
+	status.WritesPostponed = private.Of(e).TablesAwaitingCheck()
 	status.MemoryBytes, status.DiskFreeBytes = MemoryBytes(), disk.FreeBytes
 	status.Memory = n.memoryStatus(e)
 	n.addSpacesStatus(ctx, &status)

@@ -133,6 +133,9 @@ func (s *Schema) CheckMerged(result []byte, shown Shown, o Options) error {
 	return err
 }
 
+// IsViolation reports whether a check has failed only because its value, which is readable JSON, breaks a rule.
+func IsViolation(err error) bool { return errors.As(err, new(*violation)) }
+
 // advisedError adds what the client of a value can do about it.
 type advisedError struct {
 	cause  error
@@ -158,7 +161,7 @@ func (s *Schema) check(value []byte, shown Shown, o Options) error {
 	case !exists:
 	case bytes.Equal(old, value):
 		return nil
-	case errors.As(err, new(*violation)):
+	case IsViolation(err):
 		return s.evaluate(value, old, o)
 	}
 	return err

@@ -2,11 +2,21 @@
 // package plugins runs the check, and neither may import the other.
 package writecheck
 
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/kvnode/kvnode/internal/format/wasmsection"
+)
+
+// IsExportedBy reports whether a module exports check_write.
+func IsExportedBy(module []byte) bool { return wasmsection.FindExport(module, "check_write") != nil }
+
 // User is who makes a write.
 type User struct {
 	// Name is empty in a cluster without users. Role is the user's role in the key's space, or empty.
 	Name, Role string
-	// Claims is a JSON object with the claims that the user's issuer passes on, or empty.
+	// Claims is a JSON object with the claims of an end user's token, or empty.
 	Claims    []byte
 	IsEndUser bool
 }
@@ -16,7 +26,8 @@ type Write struct {
 	Key []byte
 	// Before and After are nil if the key is absent. An empty value is not nil.
 	Before, After []byte
-	// Expires is the expiry time of After, or 0. Now is the node's time. Both are in Unix milliseconds.
+	// Expires is the expiry time of After if that is a new one, and otherwise 0.
+	// Now is the node's time. Both are in Unix milliseconds.
 	Expires, Now uint64
 	User         User
 	// Config is the table's handler configuration, or empty.
@@ -30,3 +41,41 @@ type Result struct {
 	// Fuel is how much the call used.
 	Fuel uint64
 }
+
+// Handler is a loaded module that may export check_write.
+type Handler interface {
+	// CheckWrite fills in the configuration of w. A trap is an error of the engine's type for it.
+	CheckWrite(ctx context.Context, w Write) (Result, error)
+}
+
+// Outcome says what has become of a checked write. It is a label of a metric.
+type Outcome string
+
+// The outcomes.
+const (
+	Accepted Outcome = "accepted"
+	Refused  Outcome = "refused"
+	Trapped  Outcome = "trapped"
+	// Postponed means that the node could not run the check.
+	Postponed Outcome = "postponed"
+)
+
+// Counts has the number of writes with each outcome. The zero Counts is ready, and safe for concurrent use.
+type Counts struct{ accepted, refused, trapped, postponed atomic.Uint64 }
+
+// Of returns the counter of an outcome.
+func (c *Counts) Of(o Outcome) *atomic.Uint64 {
+	switch o {
+	case Accepted:
+		return &c.accepted
+	case Refused:
+		return &c.refused
+	case Trapped:
+		return &c.trapped
+	case Postponed:
+	}
+	return &c.postponed
+}
+
+// TrapEvent is the kind of the event that reports a trap in a check, or in the merge that has prepared it.
+const TrapEvent = "write refused: the plugin has trapped on it"

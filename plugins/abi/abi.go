@@ -95,7 +95,7 @@
 //
 // A three-way handler may export check_write, which a node calls before it accepts a write. It returns 0 to accept, or a
 // negative number with a message in reply. The frame has one version: the value after the write, or a delete, with its
-// expiry. The base is the value before the write; if there was none, bit 1 of flags is set instead. Their times and
+// expiry if that is new. The base is the value before the write; if there was none, bit 1 of flags is set instead. Their times and
 // origins are 0, and now is the node's time in Unix milliseconds. Bit 4 of flags is set, and this lies between the
 // version records and the key:
 //

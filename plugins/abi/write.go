@@ -27,7 +27,7 @@ const (
 type CheckedWrite struct {
 	// User is the writer's name, which is empty in a cluster without users. Role is their role in the key's space, or empty.
 	User, Role []byte
-	// Claims is a JSON object with the claims that the user's issuer passes on, or empty.
+	// Claims is a JSON object with the claims of an end user's token, or empty.
 	Claims    []byte
 	IsEndUser bool
 	// Changes are the places at which the two values differ. None is within another.

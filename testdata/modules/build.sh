@@ -13,6 +13,9 @@ for wat in *.wat; do
 	wat2wasm --no-check "$wat" -o "${wat%.wat}.wasm"
 done
 ../../plugins/sdk/c/build.sh named.c named.wasm
+for name in rules checks; do
+	../../plugins/sdk/c/build.sh "../../internal/test/rulesplugin/testdata/$name.c" "../../internal/test/rulesplugin/testdata/$name.wasm"
+done
 export KVNODE_STRIP=1
 ../../plugins/sdk/c/build.sh statics.c statics.wasm
 ../../plugins/sdk/c/build.sh stamped.c stamped.wasm

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -62,7 +63,7 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 		shell.WithExamples(&cli.Command{
 			Name: "disable", Usage: "disable a table's conflict handler", ArgsUsage: "TABLE", Action: sh.pluginDisable,
 			Description: "Until a module is activated again, readers of a key with a conflict get the latest version " +
-				"and are told that it has siblings.",
+				"and are told that it has siblings. If the handler checks writes, the table takes none meanwhile.",
 		}, "kvnode plugin disable carts", "kvnode plugin disable carts --output json"),
 	}
 }
@@ -136,6 +137,17 @@ func fillShadow(w *shell.TableWriter, r kv.ShadowReport) {
 	w.Row("different", r.Different)
 	w.Row("errors", r.Errors)
 	w.Row("traps", r.Traps)
+	if r.Refused > 0 {
+		w.Row("refused writes", r.Refused)
+	}
+	for _, f := range r.Refusals {
+		w.Row("")
+		w.Row("refused key", shell.Cell(f.Key))
+		if f.User != "" {
+			w.Row("  user", shell.Cell(f.User))
+		}
+		w.Row("  message", shell.Cell(f.Message))
+	}
 	for _, d := range r.Differences {
 		w.Row("")
 		w.Row("conflict", d.ID)
@@ -153,7 +165,9 @@ func (sh *commands) pluginDisable(c *cli.Context) error {
 	return sh.handlerOfTable(c, "disable the handler of", func(client *rest.Client, ctx context.Context, table string) (kv.Handler, error) {
 		before, _ := client.Table(ctx, table) // only for the warning
 		record, err := client.Disable(ctx, table)
-		if err == nil && before.Conflicts > 0 {
+		if status, _ := client.Status(ctx); err == nil && slices.Contains(status.WritesPostponed, table) {
+			sh.Notef("kvnode: warning: the handler checks writes, so the table takes none until you activate a plugin")
+		} else if err == nil && before.Conflicts > 0 {
 			sh.Notef("kvnode: warning: the table has %s with siblings, where readers now get only the newest version, "+
 				"and a put discards the others", shell.Plural(before.Conflicts, "key"))
 			sh.Notef("  next: to merge them again: kvnode plugin rollback %s", table)

@@ -28,7 +28,7 @@ type Edit struct {
 	// HasExpired is for the caller, and says that the read has found its versions expired.
 	HasExpired bool
 
-	// IsRebased says that the node has read on behalf of a Device, so another attempt may have other parents.
+	// IsRebased says that the node has replaced the client's read with its own, so another attempt may have other parents.
 	// IsDelete is set for the delete of a Device.
 	IsRebased, IsDelete bool
 
@@ -41,7 +41,8 @@ type Edit struct {
 	Mark Role
 	// PutsBack is for the caller, and says that the value is the one that its client has deleted.
 	PutsBack bool
-	// ReadHash is for the caller too. It is 0, or the hash that a delete's context has of the value that was read.
+	// ReadHash is for the caller too. It is 0, or the hash that the context of a delete or of a partial read has
+	// of the value that was read.
 	ReadHash uint64
 	// KeepsLast gives the tombstones that the write makes a last value. Last is nil, or that of a key that is absent.
 	KeepsLast bool

@@ -170,12 +170,19 @@ func (s *Store) NotesOf(key string, current []Version, d clock.Dot) Notes {
 	return ""
 }
 
-// PlanOfChange returns the plan that applies an edit without a record to the result of a key's versions. All attempts
-// at the edit must have the same time.
-func PlanOfChange(versions []Version, result, edit Version, listed *Listed) Plan {
-	stamps := unionOfStamps(versions, func(clock.Dot) bool { return true })
-	listed.addRebasedTo(&stamps)
-	p := PlanWithBase([]Version{result, edit}, Version{Value: Value{Bytes: listed.Base}})
-	p.stamps = stamps.List()
+// PlanOfChange returns the plan that applies a version without a record to the result of a key's versions. e has its base,
+// role and changes, and the last value of a key that is absent.
+func PlanOfChange(versions []Version, result, edited Version, e *Edit) Plan {
+	SetNotes(&edited, newNotes("", "", e.Mark))
+	p := PlanWithBase([]Version{result, edited}, Version{Value: e.Base})
+	if e.Last != nil {
+		p.last = Value{Bytes: e.Last}
+	}
+	if e.Listed != nil {
+		stamps := unionOfStamps(versions, func(clock.Dot) bool { return true })
+		dated := Listed{Changes: e.Listed.Changes, RebasedFrom: edited.Time()}
+		dated.addRebasedTo(&stamps)
+		p.stamps = stamps.List()
+	}
 	return p
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/kvnode/kvnode/internal/router/strongkind"
 	"github.com/kvnode/kvnode/internal/security"
 	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/writecheck"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -109,6 +110,12 @@ func emitEngine(emit emitFunc, s engine.Stats) {
 	emit("watchers", float64(s.Watchers))
 	emit("overloaded_total", float64(s.Refused), "write")
 	emit("overloaded_total", float64(s.WatchersOverloaded), "watch")
+}
+
+func emitChecks(emit emitFunc, e *engine.Engine) {
+	for _, outcome := range []writecheck.Outcome{writecheck.Accepted, writecheck.Refused, writecheck.Trapped, writecheck.Postponed} {
+		emit("write_checks_total", float64(private.Of(e).NumChecked(outcome)), string(outcome))
+	}
 }
 
 func emitDisk(emit emitFunc, dir *datadir.Dir) {

@@ -70,6 +70,7 @@ func defineNode(define defineFunc) {
 	define(counter, "kvnode_handler_fuel_total", "Fuel that handlers used at this node.")
 	define(counter, "kvnode_handler_seconds_total", "Time that runs of handlers took at this node.")
 	define(counter, "kvnode_shadow_runs_total", "Conflicts that this node has compared, by whether the result of the shadow handler was equal or different.", "outcome")
+	define(counter, "kvnode_write_checks_total", "Writes that a plugin's check at this node has accepted, refused or trapped on, or that were postponed because it could not run.", "outcome")
 	define(gauge, "kvnode_quarantines", "Conflicts on which a handler trapped, and on which it is not run again.")
 	define(gauge, "kvnode_end_user_room_used_ratio", "How full the memory for data, or the store for content, is. From 0.75 only small prefixes of end users can grow, and from 0.9 none.", "resource")
 	define(gauge, "kvnode_table_keys", "Keys of a table that is not strong.", "table")

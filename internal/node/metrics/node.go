@@ -148,6 +148,7 @@ func (m *Node) Collect(ch chan<- prometheus.Metric) {
 	emit("exposed", oneIf(now.IsExposed))
 	stats := now.Engine.Stats()
 	emitEngine(emit, stats)
+	emitChecks(emit, now.Engine)
 	emitJournal(emit, now.Engine.JournalStats(), stats.Tables)
 	emitMembers(emit, now, stats.MissingLinks)
 	emitDevices(emit, now.Engine, now.Replicas)

@@ -214,26 +214,3 @@ func TestWrongRulesAreRefusedEarly(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
-
-// BenchmarkOwnRule merges a list of records beside one small field, which has a rule or has none.
-func BenchmarkOwnRule(b *testing.B) {
-	jsonMerge, own := load(b, examples.JSONMerge()), load(b, rulesplugin.Module(`{"/status":"own"}`))
-	for _, size := range []int{1000, 100_000} {
-		records := shapes()["records"].conflict(size, 2, someElements)
-		order := func(status int, v plugins.Version) string {
-			return fmt.Sprintf(`{"status":%d,"lines":%s}`, status, v.Value)
-		}
-		in := conflict(order(0, *records.Base), order(1, records.Versions[0]), order(2, records.Versions[1]))
-		run := func(name string, m *plugins.Module, in plugins.Input) {
-			b.Run(fmt.Sprint(size/1000, "kB/", name), func(b *testing.B) {
-				var v plugins.Verdict
-				for b.Loop() {
-					v = merge(b, m, in)
-				}
-				b.ReportMetric(float64(v.Fuel), "fuel/op")
-			})
-		}
-		run("json-merge", jsonMerge, in)
-		run("rule", own, withConfig(in, "older"))
-	}
-}

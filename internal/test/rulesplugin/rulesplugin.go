@@ -34,8 +34,13 @@ const (
 //go:embed testdata/rules.wasm
 var module string
 
+//go:embed testdata/checks.wasm
+var moduleWithCheck string
+
 // Unlinked returns the plugin as a compiler would make it, with rules of up to 512 bytes.
-func Unlinked(rules string) []byte {
+func Unlinked(rules string) []byte { return withRules(module, rules) }
+
+func withRules(module, rules string) []byte {
 	out := []byte(module)
 	copy(out[bytes.Index(out, []byte(placeholder)):][:maxRulesBytes], fmt.Sprintf("%-*s", maxRulesBytes, rules))
 	return out
@@ -43,3 +48,15 @@ func Unlinked(rules string) []byte {
 
 // Module is Unlinked with its copy of json-merge.
 func Module(rules string) []byte { return ownrules.Link(Unlinked(rules), examples.JSONMerge()) }
+
+// Checking is Module with a check of writes. That refuses these, in this order:
+//
+//	a value with the member trap, by trapping
+//	a value with the member describe, with a description of the user
+//	any change of an existing key that begins with "!"
+//	a change of n in a value with the member shipped
+//	a value whose n exceeds its max
+//	a change of paid by an end user who is not an owner, except a creation with false
+func Checking(rules string) []byte {
+	return ownrules.Link(withRules(moduleWithCheck, rules), examples.JSONMerge())
+}

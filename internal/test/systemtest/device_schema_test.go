@@ -44,3 +44,33 @@ func TestADeviceChecksTheSchemaBeforeItQueuesAndKeepsWhatACoreRefuses(t *testing
 	await(t, func() bool { return d.deliverTo(n) == nil })
 	awaitStock(t, "tea", 3, n, d)
 }
+
+func TestALateEditIsJudgedByItsResult(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createStock(t, n, "tea", "rice")
+	till, rice := openDevice(t, n, kvnode.ReplicaConfig{}), must(n.Get(ctx, "stock", "rice"))
+	formAtTill := must(till.Get(ctx, "stock", "tea"))
+	till.disconnect()
+	edited := must(till.Save(ctx, "stock", formAtTill, []byte(`{"n":10,"note":"a"}`)))
+	for _, key := range []string{"tea", "rice"} {
+		must(n.Put(ctx, "stock", oneKey(key, `{"n":10,"currency":"EUR"}`)))
+	}
+	must(n.AlterTable(ctx, "stock", kv.TableOptions{Schema: `{"required":["currency"],"properties":{"n":{"minimum":0}}}`}))
+
+	till.deliverWithoutAnswer(n)
+	must(till.Save(ctx, "stock", edited, []byte(`{"n":9,"note":"b"}`)))
+	require.NoError(t, till.deliverTo(n))
+	require.JSONEq(t, `{"n":9,"currency":"EUR","note":"b"}`, stockValue(t, till, "tea"))
+	must(till.Save(ctx, "stock", formAtTill, stockOf(8)))
+	require.NoError(t, till.deliverTo(n))
+	tea := must(n.Get(ctx, "stock", "tea"))
+	require.JSONEq(t, `{"n":7,"currency":"EUR","note":"b"}`, string(tea.Value))
+	require.Equal(t, kv.Single, tea.State, "no sibling lacks the currency")
+
+	requireRefused(t, errOf(n.Save(ctx, "stock", rice, stockOf(-1))), `"/n" breaks the rule "minimum":0`)
+	rice = must(n.Save(ctx, "stock", rice, stockOf(9)))
+	must(n.Save(ctx, "stock", rice, []byte(`{"n":8,"currency":"EUR"}`)))
+	require.JSONEq(t, `{"n":8,"currency":"EUR"}`, stockValue(t, n, "rice"))
+	requireRefused(t, errOf(n.Save(ctx, "stock", must(n.Get(ctx, "stock", "rice")), stockOf(7))), `"/currency" breaks the rule`)
+}

@@ -86,6 +86,14 @@ type EndUser interface {
 	TakeTurn(ctx context.Context) (end func(), err error)
 }
 
+// Member is an EndUser who can be described to a plugin's check.
+type Member interface {
+	// RoleIn returns the user's role in the space of a key, or "".
+	RoleIn(table, key string) string
+	// Claims returns those of the user's token, as a JSON object.
+	Claims() []byte
+}
+
 // ValueAdmitter is an EndUser whose one write has a value that the engine computes, as for an undo.
 type ValueAdmitter interface {
 	// AdmitValue refuses a value that exceeds the user's limits.

@@ -46,7 +46,7 @@ export interface User {
   readonly isEndUser: boolean;
   /** The role in the key's space, or "". */
   readonly role: string;
-  /** The claims that the user's issuer passes on. */
+  /** The claims of an end user's token. */
   readonly claims: { readonly [name: string]: unknown };
 }
 

@@ -51,7 +51,7 @@ type User struct {
 	// Name is empty in a cluster without users. Role is the user's role in the key's space, or empty.
 	Name, Role string
 	IsEndUser  bool
-	// Claims is a JSON object with the claims that the user's issuer passes on, or empty. See [Claim].
+	// Claims is a JSON object with the claims of an end user's token, or empty. See [Claim].
 	Claims []byte
 }
 

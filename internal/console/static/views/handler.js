@@ -1,6 +1,7 @@
 // A table's handler: activation, rollback, and the differences of its shadow.
 
 import { client, get, may, send } from "../lib/api.js";
+import { keyOf, printable } from "../lib/bytes.js";
 import { count, handlerName, sentence } from "../lib/format.js";
 import { takesRules } from "../lib/options.js";
 import { command } from "../ui/command.js";
@@ -9,7 +10,7 @@ import { h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
 import { differenceList } from "../ui/outcome.js";
 import { url } from "../ui/router.js";
-import { card, empty, facts, notice, timeAgo } from "../ui/widgets.js";
+import { card, dataTable, empty, facts, notice, timeAgo } from "../ui/widgets.js";
 import { rulesCard } from "./rules.js";
 
 /** @type {Record<string, string>} */
@@ -73,7 +74,7 @@ function describeHandler(active, previous) {
  */
 function describeShadow(table, report) {
   if (!report) return empty("No shadow", "A shadow runs beside the handler without effect, to compare verdicts.");
-  const { handler, compared, different, errors, traps, differences } = report;
+  const { handler, compared, different, errors, traps, differences, refused, refusals = [] } = report;
   return [
     facts({
       Plugin: handlerName(handler),
@@ -81,9 +82,12 @@ function describeShadow(table, report) {
       Different: count(different),
       Errors: count(errors),
       Traps: count(traps),
+      "Refused writes": refused ? count(refused) : undefined,
     }, "tiles"),
     handler.config && h("div.padded", facts({ Configuration: h("code.wrap", handler.config) })),
     differenceList(table, differences.map((d) => ({ ...d, before: d.live, after: d.shadow })), "Shadow's verdict"),
+    refusals.length > 0 && dataTable(["Refused key", "User", "Message", "When"],
+      refusals.map(({ user, message, time, ...key }) => [printable(keyOf(key)), user, message, timeAgo(time)])),
   ];
 }
 

@@ -1,4 +1,4 @@
-// The plugin of package rulesplugin. Build it with plugins/sdk/build.sh rules.c rules.wasm.
+// The plugin of package rulesplugin. `make modules` builds it.
 #include "kvnode.h"
 
 struct text {

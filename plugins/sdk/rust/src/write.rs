@@ -36,7 +36,7 @@ pub struct User<'a> {
     pub role: &'a str,
     /// Whether this is an end user.
     pub is_end_user: bool,
-    /// A JSON object with the claims that the user's issuer passes on, or empty.
+    /// A JSON object with the claims of an end user's token, or empty.
     pub claims: &'a str,
 }
 

@@ -1,0 +1,360 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/util/turns"
+	"github.com/kvnode/kvnode/internal/writecheck"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// Checks of writes.
+//
+// A three-way handler may export check_write. The node that accepts a client's write asks it about the change from what the
+// key shows to what it will show, on the caller's goroutine and without a lock. A write comes here in one of two ways:
+//
+//   - One that this node decides is examined (write_examine.go). If it is late, the change that its client has made is checked too.
+//   - One that a home node decides is an update (api_update.go), whose condition is that the key still has the checked versions.
+//
+// Replication, settlements, restores, erasures and repetitions are not checked. If the check cannot run, the write is
+// postponed. A shadow's check only reports; see plugin_shadow_checks.go.
+
+// trapReportInterval bounds the events of one table, since a stranger can make a check trap with every request.
+const trapReportInterval = time.Second
+
+var errCheckNeedsThreeWay = fmt.Errorf("%w: the plugin checks writes, which only a three-way table does: use --merge three-way", ErrBadOption)
+
+// tableChecks is the state of a table's checks.
+type tableChecks struct {
+	// isActive and isShadowed say that the handler and the shadow export check_write. Writes read them without a lock.
+	isActive, isShadowed atomic.Bool
+	// turns has a lock for each key; see write_examine.go.
+	turns          turns.ByName
+	lastTrapReport atomic.Int64 // Unix milliseconds
+}
+
+// alignChecksLocked tells all tables whether their handler records have checks.
+func (s *store) alignChecksLocked() {
+	for _, t := range s.tables {
+		handler, hasHandler := s.facts.Handler(t.name, t.epoch, t.options.Handler)
+		shadow, hasShadow := s.facts.Shadow(t.name, t.epoch)
+		t.checks.isActive.Store(hasHandler && private.Of(handler).ChecksWrites())
+		t.checks.isShadowed.Store(hasShadow && private.Of(shadow).ChecksWrites() && handler.Merge == kv.MergeThreeWay)
+	}
+}
+
+func (t *table) hasAnyCheck() bool { return t.checks.isActive.Load() || t.checks.isShadowed.Load() }
+
+// checkModeOfCheck refuses a handler record whose check would not see all writes.
+func checkModeOfCheck(h catalogue.Handler) error {
+	if private.Of(h).ChecksWrites() && h.Merge != kv.MergeThreeWay && !h.Disabled {
+		return errCheckNeedsThreeWay
+	}
+	return nil
+}
+
+// checkModeOfFirstCheck is checkModeOfCheck for the handler of a new table.
+func (sh *sharedState) checkModeOfFirstCheck(o TableOptions, asked kv.MergeMode) error {
+	p, isInstalled := sh.store.firstPlugin(o.Handler)
+	if !isInstalled {
+		return nil
+	}
+	first := p.Handler(0, 0)
+	first.Merge = sh.modeFor(o, p, catalogue.Handler{}, asked)
+	return checkModeOfCheck(first)
+}
+
+// isOfClient reports whether a request is subject to checks. The node's own writes wait for nobody.
+func (r *writeRequest) isOfClient(ctx context.Context) bool {
+	return r.level != uncheckedLevel && !caller.IsErasure(ctx)
+}
+
+// isChecked reports whether the table's handler must accept the writes of a request.
+func (r *writeRequest) isChecked(ctx context.Context) bool {
+	return r.table.checks.isActive.Load() && r.isOfClient(ctx)
+}
+
+// writeCheck runs the checks for one request.
+type writeCheck struct {
+	engine *Engine
+	t      *table
+	record catalogue.Handler
+	// handler is nil if only a shadow checks, or nothing does.
+	handler    writecheck.Handler
+	isShadowed bool
+}
+
+// checkOf returns the checks of a request, or why its writes must wait.
+func (e *Engine) checkOf(ctx context.Context, r *writeRequest) (c writeCheck, err error) {
+	sh, t := e.shared, r.table
+	c = writeCheck{engine: e, t: t, isShadowed: t.checks.isShadowed.Load() && r.isOfClient(ctx)}
+	if !r.isChecked(ctx) {
+		return c, nil
+	}
+	c.record, _ = sh.store.handler(t)
+	if t.mergeMode() != kv.MergeThreeWay {
+		return c, reword.As(fmt.Sprintf("the plugin of table %s checks writes, which only a three-way table does: "+
+			"run 'kvnode table alter %[1]s --merge three-way'", t.name), kv.ErrUnsupported)
+	}
+	if c.handler, err = sh.loadCheck(ctx, c.record); err != nil {
+		sh.store.counters.checks.Of(writecheck.Postponed).Add(1)
+		return c, postponed(err)
+	}
+	return c, nil
+}
+
+func (sh *sharedState) loadCheck(ctx context.Context, rec catalogue.Handler) (writecheck.Handler, error) {
+	switch {
+	case rec.Disabled:
+		return nil, errors.New(rec.WhyDisabled())
+	case rec.Rewriter != sh.loader.rewriter():
+		return nil, errRewriter
+	}
+	loaded, err := sh.loader.load(ctx, rec)
+	handler, canCheck := loaded.(writecheck.Handler)
+	if err == nil && !canCheck {
+		err = errors.New("the program's resolver cannot run check_write")
+	}
+	return handler, err
+}
+
+// postponed returns the error of a write whose handler this node cannot run now. A device tries again.
+func postponed(cause error) error {
+	for _, known := range []error{ErrNotReady, ErrOverloaded, ErrClosed, context.Canceled, context.DeadlineExceeded} {
+		if errors.Is(cause, known) {
+			return cause
+		}
+	}
+	return reword.As(fmt.Sprintf("not ready: nothing was written, because the table's plugin must see each write, and %v", cause), ErrNotReady)
+}
+
+// run checks the changes that one write makes.
+func (c writeCheck) run(ctx context.Context, changes []writecheck.Write) error {
+	if len(changes) == 0 || c.handler == nil && !c.isShadowed {
+		return nil
+	}
+	sh, checker := c.engine.shared, c.engine.shared.checkerOf(ctx, c.t)
+	endTurn, err := checker.takeTurn(ctx)
+	if err != nil {
+		return err
+	}
+	defer endTurn()
+	key := string(changes[0].Key)
+	user, now := userOfWrite(ctx, c.t, key), uint64(sh.time().UnixMilli())
+	for i := range changes {
+		changes[i].User, changes[i].Now = user, now
+	}
+	if c.handler != nil {
+		refusal, err := runCheck(ctx, c.handler, checker, changes)
+		if err := c.conclude(key, refusal, err); err != nil {
+			return err
+		}
+	}
+	if c.isShadowed {
+		c.engine.runShadowCheck(ctx, c.t, checker, changes)
+	}
+	return nil
+}
+
+func userOfWrite(ctx context.Context, t *table, key string) writecheck.User {
+	name, endUser := caller.Writer(ctx)
+	user := writecheck.User{Name: name, IsEndUser: caller.IsEndUser(name)}
+	if member, ok := endUser.(caller.Member); ok {
+		user.Role, user.Claims = member.RoleIn(t.name, key), member.Claims()
+	}
+	return user
+}
+
+// runCheck returns the first refusal, or "".
+func runCheck(ctx context.Context, handler writecheck.Handler, checker valueChecker, changes []writecheck.Write) (refusal string, _ error) {
+	for _, change := range changes {
+		result, err := handler.CheckWrite(ctx, change)
+		checker.charge(time.Duration(result.Fuel / fuelPerNanosecond))
+		if err != nil || result.Refusal != "" {
+			return validText(result.Refusal), err
+		}
+	}
+	return "", nil
+}
+
+// conclude counts the outcome of the handler's check, and returns the client's error.
+func (c writeCheck) conclude(key, refusal string, err error) error {
+	sh, outcome := c.engine.shared, writecheck.Accepted
+	switch trap, isTrap := asTrap(err); {
+	case isTrap:
+		outcome = writecheck.Trapped
+		sh.reportRefusedForTrap(c.t, c.record, key, trap)
+		err = fmt.Errorf("%w for key %.64q: the table's check has crashed on this write (%.200s): write another value, or correct the plugin",
+			kv.ErrInvalidValue, key, validText(trap.Reason))
+	case err != nil:
+		outcome, err = writecheck.Postponed, postponed(err)
+	case refusal != "":
+		outcome, err = writecheck.Refused, fmt.Errorf("%w for key %.64q: %s", kv.ErrInvalidValue, key, refusal)
+	}
+	sh.store.counters.checks.Of(outcome).Add(1)
+	return err
+}
+
+// reportRefusedForTrap tells the operator of a trap that has restarted nothing.
+func (sh *sharedState) reportRefusedForTrap(t *table, rec catalogue.Handler, key string, trap *Trap) {
+	now, last := sh.cfg.Now().UnixMilli(), t.checks.lastTrapReport.Load()
+	isTooSoon := last <= now && now < last+trapReportInterval.Milliseconds()
+	if isTooSoon || !t.checks.lastTrapReport.CompareAndSwap(last, now) {
+		return
+	}
+	sh.report(Event{Kind: writecheck.TrapEvent, Table: t.name, Key: key, Attrs: []slog.Attr{
+		slog.String("reason", validText(trap.Reason)), slog.String("plugin", rec.Plugin), slog.String("module", rec.SHA256),
+	}})
+}
+
+// NumChecked returns how many checked writes have had an outcome at this node.
+func (p privateEngine) NumChecked(o writecheck.Outcome) uint64 {
+	return p.Owner.shared.store.counters.checks.Of(o).Load()
+}
+
+// TablesAwaitingCheck returns kv.Status.WritesPostponed.
+func (p privateEngine) TablesAwaitingCheck() (names []string) {
+	s := p.Owner.shared.store
+	for _, t := range s.tablesWhere(func(t *table) bool { return t.checks.isActive.Load() }) {
+		if h, _ := s.handler(t); h.Disabled || !s.hasModule(h.SHA256) {
+			names = append(names, t.name)
+		}
+	}
+	return names
+}
+
+// changes returns what the checks are asked about an examined write.
+func (x *examination) changes() []writecheck.Write {
+	stored := x.stored
+	if x.request.keepsExpiry && x.shown.Exists() {
+		stored.Ends = instantAt(x.shown.Expires)
+	}
+	changes := changesOfReplacement(&x.shown, &stored)
+	isOwnEditKnown := x.base.Kind == merge.Present || x.base.Kind == merge.Absent && !x.sent.Delete
+	if !x.isLate || !isOwnEditKnown {
+		return changes
+	}
+	own := Entry{State: Single, Deleted: x.base.Kind == merge.Absent, Value: x.base.Bytes, Siblings: []Version{{Value: x.base.Bytes}}, Expires: x.shown.Expires}
+	sent := x.sent
+	sent.Ends = stored.Ends
+	return append(changesOfReplacement(&own, &sent), changes...)
+}
+
+// changesOfReplacement returns the changes from an entry to the values of a write. Of an unresolved key, each sibling is
+// a value before, or a customer could end the conflict by dropping the one in which the order is paid.
+func changesOfReplacement(shown *Entry, w *replica.Write) (changes []writecheck.Write) {
+	before := [][]byte{valueOrNil(shown.Value, !shown.Exists())}
+	if !isDecided(*shown) {
+		before = nil
+		for _, v := range shown.Siblings {
+			before = append(before, valueOrNil(v.Value, v.Deleted))
+		}
+	}
+	after := []replica.Version{{Value: w.Value, Deleted: w.Delete, Ends: w.Ends}}
+	if w.Fork != nil {
+		after = w.Fork.Siblings
+	}
+	for _, b := range before {
+		for _, a := range after {
+			change := writecheck.Write{Key: []byte(w.Key), Before: b, After: valueOrNil(a.Value, a.Deleted)}
+			if hasNewExpiry := !a.Deleted && a.Ends != instantAt(shown.Expires); hasNewExpiry {
+				change.Expires = uint64(a.Ends.UnixMilli())
+			}
+			if change.Before != nil || change.After != nil {
+				changes = append(changes, change)
+			}
+		}
+	}
+	return changes
+}
+
+func valueOrNil(value []byte, isAbsent bool) []byte {
+	switch {
+	case isAbsent:
+		return nil
+	case value == nil:
+		return []byte{}
+	}
+	return value
+}
+
+// checkUpdate checks the write with which an update replaces an entry.
+func (e *Engine) checkUpdate(ctx context.Context, r writeRequest, there *Entry, w *replica.Write) error {
+	if !r.table.hasAnyCheck() {
+		return nil
+	}
+	check, err := e.checkOf(ctx, &r)
+	if err != nil {
+		return err
+	}
+	return check.run(ctx, changesOfReplacement(there, w))
+}
+
+// errRepeated interrupts an update whose write an earlier attempt has applied.
+var errRepeated = errors.New("an earlier attempt has applied the write")
+
+// updateChecked makes a write that needs the home node as an update. The home cannot run a check, and this node may lack
+// the versions that the write would replace there.
+func (e *Engine) updateChecked(ctx context.Context, t *table, ws []replica.Write, op operation) (Written, error) {
+	if len(ws) > 1 {
+		return Written{}, &backend.BatchTooLargeError{Size: len(ws), Limit: 1, Unit: "keys in a table with order home and a check"}
+	}
+	w := ws[0]
+	out, err := e.updateRead(ctx, t, w.Key, op, func(read *updateRead) (replica.Write, error) {
+		counts, err := e.alreadyCounts(ctx, t, w)
+		switch {
+		case counts:
+			return w, errRepeated
+		case err != nil:
+			return w, err
+		case read.entry.State == Unavailable:
+			return w, errUnavailable
+		}
+		return withoutRead(w), e.shared.checkCondition(t, w, read.stored)
+	})
+	if errors.Is(err, errRepeated) {
+		return e.writeHere(ctx, requestOf(ctx, t, op.Level), ws)
+	}
+	if err != nil && len(out.Contexts) == 0 {
+		out = unknownOutcome(len(ws), err)
+	}
+	return out, err
+}
+
+// checkCondition refuses a write unless it replaces exactly these versions. It returns errKeyChanged if the key has others.
+func (sh *sharedState) checkCondition(t *table, w replica.Write, versions []replica.Version) (err error) {
+	t.partition(w.Key).view(func(r *replica.Replica) {
+		if err = sh.checkReadLocked(t, w); !r.IsCurrent(w.Key, versions) {
+			err = errKeyChanged
+		}
+	})
+	isFalse := errors.Is(err, ErrConflict) || errors.Is(err, replica.ErrBehind) || errors.Is(err, merge.ErrParentsMissing)
+	switch {
+	case isFalse, err == nil && !replacesAll(&w, versions):
+		return refusal(w.Key, ErrConflict)
+	case err != nil:
+		return refusal(w.Key, err)
+	}
+	return nil
+}
+
+// withoutRead returns a write that says nothing of what its client has read.
+func withoutRead(w replica.Write) replica.Write {
+	edit := *cmp.Or(w.Edit, &merge.Edit{})
+	edit.Read, edit.Parents, edit.Base, edit.IsMerged = merge.NoRead, nil, merge.Value{}, false
+	w.Edit = &edit
+	return w
+}
