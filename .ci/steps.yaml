@@ -121,7 +121,7 @@ steps:
     in: [gate]
     run: |
       node clients/javascript/pack-handlers.js
-      for name in rules feed random folds short editor; do node --test-reporter=spec "clients/javascript/test/offline-$name.test.js"; done
+      for name in rules feed random folds short editor own-rules; do node --test-reporter=spec "clients/javascript/test/offline-$name.test.js"; done
     needs: [build]
     packages: [npm]
 

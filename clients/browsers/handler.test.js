@@ -9,7 +9,10 @@ import process from "node:process";
 import test, { after } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { exampleModule, killAll, repositoryFile, startNode } from "../../internal/console/test/nodes.js";
-import { Browser, eventually } from "./browser.js";
+import {
+  BUILT_IN_RULES, compareAllModes, outcomesAtDevice, randomMerges, realJSONMerges, rulesPlugin,
+} from "../javascript/test/own-rules.js";
+import { Browser, eventually, expectIn } from "./browser.js";
 import { startSite } from "./site.js";
 
 const BUILT_IN = { jsonmerge: "json-merge", textmerge: "text-merge" };
@@ -103,4 +106,33 @@ test("whole files merge to the same bytes as in a node", async (t) => {
     }
   }
   t.diagnostic(`${merges.length} merges`);
+});
+
+test("a plugin's own rules give the same bytes and overlaps as in a node", async (t) => {
+  const inPage = (module, merges) => page.evaluate(outcomesAtDevice, "/package/src/offline/", module, merges);
+  await compareAllModes(inPage, randomMerges(2, 120), BUILT_IN_RULES, repositoryFile(""));
+  const real = realJSONMerges();
+  if (real.length > 0) await compareAllModes(inPage, real, {}, repositoryFile(""));
+  t.diagnostic(`${real.length} real merges`);
+});
+
+test("a page downloads a table's plugin, and has it after a reload without a network", async () => {
+  const node = await startNode("b", ["--data", "b", "--allow-origin", page.url().slice(0, -1)]);
+  await node.client.installPlugin("shop", rulesPlugin({ "/n": "own" }, repositoryFile("")));
+  const table = await node.client.table("docs").create({ documents: true, handler: "shop", handlerConfig: "sum" });
+  await table.put("k", { n: 10 });
+  const openStore = async (url) => {
+    globalThis.store = await (await import("kvnode/offline")).open({ url, tables: ["docs"] });
+  };
+  await page.evaluate(openStore, node.url);
+  await expectIn(page, () => globalThis.store.handlers.has("shop"), true);
+  node.process.kill("SIGKILL");
+  await page.reload();
+  await page.evaluate(openStore, node.url);
+  const shown = await page.evaluate(async () => {
+    const docs = globalThis.store.table("docs"), form = await docs.get("k");
+    for (const n of [7, 9]) await docs.save(form, { n });
+    return (await docs.get("k")).json();
+  });
+  assert.deepEqual(shown, { n: 6 });
 });

@@ -16,6 +16,7 @@ check_rules() {
 	[[ $language != javascript ]] || return 0 # the shop in TypeScript uses the same SDK
 	cp -r "testdata/shop/$language/." testdata/shop/fixtures.json "$WORK/$project"
 	build_test_check "$project"
+	check "the JavaScript client merges with it as a node does" node scripts/orders/browser.mjs "$WORK/$project/shop.wasm"
 }
 
 check_all_rules() {

@@ -4,6 +4,7 @@
 //   q NAME             a record of the queue, as [NAME, record]
 //   r TABLE \0 KEY     a row of the copy
 //   d TABLE \0 KEY     see drafts.js
+//   h SHA-256          see handler-download.js
 //   l REVISION         the names of the queue's records and of the keys that one transaction has changed
 //   a, b…, x…          see attachments.js and lost.js
 //   spaces, members    see space-list.js

@@ -1,19 +1,22 @@
-// Runs a table's handler, which is the same WebAssembly module as in the nodes. plugins/abi in
-// kvnode's repository describes the frame that it gets.
-//
-// Unlike a node, this host does not meter the module, so an endless loop would freeze the page. The
-// frame's times are 1 and 2, and its seed is 0, because only the cluster knows the real ones.
+// Runs a table's handler, which is the same WebAssembly module as in the nodes. The frame's times are 1 and 2, and its
+// seed is 0, because only the cluster knows the real ones.
 //
 // A result that is only shown is corrected by the cluster, but a folded one is stored. So it must not depend on those
 // made-up times. A user's handler need not report that the older change has lost, and may write a time into the value.
-// It is therefore called again, with other times and the sides swapped, and the results must agree.
+// It is therefore called again, with other times and the sides swapped, and the results must agree. Of a plugin with
+// rules, only the rules are called again, because its json-merge reports all that it discards.
 
-import { fromBase64, parseJSON, stringifyJSON, toBytes, toText } from "../encoding.js";
-import { isContainer } from "./editing/pointer.js";
+import { fromBase64, toBytes, toText } from "../encoding.js";
 import { PACKED_HANDLERS } from "./generated/handlers.js";
+import { Guest, MAX_VALUE_BYTES, Status } from "./guest.js";
+import { hasOwnRules, OwnRules } from "./own-rules.js";
 import { areAllProse } from "./prose.js";
+import { isSameDocument } from "./same-document.js";
 import { sha256Hex } from "./tasks.js";
-import { deflate, isEqual } from "./wire.js";
+import { deflate } from "./wire.js";
+
+/** @import { Conflict, Metadata, Output } from "./guest.js" */
+/** @import { Choices } from "./own-rules.js" */
 
 /**
  * @typedef {object} Edit
@@ -42,27 +45,46 @@ import { deflate, isEqual } from "./wire.js";
 
 /** @typedef {(edit: Edit, metadata?: Metadata) => Verdict} Run */
 
+/**
+ * Runner runs one kind of module. Its methods throw if that traps.
+ * @typedef {object} Runner
+ * @property {unknown} abiVersion
+ * @property {(edit: Edit) => Verdict} run
+ * @property {(edit: Edit) => Verdict & {keepsBoth?: boolean}} runToStore Its overlaps include the silent choices.
+ *   `keepsBoth` says that nothing was discarded at any of them.
+ */
+
 /** @typedef {WebAssembly.Module | BufferSource | URL | string} ModuleSource A module, its bytes, or its URL. */
 
 const ABI_VERSION = 1;
-const HEADER_BYTES = 64;
-const VERSION_BYTES = 32;
-const MIN_BUFFER_BYTES = 64 << 10;
-const MAX_FRAME_BYTES = 32 << 20;
-const MAX_VALUE_BYTES = 8 << 20;
-const MAX_OVERLAP_BYTES = 4 << 10;
-
-/** @typedef {{times: bigint[], origins: number[], seed: number}} Metadata What a frame has besides the values. */
-/** @type {Metadata} */
-const USUAL_METADATA = { times: [1n, 2n], origins: [1, 2], seed: 0 };
 /** @type {Metadata} Its times are years apart. */
 const OTHER_METADATA = { times: [1600000000000n << 16n, 1700000000000n << 16n], origins: [3, 4], seed: 1 };
 
-const Frame = { SIZE: 0, VERSIONS: 4, KEY: 8, CONFIG: 16, NOW: 24, SEED: 32, OUT: 40, REPLY: 48, AUX: 56, FLAGS: 60 };
-const Version = { TIME: 0, ORIGIN: 8, VALUE: 16, FLAGS: 24 };
-const Flag = { DELETE: 1, BASE: 1, NEW: 2 };
-const Status = { SET: 1, DELETE: 2, PICK: 3 };
-const Errno = { SUCCESS: 0, BAD_FILE: 8, NOT_SUPPORTED: 52 };
+/**
+ * Reports whether a handler ships with this package.
+ * @param {string} name
+ */
+export function isPacked(name) {
+  return Object.hasOwn(PACKED_HANDLERS, name);
+}
+
+/**
+ * Returns the loaded handler of a table. It may be another version than the nodes run.
+ * @param {Map<string, Handler>} handlers By their names. The downloaded ones are also there by their hashes.
+ * @param {{handler: string, handlerHash: string} | undefined} table
+ */
+export function handlerOf(handlers, table) {
+  return table && (handlers.get(table.handlerHash) ?? handlers.get(table.handler));
+}
+
+/**
+ * Is like `handlerOf`, but returns only the very module that the nodes run.
+ * @type {typeof handlerOf}
+ */
+export function exactHandlerOf(handlers, table) {
+  const handler = handlerOf(handlers, table);
+  return table?.handlerHash && handler?.hash === table.handlerHash ? handler : undefined;
+}
 
 /**
  * Loads json-merge, text-merge, or else the given module. It rejects if there is no such module or it cannot be
@@ -72,35 +94,103 @@ const Errno = { SUCCESS: 0, BAD_FILE: 8, NOT_SUPPORTED: 52 };
  * @returns {Promise<Handler>}
  */
 export async function loadHandler(name, { module, onTrap } = {}) {
-  const { compiled, hash } = await compile(module ?? await builtIn(name));
-  const version = instantiate(compiled).kv_abi_version?.();
-  if (version !== ABI_VERSION) throw new TypeError(`the module for ${name} is not a handler of ABI version ${ABI_VERSION}`);
-  /** @type {Run} */
-  const run = (edit, metadata = USUAL_METADATA) => {
+  const { compiled, bytes, hash } = await compile(module ?? await builtIn(name));
+  const plugin = hasOwnRules(compiled) ? await OwnRules.load(compiled, bytes) : undefined;
+  const runner = plugin ? rulesRunner(plugin) : wholeRunner(name, compiled);
+  if (runner.abiVersion !== ABI_VERSION) {
+    throw new TypeError(`the module for ${name} is not a handler of ABI version ${ABI_VERSION}`);
+  }
+  /** @type {(run: Runner["runToStore"], edit: Edit) => ReturnType<Runner["runToStore"]>} */
+  const attempt = (run, edit) => {
     try {
-      return merge(instantiate(compiled), edit, metadata); // a new instance, so that no call depends on an earlier one
+      return run(edit);
     } catch (error) {
       onTrap?.(error);
       return {};
     }
   };
-  /** @type {Run} */
-  const runToStore = Object.hasOwn(PACKED_HANDLERS, name) ? run : (edit) => runChecked(run, edit);
   return {
     hash,
-    merge: (edit) => run(edit).value,
+    merge: (edit) => attempt(runner.run, edit).value,
     fold(edit) {
-      const { value, overlaps } = runToStore(edit);
-      if (!value || !overlaps) return undefined;
-      const config = toText(toBytes(edit.config ?? ""));
-      const hasBoth = overlaps.length === 0 || areAllProse(name, config, overlaps, [edit.shown, edit.value, edit.seen]);
-      return hasBoth ? { value, overlaps } : undefined;
+      const { value, overlaps, keepsBoth } = attempt(runner.runToStore, edit);
+      return value && overlaps && keepsBoth ? { value, overlaps } : undefined;
     },
     overwrite(edit) {
-      const { value, overlaps } = runToStore(edit);
+      const { value, overlaps } = attempt(runner.runToStore, edit);
       return value && overlaps ? { value, overlaps } : undefined;
     },
   };
+}
+
+/**
+ * Runs a module that merges whole values.
+ * @param {string} name
+ * @param {WebAssembly.Module} module
+ * @returns {Runner}
+ */
+function wholeRunner(name, module) {
+  /** @type {Run} Each call gets a new instance, so that none depends on an earlier one. */
+  const run = (edit, metadata) => verdictOf(new Guest(module).resolve(conflictOf(edit), metadata));
+  return {
+    abiVersion: new Guest(module).exports.kv_abi_version?.(),
+    run,
+    runToStore(edit) {
+      const verdict = isPacked(name) ? run(edit) : runChecked(run, edit);
+      return { ...verdict, keepsBoth: discardsNothing(name, toText(toBytes(edit.config ?? "")), verdict, edit) };
+    },
+  };
+}
+
+/**
+ * @param {OwnRules} plugin
+ * @returns {Runner}
+ */
+function rulesRunner(plugin) {
+  return {
+    abiVersion: plugin.abiVersion,
+    run: (edit) => verdictOf(plugin.resolve(conflictOf(edit))),
+    runToStore(edit) {
+      /** @type {Choices} */
+      const choices = { reported: [], byOrder: [] }, verdict = verdictOf(plugin.resolve(conflictOf(edit), choices));
+      const hasChosen = choices.reported.length + choices.byOrder.length > 0;
+      return {
+        value: verdict.value,
+        overlaps: verdict.overlaps?.concat(choices.byOrder),
+        keepsBoth: !hasChosen && discardsNothing("json-merge", plugin.rules, verdict, edit),
+      };
+    },
+  };
+}
+
+/**
+ * @param {Edit} edit
+ * @returns {Conflict}
+ */
+function conflictOf({ key, shown, value, seen, config }) {
+  return { key, older: shown, newer: value, base: seen, config };
+}
+
+/**
+ * @param {Output | undefined} output
+ * @returns {Verdict}
+ */
+function verdictOf(output) {
+  if (output?.status === Status.DELETE) return { value: null };
+  if (output?.status === Status.PICK) return { value: output.value };
+  if (!output?.value || output.value.length > MAX_VALUE_BYTES) return {};
+  const { value, overlaps, numOverlaps } = output;
+  return { value, overlaps: overlaps.length === numOverlaps ? overlaps : undefined };
+}
+
+/**
+ * @param {string} handler
+ * @param {string} rules
+ * @param {Verdict} verdict
+ * @param {Edit} edit
+ */
+function discardsNothing(handler, rules, { overlaps }, { shown, value, seen }) {
+  return overlaps && (overlaps.length === 0 || areAllProse(handler, rules, overlaps, [shown, value, seen]));
 }
 
 /**
@@ -118,31 +208,9 @@ function runChecked(run, edit) {
   return agreesWith(edit) ? { value, overlaps: overlaps.length > 0 ? overlaps : [""] } : {};
 }
 
-/**
- * Reports whether two results differ at most in the order of JSON members.
- * @param {Uint8Array} one
- * @param {Verdict["value"]} other
- */
-function isSameDocument(one, other) {
-  if (!other) return false;
-  if (isEqual(one, other)) return true;
-  try {
-    return stringifyJSON(sortMembers(parseJSON(toText(one)))) === stringifyJSON(sortMembers(parseJSON(toText(other))));
-  } catch {
-    return false; // they are not JSON
-  }
-}
-
-/** @type {(value: any) => unknown} */
-function sortMembers(value) {
-  if (Array.isArray(value)) return value.map(sortMembers);
-  if (!isContainer(value)) return value;
-  return Object.fromEntries(Object.keys(value).sort().map((name) => [name, sortMembers(value[name])]));
-}
-
 /** @param {string} name */
 function builtIn(name) {
-  if (Object.hasOwn(PACKED_HANDLERS, name)) return deflate(fromBase64(PACKED_HANDLERS[name]), DecompressionStream);
+  if (isPacked(name)) return deflate(fromBase64(PACKED_HANDLERS[name]), DecompressionStream);
   throw new TypeError(`the handler ${name} does not ship with this package: pass its module in the option handlers`);
 }
 
@@ -150,8 +218,10 @@ function builtIn(name) {
 async function compile(source) {
   if (source instanceof WebAssembly.Module) return { compiled: source };
   const isURL = typeof source === "string" || source instanceof URL;
-  const bytes = isURL ? await download(source) : /** @type {BufferSource} */ (source);
-  return { compiled: await WebAssembly.compile(bytes), hash: await sha256Hex(bytes).catch(() => undefined) };
+  const buffer = isURL ? await download(source) : /** @type {BufferSource} */ (source);
+  const isView = ArrayBuffer.isView(buffer);
+  const bytes = isView ? new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength) : new Uint8Array(buffer);
+  return { compiled: await WebAssembly.compile(buffer), bytes, hash: await sha256Hex(buffer).catch(() => undefined) };
 }
 
 /**
@@ -165,133 +235,4 @@ async function download(url) {
   const response = await fetch(url);
   if (!response.ok) throw new Error(`fetch the handler ${url}: status ${response.status}`);
   return response.arrayBuffer();
-}
-
-/**
- * @param {WebAssembly.Module} module
- * @returns {Record<string, any>} The exports of an initialised instance.
- */
-function instantiate(module) {
-  const system = systemCalls(() => new DataView(exports.memory.buffer));
-  /** @type {Record<string, Record<string, Function>>} */
-  const imports = {};
-  for (const { module: from, name } of WebAssembly.Module.imports(module)) {
-    (imports[from] ??= {})[name] = system[name] ?? (() => Errno.BAD_FILE);
-  }
-  /** @type {Record<string, any>} */
-  const exports = new WebAssembly.Instance(module, imports).exports;
-  exports._initialize?.();
-  return exports;
-}
-
-/**
- * Returns the imports that language runtimes need. As in a node, they give fixed results.
- * @param {() => DataView} memory
- * @returns {Record<string, (...args: any[]) => number>}
- */
-function systemCalls(memory) {
-  const succeed = () => Errno.SUCCESS;
-  const trap = () => {
-    throw new WebAssembly.RuntimeError("the handler has exited");
-  };
-  const put32 = (/** @type {number} */ address, /** @type {number} */ number) => {
-    memory().setUint32(address, number, true);
-    return Errno.SUCCESS;
-  };
-  const emptySizes = (/** @type {number} */ count, /** @type {number} */ bytes) => put32(count, 0) || put32(bytes, 0);
-  const oneNanosecond = (/** @type {number} */ address) => put32(address, 1) || put32(address + 4, 0);
-  let random = 1;
-  return {
-    log: succeed, args_get: succeed, environ_get: succeed, sched_yield: succeed,
-    abort: trap, proc_exit: trap,
-    args_sizes_get: emptySizes, environ_sizes_get: emptySizes,
-    clock_res_get: (_clock, result) => oneNanosecond(result),
-    clock_time_get: (_clock, _precision, result) => oneNanosecond(result),
-    poll_oneoff: () => Errno.NOT_SUPPORTED,
-    random_get(address, length) {
-      for (let i = 0; i < length; i++) memory().setUint8(address + i, random = random * 48271 % 0x7fffffff);
-      return Errno.SUCCESS;
-    },
-    fd_write(_file, vectors, count, result) {
-      let written = 0;
-      for (let i = 0; i < count; i++) written += memory().getUint32(vectors + 8 * i + 4, true);
-      return put32(result, written);
-    },
-  };
-}
-
-/**
- * @param {Record<string, any>} guest
- * @param {Edit} edit
- * @param {Metadata} metadata
- * @returns {Verdict}
- */
-function merge(guest, edit, metadata) {
-  const frame = writeFrame(guest, edit, metadata);
-  const status = guest.handle_conflict(frame);
-  const header = new DataView(guest.memory.buffer, frame, HEADER_BYTES); // the call may have replaced the buffer
-  if (status === Status.DELETE) return { value: null };
-  if (status === Status.PICK) return { value: [edit.shown, edit.value][header.getUint32(Frame.AUX, true)] };
-  if (status !== Status.SET) return {};
-  const address = header.getUint32(Frame.OUT, true), length = header.getUint32(Frame.OUT + 4, true);
-  if (length > MAX_VALUE_BYTES) return {};
-  const value = new Uint8Array(guest.memory.buffer, length && address, length).slice();
-  return { value, overlaps: readOverlaps(header) };
-}
-
-/** @param {DataView} header */
-function readOverlaps(header) {
-  const count = header.getUint32(Frame.AUX, true);
-  const isOfOlderModule = header.getBigUint64(Frame.REPLY) === header.getBigUint64(Frame.OUT);
-  if (count === 0 || isOfOlderModule) return [];
-  const address = header.getUint32(Frame.REPLY, true), length = header.getUint32(Frame.REPLY + 4, true);
-  const list = new Uint8Array(header.buffer).subarray(address, address + Math.min(length, MAX_OVERLAP_BYTES));
-  const places = new TextDecoder().decode(list).split("\n").slice(0, -1);
-  return places.length === count ? places : undefined;
-}
-
-/**
- * Writes the two versions and their base into the guest's memory, and returns the frame's address.
- * @param {Record<string, any>} guest
- * @param {Edit} edit
- * @param {Metadata} metadata
- */
-function writeFrame(guest, { key, shown, value, seen, config }, { times, origins, seed }) {
-  const versions = seen ? [shown, value, seen] : [shown, value];
-  const recordOf = (/** @type {number} */ i) => HEADER_BYTES + VERSION_BYTES * i;
-  const blobs = [{ field: Frame.KEY, bytes: toBytes(key) }];
-  versions.forEach((bytes, i) => blobs.push({ field: recordOf(i) + Version.VALUE, bytes: bytes ?? new Uint8Array() }));
-  if (config?.length) blobs.push({ field: Frame.CONFIG, bytes: toBytes(config) });
-  const size = blobs.reduce((sum, { bytes }) => sum + aligned(bytes.length), recordOf(versions.length));
-
-  const bufferBytes = 2 ** Math.ceil(Math.log2(Math.max(size, MIN_BUFFER_BYTES)));
-  const address = size <= MAX_FRAME_BYTES ? guest.kv_alloc(bufferBytes) >>> 0 : 0;
-  if (address === 0) throw new RangeError("the handler has no room for the values");
-  const frame = new Uint8Array(guest.memory.buffer, address, size).fill(0);
-  const view = new DataView(frame.buffer, address, size);
-  const put = (/** @type {number} */ offset, /** @type {number} */ number) => view.setUint32(offset, number, true);
-
-  put(Frame.SIZE, size);
-  put(Frame.VERSIONS, 2);
-  view.setBigUint64(Frame.NOW, times[1], true);
-  put(Frame.SEED, seed);
-  put(Frame.FLAGS, seen ? Flag.BASE : Flag.NEW);
-  for (const i of [0, 1]) {
-    view.setBigUint64(recordOf(i) + Version.TIME, times[i], true);
-    put(recordOf(i) + Version.ORIGIN, origins[i]);
-    put(recordOf(i) + Version.FLAGS, versions[i] ? 0 : Flag.DELETE);
-  }
-  let offset = recordOf(versions.length);
-  for (const { field, bytes } of blobs) {
-    frame.set(bytes, offset);
-    put(field, address + offset);
-    put(field + 4, bytes.length);
-    offset += aligned(bytes.length);
-  }
-  return address;
-}
-
-/** @param {number} length */
-function aligned(length) {
-  return Math.ceil(length / 8) * 8;
 }

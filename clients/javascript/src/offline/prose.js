@@ -5,6 +5,9 @@ import { parsePointer, valueAt } from "./editing/pointer.js";
 
 /** @import { Bytes } from "./wire.js" */
 
+/** These rules do not say how to merge a value, so a path with only them leaves that to a less specific path. */
+const ADDITIONS = ["own", "delete-wins"];
+
 /**
  * Reports whether a built-in handler has merged all the places as prose.
  * @param {string} handler
@@ -41,7 +44,8 @@ function isText(value) {
  */
 function hasProseRule(rules, place) {
   const names = place.split("/");
-  const paths = Object.keys(rules).map((path) => path.split("/")).filter(({ length }) => length === names.length);
+  const merging = Object.keys(rules).filter((path) => [rules[path]].flat().some((rule) => !ADDITIONS.includes(rule)));
+  const paths = merging.map((path) => path.split("/")).filter(({ length }) => length === names.length);
   const matching = paths.filter((path) => path.every((name, i) => name === "*" || name === names[i]));
   // Of two paths, the one whose first * comes later applies.
   const stars = (/** @type {string[]} */ path) => path.map((name) => Number(name === "*")).join("");

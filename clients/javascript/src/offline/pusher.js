@@ -5,6 +5,7 @@ import { toText } from "../encoding.js";
 import { KvnodeError } from "../errors.js";
 import { copyOf } from "./entries.js";
 import { narrow } from "./feed-codec.js";
+import { exactHandlerOf } from "./handler.js";
 import { confirmWrites, listOverlap } from "./overlaps.js";
 import {
   BLOCKED, decodeAnswers, DELIVERED, encodePush, LATER, NO_WRITE, UNEXPANDED, withPatches,
@@ -138,11 +139,10 @@ export class Pusher {
    * @returns {Apply | undefined}
    */
   #applyOf(connection, table) {
-    const { handler: name = "", handlerHash, config } = connection.rulesOf(table) ?? {};
-    const handler = this.#leader.handlers.get(name);
-    if (!handlerHash || handler?.hash !== handlerHash) return undefined;
+    const rules = connection.rulesOf(table), handler = exactHandlerOf(this.#leader.handlers, rules);
+    if (!handler) return undefined;
     return (shown, { key, value, base }, { mayOverwrite } = {}) => {
-      const edit = { key: keyBytes(key), shown, value, seen: base, config };
+      const edit = { key: keyBytes(key), shown, value, seen: base, config: rules?.config };
       return mayOverwrite ? handler.overwrite(edit) : handler.fold(edit);
     };
   }

@@ -2,13 +2,14 @@
 
 import { ConflictError, nodeError, UnavailableError } from "../errors.js";
 import { makeOpaque } from "../opaque.js";
-import { abortable } from "../wait.js";
+import { abortable, sleep } from "../wait.js";
 import { describeUpload, DeviceAttachments, removeUpload, retryUpload } from "./attachments.js";
 import { closedError } from "./database.js";
 import { Presence } from "./editing/presence.js";
 import { plainEntry, savedEntry } from "./entries.js";
 import { forwarderOf } from "./forward.js";
-import { loadHandler } from "./handler.js";
+import { moduleOf } from "./handler-download.js";
+import { isPacked, loadHandler } from "./handler.js";
 import { isOwner } from "./identity.js";
 import { LostList } from "./lost.js";
 import { addPrefixes, areSame, fromPrefix, isCopied, removePrefix, spanOf, toPrefix } from "./prefixes.js";
@@ -18,7 +19,7 @@ import { NewRights } from "./rights.js";
 import { SpaceList, StoreSpaces } from "./spaces.js";
 import { bytesOf, checkWrite, DeviceTable } from "./table.js";
 import { Tabs } from "./tabs.js";
-import { Wakeup } from "./tasks.js";
+import { pauseAfter, Wakeup } from "./tasks.js";
 import { notify } from "./view.js";
 
 /** @import { Abortable, Value } from "../types.js" */
@@ -79,6 +80,8 @@ export class DeviceStore {
   #described = new WeakMap();
   /** @type {Map<string, Promise<unknown>>} */
   #loading = new Map();
+  /** @type {Set<string>} The handlers whose last load has ended with an error. */
+  #failedLoads = new Set();
 
   /**
    * @param {OpenOptions & {locks: Locks}} options
@@ -326,7 +329,8 @@ export class DeviceStore {
       }
       return false;
     }, signal);
-    if (isWrite) await this.#loading.get(this.database.meta.tables.get(name)?.copy?.handler ?? "");
+    const copy = this.database.meta.tables.get(name)?.copy;
+    if (isWrite && copy) await this.#loading.get(this.#handlerID(copy));
   }
 
   /**
@@ -430,27 +434,53 @@ export class DeviceStore {
    */
   #loadHandlers(triesAgain = false) {
     for (const table of [...this.#options.tables, ...this.#tabs.leader?.tables ?? []]) {
-      const { handler: name = "", allowsOfflineWrites } = this.database.meta.tables.get(table)?.copy ?? {};
-      if (!allowsOfflineWrites || this.handlers.has(name) || this.#loading.has(name) && !triesAgain) continue;
+      const copy = this.database.meta.tables.get(table)?.copy;
+      if (!copy?.allowsOfflineWrites) continue;
+      const id = this.#handlerID(copy), isDue = !this.#loading.has(id) || triesAgain && this.#failedLoads.has(id);
+      if (this.handlers.has(id) || !isDue) continue;
       // If it takes longer, the last saved value is shown meanwhile.
       const late = AbortSignal.timeout(HANDLER_WAIT_MS);
-      this.#loading.set(name, abortable(this.#loadHandler(name), late).catch(() => {}));
+      this.#loading.set(id, abortable(this.#loadHandler(copy.handler, id), late).catch(() => {}));
     }
   }
 
-  /** @param {string} name */
-  async #loadHandler(name) {
-    const module = this.#options.handlers?.[name];
-    if (name === "lww" && !module) return; // its result is the last saved value
+  /**
+   * Returns the hash of a handler that has to come from the cluster, and the name of any other.
+   * @param {{handler: string, handlerHash: string}} table
+   */
+  #handlerID({ handler, handlerHash }) {
+    const isAtHand = handler === "lww" || isPacked(handler) || this.#options.handlers?.[handler];
+    return isAtHand ? handler : handlerHash || handler;
+  }
+
+  /**
+   * @param {string} name
+   * @param {string} id
+   * @param {number} [failures]
+   */
+  async #loadHandler(name, id, failures = 0) {
+    const given = this.#options.handlers?.[name], { signal: closed } = this.#controller;
+    if (name === "lww" && !given) return; // its result is the last saved value
+    this.#failedLoads.delete(id);
     try {
       const onTrap = (/** @type {unknown} */ error) => this.#warn("handler_failed", name, `has failed (${error})`);
-      this.handlers.set(name, await loadHandler(name, { module, onTrap }));
+      const device = { database: this.database, remote: this.#remote, closed };
+      const handler = await loadHandler(name, { module: id === name ? given : await moduleOf(device, id), onTrap });
+      this.handlers.set(id, handler).set(name, handler);
       this.#setStatus({ warnings: this.#status.warnings.filter(({ handler }) => handler !== name) });
     } catch (error) {
+      if (closed.aborted) return;
       const isForbidden = /Content.Security.Policy|CSP|unsafe-eval|disallowed by embedder/i.test(String(error));
       const policy = "is forbidden by the page's Content Security Policy (add 'wasm-unsafe-eval' to script-src)";
       if (isForbidden) this.#warn("handler_forbidden", name, policy);
       else this.#warn("handler_missing", name, `is not loaded (${error})`);
+      // A node may announce a handler before it has the module. Any other failure waits for the next connection.
+      if (error instanceof UnavailableError && this.#status.connected) {
+        await sleep(pauseAfter(failures, error), closed);
+        await this.#loadHandler(name, id, failures + 1);
+      } else {
+        this.#failedLoads.add(id);
+      }
     }
   }
 

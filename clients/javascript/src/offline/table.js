@@ -13,6 +13,7 @@ import { guardUnload } from "./editing/unload.js";
 import { copyOf, entryOf, savedEntry, seenOf } from "./entries.js";
 import { narrow } from "./feed-codec.js";
 import { hasKey } from "./follower.js";
+import { exactHandlerOf, handlerOf } from "./handler.js";
 import { checkCopied, checkFollowed, spanOf } from "./prefixes.js";
 import { isCorrectable } from "./queue/corrections.js";
 import { lacksSave } from "./queue/links.js";
@@ -88,10 +89,9 @@ export class DeviceTable extends TableHistory {
   #rebase(text, seen, shown) {
     // An entry of the copy may be unresolved, or of a table that was restored since. Only a save checks for that.
     if (![seen, shown].every(({ pending, exists }) => pending && exists)) return undefined;
-    const { handler: name = "", handlerHash, config } = this.#store.database.meta.tables.get(this.name)?.copy ?? {};
-    const handler = this.#store.handlers.get(name);
-    if (!handlerHash || handler?.hash !== handlerHash) return undefined;
-    const merged = handler.fold({ key: seen.key, shown: shown.value, value: bytesOf(text), seen: seen.value, config });
+    const copy = this.#store.database.meta.tables.get(this.name)?.copy;
+    const edit = { key: seen.key, shown: shown.value, value: bytesOf(text), seen: seen.value, config: copy?.config };
+    const merged = exactHandlerOf(this.#store.handlers, copy)?.fold(edit);
     return merged && toText(merged.value);
   }
 
@@ -273,8 +273,7 @@ export class DeviceTable extends TableHistory {
    * @param {Step} step
    */
   #isTyped({ meta }) {
-    const { handler = "", handlerHash } = meta.tables.get(this.name)?.copy ?? {};
-    return this.#isForTyping && Boolean(handlerHash) && this.#store.handlers.get(handler)?.hash === handlerHash;
+    return this.#isForTyping && exactHandlerOf(this.#store.handlers, meta.tables.get(this.name)?.copy) !== undefined;
   }
 
   /**
@@ -308,7 +307,8 @@ export class DeviceTable extends TableHistory {
     // Of an unresolved key, the person has seen one sibling, and replaces only that.
     if (seen) copy = { ...copy, context: narrow(copy.context), isUnresolved: false };
     const isOlder = seen && !isEqual(seen.value, shown);
-    const merged = isOlder ? this.#store.handlers.get(handler)?.merge({ key: keyBytes(key), shown, value, seen: seen.value, config }) : undefined;
+    const loaded = handlerOf(this.#store.handlers, { handler, handlerHash });
+    const merged = isOlder ? loaded?.merge({ key: keyBytes(key), shown, value, seen: seen.value, config }) : undefined;
     const { ttl, expires } = expiryOfWrite(value, expiry, shown && (last ?? copy));
     step.addsData = true;
     const ofTable = { table, hasDefaultTTL, acceptsOldWrites, isTyped, mayBeFolded: Boolean(handlerHash) };

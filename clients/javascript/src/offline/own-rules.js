@@ -1,0 +1,137 @@
+// Runs a plugin that has rules of its own, as plugins/rules.go does in a node. The plugin contains a copy of
+// json-merge, which merges the documents and lists the places for the rules. own-places.js puts their answers in.
+//
+// A node gives the rules of one merge a budget of fuel. This host has no fuel, so it gives them a time limit, which it
+// checks between two calls.
+
+import { toText } from "../encoding.js";
+import { resettingGuests } from "./guest-reset.js";
+import { Guest, Status } from "./guest.js";
+import { applyRules, MergeError, pointerOf } from "./own-places.js";
+import { isSameDocument } from "./same-document.js";
+import { isEqual } from "./wire.js";
+
+/** @import { WithGuest } from "./guest-reset.js" */
+/** @import { Conflict, Output } from "./guest.js" */
+/** @import { Place, Result } from "./own-places.js" */
+
+/**
+ * Choices has the places at which a rule has preferred one side's change: it has reported an overlap, or has gone by
+ * the order of the sides. The real order is known only to the cluster.
+ * @typedef {{reported: string[], byOrder: string[]}} Choices
+ */
+
+const SECTION = "kvnode.json-merge";
+const MAX_RULES_MS = 2000;
+
+/**
+ * Reports whether a module has rules, so that it must never get whole documents.
+ * @param {WebAssembly.Module} module
+ */
+export function hasOwnRules(module) {
+  return WebAssembly.Module.exports(module).some(({ name }) => name === "merge_rules");
+}
+
+/** OwnRules is a plugin together with its copy of json-merge. */
+export class OwnRules {
+  #jsonMerge;
+  #withGuest;
+
+  /**
+   * @param {WebAssembly.Module} module
+   * @param {Uint8Array} [bytes] Those of the module, which make its calls faster.
+   */
+  static async load(module, bytes) {
+    const [jsonMerge] = WebAssembly.Module.customSections(module, SECTION);
+    if (!jsonMerge) throw new TypeError("the plugin has rules but no json-merge: build it with 'kvnode plugin build'");
+    return new OwnRules(await WebAssembly.compile(jsonMerge), await resettingGuests(module, bytes));
+  }
+
+  /**
+   * @param {WebAssembly.Module} jsonMerge
+   * @param {WithGuest} withGuest
+   */
+  constructor(jsonMerge, withGuest) {
+    this.#jsonMerge = jsonMerge;
+    this.#withGuest = withGuest;
+    /** Linking has renamed the export, so that clients up to 0.3.0 do not take the plugin for a whole handler. */
+    this.abiVersion = withGuest(({ exports }) => exports.kv_own_version?.());
+    /** The configuration of json-merge. The table's configuration goes to the plugin's rules. */
+    this.rules = toText(withGuest((guest) => guest.mergeRules())).trim();
+  }
+
+  /**
+   * Merges two documents. It returns undefined where a node would leave the key unresolved, and throws for a trap.
+   * @param {Conflict} conflict
+   * @param {Choices} [choices] It is filled in, for which each rule is called twice.
+   * @returns {Output | undefined}
+   */
+  resolve(conflict, choices) {
+    const offer = new Guest(this.#jsonMerge).resolve({ ...conflict, config: this.rules });
+    if (offer.status === Status.DELETE) return offer;
+    if (offer.status !== Status.SET || !offer.value) return undefined;
+    const deadline = performance.now() + MAX_RULES_MS;
+    try {
+      const result = applyRules({ ...offer, value: offer.value }, (place, merged) => {
+        if (performance.now() > deadline) throw new RangeError(`the rules of one merge take over ${MAX_RULES_MS} ms`);
+        const answer = this.#decide(conflict, place, merged);
+        if (choices && answer) this.#noteChoice(choices, conflict, place, merged, answer);
+        return answer;
+      });
+      return { status: Status.SET, ...result };
+    } catch (error) {
+      if (error instanceof MergeError) return undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * @param {Conflict} conflict
+   * @param {Place} place
+   * @param {Uint8Array} merged
+   * @returns {Result | undefined}
+   */
+  #decide(conflict, place, merged) {
+    const { status, value, overlaps, numOverlaps } = this.#call(conflict, place, merged);
+    if (status === Status.KEEP) return undefined;
+    if (!value) throw new MergeError(`the rule for "${pointerOf(place)}" has failed, or has deleted its value`);
+    return { value, overlaps, numOverlaps };
+  }
+
+  /**
+   * Calls a rule again, as a node would if the other side had changed the place last.
+   * @param {Choices} choices
+   * @param {Conflict} conflict
+   * @param {Place} place
+   * @param {Uint8Array} merged
+   * @param {Result} answer
+   */
+  #noteChoice(choices, conflict, place, merged, answer) {
+    if (answer.numOverlaps > 0) {
+      choices.reported.push(pointerOf(place));
+      return;
+    }
+    const { older, newer } = place;
+    // If json-merge has let the newer side win, it would then offer the other one.
+    const offered = place.numOverlaps > 0 && isEqual(merged, newer) ? older : merged;
+    const { status, value } = this.#call(conflict, { ...place, older: newer, newer: older }, offered);
+    const other = status === Status.KEEP ? offered : value ?? null;
+    if (!isSameDocument(answer.value, other)) choices.byOrder.push(pointerOf(place));
+  }
+
+  /**
+   * @param {Conflict} conflict
+   * @param {Place} place
+   * @param {Uint8Array} merged
+   */
+  #call({ key, config }, place, merged) {
+    const { rule, pointer, older, newer } = place, base = place.base.length > 0 ? place.base : null;
+    try {
+      const input = { key, config, older, newer, base, place: { rule, pointer, merged } };
+      return this.#withGuest((guest) => guest.resolve(input));
+    } catch (cause) {
+      const message = cause instanceof Error ? cause.message : cause;
+      throw new Error(`${message}, in the rule for "${toText(rule)}", at "${pointerOf(place)}"`, { cause });
+    }
+  }
+}

@@ -1,0 +1,189 @@
+// A plugin with rules of its own, in the browser's device. Run it from the root of the repository.
+
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { test } from "node:test";
+import { Browser, Node, until } from "./nodes.js";
+import {
+  assertSameOutcomes, BUILT_IN_RULES, compareAllModes, outcomesAtDevice, outcomesAtNode, randomMerges, rulesPlugin,
+  unlinkedPlugin,
+} from "./own-rules.js";
+
+const LIMIT = { timeout: 120_000 };
+const FOLDER = new URL(".", import.meta.resolve("kvnode/offline")).href;
+const { loadHandler } = await import(`${FOLDER}handler.js`);
+const atDevice = (module, merges) => outcomesAtDevice(FOLDER, module, merges);
+const node = await new Node("a").start(), client = node.client();
+
+function editOf(config, ...documents) {
+  const [seen, shown, value] = documents.map((one) => new TextEncoder().encode(JSON.stringify(one)));
+  return { key: "k", seen, shown, value, config };
+}
+
+const parsed = (bytes) => bytes && JSON.parse(Buffer.from(bytes));
+const members = (count, value) => Object.fromEntries(Array.from({ length: count }, (_, i) => [`member ${i}`, value]));
+
+test("random merges have the same bytes and overlaps as in a node", LIMIT, async () => {
+  const outcomes = await compareAllModes(atDevice, randomMerges(1, 120), BUILT_IN_RULES);
+  const count = (mode, isCounted) => outcomes[mode].filter(isCounted).length;
+  assert.ok(count("", (outcome) => outcome?.numOverlaps > 0) > 40);
+  assert.ok(count("wrap", (outcome, i) => outcome && outcome.value !== outcomes[""][i]?.value) > 80);
+  assert.ok(count("older", (outcome, i) => outcome && !outcomes[""][i]) > 0, "a decision satisfies the rule manual");
+});
+
+test("overlaps that do not fit into a verdict are counted as in a node", LIMIT, async () => {
+  const module = rulesPlugin({ "/*": "own" });
+  const [base, older, newer] = [0, 1, 2].map((value) => JSON.stringify(members(600, value)));
+  const merges = ["", "older", "overlap"].map((config) => ({ base, older, newer, config }));
+  const got = await atDevice(module.toString("base64"), merges);
+  assertSameOutcomes(merges, got, outcomesAtNode(module, merges));
+  assert.deepEqual(got.map(({ overlaps, numOverlaps }) => overlaps.length < numOverlaps), [true, false, true]);
+});
+
+test("no call sees another's memory, however the module is given", async () => {
+  const bytes = rulesPlugin({ "/*": "own" }), large = "x".repeat(300_000);
+  for (const module of [bytes, new WebAssembly.Module(bytes)]) {
+    const handler = await loadHandler("shop", { module });
+    // The first place makes the memory grow.
+    const edit = editOf("count", {}, { a: large, b: 5, c: 5 }, { a: large, b: 6, c: 6 });
+    assert.deepEqual(parsed(handler.merge(edit)), { a: 1, b: 1, c: 1 });
+  }
+});
+
+test("a trap names its place, and the rules of one merge share a time limit", async (t) => {
+  const traps = [], onTrap = (error) => traps.push(error.message);
+  const handler = await loadHandler("shop", { module: rulesPlugin({ "/*": "own" }), onTrap });
+  assert.equal(handler.merge(editOf("trap", {}, { n: 1 }, { n: 2 })), undefined);
+  assert.equal(handler.merge(editOf("fail", {}, { n: 1 }, { n: 2 })), undefined);
+  let time = 0;
+  t.mock.method(performance, "now", () => time += 100);
+  assert.deepEqual(parsed(handler.merge(editOf("sum", {}, members(2, 1), members(2, 2)))), members(2, 3));
+  assert.equal(handler.merge(editOf("sum", {}, members(100, 1), members(100, 2))), undefined);
+  assert.match(traps.join("\n"), /^.*, in the rule for "\/\*", at "\/n"\nthe rules of one merge take over 2000 ms$/);
+});
+
+test("a plugin without its json-merge is refused", async () => {
+  await assert.rejects(loadHandler("shop", { module: unlinkedPlugin({ "/n": "own" }) }), /kvnode plugin build/);
+});
+
+test("a result is folded only if no rule has chosen a side by its age", async () => {
+  const module = rulesPlugin({ "/n": "own", "/text": "prose", "/notes/*": "prose", "/notes/own": "own" });
+  const handler = await loadHandler("shop", { module });
+  const numbers = [{ n: 10 }, { n: 110 }, { n: 7 }], texts = ["cat", "cat a", "cat b"];
+  const notes = texts.map((own) => ({ notes: { own } }));
+  for (const [mode, documents, want, overlaps, isFolded] of [
+    ["sum", numbers, { n: 107 }, [], true],
+    ["newer", numbers, { n: 7 }, ["/n"], false],
+    ["wrap", numbers, { n: [7] }, ["/n"], false], // it depends on json-merge's choice
+    ["", numbers, { n: 7 }, ["/n"], false],
+    ["overlap", numbers, { n: 110 }, ["/n"], false],
+    ["trap", texts.map((text) => ({ text })), { text: "cat a b" }, ["/text"], true],
+    ["trap", [[], ["a"], ["b"]], ["a", "b"], [], true],
+    ["", notes, { notes: { own: "cat a b" } }, ["/notes/own"], true],
+    ["overlap", notes, { notes: { own: "cat a" } }, ["/notes/own"], false],
+  ]) {
+    const edit = editOf(mode, ...documents), result = handler.overwrite(edit);
+    const got = [parsed(result.value), result.overlaps, handler.fold(edit) !== undefined];
+    assert.deepEqual([mode, ...got], [mode, want, overlaps, isFolded]);
+  }
+});
+
+/** Creates a table whose plugin adds up n, and a browser that counts its downloads. */
+async function setUp(name) {
+  await client.installPlugin(name, rulesPlugin({ "/n": "own", "/text": "prose", [`/${name}`]: "max" }));
+  const remote = await client.table(name).create({ documents: true, handler: name, handlerConfig: "sum" });
+  await remote.put("k", { n: 10, text: "cat" });
+  const browser = Object.assign(new Browser([node]), { numDownloads: 0, download: (send) => send() });
+  browser.intercept = (path, send) => {
+    if (!path.endsWith("/module")) return send();
+    browser.numDownloads++;
+    return browser.download(send);
+  };
+  return { remote, browser };
+}
+
+async function openTab(t, browser, name, options) {
+  const store = await browser.open({ tables: [name], ...options });
+  t.after(() => store.close());
+  return [store, store.table(name)];
+}
+
+/** Saves two edits of the same entry, and returns the number that is then shown. */
+async function saveTwice(table, first, second) {
+  const form = await table.get("k");
+  for (const change of [first, second]) await table.save(form, { ...form.json(), n: form.json().n + change });
+  return (await table.get("k")).json().n;
+}
+
+test("the plugin is downloaded once, serves after a reload offline, and follows the table", LIMIT, async (t) => {
+  const { remote, browser } = await setUp("kept"), [first] = await openTab(t, browser, "kept");
+  await until(() => first.handlers.has("kept"));
+  await first.close();
+  browser.goOffline();
+  const [store, table] = await openTab(t, browser, "kept");
+  assert.equal(await saveTwice(table, -3, -1), 6);
+  browser.isOffline = false;
+  await store.sync();
+  assert.deepEqual([(await remote.get("k")).json().n, browser.numDownloads, store.status().warnings], [6, 1, []]);
+
+  const { sha256 } = await client.installPlugin("kept", rulesPlugin({ "/n": "min" }));
+  await remote.setHandler(sha256);
+  await until(() => store.handlers.has(sha256));
+  await remote.put("k", { n: 20 });
+  await store.sync();
+  browser.goOffline();
+  assert.equal(await saveTwice(table, -3, -1), 17);
+  const stored = await store.database.transact("read", ({ records }) => records.range("h", "i"));
+  assert.deepEqual(stored.map(({ hash }) => hash), [sha256]);
+});
+
+test("a plugin that the page brings is not downloaded, and folds typing", LIMIT, async (t) => {
+  const time = Date.now();
+  t.mock.method(Date, "now", () => time); // on a busy machine, too, the write is fresh
+  const { remote, browser } = await setUp("given"), pushed = [], { intercept } = browser;
+  const handlers = { given: rulesPlugin({ "/n": "own", "/text": "prose", "/given": "max" }) };
+  const [store, table] = await openTab(t, browser, "given", { handlers });
+  await store.sync();
+  await until(() => store.handlers.has("given"));
+  const seen = await table.get("k");
+  await remote.put("k", { n: 110, text: "cat a" });
+  await store.sync();
+  browser.intercept = (path, send) => {
+    if (path === "/v1/push") pushed.push(store.status().pending[0].value.json());
+    return intercept(path, send);
+  };
+  await table.save(seen, { n: 7, text: "cat b" });
+  await store.sync();
+  const want = { n: 107, text: "cat a b" };
+  assert.deepEqual([pushed, (await remote.get("k")).json(), browser.numDownloads], [[want], want, 0]);
+});
+
+test("a download is repeated while the node lacks the module", LIMIT, async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const { browser } = await setUp("late");
+  const notReady = () => Response.json({ code: "not_ready", message: "not yet" }, { status: 503 });
+  browser.download = (send) => browser.numDownloads < 3 ? notReady() : send();
+  const [store] = await openTab(t, browser, "late");
+  await until(() => store.handlers.has("late"));
+  assert.deepEqual([browser.numDownloads, store.status().warnings], [3, []]);
+});
+
+for (const [name, answer] of Object.entries({
+  refused: () => Response.json({ code: "forbidden", message: "no right" }, { status: 403 }),
+  replaced: () => new Response(rulesPlugin({ "/n": "max" })),
+})) {
+  test(`if the download is ${name}, the cluster merges the saves`, LIMIT, async (t) => {
+    t.mock.method(console, "warn", () => {});
+    const { remote, browser } = await setUp(name);
+    browser.download = answer;
+    const [store, table] = await openTab(t, browser, name);
+    await until(() => store.status().warnings.length > 0);
+    browser.goOffline();
+    assert.equal(await saveTwice(table, -3, -1), 9);
+    browser.isOffline = false;
+    await store.sync();
+    assert.equal((await remote.get("k")).json().n, 6);
+    assert.deepEqual(store.status().warnings.map(({ code }) => code), ["handler_missing"]);
+    assert.ok(browser.numDownloads <= 3, "at the start, and once for each connection");
+  });
+}
