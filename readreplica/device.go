@@ -41,6 +41,15 @@ func (c *cores) Lost(ctx context.Context, addr string, r lost.Request) ([]lost.A
 	return push.Via(client).SendLost(ctx, r)
 }
 
+// Module implements device.Transport.
+func (c *cores) Module(ctx context.Context, addr, sha string) ([]byte, error) {
+	client, err := c.identifiedClient(&c.bulk, addr)
+	if err != nil {
+		return nil, err
+	}
+	return client.ExportPlugin(ctx, sha)
+}
+
 func markTooLarge(err error) error {
 	if errors.Is(err, rest.ErrRequestTooLarge) {
 		return reword.As(err.Error(), err, device.ErrPushTooLarge)

@@ -26,6 +26,10 @@ type Config struct {
 	// Merge, if not nil, runs a table's handler, so that the device can show the merge of a save. It reports false if it
 	// lacks the handler, or if that gives no value. The device makes one call at a time.
 	Merge func(table feed.Access, key string, sides queue.Sides) (value []byte, isMerged bool)
+	// Modules, if not nil, gets the handlers that the device downloads for Merge.
+	Modules ModuleStore
+	// OnNoModule, if not nil, is called after the first failed download of a table's handler.
+	OnNoModule func(table feed.Table, cause error)
 	// OnBlocked, if not nil, is called once when a write becomes blocked. It must not block.
 	OnBlocked func(kv.PendingWrite)
 	// OnRefused, if not nil, is called once in each outage that needs a person. It must not block.

@@ -31,6 +31,8 @@ type Transport interface {
 	PushPart(ctx context.Context, addr string, p push.Part) (received int, err error)
 	// Lost is push.Sender.SendLost.
 	Lost(ctx context.Context, addr string, r lost.Request) ([]lost.Answer, error)
+	// Module downloads the plugin that has a SHA-256, in hex.
+	Module(ctx context.Context, addr, sha string) ([]byte, error)
 }
 
 // Device holds the pending writes of a replica, and delivers them. It is safe for concurrent use.
@@ -158,6 +160,9 @@ func (d *Device) startWorkersLocked() {
 	d.workers.Go(func() { d.runSteps(ctx) })
 	d.workers.Go(func() { newPusher(d, d.transport).run(ctx) })
 	d.workers.Go(func() { d.runLostChecks(ctx) })
+	if d.cfg.Modules != nil {
+		d.workers.Go(func() { d.runModuleDownloads(ctx) })
+	}
 }
 
 func (d *Device) stopWorkersLocked() {

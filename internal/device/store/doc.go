@@ -5,6 +5,7 @@
 //	queue/        the pending writes of each user (package disk)
 //	copy/         the copy of the cluster's tables (package disk)
 //	copy.old/     a damaged copy that is being deleted
+//	plugins/      the downloaded handlers of those tables
 //	*/COMMITS     the number of that store's last commit, which reveals a shortened log
 //	ballast       32 MiB that are released for a start on a full disk (on Linux)
 //	store/DEVICE  the format of the directory. It is written once the queue exists
@@ -29,5 +30,5 @@
 //
 // dir.go has the life cycle, marker.go tells a device's directory from a node's, records.go has
 // one store, and adapters.go the interfaces through which the device uses them. commit_count.go,
-// issuer.go and ballast.go explain their files, and logins.go the records of several users.
+// issuer.go, modules.go and ballast.go explain their files, and logins.go the records of several users.
 package store

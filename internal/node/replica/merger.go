@@ -4,29 +4,57 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"log/slog"
 
+	"github.com/kvnode/kvnode/internal/device"
 	"github.com/kvnode/kvnode/internal/device/queue"
+	"github.com/kvnode/kvnode/internal/device/store"
 	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/handlers"
+	"github.com/kvnode/kvnode/internal/pluginlimits"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/builtin"
 )
 
-// merger runs the built-in handlers for a device. It compiles each module on first use, so a device whose clients
-// never save an older entry pays nothing. It is not safe for concurrent use.
+// merger runs a device's handlers, both the built-in ones and those that it has downloaded. It compiles each module on
+// first use, so a device whose clients never save an older entry pays nothing. Its method merge is not safe for
+// concurrent use.
 type merger struct {
 	log  *slog.Logger
+	dir  *store.Dir
 	host *plugins.Host
 	// modules has the compiled ones by their SHA-256.
-	modules map[string]*plugins.Module
+	modules map[string]compiledModule
+}
+
+var _ device.ModuleStore = (*merger)(nil)
+
+// compiledModule has no module if this release cannot load it, such as one that was built for a later release.
+type compiledModule struct {
+	module       *plugins.Module
+	isDownloaded bool
+}
+
+// LacksModule implements device.ModuleStore.
+func (m *merger) LacksModule(table feed.Access) bool {
+	_, isBuiltin := builtin.Find(table.Handler)
+	return !isBuiltin && !m.dir.HasModule(table.HandlerSHA256)
+}
+
+// SaveModule implements device.ModuleStore.
+func (m *merger) SaveModule(sha string, module []byte, inUse []string) error {
+	return m.dir.SaveModule(sha, module, inUse)
+}
+
+func (m *merger) logNoModule(table feed.Table, cause error) {
+	m.log.Warn("cannot download a handler, so the device shows saved values until the cluster has merged them",
+		"table", table.Name, "handler", table.Access.Handler, "error", cause.Error())
 }
 
 // merge implements device.Config.Merge.
 func (m *merger) merge(table feed.Access, key string, sides queue.Sides) (value []byte, isMerged bool) {
-	code, sha := builtinModule(table)
-	if code == nil {
-		return nil, false
-	}
 	// Only the cluster knows the real times and origins.
 	in := plugins.Input{
 		Key: []byte(key), New: sides.IsNew, Config: []byte(table.HandlerConfig),
@@ -35,7 +63,7 @@ func (m *merger) merge(table feed.Access, key string, sides queue.Sides) (value 
 	if !sides.IsNew {
 		in.Base = &plugins.Version{Value: sides.Base}
 	}
-	verdict, err := m.resolve(code, sha, in)
+	verdict, err := m.resolve(table, in)
 	if err != nil {
 		m.log.Warn("cannot merge a save, so the device shows the saved value", "handler", table.Handler, "error", err.Error())
 		return nil, false
@@ -71,22 +99,57 @@ func moduleOf(h builtin.Handler) (code []byte, sha string) {
 	return code, hex.EncodeToString(sum[:])
 }
 
-// resolve needs no context, because fuel bounds a call.
-func (m *merger) resolve(code []byte, sha string, in plugins.Input) (plugins.Verdict, error) {
+// resolve keeps both sides if the device lacks the handler. It needs no context, because fuel bounds a call.
+func (m *merger) resolve(table feed.Access, in plugins.Input) (plugins.Verdict, error) {
+	code, sha := builtinModule(table)
+	if code == nil {
+		sha = table.HandlerSHA256
+	}
+	if _, isKnown := m.modules[sha]; !isKnown {
+		if err := m.compile(sha, code); err != nil {
+			return plugins.Verdict{}, err
+		}
+	}
+	module := m.modules[sha].module
+	if module == nil {
+		return plugins.Verdict{Kind: plugins.Keep}, nil
+	}
+	return module.Resolve(context.Background(), in)
+}
+
+// compile adds a built-in module to m.modules or, if code is nil, a downloaded one that the directory has.
+func (m *merger) compile(sha string, code []byte) (err error) {
+	isDownloaded := code == nil
+	if isDownloaded {
+		if code, err = m.dir.Module(sha); code == nil {
+			return err
+		}
+	}
 	if m.host == nil {
-		host, err := plugins.NewHost(plugins.Config{Workers: 1})
-		if err != nil {
-			return plugins.Verdict{}, err
+		if m.host, err = plugins.NewHost(plugins.Config{Workers: 1}); err != nil {
+			return err
 		}
-		m.host, m.modules = host, map[string]*plugins.Module{}
+		m.modules = map[string]compiledModule{}
 	}
-	if m.modules[sha] == nil {
-		limits := plugins.Limits{FuelPerByte: plugins.DefaultFuelPerByte, MemoryPerByte: plugins.DefaultMemoryPerByte}
-		module, err := m.host.Load(context.Background(), code, limits)
-		if err != nil {
-			return plugins.Verdict{}, err
+	m.closeReplaced()
+	// The limits of the installation are not known here, so those that the module declares apply.
+	limits := pluginlimits.Of(code).Limits.Installed(kv.Limits{Reset: kv.ResetStrict}, pluginlimits.Defaults())
+	module, err := m.host.Load(context.Background(), code, handlers.HostLimits(limits))
+	if !errors.Is(err, plugins.ErrHost) { // any other error would only recur
+		m.modules[sha] = compiledModule{module: module, isDownloaded: isDownloaded}
+	}
+	return err
+}
+
+// closeReplaced frees the downloaded modules that no table runs any more.
+func (m *merger) closeReplaced() {
+	for sha, c := range m.modules {
+		if !c.isDownloaded || m.dir.HasModule(sha) {
+			continue
 		}
-		m.modules[sha] = module
+		delete(m.modules, sha)
+		if c.module != nil {
+			_ = c.module.Close(context.Background()) // nobody could act on an error
+		}
 	}
-	return m.modules[sha].Resolve(context.Background(), in)
 }
