@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Upgrades a web application: its three nodes, which have end users and a schema, and its pages, which have pending writes in the
 # release's IndexedDB database. browser.test.js has the steps, and spaces.test.js has those for spaces, which need 0.3.0.
+# In rules.test.js, a page and a device of the release meet a plugin with rules of its own.
 #
 # Usage: scripts/upgrade/browser.sh [COMMIT]     0.2.0 or later; the release in testdata/released/COMMIT by default
 # KVNODE names today's binary; by default it is built. CHROMIUM names the browser.
@@ -33,4 +34,5 @@ pack . today
 export WORK
 run_tests scripts/upgrade/browser.test.js
 since 0.3.0 run_tests scripts/upgrade/spaces.test.js
+since 0.3.0 run_tests scripts/upgrade/rules.test.js
 ok "a web application is upgraded from $RELEASED"

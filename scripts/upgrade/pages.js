@@ -28,7 +28,7 @@ export const blocked = () => store.status().blocked.map(({ key, reason }) => [ke
 export const pending = () => store.status().pending.map(({ id, key, reason, base, value }) =>
   ({ id, key, reason, base: base.json(), value: value.json() }));
 
-export async function openStore(version, url, user) {
+export async function openStore(version, url, user, handlers) {
   const { open } = await import(`/package/${version}/src/offline/index.js`);
   const token = async () => (await fetch(`/token/${user}`)).text();
   globalThis.requests = [];
@@ -36,7 +36,7 @@ export async function openStore(version, url, user) {
     globalThis.requests.push(String(target));
     return fetch(target, options);
   };
-  globalThis.store = await open({ url, user, token, tables: ["docs"], fetch: recordingFetch });
+  globalThis.store = await open({ url, user, token, tables: ["docs"], handlers, fetch: recordingFetch });
   globalThis.docs = store.table("docs");
 }
 
