@@ -253,6 +253,9 @@ func (sh *sharedState) info(t *table) TableInfo {
 	if t.keepsHistory() {
 		out.History = sh.history.Info(sh.store.historyID(t))
 	}
+	if out.Active != nil {
+		out.Active.HasRules = sh.loader.sectionsOf(out.Active.SHA256).hasRules
+	}
 	t.describeIndexes(&out)
 	return out
 }

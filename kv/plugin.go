@@ -30,6 +30,9 @@ type Handler struct {
 	Merge MergeMode `json:"merge,omitempty"`
 	// Config is the handler configuration, a text that the module gets with every conflict.
 	Config string `json:"config,omitempty"`
+	// HasRules reports that the module has rules of its own on top of json-merge. It is set only for a table's active
+	// handler, once the node has the module.
+	HasRules bool `json:"has_rules,omitempty"`
 }
 
 // MaxHandlerConfigBytes limits a handler configuration.

@@ -1147,6 +1147,9 @@ paths:
     get:
       operationId: exportPlugin
       summary: Download an installed module; if several have the name, the newest
+      description: |
+        It needs the right to read all tables. The exception is the SHA-256 of a handler with rules of its own, which
+        whoever may read some keys of its table can download, including end users.
       responses:
         "200":
           description: The module, as it was installed
@@ -3252,6 +3255,7 @@ components:
         reason: {type: string, description: Why it is disabled}
         merge: {type: string, enum: [three-way, siblings, whole], description: "The table's merge mode. Nodes of earlier releases omit it, which means siblings."}
         config: {type: string, description: The handler configuration}
+        has_rules: {type: boolean, description: The table's active handler has rules of its own on top of json-merge}
     Check:
       type: object
       description: The report of `kvnode plugin check`, at most 16 KiB

@@ -16,7 +16,7 @@
 //
 // A second goroutine sends one push at a time to the core that the follower has chosen (pusher.go).
 // A third asks that core which of the copy's former entries the cluster has lost (lost.go).
-// A fourth downloads the handlers that are not built in (modules.go).
+// A fourth downloads the plugins with rules of their own (modules.go).
 //
 // Requests that cannot be queued go to the core, after the pending writes of their keys (forward.go).
 // Its contexts differ from those of the cores, so that a retry counts once (contexts.go).

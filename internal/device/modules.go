@@ -1,6 +1,6 @@
 package device
 
-// A device downloads the handlers that are not built in as soon as its tables name them, because it needs them when it
+// A device downloads the plugins with rules of their own as soon as its tables name them, because it needs them when it
 // is offline. Without one it only shows a saved value in place of the merge, so a failure holds up nothing else.
 
 import (
@@ -17,7 +17,7 @@ import (
 
 const (
 	moduleCheckInterval = time.Second
-	// maxModulePause is long, because a login that lacks the right to download gets the same answer each time.
+	// maxModulePause is long, because a proxy that does not allow the download gives the same answer each time.
 	maxModulePause = time.Hour
 	moduleTimeout  = 10 * time.Minute
 )
@@ -26,8 +26,8 @@ var errOtherModule = errors.New("the downloaded module is not the one that the t
 
 // ModuleStore keeps the modules of a device's handlers, by their SHA-256 in hex.
 type ModuleStore interface {
-	// LacksModule reports whether a table's handler has to be downloaded.
-	LacksModule(table feed.Access) bool
+	// HasModule reports whether a module is stored.
+	HasModule(sha string) bool
 	// SaveModule stores a module, and deletes those that are not in use.
 	SaveModule(sha string, module []byte, inUse []string) error
 }
@@ -47,7 +47,7 @@ func (d *Device) runModuleDownloads(ctx context.Context) {
 			continue
 		}
 		for _, t := range s.Tables() {
-			if t.Access.HandlerSHA256 != "" && d.cfg.Modules.LacksModule(t.Access) {
+			if t.Access.HandlerHasRules && !d.cfg.Modules.HasModule(t.Access.HandlerSHA256) {
 				d.maybeDownloadModule(ctx, s, t, failures)
 			}
 		}

@@ -46,6 +46,8 @@ type Access struct {
 	// HandlerSHA256 identifies the handler's module, in hex. A browser sends the result of its own merge only if it has
 	// that module. It is empty while the handler is disabled.
 	HandlerSHA256 string `json:"handler_sha256,omitempty"`
+	// HandlerHasRules says that this module has rules of its own, and that the device may download it.
+	HandlerHasRules bool `json:"handler_has_rules,omitempty"`
 	// Spaces is the version of the user's memberships, in decimal. It is set only for the tables of the user's spaces.
 	Spaces string `json:"spaces,omitempty"`
 	// SpacesEpoch changes when the table of members is restored or created again, which ends rights without a removal.
@@ -61,7 +63,8 @@ type Access struct {
 func (a Access) Equal(other Access) bool {
 	return a.Read.Equal(other.Read) && a.Write.Equal(other.Write) && a.AllowsOfflineWrites == other.AllowsOfflineWrites &&
 		a.IsRestored == other.IsRestored && a.SendTime == other.SendTime && a.Spaces == other.Spaces && a.SpacesEpoch == other.SpacesEpoch &&
-		a.Handler == other.Handler && a.HandlerConfig == other.HandlerConfig && a.HandlerSHA256 == other.HandlerSHA256 && a.SpacesPaused == other.SpacesPaused
+		a.Handler == other.Handler && a.HandlerConfig == other.HandlerConfig && a.HandlerSHA256 == other.HandlerSHA256 &&
+		a.HandlerHasRules == other.HandlerHasRules && a.SpacesPaused == other.SpacesPaused
 }
 
 // isOfDevice reports whether the sync needs DeviceVersion.

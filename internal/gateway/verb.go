@@ -133,7 +133,7 @@ func (v Verb) Right(tables ...string) access.Right { return v.admit(v.rightOfUse
 func (v Verb) IsForEndUsers() bool {
 	return slices.Contains([]Verb{
 		Get, GetMany, Match, Scan, Count, Watch, OpenConflicts, Put, Delete, Tables, Table, Conflicts, Conflict, Resolve, Feed, Push,
-		History, Undo, Spaces,
+		History, Undo, Spaces, ExportPlugin,
 	}, v)
 }
 
@@ -164,13 +164,13 @@ func (v Verb) rightOfUsers(tables []string) access.Right {
 		return private.Of(access.Everywhere(access.Admin)).OrAnyEndUser()
 	case BeginSession, UseSession:
 		return access.OnAny(access.Read)
-	case ExportPlugin, HandlerLog, ContentStatus:
-		// No module, chunk, or line that a handler prints belongs to one table.
+	case HandlerLog, ContentStatus:
+		// No chunk, or line that a handler prints belongs to one table.
 		return access.Everywhere(access.Read)
 	case Restore, InstallPlugin, ReplayModule, RemovePlugin, Forget, SetVoters, Recover, Adopt, AcceptCluster:
 		// A backup contains modules, so restoring one installs code. ReplayModule runs uploaded code.
 		return access.Everywhere(access.Admin)
-	case Txn, Push, Tables, Plugins, Plugin, Conflicts, Conflict, Resolve, Replay, Status, Members, ReadReplicas, Sites, Voters:
+	case Txn, Push, Tables, Plugins, Plugin, ExportPlugin, Conflicts, Conflict, Resolve, Replay, Status, Members, ReadReplicas, Sites, Voters:
 		return access.AnyUser()
 	}
 	return access.Right{}

@@ -364,14 +364,6 @@ func (v View) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOp
 	return v.gateway.store.Restore(ctx, r, opts...)
 }
 
-// ExportPlugin implements [kv.PluginExporter].
-func (v View) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) {
-	if err := v.check(ExportPlugin); err != nil {
-		return nil, err
-	}
-	return v.gateway.store.ExportPlugin(ctx, plugin)
-}
-
 // InstallPlugin implements [kv.Store].
 func (v View) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
 	if err := v.check(InstallPlugin); err != nil {

@@ -16,7 +16,7 @@ func (v View) History(ctx context.Context, table, key string, q kv.HistoryQuery)
 	if err := v.checkKeys(ctx, History, table, key); err != nil {
 		return page, err
 	}
-	err = v.readHistory(ctx, func() (spent time.Duration, err error) {
+	err = v.readInTurn(ctx, func() (spent time.Duration, err error) {
 		page, err = v.gateway.store.History(ctx, table, key, q)
 		for _, e := range page.Edits {
 			spent += timePerEdit
@@ -34,7 +34,7 @@ func (v View) Revision(ctx context.Context, table, key, id string) (r kv.Revisio
 	if err := v.checkKeys(ctx, History, table, key); err != nil {
 		return r, err
 	}
-	err = v.readHistory(ctx, func() (_ time.Duration, err error) {
+	err = v.readInTurn(ctx, func() (_ time.Duration, err error) {
 		r, err = v.gateway.store.Revision(ctx, table, key, id)
 		return time.Duration(len(r.Base)+len(r.Value)) * timePerByte, err
 	})
@@ -46,7 +46,7 @@ func (v View) Trash(ctx context.Context, table string, q kv.TrashQuery) (page kv
 	if err := v.checkQuery(ctx, History, table, kv.Query{Prefix: q.Prefix}); err != nil {
 		return page, err
 	}
-	err = v.readHistory(ctx, func() (_ time.Duration, err error) {
+	err = v.readInTurn(ctx, func() (_ time.Duration, err error) {
 		const rowsPerKey = 4
 		page, err = v.gateway.store.Trash(ctx, table, q)
 		return time.Duration(len(page.Keys)) * rowsPerKey * timePerEdit, err
@@ -54,8 +54,8 @@ func (v View) Trash(ctx context.Context, table string, q kv.TrashQuery) (page kv
 	return page, err
 }
 
-// readHistory runs an end user's reads one at a time, and charges for them.
-func (v View) readHistory(ctx context.Context, read func() (spent time.Duration, _ error)) error {
+// readInTurn runs an end user's reads one at a time, and charges for them.
+func (v View) readInTurn(ctx context.Context, read func() (spent time.Duration, _ error)) error {
 	if !v.user.IsEndUser() {
 		_, err := read()
 		return err

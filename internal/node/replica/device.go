@@ -78,7 +78,7 @@ func (r *Process) openClient(cfg readreplica.Config) (*readreplica.Replica, erro
 	device.Attach(&cfg, device.Config{
 		Queue: r.dir.QueueStore(), Copy: r.dir.CopyStorage(), Logins: r.dir, Issuer: r.dir.Issuer, MaxPendingBytes: r.cfg.PendingBytes,
 		OnBlocked: logBlocked, OnRefused: logRefused, Merge: r.merger.merge, Prefixes: r.cfg.Prefixes,
-		Modules: &r.merger, OnNoModule: r.merger.logNoModule,
+		Modules: r.dir, OnNoModule: r.merger.logNoModule,
 	})
 	client, err := readreplica.Open(cfg)
 	switch {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/kvnode/kvnode/internal/device"
 	"github.com/kvnode/kvnode/internal/device/queue"
 	"github.com/kvnode/kvnode/internal/device/store"
 	"github.com/kvnode/kvnode/internal/feed"
@@ -29,23 +28,10 @@ type merger struct {
 	modules map[string]compiledModule
 }
 
-var _ device.ModuleStore = (*merger)(nil)
-
 // compiledModule has no module if this release cannot load it, such as one that was built for a later release.
 type compiledModule struct {
 	module       *plugins.Module
 	isDownloaded bool
-}
-
-// LacksModule implements device.ModuleStore.
-func (m *merger) LacksModule(table feed.Access) bool {
-	_, isBuiltin := builtin.Find(table.Handler)
-	return !isBuiltin && !m.dir.HasModule(table.HandlerSHA256)
-}
-
-// SaveModule implements device.ModuleStore.
-func (m *merger) SaveModule(sha string, module []byte, inUse []string) error {
-	return m.dir.SaveModule(sha, module, inUse)
 }
 
 func (m *merger) logNoModule(table feed.Table, cause error) {

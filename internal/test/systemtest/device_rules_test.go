@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/test/rulesplugin"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -95,4 +96,21 @@ func TestADeviceThatCannotDownloadAPluginLeavesTheMergeToTheCluster(t *testing.T
 	require.NoError(t, d.deliverTo(n))
 	awaitStock(t, "tea", 6, n, d)
 	require.Equal(t, 1, strings.Count(logged(), "cannot download a handler"))
+}
+
+func TestAnEndUserDownloadsOnlyTheRulesOfATableThatTheyMayRead(t *testing.T) {
+	t.Parallel()
+	ctx, app := testContext(t), newSharingApp(t, "")
+	n := open(t, app.config("a"))
+	createStock(t, n)
+	eve, whole := app.as("eve", n), must(n.Table(ctx, "stock")).Active.SHA256
+	require.ErrorIs(t, errOf(eve.ExportPlugin(ctx, whole)), access.ErrForbidden)
+
+	sha := activateRules(t, n, `{"/n":"own"}`)
+	require.Equal(t, rulesplugin.Module(`{"/n":"own"}`), must(eve.ExportPlugin(ctx, sha)))
+	require.ErrorIs(t, errOf(eve.ExportPlugin(ctx, "shop")), access.ErrForbidden, "the name may mean a later version")
+
+	must(n.CreateTable(ctx, "payroll", kv.TableOptions{Handler: "shop"}))
+	must(n.Rollback(ctx, "stock"))
+	require.ErrorIs(t, errOf(eve.ExportPlugin(ctx, sha)), access.ErrForbidden)
 }

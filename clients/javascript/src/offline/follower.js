@@ -510,6 +510,7 @@ function describe({ access = {}, storage, schema, ttl, handler, accept_old_write
     isOnDisk: ["disk", "disc"].includes(storage),
     handler: String(access.handler ?? handler),
     handlerHash: IS_FOLDING_ENABLED ? String(access.handler_sha256 ?? "") : "",
+    ...access.handler_has_rules ? { handlerHasRules: true } : {},
     config: String(access.handler_config ?? ""),
   };
 }

@@ -1,4 +1,4 @@
-// Gets a table's own handler from the cluster. The module is kept in the database under its SHA-256, so that it is
+// Gets a plugin with rules from the cluster. The module is kept in the database under its SHA-256, so that it is
 // downloaded once, and is there when the page is next loaded without a network.
 
 import { END } from "./database.js";

@@ -64,7 +64,7 @@ const OTHER_METADATA = { times: [1600000000000n << 16n, 1700000000000n << 16n], 
  * Reports whether a handler ships with this package.
  * @param {string} name
  */
-export function isPacked(name) {
+function isPacked(name) {
   return Object.hasOwn(PACKED_HANDLERS, name);
 }
 

@@ -9,7 +9,7 @@ import { Presence } from "./editing/presence.js";
 import { plainEntry, savedEntry } from "./entries.js";
 import { forwarderOf } from "./forward.js";
 import { moduleOf } from "./handler-download.js";
-import { isPacked, loadHandler } from "./handler.js";
+import { loadHandler } from "./handler.js";
 import { isOwner } from "./identity.js";
 import { LostList } from "./lost.js";
 import { addPrefixes, areSame, fromPrefix, isCopied, removePrefix, spanOf, toPrefix } from "./prefixes.js";
@@ -446,11 +446,11 @@ export class DeviceStore {
 
   /**
    * Returns the hash of a handler that has to come from the cluster, and the name of any other.
-   * @param {{handler: string, handlerHash: string}} table
+   * @param {{handler: string, handlerHash: string, handlerHasRules?: boolean}} table
    */
-  #handlerID({ handler, handlerHash }) {
-    const isAtHand = handler === "lww" || isPacked(handler) || this.#options.handlers?.[handler];
-    return isAtHand ? handler : handlerHash || handler;
+  #handlerID({ handler, handlerHash, handlerHasRules }) {
+    const isDownloaded = handlerHasRules && handlerHash && !this.#options.handlers?.[handler];
+    return isDownloaded ? handlerHash : handler;
   }
 
   /**

@@ -15,7 +15,7 @@
  * @property {string | (() => string | Promise<string>)} [token] A function is called for each request. If it throws, the
  *   error is "unauthenticated", but "unreachable" for the TypeError of a fetch without a network.
  * @property {Record<string, string | URL | BufferSource | WebAssembly.Module>} [handlers] The modules of your own
- *   handlers, by their names in the cluster. Others are downloaded from it, if the user has the right to.
+ *   handlers, by their names in the cluster. json-merge, text-merge and plugins with rules need none.
  * @property {number} [maxPendingBytes] The size of the pending writes beyond which a write fails; 64 MiB by default.
  * @property {number} [maxUploadBytes] The same for pending attachments; 128 MiB by default.
  * @property {number} [maxCacheBytes] The size of the cache of attachments; 128 MiB by default.
