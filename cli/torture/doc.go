@@ -24,6 +24,7 @@
 // After the episodes, a device and then its core are killed at each step of a push (devices_push.go).
 //
 // A run with forms has a workload of its own (forms.go). Package formcheck verifies that the newer change of a field wins.
+// The documents can be a shop's orders, which a plugin with rules of its own merges (forms_orders.go).
 //
 // A run on eventual tables on disk can include a content table (content.go), whose bytes and chunk
 // files package contentcheck verifies. After each checkpoint, one node then has bits of its chunks

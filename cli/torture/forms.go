@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/bus"
+	"github.com/kvnode/kvnode/cli/internal/formoptions"
 	"github.com/kvnode/kvnode/cli/torture/internal/editcheck"
 	"github.com/kvnode/kvnode/cli/torture/internal/formcheck"
 	"github.com/kvnode/kvnode/internal/util/wait"
@@ -57,6 +59,7 @@ type form struct {
 // formWorkload belongs to the goroutine that runs the episodes.
 type formWorkload struct {
 	run     *run
+	options formoptions.Options
 	rand    *rand.Rand
 	history *formcheck.History
 	keys    []string
@@ -65,6 +68,8 @@ type formWorkload struct {
 	shown    map[form]editcheck.Answer
 	lastForm map[string]form
 	savedAt  map[string]time.Time
+	// counts has the figures that the history lacks.
+	counts map[string]int
 }
 
 func (o Options) checkForms() error {
@@ -80,7 +85,7 @@ func (r *run) tortureForms(ctx context.Context) error {
 		return err
 	}
 	w := &formWorkload{
-		run: r, rand: rand.New(rand.NewPCG(r.o.Seed, 0)),
+		run: r, options: formoptions.From(ctx), rand: rand.New(rand.NewPCG(r.o.Seed, 0)), counts: map[string]int{},
 		shown: map[form]editcheck.Answer{}, lastForm: map[string]form{}, savedAt: map[string]time.Time{},
 	}
 	browserLinks := bus.NewLinks()
@@ -94,6 +99,7 @@ func (r *run) tortureForms(ctx context.Context) error {
 
 	r.edits.expectSuccess(ctx, w.playEpisodes(ctx))
 	r.report.Forms = w.history.Counts()
+	maps.Copy(r.report.Forms, w.counts)
 	if ctx.Err() != nil {
 		return fmt.Errorf("interrupted: %w", context.Cause(ctx))
 	}
@@ -101,20 +107,42 @@ func (r *run) tortureForms(ctx context.Context) error {
 }
 
 func (w *formWorkload) createDocuments(ctx context.Context) error {
+	initial, newHistory := formcheck.Initial, formcheck.NewHistory
+	if w.options.Orders {
+		initial, newHistory = formcheck.InitialOrder, formcheck.NewOrderHistory
+	}
 	var documents []kv.KV
 	for i := range numFormDocuments {
 		w.keys = append(w.keys, "d"+strconv.Itoa(i))
-		documents = append(documents, kv.KV{Key: w.keys[i], Value: []byte(formcheck.Initial)})
+		documents = append(documents, kv.KV{Key: w.keys[i], Value: []byte(initial)})
 	}
-	w.history = formcheck.NewHistory(w.keys)
-	api := w.run.cluster.nodes[0].api()
-	if _, err := api.CreateTable(ctx, formcheck.Table, kv.TableOptions{Documents: true, HandlerConfig: new(formcheck.Rules)}); err != nil {
-		return fmt.Errorf("create table %s: %w", formcheck.Table, err)
+	w.history = newHistory(w.keys)
+	if err := w.createTable(ctx); err != nil {
+		return err
 	}
-	if _, err := api.Put(ctx, formcheck.Table, documents); err != nil {
+	if _, err := w.run.cluster.nodes[0].api().Put(ctx, formcheck.Table, documents); err != nil {
 		return fmt.Errorf("create the documents: %w", err)
 	}
 	return nil
+}
+
+func (w *formWorkload) createTable(ctx context.Context) error {
+	options := kv.TableOptions{Documents: true}
+	switch {
+	case w.options.Plugin != nil:
+		// The plugin has all the rules.
+	case w.options.Orders:
+		options.HandlerConfig = new(formcheck.BuiltInOrderRules)
+	default:
+		options.HandlerConfig = new(formcheck.Rules)
+	}
+	if _, err := w.run.cluster.nodes[0].api().CreateTable(ctx, formcheck.Table, options); err != nil {
+		return fmt.Errorf("create table %s: %w", formcheck.Table, err)
+	}
+	if w.options.Plugin == nil {
+		return nil
+	}
+	return w.activateShop(ctx)
 }
 
 func (w *formWorkload) openClients(ctx context.Context, browserLinks *bus.Links) error {
@@ -130,9 +158,9 @@ func (w *formWorkload) openClients(ctx context.Context, browserLinks *bus.Links)
 	if err != nil {
 		return fmt.Errorf("proxy for the browser: %w", err)
 	}
-	browser, err := formcheck.StartBrowser(ctx, filepath.Join(w.run.o.Logs, browserName), via, w.run.log)
+	browser, err := formcheck.StartBrowser(ctx, w.options.Browser, filepath.Join(w.run.o.Logs, browserName), via, w.run.log)
 	if err != nil {
-		return fmt.Errorf("%w: the browser's store needs Node.js 20 or later: %w", ErrOptions, err)
+		return fmt.Errorf("%w: the browser's store needs Node.js 20 or later, and torture.log has its errors: %w", ErrOptions, err)
 	}
 	w.clients = append(w.clients, &formClient{name: browserName, editor: browser, links: browserLinks})
 	return nil
@@ -154,6 +182,11 @@ func (w *formWorkload) playEpisodes(ctx context.Context) error {
 		if !r.hasNextEpisode() {
 			return w.history.CheckTotals()
 		}
+		if w.options.Orders && r.report.Episodes > 0 {
+			if err := w.reopenOrders(ctx); err != nil {
+				return err
+			}
+		}
 		r.report.Episodes++
 		if err := w.playEpisode(ctx); err != nil {
 			return err
@@ -166,6 +199,12 @@ func (w *formWorkload) playEpisode(ctx context.Context) error {
 	w.run.setActivity("save forms")
 	numNodes := w.run.o.Nodes
 	cutNode := w.rand.IntN(2 * numNodes) // in half of the episodes, there is no such node
+	if w.run.report.Episodes == 1 {
+		cutNode %= numNodes // so that even the shortest run has a network split
+	}
+	if cutNode < numNodes {
+		w.counts["network splits"]++
+	}
 	for i, c := range w.clients {
 		c.offlineFrom, c.offlineTo = -1, -1
 		if i >= numNodes || i == cutNode {
@@ -202,8 +241,8 @@ func (w *formWorkload) setLinks(round int) {
 }
 
 // save lets somebody change a document.
-func (w *formWorkload) save(ctx context.Context, key string, round int) (err error) {
-	wait.Sleep(ctx, time.Until(w.savedAt[key].Add(minSaveGap)))
+func (w *formWorkload) save(ctx context.Context, key string, round int) error {
+	w.awaitSaveGap(ctx, key)
 	f, hasLast := w.lastForm[key]
 	if !hasLast || w.rand.Float64() >= sameFormChance {
 		f = form{w.clients[w.rand.IntN(len(w.clients))], key, w.rand.IntN(formsPerDocument)}
@@ -211,8 +250,20 @@ func (w *formWorkload) save(ctx context.Context, key string, round int) (err err
 			delete(w.shown, f)
 		}
 	}
-	c := f.client
-	by := formcheck.Author{Name: fmt.Sprintf("%s, form %d,", c.name, f.number), IsBrowser: c.name == browserName, IsOffline: c.isOfflineIn(round)}
+	w.lastForm[key] = f
+	return w.saveForm(ctx, f, f.client.isOfflineIn(round), func(shown string, by formcheck.Author) (string, error) {
+		return w.history.Edit(key, shown, by, w.rand)
+	})
+}
+
+func (w *formWorkload) awaitSaveGap(ctx context.Context, key string) {
+	wait.Sleep(ctx, time.Until(w.savedAt[key].Add(minSaveGap)))
+}
+
+// saveForm opens a form unless it is open, saves an edit of what it shows, and checks the answer.
+func (w *formWorkload) saveForm(ctx context.Context, f form, isOffline bool, edit func(string, formcheck.Author) (string, error)) (err error) {
+	c, key := f.client, f.key
+	by := formcheck.Author{Name: fmt.Sprintf("%s, form %d,", c.name, f.number), IsBrowser: c.name == browserName, IsOffline: isOffline}
 	shown, isOpen := w.shown[f]
 	if !isOpen {
 		by.Name += " reads and"
@@ -221,13 +272,27 @@ func (w *formWorkload) save(ctx context.Context, key string, round int) (err err
 		}
 	}
 	by.Time = time.Now()
-	value, err := w.history.Edit(key, shown.Value, by, w.rand)
+	value, err := edit(shown.Value, by)
 	if err != nil {
 		return fmt.Errorf("%s, key %s: %w", c.name, key, err)
 	}
-	w.shown[f], err = c.call(ctx, editcheck.Edit{Action: editcheck.Save, Key: key, Entry: shown.Entry, Value: value})
-	w.lastForm[key], w.savedAt[key] = f, time.Now()
-	return err
+	answer, err := c.call(ctx, editcheck.Edit{Action: editcheck.Save, Key: key, Entry: shown.Entry, Value: value})
+	if err != nil {
+		return err
+	}
+	w.shown[f] = answer
+	w.savedAt[key] = time.Now()
+	if by.IsBrowser {
+		w.counts["saves by the browser's store in "+c.editor.Language()]++
+	}
+	w.fail(w.history.CheckAnswer(key, answer.Value))
+	return nil
+}
+
+func (w *formWorkload) fail(violations []string) {
+	for _, violation := range violations {
+		w.run.ledger.Fail("%s", violation)
+	}
 }
 
 // call carries out an action. It must succeed even offline, because a form stays with its node or device.
@@ -240,8 +305,8 @@ func (c *formClient) call(ctx context.Context, e editcheck.Edit) (editcheck.Answ
 	case err != nil:
 	case answer.Outcome != editcheck.Acknowledged:
 		err = errors.New(answer.Message)
-	case answer.State == kv.Failed:
-		err = errors.New("the key is failed")
+	case slices.Contains([]kv.State{kv.Failed, kv.Quarantined, kv.Disabled, kv.Unavailable}, answer.State):
+		err = fmt.Errorf("the key is %s", answer.State)
 	default:
 		return answer, nil
 	}
@@ -269,9 +334,7 @@ func (w *formWorkload) checkpoint(ctx context.Context) error {
 		}) {
 			return err
 		}
-		for _, violation := range w.history.Check(key, value) {
-			w.run.ledger.Fail("%s", violation)
-		}
+		w.fail(w.history.Check(key, value))
 	}
 	return nil
 }

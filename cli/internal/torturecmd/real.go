@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/cli/internal/formoptions"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/torture"
 	"github.com/kvnode/kvnode/kv"
@@ -24,6 +25,10 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 	}
 	if c.Bool("trace") {
 		return shell.Usagef("--trace only applies to a simulated history: omit --real; the logs of real nodes are kept after a violation")
+	}
+	forms, err := formOptionsOf(c)
+	if err != nil {
+		return err
 	}
 	program, err := os.Executable()
 	if err != nil {
@@ -51,9 +56,21 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 			bar.Update(part, fmt.Sprintf("%s, %d violations; %s", done, p.Violations, p.Doing))
 		},
 	}
-	report, err := torture.Run(c.Context, o)
+	report, err := torture.Run(formoptions.With(c.Context, forms), o)
 	bar.Stop()
 	return sh.showRealResult(c, report, logs, err)
+}
+
+// formOptionsOf returns the options in --shop and --browser.
+func formOptionsOf(c *cli.Context) (o formoptions.Options, err error) {
+	o = formoptions.Options{Orders: c.IsSet("shop"), Browser: c.String("browser")}
+	if !o.Orders || c.String("shop") == "json-merge" {
+		return o, nil
+	}
+	if o.Plugin, err = os.ReadFile(c.String("shop")); err != nil {
+		return o, shell.Usagef("--shop: %v: name a file that kvnode plugin build has made", err)
+	}
+	return o, nil
 }
 
 // isOnDisk reports whether the nodes should keep their tables on disk.

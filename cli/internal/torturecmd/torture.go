@@ -104,6 +104,8 @@ func tortureFlags() []cli.Flag {
 		&cli.IntFlag{Name: "clients", Hidden: true, Usage: "`NUMBER` of clients for each node, with --real", DefaultText: "3"},
 		&cli.StringSliceFlag{Name: "editor", Hidden: true, Usage: "`COMMAND` of a further client that makes edits, with --real"},
 		&cli.BoolFlag{Name: "saves", Hidden: true, Usage: "let the editors also hold entries across faults and save them, with --real and --storage disk"},
+		&cli.StringFlag{Name: "shop", Hidden: true, Usage: "edit orders with --forms, and merge them with this `FILE` built from testdata/shop, or json-merge"},
+		&cli.StringFlag{Name: "browser", Hidden: true, Usage: "`COMMAND` that runs the browser's store, with --forms", DefaultText: "Node.js"},
 		&cli.StringFlag{Name: "merge", Hidden: true, Usage: "`MODE` of the tables that are edited, with --real", DefaultText: "three-way"},
 		&cli.BoolFlag{Name: "trace", Usage: "print every event of one simulated history"},
 	}
@@ -228,6 +230,8 @@ func checkSavesFlag(c *cli.Context) error {
 
 func checkFormsFlag(c *cli.Context) error {
 	switch {
+	case !c.Bool("forms") && slices.ContainsFunc([]string{"shop", "browser"}, c.IsSet):
+		return shell.Usagef("--shop and --browser: use them with --forms")
 	case !c.Bool("forms"):
 		return nil
 	case c.Int("devices") == 0:
@@ -314,6 +318,11 @@ func replayCommand(c *cli.Context, seed uint64, flags ...string) string {
 	}
 	if c.IsSet("merge") {
 		words = append(words, "--merge", c.String("merge"))
+	}
+	for _, name := range []string{"shop", "browser"} {
+		if c.IsSet(name) {
+			words = append(words, "--"+name, strconv.Quote(c.String(name)))
+		}
 	}
 	for _, command := range c.StringSlice("editor") {
 		words = append(words, "--editor", strconv.Quote(command))

@@ -9,11 +9,15 @@ import (
 	"io"
 	"os/exec"
 	"slices"
+	"syscall"
 	"time"
 )
 
 // maxAnswerBytes leaves room for an entry with many siblings.
 const maxAnswerBytes = 8 << 20
+
+// exitTimeout is the time between SIGTERM and SIGKILL, in which a program can stop a browser that it has started.
+const exitTimeout = 5 * time.Second
 
 // Program is an Editor in another process, and so in any language. It reads one [Edit] as JSON from
 // each line of its standard input, and prints one [Answer] for it on a line. Before that it prints the
@@ -33,7 +37,8 @@ var _ Editor = (*Program)(nil)
 func StartProgram(ctx context.Context, command string, log io.Writer) (*Program, error) {
 	ctx, stop := context.WithCancel(ctx)
 	p := &Program{cmd: exec.CommandContext(ctx, "sh", "-c", "exec "+command), stop: stop}
-	p.cmd.Stderr, p.cmd.WaitDelay = log, time.Second
+	p.cmd.Stderr, p.cmd.WaitDelay = log, exitTimeout
+	p.cmd.Cancel = func() error { return p.cmd.Process.Signal(syscall.SIGTERM) }
 	edits, inErr := p.cmd.StdinPipe()
 	answers, outErr := p.cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr, p.cmd.Start()); err != nil {
@@ -53,7 +58,7 @@ func StartProgram(ctx context.Context, command string, log io.Writer) (*Program,
 // Language implements Editor.
 func (p *Program) Language() string { return p.language }
 
-// Edit implements Editor. If ctx is done first, it kills the program.
+// Edit implements Editor. If ctx is done first, it stops the program.
 func (p *Program) Edit(ctx context.Context, e Edit) (Answer, error) {
 	defer context.AfterFunc(ctx, p.stop)()
 	if err := json.NewEncoder(p.edits).Encode(e); err != nil {
@@ -72,5 +77,5 @@ func (p *Program) Edit(ctx context.Context, e Edit) (Answer, error) {
 // Close implements Editor.
 func (p *Program) Close() {
 	p.stop()
-	_ = p.cmd.Wait() // it was killed
+	_ = p.cmd.Wait() // it was stopped by a signal
 }

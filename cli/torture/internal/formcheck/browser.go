@@ -21,19 +21,30 @@ const Sync editcheck.Action = "sync"
 //go:embed browser.mjs
 var browserScript []byte
 
-// StartBrowser runs the browser's store in Node.js, connected to the node at addr. It creates dir for its source.
-func StartBrowser(ctx context.Context, dir, addr string, log io.Writer) (*editcheck.Program, error) {
+//go:embed forms.mjs
+var formsScript []byte
+
+// StartBrowser runs the browser's store, connected to the node at addr. It creates dir for the client's source and forms.mjs.
+//
+// The store runs in Node.js, unless command names another program. That gets the node's URL, the table and dir as
+// further arguments. scripts/forms/browser.mjs is one that drives a real browser.
+func StartBrowser(ctx context.Context, command, dir, addr string, log io.Writer) (*editcheck.Program, error) {
 	if err := os.CopyFS(dir, javascript.Files); err != nil {
 		return nil, fmt.Errorf("copy the JavaScript client: %w", err)
 	}
 	for name, content := range map[string][]byte{
-		"package.json": []byte(`{"type":"module"}`), "browser.mjs": browserScript, jshandlers.Path: jshandlers.Module(),
+		"package.json": []byte(`{"type":"module"}`), "browser.mjs": browserScript, "forms.mjs": formsScript,
+		jshandlers.Path: jshandlers.Module(),
 	} {
 		path := filepath.Join(dir, name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600)); err != nil {
 			return nil, fmt.Errorf("copy the JavaScript client: %w", err)
 		}
 	}
-	script := strings.ReplaceAll(filepath.Join(dir, "browser.mjs"), "'", `'\''`)
-	return editcheck.StartProgram(ctx, fmt.Sprintf("node '%s' http://%s %s", script, addr, Table), log)
+	if command == "" {
+		command = "node " + quoteForShell(filepath.Join(dir, "browser.mjs"))
+	}
+	return editcheck.StartProgram(ctx, fmt.Sprintf("%s http://%s %s %s", command, addr, Table, quoteForShell(dir)), log)
 }
+
+func quoteForShell(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }

@@ -7,10 +7,15 @@
 // A field is contested if the author of its latest change had not seen the change before it. The guarantees let an older
 // change win in a few cases. Only one can occur here: a browser has folded it with a save that is later than the latest
 // change. Those exceptions are counted, and must stay rare.
+//
+// Between the checks, the answer of each save must have that save's change, and no addition that nobody has made.
+//
+// The documents can also be the orders of a shop, which a plugin's own rules merge (orders.go).
 package formcheck
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -24,8 +29,10 @@ import (
 const (
 	Table   = "forms"
 	Rules   = `{"/count":"sum","/cards/*/count":"sum"}`
-	Initial = `{"id":"","title":"","note":"","count":0,"tags":[],"cards":[` +
-		`{"id":"a","title":"","note":"","count":0},{"id":"b","title":"","note":"","count":0}]}`
+	Initial = `{` + documentMembers + `}`
+
+	documentMembers = `"id":"","title":"","note":"","count":0,"tags":[],"cards":[` +
+		`{"id":"a","title":"","note":"","count":0},{"id":"b","title":"","note":"","count":0}]`
 )
 
 const (
@@ -47,21 +54,27 @@ type record struct {
 
 type document struct {
 	record
+	*Order // nil unless the document is an order
 
 	Tags  []string  `json:"tags"`
 	Cards []*record `json:"cards"`
 }
 
-func parse(value string) (*document, error) {
+// parse returns an error unless a value has the structure of the history's documents.
+func (h *History) parse(value string) (*document, error) {
 	var d document
-	if json.Unmarshal([]byte(value), &d) != nil || !d.hasBothCards() {
+	isDocument := json.Unmarshal([]byte(value), &d) == nil && d.ID == "" && d.hasBothCards()
+	if !isDocument || d.isOrder() != h.hasOrders {
 		return nil, fmt.Errorf("no edits lead to %.300q", value)
 	}
 	return &d, nil
 }
 
 func (d *document) hasBothCards() bool {
-	return len(d.Cards) == 2 && !slices.Contains(d.Cards, nil) && d.Cards[0].ID != d.Cards[1].ID
+	hasCard := func(id string) bool {
+		return slices.ContainsFunc(d.Cards, func(r *record) bool { return r != nil && r.ID == id })
+	}
+	return len(d.Cards) == 2 && hasCard("a") && hasCard("b")
 }
 
 func (d *document) records() []*record { return append([]*record{&d.record}, d.Cards...) }
@@ -72,7 +85,22 @@ func (d *document) fields() map[string]*string {
 	for _, r := range d.records() {
 		fields[r.ID+"/title"], fields[r.ID+"/note"] = &r.Title, &r.Note
 	}
+	for _, l := range d.permanentLines() {
+		fields[l.ID+"/price"] = (*string)(&l.Price)
+	}
 	return fields
+}
+
+// sums returns the sums by their places, such as "a/count".
+func (d *document) sums() map[string]*int {
+	sums := map[string]*int{}
+	for _, r := range d.records() {
+		sums[r.ID+"/count"] = &r.Count
+	}
+	for _, l := range d.permanentLines() {
+		sums[l.ID+"/qty"] = &l.Qty
+	}
+	return sums
 }
 
 // Author says who makes a save, and when.
@@ -89,6 +117,27 @@ type save struct {
 	// place is empty unless the save has changed a field, from seen to value.
 	place, seen, value string
 	description        string
+	// number counts the saves of all documents, from 1.
+	number int
+	// document is what was saved, and changesStatus tells whether the form had shown another status.
+	document      *document
+	changesStatus bool
+}
+
+// word returns a text that identifies the save.
+func (s *save) word() string { return "v" + strconv.Itoa(s.number) }
+
+func (s *save) setField(place, value string) {
+	field := s.document.fields()[place]
+	s.place, s.seen, s.value = place, *field, value
+	*field = value
+	s.description = fmt.Sprintf("changes %s from %q to %q", place, s.seen, value)
+}
+
+func (s *save) addToSum(place string, want *expected) {
+	*s.document.sums()[place] += s.number
+	want.sums[place] += s.number
+	s.description = fmt.Sprintf("adds %d to %s", s.number, place)
 }
 
 // expected is what the saves of one document must lead to.
@@ -99,44 +148,88 @@ type expected struct {
 	fields     map[string]string
 	sums       map[string]int
 	tags       map[string]bool
+	order      expectedOrder
 }
+
+func newExpected(initial *document) *expected {
+	want := &expected{fields: map[string]string{}, sums: map[string]int{}, tags: map[string]bool{}, order: newExpectedOrder()}
+	for place, field := range initial.fields() {
+		want.fields[place] = *field
+	}
+	for place, sum := range initial.sums() {
+		want.sums[place] = *sum
+	}
+	return want
+}
+
+// findings collects the violations in one value.
+type findings []string
+
+func (f *findings) add(format string, args ...any) { *f = append(*f, fmt.Sprintf(format, args...)) }
 
 // History chooses the edits, and checks their results. It is not safe for concurrent use.
 type History struct {
 	documents                                  map[string]*expected
 	numSaves, numContests, numOffline, numLost int
 	numExceptions                              int
+	hasOrders                                  bool
+	orders                                     orderCounts
 }
 
 // NewHistory returns the history of some keys that have the value Initial.
-func NewHistory(keys []string) *History {
-	h := &History{documents: map[string]*expected{}}
+func NewHistory(keys []string) *History { return newHistory(keys, Initial, false) }
+
+func newHistory(keys []string, initial string, hasOrders bool) *History {
+	h := &History{documents: map[string]*expected{}, hasOrders: hasOrders}
+	d, err := h.parse(initial)
+	if err != nil {
+		panic("formcheck: the initial value is not a document")
+	}
 	for _, key := range keys {
-		h.documents[key] = &expected{fields: map[string]string{}, sums: map[string]int{}, tags: map[string]bool{}}
+		h.documents[key] = newExpected(d)
 	}
 	return h
 }
 
 // Edit changes the value that a form shows. The caller must save the result before the next call.
 func (h *History) Edit(key, shown string, by Author, random *rand.Rand) (string, error) {
-	d, err := parse(shown)
+	return h.addSave(key, shown, by, func(s *save, want *expected) {
+		if h.hasOrders && random.Float64() < orderEditChance {
+			h.editOrder(s, want, random)
+		} else {
+			h.editDocument(s, want, random)
+		}
+	})
+}
+
+func (h *History) addSave(key, shown string, by Author, edit func(*save, *expected)) (string, error) {
+	d, err := h.parse(shown)
 	if err != nil {
 		return "", err
 	}
 	h.numSaves++
-	want, s := h.documents[key], save{Author: by, value: "v" + strconv.Itoa(h.numSaves)}
+	want, s := h.documents[key], save{Author: by, number: h.numSaves, document: d}
+	edit(&s, want)
+	if h.hasOrders {
+		d.Total = d.sumOfLines()
+	}
+	want.saves = append(want.saves, s)
+	value, err := json.Marshal(d)
+	return string(value), err
+}
+
+func (h *History) editDocument(s *save, want *expected, random *rand.Rand) {
+	d := s.document
 	r := d.records()[random.IntN(len(d.records()))]
 	switch draw := random.IntN(20); {
+	case draw < 16 && h.hasOrders:
+		// Orders get few such edits, which would rarely meet if they were spread over all fields.
+		// Their counts stay 0, because the shop has no rule that would add them up.
+		s.setField([]string{"/title", "a/note"}[draw%2], s.word())
 	case draw < 13:
-		s.place = r.ID + []string{"/title", "/note"}[draw%2]
-		field := d.fields()[s.place]
-		s.seen = *field
-		*field = s.value
-		s.description = fmt.Sprintf("changes %s from %q to %q", s.place, s.seen, s.value)
+		s.setField(r.ID+[]string{"/title", "/note"}[draw%2], s.word())
 	case draw < 16:
-		r.Count += h.numSaves
-		want.sums[r.ID] += h.numSaves
-		s.description = fmt.Sprintf("adds %d to %s/count", h.numSaves, r.ID)
+		s.addToSum(r.ID+"/count", want)
 	case draw < 17:
 		slices.Reverse(d.Cards)
 		s.description = "moves a card"
@@ -145,43 +238,74 @@ func (h *History) Edit(key, shown string, by Author, random *rand.Rand) (string,
 		delete(want.tags, d.Tags[0])
 		d.Tags = d.Tags[1:]
 	default:
-		d.Tags = append(d.Tags, s.value)
-		want.tags[s.value] = true
-		s.description = "adds the tag " + s.value
+		d.Tags = append(d.Tags, s.word())
+		want.tags[s.word()] = true
+		s.description = "adds the tag " + s.word()
 	}
-	want.saves = append(want.saves, s)
-	value, err := json.Marshal(d)
-	return string(value), err
+}
+
+// CheckAnswer returns the violations in the value with which a document's last save was answered.
+// That value may lack the saves of others, but not what its own form had shown.
+func (h *History) CheckAnswer(key, value string) (violations []string) {
+	return h.check(key, value, "in the answer of its last save, ", func(d *document, want *expected, f *findings) {
+		s := want.saves[len(want.saves)-1]
+		if found := d.fields()[s.place]; found != nil && *found != s.value {
+			f.add("%s is %q, but its latest change is %q", s.place, *found, s.value)
+		}
+		for place, saved := range s.document.sums() {
+			if found := *d.sums()[place]; found < *saved || found > want.sums[place] {
+				f.add("%s is %d, but %d was saved, and all additions give %d", place, found, *saved, want.sums[place])
+			}
+		}
+		if h.hasOrders {
+			h.checkAnsweredOrder(d, &s, f)
+		}
+	})
 }
 
 // Check returns the violations in a document's value. All saves must have been delivered.
 func (h *History) Check(key, value string) (violations []string) {
+	return h.check(key, value, "", func(d *document, want *expected, f *findings) {
+		for place, found := range d.fields() {
+			if latest, isRight := h.checkField(want, place, *found); !isRight {
+				f.add("%s is %q, but its latest change is %q", place, *found, latest)
+			}
+			want.fields[place] = *found
+		}
+		for place, found := range d.sums() {
+			if *found != want.sums[place] {
+				f.add("%s is %d, but its additions give %d", place, *found, want.sums[place])
+			}
+		}
+		checkSet("tags", d.Tags, want.tags, f)
+		if h.hasOrders {
+			h.checkOrder(d, &want.order, f)
+		}
+		want.numChecked = len(want.saves)
+	})
+}
+
+// check parses a value for inspect, and adds the document's last saves to each finding.
+func (h *History) check(key, value, prefix string, inspect func(*document, *expected, *findings)) (violations []string) {
+	var f findings
 	want := h.documents[key]
-	fail := func(format string, args ...any) {
-		violations = append(violations, Table+"/"+key+": "+fmt.Sprintf(format, args...)+want.story())
+	if d, err := h.parse(value); err != nil {
+		f.add("%v", err)
+	} else {
+		inspect(d, want, &f)
 	}
-	d, err := parse(value)
-	if err != nil {
-		fail("%v", err)
-		return violations
+	for _, finding := range f {
+		violations = append(violations, Table+"/"+key+": "+prefix+finding+want.story())
 	}
-	for place, found := range d.fields() {
-		if latest, isRight := h.checkField(want, place, *found); !isRight {
-			fail("%s is %q, but its latest change is %q", place, *found, latest)
-		}
-		want.fields[place] = *found
-	}
-	for _, r := range d.records() {
-		if r.Count != want.sums[r.ID] {
-			fail("%s/count is %d, but its additions give %d", r.ID, r.Count, want.sums[r.ID])
-		}
-	}
-	slices.Sort(d.Tags)
-	if tags := slices.Sorted(maps.Keys(want.tags)); !slices.Equal(d.Tags, tags) {
-		fail("the tags are %v, but should be %v", d.Tags, tags)
-	}
-	want.numChecked = len(want.saves)
 	return violations
+}
+
+// checkSet checks that a list has each wanted element once, and no other.
+func checkSet(name string, list []string, want map[string]bool, f *findings) {
+	found, wanted := slices.Sorted(slices.Values(list)), slices.Sorted(maps.Keys(want))
+	if !slices.Equal(found, wanted) {
+		f.add("the %s are %v, but should be %v", name, found, wanted)
+	}
 }
 
 // checkField counts a field's contest, if it had one since the last check.
@@ -235,18 +359,25 @@ func (e *expected) story() string {
 	return b.String()
 }
 
-// CheckTotals returns an error if the run has had no contests or too many exceptions.
-func (h *History) CheckTotals() error {
+// CheckTotals returns an error if the run has had too few contests or too many exceptions.
+func (h *History) CheckTotals() (err error) {
 	if h.numExceptions*contestsPerException >= h.numContests {
-		return fmt.Errorf("%d of %d contests are exceptions, which is not below 1%%", h.numExceptions, h.numContests)
+		err = fmt.Errorf("%d of %d contests are exceptions, which is not below 1%%", h.numExceptions, h.numContests)
 	}
-	return nil
+	if h.hasOrders {
+		err = errors.Join(err, h.orders.checkCoverage(h.numSaves))
+	}
+	return err
 }
 
 // Counts returns the figures for a report.
 func (h *History) Counts() map[string]int {
-	return map[string]int{
+	counts := map[string]int{
 		"saves": h.numSaves, "contests": h.numContests, "contests whose latest change was offline": h.numOffline,
 		"exceptions for a browser's folding": h.numExceptions, "fields without their latest change": h.numLost,
 	}
+	if h.hasOrders {
+		maps.Copy(counts, h.orders.byName())
+	}
+	return counts
 }
