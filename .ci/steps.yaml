@@ -324,6 +324,17 @@ steps:
     inputs: {}
     limit: 12m
 
+  - name: shop
+    about: The shop's plugin in three languages merges orders from nodes, a device and Chromium. Totals, shipments and edits are right, and are not under json-merge.
+    in: [long]
+    run: |
+      scripts/toolchains.sh rust typescript
+      scripts/shop.sh
+    needs: [build]
+    packages: [chromium, npm]
+    inputs: {files: [clients/browsers/package.json, clients/browsers/package-lock.json, internal/console/package.json, scripts/forms, testdata/shop]}
+    limit: 30m
+
   - name: split
     about: Split a cluster in network namespaces.
     in: [long]
