@@ -38,7 +38,9 @@ const (
 // formClient is a node's client, a device's, or the browser.
 type formClient struct {
 	name, addr string
-	editor     editcheck.Editor
+	// kind describes it in the counts.
+	kind   string
+	editor editcheck.Editor
 	// links connect its node, device or browser with the nodes.
 	links *bus.Links
 	// It is offline from the round offlineFrom until before offlineTo.
@@ -148,10 +150,10 @@ func (w *formWorkload) createTable(ctx context.Context) error {
 func (w *formWorkload) openClients(ctx context.Context, browserLinks *bus.Links) error {
 	c := w.run.cluster
 	for _, n := range c.nodes {
-		w.clients = append(w.clients, &formClient{name: n.name, addr: n.http, editor: &editcheck.GoEditor{}, links: c.links})
+		w.clients = append(w.clients, &formClient{name: n.name, kind: "a node", addr: n.http, editor: &editcheck.GoEditor{}, links: c.links})
 	}
 	for _, d := range c.replicas {
-		w.clients = append(w.clients, &formClient{name: d.name, addr: d.http, editor: &editcheck.GoEditor{}, links: d.links})
+		w.clients = append(w.clients, &formClient{name: d.name, kind: "a device", addr: d.http, editor: &editcheck.GoEditor{}, links: d.links})
 	}
 	browserLinks.Attach(c.nodes[0].name, c.nodes[0].http)
 	via, err := browserLinks.Via(browserName, c.nodes[0].name)
@@ -162,7 +164,7 @@ func (w *formWorkload) openClients(ctx context.Context, browserLinks *bus.Links)
 	if err != nil {
 		return fmt.Errorf("%w: the browser's store needs Node.js 20 or later, and torture.log has its errors: %w", ErrOptions, err)
 	}
-	w.clients = append(w.clients, &formClient{name: browserName, editor: browser, links: browserLinks})
+	w.clients = append(w.clients, &formClient{name: browserName, kind: "the browser", editor: browser, links: browserLinks})
 	return nil
 }
 
@@ -284,6 +286,9 @@ func (w *formWorkload) saveForm(ctx context.Context, f form, isOffline bool, edi
 	w.savedAt[key] = time.Now()
 	if by.IsBrowser {
 		w.counts["saves by the browser's store in "+c.editor.Language()]++
+	}
+	if isOffline && answer.Value != value {
+		w.counts["offline saves merged by "+c.kind]++
 	}
 	w.fail(w.history.CheckAnswer(key, answer.Value))
 	return nil
