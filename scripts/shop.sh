@@ -5,7 +5,7 @@
 #
 # Usage: scripts/shop.sh [LANGUAGE...]     typescript, go and rust by default; the step "shop" in .ci/steps.yaml installs the tools
 # EPISODES is the length of each run, in thousands of saves: by default 8 for TypeScript, and 3 for the others.
-# SEED (1) chooses the edits and the times offline. KVNODE names a binary to test; by default one is built.
+# SEED (1) chooses the edits and the times offline; .ci/run sets it. KVNODE names a binary to test; by default one is built.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/lib.sh
@@ -28,8 +28,8 @@ check_shop() {
 	local episodes=3
 	[[ $1 != typescript ]] || episodes=8
 	build_shop "$1"
-	torture "$WORK/$1/shop.wasm" "${EPISODES:-$episodes}" || fail "the shop in $1 merges every order rightly"
-	ok "the shop in $1 merges every order rightly"
+	torture "$WORK/$1/shop.wasm" "${EPISODES:-$episodes}" || fail "the shop in $1 merges every order correctly"
+	ok "the shop in $1 merges every order correctly"
 }
 
 # The run has the shop's built-in rules, so only the two functions are missing.

@@ -137,10 +137,12 @@ func (h *History) Reopen(key, shown string, by Author) (string, error) {
 
 func (h *History) editOrder(s *save, want *expected, random *rand.Rand) {
 	d := s.document
+	// An order is shipped only once, because a second shipment would hide that a merge has lost the first.
+	mayShip := d.Status != shipped && want.order.status != shipped
 	switch draw := random.IntN(20); {
 	case draw < 4 && d.Status == open:
 		h.setStatus(s, &want.order, cancelled)
-	case 4 <= draw && draw < 8 && d.Status != shipped:
+	case draw >= 4 && draw < 8 && mayShip:
 		h.setStatus(s, &want.order, shipped)
 	case draw == 8 && !d.Paid:
 		d.Paid, want.order.paid = true, true
