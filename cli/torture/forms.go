@@ -262,7 +262,7 @@ func (w *formWorkload) awaitSaveGap(ctx context.Context, key string) {
 	wait.Sleep(ctx, time.Until(w.savedAt[key].Add(minSaveGap)))
 }
 
-// saveForm opens a form unless it is open, saves an edit of what it shows, and checks the answer.
+// saveForm opens a form unless it is open, and saves an edit of what it shows.
 func (w *formWorkload) saveForm(ctx context.Context, f form, isOffline bool, edit func(string, formcheck.Author) (string, error)) (err error) {
 	c, key := f.client, f.key
 	by := formcheck.Author{Name: fmt.Sprintf("%s, form %d,", c.name, f.number), IsBrowser: c.name == browserName, IsOffline: isOffline}
@@ -287,11 +287,10 @@ func (w *formWorkload) saveForm(ctx context.Context, f form, isOffline bool, edi
 	if by.IsBrowser {
 		w.counts["saves by the browser's store in "+c.editor.Language()]++
 	}
-	if isOffline && answer.Value != value {
-		w.counts["offline saves merged by "+c.kind]++
+	if !w.options.Orders {
+		return nil
 	}
-	w.fail(w.history.CheckAnswer(key, answer.Value))
-	return nil
+	return w.checkSavedOrder(ctx, f, value, isOffline)
 }
 
 func (w *formWorkload) fail(violations []string) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/kvnode/kvnode/cli/torture/internal/editcheck"
 	"github.com/kvnode/kvnode/cli/torture/internal/formcheck"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -37,6 +38,20 @@ func (n *node) hasActiveShop(ctx context.Context) bool {
 	return err == nil && slices.ContainsFunc(modules, func(m kv.PluginInfo) bool {
 		return m.Here && slices.Contains(m.Tables, formcheck.Table)
 	})
+}
+
+// checkSavedOrder reads an order where it has just been saved. The answer of the save has only the saved value, so it
+// takes a read to see what a node, device or browser has merged by itself. The form does not show that read.
+func (w *formWorkload) checkSavedOrder(ctx context.Context, f form, saved string, isOffline bool) error {
+	read, err := f.client.call(ctx, editcheck.Edit{Action: editcheck.Read, Key: f.key})
+	if err != nil {
+		return err
+	}
+	if isOffline && read.Value != saved {
+		w.counts["offline saves merged by "+f.client.kind]++
+	}
+	w.fail(w.history.CheckRead(f.key, read.Value))
+	return nil
 }
 
 // reopenOrders resets the status of all orders, since a shipped order has no further conflicts about it.

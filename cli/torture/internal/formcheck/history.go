@@ -8,7 +8,7 @@
 // change win in a few cases. Only one can occur here: a browser has folded it with a save that is later than the latest
 // change. Those exceptions are counted, and must stay rare.
 //
-// Between the checks, the answer of each save must have that save's change, and no addition that nobody has made.
+// Between the checks, a read just after a save must have that save's change, and no addition that nobody has made.
 //
 // The documents can also be the orders of a shop, which a plugin's own rules merge (orders.go).
 package formcheck
@@ -244,10 +244,10 @@ func (h *History) editDocument(s *save, want *expected, random *rand.Rand) {
 	}
 }
 
-// CheckAnswer returns the violations in the value with which a document's last save was answered.
-// That value may lack the saves of others, but not what its own form had shown.
-func (h *History) CheckAnswer(key, value string) (violations []string) {
-	return h.check(key, value, "in the answer of its last save, ", func(d *document, want *expected, f *findings) {
+// CheckRead returns the violations in the value that the client of a document's last save has read just after it.
+// That value may lack the saves of others, but not what the form had shown.
+func (h *History) CheckRead(key, value string) (violations []string) {
+	return h.check(key, value, "just after its last save, ", func(d *document, want *expected, f *findings) {
 		s := want.saves[len(want.saves)-1]
 		if found := d.fields()[s.place]; found != nil && *found != s.value {
 			f.add("%s is %q, but its latest change is %q", s.place, *found, s.value)
@@ -258,7 +258,7 @@ func (h *History) CheckAnswer(key, value string) (violations []string) {
 			}
 		}
 		if h.hasOrders {
-			h.checkAnsweredOrder(d, &s, f)
+			h.checkReadOrder(d, &s, f)
 		}
 	})
 }

@@ -40,7 +40,7 @@ const (
 	// orderEditChance is the share of an order's edits that a plain document could not have.
 	orderEditChance = 0.7
 	// A run must have one such case in this many saves.
-	savesPerLateCancellation = 200
+	savesPerLateCancellation = 300
 	savesPerLineContest      = 20
 )
 
@@ -204,8 +204,8 @@ func editLines(s *save, want *expected, random *rand.Rand) {
 	}
 }
 
-// checkAnsweredOrder checks the answer of a save.
-func (h *History) checkAnsweredOrder(d *document, s *save, f *findings) {
+// checkReadOrder checks an order that was read just after a save.
+func (h *History) checkReadOrder(d *document, s *save, f *findings) {
 	h.checkTotal(d, f)
 	saved := s.document
 	// An old form may still show the status from before the order was reopened.

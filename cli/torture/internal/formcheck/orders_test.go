@@ -19,7 +19,7 @@ func editedOrder(t *testing.T) (*formcheck.History, string) {
 		var err error
 		value, err = h.Edit("k", value, formcheck.Author{}, random)
 		require.NoError(t, err)
-		require.Empty(t, h.CheckAnswer("k", value))
+		require.Empty(t, h.CheckRead("k", value))
 	}
 	return h, value
 }
@@ -47,7 +47,7 @@ func replaced(t *testing.T, value, pattern, replacement string) string {
 }
 
 func TestEachKindOfWrongOrderIsFound(t *testing.T) {
-	for _, tc := range []struct{ pattern, replacement, atCheckpoint, inAnswer string }{
+	for _, tc := range []struct{ pattern, replacement, atCheckpoint, afterSave string }{
 		{`"total":`, `"total":1`, "the total is", "the total is"},
 		{`"total":[\d.]+`, `"total":null`, "the total is", "the total is"},
 		{`"shipped"`, `"cancelled"`, "the status is cancelled, but should be shipped", "but shipped was saved"},
@@ -67,8 +67,8 @@ func TestEachKindOfWrongOrderIsFound(t *testing.T) {
 		h, value := editedOrder(t)
 		require.Empty(t, h.Check("k", value))
 		wrong := replaced(t, value, tc.pattern, tc.replacement)
-		if tc.inAnswer != "" {
-			require.Contains(t, strings.Join(h.CheckAnswer("k", wrong), "\n"), tc.inAnswer)
+		if tc.afterSave != "" {
+			require.Contains(t, strings.Join(h.CheckRead("k", wrong), "\n"), tc.afterSave)
 		}
 		require.Contains(t, strings.Join(h.Check("k", wrong), "\n"), tc.atCheckpoint)
 	}
@@ -78,9 +78,9 @@ func TestALaterCancellationMustNotWin(t *testing.T) {
 	h := formcheck.NewOrderHistory([]string{"k"})
 	shipped := editUntil(t, h, formcheck.InitialOrder, `"shipped"`)
 	cancelled := editUntil(t, h, formcheck.InitialOrder, `"cancelled"`)
-	require.Empty(t, h.CheckAnswer("k", cancelled), "its node may not have the shipment yet")
-	require.Empty(t, h.CheckAnswer("k", shipped))
-	require.Len(t, h.CheckAnswer("k", formcheck.InitialOrder), 1)
+	require.Empty(t, h.CheckRead("k", cancelled), "its node may not have the shipment yet")
+	require.Empty(t, h.CheckRead("k", shipped))
+	require.Len(t, h.CheckRead("k", formcheck.InitialOrder), 1)
 	require.Empty(t, h.Check("k", shipped))
 	require.Len(t, h.Check("k", cancelled), 1)
 	require.Equal(t, 1, h.Counts()["orders: cancellations after an unseen shipment"])
@@ -95,16 +95,16 @@ func TestAnOldFormDoesNotShipAReopenedOrderAgain(t *testing.T) {
 
 	paid := editUntil(t, h, shipped, `"paid":true`)
 	merged := replaced(t, reopened, `"paid":false`, `"paid":true`)
-	require.Empty(t, h.CheckAnswer("k", paid), "a device may show the saved value")
-	require.Empty(t, h.CheckAnswer("k", merged))
+	require.Empty(t, h.CheckRead("k", paid), "a device may show the saved value")
+	require.Empty(t, h.CheckRead("k", merged))
 	require.Empty(t, h.Check("k", merged))
 	require.Len(t, h.Check("k", replaced(t, merged, `"open"`, `"shipped"`)), 1)
 }
 
-func TestAnAnswerMustHaveItsOwnChange(t *testing.T) {
+func TestAReadMustHaveTheChangeThatItsClientHasJustSaved(t *testing.T) {
 	h := formcheck.NewOrderHistory([]string{"k"})
 	editUntil(t, h, formcheck.InitialOrder, `"title":"v`)
-	require.Contains(t, strings.Join(h.CheckAnswer("k", formcheck.InitialOrder), "\n"), "but its latest change is")
+	require.Contains(t, strings.Join(h.CheckRead("k", formcheck.InitialOrder), "\n"), "but its latest change is")
 }
 
 func TestARunNeedsConflictsOfStatusesAndLines(t *testing.T) {
