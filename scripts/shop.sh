@@ -25,10 +25,14 @@ build_shop() {
 }
 
 check_shop() {
-	local episodes=3
+	local episodes=3 client
 	[[ $1 != typescript ]] || episodes=8
 	build_shop "$1"
-	torture "$WORK/$1/shop.wasm" "${EPISODES:-$episodes}" || fail "the shop in $1 merges every order correctly"
+	torture "$WORK/$1/shop.wasm" "${EPISODES:-$episodes}" | tee "$WORK/report" || fail "the shop in $1 merges every order correctly"
+	# A client that cannot run the plugin shows each value as it was saved, which passes every check.
+	for client in "a device" "the browser"; do
+		grep -q "^offline saves merged by $client " "$WORK/report" || fail "$client has not run the shop in $1"
+	done
 	ok "the shop in $1 merges every order correctly"
 }
 
