@@ -309,7 +309,7 @@ func (c *formClient) call(ctx context.Context, e editcheck.Edit) (editcheck.Answ
 	case err != nil:
 	case answer.Outcome != editcheck.Acknowledged:
 		err = errors.New(answer.Message)
-	case slices.Contains([]kv.State{kv.Failed, kv.Quarantined, kv.Disabled, kv.Unavailable}, answer.State):
+	case slices.Contains([]kv.State{kv.Failed, kv.Quarantined, kv.Disabled}, answer.State):
 		err = fmt.Errorf("the key is %s", answer.State)
 	default:
 		return answer, nil
@@ -349,6 +349,9 @@ func (w *formWorkload) readEverywhere(ctx context.Context, key string) (value st
 		read, err := c.call(ctx, editcheck.Edit{Action: editcheck.Read, Key: key})
 		if err != nil {
 			return "", err
+		}
+		if read.State == kv.Unavailable {
+			return "", fmt.Errorf("%s shows %s as unavailable, although all saves are delivered", c.name, key)
 		}
 		if i > 0 && read.Value != value {
 			return "", fmt.Errorf("%w: for %s, %s shows %s, and n0 %s", errDiverged, key, c.name, read.Value, value)

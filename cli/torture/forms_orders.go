@@ -47,6 +47,11 @@ func (w *formWorkload) checkSavedOrder(ctx context.Context, f form, saved string
 	if err != nil {
 		return err
 	}
+	if read.State == kv.Unavailable {
+		// After a network split, a node may still be fetching an edit. The read says so, and has a sibling instead of a merge.
+		w.counts["reads after a save that were unavailable"]++
+		return nil
+	}
 	if isOffline && read.Value != saved {
 		w.counts["offline saves merged by "+f.client.kind]++
 	}
