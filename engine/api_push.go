@@ -295,13 +295,14 @@ func (sh *sharedState) tokenOfPush(t *table, w *push.Write, made pushResult) str
 	default:
 		info = sh.infoOf(t, made.created, &w.Value)
 	}
-	info.Time = sh.timeOfWrite(t, t.partition(w.Key).versions(w.Key), made.Dot)
+	stored := t.partition(w.Key).versions(w.Key)
+	info.Time = sh.timeOfWrite(t, stored, made.Dot)
 	if read := readinfo.Of(w.Context).Time; info.Time == 0 && read != 0 && sh.writesStamps(t) {
 		// A device with a slow clock has repeated a write that has been replaced since. Without a time in this answer, its
 		// next edit would be dated before the changes that it has read, and lose against them.
 		info.Time = read + 1
 	}
-	return sh.editToken(t, w.Key, form, info, merge.Edit{Parents: own}, own, []replica.Version{{Dot: made.Dot}})
+	return sh.editToken(t, w.Key, form, info, merge.Edit{Parents: own}, own, versionsOfOwnTag(made.Dot, stored, w.Value, w.IsDelete))
 }
 
 // refusedPush returns the answer to a write that has failed with err. It is blocked if only a person can

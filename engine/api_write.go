@@ -100,6 +100,9 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 		return Written{}, err
 	}
 	e.shared.identifyRecovery(ctx, t, &ws[0], o)
+	if err := e.mergeCheckedImports(ctx, t, ws); err != nil {
+		return Written{}, err
+	}
 	var out Written
 	switch invalid := e.checkWrites(ctx, t, ws, o.Base); {
 	case e.shared.mayMergeIntoValid(t, &ws[0], invalid):

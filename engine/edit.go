@@ -64,9 +64,6 @@ func (e *Engine) useRead(t *table, w *replica.Write, seen *replica.Precondition,
 		// The condition of a restore holds only at this node. An edit may have revived the key elsewhere.
 		e.shared.useHashOfRead(t, w, &w.If[0])
 	}
-	if w.If != nil && t.followsRebase(w) { // the version is unchanged, but has edits that the client has not seen
-		return refusal(w.Key, ErrConflict)
-	}
 	if hasOtherMode := isPartial && !t.isThreeWay(); hasOtherMode && e.shared.awaitsParent(t, w) {
 		// The client has read one sibling at a node that has just made the table three-way. Here its write would
 		// contain that sibling's edit without replacing it.

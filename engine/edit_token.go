@@ -111,7 +111,7 @@ func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Writte
 	// Anna's put has become a sibling of Bob's, and she writes again with the token that it returns. If that
 	// covered the whole key, her second put would discard Bob's edit, which she has never seen.
 	seen, e := appendLastDots(nil, d.Context), merge.Edit{Parents: []clock.Dot{d.Dot}}
-	own := []replica.Version{{Dot: d.Dot}} // so the tag satisfies no condition while the key has other versions
+	own := versionsOfOwnTag(d.Dot, d.Versions, w.Value, w.Delete)
 	switch {
 	case !w.Delete && d.Dot.IsZero() && w.Context != nil:
 		// The edit was rebased, and has lost against a delete, so nothing was written. The next one counts by its base alone.
@@ -132,6 +132,19 @@ func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Writte
 		return sh.editToken(t, w.Key, formOwnDelete, info, e, seen, own)
 	}
 	return sh.tokenOfLosingDelete(t, w, info)
+}
+
+// versionsOfOwnTag returns the versions that the tag of a client's write names. That is only the write's version d, so the
+// tag satisfies no condition while the key has others. If a rebase has stored something else in d than the client has sent, d
+// is named twice, which matches no state of a key.
+func versionsOfOwnTag(d clock.Dot, stored []replica.Version, sent []byte, isDelete bool) []replica.Version {
+	wasRebased := slices.ContainsFunc(stored, func(v replica.Version) bool {
+		return v.Dot == d && (v.Deleted != isDelete || !isDelete && !bytes.Equal(v.Value, sent))
+	})
+	if wasRebased {
+		return []replica.Version{{Dot: d}, {Dot: d}}
+	}
+	return []replica.Version{{Dot: d}}
 }
 
 // tokenOfLosingDelete returns the token of a delete that has written nothing, if the key has a value that its client has not

@@ -11,7 +11,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// A shadow's check_write sees the writes that the active handler accepts. The node tells all members what it would have refused.
+// A shadow's check_write sees the writes that the active handler's check, if any, accepts. The node tells all members what
+// it would have refused.
 
 // maxRefusalBytes bounds the message of a refusal in a report.
 const maxRefusalBytes = 1 << 10
@@ -32,7 +33,8 @@ func (e *Engine) showToShadow(ctx context.Context, request writeRequest, ws []re
 	if !request.table.checks.isShadowed.Load() || !request.isOfClient(ctx) {
 		return
 	}
-	t, r := request.table, new(request) // a copy, so that the requests of other tables stay on the stack
+	t, r := request.table, new(request)         // a copy, so that the requests of other tables stay on the stack
+	r.isForShadow, r.policy = true, answerLater // a shadow waits for no missing record
 	check := writeCheck{engine: e, t: t, isShadowed: true}
 	for _, w := range ws {
 		var isNew []bool
@@ -45,7 +47,7 @@ func (e *Engine) showToShadow(ctx context.Context, request writeRequest, ws []re
 			continue
 		}
 		if x, err := e.examine(ctx, r, one[0]); err == nil {
-			_ = check.run(ctx, x.changes()) // only the wait for an end user's turn can fail
+			_ = check.run(ctx, x.changes()) // without a handler's check it has no errors
 		}
 	}
 }

@@ -88,7 +88,9 @@ func (rb *pushedRebase) run(ctx context.Context) error {
 	return nil
 }
 
-func (rb *pushedRebase) editTime() clock.Timestamp { return clock.TimestampOf(timeOf(rb.ws[0].EditTime)) }
+func (rb *pushedRebase) editTime() clock.Timestamp {
+	return clock.TimestampOf(timeOf(rb.ws[0].EditTime))
+}
 
 // applyChange returns the shown value with the write's change. listed may be nil.
 func (rb *pushedRebase) applyChange(ctx context.Context, listed *merge.Listed) ([]byte, error) {

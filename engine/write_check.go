@@ -77,7 +77,7 @@ func (sh *sharedState) checkModeOfFirstCheck(o TableOptions, asked kv.MergeMode)
 	return checkModeOfCheck(first)
 }
 
-// isOfClient reports whether a request is subject to checks. The node's own writes wait for nobody.
+// isOfClient reports whether a request is subject to checks. The node's own writes have uncheckedLevel.
 func (r *writeRequest) isOfClient(ctx context.Context) bool {
 	return r.level != uncheckedLevel && !caller.IsErasure(ctx)
 }
@@ -148,7 +148,10 @@ func (c writeCheck) run(ctx context.Context, changes []writecheck.Write) error {
 	}
 	sh, checker := c.engine.shared, c.engine.shared.checkerOf(ctx, c.t)
 	endTurn, err := checker.takeTurn(ctx)
-	if err != nil {
+	switch {
+	case err != nil && c.handler == nil:
+		return nil // a shadow fails no write
+	case err != nil:
 		return err
 	}
 	defer endTurn()
@@ -243,6 +246,10 @@ func (x *examination) changes() []writecheck.Write {
 		stored.Ends = instantAt(x.shown.Expires)
 	}
 	changes := changesOfReplacement(&x.shown, &stored)
+	if edit := stored.Edit; x.isLate && edit.IsBaseBorrowed && edit.Base.Kind == merge.Present {
+		// The write brings a deleted key back, and merges count it as an edit of the deleted value.
+		changes = append(changes, writecheck.Write{Key: []byte(stored.Key), Before: valueOrNil(edit.Base.Bytes, false), After: valueOrNil(stored.Value, false)})
+	}
 	isOwnEditKnown := x.base.Kind == merge.Present || x.base.Kind == merge.Absent && !x.sent.Delete
 	if !x.isLate || !isOwnEditKnown {
 		return changes

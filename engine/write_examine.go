@@ -39,7 +39,7 @@ var (
 
 // needsExamination reports whether writes may be stored only as edits of what their keys show.
 func (r *writeRequest) needsExamination(ctx context.Context, ws []replica.Write) bool {
-	return r.isChecked(ctx) || r.violation != nil || r.table.followsRebase(&ws[0])
+	return r.isChecked(ctx) || r.violation != nil || r.table.followsRebase(&ws[0]) || r.table.followsLostDelete(&ws[0])
 }
 
 // attemptExamined is attempt for such writes. It leaves their values as the client has sent them.
@@ -222,15 +222,17 @@ func (e *Engine) examine(ctx context.Context, r *writeRequest, w replica.Write) 
 		return nil, errUnavailable
 	case !t.isThreeWay(): // its mode has changed since the client's last write was rebased
 		return nil, fmt.Errorf("key %.64q: %w", w.Key, errReadLost)
-	case w.Fork != nil: // an import, which has no base that a client could lie about
+	case w.Fork != nil && replacesAll: // an import of a conflict that the handler leaves unresolved
 		return x, r.violation
+	case w.Fork != nil:
+		return nil, refusal(w.Key, ErrConflict)
 	case !isDecided(x.shown) && !replacesAll:
 		return x, cmp.Or(r.violation, x.checkEditsOneSibling(followsRebase))
 	case !x.shown.Exists():
 		hasReadValue := w.Context != nil && x.base.Kind != merge.Absent
 		x.isLate = hasReadValue && !w.Delete
 	default:
-		x.isLate = !replacesAll && !editsShown
+		x.isLate = !replacesAll && (w.Delete || !editsShown) // a delete loses even against a write that has put its value back
 	}
 	x.takeRead()
 	if !x.isLate {
@@ -335,8 +337,20 @@ func (x *examination) rebaseWrite(ctx context.Context) error {
 		w.Ends, w.Settles = instantAt(x.shown.Expires), bytes.Equal(w.Value, x.shown.Value)
 	} else {
 		w.Anew = true // a write whose changes have all lost still counts, and keeps its overlaps
+		w.Ends = x.expiryAsSibling()
 	}
 	return x.checkResult(ctx)
+}
+
+// expiryAsSibling returns the expiry time that the key would have if the write had become a sibling. So a late put with a time
+// to live of one second does not delete the edits of others.
+func (x *examination) expiryAsSibling() replica.Instant {
+	if x.stored.Delete || !x.shown.Exists() {
+		return x.sent.Ends
+	}
+	edited := x.edited()
+	edited.Ends = x.sent.Ends
+	return x.t.expiryRule().ExpiryOf(append(slices.Clone(x.read.versions), edited))
 }
 
 // change returns what a plan needs to know about the client's edit.
@@ -387,6 +401,8 @@ func (x *examination) mergeInTurn(ctx context.Context, change *merge.Edit) error
 	trap, isTrap := asTrap(err)
 	if isTrap {
 		fuel, reason = fuel+trap.Fuel, trap.Reason
+	}
+	if isTrap && !x.request.isForShadow {
 		x.engine.shared.reportRefusedForTrap(x.t, x.job.handler, x.sent.Key, trap)
 	}
 	checker.charge(time.Duration(fuel / fuelPerNanosecond))

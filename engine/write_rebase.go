@@ -34,10 +34,14 @@ type rebase struct {
 	result view
 }
 
-// beginRebase reads a key. With mayWait it asks the members for missing records.
+// beginRebase reads a key. With mayWait it asks the members for missing records, and waits while the key is unavailable.
 func (e *Engine) beginRebase(ctx context.Context, t *table, key string, mayWait bool) *rebase {
 	rb := &rebase{engine: e, t: t}
-	rb.read = e.readMerged(ctx, &rb.shown, t, key, mayWait)
+	if mayWait {
+		rb.read, _ = e.readAvailable(ctx, &rb.shown, t, key, e.shared.cfg.AckTimeout) // if ctx ends, the key is still unavailable
+	} else {
+		rb.read = e.readMerged(ctx, &rb.shown, t, key, false)
+	}
 	return rb
 }
 
@@ -134,6 +138,13 @@ func (t *table) followsRebase(w *replica.Write) bool {
 	return stored != nil && readinfo.HashOf(stored) != e.ReadHash
 }
 
+// followsLostDelete reports whether a write names its client's last one, a delete that a rebase has stored as the value
+// against which it has lost.
+func (t *table) followsLostDelete(w *replica.Write) bool {
+	e := w.Edit
+	return e != nil && e.Read == merge.PartialRead && e.Base.Kind == merge.Absent && t.hasValueOf(w.Key, e.Parents)
+}
+
 // keepSentValue keeps the value of a write that was rebased into the version d. The client's next write then need not
 // send its base.
 func (sh *sharedState) keepSentValue(t *table, w *replica.Write, d replica.Written) {
@@ -146,4 +157,6 @@ func (sh *sharedState) sentValue(t *table, key string, d clock.Dot, hash uint64)
 	return value
 }
 
-func sentValueID(d clock.Dot, hash uint64) merge.ID { return hash128(fmt.Appendf(nil, "sent %s %d", d, hash)) }
+func sentValueID(d clock.Dot, hash uint64) merge.ID {
+	return hash128(fmt.Appendf(nil, "sent %s %d", d, hash))
+}

@@ -57,6 +57,8 @@ type writeRequest struct {
 	policy obstaclePolicy
 	// keepsExpiry gives the only write the expiry time that its key has.
 	keepsExpiry bool
+	// isForShadow says that the writes are examined only for a shadow's check, and stored as they are.
+	isForShadow bool
 	// violation is nil, or says how the value of the only write breaks the schema. It does not apply if the write is late,
 	// and its result is valid.
 	violation error

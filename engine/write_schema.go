@@ -127,7 +127,7 @@ func (e *Engine) checkWrites(ctx context.Context, t *table, ws []replica.Write, 
 	return nil
 }
 
-// mayMergeIntoValid reports whether a write that the schema has refused with err is judged by its result instead. A member is
+// mayMergeIntoValid reports whether a write that the schema has refused with err has its merged result checked instead. A member is
 // added to a document, and then required. A till that has been offline since before then changes only the note.
 func (sh *sharedState) mayMergeIntoValid(t *table, w *replica.Write, err error) bool {
 	if err == nil || !schema.IsViolation(err) {

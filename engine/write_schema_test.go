@@ -125,7 +125,7 @@ func TestNewSchemaDoesNotRefuseAWriteThatAlreadyCounts(t *testing.T) {
 	})
 }
 
-func TestALateEditIsJudgedByItsResultOnceAllMembersAreUpgraded(t *testing.T) {
+func TestTheSchemaChecksALateEditsResultOnceAllMembersAreUpgraded(t *testing.T) {
 	for level, want := range map[engine.Release]string{15: "50", engine.LatestRelease: "39"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := openForgetting(t, []string{"a", "b"}, func(cfg *engine.Config) { cfg.Release = level })

@@ -29,7 +29,7 @@ func (s *step) checkValue(t feed.Table, b batch, item kv.KV, shown kv.Entry) err
 	read := func() ([]byte, bool) { return shown.Value, shown.Exists() }
 	err := rules.Check(item.Key, item.Value, read)
 	if hasBase && schema.IsViolation(err) {
-		// A form was opened before a member became required. The core judges such an edit by its result.
+		// A form was opened before a member became required. The core checks the merged result of such an edit.
 		err = rules.Check(item.Key, item.Value, func() ([]byte, bool) { return *base, true })
 	}
 	if err != nil || !hasBase {

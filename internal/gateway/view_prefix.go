@@ -178,7 +178,7 @@ func (v View) describe(t kv.TableInfo) kv.TableInfo {
 	return shown
 }
 
-// mayDescribe reports whether the user has any right in a table.
+// mayDescribe reports whether the user may read any key of a table.
 func (v View) mayDescribe(t kv.TableInfo) bool {
 	keys := v.user.Keys(access.Read, t.Name)
 	hasPrefixes := !keys.IsEmpty() || v.lacksOnlySpaces(keys, t.Name)

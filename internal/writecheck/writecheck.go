@@ -60,7 +60,7 @@ const (
 	Postponed Outcome = "postponed"
 )
 
-// Counts has the number of writes with each outcome. The zero Counts is ready, and safe for concurrent use.
+// Counts has the number of attempts at writes with each outcome. The zero Counts is ready, and safe for concurrent use.
 type Counts struct{ accepted, refused, trapped, postponed atomic.Uint64 }
 
 // Of returns the counter of an outcome.

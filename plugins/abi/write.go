@@ -59,7 +59,9 @@ func (s Span) In(value []byte) []byte {
 
 func (s Span) word() uint64 { return uint64(s.Offset) | uint64(s.Len)<<32 }
 
-func (w *CheckedWrite) recordBytes() int { return writeBytes + fieldBytes*(len(w.Changes)+len(w.Members)) }
+func (w *CheckedWrite) recordBytes() int {
+	return writeBytes + fieldBytes*(len(w.Changes)+len(w.Members))
+}
 
 // blobBytes returns the size of what the record points to.
 func (w *CheckedWrite) blobBytes() uint64 {

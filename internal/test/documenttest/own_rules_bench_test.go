@@ -31,7 +31,9 @@ func BenchmarkOwnRule(b *testing.B) {
 	jsonMerge, own := load(b, examples.JSONMerge()), load(b, module)
 	for _, size := range []int{1000, 100_000} {
 		records := shapes()["records"].conflict(size, 2, someElements)
-		order := func(status string, lines []byte) string { return fmt.Sprintf(`{"status":%q,"lines":%s}`, status, lines) }
+		order := func(status string, lines []byte) string {
+			return fmt.Sprintf(`{"status":%q,"lines":%s}`, status, lines)
+		}
 		in := conflict(order("open", records.Base.Value), order("done", records.Versions[0].Value), order("started", records.Versions[1].Value))
 		write := writecheck.Write{Key: []byte("k"), Before: in.Base.Value, After: in.Versions[0].Value, User: writecheck.User{Name: "app:anna", IsEndUser: true}}
 		b.Run(fmt.Sprint(size/1000, "kB"), func(b *testing.B) {

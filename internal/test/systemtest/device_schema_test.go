@@ -45,7 +45,7 @@ func TestADeviceChecksTheSchemaBeforeItQueuesAndKeepsWhatACoreRefuses(t *testing
 	awaitStock(t, "tea", 3, n, d)
 }
 
-func TestALateEditIsJudgedByItsResult(t *testing.T) {
+func TestTheSchemaChecksALateEditsResult(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))
 	createStock(t, n, "tea", "rice")

@@ -18,6 +18,7 @@ import (
 	"github.com/kvnode/kvnode/internal/health"
 	"github.com/kvnode/kvnode/internal/test/rulesplugin"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -195,6 +196,73 @@ func TestAnEditorContinuesFromARebasedSave(t *testing.T) {
 	form = kv.Entry{Key: "k", Value: []byte(`{"n":13,"title":"c"}`), Siblings: form.Siblings, Context: written.Contexts[0]}
 	must(a.Save(ctx, "stock", form, []byte(`{"n":14,"title":"c"}`)))
 	require.JSONEq(t, `{"n":114,"title":"c","more":1}`, stockValue(t, b, "k"), "also after the check is gone")
+}
+
+func TestTheTagOfARebasedWriteMatchesNothing(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createChecked(t, n, kv.TableOptions{}, "k", `{"n":10,"a":0}`)
+	old := must(n.Get(ctx, "stock", "k"))
+	must(n.Put(ctx, "stock", oneKey("k", `{"n":10,"a":1}`)))
+	tagOf := func(context string) []byte {
+		tag, _, err := backend.SplitContext(context)
+		require.NoError(t, err)
+		return tag
+	}
+	requireOtherTag := func(context string) {
+		require.NotEqual(t, tagOf(must(n.Get(ctx, "stock", "k")).Context), tagOf(context), "or a conditional read gets 304")
+		require.ErrorIs(t, errOf(n.Put(ctx, "stock", oneKey("k", `{"n":0}`), kv.IfUnchanged(backend.JoinContext(tagOf(context), nil)))), kv.ErrConflict)
+	}
+	requireOtherTag(must(n.Put(ctx, "stock", oneKey("k", `{"n":9,"a":0}`), kv.WithContext(old.Context))).Contexts[0])
+
+	w := push.Write{Table: "stock", Key: "k", Number: 1, Mark: 1, Device: [16]byte{1}, Base: old.Value, Value: []byte(`{"n":9,"a":0}`), Context: old.Context}
+	requireOtherTag(must(push.Via(clientOf(t, n)).Send(ctx, push.Request{Writes: []push.Write{w}}))[0].Context)
+	require.JSONEq(t, `{"n":8,"a":1}`, stockValue(t, n, "k"))
+}
+
+func TestALateWriteLeavesWhatItWouldLeaveWithoutACheck(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createChecked(t, n, kv.TableOptions{}, "k", `{"n":10}`, "back", `{"n":10}`)
+	old := must(n.Get(ctx, "stock", "k"))
+	must(n.Put(ctx, "stock", oneKey("k", `{"n":10,"a":1}`)))
+	must(n.Put(ctx, "stock", oneKey("k", `{"n":9}`), kv.WithContext(old.Context), kv.WithTTL(time.Minute)))
+	require.Zero(t, must(n.Get(ctx, "stock", "k")).Expires, "the other edit has no expiry time")
+
+	old = must(n.Get(ctx, "stock", "back"))
+	must(n.Delete(ctx, "stock", []string{"back"}))
+	must(n.Put(ctx, "stock", oneKey("back", `{"n":10}`)))
+	must(n.Delete(ctx, "stock", []string{"back"}, kv.WithContext(old.Context)))
+	require.JSONEq(t, `{"n":10}`, stockValue(t, n, "back"))
+}
+
+func TestACreationAfterALostDeleteKeepsTheEditsOfOthers(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createChecked(t, n, kv.TableOptions{}, "k", `{"n":10}`)
+	old, device := must(n.Get(ctx, "stock", "k")), push.Via(clientOf(t, n))
+	must(n.Put(ctx, "stock", oneKey("k", `{"n":10,"a":1}`)))
+	w := push.Write{Table: "stock", Key: "k", Number: 1, Mark: 1, Device: [16]byte{1}, Base: old.Value, IsDelete: true, Context: old.Context}
+	deleted := must(device.Send(ctx, push.Request{Writes: []push.Write{w}}))[0]
+
+	must(n.ActivateWith(ctx, "stock", "json-merge", kv.Activation{}))
+	w.Number, w.Base, w.IsDelete, w.IsNew, w.Value, w.Context = 2, nil, false, true, []byte(`{"b":1}`), deleted.Context
+	require.Equal(t, push.Delivered, must(device.Send(ctx, push.Request{Writes: []push.Write{w}}))[0].Outcome)
+	require.JSONEq(t, `{"n":10,"a":1,"b":1}`, stockValue(t, n, "k"))
+}
+
+func TestTheCheckSeesTheMergedValueOfAnImport(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createChecked(t, n, kv.TableOptions{})
+	siblings := []kv.Version{{Value: []byte(`{"n":5,"max":10}`)}, {Value: []byte(`{"n":6,"max":10}`)}}
+	withBase := func(base string) []kv.KV {
+		return []kv.KV{{Key: "k", Siblings: siblings, Base: &kv.Version{Value: []byte(base)}}}
+	}
+	requireRefused(t, errOf(n.Put(ctx, "stock", withBase(`{"n":-1000,"max":10}`))), "too many")
+	requireRefused(t, errOf(n.Put(ctx, "stock", withBase(`{"n":-1000,"max":10}`), kv.IfAbsent())), "too many")
+	must(n.Put(ctx, "stock", withBase(`{"n":4,"max":10}`)))
+	require.JSONEq(t, `{"n":7,"max":10}`, stockValue(t, n, "k"))
 }
 
 func TestARepeatedWriteIsNotCheckedAgain(t *testing.T) {
