@@ -66,6 +66,62 @@ test("a valid edit is delivered although its fold is invalid", OPTIONS, async (t
   assert.deepEqual([pushed, result], [[{ n: -1 }, { n: 2 }], { n: -1 }]);
 });
 
+/** Lets each push of a browser wait until `release` is called. `held` resolves once one waits. */
+function holdPushes(browser) {
+  let resume;
+  browser.intercept = async (path, send) => {
+    if (path === "/v1/push") await new Promise((resolve) => { resume = resolve; });
+    return send();
+  };
+  const held = () => until(() => resume !== undefined);
+  const release = () => {
+    const next = resume;
+    resume = undefined;
+    next();
+  };
+  const releaseAll = () => {
+    browser.intercept = (_path, send) => send();
+    release();
+  };
+  return { held, release, releaseAll };
+}
+
+test("a correction from before the refusal counts, also if it has edited a fold", OPTIONS, async (t) => {
+  const time = Date.now(), key = "early correction";
+  t.mock.method(Date, "now", () => time); // on a busy machine, too, the write is fresh
+  await remote.put(key, { n: 5, km: 0 });
+  const browser = new Browser([first]), store = await openTab(t, browser), notes = store.table("notes");
+  const change = (fields) => notes.modify(key, (entry) => ({ ...entry.json(), ...fields }));
+  const seen = await notes.get(key);
+  await remote.put(key, { n: 5, km: 0, text: "a" });
+  await store.sync();
+  const { held, releaseAll } = holdPushes(browser);
+  await notes.save(seen, { n: -1, km: 0 });
+  await held();
+  await change({ km: 1 });
+  await change({ n: 4 });
+  releaseAll();
+  await until(() => store.status().pending.length === 0);
+  assert.deepEqual((await remote.get(key)).json(), { n: 4, km: 1, text: "a" });
+});
+
+test("a refusal shows although the next edit has taken the write's place", OPTIONS, async (t) => {
+  const key = "hidden refusal";
+  await remote.put(key, { n: 5 });
+  const browser = new Browser([first]), store = await openTab(t, browser), notes = store.table("notes");
+  const { held, release, releaseAll } = holdPushes(browser);
+  await notes.put(key, { n: -1 });
+  await held();
+  await notes.put(key, { n: -1, km: 1 });
+  release();
+  await held();
+  assert.equal(store.status().error?.code, "invalid_value");
+  await notes.put(key, { n: 4, km: 1 });
+  releaseAll();
+  await until(() => store.status().pending.length === 0);
+  assert.equal(store.status().error, null);
+});
+
 test("an edit from a short time offline is not folded, which would make it newer", OPTIONS, async (t) => {
   await remote.put(t.name, { n: 10 });
   const browser = new Browser([first]), store = await openTab(t, browser), pushed = [];

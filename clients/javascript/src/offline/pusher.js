@@ -14,7 +14,7 @@ import { checksOf } from "./queue/checks.js";
 import { MAX_WRITES } from "./queue/pushes.js";
 import { asKvnodeError, UnsentError } from "./remote.js";
 import { now, pauseAfter, sha256Hex } from "./tasks.js";
-import { keyBytes, need } from "./wire.js";
+import { idOf, keyBytes, need } from "./wire.js";
 
 /** @import { Connection } from "./connection.js" */
 /** @import { Step } from "./database.js" */
@@ -58,6 +58,21 @@ function storeAnswers(connection, step, push, answers) {
   if (asksForConfirmation(connection, push)) delivered.forEach(({ context }) => connection.expectConfirmation(context));
   // The feed's confirmation may overtake the answer.
   return confirmWrites(step, delivered.filter((write) => deliveries.isInCopy(write)));
+}
+
+/**
+ * Returns a refusal that no blocked write shows, because a later edit has taken its place at once. Otherwise a person who
+ * keeps typing would not learn that nothing is saved.
+ * @param {Step} step
+ * @param {Sent[]} push
+ * @param {Answer[]} answers
+ */
+function hiddenRefusal({ queue }, push, answers) {
+  const refused = answers.find(({ outcome }, i) => {
+    const next = queue.firstUndelivered(idOf(push[i]));
+    return outcome === BLOCKED && next?.state === "waiting" && next.firstPosition !== undefined;
+  });
+  return refused?.reason ? new KvnodeError(refused.reason, refused.message ?? "") : undefined;
 }
 
 /** Pusher sends the small or the large writes of a leading tab, over one connection after another. */
@@ -171,7 +186,7 @@ export class Pusher {
       await storeAnswers(connection, step, push, answers);
       // The status must be right by the end of this transaction, with which sync() may return.
       const { message } = step.queue.undelivered().find((write) => write.state === "sent" && write.message) ?? {};
-      leader.notePush(message ? new KvnodeError("postponed", message) : undefined);
+      leader.notePush(message ? new KvnodeError("postponed", message) : hiddenRefusal(step, push, answers));
     });
   }
 

@@ -5,6 +5,9 @@
 //
 // A paste is refused, and so would be the words that two fields have saved since, each with the paste in its value.
 // The paste is removed. The cluster gets one write, with only the words.
+//
+// A form's edits are joined too if they all depend on the refused write. That write was shown with somebody else's edit,
+// so they are not edits of its own value, and a correction among them could never take its place.
 
 import { parseJSON, stringifyJSON, toText } from "../../encoding.js";
 import { parsePointer, valueAt } from "../editing/pointer.js";
@@ -46,8 +49,8 @@ export class Joins {
   #isDue(write) {
     if (!isCorrectable(write) || !this.#records.isNext(write)) return false;
     const writes = this.#records.undeliveredOf(idOf(write)), attempt = this.#attempts.get(write.position);
-    const isJoined = writes.length === 1 && haveOneBase(writes);
-    if (isJoined || !writes.some(({ isTyped }) => isTyped) || !canJoin(writes)) return false;
+    const isJoined = writes.length === 1 && (!write.isTyped || haveOneBase(writes));
+    if (isJoined || !canJoin(writes)) return false;
     if (!attempt || writes.some((one, i) => one !== attempt.writes[i])) return true;
     return attempt.lacking.length > 0 && attempt.lacking.every((version) => this.#deliveries.isInCopy(version));
   }
@@ -88,7 +91,8 @@ export class Joins {
     const records = this.#records, [first] = writes, { position, editTime } = writes[writes.length - 1];
     const unrefused = { round: undefined, reason: undefined, message: undefined, parts: undefined };
     const firstPosition = first.firstPosition ?? first.position;
-    const joined = { ...first, ...fields, ...unrefused, position, firstPosition, editTime, isTyped: true };
+    const isTyped = writes.some((write) => write.isTyped);
+    const joined = { ...first, ...fields, ...unrefused, position, firstPosition, editTime, isTyped };
     const growth = writes.reduce((size, write) => size - storedSizeOf(write), storedSizeOf(joined));
     if (fields.value.length > MAX_VALUE_BYTES || !records.hasRoom(growth)) return false;
     for (const write of writes) records.remove(write);

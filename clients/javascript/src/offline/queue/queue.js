@@ -12,7 +12,7 @@
 //   folds.js         how waiting writes become one edit of the copy
 //   deliveries.js    delivered writes, until the feed confirms them
 //   corrections.js   how an edit takes the place of a refused value
-//   joins.js         how a refused write and the typing after it become one
+//   joins.js         how a refused write and the edits after it become one
 //   moves.js         the delete of a move waits for its put
 //   blocked.js       discarding, replacing and retrying
 //
