@@ -241,11 +241,11 @@ func (p privateEngine) TablesAwaitingCheck() (names []string) {
 
 // changes returns what the checks are asked about an examined write.
 func (x *examination) changes() []writecheck.Write {
-	stored := x.stored
+	sh, stored := x.engine.shared, x.stored
 	if x.request.keepsExpiry && x.shown.Exists() {
 		stored.Ends = instantAt(x.shown.Expires)
 	}
-	changes := changesOfReplacement(&x.shown, &stored)
+	changes := sh.changesOfReplacement(x.t, &x.shown, &stored)
 	if edit := stored.Edit; x.isLate && edit.IsBaseBorrowed && edit.Base.Kind == merge.Present {
 		// The write brings a deleted key back, and merges count it as an edit of the deleted value.
 		changes = append(changes, writecheck.Write{Key: []byte(stored.Key), Before: valueOrNil(edit.Base.Bytes, false), After: valueOrNil(stored.Value, false)})
@@ -257,12 +257,12 @@ func (x *examination) changes() []writecheck.Write {
 	own := Entry{State: Single, Deleted: x.base.Kind == merge.Absent, Value: x.base.Bytes, Siblings: []Version{{Value: x.base.Bytes}}, Expires: x.shown.Expires}
 	sent := x.sent
 	sent.Ends = stored.Ends
-	return append(changesOfReplacement(&own, &sent), changes...)
+	return append(sh.changesOfReplacement(x.t, &own, &sent), changes...)
 }
 
 // changesOfReplacement returns the changes from an entry to the values of a write. Of an unresolved key, each sibling is
 // a value before, or a customer could end the conflict by dropping the one in which the order is paid.
-func changesOfReplacement(shown *Entry, w *replica.Write) (changes []writecheck.Write) {
+func (sh *sharedState) changesOfReplacement(t *table, shown *Entry, w *replica.Write) (changes []writecheck.Write) {
 	before := [][]byte{valueOrNil(shown.Value, !shown.Exists())}
 	if !isDecided(*shown) {
 		before = nil
@@ -274,11 +274,14 @@ func changesOfReplacement(shown *Entry, w *replica.Write) (changes []writecheck.
 	if w.Fork != nil {
 		after = w.Fork.Siblings
 	}
+	expiry := writecheck.Expiry{
+		Before: uint64(instantAt(shown.Expires).UnixMilli()), Default: uint64(sh.expiryAfter(ttlOf(t, WriteOptions{})).UnixMilli()), IsNew: !shown.Exists(),
+	}
 	for _, b := range before {
 		for _, a := range after {
 			change := writecheck.Write{Key: []byte(w.Key), Before: b, After: valueOrNil(a.Value, a.Deleted)}
-			if hasNewExpiry := !a.Deleted && a.Ends != instantAt(shown.Expires); hasNewExpiry {
-				change.Expires = uint64(a.Ends.UnixMilli())
+			if expiry.After = uint64(a.Ends.UnixMilli()); !a.Deleted {
+				change.Expires = expiry.Chosen()
 			}
 			if change.Before != nil || change.After != nil {
 				changes = append(changes, change)
@@ -307,7 +310,7 @@ func (e *Engine) checkUpdate(ctx context.Context, r writeRequest, there *Entry, 
 	if err != nil {
 		return err
 	}
-	return check.run(ctx, changesOfReplacement(there, w))
+	return check.run(ctx, e.shared.changesOfReplacement(r.table, there, w))
 }
 
 // errRepeated interrupts an update whose write an earlier attempt has applied.

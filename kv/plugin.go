@@ -33,6 +33,8 @@ type Handler struct {
 	// HasRules reports that the module has rules of its own on top of json-merge. It is set only for a table's active
 	// handler, once the node has the module.
 	HasRules bool `json:"has_rules,omitempty"`
+	// ChecksWrites reports that the module exports check_write.
+	ChecksWrites bool `json:"checks_writes,omitempty"`
 }
 
 // MaxHandlerConfigBytes limits a handler configuration.

@@ -25,7 +25,11 @@ func (p privateModule) CheckWrite(ctx context.Context, w writecheck.Write) (writ
 	if len(w.Config) > 0 && m.configErr != nil {
 		return writecheck.Result{Refusal: m.configErr.Error()}, nil //nolint:nilerr // it is an answer, the same on every node
 	}
-	frame := frameOfWrite(&w)
+	found := jsonchanges.Find(w.Before, w.After)
+	if found.Repeated != nil { // in {"paid":true,"paid":false} a check sees the last member, and SQLite the first
+		return writecheck.Result{Refusal: fmt.Sprintf("an object has the member %.64q twice: give it once", *found.Repeated)}, nil
+	}
+	frame := frameOfWrite(&w, found)
 	size := frame.Size()
 	if reason := m.limits.frameViolation(&frame, size); reason != "" {
 		return writecheck.Result{Refusal: "the value is too large to check: " + reason}, nil
@@ -39,7 +43,7 @@ func (p privateModule) CheckWrite(ctx context.Context, w writecheck.Write) (writ
 	return result, err
 }
 
-func frameOfWrite(w *writecheck.Write) abi.Frame {
+func frameOfWrite(w *writecheck.Write, found jsonchanges.Found) abi.Frame {
 	in := Input{Key: w.Key, Versions: []Version{{Deleted: true}}, New: w.Before == nil, Config: w.Config}
 	if w.After != nil {
 		in.Versions[0] = Version{Value: w.After, Expires: min(w.Expires, MaxExpires)}
@@ -51,7 +55,7 @@ func frameOfWrite(w *writecheck.Write) abi.Frame {
 	in.fill(&frame)
 	frame.Now = w.Now
 	frame.Write = &abi.CheckedWrite{User: []byte(w.User.Name), Role: []byte(w.User.Role), Claims: w.User.Claims, IsEndUser: w.User.IsEndUser}
-	frame.Write.Changes, frame.Write.Members = jsonchanges.Find(w.Before, w.After)
+	frame.Write.Changes, frame.Write.Members = found.Changes, found.Members
 	return frame
 }
 

@@ -3256,6 +3256,7 @@ components:
         merge: {type: string, enum: [three-way, siblings, whole], description: "The table's merge mode. Nodes of earlier releases omit it, which means siblings."}
         config: {type: string, description: The handler configuration}
         has_rules: {type: boolean, description: The table's active handler has rules of its own on top of json-merge}
+        checks_writes: {type: boolean, description: The module exports check_write}
     Check:
       type: object
       description: The report of `kvnode plugin check`, at most 16 KiB

@@ -222,7 +222,7 @@ func (f *Facts) Public(r Handler) kv.Handler {
 	return kv.Handler{
 		Plugin: r.Plugin, SHA256: r.SHA256, Number: f.Plugins[PluginKey(r.Plugin, r.SHA256)].Number, Epoch: r.Epoch,
 		Time: time.UnixMilli(int64(r.Time)).UTC(), Limits: r.Limits, Rewriter: r.Rewriter, Disabled: r.Disabled, Reason: r.WhyDisabled(),
-		Merge: cmp.Or(r.Merge, kv.MergeSiblings), Config: r.Config,
+		Merge: cmp.Or(r.Merge, kv.MergeSiblings), Config: r.Config, ChecksWrites: r.checksWrites,
 	}
 }
 

@@ -26,8 +26,7 @@ type Write struct {
 	Key []byte
 	// Before and After are nil if the key is absent. An empty value is not nil.
 	Before, After []byte
-	// Expires is the expiry time of After if that is a new one, and otherwise 0.
-	// Now is the node's time. Both are in Unix milliseconds.
+	// Expires is the result of [Expiry.Chosen], and Now the node's time. Both are in Unix milliseconds.
 	Expires, Now uint64
 	User         User
 	// Config is the table's handler configuration, or empty.

@@ -173,9 +173,8 @@ func describeWrite(w writecheck.Write) string {
 	case w.Before == nil:
 		return "create the key as " + describeValue(w.After, maxBytes)
 	}
-	changes, _ := jsonchanges.Find(w.Before, w.After)
 	var texts []string
-	for _, f := range changes {
+	for _, f := range jsonchanges.Find(w.Before, w.After).Changes {
 		texts = append(texts, fmt.Sprintf("%q from %s to %s", f.Pointer, describeValue(f.Before.In(w.Before), maxBytes/4), describeValue(f.After.In(w.After), maxBytes/4)))
 	}
 	return "change " + truncate(cmp.Or(strings.Join(texts, ", "), "only the formatting"), maxBytes)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -100,6 +99,7 @@ func (sh *commands) pluginActivate(c *cli.Context) error {
 		}
 		if !a.Shadow {
 			sh.NoteMergedAgain(before, &record)
+			sh.WarnOfRemovedCheck(before, &record)
 			sh.WarnIfOnlyFunctions(ctx, client, args[0], &record)
 			sh.noteHiddenDeletesOf(ctx, client, args[0], record)
 		}
@@ -158,14 +158,21 @@ func fillShadow(w *shell.TableWriter, r kv.ShadowReport) {
 }
 
 func (sh *commands) pluginRollback(c *cli.Context) error {
-	return sh.handlerOfTable(c, "roll back the handler of", (*rest.Client).Rollback)
+	return sh.handlerOfTable(c, "roll back the handler of", func(client *rest.Client, ctx context.Context, table string) (kv.Handler, error) {
+		before, _ := client.Table(ctx, table) // only for the warning
+		record, err := client.Rollback(ctx, table)
+		if err == nil {
+			sh.WarnOfRemovedCheck(before, &record)
+		}
+		return record, err
+	})
 }
 
 func (sh *commands) pluginDisable(c *cli.Context) error {
 	return sh.handlerOfTable(c, "disable the handler of", func(client *rest.Client, ctx context.Context, table string) (kv.Handler, error) {
 		before, _ := client.Table(ctx, table) // only for the warning
 		record, err := client.Disable(ctx, table)
-		if status, _ := client.Status(ctx); err == nil && slices.Contains(status.WritesPostponed, table) {
+		if err == nil && record.ChecksWrites {
 			sh.Notef("kvnode: warning: the handler checks writes, so the table takes none until you activate a plugin")
 		} else if err == nil && before.Conflicts > 0 {
 			sh.Notef("kvnode: warning: the table has %s with siblings, where readers now get only the newest version, "+

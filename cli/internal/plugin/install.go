@@ -201,6 +201,7 @@ func (sh *commands) activateInstalled(ctx context.Context, c *cli.Context, clien
 	now, err := client.ActivateAs(ctx, t.Name, p.Name+"@"+p.SHA256, mode)
 	if err == nil {
 		sh.NoteMergedAgain(t, &now)
+		sh.WarnOfRemovedCheck(t, &now)
 	}
 	return err
 }

@@ -59,6 +59,15 @@ func (sh *Shell) NoteMergedAgain(before kv.TableInfo, now *kv.Handler) {
 	sh.Notef("  next: to go back, before those keys are written again: kvnode plugin rollback %s", before.Name)
 }
 
+// WarnOfRemovedCheck tells a user who has just changed a table's handler if only the previous one checked writes.
+func (sh *Shell) WarnOfRemovedCheck(before kv.TableInfo, now *kv.Handler) {
+	hadCheck := before.Active != nil && before.Active.ChecksWrites
+	if hadCheck && (now == nil || !now.ChecksWrites) {
+		sh.Notef("kvnode: warning: the plugin %s no longer checks the table's writes", before.Active.Plugin)
+		sh.Notef("  next: if that was not intended: kvnode plugin activate %s %.12s", before.Name, before.Active.SHA256)
+	}
+}
+
 // NoteDroppedConfig tells a user who has just activated a plugin if the configuration of the previous one
 // no longer applies.
 func (sh *Shell) NoteDroppedConfig(ctx context.Context, client *rest.Client, table string) {

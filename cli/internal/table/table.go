@@ -211,6 +211,9 @@ func fillEventualTable(w *shell.TableWriter, t kv.TableInfo) {
 		w.Row("merge", cmp.Or(t.Active.Merge, kv.MergeSiblings))
 		w.HandlerConfigRow("config", *t.Active)
 		w.OptionalRow("module", t.Active.SHA256)
+		if t.Active.ChecksWrites {
+			w.Row("checks writes", "yes")
+		}
 		w.OptionalRow("disabled", t.Active.Reason)
 	}
 	if r := t.Shadow; r != nil {
@@ -302,6 +305,7 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 			sh.warnNewEviction(before, info)
 		}
 		sh.NoteMergedAgain(before, info.Active)
+		sh.WarnOfRemovedCheck(before, info.Active)
 		sh.noteAlteredHandler(ctx, client, info, options)
 		return nil
 	})

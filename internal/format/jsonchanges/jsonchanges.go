@@ -18,8 +18,16 @@ import (
 // maxPointerBytes bounds a listed pointer. Otherwise each change below a huge name would repeat that name.
 const maxPointerBytes = 1024
 
-// Find returns the Changes and Members of an [abi.CheckedWrite]. A nil value is absent, unlike an empty one.
-func Find(before, after []byte) (changes, members []abi.Field) {
+// Found is what a write changes.
+type Found struct {
+	// Changes and Members are those of an [abi.CheckedWrite].
+	Changes, Members []abi.Field
+	// Repeated is a name that a new or changed object has twice, or nil.
+	Repeated *string
+}
+
+// Find compares two values. A nil value is absent, unlike an empty one.
+func Find(before, after []byte) Found {
 	var c comparison
 	c.before.parse(before, &document{})
 	c.after.parse(after, &c.before)
@@ -36,7 +44,12 @@ func Find(before, after []byte) (changes, members []abi.Field) {
 	default:
 		c.compare(whole, 0, abi.MaxFields)
 	}
-	return c.changes, c.topMembers()
+	if c.after.isJSON {
+		for _, change := range c.changes {
+			c.noteRepeatWithin(change.After)
+		}
+	}
+	return Found{c.changes, c.topMembers(), c.repeated}
 }
 
 // document is one of the two values.
@@ -79,6 +92,8 @@ func (d *document) textOf(m member) []byte { return d.text[m.name.Offset : m.val
 type comparison struct {
 	before, after document
 	changes       []abi.Field
+	repeated      *string
+	names         [][]byte // a buffer; see repeats.go
 }
 
 // compare adds the changes at and below a place. It may exceed the limit by one change, which the caller must check.
@@ -134,6 +149,7 @@ func (c *comparison) compareElements(array abi.Field, depth, limit int) (fits bo
 }
 
 func (c *comparison) compareMembers(pointer []byte, before, after []member, depth, limit int) (fits bool) {
+	c.noteRepeatAmong(after)
 	limit = max(limit, len(c.changes))
 	prefix := childPrefix(pointer)
 	pairs := slices.DeleteFunc(c.pair(c.touchedNames(before, after), before, after), func(p namedPair) bool {

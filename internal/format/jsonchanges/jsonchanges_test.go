@@ -62,16 +62,17 @@ func examples() []example {
 
 func TestChanges(t *testing.T) {
 	for _, e := range examples() {
-		changes, _ := jsonchanges.Find([]byte(e.before), []byte(e.after))
+		changes := jsonchanges.Find([]byte(e.before), []byte(e.after)).Changes
 		require.Equal(t, e.want, pointers(changes), "%s to %s", e.before, e.after)
 	}
 }
 
 func TestCreatingAKeyIsOneChange(t *testing.T) {
-	changes, members := jsonchanges.Find(nil, []byte(` {"a":1}`))
+	found := jsonchanges.Find(nil, []byte(` {"a":1}`))
+	changes, members := found.Changes, found.Members
 	require.Equal(t, []abi.Field{{After: abi.Span{Offset: 1, Len: 7}}}, changes)
 	require.Equal(t, []abi.Field{{Pointer: []byte("/a"), After: abi.Span{Offset: 6, Len: 1}}}, members)
-	changes, _ = jsonchanges.Find(nil, []byte{})
+	changes = jsonchanges.Find(nil, []byte{}).Changes
 	require.Len(t, changes, 1)
 }
 
@@ -113,7 +114,7 @@ func FuzzChangesAgreeWithDecoding(f *testing.F) {
 	// encoding/json replaces half a surrogate pair, and math/big expands exponents.
 	beyondDecoding := regexp.MustCompile(`(?i)\\ud|e[-+]?\d{4}`)
 	f.Fuzz(func(t *testing.T, before, after []byte) {
-		changes, _ := jsonchanges.Find(before, after)
+		changes := jsonchanges.Find(before, after).Changes
 		require.LessOrEqual(t, len(changes), abi.MaxFields)
 		for _, text := range [][]byte{before, after} {
 			if len(text) == 0 || len(text) > 200 || !utf8.Valid(text) || beyondDecoding.Match(text) {
@@ -134,7 +135,8 @@ func requireAgreement(t *testing.T, before, after []byte) {
 		require.Len(t, fields, len(all))
 		return all
 	}
-	changes, members := jsonchanges.Find(before, after)
+	found := jsonchanges.Find(before, after)
+	changes, members := found.Changes, found.Members
 	a, b := decode(before), decode(after)
 	require.Equal(t, differences("", a, b), decoded(changes), "%s to %s", before, after)
 	want := map[string][2]any{}
@@ -211,4 +213,22 @@ func differences(pointer string, a, b any) map[string][2]any {
 		maps.Copy(all, differences(pointer+name, pair[0], pair[1]))
 	}
 	return all
+}
+
+func TestFindsARepeatedNameInWhatHasChanged(t *testing.T) {
+	for _, e := range []struct{ before, after, want string }{
+		{`{"paid":false}`, `{"paid":true,"paid":false}`, "paid"},
+		{`{"a":[{"b":1}]}`, `{"a":[{"b":2,"\u0062":1}]}`, "b"},
+		{`{}`, `{"a":{"b":{"c":"}","d" :1,"d":2}}}`, "d"},
+		{`not JSON`, `[{"a":1,"a":1}]`, "a"},
+		{`{}`, `{"a":{"a":"a","b":{"a":1},"c":["b","b"]},"b":1}`, ""},
+		{`{"old":{"a":1,"a":2}}`, `{"old":{"a":1,"a":2},"b":1}`, ""},
+		{`{}`, `{"a":1,"a":`, ""},
+	} {
+		got := ""
+		if name := jsonchanges.Find([]byte(e.before), []byte(e.after)).Repeated; name != nil {
+			got = *name
+		}
+		require.Equal(t, e.want, got, e.after)
+	}
 }

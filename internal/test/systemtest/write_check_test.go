@@ -148,6 +148,17 @@ func TestTheCheckKnowsTheUser(t *testing.T) {
 	requireRefused(t, errOf(ben.Save(ctx, "stock", must(ben.Get(ctx, "stock", key)), []byte(describe))), "role writer, claims", "a save keeps the expiry")
 }
 
+func TestTheCheckIsToldOfAChosenExpiryAndRefusesARepeatedMember(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createChecked(t, n, kv.TableOptions{TTL: "30d"})
+	describe := oneKey("k", `{"describe":1}`)
+	requireRefused(t, errOf(n.Put(ctx, "stock", describe)), "role , claims", "the table's default")
+	requireRefused(t, errOf(n.Put(ctx, "stock", describe, kv.WithTTL(time.Hour))), "new expiry")
+	requireRefused(t, errOf(n.Put(ctx, "stock", describe, kv.WithTTL(kv.Forever))), "new expiry")
+	requireRefused(t, errOf(n.Put(ctx, "stock", oneKey("k", `{"paid":true,"paid":false}`))), `the member "paid" twice`)
+}
+
 func TestALateWriteIsCheckedAsItsOwnEditAndAsItsResult(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))

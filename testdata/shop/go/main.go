@@ -66,11 +66,13 @@ func check(w writes.Write) error {
 	if changesShipment && writes.Before[string](w, "/status") == "shipped" {
 		return errors.New("the order has been shipped")
 	}
-	if total := writes.After[*float64](w, "/total"); total == nil || *total != sumOf(writes.After[[]line](w, "/lines")) {
-		return errors.New("the total must be the sum of the lines")
+	if w.Changed("/lines") || w.Changed("/total") {
+		if total := writes.After[*float64](w, "/total"); total == nil || *total != sumOf(writes.After[[]line](w, "/lines")) {
+			return errors.New("the total must be the sum of the lines")
+		}
 	}
 	if w.Expires != 0 {
-		return errors.New("only staff can let an order expire")
+		return errors.New("only staff can choose when an order expires")
 	}
 	return nil
 }

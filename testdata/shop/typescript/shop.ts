@@ -18,8 +18,8 @@ export function checkWrite(write: Write<Order>) {
   if (!write.user.isEndUser || write.user.role === "owner") return;
   const staysUnpaid = !write.before?.paid && write.after?.paid === false;
   if (write.changed("/paid") && !staysUnpaid) return "only staff can change the payment";
-  const changesShipment = write.changed("/lines") || write.changed("/status");
-  if (changesShipment && write.before?.status === "shipped") return "the order has been shipped";
-  if (write.after?.total !== sum(write.after?.lines)) return "the total must be the sum of the lines";
-  if (write.expires) return "only staff can let an order expire";
+  const changes = (place: string) => write.changed(place) || write.changed("/lines");
+  if (changes("/status") && write.before?.status === "shipped") return "the order has been shipped";
+  if (changes("/total") && write.after?.total !== sum(write.after?.lines)) return "the total must be the sum of the lines";
+  if (write.expires) return "only staff can choose when an order expires";
 }

@@ -51,12 +51,14 @@ fn check(write: &Write) -> Result<(), String> {
     if changes_shipment && write.before("/status")? == Some("shipped".to_string()) {
         return Err("the order has been shipped".into());
     }
-    let lines: Vec<Line> = write.after("/lines")?.unwrap_or_default();
-    if write.after("/total")? != Some(sum(&lines)) {
-        return Err("the total must be the sum of the lines".into());
+    if write.changed("/lines") || write.changed("/total") {
+        let lines: Vec<Line> = write.after("/lines")?.unwrap_or_default();
+        if write.after("/total")? != Some(sum(&lines)) {
+            return Err("the total must be the sum of the lines".into());
+        }
     }
     if write.expires != 0 {
-        return Err("only staff can let an order expire".into());
+        return Err("only staff can choose when an order expires".into());
     }
     Ok(())
 }
