@@ -47,7 +47,7 @@ func (d *Device) runModuleDownloads(ctx context.Context) {
 			continue
 		}
 		for _, t := range s.Tables() {
-			if t.Access.HandlerHasRules && !d.cfg.Modules.HasModule(t.Access.HandlerSHA256) {
+			if feed.FullAccessOf(t.Access).HandlerHasRules && !d.cfg.Modules.HasModule(t.Access.HandlerSHA256) {
 				d.maybeDownloadModule(ctx, s, t, failures)
 			}
 		}

@@ -46,8 +46,6 @@ type Access struct {
 	// HandlerSHA256 identifies the handler's module, in hex. A browser sends the result of its own merge only if it has
 	// that module. It is empty while the handler is disabled.
 	HandlerSHA256 string `json:"handler_sha256,omitempty"`
-	// HandlerHasRules says that this module has rules of its own, and that the device may download it.
-	HandlerHasRules bool `json:"handler_has_rules,omitempty"`
 	// Spaces is the version of the user's memberships, in decimal. It is set only for the tables of the user's spaces.
 	Spaces string `json:"spaces,omitempty"`
 	// SpacesEpoch changes when the table of members is restored or created again, which ends rights without a removal.
@@ -57,6 +55,26 @@ type Access struct {
 	// SpacesPaused says that the core does not know the user's memberships. Read and Write then have no spaces, and the
 	// device keeps those of its copy; see WithSpacesOf. It does not change within a feed.
 	SpacesPaused bool `json:"spaces_paused,omitempty"`
+
+	handlerHasRules bool
+}
+
+// FullAccess is an Access as it is sent and stored. Users' programs can reach Access, so its newer fields are exported
+// only here.
+type FullAccess struct {
+	Access
+
+	// HandlerHasRules says that the module HandlerSHA256 has rules of its own, and that the device may download it.
+	HandlerHasRules bool `json:"handler_has_rules,omitempty"`
+}
+
+// FullAccessOf returns all fields of an Access.
+func FullAccessOf(a Access) FullAccess { return FullAccess{a, a.handlerHasRules} }
+
+// AsAccess is the inverse of FullAccessOf.
+func (f FullAccess) AsAccess() Access {
+	f.handlerHasRules = f.HandlerHasRules
+	return f.Access
 }
 
 // Equal reports whether all fields are equal, apart from SpacesProofs, which follow from the others.
@@ -64,7 +82,7 @@ func (a Access) Equal(other Access) bool {
 	return a.Read.Equal(other.Read) && a.Write.Equal(other.Write) && a.AllowsOfflineWrites == other.AllowsOfflineWrites &&
 		a.IsRestored == other.IsRestored && a.SendTime == other.SendTime && a.Spaces == other.Spaces && a.SpacesEpoch == other.SpacesEpoch &&
 		a.Handler == other.Handler && a.HandlerConfig == other.HandlerConfig && a.HandlerSHA256 == other.HandlerSHA256 &&
-		a.HandlerHasRules == other.HandlerHasRules && a.SpacesPaused == other.SpacesPaused
+		a.handlerHasRules == other.handlerHasRules && a.SpacesPaused == other.SpacesPaused
 }
 
 // isOfDevice reports whether the sync needs DeviceVersion.

@@ -72,7 +72,7 @@ type announcement struct {
 	kv.TableOptions
 
 	Indexes []kv.Index `json:"indexes,omitempty"`
-	Access  Access     `json:"access,omitzero"`
+	Access  FullAccess `json:"access,omitzero"`
 }
 
 // Append appends the encoded section.
@@ -86,7 +86,7 @@ func (s *Section) Append(b []byte) []byte {
 	case s.Kind == Delivered:
 		b = varfield.AppendText(b, s.Key)
 	case s.Kind.announces():
-		options, _ := json.Marshal(announcement{s.Options, s.Indexes, s.Access}) //nolint:errchkjson // it has only strings and booleans
+		options, _ := json.Marshal(announcement{s.Options, s.Indexes, FullAccessOf(s.Access)}) //nolint:errchkjson // it has only strings and booleans
 		b = varfield.AppendText(binary.AppendUvarint(b, s.ID), options)
 	}
 	for i := range s.Entries {
@@ -201,7 +201,7 @@ func (p *parser) section() Section {
 		s.ID = p.Number()
 		var a announcement
 		p.Need(json.Unmarshal(p.Take(p.Number()), &a) == nil && len(a.Indexes) <= jsonindex.MaxMergedIndexes)
-		s.Options, s.Indexes, s.Access = a.TableOptions, a.Indexes, a.Access
+		s.Options, s.Indexes, s.Access = a.TableOptions, a.Indexes, a.Access.AsAccess()
 	}
 	for form := p.Byte(); form != endOfEntries && p.Err() == nil; form = p.Byte() {
 		p.Need(s.Kind == Live || s.Kind == CatchUp || s.Kind == Bucket)

@@ -191,7 +191,7 @@ func clockFrom(reading int64, downtime time.Duration) coreClock {
 }
 
 func (c *contents) table(name string, r tableRecord, origin time.Duration) *table {
-	t := &table{name: name, status: r.Status, id: r.ID, options: r.Options, traits: kinds.TraitsOf(&r.Options), indexes: r.Indexes, access: r.Access}
+	t := &table{name: name, status: r.Status, id: r.ID, options: r.Options, traits: kinds.TraitsOf(&r.Options), indexes: r.Indexes, access: r.Access.AsAccess()}
 	if t.hasCopy() {
 		t.rows, t.segment = c.segment(r.Segment).rows, &segment{id: r.Segment, unsaved: keySet{}}
 		t.token, t.sync, t.freshAt = string(r.Token), loadedSync, timeAt(r.FreshAt, origin)

@@ -88,7 +88,7 @@ type tableRecord struct {
 	ID      uint64          `json:"id"`
 	Options kv.TableOptions `json:"options"`
 	Indexes []kv.Index      `json:"indexes,omitempty"`
-	Access  feed.Access     `json:"access,omitzero"`
+	Access  feed.FullAccess `json:"access,omitzero"`
 	Segment uint64          `json:"segment,omitempty"`
 	Token   []byte          `json:"token,omitempty"`
 	Origin  uint64          `json:"origin,omitempty"`
@@ -152,7 +152,7 @@ func timeAt(age *time.Duration, origin time.Duration) time.Duration {
 }
 
 func recordOf(t *table, origin time.Duration) tableRecord {
-	r := tableRecord{Status: t.status, ID: t.id, Options: t.options, Indexes: t.indexes, Access: t.access}
+	r := tableRecord{Status: t.status, ID: t.id, Options: t.options, Indexes: t.indexes, Access: feed.FullAccessOf(t.access)}
 	if t.hasCopy() {
 		r.Segment, r.Token, r.FreshAt = t.segment.id, []byte(t.token), ageAt(t.freshAt, origin)
 		r.Origin = t.origin

@@ -72,7 +72,8 @@ func (s Source) Tables() ([]feed.Table, error) {
 			tables[i].Access.Handler, tables[i].Access.HandlerConfig = t.Active.Plugin, t.Active.Config
 			tables[i].Access.SendTime = engine.SendTime(s.Engine, t.Name)
 			if !t.Active.Disabled {
-				tables[i].Access.HandlerSHA256, tables[i].Access.HandlerHasRules = t.Active.SHA256, t.Active.HasRules
+				tables[i].Access.HandlerSHA256 = t.Active.SHA256
+				tables[i].Access = feed.FullAccess{Access: tables[i].Access, HandlerHasRules: t.Active.HasRules}.AsAccess()
 			}
 		}
 		for _, x := range t.Indexes {

@@ -6,8 +6,8 @@
 // A paste is refused, and so would be the words that two fields have saved since, each with the paste in its value.
 // The paste is removed. The cluster gets one write, with only the words.
 //
-// A form's edits are joined too if they all depend on the refused write. That write was shown with somebody else's edit,
-// so they are not edits of its own value, and a correction among them could never take its place.
+// A form's edits are joined too if they all depend on the refused write. That write was shown with somebody else's
+// edit, so they are not edits of its own value, and a correction among them could never take its place.
 
 import { parseJSON, stringifyJSON, toText } from "../../encoding.js";
 import { parsePointer, valueAt } from "../editing/pointer.js";
