@@ -10,11 +10,11 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/format/jsonchanges"
 	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/writecheck"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/fixture"
+	"github.com/kvnode/kvnode/plugins/internal/jsonchanges"
 )
 
 // writeChecker is the state of the test of a module's check_write.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/format/jsonchanges"
 	"github.com/kvnode/kvnode/plugins/abi"
+	"github.com/kvnode/kvnode/plugins/internal/jsonchanges"
 )
 
 func pointers(fields []abi.Field) (all []string) {
