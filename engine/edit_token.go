@@ -117,14 +117,7 @@ func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Writte
 		// The edit was rebased, and has lost against a delete, so nothing was written. The next one counts by its base alone.
 		return sh.editToken(t, w.Key, formMerged, info, merge.Edit{MergedID: mergedID(t, w.Key, w.Value)}, nil, nil)
 	case !w.Delete:
-		if d.Context[d.Dot.Actor] == 0 {
-			// The client has repeated a write whose actor has been retired since, so the context lacks that actor. A
-			// token names a parent by the index of its actor, and without the parent the client's next write would have
-			// no base.
-			seen = append(seen, d.Dot)
-			slices.SortFunc(seen, clock.Dot.Compare)
-		}
-		return sh.editToken(t, w.Key, formOwnValue, info, e, seen, own)
+		return sh.editToken(t, w.Key, formOwnValue, info, e, withActorOf(d, seen), own)
 	case replica.IsAbsent(d.Versions):
 		return sh.editToken(t, w.Key, formAbsent, info, seenKey{versions: d.Versions}.edit(&Entry{State: Single}), seen, nil)
 	case d.New && !d.Dot.IsZero():
@@ -132,6 +125,17 @@ func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Writte
 		return sh.editToken(t, w.Key, formOwnDelete, info, e, seen, own)
 	}
 	return sh.tokenOfLosingDelete(t, w, info)
+}
+
+// withActorOf adds a write's dot to the last dots of its context, if that lacks its actor. The client has then repeated a
+// write whose actor has been retired since. A token names a parent by the index of its actor, and without the parent the
+// client's next write would have no base.
+func withActorOf(d replica.Written, seen []clock.Dot) []clock.Dot {
+	if d.Context[d.Dot.Actor] == 0 {
+		seen = append(seen, d.Dot)
+		slices.SortFunc(seen, clock.Dot.Compare)
+	}
+	return seen
 }
 
 // versionsOfOwnTag returns the versions that the tag of a client's write names. That is only the write's version d, so the

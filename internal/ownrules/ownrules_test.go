@@ -20,9 +20,9 @@ func TestOnlyAModuleWithRulesIsLinkedAndOnlyOnce(t *testing.T) {
 
 	linked := ownrules.Link(ownrules.Link(rulesplugin.Unlinked("{}"), []byte("first")), []byte("second"))
 	require.Nil(t, wasmsection.FindExport(linked, "kv_abi_version"), "0.3.0 must not take it for a handler")
-	plugin, jsonMerge := ownrules.Split(linked)
+	plugin, copied := ownrules.Split(linked)
 	require.Equal(t, rulesplugin.Unlinked("{}"), plugin)
-	require.Equal(t, "first", string(jsonMerge))
+	require.Equal(t, "first", string(copied))
 }
 
 // Whoever builds a plugin can put any module in the place of json-merge.

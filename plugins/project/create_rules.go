@@ -13,6 +13,9 @@ type (
 	projectMethods = private.Methods[privateProject]
 )
 
+// Only other packages use this field, through private.Of, which the linter cannot see.
+var _ = Project{}.projectMethods
+
 // CreateWithRules is like Create for the project's Dir, Name and Lang, but writes rules for json-merge and a check of writes.
 func (m privateProject) CreateWithRules() (Project, []string, error) {
 	p := m.Owner

@@ -16,6 +16,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
+//nolint:gochecknoglobals // the flags of a test binary must exist before it parses them
 var rulesPlugin = flag.String("rules-plugin", "", "a built project of 'plugin new --rules', which BenchmarkOwnRule measures instead of the one in C")
 
 // BenchmarkOwnRule merges a list of records beside one small field, with json-merge and with a rule for that field, and

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -58,7 +59,7 @@ type checkedHistory struct {
 func TestACustomerWhoLiesNeverChangesThePayment(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(testsize.Pick(2, 16)) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
 			h := startCheckedHistory(t, seed)
 			for range testsize.Pick(1, 4) {
@@ -211,7 +212,7 @@ func (h *checkedHistory) lie(eve *rest.Client, n *kvnode.Node, key string) (step
 		Key: key, Value: edited.bytes(), Base: base.bytes(), Context: oneOf(h.random, token, "", push.RebaseContext, push.RestoreContext),
 		EditTime: time.Now().Add(oneOf(h.random, -24*time.Hour, 0, 24*time.Hour)),
 	}
-	once := kv.WithCallOptions(h.ctx, kv.CallOptions{IdempotencyKey: fmt.Sprint(h.random.Uint64())})
+	once := kv.WithCallOptions(h.ctx, kv.CallOptions{IdempotencyKey: strconv.FormatUint(h.random.Uint64(), 10)})
 
 	var written kv.Written
 	var err error

@@ -3,6 +3,7 @@ package systemtest_test
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
@@ -53,7 +54,7 @@ func requireRefused(t *testing.T, err error, message string, about ...any) {
 // pushTo delivers one write of a new device, and returns an error unless it was applied.
 func pushTo(ctx context.Context, to push.Sender, w push.Write) error {
 	w.Table, w.Number, w.Mark = "stock", 1, 1
-	copy(w.Device[:], fmt.Sprint(numPushingDevices.Add(1)))
+	copy(w.Device[:], rand.Text())
 	answers, err := to.Send(ctx, push.Request{Writes: []push.Write{w}})
 	switch {
 	case err != nil, answers[0].Outcome == push.Delivered:
@@ -65,8 +66,6 @@ func pushTo(ctx context.Context, to push.Sender, w push.Write) error {
 	}
 	return errors.New(answers[0].Message)
 }
-
-var numPushingDevices atomic.Int64
 
 func TestTheCheckSeesEveryWayIn(t *testing.T) {
 	t.Parallel()
@@ -437,7 +436,7 @@ func TestLateWritesCannotGrowAValueBeyondAnEndUsersLimit(t *testing.T) {
 func BenchmarkCheckedSave(b *testing.B) {
 	ctx := b.Context()
 	n := must(kvnode.Open(ctx, local(b, "a")))
-	defer n.Close(ctx)
+	defer func() { require.NoError(b, n.Close(ctx)) }()
 	must(n.InstallPlugin(ctx, "shop", rulesplugin.Checking(stockRules), kv.Limits{}))
 	tables := []string{"plain", "checked"}
 	must(n.CreateTable(ctx, tables[0], kv.TableOptions{Documents: true, Storage: kv.InMemory, HandlerConfig: new(`{"/n":"sum"}`)}))

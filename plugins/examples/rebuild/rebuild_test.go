@@ -65,7 +65,7 @@ func TestOtherOverlapsAreAnotherAnswer(t *testing.T) {
 
 func TestGeneratedConflictsHaveTheConfigurationsOfTheFixtures(t *testing.T) {
 	seen := map[string]bool{}
-	for _, in := range conflictsLike([]fixture.Case{{Config: "rules"}}, 20, 1)[1:] {
+	for _, in := range conflictsLike([]fixture.Case{{Config: "rules", Versions: []plugins.Version{{Time: 1}, {Time: 2}}}}, 20, 1)[1:] {
 		seen[string(in.Config)] = true
 	}
 	require.Equal(t, map[string]bool{"": true, "rules": true}, seen)

@@ -30,7 +30,7 @@ func (c fieldCache) known(text string, t reflect.Type) string {
 	t = dereference(t)
 	isStruct := t.Kind() == reflect.Struct
 	hasElements := slices.Contains([]reflect.Kind{reflect.Slice, reflect.Array, reflect.Map}, t.Kind())
-	_, decodesItself := reflect.Zero(reflect.PointerTo(t)).Interface().(json.Unmarshaler)
+	decodesItself := reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
 	if decodesItself || !isStruct && !hasElements {
 		return text
 	}
