@@ -296,13 +296,19 @@ func (sh *sharedState) tokenOfPush(t *table, w *push.Write, made pushResult) str
 		info = sh.infoOf(t, made.created, &w.Value)
 	}
 	stored := t.partition(w.Key).versions(w.Key)
+	wasRebased := differsFromSent(made.Dot, stored, w.Value, w.IsDelete)
 	info.Time = sh.timeOfWrite(t, stored, made.Dot)
-	if read := readinfo.Of(w.Context).Time; info.Time == 0 && read != 0 && sh.writesStamps(t) {
+	switch read := readinfo.Of(w.Context).Time; {
+	case wasRebased && info.Time != 0:
+		// Monday's note was applied to Wednesday's price, so its version is dated Wednesday. The device has not seen that
+		// price, and its own of Tuesday must still lose.
+		info.Time = max(sh.editTime(w.EditTime).UnixMilli(), read+1)
+	case info.Time == 0 && read != 0 && sh.writesStamps(t):
 		// A device with a slow clock has repeated a write that has been replaced since. Without a time in this answer, its
 		// next edit would be dated before the changes that it has read, and lose against them.
 		info.Time = read + 1
 	}
-	return sh.editToken(t, w.Key, form, info, merge.Edit{Parents: own}, own, versionsOfOwnTag(made.Dot, stored, w.Value, w.IsDelete))
+	return sh.editToken(t, w.Key, form, info, merge.Edit{Parents: own}, own, versionsOfOwnTag(made.Dot, wasRebased))
 }
 
 // refusedPush returns the answer to a write that has failed with err. It is blocked if only a person can

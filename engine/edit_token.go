@@ -111,7 +111,7 @@ func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Writte
 	// Anna's put has become a sibling of Bob's, and she writes again with the token that it returns. If that
 	// covered the whole key, her second put would discard Bob's edit, which she has never seen.
 	seen, e := appendLastDots(nil, d.Context), merge.Edit{Parents: []clock.Dot{d.Dot}}
-	own := versionsOfOwnTag(d.Dot, d.Versions, w.Value, w.Delete)
+	own := versionsOfOwnTag(d.Dot, differsFromSent(d.Dot, d.Versions, w.Value, w.Delete))
 	switch {
 	case !w.Delete && d.Dot.IsZero() && w.Context != nil:
 		// The edit was rebased, and has lost against a delete, so nothing was written. The next one counts by its base alone.
@@ -138,13 +138,16 @@ func withActorOf(d replica.Written, seen []clock.Dot) []clock.Dot {
 	return seen
 }
 
-// versionsOfOwnTag returns the versions that the tag of a client's write names. That is only the write's version d, so the
-// tag satisfies no condition while the key has others. If a rebase has stored something else in d than the client has sent, d
-// is named twice, which matches no state of a key.
-func versionsOfOwnTag(d clock.Dot, stored []replica.Version, sent []byte, isDelete bool) []replica.Version {
-	wasRebased := slices.ContainsFunc(stored, func(v replica.Version) bool {
+// differsFromSent reports whether a rebase has stored something else in the version d than its client has sent.
+func differsFromSent(d clock.Dot, stored []replica.Version, sent []byte, isDelete bool) bool {
+	return slices.ContainsFunc(stored, func(v replica.Version) bool {
 		return v.Dot == d && (v.Deleted != isDelete || !isDelete && !bytes.Equal(v.Value, sent))
 	})
+}
+
+// versionsOfOwnTag returns the versions that the tag of a client's write names. That is only the write's version d, so the
+// tag satisfies no condition while the key has others. After a rebase d is named twice, which matches no state of a key.
+func versionsOfOwnTag(d clock.Dot, wasRebased bool) []replica.Version {
 	if wasRebased {
 		return []replica.Version{{Dot: d}, {Dot: d}}
 	}

@@ -378,8 +378,10 @@ func (x *examination) edited() replica.Version {
 	const millisecond = 1 << 16
 	w := &x.sent
 	v := replica.Version{Value: w.Value, Deleted: w.Delete, Stamp: x.engine.shared.stamp()}
-	if w.Receipt != nil { // a device's clock may be behind that of what it has read
-		v.Stamp = max(clock.TimestampOf(timeOf(w.EditTime)), w.Edit.ReadTime+millisecond)
+	if w.Receipt != nil {
+		if !w.EditTime.IsNever() { // a device's clock may be behind that of what it has read
+			v.Stamp = max(clock.TimestampOf(timeOf(w.EditTime)), w.Edit.ReadTime+millisecond)
+		}
 		return v.WithAuthor(newAuthor(w.Receipt.User, w.Receipt.Device))
 	}
 	for i := range x.read.versions {

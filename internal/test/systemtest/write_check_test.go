@@ -261,6 +261,23 @@ func TestACreationAfterALostDeleteKeepsTheEditsOfOthers(t *testing.T) {
 	require.JSONEq(t, `{"n":10,"a":1,"b":1}`, stockValue(t, n, "k"))
 }
 
+func TestADevicesEditAfterARebasedOneKeepsItsTime(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createChecked(t, n, kv.TableOptions{Documents: true, Storage: kv.InMemory}, "k", `{"a":0,"price":0}`)
+	old, device := must(n.Get(ctx, "stock", "k")), push.Via(clientOf(t, n))
+	edited := time.Now()
+	await(t, func() bool { return time.Since(edited) > 10*time.Millisecond })
+	must(n.Save(ctx, "stock", old, []byte(`{"a":0,"price":2}`)))
+
+	w := push.Write{Table: "stock", Key: "k", Mark: 1, Device: [16]byte{1}, Value: old.Value, Context: old.Context, EditTime: edited}
+	for _, value := range []string{`{"a":1,"price":0}`, `{"a":1,"price":1}`} {
+		w.Number, w.Base, w.Value = w.Number+1, w.Value, []byte(value)
+		w.Context = must(device.Send(ctx, push.Request{Writes: []push.Write{w}}))[0].Context
+	}
+	require.JSONEq(t, `{"a":1,"price":2}`, stockValue(t, n, "k"))
+}
+
 func TestTheCheckSeesTheMergedValueOfAnImport(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))
