@@ -300,8 +300,8 @@ func (sh *sharedState) tokenOfPush(t *table, w *push.Write, made pushResult) str
 	info.Time = sh.timeOfWrite(t, stored, made.Dot)
 	switch read := readinfo.Of(w.Context).Time; {
 	case wasRebased && info.Time != 0:
-		// Monday's note was applied to Wednesday's price, so its version is dated Wednesday. The device has not seen that
-		// price, and its own of Tuesday must still lose.
+		// A device edits the note on Monday and the price on Tuesday, and the office sets a price on Wednesday. The version
+		// with the note is dated Wednesday. If the answer had that time, Tuesday's price would beat the office's.
 		info.Time = max(sh.editTime(w.EditTime).UnixMilli(), read+1)
 	case info.Time == 0 && read != 0 && sh.writesStamps(t):
 		// A device with a slow clock has repeated a write that has been replaced since. Without a time in this answer, its
