@@ -32,7 +32,9 @@ func (q *Queue) ObserveTime(reported time.Time, now Time) Changes {
 	var c Changes
 	q.storeCorrected(&c)
 	h := &q.header
-	isSaved := h.time.isKnown && !h.isTimeLost && h.time.resume(now).at.Sub(reported).Abs() <= maxUnsavedDrift
+	// After the wall clock has gone back, the stored pair measures no time at all, although it looks right for five seconds.
+	isPairUsable := h.time.isKnown && !h.isTimeLost && !h.time.hasWallGoneBack(now)
+	isSaved := isPairUsable && h.time.resume(now).at.Sub(reported).Abs() <= maxUnsavedDrift
 	if isSaved && len(c.Records) == 0 {
 		return c
 	}

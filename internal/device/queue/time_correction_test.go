@@ -41,6 +41,18 @@ func TestTimesAreCorrectedAfterTheWallClockHasJumpedOverARestart(t *testing.T) {
 	}
 }
 
+func TestReportSoonAfterTheWallClockHasGoneBackIsStored(t *testing.T) {
+	d := newDevice(t)
+	d.hears(0)
+	d.now.Wall = d.now.Wall.Add(-year)
+	d.pass(2 * time.Second)
+	d.hears(2 * time.Second)
+	d.pass(time.Hour)
+	d.restart()
+	d.mustWrite(edit("k", "1"))
+	equal(t, "the time", d.editTimes("k"), []time.Duration{time.Hour + 2*time.Second})
+}
+
 func TestTimeOfASentWriteIsNotCorrected(t *testing.T) {
 	d := newDevice(t)
 	d.hears(0)
