@@ -155,16 +155,16 @@ func (c *conflictManager) onAskObjects(from clock.Actor, f askObjectsFrame) erro
 
 // onObjects merges requested objects, and retries the conflicts that were waiting for a base.
 func (c *conflictManager) onObjects(from clock.Actor, f objectsFrame) error {
-	_, err := c.applyObjects(from, f)
+	_, err := c.applyObjects(from, f, fromRequest)
 	return err
 }
 
 // applyObjects merges objects that this node has asked for, and returns the sources of patches that it lacks.
-func (c *conflictManager) applyObjects(from clock.Actor, f objectsFrame) (missingSources []clock.Dot, err error) {
+func (c *conflictManager) applyObjects(from clock.Actor, f objectsFrame, source groupSource) (missingSources []clock.Dot, _ error) {
 	if !c.retirement.knowsRetirementsOf(from, f.Retirements) {
 		return nil, nil
 	}
-	_, missingSources, err = c.outgoing.applyFitting(mutationGroup{ID: f.ID, Delta: f.Delta}, nil)
+	applied, err := c.outgoing.applyFitting(mutationGroup{ID: f.ID, Delta: f.Delta}, source)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func (c *conflictManager) applyObjects(from clock.Actor, f objectsFrame) (missin
 			t.log.Rejudge(id.key)
 		}
 	}
-	return missingSources, nil
+	return applied.missingSources, nil
 }
 
 // mayLearnMore reports whether a conflict may yet get its base, although all peers have been asked.

@@ -156,7 +156,7 @@ func (c *Core) Step(now time.Time, events ...Input) []Effect {
 	for _, e := range events {
 		e.apply(c)
 	}
-	c.outgoing.applyWaiting()
+	c.outgoing.retryParked()
 	c.boot.continueFinalSync()
 	c.applyCatalogueChanges()
 	c.eraser.applyMarks()

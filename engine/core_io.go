@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -181,11 +182,19 @@ func (c *Core) receive(e Arrived) {
 	if c.boot.standalone && !isAcceptedWhenStandalone(kind) {
 		return
 	}
-	if err := c.dispatch(kind, from, body); err != nil {
-		c.shared.report(Event{Kind: EventError, Peer: e.From, Err: err})
-	}
+	c.handle(kind, from, body)
 	if kind == frameHello {
 		c.receiveEarly(from)
+	}
+}
+
+// handle dispatches a frame that has been admitted, and deals with its error.
+func (c *Core) handle(kind frameKind, from clock.Actor, body []byte) {
+	err := c.dispatch(kind, from, body)
+	if early, isEarly := errors.AsType[*earlyObjectsError](err); isEarly {
+		c.parkHomeFrame(c.members.peers[from], kind, body, early.awaited)
+	} else if err != nil {
+		c.shared.report(Event{Kind: EventError, Peer: from.String(), Err: err})
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 //     obstacle without holding a lock, and tries again (write_prepare.go).
 //   - A write that is repeated counts once (edit_repeat.go), and a save can be of any age (edit_save.go).
 //   - A version gets field stamps, and a role if it takes a delete back (edit_notes.go).
+//   - A node applies an edit only after its parents (write_parked.go).
 //   - Readers and the merger run the plan (edit_plan.go, edit_read.go). A missing record or base is
 //     fetched from the members (edit_fetch.go).
 //   - The members agree on who is absent, which decides what can be collected (edit_collect.go).

@@ -4,11 +4,15 @@ import (
 	"context"
 	"encoding/binary"
 	"strconv"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/bus/memory"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -49,5 +53,35 @@ func benchEdits(b *testing.B, mode kv.MergeMode, call benchCall) {
 	for i := 1; b.Loop(); i++ {
 		binary.BigEndian.PutUint64(value, uint64(i))
 		require.NoError(b, call(ctx, e, keys[i%len(keys)], value))
+	}
+}
+
+// BenchmarkHotKey lets clients at three nodes edit one sum, and wait for all nodes. With jitter, many edits overtake
+// their parents.
+func BenchmarkHotKey(b *testing.B) {
+	for name, faults := range map[string]memory.Faults{"in order": {}, "jitter": {Delay: 100 * time.Microsecond, Jitter: time.Millisecond}} {
+		b.Run(name, func(b *testing.B) {
+			ctx, c := b.Context(), benchCluster(b, "a", "b", "c")
+			_, err := c.Node("a").InstallPlugin(ctx, "t", []byte("sum"), engine.Limits{})
+			require.NoError(b, err)
+			require.NoError(b, c.Node("a").Set(ctx, "t", "k", []byte("0")))
+			c.Net().SetFaults(faults)
+			nodes, numClients := []*enginetest.Node{c.Node("a"), c.Node("b"), c.Node("c")}, atomic.Int64{}
+			b.SetParallelism(3)
+			b.ReportAllocs()
+			b.ResetTimer()
+			b.RunParallel(func(pb *testing.PB) {
+				for at := nodes[numClients.Add(1)%3]; pb.Next(); {
+					read, err := at.Get(ctx, "t", "k")
+					if err == nil {
+						_, err = kv.Save(ctx, at, "t", read, []byte(plus(read, 1)))
+					}
+					if err != nil {
+						b.Error(err)
+					}
+				}
+			})
+			require.Equal(b, strconv.Itoa(b.N), c.Node("a").Value(ctx, "t", "k"))
+		})
 	}
 }

@@ -50,7 +50,7 @@ func (c *conflictManager) replacesMerger(job Job) bool {
 }
 
 func lacksHistory(entry Conflict) bool {
-	return entry.State == Failed && entry.Reason == merge.ErrIncomplete.Error()
+	return entry.State == Failed && merge.IsIncompleteReason(entry.Reason)
 }
 
 // fallbackResults holds the settlements that the step has yet to write, at most one for each key. The zero value is

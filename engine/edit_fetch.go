@@ -57,12 +57,24 @@ func baseWanted(w *replica.Write) wantedBase {
 }
 
 // fetchHistory asks the members, and calls isDone after each answer, with the base once one has sent
-// it. It reports whether isDone has returned true.
-func (e *Engine) fetchHistory(ctx context.Context, t *table, key string, want wantedBase, isDone func(base *[]byte) bool) bool {
-	if !t.isReplicated() {
-		return isDone(nil)
+// it, until that returns true.
+func (e *Engine) fetchHistory(ctx context.Context, t *table, key string, want wantedBase, isDone func(base *[]byte) bool) {
+	if t.isReplicated() {
+		e.awaitFetch(ctx, newHistoryFetch(t, key, want), isDone)
+	} else {
+		isDone(nil)
 	}
-	return e.awaitFetch(ctx, newHistoryFetch(t, key, want), isDone)
+}
+
+// fetchRecords is fetchHistory for a reader, who needs no base and waits only for the members in the table's scope.
+// It reports whether isComplete has returned true.
+func (e *Engine) fetchRecords(ctx context.Context, t *table, key string, isComplete func() bool) bool {
+	if !t.isReplicated() {
+		return isComplete()
+	}
+	l := newHistoryFetch(t, key, wantedBase{})
+	l.isPerSite = t.isPerSite()
+	return e.awaitFetch(ctx, l, func(*[]byte) bool { return isComplete() })
 }
 
 func newHistoryFetch(t *table, key string, want wantedBase) *keyFetch {
@@ -155,7 +167,7 @@ func (c *conflictManager) answerHistory(f askHistoryFrame, pack historyPacker) (
 }
 
 func (c *conflictManager) onHistory(from clock.Actor, f historyFrame) error {
-	err := c.onObjects(from, f.Objects)
+	_, err := c.applyObjects(from, f.Objects, fromHistoryFetch)
 	c.noteHistoryAnswer(from, f)
 	return err
 }

@@ -43,11 +43,11 @@ func (c *conflictManager) onAskPatches(from clock.Actor, f askHistoryFrame) erro
 func (c *conflictManager) onPatches(from clock.Actor, f patchesFrame) error {
 	at := slices.IndexFunc(c.keyFetches, func(l *keyFetch) bool { return l.number == f.History.Number })
 	if at < 0 { // nobody waits any more
-		return c.onObjects(from, f.History.Objects)
+		return c.onHistory(from, f.History)
 	}
 	l := c.keyFetches[at]
 	isExpanded := c.expandBase(l, &f) // first, because the objects may replace the source
-	missingSources, err := c.applyObjects(from, f.History.Objects)
+	missingSources, err := c.applyObjects(from, f.History.Objects, fromHistoryFetch)
 	switch {
 	case isExpanded && len(missingSources) == 0:
 		c.noteHistoryAnswer(from, f.History)

@@ -12,7 +12,7 @@ import (
 // keyFetchTimeout bounds the wait for the peers' answers.
 const keyFetchTimeout = time.Second
 
-// keyFetch is a call that waits for the peers' versions and records of its key; see edit_fetch.go.
+// keyFetch is a call or a parked frame that waits for the peers' versions and records of its key; see edit_fetch.go.
 type keyFetch struct {
 	id       catalogue.PartitionID
 	key      string
@@ -45,11 +45,30 @@ func (l *keyFetch) apply(c *Core) {
 		close(l.news)
 		return
 	}
+	c.conflicts.startFetch(l)
+}
+
+// maxFetchesForFrames is the number of running fetches from which parked frames start no more. After a long network
+// split there can be thousands of such keys, which repair brings faster.
+const maxFetchesForFrames = 64
+
+// fetchFrom asks one peer for a key, with the records that this node lacks. It reports false if it has to wait for
+// other fetches.
+func (c *conflictManager) fetchFrom(p *peer, id catalogue.PartitionID, key string) bool {
+	asksSame := func(l *keyFetch) bool { return l.id == id && l.key == key && slices.Contains(l.left, p.actor) }
+	if len(c.keyFetches) >= maxFetchesForFrames || slices.ContainsFunc(c.keyFetches, asksSame) {
+		return false
+	}
+	c.startFetch(&keyFetch{id: id, key: key, left: []clock.Actor{p.actor}, news: make(chan struct{}, 1)})
+	return true
+}
+
+func (c *conflictManager) startFetch(l *keyFetch) {
 	l.deadline = c.now.Add(keyFetchTimeout + c.members.answerDelay(l.left...))
-	c.conflicts.keyFetches = append(c.conflicts.keyFetches, l)
-	c.conflicts.lastFetch++
-	l.number = c.conflicts.lastFetch
-	c.conflicts.askHistory(l)
+	c.keyFetches = append(c.keyFetches, l)
+	c.lastFetch++
+	l.number = c.lastFetch
+	c.askHistory(l)
 }
 
 // answered records an answer, and reports whether it was the last one.

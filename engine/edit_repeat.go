@@ -186,7 +186,7 @@ func (c *conflictManager) onAskAttempt(from clock.Actor, f askAttemptFrame) erro
 }
 
 func (c *conflictManager) onAttempt(from clock.Actor, f attemptFrame) error {
-	err := c.onObjects(from, f.History.Objects)
+	_, err := c.applyObjects(from, f.History.Objects, fromHistoryFetch)
 	report := merge.Report{Age: f.Question.Age, Checked: f.Checked, IsComplete: f.IsComplete, CoversRetired: f.CoversRetired}
 	if len(f.Found) > 0 {
 		report.Found = f.Found[0]

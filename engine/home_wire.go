@@ -379,13 +379,18 @@ func (pb piggyback) pack(table string, epoch uint64, keys []string, to clock.Act
 }
 
 // join merges the objects that a member has attached. It refuses them while this node lacks some of
-// that member's retirement records, or has no room for them; the frame must then be resent.
+// that member's retirement records, or has no room for them; the frame must then be resent. If an edit lacks its
+// parent, the error is an earlyObjectsError, for which the frame is parked.
 func (pb piggyback) join(from clock.Actor, records uint64, objects []mutationGroup) (joined bool, err error) {
 	if !pb.retirement.knowsRetirementsOf(from, records) {
 		return false, nil
 	}
 	for _, g := range objects {
-		if hasAll, _, err := pb.outgoing.applyFitting(g, nil); !hasAll {
+		applied, err := pb.outgoing.applyFitting(g, fromRequest)
+		if err == nil && applied.awaitedParent != nil {
+			return false, &earlyObjectsError{*applied.awaitedParent}
+		}
+		if !applied.hasAll {
 			return false, err
 		}
 	}

@@ -14,8 +14,8 @@ import (
 // was taken for down. Dropping them would do harm in two cases, so these wait briefly for the hello:
 //
 //   - A pull. The starting node that sent it could not continue until it repeats it.
-//   - Mutations. The frames after the hello would be applied without them. If the sender has crashed
-//     meanwhile, repair cannot close that gap, and a three-way key lacks the edits that led to its version.
+//   - Mutations. If their sender has crashed meanwhile, repair cannot bring them, and the later edits of the same
+//     three-way keys are lost with them.
 //
 // To the rest of the protocol, such a frame has merely been delayed.
 

@@ -131,7 +131,7 @@ func (c *redisCleaner) advance(t *table, w *cleanupWalk) {
 // mayRemove reports whether this node has all that a removal depends on. A home that serves before its handoff is complete
 // may find a set empty although the old home has added a member. The step cannot wait for room to send, as a client does.
 func (c *redisCleaner) mayRemove(t *table) bool {
-	if !c.members.boot.ready || c.outgoing.isWindowFull() {
+	if c.outgoing.isWindowFull() {
 		return false
 	}
 	g := c.home.tables.acquire(t)

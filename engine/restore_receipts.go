@@ -102,7 +102,7 @@ func (b *receiptBackup) read(ctx context.Context, key string) (*archive.Entry, e
 }
 
 // appendLate appends the receipts that have arrived since the key was first read, if the saved value has seen
-// their writes. For example, b edits what a device has pushed at a, and its version gets here before a's.
+// their writes. For example, a client reads what a device has pushed at a, and puts its edit here before a's version arrives.
 func (b *receiptBackup) appendLate(ctx context.Context, receipts []receipt.Receipt, key string, seen clock.Context) []receipt.Receipt {
 	var held []receipt.Receipt
 	for isComplete := false; ; b.waitLeft -= receiptPoll {

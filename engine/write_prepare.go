@@ -51,8 +51,9 @@ const (
 
 var (
 	errHistoryFull = fmt.Errorf("%w: %w: nothing was written; bring the absent members back, or see 'kvnode cluster health'", ErrOverloaded, merge.ErrFull)
-	errReadAhead   = reword.As("stale context: the version that was read has not arrived at this node: try again, or at the node of the read", kv.ErrStaleContext)
-	errReadLost    = reword.As("stale context: what was read has been replaced, and this write cannot be merged without it: "+
+	errReadAhead   = reword.As("stale context: the version that was read has not arrived at this node: "+
+		"try again, or at the node of the read; after a crash, that can take a minute", kv.ErrStaleContext)
+	errReadLost = reword.As("stale context: what was read has been replaced, and this write cannot be merged without it: "+
 		"read the key again, or use save", kv.ErrStaleContext)
 )
 
@@ -115,10 +116,14 @@ func (e *Engine) removeObstacle(ctx context.Context, t *table, ws []replica.Writ
 
 // waiveMissingRead deals with a write of which no member has supplied what its client has read. A client with an
 // idempotency key knows how to send the base. Any other may be older than that possibility, so its write is stored
-// if it can be merged: now, or once its parents have arrived from the other side of a network split.
+// if it can be merged: now, or once its parent has arrived from the other side of a network split.
 func (sh *sharedState) waiveMissingRead(t *table, w *replica.Write, err error) error {
 	isAhead := errors.Is(err, merge.ErrParentsMissing) && sh.awaitsParent(t, w)
 	switch {
+	case isAhead && lacksMergedBase(t, w):
+		// A client has read a merged value on the other side. No version has that value, so it would not arrive with the
+		// parents, and the key would fail permanently.
+		return fmt.Errorf("key %.64q: %w", w.Key, errReadAhead)
 	case w.Edit.ID == merge.ID{}:
 		w.Edit.Waived |= merge.MissingRead
 		w.Edit.MustMerge = !isAhead
@@ -132,6 +137,19 @@ func (sh *sharedState) waiveMissingRead(t *table, w *replica.Write, err error) e
 		return fmt.Errorf("key %.64q: %w", w.Key, errReadAhead)
 	}
 	return staleContext(w, err)
+}
+
+// lacksMergedBase reports whether a merge would need a base of the write that is not the value of its only parent, and that
+// neither its client nor a member has supplied.
+func lacksMergedBase(t *table, w *replica.Write) bool {
+	e := w.Edit
+	if isHiddenDelete := w.Delete && t.options.Deletes != VisibleDeletes; isHiddenDelete { // it loses without a merge
+		return false
+	}
+	if e.Read == merge.NoRead { // the context is an ordinary token
+		return len(parentsOfWrite(w)) > 1 && !e.IsBaseBorrowed
+	}
+	return e.Base.Kind == merge.Unknown || e.IsMerged && e.Base.Kind == merge.Missing
 }
 
 // staleContext refuses a write that cannot be merged. It asks for the base only if that would help.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -36,9 +37,9 @@ type outgoing struct {
 	// are reused to avoid allocations.
 	buffer  replica.Buffer
 	encoded []byte
-	// waiting holds the groups whose patches lack their sources, oldest first; see write_patches.go.
-	waiting      []waitingGroup
-	waitingBytes int
+	// parked holds the frames that wait for a version, oldest first; see write_parked.go.
+	parked      []parkedFrame
+	parkedBytes int
 }
 
 type sentFrame struct {
@@ -177,7 +178,7 @@ func (o *outgoing) applyMutations(member *peer, f mutationsFrame) {
 // applyMutationGroup returns the partition of the frame's group i, or nil unless it has applied all of it.
 func (o *outgoing) applyMutationGroup(member *peer, f mutationsFrame, i int) *partition {
 	g := f.Groups[i]
-	hasAll, missingSources, err := o.applyFitting(g, member)
+	applied, err := o.applyFitting(g, fromBroadcast)
 	if err != nil {
 		o.shared.report(Event{Kind: EventError, Table: g.ID.Table, Peer: member.actor.Short(), Err: err})
 		return nil
@@ -186,36 +187,65 @@ func (o *outgoing) applyMutationGroup(member *peer, f mutationsFrame, i int) *pa
 	if p == nil || o.shared.isFrozen(p) {
 		return nil
 	}
-	if len(missingSources) > 0 {
-		o.awaitSources(member, f, i, missingSources)
+	awaited := applied.awaitedParent
+	if len(applied.missingSources) > 0 {
+		o.noteLostFrames(member)
+		awaited = cmp.Or(awaited, p.awaitedSources(applied.missingSources))
 	}
-	if !hasAll {
+	if awaited != nil {
+		o.parkGroup(member, f, i, *awaited)
+	}
+	if !applied.hasAll {
 		return nil
 	}
 	return p
 }
 
-// applyFitting merges the objects of one partition. Anything that cannot be applied now is dropped,
-// and recovered later by repair. hasAll is false after an error, if there was no room for some, if their
-// clock could not be expanded, and if sources of patches are missing. sender is nil if this node has asked for the objects.
-func (o *outgoing) applyFitting(g mutationGroup, sender *peer) (hasAll bool, missingSources []clock.Dot, _ error) {
+// groupSource says how a group of objects has reached this node.
+type groupSource int
+
+const (
+	// fromBroadcast is a frame of mutations.
+	fromBroadcast groupSource = iota
+	// fromRequest is a frame of the home protocol, or another answer with only the newest records of its keys.
+	fromRequest
+	// fromHistoryFetch is an answer with all the records that this node lacks.
+	fromHistoryFetch
+)
+
+// appliedGroup is the outcome of applyFitting.
+type appliedGroup struct {
+	// hasAll is false if any object was left out. The other fields give two of the reasons. The rest are an error, a lack of
+	// room, and a clock that could not be expanded.
+	hasAll         bool
+	missingSources []clock.Dot
+	awaitedParent  *awaitedVersions
+}
+
+// applyFitting merges the objects of one partition. Anything that cannot be applied now is left out, and recovered later
+// by repair.
+func (o *outgoing) applyFitting(g mutationGroup, source groupSource) (out appliedGroup, _ error) {
 	p := o.shared.store.find(g.ID)
 	if p == nil || o.shared.isFrozen(p) {
-		return true, nil, nil
+		return appliedGroup{hasAll: true}, nil
 	}
 	delta, ok, err := o.shared.store.parseGroup(&o.buffer, p, g.Delta)
 	if !ok {
-		return false, nil, err
+		return out, err
 	}
-	missingSources, expandedBytes := delta.MissingSources(), delta.ExpandedBytes()
-	if expandedBytes > 0 || len(missingSources) > 0 {
+	out.missingSources = delta.MissingSources()
+	expandedBytes := delta.ExpandedBytes()
+	if expandedBytes > 0 || len(out.missingSources) > 0 {
 		o.shared.store.counters.patchedBytes.Add(uint64(expandedBytes))
-		o.shared.store.counters.missedPatches.Add(uint64(len(missingSources)))
+		o.shared.store.counters.missedPatches.Add(uint64(len(out.missingSources)))
 	}
 	delta.Objects = slices.DeleteFunc(delta.Objects, func(object replica.Packed) bool { return o.shared.store.hasLostMutation(p, object) })
 	delta = delta.Without(o.shared.store.isRetired)
-	isMergeable := o.keepMergeable(p, &delta, sender)
-	hasAll = o.repair.keepFitting(p, &delta, len(g.Delta), sender == nil) && isMergeable && len(missingSources) == 0
+	if source != fromHistoryFetch {
+		out.awaitedParent = o.removeEarlyEdits(p, &delta)
+	}
+	hasRoom := o.repair.keepFitting(p, &delta, len(g.Delta), source != fromBroadcast)
+	out.hasAll = hasRoom && out.awaitedParent == nil && len(out.missingSources) == 0
 	o.shared.store.unprunedBytes.Add(int64(len(g.Delta) + expandedBytes))
 	var changed []string
 	p.update(func(r *replica.Replica) {
@@ -225,10 +255,11 @@ func (o *outgoing) applyFitting(g mutationGroup, sender *peer) (hasAll bool, mis
 	})
 	if err != nil {
 		err = o.repair.restartIfOwnActor(err)
-		return hasAll && err == nil, missingSources, err
+		out.hasAll = out.hasAll && err == nil
+		return out, err
 	}
 	o.changed(p, changed)
-	return hasAll, missingSources, nil
+	return out, nil
 }
 
 // relevantKeys filters the changed keys down to those that need further processing. There are none
@@ -288,7 +319,7 @@ func (o *outgoing) expireSent() {
 		}
 	}
 	o.expireWindows()
-	o.expireWaiting()
+	o.tickParked()
 	o.buffer, o.encoded = replica.Buffer{}, nil // release any large values
 }
 

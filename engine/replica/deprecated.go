@@ -1,5 +1,10 @@
 package replica
 
+import (
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/merge"
+)
+
 // Past is the former name of [Ancestry].
 //
 // Deprecated: Use Ancestry.
@@ -74,3 +79,14 @@ func HasEnded(vs []Version, now Instant) bool { return HasExpired(vs, now) }
 //
 // Deprecated: Use Unexpired.
 func Living(vs []Version, now Instant) []Version { return Unexpired(vs, now) }
+
+// LacksParents reports whether a peer's object has an edit of a version that has neither arrived here nor
+// comes with it.
+//
+// Deprecated: The engine does not use it.
+func (r *Replica) LacksParents(p Packed, isRetired func(clock.Actor) bool) bool {
+	_, _, lacks := merge.FindMissingParent(p.Records, p.Dots, func(d clock.Dot) bool {
+		return r.clock.Has(d) || r.IsLost(d) || isRetired(d.Actor)
+	})
+	return lacks
+}

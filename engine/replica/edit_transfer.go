@@ -119,18 +119,3 @@ func (r *Replica) receiveRecords(p *Packed, old *entry, merged []Version, news [
 		edits.NoteGap()
 	}
 }
-
-// LacksParents reports whether a peer's object has an edit of a version that has neither arrived here nor
-// comes with it.
-func (r *Replica) LacksParents(p Packed, isRetired func(clock.Actor) bool) bool {
-	isMissing := func(d clock.Dot) bool {
-		if r.clock.Has(d) || hasDot(p.Object.Versions, d) {
-			return false
-		}
-		_, isIncluded := slices.BinarySearchFunc(p.Dots, d, clock.Dot.Compare)
-		return !isIncluded && !r.IsLost(d) && !isRetired(d.Actor)
-	}
-	return slices.ContainsFunc(p.Records, func(rec merge.Record) bool {
-		return !r.clock.Has(rec.Dot) && slices.ContainsFunc(rec.Parents, isMissing)
-	})
-}

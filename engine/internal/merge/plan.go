@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/format/fieldstamp"
@@ -15,12 +16,16 @@ const MaxCalls = 8192
 // The reasons why siblings cannot be merged.
 var (
 	// ErrIncomplete means that a record or a value is missing here. Another member may have it.
-	ErrIncomplete = errors.New("history incomplete: no connected member has all the edits that led to these versions")
+	ErrIncomplete = errors.New("history incomplete: no connected member has all the edits that led to these versions; " +
+		"if a member is down or cut off, wait until it is back before you resolve the key")
 	// ErrTooLong means that the plan would exceed MaxCalls.
 	ErrTooLong = fmt.Errorf("history too long: merging these versions would take more than %d calls of the handler", MaxCalls)
 	// ErrUnknownBase means that the plan has to apply an edit whose base is Unknown.
 	ErrUnknownBase = errors.New("base unknown: the value that one of the writers had read is not known")
 )
+
+// IsIncompleteReason reports whether a text is that of ErrIncomplete, in any release.
+func IsIncompleteReason(reason string) bool { return strings.HasPrefix(reason, "history incomplete:") }
 
 // Plan says how to merge the siblings of a key. It shares only immutable data with the Store.
 type Plan struct {
@@ -129,9 +134,11 @@ func (s *Store) AreRecordsLost(a clock.Actor) bool {
 
 // root follows a chain of partial writes back to the edit at which it began, as far as it is known.
 func (h *history) root(r *Record) *Record {
-	for r.IsPartial {
+	// The count ends the loop if damaged records form a cycle. Timestamps could not, because a write that was stored before
+	// its parent, at a node with a slow clock, is older than that parent.
+	for left := len(h.all()); r.IsPartial && left > 0; left-- {
 		parent := h.find(r.Parents[0])
-		if parent == nil || parent.Stamp >= r.Stamp {
+		if parent == nil {
 			break
 		}
 		r = parent
