@@ -80,6 +80,11 @@ type Config struct {
 	NATSURL string
 	// OnTrap is OnTrapRestart or OnTrapExit. Default: OnTrapRestart.
 	OnTrap string
+	// BootstrapExpect is the number of empty nodes that start a new cluster together. With it, a node without data is not
+	// ready until it has copied from a member, or has met that many empty nodes, counting itself. So a member that has lost
+	// its disk cannot serve empty tables during a network split. Give all nodes the same number, also those that you add
+	// later. Default: 0, and an empty node that finds no member serves alone.
+	BootstrapExpect int
 	// ReadyWait is how long a joining node waits for its first peer before it serves alone. Peers
 	// that it has already found get at least 3 s to answer. Default: 3 s.
 	ReadyWait time.Duration
@@ -307,6 +312,7 @@ func (c Config) changesNeedingRestart(next Config) []string {
 		"CacheDir":                c.CacheDir == next.CacheDir,
 		"NATSURL":                 c.NATSURL == next.NATSURL,
 		"OnTrap":                  c.OnTrap == next.OnTrap,
+		"BootstrapExpect":         c.BootstrapExpect == next.BootstrapExpect,
 		"ReadyWait":               c.ReadyWait == next.ReadyWait,
 		"AwaitOthers":             c.AwaitOthers == next.AwaitOthers,
 		"ForgetAfter":             c.ForgetAfter == next.ForgetAfter,

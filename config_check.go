@@ -77,7 +77,7 @@ func (c Config) Validate() error {
 	for addr, instead := range c.Dial {
 		checks = append(checks, configCheck{validDial(addr) && validDial(instead), "Dial", addr + "=" + instead, "two addresses, each " + dialled})
 	}
-	return firstFailure(checks, c.clientChecks(), c.routeChecks(), c.contentChecks())
+	return firstFailure(checks, c.bootstrapChecks(), c.clientChecks(), c.routeChecks(), c.contentChecks())
 }
 
 func firstFailure(checks ...[]configCheck) error {
@@ -105,6 +105,13 @@ func validCluster(n string) bool   { return validBus(bus.Config{Cluster: n}) }
 func validBus(c bus.Config) bool {
 	c.ID = "any"
 	return c.Validate() == nil
+}
+
+func (c Config) bootstrapChecks() []configCheck {
+	return []configCheck{
+		{c.BootstrapExpect >= 0, "BootstrapExpect", strconv.Itoa(c.BootstrapExpect), "the number of nodes that start the cluster, such as 3"},
+		{c.BootstrapExpect != 1 || len(c.Join) == 0, "BootstrapExpect", "1", "at least 2 for a node that joins others, or it would start a cluster by itself"},
+	}
 }
 
 // clientChecks validates the fields that control access by clients.

@@ -26,6 +26,7 @@ import (
 	"github.com/kvnode/kvnode/internal/quota"
 	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/security"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/readreplica"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -50,18 +51,24 @@ func partsConfig(n *Node) node.Config {
 			StaleAfter: c.StaleAfter, RewriteRoute: c.dialAddr,
 			LongRoutes: c.hasSite(), Compress: c.hasSite() && !c.DisableCompression,
 		},
-		Engine: engine.Config{
-			Name: c.Name, Cluster: c.Cluster, Site: c.Site, Storage: c.Storage, OnTrap: engine.TrapAction(c.OnTrap), Placement: c.placement(),
-			ReadyWait: c.ReadyWait, ExpectPeers: c.AwaitOthers || c.NATSURL != "" || len(c.Join) > 0,
-			ForgetAfter: c.ForgetAfter, ForgetAll: c.ForgetAll, Disposable: c.ForgetOnLeave, ForgetDevicesAfter: c.ForgetDevicesAfter,
-			SuspectAfter: c.suspectAfter(), LateBytes: c.LateBytes, FixLateBytes: c.FixLateBytes, HistoryBytes: c.HistoryBytes,
-		},
+		Engine:  c.engineConfig(),
 		Journal: journal.Config{MaxBytes: c.JournalBytes, MaxAge: c.JournalAge, SkipsMemoryTables: c.JournalSkipMemoryTables},
 		Content: contentkind.Config{
 			Name: c.Name, DataDir: c.DataDir, PlainTable: c.PlainTable, MaxBytes: c.Content.MaxBytes, BytesPerSecond: c.Content.Rate,
 			Grace: c.Content.Grace, Interval: c.Content.Interval, ScrubPeriod: c.Content.ScrubPeriod,
 		},
 	}
+}
+
+func (c Config) engineConfig() engine.Config {
+	cfg := engine.Config{
+		Name: c.Name, Cluster: c.Cluster, Site: c.Site, Storage: c.Storage, OnTrap: engine.TrapAction(c.OnTrap), Placement: c.placement(),
+		ReadyWait: c.ReadyWait, ExpectPeers: c.AwaitOthers || c.NATSURL != "" || len(c.Join) > 0,
+		ForgetAfter: c.ForgetAfter, ForgetAll: c.ForgetAll, Disposable: c.ForgetOnLeave, ForgetDevicesAfter: c.ForgetDevicesAfter,
+		SuspectAfter: c.suspectAfter(), LateBytes: c.LateBytes, FixLateBytes: c.FixLateBytes, HistoryBytes: c.HistoryBytes,
+	}
+	private.Of(&cfg).SetBootstrapExpect(c.BootstrapExpect)
+	return cfg
 }
 
 // dialAddr returns the address to dial for a node at addr.

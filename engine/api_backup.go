@@ -63,6 +63,15 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 	if err := e.catchUpForBackup(ctx, o.Wait); err != nil {
 		return err
 	}
+	return e.writeBackup(ctx, w, section, o)
+}
+
+// BackUpWithoutCatchUp is Backup for a simulation, which cannot wait for the other members.
+func (p privateEngine) BackUpWithoutCatchUp(ctx context.Context, w io.Writer, table string) error {
+	return p.Owner.writeBackup(ctx, w, BackupSection{}, kv.BackupOptions{Tables: []string{table}})
+}
+
+func (e *Engine) writeBackup(ctx context.Context, w io.Writer, section BackupSection, o kv.BackupOptions) error {
 	tables, err := e.shared.store.chosen(o.Tables, section.Tables)
 	if err == nil {
 		err = e.awaitAllComplete(ctx, o.Tables)

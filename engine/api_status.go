@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/faultmodel"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/writecheck"
 	"github.com/kvnode/kvnode/kv"
@@ -84,11 +85,17 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 	if used, limit := e.shared.historyUse(); used > 0 {
 		out.HistoryBytes, out.HistoryLimit = used, limit
 	}
-	hasDisk := e.shared.published.Load().hasDisk
+	v := e.shared.published.Load()
+	out.BootstrapExpect, out.Waiting, out.ReplacedBy = cfg.bootstrapExpect, v.waiting, v.replacedBy
+	out.ForgetsMembers = cfg.Disposable || cfg.ForgetAll || cfg.ForgetAfter != defaultForgetAfter
+	out.StartedAlone = v.ready && v.isStandalone && len(v.peers) == 0
 	for _, t := range e.shared.store.servedTables() {
 		info := e.shared.info(t)
-		if hasDisk && kinds.IsVolatile(info.Options) {
+		if v.hasDisk && kinds.IsVolatile(info.Options) {
 			out.MemoryTables = append(out.MemoryTables, info.Name)
+		}
+		if t.replicatesEdits() {
+			out.ThreeWayTables = append(out.ThreeWayTables, kv.ThreeWayTable{Name: t.name, MissingOptions: faultmodel.MissingOptions(info.Options)})
 		}
 		out.Tables++
 		out.Keys += info.Keys

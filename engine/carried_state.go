@@ -73,6 +73,7 @@ func (s *CarriedState) Routes() []string {
 func (s *CarriedState) boot() boot {
 	b := s.before
 	b.hasReplicas, b.pulled, b.retirementsKnownUntil = true, newBoot().pulled, s.store.retirementsAppliedUntil()
+	b.needsFirstSync = b.needsFirstSync || s.store.catalogue.isBlank() // a node record may lack the field
 	return b
 }
 
@@ -86,7 +87,7 @@ func (c *Core) carryOver() *CarriedState {
 	}
 	return &CarriedState{
 		before: boot{
-			hadPeers: len(c.members.sorted) > 0, standalone: c.boot.standalone, keys: c.boot.keys,
+			hadPeers: len(c.members.sorted) > 0, standalone: c.boot.standalone, keys: c.boot.keys, needsFirstSync: c.boot.needsFirstSync,
 			toReplay: c.boot.toReplay, volumes: c.boot.volumes,
 			futileRestarts: c.boot.futileRestarts, journalIncomplete: c.boot.journalIncomplete,
 		},

@@ -20,6 +20,8 @@ import (
 
 // Config configures one incarnation of a node. Zero fields take the values of DefaultConfig.
 type Config struct {
+	configMethods
+
 	// Name is the node's human-readable name, unique among the live members of a cluster. Required.
 	Name string
 	// Cluster is the cluster's name, shown in Status. Default "kvnode".
@@ -140,6 +142,9 @@ type Config struct {
 	Dropped *dropped.Folder
 	// Memory is the node's memory limit. It is for internal use. Default: none.
 	Memory *memlimit.Limit
+
+	// bootstrapExpect is described in member_bootstrap.go.
+	bootstrapExpect int
 }
 
 // minSecret is the minimum length of a secret, in bytes.

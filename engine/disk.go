@@ -331,7 +331,7 @@ func (s *store) isObsoleteLocked(id catalogue.PartitionID, isReady bool) bool {
 func (ps *persister) nodeRecord() nodeRecord {
 	r := nodeRecord{
 		Format: ps.shared.store.diskFormat(), Cluster: ps.shared.cfg.Cluster, Actor: ps.shared.cfg.Actor, Former: ps.members.former, Standalone: ps.boot.standalone,
-		Retired: clock.SortedActors(ps.retirement.retired), Fenced: clock.SortedActors(ps.retirement.fenced),
+		Retired: clock.SortedActors(ps.retirement.retired), Fenced: clock.SortedActors(ps.retirement.fenced), NeedsFirstSync: ps.boot.needsFirstSync,
 	}
 	for _, key := range slices.Sorted(maps.Keys(ps.conflicts.quarantineSeen)) {
 		r.Seen = append(r.Seen, seenQuarantine{Key: []byte(key), At: ps.conflicts.quarantineSeen[key].UnixMilli()})

@@ -60,6 +60,8 @@ type nodeRecord struct {
 	Seen       []seenQuarantine               `cbor:"7,keyasint,omitempty"`
 	Reported   []catalogue.ReportedRetirement `cbor:"8,keyasint,omitempty"`
 	Standalone bool                           `cbor:"9,keyasint,omitempty"`
+	// NeedsFirstSync is the field of boot.
+	NeedsFirstSync bool `cbor:"10,keyasint,omitempty"`
 }
 
 // seenQuarantine is when this node learned of the quarantine with the given catalogue key.
@@ -195,7 +197,7 @@ func reopen(d volume) (l *CarriedState, damage, err error) {
 	l = &CarriedState{
 		cluster: node.Cluster, store: s, journal: newJournal(), actor: node.Actor, former: node.Former, seen: map[string]time.Time{},
 		deadSince: map[clock.Actor]time.Time{}, fenced: setOf(node.Fenced), retired: s.withoutNamed(setOf(node.Retired)),
-		before: boot{standalone: node.Standalone, journalIncomplete: true}, process: newProcessState(s),
+		before: boot{standalone: node.Standalone, needsFirstSync: node.NeedsFirstSync, journalIncomplete: true}, process: newProcessState(s),
 	}
 	for _, q := range node.Seen {
 		l.seen[string(q.Key)] = time.UnixMilli(q.At)

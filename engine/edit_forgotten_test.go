@@ -305,6 +305,7 @@ func TestNodeThatRanAloneAddsEachKeyAsOneCreation(t *testing.T) {
 	}
 }
 
+// The node runs 0.3.0. A later one does not join a cluster that has restored its backup.
 func TestRestoreKeepsOnlyItsOwnTablesFromMergingWithAStandaloneNode(t *testing.T) {
 	for _, restored := range []string{"other", "carts"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -312,7 +313,7 @@ func TestRestoreKeepsOnlyItsOwnTablesFromMergingWithAStandaloneNode(t *testing.T
 			c.StartAll("c")
 			startOn(t, c, "b", &enginetest.Disk{})
 			c.Net().Cut([]string{"a"}, []string{"b", "c"})
-			startOn(t, c, "a", &enginetest.Disk{}, func(cfg *engine.Config) { cfg.ExpectPeers = false })
+			startOn(t, c, "a", &enginetest.Disk{}, func(cfg *engine.Config) { cfg.ExpectPeers, cfg.Release = false, 15 })
 			a, b := c.Node("a"), c.Node("b")
 			create(t, a, restored, "sum")
 			put(t, a, restored, "k", "100")

@@ -297,9 +297,9 @@ func (e *Engine) AwaitReady(ctx context.Context) error {
 	case <-e.ctx.Done():
 		return ErrClosed
 	case <-timer.C:
-		return ErrNotReady
+		return e.shared.errNotReady()
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", ErrNotReady, ctx.Err())
+		return fmt.Errorf("%w: %w", e.shared.errNotReady(), ctx.Err())
 	}
 }
 

@@ -62,6 +62,8 @@ type membership struct {
 	replaced map[clock.Actor]clock.Actor
 	// foreign holds the nodes whose hello was refused, so that each is reported once.
 	foreign map[clock.Actor]struct{}
+	// replacement is zero unless a cluster that was restored from this one's backup is running.
+	replacement replacement
 	// former lists this node's own earlier incarnations.
 	former []clock.Actor
 	// absent holds the known members that are disconnected, by name. majoritySince is since when the others
@@ -154,18 +156,8 @@ var errForeign = errors.New("ignored a node that is incompatible with this clust
 // onHello adds or updates a peer.
 func (m *membership) onHello(from clock.Actor, f helloFrame) error {
 	h := f.hello()
-	switch {
-	case h.Actor != from:
-		return fmt.Errorf("%w: hello of %s from %s", errFrame, h.Actor, from)
-	case h.Cluster != m.shared.cfg.Cluster:
-		return m.refuse(from, fmt.Errorf("%w: its cluster is %q, this one is %q", errForeign, h.Cluster, m.shared.cfg.Cluster))
-	case h.Partitions != Partitions:
-		return m.refuse(from, fmt.Errorf("%w: it has %d partitions, this cluster has %d", errForeign, h.Partitions, Partitions))
-	case h.Level < oldestLevel:
-		return m.refuseUnsupported(from, h)
-	case h.Name == m.shared.cfg.Name:
-		m.resolveNameClash(h)
-		return nil
+	if isAdmitted, err := m.admit(from, h); !isAdmitted {
+		return err
 	}
 	if _, gone := m.replaced[from]; gone {
 		return nil
@@ -201,12 +193,43 @@ func (m *membership) onHello(from clock.Actor, f helloFrame) error {
 	m.heartbeats.noteSequence(p, h.Sequence)
 	if changed {
 		m.viewChanged()
-	} else if diskChanged || memoryChanged {
+	} else if diskChanged || memoryChanged || m.boot.awaitsFirstSync() { // describeWait depends on the peers' hellos
 		m.publish()
 	}
 	m.noteNewcomer(p)
 	m.repair.compareDigests(p)
 	return nil
+}
+
+// admit reports whether the sender of a hello may be a member of this cluster. A refusal has an error only the first time.
+func (m *membership) admit(from clock.Actor, h hello) (bool, error) {
+	if h.Actor != from {
+		return false, fmt.Errorf("%w: hello of %s from %s", errFrame, h.Actor, from)
+	}
+	switch err := m.checkCluster(h); {
+	case err != nil:
+		if p := m.peers[from]; p != nil { // one of the two was still empty when they met
+			m.removePeer(p)
+		}
+		return false, m.refuse(from, err)
+	case h.Level < oldestLevel:
+		return false, m.refuseUnsupported(from, h)
+	case h.Name == m.shared.cfg.Name:
+		m.resolveNameClash(h)
+		return false, nil
+	}
+	return true, nil
+}
+
+// checkCluster returns an error if the sender of a hello must not exchange data with this node.
+func (m *membership) checkCluster(h hello) error {
+	switch {
+	case h.Cluster != m.shared.cfg.Cluster:
+		return fmt.Errorf("%w: its cluster is %q, this one is %q", errForeign, h.Cluster, m.shared.cfg.Cluster)
+	case h.Partitions != Partitions:
+		return fmt.Errorf("%w: it has %d partitions, this cluster has %d", errForeign, h.Partitions, Partitions)
+	}
+	return m.checkLineage(h)
 }
 
 // uptimeSlack is the difference within which two uptimes count as equal. It exceeds the transit
@@ -407,7 +430,7 @@ func (p *peer) isResponsive() bool { return !p.hello.Leaving && !p.reachability.
 
 // joinRank returns a peer's rank, from its hello.
 func (p *peer) joinRank() joinRank {
-	s := joinRank{state: clusterState, name: p.hello.Name, actor: p.actor}
+	s := joinRank{state: clusterState, isPartial: p.hello.HasPartialCopy, name: p.hello.Name, actor: p.actor}
 	if p.hello.IsStandalone {
 		s.state, s.keys = standaloneState, p.hello.NumKeys
 	} else if len(p.hello.Tables) > 0 && p.hello.Tables[0].Clocks == (clock.Clock{}).Hash() {

@@ -23,7 +23,8 @@ import (
 // There are two cases without a donor. If no peer appears, the node serves alone, after ReadyWait
 // if it expects peers (see member_standalone.go). If there are peers but none is ready, the one
 // with the highest joinRank performs a cold start, and becomes the donor of the rest. A node whose store was
-// damaged does neither until a peer with the cluster's data is connected.
+// damaged does neither until a peer with the cluster's data is connected. An empty node may need more evidence too
+// (member_bootstrap.go).
 
 // coldStartDelay is how long all connected members must have been unready before one of them begins
 // a cold start.
@@ -46,6 +47,10 @@ type boot struct {
 	ready bool
 	// readySince is when the node became ready.
 	readySince time.Time
+	// needsFirstSync is set until a node that began without data has been ready, in this incarnation or an earlier one.
+	needsFirstSync bool
+	// reportedWait is the last result of describeWait that was logged.
+	reportedWait string
 	// hasReplicas is set if an earlier incarnation handed its replicas over, so that incremental
 	// transfers suffice.
 	hasReplicas bool
@@ -87,41 +92,41 @@ type boot struct {
 }
 
 func newBoot() boot {
-	return boot{pulled: map[*partition]clock.Actor{}, retirementsKnownUntil: math.MaxUint64}
+	return boot{pulled: map[*partition]clock.Actor{}, retirementsKnownUntil: math.MaxUint64, needsFirstSync: true}
 }
 
 // advance makes progress towards being ready.
 func (b *boot) advance() {
-	if b.ready {
-		return
-	}
-	if !b.shared.cfg.Attached() {
+	switch {
+	case b.ready:
+	case !b.shared.cfg.Attached():
 		// Silence means nothing without a network.
 		b.unreadySince, b.noPeersSince, b.coldStart.lastReadyPeer = b.now, b.now, b.now
-		return
-	}
-	if b.hasSkippedLevel() {
+	case b.hasSkippedLevel():
 		b.stopForSkippedLevel()
-		return
-	}
-	if b.awaitsLostData() {
+	case b.isReplaced():
+		b.stopAsReplaced()
+	case b.awaitsLostData():
 		b.unreadySince, b.coldStart.lastReadyPeer = b.now, b.now
-		return
-	}
-	if len(b.members.sorted) == 0 {
+	case len(b.members.sorted) == 0:
 		b.unreadySince = b.now
-		if !b.expectsPeers() || b.now.Sub(b.noPeersSince) >= b.firstPeerWait() {
+		hasWaited := !b.expectsPeers() || b.now.Sub(b.noPeersSince) >= b.firstPeerWait()
+		if hasWaited && b.mayServeWithoutDonor() {
 			b.becomeReady("alone")
 		}
-		return
+	default:
+		b.advanceWithPeers()
 	}
+}
+
+func (b *boot) advanceWithPeers() {
 	b.noPeersSince = b.now
 	donor := b.chooseDonor()
 	if donor == nil {
 		if b.anyMayDonate() {
 			b.unreadySince, b.coldStart.lastReadyPeer = b.now, b.now // a ready member is restarting, and will be back
 		}
-		if b.goesFirst() && b.now.Sub(b.unreadySince) >= coldStartDelay && b.mergedAllPeers() {
+		if b.goesFirst() && b.mayServeWithoutDonor() && b.now.Sub(b.unreadySince) >= coldStartDelay && b.mergedAllPeers() {
 			b.becomeReady("first of a cluster that starts")
 		}
 		return
@@ -133,7 +138,8 @@ func (b *boot) advance() {
 // node does not wait, because it has never shared its data.
 func (b *boot) awaitsLostData() bool {
 	isIncomplete := b.shared.cfg.IsIncomplete != nil && b.shared.cfg.IsIncomplete()
-	return isIncomplete && !b.standalone && !b.hasPeerWithClusterState()
+	hasWholeCopy := func(p *peer) bool { return p.joinRank().state == clusterState && !p.hello.HasPartialCopy }
+	return isIncomplete && !b.standalone && !slices.ContainsFunc(b.members.sorted, hasWholeCopy)
 }
 
 func (b *boot) hasPeerWithClusterState() bool {
@@ -231,6 +237,7 @@ func (b *boot) chooseDonor() *peer {
 // becomeReady lets the node serve, once it has replayed its standalone writes. A node whose
 // catalogue is still empty becomes standalone.
 func (b *boot) becomeReady(how string) {
+	b.needsFirstSync = false
 	b.standalone = b.standalone || b.shared.store.catalogue.isBlank()
 	if b.replaying = !b.replay(); b.replaying {
 		return

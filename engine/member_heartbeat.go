@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/lineage"
 )
 
 // helloEvery is the number of heartbeats between full hellos while nothing changes.
@@ -62,6 +63,9 @@ type hello struct {
 	Horizon      announcedHorizon
 	Lag          lag
 	Origins      []uint64 // see store.announcedOrigins
+
+	Lineage        lineage.Lineage // see member_replaced.go
+	HasPartialCopy bool            // see member_bootstrap.go
 
 	HasDisk       bool // the sender persists tables
 	DiskState     diskState
@@ -145,6 +149,8 @@ func (hb *heartbeats) hello() hello {
 		h.Lag = hb.boot.retirement.lag()
 		h.Origins = sh.store.announcedOrigins()
 	}
+	h.Lineage = sh.lineage()
+	h.HasPartialCopy = hb.boot.hasPartialCopy()
 	h.MovedToDisk = sh.completedMovesToDisk()
 	h.HasDisk = sh.store.hasDisk()
 	h.DiskState = sh.published.Load().diskState

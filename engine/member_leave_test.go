@@ -140,7 +140,7 @@ func TestNodeThatResignsTakesNoWritesAndComesBackAsAMember(t *testing.T) {
 		c.Pass(2 * time.Second)
 		_, err = putAt(t, c.Node("a"), engine.AckQuorum)
 		require.ErrorIs(t, err, engine.ErrNoQuorum)
-		require.ErrorContains(t, err, "b is down: start it, or 'kvnode cluster forget' it")
+		require.ErrorContains(t, err, "b is down: start it or repair the network, or 'kvnode cluster forget' it")
 	})
 }
 

@@ -199,7 +199,7 @@ func (b *boot) awaitsUnsupported() bool {
 // stopForSkippedLevel stops this node once it has had time to hear from all members.
 func (b *boot) stopForSkippedLevel() {
 	if !b.stopped && b.now.Sub(b.started) >= b.livePeerWait() {
-		b.members.stopForLevel(reword.As(unsupportedMember(b.unsupported.name), kv.ErrOldMembers))
+		b.members.stopPermanently(reword.As(unsupportedMember(b.unsupported.name), kv.ErrOldMembers))
 	}
 }
 
@@ -208,11 +208,11 @@ func (m *membership) onRefused(_ clock.Actor, f refusedFrame) error {
 	if f.Actor != m.shared.cfg.Actor || m.boot.ready {
 		return nil
 	}
-	m.stopForLevel(fmt.Errorf("%w: %s", ErrOldRelease, f.Reason))
+	m.stopPermanently(fmt.Errorf("%w: %s", ErrOldRelease, f.Reason))
 	return nil
 }
 
-func (m *membership) stopForLevel(err error) {
+func (m *membership) stopPermanently(err error) {
 	m.stopped = true
 	m.shared.report(Event{Kind: EventAlarm, Err: err})
 	m.do(Stop{Err: err})

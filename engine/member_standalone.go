@@ -54,9 +54,11 @@ const (
 // joinRank orders nodes that meet. The one with the lower rank syncs from the other.
 type joinRank struct {
 	state stateKind
-	keys  uint64 // only for a standalone node
-	name  string
-	actor clock.Actor
+	// isPartial is boot.hasPartialCopy. Such a node outranks only those without a cluster's state.
+	isPartial bool
+	keys      uint64 // only for a standalone node
+	name      string
+	actor     clock.Actor
 }
 
 const (
@@ -75,6 +77,9 @@ var errFutileRestarts = errors.New("other members keep appearing and disappearin
 // reach the same result.
 func (r joinRank) outranks(other joinRank) bool {
 	by := cmp.Compare(r.state, other.state)
+	if by == 0 && r.isPartial != other.isPartial {
+		return other.isPartial
+	}
 	if by == 0 && r.state == standaloneState {
 		// By name, since the restart changes the actor.
 		by = cmp.Or(cmp.Compare(r.keys, other.keys), strings.Compare(other.name, r.name))
@@ -89,7 +94,7 @@ func (b *boot) joinRank() joinRank {
 	case b.standalone:
 		s.state, s.keys = standaloneState, b.keys
 	case !b.shared.store.catalogue.isBlank():
-		s.state = clusterState
+		s.state, s.isPartial = clusterState, b.hasPartialCopy()
 	}
 	return s
 }
@@ -246,6 +251,7 @@ func (c *Core) setAsideForReplay() {
 	aside.replayVolume, aside.isPersistent = volume, isPersistent
 	c.boot.toReplay = append(c.boot.toReplay, aside)
 	c.boot.standalone, c.boot.hasReplicas, c.boot.pulled, c.boot.retirementsKnownUntil = false, false, newBoot().pulled, newBoot().retirementsKnownUntil
+	c.boot.needsFirstSync = true
 	c.retirement, c.handlers, c.localsToPrune = newRetirement(), map[string]catalogue.Handler{}, nil
 	c.conflicts = newConflictManager()
 	c.wire()

@@ -16,6 +16,11 @@ import (
 type clusterView struct {
 	self  string // this node's name
 	ready bool
+	// waiting, isStandalone and replacedBy are for Status.
+	waiting      string
+	isStandalone bool
+	replacedBy   string
+
 	peers []peerView
 	known []catalogue.Member
 	// lastHeard holds when the known members that are not connected were last heard, by name.
@@ -75,6 +80,7 @@ func (m *membership) publish() {
 	v := &clusterView{
 		self: m.shared.cfg.Name, ready: m.boot.ready, levels: map[string]Release{},
 		hasDisk: m.shared.store.hasDisk(), hasDiskByActor: map[clock.Actor]bool{},
+		waiting: m.boot.describeWait(), isStandalone: m.boot.standalone, replacedBy: m.replacement.node,
 	}
 	v.diskState = m.retirement.persister.diskState()
 	for _, p := range m.sorted {
@@ -156,7 +162,7 @@ func (v *clusterView) errTooFew(kind string, known []catalogue.Member, have int)
 	if len(known)-have == 1 {
 		verb, them = "is", "it"
 	}
-	return fmt.Errorf("%w: ack level quorum needs %d of the %d %s; %s %s down: start %s, or 'kvnode cluster forget' %[7]s if gone permanently",
+	return fmt.Errorf("%w: ack level quorum needs %d of the %d %s; %s %s down: start %s or repair the network, or 'kvnode cluster forget' %[7]s if gone permanently",
 		ErrNoQuorum, quorum(len(known)), len(known), kind, v.disconnected(known), verb, them)
 }
 

@@ -26,6 +26,9 @@ const (
 	pseudoHorizon      = "/dropped" // time, 0, origin; one for each origin
 	pseudoLag          = "/behind"  // number of actors, their hash
 	pseudoOrigin       = "/origin"  // 0, 0, origin; one for each origin
+	pseudoLineage      = "/cluster" // 0, 0, origin; one for each origin
+	pseudoRestoredFrom = "/backup"  // time of the restore, 0, origin; one for each origin
+	pseudoPartialCopy  = "/partial" // nothing
 	pseudoMovedToDisk  = "/shifted" // epoch, stamp, hash of the name; one for each table
 	pseudoDiskRoom     = "/disk"    // bytes, signed
 	pseudoWriteCeiling = "/memory"  // bytes
@@ -91,8 +94,11 @@ func (h *hello) appendPseudoTables(out []tableDigest) []tableDigest {
 	if h.Lag.missed > 0 {
 		out = append(out, tableDigest{Table: pseudoLag, Epoch: h.Lag.missed, Clocks: h.Lag.which})
 	}
-	for _, origin := range h.Origins {
-		out = append(out, tableDigest{Table: pseudoOrigin, Sum: origin})
+	out = appendOrigins(out, pseudoOrigin, 0, h.Origins)
+	out = appendOrigins(out, pseudoLineage, 0, h.Lineage.Origins)
+	out = appendOrigins(out, pseudoRestoredFrom, h.Lineage.RestoredAt, h.Lineage.RestoredFrom)
+	if h.HasPartialCopy {
+		out = append(out, tableDigest{Table: pseudoPartialCopy})
 	}
 	for _, t := range h.MovedToDisk {
 		out = append(out, tableDigest{Table: pseudoMovedToDisk, Epoch: t.epoch, Clocks: t.stamp, Sum: t.nameHash})
@@ -118,6 +124,13 @@ func (h *hello) appendPseudoTables(out []tableDigest) []tableDigest {
 		out = append(out, tableDigest{Table: pseudoSitePrefix + h.Site})
 	}
 	return append(out, tableDigest{Table: pseudoLevel, Epoch: uint64(h.Level), Clocks: h.flags(), Sum: uint64(h.Began)})
+}
+
+func appendOrigins(out []tableDigest, pseudoTable string, unixMilli uint64, origins []uint64) []tableDigest {
+	for _, origin := range origins {
+		out = append(out, tableDigest{Table: pseudoTable, Epoch: unixMilli, Sum: origin})
+	}
+	return out
 }
 
 func (h *hello) flags() uint64 {
@@ -174,6 +187,12 @@ func (h *hello) readPseudoTable(d tableDigest) {
 		h.Lag = lag{missed: d.Epoch, which: d.Clocks}
 	case pseudoOrigin:
 		h.Origins = append(h.Origins, d.Sum)
+	case pseudoLineage:
+		h.Lineage.Origins = append(h.Lineage.Origins, d.Sum)
+	case pseudoRestoredFrom:
+		h.Lineage.RestoredFrom, h.Lineage.RestoredAt = append(h.Lineage.RestoredFrom, d.Sum), d.Epoch
+	case pseudoPartialCopy:
+		h.HasPartialCopy = true
 	case pseudoMovedToDisk:
 		h.MovedToDisk = append(h.MovedToDisk, moveToDisk{nameHash: d.Sum, epoch: d.Epoch, stamp: d.Clocks})
 	case pseudoDiskRoom:

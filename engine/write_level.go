@@ -19,6 +19,9 @@ func (sh *sharedState) checkLevel(t *table, ws []replica.Write, level AckLevel) 
 // reachable fails if the acknowledgement level cannot be met with the connected members. It is
 // called before anything is applied.
 func (sh *sharedState) reachable(t *table, level AckLevel) error {
+	if err := sh.checkHasSecondMember(t, level); err != nil {
+		return err
+	}
 	v := sh.published.Load().withoutLeaving()
 	if level == kv.AckRemote || t.isPerSite() {
 		return sh.reachableBySite(v, t, level)

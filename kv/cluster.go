@@ -82,6 +82,18 @@ type Status struct {
 	// MemoryTables names, in order, the tables that lose their keys when all nodes stop. It leaves out those
 	// that are meant to: tables that evict, and those with owned keys. It is empty without a data directory.
 	MemoryTables []string `json:"memory_tables,omitempty"`
+	// ThreeWayTables lists the replicated three-way tables, by name.
+	ThreeWayTables []ThreeWayTable `json:"three_way_tables,omitempty"`
+	// BootstrapExpect is the node's setting of that name, or 0.
+	BootstrapExpect int `json:"bootstrap_expect,omitempty"`
+	// ForgetsMembers reports that the node has a setting with which a member that has a disk is forgotten automatically.
+	ForgetsMembers bool `json:"forgets_members,omitempty"`
+	// Waiting says why BootstrapExpect keeps the node from becoming ready. It is empty if it does not.
+	Waiting string `json:"waiting,omitempty"`
+	// StartedAlone reports that the node started empty and serves alone, although it was given nodes to join.
+	StartedAlone bool `json:"started_alone,omitempty"`
+	// ReplacedBy names a node of a cluster that was restored from a backup of this node's. The two exchange no data.
+	ReplacedBy string `json:"replaced_by,omitempty"`
 	// Receipts describes the tables that devices have written, by name.
 	Receipts []TableReceipts `json:"receipts,omitempty"`
 	// HistoryBytes is the memory that the records of edits in three-way tables take, and HistoryLimit
@@ -156,6 +168,13 @@ type Status struct {
 	// ReadReplica is set only by a read replica. Tables and Keys then count its copies, and Members
 	// are the nodes that it knows.
 	ReadReplica *ReadReplicaStatus `json:"read_replica,omitempty"`
+}
+
+// ThreeWayTable says whether the options of a three-way table are those that its guarantee needs.
+type ThreeWayTable struct {
+	Name string `json:"name"`
+	// MissingOptions lists those that it lacks, as flags of 'kvnode table alter', such as "--ack quorum".
+	MissingOptions []string `json:"missing_options,omitempty"`
 }
 
 // MemoryStatus describes the memory of a node. All sizes are in bytes.

@@ -11,6 +11,7 @@ x-node: &node
     KVNODE_RESP: 0.0.0.0:6379
     KVNODE_ROUTE: 0.0.0.0:6222
     KVNODE_JOIN: a:6222,b:6222,c:6222
+    KVNODE_BOOTSTRAP_EXPECT: "3"
     KVNODE_DATA: /data
     KVNODE_STORAGE: disk
     # Without this, each of the three nodes would count on the whole machine.

@@ -18,6 +18,8 @@ route: 127.0.0.1:6222
 # The region or zone of this node, if the cluster has several.
 # site: eu
 # join: [b.example.com:6222, c.example.com:6222]
+# In a cluster: the number of nodes that start it. A node that has lost its disk then waits for the others.
+# bootstrap-expect: 3
 # cluster-secret-file: /etc/kvnode/cluster.secret
 
 # For a read replica, remove data, storage and route, and name some nodes instead; see docs/guides/read-replicas.md.

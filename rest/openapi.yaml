@@ -3763,6 +3763,23 @@ components:
           type: array
           description: At a node with a data directory, the tables that lose their keys when all nodes stop, apart from those that evict or have owned keys
           items: {type: string}
+        three_way_tables:
+          type: array
+          description: The replicated three-way tables
+          items:
+            type: object
+            required: [name]
+            properties:
+              name: {type: string}
+              missing_options:
+                type: array
+                description: The options that the table's guarantee needs and that it lacks, as flags of the command line
+                items: {type: string}
+        bootstrap_expect: {type: integer, description: The node's setting of that name}
+        forgets_members: {type: boolean, description: The node has a setting with which a member that has a disk is forgotten automatically}
+        waiting: {type: string, description: Why bootstrap_expect keeps the node from becoming ready}
+        started_alone: {type: boolean, description: "The node started empty and serves alone, although it was given nodes to join"}
+        replaced_by: {type: string, description: A node of a cluster that was restored from a backup of this node's. The two exchange no data}
         receipts:
           type: array
           description: The tables that devices have written. Only for users who may read all tables

@@ -73,7 +73,7 @@ func (fakeStore) Status(context.Context) (kv.Status, error) {
 	unresolved := map[string]int{"secret": 1, "t": 1}
 	return kv.Status{
 		Ready: true, Tables: 2, Keys: 30, Conflicts: 2, Unresolved: unresolved, MemoryTables: []string{"secret", "t"},
-		Disc: "secret is damaged", Consistent: strong,
+		Disc: "secret is damaged", Consistent: strong, ThreeWayTables: []kv.ThreeWayTable{{Name: "secret"}, {Name: "t"}},
 	}, nil
 }
 

@@ -48,6 +48,7 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 	maps.DeleteFunc(status.Unresolved, func(table string, _ int) bool { return v.hides(table) })
 	status.EndUserRoom, status.NearLimits, status.WritesPostponed = nil, nil, nil
 	status.MemoryTables = slices.DeleteFunc(slices.Clone(status.MemoryTables), v.hides)
+	status.ThreeWayTables = slices.DeleteFunc(slices.Clone(status.ThreeWayTables), func(t kv.ThreeWayTable) bool { return v.hides(t.Name) })
 	status.Content, status.Consistent = withoutSizes(status.Content), withoutShardDetails(status.Consistent)
 	if status.Disc != "" { // the text may name tables
 		status.Disc = "the disk has a problem; a user who may read all tables can see the details"

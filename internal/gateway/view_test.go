@@ -222,6 +222,7 @@ func TestTablesAndStatusLeaveOutWhatTheUserMayNotRead(t *testing.T) {
 	require.Equal(t, []int{1, 10, 1}, []int{status.Tables, status.Keys, status.Conflicts})
 	require.Equal(t, map[string]int{"t": 1}, status.Unresolved)
 	require.Equal(t, []string{"t"}, status.MemoryTables)
+	require.Equal(t, []kv.ThreeWayTable{{Name: "t"}}, status.ThreeWayTables)
 	require.NotEmpty(t, status.Disc)
 	require.NotContains(t, status.Disc, "secret")
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/faultmodel"
 	"github.com/kvnode/kvnode/internal/writecheck"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -58,7 +59,7 @@ func logLevel(kind engine.EventKind) slog.Level {
 	case engine.EventConflict, engine.EventResolved, engine.EventRepaired, engine.EventShadowed, EventStarted, EventStopping:
 		return slog.LevelDebug
 	case engine.EventTrap, engine.EventRestart, engine.EventOptionsDiffer, engine.EventHandlerDisabled, engine.EventCorruptionRepaired, engine.EventDisputed, engine.EventBehind, engine.EventUnresolved, engine.EventOverlaps,
-		engine.EventLinksMissing, writecheck.TrapEvent:
+		engine.EventLinksMissing, writecheck.TrapEvent, faultmodel.WaitEvent:
 		return slog.LevelWarn
 	case engine.EventAlarm, engine.EventNameTaken, engine.EventError, engine.EventCorrupt, engine.EventDiverged, engine.EventCorruptionUnrepaired, engine.EventImpure,
 		engine.EventNotAtomic:

@@ -236,7 +236,7 @@ func (i *incarnation) join(ctx context.Context, n *Node, knowsMembers bool) erro
 	case !i.isRestart && (errors.Is(err, bus.ErrClusterName) || errors.Is(err, bus.ErrPassword) || errors.Is(err, bus.ErrHTTP)):
 		return err
 	default:
-		n.cfg.Logger.Warn("none of the --join addresses answers yet; the node starts alone and merges when one does", "error", err)
+		n.cfg.Logger.Warn("none of the --join addresses answers yet; the node keeps trying", "error", err)
 	}
 	return nil
 }

@@ -64,6 +64,8 @@ func (o *nodeOptions) settings() []setting {
 		{"route", "Route", &o.Route, "`HOST:PORT` on which to accept connections from other nodes; port 0 picks a free port"},
 		{"advertise", "Advertise", &o.Advertise, "`HOST:PORT` to announce to other nodes instead of --route"},
 		{"join", "Join", &o.Join, "route address (`HOST:PORT`) of another node; repeat the flag or separate with commas"},
+		{"bootstrap-expect", "BootstrapExpect", &o.BootstrapExpect, "`NUMBER` of empty nodes that start a new cluster together; " +
+			"a node without data serves only once it has met that many, or has copied from a member"},
 		{"dial", "Dial", &o.Dial, ""},
 		{"cluster", "Cluster", &o.Cluster, "`NAME` of the cluster; nodes of other clusters are refused"},
 		{"site", "Site", &o.Site, "`NAME` of the region or zone of this node; the nodes of one site can fail together"},

@@ -405,7 +405,7 @@ func TestAReloadNamesEveryFieldThatNeedsARestart(t *testing.T) {
 		Name: "x", HTTP: addr, RESP: "127.0.0.1:2", Route: addr, Advertise: addr, Join: []string{addr}, Dial: map[string]string{addr: addr}, Cluster: "x",
 		DataDir: "x", Storage: kvnode.OnDisk, CacheDir: "x", NATSURL: addr, OnTrap: kvnode.OnTrapExit, ReadyWait: 1, AwaitOthers: true,
 		ForgetAfter: 1, ForgetAll: true, LateBytes: 1, FixLateBytes: true, HistoryBytes: 1, JournalBytes: 1 << 20, JournalAge: 1, JournalSkipMemoryTables: true,
-		ForgetOnLeave: true, ForgetDevicesAfter: time.Hour, StaleAfter: 1, NATSTLS: files, NATSCredentialsFile: "x", TLS: files,
+		BootstrapExpect: 3, ForgetOnLeave: true, ForgetDevicesAfter: time.Hour, StaleAfter: 1, NATSTLS: files, NATSCredentialsFile: "x", TLS: files,
 		RequireClientCert: true, UsersFile: "x", OpenMetrics: true, AllowOrigins: []string{"https://app.example"}, MaxConnections: 1,
 		RESPAdvertise: addr, Site: "x", PlainTable: "x", DisableConsole: true, DisableCompression: true, AllowHosts: []string{"kv.example"}, LeaveTimeout: 1,
 		Content: kvnode.ContentConfig{Weight: 2, MaxBytes: 1, KeyFile: "x", Grace: time.Hour, Rate: 1, Interval: time.Hour, ScrubPeriod: time.Hour},

@@ -1,0 +1,88 @@
+package engine
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/kvnode/kvnode/internal/faultmodel"
+	"github.com/kvnode/kvnode/internal/util/reword"
+)
+
+// Bootstrapping a cluster.
+//
+// An empty node that finds no member cannot know whether a cluster exists. By default it serves anyway
+// (member_standalone.go). But if it is a member that has lost its disk during a network split, applications then create its
+// keys again, and a three-way table later adds the two creations up.
+//
+// An operator can therefore say how many nodes bootstrap the cluster, as with bootstrap_expect in Consul. A node then needs
+// one of two things before it serves for the first time:
+//
+//   - It has copied everything from a ready member. The node record says whether it has, so a copy that a crash
+//     interrupts does not count. A node with such a partial copy knows that a cluster exists, and only waits.
+//   - That many nodes are connected, and all are empty. The one that would perform a cold start then begins the cluster.
+//     It is not a quorum until another node has joined it.
+
+// SetBootstrapExpect sets the number of empty nodes that bootstrap a cluster. With 0, any empty node may.
+func (p privateConfig) SetBootstrapExpect(nodes int) { p.Owner.bootstrapExpect = nodes }
+
+// awaitsFirstSync reports whether this node needs a donor, or enough empty peers.
+func (b *boot) awaitsFirstSync() bool { return b.needsFirstSync && b.shared.cfg.bootstrapExpect > 0 }
+
+// hasPartialCopy reports whether this node must complete the copy of a cluster's data that it has begun.
+func (b *boot) hasPartialCopy() bool {
+	return b.awaitsFirstSync() && !b.shared.store.catalogue.isBlank()
+}
+
+// mayServeWithoutDonor reports whether this node may serve alone, or perform a cold start. If a peer has any data, that
+// one outranks an empty node, so only the number of peers matters here.
+func (b *boot) mayServeWithoutDonor() bool {
+	if !b.awaitsFirstSync() {
+		return true
+	}
+	return !b.hasPartialCopy() && 1+len(b.members.sorted) >= b.shared.cfg.bootstrapExpect
+}
+
+// describeWait says why this node cannot become ready with its present peers. It returns "" if it can.
+func (b *boot) describeWait() string {
+	mayLead := func(p *peer) bool { return p.joinRank().state != noState && !p.hello.HasPartialCopy }
+	hasPartialCopy := func(p *peer) bool { return p.hello.HasPartialCopy }
+	switch {
+	case !b.awaitsFirstSync() || slices.ContainsFunc(b.members.sorted, mayLead):
+		return ""
+	case b.hasPartialCopy() || slices.ContainsFunc(b.members.sorted, hasPartialCopy):
+		return "it reaches no member that has all of the cluster's data: start one, or repair the network"
+	case b.mayServeWithoutDonor():
+		return ""
+	}
+	return fmt.Sprintf("it is empty, and reaches no member and only %d of the %d nodes that start a new cluster (--bootstrap-expect): "+
+		"start the other nodes, or repair the network", 1+len(b.members.sorted), b.shared.cfg.bootstrapExpect)
+}
+
+// errNotReady returns ErrNotReady, with the reason if this node waits for others.
+func (sh *sharedState) errNotReady() error {
+	if why := sh.published.Load().waiting; why != "" {
+		return reword.As("node not ready: "+why, ErrNotReady)
+	}
+	return ErrNotReady
+}
+
+// reportWait logs each new reason for waiting, once the other nodes have had time to start.
+func (b *boot) reportWait() {
+	why := b.describeWait()
+	if why != "" && why != b.reportedWait && b.now.Sub(b.started) >= b.firstPeerWait() {
+		b.reportedWait = why
+		b.shared.report(Event{Kind: faultmodel.WaitEvent, Attrs: []slog.Attr{slog.String("reason", why)}})
+	}
+}
+
+// checkHasSecondMember refuses a write at the level quorum if this node expects other members, and none has joined it.
+// If its disk were lost, they would bootstrap another cluster without that write.
+func (sh *sharedState) checkHasSecondMember(t *table, level AckLevel) error {
+	needsOthers := level == AckQuorum && sh.cfg.bootstrapExpect > 1 && t.isReplicated()
+	if !needsOthers || len(sh.published.Load().known) > 1 {
+		return nil
+	}
+	return fmt.Errorf("%w: this node has --bootstrap-expect %d, so ack level quorum needs a second member, and none has joined: "+
+		"start the other nodes, or remove the setting from a single server", ErrNoQuorum, sh.cfg.bootstrapExpect)
+}
