@@ -89,6 +89,9 @@ func (c *change) isSeparated() bool {
 
 // excusesOf returns the reasons for which a key outside the table of edits may be failed.
 func (s *devices) excusesOf(key queue.Key, held engine.Held) (set exceptions) {
+	if s.w.isInModel() {
+		return 0
+	}
 	// Both sides of a network split have restored the table, and nobody knows what the two backups have in common.
 	isRestoredSeparately := func(b *backup) bool {
 		_, hasKey := b.versions[key.Key]
@@ -364,7 +367,7 @@ func (s *devices) noteHolders(n *node, c *change) {
 	epoch, _ := n.driver.TableEpoch(c.at.Table)
 	for _, m := range s.w.up() {
 		if held, err := m.driver.Held(c.at.Table, c.at.Key); err == nil && held.Epoch == epoch && c.isIn(held) {
-			h := editHolder{holder{name: m.name, memory: m.memory}, m == n && m.hasReliableDisk(), m.reopened}
+			h := editHolder{holder{name: m.name, memory: m.memory}, m == n && m.hasReliableDisk(), m.reopened, s.w.isInModel()}
 			c.holders = append(c.holders, h)
 			c.heldIn = append(c.heldIn, epoch)
 		}
@@ -387,7 +390,7 @@ func (s *devices) restored(n *node, b *backup) {
 	epoch, _ := n.driver.TableEpoch(stockTable)
 	for _, m := range s.w.up() {
 		if m.hasTable(stockTable, epoch) && m.serves(stockTable) {
-			b.holders = append(b.holders, editHolder{holder{name: m.name, memory: m.memory}, m == n && m.hasReliableDisk(), m.reopened})
+			b.holders = append(b.holders, editHolder{holder{name: m.name, memory: m.memory}, m == n && m.hasReliableDisk(), m.reopened, false})
 		}
 	}
 }
@@ -397,7 +400,8 @@ func (s *devices) restored(n *node, b *backup) {
 func (d *device) forgetOwnWritesLackingIn(next deviceCopy) {
 	key := keptDeviceKey()
 	before, after := shown(d.copy.entries[key]), shown(next.entries[key])
-	mayBeLost := d.s.x.exceptionsOf(d.s.documents[key]) != 0 || !isResolved(next.entries[key])
+	hasException := d.s.x.exceptionsOf(d.s.documents[key]) != 0 && !d.w.isInModel()
+	mayBeLost := hasException || !isResolved(next.entries[key])
 	d.own = slices.DeleteFunc(slices.Clone(d.own), func(e *edit) bool {
 		return mayBeLost && len(e.attempts) > 0 || before.contribution(e.index).times > 0 && after.contribution(e.index).times == 0
 	})
@@ -515,7 +519,7 @@ func (s *devices) checkDated(n *node, key queue.Key, entry engine.Entry, epoch u
 // checkStock checks how often a key of the stock contains each edit.
 //
 // If the key was restored, it has exactly the edits of the backup and those that were applied since, so one
-// that is in both counts twice. Otherwise the first old write has brought along the edits in its base, and
+// that is in both counts twice, unless the backup has receipts. Otherwise the first old write has brought along the edits in its base, and
 // an edit may count once for each table that it was applied to.
 func (s *devices) checkStock(n *node, key queue.Key, entry engine.Entry, epoch uint64) {
 	restored, isExact := s.restoredDocument(key.Key, epoch)
@@ -530,7 +534,11 @@ func (s *devices) checkStock(n *node, key queue.Key, entry engine.Entry, epoch u
 		if s.isDurableIn(c, epoch) {
 			least++
 		}
-		if c.isSeparated() { // each of the two tables may have had it, by itself or in the base of another edit
+		if isInBackup := isExact && restored.contribution(c.index).times > 0; isInBackup && s.w.isInModel() {
+			least = int(restored.contribution(c.index).times)
+			most = least
+		}
+		if s.checkOneHistory(c); c.isSeparated() { // each of the two tables may have had it, by itself or in the base of another edit
 			most += len(c.applied)
 			s.w.counts[countStockSeparated]++
 		}

@@ -167,6 +167,7 @@ func (s *devices) read(n *node, key queue.Key) (entry engine.Entry, err error) {
 		entry, err = e.Get(ctx, key.Table, key.Key)
 		return err
 	}, nil)
+	n.checkNotFailed(key.Table, key.Key, entry)
 	if n.wake(0); errors.Is(err, engine.ErrNotFound) {
 		return entry, nil
 	}
@@ -290,6 +291,9 @@ type stock struct {
 // backup has the versions that the keys of stockTable had at some time.
 type backup struct {
 	versions map[string]archive.Version
+	// file is what a node has written, with its receipts. It is nil outside the fault model, where backups are like those of
+	// version 0.1.0.
+	file []byte
 	// restore is set once it is restored, and holders once that has succeeded.
 	restore *restore
 	holders []editHolder
@@ -308,6 +312,11 @@ func (s *devices) takeBackup(n *node) {
 				stamp = max(stamp, v.Stamp)
 			}
 			b.versions[name] = archive.Version{Value: entry.Value, Stamp: stamp}
+		}
+	}
+	if s.w.isInModel() {
+		if b.file = n.backUp(stockTable); b.file == nil {
+			return
 		}
 	}
 	s.stock.backups = append(s.stock.backups, b)
@@ -330,18 +339,23 @@ func (s *devices) noteDropped(n *node) {
 // replaceStock drops the table and creates it again, or restores a backup over it.
 func (s *devices) replaceStock() {
 	n := s.x.nodeFor(0, 1)
-	if n == nil || n.stopping || n.restore != nil || !n.hasThreeWay(stockTable) {
+	if n == nil || n.stopping || n.restore != nil || !n.hasThreeWay(stockTable) || !s.w.mayRestore() {
 		return
 	}
-	s.w.counts[countStockReplaced]++
 	if len(s.stock.backups) == 0 || s.w.chance(0.3) {
+		if s.w.isInModel() { // a drop is meant to lose edits
+			return
+		}
+		s.w.counts[countStockReplaced]++
 		if n.drop(stockTable) == nil { // drop checks the outcome itself
 			s.noteDropped(n)
 		}
 		s.ensureTable(n, stockTable)
 		return
 	}
-	b := &backup{versions: pick(s.w, s.stock.backups).versions, restore: &restore{number: len(s.stock.restores), table: stockTable, mode: kv.RestoreReplace}}
+	s.w.counts[countStockReplaced]++
+	b := new(pick(s.w, s.stock.backups))
+	b.restore = &restore{number: len(s.stock.restores), table: stockTable, mode: kv.RestoreReplace}
 	s.w.note("%s starts restore %d of %s", n.name, b.restore.number, stockTable)
 	s.stock.restores, n.restore = append(s.stock.restores, b), b.restore
 	b.restore.next, b.restore.stop = n.driver.Restore(s.archiveOf(b), kv.RestoreReplace, func(err error) {
@@ -353,6 +367,10 @@ func (s *devices) replaceStock() {
 }
 
 func (s *devices) archiveOf(b *backup) *bytes.Reader {
+	if b.file != nil {
+		s.w.counts[countRealRestore]++
+		return bytes.NewReader(b.file)
+	}
 	o := s.tableOptions(stockTable)
 	o.Merge = ""
 	records := []archive.Record{

@@ -44,6 +44,11 @@
 // (edit_prices.go), and a deleted document that is put back must double nothing (edit_deletes.go).
 // Such a table writes versions of its own, which the first oracle could not follow.
 //
+// # The fault model
+//
+// Half of the histories of edits have only the settings and faults of the manual's fault model (fault_model.go). The
+// oracle then allows no failed key, and none of its exceptions for separate clusters, lost ancestors and forgotten members.
+//
 // # Histories with devices
 //
 // A history of edits can also have devices, which queue their writes offline and push them to any node

@@ -273,7 +273,8 @@ func (x *editors) newRequest(client int, b basis) *request {
 		r.options, r.isConditional = append(r.options, kv.WithContext(b.context)), x.table.Order == kv.HomeOrder
 	}
 	if x.w.chance(0.3) {
-		r.options = append(r.options, kv.WithAck(pick(x.w, kv.AckLevels())))
+		level := pick(x.w, kv.AckLevels())
+		r.options, r.hasOwnLevel = append(r.options, kv.WithAck(level)), level != x.table.Ack
 	}
 	if r.expires = !r.isDelete() && b.key.name == deletedKey && x.w.chance(x.expiry); r.expires {
 		r.options = append(r.options, kv.WithTTL(time.Second))

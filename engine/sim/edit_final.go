@@ -86,6 +86,9 @@ func (x *editors) exceptionsOf(k *editedKey) exceptions {
 
 // excusesOf returns the reasons for which a key may be failed. Each has concerned that very key.
 func (x *editors) excusesOf(k *editedKey) exceptions {
+	if x.w.isInModel() {
+		return 0
+	}
 	set := k.exceptions & (mergedByHand | unknownBase | modeSwitch | carriedValue | oldMeeting)
 	if slices.ContainsFunc(k.dots, func(d *trackedDot) bool { return d.isGone() || d.hasLostRecord }) {
 		set |= lostWrite
@@ -137,6 +140,7 @@ func (x *editors) onEvent(n *node, e engine.Event) {
 func (x *editors) onReady(n *node) {
 	self := holder{name: n.name, memory: n.memory}
 	if n.isAlone && len(x.served) > 0 && !slices.Contains(x.served, self) {
+		n.checkMayBeginCluster()
 		x.exceptions |= standaloneNode
 		for _, k := range x.keys {
 			for _, d := range k.dots {
@@ -174,7 +178,7 @@ func (x *editors) onSetAside(n *node) {
 	for _, k := range x.keys {
 		for _, d := range k.dots {
 			if d.at == (holder{name: n.name, memory: n.memory}) {
-				k.markLost(d, standaloneNode)
+				x.markLost(k, d, standaloneNode)
 				d.isKept, d.isReplayed = true, true
 				d.unstamped = "creation by a standalone node"
 			}
@@ -190,6 +194,8 @@ type editHolder struct {
 	// until it starts from its disk, which reopened counts.
 	isSaved  bool
 	reopened int
+	// isOfQuorum is set inside the fault model if a quorum has acknowledged the edit. It must then survive this node.
+	isOfQuorum bool
 }
 
 // acknowledged records that a node has acknowledged an edit, and which nodes have it.
@@ -205,7 +211,7 @@ func (x *editors) acknowledged(n *node, e *edit) {
 		held, hasTable := e.key.held(m)
 		if hasTable && slices.ContainsFunc(e.attempts, func(d *trackedDot) bool { return held.Has(d.Dot) }) {
 			isSaved := m == n && m.hasReliableDisk() && e.attempts[len(e.attempts)-1].Actor == n.actor
-			e.holders = append(e.holders, editHolder{holder{name: m.name, memory: m.memory}, isSaved, m.reopened})
+			e.holders = append(e.holders, editHolder{holder{name: m.name, memory: m.memory}, isSaved, m.reopened, x.w.isInModel() && !e.hasOwnLevel})
 		}
 	}
 }
@@ -220,7 +226,7 @@ func (e *edit) isBackAt(n *node) bool {
 func (x *editors) isDurable(e *edit) bool {
 	return slices.ContainsFunc(e.holders, func(h editHolder) bool {
 		n := x.w.node(h.name)
-		return n.memory == h.memory && (h.isSaved || n.reopened == h.reopened)
+		return h.isOfQuorum || n.memory == h.memory && (h.isSaved || n.reopened == h.reopened)
 	})
 }
 
@@ -327,7 +333,7 @@ func (x *editors) noteVanished(k *editedKey) {
 	held, _ := k.held(n)
 	for _, d := range k.dots {
 		if !d.isOver && !held.Has(d.Dot) {
-			k.markLost(d, lostWrite)
+			x.markLost(k, d, lostWrite)
 		}
 		d.isKept = d.isReplayed || held.Has(held.Renamed(d.Dot))
 		d.hasLostRecord = x.isOnlyCovered(k, d, held)

@@ -69,6 +69,8 @@ type edit struct {
 	by        int64
 	addsField bool
 	expires   bool
+	// hasOwnLevel is set if the client has chosen another acknowledgement level than that of the table.
+	hasOwnLevel bool
 
 	// attempts are the versions as which nodes have stored the edit.
 	attempts []*trackedDot
@@ -277,12 +279,12 @@ func (x *editors) observe(n *node) {
 }
 
 // markLost records that a version is lost.
-func (k *editedKey) markLost(d *trackedDot, why exceptions) {
+func (x *editors) markLost(k *editedKey, d *trackedDot, why exceptions) {
 	if d.isLost {
 		return
 	}
 	d.isLost = true
-	if k.exceptions |= why; d.edit != nil {
+	if k.exceptions |= why; d.edit != nil && !x.w.isInModel() {
 		for i, part := range decodeDocument(d.edit.written).contributions {
 			k.edits[i].mayReturn = k.edits[i].mayReturn || part.times > 0
 		}
@@ -330,7 +332,7 @@ func (k *editedKey) track(n *node, held engine.Held) {
 	k.tracked[n] = trackedAt{catalogue, len(k.dots)}
 	for _, d := range k.dots[from:] {
 		if d.isOver = d.isOver || held.Over(d.Dot); !d.isLost && held.Lost(d.Dot) {
-			k.markLost(d, lostWrite)
+			n.w.editors.markLost(k, d, lostWrite)
 		}
 		d.isKept = d.isKept || d.isLost && held.Has(held.Renamed(d.Dot))
 	}
@@ -400,6 +402,7 @@ func (x *editors) checkRead(n *node, k *editedKey, entry engine.Entry) {
 		return
 	}
 	x.w.counts[countEditRead]++
+	n.checkNotFailed(editTable, k.name, entry)
 	x.checkEdits(n, k, entry, x.coverage(n, k))
 	if isResolved(entry) {
 		x.checkPrices(n, k, shown(entry))
@@ -574,6 +577,9 @@ func (x *editors) mostAttempts(e *edit) int {
 // noteOvertaken is called when a node has stored a write without waiting for its parents. If the
 // write is partial, it contains edits that the key's context does not cover.
 func (x *editors) noteOvertaken(n *node, e *edit) {
+	if x.w.isInModel() {
+		return
+	}
 	coverage, read := x.coverage(n, e.key), e.value
 	if e.putsBack != nil { // its client has found the key absent, and writes what it had read before
 		read = e.putsBack
@@ -610,7 +616,9 @@ func (x *editors) noteBase(n *node, e *edit) {
 		// So does a deleted key, which can thus show an edit that was lost with its node's data.
 		isRevived := isDeleted && len(seen.attempts) > 0 && !slices.ContainsFunc(seen.attempts, isAtItsNode)
 		seen.isInBase = true
-		seen.isOvertaken = seen.isOvertaken || isOfOldCluster || seen.isCarried || isRevived
+		if !x.w.isInModel() {
+			seen.isOvertaken = seen.isOvertaken || isOfOldCluster || seen.isCarried || isRevived
+		}
 	}
 }
 

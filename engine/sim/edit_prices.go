@@ -115,7 +115,7 @@ func (x *editors) checkPrices(n *node, k *editedKey, d document) {
 // checkLostPrice checks that an exception explains why a price has another value than that of its newest change.
 func (x *editors) checkLostPrice(n *node, k *editedKey, d document, price int) {
 	changes, newest := k.changesOf(price, d)
-	excuse := excuseOfLoss(newest, d)
+	excuse := x.excuseOfLoss(newest, d)
 	if excuse == "" {
 		for _, e := range changes[max(len(changes)-8, 0):] {
 			first, last := e.times()
@@ -147,9 +147,9 @@ func correctsRetried(changes []*edit, newest *edit, value int) bool {
 }
 
 // excuseOfLoss returns the exception by which the newest change of a price may lose, or "".
-func excuseOfLoss(newest *edit, in document) string {
+func (x *editors) excuseOfLoss(newest *edit, in document) string {
 	first, last := newest.times()
-	mayBeGone := func(d *trackedDot) bool { return d.isGone() || d.predatesCluster }
+	mayBeGone := func(d *trackedDot) bool { return d.isGone() && !x.w.isInModel() || d.predatesCluster }
 	isDatedBeforeRead := func(e *edit) bool { return e.lacksContext && e.hasSeen(newest) && e.lastTime() <= last }
 	switch {
 	case slices.ContainsFunc(newest.attempts, mayBeGone), newest.isCarried: // the document may have it only from the base of an old form

@@ -194,6 +194,7 @@ func (s *erasers) read(n *node, k *erasedKey) (entry engine.Entry) {
 		s.w.fail("%s reads %s: %w", n.name, k.name, err)
 	}
 	s.w.note("%s shows %s as %s, siblings %s", n.name, k.name, entry.State, n.siblings(erasedTable, k.name))
+	n.checkNotFailed(erasedTable, k.name, entry)
 	known := k.knownAt(n)
 	for _, e := range known {
 		if !slices.Contains(e.holders, n.asEditHolder()) {

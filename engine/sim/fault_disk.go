@@ -27,6 +27,8 @@ type disk struct {
 	// isLow is set while the free space is down to the reserve, which the node keeps for changes
 	// such as dropping a table.
 	isLow bool
+	// hasServed is set once it has a batch of a node that was ready.
+	hasServed bool
 }
 
 var errFull = errors.New("no space left")
@@ -73,9 +75,10 @@ const maxDiskLatency = 30 * time.Millisecond
 func (n *node) save(e engine.Save) {
 	n.w.counts[CountSaved]++
 	n.disk.pending = e
-	generation := n.generation
+	generation, wasReady := n.generation, n.isReady
 	n.w.after(n.w.upTo(maxDiskLatency), func() {
 		if n.generation == generation {
+			n.disk.hasServed = n.disk.hasServed || wasReady
 			number, err := n.finishSave()
 			n.inbox = append(n.inbox, engine.Saved{Number: number, Err: err})
 			n.wake(0)

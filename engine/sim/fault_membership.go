@@ -23,7 +23,7 @@ func (h *history) absence() {
 	h.counts[CountAbsence]++
 	back := 3*time.Second + h.about(6*time.Second)
 	switch {
-	case h.chance(0.2) && len(h.staying()) > 2:
+	case h.chance(0.2) && len(h.staying()) > 2 && !h.isInModel():
 		h.note("%s is gone permanently", n.name)
 		h.counts[CountRetire]++
 		n.isRemoved = true

@@ -129,6 +129,8 @@ func (h *history) scheduleFaults() {
 	h.repeat(v.siteFaults, h.disturbSites)
 	h.repeat(v.longSplits, h.longSplit)
 	h.repeat(v.replacements, h.replaceContainer)
+	h.repeat(v.flaps, h.flap)
+	h.repeat(v.lostDisks, h.loseDisk)
 }
 
 func (h *history) anyNode() *node { return pick(h.world, h.nodes) }
@@ -180,14 +182,16 @@ func (h *history) breakLink() {
 	h.after(h.about(3*time.Second), h.heal)
 }
 
-func (h *history) split() {
-	sideOf := map[string]int{}
+// split cuts the network in two, and returns the side of each node.
+func (h *history) split() (sideOf map[string]int) {
+	sideOf = map[string]int{}
 	for _, n := range h.nodes {
 		sideOf[n.name] = h.rand.IntN(2)
 	}
 	h.counts[CountCut]++
 	h.note("cut %v", sideOf)
 	h.net.split(sideOf)
+	return sideOf
 }
 
 // heal restores the network. Some nodes are told that they may have lost frames.
@@ -222,7 +226,7 @@ func (h *history) crash() {
 
 // join adds a node.
 func (h *history) join() {
-	if len(h.nodes) < maxJoined {
+	if len(h.nodes) < maxJoined && h.mayJoin() {
 		h.counts[CountJoin]++
 		h.node("n" + strconv.Itoa(len(h.nodes))).boot(nil)
 	}

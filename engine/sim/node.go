@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/internal/util/private"
 )
 
 // node is one named member of the cluster, across all its incarnations.
@@ -184,6 +185,7 @@ func (n *node) config(carried *engine.CarriedState) engine.Config {
 	if x := n.w.editors; x != nil && x.lateBytes > 0 {
 		cfg.LateBytes = x.lateBytes
 	}
+	private.Of(&cfg).SetBootstrapExpect(n.w.profile.bootstrapExpect)
 	n.level = n.w.level()
 	cfg.Release = n.level
 	if n.w.profile.oneSecret {

@@ -26,6 +26,9 @@ type faultProfile struct {
 	oneSecret bool
 	// Mean times between faults, or zero for never.
 	cuts, crashes, pauses, joins, restarts, slows, absences, garbage, twins, standalones, rebuilds time.Duration
+	// flaps and lostDisks are like those, for the faults in fault_model.go. bootstrapExpect is the nodes' setting, or 0.
+	flaps, lostDisks time.Duration
+	bootstrapExpect  int
 	// keepRetired is the number of retirement records that nodes with disks keep.
 	keepRetired int
 	// full is the mean time between full disks.
@@ -147,11 +150,11 @@ func (p faultProfile) only(f Faults) faultProfile {
 // isFaultFree reports whether the history has no disruptive faults other than traps.
 func (p faultProfile) isFaultFree() bool {
 	faults := p.cuts + p.brokenLinks + p.crashes + p.pauses + p.restarts + p.slows + p.absences + p.twins + p.upgrade + p.standalones + p.full + p.rebuilds + p.limits
-	return p.loss == 0 && faults+p.siteFaults+p.longSplits == 0 && !p.hasPartialViews
+	return p.loss == 0 && faults+p.siteFaults+p.longSplits+p.flaps+p.lostDisks == 0 && !p.hasPartialViews
 }
 
 // hidesMembers reports whether members may repeatedly become unreachable just after a node has
 // found them.
 func (p faultProfile) hidesMembers() bool {
-	return p.cuts+p.siteFaults+p.longSplits+p.brokenLinks+p.pauses+p.absences+p.standalones+p.rebuilds > 0
+	return p.cuts+p.siteFaults+p.longSplits+p.brokenLinks+p.pauses+p.absences+p.standalones+p.rebuilds+p.flaps+p.lostDisks > 0
 }

@@ -13,6 +13,8 @@ import (
 
 // Options select a history. The same options always give the same history.
 type Options struct {
+	optionsMethods
+
 	// Seed determines all random choices.
 	Seed uint64
 	// Nodes is the initial number of nodes, at most MaxNodes. If it is 0, the seed decides.
@@ -63,6 +65,9 @@ type Options struct {
 	Abbreviations bool
 	// Trace, if not nil, receives a line for everything that happens.
 	Trace io.Writer
+
+	// isInModel is described in fault_model.go.
+	isInModel bool
 }
 
 // MaxNodes limits the size of a simulated cluster, including nodes that join.
@@ -115,16 +120,21 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if err != nil || o.Edits || o.Devices || o.Indexes || o.Restores || o.Updates || o.Functions {
 		return report, err
 	}
-	o.Devices = o.Seed%devicesOneIn == 5 && !o.MemoryLimits && !o.LongSplits && !o.Sites && !o.Abbreviations
+	hasUsualFaults := !o.MemoryLimits && !o.LongSplits && !o.Sites && !o.Abbreviations
+	o.Devices = o.Seed%devicesOneIn == 5 && hasUsualFaults
 	if o.Edits = o.Seed%editsOneIn == 1; !o.Edits && !o.Devices {
 		return report, nil
+	}
+	if hasUsualFaults && o.Seed/devicesOneIn%2 == 1 {
+		privateOptions{&o}.LimitToModel()
 	}
 	edits, err := runOne(ctx, o)
 	report.Counts.Add(edits.Counts)
 	return Report{Nodes: max(report.Nodes, edits.Nodes), Virtual: report.Virtual + edits.Virtual, Trace: report.Trace ^ edits.Trace, Counts: report.Counts}, err
 }
 
-// Of this many consecutive seeds, one also plays a history of edits, and one a history with devices.
+// Of this many consecutive seeds, one also plays a history of edits, and one a history with devices. Half of those
+// stay inside the fault model.
 const (
 	editsOneIn   = 8
 	devicesOneIn = 16
@@ -181,6 +191,9 @@ func newHistory(o Options) *history {
 		nodes = o.Nodes
 	}
 	h.addClients(o)
+	if o.isInModel {
+		h.limitToModel(nodes)
+	}
 	for i := range nodes {
 		n := h.node("n" + strconv.Itoa(i))
 		if i == 1 && h.clients.updaters != nil && o.Faults.Has(Skew) {

@@ -22,6 +22,8 @@ func TestSurvey(t *testing.T) {
 	}
 	t.Run("edits", func(t *testing.T) { survey(t, editOptions, "TestEveryEdit") })
 	t.Run("devices", func(t *testing.T) { survey(t, deviceOptions, "TestDevicesDeliver") })
+	t.Run("model-edits", func(t *testing.T) { survey(t, modelEditOptions, "TestInsideTheModel/edits") })
+	t.Run("model-devices", func(t *testing.T) { survey(t, modelDeviceOptions, "TestInsideTheModel/devices") })
 }
 
 func survey(t *testing.T, options func(seed uint64) sim.Options, replayTest string) {
@@ -47,7 +49,7 @@ func survey(t *testing.T, options func(seed uint64) sim.Options, replayTest stri
 		switch {
 		case seeds[what] != nil:
 			t.Logf("%8d %s, seeds %v", counts[what], what, slices.Sorted(slices.Values(seeds[what])))
-		case strings.Contains(what, "at the end"), strings.Contains(what, "price"):
+		case strings.Contains(what, "at the end"), strings.Contains(what, "price"), slices.Contains(modelFaults(), what):
 			t.Logf("%8d %s", counts[what], what)
 		}
 	}

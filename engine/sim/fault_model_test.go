@@ -1,0 +1,55 @@
+package sim_test
+
+import (
+	"flag"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine/sim"
+	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/util/private"
+)
+
+//nolint:gochecknoglobals // a flag of the test binary.
+var modelFlag = flag.Uint64("sim.model", testsize.Pick[uint64](2, enoughModelHistories), "number of histories inside the fault model")
+
+// enoughModelHistories is the number of histories of each kind that must reach all faults of the model.
+const enoughModelHistories = 40
+
+func insideModel(o sim.Options) sim.Options {
+	private.Of(&o).LimitToModel()
+	return o
+}
+
+func modelEditOptions(seed uint64) sim.Options { return insideModel(editOptions(seed)) }
+
+func modelDeviceOptions(seed uint64) sim.Options { return insideModel(deviceOptions(seed)) }
+
+func modelFaults() []string {
+	return []string{"disk that is lost", "link that returns for a moment", "restore of a backup with receipts", sim.CountPowerCut, sim.CountJoin}
+}
+
+func TestInsideTheModelEveryEditCountsOnceAndNoKeyFails(t *testing.T) {
+	reached := sim.Counts{}
+	for name, options := range map[string]func(uint64) sim.Options{"edits": modelEditOptions, "devices": modelDeviceOptions} {
+		t.Run(name, func(t *testing.T) {
+			if seed := onlySeed(t); seed != 0 {
+				o := options(seed)
+				o.Trace = t.Output()
+				_, err := sim.Run(t.Context(), o)
+				require.NoError(t, err)
+				return
+			}
+			counts, err := playAll(t.Context(), *firstFlag, *modelFlag, options)
+			require.NoError(t, err, "replay with: go test ./engine/sim -run TestInsideTheModel/%s -v -sim.seed N", name)
+			require.GreaterOrEqual(t, counts["edit that must count at the end"], 10*int(*modelFlag))
+			reached.Add(counts)
+		})
+	}
+	if *modelFlag >= enoughModelHistories && reached["history inside the fault model"] == 2*int(*modelFlag) {
+		for _, what := range modelFaults() {
+			require.Positive(t, reached[what], "the histories do not reach: %s", what)
+		}
+	}
+}
