@@ -124,6 +124,7 @@ func Check(first Report, ask func(kv.Member) (Report, error)) Cluster {
 	c.adviseOnSplit()
 	c.noteFewMembers(first.Status.Members)
 	c.noteMemoryTables()
+	c.noteFaultModel(first.Status.Members)
 	return c.withVoters(first.Status.Members)
 }
 
@@ -179,6 +180,7 @@ func (c Cluster) noteFewMembers(members []kv.Member) {
 	disks := slices.DeleteFunc(slices.Clone(members), func(m kv.Member) bool { return !m.Disc })
 	for i, m := range members {
 		switch h := c[i]; {
+		case len(members) == 1 && h.Status() != nil && h.Status().Waiting != "": // it has no tables
 		case len(members) == 1:
 			h.Notes = append(h.Notes, "the only member: all tables depend on it")
 		case m.Disc && len(disks) == 1:
@@ -235,6 +237,7 @@ func (h *Member) assess(m kv.Member, r Report, err error) {
 	default:
 		h.report = &r
 		h.assessService(r.Status)
+		h.assessJoining(r.Status)
 		h.assessLinks(r.Status)
 		h.assessContent(r.Status.Content)
 		h.assessShards(r.Status.Consistent)
@@ -244,7 +247,7 @@ func (h *Member) assess(m kv.Member, r Report, err error) {
 		h.noteNearLimits(r.Status.NearLimits)
 		h.notePostponedWrites(r.Status.WritesPostponed)
 		h.assessMemory(r.Status)
-		h.noteUnresolved(r.Status.Unresolved)
+		h.noteUnresolved(r.Status)
 	}
 }
 
@@ -285,13 +288,14 @@ func (c Cluster) lacksMajority() (lacks bool) {
 }
 
 func stepForAbsent(name string) string {
-	return "start it, or run 'kvnode cluster forget " + name + "' if it is gone permanently"
+	return "start it (with an empty directory if its disk is lost), or run 'kvnode cluster forget " + name + "' if it is gone permanently"
 }
 
 func (h *Member) assessService(s kv.Status) {
-	if !s.Ready {
-		h.addProblem(Unavailable, "is not ready")
-	} else if s.CatchingUp {
+	switch {
+	case !s.Ready:
+		h.addProblem(Unavailable, strings.TrimSuffix("is not ready: "+s.Waiting, ": "))
+	case s.CatchingUp:
 		h.waitFor("is still fetching data of eventual tables from another member")
 	}
 	if s.Network != "" {
@@ -384,15 +388,20 @@ func (h *Member) noteHistory(s kv.Status) {
 }
 
 // noteUnresolved describes the keys that handlers have failed to resolve, before all other notes.
-func (h *Member) noteUnresolved(counts map[string]int) {
+func (h *Member) noteUnresolved(s kv.Status) {
 	var notes []string
+	counts, step := s.Unresolved, "then fix the handler or run 'kvnode conflict resolve'"
+	if absent := absentMembers(s); absent != "" {
+		// They may have the edits that a merge lacks, and those would count again on top of a value chosen by hand.
+		step = "but resolve none by hand before the members that are down (" + absent + ") are back"
+	}
 	for _, table := range slices.Sorted(maps.Keys(counts)) {
 		keys := fmt.Sprintf("%d keys", counts[table])
 		if counts[table] == 1 {
 			keys = "1 key"
 		}
-		notes = append(notes, fmt.Sprintf("table %s has %s that its handler has failed to resolve: see 'kvnode conflict ls --open --table %[1]s', "+
-			"then fix the handler or run 'kvnode conflict resolve'", table, keys))
+		notes = append(notes, fmt.Sprintf("table %s has %s that its handler has failed to resolve: see 'kvnode conflict ls --open --table %[1]s', %[3]s",
+			table, keys, step))
 	}
 	h.Unresolved = counts
 	h.warn(notes...)

@@ -14,13 +14,17 @@ func (c Cluster) noteMemoryTables() {
 }
 
 func describeMemoryTables(tables []string) string {
-	operand := "TABLE"
-	if len(tables) == 1 {
-		operand = tables[0]
-	}
 	return DescribeRisk(kv.SiteRisk{
 		Tables:  tables,
 		Problem: "the keys are only in memory, and are lost when all nodes stop",
-		Remedy:  "to keep them, run 'kvnode table alter " + operand + " --storage disk'",
+		Remedy:  "to keep them, run 'kvnode table alter " + operandFor(tables) + " --storage disk'",
 	})
+}
+
+// operandFor returns what a command in a note about these tables takes as its table.
+func operandFor(tables []string) string {
+	if len(tables) == 1 {
+		return tables[0]
+	}
+	return "TABLE"
 }

@@ -129,7 +129,7 @@ func TestHealthWaitsForEveryVoteThatIsMissing(t *testing.T) {
 	choose()
 
 	closeNode(t, b)
-	awaitHealth(t, c, http.StatusServiceUnavailable, "start it, or run 'kvnode cluster forget b'")
+	awaitHealth(t, c, http.StatusServiceUnavailable, "if its disk is lost), or run 'kvnode cluster forget b'")
 	b = open(t, configWithDir(t, "b", t.TempDir(), a.RouteAddr()))
 	awaitHealth(t, c, http.StatusServiceUnavailable, "has a new data directory")
 	choose()

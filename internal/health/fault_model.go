@@ -1,0 +1,105 @@
+package health
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kvnode/kvnode/internal/faultmodel"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// modelLevel is the protocol level of 0.4.0, whose nodes enforce the fault model.
+const modelLevel kv.Release = 16
+
+// noteFaultModel says of each three-way table whether its guarantee applies, and otherwise which settings are missing. All
+// members have the same tables, so only the first that reports any gets the notes.
+func (c Cluster) noteFaultModel(members []kv.Member) {
+	at := slices.IndexFunc(c, func(h *Member) bool { return h.Status() != nil && len(h.Status().ThreeWayTables) > 0 })
+	if at < 0 {
+		return
+	}
+	forMembers, byOptions := c.missingSettings(members), map[string][]string{}
+	for _, t := range c[at].Status().ThreeWayTables {
+		options := strings.Join(t.MissingOptions, " ")
+		byOptions[options] = append(byOptions[options], t.Name)
+	}
+	for _, options := range slices.Sorted(maps.Keys(byOptions)) {
+		c[at].Notes = append(c[at].Notes, c.describeModel(byOptions[options], options, forMembers))
+	}
+}
+
+// describeModel describes the tables that lack the same options.
+func (c Cluster) describeModel(tables []string, options string, forMembers []string) string {
+	steps := slices.Clone(forMembers)
+	if options != "" {
+		steps = slices.Insert(steps, 0, "run 'kvnode table alter "+operandFor(tables)+" "+options+"'")
+	}
+	r := kv.SiteRisk{Tables: tables, Problem: "inside the fault model by its settings"}
+	switch {
+	case len(steps) > 0:
+		r.Problem, r.Remedy = "outside the fault model of "+faultmodel.Page, strings.Join(steps, ", and ")
+	case slices.ContainsFunc(c, func(h *Member) bool { return h.Status() == nil }):
+		r.Problem = "inside the fault model, if the members that have not answered have --bootstrap-expect"
+	}
+	return DescribeRisk(r)
+}
+
+// missingSettings returns the steps that give the members the settings of the fault model.
+func (c Cluster) missingSettings(members []kv.Member) (steps []string) {
+	if older := olderMembers(members); len(older) > 0 { // they would not start with the new setting
+		return []string{"upgrade " + strings.Join(older, ", ") + " to 0.4.0"}
+	}
+	var withoutDisk, withoutBootstrap, forgetting []string
+	expected := max(len(members), 2) // unless a member has the setting already
+	for i, m := range members {
+		if !m.Disc {
+			withoutDisk = append(withoutDisk, m.Name)
+		}
+		s := c[i].Status()
+		if s == nil || len(members) == 1 && !s.StartedAlone { // a single server has no other members to wait for or to forget
+			continue
+		}
+		if s.BootstrapExpect < 2 {
+			withoutBootstrap = append(withoutBootstrap, m.Name)
+		} else {
+			expected = s.BootstrapExpect
+		}
+		if s.ForgetsMembers {
+			forgetting = append(forgetting, m.Name)
+		}
+	}
+	add := func(names []string, how string) {
+		if len(names) > 0 {
+			steps = append(steps, "start "+strings.Join(names, ", ")+" "+how)
+		}
+	}
+	add(withoutDisk, "with a working --data")
+	add(withoutBootstrap, "with --bootstrap-expect "+strconv.Itoa(expected))
+	add(forgetting, "without --forget-after and --forget-on-leave")
+	return steps
+}
+
+func olderMembers(members []kv.Member) (names []string) {
+	for _, m := range members {
+		if m.Release < modelLevel {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// assessJoining reports a node that has not become part of the cluster for which it was started.
+func (h *Member) assessJoining(s kv.Status) {
+	switch {
+	case s.ReplacedBy != "":
+		h.addProblem(Degraded, "the cluster of "+s.ReplacedBy+" was restored from a backup of the data that this node has, "+faultmodel.TwoLineages)
+	case s.Ready && s.BootstrapExpect > 1 && len(s.Members) == 1:
+		h.warn("has --bootstrap-expect and no other member, so it refuses writes at the level quorum: " +
+			"start the other nodes, or remove the setting from a single server")
+	case s.StartedAlone:
+		h.warn("started empty and has found none of the nodes in --join, so it may lack the cluster's data: " +
+			"correct --join or repair the network; --bootstrap-expect makes such a node wait")
+	}
+}
