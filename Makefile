@@ -139,6 +139,7 @@ seeds: COMMAND = $(or $(KVNODE),$(GO) run ./cmd/kvnode)
 seeds: ## Play a few histories of the simulations of tables, starting at SEED (random); SCALE=5 for five times as many.
 	$(COMMAND) torture --seed $(SEED) --seeds $$((20 * $(SCALE)))
 	$(COMMAND) torture --storage disk --seed $(SEED) --seeds $$((10 * $(SCALE)))
+	$(COMMAND) torture --fault-model --seed $(SEED) --seeds $$((30 * $(SCALE)))
 	$(COMMAND) torture --consistency strong --seed $(SEED) --seeds $$((30 * $(SCALE)))
 	$(GO) test ./engine/enginetest/model -run 'TestHistories$$' -first $(SEED) -histories $$((200 * $(SCALE)))
 	$(GO) test ./engine/internal/merge -run 'TestHistories$$' -first $(SEED) -histories 39

@@ -306,6 +306,14 @@ steps:
     inputs: {}
     limit: 8m
 
+  - name: fault-model
+    about: A link flaps while both sides save, and a node starts without its disk while it is cut off. Every edit counts once, and no key fails.
+    in: [long]
+    run: '"$KVNODE" torture --real --fault-model --nodes 3 --episodes 3'
+    needs: [build]
+    inputs: {}
+    limit: 8m
+
   - name: saves
     about: People hold entries across faults, save them at nodes and a device, and repeat the saves. Each must count once.
     in: [long]

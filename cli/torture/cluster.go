@@ -84,6 +84,9 @@ func newCluster(ctx context.Context, name string, o Options, l *ledger.Ledger) (
 	if o.Content {
 		c.flags = contentFlags()
 	}
+	if o.isInModel {
+		c.flags = []string{"--bootstrap-expect", strconv.Itoa(o.Nodes)}
+	}
 	for _, name := range nodeNames(o.Nodes) {
 		log, err := os.Create(filepath.Join(o.Logs, name+".log"))
 		if err != nil {

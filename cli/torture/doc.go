@@ -26,6 +26,8 @@
 // A run with forms has a workload of its own (forms.go). Package formcheck verifies that the newer change of a field wins.
 // The documents can be a shop's orders, which a plugin with rules of its own merges (forms_orders.go).
 //
+// A run inside the fault model has a workload and two faults of its own (model.go).
+//
 // A run on eventual tables on disk can include a content table (content.go), whose bytes and chunk
 // files package contentcheck verifies. After each checkpoint, one node then has bits of its chunks
 // flipped or loses its disk.
@@ -34,7 +36,7 @@
 // and adds the level remote. It has counters, over HTTP and in Redis tables (counters.go), which package
 // countcheck verifies. Most of its episodes have one fault of sites (plan_sites.go, inject_sites.go).
 //
-// A run without saves or forms ends with rounds of restores, of a table of each kind (restores.go). Their client
+// Any other run than those with saves, with forms or inside the model ends with rounds of restores, of a table of each kind (restores.go). Their client
 // hangs up, or their node is killed or cut off, and package restorecheck verifies that each table is whole.
 //
 // run.go has the main loop, and strong.go its counterpart for strong tables. plan.go and

@@ -42,7 +42,7 @@ type restoreWorkload struct {
 
 // tortureRestores runs the rounds of restores, unless the run is about saves or a guarantee has been violated.
 func (r *run) tortureRestores(ctx context.Context) error {
-	if isOnlyForPeople := r.o.Saves || r.o.Forms; isOnlyForPeople || len(r.ledger.Violations()) > 0 {
+	if hasOwnSubject := r.o.Saves || r.o.Forms || r.o.isInModel; hasOwnSubject || len(r.ledger.Violations()) > 0 {
 		return nil
 	}
 	stopReporting := r.startReporting(ctx)

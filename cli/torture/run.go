@@ -20,6 +20,8 @@ import (
 
 // Options configure a run. Program and Logs are required; other zero fields take their defaults.
 type Options struct {
+	optionsMethods
+
 	// Program is the path of the binary whose command "start" runs a node.
 	Program string
 	// Logs is an existing directory for the nodes' logs and the log of episodes and violations.
@@ -68,6 +70,9 @@ type Options struct {
 	Merge kv.MergeMode
 	// Progress, when set, is called by one goroutine at a time, about ten times a second.
 	Progress func(Progress)
+
+	// isInModel is described in model.go.
+	isInModel bool
 }
 
 // Progress is the state of a run in progress.
@@ -233,6 +238,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	case err != nil:
 	case o.Consistent:
 		err = r.tortureStrong(ctx)
+	case o.isInModel:
+		err = r.tortureModel(ctx)
 	case o.Forms:
 		err = r.tortureForms(ctx)
 	default:
@@ -259,7 +266,7 @@ func (r *run) finish(err error) (Report, error) {
 		r.devices.close()
 		r.report.Devices = r.devices.counts
 	}
-	if !r.o.Consistent {
+	if !r.o.Consistent && !r.o.isInModel {
 		r.report.Edits = r.edits.history.Counts()
 	}
 	if r.counters != nil {

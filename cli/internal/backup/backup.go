@@ -78,6 +78,7 @@ func (sh *commands) restoreCommand() *cli.Command {
 				Usage:       "`STORAGE` of the eventual tables that are created: memory or disk",
 				DefaultText: "as in the backup",
 			},
+			shell.YesFlag(),
 		},
 		Action: sh.restore,
 	}, "kvnode restore carts.kvnode --merge", "kvnode restore carts.kvnode carts --replace")
@@ -328,7 +329,8 @@ func (sh *commands) restore(c *cli.Context) error {
 		return err
 	}
 	defer func() { _ = from.Close() }()
-	return sh.Stream(c, func(ctx context.Context, client *rest.Client) error {
+	assess := func(ctx context.Context, client *rest.Client) shell.Risk { return riskOfRestoring(ctx, client, tables) }
+	return sh.AfterConfirming(c, sh.Stream, assess, func(ctx context.Context, client *rest.Client) error {
 		bar := sh.NewByteCounter("restoring", size)
 		out, err := client.Restore(ctx, &shell.CountingReader{Reader: from, Bar: bar}, opts...)
 		bar.Stop()
@@ -338,6 +340,19 @@ func (sh *commands) restore(c *cli.Context) error {
 		sh.warnOfSpaces(ctx, client, out, kv.GatherRestoreOptions(opts...))
 		return sh.ShowRestored(c, out, mode)
 	})
+}
+
+// riskOfRestoring finds a restore that may change a three-way table while a member is absent.
+func riskOfRestoring(ctx context.Context, client *rest.Client, named []string) shell.Risk {
+	tables, absent := shell.ThreeWayState(ctx, client)
+	isRestored := func(table string) bool { return len(named) == 0 || slices.Contains(named, table) }
+	if len(absent) == 0 || !slices.ContainsFunc(tables, isRestored) {
+		return shell.Risk{}
+	}
+	return shell.Risk{
+		Effect:  "the three-way tables are restored without " + shell.JoinList(absent) + ", whose edits of them can be lost or count twice",
+		Instead: "wait until 'kvnode cluster health' passes",
+	}
 }
 
 // warnOfSpaces says what a restore has done with the members of spaces.

@@ -21,6 +21,7 @@ func (sh *commands) acceptCommand() *cli.Command {
 			"command fails if the cluster has no tables yet.\n\n" +
 			"The command also sets --accept-old-writes on the three-way tables that exist, so that the devices deliver their pending " +
 			"writes.",
+		Flags:  []cli.Flag{shell.YesFlag()},
 		Action: sh.accept,
 	}, "kvnode cluster accept", "kvnode cluster accept --addr 127.0.0.1:7070")
 }
@@ -29,7 +30,7 @@ func (sh *commands) accept(c *cli.Context) error {
 	if _, err := shell.Operands(c, ""); err != nil {
 		return err
 	}
-	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.AfterConfirming(c, sh.Request, riskOfAccepting, func(ctx context.Context, client *rest.Client) error {
 		status, err := client.Status(ctx)
 		if err == nil {
 			err = client.AcceptCluster(ctx)
@@ -39,4 +40,14 @@ func (sh *commands) accept(c *cli.Context) error {
 		}
 		return sh.ShowDone(c, "cluster", status.Cluster, "accepted")
 	})
+}
+
+func riskOfAccepting(ctx context.Context, client *rest.Client) shell.Risk {
+	if tables, _ := shell.ThreeWayState(ctx, client); len(tables) == 0 {
+		return shell.Risk{}
+	}
+	return shell.Risk{
+		Effect:  "a device may repeat a write that the imported values already contain",
+		Instead: "restore a backup of the old cluster, if you have one",
+	}
 }

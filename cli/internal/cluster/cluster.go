@@ -51,7 +51,7 @@ func (sh *commands) clusterCommand() *cli.Command {
 					"--force to forget that member, and it is never forgotten automatically. Afterwards, delete the keys whose values are " +
 					"lost, because they hold up other members after a restart.\n\n" +
 					"If the command times out, the cluster continues the work. Run the command again to see the result.",
-				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "forget them even if values of content tables are lost with them"}},
+				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "forget them even if values of content tables are lost with them"}, shell.YesFlag()},
 			}, "kvnode cluster forget b", "kvnode cluster forget b c --addr 127.0.0.1:7070"),
 		},
 	}, "kvnode cluster members", "kvnode cluster status")
@@ -97,7 +97,8 @@ func (sh *commands) forget(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
+	assess := func(ctx context.Context, client *rest.Client) shell.Risk { return riskOfForgetting(ctx, client, names) }
+	return sh.AfterConfirming(c, sh.Transfer, assess, func(ctx context.Context, client *rest.Client) error {
 		forget := client.Forget
 		if c.Bool("force") {
 			forget = client.ForceForget
@@ -123,6 +124,18 @@ func (sh *commands) forget(c *cli.Context) error {
 		}
 		return unknown
 	})
+}
+
+func riskOfForgetting(ctx context.Context, client *rest.Client, names []string) shell.Risk {
+	tables, absent := shell.ThreeWayState(ctx, client)
+	absent = slices.DeleteFunc(absent, func(member string) bool { return !slices.Contains(names, member) })
+	if len(tables) == 0 || len(absent) == 0 {
+		return shell.Risk{}
+	}
+	return shell.Risk{
+		Effect:  "edits that only " + shell.JoinList(absent) + " had are lost, and some can count twice if a forgotten member returns with its data",
+		Instead: "start the member again; if its disk is lost, start it under the same name with an empty directory",
+	}
 }
 
 // nodesCheckLastCopies reports whether all connected members refuse to forget one that may have a last copy.

@@ -48,6 +48,7 @@ func (sh *commands) conflictCommand() *cli.Command {
 					&cli.StringFlag{Name: "file", Usage: "read the value from this `FILE`; '-' for stdin"},
 					&cli.StringFlag{Name: "pick", Usage: "keep the value of the version with this `NUMBER`, as listed by 'kvnode conflict show'"},
 					&cli.BoolFlag{Name: "delete", Usage: "delete the key"},
+					shell.YesFlag(),
 				},
 				Action: sh.conflictResolve,
 			}, "kvnode conflict resolve 3f2a --value 2", "kvnode conflict resolve 7b10 --pick 1"),

@@ -27,7 +27,10 @@ func (sh *commands) conflictResolve(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
+	assess := func(ctx context.Context, client *rest.Client) shell.Risk {
+		return riskOfResolving(ctx, client, args[0])
+	}
+	return sh.AfterConfirming(c, sh.Transfer, assess, func(ctx context.Context, client *rest.Client) error {
 		written, err := client.Resolve(ctx, args[0], r)
 		if errors.Is(err, kv.ErrNotOpen) {
 			return hasEnded(ctx, client, args[0], err)
@@ -42,6 +45,21 @@ func (sh *commands) conflictResolve(c *cli.Context) error {
 			w.Row("acked", written.Acked)
 		})
 	})
+}
+
+// riskOfResolving finds a key that has no merged value, and so no base for the new one, while a member is absent.
+func riskOfResolving(ctx context.Context, client *rest.Client, id string) shell.Risk {
+	absent := shell.AbsentMembers(ctx, client)
+	if len(absent) == 0 {
+		return shell.Risk{}
+	}
+	if f, err := client.Conflict(ctx, id); err != nil || !f.ThreeWay || !f.Open || f.State == kv.Resolved {
+		return shell.Risk{}
+	}
+	return shell.Risk{
+		Effect:  "the key may have edits at " + shell.JoinList(absent) + ", which can count twice or make it fail again",
+		Instead: "wait until all members are connected, and read the key again",
+	}
 }
 
 // hasEnded returns the error for a conflict that is no longer open, with a hint that names its key.

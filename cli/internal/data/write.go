@@ -1,7 +1,6 @@
 package data
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -90,7 +89,7 @@ func (sh *commands) delCommand() *cli.Command {
 			jsonKeyFlag(),
 			&cli.StringFlag{Name: "value", Usage: "strong tables only: remove exactly this `VALUE`, which is not a pattern; '-' for stdin"},
 			shell.EraseFlag(),
-			&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation"},
+			shell.YesFlag(),
 		),
 		Action: sh.del,
 	}, "kvnode del carts alice bob", "kvnode del carts -- -alice")
@@ -349,18 +348,13 @@ func deletePattern(c *cli.Context) (kv.Pattern, error) {
 // nothing would be deleted, and the user is then not asked. A script needs --yes even in that case,
 // so that it does not start failing on the day a key first matches.
 func (sh *commands) confirm(c *cli.Context, what string, needsAnswer bool) error {
-	switch in, isFile := sh.Stdin.(*os.File); {
+	switch {
 	case c.Bool("yes"):
 		sh.Notef("about to %s", what)
 		return nil
-	case !isFile || !shell.IsTerminal(in) || !shell.IsTerminal(sh.Stderr):
+	case !sh.CanAsk():
 		return shell.Usagef("this would %s, and there is no terminal to confirm it: add --yes", what)
-	case !needsAnswer:
-		return nil
-	}
-	_, _ = fmt.Fprintf(sh.Stderr, "%s? [y/N] ", what)
-	answer, _ := bufio.NewReader(shell.Interruptible(c.Context, sh.Stdin)).ReadString('\n') // a read error means no
-	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+	case needsAnswer && !sh.Agrees(c, what):
 		return errors.New("nothing was deleted")
 	}
 	return nil

@@ -30,6 +30,7 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 				shell.NoHandlerConfigFlag(),
 				&cli.BoolFlag{Name: "shadow", Usage: "run the module alongside the active handler, only to compare verdicts"},
 				&cli.BoolFlag{Name: "off", Usage: "with --shadow and without PLUGIN: stop the shadow"},
+				shell.YesFlag(),
 			),
 			Action: sh.pluginActivate,
 		}, "kvnode plugin activate carts carts", "kvnode plugin activate sessions carts@1 --shadow"),
@@ -54,6 +55,7 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 		}, "kvnode plugin logs", "kvnode plugin logs carts --output json"),
 		shell.WithExamples(&cli.Command{
 			Name: "rollback", Usage: "return a table to its previous handler", ArgsUsage: "TABLE", Action: sh.pluginRollback,
+			Flags: []cli.Flag{shell.YesFlag()},
 			Description: "Each rollback undoes one more change of module, merge mode or configuration. If the handler was disabled " +
 				"manually, the first rollback enables it again. 'kvnode table info TABLE' lists the earlier modules. A table remembers its " +
 				"last sixteen changes. If both sides of a network split have activated a handler, one of the two stays active, and a " +
@@ -90,8 +92,15 @@ func (sh *commands) pluginActivate(c *cli.Context) error {
 		return sh.shadowReport(c, "stop the shadow of", args[0], (*rest.Client).EndShadow)
 	}
 	a := kv.Activation{Merge: kv.MergeMode(c.String("merge")), Config: config, Shadow: c.Bool("shadow")}
-	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		before, _ := client.Table(ctx, args[0]) // only for a note
+	var before kv.TableInfo
+	assess := func(ctx context.Context, client *rest.Client) shell.Risk {
+		if a.Shadow {
+			return shell.Risk{}
+		}
+		before, _ = client.Table(ctx, args[0]) // only for warnings and notes
+		return shell.RiskOfChange(before, kv.TableOptions{}, shell.ModeWith(ctx, client, before, args[1], a.Merge))
+	}
+	return sh.AfterConfirming(c, sh.Request, assess, func(ctx context.Context, client *rest.Client) error {
 		record, err := client.ActivateWith(ctx, args[0], args[1], a)
 		defer sh.WarnOfRules(ctx, client, args[0], cmp.Or(record.Plugin, args[1]), config)
 		if err != nil {
@@ -158,8 +167,15 @@ func fillShadow(w *shell.TableWriter, r kv.ShadowReport) {
 }
 
 func (sh *commands) pluginRollback(c *cli.Context) error {
-	return sh.handlerOfTable(c, "roll back the handler of", func(client *rest.Client, ctx context.Context, table string) (kv.Handler, error) {
-		before, _ := client.Table(ctx, table) // only for the warning
+	var before kv.TableInfo
+	assess := func(ctx context.Context, client *rest.Client) shell.Risk {
+		before, _ = client.Table(ctx, c.Args().First()) // only for warnings
+		if onlyEnables := before.Active != nil && before.Active.Disabled; onlyEnables || len(before.Earlier) == 0 {
+			return shell.Risk{}
+		}
+		return shell.RiskOfChange(before, kv.TableOptions{}, before.Earlier[len(before.Earlier)-1].Merge)
+	}
+	return sh.handlerOfTable(c, "roll back the handler of", assess, func(client *rest.Client, ctx context.Context, table string) (kv.Handler, error) {
 		record, err := client.Rollback(ctx, table)
 		if err == nil {
 			sh.WarnOfRemovedCheck(before, &record)
@@ -169,7 +185,7 @@ func (sh *commands) pluginRollback(c *cli.Context) error {
 }
 
 func (sh *commands) pluginDisable(c *cli.Context) error {
-	return sh.handlerOfTable(c, "disable the handler of", func(client *rest.Client, ctx context.Context, table string) (kv.Handler, error) {
+	return sh.handlerOfTable(c, "disable the handler of", nil, func(client *rest.Client, ctx context.Context, table string) (kv.Handler, error) {
 		before, _ := client.Table(ctx, table) // only for the warning
 		record, err := client.Disable(ctx, table)
 		if err == nil && record.ChecksWrites {
@@ -184,14 +200,17 @@ func (sh *commands) pluginDisable(c *cli.Context) error {
 	})
 }
 
+// handlerChange changes the handler of a table, and returns the new one.
+type handlerChange func(client *rest.Client, ctx context.Context, table string) (kv.Handler, error)
+
 // handlerOfTable calls change for the table named on the command line, and prints the resulting
-// handler.
-func (sh *commands) handlerOfTable(c *cli.Context, what string, change func(*rest.Client, context.Context, string) (kv.Handler, error)) error {
+// handler. assess may be nil.
+func (sh *commands) handlerOfTable(c *cli.Context, what string, assess shell.Assessment, change handlerChange) error {
 	args, err := shell.Operands(c, "TABLE")
 	if err != nil {
 		return err
 	}
-	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.AfterConfirming(c, sh.Request, assess, func(ctx context.Context, client *rest.Client) error {
 		record, err := change(client, ctx, args[0])
 		if err != nil {
 			return shell.StepError(what+" "+shell.Quoted(args[0]), err)

@@ -66,7 +66,7 @@ func (sh *commands) install(ctx context.Context, c *cli.Context, client *rest.Cl
 	status, _ := client.Status(ctx) // only for a warning
 	sh.WarnOfUnseenChanges(status.Members)
 	for _, t := range in.tables {
-		if err := sh.activateInstalled(ctx, c, client, &in, info, t); err != nil {
+		if err := sh.activateInstalled(c, client, &in, info, t); err != nil {
 			return info, fmt.Errorf("activate %s@%d for %s: %w", info.Name, info.Number, shell.Quoted(t.Name), err)
 		}
 		info.Tables = append(info.Tables, t.Name)
@@ -177,7 +177,7 @@ func describeModule(name string, number int, sha string) string {
 
 // activateInstalled makes a module the handler of a table, unless it is already. A needless activation
 // would lift the table's quarantines, and resolve its conflicts again.
-func (sh *commands) activateInstalled(ctx context.Context, c *cli.Context, client *rest.Client, in *installation, p kv.PluginInfo, t kv.TableInfo) error {
+func (sh *commands) activateInstalled(c *cli.Context, client *rest.Client, in *installation, p kv.PluginInfo, t kv.TableInfo) error {
 	active := *cmp.Or(t.Active, &kv.Handler{})
 	mode, err := shell.MergeMode(t.Options, cmp.Or(kv.MergeMode(c.String("merge")), in.chosenMode(t)), p.ThreeWay)
 	switch err := cmp.Or(err, kinds.CheckHistory(t.Options, mode == kv.MergeThreeWay)); {
@@ -198,6 +198,11 @@ func (sh *commands) activateInstalled(ctx context.Context, c *cli.Context, clien
 	if isActive := from == to && active.Merge == mode; isActive || in.changes.DryRun {
 		return nil
 	}
+	if err := sh.ConfirmRisk(c, shell.RiskOfChange(t, kv.TableOptions{}, mode)); err != nil {
+		return err
+	}
+	ctx, cancel := shell.WithTimeout(c.Context, c) // the answer may have taken longer than --timeout
+	defer cancel()
 	now, err := client.ActivateAs(ctx, t.Name, p.Name+"@"+p.SHA256, mode)
 	if err == nil {
 		sh.NoteMergedAgain(t, &now)

@@ -60,6 +60,7 @@ func (sh *commands) pluginCommand() *cli.Command {
 					shell.RepeatedFlag("activate", "make this module the handler of `TABLE`; may be repeated"),
 					shell.MergeFlag("the one that the module asks for, unless the table has chosen another"),
 					shell.DryRunFlag(),
+					shell.YesFlag(),
 				),
 				Action: sh.pluginInstall,
 			}, "kvnode plugin install carts carts.wasm", "kvnode plugin install carts carts.wasm --fuel 5000000"),

@@ -30,6 +30,7 @@ func orAlterFlags() []cli.Flag {
 		shell.RepeatedFlag("index", "with --or-alter: index a JSON `FIELD`, which ',unique' and ',each' may follow; may be repeated"),
 		&cli.BoolFlag{Name: "allow-data-loss", Usage: "with --or-alter: also make the changes that put data at risk, such as a shorter --history"},
 		shell.DryRunFlag(),
+		shell.YesFlag(),
 	}
 }
 
@@ -103,6 +104,10 @@ func (a *applier) run(ctx context.Context) error {
 	}
 	if !p.exists() {
 		return a.create(ctx)
+	}
+	mode := shell.ModeWith(ctx, a.client, p.current, p.alteration.Handler, p.alteration.Merge)
+	if err := a.sh.ConfirmRisk(a.c, shell.RiskOfChange(p.current, p.alteration, mode)); err != nil {
+		return err
 	}
 	// A new unique index can fail, and a change of options cannot always be undone, so the indexes come first.
 	for _, step := range []func(context.Context) error{a.addIndexes, a.alter} {

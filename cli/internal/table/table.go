@@ -267,7 +267,7 @@ func (sh *commands) tableAlterCommand() *cli.Command {
 			"values that are stored, and --schema none removes it.\n\n" +
 			"With --storage disk, the command returns once the connected members have written the table to disk. It " +
 			"has no time limit unless you set --timeout.",
-		Flags:  optionFlags(true),
+		Flags:  append(optionFlags(true), shell.YesFlag()),
 		Action: sh.tableAlter,
 	}, "kvnode table alter carts --ack quorum", "kvnode table alter carts --unresolved lww --ttl 7d")
 }
@@ -288,11 +288,12 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 	if options.Storage == kv.OnDisk && !c.IsSet("timeout") {
 		ask = sh.Stream
 	}
-	return ask(c, func(ctx context.Context, client *rest.Client) error {
-		var before kv.TableInfo
-		if options.Handler != "" || options.Merge != "" || options.HandlerConfig != nil || options.Evict != "" {
-			before, _ = client.Table(ctx, args[0]) // only for a note
-		}
+	var before kv.TableInfo
+	assess := func(ctx context.Context, client *rest.Client) shell.Risk {
+		before, _ = client.Table(ctx, args[0]) // only for warnings and notes
+		return shell.RiskOfChange(before, options, shell.ModeWith(ctx, client, before, options.Handler, options.Merge))
+	}
+	return sh.AfterConfirming(c, ask, assess, func(ctx context.Context, client *rest.Client) error {
 		defer sh.WarnOfRules(ctx, client, args[0], options.Handler, options.HandlerConfig)
 		info, err := client.AlterTable(ctx, args[0], options)
 		if err != nil {

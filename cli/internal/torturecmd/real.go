@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/formoptions"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/torture"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -50,11 +51,14 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 				part = float64(p.Episodes) / float64(episodes)
 			}
 			done := fmt.Sprintf("%d writes, %d checkpoints", p.Counts.Writes, p.Counts.Checkpoints)
-			if isStrong(c) || c.Bool("forms") {
+			if isStrong(c) || c.Bool("forms") || c.Bool("fault-model") {
 				done = fmt.Sprintf("%d episodes", p.Episodes)
 			}
 			bar.Update(part, fmt.Sprintf("%s, %d violations; %s", done, p.Violations, p.Doing))
 		},
+	}
+	if c.Bool("fault-model") {
+		private.Of(&o).LimitToModel()
 	}
 	report, err := torture.Run(formoptions.With(c.Context, forms), o)
 	bar.Stop()
@@ -121,6 +125,8 @@ func (sh *commands) showRealResult(c *cli.Context, r torture.Report, logs string
 		v.addStrong(r)
 	case c.Bool("forms"):
 		v.addAll(r.Forms)
+	case c.Bool("fault-model"):
+		v.addAll(r.Edits)
 	default:
 		v.addEventual(r, isOnDisk(c))
 	}

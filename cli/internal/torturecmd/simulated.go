@@ -14,6 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/engine/sim"
+	"github.com/kvnode/kvnode/internal/util/private"
 	strongsim "github.com/kvnode/kvnode/strong/sim"
 )
 
@@ -46,7 +47,18 @@ func (sh *commands) tortureSimulated(c *cli.Context) error {
 	if err != nil {
 		return badFaults(err)
 	}
-	return sh.simulate(c, &simulation{o: sim.Options{Faults: faults, Discs: isOnDisk(c), Sites: c.IsSet("sites"), NumSites: c.Int("sites")}, run: sim.Run})
+	s := &simulation{o: sim.Options{Faults: faults, Discs: isOnDisk(c), Sites: c.IsSet("sites"), NumSites: c.Int("sites")}, run: sim.Run}
+	if c.Bool("fault-model") {
+		s.run = runInModel
+	}
+	return sh.simulate(c, s)
+}
+
+// runInModel plays a history of edits inside the fault model. One in three has devices.
+func runInModel(ctx context.Context, o sim.Options) (sim.Report, error) {
+	o.Edits, o.Devices = true, o.Seed%3 == 0
+	private.Of(&o).LimitToModel()
+	return sim.Run(ctx, o)
 }
 
 // simulate runs the histories that the flags select.

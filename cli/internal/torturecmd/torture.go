@@ -47,6 +47,8 @@ func (sh *commands) tortureCommand() *cli.Command {
 			"once, a refused one never, and any other at most once. Faults: " + realFaults(torture.Faults()) + ".\n\n" +
 			"With --storage disk, tables survive restarts. All nodes may then crash at once (with --real, this is " +
 			"the fault power), and every acknowledged write must still be there afterwards.\n\n" +
+			"With --fault-model, nodes have disks and --bootstrap-expect, tables have --ack quorum, and the checks allow no " +
+			"exception. With --real too, a link flaps while both sides save, and a node that has lost its disk starts while it is cut off.\n\n" +
 			"With --consistency strong, strong tables are tested instead: keys must be linearizable and transactions " +
 			"serializable. A run of 200 or more histories also fails if any kind of fault occurred too rarely. Faults: " +
 			withDiskSpelling(strongsim.FormatFaults(strongsim.AllFaults())) + ".\n\n" +
@@ -85,6 +87,7 @@ func tortureFlags() []cli.Flag {
 		&cli.IntFlag{Name: "replicas", Usage: "`NUMBER` of read replicas, with --real", DefaultText: "none"},
 		&cli.IntFlag{Name: "devices", Usage: "`NUMBER` of devices, with --real and --storage disk", DefaultText: "none"},
 		&cli.BoolFlag{Name: "forms", Usage: "check that the newer change of a field wins, with --devices"},
+		&cli.BoolFlag{Name: "fault-model", Usage: "test only three-way tables inside their fault model, where no key may fail"},
 		&cli.BoolFlag{Name: "content", Usage: "also test a content table, with --real and --storage disk"},
 		&cli.IntFlag{Name: "seeds", Usage: "`NUMBER` of simulated histories", DefaultText: "1000, or 1 with --seed"},
 		&cli.Float64Flag{
@@ -140,7 +143,7 @@ func (sh *commands) torture(c *cli.Context) error {
 	if err := checkClusterFlags(c); err != nil {
 		return err
 	}
-	if err := cmp.Or(checkSitesFlag(c), checkDevicesFlag(c), checkSavesFlag(c), checkFormsFlag(c)); err != nil {
+	if err := cmp.Or(checkSitesFlag(c), checkDevicesFlag(c), checkSavesFlag(c), checkFormsFlag(c), checkModelFlag(c)); err != nil {
 		return err
 	}
 	switch minutes := c.Float64("minutes"); {
@@ -243,6 +246,17 @@ func checkFormsFlag(c *cli.Context) error {
 	}
 }
 
+func checkModelFlag(c *cli.Context) error {
+	others := []string{"consistency", "sites", "replicas", "devices", "content", "storage", "editor", "clients", "merge"}
+	if c.Bool("real") {
+		others = append(others, "faults")
+	}
+	if at := slices.IndexFunc(others, c.IsSet); c.Bool("fault-model") && at >= 0 {
+		return shell.Usagef("--fault-model has its own tables, clients and faults: omit --%s", others[at])
+	}
+	return nil
+}
+
 // runResult is the result of a run.
 type runResult struct {
 	Kind       string          `json:"kind"`
@@ -311,7 +325,7 @@ func replayCommand(c *cli.Context, seed uint64, flags ...string) string {
 	if isOnDisk(c) {
 		words = append(words, "--storage", "disk")
 	}
-	for _, name := range []string{"content", "saves", "forms"} {
+	for _, name := range []string{"content", "saves", "forms", "fault-model"} {
 		if c.Bool(name) {
 			words = append(words, "--"+name)
 		}
