@@ -75,7 +75,7 @@ func TestForgetLeavesTheCheckToNodesThatMakeIt(t *testing.T) {
 
 func TestForceAndVerifyReachTheNode(t *testing.T) {
 	t.Parallel()
-	requests := make(chan string, 3)
+	requests := make(chan string, 4)
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if requests <- r.URL.RequestURI(); r.URL.RawQuery == "force=true" { // as an earlier release answers
 			http.Error(w, `{"code":"bad_request","message":"bad request: unknown query parameter \"force\""}`, http.StatusBadRequest)
@@ -88,7 +88,7 @@ func TestForceAndVerifyReachTheNode(t *testing.T) {
 		_, errOut, code := run(t, append(args, "--addr", node.URL))
 		require.Zero(t, code, errOut)
 	}
-	for _, want := range []string{"/v1/cluster/members/c?force=true", "/v1/cluster/members/c", "/v1/tables/media/content/check?verify=true"} {
+	for _, want := range []string{"/v1/cluster/status", "/v1/cluster/members/c?force=true", "/v1/cluster/members/c", "/v1/tables/media/content/check?verify=true"} {
 		require.Equal(t, want, <-requests)
 	}
 }

@@ -47,8 +47,9 @@ type setting struct {
 
 // These settings mean something else when they are given than their defaults do, even with the same value.
 const (
-	forgetAfter = "forget-after"
-	lateBytes   = "late-bytes"
+	forgetAfter     = "forget-after"
+	bootstrapExpect = "bootstrap-expect"
+	lateBytes       = "late-bytes"
 )
 
 // negated is a switch that is on by default, and whose field says whether it is off.
@@ -64,7 +65,7 @@ func (o *nodeOptions) settings() []setting {
 		{"route", "Route", &o.Route, "`HOST:PORT` on which to accept connections from other nodes; port 0 picks a free port"},
 		{"advertise", "Advertise", &o.Advertise, "`HOST:PORT` to announce to other nodes instead of --route"},
 		{"join", "Join", &o.Join, "route address (`HOST:PORT`) of another node; repeat the flag or separate with commas"},
-		{"bootstrap-expect", "BootstrapExpect", &o.BootstrapExpect, "`NUMBER` of empty nodes that start a new cluster together; " +
+		{bootstrapExpect, "BootstrapExpect", &o.BootstrapExpect, "`NUMBER` of empty nodes that start a new cluster together; " +
 			"a node without data serves only once it has met that many, or has copied from a member"},
 		{"dial", "Dial", &o.Dial, ""},
 		{"cluster", "Cluster", &o.Cluster, "`NAME` of the cluster; nodes of other clusters are refused"},
@@ -230,7 +231,11 @@ func (s setting) flag() cli.Flag {
 		}
 		return flag
 	case *int:
-		return &cli.IntFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
+		flag := &cli.IntFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
+		if s.name == bootstrapExpect {
+			flag.DefaultText = "none"
+		}
+		return flag
 	default:
 		return &cli.StringFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: fmt.Sprint(s.value())}
 	}
@@ -289,7 +294,7 @@ func (s setting) set(text string) error {
 	case *map[string]string:
 		return s.addDialOverride(into, text)
 	case *int:
-		if *into, err = strconv.Atoi(text); *into == 0 { // Config would treat zero as the default
+		if *into, err = strconv.Atoi(text); *into == 0 && s.name != bootstrapExpect { // Config would treat zero as the default
 			return shell.Usagef("--%s 0: use a positive number", s.name)
 		}
 	case *int64:
