@@ -51,7 +51,7 @@ func partsConfig(n *Node) node.Config {
 			StaleAfter: c.StaleAfter, RewriteRoute: c.dialAddr,
 			LongRoutes: c.hasSite(), Compress: c.hasSite() && !c.DisableCompression,
 		},
-		Engine:  c.engineConfig(),
+		Engine:  engineConfig(c),
 		Journal: journal.Config{MaxBytes: c.JournalBytes, MaxAge: c.JournalAge, SkipsMemoryTables: c.JournalSkipMemoryTables},
 		Content: contentkind.Config{
 			Name: c.Name, DataDir: c.DataDir, PlainTable: c.PlainTable, MaxBytes: c.Content.MaxBytes, BytesPerSecond: c.Content.Rate,
@@ -60,7 +60,8 @@ func partsConfig(n *Node) node.Config {
 	}
 }
 
-func (c Config) engineConfig() engine.Config {
+// engineConfig is not a method, because every importer would then compile the types of the engine.
+func engineConfig(c Config) engine.Config {
 	cfg := engine.Config{
 		Name: c.Name, Cluster: c.Cluster, Site: c.Site, Storage: c.Storage, OnTrap: engine.TrapAction(c.OnTrap), Placement: c.placement(),
 		ReadyWait: c.ReadyWait, ExpectPeers: c.AwaitOthers || c.NATSURL != "" || len(c.Join) > 0,
