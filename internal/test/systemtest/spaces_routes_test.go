@@ -102,11 +102,11 @@ func TestEveryRouteGivesEachRoleInASpaceItsRights(t *testing.T) {
 	// The table has no history, and its conflicts have no overlaps. Only someone with the right is told so.
 	pastRights, refusal := regexp.MustCompile(`"bad_token"|history|0 overlaps`), regexp.MustCompile(`"(forbidden|no_space|no_conflict)"`)
 	for i, server := range servers {
-		ctx := testContext(t) // on a busy machine, the requests to all servers outlast one context
 		space := app.share(n, "reader", "reader", "writer", "writer", "owner", "owner", "removed", "owner")
-		require.NoError(t, anna.Remove(ctx, space.ID, "app:removed"))
-		invitation := must(anna.Invite(ctx, space.ID, rest.InvitationOptions{Role: "reader"})).ID
+		require.NoError(t, anna.Remove(testContext(t), space.ID, "app:removed"))
+		invitation := must(anna.Invite(testContext(t), space.ID, rest.InvitationOptions{Role: "reader"})).ID
 		for _, who := range []string{"", "stranger", "removed", "reader", "writer", "owner"} {
+			ctx := testContext(t) // beside busy tests, each request waits for a processor, and those of all roles outlast one context
 			key := space.Prefix + "known-" + who
 			must(n.Put(ctx, "stock", []kv.KV{{Key: key, New: true, Siblings: siblings}}))
 			conflict := must(n.Get(ctx, "stock", key)).Conflict
