@@ -43,11 +43,12 @@ func TestInsideTheModelEveryEditCountsOnceAndNoKeyFails(t *testing.T) {
 			}
 			counts, err := playAll(t.Context(), *firstFlag, *modelFlag, options)
 			require.NoError(t, err, "replay with: go test ./engine/sim -run TestInsideTheModel/%s -v -sim.seed N", name)
-			require.GreaterOrEqual(t, counts["edit that must count at the end"], 10*int(*modelFlag))
+			require.Equal(t, int(*modelFlag), counts["history inside the fault model"])
 			reached.Add(counts)
 		})
 	}
 	if *modelFlag >= enoughModelHistories && reached["history inside the fault model"] == 2*int(*modelFlag) {
+		require.GreaterOrEqual(t, reached["edit that must count at the end"], 20*int(*modelFlag))
 		for _, what := range modelFaults() {
 			require.Positive(t, reached[what], "the histories do not reach: %s", what)
 		}

@@ -190,9 +190,9 @@ func seedFlags(pkg string, first, count int) []string {
 	switch pkg {
 	case modelPackage, mergePackage:
 		return []string{"-first=" + strconv.Itoa(first), "-histories=" + strconv.Itoa(count)}
-	case simPackage: // the histories of edits and of erasures have flags of their own
+	case simPackage: // the histories of edits, of erasures and inside the fault model have flags of their own
 		n := strconv.Itoa(count)
-		return []string{"-sim.first=" + strconv.Itoa(first), "-sim.histories=" + n, "-sim.edits=" + n, "-sim.erasures=" + n}
+		return []string{"-sim.first=" + strconv.Itoa(first), "-sim.histories=" + n, "-sim.edits=" + n, "-sim.erasures=" + n, "-sim.model=" + n}
 	case strongPackage:
 		return []string{"-sim.first=" + strconv.Itoa(first), "-sim.histories=" + strconv.Itoa(count)}
 	}
