@@ -339,7 +339,8 @@ func (s *devices) noteDropped(n *node) {
 // replaceStock drops the table and creates it again, or restores a backup over it.
 func (s *devices) replaceStock() {
 	n := s.x.nodeFor(0, 1)
-	if n == nil || n.stopping || n.restore != nil || !n.hasThreeWay(stockTable) || !s.w.mayRestore() {
+	isAvailable := n != nil && !n.stopping && n.restore == nil
+	if !isAvailable || !n.hasThreeWay(stockTable) || !s.w.mayRestore() {
 		return
 	}
 	if len(s.stock.backups) == 0 || s.w.chance(0.3) {

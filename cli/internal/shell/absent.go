@@ -6,6 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -18,8 +19,12 @@ func EraseFlag() cli.Flag {
 }
 
 // AbsentMembers returns the names of the members that are not connected. It returns none if it cannot tell.
-func AbsentMembers(ctx context.Context, client *rest.Client) (absent []string) {
+func AbsentMembers(ctx context.Context, client *rest.Client) []string {
 	members, _ := client.Members(ctx) // only for a warning
+	return absentOf(members)
+}
+
+func absentOf(members []kv.Member) (absent []string) {
 	for _, m := range members {
 		if !m.Connected {
 			absent = append(absent, m.Name)

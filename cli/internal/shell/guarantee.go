@@ -76,12 +76,7 @@ func ThreeWayState(ctx context.Context, client *rest.Client) (tables, absent []s
 	for _, t := range status.ThreeWayTables {
 		tables = append(tables, t.Name)
 	}
-	for _, m := range status.Members {
-		if !m.Connected {
-			absent = append(absent, m.Name)
-		}
-	}
-	return tables, absent
+	return tables, absentOf(status.Members)
 }
 
 // RiskOfChange returns the risk of giving a table other options, of which empty ones are unchanged, and a merge mode.
