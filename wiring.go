@@ -27,6 +27,7 @@ import (
 	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/security"
 	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -165,6 +166,16 @@ func (s httpStore) CheckLost(ctx context.Context, e *lost.Entry) (lost.Answer, e
 
 func (s httpStore) PlanRecovery(ctx context.Context, e *lost.Entry) (lost.Recovery, error) {
 	return partsOf(s.Node).PlanRecovery(ctx, e)
+}
+
+func (s httpStore) IsStatusOK(ctx context.Context) bool { return partsOf(s.Node).IsStatusOK(ctx) }
+
+func (s httpStore) ReportBackup(ctx context.Context, report kv.BackupReport) error {
+	return partsOf(s.Node).ReportBackup(ctx, report)
+}
+
+func (s httpStore) ForgetBackup(ctx context.Context, destination string) error {
+	return partsOf(s.Node).ForgetBackup(ctx, destination)
 }
 
 func (s httpStore) Quota() quota.Node { return partsOf(s.Node) }

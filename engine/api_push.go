@@ -263,7 +263,6 @@ func (sh *sharedState) findReceiptLocked(t *table, w *replica.Write) (found rece
 	rep := t.partition(w.Key).rep
 	found, ok = rep.Receipts().Find(w.Key, w.Receipt)
 	isBelowWatermark := func(p *partition) bool { return w.Receipt.Number < p.rep.Receipts().Mark(w.Receipt.Sender) }
-	isUnsynced := func(p *partition) bool { return p.rep.Edits().IsUnsynced() && !p.isIntact }
 	switch {
 	case ok && found.ID != w.Receipt.ID:
 		return found, false, errDiverged
@@ -275,13 +274,15 @@ func (sh *sharedState) findReceiptLocked(t *table, w *replica.Write) (found rece
 		return found, false, errDiverged
 	case w.Receipt.SendTime != 0 && w.Receipt.SendTime < t.horizonLocked():
 		return found, false, errForgotten(w.Receipt.SendTime)
-	case slices.ContainsFunc(t.parts[:], isUnsynced) && !sh.published.Load().isOnlyMember():
+	case slices.ContainsFunc(t.parts[:], (*partition).mayLackReceiptsLocked) && !sh.published.Load().isOnlyMember():
 		return found, false, errUnsynced
 	case rep.Receipts().IsFull(w.Key, w.Receipt):
 		return found, false, errReceiptsFull
 	}
 	return found, false, nil
 }
+
+func (p *partition) mayLackReceiptsLocked() bool { return p.rep.Edits().IsUnsynced() && !p.isIntact }
 
 // tokenOfPush returns the partial context that names only a device's own write.
 func (sh *sharedState) tokenOfPush(t *table, w *push.Write, made pushResult) string {

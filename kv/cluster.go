@@ -105,6 +105,11 @@ type Status struct {
 	// WritesPostponed lists the tables that take no writes at this node, because their plugin checks writes, and is disabled
 	// or has not arrived.
 	WritesPostponed []string `json:"writes_postponed,omitempty"`
+	// Unwritable has up to eight eventual tables that cannot be edited at this node, each with the reason: their
+	// acknowledgement level is out of reach, the writes of devices are refused, or their handler is disabled.
+	Unwritable map[string]string `json:"unwritable,omitempty"`
+	// Backups lists the continuous backups that the cluster expects, by destination.
+	Backups []BackupStatus `json:"backups,omitempty"`
 	// IndexBytes estimates the memory that the indexes of eventual tables take.
 	IndexBytes int64 `json:"index_bytes,omitempty"`
 	// Incarnations is the number of entries in the largest vector clock at this node, including

@@ -116,3 +116,21 @@ func (c *Client) AcceptCluster(ctx context.Context) error {
 	_, err := c.call(ctx, request{method: http.MethodPost, path: acceptPath}, nil)
 	return explainOlderNode(err, "it cannot accept the devices of another cluster")
 }
+
+// ReportBackup tells the cluster how far a continuous backup is behind. Call it about every ten seconds. From the first
+// report until ForgetBackup, GET /statusz fails whenever the backup is silent or behind for two minutes. A cluster
+// expects at most 16 destinations. Both calls need the right to read all tables.
+func (c *Client) ReportBackup(ctx context.Context, report kv.BackupReport) error {
+	report.Problem = report.Problem[:min(len(report.Problem), maxBackupReportBytes/8)] // even with escapes, it then fits
+	r, err := request{method: http.MethodPut, path: backupReportsPath}.withJSON(report)
+	if err == nil {
+		_, err = c.call(ctx, r, nil)
+	}
+	return explainOlderNode(err, "it does not monitor backups")
+}
+
+// ForgetBackup makes the cluster stop expecting reports about a destination. It returns kv.ErrNotFound if it expects none.
+func (c *Client) ForgetBackup(ctx context.Context, destination string) error {
+	_, err := c.call(ctx, request{method: http.MethodDelete, path: backupReportsPath, query: url.Values{"destination": {destination}}}, nil)
+	return explainOlderNode(err, "it does not monitor backups")
+}

@@ -97,7 +97,7 @@ func FuzzRequestWithoutCredentialsIsRefused(f *testing.F) {
 	g := newGuarded(f, "admin: ['*']")
 	f.Fuzz(func(t *testing.T, line, headers, body string) {
 		r, w := serveFuzzed(t, rest.Config{Store: g, Users: g.guard}, "", line, headers, body)
-		if r.URL.Path != "/healthz" && r.URL.Path != "/readyz" {
+		if r.URL.Path != "/healthz" && r.URL.Path != "/readyz" && r.URL.Path != "/statusz" && r.URL.Path != "/v1/statusz" {
 			require.Contains(t, []int{301, 307, 400, 401, 403, 404, 405, 429}, w.Code)
 		}
 	})

@@ -1636,6 +1636,34 @@ paths:
       responses:
         "204": {description: The connected members accept the devices}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/cluster/backups:
+    put:
+      operationId: reportBackup
+      summary: Report how far a continuous backup is behind
+      description: From the first report on, /statusz fails whenever the backup is silent or behind for two minutes. A cluster expects at most 16 destinations.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [destination]
+              additionalProperties: false
+              properties:
+                destination: {type: string, description: At most 512 bytes}
+                behind_ns: {type: integer, format: int64}
+                problem: {type: string, description: Why the last attempt has failed}
+      responses:
+        "204": {description: The cluster expects further reports}
+        default: {$ref: "#/components/responses/Problem"}
+    delete:
+      operationId: forgetBackup
+      summary: Stop expecting the reports of a continuous backup
+      parameters:
+        - {name: destination, in: query, required: true, schema: {type: string}}
+      responses:
+        "204": {description: The backup is forgotten}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/cluster/status:
     get:
       operationId: getStatus
@@ -2219,6 +2247,23 @@ paths:
       operationId: readyz
       security: []
       summary: Check that the node serves from its own data, and is not about to stop
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Problem"}
+  /statusz:
+    get:
+      operationId: statusz
+      security: []
+      summary: Check that users can save, no data is lost, and no continuous backup is behind
+      description: A failure is a 503 that does not name its cause. A read replica only checks that it is ready.
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/statusz:
+    get:
+      operationId: statuszV1
+      security: []
+      summary: The same as /statusz, which is a key at a node with --plain-table
       responses:
         "200": {$ref: "#/components/responses/Health"}
         default: {$ref: "#/components/responses/Problem"}
@@ -3734,6 +3779,22 @@ components:
                     table: {type: string}
                     prefix: {type: string}
                     bytes: {type: integer}
+        unwritable:
+          type: object
+          description: Up to eight eventual tables that cannot be edited at this node, each with the reason
+          additionalProperties: {type: string}
+        backups:
+          type: array
+          description: The continuous backups that the cluster expects. The times may be off by half a minute
+          items:
+            type: object
+            required: [destination, silence_ns, behind_ns]
+            additionalProperties: false
+            properties:
+              destination: {type: string}
+              silence_ns: {type: integer, format: int64, description: The time since the last report}
+              behind_ns: {type: integer, format: int64}
+              problem: {type: string}
         writes_postponed:
           type: array
           description: The tables that take no writes at this node, because their plugin checks writes, and is disabled or has not arrived

@@ -139,10 +139,12 @@ const (
 	recoverPath  = "/v1/cluster/recover"
 	adoptPath    = "/v1/cluster/adopt"
 	acceptPath   = "/v1/cluster/accept"
-	pendingPath  = "/v1/pending"
-	sessionsPath = "/v1/txn/sessions"
-	tablesPath   = "/v1/tables/"
-	keysPath     = "/keys/"
+
+	backupReportsPath = "/v1/cluster/backups"
+	pendingPath       = "/v1/pending"
+	sessionsPath      = "/v1/txn/sessions"
+	tablesPath        = "/v1/tables/"
+	keysPath          = "/keys/"
 	// keysQueryPath is used instead of keysPath when the key is in the query.
 	keysQueryPath = "/keys"
 	commandPath   = "/call"

@@ -284,6 +284,8 @@ func (s *Server) registerNode() {
 	s.on("POST "+recoverPath, gateway.Recover, route{handle: s.recoverTables, local: true})
 	s.on("POST "+adoptPath, gateway.Adopt, route{handle: s.adoptTables, local: true, noBody: true})
 	s.on("POST "+acceptPath, gateway.AcceptCluster, route{handle: s.acceptCluster, noBody: true})
+	s.on("PUT "+backupReportsPath, gateway.Backup, route{handle: s.reportBackup})
+	s.on("DELETE "+backupReportsPath, gateway.Backup, route{handle: s.forgetBackup, query: []string{"destination"}})
 	s.add("GET /v1/user", anyUserOrEndUser, route{handle: s.getUser, query: []string{"table"}, local: true})
 	s.add("GET "+whoAmIPath, anyUserOrEndUser, route{handle: whoAmI, local: true})
 	s.add("GET "+multiplexPath, anyUser, route{handle: s.multiplex, local: true, unmetered: true})
@@ -291,6 +293,8 @@ func (s *Server) registerNode() {
 	s.add("GET /v1/profiles/{profile}", adminRight, route{handle: serveProfile, query: []string{"seconds"}, local: true, stream: true})
 	s.add("GET /healthz", noLogin, route{handle: s.healthz, local: true})
 	s.add("GET /readyz", noLogin, route{handle: s.readyz, local: true})
+	s.add("GET /statusz", noLogin, route{handle: s.statusz, local: true})
+	s.add("GET /v1/statusz", noLogin, route{handle: s.statusz, local: true}) // in the plain API, /statusz is a key
 	if s.config.Metrics != nil {
 		s.add("GET /metrics", s.metricsRight, route{handle: s.metrics, local: true})
 	}

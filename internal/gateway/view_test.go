@@ -54,6 +54,10 @@ func (trapStore) Converse(context.Context, func(kv.TxnPart) error) (uint64, erro
 	return 0, errReached
 }
 
+func (trapStore) ReportBackup(context.Context, kv.BackupReport) error { return errReached }
+
+func (trapStore) ForgetBackup(context.Context, string) error { return errReached }
+
 var errReached = errors.New("the call reached the store")
 
 // call calls a method of the view with "t" for every string and zero for all other arguments. It
@@ -127,7 +131,7 @@ func requirements() []requirement {
 			"AlterTable", "DropTable", "AddIndex", "DropIndex", "Transform", "CancelTransform", "SplitShard", "MergeShard",
 			"Activate", "ActivateAs", "ActivateWith", "Rollback", "Disable", "ActivateShadow", "EndShadow",
 		}},
-		{"read: ['*']", []string{"admin: [t, '?*']"}, []string{"Backup", "ExportPlugin", "HandlerLog", "ContentStatus"}},
+		{"read: ['*']", []string{"admin: [t, '?*']"}, []string{"Backup", "ReportBackup", "ForgetBackup", "ExportPlugin", "HandlerLog", "ContentStatus"}},
 		{allRights, []string{"write: ['*'], admin: [t, '?*']"}, []string{
 			"Restore", "InstallPlugin", "RemovePlugin", "Forget", "ForceForget", "SetVoters", "Recover", "Adopt", "AcceptCluster", "Replay", "ReplayModule",
 			"Spaces", "EraseUser",

@@ -4,6 +4,8 @@
 //
 // Check starts from the report of one node and queries every member that this node knows. It uses
 // only what all supported releases report, and leaves the I/O to its caller.
+//
+// Monitor answers another question, for GET /statusz: whether one node needs an operator now.
 package health
 
 import (
@@ -247,6 +249,8 @@ func (h *Member) assess(m kv.Member, r Report, err error) {
 		h.noteNearLimits(r.Status.NearLimits)
 		h.notePostponedWrites(r.Status.WritesPostponed)
 		h.assessMemory(r.Status)
+		h.noteUnwritable(r.Status)
+		h.noteBackups(r.Status.Backups)
 		h.noteUnresolved(r.Status)
 	}
 }

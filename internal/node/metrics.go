@@ -10,7 +10,7 @@ func (n *Node) openMetrics() (err error) {
 	n.Metrics, err = metrics.NewNode(metrics.NodeParts{
 		LogQueue: n.logQueue, Memory: n.memory, Dir: n.dir, Credentials: n.credentials, Functions: n.Functions,
 		Strong: n.Strong, Content: n.Content, Redis: n.redis.server, LargeKeys: n.largeKeys,
-		Quota: n, KindOf: n.kindOf, Incarnation: n.scrapeIncarnation,
+		Quota: n, KindOf: n.kindOf, Incarnation: n.scrapeIncarnation, IsStatusOK: n.IsStatusOK,
 	}, n.cfg.Metrics)
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/internal/functions/runner"
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/handlers"
+	"github.com/kvnode/kvnode/internal/health"
 	"github.com/kvnode/kvnode/internal/journal"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/node/httpport"
@@ -56,6 +57,7 @@ type Node struct {
 	verdicts    *handlers.RecentVerdicts
 	owned       ownedTables
 	stopSpaces  func()
+	monitor     *health.Monitor
 	dir         *datadir.Dir
 	journal     *journal.Log
 	credentials *security.Credentials
@@ -109,6 +111,7 @@ func New(cfg Config, shardDelays sharddelay.Delays) *Node {
 	n.scripts, n.connections = script.NewRunner(n.memory), gateway.NewConnections(cfg.HTTP.MaxConnections, cfg.Logger).Within(n.memory)
 	n.largeKeys = largekeys.New(cfg.Logger)
 	n.Router = router.New(n, n.Strong, n.Content)
+	n.monitor = health.NewMonitor(n.Status, cfg.Logger.With("node", cfg.Name))
 	return n
 }
 
@@ -241,6 +244,8 @@ func (n *Node) supervise(i *incarnation) {
 	defer n.owned.close()
 	defer n.redis.close()
 	defer func() { n.err = errors.Join(n.err, n.http.Close()) }() // still open if a restart has failed
+	stopMonitor := n.startMonitor()
+	defer stopMonitor()
 	for {
 		n.handleEvent(engine.Event{Kind: EventStarted})
 		select {

@@ -58,6 +58,14 @@ groups:
           summary: Another site lacks writes that are more than a minute old. They would be lost with this node's site.
           runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/operations/cluster.md#a-site-lags
 
+      - alert: KvnodeStatusFails
+        expr: kvnode_status_ok == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Users cannot save, data is lost, or a continuous backup is behind.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/operations/monitoring.md#watch-one-url
+
       - alert: KvnodeStrongTablesDown
         expr: kvnode_consistent_up == 0
         for: 1m
@@ -162,8 +170,8 @@ groups:
 
       - alert: KvnodeRequestsFailing
         expr: |
-          sum without (route, kind, status) (rate(kvnode_requests_total{status="5xx", route!~".*(health|readyz|metrics|feed).*"}[5m]))
-          / sum without (route, kind, status) (rate(kvnode_requests_total{route!~".*(health|readyz|metrics|feed).*"}[5m])) > 0.05
+          sum without (route, kind, status) (rate(kvnode_requests_total{status="5xx", route!~".*(health|readyz|statusz|metrics|feed).*"}[5m]))
+          / sum without (route, kind, status) (rate(kvnode_requests_total{route!~".*(health|readyz|statusz|metrics|feed).*"}[5m])) > 0.05
         for: 10m
         labels: {severity: critical}
         annotations:

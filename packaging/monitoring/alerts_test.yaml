@@ -71,6 +71,15 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'kvnode_status_ok{instance="bad"}', values: '0x40'}
+      - {series: 'kvnode_status_ok{instance="good"}', values: '1x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeStatusFails",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - {series: 'kvnode_consistent_up{instance="bad"}', values: '0x40'}
       - {series: 'kvnode_consistent_up{instance="good"}', values: '1x40'}
     promql_expr_test:

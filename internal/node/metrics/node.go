@@ -21,6 +21,7 @@ import (
 	"github.com/kvnode/kvnode/internal/router/strongkind"
 	"github.com/kvnode/kvnode/internal/security"
 	"github.com/kvnode/kvnode/internal/util/logqueue"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/util/requeststats"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -39,6 +40,8 @@ type NodeParts struct {
 	// Redis is nil if the node serves no Redis clients.
 	Redis     *server.Server
 	LargeKeys *largekeys.Tracker
+	// IsStatusOK is the result of GET /statusz.
+	IsStatusOK func(context.Context) bool
 	// KindOf returns a table's kind, for the labels of requests. It must not wait.
 	KindOf func(table string) requeststats.Kind
 	// Incarnation returns the number of restarts, and the running incarnation, or nil during a restart.
@@ -68,7 +71,7 @@ type Incarnation struct {
 	IsExposed bool
 }
 
-// Node is the Prometheus collector of one node. The names of tables and plugins are the only label
+// Node is the Prometheus collector of one node. The names of tables, plugins and backups are the only label
 // values that clients can choose.
 type Node struct {
 	set
@@ -138,6 +141,7 @@ func (m *Node) Collect(ch chan<- prometheus.Metric) {
 		emit("consistent_up", oneIf(h.Problem == ""))
 		emit("consistent_version", float64(h.Version))
 	}
+	emit("status_ok", oneIf(n.IsStatusOK(context.Background())))
 	if now == nil {
 		emit("ready", 0)
 		return
@@ -157,4 +161,8 @@ func (m *Node) Collect(ch chan<- prometheus.Metric) {
 	emit("end_user_room_used_ratio", float64(n.Quota.MemoryRoom().Percent())/100, "memory")
 	emit("end_user_room_used_ratio", float64(n.Quota.ChunkRoom().Percent())/100, "content")
 	emitDisk(emit, n.Dir)
+	for _, b := range private.Of(now.Engine).Backups() {
+		emit("backup_behind_seconds", b.Behind.Seconds(), b.Destination)
+		emit("backup_silence_seconds", b.Silence.Seconds(), b.Destination)
+	}
 }

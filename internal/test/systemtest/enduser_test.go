@@ -68,7 +68,7 @@ func classifyRoutes() map[string]endUserRoute {
 		withinPrefixes: `GET T/keys/{key}, PUT T/keys/{key}, DELETE T/keys/{key}, GET T/keys, PUT T/keys, DELETE T/keys,
 			POST T/entries, POST T/entries/get, POST T/entries/delete, GET T/entries, GET T/scan, GET T/count, GET T/tree, GET T/watch,
 			GET T/history, GET T/history/{id}, POST T/history/{id}/undo, GET T/trash`,
-		filtered: `GET /healthz, GET /readyz, GET /v1/user, GET /v1/whoami, GET /v1/tables, GET T, GET T/conflicts,
+		filtered: `GET /healthz, GET /readyz, GET /statusz, GET /v1/statusz, GET /v1/user, GET /v1/whoami, GET /v1/tables, GET T, GET T/conflicts,
 			GET /v1/conflicts, GET /v1/conflicts/{id}, GET /v1/conflicts/{id}/choices, POST /v1/conflicts/{id}/resolve,
 			POST /v1/feed, POST /v1/feed/{id}/sync, GET /v1/feed/{id}/entry, POST /v1/feed/{id}/entry, POST /v1/feed/{id}/poll,
 			POST /v1/push, POST /v1/push/parts, POST /v1/push/lost`,
@@ -85,6 +85,7 @@ func classifyRoutes() map[string]endUserRoute {
 			GET /v1/plugins, GET /v1/plugins/{name}, PUT /v1/plugins/{name}, DELETE /v1/plugins/{name}, GET /v1/plugins/{name}/module,
 			GET /v1/cluster/status, GET /v1/cluster/health, GET /v1/cluster/members, DELETE /v1/cluster/members/{name}, GET /v1/cluster/replicas,
 			GET /v1/cluster/sites, GET /v1/cluster/voters, PUT /v1/cluster/voters, POST /v1/cluster/recover, POST /v1/cluster/adopt, POST /v1/cluster/accept,
+			PUT /v1/cluster/backups, DELETE /v1/cluster/backups,
 			GET /v1/pending, POST /v1/pending/wait, POST /v1/pending/discard, POST /v1/pending/retry, POST /v1/pending/hidden/discard, POST /v1/pending/hidden/release,
 			GET /v1/multiplex, GET /v1/openapi.yaml, GET /v1/profiles/{profile}, GET /metrics, POST /v1/users/{user}/erase`,
 	} {

@@ -122,7 +122,7 @@ func TestEveryRouteGivesEachRoleInASpaceItsRights(t *testing.T) {
 				var isRight bool
 				switch {
 				case who == "":
-					isRight = got.status == http.StatusUnauthorized || route == "GET /healthz" || route == "GET /readyz"
+					isRight = got.status == http.StatusUnauthorized || route == "GET /healthz" || route == "GET /readyz" || strings.HasSuffix(route, "/statusz")
 				case least == "":
 					isRight = (classes[route] == closed) == (got.status == http.StatusForbidden)
 				case rankOf(who) >= rankOf(least):
