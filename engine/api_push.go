@@ -9,11 +9,11 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/receipt"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/internal/format/readinfo"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/tablerules"

@@ -16,9 +16,9 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/abbreviation"
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/internal/format/readinfo"
 	"github.com/kvnode/kvnode/internal/util/partial"
 	"github.com/kvnode/kvnode/internal/util/reword"

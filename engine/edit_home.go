@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/internal/format/fieldstamp"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/erasure"
 )
 
 // Copies names the places in which a node's memory has something of a key of the table carts. overwritten is

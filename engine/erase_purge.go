@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/erasure"
 	journallog "github.com/kvnode/kvnode/internal/journal"
 	"github.com/kvnode/kvnode/kv"
 )

@@ -6,9 +6,9 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/internal/history"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/kv"

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/quota"
 )

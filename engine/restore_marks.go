@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/internal/erasure"
+	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/kv/archive"
 )
 

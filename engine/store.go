@@ -12,9 +12,9 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/changes"
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/erasure"
 )
 
 // store holds this node's data: the catalogue and the tables. It is shared by the step and by

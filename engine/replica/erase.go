@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/engine/internal/erasure"
+	"github.com/kvnode/kvnode/internal/erasure"
 )
 
 // Provenance says when the version's value was created; see package erasure. It is stored with the metadata.

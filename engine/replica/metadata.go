@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/internal/erasure"
 )
 
 // A version's metadata (merge.Metadata) has its provenance, its notes and, if its timestamp has no tag for its user

@@ -8,8 +8,8 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/internal/erasure"
 	scratchfile "github.com/kvnode/kvnode/internal/scratch"
 )
 

@@ -8,8 +8,8 @@ import (
 	"unsafe"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/internal/erasure"
 )
 
 // cell is the in-memory form of one key. It is the header of either a flatCell or a wideCell, as

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/receipt"
+	"github.com/kvnode/kvnode/internal/erasure"
 )
 
 // Write describes a local mutation of one key.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine/internal/erasure"
 	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/internal/erasure"
 )
 
 func TestLogKeepsTheCreationTimeThroughARestart(t *testing.T) {

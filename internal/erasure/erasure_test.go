@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine/internal/erasure"
+	"github.com/kvnode/kvnode/internal/erasure"
 )
 
 func mark(name erasure.Name, at erasure.Time, scope erasure.Scope) erasure.Named {
