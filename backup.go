@@ -53,7 +53,7 @@ func RestoreStorage(where Storage) RestoreOption { return kv.RestoreStorage(wher
 // ready, connected members had acknowledged when it began. The output is a valid backup only if the
 // error is nil.
 func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...BackupOption) error {
-	return routerOf(n).Backup(ctx, w, opts...)
+	return partsOf(n).Backup(ctx, w, opts...)
 }
 
 // Restore verifies a whole backup and then writes its contents; see [engine.Engine.Restore]. It

@@ -5,13 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/erasure"
+	"github.com/kvnode/kvnode/internal/format/fieldstamp"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 )
@@ -194,14 +198,18 @@ func (sh *sharedState) backUpPlugins(to *archive.Writer, wanted func(catalogue.P
 		if err != nil {
 			continue
 		}
-		err = to.Write(archive.Record{Plugin: &archive.Plugin{
-			Name: p.Name, SHA256: p.SHA256, Number: p.Number, Limits: p.Limits, Check: p.Check, Module: module, Standby: p.Standby,
-		}})
-		if err != nil {
+		saved := archivedPlugin(p)
+		saved.Module = module
+		if err := to.Write(archive.Record{Plugin: saved}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// archivedPlugin returns the backup record of a plugin, without its module.
+func archivedPlugin(p catalogue.Plugin) *archive.Plugin {
+	return &archive.Plugin{Name: p.Name, SHA256: p.SHA256, Number: p.Number, Limits: p.Limits, Check: p.Check, Standby: p.Standby}
 }
 
 // backUpTable writes a table and its entries. It holds a lock only while it reads one key, or lists
@@ -215,15 +223,30 @@ func (e *Engine) backUpTable(ctx context.Context, to *archive.Writer, t *table) 
 	if err := to.Write(archive.Record{Table: &about}); err != nil {
 		return err
 	}
-	keys := t.allKeys()
-	read := func(key string) (*archive.Entry, error) {
+	export, err := e.beginHistoryExport(ctx, t, historyWriter(to))
+	if err != nil {
+		return err
+	}
+	if err := e.backUpKeys(ctx, to, t); err != nil || export == nil {
+		return err
+	}
+	return export.Run(ctx)
+}
+
+// backupReader returns the keys of a table for a backup, and a function that returns the record of one, or nil.
+func (e *Engine) backupReader(ctx context.Context, t *table) (iter.Seq[string], func(key string) (*archive.Entry, error)) {
+	if t.mayHaveReceipts() {
+		b := &receiptBackup{engine: e, table: t, waitLeft: copyWait}
+		return b.keys(), func(key string) (*archive.Entry, error) { return b.read(ctx, key) }
+	}
+	return t.allKeys(), func(key string) (*archive.Entry, error) {
 		entry, _, err := e.backupEntry(ctx, t, key, t.partition(key).versions(key))
 		return entry, err
 	}
-	if t.mayHaveReceipts() {
-		b := &receiptBackup{engine: e, table: t, waitLeft: copyWait}
-		keys, read = b.keys(), func(key string) (*archive.Entry, error) { return b.read(ctx, key) }
-	}
+}
+
+func (e *Engine) backUpKeys(ctx context.Context, to *archive.Writer, t *table) error {
+	keys, read := e.backupReader(ctx, t)
 	for key := range keys {
 		entry, err := read(key)
 		if err != nil {
@@ -261,7 +284,26 @@ func (e *Engine) backupEntry(ctx context.Context, t *table, key string, all []re
 	case len(all) > 1 && t.isThreeWay():
 		return e.copyMerged(ctx, t, key)
 	}
-	return e.shared.archivedEntry(key, versions), nil, nil
+	return e.shared.withNotes(e.shared.archivedEntry(key, versions), t, versions), nil, nil
+}
+
+// withNotes gives an entry the creation time and the field stamps of the versions that it stands for.
+func (sh *sharedState) withNotes(e *archive.Entry, t *table, versions []replica.Version) *archive.Entry {
+	notes := private.Of(e).Notes()
+	if created := sh.creationOfRead(t, string(e.Key), versions); created > erasure.LongAgo {
+		notes.Created = int64(created)
+	}
+	if len(e.Versions) > 1 {
+		return e // no handler can merge these after a restore
+	}
+	var stamps fieldstamp.Union
+	for i := range versions {
+		if v := &versions[i]; !v.Deleted {
+			stamps.AddVersion(v.Notes().Stamps(), v.Time())
+		}
+	}
+	notes.Stamps = []byte(stamps.List())
+	return e
 }
 
 func (sh *sharedState) archivedEntry(key string, versions []replica.Version) *archive.Entry {

@@ -152,14 +152,18 @@ func (s contentSource) Export(name string) (archive.Table, iter.Seq[source.ReadE
 	about.Earlier = nil
 	return about, func(yield func(source.ReadEntry) bool) {
 		t.allKeys()(func(key string) bool {
-			return yield(func() *archive.Entry {
-				if versions := t.archivable(t.siblings(key)); len(versions) > 0 {
-					return s.e.shared.archivedEntry(key, versions)
-				}
-				return nil
-			})
+			return yield(func() *archive.Entry { return s.e.shared.contentEntry(t, key) })
 		})
 	}, nil
+}
+
+// contentEntry returns the backup record of a key of a content table, with its references, or nil if it has no value.
+func (sh *sharedState) contentEntry(t *table, key string) *archive.Entry {
+	versions := t.archivable(t.siblings(key))
+	if len(versions) == 0 {
+		return nil
+	}
+	return sh.withNotes(sh.archivedEntry(key, versions), t, versions)
 }
 
 func (s contentSource) Expire(ctx context.Context, name, key string, o WriteOptions, prepare func([]byte) error) (Written, error) {

@@ -107,7 +107,8 @@ func (s historySource) Undo(ctx context.Context, h *history.Table, edit *history
 		return 0, err
 	}
 	err = s.cluster.poll(ctx, editArrivalTimeout, func() (isFinal bool, _ error) {
-		if !t.isReplicated() || sh.hasApplied(t.partition(edit.Key), edit.Dot()) || sh.isOfForgottenActor(edit) {
+		hasArrived := edit.IsFromBackup() || sh.hasApplied(t.partition(edit.Key), edit.Dot()) || sh.isOfForgottenActor(edit)
+		if !t.isReplicated() || hasArrived {
 			return true, nil
 		}
 		return false, errEditAhead

@@ -97,6 +97,9 @@ func (o *restoration) finish(ctx context.Context, external RestoreSection) error
 	if err := o.restoreMarks(ctx); err != nil {
 		return err
 	}
+	if err := o.restoreHistories(ctx); err != nil {
+		return err
+	}
 	if err := o.clearDropTimes(); err != nil {
 		return err
 	}
@@ -229,6 +232,9 @@ type restored struct {
 	count               kv.RestoredTable
 	// horizon is its archive.Record.Horizon.
 	horizon int64
+	// getsHistory is set if its history is restored. That leaves out the edits of expiredKeys.
+	getsHistory bool
+	expiredKeys map[string]bool
 	// memory and disk estimate what its entries will take.
 	memory int64
 	disk   diskEstimate

@@ -37,10 +37,11 @@ func (e *Engine) copyMerged(ctx context.Context, t *table, key string) (*archive
 	case !shown.Exists():
 		return nil, contextOf(r.seen), nil
 	case isDecided(shown) && len(shown.Value) <= MaxValueBytes:
-		return e.shared.archivedEntry(key, t.resultAsVersion(versions, shown.Value)), contextOf(r.seen), nil
+		result := e.shared.archivedEntry(key, t.resultAsVersion(versions, shown.Value))
+		return e.shared.withNotes(result, t, versions), contextOf(r.seen), nil
 	}
 	// The key has no result, or one that is too large to be written again. It is copied as its siblings.
-	out := e.shared.archivedEntry(key, versions)
+	out := e.shared.withNotes(e.shared.archivedEntry(key, versions), t, versions)
 	if from, ok := t.soleOrigin(key, r.versions); ok && len(versions) > 1 {
 		if from.base != nil { // a sibling's edit time may be earlier, and a restore drops a base that is newer
 			from.base.Stamp = min(from.base.Stamp, versions[0].Time())

@@ -7,8 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/format/fieldstamp"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
@@ -43,6 +46,9 @@ func (o *restoration) add(ctx context.Context, e *archive.Entry) error {
 	case err != nil, len(e.Versions) == 0: // flush reports the error
 	case o.hasExpired(t, w.Fork.Siblings):
 		count.Expired++
+		if o.current.getsHistory {
+			o.current.expiredKeys[w.Key] = true
+		}
 		if w.Fork = new(replica.Fork); len(e.Receipts) == 0 {
 			return nil
 		}
@@ -51,6 +57,9 @@ func (o *restoration) add(ctx context.Context, e *archive.Entry) error {
 			countUnwritten(count, result, w.Fork.Siblings)
 			return nil
 		}
+	}
+	if stamps := private.Of(e).Notes().Stamps; len(stamps) > 0 && o.shared.store.understands(level15) {
+		w.Author = &merge.Metadata{Notes: merge.NotesWithStamps(fieldstamp.List(stamps))}
 	}
 	o.batch, o.receipts = append(o.batch, w), append(o.receipts, e.Receipts)
 	if o.size += writeSize(&w) + memoryOfReceipts(e); o.size >= backend.RestoreBytes || len(o.batch) == backend.RestoreKeys {

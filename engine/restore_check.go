@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 )
@@ -21,6 +22,7 @@ import (
 // inspect validates one record during the first pass, before anything is written.
 func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 	o.measure(cmp.Or(r.Entry, r.ContentEntry, r.AbsentKey))
+	o.measureHistory(private.Of(&r).History())
 	switch {
 	case r.Head != nil:
 		o.lineage = r.Head.Lineage
@@ -39,7 +41,7 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 		if err := cmp.Or(o.checkOptions(r.Table), o.checkHandlers(r.Table), o.checkIndexes(r.Table.OptionalIndexes)); err != nil {
 			return fmt.Errorf("table %s: %w", r.Table.Name, err)
 		}
-		o.tables[r.Table.Name] = &restored{Table: *r.Table, count: kv.RestoredTable{Name: r.Table.Name}}
+		o.tables[r.Table.Name] = &restored{Table: *r.Table, count: kv.RestoredTable{Name: r.Table.Name}, expiredKeys: map[string]bool{}}
 		o.current = o.tables[r.Table.Name]
 		o.order = append(o.order, o.current)
 	case r.Table != nil:

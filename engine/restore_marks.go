@@ -23,16 +23,20 @@ func (sh *sharedState) backUpMarks(to *archive.Writer, names []string) error {
 		}
 		all := sh.store.marks.Where(sh.markTable(t), func(erasure.Record) bool { return true })
 		for batch := range slices.Chunk(all, MaxBatch) {
-			saved := archive.Erasures{Table: t.name, Marks: make([]archive.ErasureMark, len(batch))}
-			for i, m := range batch {
-				saved.Marks[i] = archive.ErasureMark{Name: m.Name.String(), Time: int64(m.Time), Owner: uint64(m.Owner)}
-			}
-			if err := to.Write(archive.Record{Erasures: &saved}); err != nil {
+			if err := to.Write(archive.Record{Erasures: archivedMarks(t, batch)}); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+func archivedMarks(t *table, marks []erasure.Named) *archive.Erasures {
+	saved := &archive.Erasures{Table: t.name, Marks: make([]archive.ErasureMark, len(marks))}
+	for i, m := range marks {
+		saved.Marks[i] = archive.ErasureMark{Name: m.Name.String(), Time: int64(m.Time), Owner: uint64(m.Owner)}
+	}
+	return saved
 }
 
 // inspectMarks verifies marks of the backup, and counts their memory.

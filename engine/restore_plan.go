@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
@@ -211,6 +212,7 @@ func (o *restoration) measure(e *archive.Entry) {
 	w := restoredWrite(*e)
 	if end := replica.ExpiryOf(w.Fork.Siblings); end.IsNever() || end.UnixMilli() > o.shared.time().UnixMilli() {
 		o.measureMemory(&w)
+		o.current.memory += int64(len(private.Of(e).Notes().Stamps))
 		if o.current.Options.Storage == OnDisk {
 			o.current.disk.add(w.Key, w.Fork.Siblings)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/kvnode/kvnode/internal/increment"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/internal/util/reword"
@@ -97,9 +98,14 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 	if o.Wait > 0 {
 		query.Set("wait_seconds", strconv.FormatInt(int64((o.Wait+time.Second-1)/time.Second), 10))
 	}
-	resp, err := c.send(ctx, request{method: http.MethodGet, path: "/v1/backup", query: query})
+	r, what := request{method: http.MethodGet, path: "/v1/backup", query: query}, "it cannot make backups"
+	if asked, isContinuous := increment.RequestIn(ctx); isContinuous {
+		r = request{method: http.MethodPost, path: "/v1/backup/increment", body: asked.Encode(), contentType: typeOctets, isRead: true}
+		what = "continuous backups need version 0.4.0"
+	}
+	resp, err := c.send(ctx, r)
 	if err != nil {
-		return explainOlderNode(err, "it cannot make backups")
+		return explainOlderNode(err, what)
 	}
 	defer closeBody(resp)
 	from, to := &errorRecorder{Reader: resp.Body}, &tailHolder{to: w}

@@ -1157,6 +1157,23 @@ paths:
             application/wasm:
               schema: {type: string, format: binary}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/backup/increment:
+    post:
+      operationId: backupIncrement
+      summary: Read the changes for a continuous backup
+      description: Only `kvnode backup --follow` and `kvnode restore` use this route. It changes nothing, and fails like a backup.
+      requestBody:
+        required: true
+        content:
+          application/octet-stream:
+            schema: {type: string, format: binary}
+      responses:
+        "200":
+          description: An increment, or a chunk
+          content:
+            application/octet-stream:
+              schema: {type: string, format: binary}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/backup:
     get:
       operationId: backup

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/increment"
 	"github.com/kvnode/kvnode/internal/schema/keywords"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -151,6 +152,19 @@ func (s *Server) backup(w *responseWriter, r *http.Request) error {
 		writeFailure(w, err)
 	}
 	return err
+}
+
+// backupIncrement answers the request of a continuous backup.
+func (s *Server) backupIncrement(w *responseWriter, r *http.Request) error {
+	body, err := readBody(w, r, increment.MaxRequestBytes, ErrRequestTooLarge)
+	if err != nil {
+		return err
+	}
+	asked, err := increment.DecodeRequest(body)
+	if err != nil {
+		return fmt.Errorf("%w: this route is for 'kvnode backup --follow': %w", ErrBadRequest, err)
+	}
+	return s.backup(w, r.WithContext(increment.WithRequest(r.Context(), asked)))
 }
 
 // maxWaitSeconds is one year. It keeps the conversion to a time.Duration from overflowing.

@@ -23,6 +23,8 @@ const (
 	// Retention is how long a change is kept if no reader is waiting for it.
 	Retention = 10 * time.Minute
 
+	// longRetention applies instead after RetainFrom.
+	longRetention = 24 * time.Hour
 	// maxRecords limits a log in which many actors change the same keys.
 	maxRecords = 8 * MaxKeys
 	// minSlots is the length below which outdated slots are not worth removing.
@@ -69,6 +71,8 @@ type Log struct {
 	generation int
 	// bookmarked is nil while there are no bookmarks, or only outdated ones.
 	bookmarked *bookmarked
+	// retained is nil unless RetainFrom has set it.
+	retained *age
 }
 
 // privateLog has the methods that only this module calls; see package private.
@@ -181,11 +185,23 @@ func (l *Log) Len() int {
 	return len(l.slots)
 }
 
+// RetainFrom keeps the changes that a reader has yet to read for a day, or until the next call, within the log's bounds.
+// Otherwise a backup whose upload takes longer than Retention would have to start over, again and again.
+func (p privateLog) RetainFrom(r *Reader) {
+	l := p.Owner
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.retained = &age{offset: r.offset} // Age dates it
+}
+
 // Age drops the changes that are older than Retention and that all readers have passed. A change is
 // dated by the first call after it. now must never decrease.
 func (l *Log) Age(now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.retained != nil && l.retained.at == 0 {
+		l.retained.at = now
+	}
 	if n := len(l.ages); n == 0 || l.ages[n-1].offset < l.next {
 		l.ages = append(l.ages, age{at: now, offset: l.next})
 	}
@@ -196,6 +212,9 @@ func (l *Log) Age(now time.Duration) {
 		return
 	}
 	before := l.ages[0].offset
+	if l.retained != nil && now-l.retained.at < longRetention {
+		before = min(before, l.retained.offset)
+	}
 	l.forgetErasLocked(before)
 	for r := range l.readers {
 		if r.parked == nil && r.offset >= l.dropped && r.generation == l.generation {

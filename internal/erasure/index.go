@@ -28,6 +28,7 @@ type table struct {
 	lengths    []int16 // of the prefixes that have had a mark, sorted
 	owners     counts[Owner]
 	latest     Time
+	version    uint64 // of the newest entry
 	news       News
 	isUnpurged bool
 }
@@ -36,6 +37,7 @@ type entry struct {
 	Record
 
 	learned Time
+	version uint64 // of the index, once it had the mark
 }
 
 type fastEntry struct {
@@ -135,7 +137,8 @@ func (x *Index) Set(tableName string, m Named, learned Time) {
 		x.countLocked(t, m.Name, old, -1)
 	}
 	if m.Time != 0 {
-		t.marks[m.Name] = entry{m.Record, max(learned, m.Time)}
+		t.version = x.version.Load() + 1
+		t.marks[m.Name] = entry{m.Record, max(learned, m.Time), t.version}
 		x.countLocked(t, m.Name, t.marks[m.Name], 1)
 		t.noteNew(m)
 		x.version.Add(1)
@@ -264,6 +267,21 @@ func (x *Index) Where(tableName string, matches func(Record) bool) (found []Name
 	})
 	slices.SortFunc(found, func(a, b Named) int {
 		return cmp.Or(cmp.Compare(a.Name.Strong, b.Name.Strong), cmp.Compare(a.Name.length, b.Name.length))
+	})
+	return found
+}
+
+// Since returns the marks that a table has gained since the index had a version, in any order.
+func (x *Index) Since(tableName string, version uint64) (found []Named) {
+	x.read(tableName, func(t *table) {
+		if t.version <= version {
+			return
+		}
+		for name, e := range t.marks {
+			if e.version > version {
+				found = append(found, Named{e.Record, name})
+			}
+		}
 	})
 	return found
 }

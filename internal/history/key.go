@@ -59,10 +59,14 @@ func (k *keyHistory) matching(digits string) (ids []ID) {
 	return ids
 }
 
+func (k *keyHistory) positionOf(id ID) Position {
+	a, _ := k.attempt(id)
+	return Position{Time: a.Accepted - a.Delay, Accepted: a.Accepted, ID: id}
+}
+
 // head finds an edit that is not obsolete.
 func (k *keyHistory) head(id ID) (Head, bool) {
-	a, _ := k.attempt(id)
-	p := Position{Time: a.Accepted - a.Delay, Accepted: a.Accepted, ID: id}
+	p := k.positionOf(id)
 	e, found := get[entryHead](k.b, k.row(entryTag, p.encode()))
 	h := Head{Position: p, Details: e.Details}
 	return h, found && k.keeps(&h)

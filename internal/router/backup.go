@@ -9,6 +9,8 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/increment"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 )
@@ -20,7 +22,28 @@ func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 	if err != nil {
 		return err
 	}
-	named := kv.GatherBackupOptions(opts...).Tables
+	return r.withSnapshots(ctx, kv.GatherBackupOptions(opts...).Tables, func(section engine.BackupSection, _ []Snapshot) error {
+		return e.BackupWith(ctx, w, section, opts...)
+	})
+}
+
+// WriteIncrement is like Backup, for an increment of a continuous backup. It does not close the writer.
+func (r *Router) WriteIncrement(ctx context.Context, e *engine.Engine, to *increment.Writer) error {
+	return r.withSnapshots(ctx, nil, func(section engine.BackupSection, snapshots []Snapshot) error {
+		if err := private.Of(e).BeginIncrement(ctx, to, section); err != nil || to.IsForOtherCluster() {
+			return err
+		}
+		for _, s := range snapshots {
+			if err := s.WriteIncrement(ctx, to); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// withSnapshots calls use with the named tables of the kinds outside the engine, or with all.
+func (r *Router) withSnapshots(ctx context.Context, named []string, use func(engine.BackupSection, []Snapshot) error) error {
 	var snapshots []Snapshot
 	var tables []string
 	for _, k := range r.kinds {
@@ -46,7 +69,7 @@ func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 		HasRedisTables:   slices.ContainsFunc(snapshots, Snapshot.HasRedisTables),
 	}
 	section.StrongVersion = highestVersion(snapshots)
-	return e.BackupWith(ctx, w, section, opts...)
+	return use(section, snapshots)
 }
 
 // highestVersion returns the value for archive.Head.StrongVersion. Only strong tables have versions.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/increment"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
@@ -101,6 +102,8 @@ type Snapshot interface {
 	HasRedisTables() bool
 	// Write appends their records to the backup.
 	Write(ctx context.Context, to *archive.Writer) error
+	// WriteIncrement appends them to an increment of a continuous backup instead.
+	WriteIncrement(ctx context.Context, to *increment.Writer) error
 	// Close releases the snapshot.
 	Close()
 }

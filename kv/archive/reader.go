@@ -105,10 +105,11 @@ func (r *reader) nextBlock(yield func(Record, error) bool) (more bool, err error
 		return false, err
 	}
 	for rest := r.block; len(rest) > 0; {
-		var rec Record
-		if rest, err = r.decoder.UnmarshalFirst(rest, &rec); err != nil {
+		var stored storedRecord
+		if rest, err = r.decoder.UnmarshalFirst(rest, &stored); err != nil {
 			return false, r.bad("has a record that cannot be read: %s", err)
 		}
+		rec := stored.record()
 		if rec.End != nil {
 			return false, r.finish(*rec.End, rest)
 		}

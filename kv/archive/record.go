@@ -34,6 +34,9 @@
 //
 // One with Head.HasErasures raises it by four, as in "kvnode backup 1.6". An older reader skips the marks, and a
 // device can then bring an erased key back.
+//
+// Since version 0.4.0, nodes raise it by five, as in "kvnode backup 1.7", and add histories and field stamps. An older reader
+// skips both. They are in no exported field, but a [Writer] keeps those of the records that [Read] has returned.
 package archive
 
 import (
@@ -48,6 +51,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/format/archived"
 	"github.com/kvnode/kvnode/internal/format/bag"
 	"github.com/kvnode/kvnode/internal/format/jsonindex"
 	"github.com/kvnode/kvnode/internal/kinds"
@@ -72,9 +76,11 @@ func newestMajor() (major int) {
 	return major
 }
 
-// Record is one item of an archive. One field is set, or none for a kind of record from a later
-// minor version.
+// Record is one item of an archive. One field is set, or none for a history or a kind of record from
+// a later minor version.
 type Record struct {
+	recordMethods
+
 	// Head is the first record, and occurs once.
 	Head *Head `cbor:"1,keyasint,omitempty"`
 	// Plugin is an installed module. All come before the first table.
@@ -103,6 +109,9 @@ type Record struct {
 	Erasures *Erasures `cbor:"13,keyasint,omitempty"`
 
 	End *end `cbor:"5,keyasint,omitempty"`
+
+	// history follows the keys of an eventual table. Since version 1.7.
+	history *archived.History
 }
 
 // Head says where an archive comes from.
@@ -179,6 +188,8 @@ func (h Head) versionLine() []byte {
 		major, minor = watchPreviousMajor, 0
 	}
 	switch {
+	case h.Lineage != nil && h.Release >= historyLevel:
+		minor += 5
 	case h.HasErasures:
 		minor += 4
 	case h.Lineage != nil:
@@ -267,6 +278,8 @@ type Handler struct {
 
 // Entry is a key with all its versions.
 type Entry struct {
+	entryMethods
+
 	Key []byte `cbor:"1,keyasint"`
 	// Versions are in canonical order. At least one is not a delete.
 	Versions []Version `cbor:"2,keyasint"`
@@ -276,6 +289,8 @@ type Entry struct {
 	New  bool     `cbor:"4,keyasint,omitempty"`
 	// Receipts are those of the devices' writes that Versions contain. Since version 1.5.
 	Receipts []Receipt `cbor:"5,keyasint,omitempty"`
+
+	notes archived.Notes // since version 1.7
 }
 
 // Version is a value of a key, or a delete. For a key of a bag, Value is the byte 1 followed by each
@@ -342,6 +357,8 @@ func (p *validator) acceptOther(r Record) error {
 		return errors.New("an entry is in no table")
 	case r.Horizon < 0, r.Horizon > 0 && !p.takesEntries:
 		return errors.New("a horizon is negative or in no table")
+	case r.history != nil && (!p.takesEntries || len(r.history.Key) == 0 || len(r.history.Key) > kv.MaxKeyBytes):
+		return errors.New("a history is in no table, or has no valid key")
 	case r.AbsentKey != nil:
 		return r.AbsentKey.checkAbsent()
 	case r.Row != nil && len(r.Row.Versions) > 1:

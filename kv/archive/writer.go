@@ -70,7 +70,7 @@ func (w *Writer) Write(r Record) error {
 	if t := cmp.Or(r.Table, r.Consistent); t != nil && kinds.Has(t.Options, kinds.TypedValues) && !w.head.HasRedisTables {
 		return fmt.Errorf("%w: an older release cannot read the values of table %s: set Head.HasRedisTables", kv.ErrBadBackup, t.Name)
 	}
-	if err := w.encoder.MarshalToBuffer(r, &w.block); err != nil {
+	if err := w.encoder.MarshalToBuffer(r.stored(), &w.block); err != nil {
 		return fmt.Errorf("encode a record: %w", err)
 	}
 	if w.records++; w.block.Len() < blockBytes {

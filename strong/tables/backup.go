@@ -13,6 +13,8 @@ import (
 // Backup is a snapshot of some tables, all at one version. The caller must close it. The rows of
 // sharded tables are read only by Write, shard by shard.
 type Backup struct {
+	backupMethods
+
 	store  *Store
 	view   *shard.View
 	tables []record
@@ -76,15 +78,19 @@ func (b *Backup) writeTable(ctx context.Context, to *archive.Writer, t record) e
 		return err
 	}
 	unreadable := b.store.eachRow(ctx, b.view, t, func(e shard.Entry) bool {
-		v := archive.Version{Value: e.Value}
-		if e.Ends != 0 {
-			_, end := b.store.expiryOf(e.Ends)
-			v.Expires = end.UnixMilli()
-		}
-		err = cmp.Or(ctx.Err(), to.Write(archive.Record{Row: &archive.Entry{Key: []byte(e.Key.Name()), Versions: []archive.Version{v}}}))
+		err = cmp.Or(ctx.Err(), to.Write(archive.Record{Row: b.archivedRow(e)}))
 		return err == nil
 	})
 	return cmp.Or(unreadable, err)
+}
+
+func (b *Backup) archivedRow(e shard.Entry) *archive.Entry {
+	v := archive.Version{Value: e.Value}
+	if e.Ends != 0 {
+		_, end := b.store.expiryOf(e.Ends)
+		v.Expires = end.UnixMilli()
+	}
+	return &archive.Entry{Key: []byte(e.Key.Name()), Versions: []archive.Version{v}}
 }
 
 // eachRow visits the rows of a table in a view of the data shard, or those in its own shards.

@@ -35,6 +35,13 @@ func newNotes(stamps fieldstamp.List, overlaps string, role Role) Notes {
 	return Notes(string(stamps) + overlaps + string(trailer[:]))
 }
 
+// NotesWithStamps returns the notes of a version from a backup, whose list it brings within the usual bounds.
+func NotesWithStamps(saved fieldstamp.List) Notes {
+	var stamps fieldstamp.Union
+	stamps.AddVersion(saved, 0)
+	return newNotes(stamps.List(), "", NoRole)
+}
+
 // CutNotes separates a text from the notes that may follow it.
 func CutNotes(s string) (text string, _ Notes) {
 	if len(s) < notesTrailerBytes || s[len(s)-1] != notesEnd {

@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/content/ref"
 	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/internal/format/mediatype"
+	"github.com/kvnode/kvnode/internal/increment"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/router"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 )
@@ -46,6 +49,15 @@ func (s section) Write(ctx context.Context, to *archive.Writer) error {
 	for _, name := range s.names {
 		b := tableBackup{link: s.link, to: to, written: map[ref.Hash]struct{}{}}
 		if err := b.writeTable(ctx, name); err != nil {
+			return fmt.Errorf("back up table %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (s section) WriteIncrement(ctx context.Context, to *increment.Writer) error {
+	for _, name := range s.names {
+		if err := private.Of(s.link.engine).WriteContentIncrement(ctx, to, name, s.link.replaceReferences); err != nil {
 			return fmt.Errorf("back up table %s: %w", name, err)
 		}
 	}
@@ -91,38 +103,66 @@ func (b tableBackup) writeKey(ctx context.Context, read source.ReadEntry) error 
 }
 
 func (b tableBackup) writeEntry(ctx context.Context, e archive.Entry) error {
-	if e.Base != nil && ref.Is(e.Base.Value) {
-		e.Base = nil // its chunks are garbage
+	if err := b.link.replaceReferences(&e); err != nil {
+		return err
 	}
-	e.Versions = slices.Clone(e.Versions)
-	for i := range e.Versions {
-		v := &e.Versions[i]
-		r, isChunked, err := b.link.reference(v.Value)
-		v.Value, v.ContentType = ref.CutType(v.Value)
-		v.ContentType, _ = mediatype.Normalize(v.ContentType) // as in hideValue
-		if isChunked {
-			v.Value, v.Chunked = nil, &archive.Chunked{Hash: r.Hash, Size: r.Size, Chunks: r.Chunks}
-			err = b.writeChunks(ctx, r)
+	for c := range (increment.Record{Entry: &e}).Chunks() {
+		if _, isWritten := b.written[c.Hash]; isWritten {
+			continue
 		}
+		data, err := b.link.fetchChunk(ctx, c)
 		if err != nil {
+			return err
+		}
+		b.written[c.Hash] = struct{}{}
+		if err := b.to.Write(archive.Record{Chunk: &archive.Chunk{Data: data, Slot: c.Slot}}); err != nil {
 			return err
 		}
 	}
 	return b.to.Write(archive.Record{ContentEntry: &e})
 }
 
-func (b tableBackup) writeChunks(ctx context.Context, r ref.Reference) error {
-	n, err := b.link.start()
-	for i := 0; err == nil && i < r.NumChunks(); i++ {
-		c := r.Chunk(i)
-		if _, isWritten := b.written[c.Hash]; isWritten {
-			continue
+// replaceReferences gives an entry new versions, which have the form of a backup.
+func (l *Link) replaceReferences(e *archive.Entry) error {
+	if e.Base != nil && ref.Is(e.Base.Value) {
+		e.Base = nil // its chunks are garbage
+	}
+	e.Versions = slices.Clone(e.Versions)
+	for i := range e.Versions {
+		v := &e.Versions[i]
+		r, isChunked, err := l.reference(v.Value)
+		if err != nil {
+			return err
 		}
-		var data []byte
-		if data, err = n.Fetch(ctx, c); err == nil {
-			b.written[c.Hash] = struct{}{}
-			err = b.to.Write(archive.Record{Chunk: &archive.Chunk{Data: data, Slot: c.Slot}})
+		v.Value, v.ContentType = ref.CutType(v.Value)
+		v.ContentType, _ = mediatype.Normalize(v.ContentType) // as in hideValue
+		if isChunked {
+			v.Value, v.Chunked = nil, &archive.Chunked{Hash: r.Hash, Size: r.Size, Chunks: r.Chunks}
 		}
 	}
+	return nil
+}
+
+// WriteChunk writes the bytes of a chunk for a continuous backup, whose user may read all tables.
+func (k *Kind) WriteChunk(ctx context.Context, w io.Writer, c ref.Chunk) error {
+	if c.Size <= 0 || c.Size > ref.ChunkBytes {
+		return fmt.Errorf("%w: no chunk has %d bytes", kv.ErrBadOption, c.Size)
+	}
+	l, err := k.readyLink(ctx)
+	if err != nil {
+		return err
+	}
+	data, err := l.fetchChunk(ctx, c)
+	if err == nil {
+		_, err = w.Write(data)
+	}
 	return err
+}
+
+func (l *Link) fetchChunk(ctx context.Context, c ref.Chunk) ([]byte, error) {
+	n, err := l.start()
+	if err != nil {
+		return nil, err
+	}
+	return n.Fetch(ctx, c)
 }

@@ -15,10 +15,12 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/internal/increment"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/restoring"
 	"github.com/kvnode/kvnode/internal/router"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/util/sharddelay"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
@@ -223,7 +225,14 @@ func (k *Kind) Backup(ctx context.Context, named []string) (router.Snapshot, err
 	case err != nil:
 		return nil, fmt.Errorf("strong tables (name only the other tables, or back up this node's replica with --read local): %w", err)
 	}
-	return b, nil
+	return snapshot{b}, nil
+}
+
+// snapshot implements router.Snapshot.
+type snapshot struct{ *tables.Backup }
+
+func (s snapshot) WriteIncrement(ctx context.Context, to *increment.Writer) error {
+	return private.Of(s.Backup).WriteIncrement(ctx, to)
 }
 
 // CheckRestore implements router.Kind.

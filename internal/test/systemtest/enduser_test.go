@@ -81,7 +81,7 @@ func classifyRoutes() map[string]endUserRoute {
 			GET T/shards, POST T/shards/split, POST T/shards/merge, GET T/content/check, GET /v1/cluster/content,
 			PUT T/handler, DELETE T/handler, POST T/handler/rollback, POST T/handler/check, GET T/shadow, PUT T/shadow, DELETE T/shadow,
 			POST /v1/txn, POST /v1/txn/sessions, POST /v1/txn/sessions/{session}, DELETE /v1/txn/sessions/{session}, POST /v1/txn/sessions/{session}/commit,
-			GET /v1/backup, POST /v1/restore, POST /v1/replay, GET /v1/logs,
+			GET /v1/backup, POST /v1/backup/increment, POST /v1/restore, POST /v1/replay, GET /v1/logs,
 			GET /v1/plugins, GET /v1/plugins/{name}, PUT /v1/plugins/{name}, DELETE /v1/plugins/{name}, GET /v1/plugins/{name}/module,
 			GET /v1/cluster/status, GET /v1/cluster/health, GET /v1/cluster/members, DELETE /v1/cluster/members/{name}, GET /v1/cluster/replicas,
 			GET /v1/cluster/sites, GET /v1/cluster/voters, PUT /v1/cluster/voters, POST /v1/cluster/recover, POST /v1/cluster/adopt, POST /v1/cluster/accept,

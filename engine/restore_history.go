@@ -1,0 +1,94 @@
+package engine
+
+// Histories in backups.
+//
+// An undo takes an edit out of the key's value, so a backup must not have an edit that its value lacks. It therefore
+// notes the end of the history before it reads a table's keys, and saves the history up to there. For the same reason, a
+// restore that merges into an existing table leaves out the history.
+//
+// Only a current table has a history, so a restore adds it after the swap. The members then copy it from this node.
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/format/archived"
+	"github.com/kvnode/kvnode/internal/history"
+	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
+)
+
+// beginHistoryExport returns the export of a table's edits so far, or nil if it has no history.
+func (e *Engine) beginHistoryExport(ctx context.Context, t *table, write func(*archived.History) error) (*history.Export, error) {
+	if !t.keepsHistory() {
+		return nil, nil
+	}
+	if !e.isDriven { // a simulation cannot wait for the disk
+		source, _ := privateEngine{e}.HistorySource()
+		if _, err := source.Table(ctx, t.name); err != nil {
+			return nil, fmt.Errorf("back up the history of table %s: %w", t.name, err)
+		}
+	}
+	sh, h := e.shared, e.shared.historyOf(t)
+	return &history.Export{
+		Store: sh.history, Table: h, Until: sh.history.LastNumber(h.ID), Write: write,
+		LatestErasure: func(key string) int64 { return int64(sh.erased(t, key).Latest) },
+	}, nil
+}
+
+func historyWriter(to *archive.Writer) func(*archived.History) error {
+	return func(h *archived.History) error {
+		var r archive.Record
+		private.Of(&r).SetHistory(h)
+		return to.Write(r)
+	}
+}
+
+// measureHistory counts a part of a history, which may be nil, if it is to be restored.
+func (o *restoration) measureHistory(h *archived.History) {
+	if h == nil || o.current == nil {
+		return
+	}
+	if _, absent := o.shared.store.table(o.current.Name); absent != nil || o.asked.Mode != kv.RestoreMerge {
+		o.current.getsHistory = true
+		o.current.disk.add(string(h.Key), []replica.Version{{Value: h.Edits}})
+	}
+}
+
+// restoreHistories reads the backup once more for each table that gets a history.
+func (o *restoration) restoreHistories(ctx context.Context) error {
+	for _, was := range o.order {
+		if !was.getsHistory {
+			continue
+		}
+		if err := o.restoreHistory(ctx, was); err != nil {
+			return fmt.Errorf("restore the history of table %s, which only --replace completes: %w", was.Name, err)
+		}
+	}
+	return nil
+}
+
+func (o *restoration) restoreHistory(ctx context.Context, was *restored) error {
+	t, err := o.shared.store.table(was.Name)
+	if err != nil || !t.keepsHistory() {
+		return err
+	}
+	into, isInTable := history.Import{Store: o.shared.history, Table: o.shared.historyOf(t)}, false
+	err = readBackup(ctx, o.from, func(r archive.Record) error {
+		switch h := private.Of(&r).History(); {
+		case isInTable && (r.Table != nil || r.Consistent != nil || r.ContentTable != nil):
+			return errStopReading
+		case r.Table != nil:
+			isInTable = r.Table.Name == was.Name
+		case isInTable && h != nil && !was.expiredKeys[string(h.Key)]:
+			return into.Add(h)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return into.Flush()
+}

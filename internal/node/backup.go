@@ -1,0 +1,41 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/kvnode/kvnode/internal/increment"
+	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// Backup implements the method of kvnode.Node, which also answers the requests of a continuous backup.
+func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
+	r, isContinuous := increment.RequestIn(ctx)
+	if !isContinuous {
+		return n.Router.Backup(ctx, w, opts...)
+	}
+	e, err := n.AwaitEngine(ctx)
+	if err != nil {
+		return err
+	}
+	to := increment.NewWriter(w, r)
+	switch r.Operation {
+	case increment.Chunk:
+		return n.Content.WriteChunk(ctx, w, r.Chunk)
+	case increment.Changes, increment.Full:
+		err = n.Router.WriteIncrement(ctx, e, to)
+	case increment.Erasures:
+		err = private.Of(e).WriteErasures(ctx, to)
+	default:
+		err = fmt.Errorf("%w: operation %d of a continuous backup: upgrade the node", kv.ErrUnsupported, r.Operation)
+	}
+	if err != nil {
+		return err
+	}
+	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
+		to.Summary.MemberTables = append(to.Summary.MemberTables, s.Table)
+	}
+	return to.Close()
+}
