@@ -30,7 +30,7 @@ func (p privateEngine) ReportBackup(ctx context.Context, report kv.BackupReport)
 		case isExpected && backupreport.IsRedundant(report, known):
 			return nil, errUnchanged
 		case !isExpected && len(sh.backupsIn(sh.store.catalogue.rep)) >= backupreport.MaxDestinations:
-			return nil, reword.As(fmt.Sprintf("the cluster expects %d continuous backups, which is the limit: run 'kvnode backup forget' for one",
+			return nil, reword.As(fmt.Sprintf("the cluster expects %d continuous backups, which is the limit: run 'kvnode backup --unfollow' for one",
 				backupreport.MaxDestinations), ErrBadOption)
 		}
 		return backupreport.Encode(sh.codec.Codec, report, now), nil

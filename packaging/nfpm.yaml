@@ -15,6 +15,8 @@ contents:
   - {src: "${BINARY}", dst: /usr/bin/kvnode, expand: true, file_info: {mode: 0o755}}
   - {src: packaging/kvnode.service, dst: /lib/systemd/system/kvnode.service, packager: deb}
   - {src: packaging/kvnode.service, dst: /usr/lib/systemd/system/kvnode.service, packager: rpm}
+  - {src: packaging/kvnode-backup.service, dst: /lib/systemd/system/kvnode-backup.service, packager: deb}
+  - {src: packaging/kvnode-backup.service, dst: /usr/lib/systemd/system/kvnode-backup.service, packager: rpm}
   - {dst: /etc/kvnode, type: dir}
   - {src: packaging/kvnode.yaml, dst: /etc/kvnode/kvnode.yaml, type: config|noreplace}
   - {src: cli/completion/kvnode.bash, dst: /usr/share/bash-completion/completions/kvnode}

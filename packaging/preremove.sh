@@ -4,7 +4,9 @@ set -e
 
 case $1 in
 remove | 0)
-	if [ -d /run/systemd/system ]; then systemctl stop kvnode; fi
-	if command -v systemctl >/dev/null; then systemctl disable kvnode || true; fi
+	for unit in kvnode-backup kvnode; do
+		if [ -d /run/systemd/system ]; then systemctl stop "$unit"; fi
+		if command -v systemctl >/dev/null; then systemctl disable "$unit" || true; fi
+	done
 	;;
 esac

@@ -119,7 +119,7 @@ func (h *Member) noteBackups(all []kv.BackupStatus) {
 func describeBackup(b kv.BackupStatus) string {
 	cause := cmp.Or(b.Problem, "see its log")
 	if b.Silence > maxBackupLag/2 {
-		cause = fmt.Sprintf("it has not reported for %s: start it, or run 'kvnode backup forget %s'", b.Silence.Round(time.Second), b.Destination)
+		cause = fmt.Sprintf("it has not reported for %s: start it, or run 'kvnode backup --unfollow %s'", b.Silence.Round(time.Second), b.Destination)
 		if b.Problem != "" {
 			cause += "; its last problem was: " + b.Problem
 		}

@@ -66,7 +66,7 @@ func TestMonitorSharesChecksAndLogsAFailureOnce(t *testing.T) {
 
 		<-time.After(10 * time.Minute)
 		synctest.Wait()
-		require.Equal(t, 1, strings.Count(log.String(), "kvnode backup forget /b"))
+		require.Equal(t, 1, strings.Count(log.String(), "kvnode backup --unfollow /b"))
 		require.False(t, m.IsOK(t.Context()))
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/cli/internal/bucket"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/internal/version"
 	"github.com/kvnode/kvnode/internal/kinds"
@@ -32,59 +32,45 @@ func (sh *commands) backupCommand() *cli.Command {
 			"continues without the writes that only that member had. Writes made during the backup may or may not be included. The file " +
 			"appears under its name only when it is complete, and only its owner can read it.\n\n" +
 			"A backup keeps the options of tables, the definitions of indexes, siblings with their base, timestamps, expiry times, the " +
-			"receipts of devices, and plugins with their limits and rollback history. It omits the authors of versions, quarantines, " +
+			"receipts of devices, histories, field stamps, and plugins with their limits and rollback history. It omits the authors of versions, quarantines, " +
 			"shadows and plugin logs. In a three-way table, a key whose conflict is resolved is saved as the merged value. That needs the " +
-			"table's handler, so the backup fails if the node cannot run it for ten seconds.",
-		Flags:  shell.WithReadFlags(shell.ForceFlag()),
+			"table's handler, so the backup fails if the node cannot run it for ten seconds.\n\n" + followHelp,
+		Flags:  shell.WithReadFlags(append([]cli.Flag{shell.ForceFlag()}, followFlags()...)...),
 		Action: sh.backup,
 		Subcommands: []*cli.Command{
 			shell.WithExamples(&cli.Command{
 				Name: "verify", Usage: "check a backup and list its contents, without a node", ArgsUsage: "FILE", Action: sh.verify,
+				Description: "In place of FILE, name the destination of a continuous backup. The command then reads all its files, " +
+					"and lists those that are missing or damaged.",
+				Flags: []cli.Flag{keyFileFlag()},
 			}, "kvnode backup verify carts.kvnode", "kvnode backup verify carts.kvnode --output json"),
+			shell.WithExamples(&cli.Command{
+				Name: "ls", Usage: "list the times that a continuous backup can restore, without a node", ArgsUsage: "DESTINATION", Action: sh.list,
+				Description: "Each row is a full backup with its increments. Any time from the first FROM on can be restored. The last TO " +
+					"does not advance while nothing changes. " + destinationHelp,
+				Flags: []cli.Flag{keyFileFlag()},
+			}, "kvnode backup ls backups", "kvnode backup ls backups --output json"),
 		},
 	}, "kvnode backup carts.kvnode --force", "kvnode backup - carts sessions")
 }
 
-func (sh *commands) restoreCommand() *cli.Command {
-	return shell.WithExamples(&cli.Command{
-		Name: "restore", Usage: "restore tables and plugins from a backup", ArgsUsage: "FILE [TABLE...]",
-		Description: "Use '-' as FILE for stdin. Nothing is written until the node has received and verified the whole backup. Each table " +
-			"is restored whole or left as it was, also if the restore is interrupted, and clients use the old table until the new one is " +
-			"complete. Only --merge writes into a table in place. If a plugin is already installed, its name still refers to the same " +
-			"module afterwards.\n\n" +
-			"If a table exists and is empty, it is filled only if its options match those in the backup. Without --replace, writes that " +
-			"clients make during the restore are not lost. An eventual table keeps them, and the restore of a strong table fails with " +
-			"not_empty. You need --replace to restore a Redis table over a table of another type, or the other way round.\n\n" +
-			"With --merge, a table keeps its options and handler, and gets back the keys that it lacks. In a bag or a three-way table, " +
-			"keys that exist stay as they are. For a three-way table, the output says how many of them differ from the backup.\n\n" +
-			"Restoring the table of an issuer's --spaces brings back the members of that time, and ends all invitations. With --merge, " +
-			"that table is skipped unless it is missing or empty, and the keys of deleted spaces are erased again.\n\n" +
-			"Versions keep their timestamps, and keys their expiry times. A sharded table starts with one shard and splits again.\n\n" +
-			"The node can only estimate how much space a table needs. If the space runs out while a strong table is restored, the old " +
-			"table is unchanged: free some space or drop the old table, and try again. To make room for a content table, the node may " +
-			"remove deleted values early, which ends any download of them.\n\n" +
-			"If the backup adds a module to a plugin that is already installed, only the restored tables use that module. A built-in " +
-			"handler from another version of kvnode is replaced by the current one, unless its table had been rolled back to it.",
-		Flags: []cli.Flag{
-			&cli.BoolFlag{
-				Name: "merge",
-				Usage: "add missing keys to tables that already have data; a value that differs becomes a sibling in an " +
-					"eventual table, and is skipped in a three-way or strong table",
-			},
-			&cli.BoolFlag{Name: "replace", Usage: "replace tables that already exist; if there is no room for both the old and the new " +
-				"table, the old one is dropped first"},
-			&cli.StringFlag{
-				Name:        "storage",
-				Usage:       "`STORAGE` of the eventual tables that are created: memory or disk",
-				DefaultText: "as in the backup",
-			},
-			shell.YesFlag(),
-		},
-		Action: sh.restore,
-	}, "kvnode restore carts.kvnode --merge", "kvnode restore carts.kvnode carts --replace")
+func (sh *commands) backup(c *cli.Context) error {
+	if c.Bool("follow") {
+		return sh.follow(c)
+	}
+	if err := refuseFlags(c, "needs --follow", "keep", "interval", "full-every", "full", "key-file"); err != nil {
+		return err
+	}
+	switch name := c.Args().First(); {
+	case c.Bool("unfollow"):
+		return sh.unfollow(c)
+	case strings.HasPrefix(name, bucket.Scheme):
+		return shell.Usagef("a bucket takes only continuous backups: run 'kvnode backup --follow %s'", shell.QuoteArg(name))
+	}
+	return sh.backUpToFile(c)
 }
 
-func (sh *commands) backup(c *cli.Context) error {
+func (sh *commands) backUpToFile(c *cli.Context) error {
 	file, tables, err := fileAndTables(c)
 	if err != nil {
 		return err
@@ -242,6 +228,9 @@ func (sh *commands) verify(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if isDestination(args[0]) {
+		return sh.verifyDestination(c, args[0])
+	}
 	from, size, err := sh.openBackup(c.Context, args[0])
 	if err != nil {
 		return err
@@ -305,94 +294,3 @@ func strongKind(t archive.TableContents) string {
 	}
 	return "(" + strings.Join(words, ",") + ")"
 }
-
-func (sh *commands) restore(c *cli.Context) error {
-	name, tables, err := fileAndTables(c)
-	if err != nil {
-		return err
-	}
-	mode := kv.RestoreEmpty
-	switch {
-	case c.Bool("merge") && c.Bool("replace"):
-		return shell.Usagef("--merge and --replace cannot be used together")
-	case c.Bool("merge"):
-		mode = kv.RestoreMerge
-	case c.Bool("replace"):
-		mode = kv.RestoreReplace
-	}
-	opts := []kv.RestoreOption{kv.RestoreTables(tables...), kv.RestoreStorage(kv.Storage(c.String("storage"))), kv.RestoreAs(mode)}
-	from, size, err := sh.openBackup(c.Context, name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w; the first argument is the file, followed by the tables", err)
-	}
-	if err != nil {
-		return err
-	}
-	defer func() { _ = from.Close() }()
-	assess := func(ctx context.Context, client *rest.Client) shell.Risk { return riskOfRestoring(ctx, client, tables) }
-	return sh.AfterConfirming(c, sh.Stream, assess, func(ctx context.Context, client *rest.Client) error {
-		bar := sh.NewByteCounter("restoring", size)
-		out, err := client.Restore(ctx, &shell.CountingReader{Reader: from, Bar: bar}, opts...)
-		bar.Stop()
-		if err != nil {
-			return explainRestore(c, err)
-		}
-		sh.warnOfSpaces(ctx, client, out, kv.GatherRestoreOptions(opts...))
-		return sh.ShowRestored(c, out, mode)
-	})
-}
-
-// riskOfRestoring finds a restore that may change a three-way table while a member is absent.
-func riskOfRestoring(ctx context.Context, client *rest.Client, named []string) shell.Risk {
-	tables, absent := shell.ThreeWayState(ctx, client)
-	isRestored := func(table string) bool { return len(named) == 0 || slices.Contains(named, table) }
-	if len(absent) == 0 || !slices.ContainsFunc(tables, isRestored) {
-		return shell.Risk{}
-	}
-	return shell.Risk{
-		Effect:  "the three-way tables are restored without " + shell.JoinList(absent) + ", whose edits of them can be lost or count twice",
-		Instead: "wait until 'kvnode cluster health' passes",
-	}
-}
-
-// warnOfSpaces says what a restore has done with the members of spaces.
-func (sh *commands) warnOfSpaces(ctx context.Context, client *rest.Client, out kv.Restored, o kv.RestoreOptions) {
-	id, _ := client.WhoAmI(ctx) // the node's log has the warning too
-	for _, s := range id.Spaces {
-		switch {
-		case slices.ContainsFunc(out.Tables, func(t kv.RestoredTable) bool { return t.Name == s.Table }):
-			sh.Notef("kvnode: warning: the spaces of %s have the members of the backup again, including those who were removed since: "+
-				"remove them once more. All invitations have ended. Newer spaces and memberships are gone, and devices list their entries as lost", s.Issuer)
-		case o.Mode == kv.RestoreMerge && o.Wants(s.Table):
-			sh.Notef("%s was left as it is, because merging would bring back removed members of spaces: "+
-				"to go back to those of the backup, run 'kvnode restore --replace FILE %[1]s', and merge again for the keys of deleted spaces", s.Table)
-		}
-	}
-}
-
-// explainRestore adds to the error of a restore what has become of its tables, if the node has not said so.
-func explainRestore(c *cli.Context, err error) error {
-	interruptions := []error{rest.ErrUnreachable, kv.ErrClosed, kv.ErrNotAcknowledged, context.Canceled, context.DeadlineExceeded}
-	switch {
-	case errors.Is(err, kv.ErrNoTable):
-		return &notInBackupError{"restore: " + err.Error()}
-	case errors.Is(err, kv.ErrOutcomeUnknown): // the usual hint names a flag that restore lacks
-		return &shell.KeyError{Step: "restore", Hint: "see how many keys each table has now with 'kvnode table ls'", Err: err}
-	case !slices.ContainsFunc(interruptions, func(target error) bool { return errors.Is(err, target) }):
-		return fmt.Errorf("restore: %w", err)
-	case c.Bool("merge"):
-		return fmt.Errorf("restore: %w; some keys may have been added: run it again to add the rest", err)
-	case c.Bool("replace"):
-		return fmt.Errorf("restore: %w; each table is either restored or as it was, unless it had to be dropped to make room: run it again", err)
-	}
-	return fmt.Errorf("restore: %w; each table is either restored or as it was: run it again for those that 'kvnode table ls' shows as missing or empty", err)
-}
-
-// notInBackupError reports a table that is missing from the backup. It hides kv.ErrNoTable, whose
-// hints are about the tables of the cluster.
-type notInBackupError struct{ message string }
-
-func (e *notInBackupError) Error() string { return e.message }
-
-// ExitCode implements cli.ExitCoder.
-func (e *notInBackupError) ExitCode() int { return rest.ExitNotFound }

@@ -49,7 +49,7 @@ func TestBackupReportsAreBounded(t *testing.T) {
 	for i := range 16 {
 		require.NoError(t, client.ReportBackup(ctx, kv.BackupReport{Destination: strconv.Itoa(i), Behind: time.Hour, Problem: strings.Repeat("<", 1<<20)}))
 	}
-	require.ErrorContains(t, client.ReportBackup(ctx, kv.BackupReport{Destination: "more"}), "kvnode backup forget")
+	require.ErrorContains(t, client.ReportBackup(ctx, kv.BackupReport{Destination: "more"}), "kvnode backup --unfollow")
 	require.NoError(t, client.ReportBackup(ctx, kv.BackupReport{Destination: "0"}))
 	backups := must(client.Status(ctx)).Backups
 	require.Less(t, backups[0].Behind, time.Hour)

@@ -1,0 +1,159 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/dates"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/continuous"
+	"github.com/kvnode/kvnode/internal/format/units"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+const restoreContinuousHelp = "In place of FILE, name the destination of 'kvnode backup --follow' to restore its latest state, or that of --at. " +
+	"What the destination or the cluster knows to be erased is left out. The members of spaces do not go back: the cluster keeps its " +
+	"own, or gets the latest. With --prefix, keys get their old values by ordinary writes, and newer keys stay. Then --merge writes only " +
+	"the keys that are absent, and --replace also deletes the newer ones."
+
+func restoreContinuousFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "at", Usage: "from a destination: the state at a `TIME`, such as 2030-01-31T12:00:00Z or '2h ago'", DefaultText: "the latest"},
+		&cli.StringFlag{Name: "prefix", Usage: "from a destination: only the keys with this `PREFIX`, as ordinary edits"},
+		&cli.BoolFlag{Name: "old-members", Usage: "from a destination: also bring back the members that spaces had at that time"},
+		&cli.BoolFlag{Name: "skip-damaged", Usage: "from a destination: leave out the values of content tables whose files are missing or damaged"},
+		keyFileFlag(),
+	}
+}
+
+func (sh *commands) restoreContinuous(c *cli.Context, name string, o kv.RestoreOptions) error {
+	selection, err := selectionOf(c, o.Tables)
+	if err != nil {
+		return err
+	}
+	d, err := openDestination(c, name)
+	if err != nil {
+		return err
+	}
+	apply := sh.restorePrefix
+	var assess shell.Assessment
+	if selection.Prefix == "" {
+		apply = sh.restoreState
+		assess = func(ctx context.Context, client *rest.Client) shell.Risk {
+			return riskOfRestoring(ctx, client, o.Tables)
+		}
+	}
+	return sh.AfterConfirming(c, sh.Stream, assess, func(ctx context.Context, client *rest.Client) error {
+		state, err := d.Read(ctx, selection, client)
+		if err != nil {
+			return explainReading(err)
+		}
+		defer state.Close()
+		if len(state.Tables()) == 0 {
+			return errors.New("the members of spaces do not go back, because removed ones would return: to do that anyway, use --replace --old-members")
+		}
+		sh.Notef("restoring the state of %s", continuous.FormatTime(state.Time))
+		if len(state.OnlyInFull) > 0 {
+			sh.Notef("kvnode: warning: sharded tables are as in the full backup of %s: %s", continuous.FormatTime(state.FullTime), shell.JoinList(state.OnlyInFull))
+		}
+		return apply(ctx, c, client, state, o)
+	})
+}
+
+func selectionOf(c *cli.Context, tables []string) (s continuous.Selection, err error) {
+	s = continuous.Selection{Tables: tables, Prefix: c.String("prefix"), HasOldMembers: c.Bool("old-members"), SkipsDamaged: c.Bool("skip-damaged")}
+	switch {
+	case c.IsSet("prefix") && s.Prefix == "":
+		err = shell.EmptyFlag("prefix")
+	case s.Prefix != "":
+		err = refuseFlags(c, "cannot be used with --prefix", "old-members", "storage")
+	}
+	if err == nil && c.IsSet("at") {
+		s.At, err = parseTime(c.String("at"), time.Now())
+	}
+	return s, err
+}
+
+// parseTime refuses a time without a zone. The operator's and the server's often differ, and the state would be hours off.
+func parseTime(text string, now time.Time) (time.Time, error) {
+	text = strings.TrimSpace(text)
+	if ago, err := units.ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
+		return now.Add(-ago.Abs()), nil
+	}
+	at, lacksZone, err := dates.Parser{}.Parse(text)
+	switch {
+	case err != nil, at.IsZero():
+		return at, shell.Usagef("--at %s is not a time such as 2030-01-31T12:00:00Z or '2h ago'", shell.Quoted(text))
+	case lacksZone:
+		return at, shell.Usagef("--at %s has no time zone: write %s for UTC, or an offset such as +01:00 instead of Z", shell.Quoted(text), at.Format(time.RFC3339))
+	case at.After(now.Add(time.Minute)):
+		return at, shell.Usagef("--at %s is in the future: check its time zone, or leave it out for the latest state", shell.Quoted(text))
+	}
+	return at, nil
+}
+
+// explainReading adds the next step to an error that has kept a restore from writing anything.
+func explainReading(err error) error {
+	_, isOfFile := errors.AsType[*continuous.FileError](err)
+	_, isOfTable := errors.AsType[*continuous.NoTableError](err)
+	hint := "find the latest intact state with 'kvnode backup verify DESTINATION', and pass its time with --at"
+	switch {
+	case isOfTable:
+		return &notInBackupError{"restore: " + err.Error()}
+	case !isOfFile:
+		return fmt.Errorf("restore: %w", err)
+	case errors.Is(err, continuous.ErrDamagedValue):
+		hint = "restore all other keys with --skip-damaged"
+	case errors.Is(err, continuous.ErrLatestMembers):
+		hint = "restore the members of that time with --old-members, and repeat the later removals"
+	}
+	return &shell.KeyError{Step: "restore", Hint: hint, Err: err}
+}
+
+func (sh *commands) restoreState(ctx context.Context, c *cli.Context, client *rest.Client, state *continuous.State, o kv.RestoreOptions) error {
+	if len(o.Tables) > 0 {
+		o.Tables = state.Tables()
+	}
+	from, into := io.Pipe()
+	written := make(chan error, 1)
+	go func() {
+		err := state.WriteArchive(ctx, into)
+		_ = into.CloseWithError(err) // always returns nil
+		written <- err
+	}()
+	out, err := sh.upload(ctx, client, from, 0, o)
+	_ = from.Close()
+	if failure := <-written; failure != nil && !errors.Is(failure, io.ErrClosedPipe) {
+		return explainReading(failure)
+	}
+	if err != nil {
+		return explainRestore(c, err)
+	}
+	sh.noteLeftOut(state)
+	switch {
+	case c.Bool("old-members"):
+		sh.warnOfSpaces(ctx, client, out, o)
+	case len(state.KeptMembers) > 0:
+		sh.Notef("left as it is, so that no removed member of a space returns: %s", shell.JoinList(state.KeptMembers))
+	case len(state.LatestMembers) > 0:
+		sh.Notef("restored in its latest state, so that no removed member of a space returns: %s", shell.JoinList(state.LatestMembers))
+	}
+	return cmp.Or(sh.ShowRestored(c, out, o.Mode), state.CheckErasures(ctx))
+}
+
+func (sh *commands) noteLeftOut(state *continuous.State) {
+	if state.NumErased > 0 {
+		sh.Notef("left out because of later erasures: %s", shell.Plural(state.NumErased, "key"))
+	}
+	for _, key := range state.Skipped {
+		sh.Notef("kvnode: warning: left out because it is damaged: %s", key)
+	}
+}

@@ -1,0 +1,59 @@
+package continuous
+
+// The members of spaces do not go back in time. That keeps every removal, lowered role, deleted space and erased user in
+// force, without interpreting the rows of their table.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// ErrLatestMembers accompanies the error that keeps the latest members of spaces from being read.
+var ErrLatestMembers = errors.New("read the latest members of spaces")
+
+// chooseMembers sets KeptMembers and LatestMembers. cluster is an answer of into.
+func (s *State) chooseMembers(ctx context.Context, into Cluster, cluster *answer, chosen, last *entry) error {
+	names := slices.Concat(chosen.Summary.MemberTables, last.Summary.MemberTables, cluster.summary.MemberTables)
+	names = slices.DeleteFunc(names, func(name string) bool { return !chosen.hasTable(name) || !s.selection.wants(name) })
+	if len(names) == 0 || s.selection.HasOldMembers {
+		return nil
+	}
+	existing, err := into.Tables(ctx)
+	if err != nil {
+		return err
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		hasRows := slices.ContainsFunc(existing, func(t kv.TableInfo) bool { return t.Name == name && t.Keys > 0 })
+		switch {
+		case s.selection.Prefix != "", hasRows && last.isContinuedBy(cluster.head, cluster.summary):
+			s.KeptMembers = append(s.KeptMembers, name)
+		case !s.selection.At.IsZero():
+			s.LatestMembers = append(s.LatestMembers, name)
+		}
+	}
+	return nil
+}
+
+func (s *State) readLatestMembers(ctx context.Context, chosen *entry, end logEnd) error {
+	for _, name := range s.LatestMembers {
+		for e, err := range s.from.entriesDown(ctx, end.number, chosen.Number) {
+			if err == nil && !e.hasTable(name) {
+				continue // it has been dropped
+			}
+			if err == nil {
+				s.head.HasIndexesOrBags = s.head.HasIndexesOrBags || e.Head.HasIndexesOrBags
+				err = (&merger{state: s, wants: func(table string) bool { return table == name }}).read(ctx, e)
+			}
+			if err != nil {
+				return fmt.Errorf("%w: %w", ErrLatestMembers, err)
+			}
+			break
+		}
+	}
+	return nil
+}
