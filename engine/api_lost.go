@@ -32,6 +32,9 @@ var errBeingRestored = fmt.Errorf("%w: the table is being restored: try again wh
 
 // CheckLost says what has become of an entry.
 func (p privateEngine) CheckLost(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {
+	if entry.IsFile() {
+		return p.Owner.checkLostFile(ctx, entry)
+	}
 	k, err := p.Owner.readLost(ctx, entry)
 	switch {
 	case errors.Is(err, errBeingRestored):
@@ -49,6 +52,10 @@ func (p privateEngine) CheckLost(ctx context.Context, entry *lost.Entry) (lost.A
 // PlanRecovery returns the write that brings a lost entry back, or ErrConflict.
 func (p privateEngine) PlanRecovery(ctx context.Context, entry *lost.Entry) (lost.Recovery, error) {
 	e := p.Owner
+	if entry.IsFile() {
+		verdict, err := e.confirmFile(ctx, entry)
+		return lost.Recovery{Verdict: verdict}, err
+	}
 	k, err := e.readLost(ctx, entry)
 	if err != nil || k.verdict == lost.Gone || k.verdict == lost.Present {
 		return lost.Recovery{Verdict: k.verdict}, err
@@ -184,11 +191,9 @@ func (e *Engine) readLost(ctx context.Context, entry *lost.Entry) (k lostKey, er
 
 func (sh *sharedState) verdictOfEntry(k *lostKey, entry *lost.Entry) (_ lost.Verdict, older []replica.Version) {
 	t, key := k.table, string(entry.Key)
-	isErased := max(erasure.Time(readinfo.Of(entry.Context).Created), erasure.LongAgo) < sh.erased(t, key).Latest
-	hasExpired := entry.Expires != 0 && entry.Expires <= sh.time().UnixMilli()
 	backupAt, formerAt := sh.restoreTime(backupEvent(t)), sh.restoreTime(formerBackupEvent(t))
 	switch {
-	case isErased, hasExpired:
+	case sh.isErasedOrExpired(t, entry):
 		return lost.Gone, nil
 	case t.hasAttempt(replica.Write{Key: key, Edit: &merge.Edit{Attempt: merge.Attempt{ID: recoveryID(entry)}}}):
 		return lost.Present, nil

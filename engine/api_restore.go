@@ -68,6 +68,7 @@ func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, external R
 			return o.out, err
 		}
 	}
+	defer o.announceFiles()()
 	defer o.discardStaged()
 	err := o.write(ctx)
 	for _, name := range o.names() {

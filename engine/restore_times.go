@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/kinds"
 )
 
 // keyBackupTimes is the whole key of the record, which is a list of eventTime. Levels before 15 ignore it.
@@ -43,7 +44,8 @@ func (o *restoration) noteBackupTime() error {
 	if err != nil {
 		return err
 	}
-	if o.current.Handler == nil || o.shared.restoreTime(backupEvent(t)) != 0 {
+	isUsedByDevices := o.current.Handler != nil || kinds.Has(o.current.Options, kinds.References)
+	if !isUsedByDevices || o.shared.restoreTime(backupEvent(t)) != 0 {
 		return nil
 	}
 	if former, err := o.shared.store.table(t.name); err == nil {

@@ -29,6 +29,7 @@ const (
 	headerBaseLength  = "Kvnode-Base-Length"
 	headerSave        = "Kvnode-Save"
 	headerContentType = "Kvnode-Content-Type"
+	headerUploaded    = "Kvnode-Uploaded-Ms"
 
 	headerLastEvent = "Last-Event-Id"
 )

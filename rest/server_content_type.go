@@ -13,7 +13,9 @@ import (
 	"mime"
 	"net/http"
 	"path"
+	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/kvnode/kvnode/internal/content/valueio"
@@ -42,7 +44,11 @@ func (s *Server) putTyped(w *responseWriter, r *http.Request, key string, put ty
 		return err
 	}
 	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
-		return put(ctx, mediaType, opts)
+		written, err := put(ctx, mediaType, opts)
+		if err == nil && s.gateway.IsContentTable(r.PathValue("table")) {
+			w.setHeader(headerUploaded, strconv.FormatInt(time.Now().UnixMilli(), 10))
+		}
+		return written, err
 	})
 }
 
@@ -73,6 +79,15 @@ func setContentHeaders(w *responseWriter, c *kv.Content) {
 		w.setHeader(headerContentType, c.Type)
 		w.Header().Add("Vary", "Accept, Pragma, User-Agent, "+headerBase)
 	}
+}
+
+// setUploadedHeader gives the time by which a node later tells whether a backup has a browser's cached file.
+func setUploadedHeader(w *responseWriter, versions []kv.Version) {
+	var newest int64
+	for _, v := range versions {
+		newest = max(newest, v.Time.UnixMilli())
+	}
+	w.setHeader(headerUploaded, strconv.FormatInt(newest, 10))
 }
 
 // setTypeHeaders replaces application/octet-stream in a response that has the bytes of a value.

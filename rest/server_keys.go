@@ -89,6 +89,7 @@ func setEntryHeaders(w *responseWriter, e kv.Entry, tag string) {
 	}
 	if e.Content != nil {
 		setContentHeaders(w, e.Content)
+		setUploadedHeader(w, e.Siblings)
 	}
 	if e.Type != "" {
 		w.setHeader(headerType, string(e.Type))

@@ -12,7 +12,7 @@
 // Many devices may have the same entry, so recovering it is a conditional write whose repetition changes nothing. If
 // the key is still as it was restored, it gets the entry's value. Otherwise the handler merges the two, and the result
 // is written only if there is no overlap, if it does not depend on which side is newer, and if merging the entry once
-// more would leave it as it is.
+// more would leave it as it is. Files have rules of their own (files.go).
 package lost
 
 import (
@@ -69,6 +69,8 @@ type Answer struct {
 	Verdict Verdict `json:"verdict"`
 	// Base is the value to which a lost entry's key has gone back, if it had one and the node still knows it.
 	Base []byte `json:"base_base64,omitzero"`
+	// Found is set for a lost file, unless its space or its table is missing.
+	Found Found `json:"found,omitempty"`
 }
 
 // Verdict says what a device has to do with an entry.
