@@ -163,6 +163,7 @@ paths:
             ETag: {$ref: "#/components/headers/ETag"}
             Kvnode-Context: {$ref: "#/components/headers/Context"}
             Kvnode-Content: {schema: {type: string}, description: "For a content table: the content hash of the value"}
+            Kvnode-Uploaded-Ms: {schema: {type: integer}, description: "For a content table: when the value was written, in Unix milliseconds. The response to a put has it too"}
             Kvnode-Content-Type: {schema: {type: string}, description: "For a content table: the media type that the value was written with, if any"}
             Content-Disposition: {schema: {type: string}, description: "attachment, for a value whose media type a browser might run"}
             Content-Security-Policy: {schema: {type: string}, description: "A sandbox, for a value with a media type"}
@@ -1876,6 +1877,7 @@ paths:
                       additionalProperties: false
                       properties:
                         verdict: {type: string, enum: [lost, replaced, present, gone, undecided]}
+                        found: {type: string, enum: [nothing, older]}
                         base_base64: {type: string}
         default: {$ref: "#/components/responses/Problem"}
   /v1/push:
@@ -2117,6 +2119,37 @@ paths:
         - {$ref: "#/components/parameters/idempotencyKey"}
       responses:
         "204": {description: Done}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/spaces/{space}/lost:
+    parameters: [{$ref: "#/components/parameters/space"}, {$ref: "#/components/parameters/issuer"}]
+    post:
+      operationId: checkLostSpace
+      summary: Ask whether a restore has lost a space or some of its members, or recover them
+      description: >-
+        The creator can recover a space that has no keys left, unless it was deleted. The members that an owner names can then
+        recover their memberships within 30 days. The request can be repeated.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                recover: {type: boolean, description: Without it nothing is changed}
+                name: {type: string, description: The name of the space}
+                member_name: {type: string, description: The name that other members see}
+                members: {type: object, additionalProperties: {$ref: "#/components/schemas/SpaceRole"}, description: "From an owner: the roles by user, as they were before the restore"}
+                changed_at_ms: {type: integer, description: "What the list of spaces said before `members` was read. They are ignored if anyone has lost rights since"}
+                proof: {type: string, description: "From the feed's `spaces_proofs`. Without it, only the creator learns of a deletion"}
+      responses:
+        "200":
+          description: Whether something is `lost`, all is `present`, or the space is deleted and `gone`
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [verdict]
+                properties:
+                  verdict: {type: string, enum: [lost, present, gone]}
         default: {$ref: "#/components/responses/Problem"}
   /v1/spaces/{space}/members:
     parameters: [{$ref: "#/components/parameters/space"}, {$ref: "#/components/parameters/issuer"}]
@@ -2604,6 +2637,7 @@ components:
         spaces: {type: array, items: {$ref: "#/components/schemas/Space"}}
         version: {type: integer, description: "In the list of one user: the version of that user's memberships"}
         epoch: {type: string, description: "In the list of one user: it changes when the table of members is restored or created again"}
+        changed_at_ms: {type: object, additionalProperties: {type: integer}, description: "When the members last changed, by the IDs of the spaces that the user owns and has shared"}
         next: {type: string, description: Present if another page follows}
     SpaceMember:
       type: object

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/device/lost"
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/spaces"
 	"github.com/kvnode/kvnode/internal/util/private"
@@ -21,6 +22,8 @@ const (
 	spacesPath = "/v1/spaces"
 	// maxSpaceBodyBytes limits the body of a request about a space.
 	maxSpaceBodyBytes = 16 << 10
+	// maxLostSpaceBytes has room for the most members that a space can have.
+	maxLostSpaceBytes = 1 << 20
 )
 
 type (
@@ -37,6 +40,11 @@ type (
 		TTL  *kv.TTL   `json:"ttl"`
 		Uses *int      `json:"uses"`
 		Code string    `json:"code"`
+	}
+	lostSpaceJSON struct {
+		spaces.LostSpace
+
+		Recovers bool `json:"recover"`
 	}
 	spaceMembersJSON struct {
 		Members []SpaceMember `json:"members"`
@@ -64,6 +72,7 @@ func (s *Server) registerSpaces() {
 	on("GET "+space, withSpaces(func(r spaceRequest) (any, error) { return r.spaces.Get(r.Context(), r.id) }))
 	on("PATCH "+space, withSpaceBody(renameSpace))
 	on("DELETE "+space, withSpaces(func(r spaceRequest) (any, error) { return nil, r.spaces.Delete(r.Context(), r.id) }))
+	on("POST "+space+"/lost", answerLostSpace)
 	on("GET "+space+"/members", withSpaces(func(r spaceRequest) (any, error) {
 		members, err := r.spaces.Members(r.Context(), r.id)
 		return spaceMembersJSON{members}, err
@@ -153,6 +162,21 @@ func invite(r spaceRequest, body inviteJSON) (any, error) {
 		return nil, fmt.Errorf("%w: uses is 0: give at least 1, or leave it out", ErrBadRequest)
 	}
 	return r.spaces.Invite(r.Context(), r.id, o)
+}
+
+func answerLostSpace(w *responseWriter, r *http.Request) error {
+	var body lostSpaceJSON
+	if err := readJSON(w, r, maxLostSpaceBytes, true, &body); err != nil {
+		return err
+	}
+	return serveSpaces(w, r, "", func(r spaceRequest) (any, error) {
+		do := r.spaces.CheckLost
+		if body.Recovers {
+			do = r.spaces.Recover
+		}
+		verdict, err := do(r.Context(), r.id, body.LostSpace)
+		return lost.Answer{Verdict: verdict}, err
+	})
 }
 
 func eraseUser(w *responseWriter, r *http.Request) error {

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/kvnode/kvnode/access"
@@ -67,7 +68,13 @@ func (v View) checkLost(ctx context.Context, authorize func(access.Right) error,
 	case err != nil:
 		return lost.Answer{}, err
 	}
-	return store.CheckLost(ctx, e)
+	answer, err := store.CheckLost(ctx, e)
+	// A device sets aside only the entries that it may write, but it does not know its rights in a content table.
+	isLostFile := e.IsFile() && answer.Verdict == lost.Lost
+	if isLostFile && errors.Is(authorize(Put.RightForKeys(e.Table, string(e.Key))), access.ErrForbidden) {
+		return lost.Answer{Verdict: lost.Gone}, nil
+	}
+	return answer, err
 }
 
 // isOfFormerMembers reports whether an entry is in a space, and the table of members was replaced after its epoch.
@@ -93,6 +100,9 @@ func (v View) checkVanished(ctx context.Context, store lostChecker, e lost.Entry
 }
 
 func (v View) recoverLost(ctx context.Context, store lostChecker, e *lost.Entry) (lost.Verdict, error) {
+	if verdict, err := v.recoverSpaceOf(ctx, e); verdict == lost.Gone || err != nil {
+		return verdict, err
+	}
 	e.Context, _, _ = feed.CutSpacesEpoch(e.Context)
 	put := []kv.KV{{Key: string(e.Key), Persistent: e.Expires == 0}}
 	if e.Expires != 0 {
@@ -121,9 +131,26 @@ func (v View) recoverLost(ctx context.Context, store lostChecker, e *lost.Entry)
 	}
 }
 
+// recoverSpaceOf brings back the membership that an entry needs, for a device that does not do so itself.
+func (v View) recoverSpaceOf(ctx context.Context, e *lost.Entry) (lost.Verdict, error) {
+	_, epoch, _ := feed.CutSpacesEpoch(e.Context)
+	if !v.isOfFormerMembers(e, epoch) || v.ownSpaces().RoleOf(v.user.Name(), string(e.Key)) != "" {
+		return lost.Present, nil
+	}
+	caller, err := v.Spaces("")
+	if err != nil {
+		return "", err
+	}
+	verdict, err := caller.RecoverSpaceOf(withoutCallOptions(ctx), string(e.Key))
+	if errors.Is(err, spaces.ErrNoSpace) {
+		err = fmt.Errorf("%w: %s", access.ErrForbidden, err.Error())
+	}
+	return verdict, err
+}
+
 // planRecovery applies an end user's limits to an entry, before a handler sees it.
 func (v View) planRecovery(ctx context.Context, store lostChecker, e *lost.Entry) (lost.Recovery, error) {
-	if !v.user.IsEndUser() {
+	if !v.user.IsEndUser() || e.IsFile() {
 		return store.PlanRecovery(ctx, e)
 	}
 	plan, err := v.planWrites(1)

@@ -119,6 +119,14 @@ func (h spacesHost) ErasePrefix(ctx context.Context, table, prefix string) error
 	return err
 }
 
+func (h spacesHost) IsErased(names []string, prefix string) (bool, error) {
+	e := h.node.Engine()
+	if e == nil || !e.Ready() {
+		return false, kv.ErrNotReady
+	}
+	return private.Of(e).IsErased(names, prefix), nil
+}
+
 func (h spacesHost) Keys(ctx context.Context, table, prefix string) iter.Seq2[kv.Entry, error] {
 	b, err := h.node.Router.Backend(ctx, table)
 	if err != nil {

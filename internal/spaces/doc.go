@@ -14,7 +14,7 @@
 //     that version leaves the spaces in the device's copy as they are ([Service.Await]).
 //
 // Deleting a space leaves a row until every node has erased the space's keys (erase.go). A restore can leave keys
-// without members (orphans.go).
+// without members (orphans.go), and lose spaces and members that devices still know (recover.go).
 //
 // Package access turns memberships into rights, and package gateway enforces those and the quotas.
 package spaces

@@ -29,6 +29,8 @@ var (
 
 var (
 	errAdoptionNeedsOwner = reword.As("no such space: to bring back one that a restore has lost, first give it an owner", ErrNoSpace)
+	errNotReadmitted      = reword.As("you are not a member of this space: try again once its owner has recovered it, or has invited you again", ErrNoSpace)
+	errOrphanHasKeys      = fmt.Errorf("%w: the space has kept keys, but lost its members: ask the administrator to make you its owner", ErrForbidden)
 	errNotOwner           = fmt.Errorf("%w: only an owner of the space can do this", ErrForbidden)
 	errRestoring          = fmt.Errorf("%w: the members of spaces are being restored", kv.ErrNotReady)
 	errUnconfirmed        = reword.As("not ready: this node cannot confirm who is a member of a space: try again, here or at another node", kv.ErrNotReady)

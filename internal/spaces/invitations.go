@@ -194,6 +194,7 @@ func (s *openSpace) endInvitations() {
 		s.delete(invitationKey(s.id, i.name))
 	}
 	s.delete(departureRows + s.id)
+	s.delete(readmissionRows + s.id)
 }
 
 func (s *openSpace) departed() []string {
@@ -205,7 +206,8 @@ func (s *openSpace) departed() []string {
 // noteDeparture closes the open invitations to the caller, who could otherwise avoid a removal by leaving, and return later.
 func (s *openSpace) noteDeparture() {
 	departed := s.departed()
-	if len(departed) >= maxDepartures || len(s.invitations()) == 0 {
+	isAnyoneInvited := len(s.invitations()) > 0 || len(s.readmission().Roles) > 0
+	if len(departed) >= maxDepartures || !isAnyoneInvited {
 		s.endInvitations()
 		return
 	}

@@ -101,6 +101,10 @@ func (c Caller) RemoveMember(ctx context.Context, id, user string) error {
 		case slices.Contains(s.departed(), hashOf(user)): // the user has left first, and could use a code under another name
 			s.endInvitations()
 			return nil
+		case s.readmission().Roles[hashOf(user)] != "": // the user has not returned yet
+			s.endInvitations()
+			s.noteChange(true)
+			return nil
 		default:
 			return ErrNoMember
 		}
@@ -144,8 +148,12 @@ func (s *openSpace) setMember(user string, next memberRow) error {
 		s.noteDeparture()
 	case next.Role.rank() < old.Role.rank():
 		s.endInvitations() // the user may know their codes
+	case added > 0:
+		s.useReadmission(user)
 	}
-	s.put(spaceRows+s.id, s.row)
+	if next.Role != old.Role {
+		s.noteChange(next.Role.rank() < old.Role.rank())
+	}
 	return nil
 }
 

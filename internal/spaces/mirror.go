@@ -16,7 +16,7 @@ import (
 )
 
 // About the memory of an element of a mirror, apart from names.
-const userBytes, membershipBytes, spaceBytes = 112, 72, 320
+const userBytes, membershipBytes, spaceBytes = 112, 72, 344
 
 // mirror has what a node needs of the table of members to check rights. It is safe for concurrent use.
 type mirror struct {
@@ -71,10 +71,14 @@ func (m *mirror) accountOf(id string) (name string, prefixes []string) {
 func (m *mirror) spacesOf(user string) (Page, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	page := Page{Spaces: []Space{}, Version: m.index.membershipsOf(user).version, Epoch: m.position.Epoch}
+	page := Page{Spaces: []Space{}, Version: m.index.membershipsOf(user).version, Epoch: m.position.Epoch, Changed: map[string]int64{}}
 	for _, member := range m.index.users[user].list {
 		id := idOfPrefix(member.prefix)
-		page.Spaces = append(page.Spaces, describe(id, m.index.spaces[id].Name, user, member.role))
+		row := m.index.spaces[id]
+		page.Spaces = append(page.Spaces, describe(id, row.Name, user, member.role))
+		if wasShared := row.NumMembers > 1 || row.RevokedAt != 0; wasShared && member.role == Owner {
+			page.Changed[id] = row.ChangedAt
+		}
 	}
 	return page, m.problem
 }

@@ -1,9 +1,10 @@
 package spaces
 
 // An orphan is a space that the table of members does not know, because that was restored from an older backup. Its keys
-// may be in the tables, or only among the lost entries of devices. They stay until an administrator decides.
+// may be in the tables, and then stay until an administrator decides. If only devices have them, see recover.go.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,16 +37,20 @@ func (t *txn) deleteOrphan(ctx context.Context, id string) error {
 	if t.get(deletionRows+id, new(deletionRow)) {
 		return ErrNoSpace
 	}
-	for _, table := range slices.Concat(t.Service.Shared, t.Service.Authored) {
-		switch ids, err := t.Service.spacesWithKeys(ctx, table, prefixOfID(id)); {
-		case err != nil:
-			return err
-		case ids[id]:
-			t.retire(id)
-			return nil
+	if hasKeys, err := t.Service.hasKeys(ctx, id); !hasKeys {
+		return cmp.Or(err, ErrNoSpace)
+	}
+	t.retire(id)
+	return nil
+}
+
+func (s *Service) hasKeys(ctx context.Context, id string) (bool, error) {
+	for _, table := range slices.Concat(s.Shared, s.Authored) {
+		if ids, err := s.spacesWithKeys(ctx, table, prefixOfID(id)); ids[id] || err != nil {
+			return ids[id], err
 		}
 	}
-	return ErrNoSpace
+	return false, nil
 }
 
 // EraseRevived erases the keys of deleted spaces that a merge has brought back into a table.

@@ -11,19 +11,20 @@ import (
 
 // The keys of the table of members begin with their kind. The values are JSON. Both are stored on disk and in backups.
 const (
-	spaceRows      = "space/"      // ID
-	memberRows     = "member/"     // ID/USER
-	userRows       = "user/"       // USER
-	accountRows    = "account/"    // the hash of a user
-	invitationRows = "invitation/" // ID/INVITATION
-	departureRows  = "departed/"   // ID
-	codeRows       = "code/"       // the hash of a code
-	receiptRows    = "receipt/"    // the hash of a user and an idempotency key
-	deletionRows   = "deleted/"    // ID
-	restoreRows    = "restore/"    // a random ID
-	retiredRows    = "retired/"    // the ID of a deleted space, permanently
-	erasedRows     = "erased/"     // the hash of an erased user; its version takes the place of the userRow's
-	secretRow      = "secret/"     // the key of Service.Proofs
+	spaceRows       = "space/"      // ID
+	memberRows      = "member/"     // ID/USER
+	userRows        = "user/"       // USER
+	accountRows     = "account/"    // the hash of a user
+	invitationRows  = "invitation/" // ID/INVITATION
+	departureRows   = "departed/"   // ID
+	readmissionRows = "readmitted/" // ID
+	codeRows        = "code/"       // the hash of a code
+	receiptRows     = "receipt/"    // the hash of a user and an idempotency key
+	deletionRows    = "deleted/"    // ID
+	restoreRows     = "restore/"    // a random ID
+	retiredRows     = "retired/"    // the ID of a deleted space, permanently
+	erasedRows      = "erased/"     // the hash of an erased user; its version takes the place of the userRow's
+	secretRow       = "secret/"     // the key of Service.Proofs
 )
 
 type spaceRow struct {
@@ -32,6 +33,10 @@ type spaceRow struct {
 	Account    string `json:"account"`
 	NumMembers int    `json:"members"`
 	NumOwners  int    `json:"owners"`
+	// ChangedAt is the time of the last change of the members, and RevokedAt that of the last one which took rights away.
+	// They are Unix milliseconds, and rise with each such change.
+	ChangedAt int64 `json:"changed_at_ms,omitempty"`
+	RevokedAt int64 `json:"revoked_at_ms,omitempty"`
 }
 
 type memberRow struct {
@@ -81,6 +86,15 @@ type invitationRow struct {
 // only together with all invitations.
 type departureRow struct {
 	Users []string `json:"users"`
+}
+
+// readmissionRow invites the members that a restore has lost. It is deleted together with all invitations.
+type readmissionRow struct {
+	// Roles is by the hashes of the users.
+	Roles map[string]Role `json:"roles"`
+	// ChangedAt is that of the LostSpace, and Epoch that of the table.
+	ChangedAt int64  `json:"changed_at_ms"`
+	Epoch     string `json:"epoch"`
 }
 
 // codeRow stays until its invitation would have expired, so that repeating an old request cannot make the code valid again.

@@ -47,6 +47,8 @@ type Node interface {
 	// Transact runs a serializable transaction, repeatedly if necessary.
 	Transact(ctx context.Context, do func(Tx) error) error
 	ErasePrefix(ctx context.Context, table, prefix string) error
+	// IsErased reports whether a whole prefix has ever been erased in one of some tables.
+	IsErased(tables []string, prefix string) (bool, error)
 	// Keys yields the keys with a prefix in a table of spaces, without their values.
 	Keys(ctx context.Context, table, prefix string) iter.Seq2[kv.Entry, error]
 	// Names returns the name of this node, and those of all known nodes. It fails unless the node is ready.

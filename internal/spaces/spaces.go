@@ -39,6 +39,8 @@ type Page struct {
 	Version uint64 `json:"version,omitempty"`
 	// Epoch is Position.Epoch, in the list of a user.
 	Epoch string `json:"epoch,omitempty"`
+	// Changed says when the members last changed, in Unix milliseconds. It has the IDs of the spaces that the user owns and has shared.
+	Changed map[string]int64 `json:"changed_at_ms,omitempty"`
 	// Next is the last ID of the page, if more follow.
 	Next string `json:"next,omitempty"`
 }
@@ -58,6 +60,8 @@ type openSpace struct {
 	row spaceRow
 	// role is the caller's.
 	role Role
+	// isNew is set if this transaction creates the space.
+	isNew bool
 }
 
 // open reads a space in which the caller has at least a role.
@@ -93,16 +97,24 @@ func (c Caller) Create(ctx context.Context, o Options) (Space, error) {
 		return Space{}, err
 	}
 	return change(ctx, c, []any{"create", o}, func(t *txn) (Space, error) {
-		s, account := t.newSpace(newID(), o.Name, owner)
-		if account.NumCreated > t.limits.Spaces {
-			return Space{}, fmt.Errorf("%w: a user may have created %d spaces (spaces): delete one", ErrLimit, t.limits.Spaces)
+		s, err := t.create(t.unusedID(owner), Options{Name: o.Name, MemberName: o.MemberName, Owner: owner})
+		if err != nil {
+			return Space{}, err
 		}
-		if account.NumDeleted >= t.limits.DeletedSpaces {
-			return Space{}, fmt.Errorf("%w: %d spaces of this user have been deleted (deleted_spaces): use an existing one, or ask for a higher limit",
-				ErrLimit, account.NumDeleted)
-		}
-		return s.describe(), cmp.Or(t.countShare(), s.setMember(owner, memberRow{Role: Owner, Name: c.memberName(o.MemberName)}))
+		return s.describe(), nil
 	})
+}
+
+func (t *txn) create(id string, o Options) (*openSpace, error) {
+	s, account := t.newSpace(id, o.Name, o.Owner)
+	if account.NumCreated > t.limits.Spaces {
+		return nil, fmt.Errorf("%w: a user may have created %d spaces (spaces): delete one", ErrLimit, t.limits.Spaces)
+	}
+	if account.NumDeleted >= t.limits.DeletedSpaces {
+		return nil, fmt.Errorf("%w: %d spaces of this user have been deleted (deleted_spaces): use an existing one, or ask for a higher limit",
+			ErrLimit, account.NumDeleted)
+	}
+	return s, cmp.Or(t.countShare(), s.setMember(o.Owner, memberRow{Role: Owner, Name: t.memberName(o.MemberName)}))
 }
 
 // newSpace counts a space as created by a user. It is stored with its first member.
@@ -110,7 +122,7 @@ func (t *txn) newSpace(id, name, creator string) (*openSpace, accountRow) {
 	if !t.get(secretRow, new(string)) {
 		t.put(secretRow, rand.Text())
 	}
-	s := &openSpace{txn: t, id: id, row: spaceRow{Name: name, Account: hashOf(creator)}, role: Owner}
+	s := &openSpace{txn: t, id: id, row: spaceRow{Name: name, Account: hashOf(creator)}, role: Owner, isNew: true}
 	return s, t.changeAccount(s.row.Account, func(a *accountRow) { a.NumCreated++ })
 }
 

@@ -73,7 +73,7 @@ func classifyRoutes() map[string]endUserRoute {
 			POST /v1/feed, POST /v1/feed/{id}/sync, GET /v1/feed/{id}/entry, POST /v1/feed/{id}/entry, POST /v1/feed/{id}/poll,
 			POST /v1/push, POST /v1/push/parts, POST /v1/push/lost`,
 		ofSpaces: `GET /v1/spaces, POST /v1/spaces, POST /v1/spaces/join, GET /v1/spaces/{space}, PATCH /v1/spaces/{space}, DELETE /v1/spaces/{space},
-			GET /v1/spaces/{space}/members, PUT /v1/spaces/{space}/members/{user}, DELETE /v1/spaces/{space}/members/{user},
+			POST /v1/spaces/{space}/lost, GET /v1/spaces/{space}/members, PUT /v1/spaces/{space}/members/{user}, DELETE /v1/spaces/{space}/members/{user},
 			GET /v1/spaces/{space}/invitations, POST /v1/spaces/{space}/invitations, DELETE /v1/spaces/{space}/invitations/{invitation}`,
 		closed: `PUT T, PATCH T, DELETE T, DELETE T/entries, POST T/entries/erase, POST T/entries/erase-prefix, POST T/entries/delete-matching, GET T/explain,
 			POST T/remove, POST T/incr, POST T/expire, POST T/persist, POST T/call, POST T/query, POST T/settle, POST T/replay,

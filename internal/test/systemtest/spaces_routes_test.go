@@ -55,7 +55,7 @@ func leastRoleFor(route string, class endUserRoute) string {
 		return ""
 	case class == ofSpaces && !strings.Contains(route, "{space}"):
 		return ""
-	case isRead:
+	case isRead, route == "POST /v1/spaces/{space}/lost":
 		return "reader"
 	case class == ofSpaces:
 		return "owner"
@@ -71,6 +71,8 @@ func requestForSpace(route, request string, space rest.Space, invitation string)
 		request += "?prefix=" + space.Prefix
 	case "GET T/watch":
 		request += "?since=bad&key=" + space.Prefix + "*" // the token ends the request once it has been authorized
+	case "POST /v1/spaces/{space}/lost":
+		request += ` {"recover":true}`
 	case "PATCH /v1/spaces/{space}":
 		request += ` {"name":"secret too"}`
 	case "PUT /v1/spaces/{space}/members/{user}", "POST /v1/spaces/{space}/invitations":
