@@ -191,6 +191,14 @@ test("its followed prefixes, spaces and members open whole", LIMIT, async (t) =>
   assert.deepEqual((await store.spaces.members(id)).map(({ user }) => user), ["app:anna"]);
 });
 
+test("the lost files and spaces of format 2 open whole", LIMIT, async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const [store] = await openSample(t, "offline-format2-lost"), [space, file] = store.status().lost;
+  assert.deepEqual([space.space, space.value.json().members], [true, { "app:anna": "owner", "app:ben": "writer" }]);
+  await store.attachments("photos").retain([]);
+  assert.deepEqual([file.attachment, await (await store.attachments("photos").get(file.key)).text()], [true, "photo"]);
+});
+
 async function checkFormat1(t, options) {
   const [store, table] = await openSample(t, "offline-format1", options);
   assert.deepEqual(store.status().pending.map(({ key, state, reason, base, value }) => [key, reason ?? state, base.json(), value.json()]), [

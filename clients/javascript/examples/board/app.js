@@ -205,6 +205,10 @@ function describe({ connected, ready, error, pending }) {
 function lostNotice(lost) {
   const discard = () => store.discard(lost), keep = () => createPrivateBoard(lost.value.json()).then(discard);
   const recover = () => store.recover(lost);
+  if (lost.attachment || lost.space) {
+    const text = `The server has lost ${lost.space ? `who shares “${lost.value.json().name}”` : "a photo"}.`;
+    return { text, actions: { Recover: recover, Discard: discard } };
+  }
   if (lost.table === "comments") {
     const text = `The server has lost your comment “${lost.value.json()?.text}”.`;
     return { text, actions: { Recover: recover, Discard: discard } };

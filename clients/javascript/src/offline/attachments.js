@@ -10,6 +10,8 @@ import { KvnodeError, UnavailableError } from "../errors.js";
 import { makeOpaque } from "../opaque.js";
 import { isStorageFull } from "./database.js";
 import { plainEntry } from "./entries.js";
+import { asideNameOf, keepIfLost } from "./lost-files.js";
+import { updateAside } from "./lost.js";
 import { within } from "./remote.js";
 import { idOf, keyBytes, toKey } from "./wire.js";
 
@@ -26,7 +28,7 @@ import { idOf, keyBytes, toKey } from "./wire.js";
  * @typedef {Named & {position: number, size?: number, type?: string, isSent?: boolean, reason?: string,
  *   message?: string, round?: number, replaces?: string, sentAt?: number}} Upload
  */
-/** @typedef {{size: number, hash?: string, isLastCopy?: boolean}} Cached */
+/** @typedef {{size: number, hash?: string, isLastCopy?: boolean} & Partial<ReturnType<typeof originOf>>} Cached */
 /** @typedef {{database: Database, remote: Remote, signal: AbortSignal, status(): {connected: boolean}}} Device */
 
 const DEFAULT_MAX_BYTES = 128 << 20, MAX_UPLOADS = 1024, MAX_KEY_BYTES = 1 << 10;
@@ -92,7 +94,9 @@ export class DeviceAttachments {
     const { database } = this.#device, prefix = idOf({ table: this.name, key: "" });
     const kept = new Set([...keys].map((key) => prefix + toKey(key)));
     for (const id of (await database.transact("read", cacheOf)).keys()) {
-      if (id.startsWith(prefix) && !kept.has(id)) await this.#cache(id, (step) => updateCache(step, id, undefined));
+      if (!id.startsWith(prefix) || kept.has(id)) continue;
+      // After a restore, no document names the newer files until it is recovered.
+      await this.#cache(id, async (step) => await mayBeLost(step, id) ? undefined : updateCache(step, id, undefined));
     }
   }
 
@@ -112,28 +116,40 @@ export class DeviceAttachments {
   }
 
   /**
-   * Reports whether a cached attachment is what the user would get from a node, and removes it if not.
+   * Reports whether a cached attachment is what the user would get from a node, or is lost. If not, removes it.
    * @param {Named} named
    * @param {Cached} cached
    */
   async #isCurrent(named, cached) {
     const found = await download(this.#device, "HEAD", named).catch((error) => {
-      const removals = cached.isLastCopy ? [404] : [403, 404];
+      const removals = cached.isLastCopy && !cached.uploadedAt ? [404] : [403, 404];
       if (!removals.includes(error.status)) throw error; // the response has no body with a code
     });
-    if (found?.hash && found.hash === cached.hash) return true;
+    if (found?.hash && found.hash === cached.hash) {
+      const isNews = cached.isLastCopy || found.origin.uploadedAt !== cached.uploadedAt;
+      if (isNews) await this.#renew(idOf(named), { size: cached.size, hash: found.hash, ...found.origin });
+      return true;
+    }
+    if (cached.uploadedAt && await keepIfLost(this.#device, named, cached)) return true;
     await this.#cache(idOf(named), (step) => updateCache(step, idOf(named), undefined));
     return false;
   }
 
+  /** @type {(id: string, cached: Cached) => Promise<void>} */
+  #renew(id, cached) {
+    return this.#cache(id, async (step) => {
+      if ((await cacheOf(step)).get(id)?.hash === cached.hash) await updateCache(step, id, cached);
+    });
+  }
+
   /** @param {Named} named */
   async #fetch(named) {
-    const id = idOf(named), { bytes, hash } = await download(this.#device, "GET", named) ?? {};
+    const id = idOf(named), { bytes, hash, origin } = await download(this.#device, "GET", named) ?? {};
     if (!bytes) return undefined;
     await this.#cache(id, (step) => {
       step.addsData = true;
       step.records.put(`b${id}`, bytes);
-      return updateCache(step, id, { size: bytes.length, hash }, cacheLimit(this.#options));
+      return updateCache(step, id, { size: bytes.length, hash, ...origin }, cacheLimit(this.#options));
     });
     return bytes;
   }
@@ -254,23 +270,42 @@ export function pathOf(table) {
 }
 
 /**
- * Returns the bytes and the content hash of a key, or undefined if it is absent.
+ * Returns the bytes of a key with what the headers say, or undefined if it is absent.
  * @param {Pick<Device, "remote" | "signal">} device
  * @param {"GET" | "HEAD"} method
  * @param {Named} named
  */
 export async function download({ remote, signal }, method, { table, key }) {
-  let hash = "";
-  const onHeaders = (/** @type {Headers} */ headers) => { hash = headers.get("Kvnode-Content") ?? ""; };
+  let headers = new Headers();
+  const onHeaders = (/** @type {Headers} */ answered) => { headers = answered; };
   const request = { method, query: { key: keyBytes(key) }, onHeaders };
   const bytes = await remote.call(pathOf(table), request, signal).catch((error) => {
     if (error.code !== "not_found") throw error;
   });
-  return bytes ? { bytes, hash } : undefined;
+  const hash = headers.get("Kvnode-Content") ?? "", etag = headers.get("ETag") ?? undefined;
+  return bytes ? { bytes, hash, etag, origin: originOf(headers) } : undefined;
+}
+
+/**
+ * Returns what is needed to tell whether a file is lost, and to upload it again. Nodes before 0.4.0 send no time.
+ * @param {Headers} headers
+ */
+export function originOf(headers) {
+  return {
+    context: headers.get("Kvnode-Context") ?? "",
+    uploadedAt: Number(headers.get("Kvnode-Uploaded-Ms")),
+    type: headers.get("Kvnode-Content-Type") ?? undefined,
+    expires: Date.parse(headers.get("Kvnode-Expires") ?? "") || undefined,
+  };
+}
+
+/** @type {(step: Step, id: string) => Promise<boolean>} */
+async function mayBeLost({ meta, records }, id) {
+  return Boolean(meta.aside?.count && await records.get(asideNameOf(id)));
 }
 
 /** @type {(step: Step) => Promise<Map<string, Cached>>} */
-async function cacheOf(step) {
+export async function cacheOf(step) {
   return await step.records.get("a") ?? new Map();
 }
 
@@ -280,14 +315,16 @@ async function cacheOf(step) {
  * @param {string} id
  * @param {Cached | undefined} cached
  */
-async function updateCache(step, id, cached, maxBytes = Infinity) {
+export async function updateCache(step, id, cached, maxBytes = Infinity) {
   const cache = await cacheOf(step), wasCached = cache.delete(id);
   const sizeOf = (/** @type {Cached} */ { size }) => Math.max(size, MIN_CACHED_BYTES);
   if (cached && sizeOf(cached) <= maxBytes) cache.set(id, cached);
   else if (cached || wasCached) step.records.delete(`b${id}`);
+  if (wasCached && !cache.has(id)) await updateAside(step, asideNameOf(id));
   let bytes = [...cache.values()].reduce((sum, one) => sum + sizeOf(one), 0);
   for (const [oldest, one] of cache) {
     if (bytes <= maxBytes) break;
+    if (await mayBeLost(step, oldest)) continue;
     bytes -= sizeOf(one);
     cache.delete(oldest);
     step.records.delete(`b${oldest}`);

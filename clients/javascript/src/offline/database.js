@@ -8,6 +8,7 @@
 //   l REVISION         the names of the queue's records and of the keys that one transaction has changed
 //   a, b…, x…          see attachments.js and lost.js
 //   spaces, members    see space-list.js
+//   owned              see lost-spaces.js
 //   spare, spare size  see reserve.js
 //
 // A tab keeps the queue in memory. Each transaction first applies the log of the others' changes, so no tab depends on a

@@ -9,11 +9,14 @@
 // A write keeps its device ID and number, so it counts once even if it had been sent.
 
 import { KvnodeError } from "../errors.js";
-import { addUpload, bytesOfAttachment, uploadOf } from "./attachments.js";
+import { addUpload, bytesOfAttachment, cacheOf, uploadOf } from "./attachments.js";
 import { END, FORMAT, isStorageFull, Step } from "./database.js";
+import { asideNameOf, fileEntries } from "./lost-files.js";
+import { readOwned, spaceEntries } from "./lost-spaces.js";
 import { addAside, keeps, readAside, replacedBy } from "./lost.js";
 import { addPrefixes } from "./prefixes.js";
 import { Queue } from "./queue/queue.js";
+import { readSpaces } from "./space-list.js";
 import { idOf } from "./wire.js";
 
 /** @import { Database, Meta } from "./database.js" */
@@ -55,7 +58,8 @@ async function tryToTake(database, contents) {
   try {
     await database.transact("sync", (step) => take(step, contents)).catch((error) => {
       if (!isStorageFull(error)) throw error;
-      return database.transact("sync", (step) => take(step, { ...contents, tables: [] })); // they are fetched again
+      const least = { ...contents, tables: [], files: contents.files.filter(({ isAside }) => isAside) };
+      return database.transact("sync", (step) => take(step, least)); // the rest is fetched again
     });
     return true;
   } catch (error) {
@@ -112,7 +116,39 @@ async function contentsOf(step) {
   const uploads = await Promise.all((meta.uploads ?? []).map(async (upload) => {
     return { upload, bytes: await bytesOfAttachment(step, idOf(upload)) };
   }));
-  return { meta, queue, tables, uploads, aside: await readAside(step) };
+  const spaces = { list: await readSpaces(step), owned: await readOwned(step), entries: await spaceEntries(step) };
+  const aside = (await readAside(step)).filter(({ file }) => !file);
+  return { meta, queue, tables, uploads, aside, spaces, files: await filesOf(step) };
+}
+
+/** @param {Step} step */
+async function filesOf(step) {
+  const cache = await cacheOf(step);
+  return Promise.all((await fileEntries(step)).map(async (entry) => {
+    const id = idOf(entry), aside = await step.records.get(asideNameOf(id)), bytes = await bytesOfAttachment(step, id);
+    return { id, cached: cache.get(id), bytes, entry: aside ?? entry, isAside: Boolean(aside) };
+  }));
+}
+
+/**
+ * Takes the files and the spaces, which a restore under the new URL may have lost.
+ * @type {(step: Step, former: Contents, hasNeverConnected: boolean) => Promise<void>}
+ */
+async function takeFilesAndSpaces(step, { meta: { spaces: version }, files, spaces }, hasNeverConnected) {
+  const { meta, records } = step, cache = await cacheOf(step), entries = [];
+  for (const { id, cached, bytes, entry, isAside } of files) {
+    if (!cached || cache.has(id) || uploadOf(step, id)) continue;
+    cache.set(id, cached);
+    records.put(`b${id}`, bytes);
+    if (isAside || !hasNeverConnected) entries.push(entry);
+  }
+  records.put("a", cache);
+  if (hasNeverConnected && !meta.spaces) {
+    meta.spaces = version;
+    records.put("spaces", spaces.list);
+    records.put("owned", spaces.owned);
+  }
+  await addAside(step, meta.spaces?.epoch === version?.epoch ? entries : [...entries, ...spaces.entries]);
 }
 
 /**
@@ -126,6 +162,7 @@ async function take(step, former) {
   if (!meta.user) Object.assign(meta, { user, login });
   await addAside(step, former.aside);
   const hasNeverConnected = !queue.header.clock;
+  await takeFilesAndSpaces(step, former, hasNeverConnected);
   if (hasNeverConnected) {
     for (const update of former.tables) await step.updateTable(update);
     meta.cluster = cluster;

@@ -2,15 +2,20 @@
 //
 // An entry is set aside in the transaction that replaces it in the copy, and listed once a node has declared it lost.
 // Its record is named x TABLE \0 KEY HASH.
+// An entry can also stand for a file (lost-files.js) or a space (lost-spaces.js).
 
 import { fromBase64, toBase64, toBytes, toText } from "../encoding.js";
-import { nodeError } from "../errors.js";
-import { FORMAT } from "./database.js";
+import { nodeError, UnavailableError } from "../errors.js";
+import { updateCache } from "./attachments.js";
+import { END, FORMAT } from "./database.js";
 import { plainEntry } from "./entries.js";
 import { hasKey } from "./follower.js";
+import { afterFile, fileEntries, recoverFile, refineAnswer } from "./lost-files.js";
+import { askAboutSpace, recoverSpace, spaceEntries } from "./lost-spaces.js";
 import { areSame } from "./prefixes.js";
 import { asKvnodeError } from "./remote.js";
 import { epochOf, hasGoneBack } from "./space-copy.js";
+import { fetchSpaces } from "./space-list.js";
 import { now, pauseAfter } from "./tasks.js";
 import { idOf, isEqual, keyBytes, need } from "./wire.js";
 import { xxh3 } from "./xxh3.js";
@@ -27,8 +32,9 @@ import { xxh3 } from "./xxh3.js";
 /** @typedef {{key: Key, value: Uint8Array, context: string, editedAt: number, expires?: number}} Held */
 /**
  * @typedef {Held & {table: string, tableID: bigint, hash: bigint, seenAt: number, isLost?: boolean,
- *   base?: Uint8Array, unansweredSince?: number, epoch?: string}} Aside `epoch` is the last one of the members of
- *   spaces in which the key was readable. If the right has ended within it, the user was removed.
+ *   base?: Uint8Array, unansweredSince?: number, epoch?: string, file?: {hash?: string, type?: string}, found?: string,
+ *   space?: {changedAt: number}}} Aside `epoch` is the last one of the members of spaces in which the key was readable.
+ *   If the right has ended within it, the user was removed. `found` is from the last answer that had it.
  */
 /**
  * @typedef {object} AsideSummary
@@ -38,17 +44,19 @@ import { xxh3 } from "./xxh3.js";
  * @property {number} additions It rises when entries are added.
  * @property {number} checkedRound A node has answered for all entries since this round of the queue began.
  */
-/** @typedef {{verdict: string, base_base64?: string}} Answer */
+/** @typedef {{verdict: string, base_base64?: string, found?: string}} Answer */
+/** @typedef {{database: Database, remote: Remote, signal: AbortSignal}} Device */
+/** @typedef {Partial<Pick<Copied, "spacesEpoch" | "spacesProofs">>} Members */
 
 const MAX_BYTES = 64 << 20, OVERHEAD = 1 << 10, BATCH = 256;
 /** A lost entry may be erased later, or recovered by another device. So it too is asked about again. */
 const MIN_PAUSE_MS = 2000, MAX_PAUSE_MS = 600_000;
 /** A node before version 0.3.0 answers with one of these, and so does a proxy that allows only its routes. */
-const NO_ROUTE = [403, 404, 405];
+export const NO_ROUTE = [403, 404, 405];
 /** How long an entry is kept about which no node can be asked. No erasure reaches it. */
 const MAX_UNANSWERED_MS = 7 * 86_400_000;
 /** It stands for the members of spaces before a start from snapshots, which keeps their epoch. */
-const ENDED_EPOCH = "ended";
+export const ENDED_EPOCH = "ended";
 
 /**
  * Keeps the entries that the result of a comparison is about to replace, or whose table or space has vanished.
@@ -59,10 +67,34 @@ const ENDED_EPOCH = "ended";
 export async function setAside(step, update, isCompared) {
   const { table, copy, refusal } = update, old = step.meta.tables.get(table)?.copy;
   const mayHaveLost = isCompared || refusal === "no_table" || hasOtherMembers(old, copy);
-  if (mayHaveLost) await addAside(step, await replacedBy(step, update));
+  const replaced = mayHaveLost ? await replacedBy(step, update) : [];
+  await addAside(step, replaced);
+  if (old) await setOthersAside(step, old, copy, replaced.length > 0);
   if (!copy?.spacesEpoch || !step.meta.aside?.count) return;
   const hasSameSpaces = old?.spacesEpoch === copy.spacesEpoch && areSame(old.read, copy.read);
   if (!hasSameSpaces || hasOtherMembers(old, copy)) await renewEpochs(step, table, copy);
+}
+
+/**
+ * Keeps the spaces and the files, which no feed compares, if a table suggests that the cluster has gone back.
+ * @type {(step: Step, old: Copied, next: Copied | undefined, hasReplaced: boolean) => Promise<void>}
+ */
+async function setOthersAside(step, old, next, hasReplaced) {
+  if (hasOtherMembers(old, next)) {
+    const former = formerMembers(old, next);
+    // The list of spaces may have shown the loss first, and has no proofs.
+    for (const entry of (await readAside(step)).filter(({ epoch }) => epoch === ENDED_EPOCH)) {
+      step.records.put(nameOf(entry), { ...entry, epoch: epochOf({ ...old, spacesEpoch: ENDED_EPOCH }, entry.key) });
+    }
+    await addAside(step, [...await spaceEntries(step, former), ...await fileEntries(step, former)]);
+  } else if (hasReplaced || old.id !== next?.id) {
+    await addAside(step, await fileEntries(step));
+  }
+}
+
+/** @type {(old: Copied, next?: Copied) => Copied} */
+function formerMembers(old, next) {
+  return hasGoneBack(old, next) ? { ...old, spacesEpoch: ENDED_EPOCH } : old;
 }
 
 /**
@@ -106,7 +138,7 @@ export async function replacedBy(step, { table, copy, isNew, rows }) {
     const wasWritable = hasOtherMembers(old, copy) && hasKey(old.write, one.key);
     return !stays && (wasWritable || hasKey((copy ?? old).write, one.key));
   });
-  const former = hasGoneBack(old, copy) ? { ...old, spacesEpoch: ENDED_EPOCH } : old;
+  const former = formerMembers(old, copy);
   return replaced.map((one) => {
     // A row that awaits a large value is outdated, and the backup may have that value.
     const isOutdated = old.awaited.has(one.key), epoch = epochOf(former, one.key);
@@ -167,6 +199,14 @@ export function readAside(step) {
   return step.records.range("x", "y");
 }
 
+/**
+ * Returns the entries of whole spaces.
+ * @type {(step: Step) => Promise<Aside[]>}
+ */
+export function readSpacesAside(step) {
+  return step.records.range("x\0", `x\0${END}`);
+}
+
 /** @type {(meta: Meta) => AsideSummary} */
 function summaryOf(meta) {
   return meta.aside ?? { count: 0, revision: 0, additions: 0, checkedRound: 0 };
@@ -176,9 +216,9 @@ function summaryOf(meta) {
  * Replaces or removes an entry, unless another tab has removed it.
  * @param {Step} step
  * @param {string} name
- * @param {Aside | undefined} next
+ * @param {Aside} [next]
  */
-async function updateAside({ records, meta }, name, next) {
+export async function updateAside({ records, meta }, name, next) {
   const stored = await records.get(name);
   if (!meta.aside || !stored) return;
   meta.aside.revision++;
@@ -186,6 +226,16 @@ async function updateAside({ records, meta }, name, next) {
   if (next) return records.put(name, { ...next, epoch: stored.epoch }); // it may have been renewed meanwhile
   records.delete(name);
   if (--meta.aside.count === 0) meta.aside.omitted = 0;
+}
+
+/**
+ * Removes an entry, and the bytes of a file.
+ * @type {(step: Step, name: string) => Promise<void>}
+ */
+async function discardAside(step, name) {
+  const entry = await step.records.get(name);
+  if (entry?.file) await updateCache(step, idOf(entry), undefined);
+  await updateAside(step, name, undefined);
 }
 
 /**
@@ -220,10 +270,13 @@ async function checkAll(leader, signal) {
   const left = await leader.transact("read", readAside);
   while (left.length > 0) {
     const answers = await askAbout(leader, left.slice(0, BATCH), signal), asked = left.splice(0, answers.length);
-    await leader.transact("write", (step) => Promise.all(asked.map((entry, i) => {
-      const next = after(entry, answers[i]);
-      return next === entry ? undefined : updateAside(step, nameOf(entry), next);
-    })));
+    await leader.transact("write", async (step) => {
+      for (const [i, entry] of asked.entries()) {
+        const next = (entry.file ? afterFile : after)(entry, answers[i]);
+        if (answers[i].verdict === "gone") await discardAside(step, nameOf(entry));
+        else if (next !== entry) await updateAside(step, nameOf(entry), next);
+      }
+    });
   }
   await leader.transact("write", ({ meta }) => {
     if (meta.aside?.additions === additions) meta.aside.checkedRound = round;
@@ -234,15 +287,28 @@ async function checkAll(leader, signal) {
 async function askAbout(leader, entries, signal) {
   for (let failures = 0; ; failures++) {
     try {
-      return await post(leader.remote, { entries: entries.map(encode) }, signal);
+      return await ask({ database: leader.database, remote: leader.remote, signal }, entries);
     } catch (cause) {
       const error = asKvnodeError(cause);
-      if (NO_ROUTE.includes(error.status)) return entries.map(() => ({ verdict: "unanswered" }));
       // Each entry counts towards the user's rate. Starting over might never get to the last one.
       if (error.status !== 429) throw error;
       await leader.retry.wait(signal, pauseAfter(failures, error));
     }
   }
+}
+
+/**
+ * Returns the answers for the first entries, and at least one. Spaces must come first, as they do among the records.
+ * @type {(device: Device, entries: Aside[]) => Promise<Answer[]>}
+ */
+export async function ask(device, entries) {
+  if (entries[0].space) return [await askAboutSpace(device, entries[0])];
+  const answers = await post(device, { entries: entries.map(encode) }).catch((error) => {
+    if (!NO_ROUTE.includes(asKvnodeError(error).status)) throw error;
+    return entries.map(() => ({ verdict: "unanswered" }));
+  });
+  // If that fails, a file is listed needlessly, and recovering it changes nothing.
+  return Promise.all(answers.map((answer, i) => refineAnswer(device, entries[i], answer).catch(() => answer)));
 }
 
 /** @type {(entry: Aside, answer: Answer) => Aside | undefined} */
@@ -304,7 +370,7 @@ export class LostList {
 
   /** @param {string} id */
   discard(id) {
-    return this.#database.transact("sync", (step) => updateAside(step, id, undefined));
+    return this.#database.transact("sync", (step) => discardAside(step, id));
   }
 
   /**
@@ -316,12 +382,51 @@ export class LostList {
     /** @type {Aside | undefined} */
     const entry = await this.#database.transact("read", (step) => step.records.get(id));
     if (!entry) return; // another tab or device has decided
-    const values = { value_base64: toBase64(entry.value), base_base64: entry.base && toBase64(entry.base) };
-    const [{ verdict }] = await post(remote, { entries: [{ ...encode(entry), ...values }], recover: true }, signal);
-    await this.discard(id);
-    if (verdict !== "gone") return;
-    throw nodeError({ code: "erased", message: "the entry is discarded: it is erased, expired or has no table" });
+    const device = { database: this.#database, remote, signal };
+    const space = await this.#database.transact("read", (step) => lostSpaceOf(step, entry));
+    const isSpaceGone = space && await recoverEntry(device, space) === "gone";
+    if (isSpaceGone) await this.discard(id);
+    else if (await recoverEntry(device, entry) !== "gone") return;
+    const message = "the entry is discarded: it is erased, deleted, expired or has no table";
+    throw nodeError({ code: "erased", message });
   }
+}
+
+/**
+ * Returns the entry of the space that has to come back before a document or a file.
+ * @type {(step: Step, entry: Aside) => Promise<Aside | undefined>}
+ */
+async function lostSpaceOf(step, { key, space }) {
+  // Recovering a document of a space that the user still has must not bring back its lost members.
+  const isMember = [...step.meta.tables.values()].some(({ copy }) => copy?.spacesEpoch && hasKey(copy.read, key));
+  if (space || isMember) return undefined;
+  return (await readSpacesAside(step)).filter((one) => key.startsWith(one.key)).at(-1);
+}
+
+/**
+ * Sends an entry of any kind, removes it, and returns the verdict.
+ * @type {(device: Device, entry: Aside) => Promise<string>}
+ */
+async function recoverEntry(device, entry) {
+  const { database, remote, signal } = device, name = nameOf(entry);
+  const send = entry.file ? recoverFile : recoverAt;
+  const verdict = entry.space ? await recoverSpace(device, entry) : await send(device, entry);
+  if (verdict === "undecided" || verdict === "unanswered") {
+    throw new UnavailableError("not_ready", "the node cannot tell whether the file is still lost: try again later");
+  }
+  await database.transact("sync", (step) => verdict === "gone" ? discardAside(step, name) : updateAside(step, name));
+  if (entry.space) await fetchSpaces(database, remote, signal).catch(() => {}); // the leading tab tries again
+  return verdict;
+}
+
+/**
+ * Recovers a document, or confirms that a file is recovered. Returns the verdict.
+ * @type {(device: Device, entry: Aside) => Promise<string>}
+ */
+export async function recoverAt(device, entry) {
+  const values = { value_base64: toBase64(entry.value), base_base64: entry.base && toBase64(entry.base) };
+  const entries = [{ ...encode(entry), ...entry.file ? {} : values }];
+  return (await post(device, { entries, recover: true }))[0].verdict;
 }
 
 /**
@@ -331,7 +436,7 @@ export class LostList {
 export async function isErasedSince(remote, { table, key }, since, signal) {
   const entries = [{ table, key_base64: toBase64(keyBytes(key)), edited_at_ms: Math.floor(since) }];
   try {
-    return (await post(remote, { entries }, signal))[0].verdict === "gone";
+    return (await post({ remote, signal }, { entries }))[0].verdict === "gone";
   } catch (error) {
     if (NO_ROUTE.includes(asKvnodeError(error).status)) return false;
     throw error;
@@ -347,31 +452,40 @@ function byKeyAndNewest(a, b) {
   return idOf(a) < idOf(b) ? -1 : 1;
 }
 
-/** @type {(remote: Remote, request: object, signal: AbortSignal) => Promise<Answer[]>} */
-async function post(remote, request, signal) {
+/** @type {(device: Omit<Device, "database">, path: string, request: object) => Promise<any>} */
+export async function postJSON({ remote, signal }, path, request) {
   const body = toBytes(JSON.stringify(request)), headers = { "Content-Type": "application/json" };
-  const { answers } = JSON.parse(toText(await remote.call("/v1/push/lost", { body, headers }, signal)));
+  return JSON.parse(toText(await remote.call(path, { body, headers }, signal)));
+}
+
+/** @type {(device: Omit<Device, "database">, request: object) => Promise<Answer[]>} */
+async function post(device, request) {
+  const { answers } = await postJSON(device, "/v1/push/lost", request);
   need(answers?.length > 0);
   return answers;
 }
 
 /** @param {Aside} entry */
-function encode({ table, tableID, key, context, hash, editedAt, seenAt, expires, isLost, epoch }) {
+function encode({ table, tableID, key, context, hash, editedAt, seenAt, expires, isLost, epoch, file, found }) {
   return {
     table, table_id: String(tableID), key_base64: toBase64(keyBytes(key)), hash: String(hash),
     context: epoch ? `${context}!${epoch}` : context,
-    edited_at_ms: editedAt, seen_at_ms: seenAt, expires_at_ms: expires, lost: isLost,
+    edited_at_ms: editedAt, seen_at_ms: seenAt, expires_at_ms: expires,
+    // All files of a lost space are listed, also those that the backup has, or that were deleted before it.
+    lost: file ? Boolean(found) : isLost,
   };
 }
 
 /** @type {(entry: Aside) => LostEntry} */
 function describe(entry) {
   const value = plainEntry(entry.key, entry.value);
-  return { id: nameOf(entry), table: entry.table, key: value.key, value, time: new Date(entry.editedAt).toISOString() };
+  const time = new Date(entry.editedAt).toISOString();
+  const kind = { ...entry.file && { attachment: true }, ...entry.space && { space: true } };
+  return { id: nameOf(entry), table: entry.table, key: value.key, value, time, ...kind };
 }
 
-/** @param {Aside} entry */
-function nameOf(entry) {
+/** @param {Pick<Aside, "table" | "key" | "hash">} entry */
+export function nameOf(entry) {
   return `x${idOf(entry)}${entry.hash.toString(16).padStart(16, "0")}`;
 }
 

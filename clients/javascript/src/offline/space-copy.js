@@ -74,7 +74,7 @@ export function hasGoneBack(old, next) {
 
 /**
  * Returns the epoch of the members, followed by the proof of the user's membership in a key's space if there is one.
- * @type {(copy: Copied, key: Key) => string | undefined}
+ * @type {(members: import("./lost.js").Members, key: Key) => string | undefined}
  */
 export function epochOf({ spacesEpoch, spacesProofs }, key) {
   const proof = spacesProofs?.[key.slice(0, key.indexOf("/", ROOT.length) + 1)];

@@ -7,6 +7,9 @@ import { toText } from "../encoding.js";
 import { UnavailableError } from "../errors.js";
 import { decodeSpace } from "../spaces.js";
 import { hasKey } from "./follower.js";
+import { asideNameOf, fileEntries } from "./lost-files.js";
+import { fetchOwned, spaceEntries } from "./lost-spaces.js";
+import { addAside, ENDED_EPOCH, nameOf, readSpacesAside, updateAside } from "./lost.js";
 import { pauseAfter } from "./tasks.js";
 
 /** @import { Member, Space } from "../types.js" */
@@ -89,6 +92,7 @@ export async function fetchSpaces(database, remote, signal) {
   /** @type {Space[]} */
   const spaces = answer.spaces.map(decodeSpace);
   const { version = 0, epoch } = answer, ids = new Set(spaces.map(({ id }) => id));
+  const owned = await fetchOwned({ database, remote, signal }, answer.changed_at_ms);
   await database.transact("write", async (step) => {
     const { meta, records } = step, announced = announcedVersion(meta);
     // A restore takes the version back, and so does a start from a snapshot, which keeps the epoch.
@@ -97,9 +101,11 @@ export async function fetchSpaces(database, remote, signal) {
     if (version < least) throw new UnavailableError("not_ready", "the node lacks a change of the spaces: try again");
     const ended = (await readSpaces(step)).filter(({ id }) => !ids.has(id)).map(({ prefix }) => prefix);
     const isRemoval = stored && version >= stored.version;
+    if (!isRemoval) await addAside(step, await spaceEntries(step, { spacesEpoch: ENDED_EPOCH }));
     if (ended.length > 0) await (isRemoval ? dropRemains : keepAttachments)(step, ended);
     if (ended.length > 0) records.put("members", (await readMembers(step)).filter(({ id }) => ids.has(id)));
     records.put("spaces", spaces);
+    records.put("owned", owned);
     meta.spaces = { version, announced, epoch };
   });
 }
@@ -108,20 +114,26 @@ export async function fetchSpaces(database, remote, signal) {
  * Marks the cached attachments of spaces that have vanished without a removal, so that they can still be read.
  * @type {(step: Step, prefixes: string[]) => Promise<void>}
  */
-async function keepAttachments({ records }, prefixes) {
+async function keepAttachments(step, prefixes) {
+  const { records } = step;
   /** @type {Map<string, object>} See attachments.js. */
   const cache = await records.get("a") ?? new Map();
   for (const [id, cached] of cache) {
     if (hasKey(prefixes, id.slice(id.indexOf("\0") + 1))) cache.set(id, { ...cached, isLastCopy: true });
   }
   records.put("a", cache);
+  await addAside(step, await fileEntries(step));
 }
 
 /**
  * Deletes what the store has of some spaces outside its copy, which the feed empties. Pending writes stay.
  * @type {(step: Step, prefixes: string[]) => Promise<void>}
  */
-async function dropRemains({ meta, records }, prefixes) {
+async function dropRemains(step, prefixes) {
+  const { meta, records } = step;
+  for (const entry of await readSpacesAside(step)) {
+    if (prefixes.includes(entry.key)) await updateAside(step, nameOf(entry));
+  }
   meta.overlaps = meta.overlaps.filter(({ key }) => !hasKey(prefixes, key));
   // This makes lost.js ask again at once, and a node answers "gone" for the entries that the user may not read.
   if (meta.aside) Object.assign(meta.aside, { additions: meta.aside.additions + 1, checkedRound: 0 });
@@ -131,6 +143,7 @@ async function dropRemains({ meta, records }, prefixes) {
     if (!hasKey(prefixes, id.slice(id.indexOf("\0") + 1))) continue;
     cache.delete(id);
     records.delete(`b${id}`);
+    await updateAside(step, asideNameOf(id));
   }
   records.put("a", cache);
 }

@@ -72,7 +72,8 @@
  * @property {(write: PendingWrite | LostEntry) => Promise<void>} discard Drops a lost entry, or a blocked write and the
  *   edits that are based on it. Those of a "diverged" write stay.
  * @property {(entry: LostEntry) => Promise<void>} recover Gives a lost entry back to the cluster, which needs the
- *   network. Fails with "conflict" if it cannot be merged with a later change of its key.
+ *   network. Fails with "conflict" if it cannot be merged with a later change of its key, and with "forbidden" while
+ *   its space waits for an owner.
  * @property {(write: PendingWrite, value: Value | null) => Promise<Entry>} replace Drops a blocked write and the
  *   edits that are based on it, and saves a value as an edit of its base. Null deletes the key. Returns the entry for the next save.
  *   Derive the value from `write.value`. To correct a value and keep all edits, use `save` or `modify` instead.
@@ -120,7 +121,17 @@
  * @property {boolean} [attachment] It is the upload or delete of an attachment. Its `value` has only `content`.
  */
 
-/** @typedef {{id: string, table: string, key: Data, value: Entry, time: string}} LostEntry The time is its edit's. */
+/**
+ * @typedef {object} LostEntry A document, a file or a space.
+ * @property {string} id
+ * @property {string} table It is empty for a space, whose key is its prefix.
+ * @property {Data} key
+ * @property {Entry} value
+ * @property {string} time That of the edit.
+ * @property {boolean} [attachment] It is a file. The value has its `size` and `type`, and `get` still returns it.
+ * @property {boolean} [space] It is a space, or some of its members. The value has its `id` and `name`, the user's
+ *   `role`, and for an owner the roles of the `members` who may return.
+ */
 
 /**
  * Attachments are the values of a content table. A write resolves once it is saved here, and is then pending.
@@ -130,7 +141,8 @@
  * @property {(key: Data, options?: {type?: string}) => Promise<Blob | null>} get Returns null for an absent key. It
  *   needs the network unless the attachment is pending or cached. The type is "application/octet-stream" by default.
  * @property {(key: Data) => Promise<void>} delete
- * @property {(keys: Iterable<Data>) => Promise<void>} retain Removes all other keys from the cache.
+ * @property {(keys: Iterable<Data>) => Promise<void>} retain Removes all other keys from the cache, unless they
+ *   may be lost.
  */
 
 /** @typedef {{id: number, table: string, key: Data, places: string[]}} Overlap Places are JSON Pointers or line numbers. */

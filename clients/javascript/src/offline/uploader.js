@@ -1,6 +1,6 @@
 // Delivers the attachments of all tabs, one at a time. It runs beside the pushers, so that a photo delays no edit.
 
-import { bytesOfAttachment, download, OCTETS, pathOf, removeUpload, uploadOf } from "./attachments.js";
+import { bytesOfAttachment, download, OCTETS, originOf, pathOf, removeUpload, uploadOf } from "./attachments.js";
 import { isErasedSince } from "./lost.js";
 import { asKvnodeError, UnsentError } from "./remote.js";
 import { now, pauseAfter, sha256Hex } from "./tasks.js";
@@ -64,15 +64,20 @@ export class Uploader {
     const cached = body && { size: body.length, hash: await sha256Hex(body) };
     const request = size === undefined ? { method: "DELETE" } : { method: "PUT", body };
     const headers = { "Content-Type": type || OCTETS };
+    const note = (/** @type {object | undefined} */ origin) => Object.assign(cached ?? {}, origin, { type });
+    const onHeaders = (/** @type {Headers} */ answered) => note(originOf(answered));
     let isAttempted = false;
     try {
-      const present = await this.#hashAtNode(upload, signal), isApplied = upload.isSent && present === cached?.hash;
-      if (!isApplied) {
+      const { hash: present, origin } = await this.#fileAtNode(upload, signal);
+      const isApplied = upload.isSent && present === cached?.hash;
+      if (isApplied) note(origin);
+      else {
         if (!await this.#maySend(upload, present, signal)) return void await this.#update(upload, DIVERGED);
         const sentAt = upload.isSent ? upload.sentAt : leader.database.queue.clusterTime(now());
         if (!await this.#update(upload, { isSent: true, replaces: present, sentAt })) return;
         isAttempted = true;
-        await leader.remote.call(pathOf(table), { ...request, headers, query: { key: keyBytes(key) } }, signal);
+        const query = { key: keyBytes(key) };
+        await leader.remote.call(pathOf(table), { ...request, headers, query, onHeaders }, signal);
       }
     } catch (error) {
       signal.throwIfAborted();
@@ -98,14 +103,15 @@ export class Uploader {
   }
 
   /**
-   * Returns the content hash of a key: undefined if it is absent, and "" if the user may not know.
+   * Describes the file of a key. Its content hash is undefined if it is absent, and "" if the user may not know.
    * @param {Upload} upload
    * @param {AbortSignal} signal
+   * @returns {Promise<{hash?: string, origin?: object}>}
    */
-  #hashAtNode(upload, signal) {
-    return download({ remote: this.#leader.remote, signal }, "HEAD", upload).then((found) => found?.hash, (error) => {
+  #fileAtNode(upload, signal) {
+    return download({ remote: this.#leader.remote, signal }, "HEAD", upload).then((found) => found ?? {}, (error) => {
       if (error instanceof UnsentError || ![403, 404, 405].includes(error.status)) throw error;
-      return error.status === 404 ? undefined : "";
+      return error.status === 404 ? {} : { hash: "" };
     });
   }
 
