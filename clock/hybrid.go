@@ -11,6 +11,8 @@ const (
 	MaxDrift = time.Minute
 	// maxFar limits the number of ranges of far timestamps that a Hybrid remembers exactly.
 	maxFar = 1024
+	// minLeap is more than the error of a clock that is set to the wrong time zone.
+	minLeap = 72 * time.Hour
 )
 
 // Hybrid is a hybrid logical clock that issues unique timestamps. The zero Hybrid is ready to use.
@@ -20,9 +22,14 @@ const (
 // near. If the caller needs to exceed a floor that is more than MaxDrift ahead, because a peer's
 // clock is wrong, it gets a far timestamp, which does not advance the near ones. Far timestamps are
 // remembered until the near ones catch up and skip them, so that none is issued twice.
+//
+// If the physical time leaps ahead by days and then returns, the timestamps issued in between
+// become far ones. Otherwise one write with a wrong clock would date all later ones a year ahead.
 type Hybrid struct {
 	last Timestamp // the greatest near timestamp issued
 	far  []span    // far timestamps issued: sorted, disjoint, not adjacent, all > last
+	// leap is the latest gap of more than minLeap between timestamps, or zero. None lies strictly within it.
+	leap span
 }
 
 // span is the range of timestamps from lo to hi inclusive.
@@ -31,12 +38,18 @@ type span struct{ lo, hi Timestamp }
 // Next returns a new timestamp that is greater than floor and than every near timestamp issued
 // before (see Hybrid). It saturates at MaxTimestamp, in the year 10889.
 func (h *Hybrid) Next(now, floor Timestamp) Timestamp {
+	if hasReturned := now != 0 && h.leap.hi > now.plus(minLeap); hasReturned {
+		h.undoLeap()
+	}
 	near := max(now, h.last.next())
 	if floor >= near {
 		if floor > now.plus(MaxDrift) {
 			return h.nextFar(floor)
 		}
 		near = floor.next()
+	}
+	if near > h.last.plus(minLeap) {
+		h.noteLeap(near)
 	}
 	if h.last = near; len(h.far) > 0 {
 		h.last = h.skipFar(near)
@@ -47,6 +60,30 @@ func (h *Hybrid) Next(now, floor Timestamp) Timestamp {
 
 // Last returns the greatest near timestamp issued.
 func (h *Hybrid) Last() Timestamp { return h.last }
+
+// noteLeap records the gap before a near timestamp that is about to be issued.
+func (h *Hybrid) noteLeap(to Timestamp) {
+	h.leap = span{h.last, to}
+	i, isFar := h.find(to)
+	if i > 0 {
+		h.leap.lo = h.far[i-1].hi
+	}
+	if isFar {
+		h.leap.hi = h.far[i].lo
+	}
+}
+
+// undoLeap makes far timestamps of the near ones since the leap.
+func (h *Hybrid) undoLeap() {
+	if len(h.far) > 0 && h.far[0].lo <= h.last.next() {
+		h.far[0].lo = h.leap.hi
+	} else {
+		h.far = slices.Insert(h.far, 0, span{h.leap.hi, h.last})
+		h.limitSpans()
+	}
+	h.last = h.leap.lo
+	h.leap = span{}
+}
 
 // nextFar issues the first unused far timestamp after floor.
 func (h *Hybrid) nextFar(floor Timestamp) Timestamp {

@@ -70,6 +70,32 @@ func TestStampsGrowWhenTheClockIsSetBack(t *testing.T) {
 	require.Equal(t, first+2, h.Next(at(time.Minute), at(30*time.Minute)))
 }
 
+func TestStampsReturnWithAClockThatWasAYearAhead(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	var h clock.Hybrid
+	wrong := h.Next(at(2*year), 0)
+	require.Equal(t, at(year), h.Next(at(year), 0))
+	require.Equal(t, wrong+1, h.Next(at(year), wrong), "the same key is written again")
+	require.Equal(t, wrong+2, h.Next(at(2*year), 0))
+}
+
+func TestStampsStayUniqueWhileTheClockLeaps(t *testing.T) {
+	proptest.Check(t, func(t *rapid.T) {
+		var h clock.Hybrid
+		given := map[clock.Timestamp]bool{}
+		anyTime := rapid.Map(rapid.IntRange(0, 31), func(i int) clock.Timestamp {
+			return at(time.Duration(i/4)*48*time.Hour) + clock.Timestamp(i%4)
+		})
+		for range 60 {
+			floor := anyTime.Draw(t, "floor")
+			stamp := h.Next(anyTime.Draw(t, "now"), floor)
+			require.False(t, given[stamp], "issued twice: %v", stamp)
+			require.Greater(t, stamp, floor)
+			given[stamp] = true
+		}
+	})
+}
+
 func TestManyFarStampsStayUniqueInBoundedMemory(t *testing.T) {
 	var h clock.Hybrid
 	given := map[clock.Timestamp]bool{}
