@@ -194,17 +194,24 @@ func (s *sweeper) sweep() {
 	if len(parts) == 0 || !s.members.mayBeHome() || s.outgoing.isWindowFull() {
 		return
 	}
-	now, isConfirmed := s.process.clusterClock.safeTime(s.shared.published.Load(), s.now, s.wall)
+	clocks := &s.process.clusterClock
+	now, isConfirmed := clocks.safeTime(s.shared.published.Load(), s.now, s.wall)
+	settled, ownTime := clocks.settled(now, s.now), clocks.withoutJumps(now, s.now)
+	isUnsettled := s.shared.store.clusterTime.Load().isUnsettled
 	s.sweeps++
 	budget := min(expireKeys+s.carryOver, maxExpireKeys)
 	s.carryOver -= budget - expireKeys
 	for i := 0; i < len(parts) && budget > 0; i++ {
 		at := parts[(s.sweeps+i)%len(parts)]
-		budget -= s.expire(at.t, at.p, func(r *replica.Replica) []string {
-			if !isConfirmed {
+		budget -= s.expire(at.t, at.p, func(r *replica.Replica) (keys []string) {
+			switch {
+			case !isConfirmed:
 				return r.ExpireOwn(now, budget, at.p.givenExpiries.contains)
+			case isUnsettled:
+				// A cache starts after a night. Its old keys must wait, but its new ones must not pile up meanwhile.
+				keys = r.ExpireOwn(ownTime, budget, at.p.givenExpiries.contains)
 			}
-			return r.Expire(now, budget)
+			return append(keys, r.Expire(settled, budget-len(keys))...)
 		})
 	}
 	if budget > 0 {

@@ -14,6 +14,7 @@ import (
 	journallog "github.com/kvnode/kvnode/internal/journal"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/steady"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -145,6 +146,8 @@ type Config struct {
 
 	// bootstrapExpect is described in member_bootstrap.go.
 	bootstrapExpect int
+	// clock is described in member_time_jumps.go. It may be nil.
+	clock *steady.Clock
 }
 
 // minSecret is the minimum length of a secret, in bytes.

@@ -93,6 +93,7 @@ func NewCore(cfg Config, resolver Resolver) *Core {
 	} else {
 		c.process = newProcessState(c.shared.store)
 	}
+	c.process.clusterClock.own = cfg.clock
 	c.persister.disk = cfg.Disk
 	c.wire()
 	c.receivers = c.newReceivers()

@@ -138,7 +138,7 @@ func (c *Core) limitForgottenHistory(used, limit int64) {
 		limit = min(limit, memory/forgottenMemoryShare)
 	}
 	for _, rec := range c.shared.store.forgottenMembers() {
-		age := c.wall.Sub(time.UnixMilli(int64(rec.Time)))
+		age := c.shared.retentionTime(c.wall, retirementRetention).Sub(time.UnixMilli(int64(rec.Time)))
 		// The record is written before the member's own is deleted, and may arrive first.
 		isBack := rec.isListed() && (rec.listedActor != rec.Actor || c.members.isConnected(rec.listedActor))
 		switch {

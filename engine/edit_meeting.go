@@ -204,7 +204,7 @@ func writtenIn(rec catalogue.Meeting, id catalogue.PartitionID) (last merge.Vect
 
 // dropOldMeetings deletes the records of meetings whose keys have long been settled.
 func (c *Core) dropOldMeetings() {
-	if keys := c.shared.store.meetingsBefore(c.wall.Add(-retirementRetention)); len(keys) > 0 {
+	if keys := c.shared.store.meetingsBefore(c.shared.cutoff(c.wall, retirementRetention)); len(keys) > 0 {
 		c.shared.deleteRecords(keys)
 	}
 }

@@ -45,9 +45,10 @@ func (sh *sharedState) checkHistoryOption(o TableOptions, plugin string, current
 // historyOf describes a table to package history.
 func (sh *sharedState) historyOf(t *table) *history.Table {
 	period, _ := t.options.History.Duration() // it was checked when it was set
+	now := timeOf(sh.time())
 	return &history.Table{
 		Name: t.name, ID: sh.store.historyID(t), Period: period, IsReplicated: t.isReplicated(),
-		Now: timeOf(sh.time()), IsTimeUnchecked: sh.isClockUnchecked(),
+		Now: now, Earliest: sh.retentionTime(now, period), IsTimeUnchecked: sh.isClockUnchecked(),
 		IsErased: func(key string, creation int64, accepted clock.Timestamp) bool {
 			// A mark that removes no versions, as after a restore, leaves values with an old creation time. Their later
 			// edits are not erased.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/steady"
 )
 
 const (
@@ -35,6 +36,8 @@ type clusterClock struct {
 	steady peerClock
 	// lastMedian is the latest median of enough clocks, if there has been one.
 	lastMedian peerClock
+	// own is Config.clock.
+	own *steady.Clock
 }
 
 // peerClock is a member's wall clock. It showed began, in Unix milliseconds, at the local time
@@ -55,6 +58,8 @@ type clockReading struct {
 	isReliable bool
 	// hasOtherClocks is set if the time depends on the clock of another member.
 	hasOtherClocks bool
+	// isUnsettled is set for a while after a jump forward, or after downtime.
+	isUnsettled bool
 }
 
 // ahead returns how many milliseconds the cluster time is ahead of this node's wall clock.
@@ -99,7 +104,10 @@ func (c *clusterClock) update(v *clusterView, now, wall time.Time) {
 			}
 		}
 	}
-	c.last.Store(&clockReading{time: all, at: wall, isReliable: n >= minReliableClocks, hasOtherClocks: n > 1})
+	c.last.Store(&clockReading{
+		time: all, at: wall, isReliable: n >= minReliableClocks, hasOtherClocks: n > 1,
+		isUnsettled: c.isUnsettled(replica.InstantOf(all), now),
+	})
 }
 
 // agreed returns the cluster time or, if that is earlier, the median of the connected members'
@@ -123,7 +131,7 @@ func (c *clusterClock) safeTime(v *clusterView, now, wall time.Time) (at replica
 	if last.hasOtherClocks {
 		return replica.InstantOf(last.time), true
 	}
-	return replica.InstantOf(min(last.time, c.steady.timeAt(now))), false
+	return c.withoutJumps(replica.InstantOf(last.time), now), false
 }
 
 // median returns the lower median of this node's clock, those of the members that counts selects

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/internal/steady"
 )
 
 // Whole engines cannot show this, because their monotonic time comes from Config.Now too.
@@ -33,6 +34,18 @@ func TestClockThatJumpsWithoutAMajorityDeletesNothingEarly(t *testing.T) {
 			at, _ := c.safeTime(v, now, now.Add(skew))
 			require.LessOrEqual(t, at.UnixMilli(), now.UnixMilli(), "%v, %v", heard, skew)
 		}
+	}
+}
+
+func TestOnlyAMemberThatHasKeptRunningConfirmsDowntime(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	stopped := now.Add(-time.Hour)
+	own := steady.Start(steady.SystemOf(t.Context()), steady.State{Time: stopped.UnixMilli()})
+	for uptime, want := range map[time.Duration]time.Time{time.Second: stopped, steady.SettleTime: now} {
+		began := now.Add(-uptime)
+		c := clusterClock{own: own, heard: map[string]peerClock{"b": {began: began.UnixMilli(), since: began, at: now}}}
+		require.WithinDuration(t, want, timeOf(c.settled(instantAt(now), now)), time.Minute)
 	}
 }
 

@@ -89,7 +89,7 @@ func (c *Core) forgetDevices() {
 	}
 	now, isConfirmed := c.process.clusterClock.safeTime(c.shared.published.Load(), c.now, c.wall)
 	mayRaise := isConfirmed && c.leaving == nil && !c.shared.frozen.Load()
-	limit, known := now.UnixMilli()-c.shared.cfg.ForgetDevicesAfter.Milliseconds(), c.members.knownActors()
+	limit, known := c.shared.cutoff(timeOf(now), c.shared.cfg.ForgetDevicesAfter).UnixMilli(), c.members.knownActors()
 	for _, t := range c.shared.store.sortedTables() {
 		for _, p := range t.parts {
 			var raised []replica.Reissued

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,8 +12,10 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/steady"
 	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -63,6 +66,37 @@ func TestBackupHasTheHorizonAndTheSendTimes(t *testing.T) {
 			requireReceipts(t, c, 0)
 		})
 	}
+}
+
+// settableSystem implements steady.System in a bubble.
+type settableSystem struct {
+	start time.Time
+	ahead atomic.Int64
+}
+
+func (s *settableSystem) Now() time.Time { return time.Now().Add(time.Duration(s.ahead.Load())) }
+
+func (s *settableSystem) Uptime() (awake, asleep time.Duration) { return time.Since(s.start), 0 }
+
+func TestDeviceGetsItsWholePeriodAlthoughTheClockIsCorrected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, system := enginetest.NewCluster(t, 1), &settableSystem{start: time.Now()}
+		rightTime := time.Now().Add(time.Hour)
+		a := c.Start("a", func(cfg *engine.Config) {
+			forgetsDevices(cfg)
+			private.Of(cfg).SetClock(steady.Start(system, steady.State{Time: rightTime.UnixMilli()}))
+		})
+		require.NoError(t, a.AwaitReady(t.Context()))
+		create(t, a, "carts", "")
+		activateAs(t, a, "sum", "sum")
+		s := openShop(t, a)
+		s.delivers(a, s.dated(a, s.creates("k", 1)))
+		system.ahead.Store(int64(time.Hour))
+		c.Pass(devicePeriod * 3 / 4)
+		requireReceipts(t, c, 1)
+		c.Pass(devicePeriod)
+		requireReceipts(t, c, 0)
+	})
 }
 
 func TestNoDeviceIsForgottenWhileAMemberIsOlder(t *testing.T) {

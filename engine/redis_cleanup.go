@@ -158,7 +158,7 @@ func (c *redisCleaner) examine(t *table, w *cleanupWalk, s storedKey) (mergedByt
 	now, isAgreed := c.process.clusterClock.agreed(c.shared.published.Load(), c.now, c.wall)
 	if isAgreed {
 		// Without a majority, one wrong clock could make the home remove a key that has not expired.
-		merged.ExpireAt(now.UnixMilli())
+		merged.ExpireAt(c.process.clusterClock.settled(now, c.now).UnixMilli())
 	}
 	isUnstable := !merged.Exists() && !c.remove(t, s)
 	if isUnstable {

@@ -67,7 +67,7 @@ func (o *restoration) clearDropTimes() error {
 
 func (sh *sharedState) isDroppedForRestore(table string) bool {
 	at := sh.restoreTime(dropEvent(table))
-	return at != 0 && sh.time().UnixMilli()-at < maxRestoreTime.Milliseconds()
+	return at != 0 && at > sh.cutoff(timeOf(sh.time()), maxRestoreTime).UnixMilli()
 }
 
 func (sh *sharedState) setRestoreTime(event uint64, at int64) error {

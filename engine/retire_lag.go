@@ -131,7 +131,7 @@ func (rt *retirement) numOld(over []catalogue.Retirement) int {
 		n, _ := slices.BinarySearchFunc(over, end, func(s catalogue.Retirement, at uint64) int { return cmp.Compare(s.Time, at) })
 		return n
 	}
-	old := numBefore(rt.now.Add(-retirementRetention))
+	old := numBefore(rt.shared.cutoff(rt.now, retirementRetention))
 	if slices.ContainsFunc(rt.members.sorted, func(p *peer) bool { return !p.hello.Ready || !rt.hasSameCatalogue(p) }) {
 		old = 0 // after a very long network split, the other side may not have the old records yet
 	}

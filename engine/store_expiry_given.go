@@ -47,6 +47,11 @@ func (sh *sharedState) isClockUnchecked() bool {
 	return !sh.store.clusterTime.Load().hasOtherClocks && !sh.published.Load().isOnlyMember()
 }
 
+// tracksGivenExpiries reports whether the sweeper must tell given expiry times from derived ones.
+func (sh *sharedState) tracksGivenExpiries() bool {
+	return sh.isClockUnchecked() || sh.store.clusterTime.Load().isUnsettled
+}
+
 // noteKeptExpiriesLocked records the expiry times that writes keep from other incarnations or from a backup.
 func (sh *sharedState) noteKeptExpiriesLocked(t *table, ws []replica.Write) {
 	for i := range ws {
@@ -61,7 +66,7 @@ func (sh *sharedState) noteKeptExpiriesLocked(t *table, ws []replica.Write) {
 // noteGivenExpiries records the expiry times that the commands of a batch may have named, or have moved from
 // one key to another.
 func (sh *sharedState) noteGivenExpiries(t *table, run *batchRunner) {
-	if !sh.isClockUnchecked() {
+	if !sh.tracksGivenExpiries() {
 		return
 	}
 	wasRead := map[replica.Instant]bool{}

@@ -242,7 +242,7 @@ func (sh *sharedState) stampWrites(t *table, ws []replica.Write) {
 	keepsHistory := v.hasForgotten && t.isThreeWay()
 	alone := !t.isReplicated() || v.isOnlyMember() && !keepsHistory
 	datesCreations := sh.datesCreations(t, now)
-	if sh.isClockUnchecked() {
+	if sh.tracksGivenExpiries() {
 		sh.noteKeptExpiriesLocked(t, ws)
 	}
 	for i := range ws {

@@ -9,6 +9,7 @@
 //	store.aside-N/  a damaged store, kept for the operator; see loss.go for its file LOST
 //	store.incomplete  keeps the node from serving alone; see incomplete.go
 //	members.json    the addresses of the known members
+//	clock.json      the last known time, and the jumps of the clock (package steady)
 //	content/        the chunks of content tables (package chunkstore)
 //	content.used    says that content is not new, even if it is empty (package chunkstore)
 //	content.keep    stops their garbage collection; see chunks.go

@@ -164,14 +164,21 @@ type Table struct {
 	// Now is the cluster time. While IsTimeUnchecked, no entry is removed for its age.
 	Now             time.Time
 	IsTimeUnchecked bool
-	Period          time.Duration
-	IsReplicated    bool
+	// Earliest, if set, replaces Now in the ages of entries. It is behind Now after the clock has jumped.
+	Earliest     time.Time
+	Period       time.Duration
+	IsReplicated bool
 	// IsErased reports whether an erasure applies to an edit. If it does, it also applies with earlier times.
 	IsErased func(key string, creation int64, accepted clock.Timestamp) bool
 }
 
 func (t *Table) isTooOld(accepted clock.Timestamp) bool {
-	return !t.IsTimeUnchecked && t.Now.Sub(accepted.Time()) > t.Period
+	return !t.IsTimeUnchecked && cmp.Or(t.Earliest, t.Now).Sub(accepted.Time()) > t.Period
+}
+
+// isInFuture reports whether a timestamp is from a clock that was ahead.
+func (t *Table) isInFuture(at clock.Timestamp) bool {
+	return !t.IsTimeUnchecked && at.Time().Sub(t.Now) > clock.MaxDrift
 }
 
 // keeps reports whether an entry is not obsolete. expired is the time of the key's latest expiry.

@@ -108,6 +108,7 @@ func (k *keyHistory) add(e Edit) {
 		k.expire(e.Accepted)
 		return
 	}
+	k.maybeForgetFutureExpiry(&e.Head)
 	known, isKnown := k.attempt(e.ID)
 	isNews := !isKnown || e.attempt().isBetter(known)
 	if !isNews || !k.keeps(&e.Head) {
@@ -135,6 +136,17 @@ func (k *keyHistory) add(e Edit) {
 	k.b.put(k.row(idTag, e.ID[:]), e.attempt())
 	k.Bytes += k.b.put(k.row(entryTag, e.encode()), stored) + indexBytes + int64(len(k.key))
 	k.count(&e.Head)
+}
+
+// maybeForgetFutureExpiry is for a key that has expired while the clock was a year ahead, and is now created again.
+// If the time of that expiry were kept, the key would have no history for a year.
+func (k *keyHistory) maybeForgetFutureExpiry(h *Head) {
+	isOfPresent := h.Accepted.Time().Sub(k.table.Now).Abs() <= clock.MaxDrift
+	isNewCreation := h.Kind == Created && isOfPresent
+	if isNewCreation && k.table.isInFuture(k.Expired) {
+		k.removeObsolete()
+		k.forgetExpiry()
+	}
 }
 
 func (k *keyHistory) emptyBytes() int64 { return summaryBytes + 2*int64(len(k.key)) }

@@ -43,6 +43,8 @@ type Config struct {
 	// OnEvicted, if set, is told at most once a minute how many more entries with overlaps were evicted.
 	OnEvicted func(n uint64)
 	Now       func() time.Time
+	// Earliest is that of steady.Clock, by which files are deleted for their age. Default: Now.
+	Earliest func(period time.Duration) time.Time
 	// Memory is the node's memory limit, with which the bounds on the log's memory shrink. Default: none.
 	Memory *memlimit.Limit
 	// Owner, if set, returns the prefix of end users to which a key belongs, or "", and the bytes that the entries of
@@ -134,6 +136,9 @@ func Open(cfg Config) *Log {
 	cfg.MaxBytes, cfg.MaxAge = cmp.Or(cfg.MaxBytes, DefaultMaxBytes), cmp.Or(cfg.MaxAge, DefaultMaxAge)
 	if cfg.Now == nil {
 		cfg.Now = time.Now
+	}
+	if cfg.Earliest == nil {
+		cfg.Earliest = func(time.Duration) time.Time { return cfg.Now() }
 	}
 	if cfg.IsLow == nil {
 		cfg.IsLow = func() bool { return false }

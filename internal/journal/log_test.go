@@ -208,6 +208,22 @@ func TestOldEntriesGoAlsoFromAnIdleLog(t *testing.T) {
 	require.Empty(t, paths)
 }
 
+func TestAgeOfAFileIsByTheNodesEarliestClock(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	earliest := time.Now().Add(year) // so the system, which dates the files, is a year behind
+	r := newRig(t, journal.Config{Earliest: func(time.Duration) time.Time { return earliest }})
+	r.now = earliest
+	r.add("x", "t", journal.Merged, 10)
+	r.Maintain()
+	r.now = r.now.Add(year)
+	r.reopen()
+	r.Maintain()
+	require.Equal(t, []string{"x"}, r.ids())
+	earliest = r.now
+	r.Maintain()
+	require.Empty(t, r.ids())
+}
+
 func TestDropRemovesATablesFilesAndAMoveDoesNot(t *testing.T) {
 	r := newRig(t, journal.Config{})
 	for _, table := range []string{"dropped", "moved", "kept"} {

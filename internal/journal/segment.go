@@ -442,6 +442,8 @@ func (l *Log) markUnsynced(path string) {
 func (l *Log) closeCurrent() {
 	if l.files.current != nil {
 		_ = l.files.file.Close() // Sync reports what could not be written
+		// The system has dated the file by its own clock, which may be a year behind for some seconds.
+		_ = os.Chtimes(l.files.file.Name(), time.Time{}, l.files.current.written)
 		l.files.file, l.files.current = nil, nil
 	}
 }
@@ -483,7 +485,7 @@ func syncPath(path string) error {
 func (l *Log) Maintain() {
 	l.filesMu.Lock()
 	l.mu.Lock()
-	oldest := l.cfg.Now().Add(-l.cfg.MaxAge)
+	oldest := l.cfg.Earliest(l.cfg.MaxAge).Add(-l.cfg.MaxAge)
 	l.removeSegmentsLocked(func(s *segment) bool { return s.isUseless || l.isDroppedLocked(s) })
 	l.evictSegmentsLocked(func(s *segment) bool { return s.written.Before(oldest) })
 	l.makeRoomLocked(usage{})

@@ -157,6 +157,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 	i.tasks.Go(func() { n.credentials.WarnOfExpiry(e.Done(), n.cfg.Logger.With("node", n.cfg.Name)) })
 	i.tasks.Go(func() { n.credentials.Users.Run(e.Done()) })
 	i.tasks.Go(func() { i.userCheck.Run(e) })
+	i.tasks.Go(func() { n.watchClock(e.Done()) })
 	i.tasks.Go(func() { n.watchMemory(e) })
 	i.tasks.Go(func() { n.Functions.Follow(e) })
 	return errors.Join(i.openFeed(n), n.redis.connect(i))

@@ -26,6 +26,7 @@ import (
 	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
 	"github.com/kvnode/kvnode/internal/security"
+	"github.com/kvnode/kvnode/internal/steady"
 	"github.com/kvnode/kvnode/internal/util/forgetdelay"
 	"github.com/kvnode/kvnode/internal/util/logqueue"
 	"github.com/kvnode/kvnode/internal/util/sharddelay"
@@ -59,6 +60,7 @@ type Node struct {
 	stopSpaces  func()
 	monitor     *health.Monitor
 	dir         *datadir.Dir
+	clock       *steady.Clock
 	journal     *journal.Log
 	credentials *security.Credentials
 	// ledgerBytes is the memory in which the prefixes of end users are counted.
@@ -122,6 +124,7 @@ func (n *Node) Start(ctx context.Context) error {
 	n.cfg.Engine.ForgetDelay = forgetdelay.Of(ctx)
 	n.cfg.Engine.ForgetDevicesAfter = cmp.Or(forgetdelay.OfDevices(ctx), n.cfg.Engine.ForgetDevicesAfter)
 	n.warnOfForgetAfter()
+	n.startClock(ctx)
 	var err error
 	if n.credentials, err = security.Read(n.cfg.Files, n.cfg.DataDir, n.cfg.Logger); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/health"
@@ -53,6 +54,8 @@ func (n *Node) addSpacesStatus(ctx context.Context, status *kv.Status) {
 		status.UnavailableSpaces[s.Issuer] = problem
 	}
 }
+
+func (h spacesHost) Now() time.Time { return h.node.clock.Now() }
 
 // member never waits for the node to become ready.
 func (h spacesHost) member() (*member.Member, error) {

@@ -206,7 +206,9 @@ func (s *openSpace) departed() []string {
 // noteDeparture closes the open invitations to the caller, who could otherwise avoid a removal by leaving, and return later.
 func (s *openSpace) noteDeparture() {
 	departed := s.departed()
-	isAnyoneInvited := len(s.invitations()) > 0 || len(s.readmission().Roles) > 0
+	// An invitation that seems to have expired counts too, since this node's clock may be ahead.
+	stored := scan[invitationRow](s.txn, kv.Query{Prefix: invitationKey(s.id, "")})
+	isAnyoneInvited := len(stored) > 0 || len(s.readmission().Roles) > 0
 	if len(departed) >= maxDepartures || !isAnyoneInvited {
 		s.endInvitations()
 		return

@@ -67,7 +67,9 @@ type counter struct {
 
 // add counts an event, and reports whether it is within the limit.
 func (c *counter) add(now time.Time, period time.Duration, limit int) bool {
-	if !now.Before(c.Until) {
+	// A period that began while the clock was a year ahead would last for that year.
+	beginsInFuture := c.Until.Sub(now) > period+day
+	if !now.Before(c.Until) || beginsInFuture {
 		*c = counter{Until: now.Add(period)}
 	}
 	c.Count++

@@ -55,6 +55,8 @@ type Node interface {
 	Names() (self string, all []string, err error)
 	// HasCommonUsers reports whether the node reaches a majority, and all that it reaches have its users file.
 	HasCommonUsers() bool
+	// Now returns the node's time, which ignores short jumps of the system's clock.
+	Now() time.Time
 }
 
 // Snapshot is one state of the table of members.

@@ -60,7 +60,7 @@ func transact[T any](ctx context.Context, c Caller, do func(*txn) (T, error)) (r
 	}
 	ctx = kv.WithCallOptions(ctx, kv.CallOptions{})
 	err = node.Transact(ctx, func(tx Tx) (err error) {
-		t := &txn{Caller: c, tx: tx, limits: s.Limits, now: time.Now().UTC().Truncate(time.Millisecond)}
+		t := &txn{Caller: c, tx: tx, limits: s.Limits, now: node.Now().UTC().Truncate(time.Millisecond)}
 		t.readEpoch(ctx, node)
 		result, err = do(t)
 		if c.Charge != nil {

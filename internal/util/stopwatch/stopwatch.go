@@ -37,6 +37,15 @@ func (s *Stopwatch) Elapsed() time.Duration {
 	return s.elapsed(now.Sub(s.start), now.Round(0).Sub(s.start))
 }
 
+// Uptime returns how long the machine has been awake since the start, and how long asleep. It is slower than Elapsed.
+func (s *Stopwatch) Uptime() (awake, asleep time.Duration) {
+	awake = time.Since(s.start)
+	if hasWallMoved := (time.Since(s.start.Round(0)) - awake).Abs() >= minSleep; hasWallMoved {
+		s.measureSleep()
+	}
+	return awake, time.Duration(s.slept.Load())
+}
+
 // elapsed is Elapsed, given the time since the start by the monotonic clock and by the wall clock.
 func (s *Stopwatch) elapsed(awake, byWall time.Duration) time.Duration {
 	if drift := byWall - awake; (drift - time.Duration(s.drift.Load())).Abs() >= minSleep {
