@@ -378,10 +378,10 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 		"alterTable": `{"ack":"one"}`, "putEntries": `{"entries":[{"key":"k","value":"v"}]}`, "getEntries": keys, "deleteEntries": keys, "eraseEntries": keys, "settle": keys,
 		"activate": plugin, "activateShadow": plugin, "installPlugin": "\x00asm", "restore": tr.backup.String(), "replay": `{"id":"c0"}`, "resolveConflict": `{"pick":1}`,
 		"txn": `{"then":[{"op":"del","table":"carts","key":"k"}]}`, "setVoters": `{"nodes":["a"]}`, "callCommand": call, "callQuery": call,
-		"transform": plugin, "checkRules": `{"handler_config":"{}"}`,
+		"transform": plugin, "checkRules": `{"handler_config":"{}"}`, "reportBackup": `{"destination":"d"}`,
 	}
 	bodies["playInSession"] = bodies["txn"]
-	queries := map[string]string{"expire": "?key=k&ttl=1h", "erasePrefix": "?prefix=k"}
+	queries := map[string]string{"expire": "?key=k&ttl=1h", "erasePrefix": "?prefix=k", "forgetBackup": "?destination=d"}
 	for _, id := range []string{"getKeyByQuery", "putKeyByQuery", "deleteKeyByQuery", "incr", "persist", "explain", "deleteMatching", "remove", "splitShard", "mergeShard", "history", "revision", "undo"} {
 		queries[id] = "?key=k"
 	}
@@ -426,3 +426,7 @@ func TestAMisspeltNameIsNotCorrectedToOneThatTheUserMayNotRead(t *testing.T) {
 		require.Equal(t, isTold, strings.Contains(errOut, "others"), errOut)
 	}
 }
+
+func (stubbedStore) ReportBackup(context.Context, kv.BackupReport) error { return nil }
+
+func (stubbedStore) ForgetBackup(context.Context, string) error { return nil }

@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/test/nodetest"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
 )
@@ -68,6 +70,7 @@ func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
 	must(n.InstallPlugin(testContext(t), "calc", must(os.ReadFile(inRepo("testdata/modules/functions.wasm"))), kvnode.Limits{}))
 	must(n.CallCommand(testContext(t), "t", calcCall("keep", "k")))
 	createStock(t, n)
+	require.NoError(t, private.Of(nodetest.Engine(n)).ReportBackup(testContext(t), kv.BackupReport{Destination: "d"}))
 
 	ofReplica := prometheus.NewRegistry()
 	r := serveReplica(t, kvnode.ReplicaConfig{Follow: []string{n.HTTPAddr()}, FollowTLS: kvnode.TLSFiles{CA: cfg.TLS.CA}, Metrics: ofReplica, DataDir: t.TempDir()})
