@@ -42,7 +42,7 @@ func (n *Node) noteInventory(v *inventory) {
 	f.numMissing, f.numUnplaced, f.garbageBytes, f.tableBytes = len(v.missing), v.numUnplaced, garbageBytes, v.tableBytes
 }
 
-// Status describes this node's chunk store. It does no I/O.
+// Status describes this node's chunk store. It reads no file.
 func (n *Node) Status() kv.ContentStatus {
 	now, f, usage := n.situation(), n.lastFindings(), n.store.Usage()
 	s := kv.ContentStatus{

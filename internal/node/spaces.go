@@ -111,8 +111,21 @@ func (h spacesHost) Transact(ctx context.Context, do func(spaces.Tx) error) erro
 		return err
 	}
 	err = m.Transact(ctx, strong.TxOptions{}, func(tx *tables.Tx) error { return do(tx) })
-	if errors.Is(err, kv.ErrNoQuorum) && !errors.Is(err, kv.ErrOutcomeUnknown) { // its text names nodes, which end users must not learn
-		return fmt.Errorf("%w: spaces need a majority of the nodes, with free space: try again later; see 'kvnode cluster health'", kv.ErrNoQuorum)
+	return withoutNodeNames(err)
+}
+
+// withoutNodeNames replaces the errors that name nodes, which end users must not learn.
+func withoutNodeNames(err error) error {
+	const step = "try again later; see 'kvnode cluster health'"
+	switch {
+	case errors.Is(err, kv.ErrOutcomeUnknown):
+		return err
+	case errors.Is(err, kv.ErrDiskFull):
+		return fmt.Errorf("%w: %s", kv.ErrDiskFull, step)
+	case errors.Is(err, kv.ErrMemoryFull):
+		return fmt.Errorf("%w: %s", kv.ErrMemoryFull, step)
+	case errors.Is(err, kv.ErrNoQuorum):
+		return fmt.Errorf("%w: spaces need a majority of the nodes: %s", kv.ErrNoQuorum, step)
 	}
 	return err
 }

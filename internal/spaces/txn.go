@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/kvnode/kvnode/internal/util/diskreserve"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -48,6 +50,8 @@ type txn struct {
 	epoch   string
 	numRows int
 	err     error
+	// isCounted is set by every change that does more than take rights away.
+	isCounted bool
 }
 
 // transact runs a function as a transaction.
@@ -58,11 +62,13 @@ func transact[T any](ctx context.Context, c Caller, do func(*txn) (T, error)) (r
 			return result, err
 		}
 	}
-	ctx = kv.WithCallOptions(ctx, kv.CallOptions{})
+	var mayUseReserve atomic.Bool
+	ctx = diskreserve.With(kv.WithCallOptions(ctx, kv.CallOptions{}), &mayUseReserve)
 	err = node.Transact(ctx, func(tx Tx) (err error) {
 		t := &txn{Caller: c, tx: tx, limits: s.Limits, now: node.Now().UTC().Truncate(time.Millisecond)}
 		t.readEpoch(ctx, node)
 		result, err = do(t)
+		mayUseReserve.Store(!t.isCounted)
 		if c.Charge != nil {
 			c.Charge(time.Duration(t.numRows) * timePerRow)
 		}
@@ -206,6 +212,7 @@ func (t *txn) countChange() error {
 }
 
 func (t *txn) count(which func(*accountRow) *counter, period time.Duration, limit int, what string) error {
+	t.isCounted = true
 	if t.isAdmin() {
 		return nil
 	}

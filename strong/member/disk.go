@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/util/diskreserve"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -112,6 +113,9 @@ const (
 	// graceBytes lets sessions expire and elections complete on a disk that other programs have
 	// filled.
 	graceBytes = 256 << 10
+	// urgentBytes is what the requests of package diskreserve may take on such a disk. Each is written several
+	// times: to the Raft log, the table and the change log.
+	urgentBytes = graceBytes / 8
 )
 
 // diskSpace is what a node knows about free space. It outlives individual members, and is safe for
@@ -125,6 +129,25 @@ type diskSpace struct {
 	fullMemory atomic.Pointer[[]string]
 	// isWaiting says that a write is waiting for free space.
 	isWaiting atomic.Bool
+	// urgentUsed is how much of urgentBytes is used.
+	urgentUsed atomic.Int64
+}
+
+// admitsUrgent reports whether there is room for a request that may use the reserve.
+func (s *diskSpace) admitsUrgent(r *shard.Request, free uint64) bool {
+	if free >= exhaustedBytes {
+		return true
+	}
+	const overheadBytes = 64
+	var size int64
+	for _, w := range r.Writes {
+		size += int64(overheadBytes + len(w.Key) + len(w.Value))
+	}
+	if s.urgentUsed.Add(size) > urgentBytes || s.isWaiting.Load() {
+		s.urgentUsed.Add(-size)
+		return false
+	}
+	return true
 }
 
 // NoteFullDisks tells the slot which nodes have only their reserve left on disk.
@@ -148,7 +171,12 @@ func (m *Member) checkSpace(ctx context.Context, r *shard.Request) error {
 	if measure := m.network.space.free.Load(); measure != nil {
 		free = (*measure)()
 	}
+	if used := &m.network.space.urgentUsed; free >= exhaustedBytes && used.Load() > 0 {
+		used.Store(0)
+	}
 	switch {
+	case diskreserve.IsAllowed(ctx) && m.network.space.admitsUrgent(r, free):
+		return nil
 	case free < exhaustedBytes:
 		return fmt.Errorf("%w (at %s, including the reserve): remove other files there, or enlarge the disk", kv.ErrDiskFull, m.cfg.Name)
 	case !tables.AddsValues(r):

@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
 )
 
@@ -42,6 +43,14 @@ func TestStartRemovesWhatAKilledAdoptionHasLeft(t *testing.T) {
 	s.Resume()
 	require.NoError(t, s.Close())
 	require.NoFileExists(t, part)
+}
+
+func TestUrgentRequestsLeaveMostOfTheGraceOfAFullDisk(t *testing.T) {
+	var space diskSpace
+	r := &shard.Request{Writes: []shard.Write{{Value: make([]byte, urgentBytes/2)}}}
+	require.True(t, space.admitsUrgent(r, 0))
+	require.False(t, space.admitsUrgent(r, 0))
+	require.True(t, space.admitsUrgent(r, exhaustedBytes))
 }
 
 func TestFullDiskRefusesValuesAndServesTheRest(t *testing.T) {

@@ -170,6 +170,8 @@ func (m *Member) errNoQuorum(id shard.ID, cause error) error {
 	why := diskFullMessage
 	if !m.network.space.isWaiting.Load() {
 		why = m.viewOf(m.lastView.Load().Status).WhyNoQuorum(id)
+	} else if !errors.Is(cause, kv.ErrOutcomeUnknown) {
+		cause = errors.Join(cause, kv.ErrDiskFull)
 	}
 	return reword.As(kv.ErrNoQuorum.Error()+": "+why, cause)
 }

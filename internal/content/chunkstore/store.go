@@ -71,7 +71,9 @@ type Store struct {
 	onDamage func(error)
 	// hasLostFiles is set when a file was damaged, and isFull when a write found no room.
 	hasLostFiles, isFull atomic.Bool
-	memoryBytes          atomic.Int64
+	// wasDiskFull says that the free space explains isFull.
+	wasDiskFull atomic.Bool
+	memoryBytes atomic.Int64
 	// fault is the error of the last Check, or nil.
 	fault atomic.Pointer[error]
 
@@ -185,15 +187,17 @@ func (s *Store) MemoryBytes() int64 { return s.memoryBytes.Load() }
 type Usage struct {
 	Chunks          int
 	Bytes, MaxBytes int64
-	// IsFull reports that the last write found no room, and that nothing was deleted since.
+	// IsFull reports that the last write found no room, and that none was freed since.
 	IsFull bool
 }
 
 // Usage returns how much the store holds.
 func (s *Store) Usage() Usage {
+	// Another program has filled the disk, and its files are gone. The next upload may be days away.
+	isRelieved := s.wasDiskFull.Load() && s.files.Free() >= ref.ChunkBytes
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return Usage{Chunks: s.chunks, Bytes: s.bytes, MaxBytes: s.maxBytes, IsFull: s.isFull.Load()}
+	return Usage{Chunks: s.chunks, Bytes: s.bytes, MaxBytes: s.maxBytes, IsFull: s.isFull.Load() && !isRelieved}
 }
 
 // Each visits all chunks, also the damaged ones, in no particular order. visit must not call the store.
@@ -362,6 +366,7 @@ func (s *Store) Ensure(h ref.Hash, data []byte) error {
 		return errCorrupt
 	}
 	err := s.writeLocked(h, data)
+	s.wasDiskFull.Store(errors.Is(err, ErrFull) && s.files.Free() < ref.ChunkBytes)
 	s.isFull.Store(errors.Is(err, ErrFull))
 	return err
 }

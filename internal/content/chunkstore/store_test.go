@@ -102,8 +102,13 @@ func TestChunksLeaveAReserveOnTheDisk(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("not every system reports its free space")
 	}
-	s, _ := open(t, chunkstore.Dir{Path: filepath.Join(t.TempDir(), "content"), ReserveBytes: 1 << 62}, 0)
+	dir := &chunkstore.Dir{Path: filepath.Join(t.TempDir(), "content"), ReserveBytes: 1 << 62}
+	s, err := chunkstore.Open(dir, 0, func(error) {})
+	require.NoError(t, err)
 	require.ErrorIs(t, s.Ensure(hashOf(first), []byte(first)), chunkstore.ErrFull)
+	require.True(t, s.Usage().IsFull)
+	dir.ReserveBytes = 0
+	require.False(t, s.Usage().IsFull, "it notices the room without another write")
 }
 
 // failingFiles fails all reads while err is set.

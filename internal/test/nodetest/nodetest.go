@@ -7,6 +7,7 @@ package nodetest
 import (
 	"reflect"
 	"slices"
+	"sync/atomic"
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/bus"
@@ -24,6 +25,12 @@ func DataDir(n *kvnode.Node) *datadir.Dir { return field[*datadir.Dir](parts(n))
 
 // Strong returns the node's strong tables.
 func Strong(n *kvnode.Node) *strongkind.Kind { return parts(n).Strong }
+
+// FakeStrongFreeBytes overrides the free disk space by which the node's strong tables admit writes.
+func FakeStrongFreeBytes(n *kvnode.Node, bytes uint64) {
+	free := reflect.ValueOf(Strong(n).Running()).Elem().FieldByName("network").Elem().FieldByName("space").FieldByName("free")
+	(*atomic.Pointer[func() uint64])(free.Addr().UnsafePointer()).Store(new(func() uint64 { return bytes }))
+}
 
 // Content returns the node's content tables.
 func Content(n *kvnode.Node) *contentkind.Kind { return parts(n).Content }

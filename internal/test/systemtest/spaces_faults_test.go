@@ -21,6 +21,7 @@ import (
 	"github.com/kvnode/kvnode/internal/device/lost"
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/test/nodetest"
 	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -46,6 +47,22 @@ func TestACrashDoesNotTakeBackARemovalFromASpace(t *testing.T) {
 	b = startChildWith(t, fields)
 	retryUntil(t, nil, write("anna"))
 	require.ErrorIs(t, write("ben")(), kv.ErrNotReady)
+}
+
+func TestRightsInASpaceCanBeTakenAwayOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	ctx, app, n := openSharing(t, "")
+	for _, free := range []uint64{100 << 20, 0} {
+		nodetest.FakeStrongFreeBytes(n, 1<<30)
+		space, anna := app.share(n, "ben", "writer"), app.as("anna", n).Spaces()
+		nodetest.FakeStrongFreeBytes(n, free)
+		_, err := anna.Invite(ctx, space.ID, rest.InvitationOptions{Role: "reader"})
+		require.ErrorIs(t, err, kv.ErrDiskFull)
+		require.NotContains(t, err.Error(), "at a")
+		must(anna.SetMember(ctx, space.ID, "app:ben", rest.SpaceMemberChange{Role: "reader"}))
+		require.NoError(t, anna.Remove(ctx, space.ID, "app:ben"))
+		require.NoError(t, anna.Delete(ctx, space.ID))
+	}
 }
 
 // spaceModel is one space: the roles by subject, and the open invitations by code.
