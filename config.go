@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/certs"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/datadir"
 	"github.com/kvnode/kvnode/internal/journal"
 	"github.com/kvnode/kvnode/internal/node/httpport"
 	"github.com/kvnode/kvnode/rest"
@@ -37,7 +38,7 @@ const (
 // Config configures a node. A zero field means its default.
 type Config struct {
 	// Name identifies the node to people, and must be unique among the live members. Default: the
-	// host name.
+	// name with which DataDir was last used, or else the host name.
 	Name string
 	// HTTP is the address (host:port) of the HTTP API. Port 0 picks a free port, and "-" turns HTTP
 	// off. Default: 127.0.0.1:7070.
@@ -259,6 +260,12 @@ func DefaultConfig() Config {
 		Content: ContentConfig{}.withDefaults(),
 		Logger:  slog.New(slog.DiscardHandler), Events: func(Event) {}, WrapBus: func(c bus.Config) bus.Config { return c },
 	}
+}
+
+// withStoredName takes a missing name from the data directory.
+func (c Config) withStoredName() Config {
+	c.Name = cmp.Or(c.Name, datadir.NodeName(c.DataDir))
+	return c
 }
 
 // withDefaults fills in the zero fields.

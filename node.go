@@ -38,7 +38,7 @@ type Node struct {
 // An unreachable Join address is logged and retried indefinitely. One that belongs to another
 // cluster is an error.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
-	cfg = cfg.withDefaults()
+	cfg = cfg.withStoredName().withDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (n *Node) Drain() { partsOf(n).Drain() }
 // error names it. The other files take effect regardless, so that a bad certificate cannot preserve
 // the access of a user who has been removed.
 func (n *Node) Reload(ctx context.Context, cfg Config) (needRestart []string, err error) {
-	cfg = cfg.withDefaults()
+	cfg = cfg.withStoredName().withDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}

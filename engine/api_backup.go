@@ -60,6 +60,9 @@ type BackupSection struct {
 
 // BackupWith is Backup with an additional section.
 func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSection, opts ...kv.BackupOption) error {
+	if err := e.checkNoLoss(); err != nil {
+		return err
+	}
 	o := kv.GatherBackupOptions(opts...)
 	if err := e.AwaitReady(ctx); err != nil {
 		return err

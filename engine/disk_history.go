@@ -68,18 +68,33 @@ func (sh *sharedState) writeBatch(d Disk, changes []DiskChange) error {
 
 // install replaces the old disk with a spare that has everything from memory. The histories are only on the old one.
 func (sh *sharedState) install(old Disk, spare Spare) error {
+	if old != nil && sh.store.isHistoryInUse.Load() {
+		if err := sh.moveHistories(old, spare); err != nil {
+			return err
+		}
+	}
+	return spare.Install()
+}
+
+func (sh *sharedState) moveHistories(old Disk, spare Spare) error {
+	// The disk of the only member has been full, and has a little room again. The last copy of the histories may use
+	// the reserve. If it does not fit, the rebuild fails, and is repeated later.
+	isLastCopy := len(sh.store.otherActors(sh.cfg.Name)) == 0
 	hasRoom := func() bool {
 		d, isKnown := spare.(spaceReporter)
-		if !isKnown {
+		if !isKnown || isLastCopy {
 			return true
 		}
 		isLow, _ := d.Space()
 		return !isLow
 	}
-	if old != nil && sh.store.isHistoryInUse.Load() {
-		if err := sh.history.Move(historyDisk{old}, historyDisk{spare}, hasRoom); err != nil {
-			return err
-		}
+	from := &scanRecorder{Disk: old}
+	if err := sh.history.Move(historyDisk{from}, historyDisk{spare}, hasRoom); err != nil {
+		return err
 	}
-	return spare.Install()
+	isLost := isLastCopy && from.err != nil
+	if tracker, ok := spare.(lossTracker); ok && isLost {
+		return tracker.NoteLostHistory(from.err)
+	}
+	return nil
 }

@@ -135,11 +135,12 @@ func (b *boot) advanceWithPeers() {
 }
 
 // awaitsLostData reports whether this node has lost data that no connected peer can supply. A standalone
-// node does not wait, because it has never shared its data.
+// node has never shared its data, so it waits for its operator.
 func (b *boot) awaitsLostData() bool {
 	isIncomplete := b.shared.cfg.IsIncomplete != nil && b.shared.cfg.IsIncomplete()
 	hasWholeCopy := func(p *peer) bool { return p.joinRank().state == clusterState && !p.hello.HasPartialCopy }
-	return isIncomplete && !b.standalone && !slices.ContainsFunc(b.members.sorted, hasWholeCopy)
+	canFetch := !b.standalone && slices.ContainsFunc(b.members.sorted, hasWholeCopy)
+	return isIncomplete && !canFetch
 }
 
 func (b *boot) hasPeerWithClusterState() bool {
@@ -242,6 +243,7 @@ func (b *boot) becomeReady(how string) {
 	if b.replaying = !b.replay(); b.replaying {
 		return
 	}
+	b.forgetFormerNames()
 	b.noteUnsynced()
 	b.noteCopied()
 	b.reportIncomplete()

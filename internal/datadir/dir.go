@@ -44,6 +44,8 @@ const (
 	maxBackoff = 5 * time.Minute
 	// watchInterval is the time between two checks of the disk.
 	watchInterval = time.Second
+	// maxWriteTime is how long a write may take before the disk counts as hung.
+	maxWriteTime = 30 * time.Second
 )
 
 // Config is what the data directory needs of the node's configuration.
@@ -70,6 +72,10 @@ type Dir struct {
 	// storePath is empty if the node has no store. It does not change after Open, and neither does dropped.
 	storePath string
 	dropped   *dropped.Folder
+	// hasPeers says that other members were known or configured at Open.
+	hasPeers bool
+	// writingSince is when the store's write in progress began, or nil.
+	writingSince atomic.Pointer[time.Time]
 	// free is the free space in bytes at the last measurement, or nil. Tests set fakeFree to
 	// override it.
 	free, fakeFree atomic.Pointer[uint64]
@@ -173,7 +179,8 @@ func (d *Dir) Open(ctx context.Context) (*engine.CarriedState, error) {
 	}
 	d.storePath = filepath.Join(d.cfg.Path, storeFolder)
 	isNew := d.isNew()
-	state, err := d.load(ctx, len(known) > 0 || d.cfg.HasPeers)
+	d.hasPeers = len(known) > 0 || d.cfg.HasPeers
+	state, err := d.load(ctx)
 	if errors.Is(err, disk.ErrInUse) && !d.cfg.IsRequired {
 		d.cfg.Alarm(fmt.Errorf("this node runs without a store on disk: %w", err))
 		d.storePath = ""
@@ -222,7 +229,7 @@ func (d *Dir) isNew() bool {
 // load opens the store and reads it. A store that cannot be read at all is set aside, provided that
 // there are peers to fetch the data from. That takes proof of damage: an error of the file system may pass,
 // and a new store would then lack keys for no reason.
-func (d *Dir) load(ctx context.Context, hasPeers bool) (*engine.CarriedState, error) {
+func (d *Dir) load(ctx context.Context) (*engine.CarriedState, error) {
 	d.mu.Lock()
 	defer d.unlock()
 	if err := d.finishRenameLocked(); err != nil {
@@ -230,7 +237,7 @@ func (d *Dir) load(ctx context.Context, hasPeers bool) (*engine.CarriedState, er
 	}
 	err := d.awaitStoreLocked(ctx)
 	if damage, is := errors.AsType[*disk.Damage](err); is {
-		return nil, d.replaceUnreadableLocked(damage, hasPeers)
+		return nil, d.replaceUnreadableLocked(damage)
 	}
 	if err != nil {
 		return nil, err
@@ -244,7 +251,7 @@ func (d *Dir) load(ctx context.Context, hasPeers bool) (*engine.CarriedState, er
 	case errors.Is(err, engine.ErrLaterFormat), errors.Is(err, kv.ErrMemoryFull):
 		return nil, err
 	case err != nil:
-		return nil, d.replaceUnreadableLocked(err, hasPeers)
+		return nil, d.replaceUnreadableLocked(err)
 	}
 	// A partly readable store is rebuilt as soon as the engine runs. If there is no room for a
 	// rebuild, it stays in use. That rewrites the damaged partitions in one batch, so their values must all be in memory.
@@ -252,10 +259,13 @@ func (d *Dir) load(ctx context.Context, hasPeers bool) (*engine.CarriedState, er
 	staysInUse := lost == nil || d.checkRoomLocked() != nil && d.scratch.Load().Bytes() == 0
 	d.isUpToDate = d.acceptsWritesLocked() && staysInUse
 	d.loss.err = lost
-	if lost != nil && hasPeers {
-		return state, d.markIncomplete()
+	if lost == nil {
+		return state, nil
 	}
-	return state, nil
+	if err := d.markIncomplete(); err != nil || !staysInUse {
+		return state, err
+	}
+	return state, d.recordLossInPlaceLocked()
 }
 
 // awaitStoreLocked opens the store, waiting up to lockTimeout for another process to release it.
@@ -282,8 +292,8 @@ func (d *Dir) awaitStoreLocked(ctx context.Context) error {
 
 // replaceUnreadableLocked sets an unreadable store aside and creates an empty one. Without peers it
 // fails instead, since the node would silently come up without its data.
-func (d *Dir) replaceUnreadableLocked(damage error, hasPeers bool) error {
-	if !hasPeers {
+func (d *Dir) replaceUnreadableLocked(damage error) error {
+	if !d.hasPeers {
 		return fmt.Errorf("%w; no other member is known that may have the data: move %s away to start without it, and restore a backup if you have one", damage, d.storePath)
 	}
 	if err := d.markIncomplete(); err != nil {

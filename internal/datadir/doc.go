@@ -8,6 +8,7 @@
 //	store.whole/    a complete replacement that has not been renamed to store yet
 //	store.aside-N/  a damaged store, kept for the operator; see loss.go for its file LOST
 //	store.incomplete  keeps the node from serving alone; see incomplete.go
+//	node.name       the default of the node's name
 //	members.json    the addresses of the known members
 //	clock.json      the last known time, and the jumps of the clock (package steady)
 //	content/        the chunks of content tables (package chunkstore)
@@ -17,7 +18,7 @@
 //	dropped/        writes that a drop on another node has discarded (package dropped)
 //	scratch/        the values that have left memory, until the process ends (package scratch)
 //	cache/          compiled handlers (package plugins)
-//	consistent/     the strong tables (package strong/member), which this package does not touch
+//	consistent/     the strong tables (package strong/member); see strong.go for its file DAMAGED
 //
 // # When the disk fails
 //

@@ -72,3 +72,10 @@ func (d *Dir) SkipBackoff() {
 	defer d.mu.Unlock()
 	d.backoff = 0
 }
+
+// MissWrite acts as if the store had refused a write, but leaves it readable.
+func (d *Dir) MissWrite() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.isUpToDate = false
+}

@@ -10,10 +10,10 @@ import (
 	"github.com/google/renameio/v2/maybe"
 )
 
-// A member that could not read all of its store must not serve alone. Its clients would take the unreadable
+// A node that could not read all of its store must not serve alone. Its clients would take the unreadable
 // keys for deleted, and its devices would remove them from their copies. So it writes incompleteFile, and
 // waits for a member with data while that exists. The file outlives a restart, after which the rebuilt store
-// looks healthy. The operator removes it if no such member is left.
+// looks healthy. The operator removes it if there is no such member.
 const incompleteFile = "store.incomplete"
 
 func (d *Dir) incompletePath() string { return filepath.Join(d.cfg.Path, incompleteFile) }
@@ -70,6 +70,10 @@ func (d *Dir) maybeEndWaitLocked() {
 }
 
 func (d *Dir) incompleteAdvice() string {
+	if !d.hasPeers {
+		return "some of the data could not be read, and no other member has it, so the node is not ready: " +
+			"start it with an empty data directory and restore a backup, or remove " + d.incompletePath() + " to serve without what is lost"
+	}
 	return "some of the data could not be read, so the node is not ready until it reaches a member that has data: " +
 		"start the other members, or remove " + d.incompletePath() + " to serve without what is lost"
 }

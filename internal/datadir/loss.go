@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/kvnode/kvnode/engine"
 )
@@ -19,6 +21,9 @@ import (
 // keys may be lost permanently. Only the operator can decide when that no longer matters. The node
 // therefore reports it, across restarts, until the folder is removed.
 const lossFile = "LOST"
+
+// lostHistory begins a lossFile if all current values were readable.
+const lostHistory = "the history and the trash could not be read, and are lost"
 
 // loss tracks the data that could not be read when the node started. Dir.mu guards err and the paths.
 type loss struct {
@@ -66,9 +71,37 @@ func (l *loss) record(aside string) error {
 	return nil
 }
 
+// recordLossInPlaceLocked records the loss of a store that is repaired in place, and then looks healthy to the next
+// process. Nothing is set aside, so the lossFile gets a folder of its own.
+func (d *Dir) recordLossInPlaceLocked() error {
+	current, _, _ := d.paths()
+	folder := current + ".aside-0"
+	if err := os.MkdirAll(folder, 0o700); err != nil {
+		return fmt.Errorf("record what may be lost: %w", err)
+	}
+	return d.loss.record(folder)
+}
+
+// recordLostHistory writes a lossFile into the store that is about to be replaced, and has it kept as a damaged one.
+func (d *Dir) recordLostHistory(cause error) error {
+	d.mu.Lock()
+	defer d.unlock()
+	d.damage = cmp.Or(d.damage, cause)
+	err := os.WriteFile(filepath.Join(d.storePath, lossFile), fmt.Appendf(nil, "%s: %v\n", lostHistory, cause), 0o600)
+	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier attempt has moved the store away
+		return nil
+	}
+	d.abortRebuildLocked()
+	d.backOffLocked()
+	return fmt.Errorf("record the loss of the history: %w", err)
+}
+
 // NoteEvent watches the engine's events for how the node becomes ready: alone, or with the data of
-// other members. It takes no lock, so the engine never waits for the disk here.
+// other members. It also notes damage in the strong tables. It takes no lock, so the engine never waits for the disk here.
 func (d *Dir) NoteEvent(e engine.Event) {
+	if e.Kind == engine.EventAlarm {
+		d.noteAlarm(e.Err)
+	}
 	if e.Kind == engine.EventReady {
 		isAlone := slices.ContainsFunc(e.Attrs, func(a slog.Attr) bool { return a.Equal(slog.String("how", "alone")) })
 		hasDonor := slices.ContainsFunc(e.Attrs, func(a slog.Attr) bool { return a.Key == "how" && strings.HasPrefix(a.Value.String(), "repaired from ") })
@@ -88,7 +121,7 @@ func (d *Dir) reportSetAsideLocked(moved string, damage error) {
 	if err := d.loss.record(moved); err != nil {
 		d.alarmLocked(err)
 	}
-	d.alarmLocked(fmt.Errorf("the readable data is written to a new store, and the rest is fetched from other members; the damaged store is in %s: %w", moved, damage))
+	d.alarmLocked(fmt.Errorf("the readable data is written to a new store, and the rest is fetched from other members if there are any; the damaged store is in %s: %w", moved, damage))
 }
 
 // Problems describes what is wrong with the disk, and what may have been lost. It is empty if all
@@ -115,17 +148,43 @@ func (d *Dir) Problems() string {
 	default:
 		all = append(all, "the node serves without its disk until the store has been rebuilt")
 	}
+	if isDamaged := d.isUpToDate && d.current != nil && d.current.damage != nil; isDamaged {
+		all = append(all, "the store is damaged, and is written again once the disk has room for a second one")
+	}
+	if began := d.writingSince.Load(); began != nil && time.Since(*began) > maxWriteTime {
+		all = append(all, fmt.Sprintf("a write has been waiting for %s: check the disk", time.Since(*began).Round(time.Second)))
+	}
+	return strings.Join(slices.Concat(all, d.lossesLocked(), d.strongProblems()), "; ")
+}
+
+// describeLoss is the part of Problems that is about lost data.
+func (d *Dir) describeLoss() string {
+	d.mu.Lock()
+	defer d.unlock()
+	d.maybeEndWaitLocked()
+	if d.IsIncomplete() {
+		return d.incompleteAdvice()
+	}
+	d.loss.clearIfRecovered()
+	return strings.Join(d.lossesLocked(), "; ")
+}
+
+func (d *Dir) lossesLocked() (all []string) {
 	if d.loss.err != nil && d.loss.file == "" {
 		all = append(all, "some of the data could not be read: "+d.loss.err.Error())
 	}
 	dirs, _ := d.storesWithLoss() // an unreadable disk is reported elsewhere
 	for _, dir := range dirs {
-		all = append(all, "some of the data could not be read when the node started alone, and may be lost: restore a backup with --merge if you have one, then remove "+dir)
+		advice := "some of the data could not be read when the node started alone, and may be lost: restore a backup with --merge if you have one, then remove "
+		if text, _ := os.ReadFile(filepath.Join(dir, lossFile)); strings.HasPrefix(string(text), lostHistory) {
+			advice = lostHistory + ": restore a backup into an empty data directory, or accept that by removing "
+		}
+		all = append(all, advice+dir)
 	}
 	if d.keepsChunks() {
 		all = append(all, d.keepAdvice())
 	}
-	return strings.Join(all, "; ")
+	return all
 }
 
 // HasLostKeys reports whether Problems says that data may be lost, another process has the store,

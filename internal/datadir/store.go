@@ -62,6 +62,9 @@ func (s *store) report(n disk.Notice) {
 
 // Write implements engine.Disk. It first sets dropped writes aside, because the batch may remove their table.
 func (s *store) Write(changes []engine.DiskChange) error {
+	if s.dir.writingSince.CompareAndSwap(nil, new(time.Now())) {
+		defer s.dir.writingSince.Store(nil)
+	}
 	if err := s.dir.dropped.Flush(); err != nil {
 		s.dir.writeFailed(s)
 		return err
@@ -154,6 +157,12 @@ func (r *faultRecorder) Scan(from, until []byte, yield func(key, value []byte) b
 
 // Install implements engine.Spare.
 func (s *store) Install() error { return s.dir.finishRebuild(s) }
+
+// Loss tells the engine why it must not make a backup. It concerns the directory, so it outlives this store.
+func (s *store) Loss() string { return s.dir.describeLoss() }
+
+// NoteLostHistory tells a replacement that it lacks the histories.
+func (s *store) NoteLostHistory(cause error) error { return s.dir.recordLostHistory(cause) }
 
 // Space tells the engine how full the disk was at the last measurement.
 func (s *store) Space() (isLow, isExhausted bool) { return s.dir.space() }

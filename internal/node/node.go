@@ -29,6 +29,7 @@ import (
 	"github.com/kvnode/kvnode/internal/steady"
 	"github.com/kvnode/kvnode/internal/util/forgetdelay"
 	"github.com/kvnode/kvnode/internal/util/logqueue"
+	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/internal/util/sharddelay"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -148,6 +149,7 @@ func (n *Node) Start(ctx context.Context) error {
 		return err
 	}
 	n.setCurrent(first)
+	n.dir.SaveName()
 	n.warnOfExposure(first)
 	n.stopSpaces = n.startSpaces()
 	n.http.Serve()
@@ -206,6 +208,9 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 			return err
 		}
 		err = i.contentLink.AwaitReady(ctx)
+		if hasGivenUp := err != nil && ctx.Err() != nil; hasGivenUp && n.dir.IsIncomplete() {
+			return reword.As("node not ready: some of its stored data is damaged: see 'kvnode cluster health'", err)
+		}
 		if err == nil || ctx.Err() != nil || !errors.Is(err, engine.ErrNotReady) && !errors.Is(err, engine.ErrClosed) {
 			return err
 		}

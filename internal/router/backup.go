@@ -19,6 +19,9 @@ import (
 // the eventual tables, and each other kind appends a section.
 func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
 	e, err := r.host.AwaitEngine(ctx)
+	if err == nil {
+		err = private.Of(e).CheckNoLoss()
+	}
 	if err != nil {
 		return err
 	}
@@ -29,6 +32,9 @@ func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 
 // WriteIncrement is like Backup, for an increment of a continuous backup. It does not close the writer.
 func (r *Router) WriteIncrement(ctx context.Context, e *engine.Engine, to *increment.Writer) error {
+	if err := private.Of(e).CheckNoLoss(); err != nil {
+		return err
+	}
 	return r.withSnapshots(ctx, nil, func(section engine.BackupSection, snapshots []Snapshot) error {
 		if err := private.Of(e).BeginIncrement(ctx, to, section); err != nil || to.IsForOtherCluster() {
 			return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/datadir"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -198,6 +199,9 @@ func readConfiguration(c *cli.Context) (configuration, error) {
 	}
 	if config.isReplica() {
 		return config, config.explain(config.validateReplica())
+	}
+	if len(given["name"]) == 0 {
+		config.Name = cmp.Or(datadir.NodeName(config.DataDir), config.Name)
 	}
 	config.ForgetAll = len(given[forgetAfter]) > 0
 	config.FixLateBytes = len(given[lateBytes]) > 0

@@ -58,7 +58,7 @@ type negated struct{ isOff *bool }
 // settings returns the settings that write to o.
 func (o *nodeOptions) settings() []setting {
 	return append([]setting{
-		{"name", "Name", &o.Name, "`NAME` of this node, unique in the cluster"},
+		{"name", "Name", &o.Name, "`NAME` of this node, unique in the cluster; if omitted, a node keeps the name that is stored in --data"},
 		{"http", "HTTP", &o.HTTP, "`HOST:PORT` of the HTTP API, or '-' to disable it; port 0 picks a free port"},
 		{"resp", "RESP", &o.RESP, "`HOST:PORT` at which to serve Redis clients; off by default"},
 		{"resp-advertise", "RESPAdvertise", &o.RESPAdvertise, "`HOST:PORT` to announce to Redis Sentinel clients instead of --resp, such as a published port or a certificate's name"},

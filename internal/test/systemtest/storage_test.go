@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -283,7 +284,14 @@ func TestDataLossOfAStandaloneNodeIsReportedUntilTheOperatorClearsIt(t *testing.
 	closeNode(t, n)
 	damageOneBlock(t, dir)
 
-	n = open(t, onDisk(t, "a", dir))
+	n = must(kvnode.Open(t.Context(), onDisk(t, "a", dir)))
+	brief, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	require.ErrorContains(t, n.AwaitReady(brief), "damaged", "it must not serve the lost keys as absent")
+	marker := filepath.Join(dir, "store.incomplete")
+	require.ErrorContains(t, n.Backup(testContext(t), io.Discard), marker)
+	require.NoError(t, os.Remove(marker))
+	require.NoError(t, n.AwaitReady(testContext(t)))
 	info, err := n.Table(testContext(t), "t")
 	require.NoError(t, err)
 	require.Positive(t, info.Keys)
@@ -295,7 +303,9 @@ func TestDataLossOfAStandaloneNodeIsReportedUntilTheOperatorClearsIt(t *testing.
 	closeNode(t, n)
 	n = open(t, onDisk(t, "a", dir))
 	require.Equal(t, onlyLoss, diskProblems(), "the next start knows it too")
+	require.ErrorContains(t, n.Backup(testContext(t), io.Discard), onlyLoss)
 	require.NoError(t, os.RemoveAll(aside))
+	require.NoError(t, n.Backup(testContext(t), io.Discard))
 	require.Empty(t, diskProblems())
 }
 
