@@ -103,8 +103,6 @@ func (e *Engine) writeIncrementHead(w *increment.Writer, head archive.Head) erro
 	sh := e.shared
 	marks := increment.MarksPosition{Actor: sh.cfg.Actor.Bytes(), Version: sh.store.marks.Version()}
 	w.Summary.Position.Marks = withOwnPosition(sh, w.Request.Since.Marks, marks)
-	_, restoredAt := Lineage(e)
-	w.Summary.RestoredAt = int64(restoredAt)
 	head.Lineage = e.archivedLineage()
 	return w.Begin(head)
 }

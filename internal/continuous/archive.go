@@ -59,7 +59,7 @@ func (s *State) entries(t *table) iter.Seq2[*archive.Entry, error] {
 		for r, err := range s.kept(t.entries) {
 			switch {
 			case err != nil, len(r.Entry.Versions) == 0:
-			case t.Kind != increment.Strong && s.erasures.appliesTo(t.Definition.Name, r.Entry.Key, r.Notes.Created):
+			case s.erasures.appliesToEntry(t.Definition.Name, r.Entry, r.Notes.Created):
 				s.NumErased++
 				r.Entry = &archive.Entry{Key: r.Entry.Key, Receipts: r.Entry.Receipts}
 			default:
@@ -109,7 +109,7 @@ func (s *State) writeHistory(to *archive.Writer, t *table) error {
 		oldestFirst = append(oldestFirst, some...)
 	}
 	return each(s.kept(oldestFirst), func(r increment.Record) error {
-		if s.erasures.appliesTo(t.Definition.Name, r.History.Key, r.History.Created) {
+		if s.erasures.appliesTo(t.Definition.Name, r.History.Key, r.History.Created, r.History.Accepted) {
 			return nil
 		}
 		var out archive.Record

@@ -8,7 +8,7 @@
 //
 // No file is ever changed. Creating an entry fails if its number is taken, so of two followers one wins, and the other
 // stands by. An entry also names its cluster, and the follower of another cluster is refused, unless that cluster was
-// restored from this one after the entry was written.
+// restored from the destination while this entry was its last.
 //
 // # Generations
 //

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 
@@ -19,6 +20,10 @@ type erasures struct {
 	// marks has the same by table and name. numChanges counts its changes by table.
 	marks      map[string]map[string]archive.ErasureMark
 	numChanges map[string]int
+
+	// earlier has the marks that the cluster had before the state's time. It may have lost them and got the values back, as by
+	// a start from a disk snapshot. They may also be of a table that was dropped, so they apply only to older writes.
+	earlier *erasure.Index
 
 	cluster  Node
 	position increment.Position
@@ -40,9 +45,15 @@ func (x *erasures) add(some *archive.Erasures) {
 	}
 }
 
-// appliesTo reports whether a value with a creation time is erased.
-func (x *erasures) appliesTo(table string, key []byte, created int64) bool {
-	return erasure.Time(created) < x.index.Lookup(table, string(key)).Latest
+// appliesTo reports whether a value is erased, given the times of its creation and of its writing.
+func (x *erasures) appliesTo(table string, key []byte, created, written int64) bool {
+	return erasure.Time(created) < x.index.Lookup(table, string(key)).Latest ||
+		written != 0 && erasure.Time(max(created, written)) < x.earlier.Lookup(table, string(key)).Latest
+}
+
+func (x *erasures) appliesToEntry(table string, e *archive.Entry, created int64) bool {
+	newest := e.Versions[len(e.Versions)-1].Stamp
+	return newest != 0 && x.appliesTo(table, e.Key, created, newest.Time().UnixMilli()) // a row of a strong table has no time
 }
 
 // refresh adds the marks that the cluster has gained since the last call. The answer has only its head and summary.
@@ -81,29 +92,46 @@ func (x *erasures) readLater(ctx context.Context, d Destination, chosen, last *e
 }
 
 func (x *erasures) readFiles(ctx context.Context, d Destination, chosen, last *entry) error {
+	numRead := 0
+	err := each(d.erasureFiles(ctx, func(number uint64) bool { return number > chosen.Number }), func(some archive.Erasures) error {
+		numRead++
+		x.add(&some)
+		return nil
+	})
+	if err == nil && numRead < last.NumErasureFiles-chosen.NumErasureFiles {
+		return &FileError{erasuresFolder, missing}
+	}
+	return err
+}
+
+// readEarlier skips a damaged file, since the state normally has the same marks.
+func (x *erasures) readEarlier(ctx context.Context, d Destination, chosen *entry) error {
+	var all erasures
+	for some, err := range d.erasureFiles(ctx, func(number uint64) bool { return number <= chosen.Number }) {
+		if err != nil && !isFileError(err) {
+			return err
+		}
+		all.add(&some)
+	}
+	x.earlier = &all.index
+	return nil
+}
+
+// erasureFiles yields the marks that were stored for some entries.
+func (d Destination) erasureFiles(ctx context.Context, isWanted func(number uint64) bool) iter.Seq2[archive.Erasures, error] {
 	var names []string
 	err := d.walk(ctx, erasuresFolder, func(file objects.Info) error {
-		if number, _ := numberIn(file.Name); number > chosen.Number {
+		if number, ok := numberIn(file.Name); ok && isWanted(number) {
 			names = append(names, file.Name)
 		}
 		return nil
 	})
 	if err != nil {
-		return err
+		return func(yield func(archive.Erasures, error) bool) { yield(archive.Erasures{}, err) }
 	}
-	if len(names) < last.NumErasureFiles-chosen.NumErasureFiles {
-		return &FileError{erasuresFolder, missing}
-	}
-	read := func(ctx context.Context, name string) (archive.Erasures, error) {
+	return prefetch(ctx, slices.Values(names), func(ctx context.Context, name string) (archive.Erasures, error) {
 		return readAs[archive.Erasures](ctx, d, name)
-	}
-	for some, err := range prefetch(ctx, slices.Values(names), read) {
-		if err != nil {
-			return err
-		}
-		x.add(&some)
-	}
-	return nil
+	})
 }
 
 // CheckErasures fails if the cluster has erased keys of the state's tables since WriteArchive began. A restore may have

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/kvnode/kvnode/internal/increment"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // standbyRounds is the number of intervals for which a follower pauses after another one has written an entry.
@@ -22,7 +23,10 @@ const standbyRounds = 3
 var (
 	// ErrOtherCluster means that the destination has the backup of another cluster.
 	ErrOtherCluster = errors.New("the destination has the backup of another cluster, and is left as it is: " +
-		"restore it into this cluster with 'kvnode restore DESTINATION', or follow into a new destination")
+		"follow into a new destination or, if this cluster is to get that data, run 'kvnode restore DESTINATION'")
+	// ErrWentBack means that the cluster has lost transactions that the destination has.
+	ErrWentBack = errors.New("the cluster is older than its backup, as after a start from a disk snapshot, so the backup is left as it is: " +
+		"run 'kvnode restore DESTINATION --replace', or keep the older data by restarting the follower with --full")
 	// ErrNoTables means that the cluster has lost all its tables.
 	ErrNoTables = errors.New("the cluster has no tables, so the backup is left as it is: restore it, or create a table")
 	// ErrStandby means that another follower is at work.
@@ -46,12 +50,14 @@ type Follower struct {
 	id  string
 
 	// end is valid if isLoaded is set. position is that of its entry, or a later one with the same data.
-	end          logEnd
-	isLoaded     bool
-	position     increment.Position
-	standbyUntil time.Time
-	onlyInFull   []string
-	maintenance  maintenance
+	end             logEnd
+	isLoaded        bool
+	position        increment.Position
+	hasGoneBack     bool
+	standbyUntil    time.Time
+	hasMetLostChunk bool
+	onlyInFull      []string
+	maintenance     maintenance
 
 	// The background task shares these.
 	used          usedChunks
@@ -162,6 +168,7 @@ func (d Destination) prepare(ctx context.Context, hadEntries bool) (logEnd, erro
 
 func (f *Follower) setEnd(end logEnd) {
 	f.end, f.isLoaded = end, true
+	f.hasGoneBack = false
 	switch {
 	case end.isIntact():
 		f.position = end.last.Summary.Position
@@ -176,13 +183,25 @@ func (f *Follower) setEnd(end logEnd) {
 // fetch returns the next increment, and reports whether it is a full backup.
 func (f *Follower) fetch(ctx context.Context) (_ *answer, isFull bool, _ error) {
 	a, err := ask(ctx, f.cfg.Node, increment.Changes, f.position)
-	if err != nil || f.end.last == nil || f.position.IsOf(a.head.Lineage.Origins) {
-		return a, !f.end.isIntact(), err
+	if err != nil || f.end.last == nil {
+		return a, true, err
+	}
+	last := f.end.last
+	isSame := f.position.IsOf(a.head.Lineage.Origins)
+	// New transactions soon make up for the lost versions, so this is remembered.
+	f.hasGoneBack = f.hasGoneBack || isSame && !last.isContinuedBy(a)
+	if isSame && !f.hasGoneBack {
+		return a, !f.end.isIntact(), nil
 	}
 	a.spool.close()
 	f.maintenance.stop()
-	if !f.end.last.isContinuedBy(a.head, a.summary) {
+	switch {
+	case last.wasRestoredInto(a):
+	case !isSame:
 		return nil, false, ErrOtherCluster
+	case !f.maintenance.isFullWanted:
+		f.position = a.summary.Position // so that the node does not send whole tables in every round
+		return nil, false, ErrWentBack
 	}
 	a, err = ask(ctx, f.cfg.Node, increment.Changes, increment.Position{Origins: a.head.Lineage.Origins})
 	return a, true, err
@@ -190,7 +209,8 @@ func (f *Follower) fetch(ctx context.Context) (_ *answer, isFull bool, _ error) 
 
 // append stores an increment, and creates its entry.
 func (f *Follower) append(ctx context.Context, a *answer, isFull bool) error {
-	changes, err := f.store(ctx, a, f.end.number+1, false)
+	changes, err := (&upload{follower: f, answer: a, skipsLost: f.hasMetLostChunk}).run(ctx, f.end.number+1)
+	f.hasMetLostChunk = errors.Is(err, kv.ErrContentLost)
 	if err != nil {
 		return err
 	}
@@ -223,6 +243,7 @@ func (f *Follower) nextEntry(a *answer, changes stream, isFull bool) *entry {
 		e.Generation = generation{Full: &full.stream, After: full.after, First: e.Number, Began: now, Earliest: now, Bytes: full.stream.Bytes}
 	}
 	e.Generation.Earliest = min(e.Generation.Earliest, now)
+	e.Generation.Latest = max(e.Generation.Latest, now)
 	e.Generation.Bytes += changes.Bytes
 	return e
 }

@@ -135,21 +135,22 @@ func TestAFullDestinationStillLosesItsOldBackups(t *testing.T) {
 }
 
 func TestAClockThatJumpsRemovesNothing(t *testing.T) {
-	for _, restarts := range []bool{false, true} {
+	for i, skew := range []time.Duration{365 * day, -365 * day, 365 * day, -365 * day} {
 		inBubble(t, func(w *world) {
 			f := w.follower()
 			w.edit(f, "a", "first")
 			first := time.Now().Add(-time.Second)
 			w.edit(f, "a", "second")
 			w.idle(f, day+2*time.Hour)
-			w.node.skew.Store(int64(365 * day))
-			if restarts {
+			w.node.skew.Store(int64(skew))
+			if restarts := i >= 2; restarts {
 				f = w.follower()
 			}
 			w.sleep(time.Hour)
 			for i := range 5 {
 				w.edit(f, "a", fmt.Sprint(i))
 			}
+			w.idle(f, 5*time.Hour)
 			w.node.skew.Store(0)
 			w.edit(f, "a", "last")
 			w.idle(f, 3*time.Hour)
@@ -166,6 +167,7 @@ func TestOnlyARestoredClusterContinuesTheBackupOfAnother(t *testing.T) {
 		ctx, f := w.t.Context(), w.follower()
 		w.edit(f, "a", "1")
 		rehearsed := time.Now()
+		must(w.restore(rehearsed))
 		w.sleep(time.Second)
 		w.edit(f, "a", "2")
 		before := w.store.numCreated("")
@@ -174,14 +176,44 @@ func TestOnlyARestoredClusterContinuesTheBackupOfAnother(t *testing.T) {
 		require.ErrorIs(w.t, f.Round(ctx), continuous.ErrNoTables)
 		w.node.isEmpty, w.node.lineage.Origins = false, []uint64{3}
 		require.ErrorIs(w.t, f.Round(ctx), continuous.ErrOtherCluster)
-		w.node.lineage.Ancestors, w.node.restoredAt = []uint64{1}, rehearsed
+		w.node.lineage.Ancestors = w.restored.Lineage.Ancestors
 		require.ErrorIs(w.t, w.follower().Round(ctx), continuous.ErrOtherCluster)
 		require.Equal(w.t, before, w.store.numCreated(""))
 
-		w.node.restoredAt = time.Now()
+		must(w.restore(time.Time{}))
+		w.node.lineage.Ancestors = w.restored.Lineage.Ancestors
 		w.edit(f, "a", "3")
 		require.Equal(w.t, "3", must(w.restore(time.Time{}))["a"])
 		require.Equal(w.t, "1", must(w.restore(rehearsed))["a"])
+	})
+}
+
+func TestAClusterThatHasGoneBackNeedsItsOperator(t *testing.T) {
+	inBubble(t, func(w *world) {
+		f := w.follower()
+		w.edit(f, "a", "1")
+		w.edit(f, "b", "2")
+		w.node.changed = w.node.changed[:1]
+		delete(w.node.values, "b")
+		for range 3 {
+			require.ErrorIs(w.t, f.Round(w.t.Context()), continuous.ErrWentBack)
+			w.node.set("a", "3")
+		}
+		require.Equal(w.t, map[string]string{"a": "1", "b": "2"}, must(w.restore(time.Time{})))
+		w.cfg.StartsWithFull = true
+		w.idle(w.follower(), 2*time.Hour)
+		require.Equal(w.t, w.node.snapshot(), must(w.restore(time.Time{})))
+	})
+}
+
+func TestALostValueDoesNotStopTheBackupOfOthers(t *testing.T) {
+	inBubble(t, func(w *world) {
+		f := w.follower()
+		w.node.set("a", "lost")
+		require.ErrorIs(w.t, f.Round(w.t.Context()), kv.ErrContentLost)
+		w.edit(f, "b", "1")
+		w.edit(f, "a", "")
+		require.Equal(w.t, w.node.snapshot(), must(w.restore(time.Time{})))
 	})
 }
 

@@ -1,7 +1,6 @@
 package continuous
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,19 +46,26 @@ type generation struct {
 	Full  *stream `cbor:"1,keyasint,omitempty"`
 	After uint64  `cbor:"2,keyasint"`
 	First uint64  `cbor:"3,keyasint"`
-	// Began is the time of First, and Earliest the lowest of any entry. They differ if a clock has gone back.
+	// Began is the time of First, and Earliest and Latest bound those of all entries. A wrong clock leaves those out of order.
 	Began    int64 `cbor:"4,keyasint"`
 	Earliest int64 `cbor:"5,keyasint"`
+	Latest   int64 `cbor:"7,keyasint"`
 	// Bytes includes the chunks that were uploaded for it.
 	Bytes int64 `cbor:"6,keyasint"`
 }
 
-// isContinuedBy reports whether a cluster has this entry's data or later ones. A cluster that was restored for a rehearsal
-// does not, once the original has written another entry.
-func (e *entry) isContinuedBy(head *archive.Head, s *increment.Summary) bool {
-	own := e.Summary.Position
-	isSuccessor := own.IsOf(head.Lineage.Ancestors) && s.RestoredAt >= e.Head.Made
-	return own.IsOf(head.Lineage.Origins) || isSuccessor
+// token is added to the ancestors of a cluster that is restored while this entry is the last.
+func (e *entry) token() uint64 { return increment.Hash(e.Changes.ID) }
+
+// wasRestoredInto is false for a cluster that was restored from a file, or for a rehearsal before this entry was written.
+func (e *entry) wasRestoredInto(cluster *answer) bool {
+	return slices.Contains(cluster.head.Lineage.Ancestors, e.token())
+}
+
+// isContinuedBy reports whether a cluster knows all that this entry does.
+func (e *entry) isContinuedBy(cluster *answer) bool {
+	own, theirs := e.Summary.Position, cluster.summary.Position
+	return own.IsOf(theirs.Origins) && !theirs.IsBefore(own) || e.wasRestoredInto(cluster)
 }
 
 func entryFolder(number uint64) string {
@@ -165,26 +171,36 @@ func (d Destination) generations(ctx context.Context, last *entry) (all []*entry
 	return all, err
 }
 
-// entryAt returns the last intact entry that is not after a time.
-func (d Destination) entryAt(ctx context.Context, last *entry, at time.Time) (*entry, error) {
+// entryAt returns the intact entry with the latest time up to at. That need not be the last such entry: one that was
+// written while the clock was a year behind would then hide all before it.
+func (d Destination) entryAt(ctx context.Context, last *entry, at time.Time) (best *entry, _ error) {
 	all, err := d.generations(ctx, last)
-	if err != nil {
-		return nil, err
-	}
-	i := slices.IndexFunc(all, func(e *entry) bool { return e.Generation.Earliest <= at.UnixMilli() })
-	if i < 0 {
-		return nil, errors.New("the backup does not go back that far: its oldest state is of " + FormatTime(time.UnixMilli(all[len(all)-1].Generation.Earliest)))
-	}
-	var skipped error
-	for e, err := range d.entriesDown(ctx, all[i].Number, all[i].Generation.First) {
-		switch {
-		case isFileError(err):
-			skipped = err
-		case err != nil, e.Head.Made <= at.UnixMilli():
-			return e, err
+	for _, end := range all {
+		g := end.Generation
+		if mayHaveBetter := g.Earliest <= at.UnixMilli() && (best == nil || g.Latest > best.Head.Made); mayHaveBetter && err == nil {
+			best, err = d.bestEntryIn(ctx, end, at, best)
 		}
 	}
-	return nil, cmp.Or(skipped, kv.ErrBadBackup)
+	if best == nil && err == nil {
+		err = errors.New("the backup has no intact state of that time: its oldest state is of " + FormatTime(time.UnixMilli(all[len(all)-1].Generation.Began)))
+	}
+	return best, err
+}
+
+func (d Destination) bestEntryIn(ctx context.Context, end *entry, at time.Time, best *entry) (*entry, error) {
+	for e, err := range d.entriesDown(ctx, end.Number, end.Generation.First) {
+		switch {
+		case isFileError(err):
+			// The caller prints the time of the state that it gets instead.
+		case err != nil:
+			return nil, err
+		case best != nil && e.Generation.Latest <= best.Head.Made:
+			return best, nil
+		case e.Head.Made <= at.UnixMilli() && (best == nil || e.Head.Made > best.Head.Made):
+			best = e
+		}
+	}
+	return best, nil
 }
 
 // FormatTime returns the time of a state so that it selects that state.

@@ -7,12 +7,17 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/increment"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
 	// maxPrunePause is the time between two removals of a generation. The cluster's clock must have run without a jump for
-	// that long. So a jump removes nothing, and a clock that stays wrong removes only one generation in that time.
+	// that long, so a shorter jump removes nothing.
 	maxPrunePause = time.Hour
+	// A generation that seems long overdue means downtime, or a clock that stays wrong. It waits for doubtfulPauses pauses.
+	doubtfulPauses = 8
+	// toleratedFullDelay is how long full backups may fail before the backup counts as behind.
+	toleratedFullDelay = time.Hour
 	// maxClockSkew is the largest change of the cluster's clock against this process's that does not count as a jump.
 	maxClockSkew = 10 * time.Minute
 	// retryRounds is the number of intervals after which a failed task is tried again.
@@ -27,8 +32,8 @@ type maintenance struct {
 	// done is nil unless a task runs. It gets a function that records the task's result.
 	done   chan func() error
 	cancel context.CancelFunc
-	// failure is the error of the latest task, until another has succeeded.
-	failure error
+	// failure is the error of the latest task, until another has succeeded. fullFailure is the same for full backups.
+	failure, fullFailure error
 
 	isFullWanted bool
 	// full is a full backup that no entry names yet.
@@ -36,6 +41,7 @@ type maintenance struct {
 	// oldest is the oldest generation to keep. The files of those before sweptUntil have been removed.
 	oldest     generation
 	sweptUntil uint64
+	numDoubts  int
 
 	nextFull, nextSweep, nextPrune time.Time
 	// clusterTime is that of the latest increment, and seenAt this process's time then.
@@ -87,7 +93,7 @@ func (m *maintenance) start(ctx context.Context, task func(context.Context) (rec
 
 // startIfDue must be called between rounds. isCurrent says that the last one has succeeded.
 func (m *maintenance) startIfDue(ctx context.Context, clusterTime time.Time, isCurrent bool) {
-	now, pause := time.Now(), min(maxPrunePause, m.follower.cfg.FullEvery/2)
+	now, pause := time.Now(), min(maxPrunePause, m.follower.cfg.FullEvery/(2*doubtfulPauses))
 	if m.seenAt.IsZero() || (clusterTime.Sub(m.clusterTime)-now.Sub(m.seenAt)).Abs() > maxClockSkew {
 		m.nextPrune = now.Add(pause)
 	}
@@ -115,23 +121,38 @@ func (m *maintenance) isFullDue() bool {
 	return m.isFullWanted || mayHaveChanged && isOld
 }
 
+// overdue returns for how long a full backup has been due, if it keeps failing.
+func (m *maintenance) overdue() time.Duration {
+	if m.fullFailure == nil {
+		return 0
+	}
+	late := m.clusterTime.Sub(time.UnixMilli(m.follower.end.last.Generation.Began)) - m.follower.cfg.FullEvery
+	if late < toleratedFullDelay {
+		return 0
+	}
+	return late
+}
+
 func (m *maintenance) startFull(ctx context.Context) {
 	f := m.follower
 	after, position := f.end.number, f.position
+	u := &upload{follower: f, isBeside: true, skipsLost: errors.Is(m.fullFailure, kv.ErrContentLost)}
 	m.start(ctx, func(ctx context.Context) func() error {
-		stored, err := f.storeFull(ctx, after, position)
+		stored, err := f.storeFull(ctx, u, after, position)
 		return func() error {
 			if err != nil {
 				m.nextFull = m.retryTime()
-				return fmt.Errorf("take a full backup: %w", err)
+				m.fullFailure = fmt.Errorf("take a full backup: %w", err)
+				return m.fullFailure
 			}
+			m.fullFailure = nil
 			m.full = &fullBackup{stored, after}
 			return nil
 		}
 	})
 }
 
-func (f *Follower) storeFull(ctx context.Context, after uint64, position increment.Position) (stream, error) {
+func (f *Follower) storeFull(ctx context.Context, u *upload, after uint64, position increment.Position) (stream, error) {
 	a, err := ask(ctx, f.cfg.Node, increment.Full, increment.Position{Origins: position.Origins})
 	if err != nil {
 		return stream{}, err
@@ -143,7 +164,8 @@ func (f *Follower) storeFull(ctx context.Context, after uint64, position increme
 			return stream{}, errors.New("table " + name + " was replaced just as it began")
 		}
 	}
-	return f.store(ctx, a, after+1, true)
+	u.answer = a
+	return u.run(ctx, after+1)
 }
 
 func (m *maintenance) startChoosingOldest(ctx context.Context) {
@@ -155,10 +177,25 @@ func (m *maintenance) startChoosingOldest(ctx context.Context) {
 			if err != nil {
 				return fmt.Errorf("look for old backups: %w", err)
 			}
-			m.oldest = oldestToKeep(all, now, cfg.Keep)
+			m.chooseOldest(all, now)
 			return nil
 		}
 	})
+}
+
+// chooseOldest gives up at most one of the generations, which are listed as by Destination.generations.
+func (m *maintenance) chooseOldest(all []*entry, now time.Time) {
+	cfg := m.follower.cfg
+	m.oldest = all[len(all)-1].Generation
+	switch overdue := timeSinceOldestEnded(all, now) - cfg.Keep; {
+	case overdue < 0:
+		m.numDoubts = 0
+	case overdue > max(cfg.FullEvery, maxPrunePause) && m.numDoubts+1 < doubtfulPauses:
+		m.numDoubts++
+	default:
+		m.numDoubts = 0
+		m.oldest = all[len(all)-2].Generation
+	}
 }
 
 func (m *maintenance) startSweep(ctx context.Context) {

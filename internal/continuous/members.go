@@ -30,7 +30,7 @@ func (s *State) chooseMembers(ctx context.Context, into Cluster, cluster *answer
 	for _, name := range slices.Compact(names) {
 		hasRows := slices.ContainsFunc(existing, func(t kv.TableInfo) bool { return t.Name == name && t.Keys > 0 })
 		switch {
-		case s.selection.Prefix != "", hasRows && last.isContinuedBy(cluster.head, cluster.summary):
+		case s.selection.Prefix != "", hasRows && last.isContinuedBy(cluster):
 			s.KeptMembers = append(s.KeptMembers, name)
 		case !s.selection.At.IsZero():
 			s.LatestMembers = append(s.LatestMembers, name)

@@ -15,21 +15,17 @@ import (
 	"github.com/kvnode/kvnode/internal/continuous/objects"
 )
 
-// oldestToKeep gives up at most one of the generations, which are listed as by Destination.generations.
-func oldestToKeep(all []*entry, now time.Time, keep time.Duration) generation {
-	// A generation that began while the clock was a year ahead must not keep its predecessor for that year. A later one then
-	// shows that it is old enough.
-	hasOldSuccessor := false
+// timeSinceOldestEnded returns the age of the oldest generation's successor, or 0 if it has none. If that began while the
+// clock was a year ahead or behind, the next one counts instead.
+func timeSinceOldestEnded(all []*entry, now time.Time) time.Duration {
+	oldest := time.UnixMilli(all[len(all)-1].Generation.Began)
 	for _, e := range slices.Backward(all[:len(all)-1]) {
-		if age := now.Sub(time.UnixMilli(e.Generation.Began)); age >= 0 {
-			hasOldSuccessor = age >= keep
-			break
+		began := time.UnixMilli(e.Generation.Began)
+		if isInOrder := !began.Before(oldest) || oldest.After(now); isInOrder && !began.After(now) {
+			return now.Sub(began)
 		}
 	}
-	if hasOldSuccessor {
-		return all[len(all)-2].Generation
-	}
-	return all[len(all)-1].Generation
+	return 0
 }
 
 // sweep removes the files that no generation from oldest on needs. It can be repeated after a failure.

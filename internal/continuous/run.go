@@ -81,7 +81,7 @@ type runner struct {
 
 func (r *runner) note(began time.Time, err error) {
 	f, previous := r.follower, r.status.Load()
-	next := &status{current: began, problem: cmp.Or(err, f.maintenance.failure)}
+	next := &status{current: began.Add(-f.maintenance.overdue()), problem: cmp.Or(err, f.maintenance.fullFailure, f.maintenance.failure)}
 	if err != nil {
 		next.current = r.lastCurrent()
 	}

@@ -101,6 +101,9 @@ func (s *State) read(ctx context.Context, into Cluster) error {
 	if err != nil {
 		return err
 	}
+	if !s.head.IsPartial {
+		s.head.Lineage.Ancestors = slices.Insert(s.head.Lineage.Ancestors, 0, end.last.token())
+	}
 	if err := s.chooseMembers(ctx, into, cluster, chosen, end.last); err != nil {
 		return err
 	}
@@ -110,6 +113,9 @@ func (s *State) read(ctx context.Context, into Cluster) error {
 		return err
 	}
 	if err := s.readLatestMembers(ctx, chosen, end); err != nil {
+		return err
+	}
+	if err := s.erasures.readEarlier(ctx, s.from, chosen); err != nil {
 		return err
 	}
 	return s.erasures.readLater(ctx, s.from, chosen, end.last)

@@ -68,6 +68,9 @@ type upload struct {
 	answer   *answer
 	// isBeside is set for a full backup beside the increments, which have its marks too.
 	isBeside bool
+	// skipsLost keeps one value that the cluster has lost from stopping the backup of all others. It is set only for a
+	// second attempt, because the value may merely have been replaced since the answer.
+	skipsLost bool
 
 	out        stream
 	table      string
@@ -75,10 +78,10 @@ type upload struct {
 	chunkBytes atomic.Int64
 }
 
-// store uploads an answer for the entry with a number, or a later one.
-func (f *Follower) store(ctx context.Context, a *answer, number uint64, isBeside bool) (stream, error) {
+// run uploads the answer for the entry with a number, or a later one.
+func (u *upload) run(ctx context.Context, number uint64) (stream, error) {
 	const idLength = 16
-	u := upload{follower: f, to: f.cfg.Destination, answer: a, isBeside: isBeside}
+	u.to = u.follower.cfg.Destination
 	u.out.ID = fmt.Sprintf("%09d-%s", number, strings.ToLower(rand.Text()[:idLength]))
 	err := u.storeChunksAndMarks(ctx)
 	if err == nil {
@@ -87,7 +90,7 @@ func (f *Follower) store(ctx context.Context, a *answer, number uint64, isBeside
 	if err != nil {
 		u.to.discard(ctx, &u.out)
 	}
-	u.out.Bytes = a.spool.size + u.chunkBytes.Load()
+	u.out.Bytes = u.answer.spool.size + u.chunkBytes.Load()
 	return u.out, err
 }
 
@@ -145,7 +148,10 @@ func (u *upload) startChunks(ctx context.Context, transfers *errgroup.Group, r i
 		u.unlisted = append(u.unlisted, id)
 		transfers.Go(func() error {
 			_, err, _ := u.follower.chunkUploads.Do(id.String(), func() (any, error) { return nil, u.storeChunk(ctx, c, chunkName(id)) })
-			if err != nil {
+			switch {
+			case u.skipsLost && errors.Is(err, kv.ErrContentLost):
+				u.follower.cfg.Log.Warn("the cluster has lost a value that the backup lacks: put or delete its key", "table", table, "key", string(r.Entry.Key))
+			case err != nil:
 				return fmt.Errorf("key %.64q of table %s: %w", r.Entry.Key, table, err)
 			}
 			return nil

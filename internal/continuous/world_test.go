@@ -45,6 +45,8 @@ type world struct {
 	node  *node
 	store *store
 	cfg   continuous.Config
+	// restored is the head of the last restore.
+	restored *archive.Head
 }
 
 func inBubble(t *testing.T, play func(*world)) {
@@ -101,6 +103,7 @@ func (w *world) restore(at time.Time) (map[string]string, error) {
 	values, chunks := map[string]string{}, map[ref.Hash]string{}
 	for r, err := range archive.Read(&backup) {
 		require.NoError(w.t, err)
+		w.restored = cmp.Or(r.Head, w.restored)
 		if r.Chunk != nil {
 			chunks[ref.Sum(r.Chunk.Data)] = string(r.Chunk.Data)
 		}
@@ -114,10 +117,9 @@ func (w *world) restore(at time.Time) (map[string]string, error) {
 
 // node has one content table, each of whose values is one chunk.
 type node struct {
-	lineage    archive.Lineage
-	restoredAt time.Time
-	isEmpty    bool
-	skew       atomic.Int64
+	lineage archive.Lineage
+	isEmpty bool
+	skew    atomic.Int64
 
 	mu      sync.Mutex
 	values  map[string]string
@@ -145,11 +147,14 @@ func (n *node) Backup(ctx context.Context, to io.Writer, _ ...kv.BackupOption) e
 	defer n.mu.Unlock()
 	r, _ := increment.RequestIn(ctx)
 	if r.Operation == increment.Chunk {
+		if n.chunks[r.Chunk.Hash] == "lost" {
+			return kv.ErrContentLost
+		}
 		_, err := io.WriteString(to, n.chunks[r.Chunk.Hash])
 		return err
 	}
 	w := increment.NewWriter(to, r)
-	w.Summary.RestoredAt, w.Summary.Position.StrongVersion = n.restoredAt.UnixMilli(), uint64(len(n.changed))
+	w.Summary.Position.StrongVersion = uint64(len(n.changed))
 	err := w.Begin(archive.Head{Made: time.Now().Add(time.Duration(n.skew.Load())).UnixMilli(), Lineage: &n.lineage})
 	if n.isEmpty || r.Operation == increment.Erasures || w.IsForOtherCluster() {
 		return cmp.Or(err, w.Close())
@@ -158,7 +163,7 @@ func (n *node) Backup(ctx context.Context, to io.Writer, _ ...kv.BackupOption) e
 	table := increment.Table{Definition: archive.Table{Name: "photos", Options: kv.TableOptions{Copies: 1}}, Kind: increment.Content, ID: "1", IsWhole: !isKnown}
 	err = cmp.Or(err, w.BeginTable(table, increment.TablePosition{}))
 	entries := map[string]*archive.Entry{}
-	for _, key := range n.changed[r.Since.StrongVersion:] {
+	for _, key := range n.changed[min(int(r.Since.StrongVersion), len(n.changed)):] {
 		entries[key] = nil
 		if value := n.values[key]; value != "" {
 			hash := ref.Sum([]byte(value))

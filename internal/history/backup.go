@@ -122,8 +122,12 @@ func (x *Export) writeKey(key string, choose func(*keyHistory) []placedEntry) er
 	erased := x.LatestErasure(key)
 	k := x.Store.newBatch().open(x.Table, key)
 	write := func(part savedPart, created int64) {
+		h := &archived.History{Key: []byte(key), Created: max(created, erased), Edits: k.b.codec.Encode(part)}
+		if len(part.Edits) > 0 {
+			h.Accepted = part.Edits[0].Accepted.Time().UnixMilli()
+		}
 		if k.b.err == nil {
-			k.b.fail(x.Write(&archived.History{Key: []byte(key), Created: max(created, erased), Edits: k.b.codec.Encode(part)}))
+			k.b.fail(x.Write(h))
 		}
 	}
 	entries := slices.DeleteFunc(choose(k), func(e placedEntry) bool {

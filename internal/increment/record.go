@@ -95,8 +95,6 @@ type Summary struct {
 	OnlyInFull []string `cbor:"4,keyasint,omitempty"`
 	// MemberTables names the tables with the members of spaces.
 	MemberTables []string `cbor:"5,keyasint,omitempty"`
-	// RestoredAt is when all tables of a backup were last restored into the cluster, in Unix milliseconds, or 0.
-	RestoredAt int64 `cbor:"6,keyasint,omitempty"`
 }
 
 // Read yields the records of an increment, which is complete only if they end without an error.

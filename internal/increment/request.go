@@ -64,9 +64,11 @@ type Position struct {
 	Origins []uint64                 `cbor:"1,keyasint,omitempty"`
 	Tables  map[string]TablePosition `cbor:"2,keyasint,omitempty"`
 	// Plugins and Definitions are hashes of all plugins and of the definitions of all tables.
-	Plugins       uint64 `cbor:"3,keyasint,omitempty"`
-	Definitions   uint64 `cbor:"4,keyasint,omitempty"`
+	Plugins     uint64 `cbor:"3,keyasint,omitempty"`
+	Definitions uint64 `cbor:"4,keyasint,omitempty"`
+	// StrongOrigin identifies the Raft group that has StrongVersion.
 	StrongVersion uint64 `cbor:"5,keyasint,omitempty"`
+	StrongOrigin  uint64 `cbor:"7,keyasint,omitempty"`
 	// Marks is by member, since each counts the marks in the order in which it has learned of them.
 	Marks map[string]MarksPosition `cbor:"6,keyasint,omitempty"`
 }
@@ -74,6 +76,11 @@ type Position struct {
 // IsOf reports whether the position is from a cluster with one of these origins.
 func (p Position) IsOf(origins []uint64) bool {
 	return slices.ContainsFunc(origins, func(o uint64) bool { return o != 0 && slices.Contains(p.Origins, o) })
+}
+
+// IsBefore reports whether a cluster at this position has lost transactions that it had at another.
+func (p Position) IsBefore(earlier Position) bool {
+	return p.StrongOrigin == earlier.StrongOrigin && p.StrongVersion < earlier.StrongVersion
 }
 
 // TablePosition says what a follower has of one table. A strong table needs only the ID.

@@ -27,6 +27,7 @@ func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption)
 	case increment.Changes, increment.Full:
 		err = n.Router.WriteIncrement(ctx, e, to)
 	case increment.Erasures:
+		n.addStrongPosition(ctx, to)
 		err = private.Of(e).WriteErasures(ctx, to)
 	default:
 		err = fmt.Errorf("%w: operation %d of a continuous backup: upgrade the node", kv.ErrUnsupported, r.Operation)
@@ -38,4 +39,17 @@ func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption)
 		to.Summary.MemberTables = append(to.Summary.MemberTables, s.Table)
 	}
 	return to.Close()
+}
+
+// addStrongPosition tells a restore, in its first request, whether the cluster's members of spaces are newer than the
+// backup's. Other tables can be restored without a majority, so a failure only leaves the position out.
+func (n *Node) addStrongPosition(ctx context.Context, to *increment.Writer) {
+	if len(to.Request.Since.Origins) > 0 {
+		return
+	}
+	noTables := []string{""}
+	if snapshot, _ := n.Strong.Backup(ctx, noTables); snapshot != nil {
+		defer snapshot.Close()
+		_ = snapshot.WriteIncrement(ctx, to) // it has nothing to read or write
+	}
 }

@@ -37,7 +37,7 @@ func (p privateBackup) WriteIncrement(ctx context.Context, to *increment.Writer)
 	if err != nil {
 		return err
 	}
-	to.Summary.Position.StrongVersion = uint64(b.view.Version())
+	to.Summary.Position.StrongOrigin, to.Summary.Position.StrongVersion = b.view.Origin(), uint64(b.view.Version())
 	for _, t := range b.tables {
 		about := increment.Table{Definition: *t.archived(), Kind: increment.Strong}
 		about.ID = fmt.Sprintf("%d/%d/%d/%d", about.Kind, b.view.Origin(), t.rows(), t.shardsID)

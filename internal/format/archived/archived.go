@@ -14,6 +14,8 @@ type History struct {
 	Key []byte `cbor:"1,keyasint"`
 	// Created is as in Notes, for the value that was edited.
 	Created int64 `cbor:"2,keyasint,omitempty"`
+	// Accepted is when a node accepted the first of the edits, in Unix milliseconds, or 0 if the part has none.
+	Accepted int64 `cbor:"4,keyasint,omitempty"`
 	// Edits is encoded by package history.
 	Edits []byte `cbor:"3,keyasint"`
 }

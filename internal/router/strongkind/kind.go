@@ -219,9 +219,11 @@ func (k *Kind) Backup(ctx context.Context, named []string) (router.Snapshot, err
 		return nil, err
 	}
 	b, err := m.Backup(ctx, named)
-	switch {
+	switch _, isContinuous := increment.RequestIn(ctx); {
 	case errors.Is(err, kv.ErrNoTable): // the groups have not been bootstrapped
 		return nil, nil
+	case err != nil && isContinuous:
+		return nil, fmt.Errorf("strong tables: %w", err)
 	case err != nil:
 		return nil, fmt.Errorf("strong tables (name only the other tables, or back up this node's replica with --read local): %w", err)
 	}

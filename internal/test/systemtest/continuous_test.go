@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -35,13 +36,17 @@ func newFollowed(t *testing.T) followed {
 	return followed{continuous.Destination{Store: objects.Folder(t.TempDir())}, t}
 }
 
-// save makes one round with a new follower, and returns a time that selects its state.
-func (b followed) save(from continuous.Node) time.Time {
+func (b followed) round(from continuous.Node) error {
 	f := continuous.NewFollower(continuous.Config{
 		Destination: b.Destination, Node: from, Interval: time.Second, FullEvery: time.Hour, Keep: time.Hour, Log: slog.New(slog.DiscardHandler),
 	})
 	defer f.Close()
-	require.NoError(b.t, f.Round(testContext(b.t)))
+	return f.Round(testContext(b.t))
+}
+
+// save makes one round with a new follower, and returns a time that selects its state.
+func (b followed) save(from continuous.Node) time.Time {
+	require.NoError(b.t, b.round(from))
 	at := time.Now()
 	await(b.t, func() bool { return time.Since(at) > time.Millisecond })
 	return at
@@ -233,4 +238,46 @@ func TestAnEarlierStateLacksWhatWasErasedAndRemovedSince(t *testing.T) {
 
 	b.save(replacement)
 	check(b.restore(time.Time{}, open(t, app.config("c"))), 2, "again", "late")
+}
+
+func TestAStartFromADiskSnapshotBringsBackNoErasedKeyOrMember(t *testing.T) {
+	t.Parallel()
+	ctx, app, b := testContext(t), newSharingApp(t, ""), newFollowed(t)
+	cfg, snapshot := app.config("a"), app.config("a")
+	n := open(t, cfg)
+	app.createTables(n)
+	space := app.share(n, "ben", "writer")
+	must(n.Put(ctx, "stock", oneKey("erased", "1")))
+	closeNode(t, n)
+	require.NoError(t, os.CopyFS(snapshot.DataDir, os.DirFS(cfg.DataDir)))
+	n = open(t, cfg)
+	must(n.Erase(ctx, "stock", []string{"erased"}))
+	require.NoError(t, app.as("anna", n).Spaces().Remove(ctx, space.ID, "app:ben"))
+	b.save(n)
+	closeNode(t, n)
+
+	n = open(t, snapshot)
+	require.ErrorIs(t, b.round(n), continuous.ErrWentBack)
+	b.restore(time.Time{}, n)
+	b.save(n)
+	require.ErrorIs(t, errOf(n.Get(ctx, "stock", "erased")), kv.ErrNotFound)
+	require.Len(t, must(app.as("anna", n).Spaces().Members(ctx, space.ID)), 1)
+}
+
+func TestAnErasureThatTheClusterHasForgottenAppliesOnlyToOlderValues(t *testing.T) {
+	t.Parallel()
+	ctx, n, b := testContext(t), open(t, local(t, "a")), newFollowed(t)
+	must(n.CreateTable(ctx, "stock", kv.TableOptions{}))
+	must(n.Put(ctx, "stock", oneKey("erased", "1")))
+	var file bytes.Buffer
+	require.NoError(t, n.Backup(ctx, &file))
+	require.NoError(t, n.EraseTable(ctx, "stock"))
+	b.save(n)
+	require.NoError(t, n.DropTable(ctx, "stock"))
+	must(n.Restore(ctx, bytes.NewReader(file.Bytes())))
+	must(n.Put(ctx, "stock", oneKey("new", "2")))
+	b.save(n)
+	restored := b.restore(time.Time{}, open(t, local(t, "b")))
+	require.ErrorIs(t, errOf(restored.Get(ctx, "stock", "erased")), kv.ErrNotFound)
+	must(restored.Get(ctx, "stock", "new"))
 }
