@@ -14,6 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/datadir"
+	"github.com/kvnode/kvnode/internal/test/nodetest"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -104,6 +105,7 @@ func TestLostHistoryStopsBackupsUntilTheOperatorAcceptsIt(t *testing.T) {
 	n = openAlone(t, dir)
 	require.Contains(t, statusOf(t, n).Disc, "the history and the trash")
 	require.ErrorContains(t, n.Backup(t.Context(), io.Discard), "store.aside-1")
+	require.ErrorContains(t, nodetest.Router(n).WriteIncrement(t.Context(), nodetest.Engine(n), nil), "store.aside-1")
 	require.NoError(t, os.RemoveAll(filepath.Join(dir, "store.aside-1")))
 	require.NoError(t, n.Backup(t.Context(), io.Discard))
 }

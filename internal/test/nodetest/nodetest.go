@@ -16,6 +16,7 @@ import (
 	"github.com/kvnode/kvnode/internal/functions/runner"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/node"
+	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
 )
@@ -31,6 +32,9 @@ func FakeStrongFreeBytes(n *kvnode.Node, bytes uint64) {
 	free := reflect.ValueOf(Strong(n).Running()).Elem().FieldByName("network").Elem().FieldByName("space").FieldByName("free")
 	(*atomic.Pointer[func() uint64])(free.Addr().UnsafePointer()).Store(new(func() uint64 { return bytes }))
 }
+
+// Router returns the node's router.
+func Router(n *kvnode.Node) *router.Router { return parts(n).Router }
 
 // Content returns the node's content tables.
 func Content(n *kvnode.Node) *contentkind.Kind { return parts(n).Content }
