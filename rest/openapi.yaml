@@ -2075,7 +2075,7 @@ paths:
     post:
       operationId: joinSpace
       summary: Accept an invitation
-      description: Someone who is already a member keeps the role, and uses nothing up.
+      description: It raises a member's role, unless an owner has changed that since the invitation was made. Otherwise a member keeps the role, and uses nothing up.
       parameters:
         - {$ref: "#/components/parameters/idempotencyKey"}
       requestBody:

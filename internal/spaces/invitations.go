@@ -131,7 +131,8 @@ func (c Caller) Revoke(ctx context.Context, id, invitation string) error {
 	})
 }
 
-// Join makes the caller a member. For one who already is, it changes nothing, and works even if the invitation is used up.
+// Join makes the caller a member. It raises the role of one who already is, if the invitation is open to that user.
+// Otherwise it changes nothing for a member, and works even if the invitation is used up.
 func (c Caller) Join(ctx context.Context, code, memberName string) (Space, error) {
 	if c.isAdmin() {
 		return Space{}, fmt.Errorf("%w: only an end user can join a space: add one with 'kvnode space grant'", ErrBadRequest)
@@ -146,19 +147,27 @@ func (c Caller) Join(ctx context.Context, code, memberName string) (Space, error
 			return Space{}, ErrNoInvitation
 		}
 		s.id = found.Space
-		s.role = s.member(c.User).Role
-		if s.role != "" {
-			return s.describe(), t.countChange()
+		if err := s.accept(found.Invitation, memberName); err != nil {
+			return Space{}, err
 		}
-		i, isOpen := s.invitation(found.Invitation)
-		if !isOpen || s.hasLeftSince(i) {
-			return Space{}, ErrNoInvitation
-		}
-		i.Uses--
-		s.putInvitation(i)
-		s.role = i.Role
-		return s.describe(), cmp.Or(t.countChange(), s.setMember(c.User, memberRow{Role: i.Role, Name: c.memberName(memberName)}))
+		return s.describe(), nil
 	})
+}
+
+func (s *openSpace) accept(invitation, memberName string) error {
+	old := s.member(s.User)
+	s.role = old.Role
+	i, isOpen := s.invitation(invitation)
+	switch raises := isOpen && !s.isClosedToCaller(i) && i.Role.rank() > old.Role.rank(); {
+	case !raises && old.Role == "":
+		return ErrNoInvitation
+	case !raises:
+		return s.countChange()
+	}
+	i.Uses--
+	s.putInvitation(i)
+	s.role = i.Role
+	return cmp.Or(s.countChange(), s.setMember(s.User, memberRow{Role: i.Role, Name: s.memberName(cmp.Or(memberName, old.Name))}))
 }
 
 func (t *txn) isOpen(row invitationRow) bool {
@@ -203,8 +212,8 @@ func (s *openSpace) departed() []string {
 	return row.Users
 }
 
-// noteDeparture closes the open invitations to the caller, who could otherwise avoid a removal by leaving, and return later.
-func (s *openSpace) noteDeparture() {
+// closeInvitationsTo keeps a user from accepting the invitations that are open now.
+func (s *openSpace) closeInvitationsTo(user string) {
 	departed := s.departed()
 	// An invitation that seems to have expired counts too, since this node's clock may be ahead.
 	stored := scan[invitationRow](s.txn, kv.Query{Prefix: invitationKey(s.id, "")})
@@ -213,11 +222,11 @@ func (s *openSpace) noteDeparture() {
 		s.endInvitations()
 		return
 	}
-	s.put(departureRows+s.id, departureRow{Users: append(departed, hashOf(s.User))})
+	s.put(departureRows+s.id, departureRow{Users: append(departed, hashOf(user))})
 }
 
-// hasLeftSince reports whether the caller has left the space since an invitation was made.
-func (s *openSpace) hasLeftSince(i invitationRow) bool {
+// isClosedToCaller reports whether the caller has left the space, or an owner has promoted them, since an invitation was made.
+func (s *openSpace) isClosedToCaller(i invitationRow) bool {
 	departed := s.departed()
 	return slices.Contains(departed[min(i.NumDeparted, len(departed)):], hashOf(s.User))
 }

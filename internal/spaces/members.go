@@ -143,18 +143,26 @@ func (s *openSpace) setMember(user string, next memberRow) error {
 	default:
 		s.put(memberKey(s.id, user), next)
 	}
-	switch isLeaving := added < 0 && user == s.User; {
-	case isLeaving && old.Role != Owner:
-		s.noteDeparture()
-	case next.Role.rank() < old.Role.rank():
-		s.endInvitations() // the user may know their codes
-	case added > 0:
-		s.useReadmission(user)
-	}
+	s.updateInvitations(user, old, next)
 	if next.Role != old.Role {
 		s.noteChange(next.Role.rank() < old.Role.rank())
 	}
 	return nil
+}
+
+// updateInvitations follows a change of a member.
+func (s *openSpace) updateInvitations(user string, old, next memberRow) {
+	isSetByOther := next.Role != old.Role && user != s.User
+	switch isLeaving := next.Role == "" && user == s.User; {
+	case isLeaving && old.Role != Owner:
+		s.closeInvitationsTo(user) // who could otherwise avoid a removal by leaving, and return later
+	case next.Role.rank() < old.Role.rank():
+		s.endInvitations() // the user may know their codes
+	case old.Role == "":
+		s.useReadmission(user)
+	case isSetByOther && len(s.invitations()) > 0:
+		s.closeInvitationsTo(user) // an earlier link must not override the role that an owner has chosen
+	}
 }
 
 // touchUser gives a user's memberships a new version, and returns their number.

@@ -84,7 +84,7 @@ type invitationRow struct {
 	NumDeparted int `json:"departed,omitempty"`
 }
 
-// departureRow has the hashes of the users who have left a space while invitations were open, in order. It is deleted
+// departureRow has the hashes of the users who have left a space, or were promoted, while invitations were open, in order. It is deleted
 // only together with all invitations.
 type departureRow struct {
 	Users []string `json:"users"`

@@ -171,7 +171,7 @@ export class Spaces {
   }
 
   /**
-   * Accepts an invitation. Someone who is a member already keeps their role.
+   * Accepts an invitation. It can raise a member's role, and never lowers it.
    * @param {string} code
    * @param {{memberName?: string} & Abortable} [options]
    */

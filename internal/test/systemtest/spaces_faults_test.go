@@ -69,7 +69,7 @@ func TestRightsInASpaceCanBeTakenAwayOnAFullDisk(t *testing.T) {
 type spaceModel struct {
 	roles       map[string]string
 	invitations map[string]rest.Invitation
-	// departed has the codes that were open when a subject left.
+	// departed has the codes that were open when a subject left or was promoted.
 	departed map[string][]string
 }
 
@@ -87,9 +87,10 @@ type spaceChange struct {
 func (m spaceModel) apply(c spaceChange) error {
 	own := m.roles[c.caller]
 	isLeaving := c.verb == "set" && c.role == "" && c.target == c.caller
-	switch invitation, isOpen := m.invitations[c.code]; {
-	case c.verb == "join" && own != "":
-	case c.verb == "join" && !isOpen, c.verb == "join" && slices.Contains(m.departed[c.caller], c.code):
+	invitation, isOpen := m.invitations[c.code]
+	switch raises := isOpen && !slices.Contains(m.departed[c.caller], c.code) && rankOf(string(invitation.Role)) > rankOf(own); {
+	case c.verb == "join" && !raises && own != "":
+	case c.verb == "join" && !raises:
 		return rest.ErrNoInvitation
 	case c.verb == "join":
 		m.roles[c.caller] = string(invitation.Role)
@@ -116,7 +117,7 @@ func (m spaceModel) set(c spaceChange) error {
 		return rest.ErrNoSpaceMember
 	case c.role != "owner" && slices.Equal(m.owners(), []string{c.target}):
 		return rest.ErrLastOwner
-	case m.roles[c.caller] != "owner" && len(m.invitations) > 0:
+	case m.roles[c.caller] != "owner" && len(m.invitations) > 0, rankOf(c.role) > rankOf(old) && len(m.invitations) > 0:
 		m.departed[c.target] = slices.Collect(maps.Keys(m.invitations))
 	case removesDeparted, rankOf(c.role) < rankOf(old):
 		clear(m.invitations)

@@ -237,6 +237,31 @@ func TestLeavingASpaceClosesItsInvitationsOnlyToThatUser(t *testing.T) {
 	require.ErrorIs(t, join("ben2", link), rest.ErrNoInvitation, "leaving first does not weaken a removal")
 }
 
+func TestALinkRaisesARoleInASpaceAndNeverLowersIt(t *testing.T) {
+	t.Parallel()
+	ctx, app, n := openSharing(t, "")
+	anna, ben, roles := app.as("anna", n).Spaces(), app.as("ben", n), []rest.SpaceRole{"reader", "writer", "owner"}
+	for had, role := range roles {
+		for offered := range roles {
+			space := app.share(n, "ben", string(role))
+			must(ben.Spaces().SetMember(ctx, space.ID, "me", rest.SpaceMemberChange{Name: "Benny"}))
+			code, want := must(anna.Invite(ctx, space.ID, rest.InvitationOptions{Role: roles[offered]})).Code, roles[max(had, offered)]
+			require.Equal(t, want, must(ben.Spaces().Join(ctx, code, "")).Role)
+			require.Equal(t, "Benny", must(anna.Members(ctx, space.ID))[1].Name)
+			require.Equal(t, offered > had, len(must(anna.Invitations(ctx, space.ID))) == 0, "only a higher role uses the link up")
+			require.Equal(t, want != "reader", errOf(ben.Put(ctx, "stock", oneKey(space.Prefix+"k", "1"))) == nil)
+		}
+	}
+	for _, before := range []string{"reader", "owner"} {
+		space := app.share(n, "ben", before)
+		invite := func() string { return must(anna.Invite(ctx, space.ID, rest.InvitationOptions{Role: "owner"})).Code }
+		earlier := invite()
+		must(anna.SetMember(ctx, space.ID, "app:ben", rest.SpaceMemberChange{Role: "writer"}))
+		require.EqualValues(t, "writer", must(ben.Spaces().Join(ctx, earlier, "")).Role)
+		require.EqualValues(t, "owner", must(ben.Spaces().Join(ctx, invite(), "")).Role)
+	}
+}
+
 func TestLimitsOfSpacesRefuseOneRequest(t *testing.T) {
 	t.Parallel()
 	ctx, app, n := openSharing(t, "spaces: 2, memberships: 3, space_members: 2, space_invitations: 1, shares_per_day: 6, ")

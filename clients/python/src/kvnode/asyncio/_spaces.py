@@ -90,7 +90,7 @@ class Spaces:
         await self._change("DELETE", space_id, "invitations", invitation_id)
 
     async def join(self, code: str, *, member_name: str | None = None) -> Space:
-        """Accept an invitation. Someone who is a member already keeps their role."""
+        """Accept an invitation. It can raise a member's role, and never lowers it."""
         return decode_space(await self._change("POST", "join", code=code, member_name=member_name))
 
     async def _get(self, *segments: str, **query: object) -> Any:
