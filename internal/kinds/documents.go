@@ -36,11 +36,18 @@ func WithPreset(o kv.TableOptions) kv.TableOptions {
 // Schemas returns the feature level of the options Schema and Documents.
 func Schemas() Requirement { return Requirement{14, "--schema or --documents"} }
 
-// hasNewPatterns reports whether a schema has a pattern that version 0.2.0 cannot compile.
-func hasNewPatterns(schema string) bool {
+// patternRequirements returns the feature levels of the patterns in a schema that earlier versions cannot compile.
+func patternRequirements(schema string) (all []Requirement) {
 	var root any
 	_ = json.Unmarshal([]byte(schema), &root) // it continues after a number that is too large
-	return slices.ContainsFunc(appendPatterns(nil, root), ecma.IsBeyondRE2)
+	patterns := appendPatterns(nil, root)
+	if slices.ContainsFunc(patterns, ecma.IsBeyondRE2) {
+		all = append(all, Requirement{15, `a schema whose patterns are not RE2, as with lookaheads or \u`})
+	}
+	if slices.ContainsFunc(patterns, ecma.IsBeyondLevel15) {
+		all = append(all, Requirement{16, `a schema whose patterns name scripts such as \p{sc=Latn}`})
+	}
+	return all
 }
 
 // appendPatterns looks into every object, because $ref can make any of them a subschema.

@@ -130,10 +130,7 @@ func Requirements(o kv.TableOptions) []Requirement {
 			all = append(all, option.needs)
 		}
 	}
-	if hasNewPatterns(o.Schema) {
-		all = append(all, Requirement{15, `a schema whose patterns are not RE2, as with lookaheads or \u`})
-	}
-	return all
+	return append(all, patternRequirements(o.Schema)...)
 }
 
 // IsCache reports whether a table evicts keys, or is a Redis table with a time to live. The options must

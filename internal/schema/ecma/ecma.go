@@ -27,7 +27,16 @@ type Matcher interface{ MatchString(text string) bool }
 
 // Parse parses a pattern. An error names what is not supported.
 func Parse(text string) (*Pattern, error) {
-	translated, err := translate(text)
+	if pairedBrackets.MatchString(text) && !bracketClass.MatchString(text) {
+		if p, err := parse(text, dialect{hasEmptyClasses: true, hasAllScripts: true}); err == nil {
+			return p, nil
+		}
+	}
+	return parse(text, dialect{hasAllScripts: true})
+}
+
+func parse(text string, d dialect) (*Pattern, error) {
+	translated, err := translate(text, d)
 	if err != nil {
 		return nil, err
 	}
@@ -53,6 +62,15 @@ func explain(mistake *syntax.Error, text string) error {
 // IsBeyondRE2 reports whether a text is a valid pattern here, but not in RE2.
 func IsBeyondRE2(text string) bool {
 	if isRE2(text) {
+		return false
+	}
+	_, err := Parse(text)
+	return err == nil
+}
+
+// IsBeyondLevel15 reports whether a text is a valid pattern here, but not in version 0.3.0.
+func IsBeyondLevel15(text string) bool {
+	if _, err := parse(text, dialect{}); err == nil {
 		return false
 	}
 	_, err := Parse(text)

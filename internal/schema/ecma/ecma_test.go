@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"unicode"
 
 	"github.com/stretchr/testify/require"
 
@@ -37,7 +38,14 @@ func TestPatternsMatchAsInJavaScript(t *testing.T) {
 		{`(?<=\bab)c(?<!^...)`, " abc", "abc"},
 		{`a(?=b(?<!cab)$)`, "dab", "cab"},
 		{`^(?=(a*)*b)`, "aab", strings.Repeat("a", 10_000)},
+		{`^[^]*[.!?]$`, "Hello.", "Hello"},
+		{`^[^][a-z][^]$`, "]a\n", "A"},
+		{`^(?:[]|[ab])$`, "a", "|"},
+		{`^\[[^]+\][0-9]$`, "[a]1", "[a"},
+		{`^\p{sc=Latn}\P{Script=Grek}[\p{sc=Cyrl}\p{sc=Olck}]$`, "abᱚ", "aβᱚ"},
 		// Only RE2 has these.
+		{`^[][][^][]$`, "[a", "[]"},
+		{`^[^]([]$`, "a", "("},
 		{`(?is)\Aa.\z`, "A\n", "A"},
 		{`^[[:alpha:].][^]]\Q.\s\E\12$`, "ab.\\s\n", "a].\\s\n"},
 		{`^[\s-x]$`, "-", "a"},
@@ -48,12 +56,40 @@ func TestPatternsMatchAsInJavaScript(t *testing.T) {
 	}
 }
 
+func TestEveryScriptHasItsCharacters(t *testing.T) {
+	t.Parallel()
+	for name, table := range unicode.Scripts {
+		inside, outside := compile(t, `\p{sc=`+name+`}`), compile(t, `[\P{Script=`+name+`}]`)
+		var edges []rune
+		for _, r := range table.R16 {
+			edges = append(edges, rune(r.Lo), rune(r.Hi))
+		}
+		for _, r := range table.R32 {
+			edges = append(edges, rune(r.Lo), rune(r.Hi))
+		}
+		for _, edge := range edges {
+			for r := max(edge-1, 0); r <= edge+1; r++ {
+				require.Equal(t, unicode.Is(table, r), inside.MatchString(string(r)), "%s %U", name, r)
+				require.NotEqual(t, unicode.Is(table, r), outside.MatchString(string(r)), "%s %U", name, r)
+			}
+		}
+	}
+}
+
+func TestOnlyPatternsThatLevel15RefusesAreBeyondIt(t *testing.T) {
+	t.Parallel()
+	for pattern, want := range map[string]bool{`\p{sc=Latn}`: true, `\p{sc=Latin}`: false, `^[^]*[.!?]$`: false, `\p{sc=None}`: false} {
+		require.Equal(t, want, ecma.IsBeyondLevel15(pattern), pattern)
+	}
+}
+
 func TestErrorsNameWhatIsNotSupported(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ pattern, want, corrected string }{
 		{`([ab])\1`, "backreferences", `aa|bb`},
 		{`(?<x>a)\k<x>`, "backreferences", `aa`},
 		{`\p{Emoji}`, `property \p{Emoji}`, `[\u{1F600}-\u{1F64F}]`},
+		{`\p{scx=Latn}`, "a script", `\p{sc=Latn}`},
 		{`.{1,2000}`, "maxLength", `.+`},
 		{`(?=.`, "missing closing )", `(?=.)`},
 		{`\u12`, `\u`, `\u0012`},
@@ -65,12 +101,17 @@ func TestErrorsNameWhatIsNotSupported(t *testing.T) {
 }
 
 func FuzzPatternsOfRE2KeepTheirMeaning(f *testing.F) {
+	escapeOrClass := regexp.MustCompile(`(?s)\\.|\[(?:\\.|[^\]\\])*\]`)
 	f.Add(`(?i)^[^]\s[:digit:]-]+.\Q(?=\E(?P<n>\S)\b`, "ab(?=c")
 	f.Fuzz(func(t *testing.T, pattern, text string) {
 		_, _ = ecma.Parse(pattern) // it must not panic
 		old, err := regexp.Compile(pattern)
 		if err != nil || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
 			return
+		}
+		hasEmptyClass := strings.Contains(pattern, "[]") || strings.Contains(pattern, "[^]")
+		if hasEmptyClass && !strings.Contains(escapeOrClass.ReplaceAllString(pattern, ""), "]") {
+			return // it may be valid in JavaScript too, and then has that meaning
 		}
 		require.Equal(t, old.MatchString(text), compile(t, pattern).MatchString(text))
 	})

@@ -32,10 +32,23 @@ var (
 	controlEscape = regexp.MustCompile(`^\\c[A-Za-z]`)
 	propertyKind  = regexp.MustCompile(`^\\[pP]\{(?:Script|sc|General_Category|gc)=`)
 	backreference = regexp.MustCompile(`^\\(?:k<|[1-9])`)
+	scriptEscape  = regexp.MustCompile(`^\\[pP]\{(?:Script|sc)=\w+\}`)
+	// pairedBrackets matches a pattern that has no stray bracket if each class ends at its first ']', as in ECMA-262.
+	pairedBrackets = regexp.MustCompile(`^(?s)(?:\\.|\[(?:\\.|[^\]\\])*\]|[^\[\]\\])*$`)
+	// bracketClass is how RE2 begins a class with both brackets. In ECMA-262 it could never match.
+	bracketClass = regexp.MustCompile(`(?:^|[^\\])\[(?:\]\[|\^\]\[\])`)
 )
+
+// dialect has what has been added since version 0.3.0.
+type dialect struct {
+	// hasEmptyClasses lets [^] and [] be whole classes even where RE2 could read on, as in [^]*[.!?].
+	hasEmptyClasses bool
+	hasAllScripts   bool
+}
 
 // translator rewrites a pattern in the syntax of RE2. It copies what it does not know, for the parser to refuse.
 type translator struct {
+	dialect dialect
 	// rest is what has not been read yet, and taken is what takeMatch has read last.
 	rest, taken string
 	// isRE2 is set if the pattern is also valid in RE2.
@@ -45,8 +58,8 @@ type translator struct {
 	hasDotFlag bool
 }
 
-func translate(text string) (string, error) {
-	t := translator{rest: text, isRE2: isRE2(text)}
+func translate(text string, d dialect) (string, error) {
+	t := translator{dialect: d, rest: text, isRE2: isRE2(text)}
 	var out strings.Builder
 	for t.rest != "" {
 		switch {
@@ -97,6 +110,8 @@ func (t *translator) escape() string {
 		return literal(t.joinSurrogates(runeOf(t.taken)))
 	case t.takeMatch(controlEscape):
 		return literal(rune(t.taken[2] % 32))
+	case t.dialect.hasAllScripts && t.takeMatch(scriptEscape):
+		return t.script(t.taken)
 	case t.takeMatch(propertyKind):
 		return t.taken[:len(`\p{`)]
 	case t.takeMatch(quotation):
@@ -139,7 +154,8 @@ func (t *translator) openClass() string {
 	if t.take("]") {
 		// In ECMA-262 this ends an empty class, as in [^]. In RE2 and Python it is a literal, as in [^]].
 		beforeNextClass, _, _ := strings.Cut(t.rest, "[")
-		if !t.isRE2 && !strings.Contains(strings.ReplaceAll(beforeNextClass, `\]`, ""), "]") {
+		mayBeLiteral := t.isRE2 || strings.Contains(strings.ReplaceAll(beforeNextClass, `\]`, ""), "]")
+		if t.dialect.hasEmptyClasses || !mayBeLiteral {
 			return opposite + everything + "]"
 		}
 		opening += "]"
