@@ -2,6 +2,7 @@ package data
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,11 @@ type recordSheet struct {
 	at      map[string]int // the index of each column
 	// rows counts the records, and nameBytes the length of all names.
 	rows, nameBytes int
+	// keyColumn gets a column even beyond the limits.
+	keyColumn string
+	// firstOther is the quoted name of the first field that has no column. Such fields share a last column, as a JSON
+	// object, so that one user's record cannot stop the export of a table.
+	firstOther string
 }
 
 // sheetColumn is what the records so far have in one field.
@@ -60,9 +66,11 @@ func (s *recordSheet) close() {
 func (s *recordSheet) add(d document) error {
 	for i, name := range d.names {
 		if _, isKnown := s.at[name]; !isKnown {
-			if err := s.addColumn(name); err != nil {
-				return err
+			if !s.admitsColumn(name) {
+				s.firstOther = cmp.Or(s.firstOther, shell.Quoted(name))
+				continue
 			}
+			s.addColumn(name)
 		}
 		s.columns[s.at[name]].note(d.values[i])
 	}
@@ -73,16 +81,26 @@ func (s *recordSheet) add(d document) error {
 	return nil
 }
 
-func (s *recordSheet) addColumn(name string) error {
-	switch s.nameBytes += len(name); {
-	case !hasText(name) || !fitsCell(name):
-		return fmt.Errorf("a column cannot have the name of the field %s: use --output json", shell.Quoted(name))
-	case len(s.columns) == maxColumns || s.nameBytes > maxNameBytes:
-		return fmt.Errorf("the records have more than %d different fields, or more than %d KiB of names: use --output json", maxColumns, maxNameBytes>>10)
-	}
+func (s *recordSheet) admitsColumn(name string) bool {
+	hasRoom := len(s.columns) < maxColumns && s.nameBytes+len(name) <= maxNameBytes
+	return isColumnName(name) && (hasRoom || name == s.keyColumn)
+}
+
+func isColumnName(name string) bool { return hasText(name) && fitsCell(name) }
+
+func (s *recordSheet) addColumn(name string) {
+	s.nameBytes += len(name)
 	s.at[name] = len(s.columns)
 	s.columns = append(s.columns, sheetColumn{name: name})
-	return nil
+}
+
+// otherColumn returns an unused name for the column of the fields that have none of their own.
+func (s *recordSheet) otherColumn() string {
+	for name := "other_fields"; ; name = "_" + name {
+		if _, isUsed := s.at[name]; !isUsed {
+			return name
+		}
+	}
 }
 
 // fitsCell reports whether text has no control characters other than tabs and line ends.
@@ -142,6 +160,9 @@ func (s *recordSheet) write(ctx context.Context, to io.Writer, withBOM bool) err
 	for i, c := range s.columns {
 		cells[i] = csvfile.GuardFormula(c.name)
 	}
+	if s.firstOther != "" {
+		cells = append(cells, s.otherColumn())
+	}
 	records := bufio.NewReader(io.NewSectionReader(s.file, 0, math.MaxInt64))
 	for ctx.Err() == nil {
 		if _, err := out.WriteString(csvfile.Line(cells...)); err != nil {
@@ -162,13 +183,21 @@ func (s *recordSheet) write(ctx context.Context, to io.Writer, withBOM bool) err
 // fill sets the cells of a row. JSON needs no guard: only a number can start like a formula.
 func (s *recordSheet) fill(cells []string, d document) {
 	clear(cells)
+	var others document
 	for i, name := range d.names {
-		at := s.at[name]
+		at, hasColumn := s.at[name]
+		if !hasColumn {
+			others.add(name, d.values[i])
+			continue
+		}
 		if as := s.columns[at].typeAmong(s.rows); as == typeDefault || as == typeOptional {
 			text, _ := textOf(d.values[i]) // note has decoded it before
 			cells[at] = csvfile.GuardFormula(string(text))
 		} else {
 			cells[at] = shell.EscapeJSON(string(d.values[i]))
 		}
+	}
+	if len(others.names) > 0 {
+		cells[len(s.columns)] = shell.EscapeJSON(string(others.encode()))
 	}
 }

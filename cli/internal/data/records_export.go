@@ -63,13 +63,20 @@ func (sh *commands) printRecords(ctx context.Context, c *cli.Context, client *re
 		return 0, err
 	}
 	defer sheet.close()
-	if err := sh.scanRecords(ctx, client, table, q, x, sheet.add); err != nil || x.rows == 0 {
+	add := func(d document) error {
+		sheet.keyColumn = x.keyColumn
+		return sheet.add(d)
+	}
+	if err := sh.scanRecords(ctx, client, table, q, x, add); err != nil || x.rows == 0 {
 		return x.rows, err
 	}
 	if err := sheet.write(ctx, sh.Stdout, c.Bool("bom")); err != nil {
 		return x.rows, err
 	}
-	if flags := sheet.typeFlags(); flags != "" {
+	if sheet.firstOther != "" {
+		sh.Notef("the column %s has the fields whose names are blank, unprintable, too long or too many, starting with %s: "+
+			"to import the same values, export with --output json", sheet.otherColumn(), sheet.firstOther)
+	} else if flags := sheet.typeFlags(); flags != "" {
 		sh.Notef("CSV has only text: to import the same values, add %s", flags)
 	}
 	return x.rows, nil
@@ -169,7 +176,7 @@ func (x *recordExport) recordOf(e kv.Entry, value []byte) (document, error) {
 func chooseKeyColumn(d document, key string) string {
 	var equal []string
 	for i, name := range d.names {
-		if name != "" && isKey(d.values[i], key) {
+		if isColumnName(name) && isKey(d.values[i], key) {
 			equal = append(equal, name)
 		}
 	}

@@ -171,14 +171,28 @@ func membersOf(record string) map[string]string {
 	return members
 }
 
-func TestCSVHasABoundedNumberOfColumns(t *testing.T) {
+func TestFieldsWithoutAColumnShareTheLastOne(t *testing.T) {
 	t.Parallel()
-	sheet, err := newRecordSheet()
-	require.NoError(t, err)
-	defer sheet.close()
-	for i := 0; err == nil && i <= maxColumns; i++ {
-		err = sheet.add(parseDocument(fmt.Appendf(nil, `{"%d":1}`, i)))
+	var many strings.Builder
+	for i := range maxColumns {
+		fmt.Fprintf(&many, `"%d":1,`, i)
 	}
-	require.ErrorContains(t, err, "use --output json")
-	require.Len(t, sheet.columns, maxColumns)
+	for name, before := range map[string]string{
+		`a\u0001`: "", `\u001b[2J`: "", `\r`: "", `\u007f`: "", `\u202e`: "", "": "", " ": "",
+		strings.Repeat("n", maxNameBytes+1): "", "surplus": many.String(),
+	} {
+		sheet, err := newRecordSheet()
+		require.NoError(t, err)
+		sheet.keyColumn = "id"
+		require.NoError(t, sheet.add(parseDocument(fmt.Appendf(nil, `{%s"%s":7,"id":"a"}`, before, name))))
+		require.NoError(t, sheet.add(parseDocument([]byte(`{"id":"b"}`))))
+		var file bytes.Buffer
+		require.NoError(t, sheet.write(t.Context(), &file, false))
+		sheet.close()
+		require.True(t, fitsCell(file.String()))
+		got, err := readRecords(t, file.String(), map[string]columnType{"other_fields": typeJSON})
+		require.NoError(t, err)
+		require.JSONEq(t, `{"`+name+`":7}`, membersOf(got[0])["other_fields"])
+		require.NotContains(t, got[1], "other_fields")
+	}
 }
