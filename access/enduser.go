@@ -74,6 +74,8 @@ func verifyToken(ctx context.Context, users *userSet, text string) (*endUser, er
 	case errors.Is(err, issuer.ErrNoKeys):
 		// The token may be valid, and another node may have its key. A client would take 401 for a logout.
 		return nil, &noKeysError{issuer: p.Name, cause: err}
+	case errors.Is(err, issuer.ErrUnknownKey):
+		return nil, fmt.Errorf("%w: %w: try again in a minute, when it can fetch the keys of the issuer %s again", kv.ErrNotReady, err, p.Name)
 	case errors.Is(err, issuer.ErrBadSignature):
 		return nil, refuseToken(fmt.Errorf("%w: get a new one, or check the keys of the issuer %s in the users file", err, p.Name))
 	case err != nil:

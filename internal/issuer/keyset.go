@@ -153,6 +153,20 @@ func (s *KeySet) Has(id KeyID) bool {
 	return s != nil && slices.ContainsFunc(s.keys, func(k key) bool { return k.id == id })
 }
 
+// hasNameOf reports whether a token names a key of the set, even an unusable one.
+func (s *KeySet) hasNameOf(t *Token) bool {
+	name := t.signed.Signatures[0].Header.KeyID
+	if s == nil || name == "" {
+		return false
+	}
+	for _, k := range s.skipped {
+		if k.name == name {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.keys, func(k key) bool { return k.name == name })
+}
+
 // CheckNotEmpty returns an error if the set has no usable key. It returns nil for a set that has not been fetched.
 func (s *KeySet) CheckNotEmpty() error {
 	if s == nil || len(s.keys) > 0 {

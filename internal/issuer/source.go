@@ -30,6 +30,8 @@ const (
 var (
 	ErrBadSignature = errors.New("the token is not signed with a key of its issuer")
 	ErrNoKeys       = errors.New("the keys of the token's issuer cannot be fetched")
+	// ErrUnknownKey means that the token may be valid, but that it is too early to ask the provider again.
+	ErrUnknownKey = errors.New("the node does not know the token's key yet")
 )
 
 // Source keeps the current keys of one issuer. It keeps the last good set when a fetch fails, and stores it
@@ -47,8 +49,11 @@ type Source struct {
 	raw      []byte // what keys was parsed from
 	failure  error  // of the last fetch
 	isStored bool
-	// nextRefresh is when Refresh fetches again, and nextOnDemand when Verify may.
-	nextRefresh, nextOnDemand time.Time
+	// previous is the set before the last change, so it has the keys that were withdrawn.
+	previous *KeySet
+	// nextRefresh is when Refresh fetches again. The others are when Verify may, by whether it knows the name of the
+	// token's key. They are separate so that a wrong signature cannot delay a new key.
+	nextRefresh, nextForKnown, nextForUnknown time.Time
 }
 
 // Open returns the source of a checked location. It reads a file at once, and fails if that is invalid. Keys
@@ -95,9 +100,15 @@ func (s *Source) Verify(ctx context.Context, t *Token, now time.Time) (KeyID, er
 	if err := s.lock(ctx); err != nil {
 		return KeyID{}, err
 	}
-	if s.Keys() == tried && !now.Before(s.nextOnDemand) {
+	isKnown := s.Keys().hasNameOf(t) || s.previous.hasNameOf(t)
+	next := &s.nextForUnknown
+	if isKnown { // some providers give a new key the name of the old one
+		next = &s.nextForKnown
+	}
+	mayFetch := !s.IsRemote() || !now.Before(*next)
+	if s.Keys() == tried && mayFetch {
 		s.fetchLocked(context.WithoutCancel(ctx), now) // other logins are waiting for the result
-		s.nextOnDemand = now.Add(s.retryInterval())
+		*next = now.Add(s.retryInterval())
 	}
 	current, failure := s.Keys(), s.failure
 	s.unlock()
@@ -108,6 +119,10 @@ func (s *Source) Verify(ctx context.Context, t *Token, now time.Time) (KeyID, er
 	}
 	if failure != nil {
 		return KeyID{}, fmt.Errorf("%w: %w", ErrNoKeys, failure)
+	}
+	// A stranger has caused this minute's fetch with an invented key, and then the provider has rotated its keys.
+	if !mayFetch && !isKnown {
+		return KeyID{}, ErrUnknownKey
 	}
 	return KeyID{}, current.refusal(t)
 }
@@ -199,7 +214,7 @@ func (s *Source) set(raw []byte) error {
 	}
 	if err == nil {
 		s.raw, s.isStored = raw, false
-		s.keys.Store(keys)
+		s.previous = s.keys.Swap(keys)
 	}
 	return err
 }

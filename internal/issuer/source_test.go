@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/go-jose/go-jose/v4"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/internal/issuer"
@@ -65,7 +67,7 @@ func TestAnUnknownKeyIsFetchedAtMostOnceAMinute(t *testing.T) {
 	p.serve(keySet(t, first.Public(), second.Public()))
 	require.NoError(t, verify(t, source, sign(t, second, nil, ""), now))
 	require.Equal(t, 2, p.serve(keySet(t, second.Public(), third.Public())))
-	require.ErrorIs(t, verify(t, source, sign(t, third, nil, ""), now.Add(59*time.Second)), issuer.ErrBadSignature)
+	require.ErrorIs(t, verify(t, source, sign(t, third, nil, ""), now.Add(59*time.Second)), issuer.ErrUnknownKey)
 	require.NoError(t, verify(t, source, sign(t, third, nil, ""), now.Add(time.Minute)))
 	require.Equal(t, 3, p.serve(keySet(t, third.Public())))
 
@@ -73,6 +75,42 @@ func TestAnUnknownKeyIsFetchedAtMostOnceAMinute(t *testing.T) {
 	require.NoError(t, verify(t, source, sign(t, second, nil, ""), now.Add(time.Hour)))
 	source.Refresh(t.Context(), now.Add(time.Hour+time.Minute))
 	require.ErrorIs(t, verify(t, source, sign(t, second, nil, ""), now.Add(time.Hour+time.Minute)), issuer.ErrBadSignature)
+}
+
+func TestABadTokenDoesNotGetThoseOfANewKeyRefused(t *testing.T) {
+	t.Parallel()
+	withdrawn, old, next, now := ecKey(t), ecKey(t), ecKey(t), time.Now()
+	named := func(name string) jose.JSONWebKey {
+		key := ecKey(t)
+		key.KeyID = name
+		return key
+	}
+	for name, c := range map[string]struct {
+		key    jose.JSONWebKey
+		atOnce error
+	}{
+		"wrong signature": {key: named(old.KeyID)},
+		"wrong algorithm": {key: jose.JSONWebKey{Key: make([]byte, 32), Algorithm: "HS256", KeyID: old.KeyID}},
+		"withdrawn key":   {key: withdrawn},
+		"invented name":   {named("invented"), issuer.ErrUnknownKey},
+		"no name":         {named(""), issuer.ErrUnknownKey},
+	} {
+		p, file := newProvider(t, keySet(t, withdrawn.Public())), fileWith(t, keySet(t, old.Public()))
+		remote, local := open(t, p.location(), ""), open(t, issuer.Location{Issuer: "i", Keys: file}, "")
+		remote.Refresh(t.Context(), now.Add(-time.Hour))
+		p.serve(keySet(t, old.Public()))
+		remote.Refresh(t.Context(), now)
+		bad, good := sign(t, c.key, new(jose.SignerOptions).WithHeader("kid", c.key.KeyID), ""), sign(t, next, nil, "")
+		require.ErrorIs(t, verify(t, remote, bad, now), issuer.ErrBadSignature, name)
+		require.ErrorIs(t, verify(t, remote, bad, now), cmp.Or(c.atOnce, issuer.ErrBadSignature), name)
+		require.Equal(t, 3, p.serve(keySet(t, next.Public())), name)
+		require.ErrorIs(t, verify(t, remote, good, now), c.atOnce, name)
+		require.NoError(t, verify(t, remote, good, now.Add(time.Minute)), name)
+
+		require.ErrorIs(t, verify(t, local, bad, now), issuer.ErrBadSignature, name)
+		require.NoError(t, os.WriteFile(file, []byte(keySet(t, next.Public())), 0o600))
+		require.NoError(t, verify(t, local, good, now), name)
+	}
 }
 
 func TestAWithdrawnKeyEndsAsSoonAsAFetchIsMadeDue(t *testing.T) {

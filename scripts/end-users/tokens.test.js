@@ -32,7 +32,7 @@ test("nodes follow a rotation of keys, and keep them through an outage", async (
   provider.useKeys(secondKey, firstKey);
   const rotated = await provider.logIn("anna");
   for (const node of [a, b]) for (const token of [rotated, old]) assert.equal(await nameAt(node, token), "app:anna");
-  for (let i = 0; i < 5; i++) await assert.rejects(nameAt(b, unknown), { code: "unauthenticated" });
+  for (let i = 0; i < 5; i++) await assert.rejects(nameAt(b, unknown), { code: "not_ready" });
   assert.equal(provider.numFetches, 4, "an unknown key is fetched at most once a minute");
 
   const unseen = await provider.logIn("ben");
