@@ -5,6 +5,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { KvnodeProvider } from "kvnode/yjs";
+import { encodeAwarenessUpdate } from "y-protocols/awareness";
 import * as Y from "yjs";
 import { Browser, command, directory, Node, openNotes, until } from "./nodes.js";
 
@@ -169,4 +170,34 @@ test("a restore empties the history, and a lost entry enters it unless an owner 
   assert.deepEqual(store.status().lost.map((entry) => entry.key), [key]);
   await store.recover(store.status().lost[0]);
   assert.deepEqual([await usersOf(key), await usersOf(secret)], [[user], []]);
+});
+
+test("a reader cannot replace or remove the owner's awareness", LIMIT, async (t) => {
+  const { owner, member, key } = await share(t);
+  await owner.store.spaces.setRole(owner.space.id, member.user, "reader");
+  const enter = ({ store, space: { authorPrefix } }) => store.presence("here", key, { authorPrefix });
+  const openAwareness = () => {
+    const doc = new Y.Doc();
+    t.after(() => doc.destroy());
+    return new KvnodeProvider(doc, { table: owner.table, key, pointer: "/body", presence: enter(owner) }).awareness;
+  };
+  const anna = openAwareness(), witness = openAwareness(), id = anna.clientID;
+  const nameAt = (awareness) => awareness.getStates().get(id)?.name;
+  const reader = enter(member).channel("yjs"), room = enter(owner).channel("yjs");
+  anna.setLocalState({ name: "Anna" });
+  await until(() => nameAt(witness) === "Anna");
+  for (const forged of [null, { name: "Forged" }]) {
+    for (const [client, named] of [[7, [id]], [7, [7, id]], [String(id), [id]], [id, [id]]]) {
+      const source = { states: { get: () => forged }, meta: { get: () => ({ clock: 1000 }) } };
+      const update = btoa(String.fromCharCode(...encodeAwarenessUpdate(source, named)));
+      reader.set({ client, update });
+      await until(() => room.others.some(({ state }) => state.update === update && state.client === client));
+      assert.deepEqual([anna, witness].map(nameAt), ["Anna", "Anna"]);
+    }
+  }
+  assert.equal(room.others.find((other) => other.id === reader.id).authorPrefix, member.space.authorPrefix);
+  const late = openAwareness();
+  anna.setLocalState({ name: "Ann" });
+  await until(() => nameAt(witness) === "Ann" && [...late.getStates().values()].some(({ name }) => name === "Ann"));
+  assert.notEqual(nameAt(late), "Forged");
 });

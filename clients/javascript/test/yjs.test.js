@@ -94,6 +94,60 @@ test("a compaction keeps a large member, and the updates that depend on it", LIM
   assert.ok(dueForCompaction(members, 0).includes(large));
 });
 
+async function storesSecret(t) {
+  return Object.values((await remote.get(t.name)).json().body).some((member) => atob(member).includes("secret"));
+}
+
+for (const [kind, [add, remove]] of Object.entries({
+  text: [(doc) => doc.getText().insert(1, "a secret"), (doc) => doc.getText().delete(3, 6)],
+  link: [(doc) => doc.getText().format(0, 2, { href: "secret" }), (doc) => doc.getText().format(0, 2, { href: null })],
+  image: [(doc) => doc.getText().insertEmbed(0, { src: "secret" }), (doc) => doc.getText().delete(0, 1)],
+  value: [(doc) => doc.getMap("m").set("k", "secret"), (doc) => doc.getMap("m").set("k", "")],
+  paragraph: [
+    (doc) => doc.getXmlFragment("x").insert(0, [new Y.XmlText("secret")]), (doc) => doc.getXmlFragment("x").delete(0),
+  ],
+})) {
+  test(`a deleted ${kind} leaves the value when the editor closes, and a large member stays`, LIMIT, async (t) => {
+    const body = toField(docWith("x".repeat(1000)));
+    await remote.put(t.name, { body });
+    const { provider, store, text, deliver } = await join(t);
+    add(provider.doc);
+    await deliver();
+    assert.ok(await storesSecret(t));
+    remove(provider.doc);
+    await provider.destroy();
+    await store.sync();
+    assert.deepEqual([await storesSecret(t), await storedText(t)], [false, String(text)]);
+    assert.ok(Object.keys(body)[0] in (await remote.get(t.name)).json().body);
+  });
+}
+
+test("deleted text leaves the value while the editor is open, and can still be undone there", LIMIT, async (t) => {
+  await remote.put(t.name, { body: toField(docWith("a secret")) });
+  const { text, deliver } = await join(t), undo = new Y.UndoManager(text);
+  text.delete(1, 7);
+  await until(async () => !await storesSecret(t));
+  undo.undo();
+  await deliver();
+  assert.equal(await storedText(t), "a secret");
+});
+
+test("deleted text that an offline compaction has brought back leaves when the page is hidden", LIMIT, async (t) => {
+  await remote.put(t.name, { body: toField(docWith("ab secret")) });
+  const send = pageEvents(t), anna = await join(t), ben = await join(t);
+  ben.browser.goOffline();
+  ben.text.delete(0, 1);
+  await ben.provider.destroy();
+  anna.text.delete(2, 7);
+  await until(async () => !await storesSecret(t));
+  ben.browser.isOffline = false;
+  await ben.store.sync();
+  await anna.store.sync();
+  send("visibilitychange");
+  await anna.deliver();
+  assert.deepEqual([await storesSecret(t), await storedText(t)], [false, "b"]);
+});
+
 test("a malformed update is reported once, and stops nothing else", LIMIT, async (t) => {
   const truncated = newMember(Y.encodeStateAsUpdate(docWith("bad")).slice(0, -1));
   const body = { a: "%%", b: 7, c: "", ...truncated, ...toField(docWith("good")) };

@@ -12,6 +12,7 @@ import { makeOpaque } from "../opaque.js";
 import { shareAwareness } from "./awareness.js";
 import {
   applyMember, compact, covers, dueForCompaction, missingFrom, newMember, revertingUpdate, templateMember, textOf,
+  withoutDeleted,
 } from "./members.js";
 
 /** @import { Entry } from "../entry.js" */
@@ -35,6 +36,10 @@ import {
 
 /** A quarter of the largest write, since each client that compacts at the same time adds a copy of the content. */
 const WARN_BYTES = 256 << 10;
+/** Deleted content leaves the value after this time. A large value waits longer, since all of it may be sent again. */
+const PURGE_MS = 2000, PURGE_BYTES_PER_MS = 10;
+/** After any other change, a client looks for such content this much later, so that whoever has deleted it is first. */
+const RECHECK_MS = 15_000;
 
 /**
  * Returns the field for a new document. Only its creator writes initial content, or each client would add a copy.
@@ -70,6 +75,12 @@ export class KvnodeProvider {
   #wasDeleted = false;
   /** How far the Y.Doc's own insertions had got at the last attempt to save them. */
   #writtenClock = 0;
+  #size = 0;
+  /** @type {Map<number, ReturnType<typeof setTimeout>>} The timers of the next purge, by their least delay. */
+  #purges = new Map();
+  /** Only a client that has saved something purges, so opening a document writes nothing. */
+  #hasSaved = false;
+  #isDestroyed = false;
   #isLarge = false;
   #hasGap = false;
   #hasSubdocuments = false;
@@ -90,7 +101,10 @@ export class KvnodeProvider {
       table.subscribe({ key }, ([entry]) => this.#receive(entry)),
       table.shrinkRefused(key, (entry) => this.#compacted(entry), (error) => this.#fail(error)),
       () => void presence?.leave(),
+      () => globalThis.removeEventListener?.("visibilitychange", this.#purge),
     ];
+    // A page is hidden before it is closed or frozen.
+    globalThis.addEventListener?.("visibilitychange", this.#purge);
     this.#unguard = table.guardUnload(() => this.unsaved);
     /** @readonly */
     this.doc = doc;
@@ -141,20 +155,22 @@ export class KvnodeProvider {
     Y.applyUpdate(this.doc, revertingUpdate(this.#membersOf(value), this.doc));
   }
 
-  /** Disconnects the Y.Doc, and saves what is left, as `flush` does. Destroying the Y.Doc does that too. */
+  /** Disconnects the Y.Doc, saves what is left, and purges deleted content. Destroying the Y.Doc does that too. */
   async destroy() {
     this.doc.off("update", this.#noteUpdate);
     this.doc.off("destroy", this.#noteDestroy);
     for (const stop of this.#stops) stop();
     this.awareness.destroy();
-    await this.#table.noteClosing(this.flush()).finally(this.#unguard);
+    this.#isDestroyed = true;
+    await this.#table.noteClosing(this.flush().finally(this.#purge)).finally(this.#unguard);
   }
 
   #noteDestroy = () => void this.destroy().catch(() => {}); // onError has it
 
-  /** @type {(update: Uint8Array, origin: unknown) => void} */
-  #noteUpdate = (update, origin) => {
+  /** @type {(update: Uint8Array, origin: unknown, doc: Y.Doc, transaction: Y.Transaction) => void} */
+  #noteUpdate = (update, origin, _, { deleteSet }) => {
     if (origin === this) return;
+    if (deleteSet.clients.size > 0) this.#purgeAfter(PURGE_MS);
     this.#outbox.push(update);
     this.#noteChange();
   };
@@ -163,6 +179,26 @@ export class KvnodeProvider {
     this.#numChanges++;
     this.flush().catch(() => {}); // onError has it
   }
+
+  /** @param {number} delay */
+  #purgeAfter(delay) {
+    if (this.#isDestroyed || this.#purges.has(delay)) return;
+    const timer = setTimeout(this.#purge, delay + this.#size / PURGE_BYTES_PER_MS);
+    Object(timer).unref?.(); // it must not keep Node.js running
+    this.#purges.set(delay, timer);
+  }
+
+  /** Removes deleted content from the value, where somebody who is invited later could read it. */
+  #purge = () => this.#inTurn(async () => {
+    for (const timer of this.#purges.values()) clearTimeout(timer);
+    this.#purges.clear();
+    if (!this.#hasSaved) return;
+    const entry = await this.#table.get(this.#options.key), { value, members } = this.#read(entry);
+    const next = withoutDeleted(members);
+    if (next === members) return;
+    await this.#table.save(entry, setAt(value, this.#path, next));
+    this.#known = new Set(Object.keys(next));
+  }).catch(() => {}); // No typing is lost. The next save reports the cause, or leads to another attempt.
 
   /** @param {Entry | undefined} entry */
   #receive(entry) {
@@ -191,6 +227,8 @@ export class KvnodeProvider {
     this.#mayBeAhead ||= [...known].some((id) => !this.#known.has(id));
     const added = [...this.#known].filter((id) => !known.has(id));
     if (added.length > 0) Y.transact(this.doc, () => added.forEach((id) => this.#apply(id, members[id])), this, false);
+    // Ben has compacted offline, so his member still has the sentence that was purged here.
+    if (added.length > 0 && this.#hasSaved) this.#purgeAfter(RECHECK_MS);
     this.#checkSize(entry?.value?.length ?? 0);
     this.#checkComplete();
     return { value, members };
@@ -275,6 +313,7 @@ export class KvnodeProvider {
   /** @param {number} size */
   #checkSize(size) {
     const { key, warnBytes, onWarning } = this.#options;
+    this.#size = size;
     if (size < warnBytes / 2) this.#isLarge = false;
     if (size < warnBytes || this.#isLarge) return;
     this.#isLarge = true;
@@ -294,6 +333,8 @@ export class KvnodeProvider {
       const clock = Y.getState(this.doc.store, this.doc.clientID);
       await table.save(entry, setAt(value, this.#path, next)).finally(() => { this.#writtenClock = clock; });
       this.#known = new Set(Object.keys(next));
+      this.#hasSaved = true;
+      this.#purgeAfter(RECHECK_MS);
     }
     this.#numSaved = numChanges;
   }

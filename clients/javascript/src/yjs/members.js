@@ -87,6 +87,40 @@ export function compact(members, ids) {
 }
 
 /**
+ * Returns the members without the content that has been deleted, or the same object if they have none.
+ * @param {Members} members
+ * @returns {Members}
+ */
+export function withoutDeleted(members) {
+  const { doc, loaded } = load(members, Object.keys(members));
+  const hasDeleted = (/** @type {string} */ id) => {
+    return Y.decodeUpdate(fromBase64(members[id])).structs.some((struct) => hasDeletedContent(struct, doc));
+  };
+  const ids = [...loaded].sort((a, b) => members[b].length - members[a].length);
+  if (!ids.some(hasDeleted)) return members;
+  // Correcting a typo must not send the whole document to everybody.
+  const largest = hasDeleted(ids[0]) ? [] : [ids[0]];
+  const kept = Object.entries(members).filter(([id]) => !loaded.has(id) || largest.includes(id));
+  const rest = Y.encodeStateAsUpdate(doc, Y.encodeStateVector(load(members, largest).doc));
+  return { ...Object.fromEntries(kept), ...newMember(rest) };
+}
+
+/**
+ * Reports whether a part of an update has content of which a document has deleted some.
+ * @param {Y.AbstractStruct} struct
+ * @param {Y.Doc} doc
+ */
+function hasDeletedContent(struct, { store }) {
+  const { client, clock } = struct.id, current = store.clients.get(client) ?? [];
+  const hasContent = struct instanceof Y.Item && !(struct.content instanceof Y.ContentDeleted);
+  if (!hasContent || clock >= Y.getState(store, client)) return false;
+  for (let i = Y.findIndexSS(current, clock); current[i]?.id.clock < clock + struct.length; i++) {
+    if (current[i].deleted) return true;
+  }
+  return false;
+}
+
+/**
  * Returns a member with what a document has and the members lack, if there is any such thing.
  * @param {Members} members
  * @param {Y.Doc} source

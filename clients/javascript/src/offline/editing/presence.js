@@ -20,7 +20,8 @@ import { notify } from "../view.js";
 
 /**
  * @template [T=any]
- * @typedef {{id: string, state: T}} Participant
+ * @typedef {{id: string, state: T, authorPrefix?: string}} Participant In an authored table, `authorPrefix` proves
+ *   which member it is. Participants choose the other fields themselves.
  */
 
 const RENEW_MS = 10_000, MIN_INTERVAL_MS = 200, TIMEOUT_MS = 5000;
@@ -198,7 +199,9 @@ export class Presence {
     if (id === this.id || isOfOtherRoom) return undefined;
     try {
       const state = entry.json();
-      return state === null ? undefined : { id, state };
+      if (state === null) return undefined;
+      if (!this.#isAuthored) return { id, state };
+      return { id, state, authorPrefix: `${String(entry.key).split("/", 3).join("/")}/` };
     } catch {
       return undefined; // anybody with the right can write anything there
     }
