@@ -42,6 +42,7 @@ function invite(role) {
 
 async function openLink(link, user) {
   const page = await browser.open(link);
+  page.once("dialog", (dialog) => dialog.accept());
   await click(page, `#login a[href$=${user}]`);
   await expectValue(page, "#title", "Ideas");
   return page;
@@ -137,6 +138,7 @@ test("a member who is removed while offline delivers nothing, and can keep what 
 });
 
 test("his old link does not bring him back", async () => {
+  ben.once("dialog", (dialog) => dialog.accept());
   await ben.evaluate((hash) => globalThis.location.hash = hash, new URL(bensLink).hash);
   await ben.waitForSelector(".notice ::-p-text(invitation)");
   assert.equal(await refusalOf(ben, "boards", "get", await boardKey()), "forbidden");

@@ -59,6 +59,7 @@ async function logIn(user, url) {
   const page = await browser.newPage({ ignoreHTTPSErrors: true });
   page.setDefaultTimeout(60_000);
   page.on("pageerror", console.error);
+  if (url.includes("#join=")) page.once("dialog", (dialog) => dialog.accept());
   await page.goto(url, { waitUntil: "commit" });
   await page.fill("[name=login]", user);
   await page.fill("[name=password]", "any");

@@ -238,13 +238,18 @@ for (const isLate of [false, true]) {
 }
 
 /** Runs store.js of the manual. `loaded` resolves with what the script exports. */
-function loadPage(t, browser) {
+function loadPage(t, browser, { hash = "", confirm = assert.fail, stored = new Map() } = {}) {
   const [, script] = /`store\.js`:\s+```js\n(.*?)```/s.exec(readFileSync("docs/start/going-live.md", "utf8"));
   const body = script.replace(/^import .*|^export /gm, "").replace(`table("lists")`, `table("notes")`), buttons = [];
   const globals = {
-    open: async () => (await openNotes(t, browser))[0], user: "", token: "", onhashchange: null, confirm: assert.fail,
-    location: { hash: "", reload() {} }, history: { replaceState() {} },
-    document: { createElement: () => ({}), body: { appendChild: (button) => buttons[buttons.push(button) - 1] } },
+    open: async () => (await openNotes(t, browser))[0], user: "", token: "", onhashchange: null, confirm,
+    location: { hash, reload() {} }, history: { replaceState() {} }, prompt: () => "Party",
+    localStorage: { getItem: (name) => stored.get(name), setItem: (name, value) => stored.set(name, value) },
+    Option: function (text, value) { return { text, value }; },
+    document: {
+      createElement: () => ({ append(...options) { this.options = options; } }),
+      body: { appendChild: (button) => buttons[buttons.push(button) - 1] },
+    },
   };
   const run = new Function(...Object.keys(globals), `return (async () => { ${body}; return { store, lists, key } })()`);
   return { buttons, loaded: run(...Object.values(globals)) };
@@ -265,4 +270,26 @@ test("the manual's page offers someone who has signed up since the backup her li
   await store.sync();
   assert.deepEqual([key, (await lists.get(key)).json(), buttons[0].hidden], [before.key, list, true]);
   assert.equal((await store.spaces.list()).length, 1);
+});
+
+test("the manual's page asks before it joins, and keeps a person's own list reachable", LIMIT, async (t) => {
+  const app = await start(t), anna = await app.logIn("anna");
+  for (const role of ["reader", "writer", "owner"]) {
+    const browser = new Browser(app.nodes, { token: tokenOf(role) }), stored = new Map();
+    const visit = async ({ choice, ...options } = {}) => {
+      const { buttons, loaded } = loadPage(t, browser, { ...options, stored }), { store, key } = await loaded;
+      const menu = buttons[1], option = menu.options.find(({ text }) => text === choice);
+      if (choice) await Object.assign(menu, { value: option.value }).onchange();
+      await store.close();
+      return key;
+    };
+    const own = await visit(), space = await anna.spaces.create({ name: "Anna's" }), shared = `${space.prefix}list`;
+    const hash = `#join=${(await anna.spaces.invite(space.id, { role })).code}`;
+    assert.equal(await visit({ hash, confirm: () => false }), own);
+    assert.deepEqual(await app.members(space), ["dev:anna owner"]);
+    assert.equal(await visit({ hash, confirm: () => true }), shared);
+    assert.equal(await visit({ choice: "Home (owner)" }), shared);
+    assert.equal(await visit({ choice: "New list" }), own);
+    assert.ok(![own, shared].includes(await visit()));
+  }
 });

@@ -6,12 +6,14 @@ import { $, clone } from "./dom.js";
 /** @import { Store } from "kvnode/offline" */
 
 /**
- * Accepts the invitation in the URL, and leads to its space. The code is in the fragment, which no server sees.
+ * Offers the invitation in the URL, and leads to its space. The code is in the fragment, which no server sees.
  * @param {Store} store
  */
 export async function acceptInvitation(store) {
   const code = invitationInURL();
-  if (code) location.replace(`#${(await store.spaces.join(code)).prefix}`);
+  if (!code) return;
+  const agrees = confirm("Join this board? Its members will see your name, and what you write on it.");
+  location.replace(agrees ? `#${(await store.spaces.join(code)).prefix}` : "#");
 }
 
 export function invitationInURL() {
