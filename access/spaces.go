@@ -216,6 +216,7 @@ func (i *Issuer) spacesConfig() spaces.Config {
 	return spaces.Config{Issuer: i.Name, Table: i.Spaces, Shared: i.Shared, Authored: i.Authored, Limits: spaces.Limits{
 		Spaces: int(l.Spaces), Memberships: int(l.Memberships), Members: int(l.SpaceMembers),
 		Invitations: int(l.SpaceInvitations), SharesPerDay: int(l.SharesPerDay), DeletedSpaces: int(l.DeletedSpaces),
+		Bytes: int64(l.SpaceBytes), ContentBytes: int64(l.ContentSpaceBytes),
 	}}
 }
 

@@ -39,7 +39,7 @@ func TestTheExamplesOfSpacesWork(t *testing.T) {
 		_, examples, _ := strings.Cut(unwrapped(help), "EXAMPLES:\n")
 		for example := range strings.Lines(strings.TrimSpace(examples)) {
 			space := firstCell(do("space create Plan --owner app:" + strings.ReplaceAll(command, " ", "-") + root))
-			do("space grant " + space + " app:ben reader" + root)
+			do("space grant " + space + " app:ben owner" + root)
 			code, _ := do("space invite " + space + root)
 			fill := strings.NewReplacer("kvnode ", "", `"$space"`, space, `"$code"`, code, `"$invitation"`, firstCell(do("space invitations "+space+root)))
 			if command == "space join" {

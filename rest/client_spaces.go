@@ -104,6 +104,11 @@ func (s Spaces) Delete(ctx context.Context, id string) error {
 	return s.call(ctx, http.MethodDelete, spacePath(id), nil, nil)
 }
 
+// TakeOver makes a space count towards the limits of one of its owners. Only an administrator can name a user other than "me".
+func (s Spaces) TakeOver(ctx context.Context, id, user string) error {
+	return s.call(ctx, http.MethodPost, withParam(spacePath(id)+"/takeover", "user", user), nil, nil)
+}
+
 // Members lists the members of a space.
 func (s Spaces) Members(ctx context.Context, id string) ([]SpaceMember, error) {
 	var body spaceMembersJSON

@@ -2151,6 +2151,17 @@ paths:
                 properties:
                   verdict: {type: string, enum: [lost, present, gone]}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/spaces/{space}/takeover:
+    parameters: [{$ref: "#/components/parameters/space"}, {$ref: "#/components/parameters/issuer"}]
+    post:
+      operationId: takeOverSpace
+      summary: Make a space count towards the limits of the calling owner
+      parameters:
+        - {name: user, in: query, schema: {type: string}, description: "For an administrator: the owner, whose limits may then be exceeded"}
+        - {$ref: "#/components/parameters/idempotencyKey"}
+      responses:
+        "204": {description: Done}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/spaces/{space}/members:
     parameters: [{$ref: "#/components/parameters/space"}, {$ref: "#/components/parameters/issuer"}]
     get:

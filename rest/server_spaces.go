@@ -73,6 +73,8 @@ func (s *Server) registerSpaces() {
 	on("PATCH "+space, withSpaceBody(renameSpace))
 	on("DELETE "+space, withSpaces(func(r spaceRequest) (any, error) { return nil, r.spaces.Delete(r.Context(), r.id) }))
 	on("POST "+space+"/lost", answerLostSpace)
+	takeOver := withSpaces(func(r spaceRequest) (any, error) { return nil, r.spaces.TakeOver(r.Context(), r.id, r.user) })
+	s.on("POST "+space+"/takeover", gateway.Spaces, route{handle: takeOver, query: []string{"user", "issuer"}, noBody: true})
 	on("GET "+space+"/members", withSpaces(func(r spaceRequest) (any, error) {
 		members, err := r.spaces.Members(r.Context(), r.id)
 		return spaceMembersJSON{members}, err

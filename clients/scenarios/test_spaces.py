@@ -44,6 +44,9 @@ class Spaces(Scenario):
         self.assertEqual(ben.spaces.set_member_name(space.id, "Benjamin").name, "Benjamin")
         with self.fails(AccessError, "forbidden"):
             ben.table("notes").put(space.prefix + "plan", {})
+        anna.spaces.take_over(space.id)
+        with self.fails(AccessError, "forbidden"):
+            anna.spaces.take_over(space.id, user="app:idp|b/en")
         anna.spaces.remove(space.id, "app:idp|b/en")
         with self.fails(NotFoundError, "no_space"):
             ben.spaces.get(space.id)

@@ -41,10 +41,13 @@ func (v View) Spaces(issuer string) (spaces.Caller, error) {
 	case len(found) > 1:
 		return spaces.Caller{}, fmt.Errorf("%w: several issuers have spaces: name one with ?issuer= or --issuer", spaces.ErrBadRequest)
 	case !v.user.IsEndUser():
-		return spaces.Caller{Service: found[0]}, nil
+		return spaces.Caller{Service: found[0], Measure: v.gateway.measureOf(found[0])}, nil
 	default:
 		charge := func(d time.Duration) { v.gateway.users.ChargeCPU(v.limited(), d) }
-		return spaces.Caller{Service: found[0], User: v.user.Name(), Name: private.Of(v.user).Spaces().Name, Charge: charge, Shortage: v.gateway.shortage()}, nil
+		return spaces.Caller{
+			Service: found[0], User: v.user.Name(), Name: private.Of(v.user).Spaces().Name, Charge: charge, Shortage: v.gateway.shortage(),
+			Measure: v.gateway.measureOf(found[0]),
+		}, nil
 	}
 }
 
@@ -87,7 +90,7 @@ func (v View) EraseUser(ctx context.Context, user string) (spaces.ErasedUser, er
 	ctx = withoutCallOptions(ctx)
 	result.Kept = append([]string{}, kept...)
 	for _, s := range v.spacesOf(issuer) {
-		if err := s.EndMemberships(ctx, &result); err != nil {
+		if err := s.EndMemberships(ctx, v.gateway.measureOf(s), &result); err != nil {
 			return result, err
 		}
 	}
@@ -153,7 +156,7 @@ func (v View) admitErasure(table string, marked []string, cost time.Duration) er
 		}
 		byAccount[account] += bytesPerMark
 		if byAccount[account] > limit {
-			return fmt.Errorf("%w: too many keys would be erased in this space and the others of its creator (space_bytes): "+
+			return fmt.Errorf("%w: too many keys would be erased in this space and those that share its quota (space_bytes): "+
 				"delete without erasing", access.ErrQuotaExceeded)
 		}
 	}
@@ -224,16 +227,12 @@ func (p *writePlan) assignQuota(w *plannedWrite) {
 
 func (p *writePlan) assignSpaceQuota(w *plannedWrite, s *spaces.Service) {
 	g := p.view.gateway
-	w.space = &spaceQuota{subject: "this space and the others of its creator", limit: p.user.Limits.SpaceBytes}
+	w.space = &spaceQuota{subject: "this space and those that share its quota", limit: p.user.Limits.SpaceBytes}
 	if w.isContent {
 		w.space.limit = p.user.Limits.ContentSpaceBytes
 	}
 	w.space.name, w.space.prefixes = s.Account(w.prefix.Prefix)
-	for _, table := range slices.Concat(s.Shared, s.Authored) {
-		if counted := g.countedTable(table); counted != nil && g.IsContentTable(table) == w.isContent {
-			w.space.tables = append(w.space.tables, counted)
-		}
-	}
+	w.space.tables = g.tablesOfSpaces(s, w.isContent)
 	if s.RoleOf(p.user.Name, w.key) == spaces.Reader {
 		author, share := spaces.AuthorOf(w.key), *w
 		share.prefix.Prefix = author
@@ -241,6 +240,24 @@ func (p *writePlan) assignSpaceQuota(w *plannedWrite, s *spaces.Service) {
 			name: author, subject: "a reader's keys in this space", limit: w.space.limit / readerShare, tables: w.space.tables, prefixes: []string{author},
 		}
 		w.ofReader = &share
+	}
+}
+
+// tablesOfSpaces returns the tables that share one of the two quotas.
+func (g *Gateway) tablesOfSpaces(s *spaces.Service, isContent bool) (tables []quota.Table) {
+	for _, table := range slices.Concat(s.Shared, s.Authored) {
+		if counted := g.countedTable(table); counted != nil && g.IsContentTable(table) == isContent {
+			tables = append(tables, counted)
+		}
+	}
+	return tables
+}
+
+func (g *Gateway) measureOf(s *spaces.Service) spaces.Measure {
+	return func(prefixes []string) (bytes, contentBytes int64) {
+		plain := spaceQuota{prefixes: prefixes, tables: g.tablesOfSpaces(s, false)}
+		content := spaceQuota{prefixes: prefixes, tables: g.tablesOfSpaces(s, true)}
+		return plain.used().Stored, content.used().Stored
 	}
 }
 

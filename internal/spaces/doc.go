@@ -2,7 +2,8 @@
 //
 // A space is the prefix space/ID/ in some eventual tables, together with a list of members and their roles (rights.go).
 // The members are rows of a strong table that the issuer names (rows.go). Each change is one transaction, which also
-// checks the caller's role (txn.go, spaces.go, members.go, invitations.go).
+// checks the caller's role (txn.go, spaces.go, members.go, invitations.go). A space counts towards the limits of one
+// user (accounts.go).
 //
 // Requests for keys must work without a majority, and must not wait for a disk. So each node has the memberships in
 // memory, and keeps them up to date from its replica of that table (mirror.go). The mirror may be behind, which is safe

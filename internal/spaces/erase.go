@@ -40,8 +40,8 @@ type ErasedPrefix struct {
 
 // EndMemberships takes a user out of all spaces, deletes those that have no other member, and records both in result.
 // If some need another owner, it names them and changes nothing. After any error it can be repeated.
-func (s *Service) EndMemberships(ctx context.Context, result *ErasedUser) error {
-	c := Caller{Service: s, User: result.User}
+func (s *Service) EndMemberships(ctx context.Context, measure Measure, result *ErasedUser) error {
+	c := Caller{Service: s, User: result.User, Measure: measure}
 	if err := c.checkUser(c.User); err != nil {
 		return err
 	}

@@ -144,6 +144,9 @@ func (s *openSpace) setMember(user string, next memberRow) error {
 		s.put(memberKey(s.id, user), next)
 	}
 	s.updateInvitations(user, old, next)
+	if old.Role == Owner && next.Role != Owner {
+		s.maybeHandOver()
+	}
 	if next.Role != old.Role {
 		s.noteChange(next.Role.rank() < old.Role.rank())
 	}

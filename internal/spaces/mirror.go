@@ -68,6 +68,12 @@ func (m *mirror) accountOf(id string) (name string, prefixes []string) {
 	return name, m.index.accounts[name]
 }
 
+func (m *mirror) prefixesOf(account string) []string {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.index.accounts[account]
+}
+
 func (m *mirror) spacesOf(user string) (Page, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -28,8 +28,7 @@ func (t *txn) adopt(id, user string, role Role) (*openSpace, error) {
 	case role != Owner:
 		return nil, errAdoptionNeedsOwner
 	}
-	s, _ := t.newSpace(id, "", user)
-	return s, nil
+	return t.newSpace(id, "", user), nil
 }
 
 // deleteOrphan fails unless there is something to erase, so that a mistyped ID is not reported as deleted.

@@ -14,7 +14,7 @@ const (
 	spaceRows       = "space/"      // ID
 	memberRows      = "member/"     // ID/USER
 	userRows        = "user/"       // USER
-	accountRows     = "account/"    // the hash of a user
+	accountRows     = "account/"    // the hash of a user, and perhaps secondAccountSuffix
 	invitationRows  = "invitation/" // ID/INVITATION
 	departureRows   = "departed/"   // ID
 	readmissionRows = "readmitted/" // ID
@@ -29,7 +29,7 @@ const (
 
 type spaceRow struct {
 	Name string `json:"name"`
-	// Account is that of the creator.
+	// Account is the one that the space counts towards; see accounts.go.
 	Account    string `json:"account"`
 	NumMembers int    `json:"members"`
 	NumOwners  int    `json:"owners"`
@@ -51,6 +51,9 @@ type userRow struct {
 
 // accountRow counts what a user has made. It outlasts the erasure of the user, who could otherwise reset all limits.
 type accountRow struct {
+	// From is the account from which a space has last moved here.
+	From string `json:"from,omitempty"`
+	// NumCreated counts the spaces of the account, including those that have moved here.
 	NumCreated int     `json:"created"`
 	Shares     counter `json:"shares,omitzero"`
 	Changes    counter `json:"changes,omitzero"`

@@ -35,8 +35,11 @@ type Config struct {
 	Limits           Limits
 }
 
-// Limits has those of access.Limits that count rows.
-type Limits struct{ Spaces, DeletedSpaces, Memberships, Members, Invitations, SharesPerDay int }
+// Limits has those of access.Limits that concern spaces.
+type Limits struct {
+	Spaces, DeletedSpaces, Memberships, Members, Invitations, SharesPerDay int
+	Bytes, ContentBytes                                                    int64
+}
 
 // Node is what spaces need of the node that they run in.
 type Node interface {

@@ -106,24 +106,21 @@ func (c Caller) Create(ctx context.Context, o Options) (Space, error) {
 }
 
 func (t *txn) create(id string, o Options) (*openSpace, error) {
-	s, account := t.newSpace(id, o.Name, o.Owner)
-	if account.NumCreated > t.limits.Spaces {
-		return nil, fmt.Errorf("%w: a user may have created %d spaces (spaces): delete one", ErrLimit, t.limits.Spaces)
+	if err := t.checkCount(hashOf(o.Owner)); err != nil {
+		return nil, err
 	}
-	if account.NumDeleted >= t.limits.DeletedSpaces {
-		return nil, fmt.Errorf("%w: %d spaces of this user have been deleted (deleted_spaces): use an existing one, or ask for a higher limit",
-			ErrLimit, account.NumDeleted)
-	}
+	s := t.newSpace(id, o.Name, o.Owner)
 	return s, cmp.Or(t.countShare(), s.setMember(o.Owner, memberRow{Role: Owner, Name: t.memberName(o.MemberName)}))
 }
 
 // newSpace counts a space as created by a user. It is stored with its first member.
-func (t *txn) newSpace(id, name, creator string) (*openSpace, accountRow) {
+func (t *txn) newSpace(id, name, creator string) *openSpace {
 	if !t.get(secretRow, new(string)) {
 		t.put(secretRow, rand.Text())
 	}
 	s := &openSpace{txn: t, id: id, row: spaceRow{Name: name, Account: hashOf(creator)}, role: Owner, isNew: true}
-	return s, t.changeAccount(s.row.Account, func(a *accountRow) { a.NumCreated++ })
+	t.changeAccount(s.row.Account, func(a *accountRow) { a.NumCreated++ })
+	return s
 }
 
 // Get describes a space.

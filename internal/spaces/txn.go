@@ -37,6 +37,8 @@ type Caller struct {
 	Charge func(time.Duration)
 	// Shortage, unless it is nil, refuses all changes except those that take rights away.
 	Shortage error
+	// Measure is needed by the changes that can move a space to another account.
+	Measure Measure
 }
 
 func (c Caller) isAdmin() bool { return c.User == "" }
@@ -52,6 +54,8 @@ type txn struct {
 	err     error
 	// isCounted is set by every change that does more than take rights away.
 	isCounted bool
+	// refreshMirror brings the mirror up to the transaction's state, at least.
+	refreshMirror func() error
 }
 
 // transact runs a function as a transaction.
@@ -66,6 +70,7 @@ func transact[T any](ctx context.Context, c Caller, do func(*txn) (T, error)) (r
 	ctx = diskreserve.With(kv.WithCallOptions(ctx, kv.CallOptions{}), &mayUseReserve)
 	err = node.Transact(ctx, func(tx Tx) (err error) {
 		t := &txn{Caller: c, tx: tx, limits: s.Limits, now: node.Now().UTC().Truncate(time.Millisecond)}
+		t.refreshMirror = func() error { return s.mirror.refresh(ctx, node) }
 		t.readEpoch(ctx, node)
 		result, err = do(t)
 		mayUseReserve.Store(!t.isCounted)
@@ -190,8 +195,7 @@ func (t *txn) delete(key string) {
 
 // changeAccount changes an account. One that never had spaces is kept only as long as its counters matter.
 func (t *txn) changeAccount(name string, change func(*accountRow)) accountRow {
-	var a accountRow
-	t.get(accountRows+name, &a)
+	a := t.account(name)
 	change(&a)
 	if a.NumCreated > 0 || a.NumDeleted > 0 {
 		t.put(accountRows+name, a)

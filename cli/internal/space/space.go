@@ -41,6 +41,10 @@ func (sh *commands) spaceCommands() []*cli.Command {
 			Flags: []cli.Flag{&cli.StringFlag{Name: "member", Usage: "list only the spaces of this `USER`"}},
 		}, "--member app:anna"),
 		sh.command(sh.rename, &cli.Command{Name: "rename", Usage: "change the name of a space", ArgsUsage: "ID NAME"}, `"$space" Roadmap`),
+		sh.command(sh.takeOver, &cli.Command{
+			Name: "take-over", Usage: "make a space count towards the limits of one of its owners", ArgsUsage: "ID USER",
+			Description: "Only an administrator can name a user other than 'me', or exceed that user's limits.",
+		}, `"$space" app:ben`),
 		sh.command(sh.delete, &cli.Command{
 			Name: "rm", Aliases: []string{"delete"}, Usage: "delete a space, and erase its keys", ArgsUsage: "ID",
 			Description: "All rights end at once. The nodes then erase the keys and their history in the background. " +
@@ -152,6 +156,13 @@ func (sh *commands) grant(ctx context.Context, c *cli.Context, spaces rest.Space
 		return fmt.Errorf("set a role: %w", err)
 	}
 	return sh.showMembers(c, member, member)
+}
+
+func (sh *commands) takeOver(ctx context.Context, c *cli.Context, spaces rest.Spaces, args []string) error {
+	if err := spaces.TakeOver(ctx, args[0], args[1]); err != nil {
+		return fmt.Errorf("take a space over: %w", err)
+	}
+	return sh.ShowDone(c, "space", args[0], "charged")
 }
 
 func (sh *commands) remove(ctx context.Context, c *cli.Context, spaces rest.Spaces, args []string) error {

@@ -79,6 +79,15 @@ export class Spaces {
   }
 
   /**
+   * Makes a space count towards the limits of the calling owner. An administrator names a `user` instead.
+   * @param {string} id
+   * @param {{user?: string} & Abortable} [options]
+   */
+  async takeOver(id, { user, ...rest } = {}) {
+    await this.#call("POST", [id, "takeover"], rest, { query: { user } });
+  }
+
+  /**
    * Ends all rights to a space, and permanently erases its keys.
    * @param {string} id
    * @param {Abortable} [options]

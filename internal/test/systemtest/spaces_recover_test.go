@@ -53,7 +53,7 @@ func TestRecoveryGivesNobodyTheSpaceOfAnother(t *testing.T) {
 	require.Equal(t, refusal, app.recoverSpace(n, "eve", empty.ID, ""))
 	require.Contains(t, app.recoverSpace(n, "ben", empty.ID, ""), "present")
 
-	for range 3 {
+	for range 4 {
 		app.share(n)
 	}
 	require.Contains(t, app.recoverSpace(n, "anna", surplus.ID, ""), "may have created 5 spaces")

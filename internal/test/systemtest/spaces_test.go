@@ -303,7 +303,6 @@ func TestSpacesOfOneCreatorShareAQuota(t *testing.T) {
 	require.NoError(t, put("eve", "comments", first.Prefix+"eve/2", 10))
 	require.NoError(t, put("anna", "comments", second.Prefix+"anna/1", 60_000))
 	require.NoError(t, put("anna", "photos", second.Prefix+"1", 200_000))
-	require.NoError(t, app.as("anna", n).Spaces().Remove(ctx, first.ID, "me"))
 	require.ErrorContains(t, put("ben", "stock", first.Prefix+"1", 60_000), "(space_bytes)")
 	require.ErrorContains(t, put("ben", "photos", first.Prefix+"1", 200_000), "(content_space_bytes)")
 	ben := app.as("ben", n)

@@ -49,6 +49,10 @@ class Spaces:
         """Change a space's name. Its prefix stays."""
         return decode_space(await self._change("PATCH", space_id, name=name))
 
+    async def take_over(self, space_id: str, *, user: str | None = None) -> None:
+        """Make a space count towards the limits of the calling owner. An administrator names a user instead."""
+        await self._change("POST", space_id, "takeover", user=user)
+
     async def delete(self, space_id: str) -> None:
         """End all rights to a space, and permanently erase its keys."""
         await self._change("DELETE", space_id)
@@ -98,8 +102,8 @@ class Spaces:
         reply = await self._transport.send(request)
         return await reply.json()
 
-    async def _change(self, method: str, *segments: str, **body: object) -> Any:
-        request = Request(method, _path(segments), {"issuer": self._issuer}, is_idempotent=True)
+    async def _change(self, method: str, *segments: str, user: str | None = None, **body: object) -> Any:
+        request = Request(method, _path(segments), {"user": user, "issuer": self._issuer}, is_idempotent=True)
         request.headers["Idempotency-Key"] = uuid.uuid4().hex
         reply = await self._transport.send(request.with_json(without_none(body)) if body else request)
         return None if reply.status == 204 else await reply.json()
