@@ -268,7 +268,7 @@ func (e *Engine) backUpKeys(ctx context.Context, to *archive.Writer, t *table) e
 			return err
 		}
 	}
-	return backUpHorizon(to, t)
+	return backUpDroppedReceipts(to, t)
 }
 
 // backupEntry returns the backup record of a key that has the versions all, or nil if it has no value. If

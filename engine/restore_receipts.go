@@ -10,14 +10,16 @@ package engine
 // A restore adds a key's receipts under the same lock as its versions, and only if the key then has the
 // backup's value. They get dots of the restoring node.
 //
-// Watermarks are not saved. A watermark speaks for all keys of the table, of which some were saved before the writes
-// below it arrived, and some keep their own value in a merging restore. The device's next write brings a new
-// watermark, below which the restored receipts are dropped like any others.
+// A request can also be delayed, for example in a proxy, until its device has had an answer and the receipt is dropped.
+// Only the device's watermark then keeps it from counting again. So each watermark is saved after the keys, as the receipt
+// of a key of its own, which a merging restore cannot leave out. It also refuses the writes below it that the backup lacks.
+// Their device has had its answers, so they are lost like any other edit after the backup.
 //
 // The horizon is saved after the keys, since their receipts may be forgotten meanwhile. It is restored before them.
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 	"time"
@@ -86,7 +88,8 @@ func (b *receiptBackup) read(ctx context.Context, key string) (*archive.Entry, e
 	if seenByMerge != nil {
 		versions, seen = nil, seenByMerge
 	}
-	if receipts = b.appendLate(ctx, receipts, key, seen); len(receipts) == 0 {
+	receipts = slices.DeleteFunc(b.appendLate(ctx, receipts, key, seen), receipt.IsWatermark)
+	if len(receipts) == 0 {
 		return entry, nil
 	}
 	if entry == nil {
@@ -118,11 +121,31 @@ func (b *receiptBackup) appendLate(ctx context.Context, receipts []receipt.Recei
 	return append(receipts, slices.DeleteFunc(held, func(r receipt.Receipt) bool { return known[r.Dot] || !seen.Covers(r.Dot) })...)
 }
 
-func backUpHorizon(to *archive.Writer, t *table) error {
+// backUpDroppedReceipts saves what stands for the receipts that a table no longer has: the watermarks and the horizon.
+func backUpDroppedReceipts(to *archive.Writer, t *table) error {
+	for _, r := range t.watermarks() {
+		saved := archive.Receipt{User: r.User, Device: r.Device, Number: r.Mark, Watermark: r.Mark, Time: r.Time, SendTime: r.SendTime}
+		key := fmt.Appendf(nil, "\x00watermark%x", hash128(append(r.Device[:], r.User...)))
+		if err := to.Write(archive.Record{AbsentKey: &archive.Entry{Key: key, Receipts: []archive.Receipt{saved}}}); err != nil {
+			return err
+		}
+	}
 	if horizon := t.horizon(); horizon != 0 {
 		return to.Write(archive.Record{Horizon: horizon})
 	}
 	return nil
+}
+
+// watermarks returns the receipt with the highest watermark of each device. It locks the whole table, because a receipt may
+// be dropped from one partition as soon as a higher watermark arrives in another.
+func (t *table) watermarks() []receipt.Receipt {
+	highest := receipt.Highest{}
+	updateAll(t.partitions(), func() {
+		for _, p := range t.parts {
+			highest.Add(p.rep.Receipts())
+		}
+	})
+	return highest.Sorted()
 }
 
 // restoreReceipts adds the receipts of a key that has just got the backup's value, with the outcome done. It
@@ -130,7 +153,7 @@ func backUpHorizon(to *archive.Writer, t *table) error {
 func (sh *sharedState) restoreReceipts(rep *replica.Replica, key string, saved []archive.Receipt, done replica.Written) (dots []clock.Dot) {
 	isVersionFree := done.New && len(done.Versions) == 1
 	for _, s := range saved {
-		r := receipt.Receipt{Sender: receipt.Sender{User: s.User, Device: s.Device}, Number: s.Number, ID: s.ID, Time: s.Time}
+		r := receipt.Receipt{Sender: receipt.Sender{User: s.User, Device: s.Device}, Number: s.Number, Mark: s.Watermark, ID: s.ID, Time: s.Time}
 		if sh.store.understands(level14) { // a send time on disk would keep this node from going back to 0.1.0
 			r.SendTime = s.SendTime
 		}

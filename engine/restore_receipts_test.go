@@ -48,7 +48,7 @@ func TestPushWhoseAnswerWasLostCountsOnceAfterARestore(t *testing.T) {
 				create(t, a, "carts", "sum")
 			}
 			require.Equal(t, kv.RestoredTable{Name: "carts", Written: 1}, restoreFile(t, a, backup, kv.RestoreAs(mode)))
-			requireReceipts(t, c, 2)
+			requireReceipts(t, c, 3) // one is the watermark
 
 			shown := s.repeats(c.Node("b"), writes[:2]...)
 			s.repeats(c.Node("b"), writes[2])
@@ -59,6 +59,31 @@ func TestPushWhoseAnswerWasLostCountsOnceAfterARestore(t *testing.T) {
 			everywhere(t, c, "k", "106")
 			c.Pass(5 * time.Second)
 			requireReceipts(t, c, 1)
+		})
+	}
+}
+
+func TestDelayedPushWhoseReceiptWasDroppedCountsOnceAfterARestore(t *testing.T) {
+	for _, mode := range []kv.RestoreMode{kv.RestoreReplace, kv.RestoreMerge} {
+		withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+			t.Helper()
+			a, to := c.Node("a"), emptyNode(t)
+			delayed, last := s.adds(get(t, a, "k"), -3), s.creates("other", 1)
+			s.delivers(a, delayed)
+			s.delivers(a, last)
+			c.Pass(5 * time.Second)
+			requireReceipts(t, c, 1)
+
+			create(t, to, "carts", "sum")
+			put(t, to, "carts", "other", "50") // a merging restore leaves out the only receipt
+			restoreAt(t, to, a, kv.RestoreAs(mode))
+			s.isBlocked(to, delayed, kv.BlockedDiverged)
+			before := numReceipts(to)
+			restoreAt(t, to, to, kv.RestoreAs(kv.RestoreReplace))
+			require.Equal(t, before, numReceipts(to), "a second restore adds no watermark")
+			s.isBlocked(to, delayed, kv.BlockedDiverged)
+			s.repeats(to, last)
+			require.Equal(t, "7", to.Value(t.Context(), "carts", "k"))
 		})
 	}
 }
@@ -89,7 +114,7 @@ func TestRestoredReceiptsSurviveARestartAndAnotherBackup(t *testing.T) {
 		c.Start("a", diskA.Use)
 		require.NoError(t, c.Start("b", diskB.Use).AwaitReady(t.Context()))
 		c.Converge()
-		requireReceipts(t, c, 2)
+		requireReceipts(t, c, 4) // two are watermarks
 
 		restoreAt(t, c.Node("b"), c.Node("b"), kv.RestoreAs(kv.RestoreReplace))
 		s.repeats(c.Node("a"), first)
@@ -104,6 +129,7 @@ func TestKeyThatAMergingRestoreLeavesAloneGetsNoReceipts(t *testing.T) {
 		a, to := c.Node("a"), emptyNode(t)
 		writes := []push.Write{s.adds(get(t, a, "k"), -3), s.creates("missing", 1)}
 		for _, w := range writes {
+			w.Mark = 1 // no answer arrives
 			s.delivers(a, w)
 		}
 		create(t, to, "carts", "sum")
@@ -142,6 +168,7 @@ func TestPushesDuringABackupCountOnceAfterTheRestore(t *testing.T) {
 		file.onWrite = func() {
 			if numWrites++; numWrites == 2 { // the first is the line with the version
 				for _, w := range writes {
+					w.Mark = 1 // no answer arrives
 					s.delivers(a, w)
 				}
 			}

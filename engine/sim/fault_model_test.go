@@ -54,3 +54,12 @@ func TestInsideTheModelEveryEditCountsOnceAndNoKeyFails(t *testing.T) {
 		}
 	}
 }
+
+func TestHistoriesInsideTheModelWithRareCases(t *testing.T) {
+	for name, o := range map[string]sim.Options{
+		"a push arrives after a restore, when its receipt has been dropped": modelDeviceOptions(310000640),
+	} {
+		_, err := sim.Run(t.Context(), o)
+		require.NoError(t, err, name)
+	}
+}

@@ -107,14 +107,18 @@ func (s *Store) IsLatest(key Key, write clock.Dot) bool {
 	return slices.ContainsFunc(s.AppendCarriedBy(nil, key, write), func(r Receipt) bool { return !s.HasLater(key.Name, &r) })
 }
 
-// HasNumber reports whether the sender has a receipt with this number, for any key.
+// HasNumber reports whether the sender has the receipt of a write with this number, for any key.
 func (s *Store) HasNumber(from Sender, number uint64) bool {
 	q := s.senders.get(from)
 	if q == nil {
 		return false
 	}
-	i := q.countBelow(number)
-	return i < len(q.receipts) && q.receipts[i].Number == number
+	for _, r := range q.receipts[q.countBelow(number):] {
+		if !IsWatermark(r.Receipt) {
+			return r.Number == number
+		}
+	}
+	return false
 }
 
 // maxHeldKeys is the number of keys in which one undelivered write may hold back receipts.

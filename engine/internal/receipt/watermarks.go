@@ -1,6 +1,11 @@
 package receipt
 
-import "github.com/kvnode/kvnode/clock"
+import (
+	"maps"
+	"slices"
+
+	"github.com/kvnode/kvnode/clock"
+)
 
 // Watermarks has a watermark for each of some senders. A sender's receipts are spread over the partitions of a
 // table, so needless ones are found in three iterations over all of those: AddDue, RaiseToReplicated and
@@ -52,6 +57,26 @@ func (s *Store) DropBelow(m Watermarks) {
 			s.drop(from, func(r *Stored) bool { return r.Number < watermark })
 		}
 	}
+}
+
+// IsWatermark reports whether a receipt stands for no write, and only holds a watermark, as after a restore.
+func IsWatermark(r Receipt) bool { return r.ID == [16]byte{} && r.Mark != 0 }
+
+// Highest has the receipt with the highest watermark of each device.
+type Highest map[Sender]Receipt
+
+// Add adds the receipts of one partition.
+func (h Highest) Add(s *Store) {
+	for r := range s.From(0) {
+		if !r.IsHorizon() && r.Mark > h[r.Sender].Mark {
+			h[r.Sender] = r.Receipt
+		}
+	}
+}
+
+// Sorted returns the receipts, sorted by sender.
+func (h Highest) Sorted() []Receipt {
+	return slices.SortedFunc(maps.Values(h), func(a, b Receipt) int { return a.compare(b.Sender) })
 }
 
 // minSurplus is the surplus below which Compact leaves a sender alone.
