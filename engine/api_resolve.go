@@ -304,6 +304,11 @@ func (s *settling) before(table string, ws []replica.Write) *settlement {
 	if len(ws) == 0 || !ws[0].Delete || ws[0].If != nil {
 		return nil
 	}
+	if ws[0].Settles {
+		// A save or a push first settles siblings that merge to no value. That is nobody's delete, and waiting would delay
+		// the edit, and the rest of a push, until the home answers or times out.
+		return nil
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, one := range s.open {

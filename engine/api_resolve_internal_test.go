@@ -3,10 +3,12 @@ package engine
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // interrupted is a resolver that runs a callback in the middle of each handler run.
@@ -53,4 +55,33 @@ func TestSettlingDoesNotBringBackWhatIsDeletedMeanwhile(t *testing.T) {
 			})
 		})
 	}
+}
+
+// deleting is a resolver whose handler merges any siblings to no value.
+type deleting struct{ anyModule }
+
+func (d deleting) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return d, nil }
+
+func (deleting) Judge(context.Context, string, []replica.Version, *replica.Version) (Verdict, error) {
+	return Verdict{Kind: VerdictDelete}, nil
+}
+
+func TestSettlementBeforeAnEditDoesNotWaitForTheHome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // so that a wait is reported as a deadlock
+		s := newSoloWithHandler(t, deleting{})
+		s.install("deleting", "any")
+		s.call(func(ctx context.Context, e *Engine) error {
+			_, err := e.CreateTable(ctx, "carts", TableOptions{Handler: "deleting", Merge: kv.MergeThreeWay})
+			return err
+		})
+		s.fork("k")
+		s.d.Go(func(ctx context.Context, e *Engine) { _, _ = e.Settle(ctx, "carts", "k") }, nil) // it gets no answer
+		defer s.d.Cancel()
+		require.True(t, s.d.engine.settling.includes("carts", "k"))
+
+		carts, err := s.core().shared.store.table("carts")
+		require.NoError(t, err)
+		s.d.engine.settleBefore(t.Context(), carts, &replica.Write{Key: "k"})
+		require.True(t, replica.IsAbsent(carts.partition("k").versions("k")))
+	})
 }

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"maps"
 	"os"
 	"runtime"
+	"runtime/pprof"
 	"slices"
 	"strconv"
 	"sync"
@@ -85,13 +87,26 @@ func forEachSeed(first, histories uint64, play func(seed uint64) (enough bool)) 
 	for range runtime.GOMAXPROCS(0) {
 		wait.Go(func() {
 			for n := played.Add(1); n <= histories; n = played.Add(1) {
-				if play(first + n - 1) {
+				if playWatched(first+n-1, play) {
 					return
 				}
 			}
 		})
 	}
 	wait.Wait()
+}
+
+// hangAfter is about a hundred times what a history takes.
+const hangAfter = 2 * time.Minute
+
+// playWatched prints the seed and all stacks if a history seems to hang. That is no failure, since the machine may be busy.
+func playWatched(seed uint64, play func(seed uint64) (enough bool)) (enough bool) {
+	watchdog := time.AfterFunc(hangAfter, func() {
+		_, _ = fmt.Fprintf(os.Stderr, "seed %d has not finished after %v: replay it with -sim.seed\n", seed, hangAfter)
+		_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 1)
+	})
+	defer watchdog.Stop()
+	return play(seed)
 }
 
 // reached returns the minimum count, over a whole run, of each fault and each of its consequences.
