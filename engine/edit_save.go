@@ -101,6 +101,7 @@ func (e *Engine) useSavedRead(t *table, w *replica.Write, o WriteOptions) error 
 	if !e.shared.dropLostParents(t, w, &seen) {
 		// What is left of the read cannot be used. The save replaces nothing, and counts by its base alone.
 		seen = replica.Precondition{Context: clock.Context{}}
+		e.shared.noteLostParents(t, w.Key, edit, edit)
 		edit.Read, edit.Parents, edit.IsMerged = merge.FullRead, nil, true
 	}
 	w.Context, w.Over, w.IsPartial = seen.Context, seen.Over, seen.IsPartial

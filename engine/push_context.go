@@ -18,10 +18,10 @@ import (
 //
 // Otherwise the versions that the device has read, the write's parents, decide:
 //
-//   - One that has arrived, or whose actor has been retired, is an ordinary parent.
-//   - One that was lost when its actor was finalized is left out. The write replaces the versions that its
-//     context covers instead, and so brings the lost edit back. If a forgotten member or the lost edit's own
-//     client may yet do that too, the context is not used.
+//   - One that has arrived is an ordinary parent, also after its actor has been retired.
+//   - One that was lost when its actor was finalized may be brought back by its own client, or by a forgotten
+//     member. So the context of a put is not used, and merges apply that put last. A delete leaves the parent
+//     out, and replaces the versions that its context covers.
 //   - If no member knows the actor, even the record of its retirement is gone, and the context is not used.
 //   - Any other may still arrive, and the write waits. If it were applied, it could end up in a run at
 //     one member and as a duplicate of a part of that run at another.
@@ -143,6 +143,7 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 		seen = readWithoutContext(t, pushed)
 		seen.Info = unusable.Info
 		seen.Edit.LostRead = sh.parentAtForgotten(t, w.Key, unusable.Edit)
+		sh.noteLostParents(t, w.Key, seen.Edit, unusable.Edit)
 	}
 	w.Context, w.Over, w.IsPartial, w.Edit = seen.Context, seen.Over, seen.IsPartial, seen.Edit
 	w.Edit.ID, w.Edit.Writer, w.Edit.IsDelete = w.Receipt.ID, merge.Device, pushed.IsDelete
@@ -216,10 +217,27 @@ func (sh *sharedState) dropLostParents(t *table, w *replica.Write, seen *replica
 // another reads the 9, and the node crashes before it has stored or answered the sale. The first device repeats it. If the
 // second one's edit of the 9 replaced the 10, the sale would count twice.
 //
-// An absent key gets the edit's whole value in any case, and a parent that is awaited must still delay the edit.
+// A parent that is awaited must still delay the edit.
 func (sh *sharedState) mayRepeatLostParent(t *table, key string, parents []clock.Dot) bool {
-	lacksOnlyLost := sh.hasParentIn(parentLost, t, key, parents) && !sh.hasParentIn(parentAwaited, t, key, parents)
-	return lacksOnlyLost && !replica.IsAbsent(t.partition(key).versions(key))
+	isLost := func(d clock.Dot) bool { return sh.wasFinalizedWithout(t, key, d) }
+	return slices.ContainsFunc(parents, isLost) && !sh.hasParentIn(parentAwaited, t, key, parents)
+}
+
+// wasFinalizedWithout reports whether the members have agreed that a write is lost. Its actor may have been retired since.
+func (sh *sharedState) wasFinalizedWithout(t *table, key string, d clock.Dot) bool {
+	return sh.parentStateOf(t, key, d) == parentLost || sh.wasRetiredWithout(t, key, d)
+}
+
+// noteLostParents tells an edit that counts by its base alone which versions of its read are lost. read may be nil.
+func (sh *sharedState) noteLostParents(t *table, key string, e, read *merge.Edit) {
+	if read == nil {
+		return
+	}
+	for _, d := range read.Parents {
+		if sh.wasFinalizedWithout(t, key, d) {
+			merge.NoteLostParent(e, d)
+		}
+	}
 }
 
 // mayBeBroughtBack reports whether a write is lost, but a forgotten member may have it.

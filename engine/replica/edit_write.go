@@ -83,6 +83,9 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 		// the value, and must not win against the device's delete, which therefore replaces the key as it is.
 		e.Read = merge.ExactRead
 	}
+	if !w.Delete {
+		merge.NoteValue(edits, k, &e, w.Value)
+	}
 	s.dots = slices.Grow(s.dots[:0], len(e.Parents)+len(k.Versions)+len(k.Context))
 	if d, err = edits.Draft(k, e, w.Context, s.dots); err != nil {
 		return d, nil, err

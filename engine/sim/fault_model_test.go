@@ -58,6 +58,7 @@ func TestInsideTheModelEveryEditCountsOnceAndNoKeyFails(t *testing.T) {
 func TestHistoriesInsideTheModelWithRareCases(t *testing.T) {
 	for name, o := range map[string]sim.Options{
 		"a push arrives after a restore, when its receipt has been dropped": modelDeviceOptions(310000640),
+		"a lost creation is repeated after an edit has removed its field":   modelDeviceOptions(310000331),
 	} {
 		_, err := sim.Run(t.Context(), o)
 		require.NoError(t, err, name)

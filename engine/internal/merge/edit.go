@@ -59,6 +59,11 @@ type Edit struct {
 	Listed *Listed
 	// Overlaps is nil unless the write is a settlement or is rebased, and keeps some.
 	Overlaps *Overlaps
+
+	// lostCounter is 0, or the highest counter of the lost versions that the client has read. repeatsLostParent says that the
+	// write has the value of a lost version that a sibling has read. See lost_parent.go.
+	lostCounter       uint64
+	repeatsLostParent bool
 }
 
 // Attempt identifies a write that its client may send more than once.

@@ -107,7 +107,7 @@ const (
 type Rank struct {
 	Class RankClass
 	// Stamp is that of the newest version read if Class is Current, and later ranks higher. Otherwise
-	// it is the write's own, and earlier ranks higher.
+	// it is the write's own, except as in lost_parent.go, and earlier ranks higher.
 	Stamp clock.Timestamp
 }
 

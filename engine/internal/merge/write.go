@@ -109,6 +109,7 @@ type Draft struct {
 	// mayMeetUndo is set if the table keeps a history.
 	mayMeetUndo bool
 	readTime    clock.Timestamp
+	lostCounter uint64
 	expired     []clock.Dot
 	record      Record
 }
@@ -123,6 +124,7 @@ func (d *Draft) Replaces(v clock.Dot) bool {
 func (s *Store) Draft(k *Key, e Edit, seen clock.Context, room []clock.Dot) (d Draft, err error) {
 	d.record.ID, d.record.IsBlind, d.isRebased = e.ID, e.isBlind(), e.IsRebased
 	d.readTime = e.ReadTime
+	d.lostCounter = e.lostCounter
 	if k.mayContainAttempt(&e, seen) && s.awaitsRecord(k) {
 		// A version has overtaken the record of one of its ancestors, which may be the first attempt.
 		if e.Waived.Has(MissingRead) {
@@ -289,9 +291,10 @@ func (s *Store) checkSettled(k *Key, e *Edit, d *Draft) error {
 	switch {
 	case kept >= settleAfter:
 		return ErrMustSettle
-	case continuesSave:
+	case continuesSave && !e.repeatsLostParent:
 		// Anna saves a title, Bob saves another, and then Anna saves the body. If that replaced her first save, her
 		// title would meet Bob's again, now as the newer one. After a settlement only her new change is applied.
+		// The repetition of a lost write must instead come before the sibling that has read it.
 		return ErrMustSettle
 	case unrecorded > 0 && len(k.Versions) > 1:
 		// The siblings are older than the table's mode, or were imported. They can be merged with each
@@ -390,7 +393,7 @@ func (s *Store) addDraft(k *Key, d *Draft, v Version, after []Version) {
 	}
 	r.moveExpiredLast(d.expired)
 	read := h.newestParent(k, r)
-	r.Rank = s.rankOf(h, k, r, read, len(after) > 1)
+	r.Rank = s.rankOf(h, k, d, read, len(after) > 1)
 	// A run keeps no IDs from its middle. If this node has chosen the write's parents, an absent member may accept
 	// another attempt without them, and only this record would show that the two are duplicates.
 	mayJoinRun := !d.isRebased || r.ID == (ID{})
@@ -450,7 +453,8 @@ func (h *history) newestParent(k *Key, r *Record) (newest clock.Timestamp) {
 // rankOf returns the rank of a new write whose newest parent has the timestamp read. An edit of
 // Unsynced versions may lack the key's older history, unless it replaces all siblings at a node that
 // has synced.
-func (s *Store) rankOf(h *history, k *Key, r *Record, read clock.Timestamp, leavesSiblings bool) Rank {
+func (s *Store) rankOf(h *history, k *Key, d *Draft, read clock.Timestamp, leavesSiblings bool) Rank {
+	r := &d.record
 	highest, replaces := Rank{Class: Unsynced, Stamp: r.Stamp}, false
 	for _, v := range k.Versions {
 		if slices.Contains(r.Parents, v.Dot) {
@@ -464,7 +468,7 @@ func (s *Store) rankOf(h *history, k *Key, r *Record, read clock.Timestamp, leav
 	case !replaces:
 		// The client's read is outdated, or it has found no key. A plan that began with this write would need the
 		// records of all edits since that read.
-		return Rank{Class: Late, Stamp: r.Stamp}
+		return h.rankOfLate(k, d)
 	case r.IsPartial:
 		// Its client has seen no more of the other siblings than that of its parent.
 		return highest

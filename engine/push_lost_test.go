@@ -1,0 +1,87 @@
+package engine_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// loseWrite stores a write only at a new member, which then loses its disk. It returns what a client has read there.
+// The member's actor is then finalized, and with isRetired also retired.
+func loseWrite(t *testing.T, c *enginetest.Cluster, s *shop, w push.Write, isRetired bool) engine.Entry {
+	t.Helper()
+	d := c.Start("d", expectThree, new(enginetest.Disk).Use)
+	awaitAllReady(c)
+	if !isRetired {
+		put(t, d, "carts", "keeps the actor", "{}")
+	}
+	c.Pass(5 * time.Second)
+	c.Net().Cut([]string{"d"}, []string{"a", "b", "c"})
+	require.Equal(t, push.Later, s.pushes(d, w).Outcome)
+	read := get(t, d, w.Key)
+	require.Equal(t, w.Value, read.Value)
+	c.Crash("d")
+	c.Net().Heal()
+	c.Start("d", expectThree, new(enginetest.Disk).Use)
+	awaitAllReady(c)
+	c.Pass(2 * time.Minute)
+	return read
+}
+
+func TestLostWriteIsAppliedBeforeTheEditOfItsReader(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	variants := []struct{ isRetired, isSave bool }{{true, false}, {false, true}, {false, false}, {true, true}}
+	for _, tc := range []struct {
+		name, handler, before, lost, edited string
+		isDeleted                           bool
+	}{
+		{name: "creation", handler: "sum", lost: "100", edited: "99"},
+		{name: "sale", handler: "sum", before: "10", lost: "9", edited: "7"},
+		{name: "sale of a deleted key", handler: "sum", before: "10", lost: "9", edited: "7", isDeleted: true},
+		{name: "change that is taken back", handler: "fields", before: `{"n":1}`, lost: `{"n":2}`, edited: `{"n":1}`},
+	} {
+		for _, how := range variants[:testsize.Pick(2, 4)] {
+			t.Run(fmt.Sprintf("%s %+v", tc.name, how), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c, _ := bootstrapStock(t)
+					a, before := c.Node("a"), engine.Entry{Key: "doc"}
+					activateAs(t, a, tc.handler, tc.handler)
+					if tc.before != "" {
+						put(t, a, "carts", "doc", tc.before)
+						before = get(t, a, "doc")
+					}
+					writer, reader := openShop(t, a), openShop(t, a)
+					reader.id = push.DeviceID{2}
+					lost := writer.adds(before, 0)
+					lost.Value = []byte(tc.lost)
+					read := loseWrite(t, c, writer, lost, how.isRetired)
+					if tc.isDeleted {
+						deleteCart(t, a, "doc")
+					}
+
+					if how.isSave {
+						_, err := kv.Save(t.Context(), a, "carts", read, []byte(tc.edited))
+						require.NoError(t, err)
+					} else {
+						edit := reader.adds(read, 0)
+						edit.Value = []byte(tc.edited)
+						reader.delivers(a, edit)
+					}
+					c.Pass(10 * time.Second)
+					writer.delivers(c.Node("b"), lost)
+					c.Converge()
+					everywhere(t, c, "doc", tc.edited)
+				})
+			})
+		}
+	}
+}
