@@ -275,6 +275,8 @@ func (rt *retirement) entriesDigest(entries []catalogue.RetirementEntry) uint64 
 // agrees answers a proposal. Agreeing to finalize an actor fences it.
 func (rt *retirement) agrees(q retireProposal) bool {
 	_, alive := rt.members.liveActors()[q.Actor]
+	// A node without a disk agrees, and then exits. Its next incarnation has no fence, and may accept a delayed frame
+	// of the actor, which it would have to reissue. A crash can cause that too, but a graceful stop need not.
 	isServing := rt.boot.ready && rt.leaving == nil
 	// A transfer may still deliver a mutation of the actor after this node has said which ones it has.
 	isTransferring := len(rt.repair.incoming)+len(rt.repair.serving) > 0

@@ -59,7 +59,11 @@ type readVersion struct {
 
 // lateWriterOf describes the client of a write over old.
 func (r *Replica) lateWriterOf(w Write, old entry) lateWriter {
-	a := lateWriter{seen: w.seen(), isReadInferred: w.Read == nil && !w.Origin, mayHaveSeenMore: r.mayHideAncestors(old.Context, w.Context), hasRetired: r.hasRetired}
+	// A client has read a version that no history here records. Its context alone would suggest an older one as the base,
+	// and a sum would count the edits between them twice. So the engine, which sets Origin, prefers no base. Only programs that
+	// use this package without Origin get the inferred one, as in all releases.
+	isReadInferred := w.Read == nil && !w.Origin
+	a := lateWriter{seen: w.seen(), isReadInferred: isReadInferred, mayHaveSeenMore: r.mayHideAncestors(old.Context, w.Context), hasRetired: r.hasRetired}
 	isHashed := w.Read != nil && *w.Read != "" && w.Read.Dots() == nil // such a tag does not list its dots
 	if w.Read == nil || isHashed {
 		return a

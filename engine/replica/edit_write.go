@@ -226,7 +226,7 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 			buf[0].Value = bytes.Clone(w.Value)
 		}
 	}
-	if d.IsCreation() && len(old.Versions) == 0 {
+	if d.IsCreation() {
 		buf[0].Past = r.rootAncestry // lets two clusters merge their creations after the records are gone
 	}
 	buf[0].Past = buf[0].Past.withMetadata(w.metadataAt(buf[0].Stamp, r.notesOf(w, &s.key, d, buf[0])))

@@ -238,6 +238,8 @@ func (h *history) anchor(top *Record) (anchor *Record) {
 		return nil
 	}
 	for _, r := range h.records {
+		// An editor keeps saving without reading. Those partial writes have no past, so with one of them as the anchor,
+		// hasOvertakenParent would keep the records of its whole chain.
 		mayBeAnchor := r.precedes(top.Rank) && !r.IsPartial
 		if mayBeAnchor && r.outranks(anchor) {
 			anchor = r

@@ -258,6 +258,8 @@ func (p *planner) add(d clock.Dot) error {
 // addRecorded plans an edit that has its record, with its whole run in one step if it can.
 func (p *planner) addRecorded(r *Record) error {
 	endsRun := !r.IsPartial && !r.Start.IsZero()
+	// A result can have all parents of an edit without the start of its run, for example if that had expired and was
+	// left out. The edit then applies by itself, and must not fail because this node has dropped the value of the start.
 	mayLackWholeRun := endsRun && p.lacks(r.Start) && slices.ContainsFunc(r.Parents, p.lacks)
 	if mayLackWholeRun {
 		start := p.find(r.Start)

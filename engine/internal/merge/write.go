@@ -496,7 +496,7 @@ func (s *Store) startOf(h *history, k *Key, r *Record, read clock.Timestamp) clo
 		}
 	}
 	p := h.find(r.Parents[0])
-	mayStartAtParent := p != nil && !r.IsPartial && s.canStartRun(h, k, p)
+	mayStartAtParent := p != nil && s.canStartRun(h, k, p)
 	if !mayStartAtParent {
 		return clock.Dot{}
 	}
