@@ -128,4 +128,12 @@ func TestCommandThatEndsTheGuaranteeAsksAtATerminal(t *testing.T) {
 	c = atConsole(t, t.TempDir(), addr, "sh -c 'kvnode table alter stock --ack local --yes; echo done'")
 	require.NotContains(t, c.until("done"), "[y/N]")
 	require.Equal(t, kv.AckLocal, ackOfStock())
+
+	_, err = n.AlterTable(t.Context(), "stock", kv.TableOptions{Ack: kv.AckQuorum})
+	require.NoError(t, err)
+	c = atConsole(t, t.TempDir(), addr, "sh -c 'kvnode table create stock --documents --ack all --or-alter --allow-data-loss --timeout 1m; echo done'")
+	c.until("continue? [y/N] ")
+	c.press("y\r")
+	c.until("done")
+	require.Equal(t, kv.AckAll, ackOfStock())
 }

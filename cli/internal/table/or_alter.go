@@ -60,17 +60,30 @@ func (sh *commands) createOrAlter(c *cli.Context, name string, asked kv.TableOpt
 		return err
 	}
 	p := &plan{name: name, asked: asked, indexes: indexes, changes: shell.NewChanges(c)}
-	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
+	var planErr error
+	assess := func(ctx context.Context, client *rest.Client) shell.Risk {
+		a := &applier{sh: sh, c: c, client: client, plan: p}
+		planErr = a.makePlan(ctx)
+		if altersTable := planErr == nil && p.exists() && !p.changes.DryRun; !altersTable {
+			return shell.Risk{}
+		}
+		return shell.RiskOfChange(p.current, p.alteration, shell.ModeWith(ctx, client, p.current, p.alteration.Handler, p.alteration.Merge))
+	}
+	return sh.AfterConfirming(c, sh.Transfer, assess, func(ctx context.Context, client *rest.Client) error {
 		defer sh.WarnOfRules(ctx, client, name, kinds.WithPreset(asked).Handler, asked.HandlerConfig)
 		a := &applier{sh: sh, c: c, client: client, plan: p}
-		if err := a.run(ctx); err != nil {
+		err := planErr
+		if err == nil {
+			err = a.run(ctx)
+		}
+		if err != nil {
 			return fmt.Errorf("create or alter table %s: %w", shell.Quoted(name), err)
 		}
 		done := "created"
 		if p.exists() {
 			done = "altered"
 		}
-		err := sh.Show(c, orAlterJSON{p.changes, name, p.exists()}, func(w *shell.TableWriter) { p.changes.Fill(w, "table "+name, done) })
+		err = sh.Show(c, orAlterJSON{p.changes, name, p.exists()}, func(w *shell.TableWriter) { p.changes.Fill(w, "table "+name, done) })
 		for _, note := range p.notes {
 			sh.Notef("kvnode: note: %s", note)
 		}
@@ -88,26 +101,23 @@ type applier struct {
 	undo []func() error
 }
 
-func (a *applier) run(ctx context.Context) error {
-	p := a.plan
+func (a *applier) makePlan(ctx context.Context) error {
 	if err := a.readCluster(ctx); err != nil {
 		return err
 	}
-	if err := p.decide(); err != nil {
+	if err := a.plan.decide(); err != nil {
 		return err
 	}
-	if err := a.checkLosses(); err != nil {
-		return err
-	}
+	return a.checkLosses()
+}
+
+func (a *applier) run(ctx context.Context) error {
+	p := a.plan
 	if p.changes.DryRun {
 		return a.checkBuiltinConfig(ctx)
 	}
 	if !p.exists() {
 		return a.create(ctx)
-	}
-	mode := shell.ModeWith(ctx, a.client, p.current, p.alteration.Handler, p.alteration.Merge)
-	if err := a.sh.ConfirmRisk(a.c, shell.RiskOfChange(p.current, p.alteration, mode)); err != nil {
-		return err
 	}
 	// A new unique index can fail, and a change of options cannot always be undone, so the indexes come first.
 	for _, step := range []func(context.Context) error{a.addIndexes, a.alter} {
