@@ -13,6 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/health"
+	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
@@ -93,6 +94,10 @@ func (s *Server) healthz(w *responseWriter, _ *http.Request) error {
 	return writeJSON(w, HealthJSON{Status: "ok"})
 }
 
+// errNodeNotReady has no details, because /readyz needs no login.
+var errNodeNotReady = reword.As("node not ready: it is still catching up with its peers, or waits for them: "+
+	"if this lasts, run 'kvnode cluster health'", kv.ErrNotReady)
+
 // readyz is the readiness check: it succeeds if the node serves from its own data, and will stay.
 func (s *Server) readyz(w *responseWriter, _ *http.Request) error {
 	switch {
@@ -103,7 +108,7 @@ func (s *Server) readyz(w *responseWriter, _ *http.Request) error {
 	case s.replica != nil:
 		return s.replica.whyNotReady()
 	}
-	return kv.ErrNotReady
+	return errNodeNotReady
 }
 
 //go:embed openapi.yaml
