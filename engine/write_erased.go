@@ -67,7 +67,10 @@ func forgetRead(w *replica.Write) {
 func isBaseProvablyNewer(r *replica.Replica, w *replica.Write, erased erasure.Erased) bool {
 	versions, parents := r.Get(w.Key), parentsOfWrite(w)
 	if len(parents) == 0 {
-		return slices.ContainsFunc(versions, isBaseOf(w))
+		// A creation is repeated after its erasure, so the key has the erased value again. A device's edit of the first one
+		// is still refused, as it would be if it named its versions.
+		saysItIsErased := w.BaseCreated > erasure.LongAgo && w.BaseCreated < erased.Removing.Time
+		return !saysItIsErased && slices.ContainsFunc(versions, isBaseOf(w))
 	}
 	isNewer := func(d clock.Dot) bool {
 		isCurrent := slices.ContainsFunc(versions, func(v replica.Version) bool { return v.Dot == d && !v.Deleted })
