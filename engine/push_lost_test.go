@@ -85,3 +85,23 @@ func TestLostWriteIsAppliedBeforeTheEditOfItsReader(t *testing.T) {
 		}
 	}
 }
+
+func TestEditWithoutAContextStaysBehindTheEditOfALostWrite(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := bootstrapStock(t)
+		a := c.Node("a")
+		writer, reader := openShop(t, a), openShop(t, a)
+		reader.id = push.DeviceID{2}
+		lost := writer.creates("new", 100)
+		shown := reader.delivers(a, reader.adds(loseWrite(t, c, writer, lost, true), -1))
+		shown = reader.delivers(a, reader.adds(shown, -2))
+		shown.Context = ""
+		reader.delivers(a, reader.adds(shown, -4))
+		c.Converge()
+		everywhere(t, c, "new", "93")
+		writer.delivers(a, lost)
+		c.Converge()
+		everywhere(t, c, "new", "93")
+	})
+}
