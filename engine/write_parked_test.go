@@ -25,18 +25,17 @@ func TestEditThatArrivesWithoutItsAncestorsFailsNoKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal})
 		a, b := c.Node("a"), c.Node("b")
-		isolate(c)
+		c.Net().Cut([]string{"a"}, []string{"b", "c"}) // briefly, since a sends nothing to a member that it takes for down
 		for range 3 {
 			add(t, a, 100)
 			add(t, b, 1)
-			c.Pass(100 * time.Millisecond)
+			c.Pass(10 * time.Millisecond)
 		}
 		c.Net().Heal()
 		c.Net().CutLink("b", "a")
 		c.Net().CutLink("c", "a")
-		c.Pass(5 * time.Second)
-		add(t, a, 100)
 		add(t, b, 1)
+		add(t, a, 100)
 		for range 20 {
 			c.Pass(time.Second)
 			require.Equal(t, engine.Single, get(t, b, "k").State)

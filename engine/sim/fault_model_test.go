@@ -56,10 +56,12 @@ func TestInsideTheModelEveryEditCountsOnceAndNoKeyFails(t *testing.T) {
 }
 
 func TestHistoriesInsideTheModelWithRareCases(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	for name, o := range map[string]sim.Options{
 		"a push arrives after a restore, when its receipt has been dropped": modelDeviceOptions(310000640),
 		"a lost creation is repeated after an edit has removed its field":   modelDeviceOptions(310000331),
 		"a device edits an erased value whose creation has been repeated":   modelEditOptions(320000001),
+		"an edit arrives before its parent":                                 modelEditOptions(153),
 	} {
 		_, err := sim.Run(t.Context(), o)
 		require.NoError(t, err, name)
