@@ -13,7 +13,8 @@ package engine
 // A request can also be delayed, for example in a proxy, until its device has had an answer and the receipt is dropped.
 // Only the device's watermark then keeps it from counting again. So each watermark is saved after the keys, as the receipt
 // of a key of its own, which a merging restore cannot leave out. It also refuses the writes below it that the backup lacks.
-// Their device has had its answers, so they are lost like any other edit after the backup.
+// Their device has had its answers, so they are lost like any other edit after the backup. An increment of a
+// continuous backup has only the watermarks in the receipts of its keys.
 //
 // The horizon is saved after the keys, since their receipts may be forgotten meanwhile. It is restored before them.
 
@@ -99,6 +100,7 @@ func (b *receiptBackup) read(ctx context.Context, key string) (*archive.Entry, e
 		isCurrent := len(versions) == 1 && versions[0].Dot == r.Dot
 		entry.Receipts = append(entry.Receipts, archive.Receipt{
 			User: r.User, Device: r.Device, Number: r.Number, ID: r.ID, Time: r.Time, SendTime: r.SendTime, IsCurrent: isCurrent,
+			Watermark: r.Mark,
 		})
 	}
 	return entry, nil

@@ -88,6 +88,25 @@ func TestDelayedPushWhoseReceiptWasDroppedCountsOnceAfterARestore(t *testing.T) 
 	}
 }
 
+// The increments of a continuous backup rely on this.
+func TestSavedReceiptHasTheWatermarkOfItsWrite(t *testing.T) {
+	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+		t.Helper()
+		a := c.Node("a")
+		sale := s.adds(get(t, a, "k"), -3)
+		s.delivers(a, sale)
+		var saved []archive.Receipt
+		for r, err := range archive.Read(backUp(t, a)) {
+			require.NoError(t, err)
+			if r.Entry != nil {
+				saved = append(saved, r.Entry.Receipts...)
+			}
+		}
+		require.Len(t, saved, 1)
+		require.Equal(t, sale.Mark, saved[0].Watermark)
+	})
+}
+
 func TestDeviceCanDeleteARestoredValueThatIsItsOwnWrite(t *testing.T) {
 	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
