@@ -213,11 +213,11 @@ type restoration struct {
 	out         kv.Restored
 
 	// current is the table whose entries are being read, or nil if it is skipped. batch holds its
-	// entries that are not written yet, and receipts those of each entry.
-	current  *restored
-	batch    []replica.Write
-	receipts [][]archive.Receipt
-	size     int
+	// entries that are not written yet, and entries the same as the backup has them.
+	current *restored
+	batch   []replica.Write
+	entries []*archive.Entry
+	size    int
 }
 
 // restored is one table being restored.

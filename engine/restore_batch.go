@@ -61,7 +61,7 @@ func (o *restoration) add(ctx context.Context, e *archive.Entry) error {
 	if stamps := private.Of(e).Notes().Stamps; len(stamps) > 0 && o.shared.store.understands(level15) {
 		w.Author = &merge.Metadata{Notes: merge.NotesWithStamps(fieldstamp.List(stamps))}
 	}
-	o.batch, o.receipts = append(o.batch, w), append(o.receipts, e.Receipts)
+	o.batch, o.entries = append(o.batch, w), append(o.entries, e)
 	if o.size += writeSize(&w) + memoryOfReceipts(e); o.size >= backend.RestoreBytes || len(o.batch) == backend.RestoreKeys {
 		return o.flush(ctx)
 	}
@@ -133,7 +133,7 @@ func (o *restoration) flush(ctx context.Context) error {
 		return nil
 	}
 	ws := o.batch
-	defer func() { o.batch, o.receipts, o.size = nil, nil, 0 }()
+	defer func() { o.batch, o.entries, o.size = nil, nil, 0 }()
 	t, err := o.target()
 	if err != nil {
 		return fmt.Errorf("restore table %s: %w", o.current.Name, err)
@@ -267,7 +267,7 @@ func (o *restoration) restoreLocked(t *table, ws []replica.Write, parts []*parti
 		case err != nil:
 			refused = refusal(w.Key, err)
 		case isAsSaved:
-			done[i].Others = sh.restoreReceipts(t.partition(w.Key).rep, w.Key, o.receipts[i], done[i])
+			done[i].Others = sh.restoreReceipts(t.partition(w.Key).rep, w.Key, o.entries[i], done[i])
 		}
 	}
 	sh.queue(&writeRequest{table: t}, ws)

@@ -28,6 +28,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/receipt"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
@@ -96,12 +97,13 @@ func (b *receiptBackup) read(ctx context.Context, key string) (*archive.Entry, e
 	if entry == nil {
 		entry, versions = &archive.Entry{Key: []byte(key)}, nil
 	}
+	notes := private.Of(entry).Notes()
 	for _, r := range receipts {
 		isCurrent := len(versions) == 1 && versions[0].Dot == r.Dot
 		entry.Receipts = append(entry.Receipts, archive.Receipt{
 			User: r.User, Device: r.Device, Number: r.Number, ID: r.ID, Time: r.Time, SendTime: r.SendTime, IsCurrent: isCurrent,
-			Watermark: r.Mark,
 		})
+		notes.Watermarks = append(notes.Watermarks, r.Mark)
 	}
 	return entry, nil
 }
@@ -126,9 +128,11 @@ func (b *receiptBackup) appendLate(ctx context.Context, receipts []receipt.Recei
 // backUpDroppedReceipts saves what stands for the receipts that a table no longer has: the watermarks and the horizon.
 func backUpDroppedReceipts(to *archive.Writer, t *table) error {
 	for _, r := range t.watermarks() {
-		saved := archive.Receipt{User: r.User, Device: r.Device, Number: r.Mark, Watermark: r.Mark, Time: r.Time, SendTime: r.SendTime}
+		saved := archive.Receipt{User: r.User, Device: r.Device, Number: r.Mark, Time: r.Time, SendTime: r.SendTime}
 		key := fmt.Appendf(nil, "\x00watermark%x", hash128(append(r.Device[:], r.User...)))
-		if err := to.Write(archive.Record{AbsentKey: &archive.Entry{Key: key, Receipts: []archive.Receipt{saved}}}); err != nil {
+		entry := &archive.Entry{Key: key, Receipts: []archive.Receipt{saved}}
+		private.Of(entry).Notes().Watermarks = []uint64{r.Mark}
+		if err := to.Write(archive.Record{AbsentKey: entry}); err != nil {
 			return err
 		}
 	}
@@ -152,10 +156,14 @@ func (t *table) watermarks() []receipt.Receipt {
 
 // restoreReceipts adds the receipts of a key that has just got the backup's value, with the outcome done. It
 // returns the dots of the further mutations that this takes.
-func (sh *sharedState) restoreReceipts(rep *replica.Replica, key string, saved []archive.Receipt, done replica.Written) (dots []clock.Dot) {
+func (sh *sharedState) restoreReceipts(rep *replica.Replica, key string, saved *archive.Entry, done replica.Written) (dots []clock.Dot) {
 	isVersionFree := done.New && len(done.Versions) == 1
-	for _, s := range saved {
-		r := receipt.Receipt{Sender: receipt.Sender{User: s.User, Device: s.Device}, Number: s.Number, Mark: s.Watermark, ID: s.ID, Time: s.Time}
+	watermarks := private.Of(saved).Notes().Watermarks
+	for i, s := range saved.Receipts {
+		r := receipt.Receipt{Sender: receipt.Sender{User: s.User, Device: s.Device}, Number: s.Number, ID: s.ID, Time: s.Time}
+		if i < len(watermarks) { // a backup of version 0.3.0 has none
+			r.Mark = watermarks[i]
+		}
 		if sh.store.understands(level14) { // a send time on disk would keep this node from going back to 0.1.0
 			r.SendTime = s.SendTime
 		}

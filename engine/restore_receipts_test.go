@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 )
@@ -95,15 +96,15 @@ func TestSavedReceiptHasTheWatermarkOfItsWrite(t *testing.T) {
 		a := c.Node("a")
 		sale := s.adds(get(t, a, "k"), -3)
 		s.delivers(a, sale)
-		var saved []archive.Receipt
+		var saved []uint64
 		for r, err := range archive.Read(backUp(t, a)) {
 			require.NoError(t, err)
 			if r.Entry != nil {
-				saved = append(saved, r.Entry.Receipts...)
+				saved = append(saved, private.Of(r.Entry).Notes().Watermarks...)
 			}
 		}
 		require.Len(t, saved, 1)
-		require.Equal(t, sale.Mark, saved[0].Watermark)
+		require.Equal(t, sale.Mark, saved[0])
 	})
 }
 

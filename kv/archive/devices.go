@@ -34,9 +34,6 @@ type Receipt struct {
 	IsCurrent bool `cbor:"6,keyasint,omitempty"`
 	// SendTime is the time, in Unix milliseconds, from which the receipt ages. With 0 it is never forgotten.
 	SendTime int64 `cbor:"7,keyasint,omitempty"`
-	// Watermark is 0, or says that the device has had the answers to all its writes to the table with lower numbers. A receipt
-	// without an ID says only that, and belongs to a Record.AbsentKey of its own. An older reader skips the field.
-	Watermark uint64 `cbor:"8,keyasint,omitempty"`
 }
 
 // checkAbsent validates a Record.AbsentKey.

@@ -1,6 +1,8 @@
 package archive
 
 import (
+	"cmp"
+
 	"github.com/kvnode/kvnode/internal/format/archived"
 	"github.com/kvnode/kvnode/internal/util/private"
 )
@@ -42,16 +44,16 @@ type storedRecord struct {
 
 func (r Record) stored() storedRecord {
 	s := storedRecord{Record: r, History: r.history}
-	if r.Entry != nil {
-		s.Notes = r.Entry.notes
+	if e := cmp.Or(r.Entry, r.AbsentKey); e != nil {
+		s.Notes = e.notes
 	}
 	return s
 }
 
 func (s *storedRecord) record() Record {
 	s.history = s.History
-	if s.Entry != nil {
-		s.Entry.notes = s.Notes
+	if e := cmp.Or(s.Entry, s.AbsentKey); e != nil {
+		e.notes = s.Notes
 	}
 	return s.Record
 }

@@ -35,8 +35,8 @@
 // One with Head.HasErasures raises it by four, as in "kvnode backup 1.6". An older reader skips the marks, and a
 // device can then bring an erased key back.
 //
-// Since version 0.4.0, nodes raise it by five, as in "kvnode backup 1.7", and add histories and field stamps. An older reader
-// skips both. They are in no exported field, but a [Writer] keeps those of the records that [Read] has returned.
+// Since version 0.4.0, nodes raise it by five, as in "kvnode backup 1.7", and add histories, field stamps and watermarks. An older
+// reader skips them. They are in no exported field, but a [Writer] keeps those of the records that [Read] has returned.
 package archive
 
 import (

@@ -7,6 +7,9 @@ type Notes struct {
 	Stamps []byte `cbor:"1,keyasint,omitempty"`
 	// Created is the creation time by which erasures apply to its value, in Unix milliseconds, or 0 for long ago.
 	Created int64 `cbor:"2,keyasint,omitempty"`
+	// Watermarks has a number for each receipt. Its device has had the answers to all its writes to the table below that. A
+	// receipt without an ID says only this, and has an absent key of its own.
+	Watermarks []uint64 `cbor:"3,keyasint,omitempty"`
 }
 
 // History is a part of the history of one key. The parts may overlap, and may come in any order.
