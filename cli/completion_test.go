@@ -32,7 +32,7 @@ func TestCompletionOffersValidCandidates(t *testing.T) {
 		"put --if-a": "--if-absent", "get --out": "--output", "start --dia": "", "conflict ls --ke": "--key",
 		"put --ack ": "local one quorum all remote", "put --ack=q": "quorum", "put t k ": "", "put t --from ": "file",
 		"--key ": "file", "conflict ls --key ": "", "conflict ls --table c": "carts", "start --data ": "directory",
-		"backup ": "file verify", "backup f carts s": "sessions", "conflict show c": "carts",
+		"backup ": "file verify ls", "backup f carts s": "sessions", "conflict show c": "carts",
 		"plugin activate carts ne": "next", "table create t --handler set-": "set-union", "cluster forget b c": "c",
 		"completion ": "bash zsh fish", "plugin new --lang r": "rust", "plugin new --kind f": "function", "--user app get ": "",
 	} {

@@ -349,7 +349,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		"bench": "--keys 1 --time 1ms", "whoami": "",
 		"backup": "-", "backup FILE carts": "", "restore": fileWith(t, tr.backup.String()),
 	}
-	const asksNoNode = `^(|table( index)?|plugin( (new|build|test|check|bench))?|conflict|content|cluster|backup verify|(start|redis|demo|torture|config|user|cert|completion|version)\b.*)$`
+	const asksNoNode = `^(|table( index)?|plugin( (new|build|test|check|bench))?|conflict|content|cluster|backup (verify|ls)|(start|redis|demo|torture|config|user|cert|completion|version)\b.*)$`
 	for _, command := range cli.Commands() {
 		needsRealNode := strings.HasPrefix(command, "pending") || strings.HasPrefix(command, "space") // internal/test/systemtest checks their rights
 		if _, ok := operands[command]; !ok && !needsRealNode {

@@ -57,15 +57,16 @@ func (s *State) WriteArchive(ctx context.Context, w io.Writer) error {
 func (s *State) entries(t *table) iter.Seq2[*archive.Entry, error] {
 	return func(yield func(*archive.Entry, error) bool) {
 		for r, err := range s.kept(t.entries) {
-			switch {
-			case err != nil, len(r.Entry.Versions) == 0:
-			case s.erasures.appliesToEntry(t.Definition.Name, r.Entry, r.Notes.Created):
-				s.NumErased++
-				r.Entry = &archive.Entry{Key: r.Entry.Key, Receipts: r.Entry.Receipts}
-			default:
-				*private.Of(r.Entry).Notes() = r.Notes
+			if err != nil {
+				yield(nil, err)
+				return
 			}
-			if !yield(r.Entry, err) {
+			if len(r.Entry.Versions) > 0 && s.erasures.appliesToEntry(t.Definition.Name, r.Entry, r.Notes.Created) {
+				s.NumErased++
+				r.Entry, r.Notes.Stamps = &archive.Entry{Key: r.Entry.Key, Receipts: r.Entry.Receipts}, nil
+			}
+			*private.Of(r.Entry).Notes() = r.Notes
+			if !yield(r.Entry, nil) {
 				return
 			}
 		}

@@ -220,7 +220,7 @@ func (f *Follower) append(ctx context.Context, a *answer, isFull bool) error {
 	}
 	f.setEnd(logEnd{e.Number, e})
 	if e.Generation.First == e.Number {
-		f.maintenance.isFullWanted = false
+		f.maintenance.isFullWanted, f.maintenance.hasGap = false, false
 		f.cfg.Log.Info("stored a full backup", "tables", len(e.Summary.Position.Tables), "bytes", e.Generation.Bytes)
 	}
 	return nil
@@ -232,6 +232,7 @@ func (f *Follower) nextEntry(a *answer, changes stream, isFull bool) *entry {
 		Number: f.end.number + 1, Author: f.id, Previous: last.Changes.ID, Changes: changes, Head: *a.head, Summary: *a.summary,
 		Generation: last.Generation, LastChange: last.LastChange, NumErasureFiles: last.NumErasureFiles + changes.NumErasures,
 	}
+	e.Emptied = f.emptiedTables(last, a)
 	e.Oldest = cmp.Or(max(last.Oldest, f.maintenance.oldest.First), e.Number)
 	if a.summary.HasChanges && !isFull {
 		e.LastChange = e.Number

@@ -206,6 +206,18 @@ func TestAClusterThatHasGoneBackNeedsItsOperator(t *testing.T) {
 	})
 }
 
+func TestAGapInTheLogCausesAFullBackup(t *testing.T) {
+	inBubble(t, func(w *world) {
+		f := w.follower()
+		for _, key := range []string{"a", "b", "c"} {
+			w.edit(f, key, "1")
+		}
+		delete(w.store.files, "log/000000/000000002")
+		w.idle(f, 4*time.Hour)
+		require.Equal(w.t, w.node.snapshot(), must(w.restore(time.Time{})))
+	})
+}
+
 func TestALostValueDoesNotStopTheBackupOfOthers(t *testing.T) {
 	inBubble(t, func(w *world) {
 		f := w.follower()

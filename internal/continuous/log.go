@@ -38,6 +38,8 @@ type entry struct {
 	LastChange uint64 `cbor:"9,keyasint,omitempty"`
 	// NumErasureFiles counts those of this entry and all before it.
 	NumErasureFiles int `cbor:"10,keyasint,omitempty"`
+	// Emptied has the time of the last state before a table may have lost its keys; see emptied.go.
+	Emptied map[string]int64 `cbor:"11,keyasint,omitempty"`
 }
 
 // generation describes a generation up to one of its entries.

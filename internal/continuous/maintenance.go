@@ -35,7 +35,8 @@ type maintenance struct {
 	// failure is the error of the latest task, until another has succeeded. fullFailure is the same for full backups.
 	failure, fullFailure error
 
-	isFullWanted bool
+	// isFullWanted is the operator's wish for a full backup. hasGap says that the latest generation lacks a file.
+	isFullWanted, hasGap bool
 	// full is a full backup that no entry names yet.
 	full *fullBackup
 	// oldest is the oldest generation to keep. The files of those before sweptUntil have been removed.
@@ -43,7 +44,7 @@ type maintenance struct {
 	sweptUntil uint64
 	numDoubts  int
 
-	nextFull, nextSweep, nextPrune time.Time
+	nextFull, nextSweep, nextCheck, nextPrune time.Time
 	// clusterTime is that of the latest increment, and seenAt this process's time then.
 	clusterTime, seenAt time.Time
 }
@@ -98,6 +99,7 @@ func (m *maintenance) startIfDue(ctx context.Context, clusterTime time.Time, isC
 		m.nextPrune = now.Add(pause)
 	}
 	m.clusterTime, m.seenAt = clusterTime, now
+	m.checkIfDue(ctx)
 	switch {
 	case m.done != nil:
 	case m.oldest.After > m.sweptUntil && !now.Before(m.nextSweep):
@@ -110,6 +112,19 @@ func (m *maintenance) startIfDue(ctx context.Context, clusterTime time.Time, isC
 	}
 }
 
+// checkIfDue asks for a full backup if somebody has removed a file of the latest generation. It takes a few requests.
+func (m *maintenance) checkIfDue(ctx context.Context) {
+	f := m.follower
+	if time.Now().Before(m.nextCheck) {
+		return
+	}
+	m.nextCheck = m.retryTime()
+	if err := f.cfg.Destination.checkPresent(ctx, f.end.last); isFileError(err) { // a round reports any other failure
+		f.cfg.Log.Warn("the latest state cannot be restored, so a full backup follows", "error", err)
+		m.hasGap = true
+	}
+}
+
 func (m *maintenance) retryTime() time.Time {
 	return time.Now().Add(retryRounds * m.follower.cfg.Interval)
 }
@@ -118,7 +133,7 @@ func (m *maintenance) isFullDue() bool {
 	last := m.follower.end.last
 	mayHaveChanged := last.LastChange > last.Generation.After || len(last.Summary.OnlyInFull) > 0
 	isOld := m.clusterTime.Sub(time.UnixMilli(last.Generation.Began)).Abs() >= m.follower.cfg.FullEvery
-	return m.isFullWanted || mayHaveChanged && isOld
+	return m.isFullWanted || m.hasGap || mayHaveChanged && isOld
 }
 
 // overdue returns for how long a full backup has been due, if it keeps failing.

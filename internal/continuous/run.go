@@ -139,5 +139,8 @@ func (r *runner) send(ctx context.Context, s *status) error {
 	if s.problem != nil {
 		report.Problem = s.problem.Error()
 	}
-	return r.to.ReportBackup(ctx, report)
+	if r.to.ReportBackup(ctx, report) == nil {
+		return nil
+	}
+	return r.to.ReportBackup(ctx, report) // the node may just have closed an unused connection
 }

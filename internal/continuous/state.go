@@ -40,6 +40,10 @@ type State struct {
 	// OnlyInFull names its tables that are as of FullTime.
 	OnlyInFull []string
 	FullTime   time.Time
+	// Emptied has, in Unix milliseconds, the time of the last state before a table that is local or in memory may have lost its keys.
+	Emptied map[string]int64
+	// IsForNewCluster says that the destination is not the backup of the cluster that gets the state.
+	IsForNewCluster bool
 	// NumErased counts the erased keys that have been left out so far, and Skipped names the damaged ones.
 	NumErased int
 	Skipped   []string
@@ -101,6 +105,7 @@ func (s *State) read(ctx context.Context, into Cluster) error {
 	if err != nil {
 		return err
 	}
+	s.IsForNewCluster = !end.last.Summary.Position.IsOf(cluster.head.Lineage.Origins)
 	if !s.head.IsPartial {
 		s.head.Lineage.Ancestors = slices.Insert(s.head.Lineage.Ancestors, 0, end.last.token())
 	}
@@ -153,6 +158,7 @@ func (e *entry) hasTable(name string) bool { return e.Summary.Position.Tables[na
 func (s *State) describe(chosen, last *entry) {
 	s.Time, s.FullTime = chosen.Head.Time(), time.UnixMilli(chosen.Generation.Began)
 	s.OnlyInFull = slices.DeleteFunc(slices.Clone(chosen.Summary.OnlyInFull), func(name string) bool { return !s.selection.wants(name) })
+	s.Emptied = chosen.Emptied
 	s.head = chosen.Head
 	s.head.IsPartial, s.head.HasErasures = len(s.selection.Tables) > 0, true
 	// Devices and fencing tokens have moved on since that time, perhaps to a server that has replaced the first.

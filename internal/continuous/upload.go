@@ -35,9 +35,10 @@ type Node interface {
 
 // answer is a whole increment. It is read before anything is uploaded, so a slow destination never occupies the node.
 type answer struct {
-	spool   spool
-	head    *archive.Head
-	summary *increment.Summary
+	spool       spool
+	head        *archive.Head
+	summary     *increment.Summary
+	wholeTables []*increment.Table
 }
 
 // ask returns an answer whose spool the caller must close.
@@ -47,6 +48,9 @@ func ask(ctx context.Context, node Node, op increment.Operation, since increment
 	if err == nil {
 		err = a.each(func(r increment.Record) error {
 			a.head, a.summary = cmp.Or(a.head, r.Head), r.Summary
+			if r.Table != nil && r.Table.IsWhole {
+				a.wholeTables = append(a.wholeTables, r.Table)
+			}
 			return nil
 		})
 	}

@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -20,6 +21,8 @@ type Verified struct {
 	Problems    []FileError `json:"problems"`
 	// LatestIntact is the time of the latest state that has all its files, or zero.
 	LatestIntact time.Time `json:"latest_intact,omitzero"`
+	// IsLatestIntact says that no state is later than that.
+	IsLatestIntact bool `json:"is_latest_intact"`
 }
 
 // Verify reads every file that some state needs. Missing and damaged files are in its result, and are not an error.
@@ -38,6 +41,36 @@ func (d Destination) Verify(ctx context.Context) (Verified, error) {
 			return v.out, err
 		}
 	}
+}
+
+// checkPresent looks for the entries that a state needs, and for its full backup. Unlike Verify, it is cheap.
+func (d Destination) checkPresent(ctx context.Context, e *entry) error {
+	for next := e.Generation.After + 1; next <= e.Number; {
+		listed, err := d.numbersIn(ctx, entryFolder(next))
+		if err != nil {
+			return err
+		}
+		for folder := entryFolder(next); next <= e.Number && entryFolder(next) == folder; next++ {
+			if _, found := slices.BinarySearch(listed, next); !found {
+				return &FileError{entryName(next), missing}
+			}
+		}
+	}
+	first, err := d.readEntry(ctx, e.Generation.First)
+	if err != nil {
+		return err
+	}
+	return d.checkParts(ctx, cmp.Or(first.Generation.Full, &first.Changes))
+}
+
+// checkParts looks only for the first and the last part of a stream, which may have thousands.
+func (d Destination) checkParts(ctx context.Context, s *stream) error {
+	for _, part := range []int{0, s.NumData - 1}[:min(s.NumData, 2)] {
+		if exists, err := d.exists(ctx, s.file(dataFolder, part)); !exists {
+			return cmp.Or[error](err, &FileError{s.file(dataFolder, part), missing})
+		}
+	}
+	return nil
 }
 
 // verifier reads the log backwards.
@@ -80,6 +113,7 @@ func (v *verifier) run(ctx context.Context, end logEnd) error {
 	}
 	if v.candidate != nil {
 		v.out.LatestIntact = v.candidate.Head.Time()
+		v.out.IsLatestIntact = v.candidate.Number == end.number
 	}
 	return nil
 }

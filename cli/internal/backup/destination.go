@@ -146,6 +146,9 @@ func (sh *commands) verifyDestination(c *cli.Context, name string) error {
 	if err != nil || result.NumProblems == 0 {
 		return err
 	}
-	return reword.As(fmt.Sprintf("missing or damaged: %s: if the cluster still runs, delete the damaged files under chunks/, and restart the follower with --full",
-		shell.Plural(result.NumProblems, "file")), kv.ErrBadBackup)
+	advice := "if the cluster still runs, delete any damaged files under chunks/, and restart the follower with --full"
+	if result.IsLatestIntact {
+		advice = "the latest state is intact, and the follower removes the others after --keep"
+	}
+	return reword.As(fmt.Sprintf("missing or damaged: %s: %s", shell.Plural(result.NumProblems, "file"), advice), kv.ErrBadBackup)
 }

@@ -23,7 +23,7 @@ const (
 	minFullRounds            = 6
 
 	followHelp = "With --follow, the command keeps running, and keeps a backup of all tables current. " + destinationHelp + " It " +
-		"continues after its own restart, after an outage, and at another node of --addr. A second follower stands by. From its first " +
+		"continues after its own restart, after an outage, and at another node of --addr. Of two followers, one stands by. From its first " +
 		"report on, the cluster's /statusz fails whenever this backup is behind, until you use --unfollow."
 )
 

@@ -81,7 +81,7 @@ func (sh *commands) restore(c *cli.Context) error {
 		return err
 	}
 	defer func() { _ = from.Close() }()
-	if err := refuseFlags(c, "needs the destination of a continuous backup, not a file", "at", "prefix", "old-members", "skip-damaged", "key-file"); err != nil {
+	if err := refuseFlags(c, "needs the destination of a continuous backup, not a file", "at", "prefix", "dry-run", "old-members", "skip-damaged", "key-file"); err != nil {
 		return err
 	}
 	assess := func(ctx context.Context, client *rest.Client) shell.Risk { return riskOfRestoring(ctx, client, tables) }

@@ -28,6 +28,7 @@ func restoreContinuousFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "at", Usage: "from a destination: the state at a `TIME`, such as 2030-01-31T12:00:00Z or '2h ago'", DefaultText: "the latest"},
 		&cli.StringFlag{Name: "prefix", Usage: "from a destination: only the keys with this `PREFIX`, as ordinary edits"},
+		&cli.BoolFlag{Name: "dry-run", Usage: "with --prefix: only list the keys that would change"},
 		&cli.BoolFlag{Name: "old-members", Usage: "from a destination: also bring back the members that spaces had at that time"},
 		&cli.BoolFlag{Name: "skip-damaged", Usage: "from a destination: leave out the values of content tables whose files are missing or damaged"},
 		keyFileFlag(),
@@ -60,12 +61,35 @@ func (sh *commands) restoreContinuous(c *cli.Context, name string, o kv.RestoreO
 		if len(state.Tables()) == 0 {
 			return errors.New("the members of spaces do not go back, because removed ones would return: to do that anyway, use --replace --old-members")
 		}
-		sh.Notef("restoring the state of %s", continuous.FormatTime(state.Time))
-		if len(state.OnlyInFull) > 0 {
-			sh.Notef("kvnode: warning: sharded tables are as in the full backup of %s: %s", continuous.FormatTime(state.FullTime), shell.JoinList(state.OnlyInFull))
+		sh.describeState(state)
+		err = apply(ctx, c, client, state, o)
+		if replacesCluster := state.IsForNewCluster && len(o.Tables) == 0 && selection.Prefix == ""; replacesCluster && err == nil {
+			sh.expectFollower(ctx, client, d.Store.String())
 		}
-		return apply(ctx, c, client, state, o)
+		return err
 	})
+}
+
+func (sh *commands) describeState(state *continuous.State) {
+	sh.Notef("restoring the state of %s", continuous.FormatTime(state.Time))
+	if len(state.OnlyInFull) > 0 {
+		sh.Notef("kvnode: warning: sharded tables are as in the full backup of %s: %s", continuous.FormatTime(state.FullTime), shell.JoinList(state.OnlyInFull))
+	}
+	for _, name := range state.Tables() {
+		if at := state.Emptied[name]; at != 0 {
+			sh.Notef("kvnode: warning: %s is local or in memory, and its node has changed or restarted: for its keys from before that, restore it with --at %s",
+				name, continuous.FormatTime(time.UnixMilli(at)))
+		}
+	}
+}
+
+// expectFollower keeps a new server from running without a backup unnoticed.
+func (sh *commands) expectFollower(ctx context.Context, client *rest.Client, location string) {
+	if err := client.ReportBackup(ctx, kv.BackupReport{Destination: location}); err != nil {
+		sh.Notef("kvnode: warning: this cluster has no backup until you start its follower, and cannot monitor that: %v", err)
+		return
+	}
+	sh.Notef("next: start the follower, or /statusz fails in two minutes. After a rehearsal, run 'kvnode backup --unfollow %s' instead", shell.QuoteArg(location))
 }
 
 func selectionOf(c *cli.Context, tables []string) (s continuous.Selection, err error) {
@@ -75,6 +99,8 @@ func selectionOf(c *cli.Context, tables []string) (s continuous.Selection, err e
 		err = shell.EmptyFlag("prefix")
 	case s.Prefix != "":
 		err = refuseFlags(c, "cannot be used with --prefix", "old-members", "storage")
+	default:
+		err = refuseFlags(c, "needs --prefix", "dry-run")
 	}
 	if err == nil && c.IsSet("at") {
 		s.At, err = parseTime(c.String("at"), time.Now())

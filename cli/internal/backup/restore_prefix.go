@@ -42,7 +42,7 @@ type edited struct {
 var errUnresolved = errors.New("it had an unresolved conflict at that time: choose another time")
 
 func (sh *commands) restorePrefix(ctx context.Context, c *cli.Context, client *rest.Client, state *continuous.State, o kv.RestoreOptions) error {
-	tables, err := editTables(ctx, tableEditor{state: state, to: client, mode: o.Mode, prefix: c.String("prefix")})
+	tables, err := editTables(ctx, tableEditor{state: state, to: client, mode: o.Mode, prefix: c.String("prefix"), isDryRun: c.Bool("dry-run"), note: sh.Notef})
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
@@ -101,10 +101,12 @@ func editTables(ctx context.Context, e tableEditor) (all []edited, _ error) {
 }
 
 type tableEditor struct {
-	state  *continuous.State
-	to     *rest.Client
-	mode   kv.RestoreMode
-	prefix string
+	state    *continuous.State
+	to       *rest.Client
+	mode     kv.RestoreMode
+	prefix   string
+	isDryRun bool
+	note     func(format string, args ...any)
 
 	table increment.Table
 	// saved has the keys that have a value in the state.
@@ -176,10 +178,18 @@ func (e *tableEditor) restoreKey(ctx context.Context, saved *archive.Entry) erro
 	if isErased, err := e.state.IsErasedNow(ctx, e.out.Table, saved); isErased || err != nil {
 		return err
 	}
-	if err := e.write(ctx, saved, e.optionsToEdit(now)); err != nil {
+	return e.change("write", string(saved.Key), &e.out.Written, func() error { return e.write(ctx, saved, e.optionsToEdit(now)) })
+}
+
+// change names each key that it changes, so that an operator knows what to undo.
+func (e *tableEditor) change(verb, key string, count *int, do func() error) error {
+	if e.isDryRun {
+		verb = "would " + verb
+	} else if err := do(); err != nil {
 		return err
 	}
-	e.out.Written++
+	*count++
+	e.note("%s %s %s", verb, e.out.Table, shell.KeyWord(key))
 	return nil
 }
 
@@ -262,9 +272,8 @@ func (e *tableEditor) removeNewer(ctx context.Context, key string) error {
 	if err != nil || !now.Exists() {
 		return err
 	}
-	if _, err := e.to.Delete(ctx, e.out.Table, []string{key}, e.optionsToEdit(now)...); err != nil {
+	return e.change("delete", key, &e.out.Deleted, func() error {
+		_, err := e.to.Delete(ctx, e.out.Table, []string{key}, e.optionsToEdit(now)...)
 		return err
-	}
-	e.out.Deleted++
-	return nil
+	})
 }

@@ -155,12 +155,13 @@ test("going back to a revision reaches open pages, and survives their typing", L
   assert.equal(String((await openPage(t, owner, key)).text), "one two!");
 });
 
-test("a restore empties the history, and a lost entry enters it unless an owner erases it", LIMIT, async (t) => {
+test("a restore has the old history, and a lost entry enters it unless an owner erases it", LIMIT, async (t) => {
   t.mock.method(console, "warn", () => {});
   const { owner, member: { store, user }, key } = await share(t), secret = `${key}/secret`;
   const usersOf = async (name) => (await notes.history(name)).edits.map((edit) => edit.user);
   await notes.put(key, { n: 1 });
   administer("backup", "backup", "notes");
+  const saved = await usersOf(key);
   for (const name of [key, secret]) await notes.put(name, { n: 2 });
   await store.sync();
   administer("restore", "backup", "notes", "--replace");
@@ -169,7 +170,7 @@ test("a restore empties the history, and a lost entry enters it unless an owner 
   await store.sync();
   assert.deepEqual(store.status().lost.map((entry) => entry.key), [key]);
   await store.recover(store.status().lost[0]);
-  assert.deepEqual([await usersOf(key), await usersOf(secret)], [[user], []]);
+  assert.deepEqual([await usersOf(key), await usersOf(secret)], [[user, ...saved], []]);
 });
 
 test("a reader cannot replace or remove the owner's awareness", LIMIT, async (t) => {

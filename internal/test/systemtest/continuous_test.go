@@ -281,3 +281,36 @@ func TestAnErasureThatTheClusterHasForgottenAppliesOnlyToOlderValues(t *testing.
 	require.ErrorIs(t, errOf(restored.Get(ctx, "stock", "erased")), kv.ErrNotFound)
 	must(restored.Get(ctx, "stock", "new"))
 }
+
+func TestTheSamplesOfAContinuousBackupAndOfASavedHistoryAreRestored(t *testing.T) {
+	t.Parallel()
+	ctx, dir := testContext(t), inRepo("testdata/continuous/1")+"/"
+	key := must(continuous.ParseKey(must(os.ReadFile(dir + "sample.key"))))
+	b, n := followed{continuous.Destination{Store: objects.Folder(dir + "destination"), Key: key}, t}, open(t, onDisk(t, "a", t.TempDir()))
+	require.Zero(t, must(b.Verify(ctx)).NumProblems)
+	for _, backup := range []*bytes.Reader{b.archive(time.Time{}, n), bytes.NewReader(must(os.ReadFile(dir + "history.kvnode")))} {
+		must(n.Restore(ctx, backup, kv.RestoreAs(kv.RestoreReplace)))
+		must(n.Undo(ctx, "stock", "lamp", must(n.History(ctx, "stock", "lamp", kv.HistoryQuery{})).Edits[1].ID))
+		require.JSONEq(t, `{"price":1,"note":"red"}`, string(must(n.Get(ctx, "stock", "lamp")).Value))
+		require.ErrorIs(t, errOf(n.Get(ctx, "stock", "erased")), kv.ErrNotFound)
+		require.Equal(t, "5", string(must(n.Get(ctx, "bank", "anna")).Value))
+		require.Len(t, must(n.Get(ctx, "photos", "lamp")).Value, 200)
+	}
+}
+
+func TestARestoreNamesTheStateBeforeARestartEmptiedATable(t *testing.T) {
+	t.Parallel()
+	ctx, cfg, b := testContext(t), onDisk(t, "a", t.TempDir()), newFollowed(t)
+	n := open(t, cfg)
+	must(n.CreateTable(ctx, "stored", kv.TableOptions{}))
+	must(n.CreateTable(ctx, "cache", kv.TableOptions{Storage: kv.InMemory}))
+	must(n.Put(ctx, "cache", oneKey("k", "1")))
+	b.save(n)
+	closeNode(t, n)
+	n = open(t, cfg)
+	b.save(n)
+	state := must(b.Read(ctx, continuous.Selection{}, n))
+	defer state.Close()
+	require.Len(t, state.Emptied, 1)
+	must(b.restore(time.UnixMilli(state.Emptied["cache"]), n).Get(ctx, "cache", "k"))
+}
