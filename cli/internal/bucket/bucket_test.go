@@ -1,0 +1,177 @@
+package bucket_test
+
+// A mock gives the answers in which services differ. scripts/lost-server.sh uses a real one.
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/cli/internal/bucket"
+)
+
+// serve starts a mock, and hides the credentials of whoever runs the test.
+func serve(t *testing.T, answer http.HandlerFunc) bucket.Config {
+	t.Helper()
+	for _, name := range []string{"AWS_ACCESS_KEY", "AWS_SECRET_KEY", "AWS_SESSION_TOKEN", "AWS_PROFILE"} {
+		t.Setenv(name, "")
+	}
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(t.TempDir(), "credentials"))
+	t.Setenv("AWS_CONFIG_FILE", filepath.Join(t.TempDir(), "config"))
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	server := httptest.NewServer(answer)
+	t.Cleanup(server.Close)
+	return bucket.Config{Location: "s3://backups/shop/", Endpoint: server.URL, Region: "here"}
+}
+
+func open(t *testing.T, answer http.HandlerFunc) *bucket.Bucket {
+	t.Helper()
+	b, err := bucket.Open(serve(t, answer))
+	require.NoError(t, err)
+	return b
+}
+
+func refusal(status int, code string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+		_, _ = fmt.Fprintf(w, "<Error><Code>%s</Code><Message>refused</Message></Error>", code)
+	}
+}
+
+func TestCreateKeepsAFileThatExists(t *testing.T) {
+	var files sync.Map
+	b := open(t, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		if _, exists := files.Load(r.URL.Path); exists && r.Header.Get("If-None-Match") == "*" {
+			refusal(http.StatusPreconditionFailed, "PreconditionFailed")(w, r)
+			return
+		}
+		files.Store(r.URL.Path, string(body))
+	})
+	require.NoError(t, b.Create(t.Context(), "log/1", []byte("first")))
+	require.ErrorIs(t, b.Create(t.Context(), "log/1", []byte("second")), fs.ErrExist)
+	stored, _ := files.Load("/backups/shop/log/1")
+	require.Equal(t, "first", stored)
+}
+
+func TestAServiceWithoutConditionsGetsOnlyOne(t *testing.T) {
+	var numRefused, numStored atomic.Int32
+	b := open(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("If-None-Match") == "" {
+			numStored.Add(1)
+			return
+		}
+		numRefused.Add(1)
+		refusal(http.StatusNotImplemented, "NotImplemented")(w, r)
+	})
+	require.NoError(t, b.Create(t.Context(), "a", []byte("1")))
+	require.NoError(t, b.Create(t.Context(), "b", []byte("2")))
+	require.EqualValues(t, 1, numRefused.Load())
+	require.EqualValues(t, 2, numStored.Load())
+}
+
+func TestReadRepeatsACutTransfer(t *testing.T) {
+	var numRequests atomic.Int32
+	b := open(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Last-Modified", "Thu, 31 Jan 2030 12:00:00 GMT")
+		w.Header().Set("Content-Length", "3")
+		_, _ = io.WriteString(w, "abc"[:numRequests.Add(1)])
+	})
+	data, err := b.Read(t.Context(), "a")
+	require.NoError(t, err)
+	require.Equal(t, "abc", string(data))
+}
+
+func TestAMissingFile(t *testing.T) {
+	b := open(t, refusal(http.StatusNotFound, "NoSuchKey"))
+	_, err := b.Read(t.Context(), "a")
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	_, err = b.Stat(t.Context(), "a")
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	require.NoError(t, b.Remove(t.Context(), "a"))
+}
+
+func TestRefusalsNameTheNextStep(t *testing.T) {
+	_, err := open(t, refusal(http.StatusNotFound, "NoSuchBucket")).Read(t.Context(), "a")
+	require.ErrorIs(t, err, bucket.ErrRefused)
+	require.ErrorContains(t, err, "has no bucket backups: create it")
+
+	_, err = open(t, refusal(http.StatusForbidden, "SignatureDoesNotMatch")).Read(t.Context(), "a")
+	require.ErrorIs(t, err, bucket.ErrRefused)
+	require.ErrorContains(t, err, "read s3://backups/shop/a: refused (SignatureDoesNotMatch): check that the AWS credentials")
+
+	err = open(t, refusal(http.StatusForbidden, "QuotaExceeded")).Create(t.Context(), "a", nil)
+	require.ErrorContains(t, err, "check the bucket's quota")
+	require.NotErrorIs(t, err, bucket.ErrRefused, "a follower must keep running, so that it removes old files")
+}
+
+// twoPages answers a listing of log/ with its first page, and leaves the second to another handler.
+func twoPages(second http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("continuation-token") == "next" {
+			second(w, r)
+			return
+		}
+		_, _ = fmt.Fprintf(w, `<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>next</NextContinuationToken>
+			<Contents><Key>%[1]s</Key></Contents><Contents><Key>%[1]sa</Key></Contents></ListBucketResult>`, r.FormValue("prefix"))
+	}
+}
+
+func lastPage(w http.ResponseWriter, _ *http.Request) {
+	_, _ = io.WriteString(w, "<ListBucketResult><CommonPrefixes><Prefix>shop/log/b/</Prefix></CommonPrefixes></ListBucketResult>")
+}
+
+// If a part of a listing passed for the whole, a follower would remove chunks that are in use.
+func TestAListingIsCompleteOrFails(t *testing.T) {
+	var names []string
+	for info, err := range open(t, twoPages(lastPage)).List(t.Context(), "log/") {
+		require.NoError(t, err)
+		names = append(names, info.Name)
+	}
+	require.Equal(t, []string{"log/a", "log/b/"}, names)
+
+	var last error
+	for _, err := range open(t, twoPages(refusal(http.StatusForbidden, "AccessDenied"))).List(t.Context(), "log/") {
+		last = err
+	}
+	require.ErrorIs(t, last, bucket.ErrRefused)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	for _, last = range open(t, twoPages(lastPage)).List(ctx, "log/") {
+		cancel()
+	}
+	require.ErrorIs(t, last, context.Canceled)
+}
+
+func TestOpenChecksItsSettingsWithoutARequest(t *testing.T) {
+	cfg := serve(t, func(http.ResponseWriter, *http.Request) { t.Error("Open has sent a request") })
+	for _, location := range []string{"s3://", "s3://backups//shop", "s3://backups/shop?region=here"} {
+		_, err := bucket.Open(bucket.Config{Location: location, Endpoint: cfg.Endpoint})
+		require.ErrorContains(t, err, "s3://BUCKET/PREFIX", location)
+	}
+	_, err := bucket.Open(bucket.Config{Location: cfg.Location, Endpoint: cfg.Endpoint + "/backups"})
+	require.ErrorContains(t, err, "without a path")
+
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
+	_, err = bucket.Open(cfg)
+	require.ErrorContains(t, err, "set AWS_ACCESS_KEY_ID")
+
+	t.Setenv("AWS_PROFILE", "shop")
+	profile := "[shop]\naws_access_key_id = id\naws_secret_access_key = secret\n"
+	require.NoError(t, os.WriteFile(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), []byte(profile), 0o600))
+	_, err = bucket.Open(cfg)
+	require.NoError(t, err)
+}
