@@ -54,6 +54,8 @@ type Export struct {
 	// LatestErasure returns the time of a key's latest mark in Unix milliseconds, or 0.
 	LatestErasure func(key string) int64
 	Write         func(*archived.History) error
+
+	recent map[string][]byte
 }
 
 // Run does the export. Its cost depends only on what it saves.
@@ -62,6 +64,7 @@ func (x *Export) Run(ctx context.Context) error {
 		all := sweep{store: x.Store, table: x.Table}
 		return all.eachKey(ctx, "", func(key string, _ *summary) error { return x.writeKey(key, (*keyHistory).allEntries) })
 	}
+	x.recent = x.Store.takeRecent(x.Table.ID)
 	for after := x.After; after < x.Until; {
 		ids, last, err := x.readLog(after)
 		if err := cmp.Or(err, ctx.Err()); err != nil {
@@ -120,7 +123,9 @@ func (k *keyHistory) entriesOf(ids []ID) (all []placedEntry) {
 func (x *Export) writeKey(key string, choose func(*keyHistory) []placedEntry) error {
 	// The entries that are kept count as newer than this erasure, so it must be read before they are checked.
 	erased := x.LatestErasure(key)
-	k := x.Store.newBatch().open(x.Table, key)
+	b := x.Store.newBatch()
+	b.changed = x.recent // where lookups go first; this batch only reads
+	k := b.open(x.Table, key)
 	write := func(part savedPart, created int64) {
 		h := &archived.History{Key: []byte(key), Created: max(created, erased), Edits: k.b.codec.Encode(part)}
 		if len(part.Edits) > 0 {

@@ -18,6 +18,9 @@ type batch struct {
 	changed map[string][]byte // nil for a deleted row
 	totals  map[TableID]*totals
 	err     error
+
+	// read collects the rows that get finds on disk, unless it is nil.
+	read map[string][]byte
 }
 
 func (b *batch) fail(err error) { b.err = cmp.Or(b.err, err) }
@@ -61,6 +64,9 @@ func get[T any](b *batch, row []byte) (v T, found bool) {
 	}
 	b.scan(row, successor(row), func(_, value []byte) bool {
 		v, found = decode[T](b, value), true
+		if b.read != nil {
+			b.read[string(row)] = slices.Clone(value)
+		}
 		return false
 	})
 	return v, found

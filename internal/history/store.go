@@ -44,6 +44,7 @@ type Store struct {
 	mu     sync.Mutex // guards what follows; taken after writeMu, and never held while the disk is used
 	disk   Disk
 	totals map[TableID]totals
+	recent recentRows
 	// isDiscarded says that the rows on disk no longer count. The next write removes them.
 	isDiscarded bool
 }
@@ -58,6 +59,7 @@ func (s *Store) SetDisk(d Disk) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.disk = d
+	s.recent = recentRows{}
 	clear(s.totals)
 }
 
@@ -66,6 +68,7 @@ func (s *Store) Discard() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.isDiscarded = true
+	s.recent = recentRows{}
 }
 
 // IsDiscarded reports whether the disk still has what was discarded. The next Commit removes it.
@@ -83,6 +86,9 @@ func (s *Store) Commit(all []Edits, write func([]Change) error) error {
 	b := s.beginLocked()
 	if b.disk == nil {
 		return write(nil)
+	}
+	if s.cachesRows() {
+		b.read = map[string][]byte{}
 	}
 	for _, some := range all {
 		s.loadTotals(b, some.Table.ID)
@@ -147,6 +153,7 @@ func (s *Store) beginLocked() *batch {
 	if isDiscarded && d != nil && removeAll(d) == nil {
 		s.mu.Lock()
 		s.isDiscarded = false
+		s.recent = recentRows{}
 		clear(s.totals)
 		s.mu.Unlock()
 	}
@@ -180,11 +187,14 @@ func (s *Store) loadTotals(b *batch, id TableID) *totals {
 }
 
 func (s *Store) finishLocked(b *batch, write func([]Change) error) error {
-	if err := write(b.changes()); err != nil || b.err != nil {
-		return err
-	}
+	err := write(b.changes())
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err != nil || b.err != nil {
+		s.recent = recentRows{} // a failed write may have reached the disk
+		return err
+	}
+	s.recent.note(b)
 	for id, t := range b.totals {
 		s.totals[id] = *t
 	}
@@ -231,6 +241,7 @@ func (s *Store) drop(id TableID) error {
 	b := s.beginLocked()
 	s.mu.Lock()
 	delete(s.totals, id)
+	s.recent.forget(id)
 	s.mu.Unlock()
 	if b.disk == nil {
 		return nil
