@@ -448,6 +448,17 @@ steps:
     inputs: {files: [clients/javascript/package.json]}
     limit: 10m
 
+  - name: lost-server
+    about: A server is lost while people work in Chromium, and is restored from SeaweedFS, also after faults of the follower and the bucket.
+    in: [long]
+    run: |
+      scripts/toolchains.sh seaweedfs
+      scripts/lost-server.sh
+    needs: [build]
+    packages: [age, chromium, npm]
+    inputs: {files: [clients/javascript/package.json]}
+    limit: 20m
+
   - name: browsers
     about: Test kvnode/offline, its example and its tutorial in Chromium and Firefox, over 150 ms of round trip, under three bundlers, and during faults.
     in: [long]
@@ -614,9 +625,12 @@ steps:
     limit: 20m
 
   - name: going-live
-    about: Follow the page on going live on a bare system, with Caddy, an OpenID Connect server and Chromium.
+    about: Follow the page on going live on a bare system, with Caddy, an OpenID Connect server, SeaweedFS and Chromium.
     in: [long]
-    run: apt-get update -qq && scripts/going-live.sh
+    run: |
+      scripts/toolchains.sh seaweedfs
+      apt-get update -qq
+      scripts/going-live.sh
     needs: [dist]
     packages: [chromium, debootstrap, npm, systemd-container]
     inputs: {}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The .deb of dist/ on a bare Debian that is booted with systemd, in a container without a network: install, demo, start, join a second node, put, reload,
-# upgrade, crash, remove, purge. The commands are those of docs/start/installing.md. Debian comes from this machine's apt source, or from MIRROR.
+# upgrade, crash, back up, remove, purge. The commands are those of docs/start/installing.md. Debian comes from this machine's apt source, or from MIRROR.
 #
 # Usage: scripts/deb.sh     as root on Debian, after packaging/dist.sh; needs the packages debootstrap and systemd-container
 # BASE=DIR keeps the bare Debian there for the next run.
@@ -73,12 +73,21 @@ crash() {
 	await 60 "after a crash the node comes back by itself" is_back
 }
 
+back_up() {
+	inside install -d -o kvnode /srv/backup
+	printf '%s\n' DESTINATION=/srv/backup 'OPTIONS=--keep 7d' >"$ROOT/etc/kvnode/backup.env"
+	inside systemctl enable --quiet --now kvnode-backup
+	await 30 "the unit kvnode-backup writes a backup to a folder" quietly inside kvnode backup verify /srv/backup
+}
+
 remove() {
-	local pid left
+	local pid follower left
 	pid=$(unit MainPID)
+	follower=$(inside systemctl show kvnode-backup --value --property MainPID)
 	inside systemctl stop second
 	inside apt-get remove -y kvnode >>"$WORK/commands.log" 2>&1
 	inside test ! -e "/proc/$pid" || fail "the node outlives its package"
+	inside test ! -e "/proc/$follower" || fail "the follower outlives its package"
 	[[ -e $ROOT/var/lib/kvnode/members.json && -e $ROOT/etc/kvnode/kvnode.yaml ]] || fail "removing deletes data or configuration"
 	ok "removing stops the node, and keeps data and configuration"
 	follow "Remove"
@@ -93,4 +102,5 @@ join_second
 upgrade
 reload_mistake
 crash
+back_up
 remove

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # Follows docs/start/going-live.md. The server is a bare Debian with systemd and Caddy, in a container that has only a loopback
-# interface. The OpenID Connect server and Chromium join that network. For the name app.localhost, Caddy signs the certificate itself.
+# interface. The OpenID Connect server, SeaweedFS and Chromium join that network. For the name app.localhost, Caddy signs the certificate itself.
 #
-# Usage: scripts/going-live.sh     as root on Debian, after packaging/dist.sh
-# BASE and MIRROR are as in scripts/deb.sh, but the two scripts need different BASEs. CHROMIUM names the browser.
+# Usage: scripts/going-live.sh     as root on Debian, after packaging/dist.sh and scripts/toolchains.sh seaweedfs
+# BASE and MIRROR are as in scripts/deb.sh, but the two scripts need different BASEs. CHROMIUM and WEED name the programs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/lib.sh
 source scripts/lib-debian.sh
 
-export SITE=app.localhost ISSUER=http://127.0.0.1:9000
+export SITE=app.localhost ISSUER=http://127.0.0.1:9000 S3=http://127.0.0.1:9001
 export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false npm_config_prefer_offline=true
 
 # save_files PAGE: write each block that follows a line "Save this as `NAME`:".
@@ -36,12 +36,13 @@ build_page() {
 	cp -r "$WORK/page/dist" "$ROOT/srv"
 }
 
-need node npm jq "${CHROMIUM:=chromium}"
+use_seaweedfs
+need curl node npm jq "${CHROMIUM:=chromium}"
 CHROMIUM=$(command -v "$CHROMIUM")
-start_debian systemd,ca-certificates,caddy,cron
+start_debian systemd,age,ca-certificates,caddy
 echo "127.0.0.1 localhost" >"$ROOT/etc/hosts" # an installer would write it, and Caddy needs it
 PAGE=$WORK/going-live.md
-sed "s|app.example.com|$SITE|g; s|https://login.example.com|$ISSUER|g" docs/start/going-live.md >"$PAGE"
+sed "s|app.example.com|$SITE|g; s|https://login.example.com|$ISSUER|g; s|https://s3.example.com|$S3|g" docs/start/going-live.md >"$PAGE"
 build_page
 
 cd scripts/end-users

@@ -22,7 +22,7 @@ cleanup() {
 	set +e
 	if ((code != 0)); then
 		tail -n 20 "$WORK"/*.log >&2
-		[[ -z ${INIT:-} ]] || inside journalctl --no-pager -n 40 -u kvnode -u second -u caddy >&2
+		[[ -z ${INIT:-} ]] || inside journalctl --no-pager -n 40 -u kvnode -u kvnode-backup -u second -u caddy >&2
 	fi
 	[[ -z ${CONTAINER:-} ]] || kill "$CONTAINER"
 	wait

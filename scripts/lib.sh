@@ -123,6 +123,13 @@ put_kvnode_on_path() {
 	export PATH=$WORK/bin:$PATH
 }
 
+# use_seaweedfs: export WEED as the program that the caller has named in it, or else the one that toolchains.sh installs.
+use_seaweedfs() {
+	WEED=$(command -v "${WEED:-${KVNODE_TOOLCHAINS:-$HOME/.cache/kvnode-toolchains}/seaweedfs-4.18/bin/weed}") ||
+		fail "SeaweedFS is missing: run toolchains.sh seaweedfs, or name its program in WEED"
+	export WEED
+}
+
 # Nodes
 
 # Each of these is indexed by a node's name. HTTP, ROUTE and RESP are its addresses, and NETNS is its network namespace, if any.

@@ -75,6 +75,16 @@ install_zig() {
 	echo "zig $("$folder/bin/zig" version)"
 }
 
+# This is not a language, but the S3 service for the tests of backups.
+install_seaweedfs() {
+	local folder=$toolchains/seaweedfs-4.18
+	if [[ ! -x $folder/bin/weed ]]; then
+		command -v micromamba >/dev/null || { echo "toolchains.sh: install micromamba, or put SeaweedFS at $folder/bin/weed" >&2; exit 1; }
+		micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge seaweedfs=4.18 >/dev/null
+	fi
+	echo "seaweedfs 4.18"
+}
+
 install_assemblyscript() {
 	npm_package assemblyscript assemblyscript@0.28.20
 	echo "asc $("$toolchains/assemblyscript/node_modules/.bin/asc" --version)"

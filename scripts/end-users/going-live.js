@@ -12,8 +12,9 @@ import Provider from "oidc-provider";
 import { chromium } from "playwright-core";
 import { until } from "./harness.js";
 import { newKey } from "./provider.js";
+import { startS3 } from "./s3.js";
 
-const { CHROMIUM, ISSUER, ROOT, SITE } = process.env, origin = `https://${SITE}`;
+const { CHROMIUM, ISSUER, ROOT, S3, SITE } = process.env, origin = `https://${SITE}`;
 const shell = async (line) => (await promisify(execFile)("bash", ["-euo", "pipefail", "-c", line])).stdout;
 const follow = (...headings) => shell(headings.map((heading) => `follow "${heading}"`).join("\n"));
 
@@ -40,6 +41,7 @@ const provider = new Provider(ISSUER, {
 let numRenewals = 0;
 provider.on("refresh_token.consumed", () => numRenewals++);
 provider.listen(new URL(ISSUER).port, "127.0.0.1").unref();
+await startS3(new URL(S3).port);
 
 // The provider's forms name a web font, which must not be looked up.
 const args = [`--host-resolver-rules=MAP ${SITE} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1`];
@@ -103,7 +105,7 @@ test("an invitation outlasts the login, and a stranger gets a list of her own", 
 
 test("an upgrade keeps the data, and the pages continue with renewed tokens", async () => {
   const pid = () => shell("inside systemctl show kvnode --property MainPID"), before = await pid();
-  await follow("Back up every day");
+  await follow("Back up continuously");
   await shell("offer_later");
   await follow("Upgrade");
   assert.match(await shell("inside dpkg-query --show kvnode"), /\+later/);
@@ -113,13 +115,30 @@ test("an upgrade keeps the data, and the pages continue with renewed tokens", as
   assert.ok(numRenewals > 0);
 });
 
-test("the daily backup brings back the list and its members, and an edit from the outage counts", async () => {
-  assert.match(await shell("inside run-parts --test /etc/cron.daily"), /kvnode/);
-  await shell("inside /etc/cron.daily/kvnode; inside apt-get purge -y kvnode; inside systemctl stop caddy");
-  await ben.click("#items button");
-  await expectList(ben, "4 × milk +", "Offline, 1 to deliver");
-  await follow("Start the node", "Replace a lost server", "Serve it over HTTPS");
+test("a new server gets the list and its members, and every edit counts", async () => {
+  await shell("inside systemctl stop kvnode-backup"); // which saves the last changes
+  await anna.click("#items button");
   for (const page of [anna, ben]) await expectList(page, "4 × milk +");
+  await shell("inside cp /etc/kvnode/backup.{key,env} /srv");
+  await shell("inside apt-get purge -y kvnode; inside systemctl stop caddy");
+  await ben.click("#items button");
+  await expectList(ben, "5 × milk +", "Offline, 1 to deliver");
+  await ben.context().setOffline(true);
+
+  await follow("Start the node");
+  await shell("inside cp /srv/backup.{key,env} /etc/kvnode");
+  await follow("Replace a lost server", "Serve it over HTTPS");
+  await expectList(anna, "3 × milk +");
+  await Promise.all([anna.waitForEvent("load"), anna.getByText("Recover what the server has lost").click()]);
+  await expectList(anna, "4 × milk +");
+  await ben.context().setOffline(false);
+  for (const page of [anna, ben]) await expectList(page, "5 × milk +");
   await ben.reload();
-  await expectList(ben, "4 × milk +");
+  await expectList(ben, "5 × milk +");
+});
+
+test("the new server continues the backup", async () => {
+  const list = `inside bash -ac '. /etc/kvnode/backup.env; kvnode backup ls "$DESTINATION" --output json'`;
+  await until(async () => JSON.parse(await shell(list)).periods.length === 2);
+  assert.equal(await statusOf("/statusz"), 200);
 });

@@ -10,12 +10,15 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { IdentityProvider, newKey } from "./provider.js";
 
-const TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = Number(process.env.TIMEOUT_MS ?? 60_000);
 const children = [];
 
 export const cwd = mkdtempSync(join(process.env.WORK, "test-"));
-/** The user's KVNODE_ variables must not lead a test to a real cluster. */
-const env = { PATH: process.env.PATH, HOME: cwd, PYTHONPATH: new URL("../../clients/python/src", import.meta.url).pathname, PYTHONDONTWRITEBYTECODE: "1" };
+/** The user's KVNODE_ and AWS_ variables must not lead a test to a real cluster or bucket. */
+export const env = {
+  PATH: process.env.PATH, HOME: cwd,
+  PYTHONPATH: new URL("../../clients/python/src", import.meta.url).pathname, PYTHONDONTWRITEBYTECODE: "1",
+};
 
 export const provider = new IdentityProvider();
 
