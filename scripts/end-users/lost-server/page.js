@@ -3,14 +3,20 @@
 import { Client } from "../../../clients/javascript/src/index.js";
 import { open } from "../../../clients/javascript/src/offline/index.js";
 
-let store, client, waiting = new AbortController();
+let store, client, options, waiting = new AbortController();
 
 export async function logIn(user, token) {
   const url = globalThis.location.origin;
   client = new Client(url, { token });
-  store = await open({ url, user, token: () => token, tables: ["lists"] });
+  options = { url, user, token: () => token, tables: ["lists"] };
+  await reopen();
 }
 
+export async function reopen() {
+  store = await open(options);
+}
+
+export const close = () => store.close();
 export const createSpace = () => store.spaces.create({ name: "Home" });
 export const invite = async (id) => (await store.spaces.invite(id, { role: "writer" })).code;
 export const join = (code) => store.spaces.join(code);

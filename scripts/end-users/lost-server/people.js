@@ -40,7 +40,7 @@ export class People {
     const person = (...call) => page.evaluate(
       async ([name, ...values]) => (await import("/scripts/end-users/lost-server/page.js"))[name](...values), call);
     await person("logIn", user, await kvnode("user", "issuer", "sign", "app", user, "--users=users.yaml"));
-    this.#everyone.push(person);
+    this.#everyone.unshift(person); // the latest login recovers first
     return person;
   }
 
@@ -88,24 +88,44 @@ export class People {
     erasure.at = Date.now();
   }
 
-  /** Anna and Ben keep working until `during` has ended. What they have begun by then may fail, or stay pending. */
+  /** Waits until a node has acknowledged a new edit. */
+  untilEdited() {
+    const numEdits = this.edits.length;
+    return until(() => this.edits.slice(numEdits).some(({ at }) => at));
+  }
+
+  /** Ben makes an edit that no node acknowledges yet. */
+  async editOffline() {
+    this.edits.push({ key: `${this.space.prefix}list` });
+    await this.ben("addOne", `${this.space.prefix}list`);
+  }
+
+  /**
+   * Anna and Ben keep working until `during` has ended. What they have begun by then may fail, or stay pending.
+   * `during` gets a function that ends only their edits of the sum, and waits until both have them all.
+   */
   async work(during) {
-    let isOver = false;
-    const repeat = async (pauseMs, action) => {
+    let isOver = false, isEditing = true;
+    const repeat = async (pauseMs, action, isWanted = () => true) => {
       try {
-        for (; !isOver; await sleep(pauseMs)) await action();
+        for (; !isOver && isWanted(); await sleep(pauseMs)) await action();
       } catch (error) {
         if (!isOver) throw error;
       }
     };
-    const editors = [this.anna, this.ben].map((person) => repeat(500, () => this.#edit(person, this.space)));
+    const editors = [this.anna, this.ben].map((one) => repeat(500, () => this.#edit(one, this.space), () => isEditing));
+    const finishEdits = async () => {
+      isEditing = false;
+      await Promise.all(editors);
+      for (const person of [this.anna, this.ben]) await person("sync");
+    };
     const uploader = repeat(3000, () => this.#upload(this.ben, this.space));
     const eraser = repeat(1000, async () => {
       const erase = await this.addSecret();
       await sleep(1000);
       await erase();
     });
-    const story = during().finally(async () => {
+    const story = during(finishEdits).finally(async () => {
       isOver = true;
       for (const person of [this.anna, this.ben]) await person("stopWaiting");
     });
@@ -155,7 +175,10 @@ export class People {
       for (const person of [this.anna, this.ben]) assert.deepEqual(await person("get", key), stored);
       return true;
     };
-    await until(() => attempt().catch((error) => { failure = error; }), () => failure.message);
+    await until(() => attempt().catch((error) => {
+      if (error.message.includes("has changed since the entry was lost")) throw error; // waiting does not help
+      failure = error;
+    }), () => failure.message);
     for (const erasure of this.erasures.filter(({ at }) => !at)) await this.#erase(erasure);
     for (const write of [...this.edits, ...this.photos]) write.at ??= Date.now();
     return numRecovered;

@@ -80,19 +80,29 @@ function untilLogged(follower, text) {
 
 /**
  * Lets people work during a story, which returns the running follower. Then it loses the server, and replaces it.
- * The server outlives the follower for a moment, so that there is always a new space that only a browser has.
+ * The server outlives the follower for a moment, so that only browsers have some edits and a new space.
+ * They all have the same lost edits of the sum, except for an earlyLeaver, who misses the last ones.
  */
-async function loseServerAfter(t, story) {
+async function loseServerAfter(t, story, { hasPendingEdits = false, earlyLeaver } = {}) {
   const newcomer = await people.logIn(`newcomer${numServers}`), exited = once(server, "exit");
   let killedAt;
-  await people.work(async () => {
+  await people.work(async (finishEdits) => {
     await kill(await story());
     killedAt = Date.now();
     await people.signUp(newcomer);
+    await people.untilEdited();
+    if (earlyLeaver) {
+      await earlyLeaver("sync");
+      await earlyLeaver("close");
+      await people.untilEdited();
+    }
+    await finishEdits();
     site.nodePort = undefined;
     server.kill("SIGKILL");
   });
   await exited;
+  if (hasPendingEdits) await people.editOffline();
+  await earlyLeaver?.("reopen");
   rmSync(join(cwd, server.name), { recursive: true });
 
   server = await startServer();
@@ -232,4 +242,16 @@ scenario("pruning those 1,000 takes listings of several pages, and spares the ch
   });
   assert.ok(bucket.count("next page") > 0);
   assert.ok(bucket.count("PUT chunks") - numChunks < 1000, "the new server has uploaded the old chunks again");
+});
+
+async function followBriefly() {
+  const follower = follow("--interval=1s");
+  await untilMore("PUT log", 4);
+  return follower;
+}
+
+scenario("a sum has both lost and pending edits", (t) => loseServerAfter(t, followBriefly, { hasPendingEdits: true }));
+
+scenario("browsers have different lost values of a sum", async (t) => {
+  await loseServerAfter(t, followBriefly, { earlyLeaver: await people.logIn("ben") });
 });
