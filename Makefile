@@ -239,6 +239,11 @@ bench-content: ## Measure content tables on real processes (Linux, 13 GiB of dis
 	$(GO) build -o bin/kvnode ./cmd/kvnode
 	$(GO) test -C bench -run '^$$' -bench '^BenchmarkContent($(BENCH))' -benchtime 1x $(ARGS)
 
+.PHONY: bench-backup
+bench-backup: ## Measure what a continuous backup costs the node and the follower (Linux, five minutes; BENCH=Increment for one).
+	$(GO) build -o bin/kvnode ./cmd/kvnode
+	$(GO) test -C bench -run '^$$' -bench '^BenchmarkBackup($(BENCH))' -benchtime 1x -timeout 30m
+
 .PHONY: bench-cache
 bench-cache: build
 bench-cache: ## Compare the hit rate of a table that evicts with Redis's allkeys-lru (Linux, redis-server, a minute).
