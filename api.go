@@ -124,6 +124,12 @@ type (
 	Revision = kv.Revision
 	// Undone is the result of [Node.Undo].
 	Undone = kv.Undone
+	// UndoQuery selects the edits for [Node.UndoAll].
+	UndoQuery = kv.UndoQuery
+	// UndoPage is the result of [Node.UndoAll].
+	UndoPage = kv.UndoPage
+	// UndoneKey is an item of an [UndoPage].
+	UndoneKey = kv.UndoneKey
 	// TrashQuery selects a page of the deleted keys.
 	TrashQuery = kv.TrashQuery
 	// TrashPage is the result of [Node.Trash].

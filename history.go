@@ -36,6 +36,15 @@ func (n *Node) Undo(ctx context.Context, table, key, id string) (Undone, error) 
 	return h.Undo(ctx, table, key, id)
 }
 
+// UndoAll takes back a group of edits, or all that a user has made under a prefix since a time; see [kv.BulkUndoer].
+func (n *Node) UndoAll(ctx context.Context, table string, q UndoQuery) (UndoPage, error) {
+	h, err := partsOf(n).History(ctx, table)
+	if err != nil {
+		return UndoPage{}, err
+	}
+	return h.UndoAll(ctx, table, q)
+}
+
 // Trash lists the deleted keys in order, each with the delete to undo.
 func (n *Node) Trash(ctx context.Context, table string, q TrashQuery) (TrashPage, error) {
 	h, err := partsOf(n).History(ctx, table)

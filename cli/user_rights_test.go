@@ -226,6 +226,10 @@ func (stubbedStore) Undo(context.Context, string, string, string) (kv.Undone, er
 	return kv.Undone{}, nil
 }
 
+func (stubbedStore) UndoAll(context.Context, string, kv.UndoQuery) (kv.UndoPage, error) {
+	return kv.UndoPage{}, nil
+}
+
 func (stubbedStore) Trash(context.Context, string, kv.TrashQuery) (kv.TrashPage, error) {
 	return kv.TrashPage{}, nil
 }

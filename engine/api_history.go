@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
@@ -84,6 +85,14 @@ func (s historySource) State(h *history.Table) history.State {
 	return state
 }
 
+func (s historySource) Erasures(h *history.Table, since uint64) []erasure.Named {
+	t, err := s.e.shared.store.table(h.Name)
+	if err != nil {
+		return nil
+	}
+	return s.e.shared.store.marks.Since(s.e.shared.markTable(t), since)
+}
+
 func (s historySource) IsAbsent(ctx context.Context, h *history.Table, key string) bool {
 	t, err := s.e.shared.store.table(h.Name)
 	if err != nil {
@@ -94,7 +103,7 @@ func (s historySource) IsAbsent(ctx context.Context, h *history.Table, key strin
 	return replica.IsAbsent(versions) || len(versions) > 1 && s.e.readNow(ctx, t, key).Deleted
 }
 
-func (s historySource) Undo(ctx context.Context, h *history.Table, edit *history.Edit) (acked int, _ error) {
+func (s historySource) Undo(ctx context.Context, h *history.Table, u *history.Undo) (acked int, _ error) {
 	sh := s.e.shared
 	t, err := s.e.routedTable(ctx, h.Name)
 	if err != nil {
@@ -107,8 +116,10 @@ func (s historySource) Undo(ctx context.Context, h *history.Table, edit *history
 		return 0, err
 	}
 	err = s.cluster.poll(ctx, editArrivalTimeout, func() (isFinal bool, _ error) {
-		hasArrived := edit.IsFromBackup() || sh.hasApplied(t.partition(edit.Key), edit.Dot()) || sh.isOfForgottenActor(edit)
-		if !t.isReplicated() || hasArrived {
+		isAhead := func(edit *history.Head) bool {
+			return !edit.IsFromBackup() && !sh.hasApplied(t.partition(u.Edit.Key), edit.Dot()) && !sh.isOfForgottenActor(edit)
+		}
+		if !t.isReplicated() || !slices.ContainsFunc(u.Needs, isAhead) {
 			return true, nil
 		}
 		return false, errEditAhead
@@ -116,7 +127,7 @@ func (s historySource) Undo(ctx context.Context, h *history.Table, edit *history
 	if err != nil {
 		return 0, err
 	}
-	return s.e.undo(ctx, t, edit)
+	return s.e.undo(ctx, t, u)
 }
 
 // hasApplied reports whether a write has arrived, perhaps under the dot of a forgotten member's successor.
@@ -129,35 +140,42 @@ func (sh *sharedState) hasApplied(p *partition, d clock.Dot) bool {
 
 // isOfForgottenActor reports whether an edit has outlived the record of its actor's retirement. Only its age tells it from
 // the edit of an actor that this node has yet to hear of.
-func (sh *sharedState) isOfForgottenActor(edit *history.Edit) bool {
+func (sh *sharedState) isOfForgottenActor(edit *history.Head) bool {
 	_, isFinal := sh.store.finals.load().find(edit.Dot().Actor)
 	isUnknown := !isFinal && sh.store.catalogue.entry(edit.Dot().Actor).IsEmpty()
 	return isUnknown && timeOf(sh.time()).Sub(edit.Accepted.Time()) > time.Hour
 }
 
-// undo writes the inverse of an edit, as an edit of what this node shows.
-func (e *Engine) undo(ctx context.Context, t *table, edit *history.Edit) (acked int, _ error) {
+// undo writes the result of an undo, as an edit of what this node shows.
+func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int, _ error) {
+	edit := u.Edit
 	shown := e.read(ctx, t, edit.Key)
+	now := history.Shown{Value: history.Value{Bytes: shown.Value, Exists: shown.Exists()}, Expires: shown.Expires}
 	if len(shown.Siblings) > 1 && !isDecided(shown) {
-		return 0, edit.Refuse(fmt.Sprintf("the key has a conflict that is %s: resolve that first", shown.State))
+		now.Conflict = shown.State
 	}
-	undone, err := history.Revert(edit, history.Value{Bytes: shown.Value, Exists: shown.Exists()}, e.undoHandler(ctx, t, edit))
-	if err == nil {
-		err = cmp.Or(checkValue(edit.Key, undone.Bytes), caller.AdmitValue(ctx, len(undone.Bytes)))
-	}
-	if err != nil {
+	undone, err := u.Decide(now, e.undoHandler(ctx, t, edit))
+	if err != nil || undone == nil {
 		return 0, err
+	}
+	if undone.Exists {
+		if err := cmp.Or(checkValue(edit.Key, undone.Bytes), caller.AdmitValue(ctx, len(undone.Bytes))); err != nil {
+			return 0, err
+		}
 	}
 	ws := []replica.Write{{Key: edit.Key, Value: undone.Bytes, Delete: !undone.Exists, Anew: true, Ends: instantAt(shown.Expires)}}
 	w, o := &ws[0], WriteOptions{Context: shown.Context, Base: &shown.Value}
 	if !shown.Exists() {
-		o.Base, w.Ends = nil, replica.Instant{}
+		o.Base = nil
+	}
+	if !shown.Exists() || undone.ResetsExpiry {
+		w.Ends = replica.Instant{}
 		e.shared.applyTTL(t, ws, []KV{{Key: w.Key}}, o)
 	}
 	if err := e.useContext(t, w, o); err != nil {
 		return 0, err
 	}
-	editOf(w).ID = merge.ID(edit.ID.OfUndo())
+	editOf(w).ID = merge.ID(u.ID)
 	w.Edit.Mark, w.Edit.PutsBack = merge.Undo, !shown.Exists()
 	// The undo brings back a part of the edited value, so any erasure of that value applies to it too.
 	w.BaseCreated = e.shared.erased(t, w.Key).Shown(max(erasure.Time(edit.Creation), erasure.LongAgo))

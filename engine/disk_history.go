@@ -59,7 +59,7 @@ func (sh *sharedState) writeBatch(d Disk, changes []DiskChange) error {
 		}
 		some := history.Edits{Table: sh.historyOf(t)}
 		for i := range logged.edits {
-			some.Edits = append(some.Edits, sh.historyEdit(&logged.edits[i]))
+			some.Edits = append(some.Edits, sh.historyEdit(t, &logged.edits[i]))
 		}
 		all = append(all, some)
 	}

@@ -3,6 +3,7 @@ package engine
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
@@ -11,6 +12,8 @@ import (
 	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/internal/history"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -47,7 +50,7 @@ func (sh *sharedState) historyOf(t *table) *history.Table {
 	period, _ := t.options.History.Duration() // it was checked when it was set
 	now := timeOf(sh.time())
 	return &history.Table{
-		Name: t.name, ID: sh.store.historyID(t), Period: period, IsReplicated: t.isReplicated(),
+		Name: t.name, ID: sh.store.historyID(t), Period: period, IsReplicated: t.isReplicated(), HasTTL: ttlOf(t, WriteOptions{}) != kv.Forever,
 		Now: now, Earliest: sh.retentionTime(now, period), IsTimeUnchecked: sh.isClockUnchecked(),
 		IsErased: func(key string, creation int64, accepted clock.Timestamp) bool {
 			// A mark that removes no versions, as after a restore, leaves values with an old creation time. Their later
@@ -65,7 +68,32 @@ func (s *store) historyID(t *table) history.TableID {
 }
 
 // historyEdit converts a logged edit.
-func (sh *sharedState) historyEdit(l *replica.LoggedEdit) history.Edit {
+func (sh *sharedState) historyEdit(t *table, l *replica.LoggedEdit) history.Edit {
+	logged := private.Of(l)
+	e := sh.editOfRecord(l)
+	e.IsLate = logged.IsLate()
+	setExpiry(t, &e, logged.NewExpiry())
+	if v := logged.Previous(); v != nil {
+		known := merge.Record{Version: v.ForMerge(), Base: merge.Value{Kind: merge.Unknown}}
+		e.Previous = new(sh.editOfRecord(&replica.LoggedEdit{Record: known, Key: l.Key}))
+		setExpiry(t, e.Previous, v.Ends)
+	}
+	return e
+}
+
+// setExpiry tells an expiry time that an end user has chosen from one that the table or an operator has.
+func setExpiry(t *table, e *history.Edit, ends replica.Instant) {
+	if ends.IsNever() {
+		return
+	}
+	ttl := ttlOf(t, WriteOptions{})
+	maxDelay := min(ttl/2, time.Minute) // from applying the table's time to live until the commit
+	isEarly := ttl == kv.Forever || timeOf(ends).Sub(e.Accepted.Time()) < ttl-maxDelay
+	e.Expires = ends.UnixMilli()
+	e.ShortensLife = isEarly && caller.IsEndUser(e.User)
+}
+
+func (sh *sharedState) editOfRecord(l *replica.LoggedEdit) history.Edit {
 	e := history.Edit{Key: l.Key, Base: l.Base.Bytes, Value: l.Value.Bytes}
 	e.Position = history.Position{Time: l.Time(), Accepted: l.Stamp, ID: history.ID(l.ID)}
 	e.Details = history.Details{
@@ -117,7 +145,7 @@ func (sh *sharedState) lastValue(t *table, key string) (_ []byte, found bool) {
 	for _, logged := range append(sh.store.unwrittenEdits.all(), newest) {
 		for i := range logged.edits {
 			if logged.p == p && logged.edits[i].Key == key {
-				unwritten = append(unwritten, sh.historyEdit(&logged.edits[i]))
+				unwritten = append(unwritten, sh.historyEdit(t, &logged.edits[i]))
 			}
 		}
 	}

@@ -28,6 +28,50 @@ type HistoryStore interface {
 	Trash(ctx context.Context, table string, q TrashQuery) (TrashPage, error)
 }
 
+// BulkUndoer is a HistoryStore that can take back many edits at once.
+type BulkUndoer interface {
+	// UndoAll takes back the selected edits, with one write for each key. Everyone else's edits stay, and win where they
+	// overlap. A call handles only some keys, so repeat it until Next is empty. It is safe to repeat, also after an error.
+	UndoAll(ctx context.Context, table string, q UndoQuery) (UndoPage, error)
+}
+
+// UndoQuery selects either the edits of User, or one Group.
+type UndoQuery struct {
+	// User selects that user's edits of the keys with Prefix. Since is required, and applies to when a node has accepted
+	// an edit, because a device may claim any time.
+	User, Prefix string
+	Since        time.Time
+	// Group is the ID of an edit of Key. It selects that, and the earlier edits that HistoryQuery.Group joins with it.
+	Key, Group string
+	// Preview writes nothing. It does not apply the schema, the table's check or quotas.
+	Preview bool
+	// After is Next of the previous page.
+	After string
+}
+
+// UndoPage is the result of UndoAll. It leaves out the keys in which nothing is left to undo, and so may be empty although
+// Next is not. Next and Missing are as in HistoryPage.
+type UndoPage struct {
+	Keys    []UndoneKey
+	Next    string
+	Missing []string
+}
+
+// UndoneKey says what UndoAll has done to a key, or would do.
+type UndoneKey struct {
+	Key string `json:"-"`
+	// Edits is the number of selected edits that the history has.
+	Edits int `json:"edits"`
+	// Error says why the key stays as it is. The fields below are then empty.
+	Error string `json:"error,omitempty"`
+	// ID, Kind and Places describe the new edit, as in Edit. To redo, undo it. A preview has no ID.
+	ID     string   `json:"id,omitempty"`
+	Kind   EditKind `json:"kind,omitempty"`
+	Places []string `json:"places,omitempty"`
+	// Overlaps has up to 16 places that do not go back, because others have changed them too. "" is the whole value.
+	Overlaps []string `json:"overlaps,omitempty"`
+}
+
 // EditKind says what an edit has done to its key.
 type EditKind string
 
@@ -73,7 +117,7 @@ type HistoryQuery struct {
 	// Limit is at most MaxHistoryLimit. Zero means DefaultHistoryLimit.
 	Limit int
 	// Group lists consecutive edits of one user and device as one item, if they are at most ten minutes apart. Creations,
-	// deletes, undos and undone edits are always listed singly.
+	// deletes, undos and edits that were undone singly are always listed singly.
 	Group bool
 }
 

@@ -28,6 +28,14 @@ func (r *Replica) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 	return change(ctx, r, table, func(c *rest.Client) (kv.Undone, error) { return c.Undo(ctx, table, key, id) })
 }
 
+// UndoAll is like Undo for many edits; see [kv.BulkUndoer]. A device first delivers the table's pending writes.
+func (r *Replica) UndoAll(ctx context.Context, table string, q kv.UndoQuery) (kv.UndoPage, error) {
+	if err := r.awaitTable(ctx, table); err != nil {
+		return kv.UndoPage{}, err
+	}
+	return change(ctx, r, table, func(c *rest.Client) (kv.UndoPage, error) { return c.UndoAll(ctx, table, q) })
+}
+
 // Trash asks the core; see [kv.HistoryStore].
 func (r *Replica) Trash(ctx context.Context, table string, q kv.TrashQuery) (kv.TrashPage, error) {
 	return forward(ctx, r, func(c *rest.Client) (kv.TrashPage, error) { return c.Trash(ctx, table, q) })

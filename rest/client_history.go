@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -41,6 +42,27 @@ func (c *Client) Undo(ctx context.Context, table, key, id string) (kv.Undone, er
 	var undone kv.Undone
 	err := c.callOnEdit(ctx, request{method: http.MethodPost, path: "/undo"}, table, key, id, &undone)
 	return undone, err
+}
+
+// UndoAll implements [kv.BulkUndoer].
+func (c *Client) UndoAll(ctx context.Context, table string, q kv.UndoQuery) (kv.UndoPage, error) {
+	query := historyPageQuery(q.After, 0)
+	for name, value := range map[string]string{"user": q.User, "prefix": q.Prefix, "key": q.Key, "group": q.Group} {
+		if value != "" {
+			query.Set(name, value)
+		}
+	}
+	if !q.Since.IsZero() {
+		query.Set("since", q.Since.UTC().Format(time.RFC3339Nano))
+	}
+	if q.Preview {
+		query.Set("preview", "true")
+	}
+	var body UndoPageJSON
+	if _, err := c.call(ctx, request{method: http.MethodPost, path: tablePath(table, "/undo"), query: query}, &body); err != nil {
+		return kv.UndoPage{}, explainOlderNode(err, "it undoes only single edits")
+	}
+	return body.page()
 }
 
 // Trash implements [kv.HistoryStore].

@@ -68,3 +68,38 @@ func (j TrashJSON) page() (kv.TrashPage, error) {
 	}
 	return page, nil
 }
+
+// UndoPageJSON is a kv.UndoPage in JSON.
+type UndoPageJSON struct {
+	Keys    []UndoneKeyJSON `json:"keys"`
+	Next    string          `json:"next"`
+	Missing []string        `json:"missing"`
+}
+
+// UndoneKeyJSON is a kv.UndoneKey in JSON.
+type UndoneKeyJSON struct {
+	KeyJSON
+	kv.UndoneKey
+}
+
+// NewUndoPageJSON encodes a result of UndoAll.
+func NewUndoPageJSON(page kv.UndoPage) UndoPageJSON {
+	j := UndoPageJSON{Keys: make([]UndoneKeyJSON, len(page.Keys)), Next: page.Next, Missing: orEmpty(page.Missing)}
+	for i, undone := range page.Keys {
+		j.Keys[i] = UndoneKeyJSON{newKeyJSON(undone.Key), undone}
+	}
+	return j
+}
+
+func (j UndoPageJSON) page() (kv.UndoPage, error) {
+	page := kv.UndoPage{Next: j.Next, Missing: j.Missing}
+	for _, undone := range j.Keys {
+		key, err := joinBytes("key", undone.KeyJSON.Key, undone.KeyBase64)
+		if err != nil {
+			return kv.UndoPage{}, err
+		}
+		undone.UndoneKey.Key = string(key)
+		page.Keys = append(page.Keys, undone.UndoneKey)
+	}
+	return page, nil
+}

@@ -683,6 +683,27 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Undone"}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/undo:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    post:
+      operationId: undoAll
+      summary: Take back a group of edits, or all that a user has made under a prefix since a time
+      description: Give either `user` and `since`, or `key` and `group`. Everyone else's edits stay. Repeat the request with `after` until `next` is empty. It is safe to repeat.
+      parameters:
+        - {name: user, in: query, schema: {type: string}, description: The author of the edits}
+        - {name: since, in: query, schema: {type: string, format: date-time}, description: It applies to when a node has accepted an edit.}
+        - {$ref: "#/components/parameters/prefix"}
+        - {name: key, in: query, schema: {type: string}, description: The key of the group}
+        - {name: group, in: query, schema: {type: string}, description: The ID of the newest edit of the group}
+        - {name: preview, in: query, schema: {type: boolean}, description: "Write nothing. The schema, the table's check and quotas are not applied."}
+        - {$ref: "#/components/parameters/after"}
+      responses:
+        "200":
+          description: The keys that have changed, and those that cannot be undone
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/UndoPage"}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/tables/{table}/trash:
     parameters: [{$ref: "#/components/parameters/table"}]
     get:
@@ -3277,6 +3298,26 @@ components:
       properties:
         id: {type: string, description: The new edit. Undo it to redo.}
         acked: {type: integer}
+    UndoPage:
+      type: object
+      required: [keys, next, missing]
+      properties:
+        keys:
+          type: array
+          items:
+            type: object
+            required: [edits]
+            properties:
+              key: {type: string}
+              key_base64: {type: string, format: byte}
+              edits: {type: integer, description: The number of selected edits}
+              error: {type: string, description: Why the key stays as it is}
+              id: {type: string, description: The new edit. Undo it to redo.}
+              kind: {type: string, enum: [create, edit, delete]}
+              places: {type: array, items: {type: string}, description: JSON Pointers to the first 16 changes}
+              overlaps: {type: array, items: {type: string}, description: "Places that do not go back, because others have changed them too"}
+        next: *historyNext
+        missing: *historyMissing
     Trash:
       type: object
       required: [keys, next, missing]

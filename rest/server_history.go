@@ -3,6 +3,7 @@ package rest
 import (
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/kv"
@@ -13,6 +14,9 @@ func (s *Server) registerHistory() {
 	s.on("GET "+history, gateway.History, route{handle: withKeyParam(s.history), query: []string{"key", "after", "limit", "group"}})
 	s.on("GET "+history+"/{id}", gateway.History, route{handle: withKeyParam(s.revision), query: []string{"key"}})
 	s.on("POST "+history+"/{id}/undo", gateway.Undo, route{handle: withKeyParam(s.undo), query: []string{"key"}, noBody: true})
+	s.on("POST /v1/tables/{table}/undo", gateway.Undo, route{
+		handle: s.undoAll, query: []string{"user", "since", "prefix", "key", "group", "preview", "after"}, noBody: true,
+	})
 	s.on("GET /v1/tables/{table}/trash", gateway.History, route{handle: s.trash, selects: selectedByPrefix, query: []string{"prefix", "after", "limit"}})
 }
 
@@ -65,6 +69,24 @@ func (s *Server) undo(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	return writeJSON(w, undone)
+}
+
+func (s *Server) undoAll(w *responseWriter, r *http.Request) (err error) {
+	query := r.URL.Query()
+	q := kv.UndoQuery{User: query.Get("user"), Prefix: query.Get("prefix"), Key: keyOf(r), Group: query.Get("group"), After: query.Get("after")}
+	if q.Preview, err = boolParam(r, "preview"); err != nil {
+		return err
+	}
+	if query.Has("since") {
+		if q.Since, err = time.Parse(time.RFC3339, query.Get("since")); err != nil {
+			return fmt.Errorf("%w: since is not a time such as 2030-01-31T12:00:00Z", ErrBadRequest)
+		}
+	}
+	page, err := w.store().UndoAll(r.Context(), r.PathValue("table"), q)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewUndoPageJSON(page))
 }
 
 func (s *Server) trash(w *responseWriter, r *http.Request) error {

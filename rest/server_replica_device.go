@@ -112,7 +112,8 @@ func (s *replicaServer) afterPending(verb gateway.Verb, forward handler) handler
 		switch missing := s.follower.Snapshot().CheckCopy(table); {
 		case errors.Is(missing, access.ErrForbidden) && r.Header.Get("Authorization") == "":
 			err = missing // the core would only ask for a login
-		case verb == gateway.DeleteMatching, verb == gateway.ClearTable, verb == gateway.Settle, r.URL.Query().Has("prefix"):
+		case verb == gateway.DeleteMatching, verb == gateway.ClearTable, verb == gateway.Settle, r.URL.Query().Has("prefix"),
+			verb == gateway.Undo && keyOf(r) == "":
 			err = s.device.AwaitTable(r.Context(), table)
 		case keyOf(r) != "":
 			err = s.awaitKey(w, r, table, keyOf(r))

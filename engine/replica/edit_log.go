@@ -6,6 +6,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/internal/util/private"
 )
 
 // The edit log hands the edits of clients to a table's history. It holds them only until the next disk batch.
@@ -17,16 +18,65 @@ const (
 	// Beyond maxLogBytes, which takes a disk that has stalled, it leaves out all.
 	maxReceivedLogBytes, maxLogBytes = 4 << 20, 64 << 20
 	// loggedEditBytes is the size of a LoggedEdit without its key and values.
-	loggedEditBytes = 400
+	loggedEditBytes = 416
 )
 
 // LoggedEdit is a client's edit or, with the value merge.Expired, the expiry of a key. It is for package engine.
 type LoggedEdit struct {
+	loggedEditMethods
 	merge.Record
 
 	Key string
 	// Read is the timestamp of the newest version that the edit has replaced, or 0 if it has replaced none.
 	Read clock.Timestamp
+
+	previous  *Version
+	newExpiry Instant
+	isLate    bool
+}
+
+type (
+	privateLoggedEdit struct{ Owner *LoggedEdit }
+	loggedEditMethods = private.Methods[privateLoggedEdit]
+)
+
+// Previous returns the version that has expired or, for a late edit at this node, the key's only version. It may be nil.
+func (p privateLoggedEdit) Previous() *Version { return p.Owner.previous }
+
+// NewExpiry returns the edit's expiry time, unless the key had that already.
+func (p privateLoggedEdit) NewExpiry() Instant { return p.Owner.newExpiry }
+
+// IsLate reports whether the edit's base may differ from what the key had.
+func (p privateLoggedEdit) IsLate() bool { return p.Owner.isLate }
+
+// compareWith sets what follows from the key's versions before the edit. ends is the edit's expiry time.
+func (e *LoggedEdit) compareWith(old []Version, ends Instant) {
+	if !slices.ContainsFunc(old, func(v Version) bool { return v.Ends == ends }) {
+		e.newExpiry = ends
+	}
+	if IsAbsent(old) {
+		e.isLate = e.Base.Kind != merge.Absent
+		return
+	}
+	e.isLate = len(old) > 1 || e.Base.Kind != merge.Present || !bytes.Equal(old[0].Value, e.Base.Bytes)
+}
+
+func copyForLog(v Version) *Version {
+	v.Value = bytes.Clone(v.Value)
+	return &v
+}
+
+// logExpiry logs that a key with these versions has expired.
+func (r *Replica) logExpiry(key string, versions []Version, at clock.Timestamp) {
+	e := LoggedEdit{Record: merge.Record{Version: merge.Version{Stamp: at, Value: merge.Value{Kind: merge.Expired}}}, Key: key}
+	end := r.expiryRule.ExpiryOf(versions)
+	for _, v := range versions {
+		isNewest := e.previous == nil || v.Stamp > e.previous.Stamp
+		if !v.Deleted && v.Ends == end && isNewest {
+			e.previous = copyForLog(v)
+		}
+	}
+	r.threeWay.log.add(e)
 }
 
 type editLog struct {
@@ -71,13 +121,17 @@ func (r *Replica) logWrite(w *Write, old *entry, d *merge.Draft, v *Version) {
 		return
 	}
 	e := LoggedEdit{Record: d.RecordFor(v.ForMerge()), Key: old.at.key}
-	if r.expiryRule.hasExpired(old.Versions, w.Time) {
-		// The key is written again before its expiry has been carried out, which then leaves no record.
-		expiry := merge.Version{Stamp: v.Stamp, Value: merge.Value{Kind: merge.Expired}}
-		l.add(LoggedEdit{Record: merge.Record{Version: expiry}, Key: e.Key})
+	unexpired := r.expiryRule.Unexpired(old.Versions, w.Time)
+	// A key may be written again before its expiry has been carried out, which then leaves no record.
+	if e.Value.Kind == merge.Expired || len(unexpired) < len(old.Versions) {
+		r.logExpiry(e.Key, old.Versions, v.Stamp)
 	}
-	if w.Settles && e.Value.Kind != merge.Expired {
+	if w.Settles || e.Value.Kind == merge.Expired {
 		return
+	}
+	e.compareWith(unexpired, v.Ends)
+	if e.isLate && len(unexpired) == 1 && !unexpired[0].Deleted {
+		e.previous = copyForLog(unexpired[0])
 	}
 	for _, replaced := range old.Versions {
 		if d.Replaces(replaced.Dot) {
@@ -103,8 +157,8 @@ func (r *Replica) unloggedDots(p *Packed, news []clock.Dot) (dots []clock.Dot) {
 	return dots
 }
 
-// logReceived logs the records that have just been stored.
-func (r *Replica) logReceived(key string, dots []clock.Dot) {
+// logReceived logs the records that have just been stored, after the key has changed from old to merged.
+func (r *Replica) logReceived(key string, dots []clock.Dot, old, merged []Version) {
 	l := &r.threeWay.log
 	for _, d := range dots {
 		if l.bytes > maxReceivedLogBytes {
@@ -118,11 +172,30 @@ func (r *Replica) logReceived(key string, dots []clock.Dot) {
 			l.numOmitted++
 			continue
 		}
+		if rec.Value.Kind == merge.Expired {
+			r.logReceivedExpiry(key, old, rec.Stamp)
+			continue
+		}
 		e := LoggedEdit{Record: rec, Key: key}
+		e.compareWith(old, Instant{})
+		// Without a change of the value it may be a settlement, which only passes an expiry time on.
+		if at := slices.IndexFunc(merged, func(v Version) bool { return v.Dot == d }); at >= 0 && e.isListed() {
+			e.compareWith(old, merged[at].Ends)
+		}
 		if rec.Rank.Class == merge.Current {
 			e.Read = rec.Rank.Stamp
 		}
 		l.add(e)
+	}
+}
+
+// logReceivedExpiry leaves an expiry to the other members' histories if this node has missed the write that set it.
+// They know whether that was an end user's, which must not cost the key its history.
+func (r *Replica) logReceivedExpiry(key string, old []Version, at clock.Timestamp) {
+	if r.expiryRule.hasExpired(old, InstantOf(at.Time().UnixMilli())) {
+		r.logExpiry(key, old, at)
+	} else {
+		r.threeWay.log.numOmitted++
 	}
 }
 
@@ -135,18 +208,23 @@ func (l *editLog) add(e LoggedEdit) {
 		e.Parents, e.Past = slices.Clone(e.Parents), nil
 		l.edits = append(l.edits, e)
 		l.bytes += loggedEditBytes + len(e.Key) + len(e.Base.Bytes) + len(e.Value.Bytes)
+		if e.previous != nil {
+			l.bytes += len(e.previous.Value)
+		}
 	}
 }
 
-// isListed leaves out the writes that change nothing, such as a settlement or a new time to live.
+// isListed leaves out the writes that change nothing, such as a settlement.
 func (e *LoggedEdit) isListed() bool {
 	switch role := merge.NotesOf(e.Version).Mark(); {
-	case role == merge.Undo, role == merge.Deletes:
+	case role == merge.Undo, role == merge.Deletes, !e.newExpiry.IsNever():
 		return true
 	case role == merge.CarriesLast:
 		return false
 	case e.Value.Kind == merge.Absent && e.Base.Kind == merge.Present:
 		return false // a delete without a last value is that of an erasure
 	}
-	return e.Value.Kind != e.Base.Kind || !bytes.Equal(e.Value.Bytes, e.Base.Bytes)
+	// A late write that changes nothing still leaves siblings, after which the next has no previous version to pass on.
+	passesPrevious := e.previous != nil && e.Value.Kind == merge.Present
+	return passesPrevious || e.Value.Kind != e.Base.Kind || !bytes.Equal(e.Value.Bytes, e.Base.Bytes)
 }

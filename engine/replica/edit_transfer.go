@@ -108,7 +108,7 @@ func (r *Replica) receiveRecords(p *Packed, old *entry, merged []Version, news [
 		mayBecomeAbsent := len(merged) > 1 && sameDots(old.Versions, merged) && !edits.AreValuesReplaced(p.Key, s.after)
 		unlogged := r.unloggedDots(p, news)
 		edits.Receive(p.Key, p.Records, s.key.Versions, s.after)
-		r.logReceived(p.Key, unlogged)
+		r.logReceived(p.Key, unlogged, old.Versions, merged)
 		if mayBecomeAbsent && edits.AreValuesReplaced(p.Key, s.after) {
 			r.notifier.reinterpreted(p.Key)
 		}

@@ -52,6 +52,9 @@ func strongHash(s string) uint64 {
 // IsPrefix reports whether the name is that of a prefix.
 func (n Name) IsPrefix() bool { return n.length != wholeKey }
 
+// PrefixBytes returns the length of the prefix that a name stands for.
+func PrefixBytes(n Name) int { return int(n.length) }
+
 // String returns the name in base64.
 func (n Name) String() string {
 	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, n.Fast), n.Strong)

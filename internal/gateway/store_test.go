@@ -21,7 +21,7 @@ func TestVerbsOfMissingInterfacesAreUnsupported(t *testing.T) {
 		"BeginSession": gateway.BeginSession, "Converse": gateway.BeginSession, "Txn": gateway.Txn, "AlterTable": gateway.AlterTable,
 		"GetMany": gateway.GetMany, "Scan": gateway.Scan, "Page": gateway.Scan, "Count": gateway.Count, "DeleteMatching": gateway.DeleteMatching,
 		"Erase": gateway.Erase, "ErasePrefix": gateway.Erase, "EraseTable": gateway.Erase,
-		"History": gateway.History, "Revision": gateway.History, "Trash": gateway.History, "Undo": gateway.Undo,
+		"History": gateway.History, "Revision": gateway.History, "Trash": gateway.History, "Undo": gateway.Undo, "UndoAll": gateway.Undo,
 		"Incr": gateway.Incr, "Expire": gateway.Expire, "Persist": gateway.Persist,
 		"CallCommand": gateway.CallCommand, "CallQuery": gateway.CallQuery,
 		"Remove": gateway.Remove, "AddIndex": gateway.AddIndex, "DropIndex": gateway.DropIndex,

@@ -8,7 +8,7 @@ import (
 )
 
 // Verb identifies an operation of the store. Each is named after its method of [View], except for
-// OpenConflicts, which is a scan for the keys that have siblings. History also covers Revision and Trash.
+// OpenConflicts, which is a scan for the keys that have siblings. History also covers Revision and Trash, and Undo covers UndoAll.
 type Verb int
 
 // The verbs. Nobody may use the zero Verb.

@@ -1,9 +1,11 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -87,6 +89,46 @@ func (v View) Undo(ctx context.Context, table, key, id string) (undone kv.Undone
 		return kv.Written{}, err
 	})
 	return undone, err
+}
+
+// UndoAll implements [kv.BulkUndoer]. It needs the right to write the key, or all keys with the prefix, also for a preview.
+func (v View) UndoAll(ctx context.Context, table string, q kv.UndoQuery) (kv.UndoPage, error) {
+	if err := v.checkKeys(ctx, Undo, table, cmp.Or(q.Key, q.Prefix)); err != nil {
+		return kv.UndoPage{}, err
+	}
+	store, ok := v.gateway.store.HistoryStore.(kv.BulkUndoer)
+	if !ok {
+		return kv.UndoPage{}, ErrNotImplemented
+	}
+	if !v.user.IsEndUser() {
+		return store.UndoAll(v.asWriter(ctx), table, q)
+	}
+	if err := v.readInTurn(ctx, func() (time.Duration, error) { return 0, nil }); err != nil {
+		return kv.UndoPage{}, err
+	}
+	return store.UndoAll(caller.WithKeyLimiter(ctx, undoLimiter{v, table}), table, q)
+}
+
+// undoLimiter implements caller.KeyLimiter for an end user.
+type undoLimiter struct {
+	view  View
+	table string
+}
+
+func (l undoLimiter) WriteKey(ctx context.Context, key string, write func(context.Context) error) error {
+	if err := l.view.checkKeys(ctx, Undo, l.table, key); err != nil { // the user may have been removed meanwhile
+		return err
+	}
+	// It is planned as a delete, which needs no room, until AdmitValue is told of a value.
+	_, err := l.view.writeLimited(ctx, []plannedWrite{{table: l.table, key: key, size: -1}}, func(ctx context.Context) (kv.Written, error) {
+		return kv.Written{}, write(ctx)
+	})
+	return err
+}
+
+func (l undoLimiter) ChargeRead(rows, bytes int) {
+	const timePerRow = 2 * time.Microsecond
+	l.view.gateway.users.ChargeCPU(l.view.limited(), time.Duration(rows)*timePerRow+time.Duration(bytes)*timePerByte)
 }
 
 // AdmitValue implements caller.ValueAdmitter.

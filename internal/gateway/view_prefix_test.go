@@ -32,7 +32,7 @@ func TestOtherMethodsIgnoreRightsOnPrefixes(t *testing.T) {
 		for _, method := range r.methods {
 			if !slices.Contains([]string{
 				"Get", "GetMany", "ValueRead", "OpenValue", "OpenSibling", "Put", "PutFrom", "Delete", "Erase", "ErasePrefix", "Table",
-				"Match", "Scan", "ScanReadable", "Page", "Count", "Watch", "WatchSince", "Subscribe", "History", "Revision", "Undo", "Trash",
+				"Match", "Scan", "ScanReadable", "Page", "Count", "Watch", "WatchSince", "Subscribe", "History", "Revision", "Undo", "UndoAll", "Trash",
 			}, method) {
 				want, got := call(t.Context(), without, method), call(t.Context(), with, method)
 				require.True(t, reflect.DeepEqual(want, got), "%s: %v instead of %v", method, got, want)
@@ -65,6 +65,8 @@ func errorsOfNamedKeys(ctx context.Context, v gateway.View, keys ...string) (rea
 	reads = append(reads, try(func() (any, error) { return v.Revision(ctx, "t", slices.Max(keys), "7f3a") }))
 	reads = append(reads, try(func() (any, error) { return v.Trash(ctx, "t", kv.TrashQuery{Prefix: slices.Max(keys)}) }))
 	writes = append(writes, try(func() (any, error) { return v.Undo(ctx, "t", slices.Max(keys), "7f3a") }))
+	writes = append(writes, try(func() (any, error) { return v.UndoAll(ctx, "t", kv.UndoQuery{Prefix: slices.Max(keys)}) }))
+	writes = append(writes, try(func() (any, error) { return v.UndoAll(ctx, "t", kv.UndoQuery{Key: slices.Max(keys)}) }))
 	return reads, writes
 }
 

@@ -29,6 +29,7 @@ type trapStore struct {
 	gateway.PrefixEraser
 	kv.Explainer
 	kv.HistoryStore
+	kv.BulkUndoer
 	kv.FunctionCaller
 	kv.Indexer
 	kv.InteractiveTransactor
@@ -124,7 +125,7 @@ func requirements() []requirement {
 		}},
 		{"write: [t]", []string{"read: ['*'], admin: [other]"}, []string{
 			"PutFrom", "Put", "Delete", "Remove", "DeleteMatching", "Incr", "Expire", "Persist", "CallCommand", "CreateTable", "ClearTable", "Settle",
-			"Erase", "ErasePrefix", "EraseTable", "Undo",
+			"Erase", "ErasePrefix", "EraseTable", "Undo", "UndoAll",
 			"RunRedis",
 		}},
 		{"admin: [t]", []string{"write: ['*'], admin: [other]"}, []string{

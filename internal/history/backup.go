@@ -26,12 +26,14 @@ const (
 	maxSavedEdits, maxSavedBytes = 512, 1 << 20
 )
 
-// savedPart is archived.History.Edits. It has either entries of one snapshot, or two times from the key's summary.
+// savedPart is archived.History.Edits. It has either entries of one snapshot, or what outlives entries in the key's summary.
 type savedPart struct {
-	Snapshot []byte          `cbor:"1,keyasint,omitempty"`
-	Edits    []savedEdit     `cbor:"2,keyasint,omitempty"`
-	Expired  clock.Timestamp `cbor:"3,keyasint,omitempty"`
-	Evicted  clock.Timestamp `cbor:"4,keyasint,omitempty"`
+	Snapshot  []byte          `cbor:"1,keyasint,omitempty"`
+	Edits     []savedEdit     `cbor:"2,keyasint,omitempty"`
+	Expired   clock.Timestamp `cbor:"3,keyasint,omitempty"`
+	Evicted   clock.Timestamp `cbor:"4,keyasint,omitempty"`
+	Shortened *shortening     `cbor:"5,keyasint,omitempty"`
+	Losses    *losses         `cbor:"6,keyasint,omitempty"`
 }
 
 type savedEdit struct {
@@ -148,6 +150,9 @@ func (x *Export) writeKey(key string, choose func(*keyHistory) []placedEntry) er
 	if k.Expired != 0 || k.Evicted != 0 {
 		write(savedPart{Expired: k.Expired, Evicted: k.Evicted}, 0)
 	}
+	if k.Losses != nil && !k.hasErased() { // they name users, so an erasure applies to them as to entries
+		write(savedPart{Shortened: k.Shortened, Losses: k.Losses}, k.Creation)
+	}
 	return k.b.err
 }
 
@@ -214,4 +219,10 @@ func (k *keyHistory) addSaved(part *savedPart, maxBytes int64) {
 	}
 	k.expire(part.Expired)
 	k.Evicted = max(k.Evicted, part.Evicted)
+	k.Shortened = cmp.Or(k.Shortened, part.Shortened)
+	if part.Losses != nil {
+		for _, l := range *part.Losses {
+			k.Losses = k.Losses.with(l)
+		}
+	}
 }

@@ -21,10 +21,13 @@
 // An entry is obsolete once it is older than the table's period, or its key has expired, or its value is erased. Each node
 // decides that by itself, for what it stores and for what a member sends, so a member that returns brings nothing back.
 // Obsolete entries are hidden at once, and a sweep removes them (sweep.go). The sweep also applies the bounds on a table
-// and on the prefixes of end users. The bound on a key applies as an entry is stored (trim.go).
+// and on the prefixes of end users. The bound on a key applies as an entry is stored (trim.go). An erasure needs no
+// sweep of the whole table (erased.go). An expiry that an end user has set makes nothing obsolete (expiry.go).
 //
 // # Undoing
 //
 // An undo is an ordinary edit whose write ID follows from that of the edit that it takes back. Two concurrent undos are
 // thus attempts at one write, which a three-way table counts once. A later one finds the first in the history (undo.go).
+// A bulk undo takes back many edits of one user (bulk.go). It replays each key's history without them (replay.go), and
+// its ID says which they were (span.go).
 package history

@@ -52,7 +52,7 @@ const (
 	Deleted
 	// Restored is a creation that takes a delete back.
 	Restored
-	// Expired is not a client's edit, and gets no entry. It makes the key's older entries obsolete.
+	// Expired is not a client's edit, and gets no entry. It makes the key's older entries obsolete, or becomes a delete.
 	Expired
 )
 
@@ -86,6 +86,14 @@ type Details struct {
 	LacksBase bool `cbor:"8,keyasint,omitempty"`
 	// Places is set by the store.
 	Places []string `cbor:"9,keyasint,omitempty"`
+	// Expires is the expiry time that the edit has set, in Unix milliseconds. ShortensLife says that an end user has
+	// chosen it; see expiry.go. Otherwise it is not stored.
+	Expires      int64 `cbor:"11,keyasint,omitempty"`
+	ShortensLife bool  `cbor:"18,keyasint,omitempty"`
+	// IsLate is set unless the base was the key's only version. The base may then be outdated, or even invented.
+	IsLate bool `cbor:"19,keyasint,omitempty"`
+	// IsBulk is set by the store for an undo of many edits.
+	IsBulk bool `cbor:"25,keyasint,omitempty"`
 }
 
 // Head is an edit without its key and values.
@@ -93,8 +101,9 @@ type Head struct {
 	Position
 	Details
 
-	// IsUndone is set only in the answer to a query.
+	// IsUndone and BulkUndo are set only in the answer to a query. BulkUndo is the undo whose span has the edit.
 	IsUndone bool `cbor:"23,keyasint,omitempty"`
+	BulkUndo ID   `cbor:"24,keyasint,omitzero"`
 }
 
 // Dot returns the dot of the write.
@@ -118,8 +127,11 @@ func (h Head) public() kv.Edit {
 	case Deleted, Expired:
 		e.Kind = kv.EditDelete
 	}
-	if h.IsUndo {
+	if h.IsUndo && !h.IsBulk {
 		e.Undoes = h.ID.undone().String()
+	}
+	if h.BulkUndo != (ID{}) {
+		e.UndoneBy = h.BulkUndo.String()
 	}
 	if h.IsUndone {
 		e.UndoneBy = h.ID.OfUndo().String()
@@ -155,6 +167,8 @@ type Edit struct {
 	Base, Value []byte
 	// Parents are the versions that a delete has seen. They are not stored.
 	Parents []clock.Dot
+	// Previous describes the version that has expired, or the one that a late edit has met. It may be nil, and is not stored.
+	Previous *Edit
 }
 
 // Table says which entries of a table are kept at present.
@@ -168,6 +182,8 @@ type Table struct {
 	Earliest     time.Time
 	Period       time.Duration
 	IsReplicated bool
+	// HasTTL is set if the table has a time to live.
+	HasTTL bool
 	// IsErased reports whether an erasure applies to an edit. If it does, it also applies with earlier times.
 	IsErased func(key string, creation int64, accepted clock.Timestamp) bool
 }

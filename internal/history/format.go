@@ -21,6 +21,7 @@ import (
 //	e  key's hash, position entry
 //	i  key's hash, ID       attempt, which completes the entry's position
 //	s  key's hash, number   snapshot
+//	x  key's hash           the key, if its summary has an expiry
 //	l  number               logItem
 const (
 	historyTag  = 'h'
@@ -31,6 +32,7 @@ const (
 	idTag       = 'i'
 	snapshotTag = 's'
 	logTag      = 'l'
+	expiredTag  = 'x'
 
 	keyHashBytes  = 10
 	positionBytes = 8 + 8 + len(ID{})
@@ -123,6 +125,10 @@ type summary struct {
 	Returned clock.Timestamp `cbor:"12,keyasint,omitempty"`
 	// Evicted is the time of the latest undo or creation that a full history has lost.
 	Evicted clock.Timestamp `cbor:"13,keyasint,omitempty"`
+	// Shortened and Losses are replaced, never modified.
+	Shortened    *shortening `cbor:"14,keyasint,omitempty"`
+	Losses       *losses     `cbor:"15,keyasint,omitempty"`
+	HasBulkUndos bool        `cbor:"16,keyasint,omitempty"`
 }
 
 // currentSnapshot describes the snapshot that a key's next entry may use.
@@ -145,6 +151,7 @@ func (s *summary) count(h *Head) {
 	s.Oldest = min(s.Oldest, h.Accepted)
 	s.Creation = min(s.Creation, h.Creation)
 	s.HasUndos = s.HasUndos || h.IsUndo
+	s.HasBulkUndos = s.HasBulkUndos || h.IsBulk
 	if h.Kind == Created {
 		s.Created = max(s.Created, h.Accepted)
 	}

@@ -3,8 +3,11 @@ package history
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,13 +18,17 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/kv"
 )
+
+var rewrite = flag.Bool("rewrite", false, "write the sample of rows, if it does not exist")
 
 // sortedDisk is a Disk in memory.
 type sortedDisk struct {
 	rows     []*Change
 	numSyncs int
+	numRead  int
 	scanErr  error
 }
 
@@ -46,6 +53,7 @@ func (d *sortedDisk) Write(changes []Change) error {
 
 func (d *sortedDisk) Scan(from, until []byte, yield func(key, value []byte) bool) error {
 	for _, c := range d.rows[d.find(from):d.find(until)] {
+		d.numRead++
 		if !yield(c.Key, c.Value) {
 			break
 		}
@@ -70,6 +78,7 @@ type world struct {
 	values map[string][]byte
 	erased map[string]int64
 	quota  int64
+	marks  []erasure.Named
 }
 
 // testNode implements Engine.
@@ -108,12 +117,15 @@ func newWorld(t *testing.T, numNodes int) *world {
 	return w
 }
 
-func (n *testNode) Store() *Store                                    { return n.store }
-func (n *testNode) Ready() bool                                      { return true }
-func (n *testNode) Tables() []*Table                                 { return []*Table{&n.w.table} }
-func (n *testNode) Table(context.Context, string) (*Table, error)    { return &n.w.table, nil }
-func (n *testNode) State(*Table) State                               { return State{Gaps: n.gaps, HasRoom: true} }
-func (n *testNode) Undo(context.Context, *Table, *Edit) (int, error) { return 1, nil }
+func (n *testNode) Store() *Store                                 { return n.store }
+func (n *testNode) Ready() bool                                   { return true }
+func (n *testNode) Tables() []*Table                              { return []*Table{&n.w.table} }
+func (n *testNode) Table(context.Context, string) (*Table, error) { return &n.w.table, nil }
+func (n *testNode) State(*Table) State {
+	return State{Gaps: n.gaps, HasRoom: true, Erasures: uint64(len(n.w.marks))}
+}
+func (n *testNode) Undo(context.Context, *Table, *Undo) (int, error) { return 1, nil }
+func (n *testNode) Erasures(_ *Table, since uint64) []erasure.Named  { return n.w.marks[since:] }
 
 func (n *testNode) IsAbsent(_ context.Context, _ *Table, key string) bool {
 	return n.w.values[key] == nil
@@ -465,4 +477,114 @@ func TestOnlyANewUpdateOfYjsIsTakenForTyping(t *testing.T) {
 		require.Equal(t, isUpdate, addsYjsUpdate([]byte(`{"body":{}}`), value), text)
 		require.False(t, addsYjsUpdate(value, value), text)
 	}
+}
+
+func (w *world) editOfBen(key, value string) Edit {
+	e := w.edit(key, value)
+	e.User = "app:ben"
+	return e
+}
+
+func TestEachBoundDropsTheEditsOfTheHeaviestAuthor(t *testing.T) {
+	t.Parallel()
+	const bound = 64 << 10
+	for _, of := range []string{"key", "prefix", "table"} {
+		t.Run(of, func(t *testing.T) {
+			w := newWorld(t, 1)
+			n, tableBytes := w.nodes[0], int64(minTableBytes)
+			switch of {
+			case "key":
+				n.store.keyBytes = bound
+			case "prefix":
+				w.quota = bound / quotaFactor
+			case "table":
+				tableBytes = bound
+			}
+			w.values["s/old"], w.values["s/gone"] = []byte("older than the history"), []byte("so is this")
+			kept := append(w.typing("s/page", 10), w.editOfBen("s/old", "{}"), w.editOfBen("s/gone", ""))
+			n.commit(kept...)
+			for i := range 60 {
+				own := fmt.Sprint("s/", i)
+				n.commit(w.editOfBen("s/page", w.text(4000)), w.editOfBen("s/old", w.text(4000)), w.editOfBen(own, w.text(4000)), w.editOfBen(own, ""))
+			}
+			n.maintain(tableBytes)
+			require.Less(t, len(n.list("s/page", kv.HistoryQuery{})), 30)
+			n.requireHas(kept...)
+		})
+	}
+}
+
+func TestErasureDoesNotReadTheHistoriesOfStrangers(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	var edits []Edit
+	for i := range 3000 {
+		edits = append(edits, w.edit(fmt.Sprintf("a%d/%d", i%3, i), "1"))
+	}
+	edits = append(edits, w.edit("b1/secret", "1"), w.edit("b2/secret", "1"), w.edit("b3/secret", "1"), w.edit("b3/secret", ""))
+	edits[len(edits)-1].Kind = Expired
+	n.commit(edits...)
+	last := map[TableID]lastSweep{}
+	require.NoError(t, n.service.sweepAll(t.Context(), last))
+	for key, name := range map[string]erasure.Name{
+		"b1/secret": erasure.OfKey("b1/secret"), "b2/secret": erasure.OfPrefix("b2/"), "b3/secret": erasure.OfKey("b3/secret"),
+	} {
+		require.True(t, bytes.Contains(n.contents(), []byte(key)), key)
+		w.erased[key] = w.table.Now.UnixMilli() + 1
+		w.marks = append(w.marks, erasure.Named{Name: name})
+		n.numRead = 0
+		require.NoError(t, n.service.sweepAll(t.Context(), last))
+		require.False(t, bytes.Contains(n.contents(), []byte(key)), key)
+		require.Less(t, n.numRead, 120, key)
+	}
+	require.EqualValues(t, 3000, n.store.Info(w.table.ID).Edits)
+}
+
+func TestBulkUndoDiscardsNoEditThatWasEvictedAlsoAfterARestore(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b, since := w.nodes[0], w.nodes[1], w.table.Now
+	a.store.keyBytes = 16 << 10
+	a.commit(w.edit("page", "1"), w.editOfBen("page", "2"))
+	a.commit(w.typing("page", 100)...)
+	restore := Import{Store: b.store, Table: &w.table}
+	backup := Export{Store: a.store, Table: &w.table, Until: a.store.LastNumber(w.table.ID), LatestErasure: func(string) int64 { return 0 }, Write: restore.Add}
+	require.NoError(t, backup.Run(t.Context()))
+	require.NoError(t, restore.Flush())
+	for _, n := range w.nodes {
+		_, err := newReplay(n.store.newBatch().open(&w.table, "page"), kv.UndoQuery{User: "app:ben", Since: since}, ID{}).decide(Shown{}, nil)
+		require.ErrorContains(t, err, isIncomplete)
+	}
+}
+
+func TestSampleOfRowsOpens(t *testing.T) {
+	const path = "testdata/rows.json"
+	w := newWorld(t, 2)
+	writer, n := w.nodes[0], w.nodes[1]
+	created, shortens := w.edit("page", "1"), w.editOfBen("page", w.text(1000))
+	shortens.Expires, shortens.ShortensLife = w.table.Now.Add(time.Hour).UnixMilli(), true
+	if _, err := os.Stat(path); err != nil && *rewrite {
+		writer.store.keyBytes = 1500
+		writer.commit(created, shortens, w.edit("lamp", "1"))
+		edit, undo := w.editOfBen("lamp", "2"), w.edit("lamp", "1")
+		undo.ID, undo.IsUndo = span{authorHash(&edit.Head), tickOf(edit.Accepted), tickOf(edit.Accepted)}.id("lamp"), true
+		writer.commit(edit, undo)
+		rows, err := json.Marshal(writer.rows)
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(path, append(rows, '\n'), 0o644))
+	}
+	rows, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(rows, &n.rows))
+	writer.isDown = true
+	lamp := n.list("lamp", kv.HistoryQuery{})
+	require.Equal(t, lamp[0].ID, lamp[1].UndoneBy)
+	require.Equal(t, "app:ben", (*n.store.newBatch().open(&w.table, "page").Losses)[0].User)
+
+	// Ben's edit has been evicted, and Anna's save has kept his expiry time.
+	saved, expiry := w.edit("page", "2"), w.edit("page", "")
+	saved.Expires = shortens.Expires
+	expiry.Kind, expiry.Previous = Expired, &saved
+	n.commit(expiry)
+	require.Equal(t, "app:ben", n.list("page", kv.HistoryQuery{})[0].User)
+	n.requireHas(created)
 }

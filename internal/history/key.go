@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/caller"
 )
 
 const (
@@ -96,7 +97,9 @@ func (k *keyHistory) page(after []byte, limit int) (heads []Head, hasMore bool) 
 		}
 		return len(heads) <= limit
 	})
+	bulkUndos := k.bulkUndos()
 	for i := range heads {
+		heads[i].BulkUndo = bulkUndos.covering(k.key, &heads[i])
 		heads[i].IsUndone = k.HasUndos && k.has(heads[i].ID.OfUndo())
 	}
 	return heads[:min(limit, len(heads))], len(heads) > limit
@@ -105,7 +108,12 @@ func (k *keyHistory) page(after []byte, limit int) (heads []Head, hasMore bool) 
 // add stores an edit, unless it is obsolete or known.
 func (k *keyHistory) add(e Edit) {
 	if e.Kind == Expired {
-		k.expire(e.Accepted)
+		k.addExpiry(&e)
+		return
+	}
+	k.maybeAddPrevious(&e)
+	k.noteExpiryTime(&e)
+	if e.changesNothing() {
 		return
 	}
 	k.maybeForgetFutureExpiry(&e.Head)
@@ -118,15 +126,7 @@ func (k *keyHistory) add(e Edit) {
 	if isKnown || mayLoseToObsoleteDelete {
 		k.removeIf(k.items(), func(it *item) bool { return it.ID == e.ID || !k.keeps(&it.Head) })
 	}
-	if e.Kind == Changed && e.HasBase() && e.Places == nil {
-		e.Places = placesOf(e.Base, e.Value)
-	}
-	if e.Kind != Changed && k.has(e.ID.undone()) { // the record of a delete or a restore does not say so
-		e.IsUndo = true
-	}
-	if e.Kind == Deleted && e.Read == 0 {
-		e.Read = k.timeOfRead(e.Parents)
-	}
+	k.complete(&e)
 	if k.Bytes == 0 {
 		k.Bytes = k.emptyBytes()
 	}
@@ -146,6 +146,33 @@ func (k *keyHistory) maybeForgetFutureExpiry(h *Head) {
 	if isNewCreation && k.table.isInFuture(k.Expired) {
 		k.removeObsolete()
 		k.forgetExpiry()
+	}
+}
+
+// complete sets the details that the engine leaves out.
+func (k *keyHistory) complete(e *Edit) {
+	if e.Kind == Changed && e.HasBase() && e.Places == nil {
+		e.Places = placesOf(e.Base, e.Value)
+	}
+	_, e.IsBulk = e.span(k.key)
+	// The record of a delete or a restore does not say that it is an undo.
+	if e.Kind != Changed && (e.IsBulk || k.has(e.ID.undone())) {
+		e.IsUndo = true
+	}
+	if e.Kind == Deleted && e.Read == 0 {
+		e.Read = k.timeOfRead(e.Parents)
+	}
+}
+
+// maybeAddPrevious is for a document that is older than the history, and gets an end user's edit with an invented base.
+// No entry would have the value to go back to.
+func (k *keyHistory) maybeAddPrevious(e *Edit) {
+	if k.Edits == 0 && e.Previous != nil && caller.IsEndUser(e.User) {
+		previous := *e.Previous
+		previous.Accepted = e.Accepted - 1
+		previous.Expires, previous.ShortensLife = 0, false
+		previous.IsUndo = false
+		k.add(previous)
 	}
 }
 
@@ -213,11 +240,13 @@ func (k *keyHistory) expire(at clock.Timestamp) {
 	}
 	k.forgetExpiry()
 	k.Expired, k.ExpiryNumber = at, k.log(logItem{Accepted: at})
+	k.b.put(k.row(expiredTag, nil), []byte(k.key))
 }
 
 func (k *keyHistory) forgetExpiry() {
 	if k.Expired != 0 {
 		k.b.remove(k.table.ID.logRow(k.ExpiryNumber))
+		k.b.remove(k.row(expiredTag, nil))
 		k.Expired, k.ExpiryNumber = 0, 0
 	}
 }

@@ -124,10 +124,11 @@ func (q *query) distinct(key string, edits []sentEdit) []Head {
 		best, isKnown := byID[e.ID]
 		isUndone := best.IsUndone || e.IsUndone
 		isUndo := best.IsUndo || e.IsUndo
+		bulkUndo := cmp.Or(best.BulkUndo, e.BulkUndo)
 		if !isKnown || e.attempt().isBetter(best.attempt()) {
 			best = e.Head
 		}
-		best.IsUndo, best.IsUndone = isUndo, isUndone
+		best.IsUndo, best.IsUndone, best.BulkUndo = isUndo, isUndone, bulkUndo
 		byID[e.ID] = best
 	}
 	return slices.SortedFunc(maps.Values(byID), func(a, b Head) int { return a.compare(b.Position) })
@@ -310,7 +311,7 @@ func (q *query) edit(ctx context.Context, key, digits string) (*Edit, error) {
 		}
 		edits, _, failure := q.service.fetch(ctx, a.from, q.table, []logItem{{Key: []byte(key), ID: h.ID}})
 		if len(edits) > 0 {
-			edits[0].IsUndone = h.IsUndone
+			edits[0].IsUndone, edits[0].BulkUndo = h.IsUndone, h.BulkUndo
 			return &edits[0], nil
 		}
 		if failure != nil {

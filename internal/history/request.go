@@ -143,6 +143,7 @@ func answerFind(k *keyHistory, r request) response {
 	for _, id := range k.matching(r.Digits) {
 		if h, isKept := k.head(id); isKept {
 			h.IsUndone = k.has(id.OfUndo())
+			h.BulkUndo = k.bulkUndos().covering(k.key, &h)
 			out.Edits = append(out.Edits, sentEdit{Head: h})
 		}
 	}

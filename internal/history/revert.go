@@ -37,7 +37,7 @@ type Handler func(older, newer, base Value) (_ Value, overlaps []string, _ error
 // Revert returns what a key shows without one of its edits. It returns kv.ErrConflict if that would discard another
 // edit, or change nothing.
 func Revert(e *Edit, shown Value, handler Handler) (Value, error) {
-	base, value := Value{e.Base, e.HasBase()}, Value{e.Value, e.HasValue()}
+	base, value := e.base(), e.value()
 	switch {
 	case base.isIdentical(value):
 		return Value{}, e.Refuse("that would change nothing, because it has saved what its author had read: choose another edit")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -18,7 +19,7 @@ const (
 	// interval is the pause between the rounds of sweeping, and of copying.
 	interval = time.Second
 	// A sweep reads the summaries of all keys. The next one waits for a multiple of the time that this has taken.
-	sweepPause, sweepPauseAfterErasure = 50, 2
+	sweepPause, minSweepPause = 50, 2
 	// maxSweepPause is the time after which even an unchanged history is swept.
 	maxSweepPause = time.Hour
 )
@@ -39,8 +40,10 @@ type Engine interface {
 	State(t *Table) State
 	// IsAbsent reports whether readers find no value for a key.
 	IsAbsent(ctx context.Context, t *Table, key string) bool
-	// Undo writes the result of [Revert] with the ID of the edit's undo. It fails unless the edit has arrived at this node.
-	Undo(ctx context.Context, t *Table, e *Edit) (acked int, _ error)
+	// Erasures returns the marks that a table has gained since State.Erasures had some value.
+	Erasures(t *Table, since uint64) []erasure.Named
+	// Undo makes the write of an undo.
+	Undo(ctx context.Context, t *Table, u *Undo) (acked int, _ error)
 }
 
 // State is what the background work needs to know of a table.
@@ -145,14 +148,11 @@ type lastSweep struct {
 	number, erasures uint64
 }
 
-func (l lastSweep) isDue(t *Table, state State, sums *totals) bool {
+func (l lastSweep) isDue(t *Table, sums *totals) bool {
 	pause := time.Since(l.began)
 	hasOldEntry := sums.Edits > 0 && t.isTooOld(sums.Oldest)
-	switch {
-	case state.Erasures != l.erasures:
-		return pause >= sweepPauseAfterErasure*l.took
-	case sums.LastNumber != l.number || hasOldEntry:
-		return pause >= min(sweepPause*l.took, time.Minute+sweepPauseAfterErasure*l.took)
+	if sums.LastNumber != l.number || hasOldEntry {
+		return pause >= min(sweepPause*l.took, time.Minute+minSweepPause*l.took)
 	}
 	return pause >= maxSweepPause
 }
@@ -161,18 +161,32 @@ func (s *Service) sweepAll(ctx context.Context, last map[TableID]lastSweep) (fai
 	tables := s.engine.Tables()
 	maps.DeleteFunc(last, func(id TableID, _ lastSweep) bool { return !hasTable(tables, id) })
 	for _, t := range tables {
-		state, sums := s.engine.State(t), s.store.loadTotals(s.store.newBatch(), t.ID)
-		if sums.Bytes == 0 || !last[t.ID].isDue(t, state, sums) {
-			continue
-		}
-		began := time.Now()
-		if err := s.sweepOf(ctx, t, max(minTableBytes, dataFactor*state.DataBytes)).run(ctx); err != nil {
+		next, err := s.sweepTable(ctx, t, last[t.ID])
+		if err != nil {
 			failures = errors.Join(failures, err)
 			continue
 		}
-		last[t.ID] = lastSweep{began, time.Since(began), sums.LastNumber, state.Erasures}
+		last[t.ID] = next
 	}
 	return failures
+}
+
+// sweepTable scans a table's history if that is due, and otherwise removes only what has been erased since.
+func (s *Service) sweepTable(ctx context.Context, t *Table, last lastSweep) (_ lastSweep, err error) {
+	state, sums := s.engine.State(t), s.store.loadTotals(s.store.newBatch(), t.ID)
+	sweep := s.sweepOf(ctx, t, max(minTableBytes, dataFactor*state.DataBytes))
+	switch {
+	case sums.Bytes == 0:
+		// The history is empty.
+	case last.isDue(t, sums):
+		began := time.Now()
+		err = sweep.run(ctx)
+		last = lastSweep{began, time.Since(began), sums.LastNumber, state.Erasures}
+	case state.Erasures != last.erasures:
+		err = sweep.removeErased(ctx, s.engine.Erasures(t, last.erasures))
+		last.erasures = state.Erasures
+	}
+	return last, err
 }
 
 func (s *Service) sweepOf(ctx context.Context, t *Table, maxBytes int64) *sweep {

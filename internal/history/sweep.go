@@ -39,10 +39,7 @@ type usage struct {
 
 // run removes the obsolete entries, and then those beyond the bounds.
 func (s *sweep) run(ctx context.Context) error {
-	isDue := func(key string, sum *summary) bool {
-		return sum.hasObsolete(s.table, key) || sum.hasObsoleteExpiry(s.table, key)
-	}
-	if err := s.change(ctx, "", isDue, (*keyHistory).removeObsolete); err != nil {
+	if err := s.change(ctx, "", s.isDue, (*keyHistory).removeObsolete); err != nil {
 		return err
 	}
 	owners, err := s.measure(ctx)
@@ -62,6 +59,10 @@ func (s *sweep) run(ctx context.Context) error {
 	return err
 }
 
+func (s *sweep) isDue(key string, sum *summary) bool {
+	return sum.hasObsolete(s.table, key) || sum.hasObsoleteExpiry(s.table, key)
+}
+
 // hasObsolete reports whether the key may have an obsolete entry.
 func (s *summary) hasObsolete(t *Table, key string) bool {
 	earliest := Head{Position: Position{Accepted: s.Oldest}, Details: Details{Creation: s.Creation}}
@@ -72,6 +73,8 @@ func (s *summary) hasObsolete(t *Table, key string) bool {
 func (s *summary) hasObsoleteExpiry(t *Table, key string) bool {
 	return s.Expired != 0 && (t.isTooOld(s.Expired) || t.IsErased(key, s.Expired.Time().UnixMilli(), s.Expired))
 }
+
+func (k *keyHistory) hasErased() bool { return k.table.IsErased(k.key, k.Creation, k.Oldest) }
 
 func (k *keyHistory) removeObsolete() {
 	k.removeIf(k.items(), func(it *item) bool { return !k.keeps(&it.Head) })
@@ -117,8 +120,12 @@ func shareOf(bound int64, owners map[string]usage) int64 {
 	if total <= bound {
 		return math.MaxInt64
 	}
+	return fairShare(afterTrim(bound), sizes)
+}
+
+// fairShare returns the size to which the largest must be cut for all to fit. Their sum must exceed room.
+func fairShare(room int64, sizes []int64) int64 {
 	slices.Sort(sizes)
-	room := afterTrim(bound)
 	for sizes[0] <= room/int64(len(sizes)) {
 		room -= sizes[0]
 		sizes = sizes[1:]
@@ -127,17 +134,17 @@ func shareOf(bound int64, owners map[string]usage) int64 {
 }
 
 // evict frees bytes among the entries of an owner. Those may be too many to sort in memory. So a first pass adds up their
-// sizes by priority and age, which says how much the second must remove of each such class.
+// sizes by author, priority and age, which says how much the second must remove of each such class.
 func (s *sweep) evict(ctx context.Context, prefix string, oldest clock.Timestamp, excess int64) error {
 	step := (max(clock.TimestampOf(s.table.Now), oldest)-oldest)/numAges + 1
-	classOf := func(it *item) int {
-		return int(it.priority)*numAges + int(min((max(it.Accepted, oldest)-oldest)/step, numAges-1))
+	classOf := func(it *item) class {
+		return class{it.User, int(it.priority)*numAges + int(min((max(it.Accepted, oldest)-oldest)/step, numAges-1))}
 	}
 	isOwned := func(key string) bool {
 		owner, _ := s.owner(key)
 		return owner == prefix
 	}
-	var toFree [numPriorities * numAges]int64
+	toFree := classBytes{}
 	err := s.eachKey(ctx, prefix, func(key string, sum *summary) error {
 		b := s.store.newBatch()
 		if isOwned(key) {
@@ -150,10 +157,7 @@ func (s *sweep) evict(ctx context.Context, prefix string, oldest clock.Timestamp
 	if err != nil {
 		return err
 	}
-	for class, size := range toFree {
-		toFree[class] = min(size, excess)
-		excess -= toFree[class]
-	}
+	toFree.limitTo(excess)
 	isInTrash := map[string]bool{} // found before the store is locked, since it may take a merge
 	selects := func(key string, sum *summary) bool {
 		if !isOwned(key) {
@@ -164,14 +168,7 @@ func (s *sweep) evict(ctx context.Context, prefix string, oldest clock.Timestamp
 	}
 	return s.change(ctx, prefix, selects, func(k *keyHistory) {
 		defer delete(isInTrash, k.key)
-		goes := true // once an entry stays, all later ones of its key do
-		k.evictIf(k.inOrderOfRemoval(isInTrash[k.key]), func(it *item) bool {
-			goes = goes && toFree[classOf(it)] > 0
-			if goes {
-				toFree[classOf(it)] -= it.freedBytes
-			}
-			return goes
-		})
+		k.evict(k.inOrderOfRemoval(isInTrash[k.key]), toFree, classOf)
 	})
 }
 

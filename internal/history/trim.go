@@ -2,25 +2,35 @@ package history
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/util/caller"
 )
 
 // maxPause is the longest time between two edits that belong together.
 const maxPause = 10 * time.Minute
 
-// priority says which entries a full history keeps. It loses the lowest first, and of those the oldest.
+// priority says which of an author's entries a full history keeps. It loses the lowest first, and of those the oldest.
 type priority int
 
 const (
 	// intermediate edits are neither the first nor the last of a person's series of edits to one field. An hour of typing
 	// therefore pushes out its own keystrokes, and not yesterday's version.
 	intermediate priority = iota
+	// enclosed edits lie between two others that the same end user has made at about that time.
+	enclosed
 	ordinary
 	inTrash
-	numPriorities
+	// takesOver is an end user's edit of what somebody else has left. Its base may be the only copy of that, so neither
+	// the user's other edits nor the trash of the user's own keys push it out.
+	takesOver
+	// inTrashOfOthers is the delete of a key that has such an edit.
+	inTrashOfOthers
 )
 
 // item is what removing needs to know of an entry.
@@ -53,16 +63,19 @@ func (k *keyHistory) items() (all []*item) {
 
 // inOrderOfRemoval returns all entries. isAbsent says that the key has no value.
 //
-// Invariant: an undo comes after the edit that it takes back, which could otherwise be undone twice. A delete in the trash
-// is exempt, since undoing it needs an absent key.
+// An undo may come before the edit that it takes back. summary.Evicted then keeps that from being undone twice.
 func (k *keyHistory) inOrderOfRemoval(isAbsent bool) []*item {
 	all := k.items()
 	type series struct{ first, last *item }
 	byPerson := map[[2]string]series{}
-	for _, it := range all {
-		it.priority = ordinary
+	ofTrash := inTrash
+	for i, it := range all {
+		it.priority = priorityAt(all, i)
+		if it.priority == takesOver {
+			ofTrash = inTrashOfOthers
+		}
 		if isAbsent && k.Trash != nil && it.Position == *k.Trash {
-			it.priority = inTrash
+			it.priority = ofTrash
 		}
 		person := [2]string{it.User, it.Device}
 		s := byPerson[person]
@@ -77,6 +90,24 @@ func (k *keyHistory) inOrderOfRemoval(isAbsent bool) []*item {
 	slices.SortStableFunc(all, func(a, b *item) int { return cmp.Compare(a.priority, b.priority) })
 	k.countFreedBytes(all)
 	return all
+}
+
+// priorityAt returns the priority that follows from the neighbours of an entry.
+func priorityAt(all []*item, i int) priority {
+	it := all[i]
+	isOfSameUser := func(j int) bool { return j >= 0 && j < len(all) && all[j].User == it.User }
+	isClose := func(j int) bool {
+		return isOfSameUser(j) && all[j].Accepted.Time().Sub(it.Accepted.Time()).Abs() <= maxPause
+	}
+	switch {
+	case !caller.IsEndUser(it.User), i == 0 && it.Kind == Created:
+		return ordinary
+	case !isOfSameUser(i - 1):
+		return takesOver
+	case isClose(i-1) && isClose(i+1):
+		return enclosed
+	}
+	return ordinary
 }
 
 // countFreedBytes adds whatever entries share to the last of them that is removed.
@@ -99,7 +130,7 @@ func (h Head) continues(o *Head) bool {
 	isPlain := func(h *Head) bool { return h.Kind == Changed && !h.IsUndo && !h.IsUndone }
 	isSamePerson := h.User == o.User && h.Device == o.Device
 	isSoon := h.Time.Time().Sub(o.Time.Time()).Abs() <= maxPause
-	return isPlain(&h) && isPlain(o) && isSamePerson && isSoon
+	return isPlain(&h) && isPlain(o) && isSamePerson && isSoon && h.BulkUndo == o.BulkUndo
 }
 
 // afterTrim returns the size to which a history is cut that exceeds a bound. The margin keeps that rare.
@@ -110,35 +141,108 @@ func (e *Edit) exceeds(bytes int64) bool {
 	return int64(len(e.Base)+len(e.Value)) > bytes && int64(len(e.firstValue())+len(e.secondDelta())) > bytes
 }
 
-// trim applies the bound on a key.
+// trim applies the bound on a key. It may take several rounds, because authors share snapshots.
 func (k *keyHistory) trim(bound int64, isAbsent bool) {
-	if k.Bytes <= bound {
-		return
+	classOf := func(it *item) class { return class{user: it.User} }
+	for k.Bytes > bound && k.Edits > 0 {
+		all, toFree := k.inOrderOfRemoval(isAbsent), classBytes{}
+		for _, it := range all {
+			toFree[classOf(it)] += it.freedBytes
+		}
+		toFree.limitTo(k.Bytes - afterTrim(bound))
+		k.evict(all, toFree, classOf)
 	}
-	excess := k.Bytes - afterTrim(bound)
-	k.evictIf(k.inOrderOfRemoval(isAbsent), func(it *item) bool {
-		goes := excess > 0
-		excess -= it.freedBytes
-		return goes
-	})
 }
 
-// evictIf is removeIf for entries that are not obsolete.
-func (k *keyHistory) evictIf(all []*item, goes func(*item) bool) {
-	k.removeIf(all, func(it *item) bool {
-		if !goes(it) {
+// class is some entries of one author. Those of the lowest rank are evicted first.
+type class struct {
+	user string
+	rank int
+}
+
+type classBytes map[class]int64
+
+// limitTo turns the sizes of the classes into what each must lose to free some bytes. Only the authors with the most
+// bytes lose any, so nobody can push out the edits of someone who has written less.
+func (c classBytes) limitTo(excess int64) {
+	byUser, total := map[string]int64{}, int64(0)
+	for class, size := range c {
+		byUser[class.user] += size
+		total += size
+	}
+	if total <= excess {
+		return
+	}
+	share := fairShare(total-excess, slices.Collect(maps.Values(byUser)))
+	for _, class := range slices.SortedFunc(maps.Keys(c), func(a, b class) int { return cmp.Compare(a.rank, b.rank) }) {
+		c[class] = min(c[class], max(byUser[class.user]-share, 0))
+		byUser[class.user] -= c[class]
+	}
+}
+
+// evict removes entries that are not obsolete, and subtracts them from toFree.
+func (k *keyHistory) evict(inOrder []*item, toFree classBytes, classOf func(*item) class) {
+	stays := map[string]bool{} // once an entry stays, all later ones of its author do
+	k.removeIf(inOrder, func(it *item) bool {
+		if stays[it.User] || toFree[classOf(it)] <= 0 {
+			stays[it.User] = true
 			return false
 		}
+		toFree[classOf(it)] -= it.freedBytes
 		if it.IsUndo || it.Kind == Created {
 			k.Evicted = max(k.Evicted, it.Accepted)
 		}
+		lost := loss{User: it.User, Latest: it.Accepted}
+		if it.priority >= takesOver || it.priority == ordinary && it.Kind == Created {
+			lost.Start = it.Accepted
+		}
+		k.Losses = k.Losses.with(lost)
 		return true
 	})
 }
 
+// loss says which of a user's edits of a key have been evicted.
+type loss struct {
+	_    struct{} `cbor:",toarray"`
+	User string
+	// Latest is the time of the latest one, and Start that of the latest with which the user took over or created the key.
+	Latest, Start clock.Timestamp
+}
+
+// losses has up to maxLosers users, and then one item for anyUser.
+type losses []loss
+
+const (
+	maxLosers = 8
+	anyUser   = "*"
+)
+
+// with returns a copy that has another loss. ls may be nil.
+func (ls *losses) with(l loss) *losses {
+	var all losses
+	if ls != nil {
+		all = slices.Clone(*ls)
+	}
+	at := slices.IndexFunc(all, func(o loss) bool { return o.User == l.User || o.User == anyUser })
+	if at >= 0 {
+		all[at] = loss{User: all[at].User, Latest: max(all[at].Latest, l.Latest), Start: max(all[at].Start, l.Start)}
+		return &all
+	}
+	if len(all) == maxLosers {
+		l.User = anyUser
+	}
+	return new(append(all, l))
+}
+
 // removeIf calls goes for each of all the key's entries, in order. It also removes the snapshots that are left unused.
 func (k *keyHistory) removeIf(all []*item, goes func(*item) bool) {
-	k.summary = summary{Bytes: k.emptyBytes(), Expired: k.Expired, ExpiryNumber: k.ExpiryNumber, Snapshot: k.Snapshot, Evicted: k.Evicted}
+	if k.hasErased() {
+		k.forgetErasedUsers()
+	}
+	k.summary = summary{
+		Bytes: k.emptyBytes(), Expired: k.Expired, ExpiryNumber: k.ExpiryNumber, Snapshot: k.Snapshot,
+		Evicted: k.Evicted, Shortened: k.Shortened, Losses: k.Losses,
+	}
 	isUsed := map[uint64]bool{}
 	for _, it := range all {
 		if goes(it) {

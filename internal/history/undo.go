@@ -5,12 +5,45 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 )
 
-const adviceToSave = "save the value that you want instead"
+const (
+	adviceToSave = "save the value that you want instead"
+	isYjsTyping  = "it is typing in a field of Yjs, on which later typing depends: go back with the provider's revertTo instead"
+)
+
+// Undo is a write that takes edits back.
+type Undo struct {
+	// Edit is one of them. Its values may be missing.
+	Edit *Edit
+	// ID is the write ID.
+	ID ID
+	// Needs are the edits that must have arrived at this node.
+	Needs []*Head
+	// Decide returns what to write, or nil.
+	Decide func(Shown, Handler) (*Result, error)
+}
+
+// Shown is what readers get for a key.
+type Shown struct {
+	Value
+
+	Expires time.Time
+	// Conflict is set if the key has siblings that are not merged.
+	Conflict kv.State
+}
+
+// Result is what an undo writes.
+type Result struct {
+	Value
+
+	// ResetsExpiry gives the key the table's time to live. Otherwise it keeps its expiry time.
+	ResetsExpiry bool
+}
 
 // Undo implements [kv.HistoryStore].
 func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, error) {
@@ -28,7 +61,7 @@ func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 	if err != nil {
 		return kv.Undone{}, err
 	}
-	acked, err := s.engine.Undo(ctx, q.table, e)
+	acked, err := s.engine.Undo(ctx, q.table, &Undo{Edit: e, ID: e.ID.OfUndo(), Needs: []*Head{&e.Head}, Decide: e.decideUndo})
 	if errors.Is(err, kv.ErrInvalidValue) {
 		err = fmt.Errorf("the undo would write a value that the table now refuses, so %s: %w", adviceToSave, err)
 	}
@@ -36,6 +69,18 @@ func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 		return kv.Undone{}, err
 	}
 	return kv.Undone{ID: e.ID.OfUndo().String(), Acked: acked}, nil
+}
+
+func (e *Edit) decideUndo(shown Shown, handler Handler) (*Result, error) {
+	if shown.Conflict != "" {
+		return nil, e.Refuse(fmt.Sprintf("the key has a conflict that is %s: resolve that first", shown.Conflict))
+	}
+	resetsExpiry := e.ShortensLife && e.Expires == shown.Expires.UnixMilli()
+	if resetsExpiry && e.keepsValue() {
+		return &Result{shown.Value, true}, nil
+	}
+	undone, err := Revert(e, shown.Value, handler)
+	return &Result{undone, resetsExpiry}, err
 }
 
 // checkUndo refuses what the key's history speaks against.
@@ -47,22 +92,28 @@ func (q *query) checkUndo(ctx context.Context, e *Edit) error {
 		return err
 	case len(undos) > 0:
 		return e.Refuse(fmt.Sprintf("it is already undone, by edit %.8s: to redo it, undo that", undos[0].ID))
+	case e.BulkUndo != ID{}:
+		return e.Refuse(fmt.Sprintf("it is already undone together with others, by edit %.8s: to redo them, undo that", e.BulkUndo))
 	case len(q.missing) > 0 && !q.isComplete:
 		// A sale is undone while this node is down. It returns, gets the key's value, and is cut off before it has copied
 		// the undo's entry. Another undo would add the sale back twice.
-		return reword.As(fmt.Sprintf("not ready: this node may lack a part of the key's history, and cannot reach %s: "+
-			"undo at another node, or when they are back", strings.Join(q.missing, ", ")), kv.ErrNotReady)
+		return q.errIncomplete()
 	case q.created > e.Accepted:
 		return e.Refuse("the key has been created again since: " + adviceToSave)
 	case q.evicted > e.Accepted:
 		// A sale is undone while a member is down. The others evict both entries, and it returns with that of the sale.
 		return e.Refuse("a full history has lost later edits, which may have undone it: " + adviceToSave)
 	case e.HasBase() && addsYjsUpdate(e.Base, e.Value):
-		return e.Refuse("it is typing in a field of Yjs, on which later typing depends: go back with the provider's revertTo instead")
+		return e.Refuse(isYjsTyping)
 	case e.LacksBase:
 		return e.Refuse("no node knows what its author had read: " + adviceToSave)
 	}
 	return nil
+}
+
+func (q *query) errIncomplete() error {
+	return reword.As(fmt.Sprintf("not ready: this node may lack a part of the key's history, and cannot reach %s: "+
+		"undo at another node, or when they are back", strings.Join(q.missing, ", ")), kv.ErrNotReady)
 }
 
 // Refuse returns the error for an edit that cannot be undone.

@@ -27,6 +27,8 @@ func addsYjsUpdate(base, value []byte) bool {
 	return false
 }
 
+func hasYjsUpdate(value []byte) bool { return addsYjsUpdate(nil, value) }
+
 // isYjsUpdate recognizes an update by its start: two counts, and then a client's random ID of 32 bits.
 func isYjsUpdate(encoded []byte) bool {
 	const minClientID = 1 << 14

@@ -41,7 +41,7 @@ type historyLink struct {
 }
 
 // History returns the service that answers for a table's history.
-func (n *Node) History(ctx context.Context, table string) (kv.HistoryStore, error) {
+func (n *Node) History(ctx context.Context, table string) (*history.Service, error) {
 	if _, err := n.Router.ErasingEngine(ctx, table); errors.Is(err, kv.ErrUnsupported) { // the table is strong
 		return nil, kinds.RefuseHistory(table)
 	}

@@ -6,15 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/kvnode/kvnode/cli/internal/dates"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/continuous"
-	"github.com/kvnode/kvnode/internal/format/units"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -103,27 +100,9 @@ func selectionOf(c *cli.Context, tables []string) (s continuous.Selection, err e
 		err = refuseFlags(c, "needs --prefix", "dry-run")
 	}
 	if err == nil && c.IsSet("at") {
-		s.At, err = parseTime(c.String("at"), time.Now())
+		s.At, err = shell.ParsePastTime("--at", c.String("at"), time.Now())
 	}
 	return s, err
-}
-
-// parseTime refuses a time without a zone. The operator's and the server's often differ, and the state would be hours off.
-func parseTime(text string, now time.Time) (time.Time, error) {
-	text = strings.TrimSpace(text)
-	if ago, err := units.ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
-		return now.Add(-ago.Abs()), nil
-	}
-	at, lacksZone, err := dates.Parser{}.Parse(text)
-	switch {
-	case err != nil, at.IsZero():
-		return at, shell.Usagef("--at %s is not a time such as 2030-01-31T12:00:00Z or '2h ago'", shell.Quoted(text))
-	case lacksZone:
-		return at, shell.Usagef("--at %s has no time zone: write %s for UTC, or an offset such as +01:00 instead of Z", shell.Quoted(text), at.Format(time.RFC3339))
-	case at.After(now.Add(time.Minute)):
-		return at, shell.Usagef("--at %s is in the future: check its time zone, or leave it out for the latest state", shell.Quoted(text))
-	}
-	return at, nil
 }
 
 // explainReading adds the next step to an error that has kept a restore from writing anything.

@@ -48,15 +48,6 @@ func (sh *commands) historyCommand() *cli.Command {
 	}, "kvnode history stock lamp", "kvnode history stock lamp 7f3a09c2 --save")
 }
 
-func (sh *commands) undoCommand() *cli.Command {
-	return shell.WithExamples(&cli.Command{
-		Name: "undo", Usage: "take back one edit or delete, and keep the later edits", ArgsUsage: "TABLE KEY ID",
-		Description: "'kvnode history' and 'kvnode trash' list the IDs. Nothing is written if the undo would discard a later edit or change nothing, or " +
-			"if the edit is already undone. To redo an edit, undo its undo.",
-		Action: sh.undo,
-	}, "kvnode undo stock lamp 7f3a09c2", "kvnode undo stock sofa 51be77d0 --output json")
-}
-
 func (sh *commands) trashCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "trash", Usage: "list the deleted keys that can be brought back", ArgsUsage: "TABLE",
@@ -148,7 +139,7 @@ func (sh *commands) listEdits(ctx context.Context, c *cli.Context, client *rest.
 	})
 	sh.NoteIfEmpty(c, len(page.Edits), "no edits of this key are kept")
 	if slices.ContainsFunc(page.Edits, func(e kv.Edit) bool { return e.Group != nil }) {
-		sh.Notef("a row of several edits has the ID of the last: --each lists them all")
+		sh.Notef("a row of several edits has the ID of the last: --each lists them all, and 'kvnode undo --group' takes them all back")
 	}
 	sh.noteRestOfHistory(page.Next, page.Missing)
 	return err
@@ -243,24 +234,6 @@ func (sh *commands) saveRevision(ctx context.Context, c *cli.Context, client *re
 		return err
 	}
 	return sh.showWritten(c, "replaced", []string{key}, written)
-}
-
-func (sh *commands) undo(c *cli.Context) error {
-	args, err := shell.Operands(c, "TABLE KEY ID")
-	if err != nil {
-		return err
-	}
-	table, key, id := args[0], args[1], args[2]
-	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		undone, err := client.Undo(ctx, table, key, id)
-		if err != nil {
-			return historyError("undo an edit of", table, key, err)
-		}
-		return sh.Show(c, undone, func(*shell.TableWriter) {
-			at := &shell.KeyError{Table: table, Key: key}
-			sh.Notef("undone: to redo it, run %s", at.ExpandHint("'kvnode undo TABLE KEY "+shortID(undone.ID)+"'"))
-		})
-	})
 }
 
 func (sh *commands) trash(c *cli.Context) error {

@@ -79,6 +79,7 @@ func requestsForHiddenKey(t *testing.T, conflict string) map[string]string {
 	}
 	more["POST /v1/tables/{table}/handler/check"] = ` {"handler_config":"{\"/a\":\"sum\"}"}`
 	more[entries+"/erase"] = keys
+	more["POST /v1/tables/{table}/undo"] = "?user=root&since=2020-01-01T00:00:00Z&prefix=shop"
 	more[entries+"/erase-prefix"] = "?prefix=shop"
 	for _, method := range []string{"GET", "PUT", "DELETE"} {
 		more[method+" /v1/tables/{table}/keys"] = "?key=" + hiddenKey

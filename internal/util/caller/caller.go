@@ -15,6 +15,7 @@ type (
 	userKey    struct{}
 	journalKey struct{}
 	erasureKey struct{}
+	limiterKey struct{}
 )
 
 // userContext takes one allocation, where context.WithValue would take two for a string.
@@ -107,6 +108,41 @@ func AdmitValue(ctx context.Context, size int) error {
 		return limits.AdmitValue(ctx, size)
 	}
 	return nil
+}
+
+// MergeLimiter is an EndUser whose limit on values also applies to the results of merges.
+type MergeLimiter interface {
+	// MaxMergedBytes returns that limit for a key whose value has shown bytes so far.
+	MaxMergedBytes(shown int) int
+}
+
+// KeyLimiter applies a client's rights and limits to a request whose keys the node finds, as for an undo under a prefix.
+type KeyLimiter interface {
+	// WriteKey calls write, unless the client may not write the key now.
+	WriteKey(ctx context.Context, key string, write func(context.Context) error) error
+	// ChargeRead is told of the rows and bytes that have been read.
+	ChargeRead(rows, bytes int)
+}
+
+// WithKeyLimiter sets the KeyLimiter of a call.
+func WithKeyLimiter(ctx context.Context, l KeyLimiter) context.Context {
+	return context.WithValue(ctx, limiterKey{}, l)
+}
+
+// KeyLimiterOf returns what WithKeyLimiter has set, or a KeyLimiter that allows everything.
+func KeyLimiterOf(ctx context.Context) KeyLimiter {
+	if l, ok := ctx.Value(limiterKey{}).(KeyLimiter); ok {
+		return l
+	}
+	return unlimited{}
+}
+
+type unlimited struct{}
+
+func (unlimited) ChargeRead(int, int) {}
+
+func (unlimited) WriteKey(ctx context.Context, _ string, write func(context.Context) error) error {
+	return write(ctx)
 }
 
 // IsEndUser recognizes the name ISSUER:SUBJECT. A name in the users file cannot have a colon.

@@ -1,0 +1,88 @@
+package history
+
+// An expiry usually takes the key's history with it. A member of a space could thus erase a document, by giving it a time
+// to live of a millisecond. So an expiry that an end user has set counts as that user's delete, unless the table's own
+// time to live would have ended no later. Each node makes the entry of that delete by itself, with the same ID.
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+// shortening describes the key's latest edit with ShortensLife. It outlives that entry, which its author could push out.
+type shortening struct {
+	_            struct{} `cbor:",toarray"`
+	User, Device string
+	Accepted     clock.Timestamp
+	Creation     int64
+	// Expires is the expiry time of that edit, and Ordinary the latest one that the table or an operator has set since.
+	Expires, Ordinary int64
+}
+
+// explains reports whether an expiry time counts as the end user's. It may be that of an earlier sibling. s may be nil.
+func (s *shortening) explains(expires int64) bool {
+	return s != nil && (expires == s.Expires || expires != s.Ordinary)
+}
+
+func (e *Edit) keepsValue() bool {
+	return e.Kind == Changed && e.HasBase() && bytes.Equal(e.Base, e.Value)
+}
+
+// changesNothing reports whether a write needs no entry, as when an operator has only set a time to live.
+func (e *Edit) changesNothing() bool { return e.keepsValue() && !e.IsUndo && !e.ShortensLife }
+
+// noteExpiryTime updates the summary, and removes an ordinary expiry time from the edit.
+func (k *keyHistory) noteExpiryTime(e *Edit) {
+	isLatest := k.Shortened == nil || e.Accepted > k.Shortened.Accepted
+	switch {
+	case e.Expires == 0, !isLatest, !k.keeps(&e.Head):
+		// The edit says nothing about the key's present expiry time.
+	case e.ShortensLife:
+		k.Shortened = &shortening{User: e.User, Device: e.Device, Accepted: e.Accepted, Creation: e.Creation, Expires: e.Expires}
+	case k.Shortened != nil:
+		k.Shortened = new(*k.Shortened)
+		k.Shortened.Ordinary = e.Expires
+	}
+	if !e.ShortensLife {
+		e.Expires = 0
+	}
+}
+
+// addExpiry applies an edit of the kind Expired.
+func (k *keyHistory) addExpiry(e *Edit) {
+	last := e.Previous
+	user, device := k.authorOfExpiry(last)
+	if user == "" {
+		k.expire(e.Accepted)
+		return
+	}
+	// It comes after the value, whose expiry time may have been in the past, and before anything that has seen it expired.
+	at := max(clock.TimestampOf(time.UnixMilli(last.Expires))-1, last.Accepted+1)
+	deleted := Edit{Key: k.key, Base: last.Value}
+	deleted.Position = Position{Time: at, Accepted: at, ID: IDOfDot(clock.Dot{}, at).withKey(k.key)}
+	deleted.Details = Details{
+		Kind: Deleted, Actor: last.Actor, Counter: last.Counter, User: user, Device: device, Creation: last.Creation, Read: last.Accepted,
+	}
+	k.add(deleted)
+}
+
+// authorOfExpiry returns the end user who has set the expiry time of a version, or "".
+func (k *keyHistory) authorOfExpiry(last *Edit) (user, device string) {
+	switch {
+	case last == nil:
+		return "", ""
+	case k.Shortened.explains(last.Expires):
+		return k.Shortened.User, k.Shortened.Device
+	case !last.ShortensLife:
+		return "", ""
+	case k.table.HasTTL && k.table.isTooOld(last.Accepted),
+		slices.ContainsFunc(k.items(), func(it *item) bool { return it.Dot() == last.Dot() }):
+		// Anna's save has only kept the expiry time that the key had. Without an entry, that is assumed if the table sets one.
+		return "", ""
+	}
+	// The entry that would tell is too old, or has yet to be copied.
+	return last.User, last.Device
+}
