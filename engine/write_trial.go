@@ -11,6 +11,8 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/schema"
+	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -19,7 +21,8 @@ import (
 // A valid value can still break its key when it is merged with the versions that its client has not read. So the
 // node merges them before it commits, in two cases:
 //
-//   - An end user's write must not make the handler fail on a key on which it has not failed so far.
+//   - An end user's write must not make the handler fail on a key on which it has not failed so far. Nor may
+//     its result be larger than the key's users can write.
 //   - A write whose base is only its client's word must not give a result that breaks the schema. With the base
 //     0.5, a client could otherwise subtract a fraction from a sum of integers.
 //
@@ -243,11 +246,14 @@ func errUnmergeable(key, reason string) error {
 		kv.ErrInvalidValue, key, reason, adviceAfterTrial)
 }
 
-// checkMerged refuses a result that is not readable or, with checksRules, that breaks the schema.
+// checkMerged refuses a result that is too large, not readable or, with checksRules, that breaks the schema.
 func (c valueChecker) checkMerged(ctx context.Context, key string, result []byte, checksRules bool, read func() Entry) error {
 	shown := func() ([]byte, bool) {
 		entry := read()
 		return entry.Value, entry.Exists()
+	}
+	if err := c.checkMergedSize(key, len(result), read); err != nil {
+		return err
 	}
 	rules := c.schema
 	if rules.HasRules() && !checksRules {
@@ -260,6 +266,19 @@ func (c valueChecker) checkMerged(ctx context.Context, key string, result []byte
 	defer c.memory.Release(reserved)
 	if err := rules.CheckMerged(result, shown, c.options()); err != nil {
 		return fmt.Errorf("%w for key %.64q: after a merge of this write with the key's other edits, %w: %s", kv.ErrInvalidValue, key, err, adviceAfterTrial)
+	}
+	return nil
+}
+
+// checkMergedSize keeps two saves of 600 kB from one read from leaving a value that a browser could not save again.
+func (c valueChecker) checkMergedSize(key string, size int, read func() Entry) error {
+	limits, isLimited := c.endUser.(caller.MergeLimiter)
+	if !isLimited || size <= limits.MaxMergedBytes(0) {
+		return nil
+	}
+	if limit := limits.MaxMergedBytes(len(read().Value)); size > limit {
+		return reword.As(fmt.Sprintf("value too large: after a merge with its other edits, key %.64q would have %d bytes, and may have %d (value_bytes): "+
+			"make this edit smaller, or shorten the key's value first", key, size, limit), ErrValueTooLarge)
 	}
 	return nil
 }

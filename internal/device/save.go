@@ -69,7 +69,7 @@ func (b batch) validateSave() error {
 	switch {
 	case !isOneIdempotentPut, hasCondition:
 		return fmt.Errorf("%w: a save has one key and an idempotency key, and no condition", kv.ErrBadContext)
-	case len(b.items[0].Value) > push.MaxValueBytes:
+	case len(b.items[0].Value) > push.MaxValueAfter(kv.MaxValueBytes): // the queue knows what it replaces
 		return errLargeSave
 	case o.Base != nil && len(*o.Base) > kv.MaxValueBytes:
 		return fmt.Errorf("%w: the base has %d bytes", kv.ErrValueTooLarge, len(*o.Base))
@@ -108,6 +108,9 @@ func (s *step) save(b batch, isFirst bool, obstacle error) (kv.Written, error) {
 		request.Merge = func(sides queue.Sides) ([]byte, bool) { return s.merge(t.Access, item.Key, sides) }
 	}
 	saved, changes, err := s.queue.Save(s.now, request)
+	if errors.Is(err, kv.ErrValueTooLarge) {
+		err = errLargeSave
+	}
 	s.addEdits(changes)
 	written.Contexts = []string{saved}
 	_, written.Pending = s.queue.Shown(key)

@@ -120,8 +120,8 @@ func (v View) refusalOf(ctx context.Context, authorize func(access.Right) error,
 	case err != nil:
 		return push.Answer{Outcome: push.Blocked, Reason: kv.BlockedForbidden, Message: err.Error()}
 	}
-	if len(w.Value) > push.MaxValueBytes {
-		message := fmt.Sprintf("the value has %d bytes, and a device may write %d: discard the write", len(w.Value), push.MaxValueBytes)
+	if limit := push.MaxValueAfter(w.BaseBytes()); len(w.Value) > limit {
+		message := fmt.Sprintf("the value has %d bytes, and a device may write %d: make it smaller", len(w.Value), limit)
 		return push.Answer{Outcome: push.Blocked, Reason: blockedTooLarge, Message: message}
 	}
 	if plan == nil {

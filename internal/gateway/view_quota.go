@@ -167,7 +167,11 @@ func (p *writePlan) grow(ctx context.Context, w *plannedWrite, size int64) (err 
 	if w.before.isBag {
 		replaced = 0
 	}
-	if size > max(int64(maxValue), replaced) {
+	limit := max(int64(maxValue), replaced)
+	if !w.isContent {
+		limit = maxValueAfter(int64(maxValue), replaced)
+	}
+	if size > limit {
 		return fmt.Errorf("%w: a user may write values of %s (%svalue_bytes), and this one has at least %d bytes: make it smaller",
 			errTooLargeForUser, maxValue, kind, size)
 	}
@@ -187,6 +191,20 @@ func (p *writePlan) grow(ctx context.Context, w *plannedWrite, size int64) (err 
 		w.size = size
 	}
 	return err
+}
+
+// maxValueAfter returns the limit on a value that replaces one of some size. Edits that different nodes have accepted can
+// merge into more than a user may write. Whoever then adds a letter must not be refused.
+func maxValueAfter(limit, replaced int64) int64 {
+	if replaced <= limit {
+		return limit
+	}
+	return max(replaced, siblingFactor*limit)
+}
+
+// MaxMergedBytes implements caller.MergeLimiter.
+func (p *writePlan) MaxMergedBytes(shown int) int {
+	return int(maxValueAfter(int64(p.user.Limits.ValueBytes), int64(shown)))
 }
 
 // reserveEstimated is reserveCounted for a store that does not count.

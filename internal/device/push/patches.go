@@ -173,7 +173,7 @@ func (r Request) ExpandedBytes() (n int, _ error) {
 // ValueBytes returns the size of the expanded value, or zero if Expand will refuse it without allocating.
 func (w *Write) ValueBytes() int {
 	if w.Encoding == PatchedValue {
-		return resultBytes(w.Value, MaxValueBytes)
+		return resultBytes(w.Value, MaxValueAfter(w.BaseBytes()))
 	}
 	return len(w.Value)
 }
@@ -213,7 +213,7 @@ func (w *Write) Expand(findBase func(isBase func([]byte) bool) []byte) (err erro
 			return errNoBase
 		}
 		if w.Encoding == PatchedValue {
-			value, err = patch.Apply(base, value, MaxValueBytes)
+			value, err = patch.Apply(base, value, MaxValueAfter(size))
 		}
 	}
 	if err != nil {

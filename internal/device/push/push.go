@@ -53,7 +53,7 @@ const (
 	MaxWrites = 256
 	// MaxBatchBytes limits the size of a request that has more than one write.
 	MaxBatchBytes = 64 << 10
-	// MaxValueBytes limits the value of a write.
+	// MaxValueBytes limits the value of a write, apart from the case of MaxValueAfter.
 	MaxValueBytes = 1 << 20
 )
 
@@ -201,4 +201,13 @@ type Delivery struct {
 	Key     string
 	// Context is that of the write's Answer.
 	Context string
+}
+
+// MaxValueAfter returns the limit on a value that replaces one of some size. Edits that different nodes have accepted can
+// merge into more than MaxValueBytes, and such a value must stay editable.
+func MaxValueAfter(replaced int) int {
+	if replaced <= MaxValueBytes {
+		return MaxValueBytes
+	}
+	return 2 * MaxValueBytes
 }

@@ -160,12 +160,23 @@ func (q *Queue) check(e *Edit, now Time) error {
 		// This comes first, since any other refusal would claim that the first attempt had no effect.
 		return reword.As("not acknowledged: a device does not repeat a write, since it may have queued the first attempt: "+
 			"read the key to find out", kv.ErrNotAcknowledged)
-	case len(e.value()) > push.MaxValueBytes:
+	case len(e.value()) > push.MaxValueAfter(len(q.replacedBy(e))):
 		return reword.As("value too large: a pending write has at most 1 MiB; write it with --ack all while the device is connected", kv.ErrValueTooLarge)
 	case e.Context != "" && !q.isShown(e):
 		return reword.As("stale context: the key has changed, or was not read at a device: read it again here", kv.ErrStaleContext)
 	}
 	return nil
+}
+
+// replacedBy returns the value that an edit changes.
+func (q *Queue) replacedBy(e *Edit) []byte {
+	if e.branch != nil {
+		return e.branch.Base
+	}
+	if last := q.shown(e.key()); last != nil {
+		return last.shownValue()
+	}
+	return e.Copy.Value
 }
 
 // isShown reports whether the client has read what the device shows now.

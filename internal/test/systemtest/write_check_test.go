@@ -445,8 +445,7 @@ func TestLateWritesCannotGrowAValueBeyondAnEndUsersLimit(t *testing.T) {
 		return pushTo(ctx, push.Via(app.as("eve", n)), push.Write{Key: key, Base: []byte(base), Value: value})
 	}
 	require.NoError(t, add("a"))
-	require.NoError(t, add("b"))
-	require.ErrorContains(t, add("c"), "more than its user may store")
+	require.ErrorContains(t, add("b"), "make this edit smaller")
 }
 
 // BenchmarkCheckedSave reports how much longer a save takes at one node if its table has a check. A late one is merged.

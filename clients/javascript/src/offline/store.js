@@ -17,7 +17,7 @@ import { needsRetry } from "./queue/blocked.js";
 import { Remote } from "./remote.js";
 import { NewRights } from "./rights.js";
 import { SpaceList, StoreSpaces } from "./spaces.js";
-import { bytesOf, checkWrite, DeviceTable } from "./table.js";
+import { bytesOf, checkSize, checkWrite, DeviceTable } from "./table.js";
 import { Tabs } from "./tabs.js";
 import { pauseAfter, Wakeup } from "./tasks.js";
 import { notify } from "./view.js";
@@ -215,6 +215,7 @@ export class DeviceStore {
     if (write.attachment) throw new TypeError("to replace an attachment, put or delete its key again");
     const bytes = value === null ? null : bytesOf(value, this.database.queue.writes.get(write.id)?.value);
     return this.#decide(write, (step, { table, key }) => {
+      checkSize(bytes, step.queue.writes.get(write.id)?.value);
       const origin = step.queue.replace(step.now, write.id, bytes, checkWrite(step, table, key, bytes).id);
       return savedEntry(step, table, key, bytes, origin);
     });

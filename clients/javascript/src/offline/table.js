@@ -303,6 +303,7 @@ export class DeviceTable extends TableHistory {
     const isTyped = this.#isTyped(step), last = queue.shown(idOf({ table, key }), isTyped);
     const shown = last ? queue.show(last, now).value : copy.value;
     const seen = entry && seenOf(meta.issuer, entry);
+    checkSize(value, seen ? seen.value : shown);
     if (seen?.value) checkNotErased(step, idOf({ table, key }));
     // Of an unresolved key, the person has seen one sibling, and replaces only that.
     if (seen) copy = { ...copy, context: narrow(copy.context), isUnresolved: false };
@@ -341,6 +342,17 @@ function checkNotErased({ queue }, id) {
 }
 
 /**
+ * Edits that different nodes have accepted can merge into more than the limit, and such a value must stay editable.
+ * @param {Bytes} value
+ * @param {Bytes | undefined} replaced
+ */
+export function checkSize(value, replaced) {
+  const limit = replaced && replaced.length > MAX_VALUE_BYTES ? 2 * MAX_VALUE_BYTES : MAX_VALUE_BYTES;
+  if (!value || value.length <= limit) return;
+  throw new KvnodeError("value_too_large", `a pending write has at most ${limit >> 20} MiB: use the online client`);
+}
+
+/**
  * Refuses a write that a node would refuse, as far as the device knows. Returns the table's description.
  * @param {Step} step
  * @param {string} table
@@ -350,7 +362,6 @@ function checkNotErased({ queue }, id) {
 export function checkWrite(step, table, key, value) {
   const copy = checkAccess(step, table, key, "write");
   if (!copy.allowsOfflineWrites) throw new KvnodeError("unsupported", `the table ${table} cannot be written offline: create it with --documents`);
-  if (value && value.length > MAX_VALUE_BYTES) throw new KvnodeError("value_too_large", "a pending write has at most 1 MiB: use the online client");
   try {
     if (value && copy.hasSchema) JSON.parse(toText(value).replace(/^\uFEFF/, ""));
   } catch (cause) {
