@@ -45,6 +45,17 @@ class History(Scenario):
         self.write("k", table.revision("k", group.first_id).before.value)
         self.assertEqual(table.get("k").json(), {"text": "a"})
 
+    def test_a_group_is_previewed_and_undone(self):
+        table = self.table
+        self.write("k", *({"text": "abcd"[:n]} for n in range(1, 5)))
+        row = table.history("k", group=True).edits[0]
+        [planned] = table.undo_group("k", row.id, preview=True).keys
+        self.assertEqual((planned.key, planned.edits, planned.places, planned.id), ("k", 3, ["/text"], None))
+        self.assertEqual(table.undo_user("app:ben", since=row.group.first_time, prefix="k").keys, [])
+        self.assertEqual(table.get("k").json(), {"text": "abcd"})
+        [done] = table.undo_group("k", row.id).keys
+        self.assertEqual((table.get("k").json(), done.error), ({"text": "a"}, None))
+
     def test_trash_has_keys_of_any_bytes(self):
         table = self.table
         for key in ("a/1", b"a/\xff", "b"):

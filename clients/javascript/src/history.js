@@ -3,6 +3,7 @@
 import { bytesField, pathSegment, toBytes } from "./encoding.js";
 import { StoredValue } from "./entry.js";
 import { checkLimit, refuseUnknown, withoutNull } from "./options.js";
+import { sleep } from "./wait.js";
 
 /** @import { Abortable, Data, Params } from "./types.js" */
 
@@ -69,6 +70,35 @@ export class Revision extends Edit {
   }
 }
 
+/** UndoneKey says what undoing many edits has done to a key, or would do. */
+export class UndoneKey {
+  /** @param {Record<string, any>} json */
+  constructor(json) {
+    /** @type {Data} */
+    this.key = json.key ?? bytesField(json, "key");
+    /** @type {number} The number of selected edits. */
+    this.edits = json.edits;
+    /** @type {string | undefined} Why the key stays as it is. */
+    this.error = json.error;
+    /** @type {string | undefined} The ID of the new edit. Undo it to redo. */
+    this.id = json.id;
+    /** @type {"create" | "edit" | "delete" | undefined} */
+    this.kind = json.kind;
+    /** @type {string[]} JSON Pointers to the first 16 changes. */
+    this.places = json.places ?? [];
+    /** @type {string[]} The places that do not go back, because others have changed them too. */
+    this.overlaps = json.overlaps ?? [];
+  }
+}
+
+/** UndoReport is the result of undoing many edits. */
+export class UndoReport {
+  /** @type {UndoneKey[]} The keys that have changed, or cannot be undone. */
+  keys = [];
+  /** @type {string[]} The members that did not answer. */
+  missing = [];
+}
+
 /** TableHistory has the methods of a table with the option `history`. They need a connection. */
 export class TableHistory {
   #send;
@@ -113,6 +143,64 @@ export class TableHistory {
   async undo(key, id, { signal, ...rest } = {}) {
     refuseUnknown(rest);
     return this.#send("POST", `${routeOf(id)}/undo`, { query: { key: toBytes(key) }, signal });
+  }
+
+  /**
+   * Takes back a whole group of `history(key, { group: true })`. It is otherwise like `undoUser`.
+   * @param {Data} key
+   * @param {string} id
+   * @param {Abortable & {preview?: boolean}} [options]
+   */
+  async undoGroup(key, id, options = {}) {
+    return this.#undoAll({ key: toBytes(key), group: id }, options);
+  }
+
+  /**
+   * Takes back all that a user has done under a prefix since a time. Everyone else's edits stay. The result has the
+   * keys that have changed, and those that cannot be undone, with an `error`. `preview` writes nothing. It is safe to
+   * repeat.
+   * @example await table.undoUser("app:ben", { since: new Date(Date.now() - 3600_000), prefix: space.prefix })
+   * @param {string} user
+   * @param {Abortable & {since: Date | string, prefix?: Data, preview?: boolean}} options
+   */
+  async undoUser(user, { since, prefix, ...options }) {
+    const time = since instanceof Date ? since.toISOString() : since;
+    return this.#undoAll({ user, since: time, prefix: prefix || undefined }, options);
+  }
+
+  /**
+   * @param {Params} selection
+   * @param {Abortable & {preview?: boolean}} options
+   */
+  async #undoAll(selection, { preview, signal, ...rest }) {
+    refuseUnknown(rest);
+    const report = new UndoReport();
+    /** @type {string | undefined} */
+    let after;
+    do {
+      const page = await this.#undoPage(withoutNull({ ...selection, preview, after }), signal);
+      report.keys.push(...page.keys.map((/** @type {object} */ json) => new UndoneKey(json)));
+      report.missing = [...new Set([...report.missing, ...page.missing])];
+      after = page.next;
+    } while (after);
+    return report;
+  }
+
+  /**
+   * Waits for up to a minute if the previous pages have used up an end user's processor time.
+   * @param {Params} query
+   * @param {AbortSignal} [signal]
+   */
+  async #undoPage(query, signal) {
+    const deadline = performance.now() + 60_000;
+    for (;;) {
+      try {
+        return await this.#send("POST", "/undo", { query, signal });
+      } catch (/** @type {any} */ error) {
+        if (error?.code !== "too_many_requests" || performance.now() > deadline) throw error;
+      }
+      await sleep(1000, signal);
+    }
   }
 
   /**

@@ -29,6 +29,17 @@ test("edits are grouped and compared, one is undone, and a save goes back", asyn
   assert.deepEqual((await table.get("k")).json(), { price: 1, note: "a" });
 });
 
+test("a group of edits is undone after a preview", async (t) => {
+  for (const note of ["a", "ab", "abc"]) await table.put("typed", { note });
+  const page = await visit(t, `${node.url}/ui/#/tables/stock?key=typed`);
+  await page.getByRole("link", { name: "History", exact: true }).click();
+  await press(page, "Undo all…");
+  await see(page, "Change /note");
+  assert.deepEqual((await table.get("typed")).json(), { note: "abc" });
+  await confirm(page, "Undo");
+  assert.deepEqual((await table.get("typed")).json(), { note: "a" });
+});
+
 test("a deleted key comes back from the trash", async (t) => {
   await table.put(MARKUP, { n: 1 });
   const page = await visit(t, `${node.url}/ui/#/tables/stock?key=${encodeURIComponent(MARKUP)}`);

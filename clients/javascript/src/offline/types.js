@@ -177,9 +177,11 @@
  *   entries have been read and after each change, until the returned function is called. An unchanged entry stays the
  *   same object.
  * @property {(range?: Range) => View} view Returns the same view for equal ranges.
- * @property {TableHistory["history"]} history This and the next three ask a node, so they know no pending write.
+ * @property {TableHistory["history"]} history This and the next five ask a node, so they know no pending write.
  * @property {TableHistory["revision"]} revision
  * @property {TableHistory["undo"]} undo The copy shows the result a moment later, or after `store.sync()`.
+ * @property {TableHistory["undoGroup"]} undoGroup
+ * @property {TableHistory["undoUser"]} undoUser
  * @property {TableHistory["trash"]} trash
  */
 

@@ -13,7 +13,7 @@ from ._errors import (
     AccessError, CommittedError, ConflictError, FunctionError, KvnodeError, LockHeldError, LockLostError,
     NotFoundError, OutcomeUnknownError, PartialWriteError, StaleContextError, UnavailableError, UnconfirmedSaveError,
 )
-from ._history import Difference, Edit, EditGroup, EditPage, Revision, Undone
+from ._history import Difference, Edit, EditGroup, EditPage, Revision, Undone, UndoneKey, UndoReport
 from ._identity import Grant, Identity
 from ._lock_record import LockHolder
 from ._management import Handler, Index, Job, PluginInfo
@@ -29,5 +29,6 @@ __all__ = [
     "LockLostError", "LockWatch", "Member", "NotFoundError", "OpenConflict", "OutcomeUnknownError", "Page",
     "PartialWriteError", "PluginInfo", "Query", "ReadOptions", "Reply", "Revision", "Settlement", "Sibling", "Site",
     "SiteRisk", "Space", "Spaces", "StaleContextError", "State", "Step", "Table", "TableOptions", "Txn", "TxnResult",
-    "UnavailableError", "UnconfirmedSaveError", "Undone", "Value", "Watch", "WriteOptions", "Written",
+    "UnavailableError", "UnconfirmedSaveError", "UndoReport", "Undone", "UndoneKey", "Value", "Watch",
+    "WriteOptions", "Written",
 ]

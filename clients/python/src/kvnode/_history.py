@@ -86,6 +86,34 @@ class Undone:
     acked: int
 
 
+class UndoneKey:
+    """What undoing many edits has done to a key, or would do.
+
+    `edits` is their number. `error` says why the key stays as it is. Otherwise `id`, `kind` and `places` describe the
+    new edit, and `overlaps` has the places that do not go back, because others have changed them too.
+    """
+
+    def __init__(self, raw: dict[str, Any]) -> None:
+        self.key: Data = raw.get("key") or bytes_field(raw, "key") or ""
+        self.edits: int = raw["edits"]
+        self.error: str | None = raw.get("error")
+        self.id: str | None = raw.get("id")
+        self.kind: Literal["create", "edit", "delete"] | None = raw.get("kind")
+        self.places: list[str] = raw.get("places", [])
+        self.overlaps: list[str] = raw.get("overlaps", [])
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({vars(self)!r})"
+
+
+@dataclass(frozen=True)
+class UndoReport:
+    """The keys that have changed or cannot be undone, and the members that did not answer."""
+
+    keys: list[UndoneKey]
+    missing: list[str]
+
+
 def _stored_value(raw: dict[str, Any], name: str) -> StoredValue:
     fields = {"value" + suffix: raw[name + suffix] for suffix in ("", "_base64") if name + suffix in raw}
     return StoredValue(fields or {"absent": True})

@@ -10,6 +10,7 @@ import { h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
 import { region, url, urlWith } from "../ui/router.js";
 import { badge, card, dataTable, empty, notice, timeAgo } from "../ui/widgets.js";
+import { undoGroupButton, undoUserButton } from "./undo.js";
 
 /** @import { Edit, Table } from "../clients/javascript/src/index.js" */
 /** @typedef {{signal: AbortSignal, table: Table, canWrite: boolean, after?: string}} Scope */
@@ -37,7 +38,7 @@ function trashCard({ signal, table, canWrite, after }) {
     h("a", { href: urlWith({ key: edit.key, id: edit.id, after: "" }) }, h("code", printable(edit.key))),
     timeAgo(edit.time),
     authorOf(edit),
-    canWrite && undoButton("Restore", table, edit),
+    canWrite && h("div.row", undoButton("Restore", table, edit), undoUserButton(table, edit)),
   ];
   const list = live(signal, () => table.trash({ after, limit: PAGE_SIZE, signal }), (page) => [
     page.edits.length > 0 ? dataTable(["Key", "Deleted", "By", ""], page.edits.map(row)) : empty("The trash is empty"),
@@ -54,7 +55,8 @@ function editsCard({ signal, table, canWrite, after }, key, group) {
     timeAgo(edit.time),
     authorOf(edit),
     h("p.mono.wrap", printable(edit.places.join(", "))),
-    edit.undoneBy ? badge("neutral", "undone") : canWrite && !edit.group && undoButton("Undo", table, edit),
+    edit.undoneBy ? badge("neutral", "undone") : canWrite && h("div.row",
+      edit.group ? undoGroupButton(table, edit) : undoButton("Undo", table, edit), undoUserButton(table, edit)),
   ];
   const columns = ["Change", "When", "By", "Places", ""];
   const list = live(signal, () => table.history(key, { group, after, limit: PAGE_SIZE, signal }), (page) => [

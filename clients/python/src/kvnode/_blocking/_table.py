@@ -17,7 +17,7 @@ from .._encoding import (
     to_base64, to_bytes, value_bytes,
 )
 from .._errors import ConflictError, KvnodeError, NotFoundError, UnavailableError
-from .._history import Edit, EditPage, Revision, Undone
+from .._history import Edit, EditPage, Revision, Undone, UndoneKey, UndoReport
 from .._lock_record import LockHolder
 from .._management import Handler, Index, Job
 from .._options import Ack, HandlerConfig, MergeMode, Pattern, Query, ReadOptions, TableOptions, WriteOptions
@@ -395,6 +395,33 @@ class Table:
         """
         result = self._send(Request("POST", self._edit_path(edit_id) + "/undo", {"key": to_bytes(key)}))
         return Undone(result["id"], result["acked"])
+
+    def undo_group(self, key: Data, edit_id: str, *, preview: bool = False) -> UndoReport:
+        """Take back a whole group of `history(key, group=True)`. It is otherwise like `undo_user`."""
+        return self._undo_all({"key": to_bytes(key), "group": edit_id, "preview": preview})
+
+    def undo_user(
+        self, user: str, *, since: datetime | str, prefix: Data = "", preview: bool = False,
+    ) -> UndoReport:
+        """Take back all that a user has done under a prefix since a time. Everyone else's edits stay.
+
+        A key that cannot be undone is listed with an `error`. `preview` writes nothing. It is safe to repeat.
+        """
+        if isinstance(since, datetime):
+            since = since.astimezone().isoformat()
+        query = {"user": user, "since": since, "prefix": to_bytes(prefix) or None, "preview": preview}
+        return self._undo_all(query)
+
+    def _undo_all(self, query: dict[str, Any]) -> UndoReport:
+        keys: list[UndoneKey] = []
+        missing: set[str] = set()
+        while True:
+            page = self._send(Request("POST", self._path + "/undo", query))
+            keys += map(UndoneKey, page["keys"])
+            missing.update(page["missing"])
+            if not page["next"]:
+                return UndoReport(keys, sorted(missing))
+            query["after"] = page["next"]
 
     def trash(self, *, prefix: Data = "", limit: int = 100, after: str | None = None) -> EditPage:
         """List the deleted keys in order, each as the delete to undo. An end user must give one of their prefixes."""
