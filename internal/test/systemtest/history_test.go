@@ -397,7 +397,7 @@ func TestHistoryEndsWithItsKeyItsPeriodOrItsTable(t *testing.T) {
 	await(t, func() bool { return numHistoryRows(n) == 0 })
 	must(n.Restore(ctx, bytes.NewReader(backup.Bytes())))
 	require.NoError(t, d.undo(d.change("new", "newer")))
-	require.Equal(t, "edit/note edit/note", d.kinds())
+	require.Equal(t, "edit/note edit/note edit/note", d.kinds(), "the first is from the backup")
 }
 
 func TestEndUsersUndoWithinTheirLimits(t *testing.T) {
