@@ -40,6 +40,9 @@ type (
 	loggedEditMethods = private.Methods[privateLoggedEdit]
 )
 
+// Only package engine calls these methods, which the linter cannot see.
+var _ = LoggedEdit{loggedEditMethods: loggedEditMethods{}}
+
 // Previous returns the version that has expired or, for a late edit at this node, the key's only version. It may be nil.
 func (p privateLoggedEdit) Previous() *Version { return p.Owner.previous }
 
