@@ -10,11 +10,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/issuer"
+	"github.com/kvnode/kvnode/internal/spaces"
 	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -120,8 +122,10 @@ func (p *provider) nameOf(t *issuer.Token) string { return p.Name + ":" + t.Subj
 
 // grant returns the account that a token describes.
 func (p *provider) grant(t *issuer.Token) *account {
-	a := &account{User: &User{Name: p.nameOf(t)}, limits: &p.limits, spaces: p.spaces}
+	a := &account{User: &User{Name: p.nameOf(t)}, provider: p, spaces: p.spaces, isBlockedInFile: slices.Contains(p.policy.Blocked, t.Subject)}
 	if p.spaces != nil {
+		a.id = spaces.AccountOfUser(a.Name)
+		a.issuedAt, _ = strconv.ParseInt(cmp.Or(t.Values("iat")...), 10, 64)
 		a.displayName = cmp.Or(slices.Concat(t.Values("name"), t.Values("preferred_username"))...)
 	}
 	for role, templates := range map[Role][]issuer.Template{Read: p.read, Write: p.write} {

@@ -68,7 +68,7 @@ func (f *File) Encode() ([]byte, error) {
 	}
 	// By default the encoder writes the pattern "?" without quotes, which YAML would read differently.
 	quoted := yaml.CustomMarshaler(func(text string) ([]byte, error) { return fmt.Appendf(nil, "%q", text), nil })
-	raw, err := yaml.MarshalWithOptions(f, quoted, yaml.IndentSequence(true), yaml.WithComment(f.gatherComments()))
+	raw, err := yaml.MarshalWithOptions(f.toYAML(), quoted, yaml.IndentSequence(true), yaml.WithComment(f.gatherComments()))
 	if err != nil {
 		return nil, fmt.Errorf("encode users: %w", err)
 	}
@@ -99,6 +99,9 @@ func (f *File) Fingerprint() string {
 		if i.Spaces != "" {
 			lines = append(lines, fmt.Sprintf("spaces %q %q %q %q %v %d %d", i.Name, i.Spaces, set(i.Shared), set(i.Authored),
 				i.spacesConfig().Limits, l.SpaceBytes, l.ContentSpaceBytes))
+		}
+		if p := i.policy; p.NewAccounts.Percent > 0 || len(p.Tables)+len(p.Blocked) > 0 {
+			lines = append(lines, fmt.Sprintf("signup %q %d %d %v %q", i.Name, p.NewAccounts.Percent, p.NewAccounts.Period(), p.Tables, set(p.Blocked)))
 		}
 		if i.AudienceClaim != "" || i.RefuseBoundTokens { // other files must have the same fingerprint as in 0.2.0
 			lines = append(lines, fmt.Sprintf("tokens %q %q %t", i.Name, i.AudienceClaim, i.RefuseBoundTokens))

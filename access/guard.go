@@ -65,6 +65,7 @@ func Open(path string) (*Guard, error) { return OpenWith(path, Options{}) }
 func OpenWith(path string, o Options) (*Guard, error) {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	g := &Guard{path: path, options: o, passwords: newPasswords(), subscriptions: map[*subscription]struct{}{}}
+	g.spaces.OnBlock(g.recheckAll)
 	if err := g.Reload(); err != nil {
 		return nil, err
 	}
@@ -255,12 +256,16 @@ type account struct {
 	*User
 
 	requests *rate.Limiter // nil if there is no limit
-	limits   *Limits       // nil unless it is an end user
+	provider *provider     // nil unless it is an end user
 	// truncated is the result of TruncatedGrants.
 	truncated []string
 	// spaces is nil unless the issuer of an end user has them. displayName is for their lists of members.
 	spaces      *spaces.Service
 	displayName string
+	// id names an end user's account in spaces. issuedAt is the token's claim iat, or 0.
+	id              string
+	issuedAt        int64
+	isBlockedInFile bool
 }
 
 func newUserSet(f *File) *userSet {

@@ -10,6 +10,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/kvnode/kvnode/internal/issuer"
+	"github.com/kvnode/kvnode/internal/signup"
 )
 
 // Issuer is an identity provider in a File. Whoever has a valid token from it is an end user, whose name
@@ -40,6 +41,7 @@ type Issuer struct {
 	Authored []string `yaml:"authored,omitempty"`
 	Limits   Limits   `yaml:"limits,omitempty"`
 
+	policy signup.Policy
 	// comments holds the YAML comments inside the entry, by path relative to it.
 	comments yaml.CommentMap
 }
@@ -131,7 +133,7 @@ func (i *Issuer) Check() error {
 			return err
 		}
 	}
-	return cmp.Or(i.checkSpaces(), i.location("").Check())
+	return cmp.Or(i.checkSpaces(), i.checkPolicy(), i.location("").Check())
 }
 
 var errBadIssuerName = errors.New("bad issuer name: use 1 to 64 letters, digits, '-', '_', '.' or '@', starting with a letter or digit")

@@ -39,16 +39,23 @@ func (r *reader) issuer(entry ast.Node) *Issuer {
 			i.Authored = r.texts(value, checkSpaceTable)
 		case "limits":
 			i.Limits = r.limits(value)
+		case "new_accounts":
+			r.settings(value, i.policy.NewAccounts.Set)
+		case "table_limits":
+			i.policy.Tables = r.tableLimits(value)
+		case "blocked":
+			i.policy.Blocked = r.texts(value)
 		default:
 			r.check(field.Key, errors.New("unknown field; known here: name, issuer, audience, audience_claim, refuse_bound_tokens, keys, secret, read, write, "+
-				"spaces, shared, authored, limits"))
+				"spaces, shared, authored, limits, new_accounts, table_limits, blocked"))
 		}
 	}
 	r.check(entry, i.Check())
 	return i
 }
 
-func (r *reader) limits(node ast.Node) (l Limits) {
+// limitFields returns the fields of l by their names in the file.
+func limitFields(l *Limits) (map[string]*uint32, map[string]*Size) {
 	numbers := map[string]*uint32{
 		"requests_per_second": &l.RequestsPerSecond, "streams": &l.Streams, "new_devices_per_day": &l.NewDevicesPerDay, "cpu_percent": &l.CPUPercent,
 		"spaces": &l.Spaces, "memberships": &l.Memberships, "space_members": &l.SpaceMembers, "space_invitations": &l.SpaceInvitations,
@@ -59,6 +66,11 @@ func (r *reader) limits(node ast.Node) (l Limits) {
 		"content_value_bytes": &l.ContentValueBytes, "content_stored_bytes": &l.ContentStoredBytes,
 		"space_bytes": &l.SpaceBytes, "content_space_bytes": &l.ContentSpaceBytes,
 	}
+	return numbers, sizes
+}
+
+func (r *reader) limits(node ast.Node) (l Limits) {
+	numbers, sizes := limitFields(&l)
 	for _, field := range r.fields(node) {
 		var given int64
 		switch name := r.text(field.Key); {

@@ -56,8 +56,8 @@ func (s Session) Expires() time.Time {
 
 // Limits returns the limits of an end user, with the defaults filled in. Enforcing them is up to the server.
 func (s Session) Limits() Limits {
-	if a := s.account(); a != nil && a.limits != nil {
-		return *a.limits
+	if a := s.account(); a != nil && a.provider != nil {
+		return a.provider.limitsOf(a.id)
 	}
 	return Limits{}.withDefaults()
 }
@@ -108,6 +108,10 @@ func (s Session) Check(right Right) error {
 		return errExpired
 	case a == nil:
 		return errRevoked
+	case a.isBlocked():
+		return errBlocked
+	case right.role == Write && len(right.keys) > 0 && a.isErased():
+		return errErased
 	case a.isOfSpaces(right):
 		others, err := a.checkSpaces(right)
 		if len(others) == 0 {

@@ -77,7 +77,7 @@ func (s Session) authorize(ctx context.Context, right Right, c *confirmation) er
 	}
 	a := s.account()
 	switch {
-	case a == nil || !right.isForMembers() || !slices.ContainsFunc(right.keys, isInSpace):
+	case a == nil || a.isBlocked() || !right.isForMembers() || !slices.ContainsFunc(right.keys, isInSpace):
 		return err
 	case !a.isOfSpaces(right):
 		return cmp.Or(s.guard.spaces.ConfirmSettings(), err)
@@ -213,7 +213,7 @@ func (p *provider) isPersonal(t issuer.Template, all []*provider) bool {
 
 func (i *Issuer) spacesConfig() spaces.Config {
 	l := i.Limits.withDefaults()
-	return spaces.Config{Issuer: i.Name, Table: i.Spaces, Shared: i.Shared, Authored: i.Authored, Limits: spaces.Limits{
+	return spaces.Config{Issuer: i.Name, Table: i.Spaces, Shared: i.Shared, Authored: i.Authored, NewPeriod: i.policy.NewAccounts.Period(), Limits: spaces.Limits{
 		Spaces: int(l.Spaces), Memberships: int(l.Memberships), Members: int(l.SpaceMembers),
 		Invitations: int(l.SpaceInvitations), SharesPerDay: int(l.SharesPerDay), DeletedSpaces: int(l.DeletedSpaces),
 		Bytes: int64(l.SpaceBytes), ContentBytes: int64(l.ContentSpaceBytes),

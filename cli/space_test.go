@@ -3,6 +3,7 @@ package cli_test
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,7 +22,7 @@ func TestTheExamplesOfSpacesWork(t *testing.T) {
 	}
 	users, backup := filepath.Join(t.TempDir(), "users.yaml"), filepath.Join(t.TempDir(), "all.kvnode")
 	rootToken, _ := do("user add root --admin * --token --users " + users)
-	do("user issuer add app --dev --spaces members --shared notes --authored comments --users " + users)
+	do("user issuer add app --dev --spaces members --shared notes --authored comments --new-accounts percent=25,age=7d --table-limits comments:value_bytes=1kB,ttl=1h --users " + users)
 	eveToken, _ := do("user issuer sign app eve --users " + users)
 	n, err := kvnode.Open(t.Context(), kvnode.Config{Name: "a", Cluster: "spaces", HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", UsersFile: users})
 	require.NoError(t, err)
@@ -32,7 +33,7 @@ func TestTheExamplesOfSpacesWork(t *testing.T) {
 	firstCell := func(table, _ string) string { return strings.Fields(strings.Split(table, "\n")[1])[0] }
 
 	for _, command := range cli.Commands() {
-		if !strings.HasPrefix(command, "space") && command != "user erase" {
+		if !strings.HasPrefix(command, "space") && !isAboutEndUsers(command) {
 			continue
 		}
 		help, _ := do(command + " --help")
@@ -51,9 +52,20 @@ func TestTheExamplesOfSpacesWork(t *testing.T) {
 		}
 	}
 
+	do("user block app:eve" + root)
+	_, refusal, _ := run(t, strings.Fields("whoami"+eve))
+	require.Contains(t, refusal, "is blocked")
+	exceptions, _ := do("user top --exceptions" + root)
+	require.Regexp(t, `app:anna .* established +space_bytes=1GiB,spaces=100\napp:eve .* blocked`, exceptions)
+
 	do("backup " + backup + root)
 	_, said := do("restore --merge " + backup + root)
 	require.Contains(t, said, "members was left as it is")
 	_, said = do("restore --replace " + backup + root)
 	require.Contains(t, said, "including those who were removed since")
+}
+
+// isAboutEndUsers reports whether a subcommand of user needs a node.
+func isAboutEndUsers(command string) bool {
+	return slices.Contains([]string{"user top", "user limit", "user block", "user unblock", "user erase"}, command)
 }

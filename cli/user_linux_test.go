@@ -24,7 +24,7 @@ func TestTheExamplesOfUserAndCertWork(t *testing.T) {
 		"kvnode cert create-ca", "echo secret > new.txt",
 	}
 	for _, command := range cli.Commands() {
-		isLocal := strings.HasPrefix(command, "user") && command != "user erase" // see TestTheExamplesOfSpacesWork
+		isLocal := strings.HasPrefix(command, "user") && !isAboutEndUsers(command) // see TestTheExamplesOfSpacesWork
 		if isLocal || strings.HasPrefix(command, "cert") {
 			out, _, _ := run(t, append(strings.Fields(command), "--help"))
 			_, examples, ok := strings.Cut(unwrapped(out), "EXAMPLES:\n")

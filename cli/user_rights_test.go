@@ -392,7 +392,7 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 	tries := map[string]try{}
 	for path, item := range readSpecification(t).Paths {
 		isForReplicas := strings.HasPrefix(path, "/v1/feed") || strings.HasPrefix(path, "/v1/pending") || strings.HasPrefix(path, "/v1/push")
-		isOfSpaces := strings.HasPrefix(path, "/v1/spaces") || strings.HasPrefix(path, "/v1/users/")
+		isOfSpaces := strings.HasPrefix(path, "/v1/spaces") || strings.HasPrefix(path, "/v1/users")
 		if isForReplicas || isOfSpaces || path == "/" || path == "/{key}" { // these need a real node; internal/test/systemtest checks their rights
 			continue
 		}

@@ -2256,6 +2256,37 @@ paths:
       responses:
         "204": {description: Done}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/users:
+    get:
+      operationId: listEndUsers
+      summary: List the end users who keep the most
+      parameters:
+        - {name: limit, in: query, description: "The most users to return: by default 20, and at most 10,000", schema: {type: integer}}
+        - {name: by_content, in: query, description: Sort by `content_bytes` instead of `stored_bytes`, schema: {type: boolean}}
+        - {name: exceptions, in: query, description: Only users whom an administrator has changed, schema: {type: boolean}}
+      responses:
+        "200":
+          description: The users, largest first
+          content: {application/json: {schema: {type: object, properties: {users: {type: array, items: {$ref: "#/components/schemas/EndUser"}}}}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/users/{user}:
+    parameters: [{$ref: "#/components/parameters/endUser"}]
+    patch:
+      operationId: changeEndUser
+      summary: Block an end user, or give that user other limits
+      description: Only for administrators. The issuer must have spaces. What the body leaves out stays as it is.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                blocked: {type: boolean, description: Refuse all tokens of the user}
+                established: {type: boolean, description: Do not count the account as new}
+                limits: {type: object, additionalProperties: {type: string}, description: "Names and values as in the users file, or the value `default`"}
+      responses:
+        "200": {description: The user, content: {application/json: {schema: {$ref: "#/components/schemas/EndUser"}}}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/users/{user}/erase:
     parameters: [{$ref: "#/components/parameters/endUser"}]
     post:
@@ -2698,6 +2729,16 @@ components:
       required: [invitations]
       properties:
         invitations: {type: array, items: {$ref: "#/components/schemas/Invitation"}}
+    EndUser:
+      type: object
+      required: [user, stored_bytes, content_bytes, new, blocked]
+      properties:
+        user: {type: string, description: Empty for an erased user whose spaces still exist}
+        stored_bytes: {type: integer, description: What the user's own prefixes and spaces take in tables}
+        content_bytes: {type: integer, description: What they take in the chunk store}
+        new: {type: boolean, description: The account counts towards the share of new accounts}
+        blocked: {type: boolean}
+        limits: {type: object, additionalProperties: {type: integer}, description: The limits that replace those of the issuer}
     ErasedUser:
       type: object
       required: [user, left, deleted, erased, kept]

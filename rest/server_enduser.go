@@ -3,6 +3,7 @@ package rest
 // What the server itself does to keep an end user within the limits; the gateway's view does the rest.
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net/http"
@@ -106,4 +107,31 @@ func retryAfter(err error) string {
 		return strconv.Itoa(int(throttled.Wait / time.Second))
 	}
 	return "1"
+}
+
+func listEndUsers(w *responseWriter, r *http.Request) error {
+	const maxUsers = 10_000
+	limit, limitErr := uintParam(r, "limit")
+	byContent, orderErr := boolParam(r, "by_content")
+	exceptions, err := boolParam(r, "exceptions")
+	if err := cmp.Or(limitErr, orderErr, err); err != nil {
+		return err
+	}
+	users, err := w.store().EndUsers(EndUserQuery{ByContent: byContent, Exceptions: exceptions, Limit: int(min(limit, maxUsers))})
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, endUsersJSON{users})
+}
+
+func changeEndUser(w *responseWriter, r *http.Request) error {
+	var to EndUserChange
+	if err := readJSON(w, r, maxSpaceBodyBytes, true, &to); err != nil {
+		return err
+	}
+	user, err := w.store().ChangeEndUser(r.Context(), r.PathValue("user"), to)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, user)
 }

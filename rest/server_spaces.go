@@ -91,6 +91,8 @@ func (s *Server) registerSpaces() {
 	on("DELETE "+space+"/invitations/{invitation}", withSpaces(func(r spaceRequest) (any, error) {
 		return nil, r.spaces.Revoke(r.Context(), r.id, r.PathValue("invitation"))
 	}))
+	s.on("GET /v1/users", gateway.Spaces, route{handle: listEndUsers, query: []string{"limit", "by_content", "exceptions"}})
+	s.on("PATCH /v1/users/{user}", gateway.Spaces, route{handle: changeEndUser})
 	s.on("POST /v1/users/{user}/erase", gateway.Spaces, route{handle: eraseUser, noBody: true})
 }
 

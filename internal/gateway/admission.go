@@ -103,6 +103,11 @@ func (a *Admission) shareOfEndUsers() (numRequests, bodyBytes int64) {
 	return numRequests, a.memory.Room() / 8
 }
 
+// streamsOfNewAccounts implements userlimit.Users.SharedStreams.
+func (a *Admission) streamsOfNewAccounts() int64 {
+	return fitInto(a.memory, int64(a.limits.MaxStreams), limitPerStream) / 2
+}
+
 // slotBytes returns the memory that comes with the slots in use.
 func (a *Admission) slotBytes() int64 { return (a.requests.Load() + a.streams.Load()) * RequestBytes }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync"
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/memlimit"
@@ -61,6 +62,9 @@ type Gateway struct {
 	counter  quota.Node
 	pending  quota.Pending
 	refusals userlimit.Refusals
+	// pendingByTable is pending for the tables with a limit of their own. newAccounts has a *signup.Total for each issuer.
+	pendingByTable quota.Pending
+	newAccounts    sync.Map
 
 	replayModule ModuleReplayer
 	replaying    chan struct{} // a semaphore for replayModule
@@ -86,6 +90,7 @@ func New(config Config) *Gateway {
 		g.counter = node.Quota()
 	}
 	g.users.Shared = admission.shareOfEndUsers
+	g.users.SharedStreams = admission.streamsOfNewAccounts
 	g.untrack = config.Memory.Track(memlimit.Connections, func() int64 { return admission.slotBytes() + g.users.Bytes() + g.storage.Bytes() })
 	return g
 }

@@ -117,7 +117,7 @@ const (
 	// Push delivers the pending writes of a device.
 
 	Push
-	// Spaces covers all requests about spaces and their members, and EraseUser.
+	// Spaces covers all requests about spaces and their members, and about end users.
 	Spaces
 )
 

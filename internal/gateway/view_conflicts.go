@@ -88,7 +88,7 @@ func (v View) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Writt
 	if !v.user.IsEndUser() {
 		return resolve(v.asWriter(ctx))
 	}
-	return v.writeLimited(ctx, []plannedWrite{{table: found.Table, key: found.Key, size: int64(len(r.Value))}}, resolve)
+	return v.writeLimited(ctx, []plannedWrite{{table: found.Table, key: found.Key, size: int64(len(r.Value)), hasLimitedTTL: r.Delete}}, resolve)
 }
 
 // CheckResolve authorizes Resolve without running it, so that a server can refuse before it reads a

@@ -158,7 +158,7 @@ func (v View) planRecovery(ctx context.Context, store lostChecker, e *lost.Entry
 		return lost.Recovery{}, err
 	}
 	defer plan.abandon()
-	_, err = plan.add(ctx, plannedWrite{table: e.Table, key: string(e.Key), size: int64(len(e.Value)), baseSize: int64(len(e.Base))})
+	_, err = plan.add(ctx, plannedWrite{table: e.Table, key: string(e.Key), size: int64(len(e.Value)), baseSize: int64(len(e.Base)), hasLimitedTTL: true})
 	if err != nil {
 		return lost.Recovery{}, err
 	}

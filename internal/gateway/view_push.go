@@ -28,6 +28,11 @@ type deviceFinder interface {
 // may not make is blocked without reaching the store, and does not affect the others. Rights on prefixes
 // count whatever the table, because the store accepts pushes only to plain eventual ones.
 func (v View) Push(ctx context.Context, writes []push.Write) ([]push.Answer, error) {
+	endTurn, err := v.takeWriteTurn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer endTurn()
 	answers, err := v.push(ctx, writes)
 	for i := range answers {
 		answers[i].Message = v.Refuse(answers[i].Message)
@@ -127,7 +132,8 @@ func (v View) refusalOf(ctx context.Context, authorize func(access.Right) error,
 	if plan == nil {
 		return push.Answer{}
 	}
-	planned := plannedWrite{table: w.Table, key: w.Key, size: int64(w.ValueBytes()), baseSize: int64(w.BaseBytes())}
+	v.limitPushedLifetime(ctx, w)
+	planned := plannedWrite{table: w.Table, key: w.Key, size: int64(w.ValueBytes()), baseSize: int64(w.BaseBytes()), hasLimitedTTL: true}
 	_, planned.mayBeRepeated = v.gateway.store.Store.(deviceFinder)
 	if w.IsDelete {
 		planned.size = -1

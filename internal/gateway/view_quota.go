@@ -24,6 +24,7 @@ import (
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/quota"
+	"github.com/kvnode/kvnode/internal/signup"
 	"github.com/kvnode/kvnode/internal/userlimit"
 	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
@@ -85,6 +86,8 @@ type plannedWrite struct {
 	mayBeRepeated bool
 	// isExact says that the write replaces the key if it succeeds, so that the key need not be read again.
 	isExact bool
+	// hasLimitedTTL says that the table's limit on the time to live, if any, has been applied.
+	hasLimitedTTL bool
 
 	prefix    userlimit.Prefix
 	before    keySize
@@ -96,6 +99,11 @@ type plannedWrite struct {
 	counted  quota.Table
 	pending  quota.Size
 	reserved int64
+	// newAccounts is nil unless the write is charged to a new account.
+	newAccounts *signup.Total
+	// maxInTable is the table's own stored_bytes, or 0, and pendingInTable what is reserved of that.
+	maxInTable     int64
+	pendingInTable quota.Size
 	// shortage is a lack of room that may end without the user's help.
 	shortage error
 	// isOverfull says that the prefix is too far beyond its limit to take another sibling.
@@ -127,7 +135,7 @@ func (p *writePlan) limitsOf(w *plannedWrite) (value, stored access.Size, kind s
 	if w.space != nil {
 		stored = w.space.limit
 	}
-	return value, stored, kind
+	return p.view.valueLimitIn(w.table, value), stored, kind
 }
 
 // add admits a write, or refuses it with kv.ErrValueTooLarge or access.ErrQuotaExceeded.
@@ -139,6 +147,7 @@ func (p *writePlan) add(ctx context.Context, w plannedWrite) (_ *plannedWrite, e
 		return nil, err
 	}
 	p.assignQuota(&w)
+	p.applyPolicy(ctx, &w)
 	if err = p.checkBase(&w); err == nil {
 		err = p.grow(ctx, &w, w.size)
 	}
@@ -153,7 +162,7 @@ func (p *writePlan) add(ctx context.Context, w plannedWrite) (_ *plannedWrite, e
 
 // checkBase allows for a base that merges have made larger than any value.
 func (p *writePlan) checkBase(w *plannedWrite) error {
-	if limit := baseFactor * p.user.Limits.ValueBytes; w.baseSize > max(int64(limit), w.before.shown) {
+	if limit := baseFactor * p.view.valueLimitIn(w.table, p.user.Limits.ValueBytes); w.baseSize > max(int64(limit), w.before.shown) {
 		return fmt.Errorf("%w: the value that was edited has %d bytes, and a user may send %s of it (value_bytes): read the key again, and edit that",
 			errTooLargeForUser, w.baseSize, limit)
 	}
@@ -162,6 +171,9 @@ func (p *writePlan) checkBase(w *plannedWrite) error {
 
 // grow reserves what a write needs beyond its reservation, now that its value is known to have size bytes.
 func (p *writePlan) grow(ctx context.Context, w *plannedWrite, size int64) (err error) {
+	if mayOutliveLimit := size >= 0 && !w.hasLimitedTTL && p.view.tableLimits(w.table).TTL > 0; mayOutliveLimit {
+		return errMayNotExpire
+	}
 	maxValue, _, kind := p.limitsOf(w)
 	replaced := w.before.shown
 	if w.before.isBag {
@@ -315,7 +327,7 @@ func (p *writePlan) MaxSiblingBytes(table, key string) int {
 	if slices.ContainsFunc(p.writes, func(w *plannedWrite) bool { return w.isOverfull && w.key == key && w.table == table }) {
 		return -1
 	}
-	return int(min(siblingFactor*p.user.Limits.ValueBytes, 2*kv.MaxValueBytes))
+	return int(min(siblingFactor*p.view.valueLimitIn(table, p.user.Limits.ValueBytes), 2*kv.MaxValueBytes))
 }
 
 // Charge implements caller.EndUser.
@@ -354,6 +366,9 @@ func (p *writePlan) release(w *plannedWrite, change int64, err error) {
 		return
 	}
 	w.chargeFailedUpload(err)
+	if w.newAccounts != nil {
+		w.newAccounts.AddWritten(w.pending)
+	}
 	p.setPending(w, quota.Size{})
 	if w.ofReader != nil {
 		p.setPending(w.ofReader, quota.Size{})
@@ -387,6 +402,11 @@ func (p *writePlan) abandon() {
 
 // writeLimited makes an end user's writes, all of which must be within the limits.
 func (v View) writeLimited(ctx context.Context, writes []plannedWrite, write func(context.Context) (kv.Written, error)) (kv.Written, error) {
+	endTurn, err := v.takeWriteTurn(ctx)
+	if err != nil {
+		return kv.Written{}, err
+	}
+	defer endTurn()
 	p, err := v.planWrites(len(writes))
 	for i := 0; i < len(writes) && err == nil; i++ {
 		_, err = p.add(ctx, writes[i])
@@ -401,6 +421,7 @@ func (v View) writeLimited(ctx context.Context, writes []plannedWrite, write fun
 }
 
 func (v View) putLimited(ctx context.Context, table string, kvs []kv.KV, opts []kv.WriteOption) (kv.Written, error) {
+	kvs, opts = v.limitLifetimes(ctx, table, kvs, opts)
 	writes, o := make([]plannedWrite, len(kvs)), kv.GatherOptions(opts...)
 	mayBeRepeated := len(kvs) == 1 && kv.CallOptionsOf(ctx).IdempotencyKey != "" && v.gateway.isInEngine(ctx, table)
 	for i, item := range kvs {
@@ -408,6 +429,7 @@ func (v View) putLimited(ctx context.Context, table string, kvs []kv.KV, opts []
 			return kv.Written{}, errImportByEndUser
 		}
 		writes[i] = plannedWrite{table: table, key: item.Key, size: int64(len(item.Value)), baseSize: baseSizeOf(o), isExact: o.Context == "", mayBeRepeated: mayBeRepeated}
+		writes[i].hasLimitedTTL = true
 	}
 	return v.writeLimited(ctx, writes, func(ctx context.Context) (kv.Written, error) { return v.gateway.store.Put(ctx, table, kvs, opts...) })
 }
@@ -446,7 +468,8 @@ func (v View) putFromLimited(ctx context.Context, table, key string, value io.Re
 	if err != nil {
 		return kv.Written{}, err
 	}
-	w, err := p.add(ctx, plannedWrite{table: table, key: key})
+	_, opts = v.limitLifetimes(ctx, table, nil, opts)
+	w, err := p.add(ctx, plannedWrite{table: table, key: key, hasLimitedTTL: true})
 	if err != nil {
 		return kv.Written{}, err
 	}

@@ -56,17 +56,24 @@ func (p *writePlan) reserveCounted(w *plannedWrite, size, growth int64) error {
 	var refusal error
 	switch {
 	case growth > 0 && used.Stored > int64(limit):
-		w.shortage, refusal = nil, quotaError(w, used.Stored, limit, kind)
-		if marks > int64(limit)/2 {
-			refusal = fmt.Errorf("%w; erased keys take %dKiB of that, so you may have to ask for a higher limit", refusal, marks>>10)
-		}
+		w.shortage, refusal = nil, mentionMarks(quotaError(w, used.Stored, limit, kind), marks, limit)
 	case lacksRoom && needed != quota.Size{}, retainsTooMuch && !w.freesMemory(size):
 		refusal = w.shortage
 	default:
-		return nil
+		refusal = p.checkPolicy(w, used, size, growth)
 	}
-	p.setPending(w, quota.Size{})
+	if refusal != nil {
+		p.setPending(w, quota.Size{})
+	}
 	return refusal
+}
+
+// mentionMarks extends a refusal if the marks of erased keys take most of the limit.
+func mentionMarks(refusal error, marks int64, limit access.Size) error {
+	if marks <= int64(limit)/2 {
+		return refusal
+	}
+	return fmt.Errorf("%w; erased keys take %dKiB of that, so you may have to ask for a higher limit", refusal, marks>>10)
 }
 
 // used returns what counts towards the limit of a write.
@@ -105,6 +112,7 @@ func (w *plannedWrite) freesMemory(size int64) bool {
 func (p *writePlan) setPending(w *plannedWrite, size quota.Size) (own, all quota.Size) {
 	change := size.Minus(w.pending)
 	w.pending = size
+	p.reserveUnderPolicy(w, change)
 	if w.space != nil {
 		_, _, kind := p.limitsOf(w)
 		return p.view.gateway.pending.Add(kind, w.space.name, change)

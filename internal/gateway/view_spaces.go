@@ -45,19 +45,22 @@ func (v View) Spaces(issuer string) (spaces.Caller, error) {
 	default:
 		charge := func(d time.Duration) { v.gateway.users.ChargeCPU(v.limited(), d) }
 		return spaces.Caller{
-			Service: found[0], User: v.user.Name(), Name: private.Of(v.user).Spaces().Name, Charge: charge, Shortage: v.gateway.shortage(),
+			Service: found[0], User: v.user.Name(), Name: private.Of(v.user).Spaces().Name, Charge: charge, Shortage: v.shortage(),
 			Measure: v.gateway.measureOf(found[0]),
 		}, nil
 	}
 }
 
 // shortage returns an error if the node has no room for end users. That is so well before it is full, when no member of a
-// space could be removed any more.
-func (g *Gateway) shortage() error {
-	if g.counter != nil && g.counter.MemoryRoom().Allowance(0) <= 0 {
+// space could be removed any more. The token of an erased user may add nothing either.
+func (v View) shortage() error {
+	switch node := v.gateway.counter; {
+	case node != nil && node.MemoryRoom().Allowance(0) <= 0:
 		return errNoRoom
+	case v.limited().IsNew && !v.hasRoomForNewAccounts():
+		return errNoRoomForNew
 	}
-	return nil
+	return private.Of(v.user).CheckNotErased()
 }
 
 func (v View) checkSpaces() error {
@@ -90,12 +93,20 @@ func (v View) EraseUser(ctx context.Context, user string) (spaces.ErasedUser, er
 	ctx = withoutCallOptions(ctx)
 	result.Kept = append([]string{}, kept...)
 	for _, s := range v.spacesOf(issuer) {
-		if err := s.EndMemberships(ctx, v.gateway.measureOf(s), &result); err != nil {
+		if err := v.endMemberships(ctx, s, &result); err != nil {
 			return result, err
 		}
 	}
 	err := v.eraseGrants(ctx, own, &result)
 	return result, err
+}
+
+// endMemberships also keeps the user's present tokens from adding anything, unless the user has asked for the erasure.
+func (v View) endMemberships(ctx context.Context, s *spaces.Service, result *spaces.ErasedUser) error {
+	if err := s.EndMemberships(ctx, v.gateway.measureOf(s), result); err != nil || v.user.IsEndUser() {
+		return err
+	}
+	return s.ChangeProfile(ctx, result.User, func(p *spaces.Profile) { p.ErasedAt = time.Now().UnixMilli() })
 }
 
 func (v View) eraseGrants(ctx context.Context, grants []access.Grant, result *spaces.ErasedUser) error {
@@ -144,6 +155,9 @@ func (v View) admitErasure(table string, marked []string, cost time.Duration) er
 		return kv.ErrNotReady
 	}
 	limit := min(int64(user.Limits.SpaceBytes)/marksShare, g.counter.MemoryRoom().Allowance(0))
+	if user.IsNew && !v.hasRoomForNewAccounts() {
+		limit = 0
+	}
 	byAccount := map[string]int64{}
 	for _, key := range marked {
 		prefix := spaces.PrefixOf(key)
@@ -227,11 +241,13 @@ func (p *writePlan) assignQuota(w *plannedWrite) {
 
 func (p *writePlan) assignSpaceQuota(w *plannedWrite, s *spaces.Service) {
 	g := p.view.gateway
-	w.space = &spaceQuota{subject: "this space and those that share its quota", limit: p.user.Limits.SpaceBytes}
-	if w.isContent {
-		w.space.limit = p.user.Limits.ContentSpaceBytes
-	}
+	w.space = &spaceQuota{subject: "this space and those that share its quota"}
 	w.space.name, w.space.prefixes = s.Account(w.prefix.Prefix)
+	limits := private.Of(p.view.user).LimitsOfAccount(w.space.name)
+	w.space.limit = limits.SpaceBytes
+	if w.isContent {
+		w.space.limit = limits.ContentSpaceBytes
+	}
 	w.space.tables = g.tablesOfSpaces(s, w.isContent)
 	if s.RoleOf(p.user.Name, w.key) == spaces.Reader {
 		author, share := spaces.AuthorOf(w.key), *w

@@ -148,3 +148,5 @@ func TestSpacesStopGrowingWhileMembersCanStillBeRemoved(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, full.RemoveMember(ctx, space.ID, "app:ben"))
 }
+
+func (*fakeMembers) Now() time.Time { return time.Now() }

@@ -135,7 +135,7 @@ func requirements() []requirement {
 		{"read: ['*']", []string{"admin: [t, '?*']"}, []string{"Backup", "ReportBackup", "ForgetBackup", "ExportPlugin", "HandlerLog", "ContentStatus"}},
 		{allRights, []string{"write: ['*'], admin: [t, '?*']"}, []string{
 			"Restore", "InstallPlugin", "RemovePlugin", "Forget", "ForceForget", "SetVoters", "Recover", "Adopt", "AcceptCluster", "Replay", "ReplayModule",
-			"Spaces", "EraseUser",
+			"Spaces", "EraseUser", "EndUsers", "ChangeEndUser",
 		}},
 		{"read: [other]", []string{noRights}, []string{"Converse", "BeginSession", "RunInSession", "CommitSession", "AbortSession"}},
 		// These are checked further by their arguments or results, in the tests below.

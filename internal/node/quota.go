@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"strings"
 
@@ -22,6 +23,14 @@ func (n *Node) QuotaTable(name string) quota.Table {
 		return private.Of(e).QuotaTable(private.Of(n.credentials.Users).QuotaRules(), name)
 	}
 	return nil
+}
+
+// Ledgers yields the ledgers of all counted tables, by name.
+func (n *Node) Ledgers() iter.Seq2[string, *quota.Ledger] {
+	if e := n.Engine(); e != nil && e.Ready() {
+		return private.Of(e).QuotaLedgers(private.Of(n.credentials.Users).QuotaRules())
+	}
+	return func(func(string, *quota.Ledger) bool) {}
 }
 
 // MemoryRoom implements quota.Node. Once values leave memory, it is the room on disk if that is fuller.

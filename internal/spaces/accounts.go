@@ -79,10 +79,11 @@ func (t *txn) account(name string) (a accountRow) {
 
 // checkCount returns an error unless an account may have one more space.
 func (t *txn) checkCount(name string) error {
+	limits := t.Service.limitsOf(name)
 	switch a := t.account(name); {
-	case a.NumCreated >= t.limits.Spaces:
-		return fmt.Errorf("%w: a user may have created %d spaces (spaces), including those taken over: %s", ErrLimit, t.limits.Spaces, t.adviceFor(name))
-	case a.NumDeleted >= t.limits.DeletedSpaces:
+	case a.NumCreated >= limits.Spaces:
+		return fmt.Errorf("%w: a user may have created %d spaces (spaces), including those taken over: %s", ErrLimit, limits.Spaces, t.adviceFor(name))
+	case a.NumDeleted >= limits.DeletedSpaces:
 		return fmt.Errorf("%w: %d spaces of this user have been deleted (deleted_spaces): use an existing one, or ask for a higher limit",
 			ErrLimit, a.NumDeleted)
 	}
@@ -107,10 +108,10 @@ func (s *openSpace) checkRoomIn(name string) error {
 	s.fail(s.refreshMirror()) // another space may have moved there a moment ago
 	bytes, contentBytes := s.Measure(append(slices.Clip(s.Service.mirror.prefixesOf(name)), prefixOfID(s.id)))
 	var setting string
-	switch {
-	case bytes > s.limits.Bytes:
+	switch limits := s.Service.limitsOf(name); {
+	case bytes > limits.Bytes:
 		setting = "space_bytes"
-	case contentBytes > s.limits.ContentBytes:
+	case contentBytes > limits.ContentBytes:
 		setting = "content_space_bytes"
 	default:
 		return nil

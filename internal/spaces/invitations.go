@@ -93,8 +93,8 @@ func (s *openSpace) addInvitation(i Invitation, code string) error {
 	switch {
 	case s.get(codeRows+hashOf(code), new(codeRow)):
 		return fmt.Errorf("%w: this code has been used before: draw a new one", ErrBadRequest)
-	case len(s.invitations()) >= s.limits.Invitations:
-		return fmt.Errorf("%w: a space may have %d open invitations (space_invitations): revoke one", ErrLimit, s.limits.Invitations)
+	case len(s.invitations()) >= s.Service.limitsOf(s.row.Account).Invitations:
+		return fmt.Errorf("%w: a space may have %d open invitations (space_invitations): revoke one", ErrLimit, s.Service.limitsOf(s.row.Account).Invitations)
 	}
 	s.putFor(codeRows+hashOf(code), codeRow{Space: s.id, Invitation: i.ID}, i.Expires.Sub(s.now))
 	s.putInvitation(invitationRow{Invitation: i, Epoch: s.epoch, NumDeparted: len(s.departed())})

@@ -131,13 +131,14 @@ func (s *openSpace) setMember(user string, next memberRow) error {
 	s.row.NumMembers += added
 	s.row.NumOwners += oneIf(next.Role == Owner) - oneIf(old.Role == Owner)
 	numSpaces := s.touchUser(user, added)
+	maxMembers, maxSpaces := s.Service.limitsOf(s.row.Account).Members, s.Service.limitsOf(hashOf(user)).Memberships
 	switch {
 	case s.row.NumOwners == 0:
 		return lastOwnerError(s.id)
-	case added > 0 && s.row.NumMembers > s.limits.Members:
-		return fmt.Errorf("%w: a space may have %d members (space_members): an owner has to remove one", ErrLimit, s.limits.Members)
-	case added > 0 && numSpaces > s.limits.Memberships:
-		return fmt.Errorf("%w: a user may belong to %d spaces (memberships): leave one", ErrLimit, s.limits.Memberships)
+	case added > 0 && s.row.NumMembers > maxMembers:
+		return fmt.Errorf("%w: a space may have %d members (space_members): an owner has to remove one", ErrLimit, maxMembers)
+	case added > 0 && numSpaces > maxSpaces:
+		return fmt.Errorf("%w: a user may belong to %d spaces (memberships): leave one", ErrLimit, maxSpaces)
 	case next.Role == "":
 		s.delete(memberKey(s.id, user))
 	default:
@@ -171,7 +172,9 @@ func (s *openSpace) updateInvitations(user string, old, next memberRow) {
 // touchUser gives a user's memberships a new version, and returns their number.
 func (t *txn) touchUser(user string, added int) int {
 	var row userRow
-	t.get(userRows+user, &row)
+	if !t.get(userRows+user, &row) {
+		t.noteFirstMembership(user)
+	}
 	row.NumSpaces += added
 	t.put(userRows+user, row)
 	return row.NumSpaces

@@ -22,6 +22,7 @@ const userBytes, membershipBytes, spaceBytes = 112, 72, 344
 type mirror struct {
 	table    string
 	watchers watchers
+	onBlock  func()
 	bytes    atomic.Int64
 	// turn has an element during a refresh, which alone changes the fields below, and so may read them without mu.
 	turn chan struct{}
@@ -119,6 +120,7 @@ func (m *mirror) refresh(ctx context.Context, node Node) error {
 		return err
 	}
 	defer snapshot.Close()
+	defer m.announceBlocks()
 	at := snapshot.Position()
 	if at.Epoch != m.position.Epoch || at.Replica != m.position.Replica {
 		return m.load(ctx, snapshot)
@@ -204,6 +206,10 @@ type index struct {
 	numMemberships map[string]int
 	secret         string
 	bytes          int64
+
+	profiles map[string]Profile // by account
+	// hasNewBlocks belongs to the refresh.
+	hasNewBlocks bool
 }
 
 type deletion struct {
@@ -215,7 +221,7 @@ type deletion struct {
 func newIndex() *index {
 	return &index{
 		users: map[string]memberships{}, spaces: map[string]spaceRow{}, accounts: map[string][]string{}, deletions: map[string]deletion{},
-		erased: map[string]uint64{}, numMemberships: map[string]int{},
+		erased: map[string]uint64{}, numMemberships: map[string]int{}, profiles: map[string]Profile{},
 	}
 }
 
@@ -235,6 +241,8 @@ func (x *index) apply(e *kv.Entry, touched map[string]bool) {
 		x.setSpace(strings.Clone(name), e.Value)
 	case deletionRows:
 		x.setDeletion(strings.Clone(name), e.Value)
+	case profileRows:
+		x.setProfile(strings.Clone(name), e.Value)
 	case secretRow:
 		x.secret = string(e.Value)
 	case erasedRows:

@@ -24,6 +24,7 @@ const (
 	restoreRows     = "restore/"    // a random ID
 	retiredRows     = "retired/"    // the ID of a deleted space, permanently
 	erasedRows      = "erased/"     // the hash of an erased user; its version takes the place of the userRow's
+	profileRows     = "profile/"    // the hash of a user
 	secretRow       = "secret/"     // the key of Service.Proofs
 )
 

@@ -33,6 +33,8 @@ type Config struct {
 	Issuer, Table    string
 	Shared, Authored []string
 	Limits           Limits
+	// NewPeriod is how long an account is new. With 0, ages are not recorded.
+	NewPeriod time.Duration
 }
 
 // Limits has those of access.Limits that concern spaces.
@@ -104,6 +106,9 @@ type Registry struct {
 	services atomic.Pointer[[]*Service]
 	// hasTried is set by the first call of tryMajority that returns true.
 	hasTried atomic.Bool
+	// notesPausedUntil is when Service.NoteWrite tries again, in Unix milliseconds.
+	notesPausedUntil atomic.Int64
+	onBlock          func()
 
 	mu sync.Mutex // guards begin
 	// begin starts the background tasks. It is nil before Start, and once it has been called.
@@ -115,6 +120,7 @@ func (r *Registry) Configure(configs []Config) {
 	var services []*Service
 	for _, c := range configs {
 		s := &Service{Config: c, registry: r, mirror: newMirror(c.Table)}
+		s.mirror.onBlock = r.onBlock
 		for _, earlier := range r.Services() {
 			if earlier.Table == c.Table {
 				s.mirror = earlier.mirror

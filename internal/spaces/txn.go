@@ -47,7 +47,7 @@ func (c Caller) isAdmin() bool { return c.User == "" }
 type txn struct {
 	Caller
 	tx      Tx
-	limits  Limits
+	limits  Limits // of the caller
 	now     time.Time
 	epoch   string
 	numRows int
@@ -69,7 +69,7 @@ func transact[T any](ctx context.Context, c Caller, do func(*txn) (T, error)) (r
 	var mayUseReserve atomic.Bool
 	ctx = diskreserve.With(kv.WithCallOptions(ctx, kv.CallOptions{}), &mayUseReserve)
 	err = node.Transact(ctx, func(tx Tx) (err error) {
-		t := &txn{Caller: c, tx: tx, limits: s.Limits, now: node.Now().UTC().Truncate(time.Millisecond)}
+		t := &txn{Caller: c, tx: tx, limits: s.limitsOf(hashOf(c.User)), now: node.Now().UTC().Truncate(time.Millisecond)}
 		t.refreshMirror = func() error { return s.mirror.refresh(ctx, node) }
 		t.readEpoch(ctx, node)
 		result, err = do(t)

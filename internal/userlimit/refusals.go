@@ -79,6 +79,7 @@ func limitPhrases() [][2]string {
 		{"shares_per_day", "(shares_per_day)"},
 		{"space_bytes", "(space_bytes)"},
 		{"content_space_bytes", "(content_space_bytes)"},
+		{"new_accounts", "(new_accounts)"},
 		{"in_progress", "this user's requests in progress"},
 		{"receipts", "too many receipts"},
 		{"room", NoRoom},

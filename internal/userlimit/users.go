@@ -45,6 +45,8 @@ func throttle(wait time.Duration, format string, args ...any) error {
 type User struct {
 	Name   string
 	Limits access.Limits
+	// IsNew says that the user also counts towards the share of new accounts.
+	IsNew bool
 }
 
 // MaxBodyBytes limits the body of a request, unless it is streamed to a content table. It has room for a value
@@ -57,8 +59,11 @@ type Users struct {
 
 	// Shared, if set, returns what all users may have in progress before each is held to a fair share.
 	Shared func() (numRequests, bodyBytes int64)
+	// SharedStreams, if set, returns how many streams all new accounts may have open.
+	SharedStreams func() int64
 	// numTickets and bodyBytes are those of all users. Guarded by mu.
 	numTickets, bodyBytes int64
+	newAccounts           newAccounts // guarded by mu
 }
 
 type usage struct {
@@ -103,6 +108,7 @@ type Ticket struct {
 	users    *Users
 	usage    *usage
 	isStream bool
+	isNew    bool
 	// bodyBytes is this request's part of the maxBytes that the user's requests may hold.
 	bodyBytes, maxBytes int64
 }
@@ -122,8 +128,16 @@ func (us *Users) Begin(user User, isStream bool, bodyBytes int64) (Ticket, error
 	if err := checkBodies(maxBytes, u.memory.Held.Load(), bodyBytes, !isStream && u.numRequests == 0); err != nil {
 		return Ticket{}, err
 	}
+	if user.IsNew {
+		if err := us.checkNewAccountsLocked(isStream, bodyBytes); err != nil {
+			return Ticket{}, err
+		}
+	}
 	if err := us.takeFairShareLocked(u, bodyBytes); err != nil {
 		return Ticket{}, err
+	}
+	if user.IsNew {
+		us.newAccounts.add(isStream, 1, bodyBytes)
 	}
 	us.numTickets++
 	us.bodyBytes += bodyBytes
@@ -133,7 +147,7 @@ func (us *Users) Begin(user User, isStream bool, bodyBytes int64) (Ticket, error
 		u.numRequests++
 	}
 	u.memory.Held.Add(bodyBytes)
-	return Ticket{users: us, usage: u, isStream: isStream, bodyBytes: bodyBytes, maxBytes: maxBytes}, nil
+	return Ticket{users: us, usage: u, isStream: isStream, isNew: user.IsNew, bodyBytes: bodyBytes, maxBytes: maxBytes}, nil
 }
 
 // takeFairShareLocked keeps a few users from taking what all need. At their own limits, two would hold a small node's
@@ -172,6 +186,9 @@ func (t *Ticket) Cover(bodyBytes int64) error {
 	if err := checkBodies(t.maxBytes, others, bodyBytes, !t.isStream && t.usage.numRequests == 1); err != nil {
 		return err
 	}
+	if t.isNew {
+		t.users.newAccounts.bodyBytes += bodyBytes - t.bodyBytes
+	}
 	t.users.bodyBytes += bodyBytes - t.bodyBytes
 	t.usage.memory.Held.Store(others + bodyBytes)
 	t.bodyBytes = bodyBytes
@@ -198,6 +215,9 @@ func (t *Ticket) End() {
 	t.users.mu.Lock()
 	defer t.users.mu.Unlock()
 	t.usage.memory.Held.Add(-t.bodyBytes)
+	if t.isNew {
+		t.users.newAccounts.add(t.isStream, -1, -t.bodyBytes)
+	}
 	t.users.numTickets--
 	t.users.bodyBytes -= t.bodyBytes
 	if t.isStream {
@@ -211,6 +231,11 @@ func (t *Ticket) End() {
 func (us *Users) CheckCPU(user User) error {
 	us.mu.Lock()
 	defer us.mu.Unlock()
+	if user.IsNew {
+		if wait := us.newAccounts.cpu.wait(time.Now(), newCPUBurst); wait > 0 {
+			return throttleNew(wait)
+		}
+	}
 	if u := us.entries[user.Name]; u != nil {
 		if wait := u.cpu.wait(time.Now(), cpuBurst); wait > 0 {
 			return throttle(wait, "a user's scans and merges may take %d %% of a processor (cpu_percent)", user.Limits.CPUPercent)
@@ -223,6 +248,9 @@ func (us *Users) CheckCPU(user User) error {
 func (us *Users) ChargeCPU(user User, d time.Duration) {
 	us.mu.Lock()
 	defer us.mu.Unlock()
+	if user.IsNew {
+		us.newAccounts.chargeCPU(d)
+	}
 	us.findLocked(user.Name, newUsage).cpu.take(time.Now(), d*100/time.Duration(user.Limits.CPUPercent))
 }
 

@@ -1,5 +1,5 @@
 // Package user implements 'kvnode user', which edits the users file, and 'kvnode cert', which creates
-// TLS certificates. Apart from 'user erase' and 'whoami', they contact no node.
+// TLS certificates. Only 'whoami' and the commands about end users contact a node.
 package user
 
 import (

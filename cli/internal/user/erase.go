@@ -16,8 +16,9 @@ func (sh *commands) eraseCommand() *cli.Command {
 		Description: "USER is ISSUER:SUBJECT, or 'me' for an end user whose issuer has spaces. The command ends the user's memberships. " +
 			"It erases the spaces that have no other member, and the prefixes that only the user's subject grants. What the user " +
 			"has written in other spaces stays. If a space first needs another owner, the error names it, and nothing is changed.\n\n" +
-			"End users erase only the prefixes that they may write. Tokens stay valid, so also close the account at the identity " +
-			"provider. You can repeat the command after any error.",
+			"End users erase only the prefixes that they may write. If the issuer has spaces and an administrator erases the user, earlier " +
+			"tokens can only read. A token without the claim iat counts as a day old. A new login starts an empty account, unless you also run " +
+			"'kvnode user block'. You can repeat the command after any error.",
 	}, "kvnode user erase app:ben", "kvnode user erase app:ben --output json")
 }
 

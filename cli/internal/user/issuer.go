@@ -48,7 +48,7 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 			"object's members as {roles.*}.\n\n" +
 			"The provider's keys are found by OpenID Connect discovery, unless --keys, --secret-file or --dev is given. To change an " +
 			"issuer's limits, edit the file. Upgrade all nodes first: 0.1.0 refuses a file with issuers, and 0.2.0 one with " +
-			"--spaces, --audience-claim or --refuse-bound-tokens.\n\n" +
+			"--spaces, --audience-claim or --refuse-bound-tokens. 0.3.0 refuses --new-accounts and --table-limits.\n\n" +
 			"With --spaces, users can share the prefix space/ID/ of the --shared and --authored tables; see 'kvnode space'. Create the " +
 			"table for the members with 'kvnode table create TABLE --consistency strong'.\n\n" +
 			"A new issuer refuses tokens with the claim cnf, because nodes check no proof of possession. Its entry says so in a " +
@@ -67,6 +67,8 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 			&cli.StringFlag{Name: "spaces", Usage: "let users create spaces, and keep their members in this strong `TABLE`"},
 			&cli.StringSliceFlag{Name: "shared", Usage: "a `TABLE` in which the writers of a space write all its keys"},
 			&cli.StringSliceFlag{Name: "authored", Usage: "a `TABLE` in which all members of a space write only their own keys"},
+			&cli.StringFlag{Name: "new-accounts", Usage: "give all new accounts together a share of the room, with `SETTINGS` such as percent=25,age=7d"},
+			&cli.StringSliceFlag{Name: "table-limits", Usage: "bound what users write to one table, with `TABLE:SETTINGS` such as presence:value_bytes=16KiB,stored_bytes=1MiB,ttl=90s"},
 			&cli.BoolFlag{Name: "replace", Usage: "replace an issuer of this name, and keep its limits and whether it refuses bound tokens"},
 		},
 	}, "kvnode user issuer add trial --dev --write 'notes:user/{sub}/' --users users.yaml",
@@ -93,7 +95,7 @@ func (sh *commands) addIssuer(c *cli.Context) error {
 			i.RefuseBoundTokens = old.RefuseBoundTokens
 		}
 		warnings = droppedRights(f.Issuer(i.Name), i)
-		if err := putIssuer(f, i, c.Bool("replace")); err != nil {
+		if err := putIssuer(c, f, i); err != nil {
 			return err
 		}
 		if _, err := f.Encode(); err != nil { // before any key is written
@@ -187,11 +189,11 @@ func droppedRights(old, replacement *access.Issuer) (warnings []string) {
 	return warnings
 }
 
-func putIssuer(f *access.File, i *access.Issuer, mayReplace bool) error {
+func putIssuer(c *cli.Context, f *access.File, i *access.Issuer) error {
 	switch old := f.Issuer(i.Name); {
 	case old == nil:
 		f.Issuers = append(f.Issuers, i)
-	case !mayReplace:
+	case !c.Bool("replace"):
 		return cli.Exit(fmt.Sprintf("the issuer %s already exists: edit the file, or add --replace and repeat all rights that it should keep", i.Name), rest.ExitConflict)
 	default:
 		old.Issuer, old.Audience, old.Keys, old.Secret, old.Read, old.Write = i.Issuer, i.Audience, i.Keys, i.Secret, i.Read, i.Write
@@ -199,7 +201,7 @@ func putIssuer(f *access.File, i *access.Issuer, mayReplace bool) error {
 		old.AudienceClaim = i.AudienceClaim
 		old.RefuseBoundTokens = i.RefuseBoundTokens
 	}
-	return nil
+	return applyPolicyFlags(c, f.Issuer(i.Name))
 }
 
 func (sh *commands) removeIssuer(c *cli.Context) error {

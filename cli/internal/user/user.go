@@ -20,7 +20,7 @@ func (sh *commands) userCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:  "user",
 		Usage: "manage users and their rights",
-		Description: "Apart from erase, these commands edit a local file and do not contact a node. Give all nodes the same file with 'kvnode start --users " +
+		Description: "Apart from top, limit, block, unblock and erase, these commands edit a local file and do not contact a node. Give all nodes the same file with 'kvnode start --users " +
 			"FILE'. They reload it on SIGHUP.\n\n" +
 			"A new file is readable only by its owner, and later edits preserve its owner and mode. It has the SHA-256 of each access " +
 			"token and a bcrypt hash of each password. You can also paste in bcrypt hashes from other tools, with a cost of up to 14.\n\n" +
@@ -58,6 +58,10 @@ func (sh *commands) userCommand() *cli.Command {
 			}, "kvnode user token anna --users users.yaml > anna.token", "kvnode user token anna --replace --users users.yaml"),
 			sh.issuerCommand(),
 			sh.explainCommand(),
+			sh.topCommand(),
+			sh.limitCommand(),
+			sh.blockCommand(),
+			sh.unblockCommand(),
 			sh.eraseCommand(),
 			shell.WithExamples(&cli.Command{
 				Name:    "rm",

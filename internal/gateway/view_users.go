@@ -1,0 +1,181 @@
+package gateway
+
+// What an operator sees of end users, and decides about one.
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/quota"
+	"github.com/kvnode/kvnode/internal/spaces"
+	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/kv"
+)
+
+var errNoProfiles = fmt.Errorf("%w: exceptions for a user are stored with the members of spaces, and no such issuer has spaces: "+
+	"add them with 'kvnode user issuer add --spaces', or list the subject under blocked in the issuer's entry of the users file", kv.ErrUnsupported)
+
+// EndUser describes an end user to an operator.
+type EndUser struct {
+	// User is ISSUER:SUBJECT. It is empty for an erased user whose spaces still exist.
+	User string `json:"user"`
+	// StoredBytes and ContentBytes are what the user's own prefixes and spaces take in tables and in the chunk store.
+	StoredBytes  int64 `json:"stored_bytes"`
+	ContentBytes int64 `json:"content_bytes"`
+	// New says that the account counts towards the share of new accounts.
+	New     bool `json:"new"`
+	Blocked bool `json:"blocked"`
+	// Limits has those that replace the issuer's, by their names in the users file.
+	Limits map[string]int64 `json:"limits,omitempty"`
+}
+
+// EndUserChange changes how one end user is treated. What it leaves out stays as it is.
+type EndUserChange struct {
+	Blocked *bool `json:"blocked,omitempty"`
+	// Established takes the account out of the new ones. With false, its age decides again.
+	Established *bool `json:"established,omitempty"`
+	// Limits has names and values as in the users file. The value "default" returns to the issuer's limit.
+	Limits map[string]string `json:"limits,omitempty"`
+}
+
+// EndUserQuery selects end users.
+type EndUserQuery struct {
+	// ByContent sorts by ContentBytes instead of StoredBytes.
+	ByContent bool
+	// Exceptions selects only the users on whom an EndUserChange is in effect.
+	Exceptions bool
+	// Limit is the most users to return. Default 20.
+	Limit int
+}
+
+// ledgerLister is a quota.Node that can list what it counts, by table.
+type ledgerLister interface {
+	Ledgers() iter.Seq2[string, *quota.Ledger]
+}
+
+// accountUsage is what is charged to an account. user is empty if only spaces are.
+type accountUsage struct {
+	user string
+	size quota.Size
+}
+
+// EndUsers returns the end users who keep the most at this node, in that order.
+func (v View) EndUsers(q EndUserQuery) ([]EndUser, error) {
+	const defaultLimit = 20
+	if err := v.user.Check(access.Everywhere(access.Admin)); err != nil {
+		return nil, err
+	}
+	usage := v.usageByAccount()
+	for _, s := range v.spacesOf("") {
+		if err := s.Ready(); err != nil {
+			return nil, err
+		}
+		for account, user := range s.Users() {
+			usage[account] = accountUsage{user, usage[account].size}
+		}
+	}
+	users := []EndUser{}
+	for account, u := range usage {
+		if s := v.spacesOfUser(u.user); !q.Exceptions || s.Profile(account).HasException() {
+			users = append(users, describeEndUser(s, u))
+		}
+	}
+	slices.SortFunc(users, func(a, b EndUser) int {
+		if q.ByContent && a.ContentBytes != b.ContentBytes {
+			return cmp.Compare(b.ContentBytes, a.ContentBytes)
+		}
+		return cmp.Or(cmp.Compare(b.StoredBytes, a.StoredBytes), strings.Compare(a.User, b.User))
+	})
+	return users[:min(len(users), cmp.Or(q.Limit, defaultLimit))], nil
+}
+
+// ChangeEndUser changes how all nodes treat an end user, who need not have logged in yet.
+func (v View) ChangeEndUser(ctx context.Context, user string, to EndUserChange) (EndUser, error) {
+	if err := v.user.Check(access.Everywhere(access.Admin)); err != nil {
+		return EndUser{}, err
+	}
+	s := v.spacesOfUser(user)
+	switch {
+	case !strings.Contains(user, ":"):
+		return EndUser{}, fmt.Errorf("%w: name an end user as ISSUER:SUBJECT, not as %.80q", spaces.ErrBadRequest, user)
+	case s == nil:
+		return EndUser{}, errNoProfiles
+	}
+	limits := map[string]int64{}
+	for name, text := range to.Limits {
+		value, err := private.Of(v.user).ParseLimit(name, text)
+		if err != nil {
+			return EndUser{}, fmt.Errorf("%w: %.40q: %s", spaces.ErrBadRequest, name, err.Error())
+		}
+		limits[name] = value
+	}
+	err := s.ChangeProfile(ctx, user, func(p *spaces.Profile) {
+		p.IsBlocked = *cmp.Or(to.Blocked, &p.IsBlocked)
+		p.IsEstablished = *cmp.Or(to.Established, &p.IsEstablished)
+		maps.Copy(p.Limits, limits)
+		maps.DeleteFunc(p.Limits, func(_ string, value int64) bool { return value == 0 })
+	})
+	if err != nil {
+		return EndUser{}, err
+	}
+	return describeEndUser(s, accountUsage{user, v.usageByAccount()[spaces.AccountOfUser(user)].size}), nil
+}
+
+// spacesOfUser returns nil unless the issuer of an end user has spaces.
+func (v View) spacesOfUser(user string) *spaces.Service {
+	issuer, _, _ := strings.Cut(user, ":")
+	for _, s := range v.gateway.spaces.Services() {
+		if s.Issuer == issuer {
+			return s
+		}
+	}
+	return nil
+}
+
+func describeEndUser(s *spaces.Service, u accountUsage) EndUser {
+	p := s.Profile(spaces.AccountOfUser(u.user))
+	return EndUser{User: u.user, StoredBytes: u.size.Memory(), ContentBytes: u.size.Chunks, New: s.IsNewUser(u.user), Blocked: p.IsBlocked, Limits: p.Limits}
+}
+
+// usageByAccount adds up all spaces and personal prefixes. A prefix that a claim shares, such as a team's, has no account.
+func (v View) usageByAccount() map[string]accountUsage {
+	usage := map[string]accountUsage{}
+	node, ok := v.gateway.counter.(ledgerLister)
+	if !ok {
+		return usage
+	}
+	type prefixSize struct {
+		prefix string
+		size   quota.Size
+	}
+	for table, ledger := range node.Ledgers() {
+		var all []prefixSize // a copy, because writes wait during Each
+		ledger.Each(func(prefix string, size quota.Size) { all = append(all, prefixSize{prefix, size}) })
+		ownerOf := private.Of(v.user).PrefixOwners(table)
+		for _, p := range all {
+			user, account := ownerOf(p.prefix), v.gateway.accountOfSpace(table, p.prefix)
+			if user != "" {
+				account = spaces.AccountOfUser(user)
+			}
+			usage[account] = accountUsage{cmp.Or(user, usage[account].user), usage[account].size.Plus(p.size)}
+		}
+	}
+	delete(usage, "")
+	return usage
+}
+
+// accountOfSpace returns "" unless the prefix is that of a space in the table.
+func (g *Gateway) accountOfSpace(table, prefix string) (account string) {
+	for _, s := range g.spaces.Services() {
+		if s.Covers(table) && spaces.PrefixOf(prefix) != "" {
+			account, _ = s.Account(prefix)
+		}
+	}
+	return spaces.OwnAccount(account)
+}

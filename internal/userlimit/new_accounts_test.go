@@ -1,0 +1,48 @@
+package userlimit_test
+
+import (
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/userlimit"
+)
+
+func TestNewAccountsShareRequestsStreamsBodiesAndProcessors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limits := access.Session{}.Limits()
+		eve, ben := userlimit.User{Name: "eve", Limits: limits, IsNew: true}, userlimit.User{Name: "ben", Limits: limits, IsNew: true}
+		anna := userlimit.User{Name: "anna", Limits: limits}
+		var us userlimit.Users
+		defer us.Close()
+		us.SharedStreams = func() int64 { return 1 }
+		for name, c := range map[string]struct {
+			isStream          bool
+			maxRequests, body int64
+		}{"requests": {false, 1, 0}, "streams": {true, 100, 0}, "bodies": {false, 100, 1 << 20}} {
+			us.Shared = func() (int64, int64) { return c.maxRequests, 1 << 20 }
+			try := func(user userlimit.User) error {
+				ticket, err := us.Begin(user, c.isStream, c.body)
+				ticket.End()
+				return err
+			}
+			held, err := us.Begin(eve, c.isStream, c.body)
+			require.NoError(t, err, name)
+			require.ErrorContains(t, try(ben), "(new_accounts)", name)
+			require.NoError(t, try(anna), name)
+			held.End()
+			require.NoError(t, try(ben), name)
+		}
+
+		us.ChargeCPU(eve, time.Duration(runtime.GOMAXPROCS(0))*4*time.Second)
+		require.NoError(t, us.CheckCPU(anna))
+		var throttled *userlimit.ThrottledError
+		require.ErrorAs(t, us.CheckCPU(ben), &throttled)
+		<-time.After(throttled.Wait)
+		require.NoError(t, us.CheckCPU(ben))
+	})
+}
