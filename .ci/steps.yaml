@@ -395,6 +395,14 @@ steps:
     inputs: {tests: [./internal/test/memorytest]}
     limit: 10m
 
+  - name: new-accounts
+    about: With the set-up of "Go live" at 512 MiB, 200 new accounts use all that their limits allow, and an established user keeps saving and uploading.
+    in: [long]
+    run: make memory ARGS='-run NewAccounts -new-accounts 5m -slowdown 10'
+    needs: [build]
+    inputs: {tests: [./internal/test/memorytest], files: [docs/start/going-live.md]}
+    limit: 10m
+
   - name: memory
     about: Three nodes stay within their memory under every kind of load, when both sides of a network split fill up, and beside an abusive end user.
     in: [long]

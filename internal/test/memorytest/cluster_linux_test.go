@@ -47,6 +47,8 @@ type cluster struct {
 	// login is the header Authorization of send, and tokenFile has the same for commands. Both are empty without users.
 	login, tokenFile string
 	diskMiB          int // the size of each node's own file system, or 0
+	// prepare, unless it is nil, creates what the nodes need to be healthy.
+	prepare func()
 }
 
 func startCluster(t *testing.T) *cluster {
@@ -72,6 +74,9 @@ func startWith(t *testing.T, configure func(*cluster)) *cluster {
 			n.mountDisk(t, c.diskMiB)
 		}
 		c.start(t, n)
+	}
+	if c.prepare != nil {
+		c.prepare()
 	}
 	c.awaitHealthy(t)
 	return c
