@@ -188,6 +188,9 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	request := writeRequest{table: t, user: user, level: pushLevel(t), policy: answerLater, locks: t.partitions(), keepsExpiry: w.KeepsExpiry && !w.IsDelete}
 	_, request.endUser = caller.Writer(ctx)
 	request.violation = violation
+	if checks.IsRepeated {
+		request.repeatsEditAt = max(w.EditTime.UnixMilli(), 1) // an unknown time may be any
+	}
 	var earlier receipt.Receipt
 	done, err := e.applyOrPostpone(ctx, request, ws, func() (err error) {
 		ws[0].Receipt.SendTime = w.SendTime // this may run more than once

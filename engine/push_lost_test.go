@@ -19,6 +19,14 @@ import (
 // The member's actor is then finalized, and with isRetired also retired.
 func loseWrite(t *testing.T, c *enginetest.Cluster, s *shop, w push.Write, isRetired bool) engine.Entry {
 	t.Helper()
+	read := loseWrites(t, c, w.Key, isRetired, func(d *enginetest.Node) { require.Equal(t, push.Later, s.pushes(d, w).Outcome) })
+	require.Equal(t, w.Value, read.Value)
+	return read
+}
+
+// loseWrites is loseWrite for any writes of a key.
+func loseWrites(t *testing.T, c *enginetest.Cluster, key string, isRetired bool, write func(*enginetest.Node)) engine.Entry {
+	t.Helper()
 	d := c.Start("d", expectThree, new(enginetest.Disk).Use)
 	awaitAllReady(c)
 	if !isRetired {
@@ -26,9 +34,8 @@ func loseWrite(t *testing.T, c *enginetest.Cluster, s *shop, w push.Write, isRet
 	}
 	c.Pass(5 * time.Second)
 	c.Net().Cut([]string{"d"}, []string{"a", "b", "c"})
-	require.Equal(t, push.Later, s.pushes(d, w).Outcome)
-	read := get(t, d, w.Key)
-	require.Equal(t, w.Value, read.Value)
+	write(d)
+	read := get(t, d, key)
 	c.Crash("d")
 	c.Net().Heal()
 	c.Start("d", expectThree, new(enginetest.Disk).Use)
@@ -77,7 +84,7 @@ func TestLostWriteIsAppliedBeforeTheEditOfItsReader(t *testing.T) {
 						reader.delivers(a, edit)
 					}
 					c.Pass(10 * time.Second)
-					writer.delivers(c.Node("b"), lost)
+					writer.delivers(c.Node("b"), asRepeated(lost))
 					c.Converge()
 					everywhere(t, c, "doc", tc.edited)
 				})
@@ -100,7 +107,7 @@ func TestEditWithoutAContextStaysBehindTheEditOfALostWrite(t *testing.T) {
 		reader.delivers(a, reader.adds(shown, -4))
 		c.Converge()
 		everywhere(t, c, "new", "93")
-		writer.delivers(a, lost)
+		writer.delivers(a, asRepeated(lost))
 		c.Converge()
 		everywhere(t, c, "new", "93")
 	})

@@ -62,6 +62,8 @@ type writeRequest struct {
 	// violation is nil, or says how the value of the only write breaks the schema. It does not apply if the write is late,
 	// and its result is valid.
 	violation error
+	// repeatsEditAt is 0, or the time in Unix milliseconds of the edit that a device says it is sending again.
+	repeatsEditAt int64
 	// locks are the partitions that the guard needs, including those of the writes. Nil means only those.
 	locks []*partition
 }

@@ -248,13 +248,14 @@ func TestTableThatMergesWithARedisTableLosesItsSchema(t *testing.T) {
 	})
 }
 
+const exportsCheck = "\x00asm\x01\x00\x00\x00\x07\x0f\x01\x0bcheck_write\x00\x00"
+
 func TestAPluginWithACheckIsRefusedWhileAMemberIsOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := tagCluster(t, 1), t.Context()
 		require.NoError(t, c.Start("old", ofProtocolLevel(15)).AwaitReady(ctx))
 		a := c.Start("a")
 		require.NoError(t, a.AwaitReady(ctx))
-		const exportsCheck = "\x00asm\x01\x00\x00\x00\x07\x0f\x01\x0bcheck_write\x00\x00"
 		_, err := a.InstallPlugin(ctx, "shop", []byte(exportsCheck), engine.Limits{})
 		require.ErrorIs(t, err, kv.ErrOldMembers)
 	})

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,7 +79,15 @@ func (e *Engine) attemptAfterTrial(ctx context.Context, r writeRequest, ws []rep
 	if err := e.loadForWrites(ctx, r.table, ws); err != nil {
 		return nil, err
 	}
-	if r.needsExamination(ctx, ws) {
+	if err := e.shared.noteLostRead(r.table, &ws[0]); err != nil {
+		return nil, err
+	}
+	isExamined := r.needsExamination(ctx, ws)
+	if e.shared.mayRepeatLostRead(&r, &ws[0]) {
+		ofCaller, sent := guard, ws[0] // an examination replaces the write
+		guard = func() error { return cmp.Or(ofCaller(), r.table.checkLostReadLocked(&sent, isExamined)) }
+	}
+	if isExamined {
 		return e.attemptExamined(ctx, r, ws, guard)
 	}
 	e.showToShadow(ctx, r, ws)

@@ -60,9 +60,9 @@ type Edit struct {
 	// Overlaps is nil unless the write is a settlement or is rebased, and keeps some.
 	Overlaps *Overlaps
 
-	// lostCounter is 0, or the highest counter of the lost versions that the client has read. repeatsLostParent says that the
+	// lostParents are the lost versions that the client has read. repeatsLostParent says that the
 	// write has the value of a lost version that a sibling has read. See lost_parent.go.
-	lostCounter       uint64
+	lostParents       []clock.Dot
 	repeatsLostParent bool
 }
 

@@ -14,13 +14,42 @@ import (
 // their arrival would add the 100 to Anna's 99. Likewise, a field that she has removed would be back.
 //
 // So such an edit ranks as if it had arrived after all others, and plans apply it last. That lasts while it is a sibling. A
-// write that has read or settled the key makes the order final, and a repetition after that is applied like a new edit.
+// write that has read or settled the key makes the order final, and a repetition after that is applied like a new edit,
+// or refused if it could count twice (package lostread).
 
 // appliedLast is a Rank.Stamp beyond all real timestamps.
 const appliedLast clock.Timestamp = 1 << 63
 
 // NoteLostParent says that the client of an edit has read the version d, which is lost, and may be written again.
-func NoteLostParent(e *Edit, d clock.Dot) { e.lostCounter = max(e.lostCounter, d.Counter) }
+func NoteLostParent(e *Edit, d clock.Dot) { e.lostParents = append(e.lostParents, d) }
+
+// LostParents returns the versions that were given to NoteLostParent.
+func LostParents(e *Edit) []clock.Dot { return e.lostParents }
+
+func (e *Edit) lostCounter() (highest uint64) {
+	for _, d := range e.lostParents {
+		highest = max(highest, d.Counter)
+	}
+	return highest
+}
+
+// PrecedesReaders reports whether plans would still apply the repetition e of a lost write before those values of a key
+// that may contain it. A creation contains no other write.
+func PrecedesReaders(s *Store, key string, values []clock.Dot, e *Edit) bool {
+	hasUnusableContext := e.Read != NoRead && !e.createsKey() && len(e.Parents) == 0 && len(e.lostParents) == 0
+	if e.IsRebased || e.PutsBack || hasUnusableContext || s.isUnsynced {
+		return false
+	}
+	h := s.histories[key]
+	return !slices.ContainsFunc(values, func(d clock.Dot) bool {
+		r := h.find(d)
+		if r == nil || r.IsPlaceholder {
+			return true
+		}
+		isCreation := r.Base.Kind == Absent && r.role() == NoRole
+		return !isCreation && !r.Rank.isAppliedLast()
+	})
+}
 
 // NoteValue compares the value of a put with the bases of the siblings whose parents are lost.
 func NoteValue(s *Store, k *Key, e *Edit, value []byte) {

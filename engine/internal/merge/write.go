@@ -124,7 +124,7 @@ func (d *Draft) Replaces(v clock.Dot) bool {
 func (s *Store) Draft(k *Key, e Edit, seen clock.Context, room []clock.Dot) (d Draft, err error) {
 	d.record.ID, d.record.IsBlind, d.isRebased = e.ID, e.isBlind(), e.IsRebased
 	d.readTime = e.ReadTime
-	d.lostCounter = e.lostCounter
+	d.lostCounter = e.lostCounter()
 	if k.mayContainAttempt(&e, seen) && s.awaitsRecord(k) {
 		// A version has overtaken the record of one of its ancestors, which may be the first attempt.
 		if e.Waived.Has(MissingRead) {

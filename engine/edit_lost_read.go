@@ -1,0 +1,108 @@
+package engine
+
+// Repetitions of lost writes that a reader's edit has brought back; package lostread has the overview.
+
+import (
+	"slices"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/lostread"
+	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/util/reword"
+)
+
+const mayBeInLostRead = "a node may have lost an earlier attempt after somebody had read it, and their edit may have brought it back: "
+
+var (
+	errPushInLostRead = reword.As(mayBeInLostRead+"look at the key, and retry or discard the write", errDiverged)
+	errPutInLostRead  = reword.As("not acknowledged: "+mayBeInLostRead+"read the key, and make the edit again if it is missing", ErrNotAcknowledged)
+)
+
+// isPutOfRead reports whether a write is a put that merges count as a change of what its client has read.
+func isPutOfRead(w *replica.Write) bool {
+	return w.Edit != nil && !w.Delete && w.If == nil && (w.Context != nil || w.Edit.Read == merge.PartialRead)
+}
+
+// versionsRead returns the parents of such a put, including those that were left out as lost.
+func versionsRead(w *replica.Write) []clock.Dot {
+	return slices.Concat(parentsOfWrite(w), merge.LostParents(w.Edit))
+}
+
+// noteLostRead is called before a write, and notes the lost versions that it would bring back.
+func (sh *sharedState) noteLostRead(t *table, w *replica.Write) error {
+	// The cluster has no value of a lost version, so the client must have sent it.
+	if !isPutOfRead(w) || !w.Edit.IsBaseBorrowed || !sh.store.understands(level16) {
+		return nil
+	}
+	if !replica.IsAbsent(sh.unexpired(t, t.partition(w.Key).versions(w.Key))) {
+		return nil
+	}
+	key := lostread.KeyOf(t.name, w.Key)
+	for _, d := range versionsRead(w) {
+		note := lostread.Note{Key: key, Origin: d.Actor.Origin(), Counter: d.Counter, At: sh.time().UnixMilli()}
+		if !sh.wasFinalizedWithout(t, w.Key, d) || sh.lostReadsOf(key).Has(note) {
+			continue
+		}
+		_, events, err := sh.decideCatalogue(key.RecordKey(), sh.stamp(), func(held []replica.Version) ([]byte, error) {
+			return sh.codec.Encode(sh.lostReadsIn(held).With(note)), nil
+		})
+		if err != nil {
+			return err
+		}
+		sh.report(events...)
+	}
+	return nil
+}
+
+// mayRepeatLostRead reports whether a write is a repetition, and a noted version may contain its first attempt.
+func (sh *sharedState) mayRepeatLostRead(r *writeRequest, w *replica.Write) bool {
+	if !isPutOfRead(w) {
+		return false
+	}
+	madeAt := r.repeatsEditAt
+	if w.Edit.RetryAge > 0 {
+		madeAt = sh.time().UnixMilli() - w.Edit.RetryAge
+	}
+	if madeAt == 0 {
+		return false
+	}
+	key := lostread.KeyOf(r.table.name, w.Key)
+	return sh.lostReadsOf(key).MayContain(key, madeAt, versionsRead(w))
+}
+
+// checkLostReadLocked refuses such a write, unless it will count once. An examined write is applied to what the key shows.
+func (t *table) checkLostReadLocked(w *replica.Write, isExamined bool) error {
+	rep := t.partition(w.Key).rep
+	var values []clock.Dot
+	for _, v := range rep.Get(w.Key) {
+		if !v.Deleted {
+			values = append(values, v.Dot)
+		}
+	}
+	// The key was absent after the loss, so this is an edit of something later, such as Anna's second sale.
+	editsPresentValue := slices.ContainsFunc(parentsOfWrite(w), func(d clock.Dot) bool { return slices.Contains(values, d) })
+	switch {
+	case len(values) == 0, editsPresentValue, !rep.Edits().FindAttempt(w.Key, w.Edit.ID).IsZero():
+		return nil
+	case !isExamined && merge.PrecedesReaders(rep.Edits(), w.Key, values, w.Edit):
+		return nil
+	case w.Receipt != nil:
+		return errPushInLostRead
+	}
+	return errPutInLostRead
+}
+
+func (sh *sharedState) lostReadsOf(key lostread.Key) lostread.List {
+	return sh.lostReadsIn(sh.store.catalogue.versions(key.RecordKey()))
+}
+
+func (sh *sharedState) lostReadsIn(versions []replica.Version) (all lostread.List) {
+	for _, v := range versions {
+		if list, err := record.Decode[lostread.List](sh.codec.Codec, v.Value); err == nil {
+			all = append(all, list...)
+		}
+	}
+	return all
+}
