@@ -54,6 +54,16 @@ func ExampleNode_Undo() {
 	// Output: {"price":20,"note":"red"}
 }
 
+func ExampleNode_UndoAll() {
+	ctx, node, done := withLamp() // its price was changed, and then its note
+	defer done()
+
+	groups := must(node.History(ctx, "stock", "lamp", kvnode.HistoryQuery{Group: true})).Edits
+	must(node.UndoAll(ctx, "stock", kvnode.UndoQuery{Key: "lamp", Group: groups[0].ID}))
+	fmt.Printf("%s\n", must(node.Get(ctx, "stock", "lamp")).Value)
+	// Output: {"price":20,"note":""}
+}
+
 func ExampleNode_Trash() {
 	ctx, node, done := withLamp()
 	defer done()

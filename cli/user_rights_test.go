@@ -382,7 +382,7 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 		"alterTable": `{"ack":"one"}`, "putEntries": `{"entries":[{"key":"k","value":"v"}]}`, "getEntries": keys, "deleteEntries": keys, "eraseEntries": keys, "settle": keys,
 		"activate": plugin, "activateShadow": plugin, "installPlugin": "\x00asm", "restore": tr.backup.String(), "replay": `{"id":"c0"}`, "resolveConflict": `{"pick":1}`,
 		"txn": `{"then":[{"op":"del","table":"carts","key":"k"}]}`, "setVoters": `{"nodes":["a"]}`, "callCommand": call, "callQuery": call,
-		"transform": plugin, "checkRules": `{"handler_config":"{}"}`, "reportBackup": `{"destination":"d"}`,
+		"transform": plugin, "checkRules": `{"handler_config":"{}"}`, "backupIncrement": "\xa0", "reportBackup": `{"destination":"d"}`,
 	}
 	bodies["playInSession"] = bodies["txn"]
 	queries := map[string]string{"expire": "?key=k&ttl=1h", "erasePrefix": "?prefix=k", "forgetBackup": "?destination=d"}
