@@ -91,8 +91,13 @@ func TestIncrementsFromAnyNodeAddUpToABackup(t *testing.T) {
 	l := lab(t, func(cfg *kvnode.Config) { cfg.DataDir, cfg.Storage = t.TempDir(), kvnode.OnDisk }, "a", "b")
 	nodes, b, random := []*kvnode.Node{l.Node("a"), l.Node("b")}, newFollowed(t), rand.New(rand.NewPCG(1, 0))
 	tables := []kv.TableOptions{
-		withHistory(), {}, {Type: kv.Redis}, {Copies: 1},
-		{Consistency: kv.Strong}, {Consistency: kv.Strong, Type: kv.Bag}, {Consistency: kv.Strong, Type: kv.Redis},
+		withHistory(),
+		{},
+		{Type: kv.Redis},
+		{Copies: 1},
+		{Consistency: kv.Strong},
+		{Consistency: kv.Strong, Type: kv.Bag},
+		{Consistency: kv.Strong, Type: kv.Redis},
 	}
 	n := nodes[0]
 	for i, o := range tables {
