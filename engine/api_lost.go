@@ -19,6 +19,7 @@ import (
 	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/internal/format/mergecheck"
 	"github.com/kvnode/kvnode/internal/format/readinfo"
+	"github.com/kvnode/kvnode/internal/history"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -50,8 +51,16 @@ func (p privateEngine) CheckLost(ctx context.Context, entry *lost.Entry) (lost.A
 }
 
 // PlanRecovery returns the write that brings a lost entry back, or ErrConflict.
-func (p privateEngine) PlanRecovery(ctx context.Context, entry *lost.Entry) (lost.Recovery, error) {
-	e := p.Owner
+func (p privateEngine) PlanRecovery(ctx context.Context, entry *lost.Entry, histories *history.Service) (lost.Recovery, error) {
+	for attempt := 1; ; attempt++ {
+		plan, err := p.Owner.planRecovery(ctx, entry, histories)
+		if !errors.Is(err, errWrittenMeanwhile) || attempt == replayAttempts {
+			return plan, err
+		}
+	}
+}
+
+func (e *Engine) planRecovery(ctx context.Context, entry *lost.Entry, histories *history.Service) (lost.Recovery, error) {
 	if entry.IsFile() {
 		verdict, err := e.confirmFile(ctx, entry)
 		return lost.Recovery{Verdict: verdict}, err
@@ -72,6 +81,9 @@ func (p privateEngine) PlanRecovery(ctx context.Context, entry *lost.Entry) (los
 	}
 	plan.Context = e.shared.tokenOfRead(k.table, k.read, &k.shown)
 	if k.isChanged() {
+		plan.Value, err = e.replayLost(ctx, &k, entry, histories)
+	}
+	if errors.Is(err, lost.ErrUnproved) {
 		plan.Value, err = e.mergeLostOnce(ctx, &k, entry)
 	}
 	if bytes.Equal(plan.Value, k.shown.Value) {
@@ -101,9 +113,11 @@ func (e *Engine) beginRecovery(ctx context.Context, t *table, entry *lost.Entry)
 	return sh.setRestoreTime(recoveryEvent(t), now)
 }
 
-// recoveryID is the same at all devices that have an entry.
-func recoveryID(entry *lost.Entry) merge.ID {
-	return hash128(fmt.Appendf(nil, "recovery %d %d %d %s", entry.TableID, entry.Hash, entry.EditedAt, entry.Key))
+func (sh *sharedState) recoveryID(t *table, entry *lost.Entry) merge.ID {
+	if sh.mayReplay(t, entry) {
+		return entry.OrderedRecoveryID(formerRead(entry.TableID, entry.Context))
+	}
+	return entry.RecoveryID()
 }
 
 // identifyRecovery completes a write that recovers a lost entry, and leaves any other as it is.
@@ -115,7 +129,7 @@ func (sh *sharedState) identifyRecovery(ctx context.Context, t *table, w *replic
 	if entry == nil {
 		return
 	}
-	editOf(w).ID = recoveryID(entry)
+	editOf(w).ID = sh.recoveryID(t, entry)
 	if o.Exists != nil && sh.writesNotes(t) {
 		// The key may have been erased since the plan was made. It is then still absent, so the condition holds.
 		w.BaseCreated = sh.claimedCreation(t, w.Key, readinfo.Of(entry.Context).Created)
@@ -192,10 +206,13 @@ func (e *Engine) readLost(ctx context.Context, entry *lost.Entry) (k lostKey, er
 func (sh *sharedState) verdictOfEntry(k *lostKey, entry *lost.Entry) (_ lost.Verdict, older []replica.Version) {
 	t, key := k.table, string(entry.Key)
 	backupAt, formerAt := sh.restoreTime(backupEvent(t)), sh.restoreTime(formerBackupEvent(t))
+	hasWrite := func(id merge.ID) bool {
+		return t.hasAttempt(replica.Write{Key: key, Edit: &merge.Edit{Attempt: merge.Attempt{ID: id}}})
+	}
 	switch {
 	case sh.isErasedOrExpired(t, entry):
 		return lost.Gone, nil
-	case t.hasAttempt(replica.Write{Key: key, Edit: &merge.Edit{Attempt: merge.Attempt{ID: recoveryID(entry)}}}):
+	case hasWrite(entry.RecoveryID()), hasWrite(sh.recoveryID(t, entry)):
 		return lost.Present, nil
 	case sh.store.isTableID(t, entry.TableID):
 		return sh.compareWithClock(k, entry)

@@ -18,6 +18,7 @@ import (
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -108,13 +109,14 @@ func (e *Engine) applyPush(ctx context.Context, user string, writes []push.Write
 	for i, w := range writes {
 		var checks push.Checks
 		w.Context, checks = push.CutChecks(w.Context)
+		sentContext := w.Context
 		t, err := e.shared.pushedTable(&w)
 		if err == nil {
 			err = e.expandPushed(ctx, t, &w)
 		}
 		var made pushResult
 		if err == nil {
-			made, err = e.pushOne(ctx, t, user, &w, checks)
+			made, err = e.pushOne(ctx, t, user, &w, checks, e.shared.deliveryOf(t, &w, sentContext, checks))
 		}
 		if err != nil {
 			b.answers[i] = refusedPush(err)
@@ -163,11 +165,12 @@ type pushResult struct {
 }
 
 // pushOne applies a write unless an earlier attempt has.
-func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Write, checks push.Checks) (pushResult, error) {
+func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Write, checks push.Checks, delivery string) (pushResult, error) {
 	ws, err := e.shared.pushedWrite(t, user, w)
 	if err != nil {
 		return pushResult{}, err
 	}
+	private.Of(&ws[0]).SetDelivery(delivery)
 	wrongBase := cmp.Or(checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks), e.shared.checkClaimedCreation(t, &ws[0], push.CreationOf(w.Context)))
 	check := func() (receipt.Receipt, error) { return e.checkPushedLocked(t, ws) }
 	var rebased *pushedRebase

@@ -235,7 +235,9 @@ type restored struct {
 	horizon int64
 	// getsHistory is set if its history is restored. That leaves out the edits of expiredKeys.
 	getsHistory bool
-	expiredKeys map[string]bool
+	// beginsHistory says that the table is new, and that all members record what a lost.Replay needs.
+	beginsHistory bool
+	expiredKeys   map[string]bool
 	// memory and disk estimate what its entries will take.
 	memory int64
 	disk   diskEstimate

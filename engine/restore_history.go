@@ -60,12 +60,23 @@ func (o *restoration) measureHistory(h *archived.History) {
 // restoreHistories reads the backup once more for each table that gets a history.
 func (o *restoration) restoreHistories(ctx context.Context) error {
 	for _, was := range o.order {
-		if !was.getsHistory {
-			continue
+		var err error
+		if was.getsHistory {
+			err = o.restoreHistory(ctx, was)
 		}
-		if err := o.restoreHistory(ctx, was); err != nil {
+		if err == nil && was.beginsHistory {
+			err = o.noteRestoreInHistory(was.Name)
+		}
+		if err != nil {
 			return fmt.Errorf("restore the history of table %s, which only --replace completes: %w", was.Name, err)
 		}
+	}
+	return nil
+}
+
+func (o *restoration) noteRestoreInHistory(name string) error {
+	if t, err := o.shared.store.table(name); err == nil && t.keepsHistory() {
+		return o.shared.history.NoteRestore(o.shared.store.historyID(t))
 	}
 	return nil
 }

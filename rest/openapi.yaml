@@ -1880,6 +1880,14 @@ paths:
                       seen_at_ms: {type: integer}
                       expires_at_ms: {type: integer}
                       lost: {type: boolean}
+                      siblings:
+                        type: array
+                        items:
+                          type: object
+                          additionalProperties: false
+                          properties:
+                            hash: {type: string}
+                            edited_at_ms: {type: integer}
       responses:
         "200":
           description: The answers to the first entries, and at least one

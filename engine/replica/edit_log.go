@@ -33,15 +33,27 @@ type LoggedEdit struct {
 	previous  *Version
 	newExpiry Instant
 	isLate    bool
+	delivery  string
 }
 
 type (
 	privateLoggedEdit struct{ Owner *LoggedEdit }
 	loggedEditMethods = private.Methods[privateLoggedEdit]
+	privateWrite      struct{ Owner *Write }
+	writeMethods      = private.Methods[privateWrite]
 )
 
 // Only package engine calls these methods, which the linter cannot see.
-var _ = LoggedEdit{loggedEditMethods: loggedEditMethods{}}
+var (
+	_ = LoggedEdit{loggedEditMethods: loggedEditMethods{}}
+	_ = Write{writeMethods: writeMethods{}}
+)
+
+// SetDelivery describes how a device has sent the write. The replica only passes that to its edit log.
+func (p privateWrite) SetDelivery(delivery string) { p.Owner.delivery = delivery }
+
+// Delivery returns what SetDelivery has said about a local write.
+func (p privateLoggedEdit) Delivery() string { return p.Owner.delivery }
 
 // Previous returns the version that has expired or, for a late edit at this node, the key's only version. It may be nil.
 func (p privateLoggedEdit) Previous() *Version { return p.Owner.previous }
@@ -123,7 +135,7 @@ func (r *Replica) logWrite(w *Write, old *entry, d *merge.Draft, v *Version) {
 	if !l.isOn {
 		return
 	}
-	e := LoggedEdit{Record: d.RecordFor(v.ForMerge()), Key: old.at.key}
+	e := LoggedEdit{Record: d.RecordFor(v.ForMerge()), Key: old.at.key, delivery: w.delivery}
 	unexpired := r.expiryRule.Unexpired(old.Versions, w.Time)
 	// A key may be written again before its expiry has been carried out, which then leaves no record.
 	if e.Value.Kind == merge.Expired || len(unexpired) < len(old.Versions) {
@@ -210,7 +222,7 @@ func (l *editLog) add(e LoggedEdit) {
 	default:
 		e.Parents, e.Past = slices.Clone(e.Parents), nil
 		l.edits = append(l.edits, e)
-		l.bytes += loggedEditBytes + len(e.Key) + len(e.Base.Bytes) + len(e.Value.Bytes)
+		l.bytes += loggedEditBytes + len(e.Key) + len(e.delivery) + len(e.Base.Bytes) + len(e.Value.Bytes)
 		if e.previous != nil {
 			l.bytes += len(e.previous.Value)
 		}

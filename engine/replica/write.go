@@ -13,6 +13,8 @@ import (
 
 // Write describes a local mutation of one key.
 type Write struct {
+	writeMethods
+
 	Key string
 	// Value is copied.
 	Value []byte
@@ -83,6 +85,8 @@ type Write struct {
 	// Time is the cluster time. The preconditions in If treat a key that has expired by then as
 	// absent. With the zero Instant, no key has expired.
 	Time Instant
+
+	delivery string
 }
 
 // Written is the outcome of a Write.

@@ -110,6 +110,7 @@ func (d *Device) askAbout(ctx context.Context, core follower.Core, entries []*lo
 	for i, e := range entries {
 		r.Entries[i] = *e
 		r.Entries[i].Value, r.Entries[i].Base, r.Entries[i].UnansweredSince = nil, nil, 0
+		r.Entries[i].Siblings = nil
 	}
 	return d.transport.Lost(ctx, core.Addr, r)
 }
@@ -161,7 +162,7 @@ func (d *Device) RecoverLost(ctx context.Context, which kv.PendingKeys) (count i
 		if s.Core == (follower.Core{}) {
 			return 0, errRecoveryOffline
 		}
-		answers, err := d.transport.Lost(ctx, s.Core.Addr, lost.Request{Entries: []lost.Entry{*e}, Recovers: true})
+		answers, err := d.recoverAt(ctx, s.Core, e)
 		if err != nil {
 			first = cmp.Or(first, fmt.Errorf("send the lost entry %.128q of the table %s: %w", e.Key, e.Table, err))
 			continue
@@ -175,4 +176,19 @@ func (d *Device) RecoverLost(ctx context.Context, which kv.PendingKeys) (count i
 		}
 	}
 	return count, first
+}
+
+// recoverAt sends an entry's siblings only if it is refused without them, since a core of version 0.3.0 rejects that field.
+func (d *Device) recoverAt(ctx context.Context, core follower.Core, e *lost.Entry) ([]lost.Answer, error) {
+	r := lost.Request{Entries: []lost.Entry{*e}, Recovers: true}
+	r.Entries[0].Siblings = nil
+	answers, refusal := d.transport.Lost(ctx, core.Addr, r)
+	if !errors.Is(refusal, kv.ErrConflict) || len(e.Siblings) == 0 {
+		return answers, refusal
+	}
+	r.Entries[0].Siblings = e.Siblings
+	if answers, err := d.transport.Lost(ctx, core.Addr, r); err == nil {
+		return answers, nil
+	}
+	return nil, refusal
 }

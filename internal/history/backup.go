@@ -165,6 +165,7 @@ func (k *keyHistory) firstPart(entries []placedEntry) (part savedPart, found boo
 		}
 		saved := savedEdit{Head: Head{Position: e.at, Details: e.entry.Details}, Values: e.entry.Values}
 		saved.Actor, saved.Counter = [16]byte{}, 0
+		saved.Delivery = ""
 		part.Edits = append(part.Edits, saved)
 		size += len(saved.Values.First) + len(saved.Values.Second)
 	}

@@ -102,6 +102,9 @@ type totals struct {
 	LastNumber uint64 `cbor:"4,keyasint,omitempty"`
 	// Copied says how far this node has followed the log of each member. The map is replaced, never modified.
 	Copied map[string]uint64 `cbor:"5,keyasint,omitempty"`
+	// IsRestored is set by NoteRestore. HasGap takes over summary.HasGap from a key that has no entries left.
+	IsRestored bool `cbor:"6,keyasint,omitempty"`
+	HasGap     bool `cbor:"7,keyasint,omitempty"`
 }
 
 // summary describes the history of one key.
@@ -129,6 +132,8 @@ type summary struct {
 	Shortened    *shortening `cbor:"14,keyasint,omitempty"`
 	Losses       *losses     `cbor:"15,keyasint,omitempty"`
 	HasBulkUndos bool        `cbor:"16,keyasint,omitempty"`
+	// HasGap says that there was no room for some edit, other than one from a backup.
+	HasGap bool `cbor:"17,keyasint,omitempty"`
 }
 
 // currentSnapshot describes the snapshot that a key's next entry may use.

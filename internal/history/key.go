@@ -259,6 +259,7 @@ func (k *keyHistory) save() {
 	id := k.table.ID
 	if k.Edits == 0 && k.Expired == 0 {
 		k.Bytes = 0
+		k.b.totals[id].HasGap = k.b.totals[id].HasGap || k.HasGap
 		k.b.remove(id.row(summaryTag, k.key))
 	} else {
 		k.b.put(id.row(summaryTag, k.key), k.summary)

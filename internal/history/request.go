@@ -58,6 +58,9 @@ type response struct {
 	Items      []logItem `cbor:"6,keyasint,omitempty"`
 	// Number is that of the last log item or, for opFetch, the number of items that were looked up.
 	Number uint64 `cbor:"7,keyasint,omitempty"`
+	// IsRestored and HasGap are for opList, and come from the totals and the key's summary.
+	IsRestored bool `cbor:"9,keyasint,omitempty"`
+	HasGap     bool `cbor:"10,keyasint,omitempty"`
 
 	from source.Member
 }
@@ -113,6 +116,9 @@ func (s *Service) answer(ctx context.Context, t *Table, r request) (out response
 	switch r.Op {
 	case opList:
 		out = answerList(b.open(t, string(r.Key)), r)
+		// These are read last, since an entry may have been evicted meanwhile.
+		out.HasGap = b.open(t, string(r.Key)).HasGap || s.store.loadTotals(b, t.ID).HasGap
+		out.IsRestored = s.store.loadTotals(b, t.ID).IsRestored
 	case opFind:
 		isComplete := b.disk != nil && s.isComplete(t)
 		out = answerFind(b.open(t, string(r.Key)), r)

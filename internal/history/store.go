@@ -125,10 +125,12 @@ func (s *Store) Info(id TableID) kv.HistoryInfo {
 
 func (s *Store) add(b *batch, t *Table, edits []Edit) {
 	for _, e := range edits {
+		k := b.open(t, e.Key)
 		if e.exceeds(afterTrim(s.keyBytes)) && !e.IsUndo { // it would push out all earlier entries, and then itself
+			k.HasGap = true
+			k.save()
 			continue
 		}
-		k := b.open(t, e.Key)
 		k.add(e)
 		k.trim(s.keyBytes, e.Kind == Deleted)
 		k.save()

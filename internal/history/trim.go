@@ -189,6 +189,7 @@ func (k *keyHistory) evict(inOrder []*item, toFree classBytes, classOf func(*ite
 			return false
 		}
 		toFree[classOf(it)] -= it.freedBytes
+		k.HasGap = k.HasGap || !it.IsFromBackup()
 		if it.IsUndo || it.Kind == Created {
 			k.Evicted = max(k.Evicted, it.Accepted)
 		}
@@ -241,7 +242,7 @@ func (k *keyHistory) removeIf(all []*item, goes func(*item) bool) {
 	}
 	k.summary = summary{
 		Bytes: k.emptyBytes(), Expired: k.Expired, ExpiryNumber: k.ExpiryNumber, Snapshot: k.Snapshot,
-		Evicted: k.Evicted, Shortened: k.Shortened, Losses: k.Losses,
+		Evicted: k.Evicted, Shortened: k.Shortened, Losses: k.Losses, HasGap: k.HasGap,
 	}
 	isUsed := map[uint64]bool{}
 	for _, it := range all {

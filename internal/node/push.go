@@ -40,5 +40,9 @@ func (n *Node) PlanRecovery(ctx context.Context, entry *lost.Entry) (lost.Recove
 	if e == nil {
 		return lost.Recovery{}, kv.ErrNotReady
 	}
-	return private.Of(e).PlanRecovery(ctx, entry)
+	i, err := n.incarnation(ctx)
+	if err != nil {
+		return lost.Recovery{}, err
+	}
+	return private.Of(e).PlanRecovery(ctx, entry, i.history.service)
 }

@@ -243,6 +243,57 @@ test("a pending edit merges with a lost one, unless both change a sum", LIMIT, a
   assert.deepEqual([lostOf(store), await read("sum")], [{}, { n: 6 }]);
 });
 
+for (const [order, isInBackup] of [[[0, 1, 2], true], [[2, 1, 0], true], [[1, 0, 2], false]]) {
+  test(`with a history, each click counts once when browsers recover in the order ${order}`, LIMIT, async (t) => {
+    const { node, remote } = await start(t, { other: {} }, { ...DOCUMENTS, history: "30d" });
+    const next = await new Node("hub").start(), people = [];
+    t.after(() => next.kill());
+    if (isInBackup) await remote().put("k", { n: 0 });
+    command("backup", `clicks${order[0]}`, "--addr", node.address);
+    if (!isInBackup) await remote().put("k", { n: 0 });
+    let total = 0;
+    const click = ({ table }) => {
+      const amount = total + 1; // a power of two
+      total += amount;
+      return table.modify("k", (entry) => ({ n: entry.json().n + amount }));
+    };
+    while (people.length < order.length) {
+      const browser = new Browser([node]), [store, table] = await openNotes(t, browser);
+      people.push({ browser, store, table });
+      await store.sync();
+      await click({ table });
+      await store.sync();
+      browser.goOffline();
+    }
+    // Anna has an old entry and a pending click. Ben's click gets no answer, but is in Carl's entry.
+    const [anna, ben, carl] = people;
+    await click(anna);
+    await click(ben);
+    ben.browser.intercept = async (path, send) => {
+      const response = await send();
+      if (path !== "/v1/push") return response;
+      ben.browser.goOffline();
+      throw new TypeError("the answer is lost");
+    };
+    ben.browser.isOffline = carl.browser.isOffline = false;
+    await until(() => ben.browser.isOffline);
+    await carl.store.sync();
+    carl.browser.goOffline();
+
+    command("restore", `clicks${order[0]}`, "--addr", next.address);
+    for (const { browser, store } of people) {
+      Object.assign(browser, { nodes: [next], isOffline: false, intercept: (_, send) => send() });
+      await store.sync();
+    }
+    for (const person of order.map((i) => people[i])) {
+      await click(person);
+      await person.store.sync();
+      for (const entry of person.store.status().lost) await person.store.recover(entry);
+    }
+    assert.deepEqual((await next.client().table("notes").get("k")).json(), { n: total });
+  });
+}
+
 test("a write that another device has recovered is not repeated", LIMIT, async (t) => {
   const { node, store, whileAway, read } = await start(t, { k: { n: 10 } }), restore = backUp(node);
   const browser = new Browser([node]), [writer, table] = await openNotes(t, browser);

@@ -10,14 +10,18 @@
 // The device lists a lost entry until a person recovers or discards it, since the restore may be meant to undo it.
 //
 // Many devices may have the same entry, so recovering it is a conditional write whose repetition changes nothing. If
-// the key is still as it was restored, it gets the entry's value. Otherwise the handler merges the two, and the result
+// the key is still as it was restored, it gets the entry's value. If it has changed, the edits in its history are replayed
+// on the entry (replay.go). Where that is not possible, the handler merges the two values, and the result
 // is written only if there is no overlap, if it does not depend on which side is newer, and if merging the entry once
 // more would leave it as it is. Files have rules of their own (files.go).
 package lost
 
 import (
 	"context"
+	"fmt"
 	"time"
+
+	"github.com/zeebo/xxh3"
 )
 
 // maxUnanswered is how long a device keeps an entry about which it cannot ask. No erasure reaches that.
@@ -51,6 +55,13 @@ type Entry struct {
 	// Value and Base are sent only to recover the entry. Base is that of the first answer.
 	Value []byte `json:"value_base64,omitzero"`
 	Base  []byte `json:"base_base64,omitzero"`
+	// Siblings is also sent only then, and may be missing. A node before version 0.4.0 refuses the field.
+	Siblings []Sibling `json:"siblings,omitempty"`
+}
+
+// RecoveryID returns the ID of the write that recovers the entry. It is the same at all devices that have it.
+func (e *Entry) RecoveryID() [16]byte {
+	return xxh3.Hash128(fmt.Appendf(nil, "recovery %d %d %d %s", e.TableID, e.Hash, e.EditedAt, e.Key)).Bytes()
 }
 
 // Request asks about entries, or recovers them.

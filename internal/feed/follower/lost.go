@@ -122,7 +122,8 @@ func (m *Machine) renewEpochs(old *table, d *draft) {
 func (m *Machine) replacedEntry(old *table, d *draft, key string) *lost.Entry {
 	r, next := old.rows.get(key), d.rows.get(key)
 	delivery := m.device.pendingAt(old.name, key).delivered()
-	if delivery.TableID == old.id { // the cluster has had a newer value than the copy
+	isAheadOfCopy := delivery.TableID == old.id && !r.hasMerged(old.id, delivery.Context)
+	if isAheadOfCopy {
 		r = m.device.pendingAt(old.name, key).exported
 	}
 	if !r.hasValue() {
@@ -132,10 +133,20 @@ func (m *Machine) replacedEntry(old *table, d *draft, key string) *lost.Entry {
 		return nil
 	}
 	e := m.asideEntry(old, key, r)
-	if delivery.TableID == old.id {
-		e.Context = delivery.Context
+	if isAheadOfCopy {
+		e.Context, e.Siblings = delivery.Context, nil
 	}
 	return e
+}
+
+// hasMerged reports whether the value of a row, which may be nil, contains the write that was answered with a context.
+func (r *row) hasMerged(tableID uint64, context string) bool {
+	if !r.hasValue() {
+		return false
+	}
+	shown := r.entry("")
+	isMerged := len(shown.Siblings) == 1 || shown.State == kv.Resolved
+	return isMerged && lost.DotsOf(tableID, shown.Context).Covers(lost.DotsOf(tableID, context))
 }
 
 // keeps reports whether a row, which may be nil, has the value of an old one from the same edit, and awaits no other.
@@ -189,6 +200,11 @@ func (m *Machine) asideEntry(t *table, key string, r *row) *lost.Entry {
 	shown := r.entry(key)
 	e := &lost.Entry{Table: t.name, TableID: t.id, Key: []byte(key), Context: shown.Context, Value: r.value, Hash: readinfo.HashOf(r.value)}
 	e.EditedAt = r.editedAt()
+	if len(shown.Siblings) <= lost.MaxSiblings {
+		for _, v := range shown.Siblings {
+			e.Siblings = append(e.Siblings, lost.Sibling{Hash: readinfo.HashOf(v.Value), EditedAt: v.Time.UnixMilli()})
+		}
+	}
 	e.SeenAt = e.EditedAt
 	freshAt := t.fed.freshAt
 	if a := r.note(); a != nil { // the row is outdated, and the backup may have the large value that it awaits

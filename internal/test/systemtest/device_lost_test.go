@@ -89,6 +89,35 @@ func TestALostSaleIsCorrectedByHandAfterAPendingOne(t *testing.T) {
 	awaitStock(t, "tea", 6, n, d)
 }
 
+func TestAHistoryLetsLostAndPendingSalesCountOnce(t *testing.T) {
+	t.Parallel()
+	cfg := local(t, "a")
+	cfg.DataDir = t.TempDir()
+	ctx, n := testContext(t), open(t, cfg)
+	options := stockOptions()
+	options.Storage, options.History = kv.OnDisk, "30d"
+	options.Deletes = kv.VisibleDeletes
+	must(n.CreateTable(ctx, "stock", options))
+	must(n.Modify(ctx, "stock", "tea", addStock(100)))
+	var backup bytes.Buffer
+	require.NoError(t, n.Backup(ctx, &backup))
+	devices := []*shopDevice{openDevice(t, n, kvnode.ReplicaConfig{}), openDevice(t, n, kvnode.ReplicaConfig{})}
+	for _, d := range devices {
+		d.sell("tea", 10)
+		require.NoError(t, d.deliverTo(n))
+		d.disconnect()
+		d.sell("tea", 1)
+	}
+	must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace)))
+	for _, d := range devices {
+		require.NoError(t, d.deliverTo(n))
+	}
+	for _, d := range devices {
+		require.Equal(t, 1, must(d.client.RecoverLost(ctx, kv.PendingKeys{All: true})))
+	}
+	awaitStock(t, "tea", 78, n, devices[0])
+}
+
 func TestADeviceKeepsWhatADiskSnapshotLacks(t *testing.T) {
 	t.Parallel()
 	cfg, snapshot := local(t, "a"), t.TempDir()

@@ -333,6 +333,33 @@ export function sumOf(row) {
 }
 
 /**
+ * Reports whether the value of a row contains the write that was answered with a context.
+ * @type {(row: Row | undefined, context: string) => boolean}
+ */
+export function hasMerged(row, context) {
+  const [own] = dotsOf(context), isMerged = row?.siblings.length === 1 || row?.state === "resolved";
+  if (!row || !own || !isMerged) return false;
+  return dotsOf(row.context).some(({ actor, counter }) => actor === own.actor && counter >= own.counter);
+}
+
+/**
+ * Returns the versions in the tag of a context. The tag of very many is a hash, which is shorter than one of them.
+ * @param {string} context
+ */
+function dotsOf(context) {
+  const HEADER_BYTES = 2, CHECK_BYTES = 8, bytes = decodeContext(context), dots = [];
+  if (bytes[0] !== PAIR) return [];
+  /** @type {Uint8Array} */
+  let rest = bytes.subarray(2, 2 + bytes[1]).subarray(HEADER_BYTES, -CHECK_BYTES);
+  while (rest.length > ACTOR_BYTES) {
+    const from = new Reader(rest);
+    dots.push({ actor: from.take(ACTOR_BYTES).join(), counter: from.number() });
+    rest = from.take();
+  }
+  return dots;
+}
+
+/**
  * Returns the context that names only the sibling which an unresolved key shows. Others stay as they are.
  * @param {string} context
  */

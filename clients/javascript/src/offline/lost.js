@@ -9,6 +9,7 @@ import { nodeError, UnavailableError } from "../errors.js";
 import { updateCache } from "./attachments.js";
 import { END, FORMAT } from "./database.js";
 import { plainEntry } from "./entries.js";
+import { hasMerged } from "./feed-codec.js";
 import { hasKey } from "./follower.js";
 import { afterFile, fileEntries, recoverFile, refineAnswer } from "./lost-files.js";
 import { askAboutSpace, recoverSpace, spaceEntries } from "./lost-spaces.js";
@@ -29,7 +30,10 @@ import { xxh3 } from "./xxh3.js";
 /** @import { LostEntry } from "./types.js" */
 /** @import { Key } from "./wire.js" */
 
-/** @typedef {{key: Key, value: Uint8Array, context: string, editedAt: number, expires?: number}} Held */
+/**
+ * @typedef {{key: Key, value: Uint8Array, context: string, editedAt: number, expires?: number,
+ *   siblings?: {hash: string, edited_at_ms: number}[]}} Held
+ */
 /**
  * @typedef {Held & {table: string, tableID: bigint, hash: bigint, seenAt: number, isLost?: boolean,
  *   base?: Uint8Array, unansweredSince?: number, epoch?: string, file?: {hash?: string, type?: string}, found?: string,
@@ -48,7 +52,7 @@ import { xxh3 } from "./xxh3.js";
 /** @typedef {{database: Database, remote: Remote, signal: AbortSignal}} Device */
 /** @typedef {Partial<Pick<Copied, "spacesEpoch" | "spacesProofs">>} Members */
 
-const MAX_BYTES = 64 << 20, OVERHEAD = 1 << 10, BATCH = 256;
+const MAX_BYTES = 64 << 20, OVERHEAD = 1 << 10, BATCH = 256, MAX_SIBLINGS = 64;
 /** A lost entry may be erased later, or recovered by another device. So it too is asked about again. */
 const MIN_PAUSE_MS = 2000, MAX_PAUSE_MS = 600_000;
 /** A node before version 0.3.0 answers with one of these, and so does a proxy that allows only its routes. */
@@ -124,10 +128,12 @@ export async function replacedBy(step, { table, copy, isNew, rows }) {
   const keys = [...rows.keys(), ...copy?.awaited.keys() ?? []];
   const stored = isNew ? await step.rows(table) : await Promise.all(keys.map((key) => step.row(table, key)));
   const atRisk = stored.flatMap((row) => row ?? []).filter((row) => isNew || !follows(rows.get(row.key), row));
-  const held = new Map(atRisk.map((row) => [row.key, heldOf(row)]));
+  /** @type {Map<Key, Held>} */
+  const held = new Map(atRisk.map((row) => [row.key, { ...heldOf(row), siblings: siblingsOf(row) }]));
   for (const write of step.queue.writes.values()) {
     const { key, value, context, editTime: editedAt, expires } = write;
-    const isAheadOfCopy = write.state === "delivered" && write.table === table && write.tableID === old.id;
+    const isDelivered = write.state === "delivered" && write.table === table && write.tableID === old.id;
+    const isAheadOfCopy = isDelivered && !hasMerged(await step.row(table, key), context);
     if (isAheadOfCopy && value) held.set(key, { key, value, context, editedAt, expires });
     else if (isAheadOfCopy) held.delete(key);
   }
@@ -169,6 +175,14 @@ function follows(next, row) {
 function heldOf({ key, value, context, siblings, expires }) {
   const editedAt = Math.floor(Math.max(0, ...siblings.map(({ time }) => time)) / 1000);
   return { key, value, context, editedAt, expires: Math.floor(expires / 1000) };
+}
+
+/** @type {(row: Row) => Held["siblings"]} */
+function siblingsOf({ siblings }) {
+  if (siblings.length > MAX_SIBLINGS) return undefined;
+  return siblings.map(({ value, time }) => {
+    return { hash: String(value ? xxh3(value) : 0), edited_at_ms: Math.floor(time / 1000) };
+  });
 }
 
 /**
@@ -425,8 +439,12 @@ async function recoverEntry(device, entry) {
  */
 export async function recoverAt(device, entry) {
   const values = { value_base64: toBase64(entry.value), base_base64: entry.base && toBase64(entry.base) };
-  const entries = [{ ...encode(entry), ...entry.file ? {} : values }];
-  return (await post(device, { entries, recover: true }))[0].verdict;
+  const sent = { ...encode(entry), ...entry.file ? {} : values }, { siblings } = entry;
+  const answers = await post(device, { entries: [{ ...sent, siblings }], recover: true }).catch((error) => {
+    if (!siblings || asKvnodeError(error).status !== 400) throw error;
+    return post(device, { entries: [sent], recover: true }); // a node of version 0.3.0 refuses the siblings
+  });
+  return answers[0].verdict;
 }
 
 /**
