@@ -103,6 +103,10 @@ func (s historySource) IsAbsent(ctx context.Context, h *history.Table, key strin
 	return replica.IsAbsent(versions) || len(versions) > 1 && s.e.readNow(ctx, t, key).Deleted
 }
 
+func (s historySource) CheckBulkUndo() error {
+	return s.e.shared.requireProtocolLevel(level16, "undoing many edits")
+}
+
 func (s historySource) Undo(ctx context.Context, h *history.Table, u *history.Undo) (acked int, _ error) {
 	sh := s.e.shared
 	t, err := s.e.routedTable(ctx, h.Name)

@@ -71,8 +71,8 @@ func (s *store) historyID(t *table) history.TableID {
 func (sh *sharedState) historyEdit(t *table, l *replica.LoggedEdit) history.Edit {
 	logged := private.Of(l)
 	e := sh.editOfRecord(l)
-	e.IsLate = logged.IsLate()
 	e.Delivery = logged.Delivery()
+	e.IsCurrent = !logged.IsLate()
 	setExpiry(t, &e, logged.NewExpiry())
 	if v := logged.Previous(); v != nil {
 		known := merge.Record{Version: v.ForMerge(), Base: merge.Value{Kind: merge.Unknown}}

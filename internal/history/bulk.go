@@ -64,7 +64,7 @@ func (s *Service) UndoAll(ctx context.Context, table string, asked kv.UndoQuery)
 	if u.table, err = s.engine.Table(ctx, table); err != nil {
 		return kv.UndoPage{}, err
 	}
-	if err := cmp.Or(checkSelection(asked), u.readCursor()); err != nil {
+	if err := cmp.Or(checkSelection(asked), u.readCursor(), s.engine.CheckBulkUndo()); err != nil {
 		return kv.UndoPage{}, err
 	}
 	if err := u.catchUp(ctx); err != nil {
@@ -204,13 +204,13 @@ func isRefusalOfKey(err error) bool {
 func (u *bulk) undoKey(ctx context.Context, key string) (kv.UndoneKey, error) {
 	k := u.service.store.newBatch().open(u.table, key)
 	u.limiter.ChargeRead(int(k.Edits), 0)
-	r := newReplay(k, u.asked, u.group)
+	r := newReplay(ctx, k, u.asked, u.group)
 	if r == nil {
-		return kv.UndoneKey{}, cmp.Or(k.b.err, ctx.Err())
+		return kv.UndoneKey{}, cmp.Or(k.b.err, ctx.Err(), u.checkNoneEvicted(k))
 	}
 	defer func() { u.limiter.ChargeRead(0, r.bytesRead) }()
 	done := kv.UndoneKey{Key: key, Edits: r.numSelected}
-	undo := &Undo{Edit: r.newest, ID: r.writeID(), Needs: r.heads[r.start():]}
+	undo := &Undo{Edit: r.newest, ID: r.span.id(key), Needs: r.heads[r.start():]}
 	undo.Decide = func(shown Shown, handler Handler) (*Result, error) {
 		if err := u.checkUnchanged(ctx, k); err != nil {
 			return nil, err
@@ -228,10 +228,23 @@ func (u *bulk) undoKey(ctx context.Context, key string) (kv.UndoneKey, error) {
 		return result, nil
 	}
 	err := u.limiter.WriteKey(ctx, key, func(ctx context.Context) error {
-		_, err := u.service.engine.Undo(ctx, u.table, undo)
+		unlock, err := u.service.lockKey(ctx, u.table.Name, key)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		_, err = u.service.engine.Undo(ctx, u.table, undo)
 		return err
 	})
 	return done, err
+}
+
+// checkNoneEvicted is for a key without selected edits, which may all have been evicted.
+func (u *bulk) checkNoneEvicted(k *keyHistory) error {
+	if u.asked.User != "" && k.hasLoss(func(l loss) bool { return l.mayBeOf(u.asked.User, u.asked.Since) }) {
+		return fmt.Errorf("%w: key %.64q cannot be undone: %s", kv.ErrConflict, k.key, lacksFirst)
+	}
+	return nil
 }
 
 // checkUnchanged makes sure that the value which has just been read contains no edit that k lacks.

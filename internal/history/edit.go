@@ -90,8 +90,9 @@ type Details struct {
 	// chosen it; see expiry.go. Otherwise it is not stored.
 	Expires      int64 `cbor:"11,keyasint,omitempty"`
 	ShortensLife bool  `cbor:"18,keyasint,omitempty"`
-	// IsLate is set unless the base was the key's only version. The base may then be outdated, or even invented.
-	IsLate bool `cbor:"19,keyasint,omitempty"`
+	// IsCurrent says that the base was the key's only version. Otherwise it may be outdated, or even invented. Version
+	// 0.3.0 never sets it.
+	IsCurrent bool `cbor:"26,keyasint,omitempty"`
 	// IsBulk is set by the store for an undo of many edits.
 	IsBulk bool `cbor:"25,keyasint,omitempty"`
 	// Delivery is a lost.Delivery as JSON. Only the node that has accepted the write of a device sets it.

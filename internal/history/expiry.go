@@ -65,6 +65,7 @@ func (k *keyHistory) addExpiry(e *Edit) {
 	deleted.Position = Position{Time: at, Accepted: at, ID: IDOfDot(clock.Dot{}, at).withKey(k.key)}
 	deleted.Details = Details{
 		Kind: Deleted, Actor: last.Actor, Counter: last.Counter, User: user, Device: device, Creation: last.Creation, Read: last.Accepted,
+		IsCurrent: true,
 	}
 	k.add(deleted)
 }

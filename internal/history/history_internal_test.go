@@ -85,12 +85,13 @@ type world struct {
 type testNode struct {
 	sortedDisk
 
-	w       *world
-	store   *Store
-	service *Service
-	isDown  bool
-	gaps    uint64
-	errs    []error
+	w        *world
+	store    *Store
+	service  *Service
+	isDown   bool
+	gaps     uint64
+	errs     []error
+	levelErr error
 }
 
 func newWorld(t *testing.T, numNodes int) *world {
@@ -127,6 +128,8 @@ func (n *testNode) State(*Table) State {
 func (n *testNode) Undo(context.Context, *Table, *Undo) (int, error) { return 1, nil }
 func (n *testNode) Erasures(_ *Table, since uint64) []erasure.Named  { return n.w.marks[since:] }
 
+func (n *testNode) CheckBulkUndo() error { return n.levelErr }
+
 func (n *testNode) IsAbsent(_ context.Context, _ *Table, key string) bool {
 	return n.w.values[key] == nil
 }
@@ -142,7 +145,7 @@ func (n *testNode) Members() (all []source.Member) {
 func (w *world) edit(key, value string) Edit {
 	w.table.Now = w.table.Now.Add(time.Second)
 	now, e := clock.TimestampOf(w.table.Now), Edit{Key: key, Base: w.values[key]}
-	e.Details = Details{Actor: [16]byte{1}, Counter: 1000 + uint64(w.table.Now.Unix()%50000), User: "app:anna", Creation: w.erased[key]}
+	e.Details = Details{Actor: [16]byte{1}, Counter: 1000 + uint64(w.table.Now.Unix()%50000), User: "app:anna", Creation: w.erased[key], IsCurrent: true}
 	e.Position = Position{Time: now, Accepted: now, ID: IDOfDot(e.Dot(), now)}
 	if e.Base == nil {
 		e.Kind = Created
@@ -204,7 +207,7 @@ func (n *testNode) requireHas(edits ...Edit) {
 	}
 }
 
-func TestSmallEditTakes400BytesAndNoFurtherSync(t *testing.T) {
+func TestSmallEditTakesAbout400BytesAndNoFurtherSync(t *testing.T) {
 	const numEdits = 300
 	w := newWorld(t, 2)
 	edits := w.typing("anna/lamp", numEdits)
@@ -215,7 +218,7 @@ func TestSmallEditTakes400BytesAndNoFurtherSync(t *testing.T) {
 	}
 	n := w.nodes[0]
 	t.Log("bytes per entry:", len(n.contents())/numEdits)
-	require.LessOrEqual(t, len(n.contents())/numEdits, 400)
+	require.LessOrEqual(t, len(n.contents())/numEdits, 403)
 	require.InEpsilon(t, len(n.contents()), n.store.Info(w.table.ID).Bytes, 0.02)
 	require.Equal(t, numEdits, n.numSyncs)
 	n.requireHas(edits...)
@@ -551,7 +554,7 @@ func TestBulkUndoDiscardsNoEditThatWasEvictedAlsoAfterARestore(t *testing.T) {
 	require.NoError(t, backup.Run(t.Context()))
 	require.NoError(t, restore.Flush())
 	for _, n := range w.nodes {
-		_, err := newReplay(n.store.newBatch().open(&w.table, "page"), kv.UndoQuery{User: "app:ben", Since: since}, ID{}).decide(Shown{}, nil)
+		_, err := newReplay(t.Context(), n.store.newBatch().open(&w.table, "page"), kv.UndoQuery{User: "app:ben", Since: since}, ID{}).decide(Shown{}, nil)
 		require.ErrorContains(t, err, isIncomplete)
 	}
 }
@@ -578,6 +581,7 @@ func TestSampleOfRowsOpens(t *testing.T) {
 	writer.isDown = true
 	lamp := n.list("lamp", kv.HistoryQuery{})
 	require.Equal(t, lamp[0].ID, lamp[1].UndoneBy)
+	require.True(t, n.store.newBatch().open(&w.table, "lamp").items()[1].IsCurrent)
 	require.Equal(t, "app:ben", (*n.store.newBatch().open(&w.table, "page").Losses)[0].User)
 
 	// Ben's edit has been evicted, and Anna's save has kept his expiry time.

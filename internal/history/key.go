@@ -99,8 +99,7 @@ func (k *keyHistory) page(after []byte, limit int) (heads []Head, hasMore bool) 
 	})
 	bulkUndos := k.bulkUndos()
 	for i := range heads {
-		heads[i].BulkUndo = bulkUndos.covering(k.key, &heads[i])
-		heads[i].IsUndone = k.HasUndos && k.has(heads[i].ID.OfUndo())
+		k.markUndone(&heads[i], bulkUndos)
 	}
 	return heads[:min(limit, len(heads))], len(heads) > limit
 }

@@ -3,38 +3,52 @@ package history
 // Inverting a user's edits one by one would need all of them, and he can push his own out of the history. It would also
 // trust the bases that he has sent. A replay needs neither. It finds the value from before his first edit, and merges
 // everyone else's later edits into that.
+//
+// Undos are not merged, since what they have written may contain the user's changes. They are dropped together with the
+// edits that they have taken back. A repetition therefore also repairs a sum from which two nodes have subtracted one edit.
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 )
 
 // minLeadIn is how many edits before the first dropped one are replayed, to find those that it has not seen.
 const minLeadIn = 16
 
-const isIncomplete = "the history lacks some of the key's edits since then: " + adviceToSave
+const (
+	isIncomplete = "the history lacks some of the key's edits since then: " + adviceToSave
+	lacksFirst   = "the history may lack the user's first edits since then: give an earlier time, or " + adviceToSave
+)
 
 // replay computes a key's value without some of its edits.
 type replay struct {
 	k *keyHistory
 	// heads has all edits in the order of their acceptance.
-	heads []*Head
-	byID  map[ID]*Head
+	heads   []*Head
+	indexOf map[ID]int
+	// checkContext returns an error once the request has ended.
+	checkContext func() error
 
 	// These describe the selected edits.
 	span        span
 	since       time.Time
 	newest      *Edit
 	numSelected int
-	// isDropped has those, and their undos. first is the index of the earliest.
+	// isDropped has those, and the undos since then with their edits. first is the index of the earliest.
 	isDropped map[ID]bool
 	first     int
+	// partialUndos are in effect and not dropped, because the history lacks the first edit that they have taken back.
+	partialUndos []*Head
+	// mayLackFirst says that the user's first edit since the time may have been evicted from between two others.
+	mayLackFirst bool
 	// isRepeated says that an earlier bulk undo has taken back the newest.
 	isRepeated bool
 
@@ -48,12 +62,15 @@ type replay struct {
 }
 
 // newReplay returns nil if no edit is selected.
-func newReplay(k *keyHistory, asked kv.UndoQuery, group ID) *replay {
-	r := &replay{k: k, since: asked.Since.Truncate(time.Millisecond), byID: map[ID]*Head{}, isDropped: map[ID]bool{}, seen: map[uint64]bool{}}
+func newReplay(ctx context.Context, k *keyHistory, asked kv.UndoQuery, group ID) *replay {
+	r := &replay{
+		k: k, checkContext: ctx.Err, since: asked.Since.Truncate(time.Millisecond),
+		indexOf: map[ID]int{}, isDropped: map[ID]bool{}, seen: map[uint64]bool{},
+	}
 	for _, it := range k.items() {
 		if k.keeps(&it.Head) {
+			r.indexOf[it.ID] = len(r.heads)
 			r.heads = append(r.heads, &it.Head)
-			r.byID[it.ID] = &it.Head
 		}
 	}
 	selected, hash := r.editsOf(asked.User), authorHash
@@ -72,12 +89,16 @@ func newReplay(k *keyHistory, asked kv.UndoQuery, group ID) *replay {
 	for _, h := range selected {
 		r.isDropped[h.ID] = true
 	}
+	r.first = r.indexOf[selected[0].ID]
 	r.dropUndos()
-	r.first = slices.IndexFunc(r.heads, func(h *Head) bool { return r.isDropped[h.ID] })
+	r.isRepeated = k.bulkUndos().covering(k.key, &r.newest.Head) != ID{}
+	r.mayLackFirst = k.hasLoss(r.mayHideFirst)
+	// Two people who undo the same edits at once get the same write ID. After a redo, or for a repair, it must be a new one.
+	for k.has(r.span.id(k.key)) {
+		r.span.to++
+	}
 	return r
 }
-
-func (r *replay) has(id ID) bool { return r.byID[id] != nil }
 
 func (r *replay) editsOf(user string) []*Head {
 	return slices.DeleteFunc(slices.Clone(r.heads), func(h *Head) bool { return h.User != user || h.Accepted.Time().Before(r.since) })
@@ -87,7 +108,7 @@ func (r *replay) editsOf(user string) []*Head {
 func (r *replay) groupOf(id ID) (group []*Head) {
 	bulkUndos := r.k.bulkUndos()
 	for _, h := range slices.SortedFunc(slices.Values(r.heads), func(a, b *Head) int { return a.compare(b.Position) }) {
-		h.IsUndone, h.BulkUndo = r.has(h.ID.OfUndo()), bulkUndos.covering(r.k.key, h)
+		r.k.markUndone(h, bulkUndos)
 		if len(group) > 0 && !h.continues(group[len(group)-1]) {
 			break
 		}
@@ -99,54 +120,40 @@ func (r *replay) groupOf(id ID) (group []*Head) {
 	return group
 }
 
-// dropUndos drops the undos of dropped edits, which would otherwise subtract from a sum what was never added.
+// dropUndos drops the undos from the first dropped edit on, and what they have taken back, which may be earlier still.
+// A selected undo has no effect, so its edits return.
 func (r *replay) dropUndos() {
-	for before := 0; before != len(r.isDropped); {
-		before = len(r.isDropped)
-		for _, h := range r.heads {
-			switch s, isBulk := h.span(r.k.key); {
-			case r.isDropped[h.ID]:
-				// It is selected itself, so what it has undone comes back.
-			case isBulk:
-				r.maybeDropBulkUndo(s)
-			case r.isDropped[h.ID.undone()]:
-				r.isDropped[h.ID] = true
-			}
-		}
-	}
-}
-
-// maybeDropBulkUndo also drops the other edits in its span, which must stay undone.
-func (r *replay) maybeDropBulkUndo(s span) {
-	if !slices.ContainsFunc(r.heads, func(h *Head) bool { return s.has(h) && r.isDropped[h.ID] }) {
-		return
-	}
-	r.isDropped[s.id(r.k.key)] = true
-	// If the user has undone it himself, that does not count.
-	if !isInEffect(s.id(r.k.key), func(id ID) bool { return r.has(id) && !r.isDropped[id] }) {
-		return
-	}
-	r.isRepeated = r.isRepeated || s.has(&r.newest.Head)
-	for _, h := range r.heads {
-		if s.has(h) {
+	inEffect := newUndos(r.k.key)
+	for i := len(r.heads) - 1; i >= r.first; i-- {
+		h := r.heads[i]
+		if r.isDropped[h.ID] || !inEffect.visit(h) {
 			r.isDropped[h.ID] = true
+			continue
+		}
+		if target, found := r.firstUndoneBy(h); found {
+			r.isDropped[h.ID] = true
+			r.first = min(r.first, target)
+		} else if h.IsUndo {
+			r.partialUndos = append(r.partialUndos, h)
 		}
 	}
 }
 
-// writeID is the same for two people who undo the same edits at once. After a redo, it is that of the redo's undo.
-func (r *replay) writeID() ID {
-	id := r.span.id(r.k.key)
-	for r.has(id) {
-		id = id.OfUndo().OfUndo()
+// firstUndoneBy returns the index of the first edit that an edit has taken back.
+func (r *replay) firstUndoneBy(undo *Head) (i int, found bool) {
+	s, isBulk := undo.span(r.k.key)
+	if !isBulk {
+		i, found = r.indexOf[undo.ID.undone()]
+		return i, found
 	}
-	return id
+	i = slices.IndexFunc(r.heads, s.has)
+	return i, i >= 0 && tickOf(r.heads[i].Accepted) == s.from
 }
 
 // start returns the index of the first edit to replay.
 func (r *replay) start() int {
 	i := max(r.first-minLeadIn, 0)
-	for i > 0 && r.heads[i].IsLate {
+	for i > 0 && (!r.heads[i].IsCurrent || r.mayFollowGap(r.heads[i])) {
 		i--
 	}
 	return i
@@ -154,27 +161,62 @@ func (r *replay) start() int {
 
 // decide implements Undo.Decide.
 func (r *replay) decide(shown Shown, handler Handler) (*Result, error) {
-	if r.k.Losses != nil && slices.ContainsFunc(*r.k.Losses, r.needs) {
-		return nil, r.newest.Refuse(isIncomplete)
-	}
 	r.handler = handler
-	if err := r.runLeadIn(); err != nil {
-		return nil, err
+	for _, step := range []func() error{r.checkComplete, r.runLeadIn, r.runRest} {
+		if err := step(); err != nil {
+			return nil, err
+		}
 	}
-	if err := r.runRest(); err != nil {
-		return nil, err
+	hasTyping := hasYjsUpdate(r.value.Bytes) && addsYjsUpdate(r.value.Bytes, shown.Bytes)
+	if hasTyping {
+		r.value.Bytes = r.overlaps.keepTyping("", r.value.Bytes, shown.Bytes)
 	}
 	result := &Result{r.value, r.hasSetExpiry(shown)}
-	isUnchanged := r.value.isEquivalent(shown.Value) && !result.ResetsExpiry && shown.Conflict == ""
-	switch {
-	case isUnchanged && (r.isRepeated || len(r.overlaps) == 0):
+	switch isUnchanged := r.value.isEquivalent(shown.Value) && !result.ResetsExpiry && shown.Conflict == ""; {
+	case !isUnchanged:
+		return result, nil
+	case r.isRepeated, len(r.overlaps) == 0:
 		return nil, nil
-	case isUnchanged:
-		return nil, reversal{edit: r.newest}.refuseAt(r.overlaps)
-	case hasYjsUpdate(r.value.Bytes) && addsYjsUpdate(r.value.Bytes, shown.Bytes):
+	case hasTyping:
 		return nil, r.newest.Refuse(isYjsTyping)
 	}
-	return result, nil
+	return nil, reversal{edit: r.newest}.refuseAt(r.overlaps)
+}
+
+// checkComplete refuses a replay for which the entries are not enough.
+func (r *replay) checkComplete() error {
+	staysInSpan := func(h *Head) bool { return r.span.has(h) && !r.isDropped[h.ID] }
+	switch {
+	case r.k.hasLoss(r.needs), slices.ContainsFunc(r.partialUndos, r.mayUndoTwice):
+		return r.newest.Refuse(isIncomplete)
+	case r.mayLackFirst && !r.span.has(r.heads[r.first]): // the lead-in ends too early to look for the gap
+		return r.newest.Refuse(lacksFirst)
+	case slices.ContainsFunc(r.heads, staysInSpan):
+		return r.newest.Refuse("the history cannot tell it from another edit of that time: " + adviceToSave)
+	}
+	return nil
+}
+
+// mayUndoTwice reports whether merging a partial undo may subtract an edit that the replay has never added.
+func (r *replay) mayUndoTwice(undo *Head) bool {
+	begin := r.heads[r.first].Accepted
+	if s, isBulk := undo.span(r.k.key); isBulk {
+		return s.to >= tickOf(begin)
+	}
+	return r.k.hasLoss(func(l loss) bool { return l.Latest > begin })
+}
+
+// mayHideFirst is for a time in the middle of a user's edits. Ben edits at 9:55, wipes the key at 10:01, and floods its
+// history. The wipe is evicted without setting loss.Start, and his first entry since 10:00 has the wiped key as its base.
+func (r *replay) mayHideFirst(l loss) bool {
+	user := r.newest.User
+	isEarlier := func(h *Head) bool { return h.User == user && h.Accepted.Time().Before(r.since) }
+	isRecent := l.mayBeOf(user, r.since) || l.mayBeOf(user, r.heads[r.first].Accepted.Time())
+	return isRecent && (l.Start != 0 || slices.ContainsFunc(r.heads, isEarlier))
+}
+
+func (r *replay) mayFollowGap(h *Head) bool {
+	return r.mayLackFirst && !h.Accepted.Time().Before(r.since)
 }
 
 // needs reports whether an evicted edit may have been one to replay, or the first to drop.
@@ -201,6 +243,9 @@ func (r *replay) hasSetExpiry(shown Shown) bool {
 }
 
 func (r *replay) load(i int) (*Edit, error) {
+	if err := r.checkContext(); err != nil {
+		return nil, err
+	}
 	e, found := r.k.edit(r.heads[i].ID)
 	if !found { // it has just been removed
 		return nil, cmp.Or(r.k.b.err, errBusy)
@@ -214,15 +259,19 @@ func (e *Edit) value() Value { return Value{e.Value, e.HasValue()} }
 
 // runLeadIn finds the value from before the first dropped edit.
 func (r *replay) runLeadIn() error {
-	start, first := r.start(), r.heads[r.first]
-	hidesValue := first.LacksBase || first.IsLate && !first.HasBase()
-	if start == r.first && hidesValue {
+	start := r.start()
+	skipped := slices.IndexFunc(r.heads[start:r.first+1], r.revealsValue)
+	if skipped < 0 {
 		return r.newest.Refuse("no node knows the value before it: " + adviceToSave)
 	}
+	start += skipped
 	for i := start; ; i++ {
 		e, err := r.load(i)
 		if err != nil {
 			return err
+		}
+		if r.mayFollowGap(&e.Head) && (i == start || !e.base().isEquivalent(r.value)) {
+			return r.newest.Refuse(lacksFirst)
 		}
 		if i == start || r.hasBetterBase(e, r.heads[i-1]) {
 			r.set(e.base())
@@ -237,11 +286,19 @@ func (r *replay) runLeadIn() error {
 	}
 }
 
+// revealsValue reports whether a replay can begin with an edit. If Anna's entries have become too old, and Ben has
+// invented his base, none does.
+func (r *replay) revealsValue(h *Head) bool {
+	first := r.heads[r.first]
+	isTrusted := h != first && (h.User != first.User || !caller.IsEndUser(h.User))
+	return h.IsCurrent || isTrusted && !h.HasBase()
+}
+
 // hasBetterBase reports whether an edit has read all earlier ones, as they were really merged, and including those that
 // the history has lost. Otherwise two nodes may have accepted edits of one value, neither of which was late there.
 func (r *replay) hasBetterBase(e *Edit, before *Head) bool {
-	followsMerge := before.IsLate && before.Actor == e.Actor
-	return e.HasBase() && !e.IsLate && (followsMerge || !r.seen[xxh3.Hash(e.Base)])
+	followsMerge := !before.IsCurrent && before.Actor == e.Actor
+	return e.HasBase() && e.IsCurrent && (followsMerge || !r.seen[xxh3.Hash(e.Base)])
 }
 
 // applyEarlier is apply for the lead-in. Of edits that the handler has left to a person, readers saw the newest.
@@ -267,6 +324,7 @@ func (r *replay) runRest() error {
 			return err
 		case e.value().isEquivalent(r.value) && !r.seen[xxh3.Hash(e.Base)]:
 			// Ben has set a sum from 100 to 0, and Anna has saved the old document again. It must not become 200.
+			r.listSums(e)
 			continue
 		case e.LacksBase:
 			return r.newest.Refuse(isIncomplete)
@@ -277,6 +335,25 @@ func (r *replay) runRest() error {
 		}
 	}
 	return nil
+}
+
+// listSums lists the places at which an edit that looks like a repair may be a change of its own. The stock is 100, Ben
+// sells one, and Anna adds one. Only she knows whether it should be 100 or 101 without him.
+func (r *replay) listSums(e *Edit) {
+	if e.Kind != Changed || e.LacksBase {
+		return
+	}
+	merged, _, err := r.handler(r.value, e.value(), e.base())
+	if err == nil && merged.isEquivalent(r.value) {
+		return
+	}
+	differences := placesOf(r.value.Bytes, merged.Bytes)
+	if len(differences) == 0 {
+		r.overlaps.add("")
+	}
+	for _, place := range differences {
+		r.overlaps.add(place)
+	}
 }
 
 // fold extends the edit at an index by those that continue it, and returns the last one's index. An hour of typing then
@@ -309,7 +386,7 @@ func (r *replay) apply(e *Edit) error {
 	case e.Kind == Restored && r.last.Exists:
 		// What it has put back may contain dropped edits.
 		r.set(r.last)
-	case e.base().isEquivalent(r.value), e.Kind == Deleted && (!e.IsLate || !r.value.Exists):
+	case e.base().isEquivalent(r.value), e.Kind == Deleted && (e.IsCurrent || !r.value.Exists):
 		r.set(e.value())
 	case !r.last.Exists:
 		// Ben has created the key, and Anna has edited it. It stays as she has saved it.
@@ -324,7 +401,8 @@ func (r *replay) apply(e *Edit) error {
 func (r *replay) merge(e *Edit) error {
 	merged, overlaps, err := r.handler(r.last, e.value(), e.base())
 	isUndecided := !merged.Exists && e.HasValue()
-	isCreatedAgain := e.Kind == Created && !e.IsLate && e.Accepted > r.heads[r.first].Accepted
+	at := r.indexOf[e.ID]
+	isCreatedAgain := e.Kind == Created && at > r.first && (e.IsCurrent || r.heads[at-1].Kind == Deleted)
 	switch {
 	case err != nil:
 		return err

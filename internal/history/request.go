@@ -148,8 +148,7 @@ func answerFind(k *keyHistory, r request) response {
 	out := response{Expired: k.Expired, Created: k.Created, Evicted: k.Evicted}
 	for _, id := range k.matching(r.Digits) {
 		if h, isKept := k.head(id); isKept {
-			h.IsUndone = k.has(id.OfUndo())
-			h.BulkUndo = k.bulkUndos().covering(k.key, &h)
+			k.markUndone(&h, k.bulkUndos())
 			out.Edits = append(out.Edits, sentEdit{Head: h})
 		}
 	}

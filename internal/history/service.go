@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/internal/erasure"
+	"github.com/kvnode/kvnode/internal/util/turns"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -42,6 +43,8 @@ type Engine interface {
 	IsAbsent(ctx context.Context, t *Table, key string) bool
 	// Erasures returns the marks that a table has gained since State.Erasures had some value.
 	Erasures(t *Table, since uint64) []erasure.Named
+	// CheckBulkUndo fails while a member would not recognize a bulk undo, and so could undo its edits again.
+	CheckBulkUndo() error
 	// Undo makes the write of an undo.
 	Undo(ctx context.Context, t *Table, u *Undo) (acked int, _ error)
 }
@@ -73,6 +76,8 @@ type Service struct {
 	store  *Store
 	// copying belongs to the goroutine that copies.
 	copying map[TableID]copyState
+	// undoing has a lock for each key that is being undone.
+	undoing turns.ByName
 
 	mu sync.Mutex // guards filledGaps
 	// filledGaps has State.Gaps as of each table's last complete round of copying. It is nil until Start.

@@ -8,7 +8,9 @@ package history
 // That is combined with a hash of the key.
 
 import (
+	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 
@@ -70,35 +72,66 @@ func (p Position) span(key string) (_ span, isBulk bool) {
 	return s, isPlausible && s.id(key) == p.ID
 }
 
-// isInEffect reports whether an edit is not undone, or has been redone as often as undone.
-func isInEffect(id ID, has func(ID) bool) bool {
-	is := true
-	for id = id.OfUndo(); has(id); id = id.OfUndo() {
-		is = !is
-	}
-	return is
-}
-
 type spans []span
 
+// undos collects the undos that are in effect. It must visit a key's edits newest first, since any undo may itself have
+// been taken back by a later one, alone or in bulk.
+type undos struct {
+	key      string
+	bulk     spans
+	isUndone map[ID]bool
+}
+
+func newUndos(key string) *undos { return &undos{key: key, isUndone: map[ID]bool{}} }
+
+// visit reports whether an edit is in effect.
+func (u *undos) visit(h *Head) bool {
+	if u.isUndone[h.ID] || u.bulk.covering(u.key, h) != (ID{}) {
+		return false
+	}
+	if s, isBulk := h.span(u.key); isBulk {
+		u.bulk = append(u.bulk, s)
+	} else {
+		u.isUndone[h.ID.undone()] = true
+	}
+	return true
+}
+
 // bulkUndos returns the spans of those that are in effect.
-func (k *keyHistory) bulkUndos() (inEffect spans) {
+func (k *keyHistory) bulkUndos() spans {
 	if !k.HasBulkUndos {
 		return nil
 	}
-	var all spans
+	var ids []ID
 	k.b.scan(k.row(entryTag, nil), prefixEnd(k.row(entryTag, nil)), func(row, _ []byte) bool {
-		if s, isBulk := positionAtEnd(row).span(k.key); isBulk {
-			all = append(all, s)
+		at := positionAtEnd(row)
+		if _, isBulk := at.span(k.key); isBulk {
+			ids = append(ids, at.ID)
 		}
 		return true
 	})
-	for _, s := range all {
-		if isInEffect(s.id(k.key), k.has) {
-			inEffect = append(inEffect, s)
+	var heads []Head
+	for _, id := range ids {
+		for h, found := k.head(id); found; h, found = k.head(h.ID.OfUndo()) {
+			heads = append(heads, h)
 		}
 	}
-	return inEffect
+	slices.SortFunc(heads, func(a, b Head) int { return cmp.Compare(b.Accepted, a.Accepted) })
+	inEffect := newUndos(k.key)
+	for i := range heads {
+		inEffect.visit(&heads[i])
+	}
+	return inEffect.bulk
+}
+
+// markUndone sets IsUndone and BulkUndo. An undo does not count once a bulk undo has taken it back.
+func (k *keyHistory) markUndone(h *Head, bulkUndos spans) {
+	h.BulkUndo = bulkUndos.covering(k.key, h)
+	h.IsUndone = k.HasUndos && k.has(h.ID.OfUndo())
+	if h.IsUndone && len(bulkUndos) > 0 {
+		undo, _ := k.head(h.ID.OfUndo())
+		h.IsUndone = bulkUndos.covering(k.key, &undo) == ID{}
+	}
 }
 
 // covering returns the ID of the first span that has an edit, or the zero ID.

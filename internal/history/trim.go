@@ -210,6 +210,15 @@ type loss struct {
 	Latest, Start clock.Timestamp
 }
 
+// mayBeOf reports whether the loss may include an edit of a user from some time on.
+func (l loss) mayBeOf(user string, since time.Time) bool {
+	return (l.User == user || l.User == anyUser) && !l.Latest.Time().Before(since.Truncate(time.Millisecond))
+}
+
+func (k *keyHistory) hasLoss(matches func(loss) bool) bool {
+	return k.Losses != nil && slices.ContainsFunc(*k.Losses, matches)
+}
+
 // losses has up to maxLosers users, and then one item for anyUser.
 type losses []loss
 

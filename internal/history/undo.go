@@ -47,6 +47,11 @@ type Result struct {
 
 // Undo implements [kv.HistoryStore].
 func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, error) {
+	unlock, err := s.lockKey(ctx, table, key)
+	if err != nil {
+		return kv.Undone{}, err
+	}
+	defer unlock()
 	q, err := s.newQuery(ctx, table)
 	if err != nil {
 		return kv.Undone{}, err
@@ -71,6 +76,11 @@ func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 	return kv.Undone{ID: e.ID.OfUndo().String(), Acked: acked}, nil
 }
 
+// lockKey keeps two undos at this node from both finding an edit in effect, and subtracting it twice.
+func (s *Service) lockKey(ctx context.Context, table, key string) (unlock func(), _ error) {
+	return s.undoing.Take(ctx, table+"\x00"+key)
+}
+
 func (e *Edit) decideUndo(shown Shown, handler Handler) (*Result, error) {
 	if shown.Conflict != "" {
 		return nil, e.Refuse(fmt.Sprintf("the key has a conflict that is %s: resolve that first", shown.Conflict))
@@ -90,6 +100,8 @@ func (q *query) checkUndo(ctx context.Context, e *Edit) error {
 	switch {
 	case err != nil:
 		return err
+	case len(undos) > 0 && undos[0].BulkUndo != ID{} && e.BulkUndo == ID{}:
+		return e.Refuse("it has been undone and redone before: undo its group instead")
 	case len(undos) > 0:
 		return e.Refuse(fmt.Sprintf("it is already undone, by edit %.8s: to redo it, undo that", undos[0].ID))
 	case e.BulkUndo != ID{}:

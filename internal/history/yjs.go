@@ -4,10 +4,15 @@ package history
 // author's later typing, and every open page would save it again. So an edit that adds one cannot be undone.
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/binary"
+	"encoding/json"
+	"maps"
 	"math"
 	"regexp"
+	"slices"
+	"strings"
 )
 
 // yjsMember matches the name of such a member, and its value.
@@ -28,6 +33,52 @@ func addsYjsUpdate(base, value []byte) bool {
 }
 
 func hasYjsUpdate(value []byte) bool { return addsYjsUpdate(nil, value) }
+
+// keepTyping adds the updates that readers see to the fields of a restored value, and lists those fields.
+func (p *places) keepTyping(place string, restored, shown []byte) []byte {
+	if !addsYjsUpdate(restored, shown) {
+		return restored
+	}
+	members, shownMembers := membersOf(restored), membersOf(shown)
+	switch {
+	case members == nil && !hasYjsUpdate(restored), members != nil && !isObject(shown):
+		return restored // the user has replaced it with something else
+	case members == nil, shownMembers == nil, strings.Count(place, "/") == maxDepth:
+		p.add(place) // the elements of an array may have moved, so it stays whole
+		return shown
+	}
+	for _, name := range changedNames(members, shownMembers) {
+		switch value := shownMembers[name]; {
+		case members[name] != nil:
+			members[name] = p.keepTyping(place+"/"+escape(name), members[name], value)
+		case value[0] == '"' && hasYjsUpdate(encodeMember(name, value)):
+			members[name] = value
+			p.add(place)
+		}
+	}
+	var encoded [][]byte
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		encoded = append(encoded, encodeMember(name, members[name]))
+	}
+	return slices.Concat([]byte("{"), bytes.Join(encoded, []byte(",")), []byte("}"))
+}
+
+func isObject(value []byte) bool {
+	return bytes.HasPrefix(bytes.TrimSpace(value), []byte("{")) && json.Valid(value)
+}
+
+// membersOf is childrenOf for objects only.
+func membersOf(value []byte) map[string][]byte {
+	if !isObject(value) {
+		return nil
+	}
+	return childrenOf(bytes.TrimSpace(value))
+}
+
+func encodeMember(name string, value []byte) []byte {
+	quoted, _ := json.Marshal(name) // a string cannot fail
+	return slices.Concat(quoted, []byte(":"), value)
+}
 
 // isYjsUpdate recognizes an update by its start: two counts, and then a client's random ID of 32 bits.
 func isYjsUpdate(encoded []byte) bool {

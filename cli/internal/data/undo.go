@@ -147,7 +147,7 @@ func resultCell(k kv.UndoneKey) string {
 		result += " " + placesCell(k.Places)
 	}
 	if len(k.Overlaps) > 0 {
-		result += "; later changes of others stay in " + placesCell(k.Overlaps)
+		result += "; some changes stay in " + placesCell(k.Overlaps)
 	}
 	return result
 }

@@ -28,12 +28,12 @@ import (
 type sharedDocs struct {
 	*sharingApp
 
-	node      *kvnode.Node
-	anna, ben *rest.Client
-	prefix    string
-	since     time.Time
-	random    *rand.Rand
-	tableID   uint64
+	node           *kvnode.Node
+	anna, ben, eve *rest.Client
+	prefix         string
+	since          time.Time
+	random         *rand.Rand
+	tableID        uint64
 	// changes counts the requests that have changed a key, by route.
 	changes map[string]int
 }
@@ -47,8 +47,8 @@ func openSharedDocs(t *testing.T, limits string) *sharedDocs {
 
 func (app *sharingApp) shareDocs(ofAnna, ofBen *kvnode.Node) *sharedDocs {
 	d := &sharedDocs{
-		sharingApp: app, node: ofBen, anna: app.as("anna", ofAnna), ben: app.as("ben", ofBen),
-		prefix: app.share(ofAnna, "ben", "writer").Prefix, since: time.Now().Add(-time.Minute), random: rand.New(rand.NewPCG(1, 1)),
+		sharingApp: app, node: ofBen, anna: app.as("anna", ofAnna), ben: app.as("ben", ofBen), eve: app.as("eve", ofAnna),
+		prefix: app.share(ofAnna, "ben", "writer", "eve", "writer").Prefix, since: time.Now().Add(-time.Minute), random: rand.New(rand.NewPCG(1, 1)),
 		changes: map[string]int{},
 	}
 	ctx := testContext(app.t)
@@ -87,9 +87,15 @@ func (d *sharedDocs) edits(key string, groups bool) []kv.Edit {
 	return must(d.anna.History(testContext(d.t), "photos", key, kv.HistoryQuery{Group: groups})).Edits
 }
 
-func (d *sharedDocs) undoAll(q kv.UndoQuery) (keys []kv.UndoneKey) {
+func (d *sharedDocs) undoAll(q kv.UndoQuery) []kv.UndoneKey { return d.undoAllAs(d.anna, q) }
+
+func (d *sharedDocs) undoUser(c *rest.Client, subject, prefix string) []kv.UndoneKey {
+	return d.undoAllAs(c, kv.UndoQuery{User: "app:" + subject, Prefix: prefix, Since: d.since})
+}
+
+func (d *sharedDocs) undoAllAs(c *rest.Client, q kv.UndoQuery) (keys []kv.UndoneKey) {
 	for {
-		page := must(d.anna.UndoAll(testContext(d.t), "photos", q))
+		page := must(c.UndoAll(testContext(d.t), "photos", q))
 		keys = append(keys, page.Keys...)
 		if page.Next == "" {
 			return keys
@@ -230,9 +236,10 @@ func TestUndoOfAUserKeepsTheEditsOfOthersAndListsTheRest(t *testing.T) {
 	d.create("rewritten", `{"n":4,"a":2}`)
 
 	undone := d.undoBen()
-	require.Len(t, undone, 2)
+	require.Len(t, undone, 3)
 	require.Equal(t, []string{"/a"}, undone[0].Overlaps)
-	require.Contains(t, undone[1].Error, "created again")
+	require.Contains(t, undone[1].Error, `["/n"]`, "she may have meant to add 100")
+	require.Contains(t, undone[2].Error, "created again")
 	d.requireValue(early, `{"a":2}`)
 	d.requireValue(d.prefix+"partly", `{"n":100,"a":3}`)
 	d.requireValue(d.prefix+"repaired", `{"n":100,"a":1}`)
@@ -310,7 +317,7 @@ func (d *sharedDocs) requestsOfBen(read kv.Entry) map[string]func() {
 		"DELETE T/keys":         send("DELETE %s/keys?key=%s", table, key),
 		"POST T/entries":        send(`POST %s/entries?%s {"entries":[{"key":%q,"value":%q},{"key":"%s-new","value":"1"}]}`, table, ttl, key, value, key),
 		"POST T/entries/delete": send(`POST %s/entries/delete {"keys":[{"key":%q}]}`, table, key),
-		"POST T/undo":           send("POST %s/undo?prefix=%s&since=2020-01-01T00:00:00Z&user=%s", table, key, oneOf(r, "app:anna", "app:ben")),
+		"POST T/undo":           send("POST %s/undo?prefix=%s&since=2020-01-01T00:00:00Z&user=%s", table, key, oneOf(r, "app:anna", "app:ben", "app:eve")),
 		"POST T/history/{id}/undo": func() {
 			edits := d.edits(key, false)
 			_, _ = d.ben.Undo(ctx, "photos", key, edits[int(r.Uint32()>>1)%len(edits)].ID)
@@ -342,54 +349,102 @@ func TestRandomWriterHasEveryRouteThatWrites(t *testing.T) {
 	}
 }
 
-// playWriter mixes Ben's random requests with edits of Anna's, and then has her take his back.
+// playedDoc is the model of one key in playWriter.
+type playedDoc struct {
+	key   string
+	reads []kv.Entry
+	// ofAnna and ofEve have the field that each save has added, and what it has added to the sum.
+	ofAnna, ofEve map[string]int
+	log           []string
+}
+
+func (p *playedDoc) want() string {
+	doc, sum := map[string]any{"price": 20, "note": "old"}, 100
+	for _, saves := range []map[string]int{p.ofAnna, p.ofEve} {
+		for field, added := range saves {
+			doc[field] = true
+			sum += added
+		}
+	}
+	doc["n"] = sum
+	return string(must(json.Marshal(doc)))
+}
+
+func (d *sharedDocs) addField(c *rest.Client, read kv.Entry, field string, saves map[string]int) string {
+	var doc map[string]any
+	if json.Unmarshal(read.Value, &doc) != nil {
+		return "nothing"
+	}
+	doc[field], saves[field] = true, 0
+	if n, has := doc["n"].(float64); has {
+		doc["n"], saves[field] = n+1, 1
+	}
+	must(c.Save(d.t.Context(), "photos", read, must(json.Marshal(doc))))
+	return field
+}
+
+// playStep makes one request, and describes it.
+func (d *sharedDocs) playStep(p *playedDoc, step int) string {
+	now := d.get(p.key)
+	now.Key = p.key
+	p.reads = append(p.reads, now)
+	read := oneOf(d.random, now, oneOf(d.random, p.reads...))
+	switch d.random.IntN(18) {
+	case 0, 1, 2:
+		return d.addField(d.anna, read, fmt.Sprint("anna", step), p.ofAnna)
+	case 3, 4:
+		return d.addField(d.eve, read, fmt.Sprint("eve", step), p.ofEve)
+	case 5:
+		return fmt.Sprint("Anna undoes Ben", d.undoUser(d.anna, "ben", p.key))
+	case 6:
+		return fmt.Sprint("Eve undoes Ben", d.undoUser(d.eve, "ben", p.key))
+	case 7:
+		undone := d.undoUser(d.anna, "eve", p.key)
+		if slices.ContainsFunc(undone, func(k kv.UndoneKey) bool { return k.Key == p.key && k.ID != "" }) {
+			clear(p.ofEve)
+		}
+		return fmt.Sprint("Anna undoes Eve", undone)
+	case 8:
+		rows := d.edits(p.key, true)
+		return fmt.Sprint("Ben undoes a row", d.undoAllAs(d.ben, kv.UndoQuery{Key: p.key, Group: rows[step%len(rows)].ID}))
+	}
+	requests := d.requestsOfBen(read)
+	route := oneOf(d.random, slices.Sorted(maps.Keys(requests))...)
+	requests[route]()
+	if !bytes.Equal(now.Value, d.get(p.key).Value) {
+		d.changes[route]++
+	}
+	return route
+}
+
+// playWriter mixes Ben's random requests with edits and undos of Anna's and Eve's, and then has Anna take his back.
 func (d *sharedDocs) playWriter(seed uint64) {
 	t := d.t
 	d.random = rand.New(rand.NewPCG(seed, 0))
-	want, reads, log := map[string]map[string]any{}, map[string][]kv.Entry{}, map[string][]string{}
+	var docs []*playedDoc
 	for i := range 4 {
-		want[d.create(fmt.Sprint("doc", i), `{"n":100,"price":20,"note":"old"}`)] = map[string]any{"n": 100, "price": 20, "note": "old"}
+		p := &playedDoc{ofAnna: map[string]int{}, ofEve: map[string]int{}}
+		p.key = d.create(fmt.Sprint("doc", i), p.want())
+		docs = append(docs, p)
 	}
-	for step := range 60 {
-		key := oneOf(d.random, slices.Sorted(maps.Keys(want))...)
-		read := d.get(key)
-		read.Key = key
-		reads[key] = append(reads[key], read)
-		read = oneOf(d.random, read, oneOf(d.random, reads[key]...))
-		var doc map[string]any
-		if d.random.IntN(3) > 0 {
-			requests := d.requestsOfBen(read)
-			route := oneOf(d.random, slices.Sorted(maps.Keys(requests))...)
-			before := d.get(key).Value
-			requests[route]()
-			if !bytes.Equal(before, d.get(key).Value) {
-				d.changes[route]++
-			}
-			log[key] = append(log[key], fmt.Sprintf("%s: %.80s\n", route, d.get(key).Value))
-		} else if json.Unmarshal(read.Value, &doc) == nil {
-			field := fmt.Sprint("anna", step)
-			doc[field], want[key][field] = true, true
-			if n, has := doc["n"].(float64); has {
-				doc["n"], want[key]["n"] = n+1, want[key]["n"].(int)+1
-			}
-			must(d.anna.Save(t.Context(), "photos", read, must(json.Marshal(doc))))
-			log[key] = append(log[key], field+"\n")
-		}
+	for step := range 80 {
+		p := oneOf(d.random, docs...)
+		p.log = append(p.log, fmt.Sprintf("%s: %.120s\n", d.playStep(p, step), d.get(p.key).Value))
 	}
-	for _, undone := range d.undoBen() {
-		require.Empty(t, undone.Error, "seed %d: %s", seed, log[undone.Key])
-	}
-	for key, doc := range want {
-		require.JSONEq(t, string(must(json.Marshal(doc))), string(d.get(key).Value), "seed %d: %s", seed, log[key])
-		require.Zero(t, d.get(key).Expires, "seed %d: %s", seed, log[key])
-		require.Empty(t, d.get(key+"-new").Value, "seed %d: %s", seed, must(json.MarshalIndent(d.edits(key+"-new", false), "", "")))
+	undone := d.undoBen()
+	for _, p := range docs {
+		story := fmt.Sprintf("seed %d: %s%v", seed, p.log, undone)
+		require.False(t, slices.ContainsFunc(undone, func(k kv.UndoneKey) bool { return strings.HasPrefix(k.Key, p.key) && k.Error != "" }), story)
+		require.JSONEq(t, p.want(), string(d.get(p.key).Value), story)
+		require.Zero(t, d.get(p.key).Expires, story)
+		require.Empty(t, d.get(p.key+"-new").Value, story)
 	}
 	require.Empty(t, d.undoBen(), "seed %d", seed)
 }
 
 func TestOwnerTakesBackAllRandomRequestsOfAWriter(t *testing.T) {
 	t.Parallel()
-	ctx, app, n := openSharing(t, "spaces: 1000, shares_per_day: 1000, ")
+	ctx, app, n := openSharing(t, "spaces: 1000, shares_per_day: 1000, memberships: 1000, ")
 	must(n.CreateTable(ctx, "photos", historyOptions()))
 	changes := map[string]int{}
 	for seed := range uint64(testsize.Pick(4, 40)) {

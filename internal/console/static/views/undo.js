@@ -60,6 +60,6 @@ function reportOf({ keys, missing }) {
 /** @param {Report["keys"][number]} key */
 function resultOf({ error, kind = "edit", places, overlaps }) {
   const change = { create: "Restore", edit: `Change ${places.join(", ")}`, delete: "Delete" }[kind];
-  const kept = overlaps.length > 0 ? `. Later changes of others stay in ${overlaps.join(", ") || "the value"}` : "";
+  const kept = overlaps.length > 0 ? `. Some changes stay in ${overlaps.join(", ") || "the value"}` : "";
   return h("p.wrap", printable(error ?? change + kept));
 }
