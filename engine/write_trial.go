@@ -282,10 +282,10 @@ func (c valueChecker) checkMerged(ctx context.Context, key string, result []byte
 // checkMergedSize keeps two saves of 600 kB from one read from leaving a value that a browser could not save again.
 func (c valueChecker) checkMergedSize(key string, size int, read func() Entry) error {
 	limits, isLimited := c.endUser.(caller.MergeLimiter)
-	if !isLimited || size <= limits.MaxMergedBytes(0) {
+	if !isLimited || size <= limits.MaxMergedBytes(c.table, 0) {
 		return nil
 	}
-	if limit := limits.MaxMergedBytes(len(read().Value)); size > limit {
+	if limit := limits.MaxMergedBytes(c.table, len(read().Value)); size > limit {
 		return reword.As(fmt.Sprintf("value too large: after a merge with its other edits, key %.64q would have %d bytes, and may have %d (value_bytes): "+
 			"make this edit smaller, or shorten the key's value first", key, size, limit), ErrValueTooLarge)
 	}

@@ -66,6 +66,9 @@ type Gateway struct {
 	pendingByTable quota.Pending
 	newAccounts    sync.Map
 
+	// bulkUndos allows one for each end user. It cannot hold the user's turn, which each of its merges takes.
+	bulkUndos turns.ByName
+
 	replayModule ModuleReplayer
 	replaying    chan struct{} // a semaphore for replayModule
 }

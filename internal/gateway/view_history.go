@@ -103,6 +103,11 @@ func (v View) UndoAll(ctx context.Context, table string, q kv.UndoQuery) (kv.Und
 	if !v.user.IsEndUser() {
 		return store.UndoAll(v.asWriter(ctx), table, q)
 	}
+	endTurn, err := v.gateway.bulkUndos.Take(ctx, v.user.Name())
+	if err != nil {
+		return kv.UndoPage{}, err
+	}
+	defer endTurn()
 	if err := v.readInTurn(ctx, func() (time.Duration, error) { return 0, nil }); err != nil {
 		return kv.UndoPage{}, err
 	}

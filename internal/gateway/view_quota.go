@@ -215,8 +215,8 @@ func maxValueAfter(limit, replaced int64) int64 {
 }
 
 // MaxMergedBytes implements caller.MergeLimiter.
-func (p *writePlan) MaxMergedBytes(shown int) int {
-	return int(maxValueAfter(int64(p.user.Limits.ValueBytes), int64(shown)))
+func (p *writePlan) MaxMergedBytes(table string, shown int) int {
+	return int(maxValueAfter(int64(p.view.valueLimitIn(table, p.user.Limits.ValueBytes)), int64(shown)))
 }
 
 // reserveEstimated is reserveCounted for a store that does not count.

@@ -83,7 +83,11 @@ func (p *writePlan) applyPolicy(ctx context.Context, w *plannedWrite) {
 		return
 	}
 	w.newAccounts = p.view.gateway.newAccountsOf(s.Issuer)
-	if w.space == nil && p.view.hasRoomForNewAccounts() {
+	if w.space != nil {
+		return
+	}
+	// Someone whose keys are older than the rule must begin to age even on a full node.
+	if hasKeys := w.counted.Ledger().Size(w.prefix.Prefix).Stored > 0; hasKeys || p.view.hasRoomForNewAccounts() {
 		s.NoteWrite(ctx, p.user.Name)
 	}
 }

@@ -150,3 +150,31 @@ func TestSpacesStopGrowingWhileMembersCanStillBeRemoved(t *testing.T) {
 }
 
 func (*fakeMembers) Now() time.Time { return time.Now() }
+
+// undoingStore calls a function during each bulk undo.
+type undoingStore struct {
+	fakeStore
+	kv.HistoryStore
+
+	during func()
+}
+
+func (s *undoingStore) UndoAll(ctx context.Context, _ string, _ kv.UndoQuery) (kv.UndoPage, error) {
+	s.during()
+	return kv.UndoPage{}, ctx.Err()
+}
+
+func TestAnEndUserRunsOneBulkUndoAtATime(t *testing.T) {
+	t.Parallel()
+	store, q := &undoingStore{}, kv.UndoQuery{Prefix: "anna/"}
+	v := newGateway(t, store).As(endUserAt(t, &fakeMembers{rows: fakeRows{}}))
+	store.during = func() {
+		store.during = func() { t.Error("a second one has begun") }
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		_, err := v.UndoAll(ctx, "own", q)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	}
+	_, err := v.UndoAll(t.Context(), "own", q)
+	require.NoError(t, err)
+}

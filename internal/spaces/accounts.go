@@ -65,7 +65,9 @@ func (s *openSpace) maybeHandOver() {
 		name := owner + secondAccountSuffix
 		a := s.account(name)
 		hasOtherGiver := a.NumCreated > 0 && a.From != s.row.Account
-		if !hasOtherGiver && s.checkRoomIn(name) == nil {
+		// Otherwise new accounts could fill their share again and again, and pass each filling to an established user.
+		leavesNewShare := s.Service.IsNewAccount(s.row.Account) && !s.Service.IsNewAccount(name)
+		if !hasOtherGiver && !leavesNewShare && s.checkRoomIn(name) == nil {
 			s.moveTo(name)
 			return
 		}

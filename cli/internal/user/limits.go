@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/signup"
 	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -103,8 +104,27 @@ func (sh *commands) changeEndUser(c *cli.Context, to rest.EndUserChange) error {
 		if err != nil {
 			return fmt.Errorf("%s %s: %w", c.Command.Name, shell.Quoted(args[0]), err)
 		}
+		status, _ := client.Status(ctx) // the change has been made in any case
+		if warning := olderNodesWarning(status.Members); warning != "" && (user.Blocked || len(user.Limits) > 0) {
+			sh.Notef("%s", warning)
+		}
 		return sh.Show(c, user, func(w *shell.TableWriter) { writeEndUsers(w, user) })
 	})
+}
+
+// olderNodesWarning returns "" if all members apply blocks and a user's own limits.
+func olderNodesWarning(members []kv.Member) string {
+	const exceptionsLevel = 16
+	var names []string
+	for _, m := range members {
+		if m.Release < exceptionsLevel {
+			names = append(names, shell.Printable(m.Name))
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "warning: nodes before 0.4.0 keep serving this user as before: upgrade " + strings.Join(names, ", ")
 }
 
 func writeEndUsers(w *shell.TableWriter, users ...rest.EndUser) {

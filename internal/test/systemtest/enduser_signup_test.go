@@ -314,3 +314,47 @@ func TestTheTokenOfAnErasedUserAddsNothing(t *testing.T) {
 		require.ErrorContains(t, put(space.Prefix+"eve/"+name, "1"), "log in again", name)
 	}
 }
+
+func TestASpaceLeavesTheShareOfNewAccountsOnlyIfItIsTakenOver(t *testing.T) {
+	t.Parallel()
+	ctx, app, n := openSignUp(t, "new_accounts: {percent: 1}")
+	root, anna := app.root.at(t, n, ""), app.as("anna", n)
+	must(root.ChangeEndUser(ctx, "app:ben", rest.EndUserChange{Established: new(true)}))
+	space := app.share(n, "ben", "owner")
+	must(anna.Put(ctx, "stock", oneKey(space.Prefix+"k", text(1000))))
+	require.NoError(t, anna.Spaces().Remove(ctx, space.ID, "app:anna"))
+	require.Equal(t, "app:anna", must(root.EndUsers(ctx, rest.EndUserQuery{}))[0].User)
+	require.NoError(t, app.as("ben", n).Spaces().TakeOver(ctx, space.ID, "me"))
+	require.Equal(t, "app:ben", must(root.EndUsers(ctx, rest.EndUserQuery{}))[0].User)
+}
+
+func TestNoMergeExceedsTheTablesLimitOnValues(t *testing.T) {
+	t.Parallel()
+	ctx, app, n := openSignUp(t, "table_limits: {photos: {value_bytes: 16KiB}}")
+	require.NoError(t, n.DropTable(ctx, "photos"))
+	must(n.CreateTable(ctx, "photos", historyOptions()))
+	d := app.shareDocs(n, n)
+	read := d.get(d.create("k", `{}`))
+	must(d.anna.Save(ctx, "photos", read, []byte(d.noise("a", 10_000))))
+	require.ErrorContains(t, errOf(d.ben.Save(ctx, "photos", read, []byte(d.noise("b", 10_000)))), "make this edit smaller")
+	must(d.ben.Save(ctx, "photos", read, []byte(d.noise("b", 5000))))
+}
+
+func TestAnAccountWithOlderKeysAgesOnAFullNode(t *testing.T) {
+	t.Parallel()
+	ctx, app := testContext(t), newSharingApp(t, "")
+	overwrite(t, app.file, strings.Replace(string(must(os.ReadFile(app.file))), "spaces: members", "new_accounts: {percent: 25, age: 1ms}, spaces: members", 1))
+	cfg := app.config("a")
+	cfg.MaxMemory = 256 << 20
+	n := open(t, cfg)
+	app.createTables(n)
+	must(n.Put(ctx, "stock", oneKey("user/anna/old", "1")))
+	put := func(user string) error {
+		return errOf(app.as(user, n).Put(ctx, "stock", oneKey("user/"+user+"/k", "1")))
+	}
+	for i := 0; put(fmt.Sprint("probe", i)) == nil; i++ {
+		must(n.Put(ctx, "stock", oneKey(fmt.Sprint(i), text(2<<20))))
+	}
+	await(t, func() bool { return put("anna") == nil })
+	require.ErrorContains(t, put("eve"), "(new_accounts)")
+}

@@ -113,7 +113,7 @@ func AdmitValue(ctx context.Context, size int) error {
 // MergeLimiter is an EndUser whose limit on values also applies to the results of merges.
 type MergeLimiter interface {
 	// MaxMergedBytes returns that limit for a key whose value has shown bytes so far.
-	MaxMergedBytes(shown int) int
+	MaxMergedBytes(table string, shown int) int
 }
 
 // KeyLimiter applies a client's rights and limits to a request whose keys the node finds, as for an undo under a prefix.
