@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -53,6 +54,9 @@ func TestASpaceStopsCountingForWhoeverStopsOwningIt(t *testing.T) {
 			customer := fmt.Sprint(way, i)
 			given := app.share(n, customer, "owner")
 			require.NoError(t, end(by, given.ID), customer)
+			// After an erasure, she must log in again.
+			token := app.issuer.Token(t, "anna", map[string]any{"iat": time.Now().Unix() + 1})
+			app.clients["anna@"+n.HTTPAddr()] = tokenUser{token: token}.at(t, n, "")
 			own := must(app.as(customer, n).Spaces().Create(ctx, rest.SpaceOptions{}))
 			for _, space := range []rest.Space{given, own} {
 				require.NoError(t, app.fill(n, customer, "stock", space), customer)
