@@ -40,6 +40,9 @@ func (k *keyHistory) noteExpiryTime(e *Edit) {
 	switch {
 	case e.Expires == 0, !isLatest, !k.keeps(&e.Head):
 		// The edit says nothing about the key's present expiry time.
+	case e.Kind == Changed && !e.IsCurrent && k.isDeletedBy(e.Expires):
+		// Ben's time to live has ended while Anna is typing. Her saves still carry the expiry time that she has read.
+		e.ShortensLife = false
 	case e.ShortensLife:
 		k.Shortened = &shortening{User: e.User, Device: e.Device, Accepted: e.Accepted, Creation: e.Creation, Expires: e.Expires}
 	case k.Shortened != nil:
@@ -51,6 +54,19 @@ func (k *keyHistory) noteExpiryTime(e *Edit) {
 	}
 }
 
+// isDeletedBy reports whether an end user's expiry time has already put the key in the trash.
+func (k *keyHistory) isDeletedBy(expires int64) bool {
+	if k.Shortened == nil || k.Trash == nil {
+		return false
+	}
+	hasExpiredSince := k.Trash.Accepted > k.Shortened.Accepted && k.Trash.ID == k.idOfExpiry(k.Trash.Accepted)
+	return hasExpiredSince && expires == k.Shortened.Expires
+}
+
+func (k *keyHistory) idOfExpiry(at clock.Timestamp) ID {
+	return IDOfDot(clock.Dot{}, at).withKey(k.key)
+}
+
 // addExpiry applies an edit of the kind Expired.
 func (k *keyHistory) addExpiry(e *Edit) {
 	last := e.Previous
@@ -59,10 +75,13 @@ func (k *keyHistory) addExpiry(e *Edit) {
 		k.expire(e.Accepted)
 		return
 	}
+	if k.isDeletedBy(last.Expires) && last.Accepted > k.Trash.Accepted {
+		return // a late save had expired when it arrived, so the key has never returned
+	}
 	// It comes after the value, whose expiry time may have been in the past, and before anything that has seen it expired.
 	at := max(clock.TimestampOf(time.UnixMilli(last.Expires))-1, last.Accepted+1)
 	deleted := Edit{Key: k.key, Base: last.Value}
-	deleted.Position = Position{Time: at, Accepted: at, ID: IDOfDot(clock.Dot{}, at).withKey(k.key)}
+	deleted.Position = Position{Time: at, Accepted: at, ID: k.idOfExpiry(at)}
 	deleted.Details = Details{
 		Kind: Deleted, Actor: last.Actor, Counter: last.Counter, User: user, Device: device, Creation: last.Creation, Read: last.Accepted,
 		IsCurrent: true,

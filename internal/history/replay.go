@@ -8,8 +8,10 @@ package history
 // edits that they have taken back. A repetition therefore also repairs a sum from which two nodes have subtracted one edit.
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -359,7 +361,8 @@ func (r *replay) listSums(e *Edit) {
 // fold extends the edit at an index by those that continue it, and returns the last one's index. An hour of typing then
 // takes one merge.
 func (r *replay) fold(e *Edit, i int) int {
-	for ; e.Kind == Changed && i+1 < len(r.heads) && !r.isDropped[r.heads[i+1].ID]; i++ {
+	canContinue := e.Kind == Changed || r.isCreatedAgain(e)
+	for ; canContinue && i+1 < len(r.heads) && !r.isDropped[r.heads[i+1].ID]; i++ {
 		next, err := r.load(i + 1)
 		if err != nil || next.Kind != Changed || !next.base().isIdentical(e.value()) {
 			break
@@ -401,15 +404,15 @@ func (r *replay) apply(e *Edit) error {
 func (r *replay) merge(e *Edit) error {
 	merged, overlaps, err := r.handler(r.last, e.value(), e.base())
 	isUndecided := !merged.Exists && e.HasValue()
-	at := r.indexOf[e.ID]
-	isCreatedAgain := e.Kind == Created && at > r.first && (e.IsCurrent || r.heads[at-1].Kind == Deleted)
+	hasOpaqueOverlap := len(overlaps) > 0 && !json.Valid(merged.Bytes)
 	switch {
 	case err != nil:
 		return err
 	case isUndecided:
 		return reversal{edit: r.newest}.refuseAt(overlaps)
-	case isCreatedAgain && len(overlaps) > 0:
+	case r.isCreatedAgain(e) && (hasOpaqueOverlap || hasNewNumber(merged, r.last, e.value())):
 		// Ben has deleted a list, and Anna has written it again from memory. A merge would add up the counts of both.
+		// If her open editor has only saved a note, nothing is added up, and she gets the list back with that note.
 		return r.newest.Refuse("the key has been created again since: " + adviceToSave)
 	}
 	// A handler such as lww takes one side whole, and reports no overlap.
@@ -421,4 +424,32 @@ func (r *replay) merge(e *Edit) error {
 	}
 	r.set(merged)
 	return nil
+}
+
+func (r *replay) isCreatedAgain(e *Edit) bool {
+	at := r.indexOf[e.ID]
+	followsDelete := at > r.first && (e.IsCurrent || r.heads[at-1].Kind == Deleted)
+	return e.Kind == Created && followsDelete
+}
+
+// hasNewNumber reports whether merged JSON has some number more often than both sides together, as after adding up.
+func hasNewNumber(merged, older, newer Value) bool {
+	inOlder, inNewer := countNumbers(older), countNumbers(newer)
+	for number, count := range countNumbers(merged) {
+		if count > inOlder[number]+inNewer[number] {
+			return true
+		}
+	}
+	return false
+}
+
+func countNumbers(v Value) map[json.Number]int {
+	counts, decoder := map[json.Number]int{}, json.NewDecoder(bytes.NewReader(v.Bytes))
+	decoder.UseNumber()
+	for token, err := decoder.Token(); err == nil; token, err = decoder.Token() {
+		if number, isNumber := token.(json.Number); isNumber {
+			counts[number]++
+		}
+	}
+	return counts
 }
