@@ -1,6 +1,7 @@
 package data
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -22,6 +23,8 @@ const (
 	editsPerScreen = 20
 	changesPerEdit = 5
 	shortIDLength  = 8
+	// editsPerGroup is how many of a row's first edits are read. Others' concurrent changes usually arrive during those.
+	editsPerGroup = 4
 )
 
 func historyPageFlags(defaultLimit string, more ...cli.Flag) []cli.Flag {
@@ -147,20 +150,57 @@ func (sh *commands) listEdits(ctx context.Context, c *cli.Context, client *rest.
 
 // describeEdit returns at least one line on what an edit, or its whole group, has changed.
 func describeEdit(ctx context.Context, client *rest.Client, table, key string, e kv.Edit) ([]string, error) {
-	r, err := client.Revision(ctx, table, key, e.ID)
-	if err == nil && e.Group != nil {
-		var first kv.Revision
-		first, err = client.Revision(ctx, table, key, e.Group.FirstID)
-		r.Base = first.Base
-	}
+	runs, err := readRuns(ctx, client, table, key, e)
 	if errors.Is(err, kv.ErrNotFound) {
 		return []string{"(it is no longer kept)"}, nil
 	}
-	lines := changeLines(r)
+	var lines []string
+	for _, r := range runs {
+		lines = append(lines, changeLines(r)...)
+	}
 	if len(lines) > changesPerEdit {
 		lines = append(lines[:changesPerEdit-1], "and more: --diff lists the changes of one edit")
 	}
 	return lines, err
+}
+
+// readRuns joins the edits of a row, oldest first, where one begins with the value of the one before. If Ben's letters
+// have reached Anna between two of her saves, they lie between two runs, and are not shown as hers.
+func readRuns(ctx context.Context, client *rest.Client, table, key string, e kv.Edit) (runs []kv.Revision, _ error) {
+	ids, err := firstIDs(ctx, client, table, key, e.Group)
+	if err != nil {
+		return nil, err
+	}
+	skipsEdits := e.Group != nil && e.Group.Count > len(ids)+1
+	for i, id := range append(ids, e.ID) {
+		r, err := client.Revision(ctx, table, key, id)
+		if err != nil {
+			return nil, err
+		}
+		followsSkipped := skipsEdits && id == e.ID
+		continuesRun := i > 0 && (followsSkipped || bytes.Equal(r.Base, runs[len(runs)-1].Value))
+		if continuesRun {
+			runs[len(runs)-1].Value = r.Value
+		} else {
+			runs = append(runs, r)
+		}
+	}
+	return runs, nil
+}
+
+// firstIDs lists the oldest edits of a group, without its last one.
+func firstIDs(ctx context.Context, client *rest.Client, table, key string, g *kv.EditGroup) (ids []string, _ error) {
+	switch {
+	case g == nil:
+		return nil, nil
+	case g.Count == 2, g.Count > kv.MaxHistoryLimit:
+		return []string{g.FirstID}, nil
+	}
+	page, err := client.History(ctx, table, key, kv.HistoryQuery{After: g.After, Limit: g.Count - 1})
+	for _, e := range slices.Backward(page.Edits) {
+		ids = append(ids, e.ID)
+	}
+	return ids[:min(len(ids), editsPerGroup)], err
 }
 
 func changeLines(r kv.Revision) (lines []string) {

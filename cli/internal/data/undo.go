@@ -13,6 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -86,7 +87,7 @@ func (sh *commands) undoAll(c *cli.Context, table string, q kv.UndoQuery) error 
 		if err != nil && len(all.Keys) == 0 {
 			return failed
 		}
-		if err := sh.showUndone(c, all); err != nil {
+		if err := sh.showUndone(c, q.User, all); err != nil {
 			return err
 		}
 		refused := slices.DeleteFunc(all.Keys, func(k kv.UndoneKey) bool { return k.Error == "" })
@@ -122,7 +123,7 @@ func undoPages(ctx context.Context, client *rest.Client, table string, q kv.Undo
 	}
 }
 
-func (sh *commands) showUndone(c *cli.Context, all kv.UndoPage) error {
+func (sh *commands) showUndone(c *cli.Context, user string, all kv.UndoPage) error {
 	err := sh.Show(c, rest.NewUndoPageJSON(all), func(w *shell.TableWriter) {
 		w.Row("KEY", "EDITS", "UNDO", "RESULT")
 		for _, k := range all.Keys {
@@ -130,6 +131,9 @@ func (sh *commands) showUndone(c *cli.Context, all kv.UndoPage) error {
 		}
 	})
 	sh.NoteIfEmpty(c, len(all.Keys), "nothing is left to undo")
+	if user != "" && !caller.IsEndUser(user) {
+		sh.NoteIfEmpty(c, len(all.Keys), "if you mean an end user, give the name as 'kvnode history' lists it: --author ISSUER:%s", shell.Printable(user))
+	}
 	sh.noteRestOfHistory("", all.Missing)
 	return err
 }
