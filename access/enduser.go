@@ -122,7 +122,8 @@ func (p *provider) nameOf(t *issuer.Token) string { return p.Name + ":" + t.Subj
 
 // grant returns the account that a token describes.
 func (p *provider) grant(t *issuer.Token) *account {
-	a := &account{User: &User{Name: p.nameOf(t)}, provider: p, spaces: p.spaces, isBlockedInFile: slices.Contains(p.policy.Blocked, t.Subject)}
+	isBlocked := slices.Contains(p.policy.Blocked, t.Subject) || slices.Contains(p.policy.Blocked, p.nameOf(t))
+	a := &account{User: &User{Name: p.nameOf(t)}, provider: p, spaces: p.spaces, isBlockedInFile: isBlocked}
 	if p.spaces != nil {
 		a.id = spaces.AccountOfUser(a.Name)
 		a.issuedAt, _ = strconv.ParseInt(cmp.Or(t.Values("iat")...), 10, 64)

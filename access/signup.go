@@ -27,7 +27,7 @@ const assumedTokenAge = 24 * time.Hour
 
 var (
 	// errBlocked is not ErrForbidden, so that the user's devices keep their pending writes, and deliver them if the block ends.
-	errBlocked = fmt.Errorf("%w: this account is blocked: ask the operator of the service", ErrUnauthenticated)
+	errBlocked = fmt.Errorf("%w: %s: ask the operator of the service", ErrUnauthenticated, signup.BlockedMessage)
 	errErased  = fmt.Errorf("%w: this account was erased after the token was issued: log in again", ErrForbidden)
 )
 
@@ -145,12 +145,25 @@ func (w privateSession) providers() []*provider {
 	return w.Owner.guard.users.Load().providers
 }
 
+// blockedUsers returns names as ISSUER:SUBJECT. An entry that has that form already counts both ways, since a subject may contain colons.
+func (i *Issuer) blockedUsers() (users []string) {
+	for _, entry := range i.policy.Blocked {
+		users = append(users, i.Name+":"+entry)
+		if strings.HasPrefix(entry, i.Name+":") {
+			users = append(users, entry)
+		}
+	}
+	return users
+}
+
 func (i *Issuer) checkPolicy() error {
 	switch n := i.policy.NewAccounts; {
 	case n.Percent == 0 && n.Age != 0:
 		return errors.New("new accounts have an age, but no share: also give percent")
 	case n.Percent != 0 && i.Spaces == "":
 		return errors.New("the ages of new accounts are stored with the members of spaces: give this issuer spaces")
+	case slices.Contains(i.blockedUsers(), i.Name+":"):
+		return errors.New("blocked has an empty subject: name a user, or remove it")
 	}
 	for table := range i.policy.Tables {
 		mayWrite := func(grant string) bool {

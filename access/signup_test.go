@@ -33,6 +33,8 @@ func TestRulesForSignUpSurviveAnEditOrAreRefused(t *testing.T) {
 	for fields, want := range map[string]string{
 		"new_accounts: {percent: 25}":             "give this issuer spaces",
 		"new_accounts: {percent: 51}":             "from 1 to 50",
+		"blocked: ['']":                           "empty subject",
+		"blocked: ['app:']":                       "empty subject",
 		"new_accounts: {age: 1d}":                 "also give percent",
 		"table_limits: {nots: {ttl: 1s}}":         "correct its name",
 		"table_limits: {notes: {ttl: none}}":      "bad duration",

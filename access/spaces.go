@@ -213,11 +213,15 @@ func (p *provider) isPersonal(t issuer.Template, all []*provider) bool {
 
 func (i *Issuer) spacesConfig() spaces.Config {
 	l := i.Limits.withDefaults()
-	return spaces.Config{Issuer: i.Name, Table: i.Spaces, Shared: i.Shared, Authored: i.Authored, NewPeriod: i.policy.NewAccounts.Period(), Limits: spaces.Limits{
+	limits := spaces.Limits{
 		Spaces: int(l.Spaces), Memberships: int(l.Memberships), Members: int(l.SpaceMembers),
 		Invitations: int(l.SpaceInvitations), SharesPerDay: int(l.SharesPerDay), DeletedSpaces: int(l.DeletedSpaces),
 		Bytes: int64(l.SpaceBytes), ContentBytes: int64(l.ContentSpaceBytes),
-	}}
+	}
+	return spaces.Config{
+		Issuer: i.Name, Table: i.Spaces, Shared: i.Shared, Authored: i.Authored, Limits: limits,
+		NewPeriod: i.policy.NewAccounts.Period(), NewPercent: i.policy.NewAccounts.Percent, Blocked: i.blockedUsers(),
+	}
 }
 
 // configureSpaces gives the providers their services.

@@ -63,6 +63,24 @@ func TestTheExamplesOfSpacesWork(t *testing.T) {
 	require.Contains(t, said, "members was left as it is")
 	_, said = do("restore --replace " + backup + root)
 	require.Contains(t, said, "including those who were removed since")
+	require.Contains(t, said, "blocks, limits and erasures")
+
+	out, said := do("user block app:evee" + root)
+	require.Contains(t, said, "check the name")
+	require.Contains(t, out, " 0 B ")
+	_, said = do("user explain " + eveToken + " --users " + users)
+	require.Contains(t, said, "ignores the blocks")
+	add := "user issuer add web --dev --spaces m --shared a --shared b --users " + users
+	for _, line := range []string{
+		"user limit app:eve --set spaces=1,spaces=2" + root, "user limit app:eve --set spaces=1 --set spaces=2" + root,
+		add + " --new-accounts percent=1,percent=2", add + " --new-accounts percent=1 --new-accounts percent=2",
+		add + " --table-limits a:ttl=1s,ttl=2s", add + " --table-limits a:ttl=1s --table-limits a:ttl=2s",
+	} {
+		_, said, code := run(t, strings.Fields(line))
+		require.NotZero(t, code, line)
+		require.Contains(t, said, "twice", line)
+	}
+	do(add + " --table-limits a:ttl=1s --table-limits b:ttl=2s")
 }
 
 // isAboutEndUsers reports whether a subcommand of user needs a node.

@@ -170,6 +170,8 @@ type Status struct {
 	UnavailableSpaces map[string]string `json:"unavailable_spaces,omitempty"`
 	// EndUserRoom lists the resources that end users use, and that are at least 60% full.
 	EndUserRoom []EndUserRoom `json:"end_user_room,omitempty"`
+	// FullNewAccounts names the identity providers whose new accounts the node has refused room in the last five minutes.
+	FullNewAccounts []string `json:"full_new_accounts,omitempty"`
 	// ReadReplica is set only by a read replica. Tables and Keys then count its copies, and Members
 	// are the nodes that it knows.
 	ReadReplica *ReadReplicaStatus `json:"read_replica,omitempty"`

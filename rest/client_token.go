@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/signup"
 	"github.com/kvnode/kvnode/internal/util/jwtclaims"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
@@ -92,7 +93,8 @@ func (c *Client) tokenFunc() tokenFunc { return c.nodes.all[0].token }
 
 // mayRenew reports whether a watch that has ended with err may continue with another token.
 func (c *Client) mayRenew(err error) bool {
-	return c.tokenFunc() != nil && errors.Is(err, access.ErrUnauthenticated)
+	needsOtherToken := errors.Is(err, access.ErrUnauthenticated) && !strings.Contains(err.Error(), signup.BlockedMessage)
+	return c.tokenFunc() != nil && needsOtherToken
 }
 
 // renew calls try until a node accepts the client's token, and returns its last error. It waits only for the token

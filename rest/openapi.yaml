@@ -2747,6 +2747,7 @@ components:
         new: {type: boolean, description: The account counts towards the share of new accounts}
         blocked: {type: boolean}
         limits: {type: object, additionalProperties: {type: integer}, description: The limits that replace those of the issuer}
+        warnings: {type: array, items: {type: string}, description: "After a change, what may not have been intended"}
     ErasedUser:
       type: object
       required: [user, left, deleted, erased, kept]
@@ -3965,6 +3966,10 @@ components:
           type: object
           description: The identity providers whose keys the node cannot fetch, by name, and which keys it has instead. With empty, it has fetched a set without a usable key
           additionalProperties: {type: string, enum: [old, none, empty]}
+        full_new_accounts:
+          type: array
+          description: The identity providers whose new accounts the node has refused room in the last five minutes
+          items: {type: string}
         unavailable_spaces:
           type: object
           description: The identity providers whose spaces need an operator, by name. Either the table of members is missing, or the provider has been renamed

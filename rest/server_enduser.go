@@ -22,8 +22,8 @@ import (
 const maxDeviceBytes = 4*push.MaxValueBytes + push.MaxBatchBytes
 
 // maxBodyBytes returns the limit on an end user's request, and the error for a larger one.
-func (rw *responseWriter) maxBodyBytes(isAttachment, isOfDevice bool) (limit int64, tooLarge error) {
-	if limit, tooLarge = rw.store().MaxBodyBytes(isAttachment); isOfDevice {
+func (rw *responseWriter) maxBodyBytes(size int64, isAttachment, isOfDevice bool) (limit int64, tooLarge error) {
+	if limit, tooLarge = rw.store().MaxBodyBytes(size, isAttachment); isOfDevice {
 		limit = max(limit, maxDeviceBytes)
 	}
 	return limit, tooLarge
@@ -35,7 +35,7 @@ func (s *Server) admitEndUser(w *responseWriter, r *http.Request, rt route) (*ht
 	// A value for a content table is streamed, so only a few of its chunks are in memory at a time.
 	const streamedBytes = 2 << 20
 	isAttachment := r.Method == http.MethodPut && s.gateway.IsContentTable(r.PathValue("table"))
-	limit, tooLarge := w.maxBodyBytes(isAttachment, rt.isOfDevice)
+	limit, tooLarge := w.maxBodyBytes(r.ContentLength, isAttachment, rt.isOfDevice)
 	size := r.ContentLength
 	if size > limit {
 		return r, tooLarge
@@ -82,7 +82,7 @@ func (rw *responseWriter) checkAnnouncedBytes(size int, isOfDevice bool) error {
 	if !rw.user.IsEndUser() {
 		return nil
 	}
-	if limit, tooLarge := rw.maxBodyBytes(false, isOfDevice); int64(size) > limit {
+	if limit, tooLarge := rw.maxBodyBytes(int64(size), false, isOfDevice); int64(size) > limit {
 		return tooLarge
 	}
 	return nil

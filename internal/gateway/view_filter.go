@@ -46,6 +46,7 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 	status.MemoryBytes, status.DiskFreeBytes, status.HistoryBytes, status.HistoryLimit = 0, 0, 0, 0
 	status.Memory, status.Receipts, status.Unresolved = nil, nil, maps.Clone(status.Unresolved)
 	maps.DeleteFunc(status.Unresolved, func(table string, _ int) bool { return v.hides(table) })
+	status.FullNewAccounts = nil
 	status.EndUserRoom, status.NearLimits, status.WritesPostponed = nil, nil, nil
 	status.Unwritable, status.Backups = nil, nil
 	status.MemoryTables = slices.DeleteFunc(slices.Clone(status.MemoryTables), v.hides)

@@ -63,9 +63,16 @@ func (v View) Refuse(message string) string {
 func (g *Gateway) EndUserRefusals() map[string]uint64 { return g.refusals.ByLimit() }
 
 // MaxBodyBytes returns the limit on the body of an end user's request, and the error for a larger one. An attachment
-// is a value for a content table.
-func (v View) MaxBodyBytes(isAttachment bool) (limit int64, tooLarge error) {
+// is a value for a content table. The user's spaces may allow more, which is looked up only if size needs it or is negative.
+func (v View) MaxBodyBytes(size int64, isAttachment bool) (limit int64, tooLarge error) {
 	u := v.limited()
+	value := &u.Limits.ValueBytes
+	if isAttachment {
+		value = &u.Limits.ContentValueBytes
+	}
+	if size < 0 || size > int64(*value) {
+		*value = max(*value, v.highestValueLimit(isAttachment))
+	}
 	if isAttachment {
 		return int64(u.Limits.ContentValueBytes), &bodyTooLargeError{"content_value_bytes", u.Limits.ContentValueBytes}
 	}
@@ -92,7 +99,11 @@ func (v View) Begin(isStream bool, bodyBytes int64) (userlimit.Ticket, error) {
 	if !v.user.IsEndUser() {
 		return userlimit.Ticket{}, nil
 	}
-	return v.gateway.users.Begin(v.limited(), isStream, bodyBytes)
+	u := v.limited()
+	if bodyBytes > int64(u.Limits.ValueBytes) {
+		u.Limits.ValueBytes = max(u.Limits.ValueBytes, v.highestValueLimit(false))
+	}
+	return v.gateway.users.Begin(u, isStream, bodyBytes)
 }
 
 // maxGlobTail limits an end user's glob after its first '*'. Matching takes that many steps for each byte of a key.

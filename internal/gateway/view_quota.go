@@ -92,6 +92,8 @@ type plannedWrite struct {
 	prefix    userlimit.Prefix
 	before    keySize
 	isContent bool
+	// maxValue is the limit on the value, before that of the table.
+	maxValue access.Size
 	// space takes the place of the prefix's limit for a key in a space. ofReader is the same write under a reader's share of that.
 	space    *spaceQuota
 	ofReader *plannedWrite
@@ -117,6 +119,8 @@ type writePlan struct {
 	view   View
 	user   userlimit.User
 	writes []*plannedWrite
+	// maxValue is the highest of the writes outside content tables.
+	maxValue access.Size
 }
 
 // planWrites begins a request of n writes. The caller must finish the plan.
@@ -128,14 +132,14 @@ func (v View) planWrites(n int) (*writePlan, error) {
 
 // limitsOf returns the limits on a value and on a prefix, and the start of their names in the users file.
 func (p *writePlan) limitsOf(w *plannedWrite) (value, stored access.Size, kind string) {
-	value, stored = p.user.Limits.ValueBytes, p.user.Limits.StoredBytes
+	stored = p.user.Limits.StoredBytes
 	if w.isContent {
-		value, stored, kind = p.user.Limits.ContentValueBytes, p.user.Limits.ContentStoredBytes, "content_"
+		stored, kind = p.user.Limits.ContentStoredBytes, "content_"
 	}
 	if w.space != nil {
 		stored = w.space.limit
 	}
-	return p.view.valueLimitIn(w.table, value), stored, kind
+	return p.view.valueLimitIn(w.table, w.maxValue), stored, kind
 }
 
 // add admits a write, or refuses it with kv.ErrValueTooLarge or access.ErrQuotaExceeded.
@@ -147,6 +151,10 @@ func (p *writePlan) add(ctx context.Context, w plannedWrite) (_ *plannedWrite, e
 		return nil, err
 	}
 	p.assignQuota(&w)
+	if !w.isContent {
+		p.maxValue = max(p.maxValue, w.maxValue)
+		p.user.Limits.ValueBytes = p.maxValue // the limits on bases, siblings and merged values follow from it
+	}
 	p.applyPolicy(ctx, &w)
 	if err = p.checkBase(&w); err == nil {
 		err = p.grow(ctx, &w, w.size)

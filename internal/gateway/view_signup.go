@@ -13,13 +13,14 @@ import (
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/quota"
 	"github.com/kvnode/kvnode/internal/signup"
+	"github.com/kvnode/kvnode/internal/spaces"
 	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
 var (
 	errNoRoomForNew = fmt.Errorf("%w: the room for new accounts is used up (new_accounts), and nothing was written: "+
-		"delete some of your keys, or try again later", access.ErrQuotaExceeded)
+		"try again later, or ask the operator to mark the owner's account as established", access.ErrQuotaExceeded)
 	errMayNotExpire = fmt.Errorf("%w: this table limits the time to live, and this request cannot set one: put the value instead", access.ErrForbidden)
 )
 
@@ -119,6 +120,9 @@ func (p *writePlan) checkPolicy(w *plannedWrite, used quota.Size, size, growth i
 	if w.before.stored > 0 && w.freesMemory(size) {
 		return nil
 	}
+	if s := p.view.ownSpaces(); s != nil && s.NoteFullShare() {
+		p.view.gateway.log.Warn("the room for new accounts is used up, so their writes are refused: see 'kvnode user top'", "issuer", s.Issuer)
+	}
 	return errNoRoomForNew
 }
 
@@ -128,15 +132,24 @@ func (p *writePlan) exceedsNewShare(w *plannedWrite, used quota.Size) bool {
 		return false
 	}
 	node, rule := p.view.gateway.counter, private.Of(p.view.user).Policy().NewAccounts
-	taken := w.newAccounts.Size(p.view.measureNewAccounts)
+	taken := w.newAccounts.Size(func() quota.Size { return p.view.measureNewAccounts(p.view.ownSpaces()) })
 	if w.isContent && used.Chunks >= rule.Allowance(node.ChunkRoom(), taken.Chunks) {
 		return true
 	}
 	return used.Memory() >= rule.Allowance(node.MemoryRoom(), taken.Memory())
 }
 
-func (v View) measureNewAccounts() (total quota.Size) {
-	s := v.ownSpaces()
+// fitsNewShare reports whether a new account may receive a space of some size.
+func (v View) fitsNewShare(s *spaces.Service, size quota.Size) bool {
+	node, rule := v.gateway.counter, signup.NewAccounts{Percent: s.NewPercent}
+	if node == nil || rule.Percent == 0 {
+		return true
+	}
+	taken := v.gateway.newAccountsOf(s.Issuer).Size(func() quota.Size { return v.measureNewAccounts(s) }).Plus(size)
+	return size.Memory() < rule.Allowance(node.MemoryRoom(), taken.Memory()) && size.Chunks <= rule.Allowance(node.ChunkRoom(), taken.Chunks)
+}
+
+func (v View) measureNewAccounts(s *spaces.Service) (total quota.Size) {
 	for account, u := range v.usageByAccount() {
 		if s.IsNewAccount(account) {
 			total = total.Plus(u.size)

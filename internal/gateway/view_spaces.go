@@ -41,12 +41,12 @@ func (v View) Spaces(issuer string) (spaces.Caller, error) {
 	case len(found) > 1:
 		return spaces.Caller{}, fmt.Errorf("%w: several issuers have spaces: name one with ?issuer= or --issuer", spaces.ErrBadRequest)
 	case !v.user.IsEndUser():
-		return spaces.Caller{Service: found[0], Measure: v.gateway.measureOf(found[0])}, nil
+		return spaces.Caller{Service: found[0], Measure: v.measureOf(found[0])}, nil
 	default:
 		charge := func(d time.Duration) { v.gateway.users.ChargeCPU(v.limited(), d) }
 		return spaces.Caller{
 			Service: found[0], User: v.user.Name(), Name: private.Of(v.user).Spaces().Name, Charge: charge, Shortage: v.shortage(),
-			Measure: v.gateway.measureOf(found[0]),
+			Measure: v.measureOf(found[0]),
 		}, nil
 	}
 }
@@ -103,7 +103,7 @@ func (v View) EraseUser(ctx context.Context, user string) (spaces.ErasedUser, er
 
 // endMemberships also keeps the user's present tokens from adding anything, unless the user has asked for the erasure.
 func (v View) endMemberships(ctx context.Context, s *spaces.Service, result *spaces.ErasedUser) error {
-	if err := s.EndMemberships(ctx, v.gateway.measureOf(s), result); err != nil || v.user.IsEndUser() {
+	if err := s.EndMemberships(ctx, v.measureOf(s), result); err != nil || v.user.IsEndUser() {
 		return err
 	}
 	return s.ChangeProfile(ctx, result.User, func(p *spaces.Profile) { p.ErasedAt = time.Now().UnixMilli() })
@@ -226,6 +226,10 @@ func (q *spaceQuota) markBytes() (bytes int64) {
 // assignQuota decides towards what a write counts.
 func (p *writePlan) assignQuota(w *plannedWrite) {
 	w.prefix.Table = w.table
+	w.maxValue = p.view.user.Limits().ValueBytes
+	if w.isContent {
+		w.maxValue = p.user.Limits.ContentValueBytes
+	}
 	if prefix := spaces.PrefixOf(w.key); prefix != "" {
 		if s := p.view.ownSpaces(); s.Covers(w.table) {
 			w.prefix.Prefix = prefix
@@ -244,6 +248,7 @@ func (p *writePlan) assignSpaceQuota(w *plannedWrite, s *spaces.Service) {
 	w.space = &spaceQuota{subject: "this space and those that share its quota"}
 	w.space.name, w.space.prefixes = s.Account(w.prefix.Prefix)
 	limits := private.Of(p.view.user).LimitsOfAccount(w.space.name)
+	w.maxValue = p.view.valueLimitOf(w.space.name, w.isContent)
 	w.space.limit = limits.SpaceBytes
 	if w.isContent {
 		w.space.limit = limits.ContentSpaceBytes
@@ -259,6 +264,31 @@ func (p *writePlan) assignSpaceQuota(w *plannedWrite, s *spaces.Service) {
 	}
 }
 
+// valueLimitOf returns the limit on a value that is charged to the account of a space. It is that account's, so that members can
+// edit each other's values, unless an operator has lowered the writer's own.
+func (v View) valueLimitOf(account string, isContent bool) access.Size {
+	pick := func(l access.Limits) access.Size {
+		if isContent {
+			return l.ContentValueBytes
+		}
+		return l.ValueBytes
+	}
+	session := private.Of(v.user)
+	own, ofSpace := pick(v.user.Limits()), pick(session.LimitsOfAccount(account))
+	if usual := pick(session.LimitsOfAccount("")); own < usual {
+		return min(own, ofSpace)
+	}
+	return ofSpace
+}
+
+// highestValueLimit returns the highest valueLimitOf in the user's spaces, or 0.
+func (v View) highestValueLimit(isContent bool) (limit access.Size) {
+	for _, account := range v.ownSpaces().AccountsUsedBy(v.user.Name()) {
+		limit = max(limit, v.valueLimitOf(account, isContent))
+	}
+	return limit
+}
+
 // tablesOfSpaces returns the tables that share one of the two quotas.
 func (g *Gateway) tablesOfSpaces(s *spaces.Service, isContent bool) (tables []quota.Table) {
 	for _, table := range slices.Concat(s.Shared, s.Authored) {
@@ -269,11 +299,12 @@ func (g *Gateway) tablesOfSpaces(s *spaces.Service, isContent bool) (tables []qu
 	return tables
 }
 
-func (g *Gateway) measureOf(s *spaces.Service) spaces.Measure {
-	return func(prefixes []string) (bytes, contentBytes int64) {
+func (v View) measureOf(s *spaces.Service) spaces.Measure {
+	g := v.gateway
+	return func(prefixes []string) (bytes, contentBytes int64, fitsNewShare bool) {
 		plain := spaceQuota{prefixes: prefixes, tables: g.tablesOfSpaces(s, false)}
 		content := spaceQuota{prefixes: prefixes, tables: g.tablesOfSpaces(s, true)}
-		return plain.used().Stored, content.used().Stored
+		return plain.used().Stored, content.used().Stored, v.fitsNewShare(s, plain.used().Plus(content.used()))
 	}
 }
 

@@ -33,6 +33,8 @@ type EndUser struct {
 	Blocked bool `json:"blocked"`
 	// Limits has those that replace the issuer's, by their names in the users file.
 	Limits map[string]int64 `json:"limits,omitempty"`
+	// Warnings is only in the answer to an EndUserChange. It says what the operator may not have intended.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // EndUserChange changes how one end user is treated. What it leaves out stays as it is.
@@ -82,7 +84,7 @@ func (v View) EndUsers(q EndUserQuery) ([]EndUser, error) {
 	}
 	users := []EndUser{}
 	for account, u := range usage {
-		if s := v.spacesOfUser(u.user); !q.Exceptions || s.Profile(account).HasException() {
+		if s := v.spacesOfUser(u.user); !q.Exceptions || s.Profile(account).HasException() || s.IsBlockedInFile(u.user) {
 			users = append(users, describeEndUser(s, u))
 		}
 	}
@@ -124,7 +126,30 @@ func (v View) ChangeEndUser(ctx context.Context, user string, to EndUserChange) 
 	if err != nil {
 		return EndUser{}, err
 	}
-	return describeEndUser(s, accountUsage{user, v.usageByAccount()[spaces.AccountOfUser(user)].size}), nil
+	changed := describeEndUser(s, accountUsage{user, v.usageByAccount()[spaces.AccountOfUser(user)].size})
+	changed.Warnings = warningsAfter(ctx, s, changed, to)
+	v.gateway.log.Info("end user changed", "user", user, "blocked", changed.Blocked, "new", changed.New, "limits", changed.Limits, "by", v.user.Name())
+	return changed, nil
+}
+
+func warningsAfter(ctx context.Context, s *spaces.Service, u EndUser, to EndUserChange) (warnings []string) {
+	p := s.Profile(spaces.AccountOfUser(u.User))
+	hasWritten := u.StoredBytes > 0 || p.Since != 0 || s.VersionOf(u.User) != 0
+	if !hasWritten {
+		warnings = append(warnings, "no keys or spaces of this user are known: check the name with 'kvnode user top'")
+	}
+	switch {
+	case to.Blocked == nil:
+		// The other warnings are about blocks.
+	case *to.Blocked:
+		ids, _ := s.SoleOwnerships(ctx, u.User) // the block is in effect in any case
+		if len(ids) > 0 {
+			warnings = append(warnings, "all owners of the spaces "+strings.Join(ids, ", ")+" are blocked: choose another with 'kvnode space grant ID USER owner'")
+		}
+	case s.IsBlockedInFile(u.User):
+		warnings = append(warnings, "the users file still blocks this user: remove the subject from the issuer's blocked list, and reload the file")
+	}
+	return warnings
 }
 
 // spacesOfUser returns nil unless the issuer of an end user has spaces.
@@ -140,7 +165,8 @@ func (v View) spacesOfUser(user string) *spaces.Service {
 
 func describeEndUser(s *spaces.Service, u accountUsage) EndUser {
 	p := s.Profile(spaces.AccountOfUser(u.user))
-	return EndUser{User: u.user, StoredBytes: u.size.Memory(), ContentBytes: u.size.Chunks, New: s.IsNewUser(u.user), Blocked: p.IsBlocked, Limits: p.Limits}
+	isBlocked := p.IsBlocked || s.IsBlockedInFile(u.user)
+	return EndUser{User: u.user, StoredBytes: u.size.Memory(), ContentBytes: u.size.Chunks, New: s.IsNewUser(u.user), Blocked: isBlocked, Limits: p.Limits}
 }
 
 // usageByAccount adds up all spaces and personal prefixes. A prefix that a claim shares, such as a team's, has no account.

@@ -29,6 +29,14 @@ func (h *Member) assessEndUserRoom(all []kv.EndUserRoom) {
 	}
 }
 
+// assessNewAccounts only warns, because established users are not affected.
+func (h *Member) assessNewAccounts(issuers []string) {
+	for _, name := range issuers {
+		h.warn("the room for new accounts of the issuer " + name + " is used up, and their writes were refused in the last five minutes: " +
+			"find the largest with 'kvnode user top', and erase them or mark them as established")
+	}
+}
+
 func describeLargest(prefixes []kv.PrefixSize) string {
 	names := make([]string, len(prefixes))
 	for i, p := range prefixes {

@@ -357,6 +357,7 @@ func (h *Member) assessMaintenance(s kv.Status) {
 	h.assessIssuers(s.FailingIssuers)
 	h.assessSpaces(s)
 	h.assessEndUserRoom(s.EndUserRoom)
+	h.assessNewAccounts(s.FullNewAccounts)
 	if s.Exposed {
 		h.Notes = append(h.Notes, ExposedWarning)
 	}

@@ -35,7 +35,8 @@ func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreO
 	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
 		if slices.ContainsFunc(restored.Tables, func(t kv.RestoredTable) bool { return t.Name == s.Table }) {
 			_ = s.Confirm(ctx) // the background task tries again
-			log.Warn("spaces have the members of the backup again, and their invitations have ended; devices list their entries of newer spaces as lost", "table", s.Table)
+			log.Warn("spaces have the members of the backup again, and their invitations have ended; devices list their entries of newer spaces as lost; "+
+				"later blocks, limits and erasures of users must be repeated", "table", s.Table)
 		}
 	}
 	if isOfCluster {

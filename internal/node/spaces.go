@@ -41,6 +41,9 @@ func (n *Node) startSpaces() (stop func()) {
 // addSpacesStatus adds the issuers whose spaces need an operator.
 func (n *Node) addSpacesStatus(ctx context.Context, status *kv.Status) {
 	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
+		if s.HasFullShare() {
+			status.FullNewAccounts = append(status.FullNewAccounts, s.Issuer)
+		}
 		problem := health.SpacesWithoutMembers
 		switch err := s.Problem(ctx); {
 		case errors.Is(err, spaces.ErrRenamedIssuer):

@@ -24,11 +24,15 @@ const (
 	defaultAge = 7 * units.Day
 )
 
+// BlockedMessage is in the refusal of a blocked user's token, which has the same code as that of an expired one.
+const BlockedMessage = "this account is blocked"
+
 // Policy is a part of an issuer's entry in the users file. The zero Policy limits nothing.
 type Policy struct {
 	NewAccounts NewAccounts
 	Tables      map[string]TableLimits
-	// Blocked lists subjects whose tokens are refused. It also works where no table of members is known, as at a read replica.
+	// Blocked lists the users whose tokens are refused, as SUBJECT or ISSUER:SUBJECT.
+	// It also works where no table of members is known, as at a read replica.
 	Blocked []string
 }
 

@@ -18,11 +18,24 @@ import (
 	"strings"
 )
 
-// Measure returns the stored bytes of some spaces, outside and inside content tables.
-type Measure func(prefixes []string) (bytes, contentBytes int64)
+// Measure returns the stored bytes of some spaces, outside and inside content tables, and whether the share of new accounts
+// has room for that much more.
+type Measure func(prefixes []string) (bytes, contentBytes int64, fitsNewShare bool)
 
 // secondAccountSuffix follows the name of a user's own account.
 const secondAccountSuffix = "+"
+
+// AccountsUsedBy returns the account of each space of which a user is a member. s may be nil.
+func (s *Service) AccountsUsedBy(user string) (accounts []string) {
+	if s == nil {
+		return nil
+	}
+	for _, m := range s.mirror.membershipsOf(user).list {
+		name, _ := s.Account(m.prefix)
+		accounts = append(accounts, name)
+	}
+	return accounts
+}
 
 // TakeOver moves a space to the own account of an owner, by default the caller. An administrator may exceed its limits.
 func (c Caller) TakeOver(ctx context.Context, id, user string) error {
@@ -61,6 +74,10 @@ func (s *openSpace) maybeHandOver() {
 	if slices.Contains(owners, strings.TrimSuffix(s.row.Account, secondAccountSuffix)) {
 		return
 	}
+	// Anna hands a space to a new account, and leaves. Strangers who fill the share must not stop her colleague's writes.
+	if !s.Service.IsNewAccount(s.row.Account) && s.hasEstablishedWriter() {
+		owners = slices.DeleteFunc(owners, s.Service.IsNewAccount)
+	}
 	for _, owner := range owners {
 		name := owner + secondAccountSuffix
 		a := s.account(name)
@@ -72,6 +89,12 @@ func (s *openSpace) maybeHandOver() {
 			return
 		}
 	}
+}
+
+func (s *openSpace) hasEstablishedWriter() bool {
+	return slices.ContainsFunc(s.members(), func(m named[memberRow]) bool {
+		return m.row.Role != Reader && !s.Service.IsNewUser(m.name)
+	})
 }
 
 func (t *txn) account(name string) (a accountRow) {
@@ -104,11 +127,16 @@ func (t *txn) adviceFor(account string) string {
 
 // checkRoomIn returns an error unless the space fits into another account.
 func (s *openSpace) checkRoomIn(name string) error {
+	if s.Service.IsNewAccount(name) && !s.Service.IsNewAccount(s.row.Account) {
+		if _, _, fits := s.Measure([]string{prefixOfID(s.id)}); !fits {
+			return fmt.Errorf("%w: this space does not fit the room for new accounts (new_accounts): ask the operator to mark your account as established", ErrLimit)
+		}
+	}
 	if err := s.checkCount(name); err != nil || s.account(name).NumCreated == 0 {
 		return err
 	}
 	s.fail(s.refreshMirror()) // another space may have moved there a moment ago
-	bytes, contentBytes := s.Measure(append(slices.Clip(s.Service.mirror.prefixesOf(name)), prefixOfID(s.id)))
+	bytes, contentBytes, _ := s.Measure(append(slices.Clip(s.Service.mirror.prefixesOf(name)), prefixOfID(s.id)))
 	var setting string
 	switch limits := s.Service.limitsOf(name); {
 	case bytes > limits.Bytes:

@@ -83,7 +83,7 @@ func (c Caller) checkSuccessors(ctx context.Context, list []membership) error {
 	ids, err := transact(ctx, c, func(t *txn) (ids []string, _ error) {
 		for _, m := range list {
 			s, err := t.open(idOfPrefix(m.prefix), Owner)
-			isOnlyOwner := err == nil && s.row.NumOwners == 1
+			isOnlyOwner := err == nil && (s.row.NumOwners == 1 || s.isLastActiveOwner(c.User))
 			if isOnlyOwner && s.row.NumMembers > 1 {
 				ids = append(ids, s.id)
 			}

@@ -97,7 +97,7 @@ func (s *openSpace) addInvitation(i Invitation, code string) error {
 		return fmt.Errorf("%w: a space may have %d open invitations (space_invitations): revoke one", ErrLimit, s.Service.limitsOf(s.row.Account).Invitations)
 	}
 	s.putFor(codeRows+hashOf(code), codeRow{Space: s.id, Invitation: i.ID}, i.Expires.Sub(s.now))
-	s.putInvitation(invitationRow{Invitation: i, Epoch: s.epoch, NumDeparted: len(s.departed())})
+	s.putInvitation(invitationRow{Invitation: i, Epoch: s.epoch, NumDeparted: len(s.departed()), Inviter: hashOf(s.User)})
 	if err := s.countShare(); err != nil || i.Expires.Sub(s.now) <= longTTL {
 		return err
 	}
@@ -158,7 +158,8 @@ func (s *openSpace) accept(invitation, memberName string) error {
 	old := s.member(s.User)
 	s.role = old.Role
 	i, isOpen := s.invitation(invitation)
-	switch raises := isOpen && !s.isClosedToCaller(i) && i.Role.rank() > old.Role.rank(); {
+	admits := isOpen && !s.isClosedToCaller(i) && !s.isInviterBlocked(i.Inviter)
+	switch raises := admits && i.Role.rank() > old.Role.rank(); {
 	case !raises && old.Role == "":
 		return ErrNoInvitation
 	case !raises:

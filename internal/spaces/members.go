@@ -132,9 +132,12 @@ func (s *openSpace) setMember(user string, next memberRow) error {
 	s.row.NumOwners += oneIf(next.Role == Owner) - oneIf(old.Role == Owner)
 	numSpaces := s.touchUser(user, added)
 	maxMembers, maxSpaces := s.Service.limitsOf(s.row.Account).Members, s.Service.limitsOf(hashOf(user)).Memberships
+	losesOwner := old.Role == Owner && next.Role != Owner
 	switch {
 	case s.row.NumOwners == 0:
 		return lastOwnerError(s.id)
+	case losesOwner && s.isLastActiveOwner(user):
+		return fmt.Errorf("%w who is not blocked: first choose another owner for %s, or delete it", ErrLastOwner, s.id)
 	case added > 0 && s.row.NumMembers > maxMembers:
 		return fmt.Errorf("%w: a space may have %d members (space_members): an owner has to remove one", ErrLimit, maxMembers)
 	case added > 0 && numSpaces > maxSpaces:
@@ -145,7 +148,7 @@ func (s *openSpace) setMember(user string, next memberRow) error {
 		s.put(memberKey(s.id, user), next)
 	}
 	s.updateInvitations(user, old, next)
-	if old.Role == Owner && next.Role != Owner {
+	if losesOwner {
 		s.maybeHandOver()
 	}
 	if next.Role != old.Role {

@@ -18,6 +18,9 @@ import (
 // About the memory of a profile in a mirror, and of each of its limits.
 const profileBytes, limitBytes = 160, 64
 
+// fullSharePeriod is how long the share of new accounts counts as full after a refusal.
+const fullSharePeriod = 5 * time.Minute
+
 // Profile is the row of one account. It outlasts the erasure of its user.
 type Profile struct {
 	// User is stored only while the profile has an exception, so that an operator can list those.
@@ -64,6 +67,17 @@ func (s *Service) IsNewUser(user string) bool {
 		return false
 	}
 	return s.IsNewAccount(hashOf(user)) || s.isUnseen(user)
+}
+
+// NoteFullShare records that a new account was refused room. It reports whether HasFullShare was false before.
+func (s *Service) NoteFullShare() bool {
+	last := s.shareFullAt.Swap(time.Now().UnixMilli())
+	return time.Since(time.UnixMilli(last)) >= fullSharePeriod
+}
+
+// HasFullShare reports whether this node has recently refused room to a new account. A reload of the users resets it.
+func (s *Service) HasFullShare() bool {
+	return time.Since(time.UnixMilli(s.shareFullAt.Load())) < fullSharePeriod
 }
 
 func (s *Service) isUnseen(user string) bool {

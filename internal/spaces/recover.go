@@ -147,8 +147,9 @@ func (c Caller) RecoverSpaceOf(ctx context.Context, key string) (lost.Verdict, e
 func (t *txn) regain(ctx context.Context, id string, known LostSpace) (*openSpace, error) {
 	s := &openSpace{txn: t, id: id}
 	if t.get(spaceRows+id, &s.row) {
-		s.role = s.readmission().Roles[hashOf(t.User)]
-		if s.role == "" {
+		row := s.readmission()
+		s.role = row.Roles[hashOf(t.User)]
+		if s.role == "" || s.isInviterBlocked(row.Inviter) {
 			return nil, errNotReadmitted
 		}
 		return s, s.setMember(t.User, memberRow{Role: s.role, Name: t.memberName(known.MemberName)})
@@ -179,7 +180,7 @@ func (s *openSpace) readmissionOf(known LostSpace) (next readmissionRow, isNews 
 	if s.role != Owner || isOutdated {
 		return stored, false
 	}
-	next = readmissionRow{Epoch: s.epoch, ChangedAt: known.ChangedAt, Roles: map[string]Role{}}
+	next = readmissionRow{Epoch: s.epoch, ChangedAt: known.ChangedAt, Roles: map[string]Role{}, Inviter: hashOf(s.User)}
 	for user, role := range known.Members {
 		if s.member(user).Role == "" {
 			next.Roles[hashOf(user)] = role

@@ -86,6 +86,8 @@ type invitationRow struct {
 	Epoch string `json:"epoch"`
 	// NumDeparted is the length of departureRow.Users when the invitation was made. It does not admit those that follow.
 	NumDeparted int `json:"departed,omitempty"`
+	// Inviter is the hash of the user who has made it, or of "" for an administrator.
+	Inviter string `json:"inviter,omitempty"`
 }
 
 // departureRow has the hashes of the users who have left a space, or were promoted, while invitations were open, in order. It is deleted
@@ -98,6 +100,8 @@ type departureRow struct {
 type readmissionRow struct {
 	// Roles is by the hashes of the users.
 	Roles map[string]Role `json:"roles"`
+	// Inviter is the hash of the owner who has named them.
+	Inviter string `json:"inviter,omitempty"`
 	// ChangedAt is that of the LostSpace, and Epoch that of the table.
 	ChangedAt int64  `json:"changed_at_ms"`
 	Epoch     string `json:"epoch"`

@@ -35,6 +35,10 @@ type Config struct {
 	Limits           Limits
 	// NewPeriod is how long an account is new. With 0, ages are not recorded.
 	NewPeriod time.Duration
+	// NewPercent is the share of the room that new accounts have together.
+	NewPercent int
+	// Blocked lists users as ISSUER:SUBJECT.
+	Blocked []string
 }
 
 // Limits has those of access.Limits that concern spaces.
@@ -97,6 +101,8 @@ type Service struct {
 	Config
 	registry *Registry
 	mirror   *mirror
+	// shareFullAt is the time of the last NoteFullShare, in Unix milliseconds.
+	shareFullAt atomic.Int64
 }
 
 // Registry has the services of a process. Until Start, and so at a read replica, they know no members.

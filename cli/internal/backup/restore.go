@@ -27,7 +27,7 @@ func (sh *commands) restoreCommand() *cli.Command {
 			"not_empty. You need --replace to restore a Redis table over a table of another type, or the other way round.\n\n" +
 			"With --merge, a table keeps its options and handler, and gets back the keys that it lacks. In a bag or a three-way table, " +
 			"keys that exist stay as they are. For a three-way table, the output says how many of them differ from the backup.\n\n" +
-			"Restoring the table of an issuer's --spaces brings back the members of that time, and ends all invitations. With --merge, " +
+			"Restoring the table of an issuer's --spaces brings back the members, blocks and limits of that time, and ends all invitations. With --merge, " +
 			"that table is skipped unless it is missing or empty, and the keys of deleted spaces are erased again.\n\n" +
 			"Versions keep their timestamps, and keys their expiry times. A sharded table starts with one shard and splits again.\n\n" +
 			"The node can only estimate how much space a table needs. If the space runs out while a strong table is restored, the old " +
@@ -122,7 +122,8 @@ func (sh *commands) warnOfSpaces(ctx context.Context, client *rest.Client, out k
 		switch {
 		case slices.ContainsFunc(out.Tables, func(t kv.RestoredTable) bool { return t.Name == s.Table }):
 			sh.Notef("kvnode: warning: the spaces of %s have the members of the backup again, including those who were removed since: "+
-				"remove them once more. All invitations have ended. Newer spaces and memberships are gone, and devices list their entries as lost", s.Issuer)
+				"remove them once more. All invitations have ended. Newer spaces and memberships are gone, and devices list their entries as lost. "+
+				"Later blocks, limits and erasures of users are lifted too: repeat 'kvnode user block', 'limit' and 'erase'", s.Issuer)
 		case o.Mode == kv.RestoreMerge && o.Wants(s.Table):
 			sh.Notef("%s was left as it is, because merging would bring back removed members of spaces: "+
 				"to go back to those of the backup, run 'kvnode restore --replace FILE %[1]s', and merge again for the keys of deleted spaces", s.Table)

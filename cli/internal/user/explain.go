@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/input"
 	"github.com/kvnode/kvnode/internal/issuer"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -18,6 +19,7 @@ func (sh *commands) explainCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "explain", Usage: "say what a token grants, or why it is refused", ArgsUsage: "TOKEN", Flags: []cli.Flag{usersFileFlag()}, Action: sh.explain,
 		Description: "Checks the token as a node with this users file would, and fetches the provider's keys if necessary. " +
+			"It asks no node, so it ignores 'kvnode user block', 'limit' and 'erase'. " +
 			"Give '-' to read the token from stdin, which keeps it out of the shell's history. Exits with 6 if the token is refused.",
 	}, "kvnode user explain - --users users.yaml < anna.token", "kvnode user explain - --users users.yaml --output json < anna.token")
 }
@@ -45,6 +47,9 @@ func (sh *commands) explain(c *cli.Context) error {
 	x := guard.Explain(c.Context, token)
 	if x.Err != nil {
 		return cli.Exit("the token is refused: "+strings.TrimPrefix(x.Err.Error(), access.ErrUnauthenticated.Error()+": "), rest.ExitDenied)
+	}
+	if private.Of(x.Session).Spaces().Service != nil {
+		sh.Notef("this ignores the blocks, limits and erasures that the cluster stores: 'kvnode whoami' with this token asks a node")
 	}
 	shown := explanationJSON{Identity: rest.IdentityOf(x.Session), Unused: x.Unused}
 	return sh.Show(c, shown, func(w *shell.TableWriter) {

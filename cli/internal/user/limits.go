@@ -47,7 +47,7 @@ func (sh *commands) blockCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "block", Usage: "refuse all tokens of an end user, at a node", ArgsUsage: "USER",
 		Action: func(c *cli.Context) error { return sh.changeEndUser(c, rest.EndUserChange{Blocked: new(true)}) },
-		Description: aboutExceptions + "Open streams end. The user's data and memberships stay until 'kvnode user erase', and the block outlasts that.\n\n" +
+		Description: aboutExceptions + "Open streams end, and the user's invitations admit nobody. The user's data and memberships stay until 'kvnode user erase', and the block outlasts that.\n\n" +
 			"Read replicas and devices do not learn of it, so they still serve the prefixes that claims grant. For them, and for an issuer " +
 			"without spaces, add 'blocked: [SUBJECT]' to the issuer's entry in the users file.",
 	}, "kvnode user block app:eve", "kvnode user block app:eve --output json")
@@ -82,8 +82,8 @@ func (sh *commands) limit(c *cli.Context) error {
 	if c.IsSet("established") {
 		to.Established = new(c.Bool("established"))
 	}
-	for _, list := range c.StringSlice("set") {
-		err := eachSetting("set", list, func(name, value string) error {
+	if c.IsSet("set") {
+		err := eachSetting("set", strings.Join(c.StringSlice("set"), ","), func(name, value string) error {
 			to.Limits[name] = value
 			return nil
 		})
@@ -101,6 +101,9 @@ func (sh *commands) changeEndUser(c *cli.Context, to rest.EndUserChange) error {
 	}
 	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
 		user, err := client.ChangeEndUser(ctx, args[0], to)
+		for _, warning := range user.Warnings {
+			sh.Notef("warning: %s", shell.Printable(warning))
+		}
 		if err != nil {
 			return fmt.Errorf("%s %s: %w", c.Command.Name, shell.Quoted(args[0]), err)
 		}
@@ -128,7 +131,6 @@ func olderNodesWarning(members []kv.Member) string {
 }
 
 func writeEndUsers(w *shell.TableWriter, users ...rest.EndUser) {
-	size := func(bytes int64) string { return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20)) }
 	w.Row("USER", "STORED", "CONTENT", "STATE", "LIMITS")
 	for _, u := range users {
 		state := "established"
@@ -146,15 +148,25 @@ func writeEndUsers(w *shell.TableWriter, users ...rest.EndUser) {
 			}
 			limits = append(limits, name+"="+value)
 		}
-		w.Row(shell.OrDash(shell.Printable(u.User)), size(u.StoredBytes), size(u.ContentBytes), state, shell.OrDash(strings.Join(limits, ",")))
+		w.Row(shell.OrDash(shell.Printable(u.User)), roundedSize(u.StoredBytes), roundedSize(u.ContentBytes), state, shell.OrDash(strings.Join(limits, ",")))
 	}
+}
+
+func roundedSize(bytes int64) string {
+	switch {
+	case bytes < 1<<10:
+		return fmt.Sprintf("%d B", bytes)
+	case bytes < 1<<20:
+		return fmt.Sprintf("%.1f KiB", float64(bytes)/(1<<10))
+	}
+	return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
 }
 
 // applyPolicyFlags sets what the flags of 'issuer add' say about new accounts and tables, and keeps the rest.
 func applyPolicyFlags(c *cli.Context, i *access.Issuer) error {
 	policy := private.Of(i).Policy()
 	if c.IsSet("new-accounts") {
-		if err := eachSetting("new-accounts", c.String("new-accounts"), policy.NewAccounts.Set); err != nil {
+		if err := eachSetting("new-accounts", strings.Join(c.StringSlice("new-accounts"), ","), policy.NewAccounts.Set); err != nil {
 			return err
 		}
 	}
@@ -162,6 +174,7 @@ func applyPolicyFlags(c *cli.Context, i *access.Issuer) error {
 		policy.Tables = map[string]signup.TableLimits{}
 	}
 	var table string
+	settings := map[string][]string{}
 	for _, list := range c.StringSlice("table-limits") { // which is split at commas
 		if name, first, ok := strings.Cut(list, ":"); ok {
 			table, list = name, first
@@ -169,8 +182,11 @@ func applyPolicyFlags(c *cli.Context, i *access.Issuer) error {
 		if table == "" {
 			return shell.Usagef("--table-limits begins with the table, as in presence:value_bytes=16KiB,ttl=90s")
 		}
+		settings[table] = append(settings[table], list)
+	}
+	for table, all := range settings {
 		limits := policy.Tables[table]
-		if err := eachSetting("table-limits", list, limits.Set); err != nil {
+		if err := eachSetting("table-limits", strings.Join(all, ","), limits.Set); err != nil {
 			return err
 		}
 		policy.Tables[table] = limits
@@ -183,11 +199,16 @@ func applyPolicyFlags(c *cli.Context, i *access.Issuer) error {
 
 // eachSetting passes the elements of a flag's list NAME=VALUE,... to set.
 func eachSetting(flag, list string, set func(name, value string) error) error {
+	seen := map[string]bool{}
 	for setting := range strings.SplitSeq(list, ",") {
 		name, value, ok := strings.Cut(setting, "=")
 		if !ok {
 			return shell.Usagef("--%s takes NAME=VALUE, not %q", flag, setting)
 		}
+		if seen[name] {
+			return shell.Usagef("--%s has %q twice: give it once", flag, name)
+		}
+		seen[name] = true
 		if err := set(name, value); err != nil {
 			return shell.Usagef("--%s %q: %s", flag, setting, err)
 		}

@@ -266,7 +266,7 @@ func TestABlockEndsEveryRouteAndStreamAtEveryNode(t *testing.T) {
 	sample := must(os.ReadFile("../../spaces/testdata/profile.json"))
 	must(a.Put(ctx, "members", oneKey("profile/"+spaces.AccountOfUser("app:eve"), string(sample))))
 	await(t, func() bool {
-		return fmt.Sprint(must(root.EndUsers(ctx, rest.EndUserQuery{Exceptions: true}))) == "[{app:eve 0 0 false true map[space_bytes:1073741824]}]"
+		return fmt.Sprint(must(root.EndUsers(ctx, rest.EndUserQuery{Exceptions: true}))) == "[{app:eve 0 0 false true map[space_bytes:1073741824] []}]"
 	})
 }
 
