@@ -14,7 +14,7 @@ type lossTracker interface {
 	NoteLostHistory(cause error) error
 }
 
-// checkNoLoss refuses a backup while data is known to be lost. It would look complete, and displace a good one.
+// checkNoLoss refuses a backup while data is known to be lost. It would look complete, and replace a good one.
 // The error is ErrNotReady, so that a client tries its other nodes.
 func (e *Engine) checkNoLoss() error {
 	tracker, ok := e.shared.cfg.Disk.(lossTracker)

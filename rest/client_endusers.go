@@ -5,16 +5,16 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/kv"
 )
 
 type (
 	// EndUser describes an end user to an operator.
-	EndUser = gateway.EndUser
+	EndUser = kv.EndUser
 	// EndUserChange blocks an end user, or gives that user other limits.
-	EndUserChange = gateway.EndUserChange
+	EndUserChange = kv.EndUserChange
 	// EndUserQuery selects the result of [Client.EndUsers].
-	EndUserQuery = gateway.EndUserQuery
+	EndUserQuery = kv.EndUserQuery
 )
 
 type endUsersJSON struct {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -30,7 +31,7 @@ func TestEveryConfirmedStateIsRestoredThroughFaults(t *testing.T) {
 			followers := []*continuous.Follower{w.follower(), w.follower()}
 			states := map[time.Time]map[string]string{}
 			for range 300 {
-				w.node.set(fmt.Sprint("key", random.IntN(6)), []string{"", "a", "b", fmt.Sprint(random.IntN(40))}[random.IntN(4)])
+				w.node.set(fmt.Sprint("key", random.IntN(6)), []string{"", "a", "b", strconv.Itoa(random.IntN(40))}[random.IntN(4)])
 				i := max(random.IntN(80)-78, 0)
 				if random.IntN(100) == 0 {
 					followers[i].Close()
@@ -148,7 +149,7 @@ func TestAClockThatJumpsRemovesNothing(t *testing.T) {
 			}
 			w.sleep(time.Hour)
 			for i := range 5 {
-				w.edit(f, "a", fmt.Sprint(i))
+				w.edit(f, "a", strconv.Itoa(i))
 			}
 			w.idle(f, 5*time.Hour)
 			w.node.skew.Store(0)
@@ -280,7 +281,7 @@ func TestALongLogIsFoundAndRead(t *testing.T) {
 	inBubble(t, func(w *world) {
 		f := w.follower()
 		for i := range 1005 {
-			w.edit(f, fmt.Sprint(i%50), fmt.Sprint(i%7))
+			w.edit(f, strconv.Itoa(i%50), strconv.Itoa(i%7))
 		}
 		w.edit(w.follower(), "last", "1")
 		require.EqualValues(w.t, 1006, w.periods()[0].NumStates)

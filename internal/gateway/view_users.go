@@ -21,41 +21,6 @@ import (
 var errNoProfiles = fmt.Errorf("%w: exceptions for a user are stored with the members of spaces, and no such issuer has spaces: "+
 	"add them with 'kvnode user issuer add --spaces', or list the subject under blocked in the issuer's entry of the users file", kv.ErrUnsupported)
 
-// EndUser describes an end user to an operator.
-type EndUser struct {
-	// User is ISSUER:SUBJECT. It is empty for an erased user whose spaces still exist.
-	User string `json:"user"`
-	// StoredBytes and ContentBytes are what the user's own prefixes and spaces take in tables and in the chunk store.
-	StoredBytes  int64 `json:"stored_bytes"`
-	ContentBytes int64 `json:"content_bytes"`
-	// New says that the account counts towards the share of new accounts.
-	New     bool `json:"new"`
-	Blocked bool `json:"blocked"`
-	// Limits has those that replace the issuer's, by their names in the users file.
-	Limits map[string]int64 `json:"limits,omitempty"`
-	// Warnings is only in the answer to an EndUserChange. It says what the operator may not have intended.
-	Warnings []string `json:"warnings,omitempty"`
-}
-
-// EndUserChange changes how one end user is treated. What it leaves out stays as it is.
-type EndUserChange struct {
-	Blocked *bool `json:"blocked,omitempty"`
-	// Established takes the account out of the new ones. With false, its age decides again.
-	Established *bool `json:"established,omitempty"`
-	// Limits has names and values as in the users file. The value "default" returns to the issuer's limit.
-	Limits map[string]string `json:"limits,omitempty"`
-}
-
-// EndUserQuery selects end users.
-type EndUserQuery struct {
-	// ByContent sorts by ContentBytes instead of StoredBytes.
-	ByContent bool
-	// Exceptions selects only the users on whom an EndUserChange is in effect.
-	Exceptions bool
-	// Limit is the most users to return. Default 20.
-	Limit int
-}
-
 // ledgerLister is a quota.Node that can list what it counts, by table.
 type ledgerLister interface {
 	Ledgers() iter.Seq2[string, *quota.Ledger]
@@ -68,7 +33,7 @@ type accountUsage struct {
 }
 
 // EndUsers returns the end users who keep the most at this node, in that order.
-func (v View) EndUsers(q EndUserQuery) ([]EndUser, error) {
+func (v View) EndUsers(q kv.EndUserQuery) ([]kv.EndUser, error) {
 	const defaultLimit = 20
 	if err := v.user.Check(access.Everywhere(access.Admin)); err != nil {
 		return nil, err
@@ -82,13 +47,13 @@ func (v View) EndUsers(q EndUserQuery) ([]EndUser, error) {
 			usage[account] = accountUsage{user, usage[account].size}
 		}
 	}
-	users := []EndUser{}
+	users := []kv.EndUser{}
 	for account, u := range usage {
 		if s := v.spacesOfUser(u.user); !q.Exceptions || s.Profile(account).HasException() || s.IsBlockedInFile(u.user) {
 			users = append(users, describeEndUser(s, u))
 		}
 	}
-	slices.SortFunc(users, func(a, b EndUser) int {
+	slices.SortFunc(users, func(a, b kv.EndUser) int {
 		if q.ByContent && a.ContentBytes != b.ContentBytes {
 			return cmp.Compare(b.ContentBytes, a.ContentBytes)
 		}
@@ -98,22 +63,22 @@ func (v View) EndUsers(q EndUserQuery) ([]EndUser, error) {
 }
 
 // ChangeEndUser changes how all nodes treat an end user, who need not have logged in yet.
-func (v View) ChangeEndUser(ctx context.Context, user string, to EndUserChange) (EndUser, error) {
+func (v View) ChangeEndUser(ctx context.Context, user string, to kv.EndUserChange) (kv.EndUser, error) {
 	if err := v.user.Check(access.Everywhere(access.Admin)); err != nil {
-		return EndUser{}, err
+		return kv.EndUser{}, err
 	}
 	s := v.spacesOfUser(user)
 	switch {
 	case !strings.Contains(user, ":"):
-		return EndUser{}, fmt.Errorf("%w: name an end user as ISSUER:SUBJECT, not as %.80q", spaces.ErrBadRequest, user)
+		return kv.EndUser{}, fmt.Errorf("%w: name an end user as ISSUER:SUBJECT, not as %.80q", spaces.ErrBadRequest, user)
 	case s == nil:
-		return EndUser{}, errNoProfiles
+		return kv.EndUser{}, errNoProfiles
 	}
 	limits := map[string]int64{}
 	for name, text := range to.Limits {
 		value, err := private.Of(v.user).ParseLimit(name, text)
 		if err != nil {
-			return EndUser{}, fmt.Errorf("%w: %.40q: %s", spaces.ErrBadRequest, name, err.Error())
+			return kv.EndUser{}, fmt.Errorf("%w: %.40q: %s", spaces.ErrBadRequest, name, err.Error())
 		}
 		limits[name] = value
 	}
@@ -124,7 +89,7 @@ func (v View) ChangeEndUser(ctx context.Context, user string, to EndUserChange) 
 		maps.DeleteFunc(p.Limits, func(_ string, value int64) bool { return value == 0 })
 	})
 	if err != nil {
-		return EndUser{}, err
+		return kv.EndUser{}, err
 	}
 	changed := describeEndUser(s, accountUsage{user, v.usageByAccount()[spaces.AccountOfUser(user)].size})
 	changed.Warnings = warningsAfter(ctx, s, changed, to)
@@ -132,7 +97,7 @@ func (v View) ChangeEndUser(ctx context.Context, user string, to EndUserChange) 
 	return changed, nil
 }
 
-func warningsAfter(ctx context.Context, s *spaces.Service, u EndUser, to EndUserChange) (warnings []string) {
+func warningsAfter(ctx context.Context, s *spaces.Service, u kv.EndUser, to kv.EndUserChange) (warnings []string) {
 	p := s.Profile(spaces.AccountOfUser(u.User))
 	hasWritten := u.StoredBytes > 0 || p.Since != 0 || s.VersionOf(u.User) != 0
 	if !hasWritten {
@@ -163,10 +128,10 @@ func (v View) spacesOfUser(user string) *spaces.Service {
 	return nil
 }
 
-func describeEndUser(s *spaces.Service, u accountUsage) EndUser {
+func describeEndUser(s *spaces.Service, u accountUsage) kv.EndUser {
 	p := s.Profile(spaces.AccountOfUser(u.user))
 	isBlocked := p.IsBlocked || s.IsBlockedInFile(u.user)
-	return EndUser{User: u.user, StoredBytes: u.size.Memory(), ContentBytes: u.size.Chunks, New: s.IsNewUser(u.user), Blocked: isBlocked, Limits: p.Limits}
+	return kv.EndUser{User: u.user, StoredBytes: u.size.Memory(), ContentBytes: u.size.Chunks, New: s.IsNewUser(u.user), Blocked: isBlocked, Limits: p.Limits}
 }
 
 // usageByAccount adds up all spaces and personal prefixes. A prefix that a claim shares, such as a team's, has no account.

@@ -96,7 +96,7 @@ type Details struct {
 	// IsBulk is set by the store for an undo of many edits.
 	IsBulk bool `cbor:"25,keyasint,omitempty"`
 	// Delivery is a lost.Delivery as JSON. Only the node that has accepted the write of a device sets it.
-	Delivery string `cbor:"26,keyasint,omitempty"`
+	Delivery string `cbor:"27,keyasint,omitempty"`
 }
 
 // Head is an edit without its key and values.

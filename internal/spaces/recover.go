@@ -175,7 +175,7 @@ func (s *openSpace) readmission() (row readmissionRow) {
 // readmissionOf returns the row for the members that a device knows, and whether it is to replace the stored one.
 func (s *openSpace) readmissionOf(known LostSpace) (next readmissionRow, isNews bool) {
 	stored := s.readmission()
-	// The owner has removed Ben at her desk. Her phone was switched off, and still lists him.
+	// The owner has removed Ben on her laptop. Her phone was switched off, and still lists him.
 	isOutdated := known.ChangedAt < s.row.RevokedAt || known.ChangedAt <= stored.ChangedAt
 	if s.role != Owner || isOutdated {
 		return stored, false

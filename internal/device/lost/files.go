@@ -79,7 +79,7 @@ func (list RecoveredFiles) Union(other RecoveredFiles) RecoveredFiles {
 }
 
 // With adds a recovery, and may modify list. A list that is full of recent ones takes no more, so that clients can
-// neither displace those of others nor keep changing the catalogue.
+// neither replace those of others nor keep changing the catalogue.
 func (list RecoveredFiles) With(f RecoveredFile) (_ RecoveredFiles, isAdded bool) {
 	if len(list) >= maxRecovered {
 		list = slices.DeleteFunc(list, func(old RecoveredFile) bool { return f.RecoveredAt-old.RecoveredAt > minRemembered.Milliseconds() })

@@ -165,10 +165,8 @@ export class People {
     for (const erasure of this.erasures.filter(({ at }) => at >= state)) await this.#erase(erasure);
     let numRecovered = 0, failure;
     const attempt = async () => {
-      for (const person of this.#everyone) {
-        await person("sync");
-        numRecovered += await person("recover");
-      }
+      for (const person of this.#everyone) await person("sync");
+      for (const person of this.#everyone) numRecovered += await person("recover");
       for (const person of this.#everyone) assert.deepEqual(await person("unsettled"), []);
       await this.check(client, Infinity);
       const key = `${this.space.prefix}list`, stored = (await client.table("lists").get(key)).json();
