@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
@@ -155,7 +156,8 @@ type askAttemptFrame struct {
 	Question attemptQuestion
 }
 
-// attemptFrame answers an askAttemptFrame with a merge.Report. Found has at most one dot.
+// attemptFrame answers an askAttemptFrame with a merge.Report. Found is empty, or has the dot of the attempt. The counter
+// of a second dot is Report.Created, which members of earlier releases neither send nor read.
 type attemptFrame struct {
 	_                         struct{} `cbor:",toarray"`
 	History                   historyFrame
@@ -181,6 +183,9 @@ func (c *conflictManager) onAskAttempt(from clock.Actor, f askAttemptFrame) erro
 	if !report.Found.IsZero() {
 		answer.Found = []clock.Dot{report.Found}
 	}
+	if report.Created != 0 {
+		answer.Found = append(answer.Found, clock.Dot{Actor: report.Found.Actor, Counter: uint64(report.Created)})
+	}
 	c.send(from, LaneBulk, c.shared.codec.frame(frameAttempt, answer))
 	return nil
 }
@@ -190,6 +195,9 @@ func (c *conflictManager) onAttempt(from clock.Actor, f attemptFrame) error {
 	report := merge.Report{Age: f.Question.Age, Checked: f.Checked, IsComplete: f.IsComplete, CoversRetired: f.CoversRetired}
 	if len(f.Found) > 0 {
 		report.Found = f.Found[0]
+	}
+	if len(f.Found) > 1 {
+		report.Created = erasure.Time(f.Found[1].Counter)
 	}
 	if p := c.shared.store.find(f.History.Objects.ID); p != nil {
 		p.update(func(r *replica.Replica) { r.NoteReport(string(f.Key), f.Question.ID, report) })

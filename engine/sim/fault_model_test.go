@@ -61,6 +61,7 @@ func TestHistoriesInsideTheModelWithRareCases(t *testing.T) {
 		"a push arrives after a restore, when its receipt has been dropped": modelDeviceOptions(310000640),
 		"a lost creation is repeated after an edit has removed its field":   modelDeviceOptions(310000331),
 		"a device edits an erased value whose creation has been repeated":   modelEditOptions(320000001),
+		"only another member's log has the creation of an erased value":     modelEditOptions(322000643),
 		"an edit arrives before its parent":                                 modelEditOptions(153),
 	} {
 		_, err := sim.Run(t.Context(), o)
