@@ -91,7 +91,8 @@ func TestReplicaHasTheMethodsOfAClient(t *testing.T) {
 	own := methodNames[*readreplica.Replica]()
 	require.ElementsMatch(t, []string{
 		"Addr", "MarkAsReplica", "OpenFeed", "OpenFeedEntry", "SyncFeed", "Follow", "ScanEach", "UserName", "WhoAmI", // they are about one client
-		"Spaces", "EraseUser", // they need the login of an end user or an administrator
+		"ReportBackup", "ForgetBackup", // they are for the follower of a continuous backup
+		"Spaces", "EraseUser", "EndUsers", "ChangeEndUser", // they need the login of an end user or an administrator
 		"Adopt", "Recover", "Explain", // they are about one core
 		"Backup", "Restore", "ExportPlugin", "Voters", "SetVoters", "AcceptCluster", // they are for operators
 		"AwaitJob",                                                  // kv.AwaitJob takes a replica

@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"github.com/kvnode/kvnode/internal/increment"
+	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -25,7 +26,7 @@ func (f *Follower) emptiedTables(last *entry, a *answer) map[string]int64 {
 	for _, t := range a.wholeTables {
 		name, o := t.Definition.Name, t.Definition.Options
 		wasInMemory := hasRestarted && t.Kind == increment.Eventual && o.Storage == kv.InMemory
-		isOfOtherNode := o.Local && node != last.Head.Node
+		isOfOtherNode := kinds.Has(o, kinds.Unreplicated) && node != last.Head.Node
 		if last.hasTable(name) && (wasInMemory || isOfOtherNode) {
 			emptied[name] = last.Head.Made
 			f.cfg.Log.Warn("a table that is local or in memory may have lost its keys", "table", name, "node", node, "state_before", FormatTime(last.Head.Time()))

@@ -25,8 +25,8 @@ const (
 	FoundOlder   Found = "older"
 )
 
-// IsFile reports whether an entry is a cached file. Browsers know no ID of a content table.
-func (e *Entry) IsFile() bool { return e.TableID == 0 && e.SeenAt != 0 }
+// IsFile reports whether an entry is a cached file. Browsers know no ID of a content table, and upload its values separately.
+func (e *Entry) IsFile() bool { return e.TableID == 0 && e.SeenAt != 0 && len(e.Value) == 0 }
 
 // RecoveredFile records that a lost file was uploaded again. It is stored in the catalogue.
 type RecoveredFile struct {

@@ -147,12 +147,25 @@ func (r *Replay) apply(value []byte, e Edit) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A handler that lets the newest win need not report an overlap.
+	return merged, r.checkKeepsBoth(value, e, merged)
+}
+
+// checkKeepsBoth swaps the sides of a merge, because a handler that lets the newest win need not report an overlap.
+func (r *Replay) checkKeepsBoth(value []byte, e Edit, merged []byte) error {
 	swapped, err := r.Merge(e.Value, value, e.Base)
-	if err == nil && !mergecheck.EqualInAnyOrder(merged, swapped) {
-		err = ErrUnproved
+	switch {
+	case err != nil, mergecheck.Equal(merged, swapped):
+		return err
+	case !mergecheck.EqualInAnyOrder(merged, swapped):
+		return ErrUnproved
 	}
-	return merged, err
+	// Both sides have added to a list, or both have reordered it. Only in the first case does taking the edit out again
+	// give the entry's value.
+	without, err := r.Merge(merged, e.Base, e.Value)
+	if err == nil && !mergecheck.Equal(without, value) {
+		return ErrUnproved
+	}
+	return err
 }
 
 // recovered is what the write ID of a recovery says about its entry.

@@ -22,7 +22,7 @@ func (c *indexCluster) restoresInAllModes(t *testing.T) {
 	must(c.at(0).Put(ctx, tags, []kv.KV{{Key: "k", Values: [][]byte{[]byte(`{"city":2}`), []byte(`{"city":1}`)}}}, kv.WithTTL(time.Hour)))
 	var file bytes.Buffer
 	require.NoError(t, c.at(1).Backup(ctx, &file, kvnode.BackupTables(users, tags)))
-	require.True(t, bytes.HasPrefix(file.Bytes(), []byte("kvnode backup 3.3\n")))
+	require.True(t, bytes.HasPrefix(file.Bytes(), []byte("kvnode backup 3.5\n")))
 	restore := func(at int, mode kv.RestoreMode) error {
 		return errOf(c.at(at).Restore(ctx, bytes.NewReader(file.Bytes()), kvnode.RestoreAs(mode)))
 	}
@@ -67,7 +67,7 @@ func TestSampleOfBackupVersionThreeIsRestoredIntoANewCluster(t *testing.T) {
 	require.ErrorIs(t, putPairs(ctx, n, "users", `bob={"email":"a@example.org"}`), kv.ErrDuplicate)
 
 	require.NoError(t, errors.Join(n.DropIndex(ctx, "users", "email"), n.DropIndex(ctx, "users", "address.city")))
-	for table, version := range map[string]string{"tags": "3.3", "users": "1.5"} {
+	for table, version := range map[string]string{"tags": "3.5", "users": "1.7"} {
 		var file bytes.Buffer
 		require.NoError(t, n.Backup(ctx, &file, kvnode.BackupTables(table)))
 		require.Equal(t, "kvnode backup "+version+"\n", must(file.ReadString('\n')))

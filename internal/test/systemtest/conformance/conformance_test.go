@@ -141,7 +141,7 @@ func TestEveryMethodOfNodeIsCovered(t *testing.T) {
 	// These do not name a table.
 	covered := strings.Fields(`AcceptCluster Adopt AwaitReady Close Conflict ContentStatus ExportPlugin ForceForget Forget HandlerLog InstallPlugin Members Plugin Plugins
 		ReadReplicaPage ReadReplicas Recover Reload RemovePlugin Resolve SetVoters Sites Status Voters`)
-	covered = append(covered, "History", "Revision", "Undo", "Trash") // see TestTablesWithoutAHistoryRefuseItsVerbs
+	covered = append(covered, "History", "Revision", "Undo", "UndoAll", "Trash") // see TestTablesWithoutAHistoryRefuseItsVerbs
 	for _, v := range verbs() {
 		covered = append(covered, v.method)
 	}
@@ -162,6 +162,7 @@ func TestTablesWithoutAHistoryRefuseItsVerbs(t *testing.T) {
 			require.ErrorIs(t, errOf(s.History(ctx, table, "a", kv.HistoryQuery{})), kv.ErrUnsupported, k.name)
 			require.ErrorIs(t, errOf(s.Revision(ctx, table, "a", "7f3a")), kv.ErrUnsupported, k.name)
 			require.ErrorIs(t, errOf(s.Undo(ctx, table, "a", "7f3a")), kv.ErrUnsupported, k.name)
+			require.ErrorIs(t, errOf(s.(kv.BulkUndoer).UndoAll(ctx, table, kv.UndoQuery{Key: "a", Group: "7f3a"})), kv.ErrUnsupported, k.name)
 			require.ErrorIs(t, errOf(s.Trash(ctx, table, kv.TrashQuery{})), kv.ErrUnsupported, k.name)
 		}
 	}
