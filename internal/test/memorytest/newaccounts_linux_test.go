@@ -180,9 +180,6 @@ func (eve abuser) useAllLimits(ctx context.Context, number int, large []byte) {
 			return errors.Join(err, errOf(eve.Spaces().Invite(ctx, strings.Split(eve.prefix, "/")[1], rest.InvitationOptions{Role: "reader"})))
 		},
 		func(ctx context.Context, n int) error {
-			return eve.makeConflict(ctx, "lists", key("conflict", n%2), []byte(shuffledList(50_000)))
-		},
-		func(ctx context.Context, n int) error {
 			value := large[:[]int{len(large), 16 << 10, 16 << 10, 16 << 10}[n%4]]
 			return errOf(eve.Put(ctx, "presence", []kv.KV{{Key: key("here", n), Value: value}}, rest.WithTTL(kv.Forever)))
 		},
@@ -191,6 +188,10 @@ func (eve abuser) useAllLimits(ctx context.Context, number int, large []byte) {
 			return errOf(eve.Put(ctx, "lists", []kv.KV{{Key: key("document", n), Value: value}}))
 		},
 		eve.leaveReceipts,
+		// Conflicts come after the puts, which would otherwise be refused for the processor time that these have taken.
+		func(ctx context.Context, n int) error {
+			return eve.makeConflict(ctx, "lists", key("conflict", n%2), []byte(shuffledList(50_000)))
+		},
 		func(ctx context.Context, n int) error {
 			return errors.Join(errOf(eve.Count(ctx, "lists", kv.Query{Prefix: eve.prefix})), errOf(eve.Erase(ctx, "lists", []string{key("conflict", n)})))
 		},
