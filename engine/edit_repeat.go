@@ -157,7 +157,7 @@ type askAttemptFrame struct {
 }
 
 // attemptFrame answers an askAttemptFrame with a merge.Report. Found is empty, or has the dot of the attempt. The counter
-// of a second dot is Report.Created, which members of earlier releases neither send nor read.
+// of a second dot is merge.CreationIn, which members of earlier releases neither send nor read.
 type attemptFrame struct {
 	_                         struct{} `cbor:",toarray"`
 	History                   historyFrame
@@ -183,8 +183,8 @@ func (c *conflictManager) onAskAttempt(from clock.Actor, f askAttemptFrame) erro
 	if !report.Found.IsZero() {
 		answer.Found = []clock.Dot{report.Found}
 	}
-	if report.Created != 0 {
-		answer.Found = append(answer.Found, clock.Dot{Actor: report.Found.Actor, Counter: uint64(report.Created)})
+	if created := merge.CreationIn(report); created != 0 {
+		answer.Found = append(answer.Found, clock.Dot{Actor: report.Found.Actor, Counter: uint64(created)})
 	}
 	c.send(from, LaneBulk, c.shared.codec.frame(frameAttempt, answer))
 	return nil
@@ -197,7 +197,7 @@ func (c *conflictManager) onAttempt(from clock.Actor, f attemptFrame) error {
 		report.Found = f.Found[0]
 	}
 	if len(f.Found) > 1 {
-		report.Created = erasure.Time(f.Found[1].Counter)
+		merge.SetCreation(&report, erasure.Time(f.Found[1].Counter))
 	}
 	if p := c.shared.store.find(f.History.Objects.ID); p != nil {
 		p.update(func(r *replica.Replica) { r.NoteReport(string(f.Key), f.Question.ID, report) })

@@ -243,6 +243,15 @@ test("a pending edit merges with a lost one, unless both change a sum", LIMIT, a
   assert.deepEqual([lostOf(store), await read("sum")], [{}, { n: 6 }]);
 });
 
+function goOfflineAtNextAnswer(browser) {
+  browser.intercept = async (path, send) => {
+    const response = await send();
+    if (path !== "/v1/push") return response;
+    browser.goOffline();
+    throw new TypeError("the answer is lost");
+  };
+}
+
 for (const [order, isInBackup] of [[[0, 1, 2], true], [[2, 1, 0], true], [[1, 0, 2], false]]) {
   test(`with a history, each click counts once when browsers recover in the order ${order}`, LIMIT, async (t) => {
     const { node, remote } = await start(t, { other: {} }, { ...DOCUMENTS, history: "30d" });
@@ -269,12 +278,7 @@ for (const [order, isInBackup] of [[[0, 1, 2], true], [[2, 1, 0], true], [[1, 0,
     const [anna, ben, carl] = people;
     await click(anna);
     await click(ben);
-    ben.browser.intercept = async (path, send) => {
-      const response = await send();
-      if (path !== "/v1/push") return response;
-      ben.browser.goOffline();
-      throw new TypeError("the answer is lost");
-    };
+    goOfflineAtNextAnswer(ben.browser);
     ben.browser.isOffline = carl.browser.isOffline = false;
     await until(() => ben.browser.isOffline);
     await carl.store.sync();

@@ -23,8 +23,8 @@ type Report struct {
 	// Found is the dot of an attempt, or zero. If it is zero, none of the writes that Checked covers is one.
 	Found   clock.Dot
 	Checked Vector
-	// Created is the result of LoggedCreation for Found.
-	Created erasure.Time
+	// created is the result of LoggedCreation for Found.
+	created erasure.Time
 	// IsComplete says that Checked is the key's whole causal context.
 	IsComplete bool
 	// CoversRetired says that no write of an actor that has left the clocks is an attempt.
@@ -54,7 +54,7 @@ const (
 // actor.
 func (s *Store) Report(k *Key, self clock.Actor, id ID, age int64) Report {
 	l, out := &s.ids, Report{Age: age, Found: s.FindAttempt(k.Name, id)}
-	out.Created = s.LoggedCreation(id, out.Found)
+	out.created = s.LoggedCreation(id, out.Found)
 	since := l.now - age - retryDelay
 	// A node that has lost its data, or has dropped IDs from that time, cannot answer even for its own writes.
 	if s.isUnsynced || !l.dropped.isBefore(since) {
@@ -109,7 +109,7 @@ func (s *Store) NoteReport(k *Key, id ID, r Report) {
 	case !r.Found.IsZero():
 		delete(s.ids.searches, id)
 		if k.HasArrived(r.Found) || k.IsRetired(r.Found.Actor) { // or this node would acknowledge what it lacks
-			s.ids.addCreated(id, r.Found, r.Created)
+			s.ids.addCreated(id, r.Found, r.created)
 		}
 	case r.Age < open.age: // it answers an earlier search
 	case r.IsComplete && r.Checked.coversAll(open.versions):
@@ -138,3 +138,9 @@ func (l *idLog) expireSearches() {
 		l.searches = nil
 	}
 }
+
+// CreationIn returns the creation time of the attempt that a report has found, or 0 if that is unknown.
+func CreationIn(r Report) erasure.Time { return r.created }
+
+// SetCreation sets the result of CreationIn.
+func SetCreation(r *Report, at erasure.Time) { r.created = at }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -353,7 +354,7 @@ func TestAnAccountWithOlderKeysAgesOnAFullNode(t *testing.T) {
 		return errOf(app.as(user, n).Put(ctx, "stock", oneKey("user/"+user+"/k", "1")))
 	}
 	for i := 0; put(fmt.Sprint("probe", i)) == nil; i++ {
-		must(n.Put(ctx, "stock", oneKey(fmt.Sprint(i), text(2<<20))))
+		must(n.Put(ctx, "stock", oneKey(strconv.Itoa(i), text(2<<20))))
 	}
 	await(t, func() bool { return put("anna") == nil })
 	require.ErrorContains(t, put("eve"), "(new_accounts)")
