@@ -310,7 +310,7 @@ test("presence with an author's prefix writes only there, and keeps rooms and ch
   ben.set("ben");
   sending.set("caret");
   await until(() => receiving.others.length > 0 && anna.others.some(({ id }) => id === ben.id));
-  assert.deepEqual(anna.others, [{ id: ben.id, state: "ben" }]);
+  assert.deepEqual(anna.others, [{ id: ben.id, state: "ben", authorPrefix: "space/s/ben/" }]);
   assert.equal((await here.get(`space/s/ben/plan/c/${sending.id}`)).json(), "caret");
   assert.throws(() => store.presence("here", "space/t/plan", { authorPrefix: "space/s/anna/" }), TypeError);
 });

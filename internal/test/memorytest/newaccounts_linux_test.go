@@ -188,7 +188,6 @@ func (eve abuser) useAllLimits(ctx context.Context, number int, large []byte) {
 			return errOf(eve.Put(ctx, "lists", []kv.KV{{Key: key("document", n), Value: value}}))
 		},
 		eve.leaveReceipts,
-		// Conflicts come after the puts, which would otherwise be refused for the processor time that these have taken.
 		func(ctx context.Context, n int) error {
 			return eve.makeConflict(ctx, "lists", key("conflict", n%2), []byte(shuffledList(50_000)))
 		},
