@@ -22,7 +22,12 @@ var (
 
 // isPutOfRead reports whether a write is a put that merges count as a change of what its client has read.
 func isPutOfRead(w *replica.Write) bool {
-	return w.Edit != nil && !w.Delete && w.If == nil && (w.Context != nil || w.Edit.Read == merge.PartialRead)
+	if w.Edit == nil {
+		return false
+	}
+	isUnconditionalPut := !w.Delete && w.If == nil
+	hasRead := w.Context != nil || w.Edit.Read == merge.PartialRead
+	return isUnconditionalPut && hasRead
 }
 
 // versionsRead returns the parents of such a put, including those that were left out as lost.

@@ -14,14 +14,14 @@ import (
 // emptiedTables returns entry.Emptied for the entry that follows last.
 func (f *Follower) emptiedTables(last *entry, a *answer) map[string]int64 {
 	before, now, node := last.Summary.Position, a.summary.Position, a.head.Node
+	if !before.IsOf(now.Origins) {
+		return nil
+	}
 	emptied := map[string]int64{}
 	maps.Copy(emptied, last.Emptied)
 	maps.DeleteFunc(emptied, func(name string, at int64) bool {
 		return before.Tables[name].ID != now.Tables[name].ID || a.head.Made-at > f.cfg.Keep.Milliseconds()
 	})
-	if !before.IsOf(now.Origins) {
-		return nil
-	}
 	hasRestarted := before.Marks[node].Actor != now.Marks[node].Actor
 	for _, t := range a.wholeTables {
 		name, o := t.Definition.Name, t.Definition.Options

@@ -47,8 +47,9 @@ func (x *erasures) add(some *archive.Erasures) {
 
 // appliesTo reports whether a value is erased, given the times of its creation and of its writing.
 func (x *erasures) appliesTo(table string, key []byte, created, written int64) bool {
-	return erasure.Time(created) < x.index.Lookup(table, string(key)).Latest ||
-		written != 0 && erasure.Time(max(created, written)) < x.earlier.Lookup(table, string(key)).Latest
+	predatesMark := erasure.Time(created) < x.index.Lookup(table, string(key)).Latest
+	predatesEarlierMark := written != 0 && erasure.Time(max(created, written)) < x.earlier.Lookup(table, string(key)).Latest
+	return predatesMark || predatesEarlierMark
 }
 
 func (x *erasures) appliesToEntry(table string, e *archive.Entry, created int64) bool {

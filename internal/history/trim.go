@@ -130,7 +130,9 @@ func (h Head) continues(o *Head) bool {
 	isPlain := func(h *Head) bool { return h.Kind == Changed && !h.IsUndo && !h.IsUndone }
 	isSamePerson := h.User == o.User && h.Device == o.Device
 	isSoon := h.Time.Time().Sub(o.Time.Time()).Abs() <= maxPause
-	return isPlain(&h) && isPlain(o) && isSamePerson && isSoon && h.BulkUndo == o.BulkUndo
+	areBothPlain := isPlain(&h) && isPlain(o)
+	haveSameBulkUndo := h.BulkUndo == o.BulkUndo // so a row is undone whole, or not at all
+	return areBothPlain && haveSameBulkUndo && isSamePerson && isSoon
 }
 
 // afterTrim returns the size to which a history is cut that exceeds a bound. The margin keeps that rare.
