@@ -19,7 +19,9 @@ type batch struct {
 	totals  map[TableID]*totals
 	err     error
 
-	// read collects the rows that get finds on disk, unless it is nil.
+	// cache is nil in a batch that will not be written.
+	cache *rowCache
+	// read collects the rows that get finds, unless it is nil.
 	read map[string][]byte
 }
 
@@ -61,6 +63,12 @@ func get[T any](b *batch, row []byte) (v T, found bool) {
 		return decode[T](b, value), true
 	case isChanged:
 		return v, false
+	}
+	if value := b.cache.get(row); value != nil && b.err == nil {
+		if b.read != nil {
+			b.read[string(row)] = value
+		}
+		return decode[T](b, value), true
 	}
 	b.scan(row, successor(row), func(_, value []byte) bool {
 		v, found = decode[T](b, value), true

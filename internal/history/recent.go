@@ -75,9 +75,3 @@ func (s *Store) takeRecent(id TableID) map[string][]byte {
 	defer s.mu.Unlock()
 	return s.recent.take(id)
 }
-
-func (s *Store) cachesRows() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.recent.tables) > 0
-}

@@ -45,13 +45,14 @@ type Store struct {
 	disk   Disk
 	totals map[TableID]totals
 	recent recentRows
+	cache  *rowCache
 	// isDiscarded says that the rows on disk no longer count. The next write removes them.
 	isDiscarded bool
 }
 
 // NewStore returns a store without a disk. report gets the errors that fail no call.
 func NewStore(report func(error)) *Store {
-	return &Store{codec: record.NewCodec(), report: report, keyBytes: maxKeyBytes, totals: map[TableID]totals{}}
+	return &Store{codec: record.NewCodec(), report: report, keyBytes: maxKeyBytes, totals: map[TableID]totals{}, cache: &rowCache{}}
 }
 
 // SetDisk replaces the disk. With nil, the store is empty and keeps nothing.
@@ -59,7 +60,7 @@ func (s *Store) SetDisk(d Disk) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.disk = d
-	s.recent = recentRows{}
+	s.forgetRowsLocked()
 	clear(s.totals)
 }
 
@@ -68,7 +69,12 @@ func (s *Store) Discard() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.isDiscarded = true
+	s.forgetRowsLocked()
+}
+
+func (s *Store) forgetRowsLocked() {
 	s.recent = recentRows{}
+	s.cache = &rowCache{}
 }
 
 // IsDiscarded reports whether the disk still has what was discarded. The next Commit removes it.
@@ -87,9 +93,7 @@ func (s *Store) Commit(all []Edits, write func([]Change) error) error {
 	if b.disk == nil {
 		return write(nil)
 	}
-	if s.cachesRows() {
-		b.read = map[string][]byte{}
-	}
+	b.read = map[string][]byte{}
 	for _, some := range all {
 		s.loadTotals(b, some.Table.ID)
 		s.add(b, some.Table, some.Edits)
@@ -140,6 +144,10 @@ func (s *Store) add(b *batch, t *Table, edits []Edit) {
 func (s *Store) newBatch() *batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.newBatchLocked()
+}
+
+func (s *Store) newBatchLocked() *batch {
 	b := &batch{codec: s.codec, changed: map[string][]byte{}, totals: map[TableID]*totals{}}
 	if !s.isDiscarded {
 		b.disk = s.disk
@@ -155,11 +163,17 @@ func (s *Store) beginLocked() *batch {
 	if isDiscarded && d != nil && removeAll(d) == nil {
 		s.mu.Lock()
 		s.isDiscarded = false
-		s.recent = recentRows{}
+		s.forgetRowsLocked()
 		clear(s.totals)
 		s.mu.Unlock()
 	}
-	return s.newBatch()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.newBatchLocked()
+	if b.disk != nil {
+		b.cache = s.cache
+	}
+	return b
 }
 
 func removeAll(d Disk) error {
@@ -193,10 +207,11 @@ func (s *Store) finishLocked(b *batch, write func([]Change) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil || b.err != nil {
-		s.recent = recentRows{} // a failed write may have reached the disk
+		s.forgetRowsLocked() // a failed write may have reached the disk
 		return err
 	}
 	s.recent.note(b)
+	b.cache.note(b)
 	for id, t := range b.totals {
 		s.totals[id] = *t
 	}
@@ -244,6 +259,7 @@ func (s *Store) drop(id TableID) error {
 	s.mu.Lock()
 	delete(s.totals, id)
 	s.recent.forget(id)
+	s.cache = &rowCache{}
 	s.mu.Unlock()
 	if b.disk == nil {
 		return nil
