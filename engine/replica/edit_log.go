@@ -77,8 +77,16 @@ func (e *LoggedEdit) compareWith(old []Version, ends Instant) {
 }
 
 func copyForLog(v Version) *Version {
-	v.Value = bytes.Clone(v.Value)
+	v.Value = valueForLog(v.Value)
 	return &v
+}
+
+// valueForLog shares a value that is too large for a flat cell, since that has memory of its own, which never changes.
+func valueForLog(value []byte) []byte {
+	if len(value) > maxFlatValue {
+		return value
+	}
+	return bytes.Clone(value)
 }
 
 // logExpiry logs that a key with these versions has expired.
@@ -153,7 +161,7 @@ func (r *Replica) logWrite(w *Write, old *entry, d *merge.Draft, v *Version) {
 			e.Read = max(e.Read, replaced.Stamp)
 		}
 	}
-	e.Value.Bytes = bytes.Clone(e.Value.Bytes)
+	e.Value.Bytes = valueForLog(e.Value.Bytes)
 	l.add(e)
 }
 

@@ -7,6 +7,7 @@ import "github.com/kvnode/kvnode/clock"
 // RecordFor returns the record of a drafted write that becomes the version v, without what only Commit decides. It shares
 // its dots with the draft.
 func (d *Draft) RecordFor(v Version) Record {
+	d.ownBase()
 	r := d.record
 	if r.Value.Kind == Expired {
 		v.Value = r.Value

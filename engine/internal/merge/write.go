@@ -108,6 +108,9 @@ type Draft struct {
 	role      Role
 	// mayMeetUndo is set if the table keeps a history.
 	mayMeetUndo bool
+	// isBaseBorrowed is set while the record's base is still the caller's memory.
+	isBaseBorrowed bool
+
 	readTime    clock.Timestamp
 	lostCounter uint64
 	expired     []clock.Dot
@@ -117,6 +120,14 @@ type Draft struct {
 // Replaces reports whether the write replaces a version.
 func (d *Draft) Replaces(v clock.Dot) bool {
 	return slices.Contains(d.record.Parents, v)
+}
+
+// ownBase copies a borrowed base. Most drafts of a busy key are only previews, which need no copy.
+func (d *Draft) ownBase() {
+	if d.isBaseBorrowed {
+		d.record.Base.Bytes = bytes.Clone(d.record.Base.Bytes)
+		d.isBaseBorrowed = false
+	}
 }
 
 // Draft checks a write, without changing anything. seen is the version vector of e's read. room is
@@ -169,6 +180,7 @@ func (s *Store) draftFromRead(k *Key, e *Edit, d *Draft, seen clock.Context, roo
 	if err := s.findBase(k, e, &d.record); err != nil {
 		return err
 	}
+	d.isBaseBorrowed = d.record.Base.Kind == Present && e.IsBaseBorrowed && !d.record.BaseIsParent
 	d.place(k, e, seen, room)
 	return s.checkSettled(k, e, d)
 }
@@ -224,9 +236,8 @@ func (s *Store) findBase(k *Key, e *Edit, r *Record) error {
 		}
 	}
 	switch {
-	case e.Base.Kind == Present && e.IsBaseBorrowed:
-		r.Base.Bytes = bytes.Clone(e.Base.Bytes)
 	case e.Base.Kind != Missing:
+		// The write has brought its base.
 	case !e.Waived.Has(MissingRead):
 		return ErrBaseMissing
 	case e.editsOneVersion():
@@ -371,6 +382,7 @@ func (s *Store) checkRoom(k *Key, e *Edit, d *Draft) error {
 // Commit records a drafted write, which has become the version v. after are the key's versions
 // including v, and k is the key as it was before.
 func (s *Store) Commit(k *Key, d *Draft, v Version, after []Version) {
+	d.ownBase()
 	s.addDraft(k, d, v, after)
 	h := s.histories[k.Name]
 	s.compact(h, after)
