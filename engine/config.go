@@ -146,6 +146,8 @@ type Config struct {
 
 	// bootstrapExpect is described in member_bootstrap.go.
 	bootstrapExpect int
+	// onForcedSettlement is set by ForceEarlySettlements.
+	onForcedSettlement func()
 	// clock is described in member_time_jumps.go. It may be nil.
 	clock *steady.Clock
 }

@@ -46,6 +46,12 @@ type busyDocuments struct {
 	rules memo[string, typing.Rules] // by the handler's configuration
 }
 
+// ForceEarlySettlements makes every document busy, and takes every difference for typing. It is for the simulation, whose
+// documents have no prose. onSettlement is called before each early settlement.
+func (p privateConfig) ForceEarlySettlements(onSettlement func()) {
+	p.Owner.onForcedSettlement = onSettlement
+}
+
 // isEditOfDocument reports whether writes are a client's edit of one document, which may leave siblings.
 func isEditOfDocument(t *table, ws []replica.Write) bool {
 	w := &ws[0]
@@ -62,7 +68,10 @@ func (e *Engine) noteSiblings(t *table, key string, siblings int) {
 
 // isBusyDocument reports whether the key of a write may be settled early.
 func (e *Engine) isBusyDocument(t *table, w *replica.Write) bool {
-	if !e.busyKeys.IsBusy(tokenBinding(t, w.Key), e.shared.time().UnixMilli()) || !e.shared.writesStamps(t) {
+	switch {
+	case e.shared.cfg.onForcedSettlement != nil:
+		return e.shared.writesStamps(t)
+	case !e.busyKeys.IsBusy(tokenBinding(t, w.Key), e.shared.time().UnixMilli()), !e.shared.writesStamps(t):
 		return false
 	}
 	handler, _ := e.shared.store.handler(t)
@@ -137,15 +146,19 @@ func (e *Engine) settleEarly(ctx context.Context, r *writeRequest, next *replica
 	if !isMergedCleanly || crowd == nil {
 		return
 	}
-	rules := e.shared.typingRules(r.table)
-	for _, value := range crowd[1:] {
-		// This finds what has no stamps, such as an element of an array that is merged by position.
-		if !rules.IsOnlyDifference(crowd[0], value) {
-			return
-		}
+	if onForced := e.shared.cfg.onForcedSettlement; onForced != nil {
+		onForced()
+	} else if !e.shared.differOnlyInTyping(r.table, crowd) {
+		return
 	}
 	e.noteSiblings(r.table, next.Key, len(read.versions))
 	e.settleRead(ctx, r.table, next, read, &shown)
+}
+
+// differOnlyInTyping also finds a change that has no stamps, such as that of an element of an array that is merged by position.
+func (sh *sharedState) differOnlyInTyping(t *table, values [][]byte) bool {
+	rules := sh.typingRules(t)
+	return !slices.ContainsFunc(values[1:], func(value []byte) bool { return !rules.IsOnlyDifference(values[0], value) })
 }
 
 // crowdLeftBy returns the values of the versions that a write would leave. It returns nil if they are few, or if the write or

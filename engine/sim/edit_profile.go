@@ -63,6 +63,9 @@ func drawEditProfile(w *world, length time.Duration) editProfile {
 			Deletes: pick(w, []engine.Deletes{engine.HiddenDeletes, engine.VisibleDeletes}),
 		},
 	}
+	if w.options.settlesEarly {
+		p.table.Deletes = engine.VisibleDeletes // as in a table of documents
+	}
 	p.numPeople, p.unmarked = w.rand.IntN(4), often(0.7)
 	p.lateBytes = pick(w, []int64{0, 0, 0, 4 << 10})
 	if length > time.Minute { // documents grow with every edit

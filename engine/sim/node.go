@@ -186,6 +186,9 @@ func (n *node) config(carried *engine.CarriedState) engine.Config {
 		cfg.LateBytes = x.lateBytes
 	}
 	private.Of(&cfg).SetBootstrapExpect(n.w.profile.bootstrapExpect)
+	if n.w.options.settlesEarly {
+		private.Of(&cfg).ForceEarlySettlements(func() { n.w.counts[countEarlySettlement]++ })
+	}
 	n.level = n.w.level()
 	cfg.Release = n.level
 	if n.w.profile.oneSecret {

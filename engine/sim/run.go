@@ -68,6 +68,8 @@ type Options struct {
 
 	// isInModel is described in fault_model.go.
 	isInModel bool
+	// settlesEarly is described in edit_busy.go.
+	settlesEarly bool
 }
 
 // MaxNodes limits the size of a simulated cluster, including nodes that join.

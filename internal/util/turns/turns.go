@@ -23,12 +23,19 @@ type queue struct {
 // Take waits until the name's earlier turns have ended. Call end exactly once.
 func (t *ByName) Take(ctx context.Context, name string) (end func(), _ error) {
 	q := t.join(name)
+	end = func() {
+		<-q.turn
+		t.leave(name, q)
+	}
 	select {
 	case q.turn <- struct{}{}:
-		return func() {
-			<-q.turn
-			t.leave(name, q)
-		}, nil
+		// A free turn is taken without a look at the context, which in a simulation ends as soon as anything waits for it.
+		return end, nil
+	default:
+	}
+	select {
+	case q.turn <- struct{}{}:
+		return end, nil
 	case <-ctx.Done():
 		t.leave(name, q)
 		return nil, fmt.Errorf("wait for earlier requests: %w", ctx.Err())
