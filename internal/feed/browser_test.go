@@ -54,8 +54,8 @@ func TestMessagesOfABrowserMatchTheGoldenFile(t *testing.T) {
 		Key: "k", Value: []byte("ab"), State: kv.Resolved, NumOverlaps: 1, Overlaps: []string{"/x"},
 		Siblings: []kv.Version{{Value: []byte("a")}, {Value: []byte("ab")}, {Deleted: true}}, Base: &kv.Version{Value: []byte("b")},
 	}
-	_, withValues := feed.EncodeFetched(*resolved)
-	_, withHashes := feed.EncodeHashed(*resolved, true, nil)
+	_, withValues := feed.EncodeFetched(*resolved, feed.FetchEncoding{})
+	_, withHashes := feed.EncodeFetched(*resolved, feed.FetchEncoding{HashesSiblings: true, AllowsPatches: true})
 	require.Len(t, withValues, feed.EntryBytes(resolved)-len(resolved.Key))
 	add("sibling-values", withValues)
 	add("sibling-hashes", withHashes)

@@ -90,25 +90,27 @@ type EntryHead struct {
 	Context string
 }
 
+// FetchEncoding says in which forms a reader accepts an entry. The zero value asks for the whole entry.
+type FetchEncoding struct {
+	// HashesSiblings applies HashSiblings.
+	HashesSiblings bool
+	// AllowsPatches applies AppendPatched with Source, which may be nil.
+	AllowsPatches bool
+	Source        []byte
+}
+
 // EncodeFetched returns the head and the bytes of an entry, which may be a delete.
-func EncodeFetched(e kv.Entry) (EntryHead, []byte) { return encodeFetched(e, nil, false, nil) }
-
-// EncodePatched is EncodeFetched with the patches of AppendPatched, if there are any.
-func EncodePatched(e kv.Entry, source []byte) (EntryHead, []byte) {
-	return encodeFetched(e, nil, true, source)
-}
-
-// EncodeHashed is EncodeFetched, or with allowsPatches EncodePatched, after HashSiblings.
-func EncodeHashed(e kv.Entry, allowsPatches bool, source []byte) (EntryHead, []byte) {
-	hashed, hashes := HashSiblings(&e)
-	return encodeFetched(*hashed, hashes, allowsPatches, source)
-}
-
-func encodeFetched(e kv.Entry, hashes []byte, allowsPatches bool, source []byte) (_ EntryHead, encoded []byte) {
+func EncodeFetched(e kv.Entry, how FetchEncoding) (_ EntryHead, encoded []byte) {
+	var hashes []byte
+	if how.HashesSiblings {
+		var hashed *kv.Entry
+		hashed, hashes = HashSiblings(&e)
+		e = *hashed
+	}
 	head := EntryHead{Sum: HashOf(&e), Context: e.Context}
 	e.Key, e.Context = "", ""
-	if allowsPatches {
-		encoded, _ = AppendPatched(nil, &e, source)
+	if how.AllowsPatches {
+		encoded, _ = AppendPatched(nil, &e, how.Source)
 	}
 	if encoded == nil {
 		encoded = AppendOverlaps(AppendEntry(nil, &e), &e)
@@ -118,7 +120,7 @@ func encodeFetched(e kv.Entry, hashes []byte, allowsPatches bool, source []byte)
 	return head, encoded
 }
 
-// DecodeFetched is the inverse of EncodeFetched and EncodePatched, and checks the digest. Errors: ErrMalformed, and
+// DecodeFetched is the inverse of EncodeFetched, and checks the digest. Errors: ErrMalformed, and
 // those of Patched.Expand.
 func DecodeFetched(key string, head EntryHead, encoded []byte, sources ...[]byte) (e kv.Entry, err error) {
 	if push.DigestOf(encoded) != head.Digest {

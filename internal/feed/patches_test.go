@@ -54,7 +54,7 @@ func TestAnEntryWithPatchesExpandsToTheWholeEntry(t *testing.T) {
 		require.Equal(t, want, got)
 		require.Equal(t, feed.HashOf(&want), s.Patched[0].Sum)
 
-		head, fetched := feed.EncodePatched(want, source)
+		head, fetched := feed.EncodeFetched(want, feed.FetchEncoding{AllowsPatches: true, Source: source})
 		got, err = feed.DecodeFetched("k", head, fetched, []byte("another value"), source)
 		require.NoError(t, err)
 		require.Equal(t, want, got)

@@ -31,7 +31,7 @@ func (s *script) respond(e kv.Entry, maxBytes int) {
 	f, isRequested := s.fetches[e.Key]
 	require.True(s.t, isRequested, "%s has not been requested", e.Key)
 	delete(s.fetches, e.Key)
-	head, encoded := feed.EncodeFetched(e)
+	head, encoded := feed.EncodeFetched(e, feed.FetchEncoding{})
 	if f.Request.Digest == head.Digest {
 		head.Offset = f.Request.Offset
 	}
@@ -100,8 +100,8 @@ func TestALargeEntryThatKeepsChangingIsStillUpdated(t *testing.T) {
 func TestADamagedLargeEntryIsFetchedAgain(t *testing.T) {
 	s := newDevice(t)
 	s.send(liveLarge(entry("k", "large")))
-	head, _ := feed.EncodeFetched(entry("k", "large"))
-	_, damaged := feed.EncodeFetched(entry("k", "barge"))
+	head, _ := feed.EncodeFetched(entry("k", "large"), feed.FetchEncoding{})
+	_, damaged := feed.EncodeFetched(entry("k", "barge"), feed.FetchEncoding{})
 	stream := s.fetches["k"].Stream
 	s.machine.ReceiveHead(s.now, stream, head)
 	s.machine.ReceiveBytes(s.now, stream, damaged)
@@ -239,7 +239,7 @@ func TestAFurtherEntryOfAResponseIsShownOnlyIfItIsTheAwaitedOne(t *testing.T) {
 	s.send(live(entry("b", "2")))
 	s.send(liveLarge(entry("b", "3")))
 	for _, r := range decoded.More {
-		head, data := feed.EncodeFetched(entry(r.Key, "1"))
+		head, data := feed.EncodeFetched(entry(r.Key, "1"), feed.FetchEncoding{})
 		s.machine.ReceiveMore(s.now, fetch.Stream, r.Key, head, data)
 	}
 	s.respond(entry("a", "1"), whole)

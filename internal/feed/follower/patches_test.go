@@ -64,7 +64,7 @@ func TestDeviceFetchesWhatItCannotExpandAndThenFetchesItWhole(t *testing.T) {
 	f := s.fetches["k"]
 	require.Equal(t, feed.SourceIDOf(document(1)), f.Request.Copy)
 
-	head, encoded := feed.EncodePatched(documentEntry(4001), document(4000))
+	head, encoded := feed.EncodeFetched(documentEntry(4001), feed.FetchEncoding{AllowsPatches: true, Source: document(4000)})
 	s.machine.ReceiveHead(s.now, f.Stream, head)
 	s.machine.ReceiveBytes(s.now, f.Stream, encoded)
 	s.machine.Fail(s.now, f.Stream, io.EOF)

@@ -54,14 +54,7 @@ type fetch struct {
 }
 
 func (r fetch) encode(e kv.Entry, source []byte) (feed.EntryHead, []byte) {
-	switch {
-	case r.hashesSiblings:
-		return feed.EncodeHashed(e, r.ReadsPatches, source)
-	case r.ReadsPatches:
-		return feed.EncodePatched(e, source)
-	default:
-		return feed.EncodeFetched(e)
-	}
+	return feed.EncodeFetched(e, feed.FetchEncoding{HashesSiblings: r.hashesSiblings, AllowsPatches: r.ReadsPatches, Source: source})
 }
 
 // SendEntry writes the response to a request for entries of a feed. An error after the first write is
