@@ -4,6 +4,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -247,14 +248,12 @@ func (d *demo) trap(ctx context.Context) error {
 func (d *demo) recover(ctx context.Context) error {
 	d.step("6", "Back to the working handler")
 	// A change of the merge mode needs all members, and on a busy machine one can be absent for a moment.
-	err := poll(ctx, func() (bool, error) {
-		_, err := d.lab.Node("cyd").Activate(ctx, demoTable, demoTable)
-		if errors.Is(err, kvnode.ErrNoQuorum) {
-			return false, nil
-		}
-		return true, err
+	var lastErr error
+	timeout := poll(ctx, func() (bool, error) {
+		_, lastErr = d.lab.Node("cyd").Activate(ctx, demoTable, demoTable)
+		return !errors.Is(lastErr, kvnode.ErrNoQuorum), nil
 	})
-	if err != nil {
+	if err := cmp.Or(lastErr, timeout); err != nil {
 		return fmt.Errorf("activate the working handler: %w", err)
 	}
 	const want = `{"lines":[{"sku":"fig","qty":1},{"sku":"kiwi","qty":5}]}`
