@@ -22,7 +22,7 @@ const numTypists = 16
 
 func playWithTypists(t *testing.T, stories ...func(*lamp)) {
 	t.Helper()
-	playWithLampsIn(t, engine.TableOptions{Deletes: engine.VisibleDeletes, HandlerConfig: new(`{"/n":"sum","/text":"prose"}`)}, stories...)
+	playWithLampsIn(t, engine.TableOptions{Deletes: engine.VisibleDeletes, HandlerConfig: new(`{"/n":"sum","/text":"prose","/updated":"max"}`)}, stories...)
 }
 
 // page is a document in which each typist has a line.
@@ -30,6 +30,8 @@ type page struct {
 	N     int    `json:"n"`
 	Title int    `json:"title"`
 	Text  string `json:"text"`
+	// Updated is the time of the last edit.
+	Updated string `json:"updated"`
 	// Position is merged by position, and so gets no stamps. Body is a field of Yjs.
 	Position [2]int            `json:"position"`
 	Body     map[string]string `json:"body"`
@@ -85,13 +87,25 @@ func hasSibling(e engine.Entry, value []byte) bool {
 func TestOnlyTypingInABusyDocumentIsSettledEarly(t *testing.T) {
 	playWithTypists(t, typingIsSettled, fewTypistsAreNotSettled, pauseEndsSettling, titleStaysASibling, overlapStaysWithItsSiblings,
 		deleteStaysASibling, deleteWinsAgainstARepetition, deleteWinsAgainstAnUnchangedSave, shorterLifeIsNotSettled,
-		positionStaysASibling, richTextIsSettled)
+		positionStaysASibling, richTextIsSettled, typingWithItsTimeIsSettled)
 }
 
 func typingIsSettled(l *lamp) {
 	l.crowd()
 	require.Len(l.t, l.read("b").Siblings, 2)
 	require.Equal(l.t, numTypists-3, bytes.Count(l.read("b").Value, []byte("hello")))
+}
+
+func typingWithItsTimeIsSettled(l *lamp) {
+	seen := l.openPage()
+	for line := range numTypists {
+		l.deliver(l.pushed(seen, func(p *page) {
+			typing(line, "hello")(p)
+			p.Updated = fmt.Sprintf("2027-01-04T10:00:%02dZ", 59-line)
+		}))
+	}
+	require.Len(l.t, l.read("b").Siblings, 2)
+	require.Contains(l.t, string(l.read("b").Value), "10:00:59Z")
 }
 
 func fewTypistsAreNotSettled(l *lamp) {
