@@ -143,6 +143,9 @@ func (cl *commandLine) mayBeOperand(arg string, isExplained bool) bool {
 	if len(cl.operands) == 0 || !strings.Contains(form, "KEY") && form != data.TxnOperands {
 		return false
 	}
+	if _, readsFile := cl.last().values()["from"]; readsFile { // the keys and values are in that file
+		return false
+	}
 	required, _, _ := strings.Cut(form, "[")
 	return len(cl.operands) < len(strings.Fields(required)) || !isExplained && !strings.HasPrefix(arg, "--")
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -59,6 +60,10 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 
 			hasKeyColumn:    layout.peer == nil,
 			needsUniqueKeys: (c.Bool("records") || layout.peer != nil) && !c.Bool("repeated-keys"),
+			keyPrefix:       c.String("key-prefix"),
+		}
+		if c.Bool("keep-going") {
+			b.reportRefusal = func(line int, err error) { sh.Notef("refused line %d: %s", line, err) }
 		}
 		bar := sh.newImportCounter(c, source)
 		err := errors.Join(b.read(layout.entries(&shell.CountingReader{Reader: source, Bar: bar})), source.Close())
@@ -79,7 +84,7 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 		if replaced := sender.replaced.Load(); replaced > 0 {
 			sh.Notef("replaced %d siblings: 'kvnode conflict ls --table %s' lists their conflicts", replaced, args[0])
 		}
-		return err
+		return cmp.Or(err, b.errOfRefusals())
 	})
 }
 
@@ -138,6 +143,13 @@ type batcher struct {
 	needsUniqueKeys bool
 	// hasKeyColumn says that the user can choose other keys.
 	hasKeyColumn bool
+	// keyPrefix is put before each key of the file.
+	keyPrefix string
+	// reportRefusal is told of each entry that the table refuses. If it is nil, such an entry stops the import.
+	reportRefusal func(line int, err error)
+	// numRefused counts the reported entries, and firstRefusal is the error of the first.
+	numRefused   int
+	firstRefusal error
 	// batch has the pending entries, one per key unless the table is a bag, and the map at gives the
 	// index of each key's last entry in it. The other fields describe the rows that went into the
 	// batch: gathered is their number, size their total bytes, and first and last their range of lines.
@@ -163,6 +175,9 @@ func (b *batcher) read(entries iter.Seq2[importEntry, error]) error {
 			return err
 		case err != nil:
 			return errors.Join(badImport(err), b.flush())
+		}
+		if item.Key != "" { // an empty key is a mistake in the file, which the prefix must not hide
+			item.Key = b.keyPrefix + item.Key
 		}
 		if err := cmp.Or(item.checkSizes(), b.checkUnique(item.Key)); err != nil {
 			return errors.Join(&input.Error{Line: item.line, Err: err}, b.flush())
@@ -329,7 +344,7 @@ func (b *batcher) storeInParts(items []importEntry, lines string) (stored int, _
 		func(refusal error) bool { return errors.Is(err, refusal) }):
 		return 0, fmt.Errorf("put %s: %w", lines, err)
 	case len(items) == 1:
-		return 0, fmt.Errorf("put line %d: %w", items[0].line, err)
+		return 0, b.handleRefusal(items[0], err)
 	}
 	slices.SortStableFunc(items, func(x, y importEntry) int { return cmp.Compare(x.line, y.line) })
 	for half := range slices.Chunk(items, (len(items)+1)/2) {
@@ -339,6 +354,34 @@ func (b *batcher) storeInParts(items []importEntry, lines string) (stored int, _
 		}
 	}
 	return stored, nil
+}
+
+// handleRefusal returns the error with which a refused entry stops the import, or nil if the import continues.
+func (b *batcher) handleRefusal(item importEntry, err error) error {
+	if b.reportRefusal == nil {
+		return &shell.KeyError{
+			Step: fmt.Sprintf("put line %d", item.line), Err: err,
+			Hint: "correct it and import again, or add --keep-going to list all refused entries and store the others",
+		}
+	}
+	b.reportRefusal(item.line, err)
+	b.numRefused++
+	b.firstRefusal = cmp.Or(b.firstRefusal, err)
+	b.live--
+	// The import has not written this key, so a later row that has expired must not delete it.
+	b.batch = slices.DeleteFunc(b.batch, func(other importEntry) bool { return other.Key == item.Key })
+	return nil
+}
+
+// errOfRefusals fails an import that has continued after refusals, with the code of the first.
+func (b *batcher) errOfRefusals() error {
+	if b.numRefused == 0 {
+		return nil
+	}
+	return &shell.KeyError{
+		Step: "import", Err: reword.As(fmt.Sprintf("the table has refused %d of the entries", b.numRefused), b.firstRefusal),
+		Hint: "correct them and import again",
+	}
 }
 
 // storeByTTL sends one request per distinct TTL, since a request carries only one. Converting TTLs

@@ -104,6 +104,8 @@ func importFlags() []cli.Flag {
 		},
 		&cli.StringFlag{Name: "date-order", Usage: "`ORDER` of day and month in dates such as 01/02/2030: dmy or mdy"},
 		&cli.StringFlag{Name: "time-zone", Usage: "time `ZONE` for dates that have none, such as Europe/Paris or Local", DefaultText: "UTC"},
+		&cli.StringFlag{Name: "key-prefix", Usage: "put this `TEXT` before each imported key, such as space/ID/ to import into a space"},
+		&cli.BoolFlag{Name: "keep-going", Usage: "list the entries that the table refuses, as by its schema or check, import the others, and then fail"},
 		keyDepthFlag(),
 	}, recordFlags()...)
 }

@@ -60,7 +60,7 @@ func (sh *commands) putCommand() *cli.Command {
 			"2030-01-31T12:00:00Z, 31.01.2030 12:00 or Jan 31, 2030, or a Unix time in seconds or milliseconds. Rows that have already " +
 			"expired are skipped. An import is slow if every row has a different ttl, so use expires for such data. In JSON, a key or " +
 			"value that is not a string is stored as compact JSON.\n\n" +
-			"An import stops at the first error, and earlier rows stay stored. If a node in --addr fails, an import into a strong " +
+			"An import stops at the first error, and earlier rows stay stored. With --keep-going, it continues after a refused value. If a node in --addr fails, an import into a strong " +
 			"table continues at another one. An import into a sharded table may have to be run again.\n\n" +
 			"In an eventual table, entries that have not changed are not written again. A key that was exported with a conflict gets " +
 			"its siblings back, unless you have edited its \"value\". A merged key of a three-way table gets just the merged value. " +

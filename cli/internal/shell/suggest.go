@@ -194,6 +194,8 @@ func FlagSynonyms() []Synonym {
 		{"data", "dir data-dir datadir"},
 		{"cluster", "cluster-name cluster_name"},
 		{"from", "f file input"},
+		{"key-prefix", "prefix"},
+		{"keep-going", "skip-invalid skip-errors ignore-errors continue-on-error"},
 		{"count", "count-only limit"},
 		{"keys-only", "keys"},
 		{"reverse", "order desc descend"},
