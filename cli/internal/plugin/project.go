@@ -162,6 +162,7 @@ const builtModuleHelp = "If FILE is a project directory, the module that 'kvnode
 // module of the project there.
 func (sh *commands) moduleFile(c *cli.Context, file string) (string, error) {
 	if file != "" && !isDir(file) {
+		sh.warnIfStaleFile(file)
 		return file, nil
 	}
 	p, err := sh.builtProject(file)
@@ -181,25 +182,46 @@ func (sh *commands) builtProject(dir string) (project.Project, error) {
 	if err != nil {
 		return p, err
 	}
-	build := "kvnode plugin build"
-	if filepath.Clean(dir) != "." {
-		build += " " + shell.QuoteArg(dir)
-	}
 	module, err := os.Stat(p.Module())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return p, &shell.FileError{Message: shell.Printable(p.Module()) + " is not built yet: run: " + build}
+		return p, &shell.FileError{Message: shell.Printable(p.Module()) + " is not built yet: run: " + buildCommand(p)}
 	case err != nil:
 		return p, fmt.Errorf("look for the module: %w", err)
 	}
-	if hasStaleLimits(p) {
-		sh.Notef("kvnode: warning: %s was not built with the limits that are now in kvnode.json\n  next: %s", p.Module(), build)
-	}
-	source, err := os.Stat(filepath.Join(dir, p.Source))
-	if err == nil && source.ModTime().After(module.ModTime()) {
-		sh.Notef("kvnode: warning: %s is newer than %s\n  next: %s", filepath.Join(dir, p.Source), p.Module(), build)
-	}
+	sh.warnIfStale(p, module)
 	return p, nil
+}
+
+// warnIfStaleFile is warnIfStale for a file that may be the module of a project. Deployment scripts name that file, and
+// git does not revert it with its source.
+func (sh *commands) warnIfStaleFile(file string) {
+	p, err := project.Open(filepath.Dir(file))
+	if err != nil || p.Module() != filepath.Clean(file) {
+		return
+	}
+	if module, err := os.Stat(file); err == nil {
+		sh.warnIfStale(p, module)
+	}
+}
+
+// warnIfStale warns if a project's source or limits have changed since its module was built.
+func (sh *commands) warnIfStale(p project.Project, module fs.FileInfo) {
+	if hasStaleLimits(p) {
+		sh.Notef("kvnode: warning: %s was not built with the limits that are now in kvnode.json\n  next: %s", p.Module(), buildCommand(p))
+	}
+	file := filepath.Join(p.Dir, p.Source)
+	source, err := os.Stat(file)
+	if err == nil && source.ModTime().After(module.ModTime()) {
+		sh.Notef("kvnode: warning: %s is newer than %s\n  next: %s", file, p.Module(), buildCommand(p))
+	}
+}
+
+func buildCommand(p project.Project) string {
+	if filepath.Clean(p.Dir) == "." {
+		return "kvnode plugin build"
+	}
+	return "kvnode plugin build " + shell.QuoteArg(p.Dir)
 }
 
 func isDir(path string) bool {
