@@ -44,6 +44,9 @@ func (sh *commands) conflictReplay(c *cli.Context) error {
 		if err != nil {
 			return shell.StepError("replay"+ofTable(c), err)
 		}
+		if q.Table != "" {
+			defer sh.NoteUntestedMerges(ctx, client, q.Table, "those merges are recorded only if they have overlaps")
+		}
 		return sh.Show(c, rest.NewReplaysJSON(replayed), func(w *shell.TableWriter) { fillReplayed(w, replayed, q.ID != "") })
 	})
 }
