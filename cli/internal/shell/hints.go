@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
+	"github.com/kvnode/kvnode/plugins/abi"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -49,6 +50,9 @@ func hintFor(err error) string {
 	case errors.Is(err, kvnode.ErrExitOnTrap):
 		return "start it again with the same --name, or let a supervisor do so"
 	}
+	if hasBadRules(err) {
+		return "correct the rules in the plugin's source, and run 'kvnode plugin build'"
+	}
 	if errors.Is(err, plugins.ErrModule) {
 		return badModule
 	}
@@ -72,6 +76,14 @@ func hintFor(err error) string {
 		return at.ExpandHint(cmp.Or(at.Hint, step))
 	}
 	return step
+}
+
+// hasBadRules reports whether a module is refused for the merge rules that its author has written. Such an error has
+// no code of its own.
+func hasBadRules(err error) bool {
+	isBadModule := errors.Is(err, plugins.ErrModule) || errors.Is(err, kv.ErrBadModule)
+	causes := []string{"module: in its rules,", "module: its rules have", "module: " + abi.ExportMergeRules + ":"}
+	return isBadModule && slices.ContainsFunc(causes, func(cause string) bool { return strings.Contains(err.Error(), cause) })
 }
 
 // isBareNoQuorum reports whether err is a no_quorum error that has no advice of its own. That is
