@@ -130,12 +130,39 @@ func (sh *commands) showUndone(c *cli.Context, user string, all kv.UndoPage) err
 			w.Row(shell.Cell(k.Key), strconv.Itoa(k.Edits), shell.OrDash(shortID(k.ID)), shell.Printable(resultCell(k)))
 		}
 	})
+	sh.noteNumUndone(c, all.Keys)
 	sh.NoteIfEmpty(c, len(all.Keys), "nothing is left to undo")
 	if user != "" && !caller.IsEndUser(user) {
 		sh.NoteIfEmpty(c, len(all.Keys), "if you mean an end user, give the name as 'kvnode history' lists it: --author ISSUER:%s", shell.Printable(user))
 	}
 	sh.noteRestOfHistory("", all.Missing)
 	return err
+}
+
+// noteNumUndone sums up the list, which may be too long to read.
+func (sh *commands) noteNumUndone(c *cli.Context, keys []kv.UndoneKey) {
+	var numKeys, numEdits, numPartial int
+	for _, k := range keys {
+		if k.Error != "" {
+			continue
+		}
+		numKeys++
+		numEdits += k.Edits
+		if len(k.Overlaps) > 0 {
+			numPartial++
+		}
+	}
+	if numKeys == 0 || sh.JSON {
+		return
+	}
+	verb, partial := "undid", ""
+	if c.Bool("dry-run") {
+		verb = "would undo"
+	}
+	if numPartial > 0 {
+		partial = "; some changes stay in " + shell.Plural(numPartial, "key")
+	}
+	sh.Notef("%s %s of %s%s", verb, shell.Plural(numEdits, "edit"), shell.Plural(numKeys, "key"), partial)
 }
 
 func resultCell(k kv.UndoneKey) string {
