@@ -2,6 +2,7 @@ package shell
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -29,7 +30,7 @@ func OperandsWithFlag(c *cli.Context, usage, flag string) ([]string, error) {
 		return nil, Usagef("%s is missing: the usage is '%s'%s", strings.TrimSuffix(words[len(given)], "..."), command, tableFirstHint(usage, given))
 	case len(given) > len(words) && !repeats:
 		surplus := given[len(words)]
-		return nil, Usagef("unexpected argument %s: the usage is '%s'%s", Quoted(surplus), command, cmp.Or(lateFlagHint(surplus), quotingHint(usage), flagHintAmong(c, given)))
+		return nil, Usagef("unexpected argument %s: the usage is '%s'%s", Quoted(surplus), command, cmp.Or(lateFlagHint(surplus), quotingHint(usage), flagHintAmong(c, given), tableFlagHint(c)))
 	}
 	for i, word := range words[:min(len(words), len(given))] {
 		if kind := operandKind(word); kind != "" && given[i] == "" {
@@ -86,6 +87,15 @@ func flagHintAmong(c *cli.Context, args []string) string {
 		}
 	}
 	return ""
+}
+
+// tableFlagHint is for the few commands that take their table in a flag, and not as an operand.
+func tableFlagHint(c *cli.Context) string {
+	hasFlag := slices.ContainsFunc(c.Command.Flags, func(f cli.Flag) bool { return f.Names()[0] == "table" })
+	if !hasFlag || c.IsSet("table") {
+		return ""
+	}
+	return "; name a table with --table"
 }
 
 // operandKind returns what an operand names, or "" if it is free text.
