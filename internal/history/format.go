@@ -215,7 +215,7 @@ type logItem struct {
 // its value relative to its base, if it has both.
 type packedValues struct {
 	_             struct{} `cbor:",toarray"`
-	First, Second delta
+	First, Second patch.Delta
 }
 
 func (e *Edit) firstValue() []byte {
@@ -225,16 +225,16 @@ func (e *Edit) firstValue() []byte {
 	return e.Value
 }
 
-func (e *Edit) secondDelta() delta {
+func (e *Edit) secondDelta() patch.Delta {
 	if e.HasBase() && e.HasValue() {
-		return newDelta(e.Base, e.Value)
+		return patch.NewDelta(e.Base, e.Value)
 	}
 	return nil
 }
 
 // unpack sets the values that the edit has, which are then not nil.
 func (e *Edit) unpack(source []byte, p packedValues) error {
-	value, err := p.First.apply(source)
+	value, err := p.First.Apply(source, maxValueBytes)
 	if err != nil {
 		return err
 	}
@@ -242,35 +242,10 @@ func (e *Edit) unpack(source []byte, p packedValues) error {
 		e.Base = value
 	}
 	if e.HasValue() {
-		e.Value, err = p.Second.apply(value)
+		e.Value, err = p.Second.Apply(value, maxValueBytes)
 	}
 	return err
 }
 
-// delta is a value relative to a source: nothing if the two are equal, a patch, or a zero byte and the whole value.
-type delta []byte
-
 // maxValueBytes allows for a base that a merge has made larger than any written value.
 const maxValueBytes = 4 * kv.MaxValueBytes
-
-func newDelta(source, value []byte) delta {
-	if bytes.Equal(source, value) {
-		return nil
-	}
-	if p := patch.Make(source, value, patch.XXH3); p != nil {
-		return p
-	}
-	return append(delta{0}, value...)
-}
-
-func (d delta) isWhole() bool { return len(d) > 0 && d[0] == 0 }
-
-func (d delta) apply(source []byte) ([]byte, error) {
-	switch {
-	case len(d) == 0:
-		return append([]byte{}, source...), nil
-	case d.isWhole():
-		return d[1:], nil
-	}
-	return patch.Apply(source, d, maxValueBytes)
-}

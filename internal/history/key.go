@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/format/patch"
 	"github.com/kvnode/kvnode/internal/util/caller"
 )
 
@@ -204,12 +205,12 @@ func (k *keyHistory) log(it logItem) uint64 {
 func (k *keyHistory) pack(e *Edit, stored *entry) {
 	first, current := e.firstValue(), &k.Snapshot
 	source, isUsable := k.usableSnapshot(e)
-	var d delta
+	var d patch.Delta
 	if isUsable {
-		d = newDelta(source, first)
+		d = patch.NewDelta(source, first)
 		current.PatchBytes += len(d)
 	}
-	if !isUsable || d.isWhole() || current.PatchBytes > len(first) {
+	if !isUsable || d.IsWhole() || current.PatchBytes > len(first) {
 		*current = currentSnapshot{Number: stored.Number, Accepted: e.Accepted, Creation: e.Creation}
 		source, d = first, nil
 		k.b.put(k.table.ID.snapshotRow(k.key, current.Number), source)

@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/format/patch"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -219,7 +220,7 @@ func answerFetch(b *batch, t *Table, r request) (out response) {
 		}
 		out.Number++
 		if e, isKept := b.open(t, string(it.Key)).edit(it.ID); isKept {
-			values := &packedValues{First: newDelta(previous, e.firstValue()), Second: e.secondDelta()}
+			values := &packedValues{First: patch.NewDelta(previous, e.firstValue()), Second: e.secondDelta()}
 			out.Edits = append(out.Edits, sentEdit{Head: e.Head, Key: it.Key, Values: values})
 			previous = e.firstValue()
 			size += len(e.Base) + len(e.Value)
