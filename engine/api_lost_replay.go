@@ -4,7 +4,6 @@ package engine
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/format/readinfo"
 	"github.com/kvnode/kvnode/internal/history"
+	"github.com/kvnode/kvnode/internal/util/private"
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
@@ -63,11 +63,23 @@ func (sh *sharedState) deliveryOf(t *table, w *push.Write, context string, check
 	if !w.EditTime.IsZero() {
 		d.EditedAt = max(w.EditTime.UnixMilli(), readinfo.Of(context).Time+1) // as the old cluster would have dated it
 	}
-	encoded, err := json.Marshal(d)
-	if err != nil {
-		return ""
+	return d.Encode()
+}
+
+// keepSentChange adds a device's own change to the delivery of its rebased write, if its base may contain lost edits.
+func (x *examination) keepSentChange(followsRebase bool) {
+	w := &x.stored
+	d := lost.ParseDelivery(private.Of(w).Delivery())
+	isChange := x.base.Kind == merge.Present && !x.sent.Delete && !w.Delete
+	if d == nil || !isChange {
+		return
 	}
-	return string(encoded)
+	isFromBeforeRestore := d.Hash != 0
+	mayFollowSuchWrite := followsRebase && x.engine.shared.restoreTime(backupEvent(x.t)) != 0
+	if isFromBeforeRestore || mayFollowSuchWrite {
+		d.Sent = lost.NewSentChange(x.base.Bytes, x.sent.Value, w.Value)
+		private.Of(w).SetDeliveryToKeep(d.Encode())
+	}
 }
 
 // replayLost returns the value that a changed key has with a lost entry's edits, or lost.ErrUnproved.
@@ -107,9 +119,9 @@ func (e *Engine) replayLost(ctx context.Context, k *lostKey, entry *lost.Entry, 
 
 func editSinceRestore(e *history.Edit) lost.Edit {
 	out := lost.Edit{ID: e.ID, Base: e.Base, Value: e.Value, IsChange: e.HasBase() && e.HasValue()}
-	var delivery lost.Delivery
-	if err := json.Unmarshal([]byte(e.Delivery), &delivery); err == nil || e.Device == "" {
-		out.Delivery = &delivery
+	out.Delivery = lost.ParseDelivery(e.Delivery)
+	if out.Delivery == nil && e.Device == "" {
+		out.Delivery = &lost.Delivery{}
 	}
 	return out
 }

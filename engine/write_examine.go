@@ -238,7 +238,11 @@ func (e *Engine) examine(ctx context.Context, r *writeRequest, w replica.Write) 
 	if !x.isLate {
 		return x, r.violation
 	}
-	return x, x.rebaseWrite(ctx)
+	if err := x.rebaseWrite(ctx); err != nil {
+		return x, err
+	}
+	x.keepSentChange(followsRebase)
+	return x, nil
 }
 
 // baseOfClient returns the value that the client of a write has read, or says that it has read.

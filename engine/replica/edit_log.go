@@ -33,7 +33,9 @@ type LoggedEdit struct {
 	previous  *Version
 	newExpiry Instant
 	isLate    bool
-	delivery  string
+	// isAlwaysListed and delivery are those of the Write.
+	isAlwaysListed bool
+	delivery       string
 }
 
 type (
@@ -51,6 +53,15 @@ var (
 
 // SetDelivery describes how a device has sent the write. The replica only passes that to its edit log.
 func (p privateWrite) SetDelivery(delivery string) { p.Owner.delivery = delivery }
+
+// SetDeliveryToKeep is SetDelivery for a write that the edit log must list even if it changes nothing.
+func (p privateWrite) SetDeliveryToKeep(delivery string) {
+	p.Owner.delivery = delivery
+	p.Owner.isAlwaysListed = true
+}
+
+// Delivery returns what SetDelivery has said.
+func (p privateWrite) Delivery() string { return p.Owner.delivery }
 
 // Delivery returns what SetDelivery has said about a local write.
 func (p privateLoggedEdit) Delivery() string { return p.Owner.delivery }
@@ -143,7 +154,7 @@ func (r *Replica) logWrite(w *Write, old *entry, d *merge.Draft, v *Version) {
 	if !l.isOn {
 		return
 	}
-	e := LoggedEdit{Record: d.RecordFor(v.ForMerge()), Key: old.at.key, delivery: w.delivery}
+	e := LoggedEdit{Record: d.RecordFor(v.ForMerge()), Key: old.at.key, delivery: w.delivery, isAlwaysListed: w.isAlwaysListed}
 	unexpired := r.expiryRule.Unexpired(old.Versions, w.Time)
 	// A key may be written again before its expiry has been carried out, which then leaves no record.
 	if e.Value.Kind == merge.Expired || len(unexpired) < len(old.Versions) {
@@ -240,7 +251,7 @@ func (l *editLog) add(e LoggedEdit) {
 // isListed leaves out the writes that change nothing, such as a settlement.
 func (e *LoggedEdit) isListed() bool {
 	switch role := merge.NotesOf(e.Version).Mark(); {
-	case role == merge.Undo, role == merge.Deletes, !e.newExpiry.IsNever():
+	case role == merge.Undo, role == merge.Deletes, !e.newExpiry.IsNever(), e.isAlwaysListed:
 		return true
 	case role == merge.CarriesLast:
 		return false

@@ -86,7 +86,8 @@ type Write struct {
 	// absent. With the zero Instant, no key has expired.
 	Time Instant
 
-	delivery string
+	delivery       string
+	isAlwaysListed bool
 }
 
 // Written is the outcome of a Write.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/device/lost"
 )
 
 // shortening describes the key's latest edit with ShortensLife. It outlives that entry, which its author could push out.
@@ -32,7 +33,9 @@ func (e *Edit) keepsValue() bool {
 }
 
 // changesNothing reports whether a write needs no entry, as when an operator has only set a time to live.
-func (e *Edit) changesNothing() bool { return e.keepsValue() && !e.IsUndo && !e.ShortensLife }
+func (e *Edit) changesNothing() bool {
+	return e.keepsValue() && !e.IsUndo && !e.ShortensLife && !lost.HasSentChange(e.Delivery)
+}
 
 // noteExpiryTime updates the summary, and removes an ordinary expiry time from the edit.
 func (k *keyHistory) noteExpiryTime(e *Edit) {

@@ -43,6 +43,9 @@ type Delivery struct {
 	EditedAt int64  `json:"time,omitempty"`
 	// IsRepeated says that an earlier attempt has got no answer.
 	IsRepeated bool `json:"repeated,omitempty"`
+	// Sent is set if the node has rebased the write, as for a check; see sent.go. That also applies to the later writes that
+	// the device has made on top of it, whose other fields are zero.
+	Sent *SentChange `json:"sent,omitempty"`
 }
 
 // Edit is a write to the key since the restore.
@@ -131,9 +134,12 @@ func (r *Replay) containsAttempt(d *Delivery) (bool, error) {
 
 // apply adds an edit that the entry lacks.
 func (r *Replay) apply(value []byte, e Edit) ([]byte, error) {
+	e, err := e.asSent()
+	if err != nil {
+		return nil, err
+	}
 	isFromBeforeRestore := e.Delivery.Hash != 0
-	// A vote for a lost card has brought the card back. If the node has stored that as an edit of the restored value, its
-	// change includes the card's lost votes.
+	// The node has stored another value than the device has sent, and has not kept that, as for a creation.
 	isRebased := isFromBeforeRestore && e.Delivery.Hash != xxh3.Hash(e.Value)
 	// An edit of an absent key has stored its whole value, with lost edits that a replay on an older entry would discard.
 	hasOtherLostEdits := isFromBeforeRestore && r.WasAbsent && !r.Read.Dots.Covers(e.Delivery.Read)

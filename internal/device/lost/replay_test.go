@@ -211,9 +211,12 @@ func TestReplayCountsEachEditOnce(t *testing.T) {
 
 func TestReplayRefusesWhatItCannotProve(t *testing.T) {
 	for name, change := range map[string]func(*lost.Replay){
-		"a delete":                       func(r *lost.Replay) { r.Edits[0].IsChange = false },
-		"an unknown delivery":            func(r *lost.Replay) { r.Edits[0].Delivery = nil },
-		"a rebased write":                func(r *lost.Replay) { r.Edits[0].Delivery.Hash++ },
+		"a delete":            func(r *lost.Replay) { r.Edits[0].IsChange = false },
+		"an unknown delivery": func(r *lost.Replay) { r.Edits[0].Delivery = nil },
+		"a rebased write":     func(r *lost.Replay) { r.Edits[0].Delivery.Hash++ },
+		"a sent change that is too large": func(r *lost.Replay) {
+			r.Edits[0].Delivery.Sent = lost.NewSentChange(make([]byte, 1<<20), []byte("7"), []byte("7"))
+		},
 		"a newer value of an absent key": func(r *lost.Replay) { r.WasAbsent = true },
 		"a handler in which the newest wins": func(r *lost.Replay) {
 			r.Merge = func(_, newer, _ []byte) ([]byte, error) { return newer, nil }
@@ -239,4 +242,18 @@ func TestAStoredDeliveryIsRead(t *testing.T) {
 	var d lost.Delivery
 	require.NoError(t, json.Unmarshal(stored, &d))
 	require.Equal(t, lost.Delivery{Read: lost.Dots{{Actor: 7, Counter: 5}}, Hash: 9, EditedAt: 1_800_000_000_000, IsRepeated: true}, d)
+}
+
+func TestAStoredSentChangeIsReplayed(t *testing.T) {
+	stored, err := os.ReadFile("testdata/delivery-rebased.json")
+	require.NoError(t, err)
+	d := lost.ParseDelivery(string(stored))
+	require.Equal(t, lost.NewSentChange([]byte("13"), []byte("14"), []byte("9")), d.Sent)
+	r := lost.Replay{
+		Entry: &lost.Entry{Value: []byte("20")}, Read: lost.Read{IsFull: true}, Merge: mergeSums,
+		Edits: []lost.Edit{{Base: []byte("3"), Value: []byte("9"), IsChange: true, Delivery: d}},
+	}
+	value, err := r.Run()
+	require.NoError(t, err)
+	require.Equal(t, "21", string(value))
 }

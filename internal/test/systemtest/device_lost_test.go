@@ -118,6 +118,42 @@ func TestAHistoryLetsLostAndPendingSalesCountOnce(t *testing.T) {
 	awaitStock(t, "tea", 78, n, devices[0])
 }
 
+func TestLostAndPendingEditsCountOnceInATableWithACheck(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		backup, lost string
+		pending      []string
+		want         string
+	}{
+		"sales":                        {`{"n":100}`, `{"n":90}`, []string{`{"n":89}`, `{"n":87}`}, `{"n":87}`},
+		"a sale of a lost article":     {`{"a":1}`, `{"a":1,"n":5}`, []string{`{"a":1,"n":4}`, `{"a":1,"n":3}`}, `{"a":1,"n":3}`},
+		"a lost field is changed":      {`{"n":9,"a":1}`, `{"n":8,"a":2}`, []string{`{"n":8,"a":3}`}, `{"n":8,"a":3}`},
+		"a lost field is then removed": {`{"n":9}`, `{"n":8,"a":2}`, []string{`{"n":7,"a":2}`, `{"n":7}`}, `{"n":7}`},
+		"a lost field is removed":      {`{"n":9}`, `{"n":8,"a":2}`, []string{`{"n":8}`, `{"n":7}`}, `{"n":7}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, n := testContext(t), open(t, onDisk(t, "a", t.TempDir()))
+			createChecked(t, n, withHistory(), "tea", c.backup)
+			var backup bytes.Buffer
+			require.NoError(t, n.Backup(ctx, &backup))
+			must(n.Put(ctx, "stock", oneKey("tea", c.lost)))
+			reader, writer := openDevice(t, n, kvnode.ReplicaConfig{}), openDevice(t, n, kvnode.ReplicaConfig{})
+			reader.disconnect()
+			writer.disconnect()
+			for _, value := range c.pending {
+				must(writer.client.Modify(ctx, "stock", "tea", func(kv.Entry) ([]byte, error) { return []byte(value), nil }))
+			}
+			must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace)))
+			require.NoError(t, writer.deliverTo(n))
+			require.NoError(t, reader.deliverTo(n))
+			await(t, func() bool { return len(reader.lostKeys()) == 1 })
+			require.Equal(t, 1, must(reader.client.RecoverLost(ctx, kv.PendingKeys{All: true})))
+			require.JSONEq(t, c.want, stockValue(t, n, "tea"))
+		})
+	}
+}
+
 func TestADeviceKeepsWhatADiskSnapshotLacks(t *testing.T) {
 	t.Parallel()
 	cfg, snapshot := local(t, "a"), t.TempDir()
