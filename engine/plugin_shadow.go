@@ -244,15 +244,10 @@ func (c *conflictManager) liveView(job Job, have, isQuarantined bool) (live view
 	return c.shared.loader.cached(job)
 }
 
-// onShadowFinished counts and broadcasts the outcome of a shadow's run.
+// onShadowFinished ends the job of a shadow.
 func (c *conflictManager) onShadowFinished(e shadowFinished) {
 	c.endJob(e.job)
-	trap, isTrap := asTrap(e.err)
-	switch {
-	case isTrap:
-		e.view = e.job.t.orMerged(latest(e.job.versions, Quarantined, trap.Reason), e.job.versions)
-		e.view.verdict = kv.VerdictTrap
-	case e.err != nil:
+	if _, isTrap := asTrap(e.err); e.err != nil && !isTrap {
 		c.deferJob(e.job)
 		if !errors.Is(e.err, errHistoryMissing) { // the key has changed, or a record is on its way
 			c.shared.report(Event{Kind: EventError, Table: e.job.t.name, Key: e.job.key, Err: e.err})
@@ -260,6 +255,45 @@ func (c *conflictManager) onShadowFinished(e shadowFinished) {
 		return
 	}
 	c.enqueue(e.job.id()) // the siblings or the handlers may have changed meanwhile
+	c.reportComparison(e)
+	c.considerPending()
+}
+
+// compareShadow runs the table's shadow, if it has one, on the merge of a rebase, which leaves no conflict for the merger
+// to find. It returns the fuel that this has used.
+func (rb *rebase) compareShadow(ctx context.Context) (fuel uint64) {
+	sh := rb.engine.shared
+	rec, hasShadow := sh.store.shadow(rb.t)
+	if !hasShadow || rec.DecidesAlike(rb.job.handler) {
+		return 0
+	}
+	job := rb.job
+	job.handler = rec
+	v, err := sh.loader.run(ctx, job)
+	trap, isTrap := asTrap(err)
+	if isTrap {
+		v.fuel += trap.Fuel
+	}
+	if err == nil || isTrap { // health reports a module that does not load
+		sh.notify(rebaseShadowed{job: job, live: rb.result, view: v, err: err})
+	}
+	return v.fuel
+}
+
+// rebaseShadowed is the input with which a writer has such a run reported.
+type rebaseShadowed shadowFinished
+
+func (e rebaseShadowed) apply(c *Core) {
+	e.job.record = c.conflicts.shadowID(e.job.handler)
+	c.conflicts.reportComparison(shadowFinished(e))
+}
+
+// reportComparison counts and broadcasts a run that has ended with a view or a trap.
+func (c *conflictManager) reportComparison(e shadowFinished) {
+	if trap, isTrap := asTrap(e.err); isTrap {
+		e.view = e.job.t.orMerged(latest(e.job.versions, Quarantined, trap.Reason), e.job.versions)
+		e.view.verdict = kv.VerdictTrap
+	}
 	f := shadowFrame{
 		Table: e.job.t.name, Record: e.job.record, ID: e.job.conflict(), Key: []byte(e.job.key), Equal: e.view.endsAs(e.live),
 		Live: frameOfOutcome(e.live.outcome()), Shadow: frameOfOutcome(e.view.outcome()),
@@ -280,7 +314,6 @@ func (c *conflictManager) onShadowFinished(e shadowFinished) {
 			slog.String("plugin", e.job.handler.Plugin), slog.String("module", e.job.handler.SHA256),
 		},
 	})
-	c.considerPending()
 }
 
 // onShadow records a comparison that another member made.

@@ -186,7 +186,11 @@ func runCheck(ctx context.Context, handler writecheck.Handler, checker valueChec
 	for _, change := range changes {
 		result, err := handler.CheckWrite(ctx, change)
 		checker.charge(time.Duration(result.Fuel / fuelPerNanosecond))
-		if err != nil || result.Refusal != "" {
+		switch {
+		case result.Refusal != "" && change.IsMerged:
+			// Ben has only edited a note, and would not understand why his total is wrong.
+			return validText(result.Refusal) + " (after a merge with the key's other edits)", err
+		case result.Refusal != "", err != nil:
 			return validText(result.Refusal), err
 		}
 	}
@@ -199,7 +203,7 @@ func (c writeCheck) conclude(key, refusal string, err error) error {
 	switch trap, isTrap := asTrap(err); {
 	case isTrap:
 		outcome = writecheck.Trapped
-		sh.reportRefusedForTrap(c.t, c.record, key, trap)
+		sh.reportRefused(writecheck.TrapEvent, c.t, c.record, key, trap.Reason)
 		err = fmt.Errorf("%w for key %.64q: the table's check has crashed on this write (%.200s): write another value, or correct the plugin",
 			kv.ErrInvalidValue, key, validText(trap.Reason))
 	case err != nil:
@@ -211,15 +215,15 @@ func (c writeCheck) conclude(key, refusal string, err error) error {
 	return err
 }
 
-// reportRefusedForTrap tells the operator of a trap that has restarted nothing.
-func (sh *sharedState) reportRefusedForTrap(t *table, rec catalogue.Handler, key string, trap *Trap) {
+// reportRefused tells the operator that a write was refused because the plugin has failed on it. A trap restarts nothing then.
+func (sh *sharedState) reportRefused(kind EventKind, t *table, rec catalogue.Handler, key, reason string) {
 	now, last := sh.cfg.Now().UnixMilli(), t.checks.lastTrapReport.Load()
 	isTooSoon := last <= now && now < last+trapReportInterval.Milliseconds()
 	if isTooSoon || !t.checks.lastTrapReport.CompareAndSwap(last, now) {
 		return
 	}
-	sh.report(Event{Kind: writecheck.TrapEvent, Table: t.name, Key: key, Attrs: []slog.Attr{
-		slog.String("reason", validText(trap.Reason)), slog.String("plugin", rec.Plugin), slog.String("module", rec.SHA256),
+	sh.report(Event{Kind: kind, Table: t.name, Key: key, Attrs: []slog.Attr{
+		slog.String("reason", validText(reason)), slog.String("plugin", rec.Plugin), slog.String("module", rec.SHA256),
 	}})
 }
 
@@ -253,6 +257,9 @@ func (x *examination) changes() []writecheck.Write {
 	isOwnEditKnown := x.base.Kind == merge.Present || x.base.Kind == merge.Absent && !x.sent.Delete
 	if !x.isLate || !isOwnEditKnown {
 		return changes
+	}
+	for i := range changes {
+		changes[i].IsMerged = true
 	}
 	own := Entry{State: Single, Deleted: x.base.Kind == merge.Absent, Value: x.base.Bytes, Siblings: []Version{{Value: x.base.Bytes}}, Expires: x.shown.Expires}
 	sent := x.sent

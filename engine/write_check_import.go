@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/writecheck"
 )
 
 // mergeCheckedImports replaces each import of siblings by their merged value, if the table has a check. Otherwise siblings of 5
@@ -47,7 +48,7 @@ func (e *Engine) mergeImport(ctx context.Context, t *table, w *replica.Write) er
 	})
 	switch trap, isTrap := asTrap(err); {
 	case isTrap:
-		sh.reportRefusedForTrap(t, handler, w.Key, trap)
+		sh.reportRefused(writecheck.TrapEvent, t, handler, w.Key, trap.Reason)
 		return errUnmergeable(w.Key, trap.Reason)
 	case err != nil:
 		return postponed(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/writecheck"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -408,8 +409,16 @@ func (x *examination) mergeInTurn(ctx context.Context, change *merge.Edit) error
 	if isTrap {
 		fuel, reason = fuel+trap.Fuel, trap.Reason
 	}
-	if isTrap && !x.request.isForShadow {
-		x.engine.shared.reportRefusedForTrap(x.t, x.job.handler, x.sent.Key, trap)
+	switch {
+	case x.request.isForShadow:
+		// The write will be stored as a sibling, whose merge is reported and compared like any other.
+	case isTrap:
+		x.engine.shared.reportRefused(writecheck.TrapEvent, x.t, x.job.handler, x.sent.Key, reason)
+	case err == nil:
+		fuel += x.compareShadow(ctx)
+		if x.result.state == Failed {
+			x.engine.shared.reportRefused(writecheck.FailureEvent, x.t, x.job.handler, x.sent.Key, reason)
+		}
 	}
 	checker.charge(time.Duration(fuel / fuelPerNanosecond))
 	switch {

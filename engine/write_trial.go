@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/internal/schema"
 	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/writecheck"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -212,11 +213,11 @@ func (tr *trial) examine(ctx context.Context, w *replica.Write) error {
 	case isTrap && tr.mayQuarantine():
 		return nil
 	case isTrap:
-		return tr.refuseFailure(ctx, w.Key, trap.Reason)
+		return tr.refuseFailure(ctx, writecheck.TrapEvent, job, trap.Reason)
 	case errors.Is(err, ErrOverloaded), err != nil && ctx.Err() != nil:
 		return err // a client could bring these about to avoid its trial
 	case v.state == Failed:
-		return tr.refuseFailure(ctx, w.Key, v.reason)
+		return tr.refuseFailure(ctx, writecheck.FailureEvent, job, v.reason)
 	case v.state == Resolved && !v.absent:
 		return tr.checker.checkMerged(ctx, w.Key, v.value, checksRules, func() Entry { return tr.engine.readNow(ctx, tr.t, w.Key) })
 	}
@@ -262,18 +263,20 @@ func (tr *trial) mayQuarantine() bool {
 }
 
 // refuseFailure refuses an end user's write on which the handler has failed, unless it fails without that write too.
-func (tr *trial) refuseFailure(ctx context.Context, key, reason string) error {
+func (tr *trial) refuseFailure(ctx context.Context, kind EventKind, job Job, reason string) error {
 	if tr.checker.endUser == nil {
 		return nil
 	}
-	if state := tr.engine.readNow(ctx, tr.t, key).State; state == Failed || state == Quarantined {
+	if state := tr.engine.readNow(ctx, tr.t, job.key).State; state == Failed || state == Quarantined {
 		return nil
 	}
-	return errUnmergeable(key, reason)
+	tr.engine.shared.reportRefused(kind, tr.t, job.handler, job.key, reason)
+	return errUnmergeable(job.key, reason)
 }
 
 func errUnmergeable(key, reason string) error {
-	return fmt.Errorf("%w for key %.64q: the table's handler cannot merge this write with the key's other edits (%.200s): %s",
+	return fmt.Errorf("%w for key %.64q: the table's handler cannot merge this write with the key's other edits (%.200s): "+
+		"send it again once the plugin is corrected, or %s",
 		kv.ErrInvalidValue, key, reason, adviceAfterTrial)
 }
 

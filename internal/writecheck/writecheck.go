@@ -31,6 +31,8 @@ type Write struct {
 	User         User
 	// Config is the table's handler configuration, or empty.
 	Config []byte
+	// IsMerged says that After is the result of a merge, and not what the user has sent. The check is not told.
+	IsMerged bool
 }
 
 // Result is the answer of a check.
@@ -76,5 +78,10 @@ func (c *Counts) Of(o Outcome) *atomic.Uint64 {
 	return &c.postponed
 }
 
-// TrapEvent is the kind of the event that reports a trap in a check, or in the merge that has prepared it.
-const TrapEvent = "write refused: the plugin has trapped on it"
+// The kinds of the events that report a refusal for which the plugin may be to blame.
+const (
+	// TrapEvent is for a trap in a check, or in a merge that precedes the commit of a write.
+	TrapEvent = "write refused: the plugin has trapped on it"
+	// FailureEvent is for a handler's error in such a merge.
+	FailureEvent = "write refused: the handler cannot merge it"
+)

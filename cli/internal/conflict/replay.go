@@ -45,10 +45,22 @@ func (sh *commands) conflictReplay(c *cli.Context) error {
 			return shell.StepError("replay"+ofTable(c), err)
 		}
 		if q.Table != "" {
-			defer sh.NoteUntestedMerges(ctx, client, q.Table, "those merges are recorded only if they have overlaps")
+			defer sh.noteUnrecordedMerges(ctx, client, q.Table)
 		}
 		return sh.Show(c, rest.NewReplaysJSON(replayed), func(w *shell.TableWriter) { fillReplayed(w, replayed, q.ID != "") })
 	})
+}
+
+// noteUnrecordedMerges qualifies a replay. In a table with a check, a late write leaves no conflict, so a module can merge
+// differently although the replay finds nothing.
+func (sh *commands) noteUnrecordedMerges(ctx context.Context, client *rest.Client, table string) {
+	t, _ := client.Table(ctx, table) // only for a note
+	if t.Active == nil || !t.Active.ChecksWrites {
+		return
+	}
+	sh.Notef("kvnode: note: the table's plugin checks writes, so a node merges a late write before it stores it, " +
+		"and those merges are recorded only if they have overlaps")
+	sh.Notef("  next: compare all merges with 'kvnode plugin activate %s PLUGIN --shadow'", shell.QuoteArg(table))
 }
 
 func (sh *commands) replay(ctx context.Context, client *rest.Client, q kv.ReplayQuery, file string) ([]kv.Replayed, error) {

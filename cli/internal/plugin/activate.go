@@ -133,7 +133,6 @@ func (sh *commands) shadowReport(c *cli.Context, what, table string, report func
 		if err != nil {
 			return shell.StepError(what+" "+shell.Quoted(table), err)
 		}
-		defer sh.NoteUntestedMerges(ctx, client, table, "a shadow does not see those merges")
 		return sh.Show(c, rest.NewShadowJSON(r), func(w *shell.TableWriter) { fillShadow(w, r) })
 	})
 }

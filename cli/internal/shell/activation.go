@@ -68,18 +68,6 @@ func (sh *Shell) WarnOfRemovedCheck(before kv.TableInfo, now *kv.Handler) {
 	}
 }
 
-// NoteUntestedMerges qualifies a comparison of two modules on a table's conflicts. In a table with a check, a late write
-// leaves no conflict, so a module can merge differently although the comparison finds nothing. The consequence completes
-// the note.
-func (sh *Shell) NoteUntestedMerges(ctx context.Context, client *rest.Client, table, consequence string) {
-	t, _ := client.Table(ctx, table) // only for a note
-	if t.Active == nil || !t.Active.ChecksWrites {
-		return
-	}
-	sh.Notef("kvnode: note: the table's plugin checks writes, so a node merges a late write before it stores it, and %s", consequence)
-	sh.Notef("  next: add such merges to fixtures.json, and run 'kvnode plugin test'")
-}
-
 // NoteDroppedConfig tells a user who has just activated a plugin if the configuration of the previous one
 // no longer applies.
 func (sh *Shell) NoteDroppedConfig(ctx context.Context, client *rest.Client, table string) {

@@ -164,7 +164,9 @@ func TestALateWriteIsCheckedAsItsOwnEditAndAsItsResult(t *testing.T) {
 	createChecked(t, n, kv.TableOptions{}, "tea", `{"n":10}`, "rice", `{"n":10,"max":12}`, "salt", `{"n":10}`)
 	rice, d := must(n.Get(ctx, "stock", "rice")), openDevice(t, n, kvnode.ReplicaConfig{})
 	must(n.Save(ctx, "stock", rice, []byte(`{"n":0,"max":12}`)))
-	requireRefused(t, errOf(n.Save(ctx, "stock", rice, []byte(`{"n":13,"max":12}`))), "too many", "although the result would be 3")
+	err := errOf(n.Save(ctx, "stock", rice, []byte(`{"n":13,"max":12}`)))
+	requireRefused(t, err, "too many", "although the result would be 3")
+	require.NotContains(t, err.Error(), "after a merge")
 
 	d.disconnect()
 	d.sell("tea", 3)
@@ -174,7 +176,7 @@ func TestALateWriteIsCheckedAsItsOwnEditAndAsItsResult(t *testing.T) {
 	require.ErrorIs(t, d.deliverTo(n), kv.ErrBlocked)
 	await(t, func() bool { return d.pending() == "tea:invalid_value" })
 	blocked := must(d.Pending(ctx))[0]
-	require.Contains(t, blocked.Message, "the order has been shipped")
+	require.Contains(t, blocked.Message, "the order has been shipped (after a merge with the key's other edits)")
 	require.Equal(t, stockOf(7), blocked.Value)
 	awaitStock(t, "salt", 107, n, d)
 
@@ -405,6 +407,55 @@ func TestTheCheckFailsClosed(t *testing.T) {
 	must(n.Activate(ctx, "stock", "shop"))
 	require.NoError(t, d.deliverTo(n))
 	awaitStock(t, "tea", 7, n)
+}
+
+func TestAWriteThatARuleFailsOnIsLoggedAndDeliveredAfterTheCorrection(t *testing.T) {
+	t.Parallel()
+	cfg := local(t, "a")
+	logger, logged := captureLog()
+	cfg.Logger = logger
+	ctx, n := testContext(t), open(t, cfg)
+	createChecked(t, n, kv.TableOptions{HandlerConfig: new("fail")}, "tea", `{"own":10}`)
+	form := must(n.Get(ctx, "stock", "tea"))
+	must(n.Save(ctx, "stock", form, []byte(`{"own":9}`)))
+
+	requireRefused(t, errOf(n.Save(ctx, "stock", form, []byte(`{"own":8}`))), "send it again once the plugin is corrected")
+	await(t, func() bool { return strings.Contains(logged(), "write refused: the handler cannot merge it") })
+	must(n.ActivateWith(ctx, "stock", "shop", kv.Activation{Config: new("sum")}))
+	must(n.Save(ctx, "stock", form, []byte(`{"own":8}`)))
+	require.JSONEq(t, `{"own":7}`, stockValue(t, n, "tea"))
+}
+
+func TestAShadowIsComparedOnTheMergesOfLateWrites(t *testing.T) {
+	t.Parallel()
+	ctx, l := testContext(t), lab(t, nil, "a", "b")
+	a, b := l.Node("a"), l.Node("b")
+	createChecked(t, a, kv.TableOptions{HandlerConfig: new("sum")}, "tea", `{"n":10,"own":10}`)
+	lateSave := func(first, second string) {
+		form := must(a.Get(ctx, "stock", "tea"))
+		must(a.Save(ctx, "stock", form, []byte(first)))
+		must(a.Save(ctx, "stock", form, []byte(second)))
+	}
+	awaitReport := func(numCompared int) (report kv.ShadowReport) {
+		await(t, func() bool {
+			report, _ = b.Shadow(ctx, "stock") // the shadow may not have arrived yet
+			return report.Compared == numCompared
+		})
+		return report
+	}
+	must(a.ActivateWith(ctx, "stock", "shop", kv.Activation{Shadow: true, Config: new("newer")}))
+	lateSave(`{"n":9,"own":10}`, `{"n":8,"own":10}`)
+	lateSave(`{"n":7,"own":9}`, `{"n":7,"own":8}`)
+	report := awaitReport(2)
+	require.Len(t, report.Differences, 1)
+	require.JSONEq(t, `{"n":7,"own":7}`, string(report.Differences[0].Live.Value))
+	require.JSONEq(t, `{"n":7,"own":8}`, string(report.Differences[0].Shadow.Value))
+
+	must(a.ActivateWith(ctx, "stock", "shop", kv.Activation{Shadow: true, Config: new("trap")}))
+	lateSave(`{"n":7,"own":6}`, `{"n":7,"own":5}`)
+	require.EqualValues(t, 1, awaitReport(1).Traps)
+	require.JSONEq(t, `{"n":7,"own":4}`, stockValue(t, a, "tea"))
+	require.Zero(t, must(a.Status(ctx)).Restarts)
 }
 
 func TestAShadowsCheckOnlyReports(t *testing.T) {
