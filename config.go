@@ -19,6 +19,21 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
+// Design decisions.
+//
+// Why is a member with data not forgotten by default?
+//
+// A node cannot tell a dead member from the other side of a network split. Forgetting eventually discards the bases
+// and tombstones that a merge with that member needs. Keeping a dead member only costs space and a place in quorums,
+// and the health check reports it.
+//
+// Why must an operator say how many nodes start a cluster?
+//
+// An empty node that finds nobody cannot tell a new cluster from a network split. If it serves, applications create
+// their keys again, and a merge later adds both creations up. No merge can repair that, so the node needs evidence,
+// as with Consul's bootstrap_expect. The setting is off by default, because earlier releases let a first node start
+// alone.
+
 // Defaults of a node.
 const (
 	DefaultHTTP    = "127.0.0.1:7070"

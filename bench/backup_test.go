@@ -1,6 +1,11 @@
 package main
 
 // The benchmarks of the continuous backup, which `make bench-backup` runs once each. Nodes and followers are processes.
+//
+// Single nodes keep documents of 400 bytes with --documents --history 30d, and the destination is a folder. For the
+// CPU time of a write, each write goes to both nodes, at about 20 and 150 writes per second. Each of seven rounds has
+// one increment and no full backup. The follower's memory has three rounds with random values, half of them in a
+// content table.
 
 import (
 	"bytes"

@@ -73,3 +73,9 @@ package bus
 // as long to recover as the outage had lasted. Rejected: short ping timeouts, with which 8 MB never got through at
 // 48 Mbit/s; and removing the silent node from the configuration, which does not close the connections that it
 // dialled.
+//
+// Why is a cluster secret turned into certificates?
+//
+// A route password is checked only by the accepting side, and is sent to whoever answers. With a CA that is derived
+// from the secret, both sides verify each other, and the secret is never sent. Rejected: the NATS server's route
+// authentication hook, which never sees outgoing routes.

@@ -17,3 +17,11 @@
 // These are plain values that depend only on the standard library. None of them has a lock, so a
 // value must not be read while another goroutine modifies it.
 package clock
+
+// Design decisions.
+//
+// Why one clock per replica, and not a version vector per key?
+//
+// A vector per key grows with every node that ever wrote the key, and needs tombstones for an unknown time. One clock
+// for each replica avoids both. Rejected: Merkle trees, which cost memory and rebuilding per key, whereas clocks say
+// exactly what is missing.

@@ -8,6 +8,19 @@ import (
 	"time"
 )
 
+// Design decisions.
+//
+// Why is AckAll the default acknowledgement level?
+//
+// An acknowledged write then survives the loss of any one node, even without disks, provided that another ready node
+// was connected. It waits only for ready, connected nodes, so neither a network split nor a node that is copying the
+// data blocks anybody.
+//
+// Why does --site not change acknowledgement levels?
+//
+// If it did, three nodes in three zones would each be the majority of their own site, and quorum would silently mean
+// one node.
+
 // TableType selects how a table's keys are indexed.
 type TableType string
 

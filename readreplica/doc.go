@@ -22,3 +22,12 @@
 // The package links neither NATS, nor the WebAssembly runtime, nor the storage engine. For a replica
 // with an HTTP API, metrics and local tables, see kvnode.OpenReplica.
 package readreplica
+
+// Design decisions.
+//
+// Why do read replicas use HTTP and not the bus?
+//
+// If read replicas were members, each absent one would hold back the cleanup that waits for all members. So a replica
+// reads one HTTP stream of resolved values, as an ordinary user. Rejected: the NATS bus between nodes. Whoever is on
+// it can read and change everything. NATS also drops messages for a slow subscriber, whereas TCP gives order and
+// backpressure.

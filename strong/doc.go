@@ -30,6 +30,18 @@
 //	multi.go        hosting the many groups of sharded tables, in a second Core
 //	recovery.go     forcing a new generation after a lost majority
 //
+// Other packages have these:
+//
+//	voters                   shard/membership.go, seats, internal/sites
+//	time                     shard/time.go, and restart.go here
+//	upgrades                 shard/group.go
+//	indexes and transforms   tables/index.go, tables/job.go
+//	restores                 tables/restore.go
+//	sharded tables           tables/sharded.go
+//	shard splits and merges  internal/sharding/handover.go
+//	recovery of shards       internal/sharding/repair.go
+//	table names              ../engine/catalogue_strong.go
+//
 // Programs do not use this package directly. Package tables builds named tables on a Client,
 // package seats decides which nodes vote, and package member ties them to a running kvnode.
 package strong
@@ -70,3 +82,14 @@ package strong
 // A replica that skipped an unknown field would diverge. strong/internal/codec has no tags or optional fields, so
 // it cannot. Rejected: protobuf, which is designed to skip them; and CBOR, which would use reflection for every
 // Raft message.
+//
+// Why do strong tables have a separate store?
+//
+// The store of eventual tables may be discarded and fetched again. A Raft voter must never forget its votes or its
+// log.
+//
+// Why is a bag one row, and why only in strong tables?
+//
+// Storing a bag's set of values as one row gives it one version and one expiry time, so watches and backups need
+// nothing new. In an eventual table, a removed value could come back in a merge. There, store the set as a JSON
+// array, and let json-merge merge it.

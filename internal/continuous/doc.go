@@ -40,3 +40,11 @@
 //
 // All but the first begin with the SHA-256 of their name and contents, and are then encrypted if there is a key.
 package continuous
+
+// Design decisions.
+//
+// Why does a continuous backup save keys, and not the files of the disk?
+//
+// A node has several stores, and each member's files differ. Keys can come from any member, and a restore can leave
+// out the erased ones. The follower has the secret key, and not only the public one, because it reads the destination
+// to resume and to remove old files.

@@ -27,4 +27,21 @@
 // not, nor have those of an earlier release. So a mark has the [Scope] in which it was made, and the cluster's scope
 // changes when it meets such a node. A mark of another scope, or from a backup, removes nothing. It still refuses
 // edits of what was read before it.
+//
+// # Unknown creation times
+//
+// Once a key has a mark, a node refuses an edit if it cannot tell when the edited value was created. That happens if
+// the value was read in a separate cluster, or if a device created it in a write that you have discarded as diverged.
+//
+// A device of an earlier release sends some edits without a context. If the key has a mark, such an edit passes only
+// if its base is the key's current value.
 package erasure
+
+// Design decisions.
+//
+// Why does an erasure compare creation times?
+//
+// An edit of an erased value may be made months later, so its own time says nothing. A counter of erasures would do
+// for one key. But after a prefix is erased, it would also remove every new key that the other side of a network
+// split creates there. This is the one place where a clock decides, and only about keys that are created while a
+// member is absent.

@@ -12,4 +12,7 @@
 // The templates keep users apart. A claim is percent-encoded, and is followed by a character that the
 // encoding never produces, so the prefixes of two different claims never contain each other. [Template.Check]
 // refuses pairs of templates in which a claim could spell another template's text.
+//
+// go-jose parses tokens and key sets. This package fills three gaps: the library requires no claim, accepts any
+// algorithm that fits a key, and rejects a whole key set if one key is unknown.
 package issuer

@@ -21,6 +21,14 @@ import (
 	"strings"
 )
 
+// Design decisions.
+//
+// Why does a plugin with rules contain json-merge?
+//
+// One hash then identifies the whole merge, so caches, rollbacks and devices need to know of only one module. Nodes
+// of different releases also cannot disagree about which json-merge to use. The price is about 230 kB, and a new
+// build to get a newer one.
+
 // maxOverlapBytes bounds the list of overlaps, as for any handler.
 const maxOverlapBytes = 4 << 10
 

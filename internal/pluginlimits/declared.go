@@ -18,6 +18,13 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+// Design decisions.
+//
+// Why does a handler run on input above its largest value?
+//
+// Two valid edits can merge to a larger value, and the limits grow with the input, so such a call usually succeeds.
+// Only a trap becomes an error. Rejected: refusing the call, which would fail keys whose writers did nothing wrong.
+
 const (
 	// DefaultValueBytes is the largest value of a new project, and the size for which a module that declares none is checked.
 	DefaultValueBytes = 100_000

@@ -18,4 +18,9 @@
 // without members (orphans.go), and lose spaces and members that devices still know (recover.go).
 //
 // Package access turns memberships into rights, and package gateway enforces those and the quotas.
+//
+// A device before 0.3.0 cannot leave its spaces as they are, so it keeps its whole copy and waits. A node whose users
+// file has no spaces in a table refuses a device that has seen newer memberships, until the node reaches a majority
+// and all connected nodes have that file. A new device gets the keys that its token grants at once, and its spaces
+// when the node has caught up.
 package spaces

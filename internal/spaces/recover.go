@@ -9,6 +9,12 @@ package spaces
 //
 // A signed proof of membership would spare the member the wait for an owner. But someone who has joined and been removed
 // since the backup would have one too.
+//
+// After a restore, a device lists what it could write in the spaces that its user no longer has. That includes a
+// space from which the user was removed, if the device was away for both the removal and the restore. It drops these
+// entries if the whole space is erased, unless the backup predates all spaces. A start from snapshots has the same
+// effect, unless the user's memberships, or the members of a space that the user owns, change again before the device
+// returns. It may then count as a removal.
 
 import (
 	"cmp"

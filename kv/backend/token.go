@@ -11,6 +11,17 @@ import (
 	"github.com/kvnode/kvnode/kv/internal/pair"
 )
 
+// Design decisions.
+//
+// Why is an ETag not a causal context?
+//
+// A context changes with every write to the key's partition, and so is useless for caching. An ETag instead
+// identifies the key's current versions, and is equal on all nodes. Rejected: a hash of the value, which would match
+// after a change and its reversal; and a counter per key, which both sides of a split would advance alike.
+//
+// The context that a client gets also contains this tag, and --if-unchanged compares it. That is how a condition
+// notices a delete, which normally leaves no new version.
+
 // TokenKind is the first character of a page cursor or resume token. It identifies the token's
 // purpose and format.
 type TokenKind byte

@@ -110,3 +110,9 @@ package meter
 // Modules are compiled one at a time on one goroutine, so other CPUs keep serving, and many uploads use no more
 // memory than one. A compiler panic becomes an error. Rejected: a compile deadline, with which nodes would load
 // different modules; and compiling in a child process, which every node would need and which is no faster.
+//
+// Why is fuel added by rewriting the module?
+//
+// An endless loop must stop at the same instruction on every node, and wazero has no fuel. Rejected: a deadline,
+// which depends on the machine, slows handlers tenfold and misses recursion without loops; and forking the runtime, a
+// permanent burden.

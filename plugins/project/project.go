@@ -14,6 +14,15 @@ import (
 	"github.com/kvnode/kvnode/internal/util/reword"
 )
 
+// Design decisions.
+//
+// Why does a new handler get a copy of the SDK?
+//
+// So that it builds anywhere, even years later, without a network or seven package registries. The SDKs are small and
+// stable. The copy comes from the kvnode binary, so it matches the host. Rejected: registry packages, which would
+// need publishing and trusting for a few hundred lines; and putting the compilers, or their command lines, into
+// kvnode.
+
 // manifestFile is the file that makes a folder a project.
 const manifestFile = pluginlimits.ManifestFile
 

@@ -14,6 +14,36 @@
 // on the entry (replay.go). Where that is not possible, the handler merges the two values, and the result
 // is written only if there is no overlap, if it does not depend on which side is newer, and if merging the entry once
 // more would leave it as it is. Files have rules of their own (files.go).
+//
+// A day after an entry was recovered, or sooner in a table in memory, another device may list it again. Sending it
+// then changes nothing, or fails with conflict.
+//
+// # What a device does
+//
+// When you publish the result of a comparison, set aside the writable entries whose values it replaces or removes, in
+// the same transaction. That includes an equal value with another time, and the entries of a table that has become
+// absent. A delivered write that is not confirmed takes the place of its key's entry, unless that has merged it. If
+// the table's ID is the same, you can leave out an entry whose actors have all written its key again. Then post up to
+// 256 of them to /v1/push/lost. The body is a Request.
+//
+// When the announced "spaces_epoch" changes or "spaces" falls, also set aside the removed entries that were writable
+// before. In a table of spaces, append "!" and an epoch to the context: the last in which your copy could read the key,
+// or "ended" if "spaces" has fallen. Add ":" and the value of the space's prefix in "spaces_proofs", without which no
+// node says that the space is erased. If that epoch has ended, an entry that is no longer readable is Lost, not Gone.
+//
+// Ask again about a lost entry from time to time, since its key may be erased.
+//
+// For a key of a content table, Gone means that it was erased after EditedAt. Ask that before you repeat an
+// upload.
+//
+// To recover an entry, post it alone with its Value, Base and Siblings, and set Recovers. The result is Present, Gone
+// or an error. The request can be repeated. It first tries to recover the user's membership of a lost space. To keep
+// that space's name and members, use POST /v1/spaces/ID/lost before it.
+//
+// To ask about a cached file, leave out TableID, give its Kvnode-Context, and give its Kvnode-Uploaded-Ms as both
+// EditedAt and SeenAt. With the verdict Lost, [Found] says whether the key has nothing or an older file. Set IsLost
+// only after an answer with Found. To recover the file, read its key's ETag, ask again, and upload it on that
+// condition. Then post the entry with Recovers and no value, and delete your upload if the result is Gone.
 package lost
 
 import (

@@ -10,7 +10,14 @@ package lost
 //   - A write that the old cluster has applied but not answered, and that its device has repeated. The history has a
 //     [Delivery] for each write of a device, which is compared with the entry's siblings.
 //
-// If that cannot be decided for some edit, nothing is replayed.
+// If that cannot be decided for some edit, nothing is replayed. So a lost change of a sum is refused if:
+//
+//   - the history lacks one of the key's edits since the restore, or has more than 1,024 of them, or 32 MiB;
+//   - one of them has created or deleted the key, overlaps with the entry, or was a pending write that the node has
+//     rewritten for a check;
+//   - the entry is the device's own write, which its copy had not received yet;
+//   - a write that got no answer may be in the entry, but is not one of its siblings;
+//   - another entry has been recovered, and different nodes had accepted the last edits of the two.
 
 import (
 	"bytes"

@@ -13,7 +13,12 @@ const MaxSources = 16
 const repeatedWord = "repeated"
 
 // Checks asks a core to refuse a write in cases that the write itself does not show. They follow its context, each after
-// a space. A core before version 0.3.0 cannot use such a context.
+// a space. A core before version 0.3.0 cannot use such a context. The words are:
+//
+//   - "repeated": an earlier attempt got no answer. The write is blocked as diverged if a recovered entry or a reader's
+//     edit may include it.
+//   - TIME:KEY: the value was moved from this key, in base64, where it had this creation time. The write is blocked as
+//     erased if that value is, and as conflict if it creates a key that exists.
 type Checks struct {
 	// IsRepeated says that an earlier attempt may have been applied.
 	IsRepeated bool

@@ -31,6 +31,13 @@
 // The cost of a call is logarithmic in the length of the queue, and linear in the writes of its key. Only a
 // listing, a correction of the time, a write to a full queue and an answer that frees space may look at all writes.
 // Choosing a push also skips the deletes that moves hold back (moves.go).
+//
+// # Combining
+//
+// If an existing value is edited several times within a minute, a device combines the unsent edits into one write. It
+// combines two edits of JSON only if the second changes every field that the first has changed, apart from members
+// that both add. If edits cancel out, it sends nothing. A full queue also combines edits of different fields, and
+// outside a browser a key's oldest unsent writes.
 package queue
 
 import (

@@ -20,6 +20,22 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
+// Design decisions.
+//
+// Why is the codec for patches our own?
+//
+// It encodes two changes in 100 kB as 40 bytes, in 40 µs. It is also small enough to write again for each client, so
+// the clients need no dependencies. Rejected: Zstandard with the source as its dictionary, which was 14 to 65 times
+// slower; trimming both ends, which fails when two places change; VCDIFF and Fossil's deltas, whose checksums have
+// only 32 bits, and for which Python needs a C extension to be fast.
+//
+// Why is a patch only an encoding?
+//
+// Handlers see whole values even if those travel as patches, so no result depends on whether a patch was used.
+// Rejected: replicating operations, as CRDTs do, because each type of data would need its own. Chains of patches on
+// disk were rejected too, because one damaged record would lose the later values. So a key's current value is always
+// stored whole.
+
 // MinBytes is the size of the smallest value for which callers should try a patch.
 const MinBytes = 512
 

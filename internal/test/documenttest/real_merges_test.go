@@ -30,6 +30,10 @@ import (
 var casesDir = flag.String("cases", "", "a folder of *.jsonl or *.jsonl.xz files with real merges; docs/internals/contributing.md describes them")
 
 // A realMerge is a file that both parents of a merge commit have changed. Newer is "ours" or "theirs".
+//
+// Each line of a file of cases is one realMerge in JSON, with the field names in lower case. Kind is "json" or
+// "text". Base, Ours, Theirs and Result are the file at the merge base, in the two parents, and as it was committed.
+// Path and Commit say where it comes from, for messages.
 type realMerge struct {
 	Kind, Path, Commit, Base, Ours, Theirs, Result, Newer string
 }

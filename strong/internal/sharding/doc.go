@@ -60,3 +60,9 @@ package sharding
 // hint, even while the main shard has no leader. The main shard lists only the disks that may have copies, so that
 // a recovery knows whose answer it needs. The cost is that every node hears about every shard, which is why a
 // cluster has at most 1,024.
+//
+// Why are shards key ranges, without transactions between them?
+//
+// Ranges keep scans in key order, which hashing would not. A two-phase commit across shards would have to be honoured
+// by every read, split, merge and recovery. A transaction within one key group needs only one log entry, and is
+// enough for most applications.
