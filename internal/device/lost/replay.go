@@ -13,8 +13,8 @@ package lost
 // If that cannot be decided for some edit, nothing is replayed. So a lost change of a sum is refused if:
 //
 //   - the history lacks one of the key's edits since the restore, or has more than 1,024 of them, or 32 MiB;
-//   - one of them has created or deleted the key, overlaps with the entry, or was a pending write that the node has
-//     rewritten for a check;
+//   - one of them has created or deleted the key, or overlaps with the entry;
+//   - one of them was rebased for a check, and differs by more than 4 KiB from what its device has sent (sent.go);
 //   - the entry is the device's own write, which its copy had not received yet;
 //   - a write that got no answer may be in the entry, but is not one of its siblings;
 //   - another entry has been recovered, and different nodes had accepted the last edits of the two.
