@@ -67,7 +67,7 @@ func (sh *sharedState) deliveryOf(t *table, w *push.Write, context string, check
 }
 
 // keepSentChange adds a device's own change to the delivery of its rebased write, if its base may contain lost edits.
-func (x *examination) keepSentChange(followsRebase bool) {
+func (x *examination) keepSentChange() {
 	w := &x.stored
 	d := lost.ParseDelivery(private.Of(w).Delivery())
 	isChange := x.base.Kind == merge.Present && !x.sent.Delete && !w.Delete
@@ -75,11 +75,18 @@ func (x *examination) keepSentChange(followsRebase bool) {
 		return
 	}
 	isFromBeforeRestore := d.Hash != 0
-	mayFollowSuchWrite := followsRebase && x.engine.shared.restoreTime(backupEvent(x.t)) != 0
-	if isFromBeforeRestore || mayFollowSuchWrite {
+	// The device has not read the key since its last write, which may have been such a one.
+	continuesOwnWrite := x.sent.Edit.Read == merge.PartialRead
+	if (isFromBeforeRestore || continuesOwnWrite) && x.engine.shared.historyReachesRestore(x.t) {
 		d.Sent = lost.NewSentChange(x.base.Bytes, x.sent.Value, w.Value)
 		private.Of(w).SetDeliveryToKeep(d.Encode())
 	}
+}
+
+// historyReachesRestore reports whether a table was restored recently enough for a replay.
+func (sh *sharedState) historyReachesRestore(t *table) bool {
+	backupAt := sh.restoreTime(backupEvent(t))
+	return backupAt != 0 && sh.historyOf(t).Reaches(clock.TimestampOf(time.UnixMilli(backupAt)))
 }
 
 // replayLost returns the value that a changed key has with a lost entry's edits, or lost.ErrUnproved.
@@ -118,7 +125,7 @@ func (e *Engine) replayLost(ctx context.Context, k *lostKey, entry *lost.Entry, 
 }
 
 func editSinceRestore(e *history.Edit) lost.Edit {
-	out := lost.Edit{ID: e.ID, Base: e.Base, Value: e.Value, IsChange: e.HasBase() && e.HasValue()}
+	out := lost.Edit{ID: e.ID, Base: e.Base, Value: e.Value, IsChange: e.HasBase() && e.HasValue(), IsUndo: e.IsUndo}
 	out.Delivery = lost.ParseDelivery(e.Delivery)
 	if out.Delivery == nil && e.Device == "" {
 		out.Delivery = &lost.Delivery{}

@@ -72,6 +72,8 @@ type conflictManager struct {
 	queued  map[tableKey]struct{}
 	running map[tableKey]struct{}
 	large   largeJobs
+	// shadowedBytes is described in plugin_shadow_rebases.go.
+	shadowedBytes int
 	// allowance is how many more conflicts may be taken from pending before the next tick.
 	allowance int
 	// deferred holds the conflicts that could not be resolved yet. They are queued again at

@@ -246,6 +246,10 @@ func (c *conflictManager) liveView(job Job, have, isQuarantined bool) (live view
 
 // onShadowFinished ends the job of a shadow.
 func (c *conflictManager) onShadowFinished(e shadowFinished) {
+	if isOfRebase := e.job.previewed != nil; isOfRebase {
+		c.onShadowOfRebaseFinished(e)
+		return
+	}
 	c.endJob(e.job)
 	if _, isTrap := asTrap(e.err); e.err != nil && !isTrap {
 		c.deferJob(e.job)
@@ -257,35 +261,6 @@ func (c *conflictManager) onShadowFinished(e shadowFinished) {
 	c.enqueue(e.job.id()) // the siblings or the handlers may have changed meanwhile
 	c.reportComparison(e)
 	c.considerPending()
-}
-
-// compareShadow runs the table's shadow, if it has one, on the merge of a rebase, which leaves no conflict for the merger
-// to find. It returns the fuel that this has used.
-func (rb *rebase) compareShadow(ctx context.Context) (fuel uint64) {
-	sh := rb.engine.shared
-	rec, hasShadow := sh.store.shadow(rb.t)
-	if !hasShadow || rec.DecidesAlike(rb.job.handler) {
-		return 0
-	}
-	job := rb.job
-	job.handler = rec
-	v, err := sh.loader.run(ctx, job)
-	trap, isTrap := asTrap(err)
-	if isTrap {
-		v.fuel += trap.Fuel
-	}
-	if err == nil || isTrap { // health reports a module that does not load
-		sh.notify(rebaseShadowed{job: job, live: rb.result, view: v, err: err})
-	}
-	return v.fuel
-}
-
-// rebaseShadowed is the input with which a writer has such a run reported.
-type rebaseShadowed shadowFinished
-
-func (e rebaseShadowed) apply(c *Core) {
-	e.job.record = c.conflicts.shadowID(e.job.handler)
-	c.conflicts.reportComparison(shadowFinished(e))
 }
 
 // reportComparison counts and broadcasts a run that has ended with a view or a trap.

@@ -32,8 +32,8 @@ import (
 // Replication, settlements, restores, erasures and repetitions are not checked. If the check cannot run, the write is
 // postponed. A shadow's check only reports; see plugin_shadow_checks.go.
 
-// trapReportInterval bounds the events of one table, since a stranger can make a check trap with every request.
-const trapReportInterval = time.Second
+// refusalReportInterval bounds the events of one table and kind, since a stranger can make a check trap with every request.
+const refusalReportInterval = time.Second
 
 var errCheckNeedsThreeWay = fmt.Errorf("%w: the plugin checks writes, which only a three-way table does: use --merge three-way", ErrBadOption)
 
@@ -42,8 +42,9 @@ type tableChecks struct {
 	// isActive and isShadowed say that the handler and the shadow export check_write. Writes read them without a lock.
 	isActive, isShadowed atomic.Bool
 	// turns has a lock for each key; see write_examine.go.
-	turns          turns.ByName
-	lastTrapReport atomic.Int64 // Unix milliseconds
+	turns turns.ByName
+	// These are the times of the last events of reportRefused, in Unix milliseconds.
+	lastTrapReport, lastFailureReport atomic.Int64
 }
 
 // alignChecksLocked tells all tables whether their handler records have checks.
@@ -217,9 +218,13 @@ func (c writeCheck) conclude(key, refusal string, err error) error {
 
 // reportRefused tells the operator that a write was refused because the plugin has failed on it. A trap restarts nothing then.
 func (sh *sharedState) reportRefused(kind EventKind, t *table, rec catalogue.Handler, key, reason string) {
-	now, last := sh.cfg.Now().UnixMilli(), t.checks.lastTrapReport.Load()
-	isTooSoon := last <= now && now < last+trapReportInterval.Milliseconds()
-	if isTooSoon || !t.checks.lastTrapReport.CompareAndSwap(last, now) {
+	lastReport := &t.checks.lastTrapReport
+	if kind == writecheck.FailureEvent {
+		lastReport = &t.checks.lastFailureReport
+	}
+	now, last := sh.cfg.Now().UnixMilli(), lastReport.Load()
+	isTooSoon := last <= now && now < last+refusalReportInterval.Milliseconds()
+	if isTooSoon || !lastReport.CompareAndSwap(last, now) {
 		return
 	}
 	sh.report(Event{Kind: kind, Table: t.name, Key: key, Attrs: []slog.Attr{

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/util/reword"
@@ -208,6 +209,8 @@ type examination struct {
 	base merge.Value
 	// isLate says that the client has not seen the shown value, so that stored is rebased.
 	isLate bool
+	// shadow is set by prepareShadow.
+	shadow *catalogue.Handler
 }
 
 // examine reads the key of a write, and rebases that if it is late.
@@ -239,10 +242,11 @@ func (e *Engine) examine(ctx context.Context, r *writeRequest, w replica.Write) 
 	if !x.isLate {
 		return x, r.violation
 	}
+	x.prepareShadow()
 	if err := x.rebaseWrite(ctx); err != nil {
 		return x, err
 	}
-	x.keepSentChange(followsRebase)
+	x.keepSentChange()
 	return x, nil
 }
 
@@ -411,14 +415,11 @@ func (x *examination) mergeInTurn(ctx context.Context, change *merge.Edit) error
 	}
 	switch {
 	case x.request.isForShadow:
-		// The write will be stored as a sibling, whose merge is reported and compared like any other.
+		// The write will be stored as a sibling, whose merge is reported like any other.
 	case isTrap:
 		x.engine.shared.reportRefused(writecheck.TrapEvent, x.t, x.job.handler, x.sent.Key, reason)
-	case err == nil:
-		fuel += x.compareShadow(ctx)
-		if x.result.state == Failed {
-			x.engine.shared.reportRefused(writecheck.FailureEvent, x.t, x.job.handler, x.sent.Key, reason)
-		}
+	case err == nil && x.result.state == Failed:
+		x.engine.shared.reportRefused(writecheck.FailureEvent, x.t, x.job.handler, x.sent.Key, reason)
 	}
 	checker.charge(time.Duration(fuel / fuelPerNanosecond))
 	switch {
@@ -493,6 +494,7 @@ func (x *examination) isOutdatedLocked() bool {
 // finish follows the commit of a rebased write, and turns w back into the client's, for which the answer is made.
 func (x *examination) finish(w *replica.Write, done replica.Written) {
 	x.journalOverlaps()
+	x.showMergeToShadow()
 	if done.New && !x.sent.Delete && !bytes.Equal(w.Value, x.sent.Value) {
 		x.engine.shared.keepSentValue(x.t, &x.sent, done)
 	}

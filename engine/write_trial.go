@@ -276,7 +276,7 @@ func (tr *trial) refuseFailure(ctx context.Context, kind EventKind, job Job, rea
 
 func errUnmergeable(key, reason string) error {
 	return fmt.Errorf("%w for key %.64q: the table's handler cannot merge this write with the key's other edits (%.200s): "+
-		"send it again once the plugin is corrected, or %s",
+		"send it again if the plugin gets corrected, or %s",
 		kv.ErrInvalidValue, key, reason, adviceAfterTrial)
 }
 

@@ -24,6 +24,9 @@ func (s *Store) NoteRestore(id TableID) error {
 	return s.update(id, func(b *batch) { b.totals[id].IsRestored = true })
 }
 
+// Reaches reports whether the table's period goes back to a backup from the given time.
+func (t *Table) Reaches(backup clock.Timestamp) bool { return !t.isTooOld(backup) }
+
 // SinceRestore returns a key's edits since the restore of a backup from the given time, oldest first, and the time of the
 // newest edit in that backup. It needs all members.
 func (s *Service) SinceRestore(ctx context.Context, table, key string, backup clock.Timestamp) (_ []Edit, newest clock.Timestamp, _ error) {
@@ -31,7 +34,7 @@ func (s *Service) SinceRestore(ctx context.Context, table, key string, backup cl
 	if err != nil {
 		return nil, 0, err
 	}
-	if q.table.isTooOld(backup) {
+	if !q.table.Reaches(backup) {
 		return nil, 0, ErrIncomplete
 	}
 	heads, err := q.wholeList(ctx, key)

@@ -6,8 +6,8 @@ const maxCachedBytes = 2 << 20
 // rowCache keeps the rows that the next edit of a key will read: its summary and its snapshot. The disk has no cache, so
 // while people type, each key that they press would read and decompress a whole copy of their document.
 //
-// Invariant: a cached row equals that on disk. Any row may be missing. It is guarded by Store.writeMu, and is replaced
-// whenever the disk changes other than by a batch.
+// Invariant: a cached row equals that on disk. Any row may be missing. Its contents are guarded by Store.writeMu. The
+// store gets a new cache whenever the disk changes other than by a batch.
 type rowCache struct {
 	rows  map[string][]byte
 	bytes int

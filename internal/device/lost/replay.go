@@ -14,7 +14,8 @@ package lost
 //
 //   - the history lacks one of the key's edits since the restore, or has more than 1,024 of them, or 32 MiB;
 //   - one of them has created or deleted the key, or overlaps with the entry;
-//   - one of them was rebased for a check, and differs by more than 4 KiB from what its device has sent (sent.go);
+//   - one of them was rebased for a check, and differs by more than 4 KiB from what its device has sent (sent.go),
+//     or is followed by an undo;
 //   - the entry is the device's own write, which its copy had not received yet;
 //   - a write that got no answer may be in the entry, but is not one of its siblings;
 //   - another entry has been recovered, and different nodes had accepted the last edits of the two.
@@ -61,6 +62,7 @@ type Edit struct {
 	// Base and Value are valid only with IsChange, which is not set for a creation or a delete.
 	Base, Value []byte
 	IsChange    bool
+	IsUndo      bool
 	// Delivery is nil for a device's write about which no member knows more.
 	Delivery *Delivery
 }
@@ -91,6 +93,9 @@ func (r *Replay) IsRecovered() bool {
 func (r *Replay) Run() ([]byte, error) {
 	if !r.Read.IsFull {
 		return nil, ErrUnproved // it may lack edits that the backup has
+	}
+	if r.mayUndoRebasedWrite() {
+		return nil, ErrUnproved
 	}
 	value := r.Entry.Value
 	for _, e := range r.Edits {

@@ -217,6 +217,13 @@ func TestReplayRefusesWhatItCannotProve(t *testing.T) {
 		"a sent change that is too large": func(r *lost.Replay) {
 			r.Edits[0].Delivery.Sent = lost.NewSentChange(make([]byte, 1<<20), []byte("7"), []byte("7"))
 		},
+		"the sent change of another attempt": func(r *lost.Replay) {
+			r.Edits[0].Delivery.Sent = lost.NewSentChange([]byte("6"), []byte("7"), []byte("8"))
+		},
+		"an undo of a rebased write": func(r *lost.Replay) {
+			r.Edits[0].Delivery.Sent = lost.NewSentChange([]byte("6"), []byte("7"), []byte("7"))
+			r.Edits = append(r.Edits, lost.Edit{Base: []byte("7"), Value: []byte("6"), IsChange: true, IsUndo: true, Delivery: &lost.Delivery{}})
+		},
 		"a newer value of an absent key": func(r *lost.Replay) { r.WasAbsent = true },
 		"a handler in which the newest wins": func(r *lost.Replay) {
 			r.Merge = func(_, newer, _ []byte) ([]byte, error) { return newer, nil }

@@ -419,7 +419,7 @@ func TestAWriteThatARuleFailsOnIsLoggedAndDeliveredAfterTheCorrection(t *testing
 	form := must(n.Get(ctx, "stock", "tea"))
 	must(n.Save(ctx, "stock", form, []byte(`{"own":9}`)))
 
-	requireRefused(t, errOf(n.Save(ctx, "stock", form, []byte(`{"own":8}`))), "send it again once the plugin is corrected")
+	requireRefused(t, errOf(n.Save(ctx, "stock", form, []byte(`{"own":8}`))), "send it again if the plugin gets corrected")
 	await(t, func() bool { return strings.Contains(logged(), "write refused: the handler cannot merge it") })
 	must(n.ActivateWith(ctx, "stock", "shop", kv.Activation{Config: new("sum")}))
 	must(n.Save(ctx, "stock", form, []byte(`{"own":8}`)))
@@ -434,7 +434,9 @@ func TestAShadowIsComparedOnTheMergesOfLateWrites(t *testing.T) {
 	lateSave := func(first, second string) {
 		form := must(a.Get(ctx, "stock", "tea"))
 		must(a.Save(ctx, "stock", form, []byte(first)))
-		must(a.Save(ctx, "stock", form, []byte(second)))
+		buffer := []byte(second)
+		must(a.Save(ctx, "stock", form, buffer))
+		clear(buffer)
 	}
 	awaitReport := func(numCompared int) (report kv.ShadowReport) {
 		await(t, func() bool {
@@ -453,7 +455,9 @@ func TestAShadowIsComparedOnTheMergesOfLateWrites(t *testing.T) {
 
 	must(a.ActivateWith(ctx, "stock", "shop", kv.Activation{Shadow: true, Config: new("trap")}))
 	lateSave(`{"n":7,"own":6}`, `{"n":7,"own":5}`)
-	require.EqualValues(t, 1, awaitReport(1).Traps)
+	report = awaitReport(1)
+	require.EqualValues(t, 1, report.Traps)
+	require.JSONEq(t, `{"n":7,"own":5}`, string(report.Differences[0].Shadow.Value))
 	require.JSONEq(t, `{"n":7,"own":4}`, stockValue(t, a, "tea"))
 	require.Zero(t, must(a.Status(ctx)).Restarts)
 }
