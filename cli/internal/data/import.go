@@ -179,7 +179,12 @@ func (b *batcher) read(entries iter.Seq2[importEntry, error]) error {
 		if item.Key != "" { // an empty key is a mistake in the file, which the prefix must not hide
 			item.Key = b.keyPrefix + item.Key
 		}
-		if err := cmp.Or(item.checkSizes(), b.checkUnique(item.Key)); err != nil {
+		badSize := item.checkSizes()
+		if badSize != nil && b.reportRefusal != nil {
+			b.noteRefusal(item.line, badSize)
+			continue
+		}
+		if err := cmp.Or(badSize, b.checkUnique(item.Key)); err != nil {
 			return errors.Join(&input.Error{Line: item.line, Err: err}, b.flush())
 		}
 		if err := b.add(item); err != nil {
@@ -266,6 +271,7 @@ func (b *batcher) gather(item importEntry) error {
 		b.first = item.line
 	}
 	if at, again := b.at[item.Key]; again {
+		item.numReplaced = b.batch[at].numLiveRows()
 		b.batch[at] = item
 	} else {
 		b.at[item.Key] = len(b.batch)
@@ -364,13 +370,20 @@ func (b *batcher) handleRefusal(item importEntry, err error) error {
 			Hint: "correct it and import again, or add --keep-going to list all refused entries and store the others",
 		}
 	}
-	b.reportRefusal(item.line, err)
-	b.numRefused++
-	b.firstRefusal = cmp.Or(b.firstRefusal, err)
-	b.live--
+	if item.numReplaced > 0 {
+		err = fmt.Errorf("%w (it replaces %s of that key)", err, shell.Plural(item.numReplaced, "earlier row"))
+	}
+	b.noteRefusal(item.line, err)
+	b.live -= item.numLiveRows()
 	// The import has not written this key, so a later row that has expired must not delete it.
 	b.batch = slices.DeleteFunc(b.batch, func(other importEntry) bool { return other.Key == item.Key })
 	return nil
+}
+
+func (b *batcher) noteRefusal(line int, err error) {
+	b.reportRefusal(line, err)
+	b.numRefused++
+	b.firstRefusal = cmp.Or(b.firstRefusal, err)
 }
 
 // errOfRefusals fails an import that has continued after refusals, with the code of the first.

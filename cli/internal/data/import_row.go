@@ -29,6 +29,16 @@ type importEntry struct {
 	isAbsent, endsPage bool
 	// isExpired marks a row whose only effect is to cancel earlier rows with the same key.
 	isExpired bool
+	// numReplaced counts the earlier unexpired rows of its key that the entry has replaced in its batch.
+	numReplaced int
+}
+
+// numLiveRows returns for how many unexpired rows of its batch an entry stands.
+func (i importEntry) numLiveRows() int {
+	if i.isExpired {
+		return i.numReplaced
+	}
+	return i.numReplaced + 1
 }
 
 // hasExpired reports whether all values of the entry have expired.
