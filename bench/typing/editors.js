@@ -1,5 +1,6 @@
 // One client of each system, behind a common interface.
 
+import { Buffer } from "node:buffer";
 import { WebSocket } from "ws";
 import * as Y from "yjs";
 
@@ -107,18 +108,17 @@ function destroy(...objects) {
 async function openStore({ address, document, token, client }) {
   const { open } = await import(`${client}offline/index.js`), { inMemory } = await import(`${client}offline/memory.js`);
   const { decodeAnswers, DELIVERED } = await import(`${client}offline/push-codec.js`);
-  /** @type {Uint8Array[]} */
+  /** @type {Uint8Array[][]} The chunks of each answer. */
   const messages = [];
   /** @type {typeof fetch} */
   const recordingFetch = async (resource, init) => {
     const response = await fetch(resource, init);
-    if (!response.ok || new URL(resource).pathname !== "/v1/push") return response;
-    const message = new Uint8Array(await response.arrayBuffer());
-    messages.push(message);
-    return new Response(message, response);
+    if (response.ok && /\/v1\/push($|\?)/.test(resource)) messages.push(recordChunks(response.body));
+    return response;
   };
   const numWrites = async () => {
-    const answers = await Promise.all(messages.map((message) => decodeAnswers(message)));
+    const arrived = messages.filter((chunks) => chunks.length > 0);
+    const answers = await Promise.all(arrived.map((chunks) => decodeAnswers(Buffer.concat(chunks))));
     return answers.flat().filter(({ outcome }) => outcome === DELIVERED).length;
   };
   const url = `http://${address}`;
@@ -126,4 +126,20 @@ async function openStore({ address, document, token, client }) {
   const store = await open({ ...options, ...inMemory() });
   await store.sync();
   return { store, key: `team/${document}/note`, numWrites };
+}
+
+/**
+ * Returns a list that gets the chunks of a body as the client reads them. A copy of the response would count towards
+ * the client's time.
+ * @param {ReadableStream<Uint8Array>} body
+ */
+function recordChunks(body) {
+  const reader = body.getReader(), chunks = [];
+  const read = async () => {
+    const result = await reader.read();
+    if (result.value) chunks.push(result.value);
+    return result;
+  };
+  Object.assign(body, { getReader: () => ({ read }) });
+  return chunks;
 }
