@@ -4,11 +4,13 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
+import { inflateRawSync } from "node:zlib";
 
 const internal = (name) => import(new URL(`${name}.js`, import.meta.resolve("kvnode")));
 const { fromBase64, isEqual, stringifyJSON, toBase64, toBytes } = await internal("encoding");
 const { withDigits } = await internal("digits"), { xxh3 } = await internal("offline/xxh3");
 const { spliceBetween } = await internal("offline/editing/diff"), { RowCache } = await internal("offline/row-cache");
+const { deflate } = await internal("offline/wire");
 
 const NOISE = new Uint8Array(createHash("shake128", { outputLength: 300_000 }).digest());
 const upTo = (count) => Array.from({ length: count }, (_, i) => i);
@@ -88,4 +90,14 @@ test("the cache of rows is bounded, and keeps no row that was replaced while it 
   cache.update("late", undefined);
   await loading;
   assert.equal(await isCached("late"), false);
+});
+
+test("small and large data is compressed, and a damaged stream is refused", async () => {
+  for (const size of [1, 600, 16_384, 16_385, NOISE.length]) {
+    const bytes = NOISE.subarray(0, size).map((byte) => byte & 15), packed = await deflate(bytes, CompressionStream);
+    assert.deepEqual(new Uint8Array(inflateRawSync(packed)), bytes);
+    assert.deepEqual(await deflate(packed, DecompressionStream), bytes);
+    await assert.rejects(deflate(packed.subarray(0, -2), DecompressionStream));
+    await assert.rejects(deflate(packed.with(0, 7), DecompressionStream));
+  }
 });

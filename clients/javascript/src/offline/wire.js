@@ -11,6 +11,8 @@ export { isEqual } from "../encoding.js";
 /** @typedef {Uint8Array | null} Bytes Null stands for an absent key or a delete. */
 
 const decoder = new TextDecoder();
+/** So much is compressed or decompressed without giving way to other tasks. */
+const MAX_BLOCKING_BYTES = 16 << 10;
 
 /** @param {Data} data */
 export function toKey(data) {
@@ -43,10 +45,18 @@ export function need(condition) {
 /**
  * @param {Uint8Array} bytes
  * @param {typeof CompressionStream | typeof DecompressionStream} Stream
+ * @returns {Promise<Uint8Array>}
  */
 export async function deflate(bytes, Stream) {
-  const body = new Response(/** @type {BodyInit} */ (bytes)).body?.pipeThrough(new Stream("deflate-raw"));
-  return new Uint8Array(await new Response(body).arrayBuffer());
+  // In Node.js, a stream costs much more than a small block does, and waits for another thread.
+  const zlib = /** @type {any} */ (globalThis).process?.getBuiltinModule?.("node:zlib");
+  if (zlib && bytes.length <= MAX_BLOCKING_BYTES) {
+    return new Uint8Array(Stream === CompressionStream ? zlib.deflateRawSync(bytes) : zlib.inflateRawSync(bytes));
+  }
+  const { readable, writable } = new Stream("deflate-raw"), writer = writable.getWriter(), parts = [];
+  writer.write(/** @type {BufferSource} */ (bytes)).then(() => writer.close()).catch(() => {}); // the reader fails too
+  for (let reader = readable.getReader(), part; (part = (await reader.read()).value);) parts.push(part);
+  return concat(parts);
 }
 
 /** Reader decodes the fields of one message. */
