@@ -5,7 +5,7 @@
 //
 // The numbers are unsigned varints. The steps end where the result is complete, so the last one may have no copy.
 
-import { concat } from "./encoding.js";
+import { concat, isEqual } from "./encoding.js";
 import { findCopies } from "./match.js";
 import { sha256 } from "./sha256.js";
 
@@ -29,8 +29,9 @@ export async function checksum(value) {
  * @param {Uint8Array} source
  * @param {Uint8Array} result
  */
-export function makePatch(source, result) {
-  return makePatchWith(SHA256, checksum, source, result);
+export async function makePatch(source, result) {
+  const parts = encodeSteps(SHA256, source, result);
+  return parts && concat([parts.head, await checksum(result), ...parts.steps]);
 }
 
 /**
@@ -38,21 +39,19 @@ export function makePatch(source, result) {
  * @param {Uint8Array} source
  * @param {Uint8Array} patch
  */
-export function applyPatch(source, patch) {
-  return applyPatchWith(SHA256, checksum, source, patch);
+export async function applyPatch(source, patch) {
+  const { result, expected } = applySteps(SHA256, source, patch);
+  if (!isEqual(await checksum(result), expected)) throw new PatchError();
+  return result;
 }
 
-/** @typedef {(value: Uint8Array) => Uint8Array | Promise<Uint8Array>} Checksum */
-
 /**
- * Is makePatch for any kind of checksum.
+ * Is makePatch for any kind of checksum, which the caller puts between the head and the steps.
  * @param {number} kind
- * @param {Checksum} checksumOf
  * @param {Uint8Array} source
  * @param {Uint8Array} result
- * @returns {Promise<Uint8Array | null>}
  */
-export async function makePatchWith(kind, checksumOf, source, result) {
+export function encodeSteps(kind, source, result) {
   if (Math.min(source.length, result.length) < MIN_PATCHED_BYTES) return null;
   const head = varints(kind, source.length, result.length);
   /** @type {Uint8Array[]} */
@@ -64,18 +63,16 @@ export async function makePatchWith(kind, checksumOf, source, result) {
   }
   if (done < result.length) steps.push(varints(result.length - done), result.subarray(done));
   const size = steps.reduce((sum, part) => sum + part.length, head.length + CHECKSUM_BYTES);
-  return size > result.length / 2 ? null : concat([head, await checksumOf(result), ...steps]);
+  return size > result.length / 2 ? null : { head, steps };
 }
 
 /**
- * Is applyPatch for any kind of checksum.
+ * Is applyPatch for any kind of checksum. The caller must compare that of the result with the expected one.
  * @param {number} kind
- * @param {Checksum} checksumOf
  * @param {Uint8Array} source
  * @param {Uint8Array} patch
- * @returns {Promise<Uint8Array>}
  */
-export async function applyPatchWith(kind, checksumOf, source, patch) {
+export function applySteps(kind, source, patch) {
   const reader = new Reader(patch);
   if (reader.take(1)[0] !== kind || reader.number(source.length) !== source.length) throw new PatchError();
   const result = new Uint8Array(reader.number(MAX_RESULT_BYTES));
@@ -92,8 +89,8 @@ export async function applyPatchWith(kind, checksumOf, source, patch) {
     const from = reader.number(source.length - size);
     append(source.subarray(from, from + size));
   }
-  if (reader.at < patch.length || (await checksumOf(result)).some((byte, i) => byte !== expected[i])) throw new PatchError();
-  return result;
+  if (reader.at < patch.length) throw new PatchError();
+  return { result, expected };
 }
 
 /** @param {number[]} numbers */
@@ -126,7 +123,8 @@ class Reader {
   /** @param {number} most */
   number(most) {
     for (let number = 0, shift = 0; shift < 35; shift += 7) {
-      const [byte] = this.take(1);
+      if (this.at >= this.#patch.length) break;
+      const byte = this.#patch[this.at++];
       number += (byte & 0x7f) * 2 ** shift;
       if (number > most) break;
       if (byte < 0x80) return number;

@@ -149,6 +149,21 @@ test("the feed confirms a write without a sync", OPTIONS, async (t) => {
   assert.deepEqual((await table.get("unasked")).json(), { n: 1 });
 });
 
+test("a small edit of a large value is stored twice before its push, as possibly applied", OPTIONS, async (t) => {
+  const text = "word ".repeat(8000), browser = new Browser([first]), storage = await browser.profile.storage("spied");
+  await remote.put(t.name, { text });
+  const store = await openTab(t, browser, { storage: async () => storage }), table = store.table("notes");
+  const seen = await table.get(t.name), transact = t.mock.method(storage, "transact"), atPush = [];
+  browser.intercept = (path, send) => {
+    const numDurable = transact.mock.calls.filter((call) => call.arguments[0] === "sync").length;
+    if (path === "/v1/push") atPush.push([numDurable, store.status().pending[0].mayHaveCounted]);
+    return send();
+  };
+  await table.save(seen, { text: `${text}!` });
+  await until(() => store.status().pending.length === 0);
+  assert.deepEqual([atPush[0], (await remote.get(t.name)).json()], [[2, true], { text: `${text}!` }]);
+});
+
 test("save warns once if it gets an entry whose save has not returned", OPTIONS, async (t) => {
   const { mock } = t.mock.method(console, "warn", () => {});
   await remote.put("warned", { n: 0 });

@@ -182,6 +182,6 @@ export class Downloads {
 async function decode(download, { data, digest, sum, context }, sources) {
   need(await sha256Hex(data) === toHex(digest));
   const item = decodeItem(new Reader(data));
-  need(await expand(item, sources));
+  need(expand(item, sources));
   return { download, sum, row: item.row && { ...item.row, key: download.key, context, sum } };
 }

@@ -1,7 +1,7 @@
 // The messages of a device's feed, and the hashes of a comparison. docs/reference/device-protocol.md describes them.
 
-import { concat, fromBase64, toBase64 } from "../encoding.js";
-import { applyPatchWith, makePatchWith } from "../patch.js";
+import { concat, fromBase64, isEqual, toBase64 } from "../encoding.js";
+import { applySteps, encodeSteps } from "../patch.js";
 import { deflate, keyBytes, need, Reader, toKey, Writer } from "./wire.js";
 import { hashOfValue, xxh3 } from "./xxh3.js";
 
@@ -306,7 +306,22 @@ export function checksum(value) {
  * @param {Uint8Array} result
  */
 export function makePatch(source, result) {
-  return makePatchWith(XXH3, checksum, source, result);
+  const parts = encodeSteps(XXH3, source, result);
+  return parts && concat([parts.head, checksum(result), ...parts.steps]);
+}
+
+/**
+ * Returns the result of a patch, or null if that is damaged, or was made from another value.
+ * @param {Uint8Array} source
+ * @param {Uint8Array} patch
+ */
+function patched(source, patch) {
+  try {
+    const { result, expected } = applySteps(XXH3, source, patch);
+    return isEqual(checksum(result), expected) ? result : null;
+  } catch {
+    return null;
+  }
 }
 
 /**
@@ -314,16 +329,14 @@ export function makePatch(source, result) {
  * @param {Item} item
  * @param {(Bytes | undefined)[]} sources
  */
-export async function expand({ row, forms }, sources) {
+export function expand({ row, forms }, sources) {
   if (!row || !forms) return true;
   for (const [i, version] of [row, ...row.siblings, ...row.base ? [row.base] : []].entries()) {
     if (forms[i] === SAME_VALUE) version.value = row.value;
     if (forms[i] !== PATCHED_VALUE) continue;
     const patch = /** @type {Uint8Array} */ (version.value);
     let value;
-    for (const source of i > 0 ? [row.value] : sources) {
-      value ??= source && await applyPatchWith(XXH3, checksum, source, patch).catch(() => null);
-    }
+    for (const source of i > 0 ? [row.value] : sources) value ??= source && patched(source, patch);
     if (!value) return false;
     version.value = value;
   }

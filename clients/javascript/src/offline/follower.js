@@ -254,7 +254,7 @@ export class Follower {
       await this.#yieldToPage();
       const { key, forms, reference } = item;
       const source = forms && (draft.buffered.get(key)?.row ?? await this.rowOf(draft, key));
-      if (!await expand(item, [source?.value])) item = { key, reference };
+      if (!expand(item, [source?.value])) item = { key, reference };
       if (kind === LIVE && draft.phase < FOLLOWED) draft.buffered.set(key, item);
       else await this.#apply(draft, item);
     }

@@ -100,16 +100,16 @@ export async function decodeAnswers(message) {
  * @template {Pushed} T
  * @param {T} write
  * @param {number} numUnexpanded
- * @returns {Promise<T>}
+ * @returns {T}
  */
-export async function withPatches(write, numUnexpanded) {
+export function withPatches(write, numUnexpanded) {
   const { value, base } = write;
   if (!base || base.length < MIN_PATCHED_BYTES || numUnexpanded > 1) return write;
   if (numUnexpanded === 1) {
-    const patch = value && await makePatch(value, base);
+    const patch = value && makePatch(value, base);
     return patch ? { ...write, encoding: PATCHED_BASE, base: patch } : write;
   }
-  const patch = value && await makePatch(base, value);
+  const patch = value && makePatch(base, value);
   const name = new Writer().raw(checksum(base)).number(base.length).finish();
   return { ...write, encoding: patch ? PATCHED_VALUE : NAMED_BASE, value: patch ?? value, base: name };
 }

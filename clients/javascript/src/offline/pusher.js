@@ -12,6 +12,7 @@ import {
 } from "./push-codec.js";
 import { checksOf } from "./queue/checks.js";
 import { MAX_WRITES } from "./queue/pushes.js";
+import { sizeOf } from "./queue/records.js";
 import { asKvnodeError, UnsentError } from "./remote.js";
 import { now, pauseAfter, sha256Hex } from "./tasks.js";
 import { idOf, keyBytes, need } from "./wire.js";
@@ -23,6 +24,13 @@ import { idOf, keyBytes, need } from "./wire.js";
 /** @import { Apply } from "./queue/folds.js" */
 /** @import { Sent } from "./queue/types.js" */
 
+/**
+ * Push is the writes of one request.
+ * @typedef {object} Push
+ * @property {Sent[]} writes
+ * @property {Sent[]} patched The same writes as they travel.
+ * @property {boolean} hasBegun The storage already says that they may have been applied.
+ */
 /**
  * Attempt says how far a push has got.
  * @typedef {object} Attempt
@@ -110,8 +118,10 @@ export class Pusher {
         await connection.wait(pause);
         continue;
       }
-      const push = await leader.transact("sync", (step) => this.#next(connection, step));
-      if (push.length > 0) await this.#deliver(connection, push);
+      const push = await leader.transact("sync", async (step) => {
+        return this.#prepare(connection, step, await this.#next(connection, step));
+      });
+      if (push.writes.length > 0) await this.#deliver(connection, push);
     }
   }
 
@@ -148,6 +158,24 @@ export class Pusher {
   }
 
   /**
+   * A large write with a small patch has no upload to wait for. So its attempt is noted at once, which saves storing
+   * its values a second time.
+   * @param {Connection} connection
+   * @param {Step} step
+   * @param {Sent[]} writes
+   * @returns {Push}
+   */
+  #prepare({ acceptsPatches }, { queue }, writes) {
+    const patched = writes.map((sent) => {
+      return acceptsPatches ? withPatches(sent, this.#unexpanded.get(sent.position) ?? 0) : sent;
+    });
+    if (!this.#isLarge || writes.length === 0) return { writes, patched, hasBegun: true };
+    const needsNoUpload = sizeOf(patched[0]) < MIN_PART_BYTES / 2;
+    const hasBegun = needsNoUpload && queue.pushes.beginLargePush(writes[0]);
+    return { writes, patched, hasBegun };
+  }
+
+  /**
    * Returns the handler of a table with its rules, if this tab has the very module that the nodes run.
    * @param {Connection} connection
    * @param {string} table
@@ -164,14 +192,14 @@ export class Pusher {
 
   /**
    * @param {Connection} connection
-   * @param {Sent[]} push
+   * @param {Push} prepared
    */
-  async #deliver(connection, push) {
-    const leader = this.#leader, attempt = /** @type {Attempt} */ ({});
+  async #deliver(connection, prepared) {
+    const leader = this.#leader, push = prepared.writes, attempt = /** @type {Attempt} */ ({});
     /** @type {Answer[]} */
     let answers;
     try {
-      answers = await this.#send(connection, push, attempt);
+      answers = await this.#send(connection, prepared, attempt);
     } catch (error) {
       return this.#fail(connection, push, error, attempt);
     }
@@ -192,26 +220,25 @@ export class Pusher {
 
   /**
    * @param {Connection} connection
-   * @param {Sent[]} push
+   * @param {Push} prepared
    * @param {Attempt} attempt
    */
-  async #send(connection, push, attempt) {
-    const { feed, acceptsPatches, signal } = connection;
-    const writes = await Promise.all(push.map((sent) => acceptsPatches ? withPatches(sent, this.#unexpanded.get(sent.position) ?? 0) : sent));
-    let body = await encodePush(writes), upload;
+  async #send(connection, { writes: push, patched, hasBegun }, attempt) {
+    const { feed, signal } = connection;
+    let body = await encodePush(patched), upload;
     if (this.#isLarge && body.length > Math.min(this.#partBytes, FIRST_PART_BYTES)) {
       // The upload leaves out the mark, which may change before the next attempt.
-      const [{ value, base, encoding }] = writes, none = new Uint8Array();
+      const [{ value, base, encoding }] = patched, none = new Uint8Array();
       upload = await this.#uploadParts(connection, await encodePush([{ ...NO_WRITE, value, base, encoding }]), attempt);
       attempt.isUploaded = true;
-      body = await encodePush([{ ...writes[0], value: value && none, base: base && none, encoding: 0 }]);
+      body = await encodePush([{ ...patched[0], value: value && none, base: base && none, encoding: 0 }]);
     }
     const headers = {
       "Replica-Feed": feed,
       "Keep-Expiry": push.map(({ keepsExpiry }) => Number(keepsExpiry)).join(""),
       ...asksForConfirmation(connection, push) && { "Replica-Confirm": "true" },
     };
-    if (this.#isLarge) {
+    if (!hasBegun) {
       const isPending = await this.#leader.transact("sync", ({ queue }) => queue.pushes.beginLargePush(push[0]));
       if (!isPending) return [];
     }
