@@ -1,12 +1,17 @@
 // Rules of the feed that depend on time or on the order of answers. These tests need no node.
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
+import { deflateRawSync } from "node:zlib";
 
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode")));
 const { KvnodeError } = await internal("errors.js");
-const { BEGIN, LIVE, RESUME, SYNCED } = await internal("offline/feed-codec.js");
+const {
+  BEGIN, DELIVERY, joinFrames, LIVE, makePatch, readBlocks, RESUME, SYNCED,
+} = await internal("offline/feed-codec.js");
+const { Writer } = await internal("offline/wire.js");
 const { Follower } = await internal("offline/follower.js");
 const { openFeed } = await internal("offline/open-feed.js");
 const { sleep } = await internal("wait.js");
@@ -74,4 +79,78 @@ test("an erased value does not stay behind an unrelated download", async (t) => 
     await receive([]);
   }
   assert.deepEqual(deleted, ["a", "b"]);
+});
+
+function seeded(seed) {
+  return (limit) => (seed = seed * 48271 % 0x7fffffff) % limit;
+}
+
+/** Returns live frames for two keys. Most have patches, of which some do not fit. */
+function randomFrames(random) {
+  const values = new Map();
+  const itemOf = (n) => {
+    const key = "ab"[random(2)], reference = { bytes: 600, sum: BigInt(n) };
+    if (random(12) === 0) return random(2) ? { key } : { key, reference };
+    const old = values.get(key), value = (old ?? new Uint8Array(600)).with(random(600), n);
+    const row = { key, value, context: `c${n}`, siblings: [], sum: 0n, ...random(8) === 0 && { overlaps: ["/a"] } };
+    values.set(key, value);
+    if (!old || random(4) === 0) return { key, row, reference };
+    return { key, row: { ...row, value: makePatch(old, value) }, reference, forms: [1] };
+  };
+  return Array.from({ length: 40 }, (_, n) => {
+    const delivery = { kind: DELIVERY, table: "t", key: "ab"[random(2)], token: `c${n}`, items: [] };
+    const live = { kind: LIVE, table: "t", token: `t${n}`, items: [itemOf(n + 1)] };
+    return { sections: [[delivery], [live, delivery]][random(10)] ?? [live] };
+  });
+}
+
+/** Returns the copy after some frames, and the rows from which overlaps would be listed. */
+async function follow(frames) {
+  const tables = new Map([["t", { copy: { id: 1n, read: [""], awaited: new Map() } }]]), rows = new Map(), used = [];
+  // No delete is held. Whether a held one is shown before its key's next put depends on timing in any case.
+  const sizes = (_, keys) => keys.map(() => 0);
+  const follower = new Follower({ tables, held: new Map(), row: (_, key) => rows.get(key), sizes }, new Map());
+  const announcement = { access: { read: { All: true } } };
+  for (const kinds of [[BEGIN, RESUME, SYNCED], []]) {
+    const sections = kinds.map((kind) => ({ kind, table: "t", id: 1n, announcement, items: [] }));
+    await follower.receive({ cluster: { origins: [] }, sections, answered: follower.nextSync([]).id });
+  }
+  for (const frame of frames) {
+    const update = await follower.receive(frame);
+    for (const [key, row] of update.tables.flatMap((table) => [...table.rows])) {
+      rows.set(key, row);
+      if (!row || row.overlaps) used.push([key, row]);
+    }
+    used.push(...update.confirmed.map(({ key, context }) => [context, rows.get(key)]));
+  }
+  const { token, awaited } = tables.get("t").copy;
+  return { rows, used, token, awaited: [...awaited] };
+}
+
+test("frames that are joined give the same copy, deletes, overlaps and confirmations", async () => {
+  let numJoined = 0;
+  for (let seed = 1; seed <= 200; seed++) {
+    const joined = joinFrames(randomFrames(seeded(seed)));
+    numJoined += joined.length;
+    assert.deepEqual(await follow(joined), await follow(randomFrames(seeded(seed))), `seed ${seed}`);
+  }
+  assert.ok(numJoined < 200 * 40 / 2);
+});
+
+test("blocks are read wherever the chunks end, and an incomplete one is left out", async () => {
+  const random = seeded(7);
+  for (let i = 0; i < 100; i++) {
+    const contents = Array.from({ length: 8 }, (_, n) => Buffer.alloc([0, 1, 300, 65_536][random(4)], n));
+    const blocks = contents.map((content) => {
+      const isCompressed = random(2), data = isCompressed ? deflateRawSync(content) : content;
+      return new Writer().number(2 * data.length + isCompressed).raw(data).finish();
+    });
+    const all = Buffer.concat([...blocks, Uint8Array.of(10, 1)]), chunks = [], parts = [];
+    for (let at = 0; at < all.length; at += chunks.at(-1).length) {
+      chunks.push(all.subarray(at, at + 1 + random(random(2) ? 3 : 100_000)));
+    }
+    for await (const part of readBlocks(chunks.values())) parts.push(part);
+    assert.ok(Buffer.concat(parts).equals(Buffer.concat(contents)));
+    assert.ok(parts.every(({ length }) => length <= 2 * 65_536));
+  }
 });

@@ -58,7 +58,7 @@ const DELETED = 1, STORED = 2, OVERLAPS = 3, REFERENCE = 4, PATCHED = 5, HASHES 
 const PATCHED_VALUE = 1, SAME_VALUE = 2;
 const FRAME_VERSION = 1, DEVICE_VERSION = 2, PREFIXES_VERSION = 3;
 const MAX_BLOCK_BYTES = 64 << 10, MAX_FRAME_BYTES = 128 << 20;
-const ACTOR_BYTES = 16, DIGEST_BYTES = 32;
+const LENGTH_BYTES = 4, ACTOR_BYTES = 16, DIGEST_BYTES = 32;
 const XXH3 = 2;
 /** The first byte of a context that has a tag and a token, and those of a token that is full or partial. */
 const PAIR = 3, FULL_TOKEN = 4, PARTIAL_TOKEN = 5;
@@ -99,58 +99,117 @@ export function encodeSync({ id, isUrgent, isCaughtUp, deliveries, sums, report 
 }
 
 /**
- * Returns a function that reads a number of bytes, or undefined if the chunks end before that.
+ * Cuts chunks into records, and yields those that have arrived together. An incomplete last one is left out.
  * @param {AsyncIterator<Uint8Array, void>} chunks
+ * @param {(bytes: Uint8Array) => number} sizeOfFirst Without a complete header, it returns a lower bound beyond the
+ *   end of the bytes.
+ * @returns {AsyncGenerator<Uint8Array[], void>}
  */
-function takerOf(chunks) {
+async function* readRecords(chunks, sizeOfFirst) {
   /** @type {Uint8Array} */
   let left = new Uint8Array();
-  return async (/** @type {number} */ size) => {
-    const parts = [left];
-    for (let have = left.length; have < size;) {
+  for (;;) {
+    const parts = left.length > 0 ? [left] : [], records = [];
+    for (let lacking = sizeOfFirst(left) - left.length; lacking > 0;) {
       const { value } = await chunks.next();
-      if (!value) return undefined;
+      if (!value) return;
       parts.push(value);
-      have += value.length;
+      lacking -= value.length;
     }
-    const all = parts.length > 1 ? concat(parts) : left;
-    left = all.subarray(size);
-    return all.subarray(0, size);
-  };
+    left = parts.length > 1 ? concat(parts) : parts[0];
+    for (let size; (size = sizeOfFirst(left)) <= left.length; left = left.subarray(size)) {
+      records.push(left.subarray(0, size));
+    }
+    if (records.length > 0) yield records;
+  }
 }
 
 /**
- * Yields the contents of the complete blocks of a response.
+ * Yields the contents of the complete blocks of a response. Small ones that have arrived together are joined.
  * @param {AsyncIterator<Uint8Array, void>} chunks
  * @returns {AsyncGenerator<Uint8Array, void>}
  */
 export async function* readBlocks(chunks) {
-  const take = takerOf(chunks);
-  for (;;) {
-    let header = 0;
-    for (let byte = 128, scale = 1; byte >= 128; scale *= 128) {
-      const next = await take(1);
-      if (!next) return;
-      [byte] = next;
-      header += (byte & 127) * scale;
-      need(header <= 2 * MAX_BLOCK_BYTES + 1);
+  for await (const blocks of readRecords(chunks, sizeOfBlock)) {
+    const contents = [];
+    let bytes = 0;
+    for (const block of blocks) {
+      const from = new Reader(block), isCompressed = from.number() % 2 === 1;
+      const content = isCompressed ? await deflate(from.take(), DecompressionStream) : from.take();
+      contents.push(content);
+      bytes += content.length;
+      if (bytes < MAX_BLOCK_BYTES && block !== blocks.at(-1)) continue;
+      yield concat(contents.splice(0));
+      bytes = 0;
     }
-    const block = await take(header >> 1);
-    if (!block) return;
-    yield header & 1 ? await deflate(block, DecompressionStream) : block;
   }
 }
 
-/** @param {AsyncIterator<Uint8Array, void>} contents */
-export async function* readFrames(contents) {
-  const take = takerOf(contents);
-  for (let length; (length = await take(4));) {
-    const size = Number(new Reader(length).fixed(4));
-    need(size <= MAX_FRAME_BYTES);
-    const frame = await take(size);
-    if (frame) yield decodeFrame(new Reader(frame));
-    else return;
+/** @param {Uint8Array} bytes */
+function sizeOfBlock(bytes) {
+  for (let i = 0, header = 0; i < bytes.length; i++) {
+    header += (bytes[i] & 127) * 128 ** i;
+    need(header <= 2 * MAX_BLOCK_BYTES + 1);
+    if (bytes[i] < 128) return i + 1 + (header >> 1);
   }
+  return bytes.length + 1;
+}
+
+/**
+ * Returns the size of a frame or a head, with the length that precedes it.
+ * @param {Uint8Array} bytes
+ */
+function sizeOfFrame(bytes) {
+  if (bytes.length < LENGTH_BYTES) return LENGTH_BYTES;
+  const size = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
+  need(size <= MAX_FRAME_BYTES);
+  return LENGTH_BYTES + size;
+}
+
+/**
+ * Yields the frames of a feed. Changes that have arrived together come as one frame, so a device that falls behind in
+ * a busy document stores and shows only the latest value.
+ * @param {AsyncIterator<Uint8Array, void>} contents
+ */
+export async function* readFrames(contents) {
+  for await (const records of readRecords(contents, sizeOfFrame)) {
+    const frames = records.map((record) => decodeFrame(new Reader(record.subarray(LENGTH_BYTES))));
+    for (const frame of joinFrames(frames)) yield frame;
+  }
+}
+
+/**
+ * Joins consecutive frames of which nothing is used but the last row of each key.
+ * @param {Frame[]} frames
+ */
+export function joinFrames(frames) {
+  /** @type {Frame[]} */
+  const joined = [];
+  for (const [i, frame] of frames.entries()) {
+    const continues = i > 0 && mayBeSuperseded(frames[i - 1]) && hasOnlyPuts(frame);
+    const earlier = continues ? joined.pop()?.sections : undefined;
+    joined.push(earlier ? { ...frame, sections: earlier.concat(frame.sections) } : frame);
+  }
+  return joined;
+}
+
+/**
+ * Reports whether a frame has nothing but new rows and confirmations.
+ * @param {Frame} frame
+ */
+function hasOnlyPuts({ feed, answered, cluster, refusal, sections }) {
+  if (feed || answered || cluster || refusal) return false;
+  return sections.every(({ kind, items }) => kind === DELIVERY || kind === LIVE && items.every(({ row }) => row));
+}
+
+/**
+ * A row with overlaps must be looked at, since the next one may no longer have them. So must the row that the copy
+ * has when a write is confirmed.
+ * @param {Frame} frame
+ */
+function mayBeSuperseded(frame) {
+  const isPlain = (/** @type {Section} */ { kind, items }) => kind === LIVE && !items.some(({ row }) => row?.overlaps);
+  return hasOnlyPuts(frame) && frame.sections.every(isPlain);
 }
 
 /** @param {Reader} from */
@@ -262,7 +321,7 @@ function decodeVersion(from, shown) {
  */
 export function decodeFetched(contents) {
   const from = new Reader(contents);
-  const head = new Reader(from.take(Number(from.fixed(4))));
+  const head = new Reader(from.take(Number(from.fixed(LENGTH_BYTES))));
   need(head.byte() === FRAME_VERSION);
   const [offset, bytes] = [head.number(), head.number()];
   return { offset, bytes, digest: head.take(DIGEST_BYTES), sum: head.fixed(), context: head.text(), data: from.take() };
@@ -286,14 +345,15 @@ export function encodeBatch(table, id, requests) {
  * @param {AsyncIterator<Uint8Array, void>} contents
  */
 export async function* readBatch(contents) {
-  const take = takerOf(contents);
-  for (let length; (length = await take(4));) {
-    const fields = await take(Number(new Reader(length).fixed(4)));
-    need(fields);
-    const head = decodeFetched(concat([length, fields])), data = await take(Math.min(head.bytes, MAX_PART_BYTES));
-    need(data);
-    yield { ...head, data };
+  for await (const records of readRecords(contents, sizeOfFetched)) {
+    for (const record of records) yield decodeFetched(record);
   }
+}
+
+/** @param {Uint8Array} bytes */
+function sizeOfFetched(bytes) {
+  const size = sizeOfFrame(bytes);
+  return size > bytes.length ? size : size + Math.min(decodeFetched(bytes).bytes, MAX_PART_BYTES);
 }
 
 /** @param {Uint8Array} value */
