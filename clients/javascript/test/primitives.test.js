@@ -10,7 +10,7 @@ const internal = (name) => import(new URL(`${name}.js`, import.meta.resolve("kvn
 const { fromBase64, isEqual, stringifyJSON, toBase64, toBytes } = await internal("encoding");
 const { withDigits } = await internal("digits"), { xxh3 } = await internal("offline/xxh3");
 const { spliceBetween } = await internal("offline/editing/diff"), { RowCache } = await internal("offline/row-cache");
-const { deflate } = await internal("offline/wire");
+const { deflate } = await internal("offline/wire"), { creationOf, narrow } = await internal("offline/feed-codec");
 
 const NOISE = new Uint8Array(createHash("shake128", { outputLength: 300_000 }).digest());
 const upTo = (count) => Array.from({ length: count }, (_, i) => i);
@@ -99,5 +99,20 @@ test("small and large data is compressed, and a damaged stream is refused", asyn
     assert.deepEqual(await deflate(packed, DecompressionStream), bytes);
     await assert.rejects(deflate(packed.subarray(0, -2), DecompressionStream));
     await assert.rejects(deflate(packed.with(0, 7), DecompressionStream));
+  }
+});
+
+test("a context is narrowed and dated as if it were decoded", () => {
+  const random = seeded(3), encode = (bytes) => Buffer.from(bytes).toString("base64url");
+  for (let i = 0; i < 5000; i++) {
+    const noise = (size) => upTo(size).map(() => random(256));
+    const tag = noise(random(40)), head = random(3) ? [3, tag.length, ...tag] : [];
+    const token = [[1, 4, 4, 5][random(4)], ...noise(random(30))], context = encode([...head, ...token]);
+    assert.equal(narrow(context), token[0] === 4 ? encode([...head, 5, ...token.slice(1)]) : context);
+    const isDated = context.length >= 22 && token[0] !== 1 && token[9] >= 0x80;
+    assert.equal(creationOf(context), isDated ? token.slice(10, 16).reduce((time, byte) => time * 256 + byte, 0) : 0);
+  }
+  for (const context of ["", encode([3]), encode([3, 9, 4])]) {
+    assert.deepEqual([narrow(context), creationOf(context)], [context, 0]);
   }
 });

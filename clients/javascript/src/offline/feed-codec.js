@@ -62,6 +62,8 @@ const LENGTH_BYTES = 4, ACTOR_BYTES = 16, DIGEST_BYTES = 32;
 const XXH3 = 2;
 /** The first byte of a context that has a tag and a token, and those of a token that is full or partial. */
 const PAIR = 3, FULL_TOKEN = 4, PARTIAL_TOKEN = 5;
+/** The digits of a context, which is base64url without padding. */
+const DIGITS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 /**
  * @param {string} name
@@ -457,11 +459,12 @@ function dotsOf(context) {
  * @param {string} context
  */
 export function narrow(context) {
-  const bytes = decodeContext(context);
-  const token = bytes[0] === PAIR ? 2 + bytes[1] : 0;
-  if (bytes[token] !== FULL_TOKEN) return context;
-  bytes[token] = PARTIAL_TOKEN;
-  return encodeContext(bytes);
+  const token = startOfToken(context);
+  if (byteOf(context, token) !== FULL_TOKEN) return context;
+  // PARTIAL_TOKEN differs only in the lowest bit, so one digit changes.
+  const bit = 8 * token + 7, at = Math.floor(bit / 6);
+  const digit = DIGITS.indexOf(context[at]) | (PARTIAL_TOKEN - FULL_TOKEN) << 5 - bit % 6;
+  return context.slice(0, at) + DIGITS[digit] + context.slice(at + 1);
 }
 
 /**
@@ -470,11 +473,29 @@ export function narrow(context) {
  * @param {string} context
  */
 export function creationOf(context) {
+  const token = startOfToken(context), hasCreation = byteOf(context, token) !== 1 && byteOf(context, token + 9) >= 0x80;
   const minLength = 22; // 16 bytes in base64
-  if (context.length < minLength) return 0;
-  const bytes = decodeContext(context), token = bytes.subarray(bytes[0] === PAIR ? 2 + bytes[1] : 0);
-  const hasCreation = token[0] !== 1 && token[9] >= 0x80;
-  return hasCreation ? token.subarray(10, 16).reduce((time, byte) => time * 256 + byte, 0) : 0;
+  if (context.length < minLength || !hasCreation) return 0;
+  let time = 0;
+  for (let i = token + 10; i < token + 16 && byteOf(context, i) >= 0; i++) time = time * 256 + byteOf(context, i);
+  return time;
+}
+
+/** @param {string} context */
+function startOfToken(context) {
+  return byteOf(context, 0) === PAIR ? 2 + byteOf(context, 1) : 0;
+}
+
+/**
+ * Decodes one byte of a context, or returns -1 beyond its end. Each typed key looks at dozens of contexts.
+ * @param {string} context
+ * @param {number} index
+ */
+function byteOf(context, index) {
+  const at = Math.floor(8 * index / 6);
+  if (at + 1 >= context.length) return -1;
+  const bits = DIGITS.indexOf(context[at]) << 6 | DIGITS.indexOf(context[at + 1]);
+  return bits >> 4 - 8 * index % 6 & 255;
 }
 
 /** @param {string} context */
