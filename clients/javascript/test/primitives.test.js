@@ -11,6 +11,7 @@ const { fromBase64, isEqual, stringifyJSON, toBase64, toBytes } = await internal
 const { withDigits } = await internal("digits"), { xxh3 } = await internal("offline/xxh3");
 const { spliceBetween } = await internal("offline/editing/diff"), { RowCache } = await internal("offline/row-cache");
 const { deflate } = await internal("offline/wire"), { creationOf, narrow } = await internal("offline/feed-codec");
+const { inMemory } = await internal("offline/memory");
 
 const NOISE = new Uint8Array(createHash("shake128", { outputLength: 300_000 }).digest());
 const upTo = (count) => Array.from({ length: count }, (_, i) => i);
@@ -115,4 +116,29 @@ test("a context is narrowed and dated as if it were decoded", () => {
   for (const context of ["", encode([3]), encode([3, 9, 4])]) {
     assert.deepEqual([narrow(context), creationOf(context)], [context, 0]);
   }
+});
+
+test("the storage in memory copies a record as structuredClone does", async () => {
+  const random = seeded(4), storage = await inMemory().storage("test");
+  const leaves = [() => null, () => undefined, () => -0, () => 7n, () => "a", () => new Date(5), () => new Set([{}])];
+  const objectsOf = (value) => {
+    if (typeof value !== "object" || value === null) return [];
+    return [value, ...(value instanceof Map ? [...value].flat() : Object.values(value)).flatMap(objectsOf)];
+  };
+  const sharing = (value) => objectsOf(value).map((object, _, all) => all.indexOf(object));
+  for (let i = 0; i < 300; i++) {
+    const bytes = NOISE.subarray(i, i + 3);
+    const generate = (depth) => {
+      if (depth === 0) return random(3) ? leaves[random(leaves.length)]() : bytes;
+      const pairs = ["a", "__proto__", "1"].slice(random(4)).map((name) => [name, generate(random(depth))]);
+      return [pairs, new Map(pairs), Object.fromEntries(pairs)][random(3)];
+    };
+    const record = generate(4), expected = structuredClone(record);
+    await storage.transact("write", async (records) => records.put("r", record));
+    const read = () => storage.transact("read", (records) => records.get("r"));
+    const first = await read(), second = await read();
+    assert.deepEqual([first, sharing(first)], [expected, sharing(expected)]);
+    assert.ok(!objectsOf([record, second]).some((object) => objectsOf(first).includes(object)));
+  }
+  await assert.rejects(storage.transact("write", async (records) => records.put("r", { f() {} })), /be cloned/);
 });

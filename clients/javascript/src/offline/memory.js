@@ -34,13 +34,13 @@ function newStorage() {
       const before = new Map();
       const change = (/** @type {string} */ name, /** @type {unknown} */ value) => {
         if (!before.has(name)) before.set(name, values.get(name));
-        set(name, structuredClone(value));
+        set(name, clone(value));
       };
       /** @type {Records} */
       const records = {
-        get: async (name) => structuredClone(values.get(name)),
-        range: async (from, to, limit) => between(from, to).slice(0, limit).map((name) => structuredClone(values.get(name))),
-        last: async (from, to, n) => between(from, to).slice(-n).map((name) => structuredClone(values.get(name))),
+        get: async (name) => clone(values.get(name)),
+        range: async (from, to, limit) => between(from, to).slice(0, limit).map((name) => clone(values.get(name))),
+        last: async (from, to, n) => between(from, to).slice(-n).map((name) => clone(values.get(name))),
         put: change,
         delete: (name, to) => (to ? between(name, to) : [name]).forEach((one) => change(one, undefined)),
       };
@@ -55,6 +55,39 @@ function newStorage() {
     close() {},
     async destroy() {},
   };
+}
+
+/**
+ * Is structuredClone, which in Node.js takes several times as long for the plain data that a store has.
+ * @param {any} value
+ * @param {Map<object, unknown>} [clones] An object that occurs twice is copied once.
+ * @returns {any}
+ */
+function clone(value, clones = new Map()) {
+  if (!isObject(value)) return value;
+  if (clones.has(value)) return clones.get(value);
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === Map.prototype) {
+    const map = new Map();
+    clones.set(value, map);
+    for (const [key, member] of value) map.set(clone(key, clones), clone(member, clones));
+    return map;
+  }
+  if (prototype !== Object.prototype && prototype !== Array.prototype) {
+    clones.set(value, prototype === Uint8Array.prototype ? value.slice() : structuredClone(value));
+    return clones.get(value);
+  }
+  const copy = Array.isArray(value) ? value.slice() : { ...value };
+  clones.set(value, copy);
+  for (const name of Object.keys(copy)) {
+    if (isObject(copy[name])) copy[name] = clone(copy[name], clones);
+  }
+  return copy;
+}
+
+/** @param {unknown} value A function counts, so that structuredClone refuses it. */
+function isObject(value) {
+  return typeof value === "object" ? value !== null : typeof value === "function";
 }
 
 /** @returns {Locks} */
