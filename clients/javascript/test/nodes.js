@@ -1,7 +1,7 @@
 // Real nodes on free loopback ports, and stores that reach them. KVNODE names the binary.
 
 import { execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
+import { once, setMaxListeners } from "node:events";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -109,6 +109,7 @@ export class Browser {
   #fetch = async (url, init) => {
     if (this.isOffline) throw new TypeError("offline");
     const { pathname, search } = new URL(url), controller = new AbortController();
+    setMaxListeners(0, this.#link.signal);
     for (const signal of [init.signal, this.#link.signal]) signal.addEventListener("abort", () => controller.abort(signal.reason), { signal: controller.signal });
     const send = async (changes) => {
       const urls = this.nodes.flatMap((node) => node.url ?? []);

@@ -63,6 +63,8 @@ export class Connection {
   #fullError;
   /** @type {Set<string>} The tables whose next update is the result of a comparison. */
   #compared = new Set();
+  /** @type {Promise<boolean> | undefined} The idle tasks share one wait, since every frame ends it. */
+  #nextChange;
 
   /**
    * @param {Leader} leader
@@ -135,8 +137,10 @@ export class Connection {
   }
 
   /** @param {number} [ms] */
-  wait(ms) {
-    return this.#leader.changed.wait(this.signal, ms);
+  wait(ms = Infinity) {
+    const { changed } = this.#leader;
+    if (ms < Infinity) return changed.wait(this.signal, ms);
+    return this.#nextChange ??= changed.wait(this.signal).finally(() => { this.#nextChange = undefined; });
   }
 
   /**

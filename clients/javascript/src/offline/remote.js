@@ -3,7 +3,7 @@
 import { concat, queryString, toText } from "../encoding.js";
 import { KvnodeError, nodeError, proxyError, UnavailableError } from "../errors.js";
 import { bearer, tokenError } from "../login.js";
-import { abortable, onAbort } from "../wait.js";
+import { onAbort } from "../wait.js";
 import { now } from "./tasks.js";
 
 /** @import { Params } from "../types.js" */
@@ -130,6 +130,7 @@ export class Remote {
     const size = body?.length ?? 0, startedAt = now().elapsed;
     const wait = series ? this.#waits.get(series) ?? FIRST_WAIT_MS : Infinity;
     const limit = Math.min(wait + size / USUAL_BYTES_PER_MS, SILENCE_MS + size / MIN_BYTES_PER_MS);
+    let isComplete = false;
     try {
       const response = await within(fetch(url + path + queryString(query), {
         method: method ?? (body ? "POST" : "GET"),
@@ -143,11 +144,12 @@ export class Remote {
       onHeaders?.(response.headers);
       const reader = response.body?.getReader();
       for (let chunk; reader && (chunk = (await within(reader.read(), isEndless ? Infinity : SILENCE_MS, signal)).value);) yield chunk;
+      isComplete = true;
     } catch (error) {
       throw asKvnodeError(error);
     } finally {
       unlink();
-      controller.abort();
+      if (!isComplete) controller.abort(); // it creates an exception, even if there is nothing to abort
     }
   }
 }
@@ -177,15 +179,16 @@ async function checkResponse(response, url, signal) {
  * @returns {Promise<T>}
  */
 export async function within(operation, ms, signal, message) {
-  let timer;
-  /** @type {Promise<never>} */
-  const late = new Promise((_, reject) => {
-    if (ms < Infinity) timer = setTimeout(() => reject(silentError(message)), ms);
-  });
+  let timer, unlink = () => {};
   try {
-    return await abortable(Promise.race([operation, late]), signal);
+    return await new Promise((resolve, reject) => {
+      if (ms < Infinity) timer = setTimeout(() => reject(silentError(message)), ms);
+      unlink = onAbort(signal, reject);
+      Promise.resolve(operation).then(resolve, reject);
+    });
   } finally {
     clearTimeout(timer);
+    unlink();
   }
 }
 
