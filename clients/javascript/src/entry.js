@@ -5,7 +5,7 @@ import { ConflictError, KvnodeError } from "./errors.js";
 
 /** @import { Author, Data, EntryState, Page, StoredEntry, Written } from "./types.js" */
 
-/** @typedef {Map<object, Uint8Array>} Encoded The values of some objects of the JSON, if the caller has their bytes. */
+/** @typedef {Map<object, Uint8Array>} Encoded The values of some objects of the JSON, whose bytes are not copied. */
 
 /** StoredValue is what an entry, a sibling and a conflict have in common. */
 export class StoredValue {
@@ -17,7 +17,7 @@ export class StoredValue {
     /** False for an absent key and for a delete. */
     this.exists = !json.absent && !json.deleted;
     /** @type {Uint8Array | null} Null if there is no value, or if the node left it out. */
-    this.value = this.exists ? encoded?.get(json)?.slice() ?? bytesField(json, "value") : null;
+    this.value = this.exists ? encoded?.get(json) ?? bytesField(json, "value") : null;
     /** @type {{hash: string, size: number, type?: string} | undefined} Describes a value of a content table. */
     this.content = json.content;
     /** @type {"string" | "counter" | "hash" | "set" | undefined} Only in a Redis table. */

@@ -6,13 +6,21 @@ import { dataField, toBytes, toText } from "../encoding.js";
 import { Entry } from "../entry.js";
 import { KvnodeError, StaleContextError } from "../errors.js";
 import { creationOf, narrow } from "./feed-codec.js";
-import { idOf, keyBytes } from "./wire.js";
+import { idOf, isASCII, keyBytes } from "./wire.js";
 
 /** @import { Encoded } from "../entry.js" */
 /** @import { Step } from "./database.js" */
 /** @import { Row, Version } from "./feed-codec.js" */
 /** @import { Copy, Origin, Seen } from "./queue/types.js" */
 /** @import { Bytes, Key } from "./wire.js" */
+
+/**
+ * Use says who gets an entry.
+ * @typedef {object} Use
+ * @property {boolean} [isInternal] Only an editor or a provider gets it. It then has no siblings, and shares the bytes
+ *   of the row or the write, so their text and their hash are known.
+ * @property {boolean} [isTyped] The rules of queue/joins.js apply.
+ */
 
 const CONTEXT = /^pending\.(\w+)\.(\d+)\.([\d-]*)(m?)\.([\w-]*)(?:~(\d+))?$/;
 const MIN_REMEMBERED_BYTES = 1024;
@@ -40,54 +48,70 @@ export async function copyOf(step, table, key) {
  * @param {string} table
  * @param {Key} key
  * @param {Row | undefined} stored
- * @param {boolean} [isTyped] It is for an editor or a provider.
+ * @param {Use} [use]
  */
-export function entryOf(step, table, key, stored, isTyped) {
+export function entryOf(step, table, key, stored, { isTyped, isInternal } = {}) {
   const { queue, meta, now } = step, write = queue.shown(idOf({ table, key }), isTyped);
+  const newEntry = isInternal ? internalEntry : plainEntry;
   if (write) {
-    const { value, origin } = queue.show(write, now);
-    return plainEntry(key, value, { context: contextOf(meta.issuer, origin), pending: true, expires: timestamp(write.expires) });
+    const { value, origin } = queue.show(write, now), expires = timestamp(write.expires);
+    return newEntry(key, value, { context: contextOf(meta.issuer, origin), pending: true, expires });
   }
   const row = unlessExpired(step, stored);
   const context = contextOf(meta.issuer, { tableID: meta.tables.get(table)?.copy?.id ?? 0n, positions: [], context: row?.context });
-  if (!row) return plainEntry(key, null, { context });
+  if (!row) return newEntry(key, null, { context });
+  const { state, reason, conflict, overlaps, numOverlaps, persistent, base } = row;
+  const expires = timestamp(row.expires / 1000);
+  if (isInternal) return internalEntry(key, row.value, { context, state, expires });
   /** @type {Encoded} */
   const encoded = new Map();
   const sibling = (/** @type {Version} */ { value, deleted, dot, time }) => {
     const [actor] = dot.split(":");
     const json = { ...value && valueField(value), deleted, dot, actor, time: timestamp(time / 1000) };
-    if (value) encoded.set(json, value);
+    if (value) encoded.set(json, value.slice());
     return json;
   };
-  const { state, reason, conflict, overlaps, numOverlaps, persistent, base } = row;
   return plainEntry(key, row.value, {
     context, state, reason: reason || undefined, conflict, overlaps, num_overlaps: numOverlaps, persistent,
-    expires: timestamp(row.expires / 1000), siblings: row.siblings.map(sibling), base: base && sibling(base),
+    expires, siblings: row.siblings.map(sibling), base: base && sibling(base),
   }, encoded);
 }
 
 /**
  * Returns the entry with a writer's own value, for its next save.
  * @param {Step} step
- * @param {string} table
- * @param {Key} key
- * @param {Bytes} value
+ * @param {{table: string, key: Key, value: Bytes}} saved
  * @param {Origin} origin
+ * @param {Use} [use]
  */
-export function savedEntry({ meta, queue }, table, key, value, origin) {
-  return plainEntry(key, value, { context: contextOf(meta.issuer, origin), pending: Boolean(queue.last(idOf({ table, key }))) });
+export function savedEntry({ meta, queue }, saved, origin, { isInternal } = {}) {
+  const fields = { context: contextOf(meta.issuer, origin), pending: Boolean(queue.last(idOf(saved))) };
+  return (isInternal ? internalEntry : plainEntry)(saved.key, saved.value, fields);
 }
 
 /**
+ * Returns an entry for the application, which may change its bytes.
  * @param {Key} key
  * @param {Bytes} value
  * @param {Record<string, unknown>} [fields]
  * @param {Encoded} [encoded] The values of the siblings among the fields.
  */
 export function plainEntry(key, value, fields, encoded = new Map()) {
-  const content = value ? { ...valueField(value), state: "single" } : { absent: true };
-  const json = { ...dataField("key", keyBytes(key)), ...content, ...fields };
-  return new Entry(json, value ? encoded.set(json, value) : encoded);
+  const json = jsonOf(key, value, fields);
+  return new Entry(json, value ? encoded.set(json, value.slice()) : encoded);
+}
+
+/** @type {(key: Key, value: Bytes, fields: Record<string, unknown>) => Entry} */
+function internalEntry(key, value, fields) {
+  const json = jsonOf(key, value, fields);
+  return new Entry(json, value ? new Map().set(json, value) : undefined);
+}
+
+/** @type {(key: Key, value: Bytes, fields?: Record<string, unknown>) => Record<string, unknown>} */
+function jsonOf(key, value, fields) {
+  const json = dataField("key", isASCII(key) ? key : keyBytes(key));
+  if (!value) return Object.assign(json, { absent: true }, fields);
+  return Object.assign(json, valueField(value), { state: "single" }, fields);
 }
 
 /**

@@ -224,7 +224,7 @@ export class DeviceStore {
     return this.#decide(write, (step, { table, key }) => {
       checkSize(bytes, step.queue.writes.get(write.id)?.value);
       const origin = step.queue.replace(step.now, write.id, bytes, checkWrite(step, table, key, bytes).id);
-      return savedEntry(step, table, key, bytes, origin);
+      return savedEntry(step, { table, key, value: bytes }, origin);
     });
   }
 

@@ -112,7 +112,7 @@ export class DeviceTable extends TableHistory {
         return saving;
       },
       save: (seen, value) => table.save(seen, value),
-      subscribe: (range, listener) => this.subscribe(range, listener),
+      subscribe: (range, listener) => table.subscribe(range, listener),
       peek: (key, saved) => table.#peek(toKey(key), saved),
       whenAbsent: (key, signal) => this.#whenAbsent(toKey(key), signal),
       shrinkRefused: (key, shrink, onError) => table.#shrinkRefused(toKey(key), shrink, onError),
@@ -142,7 +142,8 @@ export class DeviceTable extends TableHistory {
   /** @param {Range} [range] */
   view(range = {}) {
     const { database, views: active } = this.#store, bounds = boundsOf(range), name = JSON.stringify(bounds);
-    const view = this.#views.get(name) ?? new LiveView(database, this.name, bounds, active);
+    const use = { isInternal: this.#isForTyping };
+    const view = this.#views.get(name) ?? new LiveView(database, this.name, bounds, active, use);
     for (const [other, one] of this.#views) {
       if (this.#views.size >= MAX_VIEWS + active.size && !active.has(one)) this.#views.delete(other);
     }
@@ -167,7 +168,8 @@ export class DeviceTable extends TableHistory {
     }
     this.#saving.add(given);
     return this.#transact("sync", async (step) => {
-      return savedEntry(step, this.name, key, bytes, await this.#write(step, key, bytes, expiry, seen));
+      const origin = await this.#write(step, key, bytes, expiry, seen);
+      return savedEntry(step, { table: this.name, key, value: bytes }, origin, { isInternal: this.#isForTyping });
     }).finally(() => this.#saving.delete(given));
   }
 
@@ -291,7 +293,8 @@ export class DeviceTable extends TableHistory {
    * @param {Key} key
    */
   async #entryOf(step, key) {
-    return entryOf(step, this.name, key, await step.row(this.name, key), this.#isTyped(step));
+    const row = await step.row(this.name, key);
+    return entryOf(step, this.name, key, row, { isInternal: this.#isForTyping, isTyped: this.#isTyped(step) });
   }
 
   /**

@@ -8,6 +8,7 @@ import { idOf, toKey } from "./wire.js";
 
 /** @import { Entry } from "../entry.js" */
 /** @import { Changed, Database, Step } from "./database.js" */
+/** @import { Use } from "./entries.js" */
 /** @import { Range } from "./types.js" */
 /** @import { Key } from "./wire.js" */
 
@@ -33,20 +34,20 @@ export function boundsOf({ key, prefix = "", from = "", to, reverse = false, lim
  * @param {Step} step
  * @param {string} table
  * @param {Bounds} bounds
- * @param {Changed} [only]
+ * @param {{only?: Changed, use?: Use}} [options]
  */
-export async function readRange(step, table, bounds, only) {
+export async function readRange(step, table, bounds, { only, use } = {}) {
   const prefix = idOf({ table, key: "" }), { from, to } = bounds, limit = countOf(bounds);
   const ids = only ?? [...step.queue.writes.values()].map(idOf);
   const keys = [...ids].filter((id) => id >= prefix + from && id < prefix + to).map((id) => id.slice(prefix.length));
   const hasCopy = Boolean(step.meta.tables.get(table)?.copy); // the rows of an unfinished one must not be shown
   const rows = hasCopy ? await Promise.all(keys.map((key) => step.row(table, key))) : [];
-  const entries = new Map(keys.map((key, i) => [key, entryOf(step, table, key, rows[i])]));
+  const entries = new Map(keys.map((key, i) => [key, entryOf(step, table, key, rows[i], use)]));
   if (only || !hasCopy) return entries;
   let count = 0;
   for await (const page of step.pages(`r${prefix}`, { ...bounds, limit })) {
     for (const row of page) {
-      const entry = entries.get(row.key) ?? entryOf(step, table, row.key, row);
+      const entry = entries.get(row.key) ?? entryOf(step, table, row.key, row, use);
       entries.set(row.key, entry);
       if (entry.exists) count++;
       if (count >= limit) return entries;
@@ -95,6 +96,7 @@ export class LiveView {
   #window;
   #hasFailed = false;
   #active;
+  #use;
   /** @type {Set<{listener: (entries: Entry[]) => void, last?: Entry[]}>} */
   #subscribers = new Set();
   /** @type {Map<Key, Entry>} */
@@ -112,13 +114,15 @@ export class LiveView {
    * @param {string} table
    * @param {Bounds} bounds
    * @param {Set<LiveView>} active The views that have subscribers.
+   * @param {Use} use
    */
-  constructor(database, table, bounds, active) {
+  constructor(database, table, bounds, active, use) {
     this.#database = database;
     this.#table = table;
     this.#bounds = bounds;
     this.#window = bounds;
     this.#active = active;
+    this.#use = use;
   }
 
   getSnapshot = () => this.#database.isDeleted ? NO_ENTRIES : this.#snapshot;
@@ -208,10 +212,10 @@ export class LiveView {
    * @param {Changed} only
    */
   async #update(step, only) {
-    const bounds = this.#bounds, limit = countOf(bounds), last = this.#snapshot;
-    if (only) this.#apply(await readRange(step, this.#table, this.#window, only), false);
+    const bounds = this.#bounds, limit = countOf(bounds), last = this.#snapshot, use = this.#use;
+    if (only) this.#apply(await readRange(step, this.#table, this.#window, { only, use }), false);
     const hasGap = this.#window !== bounds && this.#entries.size < limit;
-    if (!only || hasGap) this.#apply(await readRange(step, this.#table, bounds), true);
+    if (!only || hasGap) this.#apply(await readRange(step, this.#table, bounds, { use }), true);
     this.#window = this.#entries.size < limit ? bounds : this.#trim(limit);
     const list = inOrder(this.#entries, bounds);
     if (last?.length !== list.length || list.some((entry, i) => entry !== last[i])) this.#snapshot = list;

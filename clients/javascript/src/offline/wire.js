@@ -16,7 +16,16 @@ const MAX_BLOCKING_BYTES = 16 << 10;
 
 /** @param {Data} data */
 export function toKey(data) {
+  if (typeof data === "string" && isASCII(data)) return data;
   return toBytes(data).reduce((key, byte) => key + String.fromCharCode(byte), "");
+}
+
+/**
+ * Reports whether a text and its Key are the same string.
+ * @param {string} text
+ */
+export function isASCII(text) {
+  return !/[\u0080-\uffff]/.test(text);
 }
 
 /** @param {Key} key */
