@@ -4,7 +4,7 @@
 // A number is unchanged if it equals the one that was read at its place. The elements of an array are matched by their
 // contents. A long number keeps its digits at any other place too, as when a card is moved to another list.
 
-import { Digits, isData, valueBytes } from "./encoding.js";
+import { Digits, isData, stringifyJSON, valueBytes } from "./encoding.js";
 
 /** @import { Value } from "./types.js" */
 /** @typedef {{read: any, exact: any}} Part A part of the base, and the same with Digits in place of its numbers. */
@@ -22,6 +22,16 @@ const MAX_PAIRS = 1 << 16;
  */
 export function editedBytes(value, base) {
   return valueBytes(base && !isData(value) ? withDigits(value, new TextDecoder().decode(base)) : value);
+}
+
+/**
+ * Is JSON.stringify for an edit of a value that was read.
+ * @param {unknown} value
+ * @param {string | null} base The text of the value before this change.
+ */
+export function editedJSON(value, base) {
+  const exact = withDigits(value, base ?? "");
+  return exact === value ? JSON.stringify(value) : stringifyJSON(exact);
 }
 
 /**

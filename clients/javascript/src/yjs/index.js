@@ -3,6 +3,7 @@
 
 import { Awareness } from "y-protocols/awareness";
 import * as Y from "yjs";
+import { editedJSON } from "../digits.js";
 import { KvnodeError, NotFoundError } from "../errors.js";
 import { canSetAt, isContainer, parsePointer, valueAt, withValueAt } from "../offline/editing/pointer.js";
 import { creationOfEntry, textOfEntry } from "../offline/entries.js";
@@ -231,7 +232,7 @@ export class KvnodeProvider {
     const entry = await this.#table.get(this.#options.key), { value, members } = this.#read(entry);
     const next = withoutDeleted(members);
     if (next === members) return;
-    await this.#table.save(entry, withValueAt(value, this.#path, next));
+    await this.#save(entry, withValueAt(value, this.#path, next));
     this.#known = new Set(Object.keys(next));
   }).catch(() => {}); // No typing is lost. The next save reports the cause, or leads to another attempt.
 
@@ -370,7 +371,7 @@ export class KvnodeProvider {
   }
 
   async #write() {
-    const table = this.#table, entry = await table.get(this.#options.key);
+    const entry = await this.#table.get(this.#options.key);
     const { value, members } = this.#read(entry), numChanges = this.#numChanges, updates = this.#outbox.splice(0);
     const added = this.#mayBeAhead ? missingFrom(members, this.doc) : newMember(Y.mergeUpdates(updates));
     this.#mayBeAhead = false;
@@ -379,12 +380,23 @@ export class KvnodeProvider {
       // The last write may have been too large, and only a full compaction frees the space of all removed text.
       const next = compact(all, this.#error ? Object.keys(all) : dueForCompaction(all, Math.random()));
       const clock = Y.getState(this.doc.store, this.doc.clientID);
-      await table.save(entry, withValueAt(value, this.#path, next)).finally(() => { this.#writtenClock = clock; });
+      await this.#save(entry, withValueAt(value, this.#path, next)).finally(() => { this.#writtenClock = clock; });
       this.#known = new Set(Object.keys(next));
       this.#hasSaved = true;
       this.#purgeAfter(RECHECK_MS);
     }
     this.#numSaved = numChanges;
+  }
+
+  /**
+   * Saves a value, which then need not be parsed when it is read back.
+   * @param {Entry} entry
+   * @param {unknown} value
+   */
+  #save(entry, value) {
+    const text = editedJSON(value, textOfEntry(entry));
+    this.#parsed = { text, value };
+    return this.#table.save(entry, text);
   }
 
   /** @param {any} error */

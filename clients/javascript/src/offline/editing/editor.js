@@ -5,8 +5,7 @@
 // in only if nothing is unsaved, or if the table's handler can apply the unsaved changes to it without a loss. An entry
 // that lacks the editor's own pending saves is never taken in.
 
-import { withDigits } from "../../digits.js";
-import { stringifyJSON } from "../../encoding.js";
+import { editedJSON } from "../../digits.js";
 import { makeOpaque } from "../../opaque.js";
 import { creationOfEntry, hasSameValue, plainEntry, textOfEntry } from "../entries.js";
 import { notify } from "../view.js";
@@ -395,15 +394,6 @@ export class Editor {
   static {
     makeOpaque(this);
   }
-}
-
-/**
- * @param {unknown} value
- * @param {string | null} base The text of the value before this change.
- */
-function editedJSON(value, base) {
-  const exact = withDigits(value, base ?? "");
-  return exact === value ? JSON.stringify(value) : stringifyJSON(exact);
 }
 
 /**
