@@ -140,6 +140,27 @@ test("a person who types faster than the store saves still sees other people's c
   assert.deepEqual([titles.at(-1), (await remote.get(editor.key)).json()], ["new", { n: 110, title: "new" }]);
 });
 
+test("a change is saved exactly if it changes the printed document", LIMIT, async () => {
+  const editor = await edit({ a: 1, b: [] });
+  let seed = 5;
+  const random = (limit) => (seed = seed * 48271 % 0x7fffffff) % limit;
+  const values = [1, "1", null, undefined, NaN, [], {}, [1], { 0: 1 }, { x: 1, y: 2 }, { y: 2, x: 1 }];
+  for (let i = 0; i < 1000; i++) {
+    const before = editor.value, name = "ab"[random(2)], member = values[random(values.length)];
+    const moves = random(3) === 0;
+    const change = (draft) => {
+      if (moves) delete draft[name];
+      draft[name] = member;
+    };
+    const expected = { ...before };
+    change(expected);
+    editor.change(change);
+    assert.equal(JSON.stringify(editor.value), JSON.stringify(expected));
+    assert.equal(editor.value === before, JSON.stringify(before) === JSON.stringify(expected));
+  }
+  await editor.close();
+});
+
 test("a change that cannot be saved is reported, and stays until it is corrected or discarded", LIMIT, async () => {
   const errors = [], editor = await edit({ n: 1 }, { onError: ({ code }) => errors.push(code) });
   const overfill = async () => {

@@ -147,8 +147,9 @@ export class Editor {
   change(change) {
     this.#checkOpen();
     const before = this.#value ?? (this.#isText ? "" : {});
-    const text = this.#encode(changed(before, change));
-    if (text !== this.#encode(before)) this.#setValue(this.#decode(text), text);
+    const text = this.#encode(changed(before, change)), value = this.#decode(text);
+    // Comparing is faster than printing, but misses a new order of members.
+    if (differs(value, before) || text !== this.#encode(before)) this.#setValue(value, text);
   }
 
   /**
@@ -412,6 +413,16 @@ function changed(value, change) {
   const before = JSON.stringify(value), isLost = JSON.stringify(draft) === before && JSON.stringify(result) !== before;
   if (!isLost) return draft;
   throw new TypeError("change the document in place, instead of returning a new one: to remove it, use table.delete");
+}
+
+/**
+ * Compares parsed JSON. It may miss a difference, such as that between `[]` and `{}`.
+ * @type {(a: any, b: any) => boolean}
+ */
+function differs(a, b) {
+  if (!isContainer(a) || !isContainer(b)) return a !== b;
+  const names = Object.keys(a);
+  return names.length !== Object.keys(b).length || names.some((name) => differs(a[name], b[name]));
 }
 
 /**
