@@ -61,9 +61,7 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 			hasKeyColumn:    layout.peer == nil,
 			needsUniqueKeys: (c.Bool("records") || layout.peer != nil) && !c.Bool("repeated-keys"),
 			keyPrefix:       c.String("key-prefix"),
-		}
-		if c.Bool("keep-going") {
-			b.reportRefusal = func(line int, err error) { sh.Notef("refused line %d: %s", line, err) }
+			reportRefusal:   sh.refusalReporter(c),
 		}
 		bar := sh.newImportCounter(c, source)
 		err := errors.Join(b.read(layout.entries(&shell.CountingReader{Reader: source, Bar: bar})), source.Close())
@@ -86,6 +84,14 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 		}
 		return cmp.Or(err, b.errOfRefusals())
 	})
+}
+
+// refusalReporter returns nil without --keep-going.
+func (sh *commands) refusalReporter(c *cli.Context) func(line int, err error) {
+	if !c.Bool("keep-going") {
+		return nil
+	}
+	return func(line int, err error) { sh.Notef("refused line %d: %s", line, err) }
 }
 
 func (sh *commands) noteExpiredRows(b *batcher) {

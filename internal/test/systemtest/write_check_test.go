@@ -456,7 +456,7 @@ func TestAShadowIsComparedOnTheMergesOfLateWrites(t *testing.T) {
 	must(a.ActivateWith(ctx, "stock", "shop", kv.Activation{Shadow: true, Config: new("trap")}))
 	lateSave(`{"n":7,"own":6}`, `{"n":7,"own":5}`)
 	report = awaitReport(1)
-	require.EqualValues(t, 1, report.Traps)
+	require.Equal(t, 1, report.Traps)
 	require.JSONEq(t, `{"n":7,"own":5}`, string(report.Differences[0].Shadow.Value))
 	require.JSONEq(t, `{"n":7,"own":4}`, stockValue(t, a, "tea"))
 	require.Zero(t, must(a.Status(ctx)).Restarts)
