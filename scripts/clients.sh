@@ -81,6 +81,7 @@ check_sdk_types() {
 	check "JavaScript SDK: create rules in TypeScript" "$KVNODE" plugin new typed --lang typescript --rules
 	cp "$ROOT/testdata/shop/typescript/shop.ts" typed
 	blocks "$sdk/README.md" "Rules of your own" ts >typed/readme.ts
+	blocks "$ROOT/docs/guides/rules.md" "Your own rules" ts >typed/manual.ts
 	check "JavaScript SDK: types of rules" "${TSC[@]}" --strict --checkJs tasks/tasks.js typed/*.ts
 	for heading in "Plugins in JavaScript and TypeScript" "Configuration and overlaps" Functions; do
 		blocks "$sdk/README.md" "$heading" js >"${heading%% *}.js"

@@ -18,7 +18,7 @@ export function checkWrite(write: Write<Order>) {
   if (!write.user.isEndUser || write.user.role === "owner") return;
   const staysUnpaid = !write.before?.paid && write.after?.paid === false;
   if (write.changed("/paid") && !staysUnpaid) return "only staff can change the payment";
-  const changes = (place: string) => write.changed(place) || write.changed("/lines");
+  const changes = (place: "/status" | "/total") => write.changed(place) || write.changed("/lines");
   if (changes("/status") && write.before?.status === "shipped") return "the order has been shipped";
   if (changes("/total") && write.after?.total !== sum(write.after?.lines)) return "the total must be the sum of the lines";
   if (write.expires) return "only staff can choose when an order expires";
