@@ -87,6 +87,8 @@ func TestABlockReachesReplicasAndDevices(t *testing.T) {
 		require.ErrorContains(t, last, "is blocked")
 	}
 	for name, refusalOf := range refusals {
+		// A replica forwards a watch to its node, which ends it before the replica has fetched the block.
+		await(t, func() bool { return refusalOf("eve") != nil })
 		require.ErrorContains(t, refusalOf("eve"), "is blocked", name)
 		require.NoError(t, refusalOf("anna"), name)
 	}
