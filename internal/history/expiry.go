@@ -70,6 +70,24 @@ func (k *keyHistory) idOfExpiry(at clock.Timestamp) ID {
 	return IDOfDot(clock.Dot{}, at).withKey(k.key)
 }
 
+func (k *keyHistory) isExpiry(h *Head) bool {
+	return h.Kind == Deleted && h.ID == k.idOfExpiry(h.Accepted)
+}
+
+// causesOfExpiries maps each delete by an expiry to the edit that has set its time. An undo of that edit takes back both. It
+// cannot name the delete, which has no entry until the expiry is carried out, perhaps by the undo's own write.
+func (k *keyHistory) causesOfExpiries(inOrderOfAcceptance []*Head) map[ID]*Head {
+	causes, latestOfUser := map[ID]*Head{}, map[string]*Head{}
+	for _, h := range inOrderOfAcceptance {
+		if h.ShortensLife {
+			latestOfUser[h.User] = h
+		} else if cause := latestOfUser[h.User]; cause != nil && k.isExpiry(h) {
+			causes[h.ID] = cause
+		}
+	}
+	return causes
+}
+
 // addExpiry applies an edit of the kind Expired.
 func (k *keyHistory) addExpiry(e *Edit) {
 	last := e.Previous

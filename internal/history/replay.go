@@ -36,6 +36,8 @@ type replay struct {
 	// heads has all edits in the order of their acceptance.
 	heads   []*Head
 	indexOf map[ID]int
+	// causeOfExpiry is the result of causesOfExpiries.
+	causeOfExpiry map[ID]*Head
 	// checkContext returns an error once the request has ended.
 	checkContext func() error
 
@@ -77,13 +79,32 @@ type replay struct {
 // emptyReplay returns a replay that drops nothing yet.
 func emptyReplay(ctx context.Context, k *keyHistory) *replay {
 	r := &replay{k: k, checkContext: ctx.Err, indexOf: map[ID]int{}, isDropped: map[ID]bool{}, seen: map[uint64]bool{}}
-	for _, it := range k.items() {
+	all := k.items()
+	k.clearCurrentIfConcurrent(all)
+	for _, it := range all {
 		if k.keeps(&it.Head) {
 			r.indexOf[it.ID] = len(r.heads)
 			r.heads = append(r.heads, &it.Head)
 		}
 	}
+	r.causeOfExpiry = k.causesOfExpiries(r.heads)
 	return r
+}
+
+// clearCurrentIfConcurrent finds the edits that have missed an earlier one. During a network split, Anna adds a note at one
+// node, and then Ben deletes the key at another. There his delete is current, and her edit arrives late. A replay must merge
+// the two, as it does at her node.
+func (k *keyHistory) clearCurrentIfConcurrent(inOrderOfAcceptance []*item) {
+	var lastLateArrival uint64
+	for i, it := range inOrderOfAcceptance {
+		// An expiry is stored as current at every node, but it names the newest version that it has seen.
+		isLateExpiry := i > 0 && k.isExpiry(&it.Head) && it.Read < inOrderOfAcceptance[i-1].Accepted
+		if !it.IsCurrent {
+			lastLateArrival = max(lastLateArrival, it.number)
+		} else if it.number < lastLateArrival || isLateExpiry {
+			it.IsCurrent = false
+		}
+	}
 }
 
 // newReplay returns nil if no edit is selected. ctx names the user who undoes them.
@@ -124,7 +145,7 @@ func (r *replay) chooseID(selected []*Head, user string) {
 			own.visit(h)
 		}
 	}
-	firstNew := slices.IndexFunc(selected, func(h *Head) bool { return !own.has(h) })
+	firstNew := slices.IndexFunc(selected, func(h *Head) bool { return !own.has(h) && !own.has(cmp.Or(r.causeOfExpiry[h.ID], h)) })
 	if firstNew < 0 {
 		r.isRepeated = true
 		r.id = r.idOfCorrection()
@@ -186,6 +207,9 @@ func (r *replay) dropUndos() {
 		} else if h.IsUndo {
 			r.partialUndos = append(r.partialUndos, h)
 		}
+	}
+	for expiry, cause := range r.causeOfExpiry {
+		r.isDropped[expiry] = r.isDropped[expiry] || r.isDropped[cause.ID]
 	}
 }
 
@@ -323,6 +347,7 @@ func (r *replay) load(i int) (*Edit, error) {
 	if !found { // it has just been removed
 		return nil, cmp.Or(r.k.b.err, errBusy)
 	}
+	e.IsCurrent = r.heads[i].IsCurrent
 	r.bytesRead += len(e.Base) + len(e.Value)
 	return &e, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -107,4 +108,20 @@ func TestBulkUndoIsRefusedBesideAnOlderMember(t *testing.T) {
 	w.nodes[0].levelErr = kv.ErrOldMembers
 	_, err := w.nodes[0].service.UndoAll(t.Context(), "", kv.UndoQuery{User: "app:ben", Since: w.table.Now})
 	require.ErrorIs(t, err, kv.ErrOldMembers)
+}
+
+// Ben's time to live ends on one side of a network split, after Anna has removed it on the other.
+func TestAnExpiryThatHasMissedAnEditIsNotCurrent(t *testing.T) {
+	k := &keyHistory{key: "k"}
+	for read, want := range map[clock.Timestamp]bool{1: false, 2: true} {
+		all := make([]*item, 3)
+		for i := range all {
+			all[i] = &item{number: uint64(i + 1)}
+			all[i].Accepted, all[i].IsCurrent = clock.Timestamp(i+1), true
+		}
+		expiry := all[2]
+		expiry.Kind, expiry.ID, expiry.Read = Deleted, k.idOfExpiry(expiry.Accepted), read
+		k.clearCurrentIfConcurrent(all)
+		require.Equal(t, want, expiry.IsCurrent)
+	}
 }
