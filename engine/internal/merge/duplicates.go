@@ -76,16 +76,20 @@ func (h *history) isPushBesideValue(k *Key, e *Edit, d *Draft) bool {
 }
 
 // deletesOneOfTwoCreations reports whether a device deletes its creation of a key that another, whose record may be nil,
-// has created too. The two writes of the device then cancel out, as they do in its queue. Whichever creation came first
-// may have been collected by now, and the result must not depend on that.
+// has created too. The two writes of the device then cancel out, as they do in its queue.
+//
+// Whichever version came first may have been collected by now, and a placeholder does not say whether its write has created the
+// key. The result must not depend on that, so only the later version counts.
 func (h *history) deletesOneOfTwoCreations(e *Edit, other *Record) bool {
 	editsOneWrite := e.Read == PartialRead && len(e.Parents) == 1
-	if !e.IsDelete || !editsOneWrite {
+	if !e.IsDelete || !editsOneWrite || other == nil {
 		return false
 	}
-	// A placeholder does not say whether its write has created the key, so the device's own write decides.
-	isCollected := other != nil && other.IsPlaceholder
-	return other.isCreation() || isCollected && h.find(e.Parents[0]).isCreation()
+	own := h.find(e.Parents[0])
+	if isOwnLater := own != nil && !own.IsPlaceholder && (other.IsPlaceholder || other.Stamp < own.Stamp); isOwnLater {
+		return own.isCreation()
+	}
+	return other.isCreation()
 }
 
 // isCreation reports whether r, which may be nil, is known to have found its key absent.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
@@ -272,4 +273,53 @@ func TestADeleteThatLosesDoesNotMakeAnOlderEditWin(t *testing.T) {
 		}
 		require.JSONEq(t, `{"price":3}`, k.deliverSeparately(), key)
 	}
+}
+
+func TestADevicesDeleteMeansTheSameBeforeAndAfterCollection(t *testing.T) {
+	t.Parallel()
+	n, sender := openPushedStock(t, stockOptions())
+	// write sends an edit of the first value, or a creation by somebody who has not seen that.
+	write := func(k *pushedKey, writer byte, isCreation bool, at time.Duration) push.Answer {
+		e := timedEdit{at: at, value: fmt.Appendf(nil, `{"n":%d,"by":"%c"}`, at/time.Hour*10, writer)}
+		if isCreation {
+			return k.send(k.writeOf(writer, e, nil, push.Answer{}))
+		}
+		return k.send(k.writeOf(writer, e, k.first, k.copied))
+	}
+	resultOf := func(isDeviceFirst, isFirstCreation, isSecondCreation, isCollected bool) string {
+		name := fmt.Sprint(isDeviceFirst, isFirstCreation, isSecondCreation, isCollected)
+		k := newPushedKey(t, n, sender, name, offlineHistory{first: []byte(`{"n":1}`)})
+		k.hasOffice = true
+		if isFirstCreation {
+			k.send(k.writeOf('x', timedEdit{at: time.Minute}, k.first, k.copied))
+		}
+		writers, own, value := "od", 1, `{"n":20,"by":"d"}`
+		if isDeviceFirst {
+			writers, own, value = "do", 0, `{"n":10,"by":"d"}`
+		}
+		answers := []push.Answer{write(k, writers[0], isFirstCreation, time.Hour)}
+		if isCollected {
+			awaitStatus(t, n, func(s kvnode.Status) bool { return s.HistoryBytes == 0 })
+		}
+		answers = append(answers, write(k, writers[1], isSecondCreation, 2*time.Hour))
+		k.send(k.writeOf('d', timedEdit{at: 3 * time.Hour}, []byte(value), answers[own]))
+		result := k.result()
+		must(n.Delete(t.Context(), "stock", []string{name}))
+		return result
+	}
+	for _, isDeviceFirst := range []bool{false, true} {
+		for _, creates := range [][2]bool{{false, true}, {true, false}, {true, true}} {
+			early, late := resultOf(isDeviceFirst, creates[0], creates[1], false), resultOf(isDeviceFirst, creates[0], creates[1], true)
+			assert.JSONEq(t, early, late, "the device is first: %v, creations: %v", isDeviceFirst, creates)
+		}
+	}
+
+	// The device's first delete loses against a settlement, whose record is still there when it creates the key again.
+	k := newPushedKey(t, n, sender, "settled", offlineHistory{
+		first: []byte(`{"n":1}`), office: timedEdit{at: time.Hour, value: []byte(`{"n":2}`)},
+		device: []timedEdit{
+			{at: 2 * time.Hour, value: []byte(`{"n":3}`)}, {at: 3 * time.Hour}, {at: 4 * time.Hour, value: []byte(`{"n":100}`)}, {at: 5 * time.Hour},
+		},
+	})
+	require.JSONEq(t, `{"n":4}`, k.deliverSeparately())
 }
