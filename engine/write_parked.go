@@ -110,7 +110,7 @@ func (c *Core) parkHomeFrame(sender *peer, kind frameKind, body []byte, awaited 
 func (o *outgoing) park(sender *peer, f parkedFrame) {
 	f.from, f.since = sender.actor, o.now
 	isTooLarge := f.bytes > maxParkedBytes
-	if isTooLarge || !o.mayBeOnItsWay(f.awaited.dots[0], sender) {
+	if isTooLarge || !o.mayArriveSoon(f.awaited, sender) {
 		f.isRequested = o.request(sender, f.awaited)
 	}
 	if isTooLarge {
@@ -124,10 +124,11 @@ func (o *outgoing) park(sender *peer, f parkedFrame) {
 	}
 }
 
-// mayBeOnItsWay reports whether a write that a frame has overtaken may still arrive by itself. One of the frame's own
-// sender cannot, because its frames arrive in order.
-func (o *outgoing) mayBeOnItsWay(d clock.Dot, sender *peer) bool {
-	return d.Actor != sender.actor && o.members.peers[d.Actor] != nil
+// mayArriveSoon reports whether a write that a frame has overtaken is worth waiting for. One of the frame's own sender cannot
+// arrive, because its frames do so in order. One from outside the table's scope would make a site's writes wait for the link.
+func (o *outgoing) mayArriveSoon(awaited awaitedVersions, sender *peer) bool {
+	author := o.members.peers[awaited.dots[0].Actor]
+	return author != nil && author.actor != sender.actor && o.isInScope(author, o.shared.store.isPerSite(awaited.p.id.Table))
 }
 
 // request asks a peer for what one of its frames waits for. It reports false if that must be tried again later.
