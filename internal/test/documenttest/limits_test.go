@@ -123,7 +123,9 @@ func forShapes(t *testing.T, test func(name string, s shape, m *plugins.Module))
 	}
 }
 
-func TestCostlyInputsNeedAtMost500UnitsOfFuelPerByte(t *testing.T) {
+func TestCostlyInputsNeedAboutHalfOfTheirFuel(t *testing.T) {
+	// The limit is 1,000 units per byte. Shuffled lines of two bytes need the most: 499 to merge, and 13 to look for conversions.
+	const maxFuelPerByte = 520
 	forShapes(t, func(name string, s shape, m *plugins.Module) {
 		var most float64
 		for edit := range testsize.Pick(1, numEdits) {
@@ -137,7 +139,7 @@ func TestCostlyInputsNeedAtMost500UnitsOfFuelPerByte(t *testing.T) {
 				t.Errorf("%s, edit %d: %s", name, edit, v)
 			}
 		}
-		if t.Logf("%-16s %3.0f units of fuel per byte", name, most); most > 500 {
+		if t.Logf("%-16s %3.0f units of fuel per byte", name, most); most > maxFuelPerByte {
 			t.Errorf("%s needs too much fuel", name)
 		}
 	})
