@@ -136,7 +136,7 @@ func (sh *sharedState) pushedTable(w *push.Write) (*table, error) {
 		return nil, reword.As(fmt.Sprintf("table %.64q does not exist: create it with --accept-old-writes, or discard the write", w.Table), err)
 	}
 	if !sh.store.isTableID(t, w.TableID) {
-		w.Context = push.WithoutVersions(push.CreationOf(w.Context), push.IsRebase(w.Context))
+		w.Context = contextInSuccessor(t, w)
 		if !t.options.AcceptOldWrites {
 			return nil, fmt.Errorf("%w: run 'kvnode table alter %s --accept-old-writes', or discard the write", errTableReplaced, t.name)
 		}

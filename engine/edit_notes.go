@@ -179,7 +179,7 @@ func (sh *sharedState) useHashOfRead(t *table, w *replica.Write, seen *replica.P
 	case w.Delete, !foundAbsent && w.Edit != nil && w.Edit.Read == merge.PartialRead:
 		editOf(w).ReadHash = hash
 	case !foundAbsent:
-	case isHashOfRead(hash, t, w.Key, w.Value), t.schema != nil && hash == readinfo.HashOfDeleted(w.Value): // see infoOfWrite
+	case isHashOfDeleted(hash, t, w.Key, w.Value):
 		editOf(w).PutsBack = true
 	case w.If == nil && t.hasValueOf(w.Key, seen.Edit.Parents):
 		// The client's delete has lost at another node (tokenOfLosingDelete), and it now writes a new value. That must not
@@ -201,6 +201,14 @@ func hashOfMerged(id merge.ID) uint64 { return binary.BigEndian.Uint64(id[:]) }
 // isHashOfRead reports whether a read of the value, as one version or merged, has this hash.
 func isHashOfRead(hash uint64, t *table, key string, value []byte) bool {
 	return hash == readinfo.HashOf(value) || hash == hashOfMerged(mergedID(t, key, value))
+}
+
+// isHashOfDeleted reports whether the context of a delete of the value has this hash; see infoOfWrite.
+func isHashOfDeleted(hash uint64, t *table, key string, value []byte) bool {
+	if hash == 0 {
+		return false
+	}
+	return isHashOfRead(hash, t, key, value) || t.schema != nil && hash == readinfo.HashOfDeleted(value)
 }
 
 // infoOfDelete is infoOf for the context that a delete returns. deleted may be nil.

@@ -133,7 +133,9 @@ func (sh *sharedState) readSaved(t *table, key string, o WriteOptions) (replica.
 		return seen, reword.As(fmt.Sprintf("bad context: the entry was read from another key or table, or before this table was created again: "+
 			"read the key again, or run 'kvnode table alter %s --accept-old-writes'", t.name), err)
 	case wasAbsent:
-		return readOfNoVersion(merge.Value{Kind: merge.Absent}), nil
+		seen = readOfNoVersion(merge.Value{Kind: merge.Absent})
+		seen.Info.Hash = readinfo.Of(o.Context).Hash // by which a save takes its client's delete back
+		return seen, nil
 	case o.Base == nil:
 		// The replica refuses the write for lack of its base, and the client then sends that.
 		seen = readOfNoVersion(merge.Value{Kind: merge.Missing})

@@ -126,6 +126,23 @@ func readOfNoVersion(base merge.Value) replica.Precondition {
 	return replica.Precondition{Context: clock.Context{}, Edit: &merge.Edit{Read: merge.FullRead, IsMerged: true, Base: base, IsBaseBorrowed: true}}
 }
 
+// takesDeleteBack reports whether a device puts the value that it has deleted. That needs no context that can be verified.
+func takesDeleteBack(t *table, w *push.Write) bool {
+	if !w.IsNew || w.IsDelete {
+		return false
+	}
+	return w.Context == push.RestoreContext || isHashOfDeleted(readinfo.Of(w.Context).Hash, t, w.Key, w.Value)
+}
+
+// contextInSuccessor returns what remains of the context of a write that was made in a predecessor of its table. A device
+// deletes a stock of 100, a restore brings that back, and the device then takes its delete back. That must not give 200.
+func contextInSuccessor(t *table, w *push.Write) string {
+	if takesDeleteBack(t, w) {
+		return push.RestoreContext
+	}
+	return push.WithoutVersions(push.CreationOf(w.Context), push.IsRebase(w.Context))
+}
+
 // usePushedContext makes w an edit of what the device has read.
 func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push.Write) {
 	seen, err := sh.readEdited(t, w.Key, pushed.Context)
@@ -151,7 +168,7 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 	w.Edit.IsReadLost = hasLostParent || isOfPredecessor
 	if pushed.IsNew {
 		w.Edit.Base = merge.Value{Kind: merge.Absent}
-		w.Edit.PutsBack = pushed.Context == push.RestoreContext && !pushed.IsDelete
+		w.Edit.PutsBack = takesDeleteBack(t, pushed)
 	}
 	sh.useReadInfo(t, w, &seen)
 }
