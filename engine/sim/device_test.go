@@ -92,6 +92,7 @@ func TestHistoriesOfDevicesWithRareCases(t *testing.T) {
 		"one write lets seven actors retire":                                 90100688,
 		"a restore has an edit that is discarded later":                      89100109,
 		"a creation is carried between sides that have forgotten each other": 89100474,
+		"a deleted document is put back in a replaced table":                 509,
 	} {
 		_, err := sim.Run(t.Context(), deviceOptions(seed))
 		require.NoError(t, err, name)
