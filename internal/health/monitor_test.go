@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,9 +50,10 @@ func TestMonitorSharesChecksAndLogsAFailureOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		numChecks, began := 0, time.Now()
+		var numChecks atomic.Int32
+		began := time.Now()
 		m := health.NewMonitor(func(context.Context) (kv.Status, error) {
-			numChecks++
+			numChecks.Add(1)
 			age := time.Since(began)
 			return kv.Status{Ready: true, Backups: []kv.BackupStatus{{Destination: "/b", Silence: age, Behind: age}}}, nil
 		}, slog.New(slog.NewTextHandler(&log, nil)))
@@ -62,7 +64,7 @@ func TestMonitorSharesChecksAndLogsAFailureOnce(t *testing.T) {
 		}
 		flood.Wait()
 		require.True(t, m.IsOK(t.Context()))
-		require.Equal(t, 1, numChecks)
+		require.EqualValues(t, 1, numChecks.Load())
 
 		<-time.After(10 * time.Minute)
 		synctest.Wait()
