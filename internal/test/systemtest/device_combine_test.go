@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
@@ -310,7 +309,7 @@ func TestADevicesDeleteMeansTheSameBeforeAndAfterCollection(t *testing.T) {
 	for _, isDeviceFirst := range []bool{false, true} {
 		for _, creates := range [][2]bool{{false, true}, {true, false}, {true, true}} {
 			early, late := resultOf(isDeviceFirst, creates[0], creates[1], false), resultOf(isDeviceFirst, creates[0], creates[1], true)
-			assert.JSONEq(t, early, late, "the device is first: %v, creations: %v", isDeviceFirst, creates)
+			require.JSONEq(t, early, late, "the device is first: %v, creations: %v", isDeviceFirst, creates)
 		}
 	}
 

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/internal/device/push"
@@ -34,7 +33,7 @@ func TestADeleteThatIsTakenBackAfterARestoreDoublesNothing(t *testing.T) {
 		discarded.send(discarded.writeOf('d', putBack, nil, push.Answer{TableID: ofDevice.TableID, Context: push.RestoreContext}))
 		must(n.Save(ctx, "stock", kv.Entry{Key: "saved", Context: ofClient.Contexts[0]}, stock))
 		for _, key := range []string{"delivered", "discarded", "saved"} {
-			assert.JSONEq(t, string(stock), string(must(n.Get(ctx, "stock", key)).Value), "%s, schema %q", key, schema)
+			require.JSONEq(t, string(stock), string(must(n.Get(ctx, "stock", key)).Value), "%s, schema %q", key, schema)
 		}
 	}
 }

@@ -2,10 +2,10 @@ package systemtest_test
 
 import (
 	"fmt"
+	"strconv"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/kv"
@@ -17,7 +17,7 @@ func TestAnExpiryIsUndoneWithTheEditThatHasSetIt(t *testing.T) {
 	t.Parallel()
 	d := openSharedDocs(t, "")
 	for i := range 4 {
-		key := d.create(fmt.Sprint(i), `{"title":"A"}`)
+		key := d.create(strconv.Itoa(i), `{"title":"A"}`)
 		d.putAll(d.eve, key, `{"title":"E"}`)
 		require.NoError(t, d.put(d.ben, key, `{}`, rest.WithTTL(2*time.Millisecond)))
 		await(t, func() bool { return !d.get(key).Exists() })
@@ -63,7 +63,7 @@ func TestAnUndoKeepsAnEditFromTheOtherSideOfASplit(t *testing.T) {
 	d.putAll(d.eve, after, `{"title":"E","note":"new"}`)
 	d.putAll(d.eve, typed, `{"title":"E","note":"new","body":"19"}`)
 	d.undoUser(d.anna, "eve", d.prefix)
-	assert.JSONEq(t, `{"title":"A","note":"new"}`, string(d.get(before).Value))
-	assert.JSONEq(t, `{"title":"A","note":"new"}`, string(d.get(after).Value))
-	assert.JSONEq(t, `{"title":"A","note":"new","body":"19"}`, string(d.get(typed).Value))
+	d.requireValue(before, `{"title":"A","note":"new"}`)
+	d.requireValue(after, `{"title":"A","note":"new"}`)
+	d.requireValue(typed, `{"title":"A","note":"new","body":"19"}`)
 }
