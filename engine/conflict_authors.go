@@ -22,7 +22,7 @@ import (
 //     they first write, and publishes its name and theirs in one catalogue record of bounded size.
 //   - An author that is stored with the version (see replica.Version.Author), and takes about as many bytes
 //     as the name has. It serves when the tags have run out, when writes come too fast for tags, when a
-//     version gets another dot, and for all writes of devices. Levels before 14 cannot read it.
+//     version gets another dot, for all writes of devices, and in tables with a history. Levels before 14 cannot read it.
 //
 // Neither way would do alone. Storing every author would add half to the size of a small key, even with only
 // one user. An unbounded list of names would grow with every user who has ever written, at every start of every
@@ -105,12 +105,16 @@ func newAuthor(user string, device [16]byte) *merge.Metadata {
 
 // tagWrites marks writes as a user's, who may be "", and those with a receipt as their sender's. A
 // settlement is the node's own, whoever has caused it.
-func (sh *sharedState) tagWrites(user string, ws []replica.Write) {
+func (sh *sharedState) tagWrites(t *table, user string, ws []replica.Write) {
 	tagged, storesAuthors := sh.userTags.of(user), sh.store.understands(level14)
 	if !storesAuthors {
 		tagged.author = nil
 	} else if tagged.author == nil {
 		tagged.author = newAuthor(user, [16]byte{})
+	}
+	// A history names the user as soon as an edit arrives. After a network split, that may be before the record of its tag.
+	if storesAuthors && t.keepsHistory() {
+		tagged.tag = 0
 	}
 	for i := range ws {
 		switch w := &ws[i]; {

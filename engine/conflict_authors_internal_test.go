@@ -21,25 +21,27 @@ func TestWritesAreMarkedWithTheirUserAndDevice(t *testing.T) {
 	const device = "ab000000000000000000000000000001"
 	for _, tc := range []struct {
 		name, user string
+		history    kv.TTL
 		write      replica.Write
 		tag        replica.Tag
 		author     *kv.Author
 	}{
 		{name: "no user"},
 		{name: "a user", user: "anna", tag: 1, author: &kv.Author{User: "anna"}},
+		{name: "a table with a history", user: "anna", history: "30d", author: &kv.Author{User: "anna"}},
 		{name: "a device", user: "anna", write: replica.Write{Receipt: pushed}, author: &kv.Author{User: "anna", Device: device}},
 		{name: "a device without a user", write: replica.Write{Receipt: pushedWithoutUser}, author: &kv.Author{Device: device}},
 		{name: "a settlement", user: "anna", write: replica.Write{Edit: &merge.Edit{Writer: merge.Settler}}},
 		{name: "a long name", user: strings.Repeat("x", 40_000), author: &kv.Author{User: strings.Repeat("x", maxAuthorBytes)}},
 	} {
 		ws := []replica.Write{tc.write}
-		c.shared.tagWrites(tc.user, ws)
+		c.shared.tagWrites(&table{options: TableOptions{History: tc.history}}, tc.user, ws)
 		require.Equal(t, tc.tag, ws[0].Tag, tc.name)
 		require.Equal(t, tc.author, publicAuthor(ws[0].Author), tc.name)
 	}
 
 	ws := []replica.Write{{Receipt: pushed}}
 	c.shared.store.protocolLevel.Store(int64(oldestLevel))
-	c.shared.tagWrites("anna", ws)
+	c.shared.tagWrites(&table{options: TableOptions{History: "30d"}}, "anna", ws)
 	require.Equal(t, replica.Write{Receipt: pushed, Tag: 1}, ws[0], "an old member can read only a tag")
 }

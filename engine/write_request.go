@@ -134,7 +134,7 @@ func (r *writeRequest) partitionOf(key string) *partition {
 // attemptReserved continues an attempt that has chosen its locks and reserved room in the backlog. It returns the room
 // that it has not used.
 func (sh *sharedState) attemptReserved(r *writeRequest, ws []replica.Write, reserved int, guard writeGuard, brief []replica.Done) (done []replica.Written, err error) {
-	sh.tagWrites(r.user, ws)
+	sh.tagWrites(r.table, r.user, ws)
 	if r.endUser != nil && len(ws) == 1 { // a batch has no contexts, and so leaves no siblings
 		ws[0].MaxSiblingBytes = r.endUser.MaxSiblingBytes(r.table.name, ws[0].Key)
 	}
