@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync } from "node:fs";
+import { mkdtempSync, readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -56,6 +56,8 @@ export class Browser {
     this.#running = undefined;
     process.kill(-child.pid, "SIGKILL");
     await once(child, "exit");
+    // Puppeteer now moves its backups of Firefox's settings back. A start in the middle of that would fail.
+    await eventually(() => assert.deepEqual(readdirSync(this.#profile).filter((name) => name.endsWith(".puppeteer")), []));
   }
 
   async close() {
