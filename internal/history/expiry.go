@@ -62,7 +62,7 @@ func (k *keyHistory) isDeletedBy(expires int64) bool {
 	if k.Shortened == nil || k.Trash == nil {
 		return false
 	}
-	hasExpiredSince := k.Trash.Accepted > k.Shortened.Accepted && k.Trash.ID == k.idOfExpiry(k.Trash.Accepted)
+	hasExpiredSince := k.Trash.Accepted > k.Shortened.Accepted && k.hasIDOfExpiry(*k.Trash)
 	return hasExpiredSince && expires == k.Shortened.Expires
 }
 
@@ -71,8 +71,10 @@ func (k *keyHistory) idOfExpiry(at clock.Timestamp) ID {
 }
 
 func (k *keyHistory) isExpiry(h *Head) bool {
-	return h.Kind == Deleted && h.ID == k.idOfExpiry(h.Accepted)
+	return h.Kind == Deleted && k.hasIDOfExpiry(h.Position)
 }
+
+func (k *keyHistory) hasIDOfExpiry(p Position) bool { return p.ID == k.idOfExpiry(p.Accepted) }
 
 // causesOfExpiries maps each delete by an expiry to the edit that has set its time. An undo of that edit takes back both. It
 // cannot name the delete, which has no entry until the expiry is carried out, perhaps by the undo's own write.
@@ -115,15 +117,26 @@ func (k *keyHistory) authorOfExpiry(last *Edit) (user, device string) {
 	switch {
 	case last == nil:
 		return "", ""
+	case k.isNewerShortening(last):
+		return last.User, last.Device
 	case k.Shortened.explains(last.Expires):
 		return k.Shortened.User, k.Shortened.Device
 	case !last.ShortensLife:
 		return "", ""
-	case k.table.HasTTL && k.table.isTooOld(last.Accepted),
-		slices.ContainsFunc(k.items(), func(it *item) bool { return it.Dot() == last.Dot() }):
+	case k.table.HasTTL && k.table.isTooOld(last.Accepted), k.hasEntryOf(last):
 		// Anna's save has only kept the expiry time that the key had. Without an entry, that is assumed if the table sets one.
 		return "", ""
 	}
 	// The entry that would tell is too old, or has yet to be copied.
 	return last.User, last.Device
+}
+
+// isNewerShortening is for a write that has only set a time to live, at another node. Its entry may arrive after the expiry.
+func (k *keyHistory) isNewerShortening(last *Edit) bool {
+	s := k.Shortened
+	return last.ShortensLife && s.explains(last.Expires) && last.Expires != s.Expires && last.Accepted > s.Accepted && !k.hasEntryOf(last)
+}
+
+func (k *keyHistory) hasEntryOf(e *Edit) bool {
+	return slices.ContainsFunc(k.items(), func(it *item) bool { return it.Dot() == e.Dot() })
 }

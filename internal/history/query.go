@@ -216,7 +216,7 @@ func (s *Service) Trash(ctx context.Context, table string, asked kv.TrashQuery) 
 	if err != nil {
 		return kv.TrashPage{}, err
 	}
-	deletes, end := mergePages(answers, func(a, b sentEdit) int { return bytes.Compare(a.Key, b.Key) })
+	deletes, end := mergePages(answers, compareKeys)
 	deletes = q.lastDeletes(ctx, deletes)
 	if len(deletes) > r.Limit {
 		deletes, end = deletes[:r.Limit], &deletes[r.Limit-1]
@@ -230,6 +230,8 @@ func (s *Service) Trash(ctx context.Context, table string, asked kv.TrashQuery) 
 	}
 	return page, nil
 }
+
+func compareKeys(a, b sentEdit) int { return bytes.Compare(a.Key, b.Key) }
 
 // lastDeletes chooses one delete for each key that is absent at this node too.
 func (q *query) lastDeletes(ctx context.Context, byKey []sentEdit) (out []sentEdit) {

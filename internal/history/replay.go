@@ -64,6 +64,8 @@ type replay struct {
 	isRepeated bool
 
 	handler Handler
+	// isShown says that readers get a value for the key.
+	isShown bool
 	// value is the result so far, and last the latest one that existed.
 	value, last Value
 	// seen has hashes of the values that the key has had in this replay.
@@ -261,7 +263,7 @@ func (r *replay) decide(shown Shown, handler Handler) (*Result, error) {
 
 // run returns the key's value without the dropped edits, and whether that is what readers get already.
 func (r *replay) run(shown Shown, handler Handler) (_ *Result, isUnchanged bool, _ error) {
-	r.handler = handler
+	r.handler, r.isShown = handler, shown.Exists
 	for _, step := range []func() error{r.checkComplete, r.runLeadIn, r.runRest} {
 		if err := step(); err != nil {
 			return nil, false, err
@@ -401,7 +403,9 @@ func (r *replay) hasBetterBase(e *Edit, before *Head) bool {
 
 // applyEarlier is apply for the lead-in. Of edits that the handler has left to a person, readers saw the newest.
 func (r *replay) applyEarlier(e *Edit) error {
-	if !e.LacksBase {
+	// Ben has spoilt a document and deleted it. An undo of his edits has put back an older value than the last.
+	isPutBack := e.Kind == Restored && !r.value.Exists
+	if !e.LacksBase && !isPutBack {
 		if err := r.apply(e); !errors.Is(err, kv.ErrConflict) {
 			return err
 		}
@@ -413,6 +417,7 @@ func (r *replay) applyEarlier(e *Edit) error {
 // runRest applies the edits that stay. The first is one of them if a correction has begun there, and it has since been redone.
 func (r *replay) runRest() error {
 	for i := r.first; i < len(r.heads); i++ {
+		r.keepPutBack(i)
 		if r.isDropped[r.heads[i].ID] {
 			continue
 		}
@@ -510,7 +515,10 @@ func (r *replay) apply(e *Edit) error {
 	case e.Kind == Restored && r.last.Exists:
 		// What it has put back may contain dropped edits.
 		r.set(r.last)
-	case e.base().isEquivalent(r.value), e.Kind == Deleted && (e.IsCurrent || !r.value.Exists):
+	case e.base().isEquivalent(r.value), e.Kind == Deleted && (r.hasRemovedKey(&e.Head) || !r.value.Exists):
+		r.set(e.value())
+	case e.base().isEquivalent(r.last):
+		// An edit of the deleted value brings the key back.
 		r.set(e.value())
 	case !r.last.Exists:
 		// Ben has created the key, and Anna has edited it. It stays as she has saved it.
@@ -539,8 +547,12 @@ func (r *replay) merge(e *Edit) error {
 		// If her open editor has only saved a note, nothing is added up, and she gets the list back with that note.
 		return r.newest.Refuse("the key has been created again since: " + adviceToSave)
 	}
-	// A handler such as lww takes one side whole, and reports no overlap.
-	if len(overlaps) == 0 && merged.isEquivalent(e.value()) {
+	switch {
+	case e.Kind == Deleted && merged.isEquivalent(r.last):
+		// A delete that has lost keeps nothing from going back.
+		overlaps = nil
+	case len(overlaps) == 0 && merged.isEquivalent(e.value()):
+		// A handler such as lww takes one side whole, and reports no overlap.
 		overlaps = []string{""}
 	}
 	for _, place := range overlaps {

@@ -131,6 +131,26 @@ func (q *query) checkUndo(ctx context.Context, e *Edit) error {
 		return e.Refuse(isYjsTyping)
 	case e.LacksBase:
 		return e.Refuse("no node knows what its author had read: " + adviceToSave)
+	case e.Kind == Deleted:
+		return q.checkLastDelete(ctx, e)
+	}
+	return nil
+}
+
+// checkLastDelete refuses to put back an outdated value. Ben's delete of 100 loses against a sale, and Anna then deletes the 99.
+func (q *query) checkLastDelete(ctx context.Context, e *Edit) error {
+	if !q.service.engine.IsAbsent(ctx, q.table, e.Key) {
+		return nil
+	}
+	answers, err := q.ask(ctx, request{Op: opTrash, Key: []byte(e.Key), Limit: 1})
+	if err != nil {
+		return err
+	}
+	deletes, _ := mergePages(answers, compareKeys)
+	for _, last := range q.lastDeletes(ctx, deletes) {
+		if string(last.Key) == e.Key && last.ID != e.ID && last.Read > e.Read {
+			return e.Refuse(fmt.Sprintf("edit %.8s has deleted a newer value: undo that", last.ID))
+		}
 	}
 	return nil
 }

@@ -67,3 +67,19 @@ func TestAnUndoKeepsAnEditFromTheOtherSideOfASplit(t *testing.T) {
 	d.requireValue(after, `{"title":"A","note":"new"}`)
 	d.requireValue(typed, `{"title":"A","note":"new","body":"19"}`)
 }
+
+// A write that only sets a time to live reaches the other nodes' histories later than the expiry.
+func TestAnExpiryAtAnotherNodeIsNotThatOfAnEarlierUser(t *testing.T) {
+	t.Parallel()
+	d := openSplitDocs(t)
+	key := d.create("k", `{"n":1}`)
+	require.NoError(t, d.put(d.eve, key, `{"n":2}`, rest.WithTTL(time.Millisecond)))
+	d.awaitTrash(key)
+	d.undoUser(d.anna, "eve", key)
+	d.cluster.heal()
+	require.NoError(t, d.put(d.cluster.as("ben", d.cluster.nodes["c"]), key, `{"n":1}`, rest.WithTTL(50*time.Millisecond)))
+	d.awaitTrash(key)
+	d.cluster.heal()
+	d.undoUser(d.anna, "ben", key)
+	d.requireValue(key, `{"n":1}`)
+}

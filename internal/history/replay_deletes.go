@@ -1,0 +1,45 @@
+package history
+
+// A replay must not decide again whether a delete has counted. It would bring a key back merely because the delete has read
+// a value that the replay never reaches, or remove one that somebody has taken from the trash.
+
+import "slices"
+
+// hasRemovedKey reports whether a delete has counted. IsCurrent alone does not tell. A delete of two siblings is not current,
+// although it has seen both. And one that has lost against an edit at another node may be current in a copied history.
+func (r *replay) hasRemovedKey(h *Head) bool {
+	at := r.indexOf[h.ID]
+	mayHaveSeenAll := h.IsCurrent || at > 0 && h.Read >= r.heads[at-1].Accepted
+	for _, next := range r.heads[at+1:] {
+		switch {
+		case next.Kind == Deleted && next.Read == h.Read:
+			// Two people have deleted the same value.
+		case next.Kind == Created, next.Kind == Restored:
+			return mayHaveSeenAll
+		default:
+			return h.IsCurrent && !next.IsCurrent
+		}
+	}
+	return mayHaveSeenAll && !r.isShown
+}
+
+// keepPutBack is for an undo that has taken the key from the trash. Dropping it together with its delete is not enough if two
+// people have deleted the key at once.
+func (r *replay) keepPutBack(at int) {
+	h := r.heads[at]
+	if h.Kind != Restored {
+		return
+	}
+	target, found := r.indexOf[h.ID.undone()]
+	isOfDelete := found && !r.heads[target].IsUndo
+	// A delete that the undo has not seen, on the other side of a network split, still counts.
+	hasLost := at+1 == len(r.heads) && !r.isShown
+	if !isOfDelete || hasLost || !slices.Contains(r.inEffect, h) {
+		return
+	}
+	for i := at - 1; i >= 0 && r.heads[i].Kind == Deleted; i-- {
+		if !r.isDropped[r.heads[i].ID] {
+			r.set(r.last)
+		}
+	}
+}
