@@ -22,7 +22,8 @@ import (
 //     they first write, and publishes its name and theirs in one catalogue record of bounded size.
 //   - An author that is stored with the version (see replica.Version.Author), and takes about as many bytes
 //     as the name has. It serves when the tags have run out, when writes come too fast for tags, when a
-//     version gets another dot, for all writes of devices, and in tables with a history. Levels before 14 cannot read it.
+//     version gets another dot, for all writes of devices, and in tables with a history. Levels before 14 cannot
+//     read such an author.
 //
 // Neither way would do alone. Storing every author would add half to the size of a small key, even with only
 // one user. An unbounded list of names would grow with every user who has ever written, at every start of every

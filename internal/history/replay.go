@@ -64,10 +64,12 @@ type replay struct {
 	isRepeated bool
 
 	handler Handler
-	// isShown says that readers get a value for the key.
-	isShown bool
+	// keyExists says that readers get a value for the key.
+	keyExists bool
 	// value is the result so far, and last the latest one that existed.
 	value, last Value
+	// inTrash is the delete that the trash would list at this point of the lead-in, or nil.
+	inTrash *Edit
 	// seen has hashes of the values that the key has had in this replay.
 	seen      map[uint64]bool
 	overlaps  places
@@ -263,7 +265,7 @@ func (r *replay) decide(shown Shown, handler Handler) (*Result, error) {
 
 // run returns the key's value without the dropped edits, and whether that is what readers get already.
 func (r *replay) run(shown Shown, handler Handler) (_ *Result, isUnchanged bool, _ error) {
-	r.handler, r.isShown = handler, shown.Exists
+	r.handler, r.keyExists = handler, shown.Exists
 	for _, step := range []func() error{r.checkComplete, r.runLeadIn, r.runRest} {
 		if err := step(); err != nil {
 			return nil, false, err
@@ -403,8 +405,12 @@ func (r *replay) hasBetterBase(e *Edit, before *Head) bool {
 
 // applyEarlier is apply for the lead-in. Of edits that the handler has left to a person, readers saw the newest.
 func (r *replay) applyEarlier(e *Edit) error {
-	// Ben has spoilt a document and deleted it. An undo of his edits has put back an older value than the last.
 	isPutBack := e.Kind == Restored && !r.value.Exists
+	if isPutBack && r.inTrash != nil {
+		// An undo of Ben's edits may put back an older value than he has deleted. An edit from another node must stay too.
+		e.Kind, e.Base, isPutBack = Changed, r.inTrash.Base, false
+	}
+	r.noteTrash(e)
 	if !e.LacksBase && !isPutBack {
 		if err := r.apply(e); !errors.Is(err, kv.ErrConflict) {
 			return err
@@ -515,7 +521,7 @@ func (r *replay) apply(e *Edit) error {
 	case e.Kind == Restored && r.last.Exists:
 		// What it has put back may contain dropped edits.
 		r.set(r.last)
-	case e.base().isEquivalent(r.value), e.Kind == Deleted && (r.hasRemovedKey(&e.Head) || !r.value.Exists):
+	case e.base().isEquivalent(r.value), e.Kind == Deleted && (!r.value.Exists || r.hasRemovedKey(&e.Head)):
 		r.set(e.value())
 	case e.base().isEquivalent(r.last):
 		// An edit of the deleted value brings the key back.
@@ -549,7 +555,7 @@ func (r *replay) merge(e *Edit) error {
 	}
 	switch {
 	case e.Kind == Deleted && merged.isEquivalent(r.last):
-		// A delete that has lost keeps nothing from going back.
+		// A delete that has lost is no overlap, because the undo is complete.
 		overlaps = nil
 	case len(overlaps) == 0 && merged.isEquivalent(e.value()):
 		// A handler such as lww takes one side whole, and reports no overlap.

@@ -9,18 +9,18 @@ import "slices"
 // although it has seen both. And one that has lost against an edit at another node may be current in a copied history.
 func (r *replay) hasRemovedKey(h *Head) bool {
 	at := r.indexOf[h.ID]
-	mayHaveSeenAll := h.IsCurrent || at > 0 && h.Read >= r.heads[at-1].Accepted
+	hasSeenPrevious := h.IsCurrent || at > 0 && h.Read >= r.heads[at-1].Accepted
 	for _, next := range r.heads[at+1:] {
 		switch {
 		case next.Kind == Deleted && next.Read == h.Read:
 			// Two people have deleted the same value.
 		case next.Kind == Created, next.Kind == Restored:
-			return mayHaveSeenAll
+			return hasSeenPrevious
 		default:
 			return h.IsCurrent && !next.IsCurrent
 		}
 	}
-	return mayHaveSeenAll && !r.isShown
+	return hasSeenPrevious && !r.keyExists
 }
 
 // keepPutBack is for an undo that has taken the key from the trash. Dropping it together with its delete is not enough if two
@@ -30,16 +30,25 @@ func (r *replay) keepPutBack(at int) {
 	if h.Kind != Restored {
 		return
 	}
-	target, found := r.indexOf[h.ID.undone()]
-	isOfDelete := found && !r.heads[target].IsUndo
-	// A delete that the undo has not seen, on the other side of a network split, still counts.
-	hasLost := at+1 == len(r.heads) && !r.isShown
-	if !isOfDelete || hasLost || !slices.Contains(r.inEffect, h) {
-		return
-	}
+	var followsKeptDelete bool
 	for i := at - 1; i >= 0 && r.heads[i].Kind == Deleted; i-- {
-		if !r.isDropped[r.heads[i].ID] {
-			r.set(r.last)
-		}
+		followsKeptDelete = followsKeptDelete || !r.isDropped[r.heads[i].ID]
+	}
+	target, found := r.indexOf[h.ID.undone()]
+	isFirstUndo := found && !r.heads[target].IsUndo
+	// A delete that the undo has not seen, on the other side of a network split, still counts.
+	hasLostToDelete := at+1 == len(r.heads) && !r.keyExists
+	if followsKeptDelete && isFirstUndo && !hasLostToDelete && slices.Contains(r.inEffect, h) {
+		r.set(r.last)
+	}
+}
+
+// noteTrash updates inTrash. It leaves out an expiry, whose base may be only one of the siblings.
+func (r *replay) noteTrash(e *Edit) {
+	switch {
+	case e.Kind != Deleted, r.k.isExpiry(&e.Head):
+		r.inTrash = nil
+	case e.HasBase() && (r.inTrash == nil || e.hasNewerRead(r.inTrash.Read, r.inTrash.Position)):
+		r.inTrash = e
 	}
 }

@@ -22,7 +22,7 @@ type tick uint64
 
 const tickBits = 48
 
-// tickOf tells apart the first 32 writes of a millisecond. Their counters grow by one, or by 1024 if they name a user.
+// tickOf tells apart the first 32 writes of a millisecond. Their counters grow by one, or by 1024 if they have a user's tag.
 func tickOf(t clock.Timestamp) tick {
 	counter := t & 0xffff
 	return tick(t>>16<<6 | (min(counter, 32) + min(counter>>10, 31)))

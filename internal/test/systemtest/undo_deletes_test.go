@@ -87,7 +87,7 @@ type randomLife struct {
 	edits []modelEdit
 	// undos maps each undo that is in effect to the indexes of its edits, and editsOf does so for edits and redos.
 	undos, editsOf map[string][]int
-	log   []string
+	log            []string
 }
 
 // people has the clients of one node, by their users.
@@ -119,7 +119,9 @@ func (l *randomLife) exists() bool {
 
 func (l *randomLife) String() string { return l.key + " after:\n" + strings.Join(l.log, "\n") }
 
-func (l *randomLife) logf(format string, args ...any) { l.log = append(l.log, fmt.Sprintf(format, args...)) }
+func (l *randomLife) logf(format string, args ...any) {
+	l.log = append(l.log, fmt.Sprintf(format, args...))
+}
 
 // read checks the key against the model.
 func (l *randomLife) read(at people) kv.Entry {

@@ -83,3 +83,21 @@ func TestAnExpiryAtAnotherNodeIsNotThatOfAnEarlierUser(t *testing.T) {
 	d.undoUser(d.anna, "ben", key)
 	d.requireValue(key, `{"n":1}`)
 }
+
+// The delete has seen the edit before it, but not Eve's earlier sale.
+func TestAnUndoKeepsAnEditThatWasConcurrentWithAPutBack(t *testing.T) {
+	t.Parallel()
+	d, ctx := openSplitDocs(t), t.Context()
+	key, eve := d.create("k", `{"n":100}`), d.cluster.as("eve", d.cluster.nodes["c"])
+	d.duringSplit(func() {
+		d.putAll(eve, key, `{"n":99}`)
+		d.putAll(d.ben, key, `{"n":110}`)
+		must(d.anna.Delete(ctx, "photos", []string{key}))
+		must(d.anna.Undo(ctx, "photos", key, d.awaitTrash(key)[0].ID))
+	})
+	d.awaitValue(key, `{"n":109}`)
+	d.putAll(d.cutOff, key, `{"n":1109}`)
+	d.cluster.heal()
+	d.undoAll(kv.UndoQuery{Key: key, Group: d.edits(key, false)[0].ID})
+	d.requireValue(key, `{"n":109}`)
+}
