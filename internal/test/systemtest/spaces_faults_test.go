@@ -77,6 +77,11 @@ func (m spaceModel) clone() spaceModel {
 	return spaceModel{maps.Clone(m.roles), maps.Clone(m.invitations), maps.Clone(m.departed)}
 }
 
+func (m spaceModel) equals(other spaceModel) bool {
+	isSame := func(a, b rest.Invitation) bool { return a.Role == b.Role && a.Uses == b.Uses }
+	return maps.Equal(m.roles, other.roles) && maps.EqualFunc(m.invitations, other.invitations, isSame) && maps.EqualFunc(m.departed, other.departed, slices.Equal)
+}
+
 // spaceChange is a request. The verb "set" without a role removes the target.
 type spaceChange struct {
 	verb, caller, target, role, code string
@@ -118,7 +123,7 @@ func (m spaceModel) set(c spaceChange) error {
 	case c.role != "owner" && slices.Equal(m.owners(), []string{c.target}):
 		return rest.ErrLastOwner
 	case m.roles[c.caller] != "owner" && len(m.invitations) > 0, rankOf(c.role) > rankOf(old) && len(m.invitations) > 0:
-		m.departed[c.target] = slices.Collect(maps.Keys(m.invitations))
+		m.departed[c.target] = slices.Sorted(maps.Keys(m.invitations))
 	case removesDeparted, rankOf(c.role) < rankOf(old):
 		clear(m.invitations)
 		clear(m.departed)
@@ -167,7 +172,9 @@ type spaceHistory struct {
 
 	space rest.Space
 	model spaceModel
-	codes []string
+	// otherModels explain all answers too. If Cleo joins with two codes at once, only a later join shows which is left.
+	otherModels []spaceModel
+	codes       []string
 	// done has the changes that have succeeded, and answers counts all by verb and code.
 	done    []keyedChange
 	answers map[string]int
@@ -278,15 +285,18 @@ func (h *spaceHistory) race(changes ...keyedChange) {
 		require.NoError(h.t, h.decide(late, h.as(late.caller, h.anyNode())))
 	}
 	stored := h.stored().String()
-	for first := range 2 {
-		m := h.model.clone()
-		isExplained := func(i int) bool { return errors.Is(answers[i], m.apply(changes[i].spaceChange)) }
-		if isExplained(first) && isExplained(1-first) && m.String() == stored {
-			h.model = m
-			return
+	var possible []spaceModel
+	for _, before := range append([]spaceModel{h.model}, h.otherModels...) {
+		for first := range 2 {
+			m := before.clone()
+			isExplained := func(i int) bool { return errors.Is(answers[i], m.apply(changes[i].spaceChange)) }
+			if isExplained(first) && isExplained(1-first) && m.String() == stored && !slices.ContainsFunc(possible, m.equals) {
+				possible = append(possible, m)
+			}
 		}
 	}
-	h.t.Fatalf("from %v, the changes %+v have got %v, and left %s", h.model, changes, answers, stored)
+	require.NotEmpty(h.t, possible, "from %v, the changes %+v have got %v, and left %s", h.model, changes, answers, stored)
+	h.model, h.otherModels = possible[0], possible[1:]
 }
 
 func (h *spaceHistory) stored() (m spaceModel) {
