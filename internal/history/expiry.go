@@ -6,11 +6,13 @@ package history
 
 import (
 	"bytes"
+	"context"
 	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/device/lost"
+	"github.com/kvnode/kvnode/internal/util/caller"
 )
 
 // shortening describes the key's latest edit with ShortensLife. It outlives that entry, which its author could push out.
@@ -139,4 +141,17 @@ func (k *keyHistory) isNewerShortening(last *Edit) bool {
 
 func (k *keyHistory) hasEntryOf(e *Edit) bool {
 	return slices.ContainsFunc(k.items(), func(it *item) bool { return it.Dot() == e.Dot() })
+}
+
+// mayBeExpiryOfSiblings is for a key that expires while two people are typing. The entry of that delete has only the newest
+// sibling, so only a replay can put back what both have typed.
+func (s *Service) mayBeExpiryOfSiblings(ctx context.Context, t *Table, e *Edit) bool {
+	k := s.store.newBatch().open(t, e.Key)
+	if !k.isExpiry(&e.Head) || !s.engine.IsAbsent(ctx, t, e.Key) {
+		return false
+	}
+	caller.KeyLimiterOf(ctx).ChargeRead(int(k.Edits), 0)
+	r := emptyReplay(ctx, k)
+	at := r.indexOf[e.ID]
+	return at > 0 && !r.heads[at-1].IsCurrent
 }

@@ -29,8 +29,8 @@ func (s *Service) needsReplayToRedo(ctx context.Context, t *Table, e *Edit) bool
 	return r.sharesEdit(&e.Head)
 }
 
-// redo takes back an undo by a replay. The key must be locked.
-func (s *Service) redo(ctx context.Context, t *Table, undo *Edit) (acked int, _ error) {
+// undoByReplay takes back an undo, or an expiry. The key must be locked.
+func (s *Service) undoByReplay(ctx context.Context, t *Table, undo *Edit) (acked int, _ error) {
 	u := &bulk{service: s, table: t, limiter: caller.KeyLimiterOf(ctx)}
 	if err := u.catchUp(ctx); err != nil {
 		return 0, err

@@ -399,7 +399,8 @@ func (r *replay) revealsValue(h *Head) bool {
 // hasBetterBase reports whether an edit has read all earlier ones, as they were really merged, and including those that
 // the history has lost. Otherwise two nodes may have accepted edits of one value, neither of which was late there.
 func (r *replay) hasBetterBase(e *Edit, before *Head) bool {
-	followsMerge := !before.IsCurrent && before.Actor == e.Actor
+	// The base of an expiry is only the newest sibling.
+	followsMerge := !before.IsCurrent && before.Actor == e.Actor && !r.k.isExpiry(&e.Head)
 	return e.HasBase() && e.IsCurrent && (followsMerge || !r.seen[xxh3.Hash(e.Base)])
 }
 

@@ -67,8 +67,8 @@ func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 		return kv.Undone{}, err
 	}
 	var acked int
-	if s.needsReplayToRedo(ctx, q.table, e) {
-		acked, err = s.redo(ctx, q.table, e)
+	if s.needsReplayToRedo(ctx, q.table, e) || s.mayBeExpiryOfSiblings(ctx, q.table, e) {
+		acked, err = s.undoByReplay(ctx, q.table, e)
 	} else {
 		acked, err = s.engine.Undo(ctx, q.table, &Undo{Edit: e, ID: e.ID.OfUndo(), Needs: []*Head{&e.Head}, Decide: e.decideUndo})
 	}

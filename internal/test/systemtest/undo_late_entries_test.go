@@ -101,3 +101,18 @@ func TestAnUndoKeepsAnEditThatWasConcurrentWithAPutBack(t *testing.T) {
 	d.undoAll(kv.UndoQuery{Key: key, Group: d.edits(key, false)[0].ID})
 	d.requireValue(key, `{"n":109}`)
 }
+
+func TestUndoOfAnExpiryPutsBackTheEditsOfAllSiblings(t *testing.T) {
+	t.Parallel()
+	d, ctx := openSplitDocs(t), t.Context()
+	key := d.create("k", `{"n":100}`)
+	d.duringSplit(func() { // so that the siblings are not settled
+		require.NoError(t, d.put(d.ben, key, `{"n":101}`, rest.WithTTL(2*time.Second)))
+		read := d.get(key)
+		must(d.anna.Save(ctx, "photos", read, []byte(`{"n":111}`)))
+		must(d.eve.Save(ctx, "photos", read, []byte(`{"n":201}`)))
+		d.awaitTrash(key)
+	})
+	must(d.anna.Undo(ctx, "photos", key, d.awaitTrash(key)[0].ID))
+	d.requireValue(key, `{"n":211}`)
+}
