@@ -136,22 +136,22 @@ func (k *keyHistory) authorOfExpiry(last *Edit) (user, device string) {
 // isNewerShortening is for a write that has only set a time to live, at another node. Its entry may arrive after the expiry.
 func (k *keyHistory) isNewerShortening(last *Edit) bool {
 	s := k.Shortened
-	return last.ShortensLife && s.explains(last.Expires) && last.Expires != s.Expires && last.Accepted > s.Accepted && !k.hasEntryOf(last)
+	if s == nil || !last.ShortensLife {
+		return false
+	}
+	isLaterChoice := last.Accepted > s.Accepted && last.Expires != s.Expires
+	return isLaterChoice && s.explains(last.Expires) && !k.hasEntryOf(last)
 }
 
 func (k *keyHistory) hasEntryOf(e *Edit) bool {
 	return slices.ContainsFunc(k.items(), func(it *item) bool { return it.Dot() == e.Dot() })
 }
 
-// mayBeExpiryOfSiblings is for a key that expires while two people are typing. The entry of that delete has only the newest
-// sibling, so only a replay can put back what both have typed.
-func (s *Service) mayBeExpiryOfSiblings(ctx context.Context, t *Table, e *Edit) bool {
-	k := s.store.newBatch().open(t, e.Key)
-	if !k.isExpiry(&e.Head) || !s.engine.IsAbsent(ctx, t, e.Key) {
-		return false
-	}
+// mayHaveExpiredWithSiblings is for a key that expires while two people are typing. The entry of that delete has only the
+// newest sibling, so only a replay can put back what both have typed.
+func (k *keyHistory) mayHaveExpiredWithSiblings(ctx context.Context, expiry *Edit) bool {
 	caller.KeyLimiterOf(ctx).ChargeRead(int(k.Edits), 0)
 	r := emptyReplay(ctx, k)
-	at := r.indexOf[e.ID]
+	at := r.indexOf[expiry.ID]
 	return at > 0 && !r.heads[at-1].IsCurrent
 }

@@ -212,12 +212,10 @@ func (s *Service) Trash(ctx context.Context, table string, asked kv.TrashQuery) 
 	if err != nil {
 		return kv.TrashPage{}, err
 	}
-	answers, err := q.ask(ctx, r)
+	deletes, end, err := q.trash(ctx, r)
 	if err != nil {
 		return kv.TrashPage{}, err
 	}
-	deletes, end := mergePages(answers, compareKeys)
-	deletes = q.lastDeletes(ctx, deletes)
 	if len(deletes) > r.Limit {
 		deletes, end = deletes[:r.Limit], &deletes[r.Limit-1]
 	}
@@ -229,6 +227,16 @@ func (s *Service) Trash(ctx context.Context, table string, asked kv.TrashQuery) 
 		page.Next = cursorOf(end.Key)
 	}
 	return page, nil
+}
+
+// trash asks the members for a page of the trash. end is that of mergePages.
+func (q *query) trash(ctx context.Context, r request) (deletes []sentEdit, end *sentEdit, _ error) {
+	answers, err := q.ask(ctx, r)
+	if err != nil {
+		return nil, nil, err
+	}
+	deletes, end = mergePages(answers, compareKeys)
+	return q.lastDeletes(ctx, deletes), end, nil
 }
 
 func compareKeys(a, b sentEdit) int { return bytes.Compare(a.Key, b.Key) }

@@ -13,8 +13,7 @@ import (
 )
 
 // needsReplayToRedo reports false at a node without a history. The other nodes then correct its result.
-func (s *Service) needsReplayToRedo(ctx context.Context, t *Table, e *Edit) bool {
-	k := s.store.newBatch().open(t, e.Key)
+func (k *keyHistory) needsReplayToRedo(ctx context.Context, e *Edit) bool {
 	if !e.IsUndo || !k.HasBulkUndos {
 		return false
 	}
@@ -30,23 +29,23 @@ func (s *Service) needsReplayToRedo(ctx context.Context, t *Table, e *Edit) bool
 }
 
 // undoByReplay takes back an undo, or an expiry. The key must be locked.
-func (s *Service) undoByReplay(ctx context.Context, t *Table, undo *Edit) (acked int, _ error) {
+func (s *Service) undoByReplay(ctx context.Context, t *Table, e *Edit) (acked int, _ error) {
 	u := &bulk{service: s, table: t, limiter: caller.KeyLimiterOf(ctx)}
 	if err := u.catchUp(ctx); err != nil {
 		return 0, err
 	}
 	err := u.retryIfBusy(ctx, func() (err error) {
-		k := s.store.newBatch().open(t, undo.Key)
+		k := s.store.newBatch().open(t, e.Key)
 		u.limiter.ChargeRead(int(k.Edits), 0)
-		r := newReplay(ctx, k, kv.UndoQuery{Group: undo.ID.String()}, undo.ID)
+		r := newReplay(ctx, k, kv.UndoQuery{Group: e.ID.String()}, e.ID)
 		switch {
 		case r == nil:
-			return undo.Refuse(isIncomplete)
-		case k.has(undo.ID.OfUndo()):
-			return undo.Refuse("it has just been undone at another node")
+			return e.Refuse(isIncomplete)
+		case k.has(e.ID.OfUndo()):
+			return e.Refuse("it has just been undone at another node")
 		}
-		r.id, r.isRedo = undo.ID.OfUndo(), true
-		acked, err = u.write(ctx, r, func(shown Shown, handler Handler) (*Result, error) { return r.decideRedo(undo, shown, handler) })
+		r.id, r.isRedo = e.ID.OfUndo(), true
+		acked, err = u.write(ctx, r, func(shown Shown, handler Handler) (*Result, error) { return r.decideRedo(e, shown, handler) })
 		return err
 	})
 	return acked, err

@@ -406,13 +406,16 @@ func (r *replay) hasBetterBase(e *Edit, before *Head) bool {
 
 // applyEarlier is apply for the lead-in. Of edits that the handler has left to a person, readers saw the newest.
 func (r *replay) applyEarlier(e *Edit) error {
-	isPutBack := e.Kind == Restored && !r.value.Exists
-	if isPutBack && r.inTrash != nil {
+	canMerge := !e.LacksBase
+	switch isPutBack := e.Kind == Restored && !r.value.Exists; {
+	case isPutBack && r.inTrash == nil:
+		canMerge = false
+	case isPutBack:
 		// An undo of Ben's edits may put back an older value than he has deleted. An edit from another node must stay too.
-		e.Kind, e.Base, isPutBack = Changed, r.inTrash.Base, false
+		e.Kind, e.Base = Changed, r.inTrash.Base
 	}
 	r.noteTrash(e)
-	if !e.LacksBase && !isPutBack {
+	if canMerge {
 		if err := r.apply(e); !errors.Is(err, kv.ErrConflict) {
 			return err
 		}

@@ -67,7 +67,7 @@ func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 		return kv.Undone{}, err
 	}
 	var acked int
-	if s.needsReplayToRedo(ctx, q.table, e) || s.mayBeExpiryOfSiblings(ctx, q.table, e) {
+	if s.needsReplay(ctx, q.table, e) {
 		acked, err = s.undoByReplay(ctx, q.table, e)
 	} else {
 		acked, err = s.engine.Undo(ctx, q.table, &Undo{Edit: e, ID: e.ID.OfUndo(), Needs: []*Head{&e.Head}, Decide: e.decideUndo})
@@ -79,6 +79,15 @@ func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 		return kv.Undone{}, err
 	}
 	return kv.Undone{ID: e.ID.OfUndo().String(), Acked: acked}, nil
+}
+
+// needsReplay reports whether inverting an edit is not enough to undo it.
+func (s *Service) needsReplay(ctx context.Context, t *Table, e *Edit) bool {
+	k := s.store.newBatch().open(t, e.Key)
+	if k.isExpiry(&e.Head) {
+		return s.engine.IsAbsent(ctx, t, e.Key) && k.mayHaveExpiredWithSiblings(ctx, e)
+	}
+	return k.needsReplayToRedo(ctx, e)
 }
 
 // lockKey keeps two undos at this node from both finding an edit in effect, and subtracting it twice.
@@ -142,12 +151,11 @@ func (q *query) checkLastDelete(ctx context.Context, e *Edit) error {
 	if !q.service.engine.IsAbsent(ctx, q.table, e.Key) {
 		return nil
 	}
-	answers, err := q.ask(ctx, request{Op: opTrash, Key: []byte(e.Key), Limit: 1})
+	deletes, _, err := q.trash(ctx, request{Op: opTrash, Key: []byte(e.Key), Limit: 1})
 	if err != nil {
 		return err
 	}
-	deletes, _ := mergePages(answers, compareKeys)
-	for _, last := range q.lastDeletes(ctx, deletes) {
+	for _, last := range deletes {
 		if string(last.Key) == e.Key && last.ID != e.ID && last.Read > e.Read {
 			return e.Refuse(fmt.Sprintf("edit %.8s has deleted a newer value: undo that", last.ID))
 		}

@@ -142,9 +142,11 @@ func (d *sharedDocs) editOf(read kv.Entry, w push.Write) push.Write {
 	return w
 }
 
-func (d *sharedDocs) awaitTrash(key string) (trash []kv.DeletedKey) {
+func (d *sharedDocs) awaitTrash(key string) []kv.DeletedKey { return d.awaitTrashAt(d.anna, key) }
+
+func (d *sharedDocs) awaitTrashAt(client *rest.Client, key string) (trash []kv.DeletedKey) {
 	await(d.t, func() bool {
-		trash = must(d.anna.Trash(testContext(d.t), "photos", kv.TrashQuery{Prefix: key})).Keys
+		trash = must(client.Trash(testContext(d.t), "photos", kv.TrashQuery{Prefix: key})).Keys
 		return len(trash) > 0
 	}, key)
 	return trash

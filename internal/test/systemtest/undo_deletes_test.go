@@ -97,24 +97,24 @@ func (l *randomLife) isUndone(i int) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(l.undos)), func(taken []int) bool { return slices.Contains(taken, i) })
 }
 
-// expected returns the key's value, and the index of the delete that has removed it, or -1.
-func (l *randomLife) expected() (sum, deletedBy int) {
-	deletedBy = -1
+// expected returns the key's sum, and whether the key exists.
+func (l *randomLife) expected() (sum int, exists bool) {
+	exists = true
 	for i, e := range l.edits {
 		switch {
 		case l.isUndone(i):
 		case e.added == 0:
-			deletedBy = i
+			exists = false
 		default:
-			sum, deletedBy = sum+e.added, -1
+			sum, exists = sum+e.added, true
 		}
 	}
-	return sum, deletedBy
+	return sum, exists
 }
 
 func (l *randomLife) exists() bool {
-	_, deletedBy := l.expected()
-	return deletedBy < 0
+	_, exists := l.expected()
+	return exists
 }
 
 func (l *randomLife) String() string { return l.key + " after:\n" + strings.Join(l.log, "\n") }
@@ -130,7 +130,7 @@ func (l *randomLife) read(at people) kv.Entry {
 		require.NoError(l.t, err)
 	}
 	want := ""
-	if sum, deletedBy := l.expected(); deletedBy < 0 {
+	if sum, exists := l.expected(); exists {
 		want = fmt.Sprintf(`{"n":%d}`, sum)
 	}
 	require.Equal(l.t, want, string(e.Value), l)
@@ -149,16 +149,6 @@ func (l *randomLife) newestID(at people) string { return l.listed(at)[0].ID }
 
 func (l *randomLife) listed(at people) []kv.Edit {
 	return must(at["anna"].History(l.t.Context(), "photos", l.key, kv.HistoryQuery{Limit: 3})).Edits
-}
-
-// awaitTrash returns the ID of the key's delete.
-func (l *randomLife) awaitTrash(at people) string {
-	var trash []kv.DeletedKey
-	await(l.t, func() bool {
-		trash = must(at["anna"].Trash(l.t.Context(), "photos", kv.TrashQuery{Prefix: l.key})).Keys
-		return len(trash) > 0
-	}, l)
-	return trash[0].ID
 }
 
 // add notes the edit that has just been made.
@@ -256,7 +246,7 @@ func (l *randomLife) step(random *rand.Rand, at people) {
 	case choice < 5:
 		l.undoNewest(random, at)
 	case !l.exists():
-		l.undoOne(at, l.awaitTrash(at))
+		l.undoOne(at, l.awaitTrashAt(at["anna"], l.key)[0].ID)
 	case choice < 6 && random.IntN(4) == 0:
 		l.logf("%s sets a time to live", user)
 		require.NoError(l.t, l.put(at[user], l.key, string(read.Value), rest.WithTTL(time.Millisecond)))
