@@ -109,7 +109,7 @@ func (k *keyHistory) addExpiry(e *Edit) {
 	deleted.Position = Position{Time: at, Accepted: at, ID: k.idOfExpiry(at)}
 	deleted.Details = Details{
 		Kind: Deleted, Actor: last.Actor, Counter: last.Counter, User: user, Device: device, Creation: last.Creation, Read: last.Accepted,
-		IsCurrent: true,
+		IsCurrent: e.IsCurrent,
 	}
 	k.add(deleted)
 }
@@ -153,5 +153,6 @@ func (k *keyHistory) mayHaveExpiredWithSiblings(ctx context.Context, expiry *Edi
 	caller.KeyLimiterOf(ctx).ChargeRead(int(k.Edits), 0)
 	r := emptyReplay(ctx, k)
 	at := r.indexOf[expiry.ID]
-	return at > 0 && !r.heads[at-1].IsCurrent
+	canReplay := slices.ContainsFunc(r.heads[:at], func(h *Head) bool { return h.IsCurrent })
+	return canReplay && !r.heads[at].IsCurrent
 }

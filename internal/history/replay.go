@@ -101,7 +101,7 @@ func emptyReplay(ctx context.Context, k *keyHistory) *replay {
 func (k *keyHistory) clearCurrentIfConcurrent(inOrderOfAcceptance []*item) {
 	var lastLateArrival uint64
 	for i, it := range inOrderOfAcceptance {
-		// An expiry is stored as current at every node, but it names the newest version that it has seen.
+		// Each node makes the entry of an expiry by itself, but that names the newest version that it has seen.
 		isLateExpiry := i > 0 && k.isExpiry(&it.Head) && it.Read < inOrderOfAcceptance[i-1].Accepted
 		if !it.IsCurrent {
 			lastLateArrival = max(lastLateArrival, it.number)
@@ -399,8 +399,7 @@ func (r *replay) revealsValue(h *Head) bool {
 // hasBetterBase reports whether an edit has read all earlier ones, as they were really merged, and including those that
 // the history has lost. Otherwise two nodes may have accepted edits of one value, neither of which was late there.
 func (r *replay) hasBetterBase(e *Edit, before *Head) bool {
-	// The base of an expiry is only the newest sibling.
-	followsMerge := !before.IsCurrent && before.Actor == e.Actor && !r.k.isExpiry(&e.Head)
+	followsMerge := !before.IsCurrent && before.Actor == e.Actor
 	return e.HasBase() && e.IsCurrent && (followsMerge || !r.seen[xxh3.Hash(e.Base)])
 }
 
@@ -426,6 +425,9 @@ func (r *replay) applyEarlier(e *Edit) error {
 
 // runRest applies the edits that stay. The first is one of them if a correction has begun there, and it has since been redone.
 func (r *replay) runRest() error {
+	if r.k.isExpiry(r.heads[r.first]) {
+		r.set(r.last) // the key existed until then, so a delete just before has lost
+	}
 	for i := r.first; i < len(r.heads); i++ {
 		r.keepPutBack(i)
 		if r.isDropped[r.heads[i].ID] {

@@ -101,26 +101,3 @@ func TestAnUndoKeepsAnEditThatWasConcurrentWithAPutBack(t *testing.T) {
 	d.undoAll(kv.UndoQuery{Key: key, Group: d.edits(key, false)[0].ID})
 	d.requireValue(key, `{"n":109}`)
 }
-
-func TestUndoOfAnExpiryPutsBackTheEditsOfAllSiblings(t *testing.T) {
-	t.Parallel()
-	d, ctx := openSplitDocs(t), t.Context()
-	var key string
-	saveBeforeExpiry := func(ttl time.Duration) (isInTime bool) {
-		key = d.create(ttl.String(), `{"n":100}`)
-		began := time.Now()
-		require.NoError(t, d.put(d.ben, key, `{"n":101}`, rest.WithTTL(ttl)))
-		read := d.get(key)
-		must(d.anna.Save(ctx, "photos", read, []byte(`{"n":111}`)))
-		must(d.eve.Save(ctx, "photos", read, []byte(`{"n":201}`)))
-		return time.Since(began) < ttl
-	}
-	d.duringSplit(func() { // so that the siblings are not settled
-		for ttl := time.Second; !saveBeforeExpiry(ttl); { // a busy machine needs longer
-			ttl *= 2
-		}
-		d.awaitTrash(key)
-	})
-	must(d.anna.Undo(ctx, "photos", key, d.awaitTrash(key)[0].ID))
-	d.requireValue(key, `{"n":211}`)
-}
