@@ -33,6 +33,7 @@ type multi struct {
 	inventories inventories
 	viewClient  viewClient
 	viewServer  viewServer
+	numSurveys  uint64
 }
 
 func newMulti(c *Core, cfg multiraft.Config) (*multi, error) {
@@ -99,7 +100,8 @@ func (m *multi) callRemotely(g *group) {
 }
 
 func (m *multi) execute(id shard.ID, cmd *multiraft.Command) Reply {
-	c, survey := m.core, &multiraft.Survey{Wall: m.core.host.Now.Wall}
+	m.numSurveys++
+	c, survey := m.core, &multiraft.Survey{Number: m.numSurveys, Wall: m.core.host.Now.Wall}
 	switch cmd.Op {
 	case multiraft.Look:
 	case multiraft.Refresh:

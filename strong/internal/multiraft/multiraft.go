@@ -68,6 +68,8 @@ type Command struct {
 
 // Survey is what a node knows of all replicas. It must not be modified.
 type Survey struct {
+	// Number counts the node's surveys.
+	Number uint64
 	// Inventories has this node's inventory, followed by those of the connected nodes.
 	Inventories []*Inventory
 	// Created is the ID of the group that the command has created.

@@ -309,12 +309,26 @@ func (c *Cluster) survey(ctx context.Context, id shard.ID, cmd multiraft.Command
 	if reply.Err != nil {
 		return nil, reply.Err
 	}
-	m := c.shards.Load()
-	if m == nil || !slices.Equal(m.nodes, reply.Survey.Inventories) {
-		m = newMap(reply.Survey.Inventories, c.cfg.ReserveBytes)
-		c.shards.Store(m)
+	return c.updateMap(reply.Survey), nil
+}
+
+// updateMap returns the newest map. Goroutines may get here in any order, and an older map could lack a shard that a split has
+// just created.
+func (c *Cluster) updateMap(s *multiraft.Survey) *shardMap {
+	var next *shardMap
+	for {
+		known := c.shards.Load()
+		if known != nil && (known.number > s.Number || slices.Equal(known.nodes, s.Inventories)) {
+			return known
+		}
+		if next == nil {
+			next = newMap(s.Inventories, c.cfg.ReserveBytes)
+			next.number = s.Number
+		}
+		if c.shards.CompareAndSwap(known, next) {
+			return next
+		}
 	}
-	return m, nil
 }
 
 // errTimeout means that a wait has ended without what it was waiting for.

@@ -13,6 +13,8 @@ import (
 // shardMap is what a node knows of all shards, from the inventories of the connected nodes. It may be
 // out of date, and is never modified.
 type shardMap struct {
+	// number is that of its survey.
+	number uint64
 	// nodes starts with the local node, and notes has an element for each.
 	nodes []*multiraft.Inventory
 	notes []note
