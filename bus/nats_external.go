@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -65,13 +66,19 @@ func (e External) hint(err error) string {
 }
 
 func (n *NATS) externalSecurity() Security {
-	if n.cfg.External.wantsTLS() || strings.HasPrefix(n.cfg.URL, "tls://") {
+	// TLSConnectionState would say the same, but it reads the connection's status without its lock (nats.go 1.56).
+	if n.cfg.External.wantsTLS() || hasTLSScheme(n.cfg.URL) || n.clients()[LaneControl].conn.Load().TLSRequired() {
 		return SecurityTLS
 	}
-	if _, err := n.clients()[LaneControl].conn.Load().TLSConnectionState(); err != nil {
-		return SecurityPlain
-	}
-	return SecurityTLS // the server asked for it
+	return SecurityPlain
+}
+
+// hasTLSScheme reports whether any of a comma-separated list of URLs asks for TLS. The client library then uses it for all.
+func hasTLSScheme(urls string) bool {
+	return slices.ContainsFunc(strings.Split(urls, ","), func(text string) bool {
+		text = strings.ToLower(strings.TrimSpace(text))
+		return strings.HasPrefix(text, "tls://") || strings.HasPrefix(text, "wss://")
+	})
 }
 
 // wellFormed reports whether the passwords in a comma-separated list of URLs can be delimited
