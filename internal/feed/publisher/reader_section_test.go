@@ -99,19 +99,19 @@ func TestLargeEntryIsEncodedWholeOnlyWhileSomeReplicaNeedsThat(t *testing.T) {
 		device := r.shop().open(feed.Request{Tables: feed.Selection{"t"}, FetchesLarge: true})
 		device.CatchUp(feedtest.NewCopy("t"))
 		write := func() (reference feed.Reference, ringBytes int64) {
+			r.write("t unread=1") // this blocks the connections, so that the next batch stays in the ring buffer
+			pause(time.Second)
 			r.write("t k=" + large)
-			for r.metrics.RingBytes.Load() == 0 {
-				pause(time.Millisecond)
-			}
+			pause(time.Second)
 			ringBytes = r.metrics.RingBytes.Load()
+			require.Positive(t, ringBytes)
+			device.Until("live t unread=1")
 			return device.Next().Sections[0].References[0], ringBytes
 		}
-		pause(time.Second)
 		alone, ringBytes := write()
 		require.Less(t, ringBytes, int64(2000))
 
 		replica := r.follow("t")
-		pause(time.Second)
 		beside, ringBytes := write()
 		require.Greater(t, ringBytes, int64(300_000))
 		require.NotZero(t, alone)
