@@ -101,7 +101,7 @@ func (m *multi) callRemotely(g *group) {
 
 func (m *multi) execute(id shard.ID, cmd *multiraft.Command) Reply {
 	m.numSurveys++
-	c, survey := m.core, &multiraft.Survey{Number: m.numSurveys, Wall: m.core.host.Now.Wall}
+	c, survey := m.core, multiraft.NewSurvey(m.numSurveys, m.core.host.Now.Wall)
 	switch cmd.Op {
 	case multiraft.Look:
 	case multiraft.Refresh:

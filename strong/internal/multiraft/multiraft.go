@@ -68,15 +68,21 @@ type Command struct {
 
 // Survey is what a node knows of all replicas. It must not be modified.
 type Survey struct {
-	// Number counts the node's surveys.
-	Number uint64
 	// Inventories has this node's inventory, followed by those of the connected nodes.
 	Inventories []*Inventory
 	// Created is the ID of the group that the command has created.
 	Created shard.ID
 	// Wall is the node's wall clock.
 	Wall shard.Time
+
+	number uint64
 }
+
+// NewSurvey returns a node's survey with a number that is above those of its earlier ones.
+func NewSurvey(number uint64, wall shard.Time) *Survey { return &Survey{Wall: wall, number: number} }
+
+// NumberOf is not a method, because programs can reach a Survey, and could then call it.
+func NumberOf(s *Survey) uint64 { return s.number }
 
 // Inventory lists the serving replicas of one disk.
 type Inventory struct {

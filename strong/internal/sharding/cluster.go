@@ -318,12 +318,12 @@ func (c *Cluster) updateMap(s *multiraft.Survey) *shardMap {
 	var next *shardMap
 	for {
 		known := c.shards.Load()
-		if known != nil && (known.number > s.Number || slices.Equal(known.nodes, s.Inventories)) {
+		if known != nil && (known.number > multiraft.NumberOf(s) || slices.Equal(known.nodes, s.Inventories)) {
 			return known
 		}
 		if next == nil {
 			next = newMap(s.Inventories, c.cfg.ReserveBytes)
-			next.number = s.Number
+			next.number = multiraft.NumberOf(s)
 		}
 		if c.shards.CompareAndSwap(known, next) {
 			return next

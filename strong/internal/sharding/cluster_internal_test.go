@@ -27,7 +27,9 @@ func TestADelayedSurveyLeavesTheNewerMap(t *testing.T) {
 	t.Parallel()
 	var surveys []*multiraft.Survey
 	for _, number := range []uint64{2, 1, 3} {
-		surveys = append(surveys, &multiraft.Survey{Number: number, Inventories: []*multiraft.Inventory{{Round: number}}})
+		s := multiraft.NewSurvey(number, 0)
+		s.Inventories = []*multiraft.Inventory{{Round: number}}
+		surveys = append(surveys, s)
 	}
 	c := New(Config{Node: &surveyReplies{surveys: surveys}}, nil, nil)
 	for _, want := range []uint64{2, 2, 3} {
