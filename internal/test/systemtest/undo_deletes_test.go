@@ -50,7 +50,7 @@ func TestAnUndoKeepsAKeyThatWasDeletedTwiceAndPutBack(t *testing.T) {
 	read := rest.WithContext(d.get(key).Context)
 	must(d.anna.Delete(ctx, "photos", []string{key}, read))
 	must(d.ben.Delete(ctx, "photos", []string{key}, read))
-	must(d.anna.Undo(ctx, "photos", key, d.awaitTrash(key)[0].ID))
+	d.undoLastDelete(key)
 	d.undoUser(d.anna, "eve", key)
 	d.requireValue(key, `{"title":"A"}`)
 }

@@ -93,7 +93,7 @@ func TestAnUndoKeepsAnEditThatWasConcurrentWithAPutBack(t *testing.T) {
 		d.putAll(eve, key, `{"n":99}`)
 		d.putAll(d.ben, key, `{"n":110}`)
 		must(d.anna.Delete(ctx, "photos", []string{key}))
-		must(d.anna.Undo(ctx, "photos", key, d.awaitTrash(key)[0].ID))
+		d.undoLastDelete(key)
 	})
 	d.awaitValue(key, `{"n":109}`)
 	d.putAll(d.cutOff, key, `{"n":1109}`)
