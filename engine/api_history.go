@@ -158,7 +158,7 @@ func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int
 	if len(shown.Siblings) > 1 && !isDecided(shown) {
 		now.Conflict = shown.State
 	}
-	undone, err := u.Decide(now, e.undoHandler(ctx, t, edit))
+	undone, err := u.Decide(now, e.undoHandler(ctx, t, edit, history.Stamps{EditTime: edit.Time}))
 	if err != nil || undone == nil {
 		return 0, err
 	}
@@ -191,12 +191,12 @@ func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int
 }
 
 // undoHandler returns the table's handler. A trap only refuses the undo, since nothing has been stored.
-func (e *Engine) undoHandler(ctx context.Context, t *table, edit *history.Edit) history.Handler {
+func (e *Engine) undoHandler(ctx context.Context, t *table, edit *history.Edit, stamps history.Stamps) history.Handler {
 	return func(older, newer, base history.Value) (history.Value, []string, error) {
 		version := func(v history.Value, n uint64) replica.Version {
-			return replica.Version{Dot: clock.Dot{Actor: e.shared.cfg.Actor, Counter: n}, Stamp: edit.Time + clock.Timestamp(n), Value: v.Bytes, Deleted: !v.Exists}
+			return replica.Version{Dot: clock.Dot{Actor: e.shared.cfg.Actor, Counter: n}, Stamp: stamps.EditTime + clock.Timestamp(n), Value: v.Bytes, Deleted: !v.Exists}
 		}
-		verdict, err := e.callHandler(ctx, t, edit.Key, []replica.Version{version(older, 2), version(newer, 3)}, version(base, 1))
+		verdict, err := e.callHandler(ctx, t, edit.Key, []replica.Version{version(older, 2), version(newer, 3)}, version(base, 1), stamps)
 		_, isTrap := asTrap(err)
 		isMerged := verdict.Kind == VerdictValue || verdict.Kind == VerdictDelete
 		switch {
@@ -213,7 +213,7 @@ func (e *Engine) undoHandler(ctx context.Context, t *table, edit *history.Edit) 
 }
 
 // callHandler runs the table's handler once, at the expense of an end user.
-func (e *Engine) callHandler(ctx context.Context, t *table, key string, versions []replica.Version, base replica.Version) (Verdict, error) {
+func (e *Engine) callHandler(ctx context.Context, t *table, key string, versions []replica.Version, base replica.Version, stamps history.Stamps) (Verdict, error) {
 	handler, hasHandler := e.shared.store.handler(t)
 	if !hasHandler || handler.Disabled {
 		return Verdict{}, kv.ErrNoHandler
@@ -229,7 +229,7 @@ func (e *Engine) callHandler(ctx context.Context, t *table, key string, versions
 	}
 	defer endTurn()
 	origin := (&mergeCall{base: base}).origin()
-	verdict, err := runHandler(ctx, loaded, key, versions, origin.given(), origin.isNew)
+	verdict, err := runHandler(ctx, withStamps(loaded, stamps.List, stamps.EditSide), key, versions, origin.given(), origin.isNew)
 	if trap, isTrap := asTrap(err); isTrap {
 		verdict.Fuel = trap.Fuel
 	}

@@ -139,7 +139,7 @@ func (e *Engine) replayHandler(ctx context.Context, t *table, key string) func(o
 		return replica.Version{Dot: clock.Dot{Actor: e.shared.cfg.Actor, Counter: n}, Stamp: now + clock.Timestamp(n), Value: value}
 	}
 	return func(older, newer, base []byte) ([]byte, error) {
-		verdict, err := e.callHandler(ctx, t, key, []replica.Version{version(older, 2), version(newer, 3)}, version(base, 1))
+		verdict, err := e.callHandler(ctx, t, key, []replica.Version{version(older, 2), version(newer, 3)}, version(base, 1), history.Stamps{})
 		if _, isTrap := asTrap(err); err != nil && !isTrap {
 			return nil, err
 		}

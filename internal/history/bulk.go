@@ -253,6 +253,7 @@ func (u *bulk) write(ctx context.Context, r *replay, decide func(Shown, Handler)
 		if err := u.checkUnchanged(ctx, r.k); err != nil {
 			return nil, err
 		}
+		r.stamper = u.service.engine.Stamper(ctx, u.table, r.newest)
 		return decide(shown, handler)
 	}
 	return u.service.engine.Undo(ctx, u.table, undo)

@@ -137,6 +137,8 @@ func (n *testNode) Erasures(_ *Table, since uint64) []erasure.Named { return n.w
 
 func (n *testNode) CheckBulkUndo() error { return n.levelErr }
 
+func (n *testNode) Stamper(context.Context, *Table, *Edit) Stamper { return nil }
+
 func (n *testNode) IsAbsent(_ context.Context, _ *Table, key string) bool {
 	return n.w.values[key] == nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/kvnode/kvnode/internal/format/fieldstamp"
 	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -64,6 +65,10 @@ type replay struct {
 	isRepeated bool
 
 	handler Handler
+	// stamper may be nil. stampsOf has the stamps that it has returned, and placesOf the places that have been read.
+	stamper  Stamper
+	stampsOf map[ID]fieldstamp.List
+	placesOf map[ID][]string
 	// keyExists says that readers get a value for the key.
 	keyExists bool
 	// value is the result so far, and last the latest one that existed.
@@ -82,7 +87,10 @@ type replay struct {
 
 // emptyReplay returns a replay that drops nothing yet.
 func emptyReplay(ctx context.Context, k *keyHistory) *replay {
-	r := &replay{k: k, checkContext: ctx.Err, indexOf: map[ID]int{}, isDropped: map[ID]bool{}, seen: map[uint64]bool{}}
+	r := &replay{
+		k: k, checkContext: ctx.Err, indexOf: map[ID]int{}, isDropped: map[ID]bool{}, seen: map[uint64]bool{},
+		stampsOf: map[ID]fieldstamp.List{}, placesOf: map[ID][]string{},
+	}
 	all := k.items()
 	k.clearCurrentIfConcurrent(all)
 	for _, it := range all {
@@ -523,7 +531,13 @@ func (r *replay) apply(e *Edit) error {
 	if e.HasValue() {
 		r.seen[xxh3.Hash(e.Value)] = true
 	}
+	stamps, err := r.stampsAgainst(e)
 	switch {
+	case err != nil:
+		return err
+	case stamps != "":
+		// Even if the value equals the base, a newer edit may have changed a field back.
+		return r.merge(e, stamps)
 	case e.Kind == Restored && r.last.Exists:
 		// What it has put back may contain dropped edits.
 		r.set(r.last)
@@ -537,15 +551,15 @@ func (r *replay) apply(e *Edit) error {
 		r.overlaps.add("")
 		r.set(e.value())
 	default:
-		return r.merge(e)
+		return r.merge(e, "")
 	}
 	return nil
 }
 
-func (r *replay) merge(e *Edit) error {
-	merged, overlaps, err := r.handler(r.last, e.value(), e.base())
+func (r *replay) merge(e *Edit, stamps fieldstamp.List) error {
+	merged, overlaps, err := r.handlerWith(Stamps{stamps, e.Time, newerSide})(r.last, e.value(), e.base())
 	if err == nil && r.isOlderAt(overlaps, e) {
-		merged, overlaps, err = r.handler(e.value(), r.last, e.base())
+		merged, overlaps, err = r.handlerWith(Stamps{stamps, e.Time, olderSide})(e.value(), r.last, e.base())
 	}
 	isUndecided := !merged.Exists && e.HasValue()
 	hasOpaqueOverlap := len(overlaps) > 0 && !json.Valid(merged.Bytes)
@@ -563,7 +577,7 @@ func (r *replay) merge(e *Edit) error {
 	case e.Kind == Deleted && merged.isEquivalent(r.last):
 		// A delete that has lost is no overlap, because the undo is complete.
 		overlaps = nil
-	case len(overlaps) == 0 && merged.isEquivalent(e.value()):
+	case len(overlaps) == 0 && merged.isEquivalent(e.value()) && !e.base().isEquivalent(r.last):
 		// A handler such as lww takes one side whole, and reports no overlap.
 		overlaps = []string{""}
 	}
@@ -572,39 +586,6 @@ func (r *replay) merge(e *Edit) error {
 	}
 	r.set(merged)
 	return nil
-}
-
-// isOlderAt reports whether an edit has lost at all its overlaps, although it was accepted later. A device sets a price on
-// Monday, the office sets another on Tuesday, and the device delivers on Wednesday. Tuesday's price must stay.
-func (r *replay) isOlderAt(overlaps []string, e *Edit) bool {
-	if len(overlaps) == 0 {
-		return false
-	}
-	unexplained := slices.Clone(overlaps)
-	for _, id := range r.newerBefore(e) {
-		h, _ := r.k.head(id) // r.heads lack the places
-		unexplained = slices.DeleteFunc(unexplained, func(place string) bool { return touchesAny(place, h.Places) })
-		if len(unexplained) == 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// newerBefore returns the edits that stay, were made after an edit, and were accepted before it.
-func (r *replay) newerBefore(e *Edit) (newer []ID) {
-	// A longer search would make the replay of a long delivery quadratic.
-	const maxSearched = 4096
-	at := r.indexOf[e.ID]
-	for _, h := range slices.Backward(r.heads[max(at-maxSearched, 0):at]) {
-		if h.Accepted <= e.Time {
-			break
-		}
-		if h.Time > e.Time && !r.isDropped[h.ID] {
-			newer = append(newer, h.ID)
-		}
-	}
-	return newer
 }
 
 func (r *replay) isCreatedAgain(e *Edit) bool {

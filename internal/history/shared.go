@@ -1,8 +1,8 @@
 package history
 
-// A replay computes the whole value, in the order of acceptance and without field stamps. It may therefore differ from the
-// key's value for other reasons than an undo. So corrections and redos use one only if two undos share an edit, and may
-// change only the places of the edits that they are about.
+// A replay computes the whole value, in the order of acceptance. It may therefore differ from the key's value for other
+// reasons than an undo. So corrections and redos use one only if two undos share an edit, and may change only the places of
+// the edits that they are about.
 
 import (
 	"slices"

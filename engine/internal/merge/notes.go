@@ -133,8 +133,13 @@ func (s *Store) earliestTime(k *Key, e *Edit, d *Draft, v Version) clock.Timesta
 	if e.Writer == Device { // each attempt has the time of the edit
 		return v.Time()
 	}
+	return EarliestAttempt(s.TimeOfRead(k, d), v.Stamp)
+}
+
+// EarliestAttempt returns the earliest time at which a client can have sent a write, given that of what it has read.
+func EarliestAttempt(read, accepted clock.Timestamp) clock.Timestamp {
 	const window = clock.Timestamp(RepeatWindow) << 16
-	return max(s.TimeOfRead(k, d), v.Stamp-min(window, v.Stamp))
+	return max(read, accepted-min(window, accepted))
 }
 
 // stampsOf is unionOfStamps without the repetition of a write that has been replaced, unless nothing else is selected.

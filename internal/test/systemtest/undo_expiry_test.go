@@ -40,8 +40,7 @@ func (d *sharedDocs) deleteAfterTwoSaves(key string) {
 
 // deleteAfterLostEdit leaves a delete that has seen the key's value, but not an older edit that has lost against it.
 func (d *sharedDocs) deleteAfterLostEdit(key string) {
-	ctx, readOffline, monday := d.t.Context(), d.get(key), time.Now().Add(5*time.Millisecond)
-	await(d.t, func() bool { return time.Since(monday) > 5*time.Millisecond })
+	ctx, readOffline, monday := d.t.Context(), d.get(key), d.pastMoment()
 	must(d.anna.Save(ctx, "photos", readOffline, []byte(`{"n":101,"price":20}`)))
 	read := d.get(key)
 	d.push(readOffline, push.Write{Value: []byte(`{"n":101,"price":10}`), EditTime: monday, Expires: readOffline.Expires})
