@@ -65,10 +65,9 @@ type replay struct {
 	isRepeated bool
 
 	handler Handler
-	// stamper may be nil. stampsOf has the stamps that it has returned, and placesOf the places that have been read.
-	stamper  Stamper
-	stampsOf map[ID]fieldstamp.List
-	placesOf map[ID][]string
+	// stamper is nil if the table has no field stamps.
+	stamper Stamper
+	changes map[*Head]*editChanges
 	// keyExists says that readers get a value for the key.
 	keyExists bool
 	// value is the result so far, and last the latest one that existed.
@@ -88,8 +87,8 @@ type replay struct {
 // emptyReplay returns a replay that drops nothing yet.
 func emptyReplay(ctx context.Context, k *keyHistory) *replay {
 	r := &replay{
-		k: k, checkContext: ctx.Err, indexOf: map[ID]int{}, isDropped: map[ID]bool{}, seen: map[uint64]bool{},
-		stampsOf: map[ID]fieldstamp.List{}, placesOf: map[ID][]string{},
+		k: k, checkContext: ctx.Err,
+		indexOf: map[ID]int{}, isDropped: map[ID]bool{}, seen: map[uint64]bool{}, changes: map[*Head]*editChanges{},
 	}
 	all := k.items()
 	k.clearCurrentIfConcurrent(all)
@@ -507,10 +506,11 @@ func (r *replay) listSums(e *Edit) {
 // takes one merge.
 func (r *replay) fold(e *Edit, i int) int {
 	// An offline edit keeps its own time, which decides whether it loses against one that has arrived first.
-	canContinue := (e.Kind == Changed || r.isCreatedAgain(e)) && len(r.newerBefore(e)) == 0
+	mayLose := func(e *Edit) bool { return len(r.newerBefore(e, r.stays)) > 0 || len(r.newerAtSamePlaces(e)) > 0 }
+	canContinue := (e.Kind == Changed || r.isCreatedAgain(e)) && !mayLose(e)
 	for ; canContinue && i+1 < len(r.heads) && !r.isDropped[r.heads[i+1].ID]; i++ {
 		next, err := r.load(i + 1)
-		if err != nil || next.Kind != Changed || !next.base().isIdentical(e.value()) {
+		if err != nil || next.Kind != Changed || !next.base().isIdentical(e.value()) || len(r.newerAtSamePlaces(next)) > 0 {
 			break
 		}
 		e.Value = next.Value
@@ -531,7 +531,7 @@ func (r *replay) apply(e *Edit) error {
 	if e.HasValue() {
 		r.seen[xxh3.Hash(e.Value)] = true
 	}
-	stamps, err := r.stampsAgainst(e)
+	stamps, err := r.stampsFor(e)
 	switch {
 	case err != nil:
 		return err

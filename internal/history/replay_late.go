@@ -8,8 +8,8 @@ package history
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/format/fieldstamp"
@@ -18,7 +18,7 @@ import (
 const (
 	// maxSearched bounds the search for newer edits, which would make the replay of a long delivery quadratic.
 	maxSearched = 4096
-	// maxStamped bounds the newer edits whose stamps one merge gets. A version has no more stamps either.
+	// maxStamped bounds the newer edits whose stamps one merge gets.
 	maxStamped = 128
 )
 
@@ -51,54 +51,75 @@ func (r *replay) handlerWith(s Stamps) Handler {
 	return r.stamper.Handler(s)
 }
 
-// stampsAgainst returns the stamps of the newer edits against which an edit may lose, or "".
-func (r *replay) stampsAgainst(e *Edit) (fieldstamp.List, error) {
-	if r.stamper == nil || e.Kind != Changed || !r.value.Exists {
+// stampsFor returns the stamps of an edit, and of the newer ones against which it may lose. It returns "" if there is no such edit.
+func (r *replay) stampsFor(e *Edit) (fieldstamp.List, error) {
+	newer := r.newerAtSamePlaces(e)
+	if len(newer) == 0 || !r.value.Exists {
 		return "", nil
 	}
+	own, err := r.stamper.StampsOf(e, r.newestBefore(r.indexOf[e.ID]))
+	if err != nil {
+		return "", err
+	}
 	var all fieldstamp.Union
-	for _, h := range r.newerAtSamePlaces(e) {
-		if _, isKnown := r.stampsOf[h.ID]; !isKnown {
-			at := r.indexOf[h.ID]
-			newer, err := r.load(at)
-			if err != nil {
-				return "", err
-			}
-			if r.stampsOf[h.ID], err = r.stamper.StampsOf(newer, r.newestBefore(at)); err != nil {
-				return "", err
-			}
+	all.AddVersion(own, 0)
+	for _, h := range newer {
+		stamps, err := r.loadStamps(h)
+		if err != nil {
+			return "", err
 		}
-		all.AddVersion(r.stampsOf[h.ID], 0)
+		all.AddVersion(stamps, 0)
 	}
 	return all.List(), nil
 }
 
-// newerAtSamePlaces returns the newer edits that may have changed one of an edit's places. Of those that have changed exactly
-// the same places, as in typing, it returns the newest.
-func (r *replay) newerAtSamePlaces(e *Edit) []*Head {
-	areAllListed := func(places []string) bool { return len(places) > 0 && len(places) < maxPlaces }
-	newer, isTaken := r.newerBefore(e), map[string]bool{}
+func (r *replay) loadStamps(h *Head) (fieldstamp.List, error) {
+	changes := r.changesOf(h)
+	if changes.stamps == nil {
+		at := r.indexOf[h.ID]
+		e, err := r.load(at)
+		if err != nil {
+			return "", err
+		}
+		stamps, err := r.stamper.StampsOf(e, r.newestBefore(at))
+		if err != nil {
+			return "", err
+		}
+		changes.stamps = &stamps
+	}
+	return *changes.stamps, nil
+}
+
+// newerAtSamePlaces returns the newer edits whose stamps may be at one of an edit's places. Of those that have changed exactly
+// the same places, as in typing, it returns the newest. It includes undos: that of Tuesday's price also wins against Monday's.
+func (r *replay) newerAtSamePlaces(e *Edit) (found []*Head) {
+	if r.stamper == nil || e.Kind != Changed {
+		return nil
+	}
+	newer := r.newerBefore(e, func(h *Head) bool {
+		hasStamps := h.Kind == Changed && !h.LacksBase
+		return hasStamps && (r.stays(h) || h.IsUndo && slices.Contains(r.inEffect, h))
+	})
 	slices.SortStableFunc(newer, func(a, b *Head) int { return cmp.Compare(b.Time, a.Time) })
-	var found []*Head
+	isSeen := map[string]bool{}
+	touchesEdit := func(place string) bool { return !areAllPlaces(e.Places) || touchesAny(place, e.Places) }
 	for _, h := range newer {
-		if len(found) == maxStamped {
-			break
-		}
-		if h.Kind != Changed || h.LacksBase {
-			continue
-		}
-		if places := r.placesOfEdit(h); areAllListed(places) {
-			text := fmt.Sprintf("%q", places)
-			isElsewhere := areAllListed(e.Places) && !slices.ContainsFunc(places, func(p string) bool { return touchesAny(p, e.Places) })
-			if isTaken[text] || isElsewhere {
+		if changes := r.changesOf(h); areAllPlaces(changes.places) {
+			isRepeated := isSeen[changes.joinedPlaces]
+			isSeen[changes.joinedPlaces] = true
+			if isRepeated || !slices.ContainsFunc(changes.places, touchesEdit) {
 				continue
 			}
-			isTaken[text] = true
 		}
-		found = append(found, h)
+		if found = append(found, h); len(found) == maxStamped {
+			break
+		}
 	}
 	return found
 }
+
+// areAllPlaces reports whether an entry's places are complete. A value that is not JSON has none.
+func areAllPlaces(places []string) bool { return len(places) > 0 && len(places) < maxPlaces }
 
 // newestBefore returns the time of the newest edit that was accepted before the one at an index. Its author has usually seen that.
 func (r *replay) newestBefore(at int) (newest clock.Timestamp) {
@@ -117,8 +138,8 @@ func (r *replay) isOlderAt(overlaps []string, e *Edit) bool {
 		return false
 	}
 	unexplained := slices.Clone(overlaps)
-	for _, h := range r.newerBefore(e) {
-		unexplained = slices.DeleteFunc(unexplained, func(place string) bool { return touchesAny(place, r.placesOfEdit(h)) })
+	for _, h := range r.newerBefore(e, r.stays) {
+		unexplained = slices.DeleteFunc(unexplained, func(place string) bool { return touchesAny(place, r.changesOf(h).places) })
 		if len(unexplained) == 0 {
 			return true
 		}
@@ -126,28 +147,34 @@ func (r *replay) isOlderAt(overlaps []string, e *Edit) bool {
 	return false
 }
 
-// newerBefore returns the edits that were made after an edit, and accepted before it. Of the dropped ones, it returns only the
-// undos in effect: an undo of Tuesday's price also wins against Monday's.
-func (r *replay) newerBefore(e *Edit) (newer []*Head) {
+// newerBefore returns those of some edits that were made after an edit, and accepted before it.
+func (r *replay) newerBefore(e *Edit, isWanted func(*Head) bool) (newer []*Head) {
 	at := r.indexOf[e.ID]
 	for _, h := range slices.Backward(r.heads[max(at-maxSearched, 0):at]) {
 		if h.Accepted <= e.Time {
 			break
 		}
-		counts := !r.isDropped[h.ID] || h.IsUndo && slices.Contains(r.inEffect, h)
-		if h.Time > e.Time && counts {
+		if h.Time > e.Time && isWanted(h) {
 			newer = append(newer, h)
 		}
 	}
 	return newer
 }
 
-// placesOfEdit reads an edit's places, which r.heads lack.
-func (r *replay) placesOfEdit(h *Head) []string {
-	places, isKnown := r.placesOf[h.ID]
-	if !isKnown {
-		whole, _ := r.k.head(h.ID)
-		places, r.placesOf[h.ID] = whole.Places, whole.Places
+func (r *replay) stays(h *Head) bool { return !r.isDropped[h.ID] }
+
+// editChanges is what a replay has read about the changes of one edit.
+type editChanges struct {
+	places       []string
+	joinedPlaces string
+	// stamps is nil until they are needed.
+	stamps *fieldstamp.List
+}
+
+func (r *replay) changesOf(h *Head) *editChanges {
+	if r.changes[h] == nil {
+		whole, _ := r.k.head(h.ID) // r.heads lack the places
+		r.changes[h] = &editChanges{places: whole.Places, joinedPlaces: strings.Join(whole.Places, "\x00")}
 	}
-	return places
+	return r.changes[h]
 }

@@ -45,7 +45,7 @@ type Engine interface {
 	Erasures(t *Table, since uint64) []erasure.Named
 	// CheckBulkUndo fails while a member would not recognize a bulk undo, and so could undo its edits again.
 	CheckBulkUndo() error
-	// Stamper returns nil if the table's edits get no field stamps. Its handlers refuse in the name of an edit to undo.
+	// Stamper returns nil if the table's edits get no field stamps. The errors of its handlers name the edit being undone.
 	Stamper(ctx context.Context, t *Table, undone *Edit) Stamper
 	// Undo makes the write of an undo.
 	Undo(ctx context.Context, t *Table, u *Undo) (acked int, _ error)

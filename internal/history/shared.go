@@ -79,8 +79,13 @@ func touchesAny(place string, others []string) bool {
 	isIndex := func(name string) bool { return name != "" && strings.Trim(name, "0123456789") == "" }
 	isSame := func(a, b string) bool { return a == b || isIndex(a) && isIndex(b) }
 	return slices.ContainsFunc(others, func(other string) bool {
-		a, b := strings.Split(place, "/"), strings.Split(other, "/")
-		depth := min(len(a), len(b))
-		return slices.EqualFunc(a[:depth], b[:depth], isSame)
+		for rest := place; ; {
+			a, belowA, aContinues := strings.Cut(rest, "/")
+			b, belowB, bContinues := strings.Cut(other, "/")
+			if !isSame(a, b) || !aContinues || !bContinues {
+				return isSame(a, b)
+			}
+			rest, other = belowA, belowB
+		}
 	})
 }

@@ -1,6 +1,7 @@
 package systemtest_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -70,4 +71,46 @@ func TestBulkUndoKeepsTheWinnerOfOtherPeoplesEdits(t *testing.T) {
 			require.Empty(t, d.undoUser(d.anna, "eve", key), "a repetition")
 		}
 	}
+}
+
+func (d *sharedDocs) saveAndUndo(key, value string) {
+	d.putAll(d.anna, key, value)
+	must(d.anna.Undo(d.t.Context(), "photos", key, d.edits(key, false)[0].ID))
+}
+
+func TestBulkUndoKeepsALateEditOfAnotherCard(t *testing.T) {
+	t.Parallel()
+	d := openSharedDocs(t, "")
+	cards := func(a, b string) string {
+		return fmt.Sprintf(`{"cards":[{"id":"a","title":%q},{"id":"b","title":%q}]}`, a, b)
+	}
+	for name, c := range map[string]struct {
+		edit     func(key string)
+		titleOfB string
+	}{
+		"edited": {func(key string) { d.putAll(d.anna, key, cards("Eve", "X")) }, "X"},
+		"undone": {func(key string) { d.saveAndUndo(key, cards("Eve", "X")) }, "B"},
+	} {
+		key := d.create(name, cards("A", "B"))
+		d.putAll(d.eve, key, cards("Eve", "B"))
+		readOffline, monday := d.get(key), d.pastMoment()
+		c.edit(key)
+		d.push(readOffline, push.Write{Value: []byte(cards("Ben", "B")), EditTime: monday})
+		d.undoUser(d.anna, "eve", key)
+		d.requireValue(key, cards("Ben", c.titleOfB))
+	}
+}
+
+// Ben's two edits together change nothing, so they must not keep Eve's title.
+func TestBulkUndoFoldsLateEditsBesideAnUndoOfAnotherField(t *testing.T) {
+	t.Parallel()
+	d := openSharedDocs(t, "")
+	key := d.create("k", `{"price":1,"title":"A"}`)
+	d.putAll(d.eve, key, `{"price":1,"title":"E"}`)
+	readOffline, monday, tuesday := d.get(key), d.pastMoment(), d.pastMoment()
+	d.saveAndUndo(key, `{"price":2,"title":"E"}`)
+	d.push(readOffline, push.Write{Value: []byte(`{"price":1,"title":"Ex"}`), EditTime: monday})
+	d.push(d.get(key), push.Write{Value: []byte(`{"price":1,"title":"E"}`), EditTime: tuesday})
+	d.undoUser(d.anna, "eve", key)
+	d.requireValue(key, `{"price":1,"title":"A"}`)
 }
