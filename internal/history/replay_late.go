@@ -91,15 +91,12 @@ func (r *replay) loadStamps(h *Head) (fieldstamp.List, error) {
 }
 
 // newerAtSamePlaces returns the newer edits whose stamps may be at one of an edit's places. Of those that have changed exactly
-// the same places, as in typing, it returns the newest. It includes undos: that of Tuesday's price also wins against Monday's.
+// the same places, as in typing, it returns the newest.
 func (r *replay) newerAtSamePlaces(e *Edit) (found []*Head) {
 	if r.stamper == nil || e.Kind != Changed {
 		return nil
 	}
-	newer := r.newerBefore(e, func(h *Head) bool {
-		hasStamps := h.Kind == Changed && !h.LacksBase
-		return hasStamps && (r.stays(h) || h.IsUndo && slices.Contains(r.inEffect, h))
-	})
+	newer := r.newerBefore(e, r.hasStampsThatCount)
 	slices.SortStableFunc(newer, func(a, b *Head) int { return cmp.Compare(b.Time, a.Time) })
 	isSeen := map[string]bool{}
 	touchesEdit := func(place string) bool { return !areAllPlaces(e.Places) || touchesAny(place, e.Places) }
@@ -116,6 +113,12 @@ func (r *replay) newerAtSamePlaces(e *Edit) (found []*Head) {
 		}
 	}
 	return found
+}
+
+// hasStampsThatCount includes the dropped undos, since an undo of Tuesday's price also wins against Monday's.
+func (r *replay) hasStampsThatCount(h *Head) bool {
+	hasStamps := h.Kind == Changed && !h.LacksBase
+	return hasStamps && (r.stays(h) || h.IsUndo && slices.Contains(r.inEffect, h))
 }
 
 // areAllPlaces reports whether an entry's places are complete. A value that is not JSON has none.
