@@ -80,13 +80,15 @@ func (c *Core) completeRestored() {
 	}
 }
 
-// hasAllThatExists reports whether every known member is connected, and has the table as this node does.
+// hasAllThatExists reports whether every known member is connected, and has the table as this node does. Its hello must have
+// the same catalogue too. An older one may list the table as it was while staged, such as when it was still empty.
 func (c *Core) hasAllThatExists(t *table) bool {
 	if !c.boot.ready || c.shared.published.Load().hasAbsentMembers() {
 		return false
 	}
 	ours := digestOf(t.name, t.epoch, t.parts[:])
-	return !slices.ContainsFunc(c.members.sorted, func(p *peer) bool { return !slices.Contains(p.hello.Tables, ours) })
+	mayHaveMore := func(p *peer) bool { return !c.retirement.hasSameCatalogue(p) || !slices.Contains(p.hello.Tables, ours) }
+	return !slices.ContainsFunc(c.members.sorted, mayHaveMore)
 }
 
 // endWait wakes the clients that wait for an incomplete table.
