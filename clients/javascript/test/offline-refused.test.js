@@ -52,8 +52,7 @@ async function openPage(t, initial = { name: "Pat", note: "One.", n: 0 }) {
     /** Returns the cluster's value. A refused value may be sent again before its correction is. */
     async delivered() {
       await flush();
-      for (let i = 0; i < 5; i++) await store.sync().catch(() => {});
-      await store.sync();
+      await until(() => store.sync().then(() => true, (error) => assert.equal(error.code, "blocked")));
       const value = (await remote.get(key)).json(), doc = new Y.Doc();
       for (const member of Object.values(value.body ?? {})) Y.applyUpdate(doc, Buffer.from(member, "base64"));
       return { ...value, body: String(doc.getText()) };
