@@ -31,11 +31,13 @@ const (
 	level14 Release = 14
 	// level15 is that of version 0.3.0.
 	level15 Release = 15
-	// level16 is shared by everything that is added between the versions 0.3.0 and 0.4.0. Builds
-	// from between the two need not work with each other.
+	// level16 is that of version 0.4.0.
 	level16 Release = 16
+	// level17 is shared by everything that is added between the versions 0.4.0 and 0.5.0. Builds
+	// from between the two need not work with each other.
+	level17 Release = 17
 	// LatestRelease is the level that this program implements.
-	LatestRelease = level16
+	LatestRelease = level17
 )
 
 // refusedFrame tells a node that it cannot join, and why.

@@ -22,7 +22,7 @@ var previous embed.FS
 var hashes string
 
 // previousReleases lists the folders of previous, newest first.
-func previousReleases() []string { return []string{"0.3.0", "0.2.0", "0.1.0"} }
+func previousReleases() []string { return []string{"0.4.0", "0.3.0", "0.2.0", "0.1.0"} }
 
 // Previous returns the handler as the release before h's has it, or false if that has none of this name.
 // A node installs it while the oldest member of its cluster runs that release. It has no Example, and

@@ -43,13 +43,13 @@ func TestEveryBuiltinModuleIsInTheListOfHashes(t *testing.T) {
 }
 
 func TestTheListOfHashesKeepsThoseOfEarlierReleases(t *testing.T) {
-	const upToLevel15 = 34
+	const upToLevel16 = 41
 	lines := strings.SplitAfter(readText(t, "hashes.txt"), "\n")
-	require.Equal(t, "28da531719a1e19004d893ab344056f7fef0d2a6afbde6829f5dc8eb470b2f39", hashOf([]byte(strings.Join(lines[:upToLevel15], ""))))
+	require.Equal(t, "558fcf4f66ce77ded39f5118507435f6b1e88c0339cf27923567370c4ba8eac0", hashOf([]byte(strings.Join(lines[:upToLevel16], ""))))
 }
 
 func TestThePreviousHandlersAreThoseOfEachRelease(t *testing.T) {
-	releases := []string{"0.3.0", "0.2.0", "0.1.0"}
+	releases := []string{"0.4.0", "0.3.0", "0.2.0", "0.1.0"}
 	var commits []string
 	for _, release := range releases {
 		commits = append(commits, readText(t, path.Join("previous", release, "COMMIT")))

@@ -12,8 +12,8 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/version"
 )
 
-// releasedPackage is the version of the .deb of 0.3.0.
-const releasedPackage = "0.3.0+20270102201242.3183.g8225b0477274"
+// releasedPackage is the version of the .deb of 0.4.0.
+const releasedPackage = "0.4.0+20270105085129.3539.g45abfb661cb8"
 
 func TestPackageVersionsRiseWithEveryCommit(t *testing.T) {
 	for _, program := range []string{"bash", "git", "dpkg"} {

@@ -13,7 +13,7 @@ import (
 
 // Number is the version of kvnode. To raise it, also start a section of that number in CHANGELOG.md.
 // packaging/package-version.sh reads this line.
-const Number = "0.4.0"
+const Number = "0.5.0"
 
 // The feature levels of the numbered versions.
 const (
@@ -21,6 +21,7 @@ const (
 	level020 kv.Release = 14
 	level030 kv.Release = 15
 	level040 kv.Release = 16
+	level050 kv.Release = 17
 )
 
 // OfLevel returns the version that introduced a feature level of the protocol. Nodes and backups report
@@ -37,6 +38,8 @@ func OfLevel(level kv.Release) string {
 		return "0.3.0"
 	case level == level040:
 		return "0.4.0"
+	case level == level050:
+		return "0.5.0"
 	}
 	return ">" + Number
 }
