@@ -242,26 +242,15 @@ steps:
     inputs: {files: [testdata/modules, scripts/upgrade, internal/console/package.json]}
     limit: 40m
 
-  - name: upgrade-0.2.0
-    about: The same two upgrades from 0.2.0.
+  - name: cold-starts
+    about: The data directories, the backup and the device of every release open whole. A node from before 0.1.0 is refused.
     in: [long]
     run: |
-      scripts/upgrade.sh 8fcab84b
-      scripts/upgrade/browser.sh 8fcab84b
-    needs: [build]
-    packages: [chromium, npm, redis-tools, xz-utils]
-    inputs: {files: [testdata/modules, scripts/upgrade, internal/console/package.json]}
-    limit: 40m
-
-  - name: upgrade-0.1.0
-    about: A rolling upgrade from 0.1.0, under load. A node that is older still is refused.
-    in: [long]
-    run: |
-      scripts/upgrade.sh 32091be8
+      for sample in testdata/releases/*.tar.xz; do scripts/upgrade.sh --cold "$(basename "$sample" .tar.xz)"; done
       scripts/upgrade/unsupported.sh
     needs: [build]
     packages: [npm, redis-tools, xz-utils]
-    inputs: {files: [testdata/modules, scripts/upgrade]}
+    inputs: {files: [testdata/releases, scripts/upgrade]}
     limit: 30m
 
   - name: torture

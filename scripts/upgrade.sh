@@ -10,7 +10,9 @@
 # erasures, the protocol level, the release's Python and JavaScript clients, and the data of an older release. upgrade/browser.sh is a
 # separate test, for end users, spaces and browsers.
 #
-# Usage: scripts/upgrade.sh [COMMIT]     the release in testdata/released/COMMIT by default
+# Usage: scripts/upgrade.sh                    upgrade from the release in testdata/released/COMMIT
+#        scripts/upgrade.sh --cold VERSION     only open the data that this release has written, from testdata/releases
+#        scripts/upgrade.sh --sample COMMIT    add that release's data there
 # KVNODE names today's binary; by default it is built. KEEP=1 leaves the nodes' logs behind.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -25,12 +27,15 @@ source scripts/upgrade/journal.sh
 source scripts/upgrade/levels.sh
 source scripts/upgrade/merges.sh
 source scripts/upgrade/older.sh
+source scripts/upgrade/samples.sh
 source scripts/upgrade/sites.sh
 
 # The tables that are filled before the upgrade, and those that clients write during it. 0 and 1 are Redis databases.
 readonly -a FIXED_TABLES=(plain both tags counts carts profiles bank people roles orders media cache locks)
 readonly -a DURABLE_TABLES=(durable ledger files 0 1 visits shipments regional)
 readonly -a LOADED_TABLES=(load "${DURABLE_TABLES[@]}")
+# What expires must outlast the samples.
+readonly LIFETIME=876000h LIFETIME_SECONDS=3153600000
 declare -A REPLICA_PIDS=() REPLICA_HTTP=() RELAYS=()
 declare -a UPGRADED=()
 
@@ -111,7 +116,7 @@ prepare_strong() {
 	kv released a table create bank --consistency strong --watch-previous
 	kv released b txn put bank anna 100 put bank bob 0
 	kv released c txn if bank anna min 30 incr bank anna -30 incr bank bob 30
-	kv released a put bank lease held --ttl 24h
+	kv released a put bank lease held --ttl "$LIFETIME"
 	STALE_STRONG=$(kv released a get bank anna --output json | jq -r .context)
 	kv released a incr bank anna 1
 
@@ -142,7 +147,7 @@ prepare_redis() {
 	for table in 0 cache; do kv released a table create "$table" --type redis --storage disk; done
 	for table in 1 locks; do kv released a table create "$table" --type redis --consistency strong; done
 	for table in cache locks; do
-		redis b "$table" <<<$'SET name anna EX 86400\nINCRBY visits 7\nHSET cart apples 2 tea 1\nSADD tags soft loud'
+		redis b "$table" <<<"SET name anna EX $LIFETIME_SECONDS"$'\nINCRBY visits 7\nHSET cart apples 2 tea 1\nSADD tags soft loud'
 		[[ $(redis b "$table" <<<DBSIZE) == 4 ]] || fail "the release does not fill the Redis table $table"
 	done
 }
@@ -326,7 +331,7 @@ upgrade() {
 	cut_off_devices
 	stop "$node"
 	write_offline "$other"
-	since 0.3.0 erase "down-$node" "$other"
+	erase "down-$node" "$other"
 	start "$node" today
 	UPGRADED+=("$node")
 	await 30 "$node is upgraded, ready, and all see three" all_see_three
@@ -344,9 +349,9 @@ upgrade() {
 	kv released "$node" put services "$node/web" today >/dev/null
 	await 30 "all nodes have the rows of all owners" has_owned_rows
 	has_local_keys || fail "a local table has changed"
-	since 0.3.0 undo_old_edits "$node" "$node" "$other"
-	since 0.3.0 erase "upgraded-$node" "$node"
-	since 0.3.0 stay_erased before "down-$node" "upgraded-$node"
+	undo_old_edits "$node" "$node" "$other"
+	erase "upgraded-$node" "$node"
+	stay_erased before "down-$node" "upgraded-$node"
 }
 
 # nothing_lost TABLE...
@@ -471,8 +476,8 @@ same_open_merges() {
 # has_stored_data: the nodes have all that the release had written to disk before the upgrade.
 has_stored_data() { same_contents && same_open_merges && same_journals && has_local_keys; }
 
-# use_release fills a cluster of the release, and keeps a backup and a copy of its data directories.
-use_release() {
+# fill_cluster fills a cluster of the release, and keeps a backup and what clients see.
+fill_cluster() {
 	local node kind
 	for node in a b c; do start "$node" released; done
 	await 30 "three released nodes see each other" all_see_three
@@ -484,6 +489,12 @@ use_release() {
 	kv released a backup "$WORK/released.kvnode" >/dev/null 2>&1 || fail "the release makes no backup"
 	contents released a >"$WORK/contents"
 	open_merges released a >"$WORK/merges"
+}
+
+# use_release also keeps a copy of the data directories.
+use_release() {
+	local node
+	fill_cluster
 	restart_all released save_directories
 	await 30 "the release has the same data after that" has_stored_data
 	for node in a b c; do kv released "$node" put services "$node/web" released >/dev/null; done
@@ -540,10 +551,23 @@ upgrade_under_load() {
 	done
 }
 
-main() {
-	need go git jq curl tar xz sha256sum shuf redis-cli python3 node
-	make_work_dir
-	build "$@"
+stored_data_opens() {
+	restart_all today use_saved_directories
+	await 30 "data directories that only the release has written open whole" has_stored_data
+	since 0.3.0 undo_old_edits stored a b
+	since 0.3.0 stay_erased before
+	level_has_risen
+}
+
+backup_is_restored() {
+	restart_all today remove_directories
+	kv today a restore "$WORK/released.kvnode" >"$WORK/restore.log" 2>&1 || fail "the backup of the release is not restored"
+	await 30 "a backup of the release is restored whole into a new cluster" same_contents
+	since 0.3.0 stay_erased before
+}
+
+rolling_upgrade() {
+	build
 	use_release
 	upgrade_under_load
 	refused
@@ -554,20 +578,20 @@ main() {
 	await 30 "tables on disk and strong tables have all acknowledged writes" nothing_lost "${DURABLE_TABLES[@]}"
 	await 30 "the other tables and the journals have their contents" has_stored_data
 	await 30 "the edits of the devices still count once" has_sum stock tea "$STOCK"
-	since 0.3.0 await 30 "the undos are still in the history" are_undone a b c
-	since 0.3.0 stay_erased "${ERASURE_STAGES[@]}"
+	await 30 "the undos are still in the history" are_undone a b c
+	stay_erased "${ERASURE_STAGES[@]}"
 	level_has_risen
-	restart_all today use_saved_directories
-	await 30 "data directories that only the release has written open whole" has_stored_data
-	since 0.3.0 undo_old_edits stored a b
-	since 0.3.0 stay_erased before
-	level_has_risen
-	restart_all today remove_directories
-	kv today a restore "$WORK/released.kvnode" >"$WORK/restore.log" 2>&1 || fail "the backup of the release is not restored"
-	await 30 "a backup of the release is restored whole into a new cluster" same_contents
-	since 0.3.0 stay_erased before
+	stored_data_opens
+	backup_is_restored
 	older_data_opens
-	printf '\nupgraded in %d s\n' "$SECONDS"
 }
 
-main "$@"
+need go git jq curl tar xz sha256sum shuf redis-cli python3 node
+make_work_dir
+case "$# ${1:-}" in
+"0 ") rolling_upgrade ;;
+"2 --cold") cold_start "$2" ;;
+"2 --sample") write_sample "$2" ;;
+*) fail "usage: scripts/upgrade.sh [--cold VERSION | --sample COMMIT]" ;;
+esac
+printf '\ndone in %d s\n' "$SECONDS"

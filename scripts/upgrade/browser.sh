@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Upgrades a web application: its three nodes, which have end users and a schema, and its pages, which have pending writes in the
-# release's IndexedDB database. browser.test.js has the steps, and spaces.test.js has those for spaces, which need 0.3.0.
+# release's IndexedDB database. browser.test.js has the steps, and spaces.test.js has those for spaces.
 # In rules.test.js, a page and a device of the release meet a plugin with rules of its own.
 #
-# Usage: scripts/upgrade/browser.sh [COMMIT]     0.2.0 or later; the release in testdata/released/COMMIT by default
+# Usage: scripts/upgrade/browser.sh     upgrade from the release in testdata/released/COMMIT
 # KVNODE names today's binary; by default it is built. CHROMIUM names the browser.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -25,7 +25,7 @@ run_tests() { PACKAGE_DIR=$WORK BROWSER=$(command -v "$CHROMIUM") node --test --
 need go git tar node npm "${CHROMIUM:=chromium}"
 export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false npm_config_prefer_offline=true
 make_work_dir
-build "$@"
+build
 pack "$WORK/source" released
 pack . today
 [[ clients/browsers/node_modules/.package-lock.json -nt clients/browsers/package-lock.json ]] ||
@@ -33,6 +33,6 @@ pack . today
 
 export WORK
 run_tests scripts/upgrade/browser.test.js
-since 0.3.0 run_tests scripts/upgrade/spaces.test.js
-since 0.3.0 run_tests scripts/upgrade/rules.test.js
+run_tests scripts/upgrade/spaces.test.js
+run_tests scripts/upgrade/rules.test.js
 ok "a web application is upgraded from $RELEASED"

@@ -7,6 +7,7 @@ build() {
 	git cat-file -e "$RELEASED^{commit}" 2>/dev/null || fail "commit $RELEASED is not in this clone: 'git fetch --unshallow' brings the history"
 	mkdir "$WORK/source"
 	git archive "$RELEASED" | tar -x -C "$WORK/source"
+	RELEASED_VERSION=$(grep -m 1 -oP '^## \K[0-9.]+' "$WORK/source/CHANGELOG.md") || fail "the changelog of $RELEASED names no version"
 	# Without -trimpath the temporary directory would be part of the build cache's keys.
 	(cd "$WORK/source" && build_kvnode "$WORK/released" -trimpath)
 	use_kvnode
@@ -16,7 +17,5 @@ build() {
 
 # since VERSION COMMAND...: run the command, unless the release is older than that version.
 since() {
-	local version
-	version=$(grep -m 1 -oP '^## \K[0-9.]+' "$WORK/source/CHANGELOG.md") || fail "the changelog of $RELEASED names no version"
-	if printf '%s\n' "$1" "$version" | sort --version-sort --check=quiet; then "${@:2}"; fi
+	if printf '%s\n' "$1" "$RELEASED_VERSION" | sort --version-sort --check=quiet; then "${@:2}"; fi
 }

@@ -15,7 +15,7 @@ declare -A ERASED_CONTEXTS=()
 
 prepare_erasures() {
 	local stage key
-	kv released a table create customers --documents --history 30d --storage disk
+	kv released a table create customers --documents --history "$LIFETIME" --storage disk
 	for stage in "${ERASURE_STAGES[@]}"; do
 		kv released a put customers "$stage/kept" "$OLD_RECORD"
 		for key in "${ERASED_KEYS[@]}"; do

@@ -13,7 +13,7 @@ history_of() {
 
 prepare_history() {
 	local prefix
-	kv released a table create furniture --documents --history 30d --storage disk
+	kv released a table create furniture --documents --history "$LIFETIME" --storage disk
 	for prefix in a b c stored; do
 		kv released a put furniture "$prefix/lamp" '{"price":20,"colour":""}'
 		kv released b put furniture "$prefix/lamp" '{"price":2,"colour":""}'

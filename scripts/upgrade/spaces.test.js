@@ -1,4 +1,4 @@
-// A web application with spaces is upgraded from 0.3.0 or later. browser.sh runs this file, and each test continues
+// A web application with spaces is upgraded. browser.sh runs this file, and each test continues
 // from the one before.
 //
 // Olga owns a space, in which Anna and Ben are writers and Rita is a reader. An invitation stays open throughout.
