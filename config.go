@@ -27,12 +27,11 @@ import (
 // and tombstones that a merge with that member needs. Keeping a dead member only costs space and a place in quorums,
 // and the health check reports it.
 //
-// Why must an operator say how many nodes start a cluster?
+// Why does an empty node wait for the nodes in Join?
 //
 // An empty node that finds nobody cannot tell a new cluster from a network split. If it serves, applications create
 // their keys again, and a merge later adds both creations up. No merge can repair that, so the node needs evidence,
-// as with Consul's bootstrap_expect. The setting is off by default, because earlier releases let a first node start
-// alone.
+// as with Consul's bootstrap_expect. A node without a disk does not wait, because all of its starts are empty.
 
 // Defaults of a node.
 const (
@@ -55,8 +54,8 @@ type Config struct {
 	// Name identifies the node to people, and must be unique among the live members. Default: the
 	// name with which DataDir was last used, or else the host name.
 	Name string
-	// HTTP is the address (host:port) of the HTTP API. Port 0 picks a free port, and "-" turns HTTP
-	// off. Default: 127.0.0.1:7070.
+	// HTTP is the address (host:port) of the HTTP API, such as DefaultHTTP. Port 0 picks a free port.
+	// Default: "-", which opens no port.
 	HTTP string
 	// RESP is the address (host:port) at which the node serves Redis clients, with the users, TLS and
 	// connection limit of HTTP. Port 0 picks a free port. Default: none.
@@ -87,7 +86,7 @@ type Config struct {
 	// compiled handlers. Default: none, and nothing is written to disk.
 	DataDir string
 	// Storage is the default storage for tables created at this node: InMemory, or OnDisk, which
-	// needs a DataDir. Default: InMemory.
+	// needs a DataDir. Default: with a DataDir, OnDisk for all tables that do not evict; else InMemory.
 	Storage Storage
 	// CacheDir holds compiled handlers. This is executable code, so only nodes of the same system
 	// user may share it. Default: the folder cache in DataDir, if there is one.
@@ -98,8 +97,8 @@ type Config struct {
 	OnTrap string
 	// BootstrapExpect is the number of empty nodes that start a new cluster together. With it, a node without data is not
 	// ready until it has copied from a member, or has met that many empty nodes, counting itself. So a member that has lost
-	// its disk cannot serve empty tables during a network split. Give all nodes the same number, also those that you add
-	// later. Default: 0, and an empty node that finds no member serves alone.
+	// its disk cannot serve empty tables during a network split. With 1, an empty node that finds no member serves alone.
+	// Default: with a DataDir and Join, the number of distinct nodes in Join, counting this one once, but at least 2. Otherwise none.
 	BootstrapExpect int
 	// ReadyWait is how long a joining node waits for its first peer before it serves alone. Peers
 	// that it has already found get at least 3 s to answer. Default: 3 s.
@@ -141,8 +140,7 @@ type Config struct {
 	// sooner.
 	JournalBytes int64
 	JournalAge   time.Duration
-	// JournalSkipMemoryTables keeps the conflicts of tables in memory out of those files, so that their
-	// values never reach the disk. Default: false.
+	// JournalSkipMemoryTables has no effect: the values of tables in memory never reach those files.
 	JournalSkipMemoryTables bool
 	// ForgetOnLeave makes Close remove the node from the cluster, so that quorums shrink at once
 	// and nothing waits for it. Use it where nodes are replaced by others with new names. The node
@@ -172,7 +170,7 @@ type Config struct {
 	PlainTable string
 	// ClusterSecretFile holds shared secrets, one on each line. With it routes use TLS, and connect
 	// only nodes that have a secret in common. Default: none, and routes are open to anyone who can
-	// reach them.
+	// reach them, unless there is a UsersFile.
 	ClusterSecretFile string
 	// RouteTLS protects routes with certificates instead of a secret. All three files are required.
 	// Default: none.
@@ -189,9 +187,13 @@ type Config struct {
 	// those for /healthz, /readyz, /ui/ and, with OpenMetrics, /metrics. Default: false.
 	RequireClientCert bool
 	// UsersFile defines the users of the HTTP API and their rights. It does not apply to the
-	// methods of Node. With it, routes beyond loopback need ClusterSecretFile or RouteTLS. Default:
-	// none, and everyone may do everything.
+	// methods of Node. With it, routes need ClusterSecretFile or RouteTLS. A node that has no Join and
+	// knows no member makes a secret, and keeps it as cluster.secret in DataDir. Default: none, and
+	// everyone may do everything.
 	UsersFile string
+	// Insecure lets a node without users listen beyond loopback, where whoever reaches it can read,
+	// write and install code. Default: false, and Open refuses that.
+	Insecure bool
 	// OpenMetrics serves GET /metrics without a login even if there are users. Default: false.
 	OpenMetrics bool
 	// DisableConsole turns off the web console at /ui/. Default: false.
@@ -202,7 +204,7 @@ type Config struct {
 	AllowOrigins []string
 	// AllowHosts lists DNS names, such as kv.example, under which a node without users serves HTTP.
 	// It always does under IP addresses, localhost, names without a dot and its own names. Default:
-	// none, and under other names it refuses only browsers. With a list it refuses all clients there.
+	// none, and it refuses all other names.
 	AllowHosts []string
 	// MaxConnections bounds the open connections of the HTTP API, each of which costs a file
 	// descriptor. The node allows fewer if it lacks descriptors, and at most one for each 256 KiB of
@@ -269,7 +271,7 @@ func DefaultConfig() Config {
 		name = "node"
 	}
 	return Config{
-		Name: name, HTTP: DefaultHTTP, Route: DefaultRoute, Cluster: DefaultCluster, OnTrap: OnTrapRestart, Storage: InMemory, ReadyWait: 3 * time.Second,
+		Name: name, HTTP: noHTTP, Route: DefaultRoute, Cluster: DefaultCluster, OnTrap: OnTrapRestart, ReadyWait: 3 * time.Second,
 		ForgetAfter: 24 * time.Hour, LateBytes: engine.DefaultConfig().LateBytes, StaleAfter: bus.DefaultStaleAfter, MaxConnections: rest.DefaultConfig().MaxConnections,
 		JournalBytes: journal.DefaultMaxBytes, JournalAge: journal.DefaultMaxAge, ForgetDevicesAfter: engine.DefaultConfig().ForgetDevicesAfter,
 		Content: ContentConfig{}.withDefaults(),
@@ -291,7 +293,7 @@ func (c Config) withDefaults() Config {
 	c.Route = cmp.Or(c.Route, d.Route)
 	c.Cluster = cmp.Or(c.Cluster, d.Cluster)
 	c.OnTrap = cmp.Or(c.OnTrap, d.OnTrap)
-	c.Storage = cmp.Or(c.Storage.Canonical(), d.Storage)
+	c.Storage = c.Storage.Canonical()
 	c.MaxConnections = cmp.Or(c.MaxConnections, d.MaxConnections)
 	c.ReadyWait = cmp.Or(c.ReadyWait, d.ReadyWait)
 	c.ForgetAfter = cmp.Or(c.ForgetAfter, d.ForgetAfter)
@@ -319,60 +321,60 @@ const noHTTP = httpport.None
 // changesNeedingRestart names the fields that differ in next and that Reload cannot change.
 func (c Config) changesNeedingRestart(next Config) []string {
 	return differingFields(map[string]bool{
-		"Name":                    c.Name == next.Name,
-		"HTTP":                    c.HTTP == next.HTTP,
-		"RESP":                    c.RESP == next.RESP,
-		"RESPAdvertise":           c.RESPAdvertise == next.RESPAdvertise,
-		"Route":                   c.Route == next.Route,
-		"Advertise":               c.Advertise == next.Advertise,
-		"Join":                    slices.Equal(c.Join, next.Join),
-		"Dial":                    maps.Equal(c.Dial, next.Dial),
-		"Cluster":                 c.Cluster == next.Cluster,
-		"Site":                    c.Site == next.Site,
-		"DataDir":                 c.DataDir == next.DataDir,
-		"Storage":                 c.Storage == next.Storage,
-		"CacheDir":                c.CacheDir == next.CacheDir,
-		"NATSURL":                 c.NATSURL == next.NATSURL,
-		"OnTrap":                  c.OnTrap == next.OnTrap,
-		"BootstrapExpect":         c.BootstrapExpect == next.BootstrapExpect,
-		"ReadyWait":               c.ReadyWait == next.ReadyWait,
-		"AwaitOthers":             c.AwaitOthers == next.AwaitOthers,
-		"ForgetAfter":             c.ForgetAfter == next.ForgetAfter,
-		"ForgetAll":               c.ForgetAll == next.ForgetAll,
-		"ForgetDevicesAfter":      c.ForgetDevicesAfter == next.ForgetDevicesAfter,
-		"LateBytes":               c.LateBytes == next.LateBytes,
-		"FixLateBytes":            c.FixLateBytes == next.FixLateBytes,
-		"HistoryBytes":            c.HistoryBytes == next.HistoryBytes,
-		"JournalBytes":            c.JournalBytes == next.JournalBytes,
-		"JournalAge":              c.JournalAge == next.JournalAge,
-		"JournalSkipMemoryTables": c.JournalSkipMemoryTables == next.JournalSkipMemoryTables,
-		"ForgetOnLeave":           c.ForgetOnLeave == next.ForgetOnLeave,
-		"LeaveTimeout":            c.LeaveTimeout == next.LeaveTimeout,
-		"StaleAfter":              c.StaleAfter == next.StaleAfter,
-		"DisableCompression":      c.DisableCompression == next.DisableCompression,
-		"Content.Slots":           c.Content.Slots == next.Content.Slots,
-		"Content.Weight":          c.Content.Weight == next.Content.Weight,
-		"Content.MaxBytes":        c.Content.MaxBytes == next.Content.MaxBytes,
-		"Content.KeyFile":         c.Content.KeyFile == next.Content.KeyFile,
-		"Content.Grace":           c.Content.Grace == next.Content.Grace,
-		"Content.Rate":            c.Content.Rate == next.Content.Rate,
-		"Content.Interval":        c.Content.Interval == next.Content.Interval,
-		"Content.ScrubPeriod":     c.Content.ScrubPeriod == next.Content.ScrubPeriod,
-		"PlainTable":              c.PlainTable == next.PlainTable,
-		"NATSTLS.Cert":            c.NATSTLS.Cert == next.NATSTLS.Cert,
-		"NATSTLS.Key":             c.NATSTLS.Key == next.NATSTLS.Key,
-		"NATSTLS.CA":              c.NATSTLS.CA == next.NATSTLS.CA,
-		"NATSCredentialsFile":     c.NATSCredentialsFile == next.NATSCredentialsFile,
-		"TLS.Cert":                c.TLS.Cert == next.TLS.Cert,
-		"TLS.Key":                 c.TLS.Key == next.TLS.Key,
-		"TLS.CA":                  c.TLS.CA == next.TLS.CA,
-		"RequireClientCert":       c.RequireClientCert == next.RequireClientCert,
-		"UsersFile":               c.UsersFile == next.UsersFile,
-		"OpenMetrics":             c.OpenMetrics == next.OpenMetrics,
-		"DisableConsole":          c.DisableConsole == next.DisableConsole,
-		"AllowOrigins":            slices.Equal(c.AllowOrigins, next.AllowOrigins),
-		"AllowHosts":              slices.Equal(c.AllowHosts, next.AllowHosts),
-		"MaxConnections":          c.MaxConnections == next.MaxConnections,
+		"Name":                c.Name == next.Name,
+		"HTTP":                c.HTTP == next.HTTP,
+		"RESP":                c.RESP == next.RESP,
+		"RESPAdvertise":       c.RESPAdvertise == next.RESPAdvertise,
+		"Route":               c.Route == next.Route,
+		"Advertise":           c.Advertise == next.Advertise,
+		"Join":                slices.Equal(c.Join, next.Join),
+		"Dial":                maps.Equal(c.Dial, next.Dial),
+		"Cluster":             c.Cluster == next.Cluster,
+		"Site":                c.Site == next.Site,
+		"DataDir":             c.DataDir == next.DataDir,
+		"Storage":             c.Storage == next.Storage,
+		"CacheDir":            c.CacheDir == next.CacheDir,
+		"NATSURL":             c.NATSURL == next.NATSURL,
+		"OnTrap":              c.OnTrap == next.OnTrap,
+		"BootstrapExpect":     c.BootstrapExpect == next.BootstrapExpect,
+		"ReadyWait":           c.ReadyWait == next.ReadyWait,
+		"AwaitOthers":         c.AwaitOthers == next.AwaitOthers,
+		"ForgetAfter":         c.ForgetAfter == next.ForgetAfter,
+		"ForgetAll":           c.ForgetAll == next.ForgetAll,
+		"ForgetDevicesAfter":  c.ForgetDevicesAfter == next.ForgetDevicesAfter,
+		"LateBytes":           c.LateBytes == next.LateBytes,
+		"FixLateBytes":        c.FixLateBytes == next.FixLateBytes,
+		"HistoryBytes":        c.HistoryBytes == next.HistoryBytes,
+		"JournalBytes":        c.JournalBytes == next.JournalBytes,
+		"JournalAge":          c.JournalAge == next.JournalAge,
+		"ForgetOnLeave":       c.ForgetOnLeave == next.ForgetOnLeave,
+		"LeaveTimeout":        c.LeaveTimeout == next.LeaveTimeout,
+		"StaleAfter":          c.StaleAfter == next.StaleAfter,
+		"DisableCompression":  c.DisableCompression == next.DisableCompression,
+		"Content.Slots":       c.Content.Slots == next.Content.Slots,
+		"Content.Weight":      c.Content.Weight == next.Content.Weight,
+		"Content.MaxBytes":    c.Content.MaxBytes == next.Content.MaxBytes,
+		"Content.KeyFile":     c.Content.KeyFile == next.Content.KeyFile,
+		"Content.Grace":       c.Content.Grace == next.Content.Grace,
+		"Content.Rate":        c.Content.Rate == next.Content.Rate,
+		"Content.Interval":    c.Content.Interval == next.Content.Interval,
+		"Content.ScrubPeriod": c.Content.ScrubPeriod == next.Content.ScrubPeriod,
+		"PlainTable":          c.PlainTable == next.PlainTable,
+		"NATSTLS.Cert":        c.NATSTLS.Cert == next.NATSTLS.Cert,
+		"NATSTLS.Key":         c.NATSTLS.Key == next.NATSTLS.Key,
+		"NATSTLS.CA":          c.NATSTLS.CA == next.NATSTLS.CA,
+		"NATSCredentialsFile": c.NATSCredentialsFile == next.NATSCredentialsFile,
+		"TLS.Cert":            c.TLS.Cert == next.TLS.Cert,
+		"TLS.Key":             c.TLS.Key == next.TLS.Key,
+		"TLS.CA":              c.TLS.CA == next.TLS.CA,
+		"RequireClientCert":   c.RequireClientCert == next.RequireClientCert,
+		"UsersFile":           c.UsersFile == next.UsersFile,
+		"Insecure":            c.Insecure == next.Insecure,
+		"OpenMetrics":         c.OpenMetrics == next.OpenMetrics,
+		"DisableConsole":      c.DisableConsole == next.DisableConsole,
+		"AllowOrigins":        slices.Equal(c.AllowOrigins, next.AllowOrigins),
+		"AllowHosts":          slices.Equal(c.AllowHosts, next.AllowHosts),
+		"MaxConnections":      c.MaxConnections == next.MaxConnections,
 	})
 }
 

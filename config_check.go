@@ -1,7 +1,6 @@
 package kvnode
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -58,10 +57,11 @@ func (c Config) Validate() error {
 		{validCluster(c.Cluster), "Cluster", c.Cluster, "1 to 128 printable bytes without spaces"},
 		{c.Site == "" || validName(c.Site), "Site", c.Site, "1 to 128 letters, digits, '-', '_' or '.', starting with a letter or digit"},
 		{c.OnTrap == OnTrapRestart || c.OnTrap == OnTrapExit, "OnTrap", c.OnTrap, OnTrapRestart + " or " + OnTrapExit},
+		{c.BootstrapExpect >= 0, "BootstrapExpect", strconv.Itoa(c.BootstrapExpect), "the number of nodes that start the cluster, such as 3"},
 		{c.ReadyWait > 0, "ReadyWait", c.ReadyWait.String(), "a positive duration such as 3s"},
 		{c.ForgetAfter > 0, "ForgetAfter", c.ForgetAfter.String(), "a positive duration such as 24h"},
 		{c.LeaveTimeout >= 0, "LeaveTimeout", c.LeaveTimeout.String(), "a duration such as 1h, or 0 for no limit"},
-		{c.Storage == InMemory || c.Storage == OnDisk, "Storage", string(c.Storage), "memory or disk"},
+		{c.Storage == "" || c.Storage == InMemory || c.Storage == OnDisk, "Storage", string(c.Storage), "memory or disk"},
 		{c.Storage != OnDisk || c.DataDir != "", "Storage", string(c.Storage), "it with a data directory, --data (Config.DataDir)"},
 		{c.MaxMemory == 0 || c.MaxMemory >= memlimit.MinBytes, "MaxMemory", strconv.FormatInt(c.MaxMemory, 10), "at least 256MiB (268435456 bytes)"},
 		{c.ForgetDevicesAfter >= time.Hour, "ForgetDevicesAfter", c.ForgetDevicesAfter.String(), "a duration of at least 1h, such as 2160h for 90 days"},
@@ -77,7 +77,7 @@ func (c Config) Validate() error {
 	for addr, instead := range c.Dial {
 		checks = append(checks, configCheck{validDial(addr) && validDial(instead), "Dial", addr + "=" + instead, "two addresses, each " + dialled})
 	}
-	return firstFailure(checks, c.bootstrapChecks(), c.clientChecks(), c.routeChecks(), c.contentChecks())
+	return firstFailure(checks, c.clientChecks(), c.routeChecks(), c.contentChecks(), c.exposureChecks())
 }
 
 func firstFailure(checks ...[]configCheck) error {
@@ -107,10 +107,23 @@ func validBus(c bus.Config) bool {
 	return c.Validate() == nil
 }
 
-func (c Config) bootstrapChecks() []configCheck {
+// exposureChecks refuses addresses beyond loopback at which the node would let anyone in.
+func (c Config) exposureChecks() []configCheck {
+	if c.UsersFile != "" || c.Insecure {
+		return nil
+	}
+	const (
+		otherwise = ", or --insecure (Insecure) to let anyone who reaches it read, write and install code"
+		client    = "a loopback address, or add --users (UsersFile)" + otherwise
+		route     = "a loopback address, or add --cluster-secret-file (ClusterSecretFile)" + otherwise
+	)
+	isOpenToClients := func(addr string) bool { return addr != noHTTP && !c.RequireClientCert && security.BeyondLoopback(addr) }
+	hasPlainRoutes := c.NATSURL == "" && !c.securityFiles().ProtectsRoutes()
 	return []configCheck{
-		{c.BootstrapExpect >= 0, "BootstrapExpect", strconv.Itoa(c.BootstrapExpect), "the number of nodes that start the cluster, such as 3"},
-		{c.BootstrapExpect != 1 || len(c.Join) == 0, "BootstrapExpect", "1", "at least 2 for a node that joins others, or it would start a cluster by itself"},
+		{!isOpenToClients(c.HTTP), "HTTP", c.HTTP, client},
+		{!isOpenToClients(c.RESP), "RESP", c.RESP, client},
+		{!hasPlainRoutes || !security.BeyondLoopback(c.Route), "Route", c.Route, route},
+		{!hasPlainRoutes || !security.BeyondLoopback(c.Advertise), "Advertise", c.Advertise, route},
 	}
 }
 
@@ -146,11 +159,6 @@ func (c Config) routeChecks() []configCheck {
 		{c.NATSTLS.Cert == "" || !hasRoutes, "NATSTLS.Cert", c.NATSTLS.Cert, external},
 		{c.NATSTLS.CA == "" || !hasRoutes, "NATSTLS.CA", c.NATSTLS.CA, external},
 		{c.NATSCredentialsFile == "" || !hasRoutes, "NATSCredentialsFile", c.NATSCredentialsFile, external},
-		{
-			c.UsersFile == "" || !hasRoutes || cmp.Or(secret, own.Cert) != "" || !c.routesBeyondLoopback(), "UsersFile", c.UsersFile,
-			"it with --cluster-secret-file (Config.ClusterSecretFile) or --route-cert: " +
-				"the routes go beyond loopback, and whoever reaches them would read and write without logging in",
-		},
 	})
 }
 
@@ -160,12 +168,6 @@ func pairChecks(f TLSFiles, field, flag string) []configCheck {
 		{f.Cert == "" || f.Key != "", field + ".Cert", f.Cert, "it with its key, " + flag + "-key (Config." + field + ".Key)"},
 		{f.Key == "" || f.Cert != "", field + ".Key", f.Key, "it with its certificate, " + flag + "-cert (Config." + field + ".Cert)"},
 	}
-}
-
-// routesBeyondLoopback reports whether routes may come from, or lead to, other machines.
-func (c Config) routesBeyondLoopback() bool {
-	return security.BeyondLoopback(c.Route) || security.BeyondLoopback(c.Advertise) ||
-		slices.ContainsFunc(c.Join, func(addr string) bool { return security.BeyondLoopback(c.dialAddr(addr)) })
 }
 
 // contentChecks validates the fields for content tables.

@@ -17,9 +17,11 @@ func TestConfigDefaultsAndOrdinaryValuesAreValid(t *testing.T) {
 	require.Zero(t, kvnode.DefaultConfig().LeaveTimeout, "a handover has no time limit unless one is set")
 	require.NoError(t, kvnode.Config{
 		Name: "node-1.example_b", HTTP: "-", Route: "[::1]:0", Advertise: "b.example:6222", Join: []string{"a.example:6222", "[::1]:6223"}, Cluster: "east/1",
-		OnTrap: kvnode.OnTrapExit, ReadyWait: time.Second, ForgetAfter: time.Hour, LateBytes: 1, StaleAfter: time.Minute,
+		OnTrap: kvnode.OnTrapExit, ReadyWait: time.Second, ForgetAfter: time.Hour, LateBytes: 1, StaleAfter: time.Minute, Insecure: true,
 	}.Validate())
-	require.NoError(t, kvnode.Config{HTTP: ":0"}.Validate())
+	require.NoError(t, kvnode.Config{HTTP: ":0", UsersFile: "users.yaml"}.Validate())
+	require.Equal(t, "-", kvnode.DefaultConfig().HTTP, "an embedded node opens no HTTP port")
+	require.Equal(t, "-", kvnode.DefaultReplicaConfig().HTTP)
 }
 
 func TestConfigNamesTheFieldWhatWasGivenAndWhatIsRight(t *testing.T) {
@@ -33,7 +35,8 @@ func TestConfigNamesTheFieldWhatWasGivenAndWhatIsRight(t *testing.T) {
 		{"Name", strings.Repeat("n", 129), kvnode.Config{Name: strings.Repeat("n", 129)}},
 		{"HTTP", "nonsense", kvnode.Config{HTTP: "nonsense"}},
 		{"HTTP", "127.0.0.1:99999", kvnode.Config{HTTP: "127.0.0.1:99999"}},
-		{"RESP", kvnode.DefaultHTTP, kvnode.Config{RESP: kvnode.DefaultHTTP}},
+		{"RESP", kvnode.DefaultHTTP, kvnode.Config{HTTP: kvnode.DefaultHTTP, RESP: kvnode.DefaultHTTP}},
+		{"HTTP", ":0", kvnode.Config{HTTP: ":0"}},
 		{"HTTP", "127.0.0.1:http", kvnode.Config{HTTP: "127.0.0.1:http"}},
 		{"Route", "nonsense", kvnode.Config{Route: "nonsense"}},
 		{"RESPAdvertise", "b", kvnode.Config{RESP: ":6379", RESPAdvertise: "b"}},

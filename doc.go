@@ -12,7 +12,7 @@
 //
 //	func main() {
 //		ctx := context.Background()
-//		config := kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"}
+//		config := kvnode.Config{Name: "a", Route: "127.0.0.1:0"}
 //		node, err := kvnode.Open(ctx, config)
 //		if err != nil {
 //			log.Fatal(err)

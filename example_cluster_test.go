@@ -18,7 +18,6 @@ func ExampleOpen() {
 	ctx := context.Background()
 	node, err := kvnode.Open(ctx, kvnode.Config{
 		Name:  "a",
-		HTTP:  "-",           // no HTTP API
 		Route: "127.0.0.1:0", // any free port
 	})
 	if err != nil {
@@ -93,7 +92,7 @@ func ExampleNode_AwaitReady() {
 	ctx, node, done := withCarts() // anna, bert and cleo have apples
 	defer done()
 
-	other := must(kvnode.Open(ctx, kvnode.Config{Name: "b", HTTP: "-", Route: "127.0.0.1:0", Join: []string{node.RouteAddr()}, ReadyWait: time.Minute}))
+	other := must(kvnode.Open(ctx, kvnode.Config{Name: "b", Route: "127.0.0.1:0", Join: []string{node.RouteAddr()}, ReadyWait: time.Minute}))
 	defer func() { check(other.Close(ctx)) }()
 	check(other.AwaitReady(ctx))
 	fmt.Printf("%s\n", must(other.Get(ctx, "carts", "anna")).Value)
@@ -152,7 +151,7 @@ func ExampleNode_Backup() {
 	ctx := context.Background()
 	var nodes []*kvnode.Node
 	for _, name := range []string{"old", "new"} {
-		node, err := kvnode.Open(ctx, kvnode.Config{Name: name, HTTP: "-", Route: "127.0.0.1:0"})
+		node, err := kvnode.Open(ctx, kvnode.Config{Name: name, Route: "127.0.0.1:0"})
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -206,7 +205,7 @@ func ExampleNode_Close() {
 
 func ExampleNode_Reload() {
 	ctx := context.Background()
-	config := kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"}
+	config := kvnode.Config{Name: "a", Route: "127.0.0.1:0"}
 	node := must(kvnode.Open(ctx, config))
 	defer func() { check(node.Close(ctx)) }()
 

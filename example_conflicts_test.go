@@ -17,7 +17,7 @@ import (
 // Two writers read the same version, and then write concurrently.
 func Example_conflict() {
 	ctx := context.Background()
-	node, err := kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"})
+	node, err := kvnode.Open(ctx, kvnode.Config{Name: "a", Route: "127.0.0.1:0"})
 	if err != nil {
 		log.Fatal(err)
 	}

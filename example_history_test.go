@@ -10,7 +10,7 @@ import (
 
 func withLamp() (ctx context.Context, node *kvnode.Node, done func()) {
 	ctx, dir := context.Background(), must(os.MkdirTemp("", "kvnode-example-"))
-	node = must(kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0", DataDir: dir}))
+	node = must(kvnode.Open(ctx, kvnode.Config{Name: "a", Route: "127.0.0.1:0", DataDir: dir}))
 	must(node.CreateTable(ctx, "stock", kvnode.TableOptions{Documents: true, History: "30d"}))
 	for _, value := range []string{`{"price":20,"note":""}`, `{"price":2,"note":""}`, `{"price":2,"note":"red"}`} {
 		must(node.Put(ctx, "stock", []kvnode.KV{{Key: "lamp", Value: []byte(value)}}))

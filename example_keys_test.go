@@ -15,7 +15,7 @@ import (
 // withCarts opens a node whose table carts has three keys.
 func withCarts() (ctx context.Context, node *kvnode.Node, done func()) {
 	ctx = context.Background()
-	node = must(kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"}))
+	node = must(kvnode.Open(ctx, kvnode.Config{Name: "a", Route: "127.0.0.1:0"}))
 	must(node.CreateTable(ctx, "carts", kvnode.TableOptions{Type: kvnode.OrderedSet, Unresolved: kvnode.Keep}))
 	for _, key := range []string{"anna", "bert", "cleo"} {
 		must(node.Put(ctx, "carts", []kvnode.KV{{Key: key, Value: []byte("apples")}}))
@@ -57,7 +57,7 @@ func ExampleNode_Value() {
 
 func ExampleNode_Put() {
 	ctx := context.Background()
-	node, err := kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"})
+	node, err := kvnode.Open(ctx, kvnode.Config{Name: "a", Route: "127.0.0.1:0"})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func ExampleNode_Count() {
 
 func ExampleNode_Watch() {
 	ctx := context.Background()
-	node, err := kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"})
+	node, err := kvnode.Open(ctx, kvnode.Config{Name: "a", Route: "127.0.0.1:0"})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 // withBank returns a node with the strong table bank, in which anna has 50.
 func withBank() (ctx context.Context, node *kvnode.Node, done func()) {
 	ctx = context.Background()
-	node = must(kvnode.Open(ctx, kvnode.Config{HTTP: "-", Route: "127.0.0.1:0"}))
+	node = must(kvnode.Open(ctx, kvnode.Config{Route: "127.0.0.1:0"}))
 	must(node.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
 	check(node.Set(ctx, "bank", "anna", []byte("50")))
 	return ctx, node, func() { check(node.Close(ctx)) }
@@ -87,7 +87,7 @@ func ExampleNode_Voters() {
 func ExampleNode_SetVoters() {
 	ctx, dir := context.Background(), must(os.MkdirTemp("", "kvnode"))
 	defer func() { check(os.RemoveAll(dir)) }()
-	node := must(kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0", DataDir: dir}))
+	node := must(kvnode.Open(ctx, kvnode.Config{Name: "a", Route: "127.0.0.1:0", DataDir: dir}))
 	defer func() { check(node.Close(ctx)) }()
 	must(node.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
 
@@ -186,7 +186,7 @@ func ExampleNode_WatchLock() {
 // withUsers returns a node with the strong table users, which has the key anna.
 func withUsers() (ctx context.Context, node *kvnode.Node, done func()) {
 	ctx = context.Background()
-	node = must(kvnode.Open(ctx, kvnode.Config{HTTP: "-", Route: "127.0.0.1:0"}))
+	node = must(kvnode.Open(ctx, kvnode.Config{Route: "127.0.0.1:0"}))
 	must(node.CreateTable(ctx, "users", kvnode.TableOptions{Consistency: kvnode.Strong}))
 	check(node.Set(ctx, "users", "anna", []byte(`{"email":"anna@example.com"}`)))
 	return ctx, node, func() { check(node.Close(ctx)) }
@@ -304,7 +304,7 @@ func ExampleNode_CallQuery() {
 // plugins/examples/register.
 func ExampleNode_CallCommand_setUnsetGet() {
 	ctx := context.Background()
-	node := must(kvnode.Open(ctx, kvnode.Config{HTTP: "-", Route: "127.0.0.1:0"}))
+	node := must(kvnode.Open(ctx, kvnode.Config{Route: "127.0.0.1:0"}))
 	defer func() { check(node.Close(ctx)) }()
 	must(node.CreateTable(ctx, "settings", kvnode.TableOptions{Consistency: kvnode.Strong}))
 	must(node.InstallPlugin(ctx, "register", examples.Register(), kvnode.Limits{}))
@@ -334,7 +334,7 @@ func withOrdersAfter(cooldown time.Duration) (ctx context.Context, node *kvnode.
 	delays := sharddelay.Default()
 	delays.Cooldown = cooldown
 	ctx = sharddelay.With(context.Background(), delays)
-	node = must(kvnode.Open(ctx, kvnode.Config{HTTP: "-", Route: "127.0.0.1:0"}))
+	node = must(kvnode.Open(ctx, kvnode.Config{Route: "127.0.0.1:0"}))
 	must(node.CreateTable(ctx, "orders", kvnode.TableOptions{Consistency: kvnode.Strong, Shards: kvnode.ShardPolicy{Max: 16, Separator: "/"}}))
 	return ctx, node, func() { check(node.Close(ctx)) }
 }

@@ -2,6 +2,7 @@ package kvnode
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -30,6 +31,7 @@ func OpenLab(ctx context.Context, names []string, configure func(*Config)) (*Lab
 		return nil, fmt.Errorf("a folder for compiled handlers: %w", err)
 	}
 	lab := &Lab{links: bus.NewLinks(), nodes: map[string]*Node{}, cache: cache}
+	configs, secret := make([]Config, len(names)), ""
 	for i, name := range names {
 		cfg := DefaultConfig()
 		cfg.Name, cfg.Cluster = name, "lab"
@@ -41,7 +43,13 @@ func OpenLab(ctx context.Context, names []string, configure func(*Config)) (*Lab
 		if configure != nil {
 			configure(&cfg)
 		}
-		n, err := Open(ctx, cfg)
+		if cfg.UsersFile != "" {
+			secret = rand.Text() // the routes of such a node need one
+		}
+		configs[i] = cfg
+	}
+	for i, name := range names {
+		n, err := open(ctx, configs[i], secret)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("node %s: %w", name, err), lab.Close(context.WithoutCancel(ctx)))
 		}

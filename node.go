@@ -37,13 +37,18 @@ type Node struct {
 //
 // An unreachable Join address is logged and retried indefinitely. One that belongs to another
 // cluster is an error.
-func Open(ctx context.Context, cfg Config) (*Node, error) {
+func Open(ctx context.Context, cfg Config) (*Node, error) { return open(ctx, cfg, "") }
+
+// open is Open. labSecret, if not empty, protects the routes unless cfg does.
+func open(ctx context.Context, cfg Config, labSecret string) (*Node, error) {
 	cfg = cfg.withStoredName().withDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	n := &Node{cfg: cfg}
-	n.parts = node.New(partsConfig(n), sharddelay.Of(ctx))
+	parts := partsConfig(n)
+	parts.OwnSecret = labSecret
+	n.parts = node.New(parts, sharddelay.Of(ctx))
 	if err := partsOf(n).Start(ctx); err != nil {
 		return nil, err
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/kvnode/kvnode/internal/device/store"
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/feed/follower"
-	"github.com/kvnode/kvnode/internal/security"
 	"github.com/kvnode/kvnode/readreplica"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -60,12 +59,13 @@ type ReplicaConfig struct {
 	ReadLocal    bool
 	OnEvent      func(readreplica.Event)
 
-	// These are as in [Config], but Name need not be unique. A replica that has a login and no
-	// UsersFile listens only on loopback, because every client can read its copy.
+	// These are as in [Config], but Name need not be unique. A replica that has a login and serves HTTP
+	// needs a UsersFile or Insecure, even on loopback, because every client can read its copy.
 	Name, HTTP        string
 	TLS               TLSFiles
 	RequireClientCert bool
 	UsersFile         string
+	Insecure          bool
 	OpenMetrics       bool
 	DisableConsole    bool
 	AllowOrigins      []string
@@ -131,8 +131,8 @@ func (c ReplicaConfig) loginChecks() []configCheck {
 		{user != "" || c.FollowPassword == "", "FollowPassword", maskedSecret, "it with --follow-user (FollowUser)"},
 		{isToken, "FollowToken", maskedSecret, "an access token, which is one word of ASCII characters"},
 		{
-			!hasLogin || c.UsersFile != "" || c.HTTP == noHTTP || !security.BeyondLoopback(c.HTTP), "HTTP", c.HTTP,
-			"a loopback address, or add --users (UsersFile): whoever reaches the replica could read all that its login may",
+			!hasLogin || c.UsersFile != "" || c.HTTP == noHTTP || c.Insecure, "HTTP", c.HTTP,
+			"it with --users (UsersFile), or with --insecure (Insecure) to let anyone who reaches the replica use its login",
 		},
 	}...)
 }
@@ -140,7 +140,7 @@ func (c ReplicaConfig) loginChecks() []configCheck {
 // shared returns the fields that a node has too.
 func (c ReplicaConfig) shared() Config {
 	return Config{
-		Name: c.Name, HTTP: c.HTTP, TLS: c.TLS, RequireClientCert: c.RequireClientCert, UsersFile: c.UsersFile,
+		Name: c.Name, HTTP: c.HTTP, TLS: c.TLS, RequireClientCert: c.RequireClientCert, UsersFile: c.UsersFile, Insecure: c.Insecure,
 		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, MaxConnections: c.MaxConnections, Logger: c.Logger, Dial: c.Dial,
 		DisableConsole: c.DisableConsole, AllowHosts: c.AllowHosts,
 	}

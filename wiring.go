@@ -43,7 +43,7 @@ func partsConfig(n *Node) node.Config {
 	c := n.cfg
 	return node.Config{
 		Name: c.Name, Cluster: c.Cluster, DataDir: c.DataDir, CacheDir: c.CacheDir, MaxMemory: c.MaxMemory,
-		ForgetOnLeave: c.ForgetOnLeave, LeaveTimeout: c.LeaveTimeout,
+		ForgetOnLeave: c.ForgetOnLeave, LeaveTimeout: c.LeaveTimeout, BootstrapExpect: c.BootstrapExpect,
 		Logger: c.Logger, Events: c.Events, Metrics: c.Metrics, WrapBus: c.WrapBus,
 		HTTPAddr: c.HTTP, HTTP: serverConfig(c, httpStore{n}), RESPAddr: c.RESP, RESPAdvertise: c.RESPAdvertise, RedisStore: n, Eraser: n,
 		Files: c.securityFiles(), ContentKeyFile: c.Content.KeyFile,
@@ -53,7 +53,7 @@ func partsConfig(n *Node) node.Config {
 			LongRoutes: c.hasSite(), Compress: c.hasSite() && !c.DisableCompression,
 		},
 		Engine:  engineConfig(c),
-		Journal: journal.Config{MaxBytes: c.JournalBytes, MaxAge: c.JournalAge, SkipsMemoryTables: c.JournalSkipMemoryTables},
+		Journal: journal.Config{MaxBytes: c.JournalBytes, MaxAge: c.JournalAge},
 		Content: contentkind.Config{
 			Name: c.Name, DataDir: c.DataDir, PlainTable: c.PlainTable, MaxBytes: c.Content.MaxBytes, BytesPerSecond: c.Content.Rate,
 			Grace: c.Content.Grace, Interval: c.Content.Interval, ScrubPeriod: c.Content.ScrubPeriod,
@@ -69,7 +69,9 @@ func engineConfig(c Config) engine.Config {
 		ForgetAfter: c.ForgetAfter, ForgetAll: c.ForgetAll, Disposable: c.ForgetOnLeave, ForgetDevicesAfter: c.ForgetDevicesAfter,
 		SuspectAfter: c.suspectAfter(), LateBytes: c.LateBytes, FixLateBytes: c.FixLateBytes, HistoryBytes: c.HistoryBytes,
 	}
-	private.Of(&cfg).SetBootstrapExpect(c.BootstrapExpect)
+	if c.DataDir != "" {
+		private.Of(&cfg).PreferDisk()
+	}
 	return cfg
 }
 

@@ -66,7 +66,7 @@ func startCacheNode(b *testing.B) (redisClient, *process) {
 	addr, err := p.reserve()
 	require.NoError(b, err)
 	server := startCacheServer(b, addr, *cacheProgram,
-		"start", "--name", "cache", "--http", http, "--route", route, "--resp", addr, "--max-memory", strconv.Itoa(cacheMemoryMiB)+"MiB")
+		"start", "--name", "cache", "--storage", "memory", "--http", http, "--route", route, "--resp", addr, "--max-memory", strconv.Itoa(cacheMemoryMiB)+"MiB")
 	out, err := command(b.Context(), *cacheProgram, "--addr", http, "table", "create", "0", "--type", "redis", "--evict", "lru").CombinedOutput()
 	require.NoError(b, err, string(out))
 	return newRedisClient(addr), server

@@ -70,6 +70,9 @@ func (c *kvnodeCluster) start(ctx context.Context, cfg kvnode.Config) (err error
 	if cfg.DataDir != "" {
 		args = append(args, "--data", cfg.DataDir)
 	}
+	if c.site.System != diskSystem {
+		args, cfg.Storage = append(args, "--storage", "memory"), kvnode.InMemory
+	}
 	switch system := c.site.System; {
 	case inProcess(system) && c.embedded == nil:
 		c.lean, cfg.Events = system != putSystem, c.note

@@ -113,7 +113,7 @@ func (c *devicesCluster) addUsers(prefixes []string) (adminToken string) {
 	}
 	encoded, err := file.Encode()
 	require.NoError(c.b, err)
-	c.flags = []string{"--users", c.writeFile("users.yaml", encoded)}
+	c.flags = []string{"--users", c.writeFile("users.yaml", encoded), "--cluster-secret-file", c.writeFile("secret", []byte("the secret of a cluster in a benchmark"))}
 	return adminToken
 }
 
@@ -146,7 +146,7 @@ func (c *devicesCluster) startDevice() *rest.Client {
 	via, err := c.links.Via(deviceEnd, coreEnd)
 	require.NoError(c.b, err)
 	require.NoError(c.b, c.site.serve(c.b.Context(), addr, c.site.Programs.KVNode, "start", "--name", "shop0", "--http", addr, "--follow", via,
-		"--follow-token-file", c.writeFile("token", []byte(c.tokens[0])), "--data", filepath.Join(c.site.dir, "shop0")))
+		"--insecure", "--follow-token-file", c.writeFile("token", []byte(c.tokens[0])), "--data", filepath.Join(c.site.dir, "shop0")))
 	client, err := rest.NewClient(addr)
 	require.NoError(c.b, err)
 	c.await(func(ctx context.Context) error {

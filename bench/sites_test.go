@@ -187,6 +187,7 @@ func (c *sitesCluster) startNode(name, site string) {
 	require.NoError(c.b, err)
 	c.links.Attach(name, route)
 	args := []string{"start", "--name", name, "--site", site, "--http", addr, "--resp", resp, "--route", route, "--advertise", c.links.Addr(name)}
+	args = append(args, "--storage", "memory")
 	if len(c.clients) == 0 { // a first node would otherwise wait for the others
 		args = append(args, "--ready-wait", "1ms")
 	}

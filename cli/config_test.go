@@ -39,14 +39,14 @@ func shownConfig(t *testing.T, args ...string) (values map[string]any, sources m
 }
 
 func TestConfigTakesFlagsOverTheEnvironmentOverTheFile(t *testing.T) {
-	t.Setenv("KVNODE_CONFIG", configWith(t, "name: file\ncluster: file\njoin: [file:1]\nready-wait: 9s\nforget-on-leave: yes\nopen-metrics: true\n"))
+	t.Setenv("KVNODE_CONFIG", configWith(t, "name: file\ndata: d\ncluster: file\njoin: [file:1]\nready-wait: 9s\nforget-on-leave: yes\nopen-metrics: true\n"))
 	for name, value := range map[string]string{"NAME": "env", "CLUSTER": "env", "JOIN": "env:1", "READY_WAIT": "", "FORGET_ON_LEAVE": "", "OPEN_METRICS": "false"} {
 		t.Setenv("KVNODE_"+name, value)
 	}
 	values, sources := shownConfig(t, "--name", "flag", "--join", "flag:1")
 	for name, want := range map[string][2]any{
 		"name": {"flag", "flag"}, "join": {[]any{"flag:1"}, "flag"}, "cluster": {"env", "environment"}, "open-metrics": {false, "environment"},
-		"ready-wait": {"9s", "file"}, "forget-on-leave": {true, "file"}, "storage": {"memory", "default"},
+		"ready-wait": {"9s", "file"}, "forget-on-leave": {true, "file"}, "storage": {"disk", "default"},
 	} {
 		require.Equal(t, want, [2]any{values[name], sources[name]}, name)
 	}
@@ -68,13 +68,13 @@ func TestConfigTurnsTheConsoleOff(t *testing.T) {
 
 func TestConfigFileTakesTheDefaultsAsTheyAreShown(t *testing.T) {
 	t.Parallel()
-	defaults, _ := shownConfig(t)
+	defaults, _ := shownConfig(t, "--storage", "memory")
 	given := maps.Clone(defaults)
 	maps.DeleteFunc(given, func(_ string, value any) bool { return value == "" })
 	text, err := json.Marshal(given)
 	require.NoError(t, err)
 	for _, text := range []string{string(text), "", "# nothing\n", "---\n", "join:\n"} {
-		values, _ := shownConfig(t, "--config", configWith(t, text))
+		values, _ := shownConfig(t, "--storage", "memory", "--config", configWith(t, text))
 		require.Equal(t, defaults, values, text)
 	}
 }
@@ -125,7 +125,8 @@ func TestConfigFileErrorsShowTheirPosition(t *testing.T) {
 		"allow-host: a.example:1":    "a DNS name without a scheme or a port",
 		"shutdown-delay: -1s":        "a duration such as 5s",
 		"allow-origin: app":          "a scheme and a host",
-		"route: ':1'\nusers: u":      ":2:8: users ",
+		"name: a\nroute: ':1'":       ":2:8: route ",
+		"join: a:1":                  "--data DIRECTORY, or with --storage memory",
 		strings.Repeat("[", 2000):    "brackets",
 		strings.Repeat("#\n", 40000): "more than 64 KiB",
 	} {
@@ -137,7 +138,7 @@ func TestConfigFileErrorsShowTheirPosition(t *testing.T) {
 
 func TestConfigShowsNoSecret(t *testing.T) {
 	const url = "nats://ann:hunter2@a:1,tls://hunter2@b:1"
-	values, _ := shownConfig(t, "--nats-url-file", configWith(t, url+"\r\n"))
+	values, _ := shownConfig(t, "--storage", "memory", "--nats-url-file", configWith(t, url+"\r\n"))
 	require.Equal(t, "nats://xxxxx@a:1,tls://xxxxx@b:1", values["nats-url"])
 	for _, text := range []string{
 		"nats-url: " + url, "nats-url: ann:hunter2,/@x@a:1", "nats_url: " + url, "nats-url: '" + url, "nats-url: [" + url + "]", "join: " + url,
@@ -171,8 +172,8 @@ func TestConfigShowsTheValuesThatApply(t *testing.T) {
 		"--max-memory 512MiB --late-bytes 64MiB":      `late-bytes +67108864 +flag`,
 		"--max-memory 256MiB --max-connections 50000": `max-connections +\d{1,4} +flag, given as 50000: .+`,
 		"--max-memory 256MiB --max-connections 50":    `max-connections +50 +flag`,
-		"--max-memory 1GiB":                           `content-max-bytes +536870912 +default: half of --max-memory.+`,
-		"--max-memory 4GiB":                           `content-max-bytes +1073741824 +default: .+`,
+		"--max-memory 1GiB --storage memory":          `content-max-bytes +536870912 +default: half of --max-memory.+`,
+		"--max-memory 4GiB --storage memory":          `content-max-bytes +1073741824 +default: .+`,
 		"--data here":                                 `content-max-bytes +automatic +default: the free space.+`,
 		"--name a":                                    `history-bytes +automatic +default: 256 MiB plus .+`,
 		"--name a-0-84 --slots from-name":             `slots +0-84 +flag, given as from-name: .+`,

@@ -31,7 +31,7 @@ $ kill %1; wait %1; kill %2; wait %2; rm -r a
 $ `+startA+` --ready-wait 1ms &
 $ until grep -q 'node waits for others' "$PAGE/log"; do sleep 0.05; done
 $ kvnode cluster health  # exit code 5
-a …is not ready: it is empty, and reaches no member…
+a …is not ready: it is empty, and has found no member…
 $ `+createStock+` --timeout 100ms  # exit code 5
 $ `+startB+` &
 $ kvnode cluster health --wait 1m
@@ -51,7 +51,7 @@ kvnode: warning: this ends the guarantee…restored without b…
 $ kvnode cluster forget b
 kvnode: warning: this ends the guarantee…edits that only b had…
 $ kvnode put stock tea '{"n":1}'  # exit code 5
-kvnode: …remove the setting from a single server…
+kvnode: …remove --join and --bootstrap-expect from a single server…
 `+"```\n")
 	require.Contains(t, log, "only 1 of the 2 nodes")
 }
@@ -59,7 +59,7 @@ kvnode: …remove the setting from a single server…
 func TestNodeThatHasFoundNobodyFailsTheStrictHealthCheck(t *testing.T) {
 	t.Parallel()
 	runBlocks(t, "```console\n"+`
-$ KVNODE_JOIN=127.0.0.1:6223 kvnode start --name a --http 127.0.0.1:7070 --route 127.0.0.1:6222 --ready-wait 1ms &
+$ KVNODE_JOIN=127.0.0.1:6223 kvnode start --name a --storage memory --http 127.0.0.1:7070 --route 127.0.0.1:6222 --ready-wait 1ms &
 $ kvnode cluster health --wait 1m
 $ kvnode cluster health --strict  # exit code 1
 a …has found none of the nodes in --join…

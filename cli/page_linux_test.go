@@ -114,7 +114,7 @@ func (p *page) addCommand(t *testing.T, line string) {
 	}
 	if node, ok := strings.CutSuffix(command, "&"); ok {
 		require.Regexp(t, `--config|--follow.*--http|--http.*--route|--route.*--http`, node, "the default ports may be somebody else's")
-		if strings.Contains(node, "--join") {
+		if strings.Contains(node, "--join") && strings.Contains(node, "--storage memory") {
 			node += " --ready-wait 1m" // or on a busy machine it would serve alone, and be healthy
 		}
 		p.starts++

@@ -92,7 +92,7 @@ $ kvnode user add office --admin '*' --token --users users.yaml > office.token
 $ kvnode user add ann --write stock --token --users users.yaml > till.token
 $ kvnode user add bob --write stock --token --users users.yaml > bob.token
 $ `+hub+`
-$ kvnode start --follow 127.0.0.1:7071 --follow-token-file till.token --http 127.0.0.1:7070 --data till --disk-reserve 20MiB &
+$ kvnode start --follow 127.0.0.1:7071 --follow-token-file till.token --http 127.0.0.1:7070 --data till --insecure --disk-reserve 20MiB &
 $ kvnode cluster health --wait 1m`+atHub+`
 $ kvnode table create stock --handler lww --merge three-way`+atHub+`
 $ kvnode pending wait --timeout 1m

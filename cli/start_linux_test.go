@@ -18,18 +18,6 @@ func TestTheCommandsOfThePageOnConfigurationWork(t *testing.T) {
 	require.Contains(t, log, "configuration reloaded; these changes need a restart: journal-age\n")
 }
 
-func TestCreateSaysThatADataDirectoryAloneKeepsNoKeys(t *testing.T) {
-	t.Parallel()
-	runBlocks(t, "```console"+`
-$ kvnode start --name a --data data --http 127.0.0.1:7070 --route 127.0.0.1:0 --ready-wait 1ms &
-$ kvnode table create carts
-kvnode: note: the table is kept in memory only…
-next: to keep them: kvnode table alter carts --storage disk
-$ kvnode table alter carts --storage disk
-storage disk
-`+"```")
-}
-
 func TestReloadKeepsTheConfigurationUntilTheFileIsFixed(t *testing.T) {
 	t.Parallel()
 	log := runBlocks(t, "```sh"+`
@@ -119,7 +107,7 @@ func TestThePasswordOfNATSIsInNoProcessListAndNoLog(t *testing.T) {
 	defer nats.Shutdown()
 	require.True(t, nats.ReadyForConnections(scriptTimeout))
 	log := runBlocks(t, "```console\n$ url=nats://ann:hunter2@"+nats.Addr().String()+`
-$ kvnode start --name a --http - --route 127.0.0.1:0 --log-level debug --nats-url $url --nats-url=$url &
+$ kvnode start --name a --data a --http - --route 127.0.0.1:0 --log-level debug --nats-url $url --nats-url=$url &
 $ tr '\0' '\n' </proc/$!/cmdline
 nats://xxxxxxxxxxx@127.0.0.1:…
 --nats-url=nats://xxxxxxxxxxx@127.0.0.1:…

@@ -26,7 +26,7 @@ func startLoggingTo(t *testing.T, pipe *os.File, flags ...string) (node *exec.Cm
 	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
 	t.Cleanup(cancel)
 	addr = fmt.Sprint("127.0.0.1:", reservePort(t))
-	node = exec.CommandContext(ctx, "kvnode", "start", "--name", "a", "--http", addr, "--route", "127.0.0.1:0", "--ready-wait", "1ms")
+	node = exec.CommandContext(ctx, "kvnode", "start", "--name", "a", "--storage", "memory", "--http", addr, "--route", "127.0.0.1:0", "--ready-wait", "1ms")
 	node.Stderr, node.Args = pipe, append(node.Args, flags...)
 	require.NoError(t, node.Start())
 	require.Eventually(t, func() bool {
@@ -97,7 +97,7 @@ func TestAFailedReloadIsAnErrorInAJSONLog(t *testing.T) {
 	require.Zero(t, code, said)
 	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
 	defer cancel()
-	node := exec.CommandContext(ctx, "kvnode", "start", "--http", "127.0.0.1:0", "--route", "127.0.0.1:0",
+	node := exec.CommandContext(ctx, "kvnode", "start", "--storage", "memory", "--http", "127.0.0.1:0", "--route", "127.0.0.1:0",
 		"--log-format", "json", "--config", config, "--users", users)
 	log, err := node.StderrPipe()
 	require.NoError(t, errors.Join(err, node.Start()))

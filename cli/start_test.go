@@ -25,7 +25,7 @@ func TestStartPrintsItsAddressesAndStopsGracefully(t *testing.T) {
 	errOut, in := io.Pipe()
 	ended := make(chan int, 1)
 	go func() {
-		args := []string{"kvnode", "start", "--name", "solo", "--http", addr, "--route", "127.0.0.1:0", "--log-level", "error", "--ready-wait", "1ms"}
+		args := []string{"kvnode", "start", "--name", "solo", "--data", t.TempDir(), "--http", addr, "--route", "127.0.0.1:0", "--log-level", "error", "--ready-wait", "1ms"}
 		code := cli.Run(ctx, args, strings.NewReader(""), io.Discard, in)
 		_ = in.Close()
 		ended <- code
@@ -67,7 +67,7 @@ func TestAnAddressInUseIsAnErrorThatNamesIt(t *testing.T) {
 	t.Parallel()
 	addr := startExampleNode(t)
 	var said bytes.Buffer
-	code := cli.Run(t.Context(), []string{"kvnode", "start", "--http", addr, "--route", "127.0.0.1:0"}, strings.NewReader(""), io.Discard, &said)
+	code := cli.Run(t.Context(), []string{"kvnode", "start", "--storage", "memory", "--http", addr, "--route", "127.0.0.1:0"}, strings.NewReader(""), io.Discard, &said)
 	require.Equal(t, 1, code)
 	require.Contains(t, said.String(), addr)
 }

@@ -32,7 +32,7 @@ const (
 // claim creates a directory if necessary, locks it, and checks that it is a store of a known
 // format. It returns the canonical path.
 func claim(files vfs.FS, dir string, format int) (string, io.Closer, error) {
-	if err := files.MkdirAll(dir, 0o750); err != nil {
+	if err := files.MkdirAll(dir, 0o700); err != nil {
 		return dir, nil, fmt.Errorf("create the directory of the store: %w", err)
 	}
 	dir, err := locate(files, dir)

@@ -132,6 +132,9 @@ func (e *Engine) applyPush(ctx context.Context, user string, writes []push.Write
 // table, it loses its context.
 func (sh *sharedState) pushedTable(w *push.Write) (*table, error) {
 	t, err := sh.store.table(w.Table)
+	if isUnknown := err != nil || !sh.store.isTableID(t, w.TableID); isUnknown && sh.hasFoundNobody() {
+		return nil, errFoundNobody()
+	}
 	if err != nil {
 		return nil, reword.As(fmt.Sprintf("table %.64q does not exist: create it with --accept-old-writes, or discard the write", w.Table), err)
 	}

@@ -120,7 +120,10 @@ func (e *Engine) readable(ctx context.Context, name string) (*table, error) {
 		return nil, err
 	}
 	t, err := e.shared.store.table(name)
-	if err == nil && t.isIncomplete() {
+	if err != nil {
+		return nil, e.shared.explainNoTable(err)
+	}
+	if t.isIncomplete() {
 		err = e.awaitComplete(ctx, t)
 	}
 	return t, err

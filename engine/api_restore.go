@@ -104,6 +104,9 @@ func (o *restoration) finish(ctx context.Context, external RestoreSection) error
 	if err := o.clearDropTimes(); err != nil {
 		return err
 	}
+	if err := o.recordMemoryChoices(ctx); err != nil {
+		return err
+	}
 	if err := o.acceptOldWrites(ctx); err != nil {
 		return err
 	}
@@ -196,6 +199,8 @@ type restoration struct {
 	lineage *archive.Lineage
 	// madeAt is when the backup began, in Unix milliseconds.
 	madeAt int64
+	// release is the protocol level of the node that has made it.
+	release Release
 	// tables holds the tables to restore, by name. modules holds the result of checking each module
 	// of the backup, by SHA-256.
 	tables  map[string]*restored

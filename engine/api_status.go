@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/faultmodel"
-	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/writecheck"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -76,7 +75,7 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 		Name: cfg.Name, Cluster: cfg.Cluster, Actor: cfg.Actor, Ready: e.Ready(), Uptime: e.uptime(), Restarts: cfg.Restarts, Members: members,
 		Findings: e.shared.auditFindings.Load(), Release: max(Release(e.shared.store.protocolLevel.Load()), FirstRelease),
 		CatchingUp: e.shared.isCatchingUp.Load(), Unresolved: e.shared.numUnresolved(), Receipts: SummarizeReceipts(e), Site: cfg.Site, SiteLag: e.shared.leastLag(),
-		DefaultStorage: orDefault(cfg.Storage.Canonical(), InMemory),
+		DefaultStorage: orDefault(e.shared.storageOf(TableOptions{}), InMemory),
 	}
 	out.MissingLinks, out.NotAtomic = e.shared.missingLinks()
 	if bytes := e.EvictableBytes(); bytes > 0 {
@@ -86,12 +85,12 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 		out.HistoryBytes, out.HistoryLimit = used, limit
 	}
 	v := e.shared.published.Load()
-	out.BootstrapExpect, out.Waiting, out.ReplacedBy = cfg.bootstrapExpect, v.waiting, v.replacedBy
+	out.BootstrapExpect, out.Waiting, out.ReplacedBy = e.shared.expectedNodes(), v.waiting, v.replacedBy
 	out.ForgetsMembers = cfg.Disposable || cfg.ForgetAll || cfg.ForgetAfter != defaultForgetAfter
-	out.StartedAlone = v.ready && v.isStandalone && len(v.peers) == 0
+	out.StartedAlone = e.shared.hasFoundNobody()
 	for _, t := range e.shared.store.servedTables() {
 		info := e.shared.info(t)
-		if v.hasDisk && kinds.IsVolatile(info.Options) {
+		if v.hasDisk && e.shared.store.isVolatileByDefault(t) {
 			out.MemoryTables = append(out.MemoryTables, info.Name)
 		}
 		if t.replicatesEdits() {

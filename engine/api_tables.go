@@ -30,6 +30,9 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 		info, err = e.Table(ctx, name)
 		info.Existed = err == nil
 	}
+	if asksForMemory := o.Storage == InMemory || !info.Existed && e.shared.storageOf(o) == InMemory; asksForMemory && err == nil {
+		err = e.recordMemoryChoice(ctx, name)
+	}
 	return info, err
 }
 
@@ -310,6 +313,9 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 		return TableInfo{}, err
 	}
 	changes := catalogue.Differences(t.options, wanted)
+	if o.Storage == InMemory && e.shared.store.isVolatileByDefault(t) {
+		changes[kinds.MemoryChosen] = ""
+	}
 	awaitsDisk := o.Storage == OnDisk && (t.needsStorageChange(OnDisk) || t.storageChange.Stamp != 0)
 	changesHandler := e.shared.store.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil
 	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !changesHandler {

@@ -145,7 +145,11 @@ type Config struct {
 	Memory *memlimit.Limit
 
 	// bootstrapExpect is described in member_bootstrap.go.
-	bootstrapExpect int
+	bootstrapExpect func() int
+	// joinsOthers is set if the node was told of other nodes.
+	joinsOthers bool
+	// prefersDisk is described in disk_default.go.
+	prefersDisk bool
 	// onForcedSettlement is set by ForceEarlySettlements.
 	onForcedSettlement func()
 	// clock is described in member_time_jumps.go. It may be nil.

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -47,7 +46,7 @@ func (m *membership) hasUnregisteredDisk() bool {
 // resolveStorage determines the storage of a new table. It refuses OnDisk if no member could
 // persist the table. instead is the alternative that the error suggests.
 func (sh *sharedState) resolveStorage(o TableOptions, instead string) (TableOptions, error) {
-	if o.Storage = cmp.Or(o.Storage, sh.cfg.Storage); o.Storage != OnDisk {
+	if o.Storage = sh.storageOf(o); o.Storage != OnDisk {
 		if o.Storage = ""; o.Sync != "" {
 			return o, fmt.Errorf("%w: sync %q: give the table storage disk too", ErrBadOption, o.Sync)
 		}

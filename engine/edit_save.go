@@ -129,6 +129,8 @@ func (sh *sharedState) readSaved(t *table, key string, o WriteOptions) (replica.
 	switch {
 	case !isContext:
 		return seen, err
+	case sh.hasFoundNobody():
+		return seen, errFoundNobody()
 	case !t.options.AcceptOldWrites:
 		return seen, reword.As(fmt.Sprintf("bad context: the entry was read from another key or table, or before this table was created again: "+
 			"read the key again, or run 'kvnode table alter %s --accept-old-writes'", t.name), err)

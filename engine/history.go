@@ -41,7 +41,7 @@ func (sh *sharedState) checkHistoryOption(o TableOptions, plugin string, current
 	if err != nil { // a built-in handler is installed later
 		p = catalogue.Plugin{Name: plugin, ThreeWay: own.ThreeWay}
 	}
-	o.Storage = orDefault(o.Storage, sh.cfg.Storage.Canonical())
+	o.Storage = sh.storageOf(o)
 	return kinds.CheckHistory(o, sh.modeFor(o, p, current, mode) == kv.MergeThreeWay)
 }
 

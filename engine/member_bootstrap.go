@@ -11,11 +11,11 @@ import (
 
 // Bootstrapping a cluster.
 //
-// An empty node that finds no member cannot know whether a cluster exists. By default it serves anyway
+// An empty node that finds no member cannot know whether a cluster exists. It could serve anyway
 // (member_standalone.go). But if it is a member that has lost its disk during a network split, applications then create its
 // keys again, and a three-way table later adds the two creations up.
 //
-// An operator can therefore say how many nodes bootstrap the cluster, as with bootstrap_expect in Consul. A node then needs
+// A node with a disk is therefore told how many nodes bootstrap the cluster, as with bootstrap_expect in Consul. It then needs
 // one of two things before it serves for the first time:
 //
 //   - It has copied everything from a ready member. The node record says whether it has, so a copy that a crash
@@ -24,10 +24,25 @@ import (
 //     It is not a quorum until another node has joined it.
 
 // SetBootstrapExpect sets the number of empty nodes that bootstrap a cluster. With 0, any empty node may.
-func (p privateConfig) SetBootstrapExpect(nodes int) { p.Owner.bootstrapExpect = nodes }
+func (p privateConfig) SetBootstrapExpect(nodes int) {
+	p.Owner.bootstrapExpect = func() int { return nodes }
+}
+
+// DeriveBootstrapExpect is SetBootstrapExpect for a number that may fall. The function must not block.
+func (p privateConfig) DeriveBootstrapExpect(nodes func() int) { p.Owner.bootstrapExpect = nodes }
+
+// JoinOthers says that the operator has named other nodes, so that this one knows what it may lack if it serves alone.
+func (p privateConfig) JoinOthers() { p.Owner.joinsOthers = true }
+
+func (sh *sharedState) expectedNodes() int {
+	if sh.cfg.bootstrapExpect == nil {
+		return 0
+	}
+	return sh.cfg.bootstrapExpect()
+}
 
 // awaitsFirstSync reports whether this node needs a donor, or enough empty peers.
-func (b *boot) awaitsFirstSync() bool { return b.needsFirstSync && b.shared.cfg.bootstrapExpect > 0 }
+func (b *boot) awaitsFirstSync() bool { return b.needsFirstSync && b.shared.expectedNodes() > 0 }
 
 // hasPartialCopy reports whether this node must complete the copy of a cluster's data that it has begun.
 func (b *boot) hasPartialCopy() bool {
@@ -40,7 +55,7 @@ func (b *boot) mayServeWithoutDonor() bool {
 	if !b.awaitsFirstSync() {
 		return true
 	}
-	return !b.hasPartialCopy() && 1+len(b.members.sorted) >= b.shared.cfg.bootstrapExpect
+	return !b.hasPartialCopy() && 1+len(b.members.sorted) >= b.shared.expectedNodes()
 }
 
 // describeWait says why this node cannot become ready with its present peers. It returns "" if it can.
@@ -55,8 +70,8 @@ func (b *boot) describeWait() string {
 	case b.mayServeWithoutDonor():
 		return ""
 	}
-	return fmt.Sprintf("it is empty, and reaches no member and only %d of the %d nodes that start a new cluster (--bootstrap-expect): "+
-		"start the other nodes, or repair the network", 1+len(b.members.sorted), b.shared.cfg.bootstrapExpect)
+	return fmt.Sprintf("it is empty, and has found no member and only %d of the %d nodes that start a new cluster (--join, --bootstrap-expect): "+
+		"start the other nodes, or repair the network", 1+len(b.members.sorted), b.shared.expectedNodes())
 }
 
 // errNotReady returns ErrNotReady, with the reason if this node waits for others.
@@ -79,10 +94,32 @@ func (b *boot) reportWait() {
 // checkHasSecondMember refuses a write at the level quorum if this node expects other members, and none has joined it.
 // If its disk were lost, they would bootstrap another cluster without that write.
 func (sh *sharedState) checkHasSecondMember(t *table, level AckLevel) error {
-	needsOthers := level == AckQuorum && sh.cfg.bootstrapExpect > 1 && t.isReplicated()
+	needsOthers := level == AckQuorum && sh.expectedNodes() > 1 && t.isReplicated()
 	if !needsOthers || len(sh.published.Load().known) > 1 {
 		return nil
 	}
-	return fmt.Errorf("%w: this node has --bootstrap-expect %d, so ack level quorum needs a second member, and none has joined: "+
-		"start the other nodes, or remove the setting from a single server", ErrNoQuorum, sh.cfg.bootstrapExpect)
+	return fmt.Errorf("%w: this node expects a cluster of %d, so ack level quorum needs a second member, and none has joined: "+
+		"start the other nodes, or remove --join and --bootstrap-expect from a single server", ErrNoQuorum, sh.expectedNodes())
+}
+
+// foundNobody is what the errors of a node say for which hasFoundNobody is true.
+const foundNobody = "this node started empty and has found none of the nodes in --join, so it may lack the cluster's data: " +
+	"use another node, correct --join, or repair the network"
+
+// hasFoundNobody reports whether this node serves alone, although it was meant to join others.
+func (sh *sharedState) hasFoundNobody() bool {
+	v := sh.published.Load()
+	return sh.cfg.joinsOthers && v.ready && v.isStandalone && len(v.peers) == 0
+}
+
+// errFoundNobody refuses a write that refers to a table which such a node does not know. The write is probably right, and
+// must wait for the cluster. If it were accepted as an old write, its base would count twice.
+func errFoundNobody() error { return reword.As("node not ready: "+foundNobody, ErrNotReady) }
+
+// explainNoTable keeps users from creating a table again that the cluster has.
+func (sh *sharedState) explainNoTable(err error) error {
+	if sh.hasFoundNobody() {
+		return fmt.Errorf("%w (%s)", err, foundNobody)
+	}
+	return err
 }

@@ -26,7 +26,7 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 	switch {
 	case r.Head != nil:
 		o.lineage = r.Head.Lineage
-		o.madeAt = r.Head.Made
+		o.madeAt, o.release = r.Head.Made, r.Head.Release
 	case r.Plugin != nil:
 		o.modules[r.Plugin.SHA256] = o.inspectPlugin(ctx, r.Plugin)
 	case r.Consistent != nil && o.asked.Wants(r.Consistent.Name) && !slices.Contains(o.external, r.Consistent.Name):

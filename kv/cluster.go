@@ -79,12 +79,12 @@ type Status struct {
 	Unresolved map[string]int `json:"unresolved,omitempty"`
 	// DefaultStorage is where the node stores a new eventual table that does not say. Nodes up to version 0.3.0 leave it empty.
 	DefaultStorage Storage `json:"default_storage,omitempty"`
-	// MemoryTables names, in order, the tables that lose their keys when all nodes stop. It leaves out those
-	// that are meant to: tables that evict, and those with owned keys. It is empty without a data directory.
+	// MemoryTables names, in order, the tables that lose their keys when all nodes stop. It leaves out those that are
+	// meant to: tables that evict or have owned keys, and those for which memory was chosen. It is empty without a data directory.
 	MemoryTables []string `json:"memory_tables,omitempty"`
 	// ThreeWayTables lists the replicated three-way tables, by name.
 	ThreeWayTables []ThreeWayTable `json:"three_way_tables,omitempty"`
-	// BootstrapExpect is the node's setting of that name, or 0.
+	// BootstrapExpect is the node's setting of that name or its default, or 0.
 	BootstrapExpect int `json:"bootstrap_expect,omitempty"`
 	// ForgetsMembers reports that the node has a setting with which a member that has a disk is forgotten automatically.
 	ForgetsMembers bool `json:"forgets_members,omitempty"`

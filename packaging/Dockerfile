@@ -24,4 +24,5 @@ USER 65532:65532
 EXPOSE 7070 6222 6379
 ENTRYPOINT ["kvnode"]
 # The name is fixed because the default, the host name, changes with each container.
-CMD ["start", "--name=kvnode", "--http=0.0.0.0:7070", "--data=/data", "--storage=disk"]
+# This command starts only with KVNODE_USERS or KVNODE_INSECURE; see docs/operations/containers.md.
+CMD ["start", "--name=kvnode", "--http=0.0.0.0:7070", "--data=/data"]

@@ -11,9 +11,8 @@ x-node: &node
     KVNODE_RESP: 0.0.0.0:6379
     KVNODE_ROUTE: 0.0.0.0:6222
     KVNODE_JOIN: a:6222,b:6222,c:6222
-    KVNODE_BOOTSTRAP_EXPECT: "3"
     KVNODE_DATA: /data
-    KVNODE_STORAGE: disk
+    KVNODE_INSECURE: "true"
     # Without this, each of the three nodes would count on the whole machine.
     KVNODE_MAX_MEMORY: 2GiB
   healthcheck:

@@ -3,8 +3,6 @@
 # Everybody on this machine can read this file: keep secrets in files of their own.
 
 data: /var/lib/kvnode
-# New tables are kept on disk, unless they are created with --storage memory.
-storage: disk
 # By default the node counts on all of the machine's memory. Set this if it shares the machine; see docs/operations/memory.md#size-a-node.
 # max-memory: 2GiB
 
@@ -17,11 +15,10 @@ route: 127.0.0.1:6222
 # name: a
 # The region or zone of this node, if the cluster has several.
 # site: eu
-# join: [b.example.com:6222, c.example.com:6222]
-# In a cluster: the number of nodes that start it. A node that has lost its disk then waits for the others.
-# bootstrap-expect: 3
+# In a cluster: the same list on all machines. A node that has lost its disk waits for the others.
+# join: [a.example.com:6222, b.example.com:6222, c.example.com:6222]
 # cluster-secret-file: /etc/kvnode/cluster.secret
 
-# For a read replica, remove data, storage and route, and name some nodes instead; see docs/guides/read-replicas.md.
+# For a read replica, remove data and route, and name some nodes instead; see docs/guides/read-replicas.md.
 # With data, the replica is a device, which also works offline. Its directory must not have been a node's.
 # follow: [a.example.com:7070, b.example.com:7070]

@@ -98,7 +98,9 @@ func newRecorder() *httptest.ResponseRecorder { return httptest.NewRecorder() }
 
 func newRequest(tb testing.TB, method, target string) *http.Request {
 	tb.Helper()
-	return httptest.NewRequestWithContext(tb.Context(), method, target, http.NoBody)
+	r := httptest.NewRequestWithContext(tb.Context(), method, target, http.NoBody)
+	r.Host = "localhost"
+	return r
 }
 
 // serveText answers every request with the same text.

@@ -174,7 +174,7 @@ func TestBadBasesAndRetriesAreRefused(t *testing.T) {
 				body = strings.NewReader(c.body)
 			}
 			method, target, _ := strings.Cut(c.request, " ")
-			r, w := httptest.NewRequestWithContext(t.Context(), method, target, body), httptest.NewRecorder()
+			r, w := httptest.NewRequestWithContext(t.Context(), method, "http://localhost"+target, body), httptest.NewRecorder()
 			r.Header, r.ContentLength = c.header, c.length
 			server.ServeHTTP(w, r)
 			require.Contains(t, w.Body.String(), c.want)

@@ -140,8 +140,7 @@ func (s *Server) proxy(w *responseWriter, r *http.Request, to url.URL, transport
 			p.Out.Header.Del("X-Idempotency-Key")
 			p.Out.Header[headerIdempotencyKeyLower] = p.In.Header[headerIdempotencyKey]
 			// The origin and the host were checked here. The peer has another host name, so it would
-			// see every page as cross-origin, and might refuse that name to a browser.
-			p.Out.Header.Del("Accept-Language")
+			// see every page as cross-origin.
 			p.Out.Header.Del("Origin")
 			p.Out.Header.Del("Sec-Fetch-Site")
 			p.SetXForwarded()

@@ -3,7 +3,7 @@ package rest
 // With DNS rebinding, a web page points its own name at a node's address. The browser then treats the
 // node as the page's origin, and lets the page read and write. The request still has the page's name
 // in its Host header, so a server without users answers only under names that a stranger cannot
-// register. Programs may use any name, unless the operator has listed some.
+// register. That applies to programs too, since a page can choose the headers by which a browser could be told from them.
 
 import (
 	"fmt"
@@ -52,10 +52,9 @@ func normalizeHost(host string) string {
 }
 
 // check refuses a request for a name that is not in the set. A page cannot forge its origin, so one
-// whose origin is allowed counts as a program.
-func (h hosts) check(r *http.Request, origin string, isAllowedOrigin bool) error {
-	isPage := origin != "" || r.Header["Accept-Language"] != nil && strings.HasPrefix(r.UserAgent(), "Mozilla/")
-	if !h.isListed && (!isPage || isAllowedOrigin) || r.Host == "" || h.has(r.Host) {
+// whose origin is allowed may use any name, unless the operator has listed some.
+func (h hosts) check(r *http.Request, isAllowedOrigin bool) error {
+	if isAllowedOrigin && !h.isListed || r.Host == "" || h.has(r.Host) {
 		return nil
 	}
 	return reword.As(fmt.Sprintf("refused: a node without users answers only to its own names: if this is one, start it with --allow-host %.253s",

@@ -36,7 +36,7 @@ func askAs(t *testing.T, config rest.Config, host, request string, headers ...st
 	return answer{status: w.Code, header: w.Header(), body: w.Body.String()}
 }
 
-func TestANodeWithoutUsersAnswersBrowsersOnlyUnderItsOwnNames(t *testing.T) {
+func TestANodeWithoutUsersAnswersOnlyUnderItsOwnNames(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(t, "read: [t]")
 	config := rest.Config{Store: g, AllowOrigins: []string{"https://app.example"}}
@@ -57,13 +57,13 @@ func TestANodeWithoutUsersAnswersBrowsersOnlyUnderItsOwnNames(t *testing.T) {
 	require.Equal(t, "cross_origin", behindProxy.code(t), "the proxy has replaced the host")
 
 	for client, headers := range map[string][]string{
-		"curl":            {"User-Agent", "curl/8.5.0"},
-		"fetch of Node":   {"User-Agent", "node", "Accept-Language", "*", "Sec-Fetch-Mode", "cors"},
-		"PowerShell":      {"User-Agent", "Mozilla/5.0 (Windows NT 10.0) PowerShell/7.4"},
-		"an allowed page": append(browserHeaders(), "Origin", "https://app.example"),
+		"curl":          {"User-Agent", "curl/8.5.0"},
+		"fetch of Node": {"User-Agent", "node", "Accept-Language", "*", "Sec-Fetch-Mode", "cors"},
+		"PowerShell":    {"User-Agent", "Mozilla/5.0 (Windows NT 10.0) PowerShell/7.4"},
 	} {
-		require.Equal(t, "v", askAs(t, config, "kv.example", "GET /v1/tables/t/keys/k", headers...).body, client)
+		require.Equal(t, "cross_origin", askAs(t, config, "kv.example", "GET /v1/tables/t/keys/k", headers...).code(t), client)
 	}
+	require.Equal(t, "v", askAs(t, config, "kv.example", "GET /v1/tables/t/keys/k", "Origin", "https://app.example").body, "an allowed page")
 	config.Users = g.guard
 	require.Equal(t, "v", askAs(t, config, "kv.example", "GET /v1/tables/t/keys/k", append(browserHeaders(), g.bearer()...)...).body)
 }
@@ -82,10 +82,10 @@ func TestTheFastPathChecksTheHostOfEachRequest(t *testing.T) {
 	})
 }
 
-func TestAForwardedRequestDoesNotLookLikeABrowsersToThePeer(t *testing.T) {
+func TestAForwardedRequestHasNoOriginAtThePeer(t *testing.T) {
 	t.Parallel()
 	peer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.WriteString(w, r.Header.Get("Accept-Language")+r.Header.Get("Origin")+r.UserAgent())
+		_, _ = io.WriteString(w, r.Header.Get("Origin")+r.UserAgent())
 	}))
 	defer peer.Close()
 	unready := resttest.New(t)

@@ -106,7 +106,7 @@ func TestWaitForAJobIsAStreamAndDoesNotEndAsIfNothingHadStarted(t *testing.T) {
 	require.NoError(t, err)
 	transform := func(query string) answer {
 		w := newRecorder()
-		server.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/tables/t/transform"+query, strings.NewReader(`{"plugin":"p"}`)))
+		server.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/tables/t/transform"+query, strings.NewReader(`{"plugin":"p"}`)))
 		return answer{status: w.Code, body: w.Body.String()}
 	}
 	waited := make(chan answer, 1)

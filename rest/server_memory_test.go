@@ -255,7 +255,7 @@ func TestStalledClientLosesItsMemoryOnlyIfOthersNeedIt(t *testing.T) {
 	exceedBodies := func(t *testing.T, server *rest.Server, _ *memlimit.Limit) {
 		t.Helper()
 		w := httptest.NewRecorder()
-		server.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPut, "/v1/tables/t/keys/k", strings.NewReader(large)))
+		server.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPut, "http://localhost/v1/tables/t/keys/k", strings.NewReader(large)))
 		require.Equal(t, http.StatusServiceUnavailable, w.Code)
 	}
 	for _, c := range []struct {

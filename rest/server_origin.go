@@ -53,7 +53,7 @@ func (o origins) check(r *http.Request) error {
 	}
 	isAllowed := origin != "" && o.allowed[origin]
 	if !o.hasUsers {
-		if err := o.hosts.check(r, origin, isAllowed); err != nil {
+		if err := o.hosts.check(r, isAllowed); err != nil {
 			return err
 		}
 	}

@@ -40,7 +40,7 @@ func TestSessionsAreBoundedInTimeAndBytesAndCommitOnce(t *testing.T) {
 		server, err := rest.NewServer(rest.Config{Store: store})
 		require.NoError(t, err)
 		post := func(path, body string) (answer struct{ Session, Code, Version string }) {
-			w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/txn/sessions"+path, strings.NewReader(body))
+			w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/txn/sessions"+path, strings.NewReader(body))
 			r.Header.Set("Content-Type", "application/json")
 			server.ServeHTTP(w, r)
 			require.NoError(t, json.Unmarshal(w.Body.Bytes(), &answer))

@@ -11,9 +11,12 @@ source scripts/lib-debian.sh
 
 readonly PAGE=docs/start/installing.md
 
+# admin ARGUMENT...: run the command line with the token that the package has made.
+admin() { inside kvnode --token-file /etc/kvnode/root.token "$@"; }
+
 unit() { inside systemctl show kvnode --value --property "$1"; }
 
-has_value() { [[ $(inside kvnode --addr "127.0.0.1:$1" get fruit apple 2>/dev/null) == red ]]; }
+has_value() { [[ $(admin --addr "127.0.0.1:$1" get fruit apple 2>/dev/null) == red ]]; }
 
 logged() { [[ $(inside journalctl -u kvnode) == *"$1"* ]]; }
 
@@ -26,30 +29,34 @@ install_package() {
 	follow "Configure and start"
 	[[ $(inside stat -c %U "/proc/$(unit MainPID)") == kvnode ]] || fail "the node does not run as its own user"
 	ok "the service is ready, and runs as the user kvnode"
+	if quietly inside kvnode table ls; then fail "the node serves without a login"; fi
+	if quietly inside runuser -u nobody -- cat /etc/kvnode/root.token; then fail "another account can read the root token"; fi
+	ok "only root can log in"
 }
 
 join_second() {
 	inside systemd-run --quiet --unit second --uid kvnode --service-type notify kvnode start --name second \
-		--http 127.0.0.1:7071 --route 127.0.0.1:6223 --join 127.0.0.1:6222 --cluster-secret-file /etc/kvnode/cluster.secret
+		--http 127.0.0.1:7071 --route 127.0.0.1:6223 --join 127.0.0.1:6222 --storage memory \
+		--users /etc/kvnode/users.yaml --cluster-secret-file /var/lib/kvnode/cluster.secret
 	{
-		inside kvnode table create fruit --handler set-union
-		inside kvnode put fruit apple red
-		inside kvnode table create kept --storage disk
-		inside kvnode put kept pear green
+		admin table create fruit --handler set-union --storage memory
+		admin put fruit apple red
+		admin table create kept
+		admin put kept pear green
 	} >>"$WORK/commands.log" 2>&1
 	await 30 "a second node joins, and has what was put at the first" has_value 7071
 }
 
 upgrade() {
-	local pid
-	pid=$(unit MainPID)
+	local pid settings
+	pid=$(unit MainPID) settings=$(cat "$ROOT"/etc/kvnode/*)
 	inside systemctl reload kvnode
 	await 30 "a reload reads the configuration again" logged "configuration reloaded"
 	offer_later
 	follow "Install a package"
 	[[ $(inside dpkg-query --show kvnode) == *+later ]] || fail "the later package is not installed"
 	[[ "$(unit MainPID) $(unit UnitFileState)" == "$pid enabled" ]] || fail "the upgrade has stopped, restarted or disabled the node"
-	grep -q ^cluster-secret-file "$ROOT/etc/kvnode/kvnode.yaml" || fail "the upgrade has replaced the configuration"
+	[[ $(cat "$ROOT"/etc/kvnode/*) == "$settings" ]] || fail "the upgrade has changed the configuration, the users or the token"
 	ok "an upgrade keeps the process and the configuration"
 	follow "Upgrade"
 	[[ $(unit MainPID) != "$pid" ]] || fail "the node has not restarted"
@@ -75,7 +82,8 @@ crash() {
 
 back_up() {
 	inside install -d -o kvnode /srv/backup
-	printf '%s\n' DESTINATION=/srv/backup 'OPTIONS=--keep 7d' >"$ROOT/etc/kvnode/backup.env"
+	inside install -m 600 -o kvnode /etc/kvnode/root.token /etc/kvnode/backup.token
+	printf '%s\n' DESTINATION=/srv/backup KVNODE_TOKEN_FILE=/etc/kvnode/backup.token 'OPTIONS=--keep 7d' >"$ROOT/etc/kvnode/backup.env"
 	inside systemctl enable --quiet --now kvnode-backup
 	await 30 "the unit kvnode-backup writes a backup to a folder" quietly inside kvnode backup verify /srv/backup
 }

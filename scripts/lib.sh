@@ -145,12 +145,13 @@ assign_ports() {
 }
 
 # start_node NODE [FLAG...]: start KVNODE in the background, with the log WORK/NODE.log. A node without addresses gets free ports,
-# which has_started finds out.
+# which has_started finds out. One without --data stays in memory, and one in a network namespace lets anyone in.
 start_node() {
 	local node=$1 log=$WORK/$1.log
+	[[ " $* " == *" --data "* ]] || set -- "$@" --storage memory
 	touch "$log"
 	LOG_OFFSET[$node]=$(wc -c <"$log")
-	${NETNS[$node]:+ip netns exec "${NETNS[$node]}"} "$KVNODE" start --name "$node" \
+	${NETNS[$node]:+ip netns exec "${NETNS[$node]}" env KVNODE_INSECURE=true} "$KVNODE" start --name "$node" \
 		--http "${HTTP[$node]:-127.0.0.1:0}" --route "${ROUTE[$node]:-127.0.0.1:0}" "${@:2}" >>"$log" 2>&1 </dev/null &
 	PIDS[$node]=$!
 }

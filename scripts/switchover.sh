@@ -50,7 +50,7 @@ overheard() {
 refused() {
 	local reason=$1 code=0
 	shift
-	timeout 30 kvnode start --name d --http 127.0.0.1:0 --route 127.0.0.1:0 --join 127.0.0.1:6222 "$@" 2>d.log || code=$?
+	timeout 30 kvnode start --name d --storage memory --http 127.0.0.1:0 --route 127.0.0.1:0 --join 127.0.0.1:6222 "$@" 2>d.log || code=$?
 	((code != 0 && code != 124)) || fail "a node does not end, though $reason"
 	grep -q "$reason" d.log || fail "a node that is refused does not say: $reason"
 	ok "a fourth node ends: $reason"

@@ -172,7 +172,9 @@ func (c *cluster) arguments(n *node) ([]string, error) {
 		"--name", n.memberName(), "--cluster", c.name, "--http", n.http, "--route", n.route, "--advertise", c.links.Addr(n.name),
 	}
 	if n.data != "" {
-		args = append(args, "--data", n.data, "--storage", string(kv.OnDisk))
+		args = append(args, "--data", n.data)
+	} else {
+		args = append(args, "--storage", string(kv.InMemory))
 	}
 	if site := n.siteName(); site != "" {
 		args = append(args, "--site", site)

@@ -21,6 +21,7 @@ export async function startCluster(site, names, ...more) {
 /** Writes a users file with an administrator and the site's issuer, and returns the administrator's token. */
 export async function addUsers(issuerFlags) {
   const token = await shell("kvnode user add root --admin '*' --token --users users.yaml");
+  writeFileSync(join(scratch, "cluster.secret"), "the secret of a cluster in a test\n");
   writeFileSync(join(scratch, "keys.json"), JSON.stringify(keySet));
   await shell(`kvnode user issuer add app --users users.yaml --issuer ${ISSUER} --audience kvnode --keys keys.json ` +
     issuerFlags);
@@ -31,7 +32,8 @@ export async function addUsers(issuerFlags) {
 export async function startNodes(site, names, token, ...more) {
   const nodes = [];
   for (const name of names) {
-    const flags = ["--data", name, "--storage", "disk", "--users", "users.yaml", "--allow-origin", site.url, ...more];
+    const access = ["--users", "users.yaml", "--cluster-secret-file", "cluster.secret", "--allow-origin", site.url];
+    const flags = ["--data", name, "--storage", "disk", ...access, ...more];
     nodes.push(await startNode(name, nodes.length > 0 ? [...flags, "--join", nodes[0].route] : flags, { token }));
   }
   return nodes;

@@ -34,7 +34,7 @@ class Devices(Scenario):
         hub.put("shop1/milk", '{"n":1}', ttl="1h")
         hub.put("shop1/old", '{"n":1}')
         hub.put("shop2/tea", '{"n":1}')
-        device = self.enterContext(Device("d", self.node, "--follow-token-file", self.token_file))
+        device = self.enterContext(Device("d", self.node, "--insecure", "--follow-token-file", self.token_file))
         shop = self.connect(device.address).table(hub.name)
         command("pending", "wait", "--addr", device.address)
         self.assertIs(shop.get("shop1/tea").pending, False)
@@ -64,7 +64,7 @@ class Devices(Scenario):
 
     def test_modify_reads_again_if_the_device_shows_another_value(self):
         hub = self.new_table(**SUM)
-        device = self.enterContext(Device("d", self.node, "--follow-token-file", self.token_file))
+        device = self.enterContext(Device("d", self.node, "--insecure", "--follow-token-file", self.token_file))
         command("pending", "wait", "--addr", device.address)
         shop, seen = self.connect(device.address).table(hub.name), []
 

@@ -173,6 +173,7 @@ func (d *Dir) Open(ctx context.Context) (*engine.CarriedState, error) {
 	if err := d.Prepare(); err != nil {
 		return nil, err
 	}
+	d.restrictFolders()
 	known, err := d.LoadMembers()
 	if err != nil {
 		return nil, err

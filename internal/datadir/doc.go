@@ -9,6 +9,7 @@
 //	store.aside-N/  a damaged store, kept for the operator; see loss.go for its file LOST
 //	store.incomplete  keeps the node from serving alone; see incomplete.go
 //	node.name       the default of the node's name
+//	cluster.secret  the secret that a node with users has made for its routes
 //	members.json    the addresses of the known members
 //	clock.json      the last known time, and the jumps of the clock (package steady)
 //	content/        the chunks of content tables (package chunkstore)

@@ -123,7 +123,7 @@ func (d *Dir) removeOutdated() {
 	_ = d.closeCurrentLocked() // other members have its data on disk
 	current, next, _ := d.paths()
 	// Rename first: that is atomic, and after a crash Open deletes whatever is left under the new name.
-	if err := errors.Join(d.removeNext(), disk.Rename(current, next), os.MkdirAll(current, 0o750), d.removeNext()); err != nil {
+	if err := errors.Join(d.removeNext(), disk.Rename(current, next), os.MkdirAll(current, 0o700), d.removeNext()); err != nil {
 		d.alarmLocked(fmt.Errorf("remove the outdated store: %w", err))
 		return
 	}

@@ -96,10 +96,20 @@ func (h *Member) assessJoining(s kv.Status) {
 	case s.ReplacedBy != "":
 		h.addProblem(Degraded, "the cluster of "+s.ReplacedBy+" was restored from a backup of the data that this node has, "+faultmodel.TwoLineages)
 	case s.Ready && s.BootstrapExpect > 1 && len(s.Members) == 1:
-		h.warn("has --bootstrap-expect and no other member, so it refuses writes at the level quorum: " +
-			"start the other nodes, or remove the setting from a single server")
+		h.warn("expects a cluster and has no other member, so it refuses writes at the level quorum: " +
+			"start the other nodes, or remove --join and --bootstrap-expect from a single server")
 	case s.StartedAlone:
 		h.warn("started empty and has found none of the nodes in --join, so it may lack the cluster's data: " +
-			"correct --join or repair the network; --bootstrap-expect makes such a node wait")
+			"correct --join or repair the network")
+	case lacksJoin(s):
+		h.warn("has neither --join nor --bootstrap-expect, so without its disk it would serve empty tables: give it the other nodes in --join")
 	}
+}
+
+// lacksJoin reports whether a member of a cluster has a disk, and would serve alone if it lost that. A node of 0.4.0 may
+// report no BootstrapExpect although it has --join.
+func lacksJoin(s kv.Status) bool {
+	const derivesBootstrapExpect kv.Release = 17
+	isCurrentWithDisk := func(m kv.Member) bool { return m.Self && m.Disc && m.Release >= derivesBootstrapExpect }
+	return s.BootstrapExpect == 0 && len(s.Members) > 1 && slices.ContainsFunc(s.Members, isCurrentWithDisk)
 }

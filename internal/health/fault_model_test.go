@@ -54,9 +54,9 @@ func TestEachThreeWayTableIsInsideTheModelOrLacksANamedSetting(t *testing.T) {
 		"^table stock: outside.*start b without --forget-after":           func(m *kv.Member, s *kv.Status) { s.ForgetsMembers = m.Name == "b" },
 	} {
 		c := checkModel("a b c", change)
-		require.Regexp(t, want, detailsOf(c))
+		require.Regexp(t, "(?m)"+want, detailsOf(c))
 		require.NoError(t, c.Err(), "it must not stop a rollout")
-		require.False(t, c[0].HasWarning(), "nor fail the monitoring of a cluster that has been upgraded")
+		require.Equal(t, c[0].Status().BootstrapExpect == 0 && c[0].Status().Members[0].Release >= 17, c[0].HasWarning(), "only a node that could serve empty tables fails the monitoring")
 	}
 }
 
@@ -73,7 +73,7 @@ func TestSingleServerNeedsNoBootstrapSetting(t *testing.T) {
 	require.False(t, c[0].HasWarning())
 
 	c = checkModel("a", func(*kv.Member, *kv.Status) {})
-	require.Contains(t, detailsOf(c), "remove the setting from a single server")
+	require.Contains(t, detailsOf(c), "remove --join and --bootstrap-expect from a single server")
 	require.True(t, c[0].HasWarning())
 }
 

@@ -2,12 +2,12 @@ package health
 
 import "github.com/kvnode/kvnode/kv"
 
-// noteMemoryTables names the tables that are not on disk although a member has one. All members have the
-// same tables, so only the first that reports any gets the note.
+// noteMemoryTables warns of the tables that are not on disk, although a member has one and nobody has chosen that. All
+// members have the same tables, so only the first that reports any gets the warning.
 func (c Cluster) noteMemoryTables() {
 	for _, h := range c {
 		if s := h.Status(); s != nil && len(s.MemoryTables) > 0 {
-			h.Notes = append(h.Notes, describeMemoryTables(s.MemoryTables))
+			h.warn(describeMemoryTables(s.MemoryTables))
 			return
 		}
 	}
@@ -17,7 +17,7 @@ func describeMemoryTables(tables []string) string {
 	return DescribeRisk(kv.SiteRisk{
 		Tables:  tables,
 		Problem: "the keys are only in memory, and are lost when all nodes stop",
-		Remedy:  "to keep them, run 'kvnode table alter " + operandFor(tables) + " --storage disk'",
+		Remedy:  "to keep them, run 'kvnode table alter " + operandFor(tables) + " --storage disk', or else confirm this with --storage memory",
 	})
 }
 

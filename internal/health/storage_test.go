@@ -14,7 +14,7 @@ func TestTablesInMemoryAreNamedOnce(t *testing.T) {
 	t.Parallel()
 	for tables, want := range map[string]string{
 		"":                        "^$",
-		"carts":                   "^table carts: the keys are only in memory.*'kvnode table alter carts --storage disk'$",
+		"carts":                   "^table carts: the keys are only in memory.*'kvnode table alter carts --storage disk', or else confirm this with --storage memory$",
 		"carts stock":             "^tables carts, stock: the keys are only in memory[^;]*$",
 		"a b c d e f g h i j k l": "^tables a, .*, j and 2 more: the keys are only in memory[^;]*$",
 	} {
@@ -32,6 +32,7 @@ func TestTablesInMemoryAreNamedOnce(t *testing.T) {
 			notes = append(notes, m.Notes...)
 		}
 		require.Regexp(t, want, strings.Join(notes, "; "))
+		require.Equal(t, tables != "", cluster[0].HasWarning())
 		require.NoError(t, cluster.Err(), "it must not stop a rollout")
 	}
 }

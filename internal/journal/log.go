@@ -34,8 +34,6 @@ type Config struct {
 	// MaxBytes bounds the files, and MaxAge the time for which an entry stays there.
 	MaxBytes int64
 	MaxAge   time.Duration
-	// SkipsMemoryTables keeps the entries of tables that are not on disk out of the files.
-	SkipsMemoryTables bool
 	// IsLow reports whether the disk is too full for new entries. It must not block.
 	IsLow func() bool
 	// Report is told of damage, and when writing begins to fail.
@@ -159,9 +157,9 @@ func Open(cfg Config) *Log {
 // HasFiles reports whether the log has a folder.
 func (l *Log) HasFiles() bool { return l.cfg.Dir != "" }
 
-// Persists reports whether the entries of a table belong in files.
+// Persists reports whether the entries of a table belong in files. The values of a table in memory never reach the disk.
 func (l *Log) Persists(isTableOnDisk bool) bool {
-	return l.HasFiles() && (isTableOnDisk || !l.cfg.SkipsMemoryTables)
+	return l.HasFiles() && isTableOnDisk
 }
 
 // Add stores an entry. A Plain one is kept only if it can be written to a file.

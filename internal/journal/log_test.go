@@ -292,8 +292,8 @@ func TestDamageAnywhereCostsOnlyOneEntry(t *testing.T) {
 	require.NotEmpty(t, r.reports)
 }
 
-func TestTablesInMemoryCanBeKeptOffTheDisk(t *testing.T) {
-	r := newRig(t, journal.Config{SkipsMemoryTables: true})
+func TestTablesInMemoryAreKeptOffTheDisk(t *testing.T) {
+	r := newRig(t, journal.Config{})
 	for i := range 70 {
 		r.Add(journal.Head{ID: fmt.Sprint("x", i), Table: "t", Position: int64(i), Rank: journal.Merged}, &kv.Conflict{Value: noise(1 << 20)}, false)
 	}

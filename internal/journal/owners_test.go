@@ -22,20 +22,21 @@ func TestAnOwnerLosesItsOwnEntriesFirst(t *testing.T) {
 		"beyond its limit": {journal.Config{}, 1, 10_000, 100},
 		"with full files":  {journal.Config{MaxBytes: 1 << 20}, 10, 10_000, 200},
 		"with full index":  {journal.Config{Memory: memlimit.New(16 << 20)}, 3, 1, 600},
-		"with full memory": {journal.Config{Memory: memlimit.New(256 << 20), SkipsMemoryTables: true}, 10, 50_000, 100},
+		"with full memory": {journal.Config{Memory: memlimit.New(256 << 20)}, 10, 50_000, 100},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.cfg.Owner = func(_, key string) (string, int64) { return key, limit }
 			r := newRig(t, c.cfg)
+			isOnDisk := name != "with full memory"
 			add := func(id, key string, size int) {
 				r.position++
 				r.now = r.now.Add(time.Millisecond)
-				r.Add(journal.Head{ID: id, Table: "t", Key: key, Epoch: 1, Position: r.position, Rank: journal.Merged}, &kv.Conflict{Value: noise(size)}, false)
+				r.Add(journal.Head{ID: id, Table: "t", Key: key, Epoch: 1, Position: r.position, Rank: journal.Merged}, &kv.Conflict{Value: noise(size)}, isOnDisk)
 			}
 			add("honest", "anna/", 100)
 			for i := range c.count {
 				add(strconv.Itoa(i), fmt.Sprint(i%c.numOwners, "/"), c.size)
-				if i == c.count/2 && !c.cfg.SkipsMemoryTables {
+				if i == c.count/2 && isOnDisk {
 					r.reopen()
 				}
 			}

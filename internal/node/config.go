@@ -23,6 +23,7 @@ type Config struct {
 	DataDir, CacheDir string
 	MaxMemory         int64
 	ForgetOnLeave     bool
+	BootstrapExpect   int
 	LeaveTimeout      time.Duration
 	Logger            *slog.Logger
 	Events            func(engine.Event)
@@ -39,6 +40,8 @@ type Config struct {
 	// Files has the credentials, and ContentKeyFile the key of content hashes.
 	Files          security.Files
 	ContentKeyFile string
+	// OwnSecret is a cluster secret that is only in memory; see route_secret.go.
+	OwnSecret string
 
 	// These have the user's settings. The node adds what connects each part to the others.
 	Bus     bus.Config

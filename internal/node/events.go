@@ -3,11 +3,11 @@ package node
 import (
 	"context"
 	"log/slog"
+	"slices"
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/faultmodel"
 	"github.com/kvnode/kvnode/internal/writecheck"
-	"github.com/kvnode/kvnode/kv"
 )
 
 // The events of a node's own life; see the constants of the same names in package node.
@@ -71,24 +71,18 @@ func logLevel(kind engine.EventKind) slog.Level {
 	return slog.LevelInfo
 }
 
-// warnOfEmptyTables names the in-memory tables that are empty once the node has caught up. A data
-// directory brings back every table, but only the keys of those on disk, which looks like data
-// loss. A table that evicts is expected to lose keys.
+// warnOfEmptyTables names the tables that are empty once the node has caught up, and that are in memory although
+// nobody has chosen that. A data directory brings back every table, but only the keys of those on disk.
 func (n *Node) warnOfEmptyTables(e *engine.Engine) {
-	ctx := context.Background() // both calls return when the engine closes
+	ctx := context.Background() // the calls return when the engine closes
 	if e.AwaitReady(ctx) != nil {
 		return
 	}
-	tables, err := e.Tables(ctx)
-	if err != nil {
-		return
-	}
-	var empty []string
-	for _, t := range tables {
-		if t.Options.Storage != kv.OnDisk && t.Options.Evict == "" && t.Keys == 0 {
-			empty = append(empty, t.Name)
-		}
-	}
+	status, _ := e.Status(ctx)
+	empty := slices.DeleteFunc(status.MemoryTables, func(name string) bool {
+		t, err := e.Table(ctx, name)
+		return err != nil || t.Keys > 0
+	})
 	if len(empty) > 0 {
 		n.cfg.Logger.Warn("tables came back empty because they are kept in memory only", "node", n.cfg.Name, "count", len(empty),
 			"tables", empty[:min(len(empty), maxTablesInWarning)], "next", "to keep the keys of a table: kvnode table alter TABLE --storage disk")

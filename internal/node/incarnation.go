@@ -160,6 +160,9 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 	i.tasks.Go(func() { n.watchClock(e.Done()) })
 	i.tasks.Go(func() { n.watchMemory(e) })
 	i.tasks.Go(func() { n.Functions.Follow(e) })
+	if n.joinCount != nil {
+		i.tasks.Go(func() { n.joinCount.refine(i, actor.String()) })
+	}
 	return errors.Join(i.openFeed(n), n.redis.connect(i))
 }
 

@@ -64,6 +64,8 @@ type Node struct {
 	clock       *steady.Clock
 	journal     *journal.Log
 	credentials *security.Credentials
+	// joinCount is nil unless it is the default of BootstrapExpect.
+	joinCount *joinCount
 	// ledgerBytes is the memory in which the prefixes of end users are counted.
 	ledgerBytes atomic.Int64
 	logQueue    *logqueue.Queue // lines that Config.Logger has not taken yet
@@ -96,10 +98,11 @@ func New(cfg Config, shardDelays sharddelay.Delays) *Node {
 	n := &Node{HandlerLog: handlers.NewLog(cfg.Name), changed: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
 	cfg.Logger, n.logQueue = logqueue.Wrap(cfg.Logger)
 	n.cfg, n.memory = cfg, memlimit.New(cfg.MaxMemory)
+	n.configureBootstrap()
 	n.verdicts = handlers.NewRecentVerdicts(n.memory)
 	n.dir = datadir.New(datadir.Config{
 		Path: cfg.DataDir, Node: cfg.Name, Cluster: cfg.Cluster, Logger: cfg.Logger, Alarm: n.Alarm,
-		HasPeers: len(cfg.Bus.Join) > 0 || cfg.Bus.URL != "", IsRequired: cfg.Engine.Storage == kv.OnDisk, Memory: n.memory,
+		HasPeers: len(cfg.Bus.Join) > 0 || cfg.Bus.URL != "", IsRequired: cfg.Engine.Storage != kv.InMemory, Memory: n.memory,
 	})
 	n.Functions = runner.New(runner.Config{Host: n.hostConfig(), LogTrap: n.HandlerLog.AddFunctionTrap}, n)
 	n.Strong = strongkind.New(strongkind.Config{
@@ -222,6 +225,9 @@ func (n *Node) bootFirst(ctx context.Context) (*incarnation, error) {
 	state, err := n.dir.Open(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if err := n.protectRoutes(state); err != nil {
+		return nil, errors.Join(err, n.Strong.Close(), n.Functions.Close(), n.dir.Close())
 	}
 	journalCfg := n.cfg.Journal
 	journalCfg.OnEvicted, journalCfg.Memory = n.warnOfEvictions, n.memory

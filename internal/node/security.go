@@ -24,6 +24,9 @@ func (n *Node) Reload(ctx context.Context, maxMemory int64, files security.Files
 // reloadRoutes reads the credentials of the routes again and applies them to the bus. It retries if
 // the node restarts in place meanwhile.
 func (n *Node) reloadRoutes(ctx context.Context, files security.Files) error {
+	if files = n.withOwnSecret(files); n.lacksRouteSecret(files) {
+		return errNoRouteSecret
+	}
 	next, err := security.ReadRoutes(files, n.cfg.Logger)
 	if err != nil {
 		return err

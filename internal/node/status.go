@@ -31,7 +31,6 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 			status.Network = problem.Error()
 		}
 	}
-	status.StartedAlone = status.StartedAlone && len(n.cfg.Bus.Join) > 0
 	status.Disc, status.Consistent = n.diskProblems(), n.Strong.Health(ctx)
 	disk, _ := n.dir.Stats()
 	status.WritesPostponed = private.Of(e).TablesAwaitingCheck()

@@ -49,6 +49,13 @@ const (
 type Files struct {
 	Users, ClusterSecret, NATSCredentials string
 	HTTP, Route, NATS, Follow             certs.Files
+	// OwnSecret is a cluster secret that is in no file.
+	OwnSecret string
+}
+
+// ProtectsRoutes reports whether routes have a secret or certificates.
+func (f Files) ProtectsRoutes() bool {
+	return f.ClusterSecret != "" || f.OwnSecret != "" || f.Route.Cert != ""
 }
 
 // Credentials are a node's users, certificates and secrets. They are safe for concurrent use.
@@ -153,6 +160,13 @@ func (c *Credentials) currentRoutes() RouteCredentials {
 	return c.routes
 }
 
+// InitRoutes replaces the credentials for routes before there is a bus.
+func (c *Credentials) InitRoutes(routes RouteCredentials) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.routes = routes
+}
+
 // SetRoutes switches a bus to new credentials, and keeps them if the bus accepts them.
 func (c *Credentials) SetRoutes(b interface{ SetTLS(bus.RouteTLS) error }, next RouteCredentials) error {
 	c.mu.Lock()
@@ -208,6 +222,9 @@ type RouteCredentials struct {
 
 // ReadRoutes reads the cluster secrets or the certificates for routes.
 func ReadRoutes(files Files, log *slog.Logger) (c RouteCredentials, err error) {
+	if files.OwnSecret != "" {
+		c.tls.Secrets = []string{files.OwnSecret}
+	}
 	if files.ClusterSecret != "" {
 		if c.tls.Secrets, err = readSecrets(files.ClusterSecret); err != nil {
 			return c, fmt.Errorf("cluster secret: %w", err)

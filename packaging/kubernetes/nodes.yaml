@@ -115,14 +115,11 @@ spec:
             - --advertise=$(POD).$(DOMAIN):6222
             # Further pods join through these three, so scaling does not change the list.
             - --join=kvnode-0.$(DOMAIN):6222,kvnode-1.$(DOMAIN):6222,kvnode-2.$(DOMAIN):6222
-            # A pod with a new volume waits for a member. Scaling does not change this number either.
-            - --bootstrap-expect=3
             # Outlast DNS caches. With the default of 3s, a pod could become ready alone, with outdated data.
             - --ready-wait=1m
             # Keep serving until the Service has stopped sending new connections here.
             - --shutdown-delay=5s
             - --data=/data
-            - --storage=disk
             - --cluster-secret-file=/etc/kvnode/cluster.secret
             - --users=/etc/kvnode/users.yaml
             - --tls-cert=/etc/kvnode/tls.crt

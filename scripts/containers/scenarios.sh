@@ -26,10 +26,13 @@ restores() {
 	ok "a restore works, so the temporary directory is writable"
 }
 
-# The default command, a restore, SIGHUP and SIGTERM.
+# The default command, which must refuse to serve without users, a restore, SIGHUP and SIGTERM.
 scenario_image() {
 	local status
-	create_container single '{}'
+	create_container open '{}'
+	(start_container open) 2>/dev/null || true # it may have exited already
+	await 60 "the image does not start without users" grep -q -- '--insecure' "$WORK/logs/open"
+	create_container single '{"env": ["KVNODE_INSECURE=true"]}'
 	start_container single
 	run_in single kvnode cluster health --wait 2m >"$WORK/logs/health"
 	status=$(awk '/^(Name|Uid|NSpid|CapEff):/ { print $NF }' "/proc/$(pid_of single)/status" | xargs)

@@ -14,7 +14,7 @@ import { newKey } from "./provider.js";
 
 const firstKey = await setUpUsers();
 const a = await start("a");
-let b = await start("b", "--join", a.route);
+let b = await start("b", "--join", a.route, "--cluster-secret-file=a/cluster.secret");
 const asRoot = (...args) => kvnode(...args, "--addr", a.address, "--token-file=root.token");
 await asRoot("cluster", "health", "--wait=1m");
 await asRoot("table", "create", "notes", "--documents", '--handler-config={"/n":"sum"}');
@@ -38,7 +38,7 @@ test("nodes follow a rotation of keys, and keep them through an outage", async (
   const unseen = await provider.logIn("ben");
   provider.stop();
   await kill(b);
-  b = await start("b", "--http", b.address, "--route", b.route, "--join", a.route);
+  b = await start("b", "--http", b.address, "--route", b.route, "--join", a.route, "--cluster-secret-file=a/cluster.secret");
   await new Client(b.address, { token: unseen }).table("notes").put("ben/note", {});
   assert.equal(await nameAt(b, old), "app:anna");
   await provider.start();
@@ -121,7 +121,7 @@ test("each edit at a device counts once while its tokens expire during pushes", 
 
   await root.table("notes").put("cleo/count", { n: 0 });
   writeToken("cleo", await provider.logIn("cleo", 8));
-  const device = await start("laptop", "--follow", `127.0.0.1:${link.address().port}`, "--follow-token-file=cleo.token");
+  const device = await start("laptop", "--follow", `127.0.0.1:${link.address().port}`, "--follow-token-file=cleo.token", "--insecure");
   const laptop = new Client(device.address, { retryTimeout: 60_000 });
   const add = (client) => client.table("notes").modify("cleo/count", (entry) => ({ n: entry.json().n + 1 }));
   const pending = async () => JSON.parse(await kvnode("pending", "ls", "--output=json", "--addr", device.address));

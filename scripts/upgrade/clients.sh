@@ -26,14 +26,17 @@ edits_count_once() {
 		has_sum docs shared "$acknowledged" $((acknowledged + unknown))
 }
 
-# clients_use_a_dotted_name: a node refuses browsers under a name that is not its own, and must not take a client for one.
+# clients_use_a_dotted_name: a node refuses a name that is not its own, and serves the old clients under it once it is allowed.
 clients_use_a_dotted_name() {
 	local address
 	start_relay dotted kv.example
 	point_relay dotted a
 	address=${RELAYS[dotted]}
-	[[ $(curl -s --noproxy '*' -A Mozilla/5.0 -H 'Accept-Language: en' "http://$address/v1/tables") == *'--allow-host kv.example'* ]] ||
-		fail "a browser is not refused through the relay"
+	[[ $(curl -s --noproxy '*' "http://$address/v1/tables") == *'--allow-host kv.example'* ]] || fail "a foreign name is not refused"
+	stop a
+	KVNODE_ALLOW_HOST=kv.example start a today
+	await 30 "a is back with --allow-host" all_see_three
+	point_relay dotted a
 
 	{
 		"$WORK/released" --addr "$address" table create dotted
@@ -51,5 +54,5 @@ const table = new Client(process.argv[2]).table("dotted");
 await table.put("k", (await table.get("k")).text() + " javascript");' "$WORK/source/clients/javascript/src/index.js" "$address" ||
 		fail "the JavaScript client of the release is refused under a dotted name"
 	[[ $(kv today a get dotted k) == "go python javascript" ]] || fail "a write under a dotted name is lost"
-	ok "under a dotted name, the Go, Python and JavaScript clients of the release are served, and a browser is refused"
+	ok "under an allowed name, the Go, Python and JavaScript clients of the release are served"
 }

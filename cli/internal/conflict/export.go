@@ -193,7 +193,7 @@ func (sh *commands) writeCases(file string, cases []fixture.Case) error {
 		return fmt.Errorf("encode the conflicts: %w", err)
 	}
 	if file != "" {
-		return shell.WrapOutputError(os.WriteFile(file, out.Bytes(), 0o644))
+		return shell.WrapOutputError(os.WriteFile(file, out.Bytes(), 0o600))
 	}
 	_, err := out.WriteTo(sh.Stdout)
 	return shell.WrapOutputError(err)

@@ -200,14 +200,21 @@ func readConfiguration(c *cli.Context) (configuration, error) {
 	if config.isReplica() {
 		return config, config.explain(config.validateReplica())
 	}
+	noDataDir := config.chooseDataDir()
 	if len(given["name"]) == 0 {
 		config.Name = cmp.Or(datadir.NodeName(config.DataDir), config.Name)
+	}
+	if isTurnedOff := len(given[bootstrapExpect]) > 0 && config.BootstrapExpect == 0; isTurnedOff && len(config.Join) > 0 {
+		config.BootstrapExpect = 1 // Config would treat zero as the default
 	}
 	config.ForgetAll = len(given[forgetAfter]) > 0
 	config.FixLateBytes = len(given[lateBytes]) > 0
 	config.maxMemory.detect()
 	config.MaxMemory = config.maxMemory.limit()
-	return config, config.explain(config.Validate())
+	if noDataDir != nil {
+		config.Storage = "" // so that --storage disk does not get a second error
+	}
+	return config, config.explain(cmp.Or(config.Validate(), noDataDir))
 }
 
 // override puts the values of a flag or variable in place of the file's.

@@ -8,6 +8,7 @@ import (
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/router/contentkind"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // derivation is the value that applies for a setting whose own value does not, and how it comes about.
@@ -29,6 +30,18 @@ func (c configuration) derive(s setting) derivation {
 		return c.deriveContentBytes()
 	case &c.Advertise:
 		return c.deriveAdvertise()
+	case &c.DataDir:
+		if c.isDataDirChosen {
+			return derivation{c.DataDir, "in the current directory"}
+		}
+	case &c.Storage:
+		if c.Storage == "" {
+			return derivation{string(kv.OnDisk), "memory for tables that evict"}
+		}
+	case &c.BootstrapExpect:
+		if c.BootstrapExpect == 0 && c.DataDir != "" && len(c.Join) > 0 {
+			return derivation{rule: "the number of distinct nodes in --join, counting this one once"}
+		}
 	case &c.HistoryBytes:
 		if c.HistoryBytes == 0 {
 			return derivation{rule: "256 MiB plus four times the size of the three-way tables"}

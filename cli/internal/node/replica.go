@@ -90,7 +90,7 @@ func (c configuration) whyUnused(name string) string {
 	}
 	reason := "is not a member of the cluster, and reaches the nodes only over HTTP"
 	switch name {
-	case "name", "data", "http", "dial", "log-level", "log-format", "users", "open-metrics", "allow-origin", "allow-host", "max-connections",
+	case "name", "data", "http", "dial", "log-level", "log-format", "users", "insecure", "open-metrics", "allow-origin", "allow-host", "max-connections",
 		"tls-cert", "tls-key", "tls-ca", "tls-require-client-cert", "console", "shutdown-delay":
 		return ""
 	case "storage":
@@ -143,6 +143,7 @@ func (c configuration) replicaConfig() kvnode.ReplicaConfig {
 	cfg := c.replica.ReplicaConfig
 	cfg.ReadLocal, cfg.Name, cfg.HTTP, cfg.Logger = c.replica.read == "local", c.Name, c.HTTP, c.Logger
 	cfg.TLS, cfg.RequireClientCert, cfg.UsersFile = c.TLS, c.RequireClientCert, c.UsersFile
+	cfg.Insecure = c.Insecure
 	cfg.OpenMetrics, cfg.AllowOrigins, cfg.MaxConnections = c.OpenMetrics, c.AllowOrigins, c.MaxConnections
 	cfg.DisableConsole, cfg.AllowHosts, cfg.DataDir = c.DisableConsole, c.AllowHosts, c.DataDir
 	if len(cfg.Prefixes) == 0 {

@@ -30,11 +30,13 @@ type nodeOptions struct {
 	replica     replicaOptions
 
 	shutdownDelay time.Duration
+	// isDataDirChosen is set if DataDir is the default folder.
+	isDataDirChosen bool
 }
 
 func defaultOptions() *nodeOptions {
 	o := &nodeOptions{Config: kvnode.DefaultConfig(), logFormat: "text", replica: defaultReplicaOptions()}
-	o.AwaitOthers = true
+	o.HTTP, o.AwaitOthers = kvnode.DefaultHTTP, true
 	return o
 }
 
@@ -71,13 +73,15 @@ func (o *nodeOptions) settings() []setting {
 		{"advertise", "Advertise", &o.Advertise, "`HOST:PORT` to announce to other nodes instead of --route"},
 		{"join", "Join", &o.Join, "route address (`HOST:PORT`) of another node; repeat the flag or separate with commas"},
 		{bootstrapExpect, "BootstrapExpect", &o.BootstrapExpect, "`NUMBER` of empty nodes that start a new cluster together; " +
-			"a node without data serves only once it has met that many, or has copied from a member"},
+			"a node without data serves only once it has met that many, or has copied from a member. Unless you set it, a node with " +
+			"--data and --join expects the nodes in --join and itself. With 1, it may serve alone"},
 		{"dial", "Dial", &o.Dial, ""},
 		{"cluster", "Cluster", &o.Cluster, "`NAME` of the cluster; nodes of other clusters are refused"},
 		{"site", "Site", &o.Site, "`NAME` of the region or zone of this node; the nodes of one site can fail together"},
-		{"data", "DataDir", &o.DataDir, "`DIRECTORY` for strong tables, content tables, eventual tables on disk (see --storage), plugins and the list of members; " +
-			"with --follow, for the copy and the pending writes of a device, which works offline"},
-		{"storage", "Storage", &o.Storage, "`STORAGE` of eventual tables that are created on this node, unless they name their own: memory, or disk (in --data)"},
+		{"data", "DataDir", &o.DataDir, "`DIRECTORY` for tables, plugins and the list of members. Unless you set it or --storage memory, it is " +
+			"kvnode-data or kvnode-data-NAME in the current directory, and a node with --join or --nats-url does not start. With --follow, it is for the copy and the pending writes of a device, which works offline"},
+		{"storage", "Storage", &o.Storage, "`STORAGE` of eventual tables that are created on this node, unless they name their own: memory or disk. " +
+			"Unless you set it, all but caches are on disk. With memory and no --data, the node writes no files"},
 		{natsURL, "NATSURL", &o.NATSURL, "`URL` of an external NATS cluster to use instead of the embedded " +
 			"server; if it contains a password, use --nats-url-file"},
 		{"on-trap", "OnTrap", &o.OnTrap, "`ACTION` after a handler traps: restart (within the process) or exit (with code 70). The node " +
@@ -93,8 +97,7 @@ func (o *nodeOptions) settings() []setting {
 		{"journal-bytes", "JournalBytes", &o.JournalBytes, "`BYTES` that the conflict journal may take in --data; when it is full, the " +
 			"oldest conflicts are deleted, starting with those that have no overlaps"},
 		{"journal-age", "JournalAge", &o.JournalAge, "`DURATION` for which the conflict journal in --data keeps a conflict"},
-		{"journal-skip-memory-tables", "JournalSkipMemoryTables", &o.JournalSkipMemoryTables, "keep the conflicts of tables in memory " +
-			"out of --data, so that their values never reach the disk"},
+		{"journal-skip-memory-tables", "JournalSkipMemoryTables", &o.JournalSkipMemoryTables, "has no effect: the values of tables in memory never reach the journal's files"},
 		{forgetAfter, "ForgetAfter", &o.ForgetAfter, "`DURATION` after which an unreachable member is forgotten. If you set it, it applies " +
 			"to all members. Otherwise, it applies only to members without --data that have stopped gracefully or that a majority cannot " +
 			"reach"},
@@ -115,11 +118,13 @@ func (o *nodeOptions) settings() []setting {
 		{"log-format", "LogFormat", &o.logFormat, "`FORMAT` of the log: text, or json with one object on each line, " +
 			"whose durations are numbers in fields that end in _seconds"},
 		{"users", "UsersFile", &o.UsersFile, "`FILE` of users and their rights, created by 'kvnode user add'; without it, anyone can do anything"},
+		{"insecure", "Insecure", &o.Insecure, "start without --users although anyone could then read, write and install code: " +
+			"at an address beyond loopback, or at a replica that has a login"},
 		{"open-metrics", "OpenMetrics", &o.OpenMetrics, "serve /metrics without authentication"},
 		{"allow-origin", "AllowOrigins", &o.AllowOrigins, "`ORIGIN` of a web page that may read and write; " +
 			"repeat the flag or separate with commas"},
-		{"allow-host", "AllowHosts", &o.AllowHosts, "another DNS `NAME` under which a node without users answers. Browsers are always " +
-			"refused under unknown names, and with this flag all clients are; repeat the flag or separate with commas"},
+		{"allow-host", "AllowHosts", &o.AllowHosts, "another DNS `NAME` under which a node without users answers, besides its own; " +
+			"repeat the flag or separate with commas"},
 		{"max-connections", "MaxConnections", &o.MaxConnections, "maximum `NUMBER` of open connections of HTTP and Redis clients; " +
 			"at most one for each 256 KiB of --max-memory, and fewer if the limit on open files is low"},
 		{"console", "DisableConsole", negated{&o.DisableConsole}, "serve the web console at /ui/; --console=false turns it off"},
@@ -129,7 +134,7 @@ func (o *nodeOptions) settings() []setting {
 		{"tls-require-client-cert", "RequireClientCert", &o.RequireClientCert, "refuse clients that have no certificate signed by --tls-ca, " +
 			"except for paths that need no login"},
 		{"cluster-secret-file", "ClusterSecretFile", &o.ClusterSecretFile, "`FILE` with a secret shared by all " +
-			"nodes; encrypts routes with TLS and rejects nodes without the secret"},
+			"nodes; encrypts routes with TLS and rejects nodes without the secret. With --users, a node that is alone makes one, as cluster.secret in --data"},
 		{"route-cert", "RouteTLS.Cert", &o.RouteTLS.Cert, "this node's certificate `FILE` for routes, as an alternative to a cluster secret"},
 		{"route-key", "RouteTLS.Key", &o.RouteTLS.Key, "private key `FILE` for --route-cert"},
 		{"route-ca", "RouteTLS.CA", &o.RouteTLS.CA, "CA `FILE` for verifying the --route-cert of all nodes"},
@@ -256,7 +261,7 @@ func (s setting) flag() cli.Flag {
 	case *int:
 		flag := &cli.IntFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
 		if s.name == bootstrapExpect {
-			flag.DefaultText = "none"
+			flag.DefaultText = "automatic"
 		}
 		return flag
 	default:

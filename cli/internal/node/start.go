@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"sync"
 	"syscall"
@@ -44,8 +45,9 @@ func (sh *commands) startCommand() *cli.Command {
 			"An empty environment variable counts as unset. A list such as --join comes from one source only: the flags, the environment " +
 			"or the file. A password in --nats-url is visible in the list of processes until the node erases it, and always on Windows.\n\n" +
 			"A node that is not ready forwards requests to a ready member with the same users. It cannot do so if the client logs in with " +
-			"a certificate, or if only one of the two nodes has TLS. A node with --users refuses to start if its connections to other " +
-			"nodes could leave the machine without TLS.\n\n" +
+			"a certificate, or if only one of the two nodes has TLS.\n\n" +
+			"Without --users, a node listens only on loopback, unless you pass --insecure. With --users, its routes need a cluster secret or " +
+			"certificates.\n\n" +
 			"The node tunes Go's garbage collector and sets its soft memory limit. Setting GOGC turns the tuning off. GOMEMLIMIT applies " +
 			"only if it is lower than the node's own limit. With '--max-memory auto', the node uses at most one and a half times " +
 			"GOMEMLIMIT. If a machine runs more nodes than it has cores, GOMAXPROCS=1 saves processor time, but a node then runs one " +
@@ -55,7 +57,7 @@ func (sh *commands) startCommand() *cli.Command {
 			&cli.DurationFlag{Name: deviceDelayFlag, Hidden: true, Usage: "`DURATION` in place of --forget-devices-after, for tests only"},
 			&cli.DurationFlag{Name: forgetDelayFlag, Hidden: true, Usage: "`DURATION` in place of the default of --forget-after, for tests only"}),
 		Action: sh.start,
-	}, "kvnode start --name a", "kvnode start --name b --http 127.0.0.1:7071 --route 127.0.0.1:6223 --join 127.0.0.1:6222")
+	}, "kvnode start --name a", "kvnode start --name b --data b --http 127.0.0.1:7071 --route 127.0.0.1:6223 --join 127.0.0.1:6222")
 }
 
 func (sh *commands) start(c *cli.Context) error {
@@ -132,7 +134,7 @@ func (sh *commands) openService(ctx context.Context, config configuration) (*ser
 	config.maxMemory.logRuntimeLimit(config.Logger)
 	p, err := openProcess(ctx, config)
 	if err != nil {
-		return nil, fmt.Errorf("start %s %s: %w", config.role(), config.Name, config.explain(err))
+		return nil, fmt.Errorf("start %s %s: %w", config.role(), config.Name, config.explainDataDir(config.explain(err)))
 	}
 	s := &service{
 		process: p, role: config.role(), log: config.Logger, level: level, logFormat: config.logFormat,
@@ -177,6 +179,10 @@ func (p nodeProcess) describe(config configuration) string {
 	line := fmt.Sprintf("node %s of cluster %s: HTTP on %s, routes on %s", config.Name, config.Cluster, config.httpURL(p.HTTPAddr()), routesOf(p.Node))
 	if p.RESPAddr() != "" {
 		line += ", Redis clients on " + p.RESPAddr()
+	}
+	if config.isDataDirChosen {
+		dir, _ := filepath.Abs(config.DataDir) // the node has just opened it
+		line += "\nits data is in " + dir + "; to choose another directory, use --data"
 	}
 	return line
 }

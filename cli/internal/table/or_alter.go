@@ -187,7 +187,7 @@ func (a *applier) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.sh.warnOfCreated(ctx, a.client, info, a.plan.asked)
+	a.sh.warnOfCreated(ctx, a.client, info)
 	if err := a.maybeActivateNewest(ctx, info); err != nil {
 		// A second run would take the first module for somebody's choice.
 		return &shell.KeyError{

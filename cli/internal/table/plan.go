@@ -87,11 +87,12 @@ func (p *plan) fillDefaults() error {
 func (p *plan) defaultStorage() kv.Storage {
 	hasDisk := slices.ContainsFunc(p.status.Members, func(m kv.Member) bool { return m.Disc })
 	switch {
+	case p.exists():
+		return cmp.Or(p.current.Options.Storage, kv.InMemory)
 	case hasDisk && kinds.Has(p.asked, kinds.References):
 		return kv.OnDisk
-	case p.status.DefaultStorage == "" && p.exists():
-		p.notef("the storage stays as it is, because the node does not report its default: to choose one, add --storage")
-		return cmp.Or(p.current.Options.Storage, kv.InMemory)
+	case p.asked.Evict != "" && p.asked.Evict != kv.NoEviction && p.asked.Sync == "":
+		return "" // the node decides, by whether it was started with --storage
 	}
 	return p.status.DefaultStorage
 }

@@ -65,17 +65,14 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 		if err := sh.Show(c, rest.NewTableJSON(info), func(w *shell.TableWriter) { fillCreated(w, info) }); err != nil {
 			return err
 		}
-		sh.warnOfCreated(ctx, client, info, options)
+		sh.warnOfCreated(ctx, client, info)
 		return nil
 	})
 }
 
 // warnOfCreated warns if a table may not work as its creator expects.
-func (sh *commands) warnOfCreated(ctx context.Context, client *rest.Client, info kv.TableInfo, options kv.TableOptions) {
+func (sh *commands) warnOfCreated(ctx context.Context, client *rest.Client, info kv.TableInfo) {
 	sh.warnDurability(info)
-	if options.Storage == "" {
-		sh.warnMemoryOnly(ctx, client, info)
-	}
 	if rest.LacksHandler(info) {
 		sh.warnMissingHandler(ctx, client, info)
 	}
@@ -97,19 +94,6 @@ func fillCreated(w *shell.TableWriter, t kv.TableInfo) {
 	}
 	w.Row(summary)
 	w.Row("see all its options with 'kvnode table info " + t.Name + "'")
-}
-
-// warnMemoryOnly tells a user who started the node with --data that this alone does not persist the
-// table.
-func (sh *commands) warnMemoryOnly(ctx context.Context, client *rest.Client, t kv.TableInfo) {
-	if !kinds.IsVolatile(t.Options) {
-		return
-	}
-	members, _ := client.Members(ctx) // only for a note; the table exists either way
-	if slices.ContainsFunc(members, func(m kv.Member) bool { return m.Self && m.Disc }) {
-		sh.Notef("kvnode: note: the table is kept in memory only, and loses its keys when all nodes that have it stop")
-		sh.Notef("  next: to keep them: kvnode table alter %s --storage disk", t.Name)
-	}
 }
 
 // warnMissingHandler warns that a table's handler is not installed, and suggests a similar name.

@@ -373,7 +373,7 @@ func TestDroppedOrRestoredSourceLeavesTheDestinationAlone(t *testing.T) {
 // restartable returns a node whose tables are in memory, its address, and a function that restarts it.
 func restartable(t *testing.T) (n node, addr string, restart func() node) {
 	t.Helper()
-	cfg := kvnode.Config{Name: "restartable", DataDir: t.TempDir()}
+	cfg := kvnode.Config{Name: "restartable", DataDir: t.TempDir(), Storage: kv.InMemory}
 	var current sync.RWMutex
 	running := start(t, cfg)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -2,7 +2,7 @@
 
 import { execFileSync, spawn } from "node:child_process";
 import { once, setMaxListeners } from "node:events";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -11,6 +11,7 @@ import { open } from "kvnode/offline";
 import { inMemory } from "kvnode/offline/memory";
 
 export const directory = mkdtempSync(join(tmpdir(), "kvnode-"));
+writeFileSync(join(directory, "cluster.secret"), "the secret of a cluster in a test");
 const running = new Set();
 process.on("exit", () => {
   for (const child of running) child.kill("SIGKILL");
@@ -27,6 +28,7 @@ export class Node {
   constructor(name, ...flags) {
     const isDevice = flags.includes("--follow");
     this.flags = ["--name", name, ...flags.includes("--join") || isDevice ? flags : [...flags, "--ready-wait=10ms"]];
+    if (flags.includes("--users") && !isDevice) this.flags.push("--cluster-secret-file", "cluster.secret");
     this.route = isDevice ? undefined : "127.0.0.1:0";
   }
 

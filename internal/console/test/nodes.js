@@ -80,6 +80,7 @@ export function connect(address, login = {}) {
 export async function startNode(name, flags = [], login = {}) {
   const [http, route] = await Promise.all([freeAddress(), freeAddress()]);
   const memberFlags = flags.includes("--follow") ? [] : ["--route", route, "--ready-wait", "100ms"];
+  if (!flags.includes("--follow") && !flags.includes("--data")) memberFlags.push("--storage", "memory");
   const node = { http, route, url: `http://${http}`, client: connect(http, login) };
   node.start = async () => {
     const args = ["start", "--name", name, "--http", http, "--log-level", "error", ...memberFlags, ...flags];

@@ -256,7 +256,7 @@ func makeDir(path string) error {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) || parent == path {
 		return err
 	}
-	return cmp.Or(makeDir(parent), os.MkdirAll(path, 0o750), syncDir(parent))
+	return cmp.Or(makeDir(parent), os.MkdirAll(path, 0o700), syncDir(parent))
 }
 
 func syncDir(path string) error {

@@ -114,8 +114,10 @@ func startWithIssuer(t *testing.T, configure func(*cluster)) (*cluster, *issuert
 	users := fmt.Sprintf("users: [{name: root, admin: ['*'], tokens: [%q]}]\n", hash) + app.Section("write: ['*:user/{sub}/', '*:team/{teams}/', traps]")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "users.yaml"), []byte(users), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "token"), []byte(token), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "secret"), []byte("the secret of a cluster in a test"), 0o600))
 	return startWith(t, func(c *cluster) {
-		c.flags, c.login, c.tokenFile = []string{"--users", filepath.Join(dir, "users.yaml")}, "Bearer "+token, filepath.Join(dir, "token")
+		c.flags = []string{"--users", filepath.Join(dir, "users.yaml"), "--cluster-secret-file", filepath.Join(dir, "secret")}
+		c.login, c.tokenFile = "Bearer "+token, filepath.Join(dir, "token")
 		configure(c)
 	}), app
 }

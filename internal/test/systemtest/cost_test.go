@@ -48,7 +48,7 @@ func TestCostOfOperationsAtOneNode(t *testing.T) {
 func TestCostOfOperationsAtThreeNodes(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	ctx := testContext(t)
-	l := lab(t, func(c *kvnode.Config) { c.DataDir, c.RESP = t.TempDir(), "127.0.0.1:0" }, "a", "b", "c")
+	l := lab(t, func(c *kvnode.Config) { c.DataDir, c.RESP, c.Storage = t.TempDir(), "127.0.0.1:0", kv.InMemory }, "a", "b", "c")
 	a, nodes := l.Node("a"), []*kvnode.Node{l.Node("a"), l.Node("b"), l.Node("c")}
 	for _, table := range []string{"carts", "lists"} {
 		must(a.CreateTable(ctx, table, kv.TableOptions{Storage: kv.InMemory}))

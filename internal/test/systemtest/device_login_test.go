@@ -241,7 +241,7 @@ func TestAQueueOfTheFirstReleaseBelongsToItsFirstLogin(t *testing.T) {
 		hidden []kv.HiddenWrites
 	}{{"ann", nil}, {"bob", []kv.HiddenWrites{{User: "ann", Writes: 5}}}, {"ann", nil}} {
 		r := must(kvnode.OpenReplica(t.Context(), kvnode.ReplicaConfig{
-			Follow: []string{offline}, FollowUser: c.user, FollowPassword: "secret", DataDir: dir, HTTP: "127.0.0.1:0",
+			Follow: []string{offline}, FollowUser: c.user, FollowPassword: "secret", DataDir: dir, HTTP: "127.0.0.1:0", Insecure: true,
 		}))
 		require.Equal(t, c.hidden, must(r.Status(t.Context())).ReadReplica.Hidden)
 		require.Equal(t, c.hidden == nil, r.Ready())

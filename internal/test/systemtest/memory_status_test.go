@@ -38,15 +38,19 @@ func TestStatusAndMetricsSayWhatUsesTheMemoryAndFollowAReload(t *testing.T) {
 func TestStatusNamesTheTablesThatANodeWithADiskKeepsOnlyInMemory(t *testing.T) {
 	t.Parallel()
 	ctx, cfg := testContext(t), local(t, "a")
-	cfg.DataDir = t.TempDir()
-	n := open(t, cfg)
+	cfg.DataDir = ""
+	diskless := open(t, cfg)
 	for name, options := range map[string]kvnode.TableOptions{
-		"carts": {}, "0": {Type: kv.Redis}, "stock": {Storage: kv.OnDisk}, "cache": {Evict: kv.EvictLRU},
+		"carts": {}, "0": {Type: kv.Redis}, "views": {}, "presence": {Storage: kv.InMemory}, "cache": {Evict: kv.EvictLRU},
 	} {
-		must(n.CreateTable(ctx, name, options))
+		must(diskless.CreateTable(ctx, name, options))
 	}
-	require.Equal(t, []string{"0", "carts"}, must(n.Status(ctx)).MemoryTables)
+	n := open(t, configWithDir(t, "c", t.TempDir(), diskless.RouteAddr()))
+	awaitConverged(t, diskless, n)
+	require.Equal(t, []string{"0", "carts", "views"}, must(n.Status(ctx)).MemoryTables)
+	require.Empty(t, must(n.CreateTable(ctx, "carts", kvnode.TableOptions{})).Options.Storage, "a repeated creation accepts the table")
 	must(n.AlterTable(ctx, "carts", kvnode.TableOptions{Storage: kv.OnDisk}))
+	must(n.AlterTable(ctx, "views", kvnode.TableOptions{Storage: kv.InMemory}))
 	require.Equal(t, []string{"0"}, must(n.Status(ctx)).MemoryTables)
 
 	cfg = local(t, "b")

@@ -53,10 +53,9 @@ func TestWhatLostIsFoundAfterARestartByThoseWhoMayReadItsTable(t *testing.T) {
 	require.ErrorIs(t, errOf(asBob.Conflicts(ctx, kv.OfTable("secret"))), access.ErrForbidden)
 }
 
-func TestTablesInMemoryCanBeKeptOutOfTheJournalOnDisk(t *testing.T) {
+func TestTablesInMemoryAreKeptOutOfTheJournalOnDisk(t *testing.T) {
 	t.Parallel()
 	ctx, cfg := testContext(t), configWithDir(t, "a", t.TempDir())
-	cfg.JournalSkipMemoryTables = true
 	n := open(t, cfg)
 	for table, storage := range map[string]kv.Storage{"views": kv.InMemory, "carts": kv.OnDisk} {
 		must(n.CreateTable(ctx, table, kv.TableOptions{Handler: "json-merge", Storage: storage}))

@@ -32,7 +32,7 @@ type servedReplica struct {
 func serveReplica(t *testing.T, cfg kvnode.ReplicaConfig) *servedReplica {
 	t.Helper()
 	observed := new(observedReplica)
-	cfg.HTTP, cfg.OnEvent = "127.0.0.1:0", observed.record
+	cfg.HTTP, cfg.OnEvent, cfg.Insecure = "127.0.0.1:0", observed.record, true
 	r := must(kvnode.OpenReplica(t.Context(), cfg))
 	t.Cleanup(func() { require.NoError(t, r.Close(context.WithoutCancel(t.Context()))) })
 	require.NoError(t, r.AwaitReady(testContext(t)))

@@ -235,6 +235,7 @@ func TestMembersWithOtherUsersAreNamed(t *testing.T) {
 	users, registry := usersText(newTokenUser("root", "admin")), prometheus.NewRegistry()
 	logger, logged := captureLog()
 	cfgA, cfgB, cfgC := local(t, "a"), local(t, "b"), local(t, "c")
+	cfgA.ClusterSecretFile, cfgB.ClusterSecretFile, cfgC.ClusterSecretFile = secretFile(t), secretFile(t), secretFile(t)
 	cfgA.UsersFile, cfgA.Logger, cfgA.Metrics, cfgA.StaleAfter = fileWith(t, users), logger, registry, testTimeout
 	a := open(t, cfgA)
 	cfgB.UsersFile = fileWith(t, users+newTokenUser("reader", "read").line)
@@ -286,22 +287,27 @@ func TestWireFormatOfTheUserCheck(t *testing.T) {
 	require.Equal(t, 1, strings.Count(heard.String(), answer), "only the last payload is a question")
 }
 
-func TestUsersNeedProtectedRoutesBeyondLoopback(t *testing.T) {
+// secretFile returns a file with the one cluster secret that nodes with users share in these tests.
+func secretFile(t *testing.T) string {
+	t.Helper()
+	return fileWith(t, "the secret of a cluster in a test")
+}
+
+func TestUsersNeedProtectedRoutes(t *testing.T) {
 	t.Parallel()
-	for _, cfg := range []kvnode.Config{
-		{Route: "0.0.0.0:6222"}, {Route: ":6222"}, {Route: "node.example:6222"}, {Advertise: "192.0.2.1:6222"}, {Join: []string{"192.0.2.1:6222"}},
-	} {
-		require.NoError(t, cfg.Validate())
-		cfg.UsersFile = "users.yaml"
-		require.ErrorContains(t, cfg.Validate(), "--cluster-secret-file")
-		cfg.ClusterSecretFile = "secret"
-		require.NoError(t, cfg.Validate())
-		cfg.ClusterSecretFile, cfg.RouteTLS = "", kvnode.TLSFiles{Cert: "a.crt", Key: "a.key", CA: "ca.crt"}
-		require.NoError(t, cfg.Validate())
-	}
-	for _, route := range []string{"", "localhost:6222", "[::1]:6222", "127.0.0.2:6222"} {
-		require.NoError(t, kvnode.Config{Route: route, HTTP: ":7070", UsersFile: "users.yaml"}.Validate())
-	}
+	ctx, cfg := testContext(t), local(t, "a")
+	cfg.DataDir, cfg.UsersFile = "", fileWith(t, usersText(newTokenUser("root", "admin")))
+	alone := open(t, cfg)
+	must(alone.Reload(ctx, cfg))
+	require.Equal(t, "tls", must(alone.Status(ctx)).Routes, "without a directory, its secret is only in memory")
+
+	cfg.Name, cfg.Join = "b", []string{"127.0.0.1:1"}
+	require.ErrorContains(t, errOf(kvnode.Open(ctx, cfg)), "--cluster-secret-file")
+	withSecret := cfg
+	withSecret.ClusterSecretFile = secretFile(t)
+	member := open(t, withSecret)
+	require.ErrorContains(t, errOf(member.Reload(ctx, cfg)), "its routes need a secret")
+	require.Equal(t, "tls", must(member.Status(ctx)).Routes)
 }
 
 func TestANodeThatIsOpenBeyondLoopbackSaysSo(t *testing.T) {
@@ -318,7 +324,7 @@ func TestANodeThatIsOpenBeyondLoopbackSaysSo(t *testing.T) {
 	} {
 		logger, logged := captureLog()
 		registry := prometheus.NewRegistry()
-		n := open(t, kvnode.Config{Name: "a", HTTP: c.http, Route: c.route, UsersFile: c.users, Logger: logger, Metrics: registry})
+		n := open(t, kvnode.Config{Name: "a", HTTP: c.http, Route: c.route, UsersFile: c.users, Insecure: true, Logger: logger, Metrics: registry})
 		require.Equal(t, c.exposed, awaitStatus(t, n, isReady).Exposed, c)
 		require.Equal(t, c.exposed, valueOf(gather(t, registry)["kvnode_exposed"]) == 1, c)
 		require.Equal(t, c.exposed, strings.Contains(logged(), "whoever reaches this address"), c)
@@ -406,7 +412,7 @@ func TestAReloadNamesEveryFieldThatNeedsARestart(t *testing.T) {
 		DataDir: "x", Storage: kvnode.OnDisk, CacheDir: "x", NATSURL: addr, OnTrap: kvnode.OnTrapExit, ReadyWait: 1, AwaitOthers: true,
 		ForgetAfter: 1, ForgetAll: true, LateBytes: 1, FixLateBytes: true, HistoryBytes: 1, JournalBytes: 1 << 20, JournalAge: 1, JournalSkipMemoryTables: true,
 		BootstrapExpect: 3, ForgetOnLeave: true, ForgetDevicesAfter: time.Hour, StaleAfter: 1, NATSTLS: files, NATSCredentialsFile: "x", TLS: files,
-		RequireClientCert: true, UsersFile: "x", OpenMetrics: true, AllowOrigins: []string{"https://app.example"}, MaxConnections: 1,
+		RequireClientCert: true, UsersFile: "x", Insecure: true, OpenMetrics: true, AllowOrigins: []string{"https://app.example"}, MaxConnections: 1,
 		RESPAdvertise: addr, Site: "x", PlainTable: "x", DisableConsole: true, DisableCompression: true, AllowHosts: []string{"kv.example"}, LeaveTimeout: 1,
 		Content: kvnode.ContentConfig{Weight: 2, MaxBytes: 1, KeyFile: "x", Grace: time.Hour, Rate: 1, Interval: time.Hour, ScrubPeriod: time.Hour},
 	})
@@ -414,7 +420,7 @@ func TestAReloadNamesEveryFieldThatNeedsARestart(t *testing.T) {
 	var want []string
 	for field := range reflect.TypeFor[kvnode.Config]().Fields() {
 		switch field.Name {
-		case "MaxMemory", "ClusterSecretFile", "RouteTLS", "Logger", "Events", "Metrics", "WrapBus":
+		case "MaxMemory", "JournalSkipMemoryTables", "ClusterSecretFile", "RouteTLS", "Logger", "Events", "Metrics", "WrapBus":
 		case "TLS", "NATSTLS", "Content":
 			for inner := range field.Type.Fields() {
 				want = append(want, field.Name+"."+inner.Name)

@@ -32,6 +32,7 @@ func TestACrashDoesNotTakeBackARemovalFromASpace(t *testing.T) {
 	ctx, app, a := openSharing(t, "")
 	space := app.share(a, "ben", "writer")
 	fields := map[string]any{"Name": "b", "Join": []string{a.RouteAddr()}, "DataDir": t.TempDir(), "UsersFile": app.file, "ReadyWait": time.Second}
+	fields["ClusterSecretFile"] = secretFile(t)
 	b := startChildWith(t, fields)
 	write := func(subject string) func() error {
 		return func() error { return errOf(app.as(subject, b).Put(ctx, "stock", oneKey(space.Prefix+"k", "1"))) }

@@ -44,7 +44,7 @@ func newSharingApp(t *testing.T, limits string) *sharingApp {
 
 func (app *sharingApp) config(name string) kvnode.Config {
 	cfg := onDisk(app.t, name, app.t.TempDir())
-	cfg.UsersFile = app.file
+	cfg.UsersFile, cfg.ClusterSecretFile = app.file, secretFile(app.t)
 	return cfg
 }
 

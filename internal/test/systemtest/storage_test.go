@@ -82,6 +82,7 @@ func TestSecondNodeInADirectoryWaitsForTheFirstAndTakesOver(t *testing.T) {
 
 func TestSecondNodeInADirectoryWaitsForTheFirstAndThenRunsWithoutADisk(t *testing.T) {
 	cfg := configWithDir(t, "b", t.TempDir())
+	cfg.Storage = kvnode.InMemory
 	open(t, onDisk(t, "a", cfg.DataDir))
 	logger, log := captureLog()
 	cfg.Logger = logger

@@ -1,0 +1,163 @@
+package cli_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// The tests in this file start nodes with the shortest commands. They add only free ports, and a short --ready-wait.
+const (
+	portsOfA = " --http 127.0.0.1:7070 --route 127.0.0.1:6222 --ready-wait 1ms"
+	portsOfB = " --http 127.0.0.1:7071 --route 127.0.0.1:6223 --ready-wait 1ms"
+	addRoot  = "kvnode user add root --admin '*' --token --users users.yaml >token && export KVNODE_TOKEN_FILE=token"
+)
+
+func runConsole(t *testing.T, commands string) string {
+	t.Helper()
+	return runBlocks(t, "```console"+commands+"```\n")
+}
+
+func TestTablesAreOnDiskUnlessTheyAreCachesOrAskForMemory(t *testing.T) {
+	t.Parallel()
+	log := runConsole(t, `
+$ kvnode start`+portsOfA+` &
+$ kvnode table create t && kvnode put t k v
+$ kvnode table create 0 --type redis && kvnode put 0 k v
+$ kvnode table create cache --evict lru && kvnode put cache k v
+$ kvnode table create chosen --storage memory && kvnode put chosen k v
+$ kill %1; wait %1
+$ kvnode start`+portsOfA+` &
+$ kvnode get t k
+v
+$ kvnode get 0 k
+v
+$ kvnode get cache k  # exit code 3
+$ kvnode get chosen k  # exit code 3
+$ kvnode cluster health --strict
+$ kvnode table create chosen && kvnode table create chosen --or-alter && kvnode table ls
+chosen …memory…
+$ kvnode backup all.kvnode && kvnode table drop chosen && kvnode restore all.kvnode --merge && kvnode cluster health --strict
+$ kvnode table alter cache --evict none
+$ kvnode cluster health --strict  # exit code 1
+…table cache: the keys are only in memory…
+$ kvnode table alter cache --storage memory
+$ kvnode cluster health --strict
+$ kvnode table drop cache && kvnode table create cache --evict lru && kvnode table alter cache --evict none
+$ kvnode cluster health --strict  # exit code 1
+`)
+	require.Regexp(t, `its data is in /.*/kvnode-data;`, log)
+	require.NotContains(t, log, "came back empty")
+}
+
+func TestTheDefaultFolderDependsOnTheNameAndNeedsANodeThatJoinsNobody(t *testing.T) {
+	t.Parallel()
+	runConsole(t, `
+$ kvnode start --join 127.0.0.1:6223`+portsOfA+`  # exit code 2
+kvnode: …--data…--storage memory…
+$ kvnode start --storage memory`+portsOfA+` &
+$ kvnode table create t && kvnode config show
+$ kill %1; wait %1; test -z "$(ls -A)"
+$ kvnode start --name a`+portsOfA+` &
+$ kvnode start --name b`+portsOfB+` &
+$ ls
+kvnode-data-a
+kvnode-data-b
+$ touch kvnode-data-c
+$ kvnode start --name c --http 127.0.0.1:0 --route 127.0.0.1:0  # exit code 1
+kvnode: …kvnode-data-c…--data…--storage memory…
+`)
+}
+
+func TestANodeThatHasLostItsDiskWaitsForTheNodesInJoin(t *testing.T) {
+	t.Parallel()
+	// Each node is in the list under two names.
+	const join = " --join 127.0.0.1:6222,127.0.0.1:6223,localhost:6222,localhost:6223"
+	runConsole(t, `
+$ kvnode start --name a --data a`+portsOfA+join+` &
+$ kvnode start --name b --data b`+portsOfB+join+` &
+$ kvnode cluster health --wait 1m
+$ kvnode table create stock --documents --handler-config '{"/n":"sum"}' && kvnode put stock tea '{"n":90}'
+$ kvnode cluster health --strict
+$ kill %1; wait %1; kill %2; wait %2; rm -r a
+$ kvnode start --name a --data a`+portsOfA+join+` >>"$PAGE/log" 2>&1 & until grep -q 'node waits for others' "$PAGE/log"; do sleep 0.05; done
+$ kvnode table create stock --documents  # exit code 5
+kvnode: …it is empty, and has found no member…
+$ kvnode start --name b --data b`+portsOfB+join+` &
+$ until kvnode cluster health --wait 1m; do sleep 0.1; done
+$ kvnode get stock tea
+{"n":90}
+`)
+}
+
+func TestStrictHealthFailsForAMemberThatWouldServeAloneWithoutItsDisk(t *testing.T) {
+	t.Parallel()
+	runConsole(t, `
+$ kvnode start --name a`+portsOfA+` &
+$ kvnode cluster health --wait 1m && kvnode cluster health --strict
+$ kvnode start --name b --data b --join 127.0.0.1:6222`+portsOfB+` &
+$ kvnode cluster health --wait 1m --addr 127.0.0.1:7071
+$ kvnode cluster health --strict  # exit code 1
+a …has neither --join nor --bootstrap-expect…
+`)
+}
+
+func TestANodeThatHasFoundNobodySaysSoInItsErrors(t *testing.T) {
+	t.Parallel()
+	const alone = "KVNODE_JOIN=127.0.0.1:6223 kvnode start --name a --data a --bootstrap-expect 1" + portsOfA + " &"
+	runConsole(t, `
+$ `+alone+`
+$ kvnode get stock tea  # exit code 3
+kvnode: …has found none of the nodes in --join…
+$ kvnode table create stock --documents && kvnode put stock tea '{"n":90}'
+$ seen=$(kvnode get stock tea --output json | sed -n 's/^  "context": "\(.*\)".*/\1/p') && echo '{"n":90}' >base.json
+$ kill %1; wait %1; rm -r a
+$ `+alone+`
+$ kvnode table create stock --documents
+$ kvnode put stock tea '{"n":89}' --context "$seen" --base-file base.json --timeout 1s  # exit code 5
+kvnode: …has found none of the nodes in --join…
+`)
+}
+
+func TestANodeWithoutUsersStaysOnLoopback(t *testing.T) {
+	t.Parallel()
+	runConsole(t, `
+$ kvnode start --http 0.0.0.0:0 --route 127.0.0.1:0  # exit code 2
+kvnode: --http …--users…--insecure…
+$ kvnode config show --resp :6379  # exit code 2
+$ kvnode config show --route 192.0.2.1:1  # exit code 2
+$ kvnode config show --advertise a.example:1  # exit code 2
+$ kvnode config show --follow 127.0.0.1:1 --http '[::]:1'  # exit code 2
+$ kvnode config show --follow 127.0.0.1:1 --follow-token-file token  # exit code 2
+kvnode: …--users…--insecure…
+$ kvnode config show --follow 127.0.0.1:1 --follow-token-file token --users users.yaml
+$ kvnode config show --route 192.0.2.1:1 --cluster-secret-file secret
+$ export KVNODE_INSECURE=true
+$ kvnode config show --http :1 --resp :2 --route :3
+$ kvnode config show --follow 127.0.0.1:1 --follow-token-file token --http :1
+`)
+}
+
+func TestANodeWithUsersLetsNobodyJoinWithoutItsSecret(t *testing.T) {
+	t.Parallel()
+	const a = "kvnode start --name a --data a --users users.yaml" + portsOfA
+	const b = "kvnode start --name b --data b --join 127.0.0.1:6222" + portsOfB
+	runConsole(t, `
+$ `+addRoot+`
+$ `+a+` &
+$ kvnode table create t && kvnode put t k v
+$ kill -HUP %1
+$ `+b+` --ready-wait 3s  # exit code 1
+kvnode: …secret…
+$ `+b+` --users users.yaml  # exit code 1
+kvnode: …--cluster-secret-file…routes.md…
+$ `+b+` --users users.yaml --cluster-secret-file a/cluster.secret &
+$ kvnode cluster health --wait 1m --addr 127.0.0.1:7071
+$ kill %1; wait %1
+$ `+a+` &
+$ kvnode cluster health --wait 1m
+$ kill $!; wait $!; rm a/cluster.secret
+$ `+a+`  # exit code 1
+kvnode: …--cluster-secret-file…routes.md…
+`)
+}

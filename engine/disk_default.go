@@ -1,0 +1,68 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/private"
+)
+
+// The default storage.
+//
+// A node with a data directory stores a new table on disk, unless the table is a cache or somebody asks for memory.
+// The options of a table in memory do not say why it is there: up to version 0.4.0 that was the default. So a request
+// for memory is recorded in the catalogue, and the health check reports the tables in memory that have no such record.
+
+// PreferDisk makes the disk the default storage of all tables but caches, if Config.Storage is empty.
+func (p privateConfig) PreferDisk() { p.Owner.prefersDisk = true }
+
+// storageOf returns the storage that a new table with these options gets. It is empty for a table that stays in memory
+// although nobody has asked for that.
+func (sh *sharedState) storageOf(o TableOptions) Storage {
+	switch {
+	case o.Storage != "":
+		return o.Storage
+	case sh.cfg.Storage != "":
+		return sh.cfg.Storage
+	case sh.cfg.prefersDisk && o.Evict == "":
+		return OnDisk
+	}
+	return ""
+}
+
+// recordMemoryChoice records that a table is meant to be in memory, unless that is known.
+func (e *Engine) recordMemoryChoice(ctx context.Context, name string) error {
+	t, err := e.shared.store.table(name)
+	if err != nil || !e.shared.store.isVolatileByDefault(t) {
+		return err
+	}
+	record := e.shared.codec.Encode(catalogue.Altered{Epoch: t.epoch})
+	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
+		return e.shared.putCatalogue(catalogue.KeyOfAltered(name, kinds.MemoryChosen), record, e.shared.stamp())
+	})
+}
+
+// recordMemoryChoices does that for the restored tables. One that 0.4.0 has backed up may have been in memory by default.
+func (o *restoration) recordMemoryChoices(ctx context.Context) error {
+	if o.release < level17 && o.asked.Storage != InMemory {
+		return nil
+	}
+	for _, name := range o.namesIn(whole) {
+		if o.tables[name].Options.Storage != InMemory {
+			continue
+		}
+		if err := o.engine.recordMemoryChoice(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isVolatileByDefault reports whether a table loses its keys when all nodes stop, although nobody has chosen that.
+func (s *store) isVolatileByDefault(t *table) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return kinds.IsVolatile(t.options) && !private.Of(s.facts).IsMemoryChosen(t.name)
+}

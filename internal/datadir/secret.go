@@ -1,0 +1,40 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/google/renameio/v2/maybe"
+
+	"github.com/kvnode/kvnode/disk"
+)
+
+// secretFile has the cluster secret of a node that has users and was given none.
+const secretFile = "cluster.secret"
+
+// SecretPath returns the path of the node's own cluster secret, or "" if it has stored none.
+func (d *Dir) SecretPath() string {
+	if d.cfg.Path == "" {
+		return ""
+	}
+	path := filepath.Join(d.cfg.Path, secretFile)
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return ""
+	}
+	return path
+}
+
+// SaveSecret writes the file that SecretPath names. The node must have a data directory.
+func (d *Dir) SaveSecret(secret string) error {
+	err := maybe.WriteFile(filepath.Join(d.cfg.Path, secretFile), []byte(secret+"\n"), 0o600)
+	if err == nil {
+		err = disk.SyncFolder(d.cfg.Path)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUnwritable, err)
+	}
+	return nil
+}
