@@ -33,6 +33,9 @@ var errBeingRestored = fmt.Errorf("%w: the table is being restored: try again wh
 
 // CheckLost says what has become of an entry.
 func (p privateEngine) CheckLost(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {
+	if entry.IsDelivered {
+		return p.Owner.checkDelivered(ctx, entry)
+	}
 	if entry.IsFile() {
 		return p.Owner.checkLostFile(ctx, entry)
 	}

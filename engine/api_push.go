@@ -40,7 +40,7 @@ import (
 //   - A value that contains a discarded edit is not stored, but only its change (push_rebase.go).
 //   - A write with patches is expanded first, or else the device sends it again with fewer (push_patches.go).
 //   - The answer waits until the write is at the table's level, also if an earlier attempt has applied it.
-//     The device then forgets the write (push_wait.go).
+//     The device then forgets the write (push_wait.go), unless no majority has it (push_kept.go).
 //   - Receipts are dropped once all members have a higher watermark, or their key has a later one (push_receipts.go).
 //     Those of a device that stays away are dropped too, and a write that they might stand for is refused (push_horizon.go).
 //
@@ -123,7 +123,7 @@ func (e *Engine) applyPush(ctx context.Context, user string, writes []push.Write
 			continue
 		}
 		b.answers[i] = push.Answer{Outcome: push.Delivered, Context: e.shared.tokenOfPush(t, &w, made), TableID: e.shared.store.tableID(t)}
-		b.waiters[i] = e.shared.pushWaiter(t, &w, made.Carrier)
+		b.waiters[i] = e.shared.pushWaiter(t, &w, made.Carrier, checks)
 	}
 	return b, nil
 }
@@ -174,7 +174,12 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 		return pushResult{}, err
 	}
 	private.Of(&ws[0]).SetDelivery(delivery)
-	wrongBase := cmp.Or(checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks), e.shared.checkClaimedCreation(t, &ws[0], push.CreationOf(w.Context)))
+	first := *ws[0].Receipt
+	if checks.IsResent {
+		ws[0].Receipt.Sender = receipt.Resender(first.Sender)
+	}
+	wrongBase := cmp.Or(e.shared.checkFollowsKept(t, w.Key, checks), checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks),
+		e.shared.checkClaimedCreation(t, &ws[0], push.CreationOf(w.Context)))
 	check := func() (receipt.Receipt, error) { return e.checkPushedLocked(t, ws) }
 	var rebased *pushedRebase
 	if push.IsRebase(w.Context) && !w.IsDelete {
@@ -191,16 +196,21 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	}
 	// The whole table is locked, because the device's watermark is in any partition, and a receipt may be dropped as
 	// soon as a higher watermark arrives.
-	request := writeRequest{table: t, user: user, level: pushLevel(t), policy: answerLater, locks: t.partitions(), keepsExpiry: w.KeepsExpiry && !w.IsDelete}
+	request := writeRequest{table: t, user: user, level: pushLevel(t, checks), policy: answerLater, locks: t.partitions(), keepsExpiry: w.KeepsExpiry && !w.IsDelete}
 	_, request.endUser = caller.Writer(ctx)
 	request.violation = violation
-	if checks.IsRepeated {
+	if checks.IsRepeated || checks.IsResent {
 		request.repeatsEditAt = max(w.EditTime.UnixMilli(), 1) // an unknown time may be any
 	}
 	var earlier receipt.Receipt
 	done, err := e.applyOrPostpone(ctx, request, ws, func() (err error) {
 		ws[0].Receipt.SendTime = w.SendTime // this may run more than once
-		earlier, err = check()
+		if checks.IsResent {
+			earlier, err = t.findOtherAttemptLocked(w.Key, &first, checks)
+		}
+		if err == nil {
+			earlier, err = check()
+		}
 		if err == nil && request.endUser != nil {
 			err = e.shared.checkEndUserReceiptsLocked(t, ws[0].Receipt)
 		}
@@ -326,6 +336,9 @@ func (sh *sharedState) tokenOfPush(t *table, w *push.Write, made pushResult) str
 func refusedPush(err error) push.Answer {
 	if errors.Is(err, errUnexpanded) {
 		return push.Answer{Outcome: push.Unexpanded}
+	}
+	if errors.Is(err, errReceiptsFull) || errors.Is(err, errUserReceiptsFull) {
+		return push.Answer{Outcome: push.Later, Reason: push.ReceiptsFull, Message: err.Error()}
 	}
 	if errors.Is(err, kv.ErrErased) {
 		err = errErasedBase

@@ -25,7 +25,7 @@ func (e *Engine) runChecks(ctx context.Context, t *table, w *push.Write, checks 
 			return errErasedSource
 		}
 	}
-	if !checks.IsRepeated {
+	if !checks.IsRepeated && !checks.IsResent {
 		return nil
 	}
 	if at := sh.restoreTime(recoveryEvent(t)); at == 0 || w.EditTime.UnixMilli() > at {

@@ -262,7 +262,7 @@ func TestPushAnswersEachWriteSeparately(t *testing.T) {
 		for _, a := range answers {
 			got = append(got, strconv.Itoa(int(a.Outcome))+string(a.Reason))
 		}
-		require.Equal(t, []string{"2", "3bad_key", "3unsupported", "3table_replaced", "3table_replaced", "1"}, got)
+		require.Equal(t, []string{"2", "3bad_key", "3unsupported", "3table_replaced", "3table_replaced", "1no_majority"}, got)
 
 		heal(c)
 		s.delivers(a, writes[0])

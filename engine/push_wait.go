@@ -4,6 +4,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // pushBatch is a push whose writes have been applied or refused, and that waits for acknowledgements. Once
@@ -31,6 +32,8 @@ func (b *pushBatch) apply(c *Core) {
 		w.done = func(_ int, err error) {
 			if err != nil {
 				b.answers[i] = push.Answer{Outcome: push.Later, Message: err.Error()}
+			} else if c.ackTracker.mustKeep(w) {
+				b.answers[i].Reason = push.NoMajority
 			}
 			end()
 		}
@@ -40,9 +43,12 @@ func (b *pushBatch) apply(c *Core) {
 }
 
 // pushLevel returns the level that a device's write must reach. The device forgets the write afterwards, so
-// one node is not enough while others are connected.
-func pushLevel(t *table) AckLevel {
-	if t.options.Ack == AckLocal {
+// one node is not enough while others are connected. It does not keep a write a second time, so that needs a quorum.
+func pushLevel(t *table, checks push.Checks) AckLevel {
+	switch {
+	case checks.IsResent && t.options.Ack != kv.AckRemote:
+		return AckQuorum
+	case t.options.Ack == AckLocal:
 		return AckAll
 	}
 	return t.options.Ack
@@ -50,8 +56,9 @@ func pushLevel(t *table) AckLevel {
 
 // pushWaiter returns a waiter for the carrier of a write's receipt. Whoever has that has the write. It waits
 // for the disks even if the table syncs lazily.
-func (sh *sharedState) pushWaiter(t *table, w *push.Write, carrier clock.Dot) *waiter {
-	out := newWaiter(t, []replica.Write{{Key: w.Key, Delete: w.IsDelete}}, []replica.Written{{Dot: carrier}}, pushLevel(t), sh.cfg.AckTimeout)
+func (sh *sharedState) pushWaiter(t *table, w *push.Write, carrier clock.Dot, checks push.Checks) *waiter {
+	out := newWaiter(t, []replica.Write{{Key: w.Key, Delete: w.IsDelete}}, []replica.Written{{Dot: carrier}}, pushLevel(t, checks), sh.cfg.AckTimeout)
 	out.lazySync = false
+	out.isPerSite = out.isPerSite && !checks.IsResent
 	return out
 }

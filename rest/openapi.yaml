@@ -1881,6 +1881,7 @@ paths:
                       seen_at_ms: {type: integer}
                       expires_at_ms: {type: integer}
                       lost: {type: boolean}
+                      delivered: {type: boolean}
                       siblings:
                         type: array
                         items:

@@ -196,8 +196,13 @@ func (p Packed) hasCarrier(is func(clock.Dot) bool) bool {
 	return slices.ContainsFunc(p.Receipts, func(r receipt.Receipt) bool { return is(r.Carrier) })
 }
 
-// mayBeRepeated ignores the device's watermark, which also rises when another node has answered the repetition.
+// mayBeRepeated is true for a device's last write of a key whatever its watermark, which also rises when another node has
+// answered the repetition. The device repeats an earlier write only if it has kept that, and this node is forgotten.
 func (r *Replica) mayBeRepeated(key string, write clock.Dot) bool {
 	receipts := &r.threeWay.receipts
-	return !receipts.IsEmpty() && receipts.IsLatest(receipt.Key{Hash: hashKey(key), Name: key}, write)
+	if receipts.IsEmpty() {
+		return false
+	}
+	at := receipt.Key{Hash: hashKey(key), Name: key}
+	return receipts.IsLatest(at, write) || receipt.MayBeKept(receipts, at, write)
 }

@@ -59,6 +59,8 @@ type deviceDisk struct {
 	// unsent has the changes of each key that are in no push yet, and sent those that await an answer.
 	unsent map[queue.Key][]*change
 	sent   map[queue.Key]sentChanges
+	// kept has the changes of the writes that it has kept.
+	kept map[push.WriteID][]*change
 	// own has the edits of keptKey that the device must show.
 	own []*edit
 	// latest has the last change of each key, even if that was discarded, and delivered the last that was delivered.
@@ -100,7 +102,7 @@ type sentChanges struct {
 func newDeviceDisk() deviceDisk {
 	return deviceDisk{
 		records: map[string][]byte{}, unsent: map[queue.Key][]*change{}, sent: map[queue.Key]sentChanges{},
-		latest: map[queue.Key]*change{}, delivered: map[queue.Key]*change{},
+		latest: map[queue.Key]*change{}, delivered: map[queue.Key]*change{}, kept: map[push.WriteID][]*change{},
 	}
 }
 
@@ -108,7 +110,7 @@ func newDeviceDisk() deviceDisk {
 // stored yet: like any other request, one that is made at two clones is two edits.
 func (d deviceDisk) clone() deviceDisk {
 	d.records, d.unsent, d.sent = maps.Clone(d.records), maps.Clone(d.unsent), maps.Clone(d.sent)
-	d.latest, d.delivered = maps.Clone(d.latest), maps.Clone(d.delivered)
+	d.latest, d.delivered, d.kept = maps.Clone(d.latest), maps.Clone(d.delivered), maps.Clone(d.kept)
 	d.saves = slices.DeleteFunc(slices.Clone(d.saves), func(v *save) bool { return v.context == "" })
 	return d
 }
@@ -282,7 +284,13 @@ func (d *device) push() {
 	}
 	d.store(changes)
 	p := &sentPush{from: d.name, whole: request.Writes, encoded: d.encode(request), keepExpiry: request.EncodeKeepExpiry()}
-	for _, w := range request.Writes {
+	p.checks = d.keptChecks(request)
+	for i, w := range request.Writes {
+		if p.checks[i].IsResent {
+			d.w.counts[countResent]++
+			p.changes = append(p.changes, d.kept[w.ID()])
+			continue
+		}
 		if w.IsLarge() {
 			_, begun := d.queue.BeginLargePush(&w)
 			d.store(begun)
@@ -344,7 +352,7 @@ func (d *device) changesOf(w push.Write) []*change {
 		d.w.fail("%s pushes a write of %v that no client has made", d.name, key)
 	}
 	for _, c := range sent.changes {
-		c.isRetried = c.isRetried || sent.isRetried
+		c.isRetried, c.isAtDevice = c.isRetried || sent.isRetried, true
 	}
 	return sent.changes
 }
@@ -373,6 +381,9 @@ func (d *device) onAnswers(request push.Request, answers []push.Answer) {
 		switch sent, a := d.sent[key], answers[i]; {
 		case sent.device != w.Device || sent.number != w.Number: // it has been discarded
 		case a.Outcome == push.Delivered:
+			if a.Reason == push.NoMajority {
+				d.noteKept(w, sent.changes)
+			}
 			d.delivered[key] = sent.changes[len(sent.changes)-1]
 			delete(d.sent, key)
 		case a.Reason == kv.BlockedDiverged && w.SendTime != 0 && d.s.mayBeForgotten(sent.at):
@@ -399,6 +410,7 @@ func (d *device) sync() {
 	}
 	n, id, deliveries := d.core, d.await(&d.syncing), slices.Collect(d.queue.Deliveries())
 	deliveries = slices.AppendSeq(deliveries, d.queue.Awaited())
+	d.askAboutKept(n)
 	d.s.transmit(func() {
 		next, ok := d.s.copyAt(n, deliveries)
 		if !ok {
@@ -502,6 +514,10 @@ func (d *device) discard(key queue.Key) {
 			c.hasDiverged = true
 		}
 	}
+	for _, c := range d.sent[key].changes { // a node may have answered, but the device has not heard that
+		c.isAtDevice = false
+		c.excuseIfLost()
+	}
 	n, changes := d.queue.Discard(kv.PendingKeys{Table: key.Table, Key: key.Key})
 	d.w.note("%s discards %d writes of %v", d.name, n, key)
 	d.w.counts[countDiscarded] += n
@@ -535,6 +551,9 @@ func (d *device) pendingWork() string {
 	}
 	for delivery := range d.queue.Deliveries() {
 		return fmt.Sprintf("%s still shows its delivered write of %s/%s", d.name, delivery.Table, delivery.Key)
+	}
+	if d.queue.NumKept() > 0 {
+		return d.name + " still keeps a delivered write"
 	}
 	if len(d.unsent)+len(d.sent) > 0 {
 		return d.name + " has lost a write without delivering it"

@@ -288,7 +288,7 @@ func (s *devices) drain() {
 	for end := s.w.now.Add(drainTimeout); s.w.err == nil; {
 		why, numWrites := "", 0
 		for _, d := range s.all {
-			numWrites += d.queue.Summary(d.now()).Writes
+			numWrites += d.queue.Summary(d.now()).Writes + d.queue.NumKept()
 			if pending := d.pendingWork(); pending != "" {
 				why, d.core = pending, pick(s.w, s.w.staying())
 				d.attend()

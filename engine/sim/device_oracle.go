@@ -334,27 +334,44 @@ func (s *devices) onAnswer(n *node, p *pushedWrite, a push.Answer, awaited await
 	for _, c := range p.changes {
 		s.noteHolders(n, c)
 	}
-	if s.x.table.Ack != engine.AckQuorum && awaited.numDowns == s.w.numDowns() && !last.isSeparated() {
-		s.checkLevelAll(n, p, awaited)
+	hasLevelAll := s.x.table.Ack != engine.AckQuorum && !p.isResent
+	if hasLevelAll && awaited.numDowns == s.w.numDowns() && !last.isSeparated() {
+		s.checkLevelAll(n, p, a, awaited)
 	}
 }
 
 // checkLevelAll checks that the members have a write that a node has just called delivered. One whose disk has
 // failed need not, and no clock shows a write whose actor has been retired.
-func (s *devices) checkLevelAll(n *node, p *pushedWrite, awaited awaitedMembers) {
+func (s *devices) checkLevelAll(n *node, p *pushedWrite, answer push.Answer, awaited awaitedMembers) {
 	last := p.changes[len(p.changes)-1]
 	own, err := n.driver.Held(p.Table, p.Key)
-	if err != nil || !slices.ContainsFunc(last.applied, func(a attempt) bool { return own.Got(a.dot) && !own.Over(a.dot) }) {
+	isInTable := func(a attempt) bool { return a.epoch == own.Epoch }
+	isInClock := func(a attempt) bool { return isInTable(a) && own.Got(a.dot) && !own.Over(a.dot) }
+	// A restore has given the write's receipt a new dot, which only the answer names.
+	isRestored := !slices.ContainsFunc(last.applied, isInTable)
+	if err != nil || !isRestored && !slices.ContainsFunc(last.applied, isInClock) {
 		return
 	}
 	stillAwaited := n.awaitedMembers().actors
 	for _, m := range s.w.up() {
 		held, _ := m.driver.Held(p.Table, p.Key) // it is empty if the node lacks the table
 		isAwaited := slices.Contains(awaited.actors, m.actor) && slices.Contains(stillAwaited, m.actor)
-		if isAwaited && m.hasReliableDisk() && held.Epoch == p.before.Epoch && !last.isIn(held) {
+		if !isAwaited || !m.hasReliableDisk() || held.Epoch != p.before.Epoch {
+			continue
+		}
+		delivery := push.Delivery{Table: p.Table, TableID: answer.TableID, Key: p.Key, Context: answer.Context}
+		if isRestored && m.lacksDelivery(delivery) || !isRestored && !last.isIn(held) {
 			s.w.fail("%s answers that %v is delivered, which %s lacks", n.name, last, m.name)
 		}
 	}
+}
+
+func (n *node) lacksDelivery(d push.Delivery) (lacks bool) {
+	_, _ = n.driver.Call(func(_ context.Context, e *engine.Engine) error { // it fails only if the node is not ready
+		lacks = !e.HasDelivery(d)
+		return nil
+	}, nil)
+	return lacks
 }
 
 // isIn reports whether a node has an attempt at the change.
@@ -403,7 +420,8 @@ func (d *device) forgetOwnWritesLackingIn(next deviceCopy) {
 	hasException := d.s.x.exceptionsOf(d.s.documents[key]) != 0 && !d.w.isInModel()
 	mayBeLost := hasException || !isResolved(next.entries[key])
 	d.own = slices.DeleteFunc(slices.Clone(d.own), func(e *edit) bool {
-		return mayBeLost && len(e.attempts) > 0 || before.contribution(e.index).times > 0 && after.contribution(e.index).times == 0
+		isAwaitingResend := e.hasLostOnlyDisk && after.contribution(e.index).times == 0
+		return mayBeLost && len(e.attempts) > 0 || isAwaitingResend || before.contribution(e.index).times > 0 && after.contribution(e.index).times == 0
 	})
 }
 

@@ -28,6 +28,8 @@ type sentPush struct {
 	// keepExpiry is the value of that header.
 	keepExpiry string
 	changes    [][]*change
+	// checks follow the contexts of its writes. It may be nil.
+	checks []push.Checks
 }
 
 // pushedWrite is a write of a request at a node.
@@ -40,6 +42,8 @@ type pushedWrite struct {
 	before engine.Held
 	// sentAs is the encoding in which it has arrived.
 	sentAs push.Encoding
+	// isResent is set if it was delivered and lost. It then needs a quorum.
+	isResent bool
 }
 
 func (p *pushedWrite) key() queue.Key { return queue.Key{Table: p.Table, Key: p.Key} }
@@ -167,6 +171,10 @@ func (s *devices) admit(p *sentPush, n *node) (pushed []pushedWrite, writes []pu
 			continue
 		}
 		one.before, _ = n.driver.Held(w.Table, w.Key) // it is empty if the node lacks the table
+		if p.checks != nil {
+			w.Context += p.checks[i].Suffix()
+			one.isResent = p.checks[i].IsResent
+		}
 		pushed, writes = append(pushed, one), append(writes, w)
 	}
 	return pushed, writes, answers

@@ -16,7 +16,7 @@ var busyFlag = flag.Uint64("sim.busy", 30, "number of histories of each kind wit
 
 func TestEarlySettlementsLoseNoEdit(t *testing.T) {
 	testsize.SkipUnlessFull(t)
-	for name, ordinary := range map[string]func(uint64) sim.Options{"edits": editOptions, "devices": modelDeviceOptions} {
+	for name, ordinary := range map[string]func(uint64) sim.Options{"edits": editOptions, "devices": quorumDeviceOptions} {
 		options := func(seed uint64) sim.Options {
 			o := ordinary(seed)
 			private.Of(&o).SettleEarly()

@@ -74,6 +74,8 @@ type basis struct {
 	isUnrecorded bool
 	// putsBack is the document that the client has just deleted, if it is going to save that again.
 	putsBack []byte
+	// deleted is the document that the client has just deleted, if that has written nothing.
+	deleted []byte
 }
 
 // request is a client's write of one edit, through all the times that it is sent.
@@ -426,6 +428,12 @@ func (e *edit) write(ctx context.Context, on *engine.Engine, options ...kv.Write
 // next returns the basis of a client that continues from its own write, without a read.
 func (e *edit) next(written kv.Written, isUnrecorded bool) basis {
 	b := basis{key: e.key, value: e.written, isUnrecorded: isUnrecorded}
+	if e.isDelete() && len(e.attempts) == 0 {
+		b.deleted = e.value
+		if e.value == nil {
+			b.deleted = e.deleted
+		}
+	}
 	for _, d := range e.attempts {
 		b.versions = append(b.versions, d.Dot)
 	}

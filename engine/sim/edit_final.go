@@ -194,8 +194,8 @@ type editHolder struct {
 	// until it starts from its disk, which reopened counts.
 	isSaved  bool
 	reopened int
-	// isOfQuorum is set inside the fault model if a quorum has acknowledged the edit. It must then survive this node.
-	isOfQuorum bool
+	// mustSurvive is set inside the fault model if the edit must outlast this node's data.
+	mustSurvive bool
 }
 
 // acknowledged records that a node has acknowledged an edit, and which nodes have it.
@@ -226,7 +226,7 @@ func (e *edit) isBackAt(n *node) bool {
 func (x *editors) isDurable(e *edit) bool {
 	return slices.ContainsFunc(e.holders, func(h editHolder) bool {
 		n := x.w.node(h.name)
-		return h.isOfQuorum || n.memory == h.memory && (h.isSaved || n.reopened == h.reopened)
+		return h.mustSurvive || n.memory == h.memory && (h.isSaved || n.reopened == h.reopened)
 	})
 }
 

@@ -71,6 +71,10 @@ type edit struct {
 	expires   bool
 	// hasOwnLevel is set if the client has chosen another acknowledgement level than that of the table.
 	hasOwnLevel bool
+	// isAtDevice is set once a device has pushed the edit, unless a person has discarded it there.
+	isAtDevice bool
+	// hasLostOnlyDisk is set if the edit was acknowledged, and then lost.
+	hasLostOnlyDisk bool
 
 	// attempts are the versions as which nodes have stored the edit.
 	attempts []*trackedDot
@@ -233,7 +237,13 @@ func (x *editors) noteRemovals(e *edit) {
 		e.key.mayExpire = true
 		e.contestedBy = append(e.contestedBy, e)
 	}
+	deleted := decodeDocument(e.deleted)
 	for _, seen := range e.key.edits[:e.index] {
+		// Anna's hidden delete loses against Bob's edit, and writes nothing. She then creates the key again, with the context
+		// of her delete. That replaces what she has read and deleted, as it would if her tombstone had been stored.
+		if deleted.contribution(seen.index).times != 0 && after.contribution(seen.index).times == 0 {
+			seen.contestedBy, seen.decision = append(seen.contestedBy, e), decision{}
+		}
 		was := before.contribution(seen.index)
 		switch {
 		case e.expires && (was.times != 0 || len(seen.removedBy) > 0), x.mayLose(e) && was.times != 0:

@@ -285,9 +285,19 @@ func (h *history) dropAndCrash(n *node, table string) {
 
 // startsWith reports whether a process started from the node's disk would have the table.
 func (n *node) startsWith(table string, epoch uint64) bool {
+	driver := n.startFromDisk()
+	if driver == nil {
+		return false
+	}
+	found, isLive := driver.TableEpoch(table)
+	return isLive && found == epoch
+}
+
+// startFromDisk returns the state of a process that has just started from the node's disk, or nil if that is empty.
+func (n *node) startFromDisk() *engine.Driver {
 	carried, _, err := engine.Reopen(n.disk)
 	if carried == nil || err != nil {
-		return false
+		return nil
 	}
 	cfg := engine.DefaultConfig()
 	cfg.Name, cfg.Actor, cfg.Legacy, cfg.Now, cfg.Random = n.called(), n.actor, carried, n.clock, rand.New(rand.NewPCG(0, 0))
@@ -295,8 +305,7 @@ func (n *node) startsWith(table string, epoch uint64) bool {
 	driver, err := engine.NewDriver(cfg, recorder{n: n})
 	if err != nil {
 		n.w.fail("start from the disk of %s: %w", n.name, err)
-		return false
+		return nil
 	}
-	found, isLive := driver.TableEpoch(table)
-	return isLive && found == epoch
+	return driver
 }

@@ -16,19 +16,22 @@ import (
 // The guarantee of three-way tables names the faults under which it has no exception. A history of edits, with or without
 // devices, can be limited to those:
 //
-//   - Every node has a working disk, and knows how many nodes bootstrap the cluster. Tables have the level quorum.
+//   - Every node has a working disk, and knows how many nodes bootstrap the cluster. Tables have the default level, all,
+//     or else quorum.
 //   - Clients give their writes idempotency keys. Devices are not cloned.
 //   - Nodes crash, pause, restart and join, and the network splits and flaps, at any time.
 //   - One node at a time loses its disk. Fewer nodes than bootstrap a cluster are ever without data.
 //   - The operator forgets no member and merges no key by hand, and restores real backups while all members are present.
 //
-// The oracles are then stricter. No read may find a key failed, not even during a network split. An edit that a quorum has
-// acknowledged must survive, whichever disks are lost. No second cluster may begin. And none of the allowances applies that
-// exist for such a cluster, for a version that has overtaken its ancestors, or for an operator's override.
+// The oracles are then stricter. No read may find a key failed, not even during a network split. An acknowledged edit must
+// survive, whichever disks are lost. At the level all there is one exception: its only disk is lost, and no device has made it.
+// No second cluster may begin. And none of the allowances applies that exist for such a cluster, for a version that has
+// overtaken its ancestors, or for an operator's override.
 
 const (
 	countModelHistory = "history inside the fault model"
 	countLostDisk     = "disk that is lost"
+	countOnlyDisk     = "acknowledged edit whose only disk is lost"
 	countFlap         = "link that returns for a moment"
 	countRealRestore  = "restore of a backup with receipts"
 )
@@ -41,10 +44,13 @@ type (
 // Only other packages use this field, through private.Of, which the linter cannot see.
 var _ = Options{}.optionsMethods
 
-// LimitToModel keeps a history with Edits or Devices inside the fault model. It implies Discs.
-func (p privateOptions) LimitToModel() { p.Owner.isInModel, p.Owner.Discs = true, true }
+// LimitToModel keeps a history with Edits or Devices inside the fault model. The level of its tables is kv.AckAll or
+// kv.AckQuorum. It implies Discs.
+func (p privateOptions) LimitToModel(level kv.AckLevel) {
+	p.Owner.modelLevel, p.Owner.Discs = level, true
+}
 
-func (w *world) isInModel() bool { return w.options.isInModel }
+func (w *world) isInModel() bool { return w.options.modelLevel != "" }
 
 // limitToModel adapts the profiles of a history that begins with so many nodes.
 func (h *history) limitToModel(numNodes int) {
@@ -62,7 +68,7 @@ func (h *history) limitToModel(numNodes int) {
 	if faults.Has(Delay) && h.chance(0.3) {
 		v.latency = 40 * time.Millisecond
 	}
-	x.table.Ack = engine.AckQuorum
+	x.table.Ack = h.options.modelLevel
 	x.withoutID, x.mergesByHand, x.switches = 0, false, false
 	if h.devices != nil {
 		h.devices.clones = 0
@@ -91,16 +97,40 @@ func (h *history) flap() {
 	returnLater(1 + h.rand.IntN(3))
 }
 
-// loseDisk gives a node an empty disk. Half of these nodes start again while they are cut off.
+// loseDisk gives a node an empty disk. At the level all, half of these nodes first take writes while they are cut off.
 func (h *history) loseDisk() {
 	n := h.anyNode()
 	isLastLossRepaired := h.counts[countLostDisk] == 0 || h.areAllPresent() && !slices.ContainsFunc(h.nodes, h.editors.mayLackEdits)
 	if h.numWithoutData() > 0 || !isLastLossRepaired || len(h.nodes) == 1 {
 		return
 	}
+	if h.options.modelLevel != kv.AckAll || !h.options.Faults.Has(Cut) || h.chance(0.5) {
+		h.replaceDisk(n)
+		return
+	}
+	h.counts[CountCut]++
+	h.note("%s is cut off before it loses its disk", n.name)
+	h.net.split(map[string]int{n.name: 1})
+	if h.devices != nil {
+		pick(h.world, h.devices.all).core = n
+	}
+	numLosses := h.counts[countLostDisk]
+	h.after(time.Second+h.upTo(3*time.Second), func() {
+		if isOnlyLoss := h.counts[countLostDisk] == numLosses && h.numWithoutData() == 0; isOnlyLoss && !h.faultsStopped {
+			h.replaceDisk(n)
+		}
+		h.after(h.upTo(3*time.Second), h.heal)
+	})
+}
+
+// replaceDisk restarts a node with an empty disk. Half of these nodes are then cut off.
+func (h *history) replaceDisk(n *node) {
 	h.counts[countLostDisk]++
 	h.note("%s loses its disk", n.name)
 	n.crash()
+	if h.options.modelLevel == kv.AckAll {
+		h.excuseEditsOnlyAt(n)
+	}
 	n.generation++ // cancel any scheduled start
 	n.disk = h.disk()
 	n.comeBack(50*time.Millisecond+h.about(time.Second), nil)
@@ -108,6 +138,61 @@ func (h *history) loseDisk() {
 		h.counts[CountCut]++
 		h.net.split(map[string]int{n.name: 1})
 		h.after(3*time.Second+h.about(2*time.Second), h.heal)
+	}
+}
+
+// excuseEditsOnlyAt lets the acknowledged edits vanish that are on no other disk than that of a node. Those of devices
+// must be sent again.
+func (w *world) excuseEditsOnlyAt(lost *node) {
+	var others []*engine.Driver
+	for _, n := range w.nodes {
+		if n == lost {
+			continue
+		}
+		if started := n.startFromDisk(); started != nil {
+			others = append(others, started)
+		}
+	}
+	excuseUnlessElsewhere := func(table string, e *edit, isIn func(engine.Held) bool) {
+		hasIt := func(other *engine.Driver) bool {
+			held, err := other.Held(table, e.key.name)
+			return err == nil && isIn(held)
+		}
+		isRequired := slices.ContainsFunc(e.holders, func(h editHolder) bool { return h.mustSurvive })
+		if !isRequired || slices.ContainsFunc(others, hasIt) {
+			return
+		}
+		w.counts[countOnlyDisk]++
+		w.note("%v in %s has lost its only disk", e, table)
+		e.hasLostOnlyDisk = true
+		e.excuseIfLost()
+	}
+	for _, k := range w.editors.keys {
+		for _, e := range k.edits {
+			excuseUnlessElsewhere(editTable, e, func(held engine.Held) bool {
+				return slices.ContainsFunc(e.attempts, func(d *trackedDot) bool { return held.Has(held.Renamed(d.Dot)) })
+			})
+		}
+	}
+	if w.devices == nil {
+		return
+	}
+	for _, key := range w.devices.keys {
+		for _, c := range w.devices.changes[key] {
+			if key.Table != editTable {
+				excuseUnlessElsewhere(key.Table, c.edit, c.isIn)
+			}
+		}
+	}
+}
+
+// excuseIfLost lets an edit vanish that has lost its only disk, unless a device can send it again.
+func (e *edit) excuseIfLost() {
+	if !e.hasLostOnlyDisk || e.isAtDevice {
+		return
+	}
+	for i := range e.holders {
+		e.holders[i].mustSurvive = false
 	}
 }
 

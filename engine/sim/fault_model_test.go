@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/sim"
 	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/kv"
 )
 
 //nolint:gochecknoglobals // a flag of the test binary.
@@ -17,22 +18,34 @@ var modelFlag = flag.Uint64("sim.model", testsize.Pick[uint64](2, enoughModelHis
 // enoughModelHistories is the number of histories of each kind that must reach all faults of the model.
 const enoughModelHistories = 40
 
-func insideModel(o sim.Options) sim.Options {
-	private.Of(&o).LimitToModel()
+func insideModel(o sim.Options, level kv.AckLevel) sim.Options {
+	private.Of(&o).LimitToModel(level)
 	return o
 }
 
-func modelEditOptions(seed uint64) sim.Options { return insideModel(editOptions(seed)) }
+func modelEditOptions(seed uint64) sim.Options { return insideModel(editOptions(seed), kv.AckAll) }
 
-func modelDeviceOptions(seed uint64) sim.Options { return insideModel(deviceOptions(seed)) }
+func modelDeviceOptions(seed uint64) sim.Options { return insideModel(deviceOptions(seed), kv.AckAll) }
+
+func quorumEditOptions(seed uint64) sim.Options { return insideModel(editOptions(seed), kv.AckQuorum) }
+
+func quorumDeviceOptions(seed uint64) sim.Options {
+	return insideModel(deviceOptions(seed), kv.AckQuorum)
+}
 
 func modelFaults() []string {
-	return []string{"disk that is lost", "link that returns for a moment", "restore of a backup with receipts", sim.CountPowerCut, sim.CountJoin}
+	return []string{
+		"disk that is lost", "link that returns for a moment", "restore of a backup with receipts", sim.CountPowerCut, sim.CountJoin,
+		"acknowledged edit whose only disk is lost", "lost write that a device sends again",
+	}
 }
 
 func TestInsideTheModelEveryEditCountsOnceAndNoKeyFails(t *testing.T) {
 	reached := sim.Counts{}
-	for name, options := range map[string]func(uint64) sim.Options{"edits": modelEditOptions, "devices": modelDeviceOptions} {
+	kinds := map[string]func(uint64) sim.Options{
+		"all-edits": modelEditOptions, "all-devices": modelDeviceOptions, "quorum-edits": quorumEditOptions, "quorum-devices": quorumDeviceOptions,
+	}
+	for name, options := range kinds {
 		t.Run(name, func(t *testing.T) {
 			if seed := onlySeed(t); seed != 0 {
 				o := options(seed)
@@ -47,7 +60,7 @@ func TestInsideTheModelEveryEditCountsOnceAndNoKeyFails(t *testing.T) {
 			reached.Add(counts)
 		})
 	}
-	if *modelFlag >= enoughModelHistories && reached["history inside the fault model"] == 2*int(*modelFlag) {
+	if *modelFlag >= enoughModelHistories && reached["history inside the fault model"] == len(kinds)*int(*modelFlag) {
 		require.GreaterOrEqual(t, reached["edit that must count at the end"], 20*int(*modelFlag))
 		for _, what := range modelFaults() {
 			require.Positive(t, reached[what], "the histories do not reach: %s", what)
@@ -58,11 +71,13 @@ func TestInsideTheModelEveryEditCountsOnceAndNoKeyFails(t *testing.T) {
 func TestHistoriesInsideTheModelWithRareCases(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	for name, o := range map[string]sim.Options{
-		"a push arrives after a restore, when its receipt has been dropped": modelDeviceOptions(310000640),
-		"a lost creation is repeated after an edit has removed its field":   modelDeviceOptions(310000331),
-		"a device edits an erased value whose creation has been repeated":   modelEditOptions(320000001),
-		"only another member's log has the creation of an erased value":     modelEditOptions(322000643),
-		"an edit arrives before its parent":                                 modelEditOptions(153),
+		"a push arrives after a restore, when its receipt has been dropped":          quorumDeviceOptions(310000640),
+		"a lost creation is repeated after an edit has removed its field":            quorumDeviceOptions(310000331),
+		"a device edits an erased value whose creation has been repeated":            quorumEditOptions(320000001),
+		"only another member's log has the creation of an erased value":              quorumEditOptions(322000643),
+		"an edit arrives before its parent":                                          quorumEditOptions(153),
+		"a repetition is answered from a receipt that a restore has given a new dot": modelDeviceOptions(880035),
+		"the same, with a dot that the table had before the restore":                 modelDeviceOptions(880047),
 	} {
 		_, err := sim.Run(t.Context(), o)
 		require.NoError(t, err, name)

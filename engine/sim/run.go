@@ -9,6 +9,8 @@ import (
 	"runtime/debug"
 	"strconv"
 	"time"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Options select a history. The same options always give the same history.
@@ -66,8 +68,8 @@ type Options struct {
 	// Trace, if not nil, receives a line for everything that happens.
 	Trace io.Writer
 
-	// isInModel is described in fault_model.go.
-	isInModel bool
+	// modelLevel is the level of the tables in a history inside the fault model (fault_model.go), and otherwise empty.
+	modelLevel kv.AckLevel
 	// settlesEarly is described in edit_busy.go.
 	settlesEarly bool
 }
@@ -128,7 +130,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return report, nil
 	}
 	if hasUsualFaults && o.Seed/devicesOneIn%2 == 1 {
-		privateOptions{&o}.LimitToModel()
+		privateOptions{&o}.LimitToModel(kv.AckAll)
 	}
 	edits, err := runOne(ctx, o)
 	report.Counts.Add(edits.Counts)
@@ -193,7 +195,7 @@ func newHistory(o Options) *history {
 		nodes = o.Nodes
 	}
 	h.addClients(o)
-	if o.isInModel {
+	if h.isInModel() {
 		h.limitToModel(nodes)
 	}
 	for i := range nodes {

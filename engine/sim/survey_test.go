@@ -22,8 +22,10 @@ func TestSurvey(t *testing.T) {
 	}
 	t.Run("edits", func(t *testing.T) { survey(t, editOptions, "TestEveryEdit") })
 	t.Run("devices", func(t *testing.T) { survey(t, deviceOptions, "TestDevicesDeliver") })
-	t.Run("model-edits", func(t *testing.T) { survey(t, modelEditOptions, "TestInsideTheModel/edits") })
-	t.Run("model-devices", func(t *testing.T) { survey(t, modelDeviceOptions, "TestInsideTheModel/devices") })
+	t.Run("model-edits", func(t *testing.T) { survey(t, modelEditOptions, "TestInsideTheModel/all-edits") })
+	t.Run("model-devices", func(t *testing.T) { survey(t, modelDeviceOptions, "TestInsideTheModel/all-devices") })
+	t.Run("quorum-edits", func(t *testing.T) { survey(t, quorumEditOptions, "TestInsideTheModel/quorum-edits") })
+	t.Run("quorum-devices", func(t *testing.T) { survey(t, quorumDeviceOptions, "TestInsideTheModel/quorum-devices") })
 }
 
 func survey(t *testing.T, options func(seed uint64) sim.Options, replayTest string) {

@@ -49,7 +49,7 @@ type Device struct {
 	needsStep signal
 	// hasWork and endsBackoff wake the pusher. Only the second ends its pause after a failure.
 	hasWork, endsBackoff signal
-	// needsLostCheck is raised by a new core, and by entries that are newly set aside.
+	// needsLostCheck is raised by a new core, by entries that are newly set aside, and when writes begin or cease to be kept.
 	needsLostCheck signal
 	// numAside and numLost count the entries of the last snapshot.
 	numAside, numLost atomic.Int64
@@ -84,6 +84,7 @@ type Device struct {
 type state struct {
 	id      string
 	summary kv.PendingSummary
+	numKept int
 	at      time.Duration
 	// failure is set while the store fails.
 	failure error
@@ -215,11 +216,14 @@ func (d *Device) load() error {
 
 func (d *Device) publishState() {
 	now := d.now()
-	s := &state{summary: d.queue.Summary(now), at: now.Elapsed}
+	s := &state{summary: d.queue.Summary(now), numKept: d.queue.NumKept(), at: now.Elapsed}
 	if id := d.queue.ID(); id != (push.DeviceID{}) {
 		s.id = id.String()
 	}
-	d.state.Store(s)
+	before := d.state.Swap(s)
+	if before != nil && (before.numKept == 0) != (s.numKept == 0) {
+		d.needsLostCheck.raise()
+	}
 }
 
 // noteSnapshot runs with the follower's lock held.

@@ -15,7 +15,8 @@
 // until it has loaded it again.
 //
 // A second goroutine sends one push at a time to the core that the follower has chosen (pusher.go).
-// A third asks that core which of the copy's former entries the cluster has lost (lost.go).
+// A third asks that core which of the copy's former entries the cluster has lost (lost.go), and
+// whether a majority has the delivered writes that the queue keeps (kept.go).
 // A fourth downloads the plugins with rules of their own (modules.go).
 //
 // Requests that cannot be queued go to the core, after the pending writes of their keys (forward.go).

@@ -36,7 +36,9 @@ func (d *Device) runLostChecks(ctx context.Context) {
 	for pause := minLostPause; ; pause = min(2*pause, maxLostPause) {
 		_ = d.checkLost(ctx) // it is repeated, and the status reports a failure
 		var again <-chan time.Time
-		if len(d.follower.Snapshot().Aside()) > 0 {
+		if d.state.Load().numKept > 0 {
+			again = time.After(min(pause, maxKeptPause))
+		} else if len(d.follower.Snapshot().Aside()) > 0 {
 			again = time.After(pause)
 		}
 		select {
@@ -71,12 +73,19 @@ func (d *Device) awaitLostCheck(ctx context.Context) error {
 	}
 }
 
-// checkLost asks the core about all entries that are set aside.
+// checkLost asks the core about the kept writes, and about all entries that are set aside.
 func (d *Device) checkLost(ctx context.Context) (failure error) {
 	s := d.follower.Snapshot()
-	left := s.Aside()
-	if len(left) == 0 || s.Core == (follower.Core{}) {
+	if s.Core == (follower.Core{}) {
 		return nil
+	}
+	_ = d.checkKept(ctx, s.Core) // it is repeated, and nobody waits for a kept write
+	if len(s.Aside()) == 0 {
+		return nil
+	}
+	left, err := d.withoutKept(ctx, s.Aside())
+	if err != nil {
+		return err
 	}
 	changes := map[*lost.Entry]*lost.Entry{}
 	defer func() {

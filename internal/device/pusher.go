@@ -199,6 +199,11 @@ func (p *pusher) deliver(ctx context.Context, core follower.Core, request, sent 
 	if len(request.Writes) == 0 {
 		return nil // the writes stay due
 	}
+	for i, a := range answers {
+		if w := &request.Writes[i]; a.Outcome == push.Delivered && p.checks[queue.Key{Table: w.Table, Key: w.Key}].IsResent {
+			p.device.noteResent(w)
+		}
+	}
 	err = p.device.do(ctx, func(s *step) error {
 		s.addEdits(s.queue.Answer(s.now, request, answers))
 		return nil

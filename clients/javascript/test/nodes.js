@@ -63,6 +63,11 @@ export class Node {
     return () => { this.#data = copy; };
   }
 
+  /** Gives a stopped node an empty data directory. */
+  loseDisk() {
+    rmSync(this.#data, { recursive: true });
+  }
+
   signal(name) {
     this.#child.kill(name);
   }

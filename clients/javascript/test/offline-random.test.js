@@ -21,6 +21,8 @@ const REFUSALS = [
   "later", "forbidden", "diverged", "erased", "invalid_value", "value_too_large", "too_large", "quota_exceeded",
 ];
 
+const VERDICTS = ["lost", "lost", "lost", "undecided", "present", "replaced", "gone"];
+
 /** Scenario chooses commands that are possible in the state of the browser's queue, and records their results. */
 class Scenario {
   lines = [];
@@ -32,19 +34,21 @@ class Scenario {
   #numInFlight = 0;
   #hasEnded = false;
   #usesDocuments;
+  #losesWrites;
   #lastDocument = {};
 
   /** @param {number} seed */
   constructor(seed) {
     this.#random = createHash("shake128", { outputLength: 32 * STEPS }).update(String(seed)).digest().values();
     this.#usesDocuments = seed % 3 === 0;
+    this.#losesWrites = seed % 4 === 1;
     this.lines.push(`scenario Seed ${seed}`);
     this.#readAll();
     // Either command takes the Go queue out of the format of 0.1.0, which has no log of delivered writes.
     this.#run(this.#pick("announce 9000", "save a 10 a"));
     const steps = [
       this.#put, this.#put, this.#save, this.#save, this.#read, this.#exchange, this.#exchange, this.#exchange,
-      this.#exchange, this.#decide, this.#feed, this.#feed, this.#wait,
+      this.#exchange, this.#decide, this.#feed, this.#feed, this.#wait, ...this.#losesWrites ? [this.#ask, this.#ask] : [],
     ];
     for (let i = 0; i < STEPS && !this.#hasEnded; i++) this.#pick(...steps).call(this);
     if (!this.#hasEnded) this.#drain();
@@ -84,6 +88,12 @@ class Scenario {
 
   #answer(choose) {
     this.#run(["answer", ...Array.from({ length: this.#numInFlight }, choose)].join(" "));
+  }
+
+  /** Decides on the first two kept writes. */
+  #ask() {
+    const questions = this.#run("ask"), count = questions === "none" ? 0 : Math.min(questions.split(";").length, 2);
+    this.#run(["ask", ...Array.from({ length: count }, () => this.#pick(...VERDICTS))].join(" "));
   }
 
   /** Does what a person does about a blocked write. */
@@ -144,7 +154,7 @@ class Scenario {
   }
 
   #dot() {
-    return `dot${this.#counter++}`;
+    return `${this.#losesWrites ? this.#pick("dot", "alone") : "dot"}${this.#counter++}`;
   }
 
   #pick(...choices) {

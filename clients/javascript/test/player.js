@@ -2,6 +2,7 @@
 
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
 const { BLOCKED, DELIVERED, LATER } = await internal("push-codec.js");
+const { keptChecksOf } = await internal("queue/checks.js");
 const { Queue } = await internal("queue/queue.js");
 const { idOf } = await internal("wire.js");
 
@@ -77,7 +78,7 @@ export class Player {
     const lacking = this.#queue.pushes.lackingContext();
     const copies = new Map(lacking.map(({ position, key }) => [position, this.#copyOf(key)]));
     this.#sent = this.#queue.pushes.next(this.#now, { isLarge: false, limit: 256, copies });
-    return this.#sent.map(describeSent).join("; ") || "none";
+    return this.#sent.map((sent) => describeSent(sent) + keptChecksOf(this.#queue, sent)).join("; ") || "none";
   }
 
   answer(...words) {
@@ -90,6 +91,17 @@ export class Player {
 
   confirm() {
     for (const delivery of this.#queue.deliveries.unconfirmed()) this.#queue.deliveries.confirm(delivery);
+  }
+
+  ask(...verdicts) {
+    const questions = this.#queue.keeping.questions(256);
+    verdicts.forEach((verdict, i) => this.#queue.keeping.decide(questions[i], verdict));
+    return questions.map(({ key, answer }) => `${key} @${answer.context}`).join("; ") || "none";
+  }
+
+  limit(bytes) {
+    this.#maxBytes = Number(bytes);
+    this.restart();
   }
 
   reconnect() {
@@ -148,6 +160,8 @@ export class Player {
 function answerOf(word) {
   if (word === "dotRestored") return { outcome: DELIVERED, context: word, tableID: 2n };
   if (word.startsWith("dot")) return { outcome: DELIVERED, context: word };
+  if (word.startsWith("alone")) return { outcome: DELIVERED, context: word, reason: "no_majority" };
+  if (word === "receipts_full") return { outcome: LATER, reason: word };
   return word === "later" ? { outcome: LATER } : { outcome: BLOCKED, reason: word };
 }
 

@@ -55,6 +55,13 @@ type Sender struct {
 	Device [16]byte
 }
 
+// Resender returns the sender of the writes that a device sends again, because the cluster has lost them. Their numbers are
+// below those of its later writes, so they need a sequence of their own.
+func Resender(from Sender) Sender {
+	from.Device[len(from.Device)-1] ^= 1
+	return from
+}
+
 func (from Sender) compare(other Sender) int {
 	if order := bytes.Compare(from.Device[:], other.Device[:]); order != 0 {
 		return order

@@ -107,6 +107,11 @@ func (s *Store) IsLatest(key Key, write clock.Dot) bool {
 	return slices.ContainsFunc(s.AppendCarriedBy(nil, key, write), func(r Receipt) bool { return !s.HasLater(key.Name, &r) })
 }
 
+// MayBeKept reports whether a write has a receipt that is not below its device's watermark.
+func MayBeKept(s *Store, key Key, write clock.Dot) bool {
+	return slices.ContainsFunc(s.AppendCarriedBy(nil, key, write), func(r Receipt) bool { return r.Number >= s.Mark(r.Sender) })
+}
+
 // HasNumber reports whether the sender has the receipt of a write with this number, for any key.
 func (s *Store) HasNumber(from Sender, number uint64) bool {
 	q := s.senders.get(from)

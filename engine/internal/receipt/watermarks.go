@@ -82,6 +82,9 @@ func (h Highest) Sorted() []Receipt {
 // minSurplus is the surplus below which Compact leaves a sender alone.
 const minSurplus = 32
 
+// numNewestSpared is how many of a key's newest receipts Compact spares, unless they are below the watermark.
+const numNewestSpared = 16
+
 // surplus returns the number of receipts beyond one for each key.
 func (q *sequence) surplus() int { return len(q.receipts) - len(q.keys) }
 
@@ -93,11 +96,31 @@ func (s *Store) Compact(mayTravel func(*Stored) bool) {
 		if q.numSpared = min(q.numSpared, q.surplus()); q.surplus() < max(2*q.numSpared, minSurplus) {
 			continue
 		}
-		latest := make(map[string]uint64, len(q.keys))
-		for _, r := range q.receipts {
-			latest[r.Key.Name] = r.Number
+		latest, numLater := make(map[string]uint64, len(q.keys)), make(map[string]int, len(q.keys))
+		needless := map[*Stored]bool{}
+		for _, r := range slices.Backward(q.receipts) {
+			key := r.Key.Name
+			latest[key] = max(latest[key], r.Number)
+			mayBeKept := r.Number >= q.watermark && numLater[key] < numNewestSpared
+			needless[r] = r.Number < latest[key] && !mayBeKept && !mayTravel(r)
+			numLater[key]++
 		}
-		s.drop(from, func(r *Stored) bool { return r.Number < latest[r.Key.Name] && !mayTravel(r) })
+		s.drop(from, func(r *Stored) bool { return needless[r] })
 		q.numSpared = q.surplus()
 	}
+}
+
+// MayBeCompacted reports whether Compact, at any node, may have dropped the receipt of a write that is not below the watermark.
+func MayBeCompacted(s *Store, key string, wanted *Receipt) bool {
+	q := s.senders.get(wanted.Sender)
+	if q == nil || q.keys[key] < numNewestSpared {
+		return false
+	}
+	numLater := 0
+	for _, r := range q.receipts[q.countBelow(wanted.Number):] {
+		if r.Key.Name == key {
+			numLater++
+		}
+	}
+	return numLater >= numNewestSpared
 }

@@ -33,6 +33,11 @@
 //
 // Ask again about a lost entry from time to time, since its key may be erased.
 //
+// To ask about a kept write (package push), set IsDelivered, and give the TableID and the Context of its answer. Present then
+// means that a majority has it, and Gone that it is erased or its table was replaced. Drop it in both cases. After Lost, send it
+// again. After Replaced the node cannot tell, so send it again as a repeated write. Do not ask about the entries of its key
+// meanwhile, and drop the one with its value once it is delivered again.
+//
 // For a key of a content table, Gone means that it was erased after EditedAt. Ask that before you repeat an
 // upload.
 //
@@ -80,6 +85,8 @@ type Entry struct {
 	Expires  int64 `json:"expires_at_ms,omitempty"`
 	// IsLost is set once a node has answered with Lost. Later answers then have no base.
 	IsLost bool `json:"lost,omitempty"`
+	// IsDelivered asks about a kept write. A node before version 0.5.0 refuses the field, and lets no device keep a write.
+	IsDelivered bool `json:"delivered,omitempty"`
 	// UnansweredSince is when a node first lacked the route, by the device's clock. It is not sent.
 	UnansweredSince int64 `json:"unanswered_since_ms,omitempty"`
 	// Value and Base are sent only to recover the entry. Base is that of the first answer.

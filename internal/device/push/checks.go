@@ -10,7 +10,11 @@ import (
 // MaxSources limits the sources of one write.
 const MaxSources = 16
 
-const repeatedWord = "repeated"
+const (
+	repeatedWord = "repeated"
+	resentWord   = "resent"
+	afterPrefix  = "after="
+)
 
 // Checks asks a core to refuse a write in cases that the write itself does not show. They follow its context, each after
 // a space. A core before version 0.3.0 cannot use such a context. The words are:
@@ -19,11 +23,16 @@ const repeatedWord = "repeated"
 //     edit may include it.
 //   - TIME:KEY: the value was moved from this key, in base64, where it had this creation time. The write is blocked as
 //     erased if that value is, and as conflict if it creates a key that exists.
+//   - "resent": the write was delivered, and the cluster has lost it.
+//   - after=CONTEXT: the answer to the oldest kept write of the key had this context. The write waits if that is lost.
 type Checks struct {
 	// IsRepeated says that an earlier attempt may have been applied.
 	IsRepeated bool
 	// Sources are the keys from which moves have brought the value.
 	Sources []Source
+	// IsResent and After are for kept writes; see the package comment.
+	IsResent bool
+	After    string
 }
 
 // Source is a key of the write's table, and the creation time of the value that was read there.
@@ -38,6 +47,12 @@ func (c Checks) Suffix() string {
 	if c.IsRepeated {
 		b = append(b, " "+repeatedWord...)
 	}
+	if c.IsResent {
+		b = append(b, " "+resentWord...)
+	}
+	if c.After != "" {
+		b = append(b, " "+afterPrefix+c.After...)
+	}
 	for _, s := range c.Sources[:min(len(c.Sources), MaxSources)] {
 		b = fmt.Appendf(b, " %d:%s", s.Created, base64.StdEncoding.EncodeToString([]byte(s.Key)))
 	}
@@ -49,6 +64,10 @@ func CutChecks(sent string) (context string, c Checks) {
 	context, suffix, _ := strings.Cut(sent, " ")
 	for word := range strings.FieldsSeq(suffix) {
 		c.IsRepeated = c.IsRepeated || word == repeatedWord
+		c.IsResent = c.IsResent || word == resentWord
+		if after, ok := strings.CutPrefix(word, afterPrefix); ok {
+			c.After = after
+		}
 		digits, encoded, _ := strings.Cut(word, ":")
 		created, badTime := strconv.ParseInt(digits, 10, 64)
 		key, badKey := base64.StdEncoding.DecodeString(encoded)

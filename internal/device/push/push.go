@@ -18,6 +18,16 @@
 //   - If no feed has announced a time, the write has none, and its receipt is kept. Nor does any later write under
 //     that device ID get one, because its watermark stands for the earlier write.
 //
+// # Kept writes
+//
+// A write that is delivered with the reason [NoMajority] may be on only one disk. The device keeps it as it was sent:
+//
+//   - The watermark counts it as undelivered. If a write is answered with [ReceiptsFull], the device drops older kept ones.
+//   - Later writes of its key have [Checks.After].
+//   - From time to time, the device asks what has become of it; see package lost.
+//   - If it is lost, the device sends it again with [Checks.IsResent], after the key's earlier kept writes. It drops the write
+//     once that is delivered or blocked. A later write whose context names the lost version gets that of the new answer.
+//
 // # Large writes
 //
 // A link may end each connection after fewer bytes than one value has. So a device first uploads the value and
@@ -78,7 +88,7 @@ type Write struct {
 	Device DeviceID
 	// Number increases with each write of the device.
 	Number uint64
-	// Mark is the watermark: the lowest number that is still undelivered in this table under this device ID.
+	// Mark is the watermark: the lowest number that is still undelivered or kept in this table under this device ID.
 	Mark uint64
 
 	Table string
@@ -159,11 +169,19 @@ type Answer struct {
 	// TableID is set for Delivered, and is the ID of the table that has the dot. It differs from the
 	// write's if a table has accepted a write that was made in its predecessor.
 	TableID uint64
-	// Reason is set for Blocked.
+	// Reason is set for Blocked. It may be NoMajority for Delivered, and ReceiptsFull for Later.
 	Reason kv.BlockReason
 	// Message explains Later and Blocked to people.
 	Message string
 }
+
+// The reasons of answers that block nothing. A device of version 0.4.0 ignores them.
+const (
+	// NoMajority says that a majority of the nodes is not known to have a delivered write.
+	NoMajority kv.BlockReason = "no_majority"
+	// ReceiptsFull says that the write must wait until its watermark has risen.
+	ReceiptsFull kv.BlockReason = "receipts_full"
+)
 
 // BlockedErased is the reason for an edit of a value that has been erased. A device does not repeat it.
 const BlockedErased kv.BlockReason = "erased"

@@ -7,14 +7,23 @@ import (
 	"github.com/kvnode/kvnode/internal/format/readinfo"
 )
 
-// Checks returns those of a write from Next. There are none if they could spoil its context for an older core.
-func (q *Queue) Checks(sent *push.Write) push.Checks {
+// Checks returns those of a write from Next. It leaves out those that could spoil its context for an older core.
+func (q *Queue) Checks(sent *push.Write) (checks push.Checks) {
+	if w := q.kept.resent(sent); w != nil {
+		checks = w.kept.checks
+		checks.IsResent = true
+		return checks
+	}
+	if earlier := q.kept.first(Key{sent.Table, sent.Key}); earlier != nil {
+		checks.After = earlier.kept.answer.Context
+	}
 	w, info := q.awaiting(sent), readinfo.Of(sent.Context)
 	isFromUpgradedCluster := info.Hash != 0 || info.Time != 0 || push.CreationOf(sent.Context) != 0
 	if isSafe := isFromUpgradedCluster || sent.Context == ""; w == nil || !isSafe {
-		return push.Checks{}
+		return checks
 	}
-	return push.Checks{IsRepeated: w.attempts == earlierUnknown, Sources: q.sourcesOf(w)}
+	checks.IsRepeated, checks.Sources = w.attempts == earlierUnknown, q.sourcesOf(w)
+	return checks
 }
 
 // sourcesOf returns the keys of the cluster from which moves have brought a put's value. If a was moved to b and then to

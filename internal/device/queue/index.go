@@ -118,13 +118,31 @@ func (x *index) placesOf(w *write) ([]writeSet, *int64) {
 	return sets, &x.undeliveredBytes
 }
 
-// watermark returns the lowest undelivered number with the table and the device ID of an undelivered write.
-func (x *index) watermark(w *write) (watermark uint64) {
-	ordered.Ascend(x.byNumber.tree, &write{Write: push.Write{Table: w.Table, Device: w.Device}}, func(lowest *write) bool {
-		watermark = lowest.Number
+// watermark returns the lowest number that is undelivered or kept, with the table and the device ID of such a write.
+func (q *Queue) watermark(w *write) uint64 {
+	return min(q.index.byNumber.lowestNumber(w), q.kept.byNumber.lowestNumber(w))
+}
+
+// lowestNumber returns the lowest number with the table and the device ID of w, and at most that of w. The set must be
+// sorted by compareNumbers.
+func (s writeSet) lowestNumber(w *write) uint64 {
+	number := w.Number
+	ordered.Ascend(s.tree, firstOfSequence(w), func(lowest *write) bool {
+		if lowest.isInSequenceOf(w) {
+			number = min(number, lowest.Number)
+		}
 		return false
 	})
-	return watermark
+	return number
+}
+
+// firstOfSequence returns what compareNumbers sorts before all writes with the table and the device ID of w.
+func firstOfSequence(w *write) *write {
+	return &write{Write: push.Write{Table: w.Table, Device: w.Device}}
+}
+
+func (w *write) isInSequenceOf(other *write) bool {
+	return w.Table == other.Table && w.Device == other.Device
 }
 
 // writeSet is a sorted set of writes.

@@ -52,7 +52,7 @@ func (s *streak) add(now Time, limit time.Duration) (isStalled bool) {
 	return limit > 0 && s.count >= minStallAttempts && now.Elapsed-s.since >= limit
 }
 
-// Next returns the next push, which has no writes if none is due. It has the oldest small writes, then
+// Next returns the next push, which has no writes if none is due. It has lost kept writes, the oldest small ones, then
 // refused ones, and at its end up to two large ones, which the caller sends separately. Call it only when a
 // core is connected, because a write that has been sent can no longer absorb later ones, and gets its send
 // time. The values in the request must not be modified. Pass the writes that are then not sent to NotApplied.
@@ -62,9 +62,11 @@ func (q *Queue) Next(now Time) (push.Request, Changes) {
 	var request push.Request
 	var c Changes
 	for _, w := range chosen {
-		q.markSent(&c, w, now)
+		if w.kept == nil {
+			q.markSent(&c, w, now)
+		}
 		sent := w.Write
-		sent.Mark = q.index.watermark(w)
+		sent.Mark = q.watermark(w)
 		switch {
 		case w.isRebased():
 			sent.Context = push.WithoutVersions(q.creationOfBase(w), true)
@@ -110,7 +112,7 @@ func (q *Queue) choose(now Time) (chosen []*write) {
 func (q *Queue) BeginLargePush(sent *push.Write) (isPending bool, c Changes) {
 	w := q.awaiting(sent)
 	if w == nil {
-		return false, Changes{}
+		return q.kept.resent(sent) != nil, Changes{}
 	}
 	w.attempts = max(w.attempts, lastUnknown)
 	w.storeNote(&c)
@@ -127,13 +129,22 @@ func (q *Queue) Progressed(sent *push.Write) {
 // due yields the writes that may be sent now, in the order of their priority.
 func (q *Queue) due(now Time) iter.Seq[*write] {
 	return func(yield func(*write) bool) {
+		resent := map[Key]bool{} // a push has at most one write of each key
+		for w := range q.kept.resendable.all() {
+			if w.kept.due > now.Elapsed {
+				continue
+			}
+			if resent[w.key()] = true; !yield(w) {
+				return
+			}
+		}
 		for w := range q.index.ready.all() {
-			if !q.awaitsMove(w) && !yield(w) {
+			if !q.awaitsMove(w) && !resent[w.key()] && !yield(w) {
 				return
 			}
 		}
 		for w := range q.index.refused.all() {
-			if q.pause(w, now) > 0 || !yield(w) {
+			if q.pause(w, now) > 0 || !resent[w.key()] && !yield(w) {
 				return
 			}
 		}
@@ -155,10 +166,17 @@ func (q *Queue) Due(now Time) (time.Duration, bool) {
 			return 0, true
 		}
 	}
+	var pauses []time.Duration
 	if w := q.index.refused.first(); w != nil {
-		return q.pause(w, now), true
+		pauses = append(pauses, q.pause(w, now))
 	}
-	return 0, false
+	for w := range q.kept.resendable.all() {
+		pauses = append(pauses, max(w.kept.due-now.Elapsed, 0))
+	}
+	if len(pauses) == 0 {
+		return 0, false
+	}
+	return slices.Min(pauses), true
 }
 
 // MakeAllDue makes all refused writes due, except for diverged and erased ones.
@@ -191,27 +209,38 @@ func (q *Queue) Answer(now Time, request push.Request, answers []push.Answer) Ch
 	q.failure, q.unanswered = "", streak{}
 	var c Changes
 	for i := range request.Writes {
-		w := q.awaiting(&request.Writes[i])
-		if w == nil {
-			continue
-		}
+		sent := &request.Writes[i]
 		var answer push.Answer
 		if i < len(answers) {
 			answer = answers[i]
 		}
-		switch {
-		case answer.Outcome == push.Delivered && answer.Context != "":
-			if w.freesSpace() {
-				q.repeatOverQuota()
-			}
-			q.deliver(&c, w, answer)
-		case answer.Outcome == push.Blocked && answer.Reason != "":
-			q.block(&c, w, answer, now)
-		default:
-			q.postpone(&c, w, answer, now)
+		if w := q.awaiting(sent); w != nil {
+			q.answerPending(&c, w, sent, answer, now)
+		} else if w := q.kept.resent(sent); w != nil && w.kept.isLost {
+			q.answerResent(&c, w, answer, now)
 		}
 	}
 	return q.finish(c)
+}
+
+func (q *Queue) answerPending(c *Changes, w *write, sent *push.Write, answer push.Answer, now Time) {
+	switch {
+	case answer.Outcome == push.Delivered && answer.Context != "":
+		if w.freesSpace() {
+			q.repeatOverQuota()
+		}
+		if answer.Reason == push.NoMajority {
+			q.keep(c, w, sent, answer)
+		}
+		q.deliver(c, w, answer)
+	case answer.Outcome == push.Blocked && answer.Reason != "":
+		q.block(c, w, answer, now)
+	default:
+		if answer.Reason == push.ReceiptsFull {
+			q.dropKeptBelow(c, w)
+		}
+		q.postpone(c, w, answer, now)
+	}
 }
 
 func (w *write) freesSpace() bool { return !w.IsNew && (w.IsDelete || len(w.Value) < len(w.Base)) }

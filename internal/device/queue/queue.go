@@ -7,7 +7,8 @@
 //   - sent: a core may have applied it. It no longer changes, and is repeated until it is answered.
 //   - blocked: it was refused for a reason that needs a person. It is repeated at least once a minute,
 //     unless it has diverged or its key was erased. If its value was refused, an edit may correct it (corrections.go).
-//   - delivered: a core has answered with its dot. It is shown until the device's copy has it.
+//   - delivered: a core has answered with its dot. It is shown until the device's copy has it. If no majority of the
+//     nodes has it, the queue also keeps it until one does (kept.go).
 //
 // A key has at most one delivered write, then at most one that is sent or blocked, and then waiting ones.
 // Readers see the last, unless a value needs a correction.
@@ -17,7 +18,7 @@
 // an older entry is held too, but has that entry as its base (save.go). Readers see its merge (merges.go).
 //
 // A device ID and a number identify a write to the cores, which keep a receipt for it. Each write of a
-// push also carries a watermark, the lowest number that is undelivered in its table under its ID. The watermark
+// push also carries a watermark, the lowest number that is undelivered or kept in its table under its ID. The watermark
 // lets the cores drop the receipts below it. It goes by the table's name, because a table may accept the
 // writes that were made in its predecessor.
 //
@@ -59,6 +60,7 @@ const DefaultMaxBytes = 256 << 20
 // Config configures a queue.
 type Config struct {
 	// MaxBytes is the size beyond which writes are combined, or else refused. Zero means DefaultMaxBytes.
+	// The kept writes may take another quarter of it.
 	MaxBytes int64
 	// StallAfter is how long many attempts in a row may fail before a write is blocked as stalled.
 	// Zero means never.
@@ -92,6 +94,7 @@ type Queue struct {
 	// keys has the writes of each key, oldest first.
 	keys     map[Key][]*write
 	index    index
+	kept     keptWrites
 	clock    clusterClock
 	retries  retryLog
 	saves    saveLog
@@ -150,6 +153,8 @@ type write struct {
 	sentRound Round
 	// refusal is not stored, so that a restart repeats every write at once.
 	refusal refusal
+	// kept is nil except in the writes of Queue.kept.
+	kept *keeping
 	// isLoaded is set if the write is from an earlier run. It then lacks the fields below.
 	isLoaded bool
 	// startedAt is the Time.Elapsed of its first edit.
@@ -192,6 +197,7 @@ func Open(config Config, records []Record, now Time) (*Queue, error) {
 	q := &Queue{
 		config: config, header: stored.header, keys: map[Key][]*write{}, index: newIndex(), clock: stored.header.time.resume(now), round: 1,
 		saves: newSaveLog(cmp.Or(config.MaxSaves, DefaultMaxSaves), stored.saves, now), versions: stored.versions, sendTimes: map[string]int64{},
+		kept: newKeptWrites(),
 	}
 	q.versions.storedAt = stored.header.time.cluster
 	if stored.header.time.hasWallGoneBack(now) {
@@ -208,6 +214,9 @@ func Open(config Config, records []Record, now Time) (*Queue, error) {
 		if w.state == kv.PendingDelivered {
 			q.versions.add(w) // an earlier release may have stored no record of it
 		}
+	}
+	for _, w := range stored.kept {
+		q.kept.add(w)
 	}
 	return q, nil
 }

@@ -30,6 +30,11 @@ package queue
 // A write has format 3 only if it shows a merge or is an edit of one:
 //
 //	write    the fields of format 2, awaitsFrom, and the merge's oldest position and value
+//
+// Format 4 adds a record, which the header does not count:
+//
+//	kept     the table ID and the context of the answer, the checks as they follow a context, and the value of a record
+//	         of the write as it was sent. Its key is keptRecords plus its write's position
 
 import (
 	"cmp"
@@ -60,15 +65,17 @@ const (
 	formatVersion = 1
 	formatOfSaves = 2
 	formatOfNotes = 3
+	formatOfKept  = 4
 )
 
-// The highest two bits of a record's key give its kind. Positions and numbers stay below them.
+// The highest three bits of a record's key give its kind. Positions and numbers stay below them.
 const (
 	noteRecords    Position = 1 << 62
 	saveRecords    Position = 2 << 62
 	versionRecords Position = 3 << 62
-	kindOfRecord   Position = 3 << 62
-	maxPosition    Position = 1 << 61
+	keptRecords    Position = 1 << 61
+	kindOfRecord   Position = 7 << 61
+	maxPosition    Position = 1 << 60
 )
 
 // The flags of the header.
@@ -276,6 +283,24 @@ func (w *write) loadNote(n note) {
 	}
 }
 
+func (w *write) keptRecord() Record {
+	b := varfield.AppendText(binary.AppendUvarint([]byte{formatOfKept}, w.kept.answer.TableID), w.kept.answer.Context)
+	return newRecord(keptRecords|w.position, varfield.AppendText(varfield.AppendText(b, w.kept.checks.Suffix()), w.record().Value))
+}
+
+func (d *decoder) kept(position Position) *write {
+	k := &keeping{answer: push.Delivery{TableID: d.Number(), Context: d.Text()}}
+	_, k.checks = push.CutChecks(d.Text())
+	_, inner, err := openRecord(Record{Key: recordKey(position), Value: d.Take(d.Number())})
+	if !d.Need(err == nil) {
+		return nil
+	}
+	w := inner.write(position)
+	d.Need(inner.End() == nil)
+	w.kept, k.answer.Table, k.answer.Key = k, w.Table, w.Key
+	return w
+}
+
 func (s loggedSave) record() Record {
 	b := binary.AppendUvarint(binary.AppendUvarint([]byte{formatOfSaves}, uint64(s.request)), uint64(s.position))
 	return newRecord(saveRecords|Position(s.number), binary.AppendUvarint(binary.AppendUvarint(b, s.tableID), uint64(s.uptime)))
@@ -295,6 +320,7 @@ func (v version) record(position Position) Record {
 type contents struct {
 	header   header
 	writes   []*write
+	kept     []*write
 	saves    []loggedSave
 	versions *versionLog
 	notes    map[Position]note
@@ -316,6 +342,7 @@ func decodeRecords(records []Record) (contents, error) {
 		w.loadNote(all.notes[w.position])
 	}
 	slices.SortFunc(all.writes, comparePositions)
+	slices.SortFunc(all.kept, comparePositions)
 	slices.SortFunc(all.saves, func(a, b loggedSave) int { return cmp.Compare(a.number, b.number) })
 	for i, s := range all.saves {
 		if s.number != all.saves[0].number+uint64(i) {
@@ -331,6 +358,8 @@ func (all *contents) decode(key Position, d *decoder) {
 		all.header = d.header()
 	case kind == noteRecords:
 		all.notes[key&^kind] = d.note(key &^ kind)
+	case kind == keptRecords:
+		all.kept = append(all.kept, d.kept(key&^kind))
 	case kind == saveRecords:
 		all.saves = append(all.saves, d.save(uint64(key&^kind)))
 	case kind == versionRecords:
@@ -372,7 +401,7 @@ func openRecord(r Record) (Position, *decoder, error) {
 	if !hasValidSize || binary.BigEndian.Uint32(r.Value[end:]) != checksum(r.Key, r.Value[:end]) {
 		return 0, nil, fmt.Errorf("%w: record %.16x has a wrong checksum", ErrDamaged, r.Key)
 	}
-	if r.Value[0] < formatVersion || r.Value[0] > formatOfNotes {
+	if r.Value[0] < formatVersion || r.Value[0] > formatOfKept {
 		return 0, nil, fmt.Errorf("format %d: %w", r.Value[0], ErrNewer)
 	}
 	return Position(binary.BigEndian.Uint64(r.Key)), &decoder{varfield.NewParser(r.Value[1:end], ErrDamaged), r.Value[0]}, nil

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/device/lost"
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/device/queue"
 	"github.com/kvnode/kvnode/kv"
@@ -86,6 +87,27 @@ func TestAStoredMoveOpensWhole(t *testing.T) {
 	equal(t, "the writes that may be sent", len(d.next().Writes), 1)
 }
 
+func TestStoredKeptWritesOpenWhole(t *testing.T) {
+	d, del := newDevice(t), edit("tea", "")
+	del.MovedTo = "rice"
+	put := edit("rice", "7")
+	put.TTL = new(time.Minute)
+	d.ObserveSendTime("stock", epoch().UnixMilli())
+	d.mustWrite(put)
+	d.mustWrite(del)
+	d.next() // this attempt gets no answer
+	first := d.next()
+	d.commit(d.Answer(d.now, first, []push.Answer{{Outcome: push.Delivered, Context: "dot", TableID: 2, Reason: push.NoMajority}}))
+	d.opensLike("testdata/format4.txt")
+
+	questions := d.Kept(1)
+	equal(t, "the question", questions, []lost.Entry{{Table: "stock", TableID: 2, Key: []byte("rice"), Context: "dot", IsDelivered: true}})
+	d.commit(d.DecideKept(questions, []lost.Answer{{Verdict: lost.Lost}}))
+	again := d.next().Writes[0]
+	equal(t, "the write", again, first.Writes[0])
+	equal(t, "its checks", d.Checks(&again), push.Checks{IsRepeated: true, IsResent: true, Sources: []push.Source{{Key: "tea"}}})
+}
+
 func TestDamageIsAnError(t *testing.T) {
 	d := sample(t)
 	open := func(records []queue.Record) error {
@@ -106,7 +128,7 @@ func TestDamageIsAnError(t *testing.T) {
 		wantError(t, open(moved), queue.ErrDamaged)
 	}
 	newer := d.records()
-	newer[1] = withChecksum(newer[1].Key, []byte{4})
+	newer[1] = withChecksum(newer[1].Key, []byte{5})
 	wantError(t, open(newer), queue.ErrNewer)
 }
 

@@ -13,7 +13,10 @@ package queue_test
 //	read NAME KEY          show a key, and keep its entry
 //	save NAME VALUE NEW    save an entry, and keep the result
 //	push                   show the next push: base>value @context, ID, number, watermark, and the other fields
-//	answer ANSWER...       answer its writes with "later", the reason of a block, or a context that starts with "dot"
+//	answer ANSWER...       answer its writes with "later", the reason of a block, or a context that starts with "dot".
+//	                       One that starts with "alone" has no majority, and "receipts_full" is "later" for that reason
+//	ask [VERDICT...]       show the questions about kept writes, and answer the first of them
+//	limit BYTES            restart with this limit of the pending writes
 //	unsent                 the push has certainly had no effect
 //	confirm, reconnect     the feed has all delivered writes; it connects again
 //	wait SECONDS           let time pass
@@ -29,6 +32,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -36,6 +40,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/device/lost"
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/device/queue"
 	"github.com/kvnode/kvnode/kv"
@@ -125,7 +130,12 @@ func (p *player) run(command string, args []string) (result string) {
 	case "push":
 		p.commit(p.UseCopy(func(key queue.Key) queue.Copy { return p.editOf(key.Key, "").Copy }))
 		p.sent = p.next()
-		return joinAll(p.sent.Writes, describeSent)
+		return joinAll(p.sent.Writes, func(w push.Write) string { return describeSent(w) + p.keptChecks(&w) })
+	case "ask":
+		return p.ask(args)
+	case "limit":
+		p.maxBytes = int64(number)
+		p.restart()
 	case "answer":
 		p.answer(args)
 	case "unsent":
@@ -212,11 +222,34 @@ func (p *player) answer(words []string) {
 			if word == "dotRestored" {
 				answers[i].TableID = 2
 			}
+		} else if strings.HasPrefix(word, "alone") {
+			answers[i] = delivered(word)
+			answers[i].Reason = push.NoMajority
+		} else if word == string(push.ReceiptsFull) {
+			answers[i] = push.Answer{Outcome: push.Later, Reason: push.ReceiptsFull}
 		} else if word != "later" {
 			answers[i] = blocked(kv.BlockReason(word))
 		}
 	}
 	p.commit(p.Answer(p.now, p.sent, answers))
+}
+
+func (p *player) ask(verdicts []string) string {
+	questions := p.Kept(lost.MaxEntries)
+	var answers []lost.Answer
+	for _, verdict := range verdicts[:slices.Index(verdicts, "")] {
+		answers = append(answers, lost.Answer{Verdict: lost.Verdict(verdict)})
+	}
+	p.commit(p.DecideKept(questions, answers))
+	return joinAll(questions, func(e lost.Entry) string { return string(e.Key) + " @" + e.Context })
+}
+
+func (p *player) keptChecks(w *push.Write) string {
+	checks := p.Checks(w)
+	if !checks.IsResent {
+		checks = push.Checks{After: checks.After}
+	}
+	return checks.Suffix()
 }
 
 func describeSent(w push.Write) string {

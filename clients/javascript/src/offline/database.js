@@ -51,9 +51,9 @@ import { idOf } from "./wire.js";
 /** @typedef {Set<string> | undefined} Changed The IDs of some keys, or undefined if any may have changed. */
 /** @typedef {{step?: Step, found?: Changed, isNews?: boolean, needsReserve?: boolean}} Attempt How far a transaction has got. */
 
-/** A database keeps FIRST_FORMAT until it has a move, an upload or a lost entry, which version 0.2.0 could lose. */
-export const FORMAT = 2;
-const FIRST_FORMAT = 1;
+/** A database gets a later format only with what an earlier release would lose. Format 2 also has uploads and moves. */
+const FIRST_FORMAT = 1, FORMAT_OF_KEPT = 3;
+export const FORMAT_OF_LOST = 2, FORMAT = FORMAT_OF_KEPT;
 const MAX_LOG = 64, MAX_LOGGED_KEYS = 256;
 /** A transaction reads or writes about this much in one task, so that the page stays responsive. */
 const PAGE_RECORDS = 250, FIRST_PAGE_RECORDS = 32, PAGE_BYTES = 1 << 20;
@@ -396,12 +396,18 @@ function store(records, { meta, queue, changed }) {
     else records.delete(`q${name}`);
   }
   const hasNewMove = [...queue.changes.values()].some((record) => Object(record).movedTo !== undefined);
-  if (hasNewMove || meta.uploads?.length) meta.format = FORMAT;
+  if (hasNewMove || meta.uploads?.length) raiseFormat(meta, FORMAT_OF_LOST);
+  if (queue.kept.size > 0) raiseFormat(meta, FORMAT_OF_KEPT);
   for (const id of queue.touched) changed?.add(id);
   const keys = changed && changed.size <= MAX_LOGGED_KEYS ? [...changed] : undefined;
   records.put(logName(++meta.revision), { names: [...queue.changes.keys()], keys });
   records.delete(logName(meta.revision - MAX_LOG));
   records.put("meta", meta);
+}
+
+/** @type {(meta: Meta, format: number) => void} */
+export function raiseFormat(meta, format) {
+  meta.format = Math.max(meta.format, format);
 }
 
 /** @param {number} revision */

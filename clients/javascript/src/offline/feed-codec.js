@@ -438,6 +438,15 @@ export function hasMerged(row, context) {
 }
 
 /**
+ * Reports whether two contexts name the same version, and no other.
+ * @type {(a: string, b: string) => boolean}
+ */
+export function namesOneVersion(a, b) {
+  const all = [dotsOf(a), dotsOf(b)], [[first], [second]] = all;
+  return all.every((dots) => dots.length === 1) && first.actor === second.actor && first.counter === second.counter;
+}
+
+/**
  * Returns the versions in the tag of a context. The tag of very many is a hash, which is shorter than one of them.
  * @param {string} context
  */

@@ -181,6 +181,7 @@ async function take(step, former) {
     // A delivered write is only shown, and must be the first of its key.
     if (write.state !== "delivered" || !queue.last(idOf(write))) queue.update(shifted(write, offset), {});
   }
+  for (const kept of former.queue.kept.values()) queue.setKept({ ...kept, position: kept.position + offset });
   for (const { upload, bytes } of former.uploads) {
     if (!uploadOf(step, idOf(upload))) await addUpload(step, { ...upload, round: 0 }, bytes);
   }

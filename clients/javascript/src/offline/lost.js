@@ -7,7 +7,7 @@
 import { fromBase64, toBase64, toBytes, toText } from "../encoding.js";
 import { nodeError, UnavailableError } from "../errors.js";
 import { updateCache } from "./attachments.js";
-import { END, FORMAT } from "./database.js";
+import { END, FORMAT_OF_LOST, raiseFormat } from "./database.js";
 import { plainEntry } from "./entries.js";
 import { hashOfSibling, hasMerged } from "./feed-codec.js";
 import { hasKey } from "./follower.js";
@@ -55,6 +55,8 @@ import { xxh3 } from "./xxh3.js";
 const MAX_BYTES = 64 << 20, OVERHEAD = 1 << 10, BATCH = 256, MAX_SIBLINGS = 64;
 /** A lost entry may be erased later, or recovered by another device. So it too is asked about again. */
 const MIN_PAUSE_MS = 2000, MAX_PAUSE_MS = 600_000;
+/** The kept writes are asked about more often, and in batches that fit a poor link. */
+const MAX_KEPT_PAUSE_MS = 16_000, KEPT_BATCH = 64;
 /** A node before version 0.3.0 answers with one of these, and so does a proxy that allows only its routes. */
 export const NO_ROUTE = [403, 404, 405];
 /** How long an entry is kept about which no node can be asked. No erasure reaches it. */
@@ -202,7 +204,7 @@ export async function addAside(step, entries) {
     }
     step.records.put(nameOf(entry), entry);
     names.add(nameOf(entry));
-    if (entry.isLost) step.meta.format = FORMAT;
+    if (entry.isLost) raiseFormat(step.meta, FORMAT_OF_LOST);
   }
   const { revision, additions } = summaryOf(step.meta);
   step.meta.aside = { count: names.size, omitted, revision: revision + 1, additions: additions + 1, checkedRound: 0 };
@@ -236,7 +238,7 @@ export async function updateAside({ records, meta }, name, next) {
   const stored = await records.get(name);
   if (!meta.aside || !stored) return;
   meta.aside.revision++;
-  if (next?.isLost) meta.format = FORMAT;
+  if (next?.isLost) raiseFormat(meta, FORMAT_OF_LOST);
   if (next) return records.put(name, { ...next, epoch: stored.epoch }); // it may have been renewed meanwhile
   records.delete(name);
   if (--meta.aside.count === 0) meta.aside.omitted = 0;
@@ -253,25 +255,54 @@ async function discardAside(step, name) {
 }
 
 /**
- * Asks about the entries that are set aside, for as long as a connection lasts.
+ * Drops the entry that was set aside for a lost write, which a node has just got again.
+ * @type {(step: Step, write: {table: string, key: Key, value: Uint8Array | null}) => Promise<void>}
+ */
+export async function dropResent(step, { table, key, value }) {
+  if (value) await updateAside(step, nameOf({ table, key, hash: xxh3(value) }));
+}
+
+/**
+ * Asks about the kept writes and the entries that are set aside, for as long as a connection lasts.
  * @param {Leader} leader
  * @param {Connection} connection
  */
 export async function runLostChecks(leader, connection) {
   for (let last = "", dueAt = 0, repeats = 0, hasFailed = false; ;) {
     const { meta, queue } = leader.database, { count, additions } = summaryOf(meta);
-    const cause = `${additions} ${queue.header.round}`, pause = cause === last ? dueAt - now().elapsed : 0;
-    const isIdle = count === 0 || !connection.answeredAt;
+    const hasKept = queue.kept.size > 0, maxPause = hasKept ? MAX_KEPT_PAUSE_MS : MAX_PAUSE_MS;
+    const cause = `${additions} ${queue.header.round} ${hasKept}`, pause = cause === last ? dueAt - now().elapsed : 0;
+    const isIdle = count === 0 && !hasKept || !connection.answeredAt;
     if (isIdle || pause > 0) {
       await connection.wait(isIdle ? Infinity : pause);
       continue;
     }
     repeats = cause === last ? repeats + 1 : 0;
     last = cause;
+    await checkKept(leader, connection.signal).catch(() => {}); // it is repeated, and nobody waits for a kept write
     const error = await checkAll(leader, connection.signal).then(() => undefined, asKvnodeError);
     if (error || hasFailed) leader.notePush(error);
     hasFailed = Boolean(error);
-    dueAt = now().elapsed + (error ? pauseAfter(repeats, error) : Math.min(MIN_PAUSE_MS * 2 ** repeats, MAX_PAUSE_MS));
+    dueAt = now().elapsed + (error ? pauseAfter(repeats, error) : Math.min(MIN_PAUSE_MS * 2 ** repeats, maxPause));
+  }
+}
+
+/**
+ * Asks about the kept writes, oldest first, until the node can decide none of a batch.
+ * @type {(leader: Leader, signal: AbortSignal) => Promise<void>}
+ */
+async function checkKept(leader, signal) {
+  for (;;) {
+    const questions = leader.database.queue.keeping.questions(KEPT_BATCH);
+    if (questions.length === 0) return;
+    const entries = questions.map(({ table, key, answer: { tableID, context } }) => {
+      return { table, table_id: String(tableID), key_base64: toBase64(keyBytes(key)), context, delivered: true };
+    });
+    const answers = await post({ remote: leader.remote, signal }, { entries });
+    if (answers.every(({ verdict }) => verdict === "undecided")) return;
+    await leader.transact("write", ({ queue }) => {
+      answers.forEach(({ verdict }, i) => queue.keeping.decide(questions[i], verdict));
+    });
   }
 }
 
@@ -281,7 +312,10 @@ export async function runLostChecks(leader, connection) {
  */
 async function checkAll(leader, signal) {
   const { round } = leader.database.queue.header, { additions } = summaryOf(leader.database.meta);
-  const left = await leader.transact("read", readAside);
+  // The edits of some entries may come back by themselves. Nobody must recover those by hand.
+  const left = await leader.transact("read", async (step) => {
+    return (await readAside(step)).filter((entry) => !step.queue.keeping.mayResend(entry));
+  });
   while (left.length > 0) {
     const answers = await askAbout(leader, left.slice(0, BATCH), signal), asked = left.splice(0, answers.length);
     await leader.transact("write", async (step) => {

@@ -27,6 +27,8 @@ import { deflate, keyBytes, need, Reader, Writer } from "./wire.js";
 /** @typedef {{outcome: number, context?: string, tableID?: bigint, reason?: string, message?: string}} Answer */
 
 export const DELIVERED = 1, LATER = 2, BLOCKED = 3, UNEXPANDED = 4;
+/** The reasons that an answer may have with DELIVERED and with LATER. */
+export const NO_MAJORITY = "no_majority", RECEIPTS_FULL = "receipts_full";
 
 const PATCHED_BASE = 1, NAMED_BASE = 2, PATCHED_VALUE = 3;
 const HAS_SEND_TIME = 128;

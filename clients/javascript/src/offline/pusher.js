@@ -3,14 +3,16 @@
 
 import { toText } from "../encoding.js";
 import { KvnodeError } from "../errors.js";
+import { isStorageFull } from "./database.js";
 import { copyOf } from "./entries.js";
 import { narrow } from "./feed-codec.js";
 import { exactHandlerOf } from "./handler.js";
+import { dropResent } from "./lost.js";
 import { confirmWrites, listOverlap } from "./overlaps.js";
 import {
-  BLOCKED, decodeAnswers, DELIVERED, encodePush, LATER, NO_WRITE, UNEXPANDED, withPatches,
+  BLOCKED, decodeAnswers, DELIVERED, encodePush, LATER, NO_MAJORITY, NO_WRITE, UNEXPANDED, withPatches,
 } from "./push-codec.js";
-import { checksOf } from "./queue/checks.js";
+import { checksOf, keptChecksOf } from "./queue/checks.js";
 import { MAX_WRITES } from "./queue/pushes.js";
 import { sizeOf } from "./queue/records.js";
 import { asKvnodeError, UnsentError } from "./remote.js";
@@ -57,11 +59,14 @@ function asksForConfirmation(connection, push) {
  * @param {Sent[]} push
  * @param {Answer[]} answers
  */
-function storeAnswers(connection, step, push, answers) {
+async function storeAnswers(connection, step, push, answers) {
   const { pushes, deliveries } = step.queue;
   push.forEach((sent, i) => pushes.answer(step.now, sent, answers[i]));
-  const delivered = push.flatMap(({ table, key }, i) => {
-    return answers[i]?.outcome === DELIVERED ? { table, key, context: answers[i].context ?? "" } : [];
+  for (const sent of push.filter(({ isResent }, i) => isResent && answers[i]?.outcome === DELIVERED)) {
+    await dropResent(step, sent);
+  }
+  const delivered = push.flatMap(({ table, key, isResent }, i) => {
+    return answers[i]?.outcome === DELIVERED && !isResent ? { table, key, context: answers[i].context ?? "" } : [];
   });
   if (asksForConfirmation(connection, push)) delivered.forEach(({ context }) => connection.expectConfirmation(context));
   // The feed's confirmation may overtake the answer.
@@ -153,7 +158,8 @@ export class Pusher {
     return step.queue.pushes.next(step.now, { isLarge: this.#isLarge, limit, copies }).map((sent) => {
       // A node before version 0.3.0 announces no rules, and cannot use a context that has checks.
       const mayCheck = !sent.context || connection.rulesOf(sent.table);
-      return mayCheck ? { ...sent, context: sent.context + checksOf(step.queue, sent) } : sent;
+      const checks = mayCheck && !sent.isResent ? checksOf(step.queue, sent) : "";
+      return { ...sent, context: sent.context + checks + keptChecksOf(step.queue, sent) };
     });
   }
 
@@ -195,7 +201,7 @@ export class Pusher {
    * @param {Push} prepared
    */
   async #deliver(connection, prepared) {
-    const leader = this.#leader, push = prepared.writes, attempt = /** @type {Attempt} */ ({});
+    const push = prepared.writes, attempt = /** @type {Attempt} */ ({});
     /** @type {Answer[]} */
     let answers;
     try {
@@ -210,7 +216,22 @@ export class Pusher {
       else if (count < 2) this.#unexpanded.set(position, count + 1);
       else answers[i] = { outcome: LATER };
     });
-    await leader.transact("write", async (step) => {
+    await this.#store(connection, push, answers).catch((error) => {
+      if (!isStorageFull(error)) throw error;
+      // A full storage must not keep the pending writes from being delivered, so these are not kept.
+      const plain = answers.map((answer) => answer.reason === NO_MAJORITY ? { ...answer, reason: "" } : answer);
+      return this.#store(connection, push, plain);
+    });
+  }
+
+  /**
+   * @param {Connection} connection
+   * @param {Sent[]} push
+   * @param {Answer[]} answers
+   */
+  #store(connection, push, answers) {
+    const leader = this.#leader;
+    return leader.transact("write", async (step) => {
       await storeAnswers(connection, step, push, answers);
       // The status must be right by the end of this transaction, with which sync() may return.
       const { message } = step.queue.undelivered().find((write) => write.state === "sent" && write.message) ?? {};

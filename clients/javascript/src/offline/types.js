@@ -19,6 +19,7 @@
  * @property {Record<string, string | URL | BufferSource | WebAssembly.Module>} [handlers] The modules of your own
  *   handlers, by their names in the cluster. json-merge, text-merge and plugins with rules need none.
  * @property {number} [maxPendingBytes] The size of the pending writes beyond which a write fails; 64 MiB by default.
+ *   Delivered writes that no majority of the nodes has may take another quarter of it.
  * @property {number} [maxUploadBytes] The same for pending attachments; 128 MiB by default.
  * @property {number} [maxCacheBytes] The size of the cache of attachments; 128 MiB by default.
  * @property {typeof fetch} [fetch] Replaces the global fetch.

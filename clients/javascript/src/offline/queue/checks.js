@@ -15,7 +15,23 @@ const MAX_SOURCES = 16;
  * @type {(records: Records, write: Write) => string}
  */
 export function checksOf(records, write) {
-  return (write.unanswered > 1 ? " repeated" : "") + sourcesOf(records, write).slice(0, MAX_SOURCES).join("");
+  return (write.unanswered > 1 ? " repeated" : "") + sourcesText(records, write);
+}
+
+/**
+ * Returns the checks of a write whose key has a kept one, or else "". They are all that a resent write has.
+ * @type {(records: Records, write: Write) => string}
+ */
+export function keptChecksOf(records, write) {
+  const kept = records.firstKept(idOf(write));
+  if (!kept) return "";
+  if (!write.isResent) return ` after=${kept.answer.context}`;
+  return `${kept.isRepeated ? " repeated" : ""} resent${kept.sources}`;
+}
+
+/** @type {(records: Records, write: Write) => string} */
+export function sourcesText(records, write) {
+  return sourcesOf(records, write).slice(0, MAX_SOURCES).join("");
 }
 
 /**

@@ -1,6 +1,6 @@
 // Which writes to send and when, and what their answers mean. In Go, these rules are in push.go.
 
-import { BLOCKED, DELIVERED, LATER, UNEXPANDED } from "../push-codec.js";
+import { BLOCKED, DELIVERED, LATER, NO_MAJORITY, RECEIPTS_FULL, UNEXPANDED } from "../push-codec.js";
 import { idOf, isEqual } from "../wire.js";
 import { needsRetry } from "./blocked.js";
 import { combineRefused } from "./corrections.js";
@@ -13,6 +13,7 @@ import { forgetOwnDelete, nameOwnDelete } from "./restores.js";
 /** @import { Answer } from "../push-codec.js" */
 /** @import { Deliveries } from "./deliveries.js" */
 /** @import { Folds } from "./folds.js" */
+/** @import { Keeping } from "./kept.js" */
 /** @import { Records } from "./records.js" */
 /** @import { Copy, Sent, Time, Write } from "./types.js" */
 
@@ -29,6 +30,7 @@ export class Pushes {
   #records;
   #deliveries;
   #folds;
+  #keeping;
   /** @type {Map<number, Refusal>} They are not stored, so a new leader repeats every write at once. */
   #refusals;
   /** @type {Streak | undefined} */
@@ -38,11 +40,13 @@ export class Pushes {
    * @param {Records} records
    * @param {Deliveries} deliveries
    * @param {Folds} folds
+   * @param {Keeping} keeping
    */
-  constructor(records, deliveries, folds) {
+  constructor(records, deliveries, folds, keeping) {
     this.#records = records;
     this.#deliveries = deliveries;
     this.#folds = folds;
+    this.#keeping = keeping;
     this.#refusals = records.newMapByPosition();
   }
 
@@ -52,7 +56,8 @@ export class Pushes {
    * @param {boolean} isLarge
    */
   due(now, isLarge) {
-    return this.#sendable(isLarge).reduce((least, write) => Math.min(least, this.#pauseOf(write, now)), Infinity);
+    const ofKept = this.#resendable(now, isLarge).reduce((least, { pause }) => Math.min(least, pause), Infinity);
+    return this.#sendable(isLarge).reduce((least, write) => Math.min(least, this.#pauseOf(write, now)), ofKept);
   }
 
   /** Returns the writes for which `next` needs the key's entry in the copy. */
@@ -62,16 +67,17 @@ export class Pushes {
   }
 
   /**
-   * Returns the next push: the oldest small writes and then refused ones, or else one large write. Call it only while
-   * a node is connected, because a write that has been sent can no longer absorb later ones.
+   * Returns the next push: lost kept writes, the oldest small ones and then refused ones, or else one large write.
+   * Call it only while a node is connected, because a write that has been sent can no longer absorb later ones.
    * @param {Time} now
    * @param {{isLarge: boolean, limit: number, copies: Map<number, Copy>}} options The copies are by position.
    * @returns {Sent[]}
    */
   next(now, { isLarge, limit, copies }) {
-    const marks = marksOf(this.#records.undelivered()), { round } = this.#records.header;
+    const { header: { round }, kept } = this.#records;
+    const marks = marksOf([...this.#records.undelivered(), ...kept.values()]);
     return this.#choose(now, isLarge, limit).map((write) => {
-      const marked = this.#markSent(write, copies.get(write.position));
+      const marked = write.isResent ? write : this.#markSent(write, copies.get(write.position));
       const sent = write.state === "waiting" ? nameOwnDelete(this.#records, marked) : marked;
       return { ...sent, context: contextToSend(sent), mark: marks.get(sent.device + sent.table) ?? 0, round };
     });
@@ -83,6 +89,7 @@ export class Pushes {
    * @param {Sent} sent
    */
   beginLargePush(sent) {
+    if (sent.isResent) return this.#records.kept.has(sent.position);
     const write = this.#awaitingAnswer(sent);
     if (write?.unanswered === 0) this.#records.update(write, { unanswered: 1 });
     return write !== undefined;
@@ -99,11 +106,35 @@ export class Pushes {
    * @param {Sent} sent
    * @param {Answer | undefined} answer
    */
-  answer(now, sent, { outcome, context, tableID, reason, message = "" } = { outcome: LATER }) {
+  answer(now, sent, answer = { outcome: LATER }) {
     this.#failures = undefined;
+    if (sent.isResent) this.#answerResent(now, sent, answer);
+    else this.#answerPending(now, sent, answer);
+  }
+
+  /**
+   * @param {Time} now
+   * @param {Sent} sent
+   * @param {Answer} answer
+   */
+  #answerResent(now, sent, answer) {
+    if (!this.#keeping.answer(now, sent, answer)) return;
+    for (const { position } of this.#records.undeliveredOf(idOf(sent))) {
+      const refusal = this.#refusals.get(position);
+      if (refusal) refusal.due = 0; // it may have waited for this write
+    }
+  }
+
+  /**
+   * @param {Time} now
+   * @param {Sent} sent
+   * @param {Answer} answer
+   */
+  #answerPending(now, sent, { outcome, context, tableID, reason, message = "" }) {
     const write = this.#awaitingAnswer(sent);
     if (!write) return;
-    if (outcome === DELIVERED && context) this.#deliver(write, tableID || write.tableID, context);
+    if (reason === RECEIPTS_FULL) this.#keeping.dropBelow(write);
+    if (outcome === DELIVERED && context) this.#deliver(write, { tableID: tableID || write.tableID, context }, reason);
     else if (outcome === BLOCKED && reason) this.#block(now, write, { round: sent.round, reason, message });
     else if (outcome !== UNEXPANDED) this.postpone(now, sent, message);
     // This comes last, since the new reason decides about a correction: an invalid write may now be a diverged one.
@@ -117,6 +148,7 @@ export class Pushes {
    * @param {string} message
    */
   postpone(now, sent, message) {
+    if (sent.isResent) this.#keeping.answer(now, sent, { outcome: LATER });
     const write = this.#awaitingAnswer(sent);
     if (!write) return;
     const { count = 0, postponed: earlier } = this.#refusals.get(write.position) ?? {};
@@ -164,8 +196,10 @@ export class Pushes {
     const refusalOf = (write) => this.#refusalOf(write) ?? { round: write.reason ? 0 : -1, due: 0 };
     const due = this.#sendable(isLarge).filter((write) => this.#pauseOf(write, now) === 0);
     due.sort((a, b) => refusalOf(a).round - refusalOf(b).round || refusalOf(a).due - refusalOf(b).due);
+    const resent = this.#resendable(now, isLarge).flatMap(({ write, pause }) => pause === 0 ? write : []);
+    const resentKeys = new Set(resent.map(idOf)); // a push has at most one write of each key
     let bytes = 0;
-    return due.slice(0, limit).filter((write, i) => {
+    return [...resent, ...due.filter((write) => !resentKeys.has(idOf(write)))].slice(0, limit).filter((write, i) => {
       bytes += sizeOf(write);
       return i === 0 || bytes <= MAX_BATCH_BYTES;
     });
@@ -194,11 +228,12 @@ export class Pushes {
 
   /**
    * @param {Write} write
-   * @param {bigint} tableID
-   * @param {string} context
+   * @param {{tableID: bigint, context: string}} answer
+   * @param {string | undefined} reason
    */
-  #deliver(write, tableID, context) {
-    this.#deliveries.add(write, tableID, context);
+  #deliver(write, answer, reason) {
+    if (reason === NO_MAJORITY) this.#keeping.add(write, answer);
+    this.#deliveries.add(write, answer.tableID, answer.context);
     const freesSpace = (write.value?.length ?? -1) < (write.base?.length ?? -1);
     if (!freesSpace) return;
     for (const position of this.#refusals.keys()) {
@@ -230,6 +265,14 @@ export class Pushes {
     const count = (this.#refusals.get(write.position)?.count ?? 0) + 1, state = reason ? "blocked" : "sent";
     this.#refusals.set(write.position, { count, round, due, postponed });
     this.#records.update(write, { state, reason, message: message.slice(0, MAX_MESSAGE), round });
+  }
+
+  /**
+   * @param {Time} now
+   * @param {boolean} wantsLarge
+   */
+  #resendable(now, wantsLarge) {
+    return this.#keeping.resendable(now).filter(({ write }) => isLargeWrite(write) === wantsLarge);
   }
 
   /** @param {boolean} wantsLarge */
@@ -271,7 +314,7 @@ export class Pushes {
 
 /**
  * Returns the lowest number for each device ID and table.
- * @param {Write[]} writes
+ * @param {Pick<Write, "table" | "device" | "number">[]} writes
  */
 function marksOf(writes) {
   /** @type {Map<string, number>} */

@@ -11,6 +11,7 @@
 //   pushes.js        which writes are sent when, and what the answers mean
 //   folds.js         how waiting writes become one edit of the copy
 //   deliveries.js    delivered writes, until the feed confirms them
+//   kept.js          delivered writes, until a majority of the nodes has them
 //   corrections.js   how an edit takes the place of a refused value
 //   joins.js         how a refused write and the edits after it become one
 //   moves.js         the delete of a move waits for its put
@@ -27,6 +28,7 @@ import { shownWrite } from "./corrections.js";
 import { Deliveries } from "./deliveries.js";
 import { Folds } from "./folds.js";
 import { Joins, shownToTypists } from "./joins.js";
+import { Keeping } from "./kept.js";
 import { Pushes } from "./pushes.js";
 import { Records } from "./records.js";
 import { Writer } from "./write.js";
@@ -40,7 +42,8 @@ export class Queue extends Records {
   deliveries = new Deliveries(this);
   folds = new Folds(this, this.deliveries);
   joins = new Joins(this, this.deliveries);
-  pushes = new Pushes(this, this.deliveries, this.folds);
+  keeping = new Keeping(this);
+  pushes = new Pushes(this, this.deliveries, this.folds, this.keeping);
   #writer = new Writer(this);
 
   /**

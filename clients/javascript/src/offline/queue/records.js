@@ -4,7 +4,7 @@ import { UnavailableError } from "../../errors.js";
 import { clusterTime } from "../clock.js";
 import { idOf } from "../wire.js";
 
-/** @import { Header, Seen, Time, Version, Write } from "./types.js" */
+/** @import { Header, Kept, Seen, Time, Version, Write } from "./types.js" */
 
 /** What a write counts for besides its texts. */
 export const WRITE_OVERHEAD = 128;
@@ -19,7 +19,10 @@ export class Records {
   writes = new Map();
   /** @type {Map<number, Version>} The latest delivered writes, from whose entries an editor may save again. */
   versions = new Map();
-  /** @type {Map<string, Header | Write | Version | undefined>} The records to store or remove, by name. */
+  /** @type {Map<number, Kept>} By position. */
+  kept = new Map();
+  keptBytes = 0;
+  /** @type {Map<string, Header | Write | Kept | Version | undefined>} The records to store or remove, by name. */
   changes = new Map();
   /** @type {Set<string>} The keys whose writes have changed. The caller clears it. */
   touched = new Set();
@@ -28,6 +31,8 @@ export class Records {
 
   /** @type {Map<string, number[]>} */
   #positions = new Map();
+  /** @type {Map<string, Set<number>>} */
+  #keptPositions = new Map();
   /** @type {Map<number, unknown>[]} */
   #mapsByPosition = [this.writes];
   #newID;
@@ -52,6 +57,7 @@ export class Records {
     if (name === "h") this.header = record;
     else if (name[0] === "w" && record) this.#index(record);
     else if (name[0] === "w") this.#unindex(position);
+    else if (name[0] === "k") this.#loadKept(position, record);
     else if (record) this.versions.set(position, record);
     else this.versions.delete(position);
   }
@@ -89,6 +95,20 @@ export class Records {
   firstUndelivered(id) {
     const [first, second] = this.#positions.get(id) ?? [];
     return this.writes.get(this.writes.get(first)?.state === "delivered" ? second : first);
+  }
+
+  /**
+   * Returns the kept writes of a key, oldest first.
+   * @param {string} id
+   */
+  keptOf(id) {
+    return [...this.#keptPositions.get(id) ?? []].map((position) => /** @type {Kept} */ (this.kept.get(position)));
+  }
+
+  /** @param {string} id */
+  firstKept(id) {
+    const [position] = this.#keptPositions.get(id) ?? [];
+    return this.kept.get(position);
   }
 
   undelivered() {
@@ -202,15 +222,44 @@ export class Records {
     this.#set("v", position, undefined);
   }
 
+  /** @param {Kept} kept */
+  setKept(kept) {
+    this.#set("k", kept.position, kept);
+  }
+
+  /** @param {Kept} kept */
+  removeKept({ position }) {
+    this.#set("k", position, undefined);
+  }
+
   /**
-   * @param {"w" | "v"} kind
+   * @param {"w" | "k" | "v"} kind
    * @param {number} position
-   * @param {Write | Version | undefined} record
+   * @param {Write | Kept | Version | undefined} record
    */
   #set(kind, position, record) {
     const name = kind + String(position).padStart(16, "0");
     this.changes.set(name, record);
     this.load(name, record);
+  }
+
+  /**
+   * @param {number} position
+   * @param {Kept | undefined} next
+   */
+  #loadKept(position, next) {
+    const old = this.kept.get(position), either = next ?? old;
+    if (!either) return;
+    this.keptBytes += keptSizeOf(next) - keptSizeOf(old);
+    const id = idOf(either), positions = this.#keptPositions.get(id) ?? new Set();
+    if (next) {
+      this.kept.set(position, next);
+      this.#keptPositions.set(id, positions.add(position));
+      return;
+    }
+    this.kept.delete(position);
+    positions.delete(position);
+    if (positions.size === 0) this.#keptPositions.delete(id);
   }
 
   /** @param {Write} write */
@@ -271,4 +320,9 @@ export function storedSizeOf(write) {
 /** @param {Pick<Write, "table" | "key" | "value" | "base" | "context">} write */
 export function sizeOf({ table, key, value, base, context }) {
   return WRITE_OVERHEAD + table.length + key.length + (value?.length ?? 0) + (base?.length ?? 0) + context.length;
+}
+
+/** @param {Kept | undefined} kept */
+function keptSizeOf(kept) {
+  return kept ? sizeOf(kept) + kept.answer.context.length : 0;
 }

@@ -1,4 +1,4 @@
-// The types of the queue. Header, Write and Version are stored, so their fields are part of the database's format.
+// The types of the queue. Header, Write, Kept and Version are stored, so their fields are part of the database's format.
 
 /** @import { Clock } from "../clock.js" */
 /** @import { Pushed } from "../push-codec.js" */
@@ -57,6 +57,7 @@
  * @property {boolean} [isTyped] That of its first edit.
  * @property {Key} [movedTo] That of its edit.
  * @property {boolean} [isUnfolded] It was part of a write that a node has refused.
+ * @property {boolean} [isResent] It stands for a kept write, and is not stored.
  * @property {number} unanswered Counts the attempts that may have been applied, up to two.
  * @property {number} [round] That in which it was last refused.
  * @property {string} [reason]
@@ -64,6 +65,16 @@
  */
 /** @typedef {Omit<Pushed, "mark"> & Link & WriteFields} Write It is never modified, only replaced. */
 /** @typedef {Write & {mark: number, round: number}} Sent */
+/**
+ * @typedef {object} KeptFields
+ * @property {number} position
+ * @property {number} editTime
+ * @property {boolean} keepsExpiry
+ * @property {{tableID: bigint, context: string}} answer That of its delivery.
+ * @property {boolean} isRepeated The cluster may have an attempt at it, even if it calls that lost.
+ * @property {string} sources The checks of a move.
+ */
+/** @typedef {Omit<Pushed, "mark"> & KeptFields} Kept A delivered write as it was sent; see kept.js. */
 /**
  * Version is what remains of a delivered write.
  * @typedef {object} Version
