@@ -13,7 +13,7 @@ import (
 const (
 	startA      = "kvnode start --name a --data a --http 127.0.0.1:7070 --route 127.0.0.1:6222 --bootstrap-expect 2"
 	startB      = "kvnode start --name b --data b --http 127.0.0.1:7071 --route 127.0.0.1:6223 --bootstrap-expect 2 --join 127.0.0.1:6222"
-	createStock = `kvnode table create stock --documents --ack quorum --handler-config '{"/n":"sum"}'`
+	createStock = `kvnode table create stock --documents --handler-config '{"/n":"sum"}'`
 )
 
 func TestNodeThatHasLostItsDiskWaitsAndCommandsWarnOfEndingTheGuarantee(t *testing.T) {
@@ -39,10 +39,10 @@ $ kvnode get stock tea
 {"n":90}
 $ kvnode table alter stock --ack local
 kvnode: warning: this ends the guarantee that every edit counts once…
-to keep it: leave the table at --ack quorum
+to keep it: leave the table at --ack all
 $ kvnode cluster health --strict
-a …table stock: outside the fault model…'kvnode table alter stock --ack quorum'…
-$ kvnode table alter stock --ack quorum
+a …table stock: outside the fault model…'kvnode table alter stock --ack all'…
+$ kvnode table alter stock --ack all
 $ kvnode cluster accept
 kvnode: warning: this ends the guarantee…
 $ kill $!; wait $!
@@ -50,7 +50,7 @@ $ kvnode restore all.kvnode --merge
 kvnode: warning: this ends the guarantee…restored without b…
 $ kvnode cluster forget b
 kvnode: warning: this ends the guarantee…edits that only b had…
-$ kvnode put stock tea '{"n":1}'  # exit code 5
+$ kvnode put stock tea '{"n":1}' --ack quorum  # exit code 5
 kvnode: …remove --join and --bootstrap-expect from a single server…
 `+"```\n")
 	require.Contains(t, log, "only 1 of the 2 nodes")
@@ -101,7 +101,7 @@ func TestCommandThatEndsTheGuaranteeAsksAtATerminal(t *testing.T) {
 	n, err := kvnode.Open(t.Context(), kvnode.Config{Name: "a", HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", DataDir: t.TempDir()})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, n.Close(t.Context())) }()
-	_, err = n.CreateTable(t.Context(), "stock", kv.TableOptions{Documents: true, Ack: kv.AckQuorum})
+	_, err = n.CreateTable(t.Context(), "stock", kv.TableOptions{Documents: true})
 	require.NoError(t, err)
 	addr := n.HTTPAddr()
 	ackOfStock := func() kv.AckLevel {
@@ -115,15 +115,20 @@ func TestCommandThatEndsTheGuaranteeAsksAtATerminal(t *testing.T) {
 		c.press("\r")
 		c.until("nothing was changed")
 	}
-	require.Equal(t, kv.AckQuorum, ackOfStock())
+	require.Equal(t, kv.AckAll, ackOfStock())
 
-	c := atConsole(t, t.TempDir(), addr, "sh -c 'kvnode table alter stock --ack all; echo done'")
+	for _, level := range []string{"quorum", "all"} {
+		c := atConsole(t, t.TempDir(), addr, "sh -c 'kvnode table alter stock --ack "+level+"; echo done'")
+		require.NotContains(t, c.until("done"), "guarantee")
+	}
+
+	c := atConsole(t, t.TempDir(), addr, "sh -c 'kvnode table alter stock --ack one; echo done'")
 	c.until("continue? [y/N] ")
 	c.press("y\r")
 	c.until("done")
-	require.Equal(t, kv.AckAll, ackOfStock())
+	require.Equal(t, kv.AckOne, ackOfStock())
 
-	_, err = n.AlterTable(t.Context(), "stock", kv.TableOptions{Ack: kv.AckQuorum})
+	_, err = n.AlterTable(t.Context(), "stock", kv.TableOptions{Ack: kv.AckAll})
 	require.NoError(t, err)
 	c = atConsole(t, t.TempDir(), addr, "sh -c 'kvnode table alter stock --ack local --yes; echo done'")
 	require.NotContains(t, c.until("done"), "[y/N]")

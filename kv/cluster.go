@@ -180,7 +180,7 @@ type Status struct {
 // ThreeWayTable says whether the options of a three-way table are those that its guarantee needs.
 type ThreeWayTable struct {
 	Name string `json:"name"`
-	// MissingOptions lists those that it lacks, as flags of 'kvnode table alter', such as "--ack quorum".
+	// MissingOptions lists those that it lacks, as flags of 'kvnode table alter', such as "--sync always".
 	MissingOptions []string `json:"missing_options,omitempty"`
 }
 

@@ -98,7 +98,7 @@ func (w *stockWorkload) createStocks(ctx context.Context) error {
 		return fmt.Errorf("create table %s: %w", stockTable, err)
 	}
 	for _, key := range stockKeys() {
-		if _, err := api.Put(ctx, stockTable, initialEntry(key), rest.WithAck(kv.AckAll)); err != nil {
+		if _, err := api.Put(ctx, stockTable, initialEntry(key)); err != nil {
 			return fmt.Errorf("create the stocks: %w", err)
 		}
 	}
@@ -111,7 +111,7 @@ func (w *stockWorkload) createStocks(ctx context.Context) error {
 }
 
 func stockOptions() kv.TableOptions {
-	return kv.TableOptions{Handler: sumhandler.Name, Merge: kv.MergeThreeWay, Ack: kv.AckQuorum}
+	return kv.TableOptions{Handler: sumhandler.Name, Merge: kv.MergeThreeWay}
 }
 
 func stockKeys() (keys []string) {

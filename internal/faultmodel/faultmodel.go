@@ -1,6 +1,7 @@
 // Package faultmodel says which settings the guarantee of three-way tables needs. With them, every edit counts once and
-// no key fails, through any crashes and network splits and the loss of one disk at a time. The manual's page on
-// guarantees has the whole model, and package engine/sim checks it.
+// no key fails, through any crashes and network splits and the loss of one disk at a time. At the default level, all, an
+// edit is lost with its only disk, unless a device has made it. The manual's page on guarantees has the whole model, and
+// package engine/sim checks it.
 package faultmodel
 
 import "github.com/kvnode/kvnode/kv"
@@ -20,13 +21,13 @@ func MissingOptions(o kv.TableOptions) (flags []string) {
 	if o.Storage != kv.OnDisk {
 		flags = append(flags, "--storage disk")
 	}
-	if o.Ack != kv.AckQuorum {
-		flags = append(flags, "--ack quorum")
+	if o.Ack == kv.AckLocal || o.Ack == kv.AckOne {
+		flags = append(flags, "--ack all")
 	}
 	if o.Sync.Patience() > 0 {
 		flags = append(flags, "--sync always")
 	}
-	if o.Scope == kv.SiteScope { // the quorum of a site may be one disk
+	if o.Scope == kv.SiteScope { // a site may have one disk
 		flags = append(flags, "--scope cluster")
 	}
 	return flags

@@ -10,8 +10,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// modelLevel is the protocol level of 0.4.0, whose nodes enforce the fault model.
-const modelLevel kv.Release = 16
+// modelLevel is the protocol level of 0.5.0, whose nodes enforce the fault model at the default acknowledgement level.
+const modelLevel kv.Release = 17
 
 // noteFaultModel says of each three-way table whether its guarantee applies, and otherwise which settings are missing. All
 // members have the same tables, so only the first that reports any gets the notes.
@@ -48,8 +48,8 @@ func (c Cluster) describeModel(tables []string, options string, forMembers []str
 
 // missingSettings returns the steps that give the members the settings of the fault model.
 func (c Cluster) missingSettings(members []kv.Member) (steps []string) {
-	if older := olderMembers(members); len(older) > 0 { // they would not start with the new setting
-		return []string{"upgrade " + strings.Join(older, ", ") + " to 0.4.0"}
+	if older := olderMembers(members); len(older) > 0 {
+		return []string{"upgrade " + strings.Join(older, ", ") + " to 0.5.0"}
 	}
 	var withoutDisk, withoutBootstrap, forgetting []string
 	expected := max(len(members), 2) // unless a member has the setting already

@@ -16,7 +16,7 @@ import (
 func checkModel(names string, change func(*kv.Member, *kv.Status)) health.Cluster {
 	members, statuses := make([]kv.Member, len(strings.Fields(names))), map[string]kv.Status{}
 	for i, name := range strings.Fields(names) {
-		members[i] = kv.Member{Name: name, HTTP: name, Self: i == 0, Connected: true, Ready: true, Disc: true, Release: 16}
+		members[i] = kv.Member{Name: name, HTTP: name, Self: i == 0, Connected: true, Ready: true, Disc: true, Release: 17}
 		s := kv.Status{Name: name, Ready: true, Members: members, BootstrapExpect: 3, ThreeWayTables: []kv.ThreeWayTable{{Name: "stock"}}}
 		change(&members[i], &s)
 		statuses[name] = s
@@ -42,15 +42,15 @@ func TestEachThreeWayTableIsInsideTheModelOrLacksANamedSetting(t *testing.T) {
 	for want, change := range map[string]func(*kv.Member, *kv.Status){
 		"^table stock: inside the fault model by its settings$": func(*kv.Member, *kv.Status) {},
 		"^$": func(_ *kv.Member, s *kv.Status) { s.ThreeWayTables = nil },
-		"^table stock: inside.*\ntable notes: outside.*'kvnode table alter notes --ack quorum'$": func(_ *kv.Member, s *kv.Status) {
-			s.ThreeWayTables = append(s.ThreeWayTables, kv.ThreeWayTable{Name: "notes", MissingOptions: []string{"--ack quorum"}})
+		"^table stock: inside.*\ntable notes: outside.*'kvnode table alter notes --ack all'$": func(_ *kv.Member, s *kv.Status) {
+			s.ThreeWayTables = append(s.ThreeWayTables, kv.ThreeWayTable{Name: "notes", MissingOptions: []string{"--ack all"}})
 		},
 		"^table stock: outside.*start b, c with --bootstrap-expect 2$": func(m *kv.Member, s *kv.Status) {
 			s.BootstrapExpect = map[string]int{"a": 2}[m.Name]
 		},
 		"^table stock: outside.*start a, b, c with --bootstrap-expect 3$": func(_ *kv.Member, s *kv.Status) { s.BootstrapExpect = 0 },
 		"(?m)^table stock: outside.*start c with a working --data$":       func(m *kv.Member, _ *kv.Status) { m.Disc = m.Name != "c" },
-		"^table stock: outside.*: upgrade a, b, c to 0.4.0$":              func(m *kv.Member, s *kv.Status) { m.Release, s.BootstrapExpect = 15, 0 },
+		"^table stock: outside.*: upgrade a, b, c to 0.5.0$":              func(m *kv.Member, s *kv.Status) { m.Release, s.BootstrapExpect = 16, 0 },
 		"^table stock: outside.*start b without --forget-after":           func(m *kv.Member, s *kv.Status) { s.ForgetsMembers = m.Name == "b" },
 	} {
 		c := checkModel("a b c", change)

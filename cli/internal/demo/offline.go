@@ -76,11 +76,11 @@ func runOfflineDemo(ctx context.Context, out io.Writer) (err error) {
 func (d *offlineDemo) openShops(ctx context.Context) error {
 	d.step("1", "A hub, and two shops that keep a copy of the stock on disk")
 	hub := d.lab.Node(hubName)
-	options := kvnode.TableOptions{Storage: kvnode.OnDisk, Ack: kvnode.AckQuorum, Handler: "json-merge", HandlerConfig: new(stockRules)}
+	options := kvnode.TableOptions{Storage: kvnode.OnDisk, Handler: "json-merge", HandlerConfig: new(stockRules)}
 	if _, err := hub.CreateTable(ctx, stockTable, options); err != nil {
 		return fmt.Errorf("create table %s: %w", stockTable, err)
 	}
-	d.printf("  %s %s --storage disk --ack quorum --handler json-merge --handler-config '%s'", d.dim("table create"), d.bold(stockTable), stockRules)
+	d.printf("  %s %s --storage disk --handler json-merge --handler-config '%s'", d.dim("table create"), d.bold(stockTable), stockRules)
 	if err := d.change(ctx, hub, "head office stocks", 20); err != nil {
 		return err
 	}

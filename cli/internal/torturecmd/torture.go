@@ -47,8 +47,8 @@ func (sh *commands) tortureCommand() *cli.Command {
 			"once, a refused one never, and any other at most once. Faults: " + realFaults(torture.Faults()) + ".\n\n" +
 			"With --storage disk, tables survive restarts. All nodes may then crash at once (with --real, this is " +
 			"the fault power), and every acknowledged write must still be there afterwards.\n\n" +
-			"With --fault-model, nodes have disks and --bootstrap-expect, tables have --ack quorum, and the checks allow no " +
-			"exception. With --real too, a link flaps while both sides save, and a node that has lost its disk starts while it is cut off.\n\n" +
+			"With --fault-model, nodes have disks and --bootstrap-expect, tables have the default --ack all, and the checks " +
+			"excuse only the loss of a write's only disk, unless a device has made it. With --real too, a link flaps while both sides save, and a node that has lost its disk starts while it is cut off.\n\n" +
 			"With --consistency strong, strong tables are tested instead: keys must be linearizable and transactions " +
 			"serializable. A run of 200 or more histories also fails if any kind of fault occurred too rarely. Faults: " +
 			withDiskSpelling(strongsim.FormatFaults(strongsim.AllFaults())) + ".\n\n" +
