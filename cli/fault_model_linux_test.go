@@ -136,9 +136,9 @@ func TestCommandThatEndsTheGuaranteeAsksAtATerminal(t *testing.T) {
 
 	_, err = n.AlterTable(t.Context(), "stock", kv.TableOptions{Ack: kv.AckQuorum})
 	require.NoError(t, err)
-	c = atConsole(t, t.TempDir(), addr, "sh -c 'kvnode table create stock --documents --ack all --or-alter --allow-data-loss --timeout 1m; echo done'")
+	c = atConsole(t, t.TempDir(), addr, "sh -c 'kvnode table create stock --documents --ack one --or-alter --allow-data-loss --timeout 1m; echo done'")
 	c.until("continue? [y/N] ")
 	c.press("y\r")
 	c.until("done")
-	require.Equal(t, kv.AckAll, ackOfStock())
+	require.Equal(t, kv.AckOne, ackOfStock())
 }
