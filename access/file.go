@@ -100,8 +100,12 @@ func (f *File) Fingerprint() string {
 			lines = append(lines, fmt.Sprintf("spaces %q %q %q %q %v %d %d", i.Name, i.Spaces, set(i.Shared), set(i.Authored),
 				i.spacesConfig().Limits, l.SpaceBytes, l.ContentSpaceBytes))
 		}
-		if p := i.policy; p.NewAccounts.Percent > 0 || len(p.Tables)+len(p.Blocked) > 0 {
-			lines = append(lines, fmt.Sprintf("signup %q %d %d %v %q", i.Name, p.NewAccounts.Percent, p.NewAccounts.Period(), p.Tables, set(p.Blocked)))
+		if p := i.policy; p.NewAccounts.HasFixedShare() || p.NewAccounts.Age > 0 || len(p.Tables)+len(p.Blocked) > 0 {
+			age := p.NewAccounts.Age
+			if p.NewAccounts.HasFixedShare() { // other files must have the same fingerprint as in 0.4.0
+				age = p.NewAccounts.Period()
+			}
+			lines = append(lines, fmt.Sprintf("signup %q %d %d %v %q", i.Name, p.NewAccounts.Percent, age, p.Tables, set(p.Blocked)))
 		}
 		if i.AudienceClaim != "" || i.RefuseBoundTokens { // other files must have the same fingerprint as in 0.2.0
 			lines = append(lines, fmt.Sprintf("tokens %q %q %t", i.Name, i.AudienceClaim, i.RefuseBoundTokens))

@@ -158,8 +158,6 @@ func (i *Issuer) blockedUsers() (users []string) {
 
 func (i *Issuer) checkPolicy() error {
 	switch n := i.policy.NewAccounts; {
-	case n.Percent == 0 && n.Age != 0:
-		return errors.New("new accounts have an age, but no share: also give percent")
 	case n.Percent != 0 && i.Spaces == "":
 		return errors.New("the ages of new accounts are stored with the members of spaces: give this issuer spaces")
 	case slices.Contains(i.blockedUsers(), i.Name+":"):

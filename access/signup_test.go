@@ -17,7 +17,7 @@ func TestRulesForSignUpSurviveAnEditOrAreRefused(t *testing.T) {
 	const spaces = "spaces: members, authored: [presence]"
 	seen := map[string]bool{}
 	for _, fields := range []string{
-		"", ", new_accounts: {percent: 25}", ", new_accounts: {percent: 25, age: 36h}", ", blocked: ['007', 'a: b']",
+		"", ", new_accounts: {age: 36h}", ", new_accounts: {percent: 25}", ", new_accounts: {percent: 25, age: 36h}", ", blocked: ['007', 'a: b']",
 		", table_limits: {presence: {ttl: 90s}}", ", table_limits: {presence: {ttl: 90s, value_bytes: 16KiB}, notes: {stored_bytes: 1001}}",
 	} {
 		f, err := parse(spaces + fields)
@@ -35,7 +35,6 @@ func TestRulesForSignUpSurviveAnEditOrAreRefused(t *testing.T) {
 		"new_accounts: {percent: 51}":             "from 1 to 50",
 		"blocked: ['']":                           "empty subject",
 		"blocked: ['app:']":                       "empty subject",
-		"new_accounts: {age: 1d}":                 "also give percent",
 		"table_limits: {nots: {ttl: 1s}}":         "correct its name",
 		"table_limits: {notes: {ttl: none}}":      "bad duration",
 		"table_limits: {notes: {value_bytes: 0}}": "cannot be 0",

@@ -89,6 +89,9 @@ func (c *meterCache) get(t *table, rules *quota.Rules, sh *sharedState) *tableMe
 			m.move(r, r)
 		})
 	}
+	if m.ledger != nil {
+		m.ledger.StartDating()
+	}
 	return m
 }
 

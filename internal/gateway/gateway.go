@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/quota"
 	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/signup"
 	"github.com/kvnode/kvnode/internal/spaces"
 	"github.com/kvnode/kvnode/internal/userlimit"
 	"github.com/kvnode/kvnode/internal/util/caller"
@@ -65,6 +66,8 @@ type Gateway struct {
 	// pendingByTable is pending for the tables with a limit of their own. newAccounts has a *signup.Total for each issuer.
 	pendingByTable quota.Pending
 	newAccounts    sync.Map
+	// The baselines limit the new accounts of issuers without a fixed share.
+	memoryBaseline, chunkBaseline signup.Baseline
 
 	// bulkUndos allows one for each end user. It cannot hold the user's turn, which each of its merges takes.
 	bulkUndos turns.ByName

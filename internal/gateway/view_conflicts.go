@@ -88,6 +88,9 @@ func (v View) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Writt
 	if !v.user.IsEndUser() {
 		return resolve(v.asWriter(ctx))
 	}
+	if v.mayOnlyAddFile(found.Table, found.Key) {
+		return kv.Written{}, fileOfOthersError(found.Key)
+	}
 	return v.writeLimited(ctx, []plannedWrite{{table: found.Table, key: found.Key, size: int64(len(r.Value)), hasLimitedTTL: r.Delete}}, resolve)
 }
 

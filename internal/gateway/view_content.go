@@ -21,7 +21,9 @@ func (v View) PutFrom(ctx context.Context, table, key string, value io.Reader, o
 		return kv.Written{}, err
 	}
 	if v.user.IsEndUser() {
-		return v.putFromLimited(ctx, table, key, value, opts)
+		return v.sparingFiles(ctx, table, []string{key}, opts, func(opts []kv.WriteOption) (kv.Written, error) {
+			return v.putFromLimited(ctx, table, key, value, opts)
+		})
 	}
 	return v.gateway.store.PutFrom(v.asWriter(ctx), table, key, value, opts...)
 }
@@ -34,7 +36,10 @@ func (v View) checkDelete(ctx context.Context, table string, keys []string) erro
 	if isFileOfOthers && v.checkKeys(ctx, Erase, table, keys...) == nil {
 		return nil
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return v.checkFilesAbsent(ctx, table, keys...)
 }
 
 // OpenValue implements [kv.ContentStore].

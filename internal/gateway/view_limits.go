@@ -32,7 +32,7 @@ const (
 )
 
 func (v View) limited() userlimit.User {
-	return userlimit.User{Name: v.user.Name(), Limits: v.user.Limits(), IsNew: v.ownSpaces().IsNewUser(v.user.Name())}
+	return userlimit.User{Name: v.user.Name(), Limits: v.user.Limits(), IsNew: v.isLimitedAsNew()}
 }
 
 // CountRequest charges one request to the user's rate, or refuses it with access.ErrTooManyRequests.

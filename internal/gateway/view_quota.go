@@ -101,8 +101,9 @@ type plannedWrite struct {
 	counted  quota.Table
 	pending  quota.Size
 	reserved int64
-	// newAccounts is nil unless the write is charged to a new account.
-	newAccounts *signup.Total
+	// isOfNewAccount says that the limits of new accounts apply to the write. newAccounts is nil unless they have a fixed share.
+	isOfNewAccount bool
+	newAccounts    *signup.Total
 	// maxInTable is the table's own stored_bytes, or 0, and pendingInTable what is reserved of that.
 	maxInTable     int64
 	pendingInTable quota.Size
@@ -432,14 +433,18 @@ func (v View) putLimited(ctx context.Context, table string, kvs []kv.KV, opts []
 	kvs, opts = v.limitLifetimes(ctx, table, kvs, opts)
 	writes, o := make([]plannedWrite, len(kvs)), kv.GatherOptions(opts...)
 	mayBeRepeated := len(kvs) == 1 && kv.CallOptionsOf(ctx).IdempotencyKey != "" && v.gateway.isInEngine(ctx, table)
+	keys := make([]string, len(kvs))
 	for i, item := range kvs {
+		keys[i] = item.Key
 		if len(item.Siblings)+len(item.Values) > 0 {
 			return kv.Written{}, errImportByEndUser
 		}
 		writes[i] = plannedWrite{table: table, key: item.Key, size: int64(len(item.Value)), baseSize: baseSizeOf(o), isExact: o.Context == "", mayBeRepeated: mayBeRepeated}
 		writes[i].hasLimitedTTL = true
 	}
-	return v.writeLimited(ctx, writes, func(ctx context.Context) (kv.Written, error) { return v.gateway.store.Put(ctx, table, kvs, opts...) })
+	return v.sparingFiles(ctx, table, keys, opts, func(opts []kv.WriteOption) (kv.Written, error) {
+		return v.writeLimited(ctx, writes, func(ctx context.Context) (kv.Written, error) { return v.gateway.store.Put(ctx, table, kvs, opts...) })
+	})
 }
 
 func (v View) deleteLimited(ctx context.Context, table string, keys []string, opts []kv.WriteOption) (kv.Written, error) {

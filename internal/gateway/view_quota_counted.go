@@ -60,7 +60,7 @@ func (p *writePlan) reserveCounted(w *plannedWrite, size, growth int64) error {
 	case lacksRoom && needed != quota.Size{}, retainsTooMuch && !w.freesMemory(size):
 		refusal = w.shortage
 	default:
-		refusal = p.checkPolicy(w, used, size, growth)
+		refusal = p.checkPolicy(w, used, all, size, growth)
 	}
 	if refusal != nil {
 		p.setPending(w, quota.Size{})

@@ -71,26 +71,77 @@ func (v View) limitPushedLifetime(ctx context.Context, w *push.Write) {
 	}
 }
 
+func (v View) newAccountsRule() signup.NewAccounts { return private.Of(v.user).Policy().NewAccounts }
+
+// limitsNewAccounts is false during a launch, when there is nobody to protect from them.
+func (v View) limitsNewAccounts() bool {
+	rule := v.newAccountsRule()
+	return rule.HasFixedShare() || slices.ContainsFunc(v.gateway.spaces.Services(), (*spaces.Service).HasEstablished)
+}
+
+func (v View) isLimitedAsNew() bool {
+	return v.ownSpaces().IsNewUser(v.user.Name()) && v.limitsNewAccounts()
+}
+
 // applyPolicy notes which rules of the issuer concern a write whose quota is known.
 func (p *writePlan) applyPolicy(ctx context.Context, w *plannedWrite) {
-	s := p.view.ownSpaces()
-	w.maxInTable = p.view.tableLimits(w.table).StoredBytes
-	// Whoever pays decides, so that a new colleague can work in an established user's space.
-	isNew := p.user.IsNew
-	if w.space != nil {
-		isNew = s.IsNewAccount(w.space.name)
-	}
-	if !isNew || s == nil || w.counted == nil {
+	v, s, rule := p.view, p.view.ownSpaces(), p.view.newAccountsRule()
+	w.maxInTable = v.tableLimits(w.table).StoredBytes
+	switch {
+	case w.counted == nil:
 		return
+	case s == nil:
+		w.isOfNewAccount = v.isNewPrefix(w)
+	case w.space != nil:
+		// Whoever pays decides, so that a new colleague can work in an established user's space.
+		w.isOfNewAccount = s.IsNewAccount(w.space.name) && v.limitsNewAccounts()
+	case s.IsNewUser(p.user.Name):
+		v.noteWrite(ctx, w)
+		w.isOfNewAccount = v.isLimitedAsNew()
 	}
-	w.newAccounts = p.view.gateway.newAccountsOf(s.Issuer)
-	if w.space != nil {
-		return
+	if w.isOfNewAccount && rule.HasFixedShare() {
+		w.newAccounts = v.gateway.newAccountsOf(s.Issuer)
+	}
+}
+
+// noteWrite records the age of an account that writes outside spaces.
+func (v View) noteWrite(ctx context.Context, w *plannedWrite) {
+	rule := v.newAccountsRule()
+	hasOldKeys := func() bool {
+		isPersonal := private.Of(v.user).PrefixOwners(w.table)(w.prefix.Prefix) == v.user.Name()
+		return !rule.HasFixedShare() && isPersonal && v.hasOldKeys(w.prefix.Prefix)
 	}
 	// Someone whose keys are older than the rule must begin to age even on a full node.
-	if hasKeys := w.counted.Ledger().Size(w.prefix.Prefix).Stored > 0; hasKeys || p.view.hasRoomForNewAccounts() {
-		s.NoteWrite(ctx, p.user.Name)
+	hasKeys := w.counted.Ledger().Size(w.prefix.Prefix).Stored > 0
+	if hasKeys || !v.limitsNewAccounts() || v.hasRoomForNewAccounts() {
+		v.ownSpaces().NoteWrite(ctx, v.user.Name(), hasOldKeys)
 	}
+}
+
+// isNewPrefix stands in for the age of an account if its issuer has no spaces, and thus no table for ages. A node then knows
+// only since when it has had keys with a prefix, and takes those that it had at its start for established.
+func (v View) isNewPrefix(w *plannedWrite) bool {
+	rule := v.newAccountsRule()
+	if w.counted.Ledger().IsOlder(w.prefix.Prefix, rule.Period()) || v.hasOldKeys(w.prefix.Prefix) {
+		return false
+	}
+	return v.limitsNewAccounts() || v.anyLedger(func(l *quota.Ledger) bool { return l.MayHaveOlder(rule.Period()) })
+}
+
+func (v View) hasOldKeys(prefix string) bool {
+	rule := v.newAccountsRule()
+	return v.anyLedger(func(l *quota.Ledger) bool { return l.IsOlder(prefix, rule.Period()) })
+}
+
+func (v View) anyLedger(matches func(*quota.Ledger) bool) bool {
+	if node, ok := v.gateway.counter.(ledgerLister); ok {
+		for _, ledger := range node.Ledgers() {
+			if matches(ledger) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (g *Gateway) newAccountsOf(issuer string) *signup.Total {
@@ -101,17 +152,37 @@ func (g *Gateway) newAccountsOf(issuer string) *signup.Total {
 
 // hasRoomForNewAccounts reports whether a new account may add rows to the table of members.
 func (v View) hasRoomForNewAccounts() bool {
-	rule := private.Of(v.user).Policy().NewAccounts
-	return v.gateway.counter == nil || rule.Allowance(v.gateway.counter.MemoryRoom(), 0) > 0
+	switch node, rule := v.gateway.counter, v.newAccountsRule(); {
+	case node == nil:
+		return true
+	case rule.HasFixedShare():
+		return rule.Allowance(node.MemoryRoom(), 0) > 0
+	}
+	return v.memoryForNewAccount(0) > 0
 }
 
-// checkPolicy is the last part of reserveCounted. used includes the write's reservation.
-func (p *writePlan) checkPolicy(w *plannedWrite, used quota.Size, size, growth int64) error {
+// memoryForNewAccount returns the size to which a new account may grow without a fixed share, once pending more bytes are used.
+func (v View) memoryForNewAccount(pending int64) int64 {
+	rule, room := v.newAccountsRule(), v.gateway.counter.MemoryRoom()
+	room.Used += pending
+	return v.gateway.memoryBaseline.Allowance(room, time.Now(), rule.Period(), func() int64 { return v.measureNewAccounts(v.ownSpaces()).Memory() })
+}
+
+// chunksForNewAccount is memoryForNewAccount for the chunk store, which already has the chunks of uploads in progress.
+func (v View) chunksForNewAccount() int64 {
+	rule, room := v.newAccountsRule(), v.gateway.counter.ChunkRoom()
+	return v.gateway.chunkBaseline.Allowance(room, time.Now(), rule.Period(), func() int64 { return v.measureNewAccounts(v.ownSpaces()).Chunks })
+}
+
+// checkPolicy is the last part of reserveCounted. used includes the write's reservation, and pending has all reservations.
+func (p *writePlan) checkPolicy(w *plannedWrite, used, pending quota.Size, size, growth int64) error {
 	if growth > 0 && w.exceedsTableLimit() {
 		w.shortage = nil
 		return tableLimitError(w)
 	}
-	if !p.exceedsNewShare(w, used) {
+	// Without spaces, the age of an account is an estimate. That is no reason to refuse an edit which needs no more room.
+	isSpared := growth <= 0 && p.view.ownSpaces() == nil
+	if isSpared || !p.exceedsNewShare(w, used, pending) {
 		return nil
 	}
 	w.shortage = errNoRoomForNew
@@ -127,11 +198,15 @@ func (p *writePlan) checkPolicy(w *plannedWrite, used quota.Size, size, growth i
 }
 
 // exceedsNewShare reports whether a write is charged to a new account that may not have what it then uses.
-func (p *writePlan) exceedsNewShare(w *plannedWrite, used quota.Size) bool {
-	if w.newAccounts == nil {
+func (p *writePlan) exceedsNewShare(w *plannedWrite, used, pending quota.Size) bool {
+	switch {
+	case !w.isOfNewAccount:
 		return false
+	case w.newAccounts == nil:
+		lacksChunks := w.isContent && used.Chunks >= p.view.chunksForNewAccount()
+		return lacksChunks || used.Memory() >= p.view.memoryForNewAccount(pending.Memory())
 	}
-	node, rule := p.view.gateway.counter, private.Of(p.view.user).Policy().NewAccounts
+	node, rule := p.view.gateway.counter, p.view.newAccountsRule()
 	taken := w.newAccounts.Size(func() quota.Size { return p.view.measureNewAccounts(p.view.ownSpaces()) })
 	if w.isContent && used.Chunks >= rule.Allowance(node.ChunkRoom(), taken.Chunks) {
 		return true

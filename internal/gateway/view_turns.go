@@ -42,7 +42,7 @@ func (p *writePlan) TakeTurn(ctx context.Context) (end func(), err error) {
 // the engine's step would queue behind them each time it needs that lock. And an established user's write would wait
 // for a batch on disk that has the histories of 200 documents.
 func (v View) takeWriteTurn(ctx context.Context) (end func(), _ error) {
-	if !v.user.IsEndUser() || !v.ownSpaces().IsNewUser(v.user.Name()) {
+	if !v.user.IsEndUser() || !v.isLimitedAsNew() {
 		return func() {}, nil
 	}
 	queue := crc32.ChecksumIEEE([]byte(v.user.Name())) % newWriteQueues

@@ -11,7 +11,7 @@ const (
 	// KeyOverhead is about the memory of a version apart from its key and value, so that empty values count too.
 	KeyOverhead = 128
 	// accountBytes is about the memory of an account apart from its prefix.
-	accountBytes = 96
+	accountBytes = 112
 	// The garbage of a prefix is kept in one batch for each minute, and the last of maxBatches takes the rest.
 	maxBatches = 32
 )
@@ -46,10 +46,22 @@ type Ledger struct {
 	grants []Grant
 
 	mu       sync.Mutex // guards the fields below; taken after a partition's lock
-	accounts map[string]*Size
+	accounts map[string]*account
 	garbage  map[string][]batch // by prefix, oldest first
 	bytes    int64
+	// dating is when StartDating was called. hasUndated says that the ledger had accounts then.
+	dating     time.Time
+	hasUndated bool
 }
+
+type account struct {
+	size Size
+	// opened is the time from Ledger.dating to the first key of the prefix, or undated.
+	opened time.Duration
+}
+
+// undated marks an account whose keys are older than its ledger.
+const undated time.Duration = -1
 
 // batch is chunks that had all lost their references by a time.
 type batch struct {
@@ -59,7 +71,7 @@ type batch struct {
 
 // NewLedger returns an empty ledger for a table with these grants.
 func NewLedger(grants []Grant) *Ledger {
-	return &Ledger{grants: grants, accounts: map[string]*Size{}, garbage: map[string][]batch{}}
+	return &Ledger{grants: grants, accounts: map[string]*account{}, garbage: map[string][]batch{}}
 }
 
 // Counts reports whether the ledger has the prefixes of these grants. A nil ledger has none.
@@ -97,14 +109,17 @@ func (l *Ledger) update(key string, do func(prefix string)) {
 }
 
 func (l *Ledger) addLocked(prefix string, change Size) {
-	size := l.accounts[prefix]
-	if size == nil {
-		size = &Size{}
-		l.accounts[strings.Clone(prefix)] = size
+	a := l.accounts[prefix]
+	if a == nil {
+		a = &account{opened: undated}
+		if !l.dating.IsZero() {
+			a.opened = time.Since(l.dating)
+		}
+		l.accounts[strings.Clone(prefix)] = a
 		l.bytes += accountBytes + int64(len(prefix))
 	}
-	*size = size.Plus(change)
-	if *size == (Size{}) {
+	a.size = a.size.Plus(change)
+	if a.size == (Size{}) {
 		delete(l.accounts, prefix)
 		l.bytes -= accountBytes + int64(len(prefix))
 	}
@@ -144,18 +159,41 @@ func (l *Ledger) ReleaseGarbage(before time.Time) {
 func (l *Ledger) Size(prefix string) Size {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if size := l.accounts[prefix]; size != nil {
-		return *size
+	if a := l.accounts[prefix]; a != nil {
+		return a.size
 	}
 	return Size{}
+}
+
+// StartDating follows the first count of the table. The prefixes that have keys by then are older than any age.
+func (l *Ledger) StartDating() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.dating = time.Now()
+	l.hasUndated = len(l.accounts) > 0
+}
+
+// IsOlder reports whether a prefix has had keys for longer than age.
+func (l *Ledger) IsOlder(prefix string, age time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a := l.accounts[prefix]
+	return a != nil && (a.opened == undated || time.Since(l.dating)-a.opened > age)
+}
+
+// MayHaveOlder reports whether IsOlder may be true for some prefix.
+func (l *Ledger) MayHaveOlder(age time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.hasUndated || time.Since(l.dating) > age
 }
 
 // Each visits all prefixes. Writes wait meanwhile, so visit must be quick.
 func (l *Ledger) Each(visit func(prefix string, size Size)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for prefix, size := range l.accounts {
-		visit(prefix, *size)
+	for prefix, a := range l.accounts {
+		visit(prefix, a.size)
 	}
 }
 

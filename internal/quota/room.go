@@ -31,10 +31,15 @@ func (r Room) Percent() int64 {
 // left, so that any number of prefixes that take all they can still leave something for a smaller one.
 func (r Room) Allowance(pending int64) int64 {
 	r.Used += pending
-	if r.Percent() < TightPercent {
+	return r.AllowanceBetween(TightPercent, ClosedPercent)
+}
+
+// AllowanceBetween is Allowance with other values for TightPercent and ClosedPercent.
+func (r Room) AllowanceBetween(tightPercent, closedPercent int64) int64 {
+	if r.Percent() < tightPercent {
 		return math.MaxInt64
 	}
-	return max(r.Capacity/100*ClosedPercent-r.Used, 0) / smallShare
+	return max(r.Capacity/100*closedPercent-r.Used, 0) / smallShare
 }
 
 // Table is a node's count of one table.

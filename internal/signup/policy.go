@@ -1,8 +1,9 @@
 // Package signup has the rules that an issuer needs if anyone can sign up.
 //
 // Limits for each user do not protect a node from someone who opens many accounts. So an account counts as new for some
-// time after its first write, and all new accounts together get a share of the node's room ([NewAccounts]). A table can
-// also have lower limits than its users have elsewhere ([TableLimits]).
+// time after its first write, and new accounts must leave room for the others, which are established ([NewAccounts]). By
+// default that applies only once an established account exists, so it does not limit a launch. A table can also have lower
+// limits than its users have elsewhere ([TableLimits]).
 //
 // The rules come from the users file. Package spaces stores the age of each account, and package gateway refuses the writes.
 package signup
@@ -27,7 +28,7 @@ const (
 // BlockedMessage is in the refusal of a blocked user's token, which has the same code as that of an expired one.
 const BlockedMessage = "this account is blocked"
 
-// Policy is a part of an issuer's entry in the users file. The zero Policy limits nothing.
+// Policy is a part of an issuer's entry in the users file. The zero Policy is the default.
 type Policy struct {
 	NewAccounts NewAccounts
 	Tables      map[string]TableLimits
@@ -38,7 +39,8 @@ type Policy struct {
 
 // NewAccounts limits all new accounts together.
 type NewAccounts struct {
-	// Percent is their share of the memory for data, and of the chunk store. With 0, no account counts as new.
+	// Percent is their share of the memory for data, and of the chunk store, also if nobody is established.
+	// With 0 they have no fixed share, and a [Baseline] limits them.
 	Percent int
 	// Age is how long an account is new. Default 7 days.
 	Age time.Duration
@@ -60,13 +62,11 @@ func (n *NewAccounts) Set(name, value string) (err error) {
 	return err
 }
 
-// Period returns how long an account is new, or 0 if none is.
-func (n *NewAccounts) Period() time.Duration {
-	if n.Percent == 0 {
-		return 0
-	}
-	return cmp.Or(n.Age, defaultAge)
-}
+// Period returns how long an account is new.
+func (n *NewAccounts) Period() time.Duration { return cmp.Or(n.Age, defaultAge) }
+
+// HasFixedShare reports whether the operator has chosen a share.
+func (n *NewAccounts) HasFixedShare() bool { return n.Percent > 0 }
 
 // TableLimits bounds the writes of end users in one table, whatever their own limits are. Zero means no bound.
 type TableLimits struct {

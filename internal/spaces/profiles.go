@@ -21,11 +21,17 @@ const profileBytes, limitBytes = 160, 64
 // fullSharePeriod is how long the share of new accounts counts as full after a refusal.
 const fullSharePeriod = 5 * time.Minute
 
+// longAgo is the Profile.Since of a user who had keys before ages were recorded.
+const longAgo = 1
+
+// pausePerProfile sets how long the result of a search is used. It is about a hundred times what the search takes.
+const pausePerProfile = 50 * time.Microsecond
+
 // Profile is the row of one account. It outlasts the erasure of its user.
 type Profile struct {
 	// User is stored only while the profile has an exception, so that an operator can list those.
 	User string `json:"user,omitempty"`
-	// Since is the time of the first write, in Unix milliseconds. It is recorded only while the issuer limits new accounts.
+	// Since is the time of the first write, in Unix milliseconds. It is longAgo or 0 for an account that is older than these records.
 	Since int64 `json:"since_ms,omitempty"`
 	// ErasedAt is when an administrator last erased the user, in Unix milliseconds.
 	ErasedAt int64 `json:"erased_at_ms,omitempty"`
@@ -57,16 +63,41 @@ func (s *Service) Profile(account string) Profile {
 // IsNewAccount reports whether an account's first write is more recent than Config.NewPeriod. s may be nil.
 func (s *Service) IsNewAccount(account string) bool {
 	p := s.Profile(account)
-	ageDecides := p.Since != 0 && s.NewPeriod > 0 && !p.IsEstablished
+	ageDecides := p.Since != 0 && !p.IsEstablished
 	return ageDecides && s.node().Now().Sub(time.UnixMilli(p.Since)) < s.NewPeriod
 }
 
 // IsNewUser is IsNewAccount, and also true before the user's first write. s may be nil.
 func (s *Service) IsNewUser(user string) bool {
-	if s == nil || s.NewPeriod == 0 {
+	if s == nil {
 		return false
 	}
 	return s.IsNewAccount(hashOf(user)) || s.isUnseen(user)
+}
+
+// search is a result of Service.HasEstablished.
+type search struct {
+	isFound bool
+	// validUntil is when the search must be repeated.
+	validUntil time.Time
+}
+
+// HasEstablished reports whether some account is not new. Blocked and erased users do not count.
+func (s *Service) HasEstablished() bool {
+	began, last := time.Now(), s.established.Load()
+	if last != nil && began.Before(last.validUntil) {
+		return last.isFound
+	}
+	if s.Ready() != nil {
+		return false
+	}
+	// Other requests keep the last result during the search.
+	if last != nil && !s.established.CompareAndSwap(last, &search{last.isFound, began.Add(time.Second)}) {
+		return last.isFound
+	}
+	isFound, numProfiles := s.mirror.hasEstablished(s.node().Now().Add(-s.NewPeriod).UnixMilli())
+	s.established.Store(&search{isFound, began.Add(time.Duration(numProfiles) * pausePerProfile)})
+	return isFound
 }
 
 // NoteFullShare records that a new account was refused room. It reports whether HasFullShare was false before.
@@ -89,13 +120,18 @@ func (s *Service) isUnseen(user string) bool {
 }
 
 // NoteWrite records the first write of a new user who has no spaces. If that fails, a later write is recorded instead.
-func (s *Service) NoteWrite(ctx context.Context, user string) {
+// If hasOldKeys is true for the user, the account is established at once.
+func (s *Service) NoteWrite(ctx context.Context, user string, hasOldKeys func() bool) {
 	if !s.isUnseen(user) || time.Now().UnixMilli() < s.registry.notesPausedUntil.Load() {
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	err := s.ChangeProfile(limited, user, func(p *Profile) { p.Since = cmp.Or(p.Since, s.node().Now().UnixMilli()) })
+	since := s.node().Now().UnixMilli()
+	if hasOldKeys() {
+		since = longAgo
+	}
+	err := s.ChangeProfile(limited, user, func(p *Profile) { p.Since = cmp.Or(p.Since, since) })
 	if err != nil && ctx.Err() == nil { // documents need no majority, so their writes must not keep waiting for one
 		s.registry.notesPausedUntil.Store(time.Now().Add(retryInterval).UnixMilli())
 	}
@@ -129,9 +165,7 @@ func (t *txn) changeProfile(user string, change func(*Profile)) {
 }
 
 func (t *txn) noteFirstMembership(user string) {
-	if t.Service.NewPeriod > 0 {
-		t.changeProfile(user, func(p *Profile) { p.Since = cmp.Or(p.Since, t.now.UnixMilli()) })
-	}
+	t.changeProfile(user, func(p *Profile) { p.Since = cmp.Or(p.Since, t.now.UnixMilli()) })
 }
 
 // limitsOf returns the issuer's limits, with the exceptions of an account.
@@ -166,6 +200,26 @@ func (m *mirror) profileOf(account string) Profile {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.index.profiles[account]
+}
+
+// hasEstablished reports whether an account is marked as established, or was first written to by a time in Unix milliseconds.
+func (m *mirror) hasEstablished(by int64) (isFound bool, numProfiles int) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	numProfiles = len(m.index.profiles)
+	for _, p := range m.index.profiles {
+		isOld := p.Since != 0 && p.Since <= by
+		if isInUse := !p.IsBlocked && p.ErasedAt == 0; isInUse && (isOld || p.IsEstablished) {
+			return true, numProfiles
+		}
+	}
+	for user := range m.index.users {
+		// This user had a space before ages were recorded.
+		if p := m.index.profiles[hashOf(user)]; p.Since == 0 && !p.IsBlocked {
+			return true, numProfiles
+		}
+	}
+	return false, numProfiles
 }
 
 func (m *mirror) userNames() []string {

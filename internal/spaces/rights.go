@@ -115,6 +115,11 @@ func (s *Service) Allows(user string, action Action, table, key string) bool {
 	}
 }
 
+// MayReplaceFile reports whether a user who may write a key of a space in a content table may also replace or delete its file.
+func (s *Service) MayReplaceFile(user, key string) bool {
+	return s.RoleOf(user, key) == Owner || strings.HasPrefix(key[prefixLength:], authorSuffix(user))
+}
+
 // Prefixes returns the sorted prefixes for which Allows is true. The action is Read or Write.
 func (s *Service) Prefixes(user string, action Action, table string) []string {
 	list, isAuthored, suffix := s.mirror.membershipsOf(user).list, s.isAuthored(table), authorSuffix(user)

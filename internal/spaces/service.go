@@ -33,9 +33,9 @@ type Config struct {
 	Issuer, Table    string
 	Shared, Authored []string
 	Limits           Limits
-	// NewPeriod is how long an account is new. With 0, ages are not recorded.
+	// NewPeriod is how long an account is new.
 	NewPeriod time.Duration
-	// NewPercent is the share of the room that new accounts have together.
+	// NewPercent is the share of the room that new accounts have together, or 0 if it is not fixed.
 	NewPercent int
 	// Blocked lists users as ISSUER:SUBJECT.
 	Blocked []string
@@ -103,6 +103,8 @@ type Service struct {
 	mirror   *mirror
 	// shareFullAt is the time of the last NoteFullShare, in Unix milliseconds.
 	shareFullAt atomic.Int64
+	// established is the last result of HasEstablished.
+	established atomic.Pointer[search]
 }
 
 // Registry has the services of a process. Until Start, and so at a read replica, they know no members.

@@ -67,7 +67,7 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 			&cli.StringFlag{Name: "spaces", Usage: "let users create spaces, and keep their members in this strong `TABLE`"},
 			&cli.StringSliceFlag{Name: "shared", Usage: "a `TABLE` in which the writers of a space write all its keys"},
 			&cli.StringSliceFlag{Name: "authored", Usage: "a `TABLE` in which all members of a space write only their own keys, such as comments or attachments"},
-			&cli.StringSliceFlag{Name: "new-accounts", Usage: "give all new accounts together a share of the room, with `SETTINGS` such as percent=25,age=7d"},
+			&cli.StringSliceFlag{Name: "new-accounts", Usage: "give new accounts a fixed share of the room, or another age, with `SETTINGS` such as percent=25,age=7d"},
 			&cli.StringSliceFlag{Name: "table-limits", Usage: "bound what users write to one table, with `TABLE:SETTINGS` such as presence:value_bytes=16KiB,stored_bytes=1MiB,ttl=90s"},
 			&cli.BoolFlag{Name: "replace", Usage: "replace an issuer of this name, and keep its limits and whether it refuses bound tokens"},
 		},

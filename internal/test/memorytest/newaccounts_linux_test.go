@@ -80,9 +80,9 @@ func TestNewAccountsDoNotStopAnEstablishedUser(t *testing.T) {
 	t.Logf("%d rounds took %v in the median, and at most %v", len(times), times[len(times)/2], times[len(times)-1])
 	c.checkPeaks(t)
 	t.Logf("the new accounts kept up to %d MiB in tables, and %d MiB of chunks\n%s", most.stored/mib, most.content/mib, run("user top --limit 5"))
-	require.Greater(t, most.stored, int64(*limitMiB)*mib/16, "they have not used their share")
-	require.Less(t, most.stored, int64(*limitMiB)*mib/6)
-	require.InDelta(t, 200*mib, most.content, 60*mib)
+	require.Greater(t, most.stored, int64(*limitMiB)*mib/8, "they have not used their room")
+	require.Less(t, most.stored, int64(*limitMiB)*mib/3)
+	require.InDelta(t, 600*mib, most.content, 100*mib)
 }
 
 // newUsage is what all new accounts keep in tables and in chunks.
@@ -128,7 +128,9 @@ func goLive(t *testing.T) (c *cluster, run func(arguments string) string) {
 	}
 	token := run("user add root --admin '*' --token")
 	require.NoError(t, os.WriteFile(tokenFile, []byte(token), 0o600))
-	run(regexp.MustCompile(`(?m)^user issuer add .*`).FindString(manual) + " --dev --shared photos")
+	addIssuer := regexp.MustCompile(`(?m)^user issuer add .*`).FindString(manual)
+	require.NotContains(t, addIssuer, "--new-accounts", "the manual relies on the default")
+	run(addIssuer + " --dev --shared photos")
 	c = startWith(t, func(c *cluster) {
 		c.names, c.flags = []string{"a"}, []string{"--users", users, "--content-max-bytes", "1GiB"}
 		c.login, c.tokenFile = "Bearer "+token, tokenFile
@@ -180,7 +182,7 @@ func workInSpace(ctx context.Context, anna *rest.Client, prefix string, round in
 		return fmt.Errorf("push: %s", answers[0].Message)
 	}
 	return errors.Join(err, pushErr,
-		errOf(anna.PutFrom(ctx, "photos", fmt.Sprint(prefix, round), noise("anna", uint64(round), mib+5000))),
+		errOf(anna.PutFrom(ctx, "photos", fmt.Sprint(prefix, round), noise("anna", uint64(round), 200_000))),
 		errOf(anna.Put(ctx, "presence", []kv.KV{{Key: prefix + "here", Value: []byte("{}")}})))
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"slices"
@@ -77,7 +78,7 @@ func openFiles(t *testing.T) (context.Context, *sharingApp, *kvnode.Node) {
 	return ctx, app, n
 }
 
-func TestOnlyASharedTableLetsAWriterDestroyAnothersFile(t *testing.T) {
+func TestAWriterCannotDestroyAnothersFile(t *testing.T) {
 	t.Parallel()
 	ctx, app, n := openFiles(t)
 	must(n.CreateTable(ctx, "photos", kv.TableOptions{Copies: 1}))
@@ -86,7 +87,7 @@ func TestOnlyASharedTableLetsAWriterDestroyAnothersFile(t *testing.T) {
 		for _, c := range []struct {
 			table, uploader string
 			isKept          bool
-		}{{"files", "anna", true}, {"files", "ben", false}, {"photos", "anna", false}} {
+		}{{"files", "anna", true}, {"files", "ben", false}, {"photos", "anna", true}, {"photos", "ben", false}} {
 			key := fmt.Sprint(space.Prefix, c.uploader, "/", i)
 			must(app.as(c.uploader, n).Put(ctx, c.table, oneKey(key, annasFile())))
 			err := waysToDestroy(ctx, ben, c.table, must(ben.Get(ctx, c.table, key)))[way]()
@@ -96,6 +97,35 @@ func TestOnlyASharedTableLetsAWriterDestroyAnothersFile(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAWriterAddsFilesAnywhereInASharedTable(t *testing.T) {
+	t.Parallel()
+	ctx, app, n := openSharing(t, "")
+	must(n.CreateTable(ctx, "photos", kv.TableOptions{Copies: 1}))
+	space, anna, ben := app.share(n, "ben", "writer"), app.as("anna", n), app.as("ben", n)
+	for name, put := range waysToPut(ctx, ben, "photos") {
+		require.NoError(t, put(space.Prefix+name, annasFile()), name)
+		must(anna.Put(ctx, "photos", oneKey(space.Prefix+name, "an owner replaces any file")))
+		require.Error(t, put(space.Prefix+name, "junk"), name)
+		must(anna.Delete(ctx, "photos", []string{space.Prefix + name}))
+	}
+
+	key := space.Prefix + "photo"
+	body, sender := io.Pipe()
+	uploaded := make(chan error, 1)
+	go func() { uploaded <- errOf(ben.PutFrom(ctx, "photos", key, body)) }()
+	must(sender.Write(make([]byte, 2<<20)))
+	must(anna.Put(ctx, "photos", oneKey(key, annasFile())))
+	require.NoError(t, sender.Close())
+	require.ErrorIs(t, <-uploaded, access.ErrForbidden)
+	require.True(t, hasFile(ctx, anna, "photos", key), "an upload that began earlier has replaced it")
+
+	key = space.Prefix + "contested"
+	must(n.Put(ctx, "photos", []kv.KV{{Key: key, New: true, Siblings: []kv.Version{{Value: []byte("old"), Stamp: 1}, {Value: []byte(annasFile()), Stamp: 2}}}}))
+	conflict := must(anna.Get(ctx, "photos", key)).Conflict
+	retryUntil(t, nil, func() error { return errOf(n.Conflict(ctx, conflict)) })
+	require.ErrorIs(t, errOf(ben.Resolve(ctx, conflict, kv.Resolution{Delete: true})), access.ErrForbidden)
 }
 
 func TestNoRouteLetsAMemberDestroyAnothersFile(t *testing.T) {
