@@ -69,6 +69,9 @@ type IndexInfo struct {
 // Equal, From and To are unset if nil. Otherwise each is [Null], or anything that encoding/json
 // encodes as a boolean, a number or a string. Use json.Number for a number that no Go type holds
 // exactly. Reading an index fails with ErrNoIndex, ErrBadIndex or ErrIndexBuilding.
+//
+// With none of them, a query reads the whole index. So give Equal a value of a concrete type, such as a string or a
+// pointer to one, and not an interface that may be nil. A nil pointer is refused with ErrBadIndex.
 type IndexQuery struct {
 	// Field names the index.
 	Field string

@@ -65,6 +65,9 @@ func formatIndexValues(q kv.Query) (equal, from, to []byte, _ error) {
 		return nil, nil, nil, errEmptyIndex
 	case q.From+q.To != "":
 		return nil, nil, nil, errKeyRangeOfIndex
+	case q.Index == kv.IndexQuery{Field: q.Index.Field, Equal: kv.Null{}}:
+		// A node takes equal=null for a missing value. Only null comes before false.
+		return nil, nil, []byte("false"), nil
 	}
 	equal, equalErr := formatScalar(q.Index.Equal)
 	from, fromErr := formatScalar(q.Index.From)
@@ -101,7 +104,7 @@ func (j queryJSON) query() (kv.Query, error) {
 		q.From, errs[1] = decodeBound("from", j.From, j.FromBase64)
 		q.To, errs[2] = decodeBound("to", j.To, j.ToBase64)
 	}
-	return q, cmp.Or(keyErr, valueErr, prefixErr, cmp.Or(errs[:]...))
+	return q, cmp.Or(keyErr, valueErr, prefixErr, cmp.Or(errs[:]...), jsonindex.CheckEqual(q.Index))
 }
 
 // decodeScalar decodes a value of an indexed field, which is nil if it is not given.

@@ -13,7 +13,7 @@ const indexDescription = "With --index, entries come in the order of that field,
 	`of the field. Each is read as JSON if it is null, a boolean, a number or a quoted string, as in '"42"', and ` +
 	"otherwise as a string. KEYPATTERN and --prefix still select keys.\n\n" +
 	"An index sorts null first, then false, true, numbers and strings. So --from 18 without --to also finds all strings. Strings are " +
-	"sorted by their first 256 bytes only, but --equal compares them whole."
+	"sorted by their first 256 bytes only, but --equal compares them whole. --equal refuses null, which is usually a missing value: --to false selects the nulls."
 
 // withIndex applies --index to a query, whose From and To are then values of the field. An empty
 // bound leaves the range open, as it does for keys.
@@ -37,7 +37,7 @@ func withIndex(c *cli.Context, q kv.Query) (kv.Query, error) {
 		q.Index.To = jsonindex.ParseScalar(q.To)
 	}
 	q.From, q.To = "", ""
-	return q, nil
+	return q, jsonindex.CheckEqual(q.Index)
 }
 
 // noteKeyFilter follows a scan of an index that has found nothing. It points out a filter on keys

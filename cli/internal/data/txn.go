@@ -166,6 +166,9 @@ func parseStep(words []string) (s kv.Step, err error) {
 		s.Value = []byte(words[3])
 	case kv.OpScan:
 		s.Key, s.Query.Index = "", kv.IndexQuery{Field: words[2], Equal: jsonindex.ParseScalar(words[3])}
+		if err = jsonindex.CheckEqual(s.Query.Index); err != nil {
+			return s, err
+		}
 	case kv.OpIncr:
 		if s.By, err = strconv.ParseInt(words[3], 10, 64); err != nil {
 			return s, shell.Usagef("incr takes a 64-bit integer, not %s", shell.Quoted(words[3]))

@@ -115,6 +115,8 @@ func RangeOf(q kv.IndexQuery) (backend.Range, error) {
 		return backend.Range{}, fmt.Errorf("%w: name the field of the index to read", kv.ErrBadIndex)
 	case equal != "" && from+to != "":
 		return backend.Range{}, fmt.Errorf("%w: give either equal, or from and to", kv.ErrBadIndex)
+	case equal == Null && q.Equal != (kv.Null{}): // such as a nil pointer
+		return backend.Range{}, ErrMissingValue
 	case equal != "":
 		return backend.Range{From: string(equal), To: equal.Next()}, nil
 	case to != "" && from > to:

@@ -26,6 +26,19 @@ func ParseScalar(text string) any {
 	return json.Number(text)
 }
 
+// ErrMissingValue refuses a lookup of null. A request without a session ID would otherwise find the records of all users
+// who have none.
+var ErrMissingValue = fmt.Errorf("%w: the value to look up is null, as if it were missing: check it first; "+
+	"to list the entries whose field is null, read the range to false", kv.ErrBadIndex)
+
+// CheckEqual refuses a null that ParseScalar has read, since it cannot be told from a missing value.
+func CheckEqual(q kv.IndexQuery) error {
+	if q.Equal == (kv.Null{}) {
+		return ErrMissingValue
+	}
+	return nil
+}
+
 // FormatScalar returns a value of a kv.IndexQuery as JSON, which ParseScalar reads as an equal
 // value. The error wraps kv.ErrBadIndex.
 func FormatScalar(v any) (string, error) {

@@ -14,7 +14,7 @@ const NO_SEARCH = { filter: "", equal: "", from: "", to: "" };
 /** The label and the placeholder of each parameter's field. */
 const FIELDS = {
   filter: ["Filter keys", "Filter by text or glob"],
-  equal: ["Equal to", 'Olga, 42, "42", true or null'],
+  equal: ["Equal to", 'Olga, 42, "42" or true'],
   from: ["From", "From, included"],
   to: ["Below", "To, excluded"],
 };

@@ -91,10 +91,13 @@ func (f *fixture) indexScalars() {
 
 func testIndexRequests(f *fixture) {
 	f.indexScalars()
-	for query, key := range map[string]string{"equal=": "e", "equal=null": "a", "equal=7": "c", "equal=%227%22": "f", "from=8&to=%22%22": "d", "from=a": "g"} {
+	for query, key := range map[string]string{"equal=": "e", "to=false": "a", "equal=7": "c", "equal=%227%22": "f", "from=8&to=%22%22": "d", "from=a": "g"} {
 		f.expect("GET /scan?keys_only=true&index=x&"+query, 200, `{"entries":[{"key":"`+key+`"}]}`)
 	}
-	for query, key := range map[string]string{`"equal":null`: "a", `"equal":""`: "e", `"from":8,"to":""`: "d"} {
+	f.expect("GET /scan?index=x&equal=null", 400, "as if it were missing")
+	f.expect("GET /count?index=x&equal=null", 400, "as if it were missing")
+	f.expect(`POST /v1/txn {"then":[{"op":"scan","table":"$TABLE","query":{"index":"x","equal":null}}]}`, 400, "as if it were missing")
+	for query, key := range map[string]string{`"to":false`: "a", `"equal":""`: "e", `"from":8,"to":""`: "d"} {
 		f.expect(`POST /v1/txn {"then":[{"op":"scan","table":"$TABLE","query":{"keys_only":true,"index":"x",`+query+`}}]}`, 200, `"pages":[{"entries":[{"key":"`+key+`"}]}]`)
 	}
 	f.expect(`POST /v1/txn {"then":[{"op":"scan","table":"$TABLE","query":{"from":"g","keys_only":true}}]}`, 200, `"pages":[{"entries":[{"key":"g"}]}]`)
@@ -154,10 +157,11 @@ func testQueriesOfTheClient(f *fixture) {
 		}
 	}
 	for q, want := range map[kv.Query]error{
-		{Index: kv.IndexQuery{Equal: 7}}:                      kv.ErrBadIndex,
-		{Index: kv.IndexQuery{Field: "x", Equal: struct{}{}}}: kv.ErrBadIndex,
-		{Index: kv.IndexQuery{Field: "x"}, From: "c"}:         kv.ErrBadPattern,
-		{Index: kv.IndexQuery{Field: "y"}}:                    kv.ErrNoIndex,
+		{Index: kv.IndexQuery{Equal: 7}}:                          kv.ErrBadIndex,
+		{Index: kv.IndexQuery{Field: "x", Equal: struct{}{}}}:     kv.ErrBadIndex,
+		{Index: kv.IndexQuery{Field: "x", Equal: (*string)(nil)}}: kv.ErrBadIndex,
+		{Index: kv.IndexQuery{Field: "x"}, From: "c"}:             kv.ErrBadPattern,
+		{Index: kv.IndexQuery{Field: "y"}}:                        kv.ErrNoIndex,
 	} {
 		for _, s := range []store{f.node, f.client} {
 			require.ErrorIs(f, errOf(s.Count(f.ctx, f.table, q)), want, q)
