@@ -6,6 +6,7 @@ import (
 	"github.com/kvnode/kvnode/internal/datadir"
 	"github.com/kvnode/kvnode/internal/node"
 	"github.com/kvnode/kvnode/internal/node/metrics"
+	"github.com/kvnode/kvnode/internal/recentsaves"
 	"github.com/kvnode/kvnode/internal/util/sharddelay"
 )
 
@@ -30,6 +31,7 @@ var (
 type Node struct {
 	cfg   Config // as given to Open, with its defaults
 	parts any    // see partsOf
+	saves *recentsaves.List
 }
 
 // Open starts a node and returns as soon as it listens. It may still be catching up with its peers;
@@ -45,7 +47,7 @@ func open(ctx context.Context, cfg Config, labSecret string) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg}
+	n := &Node{cfg: cfg, saves: &recentsaves.List{}}
 	parts := partsConfig(n)
 	parts.OwnSecret = labSecret
 	n.parts = node.New(parts, sharddelay.Of(ctx))

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/kvnode/kvnode/internal/node/replica"
+	"github.com/kvnode/kvnode/internal/recentsaves"
 	"github.com/kvnode/kvnode/readreplica"
 )
 
@@ -16,6 +17,7 @@ type Replica struct {
 
 	cfg     ReplicaConfig // as given to OpenReplica, with its defaults
 	process any           // see processOf
+	saves   *recentsaves.List
 }
 
 // OpenReplica starts a read replica and returns as soon as it listens. It connects in the background,
@@ -26,7 +28,7 @@ func OpenReplica(ctx context.Context, cfg ReplicaConfig) (*Replica, error) {
 	if err := cmp.Or(cfg.Validate(), ctx.Err()); err != nil {
 		return nil, err
 	}
-	r := &Replica{cfg: cfg.withDefaults()}
+	r := &Replica{cfg: cfg.withDefaults(), saves: &recentsaves.List{}}
 	r.process = replica.New(processConfig(r))
 	if err := processOf(r).Start(ctx, func(opened *readreplica.Replica) { r.Replica = opened }); err != nil {
 		return nil, err

@@ -140,7 +140,7 @@ func (r *Replica) Modify(ctx context.Context, table, key string, fn UpdateFunc, 
 
 // Save writes value as an edit of the entry seen; see [readreplica.Replica.Save].
 func (r *Replica) Save(ctx context.Context, table string, seen Entry, value []byte, opts ...WriteOption) (Entry, error) {
-	return kv.Save(jwtclaims.WithAuthor(ctx, &jwtclaims.Author{}), r, table, seen, value, opts...)
+	return r.saves.Save(jwtclaims.WithAuthor(ctx, &jwtclaims.Author{}), r, table, seen, value, opts...)
 }
 
 // Update replaces the value of a key with the result of fn; see [readreplica.Replica.Update].

@@ -107,7 +107,7 @@ func (n *Node) Modify(ctx context.Context, table, key string, fn UpdateFunc, opt
 // Save writes value as an edit of the entry seen, however old that is. It is the way to store what a person has
 // edited; see [kv.Save].
 func (n *Node) Save(ctx context.Context, table string, seen Entry, value []byte, opts ...WriteOption) (Entry, error) {
-	return kv.Save(ctx, n, table, seen, value, opts...)
+	return n.saves.Save(ctx, n, table, seen, value, opts...)
 }
 
 // Update replaces the value of a key with the result of fn, which may be called more than once. In

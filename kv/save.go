@@ -3,11 +3,8 @@ package kv
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/util/caller"
@@ -16,8 +13,11 @@ import (
 
 // Save writes value as an edit of the entry seen, however old that is. It is for a person's edit, such as
 // a form that was open for an hour. The table's handler merges it with whatever others have written since.
-// It never reads again, and each call is a new edit. The table must be three-way, or the error is
-// ErrUnsupported.
+// It never reads again. The table must be three-way, or the error is ErrUnsupported.
+//
+// Each call of this function is a new edit. The method Save of a node, a replica or a client also remembers its
+// saves for ten minutes, up to about 4,000. The same value from the same entry then counts once, as on a double
+// click. If two people may save that through one client, give each save its own CallOptions.IdempotencyKey.
 //
 // Save is not an option of Modify, because programs rely on Modify to read again when its write cannot be
 // applied, and to refuse an unresolved key. A person's edit cannot be computed again, so Save does neither.
@@ -46,7 +46,7 @@ func Save(ctx context.Context, store KeyStore, table string, seen Entry, value [
 	if seen.Exists() && bytes.Equal(value, seen.Value) && s.options.TTL == nil {
 		return seen, nil
 	}
-	s.identify(CallOptionsOf(ctx))
+	s.identify(ctx)
 	written, err := s.apply(ctx)
 	if err != nil {
 		return Entry{}, err
@@ -108,33 +108,23 @@ func (s *saving) check() error {
 	return nil
 }
 
-// The idempotency keys that saves make have the form "save.SECONDS.RANDOM", with the Unix time. The clients
-// in other languages use the same one. A repetition can then tell the node how far back to look, even days
-// later and in another process. keyAgeMargin allows for the clock of another machine.
-const (
-	saveKeyPrefix = "save."
-	keyAgeMargin  = time.Minute
-)
+// keyAgeMargin allows for the clock of the machine that has made an idempotency key.
+const keyAgeMargin = time.Minute
 
 // identify takes the caller's idempotency key, or makes one.
-func (s *saving) identify(call CallOptions) {
-	now := time.Now()
+func (s *saving) identify(ctx context.Context) {
+	call, now := CallOptionsOf(ctx), time.Now()
 	s.id = call.IdempotencyKey
-	switch made, isOurs := timeOfSaveKey(s.id); {
+	switch made, isOurs := caller.TimeOfSaveKey(s.id); {
 	case s.id == "":
-		s.id, s.isNew = fmt.Sprintf("%s%d.%s", saveKeyPrefix, now.Unix(), rand.Text()), true
+		s.id, s.isNew = caller.NewSaveKey(now), true
+	case caller.SaveOf(ctx) == caller.FirstSave: // package recentsaves has just made the key
+		s.isNew = true
 	case call.Retry > 0:
 		s.firstSent = now.Add(-call.Retry)
 	case isOurs && !made.After(now):
 		s.firstSent = made.Add(-keyAgeMargin)
 	}
-}
-
-func timeOfSaveKey(key string) (_ time.Time, ok bool) {
-	rest, hasPrefix := strings.CutPrefix(key, saveKeyPrefix)
-	digits, _, hasRandom := strings.Cut(rest, ".")
-	seconds, err := strconv.ParseUint(digits, 10, 40)
-	return time.Unix(int64(seconds), 0), hasPrefix && hasRandom && err == nil
 }
 
 // apply sends the write until it is acknowledged, is finally refused, or the time is up.

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/internal/device/login"
 	"github.com/kvnode/kvnode/internal/feed/follower"
 	"github.com/kvnode/kvnode/internal/owned"
+	"github.com/kvnode/kvnode/internal/recentsaves"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -40,6 +41,7 @@ type Replica struct {
 	// cores is not embedded, and neither is a client: a method that a client gains would otherwise
 	// write without a sync.
 	cores *cores
+	saves *recentsaves.List
 }
 
 // Open starts a replica, which connects in the background until it is closed. It fails only for an
@@ -54,7 +56,7 @@ func Open(cfg Config) (*Replica, error) {
 			cfg.Cores[i] = "https://" + addr // as the node advertises it, so that it is probed once
 		}
 	}
-	r := &Replica{cores: &cores{cfg: cfg}}
+	r := &Replica{cores: &cores{cfg: cfg}, saves: &recentsaves.List{}}
 	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	following := cfg.follower()
 	if stores := device.ConfigOf(&cfg); stores != nil {

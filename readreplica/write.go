@@ -108,7 +108,7 @@ func (r *Replica) Modify(ctx context.Context, table, key string, fn kv.UpdateFun
 //
 // A device queues the save of an entry that was read at it, and forwards that of a node's entry.
 func (r *Replica) Save(ctx context.Context, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
-	return kv.Save(jwtclaims.WithAuthor(ctx, &jwtclaims.Author{}), r, table, seen, value, opts...)
+	return r.saves.Save(jwtclaims.WithAuthor(ctx, &jwtclaims.Author{}), r, table, seen, value, opts...)
 }
 
 // Update replaces the value of a key with the result of fn. It reads the key at the core, and writes it

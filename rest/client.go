@@ -20,6 +20,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/recentsaves"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
@@ -66,6 +67,7 @@ type Client struct {
 	// remembered has the large values that Get, Modify and Save have seen last.
 	remembered *rememberedValues
 	authors    *saveAuthors
+	saves      *recentsaves.List
 }
 
 // NewClient returns a client for the node at addr, which is host:port or an http or https URL. It
@@ -85,6 +87,7 @@ func NewClientWith(config ClientConfig) (*Client, error) {
 	c := &Client{http: &http.Client{Transport: transport, CheckRedirect: config.checkRedirect}, hasProxy: config.Proxy != ""}
 	c.pushHandle, c.remembered = push.NewHandle(pushSender{c}), &rememberedValues{}
 	c.authors = &saveAuthors{}
+	c.saves = &recentsaves.List{}
 	c.nodes = &endpoints{all: all, timeout: config.Patience, probe: c.probe}
 	for _, node := range all {
 		node.plain = newPlainClient(node.url, transport)

@@ -27,11 +27,11 @@ func (c *Client) Modify(ctx context.Context, table, key string, fn kv.UpdateFunc
 func (c *Client) Save(ctx context.Context, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
 	store := &keyStore{client: c, hasNoBase: !seen.Exists(), source: seen.Value}
 	if c.tokenFunc() == nil {
-		return kv.Save(ctx, store, table, seen, value, opts...)
+		return c.saves.Save(ctx, store, table, seen, value, opts...)
 	}
 	givenKey := kv.CallOptionsOf(ctx).IdempotencyKey
 	author := c.authors.of(givenKey)
-	saved, err := kv.Save(jwtclaims.WithAuthor(ctx, author), store, table, seen, value, opts...)
+	saved, err := c.saves.Save(jwtclaims.WithAuthor(ctx, author), store, table, seen, value, opts...)
 	// A key that the caller has chosen is not remembered, because another user may choose the same.
 	if unconfirmed, ok := errors.AsType[*kv.UnconfirmedSaveError](err); ok && givenKey == "" {
 		c.authors.add(unconfirmed.IdempotencyKey, author)
