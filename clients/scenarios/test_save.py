@@ -3,6 +3,7 @@
 import json
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from kvnode import ConflictError, KvnodeError, StaleContextError, UnconfirmedSaveError
@@ -46,14 +47,47 @@ class SaveScenario(Scenario):
 
 
 class Merging(SaveScenario):
-    def test_each_call_is_an_edit_and_returns_the_own_value(self) -> None:
-        table, seen = self.opened({"n": 100})
-        table.save(seen, {"n": 110})
-        saved = table.save(seen, {"n": 110})
-        self.assertEqual((saved.key, saved.json(), saved.pending, saved.overlaps), ("k", {"n": 110}, False, []))
-        self.assertEqual(table.get("k").json(), {"n": 120})
-        table.save(saved, {"n": 111})
-        self.assertEqual(table.get("k").json(), {"n": 121})
+    def test_a_double_click_counts_once_and_returns_the_own_value(self) -> None:
+        table, seen = self.opened({"n": 10})
+        table.save(seen, {"n": 11})
+        saved = table.save(stored(seen), {"n": 11})
+        self.assertEqual((saved.key, saved.json(), saved.pending, saved.overlaps), ("k", {"n": 11}, False, []))
+        self.assertEqual(table.get("k").json(), {"n": 11})
+        table.save(saved, {"n": 12})
+        self.assertEqual(table.get("k").json(), {"n": 12})
+
+    def test_saves_at_the_same_time_count_once(self) -> None:
+        table, seen = self.opened({"n": 10})
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(lambda _: table.save(seen, {"n": 11}), range(4)))
+        self.assertEqual(table.get("k").json(), {"n": 11})
+
+    def test_other_values_clients_and_keys_all_count(self) -> None:
+        table, seen = self.opened({"n": 10})
+        table.save(seen, {"n": 11})
+        table.save(seen, {"n": 12})
+        self.connect(self.node.address).table(table.name).save(seen, {"n": 11})
+        table.save(seen, {"n": 11}, idempotency_key="another person")
+        for _ in range(2):
+            table.modify("k", lambda entry: {"n": entry.json()["n"] + 1})
+        self.assertEqual(table.get("k").json(), {"n": 17})
+
+    def test_a_second_click_repeats_an_unconfirmed_save(self) -> None:
+        table, seen = self.opened({"n": 10})
+        faulty = self.faulty(table, lose_response, lose_response, retry_timeout=0)
+        self.assertRaises(UnconfirmedSaveError, faulty.save, seen, {"n": 11})
+        self.proxy.faults.clear()
+        faulty.save(seen, {"n": 11})
+        self.assertEqual(table.get("k").json(), {"n": 11})
+
+    def test_a_deleted_key_is_created_again_with_the_same_value(self) -> None:
+        table, _ = self.opened({})
+        absent = table.get("new")
+        for _ in range(2):
+            table.save(absent, {"n": 1})
+            table.save(absent, {"n": 1})
+            self.assertEqual(table.get("new").json(), {"n": 1})
+            table.delete("new")
 
     def test_result_names_the_overlaps(self) -> None:
         table, seen = self.opened({"title": "a"})
@@ -92,9 +126,9 @@ class Merging(SaveScenario):
         changes = self.changes(table)
         table.put("k", {"n": 0})
         reads = [next(changes).entry, *table.get_many(["k"]), *table.scan(), *table.scan(key="k*", value="*")]
-        for seen in reads:
-            table.save(seen, {"n": 1})
-        self.assertEqual(table.get("k").json(), {"n": 4})
+        for i, seen in enumerate(reads):
+            table.save(seen, {"n": 10 ** i})
+        self.assertEqual(table.get("k").json(), {"n": 1111})
 
     def test_any_entry_of_an_absent_key_can_be_saved(self) -> None:
         table = self.new_table(**SUM)
@@ -102,9 +136,9 @@ class Merging(SaveScenario):
         changes = self.changes(table)
         table.delete("k")
         deleted = next(change.entry for change in changes if change.type == "delete")
-        for seen in (deleted, table.get("k"), *table.get_many(["k"]), {"key": "k", "absent": True}):
-            table.save(seen, {"n": 1})
-        self.assertEqual(table.get("k").json(), {"n": 4})
+        for i, seen in enumerate([deleted, table.get("k"), *table.get_many(["k"]), {"key": "k", "absent": True}]):
+            table.save(seen, {"n": 10 ** i})
+        self.assertEqual(table.get("k").json(), {"n": 1111})
 
     def test_document_may_begin_with_a_byte_order_mark(self) -> None:
         self.assertEqual(self.opened(b'\xef\xbb\xbf{"n":1}')[1].json(), {"n": 1})

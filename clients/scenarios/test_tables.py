@@ -49,12 +49,11 @@ class Tables(Scenario):
     def test_null_options_are_left_out(self):
         table = self.new_table(**STRONG)
         self.assertEqual([table.incr("k", 1, idempotency_key=None) for _ in range(2)], [1, 2])
-        changes = self.changes(table, since=None, key=None)
+        changes = self.changes(table, since=None)
         table.put("k", "v", if_unchanged=table.get("k").context, if_exists=None, context=None, ttl=None)
         self.assertEqual(next(changes).entry.text(), "v")
         table.put_many([(str(n), "") for n in range(100)])
-        self.assertEqual(len(table.page(prefix=None, after=None, limit=None).entries), 100)
-        self.assertEqual(table.count(index=None, equal=None, key=None, value=None, json_key=None), 101)
+        self.assertEqual(len(table.page(after=None, limit=None).entries), 100)
         self.assertRaises((TypeError, KvnodeError), table.put, "k", "w", if_unchanged=None)
 
     def test_limit_of_zero_never_means_everything(self):

@@ -11,6 +11,8 @@ from scenario import CONTENT, STRONG, Scenario, on_each_kind
 
 HOUR_MS = 3_600_000
 
+FILTERS = ("index", "prefix", "key", "value", "json_key", "content")
+
 
 class Values(Scenario):
     @classmethod
@@ -54,7 +56,15 @@ class Values(Scenario):
         table = self.new_table(**STRONG)
         table.put("k", {"token": "secret"})
         table.add_index("token")
-        self.assertEqual(table.count(index="token", equal=None), 0)
+        table.put("logged out", {"token": None})
+        for query in [{"index": "token", "equal": None}] + [{name: None} for name in FILTERS]:
+            self.assertRaises(TypeError, table.count, **query)
+            self.assertRaises(TypeError, table.page, **query)
+            scan = {"op": "scan", "table": table.name, "query": query}
+            self.assertRaises(TypeError, self.client.txn, {"then": [scan]})
+        self.assertRaises(TypeError, self.changes, table, prefix=None)
+        self.assertRaises(TypeError, table.trash, prefix=None)
+        self.assertEqual([entry.key for entry in table.scan(index="token", to=False)], ["logged out"])
         key = {"table": table.name, "key": "k"}
         for name in ("version", "exists", "value"):
             txn = {"if": [key | {"min": 0, name: None}], "then": [key | {"op": "del"}]}

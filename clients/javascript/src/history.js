@@ -2,7 +2,7 @@
 
 import { bytesField, pathSegment, toBytes } from "./encoding.js";
 import { StoredValue } from "./entry.js";
-import { checkLimit, refuseUnknown, withoutNull } from "./options.js";
+import { checkLimit, refuseUnknown, requireValues, withoutNull } from "./options.js";
 import { sleep } from "./wait.js";
 
 /** @import { Abortable, Data, Params } from "./types.js" */
@@ -167,9 +167,11 @@ export class TableHistory {
    * @param {string} user
    * @param {Abortable & {since: Date | string, prefix?: Data, preview?: boolean}} options
    */
-  async undoUser(user, { since, prefix, ...options }) {
+  async undoUser(user, options) {
+    requireValues(options, ["prefix"]);
+    const { since, prefix, ...rest } = options;
     const time = since instanceof Date ? since.toISOString() : since;
-    return this.#undoAll({ user, since: time, prefix: prefix || undefined }, options);
+    return this.#undoAll({ user, since: time, prefix: prefix || undefined }, rest);
   }
 
   /**
@@ -212,7 +214,9 @@ export class TableHistory {
    * @param {Paging & {prefix?: Data}} [options]
    * @returns {Promise<PageEnd & {edits: Edit[]}>}
    */
-  async trash({ prefix, ...paging } = {}) {
+  async trash(options = {}) {
+    requireValues(options, ["prefix"]);
+    const { prefix, ...paging } = options;
     const { keys, next, missing } = await this.#page("/trash", { prefix: prefix || undefined }, paging);
     return { edits: keys.map((/** @type {object} */ json) => new Edit(json)), next, missing };
   }

@@ -1,9 +1,9 @@
 // Converts options to parameters and headers.
 //
 // An option that is undefined counts as absent, unless the request would then select or overwrite more than its caller
-// meant: a missing token must not find the first user. Null leaves an option out on purpose, but is a value in an
-// index, and is refused for ifUnchanged. Reads and writes send an unknown option too, so that the node refuses a
-// misspelled condition instead of writing without it.
+// meant: a missing token must not find the first user. Null leaves an option out on purpose, but is refused for
+// filters and ifUnchanged, and is a value in the range of an index. Reads and writes send an unknown option too, so
+// that the node refuses a misspelled condition instead of writing without it.
 
 import { definedEntries, isData, stringifyJSON } from "./encoding.js";
 import { encodeIdempotencyKey } from "./idempotency.js";
@@ -14,7 +14,7 @@ import { toTimestamp, ttlText } from "./time.js";
 /** Asks the node not to repeat a value in its only sibling. Entry restores it. */
 export const VALUE_ONCE = { Prefer: "value-once" };
 
-const FILTERS = ["index", "equal", "key", "value", "jsonKey", "content"];
+const FILTERS = ["index", "equal", "prefix", "key", "value", "jsonKey", "content"];
 const CONDITIONS = ["context", "ifUnchanged", "ifExists"];
 /** With an index, these are JSON scalars, of which null is one. */
 const BOUNDS = ["equal", "from", "to"];
@@ -38,7 +38,7 @@ export function readRequest({ signal, ...params }) {
 export function queryFields(query) {
   const isBound = (/** @type {string} */ name) => Boolean(query.index) && BOUNDS.includes(name);
   const fields = Object.fromEntries(Object.entries(query).filter(([name, value]) => value !== null || isBound(name)));
-  requireDefined(query, FILTERS);
+  requireValues(query, FILTERS);
   checkLimit(query.limit);
   for (const name of ["value", "jsonKey"]) {
     if (name in fields && !isData(fields[name])) fields[name] = stringifyJSON(fields[name], Object.entries);

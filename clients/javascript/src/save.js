@@ -3,24 +3,32 @@
 import { editedBytes } from "./digits.js";
 import { dataField, isEqual, toBytes } from "./encoding.js";
 import { Entry } from "./entry.js";
-import { KvnodeError } from "./errors.js";
+import { KvnodeError, UnconfirmedSaveError } from "./errors.js";
 import { saveKey } from "./idempotency.js";
 import { refuseUnknown, writeRequest } from "./options.js";
+import { nameOfSave } from "./recent-saves.js";
 
+/** @import { SaveKey } from "./idempotency.js" */
+/** @import { RecentSaves } from "./recent-saves.js" */
 /** @import { Transport } from "./transport.js" */
-/** @import { SaveOptions, StoredEntry, Value } from "./types.js" */
+/** @import { Data, SaveOptions, StoredEntry, Value } from "./types.js" */
 
 /** Stands for the context of an absent key whose read returned none, as at a read replica. */
 const ABSENT_CONTEXT = "absent";
 
 /**
+ * What a client remembers of a save. The same save is sent again as a repetition with this idempotency key.
+ * @typedef {{text: string, isRepeated?: boolean, isConfirmed?: boolean}} SaveNote
+ */
+
+/**
  * @param {Transport} transport
- * @param {string} path
+ * @param {{path: string, isAbsent: (key: Data, signal?: AbortSignal) => Promise<boolean>}} table
  * @param {Entry | StoredEntry} given
  * @param {Value} value
  * @param {SaveOptions} options
  */
-export async function save(transport, path, given, value, { ttl, ack, idempotencyKey, signal, ...rest }) {
+export async function save(transport, { path, isAbsent }, given, value, { ttl, ack, idempotencyKey, signal, ...rest }) {
   refuseUnknown(rest);
   const seen = Entry.from(given); // a copy, since the caller may have changed the bytes of the value in place
   requireBase(seen);
@@ -28,13 +36,42 @@ export async function save(transport, path, given, value, { ttl, ack, idempotenc
   const hasTTL = ttl !== undefined && ttl !== null;
   if (seen.value && isEqual(seen.value, body) && !hasTTL) return seen;
 
-  const id = saveKey(idempotencyKey);
-  const write = { key: toBytes(seen.key), context: seen.context || ABSENT_CONTEXT, idempotencyKey: id.text, ttl, ack, signal };
-  const reply = await transport.sendSave(path, { ...writeRequest(write), body }, seen.value, id);
-  const { entries: [written], pending } = await reply.json();
-  const { context, conflict, overlaps, num_overlaps } = written;
-  const own = { ...dataField("key", seen.key), ...dataField("value", body), state: "single" };
-  return new Entry({ ...own, context, pending, conflict, overlaps, num_overlaps });
+  const send = async (/** @type {SaveKey} */ id) => {
+    const write = { key: toBytes(seen.key), context: seen.context || ABSENT_CONTEXT, idempotencyKey: id.text, ttl, ack, signal };
+    const reply = await transport.sendSave(path, { ...writeRequest(write), body }, seen.value, id);
+    const { entries: [written], pending } = await reply.json();
+    const { context, conflict, overlaps, num_overlaps } = written;
+    const own = { ...dataField("key", seen.key), ...dataField("value", body), state: "single" };
+    return new Entry({ ...own, context, pending, conflict, overlaps, num_overlaps });
+  };
+  const id = saveKey(idempotencyKey), { saves } = transport;
+  if (!id.isNew) return send(id);
+  const name = nameOfSave(path, seen, body, ttl), earlier = saves.get(name)?.note;
+  // All reads of an absent key may have the same context, also if it was created and deleted in between.
+  if (earlier?.isConfirmed && !seen.exists && await isAbsent(seen.key, signal)) saves.forget(name, earlier);
+  return sendOnce(saves, name, id, send);
+}
+
+/**
+ * Sends a save with a new idempotency key, or else as a repetition of the same recent save.
+ * @param {RecentSaves<SaveNote>} saves
+ * @param {string} name
+ * @param {SaveKey} newKey
+ * @param {(id: SaveKey) => Promise<Entry>} send
+ */
+async function sendOnce(saves, name, newKey, send) {
+  const earlier = saves.get(name), note = earlier?.note ?? { text: newKey.text };
+  if (earlier) note.isRepeated = true;
+  else saves.add(name, note);
+  try {
+    const saved = await send(earlier ? { text: note.text, ageMs: earlier.ageMs } : newKey);
+    note.isConfirmed = true;
+    return saved;
+  } catch (error) {
+    // Nothing was written, so the next call is a first attempt again, which no node refuses as undecidable.
+    if (!(error instanceof UnconfirmedSaveError) && !note.isRepeated) saves.forget(name, note);
+    throw error;
+  }
 }
 
 /**

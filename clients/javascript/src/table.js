@@ -8,7 +8,7 @@ import { encodeIdempotencyKey, newIdempotencyKey } from "./idempotency.js";
 import { acquire } from "./lock-acquire.js";
 import { LockKey } from "./lock-key.js";
 import { makeOpaque } from "./opaque.js";
-import { checkLimit, readRequest, refuseUnknown, requireDefined, settingsBody, withoutNull, writeRequest } from "./options.js";
+import { checkLimit, readRequest, refuseUnknown, requireDefined, requireValues, settingsBody, withoutNull, writeRequest } from "./options.js";
 import { MIN_PATCHED_BYTES, PatchError } from "./patch.js";
 import { expandPatches, offer, PREFER_PATCHES, WatchedValues } from "./remembered.js";
 import { save } from "./save.js";
@@ -291,7 +291,10 @@ export class Table extends TableHistory {
 
   /**
    * Writes a value as an edit of the entry `seen`, however old that is. It is for a person's edit, such as a form
-   * that was open for an hour. It never reads again, and each call is a new edit. The table must be three-way.
+   * that was open for an hour. It never reads again. The table must be three-way.
+   *
+   * If this client saves the same value from the same entry again within ten minutes, as on a double click, that counts
+   * once. Where two people may do so through one client, give each save its own `idempotencyKey`.
    *
    * `seen` comes from a read, even of an absent key, or from an earlier save. It may have been stored as JSON. If it
    * comes back from a browser, check its key. Of an unresolved key, only the sibling that `seen` shows is replaced.
@@ -310,7 +313,9 @@ export class Table extends TableHistory {
    * @returns {Promise<Entry>}
    */
   async save(seen, value, options = {}) {
-    const saved = await save(this.#transport, `${this.#path}/keys`, seen, value, options);
+    /** @type {(key: Data, signal?: AbortSignal) => Promise<boolean>} */
+    const isAbsent = (key, signal) => this.get(key, { signal }).then(({ exists }) => !exists, () => false);
+    const saved = await save(this.#transport, { path: `${this.#path}/keys`, isAbsent }, seen, value, options);
     this.#transport.remembered.put(this.name, saved.key, saved.context, saved.value);
     return saved;
   }
@@ -418,14 +423,16 @@ export class Table extends TableHistory {
    * resume token, "now" (the default), or "start" to get all entries first.
    * @param {WatchOptions} [options]
    */
-  async watch({ prefix, ...options } = {}) {
-    if (prefix !== undefined && prefix !== null) {
-      if (isData(options.key)) throw new TypeError("give prefix or key, not both");
-      options.key = prefixGlob(prefix);
+  async watch(options = {}) {
+    requireValues(options, ["prefix"]);
+    const { prefix, ...query } = options;
+    if (prefix !== undefined) {
+      if (isData(query.key)) throw new TypeError("give prefix or key, not both");
+      query.key = prefixGlob(prefix);
     }
     // If the glob is one key, that may have just been read.
-    const values = new WatchedValues(isData(options.key) ? this.#transport.remembered.get(this.name, options.key) : undefined);
-    return Watch.open(this.#transport, `${this.#path}/watch`, options, values);
+    const values = new WatchedValues(isData(query.key) ? this.#transport.remembered.get(this.name, query.key) : undefined);
+    return Watch.open(this.#transport, `${this.#path}/watch`, query, values);
   }
 
   /**

@@ -24,6 +24,7 @@ import {
 import { Limiter } from "./limiter.js";
 import { Login, requireSameUser } from "./login.js";
 import { makePatch } from "./patch.js";
+import { RecentSaves } from "./recent-saves.js";
 import { Remembered } from "./remembered.js";
 import { abortable, backoff, sleep } from "./wait.js";
 
@@ -41,6 +42,8 @@ export class Transport {
   /** @type {Map<string, string | undefined>} The authors of the latest unconfirmed saves, by idempotency key. */
   #authors = new Map();
   remembered = new Remembered();
+  /** @type {RecentSaves<import("./save.js").SaveNote>} */
+  saves = new RecentSaves();
 
   /**
    * @param {string[]} addresses

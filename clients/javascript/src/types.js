@@ -96,11 +96,12 @@
  */
 
 /**
- * An index, equal or content that is present but undefined throws TypeError. With an index, null is the JSON null.
+ * A prefix, index, equal or content that is present but undefined or null throws TypeError, and so does such a pattern.
+ * To list the entries whose indexed field is null, pass `to: false`.
  * @typedef {object} Selection
  * @property {Data} [prefix]
  * @property {string} [index] The indexed field to which equal, from and to apply.
- * @property {Scalar | Date} [equal]
+ * @property {NonNullable<Scalar> | Date} [equal]
  * @property {Data | Scalar | Date} [from] The inclusive lower bound.
  * @property {Data | Scalar | Date} [to] The exclusive upper bound.
  * @property {string} [content] A content hash.

@@ -30,17 +30,21 @@ async function assertRefused(call, name) {
 test("a filter without a value selects nothing", async () => {
   const reads = [(q) => users.page(q), (q) => users.scan(q).next(), (q) => users.count(q), (q) => users.watch(q), scanStep];
   for (const read of reads) {
-    await assertRefused(() => read({ index: "token", equal: undefined }), "equal");
     await assertRefused(() => read({ value: { token: undefined } }), "Undefined");
-    for (const name of ["equal", "index", "key", "value", "jsonKey", "content"]) {
-      await assertRefused(() => read({ [name]: undefined }), name);
+    for (const missing of [undefined, null]) {
+      await assertRefused(() => read({ index: "token", equal: missing }), "equal");
+      for (const name of ["equal", "index", "prefix", "key", "value", "jsonKey", "content"]) {
+        await assertRefused(() => read({ [name]: missing }), name);
+      }
     }
   }
+  await assertRefused(() => users.trash({ prefix: undefined }), "prefix");
+  await assertRefused(() => users.undoUser("app:ben", { since: "1h", prefix: undefined }), "prefix");
   for (const name of ["table", "key"]) await assertRefused(() => client.conflicts({ [name]: undefined }), name);
 });
 
-test("with an index, null is the JSON null", async () => {
-  const query = { index: "token", equal: null };
+test("the range to false has the nulls of an index", async () => {
+  const query = { index: "token", to: false };
   assert.deepEqual(keysOf(await users.page(query)), ["cleo"]);
   assert.deepEqual(keysOf((await scanStep(query)).pages[0]), ["cleo"]);
 });
@@ -68,7 +72,7 @@ test("a condition without a value writes nothing", async () => {
 
 test("other options without a value are absent", async () => {
   for (const missing of [undefined, null]) {
-    const query = { after: missing, prefix: missing, from: missing, to: missing, limit: missing };
+    const query = { after: missing, from: missing, to: missing, limit: missing };
     assert.deepEqual(keysOf(await users.page(query)), ["anna", "ben", "cleo"]);
     assert.deepEqual(keysOf((await scanStep(query)).pages[0]), ["anna", "ben", "cleo"]);
     await table.put("absent", "v", { ttl: missing, idempotencyKey: missing });
@@ -78,9 +82,7 @@ test("other options without a value are absent", async () => {
   assert.equal(await users.count({ index: "token", from: "b", to: undefined }), 1);
 });
 
-test("null leaves out a filter, a context or ifExists", async () => {
-  const query = { index: null, equal: null, key: null, value: null, jsonKey: null, content: null };
-  assert.deepEqual(keysOf(await users.page(query)), ["anna", "ben", "cleo"]);
+test("null leaves out a context or ifExists", async () => {
   for (const value of ["created", "replaced"]) await table.put("null", value, { context: null, ifExists: null });
   assert.equal((await table.get("null")).text(), "replaced");
 });

@@ -35,6 +35,14 @@ test("an edit is merged after other edits and a restart, and keeps the expiry ti
   assert.ok(entry.expires);
 });
 
+test("a form that is submitted twice counts once", async (t) => {
+  const { table, page, type } = await openEditor(t, "twice", { n: 10 });
+  await type({ n: 11 });
+  await page.getByRole("dialog").locator("form").evaluate((form) => [1, 2].forEach(() => form.requestSubmit()));
+  await see(page, "Saved.");
+  assert.deepEqual((await table.get("k")).json(), { n: 11 });
+});
+
 test("an overlap is named, with a link to what lost", async (t) => {
   const { table, page, type } = await openEditor(t, "overlap", { title: "old" });
   await table.put("k", { title: "theirs" });

@@ -6,6 +6,7 @@ import { Entry, isUnresolved, unresolvedError } from "../entry.js";
 import { ConflictError, KvnodeError, nodeError, NotFoundError } from "../errors.js";
 import { TableHistory } from "../history.js";
 import { makeOpaque } from "../opaque.js";
+import { nameOfSave, RecentSaves } from "../recent-saves.js";
 import { durationMs } from "../time.js";
 import { abortable } from "../wait.js";
 import { Editor } from "./editing/editor.js";
@@ -16,7 +17,7 @@ import { hasKey } from "./follower.js";
 import { exactHandlerOf, handlerOf } from "./handler.js";
 import { checkCopied, checkFollowed, spanOf } from "./prefixes.js";
 import { isCorrectable } from "./queue/corrections.js";
-import { lacksSave } from "./queue/links.js";
+import { hashOfKey, lacksSave } from "./queue/links.js";
 import { MAX_VALUE_BYTES } from "./queue/records.js";
 import { boundsOf, inOrder, LiveView, readRange } from "./view.js";
 import { idOf, isEqual, keyBytes, toKey } from "./wire.js";
@@ -24,7 +25,7 @@ import { idOf, isEqual, keyBytes, toKey } from "./wire.js";
 /** @import { Abortable, Data, StoredEntry, TTL, Value } from "../types.js" */
 /** @import { Step } from "./database.js" */
 /** @import { TypingTable } from "./editing/editor.js" */
-/** @import { Expiry } from "./queue/types.js" */
+/** @import { Expiry, Origin } from "./queue/types.js" */
 /** @import { DeviceStore } from "./store.js" */
 /** @import { Mode, Range } from "./types.js" */
 /** @import { Bytes, Key } from "./wire.js" */
@@ -33,7 +34,7 @@ const MAX_KEY_BYTES = 1 << 10, MAX_TTL_MS = 100 * 365 * 86_400_000;
 const MAX_VIEWS = 256;
 const SIZE_REASONS = ["value_too_large", "too_large", "quota_exceeded"];
 const REPEATED_SAVE = "kvnode: save() was called again with the same entry before the first call had returned. " +
-  "Each call is a new edit, so a change that is in both counts twice. Use table.edit(key), or await each save and " +
+  "Each value is a new edit, so a change that is in both counts twice. Use table.edit(key), or await each save and " +
   "pass its result to the next.";
 
 /** DeviceTable is a Table. */
@@ -44,6 +45,8 @@ export class DeviceTable extends TableHistory {
   /** @type {WeakSet<object>} The entries whose saves have not returned. */
   #saving = new WeakSet();
   #hasWarned = false;
+  /** @type {RecentSaves<Promise<Origin | undefined>>} A save that has failed has no origin. */
+  #saves = new RecentSaves();
   #isForTyping = false;
   /** Resolves once the editors and providers that were closed have made their last saves. */
   #closing = Promise.resolve();
@@ -159,17 +162,51 @@ export class DeviceTable extends TableHistory {
   async save(given, value, { ttl } = {}) {
     // Only the application could have changed an entry's bytes in place.
     const seen = this.#isForTyping && given instanceof Entry ? given : Entry.from(given);
-    const key = toKey(seen.key), bytes = bytesOf(value, seen.value), expiry = expiryOf(ttl);
+    const bytes = bytesOf(value, seen.value), expiry = expiryOf(ttl);
     // A pending entry may have been discarded, and then even an unchanged value is not what is stored.
     if (isEqual(seen.value, bytes) && !expiry && !seen.pending) return seen;
+    const write = () => this.#saveNew(given, seen, bytes, expiry);
+    return this.#isForTyping ? (await write()).saved : this.#saveOnce(seen, bytes, ttl, write);
+  }
+
+  /**
+   * Calls `write`, unless the same save was made recently and still counts.
+   * @param {Entry} seen
+   * @param {Uint8Array} value
+   * @param {TTL | undefined} ttl
+   * @param {() => Promise<{saved: Entry, origin: Origin}>} write
+   */
+  async #saveOnce(seen, value, ttl, write) {
+    const name = nameOfSave(this.name, seen, value, ttl), key = toKey(seen.key);
+    for (let earlier; (earlier = this.#saves.get(name)?.note); this.#saves.forget(name, earlier)) {
+      const origin = await earlier;
+      const saved = origin && await this.#transact("read", async (step) => {
+        const own = { table: this.name, key, value }, shown = await this.#entryOf(step, key);
+        return isTakenBack(step, { id: idOf(own), seen, origin }, shown) ? undefined : savedEntry(step, own, origin);
+      });
+      if (saved) return saved;
+    }
+    const written = write();
+    this.#saves.add(name, written.then(({ origin }) => origin, () => undefined));
+    return (await written).saved;
+  }
+
+  /**
+   * @param {object} given The entry as the caller has passed it.
+   * @param {Entry} seen
+   * @param {Uint8Array} value
+   * @param {Expiry | undefined} expiry
+   */
+  #saveNew(given, seen, value, expiry) {
     if (this.#saving.has(given) && !this.#hasWarned) {
       this.#hasWarned = true;
       console.warn(REPEATED_SAVE);
     }
     this.#saving.add(given);
+    const key = toKey(seen.key), use = { isInternal: this.#isForTyping };
     return this.#transact("sync", async (step) => {
-      const origin = await this.#write(step, key, bytes, expiry, seen);
-      return savedEntry(step, { table: this.name, key, value: bytes }, origin, { isInternal: this.#isForTyping });
+      const origin = await this.#write(step, key, value, expiry, seen);
+      return { saved: savedEntry(step, { table: this.name, key, value }, origin, use), origin };
     }).finally(() => this.#saving.delete(given));
   }
 
@@ -348,6 +385,18 @@ export class DeviceTable extends TableHistory {
   static {
     makeOpaque(this);
   }
+}
+
+/**
+ * Reports whether a save was discarded, or its key is again as the save has seen it, as after a creation and a delete.
+ * @param {Step} step
+ * @param {{id: string, seen: Entry, origin: Origin}} save
+ * @param {Entry} shown
+ */
+function isTakenBack({ queue }, { id, seen, origin }, shown) {
+  const position = Math.max(...origin.positions), ownHash = hashOfKey(id);
+  const isDiscarded = queue.header.dropped?.some(([first, last, hash]) => hash === ownHash && first <= position && position <= last);
+  return isDiscarded || shown.context === seen.context || !shown.exists && !seen.exists;
 }
 
 /**

@@ -1,5 +1,6 @@
 // The entries of a range of keys, kept up to date while anybody subscribes.
 
+import { requireValues } from "../options.js";
 import { makeOpaque } from "../opaque.js";
 import { END } from "./database.js";
 import { entryOf, hasSameValue } from "./entries.js";
@@ -22,7 +23,9 @@ const NO_ENTRIES = [];
  * @param {Range} range
  * @returns {Bounds}
  */
-export function boundsOf({ key, prefix = "", from = "", to, reverse = false, limit, ...rest }) {
+export function boundsOf(range) {
+  requireValues(range, ["key", "prefix"]);
+  const { key, prefix = "", from = "", to, reverse = false, limit, ...rest } = range;
   for (const name of Object.keys(rest)) throw new TypeError(`unknown option ${name}: a range has key, prefix, from, to, reverse and limit`);
   const starts = [prefix, from, key ?? ""].map(toKey).sort();
   const ends = [toKey(prefix) + END, to === undefined ? END : toKey(to), key === undefined ? END : `${toKey(key)}\0`].sort();

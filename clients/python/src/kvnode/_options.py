@@ -87,8 +87,8 @@ class Query(Pattern, total=False):
     """Selects the entries of a scan."""
 
     prefix: Data
-    index: str  # the indexed field to which equal, from_ and to apply; None is then JSON's null
-    equal: Scalar
+    index: str  # the indexed field to which equal, from_ and to apply; to=False selects its nulls
+    equal: str | float | bool
     from_: Data | Scalar  # the inclusive lower bound
     to: Data | Scalar  # the exclusive upper bound
     content: str  # a content hash

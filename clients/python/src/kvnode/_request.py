@@ -67,7 +67,15 @@ def check_limit(limit: int | None) -> None:
         raise ValueError(f"a limit or page size must be positive, not {limit}")
 
 
+def check_filters(query: Mapping[str, Any]) -> None:
+    """Refuse a filter without a value. A missing session ID must not find the first user."""
+    for name in ("index", "equal", "prefix", "key", "value", "json_key", "content"):
+        if query.get(name, "") is None:
+            raise TypeError(f"{name} is None: give it a value, or leave it out if it should not apply")
+
+
 def read_request(method: str, path: str, options: Mapping[str, Any], **params: Any) -> Request:
+    check_filters(options)
     check_limit(options.get("limit"))
     query = {name.removesuffix("_"): value for name, value in options.items()} | params
     if query.get("value") is not None:

@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Any
 
 from ._encoding import IdempotencyKey, to_base64, value_bytes
-from ._request import VALUE_ONCE, Request, check_limit, write_request
+from ._request import VALUE_ONCE, Request, check_filters, check_limit, write_request
 from ._results import TxnResult, decode_page
 from ._times import format_duration
 
@@ -42,6 +42,7 @@ def _encode(item: Mapping[str, Any]) -> dict[str, Any]:
     for name in binary.intersection(fields):
         fields[f"{name}_base64"] = to_base64(fields.pop(name))
     if "query" in fields:
+        check_filters(fields["query"])
         fields["query"] = _encode(fields["query"])
     if isinstance(fields.get("ttl"), (int, timedelta)):
         fields["ttl"] = format_duration(fields["ttl"])

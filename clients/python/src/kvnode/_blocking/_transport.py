@@ -29,6 +29,7 @@ from .._errors import (
     outcome_unknown, unconfirmed_save,
 )
 from .._patch import make_patch
+from .._recent_saves import RecentSaves
 from .._remembered import Remembered
 from .._request import Request
 from .._save import SaveKey
@@ -63,6 +64,7 @@ class Transport:
         self._timeout = timeout
         self._in_flight = Limit(max_in_flight)
         self.remembered = Remembered()
+        self.saves = RecentSaves()
         # The idempotency keys and authors of the latest unconfirmed saves.
         self._authors: deque[tuple[str, str | None]] = deque(maxlen=_MAX_UNCONFIRMED_SAVES)
 

@@ -21,12 +21,13 @@ from .._lock_record import LockHolder
 from .._management import Handler, Index, Job
 from .._options import Ack, HandlerConfig, MergeMode, Pattern, Query, ReadOptions, TableOptions, WriteOptions
 from .._patch import MIN_BYTES, PatchError
+from .._recent_saves import name_of_save
 from .._remembered import PREFER_PATCHES, WatchedValues, expand_patches
 from .._request import Request, check_limit, encode_table_options, path_segment, read_request, table_path, write_request
 from .._results import (
     Deleted, Entry, Page, Written, decode_page, decode_written, is_unresolved, require_value, unresolved_error,
 )
-from .._save import ABSENT_CONTEXT, save_key, saved_entry, seen_entry
+from .._save import ABSENT_CONTEXT, SaveKey, save_key, saved_entry, seen_entry
 from .._times import TTL, time_until, to_seconds
 from ._batches import MAX_BATCH, MAX_WRITE_BYTES, partial_write, send_in_parts
 from ._lock import Lock, acquire
@@ -208,8 +209,11 @@ class Table:
     ) -> Entry:
         """Write a value as an edit of the entry `seen`, however old that is.
 
-        It is for a person's edit, such as a form that was open for an hour. It never reads again, and each call is
-        a new edit. The table must be three-way.
+        It is for a person's edit, such as a form that was open for an hour. It never reads again. The table must be
+        three-way.
+
+        If this client saves the same value from the same entry again within ten minutes, as on a double click, that
+        counts once. Where two people may do so through one client, give each save its own `idempotency_key`.
 
         `seen` comes from a read, even of an absent key, or from an earlier save. It may also be the entry's `raw`,
         which can be stored as JSON. If that comes back from a browser, check its key. Of an unresolved key, only
@@ -229,11 +233,28 @@ class Table:
         if body == entry.value and ttl is None:
             return entry
         key = save_key(idempotency_key)
-        options = WriteOptions(context=entry.context or ABSENT_CONTEXT, idempotency_key=key.text, ttl=ttl, ack=ack)
-        reply = await self._transport.send_save(self._put_request(entry.key, body, options), entry.value, key)
-        saved = saved_entry(entry, body, await reply.json())
-        self._transport.remembered.put(self.name, to_bytes(entry.key), saved.context, body)
+        if not key.is_new:
+            return await self._save(entry, body, key, ttl, ack)
+        saves, name = self._transport.saves, name_of_save(self.name, entry, body, ttl)
+        # All reads of an absent key may have the same context, also if it was created and deleted in between.
+        creation = None if entry.exists else saves.confirmed(name)
+        if creation and await self._is_absent(entry.key):
+            saves.forget(name, creation)
+        with saves.saving(name) as key:
+            return await self._save(entry, body, key, ttl, ack)
+
+    async def _save(self, seen: Entry, body: bytes, key: SaveKey, ttl: TTL | None, ack: Ack | None) -> Entry:
+        options = WriteOptions(context=seen.context or ABSENT_CONTEXT, idempotency_key=key.text, ttl=ttl, ack=ack)
+        reply = await self._transport.send_save(self._put_request(seen.key, body, options), seen.value, key)
+        saved = saved_entry(seen, body, await reply.json())
+        self._transport.remembered.put(self.name, to_bytes(seen.key), saved.context, body)
         return saved
+
+    async def _is_absent(self, key: Data) -> bool:
+        try:
+            return not (await self.get(key)).exists
+        except KvnodeError:
+            return False  # the save reports it, if it lasts
 
     async def modify(
         self, key: Data, change: Callable[[Entry], MaybeAwaitable[_Value]], *,
@@ -321,15 +342,15 @@ class Table:
 
     def watch(
         self, *, since: str = "now", on_retry: Callable[[KvnodeError], object] | None = None,
-        prefix: Data | None = None, **pattern: Unpack[Pattern],
+        prefix: Data = "", **pattern: Unpack[Pattern],
     ) -> Opening[Watch]:
         """Subscribe to changes. Every write that starts after this returns is seen.
 
         `since` is a resume token, "now", or "start" to get all entries first.
         `prefix` selects the keys that start with it, and cannot be combined with `key`.
         """
-        if prefix is not None:
-            if pattern.get("key") is not None:
+        if to_bytes(prefix):
+            if "key" in pattern:
                 raise ValueError("give prefix or key, not both")
             pattern["key"] = prefix_glob(prefix)
         request = read_request("GET", self._path + "/watch", pattern)
