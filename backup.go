@@ -49,6 +49,9 @@ func RestoreAs(mode RestoreMode) RestoreOption { return kv.RestoreAs(mode) }
 // RestoreStorage sets the storage of the tables that a restore creates; see [kv.RestoreStorage].
 func RestoreStorage(where Storage) RestoreOption { return kv.RestoreStorage(where) }
 
+// RestoreOldMembers lets RestoreReplace take the members of spaces back too; see [kv.RestoreOldMembers].
+func RestoreOldMembers() RestoreOption { return kv.RestoreOldMembers() }
+
 // Backup writes the tables of all kinds and the plugins to w. It includes every write that the
 // ready, connected members had acknowledged when it began. The output is a valid backup only if the
 // error is nil.

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/restoring"
 	"github.com/kvnode/kvnode/internal/tablerules"
@@ -22,7 +23,7 @@ import (
 // Restore writes the tables and handlers of a backup, or the chosen tables, as new mutations with
 // their original timestamps. It returns when all connected members have them. It reads and verifies
 // the whole backup before it writes anything. [kv.RestoreMode] says what happens to tables that
-// have data.
+// have data. Values that the cluster has erased since the backup are left out.
 //
 // Each table is restored whole or left as it was, and clients see no state in between. The exceptions are
 // kv.RestoreMerge into a table that exists, and the cases of [kv.RestoredTable.DroppedFirst].
@@ -70,6 +71,7 @@ func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, external R
 	}
 	defer o.announceFiles()()
 	defer o.discardStaged()
+	defer o.applyLateMarks(e.shared.store.marks.Version())
 	err := o.write(ctx)
 	for _, name := range o.names() {
 		if t := o.tables[name]; !kinds.Has(t.Options, kinds.References) && t.state != untouched {
@@ -213,6 +215,8 @@ type restoration struct {
 	hasReplaced bool
 	// hasMarks is set if one of the tables has erasures.
 	hasMarks bool
+	// savedMarks has the marks in the backup.
+	savedMarks erasure.Index
 	// fullestDisk names the member with the least disk space.
 	fullestDisk string
 	out         kv.Restored

@@ -44,6 +44,14 @@ func (o *restoration) add(ctx context.Context, e *archive.Entry) error {
 	w, count := restoredWrite(*e), &o.current.count
 	switch t, err := o.target(); {
 	case err != nil, len(e.Versions) == 0: // flush reports the error
+	case o.isErasedEntry(t, e):
+		count.Erased++
+		if len(e.Receipts) == 0 {
+			return nil
+		}
+		// The receipts stay, so that a device's repetition of a write is recognized. Their key must not get the value's stamps.
+		w.Fork = new(replica.Fork)
+		private.Of(e).Notes().Stamps = nil
 	case o.hasExpired(t, w.Fork.Siblings):
 		count.Expired++
 		if o.current.getsHistory {

@@ -13,6 +13,7 @@ import (
 	"fmt"
 
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/erasure"
 	"github.com/kvnode/kvnode/internal/format/archived"
 	"github.com/kvnode/kvnode/internal/history"
 	"github.com/kvnode/kvnode/internal/util/private"
@@ -94,6 +95,9 @@ func (o *restoration) restoreHistory(ctx context.Context, was *restored) error {
 		case r.Table != nil:
 			isInTable = r.Table.Name == was.Name
 		case isInTable && h != nil && !was.expiredKeys[string(h.Key)]:
+			if o.isErased(t, string(h.Key), erasure.Time(h.Created), erasure.Time(h.Accepted)) {
+				return nil
+			}
 			return into.Add(h)
 		}
 		return nil

@@ -45,6 +45,9 @@ func (o *restoration) inspectMarks(saved *archive.Erasures) error {
 	if t := o.tables[saved.Table]; t != nil {
 		t.memory += int64(len(marks)) * erasure.RecordBytes
 		o.hasMarks = true
+		for _, m := range marks {
+			o.savedMarks.Set(saved.Table, m, 0)
+		}
 	}
 	return err
 }

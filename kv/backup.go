@@ -78,6 +78,8 @@ type RestoreOptions struct {
 	// Storage overrides the storage of the eventual tables that the restore creates. Empty means as
 	// recorded in the backup.
 	Storage Storage
+	// OldMembers lets RestoreReplace take the members of spaces back to those of the backup.
+	OldMembers bool
 }
 
 // Wants reports whether a table of the backup is to be restored.
@@ -100,6 +102,12 @@ func RestoreAs(mode RestoreMode) RestoreOption {
 // store theirs.
 func RestoreStorage(where Storage) RestoreOption {
 	return func(o *RestoreOptions) { o.Storage = where.Canonical() }
+}
+
+// RestoreOldMembers lets RestoreReplace also replace a table with the members of spaces. That brings back those who
+// were removed since the backup, and lifts later blocks. Without it, a cluster keeps its own members.
+func RestoreOldMembers() RestoreOption {
+	return func(o *RestoreOptions) { o.OldMembers = true }
 }
 
 // GatherRestoreOptions applies options in order.
@@ -126,6 +134,8 @@ type RestoredTable struct {
 	Equal   int `json:"equal"`
 	// Expired counts the keys that were skipped because they have expired.
 	Expired int `json:"expired,omitempty"`
+	// Erased counts the keys that were skipped because the cluster has erased them since the backup.
+	Erased int `json:"erased,omitempty"`
 	// Kept counts the keys of a three-way or strong table that were skipped because they have a different value.
 	Kept int `json:"kept,omitempty"`
 	// DroppedFirst says that RestoreReplace had to drop the old table before it wrote the new one,

@@ -135,6 +135,9 @@ func (c *Client) Restore(ctx context.Context, from io.Reader, opts ...kv.Restore
 	if o.Storage != "" {
 		query.Set("storage", string(o.Storage))
 	}
+	if o.OldMembers {
+		query.Set("old_members", "true")
+	}
 	var out kv.Restored
 	own := &errorRecorder{Reader: from}
 	_, err := c.call(ctx, request{method: http.MethodPost, path: "/v1/restore", query: query, header: octets(), stream: own}, &out)

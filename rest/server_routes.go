@@ -226,7 +226,7 @@ func (s *Server) registerTables() {
 	s.on("DELETE /v1/tables/{table}", gateway.DropTable, route{handle: s.dropTable})
 	s.on("GET /v1/backup", gateway.Backup, route{handle: s.backup, query: s.readParams("tables", "wait_seconds"), stream: true})
 	s.on("POST /v1/backup/increment", gateway.Backup, route{handle: s.backupIncrement, readOnly: true, stream: true})
-	s.on("POST /v1/restore", gateway.Restore, route{handle: s.restore, query: []string{"tables", "mode", "storage"}, large: true})
+	s.on("POST /v1/restore", gateway.Restore, route{handle: s.restore, query: []string{"tables", "mode", "storage", "old_members"}, large: true})
 }
 
 func (s *Server) registerJobs() {

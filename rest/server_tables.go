@@ -221,9 +221,13 @@ func (s *Server) restore(w *responseWriter, r *http.Request) (err error) {
 	if err := w.chargeAhead(archiveBytes); err != nil {
 		return err
 	}
+	oldMembers, err := boolParam(r, "old_members")
+	if err != nil {
+		return err
+	}
 	query := r.URL.Query()
 	restored, err := w.store().Restore(r.Context(), spool, kv.RestoreTables(tablesParam(r)...), kv.RestoreAs(kv.RestoreMode(query.Get("mode"))),
-		kv.RestoreStorage(kv.Storage(query.Get("storage"))))
+		kv.RestoreStorage(kv.Storage(query.Get("storage"))), func(o *kv.RestoreOptions) { o.OldMembers = oldMembers })
 	if err != nil {
 		return err
 	}

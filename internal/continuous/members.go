@@ -29,10 +29,12 @@ func (s *State) chooseMembers(ctx context.Context, into Cluster, cluster *answer
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		hasRows := slices.ContainsFunc(existing, func(t kv.TableInfo) bool { return t.Name == name && t.Keys > 0 })
-		switch {
-		case s.selection.Prefix != "", hasRows && last.isContinuedBy(cluster):
+		if s.selection.Prefix != "" || hasRows && last.isContinuedBy(cluster) {
 			s.KeptMembers = append(s.KeptMembers, name)
-		case !s.selection.At.IsZero():
+			continue
+		}
+		s.ReplacesMembers = s.ReplacesMembers || hasRows
+		if !s.selection.At.IsZero() {
 			s.LatestMembers = append(s.LatestMembers, name)
 		}
 	}

@@ -37,6 +37,8 @@ type State struct {
 	// KeptMembers names the tables of members that it leaves out, because the cluster has newer ones. LatestMembers names
 	// those that it has as the destination last saw them.
 	KeptMembers, LatestMembers []string
+	// ReplacesMembers says that it has members which are newer than those that the cluster has.
+	ReplacesMembers bool
 	// OnlyInFull names its tables that are as of FullTime.
 	OnlyInFull []string
 	FullTime   time.Time

@@ -192,6 +192,17 @@ func (x *Index) TakeNews(tableName string) (news News) {
 	return news
 }
 
+// Rescan makes all marks of a table news again, for keys that were out of their reach when they arrived.
+func (x *Index) Rescan(tableName string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if t := x.tables[tableName]; t != nil {
+		t.news.NeedsScan = true
+		t.isUnpurged = true
+		x.version.Add(1)
+	}
+}
+
 // TakeUnpurged reports whether a table has gained a mark since the last call.
 func (x *Index) TakeUnpurged(tableName string) (is bool) {
 	x.mu.Lock()

@@ -132,6 +132,9 @@ func (sh *Shell) ShowRestored(c *cli.Context, out kv.Restored, mode kv.RestoreMo
 			if t.Expired > 0 {
 				sh.Notef("skipped in %s: %s that had expired", t.Name, Plural(t.Expired, "key"))
 			}
+			if t.Erased > 0 {
+				sh.Notef("skipped in %s: %s that the cluster has erased since the backup", t.Name, Plural(t.Erased, "key"))
+			}
 			if t.DroppedFirst {
 				sh.Notef("%s was dropped before it was restored, because there was no room for both tables, or a member is not yet upgraded", t.Name)
 			}

@@ -53,15 +53,21 @@ func (b followed) save(from continuous.Node) time.Time {
 }
 
 func (b followed) archive(at time.Time, into *kvnode.Node) *bytes.Reader {
+	backup, _ := b.read(at, into)
+	return backup
+}
+
+func (b followed) read(at time.Time, into *kvnode.Node) (_ *bytes.Reader, replacesMembers bool) {
 	state := must(b.Read(testContext(b.t), continuous.Selection{At: at}, into))
 	defer state.Close()
 	var backup bytes.Buffer
 	require.NoError(b.t, state.WriteArchive(testContext(b.t), &backup))
-	return bytes.NewReader(backup.Bytes())
+	return bytes.NewReader(backup.Bytes()), state.ReplacesMembers
 }
 
 func (b followed) restore(at time.Time, into *kvnode.Node) *kvnode.Node {
-	must(into.Restore(testContext(b.t), b.archive(at, into), kv.RestoreAs(kv.RestoreReplace)))
+	backup, replacesMembers := b.read(at, into)
+	must(into.Restore(testContext(b.t), backup, kv.RestoreAs(kv.RestoreReplace), func(o *kv.RestoreOptions) { o.OldMembers = replacesMembers }))
 	return into
 }
 

@@ -119,7 +119,7 @@ func TestSampleOfAHandedOverSpaceOpens(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, backup.Bytes(), 0o600))
 		return
 	}
-	must(n.Restore(ctx, bytes.NewReader(must(os.ReadFile(path))), kv.RestoreAs(kv.RestoreReplace)))
+	must(n.Restore(ctx, bytes.NewReader(must(os.ReadFile(path))), kv.RestoreAs(kv.RestoreReplace), kv.RestoreOldMembers()))
 	require.Contains(t, app.recoverSpace(n, "anna", lost.ID, `,"members":{"app:ben":"owner"},"changed_at_ms":1`), "present")
 	require.Contains(t, app.recoverSpace(n, "ben", lost.ID, ""), "present")
 	require.NoError(t, app.as("anna", n).Spaces().Remove(ctx, lost.ID, "me"))

@@ -30,7 +30,7 @@ func TestRecoveryGivesNobodyTheSpaceOfAnother(t *testing.T) {
 	require.NoError(t, n.Backup(ctx, &backup, kv.BackupTables("members")))
 	empty, orphan, surplus := app.share(n), app.share(n), app.share(n)
 	must(n.Put(ctx, "stock", oneKey(orphan.Prefix+"k", "1")))
-	must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace)))
+	must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace), kv.RestoreOldMembers()))
 
 	const namesEve = `,"members":{"app:eve":"owner"},"changed_at_ms":9000000000000`
 	refusal := app.recoverSpace(n, "eve", "aaaaaaaaaaaaaaaaaaaa", "")
@@ -66,7 +66,7 @@ func TestADeviceRecoversItsOwnSpaceWithAnEntry(t *testing.T) {
 	require.NoError(t, n.Backup(ctx, &backup))
 	space := must(app.as("ben", n).Spaces().Create(ctx, rest.SpaceOptions{}))
 	device := app.deviceWithComments(n, space)
-	must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace)))
+	must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace), kv.RestoreOldMembers()))
 	awaitLostValues(t, device, space.ID)
 	retryUntil(t, nil, func() error { return errOf(device.RecoverLost(ctx, kv.PendingKeys{All: true})) })
 	must(app.as("ben", n).Get(ctx, "comments", space.Prefix+"ben/1"))
@@ -77,7 +77,7 @@ func TestSampleOfRecoveredSpacesOpens(t *testing.T) {
 	ctx, app, n := openSharing(t, "")
 	const withRemoval, withReadmission = "pgqnw5ty54ljely4coz3", "l7rlrxblici3a6ybcupi"
 	require.Contains(t, app.recoverSpace(n, "anna", withReadmission, ""), "present", "the ID names its creator")
-	must(n.Restore(ctx, bytes.NewReader(must(os.ReadFile(inRepo("testdata/spaces/members-2.kvnode")))), kv.RestoreAs(kv.RestoreReplace)))
+	must(n.Restore(ctx, bytes.NewReader(must(os.ReadFile(inRepo("testdata/spaces/members-2.kvnode")))), kv.RestoreAs(kv.RestoreReplace), kv.RestoreOldMembers()))
 	require.Contains(t, app.recoverSpace(n, "ben", withReadmission, ""), "no_space", "a restore ends readmissions")
 	for id, want := range map[string]string{withRemoval: "no_space", withReadmission: "present"} {
 		app.recoverSpace(n, "anna", id, `,"members":{"app:ben":"writer"},"changed_at_ms":1`)

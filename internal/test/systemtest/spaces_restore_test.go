@@ -47,7 +47,7 @@ func TestADeviceKeepsTheSpacesThatARestoreHasLost(t *testing.T) {
 	must(root.SetMember(ctx, deleted.ID, "app:ben", writer))
 	device := app.deviceWithComments(n, older, joined, deleted, newer)
 
-	must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace)))
+	must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace), kv.RestoreOldMembers()))
 	await(t, func() bool { return errOf(device.Get(ctx, "comments", newer.Prefix+"ben/1")) != nil })
 	must(n.Put(ctx, "comments", oneKey(older.Prefix+"anna/1", "restored")))
 	retryUntil(t, nil, func() error { return errOf(device.Get(ctx, "comments", older.Prefix+"anna/1")) })
@@ -114,10 +114,10 @@ func TestDeletedSpacesAreNotErasedDuringTheirRestore(t *testing.T) {
 			require.NoError(t, anna.Spaces().Delete(ctx, space.ID))
 			require.Never(t, func() bool { return read() != nil }, 4*time.Second, 100*time.Millisecond, "the erasure is due after two seconds")
 		}
-	}}, kv.RestoreAs(kv.RestoreReplace)))
+	}}, kv.RestoreAs(kv.RestoreReplace), kv.RestoreOldMembers()))
 	require.True(t, isDeleted)
 	must(anna.Get(ctx, "stock", space.Prefix+"k"))
 
-	require.Error(t, errOf(n.Restore(ctx, bytes.NewReader(nil), kv.RestoreAs(kv.RestoreReplace))))
+	require.Error(t, errOf(n.Restore(ctx, bytes.NewReader(nil), kv.RestoreAs(kv.RestoreReplace), kv.RestoreOldMembers())))
 	require.Zero(t, must(n.Count(ctx, "members", kv.Query{Prefix: "restore/"})), "a restore that fails ends its pause too")
 }

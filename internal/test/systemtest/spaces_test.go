@@ -356,7 +356,7 @@ func TestRestoringSpacesEndsInvitationsAndMergingChangesNoMember(t *testing.T) {
 	require.Len(t, must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreMerge))).Tables, 2)
 	require.ErrorIs(t, errOf(app.as("ben", n).Get(ctx, "stock", space.Prefix+"k")), access.ErrForbidden)
 	for _, target := range []*kvnode.Node{n, open(t, app.config("new"))} {
-		must(target.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace)))
+		must(target.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace), kv.RestoreOldMembers()))
 		must(app.as("ben", target).Get(ctx, "stock", space.Prefix+"k"))
 		require.ErrorIs(t, errOf(app.as("eve", target).Spaces().Join(ctx, code, "")), rest.ErrNoInvitation)
 		require.Empty(t, must(app.as("anna", target).Spaces().Invitations(ctx, space.ID)))
@@ -374,7 +374,7 @@ func TestSampleOfSpacesOpens(t *testing.T) {
 		file := must(os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600))
 		require.NoError(t, errors.Join(n.Backup(ctx, file, kv.BackupTables("members")), file.Close()))
 	}
-	must(n.Restore(ctx, bytes.NewReader(must(os.ReadFile(path))), kv.RestoreAs(kv.RestoreReplace)))
+	must(n.Restore(ctx, bytes.NewReader(must(os.ReadFile(path))), kv.RestoreAs(kv.RestoreReplace), kv.RestoreOldMembers()))
 	space := must(anna.List(ctx))[0]
 	require.Equal(t, "secret plan", space.Name)
 	require.Equal(t, "BEN", must(anna.Members(ctx, space.ID))[1].Name)

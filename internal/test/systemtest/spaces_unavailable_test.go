@@ -116,7 +116,7 @@ func TestOrphanedSpacesAreAdoptedOrRemovedAndDeletedOnesStayErased(t *testing.T)
 		must(n.Put(ctx, "stock", oneKey(space.Prefix+"k", "1")))
 	}
 	require.NoError(t, n.Backup(ctx, &late))
-	must(n.Restore(ctx, bytes.NewReader(early.Bytes()), kv.RestoreAs(kv.RestoreReplace)))
+	must(n.Restore(ctx, bytes.NewReader(early.Bytes()), kv.RestoreAs(kv.RestoreReplace), kv.RestoreOldMembers()))
 
 	anna := app.as("anna", n)
 	require.ErrorIs(t, anna.Spaces().Delete(ctx, removed.ID), rest.ErrNoSpace)
