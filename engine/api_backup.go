@@ -286,6 +286,8 @@ func (e *Engine) backupEntry(ctx context.Context, t *table, key string, all []re
 		return nil, nil, nil
 	case len(all) > 1 && t.isThreeWay():
 		return e.copyMerged(ctx, t, key)
+	case len(versions) > 1 && t.areIncrements(versions): // a backup has no counts
+		return e.shared.withNotes(e.shared.archivedEntry(key, summedVersion(versions)), t, versions), nil, nil
 	}
 	return e.shared.withNotes(e.shared.archivedEntry(key, versions), t, versions), nil, nil
 }

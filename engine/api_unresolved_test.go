@@ -53,7 +53,7 @@ func TestNoReadModifyWriteDiscardsSiblingsThatJSONMergeHasNotResolved(t *testing
 				_, err = b.UpdateAll(ctx, "carts", joinSiblings)
 				require.ErrorIs(t, err, engine.ErrConflict)
 				_, err = b.Incr(ctx, "carts", "k", 1)
-				require.ErrorIs(t, err, engine.ErrConflict)
+				require.ErrorIs(t, err, kv.ErrUnsupported)
 				require.ErrorIs(t, tryPut(ctx, b, "k", "3", kv.IfPresent()), engine.ErrConflict)
 				_, err = b.Delete(ctx, "carts", []string{"k"}, kv.IfPresent())
 				require.ErrorIs(t, err, engine.ErrConflict)

@@ -217,9 +217,9 @@ const counterHandler = "counter"
 var errHasSiblings = errors.New("the key has siblings")
 
 // Incr adds to the number at a key, at its home node, and returns the sum; see [kv.Updater]. If the
-// table's handler is the built-in counter, the value has the format of package counter, and
-// increments on both sides of a network split add up. In other tables the value is a decimal
-// number. A table with [kv.SiteScope] must have that handler or be a Redis table, or the error is
+// table's handler is the built-in counter, the value has the format of package counter, and in other
+// tables it is a decimal number. Increments on both sides of a network split add up, unless the table has
+// another handler, which then decides. A table with [kv.SiteScope] must have that handler or be a Redis table, or the error is
 // kv.ErrUnsupported.
 func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (kv.Counted, error) {
 	o := GatherOptions(opts...)
@@ -253,14 +253,14 @@ func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...
 }
 
 // incrResolved increments a key with siblings, as an update of the value that the handler or the
-// policy resolves them to.
+// policy resolves them to. The update says what it adds, for its counts; see write_increments.go.
 func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op operation) (out kv.Counted, err error) {
-	out.Written, err = e.update(ctx, t, key, operation{Level: op.Level}, func(there Entry) (next replica.Write, err error) {
+	out.Written, err = e.update(ctx, t, key, operation{Level: op.Level, By: op.By}, func(there Entry) (next replica.Write, err error) {
 		if there.State == Unavailable {
 			return next, errUnavailable
 		}
 		if !isDecided(there) {
-			return next, fmt.Errorf("key %.64q: %w: it has %d unresolved versions: put the right number, or give the table a handler such as max",
+			return next, fmt.Errorf("key %.64q: %w: it has %d unresolved versions: put the right number",
 				key, ErrConflict, len(there.Siblings))
 		}
 		next = replica.Write{Ends: op.expiryAfterIncr(e.shared.expiryAfter(cmp.Or(op.TTL, kv.Forever)), instantAt(there.Expires), there.Exists())}
@@ -317,8 +317,8 @@ func (en *env) countLocked(t *table, r *request, mergesHere bool, now replica.In
 	w.Ends = r.expiryAfterIncr(w.Ends, t.expiryRule().ExpiryOf(versions), len(versions) > 0)
 	switch {
 	case mergesHere:
-		w.Value, sum, err = en.shared.addLine(rep, versions, r.By)
-	case len(versions) > 1:
+		w.Value, sum, err = en.shared.addLine(rep, summedVersion(versions), r.By)
+	case len(versions) > 1: // the requester merges them, since the table may have a handler
 		return 0, errHasSiblings
 	case len(versions) == 0:
 		w.Value, sum, err = addDecimal([]byte("0"), r.By)

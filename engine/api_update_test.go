@@ -139,13 +139,13 @@ func TestLinesOfIncarnationsThatAreOverAreFolded(t *testing.T) {
 	})
 }
 
-func TestNumbersOfOtherTablesAreSiblingsAfterASplit(t *testing.T) {
+func TestIncrementAndPutAreSiblingsAfterASplit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{})
 		part(t, c, "10\n")
 		incr(t, c.Node("a"), "k", 1)
 		c.Pass(time.Second)
-		incr(t, c.Node("b"), "k", 2)
+		put(t, c.Node("b"), "carts", "k", "12")
 		c.Converge()
 		_, err := c.Node("a").Incr(t.Context(), "carts", "k", 1)
 		require.ErrorIs(t, err, engine.ErrConflict)

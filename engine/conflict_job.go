@@ -134,7 +134,7 @@ func (sh *sharedState) resolve(ctx context.Context, t *table, key string, versio
 		return view{state: Single, value: distinct[0].Value}
 	}
 	job, have := sh.jobOfDistinct(t, key, versions, distinct, isPlanned)
-	if !have {
+	if !have || t.areIncrements(distinct) {
 		return policyView(distinct, t.options.Unresolved)
 	}
 	switch v, ok := sh.loader.cached(job); {

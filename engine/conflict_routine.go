@@ -11,8 +11,12 @@ import (
 // isRoutineMerge reports whether siblings are only counted. In a table whose scope is the site, a counter
 // that two sites use has new siblings all the time, which would push everything else out of the journal
 // and the log. Their merge cannot fail and needs no base, so it is left to the readers. The same goes for
-// Redis values whose merge discards nothing, unless the handler gets whole values.
+// Redis values whose merge discards nothing, unless the handler gets whole values. Increments that have their counts are
+// routine in any scope.
 func (sh *sharedState) isRoutineMerge(t *table, versions []replica.Version) bool {
+	if t.areIncrements(t.shown(versions)) {
+		return true
+	}
 	if !t.isPerSite() {
 		return false
 	}

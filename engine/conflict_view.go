@@ -102,6 +102,9 @@ func viewOf(versions []replica.Version, v Verdict) view {
 
 // policyView is what readers see of a conflict in a table without a handler.
 func policyView(versions []replica.Version, p Policy) view {
+	if sum, ok := sumOfIncrements(versions); ok {
+		return view{state: Resolved, value: sum, verdict: kv.VerdictPolicy}
+	}
 	if p == Keep {
 		return latest(versions, Kept, "")
 	}

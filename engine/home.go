@@ -271,12 +271,16 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 		ws = nil
 	}
 	mergesHere := r.Kind == opIncr && h.shared.store.mergesCountersAtHome(t)
+	keepsCounts := r.By != 0 && h.shared.store.keepsCounts(t)
 	local := writeRequest{table: t, user: r.user, level: r.Level, policy: waiveObstacles, locks: t.partitionsOf(r.ws)}
 	a.done, err = h.attemptInStep(local, ws, func() (err error) {
 		if r.Kind == opIncr {
 			a.count, err = h.countLocked(t, r, mergesHere, a.time)
 		} else if r.Lease != 0 && t.isPerSite() {
 			h.shared.overlookOtherSitesLocked(t, &r.ws[0], a.time)
+		}
+		if err == nil && keepsCounts {
+			h.shared.addCountsLocked(t, &r.ws[0], r.By, a.time)
 		}
 		return err
 	})

@@ -26,8 +26,11 @@ import (
 
 // checkCountable refuses increments of a decimal number that has two homes, since those would not add up.
 func (s *store) checkCountable(t *table) error {
-	if !t.isPerSite() || t.hasTypedValues() || s.isCounter(t) {
+	if t.hasTypedValues() || s.isCounter(t) {
 		return nil
+	}
+	if !t.isPerSite() {
+		return s.checkHandlerCounts(t)
 	}
 	return fmt.Errorf("%w: %s has scope site, and the increments of different sites add up only with the handler %s or in a Redis table: "+
 		"count in a table from 'kvnode table create NAME --scope site --handler %[3]s'", kv.ErrUnsupported, t.name, counterHandler)

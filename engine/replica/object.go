@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/merge"
 )
 
 // Version is one value of a key, or a tombstone. Value is immutable once stored: callers may retain
@@ -37,10 +38,16 @@ func IsAbsent(vs []Version) bool {
 }
 
 // Equals reports whether readers cannot tell the versions apart: both are tombstones, or have the
-// same value and expiry time.
+// same value and expiry time. Increments differ if their counts do, as when both sides have added 5 to 100.
 func (v Version) Equals(w Version) bool {
-	return v.Deleted == w.Deleted && v.Ends == w.Ends && bytes.Equal(v.Value, w.Value)
+	if v.Deleted != w.Deleted || v.Ends != w.Ends || !bytes.Equal(v.Value, w.Value) {
+		return false
+	}
+	ours, theirs := v.counts(), w.counts()
+	return ours == "" || theirs == "" || ours == theirs
 }
+
+func (v Version) counts() string { return merge.CountsIn(v.Notes()) }
 
 func (v Version) isPut() bool {
 	return !v.Deleted

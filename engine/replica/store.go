@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kvnode/kvnode/engine/internal/increments"
 	"github.com/kvnode/kvnode/engine/internal/keycache"
 	"github.com/kvnode/kvnode/internal/util/ordered"
 )
@@ -325,8 +326,11 @@ func (r *Replica) countDiffering(vs []Version, delta int) {
 		return
 	}
 	value := vs[slices.IndexFunc(vs, Version.isPut)]
+	differs := func(v Version) bool {
+		return v.isPut() && !v.Equals(value) && !increments.HaveSameStart(v.counts(), value.counts())
+	}
 	switch {
-	case slices.ContainsFunc(vs, func(v Version) bool { return v.isPut() && !v.Equals(value) }):
+	case slices.ContainsFunc(vs, differs):
 		r.differing, r.differingValues = r.differing+delta, r.differingValues+delta
 	case slices.ContainsFunc(vs, func(v Version) bool { return v.Deleted }):
 		r.differing += delta

@@ -197,7 +197,11 @@ func (r *Replica) mutate(w *Write, old, next *entry, buf *[1]Version) clock.Dot 
 	next.Context = r.stripped(old.Context, w.Context)
 	if !w.Delete || w.Visible {
 		stamp := r.stamp(w, old, ancestry)
-		buf[0] = Version{Dot: dot, Stamp: stamp, Deleted: w.Delete, Past: ancestry.withMetadata(w.metadataAt(stamp, ""))}
+		var counts merge.Notes
+		if notes := w.Author.StoredNotes(); merge.CountsIn(notes) != "" {
+			counts = notes
+		}
+		buf[0] = Version{Dot: dot, Stamp: stamp, Deleted: w.Delete, Past: ancestry.withMetadata(w.metadataAt(stamp, counts))}
 		if !w.Delete {
 			buf[0].Value, buf[0].Ends = w.Value, w.Ends
 		}

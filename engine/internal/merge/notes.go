@@ -17,12 +17,14 @@ import (
 //
 //	stamps, overlaps, the length of each (2 bytes), role, 0xfd
 //
-// The role CarriesLost includes the name of a version, which takes the place of the overlaps.
+// The role CarriesLost includes the name of a version, which takes the place of the overlaps. So do the counts of
+// an increment (package increments), which has countsMark in place of a role.
 type Notes string
 
 const (
 	notesTrailerBytes = 6
 	notesEnd          = 0xfd
+	countsMark        = 0x80
 )
 
 func newNotes(stamps fieldstamp.List, overlaps string, role Role) Notes {
@@ -41,6 +43,20 @@ func NotesWithStamps(saved fieldstamp.List) Notes {
 	stamps.AddVersion(saved, 0)
 	return newNotes(stamps.List(), "", NoRole)
 }
+
+// NotesWithCounts returns the notes of an increment.
+func NotesWithCounts(counts []byte) Notes { return newNotes("", string(counts), countsMark) }
+
+// CountsIn returns the counts of an increment, or "". It is not a method, because programs can reach those of Notes.
+func CountsIn(n Notes) string {
+	if !n.hasCounts() {
+		return ""
+	}
+	from, size := n.lengths()
+	return string(n[from : from+size])
+}
+
+func (n Notes) hasCounts() bool { return n != "" && n[len(n)-2] == countsMark }
 
 // CutNotes separates a text from the notes that may follow it.
 func CutNotes(s string) (text string, _ Notes) {
@@ -71,7 +87,7 @@ func (n Notes) Stamps() fieldstamp.List {
 
 // Mark returns the role.
 func (n Notes) Mark() Role {
-	if n == "" {
+	if n == "" || n.hasCounts() {
 		return NoRole
 	}
 	return Role(n[len(n)-2])
