@@ -38,6 +38,9 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 			return fmt.Errorf("%w: table %.128q: %w", ErrBadBackup, r.Table.Name, ErrBadTableName)
 		}
 		r.Table.Options = o.optionsFor(r.Table.Options)
+		if err := o.keepSettings(r.Table); err != nil {
+			return fmt.Errorf("table %s: %w", r.Table.Name, err)
+		}
 		if err := cmp.Or(o.checkOptions(r.Table), o.checkHandlers(r.Table), o.checkIndexes(r.Table.OptionalIndexes)); err != nil {
 			return fmt.Errorf("table %s: %w", r.Table.Name, err)
 		}

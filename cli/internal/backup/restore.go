@@ -25,6 +25,9 @@ func (sh *commands) restoreCommand() *cli.Command {
 			"If a table exists and is empty, it is filled only if its options match those in the backup. Without --replace, writes that " +
 			"clients make during the restore are not lost. An eventual table keeps them, and the restore of a strong table fails with " +
 			"not_empty. You need --replace to restore a Redis table over a table of another type, or the other way round.\n\n" +
+			"With --replace, the command asks for confirmation at a terminal. An eventual table gets the options of the backup, but keeps its " +
+			"schema, history and indexes. It keeps its handler too, if that has a check or rules, or if the backup has none. To get exactly " +
+			"the table of the backup, drop the present one first.\n\n" +
 			"With --merge, a table keeps its options and handler, and gets back the keys that it lacks. In a bag or a three-way table, " +
 			"keys that exist stay as they are. For a three-way table, the output says how many of them differ from the backup.\n\n" +
 			"Restoring the table of an issuer's --spaces brings back the members, blocks and limits of that time, and ends all invitations. With --merge, " +
@@ -84,6 +87,9 @@ func (sh *commands) restore(c *cli.Context) error {
 	if err := refuseFlags(c, "needs the destination of a continuous backup, not a file", "at", "prefix", "dry-run", "old-members", "skip-damaged", "key-file"); err != nil {
 		return err
 	}
+	if err := sh.confirmReplacing(c, o); err != nil {
+		return err
+	}
 	assess := func(ctx context.Context, client *rest.Client) shell.Risk { return riskOfRestoring(ctx, client, tables) }
 	return sh.AfterConfirming(c, sh.Stream, assess, func(ctx context.Context, client *rest.Client) error {
 		out, err := sh.upload(ctx, client, from, size, o)
@@ -92,6 +98,32 @@ func (sh *commands) restore(c *cli.Context) error {
 		}
 		sh.warnOfSpaces(ctx, client, out, o)
 		return sh.ShowRestored(c, out, mode)
+	})
+}
+
+// confirmReplacing asks before --replace discards the present keys of tables. Which ones a backup has is known only
+// once it has been read.
+func (sh *commands) confirmReplacing(c *cli.Context, o kv.RestoreOptions) error {
+	if o.Mode != kv.RestoreReplace || c.Bool("dry-run") {
+		return nil
+	}
+	return sh.ConfirmRemoval(c, func(ctx context.Context, client *rest.Client) (string, error) {
+		tables, err := client.Tables(ctx)
+		var names []string
+		for _, t := range tables {
+			if o.Wants(t.Name) {
+				names = append(names, t.Name)
+			}
+		}
+		switch {
+		case err != nil || len(names) == 0:
+			return "", err
+		case c.IsSet("prefix"):
+			return "replace the keys with the prefix " + shell.Quoted(c.String("prefix")) + " in " + shell.JoinList(names), nil
+		case len(o.Tables) == 0:
+			return "replace the keys of " + shell.JoinList(names) + ", as far as the backup has these tables", nil
+		}
+		return "replace the keys of " + shell.JoinList(names), nil
 	})
 }
 

@@ -41,6 +41,9 @@ func (sh *commands) restoreContinuous(c *cli.Context, name string, o kv.RestoreO
 	if err != nil {
 		return err
 	}
+	if err := sh.confirmReplacing(c, o); err != nil {
+		return err
+	}
 	apply := sh.restorePrefix
 	var assess shell.Assessment
 	if selection.Prefix == "" {

@@ -1,0 +1,74 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
+)
+
+// A table that kv.RestoreReplace replaces gets the keys and options of the backup, but keeps what guards its later
+// writes: its schema, its handler's check and rules, its history and its indexes. Last night's backup would otherwise
+// remove the check that was installed this morning. Whoever wants those of the backup drops the table first.
+
+// keepSettings changes the description of a table in the backup so that it has those settings.
+func (o *restoration) keepSettings(saved *archive.Table) error {
+	present, absent := o.shared.store.table(saved.Name)
+	if absent != nil || o.asked.Mode != kv.RestoreReplace {
+		return nil
+	}
+	active, hasHandler := o.shared.store.handler(present)
+	checksWrites := hasHandler && private.Of(active).ChecksWrites()
+	if kinds.Of(saved.Options) != kinds.Of(present.options) {
+		if checksWrites || present.schema.HasRules() {
+			return fmt.Errorf("%w: it has a schema or a check, which the %s table in the backup cannot have: drop it first", ErrTableExists, kinds.Of(saved.Options))
+		}
+		return nil
+	}
+	hasRules := active.Config != "" || hasHandler && o.shared.loader.sectionsOf(active.SHA256).hasRules
+	info := o.shared.info(present)
+	// A script creates its tables in a new cluster, and then the backup is restored. Its keys need their own rules.
+	yieldsToBackup := info.Keys == 0 && saved.Handler != nil && saved.Handler.Config != ""
+	keepsHandler := checksWrites || hasRules && !yieldsToBackup || hasHandler && saved.Handler == nil
+	if keepsHandler {
+		keepHandler(saved, archivedHandler(active), present.options)
+	}
+	staysJSON := keepsHandler || saved.Handler == nil || saved.Handler.Plugin == active.Plugin
+	if present.schema.HasRules() || present.schema != nil && saved.Options.Schema == "" && staysJSON {
+		saved.Options.Schema = present.options.Schema
+	}
+	keepHistory(saved, present.options)
+	for _, x := range info.Indexes {
+		if !slices.ContainsFunc(saved.OptionalIndexes, func(other kv.Index) bool { return other.Field == x.Field }) {
+			saved.OptionalIndexes = append(saved.OptionalIndexes, x.Index)
+		}
+	}
+	return nil
+}
+
+// keepHandler keeps a handler with the options that it depends on. A rollback leads to the one of the backup.
+func keepHandler(saved *archive.Table, active archive.Handler, present TableOptions) {
+	if h := saved.Handler; h != nil && *h != active {
+		saved.Earlier = append(saved.Earlier, *h)
+	}
+	saved.Handler = &active
+	saved.Options.Handler = present.Handler
+	saved.Options.Deletes = present.Deletes
+	saved.Options.Evict = present.Evict
+	if kinds.CheckHistory(saved.Options, active.Merge == kv.MergeThreeWay) != nil {
+		saved.Options.History = ""
+	}
+}
+
+// keepHistory lets a table go on keeping a history, if the backup has none and its options allow one.
+func keepHistory(saved *archive.Table, present TableOptions) {
+	with := saved.Options
+	with.History = present.History
+	isThreeWay := saved.Handler != nil && saved.Handler.Merge == kv.MergeThreeWay
+	if !kinds.HasHistory(saved.Options) && kinds.CheckHistory(with, isThreeWay) == nil {
+		saved.Options = with
+	}
+}
