@@ -35,6 +35,7 @@ func TestOptionsOfATableChangeAtAllNodes(t *testing.T) {
 		require.NoError(t, err)
 		_, err = c.Node("a").AlterTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
 		require.ErrorContains(t, err, "no connected member has a working disk")
+		install(t, c.Node("a"), "other", "union")
 		change := engine.TableOptions{Ack: engine.AckLocal, Unresolved: engine.LWW, Deletes: engine.VisibleDeletes, Handler: "other"}
 		alter(t, c.Node("b"), change)
 		alter(t, c.Node("a"), engine.TableOptions{}) // changes nothing
@@ -63,6 +64,7 @@ func TestBothSidesOfASplitAlterATable(t *testing.T) {
 		c.StartAll("a", "b")
 		c.Converge()
 		created(t, c.Node("a"))
+		install(t, c.Node("a"), "max", "union")
 		isolate(c)
 		c.Pass(2 * time.Second)
 		alter(t, c.Node("a"), engine.TableOptions{Ack: engine.AckLocal, Unresolved: engine.LWW})

@@ -70,7 +70,11 @@ func TestExportedConflictsComeBackAsTheyWereOnAllNodes(t *testing.T) {
 			require.Contains(t, want["changed"], ` "at a" false "at b" false from "base"`)
 			require.Contains(t, want["deleted"], `"" true`)
 
-			_, err := c.Node("a").CreateTable(t.Context(), "copy", engine.TableOptions{Deletes: engine.VisibleDeletes, Handler: "carts"})
+			options := engine.TableOptions{Deletes: engine.VisibleDeletes}
+			if handler != "" {
+				options.Handler = "carts"
+			}
+			_, err := c.Node("a").CreateTable(t.Context(), "copy", options)
 			require.NoError(t, err)
 			put(t, c.Node("b"), "copy", "changed", "something else")
 			put(t, c.Node("b"), "copy", "alone", "something else")

@@ -25,7 +25,7 @@ import (
 // o.IfNotExists is set. If both sides of a network split create a table, the earlier options win when they reconnect, and TableInfo lists
 // the rejected ones.
 func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
-	info, err := e.createTable(ctx, name, kinds.WithPreset(o), func() error { return cmp.Or(e.shared.checkPreset(o), e.shared.checkRoomForTable()) })
+	info, err := e.createAsked(ctx, name, o)
 	if kinds.AcceptsExisting(o, err) {
 		info, err = e.Table(ctx, name)
 		info.Existed = err == nil
@@ -36,13 +36,31 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 	return info, err
 }
 
-// createTable is CreateTable. checkRoom may refuse a table that does not exist; it runs under the
+// createAsked is createTable for a client's request, which may leave options to the handler, and may have mistakes.
+func (e *Engine) createAsked(ctx context.Context, name string, asked TableOptions) (TableInfo, error) {
+	o := kinds.WithPreset(asked)
+	if _, err := kinds.NormalizeEventual(o, name); err == nil && tablerules.IsName(name) { // createTable refuses the others at once
+		if err := e.AwaitReady(ctx); err != nil {
+			return TableInfo{}, err
+		}
+	}
+	mistake := e.checkMistakes(ctx, nil, name, o) // irrelevant if the table exists
+	info, err := e.createTable(ctx, name, e.shared.withHandlerOptions(name, o), func() error {
+		return cmp.Or(e.shared.checkPreset(asked), mistake, e.shared.checkRoomForTable())
+	})
+	if err != nil || info.Existed {
+		return info, err
+	}
+	return info, e.markCreated(ctx, name, o)
+}
+
+// createTable creates a table with exactly these options. checkRoom may refuse a table that does not exist; it runs under the
 // catalogue's lock.
 func (e *Engine) createTable(ctx context.Context, name string, o TableOptions, checkRoom func() error) (TableInfo, error) {
 	if !tablerules.IsName(name) {
 		return TableInfo{}, ErrBadTableName
 	}
-	asked, mode, config := o.Handler, o.Merge, o.HandlerConfig
+	asked, mode, config, askedDeletes := o.Handler, o.Merge, o.HandlerConfig, o.Deletes
 	o, err := kinds.NormalizeEventual(o, name)
 	if err == nil {
 		err = schema.Verify(o.Schema)
@@ -67,7 +85,7 @@ func (e *Engine) createTable(ctx context.Context, name string, o TableOptions, c
 	there, _ := e.shared.store.tableFact(name)
 	err = e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
 		return e.shared.createRecordWith(name, first, func(held []replica.Version) ([]byte, error) {
-			value, err := e.shared.creationAsked(held, there, o)
+			value, err := e.shared.creationAsked(held, there, o, askedDeletes)
 			return value, cmp.Or(err, refusal, checkRoom())
 		})
 	})
@@ -98,7 +116,7 @@ func (e *Engine) finishHandler(ctx context.Context, t *table, mode kv.MergeMode)
 // creationAsked returns the record for CreateTable, or errUnchanged if an equal table exists. held
 // is the table's record in the catalogue, which has the options that it was created with. The
 // parameter there supplies its current options, which may have been altered since.
-func (sh *sharedState) creationAsked(held []replica.Version, there catalogue.TableFact, o TableOptions) ([]byte, error) {
+func (sh *sharedState) creationAsked(held []replica.Version, there catalogue.TableFact, o TableOptions, askedDeletes Deletes) ([]byte, error) {
 	fact, known := catalogue.TableOf(sh.codec.Codec, held)
 	if there.Live && there.Epoch == fact.Epoch {
 		fact.Options = there.Options
@@ -108,7 +126,7 @@ func (sh *sharedState) creationAsked(held []replica.Version, there catalogue.Tab
 		if err != nil {
 			return nil, err
 		}
-		return sh.creation(held, o)
+		return sh.creation(held, recordedOptions(o, askedDeletes))
 	}
 	if same := kinds.MatchedTo(o, fact.Options); fact.Options != same {
 		return nil, fmt.Errorf("%w: it has %s", ErrTableExists, kinds.DescribeDifferences(fact.Options, same))
@@ -285,7 +303,7 @@ func (s *store) describe(t *table) TableInfo {
 // AlterTable changes a table's options in the whole cluster. Zero fields of o are left unchanged.
 // The type of a table, and whether it is replicated, cannot change. If both sides of a network
 // split alter a table, all changes apply, and the later one wins where both changed the same
-// option. A table in memory has no sync option. A replacement handler must be installed or built
+// option. A table in memory has no sync option. A new handler must be installed or built
 // in, or the error is ErrNoPlugin. Only kv.DefaultHandler can leave the table without one.
 //
 // With storage OnDisk the call returns once every connected member with a disk has written the
@@ -301,6 +319,8 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	if o.Handler == kv.DefaultHandler {
 		o.Handler = name
 	}
+	asked := o
+	o = e.shared.withAlteredHandlerOptions(t, o)
 	wanted, err := kinds.AlterEventual(t.options, o, name)
 	if err := cmp.Or(err, schema.Verify(o.Schema)); err != nil {
 		return TableInfo{}, err
@@ -312,10 +332,14 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 		e.shared.checkRoomInMemory(t, o.Storage)); err != nil {
 		return TableInfo{}, err
 	}
+	if err := e.checkMistakes(ctx, t, name, asked); err != nil {
+		return TableInfo{}, err
+	}
 	changes := catalogue.Differences(t.options, wanted)
 	if o.Storage == InMemory && e.shared.store.isVolatileByDefault(t) {
 		changes[kinds.MemoryChosen] = ""
 	}
+	e.shared.addChoices(t, asked, changes)
 	awaitsDisk := o.Storage == OnDisk && (t.needsStorageChange(OnDisk) || t.storageChange.Stamp != 0)
 	changesHandler := e.shared.store.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil
 	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !changesHandler {
@@ -359,7 +383,7 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted TableOp
 		}
 		return e.reconfigure(ctx, t, o.Merge, *o.HandlerConfig)
 	}
-	switch _, err := e.ActivateWith(ctx, t.name, o.Handler, kv.Activation{Merge: o.Merge, Config: o.HandlerConfig}); {
+	switch _, err := e.activate(ctx, t.name, o.Handler, kv.Activation{Merge: o.Merge, Config: o.HandlerConfig}); {
 	case errors.Is(err, ErrNoPlugin):
 		return fmt.Errorf("replace the handler with %s ('kvnode plugin disable' turns the handler off): %w", o.Handler, err)
 	case err != nil:
@@ -448,5 +472,11 @@ func (sh *sharedState) dropAltered(table string) {
 func (s *store) alteredKeys(table string) (keys []string, epoch uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.facts.AlteredKeys(table), s.facts.Tables[table].Epoch
+	keys = s.facts.AlteredKeys(table)
+	for _, name := range []string{noSchemaChosen, handlerAwaited} {
+		if key := catalogue.KeyOfAltered(table, name); len(s.catalogue.versions(key)) > 0 {
+			keys = append(keys, key)
+		}
+	}
+	return keys, s.facts.Tables[table].Epoch
 }

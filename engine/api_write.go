@@ -149,7 +149,11 @@ func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, 
 	if err := validWrites(ws, o); err != nil {
 		return nil, err
 	}
-	return e.unowned(ctx, name)
+	t, err := e.unowned(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return t, e.shared.checkHandlerArrived(t)
 }
 
 // writeTo applies writes, locally or at their home nodes, and waits for their acknowledgements.

@@ -298,10 +298,10 @@ func TestTableMayNameAnotherHandler(t *testing.T) {
 		c.StartAll("a", "b")
 		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Handler: "shared"})
 		require.NoError(t, err)
-		fork(t, c.Node("a"), "k", "1", "2")
-		everywhere(t, c, "k", "2")
+		require.ErrorIs(t, tryPut(t.Context(), c.Node("b"), "k", "0"), engine.ErrNoPlugin)
 		_, err = c.Node("b").InstallPlugin(t.Context(), "shared", []byte("union"), engine.Limits{})
 		require.NoError(t, err)
+		fork(t, c.Node("a"), "k", "1", "2")
 		everywhere(t, c, "k", "1,2")
 	})
 }

@@ -181,7 +181,7 @@ func (e *Engine) mergeAgain(ctx context.Context, t *table, key string, edit *mer
 	if !hasAllParents || !canRunPlan {
 		return
 	}
-	job.isShadow = t.schema != nil && !isCurrent // replaced versions may have lost their stamps, so the result is not cached
+	job.isShadow = t.mayHaveStamps() && !isCurrent // replaced versions may have lost their stamps, so the result is not cached
 	v, ok := job.cached()
 	if !ok {
 		v, _ = e.shared.loader.run(ctx, job) // without a result, the members are asked
@@ -197,7 +197,7 @@ func (e *Engine) mergeAgain(ctx context.Context, t *table, key string, edit *mer
 func (t *table) recordedVersions(key string, writes []clock.Dot) (versions []replica.Version, isCurrent bool) {
 	t.partition(key).view(func(r *replica.Replica) {
 		for _, v := range r.Edits().Recorded(key, writes) {
-			if t.schema != nil { // a record has no field stamps
+			if t.mayHaveStamps() { // a record has no field stamps
 				merge.SetNotes(&v, r.NotesOf(key, v.Dot))
 			}
 			versions = append(versions, handlerVersion(v))

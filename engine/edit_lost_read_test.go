@@ -152,6 +152,23 @@ func TestLostChainOfEditsCountsOnce(t *testing.T) {
 	}
 }
 
+func TestCheckedTableAppliesALateEditOfADeletedKeyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		c.UseResolver(checkedSums{})
+		c.StartAll("a", "b")
+		a := c.Node("a")
+		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{})
+		require.NoError(t, err)
+		activateAs(t, a, "shop", exportsCheck)
+		put(t, a, "carts", "k", "100")
+		seen := get(t, a, "k")
+		deleteCart(t, a, "k")
+		savesSale(t, a, seen)
+		everywhere(t, c, "k", "-1")
+	})
+}
+
 func TestCheckedTableDoesNotRepeatALostWriteThatIsBack(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -162,7 +179,7 @@ func TestCheckedTableDoesNotRepeatALostWriteThatIsBack(t *testing.T) {
 		}
 		awaitAllReady(c)
 		a := c.Node("a")
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Ack: engine.AckQuorum})
+		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Ack: engine.AckQuorum, Deletes: engine.HiddenDeletes})
 		require.NoError(t, err)
 		activateAs(t, a, "shop", exportsCheck)
 		writer, reader := openShop(t, a), openShopWithID(t, a, 2)

@@ -31,7 +31,7 @@ func (sh *sharedState) writesNotes(t *table) bool {
 }
 
 // writesStamps reports whether the edits of a table get field stamps, provided that its handler lists changes.
-func (sh *sharedState) writesStamps(t *table) bool { return t.schema != nil && sh.writesNotes(t) }
+func (sh *sharedState) writesStamps(t *table) bool { return t.mayHaveStamps() && sh.writesNotes(t) }
 
 // prepareNotes gives writes what their notes need. It is called before each attempt, since only a later one may have
 // the base.
@@ -39,13 +39,16 @@ func (e *Engine) prepareNotes(ctx context.Context, t *table, ws []replica.Write)
 	if !e.shared.writesNotes(t) {
 		return
 	}
+	if t.schema == nil {
+		e.shared.noteStamps(t)
+	}
 	for i := range ws {
 		w := &ws[i]
 		if t.keepsHistory() && !caller.IsErasure(ctx) {
 			e.shared.keepLastValue(t, w)
 		}
 		isEditOfValue := !w.Delete && !w.Settles && w.Fork == nil
-		if isEditOfValue && t.schema != nil {
+		if isEditOfValue && t.mayHaveStamps() {
 			e.listChanges(ctx, t, w)
 		}
 		if w.Edit != nil && w.Edit.PutsBack && e.shared.keepsEditedValues(ctx, t) {

@@ -31,7 +31,7 @@ func save(t *testing.T, at *enginetest.Node, seen engine.Entry, n int) engine.En
 func openSumsOnDisks(t *testing.T) (c *enginetest.Cluster, restart func()) {
 	t.Helper()
 	c, diskA, diskB := onTwoDisks(t)
-	_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk})
+	_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Deletes: engine.HiddenDeletes})
 	require.NoError(t, err)
 	activateAs(t, c.Node("a"), "sum", "sum")
 	put(t, c.Node("a"), "carts", "k", "10")

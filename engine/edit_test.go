@@ -17,9 +17,13 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// openSums returns three nodes with the three-way table carts, whose key k is 10 and has no history.
+// openSums returns three nodes with the three-way table carts, whose key k is 10 and has no history. Its deletes are hidden
+// unless o says otherwise.
 func openSums(t *testing.T, o engine.TableOptions) *enginetest.Cluster {
 	t.Helper()
+	if o.Deletes == "" {
+		o.Deletes = engine.HiddenDeletes
+	}
 	c := openWith(t, o)
 	activateAs(t, c.Node("a"), "sum", "sum")
 	put(t, c.Node("a"), "carts", "k", "10")

@@ -259,6 +259,7 @@ func (e *Engine) prepare() {
 func (e *Engine) prepareHandlers(ctx context.Context) error {
 	changed, err := e.shared.loader.prepare(ctx)
 	for _, t := range e.shared.store.sortedTables() {
+		e.shared.noteStamps(t)
 		if rec, ok := e.shared.store.handler(t); ok && slices.Contains(changed, moduleOf(rec)) {
 			t.log.Rejudge(t.conflicts()...)
 		}

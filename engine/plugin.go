@@ -60,7 +60,11 @@ func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, 
 		return PluginInfo{}, err
 	}
 	before, _ := e.shared.store.plugin(catalogue.PluginKey(name, hashOf(module)))
+	awaiting := e.shared.store.awaiting(name)
 	info, err := e.installAfter(ctx, catalogue.Plugin{}, name, module, e.shared.limitsToInstall(name, module, l), opts...)
+	for _, t := range awaiting {
+		err = e.bringOptions(ctx, t, handlerNeeds{}, err)
+	}
 	isHandler := len(info.Tables)+len(info.CandidateFor) > 0
 	if err != nil || !isHandler || info.Builtin {
 		return info, err

@@ -16,7 +16,8 @@ var _ kv.HandlerConfigurer = (*Engine)(nil)
 // Activate makes a module the handler of a table on all nodes. Open conflicts are resolved again,
 // and the quarantines of the previous handler no longer apply. plugin is a name (meaning its newest
 // module, or a built-in handler), NAME@NUMBER, NAME@SHA-256, a SHA-256, or an unambiguous prefix of
-// one. Another module of the active plugin keeps the table's configuration, and must accept it.
+// one. The table keeps its configuration, which the module must accept, and gets the options that come with
+// the handler (plugin_options.go).
 // Errors: ErrNoTable, ErrNoPlugin, ErrBadOption, ErrOldMembers, ErrNotReady.
 func (e *Engine) Activate(ctx context.Context, table, plugin string) (Handler, error) {
 	return e.ActivateWith(ctx, table, plugin, kv.Activation{})
@@ -29,6 +30,20 @@ func (e *Engine) ActivateAs(ctx context.Context, table, plugin string, mode kv.M
 
 // ActivateWith is Activate or ActivateShadow with further choices; see [kv.HandlerConfigurer].
 func (e *Engine) ActivateWith(ctx context.Context, table, plugin string, a kv.Activation) (Handler, error) {
+	t, p, err := e.candidate(ctx, table, plugin, a.Config)
+	if err == nil {
+		err = e.checkRulePaths(ctx, t, p, t.options.Schema, a.Config)
+	}
+	if err != nil {
+		return Handler{}, err
+	}
+	before := e.shared.presentNeeds(t)
+	out, err := e.activate(ctx, table, plugin, a)
+	return out, e.bringOptions(ctx, t, before, err)
+}
+
+// activate is ActivateWith for a caller that sees to the table's options.
+func (e *Engine) activate(ctx context.Context, table, plugin string, a kv.Activation) (Handler, error) {
 	if a.Shadow && a.Merge != "" {
 		return Handler{}, fmt.Errorf("%w: merge: a shadow runs in the merge mode of its table: leave the option out", ErrBadOption)
 	}
@@ -41,6 +56,9 @@ func (e *Engine) ActivateWith(ctx context.Context, table, plugin string, a kv.Ac
 	}
 	current, _ := e.shared.store.handler(t)
 	next, err := e.shared.loader.withConfig(ctx, p.Handler(t.epoch, e.shared.unixMilli()), current, a.Config)
+	if isOfOtherPlugin := a.Config == nil && p.Name != current.Plugin; a.Shadow && isOfOtherPlugin && errors.Is(err, ErrBadOption) {
+		next.Config, err = "", nil // the table keeps the configuration anyway
+	}
 	switch {
 	case err != nil:
 		return Handler{}, err
@@ -116,7 +134,7 @@ func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 	if err != nil {
 		return Handler{}, err
 	}
-	installed := e.shared.store.plugins()
+	installed, needs := e.shared.store.plugins(), e.shared.presentNeeds(t)
 	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
 		after, err := before.Back(e.shared.unixMilli(), installed)
 		if own, _ := e.shared.builtinOf(after.Active.Plugin, after.Active.SHA256); own.ThreeWay && after.Active.Merge == "" {
@@ -124,7 +142,7 @@ func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 		}
 		return after, err
 	})
-	if err != nil {
+	if err := e.bringOptions(ctx, t, needs, err); err != nil {
 		return Handler{}, err
 	}
 	return e.activated(ctx, t, rec)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ var (
 	errTakesNoConfig  = errors.New("the module does not export check_config, and so takes no configuration")
 	errConfigNoPlugin = fmt.Errorf("%w: handler configuration: the handler is not installed: install it with 'kvnode plugin install', or name another one",
 		ErrBadOption)
+	errRulesNeedUpgrade = fmt.Errorf("a table's rules together with those of a plugin: %w", kv.ErrOldMembers)
 )
 
 // asksForConfig reports whether a request sets a configuration, as opposed to keeping or removing one.
@@ -45,6 +47,9 @@ func checkConfigOption(o TableOptions, config *string) error {
 func (l *loader) checkConfig(ctx context.Context, r catalogue.Handler) error {
 	if r.Config == "" {
 		return nil
+	}
+	if l.sectionsOf(r.SHA256).takesTableRules && !l.store.understands(level17) {
+		return errRulesNeedUpgrade
 	}
 	loaded, err := l.loadModule(ctx, r)
 	if err == nil {
@@ -79,14 +84,9 @@ func configured(loaded LoadedHandler, config string) (LoadedHandler, error) {
 }
 
 // withConfig returns next, a record that is to replace or shadow current, with the configuration that was
-// asked for. If none was, another module of the same plugin keeps the current one.
+// asked for. If none was, it keeps the current one.
 func (l *loader) withConfig(ctx context.Context, next, current catalogue.Handler, asked *string) (catalogue.Handler, error) {
-	switch {
-	case asked != nil:
-		next.Config = *asked
-	case next.Plugin == current.Plugin:
-		next.Config = current.Config
-	}
+	next.Config = *cmp.Or(asked, &current.Config)
 	err := l.checkConfig(ctx, next)
 	if asked == nil && errors.Is(err, ErrBadOption) {
 		err = fmt.Errorf("%w; this is the table's current configuration: give another one, or remove it with --no-handler-config", err)

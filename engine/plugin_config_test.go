@@ -153,7 +153,7 @@ func TestModeAndConfigurationChangeInOneStep(t *testing.T) {
 	})
 }
 
-func TestOnlyAnotherModuleOfTheSamePluginKeepsTheConfiguration(t *testing.T) {
+func TestAnotherModuleKeepsTheConfigurationOrIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openTagged(t)
 		a := c.Node("a")
@@ -171,7 +171,7 @@ func TestOnlyAnotherModuleOfTheSamePluginKeepsTheConfiguration(t *testing.T) {
 		require.Equal(t, "x", rollBack(t, a).Config)
 
 		install(t, a, "other", "tag")
-		require.Empty(t, activate(t, a, "other").Config)
+		require.Equal(t, "x", activate(t, a, "other").Config)
 		alterCarts(t, a, engine.TableOptions{Handler: "tags", HandlerConfig: new("")})
 		alterCarts(t, a, engine.TableOptions{Handler: "other", HandlerConfig: new("z")})
 		everywhere(t, c, "k", "z:1,2")

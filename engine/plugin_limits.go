@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/format/wasmsection"
 	"github.com/kvnode/kvnode/internal/ownrules"
 	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/internal/writecheck"
@@ -114,6 +115,9 @@ func largestValueOf(w *replica.Write) int {
 type moduleSections struct {
 	maxValueBytes int
 	hasRules      bool
+	// takesTableRules says that the module has rules and no configuration of its own, so the table's is for json-merge.
+	takesTableRules bool
+	listsChanges    bool
 }
 
 // sectionsOf returns nothing if the module has not arrived. It does not wait for compilation.
@@ -129,6 +133,8 @@ func (l *loader) sectionsOf(sha string) moduleSections {
 		return sections
 	}
 	sections = moduleSections{maxValueBytes: pluginlimits.Of(module).MaxValueBytes, hasRules: ownrules.IsLinked(module)}
+	sections.takesTableRules = sections.hasRules && wasmsection.FindExport(module, "check_config") == nil
+	sections.listsChanges = sections.hasRules || wasmsection.FindExport(module, "list_changes") != nil
 	active := l.store.activeHandlers()
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -41,6 +41,8 @@ var errCheckNeedsThreeWay = fmt.Errorf("%w: the plugin checks writes, which only
 type tableChecks struct {
 	// isActive and isShadowed say that the handler and the shadow export check_write. Writes read them without a lock.
 	isActive, isShadowed atomic.Bool
+	// listsChanges says that the handler exports list_changes; see noteStamps.
+	listsChanges atomic.Bool
 	// turns has a lock for each key; see write_examine.go.
 	turns turns.ByName
 	// These are the times of the last events of reportRefused, in Unix milliseconds.

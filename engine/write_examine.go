@@ -334,7 +334,7 @@ func (x *examination) rebaseWrite(ctx context.Context) error {
 		return err
 	}
 	edit.IsRebased, edit.Listed, edit.Overlaps = true, change.Listed, x.overlapsToKeep()
-	if !x.shown.Exists() && !x.result.absent {
+	if !x.shown.Exists() && !x.result.absent && x.bringsBackWhole(ctx, &change) {
 		// Two nodes bring a deleted stock of 100 back, each with a sale. As two creations, they would give 198.
 		edit.Base, edit.IsBaseBorrowed = x.base, true
 		if change.Last != nil {
@@ -349,6 +349,12 @@ func (x *examination) rebaseWrite(ctx context.Context) error {
 		w.Ends = x.expiryAsSibling()
 	}
 	return x.checkResult(ctx)
+}
+
+// bringsBackWhole reports whether the result of an edit of a deleted key contains the value that was deleted. A handler that
+// counts a delete as 0 leaves -1 of a stock of 100 and one sale. With the base 100, a merge would subtract that again.
+func (x *examination) bringsBackWhole(ctx context.Context, change *merge.Edit) bool {
+	return change.Last != nil || bytes.Equal(x.result.value, x.sent.Value) || x.engine.shared.keepsEditedValues(ctx, x.t)
 }
 
 // expiryAsSibling returns the expiry time that the key would have if the write had become a sibling. So a late put with a time

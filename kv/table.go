@@ -201,7 +201,7 @@ const DefaultHandler = "-"
 // with ErrBadOption.
 //
 // When CreateTable finds that the table exists, an empty Storage, Sync, Order, TTL, Evict, Scope,
-// Schema or History matches whatever the table has.
+// Deletes, Schema or History matches whatever the table has.
 //
 // The options decide the kind of a table, which rest.NewTableJSON names in one word.
 type TableOptions struct {
@@ -209,9 +209,10 @@ type TableOptions struct {
 	Ack        AckLevel  `json:"ack"`
 	Unresolved Policy    `json:"unresolved"`
 	Deletes    Deletes   `json:"deletes"`
-	// Handler names the plugin that resolves the table's conflicts. It may be built in, installed
-	// already or installed later, so a misspelled name is not an error. Until a module of that name
-	// exists, TableInfo.Active is nil and Unresolved decides.
+	// Handler names the plugin that resolves the table's conflicts. One that can merge deletes brings
+	// VisibleDeletes, and one that merges JSON the schema AnyJSON, unless those options were chosen.
+	// A new table can name a plugin that is installed later, and refuses writes with ErrNoPlugin until
+	// then. A name that is almost that of another plugin is refused at once.
 	Handler string `json:"handler"`
 	// Local tables are not replicated.
 	Local bool `json:"local"`

@@ -15,7 +15,7 @@ const MaxConfigBytes = abi.MaxConfigBytes
 
 // CheckConfig asks the module whether it accepts a handler configuration. An empty one is always
 // accepted, without a call. The call has the limits of a conflict, and ends the same way on every
-// node.
+// node. For a module that has rules and does not export check_config, the configuration has further rules.
 //
 // It returns ErrHandlerConfig if the configuration is too long or not UTF-8, if the module does not
 // export check_config, or if that function rejects it or traps. It returns ErrHost if this node
@@ -28,6 +28,8 @@ func (m *Module) CheckConfig(ctx context.Context, config []byte) error {
 		return fmt.Errorf("%w: it has %d bytes, at most %d are allowed", ErrHandlerConfig, len(config), MaxConfigBytes)
 	case !utf8.Valid(config):
 		return fmt.Errorf("%w: it is not UTF-8 text", ErrHandlerConfig)
+	case m.takesTableRules():
+		return m.checkTableRules(ctx, config)
 	case m.configErr != nil:
 		return m.configErr
 	}

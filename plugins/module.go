@@ -40,6 +40,8 @@ type Module struct {
 	functions *functionState
 	// configErr says why the module accepts no configuration, or is nil.
 	configErr error
+	// lastRules caches the result of rulesWith.
+	lastRules atomic.Pointer[combinedRules]
 	// checksWrites means that the module exports check_write.
 	checksWrites bool
 	// large has the one instance for large calls, and largeTurn is the host's semaphore for them.
@@ -100,8 +102,8 @@ func (m *Module) Resolve(ctx context.Context, in Input) (Verdict, error) {
 	if reason := m.limits.frameViolation(&frame, size); reason != "" {
 		return Verdict{Kind: Failed, Message: reason}, nil
 	}
-	if len(in.Config) > 0 && m.configErr != nil {
-		return Verdict{Kind: Failed, Message: m.configErr.Error()}, nil //nolint:nilerr // it is a verdict, the same on every node
+	if m.refusesConfig(in.Config) {
+		return Verdict{Kind: Failed, Message: m.configErr.Error()}, nil // it is a verdict, the same on every node
 	}
 	var v Verdict
 	var err error

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/kvnode/kvnode/internal/format/mergerules"
 	"github.com/kvnode/kvnode/internal/ownrules"
 	"github.com/kvnode/kvnode/internal/pluginlimits"
 	"github.com/kvnode/kvnode/plugins/abi"
@@ -16,6 +17,55 @@ import (
 
 // Rules returns what the module's merge_rules has returned, or nil if it is not linked with json-merge.
 func (p privateModule) Rules() []byte { return p.Owner.rules }
+
+// RulesWith is Rules in a table with a handler configuration.
+func (p privateModule) RulesWith(config []byte) []byte { return p.Owner.rulesWith(config) }
+
+// takesTableRules reports whether the module has rules, and no configuration of its own. A table's configuration then has
+// further rules for json-merge, so that a table keeps its rules when it gets such a plugin.
+func (m *Module) takesTableRules() bool { return m.jsonMerge != nil && m.configErr != nil }
+
+// combinedRules is a result of rulesWith.
+type combinedRules struct{ config, rules []byte }
+
+// rulesWith returns the configuration of the module's copy of json-merge.
+func (m *Module) rulesWith(config []byte) []byte {
+	if len(config) == 0 || !m.takesTableRules() {
+		return m.rules
+	}
+	last := m.lastRules.Load()
+	if last == nil || !bytes.Equal(last.config, config) {
+		union := mergerules.Parse(string(m.rules)).Union(mergerules.Parse(string(config)))
+		last = &combinedRules{config: bytes.Clone(config), rules: []byte(union.String())}
+		m.lastRules.Store(last)
+	}
+	return last.rules
+}
+
+// refusesConfig reports whether a call has a configuration although the module takes none.
+func (m *Module) refusesConfig(config []byte) bool {
+	return len(config) > 0 && m.configErr != nil && !m.takesTableRules()
+}
+
+// ownConfig returns what the plugin's functions get of a table's configuration.
+func (m *Module) ownConfig(config []byte) []byte {
+	if m.takesTableRules() {
+		return nil
+	}
+	return config
+}
+
+// checkTableRules is CheckConfig for a module that takes the table's rules.
+func (m *Module) checkTableRules(ctx context.Context, config []byte) error {
+	if err := m.jsonMerge.CheckConfig(ctx, config); err != nil {
+		return err
+	}
+	refusal, err := m.tryRules(ctx, m.rulesWith(config))
+	if refusal != "" {
+		return fmt.Errorf("%w: together with the plugin's rules, %s", ErrHandlerConfig, refusal)
+	}
+	return err
+}
 
 // jsonMergeLimits returns the limits of a plugin's copy of json-merge. It keeps within two budgets by itself, one for the
 // merge and one for its list of places, so the plugin's limits apply only to the user's code.
@@ -77,16 +127,24 @@ func (i *instance) mergeRules(limits *Limits) ([]byte, error) {
 	return append([]byte{}, bytes.TrimSpace(out.Value)...), nil
 }
 
-// checkRules merges a document that nobody has changed, since json-merge's check_config refuses the rule own.
 func (m *Module) checkRules(ctx context.Context) error {
-	same := []byte("{}")
-	v, err := m.jsonMerge.Resolve(ctx, Input{
-		Versions: []Version{{Value: same, Time: 1}, {Value: same, Time: 2}}, Base: &Version{Value: same}, Config: m.rules,
-	})
-	if err == nil && v.Kind == Failed {
-		return fmt.Errorf("%w: in its rules, %s", ErrModule, v.Message)
+	refusal, err := m.tryRules(ctx, m.rules)
+	if refusal != "" {
+		return fmt.Errorf("%w: in its rules, %s", ErrModule, refusal)
 	}
 	return err
+}
+
+// tryRules merges a document that nobody has changed, since json-merge's check_config refuses the rule own.
+func (m *Module) tryRules(ctx context.Context, rules []byte) (refusal string, _ error) {
+	same := []byte("{}")
+	v, err := m.jsonMerge.Resolve(ctx, Input{
+		Versions: []Version{{Value: same, Time: 1}, {Value: same, Time: 2}}, Base: &Version{Value: same}, Config: rules,
+	})
+	if err == nil && v.Kind == Failed {
+		return v.Message, nil
+	}
+	return "", err
 }
 
 // ruleMerge is the state of one merge by rules.
@@ -146,7 +204,7 @@ func (r *ruleMerge) mergeRange(ctx context.Context, versions []Version) (ownrule
 
 func (r *ruleMerge) mergePair(ctx context.Context, pair []Version) (ownrules.Result, error) {
 	in := *r.in
-	in.Versions, in.Config = pair, r.module.rules
+	in.Versions, in.Config = pair, r.module.rulesWith(in.Config)
 	v, err := r.module.jsonMerge.Resolve(pluginlimits.Unmeasured(ctx), in)
 	r.jsonMergeFuel += v.Fuel
 	offer := ownrules.Result{Value: v.Value, Overlaps: v.Overlaps, NumOverlaps: v.NumOverlaps}
@@ -185,7 +243,7 @@ func (r *ruleMerge) decide(ctx context.Context, p ownrules.Place) (ownrules.Resu
 // call runs handle_conflict on one place, with the fuel that is left.
 func (r *ruleMerge) call(ctx context.Context, p *ownrules.Place) (v Verdict, err error) {
 	f := abi.Frame{
-		Key: r.in.Key, Config: r.in.Config, Now: 2, New: len(p.Base) == 0,
+		Key: r.in.Key, Config: r.module.ownConfig(r.in.Config), Now: 2, New: len(p.Base) == 0,
 		Versions: []Version{{Value: p.Older, Time: 1, Origin: 1}, {Value: p.Newer, Time: 2, Origin: 2}},
 		Place:    &abi.Place{Rule: p.Rule, Pointer: p.Pointer, Merged: p.Merged},
 	}

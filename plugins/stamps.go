@@ -35,11 +35,11 @@ func (m *Module) ListChanges(ctx context.Context, e Edit) (Changes, error) {
 	if !m.info.ListsChanges {
 		return Changes{}, fmt.Errorf("%w: the module does not export %s", ErrNotListed, abi.ExportListChanges)
 	}
-	if len(e.Config) > 0 && m.configErr != nil {
+	if m.refusesConfig(e.Config) {
 		return Changes{}, fmt.Errorf("%w: %w", ErrNotListed, m.configErr)
 	}
 	if m.jsonMerge != nil {
-		e.Config = m.rules
+		e.Config = m.rulesWith(e.Config)
 		return m.jsonMerge.ListChanges(pluginlimits.Unmeasured(ctx), e)
 	}
 	in := Input{Key: e.Key, Versions: []Version{{Value: e.Value}}, Base: &Version{Value: e.Base}, Config: e.Config}

@@ -22,9 +22,10 @@ func (p privateModule) CheckWrite(ctx context.Context, w writecheck.Write) (writ
 	if !m.checksWrites {
 		return writecheck.Result{}, nil
 	}
-	if len(w.Config) > 0 && m.configErr != nil {
-		return writecheck.Result{Refusal: m.configErr.Error()}, nil //nolint:nilerr // it is an answer, the same on every node
+	if m.refusesConfig(w.Config) {
+		return writecheck.Result{Refusal: m.configErr.Error()}, nil // it is an answer, the same on every node
 	}
+	w.Config = m.ownConfig(w.Config)
 	found := jsonchanges.Find(w.Before, w.After)
 	if found.Repeated != nil { // in {"paid":true,"paid":false} a check sees the last member, and SQLite the first
 		return writecheck.Result{Refusal: fmt.Sprintf("an object has the member %.64q twice: give it once", *found.Repeated)}, nil

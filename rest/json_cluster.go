@@ -18,7 +18,7 @@ type TableJSON struct {
 	Kind string `json:"kind"`
 	// Warning is set if the handler that the table names is not installed.
 	Warning string `json:"warning,omitempty"`
-	// SchemaWarning is set in the answer to a request whose schema has unknown keywords.
+	// SchemaWarning is set in the answer to a request whose schema has keywords that check nothing.
 	SchemaWarning string `json:"schema_warning,omitempty"`
 }
 
@@ -31,8 +31,8 @@ type TablesJSON struct {
 func NewTableJSON(t kv.TableInfo) TableJSON {
 	j := TableJSON{TableInfo: t, Kind: kinds.Of(t.Options).String()}
 	if LacksHandler(t) {
-		j.Warning = fmt.Sprintf("the handler %q is not installed: install it with 'kvnode plugin install %s FILE'; until then the policy %q decides",
-			t.Options.Handler, t.Options.Handler, t.Options.Unresolved)
+		j.Warning = fmt.Sprintf("the handler %q is not installed: install it with 'kvnode plugin install %s FILE'; until then a new table takes no writes",
+			t.Options.Handler, t.Options.Handler)
 	}
 	return j
 }

@@ -212,7 +212,7 @@ func TestATableWhoseHandlerIsNotInstalledComesWithAWarning(t *testing.T) {
 	info, err := client.CreateTable(t.Context(), "u", kv.TableOptions{Handler: "carst", Unresolved: kv.LWW})
 	require.NoError(t, err)
 	require.True(t, rest.LacksHandler(info))
-	const warning = `"warning":"the handler \"carst\" is not installed: install it with 'kvnode plugin install carst FILE'; until then the policy \"lww\" decides"`
+	const warning = `"warning":"the handler \"carst\" is not installed: install it with 'kvnode plugin install carst FILE'; until then a new table takes no writes"`
 	for path, want := range map[string]bool{"/v1/tables": true, "/v1/tables/u": true, "/v1/tables/t": false} {
 		require.Equal(t, want, strings.Contains(do(t, addr, http.MethodGet, path, "").body, warning), path)
 	}

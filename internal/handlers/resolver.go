@@ -121,7 +121,7 @@ func (h handler) WithConfig(config string) engine.LoadedHandler {
 }
 
 // Rules returns the configuration of json-merge within a plugin that has rules of its own, and otherwise "".
-func (h handler) Rules() string { return string(private.Of(h.module).Rules()) }
+func (h handler) Rules() string { return string(private.Of(h.module).RulesWith(h.config)) }
 
 // Doubt implements engine.PurityReporter.
 func (h handler) Doubt() error { return h.module.Doubt() }

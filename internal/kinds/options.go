@@ -89,7 +89,7 @@ var options = []Option{
 		Name: "deletes", field: text(func(o *kv.TableOptions) *kv.Deletes { return &o.Deletes }), IsAlterable: true,
 		Usage: "`MODE` for a delete that conflicts with a write: hidden (the write wins), or visible (both " +
 			"are kept as siblings, and the handler decides)",
-		DefaultText: "hidden",
+		DefaultText: "visible if the handler can merge deletes, otherwise hidden",
 		check:       func(o kv.TableOptions) error { return oneOf("deletes", o.Deletes, kv.HiddenDeletes, kv.VisibleDeletes) },
 	},
 	{

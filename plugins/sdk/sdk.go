@@ -24,7 +24,7 @@
 //	GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -ldflags="-s -w" -o newest.wasm .
 //
 // A handler that uses Conflict.Base should be three-way: register it with Handle of package
-// threeway instead. It sees deletes only in a table created with --deletes visible.
+// threeway instead. It sees deletes if it is three-way, or was checked with deletes in its fixtures.
 //
 // A handler is a pure function of the Conflict. It has no access to files, the network, the
 // environment, a clock or randomness, and nothing that it stores survives the call. What it prints

@@ -1,7 +1,6 @@
 package plugin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -20,8 +19,7 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 			Name: "activate", Usage: "make a module the conflict handler of a table", ArgsUsage: "TABLE [PLUGIN]",
 			Description: "PLUGIN is a name (meaning its latest module), NAME@NUMBER, or a SHA-256 or a prefix of " +
 				"one. These plugins are built in: " + shell.JoinList(kvnode.Builtins()) + ".\n\n" +
-				"The table keeps its handler configuration if you activate another module of the same plugin. It loses the " +
-				"configuration if you switch to a different plugin.\n\n" +
+				keepsConfigHelp + "\n\n" +
 				"With --shadow, the module runs alongside the active handler but has no effect. 'kvnode plugin shadow TABLE' shows " +
 				"where their verdicts differ. A shadow runs once for each conflict, including those that are already open, and its " +
 				"traps cause no quarantine or restart.",
@@ -102,7 +100,6 @@ func (sh *commands) pluginActivate(c *cli.Context) error {
 	}
 	return sh.AfterConfirming(c, sh.Request, assess, func(ctx context.Context, client *rest.Client) error {
 		record, err := client.ActivateWith(ctx, args[0], args[1], a)
-		defer sh.WarnOfRules(ctx, client, args[0], cmp.Or(record.Plugin, args[1]), config)
 		if err != nil {
 			return fmt.Errorf("activate %s for %s: %w", shell.Quoted(args[1]), shell.Quoted(args[0]), err)
 		}
@@ -112,9 +109,7 @@ func (sh *commands) pluginActivate(c *cli.Context) error {
 			sh.WarnIfOnlyFunctions(ctx, client, args[0], &record)
 			sh.noteHiddenDeletesOf(ctx, client, args[0], record)
 		}
-		if !a.Shadow && config == nil {
-			sh.NoteDroppedConfig(ctx, client, args[0])
-		}
+		sh.WarnOfRules(ctx, client, args[0], record.Plugin, config)
 		return sh.showHandler(c, args[0], record)
 	})
 }

@@ -22,7 +22,10 @@ import (
 )
 
 const activateHelp = "With --activate, exactly this module becomes the table's handler, even if the handler was disabled. If it is " +
-	"the handler already, nothing changes. The table keeps its handler configuration, unless it had another plugin."
+	"the handler already, nothing changes. " + keepsConfigHelp
+
+const keepsConfigHelp = "The table keeps its handler configuration, and a plugin with rules adds its own to those of the table. " +
+	"A module that does not accept the configuration is refused, unless you give another one or --no-handler-config."
 
 // installation is one run of 'plugin install'.
 type installation struct {
@@ -30,6 +33,8 @@ type installation struct {
 	module []byte
 	limits kv.Limits
 	check  []byte
+	// config is the handler configuration of --activate, or nil if the tables keep theirs.
+	config *string
 
 	// tables are those of --activate, and modules those of the name, as they were before.
 	tables  []kv.TableInfo
@@ -47,6 +52,13 @@ type changesJSON struct {
 func (sh *commands) install(ctx context.Context, c *cli.Context, client *rest.Client, in installation) (kv.PluginInfo, error) {
 	if c.IsSet("merge") && !c.IsSet("activate") {
 		return kv.PluginInfo{}, shell.Usagef("--merge requires --activate")
+	}
+	var err error
+	if in.config, err = sh.AskedHandlerConfig(c); err != nil {
+		return kv.PluginInfo{}, err
+	}
+	if in.config != nil && !c.IsSet("activate") {
+		return kv.PluginInfo{}, shell.Usagef("a handler configuration requires --activate")
 	}
 	in.changes = shell.NewChanges(c)
 	if err := sh.readTables(ctx, c, client, &in); err != nil {
@@ -192,10 +204,9 @@ func (sh *commands) activateInstalled(c *cli.Context, client *rest.Client, in *i
 	}
 	in.changes.Add("handler of "+t.Name, from, to)
 	in.changes.Add("merge of "+t.Name, string(active.Merge), string(mode))
-	if active.Plugin != p.Name {
-		in.changes.Add("handler-config of "+t.Name, active.Config, "")
-	}
-	if isActive := from == to && active.Merge == mode; isActive || in.changes.DryRun {
+	config := *cmp.Or(in.config, &active.Config)
+	in.changes.Add("handler-config of "+t.Name, active.Config, config)
+	if isActive := from == to && active.Merge == mode && active.Config == config; isActive || in.changes.DryRun {
 		return nil
 	}
 	if err := sh.ConfirmRisk(c, shell.RiskOfChange(t, kv.TableOptions{}, mode)); err != nil {
@@ -203,7 +214,7 @@ func (sh *commands) activateInstalled(c *cli.Context, client *rest.Client, in *i
 	}
 	ctx, cancel := shell.WithTimeout(c.Context, c) // the answer may have taken longer than --timeout
 	defer cancel()
-	now, err := client.ActivateAs(ctx, t.Name, p.Name+"@"+p.SHA256, mode)
+	now, err := client.ActivateWith(ctx, t.Name, p.Name+"@"+p.SHA256, kv.Activation{Merge: mode, Config: in.config})
 	if err == nil {
 		sh.NoteMergedAgain(t, &now)
 		sh.WarnOfRemovedCheck(t, &now)

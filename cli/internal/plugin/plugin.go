@@ -51,7 +51,7 @@ func (sh *commands) pluginCommand() *cli.Command {
 					"again. Limits are rejected if they are too low for the module to start and to resolve two one-byte values. If both " +
 					"sides of a network split change the limits, the later change wins.\n\n" +
 					builtModuleHelp + " Without NAME, the name of that project is used.",
-				Flags: limitFlags(
+				Flags: shell.WithHandlerConfigFlags(limitFlags(
 					&cli.StringFlag{
 						Name:        "check",
 						Usage:       "upload this `REPORT` from 'kvnode plugin check'",
@@ -59,9 +59,10 @@ func (sh *commands) pluginCommand() *cli.Command {
 					},
 					shell.RepeatedFlag("activate", "make this module the handler of `TABLE`; may be repeated"),
 					shell.MergeFlag("the one that the module asks for, unless the table has chosen another"),
+					shell.NoHandlerConfigFlag(),
 					shell.DryRunFlag(),
 					shell.YesFlag(),
-				),
+				)...),
 				Action: sh.pluginInstall,
 			}, "kvnode plugin install carts carts.wasm", "kvnode plugin install carts carts.wasm --fuel 5000000"),
 			shell.WithExamples(&cli.Command{

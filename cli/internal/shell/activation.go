@@ -2,7 +2,6 @@ package shell
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"strconv"
 
@@ -10,7 +9,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest"
 )
 
 const noHandlerConfigName = "no-handler-config"
@@ -65,19 +63,6 @@ func (sh *Shell) WarnOfRemovedCheck(before kv.TableInfo, now *kv.Handler) {
 	if hadCheck && (now == nil || !now.ChecksWrites) {
 		sh.Notef("kvnode: warning: the plugin %s no longer checks the table's writes", before.Active.Plugin)
 		sh.Notef("  next: if that was not intended: kvnode plugin activate %s %.12s", before.Name, before.Active.SHA256)
-	}
-}
-
-// NoteDroppedConfig tells a user who has just activated a plugin if the configuration of the previous one
-// no longer applies.
-func (sh *Shell) NoteDroppedConfig(ctx context.Context, client *rest.Client, table string) {
-	t, _ := client.Table(ctx, table) // only for a note
-	if t.Active == nil || t.Active.Config != "" || len(t.Earlier) == 0 {
-		return
-	}
-	if before := t.Earlier[len(t.Earlier)-1]; before.Config != "" && before.Plugin != t.Active.Plugin {
-		sh.Notef("kvnode: note: %s does not get the configuration of %s", t.Active.Plugin, before.Plugin)
-		sh.Notef("  next: if it needs one: kvnode table alter %s --handler-config TEXT", t.Name)
 	}
 }
 

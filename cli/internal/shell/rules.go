@@ -9,9 +9,7 @@ import (
 )
 
 // WarnOfRules warns of the paths in a configuration of json-merge that probably have no effect. config is nil if
-// the command gives none, and plugin is empty if it is for the table's active handler.
-//
-// Call it also if the command has failed: the handler refuses "$.items", but does not say what to write instead.
+// the command gives none, and plugin is empty if it is for the table's active handler. The node has refused the clear mistakes.
 func (sh *Shell) WarnOfRules(ctx context.Context, client *rest.Client, table, plugin string, config *string) {
 	if config == nil || *config == "" {
 		return

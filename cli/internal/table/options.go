@@ -134,7 +134,7 @@ func (sh *commands) tableOptions(c *cli.Context) (o kv.TableOptions, err error) 
 	if o.Schema, err = sh.askedSchema(c); err != nil {
 		return o, err
 	}
-	if warning := keywords.Warning(o.Schema); warning != "" {
+	if warning := keywords.Warning(o.Schema); warning != "" && keywords.Check(o.Schema, "") == nil { // the node refuses the others
 		sh.Notef("kvnode: warning: %s", warning)
 	}
 	o.Shards, err = shardPolicy(c)

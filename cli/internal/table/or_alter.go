@@ -19,7 +19,8 @@ import (
 )
 
 const orAlterHelp = "With --or-alter, the command describes the whole table. An option that you leave out returns to its default, and an " +
-	"index that no --index names is dropped. Only --accept-old-writes stays on, because a restore sets it. If the table differs in " +
+	"index that no --index names is dropped. Only --accept-old-writes stays on, because a restore sets it, and a table with a handler " +
+	"keeps its --deletes, and the schema true. If the table differs in " +
 	"something that cannot be altered, nothing changes. The command waits for new indexes, and has no time limit unless you set --timeout.\n\n" +
 	"The table keeps the module that 'kvnode plugin install --activate' chose. But if only the plugin's newest module works with a " +
 	"new handler configuration or --history, that module is activated."
@@ -70,7 +71,6 @@ func (sh *commands) createOrAlter(c *cli.Context, name string, asked kv.TableOpt
 		return shell.RiskOfChange(p.current, p.alteration, shell.ModeWith(ctx, client, p.current, p.alteration.Handler, p.alteration.Merge))
 	}
 	return sh.AfterConfirming(c, sh.Transfer, assess, func(ctx context.Context, client *rest.Client) error {
-		defer sh.WarnOfRules(ctx, client, name, kinds.WithPreset(asked).Handler, asked.HandlerConfig)
 		a := &applier{sh: sh, c: c, client: client, plan: p}
 		err := planErr
 		if err == nil {
@@ -78,6 +78,9 @@ func (sh *commands) createOrAlter(c *cli.Context, name string, asked kv.TableOpt
 		}
 		if err != nil {
 			return fmt.Errorf("create or alter table %s: %w", shell.Quoted(name), err)
+		}
+		if p.exists() || p.changes.DryRun { // a creation has warned already
+			sh.WarnOfRules(ctx, client, name, kinds.WithPreset(asked).Handler, asked.HandlerConfig)
 		}
 		done := "created"
 		if p.exists() {

@@ -8,6 +8,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/schema"
+	"github.com/kvnode/kvnode/internal/schema/keywords"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -68,7 +69,7 @@ func (p *plan) fillDefaults() error {
 		p.wanted.Storage = cmp.Or(p.asked.Storage, p.current.Options.Storage) // the voters decide
 		return cmp.Or(kinds.CheckStrong(p.asked), kinds.CheckSharded(p.wanted))
 	}
-	o := kinds.WithPreset(p.asked)
+	o := p.withHandlerOptions(kinds.WithPreset(p.asked))
 	if o.Storage == "" {
 		o.Storage = p.defaultStorage()
 	}
@@ -81,7 +82,7 @@ func (p *plan) fillDefaults() error {
 		p.notef("--accept-old-writes stays on, because devices need it after a restore: to turn it off, add --refuse-old-writes")
 	}
 	p.wanted = kinds.WithoutDefaults(o)
-	return schema.Verify(o.Schema)
+	return cmp.Or(schema.Verify(o.Schema), keywords.Check(o.Schema, p.current.Options.Schema))
 }
 
 func (p *plan) defaultStorage() kv.Storage {

@@ -15,6 +15,41 @@ import (
 // chooses the plugin, its configuration and the merge mode. 'plugin install --activate' chooses the module,
 // and enables it if it is disabled.
 
+// withHandlerOptions fills in the options that come with a handler, if the command leaves them out. A table that has
+// a handler keeps them as they are, and the node changes them if the next handler needs that.
+func (p *plan) withHandlerOptions(o kv.TableOptions) kv.TableOptions {
+	has, active := p.current.Options, p.active()
+	if active.Plugin == "" {
+		return p.withOptionsOfFirstHandler(o)
+	}
+	wasActivated := active.Plugin != has.Handler
+	keepsHandler := o.Handler != "" || wasActivated || active.Plugin == p.name
+	if !keepsHandler || kinds.Of(o) != kinds.Of(has) {
+		return o
+	}
+	o.Deletes = cmp.Or(o.Deletes, has.Deletes)
+	keepsPlugin := o.Handler == "" || o.Handler == active.Plugin
+	willMergeJSON := o.Handler == kinds.DocumentHandler || keepsPlugin && (active.Plugin == kinds.DocumentHandler || active.HasRules)
+	if willMergeJSON && has.Schema != "" {
+		o.Schema = cmp.Or(o.Schema, kv.AnyJSON)
+	}
+	return o
+}
+
+// withOptionsOfFirstHandler predicts what the node would add, so that the plan can show it and check a history.
+func (p *plan) withOptionsOfFirstHandler(o kv.TableOptions) kv.TableOptions {
+	module := p.newestModule(cmp.Or(o.Handler, p.name))
+	mergesDeletes := module.ThreeWay || o.Merge == kv.MergeThreeWay && !module.Builtin || kinds.HasHistory(o) ||
+		module.Builtin && module.Name == "lww" && o.Merge != kv.MergeThreeWay
+	if mergesDeletes && !kinds.Has(o, kinds.OwnedKeys|kinds.TypedValues|kinds.NoHandler) {
+		o.Deletes = cmp.Or(o.Deletes, kv.VisibleDeletes)
+	}
+	if o.Handler == kinds.DocumentHandler && kinds.IsPlain(o) {
+		o.Schema = cmp.Or(o.Schema, kv.AnyJSON)
+	}
+	return o
+}
+
 func (p *plan) compareHandler() error {
 	if kinds.Has(p.wanted, kinds.NoHandler) {
 		return nil

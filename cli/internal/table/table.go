@@ -57,7 +57,6 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 		return sh.createOrAlter(c, args[0], options)
 	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		defer sh.WarnOfRules(ctx, client, args[0], kinds.WithPreset(options).Handler, options.HandlerConfig)
 		info, err := client.CreateTable(ctx, args[0], options)
 		if err != nil {
 			return &shell.KeyError{Step: "create table " + shell.Quoted(args[0]), Table: args[0], Err: err}
@@ -73,6 +72,9 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 // warnOfCreated warns if a table may not work as its creator expects.
 func (sh *commands) warnOfCreated(ctx context.Context, client *rest.Client, info kv.TableInfo) {
 	sh.warnDurability(info)
+	if info.Active != nil {
+		sh.WarnOfRules(ctx, client, info.Name, info.Active.Plugin, &info.Active.Config)
+	}
 	if rest.LacksHandler(info) {
 		sh.warnMissingHandler(ctx, client, info)
 	}
@@ -98,7 +100,7 @@ func fillCreated(w *shell.TableWriter, t kv.TableInfo) {
 
 // warnMissingHandler warns that a table's handler is not installed, and suggests a similar name.
 func (sh *commands) warnMissingHandler(ctx context.Context, client *rest.Client, t kv.TableInfo) {
-	sh.Notef("kvnode: warning: the handler %s is not installed; until it is, the policy %q applies", shell.Quoted(t.Options.Handler), t.Options.Unresolved)
+	sh.Notef("kvnode: warning: the handler %s is not installed; until it is, a new table takes no writes", shell.Quoted(t.Options.Handler))
 	if guess := shell.Nearest(shell.PluginNames(ctx, client), t.Options.Handler); guess != "" {
 		sh.Notef("  next: if you meant %q: kvnode plugin activate %s %s", guess, t.Name, guess)
 		return
@@ -278,7 +280,6 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 		return shell.RiskOfChange(before, options, shell.ModeWith(ctx, client, before, options.Handler, options.Merge))
 	}
 	return sh.AfterConfirming(c, ask, assess, func(ctx context.Context, client *rest.Client) error {
-		defer sh.WarnOfRules(ctx, client, args[0], options.Handler, options.HandlerConfig)
 		info, err := client.AlterTable(ctx, args[0], options)
 		if err != nil {
 			return shell.TableError("alter", args[0], err)
@@ -309,9 +310,7 @@ func (sh *commands) noteAlteredHandler(ctx context.Context, client *rest.Client,
 	if asked.Handler != "" || asked.Unresolved != "" {
 		sh.WarnIfOnlyFunctions(ctx, client, info.Name, info.Active)
 	}
-	if asked.Handler != "" && asked.HandlerConfig == nil {
-		sh.NoteDroppedConfig(ctx, client, info.Name)
-	}
+	sh.WarnOfRules(ctx, client, info.Name, "", asked.HandlerConfig)
 	if asked.Handler != "" && rest.LacksHandler(info) {
 		sh.warnMissingHandler(ctx, client, info)
 	}

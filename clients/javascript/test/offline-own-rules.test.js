@@ -40,6 +40,16 @@ test("overlaps that do not fit into a verdict are counted as in a node", LIMIT, 
   assert.deepEqual(got.map(({ overlaps, numOverlaps }) => overlaps.length < numOverlaps), [true, false, true]);
 });
 
+test("a plugin without a configuration of its own adds its rules to the table's, as in a node", LIMIT, async () => {
+  const module = rulesPlugin({ "/m": "max", "/own": "own" });
+  module.write("not_exported", module.indexOf("check_config"));
+  const [base, older, newer] = [[10, 0], [11, 2], [11, 1]].map(([n, m]) => JSON.stringify({ n, m, own: n }));
+  const merges = [{ base, older, newer, config: '{"/n":"sum","/own":"sum"}' }];
+  const got = await atDevice(module.toString("base64"), merges);
+  assertSameOutcomes(merges, got, outcomesAtNode(module, merges));
+  assert.deepEqual(JSON.parse(got[0].value), { n: 12, m: 2, own: 12 });
+});
+
 test("no call sees another's memory, however the module is given", async () => {
   const bytes = rulesPlugin({ "/*": "own" }), large = "x".repeat(300_000);
   for (const module of [bytes, new WebAssembly.Module(bytes)]) {

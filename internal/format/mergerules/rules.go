@@ -3,7 +3,8 @@
 // A configuration maps paths to a rule, or to a list of rules. A path is a JSON Pointer in which "*" matches
 // any member or element. The handler alone decides whether a configuration is valid, and what it does. But
 // it accepts every well-formed path, so a misspelled one silently has no effect. Check finds such paths, by
-// their form (syntax.go) and by comparing them with a sample of the table (sample.go).
+// their form (syntax.go) and by comparing them with a sample of the table (sample.go). A node refuses the
+// clear cases (mistakes.go).
 package mergerules
 
 import (

@@ -38,6 +38,8 @@ type shape struct {
 	members  map[string]*shape
 	elements *shape
 	length   int // of the longest array
+	// isClosed says that the schema allows no other members.
+	isClosed bool
 }
 
 // SampleQuery returns the scan whose entries [ReadSample] takes.
@@ -128,7 +130,7 @@ func (from shapes) below(tokens ...string) shapes {
 func (s *shape) appendMatches(to shapes, token string) shapes {
 	if token == wildcard {
 		to = slices.AppendSeq(to, maps.Values(s.members))
-	} else if member := s.members[token]; member != nil {
+	} else if member := cmp.Or(s.members[token], s.members[wildcard]); member != nil { // a schema can describe all members
 		to = append(to, member)
 	}
 	if s.elements != nil && (token == wildcard || s.hasIndex(token)) {

@@ -1,8 +1,9 @@
 // Package keywords finds the keywords of a JSON Schema that check nothing: readOnly, and those that no draft has. The
-// standard allows them, so they are not refused. The package is separate from the validator, which clients need not link.
+// standard allows the latter, but they are usually misspelled. The package is separate from the validator, which clients need not link.
 package keywords
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -11,12 +12,14 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/internal/util/spelling"
+	"github.com/kvnode/kvnode/kv"
 )
 
-// maxListed bounds the keywords in a warning.
+// maxListed bounds the keywords in a message.
 const maxListed = 5
 
-// The keywords of drafts 4 to 2020-12, by what their values are. pydantic adds discriminator.
+// The keywords of drafts 4 to 2020-12, by what their values are. pydantic adds discriminator, and other
+// generators the annotations in the last line.
 const (
 	withSchemas = `additionalItems additionalProperties allOf anyOf contains contentSchema else if items not oneOf
 		prefixItems propertyNames then unevaluatedItems unevaluatedProperties`
@@ -24,17 +27,39 @@ const (
 	withData         = `$anchor $comment $dynamicAnchor $dynamicRef $id $recursiveAnchor $recursiveRef $ref $schema $vocabulary
 		const contentEncoding contentMediaType default dependentRequired deprecated description discriminator enum examples
 		exclusiveMaximum exclusiveMinimum format id maxContains maxItems maxLength maxProperties maximum minContains minItems
-		minLength minProperties minimum multipleOf pattern readOnly required title type uniqueItems writeOnly`
+		minLength minProperties minimum multipleOf pattern readOnly required title type uniqueItems writeOnly
+		enumNames errorMessage example markdownDescription`
 )
 
+// Check returns kv.ErrBadOption if a schema has unknown keywords, unless it is the present one of its table.
+func Check(schema, present string) error {
+	var compact bytes.Buffer
+	schema = strings.TrimPrefix(schema, "\ufeff")
+	if json.Compact(&compact, []byte(schema)) != nil || compact.String() == present {
+		return nil //nolint:nilerr // what is not JSON has no keywords
+	}
+	s := examine(schema)
+	s.hasReadOnly = false // it is a keyword
+	if mistakes := s.String(); mistakes != "" {
+		return fmt.Errorf("%w: %s", kv.ErrBadOption, mistakes)
+	}
+	return nil
+}
+
 // Warning describes the first mistakes in a schema. It returns "" if there are none, or if the text is not JSON.
-func Warning(schema string) string {
+func Warning(schema string) string { return examine(schema).String() }
+
+func examine(schema string) *search {
+	s := &search{}
 	var root any
 	_ = json.Unmarshal([]byte(schema), &root) // it continues after a number that is too large
-	var s search
 	s.visit(root, nil)
+	return s
+}
+
+func (s *search) String() string {
 	if s.hasZodObject {
-		return "the schema has a zod object, whose rules are not checked: convert it with z.toJSONSchema, and alter the table"
+		return "the schema has a zod object, whose rules are not checked: convert it with z.toJSONSchema"
 	}
 	var warnings []string
 	if len(s.unknown) > 0 {

@@ -22,6 +22,7 @@ import (
 	_ "embed" // for the module
 	"fmt"
 
+	"github.com/kvnode/kvnode/internal/format/wasmsection"
 	"github.com/kvnode/kvnode/internal/ownrules"
 	"github.com/kvnode/kvnode/plugins/examples"
 )
@@ -48,6 +49,13 @@ func withRules(module, rules string) []byte {
 
 // Module is Unlinked with its copy of json-merge.
 func Module(rules string) []byte { return ownrules.Link(Unlinked(rules), examples.JSONMerge()) }
+
+// WithoutConfig returns a plugin that does not export check_config, like a new project.
+func WithoutConfig(linked []byte) []byte {
+	out := bytes.Clone(linked)
+	copy(wasmsection.FindExport(out, "check_config"), "not_exported")
+	return out
+}
 
 // Checking is Module with a check of writes. That refuses these, in this order:
 //

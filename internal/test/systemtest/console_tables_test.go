@@ -24,7 +24,7 @@ func TestConsoleAPIListsConflictsByGroup(t *testing.T) {
 	ctx, n := testContext(t), open(t, local(t, "a"))
 	must(n.CreateTable(ctx, "kept", kv.TableOptions{}))
 	must(n.CreateTable(ctx, "busy", kv.TableOptions{Unresolved: kv.LWW}))
-	must(n.CreateTable(ctx, "docs", kv.TableOptions{Handler: "json-merge"}))
+	must(n.CreateTable(ctx, "docs", kv.TableOptions{Handler: "json-merge", Schema: kv.NoSchema}))
 	must(n.Put(ctx, "kept", []kv.KV{siblingsOf("kept", "1", "2")}))
 	for key, edit := range map[string]string{"failed": "{", "overlap": `{"a":2}`, "merged": `{"b":1}`} {
 		must(n.Put(ctx, "docs", oneKey(key, "{}")))

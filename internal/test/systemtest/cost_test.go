@@ -69,7 +69,7 @@ func TestCostOfOperationsAtThreeNodes(t *testing.T) {
 		entry := conflictAt(ctx, a, "lists", i, "%097d", "a%099d", "b%099d")
 		require.Len(t, entry.Value, 201)
 	})
-	requireCost(t, "conflict and three-way merge", cost{510, 1880}, nodes, func(i int) {
+	requireCost(t, "conflict and three-way merge", cost{570, 2180}, nodes, func(i int) {
 		entry := conflictAt(ctx, a, "documents", i, `{"a":0,"b":0,"c":"%080d"}`, `{"a":1,"b":0,"c":"%080d"}`, `{"a":0,"b":1,"c":"%080d"}`)
 		require.Contains(t, string(entry.Value), `"a":1,"b":1`)
 	})

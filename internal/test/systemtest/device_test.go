@@ -141,7 +141,9 @@ func (d *shopDevice) pending() string {
 }
 
 func stockOptions() kv.TableOptions {
-	return kv.TableOptions{Type: kv.OrderedSet, Handler: "json-merge", HandlerConfig: new(`{"/n":"sum"}`)}
+	return kv.TableOptions{
+		Type: kv.OrderedSet, Handler: "json-merge", HandlerConfig: new(`{"/n":"sum"}`), Deletes: kv.HiddenDeletes, Schema: kv.NoSchema,
+	}
 }
 
 // createStock creates the table stock, with ten of each article.

@@ -19,7 +19,7 @@ func TestKeyThatJSONMergeCannotResolveIsReportedAndNotUpdated(t *testing.T) {
 	n, ctx := open(t, local(t, "a")), testContext(t)
 	r := openReplica(t, readreplica.Config{Cores: []string{n.HTTPAddr()}})
 	require.NoError(t, r.AwaitReady(ctx))
-	must(n.CreateTable(ctx, "docs", kv.TableOptions{Handler: "json-merge"}))
+	must(n.CreateTable(ctx, "docs", kv.TableOptions{Handler: "json-merge", Schema: kv.NoSchema}))
 	must(n.Put(ctx, "docs", []kv.KV{{Key: "k", Siblings: []kv.Version{{Value: []byte("{")}, {Value: []byte("{}")}}}}))
 	page := func(path string) string {
 		request := must(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTPAddr()+path, nil))

@@ -235,7 +235,7 @@ func TestTheTagOfARebasedWriteMatchesNothing(t *testing.T) {
 func TestALateWriteLeavesWhatItWouldLeaveWithoutACheck(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))
-	createChecked(t, n, kv.TableOptions{}, "k", `{"n":10}`, "back", `{"n":10}`)
+	createChecked(t, n, kv.TableOptions{Deletes: kv.HiddenDeletes}, "k", `{"n":10}`, "back", `{"n":10}`)
 	old := must(n.Get(ctx, "stock", "k"))
 	must(n.Put(ctx, "stock", oneKey("k", `{"n":10,"a":1}`)))
 	must(n.Put(ctx, "stock", oneKey("k", `{"n":9}`), kv.WithContext(old.Context), kv.WithTTL(time.Minute)))

@@ -157,7 +157,7 @@ function rulesRunner(plugin) {
       return {
         value: verdict.value,
         overlaps: verdict.overlaps?.concat(choices.byOrder),
-        keepsBoth: !hasChosen && discardsNothing("json-merge", plugin.rules, verdict, edit),
+        keepsBoth: !hasChosen && discardsNothing("json-merge", plugin.rulesWith(edit.config), verdict, edit),
       };
     },
   };

@@ -56,8 +56,25 @@ export class OwnRules {
     this.#withGuest = withGuest;
     /** Linking has renamed the export, so that clients up to 0.3.0 do not take the plugin for a whole handler. */
     this.abiVersion = withGuest(({ exports }) => exports.kv_own_version?.());
-    /** The configuration of json-merge. The table's configuration goes to the plugin's rules. */
+    /** A plugin that takes no configuration of its own leaves the table's to json-merge. */
+    this.takesTableRules = withGuest(({ exports }) => !("check_config" in exports));
+    /** The plugin's configuration of json-merge. */
     this.rules = toText(withGuest((guest) => guest.mergeRules())).trim();
+  }
+
+  /**
+   * Returns the configuration of json-merge in a table. A path that the plugin and the table share gets the rules of both.
+   * @param {Conflict["config"]} config
+   * @returns {string}
+   */
+  rulesWith(config) {
+    if (!config?.length || !this.takesTableRules) return this.rules;
+    /** @type {Record<string, string | string[]>} */
+    const rules = JSON.parse(this.rules || "{}");
+    for (const [path, names] of Object.entries(JSON.parse(typeof config === "string" ? config : toText(config)))) {
+      rules[path] = [...new Set([rules[path] ?? [], names].flat())];
+    }
+    return JSON.stringify(rules);
   }
 
   /**
@@ -67,7 +84,7 @@ export class OwnRules {
    * @returns {Output | undefined}
    */
   resolve(conflict, choices) {
-    const offer = new Guest(this.#jsonMerge).resolve({ ...conflict, config: this.rules });
+    const offer = new Guest(this.#jsonMerge).resolve({ ...conflict, config: this.rulesWith(conflict.config) });
     if (offer.status === Status.DELETE) return offer;
     if (offer.status !== Status.SET || !offer.value) return undefined;
     const deadline = performance.now() + MAX_RULES_MS;
@@ -127,7 +144,8 @@ export class OwnRules {
   #call({ key, config }, place, merged) {
     const { rule, pointer, older, newer } = place, base = place.base.length > 0 ? place.base : null;
     try {
-      const input = { key, config, older, newer, base, place: { rule, pointer, merged } };
+      const ownConfig = this.takesTableRules ? undefined : config;
+      const input = { key, config: ownConfig, older, newer, base, place: { rule, pointer, merged } };
       return this.#withGuest((guest) => guest.resolve(input));
     } catch (cause) {
       const message = cause instanceof Error ? cause.message : cause;

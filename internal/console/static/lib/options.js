@@ -89,7 +89,7 @@ export const OPTIONS = [
   },
   {
     name: "schema", label: "Schema", kinds: ["eventual"], input: "json", initial: "none",
-    help: "The JSON Schema that values must match, true for any JSON, or none.",
+    help: "The JSON Schema that values must match, true for any JSON, or none. A handler of JSON turns none into true.",
   },
   {
     name: "history", label: "History", kinds: ["eventual"], initial: "none",
@@ -101,7 +101,7 @@ export const OPTIONS = [
   },
   {
     name: "deletes", label: "When a delete and a write conflict", kinds: ["eventual", "content", "local"],
-    choices: () => ({ hidden: "The write wins", visible: "Both are kept as a conflict" }),
+    choices: () => ({ "": "The handler's default", hidden: "The write wins", visible: "Both are kept as a conflict" }),
   },
   {
     name: "ack", label: "Acknowledgement level", kinds: [...EVENTUAL, "strong", "strong-redis", "bag"],
