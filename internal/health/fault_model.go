@@ -3,7 +3,6 @@ package health
 import (
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/kvnode/kvnode/internal/faultmodel"
@@ -41,7 +40,7 @@ func (c Cluster) describeModel(tables []string, options string, forMembers []str
 	case len(steps) > 0:
 		r.Problem, r.Remedy = "outside the fault model of "+faultmodel.Page, strings.Join(steps, ", and ")
 	case slices.ContainsFunc(c, func(h *Member) bool { return h.Status() == nil }):
-		r.Problem = "inside the fault model, if the members that have not answered have --bootstrap-expect"
+		r.Problem = "inside the fault model, if the members that have not answered have --join"
 	}
 	return DescribeRisk(r)
 }
@@ -52,7 +51,6 @@ func (c Cluster) missingSettings(members []kv.Member) (steps []string) {
 		return []string{"upgrade " + strings.Join(older, ", ") + " to 0.5.0"}
 	}
 	var withoutDisk, withoutBootstrap, forgetting []string
-	expected := max(len(members), 2) // unless a member has the setting already
 	for i, m := range members {
 		if !m.Disc {
 			withoutDisk = append(withoutDisk, m.Name)
@@ -63,8 +61,6 @@ func (c Cluster) missingSettings(members []kv.Member) (steps []string) {
 		}
 		if s.BootstrapExpect < 2 {
 			withoutBootstrap = append(withoutBootstrap, m.Name)
-		} else {
-			expected = s.BootstrapExpect
 		}
 		if s.ForgetsMembers {
 			forgetting = append(forgetting, m.Name)
@@ -76,7 +72,7 @@ func (c Cluster) missingSettings(members []kv.Member) (steps []string) {
 		}
 	}
 	add(withoutDisk, "with a working --data")
-	add(withoutBootstrap, "with --bootstrap-expect "+strconv.Itoa(expected))
+	add(withoutBootstrap, "with the other nodes in --join, or with a --bootstrap-expect of at least 2")
 	add(forgetting, "without --forget-after and --forget-on-leave")
 	return steps
 }

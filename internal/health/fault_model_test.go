@@ -45,13 +45,13 @@ func TestEachThreeWayTableIsInsideTheModelOrLacksANamedSetting(t *testing.T) {
 		"^table stock: inside.*\ntable notes: outside.*'kvnode table alter notes --ack all'$": func(_ *kv.Member, s *kv.Status) {
 			s.ThreeWayTables = append(s.ThreeWayTables, kv.ThreeWayTable{Name: "notes", MissingOptions: []string{"--ack all"}})
 		},
-		"^table stock: outside.*start b, c with --bootstrap-expect 2$": func(m *kv.Member, s *kv.Status) {
+		"^table stock: outside.*start b, c with the other nodes in --join": func(m *kv.Member, s *kv.Status) {
 			s.BootstrapExpect = map[string]int{"a": 2}[m.Name]
 		},
-		"^table stock: outside.*start a, b, c with --bootstrap-expect 3$": func(_ *kv.Member, s *kv.Status) { s.BootstrapExpect = 0 },
-		"(?m)^table stock: outside.*start c with a working --data$":       func(m *kv.Member, _ *kv.Status) { m.Disc = m.Name != "c" },
-		"^table stock: outside.*: upgrade a, b, c to 0.5.0$":              func(m *kv.Member, s *kv.Status) { m.Release, s.BootstrapExpect = 16, 0 },
-		"^table stock: outside.*start b without --forget-after":           func(m *kv.Member, s *kv.Status) { s.ForgetsMembers = m.Name == "b" },
+		"^table stock: outside.*start a, b, c with the other nodes in --join": func(_ *kv.Member, s *kv.Status) { s.BootstrapExpect = 0 },
+		"(?m)^table stock: outside.*start c with a working --data$":           func(m *kv.Member, _ *kv.Status) { m.Disc = m.Name != "c" },
+		"^table stock: outside.*: upgrade a, b, c to 0.5.0$":                  func(m *kv.Member, s *kv.Status) { m.Release, s.BootstrapExpect = 16, 0 },
+		"^table stock: outside.*start b without --forget-after":               func(m *kv.Member, s *kv.Status) { s.ForgetsMembers = m.Name == "b" },
 	} {
 		c := checkModel("a b c", change)
 		require.Regexp(t, "(?m)"+want, detailsOf(c))
@@ -63,7 +63,7 @@ func TestEachThreeWayTableIsInsideTheModelOrLacksANamedSetting(t *testing.T) {
 func TestSettingsOfAMemberThatDoesNotAnswerAreNotAssumed(t *testing.T) {
 	t.Parallel()
 	c := checkModel("a b c", func(m *kv.Member, _ *kv.Status) { m.HTTP = strings.TrimPrefix(m.HTTP, "c") })
-	require.Contains(t, detailsOf(c), "if the members that have not answered have --bootstrap-expect")
+	require.Contains(t, detailsOf(c), "if the members that have not answered have --join")
 }
 
 func TestSingleServerNeedsNoBootstrapSetting(t *testing.T) {

@@ -37,8 +37,7 @@ cold_start() {
 	tar -x -f "$SAMPLES/$1.tar.xz" -C "$WORK"
 	# shellcheck source=/dev/null
 	source "$WORK/variables"
-	export KVNODE_JOURNAL_AGE=$LIFETIME
-	stored_data_opens
+	KVNODE_JOURNAL_AGE=$LIFETIME stored_data_opens
 	start_relay van
 	upgrade_van a
 	await 30 "the edits of the device count once" has_sum stock tea "$STOCK"
