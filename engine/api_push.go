@@ -174,10 +174,6 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 		return pushResult{}, err
 	}
 	private.Of(&ws[0]).SetDelivery(delivery)
-	first := *ws[0].Receipt
-	if checks.IsResent {
-		ws[0].Receipt.Sender = receipt.Resender(first.Sender)
-	}
 	wrongBase := cmp.Or(e.shared.checkFollowsKept(t, w.Key, checks), checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks),
 		e.shared.checkClaimedCreation(t, &ws[0], push.CreationOf(w.Context)))
 	check := func() (receipt.Receipt, error) { return e.checkPushedLocked(t, ws) }
@@ -185,6 +181,9 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	if push.IsRebase(w.Context) && !w.IsDelete {
 		rebased = e.prepareRebase(ctx, t, ws, w.Base)
 		check = rebased.checkLocked
+	}
+	if checks.IsResent {
+		check = t.prepareResent(&ws[0], checks, check)
 	}
 	invalid := cmp.Or(wrongBase, e.checkPushed(ctx, t, ws[0], w)) // this does not concern a write that has a receipt
 	var violation error
@@ -205,12 +204,7 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	var earlier receipt.Receipt
 	done, err := e.applyOrPostpone(ctx, request, ws, func() (err error) {
 		ws[0].Receipt.SendTime = w.SendTime // this may run more than once
-		if checks.IsResent {
-			earlier, err = t.findOtherAttemptLocked(w.Key, &first, checks)
-		}
-		if err == nil {
-			earlier, err = check()
-		}
+		earlier, err = check()
 		if err == nil && request.endUser != nil {
 			err = e.shared.checkEndUserReceiptsLocked(t, ws[0].Receipt)
 		}

@@ -113,7 +113,19 @@ func (sh *sharedState) checkFollowsKept(t *table, key string, checks push.Checks
 	return nil
 }
 
-// findOtherAttemptLocked is the guard of a write that is sent again. first is the receipt of its first attempts, of which
+// prepareResent moves a write that is sent again into the sequence of such writes, and returns its guard.
+func (t *table) prepareResent(w *replica.Write, checks push.Checks, guard func() (receipt.Receipt, error)) func() (receipt.Receipt, error) {
+	first := *w.Receipt
+	w.Receipt.Sender = receipt.Resender(first.Sender)
+	return func() (receipt.Receipt, error) {
+		if other, err := t.findOtherAttemptLocked(w.Key, &first, checks); err != nil {
+			return other, err
+		}
+		return guard()
+	}
+}
+
+// findOtherAttemptLocked checks a write that is sent again. first is the receipt of its first attempts, of which
 // one may have survived at another node. With errDelivered it returns that one's receipt.
 func (t *table) findOtherAttemptLocked(key string, first *receipt.Receipt, checks push.Checks) (receipt.Receipt, error) {
 	receipts := t.partition(key).rep.Receipts()

@@ -15,9 +15,10 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func (s *shop) verdictOf(at *enginetest.Node, key string, a push.Answer) lost.Verdict {
+// verdictOf asks about a write of the key y.
+func (s *shop) verdictOf(at *enginetest.Node, a push.Answer) lost.Verdict {
 	s.t.Helper()
-	question := lost.Entry{Table: "carts", TableID: a.TableID, Key: []byte(key), Context: a.Context, IsDelivered: true}
+	question := lost.Entry{Table: "carts", TableID: a.TableID, Key: []byte("y"), Context: a.Context, IsDelivered: true}
 	answer, err := private.Of(at.Engine).CheckLost(s.t.Context(), &question)
 	require.NoError(s.t, err)
 	return answer.Verdict
@@ -36,15 +37,15 @@ func TestPushSaysWhenAMajorityHasTheWrite(t *testing.T) {
 		isolate(c)
 		answer := s.pushes(a, s.creates("y", 1))
 		require.Equal(t, push.NoMajority, answer.Reason)
-		require.Equal(t, lost.Undecided, s.verdictOf(a, "y", answer))
-		require.Equal(t, lost.Undecided, s.verdictOf(b, "y", answer))
+		require.Equal(t, lost.Undecided, s.verdictOf(a, answer))
+		require.Equal(t, lost.Undecided, s.verdictOf(b, answer))
 
 		heal(c)
 		c.Pass(5 * time.Second)
-		require.Equal(t, lost.Present, s.verdictOf(a, "y", answer))
-		require.Equal(t, lost.Present, s.verdictOf(b, "y", answer))
+		require.Equal(t, lost.Present, s.verdictOf(a, answer))
+		require.Equal(t, lost.Present, s.verdictOf(b, answer))
 		require.NoError(t, a.DropTable(t.Context(), "carts"))
-		require.Equal(t, lost.Gone, s.verdictOf(a, "y", answer))
+		require.Equal(t, lost.Gone, s.verdictOf(a, answer))
 	})
 }
 

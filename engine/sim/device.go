@@ -286,19 +286,7 @@ func (d *device) push() {
 	p := &sentPush{from: d.name, whole: request.Writes, encoded: d.encode(request), keepExpiry: request.EncodeKeepExpiry()}
 	p.checks = d.keptChecks(request)
 	for i, w := range request.Writes {
-		if p.checks[i].IsResent {
-			d.w.counts[countResent]++
-			p.changes = append(p.changes, d.kept[w.ID()])
-			continue
-		}
-		if w.IsLarge() {
-			_, begun := d.queue.BeginLargePush(&w)
-			d.store(begun)
-		}
-		changes := d.changesOf(w)
-		if p.changes = append(p.changes, changes); len(changes) > 0 {
-			d.checkUnnamed(w, changes[0])
-		}
+		p.changes = append(p.changes, d.beginAttempt(w, p.checks[i].IsResent))
 	}
 	if d.crashesAt("before it sends a push") {
 		return
@@ -311,6 +299,23 @@ func (d *device) push() {
 		}
 	})
 	d.crashesAt("while it awaits an answer")
+}
+
+// beginAttempt returns the changes of a write that is about to be sent.
+func (d *device) beginAttempt(w push.Write, isResent bool) []*change {
+	if isResent {
+		d.w.counts[countResent]++
+		return d.kept[w.ID()]
+	}
+	if w.IsLarge() {
+		_, begun := d.queue.BeginLargePush(&w)
+		d.store(begun)
+	}
+	changes := d.changesOf(w)
+	if len(changes) > 0 {
+		d.checkUnnamed(w, changes[0])
+	}
+	return changes
 }
 
 // await notes a new request in *awaited, and gives up on it after a while.

@@ -144,34 +144,10 @@ func (h *history) replaceDisk(n *node) {
 // excuseEditsOnlyAt lets the acknowledged edits vanish that are on no other disk than that of a node. Those of devices
 // must be sent again.
 func (w *world) excuseEditsOnlyAt(lost *node) {
-	var others []*engine.Driver
-	for _, n := range w.nodes {
-		if n == lost {
-			continue
-		}
-		if started := n.startFromDisk(); started != nil {
-			others = append(others, started)
-		}
-	}
-	excuseUnlessElsewhere := func(table string, e *edit, isIn func(engine.Held) bool) {
-		hasIt := func(other *engine.Driver) bool {
-			held, err := other.Held(table, e.key.name)
-			return err == nil && isIn(held)
-		}
-		isRequired := slices.ContainsFunc(e.holders, func(h editHolder) bool { return h.mustSurvive })
-		if !isRequired || slices.ContainsFunc(others, hasIt) {
-			return
-		}
-		w.counts[countOnlyDisk]++
-		w.note("%v in %s has lost its only disk", e, table)
-		e.hasLostOnlyDisk = true
-		e.excuseIfLost()
-	}
+	others := w.disksOtherThan(lost)
 	for _, k := range w.editors.keys {
 		for _, e := range k.edits {
-			excuseUnlessElsewhere(editTable, e, func(held engine.Held) bool {
-				return slices.ContainsFunc(e.attempts, func(d *trackedDot) bool { return held.Has(held.Renamed(d.Dot)) })
-			})
+			w.excuseUnlessAt(others, editTable, e, e.hasAttemptIn)
 		}
 	}
 	if w.devices == nil {
@@ -180,10 +156,38 @@ func (w *world) excuseEditsOnlyAt(lost *node) {
 	for _, key := range w.devices.keys {
 		for _, c := range w.devices.changes[key] {
 			if key.Table != editTable {
-				excuseUnlessElsewhere(key.Table, c.edit, c.isIn)
+				w.excuseUnlessAt(others, key.Table, c.edit, c.isIn)
 			}
 		}
 	}
+}
+
+func (w *world) disksOtherThan(lost *node) (disks []*engine.Driver) {
+	for _, n := range w.nodes {
+		if started := n.startFromDisk(); started != nil && n != lost {
+			disks = append(disks, started)
+		}
+	}
+	return disks
+}
+
+func (e *edit) hasAttemptIn(held engine.Held) bool {
+	return slices.ContainsFunc(e.attempts, func(d *trackedDot) bool { return held.Has(held.Renamed(d.Dot)) })
+}
+
+func (w *world) excuseUnlessAt(disks []*engine.Driver, table string, e *edit, isIn func(engine.Held) bool) {
+	hasIt := func(disk *engine.Driver) bool {
+		held, err := disk.Held(table, e.key.name)
+		return err == nil && isIn(held)
+	}
+	isRequired := slices.ContainsFunc(e.holders, func(h editHolder) bool { return h.mustSurvive })
+	if !isRequired || slices.ContainsFunc(disks, hasIt) {
+		return
+	}
+	w.counts[countOnlyDisk]++
+	w.note("%v in %s has lost its only disk", e, table)
+	e.hasLostOnlyDisk = true
+	e.excuseIfLost()
 }
 
 // excuseIfLost lets an edit vanish that has lost its only disk, unless a device can send it again.

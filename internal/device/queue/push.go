@@ -126,25 +126,33 @@ func (q *Queue) Progressed(sent *push.Write) {
 	}
 }
 
-// due yields the writes that may be sent now, in the order of their priority.
+// due yields the writes that may be sent now, in the order of their priority, and at most one of each key.
 func (q *Queue) due(now Time) iter.Seq[*write] {
 	return func(yield func(*write) bool) {
-		resent := map[Key]bool{} // a push has at most one write of each key
+		resent := map[Key]bool{}
 		for w := range q.kept.resendable.all() {
-			if w.kept.due > now.Elapsed {
-				continue
-			}
-			if resent[w.key()] = true; !yield(w) {
+			resent[w.key()] = w.kept.due <= now.Elapsed
+			if resent[w.key()] && !yield(w) {
 				return
 			}
 		}
+		for w := range q.duePending(now) {
+			if !resent[w.key()] && !yield(w) {
+				return
+			}
+		}
+	}
+}
+
+func (q *Queue) duePending(now Time) iter.Seq[*write] {
+	return func(yield func(*write) bool) {
 		for w := range q.index.ready.all() {
-			if !q.awaitsMove(w) && !resent[w.key()] && !yield(w) {
+			if !q.awaitsMove(w) && !yield(w) {
 				return
 			}
 		}
 		for w := range q.index.refused.all() {
-			if q.pause(w, now) > 0 || !resent[w.key()] && !yield(w) {
+			if q.pause(w, now) > 0 || !yield(w) {
 				return
 			}
 		}
