@@ -62,6 +62,8 @@ func TestTheExamplesOfSpacesWork(t *testing.T) {
 	_, said := do("restore --merge " + backup + root)
 	require.Contains(t, said, "members was left as it is")
 	_, said = do("restore --replace " + backup + root)
+	require.Contains(t, said, "members was left as it is")
+	_, said = do("restore --replace --old-members " + backup + root)
 	require.Contains(t, said, "including those who were removed since")
 	require.Contains(t, said, "blocks, limits and erasures")
 

@@ -170,7 +170,6 @@ func (e *Engine) DropTable(ctx context.Context, name string) error {
 		e.shared.dropAltered(name)
 		e.shared.dropHandlers(name)
 		e.shared.dropIndexes(name)
-		e.shared.dropMarks(name)
 	}
 	return err
 }

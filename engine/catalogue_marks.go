@@ -2,7 +2,6 @@ package engine
 
 import (
 	"encoding/binary"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -19,8 +18,8 @@ import (
 // The marks of erasures; see erase.go.
 //
 // They are in the catalogue, and not among a table's keys, because the mark of a prefix concerns all partitions, and
-// a node that joins must have it before any of them. They belong to the table's name, so they outlast a restore
-// that replaces the table. A drop deletes them.
+// a node that joins must have it before any of them. They belong to the table's name, so they outlast a drop,
+// and apply to a backup that is restored after it.
 
 func erasureTimeOf(t clock.Timestamp) erasure.Time { return erasure.Time(t.Time().UnixMilli()) }
 
@@ -71,7 +70,7 @@ func (s *store) learnMarksLocked(key string) {
 	}
 	mark := latestMark(s.codec, s.catalogue.versions(key))
 	if mark.Time == 0 {
-		// A table is dropped and created again. Its new keys may reach a peer that still has the old marks.
+		// A member of version 0.4.0 drops a table, which deletes its marks, and creates it again. Its new keys may reach a peer that still has the old marks.
 		s.markLease.Store(0)
 	}
 	before := s.marks.Bytes()
@@ -167,17 +166,6 @@ func (sh *sharedState) deleteMarks(keys []string, before erasure.Time) {
 			return nil
 		}))
 	}
-}
-
-// dropMarks deletes the marks of a dropped table, including those of each node if it was local.
-func (sh *sharedState) dropMarks(table string) {
-	var keys []string
-	sh.store.catalogue.view(func(r *replica.Replica) {
-		for key := range r.Prefix(erasure.KeyMark + table + "/") {
-			keys = append(keys, key)
-		}
-	})
-	sh.deleteMarks(keys, math.MaxInt64)
 }
 
 // replayMarks writes a standalone node's marks of a table. Those of prefixes are left out if the cluster has the

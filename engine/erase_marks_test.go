@@ -176,7 +176,7 @@ func TestMarkSparesTheKeysOfAClusterThatBeganSeparately(t *testing.T) {
 	})
 }
 
-func TestMarksCountAsMemoryUntilOneReplacesThemOrTheirTableIsDropped(t *testing.T) {
+func TestMarksCountAsMemoryUntilOneReplacesThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		a, b := c.Node("a"), c.Node("b")
@@ -192,9 +192,6 @@ func TestMarksCountAsMemoryUntilOneReplacesThemOrTheirTableIsDropped(t *testing.
 		erasePrefix(t, a, "")
 		c.Converge()
 		require.Len(t, engine.Erasures(b.Engine), 1)
-		require.NoError(t, a.DropTable(t.Context(), "carts"))
-		c.Converge()
-		require.Empty(t, engine.Erasures(b.Engine))
 	})
 }
 
@@ -344,7 +341,7 @@ func TestMarkOfADroppedTableSparesItsSuccessor(t *testing.T) {
 		marks := engine.Marks(a.Engine)
 		require.NoError(t, a.DropTable(t.Context(), "carts"))
 		create(t, a, "carts", "")
-		engine.GiveMarks(c.Node("b").Engine, marks) // as if the frame that deletes them had been lost
+		engine.GiveMarks(c.Node("b").Engine, marks)
 		put(t, a, "carts", "k", "1")
 		c.Pass(time.Second)
 		everywhere(t, c, "k", "1")

@@ -1234,6 +1234,7 @@ paths:
             own. replace swaps in each table once it is complete, and drops the old one first only if both do not fit.
           schema: {type: string, enum: ["", merge, replace]}
         - {name: storage, in: query, description: Where to store the eventual tables that are created; absent means as recorded in the backup. disk and disc are the same., schema: {type: string, enum: ["", memory, disk, disc]}}
+        - {name: old_members, in: query, description: "With replace: also take the members of spaces back, including removed and blocked ones. If absent, the cluster keeps its own.", schema: {type: boolean}}
       requestBody:
         required: true
         content:
@@ -2590,7 +2591,7 @@ components:
     prefix: {name: prefix, in: query, schema: {type: string}, description: 'Only keys that begin with this'}
     wait: {name: wait, in: query, schema: {type: boolean}, description: "Respond when the job has finished, with its error if it has failed. If the wait is interrupted, the job continues and the response is 504 outcome_unknown."}
     index: {name: index, in: query, schema: {type: string}, description: "Read the index on this field, in its order. Until it is built, the response is 503 not_ready."}
-    equal: {name: equal, in: query, allowEmptyValue: true, schema: {type: string}, description: "With index: the field's value, as a JSON scalar or else as a string; empty means the empty string"}
+    equal: {name: equal, in: query, allowEmptyValue: true, schema: {type: string}, description: "With index: the field's value, as a JSON scalar or else as a string; empty means the empty string. null is refused: to=false selects the nulls."}
     from: {name: from, in: query, schema: {type: string}, description: "The inclusive lower bound of the keys or, with index, of the field's value, written like equal"}
     to: {name: to, in: query, schema: {type: string}, description: "The exclusive upper bound, written like from"}
     limit: {name: limit, in: query, schema: {type: integer}, description: The maximum number of entries; 0 means all}
@@ -2822,6 +2823,7 @@ components:
         beside: {type: integer, description: "Changed keys that had a different value, which remains as a sibling"}
         equal: {type: integer, description: Keys that already had the backup's value}
         expired: {type: integer, description: Keys that were skipped because they have expired; absent if none}
+        erased: {type: integer, description: Keys that were skipped because the cluster has erased them since the backup; absent if none}
         kept: {type: integer, description: Keys of a three-way or strong table that were skipped because they have a different value; absent if none}
         dropped_first: {type: boolean, description: "The old table had to be dropped first, because there was no room for both; absent if not"}
     TTL: {type: string, description: "A time to live: a number of seconds, a duration from 1ms to 100 years such as 30m, 12h or 7d, or none"}

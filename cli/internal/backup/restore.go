@@ -30,8 +30,9 @@ func (sh *commands) restoreCommand() *cli.Command {
 			"the table of the backup, drop the present one first.\n\n" +
 			"With --merge, a table keeps its options and handler, and gets back the keys that it lacks. In a bag or a three-way table, " +
 			"keys that exist stay as they are. For a three-way table, the output says how many of them differ from the backup.\n\n" +
-			"Restoring the table of an issuer's --spaces brings back the members, blocks and limits of that time, and ends all invitations. With --merge, " +
-			"that table is skipped unless it is missing or empty, and the keys of deleted spaces are erased again.\n\n" +
+			"What the cluster has erased since the backup is left out, including deleted spaces. The table of an issuer's --spaces is skipped, so " +
+			"that no removed member returns, unless it is empty, or has lost spaces and nothing else. With --replace --old-members, it gets the " +
+			"members, blocks and limits of the backup, and all invitations end.\n\n" +
 			"Versions keep their timestamps, and keys their expiry times. A sharded table starts with one shard and splits again.\n\n" +
 			"The node can only estimate how much space a table needs. If the space runs out while a strong table is restored, the old " +
 			"table is unchanged: free some space or drop the old table, and try again. To make room for a content table, the node may " +
@@ -73,6 +74,7 @@ func (sh *commands) restore(c *cli.Context) error {
 		mode = kv.RestoreReplace
 	}
 	o := kv.GatherRestoreOptions(kv.RestoreTables(tables...), kv.RestoreStorage(kv.Storage(c.String("storage"))), kv.RestoreAs(mode))
+	o.OldMembers = c.Bool("old-members")
 	if isDestination(name) {
 		return sh.restoreContinuous(c, name, o)
 	}
@@ -84,7 +86,7 @@ func (sh *commands) restore(c *cli.Context) error {
 		return err
 	}
 	defer func() { _ = from.Close() }()
-	if err := refuseFlags(c, "needs the destination of a continuous backup, not a file", "at", "prefix", "dry-run", "old-members", "skip-damaged", "key-file"); err != nil {
+	if err := refuseFlags(c, "needs the destination of a continuous backup, not a file", "at", "prefix", "dry-run", "skip-damaged", "key-file"); err != nil {
 		return err
 	}
 	if err := sh.confirmReplacing(c, o); err != nil {
@@ -156,9 +158,9 @@ func (sh *commands) warnOfSpaces(ctx context.Context, client *rest.Client, out k
 			sh.Notef("kvnode: warning: the spaces of %s have the members of the backup again, including those who were removed since: "+
 				"remove them once more. All invitations have ended. Newer spaces and memberships are gone, and devices list their entries as lost. "+
 				"Later blocks, limits and erasures of users are lifted too: repeat 'kvnode user block', 'limit' and 'erase'", s.Issuer)
-		case o.Mode == kv.RestoreMerge && o.Wants(s.Table):
-			sh.Notef("%s was left as it is, because merging would bring back removed members of spaces: "+
-				"to go back to those of the backup, run 'kvnode restore --replace FILE %[1]s', and merge again for the keys of deleted spaces", s.Table)
+		case o.Mode != kv.RestoreEmpty && o.Wants(s.Table):
+			sh.Notef("%s was left as it is, so that no removed member of a space returns: "+
+				"to go back to those of the backup, run 'kvnode restore --replace --old-members FILE %[1]s'", s.Table)
 		}
 	}
 }

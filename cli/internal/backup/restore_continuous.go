@@ -26,7 +26,7 @@ func restoreContinuousFlags() []cli.Flag {
 		&cli.StringFlag{Name: "at", Usage: "from a destination: the state at a `TIME`, such as 2030-01-31T12:00:00Z or '2h ago'", DefaultText: "the latest"},
 		&cli.StringFlag{Name: "prefix", Usage: "from a destination: only the keys with this `PREFIX`, as ordinary edits"},
 		&cli.BoolFlag{Name: "dry-run", Usage: "with --prefix: only list the keys that would change"},
-		&cli.BoolFlag{Name: "old-members", Usage: "from a destination: also bring back the members that spaces had at that time"},
+		&cli.BoolFlag{Name: "old-members", Usage: "with --replace: also bring back the members that spaces had at that time"},
 		&cli.BoolFlag{Name: "skip-damaged", Usage: "from a destination: leave out the values of content tables whose files are missing or damaged"},
 		keyFileFlag(),
 	}
@@ -130,6 +130,7 @@ func (sh *commands) restoreState(ctx context.Context, c *cli.Context, client *re
 	if len(o.Tables) > 0 {
 		o.Tables = state.Tables()
 	}
+	o.OldMembers = o.OldMembers || state.ReplacesMembers
 	from, into := io.Pipe()
 	written := make(chan error, 1)
 	go func() {

@@ -18,7 +18,7 @@ let numBackups = 0;
 function inPlace({ run }) {
   const file = `backup${numBackups++}`;
   run("backup", file);
-  return (...tables) => run("restore", file, ...tables, "--replace");
+  return (...tables) => run("restore", file, ...tables, "--replace", "--old-members");
 }
 
 function newServer(app) {
@@ -114,11 +114,12 @@ for (const save of [inPlace, newServer, snapshot]) {
       await one.photos.retain([]);
     }
     assert.equal(await app.stored(key("new")), undefined);
-    await ben.recoverAll();
+    await assert.rejects(ben.recoverAll(), { code: "forbidden", message: /replaced.* not its author/ });
     const first = await app.admin().table("photos").get(key("new"));
     await anna.recoverAll();
     assert.deepEqual((await app.admin().table("photos").get(key("new"))).siblings, first.siblings);
     assert.deepEqual([first.text().trim(), first.content.type], ["2", "image/png"]);
+    await ben.store.discard(ben.store.status().lost[0]);
     assert.deepEqual([await app.stored(key("replaced")), await anna.lost(), await ben.lost()], ["3", [], []]);
   });
 

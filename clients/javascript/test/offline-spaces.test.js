@@ -152,7 +152,7 @@ test("the list goes back with a restore", LIMIT, async (t) => {
   assert.ok(!hasResolved, "the store cannot write there yet");
   browser.intercept = (_, send) => send();
   await Promise.all([created, store.sync()]);
-  command("restore", "backup", "--replace", "--addr", node.address, "--token-file", rootFile);
+  command("restore", "backup", "--replace", "--old-members", "--addr", node.address, "--token-file", rootFile);
   await until(() => listed(store) === "");
 });
 
@@ -166,7 +166,7 @@ test("a restore keeps the entries of newer spaces, until a removal", LIMIT, asyn
   await photos.put(newer.key, new Blob(["photo"]));
   await store.sync();
   member.browser.goOffline();
-  command("restore", "sunday", "--replace", ...login);
+  command("restore", "sunday", "--replace", "--old-members", ...login);
   member.browser.isOffline = false;
   await store.sync();
   await until(() => listed(store) === "Launch:writer" && store.status().lost.length === 4); // with a space and a photo

@@ -35,7 +35,7 @@ func TestARestoreLeavesOutWhatTheClusterHasErased(t *testing.T) {
 	ctx, n := testContext(t), open(t, onDisk(t, "a", t.TempDir()))
 	value := fmt.Sprintf(`{"text":%s}`, text(500))
 	for kind, options := range map[string]kv.TableOptions{"plain": {}, "documents": historyOptions(), "files": {Copies: 1}} {
-		for way, mode := range map[string]kv.RestoreMode{"merge": kv.RestoreMerge, "replace": kv.RestoreReplace} {
+		for way, mode := range map[string]kv.RestoreMode{"merge": kv.RestoreMerge, "replace": kv.RestoreReplace, "drop": kv.RestoreEmpty} {
 			table := kind + "-" + way
 			must(n.CreateTable(ctx, table, options))
 			for _, key := range []string{"again", "deleted", "erased", "kept", "user/1"} {

@@ -174,6 +174,7 @@
  * @property {(range?: Range & Abortable) => AsyncGenerator<Entry, void>} scan
  * @property {(seen: Entry | StoredEntry, value: Value, options?: {ttl?: TTL}) => Promise<Entry>} save Returns an entry
  *   with the caller's own value, for the editor's next save. Fails with "stale_context" if `seen` has a discarded edit.
+ *   The same value from the same entry counts once within ten minutes, as on a double click.
  * @property {<T extends Value | null>(key: Data, change: (entry: Entry) => T | Promise<T>, options?: {ttl?: TTL}) => Promise<T>} modify
  * @property {(key: Data, value: Value, options?: {ttl?: TTL}) => Promise<void>} put
  * @property {(key: Data) => Promise<void>} delete
