@@ -11,7 +11,7 @@ from nodes import Node
 from proxy import Handler, Proxy, lose_response, refuse, respond
 from scenario import KINDS, STRONG, Scenario
 
-SUM = {"handler": "json-merge", "handler_config": '{"/n":"sum"}'}
+SUM = {"handler": "json-merge", "handler_config": '{"/n":"sum"}', "schema": "none"}
 
 STALE = refuse(409, "stale_context")
 UNDECIDED = refuse(504, "not_acknowledged")

@@ -81,7 +81,7 @@ class Tables(Scenario):
         self.assertEqual([sibling.text() for sibling in table.get("k").siblings], ["ab"])
 
     def test_update_refuses_a_key_that_json_merge_has_not_resolved(self):
-        table = self.new_table(handler="json-merge")
+        table = self.new_table(handler="json-merge", schema="none")
         context = table.put("k", "{}").context
         table.put("k", "not JSON", context=context)
         table.put("k", '{"a":1}', context=context)

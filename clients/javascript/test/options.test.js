@@ -145,10 +145,12 @@ test("a misspelled option is refused", async () => {
   for (const call of calls) await assertRefused(() => call({ misspelled: true }), "misspelled");
 });
 
-test("a schema that checks nothing causes a warning", async (t) => {
+test("a schema that checks nothing is refused, and readOnly causes a warning", async (t) => {
   const { mock } = t.mock.method(console, "warn", () => {});
-  const checked = await client.table("javascript-schema").create({ schema: { def: { type: "object" } } });
-  await checked.alter({ schema: { requried: ["a"] } });
+  const table = client.table("javascript-schema");
+  await assert.rejects(table.create({ schema: { def: { type: "object" } } }), /zod/);
+  const checked = await table.create({ schema: { readOnly: true } });
+  await assert.rejects(checked.alter({ schema: { requried: ["a"] } }), /requried/);
   await checked.alter({ schema: { required: ["a"] } });
-  assert.deepEqual(mock.calls.map((call) => /zod|requried/.exec(call.arguments[0])[0]), ["zod", "requried"]);
+  assert.deepEqual(mock.calls.map((call) => /readOnly/.exec(call.arguments[0])[0]), ["readOnly"]);
 });
