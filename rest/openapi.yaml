@@ -3298,7 +3298,7 @@ components:
         deletes:
           type: string
           enum: ["", hidden, visible]
-          description: "What happens when a delete and a put are concurrent: hidden lets the put win, and visible keeps the delete as a sibling for the handler"
+          description: "What happens when a delete and a put are concurrent: hidden lets the put win, and visible keeps the delete as a sibling for the handler. The default is visible if the handler can merge deletes."
         handler: {type: string, description: "The plugin that resolves the table's conflicts; by default the one named like the table. In a change, `-` returns to that default, even if it leaves the table without a handler"}
         merge: {type: string, enum: ["", three-way, siblings, whole], description: "The merge mode of the handler, which must be installed or built in. In an eventual Redis table, `whole` takes the place of `three-way`: the handler gets whole hashes, sets and counters. Absent means the handler's default. Responses have it in `active` instead."}
         handler_config: {type: string, description: "The handler configuration, at most 16 KiB, which the handler must accept. Empty means none. Absent leaves it unchanged. Responses have it in `active` instead."}
@@ -3450,7 +3450,7 @@ components:
         home: {type: string, description: The home node of an eventual Redis table.}
         rejected_options: {type: array, items: {$ref: "#/components/schemas/TableOptions"}}
         warning: {type: string, description: Present if the handler that the table names is not installed}
-        schema_warning: {type: string, description: Present in the answer to a request whose schema has unknown keywords}
+        schema_warning: {type: string, description: "Present if the request's schema has keywords that check nothing, such as readOnly"}
     Limits:
       type: object
       properties:
