@@ -313,7 +313,7 @@ func TestReplayUsesTheConfigurationThatAnActivationWould(t *testing.T) {
 		install(t, a, "tags", "union")
 		install(t, a, "other", "tag")
 		for plugin, want := range map[string]string{
-			"": "x:1,2 ", "tags@2": "x:1,2 ", "other": ":1,2 ",
+			"": "x:1,2 ", "tags@2": "x:1,2 ", "other": "x:1,2 ",
 			"tags@3": "1,2 replayed without the table's handler configuration: the module does not export check_config, and so takes no configuration",
 		} {
 			r, err := a.Replay(t.Context(), engine.ReplayQuery{Table: "carts", Plugin: plugin})

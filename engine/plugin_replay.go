@@ -161,9 +161,7 @@ func (s *store) replayer(table, plugin string) (catalogue.Handler, error) {
 	}
 	p, err := s.findPlugin(plugin)
 	rec := p.Handler(0, 0)
-	if p.Name == active.Plugin {
-		rec.Config = active.Config
-	}
+	rec.Config = active.Config // as an activation would keep it
 	return rec, err
 }
 

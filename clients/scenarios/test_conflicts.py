@@ -65,7 +65,7 @@ class Conflicts(Scenario):
         self.assertRaises(NotFoundError, self.client.conflict, "0" * len(conflict))
 
     def test_settling_writes_what_readers_see(self):
-        table = self.new_table(handler="json-merge")
+        table = self.new_table(handler="json-merge", schema="none")
         ids = {key: conflicting(table, key, {"n": 0, "a": 1}, {"n": 0, "b": 1}) for key in ("a", "b", b"\xff")}
         ids["text"] = conflicting(table, "text", "not", "JSON")
         self.assertEqual({conflict.key: conflict.id for conflict in table.scan_conflicts(page_size=1)}, ids)

@@ -42,7 +42,7 @@ async function keysOf(table) {
 
 for (const view of ["tree", "list"]) {
   test(`the ${view} shows previews, sizes, expiry and states, and loads no large value`, async (t) => {
-    const table = await client.table(`rows-${view}`).create({ handler: "json-merge" });
+    const table = await client.table(`rows-${view}`).create({ handler: "json-merge", schema: "none" });
     await table.put("large", `<b>${"x".repeat(2 << 20)}`, { ttl: "3h" });
     await table.put("binary", Uint8Array.of(255, 0));
     await table.put("picture", png(4, 4));
@@ -144,7 +144,7 @@ test("the list is one tab stop, which is the open key", async (t) => {
 });
 
 const KINDS = {
-  eventual: {}, merging: { handler: "json-merge" }, strong: { consistency: "strong" }, content: { copies: 1 },
+  eventual: {}, merging: { handler: "json-merge", schema: "none" }, strong: { consistency: "strong" }, content: { copies: 1 },
   redis: { type: "redis" }, owned: { owned: "forever" }, bag: { consistency: "strong", type: "bag" },
   sharded: { consistency: "strong", shards: { max: 2 } },
 };

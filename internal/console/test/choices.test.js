@@ -82,6 +82,8 @@ test("a rule that matches nothing, or is JSONPath, gets a warning before it is s
     await press(dialog, "Preview");
     await see(dialog, warning);
   }
+  await dialog.getByLabel("Path").fill("/votes");
+  await press(dialog, "Preview");
   await confirm(page, "Save");
 
   await page.goto(`${node.url}/ui/#/tables`);
@@ -92,6 +94,7 @@ test("a rule that matches nothing, or is JSONPath, gets a warning before it is s
   await dialog.getByLabel("Path").fill("/items[*].qty");
   await press(dialog, "Create");
   await see(dialog, 'did you mean "/items/*/qty"?');
+  await dialog.getByLabel("Path").fill("/items/*/qty");
   await confirm(page, "Create");
-  assert.equal((await node.client.table("carts").info()).active.config, '{"/items[*].qty":"sum"}');
+  assert.equal((await node.client.table("carts").info()).active.config, '{"/items/*/qty":"sum"}');
 });

@@ -231,7 +231,7 @@ test("a three-way table shows its mode, and each call of a merge", async (t) => 
 });
 
 test("an edit of an unresolved key shows the siblings that it would discard", async (t) => {
-  const table = await client.table("unmerged").create({ handler: "json-merge" });
+  const table = await client.table("unmerged").create({ handler: "json-merge", schema: "none" });
   await table.put("k", "{}");
   const page = await visit(t, `${ui}/tables/unmerged?key=k`);
   const dialog = page.getByRole("dialog");

@@ -299,7 +299,7 @@ test("a user without the right is told which role is missing, and counts only he
   const token = await shell("kvnode user add root --admin '*' --token --users users.yaml");
   const annas = await shell("kvnode user add anna --write t --token --users users.yaml");
   const node = await startNode("a", ["--users", "users.yaml"], { token });
-  await makeConflict(await node.client.table("t").create({ handler: "json-merge" }), "k", "{}", "{", "1");
+  await makeConflict(await node.client.table("t").create({ handler: "json-merge", schema: "none" }), "k", "{}", "{", "1");
   await makeConflict(await node.client.table("payroll").create(), "k", "0", "1", "2");
   const page = await visit(t, `${node.url}/ui/#/tables/t/options`);
   await page.getByLabel("Password").fill(annas);
@@ -319,7 +319,7 @@ test("a user without the right is told which role is missing, and counts only he
 
 test("the inbox separates what needs a person, also after 100,000 merged conflicts", async (t) => {
   const node = await startNode("a");
-  const docs = await node.client.table("docs").create({ handler: "json-merge" });
+  const docs = await node.client.table("docs").create({ handler: "json-merge", schema: "none" });
   await makeConflict(docs, "broken", "{}", "{", "1");
   await makeConflict(docs, "clash", '{"a":0}', '{"a":1}', '{"a":2}');
   await makeConflict(docs, "clean", "{}", '{"a":1}', '{"b":1}');

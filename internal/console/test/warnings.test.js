@@ -7,7 +7,7 @@ after(stopAll);
 
 test("a failed key is a warning, and what a put discards of it is an overlap", async (t) => {
   const node = await startNode("a");
-  const table = await node.client.table("docs").create({ handler: "json-merge" });
+  const table = await node.client.table("docs").create({ handler: "json-merge", schema: "none" });
   await table.put("plan", "{}");
   const { context } = await table.get("plan");
   await table.put("plan", '{"hidden":1}', { context });
