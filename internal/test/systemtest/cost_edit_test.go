@@ -85,8 +85,8 @@ func TestEditSendsAboutWhatItChanges(t *testing.T) {
 func TestLateWriteFindsItsBaseAmongPatches(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	t.Parallel()
-	const size, numEdits = 100_000, 400
-	ctx, l := testContext(t), lab(t, func(c *kvnode.Config) { c.LateBytes = numEdits * (2000 + size/50) }, "a")
+	const size, numEdits, stampBytes = 100_000, 400, 5000
+	ctx, l := testContext(t), lab(t, func(c *kvnode.Config) { c.LateBytes = numEdits * (stampBytes + 1000 + size/50) }, "a")
 	a := l.Node("a")
 	must(a.CreateTable(ctx, "drawings", kv.TableOptions{Handler: "json-merge"}))
 	want := drawing.New(size, 1)
