@@ -15,6 +15,15 @@ function intercepted(put) {
   return new Client(process.env.KVNODE_ADDR, { fetch: intercept }).table(table.name);
 }
 
+test("saves of one entry and value at the same time count once", async () => {
+  const options = { handler: "json-merge", handlerConfig: { "/n": "sum" } };
+  const stock = await new Client(process.env.KVNODE_ADDR).table("javascript-clicks").create(options);
+  await stock.put("k", { n: 10 });
+  const seen = await stock.get("k");
+  await Promise.all([seen, seen, restored(seen)].map((entry) => stock.save(entry, { n: 11 })));
+  assert.deepEqual((await stock.get("k")).json(), { n: 11 });
+});
+
 test("a whole entry survives JSON", async () => {
   for (const key of ["text", Buffer.from("bytes"), Uint8Array.of(255)]) {
     let seen = await table.get(key);
