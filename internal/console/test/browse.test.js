@@ -144,7 +144,8 @@ test("the list is one tab stop, which is the open key", async (t) => {
 });
 
 const KINDS = {
-  eventual: {}, merging: { handler: "json-merge", schema: "none" }, strong: { consistency: "strong" }, content: { copies: 1 },
+  eventual: {}, merging: { handler: "json-merge", schema: "none" }, strong: { consistency: "strong" },
+  content: { copies: 1 },
   redis: { type: "redis" }, owned: { owned: "forever" }, bag: { consistency: "strong", type: "bag" },
   sharded: { consistency: "strong", shards: { max: 2 } },
 };

@@ -299,7 +299,8 @@ test("a user without the right is told which role is missing, and counts only he
   const token = await shell("kvnode user add root --admin '*' --token --users users.yaml");
   const annas = await shell("kvnode user add anna --write t --token --users users.yaml");
   const node = await startNode("a", ["--users", "users.yaml"], { token });
-  await makeConflict(await node.client.table("t").create({ handler: "json-merge", schema: "none" }), "k", "{}", "{", "1");
+  const anyBytes = { handler: "json-merge", schema: "none" };
+  await makeConflict(await node.client.table("t").create(anyBytes), "k", "{}", "{", "1");
   await makeConflict(await node.client.table("payroll").create(), "k", "0", "1", "2");
   const page = await visit(t, `${node.url}/ui/#/tables/t/options`);
   await page.getByLabel("Password").fill(annas);
