@@ -328,16 +328,10 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	err = e.shared.checkMergeOption(wanted, cmp.Or(o.Handler, current.Plugin, wanted.Handler), o.Handler != "", o.Merge)
 	err = cmp.Or(err, e.shared.checkHistoryOption(wanted, cmp.Or(o.Handler, current.Plugin, wanted.Handler), current, o.Merge))
 	if err := cmp.Or(checkConfigOption(wanted, o.HandlerConfig), err, checkAlteredEviction(t, wanted), e.shared.checkDisksForAlter(t, o.Storage),
-		e.shared.checkRoomInMemory(t, o.Storage)); err != nil {
-		return TableInfo{}, err
-	}
-	if err := e.checkMistakes(ctx, t, name, asked); err != nil {
+		e.shared.checkRoomInMemory(t, o.Storage), e.checkMistakes(ctx, t, name, asked)); err != nil {
 		return TableInfo{}, err
 	}
 	changes := catalogue.Differences(t.options, wanted)
-	if o.Storage == InMemory && e.shared.store.isVolatileByDefault(t) {
-		changes[kinds.MemoryChosen] = ""
-	}
 	e.shared.addChoices(t, asked, changes)
 	awaitsDisk := o.Storage == OnDisk && (t.needsStorageChange(OnDisk) || t.storageChange.Stamp != 0)
 	changesHandler := e.shared.store.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil

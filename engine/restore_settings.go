@@ -18,15 +18,12 @@ import (
 func (o *restoration) keepSettings(saved *archive.Table) error {
 	present, absent := o.shared.store.table(saved.Name)
 	if absent != nil || o.asked.Mode != kv.RestoreReplace {
-		return nil
+		return nil //nolint:nilerr // a table that is absent has no settings
 	}
 	active, hasHandler := o.shared.store.handler(present)
 	checksWrites := hasHandler && private.Of(active).ChecksWrites()
 	if kinds.Of(saved.Options) != kinds.Of(present.options) {
-		if checksWrites || present.schema.HasRules() {
-			return fmt.Errorf("%w: it has a schema or a check, which the %s table in the backup cannot have: drop it first", ErrTableExists, kinds.Of(saved.Options))
-		}
-		return nil
+		return checkOtherKind(saved, present, checksWrites)
 	}
 	hasRules := active.Config != "" || hasHandler && o.shared.loader.sectionsOf(active.SHA256).hasRules
 	info := o.shared.info(present)
@@ -37,16 +34,33 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 		keepHandler(saved, archivedHandler(active), present.options)
 	}
 	staysJSON := keepsHandler || saved.Handler == nil || saved.Handler.Plugin == active.Plugin
+	keepSchema(saved, present, staysJSON)
+	keepHistory(saved, present.options)
+	keepIndexes(saved, info.Indexes)
+	return nil
+}
+
+// checkOtherKind refuses to replace a table with one of another kind, if that would remove its schema or check.
+func checkOtherKind(saved *archive.Table, present *table, checksWrites bool) error {
+	if checksWrites || present.schema.HasRules() {
+		return fmt.Errorf("%w: it has a schema or a check, which the %s table in the backup cannot have: drop it first", ErrTableExists, kinds.Of(saved.Options))
+	}
+	return nil
+}
+
+// keepSchema keeps a schema with rules in any case, and the schema true if the table's values stay JSON.
+func keepSchema(saved *archive.Table, present *table, staysJSON bool) {
 	if present.schema.HasRules() || present.schema != nil && saved.Options.Schema == "" && staysJSON {
 		saved.Options.Schema = present.options.Schema
 	}
-	keepHistory(saved, present.options)
-	for _, x := range info.Indexes {
+}
+
+func keepIndexes(saved *archive.Table, present []kv.IndexInfo) {
+	for _, x := range present {
 		if !slices.ContainsFunc(saved.OptionalIndexes, func(other kv.Index) bool { return other.Field == x.Field }) {
 			saved.OptionalIndexes = append(saved.OptionalIndexes, x.Index)
 		}
 	}
-	return nil
 }
 
 // keepHandler keeps a handler with the options that it depends on. A rollback leads to the one of the backup.

@@ -153,7 +153,7 @@ func TestIncrementsWorkWhenTheirTotalsOverflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := openWith(t, engine.TableOptions{}).Node("a")
 		for range 5 {
-			require.EqualValues(t, int64(math.MaxInt64), incr(t, a, "k", math.MaxInt64))
+			require.Equal(t, int64(math.MaxInt64), incr(t, a, "k", math.MaxInt64))
 			require.Zero(t, incr(t, a, "k", -math.MaxInt64))
 		}
 	})

@@ -112,6 +112,11 @@ func (r *schemaReader) add(to *shape, subschema any, depth int, isRequired bool)
 	if items, ok := object["items"].(map[string]any); ok {
 		r.add(r.sample.elementOf(to, maxShapes), items, depth+1, isRequired && object["prefixItems"] == nil)
 	}
+	r.addInPlace(to, object, depth, isRequired)
+}
+
+// addInPlace adds the subschemas that describe the same value as object.
+func (r *schemaReader) addInPlace(to *shape, object map[string]any, depth int, isRequired bool) {
 	for _, keyword := range []string{"allOf", "anyOf", "oneOf"} {
 		branches, _ := object[keyword].([]any)
 		for _, branch := range branches {
