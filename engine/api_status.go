@@ -90,7 +90,7 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 	out.StartedAlone = e.shared.hasFoundNobody()
 	for _, t := range e.shared.store.servedTables() {
 		info := e.shared.info(t)
-		if v.hasDisk && e.shared.store.isVolatileByDefault(t) {
+		if v.hasDisk && e.shared.isVolatileByDefault(t) {
 			out.MemoryTables = append(out.MemoryTables, info.Name)
 		}
 		if t.replicatesEdits() {

@@ -466,7 +466,7 @@ func (s *store) alteredKeys(table string) (keys []string, epoch uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	keys = s.facts.AlteredKeys(table)
-	for _, name := range []string{noSchemaChosen, handlerAwaited} {
+	for _, name := range []string{noSchemaChosen, handlerAwaited, memoryChosen} {
 		if key := catalogue.KeyOfAltered(table, name); len(s.catalogue.versions(key)) > 0 {
 			keys = append(keys, key)
 		}

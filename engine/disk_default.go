@@ -3,10 +3,7 @@ package engine
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/util/private"
 )
 
 // The default storage.
@@ -14,6 +11,9 @@ import (
 // A node with a data directory stores a new table on disk, unless the table is a cache or somebody asks for memory.
 // The options of a table in memory do not say why it is there: up to version 0.4.0 that was the default. So a request
 // for memory is recorded in the catalogue, and the health check reports the tables in memory that have no such record.
+
+// memoryChosen names that record, an Altered one that belongs to no option. Older members ignore it.
+const memoryChosen = "memory-chosen"
 
 // PreferDisk makes the disk the default storage of all tables but caches, if Config.Storage is empty.
 func (p privateConfig) PreferDisk() { p.Owner.prefersDisk = true }
@@ -35,13 +35,10 @@ func (sh *sharedState) storageOf(o TableOptions) Storage {
 // recordMemoryChoice records that a table is meant to be in memory, unless that is known.
 func (e *Engine) recordMemoryChoice(ctx context.Context, name string) error {
 	t, err := e.shared.store.table(name)
-	if err != nil || !e.shared.store.isVolatileByDefault(t) {
+	if err != nil || !e.shared.isVolatileByDefault(t) {
 		return err
 	}
-	record := e.shared.codec.Encode(catalogue.Altered{Epoch: t.epoch})
-	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
-		return e.shared.putCatalogue(catalogue.KeyOfAltered(name, kinds.MemoryChosen), record, e.shared.stamp())
-	})
+	return e.writeAltered(ctx, t, map[string]string{memoryChosen: ""}, "")
 }
 
 // recordMemoryChoices does that for the restored tables. One that 0.4.0 has backed up may have been in memory by default.
@@ -61,8 +58,7 @@ func (o *restoration) recordMemoryChoices(ctx context.Context) error {
 }
 
 // isVolatileByDefault reports whether a table loses its keys when all nodes stop, although nobody has chosen that.
-func (s *store) isVolatileByDefault(t *table) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return kinds.IsVolatile(t.options) && !private.Of(s.facts).IsMemoryChosen(t.name)
+func (sh *sharedState) isVolatileByDefault(t *table) bool {
+	wasMoved := t.storageChange.Stamp != 0
+	return kinds.IsVolatile(t.options) && !wasMoved && !sh.hasAltered(t, memoryChosen)
 }

@@ -224,6 +224,9 @@ func (sh *sharedState) addChoices(t *table, asked TableOptions, changes map[stri
 	if asked.Schema == kv.NoSchema && kinds.IsPlain(t.options) && !sh.hasAltered(t, noSchemaChosen) {
 		changes[noSchemaChosen] = ""
 	}
+	if asked.Storage == InMemory && sh.isVolatileByDefault(t) {
+		changes[memoryChosen] = ""
+	}
 }
 
 // noteStamps tells a table whether its handler lists changes. Older members give stamps only to a table with a schema.

@@ -13,8 +13,6 @@ import (
 // Facts is the current state of the cluster as derived from the catalogue's records. It is not safe
 // for concurrent use.
 type Facts struct {
-	factsMethods
-
 	codec          record.Codec
 	Tables         map[string]TableFact
 	created        map[string]TableFact        // Tables without alterations

@@ -115,10 +115,8 @@ func (f *Facts) AlteredKeys(table string) (keys []string) {
 			keys = append(keys, KeyOfAltered(table, o.name))
 		}
 	}
-	for _, name := range []string{HistoryCleared, kinds.MemoryChosen} {
-		if _, exists := f.altered[name+"/"+table]; exists {
-			keys = append(keys, KeyOfAltered(table, name))
-		}
+	if _, isCleared := f.altered[HistoryCleared+"/"+table]; isCleared {
+		keys = append(keys, KeyOfAltered(table, HistoryCleared))
 	}
 	if _, changed := f.storageChanges[table]; changed {
 		keys = append(keys, KeyOfStorageChange(table))

@@ -143,10 +143,6 @@ func IsVolatile(o kv.TableOptions) bool {
 	return o.Storage != kv.OnDisk && o.Evict == "" && !Has(o, Linearizable|OwnedKeys)
 }
 
-// MemoryChosen names a record of the catalogue that belongs to no option, and has no value. It says that somebody has asked for a
-// table to be in memory. Version 0.4.0 stores it without reading it.
-const MemoryChosen = "memory-chosen"
-
 // UsesSites reports whether a table has kv.SiteScope or kv.AckRemote.
 func UsesSites(o kv.TableOptions) bool { return o.Scope == kv.SiteScope || o.Ack == kv.AckRemote }
 
