@@ -215,9 +215,6 @@ func (sh *sharedState) hasAltered(t *table, name string) bool {
 
 // addChoices adds the records that say which defaults AlterTable was asked for.
 func (sh *sharedState) addChoices(t *table, asked TableOptions, changes map[string]string) {
-	if asked.Storage == InMemory && sh.store.isVolatileByDefault(t) {
-		changes[kinds.MemoryChosen] = ""
-	}
 	if asked.Deletes == HiddenDeletes && !sh.hasChosenDeletes(t) {
 		changes["deletes"] = string(HiddenDeletes)
 	}
