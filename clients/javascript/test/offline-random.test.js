@@ -48,7 +48,8 @@ class Scenario {
     this.#run(this.#pick("announce 9000", "save a 10 a"));
     const steps = [
       this.#put, this.#put, this.#save, this.#save, this.#read, this.#exchange, this.#exchange, this.#exchange,
-      this.#exchange, this.#decide, this.#feed, this.#feed, this.#wait, ...this.#losesWrites ? [this.#ask, this.#ask] : [],
+      this.#exchange, this.#decide, this.#feed, this.#feed, this.#wait,
+      ...this.#losesWrites ? [this.#ask, this.#ask] : [],
     ];
     for (let i = 0; i < STEPS && !this.#hasEnded; i++) this.#pick(...steps).call(this);
     if (!this.#hasEnded) this.#drain();

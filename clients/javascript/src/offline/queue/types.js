@@ -1,4 +1,4 @@
-// The types of the queue. Header, Write, Kept and Version are stored, so their fields are part of the database's format.
+// The types of the queue. Header, Write, Kept and Version are stored, so their fields are part of the format.
 
 /** @import { Clock } from "../clock.js" */
 /** @import { Pushed } from "../push-codec.js" */
