@@ -158,6 +158,7 @@ test("it is also adopted whole", LIMIT, (t) => {
 
 async function openSample(t, name, options) {
   const types = { BigInt, Map: (pairs) => new Map(pairs), Uint8Array: (text) => new Uint8Array(Buffer.from(text)) };
+  types.Base64 = (text) => new Uint8Array(Buffer.from(text, "base64"));
   const revive = (_, json) => json?.type in types ? types[json.type](json.of) : json;
   const records = JSON.parse(readFileSync(`clients/javascript/test/testdata/${name}.json`, "utf8"), revive);
   const browser = new Browser([]);
@@ -189,6 +190,12 @@ test("its followed prefixes, spaces and members open whole", LIMIT, async (t) =>
   assert.deepEqual((await table.get(`${prefix}k`)).json(), { n: 1 });
   await assert.rejects(table.get("user/anna/b/k"), { code: "not_followed" });
   assert.deepEqual((await store.spaces.members(id)).map(({ user }) => user), ["app:anna"]);
+});
+
+test("the kept writes of format 3 open whole", LIMIT, async (t) => {
+  const [store, table] = await openSample(t, "offline-format3-kept");
+  assert.deepEqual([store.status().pending, store.database.queue.kept.size], [[], 4]);
+  assert.deepEqual([(await table.get("tea")).json(), (await table.get("salt")).exists], [{ n: 8 }, false]);
 });
 
 test("the lost files and spaces of format 2 open whole", LIMIT, async (t) => {
