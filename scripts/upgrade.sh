@@ -567,7 +567,7 @@ backup_is_restored() {
 }
 
 rolling_upgrade() {
-	build
+	build "$(cat testdata/released/COMMIT)"
 	use_release
 	upgrade_under_load
 	refused

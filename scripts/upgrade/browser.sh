@@ -25,7 +25,7 @@ run_tests() { PACKAGE_DIR=$WORK BROWSER=$(command -v "$CHROMIUM") node --test --
 need go git tar node npm "${CHROMIUM:=chromium}"
 export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false npm_config_prefer_offline=true
 make_work_dir
-build
+build "$(cat testdata/released/COMMIT)"
 pack "$WORK/source" released
 pack . today
 [[ clients/browsers/node_modules/.package-lock.json -nt clients/browsers/package-lock.json ]] ||

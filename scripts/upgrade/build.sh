@@ -1,9 +1,9 @@
 # Builds the two programs of an upgrade test.
 # shellcheck shell=bash
 
-# build [COMMIT]: put the release's files into WORK/source, and the programs into WORK/released and WORK/today.
+# build COMMIT: put the release's files into WORK/source, and the programs into WORK/released and WORK/today.
 build() {
-	readonly RELEASED=${1:-$(cat testdata/released/COMMIT)}
+	readonly RELEASED=$1
 	git cat-file -e "$RELEASED^{commit}" 2>/dev/null || fail "commit $RELEASED is not in this clone: 'git fetch --unshallow' brings the history"
 	mkdir "$WORK/source"
 	git archive "$RELEASED" | tar -x -C "$WORK/source"

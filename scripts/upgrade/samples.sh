@@ -21,7 +21,7 @@ write_sample() {
 	local file=$PWD/$SAMPLES/$RELEASED_VERSION.tar.xz
 	[[ ! -e $file ]] || fail "$file exists, and must never change"
 	(
-		cd "$WORK"
+		cd "$WORK" || exit
 		shopt -s nullglob
 		XZ_OPT=-9 tar -c -J -f "$file" --owner=0 --group=0 --exclude=cache --exclude=ballast \
 			saved device-van released.kvnode variables contents merges pending journal-? history-*
