@@ -14,7 +14,8 @@ import { newKey } from "./provider.js";
 
 const firstKey = await setUpUsers();
 const a = await start("a");
-let b = await start("b", "--join", a.route, "--cluster-secret-file=a/cluster.secret");
+const joinA = ["--join", a.route, "--cluster-secret-file=a/cluster.secret"];
+let b = await start("b", ...joinA);
 const asRoot = (...args) => kvnode(...args, "--addr", a.address, "--token-file=root.token");
 await asRoot("cluster", "health", "--wait=1m");
 await asRoot("table", "create", "notes", "--documents", '--handler-config={"/n":"sum"}');
@@ -38,7 +39,7 @@ test("nodes follow a rotation of keys, and keep them through an outage", async (
   const unseen = await provider.logIn("ben");
   provider.stop();
   await kill(b);
-  b = await start("b", "--http", b.address, "--route", b.route, "--join", a.route, "--cluster-secret-file=a/cluster.secret");
+  b = await start("b", "--http", b.address, "--route", b.route, ...joinA);
   await new Client(b.address, { token: unseen }).table("notes").put("ben/note", {});
   assert.equal(await nameAt(b, old), "app:anna");
   await provider.start();
