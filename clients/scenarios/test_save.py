@@ -65,6 +65,14 @@ class Merging(SaveScenario):
             list(pool.map(lambda _: table.save(seen, {"n": 11}), range(4)))
         self.assertEqual(table.get("k").json(), {"n": 11})
 
+    def test_two_people_with_one_client_both_count(self) -> None:
+        table, _ = self.opened({"n": 10})
+        for key, value, want in (("k", 11, 12), ("new", 1, 2)):
+            for form in [stored(table.get(key)), stored(table.get(key))]:
+                table.save(form, {"n": value})
+                table.save(form, {"n": value})
+            self.assertEqual(table.get(key).json(), {"n": want})
+
     def test_other_values_clients_and_keys_all_count(self) -> None:
         table, seen = self.opened({"n": 10})
         table.save(seen, {"n": 11})
@@ -129,9 +137,9 @@ class Merging(SaveScenario):
         changes = self.changes(table)
         table.put("k", {"n": 0})
         reads = [next(changes).entry, *table.get_many(["k"]), *table.scan(), *table.scan(key="k*", value="*")]
-        for i, seen in enumerate(reads):
-            table.save(seen, {"n": 10 ** i})
-        self.assertEqual(table.get("k").json(), {"n": 1111})
+        for seen in reads:
+            table.save(seen, {"n": 1})
+        self.assertEqual(table.get("k").json(), {"n": 4})
 
     def test_any_entry_of_an_absent_key_can_be_saved(self) -> None:
         table = self.new_table(**SUM)
@@ -139,9 +147,9 @@ class Merging(SaveScenario):
         changes = self.changes(table)
         table.delete("k")
         deleted = next(change.entry for change in changes if change.type == "delete")
-        for i, seen in enumerate([deleted, table.get("k"), *table.get_many(["k"]), {"key": "k", "absent": True}]):
-            table.save(seen, {"n": 10 ** i})
-        self.assertEqual(table.get("k").json(), {"n": 1111})
+        for seen in (deleted, table.get("k"), *table.get_many(["k"]), {"key": "k", "absent": True}):
+            table.save(seen, {"n": 1})
+        self.assertEqual(table.get("k").json(), {"n": 4})
 
     def test_document_may_begin_with_a_byte_order_mark(self) -> None:
         self.assertEqual(self.opened(b'\xef\xbb\xbf{"n":1}')[1].json(), {"n": 1})

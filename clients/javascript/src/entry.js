@@ -122,6 +122,15 @@ export class Entry extends StoredValue {
 }
 
 /**
+ * Returns the entry of a new read. Its `raw` gets a random `read_id`, by which `save` tells two people's forms from a
+ * double click.
+ * @param {Record<string, any>} json
+ */
+export function entryOfRead(json) {
+  return new Entry({ ...json, read_id: Math.random().toString(36).slice(2) });
+}
+
+/**
  * Gives an entry's only sibling the value that the node has sent only once.
  * @param {Record<string, any>} json
  */
@@ -164,7 +173,7 @@ export function unresolvedError({ state, reason, conflict }) {
  * @returns {Page}
  */
 export function decodePage({ entries, next }) {
-  return { entries: entries.map((json) => new Entry(json)), next };
+  return { entries: entries.map(entryOfRead), next };
 }
 
 /**

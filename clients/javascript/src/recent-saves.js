@@ -13,12 +13,12 @@ const MAX_BYTES = 2 << 20, SAVE_BYTES = 256;
 /**
  * Returns what makes two saves the same.
  * @param {string} table
- * @param {{key: Data, context?: string}} seen
+ * @param {{key: Data, context?: string, raw?: Record<string, any>}} seen
  * @param {Uint8Array} value
  * @param {unknown} ttl
  */
-export function nameOfSave(table, { key, context }, value, ttl) {
-  return JSON.stringify([table, toBase64(key), context, ttl, value.length, ...hashOf(value)]);
+export function nameOfSave(table, { key, context, raw }, value, ttl) {
+  return JSON.stringify([table, toBase64(key), context, raw?.read_id, ttl, value.length, ...hashOf(value)]);
 }
 
 /**

@@ -1,7 +1,7 @@
 import { MAX_BATCH, MAX_WRITE_BYTES, partialWrite, sendInParts } from "./batches.js";
 import { editedBytes } from "./digits.js";
 import { bytesField, dataField, isData, pathSegment, toBase64, toBytes, toInteger, valueBytes } from "./encoding.js";
-import { decodePage, decodeWritten, Entry, isUnresolved, requireValue, unresolvedError } from "./entry.js";
+import { decodePage, decodeWritten, Entry, entryOfRead, isUnresolved, requireValue, unresolvedError } from "./entry.js";
 import { ConflictError, KvnodeError, LockLostError, NotFoundError, UnavailableError } from "./errors.js";
 import { TableHistory } from "./history.js";
 import { encodeIdempotencyKey, newIdempotencyKey } from "./idempotency.js";
@@ -133,7 +133,7 @@ export class Table extends TableHistory {
       if (!(error instanceof NotFoundError) || error.code !== "not_found") throw error;
       const pending = error.headers.has("Kvnode-Pending");
       const absent = { ...dataField("key", key), absent: true, context: error.headers.get("Kvnode-Context"), pending };
-      return Object.assign(new Entry(absent), { key });
+      return Object.assign(entryOfRead(absent), { key });
     }
   }
 
@@ -294,7 +294,7 @@ export class Table extends TableHistory {
    * that was open for an hour. It never reads again. The table must be three-way.
    *
    * If this client saves the same value from the same entry again within ten minutes, as on a double click, that counts
-   * once. Where two people may do so through one client, give each save its own `idempotencyKey`.
+   * once. Each read gives another entry, so read once for each person.
    *
    * `seen` comes from a read, even of an absent key, or from an earlier save. It may have been stored as JSON. If it
    * comes back from a browser, check its key. Of an unresolved key, only the sibling that `seen` shows is replaced.
@@ -577,7 +577,7 @@ export class Table extends TableHistory {
       if (!(error instanceof PatchError)) throw error;
       json = await this.#send("GET", "/keys", request);
     }
-    const entry = new Entry(json);
+    const entry = entryOfRead(json);
     this.#transport.remembered.put(this.name, key, entry.context, entry.value);
     return entry;
   }

@@ -1,5 +1,5 @@
 import { toBytes } from "./encoding.js";
-import { Entry } from "./entry.js";
+import { entryOfRead } from "./entry.js";
 import { KvnodeError, nodeError, UnavailableError } from "./errors.js";
 import { makeOpaque } from "./opaque.js";
 import { readRequest } from "./options.js";
@@ -161,7 +161,7 @@ function isResumable(error) {
  * @returns {Change}
  */
 function decodeChange(line, token) {
-  const entry = line.entry && new Entry({ ...line.entry, absent: line.type === "delete" });
-  const previous = line.previous && new Entry({ ...line.previous, key: entry.key });
+  const entry = line.entry && entryOfRead({ ...line.entry, absent: line.type === "delete" });
+  const previous = line.previous && entryOfRead({ ...line.previous, key: entry.key });
   return { type: line.type, token, entry, previous };
 }

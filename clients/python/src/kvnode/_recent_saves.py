@@ -23,7 +23,7 @@ _SAVE_BYTES = 512  # whatever the size of its key and value
 
 def name_of_save(table: str, seen: Entry, value: bytes, ttl: object) -> bytes:
     """Return a hash of what makes two saves the same."""
-    digest = hashlib.sha256(repr((table, seen.key, seen.context, ttl)).encode())
+    digest = hashlib.sha256(repr((table, seen.key, seen.context, seen.raw.get("read_id"), ttl)).encode())
     digest.update(value)
     return digest.digest()
 

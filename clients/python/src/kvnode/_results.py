@@ -1,6 +1,7 @@
 """Entries and other results, decoded from the JSON of the HTTP API."""
 
 import json
+import os
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias, cast
 
@@ -86,7 +87,8 @@ class Entry(StoredValue):
     number, which is greater if the list was cut. `pending` is true if a device shows its own put or delete, which
     the cluster may not have yet.
 
-    To store an entry, use `json.dumps(entry.raw)`. `Entry(json.loads(text))` restores it.
+    To store an entry, use `json.dumps(entry.raw)`. `Entry(json.loads(text))` restores it. A read adds a random
+    `read_id` to `raw`, by which `save` tells two people's forms from a double click.
     """
 
     def __init__(self, raw: dict[str, Any]) -> None:
@@ -107,6 +109,11 @@ class Entry(StoredValue):
                 item.update({name: raw[name] for name in ("value", "value_base64") if name in raw})
         self.siblings = [Sibling(item) for item in raw.get("siblings", [])]
         self.base = Sibling(raw["base"]) if "base" in raw else None
+
+
+def read_entry(raw: dict[str, Any]) -> Entry:
+    """Return the entry of a new read."""
+    return Entry(raw | {"read_id": os.urandom(8).hex()})
 
 
 @dataclass(frozen=True)
@@ -194,7 +201,7 @@ def unresolved_error(entry: Entry) -> ConflictError:
 
 
 def decode_page(raw: dict[str, Any]) -> Page:
-    return Page([Entry(item) for item in raw["entries"]], raw.get("next"))
+    return Page([read_entry(item) for item in raw["entries"]], raw.get("next"))
 
 
 def decode_written(raw: dict[str, Any]) -> Written:
@@ -204,6 +211,6 @@ def decode_written(raw: dict[str, Any]) -> Written:
 def decode_change(raw: dict[str, Any], token: str) -> AnyChange:
     if "entry" not in raw:
         return cast(AnyChange, Change(raw["type"], token))
-    entry = Entry(raw["entry"] | {"absent": raw["type"] == "delete"})
-    previous = Entry(raw["previous"] | {"key": entry.key}) if "previous" in raw else None
+    entry = read_entry(raw["entry"] | {"absent": raw["type"] == "delete"})
+    previous = read_entry(raw["previous"] | {"key": entry.key}) if "previous" in raw else None
     return cast(AnyChange, Change(raw["type"], token, entry, previous))

@@ -25,7 +25,8 @@ from .._recent_saves import name_of_save
 from .._remembered import PREFER_PATCHES, WatchedValues, expand_patches
 from .._request import Request, check_limit, encode_table_options, path_segment, read_request, table_path, write_request
 from .._results import (
-    Deleted, Entry, Page, Written, decode_page, decode_written, is_unresolved, require_value, unresolved_error,
+    Deleted, Entry, Page, Written, decode_page, decode_written, is_unresolved, read_entry, require_value,
+    unresolved_error,
 )
 from .._save import ABSENT_CONTEXT, SaveKey, save_key, saved_entry, seen_entry
 from .._times import TTL, time_until, to_seconds
@@ -80,7 +81,7 @@ class Table:
             if error.code != "not_found":
                 raise
             context, pending = error.headers["Kvnode-Context"], "Kvnode-Pending" in error.headers
-            entry = Entry({**data_field("key", key), "absent": True, "context": context, "pending": pending})
+            entry = read_entry({**data_field("key", key), "absent": True, "context": context, "pending": pending})
             entry.key = key
             return entry
 
@@ -213,7 +214,7 @@ class Table:
         three-way.
 
         If this client saves the same value from the same entry again within ten minutes, as on a double click, that
-        counts once. Where two people may do so through one client, give each save its own `idempotency_key`.
+        counts once. Each read gives another entry, so read once for each person.
 
         `seen` comes from a read, even of an absent key, or from an earlier save. It may also be the entry's `raw`,
         which can be stored as JSON. If that comes back from a browser, check its key. Of an unresolved key, only
@@ -503,10 +504,10 @@ class Table:
         held, headers = self._transport.remembered.get(self.name, key), request.headers
         request.headers = headers | (held.headers() if held else PREFER_PATCHES)
         try:
-            entry = Entry(expand_patches(await self._send(request), held))
+            entry = read_entry(expand_patches(await self._send(request), held))
         except PatchError:
             request.headers = headers
-            entry = Entry(await self._send(request))
+            entry = read_entry(await self._send(request))
         self._transport.remembered.put(self.name, key, entry.context, entry.value)
         return entry
 
