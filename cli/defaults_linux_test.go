@@ -161,3 +161,17 @@ $ `+a+`  # exit code 1
 kvnode: …--cluster-secret-file…routes.md…
 `)
 }
+
+func TestOnlyItsOwnerCanReadTheFileOfANewToken(t *testing.T) {
+	t.Parallel()
+	runConsole(t, `
+$ umask 022
+$ kvnode user add root --admin '*' --token --users users.yaml > first.token
+$ kvnode user token root --users users.yaml > second.token
+$ kvnode user ls --users users.yaml > list
+$ stat -c '%a %n' first.token second.token list
+600 first.token
+600 second.token
+644 list
+`)
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -271,7 +272,16 @@ func (sh *commands) showUserDone(c *cli.Context, name, done, token string) error
 	if token == "" {
 		return sh.Show(c, map[string]any{"user": name, done: true}, func(*shell.TableWriter) {})
 	}
+	sh.makeOutputPrivate()
 	return sh.Show(c, map[string]any{"user": name, done: true, "token": token}, func(w *shell.TableWriter) { w.Row(token) })
+}
+
+// makeOutputPrivate closes the file of '> root.token' to other accounts. The shell has usually made it readable by all.
+func (sh *commands) makeOutputPrivate() {
+	file, _ := sh.Stdout.(*os.File)
+	if _, isRegular := shell.SizeOf(sh.Stdout); isRegular {
+		_ = file.Chmod(0o600) // another account's file keeps its mode, and the token cannot be shown again
+	}
 }
 
 // userJSON is a user without the hashes.
