@@ -175,3 +175,17 @@ $ stat -c '%a %n' first.token second.token list
 644 list
 `)
 }
+
+func TestARestoreRemovesNoUniqueIndex(t *testing.T) {
+	t.Parallel()
+	runConsole(t, `
+$ kvnode start`+portsOfA+` &
+$ kvnode table create users --consistency strong && kvnode put users anna '{"email":"a"}'
+$ kvnode backup old.kvnode && kvnode table index add users email --unique && kvnode backup new.kvnode
+$ kvnode restore old.kvnode --replace  # exit code 4
+…the backup lacks its unique index on "email"…
+$ kvnode restore new.kvnode --replace
+$ kvnode put users ben '{"email":"a"}'  # exit code 4
+$ kvnode table index drop users email && kvnode restore old.kvnode --replace
+`)
+}

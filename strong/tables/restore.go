@@ -130,7 +130,7 @@ func (r *restorer) prepare(ctx context.Context, from io.Reader, peers []restorin
 	if err != nil {
 		return err
 	}
-	if r.plan, err = s.planRestore(ctx, file, r.options, peers); err != nil {
+	if r.plan, err = s.planRestore(ctx, file, backupCheck{options: r.options}, peers); err != nil {
 		return err
 	}
 	if r.plan.doubt != nil && !r.canStage {

@@ -74,22 +74,22 @@ func (r *record) checkSameRows(o kv.TableOptions) error {
 
 // CheckBackup complements CheckRestore. It reads a whole backup, and returns an error if the selected
 // strong tables conflict with the indexes of the existing ones, or if this node or one of the peers has
-// no room for them. It is for internal use.
+// no room for them. It also refuses to replace a table with one that lacks a unique index. It is for internal use.
 func (s *Store) CheckBackup(ctx context.Context, from io.Reader, o kv.RestoreOptions, peers []restoring.Room) error {
-	_, err := s.planRestore(ctx, from, o, peers)
+	_, err := s.planRestore(ctx, from, backupCheck{options: o, needsUniqueIndexes: true}, peers)
 	if errors.Is(err, kv.ErrNoTable) { // the groups have not been bootstrapped
 		return nil
 	}
 	return err
 }
 
-func (s *Store) planRestore(ctx context.Context, from io.Reader, o kv.RestoreOptions, peers []restoring.Room) (roomPlan, error) {
+func (s *Store) planRestore(ctx context.Context, from io.Reader, c backupCheck, peers []restoring.Room) (roomPlan, error) {
 	view, _, err := s.data.View(ctx, strong.Read{})
 	if err != nil {
 		return roomPlan{}, err
 	}
 	defer view.Close()
-	c := backupCheck{store: s, view: view, options: o}
+	c.store, c.view = s, view
 	for record, err := range archive.Read(from) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return roomPlan{}, err
@@ -145,11 +145,25 @@ func (r *record) addRestoredIndex(x kv.Index, mode kv.RestoreMode) error {
 	return nil
 }
 
+// checkUniqueIndexesOf keeps last night's backup from removing the unique index that was added this morning.
+func (r *record) checkUniqueIndexesOf(existing record) error {
+	for _, x := range existing.indexes {
+		i := r.findIndex(x.Field)
+		if isKept := i >= 0 && r.indexes[i].Unique; x.Unique && !isKept {
+			return reword.As(fmt.Sprintf("the backup lacks its unique index on %q, so the table would accept duplicates: "+
+				"drop that index, restore, and add it again", x.Field), kv.ErrIndexExists)
+		}
+	}
+	return nil
+}
+
 // backupCheck is the state of one reading of a backup.
 type backupCheck struct {
 	store   *Store
 	view    *shard.View
 	options kv.RestoreOptions
+	// needsUniqueIndexes requires that a restored table has the unique indexes of the existing one.
+	needsUniqueIndexes bool
 	// needs has one element for each selected table so far. isWanted says that the table whose rows are
 	// being read is selected, and is therefore the last of these.
 	needs    []roomNeed
@@ -201,6 +215,11 @@ func (c *backupCheck) begin(t archive.Table, need *roomNeed) (err error) {
 	}
 	if c.restored, err = restoredRecord(c.existing, t, c.options.Mode); err != nil {
 		return err
+	}
+	if c.needsUniqueIndexes {
+		if err := c.restored.checkUniqueIndexesOf(c.existing); err != nil {
+			return err
+		}
 	}
 	need.isSharded, c.claims, c.claimBytes = c.restored.hasShards(), map[claim]string{}, 0
 	if need.existing, need.replaces = c.existing, c.options.Mode == kv.RestoreReplace; need.replaces {
