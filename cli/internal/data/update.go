@@ -17,10 +17,10 @@ func (sh *commands) incrCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "incr", Usage: "add to a counter and print its new value", ArgsUsage: "TABLE KEY [N]",
 		Description: "N defaults to 1. A negative N subtracts, and 0 only reads. An absent key counts as 0.\n\n" +
-			"In a strong table the count is always exact. In an eventual table it is exact while all members can reach each other; with " +
-			"the table option --handler counter, increments from both sides of a network split also add up.\n\n" +
-			"To reset a counter, put a plain number. Of two concurrent resets, the later one wins. In a table with a handler other than " +
-			"counter, incr adds to the value that readers see.\n\n" +
+			"In a strong table the count is always exact. In an eventual table it is exact while all members can reach each other. " +
+			"Without a handler, or with --handler counter, the increments from both sides of a network split add up.\n\n" +
+			"To reset a counter, put a plain number. With --handler counter, the later of two concurrent resets wins. With another " +
+			"handler, incr adds to the value that readers see.\n\n" +
 			"In an eventual table, N = 0 asks the key's home node for the number, whereas 'kvnode get --number' asks the node you connect " +
 			"to.",
 		Flags: []cli.Flag{
