@@ -271,7 +271,7 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 		ws = nil
 	}
 	mergesHere := r.Kind == opIncr && h.shared.store.mergesCountersAtHome(t)
-	keepsCounts := r.By != 0 && h.shared.store.keepsCounts(t)
+	keepsCounts := (r.By != 0 || r.Lease != 0) && h.shared.store.keepsCounts(t)
 	local := writeRequest{table: t, user: r.user, level: r.Level, policy: waiveObstacles, locks: t.partitionsOf(r.ws)}
 	a.done, err = h.attemptInStep(local, ws, func() (err error) {
 		if r.Kind == opIncr {

@@ -75,7 +75,12 @@ func summedVersion(versions []replica.Version) []replica.Version {
 
 // addCountsLocked gives its counts to a write that adds by to its key. A write that gets none, as when a total
 // overflows, is like a put: later increments count from it.
+//
+// by is 0 for any other update. That keeps the counts if it leaves the number as it is, as a new time to live does.
 func (sh *sharedState) addCountsLocked(t *table, w *replica.Write, by int64, now replica.Instant) {
+	if _, isNumber := counter.Plain(w.Value); !isNumber {
+		return
+	}
 	rep := t.partition(w.Key).rep
 	versions := collapse(t.visible(replica.Canonical(t.expiryRule().Unexpired(rep.Get(w.Key), now))))
 	counts, _, hasCounts := mergeIncrements(versions)
@@ -89,7 +94,10 @@ func (sh *sharedState) addCountsLocked(t *table, w *replica.Write, by int64, now
 		counts, _ = counter.Parse(put.Value, uint64(put.Stamp)-uint64(replica.TagOf(put.Stamp)))
 	default: // the policy has chosen one of the siblings
 	}
-	if counts == nil || counts.Add(sh.cfg.Actor.Origin(), uint64(sh.stamp()), by) != nil {
+	if counts == nil || by != 0 && counts.Add(sh.cfg.Actor.Origin(), uint64(sh.stamp()), by) != nil {
+		return
+	}
+	if sum, err := counts.Number(); err != nil || strconv.FormatInt(sum, 10) != string(w.Value) {
 		return
 	}
 	counts.Fold(func(origin uint64) bool { return sh.hasCounted(rep, origin) })

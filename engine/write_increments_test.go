@@ -104,6 +104,49 @@ func TestIncrementsStayExactThroughSplitsRestartsAndPuts(t *testing.T) {
 	}
 }
 
+func TestIncrementsAddUpAlthoughASideChangesTheTimeToLive(t *testing.T) {
+	for name, run := range map[string]struct {
+		start, want   string
+		expiresBefore bool
+	}{
+		"a new key":            {want: "12"},
+		"after the increment":  {start: "100", want: "112"},
+		"before the increment": {start: "100", want: "112", expiresBefore: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := openWith(t, engine.TableOptions{})
+				if run.start != "" {
+					put(t, c.Node("a"), "carts", "k", run.start)
+				}
+				expire := func(at string) {
+					_, err := c.Node(at).Expire(t.Context(), "carts", "k", time.Hour)
+					require.NoError(t, err)
+				}
+				isolate(c)
+				if run.expiresBefore {
+					expire("a")
+				}
+				incr(t, c.Node("a"), "k", 5)
+				incr(t, c.Node("b"), "k", 7)
+				if !run.expiresBefore {
+					expire("a")
+				}
+				heal(c)
+				everywhere(t, c, "k", run.want)
+				require.Zero(t, info(t, c.Node("c"), "carts").Undecided)
+
+				isolate(c)
+				expire("a")
+				incr(t, c.Node("a"), "k", 1)
+				incr(t, c.Node("b"), "k", -1)
+				heal(c)
+				everywhere(t, c, "k", run.want)
+			})
+		})
+	}
+}
+
 func TestPutConflictsWithTheIncrementsOfTheOtherSide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{})
