@@ -28,7 +28,8 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 	hasRules := active.Config != "" || hasHandler && o.shared.loader.sectionsOf(active.SHA256).hasRules
 	info := o.shared.info(present)
 	// A script creates its tables in a new cluster, and then the backup is restored. Its keys need their own rules.
-	yieldsToBackup := info.Keys == 0 && saved.Handler != nil && saved.Handler.Config != ""
+	isInNewCluster := info.Keys == 0 && !o.isOfThisCluster()
+	yieldsToBackup := isInNewCluster && saved.Handler != nil && saved.Handler.Config != ""
 	keepsHandler := checksWrites || hasRules && !yieldsToBackup || hasHandler && saved.Handler == nil
 	if keepsHandler {
 		keepHandler(saved, archivedHandler(active), present.options)
