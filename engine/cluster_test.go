@@ -21,7 +21,7 @@ func put(t *testing.T, n *enginetest.Node, table, key, value string, opts ...eng
 // create creates a table with defaults, and installs a handler under its name.
 func create(t *testing.T, n *enginetest.Node, table, handler string) {
 	t.Helper()
-	_, err := n.CreateTable(t.Context(), table, engine.TableOptions{Deletes: engine.HiddenDeletes})
+	_, err := n.CreateTable(t.Context(), table, engine.TableOptions{})
 	require.NoError(t, err)
 	if handler != "" {
 		_, err = n.InstallPlugin(t.Context(), table, []byte(handler), engine.Limits{})

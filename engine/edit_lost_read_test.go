@@ -60,11 +60,22 @@ func openShopWithID(t *testing.T, at *enginetest.Node, id byte) *shop {
 
 func TestLostWriteThatItsReaderHasBroughtBackIsNotRepeated(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	for _, tc := range []struct{ isRetired, isDeleted bool }{{true, false}, {false, false}, {false, true}} {
+	for _, tc := range []struct {
+		isRetired, isDeleted, hidesDeletes bool
+		want                               int
+	}{
+		{isRetired: true, want: 98},
+		{want: 98},
+		{isDeleted: true, want: -2},
+		{isDeleted: true, hidesDeletes: true, want: 98},
+	} {
 		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, disks := bootstrapStock(t)
 				a := c.Node("a")
+				if tc.hidesDeletes {
+					alterCarts(t, a, engine.TableOptions{Deletes: engine.HiddenDeletes})
+				}
 				writer := openShop(t, a)
 				lost := writer.creates("new", 100)
 				if tc.isDeleted {
@@ -81,7 +92,7 @@ func TestLostWriteThatItsReaderHasBroughtBackIsNotRepeated(t *testing.T) {
 				b := c.Start("b", expectThree, disks["b"].Use)
 				awaitAllReady(c)
 				writer.isBlocked(b, asRepeated(lost), kv.BlockedDiverged)
-				everywhere(t, c, lost.Key, "98")
+				everywhere(t, c, lost.Key, fmt.Sprint(tc.want))
 
 				// The 100 cannot contain an edit of itself, one of the 98, or a later creation.
 				other := openShopWithID(t, a, 2)
@@ -91,7 +102,7 @@ func TestLostWriteThatItsReaderHasBroughtBackIsNotRepeated(t *testing.T) {
 				later.EditTime = time.Now()
 				other.delivers(a, asRepeated(later))
 				c.Converge()
-				everywhere(t, c, lost.Key, "1092")
+				everywhere(t, c, lost.Key, fmt.Sprint(tc.want-2-4+1000))
 				writer.delivers(a, lost) // a person has decided to retry it
 			})
 		})
@@ -179,7 +190,7 @@ func TestCheckedTableDoesNotRepeatALostWriteThatIsBack(t *testing.T) {
 		}
 		awaitAllReady(c)
 		a := c.Node("a")
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Ack: engine.AckQuorum, Deletes: engine.HiddenDeletes})
+		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Ack: engine.AckQuorum})
 		require.NoError(t, err)
 		activateAs(t, a, "shop", exportsCheck)
 		writer, reader := openShop(t, a), openShopWithID(t, a, 2)

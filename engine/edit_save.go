@@ -146,6 +146,7 @@ func (sh *sharedState) readSaved(t *table, key string, o WriteOptions) (replica.
 	default:
 		seen = readOfNoVersion(merge.Value{Bytes: *o.Base})
 	}
+	t.noteLostValue(key, seen.Edit, &replica.Precondition{})
 	seen.Info.Created = int64(sh.claimedCreation(t, key, readinfo.Of(o.Context).Created))
 	return seen, checkValue(key, seen.Edit.Base.Bytes)
 }

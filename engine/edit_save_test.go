@@ -31,7 +31,7 @@ func save(t *testing.T, at *enginetest.Node, seen engine.Entry, n int) engine.En
 func openSumsOnDisks(t *testing.T) (c *enginetest.Cluster, restart func()) {
 	t.Helper()
 	c, diskA, diskB := onTwoDisks(t)
-	_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Deletes: engine.HiddenDeletes})
+	_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk})
 	require.NoError(t, err)
 	activateAs(t, c.Node("a"), "sum", "sum")
 	put(t, c.Node("a"), "carts", "k", "10")
@@ -98,22 +98,25 @@ func TestSaveOfAnUnresolvedKeyReplacesOnlyTheSiblingThatWasShown(t *testing.T) {
 }
 
 func TestSaveKeepsTheExpiryTimeThatTheKeyHasNow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
-		a := c.Node("a")
-		seen := get(t, a, "k")
-		_, err := a.Expire(t.Context(), "carts", "k", time.Minute)
-		require.NoError(t, err)
-		expires := get(t, a, "k").Expires
-		save(t, a, seen, 1)
-		require.Equal(t, expires, get(t, a, "k").Expires)
+	byDeletes{byDefault: "5", hidden: "15"}.run(t, func(t *testing.T, o engine.TableOptions, want string) {
+		t.Helper()
+		synctest.Test(t, func(t *testing.T) {
+			c := openSums(t, o)
+			a := c.Node("a")
+			seen := get(t, a, "k")
+			_, err := a.Expire(t.Context(), "carts", "k", time.Minute)
+			require.NoError(t, err)
+			expires := get(t, a, "k").Expires
+			save(t, a, seen, 1)
+			require.Equal(t, expires, get(t, a, "k").Expires)
 
-		c.Pass(2 * time.Minute)
-		save(t, a, seen, 5)
-		everywhere(t, c, "k", "15") // the edit is not lost, and what had expired does not return
-		_, err = trySave(t.Context(), a, get(t, a, "k"), 0, kv.WithTTL(time.Hour))
-		require.NoError(t, err)
-		require.InDelta(t, time.Hour, get(t, a, "k").TTL, float64(time.Second))
+			c.Pass(2 * time.Minute)
+			save(t, a, seen, 5)
+			everywhere(t, c, "k", want) // the edit is not lost, and what had expired does not return
+			_, err = trySave(t.Context(), a, get(t, a, "k"), 0, kv.WithTTL(time.Hour))
+			require.NoError(t, err)
+			require.InDelta(t, time.Hour, get(t, a, "k").TTL, float64(time.Second))
+		})
 	})
 }
 
@@ -170,6 +173,9 @@ func TestLateWriteIsRefusedOnlyIfItWouldFailAReadableKey(t *testing.T) {
 		err := tryPut(t.Context(), a, "k", "110", kv.WithContext(seen.Context))
 		require.ErrorIs(t, err, kv.ErrStaleContext)
 		require.ErrorContains(t, err, "--base-file")
+		_, err = a.Delete(t.Context(), "carts", []string{"k"}, kv.WithContext(seen.Context))
+		require.ErrorIs(t, err, kv.ErrStaleContext)
+		alterCarts(t, a, engine.TableOptions{Deletes: engine.HiddenDeletes})
 		_, err = a.Delete(t.Context(), "carts", []string{"k"}, kv.WithContext(seen.Context))
 		require.NoError(t, err, "a hidden delete loses anyway")
 		everywhere(t, c, "k", "11")

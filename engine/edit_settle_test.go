@@ -38,23 +38,33 @@ func TestSettlementDoesNotUndoAnOfflineDelete(t *testing.T) {
 		})
 	})
 	t.Run("on the other side of a split", func(t *testing.T) {
-		withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+		byDeletes{byDefault: "0"}.run(t, func(t *testing.T, o engine.TableOptions, want string) {
 			t.Helper()
-			read := readConflict(t, c.Node("a"))
-			isolate(c)
-			settleAll(t, c.Node("a"))
-			s.delivers(c.Node("b"), s.deletes(read))
-			heal(c)
-			requireNowhere(t, c, "k")
+			withShop(t, o, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+				t.Helper()
+				read := readConflict(t, c.Node("a"))
+				isolate(c)
+				settleAll(t, c.Node("a"))
+				s.delivers(c.Node("b"), s.deletes(read))
+				heal(c)
+				if want == "" {
+					requireNowhere(t, c, "k")
+				} else {
+					everywhere(t, c, "k", want)
+				}
+			})
 		})
 	})
 	t.Run("but an edit does", func(t *testing.T) {
-		withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+		byDeletes{byDefault: "1", hidden: "14"}.run(t, func(t *testing.T, o engine.TableOptions, want string) {
 			t.Helper()
-			read := readConflict(t, c.Node("a"))
-			add(t, c.Node("a"), 1)
-			s.delivers(c.Node("b"), s.deletes(read))
-			everywhere(t, c, "k", "14")
+			withShop(t, o, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+				t.Helper()
+				read := readConflict(t, c.Node("a"))
+				add(t, c.Node("a"), 1)
+				s.delivers(c.Node("b"), s.deletes(read))
+				everywhere(t, c, "k", want)
+			})
 		})
 	})
 }

@@ -17,13 +17,9 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// openSums returns three nodes with the three-way table carts, whose key k is 10 and has no history. Its deletes are hidden
-// unless o says otherwise.
+// openSums returns three nodes with the three-way table carts, whose key k is 10 and has no history.
 func openSums(t *testing.T, o engine.TableOptions) *enginetest.Cluster {
 	t.Helper()
-	if o.Deletes == "" {
-		o.Deletes = engine.HiddenDeletes
-	}
 	c := openWith(t, o)
 	activateAs(t, c.Node("a"), "sum", "sum")
 	put(t, c.Node("a"), "carts", "k", "10")
@@ -271,7 +267,7 @@ func TestRetriedCreationCountsOnceAlthoughItsKeyWasDeletedMeanwhile(t *testing.T
 
 func TestAllNodesMergeAgainWhenDeletesBecomeVisible(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, engine.TableOptions{Deletes: engine.HiddenDeletes})
 		a := c.Node("a")
 		read := get(t, a, "k")
 		_, err := a.Delete(t.Context(), "carts", []string{"k"}, engine.WithContext(read.Context))
@@ -410,7 +406,7 @@ func TestContextOfARetryHasABaseAlthoughItsActorIsRetired(t *testing.T) {
 
 func TestConditionalCreationCountsOnceWhateverDeleteItReplaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, engine.TableOptions{Deletes: engine.HiddenDeletes})
 		isolate(c)
 		var absent string
 		for age, name := range []string{"a", "b"} {

@@ -31,7 +31,7 @@ func bootstrapStock(t *testing.T) (*enginetest.Cluster, map[string]*enginetest.D
 	}
 	awaitAllReady(c)
 	a := c.Node("a")
-	_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Ack: engine.AckQuorum, Deletes: engine.HiddenDeletes})
+	_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Ack: engine.AckQuorum})
 	require.NoError(t, err)
 	activateAs(t, a, "sum", "sum")
 	put(t, a, "carts", "k", "100")

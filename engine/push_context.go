@@ -152,9 +152,10 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 	if w.BaseCreated == 0 && !pushed.IsNew {
 		w.BaseCreated = sh.claimedCreation(t, w.Key, push.CreationOf(pushed.Context))
 	}
-	isLost := func(d clock.Dot) bool { return sh.hasLost(t, w.Key, d) || sh.wasRetiredWithout(t, w.Key, d) }
-	hasLostParent := err == nil && slices.ContainsFunc(seen.Edit.Parents, isLost)
+	hasLostParent := err == nil && sh.numLost(t, w.Key, seen.Edit.Parents) > 0
 	isOfPredecessor := err != nil && !sh.store.isTableID(t, pushed.TableID)
+	isValueLost := isOfPredecessor || hasLostParent && sh.isWholeReadLost(t, w.Key, seen.Edit.Parents)
+	read := seen
 	if err != nil || !sh.dropLostParents(t, w, &seen) {
 		unusable := seen
 		seen = readWithoutContext(t, pushed)
@@ -166,6 +167,9 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 	w.Edit.ID, w.Edit.Writer, w.Edit.IsDelete = w.Receipt.ID, merge.Device, pushed.IsDelete
 	w.Edit.Base, w.Edit.IsBaseBorrowed = merge.Value{Bytes: pushed.Base}, true
 	w.Edit.IsReadLost = hasLostParent || isOfPredecessor
+	if isValueLost && !pushed.IsDelete {
+		t.noteLostValue(w.Key, w.Edit, &read)
+	}
 	if pushed.IsNew {
 		w.Edit.Base = merge.Value{Kind: merge.Absent}
 		w.Edit.PutsBack = takesDeleteBack(t, pushed)

@@ -112,16 +112,19 @@ func TestPushedEditDoesNotUndoAShortenedExpiry(t *testing.T) {
 }
 
 func TestShortenedExpiryEndsWhenTheKeyIsCreatedAgain(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	byDeletes{byDefault: "-1", hidden: "19"}.run(t, func(t *testing.T, o engine.TableOptions, want string) {
 		t.Helper()
-		a := c.Node("a")
-		expireCart(t, a, "k", time.Second)
-		c.Pass(3 * time.Second)
-		put(t, a, "carts", "k", "20")
-		w := s.editsKeepingExpiry(get(t, a, "k"), -1)
-		deleteCart(t, a, "k")
-		s.delivers(a, w)
-		everywhere(t, c, "k", "19")
+		withShop(t, o, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+			t.Helper()
+			a := c.Node("a")
+			expireCart(t, a, "k", time.Second)
+			c.Pass(3 * time.Second)
+			put(t, a, "carts", "k", "20")
+			w := s.editsKeepingExpiry(get(t, a, "k"), -1)
+			deleteCart(t, a, "k")
+			s.delivers(a, w)
+			everywhere(t, c, "k", want)
+		})
 	})
 }
 

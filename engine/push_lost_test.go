@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"cmp"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -49,11 +50,14 @@ func TestLostWriteIsAppliedBeforeTheEditOfItsReader(t *testing.T) {
 	variants := []struct{ isRetired, isSave bool }{{true, false}, {false, true}, {false, false}, {true, true}}
 	for _, tc := range []struct {
 		name, handler, before, lost, edited string
-		isDeleted                           bool
+		isDeleted, hidesDeletes             bool
+		// want is the result, unless that is the edited value.
+		want string
 	}{
 		{name: "creation", handler: "sum", lost: "100", edited: "99"},
 		{name: "sale", handler: "sum", before: "10", lost: "9", edited: "7"},
-		{name: "sale of a deleted key", handler: "sum", before: "10", lost: "9", edited: "7", isDeleted: true},
+		{name: "sale of a deleted key", handler: "sum", before: "10", lost: "9", edited: "7", isDeleted: true, want: "-3"},
+		{name: "sale after a hidden delete", handler: "sum", before: "10", lost: "9", edited: "7", isDeleted: true, hidesDeletes: true},
 		{name: "change that is taken back", handler: "fields", before: `{"n":1}`, lost: `{"n":2}`, edited: `{"n":1}`},
 	} {
 		for _, how := range variants[:testsize.Pick(2, 4)] {
@@ -62,6 +66,9 @@ func TestLostWriteIsAppliedBeforeTheEditOfItsReader(t *testing.T) {
 					c, _ := bootstrapStock(t)
 					a, before := c.Node("a"), engine.Entry{Key: "doc"}
 					activateAs(t, a, tc.handler, tc.handler)
+					if tc.hidesDeletes {
+						alterCarts(t, a, engine.TableOptions{Deletes: engine.HiddenDeletes})
+					}
 					if tc.before != "" {
 						put(t, a, "carts", "doc", tc.before)
 						before = get(t, a, "doc")
@@ -86,7 +93,7 @@ func TestLostWriteIsAppliedBeforeTheEditOfItsReader(t *testing.T) {
 					c.Pass(10 * time.Second)
 					writer.delivers(c.Node("b"), asRepeated(lost))
 					c.Converge()
-					everywhere(t, c, "doc", tc.edited)
+					everywhere(t, c, "doc", cmp.Or(tc.want, tc.edited))
 				})
 			})
 		}

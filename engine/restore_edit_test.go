@@ -39,9 +39,26 @@ func TestRestoredKeyIsMergedWithTheEditsOfAnAbsentMember(t *testing.T) {
 	}
 }
 
-func TestKeyThatBothSidesRestoreCountsOnce(t *testing.T) {
+func TestDeletedKeyThatBothSidesRestoreCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal})
+		first, second := backUp(t, c.Node("a")), backUp(t, c.Node("a"))
+		deleteCart(t, c.Node("a"), "k")
+		c.Converge()
+		isolate(c)
+		restoreFile(t, c.Node("a"), first, kv.RestoreAs(kv.RestoreMerge))
+		restoreFile(t, c.Node("b"), second, kv.RestoreAs(kv.RestoreMerge))
+		addOnce(t, c.Node("a"), 1, "at a")
+		addOnce(t, c.Node("b"), 2, "at b")
+		heal(c)
+		c.Pass(15 * time.Second)
+		everywhere(t, c, "k", "13")
+	})
+}
+
+func TestKeyThatBothSidesRestoreCountsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal, Deletes: engine.HiddenDeletes})
 		first, second := backUp(t, c.Node("a")), backUp(t, c.Node("a"))
 		isolate(c)
 		deleteCart(t, c.Node("a"), "k")

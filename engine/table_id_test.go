@@ -91,7 +91,7 @@ func TestWriteToAReplacedTableWaitsForTheOption(t *testing.T) {
 				require.Equal(t, "107", string(get(t, n, "k").Value))
 
 				alterCarts(t, n, engine.TableOptions{RefuseOldWrites: true})
-				require.Equal(t, engine.TableOptions{Type: engine.Set, Ack: engine.AckAll, Unresolved: engine.Keep, Deletes: engine.HiddenDeletes, Handler: "carts"},
+				require.Equal(t, engine.TableOptions{Type: engine.Set, Ack: engine.AckAll, Unresolved: engine.Keep, Deletes: engine.VisibleDeletes, Handler: "carts"},
 					info(t, n, "carts").Options)
 				s.isBlocked(n, second, kv.BlockedTableReplaced)
 			})
@@ -160,7 +160,7 @@ func TestRestoreAcceptsOldWritesOnceItHasFinished(t *testing.T) {
 			s.deliversOld(to, writes[2])
 			s.delivers(to, s.adds(shown, -1))
 			require.Equal(t, "106", string(get(t, to, "k").Value), mode)
-			require.Equal(t, "11", string(get(t, to, "changed").Value), "the device has not seen this value")
+			require.Equal(t, "1", string(get(t, to, "changed").Value), "the device has deleted 10 of the 11")
 			_, err = to.Get(t.Context(), "carts", "deleted")
 			require.ErrorIs(t, err, kv.ErrNotFound, mode)
 

@@ -217,6 +217,7 @@ type examination struct {
 func (e *Engine) examine(ctx context.Context, r *writeRequest, w replica.Write) (*examination, error) {
 	t := r.table
 	x := &examination{rebase: e.beginRebase(ctx, t, w.Key, r.policy != answerLater), request: r, sent: w, stored: w}
+	x.sentEdit = w.Edit
 	followsRebase := t.followsRebase(&w)
 	x.base = e.shared.baseOfClient(t, &w, followsRebase)
 	replacesAll := !followsRebase && replacesAll(&w, x.read.versions)

@@ -28,6 +28,8 @@ type rebase struct {
 	t      *table
 	read   seenKey
 	shown  Entry
+	// sentEdit is that of the client's write, or nil.
+	sentEdit *merge.Edit
 
 	// job and result are zero if the handler was not needed.
 	job    Job
@@ -64,12 +66,14 @@ func (rb *rebase) merge(ctx context.Context, edited replica.Version, edit *merge
 	present := replica.Version{Value: rb.shown.Value, Deleted: !rb.shown.Exists(), Stamp: rb.timeOfShown(edited, edit)}
 	present = present.WithAuthor(sh.metadataOfOtherSide(versions, nil).WithNotes(""))
 	first := present.ForMerge()
-	if hasExpired := len(sh.unexpired(rb.t, versions)) < len(versions); present.Deleted && hasExpired {
-		first.Value.Kind = merge.Expired
-	}
 	siblings := make([]merge.Version, len(versions))
 	for i, v := range versions {
 		siblings[i] = v.ForMerge()
+	}
+	hasExpired := len(sh.unexpired(rb.t, versions)) < len(versions)
+	isLost := edit.Last == nil && merge.EditsLostValue(rb.sentEdit, siblings)
+	if present.Deleted && (hasExpired || isLost) {
+		first.Value.Kind = merge.Expired
 	}
 	rb.job = Job{
 		shared: sh, t: rb.t, key: rb.shown.Key, versions: []replica.Version{present, edited}, handler: handler, rules: sh.planRules(rb.t),

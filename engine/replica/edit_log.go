@@ -157,8 +157,9 @@ func (r *Replica) logWrite(w *Write, old *entry, d *merge.Draft, v *Version) {
 	}
 	e := LoggedEdit{Record: d.RecordFor(v.ForMerge()), Key: old.at.key, delivery: w.delivery, isAlwaysListed: w.isAlwaysListed}
 	unexpired := r.expiryRule.Unexpired(old.Versions, w.Time)
+	isExpiry := e.Value.Kind == merge.Expired && !IsAbsent(old.Versions) // the tombstone of a lost key has that kind too
 	// A key may be written again before its expiry has been carried out, which then leaves no record.
-	if e.Value.Kind == merge.Expired || len(unexpired) < len(old.Versions) {
+	if isExpiry || len(unexpired) < len(old.Versions) {
 		r.logExpiry(e.Key, old.Versions, v.Stamp)
 	}
 	if w.Settles || e.Value.Kind == merge.Expired {

@@ -170,7 +170,7 @@ func (r *Replica) writeEdit(w *Write, old *entry, buf *[1]Version) (done Done, _
 	}
 	if d.NeedsTombstone {
 		kind := merge.Absent
-		if r.expiryRule.hasExpired(old.Versions, w.Time) {
+		if r.expiryRule.hasExpired(old.Versions, w.Time) || merge.EditsLostValue(w.Edit, s.key.Versions) {
 			// Nobody has deleted the key. With visible deletes, the handler would get an ordinary tombstone as a delete
 			// that conflicts with this write.
 			kind = merge.Expired

@@ -45,7 +45,7 @@ func (r *Replica) previewEdit(w *Write, old *entry) (_ Preview, ok bool) {
 	v.EditTime = r.editTimeOf(w, &s.key, &d, old.Versions, v.Stamp)
 	v = v.withOnlyMetadata(v.metadata().WithNotes(r.notesOf(w, &s.key, &d, v)))
 	if d.NeedsTombstone {
-		if s.key.HasExpired { // no handler sees that tombstone
+		if s.key.HasExpired || merge.EditsLostValue(w.Edit, s.key.Versions) { // no handler sees that tombstone
 			return Preview{}, false
 		}
 		kept = []Version{{Dot: v.Dot, Stamp: v.Stamp - 1, Deleted: true}}

@@ -64,6 +64,8 @@ type Edit struct {
 	// write has the value of a lost version that a sibling has read. See lost_parent.go.
 	lostParents       []clock.Dot
 	repeatsLostParent bool
+	// lostValue is set by NoteLostValue.
+	lostValue *lostValue
 }
 
 // Attempt identifies a write that its client may send more than once.

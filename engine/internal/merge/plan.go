@@ -401,6 +401,10 @@ type Call struct {
 // Calls returns the version with which the plan begins, as a creation, and then each edit. It leaves out the duplicates
 // within runs.
 func (p Plan) Calls() []Call {
+	for p.first.Value.Kind == Expired && len(p.steps) > 0 {
+		// The sale of one from a lost stock of 100 has made the key 99. As an edit of a deleted key, it might give -1.
+		p.first, p.firstID, p.steps = p.steps[0].edit, p.steps[0].id, p.steps[1:]
+	}
 	SetNotes(&p.first, "") // as a restore, it would not be added to the value that it meets
 	calls := []Call{{p.first.whole(), Value{Kind: Absent}, p.firstID}}
 	if p.last.Kind == Present { // a delete keeps its last value only as an edit of that

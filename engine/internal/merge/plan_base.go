@@ -8,7 +8,8 @@ func (p Plan) SoleBase(versions []Version) (_ Version, ok bool) {
 	}
 	s := p.steps[0]
 	mayBeSkipped := s.edit.role() == Restore || s.edit.role() == Undo
-	if p.first.hasLastValue() || mayBeSkipped {
+	hasHiddenTombstone := p.first.Value.Kind == Expired || s.edit.Value.Kind == Expired // only its record tells it from a delete
+	if p.first.hasLastValue() || mayBeSkipped || hasHiddenTombstone {
 		return Version{}, false
 	}
 	s.base.Value = asBase(s.base.Value.whole())

@@ -21,7 +21,7 @@ const (
 	Missing
 	// Unknown is a base that nobody has. A merge that needs it fails.
 	Unknown
-	// Expired is the removal of an expired key, which handlers never see.
+	// Expired is the removal of an expired key, or the tombstone of a lost one (lost_value.go). Handlers never see it.
 	Expired
 )
 

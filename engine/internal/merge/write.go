@@ -522,9 +522,9 @@ func (s *Store) canStartRun(h *history, k *Key, p *Record) bool {
 	if !isFullEditOfView || !s.isCaughtUp {
 		return false
 	}
-	if p.Value.Kind == Absent {
-		// A late sale revives a deleted stock of 100, while an absent member restores it. A run from the tombstone would
-		// be applied as a creation, and give 199.
+	if p.Value.Kind == Absent || p.Value.Kind == Expired {
+		// A late sale revives a deleted or lost stock of 100, while an absent member restores it. A run from the tombstone
+		// would be applied as a creation, and give 199.
 		return false
 	}
 	// A member made an edit just before it was cut off, and that arrives here after p was written. A run from p would
