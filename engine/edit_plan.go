@@ -94,6 +94,8 @@ type planRules struct {
 
 	// comparesUndos finds an undo that must be skipped without the handler's help; see edit_plan_undo.go.
 	comparesUndos bool
+	// skipsDeletedCreations is described in merge/plan_creations.go.
+	skipsDeletedCreations bool
 }
 
 // planRules returns the rules of a table's plans. They are those of the oldest member, which would otherwise get
@@ -105,8 +107,13 @@ func (sh *sharedState) planRules(t *table) planRules {
 			WinnerKeepsTime: t.options.Deletes == VisibleDeletes && !sh.store.hasOlderMember.Load(),
 			IgnoresNotes:    sh.store.hasPeerBefore(level15),
 		},
-		comparesUndos: !sh.store.hasPeerBefore(level16),
+		comparesUndos:         !sh.store.hasPeerBefore(level16),
+		skipsDeletedCreations: t.mergesDeletesOfValues() && !sh.store.hasPeerBefore(level17),
 	}
+}
+
+func (t *table) mergesDeletesOfValues() bool {
+	return t.options.Deletes == VisibleDeletes && !t.hasTypedValues()
 }
 
 // runPlan merges the siblings of a three-way table. The view has the calls even if there is an error.
@@ -121,6 +128,9 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 		v = j.viewOf(Verdict{Kind: VerdictError, Reason: err.Error()})
 		v.isIncomplete = errors.Is(err, merge.ErrIncomplete)
 		return v, nil
+	}
+	if j.rules.skipsDeletedCreations {
+		plan = merge.SkipDeletedCreations(plan)
 	}
 	copies := planBytes(plan.Len(), j.versions)
 	if copies > 0 {

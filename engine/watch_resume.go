@@ -201,6 +201,7 @@ func (sh *sharedState) viewRulesHash(t *table) uint64 {
 		r.plan = sh.planRules(t)
 		r.plan.IgnoresNotes = !sh.store.understands(level15) // so the hash stays while an older member restarts
 		r.plan.comparesUndos = sh.store.understands(level16) && needsUndosCompared(rec.Plugin)
+		r.plan.skipsDeletedCreations = sh.store.understands(level17) && t.mergesDeletesOfValues()
 	}
 	return t.views.rulesHash.of(r, func() uint64 {
 		text := fmt.Append(nil, handlerText(r.handler), r.unresolved, r.deletes, true) // all releases must hash the same text
@@ -212,6 +213,9 @@ func (sh *sharedState) viewRulesHash(t *table) uint64 {
 		}
 		if r.plan.comparesUndos {
 			text = append(text, " compares undos"...)
+		}
+		if r.plan.skipsDeletedCreations {
+			text = append(text, " skips deleted creations"...)
 		}
 		// ExpireWithLast is the seed 0, which gives the hash that earlier releases compute.
 		return xxh3.HashSeed(text, uint64(r.expiry)) | 1

@@ -47,6 +47,8 @@ type step struct {
 	last  Value
 	isRun bool
 	id    ID // zero for a run
+	// numDeleted is the number of steps before this delete that only make the value that it deletes; see plan_creations.go.
+	numDeleted int
 }
 
 // Plan returns the plan for the versions of a key. The errors are ErrIncomplete and ErrTooLong.
@@ -101,6 +103,7 @@ func (s *Store) planFrom(k *Key, sibling *Record, ranked []*Record) (Plan, error
 		// record. The plan would not see that the second is a duplicate, and would count it again.
 		return Plan{}, ErrIncomplete
 	}
+	p.noteDeletedCreations()
 	stamps := h.stampsOf(k.Versions, func(clock.Dot) bool { return true })
 	plan := Plan{first: p.dated(first), last: first.lastValue(), steps: p.steps, stamps: stamps.List()}
 	isFallback := k.BaseOf != nil // no member has what is missing, and a revived key does without it

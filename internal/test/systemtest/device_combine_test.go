@@ -218,10 +218,10 @@ func openPushedStock(t *testing.T, o kv.TableOptions) (*kvnode.Node, push.Sender
 
 func TestQueuedEditsGiveTheSameResultAsSeparateOnes(t *testing.T) {
 	t.Parallel()
-	visible := stockOptions()
-	visible.Deletes = kv.VisibleDeletes
+	hidden := stockOptions()
+	hidden.Deletes = kv.HiddenDeletes
 	for name, o := range map[string]kv.TableOptions{
-		"json-merge": stockOptions(), "visible deletes": visible, "lww": {Handler: "lww", Merge: kv.MergeThreeWay},
+		"json-merge": stockOptions(), "hidden deletes": hidden, "lww": {Handler: "lww", Merge: kv.MergeThreeWay},
 		"no overlaps": {Handler: "json-merge", HandlerConfig: new(`{"/price":"newest","/n":"max"}`)},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -253,9 +253,7 @@ func TestALaterEditOfAnotherFieldDoesNotUndoANewerValue(t *testing.T) {
 
 func TestADeleteThatLosesDoesNotMakeAnOlderEditWin(t *testing.T) {
 	t.Parallel()
-	o := stockOptions()
-	o.Deletes = kv.VisibleDeletes
-	n, sender := openPushedStock(t, o)
+	n, sender := openPushedStock(t, stockOptions())
 	for _, key := range []string{"open", "settled", "rebased"} {
 		k := newPushedKey(t, n, sender, key, offlineHistory{
 			first:  []byte(`{"price":1}`),
@@ -276,7 +274,19 @@ func TestADeleteThatLosesDoesNotMakeAnOlderEditWin(t *testing.T) {
 
 func TestADevicesDeleteMeansTheSameBeforeAndAfterCollection(t *testing.T) {
 	t.Parallel()
-	n, sender := openPushedStock(t, stockOptions())
+	for name, deletes := range map[string]kv.Deletes{"default": "", "hidden": kv.HiddenDeletes} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := stockOptions()
+			o.Deletes = deletes
+			deleteBeforeAndAfterCollection(t, o)
+		})
+	}
+}
+
+func deleteBeforeAndAfterCollection(t *testing.T, o kv.TableOptions) {
+	t.Helper()
+	n, sender := openPushedStock(t, o)
 	// write sends an edit of the first value, or a creation by somebody who has not seen that.
 	write := func(k *pushedKey, writer byte, isCreation bool, at time.Duration) push.Answer {
 		e := timedEdit{at: at, value: fmt.Appendf(nil, `{"n":%d,"by":"%c"}`, at/time.Hour*10, writer)}
@@ -310,6 +320,9 @@ func TestADevicesDeleteMeansTheSameBeforeAndAfterCollection(t *testing.T) {
 		for _, creates := range [][2]bool{{false, true}, {true, false}, {true, true}} {
 			early, late := resultOf(isDeviceFirst, creates[0], creates[1], false), resultOf(isDeviceFirst, creates[0], creates[1], true)
 			require.JSONEq(t, early, late, "the device is first: %v, creations: %v", isDeviceFirst, creates)
+			if areBothCreations := creates[0] && creates[1]; areBothCreations {
+				require.JSONEq(t, map[bool]string{false: `{"n":10,"by":"o"}`, true: `{"n":20,"by":"o"}`}[isDeviceFirst], early)
+			}
 		}
 	}
 

@@ -142,7 +142,7 @@ func (d *shopDevice) pending() string {
 
 func stockOptions() kv.TableOptions {
 	return kv.TableOptions{
-		Type: kv.OrderedSet, Handler: "json-merge", HandlerConfig: new(`{"/n":"sum"}`), Deletes: kv.HiddenDeletes, Schema: kv.NoSchema,
+		Type: kv.OrderedSet, Handler: "json-merge", HandlerConfig: new(`{"/n":"sum"}`), Schema: kv.NoSchema,
 	}
 }
 
