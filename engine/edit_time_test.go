@@ -167,7 +167,7 @@ func TestLosingDeleteDatesTheValueUntilTheLastMemberIsUpgraded(t *testing.T) {
 		s := openShop(t, a)
 		for i, value := range []string{`{"x":1}`, `{"x":2}`} {
 			s.id = push.DeviceID{byte(1 + i)}
-			s.delivers(a, s.sets(read, value, began.Add(time.Duration(10+i)*time.Second)))
+			s.delivers(a, s.sets(read, value, began.Add(time.Duration(1+i)*time.Second)))
 		}
 		everywhere(t, c, "k", `{"x":1}`)
 		token := resumes(t, a, kv.SinceNow)
@@ -177,5 +177,32 @@ func TestLosingDeleteDatesTheValueUntilTheLastMemberIsUpgraded(t *testing.T) {
 		c.Converge()
 		everywhere(t, c, "k", `{"x":2}`)
 		resumes(t, a, token, `k={"x":2}`)
+	})
+}
+
+func TestOfflineEditMeetsADeleteWhoseTombstoneIsGone(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		c, restart := openSumsOnDisks(t)
+		a, keys := c.Node("a"), []string{"older", "newer", "newer, after a restart"}
+		activateAs(t, a, "lww", "latest")
+		alterCarts(t, a, engine.TableOptions{Merge: kv.MergeThreeWay})
+		s, writes := openShop(t, a), map[string]push.Write{}
+		for _, key := range keys {
+			put(t, a, "carts", key, "base")
+			made := map[bool]time.Duration{true: time.Second, false: 3 * time.Second}[key == "older"]
+			writes[key] = s.sets(get(t, a, key), "offline", time.Now().Add(made))
+			c.Pass(2 * time.Second)
+			deleteCart(t, a, key)
+		}
+		requireNoHistory(t, c)
+		c.Pass(time.Minute)
+		s.delivers(c.Node("b"), writes["older"])
+		requireNowhere(t, c, "older")
+		s.delivers(c.Node("b"), writes["newer"])
+		everywhere(t, c, "newer", "offline")
+		restart()
+		s.delivers(c.Node("b"), writes[keys[2]])
+		everywhere(t, c, keys[2], "offline")
 	})
 }

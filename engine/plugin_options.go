@@ -44,15 +44,15 @@ const (
 )
 
 // needsOfBuiltin returns the needs of a built-in handler. Those of counter, max and set-union ignore deletes.
-func needsOfBuiltin(name string, mode kv.MergeMode) handlerNeeds {
+func (sh *sharedState) needsOfBuiltin(name string, mode kv.MergeMode) handlerNeeds {
 	switch name {
 	case kinds.DocumentHandler:
 		return handlerNeeds{deletes: true, values: jsonValues}
 	case kinds.TextHandler:
 		return handlerNeeds{deletes: true, values: textValues}
 	case lwwHandler:
-		// A device combines its edits, and so changes their times. That must not decide whether a delete wins.
-		return handlerNeeds{deletes: mode != kv.MergeThreeWay}
+		// An older member gives a delete the present time once its tombstone is gone, and so would discard a device's newer edit.
+		return handlerNeeds{deletes: mode != kv.MergeThreeWay || !sh.store.hasPeerBefore(level17)}
 	case counterHandler, "set-union":
 		return handlerNeeds{values: textValues}
 	}
@@ -63,7 +63,7 @@ func needsOfBuiltin(name string, mode kv.MergeMode) handlerNeeds {
 // one. Any other shows that it expects deletes by having them in the fixtures of its check.
 func (sh *sharedState) needsOfModule(p catalogue.Plugin, mode kv.MergeMode) handlerNeeds {
 	if sh.isBuiltinVersion(p) {
-		return needsOfBuiltin(p.Name, mode)
+		return sh.needsOfBuiltin(p.Name, mode)
 	}
 	var report struct{ Deletes bool }
 	_ = json.Unmarshal(p.Check, &report) // a module need not have one

@@ -167,6 +167,9 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 	w.Edit.ID, w.Edit.Writer, w.Edit.IsDelete = w.Receipt.ID, merge.Device, pushed.IsDelete
 	w.Edit.Base, w.Edit.IsBaseBorrowed = merge.Value{Bytes: pushed.Base}, true
 	w.Edit.IsReadLost = hasLostParent || isOfPredecessor
+	if handler, _ := sh.store.handler(t); handler.Plugin == lwwHandler {
+		merge.AssumeAfterDelete(w.Edit)
+	}
 	if isValueLost && !pushed.IsDelete {
 		t.noteLostValue(w.Key, w.Edit, &read)
 	}

@@ -188,6 +188,10 @@ func (r *Replica) noteReplaced(key string, old, next []Version) {
 	for i := range old {
 		if v := &old[i]; !v.Deleted && !hasDot(next, v.Dot) {
 			merge.NoteOverwritten(edits, key, v.valueForMerge(), newestValue(next).valueForMerge())
+			if len(next) > 0 && IsAbsent(next) {
+				last := slices.MaxFunc(next, Version.compareTime)
+				merge.NoteDeleted(edits, last.Time())
+			}
 		}
 	}
 }

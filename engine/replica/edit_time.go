@@ -71,15 +71,19 @@ func settledTime(w *Write, old []Version, d *merge.Draft) Instant {
 	return instantOf(newest)
 }
 
-// timeOfUnknownDelete returns the time of the tombstone for a late write to a key of which nothing is left. The zero
-// Instant means now, so that a delete stays in force after its tombstone is gone.
-func (w *Write) timeOfUnknownDelete() Instant {
-	isReadLost := w.Edit != nil && w.Edit.IsReadLost
-	if !isReadLost || w.EditTime.IsNever() {
+// timeOfRemovedDelete returns the time of the tombstone for a late write to a key of which nothing is left. The zero
+// Instant means now, so that a delete whose time is not known stays in force.
+func (r *Replica) timeOfRemovedDelete(w *Write) Instant {
+	if w.EditTime.IsNever() {
 		return Instant{}
 	}
-	// A device edits a note that the restored backup lacks. Nobody has deleted it, but where the newest version wins, a
-	// tombstone of today would discard the edit.
+	if _, deleted, _ := merge.LastOverwritten(&r.threeWay.edits, w.Key); deleted != 0 {
+		return instantOf(deleted)
+	}
+	if !merge.FollowsUndatedDelete(w.Edit) {
+		return Instant{}
+	}
+	// Where the newest version wins, a tombstone of today would discard an edit of yesterday, even if the key was deleted last week.
 	return InstantOf(w.EditTime.UnixMilli() - 1)
 }
 

@@ -177,7 +177,10 @@ func (r *Replica) writeEdit(w *Write, old *entry, buf *[1]Version) (done Done, _
 		}
 		// The office deletes a key on Monday, and a device edits it on Tuesday and delivers that on Friday. Settles
 		// gives the new tombstone Monday's time, or the delete would count as newer than the edit.
-		tombstone := Write{Key: old.at.key, Now: w.Now, Settles: true, Provenance: w.Provenance, EditTime: w.timeOfUnknownDelete()}
+		tombstone := Write{Key: old.at.key, Now: w.Now, Settles: true, Provenance: w.Provenance}
+		if len(old.Versions) == 0 {
+			tombstone.EditTime = r.timeOfRemovedDelete(w)
+		}
 		if w.Edit != nil && w.Edit.KeepsLast {
 			tombstone.Edit = &merge.Edit{KeepsLast: true, Last: w.Edit.Last}
 		}

@@ -40,7 +40,7 @@ func (p *plan) withHandlerOptions(o kv.TableOptions) kv.TableOptions {
 func (p *plan) withOptionsOfFirstHandler(o kv.TableOptions) kv.TableOptions {
 	module := p.newestModule(cmp.Or(o.Handler, p.name))
 	mergesDeletes := module.ThreeWay || o.Merge == kv.MergeThreeWay && !module.Builtin || kinds.HasHistory(o) ||
-		module.Builtin && module.Name == "lww" && o.Merge != kv.MergeThreeWay
+		module.Builtin && module.Name == "lww"
 	if mergesDeletes && !kinds.Has(o, kinds.OwnedKeys|kinds.TypedValues|kinds.NoHandler) {
 		o.Deletes = cmp.Or(o.Deletes, kv.VisibleDeletes)
 	}

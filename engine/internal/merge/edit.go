@@ -66,6 +66,8 @@ type Edit struct {
 	repeatsLostParent bool
 	// lostValue is set by NoteLostValue.
 	lostValue *lostValue
+	// followsUndatedDelete is set by AssumeAfterDelete.
+	followsUndatedDelete bool
 }
 
 // Attempt identifies a write that its client may send more than once.

@@ -29,3 +29,9 @@ func (s *Store) TimeOfRead(k *Key, d *Draft) clock.Timestamp {
 	}
 	return latest
 }
+
+// AssumeAfterDelete makes an edit count as newer than a delete whose time is no longer known.
+func AssumeAfterDelete(e *Edit) { e.followsUndatedDelete = true }
+
+// FollowsUndatedDelete reports whether AssumeAfterDelete was called, or nobody may have deleted the key at all. e may be nil.
+func FollowsUndatedDelete(e *Edit) bool { return e != nil && (e.followsUndatedDelete || e.IsReadLost) }

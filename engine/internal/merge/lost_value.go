@@ -3,8 +3,6 @@ package merge
 import (
 	"slices"
 
-	"github.com/zeebo/xxh3"
-
 	"github.com/kvnode/kvnode/clock"
 )
 
@@ -36,15 +34,4 @@ func EditsLostValue(e *Edit, versions []Version) bool {
 		return e.Last == nil // otherwise the table's history shows a delete
 	}
 	return !slices.ContainsFunc(versions, func(v Version) bool { return !slices.Contains(e.lostValue.earlierDeletes, v.Dot) })
-}
-
-// LastOverwritten returns the newest replaced value of a key that the store remembers.
-func LastOverwritten(s *Store, key string) (_ clock.Dot, ok bool) {
-	hash := xxh3.HashString(key)
-	for _, o := range slices.Backward(s.overwritten.items) {
-		if o.key == hash {
-			return o.dot, true
-		}
-	}
-	return clock.Dot{}, false
 }

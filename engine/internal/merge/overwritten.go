@@ -31,6 +31,8 @@ type overwritten struct {
 	source *clock.Dot
 	// name is the key, if the value was the last before a delete or an erasure. It lets the erasure of a prefix find them.
 	name *string
+	// deleted is 0, or the time of the delete that has left the key without a value.
+	deleted clock.Timestamp
 }
 
 // size includes the header and the key that share the value's allocation.
@@ -56,6 +58,25 @@ func NoteOverwritten(s *Store, key string, v, next Version) {
 		o.name = new(strings.Clone(key))
 	}
 	s.overwritten.push(o)
+}
+
+// NoteDeleted says that the value of the last call of NoteOverwritten was replaced by a delete of this time.
+func NoteDeleted(s *Store, at clock.Timestamp) {
+	if items := s.overwritten.items; len(items) > 0 {
+		items[len(items)-1].deleted = at
+	}
+}
+
+// LastOverwritten returns the newest replaced value of a key that the store remembers. deleted is 0 unless NoteDeleted was
+// called for it.
+func LastOverwritten(s *Store, key string) (_ clock.Dot, deleted clock.Timestamp, ok bool) {
+	hash := xxh3.HashString(key)
+	for _, o := range slices.Backward(s.overwritten.items) {
+		if o.key == hash {
+			return o.dot, o.deleted, true
+		}
+	}
+	return clock.Dot{}, 0, false
 }
 
 // endsChain is true of one in 64 writes. It hashes the counter, since a key may get every nth one.

@@ -222,7 +222,8 @@ func TestQueuedEditsGiveTheSameResultAsSeparateOnes(t *testing.T) {
 	hidden.Deletes = kv.HiddenDeletes
 	for name, o := range map[string]kv.TableOptions{
 		"json-merge": stockOptions(), "hidden deletes": hidden, "lww": {Handler: "lww", Merge: kv.MergeThreeWay},
-		"no overlaps": {Handler: "json-merge", HandlerConfig: new(`{"/price":"newest","/n":"max"}`)},
+		"lww with hidden deletes": {Handler: "lww", Merge: kv.MergeThreeWay, Deletes: kv.HiddenDeletes},
+		"no overlaps":             {Handler: "json-merge", HandlerConfig: new(`{"/price":"newest","/n":"max"}`)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -334,4 +335,24 @@ func deleteBeforeAndAfterCollection(t *testing.T, o kv.TableOptions) {
 		},
 	})
 	require.JSONEq(t, `{"n":4}`, k.deliverSeparately())
+}
+
+func TestTheNewerOfAWriteAndADeleteWinsUnderLWW(t *testing.T) {
+	t.Parallel()
+	n, sender := openPushedStock(t, kv.TableOptions{Handler: "lww", Merge: kv.MergeThreeWay})
+	for i, tc := range []struct {
+		device, office timedEdit
+		want           string
+	}{
+		{timedEdit{at: time.Hour, value: []byte("2")}, timedEdit{at: 2 * time.Hour}, "null"},
+		{timedEdit{at: 2 * time.Hour}, timedEdit{at: time.Hour, value: []byte("2")}, "null"},
+		{timedEdit{at: 2 * time.Hour, value: []byte("2")}, timedEdit{at: time.Hour}, "2"},
+		{timedEdit{at: time.Hour}, timedEdit{at: 2 * time.Hour, value: []byte("2")}, "2"},
+	} {
+		for _, arrives := range []time.Duration{0, 3 * time.Hour} {
+			h := offlineHistory{first: []byte("1"), device: []timedEdit{tc.device}, office: tc.office, officeArrives: arrives}
+			got := newPushedKey(t, n, sender, fmt.Sprint(i, arrives), h).deliverThroughQueue()
+			require.Equal(t, tc.want, got, "the device %v, the office %v, arriving at %v", tc.device, tc.office, arrives)
+		}
+	}
 }

@@ -234,18 +234,27 @@ func TestTheTagOfARebasedWriteMatchesNothing(t *testing.T) {
 
 func TestALateWriteLeavesWhatItWouldLeaveWithoutACheck(t *testing.T) {
 	t.Parallel()
-	ctx, n := testContext(t), open(t, local(t, "a"))
-	createChecked(t, n, kv.TableOptions{Deletes: kv.HiddenDeletes}, "k", `{"n":10}`, "back", `{"n":10}`)
-	old := must(n.Get(ctx, "stock", "k"))
-	must(n.Put(ctx, "stock", oneKey("k", `{"n":10,"a":1}`)))
-	must(n.Put(ctx, "stock", oneKey("k", `{"n":9}`), kv.WithContext(old.Context), kv.WithTTL(time.Minute)))
-	require.Zero(t, must(n.Get(ctx, "stock", "k")).Expires, "the other edit has no expiry time")
+	for name, deletes := range map[string]kv.Deletes{"default": "", "hidden": kv.HiddenDeletes} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, n := testContext(t), open(t, local(t, "a"))
+			createChecked(t, n, kv.TableOptions{Deletes: deletes}, "k", `{"n":10}`, "back", `{"n":10}`)
+			old := must(n.Get(ctx, "stock", "k"))
+			must(n.Put(ctx, "stock", oneKey("k", `{"n":10,"a":1}`)))
+			must(n.Put(ctx, "stock", oneKey("k", `{"n":9}`), kv.WithContext(old.Context), kv.WithTTL(time.Minute)))
+			require.Zero(t, must(n.Get(ctx, "stock", "k")).Expires, "the other edit has no expiry time")
 
-	old = must(n.Get(ctx, "stock", "back"))
-	must(n.Delete(ctx, "stock", []string{"back"}))
-	must(n.Put(ctx, "stock", oneKey("back", `{"n":10}`)))
-	must(n.Delete(ctx, "stock", []string{"back"}, kv.WithContext(old.Context)))
-	require.JSONEq(t, `{"n":10}`, stockValue(t, n, "back"))
+			old = must(n.Get(ctx, "stock", "back"))
+			must(n.Delete(ctx, "stock", []string{"back"}))
+			must(n.Put(ctx, "stock", oneKey("back", `{"n":10}`)))
+			must(n.Delete(ctx, "stock", []string{"back"}, kv.WithContext(old.Context)))
+			if deletes == kv.HiddenDeletes {
+				require.JSONEq(t, `{"n":10}`, stockValue(t, n, "back"))
+			} else {
+				require.ErrorIs(t, errOf(n.Get(ctx, "stock", "back")), kv.ErrNotFound, "json-merge deletes a value that equals the base")
+			}
+		})
+	}
 }
 
 func TestACreationAfterALostDeleteKeepsTheEditsOfOthers(t *testing.T) {
