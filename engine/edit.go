@@ -74,9 +74,7 @@ func (e *Engine) useRead(t *table, w *replica.Write, seen *replica.Precondition,
 		return nil
 	}
 	e.shared.useReadInfo(t, w, seen)
-	if !w.Delete && t.lacksValue(w.Key) && e.shared.isWholeReadLost(t, w.Key, parentsOf(seen)) {
-		t.noteLostValue(w.Key, editOf(w), seen)
-	}
+	e.shared.noteIfValueLost(t, w, seen)
 	hasMergedItself := read != nil && read.Base.Kind == merge.Unknown
 	hasTokenOfFirstLevel := read == nil && w.Read == nil
 	if hasMergedItself || hasTokenOfFirstLevel {

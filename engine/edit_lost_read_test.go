@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,7 +93,7 @@ func TestLostWriteThatItsReaderHasBroughtBackIsNotRepeated(t *testing.T) {
 				b := c.Start("b", expectThree, disks["b"].Use)
 				awaitAllReady(c)
 				writer.isBlocked(b, asRepeated(lost), kv.BlockedDiverged)
-				everywhere(t, c, lost.Key, fmt.Sprint(tc.want))
+				everywhere(t, c, lost.Key, strconv.Itoa(tc.want))
 
 				// The 100 cannot contain an edit of itself, one of the 98, or a later creation.
 				other := openShopWithID(t, a, 2)
@@ -102,7 +103,7 @@ func TestLostWriteThatItsReaderHasBroughtBackIsNotRepeated(t *testing.T) {
 				later.EditTime = time.Now()
 				other.delivers(a, asRepeated(later))
 				c.Converge()
-				everywhere(t, c, lost.Key, fmt.Sprint(tc.want-2-4+1000))
+				everywhere(t, c, lost.Key, strconv.Itoa(tc.want-2-4+1000))
 				writer.delivers(a, lost) // a person has decided to retry it
 			})
 		})

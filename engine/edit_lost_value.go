@@ -23,6 +23,14 @@ func (sh *sharedState) isWholeReadLost(t *table, key string, parents []clock.Dot
 	return len(parents) > 0 && sh.numLost(t, key, parents) == len(parents)
 }
 
+// noteIfValueLost calls noteLostValue for a put of an absent key whose whole read is lost.
+func (sh *sharedState) noteIfValueLost(t *table, w *replica.Write, seen *replica.Precondition) {
+	isPutOfAbsentKey := !w.Delete && t.lacksValue(w.Key)
+	if isPutOfAbsentKey && sh.isWholeReadLost(t, w.Key, parentsOf(seen)) {
+		t.noteLostValue(w.Key, editOf(w), seen)
+	}
+}
+
 // noteLostValue tells the edit of a put that all it has read is lost, unless this node knows of a later value of the key.
 // seen is that read, and is empty if it was made in a predecessor of the table.
 func (t *table) noteLostValue(key string, e *merge.Edit, seen *replica.Precondition) {

@@ -1,7 +1,7 @@
 package engine_test
 
 import (
-	"fmt"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -126,6 +126,6 @@ func TestBothSidesOfASplitBringALostKeyBackOnce(t *testing.T) {
 		}
 		c.Pass(5 * time.Second)
 		heal(c)
-		everywhere(t, c, "new", fmt.Sprint(100-2*numSales))
+		everywhere(t, c, "new", strconv.Itoa(100-2*numSales))
 	})
 }
