@@ -65,6 +65,12 @@ class Merging(SaveScenario):
             list(pool.map(lambda _: table.save(seen, {"n": 11}), range(4)))
         self.assertEqual(table.get("k").json(), {"n": 11})
 
+    def test_going_back_to_an_earlier_value_is_a_new_edit(self) -> None:
+        table, seen = self.opened({"n": 10})
+        for n in (11, 12, 11):
+            table.save(seen, {"n": n})
+        self.assertEqual(table.get("k").json(), {"n": 14})
+
     def test_two_people_with_one_client_both_count(self) -> None:
         table, _ = self.opened({"n": 10})
         for key, value, want in (("k", 11, 12), ("new", 1, 2)):

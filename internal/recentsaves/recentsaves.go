@@ -1,6 +1,7 @@
 // Package recentsaves makes a save count once if one client makes it twice, as on a double click.
 //
-// A client remembers the idempotency keys of its recent saves, by a hash of the entry and the value. It sends the same
+// A client remembers the idempotency keys of its recent saves, by entry. Only the last save of an entry counts,
+// since a person who saves red, blue and red again means red. It sends the same
 // save again as a repetition with that key. So the node recognizes it, whether the first call is still in progress, has
 // succeeded or has lost its answer, and it checks the rights and the acknowledgement level of each call.
 package recentsaves
@@ -8,6 +9,7 @@ package recentsaves
 import (
 	"context"
 	"errors"
+	"reflect"
 	"sync"
 	"time"
 
@@ -31,11 +33,19 @@ type List struct {
 	order  []*save // oldest first
 }
 
-// name has the hashes of what makes two saves the same.
-type name struct{ table, key, context, value, ttl uint64 }
+// name identifies an entry. Two people who share a client may each read the same version and make the same edit, and
+// both must count. So it includes where the entry's bytes are, which its copies share, and two reads do not.
+type name struct {
+	table, key, context    uint64
+	valueAddr, contextAddr uintptr
+}
+
+// edit has the hashes of what a save writes.
+type edit struct{ value, ttl uint64 }
 
 type save struct {
 	name           name
+	edit           edit
 	idempotencyKey string
 	firstSent      time.Time
 
@@ -48,11 +58,11 @@ func (l *List) Save(ctx context.Context, store kv.KeyStore, table string, seen k
 	if call.IdempotencyKey != "" {
 		return kv.Save(ctx, store, table, seen, value, opts...)
 	}
-	n := nameOf(table, seen, value, kv.GatherOptions(opts...).TTL)
+	n := nameOf(table, seen)
 	if !seen.Exists() {
 		l.forgetIfDeleted(ctx, store, table, seen.Key, n)
 	}
-	s, isFirst := l.begin(n)
+	s, isFirst := l.begin(n, editOf(value, kv.GatherOptions(opts...).TTL))
 	call.IdempotencyKey = s.idempotencyKey
 	if isFirst {
 		ctx = caller.WithSave(ctx, caller.FirstSave)
@@ -64,12 +74,19 @@ func (l *List) Save(ctx context.Context, store kv.KeyStore, table string, seen k
 	return saved, err
 }
 
-func nameOf(table string, seen kv.Entry, value []byte, ttl *time.Duration) name {
-	n := name{table: xxh3.HashString(table), key: xxh3.HashString(seen.Key), context: xxh3.HashString(seen.Context), value: xxh3.Hash(value)}
-	if ttl != nil {
-		n.ttl = xxh3.HashString(ttl.String())
+func nameOf(table string, seen kv.Entry) name {
+	return name{
+		table: xxh3.HashString(table), key: xxh3.HashString(seen.Key), context: xxh3.HashString(seen.Context),
+		valueAddr: reflect.ValueOf(seen.Value).Pointer(), contextAddr: reflect.ValueOf(seen.Context).Pointer(),
 	}
-	return n
+}
+
+func editOf(value []byte, ttl *time.Duration) edit {
+	e := edit{value: xxh3.Hash(value)}
+	if ttl != nil {
+		e.ttl = xxh3.HashString(ttl.String())
+	}
+	return e
 }
 
 // forgetIfDeleted lets a key be created again with its old value. All reads of an absent key may have the same context.
@@ -88,7 +105,7 @@ func (l *List) forgetIfDeleted(ctx context.Context, store kv.KeyStore, table, ke
 	}
 }
 
-func (l *List) begin(n name) (_ *save, isFirst bool) {
+func (l *List) begin(n name, e edit) (_ *save, isFirst bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
@@ -97,14 +114,14 @@ func (l *List) begin(n name) (_ *save, isFirst bool) {
 		l.order[0] = nil
 		l.order = l.order[1:]
 	}
-	if s := l.byName[n]; s != nil {
+	if s := l.byName[n]; s != nil && s.edit == e {
 		s.isRepeated = true
 		return s, false
 	}
 	if l.byName == nil {
 		l.byName = map[name]*save{}
 	}
-	s := &save{name: n, idempotencyKey: caller.NewSaveKey(now), firstSent: now}
+	s := &save{name: n, edit: e, idempotencyKey: caller.NewSaveKey(now), firstSent: now}
 	l.byName[n] = s
 	l.order = append(l.order, s)
 	return s, true

@@ -41,8 +41,10 @@ func TestOnlyRecentSavesThatMayCountAreRepeated(t *testing.T) {
 		<-time.After(11 * time.Minute)
 		require.False(t, isRepeated("a"))
 		for i := range 5000 {
-			require.False(t, isRepeated(strconv.Itoa(i)))
+			seen.Key = strconv.Itoa(i)
+			require.False(t, isRepeated("a"))
 		}
+		seen.Key = "k"
 		require.False(t, isRepeated("a"), "the list is bounded")
 
 		store.err = kv.ErrInvalidValue

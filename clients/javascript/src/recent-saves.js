@@ -4,10 +4,11 @@
 import { toBase64 } from "./encoding.js";
 
 /** @import { Data } from "./types.js" */
+/** @typedef {{entry: string, edit: string}} SaveName */
 
 /** Within this time, every node recognizes a repetition. */
 const MAX_AGE_MS = 600_000;
-/** A save takes SAVE_BYTES, and two more for each character of its name. */
+/** A save takes SAVE_BYTES, and two more for each character of its entry's name. */
 const MAX_BYTES = 2 << 20, SAVE_BYTES = 256;
 
 /**
@@ -16,9 +17,11 @@ const MAX_BYTES = 2 << 20, SAVE_BYTES = 256;
  * @param {{key: Data, context?: string, raw?: Record<string, any>}} seen
  * @param {Uint8Array} value
  * @param {unknown} ttl
+ * @returns {SaveName}
  */
 export function nameOfSave(table, { key, context, raw }, value, ttl) {
-  return JSON.stringify([table, toBase64(key), context, raw?.read_id, ttl, value.length, ...hashOf(value)]);
+  const entry = JSON.stringify([table, toBase64(key), context, raw?.read_id]);
+  return { entry, edit: JSON.stringify([ttl, value.length, ...hashOf(value)]) };
 }
 
 /**
@@ -37,31 +40,32 @@ function hashOf(bytes) {
 }
 
 /**
- * RecentSaves maps the names of saves to a small note on each, and drops the oldest first.
+ * RecentSaves has a small note on the last save of each entry, and drops the oldest first. Earlier saves do not count,
+ * since a person who saves red, blue and red again means red.
  * @template T
  */
 export class RecentSaves {
-  /** @type {Map<string, {note: T, addedAt: number[]}>} */
+  /** @type {Map<string, {edit: string, note: T, addedAt: number[]}>} */
   #saves = new Map();
   #bytes = 0;
 
-  /** @param {string} name */
-  get(name) {
-    const found = this.#saves.get(name);
-    if (!found) return undefined;
+  /** @param {SaveName} name */
+  get({ entry, edit }) {
+    const found = this.#saves.get(entry);
+    if (found?.edit !== edit) return undefined;
     // The monotonic clock stands still while a laptop sleeps, and the other one can be set back.
     const ageMs = Math.max(Date.now() - found.addedAt[0], performance.now() - found.addedAt[1]);
     return ageMs <= MAX_AGE_MS ? { note: found.note, ageMs } : undefined;
   }
 
   /**
-   * @param {string} name
+   * @param {SaveName} name
    * @param {T} note
    */
-  add(name, note) {
-    this.#remove(name);
-    this.#saves.set(name, { note, addedAt: [Date.now(), performance.now()] });
-    this.#bytes += SAVE_BYTES + 2 * name.length;
+  add({ entry, edit }, note) {
+    this.#remove(entry);
+    this.#saves.set(entry, { edit, note, addedAt: [Date.now(), performance.now()] });
+    this.#bytes += SAVE_BYTES + 2 * entry.length;
     for (const oldest of this.#saves.keys()) {
       if (this.#bytes <= MAX_BYTES) return;
       this.#remove(oldest);
@@ -70,15 +74,15 @@ export class RecentSaves {
 
   /**
    * Forgets a save, unless a later one has taken its name.
-   * @param {string} name
+   * @param {SaveName} name
    * @param {T} note
    */
-  forget(name, note) {
-    if (this.#saves.get(name)?.note === note) this.#remove(name);
+  forget({ entry }, note) {
+    if (this.#saves.get(entry)?.note === note) this.#remove(entry);
   }
 
-  /** @param {string} name */
-  #remove(name) {
-    if (this.#saves.delete(name)) this.#bytes -= SAVE_BYTES + 2 * name.length;
+  /** @param {string} entry */
+  #remove(entry) {
+    if (this.#saves.delete(entry)) this.#bytes -= SAVE_BYTES + 2 * entry.length;
   }
 }

@@ -9,7 +9,7 @@ import { refuseUnknown, writeRequest } from "./options.js";
 import { nameOfSave } from "./recent-saves.js";
 
 /** @import { SaveKey } from "./idempotency.js" */
-/** @import { RecentSaves } from "./recent-saves.js" */
+/** @import { RecentSaves, SaveName } from "./recent-saves.js" */
 /** @import { Transport } from "./transport.js" */
 /** @import { Data, SaveOptions, StoredEntry, Value } from "./types.js" */
 
@@ -55,7 +55,7 @@ export async function save(transport, { path, isAbsent }, given, value, { ttl, a
 /**
  * Sends a save with a new idempotency key, or else as a repetition of the same recent save.
  * @param {RecentSaves<SaveNote>} saves
- * @param {string} name
+ * @param {SaveName} name
  * @param {SaveKey} newKey
  * @param {(id: SaveKey) => Promise<Entry>} send
  */

@@ -35,6 +35,12 @@ test("a double click counts once, before and after its delivery", LIMIT, async (
   assert.equal(await count(), 12);
 });
 
+test("going back to an earlier value is a new edit", LIMIT, async (t) => {
+  const { table, seen, count } = await openForm(t);
+  for (const n of [11, 12, 11]) await table.save(seen, { n });
+  assert.equal(await count(), 14);
+});
+
 test("other values, stores and calls of modify all count", LIMIT, async (t) => {
   const { table, seen, count } = await openForm(t), [otherStore, other] = await openNotes(t, new Browser([node]));
   await otherStore.sync();

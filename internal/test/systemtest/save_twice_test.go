@@ -61,10 +61,17 @@ func TestASaveThatOneClientMakesTwiceCountsOnce(t *testing.T) {
 		}
 
 		seen = openForm("different values")
-		for _, value := range []int{11, 12, 11} {
+		for _, value := range []int{11, 12, 11} { // the last is not a double click
 			must(store.Save(ctx, "stock", seen, count(value)))
 		}
-		requireCount("different values", 13)
+		requireCount("different values", 14)
+
+		seen = openForm("two people")
+		for _, form := range []kv.Entry{seen, must(store.Get(ctx, "stock", seen.Key))} {
+			must(store.Save(ctx, "stock", form, count(11)))
+			must(store.Save(ctx, "stock", form, count(11)))
+		}
+		requireCount("two people", 12)
 
 		seen = openForm("two clients")
 		must(other.Save(ctx, "stock", must(other.Get(ctx, "stock", seen.Key)), count(11)))

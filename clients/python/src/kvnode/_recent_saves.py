@@ -11,6 +11,7 @@ from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from ._errors import KvnodeError, UnconfirmedSaveError
 from ._results import Entry
@@ -21,16 +22,24 @@ _MAX_BYTES = 2 << 20
 _SAVE_BYTES = 512  # whatever the size of its key and value
 
 
-def name_of_save(table: str, seen: Entry, value: bytes, ttl: object) -> bytes:
-    """Return a hash of what makes two saves the same."""
-    digest = hashlib.sha256(repr((table, seen.key, seen.context, seen.raw.get("read_id"), ttl)).encode())
-    digest.update(value)
-    return digest.digest()
+class SaveName(NamedTuple):
+    """The hashes of what makes two saves the same."""
+
+    entry: bytes
+    edit: bytes
+
+
+def name_of_save(table: str, seen: Entry, value: bytes, ttl: object) -> SaveName:
+    entry = hashlib.sha256(repr((table, seen.key, seen.context, seen.raw.get("read_id"))).encode())
+    edit = hashlib.sha256(repr((ttl,)).encode())
+    edit.update(value)
+    return SaveName(entry.digest(), edit.digest())
 
 
 @dataclass(slots=True)
 class _Save:
     key: str
+    edit: bytes
     sent: float = field(default_factory=time.time)
     sent_monotonic: float = field(default_factory=time.monotonic)
     is_repeated: bool = False
@@ -42,7 +51,10 @@ class _Save:
 
 
 class RecentSaves:
-    """Has the saves by name, and drops the oldest first. It is safe for concurrent use."""
+    """Has the last save of each entry, and drops the oldest first. It is safe for concurrent use.
+
+    Earlier saves do not count, since a person who saves red, blue and red again means red.
+    """
 
     def __init__(self) -> None:
         self._reset()
@@ -50,19 +62,19 @@ class RecentSaves:
     def __reduce__(self) -> tuple[object, ...]:
         return RecentSaves, ()
 
-    def confirmed(self, name: bytes) -> _Save | None:
+    def confirmed(self, name: SaveName) -> _Save | None:
         """Return a save if it has succeeded."""
-        save = self._saves.get(name)
+        save = self._saves.get(name.entry)
         return save if save and save.is_confirmed else None
 
-    def forget(self, name: bytes, save: _Save) -> None:
+    def forget(self, name: SaveName, save: _Save) -> None:
         """Forget a save, unless a later one has taken its name."""
         with self._locked():
-            if self._saves.get(name) is save:
-                del self._saves[name]
+            if self._saves.get(name.entry) is save:
+                del self._saves[name.entry]
 
     @contextmanager
-    def saving(self, name: bytes) -> Iterator[SaveKey]:
+    def saving(self, name: SaveName) -> Iterator[SaveKey]:
         """Yield the idempotency key with which to send a save, and note its outcome."""
         save, key = self._begin(name)
         try:
@@ -74,15 +86,15 @@ class RecentSaves:
             raise
         save.is_confirmed = True
 
-    def _begin(self, name: bytes) -> tuple[_Save, SaveKey]:
+    def _begin(self, name: SaveName) -> tuple[_Save, SaveKey]:
         with self._locked():
-            save = self._saves.get(name)
-            if save and save.age() <= _MAX_AGE_SECONDS:
+            save = self._saves.get(name.entry)
+            if save and save.edit == name.edit and save.age() <= _MAX_AGE_SECONDS:
                 save.is_repeated = True
                 return save, SaveKey(save.key, age=save.age())
             key = save_key(None)
-            self._saves[name] = save = _Save(key.text)
-            self._saves.move_to_end(name)
+            self._saves[name.entry] = save = _Save(key.text, name.edit)
+            self._saves.move_to_end(name.entry)
             if len(self._saves) * _SAVE_BYTES > _MAX_BYTES:
                 self._saves.popitem(last=False)
             return save, key
