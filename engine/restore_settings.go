@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -10,8 +11,8 @@ import (
 	"github.com/kvnode/kvnode/kv/archive"
 )
 
-// A table that kv.RestoreReplace replaces gets the keys and options of the backup, but keeps what guards its later
-// writes: its schema, its handler's check and rules, its history and its indexes. Last night's backup would otherwise
+// A table that kv.RestoreReplace replaces gets the keys of the backup, but keeps what guards its later
+// writes: how they are stored and acknowledged, its schema, its handler's check and rules, its history and its indexes. Last night's backup would otherwise
 // remove the check that was installed this morning. Whoever wants those of the backup drops the table first.
 
 // keepSettings changes the description of a table in the backup so that it has those settings.
@@ -29,6 +30,9 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 	info := o.shared.info(present)
 	// A script creates its tables in a new cluster, and then the backup is restored. Its keys need their own rules.
 	isInNewCluster := info.Keys == 0 && !o.isOfThisCluster()
+	if !isInNewCluster {
+		o.keepWriteOptions(&saved.Options, present.options)
+	}
 	yieldsToBackup := isInNewCluster && saved.Handler != nil && saved.Handler.Config != ""
 	keepsHandler := checksWrites || hasRules && !yieldsToBackup || hasHandler && saved.Handler == nil
 	if keepsHandler {
@@ -39,6 +43,20 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 	keepHistory(saved, present.options)
 	keepIndexes(saved, info.Indexes)
 	return nil
+}
+
+// keepWriteOptions keeps the options that concern only later writes, and the storage unless the restore names one. A
+// history in the backup needs the disk.
+func (o *restoration) keepWriteOptions(saved *TableOptions, present TableOptions) {
+	saved.Ack = present.Ack
+	saved.Scope = present.Scope
+	saved.Order = present.Order
+	saved.TTL = present.TTL
+	if needsDisk := kinds.HasHistory(*saved) && present.Storage != OnDisk; o.asked.Storage == "" && !needsDisk {
+		saved.Storage = cmp.Or(present.Storage, InMemory)
+		saved.Sync = present.Sync
+	}
+	*saved = o.optionsFor(*saved)
 }
 
 // checkOtherKind refuses to replace a table with one of another kind, if that would remove its schema or check.
