@@ -46,7 +46,7 @@ func TestConfigTakesFlagsOverTheEnvironmentOverTheFile(t *testing.T) {
 	values, sources := shownConfig(t, "--name", "flag", "--join", "flag:1")
 	for name, want := range map[string][2]any{
 		"name": {"flag", "flag"}, "join": {[]any{"flag:1"}, "flag"}, "cluster": {"env", "environment"}, "open-metrics": {false, "environment"},
-		"ready-wait": {"9s", "file"}, "forget-on-leave": {true, "file"}, "storage": {"disk", "default"},
+		"ready-wait": {"9s", "file"}, "forget-on-leave": {true, "file"}, "storage": {"disc", "default"},
 	} {
 		require.Equal(t, want, [2]any{values[name], sources[name]}, name)
 	}

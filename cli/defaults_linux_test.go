@@ -80,7 +80,7 @@ $ kvnode cluster health --wait 1m
 $ kvnode table create stock --documents --handler-config '{"/n":"sum"}' && kvnode put stock tea '{"n":90}'
 $ kvnode cluster health --strict
 $ kill %1; wait %1; kill %2; wait %2; rm -r a
-$ kvnode start --name a --data a`+portsOfA+join+` >>"$PAGE/log" 2>&1 & until grep -q 'node waits for others' "$PAGE/log"; do sleep 0.05; done
+$ kvnode start --name a --data a`+portsOfA+join+` &
 $ kvnode table create stock --documents  # exit code 5
 kvnode: …it is empty, and has found no member…
 $ kvnode start --name b --data b`+portsOfB+join+` &

@@ -116,7 +116,7 @@ kvnode backup out/backup; kvnode conflict export -o out/conflicts`)
 	require.Len(t, others, 1, "the embedded NATS server needs a port for clients")
 	_, err := nats.Connect(fmt.Sprint("127.0.0.1:", others[0]), nats.Timeout(scriptTimeout))
 	require.ErrorIs(t, err, nats.ErrAuthorization)
-	require.ElementsMatch(t, []string{"GET /healthz", "GET /readyz", "GET /statusz"}, openRoutes(t, addr))
+	require.ElementsMatch(t, []string{"GET /healthz", "GET /readyz", "GET /v1/statusz"}, openRoutes(t, addr))
 	require.Empty(t, sharedEntries(t, data))
 	require.Empty(t, sharedEntries(t, out))
 }

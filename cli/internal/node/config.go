@@ -200,21 +200,26 @@ func readConfiguration(c *cli.Context) (configuration, error) {
 	if config.isReplica() {
 		return config, config.explain(config.validateReplica())
 	}
-	noDataDir := config.chooseDataDir()
-	if len(given["name"]) == 0 {
-		config.Name = cmp.Or(datadir.NodeName(config.DataDir), config.Name)
-	}
-	if isTurnedOff := len(given[bootstrapExpect]) > 0 && config.BootstrapExpect == 0; isTurnedOff && len(config.Join) > 0 {
-		config.BootstrapExpect = 1 // Config would treat zero as the default
-	}
-	config.ForgetAll = len(given[forgetAfter]) > 0
-	config.FixLateBytes = len(given[lateBytes]) > 0
-	config.maxMemory.detect()
-	config.MaxMemory = config.maxMemory.limit()
+	return config, config.explain(config.completeNode())
+}
+
+// completeNode fills in the settings of a node that follow from others, and validates the result.
+func (c configuration) completeNode() error {
+	noDataDir := c.chooseDataDir()
 	if noDataDir != nil {
-		config.Storage = "" // so that --storage disk does not get a second error
+		c.Storage = "" // so that --storage disk does not get another error
 	}
-	return config, config.explain(cmp.Or(config.Validate(), noDataDir))
+	if len(c.given["name"]) == 0 {
+		c.Name = cmp.Or(datadir.NodeName(c.DataDir), c.Name)
+	}
+	if isTurnedOff := len(c.given[bootstrapExpect]) > 0 && c.BootstrapExpect == 0; isTurnedOff && len(c.Join) > 0 {
+		c.BootstrapExpect = 1 // Config would treat zero as the default
+	}
+	c.ForgetAll = len(c.given[forgetAfter]) > 0
+	c.FixLateBytes = len(c.given[lateBytes]) > 0
+	c.maxMemory.detect()
+	c.MaxMemory = c.maxMemory.limit()
+	return cmp.Or(c.Validate(), noDataDir)
 }
 
 // override puts the values of a flag or variable in place of the file's.

@@ -129,18 +129,7 @@ func (sh *Shell) ShowRestored(c *cli.Context, out kv.Restored, mode kv.RestoreMo
 		w.Row("TABLE", "WRITTEN", "CONFLICTS", "EQUAL")
 		for _, t := range out.Tables {
 			w.Row(t.Name, t.Written, t.Beside, t.Equal)
-			if t.Expired > 0 {
-				sh.Notef("skipped in %s: %s that had expired", t.Name, Plural(t.Expired, "key"))
-			}
-			if t.Erased > 0 {
-				sh.Notef("skipped in %s: %s that the cluster has erased since the backup", t.Name, Plural(t.Erased, "key"))
-			}
-			if t.DroppedFirst {
-				sh.Notef("%s was dropped before it was restored, because there was no room for both tables, or a member is not yet upgraded", t.Name)
-			}
-			if t.Kept > 0 {
-				sh.Notef("skipped in %s: %s with a different value, which a three-way or strong table keeps", t.Name, Plural(t.Kept, "key"))
-			}
+			sh.noteRestored(t)
 		}
 		if mode == kv.RestoreMerge {
 			sh.WarnOfAbsent(out.Unreached, "they get the restored keys when they return, and what they have written meanwhile is merged with those")
@@ -149,6 +138,22 @@ func (sh *Shell) ShowRestored(c *cli.Context, out kv.Restored, mode kv.RestoreMo
 				"replaced table meanwhile is later saved to a file, which 'kvnode cluster health' names", strings.Join(out.Unreached, ", "))
 		}
 	})
+}
+
+// noteRestored says what a restore has left out of a table, and whether it had to drop it first.
+func (sh *Shell) noteRestored(t kv.RestoredTable) {
+	if t.Expired > 0 {
+		sh.Notef("skipped in %s: %s that had expired", t.Name, Plural(t.Expired, "key"))
+	}
+	if t.Erased > 0 {
+		sh.Notef("skipped in %s: %s that the cluster has erased since the backup", t.Name, Plural(t.Erased, "key"))
+	}
+	if t.DroppedFirst {
+		sh.Notef("%s was dropped before it was restored, because there was no room for both tables, or a member is not yet upgraded", t.Name)
+	}
+	if t.Kept > 0 {
+		sh.Notef("skipped in %s: %s with a different value, which a three-way or strong table keeps", t.Name, Plural(t.Kept, "key"))
+	}
 }
 
 // WarnFewVoters warns if strong tables cannot survive the loss of a voter.
