@@ -50,6 +50,20 @@ $ kvnode cluster health --strict  # exit code 1
 	require.NotContains(t, log, "came back empty")
 }
 
+func TestANodeWhoseFolderIsRemovedSaysSoAndWritesItsTablesAgain(t *testing.T) {
+	t.Parallel()
+	runConsole(t, `
+$ kvnode start`+portsOfA+` &
+$ kvnode table create t && kvnode put t k v && rm -r kvnode-data
+$ until test -d kvnode-data/store && kvnode put t later v; do sleep 0.1; done
+$ kvnode cluster health  # exit code 5
+…the data directory was removed…
+$ kill %1; wait %1
+$ kvnode start`+portsOfA+` &
+$ kvnode get t k && kvnode get t later
+`)
+}
+
 func TestTheDefaultFolderDependsOnTheNameAndNeedsANodeThatJoinsNobody(t *testing.T) {
 	t.Parallel()
 	runConsole(t, `

@@ -101,6 +101,8 @@ type Dir struct {
 	alarms []error
 	// refusal is the latest reason why the disk accepts no writes.
 	refusal error
+	// wasRemoved says that the store has vanished while it was open; see removal.go.
+	wasRemoved bool
 	// wasLow says that the alarm about low space has been raised.
 	wasLow bool
 	// liveBytes is the estimated size of a new store, or 0 if it is not known.
@@ -366,6 +368,7 @@ func (d *Dir) Watch(e *engine.Engine, noteFull func([]kv.Member)) {
 		if err := d.dropped.Flush(); err != nil || d.storePath == "" {
 			continue
 		}
+		d.checkPresence()
 		d.checkSpace()
 		d.makeRoom(ctx, e)
 		if next := d.maybeStartRebuild(); next != nil {

@@ -138,6 +138,9 @@ func (d *Dir) Problems() string {
 	}
 	d.loss.clearIfRecovered()
 	var all []string
+	if d.wasRemoved {
+		all = append(all, errRemoved.Error())
+	}
 	switch {
 	case d.isUpToDate:
 		if err := d.spaceProblem(); err != nil {
