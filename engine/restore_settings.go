@@ -52,6 +52,9 @@ func (o *restoration) keepWriteOptions(saved *TableOptions, present TableOptions
 	saved.Scope = present.Scope
 	saved.Order = present.Order
 	saved.TTL = present.TTL
+	if present.Evict == "" {
+		saved.Evict = "" // the table is no longer a cache
+	}
 	if needsDisk := kinds.HasHistory(*saved) && present.Storage != OnDisk; o.asked.Storage == "" && !needsDisk {
 		saved.Storage = cmp.Or(present.Storage, InMemory)
 		saved.Sync = present.Sync
