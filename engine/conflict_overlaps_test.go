@@ -36,6 +36,18 @@ func openFields(t *testing.T, change func(*engine.Config), names ...string) *eng
 
 func withDefaults(*engine.Config) {}
 
+// withTablesOnDiskOf gives one node a disk, and puts new tables there. Only their conflicts reach a journal's files.
+func withTablesOnDiskOf(name string, change func(*engine.Config)) func(*engine.Config) {
+	disk := &enginetest.Disk{}
+	return func(cfg *engine.Config) {
+		cfg.Storage = engine.OnDisk
+		if cfg.Name == name {
+			cfg.Disk = disk
+		}
+		change(cfg)
+	}
+}
+
 // writeAs writes a value as a user, on top of a read, and returns the context for that user's next write.
 func writeAs(t *testing.T, user string, at *enginetest.Node, read, value string) string {
 	t.Helper()
@@ -175,7 +187,7 @@ func TestJournalOutlivesItsProcessUntilTheTableIsDropped(t *testing.T) {
 				cfg.Journal = journallog.Open(journallog.Config{Dir: dir})
 			}
 		}
-		c := openFields(t, onDisk, "a", "b")
+		c := openFields(t, withTablesOnDiskOf("b", onDisk), "a", "b")
 		forkIn(t, c.Node("a"), "carts", "plain")
 		c.Pass(2 * time.Second)
 		put(t, c.Node("a"), "carts", "plain", "{}")
@@ -315,9 +327,9 @@ func TestListingIsBoundedByWhatItReturnsAndReplayIsNot(t *testing.T) {
 func TestEvictedOverlapsAreStillListedAndNotCountedAgain(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := openFields(t, func(cfg *engine.Config) {
+		c := openFields(t, withTablesOnDiskOf("a", func(cfg *engine.Config) {
 			cfg.Journal = journallog.Open(journallog.Config{Dir: dir, MaxBytes: 1 << 14})
-		}, "a")
+		}), "a")
 		a := c.Node("a")
 		overlapAtX(t, c, "a")
 		id := get(t, a, "k").Conflict
