@@ -76,6 +76,8 @@ type Node struct {
 	connections *gateway.Connections
 
 	reloadMu sync.Mutex // held during Reload; taken before all other locks
+	// wasGivenSecret says that the operator has named a secret or certificates for the routes. reloadMu guards it.
+	wasGivenSecret bool
 
 	// mu guards the fields below, and writes to cfg.Bus.Route.
 	mu          sync.Mutex

@@ -21,7 +21,8 @@ var errNoRouteSecret = errors.New("this node has users, so its routes need a sec
 // protectRoutes gives the routes the node's own secret if they need it, and makes one if it may. state is what the
 // data directory had.
 func (n *Node) protectRoutes(state *engine.CarriedState) error {
-	if n.lacksRouteSecret(n.withOwnSecret(n.cfg.Files)) {
+	needsSecret := n.credentials.Users != nil && n.cfg.Bus.URL == ""
+	if needsSecret && !n.withOwnSecret(n.cfg.Files).ProtectsRoutes() {
 		if err := n.makeSecret(state); err != nil {
 			return err
 		}
@@ -67,8 +68,4 @@ func (n *Node) withOwnSecret(files security.Files) security.Files {
 		files.ClusterSecret, files.OwnSecret = n.dir.SecretPath(), n.cfg.OwnSecret
 	}
 	return files
-}
-
-func (n *Node) lacksRouteSecret(files security.Files) bool {
-	return n.credentials.Users != nil && n.cfg.Bus.URL == "" && !files.ProtectsRoutes()
 }

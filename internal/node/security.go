@@ -24,8 +24,10 @@ func (n *Node) Reload(ctx context.Context, maxMemory int64, files security.Files
 // reloadRoutes reads the credentials of the routes again and applies them to the bus. It retries if
 // the node restarts in place meanwhile.
 func (n *Node) reloadRoutes(ctx context.Context, files security.Files) error {
-	if files = n.withOwnSecret(files); n.lacksRouteSecret(files) {
-		return errNoRouteSecret
+	// A setting that is removed by mistake must not bring back the node's own secret, which the other members may lack.
+	n.wasGivenSecret = n.wasGivenSecret || n.cfg.Files.ProtectsRoutes() || files.ProtectsRoutes()
+	if !n.wasGivenSecret {
+		files = n.withOwnSecret(files)
 	}
 	next, err := security.ReadRoutes(files, n.cfg.Logger)
 	if err != nil {

@@ -306,7 +306,7 @@ func TestUsersNeedProtectedRoutes(t *testing.T) {
 	withSecret := cfg
 	withSecret.ClusterSecretFile = secretFile(t)
 	member := open(t, withSecret)
-	require.ErrorContains(t, errOf(member.Reload(ctx, cfg)), "its routes need a secret")
+	require.ErrorContains(t, errOf(member.Reload(ctx, cfg)), "cannot be switched off")
 	require.Equal(t, "tls", must(member.Status(ctx)).Routes)
 }
 
@@ -373,7 +373,7 @@ func TestWhatWasReloadedOutlastsBrokenFilesAndARestartInPlace(t *testing.T) {
 	former, present, secret, cfg := newTokenUser("former", "admin"), newTokenUser("present", "admin"), rand.Text(), local(t, "a")
 	cfg.UsersFile = fileWith(t, usersText(former))
 	n := open(t, cfg)
-	require.Equal(t, "plain", awaitStatus(t, n, isReady).Routes)
+	require.Equal(t, "tls", awaitStatus(t, n, isReady).Routes, "it has made its own secret")
 	overwrite(t, cfg.UsersFile, usersText(present))
 	cfg.ClusterSecretFile = fileWith(t, secret)
 	waiting, err := n.Reload(ctx, cfg)
