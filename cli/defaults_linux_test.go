@@ -56,7 +56,7 @@ func TestANodeWhoseFolderIsRemovedSaysSoAndWritesItsTablesAgain(t *testing.T) {
 $ kvnode start`+portsOfA+` &
 $ kvnode table create t && kvnode put t k v && rm -r kvnode-data
 $ until test -d kvnode-data/store && kvnode put t later v; do sleep 0.1; done
-$ kvnode cluster health  # exit code 5
+$ kvnode cluster health  # exit code 1
 …the data directory was removed…
 $ kill %1; wait %1
 $ kvnode start`+portsOfA+` &

@@ -96,7 +96,7 @@ func TestDiscardedSiblingsOfAThreeWayTableOutliveTheProcess(t *testing.T) {
 						cfg.Journal = journallog.Open(journallog.Config{Dir: dir})
 					}
 				}
-				c := openFields(t, withTablesOnDiskOf("a", onDisk), "a", "b")
+				c := openFields(t, withTablesOnDisk(onDisk), "a", "b")
 				_, err := c.Node("a").InstallPlugin(t.Context(), "fail", []byte("fail"), engine.Limits{})
 				require.NoError(t, err)
 				_, err = c.Node("a").ActivateAs(t.Context(), "carts", "fail", kv.MergeThreeWay)
@@ -125,7 +125,7 @@ func TestDiscardAfterARestartKeepsTheRecordedVerdict(t *testing.T) {
 				cfg.Journal = journallog.Open(journallog.Config{Dir: dir})
 			}
 		}
-		c := openFields(t, withTablesOnDiskOf("a", onDisk), "a", "b")
+		c := openFields(t, withTablesOnDisk(onDisk), "a", "b")
 		activateAs(t, c.Node("a"), "fail", "fail")
 		fork(t, c.Node("a"), "k", "1", "2")
 		c.Pass(5 * time.Second)

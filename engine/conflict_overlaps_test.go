@@ -36,14 +36,11 @@ func openFields(t *testing.T, change func(*engine.Config), names ...string) *eng
 
 func withDefaults(*engine.Config) {}
 
-// withTablesOnDiskOf gives one node a disk, and puts new tables there. Only their conflicts reach a journal's files.
-func withTablesOnDiskOf(name string, change func(*engine.Config)) func(*engine.Config) {
-	disk := &enginetest.Disk{}
+// withTablesOnDisk gives the nodes disks, and puts new tables there. Only their conflicts reach a journal's files.
+func withTablesOnDisk(change func(*engine.Config)) func(*engine.Config) {
+	disks := map[string]*enginetest.Disk{"a": {}, "b": {}}
 	return func(cfg *engine.Config) {
-		cfg.Storage = engine.OnDisk
-		if cfg.Name == name {
-			cfg.Disk = disk
-		}
+		cfg.Storage, cfg.Disk = engine.OnDisk, disks[cfg.Name]
 		change(cfg)
 	}
 }
@@ -187,7 +184,7 @@ func TestJournalOutlivesItsProcessUntilTheTableIsDropped(t *testing.T) {
 				cfg.Journal = journallog.Open(journallog.Config{Dir: dir})
 			}
 		}
-		c := openFields(t, withTablesOnDiskOf("b", onDisk), "a", "b")
+		c := openFields(t, withTablesOnDisk(onDisk), "a", "b")
 		forkIn(t, c.Node("a"), "carts", "plain")
 		c.Pass(2 * time.Second)
 		put(t, c.Node("a"), "carts", "plain", "{}")
@@ -327,7 +324,7 @@ func TestListingIsBoundedByWhatItReturnsAndReplayIsNot(t *testing.T) {
 func TestEvictedOverlapsAreStillListedAndNotCountedAgain(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := openFields(t, withTablesOnDiskOf("a", func(cfg *engine.Config) {
+		c := openFields(t, withTablesOnDisk(func(cfg *engine.Config) {
 			cfg.Journal = journallog.Open(journallog.Config{Dir: dir, MaxBytes: 1 << 14})
 		}), "a")
 		a := c.Node("a")

@@ -83,6 +83,7 @@ func runFullAtRunTime() error {
 	var reported errorsSeen
 	cfg := inCluster("full-disk", "a")
 	cfg.DataDir, cfg.Events, cfg.ReadyWait = dataDir(), reported.note, time.Second
+	cfg.Storage = kvnode.InMemory // tables on disk refuse writes meanwhile
 	a, err := kvnode.Open(ctx, cfg)
 	if err != nil {
 		return err

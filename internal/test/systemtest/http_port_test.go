@@ -114,7 +114,7 @@ func TestClientPortsStayOpenThroughARestartInPlace(t *testing.T) {
 func TestNodesAndReplicasWithoutUsersRefuseARebindingPage(t *testing.T) {
 	t.Parallel()
 	cfg := local(t, "a.example")
-	cfg.Advertise, cfg.PlainTable = "advertised.example:1", "plain"
+	cfg.Advertise, cfg.PlainTable, cfg.Insecure = "advertised.example:1", "plain", true
 	n := open(t, cfg)
 	require.NoError(t, n.AwaitReady(testContext(t)))
 	r := serveReplica(t, kvnode.ReplicaConfig{Name: "r.example", Follow: []string{n.HTTPAddr()}, Tables: []string{"t*"}})
@@ -125,7 +125,7 @@ func TestNodesAndReplicasWithoutUsersRefuseARebindingPage(t *testing.T) {
 			require.Equal(t, http.StatusForbidden, status, request)
 			require.Contains(t, string(must(io.ReadAll(body))), "--allow-host")
 		}
-		require.Equal(t, http.StatusOK, statusOf(t, to, "kv.example", "GET /v1/tables"))
+		require.Equal(t, http.StatusForbidden, statusOf(t, to, "kv.example", "GET /v1/tables"), "programs too")
 	}
 	listing := serveReplica(t, kvnode.ReplicaConfig{Follow: []string{n.HTTPAddr()}, Tables: []string{"t*"}, AllowHosts: []string{"kv.example"}})
 	require.Equal(t, http.StatusForbidden, statusOf(t, listing, "other.example", "GET /v1/tables"))
