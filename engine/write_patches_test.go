@@ -31,7 +31,7 @@ func numRepairs(n *enginetest.Node) uint64 { return n.Stats().RepairsByLog + n.S
 // The nodes take turns at one key, and each edit reaches the next writer or the third node first.
 func TestPatchThatOvertakesItsSourceWaitsForIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const numEdits = 60
+		const numEdits = 180
 		c := openPatched(t, engine.AckLocal)
 		c.Net().SetFaults(memory.Faults{Delay: time.Microsecond, Jitter: 200 * time.Microsecond})
 		was := plus(get(t, c.Node("a"), "k"), numEdits)
