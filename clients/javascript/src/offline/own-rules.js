@@ -63,7 +63,8 @@ export class OwnRules {
   }
 
   /**
-   * Returns the configuration of json-merge in a table. A path that the plugin and the table share gets the rules of both.
+   * Returns the configuration of json-merge in a table.
+   * A path that the plugin and the table share gets the rules of both.
    * @param {Conflict["config"]} config
    * @returns {string}
    */
