@@ -313,13 +313,14 @@ func TestDataLossOfAStandaloneNodeIsReportedUntilTheOperatorClearsIt(t *testing.
 func TestStartWarnsOfTablesInMemoryThatCameBackEmpty(t *testing.T) {
 	t.Parallel()
 	cfg := onDisk(t, "a", t.TempDir())
-	n := open(t, cfg)
-	for name, where := range map[string]kvnode.Storage{"cache": kvnode.InMemory, "orders": kvnode.OnDisk} {
-		_, err := n.CreateTable(testContext(t), name, kvnode.TableOptions{Storage: where})
-		require.NoError(t, err)
+	cfg.Storage = ""
+	ctx, n := testContext(t), open(t, cfg)
+	for name, options := range map[string]kvnode.TableOptions{
+		"orders": {}, "chosen": {Storage: kvnode.InMemory}, "pages": {Evict: "lru"}, "cache": {Evict: "lru"},
+	} {
+		must(n.CreateTable(ctx, name, options))
 	}
-	_, err := n.CreateTable(testContext(t), "pages", kvnode.TableOptions{Evict: "lru"})
-	require.NoError(t, err)
+	must(n.AlterTable(ctx, "cache", kvnode.TableOptions{Evict: "none"})) // now nobody has chosen its storage
 	closeNode(t, n)
 
 	var logged func() string
