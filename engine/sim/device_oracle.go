@@ -420,8 +420,11 @@ func (d *device) forgetOwnWritesLackingIn(next deviceCopy) {
 	hasException := d.s.x.exceptionsOf(d.s.documents[key]) != 0 && !d.w.isInModel()
 	mayBeLost := hasException || !isResolved(next.entries[key])
 	d.own = slices.DeleteFunc(slices.Clone(d.own), func(e *edit) bool {
-		isAwaitingResend := e.hasLostOnlyDisk && after.contribution(e.index).times == 0
-		return mayBeLost && len(e.attempts) > 0 || isAwaitingResend || before.contribution(e.index).times > 0 && after.contribution(e.index).times == 0
+		mayClusterHaveLost := mayBeLost && len(e.attempts) > 0
+		isMissing := after.contribution(e.index).times == 0
+		wasInCopy := before.contribution(e.index).times > 0
+		// An edit whose only disk is lost is missing until the device has sent it again.
+		return mayClusterHaveLost || isMissing && (wasInCopy || e.hasLostOnlyDisk)
 	})
 }
 
