@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +32,7 @@ func (e *Engine) CallCommand(ctx context.Context, source functions.Source, table
 		return kv.FunctionResult{}, err
 	}
 	t, err := e.updatable(ctx, table, key, o, "a command")
-	if err != nil {
+	if err := cmp.Or(err, refuseIdempotencyKey(ctx, "a command")); err != nil {
 		return kv.FunctionResult{}, err
 	}
 	fn, err := source.Find(ctx, c.Plugin, functions.Command) // before the lease, since it may compile

@@ -219,8 +219,8 @@ var errHasSiblings = errors.New("the key has siblings")
 // Incr adds to the number at a key, at its home node, and returns the sum; see [kv.Updater]. If the
 // table's handler is the built-in counter, the value has the format of package counter, and in other
 // tables it is a decimal number. Increments on both sides of a network split add up, unless the table has
-// another handler, which then decides. A table with [kv.SiteScope] must have that handler or be a Redis table, or the error is
-// kv.ErrUnsupported.
+// a plugin of the user's or a rule for the whole value, which then decides. Where they could not, and for an idempotency
+// key, the error is kv.ErrUnsupported.
 func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (kv.Counted, error) {
 	o := GatherOptions(opts...)
 	t, err := e.updatable(ctx, table, key, o, "counting")
@@ -228,7 +228,7 @@ func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...
 		return kv.Counted{}, err
 	}
 	op := operationFor(t, o).withTTL(ttlOf(t, o))
-	if err := cmp.Or(e.shared.store.checkCountable(t), checkRemoteLevel(t, op.Level)); err != nil {
+	if err := cmp.Or(e.shared.store.checkCountable(t), checkRemoteLevel(t, op.Level), refuseIdempotencyKey(ctx, "an increment")); err != nil {
 		return kv.Counted{}, err
 	}
 	op.Kind, op.By, op.SetsExpiry = opIncr, by, o.TTL != nil

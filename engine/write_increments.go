@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -14,32 +15,48 @@ import (
 	"github.com/kvnode/kvnode/kv/counter"
 )
 
-// Increments in a table without a handler; package increments explains how they merge. The home node gives each one its
+// Increments in a table whose handler cannot add; package increments explains how they merge. The home node gives each one its
 // counts, once all members have level 17. Readers merge them, and the next increment stores the result.
 
 // keepsCounts reports whether the increments of a table get counts.
 func (s *store) keepsCounts(t *table) bool {
-	_, hasHandler := s.handler(t)
-	return !hasHandler && !t.hasTypedValues() && t.isReplicated() && s.understands(level17)
+	rec, hasHandler := s.handler(t)
+	leavesSumsToNode := !hasHandler || choosesValues(rec.Plugin) && !t.isThreeWay()
+	return leavesSumsToNode && !t.hasTypedValues() && t.isReplicated() && s.understands(level17)
 }
 
-// checkHandlerCounts refuses an increment if the table's built-in handler merges documents, and so would keep one side's
+// choosesValues reports whether a plugin is a built-in one that keeps a side's number, or both, and never adds them.
+func choosesValues(plugin string) bool {
+	return plugin == lwwHandler || plugin == "max" || plugin == "set-union"
+}
+
+// checkHandlerCounts refuses an increment that would get no counts, if the table's built-in handler would keep one side's
 // number after a network split. A rule for the whole document, such as sum or max, is the user's choice.
 func (s *store) checkHandlerCounts(t *table) error {
 	rec, _ := s.handler(t)
 	mergesDocuments := rec.Plugin == kinds.TextHandler || rec.Plugin == kinds.DocumentHandler && mergerules.Parse(rec.Config).At(nil) == nil
-	if !mergesDocuments || !t.isReplicated() {
+	losesIncrements := mergesDocuments || choosesValues(rec.Plugin) && t.isThreeWay()
+	if !losesIncrements || !t.isReplicated() {
 		return nil
 	}
 	return fmt.Errorf(`%w: the handler %s would lose concurrent increments: count in a table without a handler or with the handler %s, `+
 		`or give json-merge the rule {"":"sum"}`, kv.ErrUnsupported, rec.Plugin, counterHandler)
 }
 
+// refuseIdempotencyKey refuses a call whose caller would repeat it, and have it count twice.
+func refuseIdempotencyKey(ctx context.Context, verb string) error {
+	if kv.CallOptionsOf(ctx).IdempotencyKey == "" {
+		return nil
+	}
+	return fmt.Errorf("%w: an eventual table cannot recognize the repetition of %s: leave out the idempotency key, "+
+		"or use a table from 'kvnode table create NAME --consistency strong'", kv.ErrUnsupported, verb)
+}
+
 // mergeIncrements is increments.Merge for a key's visible versions.
-func mergeIncrements(versions []replica.Version) (_ counter.Counter, sum int64, ok bool) {
+func mergeIncrements(versions []replica.Version) (_ increments.Counts, sum int64, ok bool) {
 	lacksCounts := func(v replica.Version) bool { return merge.CountsIn(v.Notes()) == "" }
 	if len(versions) == 0 || slices.ContainsFunc(versions, lacksCounts) {
-		return nil, 0, false
+		return increments.Counts{}, 0, false
 	}
 	counted := make([]increments.Version, len(versions))
 	for i, v := range versions {
@@ -82,26 +99,57 @@ func (sh *sharedState) addCountsLocked(t *table, w *replica.Write, by int64, now
 		return
 	}
 	rep := t.partition(w.Key).rep
-	versions := collapse(t.visible(replica.Canonical(t.expiryRule().Unexpired(rep.Get(w.Key), now))))
-	counts, _, hasCounts := mergeIncrements(versions)
-	switch {
-	case hasCounts:
-	case len(versions) == 0:
-		counts = counter.Counter{}
-	case len(versions) == 1:
-		put := versions[0]
-		// A version loses its tag when it is reissued, which may happen on one side only.
-		counts, _ = counter.Parse(put.Value, uint64(put.Stamp)-uint64(replica.TagOf(put.Stamp)))
-	default: // the policy has chosen one of the siblings
-	}
-	if counts == nil || by != 0 && counts.Add(sh.cfg.Actor.Origin(), uint64(sh.stamp()), by) != nil {
+	counts, ok := t.countsOf(t.expiryRule().Unexpired(rep.Get(w.Key), now))
+	if !ok || by != 0 && counts.Added.Add(sh.cfg.Actor.Origin(), uint64(sh.stamp()), by) != nil {
 		return
 	}
-	if sum, err := counts.Number(); err != nil || strconv.FormatInt(sum, 10) != string(w.Value) {
+	if sum, ok := counts.Sum(); !ok || strconv.FormatInt(sum, 10) != string(w.Value) {
 		return
 	}
-	counts.Fold(func(origin uint64) bool { return sh.hasCounted(rep, origin) })
-	if encoded := counts.Bytes(); len(encoded) <= increments.MaxBytes {
-		w.Author = w.Author.WithNotes(merge.NotesWithCounts(encoded))
+	if followsDelete := len(counts.Removed) > 0 && counts.Resumed == 0; followsDelete {
+		counts.Resumed = sh.stamp()
 	}
+	counts.Added.Fold(func(origin uint64) bool { return sh.hasCounted(rep, origin) })
+	attachCounts(w, counts)
+}
+
+// attachCounts reports false if the counts are too large.
+func attachCounts(w *replica.Write, counts increments.Counts) bool {
+	encoded := counts.Bytes()
+	if len(encoded) > increments.MaxBytes {
+		return false
+	}
+	w.Author = w.Author.WithNotes(merge.NotesWithCounts(encoded))
+	return true
+}
+
+// countsOf returns the counts that a write continues if it replaces some versions. It reports false if they are a
+// conflict, or not a number.
+func (t *table) countsOf(stored []replica.Version) (increments.Counts, bool) {
+	if replica.IsAbsent(stored) {
+		return countsOfTombstones(stored), true
+	}
+	versions := collapse(t.visible(replica.Canonical(stored)))
+	if counts, _, ok := mergeIncrements(versions); ok || len(versions) > 1 {
+		return counts, ok
+	}
+	put := versions[0]
+	if _, isNumber := counter.Plain(put.Value); !isNumber {
+		return increments.Counts{}, false
+	}
+	// A version loses its tag when it is reissued, which may happen on one side only.
+	start, err := counter.Parse(put.Value, uint64(put.Stamp)-uint64(replica.TagOf(put.Stamp)))
+	return increments.Counts{Added: start}, err == nil
+}
+
+// countsOfTombstones returns counts whose sum is 0. They are empty unless the tombstones are those of one counter.
+func countsOfTombstones(tombstones []replica.Version) increments.Counts {
+	zeros := slices.Clone(tombstones)
+	for i := range zeros {
+		zeros[i].Value = []byte("0")
+	}
+	if counts, _, ok := mergeIncrements(zeros); ok {
+		return counts
+	}
+	return increments.Counts{Added: counter.Counter{}}
 }

@@ -179,6 +179,37 @@ func TestIncrementsStayAddedUpWhenTheTableGetsAHandler(t *testing.T) {
 	})
 }
 
+func TestIncrementsAddUpUnderAHandlerThatCannotAdd(t *testing.T) {
+	for _, handler := range []string{"lww", "max", "set-union"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := openWith(t, engine.TableOptions{})
+			install(t, c.Node("a"), handler, "latest")
+			activate(t, c.Node("a"), handler)
+			part(t, c, "100")
+			incr(t, c.Node("a"), "k", 5)
+			incr(t, c.Node("b"), "k", 7)
+			heal(c)
+			everywhere(t, c, "k", "112")
+			require.EqualValues(t, 113, incr(t, c.Node("c"), "k", 1))
+
+			_, err := c.Node("a").AlterTable(t.Context(), "carts", engine.TableOptions{Merge: kv.MergeThreeWay})
+			require.NoError(t, err)
+			_, err = c.Node("a").Incr(t.Context(), "carts", "k", 1)
+			require.ErrorIs(t, err, kv.ErrUnsupported)
+			require.ErrorContains(t, err, "the handler counter")
+		})
+	}
+}
+
+func TestIncrementRefusesAnIdempotencyKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := openWith(t, engine.TableOptions{}).Node("a")
+		_, err := a.Incr(kv.WithCallOptions(t.Context(), kv.CallOptions{IdempotencyKey: "order"}), "carts", "k", 1)
+		require.ErrorIs(t, err, kv.ErrUnsupported)
+		require.Zero(t, incr(t, a, "k", 0))
+	})
+}
+
 func TestIncrementsOfAnExpiredPeriodDoNotCountInTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{TTL: "10s"})

@@ -33,7 +33,8 @@ type CallOptions struct {
 	// clearing it and deleting by pattern do not accept an idempotency key.
 	//
 	// A three-way table applies a put or delete once if it is repeated within ten minutes with the
-	// same key, value and context. Other eventual tables ignore the field.
+	// same key, value and context. Other eventual tables ignore the field in a put or delete. All of them
+	// refuse it with ErrUnsupported in Incr and CallCommand, whose repetition would count twice.
 	IdempotencyKey string
 	// Retry, if positive, marks a put or delete as a repetition of one whose outcome is unknown, and
 	// is the time since the first attempt was sent. An eventual table that cannot tell whether it has

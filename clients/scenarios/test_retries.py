@@ -45,9 +45,9 @@ class Retries(Scenario):
     def test_idempotency_key_counts_only_in_a_strong_table(self):
         strong, eventual = self.new_table(**STRONG), self.new_table()
         self.assertEqual(self.faulty(lose_response).table(strong.name).incr("k", 1, idempotency_key="a"), 1)
-        with self.assertRaises(OutcomeUnknownError):
-            self.faulty(lose_response).table(eventual.name).incr("k", 1, idempotency_key="b")
-        self.assertEqual([table.get("k").text() for table in (strong, eventual)], ["1", "1"])
+        with self.assertRaisesRegex(KvnodeError, "leave out the idempotency key"):
+            eventual.incr("k", 1, idempotency_key="b")
+        self.assertEqual([table.incr("k", 0) for table in (strong, eventual)], [1, 0])
 
     def test_update_is_applied_once(self):
         def update(table):
@@ -101,7 +101,7 @@ class Retries(Scenario):
         for options in (STRONG, {}):
             table = self.faulty(refuse(504, "not_acknowledged")).table(self.new_table(**options).name)
             with self.fails(OutcomeUnknownError, "not_acknowledged") as caught:
-                table.incr("k", 1, idempotency_key="a")
+                table.put("k", "1", idempotency_key="a")
             self.assertEqual(isinstance(caught.exception, CommittedError), options == STRONG)
 
     def test_failed_part_says_what_was_written(self):

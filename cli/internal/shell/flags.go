@@ -78,7 +78,7 @@ func IdempotencyKeyFlag() cli.Flag {
 	return &cli.StringFlag{
 		Name: IdempotencyKeyName,
 		Usage: "a unique `NAME` for this write, so that it is applied only once if you repeat it. A strong table remembers the name for an " +
-			"hour. A three-way table remembers that of a put or del for ten minutes. Other tables ignore it",
+			"hour. A three-way table remembers that of a put or del for ten minutes. Eventual tables refuse it for incr and call",
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package increments adds up concurrent increments in a table without a handler.
+// Package increments adds up concurrent increments in a table without a handler that can add.
 //
 // The value of such a key is a decimal number, and that is not enough for a merge: 105 and 107 do not show what each side
 // has added, and a common ancestor is not always known. So a version that an increment has written also carries its
@@ -7,9 +7,14 @@
 //
 // Siblings merge if all of them have counts with the same start. That merge is idempotent, so it stays exact through any
 // number of network splits. All other siblings are an ordinary conflict, as when one side has put a new number.
+//
+// A delete removes what its node has seen. Its tombstone keeps the counts, and the next increment continues them with
+// a note of what was removed. So if one side deletes 100 and adds 3 while the other adds 5, the sum is 108 - 100.
 package increments
 
 import (
+	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -22,7 +27,20 @@ import (
 // MaxBytes bounds the counts of a version. That is about 180 incarnations whose lines cannot be folded yet.
 const MaxBytes = 8 << 10
 
-const startPrefix = "@set."
+const (
+	startPrefix = "@set."
+	// removedPrefix begins the line between the lines of Counts.Added and those of Counts.Removed.
+	removedPrefix = "removed "
+)
+
+// Counts are those of a version or a tombstone.
+type Counts struct {
+	Added counter.Counter
+	// Removed is what Added had at the last delete. It is empty if there was none.
+	Removed counter.Counter
+	// Resumed is the time of the first increment after that delete, or 0.
+	Resumed clock.Timestamp
+}
 
 // Version is a value of a key.
 type Version struct {
@@ -34,56 +52,88 @@ type Version struct {
 }
 
 // Merge returns the counts of all versions together, and their sum. It reports false if they are a conflict.
-func Merge(versions []Version) (merged counter.Counter, sum int64, ok bool) {
-	all := make([]counter.Counter, len(versions))
+func Merge(versions []Version) (merged Counts, sum int64, ok bool) {
+	all := make([]Counts, len(versions))
 	var lastBegin int64
 	for i, v := range versions {
 		if all[i], ok = v.parse(); !ok {
-			return nil, 0, false
+			return Counts{}, 0, false
 		}
 		lastBegin = max(lastBegin, beginOf(all[i]))
 	}
-	var current []counter.Counter
+	var added, removed []counter.Counter
 	var counts []string
 	for i, v := range versions {
 		// A rate limit's key expires during a split, and one side starts it again. The other side's count is of the old period.
-		if isOfEarlierPeriod := v.Expires != 0 && v.Expires < lastBegin; !isOfEarlierPeriod {
-			current = append(current, all[i])
-			counts = append(counts, v.Counts)
+		if isOfEarlierPeriod := v.Expires != 0 && v.Expires < lastBegin; isOfEarlierPeriod {
+			continue
 		}
+		added, removed = append(added, all[i].Added), append(removed, all[i].Removed)
+		counts = append(counts, v.Counts)
+		merged.Resumed = max(merged.Resumed, all[i].Resumed)
 	}
 	if len(counts) == 0 || slices.ContainsFunc(counts, func(c string) bool { return !HaveSameStart(c, counts[0]) }) {
-		return nil, 0, false
+		return Counts{}, 0, false
 	}
-	merged = counter.Merge(current)
-	sum, err := merged.Number()
-	return merged, sum, err == nil
+	merged.Added, merged.Removed = counter.Merge(added), counter.Merge(removed)
+	sum, ok = merged.Sum()
+	return merged, sum, ok
+}
+
+// Deleted returns the counts of a tombstone that replaces c.
+func (c Counts) Deleted() Counts { return Counts{Added: c.Added, Removed: maps.Clone(c.Added)} }
+
+// Sum reports false if a total does not fit into 64 bits.
+func (c Counts) Sum() (sum int64, ok bool) {
+	added, badAdded := c.Added.Number()
+	removed, badRemoved := c.Removed.Number()
+	sum = added - removed
+	hasOverflowed := (sum < added) != (removed > 0)
+	return sum, badAdded == nil && badRemoved == nil && !hasOverflowed
+}
+
+// Bytes encodes the counts.
+func (c Counts) Bytes() []byte {
+	if len(c.Removed) == 0 {
+		return c.Added.Bytes()
+	}
+	return fmt.Appendf(c.Added.Bytes(), "%s%x\n%s", removedPrefix, uint64(c.Resumed), c.Removed.Bytes())
 }
 
 // HaveSameStart reports whether two versions have counts, and have both counted from the same put, or from an absent key.
 func HaveSameStart(a, b string) bool { return a != "" && b != "" && startOf(a) == startOf(b) }
 
-// startOf returns the line of the put, which sorts last, or "".
+// startOf returns the line of the put, or "".
 func startOf(counts string) string {
-	_, line, _ := strings.Cut(counts, startPrefix)
+	_, rest, _ := strings.Cut(counts, startPrefix)
+	line, _, _ := strings.Cut(rest, "\n")
 	return line
 }
 
 // parse returns the counts, provided that they add up to the value.
-func (v Version) parse() (counter.Counter, bool) {
+func (v Version) parse() (c Counts, ok bool) {
 	if v.Counts == "" {
-		return nil, false
+		return Counts{}, false
 	}
-	c, badCounts := counter.Parse([]byte(v.Counts), 0)
-	sum, badSum := c.Number()
+	added, rest, _ := strings.Cut(v.Counts, removedPrefix)
+	digits, removed, _ := strings.Cut(rest, "\n")
+	resumed, _ := strconv.ParseUint(digits, 16, 64) // there are no digits unless the key was deleted
+	c.Resumed = clock.Timestamp(resumed)
+	var badAdded, badRemoved error
+	c.Added, badAdded = counter.Parse([]byte(added), 0)
+	c.Removed, badRemoved = counter.Parse([]byte(removed), 0)
+	sum, hasSum := c.Sum()
 	value, isNumber := counter.Plain(v.Value)
-	return c, badCounts == nil && badSum == nil && isNumber && sum == value
+	return c, badAdded == nil && badRemoved == nil && hasSum && isNumber && sum == value
 }
 
-// beginOf returns the time of the oldest line, in Unix milliseconds.
-func beginOf(c counter.Counter) int64 {
+// beginOf returns when the key was last created, in Unix milliseconds.
+func beginOf(c Counts) int64 {
+	if c.Resumed != 0 {
+		return c.Resumed.Time().UnixMilli()
+	}
 	first := uint64(math.MaxUint64)
-	for name := range c {
+	for name := range c.Added {
 		digits, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(strings.TrimPrefix(name, "@"), "set."), "old."), ".")
 		stamp, _ := strconv.ParseUint(digits, 16, 64) // only nodes write counts
 		first = min(first, stamp)

@@ -62,7 +62,6 @@ type outcome string
 const (
 	works       outcome = "yes"
 	unsupported outcome = "unsupported"
-	ignored     outcome = "ignored"
 	badOption   outcome = "bad option"
 	oneKeyGroup outcome = "one key group"
 )
@@ -222,9 +221,6 @@ func (f *fixture) try(v verb, run call) outcome {
 	} else {
 		require.NoError(f, err)
 	}
-	if v.afterIfIgnored != "" && f.contents() == v.afterIfIgnored {
-		return ignored
-	}
 	if v.want != "" {
 		require.Regexp(f, "(?s)"+f.expand(v.want), fmt.Sprintf("%+v", result))
 	}
@@ -315,8 +311,7 @@ const pageHeader = `# Which verb works on which kind of table
 
 A verb has the same name, flags and errors on every kind of table. Where a kind lacks a verb, the call
 changes nothing and fails with the error ` + "`unsupported`: `ErrUnsupported`" + ` in Go, status 400 over HTTP, and exit
-code 2 on the command line. "Ignored" marks an option that the kind accepts, but that has no effect there,
-and "bad option" one that it rejects. "One key group" means that all keys of the call must be in the same
+code 2 on the command line. "Bad option" marks an option that the kind rejects. "One key group" means that all keys of the call must be in the same
 [key group](../guides/shards.md), or it fails with ` + "`bad_txn`" + `.
 
 The method is that of ` + "`kvnode.Node`" + `. The column HTTP says whether the HTTP API has the verb too.

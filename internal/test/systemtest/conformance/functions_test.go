@@ -28,7 +28,7 @@ func functionVerbs() []verb {
 			return kv.CallAll(f.ctx, s, f.table, kv.RangeCall{Plugin: "calc", Arg: []byte("add 1")})
 		},
 	}, {
-		name: "call a command once, under an idempotency key", method: "CallCommand", after: "a=apple b=berry n=42", afterIfIgnored: "a=apple b=berry n=43",
+		name: "call a command once, under an idempotency key", method: "CallCommand", after: "a=apple b=berry n=42",
 		command: "call $TABLE calc n add$SPACE1 --idempotency-key $TABLE; call $TABLE calc n add$SPACE1 --idempotency-key $TABLE",
 		shared: func(f *fixture, s store) (any, error) {
 			ctx := kv.WithCallOptions(f.ctx, kv.CallOptions{IdempotencyKey: f.table})

@@ -40,8 +40,6 @@ type verb struct {
 	check   func(f *fixture) bool
 	// afterInBag replaces after for a bag, in which a put adds a value.
 	afterInBag string
-	// afterIfIgnored is the contents that show that the kind has ignored the verb's option.
-	afterIfIgnored string
 	// isOption says that the row is about a table option, which a kind may reject with ErrBadOption.
 	isOption bool
 	// spansKeyGroups says that the verb is atomic, and that its keys are in several key groups.
@@ -307,7 +305,7 @@ func updateVerbs() []verb {
 		library: func(f *fixture) (any, error) { return f.node.Incr(f.ctx, f.table, "n", 1) },
 		http:    func(f *fixture) (any, error) { return f.client.Incr(f.ctx, f.table, "n", 1) },
 	}, {
-		name: "increment once, under an idempotency key", method: "Incr", after: "a=apple b=berry n=42", afterIfIgnored: "a=apple b=berry n=43",
+		name: "increment once, under an idempotency key", method: "Incr", after: "a=apple b=berry n=42",
 		command: "incr $TABLE n --idempotency-key $TABLE; incr $TABLE n --idempotency-key $TABLE",
 		library: func(f *fixture) (any, error) {
 			return nil, twice(f, func(ctx context.Context) error { return errOf(f.node.Incr(ctx, f.table, "n", 1)) })
