@@ -175,7 +175,8 @@ func (sh *sharedState) creationOfRepeated(t *table, w *replica.Write, d clock.Do
 	})
 	latest := erased.Latest
 	// A node whose clock is ahead has erased the key, so since is before the mark although the write came after it.
-	if stored = max(stored, logged); latest != 0 && stored >= latest {
+	// Or the first attempt's node had the fast clock, so since would be after a mark that is made later.
+	if stored = max(stored, logged); stored != 0 && stored >= latest {
 		return stored
 	}
 	if isErased := logged != 0 && logged < erased.Removing.Time; isErased {
