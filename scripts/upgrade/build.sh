@@ -7,7 +7,8 @@ build() {
 	git cat-file -e "$RELEASED^{commit}" 2>/dev/null || fail "commit $RELEASED is not in this clone: 'git fetch --unshallow' brings the history"
 	mkdir "$WORK/source"
 	git archive "$RELEASED" | tar -x -C "$WORK/source"
-	RELEASED_VERSION=$(grep -m 1 -oP '^## \K[0-9.]+' "$WORK/source/CHANGELOG.md") || fail "the changelog of $RELEASED names no version"
+	# The changelog of a commit from before the first release names no version.
+	RELEASED_VERSION=$(grep -m 1 -oP '^## \K[0-9.]+' "$WORK/source/CHANGELOG.md") || RELEASED_VERSION=0
 	# Without -trimpath the temporary directory would be part of the build cache's keys.
 	(cd "$WORK/source" && build_kvnode "$WORK/released" -trimpath)
 	use_kvnode
