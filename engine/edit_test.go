@@ -406,7 +406,7 @@ func TestContextOfARetryHasABaseAlthoughItsActorIsRetired(t *testing.T) {
 
 func TestConditionalCreationCountsOnceWhateverDeleteItReplaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Deletes: engine.HiddenDeletes})
+		c := openSums(t, engine.TableOptions{})
 		isolate(c)
 		var absent string
 		for age, name := range []string{"a", "b"} {

@@ -58,7 +58,7 @@ func TestDeletedKeyThatBothSidesRestoreCountsOnce(t *testing.T) {
 
 func TestKeyThatBothSidesRestoreCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal, Deletes: engine.HiddenDeletes})
+		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal})
 		first, second := backUp(t, c.Node("a")), backUp(t, c.Node("a"))
 		isolate(c)
 		deleteCart(t, c.Node("a"), "k")

@@ -190,7 +190,7 @@ func (r *Replica) noteReplaced(key string, old, next []Version) {
 			merge.NoteOverwritten(edits, key, v.valueForMerge(), newestValue(next).valueForMerge())
 			if len(next) > 0 && IsAbsent(next) {
 				last := slices.MaxFunc(next, Version.compareTime)
-				merge.NoteDeleted(edits, last.Time())
+				merge.NoteDeleted(edits, last.ForMerge())
 			}
 		}
 	}

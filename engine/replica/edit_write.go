@@ -90,6 +90,9 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 	if d, err = edits.Draft(k, e, w.Context, s.dots); err != nil {
 		return d, nil, err
 	}
+	if w.Delete && w.Visible {
+		merge.NoteRepeatedDelete(edits, k, &d)
+	}
 	d.NoteExpired(r.expiredOfRead(e, old.Versions, k.HasExpired && !d.HasBase()))
 	kept = unreplaced(old.Versions, d.Replaces)
 	return d, kept, r.checkSiblings(w, &e, &d, old.Versions, kept)

@@ -344,6 +344,11 @@ func (r *Replica) stamp(w *Write, old *entry, ancestry *Ancestry) clock.Timestam
 	for _, v := range old.Versions {
 		floor = max(floor, v.Stamp)
 	}
+	if len(old.Versions) == 0 {
+		// A node with a faster clock has deleted the key, and its tombstone is gone. A history would list the new value
+		// before that delete, and keep the old one in its trash.
+		floor = max(floor, merge.StampOfFutureDelete(&r.threeWay.edits, w.Key, w.Now))
+	}
 	return r.nextStamp(w.Now, floor, w.Tag)
 }
 

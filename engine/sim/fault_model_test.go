@@ -78,6 +78,9 @@ func TestHistoriesInsideTheModelWithRareCases(t *testing.T) {
 		"an edit arrives before its parent":                                          quorumEditOptions(153),
 		"a repetition is answered from a receipt that a restore has given a new dot": modelDeviceOptions(880035),
 		"the same, with a dot that the table had before the restore":                 modelDeviceOptions(880047),
+		"a repeated creation is answered after a node with a fast clock has made it": modelEditOptions(9100720),
+		"a key is created again at a node whose clock is hours behind":               modelEditOptions(5101052),
+		"a late delete has read late edits, which were merged":                       modelEditOptions(9200035),
 	} {
 		_, err := sim.Run(t.Context(), o)
 		require.NoError(t, err, name)

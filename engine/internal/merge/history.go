@@ -38,6 +38,8 @@ type historyIndex struct {
 	waiting []*Record
 	// withRole are the writes that have a Role.
 	withRole []clock.Dot
+	// deletes are the records for which deletesValue is true.
+	deletes []*Record
 }
 
 // shortHistory is the number of records up to which a linear search is faster than a map.
@@ -102,6 +104,9 @@ func (h *history) add(r *Record) {
 	}
 	if r.role() != NoRole {
 		h.index().withRole = append(h.index().withRole, r.Dot)
+	}
+	if r.deletesValue() {
+		h.index().deletes = append(h.index().deletes, r)
 	}
 	h.bytes += h.sizeOf(r)
 	h.records = append(h.records, r)

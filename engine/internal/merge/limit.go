@@ -94,7 +94,7 @@ func (s *Store) limit(h *history, versions []Version, maxBytes int64) {
 			r := candidates[0]
 			over -= h.droppable(r, versions)
 			r.Base, r.BaseIsParent = Value{Kind: Missing}, false
-			if !hasDot(versions, r.Dot) {
+			if !hasDot(versions, r.Dot) && !r.deletesValue() {
 				r.Value = Value{Kind: Missing}
 			}
 			s.markDirty(h.key, r)

@@ -33,6 +33,8 @@ type overwritten struct {
 	name *string
 	// deleted is 0, or the time of the delete that has left the key without a value.
 	deleted clock.Timestamp
+	// deleteStamp is the timestamp of that delete. It is also set if the key's next creation has arrived together with it.
+	deleteStamp clock.Timestamp
 }
 
 // size includes the header and the key that share the value's allocation.
@@ -60,23 +62,39 @@ func NoteOverwritten(s *Store, key string, v, next Version) {
 	s.overwritten.push(o)
 }
 
-// NoteDeleted says that the value of the last call of NoteOverwritten was replaced by a delete of this time.
-func NoteDeleted(s *Store, at clock.Timestamp) {
+// NoteDeleted says that the value of the last call of NoteOverwritten was replaced by a delete.
+func NoteDeleted(s *Store, deletion Version) {
 	if items := s.overwritten.items; len(items) > 0 {
-		items[len(items)-1].deleted = at
+		items[len(items)-1].deleted = deletion.Time()
+		items[len(items)-1].deleteStamp = deletion.Stamp
+		s.latestDelete = max(s.latestDelete, deletion.Stamp)
 	}
+}
+
+// StampOfFutureDelete returns 0, or the timestamp of a key's last delete if a faster clock may have put that after now.
+func StampOfFutureDelete(s *Store, key string, now clock.Timestamp) clock.Timestamp {
+	if s.latestDelete < now {
+		return 0
+	}
+	o, _ := s.lastOverwritten(key)
+	return o.deleteStamp
 }
 
 // LastOverwritten returns the newest replaced value of a key that the store remembers. deleted is 0 unless NoteDeleted was
 // called for it.
 func LastOverwritten(s *Store, key string) (_ clock.Dot, deleted clock.Timestamp, ok bool) {
+	o, ok := s.lastOverwritten(key)
+	return o.dot, o.deleted, ok
+}
+
+func (s *Store) lastOverwritten(key string) (_ overwritten, ok bool) {
 	hash := xxh3.HashString(key)
-	for _, o := range slices.Backward(s.overwritten.items) {
-		if o.key == hash {
-			return o.dot, o.deleted, true
+	for i := len(s.overwritten.items) - 1; i >= 0; i-- {
+		if o := &s.overwritten.items[i]; o.key == hash {
+			return *o, true
 		}
 	}
-	return clock.Dot{}, 0, false
+	return overwritten{}, false
 }
 
 // endsChain is true of one in 64 writes. It hashes the counter, since a key may get every nth one.

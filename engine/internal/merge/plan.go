@@ -47,8 +47,9 @@ type step struct {
 	last  Value
 	isRun bool
 	id    ID // zero for a run
-	// numDeleted is the number of steps before this delete that only make the value that it deletes; see plan_creations.go.
-	numDeleted int
+	// deletesNothing is set for a delete that only cancels the numDeleted steps before it; see plan_creations.go.
+	deletesNothing bool
+	numDeleted     int
 }
 
 // Plan returns the plan for the versions of a key. The errors are ErrIncomplete and ErrTooLong.
@@ -103,7 +104,7 @@ func (s *Store) planFrom(k *Key, sibling *Record, ranked []*Record) (Plan, error
 		// record. The plan would not see that the second is a duplicate, and would count it again.
 		return Plan{}, ErrIncomplete
 	}
-	p.noteDeletedCreations()
+	p.noteDeletedCreations(first)
 	stamps := h.stampsOf(k.Versions, func(clock.Dot) bool { return true })
 	plan := Plan{first: p.dated(first), last: first.lastValue(), steps: p.steps, stamps: stamps.List()}
 	isFallback := k.BaseOf != nil // no member has what is missing, and a revived key does without it
@@ -183,7 +184,7 @@ type planner struct {
 	// contained are the clusters of which the result may have edits.
 	origins   *originFinder
 	contained Origins
-	// appliesID is set if the steps include a write that may have been repeated.
+	// appliesID is set if the steps include a write that may have been repeated, or a delete that somebody else may have made too.
 	appliesID bool
 	// visited counts the edits that are planned or being planned. It also ends the recursion if
 	// damaged records form a cycle.
@@ -287,7 +288,8 @@ func (p *planner) addEdit(r *Record) error {
 		if r.Base.Kind == Missing {
 			return ErrIncomplete
 		}
-		p.steps, p.appliesID = append(p.steps, stepOf(r)), p.appliesID || r.ID != ID{}
+		p.steps = append(p.steps, stepOf(r))
+		p.appliesID = p.appliesID || r.ID != ID{} || r.deletesValue()
 	} else if !hasDot(p.key.Versions, r.Dot) {
 		p.replacedTwins = append(p.replacedTwins, r)
 	}

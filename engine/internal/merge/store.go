@@ -48,6 +48,8 @@ type Store struct {
 	ids         idLog
 	numGaps     uint64
 	overwritten timedQueue[overwritten]
+	// latestDelete is the newest timestamp that NoteDeleted was given.
+	latestDelete clock.Timestamp
 }
 
 // DefaultKeyBytes is the default bound on the history of one key.
@@ -150,6 +152,7 @@ func (s *Store) Receive(key string, records []Record, before, after []Version) {
 		s.add(key, &r)
 	}
 	if h := s.histories[key]; h != nil {
+		s.noteDeletesBetween(h, before, after)
 		s.fillBases(h)
 		s.compact(h, after)
 		s.limit(h, after, s.valueBytes(h, after))

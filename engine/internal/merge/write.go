@@ -410,7 +410,7 @@ func (s *Store) addDraft(k *Key, d *Draft, v Version, after []Version) {
 	// another attempt without them, and only this record would show that the two are duplicates.
 	mayJoinRun := !d.isRebased || r.ID == (ID{})
 	start := s.startOf(h, k, r, read)
-	hidesEdit := h.wouldHideRole(start, r) || d.mayMeetUndo && s.wouldHideRevival(k, start, r)
+	hidesEdit := h.wouldHideRole(start, r) || h.wouldHideDelete(start, r) || d.mayMeetUndo && s.wouldHideRevival(k, start, r)
 	if mayJoinRun && !hidesEdit {
 		r.Start = start
 		r.HasExpiredInRun = h.hasExpiredInRun(r)
