@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -201,5 +202,64 @@ $ kvnode restore old.kvnode --replace  # exit code 4
 $ kvnode restore new.kvnode --replace
 $ kvnode put users ben '{"email":"a"}'  # exit code 4
 $ kvnode table index drop users email && kvnode restore old.kvnode --replace
+`)
+}
+
+func TestALoneNodeThatHasLostPartOfItsDirectoryDoesNotStart(t *testing.T) {
+	t.Parallel()
+	const start = "kvnode start --data d" + portsOfA
+	commands := `
+$ ` + start + ` &
+$ kvnode table create t && kvnode put t k v
+$ kvnode table create bank --consistency strong && kvnode put bank k v
+$ kvnode table create orders --consistency strong --shards 1..2 && kvnode put orders k v
+$ kvnode table create files --copies 1 && seq 1000 | kvnode put files k -
+$ kvnode backup all.kvnode; kill -KILL %1; wait %1; true`
+	for _, part := range []string{"store/pebble", "store", "consistent/pebble", "consistent", "shards/pebble", "shards", "content"} {
+		folder, _, _ := strings.Cut(part, "/")
+		commands += `
+$ mv d/` + part + ` away; timeout 20 ` + start + `  # exit code 1
+kvnode: …d/` + folder + ` has lost its data…restore a backup…remove d/` + folder + `.used…
+$ mv away d/` + part
+	}
+	runConsole(t, commands+`
+$ `+start+` &
+$ until kvnode get t k && kvnode get bank k && kvnode get orders k && kvnode get files k; do sleep 0.1; done
+$ kill $!; wait $!; rm -r d/store/pebble/* d/store.used
+$ `+start+` &
+$ kvnode get t k  # exit code 3
+$ kvnode restore all.kvnode t && kvnode get t k
+`)
+}
+
+func TestAMemberThatHasLostPartOfItsDirectoryWaitsForAnotherAndCopies(t *testing.T) {
+	t.Parallel()
+	const a, b = "kvnode start --name a --data a" + portsOfA + " &", "kvnode start --name b --data b --join 127.0.0.1:6222" + portsOfB + " &"
+	runConsole(t, `
+$ `+a+`
+$ `+b+`
+$ kvnode cluster health --wait 1m --addr 127.0.0.1:7071
+$ kvnode table create t && kvnode put t k v
+$ kill %1; wait %1; kill %2; wait %2; rm -r a/store/pebble
+$ `+a+`
+$ kvnode get t k --timeout 2s  # exit code 5
+$ `+b+`
+$ until kvnode cluster health --wait 1m; do sleep 0.1; done
+$ kvnode get t k
+v
+`)
+}
+
+func TestANodeRestrictsOnlyItsOwnFolders(t *testing.T) {
+	t.Parallel()
+	runConsole(t, `
+$ umask 022; mkdir -p d/content.old d/store.bak d/journal d/store.aside-1 d/shards.until-20270105-120000.000
+$ kvnode start --data d`+portsOfA+` &
+$ cd d; stat -c '%a %n' content.old store.bak journal store.aside-1 shards.until-*
+755 content.old
+755 store.bak
+700 journal
+700 store.aside-1
+700 shards.until-20270105-120000.000
 `)
 }

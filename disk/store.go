@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/memlimit"
 )
 
@@ -28,7 +29,7 @@ const (
 	// closeTimeout is how long Close waits for the disk and for reads in progress.
 	closeTimeout = 10 * time.Second
 	// dataFolder is where Pebble's files are, below the store's directory.
-	dataFolder = "pebble"
+	dataFolder = dirlayout.Database
 	// backgroundFailed is the text of notices about flushes and compactions.
 	backgroundFailed = "disk work in the background failed"
 	// damageFound is the text of notices about corruption.

@@ -10,23 +10,21 @@ import (
 	"github.com/google/renameio/v2/maybe"
 
 	"github.com/kvnode/kvnode/internal/content/chunkstore"
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 )
 
 // A node that has chunks but an empty store has lost their references, perhaps only to a wrong
 // mount. Garbage collection would make that permanent. So the node writes keepFile, and reports
 // lost keys while that exists. It removes the file itself only if it catches up from a ready member
 // in the same start.
-const (
-	chunkFolder = "content"
-	keepFile    = "content.keep"
-)
+const keepFile = dirlayout.Content + ".keep"
 
 func (d *Dir) keepPath() string { return filepath.Join(d.cfg.Path, keepFile) }
 
 // protectChunks writes keepFile if there are chunks, or may be once their disk works. It must precede
 // the first write to an empty store.
 func (d *Dir) protectChunks() error {
-	if !(chunkstore.Dir{Path: filepath.Join(d.cfg.Path, chunkFolder)}).MayHaveChunks() {
+	if !(chunkstore.Dir{Path: filepath.Join(d.cfg.Path, dirlayout.Content)}).MayHaveChunks() {
 		return nil
 	}
 	if err := maybe.WriteFile(d.keepPath(), []byte(d.keepAdvice()+"\n"), 0o600); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/renameio/v2/maybe"
 
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/steady"
 )
 
@@ -23,7 +24,7 @@ func (d *Dir) LoadClock() steady.State {
 		return saved
 	}
 	// The file is damaged, or the process was of an earlier release. It ran at least until it last created a file.
-	if info, err := os.Stat(filepath.Join(d.cfg.Path, storeFolder)); err == nil {
+	if info, err := os.Stat(filepath.Join(d.cfg.Path, dirlayout.Store)); err == nil {
 		return steady.State{Time: info.ModTime().UnixMilli()}
 	}
 	return steady.State{}

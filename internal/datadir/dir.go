@@ -17,6 +17,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	devicestore "github.com/kvnode/kvnode/internal/device/store"
 	"github.com/kvnode/kvnode/internal/dropped"
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/scratch"
 	"github.com/kvnode/kvnode/kv"
@@ -30,7 +31,6 @@ var (
 )
 
 const (
-	storeFolder = "store"
 	cacheFolder = "cache"
 	// probeBytes is the size of the file that Prepare writes.
 	probeBytes = 64 << 10
@@ -180,9 +180,12 @@ func (d *Dir) Open(ctx context.Context) (*engine.CarriedState, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.storePath = filepath.Join(d.cfg.Path, storeFolder)
+	d.storePath = filepath.Join(d.cfg.Path, dirlayout.Store)
 	isNew := d.isNew()
 	d.hasPeers = len(known) > 0 || d.cfg.HasPeers
+	if err := d.checkFolders(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrStore, err)
+	}
 	state, err := d.load(ctx)
 	if errors.Is(err, disk.ErrInUse) && !d.cfg.IsRequired {
 		d.cfg.Alarm(fmt.Errorf("this node runs without a store on disk: %w", err))
@@ -297,7 +300,8 @@ func (d *Dir) awaitStoreLocked(ctx context.Context) error {
 // fails instead, since the node would silently come up without its data.
 func (d *Dir) replaceUnreadableLocked(damage error) error {
 	if !d.hasPeers {
-		return fmt.Errorf("%w; no other member is known that may have the data: move %s away to start without it, and restore a backup if you have one", damage, d.storePath)
+		return fmt.Errorf("%w; no other member is known that may have the data: "+
+			"move %s and %s away to start without it, and restore a backup if you have one", damage, d.storePath, dirlayout.Marker(d.storePath))
 	}
 	if err := d.markIncomplete(); err != nil {
 		return errors.Join(damage, err)

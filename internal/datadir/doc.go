@@ -10,16 +10,18 @@
 //	store.incomplete  keeps the node from serving alone; see incomplete.go
 //	node.name       the default of the node's name
 //	cluster.secret  the secret that a node with users has made for its routes
+//	users.required  keeps the node from starting without users; see users.go
 //	members.json    the addresses of the known members
 //	clock.json      the last known time, and the jumps of the clock (package steady)
 //	content/        the chunks of content tables (package chunkstore)
-//	content.used    says that content is not new, even if it is empty (package chunkstore)
 //	content.keep    stops their garbage collection; see chunks.go
 //	journal/        the conflict journal (package journal)
 //	dropped/        writes that a drop on another node has discarded (package dropped)
 //	scratch/        the values that have left memory, until the process ends (package scratch)
 //	cache/          compiled handlers (package plugins)
 //	consistent/     the strong tables (package strong/member); see strong.go for its file DAMAGED
+//	shards/         the sharded tables (package strong/member)
+//	FOLDER.used     says that a folder is not new, even if it is empty (package dirlayout); see lost_folders.go
 //
 // # When the disk fails
 //

@@ -4,9 +4,8 @@ import (
 	"path/filepath"
 
 	"github.com/kvnode/kvnode/internal/dropped"
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 )
-
-const droppedFolder = "dropped"
 
 // Dropped returns the folder for the writes that a drop elsewhere makes this node discard. It must follow
 // Open. A node without a store has it in the system's temporary directory.
@@ -14,5 +13,5 @@ func (d *Dir) Dropped() *dropped.Folder { return d.dropped }
 
 // openDropped needs the store's lock, which keeps other processes from the folder.
 func (d *Dir) openDropped() {
-	d.dropped = dropped.New(absolute(filepath.Join(d.cfg.Path, droppedFolder)), d.cfg.Alarm)
+	d.dropped = dropped.New(absolute(filepath.Join(d.cfg.Path, dirlayout.Dropped)), d.cfg.Alarm)
 }

@@ -105,7 +105,7 @@ func TestStoreThatRefusedAWriteIsReplacedAndDeleted(t *testing.T) {
 	}, 20*time.Second, 10*time.Millisecond)
 	left, err := filepath.Glob(filepath.Join(dirOf(n).Path(), "store*"))
 	require.NoError(t, err)
-	require.Equal(t, []string{filepath.Join(dirOf(n).Path(), "store")}, left)
+	require.Equal(t, []string{dirOf(n).StorePath(), dirOf(n).StorePath() + ".used"}, left)
 	requireAfterRestart(t, n, "k", "refused", "later")
 }
 

@@ -5,11 +5,11 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/scratch"
 )
 
 const (
-	scratchFolder = "scratch"
 	// While the store is read, the free space is measured after each progressBytes, and a line is logged after each
 	// progressInterval.
 	progressBytes    = 1 << 20
@@ -21,7 +21,7 @@ func (d *Dir) openScratchLocked() {
 	if d.scratch.Load() != nil {
 		return
 	}
-	folder := scratch.New(scratch.Config{Dir: filepath.Join(d.cfg.Path, scratchFolder), Room: d.scratchRoom, Memory: d.cfg.Memory})
+	folder := scratch.New(scratch.Config{Dir: filepath.Join(d.cfg.Path, dirlayout.Scratch), Room: d.scratchRoom, Memory: d.cfg.Memory})
 	if err := folder.Remove(); err != nil {
 		d.alarmLocked(err)
 	}

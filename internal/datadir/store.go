@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 )
 
 const (
@@ -43,6 +44,9 @@ func (s *store) open(path string) error {
 	if err == nil {
 		s.Store = opened
 		s.measureSpace()
+	}
+	if err == nil && path == s.dir.storePath {
+		dirlayout.MarkUsed(path)
 	}
 	return err
 }

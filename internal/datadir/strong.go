@@ -7,13 +7,14 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 )
 
 // damagedFile marks a store of strong tables in which a read has found damage. Such a store keeps serving its other keys,
 // and the next process would not notice anything until somebody reads the same block.
 const damagedFile = "DAMAGED"
 
-func strongFolders() []string { return []string{"consistent", "shards"} }
+func strongFolders() []string { return []string{dirlayout.Strong, dirlayout.Shards} }
 
 // noteAlarm writes damagedFile if an alarm is about such damage.
 func (d *Dir) noteAlarm(alarm error) {

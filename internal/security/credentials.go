@@ -32,11 +32,10 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/certs"
 	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 )
 
 const (
-	// issuerKeysDir is the folder of the data directory that has the public keys of identity providers.
-	issuerKeysDir = "issuers"
 	// maxSecretFileBytes bounds the file of cluster secrets.
 	maxSecretFileBytes = 64 << 10
 	// Warnings about a certificate begin expiryNotice before it expires, and repeat every
@@ -83,7 +82,7 @@ func Read(files Files, dataDir string, log *slog.Logger) (*Credentials, error) {
 	if files.Users != "" {
 		options := access.Options{Logger: log}
 		if dataDir != "" {
-			options.KeyDir = filepath.Join(dataDir, issuerKeysDir)
+			options.KeyDir = filepath.Join(dataDir, dirlayout.Issuers)
 		}
 		if c.Users, err = access.OpenWith(files.Users, options); err != nil {
 			return nil, err

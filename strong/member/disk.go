@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/util/diskreserve"
 	"github.com/kvnode/kvnode/kv"
@@ -56,6 +57,7 @@ func openStore(cfg Config, dir, from, to string) (strong.Disk, func() error, err
 	if err != nil {
 		return nil, nil, err
 	}
+	dirlayout.MarkUsed(dir)
 	return measuredDisk{ondisk.Store{Disk: d, Prefix: prefix, Throttle: newThrottle(cfg.Memory)}}, d.Close, nil
 }
 

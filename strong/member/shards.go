@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/internal/util/sharddelay"
 	"github.com/kvnode/kvnode/kv"
@@ -30,8 +31,6 @@ import (
 )
 
 const (
-	// shardsFolder is the store of the shards, beside Config.Dir.
-	shardsFolder = "shards"
 	// These apply to each shard. The Raft log exceeds the change log; see shard.Tuning.
 	shardChangeLogBytes, shardLogBytes, shardChunkBytes = 16 << 20, 20 << 20, 128 << 10
 	// drainInterval is how long Leave waits for at least one more copy to have moved away.
@@ -198,7 +197,7 @@ func (m *Member) shardsDir() string {
 	if m.cfg.Dir == "" {
 		return ""
 	}
-	return filepath.Join(filepath.Dir(m.cfg.Dir), shardsFolder)
+	return filepath.Join(filepath.Dir(m.cfg.Dir), dirlayout.Shards)
 }
 
 func (m *Member) environment(status strong.Status) sharding.Environment {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 )
@@ -232,6 +233,7 @@ func moveAside(dir string) (string, error) {
 		return "", nil
 	}
 	aside := dir + time.Now().UTC().Format(".until-20060102-150405.000")
+	_ = os.Remove(dirlayout.Marker(dir)) // at worst the next start reports the store as lost
 	if err := os.Rename(dir, aside); err != nil {
 		return "", fmt.Errorf("move the store aside: %w", err)
 	}

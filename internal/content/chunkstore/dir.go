@@ -15,6 +15,7 @@ import (
 	"github.com/google/renameio/v2/maybe"
 
 	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 )
 
 const (
@@ -22,8 +23,6 @@ const (
 	formatPrefix = "kvnode chunks "
 	format       = formatPrefix + "1"
 	tempSuffix   = ".tmp"
-	// markerSuffix is appended to the path of the directory to name its marker.
-	markerSuffix = ".used"
 	// idPrefix and the text of the marker name a file in the directory.
 	idPrefix = "id-"
 )
@@ -90,7 +89,7 @@ func (d Dir) formatPath() string { return filepath.Join(d.Path, formatFile) }
 
 func (d Dir) idPath(id string) string { return filepath.Join(d.Path, idPrefix+id) }
 
-func (d Dir) markerPath() string { return filepath.Clean(d.Path) + markerSuffix }
+func (d Dir) markerPath() string { return dirlayout.Marker(d.Path) }
 
 func (d Dir) folderOf(first byte) string { return filepath.Dir(d.pathOf(ref.Hash{first})) }
 

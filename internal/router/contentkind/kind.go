@@ -23,6 +23,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/content"
 	"github.com/kvnode/kvnode/internal/content/chunkstore"
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/quota"
@@ -225,7 +226,7 @@ func (k *Kind) openStore() (*chunkstore.Store, error) {
 	var files chunkstore.Files = chunkstore.NewMemory()
 	maxBytes := k.cfg.MaxBytes
 	if k.cfg.DataDir != "" {
-		files = chunkstore.Dir{Path: filepath.Join(k.cfg.DataDir, "content"), ReserveBytes: reserveBytes}
+		files = chunkstore.Dir{Path: filepath.Join(k.cfg.DataDir, dirlayout.Content), ReserveBytes: reserveBytes}
 	} else if maxBytes == 0 {
 		maxBytes = DefaultMemoryBytes
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/functions"
 	"github.com/kvnode/kvnode/internal/increment"
 	"github.com/kvnode/kvnode/internal/kinds"
@@ -27,10 +28,6 @@ import (
 	"github.com/kvnode/kvnode/strong/member"
 	"github.com/kvnode/kvnode/strong/tables"
 )
-
-// storeFolder is the folder of the strong tables in the data directory. They do not share the engine's
-// store, because that may be set aside or rebuilt from memory, and a voter must never forget anything.
-const storeFolder = "consistent"
 
 // Host is the node that the strong tables run in.
 type Host interface {
@@ -87,7 +84,8 @@ func New(cfg Config, host Host) *Kind {
 	slot.ShardEvent, slot.ShardDelays = k.shardEvent, cfg.ShardDelays
 	slot.Elected, slot.Memory, slot.HasSite = k.elected, cfg.Memory, cfg.HasSite
 	if cfg.DataDir != "" {
-		slot.Dir = filepath.Join(cfg.DataDir, storeFolder)
+		// The engine's store may be set aside or rebuilt from memory, and a voter must never forget anything. So they share none.
+		slot.Dir = filepath.Join(cfg.DataDir, dirlayout.Strong)
 	}
 	k.slot = member.NewSlot(slot)
 	return k
