@@ -192,7 +192,7 @@ type Config struct {
 	// everyone may do everything.
 	UsersFile string
 	// Insecure lets a node without users listen beyond loopback, where whoever reaches it can read,
-	// write and install code. Default: false, and Open refuses that.
+	// write and install code, or use a DataDir that has been served with users. Default: false, and Open refuses both.
 	Insecure bool
 	// OpenMetrics serves GET /metrics without a login even if there are users. Default: false.
 	OpenMetrics bool

@@ -43,7 +43,7 @@ func partsConfig(n *Node) node.Config {
 	c := n.cfg
 	return node.Config{
 		Name: c.Name, Cluster: c.Cluster, DataDir: c.DataDir, CacheDir: c.CacheDir, MaxMemory: c.MaxMemory,
-		ForgetOnLeave: c.ForgetOnLeave, LeaveTimeout: c.LeaveTimeout, BootstrapExpect: c.BootstrapExpect,
+		ForgetOnLeave: c.ForgetOnLeave, LeaveTimeout: c.LeaveTimeout, BootstrapExpect: c.BootstrapExpect, Insecure: c.Insecure,
 		Logger: c.Logger, Events: c.Events, Metrics: c.Metrics, WrapBus: c.WrapBus,
 		HTTPAddr: c.HTTP, HTTP: serverConfig(c, httpStore{n}), RESPAddr: c.RESP, RESPAdvertise: c.RESPAdvertise, RedisStore: n, Eraser: n,
 		Files: c.securityFiles(), ContentKeyFile: c.Content.KeyFile,

@@ -250,6 +250,28 @@ v
 `)
 }
 
+func TestADirectoryThatHasHadUsersIsNotServedWithoutThem(t *testing.T) {
+	t.Parallel()
+	const start = "kvnode start --data d" + portsOfA
+	runConsole(t, `
+$ `+addRoot+`
+$ `+start+` --users users.yaml &
+$ kvnode table create t && kvnode put t k v
+$ kill %1; wait %1; unset KVNODE_TOKEN_FILE
+$ timeout 20 `+start+`  # exit code 1
+kvnode: …--users…--insecure…remove d/users.required…
+$ `+start+` --insecure &
+$ kvnode get t k
+$ kill $!; wait $!; timeout 20 `+start+`  # exit code 1
+$ rm token; kvnode user token root --replace --users users.yaml >new.token
+$ `+start+` --users users.yaml &
+$ kvnode get t k --token-file new.token
+$ kill $!; wait $!; rm d/users.required
+$ `+start+` &
+$ kvnode get t k
+`)
+}
+
 func TestANodeRestrictsOnlyItsOwnFolders(t *testing.T) {
 	t.Parallel()
 	runConsole(t, `
@@ -261,5 +283,21 @@ $ cd d; stat -c '%a %n' content.old store.bak journal store.aside-1 shards.until
 700 journal
 700 store.aside-1
 700 shards.until-20270105-120000.000
+`)
+}
+
+func TestANodeWithUsersMakesNoSecretWhileMembersAreCallingIt(t *testing.T) {
+	t.Parallel()
+	const a = "kvnode start --name a --users users.yaml" + portsOfA + " --ready-wait 3s"
+	runConsole(t, `
+$ `+addRoot+`
+$ kvnode start --name b --data b --join 127.0.0.1:6222`+portsOfB+` &
+$ timeout 20 `+a+` --storage memory  # exit code 1
+kvnode: …--cluster-secret-file…routes.md…
+$ timeout 20 `+a+`  # exit code 1
+kvnode: …--cluster-secret-file…routes.md…
+$ test ! -e kvnode-data-a/cluster.secret && kill %1 && wait %1
+$ `+a+` --storage memory &
+$ kvnode table create t
 `)
 }

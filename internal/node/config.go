@@ -23,6 +23,7 @@ type Config struct {
 	DataDir, CacheDir string
 	MaxMemory         int64
 	ForgetOnLeave     bool
+	Insecure          bool
 	BootstrapExpect   int
 	LeaveTimeout      time.Duration
 	Logger            *slog.Logger

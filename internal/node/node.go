@@ -228,7 +228,10 @@ func (n *Node) bootFirst(ctx context.Context) (*incarnation, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := n.protectRoutes(state); err != nil {
+	if err = n.protectRoutes(ctx, state); err == nil {
+		err = n.protectData()
+	}
+	if err != nil {
 		return nil, errors.Join(err, n.Strong.Close(), n.Functions.Close(), n.dir.Close())
 	}
 	journalCfg := n.cfg.Journal

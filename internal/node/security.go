@@ -44,6 +44,17 @@ func (n *Node) reloadRoutes(ctx context.Context, files security.Files) error {
 	}
 }
 
+// protectData keeps a data directory that has been served with users from being served without.
+func (n *Node) protectData() error {
+	switch {
+	case n.credentials.Users != nil:
+		return n.dir.RequireUsers()
+	case n.cfg.Insecure:
+		return nil
+	}
+	return n.dir.CheckOpenAccess()
+}
+
 // openUserCheck lets the node compare its users with those of the other members. It does nothing if
 // the node has no users and uses an external NATS, because the node's account there may not allow
 // further subjects or connections.
