@@ -18,7 +18,9 @@ contents:
   - {src: packaging/kvnode-backup.service, dst: /lib/systemd/system/kvnode-backup.service, packager: deb}
   - {src: packaging/kvnode-backup.service, dst: /usr/lib/systemd/system/kvnode-backup.service, packager: rpm}
   - {dst: /etc/kvnode, type: dir}
-  - {src: packaging/kvnode.yaml, dst: /etc/kvnode/kvnode.yaml, type: config|noreplace}
+  - {src: packaging/kvnode.yaml, dst: /etc/kvnode/kvnode.yaml, type: config|noreplace, packager: rpm}
+  # postinstall.sh copies this, and turns users on in the copy. As a conffile, dpkg would offer to replace that at an upgrade.
+  - {src: packaging/kvnode.yaml, dst: /usr/share/kvnode/kvnode.yaml, packager: deb}
   - {src: cli/completion/kvnode.bash, dst: /usr/share/bash-completion/completions/kvnode}
   - {src: cli/completion/kvnode.zsh, dst: /usr/share/zsh/vendor-completions/_kvnode, packager: deb}
   - {src: cli/completion/kvnode.zsh, dst: /usr/share/zsh/site-functions/_kvnode, packager: rpm}

@@ -6,6 +6,7 @@ getent group kvnode >/dev/null || groupadd --system kvnode
 getent passwd kvnode >/dev/null ||
 	useradd --system --gid kvnode --home-dir /var/lib/kvnode --no-create-home --shell /usr/sbin/nologin kvnode
 [ -d /var/lib/kvnode ] || install -d -o kvnode -g kvnode -m 0700 /var/lib/kvnode
+[ -e /etc/kvnode/kvnode.yaml ] || [ "${1:-}" != configure ] || install -m 0644 /usr/share/kvnode/kvnode.yaml /etc/kvnode/kvnode.yaml
 
 # dpkg names the previous version, if there was one; rpm says how many versions are installed now. After a removal,
 # rpm counts from one again, but the data is still there.

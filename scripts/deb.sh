@@ -32,6 +32,7 @@ install_package() {
 	if quietly inside kvnode table ls; then fail "the node serves without a login"; fi
 	if quietly inside runuser -u nobody -- cat /etc/kvnode/root.token; then fail "another account can read the root token"; fi
 	ok "only root can log in"
+	[[ $(inside dpkg-query --status kvnode) != *Conffiles* ]] || fail "an upgrade could replace the configuration, and turn logins off"
 }
 
 join_second() {
