@@ -286,6 +286,29 @@ $ cd d; stat -c '%a %n' content.old store.bak journal store.aside-1 shards.until
 `)
 }
 
+func TestARestoreKeepsTheOtherIndexesOfAStrongTable(t *testing.T) {
+	t.Parallel()
+	runConsole(t, `
+$ kvnode start`+portsOfA+` &
+$ kvnode table create users --consistency strong --shards 1..2 && kvnode backup sharded.kvnode && kvnode table drop users
+$ kvnode table create users --consistency strong && kvnode put users anna '{"city":"Bern","tags":["x"]}'
+$ kvnode put users long "{\"tags\":[$(seq -s, 9999)]}" && kvnode backup long.kvnode && kvnode del users long
+$ kvnode table index add users tags && kvnode backup old.kvnode && kvnode table index drop users tags
+$ kvnode table index add users city && kvnode table index add users tags --each && kvnode put users ben '{"city":"Bern"}'
+$ kvnode restore old.kvnode --replace
+$ kvnode scan users --count --index city --equal Bern
+1
+$ kvnode scan users --count --index tags --equal x
+1
+$ ! kvnode restore sharded.kvnode --replace
+…index on "city"…drop that index…
+$ ! kvnode restore long.kvnode --replace
+…"long"…
+$ kvnode scan users --count --index city --equal Bern
+1
+`)
+}
+
 func TestANodeWithUsersMakesNoSecretWhileMembersAreCallingIt(t *testing.T) {
 	t.Parallel()
 	const a = "kvnode start --name a --users users.yaml" + portsOfA + " --ready-wait 3s"

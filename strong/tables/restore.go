@@ -167,6 +167,9 @@ func hasExpired(item kv.KV) bool { return !item.Persistent && time.Until(item.Ex
 func (r *restorer) begin(ctx context.Context) (err error) {
 	s, t := r.store, r.current
 	t.Options.Storage = r.options.Storage
+	if err := r.keepPresentIndexes(ctx); err != nil {
+		return err
+	}
 	if err := s.checkLevelOf(ctx, t.Table); err != nil {
 		return err
 	}
@@ -191,6 +194,23 @@ func (r *restorer) begin(ctx context.Context) (err error) {
 		return err
 	}
 	return nil
+}
+
+// keepPresentIndexes applies keepIndexes to the current table, if that replaces another.
+func (r *restorer) keepPresentIndexes(ctx context.Context) error {
+	if r.options.Mode != kv.RestoreReplace {
+		return nil
+	}
+	view, _, err := r.store.data.View(ctx, strong.Read{})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	replaced, err := r.store.findExisting(view, r.current.Name)
+	if err == nil {
+		r.current.Table, err = keepIndexes(r.current.Table, replaced)
+	}
+	return err
 }
 
 // stages reports whether a table is restored through a staging.

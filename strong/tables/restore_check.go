@@ -145,6 +145,22 @@ func (r *record) addRestoredIndex(x kv.Index, mode kv.RestoreMode) error {
 	return nil
 }
 
+// keepIndexes returns a table of a backup with the non-unique indexes of the table that it replaces. They take the place of
+// those that the backup has on the same fields.
+func keepIndexes(t archive.Table, replaced record) (archive.Table, error) {
+	for _, x := range replaced.indexes {
+		if x.Unique {
+			continue // the backup's rows may have duplicates; see checkUniqueIndexesOf
+		}
+		hasSameField := func(saved kv.Index) bool { return saved.Field == x.Field }
+		t.Indexes, t.OptionalIndexes = append(slices.DeleteFunc(t.AllIndexes(), hasSameField), x.Index), nil
+		if _, err := restoredRecord(record{}, t, kv.RestoreReplace); err != nil {
+			return t, fmt.Errorf("its index on %q cannot be kept, so drop that index first: %w", x.Field, err)
+		}
+	}
+	return t, nil
+}
+
 // checkUniqueIndexesOf keeps last night's backup from removing the unique index that was added this morning.
 func (r *record) checkUniqueIndexesOf(existing record) error {
 	for _, x := range existing.indexes {
@@ -191,7 +207,11 @@ func (c *backupCheck) take(record archive.Record) error {
 		if item := itemOf(record.Row); !hasExpired(item) {
 			e := shard.Entry{Key: c.restored.rows().Key(item.Key), Value: item.Value}
 			c.meter.add(e)
-			c.meter.addIndexRows(item.Key, c.restored.indexRows(e))
+			rows := c.restored.indexRows(e)
+			c.meter.addIndexRows(item.Key, rows)
+			if c.options.Mode == kv.RestoreReplace { // an index that is kept may be new to these rows
+				return checkIndexRows(item.Key, rows)
+			}
 			return c.checkRow(item)
 		}
 	}
@@ -212,6 +232,11 @@ func (c *backupCheck) endTable() {
 func (c *backupCheck) begin(t archive.Table, need *roomNeed) (err error) {
 	if c.existing, err = c.store.findExisting(c.view, t.Name); err != nil {
 		return err
+	}
+	if c.options.Mode == kv.RestoreReplace {
+		if t, err = keepIndexes(t, c.existing); err != nil {
+			return err
+		}
 	}
 	if c.restored, err = restoredRecord(c.existing, t, c.options.Mode); err != nil {
 		return err

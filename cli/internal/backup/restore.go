@@ -27,7 +27,7 @@ func (sh *commands) restoreCommand() *cli.Command {
 			"not_empty. You need --replace to restore a Redis table over a table of another type, or the other way round.\n\n" +
 			"With --replace, the command asks for confirmation at a terminal. An eventual table gets the options of the backup, but keeps its " +
 			"schema, history and indexes. It keeps its handler too, if that has a check or rules, or if the backup has none. To get exactly " +
-			"the table of the backup, drop the present one first. A strong table is not replaced if the backup lacks one of its unique indexes.\n\n" +
+			"the table of the backup, drop the present one first. A strong table keeps its indexes too, but is not replaced if the backup lacks a unique one.\n\n" +
 			"With --merge, a table keeps its options and handler, and gets back the keys that it lacks. In a bag or a three-way table, " +
 			"keys that exist stay as they are. For a three-way table, the output says how many of them differ from the backup.\n\n" +
 			"What the cluster has erased since the backup is left out, including deleted spaces. The table of an issuer's --spaces is skipped, so " +
