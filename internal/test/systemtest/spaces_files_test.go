@@ -174,3 +174,47 @@ func TestAnOwnerDeletesAndErasesTheFilesOfOthers(t *testing.T) {
 	require.Zero(t, must(anna.Count(ctx, "files", kv.Query{Prefix: space.Prefix})))
 	require.True(t, hasFile(ctx, ben, "files", elsewhere))
 }
+
+func TestOnlyItsUploaderDestroysAFileOfATeam(t *testing.T) {
+	t.Parallel()
+	ctx, app := testContext(t), newSharingApp(t, "")
+	app.file = fileWith(t, usersText(app.root)+app.issuer.Section("write: ['photos:team/{name}/', 'photos:user/{sub}/'], limits: {"+unthrottled+"}"))
+	cfg := app.config("a")
+	a := open(t, cfg)
+	other := app.config("b")
+	other.Join, other.ClusterSecretFile = []string{a.RouteAddr()}, cfg.ClusterSecretFile
+	b := open(t, other)
+	require.NoError(t, b.AwaitReady(ctx))
+	must(a.CreateTable(ctx, "photos", kv.TableOptions{Copies: 2}))
+	root := must(rest.NewClientWith(rest.ClientConfig{Addrs: []string{a.HTTPAddr()}, Token: app.root.token}))
+	defer root.Close()
+	// The claim "name" is the subject in capitals, so these two are one team.
+	const anna, ben, team = "red", "Red", "team/RED/"
+	for i, way := range slices.Sorted(maps.Keys(waysToDestroy(ctx, nil, "", kv.Entry{}))) {
+		for _, c := range []struct {
+			prefix   string
+			uploader *rest.Client
+			isKept   bool
+		}{{team + "a", app.as(anna, a), true}, {team + "b", app.as(ben, a), false}, {team + "c", root, true}, {"user/Red/", root, false}} {
+			key := fmt.Sprint(c.prefix, i)
+			must(c.uploader.Put(ctx, "photos", oneKey(key, annasFile())))
+			err := waysToDestroy(ctx, app.as(ben, b), "photos", must(app.as(ben, b).Get(ctx, "photos", key)))[way]()
+			require.Equal(t, c.isKept, hasFile(ctx, app.as(ben, b), "photos", key), "%s of %s: %v", way, key, err)
+			if c.isKept {
+				require.ErrorIs(t, err, access.ErrForbidden, way)
+			}
+		}
+	}
+
+	for name, put := range waysToPut(ctx, app.as(ben, a), "photos") {
+		require.NoError(t, put(team+name, annasFile()), name)
+	}
+	require.NoError(t, b.Close(ctx))
+	require.NoError(t, a.Close(ctx))
+	a = open(t, cfg)
+	require.NoError(t, a.AwaitReady(ctx))
+	for name := range waysToPut(ctx, nil, "") {
+		require.ErrorIs(t, errOf(app.as(anna, a).Delete(ctx, "photos", []string{team + name})), access.ErrForbidden, name)
+		require.NoError(t, errOf(app.as(ben, a).Delete(ctx, "photos", []string{team + name})), name)
+	}
+}
