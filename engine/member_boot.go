@@ -156,7 +156,7 @@ func (b *boot) copyFrom(donor *peer) {
 	if !b.takeDonor(donor) {
 		return
 	}
-	if b.pulledAll() && !b.awaitsUnsupported() && b.hasSyncedAll() {
+	if b.pulledAll() && !b.awaitsUnsupported() && !b.awaitsMemberWithDisk() && b.hasSyncedAll() {
 		b.complete(donor)
 	}
 }
@@ -195,6 +195,9 @@ func (b *boot) mayDonate(p *peer) bool {
 	case !p.isStandalone():
 		return true
 	case b.hasPeerWithClusterState():
+		return false
+	case b.awaitsMemberWithDisk():
+		// A pull would make the two a cluster, and p would then not join the real one as a standalone node.
 		return false
 	}
 	ours := b.joinRank()

@@ -22,6 +22,9 @@ import (
 //     interrupts does not count. A node with such a partial copy knows that a cluster exists, and only waits.
 //   - That many nodes are connected, and all are empty. The one that would perform a cold start then begins the cluster.
 //     It is not a quorum until another node has joined it.
+//
+// Nodes without disks serve without such evidence, so after an outage they may be ready and empty. A copy from a cluster
+// in which no member has had a disk therefore counts only once the expected number of nodes is connected.
 
 // SetBootstrapExpect sets the number of empty nodes that bootstrap a cluster. With 0, any empty node may.
 func (p privateConfig) SetBootstrapExpect(nodes int) {
@@ -55,14 +58,29 @@ func (b *boot) mayServeWithoutDonor() bool {
 	if !b.awaitsFirstSync() {
 		return true
 	}
-	return !b.hasPartialCopy() && 1+len(b.members.sorted) >= b.shared.expectedNodes()
+	return !b.hasPartialCopy() && !b.awaitsMoreNodes()
+}
+
+// awaitsMoreNodes reports whether the cluster's data may be at a node that this empty one expects, and has not met.
+func (b *boot) awaitsMoreNodes() bool {
+	return b.awaitsFirstSync() && 1+len(b.members.sorted) < b.shared.expectedNodes()
+}
+
+// awaitsMemberWithDisk reports whether neither the peers nor what this node has copied from them show a member with a disk.
+func (b *boot) awaitsMemberWithDisk() bool {
+	isReadyWithDisk := func(p *peer) bool { return p.hello.Ready && p.hello.HasDisk }
+	return b.awaitsMoreNodes() && !b.shared.store.knowsOfDisk() && !slices.ContainsFunc(b.members.sorted, isReadyWithDisk)
 }
 
 // describeWait says why this node cannot become ready with its present peers. It returns "" if it can.
 func (b *boot) describeWait() string {
 	mayLead := func(p *peer) bool { return p.joinRank().state != noState && !p.hello.HasPartialCopy }
 	hasPartialCopy := func(p *peer) bool { return p.hello.HasPartialCopy }
+	isReady := func(p *peer) bool { return p.hello.Ready }
 	switch {
+	case b.awaitsMemberWithDisk() && slices.ContainsFunc(b.members.sorted, isReady):
+		return fmt.Sprintf("it is empty, and has found no member with a disk and only %d of the %d nodes that it expects (--join, --bootstrap-expect): "+
+			"start the other nodes, or repair the network", 1+len(b.members.sorted), b.shared.expectedNodes())
 	case !b.awaitsFirstSync() || slices.ContainsFunc(b.members.sorted, mayLead):
 		return ""
 	case b.hasPartialCopy() || slices.ContainsFunc(b.members.sorted, hasPartialCopy):

@@ -164,3 +164,51 @@ func TestSingleServerThatExpectsOthersIsNoQuorumUntilOneJoins(t *testing.T) {
 		everywhere(t, c, "k", "2")
 	})
 }
+
+func TestMemberThatHasLostItsDiskDoesNotTakeEmptyNodesWithoutDisksForItsCluster(t *testing.T) {
+	for _, inMemory := range [][]string{{"x"}, {"x", "y"}} {
+		synctest.Test(t, func(t *testing.T) {
+			c, disks := bootstrapStock(t)
+			for _, name := range c.Names() {
+				c.Crash(name)
+			}
+			for _, name := range inMemory {
+				require.NoError(t, c.Start(name).AwaitReady(t.Context()))
+			}
+			expectAll := func(cfg *engine.Config) { private.Of(cfg).SetBootstrapExpect(3 + len(inMemory)) }
+			a := c.Start("a", expectAll, new(enginetest.Disk).Use)
+			c.Pass(time.Minute)
+			require.False(t, a.Ready())
+			require.Contains(t, statusOf(t, a).Waiting, "no member with a disk")
+			c.Start("b", expectAll, disks["b"].Use)
+			c.Start("c", expectAll, disks["c"].Use)
+			awaitAllReady(c)
+			everywhere(t, c, "k", "90")
+		})
+	}
+}
+
+func TestEmptyNodeCopiesFromAMemberWithoutADiskThatHasTheClustersData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := bootstrapStock(t)
+		c.Start("x")
+		awaitAllReady(c)
+		for _, name := range []string{"a", "b", "c"} {
+			c.Crash(name)
+		}
+		a := c.Start("a", expectThree, new(enginetest.Disk).Use)
+		c.Await("a is ready", a.Ready)
+		require.Equal(t, "90", string(get(t, a, "k").Value))
+	})
+}
+
+func TestEmptyNodesJoinAClusterInMemoryOnceAllHaveMet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a")
+		put(t, c.Node("a"), "carts", "k", "1")
+		c.Start("c", expectThree, new(enginetest.Disk).Use)
+		c.Start("b", expectThree, new(enginetest.Disk).Use)
+		awaitAllReady(c)
+		everywhere(t, c, "k", "1")
+	})
+}
