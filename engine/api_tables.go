@@ -156,6 +156,15 @@ func (sh *sharedState) creation(held []replica.Version, o TableOptions) ([]byte,
 // It does not remove a table of the same name that was created elsewhere and that this node does
 // not know of yet.
 func (e *Engine) DropTable(ctx context.Context, name string) error {
+	err := e.dropTable(ctx, name)
+	if err == nil {
+		e.shared.limitDroppedMarks(name)
+	}
+	return err
+}
+
+// dropTable leaves all marks, since a restore that replaces one table may be about to need those of another.
+func (e *Engine) dropTable(ctx context.Context, name string) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}

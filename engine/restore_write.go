@@ -135,7 +135,7 @@ func (o *restoration) dropFirst(ctx context.Context, t *restored) error {
 			return err
 		}
 	}
-	err := o.engine.DropTable(ctx, t.Name)
+	err := o.engine.dropTable(ctx, t.Name)
 	if _, absent := o.shared.store.table(t.Name); absent != nil { // even if the drop was not acknowledged
 		t.state, t.count.DroppedFirst, o.hasReplaced = incomplete, true, true
 	}

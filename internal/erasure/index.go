@@ -261,6 +261,24 @@ func (x *Index) Latest(tableName string) (latest Time) {
 	return latest
 }
 
+// Summary describes the marks of one table.
+type Summary struct {
+	Table  string
+	Bytes  int64
+	Latest Time
+}
+
+// Summaries describes the tables that have marks, beginning with the one that has the latest.
+func (x *Index) Summaries() (all []Summary) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for name, t := range x.tables {
+		all = append(all, Summary{Table: name, Bytes: int64(len(t.marks)) * RecordBytes, Latest: t.latest})
+	}
+	slices.SortFunc(all, func(a, b Summary) int { return cmp.Or(cmp.Compare(b.Latest, a.Latest), cmp.Compare(a.Table, b.Table)) })
+	return all
+}
+
 // BytesOf returns the memory of the marks that count towards the quota of a prefix.
 func (x *Index) BytesOf(tableName, prefix string) (bytes int64) {
 	x.read(tableName, func(t *table) { bytes = int64(t.owners[OwnerOf(prefix)]) * RecordBytes })
