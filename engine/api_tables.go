@@ -30,10 +30,10 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 		info, err = e.Table(ctx, name)
 		info.Existed = err == nil
 	}
-	if asksForMemory := o.Storage == InMemory || !info.Existed && e.shared.storageOf(o) == InMemory; asksForMemory && err == nil {
-		err = e.recordMemoryChoice(ctx, name)
+	if err != nil {
+		return info, err
 	}
-	return info, err
+	return info, e.markCreated(ctx, name, kinds.WithPreset(o), !info.Existed)
 }
 
 // createAsked is createTable for a client's request, which may leave options to the handler, and may have mistakes.
@@ -45,13 +45,9 @@ func (e *Engine) createAsked(ctx context.Context, name string, asked TableOption
 		}
 	}
 	mistake := e.checkMistakes(ctx, nil, name, o) // irrelevant if the table exists
-	info, err := e.createTable(ctx, name, e.shared.withHandlerOptions(name, o), func() error {
+	return e.createTable(ctx, name, e.shared.withHandlerOptions(name, o), func() error {
 		return cmp.Or(e.shared.checkPreset(asked), mistake, e.shared.checkRoomForTable())
 	})
-	if err != nil || info.Existed {
-		return info, err
-	}
-	return info, e.markCreated(ctx, name, o)
 }
 
 // createTable creates a table with exactly these options. checkRoom may refuse a table that does not exist; it runs under the

@@ -90,15 +90,20 @@ func (e *Engine) checkRulePaths(ctx context.Context, t *table, p catalogue.Plugi
 	return nil
 }
 
-// markCreated writes the records that say what a request has chosen for its new table, besides the options.
-func (e *Engine) markCreated(ctx context.Context, name string, asked TableOptions) error {
+// markCreated writes the records that say what a request has chosen for its table, besides the options. If the table is
+// not new, only a request for memory counts, so that a script which has always made that request satisfies the health check.
+func (e *Engine) markCreated(ctx context.Context, name string, asked TableOptions, isNew bool) error {
 	t, err := e.shared.store.table(name)
 	if err != nil {
 		return err
 	}
 	marks := map[string]string{}
-	e.shared.addChoices(t, TableOptions{Schema: asked.Schema}, marks)
-	if e.shared.store.lacksNamedHandler(t) && !e.shared.store.isCounter(t) { // the node itself keeps the lines of a counter
+	chosen := TableOptions{Storage: asked.Storage}
+	if isNew {
+		chosen = TableOptions{Storage: e.shared.storageOf(asked), Schema: asked.Schema}
+	}
+	e.shared.addChoices(t, chosen, marks)
+	if isNew && e.shared.store.lacksNamedHandler(t) && !e.shared.store.isCounter(t) { // the node itself keeps the lines of a counter
 		marks[handlerAwaited] = ""
 	}
 	if len(marks) == 0 {

@@ -32,16 +32,7 @@ func (sh *sharedState) storageOf(o TableOptions) Storage {
 	return ""
 }
 
-// recordMemoryChoice records that a table is meant to be in memory, unless that is known.
-func (e *Engine) recordMemoryChoice(ctx context.Context, name string) error {
-	t, err := e.shared.store.table(name)
-	if err != nil || !e.shared.isVolatileByDefault(t) {
-		return err
-	}
-	return e.writeAltered(ctx, t, map[string]string{memoryChosen: ""}, "")
-}
-
-// recordMemoryChoices does that for the restored tables. One that 0.4.0 has backed up may have been in memory by default.
+// recordMemoryChoices records which restored tables are meant to be in memory. One that 0.4.0 has backed up may have been in memory by default.
 func (o *restoration) recordMemoryChoices(ctx context.Context) error {
 	if o.release < level17 && o.asked.Storage != InMemory {
 		return nil
@@ -50,7 +41,7 @@ func (o *restoration) recordMemoryChoices(ctx context.Context) error {
 		if o.tables[name].Options.Storage != InMemory {
 			continue
 		}
-		if err := o.engine.recordMemoryChoice(ctx, name); err != nil {
+		if err := o.engine.markCreated(ctx, name, TableOptions{Storage: InMemory}, false); err != nil {
 			return err
 		}
 	}
