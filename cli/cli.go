@@ -92,7 +92,9 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	case line.help, len(line.levels) == 1 && len(line.operands) == 0:
 		err = sh.showHelp(app, line)
 	default:
-		err = app.RunContext(ctx, line.canonicalArgs())
+		if err = checkVariables(app, line); err == nil {
+			err = app.RunContext(ctx, line.canonicalArgs())
+		}
 	}
 	return sh.Report(err)
 }

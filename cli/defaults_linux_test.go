@@ -309,6 +309,41 @@ $ kvnode scan users --count --index city --equal Bern
 `)
 }
 
+func TestANodeNamesTheFolderThatItWouldHaveWithOrWithoutAName(t *testing.T) {
+	t.Parallel()
+	log := runConsole(t, `
+$ kvnode start --name a`+portsOfA+` &
+$ kill $!; wait $!
+$ kvnode start`+portsOfA+` &
+$ kill $!; wait $!
+$ kvnode start --name b`+portsOfA+` &
+`)
+	require.Equal(t, 2, strings.Count(log, "it does not use"), log)
+	require.Contains(t, log, "it does not use kvnode-data-a,")
+	require.Contains(t, log, "it does not use kvnode-data,")
+}
+
+func TestAnEmptyDataFlagAndMisspeltVariablesAreRefused(t *testing.T) {
+	t.Parallel()
+	runConsole(t, `
+$ kvnode config show --data ''  # exit code 2
+kvnode: --data is empty…
+$ KVNODE_USRES=users.yaml kvnode config show  # exit code 2
+kvnode: …KVNODE_USRES…KVNODE_USERS…
+$ KVNODE_USERS_FILE=users.yaml kvnode config show  # exit code 2
+$ KVNODE_CLUSTER_SECRET=x kvnode config show  # exit code 2
+$ KVNODE_DATA_DIR=d timeout 20 kvnode start`+portsOfA+`  # exit code 2
+$ KVNODE_MAXMEMORY=1GiB kvnode config show  # exit code 2
+$ (unset KVNODE_TIMEOUT; KVNODE_TIMOUT=1s kvnode version)  # exit code 2
+$ KVNODE_DATA_DIR=d kvnode config show --data d
+$ KVNODE_DATA_DIR=d kvnode version
+$ export KVNODE_SERVICE_HOST=192.0.2.1 KVNODE_SERVICE_PORT=7070 KVNODE_SERVICE_PORT_HTTPS=7070 KVNODE_PORT=tcp://192.0.2.1:7070
+$ export KVNODE_PORT_7070_TCP_ADDR=192.0.2.1 KVNODE_ROUTE_PORT=tcp://192.0.2.1:6222 KVNODE_NODES_SERVICE_HOST=192.0.2.1
+$ KVNODE_USER=anna KVNODE_TOKEN=x KVNODE_PASSWORD=x KVNODE_ROOT=/opt KVNODE_USRES= kvnode config show
+$ KVNODE_USERS=users.yaml kvnode version
+`)
+}
+
 func TestANodeWithUsersMakesNoSecretWhileMembersAreCallingIt(t *testing.T) {
 	t.Parallel()
 	const a = "kvnode start --name a --users users.yaml" + portsOfA + " --ready-wait 3s"

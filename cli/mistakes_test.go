@@ -54,7 +54,7 @@ func TestMistakesInSettingsLeaveNoNodeUnprotected(t *testing.T) {
 		{"config show --user f", rest.ExitUsage, "--users"},
 		{"config show --token-file f", rest.ExitUsage, "--users"},
 		{"config show --password-file f", rest.ExitUsage, "--users"},
-		{"KVNODE_USER=app KVNODE_CACERT=f KVNODE_USERS= KVNODE_CONFIG= config show --data=", 0, ""},
+		{"KVNODE_USER=app KVNODE_CACERT=f KVNODE_USERS= KVNODE_CONFIG= config show", 0, ""},
 		{"config show --users=", rest.ExitUsage, "--users is empty"},
 		{"config show --config=", rest.ExitUsage, "--config is empty"},
 		{"config show --cluster-secret-file=", rest.ExitUsage, "--cluster-secret-file is empty"},

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/datadir"
 )
 
@@ -42,6 +44,20 @@ func folderOf(name string, isNameGiven bool) string {
 		return defaultDataDir
 	}
 	return named
+}
+
+// describeDataDir says which default folder a node uses, and which one it would use with or without --name.
+func (c configuration) describeDataDir() string {
+	dir, _ := filepath.Abs(c.DataDir) // the node has just opened it
+	text := "its data is in " + dir + "; to choose another directory, use --data"
+	pattern, how := defaultDataDir, "without"
+	if c.DataDir == defaultDataDir {
+		pattern, how = defaultDataDir+"-*", "with"
+	}
+	if others, _ := filepath.Glob(pattern); len(others) > 0 { // the patterns are valid
+		text += fmt.Sprintf("\nit does not use %s, where a node that was started %s --name has its data", shell.JoinList(others), how)
+	}
+	return text
 }
 
 func exists(path string) bool {

@@ -119,7 +119,7 @@ func (o *nodeOptions) settings() []setting {
 			"whose durations are numbers in fields that end in _seconds"},
 		{"users", "UsersFile", &o.UsersFile, "`FILE` of users and their rights, created by 'kvnode user add'; without it, anyone can do anything"},
 		{"insecure", "Insecure", &o.Insecure, "start without --users although anyone could then read, write and install code: " +
-			"at an address beyond loopback, or at a replica that has a login"},
+			"at an address beyond loopback, with a --data that has had users, or at a replica that has a login"},
 		{"open-metrics", "OpenMetrics", &o.OpenMetrics, "serve /metrics without authentication"},
 		{"allow-origin", "AllowOrigins", &o.AllowOrigins, "`ORIGIN` of a web page that may read and write; " +
 			"repeat the flag or separate with commas"},
@@ -347,6 +347,8 @@ func (s setting) set(text string) error {
 // and would silently turn off what the configuration file enables.
 func (s setting) checkFileName(text string) error {
 	switch {
+	case text == "" && strings.Contains(s.usage, "`DIRECTORY`"):
+		return shell.Usagef("--%s is empty: name a directory, or omit the flag", s.name)
 	case !strings.Contains(s.usage, "`FILE`"):
 	case text == "":
 		return emptyFileFlag(s.name)

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"sync"
 	"syscall"
@@ -181,8 +180,7 @@ func (p nodeProcess) describe(config configuration) string {
 		line += ", Redis clients on " + p.RESPAddr()
 	}
 	if config.isDataDirChosen {
-		dir, _ := filepath.Abs(config.DataDir) // the node has just opened it
-		line += "\nits data is in " + dir + "; to choose another directory, use --data"
+		line += "\n" + config.describeDataDir()
 	}
 	return line
 }

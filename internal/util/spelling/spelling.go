@@ -22,6 +22,9 @@ func Nearest(names []string, given string) string {
 	return guess
 }
 
+// IsOneTypoAway reports whether two names differ by exactly one edit.
+func IsOneTypoAway(a, b string) bool { return distance(a, b) == 1 }
+
 // distance returns the optimal string alignment distance: the number of insertions, deletions,
 // substitutions and transpositions of bytes that turn a into b. If one is much longer than the other,
 // it returns that one's length without computing that.
