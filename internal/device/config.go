@@ -44,8 +44,8 @@ type QueueStore interface {
 	// Commit stores the records in order and atomically, and returns once they are synced to disk. A nil
 	// value deletes. If it fails, they may or may not be stored.
 	Commit(records []queue.Record) error
-	// CheckRoom returns kv.ErrOverloaded if the disk has no room for further writes. Commits must still
-	// work then, so that the queue can drain.
+	// CheckRoom returns kv.ErrOverloaded if the disk has no room for further writes, or kv.ErrNotReady if the
+	// store's files are gone. Commits must still work then, so that the queue can drain.
 	CheckRoom() error
 }
 

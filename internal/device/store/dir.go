@@ -16,6 +16,7 @@ import (
 	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/internal/device/login"
 	"github.com/kvnode/kvnode/internal/device/queue"
+	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -56,6 +57,8 @@ type Dir struct {
 	// reserve is the free space below which new writes are refused.
 	reserve uint64
 	logins  logins
+	// queueDir identifies the folder in which the queue was opened.
+	queueDir fs.FileInfo
 }
 
 // Open opens and locks a directory, and creates it if necessary. It reads both stores once, so that
@@ -94,6 +97,9 @@ func openStores(ctx context.Context, cfg Config) (*Dir, error) {
 	if err := d.openQueue(ctx, isUsed); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
+	if d.queueDir, err = os.Stat(d.Queue.path); err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
 	d.reserve, d.Copy.reserve = reservesOf(d.Queue.store.Load().Stats().TotalBytes, cfg.ReserveBytes)
 	if err := d.openCopy(); err != nil {
 		return nil, errors.Join(err, d.Close())
@@ -101,14 +107,25 @@ func openStores(ctx context.Context, cfg Config) (*Dir, error) {
 	return d, nil
 }
 
-// CheckRoom returns kv.ErrOverloaded while the disk's free space is below the reserve. The device then
-// accepts no new writes. Commits still work, so that the queue can drain.
+// CheckRoom returns kv.ErrOverloaded while the disk's free space is below the reserve, and kv.ErrNotReady if the
+// directory has been removed. The device then accepts no new writes. Commits still work, so that the queue can drain.
 func (d *Dir) CheckRoom() error {
+	if d.isRemoved() {
+		return reword.As(fmt.Sprintf("device not ready: its data directory %s was removed, so a restart would lose new writes: "+
+			"deliver the pending ones with 'kvnode pending wait', and then restart the device", d.cfg.Path), kv.ErrNotReady)
+	}
 	if free := d.Queue.freeBytes(); free < d.reserve {
 		return fmt.Errorf("%w: %d MiB are free where %s is, and a device accepts no writes below %d MiB: free space there, or lower --disk-reserve",
 			kv.ErrOverloaded, free>>20, d.cfg.Path, d.reserve>>20)
 	}
 	return nil
+}
+
+// isRemoved notices what a commit cannot, since writes to open files still succeed. Somebody may also have made a new
+// directory in place of the old one.
+func (d *Dir) isRemoved() bool {
+	present, err := os.Stat(d.Queue.path)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(present, d.queueDir)
 }
 
 // Problem says what is wrong with the disk, or is nil.
