@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/recentsaves"
 	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -21,15 +22,18 @@ var (
 
 // Get reads one key. With ErrNotFound it still returns an entry, whose Context can make a later
 // write conditional on the key being absent.
-func (n *Node) Get(ctx context.Context, table, key string) (Entry, error) {
+func (n *Node) Get(ctx context.Context, table, key string) (entry Entry, err error) {
 	b, e, err := routerOf(n).Route(ctx, table)
 	switch {
 	case err != nil:
 		return Entry{}, err
 	case b != nil:
-		return b.Get(ctx, strings.Clone(table), key)
+		entry, err = b.Get(ctx, strings.Clone(table), key)
+	default:
+		entry, err = e.Get(ctx, table, key)
 	}
-	return e.Get(ctx, table, key)
+	recentsaves.Identify(&entry)
+	return entry, err
 }
 
 // Value is a faster Get that returns only the value and its version. The bytes belong to the node
@@ -55,7 +59,7 @@ func (n *Node) GetMany(ctx context.Context, table string, keys []string) ([]Entr
 	if err != nil {
 		return nil, err
 	}
-	return b.GetMany(ctx, table, keys)
+	return recentsaves.IdentifyAll(b.GetMany(ctx, table, keys))
 }
 
 // Match yields the entries that a pattern selects.
@@ -64,7 +68,7 @@ func (n *Node) Match(ctx context.Context, table string, p Pattern) iter.Seq2[Ent
 	if err != nil {
 		return failedSeq[Entry](err)
 	}
-	return b.Match(ctx, table, p)
+	return recentsaves.IdentifyEach(b.Match(ctx, table, p))
 }
 
 // Scan yields the entries that a query selects, in key order; see [kv.Scanner].
@@ -73,7 +77,7 @@ func (n *Node) Scan(ctx context.Context, table string, q Query) iter.Seq2[Entry,
 	if err != nil {
 		return failedSeq[Entry](err)
 	}
-	return b.Scan(ctx, table, q)
+	return recentsaves.IdentifyEach(b.Scan(ctx, table, q))
 }
 
 // ScanPage returns the entries that Scan yields, and a cursor with which any node can continue
@@ -98,7 +102,7 @@ func (n *Node) Watch(ctx context.Context, table string, p Pattern) iter.Seq2[Cha
 	if err != nil {
 		return failedSeq[Change](err)
 	}
-	return b.Watch(ctx, table, p)
+	return recentsaves.IdentifyChanges(b.Watch(ctx, table, p))
 }
 
 // WatchSince is a Watch that can be resumed. since is the resume token of a change, from any node,
@@ -108,7 +112,8 @@ func (n *Node) WatchSince(ctx context.Context, table string, p Pattern, since st
 	if err != nil {
 		return nil, err
 	}
-	return b.WatchSince(ctx, table, p, since)
+	changes, err := b.WatchSince(ctx, table, p, since)
+	return recentsaves.IdentifyChanges(changes), err
 }
 
 // failedSeq returns a sequence whose only element is an error.

@@ -147,6 +147,8 @@ type Entry struct {
 	NumOverlaps int
 	// Pending reports that a device shows a write of its own, which its copy of the table lacks.
 	Pending bool
+	// ReadID is random for each read. By it, the method Save tells two people's forms from a double click.
+	ReadID uint64 `json:",string,omitzero"`
 }
 
 // KV returns the argument for Put that recreates the entry: its value or, for a conflict, its

@@ -17,8 +17,8 @@ import (
 //
 // Each call of this function is a new edit. The method Save of a node, a replica or a client also remembers its
 // saves for ten minutes, up to about 4,000. The same value from the same entry then counts once, as on a double
-// click. Copies of an Entry are the same entry. Each read gives another one, and so does decoding: if an entry
-// comes back from a browser, let its form bring a CallOptions.IdempotencyKey.
+// click. Each read gives another entry. Copies of an Entry are the same one, also after encoding, since they have
+// its ReadID.
 //
 // Save is not an option of Modify, because programs rely on Modify to read again when its write cannot be
 // applied, and to refuse an unresolved key. A person's edit cannot be computed again, so Save does neither.

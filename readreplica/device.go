@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/internal/device/lost"
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/recentsaves"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -130,7 +131,8 @@ func (r *Replica) watchAtDevice(ctx context.Context, table string, p kv.Pattern,
 	if isServed, err := r.device.ServesWatch(ctx, table); err != nil || !isServed {
 		return nil, err
 	}
-	return r.device.Watch(ctx, table, p, since)
+	changes, err := r.device.Watch(ctx, table, p, since)
+	return recentsaves.IdentifyChanges(changes), err
 }
 
 // tableAtDevice describes a table as the core has it or, failing that, as the device does.

@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/recentsaves"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/rest"
@@ -26,6 +27,7 @@ func (r *Replica) Get(ctx context.Context, table, key string) (kv.Entry, error) 
 		if err != nil && r.device != nil {
 			r.device.AddContext(table, &e)
 		}
+		recentsaves.Identify(&e)
 		return e, err
 	}
 	return forward(ctx, r, func(c *rest.Client) (kv.Entry, error) { return c.Get(ctx, table, key) })
@@ -53,7 +55,7 @@ func (r *Replica) GetMany(ctx context.Context, table string, keys []string) ([]k
 		for i := 0; r.device != nil && i < len(entries); i++ {
 			r.device.AddContext(table, &entries[i])
 		}
-		return entries, err
+		return recentsaves.IdentifyAll(entries, err)
 	}
 	return forward(ctx, r, func(c *rest.Client) ([]kv.Entry, error) { return c.GetMany(ctx, table, keys) })
 }
@@ -72,7 +74,10 @@ func (r *Replica) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[
 		case err != nil:
 			return err
 		case reader.CanScan(q):
-			return reported(ctx, reader).Scan(ctx, q, yield)
+			return reported(ctx, reader).Scan(ctx, q, func(e kv.Entry) bool {
+				recentsaves.Identify(&e)
+				return yield(e)
+			})
 		}
 		_, err := r.scanAtCore(ctx, table, q, yield)
 		return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/owned"
+	"github.com/kvnode/kvnode/internal/recentsaves"
 	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
@@ -300,6 +301,7 @@ func (c *Client) getAndRemember(ctx context.Context, table, key string) (_ kv.En
 	if errors.Is(err, errPatchFailed) {
 		e, err = c.get(ctx, table, key, preferValueOnce, rememberedValue{})
 	}
+	recentsaves.Identify(&e)
 	return e, c.remembered.put(id, e.Context, e.Value), err
 }
 

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/kvnode/kvnode/internal/recentsaves"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -122,7 +123,9 @@ func (c *Client) readEntries(ctx context.Context, r request, take func(kv.Entry)
 			next = line.Next
 			continue
 		}
-		if e, err := line.Entry(); err != nil || !take(e) {
+		e, err := line.Entry()
+		recentsaves.Identify(&e)
+		if err != nil || !take(e) {
 			return "", err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/recentsaves"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -158,6 +159,7 @@ func (c *Client) nextChange(ctx context.Context, table string, lines *json.Decod
 		return kv.Change{Table: table, Token: line.Token, Mark: kv.WatchMark(line.Type)}, line.Token == "", nil
 	default:
 		change, err = held.decodeChange(table, line)
+		recentsaves.Identify(&change.Entry)
 		return change, false, err
 	}
 }

@@ -324,6 +324,7 @@ func TestSeveralKeysAreReadDeletedAndExplained(t *testing.T) {
 		require.NotEmpty(t, e.Context)
 		x, err := client.Explain(t.Context(), "t", e.Key)
 		require.NoError(t, err)
+		e.ReadID = 0
 		require.Equal(t, e, x.Entry)
 		require.Len(t, x.Members[0].Has, len(e.Siblings))
 	}

@@ -43,6 +43,7 @@ func TestEveryKeySurvivesEverySurface(t *testing.T) {
 
 		got, err := client.Get(t.Context(), "t", key)
 		require.NoError(t, err, "%q", key)
+		stored.ReadID = got.ReadID
 		require.Equal(t, stored, got)
 		raw := do(t, addr, http.MethodGet, rest.KeyPath("t", key), "")
 		require.Equal(t, http.StatusOK, raw.status, "%q", key)

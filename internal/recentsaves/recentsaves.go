@@ -9,7 +9,6 @@ package recentsaves
 import (
 	"context"
 	"errors"
-	"reflect"
 	"sync"
 	"time"
 
@@ -34,11 +33,8 @@ type List struct {
 }
 
 // name identifies an entry. Two people who share a client may each read the same version and make the same edit, and
-// both must count. So it includes where the entry's bytes are, which its copies share, and two reads do not.
-type name struct {
-	table, key, context    uint64
-	valueAddr, contextAddr uintptr
-}
+// both must count. So it includes the ID of the read.
+type name struct{ table, key, context, read uint64 }
 
 // edit has the hashes of what a save writes.
 type edit struct{ value, ttl uint64 }
@@ -52,10 +48,16 @@ type save struct {
 	isRepeated, isConfirmed bool
 }
 
-// Save is kv.Save. A call with an idempotency key of its own is neither remembered nor taken for a repetition.
-func (l *List) Save(ctx context.Context, store kv.KeyStore, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
+// Save is kv.Save. A call with an idempotency key of its own is neither remembered nor taken for a repetition. Nor is
+// the save of a value without the ID of its read, which could be anybody's.
+func (l *List) Save(ctx context.Context, store kv.KeyStore, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (saved kv.Entry, err error) {
+	defer func() {
+		if err == nil && saved.ReadID == 0 {
+			Identify(&saved)
+		}
+	}()
 	call := kv.CallOptionsOf(ctx)
-	if call.IdempotencyKey != "" {
+	if isOfUnknownRead := seen.Exists() && seen.ReadID == 0; isOfUnknownRead || call.IdempotencyKey != "" {
 		return kv.Save(ctx, store, table, seen, value, opts...)
 	}
 	n := nameOf(table, seen)
@@ -69,16 +71,13 @@ func (l *List) Save(ctx context.Context, store kv.KeyStore, table string, seen k
 	} else {
 		call.Retry = max(time.Since(s.firstSent), time.Nanosecond)
 	}
-	saved, err := kv.Save(kv.WithCallOptions(ctx, call), store, table, seen, value, opts...)
+	saved, err = kv.Save(kv.WithCallOptions(ctx, call), store, table, seen, value, opts...)
 	l.end(s, err)
 	return saved, err
 }
 
 func nameOf(table string, seen kv.Entry) name {
-	return name{
-		table: xxh3.HashString(table), key: xxh3.HashString(seen.Key), context: xxh3.HashString(seen.Context),
-		valueAddr: reflect.ValueOf(seen.Value).Pointer(), contextAddr: reflect.ValueOf(seen.Context).Pointer(),
-	}
+	return name{table: xxh3.HashString(table), key: xxh3.HashString(seen.Key), context: xxh3.HashString(seen.Context), read: seen.ReadID}
 }
 
 func editOf(value []byte, ttl *time.Duration) edit {

@@ -29,7 +29,7 @@ func (r *recorder) Put(ctx context.Context, _ string, _ []kv.KV, _ ...kv.WriteOp
 func TestOnlyRecentSavesThatMayCountAreRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var list recentsaves.List
-		store, seen := &recorder{}, kv.Entry{Key: "k", Value: []byte("old"), State: kv.Single, Context: "c", Siblings: make([]kv.Version, 1)}
+		store, seen := &recorder{}, kv.Entry{Key: "k", Value: []byte("old"), State: kv.Single, Context: "c", ReadID: 1, Siblings: make([]kv.Version, 1)}
 		isRepeated := func(value string, opts ...kv.WriteOption) bool {
 			_, err := list.Save(t.Context(), store, "t", seen, []byte(value), opts...)
 			require.ErrorIs(t, err, store.err)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/kinds"
@@ -85,8 +84,6 @@ func (r Reader) entry(key string, found *row) kv.Entry {
 	e := found.entry(key)
 	if r.contextSuffix != nil && e.Context != "" && !found.isPending {
 		e.Context += r.contextSuffix(r.table.id)
-	} else if !r.table.isStrong() {
-		e.Context = strings.Clone(e.Context) // package recentsaves tells two reads apart by their bytes
 	}
 	if found.expires == neverExpires {
 		if e.TTL > 0 { // of a pending write

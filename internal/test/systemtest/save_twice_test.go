@@ -2,7 +2,9 @@ package systemtest_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"iter"
 	"sync"
 	"testing"
 
@@ -15,7 +17,35 @@ import (
 // formStore is a node, a client, a read replica or a device.
 type formStore interface {
 	Get(ctx context.Context, table, key string) (kv.Entry, error)
+	GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error)
+	ScanPage(ctx context.Context, table string, q kv.Query) (kv.Page, error)
+	WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error)
 	Save(ctx context.Context, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error)
+}
+
+func readInEveryWay(ctx context.Context, store formStore, key string) []kv.Entry {
+	pattern := kv.Pattern{Key: key}
+	entries := []kv.Entry{
+		must(store.Get(ctx, "stock", key)), must(store.GetMany(ctx, "stock", []string{key}))[0],
+		must(store.ScanPage(ctx, "stock", kv.Query{Pattern: pattern})).Entries[0],
+	}
+	for change, err := range must(store.WatchSince(ctx, "stock", pattern, kv.SinceStart)) {
+		if must(change, err).Mark == "" {
+			return append(entries, change.Entry)
+		}
+	}
+	return nil
+}
+
+// throughBrowser returns an entry as it comes back from a page. JavaScript would round its ID if that were a number.
+func throughBrowser(t *testing.T, e kv.Entry) (decoded kv.Entry) {
+	t.Helper()
+	var form struct{ ReadID any }
+	text := must(json.Marshal(e))
+	require.NoError(t, json.Unmarshal(text, &form))
+	require.IsType(t, "", form.ReadID)
+	require.NoError(t, json.Unmarshal(text, &decoded))
+	return decoded
 }
 
 func TestASaveThatOneClientMakesTwiceCountsOnce(t *testing.T) {
@@ -46,6 +76,7 @@ func TestASaveThatOneClientMakesTwiceCountsOnce(t *testing.T) {
 		saved := must(store.Save(ctx, "stock", seen, count(11)))
 		requireCount("in sequence", 11)
 		must(store.Save(ctx, "stock", saved, count(12)))
+		must(store.Save(ctx, "stock", throughBrowser(t, saved), count(12)))
 		requireCount("in sequence", 12)
 
 		for round := range 10 {
@@ -66,12 +97,13 @@ func TestASaveThatOneClientMakesTwiceCountsOnce(t *testing.T) {
 		}
 		requireCount("different values", 14)
 
-		seen = openForm("two people")
-		for _, form := range []kv.Entry{seen, must(store.Get(ctx, "stock", seen.Key))} {
+		seen = openForm("many people")
+		forms := append(readInEveryWay(ctx, store, seen.Key), readInEveryWay(ctx, store, seen.Key)...)
+		for _, form := range forms {
 			must(store.Save(ctx, "stock", form, count(11)))
-			must(store.Save(ctx, "stock", form, count(11)))
+			must(store.Save(ctx, "stock", throughBrowser(t, form), count(11)))
 		}
-		requireCount("two people", 12)
+		requireCount("many people", 10+len(forms))
 
 		seen = openForm("two clients")
 		must(other.Save(ctx, "stock", must(other.Get(ctx, "stock", seen.Key)), count(11)))
