@@ -201,6 +201,7 @@ func (s *Server) clusterHealth(w *responseWriter, r *http.Request) error {
 	if members, err = members.WithSites(sitesCtx, own, w.store(), without); err != nil {
 		return err
 	}
+	members.NoteRules(sitesCtx, own, w.store())
 	answer := newClusterHealthJSON(members, withStatus)
 	if err := members.Err(); err != nil {
 		answer.Healthy, answer.ErrorJSON = false, &ErrorJSON{Code: ProblemOf(kv.ErrNotReady).Code, Message: err.Error()}

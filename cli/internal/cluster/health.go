@@ -29,6 +29,7 @@ func (sh *commands) healthCommand() *cli.Command {
 			"It is 1 if all members are serving but you need to repair something, such as a failed disk, full memory or users files that " +
 			"differ.\n\n" +
 			"Warnings do not change the exit code, unless you pass --strict. There is a warning if a handler has failed to resolve keys, " +
+			"if the path of a rule is misspelled, " +
 			"if merge records take over half of --merge-record-bytes, if the memory for data is over 80% full, if a device is " +
 			"offline, or if a node with --join has started alone. DETAILS also says whether each three-way table is inside the fault " +
 			"model, and mentions unprotected ports, certificates that expire within a week, and corrupt data that a node has " +
@@ -97,6 +98,7 @@ func (sh *commands) checkHealth(c *cli.Context) (clusterHealth, error) {
 	})
 	err = sh.askForHealth(c, shell.AddrsOf(c), func(ctx context.Context, client *rest.Client) (err error) {
 		members, err = members.WithSites(ctx, first, client, c.String("without"))
+		members.NoteRules(ctx, first, client)
 		return err
 	})
 	return clusterHealth(members), err

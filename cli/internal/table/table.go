@@ -161,6 +161,9 @@ func (sh *commands) tableInfo(c *cli.Context) error {
 		if err != nil {
 			return shell.TableError("describe", args[0], err)
 		}
+		if info.Active != nil {
+			sh.WarnOfRules(ctx, client, info.Name, info.Active.Plugin, &info.Active.Config)
+		}
 		return sh.showTable(c, info)
 	})
 }
