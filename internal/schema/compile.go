@@ -9,6 +9,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"github.com/kvnode/kvnode/internal/schema/keywords"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -45,6 +46,9 @@ func compile(text string) (*validator, error) {
 	v := &validator{source: source}
 	compiler := jsonschema.NewCompiler()
 	compiler.DefaultDraft(jsonschema.Draft2020)
+	if object, _ := source.(map[string]any); object[keywords.AssertFormat] == true {
+		compiler.AssertFormat()
+	}
 	compiler.UseLoader(nil) // the default one reads files
 	compiler.UseRegexpEngine(v.compilePattern)
 	if err := compiler.AddResource(location, source); err != nil {

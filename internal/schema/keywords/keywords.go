@@ -31,19 +31,30 @@ const (
 		enumNames errorMessage example markdownDescription`
 )
 
-// Check returns kv.ErrBadOption if a schema has unknown keywords, unless it is the present one of its table.
+// Check returns kv.ErrBadOption if a schema has unknown keywords or duplicate names, unless it is the present one of its table.
 func Check(schema, present string) error {
-	var compact bytes.Buffer
-	schema = strings.TrimPrefix(schema, "\ufeff")
-	if json.Compact(&compact, []byte(schema)) != nil || compact.String() == present {
-		return nil //nolint:nilerr // what is not JSON has no keywords
+	schema, isJSON := compact(schema)
+	if !isJSON || schema == present {
+		return nil
+	}
+	decoder := json.NewDecoder(strings.NewReader(schema))
+	decoder.UseNumber()
+	if duplicate := findDuplicate(decoder, nil); duplicate != "" {
+		return fmt.Errorf("%w: the schema has %s twice, and only the last would count: combine them", kv.ErrBadOption, duplicate)
 	}
 	s := examine(schema)
-	s.hasReadOnly = false // it is a keyword
+	s.hasReadOnly, s.uncheckedFormat = false, "" // those are valid
 	if mistakes := s.String(); mistakes != "" {
 		return fmt.Errorf("%w: %s", kv.ErrBadOption, mistakes)
 	}
 	return nil
+}
+
+// compact returns a schema in the form in which tables store it.
+func compact(schema string) (_ string, isJSON bool) {
+	var compacted bytes.Buffer
+	err := json.Compact(&compacted, []byte(strings.TrimPrefix(schema, "\ufeff")))
+	return compacted.String(), err == nil
 }
 
 // Warning describes the first mistakes in a schema. It returns "" if there are none, or if the text is not JSON.
@@ -70,6 +81,10 @@ func (s *search) String() string {
 		warnings = append(warnings, "the keyword readOnly refuses no write: protect a member with a plugin's check_write, "+
 			"as in the project from 'kvnode plugin new NAME --rules'")
 	}
+	if s.uncheckedFormat != "" {
+		warnings = append(warnings, fmt.Sprintf("the format %.60q is not checked: add a pattern, or use one of %s",
+			s.uncheckedFormat, strings.Join(strings.Fields(checkedFormats), ", ")))
+	}
 	return strings.Join(warnings, "; ")
 }
 
@@ -77,6 +92,9 @@ type search struct {
 	unknown      []string
 	hasZodObject bool
 	hasReadOnly  bool
+	// hasFormat is set by a format that the validator knows, and uncheckedFormat is the first of the others.
+	hasFormat       bool
+	uncheckedFormat string
 }
 
 // visit examines a subschema, or a list of them.
@@ -91,6 +109,8 @@ func (s *search) visit(value any, place []string) {
 		switch {
 		case keyword == "readOnly":
 			s.hasReadOnly = s.hasReadOnly || object[keyword] == true
+		case keyword == "format":
+			s.visitFormat(object)
 		case isAmong(withData, keyword), strings.HasPrefix(keyword, "x-"):
 		case isAmong(withSchemas, keyword):
 			s.visit(object[keyword], append(place, keyword))

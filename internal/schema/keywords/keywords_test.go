@@ -26,3 +26,12 @@ func TestWarningNamesWhatChecksNothing(t *testing.T) {
 		require.Empty(t, keywords.Warning(schema), schema)
 	}
 }
+
+func TestStoredSchemaStaysAsItIs(t *testing.T) {
+	t.Parallel()
+	const stored = `{"format":"email","type":"number","type":"string"}`
+	require.NoError(t, keywords.Check(stored+"\n", stored))
+	require.Equal(t, stored, keywords.AssertingFormats(stored, stored))
+	require.ErrorContains(t, keywords.Check(stored, ""), `"type" twice`)
+	require.Contains(t, keywords.AssertingFormats(stored, ""), keywords.AssertFormat)
+}
