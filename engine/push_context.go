@@ -295,7 +295,11 @@ func (e *Engine) HasDelivery(d push.Delivery) bool {
 	if err != nil || !e.shared.store.isTableID(t, d.TableID) {
 		return true
 	}
-	seen, err := e.shared.readEdited(t, d.Key, d.Context)
-	isAwaited := func(p clock.Dot) bool { return e.shared.parentStateOf(t, d.Key, p) == parentAwaited }
-	return err != nil || !slices.ContainsFunc(seen.Edit.Parents, isAwaited)
+	own, needs := push.CutNeeds(d.Context)
+	isAwaited := func(context string) bool {
+		seen, err := e.shared.readEdited(t, d.Key, context)
+		return err == nil && e.shared.hasParentIn(parentAwaited, t, d.Key, seen.Edit.Parents)
+	}
+	lacksKept := func(context string) bool { return e.shared.lacksKept(t, d.Key, context) }
+	return !isAwaited(own) && !slices.ContainsFunc(needs.With, isAwaited) && !slices.ContainsFunc(needs.Kept, lacksKept)
 }

@@ -79,6 +79,12 @@ func (sh *sharedState) verdictOfKept(t *table, key string, d clock.Dot) lost.Ver
 	return lost.Present
 }
 
+// lacksKept reports whether this node lacks the kept write that was answered with a context.
+func (sh *sharedState) lacksKept(t *table, key, context string) bool {
+	d := sh.dotOfAnswer(t, key, context)
+	return !d.IsZero() && sh.verdictOfKept(t, key, d) != lost.Present
+}
+
 // checkDelivered is CheckLost for a write that a device keeps.
 func (e *Engine) checkDelivered(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {
 	verdict, err := privateEngine{e}.CheckDelivered(ctx, entry)

@@ -423,8 +423,7 @@ func (d *device) forgetOwnWritesLackingIn(next deviceCopy) {
 		mayClusterHaveLost := mayBeLost && len(e.attempts) > 0
 		isMissing := after.contribution(e.index).times == 0
 		wasInCopy := before.contribution(e.index).times > 0
-		// An edit whose only disk is lost is missing until the device has sent it again.
-		return mayClusterHaveLost || isMissing && (wasInCopy || e.hasLostOnlyDisk)
+		return mayClusterHaveLost || isMissing && wasInCopy
 	})
 }
 

@@ -128,6 +128,7 @@ func (d *Device) FollowerConfig() *follower.DeviceConfig {
 		ContextSuffix: func(tableID uint64) string { return d.issuer().CopySuffix(tableID) },
 		Report:        d.report,
 		WhyNoCopy:     d.whyNoCopy,
+		BeforeFeed:    d.showRetained,
 		OnPublish:     d.noteSnapshot,
 	}
 }

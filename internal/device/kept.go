@@ -49,6 +49,20 @@ func (d *Device) checkKept(ctx context.Context, core follower.Core) error {
 	return nil
 }
 
+// showRetained shows the edits of the kept writes over the copy, since a new feed may take them out of it. A device that
+// cannot store that still follows the feed.
+func (d *Device) showRetained(ctx context.Context) {
+	if d.state.Load().numKept == 0 {
+		return
+	}
+	// This step releases what the last feed has confirmed, which the follower would not show.
+	_ = d.do(ctx, func(*step) error { return nil })
+	_ = d.do(ctx, func(s *step) error {
+		s.add(s.queue.ShowRetained())
+		return nil
+	})
+}
+
 // withoutKept leaves out the entries whose edits may come back by themselves. Nobody must recover those by hand.
 func (d *Device) withoutKept(ctx context.Context, entries []*lost.Entry) (left []*lost.Entry, _ error) {
 	if d.state.Load().numKept == 0 {

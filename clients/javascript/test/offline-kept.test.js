@@ -34,7 +34,13 @@ test("a sale that only one node has is delivered, and counts once after the loss
   await b.start();
   await a.client().table("notes").modify("tea", (entry) => ({ n: entry.json().n + 100 }));
   const [store, notes] = await openNotes(t, browser);
-  await until(() => store.database.queue.kept.size === 0);
+  const shown = new Set();
+  await until(async () => {
+    shown.add((await notes.get("tea")).json().n).add((await notes.get("salt")).json());
+    return store.database.queue.kept.size === 0;
+  });
+  shown.delete(108);
+  assert.deepEqual([...shown], [8, null], "the device shows its own edits until the cluster has them again");
   await store.sync();
   assert.deepEqual([await read("tea"), await read("salt")], [{ n: 108 }, null]);
   assert.deepEqual((await notes.get("tea")).json(), { n: 108 });

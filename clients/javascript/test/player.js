@@ -3,6 +3,7 @@
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
 const { BLOCKED, DELIVERED, LATER } = await internal("push-codec.js");
 const { keptChecksOf } = await internal("queue/checks.js");
+const { showRetained } = await internal("queue/retained.js");
 const { Queue } = await internal("queue/queue.js");
 const { idOf } = await internal("wire.js");
 
@@ -106,6 +107,11 @@ export class Player {
 
   reconnect() {
     this.#queue.deliveries.forgetConfirmations();
+    showRetained(this.#queue);
+  }
+
+  needs() {
+    return this.#queue.deliveries.unconfirmed().map(({ key, context }) => `${key} @${context}`).join("; ") || "none";
   }
 
   wait(seconds) {

@@ -24,6 +24,7 @@
 //
 //   - The watermark counts it as undelivered. If a write is answered with [ReceiptsFull], the device drops older kept ones.
 //   - Later writes of its key have [Checks.After].
+//   - The device shows the key's last delivered write until the feed confirms it with its [Needs], and again with each new feed.
 //   - From time to time, the device asks what has become of it; see package lost.
 //   - If it is lost, the device sends it again with [Checks.IsResent], after the key's earlier kept writes. It drops the write
 //     once that is delivered or blocked. A later write whose context names the lost version gets that of the new answer.

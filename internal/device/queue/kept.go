@@ -2,8 +2,8 @@ package queue
 
 // Delivered writes that no majority of the nodes has; package push has the protocol.
 //
-// The queue keeps each as it was sent, apart from the pending writes. Readers do not see it, nobody waits for it, and it
-// takes no room from them. But it holds the watermark back, so that the cores still recognize its other attempts.
+// The queue keeps each as it was sent, apart from the pending writes. Nobody waits for it, and it takes no room from
+// them. Readers keep seeing its edit (retained.go). It holds the watermark back, so that the cores still recognize its other attempts.
 //
 // The caller asks a core about the kept writes. One that is lost is sent again, after the earlier ones of its key.
 // If that is refused, the write is dropped, and what remains of it is the copy's lost entry (package lost).
@@ -107,7 +107,7 @@ func (q *Queue) keep(c *Changes, w *write, sent *push.Write, answer push.Answer)
 	q.kept.add(kept)
 	c.Records = append(c.Records, kept.keptRecord())
 	for q.kept.bytes > q.config.MaxBytes/keptShare {
-		q.kept.drop(c, q.kept.all.first())
+		q.dropKept(c, q.kept.all.first(), "")
 	}
 }
 
@@ -124,7 +124,7 @@ func (q *Queue) dropKeptBelow(c *Changes, w *write) {
 		return isBelow
 	})
 	for _, kept := range below[:(len(below)+1)/2] {
-		q.kept.drop(c, kept)
+		q.dropKept(c, kept, "")
 	}
 }
 
@@ -167,9 +167,9 @@ func (q *Queue) DecideKept(questions []lost.Entry, answers []lost.Answer) Change
 			for _, earlier := range writes[:at] {
 				earlier.markRepeated(&c)
 			}
-			q.kept.drop(&c, w)
+			q.dropKept(&c, w, w.kept.answer.Context)
 		case lost.Gone:
-			q.kept.drop(&c, w)
+			q.dropKept(&c, w, "")
 		case lost.Replaced: // only its receipt can tell
 			w.markRepeated(&c)
 			w.kept.isLost = true
@@ -194,10 +194,13 @@ func (w *write) markRepeated(c *Changes) {
 func (q *Queue) answerResent(c *Changes, w *write, answer push.Answer, now Time) {
 	switch {
 	case answer.Outcome == push.Delivered && answer.Context != "":
-		q.kept.drop(c, w)
+		if shown := q.delivered(w.key()); shown != nil && shown.position == w.position {
+			q.update(c, shown, func() { shown.Context, shown.TableID = answer.Context, cmp.Or(answer.TableID, shown.TableID) })
+		}
+		q.dropKept(c, w, answer.Context)
 		q.followResent(c, w, answer)
 	case answer.Outcome == push.Blocked:
-		q.kept.drop(c, w)
+		q.dropKept(c, w, "")
 	default:
 		w.kept.due = now.Elapsed + resendPause
 	}

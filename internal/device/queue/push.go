@@ -271,7 +271,9 @@ func (q *Queue) awaiting(sent *push.Write) *write {
 }
 
 func (q *Queue) deliver(c *Changes, w *write, answer push.Answer) {
+	q.removeRetained(c, w.key())
 	if previous := q.keys[w.key()][0]; previous != w {
+		w.formerlyKept = previous.formerlyKept
 		q.remove(c, previous)
 	}
 	next := q.following(w.key())
@@ -280,7 +282,7 @@ func (q *Queue) deliver(c *Changes, w *write, answer push.Answer) {
 		w.Base, w.Context, w.TableID, w.link = nil, answer.Context, cmp.Or(answer.TableID, w.TableID), follows
 		w.KeepsExpiry, w.isDated, w.SendTime = false, false, 0
 		w.awaitsFrom, w.unconfirmed = 0, nil
-		w.endsConflict, w.corrects, w.movedTo = false, 0, "" // a delivered write has no note
+		w.endsConflict, w.corrects, w.movedTo = false, 0, ""
 	})
 	c.Records = append(c.Records, q.versions.add(w)...)
 	if next != nil {
@@ -361,7 +363,7 @@ func (q *Queue) refuse(c *Changes, w *write, state kv.PendingState, answer push.
 func (q *Queue) Deliveries() iter.Seq[push.Delivery] {
 	return func(yield func(push.Delivery) bool) {
 		for w := range q.index.delivered.all() {
-			if !yield(w.delivery()) {
+			if !yield(q.deliveryWithNeeds(w)) {
 				return
 			}
 		}
@@ -372,16 +374,14 @@ func (w *write) delivery() push.Delivery {
 	return push.Delivery{Table: w.Table, TableID: w.TableID, Key: w.Key, Context: w.Context}
 }
 
-// Confirm removes delivered writes that the stored copy has, and releases the writes that await them. It
+// Confirm stops showing delivered writes that the stored copy has, and releases the writes that await them. It
 // ignores any that it does not know.
 func (q *Queue) Confirm(deliveries ...push.Delivery) Changes {
 	var c Changes
 	for _, d := range deliveries {
 		q.confirmAwaited(d)
-		writes := q.keys[Key{d.Table, d.Key}]
-		hasDelivered := len(writes) > 0 && writes[0].state == kv.PendingDelivered
-		if hasDelivered && writes[0].delivery() == d {
-			q.remove(&c, writes[0])
+		if w := q.delivered(Key{d.Table, d.Key}); w != nil && q.deliveryWithNeeds(w) == d {
+			q.retainOrRemove(&c, w)
 		}
 	}
 	return q.finish(c)

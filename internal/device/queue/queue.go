@@ -8,7 +8,7 @@
 //   - blocked: it was refused for a reason that needs a person. It is repeated at least once a minute,
 //     unless it has diverged or its key was erased. If its value was refused, an edit may correct it (corrections.go).
 //   - delivered: a core has answered with its dot. It is shown until the device's copy has it. If no majority of the
-//     nodes has it, the queue also keeps it until one does (kept.go).
+//     nodes has it, the queue also keeps it until one does (kept.go), and shows it again whenever the copy may lose it (retained.go).
 //
 // A key has at most one delivered write, then at most one that is sent or blocked, and then waiting ones.
 // Readers see the last, unless a value needs a correction.
@@ -60,7 +60,7 @@ const DefaultMaxBytes = 256 << 20
 // Config configures a queue.
 type Config struct {
 	// MaxBytes is the size beyond which writes are combined, or else refused. Zero means DefaultMaxBytes.
-	// The kept writes may take another quarter of it.
+	// The kept writes may take another quarter of it, and so may the retained ones.
 	MaxBytes int64
 	// StallAfter is how long many attempts in a row may fail before a write is blocked as stalled.
 	// Zero means never.
@@ -95,6 +95,7 @@ type Queue struct {
 	keys     map[Key][]*write
 	index    index
 	kept     keptWrites
+	retained retainedWrites
 	clock    clusterClock
 	retries  retryLog
 	saves    saveLog
@@ -155,6 +156,9 @@ type write struct {
 	refusal refusal
 	// kept is nil except in the writes of Queue.kept.
 	kept *keeping
+	// isRetained and formerlyKept are for a delivered write, and are stored in its note. The latter is push.Needs.With.
+	isRetained   bool
+	formerlyKept []string
 	// isLoaded is set if the write is from an earlier run. It then lacks the fields below.
 	isLoaded bool
 	// startedAt is the Time.Elapsed of its first edit.
@@ -197,7 +201,7 @@ func Open(config Config, records []Record, now Time) (*Queue, error) {
 	q := &Queue{
 		config: config, header: stored.header, keys: map[Key][]*write{}, index: newIndex(), clock: stored.header.time.resume(now), round: 1,
 		saves: newSaveLog(cmp.Or(config.MaxSaves, DefaultMaxSaves), stored.saves, now), versions: stored.versions, sendTimes: map[string]int64{},
-		kept: newKeptWrites(),
+		kept: newKeptWrites(), retained: retainedWrites{byKey: map[Key]*write{}},
 	}
 	q.versions.storedAt = stored.header.time.cluster
 	if stored.header.time.hasWallGoneBack(now) {
@@ -208,6 +212,10 @@ func Open(config Config, records []Record, now Time) (*Queue, error) {
 			return nil, fmt.Errorf("%w: write %d contradicts an earlier one", ErrDamaged, w.position)
 		}
 		w.isLoaded = true
+		if w.isRetained {
+			q.retained.add(w)
+			continue
+		}
 		q.keys[w.key()] = append(q.keys[w.key()], w)
 		q.index.add(w)
 		q.retries.add(w.request, now)
@@ -286,6 +294,12 @@ func (q *Queue) update(c *Changes, w *write, change func()) {
 }
 
 func (q *Queue) remove(c *Changes, w *write) {
+	q.detach(c, w)
+	q.deleteRecords(c, w)
+}
+
+// detach takes a write out of its key and the index.
+func (q *Queue) detach(c *Changes, w *write) {
 	key := w.key()
 	if mayBeShown := q.last(key) == w || q.hasRefusedValue(key); mayBeShown {
 		c.Keys = append(c.Keys, key)
@@ -294,6 +308,9 @@ func (q *Queue) remove(c *Changes, w *write) {
 		delete(q.keys, key)
 	}
 	q.index.remove(w)
+}
+
+func (q *Queue) deleteRecords(c *Changes, w *write) {
 	q.header.writes--
 	c.Records = append(c.Records, Record{Key: recordKey(w.position)})
 	w.setNote(c, note{})

@@ -35,6 +35,8 @@ package queue
 //
 //	kept     the table ID and the context of the answer, the checks as they follow a context, and the value of a record
 //	         of the write as it was sent. Its key is keptRecords plus its write's position
+//
+// A note has format 4 only with flagRetained or flagFormerlyKept. The latter adds those contexts, separated by spaces.
 
 import (
 	"cmp"
@@ -44,6 +46,7 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/device/push"
@@ -107,6 +110,8 @@ const (
 	flagEndsConflict
 	flagCorrects
 	flagMoved
+	flagRetained
+	flagFormerlyKept
 	noteFlags = 1<<iota - 1
 )
 
@@ -226,9 +231,10 @@ func (d *decoder) write(position Position) *write {
 
 // note is what format 3 stores beside a write. The zero value has no record.
 type note struct {
-	flags    byte
-	corrects Position
-	movedTo  string
+	flags        byte
+	corrects     Position
+	movedTo      string
+	formerlyKept string
 }
 
 func (n note) record(position Position) Record {
@@ -242,6 +248,12 @@ func (n note) record(position Position) Record {
 	if n.flags&flagMoved != 0 {
 		b = varfield.AppendText(b, n.movedTo)
 	}
+	if n.flags&flagFormerlyKept != 0 {
+		b = varfield.AppendText(b, n.formerlyKept)
+	}
+	if n.flags&(flagRetained|flagFormerlyKept) != 0 {
+		b[0] = formatOfKept
+	}
 	return newRecord(noteRecords|position, b)
 }
 
@@ -254,6 +266,9 @@ func (d *decoder) note(position Position) note {
 	if n.flags&flagMoved != 0 {
 		n.movedTo = d.Text()
 	}
+	if n.flags&flagFormerlyKept != 0 {
+		n.formerlyKept = d.Text()
+	}
 	return n
 }
 
@@ -262,8 +277,9 @@ func (w *write) storeNote(c *Changes) {
 	// A write that is blocked for another reason, such as a missing right, is repeated without using the disk.
 	mayNeedCorrection := w.state == kv.PendingSent || w.isRefusedForValue()
 	flags := varfield.FlagIf(mayNeedCorrection && w.attempts == noneApplied, flagNotApplied) |
-		varfield.FlagIf(w.endsConflict, flagEndsConflict) | varfield.FlagIf(w.corrects != 0, flagCorrects) | varfield.FlagIf(w.movedTo != "", flagMoved)
-	w.setNote(c, note{flags, w.corrects, w.movedTo})
+		varfield.FlagIf(w.endsConflict, flagEndsConflict) | varfield.FlagIf(w.corrects != 0, flagCorrects) | varfield.FlagIf(w.movedTo != "", flagMoved) |
+		varfield.FlagIf(w.isRetained, flagRetained) | varfield.FlagIf(len(w.formerlyKept) > 0, flagFormerlyKept)
+	w.setNote(c, note{flags, w.corrects, w.movedTo, strings.Join(w.formerlyKept, " ")})
 }
 
 func (w *write) setNote(c *Changes, n note) {
@@ -277,6 +293,8 @@ func (w *write) loadNote(n note) {
 	w.storedNote = n
 	w.corrects = n.corrects
 	w.movedTo = n.movedTo
+	w.isRetained = n.flags&flagRetained != 0
+	w.formerlyKept = strings.Fields(n.formerlyKept)
 	w.endsConflict = n.flags&flagEndsConflict != 0
 	if w.state != kv.PendingWaiting && n.flags&flagNotApplied == 0 {
 		w.attempts = earlierUnknown

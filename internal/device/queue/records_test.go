@@ -108,6 +108,24 @@ func TestStoredKeptWritesOpenWhole(t *testing.T) {
 	equal(t, "its checks", d.Checks(&again), push.Checks{IsRepeated: true, IsResent: true, Sources: []push.Source{{Key: "tea"}}})
 }
 
+func TestStoredRetainedWritesOpenWhole(t *testing.T) {
+	d := newDevice(t)
+	deliverAlone := func(key, value string) {
+		d.mustWrite(edit(key, value))
+		d.commit(d.Answer(d.now, d.next(), []push.Answer{{Outcome: push.Delivered, Context: key + value, Reason: push.NoMajority}}))
+	}
+	deliverAlone("rice", "7")
+	d.confirmAll()
+	deliverAlone("tea", "7")
+	deliverAlone("tea", "6")
+	d.commit(d.DecideKept(d.Kept(2)[1:], []lost.Answer{{Verdict: lost.Present}}))
+	d.opensLike("testdata/format4_retained.txt")
+
+	tea := push.Delivery{Table: "stock", TableID: 1, Key: "tea", Context: "tea6 kept=tea6 with=tea7"}
+	equal(t, "the deliveries", slices.Collect(d.Deliveries()), []push.Delivery{tea})
+	equal(t, "the retained keys", d.ShowRetained().Keys, []queue.Key{keyOf("rice")})
+}
+
 func TestDamageIsAnError(t *testing.T) {
 	d := sample(t)
 	open := func(records []queue.Record) error {

@@ -19,6 +19,7 @@ package queue_test
 //	limit BYTES            restart with this limit of the pending writes
 //	unsent                 the push has certainly had no effect
 //	confirm, reconnect     the feed has all delivered writes; it connects again
+//	needs                  show the delivered writes that the feed has to confirm
 //	wait SECONDS           let time pass
 //	restart [SECONDS]      load the queue, while the wall clock jumps
 //	report SECONDS [WAIT]  the feed reports the cluster's time, for which a browser has waited WAIT seconds
@@ -144,6 +145,9 @@ func (p *player) run(command string, args []string) (result string) {
 		p.confirmAll()
 	case "reconnect":
 		p.ForgetConfirmations()
+		p.commit(p.ShowRetained())
+	case "needs":
+		return joinAll(slices.Collect(p.Deliveries()), func(d push.Delivery) string { return d.Key + " @" + d.Context })
 	case "wait":
 		p.pass(seconds)
 	case "restart":

@@ -97,7 +97,7 @@ func (q *Queue) Shown(key Key) (Shown, bool) {
 func (q *Queue) show(w *write) Shown {
 	shown := Shown{Value: w.shownValue(), IsDelete: w.IsDelete, TTL: w.TTL, Expires: w.Expires, Time: w.EditTime, Context: q.contextOf(w)}
 	if w.state == kv.PendingDelivered {
-		shown.Delivery = new(w.delivery())
+		shown.Delivery = new(q.deliveryWithNeeds(w))
 	}
 	return shown
 }

@@ -1,6 +1,8 @@
 package follower
 
 import (
+	"context"
+
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -20,6 +22,8 @@ type DeviceConfig struct {
 	// WhyNoCopy explains to a reader why the device has not got its first copy, or returns "". It is called without
 	// the lock.
 	WhyNoCopy func() string
+	// BeforeFeed is called before the first frame of each feed is applied. It is called without the lock, and may block.
+	BeforeFeed func(context.Context)
 	// OnPublish is called with each new snapshot, once Follower.Snapshot returns it. changes says what it
 	// may show differently from the one before, ordered by table.
 	OnPublish func(s *Snapshot, changes []Change)

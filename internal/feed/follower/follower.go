@@ -215,13 +215,15 @@ func (f *Follower) receive(s *stream, open Open) error {
 	}
 	defer func() { _ = body.Close() }() // nothing was written
 	s.body = body
-	for frames := feed.NewDecoder(s); ; {
+	for frames, isFirst := feed.NewDecoder(s), true; ; isFirst = false {
 		frame, err := frames.Next()
 		switch {
 		case errors.Is(err, io.EOF):
 			return errEnded
 		case err != nil:
 			return fmt.Errorf("read the feed: %w", err)
+		case isFirst && f.device != nil && f.device.BeforeFeed != nil:
+			f.device.BeforeFeed(s.ctx)
 		}
 		f.step(func(now time.Duration) { f.machine.Receive(now, open.Stream, &frame) })
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/device/lost"
+	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/format/readinfo"
 	"github.com/kvnode/kvnode/kv"
@@ -122,6 +123,7 @@ func (m *Machine) renewEpochs(old *table, d *draft) {
 func (m *Machine) replacedEntry(old *table, d *draft, key string) *lost.Entry {
 	r, next := old.rows.get(key), d.rows.get(key)
 	delivery := m.device.pendingAt(old.name, key).delivered()
+	delivery.Context, _ = push.CutNeeds(delivery.Context)
 	isAheadOfCopy := delivery.TableID == old.id && !r.hasMerged(old.id, delivery.Context)
 	if isAheadOfCopy {
 		r = m.device.pendingAt(old.name, key).exported

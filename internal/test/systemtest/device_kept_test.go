@@ -53,6 +53,11 @@ func TestASaleSurvivesTheDiskOfTheCutOffNodeThatTookIt(t *testing.T) {
 	must(b.Modify(ctx, "stock", "tea", addStock(100)))
 	d.link.core.Store(b)
 
+	await(t, func() bool {
+		require.JSONEq(t, `{"n":7}`, string(must(d.Get(t.Context(), "stock", "rice")).Value), "the device keeps showing its sale")
+		require.ErrorIs(t, errOf(d.Get(t.Context(), "stock", "salt")), kv.ErrNotFound)
+		return string(must(b.Get(t.Context(), "stock", "rice")).Value) == `{"n":7}`
+	})
 	for key, want := range map[string]int{"tea": 107, "rice": 7, "large": 9} {
 		awaitStock(t, key, want, b, c, a, d)
 	}

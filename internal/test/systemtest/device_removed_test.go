@@ -33,5 +33,5 @@ func TestADeviceWhoseDirectoryIsRemovedDeliversItsWritesAndTakesNoMore(t *testin
 
 	require.NoError(t, d.deliverTo(n))
 	awaitStock(t, "tea", 9, n)
-	require.Contains(t, must(d.Status(ctx)).ReadReplica.Problem, "was removed")
+	require.Contains(t, must(d.Status(ctx)).Disc, "was removed")
 }

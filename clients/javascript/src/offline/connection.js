@@ -9,6 +9,7 @@ import { Follower, REOPEN } from "./follower.js";
 import { setAside } from "./lost.js";
 import { openFeed } from "./open-feed.js";
 import { confirmWrites, noteOverlaps } from "./overlaps.js";
+import { showRetained } from "./queue/retained.js";
 import { areSame, wouldDrop } from "./prefixes.js";
 import { asKvnodeError, MIN_BYTES_PER_MS, SILENCE_MS, silentError, within } from "./remote.js";
 import { now, pauseAfter, serial } from "./tasks.js";
@@ -59,6 +60,7 @@ export class Connection {
   /** @type {Set<string>} The contexts that the node is about to confirm without a sync. */
   #expected = new Set();
   #expectedUntil = Infinity;
+  #hasWritten = false;
   /** @type {unknown} It is set once the storage has had no room for the copy. */
   #fullError;
   /** @type {Set<string>} The tables whose next update is the result of a comparison. */
@@ -238,11 +240,13 @@ export class Connection {
       }
       for (const { table, announcement } of announced) queue.observeSendTime(table, announcement.access.send_time);
       if (wouldDrop(meta, this.#prefixes)) throw REOPEN;
+      if (!this.#hasWritten) showRetained(queue);
       for (const update of tables) await this.#writeTable(step, update, sentAt);
       await confirmWrites(step, confirmed);
       meta.cluster = cluster ?? meta.cluster;
       if (areSame(meta.prefixes, this.#prefixes)) meta.syncedRound = Math.max(meta.syncedRound, round);
     });
+    this.#hasWritten = true;
     for (const { table } of tables) this.#compared.delete(table);
     for (const { context } of confirmed) this.#named.delete(context);
     if (!this.signal.aborted) this.#noteInCopy({ tables, confirmed });

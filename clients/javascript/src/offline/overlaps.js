@@ -1,6 +1,7 @@
 // Finds the overlaps of a device's own edits.
 
 import { hashOfSibling } from "./feed-codec.js";
+import { withoutNeeds } from "./queue/retained.js";
 import { isSameAt } from "./queue/joins.js";
 import { idOf, isEqual } from "./wire.js";
 
@@ -18,7 +19,7 @@ const MAX_OVERLAPS = 100;
 export async function confirmWrites(step, writes) {
   const rows = await Promise.all(writes.map(({ table, key }) => step.row(table, key)));
   for (const [i, write] of writes.entries()) {
-    noteOverlaps(step, write.table, rows[i], write.context);
+    noteOverlaps(step, write.table, rows[i], withoutNeeds(write.context));
     step.queue.deliveries.confirm(write);
   }
 }

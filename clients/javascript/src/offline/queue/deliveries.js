@@ -3,6 +3,7 @@
 import { creationOf, narrow } from "../feed-codec.js";
 import { idOf } from "../wire.js";
 import { needsRetry } from "./blocked.js";
+import { contextWithNeeds, retainOrRemove, removeRetained, withoutNeeds } from "./retained.js";
 import { digestOf, isBasedOn, isRebased } from "./links.js";
 import { isUndelivered } from "./records.js";
 
@@ -40,6 +41,8 @@ export class Deliveries {
    */
   add(write, tableID, context) {
     const records = this.#records, id = idOf(write), { position, mergedOver, editTime } = write;
+    const formerlyKept = records.delivered(id)?.formerlyKept;
+    removeRetained(records, id);
     for (const other of records.writesOf(id)) {
       if (!isUndelivered(other)) records.remove(other);
       else if (other.parent === position) records.update(other, { parent: undefined, tableID, context });
@@ -51,7 +54,8 @@ export class Deliveries {
     this.#bases.set(position, write.base);
     const base = write.base && new Uint8Array(); // only its existence still matters
     const obsolete = { awaited: [], parts: undefined, reason: undefined };
-    records.update(write, { ...obsolete, state: "delivered", base, tableID, context, created: creationOf(context) });
+    const created = creationOf(context);
+    records.update(write, { ...obsolete, state: "delivered", base, tableID, context, created, formerlyKept });
     const digest = isRebased(write) ? undefined : digestOf(write.value);
     for (const part of write.parts ?? [write]) {
       records.setVersion({ position: part.position, id, tableID, context, digest, mergedOver, editTime });
@@ -104,7 +108,9 @@ export class Deliveries {
     return [...this.#records.writes.values()].flatMap((write) => {
       if (needsRetry(write)) return [];
       const { table, key } = write;
-      const named = isUndelivered(write) ? this.awaitedBy(write) : [write];
+      const named = isUndelivered(write)
+        ? this.awaitedBy(write)
+        : [{ tableID: write.tableID, context: contextWithNeeds(this.#records, write) }];
       return named.map(({ tableID = 0n, context = "" }) => ({ table, tableID, key, context }));
     });
   }
@@ -122,7 +128,7 @@ export class Deliveries {
   }
 
   /**
-   * Removes a delivered write that the copy has, and releases the writes that await it.
+   * Stops showing a delivered write that the copy has, and releases the writes that await it.
    * @param {Named} delivery
    */
   confirm(delivery) {
@@ -130,7 +136,8 @@ export class Deliveries {
     for (const write of this.#records.writesOf(idOf(delivery))) {
       const isAwaited = this.awaitedBy(write).some((one) => one.context === context);
       if (isAwaited) this.#confirmed.set(write.position, [...this.#confirmed.get(write.position) ?? [], context]);
-      if (!isUndelivered(write) && write.context === context) this.#records.remove(write);
+      const isInCopy = !isUndelivered(write) && contextWithNeeds(this.#records, write) === context;
+      if (isInCopy) retainOrRemove(this.#records, write);
     }
   }
 
@@ -151,5 +158,5 @@ export class Deliveries {
 
 /** @param {Named} named */
 function nameOf(named) {
-  return `${narrow(named.context)} ${idOf(named)}`;
+  return `${narrow(withoutNeeds(named.context))} ${idOf(named)}`;
 }

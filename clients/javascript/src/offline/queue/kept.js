@@ -5,6 +5,7 @@ import { namesOneVersion } from "../feed-codec.js";
 import { BLOCKED, DELIVERED } from "../push-codec.js";
 import { idOf, isEqual } from "../wire.js";
 import { sourcesText } from "./checks.js";
+import { KEPT_SHARE, noteDropped } from "./retained.js";
 import { contextToSend } from "./links.js";
 
 /** @import { Answer } from "../push-codec.js" */
@@ -12,8 +13,6 @@ import { contextToSend } from "./links.js";
 /** @import { Records } from "./records.js" */
 /** @import { Kept, Time, Write } from "./types.js" */
 
-/** The kept writes may take the limit of the pending ones divided by this. Beyond that, the oldest are dropped. */
-const KEPT_SHARE = 4;
 const RESEND_PAUSE_MS = 2000;
 
 /** Keeping decides which delivered writes are kept, and which of them the leading tab sends again. */
@@ -87,7 +86,8 @@ export class Keeping {
       for (const other of earlier) this.#markRepeated(other);
     }
     if (verdict === "replaced") this.#markRepeated(kept); // only its receipt can tell
-    if (verdict === "present" || verdict === "gone") this.#drop(kept);
+    if (verdict === "present") this.#drop(kept, kept.answer.context);
+    if (verdict === "gone") this.#drop(kept);
     if (verdict === "lost" || verdict === "replaced") this.#lost.set(position, 0);
   }
 
@@ -115,20 +115,23 @@ export class Keeping {
   answer(now, { position }, { outcome, context, tableID }) {
     const kept = this.#records.kept.get(position), isDelivered = outcome === DELIVERED && Boolean(context);
     if (!kept) return false;
-    if (isDelivered || outcome === BLOCKED) this.#drop(kept);
+    if (isDelivered) this.#redeliver(kept, { context, tableID: tableID || kept.answer.tableID });
+    else if (outcome === BLOCKED) this.#drop(kept);
     else this.#lost.set(position, now.elapsed + RESEND_PAUSE_MS);
-    if (isDelivered) this.#follow(kept, { context, tableID: tableID || kept.answer.tableID });
     return isDelivered;
   }
 
   /**
-   * Gives the new context of a write to the later ones that have read its lost version. Otherwise a delete would lose
-   * against the very value that it deletes.
+   * Drops a write that was delivered again, and gives its new context to those that name its lost version. Otherwise a
+   * delete would lose against the very value that it deletes.
    * @param {Kept} kept
    * @param {{context?: string, tableID: bigint}} answer
    */
-  #follow(kept, { context = "", tableID }) {
-    const records = this.#records, next = records.firstKept(idOf(kept));
+  #redeliver(kept, { context = "", tableID }) {
+    const records = this.#records, shown = records.delivered(idOf(kept));
+    if (shown?.position === kept.position) records.update(shown, { context, tableID });
+    this.#drop(kept, context);
+    const next = records.firstKept(idOf(kept));
     if (next && hasRead(next, kept)) records.setKept({ ...next, context, tableID });
     for (const write of records.undeliveredOf(idOf(kept))) {
       if (hasRead(write, kept)) records.update(write, { context, tableID });
@@ -140,10 +143,14 @@ export class Keeping {
     if (!kept.isRepeated) this.#records.setKept({ ...kept, isRepeated: true });
   }
 
-  /** @param {Kept} kept */
-  #drop(kept) {
+  /**
+   * @param {Kept} kept
+   * @param {string} [context] That with which the cluster has it.
+   */
+  #drop(kept, context) {
     this.#lost.delete(kept.position);
     this.#records.removeKept(kept);
+    noteDropped(this.#records, kept, context);
   }
 
   #oldestFirst() {

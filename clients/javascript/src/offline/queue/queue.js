@@ -12,6 +12,7 @@
 //   folds.js         how waiting writes become one edit of the copy
 //   deliveries.js    delivered writes, until the feed confirms them
 //   kept.js          delivered writes, until a majority of the nodes has them
+//   retained.js      showing their edits whenever the copy may lack them
 //   corrections.js   how an edit takes the place of a refused value
 //   joins.js         how a refused write and the edits after it become one
 //   moves.js         the delete of a move waits for its put

@@ -22,6 +22,9 @@ export class Records {
   /** @type {Map<number, Kept>} By position. */
   kept = new Map();
   keptBytes = 0;
+  /** @type {Map<string, Write>} The retained writes by key, which are not among `writes`; see retained.js. */
+  retained = new Map();
+  retainedBytes = 0;
   /** @type {Map<string, Header | Write | Kept | Version | undefined>} The records to store or remove, by name. */
   changes = new Map();
   /** @type {Set<string>} The keys whose writes have changed. The caller clears it. */
@@ -33,6 +36,8 @@ export class Records {
   #positions = new Map();
   /** @type {Map<string, Set<number>>} */
   #keptPositions = new Map();
+  /** @type {Map<number, Write>} */
+  #retainedByPosition = new Map();
   /** @type {Map<number, unknown>[]} */
   #mapsByPosition = [this.writes];
   #newID;
@@ -55,8 +60,7 @@ export class Records {
   load(name, record) {
     const position = Number(name.slice(1));
     if (name === "h") this.header = record;
-    else if (name[0] === "w" && record) this.#index(record);
-    else if (name[0] === "w") this.#unindex(position);
+    else if (name[0] === "w") this.#loadWrite(position, record);
     else if (name[0] === "k") this.#loadKept(position, record);
     else if (record) this.versions.set(position, record);
     else this.versions.delete(position);
@@ -89,6 +93,15 @@ export class Records {
   /** @param {string} id */
   undeliveredOf(id) {
     return this.writesOf(id).filter(isUndelivered);
+  }
+
+  /**
+   * Returns the delivered write of a key, unless that is retained.
+   * @param {string} id
+   */
+  delivered(id) {
+    const first = this.writes.get(this.#positions.get(id)?.[0] ?? 0);
+    return first?.state === "delivered" ? first : undefined;
   }
 
   /** @param {string} id */
@@ -245,6 +258,25 @@ export class Records {
 
   /**
    * @param {number} position
+   * @param {Write | undefined} next
+   */
+  #loadWrite(position, next) {
+    const old = this.#retainedByPosition.get(position);
+    if (old) {
+      this.#retainedByPosition.delete(position);
+      this.retainedBytes -= storedSizeOf(old);
+      if (this.retained.get(idOf(old)) === old) this.retained.delete(idOf(old));
+    }
+    if (next && !next.isRetained) return this.#index(next);
+    this.#unindex(position);
+    if (!next) return;
+    this.#retainedByPosition.set(position, next);
+    this.retainedBytes += storedSizeOf(next);
+    this.retained.set(idOf(next), next);
+  }
+
+  /**
+   * @param {number} position
    * @param {Kept | undefined} next
    */
   #loadKept(position, next) {
@@ -292,6 +324,7 @@ export class Records {
     for (const map of this.#mapsByPosition) map.delete(position);
     positions.splice(positions.indexOf(position), 1);
     if (positions.length === 0) this.#positions.delete(id);
+    if (this.writes.size === 0) this.#highestPosition = 0;
   }
 }
 

@@ -58,6 +58,8 @@
  * @property {Key} [movedTo] That of its edit.
  * @property {boolean} [isUnfolded] It was part of a write that a node has refused.
  * @property {boolean} [isResent] It stands for a kept write, and is not stored.
+ * @property {boolean} [isRetained] It is delivered and in the copy, but its key has kept writes.
+ * @property {string[]} [formerlyKept] The contexts of earlier writes that the feed must confirm with this delivered one.
  * @property {number} unanswered Counts the attempts that may have been applied, up to two.
  * @property {number} [round] That in which it was last refused.
  * @property {string} [reason]
