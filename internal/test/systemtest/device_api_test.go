@@ -24,7 +24,7 @@ func TestRequestsAtADevice(t *testing.T) {
 	createStock(t, n, "tea", "rice", "salt", "busy")
 	must(n.CreateTable(ctx, "prices", kv.TableOptions{}))
 	must(n.Put(ctx, "prices", []kv.KV{{Key: "tea", Value: []byte("2")}, {Key: "rice", Value: []byte("1")}}))
-	must(n.CreateTable(ctx, "counts", kv.TableOptions{Handler: "lww", Merge: kv.MergeThreeWay, Deletes: kv.VisibleDeletes}))
+	must(n.CreateTable(ctx, "counts", kv.TableOptions{Handler: "json-merge", HandlerConfig: new(`{"":"sum"}`), Schema: kv.NoSchema}))
 	d := openDevice(t, n, kvnode.ReplicaConfig{})
 	for _, step := range []struct {
 		name string
