@@ -182,7 +182,7 @@ func workInSpace(ctx context.Context, anna *rest.Client, prefix string, round in
 		return fmt.Errorf("push: %s", answers[0].Message)
 	}
 	return errors.Join(err, pushErr,
-		errOf(anna.PutFrom(ctx, "photos", fmt.Sprint(prefix, round), noise("anna", uint64(round), 200_000))),
+		errOf(anna.PutFrom(ctx, "photos", fmt.Sprint(prefix, round), noise("anna", uint64(round), mib+5000))),
 		errOf(anna.Put(ctx, "presence", []kv.KV{{Key: prefix + "here", Value: []byte("{}")}})))
 }
 
