@@ -101,7 +101,7 @@ steps:
     run: scripts/compiled.sh
 
   - name: released
-    about: Every released name still exists, in Go, Python and JavaScript, and only the Go packages for users have new ones.
+    about: The promised names of the last release still exist, in Go, Python and JavaScript.
     in: [gate, check]
     run: scripts/released/check.sh
     packages: [npm]

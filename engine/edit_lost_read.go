@@ -91,7 +91,7 @@ func (t *table) checkLostReadLocked(w *replica.Write, isExamined bool) error {
 	switch {
 	case len(values) == 0, editsPresentValue, !rep.Edits().FindAttempt(w.Key, w.Edit.ID).IsZero():
 		return nil
-	case !isExamined && merge.PrecedesReaders(rep.Edits(), w.Key, values, w.Edit):
+	case !isExamined && rep.Edits().PrecedesReaders(w.Key, values, w.Edit):
 		return nil
 	case w.Receipt != nil:
 		return errPushInLostRead

@@ -38,7 +38,7 @@ func (t *table) noteLostValue(key string, e *merge.Edit, seen *replica.Precondit
 	isPartial := seen.IsPartial || seen.Edit != nil && seen.Edit.Read == merge.PartialRead
 	hasReadSoleVersion := !isPartial && len(parentsOf(seen)) == 1
 	t.partition(key).view(func(r *replica.Replica) {
-		if last, _, ok := merge.LastOverwritten(r.Edits(), key); ok && !hasSeen(last) {
+		if last, _, ok := r.Edits().LastOverwritten(key); ok && !hasSeen(last) {
 			// The office deletes a stock after a restore, and a device delivers a sale from before. The tombstone may be gone.
 			return
 		}

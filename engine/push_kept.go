@@ -142,7 +142,7 @@ func (t *table) findOtherAttemptLocked(key string, first *receipt.Receipt, check
 		return found, errDelivered
 	case isFound, slices.ContainsFunc(t.parts[:], isBelowWatermark):
 		return found, errDiverged
-	case checks.IsRepeated && receipt.MayBeCompacted(receipts, key, first):
+	case checks.IsRepeated && receipts.MayBeCompacted(key, first):
 		return found, errDiverged
 	}
 	return found, nil

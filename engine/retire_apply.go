@@ -154,9 +154,9 @@ func (rt *retirement) acceptsMore(rec, other catalogue.Retirement) bool {
 // Reissued describes mutations of one key that a node has written again under its own actor, for
 // example because their actor was finalized without them.
 type Reissued struct {
-	Table         string
-	Epoch         uint64
-	replica.Again // the embedded field keeps its released name
+	Table string
+	Epoch uint64
+	replica.Reissued
 }
 
 // sendReissued schedules reissued mutations for sending, and processes their keys as changed.
@@ -167,7 +167,7 @@ func (rt *retirement) sendReissued(p *partition, again []replica.Reissued) {
 	keys := make([]string, len(again))
 	for i, m := range again {
 		keys[i] = m.Key
-		rt.reissued = append(rt.reissued, Reissued{Table: p.id.Table, Epoch: p.id.Epoch, Again: m})
+		rt.reissued = append(rt.reissued, Reissued{Table: p.id.Table, Epoch: p.id.Epoch, Reissued: m})
 	}
 	rt.shared.store.markToSend(p)
 	rt.outgoing.changed(p, keys)

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/internal/util/ordered"
 )
 
@@ -42,7 +41,7 @@ func (r *Replica) TrailBytes() int64 {
 // continues it. The values of a three-way table are bounded only by maxBytes.
 func (r *Replica) ForgetTrails(now, before clock.Timestamp, maxBytes int64) {
 	r.histories.now = now
-	merge.ForgetOverwritten(&r.threeWay.edits, int64(now), maxBytes)
+	r.threeWay.edits.ForgetOverwritten(int64(now), maxBytes)
 	for range maxSweepKeys {
 		if !r.trimOldest(before, maxBytes) {
 			return

@@ -187,10 +187,10 @@ func (r *Replica) noteReplaced(key string, old, next []Version) {
 	}
 	for i := range old {
 		if v := &old[i]; !v.Deleted && !hasDot(next, v.Dot) {
-			merge.NoteOverwritten(edits, key, v.valueForMerge(), newestValue(next).valueForMerge())
+			edits.NoteOverwritten(key, v.valueForMerge(), newestValue(next).valueForMerge())
 			if len(next) > 0 && IsAbsent(next) {
 				last := slices.MaxFunc(next, Version.compareTime)
-				merge.NoteDeleted(edits, last.ForMerge())
+				edits.NoteDeleted(last.ForMerge())
 			}
 		}
 	}
@@ -243,7 +243,7 @@ func (r *Replica) CollectEdits(v merge.View) (more bool) {
 		t.edits.NoteProgress()
 	}
 	defer r.editScratch().release()
-	more = merge.Collect(&t.edits, maxCollectKeys, r.editVersionsOf, func(d clock.Dot) bool {
+	more = t.edits.Collect(maxCollectKeys, r.editVersionsOf, func(d clock.Dot) bool {
 		if !r.clock.Has(d) {
 			// A fetch has brought the record without its dot, and the only node that had the write may have crashed.
 			// Waiting for that dot would keep the record forever, and its actor from being retired.
@@ -273,7 +273,7 @@ func (r *Replica) EraseEdits(until func(key string) clock.Timestamp, members []c
 // late writes, and from the sources of patches. untilByHash is until for the XXH3 hash of a key.
 func (r *Replica) EraseCachedValues(until func(key string) clock.Timestamp, untilByHash func(uint64) clock.Timestamp) {
 	defer r.editScratch().release()
-	merge.EraseOverwritten(&r.threeWay.edits, until, untilByHash)
+	r.threeWay.edits.EraseOverwritten(until, untilByHash)
 	r.threeWay.edits.EraseSources(until, r.editVersionsOf)
 }
 

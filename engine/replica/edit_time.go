@@ -77,7 +77,7 @@ func (r *Replica) timeOfRemovedDelete(w *Write) Instant {
 	if w.EditTime.IsNever() {
 		return Instant{}
 	}
-	if _, deleted, _ := merge.LastOverwritten(&r.threeWay.edits, w.Key); deleted != 0 {
+	if _, deleted, _ := r.threeWay.edits.LastOverwritten(w.Key); deleted != 0 {
 		return instantOf(deleted)
 	}
 	if !merge.FollowsUndatedDelete(w.Edit) {

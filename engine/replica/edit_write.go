@@ -84,14 +84,14 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 		e.Read = merge.ExactRead
 	}
 	if !w.Delete {
-		merge.NoteValue(edits, k, &e, w.Value)
+		edits.NoteValue(k, &e, w.Value)
 	}
 	s.dots = slices.Grow(s.dots[:0], len(e.Parents)+len(k.Versions)+len(k.Context))
 	if d, err = edits.Draft(k, e, w.Context, s.dots); err != nil {
 		return d, nil, err
 	}
 	if w.Delete && w.Visible {
-		merge.NoteRepeatedDelete(edits, k, &d)
+		edits.NoteRepeatedDelete(k, &d)
 	}
 	d.NoteExpired(r.expiredOfRead(e, old.Versions, k.HasExpired && !d.HasBase()))
 	kept = unreplaced(old.Versions, d.Replaces)
@@ -256,7 +256,7 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 	r.swapEntry(old, &next)
 	r.compactGroups()
 	if isAlone && len(kept) == 0 {
-		merge.CommitAlone(&r.threeWay.edits, &s.key, d, buf[0].ForMerge())
+		r.threeWay.edits.CommitAlone(&s.key, d, buf[0].ForMerge())
 		return next.Object
 	}
 	s.after = appendEditVersions(s.after[:0], next.Versions)

@@ -204,5 +204,5 @@ func (r *Replica) mayBeRepeated(key string, write clock.Dot) bool {
 		return false
 	}
 	at := receipt.Key{Hash: hashKey(key), Name: key}
-	return receipts.IsLatest(at, write) || receipt.MayBeKept(receipts, at, write)
+	return receipts.IsLatest(at, write) || receipts.MayBeKept(at, write)
 }

@@ -317,7 +317,7 @@ func (r *Replica) Retire(a clock.Actor) (changed []string) {
 		changed = r.purge(a)
 	}
 	r.clock.Drop(a)
-	merge.Retire(&r.threeWay.edits, a, r.IsLost)
+	r.threeWay.edits.Retire(a, r.IsLost)
 	r.threeWay.receipts.Retire(a)
 	for _, watermark := range r.watermarks {
 		watermark.Drop(a)

@@ -347,7 +347,7 @@ func (r *Replica) stamp(w *Write, old *entry, ancestry *Ancestry) clock.Timestam
 	if len(old.Versions) == 0 {
 		// A node with a faster clock has deleted the key, and its tombstone is gone. A history would list the new value
 		// before that delete, and keep the old one in its trash.
-		floor = max(floor, merge.StampOfFutureDelete(&r.threeWay.edits, w.Key, w.Now))
+		floor = max(floor, r.threeWay.edits.StampOfFutureDelete(w.Key, w.Now))
 	}
 	return r.nextStamp(w.Now, floor, w.Tag)
 }

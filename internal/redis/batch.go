@@ -81,8 +81,6 @@ type Batch struct {
 	Seed uint64 `cbor:"-"`
 	// LargeKeys is that of this node, or nil. Only strong tables use it, since the engine has its own reference.
 	LargeKeys LargeKeys `cbor:"-"`
-	// IsFromOldNode makes SPUBLISH fail. No node sets it. It remains for programs written for 0.2.0.
-	IsFromOldNode bool `cbor:"-"`
 }
 
 // IsPlainRead reports whether the batch may run on any copy of an eventual table.

@@ -59,9 +59,6 @@ func publish(tx *Tx, args [][]byte) Error {
 }
 
 func publishSharded(tx *Tx, args [][]byte) Error {
-	if tx.batch.IsFromOldNode {
-		return "ERR the node that you are connected to has no SPUBLISH: upgrade it, or use another"
-	}
 	return tx.addMessage(args[1], args[2], true)
 }
 

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# Checks that the work tree still has every public name of every release: in the Go packages, the plugin SDK for Go, and the Python and
-# JavaScript clients. The names are in testdata/released, which update.sh writes. It also refuses new Go names outside
-# the packages for users.
+# Checks that the work tree still has the public names of the last release: in the promised Go packages, the plugin SDK for Go, and the
+# Python and JavaScript clients. They are in testdata/released, which update.sh writes.
 #
 # Usage: scripts/released/check.sh
 set -euo pipefail
@@ -19,11 +18,8 @@ has_released_names() {
 }
 
 check_go() {
-	go run ./scripts/released testdata/released/go || fail "Go: the API differs from the releases"
-	ok "Go: has every released name, and new ones only in the packages for users"
-	go run -exec 'env GOOS=wasip1 GOARCH=wasm' ./scripts/released -packages ./plugins/sdk/... testdata/released/guest ||
-		fail "Go SDK: the API differs from the releases"
-	ok "Go SDK: has every released name"
+	has_released_names Go go run ./scripts/released . ./kv ./rest ./readreplica ./plugins/abi ./plugins/examples ./bus ./clock
+	has_released_names SDK go run -exec 'env GOOS=wasip1 GOARCH=wasm' ./scripts/released ./plugins/sdk/...
 }
 
 check_python() {

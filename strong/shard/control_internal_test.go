@@ -22,10 +22,10 @@ func TestExpiredRowIsRemovedByTheEntryThatServesIt(t *testing.T) {
 
 	view := r.View()
 	defer view.Close()
-	var fates []Fate
+	var fates []ChangeKind
 	require.NoError(t, view.Changes(before, func(e Entry) bool {
 		fates = append(fates, e.Fate)
 		return true
 	}))
-	require.Equal(t, []Fate{Stored, Expired}, fates)
+	require.Equal(t, []ChangeKind{Stored, Expired}, fates)
 }

@@ -105,7 +105,7 @@ type RepeatTest func(key string, write clock.Dot) bool
 // Collect visits up to limit histories that may have records to drop, and reports whether more are
 // left. versionsOf returns the current versions of a key, which are used only until its next call.
 // isStable reports whether a write is causally stable among the present members.
-func Collect(s *Store, limit int, versionsOf func(key string) []Version, isStable func(clock.Dot) bool, mayBeRepeated RepeatTest) (more bool) {
+func (s *Store) Collect(limit int, versionsOf func(key string) []Version, isStable func(clock.Dot) bool, mayBeRepeated RepeatTest) (more bool) {
 	for ; s.unvisited > 0 && limit > 0; s.unvisited-- {
 		h := s.due[0]
 		s.due[0], s.due, limit = nil, s.due[1:], limit-1

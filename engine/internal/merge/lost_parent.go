@@ -35,7 +35,7 @@ func (e *Edit) lostCounter() (highest uint64) {
 
 // PrecedesReaders reports whether plans would still apply the repetition e of a lost write before those values of a key
 // that may contain it. A creation contains no other write.
-func PrecedesReaders(s *Store, key string, values []clock.Dot, e *Edit) bool {
+func (s *Store) PrecedesReaders(key string, values []clock.Dot, e *Edit) bool {
 	hasUnusableContext := e.Read != NoRead && !e.createsKey() && len(e.Parents) == 0 && len(e.lostParents) == 0
 	if e.IsRebased || e.PutsBack || hasUnusableContext || s.isUnsynced {
 		return false
@@ -52,7 +52,7 @@ func PrecedesReaders(s *Store, key string, values []clock.Dot, e *Edit) bool {
 }
 
 // NoteValue compares the value of a put with the bases of the siblings whose parents are lost.
-func NoteValue(s *Store, k *Key, e *Edit, value []byte) {
+func (s *Store) NoteValue(k *Key, e *Edit, value []byte) {
 	if len(k.Versions) < 2 {
 		return
 	}

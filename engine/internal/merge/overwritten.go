@@ -47,7 +47,7 @@ func (o overwritten) size() int64 {
 
 // NoteOverwritten remembers a version that has been replaced, without copying its value. next is the key's
 // newest version with a value from now on, or the zero Version.
-func NoteOverwritten(s *Store, key string, v, next Version) {
+func (s *Store) NoteOverwritten(key string, v, next Version) {
 	o := overwritten{key: xxh3.HashString(key), dot: v.Dot, stamp: v.Stamp, value: v.Value.Bytes, created: ProvenanceOf(v).Created()}
 	o.notes = NotesOf(v)
 	if v.Value.isLarge() && !endsChain(v.Dot) {
@@ -63,7 +63,7 @@ func NoteOverwritten(s *Store, key string, v, next Version) {
 }
 
 // NoteDeleted says that the value of the last call of NoteOverwritten was replaced by a delete.
-func NoteDeleted(s *Store, deletion Version) {
+func (s *Store) NoteDeleted(deletion Version) {
 	if items := s.overwritten.items; len(items) > 0 {
 		items[len(items)-1].deleted = deletion.Time()
 		items[len(items)-1].deleteStamp = deletion.Stamp
@@ -72,7 +72,7 @@ func NoteDeleted(s *Store, deletion Version) {
 }
 
 // StampOfFutureDelete returns 0, or the timestamp of a key's last delete if a faster clock may have put that after now.
-func StampOfFutureDelete(s *Store, key string, now clock.Timestamp) clock.Timestamp {
+func (s *Store) StampOfFutureDelete(key string, now clock.Timestamp) clock.Timestamp {
 	if s.latestDelete < now {
 		return 0
 	}
@@ -82,7 +82,7 @@ func StampOfFutureDelete(s *Store, key string, now clock.Timestamp) clock.Timest
 
 // LastOverwritten returns the newest replaced value of a key that the store remembers. deleted is 0 unless NoteDeleted was
 // called for it.
-func LastOverwritten(s *Store, key string) (_ clock.Dot, deleted clock.Timestamp, ok bool) {
+func (s *Store) LastOverwritten(key string) (_ clock.Dot, deleted clock.Timestamp, ok bool) {
 	o, ok := s.lastOverwritten(key)
 	return o.dot, o.deleted, ok
 }
@@ -170,6 +170,6 @@ func (s *Store) isCompleteSinceOverwritten(key string, d clock.Dot) bool {
 func (s *Store) OverwrittenBytes() int64 { return s.overwritten.bytes }
 
 // ForgetOverwritten drops the oldest values beyond maxBytes. now is on the clock of ForgetIDs.
-func ForgetOverwritten(s *Store, now, maxBytes int64) {
+func (s *Store) ForgetOverwritten(now, maxBytes int64) {
 	s.overwritten.forget(now, math.MinInt64, maxBytes, nil)
 }

@@ -10,7 +10,7 @@ import (
 
 // EraseOverwritten drops the overwritten values that are older than until says for their key, or untilByHash for its
 // XXH3 hash.
-func EraseOverwritten(s *Store, until func(key string) clock.Timestamp, untilByHash func(key uint64) clock.Timestamp) {
+func (s *Store) EraseOverwritten(until func(key string) clock.Timestamp, untilByHash func(key uint64) clock.Timestamp) {
 	q, byName := &s.overwritten, map[uint64]clock.Timestamp{}
 	for i, o := range slices.Backward(q.items) {
 		if o.name != nil {

@@ -44,7 +44,7 @@ func TestFallbackPlanBeginsWithTheSiblingWhoseRecordsAreGone(t *testing.T) {
 	var s merge.Store
 	k := outdatedBranch(&s)
 	s.Touch(theKey)
-	merge.Collect(&s, 1, func(string) []merge.Version { return k.Versions }, func(clock.Dot) bool { return true }, neverRepeated)
+	s.Collect(1, func(string) []merge.Version { return k.Versions }, func(clock.Dot) bool { return true }, neverRepeated)
 
 	_, err := s.Plan(k)
 	require.ErrorIs(t, err, merge.ErrIncomplete)

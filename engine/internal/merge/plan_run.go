@@ -28,14 +28,11 @@ type Rules struct {
 	WinnerKeepsTime bool
 	// IgnoresNotes leaves out field stamps and roles, as version 0.2.0 does.
 	IgnoresNotes bool
-	// AreHidden is the name that HidesDeletes has in version 0.2.0. Setting either is enough.
-	AreHidden bool
 }
 
 // Run carries out the plan. The result is Present or Absent. The errors are those of the handler, and
 // ErrUnknownBase.
 func (p Plan) Run(rules Rules, handler Handler) (Value, error) {
-	rules.HidesDeletes = rules.HidesDeletes || rules.AreHidden
 	r := runner{rules: rules, handler: handler}
 	if !rules.IgnoresNotes {
 		r.stamps = p.stamps

@@ -87,7 +87,7 @@ func (p *planner) hasRead(first, r *Record, d clock.Dot) bool {
 }
 
 // NoteRepeatedDelete removes the base of a drafted delete if this node knows that its value has been deleted already.
-func NoteRepeatedDelete(s *Store, k *Key, d *Draft) {
+func (s *Store) NoteRepeatedDelete(k *Key, d *Draft) {
 	r := &d.record
 	isLateBesideValue := len(r.Parents) > 0 && k.hasValue() && !slices.ContainsFunc(k.Versions, func(v Version) bool { return d.Replaces(v.Dot) })
 	if isLateBesideValue && !slices.ContainsFunc(r.Parents, func(p clock.Dot) bool { return !s.isDeletedSince(k, p) }) {

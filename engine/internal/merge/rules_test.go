@@ -65,7 +65,7 @@ func TestRecordIsDroppedOnlyIfItPrecedesOneThatPrecedesTheHighest(t *testing.T) 
 	for range 7 {
 		last = editOf(t, &s, last, merge.Edit{}, clock.Context{last.Dot.Actor: last.Dot.Counter}).Version
 	}
-	merge.Collect(&s, 1, func(string) []merge.Version { return []merge.Version{last} }, func(d clock.Dot) bool { return d != last.Dot }, neverRepeated)
+	s.Collect(1, func(string) []merge.Version { return []merge.Version{last} }, func(d clock.Dot) bool { return d != last.Dot }, neverRepeated)
 	var kept []uint64
 	for counter := range last.Dot.Counter + 1 {
 		if s.HasRecord(theKey, versionAt(counter).Dot) {

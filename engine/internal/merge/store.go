@@ -298,7 +298,7 @@ func (s *Store) Remove(key string) {
 // Retire drops the records of an actor that has left the clocks. Only a member that missed the
 // agreement on that still has any. If one is of a lost write, the key loses its whole history, because
 // its other records may rely on that edit, which the cluster's versions do not contain.
-func Retire(s *Store, a clock.Actor, isLost func(clock.Dot) bool) {
+func (s *Store) Retire(a clock.Actor, isLost func(clock.Dot) bool) {
 	s.retireAuthor(a)
 	if !s.HasRecordsBy(a) {
 		return

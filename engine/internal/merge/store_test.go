@@ -24,7 +24,7 @@ func TestRecordStaysUntilAllHaveItAlthoughItsSuccessorIsStable(t *testing.T) {
 	versions := receiveEdit(&s, last, overtaken)
 	collect := func(isStable func(clock.Dot) bool) {
 		s.NoteProgress()
-		merge.Collect(&s, 10, func(string) []merge.Version { return versions }, isStable, neverRepeated)
+		s.Collect(10, func(string) []merge.Version { return versions }, isStable, neverRepeated)
 	}
 
 	collect(func(d clock.Dot) bool { return d == last })

@@ -420,7 +420,7 @@ func (s *Store) addDraft(k *Key, d *Draft, v Version, after []Version) {
 
 // CommitAlone is Commit for a sole version at a node without other members. It is stable at once, so
 // the key needs no record.
-func CommitAlone(s *Store, k *Key, d *Draft, v Version) {
+func (s *Store) CommitAlone(k *Key, d *Draft, v Version) {
 	s.Remove(k.Name)
 	d.record.Version = v
 	s.ids.addRecord(&d.record)

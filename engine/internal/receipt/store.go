@@ -108,7 +108,7 @@ func (s *Store) IsLatest(key Key, write clock.Dot) bool {
 }
 
 // MayBeKept reports whether a write has a receipt that is not below its device's watermark.
-func MayBeKept(s *Store, key Key, write clock.Dot) bool {
+func (s *Store) MayBeKept(key Key, write clock.Dot) bool {
 	return slices.ContainsFunc(s.AppendCarriedBy(nil, key, write), func(r Receipt) bool { return r.Number >= s.Mark(r.Sender) })
 }
 

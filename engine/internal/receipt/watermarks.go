@@ -111,7 +111,7 @@ func (s *Store) Compact(mayTravel func(*Stored) bool) {
 }
 
 // MayBeCompacted reports whether Compact, at any node, may have dropped the receipt of a write that is not below the watermark.
-func MayBeCompacted(s *Store, key string, wanted *Receipt) bool {
+func (s *Store) MayBeCompacted(key string, wanted *Receipt) bool {
 	q := s.senders.get(wanted.Sender)
 	if q == nil || q.keys[key] < numNewestSpared {
 		return false

@@ -86,8 +86,6 @@ type Engine interface {
 	HasMarker(m ref.Marker) bool
 	// CheckCreate returns the reason why a new table cannot have these options.
 	CheckCreate(name string, o kv.TableOptions) error
-	// CheckTypes returns nil, because all members can read media types. It remains for programs written for 0.2.0.
-	CheckTypes() error
 	// CheckWrite returns the reason why a put would be refused now, whatever its value. It does
 	// not compare versions.
 	CheckWrite(ctx context.Context, table, key string, o kv.WriteOptions) error

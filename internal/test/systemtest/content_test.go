@@ -310,7 +310,6 @@ func referencesMoveOnlyIntoAContentTable(t *testing.T, n *kvnode.Node, table str
 func putWaitsOnlyForItsOwnKey(t *testing.T, n *kvnode.Node, table string) {
 	t.Helper()
 	s := engine.ContentSource(nodetest.Engine(n))
-	require.NoError(t, s.CheckTypes(), "programs written for 0.2.0 call this before a put")
 	setKey(t, n, table, "k", "v")
 	before := s.Position(table, []string{"k"})
 	others := make([]kv.KV, 500)

@@ -23,17 +23,14 @@ type rules struct {
 	instead map[string]string
 	// allowed maps a retired word to the path prefixes under which it may stay.
 	allowed map[string][]string
-	// released has the exported names of the release.
-	released map[string]bool
+	// kept has the identifiers that may have a retired word.
+	kept map[string]bool
 }
 
 // check returns one line for each use of a retired word in a tree.
 func check(tree fs.FS, list string) (findings []string, err error) {
 	r, err := parseRules(list)
 	if err != nil {
-		return nil, err
-	}
-	if r.released, err = releasedNames(tree); err != nil {
 		return nil, err
 	}
 	err = fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
@@ -52,9 +49,9 @@ func check(tree fs.FS, list string) (findings []string, err error) {
 	return findings, err
 }
 
-// parseRules reads lines "WORD, WORD: REPLACEMENT" and "allow WORD: PATH PATH", and comments.
+// parseRules reads lines "WORD, WORD: REPLACEMENT", "allow WORD: PATH PATH" and "keep: NAME NAME", and comments.
 func parseRules(list string) (rules, error) {
-	r := rules{instead: map[string]string{}, allowed: map[string][]string{}}
+	r := rules{instead: map[string]string{}, allowed: map[string][]string{}, kept: map[string]bool{}}
 	for line := range strings.Lines(list) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
@@ -67,29 +64,17 @@ func parseRules(list string) (rules, error) {
 			r.allowed[word] = append(r.allowed[word], strings.Fields(rest)...)
 			continue
 		}
+		if words == "keep" {
+			for name := range strings.FieldsSeq(rest) {
+				r.kept[name] = true
+			}
+			continue
+		}
 		for word := range strings.SplitSeq(words, ", ") {
 			r.instead[word] = rest
 		}
 	}
 	return r, nil
-}
-
-func releasedNames(tree fs.FS) (map[string]bool, error) {
-	files, err := fs.Glob(tree, "testdata/released/go/*.txt")
-	if err != nil {
-		return nil, err
-	}
-	names := map[string]bool{}
-	for _, file := range files {
-		text, err := fs.ReadFile(tree, file)
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range identifier.FindAllString(string(text), -1) {
-			names[name] = 'A' <= name[0] && name[0] <= 'Z'
-		}
-	}
-	return names, nil
 }
 
 // isSkipped reports whether a directory has build output, or samples that must not change.
@@ -99,9 +84,8 @@ func isSkipped(dir string) bool {
 }
 
 func isChecked(file string) bool {
-	return path.Base(file) != "deprecated.go" &&
-		(slices.Contains([]string{".go", ".md", ".sh", ".txt", ".txtar", ".yaml", ".yml"}, path.Ext(file)) ||
-			file == "Makefile" || file == ".ci/run")
+	return slices.Contains([]string{".go", ".md", ".sh", ".txt", ".txtar", ".yaml", ".yml"}, path.Ext(file)) ||
+		file == "Makefile" || file == ".ci/run"
 }
 
 func (r rules) checkFile(name, text string) (findings []string) {
@@ -131,7 +115,7 @@ func (r rules) retiredIn(line string) (found []string) {
 		for _, word := range wordInIdentifier.FindAllString(name, -1) {
 			word = strings.ToLower(word)
 			for _, candidate := range []string{word, previous + " " + word} {
-				if _, isRetired := r.instead[candidate]; isRetired && !r.released[name] {
+				if _, isRetired := r.instead[candidate]; isRetired && !r.kept[name] {
 					found = append(found, candidate)
 				}
 			}

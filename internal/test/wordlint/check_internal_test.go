@@ -27,13 +27,9 @@ func TestRetiredWordsAreFoundOutsideFixedNames(t *testing.T) {
 		{"a.go", "discard(); waitFor(good)", nil},
 		{"a.go", `c.OnDisc = "disc" // kvnode_disc_bytes, storage=disc`, nil},
 		{"a.md", "JSON says `disc`.", nil},
-		{"kv/deprecated.go", "type Disc = Disk", nil},
 		{"old/a.go", "disc", nil},
 	} {
-		findings, err := check(fstest.MapFS{
-			"testdata/released/go/a.txt": {Data: []byte("kvnode/disc.OnDisc const string")},
-			c.file:                       {Data: []byte(c.text)},
-		}, sampleList)
+		findings, err := check(fstest.MapFS{c.file: {Data: []byte(c.text)}}, sampleList+"keep: OnDisc")
 		require.NoError(t, err)
 		require.Equal(t, c.want, findings, c.text)
 	}

@@ -6,7 +6,7 @@
 // It checks file names, identifiers, comments, messages and the manual. Names that compatibility
 // fixes are exempt:
 //
-//   - exported names of the release (those in testdata/released), and the files deprecated.go;
+//   - the identifiers that a "keep" line of retired.txt names;
 //   - names on the wire, on disk, in JSON, flags and metrics. These are recognised as single words
 //     in quotes or backticks, or joined to other words by "_" or "=";
 //   - whatever an "allow" line of retired.txt names.
