@@ -8,9 +8,9 @@ import (
 )
 
 // Without a fixed share, new accounts stop growing when a room is much fuller than its baseline. Established accounts grow
-// freely up to quota.TightPercent, so they keep a tenth of the room unless they have filled more than half of it themselves.
+// freely up to quota.TightPercent, so on an empty node they keep about as much room as the new ones can take.
 const (
-	minBaselinePercent = 50
+	minBaselinePercent = 25
 	// From tightMargin percent above the baseline only small new accounts can grow, and from closedMargin none.
 	tightMargin, closedMargin = 8, 15
 )

@@ -18,8 +18,8 @@ func TestNewAccountsStopSomeWayAboveTheBaseline(t *testing.T) {
 		taken int64
 		steps []step
 	}{
-		"new accounts fill an empty node":        {0, []step{{0, 1, unlimited}, {0, 57, unlimited}, {0, 61, mib / 4}, {0, 65, 0}, {7, 65, unlimited}}},
-		"and then it restarts":                   {64, []step{{0, 65, 0}}},
+		"new accounts fill an empty node":        {0, []step{{0, 1, unlimited}, {0, 32, unlimited}, {0, 36, mib / 4}, {0, 40, 0}, {7, 40, unlimited}}},
+		"and then it restarts":                   {39, []step{{0, 40, 0}}},
 		"established accounts have filled it":    {0, []step{{0, 70, unlimited}, {0, 81, mib / 4}}},
 		"and have then deleted their large keys": {0, []step{{0, 70, unlimited}, {0, 10, unlimited}, {0, 70, 0}}},
 	} {

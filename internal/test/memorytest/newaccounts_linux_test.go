@@ -82,7 +82,7 @@ func TestNewAccountsDoNotStopAnEstablishedUser(t *testing.T) {
 	t.Logf("the new accounts kept up to %d MiB in tables, and %d MiB of chunks\n%s", most.stored/mib, most.content/mib, run("user top --limit 5"))
 	require.Greater(t, most.stored, int64(*limitMiB)*mib/8, "they have not used their room")
 	require.Less(t, most.stored, int64(*limitMiB)*mib/3)
-	require.InDelta(t, 600*mib, most.content, 100*mib)
+	require.InDelta(t, 400*mib, most.content, 60*mib)
 }
 
 // newUsage is what all new accounts keep in tables and in chunks.
