@@ -58,6 +58,8 @@ type writeRequest struct {
 	policy obstaclePolicy
 	// keepsExpiry gives the only write the expiry time that its key has.
 	keepsExpiry bool
+	// deletesCounts is set by attemptReserved, if the tombstones of numbers are to keep their counts.
+	deletesCounts bool
 	// isForShadow says that the writes are examined only for a shadow's check, and stored as they are.
 	isForShadow bool
 	// violation is nil, or says how the value of the only write breaks the schema. It does not apply if the write is late,
@@ -141,6 +143,7 @@ func (sh *sharedState) attemptReserved(r *writeRequest, ws []replica.Write, rese
 	if len(ws) > 0 {
 		sh.makeRoom(r.table, ws)
 	}
+	r.deletesCounts = sh.deletesCounts(r.table, ws)
 	used := 0
 	updateAll(r.locks, func() {
 		sh.removeErasedBeforeLocked(r, ws)
@@ -174,6 +177,11 @@ func (sh *sharedState) commitLocked(r *writeRequest, ws []replica.Write, brief [
 		return nil, err
 	}
 	sh.stampWrites(r.table, ws)
+	if r.deletesCounts {
+		for i := range ws {
+			sh.keepDeletedCountsLocked(r.table, &ws[i])
+		}
+	}
 	if err := r.checkBatchLocked(ws); err != nil {
 		return nil, err
 	}
