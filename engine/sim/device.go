@@ -434,6 +434,9 @@ func (d *device) onCopy(next deviceCopy) {
 	d.w.note("%s stores a copy, which confirms %d writes", d.name, len(next.confirmed))
 	d.forgetOwnWritesLackingIn(next)
 	d.saveAcrossReplacement(next)
+	if isNewFeed := next.feed != d.copy.feed || !d.hasSynced; isNewFeed {
+		d.store(d.queue.ShowRetained())
+	}
 	d.copy = next
 	if !d.crashesAt("after it stores a copy") {
 		d.follow(next.feed)

@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/device/lost"
 	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/device/queue"
 	"github.com/kvnode/kvnode/kv"
@@ -413,7 +414,7 @@ func (s *devices) restored(n *node, b *backup) {
 }
 
 // forgetOwnWritesLackingIn is called before a device replaces its copy. Its edits may vanish only if its
-// present copy has them, if it cannot merge the key, or if the cluster may have lost them.
+// present copy and a majority have them, if it cannot merge the key, or if the cluster may have lost them.
 func (d *device) forgetOwnWritesLackingIn(next deviceCopy) {
 	key := keptDeviceKey()
 	before, after := shown(d.copy.entries[key]), shown(next.entries[key])
@@ -423,8 +424,22 @@ func (d *device) forgetOwnWritesLackingIn(next deviceCopy) {
 		mayClusterHaveLost := mayBeLost && len(e.attempts) > 0
 		isMissing := after.contribution(e.index).times == 0
 		wasInCopy := before.contribution(e.index).times > 0
-		return mayClusterHaveLost || isMissing && wasInCopy
+		return mayClusterHaveLost || isMissing && wasInCopy && !d.keeps(e)
 	})
+}
+
+// keeps reports whether an edit of keptKey was delivered without a majority, and the device still keeps a write of that key.
+func (d *device) keeps(e *edit) bool {
+	key := keptDeviceKey()
+	if !d.queue.MayResend(&lost.Entry{Table: key.Table, TableID: d.copy.tableIDs[key.Table], Key: []byte(key.Key)}) {
+		return false
+	}
+	for _, changes := range d.kept {
+		if slices.ContainsFunc(changes, func(c *change) bool { return c.edit == e }) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkOwnWrites checks that the device shows its own edits.
