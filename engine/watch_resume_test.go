@@ -141,6 +141,7 @@ func TestATokenThatIsTooOldGetsAllEntriesMarkedAsSuch(t *testing.T) {
 func TestANodeThatHasJustJoinedAsksAnotherWhatWasDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, token := stocked(t)
+		put(t, c.Node("a"), "carts", "gone", "text") // a number would leave a tombstone, whose removal is a later change
 		remove(t, c.Node("a"), "gone")
 		put(t, c.Node("a"), "carts", "new", "1")
 		c.Pass(5 * time.Second)
