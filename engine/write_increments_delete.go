@@ -20,7 +20,7 @@ func (sh *sharedState) keepDeletedCountsLocked(t *table, w *replica.Write) {
 	}
 	replaced := t.expiryRule().Unexpired(t.partition(w.Key).rep.Get(w.Key), sh.time())
 	if w.Context != nil {
-		replaced = slices.DeleteFunc(replaced, func(v replica.Version) bool { return !w.Context.Covers(v.Dot) })
+		replaced = slices.DeleteFunc(slices.Clone(replaced), func(v replica.Version) bool { return !w.Context.Covers(v.Dot) })
 	}
 	if replica.IsAbsent(replaced) {
 		return

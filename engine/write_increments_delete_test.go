@@ -66,3 +66,19 @@ func TestDeletedCounterStartsANewPeriod(t *testing.T) {
 		everywhere(t, c, "k", "3")
 	})
 }
+
+func TestDeleteOfOneSiblingLeavesTheOtherAsItIs(t *testing.T) {
+	for _, deleted := range []string{"a", "b"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := openWith(t, engine.TableOptions{})
+			isolate(c)
+			put(t, c.Node("a"), "carts", "k", "a")
+			put(t, c.Node("b"), "carts", "k", "b")
+			read := token(t, c.Node(deleted), "carts", "k")
+			heal(c)
+			remove(t, c.Node("c"), "k", engine.WithContext(read))
+			c.Converge()
+			everywhere(t, c, "k", map[string]string{"a": "b", "b": "a"}[deleted])
+		})
+	}
+}
