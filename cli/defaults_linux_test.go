@@ -208,21 +208,21 @@ $ kvnode table index drop users email && kvnode restore old.kvnode --replace
 func TestALoneNodeThatHasLostPartOfItsDirectoryDoesNotStart(t *testing.T) {
 	t.Parallel()
 	const start = "kvnode start --data d" + portsOfA
-	commands := `
+	commands := []string{`
 $ ` + start + ` &
 $ kvnode table create t && kvnode put t k v
 $ kvnode table create bank --consistency strong && kvnode put bank k v
 $ kvnode table create orders --consistency strong --shards 1..2 && kvnode put orders k v
 $ kvnode table create files --copies 1 && seq 1000 | kvnode put files k -
-$ kvnode backup all.kvnode; kill -KILL %1; wait %1; true`
+$ kvnode backup all.kvnode; kill -KILL %1; wait %1; true`}
 	for _, part := range []string{"store/pebble", "store", "consistent/pebble", "consistent", "shards/pebble", "shards", "content"} {
 		folder, _, _ := strings.Cut(part, "/")
-		commands += `
-$ mv d/` + part + ` away; timeout 20 ` + start + `  # exit code 1
-kvnode: …d/` + folder + ` has lost its data…restore a backup…remove d/` + folder + `.used…
-$ mv away d/` + part
+		commands = append(commands, `
+$ mv d/`+part+` away; timeout 20 `+start+`  # exit code 1
+kvnode: …d/`+folder+` has lost its data…restore a backup…remove d/`+folder+`.used…
+$ mv away d/`+part)
 	}
-	runConsole(t, commands+`
+	runConsole(t, strings.Join(commands, "")+`
 $ `+start+` &
 $ until kvnode get t k && kvnode get bank k && kvnode get orders k && kvnode get files k; do sleep 0.1; done
 $ kill $!; wait $!; rm -r d/store/pebble/* d/store.used

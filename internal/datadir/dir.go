@@ -183,9 +183,6 @@ func (d *Dir) Open(ctx context.Context) (*engine.CarriedState, error) {
 	d.storePath = filepath.Join(d.cfg.Path, dirlayout.Store)
 	isNew := d.isNew()
 	d.hasPeers = len(known) > 0 || d.cfg.HasPeers
-	if err := d.checkFolders(); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrStore, err)
-	}
 	state, err := d.load(ctx)
 	if errors.Is(err, disk.ErrInUse) && !d.cfg.IsRequired {
 		d.cfg.Alarm(fmt.Errorf("this node runs without a store on disk: %w", err))
@@ -239,6 +236,9 @@ func (d *Dir) load(ctx context.Context) (*engine.CarriedState, error) {
 	d.mu.Lock()
 	defer d.unlock()
 	if err := d.finishRenameLocked(); err != nil {
+		return nil, err
+	}
+	if err := d.checkFolders(); err != nil {
 		return nil, err
 	}
 	err := d.awaitStoreLocked(ctx)

@@ -8,21 +8,21 @@ import (
 	"github.com/kvnode/kvnode/internal/format/dirlayout"
 )
 
-// checkFolders looks for folders that have lost their data. It must precede load, which would create an empty store.
+// checkFolders looks for folders that have lost their data. It must precede the opening of the store, which would create an empty one.
 //
 // A node without peers fails, since it would serve as if that data had never been written. A member fetches it
 // from the others, and without its store it is not ready until then.
 func (d *Dir) checkFolders() error {
 	for _, name := range []string{dirlayout.Store, dirlayout.Strong, dirlayout.Shards, dirlayout.Content} {
-		folder, isStore := filepath.Join(d.cfg.Path, name), name == dirlayout.Store
-		if !dirlayout.IsLost(folder) || isStore && d.awaitsRename() {
+		folder := filepath.Join(d.cfg.Path, name)
+		if !dirlayout.IsLost(folder) {
 			continue
 		}
 		if !d.hasPeers {
 			return fmt.Errorf("%s has lost its data, and no other member is known that may have it: put it back, or mount its disk; "+
 				"or start with an empty data directory and restore a backup; or remove %s to start without that data", folder, dirlayout.Marker(folder))
 		}
-		if isStore {
+		if name == dirlayout.Store {
 			if err := d.markIncomplete(); err != nil {
 				return err
 			}
@@ -30,12 +30,4 @@ func (d *Dir) checkFolders() error {
 		_ = os.Remove(dirlayout.Marker(folder)) // it returns with the folder, which this member may never need again
 	}
 	return nil
-}
-
-// awaitsRename reports whether a rebuild was interrupted after it had moved the old store away.
-func (d *Dir) awaitsRename() bool {
-	current, _, complete := d.paths()
-	_, noCurrent := os.Lstat(current)
-	_, noComplete := os.Lstat(complete)
-	return noCurrent != nil && noComplete == nil
 }

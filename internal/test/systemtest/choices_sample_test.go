@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+//nolint:gochecknoglobals // a flag of the test binary.
 var writeChoices = flag.String("write-choices", "", "write a data directory with users and recorded choices there, for testdata/choices")
 
 func withRoot(t *testing.T, cfg kvnode.Config) kvnode.Config {

@@ -190,6 +190,8 @@ func TestNodeThatLostItsStoreKeepsItsContent(t *testing.T) {
 	closeNode(t, a)
 
 	require.NoError(t, os.Rename(store, store+".moved"))
+	require.ErrorIs(t, errOf(kvnode.Open(t.Context(), cfg)), kvnode.ErrStore)
+	require.NoError(t, os.Remove(store+".used"))
 	a = open(t, cfg)
 	awaitStatus(t, a, func(s kv.Status) bool {
 		return s.Content != nil && strings.Contains(s.Content.CollectionError, "lost keys")
