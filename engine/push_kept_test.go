@@ -49,6 +49,26 @@ func TestPushSaysWhenAMajorityHasTheWrite(t *testing.T) {
 	})
 }
 
+func TestNoNodeConfirmsAKeptWriteThatIsLost(t *testing.T) {
+	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+		t.Helper()
+		isolate(c)
+		answer := s.pushes(c.Node("a"), s.creates("y", 1))
+		plain := engine.Entry{Key: "y", Context: answer.Context}
+		kept := engine.Entry{Key: "y", Context: answer.Context + push.Needs{Kept: []string{answer.Context}}.Suffix()}
+		require.True(t, s.isConfirmed(c.Node("a"), kept))
+		require.False(t, s.isConfirmed(c.Node("b"), kept))
+
+		c.Crash("a")
+		c.Net().Heal()
+		c.StartAll("a")
+		c.Pass(3 * time.Minute)
+		require.Equal(t, lost.Lost, s.verdictOf(c.Node("b"), answer))
+		require.True(t, s.isConfirmed(c.Node("b"), plain), "waiting for it cannot help")
+		require.False(t, s.isConfirmed(c.Node("b"), kept))
+	})
+}
+
 func TestNoDeviceKeepsAWriteWhileAMemberIsOlder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
