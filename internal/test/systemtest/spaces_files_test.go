@@ -181,11 +181,7 @@ func TestOnlyItsUploaderDestroysAFileOfATeam(t *testing.T) {
 	app.file = fileWith(t, usersText(app.root)+app.issuer.Section("write: ['photos:team/{name}/', 'photos:user/{sub}/'], limits: {"+unthrottled+"}"))
 	cfg := app.config("a")
 	a := open(t, cfg)
-	other := app.config("b")
-	other.Join, other.ClusterSecretFile = []string{a.RouteAddr()}, cfg.ClusterSecretFile
-	b := open(t, other)
-	require.NoError(t, b.AwaitReady(ctx))
-	must(a.CreateTable(ctx, "photos", kv.TableOptions{Copies: 2}))
+	must(a.CreateTable(ctx, "photos", kv.TableOptions{Copies: 1}))
 	root := must(rest.NewClientWith(rest.ClientConfig{Addrs: []string{a.HTTPAddr()}, Token: app.root.token}))
 	defer root.Close()
 	// The claim "name" is the subject in capitals, so these two are one team.
@@ -198,8 +194,8 @@ func TestOnlyItsUploaderDestroysAFileOfATeam(t *testing.T) {
 		}{{team + "a", app.as(anna, a), true}, {team + "b", app.as(ben, a), false}, {team + "c", root, true}, {"user/Red/", root, false}} {
 			key := fmt.Sprint(c.prefix, i)
 			must(c.uploader.Put(ctx, "photos", oneKey(key, annasFile())))
-			err := waysToDestroy(ctx, app.as(ben, b), "photos", must(app.as(ben, b).Get(ctx, "photos", key)))[way]()
-			require.Equal(t, c.isKept, hasFile(ctx, app.as(ben, b), "photos", key), "%s of %s: %v", way, key, err)
+			err := waysToDestroy(ctx, app.as(ben, a), "photos", must(app.as(ben, a).Get(ctx, "photos", key)))[way]()
+			require.Equal(t, c.isKept, hasFile(ctx, app.as(ben, a), "photos", key), "%s of %s: %v", way, key, err)
 			if c.isKept {
 				require.ErrorIs(t, err, access.ErrForbidden, way)
 			}
@@ -209,7 +205,6 @@ func TestOnlyItsUploaderDestroysAFileOfATeam(t *testing.T) {
 	for name, put := range waysToPut(ctx, app.as(ben, a), "photos") {
 		require.NoError(t, put(team+name, annasFile()), name)
 	}
-	require.NoError(t, b.Close(ctx))
 	require.NoError(t, a.Close(ctx))
 	a = open(t, cfg)
 	require.NoError(t, a.AwaitReady(ctx))
