@@ -118,6 +118,7 @@ linters:
           files: [$all, "!${config-path}/bench/**", "!$test"]
           deny:
             - {pkg: github.com/cockroachdb/pebble, desc: "only disk imports Pebble"}
+            - {pkg: github.com/google/renameio, desc: "only durable imports renameio, which does not sync the folder"}
             - {pkg: github.com/nats-io, desc: "only bus imports NATS"}
             - {pkg: github.com/prometheus, desc: "only the root package and internal/node import Prometheus"}
             - {pkg: github.com/tetratelabs, desc: "only plugins imports wazero"}
@@ -189,6 +190,7 @@ linters:
     rules:
       # The owners in the import rule "libraries".
       - {linters: [depguard], path: '^disk/[^/]*$', text: only disk imports}
+      - {linters: [depguard], path: '^internal/util/durable/', text: only durable imports}
       - {linters: [depguard], path: '^bus/[^/]*$', text: only bus imports}
       - {linters: [depguard], path: '^([^/]*$|internal/node/)', text: only the root package and}
       - {linters: [depguard], path: '^plugins/[^/]*$', text: only plugins imports}

@@ -194,6 +194,3 @@ func Rename(dir, to string) error {
 	}
 	return syncDir(vfs.Default, filepath.Dir(to))
 }
-
-// SyncFolder makes a directory's entries durable.
-func SyncFolder(dir string) error { return syncDir(vfs.Default, dir) }

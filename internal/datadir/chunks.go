@@ -7,10 +7,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/google/renameio/v2/maybe"
-
 	"github.com/kvnode/kvnode/internal/content/chunkstore"
 	"github.com/kvnode/kvnode/internal/format/dirlayout"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 // A node that has chunks but an empty store has lost their references, perhaps only to a wrong
@@ -27,7 +26,7 @@ func (d *Dir) protectChunks() error {
 	if !(chunkstore.Dir{Path: filepath.Join(d.cfg.Path, dirlayout.Content)}).MayHaveChunks() {
 		return nil
 	}
-	if err := maybe.WriteFile(d.keepPath(), []byte(d.keepAdvice()+"\n"), 0o600); err != nil {
+	if err := durable.WriteFile(d.keepPath(), []byte(d.keepAdvice()+"\n")); err != nil {
 		return fmt.Errorf("protect the chunks of content tables: %w", err)
 	}
 	d.mu.Lock()

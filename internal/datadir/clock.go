@@ -6,10 +6,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/google/renameio/v2/maybe"
-
 	"github.com/kvnode/kvnode/internal/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/steady"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 func (d *Dir) clockFile() string { return filepath.Join(d.cfg.Path, "clock.json") }
@@ -39,5 +38,5 @@ func (d *Dir) SaveClock(s steady.State) error {
 	if err != nil {
 		return fmt.Errorf("encode the clock: %w", err)
 	}
-	return maybe.WriteFile(d.clockFile(), append(b, '\n'), 0o600)
+	return durable.WriteFile(d.clockFile(), append(b, '\n'))
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/kvnode/kvnode/internal/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/scratch"
+	"github.com/kvnode/kvnode/internal/util/durable"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -120,7 +121,7 @@ func (d *Dir) Prepare() error {
 	if d.cfg.Path == "" {
 		return nil
 	}
-	if err := os.MkdirAll(d.cfg.Path, 0o700); err != nil {
+	if err := durable.MakeFolder(d.cfg.Path); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnwritable, err)
 	}
 	if err := probe(d.cfg.Path); err != nil {

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/google/renameio/v2/maybe"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 // A node that could not read all of its store must not serve alone. Its clients would take the unreadable
@@ -23,7 +23,7 @@ func (d *Dir) IsIncomplete() bool { return d.loss.isAwaited.Load() }
 
 // markIncomplete writes incompleteFile. It must precede any change to the damaged store.
 func (d *Dir) markIncomplete() error {
-	if err := maybe.WriteFile(d.incompletePath(), nil, 0o600); err != nil { // an empty file also fits on a full disk
+	if err := durable.WriteFile(d.incompletePath(), nil); err != nil { // an empty file also fits on a full disk
 		return fmt.Errorf("record that the store is incomplete: %w", err)
 	}
 	return nil

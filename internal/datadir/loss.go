@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 // lossFile marks a store that was set aside with unreadable data which no other member has supplied, so
@@ -64,7 +65,7 @@ func (l *loss) record(aside string) error {
 		return nil
 	}
 	file := filepath.Join(aside, lossFile)
-	if err := os.WriteFile(file, []byte(l.err.Error()+"\n"), 0o600); err != nil {
+	if err := durable.WriteFile(file, []byte(l.err.Error()+"\n")); err != nil {
 		return fmt.Errorf("record what may be lost: %w", err)
 	}
 	l.file = file
@@ -76,7 +77,7 @@ func (l *loss) record(aside string) error {
 func (d *Dir) recordLossInPlaceLocked() error {
 	current, _, _ := d.paths()
 	folder := current + ".aside-0"
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+	if err := durable.MakeFolder(folder); err != nil {
 		return fmt.Errorf("record what may be lost: %w", err)
 	}
 	return d.loss.record(folder)

@@ -10,9 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/renameio/v2/maybe"
-
 	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 // saveRetryInterval is the time between two attempts to save addresses that could not be written.
@@ -56,7 +55,7 @@ func (d *Dir) saveMembers(addrs []string) error {
 	if err != nil {
 		return fmt.Errorf("encode members: %w", err)
 	}
-	if err := maybe.WriteFile(d.membersFile(), append(b, '\n'), 0o600); err != nil {
+	if err := durable.WriteFile(d.membersFile(), append(b, '\n')); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnwritable, err)
 	}
 	return nil

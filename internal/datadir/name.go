@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/google/renameio/v2/maybe"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 // nameFile has the name under which the directory was last used, so that a node keeps it if its host is renamed.
@@ -25,7 +25,7 @@ func (d *Dir) SaveName() {
 	if d.storePath == "" || NodeName(d.cfg.Path) == d.cfg.Node {
 		return
 	}
-	if err := maybe.WriteFile(filepath.Join(d.cfg.Path, nameFile), []byte(d.cfg.Node+"\n"), 0o600); err != nil {
+	if err := durable.WriteFile(filepath.Join(d.cfg.Path, nameFile), []byte(d.cfg.Node+"\n")); err != nil {
 		d.cfg.Logger.Warn("the node's name could not be saved: give --name at its next start", "node", d.cfg.Node, "error", err)
 	}
 }

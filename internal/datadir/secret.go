@@ -7,9 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/google/renameio/v2/maybe"
-
-	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 // secretFile has the cluster secret of a node that has users and was given none.
@@ -29,11 +27,7 @@ func (d *Dir) SecretPath() string {
 
 // SaveSecret writes the file that SecretPath names. The node must have a data directory.
 func (d *Dir) SaveSecret(secret string) error {
-	err := maybe.WriteFile(filepath.Join(d.cfg.Path, secretFile), []byte(secret+"\n"), 0o600)
-	if err == nil {
-		err = disk.SyncFolder(d.cfg.Path)
-	}
-	if err != nil {
+	if err := durable.WriteFile(filepath.Join(d.cfg.Path, secretFile), []byte(secret+"\n")); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnwritable, err)
 	}
 	return nil

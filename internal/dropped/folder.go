@@ -20,11 +20,11 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/kvnode/kvnode/internal/util/durable"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -137,7 +137,7 @@ func (f *Folder) write(w Writes) (path string, _ error) {
 	if err := os.Rename(partial, path); err != nil {
 		return "", err
 	}
-	return path, errors.Join(syncDir(dir), syncDir(filepath.Dir(dir)))
+	return path, errors.Join(durable.SyncFolder(dir), durable.SyncFolder(filepath.Dir(dir)))
 }
 
 // create makes sure that the folder exists, and returns its path.
@@ -176,17 +176,6 @@ func writeSynced(path string, w Writes) (name string, err error) {
 		return "", err
 	}
 	return fmt.Sprintf("%s-%.6x%s", w.Table, hash.Sum(nil), end), file.Sync()
-}
-
-func syncDir(path string) error {
-	if runtime.GOOS == "windows" { // which cannot sync a folder
-		return nil
-	}
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // Problem names the files, and what cannot be written. It is empty if there is nothing of either.

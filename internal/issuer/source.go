@@ -8,12 +8,11 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"sync/atomic"
 	"time"
 
-	"github.com/google/renameio/v2/maybe"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 const (
@@ -224,10 +223,10 @@ func (s *Source) store() error {
 	if s.copyPath == "" || s.isStored {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(s.copyPath), 0o700); err != nil {
+	if err := durable.MakeFolder(filepath.Dir(s.copyPath)); err != nil {
 		return err
 	}
-	err := maybe.WriteFile(s.copyPath, s.raw, 0o600)
+	err := durable.WriteFile(s.copyPath, s.raw)
 	s.isStored = err == nil
 	return err
 }

@@ -32,7 +32,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/internal/util/durable"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 	"github.com/kvnode/kvnode/strong"
@@ -158,7 +158,7 @@ func (s *Slot) save(ctx context.Context, m *Member) (err error) {
 	if err := os.Rename(part, s.fileOf(label)); err != nil {
 		return err
 	}
-	return disk.SyncFolder(*s.saved.Load()) // before the store is moved aside
+	return durable.SyncFolder(*s.saved.Load()) // before the store is moved aside
 }
 
 // writeBackup writes and syncs a backup file, and verifies that it can be read.

@@ -9,9 +9,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 
 	"github.com/kvnode/kvnode/internal/ownrules"
+	"github.com/kvnode/kvnode/internal/util/durable"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -103,7 +103,7 @@ func publishFile(file, name string, force bool) error {
 		case errors.Is(err, fs.ErrExist):
 			return &FileExistsError{name}
 		case err == nil:
-			return errors.Join(os.Remove(file), SyncDir(name))
+			return errors.Join(os.Remove(file), durable.SyncFolder(filepath.Dir(name)))
 		}
 		if _, err := os.Lstat(name); err == nil { // the file system has no hard links
 			return &FileExistsError{name}
@@ -112,19 +112,7 @@ func publishFile(file, name string, force bool) error {
 	if err := os.Rename(file, name); err != nil {
 		return fmt.Errorf("write %s: %w", Quoted(name), err)
 	}
-	return SyncDir(name)
-}
-
-// SyncDir syncs the directory that contains a file, to make the file's name durable.
-func SyncDir(name string) error {
-	if runtime.GOOS == "windows" {
-		return nil // Windows cannot sync a directory
-	}
-	dir, err := os.Open(filepath.Dir(name))
-	if err != nil {
-		return fmt.Errorf("write %s: %w", Quoted(name), err)
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return durable.SyncFolder(filepath.Dir(name))
 }
 
 // IgnoreNotExist returns nil for fs.ErrNotExist, and any other error unchanged.

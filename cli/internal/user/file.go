@@ -13,6 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/util/durable"
 	"github.com/kvnode/kvnode/internal/util/wait"
 )
 
@@ -50,7 +51,7 @@ func changeUsers(c *cli.Context, mayCreate bool, change func(*access.File) error
 	if err != nil {
 		return errors.Join(err, os.Remove(next.Name()))
 	}
-	return shell.SyncDir(path)
+	return durable.SyncFolder(filepath.Dir(path))
 }
 
 func createLock(ctx context.Context, path string) (file *os.File, _ error) {

@@ -8,14 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 
-	"github.com/google/renameio/v2/maybe"
-
 	"github.com/kvnode/kvnode/internal/content/ref"
 	"github.com/kvnode/kvnode/internal/format/dirlayout"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 const (
@@ -103,7 +101,7 @@ func (d Dir) List(visit func(ref.Hash, int)) error {
 			return err
 		}
 	}
-	_ = syncDir(d.Path) // see listFolder
+	_ = durable.SyncFolder(d.Path) // see listFolder
 	return nil
 }
 
@@ -129,10 +127,10 @@ func (d Dir) create() error {
 	if _, err := os.Lstat(d.Path); errors.Is(err, fs.ErrNotExist) {
 		_ = os.Remove(d.markerPath()) // or a crash below would leave what looks like a mount point
 	}
-	if err := makeDir(d.Path); err != nil {
+	if err := durable.MakeFolder(d.Path); err != nil {
 		return err
 	}
-	if err := maybe.WriteFile(d.formatPath(), []byte(format+"\n"), 0o600); err != nil {
+	if err := durable.WriteFile(d.formatPath(), []byte(format+"\n")); err != nil {
 		return err
 	}
 	return d.mark()
@@ -145,15 +143,15 @@ func (d Dir) mark() error {
 		return err
 	}
 	id := rand.Text()
-	err := cmp.Or(os.WriteFile(d.idPath(id), nil, 0o600), syncDir(d.Path))
+	err := cmp.Or(os.WriteFile(d.idPath(id), nil, 0o600), durable.SyncFolder(d.Path))
 	if err == nil {
-		err = maybe.WriteFile(d.markerPath(), []byte(id+"\n"), 0o600)
+		err = durable.WriteFile(d.markerPath(), []byte(id+"\n"))
 	}
 	if err != nil {
 		_ = os.Remove(d.idPath(id)) // it does no harm
 		return err
 	}
-	return syncDir(filepath.Dir(d.markerPath()))
+	return nil
 }
 
 func (d Dir) listFolder(folder string, visit func(ref.Hash, int)) error {
@@ -175,7 +173,7 @@ func (d Dir) listFolder(folder string, visit func(ref.Hash, int)) error {
 	}
 	// The last process may have been killed between a rename and its sync. The error is ignored so
 	// that a disk that has become read-only can still be read.
-	_ = syncDir(folder)
+	_ = durable.SyncFolder(folder)
 	return nil
 }
 
@@ -231,7 +229,7 @@ func (d Dir) Remove(h ref.Hash) error { return ignoreAbsence(os.Remove(d.pathOf(
 
 // writeDurably replaces a file atomically. Calls for one path must not overlap.
 func writeDurably(path string, data []byte) error {
-	if err := makeDir(filepath.Dir(path)); err != nil {
+	if err := durable.MakeFolder(filepath.Dir(path)); err != nil {
 		return err
 	}
 	f, err := os.OpenFile(path+tempSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -246,25 +244,5 @@ func writeDurably(path string, data []byte) error {
 		_ = os.Remove(f.Name()) // the next start tries again
 		return err
 	}
-	return syncDir(filepath.Dir(path))
-}
-
-// makeDir creates a directory and its parents durably.
-func makeDir(path string) error {
-	parent := filepath.Dir(path)
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) || parent == path {
-		return err
-	}
-	return cmp.Or(makeDir(parent), os.MkdirAll(path, 0o700), syncDir(parent))
-}
-
-func syncDir(path string) error {
-	if runtime.GOOS == "windows" {
-		return nil // it cannot sync a directory
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return cmp.Or(f.Sync(), f.Close())
+	return durable.SyncFolder(filepath.Dir(path))
 }

@@ -9,8 +9,9 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
+
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 // TempFolder has the files that a Folder is writing. A crash leaves them there.
@@ -28,7 +29,7 @@ func (f Folder) path(name string) string { return filepath.Join(string(f), filep
 // Create implements Store.
 func (f Folder) Create(ctx context.Context, name string, data []byte) error {
 	path := f.path(name)
-	if err := cmp.Or(ctx.Err(), makeFolder(f.path(TempFolder)), makeFolder(filepath.Dir(path))); err != nil {
+	if err := cmp.Or(ctx.Err(), durable.MakeFolder(f.path(TempFolder)), durable.MakeFolder(filepath.Dir(path))); err != nil {
 		return err
 	}
 	temp, err := os.CreateTemp(f.path(TempFolder), "")
@@ -43,7 +44,7 @@ func (f Folder) Create(ctx context.Context, name string, data []byte) error {
 	if err := publish(temp.Name(), path); err != nil {
 		return err
 	}
-	return syncFolder(filepath.Dir(path))
+	return durable.SyncFolder(filepath.Dir(path))
 }
 
 // publish gives a file a name that nothing has. That is atomic only with hard links, which exFAT and some shares lack.
@@ -55,31 +56,6 @@ func publish(temp, path string) error {
 		return cmp.Or(err, fs.ErrExist)
 	}
 	return os.Rename(temp, path)
-}
-
-// makeFolder is a durable os.MkdirAll.
-func makeFolder(path string) error {
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) || filepath.Dir(path) == path {
-		return err
-	}
-	if err := makeFolder(filepath.Dir(path)); err != nil {
-		return err
-	}
-	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return syncFolder(filepath.Dir(path))
-}
-
-func syncFolder(path string) error {
-	if runtime.GOOS == "windows" { // which cannot sync a folder
-		return nil
-	}
-	folder, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return cmp.Or(folder.Sync(), folder.Close())
 }
 
 // Read implements Store.

@@ -11,10 +11,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/google/renameio/v2/maybe"
-
-	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/internal/device/queue"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 const (
@@ -34,11 +32,7 @@ func loadIssuer(cfg Config) (queue.Issuer, error) {
 		return 0, err
 	}
 	issuer := rand.Uint64() | 1
-	err := maybe.WriteFile(path, binary.BigEndian.AppendUint64(nil, issuer), 0o600)
-	if err == nil {
-		err = disk.SyncFolder(folder)
-	}
-	if err != nil {
+	if err := durable.WriteFile(path, binary.BigEndian.AppendUint64(nil, issuer)); err != nil {
 		cfg.Logger.Warn("cannot store the device's issuer: a save whose request was lost stays unconfirmed", "error", err.Error())
 		return 0, nil
 	}

@@ -7,9 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/google/renameio/v2/maybe"
-
 	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 const (
@@ -58,12 +57,8 @@ func readMarker(path string) (isUsed bool, _ error) {
 
 // writeMarker writes the marker atomically and durably.
 func writeMarker(path string) error {
-	folder := filepath.Join(path, markerFolder)
-	if err := os.MkdirAll(folder, privateMode); err != nil {
+	if err := durable.MakeFolder(filepath.Join(path, markerFolder)); err != nil {
 		return err
 	}
-	if err := maybe.WriteFile(markerPath(path), fmt.Appendf(nil, markerText, format), 0o600); err != nil {
-		return err
-	}
-	return errors.Join(disk.SyncFolder(folder), disk.SyncFolder(path))
+	return durable.WriteFile(markerPath(path), fmt.Appendf(nil, markerText, format))
 }

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/google/renameio/v2/maybe"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 const modulesFolder = "plugins"
@@ -45,7 +45,7 @@ func (d *Dir) Module(sha string) ([]byte, error) {
 // SaveModule stores a module whose SHA-256 the caller has checked, and deletes those that are not in use.
 func (d *Dir) SaveModule(sha string, module []byte, inUse []string) error {
 	folder := filepath.Join(d.cfg.Path, modulesFolder)
-	if err := os.MkdirAll(folder, privateMode); err != nil {
+	if err := durable.MakeFolder(folder); err != nil {
 		return err
 	}
 	files, err := os.ReadDir(folder)
@@ -57,7 +57,7 @@ func (d *Dir) SaveModule(sha string, module []byte, inUse []string) error {
 			_ = os.Remove(d.modulePath(f.Name())) // the next download tries again
 		}
 	}
-	return maybe.WriteFile(d.modulePath(sha), module, 0o600)
+	return durable.WriteFile(d.modulePath(sha), module)
 }
 
 func (d *Dir) modulePath(sha string) string { return filepath.Join(d.cfg.Path, modulesFolder, sha) }
