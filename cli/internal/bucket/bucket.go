@@ -121,11 +121,18 @@ func (b *Bucket) readOnce(ctx context.Context, name string) (_ []byte, isCut boo
 	defer cancel()
 	body, _, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
 	if err != nil {
-		return nil, false, err
+		return nil, isRegionUnanswered(err), err
 	}
 	defer func() { _ = body.Close() }()
 	data, err := objects.ReadBounded(body)
 	return data, err != nil, err
+}
+
+// isRegionUnanswered reports whether the question for the bucket's region got no answer. The library asks that before the
+// first request, which is always a read, and does not repeat it.
+func isRegionUnanswered(err error) bool {
+	failed, ok := errors.AsType[*url.Error](err)
+	return ok && !failed.Timeout() && strings.HasSuffix(failed.URL, "?location=")
 }
 
 // Stat implements objects.Store.

@@ -93,6 +93,27 @@ func TestReadRepeatsACutTransfer(t *testing.T) {
 	require.Equal(t, "abc", string(data))
 }
 
+func TestReadAsksForTheRegionAgain(t *testing.T) {
+	var numRequests atomic.Int32
+	cfg := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case numRequests.Add(1) < 3:
+			panic(http.ErrAbortHandler)
+		case r.URL.Query().Has("location"):
+			_, _ = io.WriteString(w, "<LocationConstraint>here</LocationConstraint>")
+		default:
+			w.Header().Set("Last-Modified", "Thu, 31 Jan 2030 12:00:00 GMT")
+			_, _ = io.WriteString(w, "abc")
+		}
+	})
+	cfg.Region = ""
+	b, err := bucket.Open(cfg)
+	require.NoError(t, err)
+	data, err := b.Read(t.Context(), "a")
+	require.NoError(t, err)
+	require.Equal(t, "abc", string(data))
+}
+
 func TestAMissingFile(t *testing.T) {
 	b := open(t, refusal(http.StatusNotFound, "NoSuchKey"))
 	_, err := b.Read(t.Context(), "a")
