@@ -88,7 +88,7 @@ func (d *Dir) recordLostHistory(cause error) error {
 	d.mu.Lock()
 	defer d.unlock()
 	d.damage = cmp.Or(d.damage, cause)
-	err := os.WriteFile(filepath.Join(d.storePath, lossFile), fmt.Appendf(nil, "%s: %v\n", lostHistory, cause), 0o600)
+	err := durable.WriteFile(filepath.Join(d.storePath, lossFile), fmt.Appendf(nil, "%s: %v\n", lostHistory, cause))
 	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier attempt has moved the store away
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/internal/format/dirlayout"
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 // damagedFile marks a store of strong tables in which a read has found damage. Such a store keeps serving its other keys,
@@ -28,7 +29,7 @@ func (d *Dir) noteAlarm(alarm error) {
 		return err == nil && os.SameFile(info, damaged)
 	}
 	if err == nil && slices.ContainsFunc(strongFolders(), isThatFolder) {
-		_ = os.WriteFile(filepath.Join(damage.Dir, damagedFile), nil, 0o600) // the alarm is in the log anyway
+		_ = durable.WriteFile(filepath.Join(damage.Dir, damagedFile), nil) // the alarm is in the log anyway
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 // usersFile says that the directory has been served with users. One forgotten flag would otherwise open all of its data to
@@ -15,7 +17,7 @@ func (d *Dir) RequireUsers() error {
 	if d.storePath == "" {
 		return nil
 	}
-	if err := os.WriteFile(filepath.Join(d.cfg.Path, usersFile), nil, 0o600); err != nil { // an empty file also fits on a full disk
+	if err := durable.WriteFile(filepath.Join(d.cfg.Path, usersFile), nil); err != nil { // an empty file also fits on a full disk
 		return fmt.Errorf("%w: %w", ErrUnwritable, err)
 	}
 	return nil
