@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/internal/schema"
+	"github.com/kvnode/kvnode/internal/schema/keywords"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/internal/util/batches"
 	"github.com/kvnode/kvnode/kv"
@@ -44,6 +45,11 @@ func (e *Engine) createAsked(ctx context.Context, name string, asked TableOption
 			return TableInfo{}, err
 		}
 	}
+	existing, _ := e.shared.store.tableFact(name)
+	if !existing.Live {
+		existing.Options.Schema = ""
+	}
+	o.Schema = keywords.AssertingFormats(o.Schema, existing.Options.Schema)
 	mistake := e.checkMistakes(ctx, nil, name, o) // irrelevant if the table exists
 	return e.createTable(ctx, name, e.shared.withHandlerOptions(name, o), func() error {
 		return cmp.Or(e.shared.checkPreset(asked), mistake, e.shared.checkRoomForTable())
@@ -323,6 +329,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	if o.Handler == kv.DefaultHandler {
 		o.Handler = name
 	}
+	o.Schema = keywords.AssertingFormats(o.Schema, t.options.Schema)
 	asked := o
 	o = e.shared.withAlteredHandlerOptions(t, o)
 	wanted, err := kinds.AlterEventual(t.options, o, name)
@@ -338,6 +345,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	}
 	changes := catalogue.Differences(t.options, wanted)
 	e.shared.addChoices(t, asked, changes)
+	e.shared.addSchemaOrigin(t, asked.Schema, o.Schema, changes)
 	awaitsDisk := o.Storage == OnDisk && (t.needsStorageChange(OnDisk) || t.storageChange.Stamp != 0)
 	changesHandler := e.shared.store.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil
 	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !changesHandler {
@@ -471,7 +479,7 @@ func (s *store) alteredKeys(table string) (keys []string, epoch uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	keys = s.facts.AlteredKeys(table)
-	for _, name := range []string{noSchemaChosen, handlerAwaited, memoryChosen} {
+	for _, name := range []string{noSchemaChosen, schemaBrought, handlerAwaited, memoryChosen} {
 		if key := catalogue.KeyOfAltered(table, name); len(s.catalogue.versions(key)) > 0 {
 			keys = append(keys, key)
 		}

@@ -101,6 +101,7 @@ func (e *Engine) markCreated(ctx context.Context, name string, asked TableOption
 	chosen := TableOptions{Storage: asked.Storage}
 	if isNew {
 		chosen = TableOptions{Storage: e.shared.storageOf(asked), Schema: asked.Schema}
+		e.shared.addSchemaOrigin(t, asked.Schema, t.options.Schema, marks)
 	}
 	e.shared.addChoices(t, chosen, marks)
 	if isNew && e.shared.store.lacksNamedHandler(t) && !e.shared.store.isCounter(t) { // the node itself keeps the lines of a counter

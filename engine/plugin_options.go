@@ -24,9 +24,13 @@ import (
 //
 //   - Deletes were chosen if they have been altered, or if the table's record leaves them empty; see recordedOptions.
 //   - The schema none was chosen if the table has the Altered record noSchemaChosen.
+//   - The schema true came with a handler, and leaves with it, if the Altered record schemaBrought has that value.
 
-// noSchemaChosen names an Altered record that belongs to no option. Older members ignore it.
-const noSchemaChosen = "no-schema-chosen"
+// These name Altered records that belong to no option. Older members ignore them.
+const (
+	noSchemaChosen = "no-schema-chosen"
+	schemaBrought  = "schema-brought"
+)
 
 // handlerNeeds is what a handler needs of its table.
 type handlerNeeds struct {
@@ -136,11 +140,13 @@ func (sh *sharedState) withAlteredHandlerOptions(t *table, o TableOptions) Table
 	if o.Handler == "" && o.Merge == "" {
 		return o
 	}
-	p, ok := sh.moduleAskedFor(t, t.name, o)
-	if !ok {
+	var needs handlerNeeds
+	if p, ok := sh.moduleAskedFor(t, t.name, o); ok {
+		needs = sh.needsOfModule(p, o.Merge)
+	} else if removesHandler := o.Handler == t.name; !removesHandler {
 		return o
 	}
-	brought := sh.optionsBrought(t, sh.presentNeeds(t), sh.needsOfModule(p, o.Merge))
+	brought := sh.optionsBrought(t, sh.presentNeeds(t), needs)
 	o.Deletes = cmp.Or(o.Deletes, brought.Deletes)
 	o.Schema = cmp.Or(o.Schema, brought.Schema)
 	return o
@@ -156,8 +162,10 @@ func (sh *sharedState) optionsBrought(t *table, before, after handlerNeeds) (o T
 	case after.values == before.values || !sh.allowsSchema(t.options):
 	case after.values == jsonValues && t.options.Schema == "" && !sh.hasAltered(t, noSchemaChosen):
 		o.Schema = kv.AnyJSON
-	case after.values == textValues && before.values == jsonValues && t.options.Schema == kv.AnyJSON:
-		o.Schema = kv.NoSchema // it has come with the previous handler, and would refuse every text
+	case before.values != jsonValues || t.options.Schema != kv.AnyJSON:
+		// There is no check for JSON that the previous handler needed.
+	case sh.hasBroughtSchema(t), after.values == textValues: // even a chosen one would refuse every text
+		o.Schema = kv.NoSchema
 	}
 	return o
 }
@@ -174,7 +182,28 @@ func (e *Engine) bringOptions(ctx context.Context, t *table, before handlerNeeds
 	if refusal != nil {
 		return errors.Join(err, refusal)
 	}
-	return cmp.Or(err, e.writeAltered(ctx, t, catalogue.Differences(t.options, wanted), ""))
+	changes := catalogue.Differences(t.options, wanted)
+	e.shared.addSchemaOrigin(t, "", brought.Schema, changes)
+	return cmp.Or(err, e.writeAltered(ctx, t, changes, ""))
+}
+
+// addSchemaOrigin adds the record that says whether a schema comes with the handler. asked is the user's, and given is what
+// the table gets. Each is empty if there is none.
+func (sh *sharedState) addSchemaOrigin(t *table, asked, given string, changes map[string]string) {
+	switch {
+	case asked == "" && given == kv.AnyJSON:
+		changes[schemaBrought] = kv.AnyJSON
+	case given != "" && sh.hasBroughtSchema(t):
+		changes[schemaBrought] = ""
+	}
+}
+
+func (sh *sharedState) hasBroughtSchema(t *table) bool {
+	versions := sh.store.catalogue.versions(catalogue.KeyOfAltered(t.name, schemaBrought))
+	return slices.ContainsFunc(versions, func(v replica.Version) bool {
+		altered, err := decode[catalogue.Altered](sh.codec, v.Value)
+		return err == nil && altered.Epoch == t.epoch && altered.Value == kv.AnyJSON
+	})
 }
 
 // awaiting returns the tables that get their first handler when a plugin is installed.

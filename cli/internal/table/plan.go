@@ -70,6 +70,7 @@ func (p *plan) fillDefaults() error {
 		return cmp.Or(kinds.CheckStrong(p.asked), kinds.CheckSharded(p.wanted))
 	}
 	o := p.withHandlerOptions(kinds.WithPreset(p.asked))
+	o.Schema = keywords.AssertingFormats(o.Schema, p.current.Options.Schema)
 	if o.Storage == "" {
 		o.Storage = p.defaultStorage()
 	}
