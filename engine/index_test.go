@@ -27,7 +27,7 @@ func addIndex(t *testing.T, n *enginetest.Node, field string) {
 func byX(t *testing.T, n *enginetest.Node) string {
 	t.Helper()
 	var found []string
-	for e, err := range n.Scan(t.Context(), "carts", kv.Query{Index: kv.IndexQuery{Field: "x"}}) {
+	for e, err := range n.Scan(t.Context(), "carts", kv.Query{Index: kv.IndexQuery{Field: "x", From: kv.Null{}}}) {
 		require.NoError(t, err)
 		found = append(found, e.Key+"="+strings.Trim(string(e.Value), `{"x:}`))
 	}
@@ -221,7 +221,7 @@ func TestIndexesAreRefusedWithTheReason(t *testing.T) {
 		}
 		require.ErrorIs(t, a.DropIndex(t.Context(), "carts", "y"), kv.ErrNoIndex)
 		require.ErrorIs(t, a.DropIndex(t.Context(), "other", "x"), kv.ErrNoTable)
-		_, err = a.Count(t.Context(), "carts", kv.Query{Index: kv.IndexQuery{Field: "y"}})
+		_, err = a.Count(t.Context(), "carts", kv.Query{Index: kv.IndexQuery{Field: "y", From: kv.Null{}}})
 		require.ErrorIs(t, err, kv.ErrNoIndex)
 	})
 }

@@ -209,7 +209,7 @@ func TestIndexesAndBackupsLeaveSpilledValuesWhereTheyAre(t *testing.T) {
 		a, before := c.Node("a"), c.status("a").Values
 		addIndex(t, a, "x")
 		i := 0
-		for e, err := range a.Scan(t.Context(), "carts", kv.Query{Index: kv.IndexQuery{Field: "x"}}) {
+		for e, err := range a.Scan(t.Context(), "carts", kv.Query{Index: kv.IndexQuery{Field: "x", From: kv.Null{}}}) {
 			require.NoError(t, err)
 			require.Equal(t, spillValue(i, 0), string(e.Value))
 			i++

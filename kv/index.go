@@ -70,8 +70,8 @@ type IndexInfo struct {
 // encodes as a boolean, a number or a string. Use json.Number for a number that no Go type holds
 // exactly. Reading an index fails with ErrNoIndex, ErrBadIndex or ErrIndexBuilding.
 //
-// With none of them, a query reads the whole index. So give Equal a value of a concrete type, such as a string or a
-// pointer to one, and not an interface that may be nil. A nil pointer is refused with ErrBadIndex.
+// A query with none of them is refused with ErrBadIndex, as is a nil pointer in Equal: a missing session ID must not find
+// other users' records. To read the whole index, set From to Null.
 type IndexQuery struct {
 	// Field names the index.
 	Field string

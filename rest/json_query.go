@@ -65,6 +65,8 @@ func formatIndexValues(q kv.Query) (equal, from, to []byte, _ error) {
 		return nil, nil, nil, errEmptyIndex
 	case q.From+q.To != "":
 		return nil, nil, nil, errKeyRangeOfIndex
+	case q.Index == kv.IndexQuery{Field: q.Index.Field}:
+		return nil, nil, nil, jsonindex.ErrNoValue
 	case q.Index == kv.IndexQuery{Field: q.Index.Field, Equal: kv.Null{}}:
 		// A node takes equal=null for a missing value. Only null comes before false.
 		return nil, nil, []byte("false"), nil
@@ -98,6 +100,7 @@ func (j queryJSON) query() (kv.Query, error) {
 		q.Index.Equal, errs[0] = decodeScalar("equal", j.Equal)
 		q.Index.From, errs[1] = decodeScalar("from", j.From)
 		q.Index.To, errs[2] = decodeScalar("to", j.To)
+		q.Index = jsonindex.OrListing(q.Index)
 	case j.Equal != nil:
 		errs[0] = errEqualWithoutIndex
 	default:

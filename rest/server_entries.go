@@ -250,7 +250,7 @@ func indexQueryOf(v url.Values) (q kv.IndexQuery, _ error) {
 			*value = jsonindex.ParseScalar(v.Get(name))
 		}
 	}
-	return q, jsonindex.CheckEqual(q)
+	return jsonindex.OrListing(q), jsonindex.CheckEqual(q)
 }
 
 // errOnlyHead stops the iteration for a HEAD request.

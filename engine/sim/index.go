@@ -136,7 +136,7 @@ func (n *node) checkIndexes() {
 func (n *node) checkIndex(table string, x kv.Index) {
 	var found, scanned []engine.Entry
 	waits, err := n.begin("compare the index "+x.Field+" of "+table, func(ctx context.Context, e *engine.Engine) (err error) {
-		if found, err = entriesOf(ctx, e, table, kv.Query{Index: kv.IndexQuery{Field: x.Field}}); err == nil {
+		if found, err = entriesOf(ctx, e, table, kv.Query{Index: kv.IndexQuery{Field: x.Field, From: kv.Null{}}}); err == nil {
 			scanned, err = entriesOf(ctx, e, table, kv.Query{})
 		}
 		return cmp.Or(err, ctx.Err())

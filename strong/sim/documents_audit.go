@@ -89,7 +89,7 @@ func (d *documents) checkIndexes(ctx context.Context, view *shard.View, table st
 	entries, err := scanDocuments(ctx, at, table)
 	for i := 0; err == nil && i < len(info.Indexes); i++ {
 		index := info.Indexes[i]
-		hits, unreadable := collect(at.Scan(ctx, table, kv.Query{Index: kv.IndexQuery{Field: index.Field}}))
+		hits, unreadable := collect(at.Scan(ctx, table, kv.Query{Index: kv.IndexQuery{Field: index.Field, From: kv.Null{}}}))
 		if !index.Ready && errors.Is(unreadable, kv.ErrNotReady) {
 			continue
 		}

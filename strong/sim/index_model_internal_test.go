@@ -230,7 +230,7 @@ func (s *sequence) anyQuery() kv.Query {
 	from := s.rand.IntN(len(bounds))
 	to, field := pick(s.world, bounds[from:]...), s.anyField()
 	return kv.Query{Reverse: s.chance(0.5), Prefix: pick(s.world, "", "", "", "a"), Index: pick(s.world,
-		kv.IndexQuery{}, kv.IndexQuery{Field: field}, kv.IndexQuery{Field: field, Equal: to}, kv.IndexQuery{Field: field, To: to},
+		kv.IndexQuery{}, kv.IndexQuery{Field: field, From: kv.Null{}}, kv.IndexQuery{Field: field, Equal: to}, kv.IndexQuery{Field: field, To: to},
 		kv.IndexQuery{Field: field, From: bounds[from]}, kv.IndexQuery{Field: field, From: bounds[from], To: to},
 	)}
 }

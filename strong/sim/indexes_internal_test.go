@@ -254,10 +254,10 @@ func TestUniqueValueIsTakenExactlyUntilItsKeyExpires(t *testing.T) {
 		before, then := tables.New(atTime{s.nodes[0].process, old.Ends - 1}), tables.New(atTime{s.nodes[0].process, old.Ends})
 		claim := func(tx *tables.Tx) error { return errors.Join(tx.Put("t", "new", []byte(`{"x":1}`)), errAborted) }
 
-		require.Equal(t, []string{"old"}, s.keysBy(before, kv.IndexQuery{Field: "x"}))
+		require.Equal(t, []string{"old"}, s.keysBy(before, kv.IndexQuery{Field: "x", From: kv.Null{}}))
 		require.ErrorIs(t, before.Transact(ctx, firstAttempt(), claim), kv.ErrDuplicate)
 		require.Equal(t, 1, s.info(then).Indexes[0].Rows)
-		require.Empty(t, s.keysBy(then, kv.IndexQuery{Field: "x"}))
+		require.Empty(t, s.keysBy(then, kv.IndexQuery{Field: "x", From: kv.Null{}}))
 		require.EqualError(t, then.Transact(ctx, firstAttempt(), claim), errAborted.Error())
 	})
 }
@@ -306,7 +306,7 @@ func TestWriterKeepsTheRowOfAnotherKeyDuringAUniqueBuild(t *testing.T) {
 		require.NoError(t, errors.Join(err, errOf(at.StepJobs(ctx, goPlugin{}))))
 		require.NoError(t, setText(ctx, at, "a", `{"x":1}`), "the build has passed a, and has not reached z")
 		require.NoError(t, errors.Join(setText(ctx, at, "z", `{"x":2}`), s.finishJob(at, goPlugin{}, j)))
-		require.Equal(t, []string{"a", "z"}, s.keysBy(at, kv.IndexQuery{Field: "x"}))
+		require.Equal(t, []string{"a", "z"}, s.keysBy(at, kv.IndexQuery{Field: "x", From: kv.Null{}}))
 	})
 }
 
@@ -336,7 +336,7 @@ func TestBuildFinishesWhileKeysKeepBeingAppended(t *testing.T) {
 				require.NoError(t, errOf(at.Put(ctx, "t", items, kv.WriteOptions{})))
 				require.NoError(t, errOf(at.StepJobs(ctx, goPlugin{})))
 			}
-			require.Len(t, s.keysBy(at, kv.IndexQuery{Field: "x"}), steps*keysPerStep)
+			require.Len(t, s.keysBy(at, kv.IndexQuery{Field: "x", From: kv.Null{}}), steps*keysPerStep)
 		})
 	}
 }
@@ -351,7 +351,7 @@ func TestMergeKeepsAnIndexThatWasRedefinedAfterTheBackup(t *testing.T) {
 			require.NoError(t, errors.Join(at.DropIndex(ctx, "t", "x"), s.buildIndex(at, "x", isUnique)))
 			require.NoError(t, errOf(at.Restore(ctx, file, kv.RestoreOptions{Mode: kv.RestoreMerge})))
 			require.Equal(t, isUnique, s.info(at).Indexes[0].Unique)
-			require.Equal(t, []string{"k"}, s.keysBy(at, kv.IndexQuery{Field: "x"}))
+			require.Equal(t, []string{"k"}, s.keysBy(at, kv.IndexQuery{Field: "x", From: kv.Null{}}))
 		})
 	}
 }

@@ -296,8 +296,8 @@ func TestEmptyTableKeepsItsOptionsAndIndexes(t *testing.T) {
 		require.ErrorIs(t, restore(`{"x":1}`), kv.ErrDuplicate)
 		require.Equal(t, []int{0, 1}, []int{s.info(at).Keys, len(s.info(at).Indexes)})
 		require.NoError(t, restore(`{"x":0,"y":3}`))
-		require.Equal(t, []string{"b", "a"}, s.keysBy(at, kv.IndexQuery{Field: "x"}))
-		require.Equal(t, []string{"a", "b"}, s.keysBy(at, kv.IndexQuery{Field: "y"}))
+		require.Equal(t, []string{"b", "a"}, s.keysBy(at, kv.IndexQuery{Field: "x", From: kv.Null{}}))
+		require.Equal(t, []string{"a", "b"}, s.keysBy(at, kv.IndexQuery{Field: "y", From: kv.Null{}}))
 		require.Equal(t, []any{kv.AckAll, kv.JobDone}, []any{s.info(at).Options.Ack, s.info(at).Jobs[0].State})
 	})
 }

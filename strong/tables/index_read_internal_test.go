@@ -38,7 +38,7 @@ func TestScanParsesAKeyOfABagOnceForAllItsHits(t *testing.T) {
 			}
 			return true
 		}}
-		_, _, err := sc.begin(table, kv.Query{Index: kv.IndexQuery{Field: "x"}})
+		_, _, err := sc.begin(table, kv.Query{Index: kv.IndexQuery{Field: "x", From: kv.Null{}}})
 		for i := 0; err == nil && i < len(hits); i++ {
 			_, err = sc.visit(oneEntry(e), shard.Entry{Key: hits[i].key, Value: []byte("k")})
 		}

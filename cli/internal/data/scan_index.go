@@ -37,13 +37,14 @@ func withIndex(c *cli.Context, q kv.Query) (kv.Query, error) {
 		q.Index.To = jsonindex.ParseScalar(q.To)
 	}
 	q.From, q.To = "", ""
+	q.Index = jsonindex.OrListing(q.Index)
 	return q, jsonindex.CheckEqual(q.Index)
 }
 
 // noteKeyFilter follows a scan of an index that has found nothing. It points out a filter on keys
 // that was probably meant for the field.
 func (sh *commands) noteKeyFilter(q kv.Query) {
-	if q.Index.Field == "" || q.Index != (kv.IndexQuery{Field: q.Index.Field}) || q.After != "" {
+	if q.Index.Field == "" || q.Index != (kv.IndexQuery{Field: q.Index.Field, From: kv.Null{}}) || q.After != "" {
 		return
 	}
 	switch {
@@ -58,7 +59,7 @@ func (sh *commands) noteKeyFilter(q kv.Query) {
 // string, it says how to ask for the string.
 func (sh *commands) noteUnquoted(q kv.Query) {
 	for _, value := range []any{q.Index.Equal, q.Index.From, q.Index.To} {
-		if _, isString := value.(string); isString || value == nil || q.After != "" {
+		if _, isString := value.(string); isString || value == nil || value == (kv.Null{}) || q.After != "" {
 			continue
 		}
 		if text, err := jsonindex.FormatScalar(value); err == nil {

@@ -262,7 +262,7 @@ func TestFailingDiskStopsOnlyTheUpdatesOfTheCopy(t *testing.T) {
 
 func TestEveryReadShowsThePendingWrites(t *testing.T) {
 	s := newDevice(t, entry("a", `{"n":1}`), entry("b", `{"n":2}`), entry("c", `{"n":3}`))
-	byIndex, added := kv.Query{Index: kv.IndexQuery{Field: "n"}}, pending(entry("d", `{"n":0}`))
+	byIndex, added := kv.Query{Index: kv.IndexQuery{Field: "n", From: kv.Null{}}}, pending(entry("d", `{"n":0}`))
 	added.Entry.TTL = time.Second
 	s.show(pending(entry("a", `{"n":9}`)), pending(kv.Entry{Key: "b", Deleted: true}), added)
 	s.pass(2 * time.Second)

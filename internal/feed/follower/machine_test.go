@@ -518,7 +518,7 @@ func TestScansOfTheCopy(t *testing.T) {
 	} {
 		require.Equal(t, want, scan(r, q), "%+v", q)
 	}
-	for _, q := range []kv.Query{{AnyOrder: true, Limit: 1}, {Pattern: kv.Pattern{Deleted: true}}, {Index: kv.IndexQuery{Field: "f"}}} {
+	for _, q := range []kv.Query{{AnyOrder: true, Limit: 1}, {Pattern: kv.Pattern{Deleted: true}}, {Index: kv.IndexQuery{Field: "f", From: kv.Null{}}}} {
 		require.False(t, r.CanScan(q), "%+v", q)
 	}
 	require.Equal(t, "k y2", scan(bags, kv.Query{Pattern: kv.Pattern{Value: "y*"}}))

@@ -113,6 +113,8 @@ func RangeOf(q kv.IndexQuery) (backend.Range, error) {
 		return backend.Range{}, err
 	case q.Field == "":
 		return backend.Range{}, fmt.Errorf("%w: name the field of the index to read", kv.ErrBadIndex)
+	case equal+from+to == "":
+		return backend.Range{}, ErrNoValue
 	case equal != "" && from+to != "":
 		return backend.Range{}, fmt.Errorf("%w: give either equal, or from and to", kv.ErrBadIndex)
 	case equal == Null && q.Equal != (kv.Null{}): // such as a nil pointer

@@ -31,6 +31,19 @@ func ParseScalar(text string) any {
 var ErrMissingValue = fmt.Errorf("%w: the value to look up is null, as if it were missing: check it first; "+
 	"to list the entries whose field is null, read the range to false", kv.ErrBadIndex)
 
+// ErrNoValue refuses a query of a Go program in which a missing value has left Equal nil.
+var ErrNoValue = fmt.Errorf("%w: Equal is nil, as if the value to look up were missing: check it first; "+
+	"to list the whole index, set From to kv.Null{}", kv.ErrBadIndex)
+
+// OrListing turns a query without values into one of the whole index. It is for the interfaces that can tell a value
+// that was left out from a missing one.
+func OrListing(q kv.IndexQuery) kv.IndexQuery {
+	if q.Field != "" && q == (kv.IndexQuery{Field: q.Field}) {
+		q.From = kv.Null{}
+	}
+	return q
+}
+
 // CheckEqual refuses a null that ParseScalar has read, since it cannot be told from a missing value.
 func CheckEqual(q kv.IndexQuery) error {
 	if q.Equal == (kv.Null{}) {

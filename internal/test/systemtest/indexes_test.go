@@ -49,7 +49,7 @@ func putPosts(t *testing.T, n *kvnode.Node, table string) {
 // requirePosts checks the index byTags of the values of putPosts.
 func requirePosts(t *testing.T, table string, from ...pager) {
 	t.Helper()
-	all := kv.IndexQuery{Field: "tags"}
+	all := kv.IndexQuery{Field: "tags", From: kv.Null{}}
 	for q, want := range map[kv.Query]string{
 		{Index: all}:                                                "b a b a c",
 		{Index: all, Reverse: true}:                                 "c a b a b",

@@ -133,8 +133,8 @@ func testQueriesOfTheClient(f *fixture) {
 	f.indexScalars()
 	queries := []kv.Query{
 		{Index: kv.IndexQuery{Field: "x", From: false, To: "8"}, Reverse: true, Limit: 2},
-		{Index: kv.IndexQuery{Field: "x"}, Pattern: kv.Pattern{Key: "[b-f]", Value: "*7*"}},
-		{Index: kv.IndexQuery{Field: "x"}, Prefix: "c", KeysOnly: true},
+		{Index: kv.IndexQuery{Field: "x", From: kv.Null{}}, Pattern: kv.Pattern{Key: "[b-f]", Value: "*7*"}},
+		{Index: kv.IndexQuery{Field: "x", From: kv.Null{}}, Prefix: "c", KeysOnly: true},
 		{From: "c", To: "\xff", Limit: 3},
 	}
 	for _, x := range []any{kv.Null{}, true, 7, json.Number("9007199254740993"), "", "7", "a&b +"} {
@@ -157,11 +157,12 @@ func testQueriesOfTheClient(f *fixture) {
 		}
 	}
 	for q, want := range map[kv.Query]error{
-		{Index: kv.IndexQuery{Equal: 7}}:                          kv.ErrBadIndex,
-		{Index: kv.IndexQuery{Field: "x", Equal: struct{}{}}}:     kv.ErrBadIndex,
-		{Index: kv.IndexQuery{Field: "x", Equal: (*string)(nil)}}: kv.ErrBadIndex,
-		{Index: kv.IndexQuery{Field: "x"}, From: "c"}:             kv.ErrBadPattern,
-		{Index: kv.IndexQuery{Field: "y"}}:                        kv.ErrNoIndex,
+		{Index: kv.IndexQuery{Field: "x", Equal: nil}}:                 kv.ErrBadIndex,
+		{Index: kv.IndexQuery{Equal: 7}}:                               kv.ErrBadIndex,
+		{Index: kv.IndexQuery{Field: "x", Equal: struct{}{}}}:          kv.ErrBadIndex,
+		{Index: kv.IndexQuery{Field: "x", Equal: (*string)(nil)}}:      kv.ErrBadIndex,
+		{Index: kv.IndexQuery{Field: "x", From: kv.Null{}}, From: "c"}: kv.ErrBadPattern,
+		{Index: kv.IndexQuery{Field: "y", From: kv.Null{}}}:            kv.ErrNoIndex,
 	} {
 		for _, s := range []store{f.node, f.client} {
 			require.ErrorIs(f, errOf(s.Count(f.ctx, f.table, q)), want, q)

@@ -64,7 +64,7 @@ func indexVerbs() []verb {
 	}, {
 		name: "read an index", method: "Scan", command: "scan $TABLE --index city", prepare: addIndex, want: "Bern.*Oslo",
 		shared: func(f *fixture, s store) (any, error) {
-			return collect(s.Scan(f.ctx, f.table, kv.Query{Index: kv.IndexQuery{Field: "city"}}))
+			return collect(s.Scan(f.ctx, f.table, kv.Query{Index: kv.IndexQuery{Field: "city", From: kv.Null{}}}))
 		},
 	}, {
 		name: "count by an index", method: "Count", command: "scan $TABLE --count --index city --equal Oslo", prepare: addIndex, want: `^1\b`,
