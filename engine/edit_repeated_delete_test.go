@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"fmt"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,7 +31,7 @@ func editDeleteAndCreate(t *testing.T, c *enginetest.Cluster, at *enginetest.Nod
 	deleteCart(t, at, "k")
 	for n := range created {
 		c.Pass(time.Second)
-		put(t, at, "carts", "k", fmt.Sprint(n+1))
+		put(t, at, "carts", "k", strconv.Itoa(n+1))
 	}
 }
 
@@ -45,10 +46,10 @@ func TestValueThatBothSidesDeleteIsSubtractedOnce(t *testing.T) {
 					editDeleteAndCreate(t, c, c.Node("a"), edits[0], created[0])
 					editDeleteAndCreate(t, c, c.Node("b"), edits[1], created[1])
 					heal(c)
-					everywhere(t, c, "k", fmt.Sprint(created[0]+created[1]))
+					everywhere(t, c, "k", strconv.Itoa(created[0]+created[1]))
 					add(t, c.Node("c"), 1000)
 					c.Pass(10 * time.Second)
-					everywhere(t, c, "k", fmt.Sprint(1000+created[0]+created[1]))
+					everywhere(t, c, "k", strconv.Itoa(1000+created[0]+created[1]))
 				})
 			})
 		}
