@@ -15,7 +15,12 @@ import (
 func runConsole(ctx context.Context, out io.Writer, listener net.Listener, dir string) (err error) {
 	n := newNarrator(out)
 	n.printf("Starting three nodes with sample data.")
-	lab, err := kvnode.OpenLab(ctx, demoNames(), func(c *kvnode.Config) { c.DataDir, c.RESP = filepath.Join(dir, c.Name), anyLoopbackPort })
+	lab, err := kvnode.OpenLab(ctx, demoNames(), func(c *kvnode.Config) {
+		c.DataDir, c.RESP = filepath.Join(dir, c.Name), anyLoopbackPort
+		if len(c.Join) == 0 {
+			c.BootstrapExpect = 1 // the first node starts the cluster, and health would otherwise ask for its Join
+		}
+	})
 	if err != nil {
 		return fmt.Errorf("start the cluster: %w", err)
 	}

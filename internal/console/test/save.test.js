@@ -9,9 +9,9 @@ const node = await startNode("a", ["--data", "a"]);
 after(stopAll);
 
 /** Creates a table in which /n is a sum, and opens the editor of its key. */
-async function openEditor(t, name, value) {
+async function openEditor(t, name, value, more = {}) {
   const options = { handler: "json-merge", handlerConfig: { "/n": "sum" }, storage: "disk", sync: "always" };
-  const table = await node.client.table(name).create(options);
+  const table = await node.client.table(name).create({ ...options, ...more });
   await table.put("k", value, { ttl: "1h" });
   const page = await visit(t, `${node.url}/ui/#/tables/${name}?key=k`);
   await press(page, "Edit");
@@ -54,7 +54,7 @@ test("an overlap is named, with a link to what lost", async (t) => {
 });
 
 test("an edit that cannot be merged keeps the other siblings, and says so", async (t) => {
-  const { table, page, type } = await openEditor(t, "unmerged", {});
+  const { table, page, type } = await openEditor(t, "unmerged", {}, { schema: "none" });
   await makeConflict(table, "k", '{"a":0}', "not JSON", '{"a":1}');
   await type({ b: 1 });
   await confirm(page, "Save");

@@ -182,7 +182,7 @@ test("a new table is on disk if a node has one, and listings show those that are
 });
 
 test("altering sends only what was changed, and shows what the node refuses", async (t) => {
-  const table = await client.table("altered").create({ acceptOldWrites: true });
+  const table = await client.table("altered").create({ storage: "memory", acceptOldWrites: true });
   const page = await visit(t, `${ui}/tables/altered/options`);
   await see(page.locator(".heading"), "only in memory");
   await press(page, "Alter");
