@@ -261,7 +261,13 @@ func TestIncrementsAddUpOnceAllMembersAreUpgraded(t *testing.T) {
 }
 
 func TestStoredCountsStillMerge(t *testing.T) {
-	sample, err := os.ReadFile("../testdata/counts/notes.hex")
+	require.EqualValues(t, 112, sumOfSample(t, "../testdata/counts/notes.hex"))
+	require.EqualValues(t, 10, sumOfSample(t, "../testdata/counts/removed.hex"))
+}
+
+func sumOfSample(t *testing.T, file string) int64 {
+	t.Helper()
+	sample, err := os.ReadFile(file)
 	require.NoError(t, err)
 	var versions []increments.Version
 	for line := range strings.Lines(string(sample)) {
@@ -277,5 +283,5 @@ func TestStoredCountsStillMerge(t *testing.T) {
 	}
 	_, sum, ok := increments.Merge(versions)
 	require.True(t, ok)
-	require.EqualValues(t, 112, sum)
+	return sum
 }

@@ -29,6 +29,7 @@ func fillWithChoices(t *testing.T, dir string) {
 	must(n.CreateTable(ctx, "unchecked", kv.TableOptions{Schema: kv.NoSchema}))
 	must(n.CreateTable(ctx, "plain", kv.TableOptions{}))
 	must(n.CreateTable(ctx, "waiting", kv.TableOptions{Handler: "inventory"}))
+	must(n.CreateTable(ctx, "brought", kv.TableOptions{Handler: "json-merge"}))
 	closeNode(t, n)
 	for _, name := range []string{"cache", "members.json", "journal"} {
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
@@ -56,6 +57,8 @@ func TestStoredChoicesSecretAndMarkersKeepTheirMeaning(t *testing.T) {
 		err := errOf(n.Put(ctx, table, oneKey("k", "not JSON")))
 		require.Equal(t, wantsJSON, err != nil, "%s: %v", table, err)
 	}
+	must(n.AlterTable(ctx, "brought", kv.TableOptions{Handler: "lww"}))
+	must(n.Put(ctx, "brought", oneKey("k", "not JSON")))
 
 	joiner := asSample(onDisk(t, "b", t.TempDir()))
 	joiner.Join, joiner.ClusterSecretFile = []string{n.RouteAddr()}, inRepo("testdata/choices/cluster.secret")
