@@ -151,10 +151,6 @@ func (s httpStore) ValueRead(ctx context.Context, table, key, token string) []by
 	return partsOf(s.Node).ValueRead(ctx, table, key, token)
 }
 
-func (s httpStore) IsWrittenBy(table, key, user string) bool {
-	return partsOf(s.Node).IsWrittenBy(table, key, user)
-}
-
 func (s httpStore) IsPlainTable(ctx context.Context, table string) (bool, error) {
 	if partsOf(s.Node).SeemsToLack(table) { // the router would leave that answer to the strong tables
 		return false, ErrNoTable

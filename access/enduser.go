@@ -140,21 +140,11 @@ func (p *provider) grant(t *issuer.Token) *account {
 				a.truncated = append(a.truncated, template.String())
 			}
 			isTooLong := func(grant string) bool { return CheckGrant(role, grant) != nil }
-			grants = slices.DeleteFunc(grants, isTooLong)
-			*a.Patterns(role) = append(*a.Patterns(role), grants...)
-			if role == Write && slices.Contains(template.Claims(), "sub") {
-				a.own.Write = append(a.own.Write, grants...)
-			}
+			*a.Patterns(role) = append(*a.Patterns(role), slices.DeleteFunc(grants, isTooLong)...)
 		}
 	}
 	slices.Sort(a.truncated)
 	return a
-}
-
-// OwnsKey reports whether an end user may write a key because of their subject, and not only as one of a team.
-func (w privateSession) OwnsKey(table, key string) bool {
-	a := w.Owner.account()
-	return a != nil && a.own.keys(Write, table).Has(key)
 }
 
 // deadline is when the token is no longer accepted.

@@ -259,8 +259,6 @@ type account struct {
 	provider *provider     // nil unless it is an end user
 	// truncated is the result of TruncatedGrants.
 	truncated []string
-	// own has the end user's rights to write that come from a template with the claim sub.
-	own User
 	// spaces is nil unless the issuer of an end user has them. displayName is for their lists of members.
 	spaces      *spaces.Service
 	displayName string

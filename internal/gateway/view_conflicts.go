@@ -89,7 +89,7 @@ func (v View) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Writt
 		return resolve(v.asWriter(ctx))
 	}
 	if v.mayOnlyAddFile(found.Table, found.Key) {
-		return kv.Written{}, v.fileOfOthersError(found.Table, found.Key)
+		return kv.Written{}, fileOfOthersError(found.Key)
 	}
 	return v.writeLimited(ctx, []plannedWrite{{table: found.Table, key: found.Key, size: int64(len(r.Value)), hasLimitedTTL: r.Delete}}, resolve)
 }

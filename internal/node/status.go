@@ -97,12 +97,6 @@ func (n *Node) ValueRead(ctx context.Context, table, key, token string) []byte {
 	return i.engine.ValueRead(ctx, table, key, token)
 }
 
-// IsWrittenBy reports whether the user has written all values of a key. It returns false while the node restarts.
-func (n *Node) IsWrittenBy(table, key, user string) bool {
-	e := n.Engine()
-	return e != nil && private.Of(e).IsWrittenBy(table, key, user)
-}
-
 // MembersWithoutSeats returns the members as the engine knows them, or none while it restarts. It never waits.
 func (n *Node) MembersWithoutSeats() []kv.Member {
 	e := n.Engine()
