@@ -106,7 +106,7 @@ func (e *Engine) fetchBaseOfCondition(ctx context.Context, t *table, w *replica.
 		return
 	}
 	read := parentsOfWrite(&replica.Write{Read: w.If[0].Standing, Edit: w.If[0].Edit})
-	hasAll := func(*[]byte) bool { return !e.shared.hasParentIn(parentAwaited, t, w.Key, read) }
+	hasAll := func(*[]byte) bool { return !e.shared.awaitsAny(t, w.Key, read) }
 	if !hasAll(nil) {
 		e.fetchHistory(ctx, t, w.Key, wantedBase{}, hasAll)
 	}

@@ -59,9 +59,9 @@ func (sh *sharedState) parentStateOf(t *table, key string, d clock.Dot) (state p
 	return state
 }
 
-// hasParentIn reports whether any of some writes to a key is in a state.
-func (sh *sharedState) hasParentIn(state parentState, t *table, key string, parents []clock.Dot) bool {
-	return slices.ContainsFunc(parents, func(d clock.Dot) bool { return sh.parentStateOf(t, key, d) == state })
+// awaitsAny reports whether any of some writes to a key has yet to arrive.
+func (sh *sharedState) awaitsAny(t *table, key string, parents []clock.Dot) bool {
+	return slices.ContainsFunc(parents, func(d clock.Dot) bool { return sh.parentStateOf(t, key, d) == parentAwaited })
 }
 
 // hasLost reports whether the cluster has lost a write, rather than overwritten it.
@@ -89,7 +89,7 @@ func (sh *sharedState) wasRetiredWithout(t *table, key string, d clock.Dot) bool
 func (sh *sharedState) awaitsParent(t *table, w *replica.Write) bool {
 	parents := parentsOfWrite(w)
 	// Without parents, the client has found the key absent after a delete that is on its way.
-	return len(parents) == 0 || sh.hasParentIn(parentAwaited, t, w.Key, parents)
+	return len(parents) == 0 || sh.awaitsAny(t, w.Key, parents)
 }
 
 // isUnknownToAll reports whether no member knows an actor. Every actor registers in the catalogue before it
@@ -244,7 +244,7 @@ func (sh *sharedState) dropLostParents(t *table, w *replica.Write, seen *replica
 // A parent that is awaited must still delay the edit.
 func (sh *sharedState) mayRepeatLostParent(t *table, key string, parents []clock.Dot) bool {
 	isLost := func(d clock.Dot) bool { return sh.wasFinalizedWithout(t, key, d) }
-	return slices.ContainsFunc(parents, isLost) && !sh.hasParentIn(parentAwaited, t, key, parents)
+	return slices.ContainsFunc(parents, isLost) && !sh.awaitsAny(t, key, parents)
 }
 
 // wasFinalizedWithout reports whether the members have agreed that a write is lost. Its actor may have been retired since.
@@ -298,7 +298,7 @@ func (e *Engine) HasDelivery(d push.Delivery) bool {
 	own, needs := push.CutNeeds(d.Context)
 	isAwaited := func(context string) bool {
 		seen, err := e.shared.readEdited(t, d.Key, context)
-		return err == nil && e.shared.hasParentIn(parentAwaited, t, d.Key, seen.Edit.Parents)
+		return err == nil && e.shared.awaitsAny(t, d.Key, seen.Edit.Parents)
 	}
 	lacksKept := func(context string) bool { return e.shared.lacksKept(t, d.Key, context) }
 	return !isAwaited(own) && !slices.ContainsFunc(needs.With, isAwaited) && !slices.ContainsFunc(needs.Kept, lacksKept)

@@ -34,7 +34,9 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 		o.keepWriteOptions(&saved.Options, present.options)
 	}
 	yieldsToBackup := isInNewCluster && saved.Handler != nil && saved.Handler.Config != ""
-	keepsHandler := checksWrites || hasRules && !yieldsToBackup || hasHandler && saved.Handler == nil
+	// The table was changed from lww to json-merge after the backup, and would otherwise lose its three-way merges.
+	hasOtherPlugin := hasHandler && (saved.Handler == nil || saved.Handler.Plugin != active.Plugin && !isInNewCluster)
+	keepsHandler := checksWrites || hasRules && !yieldsToBackup || hasOtherPlugin
 	if keepsHandler {
 		keepHandler(saved, archivedHandler(active), present.options)
 	}

@@ -62,7 +62,7 @@ var (
 	ErrNoConflict = errors.New("no such conflict: 'kvnode conflict ls' lists them")
 	ErrNoMember   = errors.New("no such member: 'kvnode cluster members' lists them")
 	// ErrNotEmpty refuses to restore into a table that has data.
-	ErrNotEmpty = errors.New("a table has data already: restore with --merge to add what is missing and keep the rest, or with --replace to have the table as in the backup")
+	ErrNotEmpty = errors.New("a table has data already: restore with --merge to merge the backup into it, or with --replace to have the table as in the backup")
 	// ErrNotNumber means that a value is not an integer, or that the result would not fit in 64
 	// bits.
 	ErrNotNumber = errors.New("the value is not an integer")

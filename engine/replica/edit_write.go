@@ -90,7 +90,7 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 	if d, err = edits.Draft(k, e, w.Context, s.dots); err != nil {
 		return d, nil, err
 	}
-	if w.Delete && w.Visible {
+	if w.Delete {
 		edits.NoteRepeatedDelete(k, &d)
 	}
 	d.NoteExpired(r.expiredOfRead(e, old.Versions, k.HasExpired && !d.HasBase()))

@@ -29,11 +29,13 @@ func main() {
 	dir := flag.String("module", ".", "the directory of the module")
 	flag.Parse()
 	names, err := publicNames(context.Background(), *dir, flag.Args()...)
+	if err == nil {
+		_, err = fmt.Fprintln(os.Stdout, strings.Join(names, "\n"))
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	fmt.Fprintln(os.Stdout, strings.Join(names, "\n"))
 }
 
 func publicNames(ctx context.Context, dir string, patterns ...string) (lines []string, _ error) {

@@ -25,8 +25,8 @@ func (sh *commands) restoreCommand() *cli.Command {
 			"If a table exists and is empty, it is filled only if its options match those in the backup. Without --replace, writes that " +
 			"clients make during the restore are not lost. An eventual table keeps them, and the restore of a strong table fails with " +
 			"not_empty. You need --replace to restore a Redis table over a table of another type, or the other way round.\n\n" +
-			"With --replace, the command asks for confirmation at a terminal. An eventual table gets the options of the backup, but keeps its " +
-			"schema, history and indexes. It keeps its handler too, if that has a check or rules, or if the backup has none. To get exactly " +
+			"With --replace, the command asks for confirmation at a terminal. An eventual table gets the options of the backup, but keeps any " +
+			"schema, history and indexes that it has. It keeps its handler too, unless the backup has the same plugin and there is no check or rule. To get exactly " +
 			"the table of the backup, drop the present one first. A strong table keeps its indexes too, but is not replaced if the backup lacks a unique one.\n\n" +
 			"With --merge, a table keeps its options and handler, and gets back the keys that it lacks. In a bag or a three-way table, " +
 			"keys that exist stay as they are. For a three-way table, the output says how many of them differ from the backup.\n\n" +

@@ -24,7 +24,7 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 				"where their verdicts differ. A shadow runs once for each conflict, including those that are already open, and its " +
 				"traps cause no quarantine or restart.",
 			Flags: append(
-				shell.WithHandlerConfigFlags(shell.MergeFlag("unchanged for another module of the same plugin, otherwise the one that the module asks for")),
+				shell.WithHandlerConfigFlags(shell.MergeFlag("the one that the same plugin was given or has asked for, otherwise the one that the module asks for")),
 				shell.NoHandlerConfigFlag(),
 				&cli.BoolFlag{Name: "shadow", Usage: "run the module alongside the active handler, only to compare verdicts"},
 				&cli.BoolFlag{Name: "off", Usage: "with --shadow and without PLUGIN: stop the shadow"},

@@ -71,26 +71,33 @@ func (s *Store) NoteDeleted(deletion Version) {
 	}
 }
 
+const numRecentOverwrites = 256
+
 // StampOfFutureDelete returns 0, or the timestamp of a key's last delete if a faster clock may have put that after now.
 func (s *Store) StampOfFutureDelete(key string, now clock.Timestamp) clock.Timestamp {
 	if s.latestDelete < now {
 		return 0
 	}
-	o, _ := s.lastOverwritten(key)
+	// Clocks are often a few milliseconds apart, and most new keys are not found. A delete of those milliseconds is near the end.
+	items := s.overwritten.items
+	if isWithinDrift := s.latestDelete.Time().Sub(now.Time()) < clock.MaxDrift; isWithinDrift {
+		items = items[max(len(items)-numRecentOverwrites, 0):]
+	}
+	o, _ := lastOfKey(items, key)
 	return o.deleteStamp
 }
 
 // LastOverwritten returns the newest replaced value of a key that the store remembers. deleted is 0 unless NoteDeleted was
 // called for it.
 func (s *Store) LastOverwritten(key string) (_ clock.Dot, deleted clock.Timestamp, ok bool) {
-	o, ok := s.lastOverwritten(key)
+	o, ok := lastOfKey(s.overwritten.items, key)
 	return o.dot, o.deleted, ok
 }
 
-func (s *Store) lastOverwritten(key string) (_ overwritten, ok bool) {
+func lastOfKey(items []overwritten, key string) (_ overwritten, ok bool) {
 	hash := xxh3.HashString(key)
-	for i := len(s.overwritten.items) - 1; i >= 0; i-- {
-		if o := &s.overwritten.items[i]; o.key == hash {
+	for i := len(items) - 1; i >= 0; i-- {
+		if o := &items[i]; o.key == hash {
 			return *o, true
 		}
 	}

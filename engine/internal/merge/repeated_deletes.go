@@ -89,8 +89,10 @@ func (p *planner) hasRead(first, r *Record, d clock.Dot) bool {
 // NoteRepeatedDelete removes the base of a drafted delete if this node knows that its value has been deleted already.
 func (s *Store) NoteRepeatedDelete(k *Key, d *Draft) {
 	r := &d.record
-	isLateBesideValue := len(r.Parents) > 0 && k.hasValue() && !slices.ContainsFunc(k.Versions, func(v Version) bool { return d.Replaces(v.Dot) })
-	if isLateBesideValue && !slices.ContainsFunc(r.Parents, func(p clock.Dot) bool { return !s.isDeletedSince(k, p) }) {
+	isLate := len(r.Parents) > 0 && !slices.ContainsFunc(k.Versions, func(v Version) bool { return d.Replaces(v.Dot) })
+	reachesHandler := !k.HidesDeletes && k.hasValue()
+	isKept := func(p clock.Dot) bool { return !s.isDeletedSince(k, p) }
+	if isLate && reachesHandler && !slices.ContainsFunc(r.Parents, isKept) {
 		r.Base, r.BaseIsParent, d.isBaseBorrowed = Value{Kind: Absent}, false, false
 	}
 }

@@ -87,3 +87,20 @@ func TestReplacingRestoreKeepsTheCheck(t *testing.T) {
 	_, err := n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace))
 	require.ErrorContains(t, err, "drop it first")
 }
+
+func TestReplacingRestoreKeepsAHandlerThatWasChangedSince(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	require.NoError(t, n.AwaitReady(ctx))
+	must(n.CreateTable(ctx, "sums", kv.TableOptions{Handler: "lww"}))
+	must(n.Put(ctx, "sums", oneKey("k", `{"a":1,"b":1}`)))
+	var backup bytes.Buffer
+	require.NoError(t, n.Backup(ctx, &backup))
+	must(n.AlterTable(ctx, "sums", kv.TableOptions{Handler: "json-merge"}))
+
+	must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreReplace)))
+	seen := must(n.Get(ctx, "sums", "k")).Context
+	must(n.Put(ctx, "sums", oneKey("k", `{"a":2,"b":1}`), kv.WithContext(seen)))
+	must(n.Put(ctx, "sums", oneKey("k", `{"a":1,"b":2}`), kv.WithContext(seen)))
+	awaitSum(t, `{"a":2,"b":2}`, n)
+}
