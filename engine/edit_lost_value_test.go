@@ -74,6 +74,7 @@ func TestDeleteBeforeALostCreationDoesNotCount(t *testing.T) {
 		forget(t, a, "e")
 		c.Pass(2 * time.Minute)
 		savesSale(t, a, read)
+		c.Converge()
 		everywhere(t, c, "k", "99")
 	})
 }

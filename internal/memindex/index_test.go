@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/format/jsonindex"
 	"github.com/kvnode/kvnode/internal/memindex"
 	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
@@ -91,7 +92,7 @@ func (x table) lookUp(t *testing.T, from, to any, o backend.Order) (keys []strin
 	for i, s := range x.parts {
 		require.NoError(t, x.CatchUp(t.Context(), i, s))
 	}
-	span, err := memindex.SpanOf(kv.IndexQuery{Field: "x", From: from, To: to}, &backend.Selection{Order: o})
+	span, err := memindex.SpanOf(jsonindex.OrListing(kv.IndexQuery{Field: "x", From: from, To: to}), &backend.Selection{Order: o})
 	require.NoError(t, err)
 	for name := range x.Names(span) {
 		keys = append(keys, memindex.KeyOf(name))

@@ -131,7 +131,7 @@ func feedHasEntriesAsGetReturnsThem(t *testing.T, n *kvnode.Node, c feedClient) 
 	setKey(t, n, "plain", "new", "2", kv.WithTTL(time.Hour))
 	require.Equal(t, []string{"live plain -old", "live plain new=2"}, f.Sync())
 	want := must(n.Get(ctx, "plain", "new"))
-	want.TTL = 0
+	want.TTL, want.ReadID = 0, 0
 	require.Equal(t, want, lastEntry(f, "new"))
 	require.WithinDuration(t, want.Expires.Add(-time.Hour), f.Frames[len(f.Frames)-1].Time, testTimeout)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/format/jsonindex"
 	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -141,8 +142,9 @@ func listing(entries iter.Seq2[kv.Entry, error]) string {
 }
 
 // indexQuery selects one value of a field, or all if that is nil.
+// indexQuery lists the whole index if equal is nil.
 func indexQuery(field string, equal any) kv.Query {
-	return kv.Query{Index: kv.IndexQuery{Field: field, Equal: equal}}
+	return kv.Query{Index: jsonindex.OrListing(kv.IndexQuery{Field: field, Equal: equal})}
 }
 
 func (c *indexCluster) requireEverywhere(t *testing.T, table string, q kv.Query, want string) {
