@@ -95,7 +95,8 @@ func (d *Device) do(ctx context.Context, run func(*step) error) error {
 // await runs begin in a step, and waits until the condition that it returns is met.
 func (d *Device) await(ctx context.Context, begin func(*step) condition) error {
 	w := &waiter{result: make(chan error, 1)}
-	err := d.do(ctx, func(s *step) error {
+	// Even a wait of a millisecond ends with the condition's own error, which says what is pending.
+	err := d.do(context.WithoutCancel(ctx), func(s *step) error {
 		w.check, d.waiters = begin(s), append(d.waiters, w)
 		return nil
 	})

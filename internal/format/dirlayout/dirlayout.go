@@ -13,8 +13,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/kvnode/kvnode/internal/util/durable"
 )
 
 // The folders that only the node's account may read.
@@ -46,7 +44,7 @@ func Marker(folder string) string { return filepath.Clean(folder) + ".used" }
 
 // MarkUsed writes the marker of a folder whose database exists. The marker of Content has an ID, and package chunkstore writes it.
 func MarkUsed(folder string) {
-	_ = durable.WriteFile(Marker(folder), nil) // a full disk must still be read, and the next start tries again
+	_ = os.WriteFile(Marker(folder), nil, 0o600) // a full disk must still be read, and the next start tries again
 }
 
 // IsLost reports whether a folder has a marker, but no data. It returns false if the folder cannot be read.
