@@ -65,7 +65,7 @@ func TestLargeValuesAreMergedOrRefusedButNeverTrap(t *testing.T) {
 func TestCartHasFuelForTheLargestThatItTakes(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	m := load(t, examples.Cart())
-	for _, line := range []string{`{}`, `null`, `{"sku":"%x"}`, `{"sku":"%x","qty":9}`, `{"a":1}`} {
+	for _, line := range []string{`{}`, `null`, `{"sku":"%x"}`, `{"sku":"%x","qty":9}`, `{"QTY":1}`} {
 		in := plugins.Input{New: true}
 		for side := range 2 {
 			value := `{"lines":[`

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -72,6 +73,19 @@ func merge(c sdk.Conflict) sdk.Verdict {
 	return sdk.Set(value)
 }
 
+// parse refuses what a merge would drop, such as the price of a line.
+func parse(value []byte) (c cart, err error) {
+	decoder := json.NewDecoder(bytes.NewReader(value))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&c); err != nil {
+		return cart{}, err
+	}
+	if len(bytes.TrimSpace(value[decoder.InputOffset():])) > 0 {
+		return cart{}, errors.New("text follows the JSON value")
+	}
+	return c, nil
+}
+
 // quantities holds a quantity for each SKU.
 type quantities map[string]int64
 
@@ -81,8 +95,8 @@ func (q quantities) add(v sdk.Version, times int64) error {
 	if v.Deleted {
 		return nil
 	}
-	var c cart
-	if err := json.Unmarshal(v.Value, &c); err != nil {
+	c, err := parse(v.Value)
+	if err != nil {
 		return err
 	}
 	for _, l := range c.Lines {

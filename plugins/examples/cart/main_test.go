@@ -48,3 +48,17 @@ func TestMergeRefusesWhatACallHasNoFuelFor(t *testing.T) {
 func TestMergeFailsOnWhatIsNoCart(t *testing.T) {
 	require.Contains(t, run(t, sdk.NewConflict("cart:42", `{"lines":[]}`, "garbage")), "version 1 is not a cart")
 }
+
+func TestMergeFailsRatherThanDropAnything(t *testing.T) {
+	for value, want := range map[string]string{
+		`{"apple":4}`:                                    `unknown field`,
+		`{"owner":"anna","lines":[]}`:                    `unknown field`,
+		`{"lines":[{"sku":"apple","qty":1,"price":30}]}`: `unknown field`,
+		apples(1) + apples(2):                            `text follows`,
+		apples(1) + "}":                                  `text follows`,
+	} {
+		got := run(t, sdk.NewConflict("cart:42", apples(1)+"\n", value).AsNew())
+		require.Contains(t, got, "version 1 is not a cart")
+		require.Contains(t, got, want)
+	}
+}
