@@ -138,7 +138,7 @@ func (sh *sharedState) unseenEntries(t droppedTable, drop catalogue.Drop, yield 
 // their records, which no file has, so their result is set aside instead.
 func (sh *sharedState) droppedEntry(t droppedTable, key string, versions []replica.Version) Entry {
 	if !t.table.isThreeWay() {
-		return sh.unmergedEntry(t.table, key, t.table.visible(versions))
+		return sh.unmergedEntry(t.table, key, summedVersion(t.table.visible(versions)))
 	}
 	versions = t.table.readable(key, versions)
 	v, isMerged := sh.mergeDropped(t, key, versions)

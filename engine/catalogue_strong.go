@@ -328,6 +328,8 @@ func (o *restoration) entryToMove(ctx context.Context, from *table, key string, 
 		return nil, seen, nil
 	case len(versions) > 1 && from.isThreeWay() && !mayBeMoved:
 		return o.engine.copyMerged(ctx, from, key)
+	case len(shown) > 1 && from.areIncrements(shown): // a copy has no counts
+		shown = summedVersion(shown)
 	}
 	return o.shared.archivedEntry(key, shown), seen, nil
 }

@@ -113,13 +113,17 @@ func (t *table) siblings(key string) []replica.Version {
 
 // visible returns the versions that handlers and readers may see, keeping their order. It returns
 // nil if only deletes remain. A table that hides deletes can still have some, written by the other
-// side of a network split with other options; they are filtered out. It may modify its argument.
+// side of a network split with other options; they are filtered out, except as in deletesAsZeros.
+// It may modify its argument.
 func (t *table) visible(versions []replica.Version) []replica.Version {
 	switch {
 	case replica.IsAbsent(versions):
 		return nil
 	case t.options.Deletes == VisibleDeletes:
 		return versions
+	}
+	if zeroed, ok := t.deletesAsZeros(versions); ok {
+		return zeroed
 	}
 	return slices.DeleteFunc(versions, func(v replica.Version) bool { return v.Deleted })
 }

@@ -144,11 +144,7 @@ func (t *table) countsOf(stored []replica.Version) (increments.Counts, bool) {
 
 // countsOfTombstones returns counts whose sum is 0. They are empty unless the tombstones are those of one counter.
 func countsOfTombstones(tombstones []replica.Version) increments.Counts {
-	zeros := slices.Clone(tombstones)
-	for i := range zeros {
-		zeros[i].Value = []byte("0")
-	}
-	if counts, _, ok := mergeIncrements(zeros); ok {
+	if counts, _, ok := mergeIncrements(withZeros(tombstones)); ok {
 		return counts
 	}
 	return increments.Counts{Added: counter.Counter{}}

@@ -9,7 +9,8 @@
 // number of network splits. All other siblings are an ordinary conflict, as when one side has put a new number.
 //
 // A delete removes what its node has seen. Its tombstone keeps the counts, and the next increment continues them with
-// a note of what was removed. So if one side deletes 100 and adds 3 while the other adds 5, the sum is 108 - 100.
+// a note of what was removed. So if one side deletes 100 and adds 3 while the other adds 5, the sum is 108 - 100. Without
+// the 3 it is 105 - 100, since the tombstone merges as the number 0. A put keeps no counts, so a delete after it removes only that put.
 package increments
 
 import (
@@ -62,22 +63,53 @@ func Merge(versions []Version) (merged Counts, sum int64, ok bool) {
 		lastBegin = max(lastBegin, beginOf(all[i]))
 	}
 	var added, removed []counter.Counter
-	var counts []string
 	for i, v := range versions {
 		// A rate limit's key expires during a split, and one side starts it again. The other side's count is of the old period.
 		if isOfEarlierPeriod := v.Expires != 0 && v.Expires < lastBegin; isOfEarlierPeriod {
 			continue
 		}
 		added, removed = append(added, all[i].Added), append(removed, all[i].Removed)
-		counts = append(counts, v.Counts)
 		merged.Resumed = max(merged.Resumed, all[i].Resumed)
 	}
-	if len(counts) == 0 || slices.ContainsFunc(counts, func(c string) bool { return !HaveSameStart(c, counts[0]) }) {
+	if len(added) == 0 || !alignStarts(added, removed) {
 		return Counts{}, 0, false
 	}
 	merged.Added, merged.Removed = counter.Merge(added), counter.Merge(removed)
 	sum, ok = merged.Sum()
 	return merged, sum, ok
+}
+
+// alignStarts reports whether the counts of some versions have the same start. If they differ, it drops those that were
+// deleted: after "put 0", a delete and an increment, a side has counted from an absent key.
+func alignStarts(added, removed []counter.Counter) bool {
+	first := startIn(added[0])
+	if !slices.ContainsFunc(added, func(c counter.Counter) bool { return startIn(c) != first }) {
+		return true
+	}
+	for _, r := range removed {
+		deleted := startIn(r)
+		for _, c := range slices.Concat(added, removed) {
+			if startIn(c) == deleted {
+				delete(c, deleted.name)
+			}
+		}
+	}
+	return !slices.ContainsFunc(added, func(c counter.Counter) bool { return startIn(c) != start{} })
+}
+
+// start is the line of a put. Its name is not enough, since two puts can have the same timestamp.
+type start struct {
+	name string
+	line counter.Line
+}
+
+func startIn(c counter.Counter) start {
+	for name, line := range c {
+		if strings.HasPrefix(name, startPrefix) {
+			return start{name, line}
+		}
+	}
+	return start{}
 }
 
 // Deleted returns the counts of a tombstone that replaces c.
@@ -100,8 +132,12 @@ func (c Counts) Bytes() []byte {
 	return fmt.Appendf(c.Added.Bytes(), "%s%x\n%s", removedPrefix, uint64(c.Resumed), c.Removed.Bytes())
 }
 
-// HaveSameStart reports whether two versions have counts, and have both counted from the same put, or from an absent key.
-func HaveSameStart(a, b string) bool { return a != "" && b != "" && startOf(a) == startOf(b) }
+// HaveSameStart reports whether two versions have counts, and have both counted from the same put, or from an absent
+// or deleted key.
+func HaveSameStart(a, b string) bool {
+	isFromZero := func(counts string) bool { return strings.Count(counts, startPrefix) != 1 } // a deleted put is listed twice
+	return a != "" && b != "" && (startOf(a) == startOf(b) || isFromZero(a) && isFromZero(b))
+}
 
 // startOf returns the line of the put, or "".
 func startOf(counts string) string {
