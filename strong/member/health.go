@@ -50,6 +50,9 @@ func (m *Member) health(ctx context.Context) *kv.ReplicaStatus {
 		return nil
 	}
 	h := healthOf(m.viewOf(status))
+	if hasNoGroup := status.Err == nil && status.Origin == 0; hasNoGroup && !m.network.hasHeardOfGroups() {
+		h.Problem += ", and reaches no node that has one: start such a node, or if all copies are lost, see docs/operations/recovery.md#all-copies-of-the-strong-tables-are-lost"
+	}
 	h.Shards = m.shardHealth(ctx)
 	switch dominant := m.dominant.Load(); {
 	case h.Problem != "":

@@ -455,7 +455,8 @@ type ExplainedError = reword.Error
 
 func errNoCopies(cause error) error {
 	return reword.As(
-		"no reachable node has a copy of the strong tables: start the nodes that have one; if all copies are gone, 'kvnode cluster forget' the members that are down",
+		"no reachable node has a copy of the strong tables: start the nodes that have one; if all copies are gone, 'kvnode cluster forget' the members that are down, "+
+			"and then restore, create or drop the tables",
 		kv.ErrNotReady, cause,
 	)
 }

@@ -49,6 +49,9 @@ func (b *memberBackend) ClearTable(ctx context.Context, table string) error {
 }
 
 func (b *memberBackend) DropTable(ctx context.Context, table string) error {
+	if e := b.kind.engineIfAllCopiesAreLost(ctx); e != nil {
+		return dropLostTable(ctx, e, table)
+	}
 	defer b.kind.publishDirectory(ctx, b.Member)
 	return b.Member.DropTable(ctx, table)
 }

@@ -34,7 +34,10 @@ func (k *Kind) syncDirectory(ctx context.Context, e *engine.Engine, m *member.Me
 	}
 	if members, err := e.Members(ctx); err == nil {
 		k.slot.NoteMembers(namesOf(members))
-		errs = append(errs, k.dropExtinctGroups(ctx, e, members), k.slot.MindPromise(ctx, namesOf(members)))
+		if !k.areAllCopiesLost(e, members) {
+			errs = append(errs, k.dropExtinctGroups(ctx, e, members))
+		}
+		errs = append(errs, k.slot.MindPromise(ctx, namesOf(members)))
 	}
 	for _, name := range e.Contested() {
 		errs = append(errs, e.Displace(ctx, name, func() bool { return majorityConfirms(ctx, m, name) }))

@@ -237,7 +237,7 @@ func (s snapshot) WriteIncrement(ctx context.Context, to *increment.Writer) erro
 
 // CheckRestore implements router.Kind.
 func (k *Kind) CheckRestore(ctx context.Context, t archive.TableContents, mode kv.RestoreMode) error {
-	m, err := k.Member(ctx)
+	m, err := k.memberToRestoreInto(ctx)
 	if m == nil {
 		return cmp.Or(err, tables.CheckArchived(t.Name, t.Options))
 	}
@@ -252,7 +252,7 @@ func (k *Kind) PrepareRestore(ctx context.Context) error {
 
 // PlanRestore implements router.Kind.
 func (k *Kind) PlanRestore(ctx context.Context, backup io.Reader, o kv.RestoreOptions) (router.RestoreFunc, error) {
-	m, err := k.Member(ctx)
+	m, err := k.memberToRestoreInto(ctx)
 	if m != nil {
 		peers, unknown := k.peerRooms(ctx)
 		err = cmp.Or(unknown, m.CheckBackup(ctx, backup, o, peers))

@@ -65,7 +65,7 @@ func TestEventualTableIsRenamedWhenASplitGaveItsNameToAStrongOne(t *testing.T) {
 	awaitValue(t, a, "bank.b", "apart")
 }
 
-func TestNodeThatNoVoterReachesKnowsTheNamesUntilTheGroupIsExtinct(t *testing.T) {
+func TestNodeThatNoVoterReachesKnowsTheNamesUntilTheLostTablesAreDropped(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
 	a, b, cfg := voterAndLearner(t)
@@ -89,6 +89,8 @@ func TestNodeThatNoVoterReachesKnowsTheNamesUntilTheGroupIsExtinct(t *testing.T)
 	require.Contains(t, must(b.Status(ctx)).Consistent.Problem, "no copy")
 
 	retryUntil(t, nil, func() error { return b.Forget(ctx, "a") })
+	require.ErrorIs(t, set(), kvnode.ErrNotReady)
+	retryUntil(t, nil, func() error { return b.DropTable(ctx, "bank") })
 	retryUntil(t, kvnode.ErrNoTable, set)
 	retryUntil(t, nil, func() error { return createBank(ctx, b) })
 }
