@@ -333,6 +333,8 @@ kvnode: …KVNODE_USRES…KVNODE_USERS…
 $ KVNODE_USERS_FILE=users.yaml kvnode config show  # exit code 2
 $ KVNODE_CLUSTER_SECRET=x kvnode config show  # exit code 2
 $ KVNODE_DATA_DIR=d timeout 20 kvnode start`+portsOfA+`  # exit code 2
+$ KVNODE_DATADIR=d kvnode config show  # exit code 2
+$ KVNODE_USERSFILE=users.yaml kvnode config show  # exit code 2
 $ KVNODE_MAXMEMORY=1GiB kvnode config show  # exit code 2
 $ (unset KVNODE_TIMEOUT; KVNODE_TIMOUT=1s kvnode version)  # exit code 2
 $ KVNODE_DATA_DIR=d kvnode config show --data d

@@ -48,9 +48,12 @@ func unsetVariables(line *commandLine) (unset []string) {
 	return unset
 }
 
-// isNearMiss reports whether a name has a typo, or differs only in an ending, as KVNODE_USERS_FILE and KVNODE_CLUSTER_SECRET do.
+// isNearMiss reports whether a name has a typo, or differs only in an ending, as KVNODE_USERS_FILE, KVNODE_DATADIR and
+// KVNODE_CLUSTER_SECRET do.
 func isNearMiss(name, known string) bool {
-	stem := func(s string) string { return strings.TrimSuffix(strings.TrimSuffix(s, "_FILE"), "_DIR") }
+	stem := func(s string) string {
+		return strings.TrimSuffix(strings.TrimSuffix(strings.ReplaceAll(s, "_", ""), "FILE"), "DIR")
+	}
 	return stem(name) == stem(known) || spelling.IsOneTypoAway(name, known)
 }
 
