@@ -102,8 +102,7 @@ type Dir struct {
 	alarms []error
 	// refusal is the latest reason why the disk accepts no writes.
 	refusal error
-	// wasRemoved says that the store has vanished while it was open; see removal.go.
-	wasRemoved bool
+	removal removal
 	// wasLow says that the alarm about low space has been raised.
 	wasLow bool
 	// liveBytes is the estimated size of a new store, or 0 if it is not known.
@@ -112,7 +111,7 @@ type Dir struct {
 
 // New returns a data directory that is not open yet.
 func New(cfg Config) *Dir {
-	return &Dir{cfg: cfg, backoff: minBackoff, dropped: dropped.New("", cfg.Alarm)}
+	return &Dir{cfg: cfg, backoff: minBackoff, dropped: dropped.New("", cfg.Alarm), removal: removal{files: map[string][]byte{}}}
 }
 
 // Prepare creates the directory if necessary, and checks that a file can be written there. It
@@ -254,7 +253,8 @@ func (d *Dir) load(ctx context.Context) (*engine.CarriedState, error) {
 	state, lost, err := engine.Reopen(reader)
 	switch {
 	case reader.fault != nil:
-		return nil, fmt.Errorf("read the store %s: %w; start again, and if the error stays, move the store away or copy it to another disk", d.storePath, reader.fault)
+		return nil, fmt.Errorf("read the store %s: %w; start again, and if the error stays, copy it to another disk, or move %s away",
+			d.storePath, reader.fault, d.describeStoreFiles())
 	case errors.Is(err, engine.ErrLaterFormat), errors.Is(err, kv.ErrMemoryFull):
 		return nil, err
 	case err != nil:
@@ -273,6 +273,15 @@ func (d *Dir) load(ctx context.Context) (*engine.CarriedState, error) {
 		return state, err
 	}
 	return state, d.recordLossInPlaceLocked()
+}
+
+// describeStoreFiles names what must go for the node to start without its store. A member keeps the marker, which makes it
+// wait for the others.
+func (d *Dir) describeStoreFiles() string {
+	if d.hasPeers {
+		return d.storePath
+	}
+	return d.storePath + " and " + dirlayout.Marker(d.storePath)
 }
 
 // awaitStoreLocked opens the store, waiting up to lockTimeout for another process to release it.
@@ -302,7 +311,7 @@ func (d *Dir) awaitStoreLocked(ctx context.Context) error {
 func (d *Dir) replaceUnreadableLocked(damage error) error {
 	if !d.hasPeers {
 		return fmt.Errorf("%w; no other member is known that may have the data: "+
-			"move %s and %s away to start without it, and restore a backup if you have one", damage, d.storePath, dirlayout.Marker(d.storePath))
+			"move %s away to start without it, and restore a backup if you have one", damage, d.describeStoreFiles())
 	}
 	if err := d.markIncomplete(); err != nil {
 		return errors.Join(damage, err)
@@ -360,6 +369,9 @@ func (d *Dir) Watch(e *engine.Engine, noteFull func([]kv.Member)) {
 	ctx := context.Background() // calls to the engine return when it stops
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
+	if d.storePath != "" {
+		d.checkPresence() // it also remembers the files that a removal before the first tick would take
+	}
 	for {
 		select {
 		case <-tick.C:

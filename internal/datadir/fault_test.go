@@ -43,6 +43,16 @@ func TestStoreThatCannotBeReadForAWhileIsNotReplaced(t *testing.T) {
 	requireAfterRestart(t, n, "k")
 }
 
+func TestLoneNodeThatCannotReadItsStoreNamesAllThatMustBeMoved(t *testing.T) {
+	t.Parallel()
+	path := t.TempDir()
+	require.NoError(t, withKey(t, path).Close(t.Context()))
+	d := datadir.New(datadir.Config{Path: path, Node: "a", Cluster: "kvnode", Logger: slog.New(slog.DiscardHandler), Alarm: func(error) {}})
+	d.FailScans(syscall.EIO)
+	_, err := d.Open(t.Context())
+	require.ErrorContains(t, err, filepath.Join(path, "store.used"))
+}
+
 func TestChunksThatCannotBeListedAreProtectedFromAnEmptyStore(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir()

@@ -13,7 +13,8 @@ import (
 // A node that could not read all of its store must not serve alone. Its clients would take the unreadable
 // keys for deleted, and its devices would remove them from their copies. So it writes incompleteFile, and
 // waits for a member with data while that exists. The file outlives a restart, after which the rebuilt store
-// looks healthy. The operator removes it if there is no such member.
+// looks healthy. If there is no such member, the operator removes it at all members, because any of them may be
+// the one that has to start the cluster.
 const incompleteFile = "store.incomplete"
 
 func (d *Dir) incompletePath() string { return filepath.Join(d.cfg.Path, incompleteFile) }
@@ -75,5 +76,5 @@ func (d *Dir) incompleteAdvice() string {
 			"start it with an empty data directory and restore a backup, or remove " + d.incompletePath() + " to serve without what is lost"
 	}
 	return "some of the data could not be read, so the node is not ready until it reaches a member that has data: " +
-		"start the other members, or remove " + d.incompletePath() + " to serve without what is lost"
+		"start the other members, or remove " + d.incompletePath() + ", and that file at every other member that has it, to serve without what is lost"
 }

@@ -138,10 +138,7 @@ func (d *Dir) Problems() string {
 		return d.incompleteAdvice()
 	}
 	d.loss.clearIfRecovered()
-	var all []string
-	if d.wasRemoved {
-		all = append(all, errRemoved.Error())
-	}
+	all := d.removal.problems()
 	switch {
 	case d.isUpToDate:
 		if err := d.spaceProblem(); err != nil {

@@ -43,9 +43,14 @@ func (n *Node) configureBootstrap() {
 	}
 }
 
-func newJoinCount(cfg bus.Config) *joinCount {
+// otherAddrs returns the distinct addresses of Join, except those that are plainly the node's own.
+func otherAddrs(cfg bus.Config) []string {
 	isOwn := func(addr string) bool { return addr == cfg.Route || addr == cfg.Advertise }
-	c := &joinCount{addrs: slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(cfg.Join))), isOwn)}
+	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(cfg.Join))), isOwn)
+}
+
+func newJoinCount(cfg bus.Config) *joinCount {
+	c := &joinCount{addrs: otherAddrs(cfg)}
 	c.nodes.Store(int64(1 + len(c.addrs)))
 	return c
 }

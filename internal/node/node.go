@@ -104,7 +104,7 @@ func New(cfg Config, shardDelays sharddelay.Delays) *Node {
 	n.verdicts = handlers.NewRecentVerdicts(n.memory)
 	n.dir = datadir.New(datadir.Config{
 		Path: cfg.DataDir, Node: cfg.Name, Cluster: cfg.Cluster, Logger: cfg.Logger, Alarm: n.Alarm,
-		HasPeers: len(cfg.Bus.Join) > 0 || cfg.Bus.URL != "", IsRequired: cfg.Engine.Storage != kv.InMemory, Memory: n.memory,
+		HasPeers: len(otherAddrs(cfg.Bus)) > 0 || cfg.Bus.URL != "", IsRequired: cfg.Engine.Storage != kv.InMemory, Memory: n.memory,
 	})
 	n.Functions = runner.New(runner.Config{Host: n.hostConfig(), LogTrap: n.HandlerLog.AddFunctionTrap}, n)
 	n.Strong = strongkind.New(strongkind.Config{
@@ -154,7 +154,6 @@ func (n *Node) Start(ctx context.Context) error {
 		return err
 	}
 	n.setCurrent(first)
-	n.dir.SaveName()
 	n.warnOfExposure(first)
 	n.stopSpaces = n.startSpaces()
 	n.http.Serve()
@@ -234,6 +233,7 @@ func (n *Node) bootFirst(ctx context.Context) (*incarnation, error) {
 	if err != nil {
 		return nil, errors.Join(err, n.Strong.Close(), n.Functions.Close(), n.dir.Close())
 	}
+	n.dir.SaveName()
 	journalCfg := n.cfg.Journal
 	journalCfg.OnEvicted, journalCfg.Memory = n.warnOfEvictions, n.memory
 	journalCfg.Owner = n.ownerOf
