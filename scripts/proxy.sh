@@ -91,9 +91,9 @@ as_dotted_name() {
 }
 
 names() {
-	as_dotted_name --header "Accept: application/json" 2>/dev/null || fail "curl is refused under a dotted name"
+	refused 22 'allow-host kv.example' as_dotted_name --header "Accept: application/json"
 	refused 22 'allow-host kv.example' as_dotted_name --user-agent Mozilla/5.0 --header 'Accept-Language: en'
-	ok "under a dotted name, curl is served and a browser is refused"
+	ok "under a foreign name, curl and a browser are refused"
 }
 
 failures() {
