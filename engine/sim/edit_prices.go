@@ -106,7 +106,7 @@ func (x *editors) checkPrices(n *node, k *editedKey, d document) {
 			x.w.counts[countContest]++
 		}
 		isLatest := value == newest.index+1 || isNewestByFirstAttempts(changes, price, value) || correctsRetried(changes, newest, value)
-		if !isLatest {
+		if !isLatest && !k.isNewestThatHasArrived(n, changes, value) {
 			x.checkLostPrice(n, k, d, price)
 		}
 	}
@@ -128,6 +128,26 @@ func (x *editors) checkLostPrice(n *node, k *editedKey, d document, price int) {
 		x.w.counts[countLostContest]++
 		x.w.counts[countLostContest+": "+excuse]++
 	}
+}
+
+// isNewestThatHasArrived reports whether a value is the newest by the attempts that a node has. The clone of a device sends two
+// changes again, with new times. A node that has got only the first of those attempts rightly shows its price.
+func (k *editedKey) isNewestThatHasArrived(n *node, changes []*edit, value int) bool {
+	held, _ := k.held(n)
+	var newest *edit
+	var latest clock.Timestamp
+	for _, e := range changes {
+		hasArrived := func(d *trackedDot) bool { return d.presenceAt(n, held) != absent }
+		if !slices.ContainsFunc(e.attempts, hasArrived) {
+			return false
+		}
+		for _, d := range e.attempts {
+			if hasArrived(d) && d.timeOfChanges() >= latest {
+				newest, latest = e, d.timeOfChanges()
+			}
+		}
+	}
+	return newest.index+1 == value
 }
 
 // isNewestByFirstAttempts reports whether a value is the newest if the other changes count by their first attempts.
