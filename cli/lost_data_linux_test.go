@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -39,25 +40,26 @@ $ kvnode restore all.kvnode && kvnode get t k && kvnode get bank k
 
 func TestARunningNodeNoticesEachRemovedFolder(t *testing.T) {
 	t.Parallel()
-	commands := `
+	commands := []string{`
 $ kvnode start --data d` + portsOfA + ` &` + tablesOfEachFolder + `
-$ kvnode cluster health --wait 1m`
+$ kvnode cluster health --wait 1m`}
 	for _, folder := range []string{"content", "shards", "consistent"} {
-		commands += `
-$ rm -r d/` + folder + `; for i in $(seq 200); do grep -q '` + folder + ` was removed' <(kvnode cluster status) && break; sleep 0.1; done
+		commands = append(commands, `
+$ rm -r d/`+folder+`; for i in $(seq 200); do grep -q '`+folder+` was removed' <(kvnode cluster status) && break; sleep 0.1; done
 $ ! kvnode cluster health --strict
-…d/` + folder + ` was removed while the node was running…`
+…d/`+folder+` was removed while the node was running…`)
 	}
-	runConsole(t, commands+"\n")
+	runConsole(t, strings.Join(commands, "")+"\n")
 }
 
 // startThree starts the nodes n1 to n3. The first has the default address.
-func startThree() (commands string) {
+func startThree() string {
+	var commands strings.Builder
 	for i := range 3 {
-		commands += fmt.Sprintf("\n$ kvnode start --name n%d --data n%[1]d --http 127.0.0.1:%d --route 127.0.0.1:%d "+
+		fmt.Fprintf(&commands, "\n$ kvnode start --name n%d --data n%[1]d --http 127.0.0.1:%d --route 127.0.0.1:%d "+
 			"--join 127.0.0.1:6222,127.0.0.1:6223,127.0.0.1:6224 &", i+1, 7070+i, 6222+i)
 	}
-	return commands
+	return commands.String()
 }
 
 func TestStrongTablesWithoutAnyCopyAreNotReadyUntilTheOperatorActs(t *testing.T) {

@@ -34,9 +34,7 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 		o.keepWriteOptions(&saved.Options, present.options)
 	}
 	yieldsToBackup := isInNewCluster && saved.Handler != nil && saved.Handler.Config != ""
-	// The table was changed from lww to json-merge after the backup, and would otherwise lose its three-way merges.
-	hasOtherPlugin := hasHandler && (saved.Handler == nil || saved.Handler.Plugin != active.Plugin && !isInNewCluster)
-	keepsHandler := checksWrites || hasRules && !yieldsToBackup || hasOtherPlugin
+	keepsHandler := checksWrites || hasRules && !yieldsToBackup || hasHandler && lacksPlugin(saved, active.Plugin, isInNewCluster)
 	if keepsHandler {
 		keepHandler(saved, archivedHandler(active), present.options)
 	}
@@ -45,6 +43,12 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 	keepHistory(saved, present.options)
 	keepIndexes(saved, info.Indexes)
 	return nil
+}
+
+// lacksPlugin reports whether a table in the backup has no handler, or one that this cluster has replaced since. A table that
+// was changed from lww to json-merge would otherwise lose its three-way merges.
+func lacksPlugin(saved *archive.Table, plugin string, isInNewCluster bool) bool {
+	return saved.Handler == nil || saved.Handler.Plugin != plugin && !isInNewCluster
 }
 
 // keepWriteOptions keeps the options that concern only later writes, and the storage unless the restore names one. A
