@@ -6,7 +6,7 @@ package queue
 // them. Readers keep seeing its edit (retained.go). It holds the watermark back, so that the cores still recognize its other attempts.
 //
 // The caller asks a core about the kept writes. One that is lost is sent again, after the earlier ones of its key.
-// If that is refused, the write is dropped, and what remains of it is the copy's lost entry (package lost).
+// If that is refused, other than for rights or space, the write is dropped, and what remains of it is the copy's lost entry (package lost).
 
 import (
 	"bytes"
@@ -199,6 +199,10 @@ func (q *Queue) answerResent(c *Changes, w *write, answer push.Answer, now Time)
 		}
 		q.dropKept(c, w, answer.Context)
 		q.followResent(c, w, answer)
+	case answer.Reason == kv.BlockedForbidden, answer.Reason == push.BlockedQuota:
+		// The right to write may return, and the sale must then still be there. A user who has been removed gets the verdict Gone.
+		w.kept.isLost = false
+		q.kept.resendable.tree.Delete(w)
 	case answer.Outcome == push.Blocked:
 		q.dropKept(c, w, "")
 	default:

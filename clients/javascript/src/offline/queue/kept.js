@@ -112,10 +112,13 @@ export class Keeping {
    * @param {Write} sent
    * @param {Answer} answer
    */
-  answer(now, { position }, { outcome, context, tableID }) {
+  answer(now, { position }, { outcome, context, tableID, reason }) {
     const kept = this.#records.kept.get(position), isDelivered = outcome === DELIVERED && Boolean(context);
     if (!kept) return false;
+    // The right to write may return, and the sale must then still be there. A removed user gets the verdict "gone".
+    const mayPass = reason === "forbidden" || reason === "quota_exceeded";
     if (isDelivered) this.#redeliver(kept, { context, tableID: tableID || kept.answer.tableID });
+    else if (mayPass) this.#lost.delete(position);
     else if (outcome === BLOCKED) this.#drop(kept);
     else this.#lost.set(position, now.elapsed + RESEND_PAUSE_MS);
     return isDelivered;
