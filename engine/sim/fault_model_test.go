@@ -81,6 +81,7 @@ func TestHistoriesInsideTheModelWithRareCases(t *testing.T) {
 		"a repeated creation is answered after a node with a fast clock has made it": modelEditOptions(9100720),
 		"a key is created again at a node whose clock is hours behind":               modelEditOptions(5101052),
 		"a late delete has read late edits, which were merged":                       modelEditOptions(9200035),
+		"a late delete has read a sibling that an earlier delete has missed":         modelEditOptions(9400742),
 		"a lost write is sent again while its device may not write":                  modelDeviceOptions(9300780),
 	} {
 		_, err := sim.Run(t.Context(), o)

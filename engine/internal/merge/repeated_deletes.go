@@ -100,8 +100,11 @@ func (s *Store) NoteRepeatedDelete(k *Key, d *Draft) {
 // noteDeletesBetween marks the values that a peer's versions have just overwritten, if a delete came in between. After a network
 // split, a node gets only the key's new value, and the record of the delete.
 func (s *Store) noteDeletesBetween(h *history, before, after []Version) {
+	// A delete that has missed one of the siblings has not left the key absent.
+	i := slices.IndexFunc(h.deletes(), func(r *Record) bool {
+		return !slices.ContainsFunc(before, func(v Version) bool { return v.Value.Kind == Present && !r.Past.Covers(v.Dot) })
+	})
 	for _, v := range before {
-		i := slices.IndexFunc(h.deletes(), func(r *Record) bool { return r.Past.Covers(v.Dot) })
 		isDeletedValue := i >= 0 && v.Value.Kind == Present && !hasDot(after, v.Dot)
 		if !isDeletedValue {
 			continue
