@@ -136,7 +136,11 @@ func (c Counts) Bytes() []byte {
 // or deleted key.
 func HaveSameStart(a, b string) bool {
 	isFromZero := func(counts string) bool { return strings.Count(counts, startPrefix) != 1 } // a deleted put is listed twice
-	return a != "" && b != "" && (startOf(a) == startOf(b) || isFromZero(a) && isFromZero(b))
+	if a == "" || b == "" {
+		return false
+	}
+	areBothFromZero := isFromZero(a) && isFromZero(b)
+	return areBothFromZero || startOf(a) == startOf(b)
 }
 
 // startOf returns the line of the put, or "".
@@ -160,7 +164,9 @@ func (v Version) parse() (c Counts, ok bool) {
 	c.Removed, badRemoved = counter.Parse([]byte(removed), 0)
 	sum, hasSum := c.Sum()
 	value, isNumber := counter.Plain(v.Value)
-	return c, badAdded == nil && badRemoved == nil && hasSum && isNumber && sum == value
+	isWellFormed := badAdded == nil && badRemoved == nil
+	addsUpToValue := hasSum && isNumber && sum == value
+	return c, isWellFormed && addsUpToValue
 }
 
 // beginOf returns when the key was last created, in Unix milliseconds.

@@ -37,11 +37,14 @@ const (
 
 // Requested returns the Edit.Mark and Edit.KeepsLast with which another write gets this role.
 func (r Role) Requested() (_ Role, keepsLast bool) {
-	if r == Restore || r == Undo {
+	if r.takesBack() {
 		return r, false
 	}
 	return NoRole, r == Deletes || r == CarriesLast
 }
+
+// takesBack reports whether a write with this role reverses a delete or another edit.
+func (r Role) takesBack() bool { return r == Restore || r == Undo }
 
 func (v Version) role() Role { return NotesOf(v).Mark() }
 

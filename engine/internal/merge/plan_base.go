@@ -7,7 +7,7 @@ func (p Plan) SoleBase(versions []Version) (_ Version, ok bool) {
 		return Version{}, false
 	}
 	s := p.steps[0]
-	mayBeSkipped := s.edit.role() == Restore || s.edit.role() == Undo || s.deletesNothing
+	mayBeSkipped := s.edit.role().takesBack() || s.deletesNothing
 	hasHiddenTombstone := p.first.Value.Kind == Expired || s.edit.Value.Kind == Expired // only its record tells it from a delete
 	if p.first.hasLastValue() || mayBeSkipped || hasHiddenTombstone {
 		return Version{}, false

@@ -25,8 +25,6 @@ func (r *Record) deletesValue() bool {
 	return r.Value.Kind == Absent && hasReadValue && r.Start.IsZero()
 }
 
-func (r *Record) takesDeleteBack() bool { return r.role() == Restore || r.role() == Undo }
-
 // deletes returns the records for which deletesValue is true.
 func (h *history) deletes() []*Record {
 	if h == nil || h.more == nil {
@@ -61,7 +59,7 @@ func (p *planner) editsDeletedValue(first *Record, at int) bool {
 	// Anna deletes a card by mistake and puts it back, while Ben deletes it on purpose.
 	isTakenBack := func(deletion *Record) bool {
 		return slices.ContainsFunc(p.all(), func(o *Record) bool {
-			return o.takesDeleteBack() && isApplied(o) && (o.Past.Covers(deletion.Dot) || slices.Contains(o.Parents, deletion.Dot))
+			return o.role().takesBack() && isApplied(o) && (o.Past.Covers(deletion.Dot) || slices.Contains(o.Parents, deletion.Dot))
 		})
 	}
 	return slices.ContainsFunc(p.deletes(), func(deletion *Record) bool {
@@ -122,12 +120,11 @@ func (s *Store) isDeletedSince(k *Key, d clock.Dot) (is bool) {
 	if at < 0 {
 		return false
 	}
-	isPutBack := func(n Notes) bool { return n.Mark() == Restore || n.Mark() == Undo }
 	hash := xxh3.HashString(k.Name)
 	for _, o := range s.overwritten.items[at:] {
 		if o.key == hash {
-			is = is && !isPutBack(o.notes) || o.deleteStamp != 0
+			is = is && !o.notes.Mark().takesBack() || o.deleteStamp != 0
 		}
 	}
-	return is && !slices.ContainsFunc(k.Versions, func(v Version) bool { return isPutBack(NotesOf(v)) })
+	return is && !slices.ContainsFunc(k.Versions, func(v Version) bool { return v.role().takesBack() })
 }
