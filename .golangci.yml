@@ -71,11 +71,11 @@ linters:
           files: ["${config-path}/engine/**", "!${config-path}/**test/**", "!$test"]
           deny:
             - {pkg: github.com/kvnode/kvnode/bus, desc: &apart "the parts of a node do not import each other: declare an interface"}
-            - {pkg: github.com/kvnode/kvnode/disk, desc: *apart}
+            - {pkg: github.com/kvnode/kvnode/internal/base/disk, desc: *apart}
             - {pkg: github.com/kvnode/kvnode/plugins, desc: *apart}
-            - {pkg: github.com/kvnode/kvnode/strong, desc: *apart}
+            - {pkg: github.com/kvnode/kvnode/internal/strong, desc: *apart}
         strong:
-          files: ["${config-path}/strong/**", "!${config-path}/**test/**", "!$test"]
+          files: ["${config-path}/internal/strong/**", "!${config-path}/**test/**", "!$test"]
           deny:
             - {pkg: github.com/kvnode/kvnode/bus, desc: *apart}
             - {pkg: github.com/kvnode/kvnode/engine, desc: *apart}
@@ -84,16 +84,16 @@ linters:
           files: ["${config-path}/plugins/**", "!$test"]
           deny:
             - {pkg: github.com/kvnode/kvnode/bus, desc: *apart}
-            - {pkg: github.com/kvnode/kvnode/disk, desc: *apart}
+            - {pkg: github.com/kvnode/kvnode/internal/base/disk, desc: *apart}
             - {pkg: github.com/kvnode/kvnode/engine, desc: *apart}
-            - {pkg: github.com/kvnode/kvnode/strong, desc: *apart}
+            - {pkg: github.com/kvnode/kvnode/internal/strong, desc: *apart}
         bus:
           files: ["${config-path}/bus/**", "!${config-path}/**test/**", "!$test"]
           deny:
-            - {pkg: github.com/kvnode/kvnode/disk, desc: *apart}
+            - {pkg: github.com/kvnode/kvnode/internal/base/disk, desc: *apart}
             - {pkg: github.com/kvnode/kvnode/engine, desc: *apart}
             - {pkg: github.com/kvnode/kvnode/plugins, desc: *apart}
-            - {pkg: github.com/kvnode/kvnode/strong, desc: *apart}
+            - {pkg: github.com/kvnode/kvnode/internal/strong, desc: *apart}
         # Every package but the root, the programs, the parts above, and the adapters between them. So a program that uses
         # only rest or readreplica links no part of a node.
         shared:
@@ -105,17 +105,17 @@ linters:
             - "!${config-path}/**test/**"
             - "!$test"
           list-mode: lax
-          allow: [github.com/kvnode/kvnode/engine/record$]
+          allow: [github.com/kvnode/kvnode/internal/base/record$]
           deny:
             - {pkg: github.com/kvnode/kvnode/bus, desc: &adapters "only the root package and its adapters use the parts of a node"}
-            - {pkg: github.com/kvnode/kvnode/disk, desc: *adapters}
+            - {pkg: github.com/kvnode/kvnode/internal/base/disk, desc: *adapters}
             - {pkg: github.com/kvnode/kvnode/engine, desc: *adapters}
-            - {pkg: github.com/kvnode/kvnode/internal/router, desc: *adapters}
+            - {pkg: github.com/kvnode/kvnode/internal/node/router, desc: *adapters}
             - {pkg: github.com/kvnode/kvnode/plugins, desc: *adapters}
-            - {pkg: github.com/kvnode/kvnode/strong, desc: *adapters}
+            - {pkg: github.com/kvnode/kvnode/internal/strong, desc: *adapters}
         # The exclusions below name the owner of each.
         libraries:
-          files: [$all, "!${config-path}/bench/**", "!$test"]
+          files: [$all, "!${config-path}/internal/dev/bench/**", "!$test"]
           deny:
             - {pkg: github.com/cockroachdb/pebble, desc: "only disk imports Pebble"}
             - {pkg: github.com/google/renameio, desc: "only durable imports renameio, which does not sync the folder"}
@@ -123,10 +123,10 @@ linters:
             - {pkg: github.com/prometheus, desc: "only the root package and internal/node import Prometheus"}
             - {pkg: github.com/tetratelabs, desc: "only plugins imports wazero"}
             - {pkg: github.com/urfave/cli, desc: "only cli imports urfave/cli"}
-            - {pkg: go.etcd.io/raft, desc: "only strong/shard imports Raft"}
+            - {pkg: go.etcd.io/raft, desc: "only internal/strong/shard imports Raft"}
         pure:
           files:
-            - "${config-path}/{engine/catalogue,engine/replica,engine/internal/merge,internal/redis,internal/redis/value,strong/shard}/*.go"
+            - "${config-path}/{engine/internal/catalogue,engine/internal/replica,engine/internal/merge,internal/features/redis,internal/features/redis/value,internal/strong/shard}/*.go"
             - "!$test"
           deny:
             - {pkg: context$, desc: &pure "a state machine does no I/O, does not block, and leaves locking to its caller"}
@@ -136,7 +136,7 @@ linters:
             - {pkg: os$, desc: *pure}
             - {pkg: sync$, desc: *pure}
         replica:
-          files: ["${config-path}/{engine/replica,engine/internal/merge}/*.go", "!$test"]
+          files: ["${config-path}/{engine/internal/replica,engine/internal/merge}/*.go", "!$test"]
           deny:
             - {pkg: math/rand/v2$, desc: &inputs "a replica's state follows from its arguments alone"}
             - {pkg: sync/atomic$, desc: *inputs}
@@ -147,15 +147,15 @@ linters:
           list-mode: strict
           allow: [$gostd, github.com/kvnode/kvnode/plugins/abi$, github.com/kvnode/kvnode/plugins/sdk]
         embedding:
-          files: [$all, "!${config-path}/{cli,cmd,engine/sim,strong/sim}/**", "!${config-path}/**test/**", "!$test"]
+          files: [$all, "!${config-path}/{cli,cmd,engine/sim,internal/strong/sim}/**", "!${config-path}/**test/**", "!$test"]
           deny:
             - {pkg: github.com/kvnode/kvnode/cli, desc: &embedding "programs that embed a node must not link this"}
             - {pkg: github.com/kvnode/kvnode/engine/sim, desc: *embedding}
-            - {pkg: github.com/kvnode/kvnode/strong/sim, desc: *embedding}
+            - {pkg: github.com/kvnode/kvnode/internal/strong/sim, desc: *embedding}
         product:
           files: [$all, "!${config-path}/**test/**", "!$test"]
           deny:
-            - {pkg: testing$, desc: &tests "only for tests, and for their helpers in internal/test and in folders whose name ends in test"}
+            - {pkg: testing$, desc: &tests "only for tests, and for their helpers in internal/dev/test and in folders whose name ends in test"}
             - {pkg: github.com/getkin/kin-openapi, desc: *tests}
             - {pkg: github.com/kvnode/kvnode/engine/enginetest, desc: *tests}
             - {pkg: github.com/stretchr/testify, desc: *tests}
@@ -189,17 +189,17 @@ linters:
     warn-unused: false
     rules:
       # The owners in the import rule "libraries".
-      - {linters: [depguard], path: '^disk/[^/]*$', text: only disk imports}
-      - {linters: [depguard], path: '^internal/util/durable/', text: only durable imports}
+      - {linters: [depguard], path: '^internal/base/disk/[^/]*$', text: only disk imports}
+      - {linters: [depguard], path: '^internal/base/durable/', text: only durable imports}
       - {linters: [depguard], path: '^bus/[^/]*$', text: only bus imports}
       - {linters: [depguard], path: '^([^/]*$|internal/node/)', text: only the root package and}
       - {linters: [depguard], path: '^plugins/[^/]*$', text: only plugins imports}
       - {linters: [depguard], path: '^cli/', text: only cli imports}
-      - {linters: [depguard], path: '^strong/shard/', text: only strong/shard imports}
+      - {linters: [depguard], path: '^internal/strong/shard/', text: only internal/strong/shard imports}
       # The simulation merges documents with the real json-merge.
       - {linters: [depguard], path: '^engine/sim/edit_handler\.go$', text: kvnode/plugins}
       # Redis commands pass their caller's context on to the table.
-      - {linters: [depguard], path: '^internal/redis/[^/]*$', text: "'context' is not allowed"}
+      - {linters: [depguard], path: '^internal/features/redis/[^/]*$', text: "'context' is not allowed"}
       # A scenario or a table of cases reads best in one piece; what it calls is short.
       - path: _test\.go$
         linters: [funlen, gocognit]

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -3,7 +3,7 @@ package kvnode
 import (
 	"time"
 
-	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/base/format/input"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/certs"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/datadir"
-	"github.com/kvnode/kvnode/internal/journal"
+	"github.com/kvnode/kvnode/internal/base/certs"
+	"github.com/kvnode/kvnode/internal/features/journal"
+	"github.com/kvnode/kvnode/internal/node/datadir"
 	"github.com/kvnode/kvnode/internal/node/httpport"
 	"github.com/kvnode/kvnode/rest"
 )

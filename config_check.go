@@ -10,10 +10,10 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/content"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/security"
-	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/features/content"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
+	"github.com/kvnode/kvnode/internal/node/security"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/kvnode/kvnode/internal/handlers"
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/node/handlers"
 	"github.com/kvnode/kvnode/kv"
 )
 

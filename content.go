@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/kvnode/kvnode/internal/content/valueio"
-	"github.com/kvnode/kvnode/internal/router/contentkind"
+	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/node/router/contentkind"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/kvnode/kvnode/internal/util/batches"
-	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/internal/model/batches"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/rest"
 )
 

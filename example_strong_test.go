@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/internal/util/sharddelay"
+	"github.com/kvnode/kvnode/internal/base/sharddelay"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins/examples"
 )

@@ -3,11 +3,11 @@ package kvnode
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/internal/datadir"
+	"github.com/kvnode/kvnode/internal/base/sharddelay"
+	"github.com/kvnode/kvnode/internal/model/recentsaves"
 	"github.com/kvnode/kvnode/internal/node"
+	"github.com/kvnode/kvnode/internal/node/datadir"
 	"github.com/kvnode/kvnode/internal/node/metrics"
-	"github.com/kvnode/kvnode/internal/recentsaves"
-	"github.com/kvnode/kvnode/internal/util/sharddelay"
 )
 
 // Errors of Open and Wait.

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/handlers"
+	"github.com/kvnode/kvnode/internal/node/handlers"
 	"github.com/kvnode/kvnode/kv"
 )
 

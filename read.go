@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/recentsaves"
-	"github.com/kvnode/kvnode/internal/router"
+	"github.com/kvnode/kvnode/internal/model/recentsaves"
+	"github.com/kvnode/kvnode/internal/node/router"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/kvnode/kvnode/internal/model/recentsaves"
 	"github.com/kvnode/kvnode/internal/node/replica"
-	"github.com/kvnode/kvnode/internal/recentsaves"
 	"github.com/kvnode/kvnode/readreplica"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/kvnode/kvnode/internal/device/queue"
-	"github.com/kvnode/kvnode/internal/device/store"
-	"github.com/kvnode/kvnode/internal/feed"
-	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/sync/device/queue"
+	"github.com/kvnode/kvnode/internal/sync/device/store"
+	"github.com/kvnode/kvnode/internal/sync/feed"
+	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 	"github.com/kvnode/kvnode/readreplica"
 	"github.com/kvnode/kvnode/rest"
 )

@@ -3,7 +3,7 @@ package kvnode
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/internal/device"
+	"github.com/kvnode/kvnode/internal/sync/device"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -3,8 +3,8 @@ package kvnode
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/internal/device"
-	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/sync/device"
+	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 )
 
 // ErrNotFollowed refuses a read or a write outside ReplicaConfig.Prefixes and those of [Replica.Follow]. It wraps

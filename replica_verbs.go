@@ -9,8 +9,8 @@ import (
 	"iter"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/content/valueio"
-	"github.com/kvnode/kvnode/internal/util/jwtclaims"
+	"github.com/kvnode/kvnode/internal/base/jwtclaims"
+	"github.com/kvnode/kvnode/internal/features/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 )
 

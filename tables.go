@@ -3,8 +3,8 @@ package kvnode
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/router"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/node/router"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/strong"
+	"github.com/kvnode/kvnode/internal/strong/tables"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/strong"
-	"github.com/kvnode/kvnode/strong/tables"
 )
 
 var (

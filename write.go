@@ -6,12 +6,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/features/owned"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/node"
-	"github.com/kvnode/kvnode/internal/owned"
-	"github.com/kvnode/kvnode/internal/router"
-	"github.com/kvnode/kvnode/internal/router/eventualkind"
-	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/node/router"
+	"github.com/kvnode/kvnode/internal/node/router/eventualkind"
 	"github.com/kvnode/kvnode/kv"
 )
 

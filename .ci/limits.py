@@ -1,4 +1,4 @@
-"""Applies the limits of internal/console/eslint.config.js to other JavaScript, and to C and C++.
+"""Applies the limits of internal/server/console/eslint.config.js to other JavaScript, and to C and C++.
 
 Usage: limits.py FILE...
 .ci/lint.sh runs it in the root of the repository. .ci/limits.txt has the exceptions.

@@ -33,11 +33,11 @@ lint_python() {
 	local python=${PYTHON:-/usr/bin/python3}
 	files '*.py' | xargs -0 "$python" -m flake8 --config clients/.flake8
 	# Debian 12 has mypy 1.0, which needs a flag for Unpack.
-	"$python" -m mypy --strict --enable-incomplete-feature=Unpack clients/python/src scripts/split/documents.py
+	"$python" -m mypy --strict --enable-incomplete-feature=Unpack clients/python/src internal/dev/scripts/split/documents.py
 }
 
 lint_javascript() {
-	local project projects=(bench/crdt clients/javascript internal/console scripts/redis-clients/javascript)
+	local project projects=(internal/dev/bench/crdt clients/javascript internal/server/console internal/dev/scripts/redis-clients/javascript)
 	node clients/javascript/pack-handlers.js # the client imports what it generates
 	for project in "${projects[@]}"; do
 		(
@@ -52,7 +52,7 @@ lint_javascript() {
 	# All other files follow the client's rules. InternalError belongs to QuickJS, which runs the plugins.
 	files '*.js' '*.mjs' "${projects[@]/#/:!}" |
 		xargs -0 clients/javascript/node_modules/.bin/eslint --max-warnings 0 --config clients/javascript/eslint.config.js --global InternalError
-	files '*.js' '*.mjs' ':!internal/console' | xargs -0 python3 .ci/limits.py
+	files '*.js' '*.mjs' ':!internal/server/console' | xargs -0 python3 .ci/limits.py
 	(
 		cd plugins/examples/yjs
 		[[ node_modules/.package-lock.json -nt package-lock.json ]] || npm ci --prefer-offline --ignore-scripts --no-audit --no-fund
@@ -69,7 +69,7 @@ lint_guests() {
 		clang-format --dry-run --Werror "$file" 2>/dev/null || clang-format --dry-run --Werror "$narrow" "$file"
 	done
 	files '*.rs' | xargs -0 rustfmt --check
-	plugins/sdk/zig/zig.sh >/dev/null 2>&1 || scripts/toolchains.sh zig
+	plugins/sdk/zig/zig.sh >/dev/null 2>&1 || internal/dev/scripts/toolchains.sh zig
 	files '*.zig' | xargs -0 "$(plugins/sdk/zig/zig.sh)" fmt --check
 }
 

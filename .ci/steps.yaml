@@ -27,21 +27,21 @@ deadline: 70m
 packages: [make, gcc, libc6-dev, curl, jq, procps, python3]
 
 # The inputs of every step.
-inputs: [go.mod, go.sum, Makefile, .gitattributes, .gitignore, .ci/run, internal/ci/runner.go]
+inputs: [go.mod, go.sum, Makefile, .gitattributes, .gitignore, .ci/run, internal/dev/ci/runner.go]
 
 # A Go package belongs to the first part that matches it. The files are inputs that its tests do not spell out.
 parts:
   # The tests of the command line read files all over the repository, and so do these others.
   - name: cli
     packages: [
-      ., ./cli/..., ./clients/..., ./cmd/..., ./scripts/..., ./engine/enginetest/mutate, ./internal/ci, ./internal/kinds,
-      ./internal/test/enginerules, ./internal/test/manual, ./internal/test/proptest, ./internal/test/wordlint,
+      ., ./cli/..., ./clients/..., ./cmd/..., ./internal/dev/scripts/..., ./engine/enginetest/mutate, ./internal/dev/ci, ./internal/model/kinds,
+      ./internal/dev/test/enginerules, ./internal/dev/test/manual, ./internal/dev/test/proptest, ./internal/dev/test/wordlint,
     ]
     files: [.]
   - {name: engine, packages: [./engine/...], files: [testdata/modules]}
-  - {name: strong, packages: [./strong/...], files: [testdata/modules]}
+  - {name: strong, packages: [./internal/strong/...], files: [testdata/modules]}
   - {name: plugins, packages: [./plugins/...], files: [plugins, testdata/modules]}
-  - {name: system, packages: [./internal/test/systemtest/...], files: [testdata]}
+  - {name: system, packages: [./internal/dev/test/systemtest/...], files: [testdata]}
   - {name: other, packages: [./...], files: [plugins/examples, testdata]}
 
 steps:
@@ -63,7 +63,7 @@ steps:
   - name: format
     about: The Go files are formatted.
     in: [gate, check]
-    run: scripts/golangci-lint.sh fmt --diff || { echo "not formatted; run make fmt"; exit 1; }
+    run: internal/dev/scripts/golangci-lint.sh fmt --diff || { echo "not formatted; run make fmt"; exit 1; }
 
   - name: shellcheck
     about: Lint all shell scripts.
@@ -98,12 +98,12 @@ steps:
   - name: compiled
     about: A package that uses kvnode compiles few functions that it did not write.
     in: [gate, check]
-    run: scripts/compiled.sh
+    run: internal/dev/scripts/compiled.sh
 
   - name: released
     about: The promised names of the last release still exist, in Go, Python and JavaScript.
     in: [gate, check]
-    run: scripts/released/check.sh
+    run: internal/dev/scripts/released/check.sh
     packages: [npm]
 
   - name: lint
@@ -168,9 +168,9 @@ steps:
     inputs:
       programs: [./engine/enginetest/mutate]
       tests: [
-        ./cli/torture/internal/replicacheck, ./engine, ./engine/enginetest/model, ./engine/internal/merge, ./engine/replica, ./engine/sim,
-        ./internal/content, ./internal/device/queue, ./internal/device/store, ./internal/feed/follower, ./internal/history,
-        ./internal/lock, ./internal/owned, ./internal/redis, ./internal/test/systemtest, ./strong/sim,
+        ./cli/internal/torture/internal/replicacheck, ./engine, ./engine/enginetest/model, ./engine/internal/merge, ./engine/internal/replica, ./engine/sim,
+        ./internal/features/content, ./internal/sync/device/queue, ./internal/sync/device/store, ./internal/sync/feed/follower, ./internal/features/history,
+        ./internal/features/lock, ./internal/features/owned, ./internal/features/redis, ./internal/dev/test/systemtest, ./internal/strong/sim,
       ]
       files: [engine/enginetest/mutate/testdata, testdata]
     limit: 30m
@@ -189,7 +189,7 @@ steps:
     run: make seeds
     release: make seeds SCALE=5
     needs: [build]
-    inputs: {tests: [./engine/enginetest/model, ./engine/internal/merge, ./engine/sim, ./strong/sim], files: [testdata/modules]}
+    inputs: {tests: [./engine/enginetest/model, ./engine/internal/merge, ./engine/sim, ./internal/strong/sim], files: [testdata/modules]}
     limit: 40m
 
   - name: model
@@ -226,7 +226,7 @@ steps:
     about: 100 histories of sharded tables.
     in: [long]
     run: make histories-shards FIRST=1 HISTORIES=100
-    inputs: {tests: [./strong/sim]}
+    inputs: {tests: [./internal/strong/sim]}
     limit: 40m
 
   # Real nodes.
@@ -235,22 +235,22 @@ steps:
     about: A rolling upgrade from the last release under load, and one with end users, a schema and pending writes in a browser.
     in: [long]
     run: |
-      scripts/upgrade.sh
-      scripts/upgrade/browser.sh
+      internal/dev/scripts/upgrade.sh
+      internal/dev/scripts/upgrade/browser.sh
     needs: [build]
     packages: [chromium, npm, redis-tools, xz-utils]
-    inputs: {files: [testdata/modules, scripts/upgrade, internal/console/package.json]}
+    inputs: {files: [testdata/modules, internal/dev/scripts/upgrade, internal/server/console/package.json]}
     limit: 40m
 
   - name: cold-starts
     about: The data directories, the backup and the device of every release open whole. A node from before 0.1.0 is refused.
     in: [long]
     run: |
-      for sample in testdata/releases/*.tar.xz; do scripts/upgrade.sh --cold "$(basename "$sample" .tar.xz)"; done
-      scripts/upgrade/unsupported.sh
+      for sample in testdata/releases/*.tar.xz; do internal/dev/scripts/upgrade.sh --cold "$(basename "$sample" .tar.xz)"; done
+      internal/dev/scripts/upgrade/unsupported.sh
     needs: [build]
     packages: [npm, redis-tools, xz-utils]
-    inputs: {files: [testdata/releases, scripts/upgrade]}
+    inputs: {files: [testdata/releases, internal/dev/scripts/upgrade]}
     limit: 30m
 
   - name: torture
@@ -306,7 +306,7 @@ steps:
   - name: saves
     about: People hold entries across faults, save them at nodes and a device, and repeat the saves. Each must count once.
     in: [long]
-    run: scripts/saves.sh
+    run: internal/dev/scripts/saves.sh
     needs: [build]
     packages: [npm]
     inputs: {files: [clients/javascript/package.json]}
@@ -325,17 +325,17 @@ steps:
     about: The shop's plugin in three languages merges orders from nodes, a device and Chromium. Totals, shipments and edits are right, and are not under json-merge.
     in: [long]
     run: |
-      scripts/toolchains.sh rust typescript
-      scripts/shop.sh
+      internal/dev/scripts/toolchains.sh rust typescript
+      internal/dev/scripts/shop.sh
     needs: [build]
     packages: [chromium, npm]
-    inputs: {files: [clients/browsers/package.json, clients/browsers/package-lock.json, internal/console/package.json, scripts/forms, testdata/shop]}
+    inputs: {files: [clients/browsers/package.json, clients/browsers/package-lock.json, internal/server/console/package.json, internal/dev/scripts/forms, testdata/shop]}
     limit: 30m
 
   - name: split
     about: Split a cluster in network namespaces.
     in: [long]
-    run: scripts/split.sh
+    run: internal/dev/scripts/split.sh
     needs: [build]
     packages: [iproute2, iptables]
     inputs: {}
@@ -344,7 +344,7 @@ steps:
   - name: slow
     about: Send large values over slow links.
     in: [long]
-    run: scripts/slow.sh
+    run: internal/dev/scripts/slow.sh
     needs: [build]
     packages: [iproute2, iptables]
     inputs: {}
@@ -353,7 +353,7 @@ steps:
   - name: switchover
     about: Switch a cluster to TLS and to a new secret, under load.
     in: [long]
-    run: scripts/switchover.sh
+    run: internal/dev/scripts/switchover.sh
     needs: [build]
     packages: [iproute2, openssl, tcpdump]
     inputs: {}
@@ -362,7 +362,7 @@ steps:
   - name: full
     about: One of three disks fills while clients write.
     in: [long]
-    run: scripts/full.sh
+    run: internal/dev/scripts/full.sh
     needs: [build]
     packages: [iproute2, iptables]
     inputs: {}
@@ -371,7 +371,7 @@ steps:
   - name: space
     about: All disks fill, and a drop frees them.
     in: [long]
-    run: scripts/space.sh
+    run: internal/dev/scripts/space.sh
     needs: [build]
     inputs: {}
     limit: 10m
@@ -381,7 +381,7 @@ steps:
     in: [long]
     run: make memory ARGS='-run TenWorstUsers -limit 256 -ten-users 5m -slowdown 10'
     needs: [build]
-    inputs: {tests: [./internal/test/memorytest]}
+    inputs: {tests: [./internal/dev/test/memorytest]}
     limit: 10m
 
   - name: new-accounts
@@ -389,7 +389,7 @@ steps:
     in: [long]
     run: make memory ARGS='-run NewAccounts -new-accounts 5m -slowdown 10'
     needs: [build]
-    inputs: {tests: [./internal/test/memorytest], files: [docs/start/going-live.md]}
+    inputs: {tests: [./internal/dev/test/memorytest], files: [docs/start/going-live.md]}
     limit: 10m
 
   - name: memory
@@ -398,7 +398,7 @@ steps:
     run: make memory ARGS='-run "Split|WorstEndUser" -duration 2s -slowdown 10'
     release: make memory ARGS='-slowdown 10'
     needs: [build]
-    inputs: {tests: [./internal/test/memorytest]}
+    inputs: {tests: [./internal/dev/test/memorytest]}
     limit: 20m
 
   - name: larger-than-memory
@@ -407,13 +407,13 @@ steps:
     run: make memory ARGS='-run LargerThanMemory -limit 256 -size 15 -slowdown 10'
     release: make memory ARGS='-run LargerThanMemory -limit 256 -size 100 -slowdown 10 -timeout 60m'
     needs: [build]
-    inputs: {tests: [./internal/test/memorytest]}
+    inputs: {tests: [./internal/dev/test/memorytest]}
     limit: 60m
 
   - name: raft-log
     about: The Raft log stays within a small disk.
     in: [long]
-    run: scripts/sizes.sh log
+    run: internal/dev/scripts/sizes.sh log
     needs: [build]
     inputs: {}
     limit: 10m
@@ -421,7 +421,7 @@ steps:
   - name: proxy
     about: Use a node through nginx.
     in: [long]
-    run: scripts/proxy.sh
+    run: internal/dev/scripts/proxy.sh
     needs: [build]
     packages: [nginx-light]
     inputs: {}
@@ -430,7 +430,7 @@ steps:
   - name: console
     about: Test the web console in a browser.
     in: [long]
-    run: scripts/console.sh
+    run: internal/dev/scripts/console.sh
     needs: [build]
     packages: [chromium, npm, redis-tools]
     inputs: {files: [clients/javascript/package.json]}
@@ -439,7 +439,7 @@ steps:
   - name: end-users
     about: Log in at a real OpenID Connect server, let keys rotate and tokens expire, and use HTTP/2 in a browser.
     in: [long]
-    run: scripts/end-users.sh
+    run: internal/dev/scripts/end-users.sh
     needs: [build]
     packages: [chromium, npm]
     inputs: {files: [clients/javascript/package.json]}
@@ -449,8 +449,8 @@ steps:
     about: A server is lost while people work in Chromium, and is restored from SeaweedFS, also after faults of the follower and the bucket.
     in: [long]
     run: |
-      scripts/toolchains.sh seaweedfs
-      scripts/lost-server.sh
+      internal/dev/scripts/toolchains.sh seaweedfs
+      internal/dev/scripts/lost-server.sh
     needs: [build]
     packages: [age, chromium, npm]
     inputs: {files: [clients/javascript/package.json]}
@@ -459,25 +459,25 @@ steps:
   - name: browsers
     about: Test kvnode/offline, its example and its tutorial in Chromium and Firefox, over 150 ms of round trip, under three bundlers, and during faults.
     in: [long]
-    run: scripts/browsers.sh
+    run: internal/dev/scripts/browsers.sh
     needs: [build]
     packages: [chromium, firefox-esr, nginx-light, npm]
-    inputs: {files: [internal/console/package.json]}
+    inputs: {files: [internal/server/console/package.json]}
     limit: 40m
 
   - name: clients
     about: Package and test the JavaScript and Python clients.
     in: [long]
-    run: scripts/clients.sh
+    run: internal/dev/scripts/clients.sh
     needs: [build]
     packages: [npm, python3-mypy, python3-build, python3-pip, python3-setuptools, python3-wheel]
-    inputs: {tests: [./internal/device/queue], files: [clients]}
+    inputs: {tests: [./internal/sync/device/queue], files: [clients]}
     limit: 20m
 
   - name: tutorial
     about: Follow the tutorial, and compare the output with the page.
     in: [long]
-    run: scripts/tutorial.sh
+    run: internal/dev/scripts/tutorial.sh
     needs: [build]
     inputs: {files: [clients/python/src]}
     limit: 10m
@@ -485,7 +485,7 @@ steps:
   - name: redis
     about: Redis libraries use three nodes, which are killed in turn.
     in: [long]
-    run: scripts/redis-clients.sh
+    run: internal/dev/scripts/redis-clients.sh
     needs: [build]
     packages: [npm, redis-tools, python3-flake8, python3-django, python3-django-redis, python3-redis, php-cli, php-redis, php-symfony-cache]
     inputs: {}
@@ -494,7 +494,7 @@ steps:
   - name: containers
     about: Build the image, and run the Compose file and the Kubernetes manifests in namespaces.
     in: [long]
-    run: scripts/containers.sh short
+    run: internal/dev/scripts/containers.sh short
     needs: [build]
     packages: [buildah, dnsmasq-base, iproute2, iptables, python3-yaml, redis-tools]
     inputs: {files: [packaging]}
@@ -503,7 +503,7 @@ steps:
   - name: monitoring
     about: Test the alerting rules and the dashboard's queries.
     in: [long]
-    run: scripts/monitoring.sh
+    run: internal/dev/scripts/monitoring.sh
     packages: [prometheus]
     inputs: {}
     limit: 2m
@@ -512,18 +512,18 @@ steps:
     about: Run each benchmark briefly, and check its results.
     in: [long]
     run: |
-      go test -C bench .
-      go run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'core-get,core-put,put-all-64,further-node,ycsb-a,heal-conflicts,memory,idle,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1,heal-json-merge,document-spread-1k,document-100k-hot,document-merge-*'
+      go test -C internal/dev/bench .
+      go run -C internal/dev/bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'core-get,core-put,put-all-64,further-node,ycsb-a,heal-conflicts,memory,idle,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1,heal-json-merge,document-spread-1k,document-100k-hot,document-merge-*'
       make bench-typing ARGS='--only shared-2-100k,shared-10-5k,own-100-5k --rounds 1 --keys 5 --settle 120'
-      node --test bench/typing/typing.test.js
+      node --test internal/dev/bench/typing/typing.test.js
     packages: [npm, redis-server, g++]
-    inputs: {programs: [./cmd/kvnode], tests: [./bench/...], files: [bench, clients/javascript, plugins/examples, testdata/modules, README.md, docs/reference/performance.md]}
+    inputs: {programs: [./cmd/kvnode], tests: [./internal/dev/bench/...], files: [internal/dev/bench, clients/javascript, plugins/examples, testdata/modules, README.md, docs/reference/performance.md]}
     limit: 30m
 
   - name: bootstrap
     about: Bootstrap strong tables, and lose nodes and disks.
     in: [long]
-    run: scripts/births.sh
+    run: internal/dev/scripts/births.sh
     needs: [build]
     inputs: {}
     limit: 15m
@@ -531,7 +531,7 @@ steps:
   - name: defects
     about: The torture test finds three known defects of strong tables.
     in: [long]
-    run: scripts/defects.sh
+    run: internal/dev/scripts/defects.sh
     inputs: {programs: [./cmd/kvnode]}
     limit: 70m
 
@@ -546,7 +546,7 @@ steps:
       make modules
       diff <(echo "$before") <(sums) || { echo "these modules were out of date, and have been rebuilt: commit them"; exit 1; }
     packages: [wabt, clang, lld]
-    inputs: {files: [testdata/modules, plugins/sdk/c, internal/test/rulesplugin/testdata]}
+    inputs: {files: [testdata/modules, plugins/sdk/c, internal/dev/test/rulesplugin/testdata]}
     limit: 6m
 
   - name: corpus
@@ -559,7 +559,7 @@ steps:
   - name: arm64
     about: Handlers give the same results on arm64, in an emulator.
     in: [long]
-    run: scripts/arm64.sh
+    run: internal/dev/scripts/arm64.sh
     packages: [qemu-user-static]
     inputs: {files: ['plugins/examples/*/*.wasm*', 'plugins/examples/*/*.json', testdata/modules]}
     limit: 15m
@@ -568,8 +568,8 @@ steps:
     about: Test the SDKs and examples in all languages.
     in: [long]
     run: |
-      scripts/toolchains.sh c cpp rust zig assemblyscript javascript wat
-      scripts/handlers.sh
+      internal/dev/scripts/toolchains.sh c cpp rust zig assemblyscript javascript wat
+      internal/dev/scripts/handlers.sh
       go test ./plugins/examples -run WorstInputs -largest
     inputs: {programs: [./plugins/...], tests: [./plugins/examples], files: [plugins, testdata/modules]}
     limit: 40m
@@ -577,7 +577,7 @@ steps:
   - name: fuzz-handlers
     about: Fuzz json-merge and text-merge under the sanitizers.
     in: [long]
-    run: scripts/fuzz-handlers.sh
+    run: internal/dev/scripts/fuzz-handlers.sh
     packages: [clang, libclang-rt-dev]
     inputs: {}
     limit: 10m
@@ -586,8 +586,8 @@ steps:
     about: Create, build and install a handler and a function in each language.
     in: [long]
     run: |
-      scripts/toolchains.sh c cpp rust zig assemblyscript javascript wat
-      scripts/platform.sh go rust c cpp assemblyscript zig javascript typescript wat
+      internal/dev/scripts/toolchains.sh c cpp rust zig assemblyscript javascript wat
+      internal/dev/scripts/platform.sh go rust c cpp assemblyscript zig javascript typescript wat
     needs: [build]
     inputs: {}
     limit: 30m
@@ -596,11 +596,11 @@ steps:
     about: Five handlers with libraries merge orders of up to 100 kB after a network split, and a panic names its line. Plugins with rules pass their checks.
     in: [long]
     run: |
-      scripts/toolchains.sh rust typescript
-      scripts/orders.sh
+      internal/dev/scripts/toolchains.sh rust typescript
+      internal/dev/scripts/orders.sh
     needs: [build]
     packages: [iproute2, iptables, protobuf-compiler, protoc-gen-go]
-    inputs: {files: [docs/guides/handlers.md, scripts/orders, testdata/orders, testdata/shop]}
+    inputs: {files: [docs/guides/handlers.md, internal/dev/scripts/orders, testdata/orders, testdata/shop]}
     limit: 40m
 
   # Packages.
@@ -610,14 +610,14 @@ steps:
     in: [long]
     run: make dist TARGETS="linux/amd64 windows/amd64"
     release: make dist TARGETS="linux/amd64 darwin/arm64 windows/amd64"
-    inputs: {programs: [./cmd/kvnode], files: [packaging, tools/nfpm, docs, CHANGELOG.md, LICENSE, README.md]}
+    inputs: {programs: [./cmd/kvnode], files: [packaging, internal/dev/tools/nfpm, docs, CHANGELOG.md, LICENSE, README.md]}
     limit: 80m
 
   - name: deb
     about: Install, upgrade and purge the Debian package on a bare system.
     in: [long]
     # The script takes the address of its mirror from apt's lists.
-    run: apt-get update -qq && scripts/deb.sh
+    run: apt-get update -qq && internal/dev/scripts/deb.sh
     needs: [dist]
     packages: [debootstrap, systemd-container]
     inputs: {}
@@ -627,9 +627,9 @@ steps:
     about: Follow the page on going live on a bare system, with Caddy, an OpenID Connect server, SeaweedFS and Chromium.
     in: [long]
     run: |
-      scripts/toolchains.sh seaweedfs
+      internal/dev/scripts/toolchains.sh seaweedfs
       apt-get update -qq
-      scripts/going-live.sh
+      internal/dev/scripts/going-live.sh
     needs: [dist]
     packages: [chromium, debootstrap, npm, systemd-container]
     inputs: {}
@@ -638,5 +638,5 @@ steps:
   - name: goget
     about: Install the command and import the library from a git URL.
     in: [long]
-    run: scripts/goget.sh
+    run: internal/dev/scripts/goget.sh
     limit: 20m

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
 )
 
 func TestCutOffPeerCostsLittleAndTheOthersGetEverything(t *testing.T) {

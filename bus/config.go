@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
 )
 
 // Defaults of [Config].

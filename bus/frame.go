@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/util/bufpool"
+	"github.com/kvnode/kvnode/internal/base/bufpool"
 )
 
 // A frame is one network message. It carries a whole payload or one fragment of a payload:

@@ -13,8 +13,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/internal/test/proptest"
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/proptest"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 )
 
 // TestFramesOnTheWire compares frames with testdata/frames: the format must not change under a

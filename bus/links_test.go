@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/internal/test/porttest"
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/porttest"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 )
 
 // linked opens embedded nodes whose names are their IDs behind links. Each joins the one before it,

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/kvnode/kvnode/internal/util/bufpool"
+	"github.com/kvnode/kvnode/internal/base/bufpool"
 )
 
 // pipeBufferBytes is the size of a pipe's read buffer. Most of a larger message bypasses it.

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/internal/test/porttest"
+	"github.com/kvnode/kvnode/internal/dev/test/porttest"
 )
 
 // listenTCP takes a free port of loopback, on which nobody answers.

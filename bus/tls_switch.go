@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/wait"
 )
 
 // A TLS switch changes the authentication of routes in a running cluster, one node at a time.

@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/plugins/project"
+	"github.com/kvnode/kvnode/internal/plugintools/project"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 // chunklessStore answers 'kvnode content' as if every table were a content table without chunks.

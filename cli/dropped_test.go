@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/internal/test/porttest"
+	"github.com/kvnode/kvnode/internal/dev/test/porttest"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -103,7 +103,7 @@ func TestOrderThatADropHasNotSeenIsSetAsideAndCanBeImported(t *testing.T) {
 	require.NoError(t, os.Remove(files[0]))
 	a.awaitHealth(rest.ExitDone, "")
 
-	a.run("put", "orders", "--from", "../internal/dropped/testdata/1/orders.jsonl")
+	a.run("put", "orders", "--from", "../internal/features/dropped/testdata/1/orders.jsonl")
 	for key, want := range map[string]string{"17": "2 pears", "text": `{"a":"<b>"}`, "empty": "", "\xff": "\xfe"} {
 		e, err := b.Get(t.Context(), "orders", key)
 		require.NoError(t, err)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 )
 
 // TestFunctionsCanBeCalledAsTheManualAndTheHelpDescribe runs the introduction of docs/guides/functions.md and its

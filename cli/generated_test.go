@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/cli"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/node/metrics"
-	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/rest"
 )
 

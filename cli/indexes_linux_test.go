@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 )
 
 // TestIndexesWorkAsTheManualAndTheHelpDescribe runs docs/guides/indexes.md, and then the examples in the help,

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/certs"
+	"github.com/kvnode/kvnode/internal/base/certs"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 )
 
 // task is a section of the manual with commands for an operator.
@@ -28,7 +28,7 @@ func (k task) text(t *testing.T) string {
 
 // TestOperationsTasksWorkAsTheManualDescribes runs each task's commands against real processes,
 // starting from the manual's practice cluster. It does not fill a disk or change the binary:
-// scripts/space.sh and scripts/upgrade.sh do that.
+// internal/dev/scripts/space.sh and internal/dev/scripts/upgrade.sh do that.
 func TestOperationsTasksWorkAsTheManualDescribes(t *testing.T) {
 	t.Parallel()
 	var (

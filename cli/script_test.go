@@ -21,14 +21,14 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli"
-	"github.com/kvnode/kvnode/internal/test/nodetest"
-	"github.com/kvnode/kvnode/internal/test/porttest"
-	"github.com/kvnode/kvnode/internal/test/testsize"
-	"github.com/kvnode/kvnode/internal/test/transporttest"
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/dev/test/nodetest"
+	"github.com/kvnode/kvnode/internal/dev/test/porttest"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/transporttest"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 // scriptTimeout bounds what a script's own commands wait for.

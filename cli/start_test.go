@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/cli"
-	"github.com/kvnode/kvnode/internal/test/porttest"
+	"github.com/kvnode/kvnode/internal/dev/test/porttest"
 )
 
 func TestStartPrintsItsAddressesAndStopsGracefully(t *testing.T) {

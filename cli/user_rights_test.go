@@ -18,13 +18,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/cli"
-	"github.com/kvnode/kvnode/internal/test/issuertest"
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/dev/test/issuertest"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the tables of docs/generated/rights.md")
@@ -355,7 +355,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 	}
 	const asksNoNode = `^(|table( index)?|plugin( (new|build|test|check|bench))?|conflict|content|cluster|backup (verify|ls)|(start|redis|demo|torture|config|user|cert|completion|version)\b.*)$`
 	for _, command := range cli.Commands() {
-		needsRealNode := strings.HasPrefix(command, "pending") || strings.HasPrefix(command, "space") // internal/test/systemtest checks their rights
+		needsRealNode := strings.HasPrefix(command, "pending") || strings.HasPrefix(command, "space") // internal/dev/test/systemtest checks their rights
 		if _, ok := operands[command]; !ok && !needsRealNode {
 			require.Regexp(t, asksNoNode, command, "a command that asks a node needs its operands here")
 		}
@@ -393,7 +393,7 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 	for path, item := range readSpecification(t).Paths {
 		isForReplicas := strings.HasPrefix(path, "/v1/feed") || strings.HasPrefix(path, "/v1/pending") || strings.HasPrefix(path, "/v1/push")
 		isOfSpaces := strings.HasPrefix(path, "/v1/spaces") || strings.HasPrefix(path, "/v1/users")
-		if isForReplicas || isOfSpaces || path == "/" || path == "/{key}" { // these need a real node; internal/test/systemtest checks their rights
+		if isForReplicas || isOfSpaces || path == "/" || path == "/{key}" { // these need a real node; internal/dev/test/systemtest checks their rights
 			continue
 		}
 		for method, o := range item.operations() {

@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/util/spelling"
+	"github.com/kvnode/kvnode/internal/base/spelling"
 )
 
 // serviceVariable matches what Kubernetes sets for a service such as kvnode or kvnode-route.

@@ -9,7 +9,7 @@ import (
 	"testing/iotest"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/test/proptest"
+	"github.com/kvnode/kvnode/internal/dev/test/proptest"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )

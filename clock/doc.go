@@ -12,7 +12,7 @@
 // Keeping one clock per replica instead of a version vector per key follows Gonçalves, Almeida,
 // Baquero and Fonte, "DottedDB: Anti-Entropy without Merkle Trees, Deletes without Tombstones"
 // (SRDS 2017) and "Concise Server-Wide Causality Management for Eventually Consistent Data Stores"
-// (DAIS 2015). Package engine/replica shows how the types are used.
+// (DAIS 2015). Package engine/internal/replica shows how the types are used.
 //
 // These are plain values that depend only on the standard library. None of them has a lock, so a
 // value must not be read while another goroutine modifies it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/test/proptest"
+	"github.com/kvnode/kvnode/internal/dev/test/proptest"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )

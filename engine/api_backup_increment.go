@@ -11,12 +11,12 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/changes"
-	"github.com/kvnode/kvnode/internal/erasure"
-	"github.com/kvnode/kvnode/internal/increment"
-	"github.com/kvnode/kvnode/internal/util/private"
-	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/changes"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/model/erasure"
+	"github.com/kvnode/kvnode/internal/model/increment"
 )
 
 var errBackupInMinority = fmt.Errorf("%w: this node reaches too few members, and its data may be older than the backup's: "+

@@ -1,6 +1,6 @@
 package engine
 
-// What the feed of read replicas needs from the engine (see package internal/feed). It differs from a
+// What the feed of read replicas needs from the engine (see package internal/sync/feed). It differs from a
 // watch in that its reader polls, and learns when it has reached the end of the log.
 
 import (
@@ -9,9 +9,9 @@ import (
 	"iter"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/changes"
+	"github.com/kvnode/kvnode/engine/internal/changes"
+	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // aheadTimeout is how long OpenChangeLog waits for the changes that a token has seen. It is shorter

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/counter"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/counter"
 )
 
 // Expire sets a key's time to live, as an update at its home node; see [kv.Updater].

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -13,13 +13,13 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/device/lost"
-	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/erasure"
-	"github.com/kvnode/kvnode/internal/format/mergecheck"
-	"github.com/kvnode/kvnode/internal/format/readinfo"
-	"github.com/kvnode/kvnode/internal/history"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/format/mergecheck"
+	"github.com/kvnode/kvnode/internal/features/history"
+	"github.com/kvnode/kvnode/internal/model/erasure"
+	"github.com/kvnode/kvnode/internal/model/lost"
+	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/model/readinfo"
 	"github.com/kvnode/kvnode/kv"
 )
 

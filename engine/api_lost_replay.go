@@ -10,13 +10,13 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/device/lost"
-	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/format/readinfo"
-	"github.com/kvnode/kvnode/internal/history"
-	"github.com/kvnode/kvnode/internal/util/private"
-	"github.com/kvnode/kvnode/kv/backend"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/features/history"
+	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/internal/model/lost"
+	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/model/readinfo"
 )
 
 // replayAttempts limits how often a recovery reads a key and its history, because a write came between the two.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine/internal/backupreport"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/kv"
 )
 

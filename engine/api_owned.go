@@ -3,7 +3,7 @@ package engine
 // Owned tables.
 //
 // The engine stores and replicates an owned table like any other, but refuses its ordinary writes.
-// Package internal/owned decides what to write, and does so through OwnedStore.
+// Package internal/features/owned decides what to write, and does so through OwnedStore.
 //
 // Owners and the cleanup delete keys that nobody owns, so the keys of an ordinary table must never
 // enter an owned one. That could happen if both sides of a network split create the name, since
@@ -15,9 +15,9 @@ import (
 	"context"
 	"errors"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/owned"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/owned"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/owned"
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/kv"
 )
 

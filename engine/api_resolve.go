@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/owned"
-	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/owned"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
 )
 
 // Resolve ends a conflict by hand, with an ordinary write that replaces exactly its siblings and is

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/faultmodel"
-	"github.com/kvnode/kvnode/internal/writecheck"
+	"github.com/kvnode/kvnode/internal/model/faultmodel"
+	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // TableReader reads the keys and entries of a table in one epoch, without waiting for other nodes. It is

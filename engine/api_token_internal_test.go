@@ -12,9 +12,9 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/abbreviation"
-	"github.com/kvnode/kvnode/internal/format/readinfo"
-	"github.com/kvnode/kvnode/internal/test/proptest"
-	"github.com/kvnode/kvnode/kv/backend"
+	"github.com/kvnode/kvnode/internal/dev/test/proptest"
+	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/internal/model/readinfo"
 )
 
 func tokenTable() *table {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // tag reads a key, present or not, and returns its version tag.

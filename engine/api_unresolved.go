@@ -1,6 +1,6 @@
 package engine
 
-import "github.com/kvnode/kvnode/internal/tablerules"
+import "github.com/kvnode/kvnode/internal/model/tablerules"
 
 // checkResolved refuses a read-modify-write that would discard siblings which the handler has not
 // resolved, if the table promises to keep every edit. Other tables allow it, because their programs

@@ -3,7 +3,7 @@ package engine
 // Content tables in the catalogue.
 //
 // To the engine a content table is an ordinary table with the option Copies, on which no handler
-// runs. Its values are references, which package internal/content writes and follows. The option is
+// runs. Its values are references, which package internal/features/content writes and follows. The option is
 // part of the table's own record, so it arrives with the table and follows it through every rename,
 // replay and move. Two further kinds of record hold the markers of references, which all tables of
 // a cluster share, and each member's placement.
@@ -15,13 +15,13 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/record"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/content/ref"
-	"github.com/kvnode/kvnode/internal/content/source"
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/record"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/features/content/source"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/model/ref"
 )
 
 var (

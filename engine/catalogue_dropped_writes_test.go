@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/dropped"
+	"github.com/kvnode/kvnode/internal/features/dropped"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/erasure"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 )
 
 // maxDroppedMarkBytes bounds the marks of dropped tables, apart from those of the last one that had any. Somebody who drops a

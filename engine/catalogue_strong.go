@@ -9,12 +9,12 @@ import (
 	"strconv"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/record"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/tablerules"
-	"github.com/kvnode/kvnode/kv/archive"
-	"github.com/kvnode/kvnode/kv/backend"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/record"
+	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
 )
 
 // Strong and eventual tables share one namespace. The engine stores no strong tables, but the

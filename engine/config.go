@@ -9,13 +9,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/content/source"
-	"github.com/kvnode/kvnode/internal/dropped"
-	journallog "github.com/kvnode/kvnode/internal/journal"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/redis"
-	"github.com/kvnode/kvnode/internal/steady"
-	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/base/steady"
+	"github.com/kvnode/kvnode/internal/features/content/source"
+	"github.com/kvnode/kvnode/internal/features/dropped"
+	journallog "github.com/kvnode/kvnode/internal/features/journal"
+	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 

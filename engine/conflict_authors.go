@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
 )
 

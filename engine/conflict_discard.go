@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	journallog "github.com/kvnode/kvnode/internal/journal"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	journallog "github.com/kvnode/kvnode/internal/features/journal"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	journallog "github.com/kvnode/kvnode/internal/journal"
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	journallog "github.com/kvnode/kvnode/internal/features/journal"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	journallog "github.com/kvnode/kvnode/internal/journal"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	journallog "github.com/kvnode/kvnode/internal/features/journal"
 )
 
 // maxJournal and maxJournalBytes bound the journal's recent entries and the values that they retain.

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/format/readinfo"
+	"github.com/kvnode/kvnode/internal/model/readinfo"
 )
 
 func TestJournalIsBoundedAndForgetsTheOldest(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	journallog "github.com/kvnode/kvnode/internal/journal"
-	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/caller"
+	journallog "github.com/kvnode/kvnode/internal/features/journal"
 	"github.com/kvnode/kvnode/kv"
 )
 

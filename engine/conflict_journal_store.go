@@ -4,7 +4,7 @@ import (
 	"maps"
 	"time"
 
-	journallog "github.com/kvnode/kvnode/internal/journal"
+	journallog "github.com/kvnode/kvnode/internal/features/journal"
 )
 
 // What the journal passes on to its log.

@@ -9,11 +9,11 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/format/overlap"
-	journallog "github.com/kvnode/kvnode/internal/journal"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	journallog "github.com/kvnode/kvnode/internal/features/journal"
+	"github.com/kvnode/kvnode/internal/model/overlap"
 	"github.com/kvnode/kvnode/kv"
 )
 

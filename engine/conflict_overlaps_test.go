@@ -13,9 +13,9 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	journallog "github.com/kvnode/kvnode/internal/journal"
-	"github.com/kvnode/kvnode/internal/test/testsize"
-	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	journallog "github.com/kvnode/kvnode/internal/features/journal"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -3,9 +3,9 @@ package engine
 import (
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/redis/value"
-	"github.com/kvnode/kvnode/kv/counter"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/counter"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
 )
 
 // isRoutineMerge reports whether siblings are only counted. In a table whose scope is the site, a counter

@@ -6,7 +6,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/kvnode/kvnode/internal/ownrules"
+	"github.com/kvnode/kvnode/internal/model/ownrules"
 	"github.com/kvnode/kvnode/kv"
 )
 

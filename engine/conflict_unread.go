@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // Reads report an overlap until somebody writes who has read the merged value. A node's own settlement or rebase does not

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // Counting unresolved keys.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 )
 
 // Core is the node's state machine: inputs go in, effects come out. It reads the wall clock only

@@ -3,7 +3,7 @@ package engine
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 )
 
 // The default storage.

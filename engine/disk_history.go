@@ -3,8 +3,8 @@ package engine
 import (
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/history"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/history"
 )
 
 // How the entries of histories get into the disk's batches; see history.go. They belong to no volume.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // Loading partitions at startup.

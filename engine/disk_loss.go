@@ -3,7 +3,7 @@ package engine
 import (
 	"cmp"
 
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
 )
 
 // lossTracker is a Disk that remembers lost data until an operator has dealt with that.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 )
 
 // A table on disk must survive the exit of all processes, so its acknowledgement levels count only

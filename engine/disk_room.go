@@ -4,8 +4,8 @@ import (
 	"context"
 	"math/bits"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/restoring"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/model/restoring"
 )
 
 // How much disk space the members have, and how much a table takes, for the plan of a restore.

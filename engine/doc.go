@@ -14,7 +14,7 @@
 //
 // A receiver says which goroutine runs a method. Core and the components that embed env belong to the
 // step. Engine, sharedState and store may be used from any goroutine, and cannot reach the step's state.
-// The test in internal/test/enginerules enforces this.
+// The test in internal/dev/test/enginerules enforces this.
 //
 // The network, the handler runtime and the disk are behind [Peers], [Resolver] and [Disk].
 //

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // Driver runs one incarnation of a node without goroutines, timers or a network, for simulations.

@@ -3,8 +3,8 @@ package engine
 import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/abbreviation"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/kv/backend"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/model/backend"
 )
 
 // Expansion is what a node makes of a version vector that may be abbreviated.

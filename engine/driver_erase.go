@@ -1,6 +1,6 @@
 package engine
 
-import "github.com/kvnode/kvnode/internal/erasure"
+import "github.com/kvnode/kvnode/internal/model/erasure"
 
 // LatestErasure returns the time of the latest mark that the node has for a key of a replicated table, or 0.
 func (p privateDriver) LatestErasure(table, key string) int64 {

@@ -3,7 +3,7 @@ package engine
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/model/push"
 )
 
 // Push is Engine.Push. The writes are applied at once, and a later Step, or Close, calls answered. If there

@@ -4,10 +4,10 @@ import (
 	"context"
 	"math"
 
-	"github.com/kvnode/kvnode/engine/changes"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/changes"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // Subscription is a watch that is polled rather than waited for. Not safe for concurrent use.

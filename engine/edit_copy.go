@@ -7,9 +7,9 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/redis/value"
-	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
+	"github.com/kvnode/kvnode/internal/model/archive"
 )
 
 // Records name the dots of their table, so they cannot follow a key into a backup or another table.

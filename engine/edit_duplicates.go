@@ -3,7 +3,7 @@ package engine
 import (
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // readable is mergeable for a reader of the key. A repeated write or a settlement does not count if

@@ -8,9 +8,9 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/erasure"
-	"github.com/kvnode/kvnode/internal/format/fieldstamp"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 )
 
 // A home node decides in its step, where it can neither run a handler nor wait. So the requester merges

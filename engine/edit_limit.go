@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // The records of all keys together are bounded by Config.HistoryBytes. The step only adds up a counter

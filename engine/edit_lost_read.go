@@ -8,9 +8,9 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/lostread"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/record"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/record"
+	"github.com/kvnode/kvnode/internal/base/reword"
 )
 
 const mayBeInLostRead = "a node may have lost an earlier attempt after somebody had read it, and their edit may have brought it back: "

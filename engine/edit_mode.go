@@ -7,9 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -70,7 +71,7 @@ func checkMergeMode(o TableOptions, plugin string, mode kv.MergeMode) error {
 		return fmt.Errorf("%w: merge %.40q: use %s or %s, or %s for a Redis table", ErrBadOption, mode, kv.MergeThreeWay, kv.MergeSiblings, kv.MergeWhole)
 	case o.Evict != "":
 		return errThreeWayCache
-	case !catalogue.AllowsMode(o, mode):
+	case !kinds.AllowsMode(o, mode):
 		return modeRefusal(o, mode)
 	case plugin == counterHandler:
 		return fmt.Errorf("%w: merge %s: the handler %s counts every increment as it is: leave the option out", ErrBadOption, mode, plugin)
@@ -80,9 +81,9 @@ func checkMergeMode(o TableOptions, plugin string, mode kv.MergeMode) error {
 
 func modeRefusal(o TableOptions, mode kv.MergeMode) error {
 	switch {
-	case catalogue.AllowsMode(o, kv.MergeWhole):
+	case kinds.AllowsMode(o, kv.MergeWhole):
 		return fmt.Errorf("%w: merge %s: the values of a Redis table have types: use %s", ErrBadOption, mode, kv.MergeWhole)
-	case catalogue.CanBeThreeWay(o):
+	case kinds.CanBeThreeWay(o):
 		return fmt.Errorf("%w: merge %s is for Redis tables, and the handler of any other gets whole values anyway: use %s", ErrBadOption, mode, kv.MergeThreeWay)
 	}
 	return fmt.Errorf("%w: merge %s: owned and content tables merge in their own ways: leave the option out", ErrBadOption, mode)
@@ -108,7 +109,7 @@ func (sh *sharedState) modeFor(o TableOptions, p catalogue.Plugin, before catalo
 	own, _ := sh.builtinOf(p.Name, p.SHA256)
 	asksForThreeWay := p.ThreeWay || own.ThreeWay
 	switch {
-	case !catalogue.AllowsMode(o, asked):
+	case !kinds.AllowsMode(o, asked):
 		return ""
 	case asked != "":
 		return asked
@@ -116,7 +117,7 @@ func (sh *sharedState) modeFor(o TableOptions, p catalogue.Plugin, before catalo
 		return before.Merge
 	case before.Plugin == p.Name && before.Merge != "":
 		return before.Merge
-	case asksForThreeWay && catalogue.CanBeThreeWay(o):
+	case asksForThreeWay && kinds.CanBeThreeWay(o):
 		return kv.MergeThreeWay
 	}
 	return ""
@@ -124,7 +125,7 @@ func (sh *sharedState) modeFor(o TableOptions, p catalogue.Plugin, before catalo
 
 // setMergeMode changes only the mode of a table's handler, if it has one.
 func (e *Engine) setMergeMode(ctx context.Context, t *table, mode kv.MergeMode) error {
-	if mode == "" || !catalogue.AllowsMode(t.options, mode) {
+	if mode == "" || !kinds.AllowsMode(t.options, mode) {
 		return nil
 	}
 	return e.adjustHandler(ctx, t, func(h *catalogue.Handler) error {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/handlers"
+	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/node/handlers"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 )

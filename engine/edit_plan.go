@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/format/overlap"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/model/overlap"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/format/fieldstamp"
-	"github.com/kvnode/kvnode/internal/format/mergecheck"
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
+	"github.com/kvnode/kvnode/internal/base/format/mergecheck"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 )
 
 // A card with 5 votes is removed. One node undoes that, while a late vote brings the card back at another, with 6. A node

@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/test/testsize"
-	"github.com/kvnode/kvnode/internal/util/partial"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/model/partial"
 	"github.com/kvnode/kvnode/kv"
 )
 

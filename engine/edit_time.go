@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // editTime converts the time at which a device says that it made a write. One that is in the future, or

@@ -8,11 +8,11 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/erasure"
-	"github.com/kvnode/kvnode/internal/format/readinfo"
-	"github.com/kvnode/kvnode/internal/util/partial"
-	"github.com/kvnode/kvnode/kv/backend"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/internal/model/erasure"
+	"github.com/kvnode/kvnode/internal/model/partial"
+	"github.com/kvnode/kvnode/internal/model/readinfo"
 )
 
 // A read of one value, or of a key without versions, has an ordinary token also in a three-way table,

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine/internal/busykeys"
-	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/features/redis"
 )
 
 // Engine runs one incarnation of a node: the API, and the goroutines around a Core. Safe for

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
 )
 
 func TestMarksOfDroppedTablesAreBounded(t *testing.T) {

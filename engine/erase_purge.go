@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/erasure"
-	journallog "github.com/kvnode/kvnode/internal/journal"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	journallog "github.com/kvnode/kvnode/internal/features/journal"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/kv"
 )
 

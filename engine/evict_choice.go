@@ -9,7 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/recency"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 const (

@@ -3,8 +3,8 @@ package engine
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/format/fieldstamp"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 )
 
 // Lanes of the network. A sender's payloads arrive in order within a lane, and lanes do not block
@@ -75,7 +75,7 @@ type LoadedHandler interface {
 	// version that all of them overwrote, or nil if there is none or it is unknown; equal versions
 	// come with equal bases. A trap is returned as a *Trap. Any other error means that this host
 	// cannot run the handler now, and is neither a verdict nor a trap.
-	Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (Verdict, error)
+	Judge(ctx context.Context, key string, versions []Sibling, base *Sibling) (Verdict, error)
 	// Close frees the module, after waiting for calls in progress.
 	Close() error
 }
@@ -84,7 +84,7 @@ type LoadedHandler interface {
 // whose base is unknown.
 type NewKeyHandler interface {
 	// JudgeNew is Judge for versions that never had a base.
-	JudgeNew(ctx context.Context, key string, versions []replica.Version) (Verdict, error)
+	JudgeNew(ctx context.Context, key string, versions []Sibling) (Verdict, error)
 }
 
 // ConfigurableHandler is a LoadedHandler whose module may take a configuration.
@@ -141,3 +141,6 @@ type Trap struct {
 
 // Error implements error.
 func (t *Trap) Error() string { return "handler trapped: " + t.Reason }
+
+// Sibling is a version of a key as a Resolver gets it.
+type Sibling = replica.Version

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/bus/memory"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
 )
 
 func expectThree(cfg *engine.Config) { private.Of(cfg).SetBootstrapExpect(3) }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 )
 
 func TestMemberThatIsForgottenElsewhereIsNotTakenForOneOfTheFirstLevel(t *testing.T) {

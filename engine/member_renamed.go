@@ -3,7 +3,7 @@ package engine
 import (
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 )
 
 // forgetFormerNames lets the only member of a cluster start under another name. It would otherwise count its former

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/lineage"
-	"github.com/kvnode/kvnode/internal/faultmodel"
+	"github.com/kvnode/kvnode/internal/model/faultmodel"
 )
 
 // Old machines after a restore.

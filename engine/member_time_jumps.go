@@ -6,8 +6,8 @@ package engine
 import (
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/steady"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/steady"
 )
 
 // SetClock sets Config.Now, and the clock that limits removals. Without it, the engine believes every jump.

@@ -7,10 +7,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/kv/archive"
-	"github.com/kvnode/kvnode/kv/backend"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/model/backend"
 )
 
 // The budgets of caches and queues under a memory limit; see the overview in memory.go.

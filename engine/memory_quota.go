@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/content/ref"
-	"github.com/kvnode/kvnode/internal/erasure"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/quota"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/model/erasure"
+	"github.com/kvnode/kvnode/internal/model/ref"
+	"github.com/kvnode/kvnode/internal/users/quota"
 )
 
 // What the prefixes of end users take; package quota has the overview. A table is counted from the first time

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/issuer"
-	"github.com/kvnode/kvnode/internal/quota"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/users/issuer"
+	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // The memory of tables as such, and of those that were dropped; see the overview in memory.go.

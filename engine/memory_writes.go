@@ -8,8 +8,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/memindex"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/memindex"
 	"github.com/kvnode/kvnode/kv"
 )
 

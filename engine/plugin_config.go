@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/tablerules"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -144,7 +144,7 @@ func (e *Engine) reconfigure(ctx context.Context, t *table, mode kv.MergeMode, c
 		if !h.SameModule(checked) {
 			return fmt.Errorf("%w: the table's handler was replaced meanwhile: try again", ErrConflict)
 		}
-		if h.Config = config; mode != "" && catalogue.AllowsMode(t.options, mode) {
+		if h.Config = config; mode != "" && kinds.AllowsMode(t.options, mode) {
 			h.Merge = mode
 		}
 		return nil

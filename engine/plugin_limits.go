@@ -7,13 +7,13 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/format/wasmsection"
-	"github.com/kvnode/kvnode/internal/ownrules"
-	"github.com/kvnode/kvnode/internal/pluginlimits"
-	"github.com/kvnode/kvnode/internal/writecheck"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/format/wasmsection"
+	"github.com/kvnode/kvnode/internal/model/ownrules"
+	"github.com/kvnode/kvnode/internal/model/pluginlimits"
+	"github.com/kvnode/kvnode/internal/model/writecheck"
 )
 
 // limitsToInstall completes the limits that an installer has asked for.

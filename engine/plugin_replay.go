@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/replica"
-	journallog "github.com/kvnode/kvnode/internal/journal"
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/redis/value"
-	"github.com/kvnode/kvnode/internal/tablerules"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	journallog "github.com/kvnode/kvnode/internal/features/journal"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -9,11 +9,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/internal/pluginlimits"
-	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/model/pluginlimits"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/archive"
 )
 
 // A restore never changes which module a name means: neither the newest, which calls run, nor the first,
@@ -276,7 +277,7 @@ func (sh *sharedState) restoredHandler(t *table, h archive.Handler) (catalogue.H
 
 // restoredMode returns the merge mode of a handler of the backup, if the table can have it.
 func (sh *sharedState) restoredMode(t *table, h archive.Handler) kv.MergeMode {
-	if !catalogue.AllowsMode(t.options, h.Merge) || checkMergeMode(t.options, h.Plugin, h.Merge) != nil {
+	if !kinds.AllowsMode(t.options, h.Merge) || checkMergeMode(t.options, h.Plugin, h.Merge) != nil {
 		return ""
 	}
 	return h.Merge

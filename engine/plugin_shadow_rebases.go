@@ -3,7 +3,7 @@ package engine
 import (
 	"bytes"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 )
 
 // A rebased write leaves no conflict for the merger to find, and in a table with a check, that is every late write. So the

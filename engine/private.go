@@ -1,6 +1,6 @@
 package engine
 
-import "github.com/kvnode/kvnode/internal/util/private"
+import "github.com/kvnode/kvnode/internal/base/private"
 
 // These types have the methods that only this module calls; see package private.
 type (

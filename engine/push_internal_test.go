@@ -2,8 +2,8 @@ package engine
 
 import (
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/format/readinfo"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/model/readinfo"
 )
 
 // ContextOfUnknownActor returns the context of a version whose actor was retired so long ago that no

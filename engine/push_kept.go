@@ -20,9 +20,9 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/receipt"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/device/lost"
-	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/model/lost"
+	"github.com/kvnode/kvnode/internal/model/push"
 )
 
 var errFollowsLost = fmt.Errorf("%w: the cluster may have lost an earlier write of the key, which the device has to send again first", ErrNotReady)

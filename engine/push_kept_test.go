@@ -9,9 +9,9 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/device/lost"
-	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/model/lost"
+	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
 )
 

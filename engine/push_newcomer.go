@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // A node that joins under a new name serves as soon as it has copied the data, and may be cut off before any

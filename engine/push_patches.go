@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/model/push"
 )
 
 var errUnexpanded = errors.New("send the write in another encoding")

@@ -3,7 +3,7 @@ package engine
 // Redis tables.
 //
 // The engine stores and replicates a Redis table like any other with visible deletes. Package
-// internal/redis has the commands, and the values with their merge.
+// internal/features/redis has the commands, and the values with their merge.
 //
 //   - A batch of commands that only reads runs on the local copy.
 //   - Any other runs at the table's one home node (home_table.go), outside the step and under a mutex,
@@ -20,9 +20,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/redis"
-	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
 )
 
 // RedisTables returns the access to an engine's Redis tables. It is for package kvnode.

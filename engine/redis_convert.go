@@ -11,10 +11,10 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/redis/value"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -5,9 +5,9 @@ package engine
 import (
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/redis"
-	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
 )
 
 // deletionIn returns how a Redis table deletes. Nothing is concurrent with the writes of a sole member.

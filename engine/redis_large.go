@@ -1,6 +1,6 @@
 package engine
 
-// The queue of batches that change large values; see the overview in internal/redis/large.go.
+// The queue of batches that change large values; see the overview in internal/features/redis/large.go.
 //
 // A home node has one queue for all of its tables, since they share its mutation frames. A batch in the
 // queue is an undecided request (home.go), so it is refused when it is late, and rerouted when the home
@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/redis"
-	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/features/redis"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/redis"
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/features/redis"
 )
 
 const largeSetMembers, largeSetBytes = 300, largeSetMembers << 10

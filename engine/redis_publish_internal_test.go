@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/features/redis"
 )
 
 func TestAHomeReturnsAShardedMessageAsSuch(t *testing.T) {

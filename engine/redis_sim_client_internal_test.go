@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/format/resp"
-	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/base/format/resp"
+	"github.com/kvnode/kvnode/internal/features/redis"
 )
 
 const (

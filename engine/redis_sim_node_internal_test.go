@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/format/resp"
+	"github.com/kvnode/kvnode/internal/base/format/resp"
 )
 
 // simNode is one incarnation.

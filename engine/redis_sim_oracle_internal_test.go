@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
 )
 
 // simLedger is what the clients have been told.

@@ -9,9 +9,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/redis"
-	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
 	"github.com/kvnode/kvnode/kv"
 )
 

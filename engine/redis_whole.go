@@ -28,9 +28,9 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/redis"
-	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
 	"github.com/kvnode/kvnode/kv"
 )
 

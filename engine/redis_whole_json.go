@@ -10,8 +10,8 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
 )
 
 const jsonMergeHandler = "json-merge"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
 	"github.com/kvnode/kvnode/kv"
 )
 

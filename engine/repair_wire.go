@@ -3,7 +3,7 @@ package engine
 import (
 	"unicode/utf8"
 
-	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/internal/base/record"
 )
 
 // A chunk is a fastFrame because the codec would copy its answer two more times at the sender, and

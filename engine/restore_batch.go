@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/format/fieldstamp"
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/util/private"
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/archive"
-	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // Writing the keys of a restore, in batches.

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -5,9 +5,9 @@ package engine
 import (
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/erasure"
-	"github.com/kvnode/kvnode/internal/util/private"
-	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 )
 
 // markLeadMillis is how far a mark's time can be ahead of its erasure, since it must be later than each erased version.

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/content/source"
-	"github.com/kvnode/kvnode/internal/restoring"
+	"github.com/kvnode/kvnode/internal/features/content/source"
+	"github.com/kvnode/kvnode/internal/model/restoring"
 	"github.com/kvnode/kvnode/kv"
 )
 

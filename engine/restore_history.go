@@ -12,13 +12,13 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/erasure"
-	"github.com/kvnode/kvnode/internal/format/archived"
-	"github.com/kvnode/kvnode/internal/history"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/format/archived"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/features/history"
+	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/archive"
 )
 
 // beginHistoryExport returns the export of a table's edits so far, or nil if it has no history.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/erasure"
-	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 )
 
 // The marks of erasures in backups.

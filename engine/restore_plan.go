@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/util/private"
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/archive"
 )
 
 // Whether a backup fits, and whether each table fits beside the one that it replaces.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/archive"
 )
 
 // A table that kv.RestoreReplace replaces gets the keys of the backup, but keeps what guards its later

@@ -5,7 +5,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 )
 
 // digestOfRecords hashes retirement records for the frames with data. It is 0 if there are none. It covers the

@@ -16,8 +16,8 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/format/resp"
-	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/base/format/resp"
+	"github.com/kvnode/kvnode/internal/features/redis"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -8,10 +8,11 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/quota"
-	"github.com/kvnode/kvnode/internal/scratch"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/scratch"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -143,7 +144,7 @@ func (s *store) openScratch(t *table) {
 
 // canSpill reports whether the values of a table can be out of memory.
 func (t *table) canSpill() bool {
-	return t.parts[0].spill.values != nil && t.isPersistent && catalogue.CanBeThreeWay(t.options) && !t.hasTypedValues()
+	return t.parts[0].spill.values != nil && t.isPersistent && kinds.CanBeThreeWay(t.options) && !t.hasTypedValues()
 }
 
 // shouldSpill reports whether they leave when memory is short. A table that is being restored has no mode yet.

@@ -1,8 +1,8 @@
 package engine
 
 import (
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // Loading the spilled values that the step will need for a frame; see the overview in spill.go. The frame is decoded

@@ -1,7 +1,7 @@
 package engine
 
 import (
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // A table that moves to a later epoch (catalogue_drop.go) is saved in one batch with the catalogue. Its spilled values

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // Settling quiet conflicts, so that their values can leave memory; see the overview in spill.go.

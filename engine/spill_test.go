@@ -16,12 +16,12 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/feed/summary"
-	"github.com/kvnode/kvnode/internal/issuer"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/quota"
-	"github.com/kvnode/kvnode/internal/scratch"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/base/scratch"
+	"github.com/kvnode/kvnode/internal/sync/feed/summary"
+	"github.com/kvnode/kvnode/internal/users/issuer"
+	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/kv"
 )
 

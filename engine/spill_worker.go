@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // The worker that moves values; see the overview in spill.go. Each tick starts it, unless it is still running.

@@ -1,6 +1,6 @@
 package engine
 
-import "github.com/kvnode/kvnode/engine/replica"
+import "github.com/kvnode/kvnode/engine/internal/replica"
 
 // The expiry rule of a table says when a key with siblings expires. It follows from the catalogue, so
 // nodes agree on it as soon as they agree on that. A node that is not ready may lack a table's handler, and uses

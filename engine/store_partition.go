@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // partition is one replica and its lock. All modifications go through update or updateAll.

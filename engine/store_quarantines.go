@@ -3,7 +3,7 @@ package engine
 import (
 	"maps"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 )
 
 // quarantined returns the quarantine of the job's handler record on exactly these siblings, if

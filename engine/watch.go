@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/changes"
+	"github.com/kvnode/kvnode/engine/internal/changes"
+	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // Watches.

@@ -6,7 +6,7 @@ package engine
 import (
 	"sync"
 
-	"github.com/kvnode/kvnode/engine/changes"
+	"github.com/kvnode/kvnode/engine/internal/changes"
 )
 
 const (

@@ -5,9 +5,9 @@ package engine
 import (
 	"encoding/base64"
 
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/feed/summary"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/sync/feed/summary"
 )
 
 // Summary describes what Get would return, and reuses the memory of out. That stays true until a Bookmark shows a change.

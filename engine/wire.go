@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/engine/record"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/util/bufpool"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/bufpool"
+	"github.com/kvnode/kvnode/internal/base/record"
 )
 
 // Every frame begins with the protocol version and its kind. The rest is one deterministic CBOR

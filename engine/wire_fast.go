@@ -4,7 +4,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/internal/base/record"
 )
 
 // fastFrame is a frame on the hot path of every write. It encodes itself without reflection, to the

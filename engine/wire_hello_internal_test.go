@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/internal/base/record"
 )
 
 // The bytes and hashes come from the encoder of version 0.3.0, and must never change.

@@ -6,12 +6,12 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/engine/internal/typing"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/format/fieldstamp"
-	"github.com/kvnode/kvnode/internal/format/yjsfield"
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/util/turns"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
+	"github.com/kvnode/kvnode/internal/base/format/yjsfield"
+	"github.com/kvnode/kvnode/internal/base/turns"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 )
 
 // Busy documents.

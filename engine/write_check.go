@@ -9,16 +9,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/util/caller"
-	"github.com/kvnode/kvnode/internal/util/private"
-	"github.com/kvnode/kvnode/internal/util/reword"
-	"github.com/kvnode/kvnode/internal/util/turns"
-	"github.com/kvnode/kvnode/internal/writecheck"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/base/turns"
+	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // Checks of writes.

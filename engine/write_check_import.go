@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/writecheck"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/model/writecheck"
 )
 
 // mergeCheckedImports replaces each import of siblings by their merged value, if the table has a check. Otherwise siblings of 5

@@ -8,11 +8,11 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/increments"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/format/mergerules"
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/counter"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/model/mergerules"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/counter"
 )
 
 // Increments in a table whose handler cannot add; package increments explains how they merge. The home node gives each one its

@@ -10,8 +10,8 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
 )
 
 func TestAnEndUsersValueWaitsForTheMemoryOfItsCheck(t *testing.T) {

@@ -1,6 +1,6 @@
 package kv
 
-import "github.com/kvnode/kvnode/internal/format/jsonedit"
+import "github.com/kvnode/kvnode/internal/base/format/jsonedit"
 
 // EditJSON returns a function for [Modify] or Update that changes a JSON value through a T. Use it instead of
 // json.Unmarshal and json.Marshal, which would remove the members that a newer program has added.

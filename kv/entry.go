@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/kv/counter"
-	"github.com/kvnode/kvnode/kv/internal/pair"
+	"github.com/kvnode/kvnode/internal/base/counter"
+	"github.com/kvnode/kvnode/internal/base/pair"
 )
 
 // Size limits of requests. MaxBatch is the number of keys in one call, and MaxBatchBytes their

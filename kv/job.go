@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/util/reword"
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/base/wait"
 )
 
 // Transformer is a Store that can rewrite all values of a strong table atomically. On any other

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/util/caller"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/base/reword"
 )
 
 // Save writes value as an edit of the entry seen, however old that is. It is for a person's edit, such as

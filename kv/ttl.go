@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/format/units"
+	"github.com/kvnode/kvnode/internal/base/format/units"
 )
 
 // Bounds of a time to live.

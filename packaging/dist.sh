@@ -5,7 +5,7 @@
 # Usage: packaging/dist.sh [OS/ARCH...]     all five by default
 set -euo pipefail
 cd "$(dirname "$0")/.."
-source scripts/lib.sh
+source internal/dev/scripts/lib.sh
 
 # build OS ARCH
 build() {
@@ -15,7 +15,7 @@ build() {
 	[[ $(go version -m "$binary") == *"vcs.revision=$COMMIT"* ]] || fail "$binary lacks its commit: build in a clone, not in a git worktree"
 	if [[ $os == linux ]]; then
 		for format in deb rpm; do
-			ARCH=$arch BINARY=$binary go tool -modfile=tools/nfpm/go.mod \
+			ARCH=$arch BINARY=$binary go tool -modfile=internal/dev/tools/nfpm/go.mod \
 				nfpm package --config packaging/nfpm.yaml --packager "$format" --target dist >/dev/null
 		done
 	fi

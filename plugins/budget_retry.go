@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
 )
 
 // An end user's call waits its turn for memory, but not while it has an instance, which other calls may need. So a call

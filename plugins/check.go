@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/ownrules"
+	"github.com/kvnode/kvnode/internal/base/meter"
+	"github.com/kvnode/kvnode/internal/model/ownrules"
 	"github.com/kvnode/kvnode/plugins/abi"
-	"github.com/kvnode/kvnode/plugins/meter"
 )
 
 // prepare runs the static checks on a module and rewrites it. Its errors wrap ErrModule and tell

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/plugintest/generated"
+	"github.com/kvnode/kvnode/internal/dev/plugintest/outcomes"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/plugins"
-	"github.com/kvnode/kvnode/plugins/plugintest/generated"
-	"github.com/kvnode/kvnode/plugins/plugintest/outcomes"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden file of what generated handlers do again, by interpreting them")

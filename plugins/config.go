@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"unicode/utf8"
 
+	"github.com/kvnode/kvnode/internal/base/meter"
 	"github.com/kvnode/kvnode/plugins/abi"
-	"github.com/kvnode/kvnode/plugins/meter"
 )
 
 // MaxConfigBytes is the longest handler configuration.

@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/internal/base/meter"
+	"github.com/kvnode/kvnode/internal/features/functions"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins/abi"
-	"github.com/kvnode/kvnode/plugins/meter"
 )
 
 // functionState is what a module needs to run its functions. They share no instance with the

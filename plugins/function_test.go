@@ -10,11 +10,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/internal/dev/plugintest"
+	"github.com/kvnode/kvnode/internal/features/functions"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/abi"
-	"github.com/kvnode/kvnode/plugins/plugintest"
 )
 
 // functionInput is a call with one key for each value. The value "-" is an absent key.

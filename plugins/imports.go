@@ -12,8 +12,8 @@ import (
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
 
+	"github.com/kvnode/kvnode/internal/base/meter"
 	"github.com/kvnode/kvnode/plugins/abi"
-	"github.com/kvnode/kvnode/plugins/meter"
 )
 
 // hostFunc implements one import. signature lists the parameters, a colon and the results, one

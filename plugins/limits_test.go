@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/internal/dev/plugintest"
+	"github.com/kvnode/kvnode/internal/features/functions"
 	"github.com/kvnode/kvnode/plugins"
-	"github.com/kvnode/kvnode/plugins/plugintest"
 )
 
 // framed returns a conflict whose frame has exactly this size, a multiple of 8. key has one byte.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/plugintest"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/plugins"
-	"github.com/kvnode/kvnode/plugins/plugintest"
 )
 
 // stateful returns handlers that would answer differently if any state survived a call: counters in

@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/kvnode/kvnode/internal/format/mergerules"
-	"github.com/kvnode/kvnode/internal/ownrules"
-	"github.com/kvnode/kvnode/internal/pluginlimits"
+	"github.com/kvnode/kvnode/internal/base/meter"
+	"github.com/kvnode/kvnode/internal/model/mergerules"
+	"github.com/kvnode/kvnode/internal/model/ownrules"
+	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/plugins/abi"
-	"github.com/kvnode/kvnode/plugins/meter"
 )
 
 // Rules returns what the module's merge_rules has returned, or nil if it is not linked with json-merge.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/dev/plugintest"
+	"github.com/kvnode/kvnode/internal/dev/plugintest/wasm"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/abi"
-	"github.com/kvnode/kvnode/plugins/plugintest"
-	"github.com/kvnode/kvnode/plugins/plugintest/wasm"
 )
 
 func stampedConflict() plugins.Input {

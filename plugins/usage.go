@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/kvnode/kvnode/internal/pluginlimits"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/kv"
 )
 

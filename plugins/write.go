@@ -5,9 +5,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/kvnode/kvnode/internal/writecheck"
+	"github.com/kvnode/kvnode/internal/base/format/jsonchanges"
+	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/plugins/abi"
-	"github.com/kvnode/kvnode/plugins/internal/jsonchanges"
 )
 
 // ChecksWrites reports whether the module exports check_write.

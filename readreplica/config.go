@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/device"
-	"github.com/kvnode/kvnode/internal/feed"
-	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/sync/device"
+	"github.com/kvnode/kvnode/internal/sync/feed"
+	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -8,12 +8,12 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/kvnode/kvnode/internal/device"
-	"github.com/kvnode/kvnode/internal/device/lost"
-	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/feed/follower"
-	"github.com/kvnode/kvnode/internal/recentsaves"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/model/lost"
+	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/model/recentsaves"
+	"github.com/kvnode/kvnode/internal/sync/device"
+	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )

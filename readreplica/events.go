@@ -1,6 +1,6 @@
 package readreplica
 
-import "github.com/kvnode/kvnode/internal/feed/follower"
+import "github.com/kvnode/kvnode/internal/sync/feed/follower"
 
 // Event is something that has happened to a replica; see [Config.OnEvent].
 type Event struct {

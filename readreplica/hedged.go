@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/feed"
-	"github.com/kvnode/kvnode/internal/feed/publisher"
-	"github.com/kvnode/kvnode/internal/util/hedge"
+	"github.com/kvnode/kvnode/internal/sync/feed"
+	"github.com/kvnode/kvnode/internal/sync/feed/publisher"
+	"github.com/kvnode/kvnode/readreplica/internal/hedge"
 	"github.com/kvnode/kvnode/rest"
 )
 

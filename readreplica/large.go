@@ -9,8 +9,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -11,8 +11,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/device/login"
-	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/sync/device/login"
+	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -3,8 +3,8 @@ package readreplica
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/internal/spaces"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/users/spaces"
 	"github.com/kvnode/kvnode/kv"
 )
 

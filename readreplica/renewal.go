@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/device/login"
-	"github.com/kvnode/kvnode/internal/util/jwtclaims"
+	"github.com/kvnode/kvnode/internal/base/jwtclaims"
+	"github.com/kvnode/kvnode/internal/sync/device/login"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/rest"
 )
 

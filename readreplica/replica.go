@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/device"
-	"github.com/kvnode/kvnode/internal/device/login"
-	"github.com/kvnode/kvnode/internal/feed/follower"
-	"github.com/kvnode/kvnode/internal/owned"
-	"github.com/kvnode/kvnode/internal/recentsaves"
+	"github.com/kvnode/kvnode/internal/features/owned"
+	"github.com/kvnode/kvnode/internal/model/recentsaves"
+	"github.com/kvnode/kvnode/internal/sync/device"
+	"github.com/kvnode/kvnode/internal/sync/device/login"
+	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 	"github.com/kvnode/kvnode/kv"
 )
 

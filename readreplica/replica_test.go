@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/kvnode/kvnode/internal/feed"
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
 	"github.com/kvnode/kvnode/rest"

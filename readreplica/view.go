@@ -6,7 +6,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 	"github.com/kvnode/kvnode/kv"
 )
 

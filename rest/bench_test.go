@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 // benched returns a client of a server on loopback, whose store has the key k with a value of 1 KiB.

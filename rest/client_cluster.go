@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/kvnode/kvnode/internal/feed/replicapage"
+	"github.com/kvnode/kvnode/internal/sync/feed/replicapage"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"github.com/kvnode/kvnode/internal/content/valueio"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/features/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 )
 

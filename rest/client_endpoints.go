@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/util/wait"
-	"github.com/kvnode/kvnode/rest/internal/plain"
+	"github.com/kvnode/kvnode/internal/base/http/plain"
+	"github.com/kvnode/kvnode/internal/base/wait"
 )
 
 // giveUpAfter is the multiple of ClientConfig.Patience after which a silent node is considered

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/spaces"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/users/spaces"
 	"github.com/kvnode/kvnode/kv"
 )
 

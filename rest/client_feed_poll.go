@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/kvnode/kvnode/internal/feed/poll"
+	"github.com/kvnode/kvnode/internal/sync/feed/poll"
 )
 
 // polledBody joins the responses of a polled feed.

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/kvnode/kvnode/internal/format/jsonindex"
-	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/internal/features/functions"
+	"github.com/kvnode/kvnode/internal/model/jsonindex"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -12,11 +12,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/content/valueio"
-	"github.com/kvnode/kvnode/internal/owned"
-	"github.com/kvnode/kvnode/internal/recentsaves"
-	"github.com/kvnode/kvnode/internal/util/caller"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/features/owned"
+	"github.com/kvnode/kvnode/internal/model/recentsaves"
 	"github.com/kvnode/kvnode/kv"
 )
 

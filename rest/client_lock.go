@@ -4,7 +4,7 @@ import (
 	"context"
 	"iter"
 
-	"github.com/kvnode/kvnode/internal/lock"
+	"github.com/kvnode/kvnode/internal/features/lock"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/format/patch"
-	"github.com/kvnode/kvnode/internal/util/caller"
-	"github.com/kvnode/kvnode/internal/util/jwtclaims"
+	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/base/format/patch"
+	"github.com/kvnode/kvnode/internal/base/jwtclaims"
 	"github.com/kvnode/kvnode/kv"
 )
 

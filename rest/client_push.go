@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/kvnode/kvnode/internal/device/lost"
-	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/model/lost"
+	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/kv"
 )
 

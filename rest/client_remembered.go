@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/kvnode/kvnode/internal/format/patch"
+	"github.com/kvnode/kvnode/internal/base/format/patch"
+	"github.com/kvnode/kvnode/internal/base/http/recent"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest/internal/recent"
 )
 
 // rememberedValues has copies of large values, as the sources of patches. It is never read instead of a node. The zero

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/signup"
-	"github.com/kvnode/kvnode/internal/util/jwtclaims"
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/jwtclaims"
+	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/users/signup"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/util/jwtclaims"
+	"github.com/kvnode/kvnode/internal/base/jwtclaims"
+	"github.com/kvnode/kvnode/internal/users/access"
 )
 
 // maxUnconfirmedSaves bounds the saves whose authors a client remembers.

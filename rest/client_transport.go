@@ -14,8 +14,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/util/reword"
-	"github.com/kvnode/kvnode/rest/internal/plain"
+	"github.com/kvnode/kvnode/internal/base/http/plain"
+	"github.com/kvnode/kvnode/internal/base/reword"
 )
 
 // errNotHTTP means that the address speaks another protocol. A common cause is dialing a node's

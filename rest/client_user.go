@@ -6,7 +6,7 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
 )
 
 // maxUserBytes limits the description of a user without a table.

@@ -10,8 +10,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/recentsaves"
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/internal/model/recentsaves"
 	"github.com/kvnode/kvnode/kv"
 )
 

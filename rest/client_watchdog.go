@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/wait"
 )
 
 // watchdog cancels a request whose node is frozen or unreachable. The connection alone cannot show

@@ -29,7 +29,7 @@
 // protocol.go has the shared paths and headers.
 //
 // The server only translates HTTP. Rights, filtering, admission control and transaction sessions
-// are in internal/gateway. A request passes through the origin check (server_origin.go), routing
+// are in internal/server/gateway. A request passes through the origin check (server_origin.go), routing
 // (server_routes.go), login and authorization (server_auth.go), validation of its parameters
 // (server_params.go) and admission. It then reaches its handler or, while the node is not ready, is
 // forwarded to a peer (server_forward.go). Connections that carry many small requests bypass
@@ -48,7 +48,7 @@ package rest
 // Why do small requests bypass net/http?
 //
 // An empty net/http handler costs a server about three times the CPU time of a bare read and write, and the client
-// side costs as much again. So rest/internal/plain takes over connections that carry single-key requests or
+// side costs as much again. So internal/base/http/plain takes over connections that carry single-key requests or
 // function calls, runs the same handlers, and returns the connection at the first unusual request. A fuzz test
 // compares both paths byte for byte. Rejected: a loop around http.ReadRequest (it saves half as much, without the
 // server's host and header checks); and fasthttp (a different handler type, and a second full parser).

@@ -7,12 +7,12 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/gateway"
-	"github.com/kvnode/kvnode/internal/spaces"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/internal/server/gateway"
+	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/users/spaces"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // Errors for requests that are refused before they reach the store.

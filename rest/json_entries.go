@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/content/valueio"
+	"github.com/kvnode/kvnode/internal/features/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 )
 

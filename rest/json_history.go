@@ -3,7 +3,7 @@ package rest
 import (
 	"cmp"
 
-	"github.com/kvnode/kvnode/internal/format/difference"
+	"github.com/kvnode/kvnode/internal/model/difference"
 	"github.com/kvnode/kvnode/kv"
 )
 

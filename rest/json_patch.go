@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"unsafe"
 
-	"github.com/kvnode/kvnode/internal/format/patch"
+	"github.com/kvnode/kvnode/internal/base/format/patch"
 	"github.com/kvnode/kvnode/kv"
 )
 

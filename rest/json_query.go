@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/kvnode/kvnode/internal/format/jsonindex"
+	"github.com/kvnode/kvnode/internal/model/jsonindex"
 	"github.com/kvnode/kvnode/kv"
 )
 

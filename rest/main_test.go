@@ -4,7 +4,7 @@ import (
 	"flag"
 	"testing"
 
-	"github.com/kvnode/kvnode/internal/test/transporttest"
+	"github.com/kvnode/kvnode/internal/dev/test/transporttest"
 )
 
 func TestMain(m *testing.M) {

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/gateway"
-	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/base/http/plain"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
 // Headers of this API.

@@ -16,16 +16,16 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/certs"
-	"github.com/kvnode/kvnode/internal/content/valueio"
-	"github.com/kvnode/kvnode/internal/device/parts"
-	"github.com/kvnode/kvnode/internal/feed/poll"
-	"github.com/kvnode/kvnode/internal/gateway"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/util/private"
-	"github.com/kvnode/kvnode/internal/util/requeststats"
-	"github.com/kvnode/kvnode/internal/util/turns"
+	"github.com/kvnode/kvnode/internal/base/certs"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/base/turns"
+	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/model/requeststats"
+	"github.com/kvnode/kvnode/internal/server/gateway"
+	"github.com/kvnode/kvnode/internal/sync/device/parts"
+	"github.com/kvnode/kvnode/internal/sync/feed/poll"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 )
 

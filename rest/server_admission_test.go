@@ -15,11 +15,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine/changes"
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 // stalled blocks every put until it is released.
@@ -241,7 +241,7 @@ func TestWatchThatDoesNotKeepUpIsToldSo(t *testing.T) {
 	require.NoError(t, err)
 	watch, err := patientClient(t, start(t, store)).Watch(t.Context(), "t", kv.Pattern{Key: "*"})
 	require.NoError(t, err)
-	for written := 0; written <= changes.MaxKeys; written += kv.MaxBatch {
+	for written := 0; written <= enginetest.MaxChangedKeys; written += kv.MaxBatch {
 		kvs := make([]kv.KV, kv.MaxBatch)
 		for i := range kvs {
 			kvs[i].Key = strconv.Itoa(written + i)

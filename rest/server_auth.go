@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -14,12 +14,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/test/testsize"
-	"github.com/kvnode/kvnode/internal/util/partial"
+	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/internal/model/partial"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/rest"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 // mergeStore records what a three-way table would be given, and answers reads with one entry.

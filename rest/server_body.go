@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kvnode/kvnode/input"
-	"github.com/kvnode/kvnode/internal/format/strictjson"
+	"github.com/kvnode/kvnode/internal/base/format/input"
+	"github.com/kvnode/kvnode/internal/base/format/strictjson"
+	"github.com/kvnode/kvnode/internal/base/http/plain"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
 var errTakesNoBody = fmt.Errorf("%w: this takes no body: see /v1/openapi.yaml for its query parameters", ErrBadRequest)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/kvnode/kvnode/internal/format/overlap"
+	"github.com/kvnode/kvnode/internal/model/overlap"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -11,11 +11,11 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/gateway"
-	"github.com/kvnode/kvnode/internal/health"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/http/plain"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/server/gateway"
+	"github.com/kvnode/kvnode/internal/server/health"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
 func (s *Server) members(w *responseWriter, r *http.Request) error {

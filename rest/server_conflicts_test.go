@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 func TestTheJournalCanBeNarrowedDown(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/users/access"
 )
 
 const (

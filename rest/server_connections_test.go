@@ -16,11 +16,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/test/issuertest"
+	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/dev/test/issuertest"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 func TestAnExcessConnectionIsToldSoAndClosed(t *testing.T) {

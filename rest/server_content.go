@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/content/valueio"
-	"github.com/kvnode/kvnode/internal/gateway"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -18,10 +18,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/kvnode/kvnode/internal/content/valueio"
-	"github.com/kvnode/kvnode/internal/format/mediatype"
+	"github.com/kvnode/kvnode/internal/base/http/plain"
+	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/model/mediatype"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
 const (

@@ -10,10 +10,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/userlimit"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/users/userlimit"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -10,7 +10,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/kvnode/kvnode/internal/format/jsonindex"
+	"github.com/kvnode/kvnode/internal/model/jsonindex"
 	"github.com/kvnode/kvnode/kv"
 )
 

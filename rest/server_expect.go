@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -10,8 +10,8 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/feed"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/kvnode/kvnode/internal/feed"
-	"github.com/kvnode/kvnode/internal/feed/poll"
-	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/server/gateway"
+	"github.com/kvnode/kvnode/internal/sync/feed"
+	"github.com/kvnode/kvnode/internal/sync/feed/poll"
 	"github.com/kvnode/kvnode/kv"
 )
 

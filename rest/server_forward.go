@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/gateway"
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 // callEchoStore replies to a call with a description of it. The plugins "refuse" and "trap" fail,

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/kvnode/kvnode/rest/internal/plain"
+	"github.com/kvnode/kvnode/internal/base/http/plain"
 )
 
 // hijackAfter is the number of consecutive plain requests (small and simple ones; see package

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/kv"
 )
 

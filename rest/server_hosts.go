@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/certs"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/certs"
+	"github.com/kvnode/kvnode/internal/base/reword"
 )
 
 var hostForm = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*\.?$`)

@@ -24,7 +24,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/rest/internal/plain"
+	"github.com/kvnode/kvnode/internal/base/http/plain"
 )
 
 const (

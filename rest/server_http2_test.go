@@ -19,10 +19,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/certs"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/test/issuertest"
+	"github.com/kvnode/kvnode/internal/base/certs"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/dev/test/issuertest"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )

@@ -18,7 +18,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -8,8 +8,8 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/rest/internal/plain"
+	"github.com/kvnode/kvnode/internal/base/http/plain"
+	"github.com/kvnode/kvnode/internal/users/access"
 )
 
 const multiplexPath = "/v1/multiplex"

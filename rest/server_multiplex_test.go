@@ -19,8 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/util/requeststats"
+	"github.com/kvnode/kvnode/internal/model/requeststats"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )

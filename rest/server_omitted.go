@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/content/valueio"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/features/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // maxOpenConflicts is the default and the maximum size of a page of open conflicts.

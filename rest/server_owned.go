@@ -6,7 +6,7 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/kvnode/kvnode/internal/owned"
+	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/kv"
 )
 

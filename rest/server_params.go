@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/format/units"
-	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/base/format/units"
 	"github.com/kvnode/kvnode/kv"
 )
 

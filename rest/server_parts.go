@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/device/parts"
-	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/sync/device/parts"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -15,8 +15,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/format/patch"
-	"github.com/kvnode/kvnode/rest/internal/recent"
+	"github.com/kvnode/kvnode/internal/base/format/patch"
+	"github.com/kvnode/kvnode/internal/base/http/recent"
 )
 
 // heldValue names a value that the client has. The zero value names none.

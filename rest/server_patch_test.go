@@ -18,11 +18,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/format/patch"
-	"github.com/kvnode/kvnode/internal/test/drawing"
+	"github.com/kvnode/kvnode/internal/base/format/patch"
+	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/dev/test/drawing"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 const patchedKey = "/v1/tables/t/keys/k?patch=true"

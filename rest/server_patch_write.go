@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/kvnode/kvnode/internal/format/patch"
+	"github.com/kvnode/kvnode/internal/base/format/patch"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/device"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/sync/device"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -17,8 +17,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/content/valueio"
+	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 )
 

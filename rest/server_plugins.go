@@ -12,8 +12,8 @@ import (
 	"mime/multipart"
 	"net/http"
 
-	"github.com/kvnode/kvnode/input"
-	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/base/format/input"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 

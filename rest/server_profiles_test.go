@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/rest/resttest"
+	"github.com/kvnode/kvnode/internal/dev/resttest"
 )
 
 func TestProfilesAreServedInTheFormatOfPprof(t *testing.T) {

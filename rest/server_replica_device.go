@@ -14,11 +14,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/device"
-	"github.com/kvnode/kvnode/internal/feed/follower"
-	"github.com/kvnode/kvnode/internal/format/strictjson"
-	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/base/format/strictjson"
+	"github.com/kvnode/kvnode/internal/server/gateway"
+	"github.com/kvnode/kvnode/internal/sync/device"
+	"github.com/kvnode/kvnode/internal/sync/feed/follower"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -13,10 +13,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/feed/follower"
-	"github.com/kvnode/kvnode/internal/gateway"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/server/gateway"
+	"github.com/kvnode/kvnode/internal/sync/feed/follower"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 )
 

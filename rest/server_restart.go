@@ -8,7 +8,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/kv"
 )
 

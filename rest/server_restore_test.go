@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 // listingStore lists the temporary directory in place of a restore.

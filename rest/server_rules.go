@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/kvnode/kvnode/internal/format/mergerules"
+	"github.com/kvnode/kvnode/internal/model/mergerules"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 // binaryKey is neither UTF-8 nor safe in a query.

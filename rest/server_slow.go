@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 )
 
 const (

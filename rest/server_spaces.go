@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/device/lost"
-	"github.com/kvnode/kvnode/internal/gateway"
-	"github.com/kvnode/kvnode/internal/spaces"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/model/lost"
+	"github.com/kvnode/kvnode/internal/server/gateway"
+	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/users/spaces"
 	"github.com/kvnode/kvnode/kv"
 )
 

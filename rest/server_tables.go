@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/increment"
-	"github.com/kvnode/kvnode/internal/schema/keywords"
+	"github.com/kvnode/kvnode/internal/features/schema/keywords"
+	"github.com/kvnode/kvnode/internal/model/increment"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 func TestTablesPluginsConflictsAndClusterAnswerAsTheStore(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/certs"
+	"github.com/kvnode/kvnode/internal/base/certs"
+	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
-	"github.com/kvnode/kvnode/rest/resttest"
 )
 
 // testCA keeps its own certificate in dir as "ca", and others by their names.

@@ -3,7 +3,7 @@ package rest
 import (
 	"net/http"
 
-	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/users/access"
 )
 
 // userJSON describes the client's own login.

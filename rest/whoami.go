@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/users/access"
 )
 
 const whoAmIPath = "/v1/whoami"

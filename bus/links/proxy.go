@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/wait"
 )
 
 const (

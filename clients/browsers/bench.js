@@ -1,4 +1,4 @@
-// Measures kvnode/offline beside PouchDB with CouchDB, and prints a table. bench/README.md has the method.
+// Measures kvnode/offline beside PouchDB with CouchDB, and prints a table. internal/dev/bench/README.md has the method.
 
 /* global db */
 
@@ -12,7 +12,7 @@ import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
 import { build } from "vite";
-import { killAll } from "../../internal/console/test/nodes.js";
+import { killAll } from "../../internal/server/console/test/nodes.js";
 import { open } from "../javascript/src/offline/index.js";
 import { inMemory } from "../javascript/src/offline/memory.js";
 import { Browser } from "./browser.js";

@@ -3,7 +3,7 @@
 /* global document */
 
 import { createInterface } from "node:readline";
-import { launch } from "../../internal/console/test/nodes.js";
+import { launch } from "../../internal/server/console/test/nodes.js";
 import { expectIn } from "./browser.js";
 
 export async function startDemo(...flags) {

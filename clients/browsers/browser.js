@@ -7,7 +7,7 @@ import { basename, join } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import puppeteer from "puppeteer-core";
-import { scratch, TIMEOUT_MS } from "../../internal/console/test/nodes.js";
+import { scratch, TIMEOUT_MS } from "../../internal/server/console/test/nodes.js";
 
 export const isFirefox = basename(process.env.BROWSER).includes("firefox");
 

@@ -10,7 +10,7 @@ import * as esbuild from "esbuild";
 import * as vite from "vite";
 import * as vite7 from "vite7";
 import webpack from "webpack";
-import { freeAddress, killAll } from "../../internal/console/test/nodes.js";
+import { freeAddress, killAll } from "../../internal/server/console/test/nodes.js";
 import { Browser, eventually } from "./browser.js";
 import { Network, startCluster } from "./cluster.js";
 import { signToken, startSite } from "./site.js";

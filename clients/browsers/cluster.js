@@ -7,7 +7,7 @@ import { request as forward } from "node:http";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { Transform } from "node:stream";
-import { freeAddress, launch, scratch, shell, startNode } from "../../internal/console/test/nodes.js";
+import { freeAddress, launch, scratch, shell, startNode } from "../../internal/server/console/test/nodes.js";
 import { eventually } from "./browser.js";
 import { ISSUER, keySet, serve } from "./site.js";
 

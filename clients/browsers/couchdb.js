@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { realpathSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import { freeAddress, launch, scratch } from "../../internal/console/test/nodes.js";
+import { freeAddress, launch, scratch } from "../../internal/server/console/test/nodes.js";
 import { eventually } from "./browser.js";
 
 /** Returns its URL, and a function that sends JSON as its administrator. */

@@ -9,7 +9,7 @@ import assert from "node:assert/strict";
 import process from "node:process";
 import test, { after } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { killAll } from "../../internal/console/test/nodes.js";
+import { killAll } from "../../internal/server/console/test/nodes.js";
 import { Browser, eventually } from "./browser.js";
 import { Network, openStore, restart, startBalancer, startCluster } from "./cluster.js";
 import { startSite } from "./site.js";

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import process from "node:process";
 import test, { after } from "node:test";
 import { gunzipSync } from "node:zlib";
-import { exampleModule, killAll, repositoryFile, startNode } from "../../internal/console/test/nodes.js";
+import { exampleModule, killAll, repositoryFile, startNode } from "../../internal/server/console/test/nodes.js";
 import {
   BUILT_IN_RULES, compareAllModes, outcomesAtDevice, randomMerges, realJSONMerges, rulesPlugin,
 } from "../javascript/test/own-rules.js";
@@ -38,7 +38,7 @@ async function load(name, module) {
   };
 }
 
-/** Decodes a key or value of a fixture; see plugins/fixture. */
+/** Decodes a key or value of a fixture; see internal/plugintools/fixture. */
 function bytesOf(value = "") {
   if (typeof value === "string") return Buffer.from(value);
   return "base64" in value ? Buffer.from(value.base64, "base64") : Buffer.from(JSON.stringify(value.json));

@@ -1,6 +1,6 @@
 // Takes the README's picture: Anna edits the board offline, while Ben edits it online.
 
-import { killAll, repositoryFile } from "../../internal/console/test/nodes.js";
+import { killAll, repositoryFile } from "../../internal/server/console/test/nodes.js";
 import { expectStatus, logIn, press, startDemo, typeAfter } from "./board.js";
 import { Browser } from "./browser.js";
 

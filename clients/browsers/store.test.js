@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import test, { after } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { killAll } from "../../internal/console/test/nodes.js";
+import { killAll } from "../../internal/server/console/test/nodes.js";
 import { Browser, eventually, expectIn, isFirefox } from "./browser.js";
 import { Network, openStore, startCluster } from "./cluster.js";
 import { startSite } from "./site.js";

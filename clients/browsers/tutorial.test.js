@@ -10,7 +10,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import test, { after } from "node:test";
-import { freeAddress, repositoryFile, scratch } from "../../internal/console/test/nodes.js";
+import { freeAddress, repositoryFile, scratch } from "../../internal/server/console/test/nodes.js";
 import { expectValue, typeAfter } from "./board.js";
 import { Browser, eventually, expectIn } from "./browser.js";
 import { ROUND_TRIP_MS, startDelay } from "./cluster.js";

@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "nod
 import { join } from "node:path";
 import process from "node:process";
 import { build } from "vite";
-import { repositoryFile, scratch } from "../../internal/console/test/nodes.js";
+import { repositoryFile, scratch } from "../../internal/server/console/test/nodes.js";
 
 const guide = readFileSync(repositoryFile("docs/guides/typing.md"), "utf8");
 

@@ -8,7 +8,7 @@ import { once } from "node:events";
 import process from "node:process";
 import test, { after } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { killAll } from "../../internal/console/test/nodes.js";
+import { killAll } from "../../internal/server/console/test/nodes.js";
 import { expectValue, putCaret, typeAfter } from "./board.js";
 import { Browser, eventually, expectIn, isFirefox } from "./browser.js";
 import { Network, startBalancer, startCluster } from "./cluster.js";

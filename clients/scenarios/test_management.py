@@ -6,7 +6,7 @@ from kvnode import ConflictError, KvnodeError, NotFoundError
 from nodes import Node
 from scenario import STRONG, Scenario
 
-SUM = Path(__file__).parents[2] / "internal/test/sumhandler/sum.wasm"
+SUM = Path(__file__).parents[2] / "internal/dev/test/sumhandler/sum.wasm"
 
 
 def write_concurrently(table, base, *values):

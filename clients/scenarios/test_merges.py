@@ -9,7 +9,7 @@ from nodes import Node, command, start_cluster, stop
 from proxy import Proxy, forward, lose_response, refuse
 from scenario import Scenario
 
-SUM = Path(__file__).parents[2] / "internal/test/sumhandler/sum.wasm"
+SUM = Path(__file__).parents[2] / "internal/dev/test/sumhandler/sum.wasm"
 
 
 def add(amount, meanwhile=lambda: None):

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/internal/features/functions"
 	"github.com/kvnode/kvnode/kv"
 )
 

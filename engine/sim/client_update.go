@@ -12,8 +12,8 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/base/counter"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/counter"
 )
 
 // The tables used by clients that update, count and write expiring keys.

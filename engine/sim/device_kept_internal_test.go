@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/device/queue"
+	"github.com/kvnode/kvnode/internal/sync/device/queue"
 )
 
 // shopWithAll returns a device in a cluster of three nodes with disks, whose tables have the level all.

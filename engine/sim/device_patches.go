@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/model/push"
 )
 
 // The counters of pushes with patches. The oracle follows the whole writes, so it notices a core that expands a

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/device/queue"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/sync/device/queue"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
-	"github.com/kvnode/kvnode/internal/scratch"
+	"github.com/kvnode/kvnode/internal/base/scratch"
 )
 
 // disk is simulated storage that survives a node's crashes. It implements engine.Disk.

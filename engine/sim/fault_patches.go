@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/format/patch"
+	"github.com/kvnode/kvnode/internal/base/format/patch"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 

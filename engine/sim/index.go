@@ -20,7 +20,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/kv"
 )
 

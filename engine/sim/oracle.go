@@ -6,10 +6,10 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 	"github.com/kvnode/kvnode/engine/sim/handlers"
-	"github.com/kvnode/kvnode/internal/format/fieldstamp"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 	"github.com/kvnode/kvnode/kv"
 )
 

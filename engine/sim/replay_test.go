@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/sim"
-	"github.com/kvnode/kvnode/internal/test/replaytest"
+	"github.com/kvnode/kvnode/internal/dev/test/replaytest"
 )
 
 func TestMemorySeedReplays(t *testing.T) {

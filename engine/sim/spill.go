@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"github.com/kvnode/kvnode/internal/scratch"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/base/scratch"
 )
 
 const countSpilled = "step with values out of memory"

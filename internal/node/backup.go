@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/kvnode/kvnode/internal/increment"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/model/increment"
 	"github.com/kvnode/kvnode/kv"
 )
 

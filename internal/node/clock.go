@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/steady"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/base/steady"
 )
 
 // clockSaveInterval bounds the time of running that counts as downtime after a crash.

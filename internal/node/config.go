@@ -8,10 +8,10 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/gateway"
-	"github.com/kvnode/kvnode/internal/journal"
-	"github.com/kvnode/kvnode/internal/router/contentkind"
-	"github.com/kvnode/kvnode/internal/security"
+	"github.com/kvnode/kvnode/internal/features/journal"
+	"github.com/kvnode/kvnode/internal/node/router/contentkind"
+	"github.com/kvnode/kvnode/internal/node/security"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )

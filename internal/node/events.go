@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/faultmodel"
-	"github.com/kvnode/kvnode/internal/writecheck"
+	"github.com/kvnode/kvnode/internal/model/faultmodel"
+	"github.com/kvnode/kvnode/internal/model/writecheck"
 )
 
 // The events of a node's own life; see the constants of the same names in package node.

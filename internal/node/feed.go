@@ -4,12 +4,12 @@ import (
 	"context"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/feed/nodesource"
-	"github.com/kvnode/kvnode/internal/feed/publisher"
-	"github.com/kvnode/kvnode/internal/feed/registry"
-	"github.com/kvnode/kvnode/internal/feed/replicapage"
-	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/node/nodesource"
+	"github.com/kvnode/kvnode/internal/node/registry"
+	"github.com/kvnode/kvnode/internal/sync/feed/publisher"
+	"github.com/kvnode/kvnode/internal/sync/feed/replicapage"
 	"github.com/kvnode/kvnode/kv"
 )
 

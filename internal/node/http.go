@@ -5,11 +5,11 @@ import (
 	"io"
 	"sync"
 
-	"github.com/kvnode/kvnode/internal/content/valueio"
-	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/feed"
-	"github.com/kvnode/kvnode/internal/feed/publisher"
-	"github.com/kvnode/kvnode/internal/handlers"
+	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/node/handlers"
+	"github.com/kvnode/kvnode/internal/sync/feed"
+	"github.com/kvnode/kvnode/internal/sync/feed/publisher"
 	"github.com/kvnode/kvnode/kv"
 )
 

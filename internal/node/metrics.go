@@ -2,8 +2,8 @@ package node
 
 import (
 	"github.com/kvnode/kvnode/bus"
+	"github.com/kvnode/kvnode/internal/model/requeststats"
 	"github.com/kvnode/kvnode/internal/node/metrics"
-	"github.com/kvnode/kvnode/internal/util/requeststats"
 )
 
 func (n *Node) openMetrics() (err error) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/owned"
-	"github.com/kvnode/kvnode/internal/router/eventualkind"
+	"github.com/kvnode/kvnode/internal/features/owned"
+	"github.com/kvnode/kvnode/internal/node/router/eventualkind"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/quota"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -8,16 +8,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/gateway"
-	"github.com/kvnode/kvnode/internal/handlers"
-	"github.com/kvnode/kvnode/internal/redis/server"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/node/handlers"
+	"github.com/kvnode/kvnode/internal/server/gateway"
+	"github.com/kvnode/kvnode/internal/server/redisserver"
 )
 
 // redisPort is the part of a node that serves Redis clients. It outlives incarnations, so that their
 // connections survive a restart in place. The zero value is that of a node without Config.RESP.
 type redisPort struct {
-	server *server.Server
+	server *redisserver.Server
 	addr   string
 	// announced is empty if each client is told the address that it has reached.
 	announced string
@@ -39,7 +39,7 @@ func (n *Node) prepareRedis(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg := server.Config{
+	cfg := redisserver.Config{
 		Gateway: gateway.New(gateway.Config{Store: n.cfg.RedisStore, Builtins: handlers.BuiltinNames(), Memory: n.memory, Redis: n.Router.RedisTables(n.scripts)}),
 		Scripts: n.scripts, LargeKeys: n.largeKeys, Users: n.credentials.Users, RequireClientCert: n.cfg.HTTP.RequireClientCert,
 		Connections: n.connections, Node: n.cfg.Name, Logger: n.cfg.Logger, Memory: n.memory,
@@ -48,7 +48,7 @@ func (n *Node) prepareRedis(ctx context.Context) error {
 	if n.credentials.HTTP != nil {
 		cfg.TLS = private.Of(n.credentials.HTTP).ServerAskingIf(func() bool { return cfg.RequireClientCert || private.Of(cfg.Users).HasCertificateUsers() })
 	}
-	n.redis = redisPort{server: server.New(cfg), addr: listener.Addr().String(), announced: cfg.Address, listener: listener, stopWaiting: func() {}}
+	n.redis = redisPort{server: redisserver.New(cfg), addr: listener.Addr().String(), announced: cfg.Address, listener: listener, stopWaiting: func() {}}
 	if !strings.HasSuffix(n.cfg.RESPAddr, ":0") {
 		n.redis.listener, _ = nil, listener.Close()
 	}
@@ -130,7 +130,7 @@ func (p *redisPort) connect(i *incarnation) error {
 	if p.server == nil {
 		return nil
 	}
-	port, err := i.bus.Port(server.PortName)
+	port, err := i.bus.Port(redisserver.PortName)
 	if err != nil {
 		return fmt.Errorf("network: %w", err)
 	}

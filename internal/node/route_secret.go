@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/security"
+	"github.com/kvnode/kvnode/internal/node/security"
 )
 
 // A node that connects to the route port gets all data, and logs in nowhere. So with users, routes need a secret or

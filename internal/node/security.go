@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/internal/security"
+	"github.com/kvnode/kvnode/internal/node/security"
 	"github.com/kvnode/kvnode/kv"
 )
 

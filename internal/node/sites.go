@@ -3,8 +3,8 @@ package node
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/internal/health"
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/server/health"
 	"github.com/kvnode/kvnode/kv"
 )
 

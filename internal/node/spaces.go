@@ -9,16 +9,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/feed"
-	"github.com/kvnode/kvnode/internal/health"
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/spaces"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/server/health"
+	"github.com/kvnode/kvnode/internal/strong"
+	"github.com/kvnode/kvnode/internal/strong/member"
+	"github.com/kvnode/kvnode/internal/strong/tables"
+	"github.com/kvnode/kvnode/internal/sync/feed"
+	"github.com/kvnode/kvnode/internal/users/spaces"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/strong"
-	"github.com/kvnode/kvnode/strong/member"
-	"github.com/kvnode/kvnode/strong/tables"
 )
 
 // spacesHost implements spaces.Node.

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds the modules of this folder from their sources: build.sh [-o DIR] [NAME...]
-# Without names it builds all; without -o it replaces the committed ones. scripts/toolchains.sh installs what it needs.
+# Without names it builds all; without -o it replaces the committed ones. internal/dev/scripts/toolchains.sh installs what it needs.
 set -eu
 export KVNODE_STRIP=1
 cd "$(dirname "$0")"

@@ -5,8 +5,8 @@ import (
 	"runtime/debug"
 	"testing"
 
-	"github.com/kvnode/kvnode/internal/test/testsize"
-	"github.com/kvnode/kvnode/plugins/plugintest"
+	"github.com/kvnode/kvnode/internal/dev/plugintest"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 )
 
 // cacheDir holds compiled modules for all tests of this process.

@@ -11,13 +11,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/plugintools/builtin"
+	"github.com/kvnode/kvnode/internal/plugintools/check"
+	"github.com/kvnode/kvnode/internal/plugintools/fixture"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
-	"github.com/kvnode/kvnode/plugins/builtin"
-	"github.com/kvnode/kvnode/plugins/check"
 	"github.com/kvnode/kvnode/plugins/examples"
-	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
 // row is a line of the table in README.md.

@@ -14,13 +14,13 @@ for wat in *.wat; do
 done
 ../../plugins/sdk/c/build.sh named.c named.wasm
 for name in rules checks; do
-	../../plugins/sdk/c/build.sh "../../internal/test/rulesplugin/testdata/$name.c" "../../internal/test/rulesplugin/testdata/$name.wasm"
+	../../plugins/sdk/c/build.sh "../../internal/dev/test/rulesplugin/testdata/$name.c" "../../internal/dev/test/rulesplugin/testdata/$name.wasm"
 done
 export KVNODE_STRIP=1
 ../../plugins/sdk/c/build.sh statics.c statics.wasm
 ../../plugins/sdk/c/build.sh stamped.c stamped.wasm
 ../../plugins/sdk/c/build.sh checked.c checked.wasm
 ../../plugins/sdk/c/build.sh functions.c functions.wasm
-../../plugins/sdk/c/build.sh ../../cli/torture/workload/plugin/functions.c ../../cli/torture/workload/plugin/functions.wasm
-wat2wasm ../../plugins/abitest/seed.wat -o ../../plugins/abitest/seed.wasm
-wat2wasm ../../internal/test/sumhandler/sum.wat -o ../../internal/test/sumhandler/sum.wasm
+../../plugins/sdk/c/build.sh ../../cli/internal/torture/workload/plugin/functions.c ../../cli/internal/torture/workload/plugin/functions.wasm
+wat2wasm ../../internal/dev/abitest/seed.wat -o ../../internal/dev/abitest/seed.wasm
+wat2wasm ../../internal/dev/test/sumhandler/sum.wat -o ../../internal/dev/test/sumhandler/sum.wasm

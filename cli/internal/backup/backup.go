@@ -16,9 +16,9 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/bucket"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/internal/version"
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/archive"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/bucket"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/continuous"
-	"github.com/kvnode/kvnode/internal/continuous/objects"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/sync/continuous"
+	"github.com/kvnode/kvnode/internal/sync/continuous/objects"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -9,10 +9,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/cli/internal/bucket"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/continuous"
+	"github.com/kvnode/kvnode/internal/sync/continuous"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/util/wait"
-	"github.com/kvnode/kvnode/plugins/gauge"
+	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/internal/plugintools/gauge"
 )
 
 const (

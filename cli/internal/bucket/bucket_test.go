@@ -1,6 +1,6 @@
 package bucket_test
 
-// A mock gives the answers in which services differ. scripts/lost-server.sh uses a real one.
+// A mock gives the answers in which services differ. internal/dev/scripts/lost-server.sh uses a real one.
 
 import (
 	"context"

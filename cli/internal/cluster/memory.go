@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/kv"
 )
 

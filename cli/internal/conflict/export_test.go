@@ -6,11 +6,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/format/fieldstamp"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
+	"github.com/kvnode/kvnode/internal/plugintools/fixture"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/abi"
-	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
 func TestExportedConflictOfANewKeySaysSo(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/format/overlap"
+	"github.com/kvnode/kvnode/internal/model/overlap"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )

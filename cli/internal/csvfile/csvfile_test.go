@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/kvnode/kvnode/cli/internal/csvfile"
-	"github.com/kvnode/kvnode/internal/test/proptest"
+	"github.com/kvnode/kvnode/internal/dev/test/proptest"
 )
 
 func listRows(r *csvfile.Reader) string {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/peerexport"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/base/format/input"
 	"github.com/kvnode/kvnode/kv"
 )
 

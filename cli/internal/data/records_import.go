@@ -13,7 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/csvfile"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/base/format/input"
 )
 
 // unnamedColumns is what --skip-column calls the columns whose header is empty.

@@ -4,7 +4,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/format/jsonindex"
+	"github.com/kvnode/kvnode/internal/model/jsonindex"
 	"github.com/kvnode/kvnode/kv"
 )
 

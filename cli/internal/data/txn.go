@@ -13,9 +13,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/input"
-	"github.com/kvnode/kvnode/internal/format/jsonindex"
-	"github.com/kvnode/kvnode/internal/format/strictjson"
+	"github.com/kvnode/kvnode/internal/base/format/input"
+	"github.com/kvnode/kvnode/internal/base/format/strictjson"
+	"github.com/kvnode/kvnode/internal/model/jsonindex"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )

@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/clients/javascript"
-	"github.com/kvnode/kvnode/internal/issuer/devkey"
+	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/users/issuer/devkey"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/jshandlers"
 	"github.com/kvnode/kvnode/clients/javascript"
-	"github.com/kvnode/kvnode/internal/issuer/devkey"
+	"github.com/kvnode/kvnode/internal/users/issuer/devkey"
 )
 
 const tokenLifetime = time.Hour

@@ -16,7 +16,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// scripts/browsers.sh tests the board itself.
+// internal/dev/scripts/browsers.sh tests the board itself.
 func TestAppDemoServesTheBoardAndKeepsItsUsersApart(t *testing.T) {
 	t.Parallel()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")

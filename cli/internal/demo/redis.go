@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/internal/format/resp/client"
+	"github.com/kvnode/kvnode/internal/base/format/resp/client"
 )
 
 // anyLoopbackPort lets the system pick a port.

@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// sampleTable is a table of the console's demo. The steps in internal/console/static/demo.js rely on
+// sampleTable is a table of the console's demo. The steps in internal/server/console/static/demo.js rely on
 // the tables carts and tags, and on the plugin faulty.
 type sampleTable struct {
 	name    string

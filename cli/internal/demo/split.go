@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/wait"
 )
 
 // digestInterval is the time between two comparisons of the nodes' data.

@@ -7,7 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/kvnode/kvnode/plugins/builtin"
+	"github.com/kvnode/kvnode/internal/plugintools/builtin"
 )
 
 // Path is the module's place in the package.

@@ -19,7 +19,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/base/format/input"
 )
 
 const (

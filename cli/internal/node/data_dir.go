@@ -8,7 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/datadir"
+	"github.com/kvnode/kvnode/internal/node/datadir"
 )
 
 // defaultDataDir is the folder of a node that has neither --data nor --name. With a name, that is appended.

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/kvnode/kvnode/internal/content"
-	"github.com/kvnode/kvnode/internal/gateway"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/router/contentkind"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/features/content"
+	"github.com/kvnode/kvnode/internal/node/router/contentkind"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/kv"
 )
 

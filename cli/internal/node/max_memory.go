@@ -9,8 +9,8 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/internal/sysmem"
-	"github.com/kvnode/kvnode/internal/format/units"
-	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/base/format/units"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
 )
 
 // The values of --max-memory that are not sizes.

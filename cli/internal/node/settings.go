@@ -15,7 +15,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/format/units"
+	"github.com/kvnode/kvnode/internal/base/format/units"
 	"github.com/kvnode/kvnode/kv"
 )
 

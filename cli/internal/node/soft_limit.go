@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/cli/internal/sysmem"
-	"github.com/kvnode/kvnode/internal/format/units"
+	"github.com/kvnode/kvnode/internal/base/format/units"
 )
 
 const (

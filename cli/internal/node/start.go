@@ -18,10 +18,10 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/internal/sysmem"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/util/forgetdelay"
-	"github.com/kvnode/kvnode/internal/util/sharddelay"
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/forgetdelay"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/base/sharddelay"
+	"github.com/kvnode/kvnode/internal/base/wait"
 )
 
 // These flags are not settings, so no file or variable can give them by accident.

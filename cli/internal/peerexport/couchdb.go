@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/format/jsonstream"
+	"github.com/kvnode/kvnode/internal/base/format/jsonstream"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/format/jsonstream"
+	"github.com/kvnode/kvnode/internal/base/format/jsonstream"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/format/jsonstream"
-	"github.com/kvnode/kvnode/internal/format/strictjson"
+	"github.com/kvnode/kvnode/internal/base/format/jsonstream"
+	"github.com/kvnode/kvnode/internal/base/format/strictjson"
 )
 
 const (

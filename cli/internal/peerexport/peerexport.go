@@ -16,9 +16,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/kvnode/kvnode/input"
-	"github.com/kvnode/kvnode/internal/format/jsonstream"
-	"github.com/kvnode/kvnode/internal/format/strictjson"
+	"github.com/kvnode/kvnode/internal/base/format/input"
+	"github.com/kvnode/kvnode/internal/base/format/jsonstream"
+	"github.com/kvnode/kvnode/internal/base/format/strictjson"
 )
 
 // The formats, by their names on the command line.

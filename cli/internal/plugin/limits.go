@@ -12,12 +12,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/handlers"
-	"github.com/kvnode/kvnode/internal/pluginlimits"
+	"github.com/kvnode/kvnode/internal/model/pluginlimits"
+	"github.com/kvnode/kvnode/internal/node/handlers"
+	"github.com/kvnode/kvnode/internal/plugintools/check"
+	"github.com/kvnode/kvnode/internal/plugintools/project"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
-	"github.com/kvnode/kvnode/plugins/check"
-	"github.com/kvnode/kvnode/plugins/project"
 	"github.com/kvnode/kvnode/rest"
 )
 

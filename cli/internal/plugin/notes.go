@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/plugintools/check"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/plugins/check"
 	"github.com/kvnode/kvnode/rest"
 )
 

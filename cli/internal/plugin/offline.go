@@ -17,12 +17,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/ownrules"
+	"github.com/kvnode/kvnode/internal/model/ownrules"
+	"github.com/kvnode/kvnode/internal/plugintools/check"
+	"github.com/kvnode/kvnode/internal/plugintools/fixture"
+	"github.com/kvnode/kvnode/internal/plugintools/gauge"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
-	"github.com/kvnode/kvnode/plugins/check"
-	"github.com/kvnode/kvnode/plugins/fixture"
-	"github.com/kvnode/kvnode/plugins/gauge"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -19,11 +19,11 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/input"
-	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/base/format/input"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
+	"github.com/kvnode/kvnode/internal/plugintools/fixture"
+	"github.com/kvnode/kvnode/internal/plugintools/project"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/plugins/fixture"
-	"github.com/kvnode/kvnode/plugins/project"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -10,16 +10,16 @@ import (
 	"fmt"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/format/mergerules"
-	"github.com/kvnode/kvnode/internal/format/wasmsection"
-	"github.com/kvnode/kvnode/internal/handlers"
-	"github.com/kvnode/kvnode/internal/ownrules"
-	"github.com/kvnode/kvnode/internal/pluginlimits"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/format/wasmsection"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/model/mergerules"
+	"github.com/kvnode/kvnode/internal/model/ownrules"
+	"github.com/kvnode/kvnode/internal/model/pluginlimits"
+	"github.com/kvnode/kvnode/internal/node/handlers"
+	"github.com/kvnode/kvnode/internal/plugintools/fixture"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/abi"
-	"github.com/kvnode/kvnode/plugins/fixture"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/format/resp"
-	"github.com/kvnode/kvnode/internal/format/resp/client"
+	"github.com/kvnode/kvnode/internal/base/format/resp"
+	"github.com/kvnode/kvnode/internal/base/format/resp/client"
 	"github.com/kvnode/kvnode/rest"
 )
 

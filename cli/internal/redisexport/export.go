@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/format/resp"
-	"github.com/kvnode/kvnode/internal/format/resp/client"
+	"github.com/kvnode/kvnode/internal/base/format/resp"
+	"github.com/kvnode/kvnode/internal/base/format/resp/client"
 	"github.com/kvnode/kvnode/rest"
 )
 

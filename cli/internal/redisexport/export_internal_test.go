@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/format/resp/client"
+	"github.com/kvnode/kvnode/internal/base/format/resp/client"
 )
 
 // replaying is a connection that ignores commands, and has its replies in advance.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -70,10 +70,10 @@ func (sh *Shell) WarnOfRemovedCheck(before kv.TableInfo, now *kv.Handler) {
 // options. It fails if the table cannot have that mode. The options must be without defaults.
 func MergeMode(o kv.TableOptions, asked kv.MergeMode, isModuleThreeWay bool) (kv.MergeMode, error) {
 	mode := cmp.Or(asked, kv.MergeSiblings)
-	if asked == "" && isModuleThreeWay && catalogue.CanBeThreeWay(o) {
+	if asked == "" && isModuleThreeWay && kinds.CanBeThreeWay(o) {
 		mode = kv.MergeThreeWay
 	}
-	if mode != kv.MergeSiblings && !catalogue.AllowsMode(o, mode) {
+	if mode != kv.MergeSiblings && !kinds.AllowsMode(o, mode) {
 		return "", fmt.Errorf("%w: merge %s: the table's kind or its --evict excludes this mode: leave the option out", kv.ErrBadOption, mode)
 	}
 	return mode, nil

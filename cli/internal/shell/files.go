@@ -10,8 +10,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/kvnode/kvnode/internal/ownrules"
-	"github.com/kvnode/kvnode/internal/util/durable"
+	"github.com/kvnode/kvnode/internal/base/durable"
+	"github.com/kvnode/kvnode/internal/model/ownrules"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/rest"
 )

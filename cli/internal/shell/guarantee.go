@@ -9,9 +9,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/kvnode/kvnode/internal/faultmodel"
+	"github.com/kvnode/kvnode/internal/model/faultmodel"
+	"github.com/kvnode/kvnode/internal/plugintools/builtin"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/plugins/builtin"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/base/format/input"
 	"github.com/kvnode/kvnode/plugins"
 )
 

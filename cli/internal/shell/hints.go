@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/abi"

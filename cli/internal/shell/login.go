@@ -15,8 +15,8 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
-	"github.com/kvnode/kvnode/certs"
-	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/base/certs"
+	"github.com/kvnode/kvnode/internal/base/format/input"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/format/mergerules"
+	"github.com/kvnode/kvnode/internal/model/mergerules"
 	"github.com/kvnode/kvnode/rest"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
-	"github.com/kvnode/kvnode/internal/util/logqueue"
+	"github.com/kvnode/kvnode/internal/base/logqueue"
 )
 
 // Shell holds the streams and the credentials of one run of the program.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/util/logqueue"
+	"github.com/kvnode/kvnode/internal/base/logqueue"
 )
 
 // stallTimeout is how long a message waits for stderr before the command continues without it.

@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/internal/util/spelling"
+	"github.com/kvnode/kvnode/internal/base/spelling"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/cli/internal/dates"
-	"github.com/kvnode/kvnode/internal/format/units"
+	"github.com/kvnode/kvnode/internal/base/format/units"
 )
 
 // ParsePastTime parses the value of a flag. It refuses a time without a zone, since the operator's and the server's often differ.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/kvnode/kvnode/access"
-	"github.com/kvnode/kvnode/internal/util/jwtclaims"
+	"github.com/kvnode/kvnode/internal/base/jwtclaims"
+	"github.com/kvnode/kvnode/internal/users/access"
 )
 
 // tokenFile is a file with an access token that another program renews. It is safe for concurrent use.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/users/access"
 )
 
 func TestATokenFileWithoutATokenKeepsTheLastOne(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/util/reword"
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/schema"
-	"github.com/kvnode/kvnode/internal/schema/keywords"
-	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/features/schema"
+	"github.com/kvnode/kvnode/internal/features/schema/keywords"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/plugintools/builtin"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/plugins/builtin"
 )
 
 // A script has two commands that choose a handler, and neither may undo the other. 'table create --or-alter'

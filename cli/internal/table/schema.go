@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/base/format/input"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -30,7 +30,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )

@@ -1,5 +1,5 @@
 // Package torturecmd implements 'kvnode torture', the front end of three fault injectors: the
-// simulations engine/sim and strong/sim (simulated.go), and cli/torture, which runs real processes
+// simulations engine/sim and internal/strong/sim (simulated.go), and cli/internal/torture, which runs real processes
 // (real.go). It validates the flags, reports progress, and prints each violation together with the
 // command that replays it.
 package torturecmd

@@ -14,8 +14,8 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/formoptions"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/cli/torture"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/cli/internal/torture"
+	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/engine/sim"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	strongsim "github.com/kvnode/kvnode/internal/strong/sim"
 	"github.com/kvnode/kvnode/kv"
-	strongsim "github.com/kvnode/kvnode/strong/sim"
 )
 
 const (

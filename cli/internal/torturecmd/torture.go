@@ -16,10 +16,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/cli/torture"
+	"github.com/kvnode/kvnode/cli/internal/torture"
 	"github.com/kvnode/kvnode/engine/sim"
+	strongsim "github.com/kvnode/kvnode/internal/strong/sim"
 	"github.com/kvnode/kvnode/kv"
-	strongsim "github.com/kvnode/kvnode/strong/sim"
 )
 
 // errViolation reports that a guarantee was violated.

@@ -12,10 +12,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/cli/torture"
+	"github.com/kvnode/kvnode/cli/internal/torture"
 	"github.com/kvnode/kvnode/engine/sim"
-	"github.com/kvnode/kvnode/internal/test/testsize"
-	strongsim "github.com/kvnode/kvnode/strong/sim"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	strongsim "github.com/kvnode/kvnode/internal/strong/sim"
 )
 
 // contextFor is the context of a command with these flags.

@@ -7,11 +7,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/input"
-	"github.com/kvnode/kvnode/internal/issuer"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/format/input"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/users/issuer"
 	"github.com/kvnode/kvnode/rest"
 )
 

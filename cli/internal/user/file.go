@@ -11,10 +11,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/util/durable"
-	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/internal/base/durable"
+	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/internal/users/access"
 )
 
 // lockTimeout is how long to wait for another command's lock on the users file.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/issuer"
-	"github.com/kvnode/kvnode/internal/util/private"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/users/issuer"
 	"github.com/kvnode/kvnode/rest"
 )
 

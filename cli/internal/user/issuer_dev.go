@@ -15,9 +15,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/input"
-	"github.com/kvnode/kvnode/internal/format/units"
-	"github.com/kvnode/kvnode/internal/issuer/devkey"
+	"github.com/kvnode/kvnode/internal/base/format/input"
+	"github.com/kvnode/kvnode/internal/base/format/units"
+	"github.com/kvnode/kvnode/internal/users/issuer/devkey"
 )
 
 // The files of the key pair are beside the users file, and have the issuer's name with these suffixes.

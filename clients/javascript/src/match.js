@@ -1,4 +1,4 @@
-// Finds the parts of a value that another one has too, for a patch. It follows internal/format/patch in Go.
+// Finds the parts of a value that another one has too, for a patch. It follows internal/base/format/patch in Go.
 //
 // What the two values have in common at their ends is found by comparison. The rest of the source is divided into
 // blocks, which are indexed by a hash. A window moves over the rest of the result, and wherever it shows a block, the

@@ -1,5 +1,5 @@
 // What a client or a store remembers of its recent saves, so that a double click counts once. It follows
-// internal/recentsaves in Go.
+// internal/model/recentsaves in Go.
 
 import { toBase64 } from "./encoding.js";
 

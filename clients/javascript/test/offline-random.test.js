@@ -1,7 +1,7 @@
 // Plays random scenarios against the browser's queue and the Go device's, and compares every result. It needs Go. Run
 // it from the root of the repository. FIRST_SEED (1) and SCENARIOS (600) select the seeds.
 //
-// The scenarios avoid only what internal/device/queue/testdata/scenarios/differences.txt lists. A failure is printed
+// The scenarios avoid only what internal/sync/device/queue/testdata/scenarios/differences.txt lists. A failure is printed
 // in the format of that folder.
 
 import assert from "node:assert/strict";
@@ -177,7 +177,7 @@ function playInGo(scenarios) {
   const directory = mkdtempSync(join(tmpdir(), "kvnode-")), file = join(directory, "random.txt");
   try {
     writeFileSync(file, scenarios.map((lines) => lines.join("\n")).join("\n\n").replace(/ -> .*/g, ""));
-    const args = ["test", "./internal/device/queue", "-run", "^TestScenarios$", "-scenarios", file, "-rewrite"];
+    const args = ["test", "./internal/sync/device/queue", "-run", "^TestScenarios$", "-scenarios", file, "-rewrite"];
     execFileSync("go", args, { stdio: "inherit" });
     return readFileSync(file, "utf8").split("\n\n").map((text) => text.split("\n"));
   } finally {

@@ -14,7 +14,7 @@ const { Reader } = await internal("wire.js");
 const bytes = (text, encoding) => new Uint8Array(Buffer.from(text, encoding));
 const hex = (message) => Buffer.from(message).toString("hex");
 const linesOf = (path) => readFileSync(path, "utf8").trim().split("\n").map((line) => line.split(" "));
-const golden = new Map(linesOf("internal/feed/testdata/browser.golden"));
+const golden = new Map(linesOf("internal/sync/feed/testdata/browser.golden"));
 const GOLDEN_TIME = Date.parse("2026-01-02T03:04:05.006Z");
 
 test("requests are encoded as in Go", async () => {
@@ -63,7 +63,7 @@ test("hashes and partial contexts are those of Go", () => {
 
 test("frames and answers are decoded as in Go, however they are divided", async () => {
   const frames = {};
-  for (const dump of readFileSync("internal/feed/testdata/messages.golden", "utf8").trim().split("\n\n")) {
+  for (const dump of readFileSync("internal/sync/feed/testdata/messages.golden", "utf8").trim().split("\n\n")) {
     const [name, ...lines] = dump.split("\n");
     const message = bytes(lines.map((line) => line.slice(10, 58).replaceAll(" ", "")).join(""), "hex");
     const oneByOne = Array.from(message, (byte) => Uint8Array.of(byte)).values();
@@ -82,7 +82,7 @@ test("frames and answers are decoded as in Go, however they are divided", async 
   assert.deepEqual([delivered.kind, delivered.key, delivered.token], [feed.DELIVERY, "\xff", "ctx"]);
   assert.ok(frames.patches.sections[0].items.some(({ forms }) => forms));
 
-  const answers = await decodeAnswers(bytes(new Map(linesOf("internal/device/push/testdata/messages.golden")).get("answers"), "hex"));
+  const answers = await decodeAnswers(bytes(new Map(linesOf("internal/model/push/testdata/messages.golden")).get("answers"), "hex"));
   assert.deepEqual(answers.map(Object.values), [[DELIVERED, "ctx", 7n, "", ""], [LATER, "", 0n, "", "no quorum"], [BLOCKED, "", 0n, "forbidden", "no right"]]);
 });
 
@@ -116,7 +116,7 @@ test("a save from a discarded write is refused however many follow, unless that 
   assert.match(player.push(), /^tea 7>6 @\(rebase\)/);
 });
 
-const SCENARIOS = "internal/device/queue/testdata/scenarios";
+const SCENARIOS = "internal/sync/device/queue/testdata/scenarios";
 for (const file of readdirSync(SCENARIOS)) {
   for (const scenario of readFileSync(`${SCENARIOS}/${file}`, "utf8").split(/^scenario /m).slice(1)) {
     const [name, ...lines] = scenario.trim().split("\n");

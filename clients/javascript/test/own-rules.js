@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 
-/** The configurations of the test plugin; see internal/test/rulesplugin. */
+/** The configurations of the test plugin; see internal/dev/test/rulesplugin. */
 export const MODES = [
   "", "older", "newer", "sum", "count", "wrap", "sides", "names", "overlap", "garbage", "delete", "trap", "fail",
 ];
@@ -21,7 +21,7 @@ export const BUILT_IN_RULES = { "/t": "prose", "/*/s": "sum", "/w": "newest", "/
 
 /** Returns the test plugin as a compiler makes it. @param root The repository's folder. */
 export function unlinkedPlugin(rules, root = ".") {
-  const module = readFileSync(join(root, "internal/test/rulesplugin/testdata/rules.wasm"));
+  const module = readFileSync(join(root, "internal/dev/test/rulesplugin/testdata/rules.wasm"));
   const at = module.indexOf('{"/overwritten":"own"}');
   module.fill(" ", at, at + 512).write(JSON.stringify(rules), at);
   return module;

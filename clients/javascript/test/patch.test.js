@@ -17,7 +17,7 @@ const style = { strokeColor: "#1e1e1e", backgroundColor: "transparent", fillStyl
 const shapes = (length, seed) => Array.from({ length }, (_, i) => ({ id: noise(8, `${seed}/${i}`).toString("hex"), x: i * 37 % 2000, ...style }));
 
 async function checkVectors() {
-  for (const vector of JSON.parse(readFileSync("internal/format/patch/testdata/vectors.json", "utf8"))) {
+  for (const vector of JSON.parse(readFileSync("internal/base/format/patch/testdata/vectors.json", "utf8"))) {
     const source = bytes(vector.source), applied = applyPatch(source, bytes(vector.patch));
     if (!vector.result) {
       await assert.rejects(applied, PatchError, vector.name);

@@ -1,4 +1,4 @@
-// Plays the scenarios of internal/device/queue against the browser's queue.
+// Plays the scenarios of internal/sync/device/queue against the browser's queue.
 
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
 const { BLOCKED, DELIVERED, LATER } = await internal("push-codec.js");
@@ -11,7 +11,7 @@ const EPOCH = Date.parse("2026-01-01T00:00:00Z");
 const valueOf = (text) => text === "-" ? null : new TextEncoder().encode(text);
 const textOf = (value) => value ? new TextDecoder().decode(value) : "-";
 
-/** Player has a method for each command in internal/device/queue/scenario_test.go. */
+/** Player has a method for each command in internal/sync/device/queue/scenario_test.go. */
 export class Player {
   #now = { wall: EPOCH, elapsed: 0 };
   #stored = new Map();

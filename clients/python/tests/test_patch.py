@@ -9,7 +9,7 @@ from pathlib import Path
 from kvnode._patch import PatchError, apply_patch, make_patch
 from kvnode._remembered import Remembered
 
-VECTORS = Path(__file__).parents[3] / "internal/format/patch/testdata/vectors.json"
+VECTORS = Path(__file__).parents[3] / "internal/base/format/patch/testdata/vectors.json"
 
 
 def shapes(count, seed=1):

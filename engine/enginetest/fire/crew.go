@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/cli/torture/ledger"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/dev/ledger"
 )
 
 // Store is a node as its clients see it.

@@ -15,12 +15,12 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/format/resp"
-	"github.com/kvnode/kvnode/internal/redis"
-	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/counter"
+	"github.com/kvnode/kvnode/internal/base/format/resp"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/features/redis"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/kv/counter"
 )
 
 // numberTables returns a table for each way of resolving conflicts. Their values are numbers.

@@ -180,7 +180,7 @@ var errNoTest = errors.New("no such test")
 const (
 	modelPackage  = "./engine/enginetest/model"
 	simPackage    = "./engine/sim"
-	strongPackage = "./strong/sim"
+	strongPackage = "./internal/strong/sim"
 	mergePackage  = "./engine/internal/merge"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/abbreviation"
-	"github.com/kvnode/kvnode/internal/test/proptest"
+	"github.com/kvnode/kvnode/internal/dev/test/proptest"
 )
 
 func actor(b int) clock.Actor { return clock.ActorFrom([clock.ActorSize]byte{byte(b)}) }

@@ -22,7 +22,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/kv/counter"
+	"github.com/kvnode/kvnode/internal/base/counter"
 )
 
 // MaxBytes bounds the counts of a version. That is about 180 incarnations whose lines cannot be folded yet.

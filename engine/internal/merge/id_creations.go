@@ -2,7 +2,7 @@ package merge
 
 import (
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/erasure"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 )
 
 // A client creates a key and gets no answer. The key is erased, and the client repeats its write. The answer must then

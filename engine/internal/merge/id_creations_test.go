@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/internal/erasure"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 )
 
 func TestLogKeepsTheCreationTimeThroughARestart(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/format/varfield"
+	"github.com/kvnode/kvnode/internal/base/format/varfield"
 )
 
 // The ID log of a table on disk is stored with each batch of its partition, so a restart is no gap. It consists

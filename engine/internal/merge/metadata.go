@@ -3,7 +3,7 @@ package merge
 import (
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/erasure"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 )
 
 // Metadata is what only some versions have: an author, a creation time, and notes for later merges. The parts

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/format/fieldstamp"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 )
 
 // Notes is what a version carries for later merges and reads: its field stamps, its role (deletes.go) and, for a

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/format/varfield"
+	"github.com/kvnode/kvnode/internal/base/format/varfield"
 )
 
 // Overlaps lists the places at which a handler has chosen between changes. A node settles a key whenever that suits it,

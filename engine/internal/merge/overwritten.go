@@ -8,8 +8,8 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/erasure"
-	"github.com/kvnode/kvnode/internal/format/patch"
+	"github.com/kvnode/kvnode/internal/base/format/patch"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 )
 
 // A store remembers the values that were recently overwritten, because they are the bases of late writes.

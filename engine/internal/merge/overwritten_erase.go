@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/erasure"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 )
 
 // EraseOverwritten drops the overwritten values that are older than until says for their key, or untilByHash for its

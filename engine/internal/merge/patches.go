@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/format/patch"
+	"github.com/kvnode/kvnode/internal/base/format/patch"
 )
 
 // The large values of a history are patches. Each points to what it was made from, and is immutable. So a record can be

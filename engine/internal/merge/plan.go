@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/format/fieldstamp"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 )
 
 // MaxCalls bounds the handler calls of one plan.

@@ -3,7 +3,7 @@ package merge
 import (
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/format/fieldstamp"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 )
 
 // Handler merges two versions, oldest first, of which at most one is Absent. The base is Present or

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/test/replaytest"
+	"github.com/kvnode/kvnode/internal/dev/test/replaytest"
 )
 
 func TestSeedReplays(t *testing.T) {

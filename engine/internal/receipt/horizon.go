@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/util/ordered"
+	"github.com/kvnode/kvnode/internal/base/ordered"
 )
 
 // HorizonUser is the user of the receipts that record a horizon, which is their watermark. No login has this name.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/util/ordered"
+	"github.com/kvnode/kvnode/internal/base/ordered"
 )
 
 // Store holds the receipts of one partition. The zero Store is ready to use. Methods that do not

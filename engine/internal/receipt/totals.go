@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/internal/util/ordered"
+	"github.com/kvnode/kvnode/internal/base/ordered"
 )
 
 // Totals adds up the receipts of a node, so that no report has to visit every device. A device's receipts are spread

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/format/jsonscan"
-	"github.com/kvnode/kvnode/internal/format/mergerules"
-	"github.com/kvnode/kvnode/internal/format/strictjson"
-	"github.com/kvnode/kvnode/internal/format/yjsfield"
+	"github.com/kvnode/kvnode/internal/base/format/jsonscan"
+	"github.com/kvnode/kvnode/internal/base/format/strictjson"
+	"github.com/kvnode/kvnode/internal/base/format/yjsfield"
+	"github.com/kvnode/kvnode/internal/model/mergerules"
 )
 
 // Rules is a configuration of json-merge.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/internal/typing"
-	"github.com/kvnode/kvnode/internal/format/yjsfield"
+	"github.com/kvnode/kvnode/internal/base/format/yjsfield"
 )
 
 // update is one of Yjs that inserts "a".

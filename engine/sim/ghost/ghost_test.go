@@ -7,9 +7,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
-	"github.com/kvnode/kvnode/internal/test/proptest"
+	"github.com/kvnode/kvnode/internal/dev/test/proptest"
 )
 
 func setOf(events ...int) ghost.Set {

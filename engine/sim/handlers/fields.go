@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // fields merges the members of JSON objects. Where both sides have changed one, the newer wins, and that

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 )
 
 // sumTrap is the value on which sum traps.

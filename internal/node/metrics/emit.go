@@ -7,16 +7,16 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/datadir"
-	"github.com/kvnode/kvnode/internal/feed/publisher"
-	"github.com/kvnode/kvnode/internal/functions/runner"
-	"github.com/kvnode/kvnode/internal/redis/largekeys"
-	"github.com/kvnode/kvnode/internal/redis/server"
-	"github.com/kvnode/kvnode/internal/router/contentkind"
-	"github.com/kvnode/kvnode/internal/router/strongkind"
-	"github.com/kvnode/kvnode/internal/security"
-	"github.com/kvnode/kvnode/internal/util/private"
-	"github.com/kvnode/kvnode/internal/writecheck"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/features/redis/largekeys"
+	"github.com/kvnode/kvnode/internal/model/writecheck"
+	"github.com/kvnode/kvnode/internal/node/datadir"
+	"github.com/kvnode/kvnode/internal/node/router/contentkind"
+	"github.com/kvnode/kvnode/internal/node/router/strongkind"
+	"github.com/kvnode/kvnode/internal/node/runner"
+	"github.com/kvnode/kvnode/internal/node/security"
+	"github.com/kvnode/kvnode/internal/server/redisserver"
+	"github.com/kvnode/kvnode/internal/sync/feed/publisher"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -258,8 +258,8 @@ func emitTableCounts(emit emitFunc, t kv.TableInfo) {
 	emit("table_routine_merges_total", float64(t.Counts.RoutineMerges), t.Name)
 }
 
-func emitRedis(emit emitFunc, from *server.Server, large *largekeys.Tracker) {
-	var s server.Stats
+func emitRedis(emit emitFunc, from *redisserver.Server, large *largekeys.Tracker) {
+	var s redisserver.Stats
 	if from != nil {
 		s = from.Stats()
 	}

@@ -9,20 +9,20 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/datadir"
-	"github.com/kvnode/kvnode/internal/feed/publisher"
-	"github.com/kvnode/kvnode/internal/feed/registry"
-	"github.com/kvnode/kvnode/internal/functions/runner"
-	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/quota"
-	"github.com/kvnode/kvnode/internal/redis/largekeys"
-	"github.com/kvnode/kvnode/internal/redis/server"
-	"github.com/kvnode/kvnode/internal/router/contentkind"
-	"github.com/kvnode/kvnode/internal/router/strongkind"
-	"github.com/kvnode/kvnode/internal/security"
-	"github.com/kvnode/kvnode/internal/util/logqueue"
-	"github.com/kvnode/kvnode/internal/util/private"
-	"github.com/kvnode/kvnode/internal/util/requeststats"
+	"github.com/kvnode/kvnode/internal/base/logqueue"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/features/redis/largekeys"
+	"github.com/kvnode/kvnode/internal/model/requeststats"
+	"github.com/kvnode/kvnode/internal/node/datadir"
+	"github.com/kvnode/kvnode/internal/node/registry"
+	"github.com/kvnode/kvnode/internal/node/router/contentkind"
+	"github.com/kvnode/kvnode/internal/node/router/strongkind"
+	"github.com/kvnode/kvnode/internal/node/runner"
+	"github.com/kvnode/kvnode/internal/node/security"
+	"github.com/kvnode/kvnode/internal/server/redisserver"
+	"github.com/kvnode/kvnode/internal/sync/feed/publisher"
+	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -38,7 +38,7 @@ type NodeParts struct {
 	Strong      StrongTables
 	Content     *contentkind.Kind
 	// Redis is nil if the node serves no Redis clients.
-	Redis     *server.Server
+	Redis     *redisserver.Server
 	LargeKeys *largekeys.Tracker
 	// IsStatusOK is the result of GET /statusz.
 	IsStatusOK func(context.Context) bool

@@ -3,7 +3,7 @@ package metrics
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/internal/device/store"
+	"github.com/kvnode/kvnode/internal/sync/device/store"
 	"github.com/kvnode/kvnode/readreplica"
 )
 

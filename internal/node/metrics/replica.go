@@ -5,11 +5,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/kvnode/kvnode/internal/device/store"
-	"github.com/kvnode/kvnode/internal/feed/follower"
-	"github.com/kvnode/kvnode/internal/security"
-	"github.com/kvnode/kvnode/internal/util/logqueue"
-	"github.com/kvnode/kvnode/internal/util/requeststats"
+	"github.com/kvnode/kvnode/internal/base/logqueue"
+	"github.com/kvnode/kvnode/internal/model/requeststats"
+	"github.com/kvnode/kvnode/internal/node/security"
+	"github.com/kvnode/kvnode/internal/sync/device/store"
+	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
 	"github.com/kvnode/kvnode/rest"

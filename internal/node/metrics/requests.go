@@ -3,7 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/kvnode/kvnode/internal/util/requeststats"
+	"github.com/kvnode/kvnode/internal/model/requeststats"
 )
 
 // requestMetrics is the Prometheus collector of the counts and latencies of HTTP requests and Redis

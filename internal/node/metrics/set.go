@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/kvnode/kvnode/internal/util/requeststats"
+	"github.com/kvnode/kvnode/internal/model/requeststats"
 )
 
 // ErrRegister means that the metrics cannot be registered with the user's registry.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/internal/router"
-	"github.com/kvnode/kvnode/internal/router/eventualkind"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/node/router"
+	"github.com/kvnode/kvnode/internal/node/router/eventualkind"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/kvnode/kvnode/internal/datadir"
-	"github.com/kvnode/kvnode/internal/device"
-	"github.com/kvnode/kvnode/internal/device/queue"
-	"github.com/kvnode/kvnode/internal/device/store"
-	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/node/datadir"
+	"github.com/kvnode/kvnode/internal/sync/device"
+	"github.com/kvnode/kvnode/internal/sync/device/queue"
+	"github.com/kvnode/kvnode/internal/sync/device/store"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/disk"
-	"github.com/kvnode/kvnode/internal/datadir"
+	"github.com/kvnode/kvnode/internal/base/disk"
+	"github.com/kvnode/kvnode/internal/node/datadir"
 )
 
 func TestAdviceForAnUnwritableDirectoryKeepsThePendingWrites(t *testing.T) {

@@ -7,14 +7,14 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/kvnode/kvnode/internal/device/queue"
-	"github.com/kvnode/kvnode/internal/device/store"
-	"github.com/kvnode/kvnode/internal/feed"
-	"github.com/kvnode/kvnode/internal/handlers"
-	"github.com/kvnode/kvnode/internal/pluginlimits"
+	"github.com/kvnode/kvnode/internal/model/pluginlimits"
+	"github.com/kvnode/kvnode/internal/node/handlers"
+	"github.com/kvnode/kvnode/internal/plugintools/builtin"
+	"github.com/kvnode/kvnode/internal/sync/device/queue"
+	"github.com/kvnode/kvnode/internal/sync/device/store"
+	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
-	"github.com/kvnode/kvnode/plugins/builtin"
 )
 
 // merger runs a device's handlers, both the built-in ones and those that it has downloaded. It compiles each module on

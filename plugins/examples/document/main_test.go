@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"github.com/kvnode/kvnode/internal/test/proptest"
+	"github.com/kvnode/kvnode/internal/dev/test/proptest"
 	"github.com/kvnode/kvnode/plugins/sdk"
 )
 

@@ -2,7 +2,7 @@
 // its line, and both numbers only grow, so the larger number is the later one. The counter is the sum of PLUS less that of MINUS.
 //
 // Nodes count too, on lines whose names begin with @, and a value may be a plain number. README.md has the rules; they are those of the Go package
-// kv/counter, and both must give the same bytes.
+// internal/base/counter, and both must give the same bytes.
 #include "kvnode.hpp"
 
 using kvnode::Buffer, kvnode::Bytes, kvnode::Conflict, kvnode::List, kvnode::Verdict, kvnode::Version;

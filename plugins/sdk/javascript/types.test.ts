@@ -1,4 +1,4 @@
-// Compiled by scripts/clients.sh, and never run. Each expected error is a mistake that the declarations must catch.
+// Compiled by internal/dev/scripts/clients.sh, and never run. Each expected error is a mistake that the declarations must catch.
 
 import type { ConfigCheck, Handler, PluginFunction } from "./kvnode.js";
 import { jsonMerge, type WriteCheck } from "./rules.js";

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds a handler in Zig 0.11 to 0.13: build.sh SOURCE.zig OUT.wasm
-# It takes $ZIG, the zig in PATH, or the one that scripts/toolchains.sh has installed.
+# It takes $ZIG, the zig in PATH, or the one that internal/dev/scripts/toolchains.sh has installed.
 # KVNODE_STRIP=1 makes the module smaller, but its traps name no function.
 set -eu
 [ $# -eq 2 ] || { echo "usage: build.sh SOURCE.zig OUT.wasm" >&2; exit 2; }

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -1,4 +1,4 @@
-// The deletes that wait for large entries. It follows held_deletes.go in internal/feed/follower.
+// The deletes that wait for large entries. It follows held_deletes.go in internal/sync/feed/follower.
 //
 // A document is renamed by a put and a delete. If the put is a reference, a device that showed the delete at once would
 // have neither key until the entry arrives. So the deleted key keeps its row, and gets a note of no bytes and the sum 0

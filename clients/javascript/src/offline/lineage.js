@@ -1,4 +1,4 @@
-// Which clusters may replace a device's copy. It follows device_lineage.go in internal/feed/follower.
+// Which clusters may replace a device's copy. It follows device_lineage.go in internal/sync/feed/follower.
 //
 // A node that has lost its disk starts as a new cluster of the same name, and the copies are then all that is left of its
 // tables. So a device refuses that cluster until an operator has restored a backup there, or has accepted it.

@@ -1,4 +1,4 @@
-// The cached attachments that the cluster has lost. Package internal/device/lost in Go explains the rules.
+// The cached attachments that the cluster has lost. Package internal/model/lost in Go explains the rules.
 //
 // When there is a sign that the cluster has gone back, each cached file gets an entry of lost.js. Its bytes stay in the
 // cache, which evicts no file that has such an entry.

@@ -1,4 +1,4 @@
-// The entries that the cluster has lost, as in a restore. Package internal/device/lost in Go explains the rules.
+// The entries that the cluster has lost, as in a restore. Package internal/model/lost in Go explains the rules.
 //
 // An entry is set aside in the transaction that replaces it in the copy, and listed once a node has declared it lost.
 // Its record is named x TABLE \0 KEY HASH.

@@ -1,4 +1,4 @@
-// The prefixes that a store follows. It follows device_prefixes.go in internal/feed/follower.
+// The prefixes that a store follows. It follows device_prefixes.go in internal/sync/feed/follower.
 //
 // `meta.prefixes` is the choice of all tabs, and the leading tab opens a new feed when it changes. Each copy notes the
 // choice of the feed that has published it. A key can be used only if it is in both. Either list is undefined in a

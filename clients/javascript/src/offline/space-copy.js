@@ -1,4 +1,4 @@
-// The spaces in a table's copy. It follows device_spaces.go in internal/feed/follower.
+// The spaces in a table's copy. It follows device_spaces.go in internal/sync/feed/follower.
 //
 // A node that lacks the user's memberships pauses the spaces in its feed. Their rows and rights then stay as they are.
 // The tokens of such a feed are for fewer keys than the copy has, so the next feed with spaces compares the table.

@@ -1,7 +1,7 @@
 """The large values that a client keeps as the sources of patches, and the patches in a node's entries.
 
 A remembered value is never read instead of a node. The bound is the one that a node assumes for a watch; see
-rest/internal/recent in Go.
+internal/base/http/recent in Go.
 """
 
 import base64

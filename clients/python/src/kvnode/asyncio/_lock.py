@@ -1,4 +1,4 @@
-"""Locks, with the protocol of the Go package internal/lock, so that all clients exclude each other.
+"""Locks, with the protocol of the Go package internal/features/lock, so that all clients exclude each other.
 
 A lock is one key of a strong table, with a time to live. Its value is a record with a random ID, the holder's
 name and the fencing token.

@@ -1,0 +1,116 @@
+package systemtest_test
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/dev/test/rulesplugin"
+	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// activateRules makes a plugin the handler of the table stock, and returns its SHA-256. Its own rules add up.
+func activateRules(t *testing.T, n *kvnode.Node, rules string) string {
+	t.Helper()
+	sha := must(n.InstallPlugin(testContext(t), "shop", rulesplugin.Module(rules), kv.Limits{})).SHA256
+	must(n.ActivateWith(testContext(t), "stock", sha, kv.Activation{Config: new("sum")}))
+	return sha
+}
+
+// awaitOnlyModule waits until the device has stored that module and no other, and returns its file.
+func (d *shopDevice) awaitOnlyModule(sha string) string {
+	d.t.Helper()
+	folder := filepath.Join(d.cfg.DataDir, "plugins")
+	await(d.t, func() bool {
+		files, _ := os.ReadDir(folder)
+		return len(files) == 1 && files[0].Name() == sha
+	})
+	return filepath.Join(folder, sha)
+}
+
+// saveTwice saves two edits of the same entry offline, and returns what the device then shows.
+func (d *shopDevice) saveTwice(key, first, second string) string {
+	d.t.Helper()
+	ctx := testContext(d.t)
+	form := must(d.Get(ctx, "stock", key))
+	must(d.Save(ctx, "stock", form, []byte(first)))
+	must(d.Save(ctx, "stock", form, []byte(second)))
+	return string(must(d.Get(ctx, "stock", key)).Value)
+}
+
+func TestADeviceMergesByAPluginsOwnRules(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createStock(t, n, "tea", "rice", "jam")
+	sha := activateRules(t, n, `{"/n":"own"}`)
+	d := openDevice(t, n, kvnode.ReplicaConfig{})
+	d.awaitOnlyModule(sha)
+	d.disconnect()
+	d.restart()
+	shown := d.saveTwice("tea", `{"n":7,"a":1}`, `{"n":9,"b":1}`)
+	require.Equal(t, `{"n":6,"a":1,"b":1}`, shown)
+	require.NoError(t, d.deliverTo(n))
+	require.Equal(t, shown, string(must(n.Get(ctx, "stock", "tea")).Value))
+
+	// The next version replaces it, and is fetched again after it has been damaged.
+	sha = activateRules(t, n, `{"/n":"min"}`)
+	file := d.awaitOnlyModule(sha)
+	d.disconnect()
+	overwrite(t, file, "damaged")
+	require.Equal(t, `{"n":9}`, d.saveTwice("rice", `{"n":7}`, `{"n":9}`))
+	require.NoError(t, d.deliverTo(n))
+	d.awaitOnlyModule(sha)
+	d.disconnect()
+	require.Equal(t, `{"n":7}`, d.saveTwice("jam", `{"n":7}`, `{"n":9}`))
+}
+
+func TestADeviceThatCannotDownloadAPluginLeavesTheMergeToTheCluster(t *testing.T) {
+	t.Parallel()
+	n := open(t, local(t, "a"))
+	createStock(t, n, "tea")
+	logger, logged := captureLog()
+	d := openDevice(t, n, kvnode.ReplicaConfig{Logger: logger})
+	var numDownloads atomic.Int32
+	d.link.intercept.Store(new(func(w http.ResponseWriter, r *http.Request) bool {
+		if !strings.HasSuffix(r.URL.Path, "/module") {
+			return false
+		}
+		if numDownloads.Add(1) == 1 {
+			_, _ = w.Write(rulesplugin.Module(`{"/n":"max"}`)) // not the one that was asked for
+		} else {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		return true
+	}))
+	activateRules(t, n, `{"/n":"own"}`)
+	await(t, func() bool { return numDownloads.Load() >= 2 })
+	d.disconnect()
+	require.Equal(t, `{"n":9}`, d.saveTwice("tea", `{"n":7}`, `{"n":9}`))
+	require.NoError(t, d.deliverTo(n))
+	awaitStock(t, "tea", 6, n, d)
+	require.Equal(t, 1, strings.Count(logged(), "cannot download a handler"))
+}
+
+func TestAnEndUserDownloadsOnlyTheRulesOfATableThatTheyMayRead(t *testing.T) {
+	t.Parallel()
+	ctx, app := testContext(t), newSharingApp(t, "")
+	n := open(t, app.config("a"))
+	createStock(t, n)
+	eve, whole := app.as("eve", n), must(n.Table(ctx, "stock")).Active.SHA256
+	require.ErrorIs(t, errOf(eve.ExportPlugin(ctx, whole)), access.ErrForbidden)
+
+	sha := activateRules(t, n, `{"/n":"own"}`)
+	require.Equal(t, rulesplugin.Module(`{"/n":"own"}`), must(eve.ExportPlugin(ctx, sha)))
+	require.ErrorIs(t, errOf(eve.ExportPlugin(ctx, "shop")), access.ErrForbidden, "the name may mean a later version")
+
+	must(n.CreateTable(ctx, "payroll", kv.TableOptions{Handler: "shop"}))
+	must(n.Rollback(ctx, "stock"))
+	require.ErrorIs(t, errOf(eve.ExportPlugin(ctx, sha)), access.ErrForbidden)
+}

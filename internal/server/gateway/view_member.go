@@ -1,0 +1,19 @@
+package gateway
+
+import (
+	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/base/private"
+)
+
+var _ caller.Member = (*writePlan)(nil)
+
+// RoleIn implements caller.Member.
+func (p *writePlan) RoleIn(table, key string) string {
+	if s := p.view.ownSpaces(); s.Covers(table) {
+		return string(s.RoleOf(p.user.Name, key))
+	}
+	return ""
+}
+
+// Claims implements caller.Member.
+func (p *writePlan) Claims() []byte { return private.Of(p.view.user).Claims() }

@@ -1,0 +1,41 @@
+package gateway
+
+import (
+	"context"
+	"crypto/sha256"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// timePerModuleByte estimates assembling a module, verifying its hash, and sending it.
+const timePerModuleByte = 10 * time.Nanosecond
+
+// ExportPlugin implements [kv.PluginExporter]. No module belongs to one table, so it needs the right to read all. But a
+// device merges with the rules of its table's handler, so whoever may read that table gets this module by its SHA-256.
+func (v View) ExportPlugin(ctx context.Context, plugin string) (module []byte, _ error) {
+	refusal := v.user.Check(access.Everywhere(access.Read))
+	if refusal == nil {
+		return v.gateway.store.ExportPlugin(ctx, plugin)
+	}
+	if isHash := len(plugin) == 2*sha256.Size; !isHash {
+		return nil, refusal
+	}
+	tables, err := v.Tables(ctx)
+	if err != nil {
+		return nil, err
+	}
+	hasRules := func(t kv.TableInfo) bool { return t.Active != nil && t.Active.HasRules && t.Active.SHA256 == plugin }
+	at := slices.IndexFunc(tables, hasRules)
+	if at < 0 {
+		return nil, refusal
+	}
+	err = v.readInTurn(ctx, func() (_ time.Duration, err error) {
+		// Another plugin may have that hash as its name.
+		module, err = v.gateway.store.ExportPlugin(ctx, tables[at].Active.Plugin+"@"+plugin)
+		return time.Duration(len(module)) * timePerModuleByte, err
+	})
+	return module, err
+}

@@ -1,0 +1,90 @@
+package objects_test
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/internal/sync/continuous/objects"
+)
+
+func names(t *testing.T, f objects.Folder, folder string) (all []string) {
+	t.Helper()
+	for info, err := range f.List(t.Context(), folder) {
+		require.NoError(t, err)
+		all = append(all, info.Name)
+	}
+	return all
+}
+
+func TestOneOfSeveralWritersCreatesAFile(t *testing.T) {
+	f := objects.Folder(filepath.Join(t.TempDir(), "new"))
+	results := make([]error, 4)
+	var writers sync.WaitGroup
+	for i := range results {
+		writers.Go(func() { results[i] = f.Create(t.Context(), "log/0/1", []byte{byte(i)}) })
+	}
+	writers.Wait()
+	data, err := f.Read(t.Context(), "log/0/1")
+	require.NoError(t, err)
+	winner := int(data[0])
+	require.NoError(t, results[winner])
+	for _, err := range slices.Delete(results, winner, winner+1) {
+		require.ErrorIs(t, err, fs.ErrExist)
+	}
+	require.Empty(t, names(t, f, objects.TempFolder))
+}
+
+func TestOnlyTheOwnerCanRead(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no permission bits")
+	}
+	root := filepath.Join(t.TempDir(), "new")
+	require.NoError(t, objects.Folder(root).Create(t.Context(), "log/1", nil))
+	for _, name := range []string{".", "log", "log/1"} {
+		info, err := os.Stat(filepath.Join(root, name))
+		require.NoError(t, err)
+		require.Zero(t, info.Mode()&0o077, name)
+	}
+}
+
+func TestRemoveCanBeRepeatedAndSparesAFolderWithFiles(t *testing.T) {
+	ctx, f := t.Context(), objects.Folder(t.TempDir())
+	require.NoError(t, f.Create(ctx, "log/0/1", nil))
+	require.NoError(t, f.Remove(ctx, "log/0/"))
+	require.Equal(t, []string{"log/0/"}, names(t, f, "log/"))
+	for _, name := range []string{"log/0/1", "log/0/1", "log/0/"} {
+		require.NoError(t, f.Remove(ctx, name))
+	}
+	require.Empty(t, names(t, f, "log/"))
+	require.Empty(t, names(t, f, "log/0/"))
+	_, err := f.Read(ctx, "log/0/1")
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	_, err = f.Stat(ctx, "log/0/1")
+	require.ErrorIs(t, err, fs.ErrNotExist)
+}
+
+func TestALongListingIsCompleteOrFails(t *testing.T) {
+	const numFiles = 1001
+	root := t.TempDir()
+	for i := range numFiles {
+		require.NoError(t, os.WriteFile(filepath.Join(root, strconv.Itoa(i)), nil, 0o600))
+	}
+	require.Len(t, names(t, objects.Folder(root), ""), numFiles)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var last error
+	for _, last = range objects.Folder(root).List(ctx, "") {
+		cancel()
+	}
+	require.ErrorIs(t, last, context.Canceled)
+}

@@ -1,0 +1,94 @@
+package device
+
+// A device downloads the plugins with rules of their own as soon as its tables name them, because it needs them when it
+// is offline. Without one it only shows a saved value in place of the merge, so a failure holds up nothing else.
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"time"
+
+	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/internal/sync/feed"
+	"github.com/kvnode/kvnode/internal/sync/feed/follower"
+)
+
+const (
+	moduleCheckInterval = time.Second
+	// maxModulePause is long, because a proxy that does not allow the download gives the same answer each time.
+	maxModulePause = time.Hour
+	moduleTimeout  = 10 * time.Minute
+)
+
+var errOtherModule = errors.New("the downloaded module is not the one that the table runs")
+
+// ModuleStore keeps the modules of a device's handlers, by their SHA-256 in hex.
+type ModuleStore interface {
+	// HasModule reports whether a module is stored.
+	HasModule(sha string) bool
+	// SaveModule stores a module, and deletes those that are not in use.
+	SaveModule(sha string, module []byte, inUse []string) error
+}
+
+// failedDownload says when to ask for a module again.
+type failedDownload struct {
+	core  follower.Core
+	at    time.Duration
+	pause time.Duration
+}
+
+func (d *Device) runModuleDownloads(ctx context.Context) {
+	failures := map[string]failedDownload{}
+	for wait.Sleep(ctx, moduleCheckInterval) {
+		s := d.follower.Snapshot()
+		if s.Core == (follower.Core{}) {
+			continue
+		}
+		for _, t := range s.Tables() {
+			if feed.FullAccessOf(t.Access).HandlerHasRules && !d.cfg.Modules.HasModule(t.Access.HandlerSHA256) {
+				d.maybeDownloadModule(ctx, s, t, failures)
+			}
+		}
+	}
+}
+
+func (d *Device) maybeDownloadModule(ctx context.Context, s *follower.Snapshot, t feed.Table, failures map[string]failedDownload) {
+	sha := t.Access.HandlerSHA256
+	last, hasFailed := failures[sha]
+	// A device that is seldom connected must not miss its chance, so a new connection ends the pause.
+	if isPaused := last.core == s.Core && d.running.Elapsed() < last.at+last.pause; isPaused {
+		return
+	}
+	err := d.downloadModule(ctx, s, sha)
+	if err == nil || ctx.Err() != nil {
+		delete(failures, sha)
+		return
+	}
+	if !hasFailed && d.cfg.OnNoModule != nil {
+		d.cfg.OnNoModule(t, err)
+	}
+	pause := min(max(2*last.pause, moduleCheckInterval), maxModulePause)
+	failures[sha] = failedDownload{core: s.Core, at: d.running.Elapsed(), pause: pause}
+}
+
+func (d *Device) downloadModule(ctx context.Context, s *follower.Snapshot, sha string) error {
+	if err := d.cfg.Queue.CheckRoom(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, moduleTimeout)
+	defer cancel()
+	module, err := d.transport.Module(ctx, s.Core.Addr, sha)
+	if err != nil {
+		return err
+	}
+	if sum := sha256.Sum256(module); hex.EncodeToString(sum[:]) != sha {
+		return errOtherModule
+	}
+	var inUse []string
+	for _, t := range s.Tables() {
+		inUse = append(inUse, t.Access.HandlerSHA256)
+	}
+	return d.cfg.Modules.SaveModule(sha, module, inUse)
+}
