@@ -174,7 +174,7 @@ func (sh *sharedState) archived(t *table) archive.Table {
 	}
 	out.Options.AcceptOldWrites = false // every restore sets it
 	// If left empty, the restoring node's default would apply.
-	out.Options.Storage = orDefault(out.Options.Storage, InMemory)
+	out.Options.Storage = orDefault(out.Options.Storage, kv.InMemory)
 	handlers, hasHandler := sh.store.handlers(t)
 	if hasHandler {
 		out.Handler = new(archivedHandler(handlers.Active))
@@ -345,7 +345,7 @@ func (e *Engine) ExportPlugin(ctx context.Context, plugin string) ([]byte, error
 	}
 	module, err := e.shared.store.module(rec.SHA256)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrNotReady, err)
+		return nil, fmt.Errorf("%w: %w", kv.ErrNotReady, err)
 	}
 	return module, nil
 }
@@ -361,7 +361,7 @@ func (e *missingTablesError) Error() string {
 	return fmt.Sprintf("%s has no table %.200s: '%s' lists what it has", e.who, strings.Join(e.names, ", "), e.list)
 }
 
-func (e *missingTablesError) Unwrap() error { return ErrNoTable }
+func (e *missingTablesError) Unwrap() error { return kv.ErrNoTable }
 
 // readBackup calls do for each record of a backup, from the start. do may return errStopReading to
 // stop without an error.

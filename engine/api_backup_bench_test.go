@@ -14,7 +14,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -25,10 +24,10 @@ func populateKeys(b *testing.B, n *enginetest.Node, keys int) (size int64) {
 	b.Helper()
 	random := rand.NewChaCha8([32]byte{1})
 	news := make([]byte, 128)
-	batch := make([]engine.KV, 0, 1000)
+	batch := make([]kv.KV, 0, 1000)
 	for i := range keys {
 		_, _ = random.Read(news)
-		batch = append(batch, engine.KV{Key: fmt.Sprintf("key-%08d", i), Value: []byte(hex.EncodeToString(news))})
+		batch = append(batch, kv.KV{Key: fmt.Sprintf("key-%08d", i), Value: []byte(hex.EncodeToString(news))})
 		size += int64(len(batch[len(batch)-1].Key) + len(batch[len(batch)-1].Value))
 		if len(batch) == cap(batch) {
 			_, err := n.Put(b.Context(), "t", batch)
@@ -124,7 +123,7 @@ func BenchmarkBackupWithLargeValues(b *testing.B) {
 	value := make([]byte, 1<<20)
 	_, _ = rand.NewChaCha8([32]byte{2}).Read(value)
 	for i := range 64 {
-		_, err := n.Put(b.Context(), "t", []engine.KV{{Key: strconv.Itoa(i), Value: bytes.Clone(value)}})
+		_, err := n.Put(b.Context(), "t", []kv.KV{{Key: strconv.Itoa(i), Value: bytes.Clone(value)}})
 		require.NoError(b, err)
 	}
 	b.SetBytes(64 << 20)

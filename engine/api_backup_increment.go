@@ -17,10 +17,11 @@ import (
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/internal/model/increment"
+	"github.com/kvnode/kvnode/kv"
 )
 
 var errBackupInMinority = fmt.Errorf("%w: this node reaches too few members, and its data may be older than the backup's: "+
-	"bring the absent members back, or give --addr the address of another", ErrNotReady)
+	"bring the absent members back, or give --addr the address of another", kv.ErrNotReady)
 
 // BeginIncrement writes the head, the plugins and the engine's own tables. The caller adds those of the section, unless
 // the request is for another cluster.
@@ -55,7 +56,7 @@ func (p privateEngine) WriteContentIncrement(ctx context.Context, w *increment.W
 	e, sh := p.Owner, p.Owner.shared
 	t, err := sh.store.table(name)
 	if err != nil || !t.hasReferences() {
-		return fmt.Errorf("%w (the table was dropped during the backup)", ErrNotReady)
+		return fmt.Errorf("%w (the table was dropped during the backup)", kv.ErrNotReady)
 	}
 	x := tableIncrement{engine: e, to: w, table: t, about: increment.Table{Definition: sh.archived(t), Kind: increment.Content}, allKeys: t.allKeys()}
 	x.about.Definition.Earlier = nil
@@ -127,7 +128,7 @@ func (sh *sharedState) marksVersionIn(p increment.Position) uint64 {
 }
 
 func (sh *sharedState) writeMarksSince(w *increment.Writer, t *table, version uint64) error {
-	for batch := range slices.Chunk(sh.store.marks.Since(sh.markTable(t), version), MaxBatch) {
+	for batch := range slices.Chunk(sh.store.marks.Since(sh.markTable(t), version), kv.MaxBatch) {
 		if err := w.Write(increment.Record{Erasures: archivedMarks(t, batch)}); err != nil {
 			return err
 		}
@@ -192,7 +193,7 @@ func (x *tableIncrement) write(ctx context.Context) error {
 	}
 	// A table that is dropped or replaced meanwhile seems to lose its keys.
 	if _, err := sh.store.tableAt(t.name, t.epoch); err != nil {
-		return fmt.Errorf("%w (the table was dropped during the backup)", ErrNotReady)
+		return fmt.Errorf("%w (the table was dropped during the backup)", kv.ErrNotReady)
 	}
 	return cmp.Or(sh.writeMarksSince(x.to, t, marksVersion), x.to.Write(increment.Record{Horizon: t.horizon()}))
 }
@@ -261,7 +262,7 @@ func (x *tableIncrement) changedKeys(ctx context.Context) (iter.Seq[string], err
 	for !reader.IsCaughtUp() {
 		switch key, wakeup, err := reader.Next(); {
 		case err != nil:
-			return nil, fmt.Errorf("%w: %w", ErrNotReady, err)
+			return nil, fmt.Errorf("%w: %w", kv.ErrNotReady, err)
 		case wakeup == nil:
 			keys = append(keys, key)
 		}

@@ -56,7 +56,7 @@ func keysIn(t *testing.T, backup *bytes.Reader) (keys []string) {
 func held(t *testing.T, n *enginetest.Node, table string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
-	for e, err := range n.Match(t.Context(), table, engine.Pattern{Deleted: true}) {
+	for e, err := range n.Match(t.Context(), table, kv.Pattern{Deleted: true}) {
 		require.NoError(t, err)
 		var text strings.Builder
 		for _, v := range e.Siblings {
@@ -101,7 +101,7 @@ func TestBackupHasWhatAnyReadyMemberHasConfirmed(t *testing.T) {
 				for i := range 20 {
 					for _, node := range []string{"b", "c"} {
 						key := fmt.Sprintf("%s%02d", node, i)
-						put(t, c.Node(node), "carts", key, "v", engine.WithAck(engine.AckLocal))
+						put(t, c.Node(node), "carts", key, "v", kv.WithAck(kv.AckLocal))
 						want = append(want, "carts/"+key)
 					}
 					slices.Sort(want)
@@ -122,7 +122,7 @@ func TestBackupDoesNotTakeEarlierAnswersForItsOwn(t *testing.T) {
 		var backups [40]bytes.Buffer
 		var errs [40]error
 		for i := range backups {
-			put(t, c.Node("b"), "carts", fmt.Sprint("k", i), "v", engine.WithAck(engine.AckLocal))
+			put(t, c.Node("b"), "carts", fmt.Sprint("k", i), "v", kv.WithAck(kv.AckLocal))
 			all.Go(func() { errs[i] = c.Node("a").Backup(t.Context(), &backups[i]) })
 			c.Pass(50 * time.Millisecond)
 		}
@@ -140,9 +140,9 @@ func TestBackupHasTablesThatAnotherMemberHasJustMade(t *testing.T) {
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, err := c.Node("b").CreateTable(ctx, "late", engine.TableOptions{})
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
-		put(t, c.Node("b"), "late", "k", "v", engine.WithAck(engine.AckLocal))
+		_, err := c.Node("b").CreateTable(ctx, "late", kv.TableOptions{})
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
+		put(t, c.Node("b"), "late", "k", "v", kv.WithAck(kv.AckLocal))
 		c.Net().Heal()
 		require.Equal(t, []string{"late/k"}, keysIn(t, backUp(t, c.Node("a"))))
 	})
@@ -154,7 +154,7 @@ func TestBackupNamesTheMemberThatItCannotCatchUpWith(t *testing.T) {
 		c.Net().Cut([]string{"b"}, []string{"a"})
 		var to bytes.Buffer
 		err := c.Node("a").Backup(t.Context(), &to, kv.BackupWait(3*time.Second))
-		require.ErrorIs(t, err, engine.ErrNotReady)
+		require.ErrorIs(t, err, kv.ErrNotReady)
 		require.ErrorContains(t, err, "has not caught up with b")
 		require.Zero(t, to.Len())
 		c.Pass(time.Second) // it has disconnected by now, and is not waited for
@@ -174,7 +174,7 @@ func TestBackupContinuesWithoutAMemberThatHasJustDied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		c.Net().CutLink("b", "a")
-		put(t, c.Node("b"), "carts", "k", "v", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("b"), "carts", "k", "v", kv.WithAck(kv.AckLocal))
 		synctest.Wait()
 		c.Crash("b")
 		require.Equal(t, []string{"carts/k"}, keysIn(t, backUp(t, c.Node("a"), kv.BackupWait(6*time.Second))))
@@ -188,7 +188,7 @@ func TestBackupWaitsForAMemberThatRestartsInPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		c.Net().Cut([]string{"a"}, []string{"b"})
-		put(t, c.Node("b"), "carts", "k", "v", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("b"), "carts", "k", "v", kv.WithAck(kv.AckLocal))
 		done := make(chan error, 1)
 		var to bytes.Buffer
 		go func() { done <- c.Node("a").Backup(t.Context(), &to) }()
@@ -204,17 +204,17 @@ func TestBackupWaitsForAMemberThatRestartsInPlace(t *testing.T) {
 func populate(t *testing.T, c *enginetest.Cluster) {
 	t.Helper()
 	a := c.Node("a")
-	for name, o := range map[string]engine.TableOptions{
-		"carts": {}, "9.odd-Name_": {Type: engine.OrderedSet, Ack: engine.AckOne, Unresolved: engine.LWW}, "deletes": {Deletes: engine.VisibleDeletes, Handler: "other"}, "empty": {},
+	for name, o := range map[string]kv.TableOptions{
+		"carts": {}, "9.odd-Name_": {Type: kv.OrderedSet, Ack: kv.AckOne, Unresolved: kv.LWW}, "deletes": {Deletes: kv.VisibleDeletes, Handler: "other"}, "empty": {},
 	} {
 		_, err := a.CreateTable(t.Context(), name, o)
 		require.NoError(t, err)
 	}
 	for i, module := range []string{"union", "base", "latest"} {
-		_, err := a.InstallPlugin(t.Context(), "carts", []byte(module), engine.Limits{Fuel: uint64(i)})
+		_, err := a.InstallPlugin(t.Context(), "carts", []byte(module), kv.Limits{Fuel: uint64(i)})
 		require.NoError(t, err)
 	}
-	_, err := a.InstallPlugin(t.Context(), "other", []byte("remove"), engine.Limits{})
+	_, err := a.InstallPlugin(t.Context(), "other", []byte("remove"), kv.Limits{})
 	require.NoError(t, err)
 	_, err = a.Activate(t.Context(), "carts", "carts@3")
 	require.NoError(t, err)
@@ -233,7 +233,7 @@ func populate(t *testing.T, c *enginetest.Cluster) {
 	for _, node := range []string{"a", "b"} {
 		put(t, c.Node(node), "carts", "based", "of "+node)
 		put(t, c.Node(node), "carts", "new", "of "+node)
-		put(t, c.Node(node), "9.odd-Name_", "twins", "alike", engine.WithAck(engine.AckLocal))
+		put(t, c.Node(node), "9.odd-Name_", "twins", "alike", kv.WithAck(kv.AckLocal))
 	}
 	put(t, a, "deletes", "k", "after")
 	_, err = c.Node("b").Delete(t.Context(), "deletes", []string{"k"})
@@ -269,7 +269,7 @@ func TestRestoreIntoAnEmptyClusterGivesTheSame(t *testing.T) {
 	})
 }
 
-func requireSameHandler(t *testing.T, was, is *engine.Handler) {
+func requireSameHandler(t *testing.T, was, is *kv.Handler) {
 	t.Helper()
 	if was == nil {
 		require.Nil(t, is)
@@ -289,13 +289,13 @@ func TestBackupOfAnEmptyCluster(t *testing.T) {
 
 // versionsOfAllTables lists all versions with their dots. Unlike a digest, it leaves out the catalogue, in which
 // every restore records itself.
-func versionsOfAllTables(t *testing.T, n *enginetest.Node) map[string][]engine.Version {
+func versionsOfAllTables(t *testing.T, n *enginetest.Node) map[string][]kv.Version {
 	t.Helper()
 	tables, err := n.Tables(t.Context())
 	require.NoError(t, err)
-	out := map[string][]engine.Version{}
+	out := map[string][]kv.Version{}
 	for _, table := range tables {
-		for e, err := range n.Match(t.Context(), table.Name, engine.Pattern{Deleted: true}) {
+		for e, err := range n.Match(t.Context(), table.Name, kv.Pattern{Deleted: true}) {
 			require.NoError(t, err)
 			out[table.Name+"/"+e.Key] = e.Siblings
 		}
@@ -339,13 +339,13 @@ func TestRestoreRefusesTablesThatHaveData(t *testing.T) {
 		backup := backUp(t, a)
 		before := digest(t, a)
 		_, err := a.Restore(t.Context(), backup)
-		require.ErrorIs(t, err, engine.ErrNotEmpty)
+		require.ErrorIs(t, err, kv.ErrNotEmpty)
 		require.ErrorContains(t, err, "carts")
 		_, err = a.Restore(t.Context(), backup, kv.RestoreTables("carts", "wagons"))
-		require.ErrorIs(t, err, engine.ErrNoTable)
+		require.ErrorIs(t, err, kv.ErrNoTable)
 		require.ErrorContains(t, err, "wagons")
 		_, err = a.Restore(t.Context(), backup, kv.RestoreAs("overwrite"))
-		require.ErrorIs(t, err, engine.ErrBadOption)
+		require.ErrorIs(t, err, kv.ErrBadOption)
 		require.Equal(t, before, digest(t, a))
 
 		require.NoError(t, a.ClearTable(t.Context(), "carts"))
@@ -353,10 +353,10 @@ func TestRestoreRefusesTablesThatHaveData(t *testing.T) {
 		require.Equal(t, "1", a.Value(t.Context(), "carts", "k"))
 
 		require.NoError(t, a.DropTable(t.Context(), "carts"))
-		_, err = a.CreateTable(t.Context(), "carts", engine.TableOptions{Type: engine.OrderedSet})
+		_, err = a.CreateTable(t.Context(), "carts", kv.TableOptions{Type: kv.OrderedSet})
 		require.NoError(t, err)
 		_, err = a.Restore(t.Context(), backup)
-		require.ErrorIs(t, err, engine.ErrTableExists)
+		require.ErrorIs(t, err, kv.ErrTableExists)
 	})
 }
 
@@ -393,7 +393,7 @@ func TestDamagedBackupWritesNothing(t *testing.T) {
 			damaged[i] ^= 4
 			for _, bad := range [][]byte{damaged, file.Bytes()[:i]} {
 				_, err := x.Restore(t.Context(), bytes.NewReader(bad), kv.RestoreAs(kv.RestoreReplace))
-				require.ErrorIs(t, err, engine.ErrBadBackup)
+				require.ErrorIs(t, err, kv.ErrBadBackup)
 			}
 		}
 		require.Equal(t, before, digest(t, x))
@@ -405,9 +405,9 @@ func TestDamagedBackupWritesNothing(t *testing.T) {
 func TestBackupContinuesWhileClientsWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
-		var keys []engine.KV
+		var keys []kv.KV
 		for i := range 2000 {
-			keys = append(keys, engine.KV{Key: fmt.Sprintf("k%04d", i), Value: []byte("00000")})
+			keys = append(keys, kv.KV{Key: fmt.Sprintf("k%04d", i), Value: []byte("00000")})
 		}
 		_, err := c.Node("a").Put(t.Context(), "carts", keys)
 		require.NoError(t, err)
@@ -415,7 +415,7 @@ func TestBackupContinuesWhileClientsWrite(t *testing.T) {
 		last := map[string]string{}
 		write := func(i int) {
 			key, value := fmt.Sprintf("k%04d", i*37%2000), fmt.Sprintf("%05d", i)
-			put(t, c.Node([]string{"a", "b"}[i%2]), "carts", key, value, engine.WithAck(engine.AckLocal))
+			put(t, c.Node([]string{"a", "b"}[i%2]), "carts", key, value, kv.WithAck(kv.AckLocal))
 			mu.Lock()
 			defer mu.Unlock()
 			last[key] = value
@@ -456,9 +456,9 @@ func TestRestoreInBatchesOfATableThatIsLargerThanOne(t *testing.T) {
 		c := open(t, "", "a")
 		a := c.Node("a")
 		for i := range 3 {
-			batch := make([]engine.KV, 1000)
+			batch := make([]kv.KV, 1000)
 			for j := range batch {
-				batch[j] = engine.KV{Key: fmt.Sprintf("%d/%d", i, j), Value: bytes.Repeat([]byte{byte(i), byte(j)}, 600)}
+				batch[j] = kv.KV{Key: fmt.Sprintf("%d/%d", i, j), Value: bytes.Repeat([]byte{byte(i), byte(j)}, 600)}
 			}
 			_, err := a.Put(t.Context(), "carts", batch)
 			require.NoError(t, err)
@@ -477,7 +477,7 @@ func TestBackupOfSomeTables(t *testing.T) {
 		c.StartAll("a", "b")
 		populate(t, c)
 		var to bytes.Buffer
-		require.ErrorIs(t, c.Node("a").Backup(t.Context(), &to, kv.BackupTables("carts", "wagons")), engine.ErrNoTable)
+		require.ErrorIs(t, c.Node("a").Backup(t.Context(), &to, kv.BackupTables("carts", "wagons")), kv.ErrNoTable)
 		require.Zero(t, to.Len())
 		contents, err := archive.Check(backUp(t, c.Node("a"), kv.BackupTables("deletes")))
 		require.NoError(t, err)
@@ -507,16 +507,16 @@ func (p *pausing) Seek(offset int64, whence int) (int64, error) {
 func TestConflictsAreNotResolvedBeforeAllIsRestored(t *testing.T) {
 	for _, tt := range []struct {
 		handler  string
-		policy   engine.Policy
+		policy   kv.Policy
 		restarts int
-	}{{"trap", engine.Keep, 1}, {"union", engine.RestartNode, 0}} {
+	}{{"trap", kv.Keep, 1}, {"union", kv.RestartNode, 0}} {
 		t.Run(tt.handler, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := enginetest.NewCluster(t, 1)
 				c.StartAll("a")
-				_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Unresolved: tt.policy})
+				_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Unresolved: tt.policy})
 				require.NoError(t, err)
-				_, err = c.Node("a").InstallPlugin(t.Context(), "carts", []byte(tt.handler), engine.Limits{})
+				_, err = c.Node("a").InstallPlugin(t.Context(), "carts", []byte(tt.handler), kv.Limits{})
 				require.NoError(t, err)
 				fork(t, c.Node("a"), "k", "1", "2")
 				backup := backUp(t, c.Node("a"))
@@ -538,7 +538,7 @@ func TestConflictsAreNotResolvedBeforeAllIsRestored(t *testing.T) {
 func TestExportGivesInstalledBytesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
-		_, err := c.Node("a").InstallPlugin(t.Context(), "carts", []byte("latest  \x00\xff"), engine.Limits{})
+		_, err := c.Node("a").InstallPlugin(t.Context(), "carts", []byte("latest  \x00\xff"), kv.Limits{})
 		require.NoError(t, err)
 		for ref, want := range map[string]string{"carts": "latest  \x00\xff", "carts@1": "union"} {
 			module, err := c.Node("b").ExportPlugin(t.Context(), ref)
@@ -546,7 +546,7 @@ func TestExportGivesInstalledBytesBack(t *testing.T) {
 			require.Equal(t, want, string(module))
 		}
 		_, err = c.Node("b").ExportPlugin(t.Context(), "wagons")
-		require.ErrorIs(t, err, engine.ErrNoPlugin)
+		require.ErrorIs(t, err, kv.ErrNoPlugin)
 	})
 }
 

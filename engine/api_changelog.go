@@ -29,14 +29,14 @@ func (e *Engine) CatchUp(ctx context.Context) error {
 
 // TableDefinitions is like Tables, but sets only Name, Epoch, Options and the definitions in Indexes,
 // and never waits. A three-way table also has Options.Merge, and Plugin, SHA256, Disabled and Config in Active.
-func (e *Engine) TableDefinitions() ([]TableInfo, error) {
+func (e *Engine) TableDefinitions() ([]kv.TableInfo, error) {
 	if !e.Ready() {
-		return nil, ErrNotReady
+		return nil, kv.ErrNotReady
 	}
 	tables := e.shared.store.servedTables()
-	all := make([]TableInfo, len(tables))
+	all := make([]kv.TableInfo, len(tables))
 	for i, t := range tables {
-		all[i] = TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options}
+		all[i] = kv.TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options}
 		if t.mergeMode() == kv.MergeThreeWay {
 			handler, _ := e.shared.store.handler(t) // a three-way table has one
 			all[i].Options.Merge = kv.MergeThreeWay
@@ -48,7 +48,7 @@ func (e *Engine) TableDefinitions() ([]TableInfo, error) {
 		}
 	}
 	if e.ctx.Err() != nil {
-		return nil, ErrClosed
+		return nil, kv.ErrClosed
 	}
 	return all, nil
 }
@@ -80,7 +80,7 @@ func (p privateEngine) OpenChangeLogOf(ctx context.Context, table string, epoch 
 	e := p.Owner
 	t, err := e.shared.store.tableAt(table, epoch)
 	if err != nil || t.hasReferences() {
-		return nil, ErrNoTable
+		return nil, kv.ErrNoTable
 	}
 	if err := e.awaitComplete(ctx, t); err != nil {
 		return nil, err
@@ -122,8 +122,8 @@ func (l *ChangeLog) Narrow(isWanted func(key string) bool) { l.isWanted = isWant
 // none. It reports whether it has reached the end. The entry is valid only during the visit.
 //
 // Errors: ErrNoTable, and ErrOverloaded if the log has dropped changes that were not read.
-func (l *ChangeLog) Read(ctx context.Context, visit func(*Entry) bool) (isAtEnd bool, err error) {
-	var entry Entry
+func (l *ChangeLog) Read(ctx context.Context, visit func(*kv.Entry) bool) (isAtEnd bool, err error) {
+	var entry kv.Entry
 	for f, store := l.feed, l.feed.engine.shared.store; ; {
 		key, isAtEnd, err := l.next()
 		if isAtEnd || err != nil {
@@ -171,7 +171,7 @@ func (l *ChangeLog) next() (key string, isAtEnd bool, err error) {
 	case errors.Is(err, changes.ErrOverrun):
 		return "", false, errWatchOverloaded
 	case err != nil:
-		return "", false, ErrNoTable
+		return "", false, kv.ErrNoTable
 	default:
 		return key, wakeup != nil, nil
 	}

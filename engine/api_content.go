@@ -33,10 +33,10 @@ func (s contentSource) InUse() <-chan struct{} { return s.store.contentInUse }
 
 func (s contentSource) IsInUse() bool { return s.store.hasContent() }
 
-func (s contentSource) Options(name string) (TableOptions, bool) {
+func (s contentSource) Options(name string) (kv.TableOptions, bool) {
 	t, err := s.store.table(name)
 	if err != nil {
-		return TableOptions{}, false
+		return kv.TableOptions{}, false
 	}
 	return t.options, t.hasReferences()
 }
@@ -57,9 +57,9 @@ func (s contentSource) HasMarker(m ref.Marker) bool {
 	return s.store.hasMarker(m)
 }
 
-func (s contentSource) CheckCreate(name string, o TableOptions) error {
+func (s contentSource) CheckCreate(name string, o kv.TableOptions) error {
 	if !tablerules.IsName(name) {
-		return ErrBadTableName
+		return kv.ErrBadTableName
 	}
 	o, err := kinds.NormalizeEventual(o, name)
 	if err == nil {
@@ -68,7 +68,7 @@ func (s contentSource) CheckCreate(name string, o TableOptions) error {
 	return err
 }
 
-func (s contentSource) CheckWrite(ctx context.Context, name, key string, o WriteOptions) error {
+func (s contentSource) CheckWrite(ctx context.Context, name, key string, o kv.WriteOptions) error {
 	ws := []replica.Write{{Key: key}}
 	t, err := s.e.writable(source.WithReferences(ctx), name, ws, o)
 	if err != nil {
@@ -85,26 +85,26 @@ func (s contentSource) CheckWrite(ctx context.Context, name, key string, o Write
 
 // checkCondition refuses an invalid token, and a condition that is false. The local copy may be stale,
 // so it asks the home node before it refuses the latter.
-func (s contentSource) checkCondition(ctx context.Context, t *table, key string, o WriteOptions) (err error) {
+func (s contentSource) checkCondition(ctx context.Context, t *table, key string, o kv.WriteOptions) (err error) {
 	switch {
 	case o.Unchanged, t.ordersAtHome() && strings.TrimSpace(o.Context) != "":
 		err = s.checkUnchanged(ctx, t, key, o)
 	case o.Exists != nil && s.e.read(ctx, t, key).Exists() != *o.Exists:
-		_, err = s.e.update(ctx, t, key, operationFor(t, o), func(there Entry) (replica.Write, error) {
+		_, err = s.e.update(ctx, t, key, operationFor(t, o), func(there kv.Entry) (replica.Write, error) {
 			return replica.Write{}, cmp.Or(checkExists(there, *o.Exists), kv.ErrLeaveKey)
 		})
 	}
 	return err
 }
 
-func (s contentSource) checkUnchanged(ctx context.Context, t *table, key string, o WriteOptions) error {
+func (s contentSource) checkUnchanged(ctx context.Context, t *table, key string, o kv.WriteOptions) error {
 	seen, err := s.e.shared.readCondition(t, key, o.Context)
 	if err != nil || !t.hasChanged(key, seen, s.e.shared.time()) {
 		return err
 	}
-	_, err = s.e.update(ctx, t, key, operationFor(t, o), func(Entry) (replica.Write, error) {
+	_, err = s.e.update(ctx, t, key, operationFor(t, o), func(kv.Entry) (replica.Write, error) {
 		if t.hasChanged(key, seen, s.e.shared.time()) {
-			return replica.Write{}, refusal(key, ErrConflict)
+			return replica.Write{}, refusal(key, kv.ErrConflict)
 		}
 		return replica.Write{}, kv.ErrLeaveKey
 	})
@@ -116,7 +116,7 @@ func (s contentSource) checkUnchanged(ctx context.Context, t *table, key string,
 func (t *table) hasChanged(key string, seen []replica.Precondition, now replica.Instant) bool {
 	var err error
 	t.partition(key).update(func(r *replica.Replica) { err = r.Check(replica.Write{Key: key, If: seen, Time: now}) })
-	return errors.Is(err, ErrConflict) && !errors.Is(err, replica.ErrBehind) &&
+	return errors.Is(err, kv.ErrConflict) && !errors.Is(err, replica.ErrBehind) &&
 		!slices.ContainsFunc(seen, func(read replica.Precondition) bool { return read.Standing == nil })
 }
 
@@ -128,8 +128,8 @@ func (s contentSource) Conflicts(name string) []string {
 	return t.conflicts()
 }
 
-func (s contentSource) Settle(ctx context.Context, name, key string, out *Settlement, prepare func([]byte) error) error {
-	t, err := s.e.writable(source.WithReferences(ctx), name, []replica.Write{{Key: key}}, WriteOptions{})
+func (s contentSource) Settle(ctx context.Context, name, key string, out *kv.Settlement, prepare func([]byte) error) error {
+	t, err := s.e.writable(source.WithReferences(ctx), name, []replica.Write{{Key: key}}, kv.WriteOptions{})
 	if err != nil {
 		return err
 	}
@@ -166,8 +166,8 @@ func (sh *sharedState) contentEntry(t *table, key string) *archive.Entry {
 	return sh.withNotes(sh.archivedEntry(key, versions), t, versions)
 }
 
-func (s contentSource) Expire(ctx context.Context, name, key string, o WriteOptions, prepare func([]byte) error) (Written, error) {
-	return s.e.expire(source.WithReferences(ctx), name, key, o, func(item KV) error {
+func (s contentSource) Expire(ctx context.Context, name, key string, o kv.WriteOptions, prepare func([]byte) error) (kv.Written, error) {
+	return s.e.expire(source.WithReferences(ctx), name, key, o, func(item kv.KV) error {
 		err := prepare(item.Value)
 		for i := 0; err == nil && i < len(item.Siblings); i++ {
 			err = prepare(item.Siblings[i].Value)

@@ -17,6 +17,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/internal/features/content/source"
+	"github.com/kvnode/kvnode/kv"
 )
 
 var (
@@ -99,7 +100,7 @@ func (s contentSource) Scan(ctx context.Context, name string, visit func(source.
 	}
 	switch {
 	case !s.Ready():
-		return ErrNotReady // the next incarnation may have set the tables aside
+		return kv.ErrNotReady // the next incarnation may have set the tables aside
 	case wasMoving || slices.ContainsFunc(s.named(name), isNew):
 		return source.ErrMoving
 	}
@@ -172,7 +173,7 @@ func (s contentSource) poll(ctx context.Context, timeout time.Duration, check fu
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-s.e.ctx.Done():
-			return ErrClosed
+			return kv.ErrClosed
 		}
 	}
 }
@@ -201,7 +202,7 @@ func (s contentSource) Sync(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-s.e.ctx.Done():
-		return ErrClosed
+		return kv.ErrClosed
 	}
 }
 

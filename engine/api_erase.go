@@ -21,7 +21,7 @@ import (
 const maxErasureBytes = 8 << 20
 
 var errTooManyErasures = fmt.Errorf("%w: too many erasures are kept for members of version 0.2.0, and nothing was deleted: "+
-	"try again once all members are upgraded", ErrOverloaded)
+	"try again once all members are upgraded", kv.ErrOverloaded)
 
 // Erase calls remove, which must delete the keys, and then marks them as erased; see erase.go. It returns when the
 // connected members have the marks. It is for package kvnode, which knows how each kind of table deletes.

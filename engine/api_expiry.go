@@ -10,27 +10,27 @@ import (
 )
 
 // Expire sets a key's time to live, as an update at its home node; see [kv.Updater].
-func (e *Engine) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (Written, error) {
-	o := GatherOptions(opts...)
+func (e *Engine) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...kv.WriteOption) (kv.Written, error) {
+	o := kv.GatherOptions(opts...)
 	o.TTL = &ttl
-	return e.expire(ctx, table, key, o, func(KV) error { return nil })
+	return e.expire(ctx, table, key, o, func(kv.KV) error { return nil })
 }
 
 // expire gives a key the time to live in o. It calls prepare with what it is about to write again.
-func (e *Engine) expire(ctx context.Context, table, key string, o WriteOptions, prepare func(KV) error) (Written, error) {
+func (e *Engine) expire(ctx context.Context, table, key string, o kv.WriteOptions, prepare func(kv.KV) error) (kv.Written, error) {
 	t, err := e.updatable(ctx, table, key, o, "expiry")
 	if err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	if t.hasTypedValues() {
 		return e.rewriteRedis(ctx, t, key, operationFor(t, o), o.TTL)
 	}
-	return e.update(ctx, t, key, operationFor(t, o), func(there Entry) (replica.Write, error) {
+	return e.update(ctx, t, key, operationFor(t, o), func(there kv.Entry) (replica.Write, error) {
 		if !there.Exists() {
-			return replica.Write{}, ErrNotFound
+			return replica.Write{}, kv.ErrNotFound
 		}
 		if t.isThreeWay() { // rewritten siblings would have no records, and so merge differently
-			if err := e.shared.store.checkResolved(t, there, WriteOptions{}); err != nil {
+			if err := e.shared.store.checkResolved(t, there, kv.WriteOptions{}); err != nil {
 				return replica.Write{}, err
 			}
 		}
@@ -46,14 +46,14 @@ func (e *Engine) expire(ctx context.Context, table, key string, o WriteOptions, 
 }
 
 // Persist removes a key's time to live; see Expire.
-func (e *Engine) Persist(ctx context.Context, table, key string, opts ...WriteOption) (Written, error) {
+func (e *Engine) Persist(ctx context.Context, table, key string, opts ...kv.WriteOption) (kv.Written, error) {
 	return e.Expire(ctx, table, key, kv.Forever, opts...)
 }
 
 // rewriteOf returns the write that leaves a key as readers see it now. Unresolved siblings remain
 // siblings. In a counter table a plain number is converted to the counter format, because writing a
 // plain number would reset the counter and discard concurrent increments.
-func (s *store) rewriteOf(t *table, there Entry) KV {
+func (s *store) rewriteOf(t *table, there kv.Entry) kv.KV {
 	if !isDecided(there) {
 		return there.KV()
 	}
@@ -62,12 +62,12 @@ func (s *store) rewriteOf(t *table, there Entry) KV {
 			there.Value = c.Bytes()
 		}
 	}
-	return KV{Key: there.Key, Value: there.Value}
+	return kv.KV{Key: there.Key, Value: there.Value}
 }
 
 // applyTTL gives each value without an expiry time the TTL of the write options, or else that of
 // the table.
-func (sh *sharedState) applyTTL(t *table, ws []replica.Write, kvs []KV, o WriteOptions) {
+func (sh *sharedState) applyTTL(t *table, ws []replica.Write, kvs []kv.KV, o kv.WriteOptions) {
 	end := sh.expiryAfter(ttlOf(t, o))
 	for i := range kvs {
 		eachExpiry(&ws[i], func(m *replica.Instant) {
@@ -88,7 +88,7 @@ func (op operation) withTTL(ttl time.Duration) operation {
 }
 
 // isPlain reports whether kvs is a single value with no expiry setting of its own.
-func isPlain(kvs []KV) bool {
+func isPlain(kvs []kv.KV) bool {
 	return len(kvs) == 1 && len(kvs[0].Siblings) == 0 && kvs[0].Expires.IsZero() && !kvs[0].Persistent
 }
 
@@ -106,7 +106,7 @@ func eachExpiry(w *replica.Write, visit func(*replica.Instant)) {
 }
 
 // ttlOf returns the time to live of a write.
-func ttlOf(t *table, o WriteOptions) time.Duration {
+func ttlOf(t *table, o kv.WriteOptions) time.Duration {
 	if o.TTL != nil {
 		return *o.TTL
 	}
@@ -135,7 +135,7 @@ func (sh *sharedState) unexpired(t *table, versions []replica.Version) []replica
 }
 
 // showExpiry fills in the expiry fields of an entry.
-func (sh *sharedState) showExpiry(e *Entry, t *table, versions []replica.Version) {
+func (sh *sharedState) showExpiry(e *kv.Entry, t *table, versions []replica.Version) {
 	end := t.expiryRule().ExpiryOf(versions)
 	if end.IsNever() {
 		e.Persistent = len(versions) > 0 && t.options.TTL != ""

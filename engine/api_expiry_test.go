@@ -33,12 +33,12 @@ func skewed(t *testing.T, by time.Duration) *enginetest.Cluster {
 }
 
 // openWithDiskAtA starts a and b with the table carts, which a stores on its disk.
-func openWithDiskAtA(t *testing.T, o engine.TableOptions) (*enginetest.Cluster, *enginetest.Disk) {
+func openWithDiskAtA(t *testing.T, o kv.TableOptions) (*enginetest.Cluster, *enginetest.Disk) {
 	t.Helper()
 	c, disk := enginetest.NewCluster(t, 1), &enginetest.Disk{}
 	c.Start("a", disk.Use)
 	c.StartAll("b")
-	o.Storage = engine.OnDisk
+	o.Storage = kv.OnDisk
 	_, err := c.Node("a").CreateTable(t.Context(), "carts", o)
 	require.NoError(t, err)
 	c.Pass(2 * time.Second)
@@ -103,7 +103,7 @@ func TestExpiredKeysAreFreedWithoutAMajorityAndOnTime(t *testing.T) {
 
 func TestNodeThatHasHeardNoOtherClockFreesOnlyWhatItHasWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, disk := openWithDiskAtA(t, engine.TableOptions{})
+		c, disk := openWithDiskAtA(t, kv.TableOptions{})
 		put(t, c.Node("a"), "carts", "before", "session", kv.WithTTL(time.Hour))
 		a := restartOnlyA(t, c, disk.Use, func(cfg *engine.Config) { cfg.Now = func() time.Time { return time.Now().Add(24 * time.Hour) } })
 		put(t, a, "carts", "short", "session", kv.WithTTL(500*time.Millisecond))
@@ -125,7 +125,7 @@ func TestNodeThatHasHeardNoOtherClockKeepsKeysWhoseExpiryTimeItWasGiven(t *testi
 	}
 	putUntil := func(t *testing.T, a *enginetest.Node, left time.Duration) {
 		t.Helper()
-		_, err := a.Put(t.Context(), "carts", []engine.KV{{Key: "k", Expires: time.Now().Add(left)}})
+		_, err := a.Put(t.Context(), "carts", []kv.KV{{Key: "k", Expires: time.Now().Add(left)}})
 		require.NoError(t, err)
 	}
 	soon := func() string { return strconv.FormatInt(time.Now().Add(day+5*time.Second).Unix(), 10) }
@@ -148,7 +148,7 @@ func TestNodeThatHasHeardNoOtherClockKeepsKeysWhoseExpiryTimeItWasGiven(t *testi
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c, disk := openWithDiskAtA(t, engine.TableOptions{Type: tt.kind})
+				c, disk := openWithDiskAtA(t, kv.TableOptions{Type: tt.kind})
 				put(t, c.Node("a"), "carts", "k", "1", kv.WithTTL(day+40*time.Second))
 				a := restartOnlyA(t, c, disk.Use, func(cfg *engine.Config) { cfg.Now = func() time.Time { return time.Now().Add(day) } })
 				tt.write(t, a)
@@ -161,7 +161,7 @@ func TestNodeThatHasHeardNoOtherClockKeepsKeysWhoseExpiryTimeItWasGiven(t *testi
 
 func TestExpiredKeyIsAbsentBeforeItIsDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, disk := openWithDiskAtA(t, engine.TableOptions{TTL: "3s"})
+		c, disk := openWithDiskAtA(t, kv.TableOptions{TTL: "3s"})
 		a := c.Node("a")
 		for _, key := range []string{"claimed", "counted", "changed", "put"} {
 			put(t, a, "carts", key, "7")
@@ -170,22 +170,22 @@ func TestExpiredKeyIsAbsentBeforeItIsDeleted(t *testing.T) {
 		a = restartOnlyA(t, c, disk.Use)
 		c.Pass(4 * time.Second)
 		require.Equal(t, 4, engine.NumHeld(a.Engine, "carts"))
-		for e, err := range a.Match(t.Context(), "carts", engine.Pattern{}) {
+		for e, err := range a.Match(t.Context(), "carts", kv.Pattern{}) {
 			require.Fail(t, "a key that has ended is matched", "%s %v", e.Key, err)
 		}
 
-		require.ErrorIs(t, tryPut(t.Context(), a, "changed", "8", engine.IfUnchanged(read)), engine.ErrConflict)
+		require.ErrorIs(t, tryPut(t.Context(), a, "changed", "8", kv.IfUnchanged(read)), kv.ErrConflict)
 		_, err := a.Persist(t.Context(), "carts", "changed")
-		require.ErrorIs(t, err, engine.ErrNotFound)
+		require.ErrorIs(t, err, kv.ErrNotFound)
 		put(t, a, "carts", "claimed", "8", kv.IfAbsent())
 		require.EqualValues(t, 1, incr(t, a, "counted", 1))
-		require.False(t, write(t, a, engine.KV{Key: "put"}).Previous[0].Exists())
+		require.False(t, write(t, a, kv.KV{Key: "put"}).Previous[0].Exists())
 	})
 }
 
 func TestSameValueWithAnotherExpiryTimeIsAWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		put(t, c.Node("a"), "carts", "k", "same")
 		for range 3 {
 			put(t, c.Node("a"), "carts", "k", "same", kv.WithTTL(time.Second))
@@ -200,7 +200,7 @@ func TestSameValueWithAnotherExpiryTimeIsAWrite(t *testing.T) {
 
 func TestWriteBesideAnExpirySurvivesAndMeetsNoDelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Deletes: engine.VisibleDeletes, TTL: "3s"})
+		c := openWith(t, kv.TableOptions{Deletes: kv.VisibleDeletes, TTL: "3s"})
 		part(t, c, "session")
 		_, err := c.Node("a").Persist(t.Context(), "carts", "k")
 		require.NoError(t, err)
@@ -213,10 +213,10 @@ func TestWriteBesideAnExpirySurvivesAndMeetsNoDelete(t *testing.T) {
 
 func TestKeyExpiresWithTheLastOfItsVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		a := c.Node("a")
 		for key, ttl := range map[string]time.Duration{"later": 3 * time.Second, "stays": kv.Forever} {
-			read := engine.WithContext(token(t, a, "carts", key))
+			read := kv.WithContext(token(t, a, "carts", key))
 			put(t, a, "carts", key, "long", read, kv.WithTTL(ttl))
 			put(t, a, "carts", key, "short", read, kv.WithTTL(time.Second))
 		}
@@ -234,7 +234,7 @@ func TestKeyExpiresWithTheLastOfItsVersions(t *testing.T) {
 
 func TestCountingUpdatingAndSettlingProlongNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{TTL: "1h", Unresolved: engine.LWW})
+		c := openWith(t, kv.TableOptions{TTL: "1h", Unresolved: kv.LWW})
 		a := c.Node("a")
 		fork(t, a, "k", "1", "2")
 		end := get(t, a, "k").Expires
@@ -258,12 +258,12 @@ func TestCountingUpdatingAndSettlingProlongNothing(t *testing.T) {
 func TestWatchersSeeKeysEndAlsoInLocalTables(t *testing.T) {
 	for _, local := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openWith(t, engine.TableOptions{TTL: "1s", Local: local})
+			c := openWith(t, kv.TableOptions{TTL: "1s", Local: local})
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			for _, name := range c.Names() {
 				put(t, c.Node(name), "carts", "k", "v")
-				for change, err := range c.Node(name).Watch(ctx, "carts", engine.Pattern{}) {
+				for change, err := range c.Node(name).Watch(ctx, "carts", kv.Pattern{}) {
 					require.NoError(t, err)
 					require.True(t, change.Deleted)
 					break
@@ -277,7 +277,7 @@ func TestDeletingKeepsUpWithWritersOfKeysThatEnd(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
-		batch := make([]engine.KV, 1000)
+		batch := make([]kv.KV, 1000)
 		for round := range 20 {
 			for i := range batch {
 				batch[i].Key = fmt.Sprint(round, i)
@@ -292,7 +292,7 @@ func TestDeletingKeepsUpWithWritersOfKeysThatEnd(t *testing.T) {
 
 func TestExpiryTimesComeBackFromBackupsAndExports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{TTL: "60m"})
+		c := openWith(t, kv.TableOptions{TTL: "60m"})
 		a := c.Node("a")
 		fork(t, a, "siblings", "1", "2")
 		put(t, a, "carts", "ends", "v", kv.WithTTL(time.Minute))
@@ -319,7 +319,7 @@ func TestExpiryTimesComeBackFromBackupsAndExports(t *testing.T) {
 func TestKeysOnDiskExpireAfterAStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, disk := enginetest.NewCluster(t, 1), &enginetest.Disk{}
-		_, err := c.Start("a", disk.Use).CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, TTL: "5s"})
+		_, err := c.Start("a", disk.Use).CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk, TTL: "5s"})
 		require.NoError(t, err)
 		incr(t, c.Node("a"), "k", 1)
 		end := get(t, c.Node("a"), "k").Expires
@@ -332,14 +332,14 @@ func TestKeysOnDiskExpireAfterAStart(t *testing.T) {
 
 func TestOrderAndTimeToLiveChangeOnBothSidesOfASplit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{TTL: "1h"})
+		c := openWith(t, kv.TableOptions{TTL: "1h"})
 		part(t, c, "from before")
-		for name, o := range map[string]engine.TableOptions{"a": {TTL: kv.NoTTL}, "b": {Order: kv.HomeOrder}} {
+		for name, o := range map[string]kv.TableOptions{"a": {TTL: kv.NoTTL}, "b": {Order: kv.HomeOrder}} {
 			_, err := c.Node(name).AlterTable(t.Context(), "carts", o)
 			require.NoError(t, err)
 		}
 		c.Converge()
-		again, err := c.Node("c").CreateTable(t.Context(), "carts", engine.TableOptions{TTL: kv.NoTTL})
+		again, err := c.Node("c").CreateTable(t.Context(), "carts", kv.TableOptions{TTL: kv.NoTTL})
 		require.NoError(t, err)
 		require.Equal(t, kv.HomeOrder, again.Options.Order)
 		put(t, c.Node("c"), "carts", "l", "from now")
@@ -352,7 +352,7 @@ func TestTimeToLiveBeginsWhenTheHomeDecides(t *testing.T) {
 	for _, verb := range []string{"incr", "absent"} {
 		t.Run(verb, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openWith(t, engine.TableOptions{TTL: "1s", Ack: engine.AckOne})
+				c := openWith(t, kv.TableOptions{TTL: "1s", Ack: kv.AckOne})
 				key := homedAt(t, c, "a")
 				c.Crash("c")
 				got := make([]bool, 6)
@@ -390,7 +390,7 @@ func TestDeletingKeepsUpWithBurstsOfKeysThatEnd(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
-		batch := make([]engine.KV, 10000)
+		batch := make([]kv.KV, 10000)
 		var held []int
 		for round := range 3 {
 			for j := range 2 {

@@ -27,7 +27,7 @@ func (e *Engine) Explain(ctx context.Context, table, key string) (kv.Explanation
 	if err != nil {
 		return kv.Explanation{}, err
 	}
-	members = slices.DeleteFunc(members, func(m Member) bool { return !t.isReplicated() && !m.Self })
+	members = slices.DeleteFunc(members, func(m kv.Member) bool { return !t.isReplicated() && !m.Self })
 	out := kv.Explanation{Entry: e.read(ctx, t, key), Options: t.options, Handler: e.shared.info(t).Active}
 	replies := e.queryMembers(ctx, t, key, members)
 	newest := newestOf(replies)
@@ -46,7 +46,7 @@ func (e *Engine) Explain(ctx context.Context, table, key string) (kv.Explanation
 
 // queryMembers asks the connected members for their versions of a key. The result has one reply for
 // each element of members, which is empty if that member did not answer.
-func (e *Engine) queryMembers(ctx context.Context, t *table, key string, members []Member) []replyFrame {
+func (e *Engine) queryMembers(ctx context.Context, t *table, key string, members []kv.Member) []replyFrame {
 	replies := make([]replyFrame, len(members))
 	var asking sync.WaitGroup
 	for i, m := range members {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestExplainSaysWhoHasAndWhoLacksEachVersion(t *testing.T) {
@@ -15,7 +15,7 @@ func TestExplainSaysWhoHasAndWhoLacksEachVersion(t *testing.T) {
 		put(t, c.Node("a"), "carts", "k", "old")
 		old := []string{get(t, c.Node("a"), "k").Siblings[0].Dot}
 		c.Net().Cut([]string{"a"}, []string{"b", "c"})
-		put(t, c.Node("a"), "carts", "k", "new", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("a"), "carts", "k", "new", kv.WithAck(kv.AckLocal))
 		newer := []string{get(t, c.Node("a"), "k").Siblings[0].Dot}
 
 		x, err := c.Node("a").Explain(t.Context(), "carts", "k")

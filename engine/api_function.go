@@ -26,7 +26,7 @@ import (
 // been applied.
 //
 // It is for package kvnode, which supplies the source and validates the call.
-func (e *Engine) CallCommand(ctx context.Context, source functions.Source, table string, c kv.FunctionCall, o WriteOptions) (kv.FunctionResult, error) {
+func (e *Engine) CallCommand(ctx context.Context, source functions.Source, table string, c kv.FunctionCall, o kv.WriteOptions) (kv.FunctionResult, error) {
 	key, err := e.soleKey(ctx, table, c)
 	if err != nil {
 		return kv.FunctionResult{}, err
@@ -40,14 +40,14 @@ func (e *Engine) CallCommand(ctx context.Context, source functions.Source, table
 		return kv.FunctionResult{}, err
 	}
 	var out functions.Output
-	_, err = e.update(ctx, t, key, operationFor(t, o), func(there Entry) (w replica.Write, err error) {
+	_, err = e.update(ctx, t, key, operationFor(t, o), func(there kv.Entry) (w replica.Write, err error) {
 		if out, err = e.runFunction(ctx, fn, c, there); err != nil {
 			return w, err
 		}
 		w, err = e.shared.commandWrite(t, there, out.Writes[0])
 		return e.shared.checkRevision(t, there, w, err)
 	})
-	if err != nil && !errors.Is(err, ErrNotAcknowledged) {
+	if err != nil && !errors.Is(err, kv.ErrNotAcknowledged) {
 		return kv.FunctionResult{}, err
 	}
 	return kv.FunctionResult{Reply: out.Reply, SHA256: fn.SHA256()}, err
@@ -91,14 +91,14 @@ func (e *Engine) soleKey(ctx context.Context, table string, c kv.FunctionCall) (
 
 // runFunction runs a function on an entry, unless that has siblings which the function would not
 // see.
-func (e *Engine) runFunction(ctx context.Context, fn functions.Function, c kv.FunctionCall, there Entry) (functions.Output, error) {
+func (e *Engine) runFunction(ctx context.Context, fn functions.Function, c kv.FunctionCall, there kv.Entry) (functions.Output, error) {
 	switch {
-	case there.State == Unavailable:
+	case there.State == kv.Unavailable:
 		return functions.Output{}, errUnavailable
 	case !isDecided(there):
 		return functions.Output{}, errUnresolved(there)
 	case c.IfExists && !there.Exists():
-		return functions.Output{}, ErrNotFound
+		return functions.Output{}, kv.ErrNotFound
 	}
 	record := functions.Record{Key: there.Key, IsAbsent: true}
 	if there.Exists() {
@@ -108,18 +108,18 @@ func (e *Engine) runFunction(ctx context.Context, fn functions.Function, c kv.Fu
 }
 
 // errUnresolved refuses a call on a key with unresolved siblings.
-func errUnresolved(there Entry) error {
+func errUnresolved(there kv.Entry) error {
 	why := ""
 	if there.Reason != "" {
 		why = fmt.Sprintf(" (handler %s: %.200q)", there.State, there.Reason)
 	}
 	return reword.As(fmt.Sprintf("conflict: key %.64q has %d unresolved versions%s, so the function was not run: choose a value with 'kvnode conflict resolve %s'",
-		there.Key, len(there.Siblings), why, there.Conflict), ErrConflict)
+		there.Key, len(there.Siblings), why, there.Conflict), kv.ErrConflict)
 }
 
 // commandWrite converts what a command does to a key into the write for Engine.update. It returns
 // kv.ErrLeaveKey if the command leaves the key unchanged.
-func (sh *sharedState) commandWrite(t *table, there Entry, w functions.Write) (replica.Write, error) {
+func (sh *sharedState) commandWrite(t *table, there kv.Entry, w functions.Write) (replica.Write, error) {
 	ends := instantAt(there.Expires)
 	switch w.Action {
 	case functions.Keep:
@@ -128,7 +128,7 @@ func (sh *sharedState) commandWrite(t *table, there Entry, w functions.Write) (r
 		return replica.Write{Delete: true}, nil
 	case functions.Set:
 		if !there.Exists() {
-			ends = sh.expiryAfter(ttlOf(t, WriteOptions{}))
+			ends = sh.expiryAfter(ttlOf(t, kv.WriteOptions{}))
 		}
 	case functions.SetWithTTL:
 		if ends = (replica.Instant{}); w.TTL > 0 {

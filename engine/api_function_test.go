@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/features/functions"
 	"github.com/kvnode/kvnode/kv"
@@ -55,7 +54,7 @@ func query(t *testing.T, n *enginetest.Node, key string) (reply string, err erro
 
 func TestCommandsAtAllNodesSellExactlyTheStock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		put(t, c.Node("a"), "carts", "k", "40")
 		c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Jitter: time.Millisecond})
 		var runs, sold atomic.Int64
@@ -83,11 +82,11 @@ func TestCommandsAtAllNodesSellExactlyTheStock(t *testing.T) {
 
 func TestCommandSeesTheHomesValueAndQueryTheLocalOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		key, b := homedAt(t, c, "a"), c.Node("b")
 		put(t, b, "carts", key, "old")
 		c.Net().SetFaults(bus.Faults{Delay: 100 * time.Millisecond})
-		put(t, c.Node("a"), "carts", key, "new", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("a"), "carts", key, "new", kv.WithAck(kv.AckLocal))
 		reply, err := query(t, b, key)
 		require.NoError(t, err)
 		require.Equal(t, "old", reply)
@@ -101,7 +100,7 @@ func TestCommandSeesTheHomesValueAndQueryTheLocalOne(t *testing.T) {
 func TestCommandDecidesTheExpiryOfItsKey(t *testing.T) {
 	for _, local := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			a := openWith(t, engine.TableOptions{TTL: "1h", Local: local}).Node("a")
+			a := openWith(t, kv.TableOptions{TTL: "1h", Local: local}).Node("a")
 			for i, step := range []struct {
 				write functions.Write
 				seen  functions.Record
@@ -130,7 +129,7 @@ func TestCommandDecidesTheExpiryOfItsKey(t *testing.T) {
 
 func TestCallsFailOnSiblingsUntilTheyAreResolved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		part(t, c, "v")
 		for _, name := range []string{"a", "b"} {
 			_, err := command(t, c.Node(name), "k", setting(name))
@@ -142,12 +141,12 @@ func TestCallsFailOnSiblingsUntilTheyAreResolved(t *testing.T) {
 		_, commandErr := command(t, a, "k", setting("lost"))
 		_, queryErr := query(t, a, "k")
 		for _, err := range []error{commandErr, queryErr} {
-			require.ErrorIs(t, err, engine.ErrConflict)
+			require.ErrorIs(t, err, kv.ErrConflict)
 			require.ErrorContains(t, err, "kvnode conflict resolve "+get(t, a, "k").Conflict)
 		}
 		require.Len(t, get(t, a, "k").Siblings, 2)
 
-		_, err := a.AlterTable(t.Context(), "carts", engine.TableOptions{Unresolved: engine.LWW})
+		_, err := a.AlterTable(t.Context(), "carts", kv.TableOptions{Unresolved: kv.LWW})
 		require.NoError(t, err)
 		reply, err := command(t, a, "k", setting("c"))
 		require.NoError(t, err)
@@ -158,16 +157,16 @@ func TestCallsFailOnSiblingsUntilTheyAreResolved(t *testing.T) {
 
 func TestCallsThatAreRefusedBeforeTheFunctionRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := openWith(t, engine.TableOptions{}).Node("a")
+		a := openWith(t, kv.TableOptions{}).Node("a")
 		before := digest(t, a)
 		for _, c := range []struct {
 			table string
 			keys  []string
 			want  error
 		}{
-			{"carts", []string{"absent"}, engine.ErrNotFound},
+			{"carts", []string{"absent"}, kv.ErrNotFound},
 			{"carts", []string{"k", "l"}, kv.ErrUnsupported},
-			{"none", []string{"k", "l"}, engine.ErrNoTable},
+			{"none", []string{"k", "l"}, kv.ErrNoTable},
 		} {
 			_, err := a.CallCommand(t.Context(), setting("v"), c.table, kv.FunctionCall{Keys: c.keys, IfExists: true}, kv.WriteOptions{})
 			require.ErrorIs(t, err, c.want)
@@ -180,7 +179,7 @@ func TestCallsThatAreRefusedBeforeTheFunctionRuns(t *testing.T) {
 
 func TestQueryFailsOnSiblingsEvenIfTheLatestIsADelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Deletes: engine.VisibleDeletes})
+		c := openWith(t, kv.TableOptions{Deletes: kv.VisibleDeletes})
 		part(t, c, "v")
 		_, err := command(t, c.Node("a"), "k", setting("a"))
 		require.NoError(t, err)
@@ -189,6 +188,6 @@ func TestQueryFailsOnSiblingsEvenIfTheLatestIsADelete(t *testing.T) {
 		require.NoError(t, err)
 		c.Converge()
 		_, err = query(t, c.Node("a"), "k")
-		require.ErrorIs(t, err, engine.ErrConflict)
+		require.ErrorIs(t, err, kv.ErrConflict)
 	})
 }

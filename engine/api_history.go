@@ -23,7 +23,7 @@ import (
 // editArrivalTimeout is how long an undo waits for its edit, which the history may have got from another member.
 const editArrivalTimeout = 2 * time.Second
 
-var errEditAhead = reword.As("not ready: the edit has not arrived at this node: try again, or at another node", ErrNotReady)
+var errEditAhead = reword.As("not ready: the edit has not arrived at this node: try again, or at another node", kv.ErrNotReady)
 
 // HistorySource returns the engine as package history sees it, and a channel that is closed once any table has had a
 // history.
@@ -168,13 +168,13 @@ func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int
 		}
 	}
 	ws := []replica.Write{{Key: edit.Key, Value: undone.Bytes, Delete: !undone.Exists, Anew: true, Ends: instantAt(shown.Expires)}}
-	w, o := &ws[0], WriteOptions{Context: shown.Context, Base: &shown.Value}
+	w, o := &ws[0], kv.WriteOptions{Context: shown.Context, Base: &shown.Value}
 	if !shown.Exists() {
 		o.Base = nil
 	}
 	if !shown.Exists() || undone.ResetsExpiry {
 		w.Ends = replica.Instant{}
-		e.shared.applyTTL(t, ws, []KV{{Key: w.Key}}, o)
+		e.shared.applyTTL(t, ws, []kv.KV{{Key: w.Key}}, o)
 	}
 	if err := e.useContext(t, w, o); err != nil {
 		return 0, err
@@ -198,7 +198,7 @@ func (e *Engine) undoHandler(ctx context.Context, t *table, edit *history.Edit, 
 		}
 		verdict, err := e.callHandler(ctx, t, edit.Key, []replica.Version{version(older, 2), version(newer, 3)}, version(base, 1), stamps)
 		_, isTrap := asTrap(err)
-		isMerged := verdict.Kind == VerdictValue || verdict.Kind == VerdictDelete
+		isMerged := verdict.Kind == kv.VerdictValue || verdict.Kind == kv.VerdictDelete
 		switch {
 		case isTrap:
 			return history.Value{}, nil, edit.Refuse(err.Error())
@@ -208,7 +208,7 @@ func (e *Engine) undoHandler(ctx context.Context, t *table, edit *history.Edit, 
 			return history.Value{}, nil, edit.Refuse(fmt.Sprintf("the handler does not merge that with the other edits (%.200s): "+
 				"save the value that you want instead", cmp.Or(verdict.Reason, string(verdict.Kind))))
 		}
-		return history.Value{Bytes: verdict.Value, Exists: verdict.Kind == VerdictValue}, verdict.Overlaps, nil
+		return history.Value{Bytes: verdict.Value, Exists: verdict.Kind == kv.VerdictValue}, verdict.Overlaps, nil
 	}
 }
 

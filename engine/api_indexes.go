@@ -110,7 +110,7 @@ func (e *Engine) defineIndex(ctx context.Context, t *table, wanted kv.Index, lim
 		is := catalogue.IndexOf(e.shared.codec.Codec, held)
 		switch exists := is.Live && is.Epoch == t.epoch; {
 		case is.Epoch > t.epoch:
-			return nil, ErrNoTable
+			return nil, kv.ErrNoTable
 		case exists && is.Each != wanted.Each:
 			return nil, jsonindex.OtherIndex(kv.Index{Field: wanted.Field, Each: is.Each}, wanted)
 		case exists:

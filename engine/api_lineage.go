@@ -18,7 +18,7 @@ import (
 var _ kv.ClusterAccepter = (*Engine)(nil)
 
 var errNothingToAccept = reword.As("the cluster has no tables, so the devices would lose their copies, which may be the last: "+
-	"first create the tables, and import what 'kvnode scan TABLE --without-pending --output json' prints at the devices", ErrNoTable)
+	"first create the tables, and import what 'kvnode scan TABLE --without-pending --output json' prints at the devices", kv.ErrNoTable)
 
 // Lineage returns the hashes that identify the cluster, of which it has several if clusters have
 // merged, and the time of its last restore in Unix milliseconds, or 0. It is for package kvnode.

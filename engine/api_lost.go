@@ -24,12 +24,12 @@ import (
 )
 
 var errChangedSinceLoss = fmt.Errorf("%w: the key has changed since the entry was lost, perhaps by a pending write of this device, "+
-	"and a merge could discard an edit or count one twice: save the value that the key should have, and discard the lost entry", ErrConflict)
+	"and a merge could discard an edit or count one twice: save the value that the key should have, and discard the lost entry", kv.ErrConflict)
 
 var errRecoveryInSplit = fmt.Errorf("%w: another device may recover the key at a member that this node cannot reach: "+
-	"bring the absent members back, or forget them", ErrNotReady)
+	"bring the absent members back, or forget them", kv.ErrNotReady)
 
-var errBeingRestored = fmt.Errorf("%w: the table is being restored: try again when that has succeeded", ErrNotReady)
+var errBeingRestored = fmt.Errorf("%w: the table is being restored: try again when that has succeeded", kv.ErrNotReady)
 
 // CheckLost says what has become of an entry.
 func (p privateEngine) CheckLost(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {
@@ -43,7 +43,7 @@ func (p privateEngine) CheckLost(ctx context.Context, entry *lost.Entry) (lost.A
 	switch {
 	case errors.Is(err, errBeingRestored):
 		return lost.Answer{Verdict: lost.Undecided}, nil
-	case errors.Is(err, ErrNoTable), errors.Is(err, kv.ErrUnsupported):
+	case errors.Is(err, kv.ErrNoTable), errors.Is(err, kv.ErrUnsupported):
 		return lost.Answer{Verdict: lost.Replaced}, nil
 	case err != nil:
 		return lost.Answer{}, err
@@ -124,7 +124,7 @@ func (sh *sharedState) recoveryID(t *table, entry *lost.Entry) merge.ID {
 }
 
 // identifyRecovery completes a write that recovers a lost entry, and leaves any other as it is.
-func (sh *sharedState) identifyRecovery(ctx context.Context, t *table, w *replica.Write, o WriteOptions) {
+func (sh *sharedState) identifyRecovery(ctx context.Context, t *table, w *replica.Write, o kv.WriteOptions) {
 	if !o.Unchanged && o.Exists == nil {
 		return
 	}
@@ -142,7 +142,7 @@ func (sh *sharedState) identifyRecovery(ctx context.Context, t *table, w *replic
 // lostKey is the present state of the key of an entry that a device has set aside.
 type lostKey struct {
 	table   *table
-	shown   Entry
+	shown   kv.Entry
 	read    seenKey
 	verdict lost.Verdict
 	// older has the key's versions from before the entry.
@@ -177,7 +177,7 @@ func (e *Engine) readLost(ctx context.Context, entry *lost.Entry) (k lostKey, er
 		return k, errBeingRestored
 	}
 	fact, isKnown := e.shared.store.tableFact(entry.Table)
-	if isDropped := errors.Is(err, ErrNoTable) && isKnown && !fact.Live; isDropped {
+	if isDropped := errors.Is(err, kv.ErrNoTable) && isKnown && !fact.Live; isDropped {
 		return lostKey{verdict: lost.Gone}, nil
 	}
 	if err != nil {
@@ -318,7 +318,7 @@ func (e *Engine) checkKeepsBothSides(ctx context.Context, k *lostKey, entry *los
 func (e *Engine) mergeLost(ctx context.Context, t *table, present []byte, entry *lost.Entry, isEntryNewer bool) ([]byte, error) {
 	handler, _ := e.shared.store.handler(t) // a three-way table has one
 	if handler.Disabled {
-		return nil, fmt.Errorf("%w: %s", ErrNotReady, handler.WhyDisabled())
+		return nil, fmt.Errorf("%w: %s", kv.ErrNotReady, handler.WhyDisabled())
 	}
 	from := origin{isNew: true}
 	if entry.Base != nil {
@@ -335,7 +335,7 @@ func (e *Engine) mergeLost(ctx context.Context, t *table, present []byte, entry 
 	if err != nil {
 		return nil, err
 	}
-	if keepsBoth := v.state == Resolved && !v.absent && v.overlaps.count == 0; !keepsBoth {
+	if keepsBoth := v.state == kv.Resolved && !v.absent && v.overlaps.count == 0; !keepsBoth {
 		return nil, errChangedSinceLoss
 	}
 	return v.value, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/readinfo"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // IsErased reports whether a mark applies to a key or prefix in any of some tables.
@@ -26,9 +27,9 @@ func (e *Engine) checkLostFile(ctx context.Context, entry *lost.Entry) (lost.Ans
 	t, err := e.readable(ctx, entry.Table)
 	_, isKnown := sh.store.tableFact(entry.Table)
 	switch {
-	case errors.Is(err, ErrNoTable) && isKnown: // it was dropped
+	case errors.Is(err, kv.ErrNoTable) && isKnown: // it was dropped
 		return lost.Answer{Verdict: lost.Gone}, nil
-	case errors.Is(err, ErrNoTable): // it is newer than the backup, or still to be restored
+	case errors.Is(err, kv.ErrNoTable): // it is newer than the backup, or still to be restored
 		return lost.Answer{Verdict: lost.Lost}, nil
 	case err != nil:
 		return lost.Answer{}, err

@@ -17,12 +17,13 @@ import (
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/model/readinfo"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // replayAttempts limits how often a recovery reads a key and its history, because a write came between the two.
 const replayAttempts = 8
 
-var errWrittenMeanwhile = fmt.Errorf("%w: the key is being written all the time: recover the entry again in a moment", ErrNotReady)
+var errWrittenMeanwhile = fmt.Errorf("%w: the key is being written all the time: recover the entry again in a moment", kv.ErrNotReady)
 
 // mayReplay reports whether an entry is from before the restore of a table with a history.
 func (sh *sharedState) mayReplay(t *table, entry *lost.Entry) bool {
@@ -144,7 +145,7 @@ func (e *Engine) replayHandler(ctx context.Context, t *table, key string) func(o
 			return nil, err
 		}
 		hasOverlaps := verdict.NumOverlaps > 0 || len(verdict.Overlaps) > 0
-		if keepsBoth := err == nil && verdict.Kind == VerdictValue && !hasOverlaps; !keepsBoth {
+		if keepsBoth := err == nil && verdict.Kind == kv.VerdictValue && !hasOverlaps; !keepsBoth {
 			return nil, lost.ErrUnproved
 		}
 		return verdict.Value, nil

@@ -31,7 +31,7 @@ func (p privateEngine) ReportBackup(ctx context.Context, report kv.BackupReport)
 			return nil, errUnchanged
 		case !isExpected && len(sh.backupsIn(sh.store.catalogue.rep)) >= backupreport.MaxDestinations:
 			return nil, reword.As(fmt.Sprintf("the cluster expects %d continuous backups, which is the limit: run 'kvnode backup --unfollow' for one",
-				backupreport.MaxDestinations), ErrBadOption)
+				backupreport.MaxDestinations), kv.ErrBadOption)
 		}
 		return backupreport.Encode(sh.codec.Codec, report, now), nil
 	})
@@ -46,7 +46,7 @@ func (p privateEngine) ForgetBackup(ctx context.Context, destination string) err
 			expected = append(expected, b.Destination)
 		}
 		if !slices.Contains(expected, destination) {
-			return nil, reword.As(fmt.Sprintf("the cluster expects no backup to %.512q: its destinations are %q", destination, expected), ErrNotFound)
+			return nil, reword.As(fmt.Sprintf("the cluster expects no backup to %.512q: its destinations are %q", destination, expected), kv.ErrNotFound)
 		}
 		return nil, nil
 	})

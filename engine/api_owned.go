@@ -28,7 +28,7 @@ var errOwnedClash = errors.New("this name was created both as an owned table and
 	"they are merged into an ordinary table, without repair or cleanup; create the owned table under another name")
 
 // firstEpochFrom returns the first epoch from least on that a table with these options may have.
-func firstEpochFrom(least uint64, o TableOptions) uint64 {
+func firstEpochFrom(least uint64, o kv.TableOptions) uint64 {
 	switch isOwned, isOwnedEpoch := kinds.Has(o, kinds.OwnedKeys), least%ownedEpochs == 0; {
 	case isOwned && !isOwnedEpoch:
 		return (least/ownedEpochs + 1) * ownedEpochs
@@ -48,13 +48,13 @@ func (e *Engine) unowned(ctx context.Context, name string) (*table, error) {
 }
 
 // writeOwned writes to an owned table without checking ownership.
-func (e *Engine) writeOwned(ctx context.Context, t *table, w owned.Write) (Written, error) {
+func (e *Engine) writeOwned(ctx context.Context, t *table, w owned.Write) (kv.Written, error) {
 	ws := make([]replica.Write, len(w.Rows))
 	for i, row := range w.Rows {
 		ws[i] = replica.Write{Key: row.Key, Value: row.Value, Delete: w.IsDelete}
 	}
 	if err := validWrites(ws, w.Options); err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	return e.writeTo(ctx, t, ws, operationFor(t, w.Options))
 }
@@ -68,7 +68,7 @@ type ownedStore func() *Engine
 func (current ownedStore) Tables() (all []owned.Table, _ error) {
 	e := current()
 	if e == nil || !e.Ready() {
-		return nil, ErrNotReady
+		return nil, kv.ErrNotReady
 	}
 	for _, t := range e.shared.store.tablesWhere((*table).hasOwnedKeys) {
 		if grace, err := t.options.Owned.Duration(); err == nil && !e.shared.store.isRenamed(t) {
@@ -76,7 +76,7 @@ func (current ownedStore) Tables() (all []owned.Table, _ error) {
 		}
 	}
 	if e.ctx.Err() != nil {
-		return nil, ErrClosed // the next incarnation may have set the tables aside
+		return nil, kv.ErrClosed // the next incarnation may have set the tables aside
 	}
 	return all, nil
 }
@@ -89,7 +89,7 @@ func (current ownedStore) Version(id owned.Table) any {
 	return digestOf(t.name, t.epoch, t.parts[:])
 }
 
-func (current ownedStore) Scan(ctx context.Context, id owned.Table, q kv.Query, visit func(Entry) bool) error {
+func (current ownedStore) Scan(ctx context.Context, id owned.Table, q kv.Query, visit func(kv.Entry) bool) error {
 	e, _, err := current.find(id)
 	if err != nil {
 		return err
@@ -98,10 +98,10 @@ func (current ownedStore) Scan(ctx context.Context, id owned.Table, q kv.Query, 
 	return e.scan(ctx, id.Name, q, visit)
 }
 
-func (current ownedStore) Write(ctx context.Context, id owned.Table, w owned.Write) (Written, error) {
+func (current ownedStore) Write(ctx context.Context, id owned.Table, w owned.Write) (kv.Written, error) {
 	e, t, err := current.find(id)
 	if err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	return e.writeOwned(ctx, t, w)
 }
@@ -109,7 +109,7 @@ func (current ownedStore) Write(ctx context.Context, id owned.Table, w owned.Wri
 func (current ownedStore) find(id owned.Table) (*Engine, *table, error) {
 	e := current()
 	if e == nil || !e.Ready() {
-		return nil, nil, ErrNotReady
+		return nil, nil, kv.ErrNotReady
 	}
 	t, err := e.shared.store.tableAt(id.Name, id.ID)
 	return e, t, err

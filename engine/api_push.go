@@ -55,10 +55,10 @@ var (
 	errDelivered       = errors.New("an earlier attempt has applied the write")
 	errTableReplaced   = errors.New("the table has been replaced since the write was made")
 	errUnsynced        = fmt.Errorf("%w: this node has started without the table's data, and has not synced with a member yet: "+
-		"bring the absent members back, or forget them", ErrNotReady)
+		"bring the absent members back, or forget them", kv.ErrNotReady)
 	errReceiptsFull = fmt.Errorf("%w: the device has written too many keys of the table since a write that is still undelivered: "+
-		"unblock or remove the table's oldest write", ErrOverloaded)
-	errKeyBusy        = fmt.Errorf("%w: many devices are writing the key at once", ErrOverloaded)
+		"unblock or remove the table's oldest write", kv.ErrOverloaded)
+	errKeyBusy        = fmt.Errorf("%w: many devices are writing the key at once", kv.ErrOverloaded)
 	errParentsAwaited = errors.New("the write is an edit of a version that has not arrived at this node: " +
 		"if a member is down, bring it back or forget it")
 )
@@ -81,9 +81,9 @@ func (e *Engine) Push(ctx context.Context, user string, writes []push.Write) ([]
 	case <-answered:
 		return b.answers, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: %w", ErrNotAcknowledged, e.interruption(ctx))
+		return nil, fmt.Errorf("%w: %w", kv.ErrNotAcknowledged, e.interruption(ctx))
 	case <-e.ctx.Done():
-		return nil, fmt.Errorf("%w: %w", ErrNotAcknowledged, ErrClosed)
+		return nil, fmt.Errorf("%w: %w", kv.ErrNotAcknowledged, kv.ErrClosed)
 	}
 }
 
@@ -103,7 +103,7 @@ func (e *Engine) applyPush(ctx context.Context, user string, writes []push.Write
 	case len(writes) > push.MaxWrites:
 		return nil, &backend.BatchTooLargeError{Size: len(writes), Limit: push.MaxWrites, Unit: "writes"}
 	case !e.Ready():
-		return nil, ErrNotReady
+		return nil, kv.ErrNotReady
 	}
 	b := &pushBatch{answers: make([]push.Answer, len(writes)), waiters: make([]*waiter, len(writes))}
 	for i, w := range writes {
@@ -240,7 +240,7 @@ func (sh *sharedState) pushedWrite(t *table, user string, w *push.Write) ([]repl
 		backdate(t, &ws[0])
 	}
 	ws[0].Ends = instantAt(w.Expires)
-	sh.applyTTL(t, ws, []KV{{}}, WriteOptions{TTL: w.TTL})
+	sh.applyTTL(t, ws, []kv.KV{{}}, kv.WriteOptions{TTL: w.TTL})
 	return ws, nil
 }
 
@@ -263,9 +263,9 @@ func (e *Engine) checkPushedLocked(t *table, ws []replica.Write) (receipt.Receip
 	case isFound:
 		err = errDelivered
 	case !t.isThreeWay():
-		err = fmt.Errorf("%w: the table's merge mode has just changed", ErrNotReady)
+		err = fmt.Errorf("%w: the table's merge mode has just changed", kv.ErrNotReady)
 	case e.settling.before(t.name, ws) != nil:
-		err = fmt.Errorf("%w: the key's conflict is being settled", ErrOverloaded)
+		err = fmt.Errorf("%w: the key's conflict is being settled", kv.ErrOverloaded)
 	}
 	return earlier, err
 }
@@ -343,16 +343,16 @@ func refusedPush(err error) push.Answer {
 	}{
 		{errDiverged, kv.BlockedDiverged},
 		{errTableReplaced, kv.BlockedTableReplaced},
-		{ErrNoTable, kv.BlockedTableReplaced},
+		{kv.ErrNoTable, kv.BlockedTableReplaced},
 		{errDiscardedBase, "discarded_base"},
 		{errWrongPushedBase, "bad_context"},
 		{errTargetExists, "conflict"},
 		{errErasedBase, push.BlockedErased},
 		{kv.ErrUnsupported, "unsupported"},
 		{kv.ErrInvalidValue, kv.BlockedInvalidValue},
-		{ErrBadKey, "bad_key"},
+		{kv.ErrBadKey, "bad_key"},
 		{kv.ErrBadTTL, "bad_ttl"},
-		{ErrValueTooLarge, "value_too_large"},
+		{kv.ErrValueTooLarge, "value_too_large"},
 		{caller.ErrQuotaExceeded, "quota_exceeded"},
 		{kv.ErrTooManySiblings, "too_many_siblings"},
 	} {

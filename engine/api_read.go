@@ -17,13 +17,13 @@ import (
 
 // Get reads one key. With ErrNotFound it still returns an entry, whose Context records that the key
 // was seen to be absent.
-func (e *Engine) Get(ctx context.Context, table, key string) (entry Entry, err error) {
+func (e *Engine) Get(ctx context.Context, table, key string) (entry kv.Entry, err error) {
 	if err := tablerules.CheckKey(key); err != nil {
-		return Entry{}, err
+		return kv.Entry{}, err
 	}
 	t, err := e.routedTable(ctx, table)
 	if err != nil {
-		return Entry{}, err
+		return kv.Entry{}, err
 	}
 	if t.hasSpilled() && !t.countsReads() {
 		err = e.getSpilled(ctx, t, key, &entry)
@@ -33,7 +33,7 @@ func (e *Engine) Get(ctx context.Context, table, key string) (entry Entry, err e
 		e.shared.store.caches.countRead(t, key, entry.Exists())
 	}
 	if !entry.Exists() {
-		return entry, ErrNotFound
+		return entry, kv.ErrNotFound
 	}
 	return entry, nil
 }
@@ -71,11 +71,11 @@ func (e *Engine) value(ctx context.Context, t *table, key string) ([]byte, clock
 func (e *Engine) resolvedValue(ctx context.Context, t *table, key string) (value []byte, version clock.Dot, err error) {
 	versions := t.readable(key, replica.Canonical(e.shared.unexpired(t, t.partition(key).versions(key))))
 	if len(versions) > 1 && t.isThreeWay() {
-		var entry Entry
+		var entry kv.Entry
 		if e.readMerged(ctx, &entry, t, strings.Clone(key), true); entry.Exists() {
 			return entry.Value, version, nil
 		}
-		return nil, version, ErrNotFound
+		return nil, version, kv.ErrNotFound
 	}
 	if len(versions) == 1 {
 		version = versions[0].Dot
@@ -83,13 +83,13 @@ func (e *Engine) resolvedValue(ctx context.Context, t *table, key string) (value
 	if v := e.visibleView(ctx, t, key, versions); !v.absent {
 		return v.value, version, nil
 	}
-	return nil, clock.Dot{}, ErrNotFound
+	return nil, clock.Dot{}, kv.ErrNotFound
 }
 
 // GetMany returns an entry for each key, including absent ones; see kv.Scanner.
-func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]Entry, error) {
-	if len(keys) > MaxBatch {
-		return nil, &backend.BatchTooLargeError{Size: len(keys), Limit: MaxBatch, Unit: "keys"}
+func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) {
+	if len(keys) > kv.MaxBatch {
+		return nil, &backend.BatchTooLargeError{Size: len(keys), Limit: kv.MaxBatch, Unit: "keys"}
 	}
 	t, err := e.routedTable(ctx, table)
 	if err != nil {
@@ -102,7 +102,7 @@ func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]En
 		}
 		defer e.release(reserved)
 	}
-	entries := make([]Entry, len(keys))
+	entries := make([]kv.Entry, len(keys))
 	for i, key := range keys {
 		if err := tablerules.CheckKey(key); err != nil {
 			return nil, err
@@ -129,30 +129,30 @@ func (e *Engine) readable(ctx context.Context, name string) (*table, error) {
 	return t, err
 }
 
-func (e *Engine) read(ctx context.Context, t *table, key string) (entry Entry) {
+func (e *Engine) read(ctx context.Context, t *table, key string) (entry kv.Entry) {
 	e.readInto(ctx, &entry, t, key, true)
 	return entry
 }
 
 // readNow is read for callers that must not wait for other members.
-func (e *Engine) readNow(ctx context.Context, t *table, key string) (entry Entry) {
+func (e *Engine) readNow(ctx context.Context, t *table, key string) (entry kv.Entry) {
 	e.readInto(ctx, &entry, t, key, false)
 	return entry
 }
 
 // readInto is read for callers that would otherwise copy the entry. out must be zero.
-func (e *Engine) readInto(ctx context.Context, out *Entry, t *table, key string, mayWait bool) {
+func (e *Engine) readInto(ctx context.Context, out *kv.Entry, t *table, key string, mayWait bool) {
 	all, seen := t.partition(key).readDots(key, make([]clock.Dot, 0, usualActors))
 	versions := e.shared.unexpired(t, all)
 	if t.needsEditToken(all, versions) {
-		var merged Entry // out must not escape to the heap
+		var merged kv.Entry // out must not escape to the heap
 		r := e.readMerged(ctx, &merged, t, key, mayWait)
 		*out, out.Context = merged, e.shared.tokenOfRead(t, r, &merged)
 		return
 	}
 	var value *[]byte
 	if len(versions) == 1 && !versions[0].Deleted && !t.hasTypedValues() && !isTyped(versions[0]) {
-		out.Key, out.Value, out.State, out.Siblings = key, versions[0].Value, Single, anonymousVersions(versions)
+		out.Key, out.Value, out.State, out.Siblings = key, versions[0].Value, kv.Single, anonymousVersions(versions)
 		e.shared.showExpiry(out, t, versions)
 		t.showUnreadOfSole(out, versions)
 		value = &out.Value
@@ -164,16 +164,16 @@ func (e *Engine) readInto(ctx context.Context, out *Entry, t *table, key string,
 
 // entry builds the Entry that a reader sees of versions, which must be in canonical order. It may
 // modify the slice.
-func (e *Engine) entry(ctx context.Context, t *table, key string, versions []replica.Version) Entry {
+func (e *Engine) entry(ctx context.Context, t *table, key string, versions []replica.Version) kv.Entry {
 	if e.shared.store.becameRedis(t, versions) {
 		t = e.shared.store.current(t)
 	}
 	versions = t.readable(key, versions)
 	v := e.visibleView(ctx, t, key, versions)
-	out := Entry{Key: key, Value: v.value, Deleted: v.absent, State: v.state, Siblings: anonymousVersions(t.shown(versions)), Reason: v.reason}
+	out := kv.Entry{Key: key, Value: v.value, Deleted: v.absent, State: v.state, Siblings: anonymousVersions(t.shown(versions)), Reason: v.reason}
 	e.shared.showExpiry(&out, t, versions)
 	if len(versions) > 1 {
-		out.Conflict, out.Merged = conflictID(t.name, t.epoch, key, siblingsHash(versions)), v.state == Resolved && t.isThreeWay()
+		out.Conflict, out.Merged = conflictID(t.name, t.epoch, key, siblingsHash(versions)), v.state == kv.Resolved && t.isThreeWay()
 		out.Base, out.New = orDefault(v.origin, originOf(versions)).public()
 		t.showOverlaps(&out, v, versions)
 	} else {
@@ -188,7 +188,7 @@ func (e *Engine) entry(ctx context.Context, t *table, key string, versions []rep
 // visibleView resolves the visible versions of a key, with a fast path for a single version.
 func (e *Engine) visibleView(ctx context.Context, t *table, key string, versions []replica.Version) view {
 	if len(versions) == 1 {
-		return view{state: Single, value: versions[0].Value}
+		return view{state: kv.Single, value: versions[0].Value}
 	}
 	return e.shared.viewOfSiblings(ctx, t, key, versions)
 }
@@ -203,22 +203,22 @@ func canonical(versions []replica.Version) []replica.Version {
 }
 
 // isAbsent reports whether readers see no value at the key.
-func isAbsent(e Entry) bool { return !e.Exists() }
+func isAbsent(e kv.Entry) bool { return !e.Exists() }
 
 var _ kv.Scanner = (*Engine)(nil)
 
 // Match yields the entries that a pattern selects, in key order for a table of type ordered_set and
 // unordered otherwise. It yields every key that exists throughout the call; concurrent writes may
 // or may not be seen. ErrBadPattern, ErrNoTable and ErrNotReady are yielded as the only element.
-func (e *Engine) Match(ctx context.Context, table string, p Pattern) iter.Seq2[Entry, error] {
+func (e *Engine) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
 	return e.Scan(ctx, table, kv.Query{Pattern: p, AnyOrder: true})
 }
 
 // Scan is like Match, but a query can also set a range, an order and a limit; see [kv.Scanner].
-func (e *Engine) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[Entry, error] {
-	return func(yield func(Entry, error) bool) {
-		if err := e.scan(ctx, table, q, func(found Entry) bool { return yield(found, nil) }); err != nil {
-			yield(Entry{}, err)
+func (e *Engine) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
+	return func(yield func(kv.Entry, error) bool) {
+		if err := e.scan(ctx, table, q, func(found kv.Entry) bool { return yield(found, nil) }); err != nil {
+			yield(kv.Entry{}, err)
 		}
 	}
 }
@@ -229,7 +229,7 @@ func (e *Engine) Count(ctx context.Context, table string, q kv.Query) (n int, er
 		return 0, backend.ErrCountOfPage
 	}
 	q.KeysOnly, q.AnyOrder, q.Reverse = true, true, false
-	err = e.scan(ctx, table, q, func(Entry) bool {
+	err = e.scan(ctx, table, q, func(kv.Entry) bool {
 		n++
 		return true
 	})
@@ -237,22 +237,22 @@ func (e *Engine) Count(ctx context.Context, table string, q kv.Query) (n int, er
 }
 
 // DeleteMatching deletes the keys that a pattern selects; see [kv.Scanner].
-func (e *Engine) DeleteMatching(ctx context.Context, table string, p Pattern, opts ...WriteOption) (n int, err error) {
-	switch o := GatherOptions(opts...); {
+func (e *Engine) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (n int, err error) {
+	switch o := kv.GatherOptions(opts...); {
 	case p.Key == "" && p.JSONKey == "":
-		return 0, fmt.Errorf("%w: it is empty; '*' deletes all keys", ErrBadPattern)
+		return 0, fmt.Errorf("%w: it is empty; '*' deletes all keys", kv.ErrBadPattern)
 	case p.Value != "":
-		return 0, fmt.Errorf("%w: a value may change before its key is deleted; select by keys only", ErrBadPattern)
+		return 0, fmt.Errorf("%w: a value may change before its key is deleted; select by keys only", kv.ErrBadPattern)
 	case o.Context != "" || o.Unchanged || o.Exists != nil:
-		return 0, fmt.Errorf("%w (contexts and conditions are for writes of one key)", ErrBadContext)
+		return 0, fmt.Errorf("%w (contexts and conditions are for writes of one key)", kv.ErrBadContext)
 	}
 	if t, err := e.shared.store.table(table); err == nil && t.hasOwnedKeys() {
 		return 0, owned.ErrPutOrDelete
 	}
 	p.Deleted = false
-	for q := (kv.Query{Pattern: p, AnyOrder: true, KeysOnly: true, Limit: MaxBatch}); ; {
+	for q := (kv.Query{Pattern: p, AnyOrder: true, KeysOnly: true, Limit: kv.MaxBatch}); ; {
 		var keys []string
-		q.After, err = backend.EachOfPage(ctx, e, table, q, func(found Entry) error {
+		q.After, err = backend.EachOfPage(ctx, e, table, q, func(found kv.Entry) error {
 			keys = append(keys, found.Key)
 			return nil
 		})
@@ -272,7 +272,7 @@ func (e *Engine) DeleteMatching(ctx context.Context, table string, p Pattern, op
 	}
 }
 
-func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(Entry) bool) error {
+func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(kv.Entry) bool) error {
 	s, err := backend.Select(table, q)
 	if err != nil {
 		return err
@@ -309,35 +309,35 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 
 // pick reads a key, and reports whether it matches the selection. A key with one version is
 // filtered without building an entry.
-func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key string, keyOnly bool) (Entry, bool) {
+func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key string, keyOnly bool) (kv.Entry, bool) {
 	if !m.Range.Has(key) || !m.MatchKey(key) {
-		return Entry{}, false
+		return kv.Entry{}, false
 	}
 	switch versions := e.shared.unexpired(t, t.partition(key).versions(key)); {
 	case t.hasTypedValues(): // the stored value may not be what readers see
 	case replica.IsAbsent(versions), len(versions) == 1 && !m.MatchValue(versions[0].Value):
-		return Entry{}, false
+		return kv.Entry{}, false
 	case len(versions) == 1 && keyOnly:
-		return Entry{Key: key}, true
+		return kv.Entry{Key: key}, true
 	}
 	entry := e.read(ctx, t, key)
 	isSelected := (entry.Exists() || m.Deleted() && len(entry.Siblings) > 0) && m.MatchValue(entry.Value)
 	if keyOnly {
-		entry = Entry{Key: key, Deleted: entry.Deleted}
+		entry = kv.Entry{Key: key, Deleted: entry.Deleted}
 	}
 	return entry, isSelected
 }
 
 // pickWithinMemory is pickFor, and first waits for the memory of a spilled value that the query returns.
-func (e *Engine) pickWithinMemory(ctx context.Context, t *table, m *backend.Selection, key string, q *kv.Query) (Entry, bool, error) {
+func (e *Engine) pickWithinMemory(ctx context.Context, t *table, m *backend.Selection, key string, q *kv.Query) (kv.Entry, bool, error) {
 	if err := ctx.Err(); err != nil {
-		return Entry{}, false, err
+		return kv.Entry{}, false, err
 	}
 	mayLoad := t.hasSpilled() && !q.KeysOnly
 	if mayLoad && m.Range.Has(key) && m.MatchKey(key) {
 		reserved, err := e.reserveForStream(ctx, t, key)
 		if err != nil {
-			return Entry{}, false, err
+			return kv.Entry{}, false, err
 		}
 		defer e.release(reserved)
 	}
@@ -346,19 +346,19 @@ func (e *Engine) pickWithinMemory(ctx context.Context, t *table, m *backend.Sele
 }
 
 // pickFor is pick, but reads a spilled value only if the query tests or returns it.
-func (e *Engine) pickFor(ctx context.Context, t *table, m *backend.Selection, key string, q *kv.Query) (Entry, bool) {
+func (e *Engine) pickFor(ctx context.Context, t *table, m *backend.Selection, key string, q *kv.Query) (kv.Entry, bool) {
 	keyOnly := q.KeysOnly
 	if !t.hasSpilled() || q.Value != "" {
 		return e.pick(ctx, t, m, key, keyOnly)
 	}
 	if !m.Range.Has(key) || !m.MatchKey(key) {
-		return Entry{}, false
+		return kv.Entry{}, false
 	}
 	switch s, isSpilled := t.partition(key).spilled(key); {
 	case !isSpilled:
 		return e.pick(ctx, t, m, key, keyOnly)
 	case keyOnly:
-		return Entry{Key: key}, len(e.shared.unexpired(t, []replica.Version{{Ends: s.Ends()}})) > 0
+		return kv.Entry{Key: key}, len(e.shared.unexpired(t, []replica.Version{{Ends: s.Ends()}})) > 0
 	}
 	entry := e.read(ctx, t, key)
 	return entry, entry.Exists()

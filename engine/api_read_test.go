@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/backend"
@@ -68,11 +67,11 @@ func selected(all []string, q kv.Query) []string {
 
 func TestPagesFromAnyNodeAreWhatASortedListHas(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	for _, kind := range []engine.TableType{engine.Set, engine.OrderedSet} {
+	for _, kind := range []kv.TableType{kv.Set, kv.OrderedSet} {
 		synctest.Test(t, func(t *testing.T) {
 			c, r := open(t, "", "a", "b"), rand.New(rand.NewPCG(1, 2))
 			a, b := c.Node("a"), c.Node("b")
-			_, err := a.CreateTable(t.Context(), "t", engine.TableOptions{Type: kind})
+			_, err := a.CreateTable(t.Context(), "t", kv.TableOptions{Type: kind})
 			require.NoError(t, err)
 			var all []string
 			for range 400 {
@@ -85,7 +84,7 @@ func TestPagesFromAnyNodeAreWhatASortedListHas(t *testing.T) {
 			for range 150 {
 				q := anyQuery(r)
 				want, got := selected(all, q), paged(t, "t", q, a, b)
-				if q.AnyOrder && !q.Reverse && kind == engine.Set {
+				if q.AnyOrder && !q.Reverse && kind == kv.Set {
 					slices.Sort(got)
 				}
 				require.Equal(t, want, got, "%s %#v", kind, q)
@@ -102,7 +101,7 @@ func TestKeysAtWhichReadersSeeNothingAreNeitherListedNorCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		a := c.Node("a")
-		_, err := a.CreateTable(t.Context(), "t", engine.TableOptions{Type: engine.OrderedSet, Deletes: engine.VisibleDeletes, Unresolved: engine.LWW})
+		_, err := a.CreateTable(t.Context(), "t", kv.TableOptions{Type: kv.OrderedSet, Deletes: kv.VisibleDeletes, Unresolved: kv.LWW})
 		require.NoError(t, err)
 		isolate(c) // so that neither tombstones nor expired keys are removed
 		unseen := token(t, a, "t", "outvoted")
@@ -113,7 +112,7 @@ func TestKeysAtWhichReadersSeeNothingAreNeitherListedNorCounted(t *testing.T) {
 		c.Pass(2 * time.Second)
 		_, err = a.Delete(t.Context(), "t", []string{"deleted"})
 		require.NoError(t, err)
-		_, err = a.Delete(t.Context(), "t", []string{"outvoted"}, engine.WithContext(unseen))
+		_, err = a.Delete(t.Context(), "t", []string{"outvoted"}, kv.WithContext(unseen))
 		require.NoError(t, err)
 		require.Equal(t, []string{"stays"}, paged(t, "t", kv.Query{KeysOnly: true}, a))
 		require.Equal(t, []string{"outvoted", "stays"}, paged(t, "t", kv.Query{Pattern: kv.Pattern{Deleted: true}}, a))
@@ -126,15 +125,15 @@ func TestKeysAtWhichReadersSeeNothingAreNeitherListedNorCounted(t *testing.T) {
 func TestDeleteMatchingContinuesBehindKeysThatAreGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := open(t, "", "a").Node("a")
-		putMany(t, a, engine.MaxBatch+500, "v")
+		putMany(t, a, kv.MaxBatch+500, "v")
 		put(t, a, "carts", "other", "v")
 		for _, p := range []kv.Pattern{{}, {Key: "*", Value: "v"}} {
 			_, err := a.DeleteMatching(t.Context(), "carts", p)
-			require.ErrorIs(t, err, engine.ErrBadPattern)
+			require.ErrorIs(t, err, kv.ErrBadPattern)
 		}
 		n, err := a.DeleteMatching(t.Context(), "carts", kv.Pattern{Key: "k*"})
 		require.NoError(t, err)
-		require.Equal(t, engine.MaxBatch+500, n)
+		require.Equal(t, kv.MaxBatch+500, n)
 		require.Equal(t, []string{"other"}, paged(t, "carts", kv.Query{}, a))
 		n, err = a.DeleteMatching(t.Context(), "carts", kv.Pattern{Key: "k*"})
 		require.NoError(t, err, "that nothing matches is no error")
@@ -146,7 +145,7 @@ func TestDeleteMatchingContinuesBehindKeysThatAreGone(t *testing.T) {
 func BenchmarkScanTen(b *testing.B) {
 	for _, keys := range []int{1_000_000, 10_000_000} {
 		b.Run(fmt.Sprint("keys=", keys), func(b *testing.B) {
-			n := filled(b, engine.OrderedSet, keys)
+			n := filled(b, kv.OrderedSet, keys)
 			var took []time.Duration
 			for b.Loop() {
 				q := kv.Query{From: numbered(10 + rand.IntN(keys-20)), Limit: 10}
@@ -172,16 +171,16 @@ func BenchmarkScanTen(b *testing.B) {
 func numbered(i int) string { return fmt.Sprintf("key-%09d", i) }
 
 // filled returns a single node with the given number of keys in the table t.
-func filled(b *testing.B, kind engine.TableType, keys int) *enginetest.Node {
+func filled(b *testing.B, kind kv.TableType, keys int) *enginetest.Node {
 	b.Helper()
 	c := enginetest.NewCluster(b, 1)
 	c.StartAll("a")
-	_, err := c.Node("a").CreateTable(b.Context(), "t", engine.TableOptions{Type: kind, Local: true})
+	_, err := c.Node("a").CreateTable(b.Context(), "t", kv.TableOptions{Type: kind, Local: true})
 	require.NoError(b, err)
-	kvs := make([]engine.KV, engine.MaxBatch)
+	kvs := make([]kv.KV, kv.MaxBatch)
 	for done := 0; done < keys; done += len(kvs) {
 		for i := range kvs {
-			kvs[i] = engine.KV{Key: numbered(done + i), Value: []byte("sixteen bytes...")}
+			kvs[i] = kv.KV{Key: numbered(done + i), Value: []byte("sixteen bytes...")}
 		}
 		_, err := c.Node("a").Put(b.Context(), "t", kvs)
 		require.NoError(b, err)
@@ -201,7 +200,7 @@ func TestAScanThatFindsNothingEndsWithItsContext(t *testing.T) {
 }
 
 // matched lists the keys that a pattern selects, in the order yielded.
-func matched(t *testing.T, n *enginetest.Node, table string, p engine.Pattern) []string {
+func matched(t *testing.T, n *enginetest.Node, table string, p kv.Pattern) []string {
 	t.Helper()
 	keys := []string{}
 	for e, err := range n.Match(t.Context(), table, p) {
@@ -232,11 +231,11 @@ func TestMatchSelectsByKeyGlob(t *testing.T) {
 			"[iu]*/[1-15]":  {"item/1", "user/1"},
 			"user/[1-9][0]": {"user/10"},
 		} {
-			got := matched(t, c.Node("a"), "carts", engine.Pattern{Key: pattern})
+			got := matched(t, c.Node("a"), "carts", kv.Pattern{Key: pattern})
 			slices.Sort(got)
 			require.Equal(t, want, got, pattern)
 		}
-		require.Len(t, matched(t, c.Node("a"), "carts", engine.Pattern{}), 7)
+		require.Len(t, matched(t, c.Node("a"), "carts", kv.Pattern{}), 7)
 	})
 }
 
@@ -268,11 +267,11 @@ func TestMatchSelectsByPartialJSON(t *testing.T) {
 			`*text`:                    {"5"},
 			`[[]1*`:                    {"4"},
 		} {
-			got := matched(t, c.Node("a"), "carts", engine.Pattern{Value: pattern})
+			got := matched(t, c.Node("a"), "carts", kv.Pattern{Value: pattern})
 			slices.Sort(got)
 			require.Equal(t, want, got, pattern)
 		}
-		require.Equal(t, []string{"1"}, matched(t, c.Node("a"), "carts", engine.Pattern{Key: "[12]", Value: `{"name":"Ann"}`}))
+		require.Equal(t, []string{"1"}, matched(t, c.Node("a"), "carts", kv.Pattern{Key: "[12]", Value: `{"name":"Ann"}`}))
 	})
 }
 
@@ -281,7 +280,7 @@ func TestBadPatternsAreRefused(t *testing.T) {
 		c := open(t, "", "a")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		for _, p := range []engine.Pattern{
+		for _, p := range []kv.Pattern{
 			{Key: "[a"},
 			{Key: `a\`},
 			{Key: "[z-a]"},
@@ -294,11 +293,11 @@ func TestBadPatternsAreRefused(t *testing.T) {
 			{Value: "{a}"},
 		} {
 			for _, err := range c.Node("a").Match(ctx, "carts", p) {
-				require.ErrorIs(t, err, engine.ErrBadPattern, "%+v", p)
+				require.ErrorIs(t, err, kv.ErrBadPattern, "%+v", p)
 			}
 			n := 0
 			for _, err := range c.Node("a").Watch(ctx, "carts", p) {
-				require.ErrorIs(t, err, engine.ErrBadPattern, "%+v", p)
+				require.ErrorIs(t, err, kv.ErrBadPattern, "%+v", p)
 				n++
 			}
 			require.Equal(t, 1, n)
@@ -311,8 +310,8 @@ func TestBracketAfterAJSONPatternIsRefused(t *testing.T) {
 		c := open(t, "", "a")
 		for _, pattern := range []string{`{"a":1}}`, `{"a":1}]`} {
 			refused := false
-			for _, err := range c.Node("a").Match(t.Context(), "carts", engine.Pattern{Value: pattern}) {
-				require.ErrorIs(t, err, engine.ErrBadPattern, pattern)
+			for _, err := range c.Node("a").Match(t.Context(), "carts", kv.Pattern{Value: pattern}) {
+				require.ErrorIs(t, err, kv.ErrBadPattern, pattern)
 				refused = true
 			}
 			require.True(t, refused, pattern)
@@ -325,13 +324,13 @@ func TestOrderedSetMatchesInKeyOrderAcrossPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Type: engine.OrderedSet})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Type: kv.OrderedSet})
 		require.NoError(t, err)
-		var kvs []engine.KV
+		var kvs []kv.KV
 		var want []string
 		for i := range 9000 {
 			key := fmt.Sprintf("k%04d", i)
-			kvs = append(kvs, engine.KV{Key: key, Value: []byte("v")})
+			kvs = append(kvs, kv.KV{Key: key, Value: []byte("v")})
 			if i/1000 == 7 {
 				want = append(want, key)
 			}
@@ -339,10 +338,10 @@ func TestOrderedSetMatchesInKeyOrderAcrossPartitions(t *testing.T) {
 		_, err = c.Node("a").Put(t.Context(), "carts", kvs)
 		require.NoError(t, err)
 		for _, name := range c.Names() {
-			all := matched(t, c.Node(name), "carts", engine.Pattern{})
+			all := matched(t, c.Node(name), "carts", kv.Pattern{})
 			require.Len(t, all, len(kvs))
 			require.True(t, slices.IsSorted(all))
-			require.Equal(t, want, matched(t, c.Node(name), "carts", engine.Pattern{Key: "k7*"}))
+			require.Equal(t, want, matched(t, c.Node(name), "carts", kv.Pattern{Key: "k7*"}))
 		}
 	})
 }
@@ -353,10 +352,10 @@ func TestMatchShowsVerdictsAndOmitsWhatTheyDelete(t *testing.T) {
 		create(t, c.Node("a"), "gone", "delete")
 		fork(t, c.Node("a"), "k", "1", "2")
 		before := token(t, c.Node("a"), "gone", "k")
-		put(t, c.Node("a"), "gone", "k", "1", engine.WithContext(before))
-		put(t, c.Node("a"), "gone", "k", "2", engine.WithContext(before))
-		require.Equal(t, []string{"k"}, matched(t, c.Node("b"), "carts", engine.Pattern{Value: "1,2"}))
-		require.Empty(t, matched(t, c.Node("b"), "gone", engine.Pattern{}))
+		put(t, c.Node("a"), "gone", "k", "1", kv.WithContext(before))
+		put(t, c.Node("a"), "gone", "k", "2", kv.WithContext(before))
+		require.Equal(t, []string{"k"}, matched(t, c.Node("b"), "carts", kv.Pattern{Value: "1,2"}))
+		require.Empty(t, matched(t, c.Node("b"), "gone", kv.Pattern{}))
 	})
 }
 
@@ -366,7 +365,7 @@ func TestMatchEndsWithItsContext(t *testing.T) {
 		put(t, c.Node("a"), "carts", "k", "v")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		for _, err := range c.Node("a").Match(ctx, "carts", engine.Pattern{}) {
+		for _, err := range c.Node("a").Match(ctx, "carts", kv.Pattern{}) {
 			require.ErrorIs(t, err, context.Canceled)
 		}
 	})

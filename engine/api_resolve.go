@@ -11,30 +11,31 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Resolve ends a conflict by hand, with an ordinary write that replaces exactly its siblings and is
 // acknowledged at the table's level. id is the conflict's ID or an unambiguous prefix of it.
 // Errors: ErrNoConflict; ErrNotOpen if the key's versions have changed, in which case nothing was
 // written; ErrBadResolution; and those of Put.
-func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written, error) {
+func (e *Engine) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) {
 	if err := e.AwaitReady(ctx); err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	entry, err := e.shared.findConflict(id)
 	if err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	t, err := e.shared.store.table(entry.Table)
 	if err != nil {
-		return Written{}, fmt.Errorf("%w: its table was dropped", ErrNotOpen)
+		return kv.Written{}, fmt.Errorf("%w: its table was dropped", kv.ErrNotOpen)
 	}
 	if t.hasOwnedKeys() {
-		return Written{}, owned.ErrPutOrDelete
+		return kv.Written{}, owned.ErrPutOrDelete
 	}
 	versions, seen := t.state(entry.Key, e.shared.time())
 	if conflictID(t.name, t.epoch, entry.Key, siblingsHash(versions)) != entry.ID {
-		return Written{}, ErrNotOpen
+		return kv.Written{}, kv.ErrNotOpen
 	}
 	if len(entry.Versions) == 0 {
 		entry.Versions = publicVersions(t.shown(versions))
@@ -48,21 +49,21 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 		err = e.checkWrites(ctx, t, []replica.Write{w}, nil)
 	}
 	if err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	defer e.settling.begin(t.name, w)()
 	out, err := e.writeTo(ctx, t, []replica.Write{w}, operation{Level: t.options.Ack})
 	switch {
-	case errors.Is(err, ErrConflict):
-		return Written{}, fmt.Errorf("%w (another version has just arrived)", ErrNotOpen)
+	case errors.Is(err, kv.ErrConflict):
+		return kv.Written{}, fmt.Errorf("%w (another version has just arrived)", kv.ErrNotOpen)
 	case len(out.Contexts) > 0 && out.Contexts[0] != "":
-		e.endConflicts(t, ByHand, entry.ID)
+		e.endConflicts(t, kv.ByHand, entry.ID)
 	}
 	return out, err
 }
 
 // endConflicts records in the journal how conflicts ended, and notifies the other members.
-func (e *Engine) endConflicts(t *table, how State, ids ...string) {
+func (e *Engine) endConflicts(t *table, how kv.State, ids ...string) {
 	for _, id := range ids {
 		e.shared.journal.end(id, how)
 	}
@@ -72,30 +73,30 @@ func (e *Engine) endConflicts(t *table, how State, ids ...string) {
 }
 
 // resolving returns the write that applies a resolution to a conflict.
-func resolving(r Resolution, entry *Conflict) (replica.Write, error) {
+func resolving(r kv.Resolution, entry *kv.Conflict) (replica.Write, error) {
 	w := replica.Write{Key: entry.Key}
 	switch {
 	case numChoices(r) != 1:
-		return w, fmt.Errorf("%w: give exactly one of a value, the number of a version, or delete", ErrBadResolution)
+		return w, fmt.Errorf("%w: give exactly one of a value, the number of a version, or delete", kv.ErrBadResolution)
 	case r.Delete:
 		w.Delete = true
 	case r.Value != nil:
 		w.Value = slices.Clone(r.Value)
 	case r.Pick < 0 || r.Pick > len(entry.Versions):
-		return w, fmt.Errorf("%w: there is no version %d, they are 1 to %d", ErrBadResolution, r.Pick, len(entry.Versions))
+		return w, fmt.Errorf("%w: there is no version %d, they are 1 to %d", kv.ErrBadResolution, r.Pick, len(entry.Versions))
 	case entry.Versions[r.Pick-1].Deleted:
 		w.Delete = true
 	default:
 		w.Value = entry.Versions[r.Pick-1].Value
 	}
-	if len(w.Value) > MaxValueBytes {
-		return w, fmt.Errorf("%w; this one has %d bytes", ErrValueTooLarge, len(w.Value))
+	if len(w.Value) > kv.MaxValueBytes {
+		return w, fmt.Errorf("%w; this one has %d bytes", kv.ErrValueTooLarge, len(w.Value))
 	}
 	return w, nil
 }
 
 // numChoices counts the fields of r that are set.
-func numChoices(r Resolution) int {
+func numChoices(r kv.Resolution) int {
 	n := 0
 	for _, set := range []bool{r.Value != nil, r.Pick != 0, r.Delete} {
 		if set {
@@ -112,8 +113,8 @@ const settleBatch = 256
 // replaces exactly the versions that the value was computed from. Without keys, it settles all
 // conflicts of the table that this node knows of. The errors are those of Put; the writes counted
 // in the Settlement were made even if there is an error.
-func (e *Engine) Settle(ctx context.Context, table string, keys ...string) (Settlement, error) {
-	var out Settlement
+func (e *Engine) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
+	var out kv.Settlement
 	for _, key := range keys {
 		if err := tablerules.CheckKey(key); err != nil {
 			return out, err
@@ -135,7 +136,7 @@ func (e *Engine) Settle(ctx context.Context, table string, keys ...string) (Sett
 }
 
 // settleBatch settles keys and waits for the acknowledgements of what was written.
-func (e *Engine) settleBatch(ctx context.Context, t *table, keys []string, out *Settlement) error {
+func (e *Engine) settleBatch(ctx context.Context, t *table, keys []string, out *kv.Settlement) error {
 	if err := e.shared.reachable(t, t.options.Ack); err != nil {
 		return err
 	}
@@ -143,7 +144,7 @@ func (e *Engine) settleBatch(ctx context.Context, t *table, keys []string, out *
 		return e.settleAtHome(ctx, t, keys, out)
 	}
 	ws, done, over, refused := e.settleKeys(ctx, t, keys, out)
-	e.endConflicts(t, Settled, over...)
+	e.endConflicts(t, kv.Settled, over...)
 	e.wakeLoop()
 	e.announce(t, ws, done)
 	_, err := e.awaitAcks(ctx, t, ws, done, t.options.Ack)
@@ -151,7 +152,7 @@ func (e *Engine) settleBatch(ctx context.Context, t *table, keys []string, out *
 }
 
 // settleAtHome sends the writes to the keys' home nodes, in batches of about one send window.
-func (e *Engine) settleAtHome(ctx context.Context, t *table, keys []string, out *Settlement) error {
+func (e *Engine) settleAtHome(ctx context.Context, t *table, keys []string, out *kv.Settlement) error {
 	var ws []replica.Write
 	var ids []string
 	for i, key := range keys {
@@ -172,7 +173,7 @@ func (e *Engine) settleAtHome(ctx context.Context, t *table, keys []string, out 
 }
 
 // writeSettlements sends each write to its home node, and ends the conflicts of those that succeed.
-func (e *Engine) writeSettlements(ctx context.Context, t *table, ws []replica.Write, ids []string, out *Settlement) (failed error) {
+func (e *Engine) writeSettlements(ctx context.Context, t *table, ws []replica.Write, ids []string, out *kv.Settlement) (failed error) {
 	if t.isThreeWay() {
 		e.mergeSiblings(ctx, t, ws, true)
 	}
@@ -184,7 +185,7 @@ func (e *Engine) writeSettlements(ctx context.Context, t *table, ws []replica.Wr
 	}
 	var over []string
 	for i, err := range r.errs {
-		if errors.Is(err, ErrConflict) {
+		if errors.Is(err, kv.ErrConflict) {
 			out.Changed++
 			continue
 		}
@@ -193,14 +194,14 @@ func (e *Engine) writeSettlements(ctx context.Context, t *table, ws []replica.Wr
 			over = append(over, ids[i])
 		}
 	}
-	e.endConflicts(t, Settled, over...)
+	e.endConflicts(t, kv.Settled, over...)
 	return failed
 }
 
 // settleKeys applies the writes locally, one by one. It returns what was written and the IDs of the
 // ended conflicts, even with an error.
 func (e *Engine) settleKeys(
-	ctx context.Context, t *table, keys []string, out *Settlement,
+	ctx context.Context, t *table, keys []string, out *kv.Settlement,
 ) (ws []replica.Write, done []replica.Written, over []string, err error) {
 	for _, key := range keys {
 		if err := ctx.Err(); err != nil {
@@ -212,7 +213,7 @@ func (e *Engine) settleKeys(
 		}
 		d, err := e.applyPrepared(ctx, requestOf(ctx, t, uncheckedLevel), []replica.Write{w})
 		switch {
-		case errors.Is(err, ErrConflict):
+		case errors.Is(err, kv.ErrConflict):
 			out.Changed++
 		case err != nil:
 			return ws, done, over, err
@@ -226,7 +227,7 @@ func (e *Engine) settleKeys(
 
 // settlement returns the write that settles a key, and the ID of its conflict. If the key has no
 // resolved conflict, decided is false, and the reason is counted in the Settlement.
-func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Settlement) (w replica.Write, id string, decided bool) {
+func (e *Engine) settlement(ctx context.Context, t *table, key string, out *kv.Settlement) (w replica.Write, id string, decided bool) {
 	versions, seen := t.state(key, e.shared.time())
 	if len(versions) < 2 {
 		out.Single++
@@ -234,22 +235,22 @@ func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Sett
 	}
 	v := e.shared.viewOfSiblings(ctx, t, key, versions)
 	switch v.state {
-	case Kept:
+	case kv.Kept:
 		out.Kept++
-	case Failed:
+	case kv.Failed:
 		out.Failed++
-	case Quarantined:
+	case kv.Quarantined:
 		out.Quarantined++
-	case Disabled:
+	case kv.Disabled:
 		out.Disabled++
-	case Unavailable:
+	case kv.Unavailable:
 		out.Unavailable++
-	case Single, Resolved, Pending, ByHand, Settled, Overwritten:
+	case kv.Single, kv.Resolved, kv.Pending, kv.ByHand, kv.Settled, kv.Overwritten:
 		id = conflictID(t.name, t.epoch, key, siblingsHash(versions))
 		if w = (replica.Write{Key: key, Value: v.value, Ends: t.expiryRule().ExpiryOf(versions), Delete: v.absent}); t.hasTypedValues() {
 			w = t.mergedWrite(key, v)
 		}
-		if w.If, w.Settles = seen, true; len(w.Value) <= MaxValueBytes {
+		if w.If, w.Settles = seen, true; len(w.Value) <= kv.MaxValueBytes {
 			return w, id, true
 		}
 		out.Failed++ // two hashes or sets are too large together

@@ -18,15 +18,15 @@ type interrupted struct {
 	by func(key string)
 }
 
-func (i interrupted) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return i, nil }
+func (i interrupted) Load(context.Context, []byte, kv.Limits) (LoadedHandler, error) { return i, nil }
 
 func (i interrupted) Judge(_ context.Context, key string, _ []replica.Version, _ *replica.Version) (Verdict, error) {
 	i.by(key)
-	return Verdict{Kind: VerdictValue, Value: []byte("merged")}, nil
+	return Verdict{Kind: kv.VerdictValue, Value: []byte("merged")}, nil
 }
 
 func TestSettlingDoesNotBringBackWhatIsDeletedMeanwhile(t *testing.T) {
-	for name, deletes := range map[string]Deletes{"hidden": HiddenDeletes, "visible": VisibleDeletes} {
+	for name, deletes := range map[string]kv.Deletes{"hidden": kv.HiddenDeletes, "visible": kv.VisibleDeletes} {
 		t.Run(name, func(t *testing.T) {
 			var s *solo
 			s = newSoloWithHandler(t, interrupted{by: func(key string) {
@@ -36,21 +36,21 @@ func TestSettlingDoesNotBringBackWhatIsDeletedMeanwhile(t *testing.T) {
 				require.NoError(t, err)
 			}})
 			s.call(func(ctx context.Context, e *Engine) error {
-				_, err := e.CreateTable(ctx, "carts", TableOptions{Deletes: deletes})
+				_, err := e.CreateTable(ctx, "carts", kv.TableOptions{Deletes: deletes})
 				return err
 			})
 			s.install("carts", "any")
 			s.fork("k")
-			var done Settlement
+			var done kv.Settlement
 			var err error
 			s.d.Go(func(ctx context.Context, e *Engine) { done, err = e.Settle(ctx, "carts") }, nil)
 			s.step()
 			require.True(t, s.d.Resume())
 			require.NoError(t, err)
-			require.Equal(t, Settlement{Changed: 1}, done)
+			require.Equal(t, kv.Settlement{Changed: 1}, done)
 			s.call(func(ctx context.Context, e *Engine) error {
 				_, err := e.Get(ctx, "carts", "k")
-				require.ErrorIs(t, err, ErrNotFound)
+				require.ErrorIs(t, err, kv.ErrNotFound)
 				return nil
 			})
 		})
@@ -60,10 +60,10 @@ func TestSettlingDoesNotBringBackWhatIsDeletedMeanwhile(t *testing.T) {
 // deleting is a resolver whose handler merges any siblings to no value.
 type deleting struct{ anyModule }
 
-func (d deleting) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return d, nil }
+func (d deleting) Load(context.Context, []byte, kv.Limits) (LoadedHandler, error) { return d, nil }
 
 func (deleting) Judge(context.Context, string, []replica.Version, *replica.Version) (Verdict, error) {
-	return Verdict{Kind: VerdictDelete}, nil
+	return Verdict{Kind: kv.VerdictDelete}, nil
 }
 
 func TestSettlementBeforeAnEditDoesNotWaitForTheHome(t *testing.T) {
@@ -71,7 +71,7 @@ func TestSettlementBeforeAnEditDoesNotWaitForTheHome(t *testing.T) {
 		s := newSoloWithHandler(t, deleting{})
 		s.install("deleting", "any")
 		s.call(func(ctx context.Context, e *Engine) error {
-			_, err := e.CreateTable(ctx, "carts", TableOptions{Handler: "deleting", Merge: kv.MergeThreeWay})
+			_, err := e.CreateTable(ctx, "carts", kv.TableOptions{Handler: "deleting", Merge: kv.MergeThreeWay})
 			return err
 		})
 		s.fork("k")

@@ -12,23 +12,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
 
 // openConflict is the one conflict that is open.
-func openConflict(t *testing.T, n *enginetest.Node) engine.Conflict {
+func openConflict(t *testing.T, n *enginetest.Node) kv.Conflict {
 	t.Helper()
-	all, err := n.Conflicts(t.Context(), engine.OnlyOpen())
+	all, err := n.Conflicts(t.Context(), kv.OnlyOpen())
 	require.NoError(t, err)
 	require.Len(t, all, 1)
 	return all[0]
 }
 
 func TestResolvingByHandReplacesTheSiblingsEverywhere(t *testing.T) {
-	for want, r := range map[string]engine.Resolution{
+	for want, r := range map[string]kv.Resolution{
 		"by hand":         {Value: []byte("by hand")},
 		"":                {Value: []byte{}},
 		"1":               {Pick: 1},
@@ -52,7 +51,7 @@ func TestResolvingByHandReplacesTheSiblingsEverywhere(t *testing.T) {
 				require.Zero(t, info(t, c.Node(name), "carts").Conflicts)
 			}
 			_, err = c.Node("a").Resolve(t.Context(), id, r)
-			require.ErrorIs(t, err, engine.ErrNotOpen)
+			require.ErrorIs(t, err, kv.ErrNotOpen)
 		})
 	}
 }
@@ -62,17 +61,17 @@ func TestAConflictThatGotAnotherVersionIsNotResolvedAsTheOldOne(t *testing.T) {
 		c := open(t, "keep", "a", "b")
 		before := token(t, c.Node("a"), "carts", "k")
 		for _, v := range []string{"1", "2"} {
-			put(t, c.Node("a"), "carts", "k", v, engine.WithContext(before))
+			put(t, c.Node("a"), "carts", "k", v, kv.WithContext(before))
 		}
 		old := openConflict(t, c.Node("a"))
-		put(t, c.Node("a"), "carts", "k", "3", engine.WithContext(before))
-		_, err := c.Node("a").Resolve(t.Context(), old.ID, engine.Resolution{Delete: true})
-		require.ErrorIs(t, err, engine.ErrNotOpen)
+		put(t, c.Node("a"), "carts", "k", "3", kv.WithContext(before))
+		_, err := c.Node("a").Resolve(t.Context(), old.ID, kv.Resolution{Delete: true})
+		require.ErrorIs(t, err, kv.ErrNotOpen)
 		require.Len(t, get(t, c.Node("b"), "k").Siblings, 3)
 		require.NotEqual(t, old.ID, openConflict(t, c.Node("a")).ID)
 		require.NoError(t, c.Node("a").DropTable(t.Context(), "carts"))
-		_, err = c.Node("a").Resolve(t.Context(), old.ID, engine.Resolution{Delete: true})
-		require.ErrorIs(t, err, engine.ErrNotOpen)
+		_, err = c.Node("a").Resolve(t.Context(), old.ID, kv.Resolution{Delete: true})
+		require.ErrorIs(t, err, kv.ErrNotOpen)
 	})
 }
 
@@ -82,7 +81,7 @@ func TestAResolutionLeavesWhatTheOtherSideOfASplitWrites(t *testing.T) {
 		fork(t, c.Node("a"), "k", "1", "2")
 		isolate(c)
 		put(t, c.Node("b"), "carts", "k", "b")
-		_, err := c.Node("a").Resolve(t.Context(), openConflict(t, c.Node("a")).ID, engine.Resolution{Value: []byte("a")})
+		_, err := c.Node("a").Resolve(t.Context(), openConflict(t, c.Node("a")).ID, kv.Resolution{Value: []byte("a")})
 		require.NoError(t, err)
 		c.Converge()
 		everywhere(t, c, "k", "a,b")
@@ -94,14 +93,14 @@ func TestAResolutionThatSaysNothingOrTooMuchIsRefused(t *testing.T) {
 		c := open(t, "keep", "a")
 		fork(t, c.Node("a"), "k", "1", "2")
 		id := openConflict(t, c.Node("a")).ID
-		for _, r := range []engine.Resolution{{}, {Pick: 3}, {Pick: -1}, {Pick: 1, Delete: true}, {Value: []byte("v"), Pick: 1}} {
+		for _, r := range []kv.Resolution{{}, {Pick: 3}, {Pick: -1}, {Pick: 1, Delete: true}, {Value: []byte("v"), Pick: 1}} {
 			_, err := c.Node("a").Resolve(t.Context(), id, r)
-			require.ErrorIs(t, err, engine.ErrBadResolution)
+			require.ErrorIs(t, err, kv.ErrBadResolution)
 		}
-		_, err := c.Node("a").Resolve(t.Context(), id, engine.Resolution{Value: make([]byte, engine.MaxValueBytes+1)})
-		require.ErrorIs(t, err, engine.ErrValueTooLarge)
-		_, err = c.Node("a").Resolve(t.Context(), "ffff", engine.Resolution{Pick: 1})
-		require.ErrorIs(t, err, engine.ErrNoConflict)
+		_, err := c.Node("a").Resolve(t.Context(), id, kv.Resolution{Value: make([]byte, kv.MaxValueBytes+1)})
+		require.ErrorIs(t, err, kv.ErrValueTooLarge)
+		_, err = c.Node("a").Resolve(t.Context(), "ffff", kv.Resolution{Pick: 1})
+		require.ErrorIs(t, err, kv.ErrNoConflict)
 		require.Len(t, get(t, c.Node("a"), "k").Siblings, 2)
 	})
 }
@@ -109,13 +108,13 @@ func TestAResolutionThatSaysNothingOrTooMuchIsRefused(t *testing.T) {
 func TestSettlingWritesWhatReadersSee(t *testing.T) {
 	for handler, want := range map[string]struct {
 		value string
-		done  engine.Settlement
+		done  kv.Settlement
 	}{
-		"union":  {"1,2", engine.Settlement{Settled: 3, Single: 1}},
-		"delete": {"(key not found)", engine.Settlement{Settled: 3, Single: 1}},
-		"keep":   {"2", engine.Settlement{Kept: 2, Settled: 1, Single: 1}},
-		"fail":   {"2", engine.Settlement{Failed: 2, Settled: 1, Single: 1}},
-		"broken": {"2", engine.Settlement{Unavailable: 2, Settled: 1, Single: 1}},
+		"union":  {"1,2", kv.Settlement{Settled: 3, Single: 1}},
+		"delete": {"(key not found)", kv.Settlement{Settled: 3, Single: 1}},
+		"keep":   {"2", kv.Settlement{Kept: 2, Settled: 1, Single: 1}},
+		"fail":   {"2", kv.Settlement{Failed: 2, Settled: 1, Single: 1}},
+		"broken": {"2", kv.Settlement{Unavailable: 2, Settled: 1, Single: 1}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := open(t, handler, "a", "b", "c")
@@ -142,9 +141,9 @@ func TestSettlingATableSettlesAllItsConflictsAndNothingTwice(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
-		keys := make([]engine.KV, 600)
+		keys := make([]kv.KV, 600)
 		for i := range keys {
-			keys[i] = engine.KV{Key: string(rune('A' + i)), Value: []byte("a")}
+			keys[i] = kv.KV{Key: string(rune('A' + i)), Value: []byte("a")}
 		}
 		isolate(c)
 		_, err := c.Node("a").Put(t.Context(), "carts", keys)
@@ -157,14 +156,14 @@ func TestSettlingATableSettlesAllItsConflictsAndNothingTwice(t *testing.T) {
 		c.Converge()
 		done, err := c.Node("a").Settle(t.Context(), "carts")
 		require.NoError(t, err)
-		require.Equal(t, engine.Settlement{Settled: 600}, done)
+		require.Equal(t, kv.Settlement{Settled: 600}, done)
 		for _, name := range c.Names() {
 			require.Zero(t, info(t, c.Node(name), "carts").Conflicts)
 		}
 		everywhere(t, c, "A", "a,b")
 		again, err := c.Node("b").Settle(t.Context(), "carts")
 		require.NoError(t, err)
-		require.Equal(t, engine.Settlement{}, again)
+		require.Equal(t, kv.Settlement{}, again)
 	})
 }
 
@@ -180,7 +179,7 @@ func TestSettlingOnBothSidesOfASplitEndsInOneValue(t *testing.T) {
 		}
 		c.Converge()
 		everywhere(t, c, "k", "1,2")
-		require.Equal(t, engine.Single, get(t, c.Node("a"), "k").State, "equal bytes are no conflict")
+		require.Equal(t, kv.Single, get(t, c.Node("a"), "k").State, "equal bytes are no conflict")
 	})
 }
 
@@ -188,9 +187,9 @@ func TestSettlingNeedsATableAndKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		_, err := c.Node("a").Settle(t.Context(), "nosuch")
-		require.ErrorIs(t, err, engine.ErrNoTable)
+		require.ErrorIs(t, err, kv.ErrNoTable)
 		_, err = c.Node("a").Settle(t.Context(), "carts", "")
-		require.ErrorIs(t, err, engine.ErrBadKey)
+		require.ErrorIs(t, err, kv.ErrBadKey)
 	})
 }
 
@@ -202,7 +201,7 @@ func TestTheJournalIsNarrowedDownNewestFirst(t *testing.T) {
 			fork(t, c.Node("a"), key, "1", "2")
 		}
 		put(t, c.Node("a"), "carts", "m", "over")
-		keysOf := func(opts ...engine.JournalOption) (keys []string) {
+		keysOf := func(opts ...kv.JournalOption) (keys []string) {
 			all, err := c.Node("a").Conflicts(t.Context(), opts...)
 			require.NoError(t, err)
 			for _, entry := range all {
@@ -211,16 +210,16 @@ func TestTheJournalIsNarrowedDownNewestFirst(t *testing.T) {
 			return keys
 		}
 		require.Equal(t, []string{"m", "l", "k"}, keysOf())
-		require.Equal(t, []string{"l", "k"}, keysOf(engine.OnlyOpen(), engine.OfTable("carts")))
-		require.Equal(t, []string{"l"}, keysOf(engine.OnlyOpen(), engine.AtMost(1)))
-		require.Empty(t, keysOf(engine.OfTable("lists")))
-		_, err := c.Node("a").Conflicts(t.Context(), engine.OfTable("list"))
-		require.ErrorIs(t, err, engine.ErrNoTable, "a misspelt name is not an empty journal")
+		require.Equal(t, []string{"l", "k"}, keysOf(kv.OnlyOpen(), kv.OfTable("carts")))
+		require.Equal(t, []string{"l"}, keysOf(kv.OnlyOpen(), kv.AtMost(1)))
+		require.Empty(t, keysOf(kv.OfTable("lists")))
+		_, err := c.Node("a").Conflicts(t.Context(), kv.OfTable("list"))
+		require.ErrorIs(t, err, kv.ErrNoTable, "a misspelt name is not an empty journal")
 	})
 }
 
 func TestRunsOfAModuleAreCounted(t *testing.T) {
-	for module, want := range map[string]engine.RunStats{
+	for module, want := range map[string]kv.RunStats{
 		"union":  {Runs: 1, Values: 1},
 		"delete": {Runs: 1, Deletes: 1},
 		"keep":   {Runs: 1, Keeps: 1},
@@ -246,12 +245,12 @@ func TestRunsAreCountedOverRestarts(t *testing.T) {
 		restart(t, c, 1)
 		full, err := c.Node("a").Plugin(t.Context(), "carts")
 		require.NoError(t, err)
-		require.Equal(t, &engine.RunStats{Runs: 1, Traps: 1}, full[0].Runs)
+		require.Equal(t, &kv.RunStats{Runs: 1, Traps: 1}, full[0].Runs)
 	})
 }
 
 func TestAnEntryKnowsWhatAHandlerIsGiven(t *testing.T) {
-	entry := engine.Conflict{Versions: []engine.Version{{Value: []byte("1"), Stamp: 1}, {Value: []byte("2"), Stamp: 2}, {Value: []byte("1"), Stamp: 3}}}
+	entry := kv.Conflict{Versions: []kv.Version{{Value: []byte("1"), Stamp: 1}, {Value: []byte("2"), Stamp: 2}, {Value: []byte("1"), Stamp: 3}}}
 	require.Equal(t, entry.Versions[1:], entry.Inputs())
 }
 
@@ -267,7 +266,7 @@ func TestDeleteWhileAConflictIsEndedAtAnotherHomeStaysDeleted(t *testing.T) {
 		"resolved": func(ctx context.Context, n *enginetest.Node, key string) error {
 			all, err := n.Conflicts(ctx, kv.OfTable("carts"), kv.OfKey(key))
 			if err == nil {
-				_, err = n.Resolve(ctx, all[0].ID, engine.Resolution{Pick: 1})
+				_, err = n.Resolve(ctx, all[0].ID, kv.Resolution{Pick: 1})
 			}
 			return err
 		},

@@ -117,7 +117,7 @@ func (o *restoration) finish(ctx context.Context, external RestoreSection) error
 
 func (o *restoration) checkRequest() error {
 	if !slices.Contains([]kv.RestoreMode{kv.RestoreEmpty, kv.RestoreMerge, kv.RestoreReplace}, o.asked.Mode) {
-		return fmt.Errorf("%w: mode %.40q: use %s or %s, or none", ErrBadOption, o.asked.Mode, kv.RestoreMerge, kv.RestoreReplace)
+		return fmt.Errorf("%w: mode %.40q: use %s or %s, or none", kv.ErrBadOption, o.asked.Mode, kv.RestoreMerge, kv.RestoreReplace)
 	}
 	return tablerules.CheckStorage(o.asked.Storage)
 }
@@ -202,7 +202,7 @@ type restoration struct {
 	// madeAt is when the backup began, in Unix milliseconds.
 	madeAt int64
 	// release is the protocol level of the node that has made it.
-	release Release
+	release kv.Release
 	// tables holds the tables to restore, by name. modules holds the result of checking each module
 	// of the backup, by SHA-256.
 	tables  map[string]*restored

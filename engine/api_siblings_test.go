@@ -9,14 +9,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // exported returns all entries of a table at one node, including those resolved to a delete.
-func exported(t *testing.T, n *enginetest.Node, table string) (kvs []engine.KV) {
+func exported(t *testing.T, n *enginetest.Node, table string) (kvs []kv.KV) {
 	t.Helper()
-	for e, err := range n.Match(t.Context(), table, engine.Pattern{Deleted: true}) {
+	for e, err := range n.Match(t.Context(), table, kv.Pattern{Deleted: true}) {
 		require.NoError(t, err)
 		kvs = append(kvs, e.KV())
 	}
@@ -27,7 +27,7 @@ func exported(t *testing.T, n *enginetest.Node, table string) (kvs []engine.KV) 
 func story(t *testing.T, n *enginetest.Node, table string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
-	for e, err := range n.Match(t.Context(), table, engine.Pattern{Deleted: true}) {
+	for e, err := range n.Match(t.Context(), table, kv.Pattern{Deleted: true}) {
 		require.NoError(t, err)
 		var text strings.Builder
 		fmt.Fprintf(&text, "%s %q %t:", e.State, e.Value, e.Deleted)
@@ -63,14 +63,14 @@ func makeConflict(t *testing.T, c *enginetest.Cluster) {
 func TestExportedConflictsComeBackAsTheyWereOnAllNodes(t *testing.T) {
 	for _, handler := range []string{"", "union", "latest", "delete"} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openVisible(t, engine.Keep, handler, "a", "b", "c")
+			c := openVisible(t, kv.Keep, handler, "a", "b", "c")
 			makeConflict(t, c)
 			want, kvs := story(t, c.Node("c"), "carts"), exported(t, c.Node("c"), "carts")
 			require.Len(t, want, 4)
 			require.Contains(t, want["changed"], ` "at a" false "at b" false from "base"`)
 			require.Contains(t, want["deleted"], `"" true`)
 
-			options := engine.TableOptions{Deletes: engine.VisibleDeletes}
+			options := kv.TableOptions{Deletes: kv.VisibleDeletes}
 			if handler != "" {
 				options.Handler = "carts"
 			}
@@ -103,8 +103,8 @@ func TestImportLosesNoConcurrentWrite(t *testing.T) {
 		put(t, c.Node("a"), "carts", "k", "old")
 		isolate(c)
 		put(t, c.Node("b"), "carts", "k", "meanwhile")
-		kv := engine.KV{Key: "k", Siblings: []engine.Version{{Value: []byte("one")}, {Value: []byte("two")}}}
-		_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{kv})
+		given := kv.KV{Key: "k", Siblings: []kv.Version{{Value: []byte("one")}, {Value: []byte("two")}}}
+		_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{given})
 		require.NoError(t, err)
 		c.Converge()
 		c.Pass(5 * time.Second)
@@ -116,23 +116,23 @@ func TestSiblingsThatWouldBeNoConflictAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		before := digest(t, c.Node("a"))
-		value, gone := engine.Version{Value: []byte("v")}, engine.Version{Deleted: true}
+		value, gone := kv.Version{Value: []byte("v")}, kv.Version{Deleted: true}
 		for _, bad := range []struct {
-			siblings []engine.Version
+			siblings []kv.Version
 			err      error
 			text     string
 		}{
-			{[]engine.Version{gone, gone}, engine.ErrBadSiblings, "all siblings of key \"k\" are deletes"},
-			{[]engine.Version{value, gone}, engine.ErrBadSiblings, "--deletes visible"},
-			{[]engine.Version{value, {Value: make([]byte, engine.MaxValueBytes+1)}}, engine.ErrValueTooLarge, ""},
-			{make([]engine.Version, 5000), engine.ErrTooManySiblings, ""},
+			{[]kv.Version{gone, gone}, kv.ErrBadSiblings, "all siblings of key \"k\" are deletes"},
+			{[]kv.Version{value, gone}, kv.ErrBadSiblings, "--deletes visible"},
+			{[]kv.Version{value, {Value: make([]byte, kv.MaxValueBytes+1)}}, kv.ErrValueTooLarge, ""},
+			{make([]kv.Version, 5000), kv.ErrTooManySiblings, ""},
 		} {
-			_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "good"}, {Key: "k", Siblings: bad.siblings}})
+			_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "good"}, {Key: "k", Siblings: bad.siblings}})
 			require.ErrorIs(t, err, bad.err)
 			require.ErrorContains(t, err, bad.text)
 		}
 		require.Equal(t, before, digest(t, c.Node("a")))
-		_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Siblings: []engine.Version{value}}})
+		_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Siblings: []kv.Version{value}}})
 		require.NoError(t, err)
 		require.NotContains(t, story(t, c.Node("a"), "carts")["k"], "from")
 		everywhere(t, c, "k", "v")

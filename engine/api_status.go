@@ -29,18 +29,18 @@ func (e *Engine) ReadyPeer() (string, bool) {
 }
 
 // Members lists the known and the connected members, including this one, sorted by name.
-func (e *Engine) Members(context.Context) ([]Member, error) { return e.members(), nil }
+func (e *Engine) Members(context.Context) ([]kv.Member, error) { return e.members(), nil }
 
-func (e *Engine) members() []Member {
+func (e *Engine) members() []kv.Member {
 	cfg := e.shared.cfg
 	v := e.shared.published.Load()
-	out := []Member{{
+	out := []kv.Member{{
 		Name: cfg.Name, Incarnation: cfg.Actor, HTTP: cfg.HTTP, Route: cfg.Route, Self: true, Connected: true, Ready: v.ready,
 		Restarts: cfg.Restarts, Uptime: e.uptime().Round(time.Second).String(), Release: cfg.Release, Disc: v.hasDisk,
 		DiskFull: v.diskState&diskLow != 0, MemoryFull: v.memoryState&memoryFull != 0, MemoryExhausted: v.memoryState&memoryExhausted != 0,
 	}}
 	for _, p := range v.peers {
-		out = append(out, Member{
+		out = append(out, kv.Member{
 			Name: p.name, Incarnation: p.actor, HTTP: p.http, Route: p.route, Connected: true, Ready: p.ready, Restarts: p.restarts,
 			Uptime: cfg.Now().Sub(p.since).Round(time.Second).String(), Release: p.level, Disc: p.disk, DiskFull: p.diskState&diskLow != 0,
 			MemoryFull: p.memoryState&memoryFull != 0, MemoryExhausted: p.memoryState&memoryExhausted != 0,
@@ -48,15 +48,15 @@ func (e *Engine) members() []Member {
 		})
 	}
 	for _, m := range v.known {
-		if !slices.ContainsFunc(out, func(o Member) bool { return o.Name == m.Name }) {
-			out = append(out, Member{Name: m.Name, Incarnation: m.Actor, HTTP: m.HTTP, Route: m.Route, Release: v.levels[m.Name], Disc: v.hasDiskByActor[m.Actor]})
+		if !slices.ContainsFunc(out, func(o kv.Member) bool { return o.Name == m.Name }) {
+			out = append(out, kv.Member{Name: m.Name, Incarnation: m.Actor, HTTP: m.HTTP, Route: m.Route, Release: v.levels[m.Name], Disc: v.hasDiskByActor[m.Actor]})
 			e.describeAbsence(v, &out[len(out)-1])
 		}
 	}
 	for i := range out {
 		out[i].Site = v.siteOf(out[i].Name)
 	}
-	slices.SortFunc(out, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b kv.Member) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
@@ -65,17 +65,17 @@ func (e *Engine) uptime() time.Duration {
 }
 
 // Status describes this node.
-func (e *Engine) Status(ctx context.Context) (Status, error) {
+func (e *Engine) Status(ctx context.Context) (kv.Status, error) {
 	members, err := e.Members(ctx)
 	if err != nil {
-		return Status{}, err
+		return kv.Status{}, err
 	}
 	cfg := e.shared.cfg
-	out := Status{
+	out := kv.Status{
 		Name: cfg.Name, Cluster: cfg.Cluster, Actor: cfg.Actor, Ready: e.Ready(), Uptime: e.uptime(), Restarts: cfg.Restarts, Members: members,
-		Findings: e.shared.auditFindings.Load(), Release: max(Release(e.shared.store.protocolLevel.Load()), FirstRelease),
+		Findings: e.shared.auditFindings.Load(), Release: max(kv.Release(e.shared.store.protocolLevel.Load()), FirstRelease),
 		CatchingUp: e.shared.isCatchingUp.Load(), Unresolved: e.shared.numUnresolved(), Receipts: SummarizeReceipts(e), Site: cfg.Site, SiteLag: e.shared.leastLag(),
-		DefaultStorage: orDefault(e.shared.storageOf(TableOptions{}), InMemory),
+		DefaultStorage: orDefault(e.shared.storageOf(kv.TableOptions{}), kv.InMemory),
 	}
 	out.MissingLinks, out.NotAtomic = e.shared.missingLinks()
 	if bytes := e.EvictableBytes(); bytes > 0 {
@@ -120,7 +120,7 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 // Stats holds a node's gauges, and its counters since the first incarnation in this process.
 type Stats struct {
 	// Tables describes all open tables, sorted by name.
-	Tables []TableInfo
+	Tables []kv.TableInfo
 	// Quarantines is the number of conflicts on which a handler has trapped and must not run again.
 	Quarantines int
 	// Unresolved is as in Status.
@@ -129,7 +129,7 @@ type Stats struct {
 	MissingLinks [][2]string
 	NotAtomic    bool
 	// Runs totals the outcomes of all handler runs.
-	Runs RunStats
+	Runs kv.RunStats
 	// ShadowEqual and ShadowDifferent count the conflicts on which this node ran a shadow, by
 	// whether its result equalled the active handler's.
 	ShadowEqual     uint64

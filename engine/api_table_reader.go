@@ -24,7 +24,7 @@ type TableReader struct {
 func (e *Engine) OpenTableReader(ctx context.Context, table string, epoch uint64) (TableReader, error) {
 	t, err := e.shared.store.tableAt(table, epoch)
 	if err != nil || t.hasReferences() {
-		return TableReader{}, ErrNoTable
+		return TableReader{}, kv.ErrNoTable
 	}
 	return TableReader{engine: e, table: t}, e.awaitComplete(ctx, t)
 }
@@ -73,12 +73,12 @@ func (r TableReader) scanKeys(prefixes []string) iter.Seq[string] {
 }
 
 // Get returns the entry of a key as a ChangeLog does. The error is ErrNoTable once the table is gone.
-func (r TableReader) Get(ctx context.Context, key string) (Entry, error) {
+func (r TableReader) Get(ctx context.Context, key string) (kv.Entry, error) {
 	store := r.engine.shared.store
 	entry := r.engine.readNow(ctx, store.current(r.table), key)
 	// The check follows the read, because the keys of a table that is gone look deleted.
 	if t, err := store.tableAt(r.table.name, r.table.epoch); err != nil || t.hasReferences() {
-		return Entry{}, ErrNoTable
+		return kv.Entry{}, kv.ErrNoTable
 	}
 	return entry, nil
 }

@@ -25,7 +25,7 @@ import (
 // same options it is returned, and with other options the error is ErrTableExists, unless
 // o.IfNotExists is set. If both sides of a network split create a table, the earlier options win when they reconnect, and TableInfo lists
 // the rejected ones.
-func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
+func (e *Engine) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	info, err := e.createAsked(ctx, name, o)
 	if kinds.AcceptsExisting(o, err) {
 		info, err = e.Table(ctx, name)
@@ -38,11 +38,11 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 }
 
 // createAsked is createTable for a client's request, which may leave options to the handler, and may have mistakes.
-func (e *Engine) createAsked(ctx context.Context, name string, asked TableOptions) (TableInfo, error) {
+func (e *Engine) createAsked(ctx context.Context, name string, asked kv.TableOptions) (kv.TableInfo, error) {
 	o := kinds.WithPreset(asked)
 	if _, err := kinds.NormalizeEventual(o, name); err == nil && tablerules.IsName(name) { // createTable refuses the others at once
 		if err := e.AwaitReady(ctx); err != nil {
-			return TableInfo{}, err
+			return kv.TableInfo{}, err
 		}
 	}
 	existing, _ := e.shared.store.tableFact(name)
@@ -58,9 +58,9 @@ func (e *Engine) createAsked(ctx context.Context, name string, asked TableOption
 
 // createTable creates a table with exactly these options. checkRoom may refuse a table that does not exist; it runs under the
 // catalogue's lock.
-func (e *Engine) createTable(ctx context.Context, name string, o TableOptions, checkRoom func() error) (TableInfo, error) {
+func (e *Engine) createTable(ctx context.Context, name string, o kv.TableOptions, checkRoom func() error) (kv.TableInfo, error) {
 	if !tablerules.IsName(name) {
-		return TableInfo{}, ErrBadTableName
+		return kv.TableInfo{}, kv.ErrBadTableName
 	}
 	asked, mode, config, askedDeletes := o.Handler, o.Merge, o.HandlerConfig, o.Deletes
 	o, err := kinds.NormalizeEventual(o, name)
@@ -68,19 +68,19 @@ func (e *Engine) createTable(ctx context.Context, name string, o TableOptions, c
 		err = schema.Verify(o.Schema)
 	}
 	if err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	if err := e.AwaitReady(ctx); err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	if err := cmp.Or(checkConfigOption(o, config), e.shared.checkMergeOption(kinds.WithoutDefaults(o), o.Handler, asked != "", mode)); err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	if err := e.shared.checkHistoryOption(o, o.Handler, catalogue.Handler{}, mode); err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	if err := e.installBuiltin(ctx, asked); err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	first, refusal := e.firstHandler(ctx, kinds.WithoutDefaults(o), mode, config) // irrelevant if the table exists
 	refusal = cmp.Or(refusal, e.shared.checkModeOfFirstCheck(kinds.WithoutDefaults(o), mode))
@@ -95,11 +95,11 @@ func (e *Engine) createTable(ctx context.Context, name string, o TableOptions, c
 	if existed {
 		mode, err = "", cmp.Or(e.shared.store.checkSameMode(name, mode), e.shared.store.checkSameConfig(name, config))
 	}
-	if t, missing := e.shared.store.table(name); missing == nil && (err == nil || errors.Is(err, ErrNotAcknowledged)) {
+	if t, missing := e.shared.store.table(name); missing == nil && (err == nil || errors.Is(err, kv.ErrNotAcknowledged)) {
 		err = cmp.Or(err, e.finishHandler(ctx, t, mode)) // a table that exists must have its mode
 	}
 	if err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	info, err := e.Table(ctx, name)
 	info.Existed = existed
@@ -118,7 +118,7 @@ func (e *Engine) finishHandler(ctx context.Context, t *table, mode kv.MergeMode)
 // creationAsked returns the record for CreateTable, or errUnchanged if an equal table exists. held
 // is the table's record in the catalogue, which has the options that it was created with. The
 // parameter there supplies its current options, which may have been altered since.
-func (sh *sharedState) creationAsked(held []replica.Version, there catalogue.TableFact, o TableOptions, askedDeletes Deletes) ([]byte, error) {
+func (sh *sharedState) creationAsked(held []replica.Version, there catalogue.TableFact, o kv.TableOptions, askedDeletes kv.Deletes) ([]byte, error) {
 	fact, known := catalogue.TableOf(sh.codec.Codec, held)
 	if there.Live && there.Epoch == fact.Epoch {
 		fact.Options = there.Options
@@ -131,7 +131,7 @@ func (sh *sharedState) creationAsked(held []replica.Version, there catalogue.Tab
 		return sh.creation(held, recordedOptions(o, askedDeletes))
 	}
 	if same := kinds.MatchedTo(o, fact.Options); fact.Options != same {
-		return nil, fmt.Errorf("%w: it has %s", ErrTableExists, kinds.DescribeDifferences(fact.Options, same))
+		return nil, fmt.Errorf("%w: it has %s", kv.ErrTableExists, kinds.DescribeDifferences(fact.Options, same))
 	}
 	return nil, errUnchanged
 }
@@ -139,14 +139,14 @@ func (sh *sharedState) creationAsked(held []replica.Version, there catalogue.Tab
 // creatable returns the options of a new table as the catalogue stores them, or an error if the
 // cluster cannot support them. The parameter instead is the advice for that error; see
 // resolveStorage.
-func (sh *sharedState) creatable(o TableOptions, instead string) (TableOptions, error) {
+func (sh *sharedState) creatable(o kv.TableOptions, instead string) (kv.TableOptions, error) {
 	o, err := sh.resolveStorage(sh.withContentStorage(o), instead)
 	o = kinds.WithoutDefaults(o)
 	return o, cmp.Or(err, sh.require(kinds.Requirements(o)...))
 }
 
 // creation returns the record of a new table, or errUnchanged if the table exists.
-func (sh *sharedState) creation(held []replica.Version, o TableOptions) ([]byte, error) {
+func (sh *sharedState) creation(held []replica.Version, o kv.TableOptions) ([]byte, error) {
 	fact, known := catalogue.TableOf(sh.codec.Codec, held)
 	if known && fact.Live {
 		return nil, errUnchanged
@@ -173,7 +173,7 @@ func (e *Engine) dropTable(ctx context.Context, name string) error {
 	err := e.drop(ctx, name, func(held []replica.Version) ([]byte, error) {
 		fact, known := catalogue.TableOf(e.shared.codec.Codec, held)
 		if !known || !fact.Live {
-			return nil, ErrNoTable
+			return nil, kv.ErrNoTable
 		}
 		return e.shared.codec.Encode(catalogue.Table{Epoch: fact.Epoch + 1, Options: fact.Options}), nil
 	})
@@ -230,7 +230,7 @@ func (e *Engine) ClearTable(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	for batch := range slices.Chunk(slices.Collect(t.sortedKeys(backend.Range{}, backend.Ascending)), MaxBatch) {
+	for batch := range slices.Chunk(slices.Collect(t.sortedKeys(backend.Range{}, backend.Ascending)), kv.MaxBatch) {
 		if t.hasOwnedKeys() {
 			_, err = e.writeOwned(ctx, t, owned.Delete(batch))
 		} else {
@@ -247,11 +247,11 @@ func (e *Engine) ClearTable(ctx context.Context, name string) error {
 }
 
 // Tables describes all tables, sorted by name.
-func (e *Engine) Tables(ctx context.Context) ([]TableInfo, error) {
+func (e *Engine) Tables(ctx context.Context) ([]kv.TableInfo, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
-	out := []TableInfo{}
+	out := []kv.TableInfo{}
 	for _, t := range e.shared.store.servedTables() {
 		out = append(out, e.shared.info(t))
 	}
@@ -259,15 +259,15 @@ func (e *Engine) Tables(ctx context.Context) ([]TableInfo, error) {
 }
 
 // Table describes one table.
-func (e *Engine) Table(ctx context.Context, name string) (TableInfo, error) {
+func (e *Engine) Table(ctx context.Context, name string) (kv.TableInfo, error) {
 	t, err := e.readable(ctx, name)
 	if err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	return e.shared.info(t), nil
 }
 
-func (sh *sharedState) info(t *table) TableInfo {
+func (sh *sharedState) info(t *table) kv.TableInfo {
 	out, now := sh.store.describe(t), sh.time()
 	out.Home, _ = t.batches.homeName.Load().(string)
 	for _, p := range t.parts {
@@ -292,10 +292,10 @@ func (sh *sharedState) info(t *table) TableInfo {
 }
 
 // describe returns what the catalogue says about a table.
-func (s *store) describe(t *table) TableInfo {
+func (s *store) describe(t *table) kv.TableInfo {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	out := TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options, RejectedOptions: slices.Clone(s.facts.Tables[t.name].Rejected)}
+	out := kv.TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options, RejectedOptions: slices.Clone(s.facts.Tables[t.name].Rejected)}
 	if r, ok := s.facts.Handler(t.name, t.epoch, t.options.Handler); ok {
 		active := s.facts.Public(r)
 		out.Active = &active
@@ -319,10 +319,10 @@ func (s *store) describe(t *table) TableInfo {
 // With storage OnDisk the call returns once every connected member with a disk has written the
 // whole table. Until then the table works as an in-memory table, and its options say so. After
 // ErrNotAcknowledged the change continues, and repeating the call waits for it again.
-func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error) {
+func (e *Engine) AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	t, err := e.readable(ctx, name)
 	if err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	o.Storage = o.Storage.Canonical()
 	removesHandler := e.shared.removesHandler(t, o)
@@ -334,19 +334,19 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	o = e.shared.withAlteredHandlerOptions(t, o)
 	wanted, err := kinds.AlterEventual(t.options, o, name)
 	if err := cmp.Or(err, schema.Verify(o.Schema)); err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	current, _ := e.shared.store.handler(t)
 	err = e.shared.checkMergeOption(wanted, cmp.Or(o.Handler, current.Plugin, wanted.Handler), o.Handler != "", o.Merge)
 	err = cmp.Or(err, e.shared.checkHistoryOption(wanted, cmp.Or(o.Handler, current.Plugin, wanted.Handler), current, o.Merge))
 	if err := cmp.Or(checkConfigOption(wanted, o.HandlerConfig), err, checkAlteredEviction(t, wanted), e.shared.checkDisksForAlter(t, o.Storage),
 		e.shared.checkRoomInMemory(t, o.Storage), e.checkMistakes(ctx, t, name, asked)); err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	changes := catalogue.Differences(t.options, wanted)
 	e.shared.addChoices(t, asked, changes)
 	e.shared.addSchemaOrigin(t, asked.Schema, o.Schema, changes)
-	awaitsDisk := o.Storage == OnDisk && (t.needsStorageChange(OnDisk) || t.storageChange.Stamp != 0)
+	awaitsDisk := o.Storage == kv.OnDisk && (t.needsStorageChange(kv.OnDisk) || t.storageChange.Stamp != 0)
 	changesHandler := e.shared.store.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil
 	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !changesHandler {
 		return e.Table(ctx, name)
@@ -355,7 +355,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 		o.Handler, o.HandlerConfig = "", nil // there is nothing to activate
 	}
 	if err := e.prepareAltered(ctx, t, o, wanted); err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	if err = e.writeAltered(ctx, t, changes, o.Storage); err == nil && awaitsDisk {
 		err = e.awaitOnDisk(ctx, t)
@@ -364,20 +364,20 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 		err = e.finishAlteredHandler(ctx, e.shared.store.current(t), o, removesHandler)
 	}
 	if err != nil {
-		return TableInfo{}, err
+		return kv.TableInfo{}, err
 	}
 	return e.Table(ctx, name)
 }
 
 // prepareAltered refuses options that the cluster cannot support, and installs, activates or
 // configures the handler that they name.
-func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted TableOptions) error {
+func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted kv.TableOptions) error {
 	had := kinds.Requirements(t.options)
 	added := slices.DeleteFunc(kinds.Requirements(wanted), func(r kinds.Requirement) bool { return slices.Contains(had, r) })
 	if err := e.shared.require(added...); err != nil {
 		return err
 	}
-	if o.Local = !t.isReplicated(); o.Storage == OnDisk {
+	if o.Local = !t.isReplicated(); o.Storage == kv.OnDisk {
 		if _, err := e.shared.resolveStorage(o, "leave the table as it is"); err != nil {
 			return err
 		}
@@ -390,7 +390,7 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted TableOp
 		return e.reconfigure(ctx, t, o.Merge, *o.HandlerConfig)
 	}
 	switch _, err := e.activate(ctx, t.name, o.Handler, kv.Activation{Merge: o.Merge, Config: o.HandlerConfig}); {
-	case errors.Is(err, ErrNoPlugin):
+	case errors.Is(err, kv.ErrNoPlugin):
 		return fmt.Errorf("replace the handler with %s ('kvnode plugin disable' turns the handler off): %w", o.Handler, err)
 	case err != nil:
 		return fmt.Errorf("replace the handler with %s: %w", o.Handler, err)
@@ -399,7 +399,7 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted TableOp
 }
 
 // removesHandler reports whether a change of options asks for the default handler, and there is no such plugin.
-func (sh *sharedState) removesHandler(t *table, o TableOptions) bool {
+func (sh *sharedState) removesHandler(t *table, o kv.TableOptions) bool {
 	if o.Handler != kv.DefaultHandler || asksForConfig(o.HandlerConfig) {
 		return false
 	}
@@ -410,7 +410,7 @@ func (sh *sharedState) removesHandler(t *table, o TableOptions) bool {
 
 // finishAlteredHandler brings the table's handler record in line with its altered options. A handler is removed only
 // now, when the options no longer name its plugin.
-func (e *Engine) finishAlteredHandler(ctx context.Context, t *table, o TableOptions, removesHandler bool) error {
+func (e *Engine) finishAlteredHandler(ctx context.Context, t *table, o kv.TableOptions, removesHandler bool) error {
 	switch _, hasHandler := e.shared.store.handler(t); {
 	case removesHandler && hasHandler:
 		return e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
@@ -431,7 +431,7 @@ func (s *store) hasOtherHandler(t *table, wanted string) bool {
 
 // writeAltered writes one record for each changed option, and waits until the connected members
 // have them.
-func (e *Engine) writeAltered(ctx context.Context, t *table, changes map[string]string, to Storage) error {
+func (e *Engine) writeAltered(ctx context.Context, t *table, changes map[string]string, to kv.Storage) error {
 	fact, _ := e.shared.store.tableFact(t.name)
 	if period, isChanged := changes["history"]; isChanged && period == "" {
 		changes[catalogue.HistoryCleared] = e.shared.stamp().String()

@@ -23,8 +23,8 @@ import (
 const handlerAwaited = "handler-awaited"
 
 // checkMistakes checks the options of a request. t is nil if it creates the table.
-func (e *Engine) checkMistakes(ctx context.Context, t *table, name string, o TableOptions) error {
-	var present TableOptions
+func (e *Engine) checkMistakes(ctx context.Context, t *table, name string, o kv.TableOptions) error {
+	var present kv.TableOptions
 	if t != nil {
 		present = t.options
 	}
@@ -63,7 +63,7 @@ func (sh *sharedState) checkMissingHandler(handler string, canWait bool) error {
 	} else if canWait {
 		return nil
 	}
-	return reword.As(fmt.Sprintf("the handler %.80q is not installed: %s, with 'kvnode plugin install'", handler, advice), ErrNoPlugin)
+	return reword.As(fmt.Sprintf("the handler %.80q is not installed: %s, with 'kvnode plugin install'", handler, advice), kv.ErrNoPlugin)
 }
 
 // checkRulePaths refuses new rules whose paths contradict the table's schema or documents. t may be nil.
@@ -85,22 +85,22 @@ func (e *Engine) checkRulePaths(ctx context.Context, t *table, p catalogue.Plugi
 	}
 	sample.AddSchema(schema)
 	if mistake := added.Mistake(sample); mistake != "" {
-		return fmt.Errorf("%w: handler configuration: %s", ErrBadOption, mistake)
+		return fmt.Errorf("%w: handler configuration: %s", kv.ErrBadOption, mistake)
 	}
 	return nil
 }
 
 // markCreated writes the records that say what a request has chosen for its table, besides the options. If the table is
 // not new, only a request for memory counts, so that a script which has always made that request satisfies the health check.
-func (e *Engine) markCreated(ctx context.Context, name string, asked TableOptions, isNew bool) error {
+func (e *Engine) markCreated(ctx context.Context, name string, asked kv.TableOptions, isNew bool) error {
 	t, err := e.shared.store.table(name)
 	if err != nil {
 		return err
 	}
 	marks := map[string]string{}
-	chosen := TableOptions{Storage: asked.Storage}
+	chosen := kv.TableOptions{Storage: asked.Storage}
 	if isNew {
-		chosen = TableOptions{Storage: e.shared.storageOf(asked), Schema: asked.Schema}
+		chosen = kv.TableOptions{Storage: e.shared.storageOf(asked), Schema: asked.Schema}
 		e.shared.addSchemaOrigin(t, asked.Schema, t.options.Schema, marks)
 	}
 	e.shared.addChoices(t, chosen, marks)

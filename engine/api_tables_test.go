@@ -15,13 +15,14 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestCreateTableIsIdempotent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		put(t, c.Node("a"), "carts", "k", "1")
-		again, err := c.Node("b").CreateTable(t.Context(), "carts", engine.TableOptions{})
+		again, err := c.Node("b").CreateTable(t.Context(), "carts", kv.TableOptions{})
 		require.NoError(t, err)
 		require.Equal(t, uint64(1), again.Epoch)
 		everywhere(t, c, "k", "1")
@@ -32,11 +33,11 @@ func TestCreateTableWithOtherOptionsIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		before := digest(t, c.Node("b"))
-		_, err := c.Node("b").CreateTable(t.Context(), "carts", engine.TableOptions{Unresolved: engine.LWW})
-		require.ErrorIs(t, err, engine.ErrTableExists)
+		_, err := c.Node("b").CreateTable(t.Context(), "carts", kv.TableOptions{Unresolved: kv.LWW})
+		require.ErrorIs(t, err, kv.ErrTableExists)
 		require.ErrorContains(t, err, "it has unresolved=keep, not lww")
 		require.Equal(t, before, digest(t, c.Node("b")))
-		require.Equal(t, engine.Keep, info(t, c.Node("b"), "carts").Options.Unresolved)
+		require.Equal(t, kv.Keep, info(t, c.Node("b"), "carts").Options.Unresolved)
 	})
 }
 
@@ -62,10 +63,10 @@ func TestOptionsOfTheEarlierCreatorWinAfterASplit(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b", "c")
 		isolate(c)
-		first, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Type: engine.OrderedSet, Unresolved: engine.LWW})
+		first, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Type: kv.OrderedSet, Unresolved: kv.LWW})
 		require.NoError(t, err)
 		c.Pass(time.Second)
-		second, err := c.Node("b").CreateTable(t.Context(), "carts", engine.TableOptions{Ack: engine.AckQuorum})
+		second, err := c.Node("b").CreateTable(t.Context(), "carts", kv.TableOptions{Ack: kv.AckQuorum})
 		require.NoError(t, err)
 		put(t, c.Node("a"), "carts", "k2", "a")
 		put(t, c.Node("b"), "carts", "k1", "b")
@@ -74,9 +75,9 @@ func TestOptionsOfTheEarlierCreatorWinAfterASplit(t *testing.T) {
 		for _, name := range c.Names() {
 			i := info(t, c.Node(name), "carts")
 			require.Equal(t, first.Options, i.Options, name)
-			require.Equal(t, []engine.TableOptions{second.Options}, i.RejectedOptions, name)
+			require.Equal(t, []kv.TableOptions{second.Options}, i.RejectedOptions, name)
 			require.NotEmpty(t, eventsOf(c, name, engine.EventOptionsDiffer), name)
-			require.Equal(t, []string{"k1", "k2", "k3"}, matched(t, c.Node(name), "carts", engine.Pattern{}), name)
+			require.Equal(t, []string{"k1", "k2", "k3"}, matched(t, c.Node(name), "carts", kv.Pattern{}), name)
 		}
 	})
 }
@@ -88,7 +89,7 @@ func TestDataOfASideThatCreatedTheTableLocalSpreadsWhenReplicatedOptionsWin(t *t
 		isolate(c)
 		create(t, c.Node("a"), "carts", "")
 		c.Pass(time.Second)
-		_, err := c.Node("b").CreateTable(t.Context(), "carts", engine.TableOptions{Local: true})
+		_, err := c.Node("b").CreateTable(t.Context(), "carts", kv.TableOptions{Local: true})
 		require.NoError(t, err)
 		put(t, c.Node("b"), "carts", "k", "b")
 		c.Converge()
@@ -107,7 +108,7 @@ func TestDropWinsOverConcurrentWrites(t *testing.T) {
 		c.Converge()
 		for _, name := range c.Names() {
 			_, err := c.Node(name).Get(t.Context(), "carts", "k")
-			require.ErrorIs(t, err, engine.ErrNoTable, name)
+			require.ErrorIs(t, err, kv.ErrNoTable, name)
 			require.Len(t, eventsOf(c, name, engine.EventTableDropped), 1, name)
 		}
 	})
@@ -125,7 +126,7 @@ func TestTableCreatedAgainIsEmptyAlsoWhereTheOldOneWasWritten(t *testing.T) {
 		c.Converge()
 		for _, name := range c.Names() {
 			require.Equal(t, uint64(2), info(t, c.Node(name), "carts").Epoch, name)
-			require.Equal(t, []string{"new"}, matched(t, c.Node(name), "carts", engine.Pattern{}), name)
+			require.Equal(t, []string{"new"}, matched(t, c.Node(name), "carts", kv.Pattern{}), name)
 		}
 	})
 }
@@ -147,8 +148,8 @@ func TestWriteToATableThatAPeerDoesNotKnowYetIsRepairedAndAcknowledged(t *testin
 	synctest.Test(t, func(t *testing.T) {
 		c := openWithoutSuspicion(t, "a", "b")
 		c.Net().CutLink("a", "b")
-		_, err := c.Node("a").CreateTable(t.Context(), "late", engine.TableOptions{})
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		_, err := c.Node("a").CreateTable(t.Context(), "late", kv.TableOptions{})
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		c.Net().Heal()
 		put(t, c.Node("a"), "late", "k", "1")
 		require.Equal(t, "1", c.Node("b").Value(t.Context(), "late", "k"))
@@ -161,17 +162,17 @@ func TestBadTableNamesAndOptionsAreRefused(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a")
 		for _, name := range []string{"", "-a", ".a", "a b", "a/b", "käse", strings.Repeat("a", 129)} {
-			_, err := c.Node("a").CreateTable(t.Context(), name, engine.TableOptions{})
-			require.ErrorIs(t, err, engine.ErrBadTableName, name)
+			_, err := c.Node("a").CreateTable(t.Context(), name, kv.TableOptions{})
+			require.ErrorIs(t, err, kv.ErrBadTableName, name)
 		}
-		for _, o := range []engine.TableOptions{{Consistency: "strong"}, {Type: "bag"}, {Ack: "most"}, {Unresolved: "first"}, {Handler: "a b"}, {Storage: "tape"}, {Storage: engine.OnDisk}} {
+		for _, o := range []kv.TableOptions{{Consistency: "strong"}, {Type: "bag"}, {Ack: "most"}, {Unresolved: "first"}, {Handler: "a b"}, {Storage: "tape"}, {Storage: kv.OnDisk}} {
 			_, err := c.Node("a").CreateTable(t.Context(), "t", o)
-			require.ErrorIs(t, err, engine.ErrBadOption, "%v", o)
+			require.ErrorIs(t, err, kv.ErrBadOption, "%v", o)
 		}
 		tables, err := c.Node("a").Tables(t.Context())
 		require.NoError(t, err)
 		require.Empty(t, tables)
-		_, err = c.Node("a").CreateTable(t.Context(), strings.Repeat("a", 128), engine.TableOptions{})
+		_, err = c.Node("a").CreateTable(t.Context(), strings.Repeat("a", 128), kv.TableOptions{})
 		require.NoError(t, err)
 	})
 }
@@ -180,9 +181,9 @@ func TestLocalTableStaysLocal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Local: true})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Local: true})
 		require.NoError(t, err)
-		w, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("a")}})
+		w, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("a")}})
 		require.NoError(t, err)
 		require.Equal(t, 1, w.Acked)
 		put(t, c.Node("b"), "carts", "k", "b")
@@ -216,22 +217,22 @@ func TestUnknownTableIsNamedByEveryVerb(t *testing.T) {
 		c := open(t, "", "a")
 		n, ctx := c.Node("a"), t.Context()
 		_, err := n.Get(ctx, "none", "k")
-		require.ErrorIs(t, err, engine.ErrNoTable)
-		_, err = n.Put(ctx, "none", []engine.KV{{Key: "k"}})
-		require.ErrorIs(t, err, engine.ErrNoTable)
+		require.ErrorIs(t, err, kv.ErrNoTable)
+		_, err = n.Put(ctx, "none", []kv.KV{{Key: "k"}})
+		require.ErrorIs(t, err, kv.ErrNoTable)
 		_, err = n.Delete(ctx, "none", []string{"k"})
-		require.ErrorIs(t, err, engine.ErrNoTable)
+		require.ErrorIs(t, err, kv.ErrNoTable)
 		_, err = n.Table(ctx, "none")
-		require.ErrorIs(t, err, engine.ErrNoTable)
+		require.ErrorIs(t, err, kv.ErrNoTable)
 		_, err = n.Activate(ctx, "none", "carts")
-		require.ErrorIs(t, err, engine.ErrNoTable)
-		require.ErrorIs(t, n.DropTable(ctx, "none"), engine.ErrNoTable)
-		require.ErrorIs(t, n.ClearTable(ctx, "none"), engine.ErrNoTable)
-		for _, err := range n.Match(ctx, "none", engine.Pattern{}) {
-			require.ErrorIs(t, err, engine.ErrNoTable)
+		require.ErrorIs(t, err, kv.ErrNoTable)
+		require.ErrorIs(t, n.DropTable(ctx, "none"), kv.ErrNoTable)
+		require.ErrorIs(t, n.ClearTable(ctx, "none"), kv.ErrNoTable)
+		for _, err := range n.Match(ctx, "none", kv.Pattern{}) {
+			require.ErrorIs(t, err, kv.ErrNoTable)
 		}
-		for _, err := range n.Watch(ctx, "none", engine.Pattern{}) {
-			require.ErrorIs(t, err, engine.ErrNoTable)
+		for _, err := range n.Watch(ctx, "none", kv.Pattern{}) {
+			require.ErrorIs(t, err, kv.ErrNoTable)
 		}
 	})
 }
@@ -269,7 +270,7 @@ func TestEpochNeverGoesBackWhenManyCreateAndDropATable(t *testing.T) {
 		for range callers {
 			calls.Go(func() {
 				for range rounds {
-					_, err := n.CreateTable(t.Context(), name, engine.TableOptions{})
+					_, err := n.CreateTable(t.Context(), name, kv.TableOptions{})
 					seen.look(t.Context(), n, name)
 					errs <- errors.Join(err, n.DropTable(t.Context(), name))
 				}
@@ -279,7 +280,7 @@ func TestEpochNeverGoesBackWhenManyCreateAndDropATable(t *testing.T) {
 		close(errs)
 		for err := range errs {
 			if err != nil {
-				require.ErrorIs(t, err, engine.ErrNoTable, "another caller dropped it first")
+				require.ErrorIs(t, err, kv.ErrNoTable, "another caller dropped it first")
 			}
 		}
 		require.Zero(t, seen.back, name)

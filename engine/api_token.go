@@ -128,7 +128,7 @@ func appendTokenEntries(b []byte, seen []clock.Dot, omitted abbreviation.ID) []b
 func (sh *sharedState) readContext(t *table, key, text string) (replica.Precondition, error) {
 	seen, err := sh.readSeen(t, key, text)
 	if err == nil && seen.Context == nil {
-		err = fmt.Errorf("%w (an ETag does not say what was seen, as Kvnode-Context does)", ErrBadContext)
+		err = fmt.Errorf("%w (an ETag does not say what was seen, as Kvnode-Context does)", kv.ErrBadContext)
 	}
 	if err == nil {
 		sh.followSuccessors(t, key, &seen)
@@ -155,7 +155,7 @@ func (sh *sharedState) readSeen(t *table, key, text string) (seen replica.Precon
 	if seen.Context, seen.Edit = body.listed, body.edit; body.omitted != (abbreviation.ID{}) {
 		omitted := sh.store.abbreviationWith(body.omitted, t.partition(key), t.isReplicated())
 		if omitted == nil && tag == nil {
-			return seen, fmt.Errorf("%w (its tag is missing)", ErrBadContext)
+			return seen, fmt.Errorf("%w (its tag is missing)", kv.ErrBadContext)
 		}
 		omitted.Expand(seen.Context)
 		seen.IsPartial = omitted == nil
@@ -211,7 +211,7 @@ type tokenBody struct {
 // network split may have generated its own.
 func (s *signer) openToken(secrets [][]byte, t *table, key string, b []byte) (tokenBody, error) {
 	if !hasTokenForm(b) {
-		return tokenBody{}, fmt.Errorf("%w (not a token)", ErrBadContext)
+		return tokenBody{}, fmt.Errorf("%w (not a token)", kv.ErrBadContext)
 	}
 	isNarrowed := b[0] == partial.Token
 	if isNarrowed {
@@ -221,9 +221,9 @@ func (s *signer) openToken(secrets [][]byte, t *table, key string, b []byte) (to
 	made := slices.ContainsFunc(secrets, func(secret []byte) bool { return hmac.Equal(code, s.appendCode(nil, secret, body)) })
 	switch {
 	case !made:
-		return tokenBody{}, fmt.Errorf("%w (this cluster did not issue it)", ErrBadContext)
+		return tokenBody{}, fmt.Errorf("%w (this cluster did not issue it)", kv.ErrBadContext)
 	case binary.BigEndian.Uint64(body[1:]) != tokenBinding(t, key):
-		return tokenBody{}, fmt.Errorf("%w (it was read from another key or table)", ErrBadContext)
+		return tokenBody{}, fmt.Errorf("%w (it was read from another key or table)", kv.ErrBadContext)
 	}
 	return decodeTokenBody(body, isNarrowed)
 }
@@ -276,7 +276,7 @@ func decodeTokenEntries(b []byte) (tokenBody, error) {
 		}
 		actor := clock.ActorFrom([actorBytes]byte(b[:actorBytes]))
 		if actor.IsZero() {
-			return tokenBody{}, fmt.Errorf("%w (it has an invalid actor)", ErrBadContext)
+			return tokenBody{}, fmt.Errorf("%w (it has an invalid actor)", kv.ErrBadContext)
 		}
 		ctx[actor] = counter
 		b = b[actorBytes+n:]
@@ -334,22 +334,22 @@ func appendTag(b []byte, binding uint64, versionTag replica.VersionTag) []byte {
 func checkTag(binding uint64, body []byte) uint64 { return xxh3.HashSeed(body, binding) }
 
 // errTagBeforeRestore is also a conflict, so that a client with an ETag from before a restore reads the key again.
-var errTagBeforeRestore = reword.As("conflict: the tag was read before the table was restored, or from another key: read the key again", ErrConflict, ErrBadContext)
+var errTagBeforeRestore = reword.As("conflict: the tag was read before the table was restored, or from another key: read the key again", kv.ErrConflict, kv.ErrBadContext)
 
 func readTag(t *table, key string, tag []byte) (replica.VersionTag, error) {
 	if len(tag) < 1+tagCheck || tag[0] != backend.TagVersion {
-		return "", fmt.Errorf("%w (not a tag)", ErrBadContext)
+		return "", fmt.Errorf("%w (not a tag)", kv.ErrBadContext)
 	}
 	body, check := tag[:len(tag)-tagCheck], tag[len(tag)-tagCheck:]
 	if binary.BigEndian.Uint64(check) != checkTag(tokenBinding(t, key), body) {
 		if t.epoch >= minEpochStep {
 			return "", errTagBeforeRestore
 		}
-		return "", fmt.Errorf("%w (it was read from another key or table)", ErrBadContext)
+		return "", fmt.Errorf("%w (it was read from another key or table)", kv.ErrBadContext)
 	}
 	versionTag, err := replica.ParseVersionTag(body[1:])
 	if err != nil {
-		return "", fmt.Errorf("%w (%w)", ErrBadContext, err)
+		return "", fmt.Errorf("%w (%w)", kv.ErrBadContext, err)
 	}
 	return versionTag, nil
 }

@@ -15,10 +15,11 @@ import (
 	"github.com/kvnode/kvnode/internal/dev/test/proptest"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/readinfo"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func tokenTable() *table {
-	return newTable("carts", 3, TableOptions{Type: Set}, clock.ActorFrom([16]byte{1}))
+	return newTable("carts", 3, kv.TableOptions{Type: kv.Set}, clock.ActorFrom([16]byte{1}))
 }
 
 func tokenSecret() []byte { return []byte("sixteen bytes of") }
@@ -39,7 +40,7 @@ func decodeToken(secrets [][]byte, t *table, key, text string) (clock.Context, e
 func TestTokenOfAnotherSecretIsRefused(t *testing.T) {
 	token := encodeToken([]byte("another sixteen!"), tokenTable(), "k", clock.Context{})
 	_, err := decodeToken([][]byte{tokenSecret()}, tokenTable(), "k", token)
-	require.ErrorIs(t, err, ErrBadContext)
+	require.ErrorIs(t, err, kv.ErrBadContext)
 	_, err = decodeToken([][]byte{tokenSecret(), []byte("another sixteen!")}, tokenTable(), "k", token)
 	require.NoError(t, err)
 }
@@ -56,7 +57,7 @@ func TestTokenIsReadBackAsWritten(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, seen, back)
 		_, err = decodeToken([][]byte{tokenSecret()}, tokenTable(), key+"x", encodeToken(tokenSecret(), tokenTable(), key, seen))
-		require.ErrorIs(t, err, ErrBadContext)
+		require.ErrorIs(t, err, kv.ErrBadContext)
 	})
 }
 
@@ -75,7 +76,7 @@ func FuzzTokenIsReadOrRefused(f *testing.F) {
 		for _, token := range []string{isRecorded, string(entries), base64.RawURLEncoding.EncodeToString(entries)} {
 			seen, err := decodeToken([][]byte{tokenSecret()}, tokenTable(), "k", token)
 			if err != nil {
-				require.ErrorIs(t, err, ErrBadContext)
+				require.ErrorIs(t, err, kv.ErrBadContext)
 				continue
 			}
 			again, err := decodeToken([][]byte{tokenSecret()}, tokenTable(), "k", encodeToken(tokenSecret(), tokenTable(), "k", seen))

@@ -1,15 +1,18 @@
 package engine
 
-import "github.com/kvnode/kvnode/internal/model/tablerules"
+import (
+	"github.com/kvnode/kvnode/internal/model/tablerules"
+	"github.com/kvnode/kvnode/kv"
+)
 
 // checkResolved refuses a read-modify-write that would discard siblings which the handler has not
 // resolved, if the table promises to keep every edit. Other tables allow it, because their programs
 // may merge the siblings inside the update.
-func (s *store) checkResolved(t *table, there Entry, o WriteOptions) error {
+func (s *store) checkResolved(t *table, there kv.Entry, o kv.WriteOptions) error {
 	switch {
 	case o.AllowUnresolved, !tablerules.IsUnresolved(there), !s.keepsEveryEdit(s.current(t)):
 		return nil
-	case there.State == Unavailable:
+	case there.State == kv.Unavailable:
 		return errUnavailable
 	}
 	return tablerules.RefuseUnresolved(there)

@@ -7,18 +7,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/kv"
 )
 
 // unresolvedKey returns a cluster in which the key k of carts has the siblings 1 and 2, which the
 // handler of that name leaves in the given state.
-func unresolvedKey(t *testing.T, name string, state engine.State) *enginetest.Cluster {
+func unresolvedKey(t *testing.T, name string, state kv.State) *enginetest.Cluster {
 	t.Helper()
-	c := openWith(t, engine.TableOptions{})
-	modules := map[engine.State]string{engine.Kept: "keep", engine.Failed: "fail", engine.Quarantined: "trap"}
-	if state == engine.Disabled {
+	c := openWith(t, kv.TableOptions{})
+	modules := map[kv.State]string{kv.Kept: "keep", kv.Failed: "fail", kv.Quarantined: "trap"}
+	if state == kv.Disabled {
 		activateAs(t, c.Node("a"), name, "union")
 		_, err := c.Node("a").Disable(t.Context(), "carts")
 		require.NoError(t, err)
@@ -29,7 +28,7 @@ func unresolvedKey(t *testing.T, name string, state engine.State) *enginetest.Cl
 	return c
 }
 
-func joinSiblings(there engine.Entry) (value []byte, _ error) {
+func joinSiblings(there kv.Entry) (value []byte, _ error) {
 	for _, v := range there.Siblings {
 		value = append(value, v.Value...)
 	}
@@ -37,7 +36,7 @@ func joinSiblings(there engine.Entry) (value []byte, _ error) {
 }
 
 func TestNoReadModifyWriteDiscardsSiblingsThatJSONMergeHasNotResolved(t *testing.T) {
-	for _, state := range []engine.State{engine.Kept, engine.Failed, engine.Quarantined, engine.Disabled} {
+	for _, state := range []kv.State{kv.Kept, kv.Failed, kv.Quarantined, kv.Disabled} {
 		t.Run(string(state), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := unresolvedKey(t, "json-merge", state)
@@ -46,17 +45,17 @@ func TestNoReadModifyWriteDiscardsSiblingsThatJSONMergeHasNotResolved(t *testing
 				require.Equal(t, state, before.State)
 
 				_, err := b.Update(ctx, "carts", "k", joinSiblings)
-				require.ErrorIs(t, err, engine.ErrConflict)
+				require.ErrorIs(t, err, kv.ErrConflict)
 				require.ErrorContains(t, err, "("+string(state))
 				require.ErrorContains(t, err, before.Reason)
 				require.ErrorContains(t, err, "kvnode conflict resolve "+before.Conflict)
 				_, err = b.UpdateAll(ctx, "carts", joinSiblings)
-				require.ErrorIs(t, err, engine.ErrConflict)
+				require.ErrorIs(t, err, kv.ErrConflict)
 				_, err = b.Incr(ctx, "carts", "k", 1)
 				require.ErrorIs(t, err, kv.ErrUnsupported)
-				require.ErrorIs(t, tryPut(ctx, b, "k", "3", kv.IfPresent()), engine.ErrConflict)
+				require.ErrorIs(t, tryPut(ctx, b, "k", "3", kv.IfPresent()), kv.ErrConflict)
 				_, err = b.Delete(ctx, "carts", []string{"k"}, kv.IfPresent())
-				require.ErrorIs(t, err, engine.ErrConflict)
+				require.ErrorIs(t, err, kv.ErrConflict)
 				require.Equal(t, before.Siblings, get(t, b, "k").Siblings)
 
 				_, err = b.Expire(ctx, "carts", "k", time.Hour)
@@ -73,7 +72,7 @@ func TestNoReadModifyWriteDiscardsSiblingsThatJSONMergeHasNotResolved(t *testing
 
 func TestUpdateGetsTheSiblingsThatAnotherHandlerHasNotResolved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := unresolvedKey(t, "other", engine.Failed)
+		c := unresolvedKey(t, "other", kv.Failed)
 		_, err := c.Node("b").Update(t.Context(), "carts", "k", joinSiblings)
 		require.NoError(t, err)
 		everywhere(t, c, "k", "12")
@@ -82,10 +81,10 @@ func TestUpdateGetsTheSiblingsThatAnotherHandlerHasNotResolved(t *testing.T) {
 
 func TestUpdateGetsWhatJSONMergeHasResolved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		activateAs(t, c.Node("a"), "json-merge", "union")
 		fork(t, c.Node("a"), "k", "1", "2")
-		_, err := c.Node("b").Update(t.Context(), "carts", "k", func(e engine.Entry) ([]byte, error) { return []byte(string(e.Value) + "+"), nil })
+		_, err := c.Node("b").Update(t.Context(), "carts", "k", func(e kv.Entry) ([]byte, error) { return []byte(string(e.Value) + "+"), nil })
 		require.NoError(t, err)
 		everywhere(t, c, "k", "1,2+")
 	})
@@ -108,7 +107,7 @@ func TestUnresolvedKeyOfAThreeWayTableKeepsItsEditsThroughExpireAndUpdate(t *tes
 		_, err = a.ActivateAs(ctx, "carts", "carts", kv.MergeThreeWay)
 		require.NoError(t, err)
 		everywhere(t, c, "k", "14")
-		require.ErrorIs(t, expireErr, engine.ErrConflict)
-		require.ErrorIs(t, updateErr, engine.ErrConflict)
+		require.ErrorIs(t, expireErr, kv.ErrConflict)
+		require.ErrorIs(t, updateErr, kv.ErrConflict)
 	})
 }

@@ -26,7 +26,7 @@ var _ kv.Updater = (*Engine)(nil)
 
 // errUnavailable refuses an update of siblings that the handler cannot resolve yet. The update
 // would discard all but one of them.
-var errUnavailable = reword.As("the key has siblings that its handler cannot resolve right now: nothing was written, try again", ErrNotReady)
+var errUnavailable = reword.As("the key has siblings that its handler cannot resolve right now: nothing was written, try again", kv.ErrNotReady)
 
 // unavailablePause is the delay before such an update is retried. Retries stop after AckTimeout.
 const unavailablePause = 100 * time.Millisecond
@@ -45,17 +45,17 @@ const unavailablePause = 100 * time.Millisecond
 // the siblings, and its result replaces them all.
 //
 // The other errors are those of fn and of Put. After ErrNotAcknowledged the value may have been written.
-func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, opts ...WriteOption) (Written, error) {
-	o := GatherOptions(opts...)
+func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, opts ...kv.WriteOption) (kv.Written, error) {
+	o := kv.GatherOptions(opts...)
 	t, err := e.updatable(ctx, table, key, o, "an update")
 	if err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	if t.hasTypedValues() {
 		fn = redis.StoringStrings(fn)
 	}
-	return e.update(ctx, t, key, operationFor(t, o), func(there Entry) (replica.Write, error) {
-		if there.State == Unavailable {
+	return e.update(ctx, t, key, operationFor(t, o), func(there kv.Entry) (replica.Write, error) {
+		if there.State == kv.Unavailable {
 			return replica.Write{}, errUnavailable
 		}
 		if err := e.shared.store.checkResolved(t, there, o); err != nil {
@@ -68,7 +68,7 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 		case err != nil:
 			return replica.Write{}, err
 		}
-		w, err := writeOf(KV{Key: key, Value: slices.Clone(value), Expires: there.Expires})
+		w, err := writeOf(kv.KV{Key: key, Value: slices.Clone(value), Expires: there.Expires})
 		if o.TTL != nil || !there.Exists() {
 			w.Ends = e.shared.expiryAfter(ttlOf(t, o))
 		}
@@ -79,31 +79,31 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 // UpdateAll calls Update, one key at a time, for each key of the table that this node has and that
 // still exists when it is reached. It is not a transaction: updates made before an error remain. It
 // returns the number of keys for which fn returned a value or a delete.
-func (e *Engine) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, opts ...WriteOption) (updated int, err error) {
+func (e *Engine) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, opts ...kv.WriteOption) (updated int, err error) {
 	t, err := e.unowned(ctx, table)
 	if err != nil {
 		return 0, err
 	}
-	return backend.UpdateAll(t.allKeys(), fn, func(key string, fn kv.UpdateFunc) (Written, error) {
+	return backend.UpdateAll(t.allKeys(), fn, func(key string, fn kv.UpdateFunc) (kv.Written, error) {
 		return e.Update(ctx, table, key, fn, opts...)
 	})
 }
 
 // updatable validates the arguments of a verb that needs the key's home node, and returns the
 // table.
-func (e *Engine) updatable(ctx context.Context, name, key string, o WriteOptions, op string) (*table, error) {
+func (e *Engine) updatable(ctx context.Context, name, key string, o kv.WriteOptions, op string) (*table, error) {
 	if o.Context != "" || o.Exists != nil {
-		return nil, fmt.Errorf("%w: %s takes no context or condition", ErrBadContext, op)
+		return nil, fmt.Errorf("%w: %s takes no context or condition", kv.ErrBadContext, op)
 	}
 	return e.writable(ctx, name, []replica.Write{{Key: key}}, o)
 }
 
 // revision computes the write for a key from its current entry. It returns kv.ErrLeaveKey to write
 // nothing.
-type revision func(there Entry) (replica.Write, error)
+type revision func(there kv.Entry) (replica.Write, error)
 
 // update runs a read-modify-write cycle against the key's home node, and retries it on conflict.
-func (e *Engine) update(ctx context.Context, t *table, key string, op operation, revise revision) (Written, error) {
+func (e *Engine) update(ctx context.Context, t *table, key string, op operation, revise revision) (kv.Written, error) {
 	return e.updateRead(ctx, t, key, op, func(read *updateRead) (replica.Write, error) { return revise(read.entry) })
 }
 
@@ -111,7 +111,7 @@ func (e *Engine) update(ctx context.Context, t *table, key string, op operation,
 type readRevision func(*updateRead) (replica.Write, error)
 
 // updateRead is update for a readRevision.
-func (e *Engine) updateRead(ctx context.Context, t *table, key string, op operation, revise readRevision) (Written, error) {
+func (e *Engine) updateRead(ctx context.Context, t *table, key string, op operation, revise readRevision) (kv.Written, error) {
 	for waited := time.Duration(0); ctx.Err() == nil; {
 		out, again, err := e.tryUpdate(ctx, e.shared.store.current(t), key, op, revise)
 		switch {
@@ -124,13 +124,13 @@ func (e *Engine) updateRead(ctx context.Context, t *table, key string, op operat
 			return out, err
 		}
 	}
-	return Written{}, fmt.Errorf("update: %w", ctx.Err())
+	return kv.Written{}, fmt.Errorf("update: %w", ctx.Err())
 }
 
 // tryUpdate is one attempt: it acquires the key's lease, which also fetches the home's versions,
 // calls revise, and writes on condition that the versions are unchanged. The result again tells the
 // caller to retry, because the key was busy or has changed.
-func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operation, revise readRevision) (out Written, again bool, err error) {
+func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operation, revise readRevision) (out kv.Written, again bool, err error) {
 	isEnded := false
 	turn := newForwardedCall(t, operation{Kind: opAcquireLease}, replica.Write{Key: key})
 	defer func() {
@@ -162,12 +162,12 @@ func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operati
 	}
 	out, err = e.writeTo(ctx, t, []replica.Write{w}, op)
 	isEnded = err == nil
-	return out, errors.Is(err, ErrConflict), err
+	return out, errors.Is(err, kv.ErrConflict), err
 }
 
 // updateRead is what one attempt at an update has read.
 type updateRead struct {
-	entry     Entry
+	entry     kv.Entry
 	stored    []replica.Version
 	unchanged []replica.Precondition
 }
@@ -189,8 +189,8 @@ func (e *Engine) readForUpdate(ctx context.Context, t *table, key string, now re
 
 // writeIfExists writes a key if it has a visible value (o.Exists is true), or if it has none
 // (o.Exists is false).
-func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, op operation, o WriteOptions) (Written, error) {
-	return e.update(ctx, t, w.Key, op, func(there Entry) (replica.Write, error) {
+func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, op operation, o kv.WriteOptions) (kv.Written, error) {
+	return e.update(ctx, t, w.Key, op, func(there kv.Entry) (replica.Write, error) {
 		if err := checkExists(there, *o.Exists); err != nil {
 			return w, err
 		}
@@ -198,14 +198,14 @@ func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, o
 	})
 }
 
-func checkExists(there Entry, wanted bool) error {
+func checkExists(there kv.Entry, wanted bool) error {
 	switch {
 	case there.Exists() == wanted:
 		return nil
 	case wanted:
-		return fmt.Errorf("%w: the key does not exist", ErrConflict)
+		return fmt.Errorf("%w: the key does not exist", kv.ErrConflict)
 	}
-	return fmt.Errorf("%w: the key exists", ErrConflict)
+	return fmt.Errorf("%w: the key exists", kv.ErrConflict)
 }
 
 // counterHandler names the built-in handler whose tables store values in the format of package
@@ -221,8 +221,8 @@ var errHasSiblings = errors.New("the key has siblings")
 // tables it is a decimal number. Increments on both sides of a network split add up, unless the table has
 // a plugin of the user's or a rule for the whole value, which then decides. Where they could not, and for an idempotency
 // key, the error is kv.ErrUnsupported.
-func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (kv.Counted, error) {
-	o := GatherOptions(opts...)
+func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...kv.WriteOption) (kv.Counted, error) {
+	o := kv.GatherOptions(opts...)
 	t, err := e.updatable(ctx, table, key, o, "counting")
 	if err != nil {
 		return kv.Counted{}, err
@@ -240,7 +240,7 @@ func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...
 		return kv.Counted{}, err
 	}
 	if errors.Is(r.lastAnswer.err, errHasSiblings) && t.hasTypedValues() {
-		if _, err := e.rewriteRedis(ctx, t, key, operation{Level: AckLocal}, nil); err != nil {
+		if _, err := e.rewriteRedis(ctx, t, key, operation{Level: kv.AckLocal}, nil); err != nil {
 			return kv.Counted{}, err
 		}
 		return e.Incr(ctx, table, key, by, opts...)
@@ -255,13 +255,13 @@ func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...
 // incrResolved increments a key with siblings, as an update of the value that the handler or the
 // policy resolves them to. The update says what it adds, for its counts; see write_increments.go.
 func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op operation) (out kv.Counted, err error) {
-	out.Written, err = e.update(ctx, t, key, operation{Level: op.Level, By: op.By}, func(there Entry) (next replica.Write, err error) {
-		if there.State == Unavailable {
+	out.Written, err = e.update(ctx, t, key, operation{Level: op.Level, By: op.By}, func(there kv.Entry) (next replica.Write, err error) {
+		if there.State == kv.Unavailable {
 			return next, errUnavailable
 		}
 		if !isDecided(there) {
 			return next, fmt.Errorf("key %.64q: %w: it has %d unresolved versions: put the right number",
-				key, ErrConflict, len(there.Siblings))
+				key, kv.ErrConflict, len(there.Siblings))
 		}
 		next = replica.Write{Ends: op.expiryAfterIncr(e.shared.expiryAfter(cmp.Or(op.TTL, kv.Forever)), instantAt(there.Expires), there.Exists())}
 		if !there.Exists() {
@@ -276,7 +276,7 @@ func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op oper
 }
 
 // isDecided reports whether the entry's value accounts for all of its siblings.
-func isDecided(e Entry) bool { return e.State == Single || e.State == Resolved }
+func isDecided(e kv.Entry) bool { return e.State == kv.Single || e.State == kv.Resolved }
 
 // isCounter reports whether the table uses the counter handler, or will once the handler's record
 // arrives. Until then it relies on the table's handler option, except in a table named "counter".
@@ -311,7 +311,7 @@ func (en *env) countLocked(t *table, r *request, mergesHere bool, now replica.In
 	versions := t.visible(replica.Canonical(t.expiryRule().Unexpired(rep.Get(w.Key), now)))
 	if !t.isThreeWay() {
 		versions = collapse(versions)
-	} else if t.options.Deletes != VisibleDeletes && rep.AreValuesReplaced(w.Key, rep.Get(w.Key)) {
+	} else if t.options.Deletes != kv.VisibleDeletes && rep.AreValuesReplaced(w.Key, rep.Get(w.Key)) {
 		versions = nil
 	}
 	w.Ends = r.expiryAfterIncr(w.Ends, t.expiryRule().ExpiryOf(versions), len(versions) > 0)

@@ -28,19 +28,19 @@ import (
 // These errors mean that nothing has changed: ErrNoTable, ErrBadKey, ErrValueTooLarge, kv.ErrInvalidValue,
 // ErrBadContext, ErrBadTTL, ErrConflict, kv.ErrErased, ErrTooManySiblings, ErrNoQuorum,
 // ErrNotReady and ErrOverloaded. After ErrNotAcknowledged the write may have been applied.
-func (e *Engine) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOption) (Written, error) {
+func (e *Engine) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
 	ws := slices.Grow(make([]replica.Write, 0, 1), len(kvs)) // a single write stays on the stack
 	for _, given := range kvs {
 		w, err := writeOf(given)
 		if err != nil {
-			return Written{}, err
+			return kv.Written{}, err
 		}
 		ws = append(ws, w)
 	}
 	o := e.gather(opts)
 	if len(ws) == 1 && o.Context != "" && caller.SaveOf(ctx) != caller.NoSave {
 		if err := validWrites(ws, o); err != nil {
-			return Written{}, err
+			return kv.Written{}, err
 		}
 		return e.putSave(ctx, table, ws, kvs, o)
 	}
@@ -49,7 +49,7 @@ func (e *Engine) Put(ctx context.Context, table string, kvs []KV, opts ...WriteO
 
 // Delete removes keys and returns their previous entries. Deleting an absent key is not an error.
 // Options and errors are those of Put.
-func (e *Engine) Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (Written, error) {
+func (e *Engine) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
 	ws := make([]replica.Write, len(keys))
 	for i, key := range keys {
 		ws[i] = replica.Write{Key: key, Delete: true}
@@ -58,36 +58,36 @@ func (e *Engine) Delete(ctx context.Context, table string, keys []string, opts .
 }
 
 // gather is GatherOptions without an allocation.
-func (e *Engine) gather(opts []WriteOption) (out WriteOptions) {
+func (e *Engine) gather(opts []kv.WriteOption) (out kv.WriteOptions) {
 	if len(opts) == 0 {
 		return out
 	}
-	o, _ := e.writeOptions.Get().(*WriteOptions)
+	o, _ := e.writeOptions.Get().(*kv.WriteOptions)
 	if o == nil {
-		o = new(WriteOptions)
+		o = new(kv.WriteOptions)
 	}
 	for _, opt := range opts {
 		opt(o)
 	}
-	out, *o = *o, WriteOptions{}
+	out, *o = *o, kv.WriteOptions{}
 	e.writeOptions.Put(o)
 	return out
 }
 
 // write implements Put and Delete. For a put, kvs are the arguments from which ws were built.
-func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs []KV, o WriteOptions) (Written, error) {
+func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	t, err := e.writable(ctx, name, ws, o)
 	if err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	e.shared.applyTTL(t, ws, kvs, o)
 	if t.hasTypedValues() {
 		err = storeAsStrings(ws, kvs)
-	} else if t.options.Deletes != VisibleDeletes {
+	} else if t.options.Deletes != kv.VisibleDeletes {
 		err = withoutDeletes(ws)
 	}
 	if err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	op := operationFor(t, o)
 	if isPlain(kvs) {
@@ -97,13 +97,13 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 		return unknownOutcome(len(ws), err), err
 	}
 	if err := e.useContext(t, &ws[0], o); err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	e.shared.identifyRecovery(ctx, t, &ws[0], o)
 	if err := e.mergeCheckedImports(ctx, t, ws); err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
-	var out Written
+	var out kv.Written
 	switch invalid := e.checkWrites(ctx, t, ws, o.Base); {
 	case e.shared.mayMergeIntoValid(t, &ws[0], invalid):
 		r := requestOf(ctx, t, op.Level)
@@ -123,7 +123,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 }
 
 // useContext gives a write the context or the condition in its options, if any.
-func (e *Engine) useContext(t *table, w *replica.Write, o WriteOptions) (err error) {
+func (e *Engine) useContext(t *table, w *replica.Write, o kv.WriteOptions) (err error) {
 	var seen replica.Precondition
 	switch {
 	case o.Unchanged, t.ordersAtHome() && strings.TrimSpace(o.Context) != "":
@@ -145,7 +145,7 @@ func (e *Engine) useContext(t *table, w *replica.Write, o WriteOptions) (err err
 }
 
 // writable validates the writes and returns their table.
-func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, o WriteOptions) (*table, error) {
+func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, o kv.WriteOptions) (*table, error) {
 	if err := validWrites(ws, o); err != nil {
 		return nil, err
 	}
@@ -157,11 +157,11 @@ func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, 
 }
 
 // writeTo applies writes, locally or at their home nodes, and waits for their acknowledgements.
-func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op operation) (Written, error) {
+func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op operation) (kv.Written, error) {
 	level := op.Level
 	if t.needsHome(ws, op) {
 		if err := e.shared.checkLevel(t, ws, level); err != nil { // a node that is cut off would wait for the home in vain
-			return Written{}, err
+			return kv.Written{}, err
 		}
 		switch r := requestOf(ctx, t, level); {
 		case op.Lease != 0: // the write of an update has been checked
@@ -179,7 +179,7 @@ func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op o
 }
 
 // writeHere is writeTo for writes that this node decides itself.
-func (e *Engine) writeHere(ctx context.Context, r writeRequest, ws []replica.Write) (Written, error) {
+func (e *Engine) writeHere(ctx context.Context, r writeRequest, ws []replica.Write) (kv.Written, error) {
 	t := r.table
 	done, err := e.applyPrepared(ctx, r, ws)
 	if err != nil {
@@ -194,14 +194,14 @@ func (e *Engine) writeHere(ctx context.Context, r writeRequest, ws []replica.Wri
 	return out, err
 }
 
-func validWrites(ws []replica.Write, o WriteOptions) error {
+func validWrites(ws []replica.Write, o kv.WriteOptions) error {
 	switch {
 	case len(ws) == 0:
-		return fmt.Errorf("%w: nothing to write", ErrBadKey)
-	case len(ws) > MaxBatch:
-		return &backend.BatchTooLargeError{Size: len(ws), Limit: MaxBatch, Unit: "keys"}
-	case len(ws) > 1 && sizeOf(ws) > MaxBatchBytes:
-		return &backend.BatchTooLargeError{Size: sizeOf(ws), Limit: MaxBatchBytes, Unit: "bytes"}
+		return fmt.Errorf("%w: nothing to write", kv.ErrBadKey)
+	case len(ws) > kv.MaxBatch:
+		return &backend.BatchTooLargeError{Size: len(ws), Limit: kv.MaxBatch, Unit: "keys"}
+	case len(ws) > 1 && sizeOf(ws) > kv.MaxBatchBytes:
+		return &backend.BatchTooLargeError{Size: sizeOf(ws), Limit: kv.MaxBatchBytes, Unit: "bytes"}
 	}
 	if err := validOptions(o, len(ws)); err != nil {
 		return err
@@ -215,21 +215,21 @@ func validWrites(ws []replica.Write, o WriteOptions) error {
 			return err
 		}
 		if _, twice := seen[w.Key]; twice {
-			return fmt.Errorf("%w: key %.64q is given twice", ErrBadKey, w.Key)
+			return fmt.Errorf("%w: key %.64q is given twice", kv.ErrBadKey, w.Key)
 		}
 		seen[w.Key] = struct{}{}
 	}
 	return nil
 }
 
-func validOptions(o WriteOptions, keys int) error {
+func validOptions(o kv.WriteOptions, keys int) error {
 	switch {
 	case o.Context != "" && keys > 1:
-		return fmt.Errorf("%w: a context applies to only one key", ErrBadContext)
+		return fmt.Errorf("%w: a context applies to only one key", kv.ErrBadContext)
 	case o.Exists != nil && (keys > 1 || o.Context != ""):
-		return fmt.Errorf("%w: a condition on existence needs exactly one key and no context", ErrBadContext)
+		return fmt.Errorf("%w: a condition on existence needs exactly one key and no context", kv.ErrBadContext)
 	case o.Unchanged && strings.TrimSpace(o.Context) == "":
-		return fmt.Errorf("%w: the condition has no token", ErrBadContext)
+		return fmt.Errorf("%w: the condition has no token", kv.ErrBadContext)
 	}
 	if err := tablerules.CheckAck(o.Ack); err != nil {
 		return err
@@ -256,8 +256,8 @@ func noticeConflicts(ws []replica.Write, done []replica.Written, notice func(key
 }
 
 // describe builds the client's result: the previous entries and the new causal contexts.
-func (e *Engine) describe(ctx context.Context, t *table, ws []replica.Write, done []replica.Written) Written {
-	out := Written{Previous: make([]Entry, len(ws)), Contexts: make([]string, len(ws))}
+func (e *Engine) describe(ctx context.Context, t *table, ws []replica.Write, done []replica.Written) kv.Written {
+	out := kv.Written{Previous: make([]kv.Entry, len(ws)), Contexts: make([]string, len(ws))}
 	for i, d := range done {
 		if d.Context == nil {
 			continue // the home node did not apply this write
@@ -291,7 +291,7 @@ func replacedBy(w replica.Write, d replica.Written) (n int) {
 
 // awaitAcks triggers sending, and waits until enough members have applied the writes. It returns
 // the number of nodes that are known to have them, including this one.
-func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, done []replica.Written, level AckLevel) (int, error) {
+func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, done []replica.Written, level kv.AckLevel) (int, error) {
 	if e.sendWithoutAcks(t, done, level) {
 		return 1, nil
 	}
@@ -299,13 +299,13 @@ func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, do
 }
 
 // sendWithoutAcks triggers sending if writes need no waiter, and reports whether that is so.
-func (e *Engine) sendWithoutAcks(t *table, done []replica.Written, level AckLevel) bool {
+func (e *Engine) sendWithoutAcks(t *table, done []replica.Written, level kv.AckLevel) bool {
 	isAlone := !t.isReplicated() || len(e.shared.published.Load().peers) == 0
 	// A write that met siblings waits for the step even on a single node, so that the conflict is
 	// in the journal when the call returns.
-	hasNobodyToWaitFor := level == AckAll && isAlone && !slices.ContainsFunc(done, metSiblings)
-	isEnough := level == AckLocal || !t.isReplicated() || hasNobodyToWaitFor
-	waitsForDisk := t.options.Storage == OnDisk || t.parts[0].isPersistent()
+	hasNobodyToWaitFor := level == kv.AckAll && isAlone && !slices.ContainsFunc(done, metSiblings)
+	isEnough := level == kv.AckLocal || !t.isReplicated() || hasNobodyToWaitFor
+	waitsForDisk := t.options.Storage == kv.OnDisk || t.parts[0].isPersistent()
 	if !isEnough || waitsForDisk {
 		return false
 	}
@@ -319,7 +319,7 @@ func metSiblings(d replica.Written) bool { return len(d.Previous) > 1 || len(d.V
 
 // Set is a faster Put for one key, for callers that need neither the previous value nor a causal
 // context. Options and errors are those of Put. The value is copied.
-func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts ...WriteOption) error {
+func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts ...kv.WriteOption) error {
 	if err := checkValue(key, value); err != nil {
 		return err
 	}
@@ -333,7 +333,7 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 	mayBeRepeated := call.Retry > 0 || call.IdempotencyKey != "" && t.isThreeWay()
 	needsCheck := t.schema != nil || t.hasAnyCheck() || e.shared.loader.maxValueFor(t, ws...) > 0
 	if dependsOnRead || mayBeRepeated || t.ordersAtHome() || needsCheck {
-		_, err := e.Put(ctx, table, []KV{{Key: key, Value: value}}, opts...)
+		_, err := e.Put(ctx, table, []kv.KV{{Key: key, Value: value}}, opts...)
 		return err
 	}
 	if ttl := ttlOf(t, o); ttl != kv.Forever {
@@ -343,7 +343,7 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 }
 
 // set is writeTo for a single write that replaces all known versions of its key.
-func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level AckLevel) error {
+func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level kv.AckLevel) error {
 	if t.hasSpilled() {
 		e.awaitSpilling(ctx, 0)
 		t.partition(ws[0].Key).use(ws[0].Key)
@@ -365,37 +365,37 @@ func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level Ac
 
 // writeOf converts an argument of Put. It copies the values of siblings; a single value is copied
 // later, by the replica.
-func writeOf(kv KV) (replica.Write, error) {
-	w := replica.Write{Key: kv.Key, Value: kv.Value, Ends: instantAt(kv.Expires)}
+func writeOf(given kv.KV) (replica.Write, error) {
+	w := replica.Write{Key: given.Key, Value: given.Value, Ends: instantAt(given.Expires)}
 	switch {
-	case len(kv.Values) > 0:
-		return w, tablerules.CheckOneValue(kv)
-	case len(kv.Siblings) == 0:
-		return w, checkValue(kv.Key, kv.Value)
-	case slices.ContainsFunc(kv.Siblings, func(v Version) bool { return valueio.IsOmitted(v.Value, v.Content) }):
-		return w, fmt.Errorf("%w: key %.64q: %w", ErrBadSiblings, kv.Key, valueio.ErrOmitted)
-	case len(kv.Siblings) == 1 && !kv.Siblings[0].Deleted:
-		return writeOf(KV{Key: kv.Key, Value: kv.Siblings[0].Value, Expires: kv.Siblings[0].Expires})
+	case len(given.Values) > 0:
+		return w, tablerules.CheckOneValue(given)
+	case len(given.Siblings) == 0:
+		return w, checkValue(given.Key, given.Value)
+	case slices.ContainsFunc(given.Siblings, func(v kv.Version) bool { return valueio.IsOmitted(v.Value, v.Content) }):
+		return w, fmt.Errorf("%w: key %.64q: %w", kv.ErrBadSiblings, given.Key, valueio.ErrOmitted)
+	case len(given.Siblings) == 1 && !given.Siblings[0].Deleted:
+		return writeOf(kv.KV{Key: given.Key, Value: given.Siblings[0].Value, Expires: given.Siblings[0].Expires})
 	}
-	w.Value, w.Fork = nil, &replica.Fork{New: kv.New}
-	for _, s := range kv.Siblings {
-		if err := checkValue(kv.Key, s.Value); err != nil {
+	w.Value, w.Fork = nil, &replica.Fork{New: given.New}
+	for _, s := range given.Siblings {
+		if err := checkValue(given.Key, s.Value); err != nil {
 			return w, err
 		}
 		w.Fork.Siblings = append(w.Fork.Siblings, givenVersion(s))
 	}
 	if replica.IsAbsent(w.Fork.Siblings) {
-		return w, fmt.Errorf("%w: all siblings of key %.64q are deletes", ErrBadSiblings, kv.Key)
+		return w, fmt.Errorf("%w: all siblings of key %.64q are deletes", kv.ErrBadSiblings, given.Key)
 	}
-	if kv.Base == nil || valueio.IsOmitted(kv.Base.Value, kv.Base.Content) {
+	if given.Base == nil || valueio.IsOmitted(given.Base.Value, given.Base.Content) {
 		return w, nil
 	}
-	base := givenVersion(*kv.Base)
+	base := givenVersion(*given.Base)
 	base.Ends, w.Fork.Base = replica.Instant{}, &base
-	return w, checkValue(kv.Key, base.Value)
+	return w, checkValue(given.Key, base.Value)
 }
 
-func givenVersion(v Version) replica.Version {
+func givenVersion(v kv.Version) replica.Version {
 	if v.Deleted {
 		return replica.Version{Deleted: true}
 	}
@@ -403,8 +403,8 @@ func givenVersion(v Version) replica.Version {
 }
 
 func checkValue(key string, value []byte) error {
-	if len(value) > MaxValueBytes {
-		return fmt.Errorf("%w; key %.64q has %d bytes", ErrValueTooLarge, key, len(value))
+	if len(value) > kv.MaxValueBytes {
+		return fmt.Errorf("%w; key %.64q has %d bytes", kv.ErrValueTooLarge, key, len(value))
 	}
 	return nil
 }
@@ -418,7 +418,7 @@ func withoutDeletes(ws []replica.Write) error {
 		}
 		if slices.ContainsFunc(w.Fork.Siblings, func(v replica.Version) bool { return v.Deleted }) {
 			return fmt.Errorf("%w: one of key %.64q is a delete, and the table hides deletes: create it with visible ones ('kvnode table create --deletes visible')",
-				ErrBadSiblings, w.Key)
+				kv.ErrBadSiblings, w.Key)
 		}
 		hideBase(w.Fork)
 	}

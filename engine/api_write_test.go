@@ -23,7 +23,7 @@ func TestWritesReturnWhatTheyReplace(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		put(t, c.Node("a"), "carts", "one", "1")
 		fork(t, c.Node("a"), "two", "x", "y")
-		w, err := c.Node("b").Put(t.Context(), "carts", []engine.KV{{Key: "one"}, {Key: "two", Value: []byte("z")}, {Key: "new", Value: []byte("n")}})
+		w, err := c.Node("b").Put(t.Context(), "carts", []kv.KV{{Key: "one"}, {Key: "two", Value: []byte("z")}, {Key: "new", Value: []byte("n")}})
 		require.NoError(t, err)
 		require.Len(t, w.Previous, 3)
 		require.Equal(t, "1", string(w.Previous[0].Value))
@@ -56,32 +56,32 @@ func TestPutOfManyIsAllOrNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		before := digest(t, c.Node("a"))
-		good := engine.KV{Key: "good", Value: []byte("v")}
-		many := make([]engine.KV, engine.MaxBatch+1)
+		good := kv.KV{Key: "good", Value: []byte("v")}
+		many := make([]kv.KV, kv.MaxBatch+1)
 		for i := range many {
 			many[i].Key = strconv.Itoa(i)
 		}
 		for _, bad := range []struct {
-			kvs  []engine.KV
-			opts []engine.WriteOption
+			kvs  []kv.KV
+			opts []kv.WriteOption
 			err  error
 		}{
-			{[]engine.KV{good, {Key: ""}}, nil, engine.ErrBadKey},
-			{[]engine.KV{good, {Key: strings.Repeat("k", engine.MaxKeyBytes+1)}}, nil, engine.ErrBadKey},
-			{[]engine.KV{good, good}, nil, engine.ErrBadKey},
-			{nil, nil, engine.ErrBadKey},
-			{[]engine.KV{good, {Key: "large", Value: make([]byte, engine.MaxValueBytes+1)}}, nil, engine.ErrValueTooLarge},
-			{many, nil, engine.ErrOverloaded},
-			{[]engine.KV{good}, []engine.WriteOption{engine.WithAck("most")}, engine.ErrBadOption},
-			{[]engine.KV{good, {Key: "other"}}, []engine.WriteOption{engine.WithContext("x")}, engine.ErrBadContext},
+			{[]kv.KV{good, {Key: ""}}, nil, kv.ErrBadKey},
+			{[]kv.KV{good, {Key: strings.Repeat("k", kv.MaxKeyBytes+1)}}, nil, kv.ErrBadKey},
+			{[]kv.KV{good, good}, nil, kv.ErrBadKey},
+			{nil, nil, kv.ErrBadKey},
+			{[]kv.KV{good, {Key: "large", Value: make([]byte, kv.MaxValueBytes+1)}}, nil, kv.ErrValueTooLarge},
+			{many, nil, kv.ErrOverloaded},
+			{[]kv.KV{good}, []kv.WriteOption{kv.WithAck("most")}, kv.ErrBadOption},
+			{[]kv.KV{good, {Key: "other"}}, []kv.WriteOption{kv.WithContext("x")}, kv.ErrBadContext},
 		} {
 			_, err := c.Node("a").Put(t.Context(), "carts", bad.kvs, bad.opts...)
 			require.ErrorIs(t, err, bad.err)
 		}
 		_, err := c.Node("a").Get(t.Context(), "carts", "")
-		require.ErrorIs(t, err, engine.ErrBadKey)
+		require.ErrorIs(t, err, kv.ErrBadKey)
 		_, err = c.Node("a").Delete(t.Context(), "carts", []string{"good", ""})
-		require.ErrorIs(t, err, engine.ErrBadKey)
+		require.ErrorIs(t, err, kv.ErrBadKey)
 		require.Equal(t, before, digest(t, c.Node("a")))
 		everywhere(t, c, "good", "(key not found)")
 	})
@@ -91,15 +91,15 @@ func TestPutOfManyArrivesWhole(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
-		kvs := make([]engine.KV, engine.MaxBatch)
+		kvs := make([]kv.KV, kv.MaxBatch)
 		for i := range kvs {
-			kvs[i] = engine.KV{Key: strconv.Itoa(i), Value: []byte("v")}
+			kvs[i] = kv.KV{Key: strconv.Itoa(i), Value: []byte("v")}
 		}
 		w, err := c.Node("b").Put(t.Context(), "carts", kvs)
 		require.NoError(t, err)
 		require.Equal(t, 3, w.Acked)
 		for _, name := range c.Names() {
-			require.Equal(t, engine.MaxBatch, info(t, c.Node(name), "carts").Keys)
+			require.Equal(t, kv.MaxBatch, info(t, c.Node(name), "carts").Keys)
 		}
 	})
 }
@@ -108,12 +108,12 @@ func TestLargestValueReplicatesAndALargerOneChangesNothing(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
-		large := bytes.Repeat([]byte("x"), engine.MaxValueBytes)
+		large := bytes.Repeat([]byte("x"), kv.MaxValueBytes)
 		put(t, c.Node("a"), "carts", "k", string(large))
 		require.Equal(t, large, get(t, c.Node("b"), "k").Value)
 		before := digest(t, c.Node("a"))
-		_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: append(large, 'y')}})
-		require.ErrorIs(t, err, engine.ErrValueTooLarge)
+		_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: append(large, 'y')}})
+		require.ErrorIs(t, err, kv.ErrValueTooLarge)
 		require.Equal(t, before, digest(t, c.Node("a")))
 		require.Equal(t, large, get(t, c.Node("a"), "k").Value)
 	})
@@ -123,7 +123,7 @@ func TestPutCopiesTheValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		value := []byte("before")
-		_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: value}})
+		_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: value}})
 		require.NoError(t, err)
 		copy(value, "after!")
 		everywhere(t, c, "k", "before")
@@ -136,7 +136,7 @@ func TestEqualValueMakesNoMutation(t *testing.T) {
 		put(t, c.Node("a"), "carts", "k", "v")
 		before := digest(t, c.Node("a"))
 		dot := get(t, c.Node("a"), "k").Siblings[0].Dot
-		w, err := c.Node("b").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("v")}})
+		w, err := c.Node("b").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("v")}})
 		require.NoError(t, err)
 		require.Equal(t, 2, w.Acked)
 		require.Equal(t, before, digest(t, c.Node("b")))
@@ -148,10 +148,10 @@ func TestEqualValueWaitsForTheMutationThatIsThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWithoutSuspicion(t, "a", "b")
 		c.Net().CutLink("a", "b")
-		put(t, c.Node("a"), "carts", "k", "v", engine.WithAck(engine.AckLocal))
-		again := []engine.KV{{Key: "k", Value: []byte("v")}}
+		put(t, c.Node("a"), "carts", "k", "v", kv.WithAck(kv.AckLocal))
+		again := []kv.KV{{Key: "k", Value: []byte("v")}}
 		_, err := c.Node("a").Put(t.Context(), "carts", again)
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		time.AfterFunc(time.Second, c.Net().Heal)
 		w, err := c.Node("a").Put(t.Context(), "carts", again)
 		require.NoError(t, err)
@@ -166,12 +166,12 @@ func TestWriteWithContextLeavesUnseenVersionsInPlace(t *testing.T) {
 		put(t, c.Node("a"), "carts", "k", "1")
 		seen := token(t, c.Node("a"), "carts", "k")
 		put(t, c.Node("b"), "carts", "k", "2")
-		put(t, c.Node("a"), "carts", "k", "3", engine.WithContext(seen))
+		put(t, c.Node("a"), "carts", "k", "3", kv.WithContext(seen))
 		everywhere(t, c, "k", "2,3")
-		_, err := c.Node("b").Delete(t.Context(), "carts", []string{"k"}, engine.WithContext(seen))
+		_, err := c.Node("b").Delete(t.Context(), "carts", []string{"k"}, kv.WithContext(seen))
 		require.NoError(t, err)
 		everywhere(t, c, "k", "2,3")
-		_, err = c.Node("b").Delete(t.Context(), "carts", []string{"k"}, engine.WithContext(token(t, c.Node("a"), "carts", "k")))
+		_, err = c.Node("b").Delete(t.Context(), "carts", []string{"k"}, kv.WithContext(token(t, c.Node("a"), "carts", "k")))
 		require.NoError(t, err)
 		everywhere(t, c, "k", "(key not found)")
 	})
@@ -180,9 +180,9 @@ func TestWriteWithContextLeavesUnseenVersionsInPlace(t *testing.T) {
 func TestContextReturnedByAWriteCoversItsOwnVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
-		w, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("1")}})
+		w, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("1")}})
 		require.NoError(t, err)
-		put(t, c.Node("b"), "carts", "k", "2", engine.IfUnchanged(w.Contexts[0]))
+		put(t, c.Node("b"), "carts", "k", "2", kv.IfUnchanged(w.Contexts[0]))
 		require.Len(t, get(t, c.Node("a"), "k").Siblings, 1)
 		everywhere(t, c, "k", "2")
 	})
@@ -192,11 +192,11 @@ func TestConditionalWriteIsRefusedAfterAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		absent := token(t, c.Node("b"), "carts", "k")
-		put(t, c.Node("a"), "carts", "k", "1", engine.IfUnchanged(absent))
-		_, err := c.Node("b").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("2")}}, engine.IfUnchanged(absent))
-		require.ErrorIs(t, err, engine.ErrConflict)
-		_, err = c.Node("b").Delete(t.Context(), "carts", []string{"k"}, engine.IfUnchanged(absent))
-		require.ErrorIs(t, err, engine.ErrConflict)
+		put(t, c.Node("a"), "carts", "k", "1", kv.IfUnchanged(absent))
+		_, err := c.Node("b").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("2")}}, kv.IfUnchanged(absent))
+		require.ErrorIs(t, err, kv.ErrConflict)
+		_, err = c.Node("b").Delete(t.Context(), "carts", []string{"k"}, kv.IfUnchanged(absent))
+		require.ErrorIs(t, err, kv.ErrConflict)
 		everywhere(t, c, "k", "1")
 	})
 }
@@ -205,8 +205,8 @@ func TestConditionWithoutATokenIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		put(t, c.Node("a"), "carts", "k", "1")
-		_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("2")}}, engine.IfUnchanged(""))
-		require.ErrorIs(t, err, engine.ErrBadContext)
+		_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("2")}}, kv.IfUnchanged(""))
+		require.ErrorIs(t, err, kv.ErrBadContext)
 		everywhere(t, c, "k", "1")
 	})
 }
@@ -218,7 +218,7 @@ func TestBlindPutOverwritesAllSiblings(t *testing.T) {
 		require.Len(t, get(t, c.Node("b"), "k").Siblings, 3)
 		put(t, c.Node("b"), "carts", "k", "4")
 		e := get(t, c.Node("a"), "k")
-		require.Equal(t, engine.Single, e.State)
+		require.Equal(t, kv.Single, e.State)
 		require.Len(t, e.Siblings, 1)
 		everywhere(t, c, "k", "4")
 	})
@@ -240,13 +240,13 @@ func TestForeignTokensAreRefused(t *testing.T) {
 		for _, bad := range []string{
 			token(t, c.Node("a"), "carts", "k2"), string(flipped), good[:len(good)-1], good + "A", "x", "!!", strings.Repeat("A", 1<<20),
 		} {
-			for _, opt := range []engine.WriteOption{engine.WithContext(bad), engine.IfUnchanged(bad)} {
-				_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("2")}}, opt)
-				require.ErrorIs(t, err, engine.ErrBadContext, "%.80s", bad)
+			for _, opt := range []kv.WriteOption{kv.WithContext(bad), kv.IfUnchanged(bad)} {
+				_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("2")}}, opt)
+				require.ErrorIs(t, err, kv.ErrBadContext, "%.80s", bad)
 			}
 		}
-		_, err := c.Node("a").Put(t.Context(), "others", []engine.KV{{Key: "k"}}, engine.WithContext(old))
-		require.ErrorIs(t, err, engine.ErrBadContext, "a token of the table that was dropped")
+		_, err := c.Node("a").Put(t.Context(), "others", []kv.KV{{Key: "k"}}, kv.WithContext(old))
+		require.ErrorIs(t, err, kv.ErrBadContext, "a token of the table that was dropped")
 		require.ErrorContains(t, err, "another key or table")
 		// A foreign tag is refused first, so only a token without one shows that it is bound to its key too.
 		ownTag, _, err := backend.SplitContext(good)
@@ -263,9 +263,9 @@ func TestForeignTokensAreRefused(t *testing.T) {
 			_, bare, err := backend.SplitContext(foreign.context)
 			require.NoError(t, err)
 			bad := backend.JoinContext(foreign.tag, bare)
-			for _, opt := range []engine.WriteOption{engine.WithContext(bad), engine.IfUnchanged(bad)} {
-				_, err := c.Node("a").Put(t.Context(), foreign.table, []engine.KV{{Key: "k", Value: []byte("2")}}, opt)
-				require.ErrorIs(t, err, engine.ErrBadContext, what)
+			for _, opt := range []kv.WriteOption{kv.WithContext(bad), kv.IfUnchanged(bad)} {
+				_, err := c.Node("a").Put(t.Context(), foreign.table, []kv.KV{{Key: "k", Value: []byte("2")}}, opt)
+				require.ErrorIs(t, err, kv.ErrBadContext, what)
 				require.ErrorContains(t, err, "another key or table", what)
 			}
 		}
@@ -282,8 +282,8 @@ func TestTokenThatNamesThisNodeAheadOfItselfIsRefused(t *testing.T) {
 		for _, counter := range []uint64{1, math.MaxUint64} {
 			forged, err := engine.ForgeToken(c.Node("a").Engine, "carts", "k", clock.Context{s.Actor: counter})
 			require.NoError(t, err)
-			_, err = c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k"}}, engine.WithContext(forged))
-			require.ErrorIs(t, err, engine.ErrBadContext)
+			_, err = c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k"}}, kv.WithContext(forged))
+			require.ErrorIs(t, err, kv.ErrBadContext)
 		}
 		require.Equal(t, before, digest(t, c.Node("a")))
 	})
@@ -302,9 +302,9 @@ func TestForgedTokenDoesNotKeepAKeyFromReplicating(t *testing.T) {
 				c := open(t, "", "a", "b")
 				bad, err := engine.ForgeToken(c.Node("a").Engine, "carts", "k", forged)
 				require.NoError(t, err)
-				_, err = c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("1")}}, engine.WithContext(bad))
+				_, err = c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("1")}}, kv.WithContext(bad))
 				if err != nil {
-					require.ErrorIs(t, err, engine.ErrBadContext)
+					require.ErrorIs(t, err, kv.ErrBadContext)
 				}
 				put(t, c.Node("a"), "carts", "k", "2")
 				put(t, c.Node("b"), "carts", "k", "3")
@@ -320,19 +320,19 @@ func TestTooManySiblingsAreRefusedUntilAWriteCoversSome(t *testing.T) {
 		c := open(t, "", "a")
 		absent := token(t, c.Node("a"), "carts", "k")
 		for i := range 256 {
-			put(t, c.Node("a"), "carts", "k", strconv.Itoa(i), engine.WithContext(absent))
+			put(t, c.Node("a"), "carts", "k", strconv.Itoa(i), kv.WithContext(absent))
 		}
-		_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("more")}}, engine.WithContext(absent))
-		require.ErrorIs(t, err, engine.ErrTooManySiblings)
+		_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("more")}}, kv.WithContext(absent))
+		require.ErrorIs(t, err, kv.ErrTooManySiblings)
 		require.Len(t, get(t, c.Node("a"), "k").Siblings, 256)
-		put(t, c.Node("a"), "carts", "k", "settled", engine.WithContext(token(t, c.Node("a"), "carts", "k")))
+		put(t, c.Node("a"), "carts", "k", "settled", kv.WithContext(token(t, c.Node("a"), "carts", "k")))
 		everywhere(t, c, "k", "settled")
 	})
 }
 
 func TestValueShowsWhatGetShows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Deletes: engine.VisibleDeletes})
+		c := openWith(t, kv.TableOptions{Deletes: kv.VisibleDeletes})
 		a := c.Node("a")
 		put(t, a, "carts", "plain", "apples")
 		put(t, a, "carts", "empty", "")
@@ -362,7 +362,7 @@ func TestValueShowsWhatGetShows(t *testing.T) {
 func TestSetIsAPutWithoutAResult(t *testing.T) {
 	for _, order := range []kv.Order{kv.AnyOrder, kv.HomeOrder} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openWith(t, engine.TableOptions{Order: order, TTL: "1h"})
+			c := openWith(t, kv.TableOptions{Order: order, TTL: "1h"})
 			ctx, a, value := t.Context(), c.Node("a"), []byte("apples")
 			stale := token(t, a, "carts", "anna")
 			require.NoError(t, a.Set(ctx, "carts", "anna", value))
@@ -370,14 +370,14 @@ func TestSetIsAPutWithoutAResult(t *testing.T) {
 			everywhere(t, c, "anna", "apples")
 			require.InDelta(t, time.Hour, get(t, a, "anna").TTL, float64(time.Second))
 
-			require.ErrorIs(t, a.Set(ctx, "carts", "anna", value, kv.IfAbsent()), engine.ErrConflict)
-			require.ErrorIs(t, a.Set(ctx, "carts", "anna", value, kv.IfUnchanged(stale)), engine.ErrConflict)
-			require.ErrorIs(t, a.Set(ctx, "carts", "anna", value, kv.IfUnchanged("")), engine.ErrBadContext)
-			require.ErrorIs(t, a.Set(ctx, "carts", "", value), engine.ErrBadKey)
-			require.ErrorIs(t, a.Set(ctx, "none", "anna", value), engine.ErrNoTable)
-			require.ErrorIs(t, a.Set(ctx, "carts", "anna", make([]byte, engine.MaxValueBytes+1)), engine.ErrValueTooLarge)
+			require.ErrorIs(t, a.Set(ctx, "carts", "anna", value, kv.IfAbsent()), kv.ErrConflict)
+			require.ErrorIs(t, a.Set(ctx, "carts", "anna", value, kv.IfUnchanged(stale)), kv.ErrConflict)
+			require.ErrorIs(t, a.Set(ctx, "carts", "anna", value, kv.IfUnchanged("")), kv.ErrBadContext)
+			require.ErrorIs(t, a.Set(ctx, "carts", "", value), kv.ErrBadKey)
+			require.ErrorIs(t, a.Set(ctx, "none", "anna", value), kv.ErrNoTable)
+			require.ErrorIs(t, a.Set(ctx, "carts", "anna", make([]byte, kv.MaxValueBytes+1)), kv.ErrValueTooLarge)
 			isolate(c)
-			require.ErrorIs(t, a.Set(ctx, "carts", "anna", value, kv.WithAck(kv.AckQuorum)), engine.ErrNoQuorum)
+			require.ErrorIs(t, a.Set(ctx, "carts", "anna", value, kv.WithAck(kv.AckQuorum)), kv.ErrNoQuorum)
 			everywhere(t, c, "anna", "apples")
 		})
 	}
@@ -386,7 +386,7 @@ func TestSetIsAPutWithoutAResult(t *testing.T) {
 func TestLoneNodeIsNotOverloadedByWhatNobodyIsSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
-		a, large := c.Node("a"), make([]byte, engine.MaxValueBytes)
+		a, large := c.Node("a"), make([]byte, kv.MaxValueBytes)
 		put(t, a, "carts", "small", "1")
 		read := token(t, a, "carts", "small")
 		c.Pass(time.Second)

@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestAuditFramesThatCannotBeAreRefused(t *testing.T) {
@@ -19,7 +20,7 @@ func TestAuditFramesThatCannotBeAreRefused(t *testing.T) {
 	tab, err := c.shared.store.table("carts")
 	require.NoError(t, err)
 	id := tab.parts[0].id
-	long := make([]byte, MaxKeyBytes+1)
+	long := make([]byte, kv.MaxKeyBytes+1)
 
 	require.ErrorIs(t, c.audit.onSurvey(stranger, surveyFrame{ID: id, Spans: make([]surveySpan, maxSurveyed+1)}), errFrame)
 	for _, bad := range []surveySpan{{Bits: -4}, {Bits: 3}, {Bits: 68}, {First: 1, Bits: 60}} {
@@ -99,7 +100,7 @@ func TestMembersThatDoNotAnswerDelayAnInvestigationOnlyUntilItsTimeout(t *testin
 func (s *solo) held() *partition {
 	s.t.Helper()
 	s.call(func(ctx context.Context, e *Engine) error {
-		_, err := e.Put(ctx, "carts", []KV{{Key: "k", Value: []byte("apple")}}, WithAck(AckLocal))
+		_, err := e.Put(ctx, "carts", []kv.KV{{Key: "k", Value: []byte("apple")}}, kv.WithAck(kv.AckLocal))
 		return err
 	})
 	t, err := s.core().shared.store.table("carts")

@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // auditLimit is the time within which the audit finds and repairs corruption.
@@ -98,7 +99,7 @@ func TestFlippedBitIsRepairedOnceAMemberThatHasTheValueComesBack(t *testing.T) {
 func TestFlippedBitOfALocalTableIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
-		_, err := c.Node("a").CreateTable(t.Context(), "scratch", engine.TableOptions{Local: true})
+		_, err := c.Node("a").CreateTable(t.Context(), "scratch", kv.TableOptions{Local: true})
 		require.NoError(t, err)
 		put(t, c.Node("a"), "scratch", "k", "apple")
 		engine.Break(c.Node("a").Engine, "scratch", "k", 0)
@@ -154,7 +155,7 @@ func TestManyFlippedBitsAreRepaired(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		const keys = 3000 // more than are asked for at a time
 		for i := range keys {
-			_, err := c.Node("b").Put(t.Context(), "carts", []engine.KV{{Key: strconv.Itoa(i), Value: []byte("apple")}}, engine.WithAck(engine.AckLocal))
+			_, err := c.Node("b").Put(t.Context(), "carts", []kv.KV{{Key: strconv.Itoa(i), Value: []byte("apple")}}, kv.WithAck(kv.AckLocal))
 			require.NoError(t, err)
 		}
 		c.Converge()
@@ -187,7 +188,7 @@ func TestNothingBrokenIsTransferredWhileTheMembersAreAsked(t *testing.T) {
 		c := openWithoutSuspicion(t, "a", "b", "c")
 		put(t, c.Node("a"), "carts", "k", "apple")
 		c.Net().Cut([]string{"c"}, []string{"a", "b"})
-		put(t, c.Node("a"), "carts", "k", "pear", engine.WithAck(engine.AckOne))
+		put(t, c.Node("a"), "carts", "k", "pear", kv.WithAck(kv.AckOne))
 		engine.Break(c.Node("a").Engine, "carts", "k", 0)
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		c.Await("a finds it", func() bool { return c.Count(engine.EventCorrupt) > 0 })
@@ -241,7 +242,7 @@ func TestMajorityCorrectsAnotherValueUnderTheSameDot(t *testing.T) {
 				c := open(t, "", "a", "b", "c")
 				put(t, c.Node("a"), "carts", "k", "apple")
 				for i := range 500 {
-					put(t, c.Node("a"), "carts", strconv.Itoa(i), "1", engine.WithAck(engine.AckLocal))
+					put(t, c.Node("a"), "carts", strconv.Itoa(i), "1", kv.WithAck(kv.AckLocal))
 				}
 				c.Converge()
 				before := digest(t, c.Node("a"))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // benchCluster is a cluster in real time with one table.
@@ -18,7 +19,7 @@ func benchCluster(b *testing.B, names ...string) *enginetest.Cluster {
 	b.Helper()
 	c := enginetest.NewCluster(b, 1)
 	c.StartAll(names...)
-	_, err := c.Node("a").CreateTable(b.Context(), "t", engine.TableOptions{})
+	_, err := c.Node("a").CreateTable(b.Context(), "t", kv.TableOptions{})
 	require.NoError(b, err)
 	return c
 }
@@ -32,7 +33,7 @@ func benchKeys(b *testing.B, call benchCall, names ...string) {
 	ctx, e, keys := b.Context(), benchCluster(b, names...).Node("a").Engine, make([]string, 100_000)
 	for i := range keys {
 		keys[i] = fmt.Sprintf("key-%d", i)
-		require.NoError(b, e.Set(ctx, "t", keys[i], make([]byte, 100), engine.WithAck(engine.AckLocal)))
+		require.NoError(b, e.Set(ctx, "t", keys[i], make([]byte, 100), kv.WithAck(kv.AckLocal)))
 	}
 	var calls atomic.Uint64
 	b.ReportAllocs()
@@ -49,13 +50,13 @@ func benchKeys(b *testing.B, call benchCall, names ...string) {
 	})
 }
 
-func benchWrites(b *testing.B, ack engine.AckLevel, writers int, names ...string) {
+func benchWrites(b *testing.B, ack kv.AckLevel, writers int, names ...string) {
 	b.Helper()
-	level := engine.WithAck(ack)
+	level := kv.WithAck(ack)
 	b.Run("Put", func(b *testing.B) {
 		b.SetParallelism(writers)
 		benchKeys(b, func(ctx context.Context, e *engine.Engine, key string, value []byte) error {
-			_, err := e.Put(ctx, "t", []engine.KV{{Key: key, Value: value}}, level)
+			_, err := e.Put(ctx, "t", []kv.KV{{Key: key, Value: value}}, level)
 			return err
 		}, names...)
 	})
@@ -67,9 +68,9 @@ func benchWrites(b *testing.B, ack engine.AckLevel, writers int, names ...string
 	})
 }
 
-func BenchmarkLocalAlone(b *testing.B)   { benchWrites(b, engine.AckLocal, 1, "a") }
-func BenchmarkLocalOfThree(b *testing.B) { benchWrites(b, engine.AckLocal, 1, "a", "b", "c") }
-func BenchmarkAllOfThree(b *testing.B)   { benchWrites(b, engine.AckAll, 32, "a", "b", "c") }
+func BenchmarkLocalAlone(b *testing.B)   { benchWrites(b, kv.AckLocal, 1, "a") }
+func BenchmarkLocalOfThree(b *testing.B) { benchWrites(b, kv.AckLocal, 1, "a", "b", "c") }
+func BenchmarkAllOfThree(b *testing.B)   { benchWrites(b, kv.AckAll, 32, "a", "b", "c") }
 
 func BenchmarkGet(b *testing.B) {
 	benchKeys(b, func(ctx context.Context, e *engine.Engine, key string, _ []byte) error {

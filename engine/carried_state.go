@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // CarriedState is what an incarnation passes to its successor: its replicas, the conflict journal,
@@ -36,7 +37,7 @@ type processState struct {
 	runTime, runTimeAtResume time.Duration
 	lastRunning              time.Time
 	// reportedLevel is the level that the last event announced.
-	reportedLevel Release
+	reportedLevel kv.Release
 	// aging is the newest time in the retirement records at the start of this round, and aged that of the round
 	// before; see retire_abbreviation.go.
 	aging, aged uint64

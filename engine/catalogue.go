@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/features/schema"
 	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // The catalogue.
@@ -82,7 +83,7 @@ func (sh *sharedState) decideCatalogue(key string, now clock.Timestamp, decide d
 // changeCatalogue runs change under the catalogue's lock, and then refreshes the facts that depend
 // on keys. It returns ErrClosed if a later incarnation has adopted the replica.
 func (sh *sharedState) changeCatalogue(keys []string, change func(r *replica.Replica) error) ([]Event, error) {
-	err := ErrClosed
+	err := kv.ErrClosed
 	sh.store.catalogue.update(func(r *replica.Replica) {
 		if r.Self() == sh.cfg.Actor {
 			err = change(r)
@@ -128,7 +129,7 @@ func (e *Engine) writeRecord(ctx context.Context, write func() (clock.Dot, []Eve
 // awaitRecord waits until all connected members have the given catalogue mutations.
 func (e *Engine) awaitRecord(ctx context.Context, dots ...waitDot) error {
 	e.wakeLoop()
-	_, err := e.awaitWaiter(ctx, &waiter{dots: dots, level: AckAll, timeout: e.shared.cfg.AckTimeout})
+	_, err := e.awaitWaiter(ctx, &waiter{dots: dots, level: kv.AckAll, timeout: e.shared.cfg.AckTimeout})
 	return err
 }
 

@@ -22,13 +22,14 @@ import (
 	"github.com/kvnode/kvnode/internal/features/content/source"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/model/ref"
+	"github.com/kvnode/kvnode/kv"
 )
 
 var (
 	errContentClash = errors.New("this name was created both as a content table and as an ordinary one: " +
 		"they are merged into a content table, which has no handler; check its keys and options")
-	errBecameContent  = reword.As("the table has just become a content table: try again", ErrNotReady)
-	errContentDropped = fmt.Errorf("the content table was dropped meanwhile: %w", ErrNoTable)
+	errBecameContent  = reword.As("the table has just become a content table: try again", kv.ErrNotReady)
+	errContentDropped = fmt.Errorf("the content table was dropped meanwhile: %w", kv.ErrNoTable)
 )
 
 // routedTable is readable for a verb on keys. It fails if the name has passed to another kind of
@@ -47,12 +48,12 @@ func (e *Engine) routedTable(ctx context.Context, name string) (*table, error) {
 
 // withContentStorage puts a content table on disk by default, because losing the references turns all
 // chunks into garbage.
-func (sh *sharedState) withContentStorage(o TableOptions) TableOptions {
+func (sh *sharedState) withContentStorage(o kv.TableOptions) kv.TableOptions {
 	if !kinds.Has(o, kinds.References) {
 		return o
 	}
 	if v := sh.published.Load(); o.Storage == "" && (v.hasDisk || len(v.membersWithDisks()) > 0) {
-		o.Storage = OnDisk
+		o.Storage = kv.OnDisk
 	}
 	return o
 }
@@ -71,7 +72,7 @@ func (s *store) contentClashLocked(name string, versions []replica.Version) []Ev
 
 // admitReferences turns a table into a content table if it is about to get the keys of one. As
 // after a network split, the two creations are siblings, and every member raises an alarm.
-func (e *Engine) admitReferences(ctx context.Context, name string, from TableOptions) error {
+func (e *Engine) admitReferences(ctx context.Context, name string, from kv.TableOptions) error {
 	if _, isContent := ContentSource(e).Options(name); isContent || !kinds.Has(from, kinds.References) {
 		return nil
 	}
@@ -97,8 +98,8 @@ func (s *store) becameContent(t *table) bool {
 }
 
 // hasReference reports whether a conflict involves a reference. Its table may have been dropped.
-func hasReference(c Conflict) bool {
-	is := func(v Version) bool { return ref.Is(v.Value) }
+func hasReference(c kv.Conflict) bool {
+	is := func(v kv.Version) bool { return ref.Is(v.Value) }
 	return slices.ContainsFunc(c.Versions, is) || c.Base != nil && is(*c.Base)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A drop removes only the tables that its node knew of.
@@ -46,7 +47,7 @@ var errUnseenDrop = errors.New("a node that did not know this table has dropped 
 	"this table is kept, and merged with any replacement; check its keys and options, or drop it again")
 
 // errWatchMoved ends the watches of a table that continues in another epoch.
-var errWatchMoved = reword.As("the table was restored, or merged with another one of its name: watch it again from the start", ErrNoTable)
+var errWatchMoved = reword.As("the table was restored, or merged with another one of its name: watch it again from the start", kv.ErrNoTable)
 
 // Moved reports that a table continues in a later epoch, because the drop that ended its epoch did
 // not know of it.
@@ -123,7 +124,7 @@ func creationStamp(r *replica.Replica, now clock.Timestamp) clock.Timestamp {
 // keys to replay, a new creation record is written even then, so that they survive a drop of the
 // cluster's table that may be in flight. An owned table becomes an ordinary one before it gets the
 // keys of an ordinary table.
-func (sh *sharedState) carriedCreation(held []replica.Version, o TableOptions, hasKeys bool) ([]byte, error) {
+func (sh *sharedState) carriedCreation(held []replica.Version, o kv.TableOptions, hasKeys bool) ([]byte, error) {
 	if fact, _ := catalogue.TableOf(sh.codec.Codec, held); fact.Live && hasKeys {
 		if kinds.Has(fact.Options, kinds.OwnedKeys) && !kinds.Has(o, kinds.OwnedKeys) {
 			fact.Epoch, fact.Options = firstEpochFrom(fact.Epoch, o), o
@@ -183,7 +184,7 @@ type survivor struct {
 
 	// to and toOptions are the epoch and the options with which it continues, and cause says why.
 	to        uint64
-	toOptions TableOptions
+	toOptions kv.TableOptions
 	cause     error
 
 	created  clock.Timestamp

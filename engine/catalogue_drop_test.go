@@ -12,12 +12,13 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // startOn starts a node on a disk, with tables on disk by default, and waits until it is ready.
 func startOn(t *testing.T, c *enginetest.Cluster, name string, d *enginetest.Disk, change ...func(*engine.Config)) {
 	t.Helper()
-	onDisk := func(cfg *engine.Config) { cfg.Storage = engine.OnDisk }
+	onDisk := func(cfg *engine.Config) { cfg.Storage = kv.OnDisk }
 	require.NoError(t, c.Start(name, append(change, d.Use, onDisk)...).AwaitReady(t.Context()))
 }
 
@@ -55,7 +56,7 @@ func drop(t *testing.T, n *enginetest.Node) {
 func hasKeys(t *testing.T, c *enginetest.Cluster, keys ...string) {
 	t.Helper()
 	for _, name := range c.Names() {
-		require.Equal(t, keys, slices.Sorted(slices.Values(matched(t, c.Node(name), "carts", engine.Pattern{}))), name)
+		require.Equal(t, keys, slices.Sorted(slices.Values(matched(t, c.Node(name), "carts", kv.Pattern{}))), name)
 		require.Zero(t, info(t, c.Node(name), "carts").Conflicts, name)
 	}
 }
@@ -64,7 +65,7 @@ func isDropped(t *testing.T, c *enginetest.Cluster) {
 	t.Helper()
 	for _, name := range c.Names() {
 		_, err := c.Node(name).Table(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoTable, name)
+		require.ErrorIs(t, err, kv.ErrNoTable, name)
 	}
 }
 
@@ -115,7 +116,7 @@ func TestDropInARestoredClusterLeavesTheTableOfAnOldNode(t *testing.T) {
 func TestTableThatSurvivesADropKeepsItsOptionsAndHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		activate := func(n *enginetest.Node, module string) {
-			_, err := n.InstallPlugin(t.Context(), module, []byte(module), engine.Limits{})
+			_, err := n.InstallPlugin(t.Context(), module, []byte(module), kv.Limits{})
 			require.NoError(t, err)
 			_, err = n.Activate(t.Context(), "carts", module)
 			require.NoError(t, err)
@@ -127,7 +128,7 @@ func TestTableThatSurvivesADropKeepsItsOptionsAndHandler(t *testing.T) {
 			require.NoError(t, c.Node("a").RemovePlugin(t.Context(), "keep"))
 		})
 		activate(c.Node("a"), "keep")
-		want, err := c.Node("a").AlterTable(t.Context(), "carts", engine.TableOptions{Ack: engine.AckOne})
+		want, err := c.Node("a").AlterTable(t.Context(), "carts", kv.TableOptions{Ack: kv.AckOne})
 		require.NoError(t, err)
 		startOn(t, c, "c", disks["c"])
 		c.Converge()

@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/features/dropped"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Writes that a drop has not seen.
@@ -95,7 +96,7 @@ func (c *Core) setAsideDroppedWrites() {
 		}
 		c.shared.cfg.Dropped.Add(dropped.Writes{
 			Table: t.table.name, HasReferences: t.table.hasReferences(),
-			Entries: func(yield func(Entry) bool) { c.shared.unseenEntries(t, drop, yield) },
+			Entries: func(yield func(kv.Entry) bool) { c.shared.unseenEntries(t, drop, yield) },
 		})
 	}
 }
@@ -116,7 +117,7 @@ func (m *membership) isConnectedSince(v replica.Version) bool {
 
 // unseenEntries yields, in a fixed order, the keys of a closed table that have a value, and a version that
 // the drop has not seen.
-func (sh *sharedState) unseenEntries(t droppedTable, drop catalogue.Drop, yield func(Entry) bool) {
+func (sh *sharedState) unseenEntries(t droppedTable, drop catalogue.Drop, yield func(kv.Entry) bool) {
 	for i, p := range t.table.parts {
 		if drop.HasSeenAll(i, p.clock()) {
 			continue
@@ -136,7 +137,7 @@ func (sh *sharedState) unseenEntries(t droppedTable, drop catalogue.Drop, yield 
 
 // droppedEntry returns what is set aside of a key. The siblings of a three-way table cannot be merged without
 // their records, which no file has, so their result is set aside instead.
-func (sh *sharedState) droppedEntry(t droppedTable, key string, versions []replica.Version) Entry {
+func (sh *sharedState) droppedEntry(t droppedTable, key string, versions []replica.Version) kv.Entry {
 	if !t.table.isThreeWay() {
 		return sh.unmergedEntry(t.table, key, summedVersion(t.table.visible(versions)))
 	}
@@ -145,7 +146,7 @@ func (sh *sharedState) droppedEntry(t droppedTable, key string, versions []repli
 	if !isMerged {
 		return sh.unmergedEntry(t.table, key, t.table.visible(versions))
 	}
-	e := Entry{Key: key, Value: v.value, Deleted: v.absent}
+	e := kv.Entry{Key: key, Value: v.value, Deleted: v.absent}
 	if sh.showExpiry(&e, t.table, versions); t.table.hasTypedValues() {
 		sh.showRedisEntry(&e, t.table, v)
 	}
@@ -163,21 +164,21 @@ func (sh *sharedState) mergeDropped(t droppedTable, key string, versions []repli
 	job, _ := sh.jobOfDistinct(t.table, key, versions, distinct, isPlanned)
 	job.handler, job.record, job.isShadow = t.handler, t.handler.ID(sh.codec.Codec), true // nothing is to be journaled
 	v, isCached := t.table.views.get(key, job.input())
-	if !isCached || v.state != Resolved {
+	if !isCached || v.state != kv.Resolved {
 		ctx, cancel := context.WithTimeout(context.Background(), droppedMergeTimeout)
 		defer cancel()
 		v, _ = sh.loader.run(ctx, job) // after an error, the view has no state
 	}
-	return v, v.state == Resolved && len(v.value) <= MaxValueBytes
+	return v, v.state == kv.Resolved && len(v.value) <= kv.MaxValueBytes
 }
 
 // unmergedEntry is Engine.entry without a handler.
-func (sh *sharedState) unmergedEntry(t *table, key string, versions []replica.Version) Entry {
+func (sh *sharedState) unmergedEntry(t *table, key string, versions []replica.Version) kv.Entry {
 	if len(versions) == 0 {
-		return Entry{Deleted: true}
+		return kv.Entry{Deleted: true}
 	}
-	v := t.orMerged(latest(versions, Kept, ""), versions)
-	e := Entry{Key: key, Value: v.value, Siblings: anonymousVersions(versions)}
+	v := t.orMerged(latest(versions, kv.Kept, ""), versions)
+	e := kv.Entry{Key: key, Value: v.value, Siblings: anonymousVersions(versions)}
 	sh.showExpiry(&e, t, versions)
 	switch {
 	case t.hasTypedValues():

@@ -117,12 +117,12 @@ func TestNodeThatWasDownSetsAsideOnlyWhatNobodyElseHad(t *testing.T) {
 }
 
 func TestDropWithAllMembersPresentSetsNothingAside(t *testing.T) {
-	for _, level := range []engine.Release{13, engine.LatestRelease} {
+	for _, level := range []kv.Release{13, engine.LatestRelease} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newDropRig(t, func(cfg *engine.Config) { cfg.Release = level })
 			r.Net().SetFaults(bus.Faults{Delay: 50 * time.Millisecond})
 			for i := range 10 {
-				put(t, r.Node("b"), "carts", strconv.Itoa(i), "in flight", engine.WithAck(engine.AckLocal))
+				put(t, r.Node("b"), "carts", strconv.Itoa(i), "in flight", kv.WithAck(kv.AckLocal))
 			}
 			drop(t, r.Node("a"))
 			r.Converge()

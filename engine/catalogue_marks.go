@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/internal/model/erasure"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // The marks of erasures; see erase.go.
@@ -153,7 +154,7 @@ func keysOfMarks(table string, marks []erasure.Named) []string {
 
 // deleteMarks deletes the marks with these catalogue keys that are older than a time.
 func (sh *sharedState) deleteMarks(keys []string, before erasure.Time) {
-	for batch := range slices.Chunk(keys, MaxBatch) {
+	for batch := range slices.Chunk(keys, kv.MaxBatch) {
 		sh.reportWritten(sh.changeCatalogue(batch, func(r *replica.Replica) error {
 			for _, key := range batch {
 				if latestMark(sh.codec.Codec, r.Get(key)).Time >= before {

@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Strong and eventual tables share one namespace. The engine stores no strong tables, but the
@@ -221,7 +222,7 @@ func (e *Engine) Vacate(ctx context.Context, name string) error {
 func (e *Engine) drainRenamed(ctx context.Context, t *table) error {
 	v := e.shared.published.Load()
 	if away := v.disconnected(v.known); away != "" {
-		return fmt.Errorf("%w: an earlier table of this name was renamed, and members that are down may still bring keys for it: start %s", ErrNoQuorum, away)
+		return fmt.Errorf("%w: an earlier table of this name was renamed, and members that are down may still bring keys for it: start %s", kv.ErrNoQuorum, away)
 	}
 	if err := e.awaitRecord(ctx, e.shared.store.recordDots(catalogue.KeyRenamed+t.name)...); err != nil {
 		return err

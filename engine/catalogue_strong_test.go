@@ -80,9 +80,9 @@ func TestRenamedTableContinuesWithItsSiblingsAndHandlerUnderTheNameOfItsCreator(
 		c := open(t, "", "a", "b")
 		a, b, ctx := c.Node("a"), c.Node("b"), t.Context()
 		create(t, b, "bank", "union")
-		before, changes := token(t, b, "bank", "k"), b.Watch(ctx, "bank", engine.Pattern{})
-		put(t, b, "bank", "k", "x", engine.WithContext(before))
-		put(t, b, "bank", "k", "y", engine.WithContext(before))
+		before, changes := token(t, b, "bank", "k"), b.Watch(ctx, "bank", kv.Pattern{})
+		put(t, b, "bank", "k", "x", kv.WithContext(before))
+		put(t, b, "bank", "k", "y", kv.WithContext(before))
 		want := b.Value(ctx, "bank", "k")
 		require.NoError(t, a.NoteCensus(ctx, tableDirectory(1, "bank")))
 		require.Equal(t, []string{"bank"}, a.Contested())
@@ -101,7 +101,7 @@ func TestRenamedTableContinuesWithItsSiblingsAndHandlerUnderTheNameOfItsCreator(
 		require.ErrorContains(t, eventsOf(c, "b", engine.EventAlarm)[0].Err, "bank.b")
 		c.Converge()
 		for _, err := range changes {
-			require.ErrorIs(t, err, engine.ErrNoTable, "a move is no delete")
+			require.ErrorIs(t, err, kv.ErrNoTable, "a move is no delete")
 		}
 
 		_, err = b.Delete(ctx, "bank.b", []string{"k"})
@@ -116,7 +116,7 @@ func TestRenamedTableContinuesWithItsSiblingsAndHandlerUnderTheNameOfItsCreator(
 func TestEachNodeMovesItsOwnKeysOfALocalTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := open(t, "", "a", "b"), t.Context()
-		_, err := c.Node("a").CreateTable(ctx, "bank", engine.TableOptions{Local: true})
+		_, err := c.Node("a").CreateTable(ctx, "bank", kv.TableOptions{Local: true})
 		require.NoError(t, err)
 		put(t, c.Node("a"), "bank", "k", "a")
 		put(t, c.Node("b"), "bank", "k", "b")
@@ -152,7 +152,7 @@ func TestNoWriteToARenamedTableIsLost(t *testing.T) {
 						c.Net().Cut([]string{"b"}, []string{"c"}[:random.IntN(2)])
 					case isOwn && random.IntN(4) > 0:
 						value := fmt.Sprint("v", step)
-						put(t, n, "bank", value, value, engine.WithAck(engine.AckLocal))
+						put(t, n, "bank", value, value, kv.WithAck(kv.AckLocal))
 						written = append(written, value)
 					default:
 						_ = resolveNames(t, n) // it may be interrupted anywhere
@@ -184,7 +184,7 @@ func keysOfSuccessors(t *testing.T, n *enginetest.Node) (keys []string) {
 	t.Helper()
 	for _, table := range tableNames(t, n) {
 		require.True(t, strings.HasPrefix(table, "bank."), table)
-		for e, err := range n.Match(t.Context(), table, engine.Pattern{}) {
+		for e, err := range n.Match(t.Context(), table, kv.Pattern{}) {
 			require.NoError(t, err)
 			keys = append(keys, e.Key)
 		}
@@ -203,7 +203,7 @@ func TestWriteDuringAMoveIsLeftForTheNext(t *testing.T) {
 		moved := make(chan error)
 		go func() { moved <- a.MoveDisplaced(ctx) }()
 		synctest.Wait() // it waits for b to confirm the copy
-		put(t, a, "carts", "k", "late", engine.WithAck(engine.AckLocal))
+		put(t, a, "carts", "k", "late", kv.WithAck(kv.AckLocal))
 		require.NoError(t, <-moved)
 		require.NoError(t, a.MoveDisplaced(ctx))
 		e, err := a.Get(ctx, "carts.a", "k")
@@ -232,7 +232,7 @@ func TestNameOfARenamedTableIsKeptWhileAMemberMayBringKeys(t *testing.T) {
 		isolate(c)
 		put(t, c.Node("b"), "carts", "k", "acknowledged")
 		require.NoError(t, a.Displace(ctx, "carts", confirmed))
-		require.ErrorIs(t, a.Vacate(ctx, "carts"), engine.ErrNoQuorum)
+		require.ErrorIs(t, a.Vacate(ctx, "carts"), kv.ErrNoQuorum)
 		c.Net().Heal()
 		c.Converge()
 		_, err := a.Restore(ctx, bytes.NewReader(backup.Bytes()))
@@ -270,10 +270,10 @@ func TestRenamedTableIsNotDroppedWhenAMemberWithKeysOfItGoesDownMeanwhile(t *tes
 		require.NoError(t, a.Displace(ctx, "bank", confirmed))
 		c.Converge()
 		c.Net().CutLink("b", "a")
-		put(t, c.Node("b"), "bank", "k", "late", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("b"), "bank", "k", "late", kv.WithAck(kv.AckLocal))
 		synctest.Wait()
 		c.Crash("b")
-		require.ErrorIs(t, a.Vacate(ctx, "bank"), engine.ErrNotReady)
+		require.ErrorIs(t, a.Vacate(ctx, "bank"), kv.ErrNotReady)
 		require.Len(t, eventsOf(c, "a", engine.EventAlarm), 1, "only that of the displacement")
 	})
 }

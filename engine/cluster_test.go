@@ -9,22 +9,23 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // put writes one value.
-func put(t *testing.T, n *enginetest.Node, table, key, value string, opts ...engine.WriteOption) {
+func put(t *testing.T, n *enginetest.Node, table, key, value string, opts ...kv.WriteOption) {
 	t.Helper()
-	_, err := n.Put(t.Context(), table, []engine.KV{{Key: key, Value: []byte(value)}}, opts...)
+	_, err := n.Put(t.Context(), table, []kv.KV{{Key: key, Value: []byte(value)}}, opts...)
 	require.NoError(t, err)
 }
 
 // create creates a table with defaults, and installs a handler under its name.
 func create(t *testing.T, n *enginetest.Node, table, handler string) {
 	t.Helper()
-	_, err := n.CreateTable(t.Context(), table, engine.TableOptions{})
+	_, err := n.CreateTable(t.Context(), table, kv.TableOptions{})
 	require.NoError(t, err)
 	if handler != "" {
-		_, err = n.InstallPlugin(t.Context(), table, []byte(handler), engine.Limits{})
+		_, err = n.InstallPlugin(t.Context(), table, []byte(handler), kv.Limits{})
 		require.NoError(t, err)
 	}
 }
@@ -57,7 +58,7 @@ func TestSplitHealsToTheHandlersView(t *testing.T) {
 			e, err := c.Node(name).Get(t.Context(), "carts", "k")
 			require.NoError(t, err)
 			require.Equal(t, "a,b,x", string(e.Value))
-			require.Equal(t, engine.Resolved, e.State)
+			require.Equal(t, kv.Resolved, e.State)
 			require.Len(t, e.Siblings, 2)
 		}
 	})
@@ -90,11 +91,11 @@ func TestTrapRestartsTheMergerOnce(t *testing.T) {
 		for _, name := range []string{"a", "b", "c"} {
 			e, err := c.Node(name).Get(t.Context(), "carts", "poison")
 			require.NoError(t, err)
-			require.Equal(t, engine.Quarantined, e.State)
+			require.Equal(t, kv.Quarantined, e.State)
 			require.Len(t, e.Siblings, 2)
 			require.Equal(t, "a,b", c.Node(name).Value(t.Context(), "carts", "k1"))
 		}
-		_, err := c.Node("b").InstallPlugin(t.Context(), "fixed", []byte("union"), engine.Limits{})
+		_, err := c.Node("b").InstallPlugin(t.Context(), "fixed", []byte("union"), kv.Limits{})
 		require.NoError(t, err)
 		_, err = c.Node("b").Activate(t.Context(), "carts", "fixed")
 		require.NoError(t, err)

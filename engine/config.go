@@ -115,7 +115,7 @@ type Config struct {
 	Builtin func(name string) (h Builtin, ok bool)
 	// Release is the protocol level that this node implements. Default LatestRelease; simulations
 	// of an upgrade set an earlier one. Other nodes refuse one below 13, which is that of version 0.1.0.
-	Release Release
+	Release kv.Release
 	// Legacy is the state carried over from an earlier incarnation in this process, or read by
 	// Reopen. It may be nil.
 	Legacy *CarriedState
@@ -125,7 +125,7 @@ type Config struct {
 	// DiskFails says that Disk currently fails writes, or lacks part of Legacy; see Engine.MoveTo.
 	DiskFails bool
 	// Storage is the default storage of tables created at this node. Default InMemory.
-	Storage Storage
+	Storage kv.Storage
 	// Placement says which chunks of content tables this node holds. Only kvnode.Open can set it.
 	Placement source.Placement
 	// MayForget, unless it is nil, is asked before a member is forgotten after ForgetAfter, and again

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Conflict resolution.
@@ -163,7 +164,7 @@ func (c *conflictManager) noticeConflict(t *table, keys ...string) {
 
 // recordConflict journals and queues a conflict, and reports it unless it was known.
 func (c *conflictManager) recordConflict(t *table, key string, versions []replica.Version, merger string) {
-	first := c.shared.journal.noteOf(t.epoch, t.shown(versions), withOrigin(Conflict{
+	first := c.shared.journal.noteOf(t.epoch, t.shown(versions), withOrigin(kv.Conflict{
 		ID: conflictID(t.name, t.epoch, key, siblingsHash(versions)), Table: t.name, Key: key,
 		Merger: merger, Time: c.now.UTC(), Type: t.conflictType(versions),
 	}, originOf(versions)))
@@ -333,7 +334,7 @@ func (c *conflictManager) consider(id tableKey) {
 	_, isQuarantined := c.shared.store.quarantined(job)
 	switch {
 	case isQuarantined, job.handler.Disabled:
-	case !have && t.options.Unresolved == RestartNode:
+	case !have && t.options.Unresolved == kv.RestartNode:
 		c.trapped(job, "the table's policy restarts the merging node")
 	case !have:
 	default:
@@ -369,7 +370,7 @@ func (c *conflictManager) onHandlerFinished(e handlerFinished) {
 	case isTrap:
 		c.enqueue(e.job.id()) // the siblings or the handler may have changed meanwhile
 		c.trapped(e.job, trap.Reason)
-	case errors.Is(e.err, ErrOverloaded): // see retryForMemory
+	case errors.Is(e.err, kv.ErrOverloaded): // see retryForMemory
 	case e.err != nil:
 		c.deferJob(e.job)
 		if !errors.Is(e.err, errBaseMissing) && !errors.Is(e.err, errHistoryMissing) { // not a failure: the base is fetched again, since a new peer may have it
@@ -451,8 +452,8 @@ func (c *conflictManager) onVerdict(_ clock.Actor, f verdictFrame) error {
 }
 
 // entry returns the verdict as an entry of the journal.
-func (f verdictFrame) entry(now time.Time) Conflict {
-	return Conflict{
+func (f verdictFrame) entry(now time.Time) kv.Conflict {
+	return kv.Conflict{
 		ID: f.ID, Table: f.Table, Key: string(f.Key), Merger: f.Merger, State: f.State, Verdict: f.Verdict, Value: f.Value, Reason: f.Reason,
 		Plugin: f.Plugin, SHA256: f.SHA256, Fuel: f.Fuel, Took: time.Duration(f.Took), Time: now.UTC(),
 	}

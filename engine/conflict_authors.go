@@ -242,7 +242,7 @@ func publicAuthor(a *merge.Metadata) *kv.Author {
 }
 
 // authorBytes returns the size of the names that a version in the journal retains.
-func authorBytes(v Version) int {
+func authorBytes(v kv.Version) int {
 	if v.Author == nil {
 		return 0
 	}
@@ -251,7 +251,7 @@ func authorBytes(v Version) int {
 
 // nameAuthors adds the authors that an entry lacks, as far as they are known. It modifies nothing that the
 // entry shares.
-func (sh *sharedState) nameAuthors(entry *Conflict) {
+func (sh *sharedState) nameAuthors(entry *kv.Conflict) {
 	entry.Versions, entry.Edits = sh.withAuthors(entry.Versions), sh.withAuthors(entry.Edits)
 	entry.Base = sh.baseWithAuthor(entry.Base, !entry.ThreeWay && entry.NumCalls == 0)
 	entry.Calls = slices.Clone(entry.Calls)
@@ -270,7 +270,7 @@ func (sh *sharedState) nameAuthors(entry *Conflict) {
 	}
 }
 
-func (sh *sharedState) withAuthors(versions []Version) []Version {
+func (sh *sharedState) withAuthors(versions []kv.Version) []kv.Version {
 	versions = slices.Clone(versions)
 	for i, v := range versions {
 		versions[i] = sh.withAuthor(v)
@@ -279,7 +279,7 @@ func (sh *sharedState) withAuthors(versions []Version) []Version {
 }
 
 // withAuthor adds the node to the author that a version has stored, or the node and the user of its tag.
-func (sh *sharedState) withAuthor(v Version) Version {
+func (sh *sharedState) withAuthor(v kv.Version) kv.Version {
 	var author kv.Author
 	if v.Author != nil {
 		author = *v.Author
@@ -299,7 +299,7 @@ func (sh *sharedState) withAuthor(v Version) Version {
 
 // baseWithAuthor names the user only if the base has its own timestamp. That of an edit's base is the time
 // of the read, which may have seen other versions too.
-func (sh *sharedState) baseWithAuthor(base *Version, hasOwnStamp bool) *Version {
+func (sh *sharedState) baseWithAuthor(base *kv.Version, hasOwnStamp bool) *kv.Version {
 	if base == nil {
 		return nil
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/kv"
@@ -42,7 +41,7 @@ func authorsAt(t *testing.T, n *enginetest.Node) []kv.Author {
 	return authorsOf(t, conflict.Versions)
 }
 
-func authorsOf(t *testing.T, versions []engine.Version) (authors []kv.Author) {
+func authorsOf(t *testing.T, versions []kv.Version) (authors []kv.Author) {
 	t.Helper()
 	for _, v := range versions {
 		require.NotNil(t, v.Author)
@@ -67,9 +66,9 @@ func checkUsersOfOldSiblings(t *testing.T, mode kv.MergeMode, padding string) {
 	t.Helper()
 	c, diskA, diskB := onTwoDisks(t)
 	a := c.Node("a")
-	_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk})
+	_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk})
 	require.NoError(t, err)
-	_, err = a.InstallPlugin(t.Context(), "fields", []byte("fields"), engine.Limits{})
+	_, err = a.InstallPlugin(t.Context(), "fields", []byte("fields"), kv.Limits{})
 	require.NoError(t, err)
 	_, err = a.ActivateAs(t.Context(), "carts", "fields", mode)
 	require.NoError(t, err)
@@ -154,7 +153,7 @@ func TestReadersAreNotToldWhoWroteASibling(t *testing.T) {
 func TestDiskGetsTheThirdFormatWithItsFirstStoredAuthor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, diskA, diskB := onTwoDisks(t)
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk})
 		require.NoError(t, err)
 		setAs(t, "anna", c.Node("a"), "k", "v")
 		require.Equal(t, []int{1, 1}, []int{formatOf(t, diskA), formatOf(t, diskB)}, "a tag is enough")
@@ -173,11 +172,11 @@ func TestTableThatMovesToDiskWithStoredAuthorsRaisesTheFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, disk, _ := onTwoDisks(t)
 		a := c.Node("a")
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.InMemory})
+		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.InMemory})
 		require.NoError(t, err)
 		useUpTags(t, a)
 		require.Equal(t, 1, formatOf(t, disk))
-		_, err = a.AlterTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk})
+		_, err = a.AlterTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk})
 		require.NoError(t, err)
 		c.Pass(5 * time.Second)
 		require.Equal(t, 3, formatOf(t, disk))

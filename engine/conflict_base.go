@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // origin is what a set of siblings descends from.
@@ -32,7 +33,7 @@ func (o origin) given() *replica.Version {
 
 // public returns the base in its API form, and whether the key is new. The base is nil if there is
 // none or its value is missing.
-func (o origin) public() (base *Version, isNew bool) {
+func (o origin) public() (base *kv.Version, isNew bool) {
 	if o.given() == nil {
 		return nil, o.isNew
 	}
@@ -41,7 +42,7 @@ func (o origin) public() (base *Version, isNew bool) {
 }
 
 // withOrigin returns entry with its Base and New fields set.
-func withOrigin(entry Conflict, o origin) Conflict {
+func withOrigin(entry kv.Conflict, o origin) kv.Conflict {
 	entry.Base, entry.New = o.public()
 	return entry
 }

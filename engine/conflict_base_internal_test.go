@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // numAncestries counts the keys of carts whose versions have an ancestry.
@@ -31,13 +32,13 @@ func TestAncestriesOfALocalTableArePrunedInSlices(t *testing.T) {
 	const keys, batch = 20_000, 1000
 	s := newSolo(t)
 	s.call(func(ctx context.Context, e *Engine) error {
-		_, err := e.CreateTable(ctx, "carts", TableOptions{Local: true})
+		_, err := e.CreateTable(ctx, "carts", kv.TableOptions{Local: true})
 		return err
 	})
 	for i := range 2 * keys / batch {
-		kvs := make([]KV, batch)
+		kvs := make([]kv.KV, batch)
 		for j := range kvs {
-			kvs[j] = KV{Key: strconv.Itoa((i*batch + j) % keys), Value: []byte(strconv.Itoa(i))}
+			kvs[j] = kv.KV{Key: strconv.Itoa((i*batch + j) % keys), Value: []byte(strconv.Itoa(i))}
 		}
 		s.call(func(ctx context.Context, e *Engine) error {
 			_, err := e.Put(ctx, "carts", kvs)

@@ -17,6 +17,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // churn simulates clients that overwrite keys of carts repeatedly, at any node.
@@ -34,7 +35,7 @@ func (ch *churn) write(t *testing.T, n int) {
 	for range n {
 		ch.wrote++
 		key := "key" + strconv.Itoa(ch.rand.IntN(ch.keys))
-		put(t, ch.c.Node(names[ch.rand.IntN(len(names))]), "carts", key, strconv.Itoa(ch.wrote), engine.WithAck(engine.AckLocal))
+		put(t, ch.c.Node(names[ch.rand.IntN(len(names))]), "carts", key, strconv.Itoa(ch.wrote), kv.WithAck(kv.AckLocal))
 		ch.c.Pass(time.Duration(1+ch.rand.IntN(10)) * time.Millisecond)
 	}
 }
@@ -105,15 +106,15 @@ func TestSlowWriterIsResolvedWithWhatItHasRead(t *testing.T) {
 				c := enginetest.NewCluster(t, 1)
 				c.StartAll("a", "b")
 				a := c.Node("a")
-				_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Local: local})
+				_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Local: local})
 				require.NoError(t, err)
-				_, err = a.InstallPlugin(t.Context(), "carts", []byte("base"), engine.Limits{})
+				_, err = a.InstallPlugin(t.Context(), "carts", []byte("base"), kv.Limits{})
 				require.NoError(t, err)
 				put(t, a, "carts", "k", "before")
 				c.Pass(10 * time.Second)
 				read := token(t, a, "carts", "k")
 				put(t, a, "carts", "k", "quick")
-				put(t, a, "carts", "k", "slow", engine.WithContext(read))
+				put(t, a, "carts", "k", "slow", kv.WithContext(read))
 				require.Equal(t, "before>quick,slow", string(get(t, a, "k").Value))
 			})
 		})
@@ -189,7 +190,7 @@ func TestBaseThatIsNotHereIsFetchedFromAMember(t *testing.T) {
 		told, all := forkedDeltas(t)
 		require.NoError(t, engine.Give(c.Node("a").Engine, "carts", "k", told...))
 		require.NoError(t, engine.Give(c.Node("b").Engine, "carts", "k", all))
-		require.Equal(t, engine.Unavailable, get(t, c.Node("a"), "k").State)
+		require.Equal(t, kv.Unavailable, get(t, c.Node("a"), "k").State)
 		c.Pass(5 * time.Second)
 		everywhere(t, c, "k", "before>left,right")
 	})
@@ -220,7 +221,7 @@ func TestConflictWhoseBaseNobodyHasIsResolvedWithoutIt(t *testing.T) {
 		for _, name := range c.Names() {
 			require.NoError(t, engine.Give(c.Node(name).Engine, "carts", "k", told...))
 		}
-		require.Equal(t, engine.Unavailable, get(t, c.Node("a"), "k").State)
+		require.Equal(t, kv.Unavailable, get(t, c.Node("a"), "k").State)
 		c.Pass(10 * time.Second)
 		everywhere(t, c, "k", "?>left,right")
 		require.NoError(t, engine.Give(c.Node("b").Engine, "carts", "k", all))
@@ -259,7 +260,7 @@ func TestMemberThatWasDownHasTheBasesOfWhatItMissed(t *testing.T) {
 		put(t, c.Node("b"), "carts", "k", "quick")
 		c.Converge()
 		c.Pass(time.Minute)
-		put(t, c.Node("a"), "carts", "k", "slow", engine.WithContext(read))
+		put(t, c.Node("a"), "carts", "k", "slow", kv.WithContext(read))
 		require.Equal(t, "c8>quick,slow", string(get(t, c.Node("a"), "k").Value), "at once")
 		everywhere(t, c, "k", "c8>quick,slow")
 	})
@@ -271,10 +272,10 @@ func TestHugeValuesWrittenOftenDuringASplitStillArrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "base", "a", "b")
 		part(t, c, "before")
-		huge := strings.Repeat("x", engine.MaxValueBytes)
+		huge := strings.Repeat("x", kv.MaxValueBytes)
 		for i := range 10 {
 			value := strconv.Itoa(i) + huge[1:]
-			_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte(value)}}, engine.WithAck(engine.AckLocal))
+			_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte(value)}}, kv.WithAck(kv.AckLocal))
 			require.NoError(t, err)
 		}
 		c.Converge()
@@ -300,9 +301,9 @@ func TestPeopleWhoEditForAMinuteAreMergedWithWhatTheyRead(t *testing.T) {
 			reads[i] = token(t, c.Node("a"), "carts", strconv.Itoa(i))
 		}
 		for second := range 60 {
-			batch := make([]engine.KV, writes)
+			batch := make([]kv.KV, writes)
 			for i := range batch {
-				batch[i] = engine.KV{Key: strconv.Itoa(i), Value: []byte(strconv.Itoa(second))}
+				batch[i] = kv.KV{Key: strconv.Itoa(i), Value: []byte(strconv.Itoa(second))}
 				if i < people && second%20 != 0 {
 					batch[i].Key = strconv.Itoa(writes + i)
 				}
@@ -311,7 +312,7 @@ func TestPeopleWhoEditForAMinuteAreMergedWithWhatTheyRead(t *testing.T) {
 			c.Pass(time.Second)
 		}
 		for i, read := range reads {
-			put(t, c.Node("a"), "carts", strconv.Itoa(i), "saved", engine.WithContext(read))
+			put(t, c.Node("a"), "carts", strconv.Itoa(i), "saved", kv.WithContext(read))
 		}
 		c.Pass(5 * time.Second)
 		for i := range reads {
@@ -321,9 +322,9 @@ func TestPeopleWhoEditForAMinuteAreMergedWithWhatTheyRead(t *testing.T) {
 }
 
 // write stores entries of carts at one node.
-func write(t *testing.T, n *enginetest.Node, kvs ...engine.KV) engine.Written {
+func write(t *testing.T, n *enginetest.Node, kvs ...kv.KV) kv.Written {
 	t.Helper()
-	w, err := n.Put(t.Context(), "carts", kvs, engine.WithAck(engine.AckLocal))
+	w, err := n.Put(t.Context(), "carts", kvs, kv.WithAck(kv.AckLocal))
 	require.NoError(t, err)
 	return w
 }
@@ -336,9 +337,9 @@ func TestTwoSavesWithOneReadAreMergedUpToTenMinutesLater(t *testing.T) {
 			put(t, c.Node("a"), "carts", "k", "before")
 			c.Pass(5 * time.Second)
 			read := token(t, c.Node("a"), "carts", "k")
-			put(t, c.Node("a"), "carts", "k", "first", engine.WithContext(read))
+			put(t, c.Node("a"), "carts", "k", "first", kv.WithContext(read))
 			c.Pass(late)
-			put(t, c.Node("b"), "carts", "k", "second", engine.WithContext(read))
+			put(t, c.Node("b"), "carts", "k", "second", kv.WithContext(read))
 			c.Pass(5 * time.Second)
 			everywhere(t, c, "k", "before>first,second")
 		})
@@ -354,7 +355,7 @@ func TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch(t *testing.T) {
 			c := open(t, "base", "a", "b", "c")
 			overwrite := func(times int) {
 				for i := range times {
-					put(t, c.Node("b"), "carts", "k", strconv.Itoa(i), engine.WithAck(engine.AckLocal))
+					put(t, c.Node("b"), "carts", "k", strconv.Itoa(i), kv.WithAck(kv.AckLocal))
 				}
 				c.Pass(5 * time.Second)
 			}
@@ -369,7 +370,7 @@ func TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch(t *testing.T) {
 				c.Converge()
 				c.Pass(time.Minute)
 			}
-			put(t, c.Node("a"), "carts", "k", "saved", engine.WithContext(read))
+			put(t, c.Node("a"), "carts", "k", "saved", kv.WithContext(read))
 			c.Pass(5 * time.Second)
 			everywhere(t, c, "k", "read>19,saved")
 		})
@@ -377,12 +378,12 @@ func TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch(t *testing.T) {
 }
 
 func TestBurstOfLargeValuesIsPrunedAtTheNextTick(t *testing.T) {
-	testBurstIsPruned(t, engine.TableOptions{}, "a", "b")
-	testBurstIsPruned(t, engine.TableOptions{}, "a")
-	testBurstIsPruned(t, engine.TableOptions{Local: true}, "a")
+	testBurstIsPruned(t, kv.TableOptions{}, "a", "b")
+	testBurstIsPruned(t, kv.TableOptions{}, "a")
+	testBurstIsPruned(t, kv.TableOptions{Local: true}, "a")
 }
 
-func testBurstIsPruned(t *testing.T, o engine.TableOptions, names ...string) {
+func testBurstIsPruned(t *testing.T, o kv.TableOptions, names ...string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		const room = 256 << 10
@@ -437,7 +438,7 @@ func TestValuesForLateWritersHaveTheirBound(t *testing.T) {
 		require.LessOrEqual(t, most, int64(room))
 		require.Greater(t, most, int64(room/2), "it is used")
 		for key, read := range reads {
-			put(t, c.Node("a"), "carts", key, "saved", engine.WithContext(read))
+			put(t, c.Node("a"), "carts", key, "saved", kv.WithContext(read))
 		}
 		c.Pass(10 * time.Second)
 		everywhere(t, c, "old", "?>changed,saved")
@@ -487,7 +488,7 @@ func TestManyPeopleWhoEditOneDocumentAreMergedWithWhatTheyRead(t *testing.T) {
 		want := []string{"read>2"}
 		for i := range 20 {
 			value := strconv.Itoa(30 + i)
-			put(t, c.Node(c.Names()[i%3]), "carts", "k", value, engine.WithContext(read))
+			put(t, c.Node(c.Names()[i%3]), "carts", "k", value, kv.WithContext(read))
 			c.Pass(time.Second)
 			want = append(want, value)
 			everywhere(t, c, "k", strings.Join(want, ","))

@@ -11,24 +11,25 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // openVisible returns a ready cluster with the table carts, which has visible deletes and the given
 // handler, if any.
-func openVisible(t *testing.T, policy engine.Policy, handler string, names ...string) *enginetest.Cluster {
+func openVisible(t *testing.T, policy kv.Policy, handler string, names ...string) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
 	c.StartAll(names...)
-	_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Deletes: engine.VisibleDeletes, Unresolved: policy})
+	_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Deletes: kv.VisibleDeletes, Unresolved: policy})
 	require.NoError(t, err)
 	if handler != "" {
-		_, err := c.Node("a").InstallPlugin(t.Context(), "carts", []byte(handler), engine.Limits{})
+		_, err := c.Node("a").InstallPlugin(t.Context(), "carts", []byte(handler), kv.Limits{})
 		require.NoError(t, err)
 	}
 	return c
 }
 
-func remove(t *testing.T, n *enginetest.Node, key string, opts ...engine.WriteOption) engine.Written {
+func remove(t *testing.T, n *enginetest.Node, key string, opts ...kv.WriteOption) kv.Written {
 	t.Helper()
 	w, err := n.Delete(t.Context(), "carts", []string{key}, opts...)
 	require.NoError(t, err)
@@ -57,7 +58,7 @@ func changeThereDeleteHere(t *testing.T, c *enginetest.Cluster) {
 	c.Pass(5 * time.Second)
 }
 
-func deleted(siblings []engine.Version) []bool {
+func deleted(siblings []kv.Version) []bool {
 	var out []bool
 	for _, v := range siblings {
 		out = append(out, v.Deleted)
@@ -69,7 +70,7 @@ func TestHandlerSeesADeleteBesideAChangeAndLetsEitherWin(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	for handler, want := range map[string]string{"latest": "w", "union": "w", "remove": "(key not found)", "keep": "w"} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openVisible(t, engine.Keep, handler, "a", "b", "c")
+			c := openVisible(t, kv.Keep, handler, "a", "b", "c")
 			deleteHereChangeThere(t, c)
 			everywhere(t, c, "k", want)
 			for _, name := range c.Names() {
@@ -91,16 +92,16 @@ func TestHandlerSeesADeleteBesideAChangeAndLetsEitherWin(t *testing.T) {
 func TestPolicyDecidesBetweenADeleteAndAChange(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	for _, rule := range []struct {
-		policy      engine.Policy
+		policy      kv.Policy
 		lateDelete  bool
-		state       engine.State
+		state       kv.State
 		value       string
 		wantDeleted bool
 	}{
-		{engine.Keep, false, engine.Kept, "w", false},
-		{engine.Keep, true, engine.Kept, "w", false},
-		{engine.LWW, false, engine.Resolved, "w", false},
-		{engine.LWW, true, engine.Resolved, "", true},
+		{kv.Keep, false, kv.Kept, "w", false},
+		{kv.Keep, true, kv.Kept, "w", false},
+		{kv.LWW, false, kv.Resolved, "w", false},
+		{kv.LWW, true, kv.Resolved, "", true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := openVisible(t, rule.policy, "", "a", "b", "c")
@@ -112,7 +113,7 @@ func TestPolicyDecidesBetweenADeleteAndAChange(t *testing.T) {
 			for _, name := range c.Names() {
 				e, err := c.Node(name).Get(t.Context(), "carts", "k")
 				if rule.wantDeleted {
-					require.ErrorIs(t, err, engine.ErrNotFound)
+					require.ErrorIs(t, err, kv.ErrNotFound)
 				}
 				require.Equal(t, rule.state, e.State)
 				require.Equal(t, rule.value, string(e.Value))
@@ -144,17 +145,17 @@ func TestHiddenDeletesLoseToAChange(t *testing.T) {
 
 func TestDeleteOfOneWhoHasNotSeenTheChangeBecomesItsSibling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openVisible(t, engine.Keep, "remove", "a")
+		c := openVisible(t, kv.Keep, "remove", "a")
 		put(t, c.Node("a"), "carts", "k", "v")
 		read := token(t, c.Node("a"), "carts", "k")
 		put(t, c.Node("a"), "carts", "k", "w")
-		_, err := c.Node("a").Delete(t.Context(), "carts", []string{"k"}, engine.IfUnchanged(read))
-		require.ErrorIs(t, err, engine.ErrConflict)
-		remove(t, c.Node("a"), "k", engine.WithContext(read))
+		_, err := c.Node("a").Delete(t.Context(), "carts", []string{"k"}, kv.IfUnchanged(read))
+		require.ErrorIs(t, err, kv.ErrConflict)
+		remove(t, c.Node("a"), "k", kv.WithContext(read))
 		everywhere(t, c, "k", "(key not found)")
 		e, _ := c.Node("a").Get(t.Context(), "carts", "k")
 		require.Equal(t, []bool{false, true}, deleted(e.Siblings))
-		remove(t, c.Node("a"), "k", engine.WithContext(e.Context))
+		remove(t, c.Node("a"), "k", kv.WithContext(e.Context))
 		c.Pass(time.Second)
 		require.Zero(t, engine.NumTombstones(c.Node("a").Engine))
 	})
@@ -162,7 +163,7 @@ func TestDeleteOfOneWhoHasNotSeenTheChangeBecomesItsSibling(t *testing.T) {
 
 func TestClearIsVisibleToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openVisible(t, engine.Keep, "remove", "a", "b", "c")
+		c := openVisible(t, kv.Keep, "remove", "a", "b", "c")
 		put(t, c.Node("a"), "carts", "k", "v")
 		put(t, c.Node("a"), "carts", "other", "v")
 		isolate(c)
@@ -180,12 +181,12 @@ func TestLocalTableShowsDeletesToItsHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a")
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Deletes: engine.VisibleDeletes, Local: true, Unresolved: engine.LWW})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Deletes: kv.VisibleDeletes, Local: true, Unresolved: kv.LWW})
 		require.NoError(t, err)
 		put(t, c.Node("a"), "carts", "k", "v")
 		read := token(t, c.Node("a"), "carts", "k")
 		remove(t, c.Node("a"), "k")
-		put(t, c.Node("a"), "carts", "k", "w", engine.WithContext(read))
+		put(t, c.Node("a"), "carts", "k", "w", kv.WithContext(read))
 		e := get(t, c.Node("a"), "k")
 		require.Equal(t, []bool{true, false}, deleted(e.Siblings))
 		remove(t, c.Node("a"), "k")
@@ -202,16 +203,16 @@ func TestWhatATableHidesIsNotCountedAsAConflict(t *testing.T) {
 		isolate(c)
 		create(t, c.Node("a"), "carts", "")
 		c.Pass(time.Second)
-		_, err := c.Node("b").CreateTable(t.Context(), "carts", engine.TableOptions{Deletes: engine.VisibleDeletes})
+		_, err := c.Node("b").CreateTable(t.Context(), "carts", kv.TableOptions{Deletes: kv.VisibleDeletes})
 		require.NoError(t, err)
 		put(t, c.Node("b"), "carts", "k", "1")
 		seen := token(t, c.Node("b"), "carts", "k")
-		put(t, c.Node("b"), "carts", "k", "2", engine.WithContext(seen))
-		remove(t, c.Node("b"), "k", engine.WithContext(seen))
+		put(t, c.Node("b"), "carts", "k", "2", kv.WithContext(seen))
+		remove(t, c.Node("b"), "k", kv.WithContext(seen))
 		require.Equal(t, 1, info(t, c.Node("b"), "carts").Conflicts, "where deletes are visible it is one")
 		c.Converge()
 		for _, name := range c.Names() {
-			require.Equal(t, engine.HiddenDeletes, info(t, c.Node(name), "carts").Options.Deletes)
+			require.Equal(t, kv.HiddenDeletes, info(t, c.Node(name), "carts").Options.Deletes)
 			require.Zero(t, info(t, c.Node(name), "carts").Conflicts, name)
 			s, err := c.Node(name).Status(t.Context())
 			require.NoError(t, err)
@@ -224,23 +225,23 @@ func TestWhatATableHidesIsNotCountedAsAConflict(t *testing.T) {
 
 func TestDeleteBesideAnEmptyValueIsAConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openVisible(t, engine.Keep, "remove", "a")
+		c := openVisible(t, kv.Keep, "remove", "a")
 		put(t, c.Node("a"), "carts", "k", "v")
 		read := token(t, c.Node("a"), "carts", "k")
-		put(t, c.Node("a"), "carts", "k", "", engine.WithContext(read))
-		remove(t, c.Node("a"), "k", engine.WithContext(read))
+		put(t, c.Node("a"), "carts", "k", "", kv.WithContext(read))
+		remove(t, c.Node("a"), "k", kv.WithContext(read))
 		e, err := c.Node("a").Get(t.Context(), "carts", "k")
-		require.ErrorIs(t, err, engine.ErrNotFound)
-		require.Equal(t, engine.Resolved, e.State)
+		require.ErrorIs(t, err, kv.ErrNotFound)
+		require.Equal(t, kv.Resolved, e.State)
 		require.Len(t, e.Siblings, 2)
 	})
 }
 
 func TestConflictIsResolvedWithItsDelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openVisible(t, engine.Keep, "", "a", "b", "c")
+		c := openVisible(t, kv.Keep, "", "a", "b", "c")
 		deleteHereChangeThere(t, c)
-		_, err := c.Node("c").Resolve(t.Context(), journal(t, c.Node("c"))[0].ID, engine.Resolution{Pick: 1})
+		_, err := c.Node("c").Resolve(t.Context(), journal(t, c.Node("c"))[0].ID, kv.Resolution{Pick: 1})
 		require.NoError(t, err)
 		everywhere(t, c, "k", "(key not found)")
 		c.Pass(5 * time.Second)
@@ -250,7 +251,7 @@ func TestConflictIsResolvedWithItsDelete(t *testing.T) {
 
 func TestLatestDeleteIsSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openVisible(t, engine.LWW, "", "a", "b", "c")
+		c := openVisible(t, kv.LWW, "", "a", "b", "c")
 		changeThereDeleteHere(t, c)
 		done, err := c.Node("b").Settle(t.Context(), "carts")
 		require.NoError(t, err)
@@ -265,12 +266,12 @@ func TestLatestDeleteIsSettled(t *testing.T) {
 func TestUnknownRuleForDeletesIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
-		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Deletes: "later"})
-		require.ErrorIs(t, err, engine.ErrBadOption)
+		_, err := c.Node("a").CreateTable(t.Context(), "t", kv.TableOptions{Deletes: "later"})
+		require.ErrorIs(t, err, kv.ErrBadOption)
 		require.ErrorContains(t, err, `deletes "later": use hidden or visible`)
-		_, err = c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Deletes: engine.VisibleDeletes})
-		require.ErrorIs(t, err, engine.ErrTableExists)
-		require.Equal(t, engine.HiddenDeletes, info(t, c.Node("a"), "carts").Options.Deletes)
+		_, err = c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Deletes: kv.VisibleDeletes})
+		require.ErrorIs(t, err, kv.ErrTableExists)
+		require.Equal(t, kv.HiddenDeletes, info(t, c.Node("a"), "carts").Options.Deletes)
 	})
 }
 
@@ -286,7 +287,7 @@ func requireNoTombstones(t *testing.T, c *enginetest.Cluster) {
 // the tombstone, and that it is reaped.
 func TestNothingRemainsOfADeleteThatAllMembersHave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openVisible(t, engine.LWW, "", "a", "b", "c")
+		c := openVisible(t, kv.LWW, "", "a", "b", "c")
 		put(t, c.Node("a"), "carts", "k", "v")
 		before := digest(t, c.Node("a"))
 		w := remove(t, c.Node("b"), "k")
@@ -294,9 +295,9 @@ func TestNothingRemainsOfADeleteThatAllMembersHave(t *testing.T) {
 		require.Equal(t, 3, w.Acked)
 		everywhere(t, c, "k", "(key not found)")
 		e, err := c.Node("a").Get(t.Context(), "carts", "k")
-		require.ErrorIs(t, err, engine.ErrNotFound)
+		require.ErrorIs(t, err, kv.ErrNotFound)
 		require.Empty(t, e.Siblings)
-		require.Empty(t, matched(t, c.Node("a"), "carts", engine.Pattern{}))
+		require.Empty(t, matched(t, c.Node("a"), "carts", kv.Pattern{}))
 		require.Empty(t, remove(t, c.Node("c"), "k").Previous[0].Siblings, "the key was absent")
 		i := info(t, c.Node("c"), "carts")
 		require.Equal(t, [3]int64{}, [3]int64{int64(i.Keys), i.Bytes, int64(i.Conflicts)})
@@ -313,7 +314,7 @@ func TestNothingRemainsOfADeleteThatAllMembersHave(t *testing.T) {
 func TestDeleteWaitsForAMemberThatIsDown(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openVisible(t, engine.Keep, "remove", "a", "b", "c")
+		c := openVisible(t, kv.Keep, "remove", "a", "b", "c")
 		part(t, c, "v")
 		put(t, c.Node("a"), "carts", "k", "changed")
 		remove(t, c.Node("b"), "k")
@@ -339,7 +340,7 @@ func everywhereBut(t *testing.T, c *enginetest.Cluster, but, key, want string) {
 
 func TestDeletesOnBothSidesAreNotAConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openVisible(t, engine.Keep, "trap", "a", "b", "c")
+		c := openVisible(t, kv.Keep, "trap", "a", "b", "c")
 		part(t, c, "v")
 		remove(t, c.Node("a"), "k")
 		remove(t, c.Node("b"), "k")
@@ -356,14 +357,14 @@ func TestDeletesOnBothSidesAreNotAConflict(t *testing.T) {
 // TestWatcherSeesADeleteOnce checks that reaping the tombstone is not a change.
 func TestWatcherSeesADeleteOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openVisible(t, engine.Keep, "", "a", "b")
+		c := openVisible(t, kv.Keep, "", "a", "b")
 		put(t, c.Node("a"), "carts", "k", "v")
 		var (
 			mu   sync.Mutex
 			seen []bool
 		)
 		for _, name := range c.Names() {
-			changes := c.Node(name).Watch(t.Context(), "carts", engine.Pattern{})
+			changes := c.Node(name).Watch(t.Context(), "carts", kv.Pattern{})
 			go func() {
 				for change, err := range changes {
 					if err != nil {
@@ -390,19 +391,19 @@ func TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideWin(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b", "c")
 		isolate(c)
-		hidden, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Unresolved: engine.LWW})
+		hidden, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Unresolved: kv.LWW})
 		require.NoError(t, err)
 		c.Pass(time.Second)
-		visible, err := c.Node("b").CreateTable(t.Context(), "carts", engine.TableOptions{Deletes: engine.VisibleDeletes, Unresolved: engine.LWW})
+		visible, err := c.Node("b").CreateTable(t.Context(), "carts", kv.TableOptions{Deletes: kv.VisibleDeletes, Unresolved: kv.LWW})
 		require.NoError(t, err)
 		for _, key := range []string{"gone", "both"} {
 			put(t, c.Node("b"), "carts", key, "v")
 		}
 		read := token(t, c.Node("b"), "carts", "both")
 		put(t, c.Node("b"), "carts", "both", "w")
-		remove(t, c.Node("b"), "both", engine.WithContext(read))
+		remove(t, c.Node("b"), "both", kv.WithContext(read))
 		var seen string
-		changes := c.Node("b").Watch(t.Context(), "carts", engine.Pattern{Key: "both"})
+		changes := c.Node("b").Watch(t.Context(), "carts", kv.Pattern{Key: "both"})
 		go func() {
 			for change, err := range changes {
 				if err != nil {
@@ -418,9 +419,9 @@ func TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideWin(t *testing.T) {
 		for _, name := range c.Names() {
 			i := info(t, c.Node(name), "carts")
 			require.Equal(t, hidden.Options, i.Options)
-			require.Equal(t, []engine.TableOptions{visible.Options}, i.RejectedOptions)
+			require.Equal(t, []kv.TableOptions{visible.Options}, i.RejectedOptions)
 			require.Equal(t, "w", string(get(t, c.Node(name), "both").Value))
-			require.Equal(t, engine.Single, get(t, c.Node(name), "both").State)
+			require.Equal(t, kv.Single, get(t, c.Node(name), "both").State)
 			require.Equal(t, "(key not found)", c.Node(name).Value(t.Context(), "carts", "gone"))
 		}
 		requireNoTombstones(t, c)
@@ -433,7 +434,7 @@ func TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideWin(t *testing.T) {
 // actor is finalized or if it was never known.
 func TestDeletesGoThoughWhoDeletedIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openVisible(t, engine.Keep, "", "a", "b", "c")
+		c := openVisible(t, kv.Keep, "", "a", "b", "c")
 		part(t, c, "v")
 		remove(t, c.Node("b"), "k")
 		c.Pass(time.Second)

@@ -120,12 +120,12 @@ func (sh *sharedState) examine(ctx context.Context, t *table, found *endangered)
 	}
 	found.view = sh.knownOrNewView(ctx, job, found.siblings)
 	switch found.view.state { //nolint:exhaustive // a view has no others
-	case Failed, Quarantined, Disabled:
+	case kv.Failed, kv.Quarantined, kv.Disabled:
 		return true
-	case Resolved:
+	case kv.Resolved:
 		// The handler was repaired between the client's read and its write, which lacks the merge all the same.
 		return found.wasReadUnresolved
-	case Unavailable:
+	case kv.Unavailable:
 		// It is unknown whether the handler would fail, so the values are kept to be safe. In a three-way table
 		// the write knows better, and the records that a merge needs may be gone with the siblings.
 		return found.wasReadUnresolved || !t.isThreeWay()
@@ -148,7 +148,7 @@ func (sh *sharedState) knownOrNewView(ctx context.Context, job Job, siblings []r
 
 // withVerdict returns the recent entry of a conflict if that has a verdict, and otherwise the log's, which may
 // have one from before a restart. It is zero if there is none. It may wait for the disk.
-func (j *journal) withVerdict(id string) Conflict {
+func (j *journal) withVerdict(id string) kv.Conflict {
 	if recent, _ := j.get(id); recent.Verdict != "" {
 		return recent
 	}
@@ -181,7 +181,7 @@ func (sh *sharedState) storeDiscarded(job Job, v view) {
 	if known, _ := sh.journal.log.Find(head.ID); known.Rank == head.Rank {
 		return // the overlaps of some handler have already put all versions there, and the edits too
 	}
-	if v.state == Quarantined {
+	if v.state == kv.Quarantined {
 		v.verdict = cmp.Or(v.verdict, kv.VerdictTrap)
 	}
 	if v.isPending() { // no verdict will come, because the records of the edits are gone with the siblings

@@ -23,7 +23,7 @@ func requireDiscarded(t *testing.T, n *enginetest.Node, values ...string) {
 	require.NoError(t, err)
 	require.True(t, conflict.Discarded)
 	require.False(t, conflict.EarlierOverlaps)
-	require.Equal(t, engine.Overwritten, conflict.State)
+	require.Equal(t, kv.Overwritten, conflict.State)
 	require.Equal(t, []string{""}, conflict.Overlaps)
 	var kept []string
 	for _, v := range conflict.Versions {
@@ -44,11 +44,11 @@ func discardingWrites() map[string]func(t *testing.T, n *enginetest.Node, read s
 	return map[string]func(*testing.T, *enginetest.Node, string){
 		"put": func(t *testing.T, n *enginetest.Node, read string) {
 			t.Helper()
-			put(t, n, "carts", "k", "3", engine.WithContext(read))
+			put(t, n, "carts", "k", "3", kv.WithContext(read))
 		},
 		"conditional put": func(t *testing.T, n *enginetest.Node, read string) {
 			t.Helper()
-			put(t, n, "carts", "k", "3", engine.IfUnchanged(read))
+			put(t, n, "carts", "k", "3", kv.IfUnchanged(read))
 		},
 		"set": func(t *testing.T, n *enginetest.Node, _ string) {
 			t.Helper()
@@ -64,7 +64,7 @@ func discardingWrites() map[string]func(t *testing.T, n *enginetest.Node, read s
 
 func TestSiblingsThatAWriteDiscardsAreInEveryJournal(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	for _, state := range []engine.State{engine.Failed, engine.Quarantined, engine.Disabled} {
+	for _, state := range []kv.State{kv.Failed, kv.Quarantined, kv.Disabled} {
 		for name, discard := range discardingWrites() {
 			t.Run(string(state)+" "+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -97,13 +97,13 @@ func TestDiscardedSiblingsOfAThreeWayTableOutliveTheProcess(t *testing.T) {
 					}
 				}
 				c := openFields(t, withTablesOnDisk(onDisk), "a", "b")
-				_, err := c.Node("a").InstallPlugin(t.Context(), "fail", []byte("fail"), engine.Limits{})
+				_, err := c.Node("a").InstallPlugin(t.Context(), "fail", []byte("fail"), kv.Limits{})
 				require.NoError(t, err)
 				_, err = c.Node("a").ActivateAs(t.Context(), "carts", "fail", kv.MergeThreeWay)
 				require.NoError(t, err)
 				fork(t, c.Node("a"), "k", "1", "2")
 				read := get(t, c.Node("a"), "k")
-				require.Equal(t, engine.Failed, read.State)
+				require.Equal(t, kv.Failed, read.State)
 				c.Crash("b")
 				require.NoError(t, c.Start("b", onDisk).AwaitReady(t.Context()))
 
@@ -146,9 +146,9 @@ func TestWriteDiscardsOnlyWhatItHasRead(t *testing.T) {
 		absent := token(t, a, "carts", "k")
 		fork(t, a, "k", "1", "2")
 		read := get(t, a, "k").Context
-		put(t, a, "carts", "k", "3", engine.WithContext(absent))
+		put(t, a, "carts", "k", "3", kv.WithContext(absent))
 		require.Empty(t, withOverlaps(t, a))
-		put(t, a, "carts", "k", "4", engine.WithContext(read))
+		put(t, a, "carts", "k", "4", kv.WithContext(read))
 		requireDiscarded(t, a, "1", "2")
 	})
 }
@@ -162,8 +162,8 @@ func TestRepairOfTheHandlerAfterTheReadDoesNotHideADiscard(t *testing.T) {
 		read := get(t, a, "k").Context
 		_, err = a.Activate(t.Context(), "carts", "fields")
 		require.NoError(t, err)
-		require.Equal(t, engine.Resolved, get(t, a, "k").State)
-		put(t, a, "carts", "k", `{"x":0,"y":2}`, engine.WithContext(read))
+		require.Equal(t, kv.Resolved, get(t, a, "k").State)
+		put(t, a, "carts", "k", `{"x":0,"y":2}`, kv.WithContext(read))
 		requireDiscarded(t, a, `{"x":1,"y":0}`, `{"x":0,"y":1}`)
 	})
 }
@@ -177,7 +177,7 @@ func TestDeliberateAndHarmlessWritesDiscardNothing(t *testing.T) {
 			fork(t, n, "k", "1", "2")
 			_, err := n.Expire(t.Context(), "carts", "k", time.Hour)
 			require.NoError(t, err)
-			_, err = n.Resolve(t.Context(), get(t, n, "k").Conflict, engine.Resolution{Pick: 1})
+			_, err = n.Resolve(t.Context(), get(t, n, "k").Conflict, kv.Resolution{Pick: 1})
 			require.NoError(t, err)
 		}
 		for _, handler := range []string{"keep", "union"} {
@@ -201,7 +201,7 @@ func TestDiscardIsNotAnnouncedToAnOlderMember(t *testing.T) {
 		a := c.Node("a")
 		create(t, a, "carts", "fail")
 		fork(t, a, "k", "1", "2")
-		_, err := a.Put(kv.WithCallOptions(t.Context(), kv.CallOptions{OmitPrevious: true}), "carts", []engine.KV{{Key: "k", Value: []byte("3")}})
+		_, err := a.Put(kv.WithCallOptions(t.Context(), kv.CallOptions{OmitPrevious: true}), "carts", []kv.KV{{Key: "k", Value: []byte("3")}})
 		require.NoError(t, err)
 		c.Pass(time.Second)
 		requireDiscarded(t, a, "1", "2")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // handlerJobs lists the jobs among effects.
@@ -114,7 +115,7 @@ func TestMergerTellsItsVerdictAgainAfterThatOfAnotherHandler(t *testing.T) {
 	require.Equal(t, sha, resolvedBy())
 
 	// From the merger during a split.
-	c.shared.journal.note(Conflict{ID: id, State: Resolved, Verdict: "value", SHA256: "another"})
+	c.shared.journal.note(kv.Conflict{ID: id, State: kv.Resolved, Verdict: "value", SHA256: "another"})
 	require.Equal(t, "another", resolvedBy())
 	c.conflicts.rescan = true
 	s.run(time.Second)
@@ -168,12 +169,12 @@ func TestMergerSlowsDownWhileReadersResolve(t *testing.T) {
 func TestJournalEntryInheritsNothingFromOneThatWasDropped(t *testing.T) {
 	t.Parallel()
 	j := newJournal()
-	j.noteOf(1, []replica.Version{{Value: []byte("old")}}, Conflict{ID: "old", Merger: "a"})
-	j.end("old", Overwritten)
-	j.noteOf(1, []replica.Version{{Value: make([]byte, maxJournalBytes)}}, Conflict{ID: "large"})
+	j.noteOf(1, []replica.Version{{Value: []byte("old")}}, kv.Conflict{ID: "old", Merger: "a"})
+	j.end("old", kv.Overwritten)
+	j.noteOf(1, []replica.Version{{Value: make([]byte, maxJournalBytes)}}, kv.Conflict{ID: "large"})
 	siblings := []replica.Version{{Value: []byte("x")}, {Value: []byte("y")}}
-	j.noteOf(1, siblings, Conflict{ID: "new"})
-	require.Equal(t, []Conflict{{ID: "new", Versions: publicVersions(siblings)}}, j.list())
+	j.noteOf(1, siblings, kv.Conflict{ID: "new"})
+	require.Equal(t, []kv.Conflict{{ID: "new", Versions: publicVersions(siblings)}}, j.list())
 	require.Empty(t, j.ending("new"))
 	require.Equal(t, 2, j.bytes)
 }
@@ -197,7 +198,7 @@ func TestViewCacheGivesItsRoomBackWhenMostConflictsAreOver(t *testing.T) {
 	c := newViewCache()
 	const keys = 10_000
 	for i := range keys {
-		c.put(strconv.Itoa(i), viewInput{siblings: "siblings", handler: "handler"}, view{state: Kept})
+		c.put(strconv.Itoa(i), viewInput{siblings: "siblings", handler: "handler"}, view{state: kv.Kept})
 	}
 	for i := range keys {
 		c.drop(strconv.Itoa(i))
@@ -205,8 +206,8 @@ func TestViewCacheGivesItsRoomBackWhenMostConflictsAreOver(t *testing.T) {
 		require.False(t, there)
 	}
 	require.Less(t, c.peak, looseViews)
-	c.put("k", viewInput{siblings: "siblings", handler: "handler"}, view{state: Resolved})
+	c.put("k", viewInput{siblings: "siblings", handler: "handler"}, view{state: kv.Resolved})
 	v, there := c.get("k", viewInput{siblings: "siblings", handler: "handler"})
 	require.True(t, there)
-	require.Equal(t, Resolved, v.state)
+	require.Equal(t, kv.Resolved, v.state)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Job is one run of a handler: a specific handler record on a specific set of siblings.
@@ -129,9 +130,9 @@ func (sh *sharedState) resolve(ctx context.Context, t *table, key string, versio
 	distinct, isPlanned := t.distinct(key, versions)
 	switch len(distinct) {
 	case 0:
-		return view{state: Single, absent: true}
+		return view{state: kv.Single, absent: true}
 	case 1:
-		return view{state: Single, value: distinct[0].Value}
+		return view{state: kv.Single, value: distinct[0].Value}
 	}
 	job, have := sh.jobOfDistinct(t, key, versions, distinct, isPlanned)
 	if !have || t.areIncrements(distinct) {
@@ -144,12 +145,12 @@ func (sh *sharedState) resolve(ctx context.Context, t *table, key string, versio
 		return v
 	}
 	if job.handler.Disabled {
-		return latest(distinct, Disabled, job.handler.WhyDisabled())
+		return latest(distinct, kv.Disabled, job.handler.WhyDisabled())
 	}
 	if q, ok := sh.store.quarantined(job); ok {
-		return latest(distinct, Quarantined, q.Reason)
+		return latest(distinct, kv.Quarantined, q.Reason)
 	}
-	if v, ok := job.cached(); ok && v.state == Quarantined {
+	if v, ok := job.cached(); ok && v.state == kv.Quarantined {
 		return v
 	}
 	if job.planned != nil {
@@ -165,12 +166,12 @@ func (sh *sharedState) run(ctx context.Context, job Job) view {
 	sh.store.runs.byReaders.Add(1)
 	v, err := sh.runCounted(ctx, job)
 	if trap, ok := asTrap(err); ok {
-		v = latest(job.versions, Quarantined, trap.Reason)
+		v = latest(job.versions, kv.Quarantined, trap.Reason)
 		job.cache(v)
 		return v
 	}
 	if err != nil {
-		return latest(job.versions, Unavailable, err.Error())
+		return latest(job.versions, kv.Unavailable, err.Error())
 	}
 	sh.noteVerdict(job, v)
 	return v
@@ -204,8 +205,8 @@ func (sh *sharedState) noteVerdict(job Job, v view) {
 }
 
 // verdictEntry returns the journal entry for a verdict, without its versions, calls and overlaps.
-func (sh *sharedState) verdictEntry(job Job, v view) Conflict {
-	return withOrigin(Conflict{
+func (sh *sharedState) verdictEntry(job Job, v view) kv.Conflict {
+	return withOrigin(kv.Conflict{
 		ID: job.conflict(), Table: job.t.name, Key: job.key, Type: job.t.conflictType(job.versions),
 		State: v.state, Verdict: v.verdict, Value: v.value, Reason: v.reason, Fuel: v.fuel, Took: v.took, Time: sh.cfg.Now().UTC(),
 		Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Config: job.handler.Config,
@@ -213,29 +214,29 @@ func (sh *sharedState) verdictEntry(job Job, v view) Conflict {
 }
 
 // publicVersions converts versions for the journal.
-func publicVersions(versions []replica.Version) []Version {
-	out := make([]Version, len(versions))
+func publicVersions(versions []replica.Version) []kv.Version {
+	out := make([]kv.Version, len(versions))
 	for i, v := range versions {
 		out[i] = publicVersion(v)
 	}
 	return out
 }
 
-func publicVersion(v replica.Version) Version {
+func publicVersion(v replica.Version) kv.Version {
 	out := anonymousVersion(v)
 	out.Author = publicAuthor(v.Author())
 	return out
 }
 
 // anonymousVersions converts versions for a reader of their key, who is not told who wrote them.
-func anonymousVersions(versions []replica.Version) []Version {
-	out := make([]Version, len(versions))
+func anonymousVersions(versions []replica.Version) []kv.Version {
+	out := make([]kv.Version, len(versions))
 	for i, v := range versions {
 		out[i] = anonymousVersion(v)
 	}
 	return out
 }
 
-func anonymousVersion(v replica.Version) Version {
-	return Version{Value: v.Value, Stamp: v.Time(), Time: v.Time().Time(), Actor: v.Dot.Actor, Dot: v.Dot.String(), Deleted: v.Deleted, Expires: timeOf(v.Ends)}
+func anonymousVersion(v replica.Version) kv.Version {
+	return kv.Version{Value: v.Value, Stamp: v.Time(), Time: v.Time().Time(), Actor: v.Dot.Actor, Dot: v.Dot.String(), Deleted: v.Deleted, Expires: timeOf(v.Ends)}
 }

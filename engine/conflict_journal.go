@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	journallog "github.com/kvnode/kvnode/internal/features/journal"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // maxJournal and maxJournalBytes bound the journal's recent entries and the values that they retain.
@@ -44,11 +45,11 @@ type journal struct {
 // journalEntry is one recorded conflict. After a network split most entries are evicted unread, so
 // versions are converted to their API form only when they are listed.
 type journalEntry struct {
-	Conflict
+	kv.Conflict
 
 	siblings []replica.Version // without ancestry; used while Versions is empty
 	calls    *mergeCalls       // nil unless a plan has run here
-	end      State             // how it ended, if known
+	end      kv.State          // how it ended, if known
 	bytes    int               // the result of valueBytes
 	epoch    uint64            // of the table, or 0 if unknown
 	position int64             // see journallog.Head
@@ -65,10 +66,10 @@ func newJournal() *journal {
 
 // note records a conflict, or updates its entry with the fields that are set in c. It returns true
 // if the entry is new, or if c is the first to name its merger.
-func (j *journal) note(c Conflict) (first bool) { return j.noteOf(0, nil, c) }
+func (j *journal) note(c kv.Conflict) (first bool) { return j.noteOf(0, nil, c) }
 
 // noteOf is note for a conflict in the given epoch of its table, whose versions are these siblings.
-func (j *journal) noteOf(epoch uint64, siblings []replica.Version, c Conflict) (first bool) {
+func (j *journal) noteOf(epoch uint64, siblings []replica.Version, c kv.Conflict) (first bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	held, ok := j.m[c.ID]
@@ -107,7 +108,7 @@ func (j *journal) noteCalls(id string, calls *mergeCalls) {
 }
 
 // amend copies the fields that are set in c. The versions that were recorded first are kept.
-func (e *journalEntry) amend(c Conflict) {
+func (e *journalEntry) amend(c kv.Conflict) {
 	if len(e.siblings) > 0 {
 		c.Versions = nil
 	}
@@ -135,7 +136,7 @@ func (j *journal) resolvedBy(id string) (handler string, isResolved bool) {
 }
 
 // end records how a conflict ended, if it is in the journal.
-func (j *journal) end(id string, how State) {
+func (j *journal) end(id string, how kv.State) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if held, ok := j.m[id]; ok {
@@ -145,7 +146,7 @@ func (j *journal) end(id string, how State) {
 }
 
 // ending returns how a conflict ended, or "" if that is unknown.
-func (j *journal) ending(id string) State {
+func (j *journal) ending(id string) kv.State {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if held, ok := j.m[id]; ok && held.end != "" {
@@ -180,7 +181,7 @@ func (j *journal) trimLocked() {
 
 // addVerdict copies the verdict of c into entry, and its versions and origin where they are
 // missing.
-func addVerdict(entry *Conflict, c Conflict) {
+func addVerdict(entry *kv.Conflict, c kv.Conflict) {
 	if len(entry.Versions) == 0 {
 		entry.Versions = c.Versions
 	}
@@ -194,13 +195,13 @@ func addVerdict(entry *Conflict, c Conflict) {
 }
 
 // addOrigin sets the origin of entry, if it is known.
-func addOrigin(entry *Conflict, base *Version, isNew bool) {
+func addOrigin(entry *kv.Conflict, base *kv.Version, isNew bool) {
 	if base != nil || isNew {
 		entry.Base, entry.New = base, isNew
 	}
 }
 
-func (j *journal) addLocked(c Conflict) *journalEntry {
+func (j *journal) addLocked(c kv.Conflict) *journalEntry {
 	e := j.spare
 	if e == nil {
 		e = new(journalEntry)
@@ -218,13 +219,13 @@ func (j *journal) nextPositionLocked(now time.Time) int64 {
 }
 
 // get returns a copy of a recent entry.
-func (j *journal) get(id string) (Conflict, bool) {
+func (j *journal) get(id string) (kv.Conflict, bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if held, ok := j.m[id]; ok {
 		return held.public(), true
 	}
-	return Conflict{}, false
+	return kv.Conflict{}, false
 }
 
 // head returns the head of an entry, preferring the log's.
@@ -265,7 +266,7 @@ func (e *journalEntry) listedHead() journallog.Head {
 }
 
 // public returns the entry in its API form. The journal must be locked.
-func (e *journalEntry) public() Conflict {
+func (e *journalEntry) public() kv.Conflict {
 	if len(e.siblings) > 0 {
 		e.Versions, e.siblings = publicVersions(e.siblings), nil
 	}

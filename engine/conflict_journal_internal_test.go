@@ -10,12 +10,13 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/model/readinfo"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestJournalIsBoundedAndForgetsTheOldest(t *testing.T) {
 	j := newJournal()
 	for i := range maxJournal + 10 {
-		require.True(t, j.note(Conflict{ID: strconv.Itoa(i)}))
+		require.True(t, j.note(kv.Conflict{ID: strconv.Itoa(i)}))
 	}
 	all := j.list()
 	require.Len(t, all, maxJournal)
@@ -25,18 +26,18 @@ func TestJournalIsBoundedAndForgetsTheOldest(t *testing.T) {
 
 func TestJournalAddsToTheEntryThatItHas(t *testing.T) {
 	j := newJournal()
-	require.True(t, j.note(Conflict{ID: "x", Merger: "a"}))
-	require.False(t, j.note(Conflict{ID: "x", State: Quarantined, Verdict: "trap", Reason: "unreachable"}))
-	require.False(t, j.note(Conflict{ID: "x", Restarted: "a"}))
-	require.Equal(t, []Conflict{{ID: "x", Merger: "a", State: Quarantined, Verdict: "trap", Reason: "unreachable", Restarted: "a"}}, j.list())
+	require.True(t, j.note(kv.Conflict{ID: "x", Merger: "a"}))
+	require.False(t, j.note(kv.Conflict{ID: "x", State: kv.Quarantined, Verdict: "trap", Reason: "unreachable"}))
+	require.False(t, j.note(kv.Conflict{ID: "x", Restarted: "a"}))
+	require.Equal(t, []kv.Conflict{{ID: "x", Merger: "a", State: kv.Quarantined, Verdict: "trap", Reason: "unreachable", Restarted: "a"}}, j.list())
 }
 
 func TestJournalIsBoundedByTheBytesThatItKeepsAlive(t *testing.T) {
 	half := make([]byte, maxJournalBytes/16)
 	j := newJournal()
 	for i := range 20 {
-		j.note(Conflict{ID: strconv.Itoa(i), Versions: []Version{{Value: half}}})
-		j.note(Conflict{ID: strconv.Itoa(i), State: Resolved, Value: half})
+		j.note(kv.Conflict{ID: strconv.Itoa(i), Versions: []kv.Version{{Value: half}}})
+		j.note(kv.Conflict{ID: strconv.Itoa(i), State: kv.Resolved, Value: half})
 	}
 	require.Equal(t, []string{"19", "18", "17", "16", "15", "14", "13", "12"}, listed(j))
 }
@@ -45,13 +46,13 @@ func TestJournalKeepsTheNewestConflictHoweverLarge(t *testing.T) {
 	huge := make([]byte, maxJournalBytes+1)
 	j := newJournal()
 	for i := range 3 {
-		j.note(Conflict{ID: strconv.Itoa(i), Value: huge})
+		j.note(kv.Conflict{ID: strconv.Itoa(i), Value: huge})
 	}
 	require.Equal(t, []string{"2"}, listed(j))
 }
 
 // list returns the recent entries, newest first.
-func (j *journal) list() (out []Conflict) {
+func (j *journal) list() (out []kv.Conflict) {
 	for _, h := range j.unloggedBefore(newestHead()) {
 		entry, _ := j.get(h.ID)
 		out = append(out, entry)
@@ -71,7 +72,7 @@ func listed(j *journal) (ids []string) {
 func inConflict(t *testing.T, f *testCluster, keys ...string) *table {
 	t.Helper()
 	f.call("a", func(ctx context.Context, e *Engine) error {
-		_, err := e.InstallPlugin(ctx, "m", []byte("m"), Limits{})
+		_, err := e.InstallPlugin(ctx, "m", []byte("m"), kv.Limits{})
 		return err
 	})
 	f.call("a", func(ctx context.Context, e *Engine) error {
@@ -83,7 +84,7 @@ func inConflict(t *testing.T, f *testCluster, keys ...string) *table {
 	for _, key := range keys {
 		for _, value := range []string{"x", "y"} {
 			f.call("a", func(ctx context.Context, e *Engine) error {
-				_, err := e.Put(ctx, "t", []KV{{Key: key, Value: []byte(value)}}, WithContext(e.shared.token(on, key, clock.Context{}, nil, readinfo.Info{})))
+				_, err := e.Put(ctx, "t", []kv.KV{{Key: key, Value: []byte(value)}}, kv.WithContext(e.shared.token(on, key, clock.Context{}, nil, readinfo.Info{})))
 				return err
 			})
 		}
@@ -102,12 +103,12 @@ func TestConflictsThatAreOnDiskAreListedAfterAStart(t *testing.T) {
 	f.kill("a")
 	f.start("a")
 	f.run(8 * time.Second)
-	states := map[string]State{}
-	for _, entry := range f.core("a").shared.listed(JournalOptions{Open: true}) {
+	states := map[string]kv.State{}
+	for _, entry := range f.core("a").shared.listed(kv.JournalOptions{Open: true}) {
 		require.Equal(t, "a", entry.Merger)
 		states[entry.Key] = entry.State
 	}
-	require.Equal(t, map[string]State{"trapped": Quarantined, "quiet": Pending}, states)
+	require.Equal(t, map[string]kv.State{"trapped": kv.Quarantined, "quiet": kv.Pending}, states)
 }
 
 func TestVerdictOfAnotherHandlerThatComesLateHidesNothingOfTheOneInForce(t *testing.T) {
@@ -118,17 +119,17 @@ func TestVerdictOfAnotherHandlerThatComesLateHidesNothingOfTheOneInForce(t *test
 	require.NoError(t, err)
 	f.run(time.Second)
 	hasHandler, _ := c.shared.job(on, "judged", on.siblings("judged"))
-	hasHandler.cache(view{state: Resolved, verdict: string(VerdictValue), value: []byte("xy")})
+	hasHandler.cache(view{state: kv.Resolved, verdict: string(kv.VerdictValue), value: []byte("xy")})
 	for _, job := range []Job{trapped, hasHandler} {
-		late := verdictFrame{ID: job.conflict(), Table: "t", Key: []byte(job.key), State: Kept, Verdict: string(VerdictKeep), SHA256: "earlier"}
+		late := verdictFrame{ID: job.conflict(), Table: "t", Key: []byte(job.key), State: kv.Kept, Verdict: string(kv.VerdictKeep), SHA256: "earlier"}
 		require.NoError(t, c.conflicts.onVerdict(clock.Actor{}, late))
 	}
-	states := map[string]State{}
-	for _, entry := range c.shared.listed(JournalOptions{Open: true}) {
-		require.Equal(t, Kept, entry.Outcome().State, "it stays on record")
+	states := map[string]kv.State{}
+	for _, entry := range c.shared.listed(kv.JournalOptions{Open: true}) {
+		require.Equal(t, kv.Kept, entry.Outcome().State, "it stays on record")
 		states[entry.Key] = entry.State
 	}
-	require.Equal(t, map[string]State{"trapped": Quarantined, "judged": Resolved}, states)
+	require.Equal(t, map[string]kv.State{"trapped": kv.Quarantined, "judged": kv.Resolved}, states)
 }
 
 // BenchmarkJournalNote adds a conflict to a journal with room and to a full one. Eviction must take
@@ -143,13 +144,13 @@ func BenchmarkJournalNote(b *testing.B) {
 			}
 			j := newJournal()
 			for i := range entries {
-				j.note(Conflict{ID: ids[i]})
+				j.note(kv.Conflict{ID: ids[i]})
 			}
 			for i := entries; b.Loop(); i++ {
 				if entries == 0 && len(j.order) == maxJournal/2 {
 					j = newJournal()
 				}
-				j.note(Conflict{ID: ids[i%len(ids)]})
+				j.note(kv.Conflict{ID: ids[i%len(ids)]})
 			}
 		})
 	}

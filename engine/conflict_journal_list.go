@@ -33,8 +33,8 @@ const (
 // Conflicts lists the journal, newest first: the conflicts that this node has seen, with the
 // verdicts that it knows. With OfTable it can fail with ErrNoTable or ErrNotReady, and with kv.OlderThan
 // with ErrNoConflict.
-func (e *Engine) Conflicts(ctx context.Context, opts ...JournalOption) ([]Conflict, error) {
-	o := GatherJournalOptions(opts...)
+func (e *Engine) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
+	o := kv.GatherJournalOptions(opts...)
 	if o.Table != "" {
 		if _, err := e.Table(ctx, o.Table); err != nil {
 			return nil, err
@@ -45,21 +45,21 @@ func (e *Engine) Conflicts(ctx context.Context, opts ...JournalOption) ([]Confli
 
 // listed returns the journal entries that o selects, newest first, with their current state. It ignores
 // o.Before.
-func (sh *sharedState) listed(o JournalOptions) []Conflict {
+func (sh *sharedState) listed(o kv.JournalOptions) []kv.Conflict {
 	o.Before = ""
 	out, _ := sh.listedFor(o, nil) // only Before can fail
 	return out
 }
 
 // listedFor is listed for the entries that a filter accepts, if there is one.
-func (sh *sharedState) listedFor(o JournalOptions, filter caller.JournalFilter) (_ []Conflict, err error) {
+func (sh *sharedState) listedFor(o kv.JournalOptions, filter caller.JournalFilter) (_ []kv.Conflict, err error) {
 	start := newestHead()
 	if sh.storeHeard(); o.Before != "" {
 		if start, err = sh.findHead(o.Before, filter); err != nil {
 			return nil, err
 		}
 	}
-	out, room, limit := []Conflict{}, int(sh.budget(journallog.MaxLoadedBytes, listingDivisor)), kv.MaxListedConflicts
+	out, room, limit := []kv.Conflict{}, int(sh.budget(journallog.MaxLoadedBytes, listingDivisor)), kv.MaxListedConflicts
 	if o.Limit > 0 {
 		limit = min(limit, o.Limit)
 	}
@@ -79,7 +79,7 @@ func (sh *sharedState) listedFor(o JournalOptions, filter caller.JournalFilter) 
 
 // entryWithin is listedEntry, and takes what it reads from the log out of room. The first entry that does not
 // fit is brief, and so are all later ones.
-func (sh *sharedState) entryWithin(id string, isBrief bool, room *int) (Conflict, bool) {
+func (sh *sharedState) entryWithin(id string, isBrief bool, room *int) (kv.Conflict, bool) {
 	entry, isLoaded, ok := sh.listedEntry(id, isBrief || *room < 0)
 	if isLoaded {
 		if *room -= journallog.Size(&entry); *room < 0 {
@@ -89,7 +89,7 @@ func (sh *sharedState) entryWithin(id string, isBrief bool, room *int) (Conflict
 	return entry, ok
 }
 
-func (sh *sharedState) isSelected(h journallog.Head, o JournalOptions) bool {
+func (sh *sharedState) isSelected(h journallog.Head, o kv.JournalOptions) bool {
 	if o.Table != "" && h.Table != o.Table || o.Key != "" && h.Key != o.Key || o.Overlaps && h.Rank == journallog.Plain {
 		return false
 	}
@@ -116,7 +116,7 @@ func (t *table) openSiblings(key, id string) []replica.Version {
 }
 
 // listedEntry returns an entry with its current state, and whether its values were read from the log.
-func (sh *sharedState) listedEntry(id string, isBrief bool) (entry Conflict, isLoaded, ok bool) {
+func (sh *sharedState) listedEntry(id string, isBrief bool) (entry kv.Conflict, isLoaded, ok bool) {
 	if !isBrief {
 		entry, isLoaded, ok = sh.entry(id, withValues)
 		sh.refreshEntry(&entry)
@@ -179,19 +179,21 @@ func (sh *sharedState) findHead(prefix string, filter caller.JournalFilter) (jou
 	case 1:
 		return found[0], nil
 	}
-	return journallog.Head{}, fmt.Errorf("%w (%d begin with %.40q, give more of it)", ErrNoConflict, len(found), prefix)
+	return journallog.Head{}, fmt.Errorf("%w (%d begin with %.40q, give more of it)", kv.ErrNoConflict, len(found), prefix)
 }
 
-func errNoConflict(id string) error { return fmt.Errorf("%w (asked for %.40q)", ErrNoConflict, id) }
+func errNoConflict(id string) error { return fmt.Errorf("%w (asked for %.40q)", kv.ErrNoConflict, id) }
 
 // findConflict returns the one journal entry whose ID starts with id.
-func (sh *sharedState) findConflict(id string) (Conflict, error) { return sh.findEntry(id, withValues) }
+func (sh *sharedState) findConflict(id string) (kv.Conflict, error) {
+	return sh.findEntry(id, withValues)
+}
 
-func (sh *sharedState) findEntry(id string, x extent) (Conflict, error) {
+func (sh *sharedState) findEntry(id string, x extent) (kv.Conflict, error) {
 	sh.storeHeard()
 	h, err := sh.findHead(id, nil)
 	if err != nil {
-		return Conflict{}, err
+		return kv.Conflict{}, err
 	}
 	entry, _, ok := sh.entry(h.ID, x)
 	if !ok {
@@ -204,9 +206,9 @@ func (sh *sharedState) findEntry(id string, x extent) (Conflict, error) {
 }
 
 // entry combines what the memory and the log have of a conflict.
-func (sh *sharedState) entry(id string, x extent) (_ Conflict, isLoaded, ok bool) {
+func (sh *sharedState) entry(id string, x extent) (_ kv.Conflict, isLoaded, ok bool) {
 	if sh.isErased(id) {
-		return Conflict{}, false, false
+		return kv.Conflict{}, false, false
 	}
 	recent, isRecent := sh.journal.get(id)
 	if h, isLogged := sh.journal.log.Find(id); !isLogged || h.Rank == journallog.Plain && len(recent.Versions) > 0 && recent.Verdict != "" {
@@ -216,7 +218,7 @@ func (sh *sharedState) entry(id string, x extent) (_ Conflict, isLoaded, ok bool
 	if !ok {
 		return recent, false, isRecent
 	}
-	if x == withDetails && !hasReference(entry) && !hasReference(Conflict{Versions: entry.Edits}) {
+	if x == withDetails && !hasReference(entry) && !hasReference(kv.Conflict{Versions: entry.Edits}) {
 		sh.nameAuthors(&entry)
 		describeOverlaps(&entry, sh.loader.loadedRules(entry.SHA256))
 	} else {
@@ -228,7 +230,7 @@ func (sh *sharedState) entry(id string, x extent) (_ Conflict, isLoaded, ok bool
 
 // addRecent updates an entry from the log with the one in memory, which may be zero. The overlaps stay even
 // if another handler has given a verdict since, because a client may have built on the earlier one.
-func addRecent(entry *Conflict, recent Conflict) {
+func addRecent(entry *kv.Conflict, recent kv.Conflict) {
 	entry.Merger, entry.Restarted = orDefault(recent.Merger, entry.Merger), orDefault(recent.Restarted, entry.Restarted)
 	if len(entry.Versions) == 0 {
 		entry.Versions = recent.Versions
@@ -250,22 +252,22 @@ func addRecent(entry *Conflict, recent Conflict) {
 
 // refreshEntry updates a copy of a journal entry: who wrote its versions, whether the conflict is still
 // open, and what readers see of it.
-func (sh *sharedState) refreshEntry(entry *Conflict) {
+func (sh *sharedState) refreshEntry(entry *kv.Conflict) {
 	t, versions := sh.refreshOpen(entry)
 	if sh.nameAuthors(entry); entry.Type != "" {
 		entry.Versions, entry.Base = showRedisVersions(entry.Versions, entry.Base)
 		entry.Edits, _ = showRedisVersions(entry.Edits, nil)
 	}
 	if !entry.Open {
-		entry.State = orDefault(sh.journal.ending(entry.ID), Overwritten)
+		entry.State = orDefault(sh.journal.ending(entry.ID), kv.Overwritten)
 		return
 	}
-	entry.State = orDefault(entry.State, Pending)
+	entry.State = orDefault(entry.State, kv.Pending)
 	sh.refreshState(t, entry, versions)
 }
 
 // refreshOpen sets entry.Open, and fills in the versions and origin of an open conflict.
-func (sh *sharedState) refreshOpen(entry *Conflict) (*table, []replica.Version) {
+func (sh *sharedState) refreshOpen(entry *kv.Conflict) (*table, []replica.Version) {
 	t, err := sh.store.table(entry.Table)
 	if err != nil {
 		return nil, nil
@@ -284,13 +286,13 @@ func (sh *sharedState) refreshOpen(entry *Conflict) (*table, []replica.Version) 
 }
 
 // refreshState updates an open entry for the handler that is active now, without running it.
-func (sh *sharedState) refreshState(t *table, entry *Conflict, versions []replica.Version) {
+func (sh *sharedState) refreshState(t *table, entry *kv.Conflict, versions []replica.Version) {
 	job, have := sh.job(t, entry.Key, versions)
 	q, quarantined := sh.store.quarantined(job)
 	v, isCached := sh.loader.cached(job)
-	isLifted := entry.State == Quarantined && !quarantined
+	isLifted := entry.State == kv.Quarantined && !quarantined
 	if isLifted && sh.endUserOf(job) != "" { // the trap may never have had a record; see keepTrapAsVerdict
-		isLifted = isCached && v.state != Quarantined
+		isLifted = isCached && v.state != kv.Quarantined
 	}
 	isOfAnother := isLifted || entry.SHA256 != "" && (entry.SHA256 != job.handler.SHA256 || entry.Config != job.handler.Config)
 	switch {
@@ -300,25 +302,25 @@ func (sh *sharedState) refreshState(t *table, entry *Conflict, versions []replic
 		entry.State, entry.Verdict, entry.Value = v.state, kv.VerdictPolicy, v.value
 	case job.handler.Disabled:
 		keepRecordedVerdict(entry)
-		entry.State, entry.Reason, entry.Value = Disabled, job.handler.WhyDisabled(), nil
+		entry.State, entry.Reason, entry.Value = kv.Disabled, job.handler.WhyDisabled(), nil
 		if entry.Verdict != kv.VerdictTrap {
 			entry.Verdict = ""
 		}
 	case isCached && isOfAnother: // an earlier handler's verdict arrived last
 		keepRecordedVerdict(entry)
 		entry.State, entry.Verdict, entry.Reason, entry.Value = v.state, v.verdict, v.reason, v.value
-	case quarantined && !isCached && (isOfAnother || entry.State != Quarantined):
+	case quarantined && !isCached && (isOfAnother || entry.State != kv.Quarantined):
 		keepRecordedVerdict(entry)
-		entry.State, entry.Verdict, entry.Reason, entry.Value = Quarantined, kv.VerdictTrap, q.Reason, nil
+		entry.State, entry.Verdict, entry.Reason, entry.Value = kv.Quarantined, kv.VerdictTrap, q.Reason, nil
 	case isOfAnother:
 		keepRecordedVerdict(entry)
-		entry.State, entry.Verdict, entry.Reason, entry.Value = Pending, "", "", nil
+		entry.State, entry.Verdict, entry.Reason, entry.Value = kv.Pending, "", "", nil
 	}
 }
 
 // keepRecordedVerdict saves the journal's verdict in entry.Recorded before it is replaced with the
 // current state.
-func keepRecordedVerdict(entry *Conflict) {
+func keepRecordedVerdict(entry *kv.Conflict) {
 	if entry.Recorded == nil && entry.Verdict != "" {
 		o := entry.Outcome()
 		entry.Recorded = &o
@@ -327,19 +329,19 @@ func keepRecordedVerdict(entry *Conflict) {
 
 // Conflict returns one conflict, by its ID or an unambiguous prefix. An open conflict is resolved
 // on the spot, as it would be for a reader.
-func (e *Engine) Conflict(ctx context.Context, id string) (Conflict, error) {
+func (e *Engine) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 	entry, err := e.shared.findEntry(id, brief)
 	if err != nil {
-		return Conflict{}, err
+		return kv.Conflict{}, err
 	}
-	var before Conflict
-	var seen Entry
+	var before kv.Conflict
+	var seen kv.Entry
 	if t, _ := e.shared.refreshOpen(&entry); entry.Open {
 		before, _, _ = e.shared.listedEntry(entry.ID, false)
 		seen = e.read(ctx, t, entry.Key) // which adds the verdict, the calls and the overlaps to the journal
 	}
 	if entry, err = e.shared.findEntry(entry.ID, withDetails); err != nil {
-		return Conflict{}, err
+		return kv.Conflict{}, err
 	}
 	if hasTrapped := before.Verdict == kv.VerdictTrap; hasTrapped && len(entry.Calls) == 0 {
 		e.shared.addTrappedCall(ctx, &entry)
@@ -353,12 +355,12 @@ func (e *Engine) Conflict(ctx context.Context, id string) (Conflict, error) {
 }
 
 // addSeen gives an open entry the result of a read of its key.
-func addSeen(entry *Conflict, seen Entry) {
-	if seen.State == Unavailable {
+func addSeen(entry *kv.Conflict, seen kv.Entry) {
+	if seen.State == kv.Unavailable {
 		keepRecordedVerdict(entry)
 	}
 	entry.State, entry.Value, entry.Reason = seen.State, seen.Value, seen.Reason
 	if seen.Deleted && entry.Verdict != kv.VerdictPolicy {
-		entry.Verdict = string(VerdictDelete)
+		entry.Verdict = string(kv.VerdictDelete)
 	}
 }

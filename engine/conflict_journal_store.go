@@ -5,6 +5,8 @@ import (
 	"time"
 
 	journallog "github.com/kvnode/kvnode/internal/features/journal"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // What the journal passes on to its log.
@@ -28,12 +30,12 @@ const (
 // loggedEntry is an entry on its way to the log.
 type loggedEntry struct {
 	head  journallog.Head
-	entry Conflict
+	entry kv.Conflict
 }
 
 // beginOverlaps prepares an entry with overlaps for the log, and reports whether they are news to this
 // node. The caller must store it if so, and then call endOverlaps.
-func (j *journal) beginOverlaps(head *journallog.Head, entry *Conflict) (isNew bool) {
+func (j *journal) beginOverlaps(head *journallog.Head, entry *kv.Conflict) (isNew bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	stored, isStored := j.log.Find(head.ID)
@@ -52,7 +54,7 @@ func (j *journal) beginOverlaps(head *journallog.Head, entry *Conflict) (isNew b
 	if held != nil {
 		head.End, entry.Time, entry.Merger, entry.Restarted = held.end, held.Time, orDefault(held.Merger, entry.Merger), held.Restarted
 		j.bytes -= held.bytes
-		held.amend(Conflict{Overlaps: entry.Overlaps, NumOverlaps: entry.NumOverlaps, Discarded: entry.Discarded}) // which may outlast the log's entry
+		held.amend(kv.Conflict{Overlaps: entry.Overlaps, NumOverlaps: entry.NumOverlaps, Discarded: entry.Discarded}) // which may outlast the log's entry
 		held.bytes = held.valueBytes()
 		j.bytes += held.bytes
 	}
@@ -74,7 +76,7 @@ func (j *journal) endOverlaps(id string) {
 }
 
 // queueHeard leaves an entry to keepJournal.
-func (j *journal) queueHeard(head journallog.Head, entry Conflict) {
+func (j *journal) queueHeard(head journallog.Head, entry kv.Conflict) {
 	size := entryBytes + (&journalEntry{Conflict: entry}).valueBytes()
 	j.mu.Lock()
 	defer j.mu.Unlock()

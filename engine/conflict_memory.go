@@ -4,6 +4,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A handler's call for which this node has no memory fails with ErrOverloaded. That says nothing about
@@ -25,7 +27,7 @@ type memoryRetries struct {
 
 // note records the outcome of a run.
 func (r *memoryRetries) note(job Job, err error) {
-	if !errors.Is(err, ErrOverloaded) || job.isShadow {
+	if !errors.Is(err, kv.ErrOverloaded) || job.isShadow {
 		return
 	}
 	r.mu.Lock()

@@ -69,9 +69,9 @@ func overlapsOf(v Verdict) (o overlaps) {
 func (v view) hasOverlaps() bool { return v.overlaps.count > 0 }
 
 // showOverlaps adds the overlaps of a view, and those that its versions keep, to their entry.
-func (t *table) showOverlaps(out *Entry, v view, versions []replica.Version) {
+func (t *table) showOverlaps(out *kv.Entry, v view, versions []replica.Version) {
 	all := overlaps{slices.Clone(v.overlaps.places), v.overlaps.count}
-	if v.state == Resolved {
+	if v.state == kv.Resolved {
 		all.addUnread(t.unreadOverlaps(out.Key, versions))
 	}
 	if all.count > 0 {
@@ -115,7 +115,7 @@ func (sh *sharedState) keepOverlaps(job Job, v view) {
 }
 
 // storeOverlaps completes what journal.beginOverlaps has begun. It may wait for the disk.
-func (sh *sharedState) storeOverlaps(head journallog.Head, entry Conflict) {
+func (sh *sharedState) storeOverlaps(head journallog.Head, entry kv.Conflict) {
 	t, err := sh.store.table(head.Table)
 	sh.nameAuthors(&entry)
 	sh.journal.log.Add(head, &entry, err == nil && t.isPersistent)
@@ -123,7 +123,7 @@ func (sh *sharedState) storeOverlaps(head journallog.Head, entry Conflict) {
 }
 
 // replacedEdits returns the edits of a plan that are not among the siblings.
-func replacedEdits(edits []merge.Version, siblings []replica.Version) (out []Version) {
+func replacedEdits(edits []merge.Version, siblings []replica.Version) (out []kv.Version) {
 	for _, e := range edits {
 		if !slices.ContainsFunc(siblings, func(v replica.Version) bool { return v.Dot == e.Dot }) {
 			out = append(out, publicVersion(handlerVersion(e)))
@@ -134,7 +134,7 @@ func replacedEdits(edits []merge.Version, siblings []replica.Version) (out []Ver
 
 // describeOverlaps adds to an entry what each side had at the places of its listed calls, or of its only
 // call.
-func describeOverlaps(entry *Conflict, rules string) {
+func describeOverlaps(entry *kv.Conflict, rules string) {
 	d := overlap.Describer{Config: orDefault(rules, entry.Config), Details: entry.Details}
 	switch {
 	case entry.NumOverlaps == 0, entry.Discarded, entry.Type != "" && len(entry.Calls) == 0:
@@ -204,7 +204,7 @@ func (c *conflictManager) onOverlaps(from clock.Actor, f overlapsFrame) error {
 
 // addVersions gives an entry the siblings, the replaced edits and the base of its conflict if that is open
 // here, and otherwise what the journal has of them.
-func (c *conflictManager) addVersions(t *table, entry *Conflict) {
+func (c *conflictManager) addVersions(t *table, entry *kv.Conflict) {
 	versions := t.openSiblings(entry.Key, entry.ID)
 	if versions == nil {
 		if known, ok := c.shared.journal.get(entry.ID); ok {

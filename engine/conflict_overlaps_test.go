@@ -40,7 +40,7 @@ func withDefaults(*engine.Config) {}
 func withTablesOnDisk(change func(*engine.Config)) func(*engine.Config) {
 	disks := map[string]*enginetest.Disk{"a": {}, "b": {}}
 	return func(cfg *engine.Config) {
-		cfg.Storage, cfg.Disk = engine.OnDisk, disks[cfg.Name]
+		cfg.Storage, cfg.Disk = kv.OnDisk, disks[cfg.Name]
 		change(cfg)
 	}
 }
@@ -48,12 +48,12 @@ func withTablesOnDisk(change func(*engine.Config)) func(*engine.Config) {
 // writeAs writes a value as a user, on top of a read, and returns the context for that user's next write.
 func writeAs(t *testing.T, user string, at *enginetest.Node, read, value string) string {
 	t.Helper()
-	w, err := at.Put(caller.WithUser(t.Context(), user), "carts", []engine.KV{{Key: "k", Value: []byte(value)}}, engine.WithContext(read))
+	w, err := at.Put(caller.WithUser(t.Context(), user), "carts", []kv.KV{{Key: "k", Value: []byte(value)}}, kv.WithContext(read))
 	require.NoError(t, err)
 	return w.Contexts[0]
 }
 
-func withOverlaps(t *testing.T, n *enginetest.Node) []engine.Conflict {
+func withOverlaps(t *testing.T, n *enginetest.Node) []kv.Conflict {
 	t.Helper()
 	all, err := n.Conflicts(t.Context(), kv.OnlyOverlaps())
 	require.NoError(t, err)
@@ -87,7 +87,7 @@ func TestWhatLostIsInTheJournalHoweverTheConflictIsOverwritten(t *testing.T) {
 	for name, overwrite := range map[string]func(context.Context, *enginetest.Node) error{
 		"a put without a context": func(ctx context.Context, n *enginetest.Node) error { return n.Set(ctx, "carts", "k", []byte("{}")) },
 		"an update": func(ctx context.Context, n *enginetest.Node) error {
-			_, err := n.Update(ctx, "carts", "k", func(engine.Entry) ([]byte, error) { return []byte("{}"), nil })
+			_, err := n.Update(ctx, "carts", "k", func(kv.Entry) ([]byte, error) { return []byte("{}"), nil })
 			return err
 		},
 		"settling": func(ctx context.Context, n *enginetest.Node) error {
@@ -205,7 +205,7 @@ func TestJournalOutlivesItsProcessUntilTheTableIsDropped(t *testing.T) {
 		require.Equal(t, "1", string(all[1].Versions[0].Value))
 		older, err := a.Conflicts(t.Context(), kv.OlderThan(id[:6]), kv.Briefly())
 		require.NoError(t, err)
-		require.Equal(t, []engine.Conflict{all[1].WithoutValues()}, older)
+		require.Equal(t, []kv.Conflict{all[1].WithoutValues()}, older)
 
 		require.NoError(t, a.DropTable(t.Context(), "carts"))
 		c.Pass(2 * time.Second)
@@ -259,7 +259,7 @@ func TestWriteThatIsForwardedToItsHomeKeepsItsUser(t *testing.T) {
 		for _, name := range c.Names() { // one of them is not the home
 			n := c.Node(name)
 			read := get(t, n, "k").Context
-			_, err := n.Put(caller.WithUser(t.Context(), "anna"), "carts", []engine.KV{{Key: "k", Value: []byte(`{"x":1}`)}}, engine.IfUnchanged(read))
+			_, err := n.Put(caller.WithUser(t.Context(), "anna"), "carts", []kv.KV{{Key: "k", Value: []byte(`{"x":1}`)}}, kv.IfUnchanged(read))
 			require.NoError(t, err)
 			writeAs(t, "", n, read, `{"x":2}`)
 			conflict, err := n.Conflict(t.Context(), get(t, n, "k").Conflict)
@@ -275,8 +275,8 @@ func TestPlanThatUsesTooMuchFuelFails(t *testing.T) {
 		a := openFields(t, withDefaults, "a").Node("a")
 		put(t, a, "carts", "expensive", "{}")
 		read := get(t, a, "expensive").Context
-		for calls, want := range []engine.State{engine.Single, engine.Resolved, engine.Resolved, engine.Failed} {
-			put(t, a, "carts", "expensive", fmt.Sprintf(`{"%d":1}`, calls), engine.WithContext(read))
+		for calls, want := range []kv.State{kv.Single, kv.Resolved, kv.Resolved, kv.Failed} {
+			put(t, a, "carts", "expensive", fmt.Sprintf(`{"%d":1}`, calls), kv.WithContext(read))
 			require.Equal(t, want, get(t, a, "expensive").State, calls)
 		}
 		require.Contains(t, get(t, a, "expensive").Reason, "50 billion")
@@ -315,7 +315,7 @@ func TestListingIsBoundedByWhatItReturnsAndReplayIsNot(t *testing.T) {
 		require.LessOrEqual(t, size, journallog.MaxLoadedBytes)
 		require.False(t, all[0].Brief)
 		require.True(t, all[4].Brief)
-		replayed, err := a.Replay(t.Context(), engine.ReplayQuery{Table: "carts"})
+		replayed, err := a.Replay(t.Context(), kv.ReplayQuery{Table: "carts"})
 		require.NoError(t, err)
 		require.Len(t, replayed, 5)
 	})
@@ -334,8 +334,8 @@ func TestEvictedOverlapsAreStillListedAndNotCountedAgain(t *testing.T) {
 			require.Less(t, i, 100)
 			put(t, a, "carts", "other", `{"x":0}`)
 			read := get(t, a, "other").Context
-			put(t, a, "carts", "other", `{"x":1}`, engine.WithContext(read))
-			put(t, a, "carts", "other", `{"x":2}`, engine.WithContext(read))
+			put(t, a, "carts", "other", `{"x":1}`, kv.WithContext(read))
+			put(t, a, "carts", "other", `{"x":2}`, kv.WithContext(read))
 			get(t, a, "other")
 			c.Pass(time.Second)
 		}

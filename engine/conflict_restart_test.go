@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // maxClockBytes bounds a partition's clock once the dead actors are retired.
@@ -40,7 +41,7 @@ func openRestarts(tb testing.TB, closeAfter time.Duration, keepRetired, keys int
 		r.Start(name, config)
 		require.NoError(tb, r.Node(name).AwaitReady(tb.Context()))
 	}
-	_, err := r.Node("a").CreateTable(tb.Context(), "carts", engine.TableOptions{})
+	_, err := r.Node("a").CreateTable(tb.Context(), "carts", kv.TableOptions{})
 	require.NoError(tb, err)
 	return r
 }
@@ -66,8 +67,8 @@ func (r *restarts) turn() {
 
 func (r *restarts) put(node string, i int) {
 	r.tb.Helper()
-	kvs := []engine.KV{{Key: strconv.Itoa(i % r.keys), Value: fmt.Append(nil, i)}}
-	_, err := r.Node(node).Put(r.tb.Context(), "carts", kvs, engine.WithAck(engine.AckLocal))
+	kvs := []kv.KV{{Key: strconv.Itoa(i % r.keys), Value: fmt.Append(nil, i)}}
+	_, err := r.Node(node).Put(r.tb.Context(), "carts", kvs, kv.WithAck(kv.AckLocal))
 	require.NoError(r.tb, err)
 }
 
@@ -178,7 +179,7 @@ func TestRestartedNodeIsListedAlthoughItsWallClockWentBack(t *testing.T) {
 		c.Converge()
 		put(t, c.Node("a"), "carts", "k", "1")
 		c.Await("the write to be stable", func() bool { return info(t, c.Node("a"), "carts").Unstable == 0 })
-		w, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("2")}}, engine.WithAck(engine.AckQuorum))
+		w, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("2")}}, kv.WithAck(kv.AckQuorum))
 		require.NoError(t, err)
 		require.Equal(t, 2, w.Acked)
 		isolate(c)
@@ -219,7 +220,7 @@ func forkIn(t *testing.T, n *enginetest.Node, table, key string) {
 	t.Helper()
 	before := token(t, n, table, key)
 	for _, v := range []string{"1", "2"} {
-		put(t, n, table, key, v, engine.WithContext(before))
+		put(t, n, table, key, v, kv.WithContext(before))
 	}
 }
 
@@ -227,7 +228,7 @@ func TestRestartsOfOneModuleCountOverAllItsTables(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a", "b", "c")
-		_, err := c.Node("a").CreateTable(t.Context(), "others", engine.TableOptions{Handler: "carts"})
+		_, err := c.Node("a").CreateTable(t.Context(), "others", kv.TableOptions{Handler: "carts"})
 		require.NoError(t, err)
 		for i := range 3 {
 			fork(t, c.Node("a"), fmt.Sprint("k", i), "1", "2")
@@ -279,10 +280,10 @@ func TestNodeThatGoesDownTakesNoMoreWrites(t *testing.T) {
 			fork(t, c.Node("a"), "k", "1", "2")
 			n := c.Node(whoRestarts(t, c, 1))
 			before := digest(t, n)
-			for _, level := range []engine.AckLevel{engine.AckLocal, engine.AckAll} {
+			for _, level := range []kv.AckLevel{kv.AckLocal, kv.AckAll} {
 				_, err := putAt(t, n, level)
-				require.ErrorIs(t, err, engine.ErrClosed)
-				require.NotErrorIs(t, err, engine.ErrNotAcknowledged, "it is not applied")
+				require.ErrorIs(t, err, kv.ErrClosed)
+				require.NotErrorIs(t, err, kv.ErrNotAcknowledged, "it is not applied")
 			}
 			require.Equal(t, before, digest(t, n))
 			require.Equal(t, exiting, (<-n.Ended()).Exit)
@@ -301,7 +302,7 @@ func TestExitDoesNotWaitForSilence(t *testing.T) {
 			defer close(ended)
 			for {
 				for _, name := range c.Names() {
-					_, _ = c.Node(name).Put(t.Context(), "carts", []engine.KV{{Key: "busy", Value: []byte(time.Now().String())}}, engine.WithAck(engine.AckLocal)) // refused by the node that goes down
+					_, _ = c.Node(name).Put(t.Context(), "carts", []kv.KV{{Key: "busy", Value: []byte(time.Now().String())}}, kv.WithAck(kv.AckLocal)) // refused by the node that goes down
 				}
 				select {
 				case <-quit:

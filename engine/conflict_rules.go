@@ -32,7 +32,7 @@ func (l *loader) loadedRules(sha string) string {
 
 // addDecisions repeats an entry's calls, to see what each rule answers. The journal does not keep that, since few
 // merges are ever looked at. The entry stays as it is if its module has been removed, or cannot run now.
-func (sh *sharedState) addDecisions(ctx context.Context, entry *Conflict) {
+func (sh *sharedState) addDecisions(ctx context.Context, entry *kv.Conflict) {
 	if entry.Verdict == kv.VerdictTrap || len(entry.Calls) == 0 || !sh.loader.sectionsOf(entry.SHA256).hasRules {
 		return
 	}

@@ -7,36 +7,36 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // endings lists the ways to end the one conflict of carts, by the resulting state.
 func endings() map[string]struct {
-	want engine.State
+	want kv.State
 	end  func(t *testing.T, n *enginetest.Node)
 } {
 	type ending = struct {
-		want engine.State
+		want kv.State
 		end  func(t *testing.T, n *enginetest.Node)
 	}
 	return map[string]ending{
-		"resolved": {engine.ByHand, func(t *testing.T, n *enginetest.Node) {
+		"resolved": {kv.ByHand, func(t *testing.T, n *enginetest.Node) {
 			t.Helper()
-			_, err := n.Resolve(t.Context(), openConflict(t, n).ID, engine.Resolution{Pick: 1})
+			_, err := n.Resolve(t.Context(), openConflict(t, n).ID, kv.Resolution{Pick: 1})
 			require.NoError(t, err)
 		}},
-		"settled": {engine.Settled, func(t *testing.T, n *enginetest.Node) {
+		"settled": {kv.Settled, func(t *testing.T, n *enginetest.Node) {
 			t.Helper()
 			done, err := n.Settle(t.Context(), "carts")
 			require.NoError(t, err)
-			require.Equal(t, engine.Settlement{Settled: 1}, done)
+			require.Equal(t, kv.Settlement{Settled: 1}, done)
 		}},
-		"overwritten": {engine.Overwritten, func(t *testing.T, n *enginetest.Node) {
+		"overwritten": {kv.Overwritten, func(t *testing.T, n *enginetest.Node) {
 			t.Helper()
 			put(t, n, "carts", "k", "over")
 		}},
-		"dropped": {engine.Overwritten, func(t *testing.T, n *enginetest.Node) {
+		"dropped": {kv.Overwritten, func(t *testing.T, n *enginetest.Node) {
 			t.Helper()
 			require.NoError(t, n.DropTable(t.Context(), "carts"))
 		}},
@@ -50,7 +50,7 @@ func TestAllJournalsSayHowAConflictHasEnded(t *testing.T) {
 				c := open(t, "union", "a", "b", "c")
 				fork(t, c.Node("a"), "k", "1", "2")
 				c.Pass(5 * time.Second)
-				require.Equal(t, engine.Resolved, journal(t, c.Node("c"))[0].State)
+				require.Equal(t, kv.Resolved, journal(t, c.Node("c"))[0].State)
 				over.end(t, c.Node("b"))
 				c.Pass(time.Second)
 				for _, name := range c.Names() {
@@ -72,11 +72,11 @@ func TestAConflictThatNobodyHasResolvedEndsAsAnyOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "broken", "a", "b")
 		fork(t, c.Node("a"), "k", "1", "2")
-		require.Equal(t, engine.Pending, journal(t, c.Node("b"))[0].State)
+		require.Equal(t, kv.Pending, journal(t, c.Node("b"))[0].State)
 		put(t, c.Node("a"), "carts", "k", "over")
 		for _, name := range c.Names() {
 			entry := journal(t, c.Node(name))[0]
-			require.Equal(t, engine.Overwritten, entry.State)
+			require.Equal(t, kv.Overwritten, entry.State)
 			require.Empty(t, entry.Verdict)
 		}
 	})
@@ -88,11 +88,11 @@ func TestWhoWasNotToldOfAResolutionSeesThatItWasOverwritten(t *testing.T) {
 		fork(t, c.Node("a"), "k", "1", "2")
 		c.Pass(5 * time.Second)
 		isolate(c)
-		_, err := c.Node("b").Resolve(t.Context(), openConflict(t, c.Node("b")).ID, engine.Resolution{Pick: 1})
+		_, err := c.Node("b").Resolve(t.Context(), openConflict(t, c.Node("b")).ID, kv.Resolution{Pick: 1})
 		require.NoError(t, err)
-		require.Equal(t, engine.Kept, journal(t, c.Node("a"))[0].State, "it is open there")
+		require.Equal(t, kv.Kept, journal(t, c.Node("a"))[0].State, "it is open there")
 		c.Converge()
-		for name, want := range map[string]engine.State{"a": engine.Overwritten, "b": engine.ByHand, "c": engine.ByHand} {
+		for name, want := range map[string]kv.State{"a": kv.Overwritten, "b": kv.ByHand, "c": kv.ByHand} {
 			require.Equal(t, want, journal(t, c.Node(name))[0].State, name)
 		}
 	})
@@ -106,7 +106,7 @@ func TestSettlingLeavesAloneWhatADisabledHandlerDoesNotDecide(t *testing.T) {
 		require.NoError(t, err)
 		done, err := c.Node("b").Settle(t.Context(), "carts")
 		require.NoError(t, err)
-		require.Equal(t, engine.Settlement{Disabled: 1}, done)
+		require.Equal(t, kv.Settlement{Disabled: 1}, done)
 	})
 }
 
@@ -116,7 +116,7 @@ func TestAConflictThatIsShownIsResolvedAndSaysByWhom(t *testing.T) {
 		fork(t, c.Node("a"), "k", "1", "2")
 		shown, err := c.Node("b").Conflict(t.Context(), journal(t, c.Node("b"))[0].ID)
 		require.NoError(t, err)
-		require.Equal(t, engine.Resolved, shown.State)
+		require.Equal(t, kv.Resolved, shown.State)
 		require.Equal(t, "value", shown.Verdict)
 		require.Equal(t, "carts", shown.Plugin)
 		require.Equal(t, "1,2", string(shown.Value))
@@ -150,11 +150,11 @@ func TestAReplayKnowsTheTrapThatHappened(t *testing.T) {
 				id := journal(t, c.Node("b"))[0].ID
 				since(t, c.Node("b"))
 				for _, name := range c.Names() {
-					for _, q := range []engine.ReplayQuery{{ID: id, Plugin: "mended"}, {Table: "carts", Plugin: "mended"}} {
+					for _, q := range []kv.ReplayQuery{{ID: id, Plugin: "mended"}, {Table: "carts", Plugin: "mended"}} {
 						r, err := c.Node(name).Replay(t.Context(), q)
 						require.NoError(t, err)
 						require.Len(t, r, 1)
-						require.Equal(t, engine.Outcome{State: engine.Quarantined, Verdict: "trap", Reason: "unreachable"}, r[0].Before, name)
+						require.Equal(t, kv.Outcome{State: kv.Quarantined, Verdict: "trap", Reason: "unreachable"}, r[0].Before, name)
 						require.Equal(t, "1,2", string(r[0].After.Value))
 						require.True(t, r[0].Changed)
 					}

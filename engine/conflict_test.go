@@ -12,10 +12,11 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // journal lists the conflicts that a node knows.
-func journal(t *testing.T, n *enginetest.Node) []engine.Conflict {
+func journal(t *testing.T, n *enginetest.Node) []kv.Conflict {
 	t.Helper()
 	all, err := n.Conflicts(t.Context())
 	require.NoError(t, err)
@@ -24,17 +25,17 @@ func journal(t *testing.T, n *enginetest.Node) []engine.Conflict {
 
 func TestReadersSeeTheVerdict(t *testing.T) {
 	for handler, want := range map[string]struct {
-		state   engine.State
+		state   kv.State
 		value   string
 		deleted bool
 		reason  string
 		verdict string
 	}{
-		"union":  {engine.Resolved, "1,2", false, "", "value"},
-		"latest": {engine.Resolved, "2", false, "", "value"},
-		"delete": {engine.Resolved, "", true, "", "delete"},
-		"keep":   {engine.Kept, "2", false, "", "keep"},
-		"fail":   {engine.Failed, "2", false, "the handler's own error", "error"},
+		"union":  {kv.Resolved, "1,2", false, "", "value"},
+		"latest": {kv.Resolved, "2", false, "", "value"},
+		"delete": {kv.Resolved, "", true, "", "delete"},
+		"keep":   {kv.Kept, "2", false, "", "keep"},
+		"fail":   {kv.Failed, "2", false, "the handler's own error", "error"},
 	} {
 		t.Run(handler, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -43,7 +44,7 @@ func TestReadersSeeTheVerdict(t *testing.T) {
 				for _, name := range c.Names() {
 					e, err := c.Node(name).Get(t.Context(), "carts", "k")
 					if want.deleted {
-						require.ErrorIs(t, err, engine.ErrNotFound)
+						require.ErrorIs(t, err, kv.ErrNotFound)
 					}
 					require.Equal(t, want.state, e.State)
 					require.Equal(t, want.value, string(e.Value))
@@ -73,7 +74,7 @@ func TestEqualBytesAreNotAConflictForReaders(t *testing.T) {
 		c.Pass(5 * time.Second)
 		for _, name := range c.Names() {
 			e := get(t, c.Node(name), "k")
-			require.Equal(t, engine.Single, e.State)
+			require.Equal(t, kv.Single, e.State)
 			require.Equal(t, "same", string(e.Value))
 			require.Len(t, e.Siblings, 2)
 			require.Empty(t, journal(t, c.Node(name)))
@@ -84,12 +85,12 @@ func TestEqualBytesAreNotAConflictForReaders(t *testing.T) {
 }
 
 func TestPolicyDecidesWhereThereIsNoHandler(t *testing.T) {
-	for policy, state := range map[engine.Policy]engine.State{engine.Keep: engine.Kept, engine.LWW: engine.Resolved} {
+	for policy, state := range map[kv.Policy]kv.State{kv.Keep: kv.Kept, kv.LWW: kv.Resolved} {
 		t.Run(string(policy), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := enginetest.NewCluster(t, 1)
 				c.StartAll("a", "b")
-				_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Unresolved: policy})
+				_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Unresolved: policy})
 				require.NoError(t, err)
 				isolate(c)
 				put(t, c.Node("b"), "carts", "k", "early")
@@ -113,7 +114,7 @@ func TestRestartPolicyShowsTheLatestAndRestartsOnceForEachConflict(t *testing.T)
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b", "c")
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Unresolved: engine.RestartNode})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Unresolved: kv.RestartNode})
 		require.NoError(t, err)
 		for i, key := range []string{"k1", "k2"} {
 			fork(t, c.Node("a"), key, "1", "2")
@@ -121,7 +122,7 @@ func TestRestartPolicyShowsTheLatestAndRestartsOnceForEachConflict(t *testing.T)
 			c.Pass(5 * time.Second)
 			require.Equal(t, i+1, c.Count(engine.EventRestart))
 			everywhere(t, c, key, "2")
-			require.Equal(t, engine.Resolved, get(t, c.Node("b"), key).State)
+			require.Equal(t, kv.Resolved, get(t, c.Node("b"), key).State)
 		}
 	})
 }
@@ -133,7 +134,7 @@ func TestFailureOfTheHostShowsSiblingsAndIsTriedAgain(t *testing.T) {
 		c.Pass(10 * time.Second)
 		for _, name := range c.Names() {
 			e := get(t, c.Node(name), "k")
-			require.Equal(t, engine.Unavailable, e.State)
+			require.Equal(t, kv.Unavailable, e.State)
 			require.Equal(t, "2", string(e.Value))
 			require.Len(t, e.Siblings, 2)
 		}
@@ -148,7 +149,7 @@ func TestHostThatRecoversResolves(t *testing.T) {
 		c := open(t, "broken", "a", "b")
 		fork(t, c.Node("a"), "k", "1", "2")
 		c.Pass(5 * time.Second)
-		_, err := c.Node("a").InstallPlugin(t.Context(), "fixed", []byte("union"), engine.Limits{})
+		_, err := c.Node("a").InstallPlugin(t.Context(), "fixed", []byte("union"), kv.Limits{})
 		require.NoError(t, err)
 		_, err = c.Node("a").Activate(t.Context(), "carts", "fixed")
 		require.NoError(t, err)
@@ -166,13 +167,13 @@ func TestViewsAreEqualOnAllNodesAlsoAfterAnotherModuleIsActivated(t *testing.T) 
 		c.Converge()
 		everywhere(t, c, "k", "1,2")
 		before := digest(t, c.Node("a"))
-		_, err := c.Node("b").InstallPlugin(t.Context(), "carts", []byte("latest"), engine.Limits{})
+		_, err := c.Node("b").InstallPlugin(t.Context(), "carts", []byte("latest"), kv.Limits{})
 		require.NoError(t, err)
 		everywhere(t, c, "k", "1,2")
 		_, err = c.Node("c").Activate(t.Context(), "carts", "carts")
 		require.NoError(t, err)
 		everywhere(t, c, "k", "2")
-		_, err = c.Node("a").InstallPlugin(t.Context(), "again", []byte("union"), engine.Limits{})
+		_, err = c.Node("a").InstallPlugin(t.Context(), "again", []byte("union"), kv.Limits{})
 		require.NoError(t, err)
 		_, err = c.Node("a").Activate(t.Context(), "carts", "again")
 		require.NoError(t, err)
@@ -186,7 +187,7 @@ func TestActivationsOnBothSidesOfASplitConverge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "keep", "a", "b", "c")
 		for name, module := range map[string]string{"first": "union", "second": "latest"} {
-			_, err := c.Node("a").InstallPlugin(t.Context(), name, []byte(module), engine.Limits{})
+			_, err := c.Node("a").InstallPlugin(t.Context(), name, []byte(module), kv.Limits{})
 			require.NoError(t, err)
 		}
 		fork(t, c.Node("a"), "k", "1", "2")
@@ -214,7 +215,7 @@ func TestCoveringWriteEndsTheConflict(t *testing.T) {
 		fork(t, c.Node("a"), "k", "1", "2")
 		c.Await("the merger to run the handler", func() bool { return c.Count(engine.EventResolved) > 0 })
 		require.Len(t, get(t, c.Node("a"), "k").Siblings, 2, "nothing is settled by itself")
-		put(t, c.Node("b"), "carts", "k", "done", engine.WithContext(token(t, c.Node("b"), "carts", "k")))
+		put(t, c.Node("b"), "carts", "k", "done", kv.WithContext(token(t, c.Node("b"), "carts", "k")))
 		for _, name := range c.Names() {
 			require.Zero(t, info(t, c.Node(name), "carts").Conflicts)
 			require.Len(t, journal(t, c.Node(name)), 1)
@@ -229,7 +230,7 @@ func TestJournalNamesAConflictAlikeOnAllNodes(t *testing.T) {
 		c := open(t, "union", "a", "b", "c")
 		fork(t, c.Node("a"), "k", "1", "2")
 		entry := journal(t, c.Node("a"))[0]
-		require.Equal(t, engine.Pending, entry.State)
+		require.Equal(t, kv.Pending, entry.State)
 		require.True(t, entry.Open)
 		require.Len(t, entry.Versions, 2)
 		require.Contains(t, c.Names(), entry.Merger)
@@ -237,14 +238,14 @@ func TestJournalNamesAConflictAlikeOnAllNodes(t *testing.T) {
 			require.Equal(t, entry.ID, journal(t, c.Node(name))[0].ID)
 			shown, err := c.Node(name).Conflict(t.Context(), entry.ID[:6])
 			require.NoError(t, err)
-			require.Equal(t, engine.Resolved, shown.State)
+			require.Equal(t, kv.Resolved, shown.State)
 			require.Equal(t, "1,2", string(shown.Value))
 		}
 		fork(t, c.Node("b"), "l", "1", "2")
 		require.Equal(t, []string{"l", "k"}, []string{journal(t, c.Node("b"))[0].Key, journal(t, c.Node("b"))[1].Key}, "newest first")
 		for _, bad := range []string{"", "zz", strings.Repeat("0", 100)} {
 			_, err := c.Node("a").Conflict(t.Context(), bad)
-			require.ErrorIs(t, err, engine.ErrNoConflict, bad)
+			require.ErrorIs(t, err, kv.ErrNoConflict, bad)
 		}
 	})
 }
@@ -272,17 +273,17 @@ func TestPluginsAreFoundAndRefusedByName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		ctx, n := t.Context(), c.Node("b")
-		_, err := n.InstallPlugin(ctx, "bad name", []byte("union"), engine.Limits{})
-		require.ErrorIs(t, err, engine.ErrBadPluginName)
-		_, err = n.InstallPlugin(ctx, "good", []byte("no handler"), engine.Limits{})
-		require.ErrorIs(t, err, engine.ErrBadModule)
+		_, err := n.InstallPlugin(ctx, "bad name", []byte("union"), kv.Limits{})
+		require.ErrorIs(t, err, kv.ErrBadPluginName)
+		_, err = n.InstallPlugin(ctx, "good", []byte("no handler"), kv.Limits{})
+		require.ErrorIs(t, err, kv.ErrBadModule)
 		before := digest(t, n)
-		again, err := n.InstallPlugin(ctx, "carts", []byte("union"), engine.Limits{})
+		again, err := n.InstallPlugin(ctx, "carts", []byte("union"), kv.Limits{})
 		require.NoError(t, err)
 		require.Equal(t, before, digest(t, n), "the same bytes under the same name change nothing")
 		for _, ref := range []string{"none", "", again.SHA256[:3], again.SHA256 + "0"} {
 			_, err = n.Activate(ctx, "carts", ref)
-			require.ErrorIs(t, err, engine.ErrNoPlugin, ref)
+			require.ErrorIs(t, err, kv.ErrNoPlugin, ref)
 		}
 		for _, ref := range []string{"carts", again.SHA256, again.SHA256[:8], strings.ToUpper(again.SHA256[:8])} {
 			active, err := n.Activate(ctx, "carts", ref)
@@ -296,10 +297,10 @@ func TestTableMayNameAnotherHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Handler: "shared"})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Handler: "shared"})
 		require.NoError(t, err)
-		require.ErrorIs(t, tryPut(t.Context(), c.Node("b"), "k", "0"), engine.ErrNoPlugin)
-		_, err = c.Node("b").InstallPlugin(t.Context(), "shared", []byte("union"), engine.Limits{})
+		require.ErrorIs(t, tryPut(t.Context(), c.Node("b"), "k", "0"), kv.ErrNoPlugin)
+		_, err = c.Node("b").InstallPlugin(t.Context(), "shared", []byte("union"), kv.Limits{})
 		require.NoError(t, err)
 		fork(t, c.Node("a"), "k", "1", "2")
 		everywhere(t, c, "k", "1,2")

@@ -82,9 +82,9 @@ func quarantineKey(j Job) string {
 // not restart if another member is restarting, or if the module has used up its restarts; in the
 // latter case it disables the module for the table.
 func (c *conflictManager) trapped(job Job, reason string) {
-	c.shared.journal.noteOf(job.t.epoch, nil, withOrigin(Conflict{
+	c.shared.journal.noteOf(job.t.epoch, nil, withOrigin(kv.Conflict{
 		ID: job.conflict(), Table: job.t.name, Key: job.key, Versions: publicVersions(job.versions), Type: job.t.conflictType(job.versions),
-		State: Quarantined, Verdict: kv.VerdictTrap, Reason: reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Time: c.now.UTC(),
+		State: kv.Quarantined, Verdict: kv.VerdictTrap, Reason: reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Time: c.now.UTC(),
 		Config: job.handler.Config,
 	}, job.origin))
 	if _, already := c.shared.store.quarantined(job); already || !c.isCurrent(job) {
@@ -184,7 +184,7 @@ func (c *conflictManager) beginRestart(job Job, reason string, dot waitDot) {
 	c.leaving = &leaving{job: job, reason: reason, deadline: c.now.Add(leaveTimeout)}
 	c.nextHello = c.now
 	c.ackTracker.await(&waiter{
-		dots: []waitDot{dot}, level: AckAll, timeout: leaveTimeout,
+		dots: []waitDot{dot}, level: kv.AckAll, timeout: leaveTimeout,
 		done: func(int, error) { c.leaving.isAnnounced = true },
 	})
 }
@@ -217,7 +217,7 @@ func (c *conflictManager) goDown(exit bool) {
 	l := c.leaving
 	l.gone = true
 	c.shared.frozen.Store(true)
-	c.shared.journal.note(Conflict{ID: l.job.conflict(), Restarted: c.shared.cfg.Name})
+	c.shared.journal.note(kv.Conflict{ID: l.job.conflict(), Restarted: c.shared.cfg.Name})
 	c.shared.report(Event{Kind: EventRestart, Table: l.job.t.name, Key: l.job.key, Attrs: []slog.Attr{slog.String("reason", l.reason)}})
 	c.members.sendBye()
 	c.do(Restart{Reason: l.reason, Exit: exit})
@@ -359,9 +359,9 @@ func (c *conflictManager) isActive(q catalogue.Quarantine) bool {
 }
 
 // quarantinedConflict returns the journal entry for a quarantine record.
-func (c *conflictManager) quarantinedConflict(q catalogue.Quarantine) Conflict {
-	entry := Conflict{
-		ID: conflictID(q.Table, q.Epoch, string(q.Key), q.Siblings), Table: q.Table, Key: string(q.Key), State: Quarantined, Verdict: kv.VerdictTrap,
+func (c *conflictManager) quarantinedConflict(q catalogue.Quarantine) kv.Conflict {
+	entry := kv.Conflict{
+		ID: conflictID(q.Table, q.Epoch, string(q.Key), q.Siblings), Table: q.Table, Key: string(q.Key), State: kv.Quarantined, Verdict: kv.VerdictTrap,
 		Reason: q.Reason, Plugin: q.Handler.Plugin, SHA256: q.Handler.SHA256, Config: q.Handler.Config, Time: c.now.UTC(),
 	}
 	if t, err := c.shared.store.table(q.Table); err == nil {

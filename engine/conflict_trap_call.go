@@ -10,7 +10,7 @@ import (
 // addTrappedCall gives an open conflict of a three-way table the call on which its handler has trapped at another node.
 // The quarantine forbids running the handler here. So the call is known only if the plan has no other, on whose result it
 // could depend.
-func (sh *sharedState) addTrappedCall(ctx context.Context, entry *Conflict) {
+func (sh *sharedState) addTrappedCall(ctx context.Context, entry *kv.Conflict) {
 	t, err := sh.store.table(entry.Table)
 	if err != nil || !t.isThreeWay() {
 		return
@@ -20,7 +20,7 @@ func (sh *sharedState) addTrappedCall(ctx context.Context, entry *Conflict) {
 		return
 	}
 	v, err := job.runPlan(ctx, dryRunHandler{})
-	if hasOneCall := err == nil && v.state == Resolved && v.calls.count == 1; !hasOneCall {
+	if hasOneCall := err == nil && v.state == kv.Resolved && v.calls.count == 1; !hasOneCall {
 		return
 	}
 	entry.Calls, entry.NumCalls = v.calls.public(false), 1
@@ -31,7 +31,7 @@ func (sh *sharedState) addTrappedCall(ctx context.Context, entry *Conflict) {
 type dryRunHandler struct{}
 
 func (dryRunHandler) Judge(_ context.Context, _ string, versions []replica.Version, _ *replica.Version) (Verdict, error) {
-	return Verdict{Kind: VerdictValue, Value: latest(versions, Resolved, "").value}, nil
+	return Verdict{Kind: kv.VerdictValue, Value: latest(versions, kv.Resolved, "").value}, nil
 }
 
 func (dryRunHandler) Close() error { return nil }

@@ -13,7 +13,7 @@ import (
 func TestEveryNodeShowsTheOnlyCallOfATrapAndTheMergerShowsSeveral(t *testing.T) {
 	for _, edits := range [][]int{{1, -676}, {1, 2, -676}} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openSums(t, engine.TableOptions{})
+			c := openSums(t, kv.TableOptions{})
 			original := get(t, c.Node("a"), "k")
 			for _, n := range edits {
 				edit(t, c.Node("a"), original, n)

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // whoRestarts waits for the nth restart and names the node that goes down.
@@ -36,7 +37,7 @@ func quarantined(t *testing.T, c *enginetest.Cluster, key string) {
 	t.Helper()
 	for _, name := range c.Names() {
 		e := get(t, c.Node(name), key)
-		require.Equal(t, engine.Quarantined, e.State, name)
+		require.Equal(t, kv.Quarantined, e.State, name)
 		require.NotEmpty(t, e.Reason, name)
 		require.Greater(t, len(e.Siblings), 1, name)
 	}
@@ -54,7 +55,7 @@ func TestQuarantineIsKnownEverywhereBeforeTheMergerGoesDown(t *testing.T) {
 		require.Equal(t, 1, c.Count(engine.EventTrap), "nobody ran it again")
 		for _, name := range c.Names() {
 			entry := journal(t, c.Node(name))[0]
-			require.Equal(t, engine.Quarantined, entry.State)
+			require.Equal(t, kv.Quarantined, entry.State)
 			require.Equal(t, "trap", entry.Verdict)
 			require.Equal(t, who, entry.Restarted)
 			require.True(t, entry.Open)
@@ -129,7 +130,7 @@ func TestQuarantineOfAKeyOfRawBytesIsKnownEverywhereAndLaterToo(t *testing.T) {
 				require.Equal(t, 1, engine.NumQuarantines(c.Node(name).Engine), name)
 				entry := journal(t, c.Node(name))[0]
 				require.Equal(t, key, entry.Key, name)
-				require.Equal(t, engine.Quarantined, entry.State, name)
+				require.Equal(t, kv.Quarantined, entry.State, name)
 				require.Equal(t, eventsOf(c, "", engine.EventRestart)[0].Node, entry.Restarted, name)
 			}
 			require.Equal(t, 1, c.Count(engine.EventTrap), "nobody ran it again")
@@ -160,7 +161,7 @@ func TestTrapRestartsTheMergerOnceWhoeverMeetsItFirst(t *testing.T) {
 			fork(t, c.Node("a"), "k", "1", "2")
 			for _, name := range readers {
 				e := get(t, c.Node(name), "k")
-				require.Equal(t, engine.Quarantined, e.State)
+				require.Equal(t, kv.Quarantined, e.State)
 				require.Equal(t, "2", string(e.Value))
 				require.Len(t, e.Siblings, 2)
 			}
@@ -177,7 +178,7 @@ func TestTrapRestartsTheMergerOnceWhoeverMeetsItFirst(t *testing.T) {
 func TestOpenWatchDoesNotKeepTheMergerFromRestarting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a", "b", "c")
-		changes, states := c.Node("b").Watch(t.Context(), "carts", engine.Pattern{}), make(chan engine.State, 1)
+		changes, states := c.Node("b").Watch(t.Context(), "carts", kv.Pattern{}), make(chan kv.State, 1)
 		go func() {
 			for change, err := range changes {
 				if err != nil || len(change.Entry.Siblings) > 1 {
@@ -187,7 +188,7 @@ func TestOpenWatchDoesNotKeepTheMergerFromRestarting(t *testing.T) {
 			}
 		}()
 		fork(t, c.Node("a"), "k", "1", "2")
-		require.Equal(t, engine.Quarantined, <-states)
+		require.Equal(t, kv.Quarantined, <-states)
 		restart(t, c, 1)
 		quarantined(t, c, "k")
 	})
@@ -198,10 +199,10 @@ func TestNewSiblingsLiftTheQuarantine(t *testing.T) {
 		c := open(t, "trap", "a", "b")
 		before := token(t, c.Node("a"), "carts", "k")
 		fork(t, c.Node("a"), "k", "1", "2")
-		require.Equal(t, engine.Quarantined, get(t, c.Node("b"), "k").State)
+		require.Equal(t, kv.Quarantined, get(t, c.Node("b"), "k").State)
 		restart(t, c, 1)
 		c.Pass(5 * time.Second)
-		put(t, c.Node("b"), "carts", "k", "3", engine.WithContext(before))
+		put(t, c.Node("b"), "carts", "k", "3", kv.WithContext(before))
 		restart(t, c, 2)
 		require.Equal(t, 2, c.Count(engine.EventTrap))
 		quarantined(t, c, "k")
@@ -214,8 +215,8 @@ func TestNewRecordLiftsTheQuarantine(t *testing.T) {
 		fork(t, c.Node("a"), "k", "1", "2")
 		restart(t, c, 1)
 		c.Converge()
-		require.Equal(t, engine.Quarantined, get(t, c.Node("b"), "k").State)
-		_, err := c.Node("a").InstallPlugin(t.Context(), "fixed", []byte("union"), engine.Limits{})
+		require.Equal(t, kv.Quarantined, get(t, c.Node("b"), "k").State)
+		_, err := c.Node("a").InstallPlugin(t.Context(), "fixed", []byte("union"), kv.Limits{})
 		require.NoError(t, err)
 		_, err = c.Node("a").Activate(t.Context(), "carts", "fixed")
 		require.NoError(t, err)
@@ -339,13 +340,13 @@ func TestMoreThanThreeRestartsInAMinuteDisableTheHandler(t *testing.T) {
 		for _, name := range c.Names() {
 			for i, verdict := range []string{"", "trap", "trap", "trap", "trap"} {
 				entry := journal(t, c.Node(name))[i]
-				require.Equal(t, engine.Disabled, get(t, c.Node(name), entry.Key).State, name)
-				require.Equal(t, engine.Disabled, entry.State, name)
+				require.Equal(t, kv.Disabled, get(t, c.Node(name), entry.Key).State, name)
+				require.Equal(t, kv.Disabled, entry.State, name)
 				require.Equal(t, verdict, entry.Verdict, "%s of %s", entry.Key, name)
 				require.Contains(t, entry.Reason, "trapped too often")
 			}
 		}
-		_, err := c.Node("b").InstallPlugin(t.Context(), "fixed", []byte("union"), engine.Limits{})
+		_, err := c.Node("b").InstallPlugin(t.Context(), "fixed", []byte("union"), kv.Limits{})
 		require.NoError(t, err)
 		_, err = c.Node("b").Activate(t.Context(), "carts", "fixed")
 		require.NoError(t, err)
@@ -450,9 +451,9 @@ func TestTrapInALocalTableRestartsOnceAndItsQuarantineStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b", "c")
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Local: true})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Local: true})
 		require.NoError(t, err)
-		_, err = c.Node("a").InstallPlugin(t.Context(), "carts", []byte("poison"), engine.Limits{})
+		_, err = c.Node("a").InstallPlugin(t.Context(), "carts", []byte("poison"), kv.Limits{})
 		require.NoError(t, err)
 		c.Pass(3 * time.Second)
 		fork(t, c.Node("b"), "poison", "1", "2")
@@ -460,7 +461,7 @@ func TestTrapInALocalTableRestartsOnceAndItsQuarantineStays(t *testing.T) {
 		c.Pass(5 * time.Minute)
 		require.Equal(t, 1, c.Count(engine.EventRestart))
 		require.Empty(t, c.Node("b").Ended())
-		require.Equal(t, engine.Quarantined, get(t, c.Node("b"), "poison").State)
+		require.Equal(t, kv.Quarantined, get(t, c.Node("b"), "poison").State)
 		for _, name := range c.Names() {
 			require.Equal(t, 1, engine.NumQuarantines(c.Node(name).Engine), name)
 		}
@@ -471,7 +472,7 @@ func TestRestartPolicyWithoutAHandlerDisablesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Unresolved: engine.RestartNode})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Unresolved: kv.RestartNode})
 		require.NoError(t, err)
 		for i := range 3 {
 			fork(t, c.Node("a"), fmt.Sprint("k", i), "1", "2")
@@ -485,7 +486,7 @@ func TestRestartPolicyWithoutAHandlerDisablesNothing(t *testing.T) {
 		for _, name := range c.Names() {
 			require.Nil(t, info(t, c.Node(name), "carts").Active, name)
 		}
-		_, err = c.Node("b").InstallPlugin(t.Context(), "carts", []byte("union"), engine.Limits{})
+		_, err = c.Node("b").InstallPlugin(t.Context(), "carts", []byte("union"), kv.Limits{})
 		require.NoError(t, err)
 		everywhere(t, c, "k3", "1,2")
 	})

@@ -65,7 +65,7 @@ func (c *conflictManager) keepTrapAsVerdict(job Job, reason string) {
 	if job.handler.SHA256 == "" { // the table's policy asks for the restart, and readers need no verdict
 		return
 	}
-	v := latest(job.versions, Quarantined, reason)
+	v := latest(job.versions, kv.Quarantined, reason)
 	v.verdict = kv.VerdictTrap
 	job.t.views.put(job.key, job.input(), v)
 	c.broadcastVerdict(job, v)

@@ -85,7 +85,7 @@ func TestAnEndUsersQuarantinesAreBounded(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, numKeys, status.Unresolved["carts"], name)
 			for _, entry := range journal(t, c.Node(name)) {
-				require.Equal(t, engine.Quarantined, entry.State, "%s at %s", entry.Key, name)
+				require.Equal(t, kv.Quarantined, entry.State, "%s at %s", entry.Key, name)
 			}
 		}
 		quarantined(t, c, strconv.Itoa(numKeys-1))
@@ -103,7 +103,7 @@ func TestAnEndUserCannotQuarantineAnothersVersion(t *testing.T) {
 		c := open(t, "trap", "a")
 		a := c.Node("a")
 		require.ErrorIs(t, forkAs(t, a, "k", "anna", "eve"), kv.ErrInvalidValue)
-		require.Equal(t, engine.Single, get(t, a, "k").State)
+		require.Equal(t, kv.Single, get(t, a, "k").State)
 
 		before := kv.WithContext(token(t, a, "carts", "broken"))
 		fork(t, a, "broken", "1", "2")

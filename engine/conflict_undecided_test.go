@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
@@ -53,7 +52,7 @@ func TestANodeThatHasMissedAKeepCountsTheKeyAfterAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const keys = 40
 		c := open(t, "keep", "a", "b")
-		alterCarts(t, c.Node("a"), engine.TableOptions{Ack: kv.AckLocal})
+		alterCarts(t, c.Node("a"), kv.TableOptions{Ack: kv.AckLocal})
 		c.Net().SetFaults(bus.Faults{Drop: 0.25})
 		for i := range keys {
 			fork(t, c.Node("a"), strconv.Itoa(i), "1", "2")
@@ -68,13 +67,13 @@ func TestUndecidedKeysFollowTheOptionsOfATableWithoutAHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		a := c.Node("a")
-		alterCarts(t, a, engine.TableOptions{Deletes: kv.VisibleDeletes})
+		alterCarts(t, a, kv.TableOptions{Deletes: kv.VisibleDeletes})
 		fork(t, a, "k", "1", "2")
 		write(t, a, kv.KV{Key: "deleted", Siblings: []kv.Version{{Deleted: true}, {Value: []byte("1")}}})
 		requireUndecided(t, c, 0, 2)
-		alterCarts(t, a, engine.TableOptions{Deletes: kv.HiddenDeletes})
+		alterCarts(t, a, kv.TableOptions{Deletes: kv.HiddenDeletes})
 		requireUndecided(t, c, 0, 1)
-		alterCarts(t, a, engine.TableOptions{Unresolved: kv.LWW})
+		alterCarts(t, a, kv.TableOptions{Unresolved: kv.LWW})
 		requireUndecided(t, c, 0, 0)
 	})
 }
@@ -99,7 +98,7 @@ func TestReplayTriesAnotherConfigurationWithoutEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openTagged(t)
 		for config, want := range map[string]string{"y": "y:1,2", "": ":1,2"} {
-			r, err := c.Node("a").Replay(t.Context(), engine.ReplayQuery{Table: "carts", HandlerConfig: &config})
+			r, err := c.Node("a").Replay(t.Context(), kv.ReplayQuery{Table: "carts", HandlerConfig: &config})
 			require.NoError(t, err)
 			require.Equal(t, want, string(r[0].After.Value))
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Reads report an overlap until somebody writes who has read the merged value. A node's own settlement or rebase does not
@@ -20,7 +21,7 @@ func (t *table) unreadOverlaps(key string, versions []replica.Version) (unread [
 
 // showUnreadOfSole adds the kept overlaps to the entry of a key without siblings. A settlement stays alone if the write
 // that has caused it is refused.
-func (t *table) showUnreadOfSole(out *Entry, versions []replica.Version) {
+func (t *table) showUnreadOfSole(out *kv.Entry, versions []replica.Version) {
 	for _, kept := range t.unreadOverlaps(out.Key, versions) {
 		out.Conflict, out.Overlaps, out.NumOverlaps = kept.Conflict, kept.Places, kept.Count
 	}
@@ -36,7 +37,7 @@ func (o *overlaps) addUnread(unread []merge.Overlaps) {
 }
 
 // overlapsToKeep returns what a node keeps when it replaces versions that readers see as the entry, or nil.
-func (sh *sharedState) overlapsToKeep(t *table, versions []replica.Version, shown *Entry) *merge.Overlaps {
+func (sh *sharedState) overlapsToKeep(t *table, versions []replica.Version, shown *kv.Entry) *merge.Overlaps {
 	if shown.NumOverlaps == 0 || !sh.writesNotes(t) {
 		return nil
 	}
@@ -56,7 +57,7 @@ func (sh *sharedState) overlapsToKeep(t *table, versions []replica.Version, show
 
 // addUnreadDetails gives the entry of an open conflict the kept overlaps, with what the journal still has of their sides.
 // A read names this conflict as the place to look.
-func (sh *sharedState) addUnreadDetails(entry *Conflict) {
+func (sh *sharedState) addUnreadDetails(entry *kv.Conflict) {
 	t, err := sh.store.table(entry.Table)
 	if err != nil {
 		return

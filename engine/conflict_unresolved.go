@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Counting unresolved keys.
@@ -56,15 +57,15 @@ type unresolvedKeys struct {
 type unresolvedCounts struct{ failed, kept map[string]int }
 
 // add changes the count of a table's keys that are Failed or Kept. It ignores any other state.
-func (u *unresolvedCounts) add(table string, state State, delta int) {
-	if state != Failed && state != Kept {
+func (u *unresolvedCounts) add(table string, state kv.State, delta int) {
+	if state != kv.Failed && state != kv.Kept {
 		return
 	}
 	if u.failed == nil {
 		u.failed, u.kept = map[string]int{}, map[string]int{}
 	}
 	counts := u.failed
-	if state == Kept {
+	if state == kv.Kept {
 		counts = u.kept
 	}
 	if counts[table] += delta; counts[table] == 0 {
@@ -75,7 +76,7 @@ func (u *unresolvedCounts) add(table string, state State, delta int) {
 // suspect is a key that is unresolved or kept, or of which a merger has said so.
 type suspect struct {
 	// counted is the result of undecidedState at the last check.
-	counted State
+	counted kv.State
 	// failure is the last known error or keep of a handler on this key. failureHeard is when it was last
 	// received or sent, and generation is the membership's when it was last sent.
 	failure      handlerFailure
@@ -88,7 +89,7 @@ type suspect struct {
 // handlerFailure identifies a conflict, and the module that left it Failed or Kept.
 type handlerFailure struct {
 	conflict, sha256 string
-	state            State
+	state            kv.State
 }
 
 func (f handlerFailure) isAbout(conflict, sha256 string) bool {
@@ -112,7 +113,7 @@ func (u *unresolvedKeys) add(id tableKey) *suspect {
 	return u.suspects[id]
 }
 
-func (u *unresolvedKeys) setCounted(table string, s *suspect, state State) {
+func (u *unresolvedKeys) setCounted(table string, s *suspect, state kv.State) {
 	if s.counted != state {
 		u.counts.add(table, s.counted, -1)
 		u.counts.add(table, state, 1)
@@ -142,10 +143,10 @@ func (c *conflictManager) noticeVerdict(f verdictFrame) {
 		return
 	}
 	id := tableKey{t.name, t.epoch, string(f.Key)}
-	if f.State == Quarantined { // see keepTrapAsVerdict
-		f.State = Failed
+	if f.State == kv.Quarantined { // see keepTrapAsVerdict
+		f.State = kv.Failed
 	}
-	if f.State == Failed || f.State == Kept {
+	if f.State == kv.Failed || f.State == kv.Kept {
 		s := c.unresolved.add(id)
 		s.failure, s.failureHeard = handlerFailure{f.ID, f.SHA256, f.State}, c.now
 	} else if s := c.unresolved.suspects[id]; s != nil && s.failure.isAbout(f.ID, f.SHA256) {
@@ -155,22 +156,22 @@ func (c *conflictManager) noticeVerdict(f verdictFrame) {
 
 // undecidedState returns Failed if readers of the job's key see any kind of failure, Kept if the handler
 // has kept its siblings, and otherwise "". It relies on the last known failure if there is no view.
-func (c *conflictManager) undecidedState(job Job, known handlerFailure) State {
+func (c *conflictManager) undecidedState(job Job, known handlerFailure) kv.State {
 	if len(job.versions) < 2 {
 		return ""
 	}
 	v, isCached := c.shared.loader.cached(job)
 	switch {
-	case isCached && (v.state == Failed || v.state == Kept):
+	case isCached && (v.state == kv.Failed || v.state == kv.Kept):
 		return v.state
-	case isCached && v.state == Quarantined:
-		return Failed
+	case isCached && v.state == kv.Quarantined:
+		return kv.Failed
 	case isCached:
 		return ""
 	}
 	switch _, isQuarantined := c.shared.store.quarantined(job); {
 	case isQuarantined, job.handler.Disabled:
-		return Failed
+		return kv.Failed
 	case known.state != "" && known.isAbout(job.conflict(), job.handler.SHA256):
 		return known.state
 	}
@@ -207,7 +208,7 @@ func (c *conflictManager) tickUnresolved() {
 
 // checkSuspect counts a key if it is unresolved or kept, and reports whether it must be checked again.
 func (c *conflictManager) checkSuspect(id tableKey, s *suspect) (keep bool) {
-	var state State
+	var state kv.State
 	job, hasHandler := c.jobOfKey(id)
 	if hasHandler {
 		state = c.undecidedState(job, s.failure)
@@ -239,7 +240,7 @@ func (c *conflictManager) jobOfKey(id tableKey) (job Job, ok bool) {
 // missed it.
 func (c *conflictManager) repeatFailure(job Job, v view, s *suspect) {
 	const maxDoublings = 10
-	if s.generation != c.members.generation || v.state == Failed {
+	if s.generation != c.members.generation || v.state == kv.Failed {
 		s.numRepeats = 0
 	}
 	isDue := s.generation != c.members.generation || c.now.Sub(s.failureHeard) >= failureRepeatInterval<<s.numRepeats
@@ -287,10 +288,10 @@ func (sh *sharedState) numUnresolved() map[string]int {
 
 // numUndecided returns TableInfo.Undecided for a table whose Conflicts and Active are in info. Safe for
 // concurrent use.
-func (sh *sharedState) numUndecided(t *table, info *TableInfo) (n int) {
+func (sh *sharedState) numUndecided(t *table, info *kv.TableInfo) (n int) {
 	switch counts := sh.unresolvedCounts.Load(); {
 	case info.Conflicts == 0:
-	case info.Active == nil && info.Options.Unresolved == Keep:
+	case info.Active == nil && info.Options.Unresolved == kv.Keep:
 		n = t.numDiffering()
 	case info.Active != nil && counts != nil:
 		n = counts.failed[t.name] + counts.kept[t.name]
@@ -302,7 +303,7 @@ func (sh *sharedState) numUndecided(t *table, info *TableInfo) (n int) {
 func (t *table) numDiffering() (n int) {
 	for _, p := range t.parts {
 		p.view(func(r *replica.Replica) {
-			if conflicts, contested := r.NumDiffering(); t.options.Deletes == VisibleDeletes {
+			if conflicts, contested := r.NumDiffering(); t.options.Deletes == kv.VisibleDeletes {
 				n += conflicts
 			} else {
 				n += contested

@@ -32,7 +32,7 @@ func requireUnresolved(t *testing.T, c *enginetest.Cluster, want int) {
 
 func TestEveryNodeCountsAnUnresolvedKeyUntilItsConflictEnds(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	for _, state := range []engine.State{engine.Failed, engine.Quarantined, engine.Disabled} {
+	for _, state := range []kv.State{kv.Failed, kv.Quarantined, kv.Disabled} {
 		for name, end := range map[string]func(*testing.T, *enginetest.Node){
 			"overwritten":     endings()["overwritten"].end,
 			"dropped":         endings()["dropped"].end,
@@ -47,7 +47,7 @@ func TestEveryNodeCountsAnUnresolvedKeyUntilItsConflictEnds(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					c := unresolvedKey(t, "handler", state)
 					c.Pass(10 * time.Second)
-					if state == engine.Quarantined {
+					if state == kv.Quarantined {
 						c.Restarted(eventsOf(c, "", engine.EventRestart)[0].Node)
 					}
 					requireUnresolved(t, c, 1)
@@ -100,7 +100,7 @@ func TestNodesCountAFailureThatAReaderFoundFirstAndAfterASplit(t *testing.T) {
 		isolate(c)
 		fork(t, c.Node("b"), "k", "1", "2")
 		for _, name := range []string{"b", "c"} {
-			require.Equal(t, engine.Failed, get(t, c.Node(name), "k").State)
+			require.Equal(t, kv.Failed, get(t, c.Node(name), "k").State)
 		}
 		c.Pass(10 * time.Second)
 		c.Converge()

@@ -15,7 +15,7 @@ import (
 // siblings in canonical order. No node writes it back, so equal siblings give equal views and nodes
 // never overwrite each other's merges.
 type view struct {
-	state  State
+	state  kv.State
 	value  []byte
 	absent bool
 	reason string
@@ -55,7 +55,7 @@ func (v view) size() int {
 
 // latest returns a view of the newest value, with the given state and reason. A value exists, since
 // deletes alone are not a conflict.
-func latest(versions []replica.Version, state State, reason string) view {
+func latest(versions []replica.Version, state kv.State, reason string) view {
 	w := view{state: state, reason: reason}
 	for _, v := range versions {
 		if !v.Deleted {
@@ -85,15 +85,15 @@ func collapse(versions []replica.Version) []replica.Version {
 // viewOf turns a handler's verdict into what readers see.
 func viewOf(versions []replica.Version, v Verdict) view {
 	switch v.Kind {
-	case VerdictValue:
-		return view{state: Resolved, value: v.Value, verdict: string(v.Kind), fuel: v.Fuel, overlaps: overlapsOf(v)}
-	case VerdictDelete:
-		return view{state: Resolved, absent: true, verdict: string(v.Kind), fuel: v.Fuel, overlaps: overlapsOf(v)}
-	case VerdictKeep, VerdictError:
+	case kv.VerdictValue:
+		return view{state: kv.Resolved, value: v.Value, verdict: string(v.Kind), fuel: v.Fuel, overlaps: overlapsOf(v)}
+	case kv.VerdictDelete:
+		return view{state: kv.Resolved, absent: true, verdict: string(v.Kind), fuel: v.Fuel, overlaps: overlapsOf(v)}
+	case kv.VerdictKeep, kv.VerdictError:
 	}
-	state := Kept
-	if v.Kind == VerdictError {
-		state = Failed
+	state := kv.Kept
+	if v.Kind == kv.VerdictError {
+		state = kv.Failed
 	}
 	w := latest(versions, state, validText(v.Reason))
 	w.verdict, w.fuel = string(v.Kind), v.Fuel
@@ -101,15 +101,15 @@ func viewOf(versions []replica.Version, v Verdict) view {
 }
 
 // policyView is what readers see of a conflict in a table without a handler.
-func policyView(versions []replica.Version, p Policy) view {
+func policyView(versions []replica.Version, p kv.Policy) view {
 	if sum, ok := sumOfIncrements(versions); ok {
-		return view{state: Resolved, value: sum, verdict: kv.VerdictPolicy}
+		return view{state: kv.Resolved, value: sum, verdict: kv.VerdictPolicy}
 	}
-	if p == Keep {
-		return latest(versions, Kept, "")
+	if p == kv.Keep {
+		return latest(versions, kv.Kept, "")
 	}
 	last := versions[len(versions)-1]
-	return view{state: Resolved, value: last.Value, absent: last.Deleted, verdict: kv.VerdictPolicy}
+	return view{state: kv.Resolved, value: last.Value, absent: last.Deleted, verdict: kv.VerdictPolicy}
 }
 
 // maxViews and maxViewBytes bound the cached views of a table and their values. Beyond either,
@@ -139,7 +139,7 @@ type viewCache struct {
 // viewRules is everything that a view depends on besides the key and its siblings.
 type viewRules struct {
 	handler    catalogue.Handler
-	unresolved Policy
+	unresolved kv.Policy
 	deletes    kv.Deletes
 	expiry     replica.ExpiryRule
 	plan       planRules

@@ -13,6 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestEveryPartKnowsItsNeighbours(t *testing.T) {
@@ -52,11 +53,11 @@ func ticksOf(f *testCluster, d time.Duration) (ticks int) {
 func TestIdleNodeTicksWithItsHeartbeatsAloneUntilSomethingHappens(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: InMemory})
+	f.create("a", "t", kv.TableOptions{Storage: kv.InMemory})
 	f.run(2 * idleAfter)
 	require.Equal(t, 8, ticksOf(f, 2*time.Second))
 
-	_, err := f.nodes["b"].d.Call(func(ctx context.Context, e *Engine) error { return e.Set(ctx, "t", "k", nil, WithAck(AckLocal)) }, nil)
+	_, err := f.nodes["b"].d.Call(func(ctx context.Context, e *Engine) error { return e.Set(ctx, "t", "k", nil, kv.WithAck(kv.AckLocal)) }, nil)
 	require.NoError(t, err)
 	f.run(TickInterval)
 	require.Equal(t, 40, ticksOf(f, 2*time.Second))
@@ -108,7 +109,7 @@ func bootAlone(t *testing.T, actor byte, carried *CarriedState) *Driver {
 func TestWriteOfAnEarlierIncarnationThatIsUnderWayWritesNothing(t *testing.T) {
 	earlier := bootAlone(t, 1, nil)
 	_, err := earlier.Call(func(ctx context.Context, e *Engine) error {
-		_, err := e.CreateTable(ctx, "carts", TableOptions{})
+		_, err := e.CreateTable(ctx, "carts", kv.TableOptions{})
 		return err
 	}, func(int, error) {})
 	require.NoError(t, err)
@@ -119,7 +120,7 @@ func TestWriteOfAnEarlierIncarnationThatIsUnderWayWritesNothing(t *testing.T) {
 	later := bootAlone(t, 2, carried)
 
 	_, err = earlier.engine.applyPrepared(t.Context(), writeRequest{table: carts}, []replica.Write{{Key: "k", Value: []byte("v")}})
-	require.ErrorIs(t, err, ErrClosed)
+	require.ErrorIs(t, err, kv.ErrClosed)
 	held, err := later.Held("carts", "k")
 	require.NoError(t, err)
 	require.Empty(t, held.Versions)

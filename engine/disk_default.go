@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // The default storage.
@@ -20,28 +21,28 @@ func (p privateConfig) PreferDisk() { p.Owner.prefersDisk = true }
 
 // storageOf returns the storage that a new table with these options gets. It is empty for a table that stays in memory
 // although nobody has asked for that.
-func (sh *sharedState) storageOf(o TableOptions) Storage {
+func (sh *sharedState) storageOf(o kv.TableOptions) kv.Storage {
 	switch {
 	case o.Storage != "":
 		return o.Storage
 	case sh.cfg.Storage != "":
 		return sh.cfg.Storage
 	case sh.cfg.prefersDisk && o.Evict == "":
-		return OnDisk
+		return kv.OnDisk
 	}
 	return ""
 }
 
 // recordMemoryChoices records which restored tables are meant to be in memory. One that 0.4.0 has backed up may have been in memory by default.
 func (o *restoration) recordMemoryChoices(ctx context.Context) error {
-	if o.release < level17 && o.asked.Storage != InMemory {
+	if o.release < level17 && o.asked.Storage != kv.InMemory {
 		return nil
 	}
 	for _, name := range o.namesIn(whole) {
-		if o.tables[name].Options.Storage != InMemory {
+		if o.tables[name].Options.Storage != kv.InMemory {
 			continue
 		}
-		if err := o.engine.markCreated(ctx, name, TableOptions{Storage: InMemory}, false); err != nil {
+		if err := o.engine.markCreated(ctx, name, kv.TableOptions{Storage: kv.InMemory}, false); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestPartitionThatIsReadIsNotWrittenAgain(t *testing.T) {
@@ -40,7 +41,7 @@ func withReplaySet(t *testing.T) (f *testCluster, slow *bool) {
 	t.Helper()
 	f, slow = newTestCluster(t, "b", "c"), new(bool)
 	f.run(6 * time.Second)
-	f.create("b", "theirs", TableOptions{Storage: OnDisk})
+	f.create("b", "theirs", kv.TableOptions{Storage: kv.OnDisk})
 	f.put("b", "theirs", "other", "x")
 	isCut := true
 	f.deliver = func(from, to string, e Transmit) bool {
@@ -48,7 +49,7 @@ func withReplaySet(t *testing.T) (f *testCluster, slow *bool) {
 	}
 	f.start("a")
 	f.run(6 * time.Second)
-	f.create("a", "ours", TableOptions{Storage: OnDisk})
+	f.create("a", "ours", kv.TableOptions{Storage: kv.OnDisk})
 	f.put("a", "ours", "k", "v")
 	f.run(time.Second)
 	isCut, *slow = false, true
@@ -96,7 +97,7 @@ func TestReplayedWritesAreNotReplayedAgainAfterACrash(t *testing.T) {
 	f.run(10 * time.Second)
 	require.Len(t, f.ready(), 3)
 	_, err := f.core("a").shared.store.table("ours")
-	require.ErrorIs(t, err, ErrNoTable, "another process had created it, and somebody has dropped it since")
+	require.ErrorIs(t, err, kv.ErrNoTable, "another process had created it, and somebody has dropped it since")
 }
 
 func TestReplayedKeysAreCountedAndLeftOutAfterACrash(t *testing.T) {

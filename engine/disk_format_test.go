@@ -8,7 +8,6 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -39,7 +38,7 @@ func TestDiskKeepsTheFirstFormatUntilItHasAMergeMode(t *testing.T) {
 			require.NoError(t, err)
 			if mode == "" {
 				require.Equal(t, 1, formatOf(t, diskA))
-				_, err = a.InstallPlugin(t.Context(), "unused", []byte("sum"), engine.Limits{})
+				_, err = a.InstallPlugin(t.Context(), "unused", []byte("sum"), kv.Limits{})
 				require.NoError(t, err)
 			}
 			require.Equal(t, []int{2, 2}, []int{formatOf(t, diskA), formatOf(t, diskB)}, "it is raised before the change is acknowledged")

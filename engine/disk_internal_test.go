@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // alone returns a standalone node with a disk and a table on it.
@@ -18,7 +19,7 @@ func alone(t *testing.T) *testCluster {
 	t.Helper()
 	f := newTestCluster(t, "a")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: OnDisk})
+	f.create("a", "t", kv.TableOptions{Storage: kv.OnDisk})
 	f.run(time.Second)
 	return f
 }
@@ -82,7 +83,7 @@ func reportedAround(t *testing.T, frame func(a *Core) []byte) (before, afterward
 	t.Helper()
 	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: OnDisk, Sync: SyncNever})
+	f.create("a", "t", kv.TableOptions{Storage: kv.OnDisk, Sync: kv.SyncNever})
 	f.run(time.Second)
 	var saved []Input
 	step := func(in ...Input) (kinds []frameKind) {
@@ -140,7 +141,7 @@ func TestConclusionOfAnAgreementWaitsForTheDisk(t *testing.T) {
 
 func TestOneBatchHasAllPartitionsThatHaveChanged(t *testing.T) {
 	f := alone(t)
-	f.create("a", "u", TableOptions{Storage: OnDisk})
+	f.create("a", "u", kv.TableOptions{Storage: kv.OnDisk})
 	f.put("a", "t", "k", "v")
 	f.put("a", "u", "k", "v")
 	f.saved = nil

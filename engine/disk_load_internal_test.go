@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // reversingDisk makes the partitions of a table finish loading in reverse order. It blocks forever unless
@@ -44,10 +45,10 @@ func TestConcurrentLoadHasTheResultAndTheErrorsOfASequentialOne(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t, "a")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: OnDisk})
-	kvs := make([]KV, 300)
+	f.create("a", "t", kv.TableOptions{Storage: kv.OnDisk})
+	kvs := make([]kv.KV, 300)
 	for i := range kvs {
-		kvs[i] = KV{Key: strconv.Itoa(i), Value: []byte("value")}
+		kvs[i] = kv.KV{Key: strconv.Itoa(i), Value: []byte("value")}
 	}
 	f.call("a", func(ctx context.Context, e *Engine) error {
 		_, err := e.Put(ctx, "t", kvs)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // lossTracker is a Disk that remembers lost data until an operator has dealt with that.
@@ -22,7 +23,7 @@ func (e *Engine) checkNoLoss() error {
 		return nil
 	}
 	if loss := tracker.Loss(); loss != "" {
-		return reword.As("the node makes no backup while it lacks data: "+loss, ErrNotReady)
+		return reword.As("the node makes no backup while it lacks data: "+loss, kv.ErrNotReady)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A table on disk must survive the exit of all processes, so its acknowledgement levels count only
@@ -45,10 +46,10 @@ func (m *membership) hasUnregisteredDisk() bool {
 
 // resolveStorage determines the storage of a new table. It refuses OnDisk if no member could
 // persist the table. instead is the alternative that the error suggests.
-func (sh *sharedState) resolveStorage(o TableOptions, instead string) (TableOptions, error) {
-	if o.Storage = sh.storageOf(o); o.Storage != OnDisk {
+func (sh *sharedState) resolveStorage(o kv.TableOptions, instead string) (kv.TableOptions, error) {
+	if o.Storage = sh.storageOf(o); o.Storage != kv.OnDisk {
 		if o.Storage = ""; o.Sync != "" {
-			return o, fmt.Errorf("%w: sync %q: give the table storage disk too", ErrBadOption, o.Sync)
+			return o, fmt.Errorf("%w: sync %q: give the table storage disk too", kv.ErrBadOption, o.Sync)
 		}
 		return o, nil
 	}
@@ -56,9 +57,9 @@ func (sh *sharedState) resolveStorage(o TableOptions, instead string) (TableOpti
 	isLocal := kinds.Has(o, kinds.Unreplicated)
 	if !v.hasDisk && (isLocal || !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.disk })) {
 		if sh.cfg.Disk != nil || !isLocal && sh.store.knowsOfDisk() {
-			return o, fmt.Errorf("%w (storage disk: no connected member has a working disk; try again when one is back and has room, or %s)", ErrNoQuorum, instead)
+			return o, fmt.Errorf("%w (storage disk: no connected member has a working disk; try again when one is back and has room, or %s)", kv.ErrNoQuorum, instead)
 		}
-		return o, fmt.Errorf("%w: storage disk: no connected member has a working disk: start members with a data directory (--data), or %s", ErrBadOption, instead)
+		return o, fmt.Errorf("%w: storage disk: no connected member has a working disk: start members with a data directory (--data), or %s", kv.ErrBadOption, instead)
 	}
 	return o, nil
 }

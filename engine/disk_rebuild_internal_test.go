@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 func bytesOf(changes []DiskChange) (n int) {
@@ -24,7 +26,7 @@ func withoutDisk(t *testing.T, keys int) *testCluster {
 	t.Helper()
 	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: OnDisk})
+	f.create("a", "t", kv.TableOptions{Storage: kv.OnDisk})
 	f.run(time.Second)
 	value := strings.Repeat("v", 10_000)
 	for i := range keys {
@@ -76,7 +78,7 @@ func TestDiskGetsEverythingInChunksAndCountsAtTheEnd(t *testing.T) {
 
 func TestTableThatIsDroppedMeanwhileIsNotOnTheNewDisk(t *testing.T) {
 	f := withoutDisk(t, 500)
-	f.create("a", "other", TableOptions{Storage: OnDisk})
+	f.create("a", "other", kv.TableOptions{Storage: kv.OnDisk})
 	f.put("a", "other", "k", "v")
 	f.replaceDisk()
 	f.run(TickInterval)
@@ -158,7 +160,7 @@ func TestWritesToReplayStayOnTheOldDiskUntilTheyAreReplayed(t *testing.T) {
 func TestQuorumCountsNobodyWhoseDiskLacksTheWrite(t *testing.T) {
 	f := newTestCluster(t, "a", "b", "c")
 	f.run(6 * time.Second)
-	f.create("b", "t", TableOptions{Storage: OnDisk})
+	f.create("b", "t", kv.TableOptions{Storage: kv.OnDisk})
 	f.run(time.Second)
 	f.core("a").shared.store.dirtySet.Load().failed.Store(true)
 	f.change = func(c *Config) { c.DiskFails = c.Name == "a" }
@@ -192,7 +194,7 @@ func TestQuorumCountsNobodyWhoseDiskLacksTheWrite(t *testing.T) {
 	}
 	acked, failed := false, error(nil)
 	_, err := f.nodes["b"].d.Call(func(ctx context.Context, e *Engine) error {
-		_, err := e.Put(ctx, "t", []KV{{Key: "k", Value: []byte("v")}}, WithAck(AckQuorum))
+		_, err := e.Put(ctx, "t", []kv.KV{{Key: "k", Value: []byte("v")}}, kv.WithAck(kv.AckQuorum))
 		return err
 	}, func(_ int, err error) { acked, failed = true, err })
 	require.NoError(t, err)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/model/restoring"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // How much disk space the members have, and how much a table takes, for the plan of a restore.
@@ -71,7 +72,7 @@ func (e *Engine) leastDiskRoom(ctx context.Context, includesPeers bool) (diskRoo
 	case <-ctx.Done():
 		return diskRoom{}, e.interruption(ctx)
 	case <-e.ctx.Done():
-		return diskRoom{}, ErrClosed
+		return diskRoom{}, kv.ErrClosed
 	}
 }
 

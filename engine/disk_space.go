@@ -61,7 +61,7 @@ func (ps *persister) announceDiskState() {
 }
 
 // checkSpace refuses writes for which fewer disks have room than their level needs.
-func (sh *sharedState) checkSpace(t *table, ws []replica.Write, level AckLevel) error {
+func (sh *sharedState) checkSpace(t *table, ws []replica.Write, level kv.AckLevel) error {
 	if !t.isPersistent {
 		return nil
 	}
@@ -81,9 +81,9 @@ func (sh *sharedState) checkSpace(t *table, ws []replica.Write, level AckLevel) 
 
 // checkDisksForAlter is checkCatalogueDisks, and also refuses to move a table to disk while no disk
 // has room for new values.
-func (sh *sharedState) checkDisksForAlter(t *table, to Storage) error {
+func (sh *sharedState) checkDisksForAlter(t *table, to kv.Storage) error {
 	usable, full := sh.published.Load().countDisks(diskLow, !t.isReplicated())
-	if to == OnDisk && !t.isPersistent && usable == 0 && len(full) > 0 {
+	if to == kv.OnDisk && !t.isPersistent && usable == 0 && len(full) > 0 {
 		return errNoRoom(full)
 	}
 	return sh.checkCatalogueDisks()
@@ -101,7 +101,7 @@ func (sh *sharedState) checkCatalogueDisks() error {
 		return errNoReserve(full)
 	}
 	return fmt.Errorf("%w (a restart would undo this change, since the disk does not work at %s: see 'kvnode cluster health')",
-		ErrNoQuorum, joinNames(failed))
+		kv.ErrNoQuorum, joinNames(failed))
 }
 
 func errNoRoom(members []string) error {

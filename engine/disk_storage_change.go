@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Changing a table's storage.
@@ -124,17 +125,17 @@ var (
 )
 
 // beginStorageChange writes the record that starts to move a table.
-func (sh *sharedState) beginStorageChange(t *table, to Storage) (clock.Dot, []Event, error) {
+func (sh *sharedState) beginStorageChange(t *table, to kv.Storage) (clock.Dot, []Event, error) {
 	now, next := sh.stamp(), catalogue.StorageChange{Epoch: t.epoch, Stage: catalogue.InMemory}
-	if to == OnDisk {
+	if to == kv.OnDisk {
 		next.Stage = catalogue.ToDisk
 	}
 	return sh.decideCatalogue(catalogue.KeyOfStorageChange(t.name), now, func(held []replica.Version) ([]byte, error) {
 		before := catalogue.StorageChangeOf(sh.codec.Codec, held)
 		if before.Epoch > t.epoch {
-			return nil, ErrNoTable
+			return nil, kv.ErrNoTable
 		}
-		if to == OnDisk && before.Epoch == t.epoch && before.Stage != catalogue.InMemory {
+		if to == kv.OnDisk && before.Epoch == t.epoch && before.Stage != catalogue.InMemory {
 			return sh.codec.Encode(before), nil // another member has started it already
 		}
 		next.Stamp = max(uint64(now), before.Stamp+1)
@@ -145,7 +146,7 @@ func (sh *sharedState) beginStorageChange(t *table, to Storage) (clock.Dot, []Ev
 // awaitOnDisk waits until all connected members treat a table as being on disk, and those with a
 // disk have written everything that any member had accepted before.
 func (e *Engine) awaitOnDisk(ctx context.Context, t *table) error {
-	err := e.awaitStorageCheck(ctx, t, func(k *persister, now *table) bool { return now.options.Storage == OnDisk && k.isOnAllDisks(now) })
+	err := e.awaitStorageCheck(ctx, t, func(k *persister, now *table) bool { return now.options.Storage == kv.OnDisk && k.isOnAllDisks(now) })
 	if err != nil {
 		return err
 	}
@@ -170,7 +171,7 @@ func (s *store) storageChangeDots(t *table) []waitDot {
 func (e *Engine) awaitReplicatedToDisks(ctx context.Context, t *table) error {
 	if err := e.catchUp(ctx, 0); err != nil {
 		// Not ErrNotReady, which would imply that nothing changed.
-		return fmt.Errorf("%w: %s", ErrNotAcknowledged, err.Error())
+		return fmt.Errorf("%w: %s", kv.ErrNotAcknowledged, err.Error())
 	}
 	clocks := make([]clock.Clock, Partitions)
 	for i, p := range t.parts {
@@ -232,8 +233,8 @@ func (e *Engine) awaitStorageCheck(ctx context.Context, t *table, reached func(k
 		case <-ctx.Done():
 			err = ctx.Err()
 		case <-e.ctx.Done():
-			err = ErrClosed
+			err = kv.ErrClosed
 		}
 	}
-	return fmt.Errorf("%w: table %q is not on all disks: %w", ErrNotAcknowledged, t.name, err)
+	return fmt.Errorf("%w: table %q is not on all disks: %w", kv.ErrNotAcknowledged, t.name, err)
 }

@@ -12,17 +12,18 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // storageChangeKeys is enough keys for a backfill of several chunks.
 const storageChangeKeys = 120
 
 // withBackfill returns the nodes a and b with such a table.
-func withBackfill(t *testing.T, storage Storage) *testCluster {
+func withBackfill(t *testing.T, storage kv.Storage) *testCluster {
 	t.Helper()
 	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: storage})
+	f.create("a", "t", kv.TableOptions{Storage: storage})
 	f.run(time.Second)
 	for i := range storageChangeKeys {
 		f.put("a", "t", strconv.Itoa(i), strings.Repeat("v", 3*backfillBytes/storageChangeKeys))
@@ -31,24 +32,24 @@ func withBackfill(t *testing.T, storage Storage) *testCluster {
 	return f
 }
 
-func (f *testCluster) changeStorage(to Storage) {
+func (f *testCluster) changeStorage(to kv.Storage) {
 	f.t.Helper()
 	f.call("a", func(ctx context.Context, e *Engine) error {
-		_, err := e.AlterTable(ctx, "t", TableOptions{Storage: to})
+		_, err := e.AlterTable(ctx, "t", kv.TableOptions{Storage: to})
 		return err
 	})
 }
 
 func (f *testCluster) isOnDisk() bool {
 	fact, _ := f.core("a").shared.store.tableFact("t")
-	return fact.Options.Storage == OnDisk
+	return fact.Options.Storage == kv.OnDisk
 }
 
 // removeThen deletes a key at a, and calls acked when that is acknowledged.
-func (f *testCluster) removeThen(key string, level AckLevel, acked func()) {
+func (f *testCluster) removeThen(key string, level kv.AckLevel, acked func()) {
 	f.t.Helper()
 	waits, err := f.nodes["a"].d.Call(func(ctx context.Context, e *Engine) error {
-		_, err := e.Delete(ctx, "t", []string{key}, WithAck(level))
+		_, err := e.Delete(ctx, "t", []string{key}, kv.WithAck(level))
 		return err
 	}, func(_ int, err error) {
 		require.NoError(f.t, err)
@@ -89,15 +90,15 @@ func TestCrashAtAnyBatchOfAChangeOfStorage(t *testing.T) {
 func crashAfter(t *testing.T, steps int, dead []string) (isOver bool) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(uint64(dead[0][0]), uint64(len(dead))))
-	f, back, order := withBackfill(t, OnDisk), random.IntN(4), random.Perm(storageChangeKeys)
+	f, back, order := withBackfill(t, kv.OnDisk), random.IntN(4), random.Perm(storageChangeKeys)
 	var deleted []string
 	f.saved = nil
-	f.changeStorage(InMemory)
+	f.changeStorage(kv.InMemory)
 	for step := range steps {
 		key := strconv.Itoa(order[step])
-		f.removeThen(key, AckAll, func() { deleted = append(deleted, key) })
+		f.removeThen(key, kv.AckAll, func() { deleted = append(deleted, key) })
 		if step == back {
-			f.changeStorage(OnDisk)
+			f.changeStorage(kv.OnDisk)
 		}
 		f.run(TickInterval / 2)
 	}
@@ -124,16 +125,16 @@ func crashAfter(t *testing.T, steps int, dead []string) (isOver bool) {
 }
 
 func TestMemberThatWasDownCountsOnceItHasWrittenTheTable(t *testing.T) {
-	f := withBackfill(t, InMemory)
+	f := withBackfill(t, kv.InMemory)
 	f.deliver = func(string, string, Transmit) bool { return false }
 	f.run(3 * time.Second)
-	f.changeStorage(OnDisk)
+	f.changeStorage(kv.OnDisk)
 	f.run(time.Second)
 	require.True(t, f.isOnDisk())
 	f.deliver = func(_, _ string, e Transmit) bool { return frameKind(e.Payload[1]) != frameClocks } // b does not learn of it
 	f.run(time.Second)
 	var found map[string]bool
-	f.removeThen("0", AckQuorum, func() { found = f.found("b") })
+	f.removeThen("0", kv.AckQuorum, func() { found = f.found("b") })
 	f.run(4 * TickInterval)
 	f.deliver = nil
 	f.run(5 * time.Second)
@@ -141,12 +142,12 @@ func TestMemberThatWasDownCountsOnceItHasWrittenTheTable(t *testing.T) {
 }
 
 func TestNothingStaysOnDiskOfATableInMemory(t *testing.T) {
-	for _, storage := range []Storage{OnDisk, InMemory} {
+	for _, storage := range []kv.Storage{kv.OnDisk, kv.InMemory} {
 		f := withBackfill(t, storage)
-		f.changeStorage(OnDisk)
+		f.changeStorage(kv.OnDisk)
 		f.run(TickInterval)
-		f.changeStorage(InMemory)
-		f.removeThen("0", AckLocal, func() { require.Empty(t, f.found("a"), "a crash would bring the key back") })
+		f.changeStorage(kv.InMemory)
+		f.removeThen("0", kv.AckLocal, func() { require.Empty(t, f.found("a"), "a crash would bring the key back") })
 		f.run(time.Second)
 		for name, disk := range f.disks {
 			require.False(t, f.core(name).shared.store.tables["t"].parts[0].isPersistent(), "writers do not wait for a disk")
@@ -158,8 +159,8 @@ func TestNothingStaysOnDiskOfATableInMemory(t *testing.T) {
 }
 
 func TestStorageChangeContinuesAfterARestartInPlace(t *testing.T) {
-	f := withBackfill(t, InMemory)
-	f.changeStorage(OnDisk)
+	f := withBackfill(t, kv.InMemory)
+	f.changeStorage(kv.OnDisk)
 	f.run(TickInterval)
 	f.restart("a")
 	f.run(3 * time.Second)
@@ -169,32 +170,32 @@ func TestStorageChangeContinuesAfterARestartInPlace(t *testing.T) {
 
 func TestTableThatMovesToDiskDuringARebuildGetsThere(t *testing.T) {
 	f := withoutDisk(t, 300)
-	f.changeStorage(InMemory)
+	f.changeStorage(kv.InMemory)
 	f.replaceDisk()
 	f.run(TickInterval / 2)
-	f.changeStorage(OnDisk)
+	f.changeStorage(kv.OnDisk)
 	f.run(2 * time.Second)
 	require.True(t, f.core("a").shared.store.hasDisk())
 	require.Len(t, f.found("a"), 300)
 }
 
 func TestSecondChangeToDiskLeavesTheTableThere(t *testing.T) {
-	f := withBackfill(t, InMemory)
+	f := withBackfill(t, kv.InMemory)
 	stale, err := f.core("a").shared.store.table("t")
 	require.NoError(t, err)
-	f.changeStorage(OnDisk)
+	f.changeStorage(kv.OnDisk)
 	f.run(2 * time.Second)
-	_, _, err = f.core("a").shared.beginStorageChange(stale, OnDisk)
+	_, _, err = f.core("a").shared.beginStorageChange(stale, kv.OnDisk)
 	require.NoError(t, err)
 	require.True(t, f.isOnDisk())
 }
 
 func TestDropThatEndsLateLeavesTheNextTableOnDisk(t *testing.T) {
-	f := withBackfill(t, InMemory)
+	f := withBackfill(t, kv.InMemory)
 	f.call("b", func(ctx context.Context, e *Engine) error { return e.DropTable(ctx, "t") })
 	f.run(200 * time.Millisecond)
-	f.create("a", "t", TableOptions{})
-	f.changeStorage(OnDisk)
+	f.create("a", "t", kv.TableOptions{})
+	f.changeStorage(kv.OnDisk)
 	f.run(time.Second)
 	f.core("b").shared.dropAltered("t")
 	f.run(time.Second)
@@ -202,10 +203,10 @@ func TestDropThatEndsLateLeavesTheNextTableOnDisk(t *testing.T) {
 }
 
 func TestNodeAgreesToNoRetirementDuringABackfill(t *testing.T) {
-	f := withBackfill(t, InMemory)
+	f := withBackfill(t, kv.InMemory)
 	c := &f.core("a").retirement
 	retirement := retireProposal{Actor: clock.ActorFrom([16]byte{99}), Digest: c.entriesDigest(nil)}
-	f.changeStorage(OnDisk)
+	f.changeStorage(kv.OnDisk)
 	require.False(t, c.agrees(retirement))
 	f.run(3 * time.Second)
 	require.True(t, c.agrees(retirement))

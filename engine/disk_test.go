@@ -17,9 +17,9 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func putTo(t *testing.T, n *enginetest.Node, key, value string, level engine.AckLevel) (int, error) {
+func putTo(t *testing.T, n *enginetest.Node, key, value string, level kv.AckLevel) (int, error) {
 	t.Helper()
-	w, err := n.Put(t.Context(), "t", []engine.KV{{Key: key, Value: []byte(value)}}, engine.WithAck(level))
+	w, err := n.Put(t.Context(), "t", []kv.KV{{Key: key, Value: []byte(value)}}, kv.WithAck(level))
 	return w.Acked, err
 }
 
@@ -34,7 +34,7 @@ func onTwoDisks(t *testing.T) (c *enginetest.Cluster, a, b *enginetest.Disk) {
 
 func createOnDisk(t *testing.T, n *enginetest.Node) {
 	t.Helper()
-	_, err := n.CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
+	_, err := n.CreateTable(t.Context(), "t", kv.TableOptions{Storage: kv.OnDisk})
 	require.NoError(t, err)
 }
 
@@ -46,9 +46,9 @@ func TestLevelsOfATableOnDiskCountMembersWithADisk(t *testing.T) {
 		createOnDisk(t, c.Node("c"))
 		for _, from := range []string{"a", "c"} {
 			for _, tc := range []struct {
-				level engine.AckLevel
+				level kv.AckLevel
 				acked int
-			}{{engine.AckAll, 2}, {engine.AckQuorum, 2}, {engine.AckOne, 2}, {engine.AckLocal, 1}} {
+			}{{kv.AckAll, 2}, {kv.AckQuorum, 2}, {kv.AckOne, 2}, {kv.AckLocal, 1}} {
 				acked, err := putTo(t, c.Node(from), "k"+string(tc.level), from, tc.level)
 				require.NoError(t, err)
 				require.GreaterOrEqual(t, acked, tc.acked, "%s at %s", tc.level, from)
@@ -57,17 +57,17 @@ func TestLevelsOfATableOnDiskCountMembersWithADisk(t *testing.T) {
 		}
 		c.Crash("b")
 		c.Pass(2 * time.Second)
-		_, err := putTo(t, c.Node("a"), "k", "v", engine.AckQuorum)
-		require.ErrorIs(t, err, engine.ErrNoQuorum)
+		_, err := putTo(t, c.Node("a"), "k", "v", kv.AckQuorum)
+		require.ErrorIs(t, err, kv.ErrNoQuorum)
 		require.ErrorContains(t, err, "needs 2 of the 2 members with a disk")
-		_, err = putTo(t, c.Node("a"), "k", "v", engine.AckOne)
-		require.ErrorIs(t, err, engine.ErrNoQuorum)
-		_, err = putTo(t, c.Node("c"), "k", "v", engine.AckAll)
+		_, err = putTo(t, c.Node("a"), "k", "v", kv.AckOne)
+		require.ErrorIs(t, err, kv.ErrNoQuorum)
+		_, err = putTo(t, c.Node("c"), "k", "v", kv.AckAll)
 		require.NoError(t, err)
 		c.Crash("a")
 		c.Pass(2 * time.Second)
-		_, err = putTo(t, c.Node("c"), "k", "v", engine.AckLocal)
-		require.ErrorIs(t, err, engine.ErrNoQuorum)
+		_, err = putTo(t, c.Node("c"), "k", "v", kv.AckLocal)
+		require.ErrorIs(t, err, kv.ErrNoQuorum)
 		require.ErrorContains(t, err, "no connected member has a working disk")
 	})
 }
@@ -81,7 +81,7 @@ func TestTableOnDiskIsThereAfterAllProcessesHaveExited(t *testing.T) {
 		}
 		createOnDisk(t, c.Node("a"))
 		for name := range disks {
-			_, err := putTo(t, c.Node(name), name, "of "+name, engine.AckLocal)
+			_, err := putTo(t, c.Node(name), name, "of "+name, kv.AckLocal)
 			require.NoError(t, err)
 		}
 		for name := range disks {
@@ -105,8 +105,8 @@ func TestTableOnDiskIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a")
-		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
-		require.ErrorIs(t, err, engine.ErrBadOption)
+		_, err := c.Node("a").CreateTable(t.Context(), "t", kv.TableOptions{Storage: kv.OnDisk})
+		require.ErrorIs(t, err, kv.ErrBadOption)
 		require.ErrorContains(t, err, "no connected member has a working disk")
 	})
 }
@@ -115,36 +115,36 @@ func TestStorageThatNobodyNamesIsThatOfTheNodeOrOfTheTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		var a, b enginetest.Disk
-		onDisk := func(cfg *engine.Config) { cfg.Storage = engine.OnDisk }
+		onDisk := func(cfg *engine.Config) { cfg.Storage = kv.OnDisk }
 		require.NoError(t, c.Start("a", a.Use, onDisk).AwaitReady(t.Context()))
 		require.NoError(t, c.Start("b", b.Use).AwaitReady(t.Context()))
-		create := func(at, table string, s engine.Storage) (engine.Storage, error) {
-			info, err := c.Node(at).CreateTable(t.Context(), table, engine.TableOptions{Storage: s})
+		create := func(at, table string, s kv.Storage) (kv.Storage, error) {
+			info, err := c.Node(at).CreateTable(t.Context(), table, kv.TableOptions{Storage: s})
 			return info.Options.Storage, err
 		}
 		for _, tc := range []struct {
 			at, table   string
-			asked, kept engine.Storage
+			asked, kept kv.Storage
 		}{
-			{"a", "default", "", engine.OnDisk},
-			{"b", "default", "", engine.OnDisk},
-			{"b", "default", engine.OnDisk, engine.OnDisk},
+			{"a", "default", "", kv.OnDisk},
+			{"b", "default", "", kv.OnDisk},
+			{"b", "default", kv.OnDisk, kv.OnDisk},
 			{"b", "other", "", ""},
 			{"a", "other", "", ""},
-			{"a", "other", engine.InMemory, ""},
-			{"a", "memory", engine.InMemory, ""},
+			{"a", "other", kv.InMemory, ""},
+			{"a", "memory", kv.InMemory, ""},
 		} {
 			kept, err := create(tc.at, tc.table, tc.asked)
 			require.NoError(t, err, "%+v", tc)
 			require.Equal(t, tc.kept, kept, "%+v", tc)
 		}
-		_, err := create("b", "default", engine.InMemory)
-		require.ErrorIs(t, err, engine.ErrTableExists)
+		_, err := create("b", "default", kv.InMemory)
+		require.ErrorIs(t, err, kv.ErrTableExists)
 		require.ErrorContains(t, err, "storage=disk, not memory")
-		_, err = create("b", "other", engine.OnDisk)
-		require.ErrorIs(t, err, engine.ErrTableExists)
+		_, err = create("b", "other", kv.OnDisk)
+		require.ErrorIs(t, err, kv.ErrTableExists)
 		_, err = create("b", "x", "floppy")
-		require.ErrorIs(t, err, engine.ErrBadOption)
+		require.ErrorIs(t, err, kv.ErrBadOption)
 	})
 }
 
@@ -154,18 +154,18 @@ func TestFullDiskStopsNobodyAndIsUsedAgainOnceThereIsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, a, _ := onTwoDisks(t)
 		createOnDisk(t, c.Node("a"))
-		acked, err := putTo(t, c.Node("a"), "early", "v", engine.AckAll)
+		acked, err := putTo(t, c.Node("a"), "early", "v", kv.AckAll)
 		require.NoError(t, err)
 		require.Equal(t, 2, acked)
 
 		a.SetFull(true)
-		_, err = putTo(t, c.Node("a"), "meanwhile", "v", engine.AckAll)
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged, "it may be at others, and is in memory here")
+		_, err = putTo(t, c.Node("a"), "meanwhile", "v", kv.AckAll)
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged, "it may be at others, and is in memory here")
 		c.Restarted("a")
 		require.NoError(t, c.Node("a").AwaitReady(t.Context()))
 		c.Converge()
 		for _, from := range []string{"a", "b"} {
-			acked, err = putTo(t, c.Node(from), "at "+from, "v", engine.AckAll)
+			acked, err = putTo(t, c.Node(from), "at "+from, "v", kv.AckAll)
 			require.NoError(t, err)
 			require.Equal(t, 1, acked, "b's disk")
 		}
@@ -173,7 +173,7 @@ func TestFullDiskStopsNobodyAndIsUsedAgainOnceThereIsRoom(t *testing.T) {
 		a.SetFull(false)
 		c.Node("a").MoveTo(a.Spare())
 		c.Pass(time.Second)
-		acked, err = putTo(t, c.Node("b"), "late", "v", engine.AckAll)
+		acked, err = putTo(t, c.Node("b"), "late", "v", kv.AckAll)
 		require.NoError(t, err)
 		require.Equal(t, 2, acked)
 		c.Crash("a")
@@ -192,8 +192,8 @@ func TestWriterIsAnsweredAtOnceWhenTheDiskFailsBeneathIt(t *testing.T) {
 		createOnDisk(t, c.Node("a"))
 		a.SetFull(true)
 		began := time.Now()
-		_, err := putTo(t, c.Node("a"), "k", "v", engine.AckAll)
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		_, err := putTo(t, c.Node("a"), "k", "v", kv.AckAll)
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		require.Less(t, time.Since(began), time.Second)
 	})
 }
@@ -205,7 +205,7 @@ func TestDroppedTableLeavesNothingOnDisk(t *testing.T) {
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
 		createOnDisk(t, c.Node("a"))
 		for _, key := range []string{"a", "b", "c", "d", "e"} {
-			_, err := putTo(t, c.Node("a"), key, "v", engine.AckLocal)
+			_, err := putTo(t, c.Node("a"), key, "v", kv.AckLocal)
 			require.NoError(t, err)
 		}
 		before := a.Len()
@@ -218,17 +218,17 @@ func TestDroppedTableLeavesNothingOnDisk(t *testing.T) {
 // Writers to a lazily synced table wait for no disk, but the claims that others rely on do.
 func TestWritersDoNotWaitForADiskThatIsWrittenLazily(t *testing.T) {
 	for _, tc := range []struct {
-		sync  engine.Sync
+		sync  kv.Sync
 		waits bool
-	}{{"", true}, {engine.SyncAlways, true}, {"200ms", false}, {engine.SyncNever, false}} {
+	}{{"", true}, {kv.SyncAlways, true}, {"200ms", false}, {kv.SyncNever, false}} {
 		synctest.Test(t, func(t *testing.T) {
 			c, _, b := onTwoDisks(t)
-			_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk, Sync: tc.sync})
+			_, err := c.Node("a").CreateTable(t.Context(), "t", kv.TableOptions{Storage: kv.OnDisk, Sync: tc.sync})
 			require.NoError(t, err)
 			c.Pass(time.Second)
 			b.SetSlow(300 * time.Millisecond)
 			began := time.Now()
-			acked, err := putTo(t, c.Node("a"), "k", "v", engine.AckAll)
+			acked, err := putTo(t, c.Node("a"), "k", "v", kv.AckAll)
 			require.NoError(t, err)
 			require.Equal(t, 2, acked)
 			require.Equal(t, tc.waits, time.Since(began) >= 300*time.Millisecond, "%q took %v", tc.sync, time.Since(began))
@@ -249,12 +249,12 @@ func TestFullDiskIsNotAReasonToRestartWithoutTablesThere(t *testing.T) {
 			require.NoError(t, c.Start(name, d.Use).AwaitReady(t.Context()))
 		}
 		b.SetFull(true)
-		_, err := c.Node("b").CreateTable(t.Context(), "memory", engine.TableOptions{})
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged, "no disk has it")
+		_, err := c.Node("b").CreateTable(t.Context(), "memory", kv.TableOptions{})
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged, "no disk has it")
 		c.Pass(time.Second)
 		require.Zero(t, c.Count(engine.EventRestart))
-		_, err = c.Node("b").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
-		require.ErrorIs(t, err, engine.ErrNoQuorum)
+		_, err = c.Node("b").CreateTable(t.Context(), "t", kv.TableOptions{Storage: kv.OnDisk})
+		require.ErrorIs(t, err, kv.ErrNoQuorum)
 
 		a.SetFull(false)
 		c.Node("a").MoveTo(a.Spare())
@@ -262,7 +262,7 @@ func TestFullDiskIsNotAReasonToRestartWithoutTablesThere(t *testing.T) {
 		createOnDisk(t, c.Node("a"))
 		require.NoError(t, c.Restarted("b").AwaitReady(t.Context()), "somebody may have counted on its disk")
 		for _, from := range []string{"a", "b"} {
-			acked, err := putTo(t, c.Node(from), from, "v", engine.AckAll)
+			acked, err := putTo(t, c.Node(from), from, "v", kv.AckAll)
 			require.NoError(t, err)
 			require.Equal(t, 1, acked)
 		}
@@ -273,20 +273,20 @@ func TestFullDiskIsNotAReasonToRestartWithoutTablesThere(t *testing.T) {
 }
 
 func TestSyncOfTheEarlierCreatorWinsAfterASplit(t *testing.T) {
-	for _, tc := range []struct{ earlier, later engine.Sync }{{engine.SyncNever, ""}, {"", engine.SyncNever}} {
+	for _, tc := range []struct{ earlier, later kv.Sync }{{kv.SyncNever, ""}, {"", kv.SyncNever}} {
 		synctest.Test(t, func(t *testing.T) {
 			c, _, b := onTwoDisks(t)
 			isolate(c)
 			c.Pass(2 * time.Second)
-			_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk, Sync: tc.earlier})
+			_, err := c.Node("a").CreateTable(t.Context(), "t", kv.TableOptions{Storage: kv.OnDisk, Sync: tc.earlier})
 			require.NoError(t, err)
 			c.Pass(time.Second)
-			_, err = c.Node("b").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk, Sync: tc.later})
+			_, err = c.Node("b").CreateTable(t.Context(), "t", kv.TableOptions{Storage: kv.OnDisk, Sync: tc.later})
 			require.NoError(t, err)
 			c.Converge()
 			b.SetSlow(300 * time.Millisecond)
 			began := time.Now()
-			_, err = putTo(t, c.Node("b"), "k", "v", engine.AckLocal)
+			_, err = putTo(t, c.Node("b"), "k", "v", kv.AckLocal)
 			require.NoError(t, err)
 			require.Equal(t, tc.earlier == "", time.Since(began) >= 300*time.Millisecond, "%q took %v", tc.earlier, time.Since(began))
 		})
@@ -298,15 +298,15 @@ func TestDiskIsAConsistentSnapshotThoughClientsWriteWhileItIsRebuilt(t *testing.
 		c, a, _ := onTwoDisks(t)
 		createOnDisk(t, c.Node("a"))
 		put := func(i int) error {
-			_, err := putTo(t, c.Node("a"), strconv.Itoa(i%2000), strings.Repeat("v", i%3000), engine.AckLocal)
+			_, err := putTo(t, c.Node("a"), strconv.Itoa(i%2000), strings.Repeat("v", i%3000), kv.AckLocal)
 			return err
 		}
 		for i := range 2000 {
 			require.NoError(t, put(i))
 		}
 		a.SetFull(true)
-		_, err := putTo(t, c.Node("a"), "k", "refused", engine.AckLocal)
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		_, err := putTo(t, c.Node("a"), "k", "refused", kv.AckLocal)
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		require.NoError(t, c.Restarted("a").AwaitReady(t.Context()))
 		a.SetFull(false)
 		c.Node("a").MoveTo(a.Spare())
@@ -321,7 +321,7 @@ func TestDiskIsAConsistentSnapshotThoughClientsWriteWhileItIsRebuilt(t *testing.
 		writers.Wait()
 		c.Pass(time.Second)
 		require.Empty(t, errorsOf(c, "a")[1:], "except that the disk was full")
-		acked, err := putTo(t, c.Node("b"), "k", "v", engine.AckAll)
+		acked, err := putTo(t, c.Node("b"), "k", "v", kv.AckAll)
 		require.NoError(t, err)
 		require.Equal(t, 2, acked)
 	})
@@ -332,29 +332,29 @@ func TestTableOnDiskIsRestoredIntoMemoryWhereNobodyHasADisk(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		var a enginetest.Disk
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
-		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk, Sync: "1s"})
+		_, err := c.Node("a").CreateTable(t.Context(), "t", kv.TableOptions{Storage: kv.OnDisk, Sync: "1s"})
 		require.NoError(t, err)
-		_, err = putTo(t, c.Node("a"), "k", "v", engine.AckLocal)
+		_, err = putTo(t, c.Node("a"), "k", "v", kv.AckLocal)
 		require.NoError(t, err)
 		backup := backUp(t, c.Node("a"))
 
 		b := fresh(t, 2)
 		_, err = b.Restore(t.Context(), backup)
-		require.ErrorIs(t, err, engine.ErrBadOption)
+		require.ErrorIs(t, err, kv.ErrBadOption)
 		require.ErrorContains(t, err, "start members with a data directory (--data), or restore into memory with --storage memory")
 		_, err = b.Restore(t.Context(), backup, kv.RestoreStorage("tape"))
-		require.ErrorIs(t, err, engine.ErrBadOption)
+		require.ErrorIs(t, err, kv.ErrBadOption)
 		for _, mode := range []kv.RestoreMode{kv.RestoreEmpty, kv.RestoreMerge, kv.RestoreReplace} {
-			restore(t, b, backup, kv.RestoreAs(mode), kv.RestoreStorage(engine.InMemory))
+			restore(t, b, backup, kv.RestoreAs(mode), kv.RestoreStorage(kv.InMemory))
 			info, err := b.Table(t.Context(), "t")
 			require.NoError(t, err)
 			require.Empty(t, info.Options.Storage)
 			require.Equal(t, 1, info.Keys)
 		}
-		restore(t, c.Node("a"), backUp(t, b), kv.RestoreAs(kv.RestoreReplace), kv.RestoreStorage(engine.OnDisk))
+		restore(t, c.Node("a"), backUp(t, b), kv.RestoreAs(kv.RestoreReplace), kv.RestoreStorage(kv.OnDisk))
 		info, err := c.Node("a").Table(t.Context(), "t")
 		require.NoError(t, err)
-		require.Equal(t, engine.OnDisk, info.Options.Storage)
+		require.Equal(t, kv.OnDisk, info.Options.Storage)
 	})
 }
 
@@ -363,24 +363,24 @@ func TestSyncIsBoundedAndTakenAsFound(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		var a enginetest.Disk
 		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
-		create := func(table string, sync engine.Sync) error {
-			_, err := c.Node("a").CreateTable(t.Context(), table, engine.TableOptions{Storage: engine.OnDisk, Sync: sync})
+		create := func(table string, sync kv.Sync) error {
+			_, err := c.Node("a").CreateTable(t.Context(), table, kv.TableOptions{Storage: kv.OnDisk, Sync: sync})
 			return err
 		}
 		err := create("t", "1h")
-		require.ErrorIs(t, err, engine.ErrBadOption)
+		require.ErrorIs(t, err, kv.ErrBadOption)
 		require.ErrorContains(t, err, `sync "1h": changes wait for 10s at most`)
 		require.NoError(t, create("longest", "10s"))
-		require.NoError(t, create("longest", engine.SyncNever), "it waits as long")
+		require.NoError(t, create("longest", kv.SyncNever), "it waits as long")
 
 		require.NoError(t, create("t", "1s"))
-		for _, same := range []engine.Sync{"", "1s", "1000ms"} {
+		for _, same := range []kv.Sync{"", "1s", "1000ms"} {
 			require.NoError(t, create("t", same), same)
 		}
-		_, err = c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{})
+		_, err = c.Node("a").CreateTable(t.Context(), "t", kv.TableOptions{})
 		require.NoError(t, err)
-		for _, other := range []engine.Sync{engine.SyncAlways, engine.SyncNever, "2s"} {
-			require.ErrorIs(t, create("t", other), engine.ErrTableExists, other)
+		for _, other := range []kv.Sync{kv.SyncAlways, kv.SyncNever, "2s"} {
+			require.ErrorIs(t, create("t", other), kv.ErrTableExists, other)
 		}
 
 		require.NoError(t, create("always", ""))
@@ -388,18 +388,18 @@ func TestSyncIsBoundedAndTakenAsFound(t *testing.T) {
 		require.NoError(t, c.Node("a").DropTable(t.Context(), "always"))
 		require.NoError(t, create("always", "1s"))
 		_, err = c.Node("a").Restore(t.Context(), backup)
-		require.ErrorIs(t, err, engine.ErrTableExists)
+		require.ErrorIs(t, err, kv.ErrTableExists)
 		require.ErrorContains(t, err, "sync=1s, not always")
 
 		var old bytes.Buffer
 		to, err := archive.NewWriter(&old, archive.Head{Made: 1, Release: 3, Cluster: "test", Node: "a"})
 		require.NoError(t, err)
-		require.NoError(t, to.Write(archive.Record{Table: &archive.Table{Name: "old", Options: engine.TableOptions{Storage: engine.OnDisk, Sync: "1h"}}}))
+		require.NoError(t, to.Write(archive.Record{Table: &archive.Table{Name: "old", Options: kv.TableOptions{Storage: kv.OnDisk, Sync: "1h"}}}))
 		require.NoError(t, to.Close())
 		restore(t, c.Node("a"), bytes.NewReader(old.Bytes()))
 		info, err := c.Node("a").Table(t.Context(), "old")
 		require.NoError(t, err)
-		require.Equal(t, engine.Sync("10s"), info.Options.Sync, "a longer time comes back as what it meant")
+		require.Equal(t, kv.Sync("10s"), info.Options.Sync, "a longer time comes back as what it meant")
 	})
 }
 
@@ -407,14 +407,14 @@ func TestStorageMayBeSpelledDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _, _ := onTwoDisks(t)
 		a := c.Node("a")
-		created, err := a.CreateTable(t.Context(), "created", engine.TableOptions{Storage: "disk"})
+		created, err := a.CreateTable(t.Context(), "created", kv.TableOptions{Storage: "disk"})
 		require.NoError(t, err)
-		require.Equal(t, engine.OnDisk, created.Options.Storage)
+		require.Equal(t, kv.OnDisk, created.Options.Storage)
 
-		_, err = a.CreateTable(t.Context(), "altered", engine.TableOptions{Storage: engine.InMemory})
+		_, err = a.CreateTable(t.Context(), "altered", kv.TableOptions{Storage: kv.InMemory})
 		require.NoError(t, err)
-		altered, err := a.AlterTable(t.Context(), "altered", engine.TableOptions{Storage: "disk"})
+		altered, err := a.AlterTable(t.Context(), "altered", kv.TableOptions{Storage: "disk"})
 		require.NoError(t, err)
-		require.Equal(t, engine.OnDisk, altered.Options.Storage)
+		require.Equal(t, kv.OnDisk, altered.Options.Storage)
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Driver runs one incarnation of a node without goroutines, timers or a network, for simulations.
@@ -79,12 +80,12 @@ func (d *Driver) step(now time.Time, events ...Input) []Effect {
 // updates, use [Driver.Go] instead.
 func (d *Driver) Call(call func(ctx context.Context, e *Engine) error, acked func(nodes int, err error)) (waits bool, err error) {
 	if !d.engine.Ready() {
-		return false, ErrNotReady
+		return false, kv.ErrNotReady
 	}
 	ctx := &parking{d: d, acked: acked}
 	err = call(ctx, d.engine)
 	d.collect(acked)
-	if ctx.parked && errors.Is(err, ErrNotAcknowledged) {
+	if ctx.parked && errors.Is(err, kv.ErrNotAcknowledged) {
 		return true, nil
 	}
 	return false, err
@@ -159,8 +160,8 @@ func (d *Driver) Ready() bool { return d.engine.Ready() }
 
 // Release returns the level that the node believes all members support, or 0 while it is not
 // ready.
-func (d *Driver) Release() Release {
-	return Release(d.core.shared.store.protocolLevel.Load())
+func (d *Driver) Release() kv.Release {
+	return kv.Release(d.core.shared.store.protocolLevel.Load())
 }
 
 // MadeAgain returns the mutations that the last Step reissued.

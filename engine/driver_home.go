@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Decision is a write or an increment that a home is about to decide.
@@ -13,7 +14,7 @@ type Decision struct {
 	Ticket
 	Table string
 	Keys  []string
-	Level AckLevel
+	Level kv.AckLevel
 }
 
 // Observer is told the outcome of a Decision.

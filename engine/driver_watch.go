@@ -14,14 +14,14 @@ import (
 type Subscription struct{ feed *feed }
 
 // Watch is a non-blocking Engine.Watch. Errors: ErrNotReady, ErrNoTable, ErrBadPattern.
-func (d *Driver) Watch(table string, p Pattern) (*Subscription, error) {
+func (d *Driver) Watch(table string, p kv.Pattern) (*Subscription, error) {
 	return d.WatchSince(table, p, kv.SinceNow, nil)
 }
 
 // WatchSince is a non-blocking Engine.WatchSince. The given members answer its queries at once.
-func (d *Driver) WatchSince(table string, p Pattern, since string, members []*Driver) (*Subscription, error) {
+func (d *Driver) WatchSince(table string, p kv.Pattern, since string, members []*Driver) (*Subscription, error) {
 	if !d.engine.Ready() {
-		return nil, ErrNotReady
+		return nil, kv.ErrNotReady
 	}
 	s, err := backend.Select(table, kv.Query{Pattern: p, AnyOrder: true})
 	if err != nil {
@@ -55,7 +55,7 @@ func (d *Driver) listChanges(f queryFrame, wanted keyPrefixes) replyFrame {
 
 // Changes returns the changes since the last call. An error, ErrNoTable or ErrOverloaded, ends the
 // subscription.
-func (s *Subscription) Changes() (out []Change, err error) {
+func (s *Subscription) Changes() (out []kv.Change, err error) {
 	_, err = s.feed.drain(func(key string, mark kv.WatchMark) bool {
 		if c, isShown := s.feed.change(context.Background(), key, mark); isShown && mark == "" {
 			out = append(out, c)

@@ -7,6 +7,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Three-way tables.
@@ -31,7 +32,7 @@ import (
 //   - A Redis table can be three-way too, and converts its values for the handler (redis_whole.go).
 
 var errWrongBase = reword.As("bad context: the base is not the value that was read with the context: "+
-	"send that value unchanged, or read the key again", ErrBadContext)
+	"send that value unchanged, or read the key again", kv.ErrBadContext)
 
 // parentsOfWrite returns the versions that the client of a write has read, as far as its context says.
 func parentsOfWrite(w *replica.Write) []clock.Dot {
@@ -68,7 +69,7 @@ func (e *Engine) useRead(t *table, w *replica.Write, seen *replica.Precondition,
 	if hasOtherMode := isPartial && !t.isThreeWay(); hasOtherMode && e.shared.awaitsParent(t, w) {
 		// The client has read one sibling at a node that has just made the table three-way. Here its write would
 		// contain that sibling's edit without replacing it.
-		return fmt.Errorf("%w: the version that was read has not reached this node: try again", ErrNotReady)
+		return fmt.Errorf("%w: the version that was read has not reached this node: try again", kv.ErrNotReady)
 	}
 	if w.If != nil || !t.isThreeWay() {
 		return nil

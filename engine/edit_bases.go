@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/format/patch"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // mergedValues keeps the results of merges that clients have read, which are the bases of their next
@@ -186,7 +187,7 @@ func (e *Engine) mergeAgain(ctx context.Context, t *table, key string, edit *mer
 	if !ok {
 		v, _ = e.shared.loader.run(ctx, job) // without a result, the members are asked
 	}
-	hasValue := v.state == Resolved && !v.absent
+	hasValue := v.state == kv.Resolved && !v.absent
 	if hasValue && mergedID(t, key, v.value) == edit.MergedID {
 		e.shared.keepMerged(t, key, edit.MergedID, v.value, read)
 		edit.Base = merge.Value{Bytes: v.value}

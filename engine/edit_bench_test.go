@@ -18,7 +18,7 @@ import (
 
 // BenchmarkEditWithoutConflict compares the merge modes on three nodes, with 10,000 keys of 1 KiB.
 func BenchmarkEditWithoutConflict(b *testing.B) {
-	local := engine.WithAck(engine.AckLocal)
+	local := kv.WithAck(kv.AckLocal)
 	calls := map[string]benchCall{
 		"Set": func(ctx context.Context, e *engine.Engine, key string, value []byte) error {
 			return e.Set(ctx, "t", key, value, local)
@@ -26,7 +26,7 @@ func BenchmarkEditWithoutConflict(b *testing.B) {
 		"GetAndPut": func(ctx context.Context, e *engine.Engine, key string, value []byte) error {
 			read, err := e.Get(ctx, "t", key)
 			if err == nil {
-				_, err = e.Put(ctx, "t", []engine.KV{{Key: key, Value: value}}, engine.WithContext(read.Context))
+				_, err = e.Put(ctx, "t", []kv.KV{{Key: key, Value: value}}, kv.WithContext(read.Context))
 			}
 			return err
 		},
@@ -41,13 +41,13 @@ func BenchmarkEditWithoutConflict(b *testing.B) {
 func benchEdits(b *testing.B, mode kv.MergeMode, call benchCall) {
 	b.Helper()
 	ctx, e, keys, value := b.Context(), benchCluster(b, "a", "b", "c").Node("a").Engine, make([]string, 10_000), make([]byte, 1<<10)
-	_, err := e.InstallPlugin(ctx, "sum", []byte("sum"), engine.Limits{})
+	_, err := e.InstallPlugin(ctx, "sum", []byte("sum"), kv.Limits{})
 	require.NoError(b, err)
 	_, err = e.ActivateAs(ctx, "t", "sum", mode)
 	require.NoError(b, err)
 	for i := range keys {
 		keys[i] = "key-" + strconv.Itoa(i)
-		require.NoError(b, e.Set(ctx, "t", keys[i], value, engine.WithAck(engine.AckLocal)))
+		require.NoError(b, e.Set(ctx, "t", keys[i], value, kv.WithAck(kv.AckLocal)))
 	}
 	b.ReportAllocs()
 	for i := 1; b.Loop(); i++ {
@@ -62,7 +62,7 @@ func BenchmarkHotKey(b *testing.B) {
 	for name, faults := range map[string]memory.Faults{"in order": {}, "jitter": {Delay: 100 * time.Microsecond, Jitter: time.Millisecond}} {
 		b.Run(name, func(b *testing.B) {
 			ctx, c := b.Context(), benchCluster(b, "a", "b", "c")
-			_, err := c.Node("a").InstallPlugin(ctx, "t", []byte("sum"), engine.Limits{})
+			_, err := c.Node("a").InstallPlugin(ctx, "t", []byte("sum"), kv.Limits{})
 			require.NoError(b, err)
 			require.NoError(b, c.Node("a").Set(ctx, "t", "k", []byte("0")))
 			c.Net().SetFaults(faults)

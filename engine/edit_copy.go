@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/features/redis/value"
 	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Records name the dots of their table, so they cannot follow a key into a backup or another table.
@@ -23,20 +24,20 @@ const copyWait = 10 * time.Second
 // copyMerged returns the copy of a key of a three-way table, or nil if readers see no value, and the
 // context of what it has copied.
 func (e *Engine) copyMerged(ctx context.Context, t *table, key string) (*archive.Entry, clock.Context, error) {
-	var shown Entry
+	var shown kv.Entry
 	r, err := e.readAvailable(ctx, &shown, t, key, copyWait)
 	switch {
 	case err != nil:
 		return nil, nil, err
-	case shown.State == Unavailable:
-		return nil, nil, fmt.Errorf("%w: key %.64q cannot be merged here: %s: try another node, or disable the handler", ErrNotReady, key, shown.Reason)
+	case shown.State == kv.Unavailable:
+		return nil, nil, fmt.Errorf("%w: key %.64q cannot be merged here: %s: try another node, or disable the handler", kv.ErrNotReady, key, shown.Reason)
 	}
 	versions := t.visible(replica.Canonical(r.versions))
 	shown.Value = e.storedResult(ctx, t, versions, &shown)
 	switch {
 	case !shown.Exists():
 		return nil, contextOf(r.seen), nil
-	case isDecided(shown) && len(shown.Value) <= MaxValueBytes:
+	case isDecided(shown) && len(shown.Value) <= kv.MaxValueBytes:
 		result := e.shared.archivedEntry(key, t.resultAsVersion(versions, shown.Value))
 		return e.shared.withNotes(result, t, versions), contextOf(r.seen), nil
 	}

@@ -65,12 +65,12 @@ func withSumBuiltIn(cfg *engine.Config) {
 
 func TestBackupHasTheResultOfAResolvedKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{TTL: "1h"})
+		c := openSums(t, kv.TableOptions{TTL: "1h"})
 		twoRounds(t, c.Node("a"))
 		was, to := get(t, c.Node("a"), "k"), emptyNode(t)
 		restoreAt(t, to, c.Node("b"))
 		now := get(t, to, "k")
-		require.Equal(t, engine.Single, now.State)
+		require.Equal(t, kv.Single, now.State)
 		require.Equal(t, "16", string(now.Value))
 		require.Equal(t, was.Expires, now.Expires)
 		require.Equal(t, was.Siblings[2].Stamp, now.Siblings[0].Stamp)
@@ -84,7 +84,7 @@ func TestBackupHasTheResultOfAResolvedKey(t *testing.T) {
 func TestBackupOmitsAKeyThatIsMergedToADelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := open(t, "delete", "a").Node("a")
-		_, err := a.AlterTable(t.Context(), "carts", engine.TableOptions{Merge: kv.MergeThreeWay})
+		_, err := a.AlterTable(t.Context(), "carts", kv.TableOptions{Merge: kv.MergeThreeWay})
 		require.NoError(t, err)
 		fork(t, a, "k", "1", "2")
 		require.Empty(t, keysIn(t, backUp(t, a)))
@@ -93,7 +93,7 @@ func TestBackupOmitsAKeyThatIsMergedToADelete(t *testing.T) {
 
 func TestBackupHasTheSiblingsOfAnUnresolvedKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, to := openSums(t, engine.TableOptions{}).Node("a"), emptyNode(t)
+		a, to := openSums(t, kv.TableOptions{}).Node("a"), emptyNode(t)
 		twoRounds(t, a)
 		put(t, a, "carts", "simple", "10")
 		fork(t, a, "simple", "11", "12")
@@ -104,7 +104,7 @@ func TestBackupHasTheSiblingsOfAnUnresolvedKey(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "13", string(get(t, to, "simple").Value), "two edits of one value need no records")
 		e := get(t, to, "k")
-		require.Equal(t, engine.Failed, e.State, "nothing is guessed")
+		require.Equal(t, kv.Failed, e.State, "nothing is guessed")
 		require.Len(t, e.Siblings, 3)
 	})
 }
@@ -112,10 +112,10 @@ func TestBackupHasTheSiblingsOfAnUnresolvedKey(t *testing.T) {
 func TestBackupFailsRatherThanSaveAKeyThatCannotBeMergedNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := open(t, "broken", "a").Node("a")
-		_, err := a.AlterTable(t.Context(), "carts", engine.TableOptions{Merge: kv.MergeThreeWay})
+		_, err := a.AlterTable(t.Context(), "carts", kv.TableOptions{Merge: kv.MergeThreeWay})
 		require.NoError(t, err)
 		fork(t, a, "k", "1", "2")
-		require.ErrorIs(t, a.Backup(t.Context(), new(strings.Builder)), engine.ErrNotReady)
+		require.ErrorIs(t, a.Backup(t.Context(), new(strings.Builder)), kv.ErrNotReady)
 		_, err = a.Disable(t.Context(), "carts")
 		require.NoError(t, err)
 		require.Equal(t, []string{"carts/k"}, keysIn(t, backUp(t, a)))
@@ -124,7 +124,7 @@ func TestBackupFailsRatherThanSaveAKeyThatCannotBeMergedNow(t *testing.T) {
 
 func TestMergingRestoreKeepsTheResultOfAResolvedKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a, merging := c.Node("a"), kv.RestoreAs(kv.RestoreMerge)
 		old := backUp(t, a)
 		twoRounds(t, a)
@@ -141,7 +141,7 @@ func TestMergingRestoreBringsBackOnlyTheMissingKeysOfAThreeWayTable(t *testing.T
 	for _, deletes := range []kv.Deletes{kv.HiddenDeletes, kv.VisibleDeletes} {
 		for _, pause := range []time.Duration{0, 10 * time.Second} { // before and after the history is collected
 			synctest.Test(t, func(t *testing.T) {
-				c := openSums(t, engine.TableOptions{Deletes: deletes})
+				c := openSums(t, kv.TableOptions{Deletes: deletes})
 				a, b := c.Node("a"), c.Node("b")
 				put(t, a, "carts", "same", "10")
 				put(t, a, "carts", "deleted", "10")
@@ -168,30 +168,30 @@ func requireEditsMerge(t *testing.T, c *enginetest.Cluster, key, want string) {
 	edit(t, c.Node("a"), read, 1)
 	edit(t, c.Node("b"), read, 1)
 	everywhere(t, c, key, want)
-	require.Equal(t, engine.Resolved, get(t, c.Node("c"), key).State)
+	require.Equal(t, kv.Resolved, get(t, c.Node("c"), key).State)
 }
 
 func TestMergingRestoreKeepsTheKeysOfATableThatItMakesThreeWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		from, to := openSums(t, engine.TableOptions{}).Node("a"), emptyNode(t)
+		from, to := openSums(t, kv.TableOptions{}).Node("a"), emptyNode(t)
 		create(t, to, "carts", "")
 		put(t, to, "carts", "k", "7")
 		require.Equal(t, kv.RestoredTable{Name: "carts", Kept: 1}, restoreAt(t, to, from, kv.RestoreAs(kv.RestoreMerge)))
 		require.Equal(t, kv.MergeThreeWay, modeOf(t, to))
-		require.Equal(t, engine.Single, get(t, to, "k").State)
+		require.Equal(t, kv.Single, get(t, to, "k").State)
 	})
 }
 
 func TestImportOverLaterEditsLeavesAKeyThatCanBeMerged(t *testing.T) {
-	for name, exported := range map[string]engine.KV{
+	for name, exported := range map[string]kv.KV{
 		"a value":  {Key: "k", Value: []byte("13")},
-		"siblings": {Key: "k", Siblings: []engine.Version{{Value: []byte("11")}, {Value: []byte("12")}}, Base: &engine.Version{Value: []byte("10")}},
+		"siblings": {Key: "k", Siblings: []kv.Version{{Value: []byte("11")}, {Value: []byte("12")}}, Base: &kv.Version{Value: []byte("10")}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openSums(t, engine.TableOptions{})
+				c := openSums(t, kv.TableOptions{})
 				twoRounds(t, c.Node("a"))
-				_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{exported})
+				_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{exported})
 				require.NoError(t, err)
 				everywhere(t, c, "k", "13")
 				requireEditsMerge(t, c, "k", "15")
@@ -222,7 +222,7 @@ func TestRestoreKeepsTheModesOfAllHandlers(t *testing.T) {
 // withoutModes gives handlers no merge mode, as in a backup from before 0.1.0.
 type withoutModes struct{ enginetest.Handlers }
 
-func (r withoutModes) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
+func (r withoutModes) Check(ctx context.Context, module []byte, l kv.Limits) (engine.ModuleInfo, error) {
 	info, err := r.Handlers.Check(ctx, module, l)
 	info.ThreeWay = false
 	return info, err
@@ -249,11 +249,11 @@ func TestBackupOfAnEarlierReleaseChangesOnlyTheModeOfABuiltinHandler(t *testing.
 
 func TestEntryOfAResolvedKeyIsCopiedAsItsResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		twoRounds(t, c.Node("a"))
 		item := get(t, c.Node("a"), "k").KV()
 		item.Key = "copy"
-		_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{item})
+		_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{item})
 		require.NoError(t, err)
 		everywhere(t, c, "copy", "16")
 	})
@@ -261,13 +261,13 @@ func TestEntryOfAResolvedKeyIsCopiedAsItsResult(t *testing.T) {
 
 func TestExpireKeepsEveryEdit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a := c.Node("a")
 		twoRounds(t, a)
 		_, err := a.Disable(t.Context(), "carts")
 		require.NoError(t, err)
 		_, err = a.Expire(t.Context(), "carts", "k", time.Hour)
-		require.ErrorIs(t, err, engine.ErrConflict)
+		require.ErrorIs(t, err, kv.ErrConflict)
 		_, err = a.Rollback(t.Context(), "carts")
 		require.NoError(t, err)
 		read := get(t, a, "k")
@@ -282,7 +282,7 @@ func TestExpireKeepsEveryEdit(t *testing.T) {
 func TestRenamedTableKeepsItsResultsAndItsMode(t *testing.T) {
 	for _, deletes := range []kv.Deletes{kv.HiddenDeletes, kv.VisibleDeletes} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openSums(t, engine.TableOptions{Deletes: deletes})
+			c := openSums(t, kv.TableOptions{Deletes: deletes})
 			a, ctx := c.Node("a"), t.Context()
 			twoRounds(t, a)
 			require.NoError(t, a.NoteCensus(ctx, tableDirectory(1, "carts")))

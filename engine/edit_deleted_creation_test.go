@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestCreationThatIsDeletedAgainAddsNothingToAnother(t *testing.T) {
@@ -16,7 +17,7 @@ func TestCreationThatIsDeletedAgainAddsNothingToAnother(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := openFields(t, func(*engine.Config) {}, "a", "b", "c")
 				a, b := c.Node("a"), c.Node("b")
-				alterCarts(t, a, engine.TableOptions{Ack: engine.AckLocal})
+				alterCarts(t, a, kv.TableOptions{Ack: kv.AckLocal})
 				c.Converge()
 				isolate(c)
 				c.Pass(5 * time.Second)

@@ -6,6 +6,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // If no member has the records that a key's plan needs, a fallback plan may still merge it; see package merge. That
@@ -49,8 +50,8 @@ func (c *conflictManager) replacesMerger(job Job) bool {
 	return err == nil && read != nil
 }
 
-func lacksHistory(entry Conflict) bool {
-	return entry.State == Failed && merge.IsIncompleteReason(entry.Reason)
+func lacksHistory(entry kv.Conflict) bool {
+	return entry.State == kv.Failed && merge.IsIncompleteReason(entry.Reason)
 }
 
 // fallbackResults holds the settlements that the step has yet to write, at most one for each key. The zero value is
@@ -72,13 +73,13 @@ func (j Job) settleLater(v view) {
 	if v.redis != nil {
 		value = v.redis.stored.Bytes
 	}
-	isStorable := v.state == Resolved && len(value) <= MaxValueBytes
+	isStorable := v.state == kv.Resolved && len(value) <= kv.MaxValueBytes
 	if !isStorable || j.isShadow { // the verdict of a shadow is only compared, and nobody reads it
 		return
 	}
-	edit := seenKey{versions: v.fallback.versions}.edit(&Entry{State: Resolved})
+	edit := seenKey{versions: v.fallback.versions}.edit(&kv.Entry{State: kv.Resolved})
 	edit.Writer, edit.Waived = merge.Settler, merge.Unsettled|merge.Uncollected
-	shown := Entry{Key: j.key, Conflict: j.conflict()}
+	shown := kv.Entry{Key: j.key, Conflict: j.conflict()}
 	j.t.showOverlaps(&shown, v, j.planned)
 	edit.Overlaps = j.shared.overlapsToKeep(j.t, j.planned, &shown)
 	w := replica.Write{Key: j.key, Delete: v.absent, Anew: true, Context: v.fallback.seen, Edit: &edit, Settles: true}

@@ -7,6 +7,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/format/patch"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A node that asks for a key's history nearly always has a similar value. If it sends its askHistoryFrame as a
@@ -67,7 +68,7 @@ func (c *conflictManager) expandBase(l *keyFetch, f *patchesFrame) bool {
 	if p == nil {
 		return false
 	}
-	base, err := patch.Apply(p.ValueOf(l.key, f.BaseSource[0]), f.History.Base, MaxValueBytes)
+	base, err := patch.Apply(p.ValueOf(l.key, f.BaseSource[0]), f.History.Base, kv.MaxValueBytes)
 	f.History.Base = base
 	return err == nil
 }

@@ -8,12 +8,13 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestAnswerWhosePatchLacksItsSourceIsAskedForAgainWhole(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{})
+	f.create("a", "t", kv.TableOptions{})
 	f.run(time.Second)
 	a, b := f.core("a"), f.core("b")
 	table, err := a.shared.store.table("t")

@@ -112,7 +112,7 @@ func TestSidesThatHaveKeptNoHistoryFailInsteadOfLosingEdits(t *testing.T) {
 		}
 		c.Pass(finalizedAfter)
 		healRestarting(c)
-		require.Equal(t, engine.Failed, get(t, c.Node("a"), "k").State)
+		require.Equal(t, kv.Failed, get(t, c.Node("a"), "k").State)
 	})
 }
 

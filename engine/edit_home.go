@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 	"github.com/kvnode/kvnode/internal/model/erasure"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A home node decides in its step, where it can neither run a handler nor wait. So the requester merges
@@ -157,22 +158,22 @@ func (rs *requesters) onEditRequest(from clock.Actor, f editRequestFrame) error 
 }
 
 // editAtHome is writeAtHome for a three-way table.
-func (e *Engine) editAtHome(ctx context.Context, t *table, ws []replica.Write, op operation) (out Written, err error) {
+func (e *Engine) editAtHome(ctx context.Context, t *table, ws []replica.Write, op operation) (out kv.Written, err error) {
 	e.fetchBaseOfCondition(ctx, t, &ws[0])
 	e.prepareNotes(ctx, t, ws)
 	if op.Lease != 0 && t.isPerSite() { // an update has recorded its own read
 		return e.writeAtHome(ctx, t, ws, op)
 	}
 	if err := e.tryBeforeForwarding(ctx, t, ws); err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	for range exactAttempts {
 		e.mergeSiblings(ctx, t, ws, true)
 		if lacksMergeOfCondition(&ws[0]) {
-			return Written{}, fmt.Errorf("%w, or read the key again", errUnavailable)
+			return kv.Written{}, fmt.Errorf("%w, or read the key again", errUnavailable)
 		}
 		e.prepareNotes(ctx, t, ws)
-		if out, err = e.writeAtHome(ctx, t, ws, op); !errors.Is(err, errHasSiblings) || errors.Is(err, ErrNotAcknowledged) {
+		if out, err = e.writeAtHome(ctx, t, ws, op); !errors.Is(err, errHasSiblings) || errors.Is(err, kv.ErrNotAcknowledged) {
 			break
 		}
 	}

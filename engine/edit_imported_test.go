@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestValueThatWasCarriedToARebuiltClusterIsNotDoubledWhenTheOldOneReturns(t *testing.T) {
@@ -63,7 +64,7 @@ func carryToRebuiltCluster(t *testing.T, way string, rebuilt []string) {
 
 	everywhere(t, c, "untouched", "4")
 	conflict := get(t, c.Node("a"), "k")
-	require.Equal(t, engine.Failed, conflict.State, "the value is %s", conflict.Value)
+	require.Equal(t, kv.Failed, conflict.State, "the value is %s", conflict.Value)
 	require.Len(t, conflict.Siblings, 2)
 	require.Equal(t, "111", string(conflict.Value))
 	put(t, c.Node("a"), "carts", "k", "111")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // The records of all keys together are bounded by Config.HistoryBytes. The step only adds up a counter
@@ -132,7 +133,7 @@ func (e *Engine) settleLargest(isAnyAbsent bool) {
 			for ; len(batch) > 0 && batch[0].t == t && expected < excess; batch = batch[1:] {
 				keys, expected = append(keys, batch[0].key), expected+batch[0].bytes
 			}
-			var done Settlement
+			var done kv.Settlement
 			e.check("settle keys to reduce their history", e.settleBatch(e.ctx, t, keys, &done))
 			// A key that has one version, or has just changed, is collected anyway.
 			excess -= expected * int64(done.Settled+done.Single+done.Changed) / int64(len(keys))

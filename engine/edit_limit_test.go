@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // openBounded returns two nodes with the three-way table carts, whose keys are 10 and have no history.
@@ -54,15 +55,15 @@ func replaced(size int) padding {
 }
 
 // editPadded adds 1 to what was read, and returns the context of the write.
-func editPadded(t *testing.T, at *enginetest.Node, read engine.Entry, pad padding) (engine.Entry, error) {
+func editPadded(t *testing.T, at *enginetest.Node, read kv.Entry, pad padding) (kv.Entry, error) {
 	t.Helper()
 	read.Value, _, _ = bytes.Cut(bytes.TrimLeft(read.Value, "0"), []byte(" "))
 	value := pad(plus(read, 1))
-	w, err := at.Put(t.Context(), "carts", []engine.KV{{Key: read.Key, Value: value}}, engine.WithContext(read.Context))
+	w, err := at.Put(t.Context(), "carts", []kv.KV{{Key: read.Key, Value: value}}, kv.WithContext(read.Context))
 	if err != nil {
 		return read, err
 	}
-	return engine.Entry{Key: read.Key, Value: value, Context: w.Contexts[0]}, nil
+	return kv.Entry{Key: read.Key, Value: value, Context: w.Contexts[0]}, nil
 }
 
 // addPadded adds 1 to a key several times.
@@ -134,7 +135,7 @@ func TestHistoryBeyondItsBoundIsSettledLargestFirst(t *testing.T) {
 }
 
 func TestHistoryBeyondItsBoundLosesValuesInASplit(t *testing.T) {
-	for bound, want := range map[int64]engine.State{1 << 20: engine.Resolved, 50 << 10: engine.Failed} {
+	for bound, want := range map[int64]kv.State{1 << 20: kv.Resolved, 50 << 10: kv.Failed} {
 		synctest.Test(t, func(t *testing.T) {
 			c := openBounded(t, bound, "small", "large")
 			isolate(c)
@@ -145,7 +146,7 @@ func TestHistoryBeyondItsBoundLosesValuesInASplit(t *testing.T) {
 			c.Pass(10 * time.Second)
 			for _, name := range c.Names() {
 				require.LessOrEqual(t, c.Node(name).Stats().HistoryBytes, bound)
-				require.Equal(t, want == engine.Failed, len(eventsOf(c, name, engine.EventAlarm)) == 1)
+				require.Equal(t, want == kv.Failed, len(eventsOf(c, name, engine.EventAlarm)) == 1)
 			}
 			heal(c)
 			c.Pass(10 * time.Second)
@@ -197,7 +198,7 @@ func TestLargeValuesMergeAfterASplit(t *testing.T) {
 					heal(c)
 					for _, name := range c.Names() {
 						e := get(t, c.Node(name), "k")
-						require.Equal(t, engine.Resolved, e.State, e.Reason)
+						require.Equal(t, kv.Resolved, e.State, e.Reason)
 						require.Equal(t, strconv.Itoa(11+2*tc.writes), string(e.Value))
 					}
 					require.Empty(t, errorsOf(c, "a", "b"))
@@ -211,7 +212,7 @@ func TestLargeValuesMergeAfterASplit(t *testing.T) {
 func openWithoutRuns(t *testing.T) *enginetest.Cluster {
 	t.Helper()
 	c := openWithoutSuspicion(t, "a", "b")
-	_, err := c.Node("a").AlterTable(t.Context(), "carts", engine.TableOptions{Ack: engine.AckLocal})
+	_, err := c.Node("a").AlterTable(t.Context(), "carts", kv.TableOptions{Ack: kv.AckLocal})
 	require.NoError(t, err)
 	activateAs(t, c.Node("a"), "sum", "sum")
 	put(t, c.Node("a"), "carts", "k", "10")
@@ -271,7 +272,7 @@ func TestWriteIsRefusedOnceRecordsWithoutValuesFillTheHistory(t *testing.T) {
 			saved, err = editPadded(t, a, saved, edited(0))
 		}
 		require.ErrorIs(t, err, merge.ErrFull)
-		require.ErrorIs(t, err, engine.ErrOverloaded)
+		require.ErrorIs(t, err, kv.ErrOverloaded)
 		require.Greater(t, writes, 80_000)
 		heal(c)
 		add(t, a, 1) // it ends the conflict, which lets the history be collected

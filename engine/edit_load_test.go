@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
@@ -21,13 +20,13 @@ import (
 // think waits between a client's read and its write, for a time that differs among clients.
 func think(client int) { <-time.After(time.Duration(client%7) * 10 * time.Millisecond) }
 
-func isStored(err error) bool { return err == nil || errors.Is(err, engine.ErrNotAcknowledged) }
+func isStored(err error) bool { return err == nil || errors.Is(err, kv.ErrNotAcknowledged) }
 
 func TestManyClientsOfOneKeyLoseNoEdit(t *testing.T) {
 	testsize.SkipUnlessFullOrRace(t)
 	for _, clients := range testsize.UnderRace([]int{150}, []int{6, 150}) { // 150 would exceed the limit on siblings without settling
 		synctest.Test(t, func(t *testing.T) {
-			c := openSums(t, engine.TableOptions{})
+			c := openSums(t, kv.TableOptions{})
 			c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Jitter: 20 * time.Millisecond, Drop: 0.02})
 			var acked atomic.Int64
 			var clientsDone sync.WaitGroup
@@ -36,13 +35,13 @@ func TestManyClientsOfOneKeyLoseNoEdit(t *testing.T) {
 				clientsDone.Go(func() {
 					for round := range 1500 / clients {
 						read, err := nodes[0].Get(t.Context(), "carts", "k")
-						if err != nil || read.State == engine.Failed {
+						if err != nil || read.State == kv.Failed {
 							t.Errorf("get: %v %s", err, read.Reason)
 							return
 						}
 						think(i)
 						ctx := identified(t.Context(), strconv.Itoa(i)+"/"+strconv.Itoa(round), 0)
-						err = tryPut(ctx, nodes[1], "k", plus(read, 1), engine.WithContext(read.Context))
+						err = tryPut(ctx, nodes[1], "k", plus(read, 1), kv.WithContext(read.Context))
 						if isStored(err) {
 							acked.Add(1)
 						} else if !errors.Is(err, kv.ErrStaleContext) {
@@ -66,7 +65,7 @@ func TestManyClientsOfOneKeyLoseNoEdit(t *testing.T) {
 func TestClientsThatReadAtOneNodeAndPutAtAnotherLoseNoEdit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients, rounds := 18, testsize.Pick(10, 60)
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Jitter: 20 * time.Millisecond, Drop: 0.02})
 		var clientsDone sync.WaitGroup
 		for i := range clients {
@@ -75,7 +74,7 @@ func TestClientsThatReadAtOneNodeAndPutAtAnotherLoseNoEdit(t *testing.T) {
 				for range rounds {
 					read, err := from.Get(t.Context(), "carts", "k")
 					think(i)
-					if err = errors.Join(err, tryPut(t.Context(), to, "k", plus(read, 1), engine.WithContext(read.Context))); !isStored(err) {
+					if err = errors.Join(err, tryPut(t.Context(), to, "k", plus(read, 1), kv.WithContext(read.Context))); !isStored(err) {
 						t.Errorf("edit: %v", err)
 					}
 				}

@@ -11,13 +11,14 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const mayBeInLostRead = "a node may have lost an earlier attempt after somebody had read it, and their edit may have brought it back: "
 
 var (
 	errPushInLostRead = reword.As(mayBeInLostRead+"look at the key, and retry or discard the write", errDiverged)
-	errPutInLostRead  = reword.As("not acknowledged: "+mayBeInLostRead+"read the key, and make the edit again if it is missing", ErrNotAcknowledged)
+	errPutInLostRead  = reword.As("not acknowledged: "+mayBeInLostRead+"read the key, and make the edit again if it is missing", kv.ErrNotAcknowledged)
 )
 
 // isPutOfRead reports whether a write is a put that merges count as a change of what its client has read.

@@ -21,11 +21,11 @@ import (
 // checkedSums loads any module as the handler "sum", with a check that accepts everything.
 type checkedSums struct{ enginetest.Handlers }
 
-func (r checkedSums) Check(ctx context.Context, _ []byte, l engine.Limits) (engine.ModuleInfo, error) {
+func (r checkedSums) Check(ctx context.Context, _ []byte, l kv.Limits) (engine.ModuleInfo, error) {
 	return r.Handlers.Check(ctx, []byte("sum"), l)
 }
 
-func (r checkedSums) Load(ctx context.Context, _ []byte, l engine.Limits) (engine.LoadedHandler, error) {
+func (r checkedSums) Load(ctx context.Context, _ []byte, l kv.Limits) (engine.LoadedHandler, error) {
 	sum, err := r.Handlers.Load(ctx, []byte("sum"), l)
 	ofNewKeys, _ := sum.(engine.NewKeyHandler)
 	return checkedSum{sum, ofNewKeys}, err
@@ -45,7 +45,7 @@ func asRepeated(w push.Write) push.Write {
 	return w
 }
 
-func savesSale(t *testing.T, at *enginetest.Node, read engine.Entry) engine.Entry {
+func savesSale(t *testing.T, at *enginetest.Node, read kv.Entry) kv.Entry {
 	t.Helper()
 	saved, err := kv.Save(t.Context(), at, "carts", read, []byte(plus(read, -1)))
 	require.NoError(t, err)
@@ -75,7 +75,7 @@ func TestLostWriteThatItsReaderHasBroughtBackIsNotRepeated(t *testing.T) {
 				c, disks := bootstrapStock(t)
 				a := c.Node("a")
 				if tc.hidesDeletes {
-					alterCarts(t, a, engine.TableOptions{Deletes: engine.HiddenDeletes})
+					alterCarts(t, a, kv.TableOptions{Deletes: kv.HiddenDeletes})
 				}
 				writer := openShop(t, a)
 				lost := writer.creates("new", 100)
@@ -116,7 +116,7 @@ func TestLostSaveThatItsReaderHasBroughtBackIsNotRepeated(t *testing.T) {
 		c, _ := bootstrapStock(t)
 		a, firstSent := c.Node("a"), time.Now()
 		send := func(at *enginetest.Node, age time.Duration) error {
-			_, err := kv.Save(identified(t.Context(), "stock", age), at, "carts", engine.Entry{Key: "new"}, []byte("100"))
+			_, err := kv.Save(identified(t.Context(), "stock", age), at, "carts", kv.Entry{Key: "new"}, []byte("100"))
 			return err
 		}
 		read := loseWrites(t, c, "new", false, func(d *enginetest.Node) { require.ErrorIs(t, send(d, 0), kv.ErrNotAcknowledged) })
@@ -170,7 +170,7 @@ func TestCheckedTableAppliesALateEditOfADeletedKeyOnce(t *testing.T) {
 		c.UseResolver(checkedSums{})
 		c.StartAll("a", "b")
 		a := c.Node("a")
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{})
+		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{})
 		require.NoError(t, err)
 		activateAs(t, a, "shop", exportsCheck)
 		put(t, a, "carts", "k", "100")
@@ -191,7 +191,7 @@ func TestCheckedTableDoesNotRepeatALostWriteThatIsBack(t *testing.T) {
 		}
 		awaitAllReady(c)
 		a := c.Node("a")
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Ack: engine.AckQuorum})
+		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk, Ack: kv.AckQuorum})
 		require.NoError(t, err)
 		activateAs(t, a, "shop", exportsCheck)
 		writer, reader := openShop(t, a), openShopWithID(t, a, 2)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
@@ -17,14 +16,14 @@ import (
 // byDeletes has what a test expects for each option of deletes. The handler "sum" counts a visible delete as 0.
 type byDeletes struct{ byDefault, hidden string }
 
-func (want byDeletes) run(t *testing.T, test func(t *testing.T, o engine.TableOptions, want string)) {
+func (want byDeletes) run(t *testing.T, test func(t *testing.T, o kv.TableOptions, want string)) {
 	t.Helper()
-	t.Run("default", func(t *testing.T) { test(t, engine.TableOptions{}, want.byDefault) })
-	t.Run("hidden", func(t *testing.T) { test(t, engine.TableOptions{Deletes: engine.HiddenDeletes}, want.hidden) })
+	t.Run("default", func(t *testing.T) { test(t, kv.TableOptions{}, want.byDefault) })
+	t.Run("hidden", func(t *testing.T) { test(t, kv.TableOptions{Deletes: kv.HiddenDeletes}, want.hidden) })
 }
 
 // sells delivers the sale of one from a read in one of three ways.
-func sells(t *testing.T, way string, s *shop, at *enginetest.Node, read engine.Entry) {
+func sells(t *testing.T, way string, s *shop, at *enginetest.Node, read kv.Entry) {
 	t.Helper()
 	switch way {
 	case "push":
@@ -84,7 +83,7 @@ func TestRestoreTellsAKeyThatItLacksFromOneThatIsDeletedLater(t *testing.T) {
 	for _, way := range []string{"push", "save"} {
 		t.Run(way, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openSums(t, engine.TableOptions{})
+				c := openSums(t, kv.TableOptions{})
 				a := c.Node("a")
 				backup := backUp(t, a)
 				put(t, a, "carts", "new", "100")
@@ -108,7 +107,7 @@ func TestRestoreTellsAKeyThatItLacksFromOneThatIsDeletedLater(t *testing.T) {
 func TestBothSidesOfASplitBringALostKeyBackOnce(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal})
+		c := openSums(t, kv.TableOptions{Ack: kv.AckLocal})
 		backup := backUp(t, c.Node("a"))
 		put(t, c.Node("a"), "carts", "new", "100")
 		read := get(t, c.Node("a"), "new")

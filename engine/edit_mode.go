@@ -63,35 +63,35 @@ func (t *table) mergeable(versions []replica.Version) []replica.Version {
 }
 
 // checkMergeMode refuses a mode that a table with these options and this handler cannot have.
-func checkMergeMode(o TableOptions, plugin string, mode kv.MergeMode) error {
+func checkMergeMode(o kv.TableOptions, plugin string, mode kv.MergeMode) error {
 	switch {
 	case mode == "" || mode == kv.MergeSiblings:
 		return nil
 	case mode != kv.MergeThreeWay && mode != kv.MergeWhole:
-		return fmt.Errorf("%w: merge %.40q: use %s or %s, or %s for a Redis table", ErrBadOption, mode, kv.MergeThreeWay, kv.MergeSiblings, kv.MergeWhole)
+		return fmt.Errorf("%w: merge %.40q: use %s or %s, or %s for a Redis table", kv.ErrBadOption, mode, kv.MergeThreeWay, kv.MergeSiblings, kv.MergeWhole)
 	case o.Evict != "":
 		return errThreeWayCache
 	case !kinds.AllowsMode(o, mode):
 		return modeRefusal(o, mode)
 	case plugin == counterHandler:
-		return fmt.Errorf("%w: merge %s: the handler %s counts every increment as it is: leave the option out", ErrBadOption, mode, plugin)
+		return fmt.Errorf("%w: merge %s: the handler %s counts every increment as it is: leave the option out", kv.ErrBadOption, mode, plugin)
 	}
 	return nil
 }
 
-func modeRefusal(o TableOptions, mode kv.MergeMode) error {
+func modeRefusal(o kv.TableOptions, mode kv.MergeMode) error {
 	switch {
 	case kinds.AllowsMode(o, kv.MergeWhole):
-		return fmt.Errorf("%w: merge %s: the values of a Redis table have types: use %s", ErrBadOption, mode, kv.MergeWhole)
+		return fmt.Errorf("%w: merge %s: the values of a Redis table have types: use %s", kv.ErrBadOption, mode, kv.MergeWhole)
 	case kinds.CanBeThreeWay(o):
-		return fmt.Errorf("%w: merge %s is for Redis tables, and the handler of any other gets whole values anyway: use %s", ErrBadOption, mode, kv.MergeThreeWay)
+		return fmt.Errorf("%w: merge %s is for Redis tables, and the handler of any other gets whole values anyway: use %s", kv.ErrBadOption, mode, kv.MergeThreeWay)
 	}
-	return fmt.Errorf("%w: merge %s: owned and content tables merge in their own ways: leave the option out", ErrBadOption, mode)
+	return fmt.Errorf("%w: merge %s: owned and content tables merge in their own ways: leave the option out", kv.ErrBadOption, mode)
 }
 
 // checkMergeOption is checkMergeMode for CreateTable and AlterTable. The mode needs a handler, unless
 // it is kv.MergeSiblings and none is named.
-func (sh *sharedState) checkMergeOption(o TableOptions, plugin string, isNamed bool, mode kv.MergeMode) error {
+func (sh *sharedState) checkMergeOption(o kv.TableOptions, plugin string, isNamed bool, mode kv.MergeMode) error {
 	needsHandler := mode != "" && (mode != kv.MergeSiblings || isNamed)
 	if err := checkMergeMode(o, plugin, mode); err != nil || !needsHandler {
 		return err
@@ -105,7 +105,7 @@ func (sh *sharedState) checkMergeOption(o TableOptions, plugin string, isNamed b
 }
 
 // modeFor returns the mode with which a module is activated in place of before, if asked is wanted.
-func (sh *sharedState) modeFor(o TableOptions, p catalogue.Plugin, before catalogue.Handler, asked kv.MergeMode) kv.MergeMode {
+func (sh *sharedState) modeFor(o kv.TableOptions, p catalogue.Plugin, before catalogue.Handler, asked kv.MergeMode) kv.MergeMode {
 	own, _ := sh.builtinOf(p.Name, p.SHA256)
 	asksForThreeWay := p.ThreeWay || own.ThreeWay
 	switch {
@@ -141,10 +141,10 @@ func (s *store) checkSameMode(name string, asked kv.MergeMode) error {
 	if !differs {
 		return nil // a table that has just been dropped differs in nothing
 	}
-	return fmt.Errorf("%w: it has merge=%s, not %s", ErrTableExists, t.mergeMode(), asked)
+	return fmt.Errorf("%w: it has merge=%s, not %s", kv.ErrTableExists, t.mergeMode(), asked)
 }
 
-var errAbsentAtSwitch = reword.As("no quorum: a change of the merge mode needs all members", ErrNoQuorum)
+var errAbsentAtSwitch = reword.As("no quorum: a change of the merge mode needs all members", kv.ErrNoQuorum)
 
 // checkSwitch refuses to change the mode of a table in use while a member is absent. That member would keep writing in
 // the old mode, and no handler could merge those versions with the others. A table without keys is exempt, so that a

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -23,7 +22,7 @@ func TestMergeModeChangesOnlyWhileAllMembersAreConnected(t *testing.T) {
 		}
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		c.Pass(10 * time.Second)
-		require.ErrorIs(t, switchTo(kv.MergeSiblings), engine.ErrNoQuorum)
+		require.ErrorIs(t, switchTo(kv.MergeSiblings), kv.ErrNoQuorum)
 		require.NoError(t, switchTo(kv.MergeThreeWay), "it keeps the mode")
 		heal(c)
 		require.NoError(t, switchTo(kv.MergeSiblings))

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/node/handlers"
@@ -25,16 +24,16 @@ type lamp struct {
 	shop *shop
 	key  string
 	// first is a read of the document as it was created.
-	first engine.Entry
+	first kv.Entry
 }
 
 // playWithLamps plays each story with its own key. They share a cluster, which takes long to compile the module.
 func playWithLamps(t *testing.T, stories ...func(*lamp)) {
 	t.Helper()
-	playWithLampsIn(t, engine.TableOptions{Deletes: engine.VisibleDeletes}, stories...)
+	playWithLampsIn(t, kv.TableOptions{Deletes: kv.VisibleDeletes}, stories...)
 }
 
-func playWithLampsIn(t *testing.T, table engine.TableOptions, stories ...func(*lamp)) {
+func playWithLampsIn(t *testing.T, table kv.TableOptions, stories ...func(*lamp)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		host, err := plugins.NewHost(plugins.Config{})
@@ -47,7 +46,7 @@ func playWithLampsIn(t *testing.T, table engine.TableOptions, stories ...func(*l
 		_, err = c.Node("a").InstallPlugin(t.Context(), "documents", builtin.Module, builtin.Limits)
 		require.NoError(t, err)
 		rules := cmp.Or(table.HandlerConfig, new(`{"/n":"sum"}`))
-		options := engine.TableOptions{Handler: "documents", HandlerConfig: rules, Schema: kv.AnyJSON, Deletes: table.Deletes, Ack: engine.AckLocal}
+		options := kv.TableOptions{Handler: "documents", HandlerConfig: rules, Schema: kv.AnyJSON, Deletes: table.Deletes, Ack: kv.AckLocal}
 		_, err = c.Node("a").CreateTable(t.Context(), "carts", options)
 		require.NoError(t, err)
 		s := openShop(t, c.Node("a"))
@@ -61,10 +60,10 @@ func playWithLampsIn(t *testing.T, table engine.TableOptions, stories ...func(*l
 	})
 }
 
-func (l *lamp) read(at string) engine.Entry { return get(l.t, l.c.Node(at), l.key) }
+func (l *lamp) read(at string) kv.Entry { return get(l.t, l.c.Node(at), l.key) }
 
 // changed lets enough time pass for records to be collected, and returns the value with one field set.
-func (l *lamp) changed(seen engine.Entry, field string, n int) []byte {
+func (l *lamp) changed(seen kv.Entry, field string, n int) []byte {
 	l.c.Pass(5 * time.Second)
 	var document map[string]int
 	require.NoError(l.t, json.Unmarshal(seen.Value, &document))
@@ -74,7 +73,7 @@ func (l *lamp) changed(seen engine.Entry, field string, n int) []byte {
 	return value
 }
 
-func (l *lamp) save(at string, seen engine.Entry, field string, n int) engine.Entry {
+func (l *lamp) save(at string, seen kv.Entry, field string, n int) kv.Entry {
 	saved, err := kv.Save(l.t.Context(), l.c.Node(at), "carts", seen, l.changed(seen, field, n))
 	require.NoError(l.t, err)
 	return saved
@@ -82,25 +81,25 @@ func (l *lamp) save(at string, seen engine.Entry, field string, n int) engine.En
 
 func (l *lamp) set(at, field string, n int) { l.save(at, l.read(at), field, n) }
 
-func (l *lamp) put(at string, value []byte, opts ...engine.WriteOption) {
-	_, err := l.c.Node(at).Put(l.t.Context(), "carts", []engine.KV{{Key: l.key, Value: value}}, opts...)
+func (l *lamp) put(at string, value []byte, opts ...kv.WriteOption) {
+	_, err := l.c.Node(at).Put(l.t.Context(), "carts", []kv.KV{{Key: l.key, Value: value}}, opts...)
 	require.NoError(l.t, err)
 }
 
-func (l *lamp) delete(at string, seen engine.Entry) (context string) {
-	deleted, err := l.c.Node(at).Delete(l.t.Context(), "carts", []string{l.key}, engine.WithContext(seen.Context))
+func (l *lamp) delete(at string, seen kv.Entry) (context string) {
+	deleted, err := l.c.Node(at).Delete(l.t.Context(), "carts", []string{l.key}, kv.WithContext(seen.Context))
 	require.NoError(l.t, err)
 	return deleted.Contexts[0]
 }
 
-func (l *lamp) offline(seen engine.Entry, field string, n int) push.Write {
+func (l *lamp) offline(seen kv.Entry, field string, n int) push.Write {
 	w := l.shop.adds(seen, 0)
 	w.Value = l.changed(seen, field, n)
 	w.EditTime = time.Now()
 	return w
 }
 
-func (l *lamp) deliver(w push.Write) engine.Entry { return l.shop.delivers(l.c.Node("b"), w) }
+func (l *lamp) deliver(w push.Write) kv.Entry { return l.shop.delivers(l.c.Node("b"), w) }
 
 func (l *lamp) split() {
 	l.c.Net().Cut([]string{"a"}, []string{"b"})
@@ -155,7 +154,7 @@ func bystanderEditsTheNote(l *lamp) {
 	l.set("a", "price", 1)
 	seen := l.read("a")
 	l.save("a", l.first, "price", 2)
-	l.put("a", l.changed(seen, "note", 1), engine.WithContext(seen.Context))
+	l.put("a", l.changed(seen, "note", 1), kv.WithContext(seen.Context))
 	l.is(`{"n":100,"note":1,"price":2}`)
 }
 
@@ -197,13 +196,13 @@ func slowDeviceRepeatsAWrite(l *lamp) {
 // The second attempt is the newest change of the price, but the correction has seen the first.
 func retryAfterACorrection(l *lamp) {
 	once := kv.WithCallOptions(l.t.Context(), kv.CallOptions{IdempotencyKey: "price"})
-	items := []engine.KV{{Key: l.key, Value: l.changed(l.first, "price", 1)}}
+	items := []kv.KV{{Key: l.key, Value: l.changed(l.first, "price", 1)}}
 	l.split()
-	_, err := l.c.Node("a").Put(once, "carts", items, engine.WithContext(l.first.Context))
+	_, err := l.c.Node("a").Put(once, "carts", items, kv.WithContext(l.first.Context))
 	require.NoError(l.t, err)
 	l.set("a", "price", 2)
 	l.c.Pass(time.Second)
-	_, err = l.c.Node("b").Put(once, "carts", items, engine.WithContext(l.first.Context))
+	_, err = l.c.Node("b").Put(once, "carts", items, kv.WithContext(l.first.Context))
 	require.NoError(l.t, err)
 	l.set("b", "note", 1)
 	l.is(`{"n":100,"note":1,"price":2}`)
@@ -215,7 +214,7 @@ func pricesAtTheHomeNode(l *lamp) {
 	for i, at := range l.c.Names() { // one of them is not the home node
 		l.c.Converge()
 		seen := l.read(at)
-		l.put(at, l.changed(seen, "note", 1+i), engine.IfUnchanged(seen.Context))
+		l.put(at, l.changed(seen, "note", 1+i), kv.IfUnchanged(seen.Context))
 	}
 	l.deliver(tuesday)
 	l.is(`{"n":100,"note":2,"price":2}`)
@@ -229,7 +228,7 @@ func conditionAtANodeThatIsBehind(l *lamp) {
 	newer.Value, newer.EditTime = []byte(`{"n":100,"note":0,"price":2}`), time.Now()
 	l.c.Pass(5 * time.Millisecond)
 	l.c.Net().Heal()
-	l.put("b", []byte(`{"n":100,"note":1,"price":1}`), engine.IfUnchanged(l.read("a").Context))
+	l.put("b", []byte(`{"n":100,"note":1,"price":1}`), kv.IfUnchanged(l.read("a").Context))
 	l.deliver(newer)
 	l.is(`{"n":100,"note":1,"price":2}`)
 }
@@ -251,14 +250,14 @@ func TestDocumentThatIsPutBackDoublesNothing(t *testing.T) {
 }
 
 func TestPutBackAfterADeleteWithoutAContextBesideAHiddenTombstone(t *testing.T) {
-	playWithLampsIn(t, engine.TableOptions{Deletes: engine.HiddenDeletes}, func(l *lamp) {
+	playWithLampsIn(t, kv.TableOptions{Deletes: kv.HiddenDeletes}, func(l *lamp) {
 		l.delete("a", l.first)
 		l.save("a", l.first, "n", 99)
 		seen := l.read("a")
 		deleted, err := l.c.Node("a").Delete(l.t.Context(), "carts", []string{l.key})
 		require.NoError(l.t, err)
 		l.save("a", seen, "n", 98)
-		l.put("a", seen.Value, engine.WithContext(deleted.Contexts[0]))
+		l.put("a", seen.Value, kv.WithContext(deleted.Contexts[0]))
 		l.is(`{"n":98,"note":0,"price":0}`)
 	})
 }
@@ -286,14 +285,14 @@ func putBackAfterAThirdEdit(l *lamp) {
 	deleted := l.delete("a", l.first)
 	l.save("a", l.first, "n", 99)
 	l.set("a", "note", 1)
-	l.put("a", []byte(`{"price": 0, "note": 0, "n": 100}`), engine.WithContext(deleted))
+	l.put("a", []byte(`{"price": 0, "note": 0, "n": 100}`), kv.WithContext(deleted))
 	l.is(`{"n":99,"note":1,"price":0}`)
 }
 
 func putBackOnBothSidesOfASplit(l *lamp) {
 	l.split()
 	for _, at := range l.c.Names() {
-		l.put(at, l.first.Value, engine.WithContext(l.delete(at, l.first)))
+		l.put(at, l.first.Value, kv.WithContext(l.delete(at, l.first)))
 		for i := range 8 {
 			l.set(at, "n", 99-i)
 		}
@@ -307,22 +306,22 @@ func putBackAfterARepeatedDelete(l *lamp) {
 	l.save("a", l.first, "note", 1)
 	seen := l.read("a")
 	once := kv.WithCallOptions(l.t.Context(), kv.CallOptions{IdempotencyKey: "delete"})
-	_, err := l.c.Node("a").Delete(once, "carts", []string{l.key}, engine.WithContext(seen.Context))
+	_, err := l.c.Node("a").Delete(once, "carts", []string{l.key}, kv.WithContext(seen.Context))
 	require.NoError(l.t, err)
 	l.save("a", seen, "n", 99)
 	l.set("a", "note", 2)
 	l.c.Converge()
-	repeated, err := l.c.Node("b").Delete(once, "carts", []string{l.key}, engine.WithContext(seen.Context))
+	repeated, err := l.c.Node("b").Delete(once, "carts", []string{l.key}, kv.WithContext(seen.Context))
 	require.NoError(l.t, err)
-	l.put("b", seen.Value, engine.WithContext(repeated.Contexts[0]))
+	l.put("b", seen.Value, kv.WithContext(repeated.Contexts[0]))
 	l.is(`{"n":99,"note":2,"price":1}`)
 }
 
 func putBackWithConditions(l *lamp) {
 	l.split()
-	deleted, err := l.c.Node("a").Delete(l.t.Context(), "carts", []string{l.key}, engine.IfUnchanged(l.first.Context))
+	deleted, err := l.c.Node("a").Delete(l.t.Context(), "carts", []string{l.key}, kv.IfUnchanged(l.first.Context))
 	require.NoError(l.t, err)
-	l.put("a", l.first.Value, engine.IfUnchanged(deleted.Contexts[0]))
+	l.put("a", l.first.Value, kv.IfUnchanged(deleted.Contexts[0]))
 	l.set("b", "n", 99)
 	l.set("b", "note", 1)
 	l.is(`{"n":99,"note":1,"price":0}`)
@@ -332,7 +331,7 @@ func putBackWhileTheHandlerIsDisabled(l *lamp) {
 	l.set("a", "n", 99)
 	_, err := l.c.Node("a").Disable(l.t.Context(), "carts")
 	require.NoError(l.t, err)
-	l.put("a", l.first.Value, engine.WithContext(l.delete("a", l.first)))
+	l.put("a", l.first.Value, kv.WithContext(l.delete("a", l.first)))
 	_, err = l.c.Node("a").Activate(l.t.Context(), "carts", "documents")
 	require.NoError(l.t, err)
 	l.is(`{"n":99,"note":0,"price":0}`)
@@ -345,7 +344,7 @@ func putBackWhileTheOtherSideRevives(l *lamp) {
 	l.split()
 	l.deliver(sale)
 	l.set("b", "note", 1)
-	l.put("a", l.first.Value, engine.WithContext(deleted))
+	l.put("a", l.first.Value, kv.WithContext(deleted))
 	l.set("a", "price", 1)
 	l.set("a", "price", 2)
 	l.is(`{"n":99,"note":1,"price":2}`)
@@ -355,7 +354,7 @@ func otherDocumentIsACreation(l *lamp) {
 	deleted := l.delete("a", l.first)
 	l.save("a", l.first, "n", 99)
 	l.set("a", "note", 1)
-	l.put("a", []byte(`{"n":5}`), engine.WithContext(deleted))
+	l.put("a", []byte(`{"n":5}`), kv.WithContext(deleted))
 	l.is(`{"n":104,"note":1,"price":0}`)
 }
 
@@ -363,9 +362,9 @@ func putBackAfterAnErasure(l *lamp) {
 	deleted := l.delete("a", l.first)
 	err := l.c.Node("a").Erase(l.t.Context(), "carts", []string{l.key}, func() error { return nil })
 	require.NoError(l.t, err)
-	_, err = l.c.Node("a").Put(l.t.Context(), "carts", []engine.KV{{Key: l.key, Value: l.first.Value}}, engine.WithContext(deleted))
+	_, err = l.c.Node("a").Put(l.t.Context(), "carts", []kv.KV{{Key: l.key, Value: l.first.Value}}, kv.WithContext(deleted))
 	require.ErrorIs(l.t, err, kv.ErrErased)
-	l.put("a", []byte(`{"n":5}`), engine.WithContext(deleted))
+	l.put("a", []byte(`{"n":5}`), kv.WithContext(deleted))
 	l.is(`{"n":5}`)
 }
 

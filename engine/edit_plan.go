@@ -103,8 +103,8 @@ type planRules struct {
 func (sh *sharedState) planRules(t *table) planRules {
 	return planRules{
 		Rules: merge.Rules{
-			HidesDeletes:    t.options.Deletes != VisibleDeletes,
-			WinnerKeepsTime: t.options.Deletes == VisibleDeletes && !sh.store.hasOlderMember.Load(),
+			HidesDeletes:    t.options.Deletes != kv.VisibleDeletes,
+			WinnerKeepsTime: t.options.Deletes == kv.VisibleDeletes && !sh.store.hasOlderMember.Load(),
 			IgnoresNotes:    sh.store.hasPeerBefore(level15),
 		},
 		comparesUndos:         !sh.store.hasPeerBefore(level16),
@@ -113,7 +113,7 @@ func (sh *sharedState) planRules(t *table) planRules {
 }
 
 func (t *table) mergesDeletesOfValues() bool {
-	return t.options.Deletes == VisibleDeletes && !t.hasTypedValues()
+	return t.options.Deletes == kv.VisibleDeletes && !t.hasTypedValues()
 }
 
 // runPlan merges the siblings of a three-way table. The view has the calls even if there is an error.
@@ -125,7 +125,7 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 		// The key is only unavailable until the members have been asked for the missing record (fetchBase).
 		return v, errHistoryMissing
 	case err != nil:
-		v = j.viewOf(Verdict{Kind: VerdictError, Reason: err.Error()})
+		v = j.viewOf(Verdict{Kind: kv.VerdictError, Reason: err.Error()})
 		v.isIncomplete = errors.Is(err, merge.ErrIncomplete)
 		return v, nil
 	}
@@ -149,7 +149,7 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 		}
 		return run.call(ctx, older, newer, base, stamps)
 	})
-	verdict := Verdict{Kind: VerdictValue, Value: result.Bytes}
+	verdict := Verdict{Kind: kv.VerdictValue, Value: result.Bytes}
 	if err == nil {
 		verdict.Overlaps, verdict.NumOverlaps = run.overlaps.In(j.t.asHandlerSees(result.Bytes))
 	}
@@ -157,9 +157,9 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 	case errors.Is(err, errUndecided):
 		verdict, err = run.last, nil
 	case errors.Is(err, merge.ErrUnknownBase), errors.Is(err, errPlanFuel):
-		verdict, err = Verdict{Kind: VerdictError, Reason: err.Error()}, nil
+		verdict, err = Verdict{Kind: kv.VerdictError, Reason: err.Error()}, nil
 	case result.Kind == merge.Absent:
-		verdict.Kind = VerdictDelete
+		verdict.Kind = kv.VerdictDelete
 	}
 	verdict.Fuel = run.fuel
 	v = j.viewOf(verdict)
@@ -228,11 +228,11 @@ func (r *planRun) record(c mergeCall, verdict Verdict, err error) error {
 func (r *planRun) proceed(verdict Verdict) (merge.Value, error) {
 	r.last = verdict
 	switch verdict.Kind {
-	case VerdictValue:
+	case kv.VerdictValue:
 		return merge.Value{Bytes: verdict.Value}, nil
-	case VerdictDelete:
+	case kv.VerdictDelete:
 		return merge.Value{Kind: merge.Absent}, nil
-	case VerdictKeep, VerdictError:
+	case kv.VerdictKeep, kv.VerdictError:
 	}
 	return merge.Value{}, errUndecided
 }

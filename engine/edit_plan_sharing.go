@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // planWait is how long a reader waits for another's run of the same plan.
@@ -94,7 +96,7 @@ func (sh *sharedState) runShared(ctx context.Context, job Job) view {
 	isFirst, err := job.t.views.running.begin(ctx, id)
 	switch {
 	case err != nil:
-		return latest(job.versions, Unavailable, err.Error())
+		return latest(job.versions, kv.Unavailable, err.Error())
 	case isFirst:
 		defer job.endSharedRun(id)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // slowMerges takes three seconds for each call of a handler.
@@ -20,7 +21,7 @@ type slowMerges struct {
 	engine.LoadedHandler
 }
 
-func (r slowMerges) Load(ctx context.Context, module []byte, l engine.Limits) (_ engine.LoadedHandler, err error) {
+func (r slowMerges) Load(ctx context.Context, module []byte, l kv.Limits) (_ engine.LoadedHandler, err error) {
 	r.LoadedHandler, err = r.Handlers.Load(ctx, module, l)
 	return r, err
 }
@@ -42,13 +43,13 @@ func TestWatcherGetsTheResultOfAMergeThatItCouldNotWaitFor(t *testing.T) {
 		var last [2]atomic.Value
 		var numUnavailable atomic.Int64
 		for i := range last {
-			changes := a.Watch(t.Context(), "carts", engine.Pattern{})
+			changes := a.Watch(t.Context(), "carts", kv.Pattern{})
 			go func() {
 				for change, err := range changes {
 					if err != nil { // the test has ended
 						return
 					}
-					if last[i].Store(string(change.Entry.Value)); change.Entry.State == engine.Unavailable {
+					if last[i].Store(string(change.Entry.Value)); change.Entry.State == kv.Unavailable {
 						numUnavailable.Add(1)
 					}
 				}

@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 	"github.com/kvnode/kvnode/internal/base/format/mergecheck"
 	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A card with 5 votes is removed. One node undoes that, while a late vote brings the card back at another, with 6. A node
@@ -33,7 +34,7 @@ func (r *planRun) maybeSkipUndo(ctx context.Context, c *mergeCall, v Verdict) (V
 			return v, nil
 		}
 	}
-	if !r.comparesUndos || v.Kind != VerdictValue {
+	if !r.comparesUndos || v.Kind != kv.VerdictValue {
 		return v, nil
 	}
 	values := mergecheck.ConcurrentUndo{Base: c.base.Value, Undo: undo.Value, Other: other.Value, Merged: v.Value}

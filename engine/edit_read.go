@@ -8,6 +8,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // readAttempts bounds how often a read starts again because it lacked a record.
@@ -16,7 +17,7 @@ const readAttempts = 4
 // readMerged reads a key of a three-way table that may have siblings. If a record is missing, the key
 // may just have changed, or a version may have overtaken its ancestor. With mayWait the members are
 // then asked. Otherwise the key is unavailable, and watchers are told when that ends.
-func (e *Engine) readMerged(ctx context.Context, out *Entry, t *table, key string, mayWait bool) (r seenKey) {
+func (e *Engine) readMerged(ctx context.Context, out *kv.Entry, t *table, key string, mayWait bool) (r seenKey) {
 	isComplete := func() bool {
 		r.versions, r.seen = t.partition(key).readDots(key, make([]clock.Dot, 0, usualActors))
 		*out = e.entry(ctx, t, key, canonical(e.shared.unexpired(t, r.versions)))
@@ -40,16 +41,16 @@ func (e *Engine) readMerged(ctx context.Context, out *Entry, t *table, key strin
 }
 
 // lacksRecords reports whether an entry is unavailable because a record is missing.
-func lacksRecords(e *Entry) bool {
-	return e.State == Unavailable && strings.HasSuffix(e.Reason, errHistoryMissing.Error())
+func lacksRecords(e *kv.Entry) bool {
+	return e.State == kv.Unavailable && strings.HasSuffix(e.Reason, errHistoryMissing.Error())
 }
 
 // readAvailable is readMerged, and tries again for up to timeout while the key is unavailable. The
 // error is that of ctx.
-func (e *Engine) readAvailable(ctx context.Context, out *Entry, t *table, key string, timeout time.Duration) (seenKey, error) {
+func (e *Engine) readAvailable(ctx context.Context, out *kv.Entry, t *table, key string, timeout time.Duration) (seenKey, error) {
 	for waited := time.Duration(0); ; waited += unavailablePause {
 		r := e.readMerged(ctx, out, t, key, true)
-		if out.State != Unavailable || waited >= timeout {
+		if out.State != kv.Unavailable || waited >= timeout {
 			return r, nil
 		}
 		if !wait.Sleep(ctx, unavailablePause) {

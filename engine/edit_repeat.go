@@ -37,11 +37,11 @@ const (
 )
 
 var errUndecidable = reword.As("not acknowledged: no node within reach can tell whether an earlier attempt was applied, so this one was not: "+
-	"repeat it at another node or later, with the header Kvnode-Retry if you know when the first was sent", ErrNotAcknowledged)
+	"repeat it at another node or later, with the header Kvnode-Retry if you know when the first was sent", kv.ErrNotAcknowledged)
 
 // identify gives the writes the ID of the call, if it has an idempotency key. It refuses a retry
 // that the table could not recognize.
-func (sh *sharedState) identify(ctx context.Context, t *table, ws []replica.Write, o WriteOptions) error {
+func (sh *sharedState) identify(ctx context.Context, t *table, ws []replica.Write, o kv.WriteOptions) error {
 	call := kv.CallOptionsOf(ctx)
 	hasIDs := call.IdempotencyKey != "" && t.mergeMode() == kv.MergeThreeWay && !slices.ContainsFunc(ws, func(w replica.Write) bool { return w.Fork != nil })
 	recognizesRetry := hasIDs && o.Exists == nil
@@ -98,7 +98,7 @@ func writeID(idempotencyKey, context string, w *replica.Write) merge.ID {
 // one may count. For example, the members that a write's level needs may have gone since it was applied.
 func refusalOfAttempt(ctx context.Context, t *table, ws []replica.Write, err error) error {
 	hasIDs := ws[0].Edit != nil && ws[0].Edit.ID != merge.ID{}
-	if !hasIDs || errors.Is(err, ErrNotAcknowledged) {
+	if !hasIDs || errors.Is(err, kv.ErrNotAcknowledged) {
 		return err
 	}
 	text := strings.ReplaceAll(err.Error(), "nothing was written", "this attempt was not applied")
@@ -106,7 +106,7 @@ func refusalOfAttempt(ctx context.Context, t *table, ws []replica.Write, err err
 	case slices.ContainsFunc(ws, t.hasAttempt):
 		// The client lost the answer to its first attempt. If it were told that nothing was written, it would make the
 		// edit again under a new idempotency key.
-		return reword.As("not acknowledged: an earlier attempt was applied, but cannot be confirmed now: "+text, ErrNotAcknowledged)
+		return reword.As("not acknowledged: an earlier attempt was applied, but cannot be confirmed now: "+text, kv.ErrNotAcknowledged)
 	case caller.SaveOf(ctx) == caller.FirstSave:
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // sendEdit adds 5 to what was read, with the base. age is 0 unless the request is marked as a repetition.
-func sendEdit(t *testing.T, at *enginetest.Node, read engine.Entry, id string, age time.Duration) error {
+func sendEdit(t *testing.T, at *enginetest.Node, read kv.Entry, id string, age time.Duration) error {
 	t.Helper()
 	return tryPut(identified(t.Context(), id, age), at, read.Key, plus(read, 5), kv.WithContext(read.Context), kv.WithBase(read.Value))
 }
@@ -48,7 +48,7 @@ func TestTableOnDiskRecognizesARepetitionAfterRestartsForADay(t *testing.T) {
 
 func TestNodeThatHasRestartedEmptyAsksTheMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		read := get(t, c.Node("a"), "k")
 		require.NoError(t, sendEdit(t, c.Node("b"), read, "sale", 0))
 		requireNoHistory(t, c)
@@ -59,7 +59,7 @@ func TestNodeThatHasRestartedEmptyAsksTheMembers(t *testing.T) {
 
 		isolate(c)
 		err := sendEdit(t, a, read, "sale", 0)
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		require.NoError(t, sendEdit(t, a, get(t, a, "k"), "current", 0), "an attempt would have replaced what it has read")
 		save(t, a, read, 1000) // its first attempt needs no log
 		heal(c)
@@ -71,7 +71,7 @@ func TestNodeThatHasRestartedEmptyAsksTheMembers(t *testing.T) {
 
 func TestNodeThatServesAloneRefusesARetryFromBeforeItsStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		send := func(key string, age time.Duration) error {
 			return tryPut(identified(t.Context(), "delivery", age), c.Node("a"), key, "5")
 		}
@@ -80,7 +80,7 @@ func TestNodeThatServesAloneRefusesARetryFromBeforeItsStart(t *testing.T) {
 		c.Crash("a")
 		c.Net().Cut([]string{"a"}, c.Names())
 		create(t, c.Start("a"), "carts", "sum") // as a program does at its start
-		require.ErrorIs(t, send("stock", time.Since(firstSent)), engine.ErrNotAcknowledged)
+		require.ErrorIs(t, send("stock", time.Since(firstSent)), kv.ErrNotAcknowledged)
 		require.NoError(t, send("early", 0))
 		require.NoError(t, send("early", time.Second), "it knows this attempt, although the age is rounded up")
 
@@ -98,7 +98,7 @@ func TestMembersThatAllHaveAGapStillKnowTheirOwnWrites(t *testing.T) {
 		a, b := c.Node("a"), c.Node("b")
 		old := get(t, a, "k")
 		isolate(c)
-		var inRun engine.Entry
+		var inRun kv.Entry
 		for i := range 20 {
 			if i == 10 {
 				inRun = get(t, a, "k")
@@ -120,7 +120,7 @@ func TestModifySendsItsBaseToANodeWithoutRoomForBases(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		a := c.Start("a", func(cfg *engine.Config) { cfg.LateBytes = 1 })
 		require.NoError(t, a.AwaitReady(t.Context()))
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{})
+		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{})
 		require.NoError(t, err)
 		activateAs(t, a, "sum", "sum")
 		put(t, a, "carts", "k", "10")
@@ -136,7 +136,7 @@ func TestModifySendsItsBaseToANodeWithoutRoomForBases(t *testing.T) {
 
 func TestRefusalOfARepetitionDoesNotClaimThatNothingWasWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Ack: engine.AckQuorum})
+		c := openSums(t, kv.TableOptions{Ack: kv.AckQuorum})
 		a := c.Node("a")
 		read := get(t, a, "k")
 		require.NoError(t, sendEdit(t, a, read, "sale", 0))
@@ -144,9 +144,9 @@ func TestRefusalOfARepetitionDoesNotClaimThatNothingWasWritten(t *testing.T) {
 		require.NoError(t, sendEdit(t, c.Node("b"), read, "elsewhere", 0))
 
 		known, unknown := sendEdit(t, a, read, "sale", 0), sendEdit(t, a, read, "elsewhere", 0)
-		require.ErrorIs(t, known, engine.ErrNotAcknowledged)
-		require.NotErrorIs(t, known, engine.ErrNoQuorum)
-		require.ErrorIs(t, unknown, engine.ErrNoQuorum)
+		require.ErrorIs(t, known, kv.ErrNotAcknowledged)
+		require.NotErrorIs(t, known, kv.ErrNoQuorum)
+		require.ErrorIs(t, unknown, kv.ErrNoQuorum)
 		require.NotContains(t, known.Error()+unknown.Error(), "nothing was written")
 	})
 }

@@ -11,13 +11,14 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // The handler of these tests counts a delete as 0, as that of the manual does.
 
 func deleteAsRead(t *testing.T, at *enginetest.Node, context string) {
 	t.Helper()
-	_, err := at.Delete(t.Context(), "carts", []string{"k"}, engine.WithContext(context))
+	_, err := at.Delete(t.Context(), "carts", []string{"k"}, kv.WithContext(context))
 	require.NoError(t, err)
 }
 
@@ -40,7 +41,7 @@ func TestValueThatBothSidesDeleteIsSubtractedOnce(t *testing.T) {
 		for _, created := range [][2]int{{1, 0}, {0, 1}, {1, 2}, {9, 0}, {9, 7}} {
 			t.Run(fmt.Sprint("edits", edits, "created", created), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					c := openSums(t, engine.TableOptions{})
+					c := openSums(t, kv.TableOptions{})
 					isolate(c)
 					c.Pass(5 * time.Second)
 					editDeleteAndCreate(t, c, c.Node("a"), edits[0], created[0])
@@ -58,7 +59,7 @@ func TestValueThatBothSidesDeleteIsSubtractedOnce(t *testing.T) {
 
 func TestEditBesideTwoDeletesLosesTheValueOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		c.Net().Cut([]string{"a"}, []string{"b", "c"})
 		c.Net().Cut([]string{"b"}, []string{"c"})
 		c.Pass(5 * time.Second)
@@ -73,7 +74,7 @@ func TestEditBesideTwoDeletesLosesTheValueOnce(t *testing.T) {
 func TestLateDeleteOfADeletedValueSubtractsNothing(t *testing.T) {
 	for _, isApart := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openSums(t, engine.TableOptions{})
+			c := openSums(t, kv.TableOptions{})
 			read := get(t, c.Node("a"), "k")
 			if isApart {
 				isolate(c)
@@ -89,7 +90,7 @@ func TestLateDeleteOfADeletedValueSubtractsNothing(t *testing.T) {
 
 func TestLateDeleteSubtractsWhatNobodyElseHasDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		editDeleteAndCreate(t, c, c.Node("b"), 0, 2)
 		read := get(t, c.Node("a"), "k")
 		add(t, c.Node("b"), 5)
@@ -101,7 +102,7 @@ func TestLateDeleteSubtractsWhatNobodyElseHasDeleted(t *testing.T) {
 
 func TestDeleteCountsAlthoughAnotherWasTakenBack(t *testing.T) {
 	afterAPutBack := func(l *lamp) {
-		l.put("b", l.first.Value, engine.WithContext(l.delete("b", l.first)))
+		l.put("b", l.first.Value, kv.WithContext(l.delete("b", l.first)))
 		l.c.Pass(5 * time.Second)
 		l.delete("a", l.first)
 		heal(l.c)
@@ -117,7 +118,7 @@ func TestDeleteCountsAlthoughAnotherWasTakenBack(t *testing.T) {
 func TestCreationAtANodeWithASlowClockIsNewerThanTheDeleteBeforeIt(t *testing.T) {
 	for _, behind := range []time.Duration{30 * time.Second, 7 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openSums(t, engine.TableOptions{})
+			c := openSums(t, kv.TableOptions{})
 			slow := c.Start("slow", func(cfg *engine.Config) { cfg.Now = func() time.Time { return time.Now().Add(-behind) } })
 			require.NoError(t, slow.AwaitReady(t.Context()))
 			deleted := time.Now()

@@ -66,7 +66,7 @@ func (b *boot) replayedVersions(l *replaySet, from *partition, key string) []rep
 	switch {
 	case len(siblings) < 2:
 		return siblings
-	case v.state != Resolved || len(v.value) > MaxValueBytes:
+	case v.state != kv.Resolved || len(v.value) > kv.MaxValueBytes:
 		return versions
 	case v.absent:
 		return nil

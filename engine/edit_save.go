@@ -30,10 +30,10 @@ import (
 // A save changes only what the person has changed. It keeps the key's expiry time, and of an unresolved key it
 // replaces only the sibling that was shown.
 
-var errSaveFromDevice = fmt.Errorf("%w (the entry was read at a device: save it there)", ErrBadContext)
+var errSaveFromDevice = fmt.Errorf("%w (the entry was read at a device: save it there)", kv.ErrBadContext)
 
 var errHandlerAwaited = fmt.Errorf("%w: a save needs a three-way table, and this node has missed a change of the tables or their handlers: "+
-	"try again, or at another node", ErrNotReady)
+	"try again, or at another node", kv.ErrNotReady)
 
 // hasCatalogueGap reports whether a write to the catalogue is missing, although a later one of its actor has arrived.
 func (s *store) hasCatalogueGap() bool {
@@ -42,18 +42,18 @@ func (s *store) hasCatalogueGap() bool {
 }
 
 // putSave implements Put for a save, whose options have been validated.
-func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, kvs []KV, o WriteOptions) (Written, error) {
+func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	t, err := e.routedTable(ctx, name)
 	if err != nil {
-		return Written{}, err
+		return kv.Written{}, err
 	}
 	lacksHandler := !t.isThreeWay() && !e.shared.store.hasHandler(t)
 	if lacksHandler && e.shared.store.hasCatalogueGap() {
 		// The record of a new table has overtaken that of its handler. A client would not repeat a refused save.
-		return Written{}, errHandlerAwaited
+		return kv.Written{}, errHandlerAwaited
 	}
 	if t.mergeMode() != kv.MergeThreeWay || t.ordersAtHome() {
-		return Written{}, kinds.RefuseSave(t.name)
+		return kv.Written{}, kinds.RefuseSave(t.name)
 	}
 	w := &ws[0]
 	keepsExpiry := o.TTL == nil && w.Ends.IsNever()
@@ -81,7 +81,7 @@ func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, k
 }
 
 // useSavedRead makes w an edit of what the client of a save has read.
-func (e *Engine) useSavedRead(t *table, w *replica.Write, o WriteOptions) error {
+func (e *Engine) useSavedRead(t *table, w *replica.Write, o kv.WriteOptions) error {
 	seen, err := e.shared.readSaved(t, w.Key, o)
 	if err != nil {
 		return err
@@ -113,7 +113,7 @@ func (e *Engine) useSavedRead(t *table, w *replica.Write, o WriteOptions) error 
 }
 
 // readSaved decodes the context of a save. Its Edit is never nil if there is no error.
-func (sh *sharedState) readSaved(t *table, key string, o WriteOptions) (replica.Precondition, error) {
+func (sh *sharedState) readSaved(t *table, key string, o kv.WriteOptions) (replica.Precondition, error) {
 	switch {
 	case o.Context == caller.AbsentContext:
 		return readOfNoVersion(merge.Value{Kind: merge.Absent}), nil

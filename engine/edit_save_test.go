@@ -14,12 +14,12 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func trySave(ctx context.Context, at *enginetest.Node, seen engine.Entry, n int, opts ...engine.WriteOption) (engine.Entry, error) {
+func trySave(ctx context.Context, at *enginetest.Node, seen kv.Entry, n int, opts ...kv.WriteOption) (kv.Entry, error) {
 	return kv.Save(ctx, at, "carts", seen, []byte(plus(seen, n)), opts...)
 }
 
 // save adds n to what was seen.
-func save(t *testing.T, at *enginetest.Node, seen engine.Entry, n int) engine.Entry {
+func save(t *testing.T, at *enginetest.Node, seen kv.Entry, n int) kv.Entry {
 	t.Helper()
 	saved, err := trySave(t.Context(), at, seen, n)
 	require.NoError(t, err)
@@ -31,7 +31,7 @@ func save(t *testing.T, at *enginetest.Node, seen engine.Entry, n int) engine.En
 func openSumsOnDisks(t *testing.T) (c *enginetest.Cluster, restart func()) {
 	t.Helper()
 	c, diskA, diskB := onTwoDisks(t)
-	_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk})
+	_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk})
 	require.NoError(t, err)
 	activateAs(t, c.Node("a"), "sum", "sum")
 	put(t, c.Node("a"), "carts", "k", "10")
@@ -61,7 +61,7 @@ func TestSaveCountsAfterRestartsAndRetirements(t *testing.T) {
 		}
 		require.Positive(t, c.Count(engine.EventRetired))
 
-		for _, seen := range []engine.Entry{single, own, merged, merged} {
+		for _, seen := range []kv.Entry{single, own, merged, merged} {
 			save(t, c.Node("b"), seen, 1000)
 		}
 		everywhere(t, c, "k", "4113")
@@ -70,26 +70,26 @@ func TestSaveCountsAfterRestartsAndRetirements(t *testing.T) {
 
 func TestSavesOfAnAbsentKeyAreCreations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		absent, err := c.Node("a").Get(t.Context(), "carts", "new")
-		require.ErrorIs(t, err, engine.ErrNotFound)
+		require.ErrorIs(t, err, kv.ErrNotFound)
 		save(t, c.Node("a"), absent, 1)
 		save(t, c.Node("b"), absent, 10)
-		save(t, c.Node("c"), engine.Entry{Key: "new"}, 100) // as a read replica returns it
+		save(t, c.Node("c"), kv.Entry{Key: "new"}, 100) // as a read replica returns it
 		everywhere(t, c, "new", "111")
 	})
 }
 
 func TestSaveOfAnUnresolvedKeyReplacesOnlyTheSiblingThatWasShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a := c.Node("a")
 		fork(t, a, "k", "11", "12")
 		_, err := a.Disable(t.Context(), "carts")
 		require.NoError(t, err)
 		for range 3 {
 			seen := get(t, a, "k")
-			require.Equal(t, engine.Disabled, seen.State)
+			require.Equal(t, kv.Disabled, seen.State)
 			save(t, a, seen, 100)
 		}
 		activateAs(t, a, "sum", "sum")
@@ -98,7 +98,7 @@ func TestSaveOfAnUnresolvedKeyReplacesOnlyTheSiblingThatWasShown(t *testing.T) {
 }
 
 func TestSaveKeepsTheExpiryTimeThatTheKeyHasNow(t *testing.T) {
-	byDeletes{byDefault: "5", hidden: "15"}.run(t, func(t *testing.T, o engine.TableOptions, want string) {
+	byDeletes{byDefault: "5", hidden: "15"}.run(t, func(t *testing.T, o kv.TableOptions, want string) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
 			c := openSums(t, o)
@@ -122,19 +122,19 @@ func TestSaveKeepsTheExpiryTimeThatTheKeyHasNow(t *testing.T) {
 
 func TestSaveIntoAReplacedTableNeedsItsConsent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a := c.Node("a")
 		seen := get(t, a, "k")
 		absent, _ := a.Get(t.Context(), "carts", "new")
 		require.NoError(t, a.DropTable(t.Context(), "carts"))
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Handler: "sum"})
+		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Handler: "sum"})
 		require.NoError(t, err)
 		put(t, a, "carts", "k", "500")
 		_, err = trySave(t.Context(), a, seen, 1)
-		require.ErrorIs(t, err, engine.ErrBadContext)
+		require.ErrorIs(t, err, kv.ErrBadContext)
 		require.ErrorContains(t, err, "--accept-old-writes")
 
-		_, err = a.AlterTable(t.Context(), "carts", engine.TableOptions{AcceptOldWrites: true})
+		_, err = a.AlterTable(t.Context(), "carts", kv.TableOptions{AcceptOldWrites: true})
 		require.NoError(t, err)
 		save(t, a, seen, 1)
 		save(t, a, absent, 7)
@@ -143,14 +143,14 @@ func TestSaveIntoAReplacedTableNeedsItsConsent(t *testing.T) {
 		for _, context := range []string{seen.Context + push.CopySuffix, push.PendingPrefix + "abc", "nonsense", kv.Tag(seen.Context)} {
 			seen.Context = context
 			_, err = trySave(t.Context(), a, seen, 1)
-			require.ErrorIs(t, err, engine.ErrBadContext, context)
+			require.ErrorIs(t, err, kv.ErrBadContext, context)
 		}
 	})
 }
 
 func TestSaveNeedsATableThatMergesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		siblings, ordered := openWith(t, engine.TableOptions{}), openSums(t, engine.TableOptions{Order: kv.HomeOrder})
+		siblings, ordered := openWith(t, kv.TableOptions{}), openSums(t, kv.TableOptions{Order: kv.HomeOrder})
 		put(t, siblings.Node("a"), "carts", "k", "10")
 		for _, c := range []*enginetest.Cluster{siblings, ordered} {
 			_, err := trySave(t.Context(), c.Node("a"), get(t, c.Node("a"), "k"), 1)
@@ -175,7 +175,7 @@ func TestLateWriteIsRefusedOnlyIfItWouldFailAReadableKey(t *testing.T) {
 		require.ErrorContains(t, err, "--base-file")
 		_, err = a.Delete(t.Context(), "carts", []string{"k"}, kv.WithContext(seen.Context))
 		require.ErrorIs(t, err, kv.ErrStaleContext)
-		alterCarts(t, a, engine.TableOptions{Deletes: engine.HiddenDeletes})
+		alterCarts(t, a, kv.TableOptions{Deletes: kv.HiddenDeletes})
 		_, err = a.Delete(t.Context(), "carts", []string{"k"}, kv.WithContext(seen.Context))
 		require.NoError(t, err, "a hidden delete loses anyway")
 		everywhere(t, c, "k", "11")
@@ -189,7 +189,7 @@ func TestLateWriteIsRefusedOnlyIfItWouldFailAReadableKey(t *testing.T) {
 		edit(t, a, unresolved, 0)
 		activateAs(t, a, "sum", "sum")
 		require.ErrorIs(t, tryPut(t.Context(), a, "k", "7", kv.WithContext(unresolved.Context)), kv.ErrStaleContext, "a second merge by hand")
-		require.Equal(t, engine.Single, get(t, a, "k").State)
+		require.Equal(t, kv.Single, get(t, a, "k").State)
 	})
 }
 
@@ -204,14 +204,14 @@ func TestSaveWithAnotherBaseThanWasReadIsRefused(t *testing.T) {
 		requireNoHistory(t, c)
 		restart()
 		s := openShop(t, c.Node("a"))
-		for _, wrong := range []engine.Entry{single, written, own, merged} {
+		for _, wrong := range []kv.Entry{single, written, own, merged} {
 			wrong.Value = []byte("112")
 			s.isBlocked(c.Node("a"), s.adds(wrong, -103), "bad_context")
 		}
 		restored := fresh(t, 2)
 		restore(t, restored, backUp(t, c.Node("a")), kv.RestoreStorage(kv.InMemory))
 		for _, at := range []*enginetest.Node{c.Node("a"), restored} {
-			for _, seen := range []engine.Entry{single, written, own, merged} {
+			for _, seen := range []kv.Entry{single, written, own, merged} {
 				wrong := seen
 				wrong.Value = get(t, at, "k").Value
 				_, err := kv.Save(t.Context(), at, "carts", wrong, []byte("9"))

@@ -6,12 +6,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // readConflict gives the key k two siblings, and reads it.
-func readConflict(t *testing.T, at *enginetest.Node) engine.Entry {
+func readConflict(t *testing.T, at *enginetest.Node) kv.Entry {
 	t.Helper()
 	original := get(t, at, "k")
 	edit(t, at, original, 1)
@@ -28,7 +28,7 @@ func settleAll(t *testing.T, at *enginetest.Node) {
 
 func TestSettlementDoesNotUndoAnOfflineDelete(t *testing.T) {
 	t.Run("that arrives later", func(t *testing.T) {
-		withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+		withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 			t.Helper()
 			read := readConflict(t, c.Node("a"))
 			settleAll(t, c.Node("a"))
@@ -38,7 +38,7 @@ func TestSettlementDoesNotUndoAnOfflineDelete(t *testing.T) {
 		})
 	})
 	t.Run("on the other side of a split", func(t *testing.T) {
-		byDeletes{byDefault: "0"}.run(t, func(t *testing.T, o engine.TableOptions, want string) {
+		byDeletes{byDefault: "0"}.run(t, func(t *testing.T, o kv.TableOptions, want string) {
 			t.Helper()
 			withShop(t, o, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 				t.Helper()
@@ -56,7 +56,7 @@ func TestSettlementDoesNotUndoAnOfflineDelete(t *testing.T) {
 		})
 	})
 	t.Run("but an edit does", func(t *testing.T) {
-		byDeletes{byDefault: "1", hidden: "14"}.run(t, func(t *testing.T, o engine.TableOptions, want string) {
+		byDeletes{byDefault: "1", hidden: "14"}.run(t, func(t *testing.T, o kv.TableOptions, want string) {
 			t.Helper()
 			withShop(t, o, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 				t.Helper()
@@ -70,7 +70,7 @@ func TestSettlementDoesNotUndoAnOfflineDelete(t *testing.T) {
 }
 
 func TestSettlementDoesNotMakeAValueNewer(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, _ *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, _ *shop) {
 		t.Helper()
 		read := readConflict(t, c.Node("a"))
 		c.Pass(3 * time.Second)

@@ -18,7 +18,7 @@ import (
 )
 
 // openSums returns three nodes with the three-way table carts, whose key k is 10 and has no history.
-func openSums(t *testing.T, o engine.TableOptions) *enginetest.Cluster {
+func openSums(t *testing.T, o kv.TableOptions) *enginetest.Cluster {
 	t.Helper()
 	c := openWith(t, o)
 	activateAs(t, c.Node("a"), "sum", "sum")
@@ -36,15 +36,15 @@ func requireNoHistory(t *testing.T, c *enginetest.Cluster) {
 }
 
 // plus returns the entry's number, or 0, plus n.
-func plus(e engine.Entry, n int) string {
+func plus(e kv.Entry, n int) string {
 	was, _ := strconv.Atoi(string(e.Value))
 	return strconv.Itoa(was + n)
 }
 
 // edit writes what was read plus n, with the context of that read.
-func edit(t *testing.T, at *enginetest.Node, read engine.Entry, n int) engine.Written {
+func edit(t *testing.T, at *enginetest.Node, read kv.Entry, n int) kv.Written {
 	t.Helper()
-	w, err := at.Put(t.Context(), "carts", []engine.KV{{Key: read.Key, Value: []byte(plus(read, n))}}, engine.WithContext(read.Context))
+	w, err := at.Put(t.Context(), "carts", []kv.KV{{Key: read.Key, Value: []byte(plus(read, n))}}, kv.WithContext(read.Context))
 	require.NoError(t, err)
 	return w
 }
@@ -66,7 +66,7 @@ func identified(ctx context.Context, key string, retry time.Duration) context.Co
 
 func TestEveryEditCountsThroughSeveralRoundsAndALateReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a, b := c.Node("a"), c.Node("b")
 		original := get(t, b, "k")
 		edit(t, b, original, 1)
@@ -97,15 +97,15 @@ func TestEveryEditCountsThroughSeveralRoundsAndALateReturn(t *testing.T) {
 func TestContextOfAPutCoversOnlyItsOwnEdit(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a := c.Node("a")
 		saved := get(t, a, "k")
 		add(t, c.Node("b"), 1000)
 		for range 200 { // long enough for the chain to be settled
-			saved = engine.Entry{Key: "k", Value: []byte(plus(saved, 1)), Context: edit(t, a, saved, 1).Contexts[0]}
+			saved = kv.Entry{Key: "k", Value: []byte(plus(saved, 1)), Context: edit(t, a, saved, 1).Contexts[0]}
 		}
 		everywhere(t, c, "k", "1210")
-		require.ErrorIs(t, tryPut(t.Context(), a, "k", "0", kv.IfUnchanged(kv.Tag(saved.Context))), engine.ErrConflict, "the writer has not seen the siblings")
+		require.ErrorIs(t, tryPut(t.Context(), a, "k", "0", kv.IfUnchanged(kv.Tag(saved.Context))), kv.ErrConflict, "the writer has not seen the siblings")
 		conflict, err := a.Conflict(t.Context(), get(t, a, "k").Conflict)
 		require.NoError(t, err)
 		require.LessOrEqual(t, conflict.NumCalls, 66)
@@ -114,13 +114,13 @@ func TestContextOfAPutCoversOnlyItsOwnEdit(t *testing.T) {
 
 func TestReaderOfOnlyTheValueOfAnUnresolvedKeyDiscardsNoSibling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a := c.Node("a")
 		_, err := a.Disable(t.Context(), "carts")
 		require.NoError(t, err)
 		fork(t, a, "k", "110", "11")
 		shown := get(t, a, "k")
-		require.Equal(t, engine.Disabled, shown.State)
+		require.Equal(t, kv.Disabled, shown.State)
 		shown.Context = partial.Context(shown)
 		edit(t, a, shown, 1)
 		_, err = a.Rollback(t.Context(), "carts")
@@ -133,7 +133,7 @@ func TestWritesWithoutAContextAreEditsOfTheResult(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	for _, order := range []kv.Order{kv.AnyOrder, kv.HomeOrder} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openSums(t, engine.TableOptions{Order: order})
+			c := openSums(t, kv.TableOptions{Order: order})
 			want := 10
 			for round := range 3 {
 				isolate(c)
@@ -169,7 +169,7 @@ func TestWritesWithoutAContextAreEditsOfTheResult(t *testing.T) {
 func TestBaseOfALateWriteIsFetchedOrSentOrRefused(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a, b := c.Node("a"), c.Node("b")
 		fork(t, a, "k", "11", "12")
 		merged := get(t, a, "k")
@@ -187,11 +187,11 @@ func TestBaseOfALateWriteIsFetchedOrSentOrRefused(t *testing.T) {
 		for _, name := range c.Names() {
 			engine.ForgetMergedValues(c.Node(name).Engine, "carts")
 		}
-		write := func(opts ...engine.WriteOption) error {
-			return tryPut(identified(t.Context(), "late", 0), b, "k", plus(merged, 1000), append(opts, engine.WithContext(merged.Context))...)
+		write := func(opts ...kv.WriteOption) error {
+			return tryPut(identified(t.Context(), "late", 0), b, "k", plus(merged, 1000), append(opts, kv.WithContext(merged.Context))...)
 		}
 		require.ErrorIs(t, write(), kv.ErrStaleContext)
-		require.ErrorIs(t, write(kv.WithBase([]byte("12"))), engine.ErrBadContext)
+		require.ErrorIs(t, write(kv.WithBase([]byte("12"))), kv.ErrBadContext)
 		require.NoError(t, write(kv.WithBase(merged.Value)))
 		everywhere(t, c, "k", "1114")
 
@@ -200,14 +200,14 @@ func TestBaseOfALateWriteIsFetchedOrSentOrRefused(t *testing.T) {
 		for _, name := range c.Names() {
 			engine.ForgetMergedValues(c.Node(name).Engine, "carts")
 		}
-		require.ErrorIs(t, tryPut(t.Context(), b, "k", "5", engine.WithContext(merged.Context)), kv.ErrStaleContext, "also without an ID")
+		require.ErrorIs(t, tryPut(t.Context(), b, "k", "5", kv.WithContext(merged.Context)), kv.ErrStaleContext, "also without an ID")
 		everywhere(t, c, "k", "1114")
 	})
 }
 
 func TestBaseThatOnlyAnAbsentNodeHasShownIsMergedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a, b := c.Node("a"), c.Node("b")
 		original := get(t, a, "k")
 		edit(t, a, original, 1)
@@ -223,7 +223,7 @@ func TestBaseThatOnlyAnAbsentNodeHasShownIsMergedAgain(t *testing.T) {
 
 func TestWriterDiscardsNoSiblingOfAKeyThatIsUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a, b := c.Node("a"), c.Node("b")
 		isolate(c)
 		add(t, a, 1)
@@ -231,7 +231,7 @@ func TestWriterDiscardsNoSiblingOfAKeyThatIsUnavailable(t *testing.T) {
 		add(t, b, 500)
 		edit(t, b, get(t, a, "k"), 100) // b lacks the edit that this one is based on
 		unavailable := get(t, b, "k")
-		require.Equal(t, engine.Unavailable, unavailable.State)
+		require.Equal(t, kv.Unavailable, unavailable.State)
 		edit(t, b, unavailable, 10000)
 		heal(c)
 		everywhere(t, c, "k", "11111")
@@ -241,12 +241,12 @@ func TestWriterDiscardsNoSiblingOfAKeyThatIsUnavailable(t *testing.T) {
 func TestRetriedCreationCountsOnceAlthoughItsKeyWasDeletedMeanwhile(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a, b := c.Node("a"), c.Node("b")
 		addSlowly := func(times int) {
 			for range times {
 				read, _ := a.Get(t.Context(), "carts", "new") // it is absent at first
-				require.NoError(t, tryPut(t.Context(), a, "new", plus(read, 1), engine.WithContext(read.Context)))
+				require.NoError(t, tryPut(t.Context(), a, "new", plus(read, 1), kv.WithContext(read.Context)))
 				c.Pass(time.Second)
 			}
 		}
@@ -257,8 +257,8 @@ func TestRetriedCreationCountsOnceAlthoughItsKeyWasDeletedMeanwhile(t *testing.T
 		addSlowly(5)
 		_, err = a.Delete(t.Context(), "carts", []string{"new"})
 		require.NoError(t, err)
-		require.NoError(t, tryPut(identified(t.Context(), "id", 0), a, "new", "1000", engine.WithContext(absent.Context)))
-		require.NoError(t, tryPut(identified(t.Context(), "id", time.Second), b, "new", "1000", engine.WithContext(absent.Context)))
+		require.NoError(t, tryPut(identified(t.Context(), "id", 0), a, "new", "1000", kv.WithContext(absent.Context)))
+		require.NoError(t, tryPut(identified(t.Context(), "id", time.Second), b, "new", "1000", kv.WithContext(absent.Context)))
 		addSlowly(20)
 		heal(c)
 		everywhere(t, c, "new", "1020")
@@ -267,15 +267,15 @@ func TestRetriedCreationCountsOnceAlthoughItsKeyWasDeletedMeanwhile(t *testing.T
 
 func TestAllNodesMergeAgainWhenDeletesBecomeVisible(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Deletes: engine.HiddenDeletes})
+		c := openSums(t, kv.TableOptions{Deletes: kv.HiddenDeletes})
 		a := c.Node("a")
 		read := get(t, a, "k")
-		_, err := a.Delete(t.Context(), "carts", []string{"k"}, engine.WithContext(read.Context))
+		_, err := a.Delete(t.Context(), "carts", []string{"k"}, kv.WithContext(read.Context))
 		require.NoError(t, err)
 		edit(t, a, read, 1)
 		edit(t, a, read, 2)
 		everywhere(t, c, "k", "13")
-		_, err = a.AlterTable(t.Context(), "carts", engine.TableOptions{Deletes: kv.VisibleDeletes})
+		_, err = a.AlterTable(t.Context(), "carts", kv.TableOptions{Deletes: kv.VisibleDeletes})
 		require.NoError(t, err)
 		c.Pass(5 * time.Second)
 		everywhere(t, c, "k", "3")
@@ -284,13 +284,13 @@ func TestAllNodesMergeAgainWhenDeletesBecomeVisible(t *testing.T) {
 
 func TestTableGetsItsModeAlthoughItsCreationIsNotAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
-		o := engine.TableOptions{Handler: "sum", Merge: kv.MergeThreeWay}
+		c := openSums(t, kv.TableOptions{})
+		o := kv.TableOptions{Handler: "sum", Merge: kv.MergeThreeWay}
 		c.Net().SetFaults(bus.Faults{Drop: 1})
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		_, err := c.Node("a").CreateTable(ctx, "late", o)
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		c.Net().SetFaults(bus.Faults{})
 		c.Pass(5 * time.Second)
 		table, err := c.Node("b").CreateTable(t.Context(), "late", o)
@@ -301,10 +301,10 @@ func TestTableGetsItsModeAlthoughItsCreationIsNotAcknowledged(t *testing.T) {
 
 func TestChangesOfTheModeLoseNoEdit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a := c.Node("a")
 		setMode := func(mode kv.MergeMode) {
-			_, err := a.AlterTable(t.Context(), "carts", engine.TableOptions{Merge: mode})
+			_, err := a.AlterTable(t.Context(), "carts", kv.TableOptions{Merge: mode})
 			require.NoError(t, err)
 		}
 		read := get(t, a, "k")
@@ -330,9 +330,9 @@ func TestChangesOfTheModeLoseNoEdit(t *testing.T) {
 func TestRetryCountsOnce(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
-		attempt := func(at string, read engine.Entry, id string, age time.Duration, opts ...engine.WriteOption) error {
-			return tryPut(identified(t.Context(), id, age), c.Node(at), "k", plus(read, 1), append(opts, engine.WithContext(read.Context))...)
+		c := openSums(t, kv.TableOptions{})
+		attempt := func(at string, read kv.Entry, id string, age time.Duration, opts ...kv.WriteOption) error {
+			return tryPut(identified(t.Context(), id, age), c.Node(at), "k", plus(read, 1), append(opts, kv.WithContext(read.Context))...)
 		}
 		read := get(t, c.Node("a"), "k")
 		require.NoError(t, attempt("a", read, "first", 0))
@@ -342,7 +342,7 @@ func TestRetryCountsOnce(t *testing.T) {
 
 		read = get(t, c.Node("a"), "k")
 		for _, at := range c.Names() {
-			require.NoError(t, attempt(at, read, "conditional", time.Second, engine.IfUnchanged(read.Context)))
+			require.NoError(t, attempt(at, read, "conditional", time.Second, kv.IfUnchanged(read.Context)))
 		}
 		everywhere(t, c, "k", "12")
 
@@ -361,36 +361,36 @@ func TestRetryCountsOnce(t *testing.T) {
 		read = get(t, c.Node("a"), "k")
 		require.NoError(t, attempt("a", read, "forgotten", 0))
 		c.Pass(11 * time.Minute)
-		require.ErrorIs(t, attempt("a", read, "forgotten", 11*time.Minute, kv.WithBase(read.Value)), engine.ErrNotAcknowledged)
+		require.ErrorIs(t, attempt("a", read, "forgotten", 11*time.Minute, kv.WithBase(read.Value)), kv.ErrNotAcknowledged)
 		everywhere(t, c, "k", "202014")
 	})
 }
 
 func TestContextOfARetryIsNoConditionOnWhatHasReplacedItsWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a := c.Node("a")
 		read := get(t, a, "k")
 		attempt := func(age time.Duration) string {
-			w, err := a.Put(identified(t.Context(), "id", age), "carts", []engine.KV{{Key: "k", Value: []byte("11")}}, engine.WithContext(read.Context))
+			w, err := a.Put(identified(t.Context(), "id", age), "carts", []kv.KV{{Key: "k", Value: []byte("11")}}, kv.WithContext(read.Context))
 			require.NoError(t, err)
 			return w.Contexts[0]
 		}
 		attempt(0)
 		add(t, a, 100)
 		own := attempt(time.Second)
-		require.ErrorIs(t, tryPut(t.Context(), a, "k", "12", engine.IfUnchanged(own)), engine.ErrConflict)
-		require.NoError(t, tryPut(t.Context(), a, "k", "12", engine.WithContext(own)))
+		require.ErrorIs(t, tryPut(t.Context(), a, "k", "12", kv.IfUnchanged(own)), kv.ErrConflict)
+		require.NoError(t, tryPut(t.Context(), a, "k", "12", kv.WithContext(own)))
 		everywhere(t, c, "k", "112")
 	})
 }
 
 func TestContextOfARetryHasABaseAlthoughItsActorIsRetired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		read := get(t, c.Node("a"), "k")
 		attempt := func(at string, age time.Duration) string {
-			w, err := c.Node(at).Put(identified(t.Context(), "id", age), "carts", []engine.KV{{Key: "k", Value: []byte("11")}}, engine.WithContext(read.Context))
+			w, err := c.Node(at).Put(identified(t.Context(), "id", age), "carts", []kv.KV{{Key: "k", Value: []byte("11")}}, kv.WithContext(read.Context))
 			require.NoError(t, err)
 			return w.Contexts[0]
 		}
@@ -399,14 +399,14 @@ func TestContextOfARetryHasABaseAlthoughItsActorIsRetired(t *testing.T) {
 		c.Restart("c")
 		c.Pass(3 * time.Minute)
 		require.NotEmpty(t, eventsOf(c, "a", engine.EventRetired))
-		require.NoError(t, tryPut(t.Context(), c.Node("a"), "k", "12", engine.WithContext(attempt("a", 3*time.Minute))))
+		require.NoError(t, tryPut(t.Context(), c.Node("a"), "k", "12", kv.WithContext(attempt("a", 3*time.Minute))))
 		everywhere(t, c, "k", "112")
 	})
 }
 
 func TestConditionalCreationCountsOnceWhateverDeleteItReplaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		isolate(c)
 		var absent string
 		for age, name := range []string{"a", "b"} {
@@ -416,7 +416,7 @@ func TestConditionalCreationCountsOnceWhateverDeleteItReplaces(t *testing.T) {
 			if absent == "" {
 				absent = deleted.Contexts[0]
 			}
-			require.NoError(t, tryPut(identified(t.Context(), "id", time.Duration(age)*time.Second), at, "k", "1", engine.IfUnchanged(absent)))
+			require.NoError(t, tryPut(identified(t.Context(), "id", time.Duration(age)*time.Second), at, "k", "1", kv.IfUnchanged(absent)))
 		}
 		heal(c)
 		everywhere(t, c, "k", "1")
@@ -426,7 +426,7 @@ func TestConditionalCreationCountsOnceWhateverDeleteItReplaces(t *testing.T) {
 func TestRetryIsRefusedByATableThatIsNotThreeWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := open(t, "union", "a").Node("a")
-		require.ErrorIs(t, tryPut(identified(t.Context(), "id", time.Second), a, "k", "v"), engine.ErrNotAcknowledged)
+		require.ErrorIs(t, tryPut(identified(t.Context(), "id", time.Second), a, "k", "v"), kv.ErrNotAcknowledged)
 		require.Equal(t, "(key not found)", a.Value(t.Context(), "carts", "k"))
 	})
 }
@@ -434,7 +434,7 @@ func TestRetryIsRefusedByATableThatIsNotThreeWay(t *testing.T) {
 func TestDeleteIsAnEdit(t *testing.T) {
 	for deletes, want := range map[kv.Deletes]string{kv.HiddenDeletes: "13", kv.VisibleDeletes: "3"} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openSums(t, engine.TableOptions{Deletes: deletes})
+			c := openSums(t, kv.TableOptions{Deletes: deletes})
 			read := get(t, c.Node("a"), "k")
 			_, err := c.Node("b").Delete(t.Context(), "carts", []string{"k"})
 			require.NoError(t, err)
@@ -449,7 +449,7 @@ func TestDeleteIsAnEdit(t *testing.T) {
 
 func TestKeyWithOnlyDeletesIsNoConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Deletes: kv.VisibleDeletes})
+		c := openSums(t, kv.TableOptions{Deletes: kv.VisibleDeletes})
 		a := c.Node("a")
 		_, err := a.Disable(t.Context(), "carts")
 		require.NoError(t, err)
@@ -461,20 +461,20 @@ func TestKeyWithOnlyDeletesIsNoConflict(t *testing.T) {
 		}
 		require.Len(t, get(t, a, "k").Siblings, 3)
 		for _, own := range saved {
-			_, err := a.Delete(t.Context(), "carts", []string{"k"}, engine.WithContext(own))
+			_, err := a.Delete(t.Context(), "carts", []string{"k"}, kv.WithContext(own))
 			require.NoError(t, err)
 		}
 		entry, err := a.Get(t.Context(), "carts", "k")
-		require.ErrorIs(t, err, engine.ErrNotFound)
+		require.ErrorIs(t, err, kv.ErrNotFound)
 		require.Empty(t, entry.Siblings)
 	})
 }
 
 func TestHandlerNeverSeesAnExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Deletes: kv.VisibleDeletes})
+		c := openSums(t, kv.TableOptions{Deletes: kv.VisibleDeletes})
 		put(t, c.Node("a"), "carts", "k", "20", kv.WithTTL(5*time.Second))
-		reads := []engine.Entry{get(t, c.Node("a"), "k"), get(t, c.Node("b"), "k")}
+		reads := []kv.Entry{get(t, c.Node("a"), "k"), get(t, c.Node("b"), "k")}
 		isolate(c)
 		edit(t, c.Node("a"), reads[0], 1)
 		c.Pass(10 * time.Second)
@@ -490,7 +490,7 @@ func TestLongSplitKeepsOnlyTheEndsOfEachSide(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		isolate(c)
 		for range 1000 {
 			add(t, c.Node("a"), 1)
@@ -509,7 +509,7 @@ func TestLongSplitKeepsOnlyTheEndsOfEachSide(t *testing.T) {
 func TestEditOfAReadFromBeforeASplitStartsNoRun(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a, b := c.Node("a"), c.Node("b")
 		early := get(t, a, "k")
 		for i := range 200 { // some are in the same partition
@@ -531,7 +531,7 @@ func TestEditOfAReadFromBeforeASplitStartsNoRun(t *testing.T) {
 func TestRecordsSurviveTheLossOfAllProcesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, diskA, diskB := onTwoDisks(t)
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk})
 		require.NoError(t, err)
 		activateAs(t, c.Node("a"), "sum", "sum")
 		put(t, c.Node("a"), "carts", "k", "10")
@@ -559,7 +559,7 @@ func TestRecordsSurviveTheLossOfAllProcesses(t *testing.T) {
 func TestNodeThatStartsEmptyInASplitStillMerges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, diskA, _ := onTwoDisks(t)
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.InMemory})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.InMemory})
 		require.NoError(t, err)
 		activateAs(t, c.Node("a"), "sum", "sum")
 		put(t, c.Node("a"), "carts", "k", "5")
@@ -580,12 +580,12 @@ func TestNodeThatStartsEmptyInASplitStillMerges(t *testing.T) {
 
 func TestTrapInTheThirdCallRestartsOneNodeOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a := c.Node("a")
 		original := get(t, a, "k")
-		var saved engine.Entry
+		var saved kv.Entry
 		for _, n := range []int{1, 2, 3, -676} {
-			saved = engine.Entry{Key: "k", Value: []byte(plus(original, n)), Context: edit(t, a, original, n).Contexts[0]}
+			saved = kv.Entry{Key: "k", Value: []byte(plus(original, n)), Context: edit(t, a, original, n).Contexts[0]}
 		}
 		c.Await("a restart", func() bool { return c.Count(engine.EventRestart) > 0 })
 		c.Restarted(eventsOf(c, "", engine.EventRestart)[0].Node)
@@ -594,7 +594,7 @@ func TestTrapInTheThirdCallRestartsOneNodeOnce(t *testing.T) {
 		c.Pass(20 * time.Second)
 		require.Equal(t, 1, c.Count(engine.EventRestart), "a partial write does not lift the quarantine")
 		e := get(t, c.Node("c"), "k")
-		require.Equal(t, engine.Quarantined, e.State)
+		require.Equal(t, kv.Quarantined, e.State)
 		require.Len(t, e.Siblings, 4)
 	})
 }
@@ -605,8 +605,8 @@ func TestEditWithoutAConflictSendsNoMoreThanInAnotherTable(t *testing.T) {
 	sent := map[kv.MergeMode]float64{}
 	for _, mode := range []kv.MergeMode{kv.MergeSiblings, kv.MergeThreeWay} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openSums(t, engine.TableOptions{})
-			_, err := c.Node("a").AlterTable(t.Context(), "carts", engine.TableOptions{Merge: mode})
+			c := openSums(t, kv.TableOptions{})
+			_, err := c.Node("a").AlterTable(t.Context(), "carts", kv.TableOptions{Merge: mode})
 			require.NoError(t, err)
 			var before uint64
 			for round := range 4 {
@@ -615,7 +615,7 @@ func TestEditWithoutAConflictSendsNoMoreThanInAnotherTable(t *testing.T) {
 				}
 				for i := range 500 {
 					key := strconv.Itoa(i)
-					put(t, c.Node("a"), "carts", key, strconv.Itoa(1000+round), engine.WithContext(token(t, c.Node("a"), "carts", key)))
+					put(t, c.Node("a"), "carts", key, strconv.Itoa(1000+round), kv.WithContext(token(t, c.Node("a"), "carts", key)))
 				}
 			}
 			sent[mode] = float64(c.Node("a").SentBytes()-before) / 1500

@@ -19,19 +19,19 @@ const aYear = 365 * 24 * time.Hour
 
 // openNewestWins returns three nodes with the three-way table carts, in which the newest value wins, and a shop
 // that has read its key k. The tests let seconds stand for days.
-func openNewestWins(t *testing.T) (*enginetest.Cluster, *shop, engine.Entry) {
+func openNewestWins(t *testing.T) (*enginetest.Cluster, *shop, kv.Entry) {
 	t.Helper()
-	c := openWith(t, engine.TableOptions{})
+	c := openWith(t, kv.TableOptions{})
 	a := c.Node("a")
 	activateAs(t, a, "lww", "latest")
-	alterCarts(t, a, engine.TableOptions{Merge: kv.MergeThreeWay})
+	alterCarts(t, a, kv.TableOptions{Merge: kv.MergeThreeWay})
 	put(t, a, "carts", "k", "base")
 	c.Pass(time.Second)
 	return c, openShop(t, a), get(t, a, "k")
 }
 
 // sets returns a write of a value that was made at a time.
-func (s *shop) sets(read engine.Entry, value string, at time.Time) push.Write {
+func (s *shop) sets(read kv.Entry, value string, at time.Time) push.Write {
 	w := s.adds(read, 0)
 	w.Value, w.EditTime, w.Mark = []byte(value), at, 1
 	return w
@@ -64,7 +64,7 @@ func TestOfflineEditCountsAsOfWhenItWasMade(t *testing.T) {
 			require.Equal(t, tc.want == "offline", merged.Expires.IsZero(), key)
 
 			c.Pass(time.Second)
-			put(t, a, "carts", key, "later", engine.WithContext(read.Context), kv.WithBase(read.Value))
+			put(t, a, "carts", key, "later", kv.WithContext(read.Context), kv.WithBase(read.Value))
 			everywhere(t, c, key, "later")
 		}
 	})
@@ -86,21 +86,21 @@ func TestOfflineEditThatArrivedFirstLosesToALaterOne(t *testing.T) {
 
 func TestSettlingMakesNoValueNewer(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	for name, settle := range map[string]func(*testing.T, *enginetest.Cluster, *shop, engine.Entry, time.Time){
-		"by an operator": func(t *testing.T, c *enginetest.Cluster, _ *shop, _ engine.Entry, _ time.Time) {
+	for name, settle := range map[string]func(*testing.T, *enginetest.Cluster, *shop, kv.Entry, time.Time){
+		"by an operator": func(t *testing.T, c *enginetest.Cluster, _ *shop, _ kv.Entry, _ time.Time) {
 			t.Helper()
 			done, err := c.Node("c").Settle(t.Context(), "carts")
 			require.NoError(t, err)
 			require.Equal(t, 1, done.Settled)
 		},
-		"for too many siblings": func(t *testing.T, c *enginetest.Cluster, s *shop, read engine.Entry, made time.Time) {
+		"for too many siblings": func(t *testing.T, c *enginetest.Cluster, s *shop, read kv.Entry, made time.Time) {
 			t.Helper()
 			for i := range 64 {
 				s.delivers(c.Node("a"), s.sets(read, strconv.Itoa(i), made))
 			}
 			require.Less(t, len(get(t, c.Node("a"), "k").Siblings), 64)
 		},
-		"in a backup": func(t *testing.T, c *enginetest.Cluster, s *shop, _ engine.Entry, _ time.Time) {
+		"in a backup": func(t *testing.T, c *enginetest.Cluster, s *shop, _ kv.Entry, _ time.Time) {
 			t.Helper()
 			restore(t, c.Node("a"), backUp(t, c.Node("a")), func(o *kv.RestoreOptions) { o.Mode = kv.RestoreReplace })
 			s.tableID = idOfCarts(t, c.Node("a"))
@@ -136,12 +136,12 @@ func TestDuplicatesWithDifferentEditTimesGiveOneResult(t *testing.T) {
 			w := s.sets(read, "offline", time.Now().Add(aYear)) // each core lowers it to its own present
 			s.delivers(c.Node(first), w)
 			c.Pass(time.Second)
-			put(t, c.Node("c"), "carts", "k", "between", engine.WithContext(read.Context))
+			put(t, c.Node("c"), "carts", "k", "between", kv.WithContext(read.Context))
 			c.Pass(time.Second)
 			s.delivers(c.Node(map[string]string{"a": "b", "b": "a"}[first]), w)
 			heal(c)
 			merged := get(t, c.Node("a"), "k")
-			require.Equal(t, engine.Resolved, merged.State)
+			require.Equal(t, kv.Resolved, merged.State)
 			require.Len(t, merged.Siblings, 3)
 			everywhere(t, c, "k", string(merged.Value))
 		})
@@ -155,7 +155,7 @@ func TestLosingDeleteDatesTheValueUntilTheLastMemberIsUpgraded(t *testing.T) {
 		a := c.Start("a")
 		require.NoError(t, a.AwaitReady(t.Context()))
 		c.Converge()
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Deletes: engine.VisibleDeletes})
+		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Deletes: kv.VisibleDeletes})
 		require.NoError(t, err)
 		activateAs(t, a, "fields", "fields")
 		put(t, a, "carts", "k", `{"x":0}`)
@@ -186,7 +186,7 @@ func TestOfflineEditMeetsADeleteWhoseTombstoneIsGone(t *testing.T) {
 		c, restart := openSumsOnDisks(t)
 		a, keys := c.Node("a"), []string{"older", "newer", "newer, after a restart"}
 		activateAs(t, a, "lww", "latest")
-		alterCarts(t, a, engine.TableOptions{Merge: kv.MergeThreeWay})
+		alterCarts(t, a, kv.TableOptions{Merge: kv.MergeThreeWay})
 		s, writes := openShop(t, a), map[string]push.Write{}
 		for _, key := range keys {
 			put(t, a, "carts", key, "base")

@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/internal/model/partial"
 	"github.com/kvnode/kvnode/internal/model/readinfo"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A read of one value, or of a key without versions, has an ordinary token also in a three-way table,
@@ -45,7 +46,7 @@ type seenKey struct {
 }
 
 // edit returns the edit of a write that is based on the read, which has shown the entry.
-func (r seenKey) edit(shown *Entry) merge.Edit {
+func (r seenKey) edit(shown *kv.Entry) merge.Edit {
 	e := merge.Edit{Read: merge.FullRead, IsMerged: true, Base: merge.Value{Bytes: shown.Value}}
 	e.Parents = slices.Grow(e.Parents, len(r.versions))
 	for _, v := range r.versions {
@@ -62,7 +63,7 @@ func (r seenKey) edit(shown *Entry) merge.Edit {
 
 // editOfRead is seenKey.edit, and keeps a merged value for the writes that may be based on it. Even if
 // no client has asked here, one may have got the same value from a read replica.
-func (sh *sharedState) editOfRead(t *table, r seenKey, shown *Entry) merge.Edit {
+func (sh *sharedState) editOfRead(t *table, r seenKey, shown *kv.Entry) merge.Edit {
 	e := r.edit(shown)
 	if e.Base.Kind == merge.Present && !t.hasTypedValues() {
 		e.MergedID = mergedID(t, shown.Key, shown.Value)
@@ -72,7 +73,7 @@ func (sh *sharedState) editOfRead(t *table, r seenKey, shown *Entry) merge.Edit 
 }
 
 // tokenOfRead returns the token of a read that has shown the entry.
-func (sh *sharedState) tokenOfRead(t *table, r seenKey, shown *Entry) string {
+func (sh *sharedState) tokenOfRead(t *table, r seenKey, shown *kv.Entry) string {
 	e, form := sh.editOfRead(t, r, shown), formAbsent
 	var value *[]byte
 	switch e.Base.Kind {
@@ -89,7 +90,7 @@ func (sh *sharedState) tokenOfRead(t *table, r seenKey, shown *Entry) string {
 	}
 	info := sh.infoOfRead(t, shown.Key, r.versions, value)
 	token := sh.editToken(t, shown.Key, form, info, e, r.seen, sh.unexpired(t, r.versions))
-	if shown.State == Unavailable { // the node is about to merge these siblings, so nobody should replace them
+	if shown.State == kv.Unavailable { // the node is about to merge these siblings, so nobody should replace them
 		return partial.Narrow(token)
 	}
 	return token
@@ -119,7 +120,7 @@ func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Writte
 	case !w.Delete:
 		return sh.editToken(t, w.Key, formOwnValue, info, e, withActorOf(d, seen), own)
 	case replica.IsAbsent(d.Versions):
-		return sh.editToken(t, w.Key, formAbsent, info, seenKey{versions: d.Versions}.edit(&Entry{State: Single}), seen, nil)
+		return sh.editToken(t, w.Key, formAbsent, info, seenKey{versions: d.Versions}.edit(&kv.Entry{State: kv.Single}), seen, nil)
 	case d.New && !d.Dot.IsZero():
 		// The delete has left a tombstone beside a value that its client has not seen.
 		return sh.editToken(t, w.Key, formOwnDelete, info, e, seen, own)
@@ -219,7 +220,7 @@ func (sh *sharedState) editToken(t *table, key string, form byte, info readinfo.
 	return backend.JoinContext(appendTag(make([]byte, 0, 64), binding, replica.VersionTagOf(current)), sh.store.signer.appendCode(b, secrets[0], b))
 }
 
-var errTruncatedToken = fmt.Errorf("%w (truncated)", ErrBadContext)
+var errTruncatedToken = fmt.Errorf("%w (truncated)", kv.ErrBadContext)
 
 // decodeEditToken decodes an edit token from its ID on. isNarrowed says that the token
 // began with partial.Token.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/busykeys"
 	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Engine runs one incarnation of a node: the API, and the goroutines around a Core. Safe for
@@ -287,7 +288,7 @@ func (e *Engine) end(why Ending) {
 // AckTimeout.
 func (e *Engine) AwaitReady(ctx context.Context) error {
 	if e.ctx.Err() != nil {
-		return ErrClosed
+		return kv.ErrClosed
 	}
 	if e.Ready() {
 		return nil
@@ -298,7 +299,7 @@ func (e *Engine) AwaitReady(ctx context.Context) error {
 	case <-e.ready:
 		return nil
 	case <-e.ctx.Done():
-		return ErrClosed
+		return kv.ErrClosed
 	case <-timer.C:
 		return e.shared.errNotReady()
 	case <-ctx.Done():
@@ -333,7 +334,7 @@ func (e *Engine) enqueue(in Input) {
 // the two at random. Both cases must then give the same error, or a simulation would not replay.
 func (e *Engine) interruption(ctx context.Context) error {
 	if e.ctx.Err() != nil {
-		return ErrClosed
+		return kv.ErrClosed
 	}
 	return ctx.Err()
 }

@@ -24,7 +24,7 @@ func erasePrefix(t *testing.T, n *enginetest.Node, prefix string) {
 }
 
 // requireErased expects both a save and a put to be refused for each entry.
-func requireErased(t *testing.T, at *enginetest.Node, entries ...engine.Entry) {
+func requireErased(t *testing.T, at *enginetest.Node, entries ...kv.Entry) {
 	t.Helper()
 	for i, seen := range entries {
 		_, err := trySave(t.Context(), at, seen, 1)
@@ -37,7 +37,7 @@ func requireErased(t *testing.T, at *enginetest.Node, entries ...engine.Entry) {
 func TestEditOfAnErasedValueIsRefusedAfterRestartsAndJoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, restart := openSumsOnDisks(t)
-		var old []engine.Entry
+		var old []kv.Entry
 		for round := range 2 {
 			single := get(t, c.Node("a"), "k")
 			add(t, c.Node("b"), 1)
@@ -65,10 +65,10 @@ func TestEditOfAnErasedValueIsRefusedAfterRestartsAndJoins(t *testing.T) {
 }
 
 func TestErasureRemovesTheEditsOfACutOffMember(t *testing.T) {
-	for _, deletes := range []engine.Deletes{engine.HiddenDeletes, engine.VisibleDeletes} {
+	for _, deletes := range []kv.Deletes{kv.HiddenDeletes, kv.VisibleDeletes} {
 		for _, isPrefix := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				c := openSums(t, engine.TableOptions{Deletes: deletes})
+				c := openSums(t, kv.TableOptions{Deletes: deletes})
 				a, b := c.Node("a"), c.Node("b")
 				for _, key := range []string{"k again", "other"} {
 					put(t, a, "carts", key, "10")
@@ -87,7 +87,7 @@ func TestErasureRemovesTheEditsOfACutOffMember(t *testing.T) {
 					save(t, b, seen, 1)
 					save(t, c.Node("c"), seen, 2)
 				}
-				late := []engine.Entry{get(t, b, "k"), get(t, b, "k again")}
+				late := []kv.Entry{get(t, b, "k"), get(t, b, "k again")}
 				c.Converge()
 				requireErased(t, b, late...)
 				requireNowhere(t, c, "k")
@@ -137,7 +137,7 @@ func TestEveryKindOfWriteSurvivesTheMarkOfItsTable(t *testing.T) {
 }
 
 func TestMarksComeBackFromABackup(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		old := get(t, a, "k")
@@ -197,7 +197,7 @@ func TestMarksCountAsMemoryUntilOneReplacesThem(t *testing.T) {
 
 func TestErasureDuringAnUpgradeLasts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		level := engine.Release(14)
+		level := kv.Release(14)
 		c := openForgetting(t, []string{"a"}, func(cfg *engine.Config) { cfg.Release = level })
 		old := get(t, c.Node("a"), "k")
 		require.NoError(t, engine.EraseAsVersion020(t.Context(), c.Node("a").Engine, "k"))
@@ -221,7 +221,7 @@ func TestErasureDuringAnUpgradeLasts(t *testing.T) {
 
 func TestClusterWithAnErasureReachesTheLatestLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const level030 engine.Release = 15
+		const level030 kv.Release = 15
 		level := level030
 		c := openForgetting(t, []string{"a", "b"}, func(cfg *engine.Config) { cfg.Release = level })
 		erasePrefix(t, c.Node("a"), "")
@@ -242,7 +242,7 @@ func TestClusterWithAnErasureReachesTheLatestLevel(t *testing.T) {
 
 func TestErasingALocalTableConcernsOneNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Local: true})
+		c := openWith(t, kv.TableOptions{Local: true})
 		a, b := c.Node("a"), c.Node("b")
 		put(t, a, "carts", "k", "1")
 		put(t, b, "carts", "k", "1")
@@ -256,7 +256,7 @@ func TestErasingALocalTableConcernsOneNode(t *testing.T) {
 }
 
 func TestKeysThatACutOffMemberCreatesLaterKeepAllTheirEdits(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		b, keys := c.Node("b"), []string{"0", "1", "2", "3", "4", "5"} // each node is the home of some
 		isolate(c)
@@ -266,7 +266,7 @@ func TestKeysThatACutOffMemberCreatesLaterKeepAllTheirEdits(t *testing.T) {
 			created, err := b.Put(t.Context(), "carts", []kv.KV{{Key: key, Value: []byte("1")}}, kv.IfAbsent())
 			require.NoError(t, err)
 			put(t, b, "carts", key, "2", kv.WithContext(created.Contexts[0]))
-			s.delivers(b, s.adds(engine.Entry{Key: key, Value: []byte("2")}, 1)) // as a device of version 0.2.0 does
+			s.delivers(b, s.adds(kv.Entry{Key: key, Value: []byte("2")}, 1)) // as a device of version 0.2.0 does
 		}
 		c.Converge()
 		for _, key := range keys {
@@ -292,7 +292,7 @@ func TestMarkSparesTheWritesOfAMemberThatHasMetAnOlderNode(t *testing.T) {
 		c.Net().SetFaults(bus.Faults{Delay: 20 * time.Millisecond}) // so that writes overtake the catalogue
 		const numKeys = 100
 		for i := range numKeys {
-			put(t, c.Node("b"), "carts", strconv.Itoa(i), "1", engine.WithAck(engine.AckLocal))
+			put(t, c.Node("b"), "carts", strconv.Itoa(i), "1", kv.WithAck(kv.AckLocal))
 			c.Pass(10 * time.Millisecond)
 		}
 		c.Converge()
@@ -312,7 +312,7 @@ func TestNewKeySurvivesAtAMemberThatHasNotNoticedItsAbsence(t *testing.T) {
 		erasePrefix(t, c.Node("a"), "")
 		c.Pass(100 * time.Millisecond)
 		require.Equal(t, 1, c.Count(engine.EventMemberDown))
-		put(t, b, "carts", "k", "1", engine.WithAck(engine.AckLocal))
+		put(t, b, "carts", "k", "1", kv.WithAck(kv.AckLocal))
 		c.Converge()
 		everywhere(t, c, "k", "1")
 	})

@@ -99,7 +99,7 @@ func (sh *sharedState) hasErasedValues(t *table, h journallog.Head, erased erasu
 	}
 	// Much later, an old timestamp is that of a restored value, or of one that a device has created offline.
 	isSoonAfter := recorded < erased.Learned+erasure.Time(purgePeriod.Milliseconds())
-	return isSoonAfter && slices.ContainsFunc(versions, func(v Version) bool { return !v.Deleted && v.Stamp < stampOf(erased.Latest) })
+	return isSoonAfter && slices.ContainsFunc(versions, func(v kv.Version) bool { return !v.Deleted && v.Stamp < stampOf(erased.Latest) })
 }
 
 // wasCreatedUnaware reports whether a key's value is newer than its erasure, but from a node that did not know of that.
@@ -110,7 +110,7 @@ func (t *table) wasCreatedUnaware(key string, erased erasure.Erased) bool {
 }
 
 // datedVersions returns the versions and edits of a journal entry, and the bases that have a timestamp.
-func datedVersions(c Conflict) []Version {
+func datedVersions(c kv.Conflict) []kv.Version {
 	all := slices.Concat(c.Versions, c.Edits)
 	if c.Base != nil && c.Base.Stamp != 0 {
 		all = append(all, *c.Base)
@@ -174,7 +174,7 @@ func (sr *shadowReports) erase(table string, isErased func(key string, computed 
 	defer sr.mu.Unlock()
 	if tally := sr.m[table]; tally != nil {
 		r := &tally.report
-		r.Differences = slices.DeleteFunc(r.Differences, func(d Difference) bool { return isErased(d.Key, clock.TimestampOf(d.Time)) })
+		r.Differences = slices.DeleteFunc(r.Differences, func(d kv.Difference) bool { return isErased(d.Key, clock.TimestampOf(d.Time)) })
 		r.Refusals = slices.DeleteFunc(r.Refusals, func(f kv.Refusal) bool { return isErased(f.Key, clock.TimestampOf(f.Time)) })
 	}
 }

@@ -70,7 +70,7 @@ func TestEraseRemovesTheOldValuesOfOneKeyFromAllMembers(t *testing.T) {
 		for _, name := range c.Names() {
 			require.Equal(t, []string{"bob"}, journaled(t, c.Node(name)), name)
 			_, err := c.Node(name).Conflict(t.Context(), id)
-			require.ErrorIs(t, err, engine.ErrNoConflict)
+			require.ErrorIs(t, err, kv.ErrNoConflict)
 		}
 		c.Pass(purgeTime)
 		for _, name := range c.Names() {
@@ -198,7 +198,7 @@ func TestEraseThatCannotBeRecordedDeletesNothing(t *testing.T) {
 		c := openFields(t, func(cfg *engine.Config) { cfg.Release = 14 }, "a")
 		put(t, c.Node("a"), "carts", "k", "1")
 		tooMany := slices.Repeat([]string{"k"}, 420_000)
-		require.ErrorIs(t, eraseKeys(t, c.Node("a"), tooMany...), engine.ErrOverloaded)
+		require.ErrorIs(t, eraseKeys(t, c.Node("a"), tooMany...), kv.ErrOverloaded)
 		everywhere(t, c, "k", "1")
 	})
 	synctest.Test(t, func(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -24,8 +23,8 @@ func TestHistoriesOfCachesUnderFaults(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			t.Log("seed", seed)
 			random := rand.New(rand.NewPCG(seed, 0))
-			c := openCache(t, engine.TableOptions{Ack: engine.AckLocal}, smallMemory, 2*smallMemory, smallMemory)
-			_, err := c.Node("a").CreateTable(t.Context(), "orders", engine.TableOptions{Ack: engine.AckLocal})
+			c := openCache(t, kv.TableOptions{Ack: kv.AckLocal}, smallMemory, 2*smallMemory, smallMemory)
+			_, err := c.Node("a").CreateTable(t.Context(), "orders", kv.TableOptions{Ack: kv.AckLocal})
 			require.NoError(t, err)
 			c.Net().SetFaults(bus.Faults{Delay: 5 * time.Millisecond, Drop: 0.03, Duplicate: 0.03, Reorder: 0.03})
 			numOrders, numCached := 0, 0

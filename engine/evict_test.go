@@ -34,7 +34,7 @@ type cacheCluster struct {
 }
 
 // openCache starts a node for each limit, named a, b and so on.
-func openCache(t *testing.T, o engine.TableOptions, limits ...int64) cacheCluster {
+func openCache(t *testing.T, o kv.TableOptions, limits ...int64) cacheCluster {
 	t.Helper()
 	c := cacheCluster{enginetest.NewCluster(t, 1), t, map[string]*memlimit.Limit{}}
 	for i, bytes := range limits {
@@ -55,7 +55,7 @@ func (c cacheCluster) start(name string, bytes int64, change ...func(*engine.Con
 }
 
 func (c cacheCluster) tryPut(node, table, key string) error {
-	_, err := c.Node(node).Put(c.t.Context(), table, []engine.KV{{Key: key, Value: make([]byte, cachedValueBytes)}})
+	_, err := c.Node(node).Put(c.t.Context(), table, []kv.KV{{Key: key, Value: make([]byte, cachedValueBytes)}})
 	return err
 }
 
@@ -90,7 +90,7 @@ func (c cacheCluster) requireJustFull(node string) {
 }
 
 func TestCacheKeepsTheKeysThatAreReadAtAnyNode(t *testing.T) {
-	kinds := []engine.TableOptions{{}, {Type: kv.Redis}, {Order: kv.HomeOrder}, {Type: kv.OrderedSet, TTL: "1h"}}
+	kinds := []kv.TableOptions{{}, {Type: kv.Redis}, {Order: kv.HomeOrder}, {Type: kv.OrderedSet, TTL: "1h"}}
 	for _, o := range testsize.UnderRace(kinds[:2], testsize.Pick(kinds[:1], kinds)) {
 		synctest.Test(t, func(t *testing.T) {
 			c := openCache(t, o, smallMemory, smallMemory, smallMemory)
@@ -117,7 +117,7 @@ func TestCacheKeepsTheKeysThatAreReadAtAnyNode(t *testing.T) {
 func TestWriterThatNeverPausesEvictsForItself(t *testing.T) {
 	for _, isLocal := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openCache(t, engine.TableOptions{Local: isLocal}, smallMemory)
+			c := openCache(t, kv.TableOptions{Local: isLocal}, smallMemory)
 			for i := range 3 * cachedValues {
 				require.NoError(t, c.tryPut("a", "carts", strconv.Itoa(i)))
 			}
@@ -126,7 +126,7 @@ func TestWriterThatNeverPausesEvictsForItself(t *testing.T) {
 				get(t, c.Node("a"), strconv.Itoa(i))
 			}
 			_, _, err := c.Node("a").Engine.Value(t.Context(), "carts", "0")
-			require.ErrorIs(t, err, engine.ErrNotFound)
+			require.ErrorIs(t, err, kv.ErrNotFound)
 			got := info(t, c.Node("a"), "carts")
 			require.Equal(t, kv.TableCounts{Hits: cachedValues / 4, Misses: 1, Evicted: uint64(3*cachedValues - got.Keys)}, got.Counts)
 		})
@@ -137,7 +137,7 @@ func TestCacheFitsIntoTheSmallestMember(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openCache(t, engine.TableOptions{}, 0, 8*smallMemory)
+		c := openCache(t, kv.TableOptions{}, 0, 8*smallMemory)
 		c.fill("a", "carts", "before", 2*cachedValues)
 		c.start("c", smallMemory)
 		c.Converge()
@@ -153,7 +153,7 @@ func TestCacheFitsIntoTheSmallestMember(t *testing.T) {
 func TestNodesThatAreFullAtOnceDoNotEachEvictTheExcess(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openCache(t, engine.TableOptions{}, smallMemory, smallMemory, smallMemory)
+		c := openCache(t, kv.TableOptions{}, smallMemory, smallMemory, smallMemory)
 		c.fill("a", "carts", "", cachedValues)
 		for _, limit := range c.limits {
 			limit.Set(smallMemory * 6 / 10)
@@ -167,7 +167,7 @@ func TestNodesThatAreFullAtOnceDoNotEachEvictTheExcess(t *testing.T) {
 func TestCacheGivesWayToOtherTablesWhichLoseNothing(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openCache(t, engine.TableOptions{}, smallMemory, smallMemory)
+		c := openCache(t, kv.TableOptions{}, smallMemory, smallMemory)
 		create(t, c.Node("a"), "orders", "")
 		c.fill("a", "orders", "first", 50)
 		c.fill("a", "carts", "", cachedValues)
@@ -186,7 +186,7 @@ func TestCacheGivesWayToOtherTablesWhichLoseNothing(t *testing.T) {
 func TestEvictionFreesMemoryWhileAMemberIsDown(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openCache(t, engine.TableOptions{Deletes: engine.VisibleDeletes}, smallMemory, smallMemory)
+		c := openCache(t, kv.TableOptions{Deletes: kv.VisibleDeletes}, smallMemory, smallMemory)
 		c.fill("a", "carts", "deleted", 20)
 		c.Crash("b")
 		c.Pass(2 * time.Second)
@@ -206,7 +206,7 @@ func TestEvictionFreesMemoryWhileAMemberIsDown(t *testing.T) {
 func TestWriteBesideAnEvictionSurvivesAndMeetsNoDelete(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openCache(t, engine.TableOptions{Deletes: engine.VisibleDeletes}, smallMemory, smallMemory)
+		c := openCache(t, kv.TableOptions{Deletes: kv.VisibleDeletes}, smallMemory, smallMemory)
 		part(t, c.Cluster, "old")
 		put(t, c.Node("b"), "carts", "k", "new")
 		c.fill("a", "carts", "other", 2*cachedValues)
@@ -221,7 +221,7 @@ func TestCachesOfBothSidesOfASplitMergeWithinTheLimit(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openCache(t, engine.TableOptions{}, smallMemory, smallMemory, smallMemory)
+		c := openCache(t, kv.TableOptions{}, smallMemory, smallMemory, smallMemory)
 		c.fill("a", "carts", "before", cachedValues)
 		isolate(c.Cluster)
 		c.fill("a", "carts", "a", cachedValues)
@@ -241,7 +241,7 @@ func TestMemberReturnsWithAFullCacheOnItsDisk(t *testing.T) {
 		c, disk := cacheCluster{enginetest.NewCluster(t, 1), t, map[string]*memlimit.Limit{}}, &enginetest.Disk{}
 		c.start("a", smallMemory, new(enginetest.Disk).Use)
 		c.start("b", smallMemory, disk.Use)
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Evict: kv.EvictLRU})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk, Evict: kv.EvictLRU})
 		require.NoError(t, err)
 		c.fill("a", "carts", "before", cachedValues)
 		c.Crash("b")
@@ -257,7 +257,7 @@ func TestMemberReturnsWithAFullCacheOnItsDisk(t *testing.T) {
 
 func TestWatchersAndIndexesSeeAnEvictionAsADelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openCache(t, engine.TableOptions{}, smallMemory, smallMemory)
+		c := openCache(t, kv.TableOptions{}, smallMemory, smallMemory)
 		addIndex(t, c.Node("a"), "x")
 		put(t, c.Node("a"), "carts", "k", `{"x":1}`)
 		requireByX(t, c.Cluster, "k=1")
@@ -265,7 +265,7 @@ func TestWatchersAndIndexesSeeAnEvictionAsADelete(t *testing.T) {
 		defer cancel()
 		isDeleted := make(chan bool, 1)
 		go func() {
-			for change, err := range c.Node("b").Watch(ctx, "carts", engine.Pattern{Key: "k"}) {
+			for change, err := range c.Node("b").Watch(ctx, "carts", kv.Pattern{Key: "k"}) {
 				isDeleted <- err == nil && change.Deleted
 				return
 			}
@@ -279,15 +279,15 @@ func TestWatchersAndIndexesSeeAnEvictionAsADelete(t *testing.T) {
 
 func TestEvictionCanBeTurnedOffAndOnAndIsInBackups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openCache(t, engine.TableOptions{}, smallMemory, smallMemory)
+		c := openCache(t, kv.TableOptions{}, smallMemory, smallMemory)
 		a := c.Node("a")
 		restored := fresh(t, 2)
 		restore(t, restored, backUp(t, a))
 		require.Equal(t, kv.EvictLRU, info(t, restored, "carts").Options.Evict)
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Evict: kv.NoEviction})
+		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Evict: kv.NoEviction})
 		require.ErrorContains(t, err, "evict=lru, not none")
 
-		_, err = a.AlterTable(t.Context(), "carts", engine.TableOptions{Evict: kv.NoEviction})
+		_, err = a.AlterTable(t.Context(), "carts", kv.TableOptions{Evict: kv.NoEviction})
 		require.NoError(t, err)
 		n := 0
 		for ; err == nil && n < 2*cachedValues; n++ {
@@ -297,7 +297,7 @@ func TestEvictionCanBeTurnedOffAndOnAndIsInBackups(t *testing.T) {
 		c.Pass(time.Second)
 		require.Equal(t, n-1, c.numLeft("b", ""))
 
-		_, err = a.AlterTable(t.Context(), "carts", engine.TableOptions{Evict: kv.EvictLRU})
+		_, err = a.AlterTable(t.Context(), "carts", kv.TableOptions{Evict: kv.EvictLRU})
 		require.NoError(t, err)
 		c.Pass(2 * time.Second)
 		c.fill("a", "carts", "again", 100)
@@ -308,7 +308,7 @@ func TestTableThatOneSideCreatedWithoutEvictionDoesNotEvict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		isolate(c)
-		_, err := c.Node("a").CreateTable(t.Context(), "orders", engine.TableOptions{Evict: kv.EvictLRU})
+		_, err := c.Node("a").CreateTable(t.Context(), "orders", kv.TableOptions{Evict: kv.EvictLRU})
 		require.NoError(t, err)
 		c.Pass(time.Second)
 		create(t, c.Node("b"), "orders", "")
@@ -319,13 +319,13 @@ func TestTableThatOneSideCreatedWithoutEvictionDoesNotEvict(t *testing.T) {
 
 func TestEvictionThatOneSideAddedToItsOwnTableDoesNotApplyToTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, lru := open(t, "", "a", "b"), engine.TableOptions{Evict: kv.EvictLRU}
+		c, lru := open(t, "", "a", "b"), kv.TableOptions{Evict: kv.EvictLRU}
 		isolate(c)
 		c.Pass(3 * time.Second)
 		create(t, c.Node("a"), "orders", "")
 		_, err := c.Node("a").AlterTable(t.Context(), "orders", lru)
 		require.NoError(t, err)
-		_, err = c.Node("b").CreateTable(t.Context(), "orders", engine.TableOptions{Deletes: engine.VisibleDeletes})
+		_, err = c.Node("b").CreateTable(t.Context(), "orders", kv.TableOptions{Deletes: kv.VisibleDeletes})
 		require.NoError(t, err)
 		c.Converge()
 		require.Empty(t, info(t, c.Node("a"), "orders").Options.Evict)
@@ -338,13 +338,13 @@ func TestEvictionThatOneSideAddedToItsOwnTableDoesNotApplyToTheOther(t *testing.
 
 func TestTTLThatOneSideAddedToAnOrdinaryTableDoesNotApplyToARedisTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, hour := open(t, "", "a", "b"), engine.TableOptions{TTL: "1h"}
+		c, hour := open(t, "", "a", "b"), kv.TableOptions{TTL: "1h"}
 		isolate(c)
 		c.Pass(3 * time.Second)
 		create(t, c.Node("a"), "orders", "")
 		_, err := c.Node("a").AlterTable(t.Context(), "orders", hour)
 		require.NoError(t, err)
-		_, err = c.Node("b").CreateTable(t.Context(), "orders", engine.TableOptions{Type: kv.Redis})
+		_, err = c.Node("b").CreateTable(t.Context(), "orders", kv.TableOptions{Type: kv.Redis})
 		require.NoError(t, err)
 		c.Converge()
 		require.Empty(t, info(t, c.Node("a"), "orders").Options.TTL)
@@ -360,11 +360,11 @@ func TestEvictionIsRefusedWhereItCannotWork(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a")
 		a := c.Node("a")
-		for _, o := range []engine.TableOptions{
+		for _, o := range []kv.TableOptions{
 			{Evict: "lfu"}, {Evict: kv.EvictLRU, Owned: "1m"}, {Evict: kv.EvictLRU, Copies: 1}, {Evict: kv.EvictLRU, Merge: kv.MergeThreeWay},
 		} {
 			_, err := a.CreateTable(t.Context(), "new", o)
-			require.ErrorIs(t, err, engine.ErrBadOption, o)
+			require.ErrorIs(t, err, kv.ErrBadOption, o)
 			require.ErrorContains(t, err, "evict", o)
 		}
 	})

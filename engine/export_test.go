@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/busykeys"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/model/readinfo"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // ForgeToken makes a well-formed token of any context, as only a member can.
@@ -195,7 +196,7 @@ func WriteUnsent(e *Engine, table, key string, value []byte) (err error) {
 	t, _ := e.shared.store.table(table)
 	t.partition(key).update(func(r *replica.Replica) {
 		_, err = r.Write(replica.Write{Key: key, Value: value})
-		r.Drain(MaxValueBytes)
+		r.Drain(kv.MaxValueBytes)
 	})
 	return err
 }

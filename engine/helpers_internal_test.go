@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/readinfo"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // NumViews counts the cached views of a table.
@@ -31,20 +32,20 @@ func NumViews(e *Engine, name string) int {
 // anyModule is a resolver for which every module keeps the siblings.
 type anyModule struct{}
 
-func (anyModule) Check(context.Context, []byte, Limits) (ModuleInfo, error) {
+func (anyModule) Check(context.Context, []byte, kv.Limits) (ModuleInfo, error) {
 	return ModuleInfo{}, nil
 }
 
-func (anyModule) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
+func (anyModule) Load(context.Context, []byte, kv.Limits) (LoadedHandler, error) {
 	return anyModule{}, nil
 }
 
-func (anyModule) Defaults() Limits { return Limits{} }
+func (anyModule) Defaults() kv.Limits { return kv.Limits{} }
 
 func (anyModule) Rewriter() int { return 1 }
 
 func (anyModule) Judge(context.Context, string, []replica.Version, *replica.Version) (Verdict, error) {
-	return Verdict{Kind: VerdictKeep}, nil
+	return Verdict{Kind: kv.VerdictKeep}, nil
 }
 
 func (anyModule) Close() error { return nil }
@@ -102,7 +103,7 @@ func (s *solo) call(f func(ctx context.Context, e *Engine) error) {
 func (s *solo) create(name string) {
 	s.t.Helper()
 	s.call(func(ctx context.Context, e *Engine) error {
-		_, err := e.CreateTable(ctx, name, TableOptions{})
+		_, err := e.CreateTable(ctx, name, kv.TableOptions{})
 		return err
 	})
 }
@@ -110,7 +111,7 @@ func (s *solo) create(name string) {
 func (s *solo) install(name, module string) {
 	s.t.Helper()
 	s.call(func(ctx context.Context, e *Engine) error {
-		_, err := e.InstallPlugin(ctx, name, []byte(module), Limits{})
+		_, err := e.InstallPlugin(ctx, name, []byte(module), kv.Limits{})
 		return err
 	})
 }
@@ -135,8 +136,8 @@ func (s *solo) forkIn(table, key string) {
 	require.NoError(s.t, err)
 	for _, value := range []string{"x", "y"} {
 		s.call(func(ctx context.Context, e *Engine) error {
-			kv := KV{Key: key, Value: []byte(value)}
-			_, err := e.Put(ctx, table, []KV{kv}, WithAck(AckLocal), WithContext(e.shared.token(t, key, clock.Context{}, nil, readinfo.Info{})))
+			given := kv.KV{Key: key, Value: []byte(value)}
+			_, err := e.Put(ctx, table, []kv.KV{given}, kv.WithAck(kv.AckLocal), kv.WithContext(e.shared.token(t, key, clock.Context{}, nil, readinfo.Info{})))
 			return err
 		})
 	}
@@ -302,7 +303,7 @@ func (f *testCluster) call(name string, do func(ctx context.Context, e *Engine) 
 	require.NoError(f.t, err, "%s", name)
 }
 
-func (f *testCluster) create(at, table string, o TableOptions) {
+func (f *testCluster) create(at, table string, o kv.TableOptions) {
 	f.t.Helper()
 	f.call(at, func(ctx context.Context, e *Engine) error {
 		_, err := e.CreateTable(ctx, table, o)
@@ -313,7 +314,7 @@ func (f *testCluster) create(at, table string, o TableOptions) {
 func (f *testCluster) put(at, table, key, value string) {
 	f.t.Helper()
 	f.call(at, func(ctx context.Context, e *Engine) error {
-		_, err := e.Put(ctx, table, []KV{{Key: key, Value: []byte(value)}})
+		_, err := e.Put(ctx, table, []kv.KV{{Key: key, Value: []byte(value)}})
 		return err
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // open returns a ready cluster, in which a started first, with the table carts and the given
@@ -46,7 +47,7 @@ func part(t *testing.T, c *enginetest.Cluster, value string) {
 }
 
 // get reads a key of carts that must exist.
-func get(t *testing.T, n *enginetest.Node, key string) engine.Entry {
+func get(t *testing.T, n *enginetest.Node, key string) kv.Entry {
 	t.Helper()
 	e, err := n.Get(t.Context(), "carts", key)
 	require.NoError(t, err)
@@ -58,7 +59,7 @@ func token(t *testing.T, n *enginetest.Node, table, key string) string {
 	t.Helper()
 	e, err := n.Get(t.Context(), table, key)
 	if err != nil {
-		require.ErrorIs(t, err, engine.ErrNotFound)
+		require.ErrorIs(t, err, kv.ErrNotFound)
 	}
 	require.NotEmpty(t, e.Context)
 	return e.Context
@@ -69,7 +70,7 @@ func fork(t *testing.T, n *enginetest.Node, key string, values ...string) {
 	t.Helper()
 	before := token(t, n, "carts", key)
 	for _, v := range values {
-		put(t, n, "carts", key, v, engine.WithContext(before))
+		put(t, n, "carts", key, v, kv.WithContext(before))
 	}
 }
 
@@ -90,7 +91,7 @@ func digest(t *testing.T, n *enginetest.Node) string {
 }
 
 // info describes a table.
-func info(t *testing.T, n *enginetest.Node, table string) engine.TableInfo {
+func info(t *testing.T, n *enginetest.Node, table string) kv.TableInfo {
 	t.Helper()
 	i, err := n.Table(t.Context(), table)
 	require.NoError(t, err)

@@ -29,7 +29,7 @@ func (t *table) keepsHistory() bool { return kinds.HasHistory(t.options) }
 
 // checkHistoryOption refuses a history that a new or altered table could not keep. current is the table's handler so far,
 // and mode the one that is asked for.
-func (sh *sharedState) checkHistoryOption(o TableOptions, plugin string, current catalogue.Handler, mode kv.MergeMode) error {
+func (sh *sharedState) checkHistoryOption(o kv.TableOptions, plugin string, current catalogue.Handler, mode kv.MergeMode) error {
 	if !kinds.HasHistory(o) {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (sh *sharedState) historyOf(t *table) *history.Table {
 	period, _ := t.options.History.Duration() // it was checked when it was set
 	now := timeOf(sh.time())
 	return &history.Table{
-		Name: t.name, ID: sh.store.historyID(t), Period: period, IsReplicated: t.isReplicated(), HasTTL: ttlOf(t, WriteOptions{}) != kv.Forever,
+		Name: t.name, ID: sh.store.historyID(t), Period: period, IsReplicated: t.isReplicated(), HasTTL: ttlOf(t, kv.WriteOptions{}) != kv.Forever,
 		Now: now, Earliest: sh.retentionTime(now, period), IsTimeUnchecked: sh.isClockUnchecked(),
 		IsErased: func(key string, creation int64, accepted clock.Timestamp) bool {
 			// A mark that removes no versions, as after a restore, leaves values with an old creation time. Their later
@@ -87,7 +87,7 @@ func setExpiry(t *table, e *history.Edit, ends replica.Instant) {
 	if ends.IsNever() {
 		return
 	}
-	ttl := ttlOf(t, WriteOptions{})
+	ttl := ttlOf(t, kv.WriteOptions{})
 	maxDelay := min(ttl/2, time.Minute) // from applying the table's time to live until the commit
 	isEarly := ttl == kv.Forever || timeOf(ends).Sub(e.Accepted.Time()) < ttl-maxDelay
 	e.Expires = ends.UnixMilli()

@@ -34,7 +34,7 @@ func (d *syncCounter) use(cfg *engine.Config) {
 
 func createWithHistory(t *testing.T, n *enginetest.Node, period kv.TTL) error {
 	t.Helper()
-	_, err := n.InstallPlugin(t.Context(), "carts", []byte("sum"), engine.Limits{})
+	_, err := n.InstallPlugin(t.Context(), "carts", []byte("sum"), kv.Limits{})
 	require.NoError(t, err)
 	_, err = n.CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk, Deletes: kv.VisibleDeletes, History: period})
 	return err

@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Home nodes.
@@ -52,8 +53,8 @@ var (
 	// errNotHome says that the receiver has not decided a request and never will, so it may be sent
 	// elsewhere.
 	errNotHome = errors.New("this node is not the key's home")
-	errFull    = fmt.Errorf("%w: too many requests wait at the home of the key; nothing was written", ErrOverloaded)
-	errBusy    = fmt.Errorf("%w: the key is busy with other updates; nothing was written", ErrOverloaded)
+	errFull    = fmt.Errorf("%w: too many requests wait at the home of the key; nothing was written", kv.ErrOverloaded)
+	errBusy    = fmt.Errorf("%w: the key is busy with other updates; nothing was written", kv.ErrOverloaded)
 )
 
 // home decides requests for the keys whose home is this node.
@@ -342,7 +343,7 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 		if !l.isPartial(t.isPerSite()) {
 			w |= 1 << 63
 		}
-		if hasDisk && t.options.Storage == OnDisk {
+		if hasDisk && t.options.Storage == kv.OnDisk {
 			w |= 1 << 62
 		}
 		if w >= weight {

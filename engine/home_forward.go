@@ -22,9 +22,9 @@ func (t *table) needsHome(ws []replica.Write, op operation) bool {
 }
 
 // writeAtHome forwards writes to the homes of their keys, and waits for the answers.
-func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, op operation) (Written, error) {
+func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, op operation) (kv.Written, error) {
 	if size := sizeOf(ws); len(ws) > 1 && size > maxHomeBytes {
-		return Written{}, &backend.BatchTooLargeError{Size: size, Limit: maxHomeBytes, Unit: "bytes in a table with order home"}
+		return kv.Written{}, &backend.BatchTooLargeError{Size: size, Limit: maxHomeBytes, Unit: "bytes in a table with order home"}
 	}
 	r := newForwardedCall(t, op, slices.Clone(ws)...)
 	for i := range r.ws {
@@ -38,11 +38,11 @@ func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, 
 
 // unknownOutcome is the result of writes that no home has answered. If err is ErrNotAcknowledged,
 // the result has an empty element for each key, because callers index it.
-func unknownOutcome(keys int, err error) Written {
-	if !errors.Is(err, ErrNotAcknowledged) {
-		return Written{}
+func unknownOutcome(keys int, err error) kv.Written {
+	if !errors.Is(err, kv.ErrNotAcknowledged) {
+		return kv.Written{}
 	}
-	return Written{Previous: make([]Entry, keys), Contexts: make([]string, keys)}
+	return kv.Written{Previous: make([]kv.Entry, keys), Contexts: make([]string, keys)}
 }
 
 // forward submits a call and waits until it is finished. It fails only if ctx ends or the engine
@@ -52,7 +52,7 @@ func (e *Engine) forward(ctx context.Context, r *forwardedCall) error {
 		return fmt.Errorf("ask the home of the key: %w", err)
 	}
 	if e.shared.frozen.Load() {
-		return ErrClosed // the step may not run again, and the client would be left in doubt
+		return kv.ErrClosed // the step may not run again, and the client would be left in doubt
 	}
 	if t, err := e.shared.store.table(r.Table); err == nil {
 		if err := e.loadForWrites(ctx, t, r.ws); err != nil {
@@ -61,7 +61,7 @@ func (e *Engine) forward(ctx context.Context, r *forwardedCall) error {
 	}
 	r.user = caller.User(ctx)
 	e.post(r)
-	why := ErrClosed
+	why := kv.ErrClosed
 	select {
 	case <-r.finished:
 		return nil
@@ -82,7 +82,7 @@ func (e *Engine) forward(ctx context.Context, r *forwardedCall) error {
 }
 
 // outcome builds the client's result for a finished call.
-func (e *Engine) outcome(ctx context.Context, t *table, r *forwardedCall) (out Written, err error) {
+func (e *Engine) outcome(ctx context.Context, t *table, r *forwardedCall) (out kv.Written, err error) {
 	if err = r.err(); !slices.ContainsFunc(r.done, func(d replica.Written) bool { return d.Context != nil }) {
 		return unknownOutcome(len(r.ws), err), err
 	}
@@ -98,7 +98,7 @@ func (call *forwardedCall) err() error {
 	var unconfirmed error
 	for i, err := range call.errs {
 		switch {
-		case errors.Is(err, ErrNotAcknowledged):
+		case errors.Is(err, kv.ErrNotAcknowledged):
 			unconfirmed = err
 		case err != nil:
 			refused.Keys, refused.Err = append(refused.Keys, call.ws[i].Key), err
@@ -116,8 +116,8 @@ func (call *forwardedCall) err() error {
 var (
 	// errUnanswered is the error of a write whose home has stopped answering. The write is never
 	// resent to another home.
-	errUnanswered = reword.As("not acknowledged: the home of the key has not answered; the write may have been applied: read before you repeat it", ErrNotAcknowledged)
-	errNoHome     = reword.As("the home of the key is not ready, or does not answer: nothing was written, try again", ErrNotReady)
+	errUnanswered = reword.As("not acknowledged: the home of the key has not answered; the write may have been applied: read before you repeat it", kv.ErrNotAcknowledged)
+	errNoHome     = reword.As("the home of the key is not ready, or does not answer: nothing was written, try again", kv.ErrNotReady)
 )
 
 // forwarder sends the calls of this node's clients to the homes of their keys, and tracks the
@@ -227,7 +227,7 @@ func (fw *forwarder) route(was *forwardedRequest, named []clock.Actor) {
 	t, err := fw.shared.store.tableAt(e.Table, e.Epoch)
 	switch {
 	case fw.stopped || fw.shared.frozen.Load():
-		err = ErrClosed
+		err = kv.ErrClosed
 	case !fw.now.Before(e.deadline):
 		err = errNoHome
 	}

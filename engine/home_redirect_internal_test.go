@@ -15,7 +15,7 @@ import (
 func TestNodeThatIsNotTheHomeDecidesOnlyAFinalRequest(t *testing.T) {
 	f := newTestCluster(t, "a", "b", "c")
 	f.run(4 * time.Second)
-	f.create("a", "t", TableOptions{Order: kv.HomeOrder})
+	f.create("a", "t", kv.TableOptions{Order: kv.HomeOrder})
 	f.run(time.Second)
 	f.deliver = func(from, to string, _ Transmit) bool { return from == "b" || to == "b" }
 	f.run(5 * time.Second)
@@ -32,7 +32,7 @@ func TestNodeThatIsNotTheHomeDecidesOnlyAFinalRequest(t *testing.T) {
 		return noObserver{}
 	}
 	_, err := f.nodes["a"].d.Call(func(ctx context.Context, e *Engine) error {
-		_, err := e.Put(ctx, "t", []KV{{Key: key, Value: []byte("v")}})
+		_, err := e.Put(ctx, "t", []kv.KV{{Key: key, Value: []byte("v")}})
 		return err
 	}, func(int, error) {})
 	require.NoError(t, err)

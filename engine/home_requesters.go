@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // answerRetention is how long an answer is kept if the requester never confirms it.
@@ -87,7 +88,7 @@ func (rs *requesters) noteView(a *requester, f requestFrame) {
 // read decodes and validates a request.
 func (rs *requesters) read(from clock.Actor, f requestFrame) (*receivedRequest, error) {
 	n, op := len(f.Writes), f.Operation.Kind
-	if f.Number == math.MaxUint64 || n == 0 || n > MaxBatch || n > 1 && op != opWrite || op < opWrite || op > opReleaseLease {
+	if f.Number == math.MaxUint64 || n == 0 || n > kv.MaxBatch || n > 1 && op != opWrite || op < opWrite || op > opReleaseLease {
 		return nil, fmt.Errorf("number %d, verb %d, %d keys", f.Number, op, n)
 	}
 	r := &request{operation: f.Operation, Ticket: Ticket{from, f.Number}, isFinal: f.Final}

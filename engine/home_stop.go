@@ -50,7 +50,7 @@ func (e *Engine) awaitOutcome(ctx context.Context, what string, outcome <-chan e
 	case <-ctx.Done():
 		return fmt.Errorf("%s: %w", what, ctx.Err())
 	case <-e.ctx.Done():
-		return ErrClosed
+		return kv.ErrClosed
 	}
 }
 
@@ -75,7 +75,7 @@ type gracefulStop struct {
 func (f finishRequests) apply(c *Core) {
 	h := &c.home
 	if h.stop != nil {
-		f.done(ErrClosed)
+		f.done(kv.ErrClosed)
 		return
 	}
 	h.handoff.last++

@@ -7,12 +7,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestPeerLetsAHomeStopOnlyOnceItHasItsAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Handler: "counter", Ack: engine.AckLocal})
+		c := openWith(t, kv.TableOptions{Handler: "counter", Ack: kv.AckLocal})
 		key, b := homedAt(t, c, "a"), c.Node("b")
 		incr(t, b, key, 1)
 		c.Net().CutLink("a", "b")
@@ -32,20 +32,20 @@ func TestPeerLetsAHomeStopOnlyOnceItHasItsAnswers(t *testing.T) {
 
 func TestPeersThatCannotAnswerDoNotHoldUpAGracefulStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		c.Crash("b")
 		c.Net().CutLink("a", "c")
 		require.NoError(t, c.Node("a").FinishRequests(t.Context()))
 		_, err := c.Node("a").Incr(t.Context(), "carts", "k", 1)
-		require.ErrorIs(t, err, engine.ErrClosed)
-		require.NotErrorIs(t, err, engine.ErrNotAcknowledged)
+		require.ErrorIs(t, err, kv.ErrClosed)
+		require.NotErrorIs(t, err, kv.ErrNotAcknowledged)
 	})
 }
 
 func TestStoppingNodeRepeatsItsByeUntilThePeersHaveIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const outage = 200 * time.Millisecond
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		require.NoError(t, c.Node("a").FinishRequests(t.Context()))
 		c.Net().CutLink("a", "b")
 		healed := time.Now().Add(outage)

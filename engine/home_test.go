@@ -46,12 +46,12 @@ func together(c *enginetest.Cluster, clients int, do func(i int, n *enginetest.N
 	return errs
 }
 
-func tryPut(ctx context.Context, n *enginetest.Node, key, value string, opts ...engine.WriteOption) error {
-	_, err := n.Put(ctx, "carts", []engine.KV{{Key: key, Value: []byte(value)}}, opts...)
+func tryPut(ctx context.Context, n *enginetest.Node, key, value string, opts ...kv.WriteOption) error {
+	_, err := n.Put(ctx, "carts", []kv.KV{{Key: key, Value: []byte(value)}}, opts...)
 	return err
 }
 
-func openWith(t *testing.T, o engine.TableOptions) *enginetest.Cluster {
+func openWith(t *testing.T, o kv.TableOptions) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
 	c.StartAll("a", "b", "c")
@@ -63,21 +63,21 @@ func openWith(t *testing.T, o engine.TableOptions) *enginetest.Cluster {
 
 func TestOfConditionalWritesAtAllNodesExactlyOneSucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Jitter: 5 * time.Millisecond})
 		for round := range 20 {
 			key, condition := strconv.Itoa(round/2), kv.IfAbsent()
 			if round%2 == 1 {
-				condition = engine.IfUnchanged(token(t, c.Node("b"), "carts", key))
+				condition = kv.IfUnchanged(token(t, c.Node("b"), "carts", key))
 			}
 			seen := make([]string, 9)
 			errs := together(c, len(seen), func(i int, n *enginetest.Node) error {
 				defer func() { seen[i] = n.Value(t.Context(), "carts", key) }()
-				return tryPut(t.Context(), n, key, fmt.Sprint(round, i), condition, engine.WithAck(engine.AckLocal))
+				return tryPut(t.Context(), n, key, fmt.Sprint(round, i), condition, kv.WithAck(kv.AckLocal))
 			})
 			winner := slices.Index(errs, nil)
 			for i, err := range errs {
-				require.Equal(t, i != winner, errors.Is(err, engine.ErrConflict), "%v", errs)
+				require.Equal(t, i != winner, errors.Is(err, kv.ErrConflict), "%v", errs)
 				require.Equal(t, fmt.Sprint(round, winner), seen[i], "who is refused sees why")
 			}
 		}
@@ -87,13 +87,13 @@ func TestOfConditionalWritesAtAllNodesExactlyOneSucceeds(t *testing.T) {
 
 func TestHomeAsksTheMembersBeforeItDecidesForTheFirstTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		key := homedAt(t, c, "a")
 		c.Net().CutLink("b", "a")
-		put(t, c.Node("b"), "carts", key, "first", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("b"), "carts", key, "first", kv.WithAck(kv.AckLocal))
 		synctest.Wait()
 		c.Net().Heal()
-		require.ErrorIs(t, tryPut(t.Context(), c.Node("a"), key, "second", kv.IfAbsent()), engine.ErrConflict)
+		require.ErrorIs(t, tryPut(t.Context(), c.Node("a"), key, "second", kv.IfAbsent()), kv.ErrConflict)
 	})
 }
 
@@ -101,16 +101,16 @@ func TestHomeAsksForTheRestOfAnAnswerThatWasCut(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder, Ack: engine.AckLocal})
+		c := openWith(t, kv.TableOptions{Order: kv.HomeOrder, Ack: kv.AckLocal})
 		home := engine.HomeOf(c.Node("a").Engine, "carts", homedAt(t, c, "a"))
-		var batch []engine.KV
+		var batch []kv.KV
 		for i := 0; len(batch) < 6; i++ {
 			if key := strconv.Itoa(i); engine.HomeOf(c.Node("a").Engine, "carts", key) == home {
-				batch = append(batch, engine.KV{Key: key, Value: []byte("small")})
+				batch = append(batch, kv.KV{Key: key, Value: []byte("small")})
 			}
 		}
 		for _, e := range batch {
-			require.NoError(t, engine.WriteUnsent(c.Node("b").Engine, "carts", e.Key, make([]byte, engine.MaxValueBytes)))
+			require.NoError(t, engine.WriteUnsent(c.Node("b").Engine, "carts", e.Key, make([]byte, kv.MaxValueBytes)))
 		}
 		done, err := c.Node("a").Put(t.Context(), "carts", batch)
 		require.NoError(t, err)
@@ -122,24 +122,24 @@ func TestHomeAsksForTheRestOfAnAnswerThatWasCut(t *testing.T) {
 
 func TestHomeAsksAgainForWhatAWriterHasRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		key := homedAt(t, c, "a")
 		incr(t, c.Node("a"), key, 1)
 		c.Net().CutLink("b", "a")
-		put(t, c.Node("b"), "carts", key, "2", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("b"), "carts", key, "2", kv.WithAck(kv.AckLocal))
 		synctest.Wait()
 		c.Net().Heal()
-		put(t, c.Node("a"), "carts", key, "3", engine.IfUnchanged(token(t, c.Node("b"), "carts", key)))
+		put(t, c.Node("a"), "carts", key, "3", kv.IfUnchanged(token(t, c.Node("b"), "carts", key)))
 	})
 }
 
 func TestRequestBringsWhatTheAskingNodeHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		key := homedAt(t, c, "a")
 		incr(t, c.Node("b"), key, 1)
 		c.Net().CutLink("b", "a")
-		put(t, c.Node("b"), "carts", key, "10", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("b"), "carts", key, "10", kv.WithAck(kv.AckLocal))
 		synctest.Wait()
 		c.Net().Heal()
 		require.EqualValues(t, 11, incr(t, c.Node("b"), key, 1))
@@ -147,9 +147,9 @@ func TestRequestBringsWhatTheAskingNodeHas(t *testing.T) {
 }
 
 func TestHomeIsAmongThoseThatConfirmAWrite(t *testing.T) {
-	for _, level := range []engine.AckLevel{engine.AckOne, engine.AckQuorum} {
+	for _, level := range []kv.AckLevel{kv.AckOne, kv.AckQuorum} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openWith(t, engine.TableOptions{Ack: level})
+			c := openWith(t, kv.TableOptions{Ack: level})
 			key := homedAt(t, c, "a")
 			c.Net().Cut([]string{"a"}, []string{"b", "c"})
 			time.AfterFunc(300*time.Millisecond, c.Net().Heal)
@@ -161,7 +161,7 @@ func TestHomeIsAmongThoseThatConfirmAWrite(t *testing.T) {
 
 func TestHomeThatHearsNothingDelaysNobodyForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Ack: engine.AckQuorum})
+		c := openWith(t, kv.TableOptions{Ack: kv.AckQuorum})
 		key := homedAt(t, c, "a")
 		c.Net().CutLink("b", "a")
 		c.Net().CutLink("c", "a")
@@ -174,12 +174,12 @@ func TestHomeThatHearsNothingDelaysNobodyForLong(t *testing.T) {
 
 func TestWriteWhoseAnswerIsLostIsRepeatedAtNoOtherHome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Handler: "counter"})
+		c := openWith(t, kv.TableOptions{Handler: "counter"})
 		key := homedAt(t, c, "a")
 		incr(t, c.Node("b"), key, 1)
 		c.Net().CutLink("a", "b")
 		_, err := c.Node("b").Incr(t.Context(), "carts", key, 1)
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		require.ErrorContains(t, err, "may have been applied")
 		c.Converge()
 		require.EqualValues(t, 2, incr(t, c.Node("c"), key, 0), "once, however often it was sent")
@@ -188,12 +188,12 @@ func TestWriteWhoseAnswerIsLostIsRepeatedAtNoOtherHome(t *testing.T) {
 
 func TestWhatAHomeThatLeavesHasNotDecidedGoesToTheNextOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		key, b := homedAt(t, c, "a"), c.Node("b")
 		c.Net().CutLink("b", "a")
 		told := make(chan error)
 		go func() {
-			_, err := b.Incr(t.Context(), "carts", key, 1, engine.WithAck(engine.AckOne))
+			_, err := b.Incr(t.Context(), "carts", key, 1, kv.WithAck(kv.AckOne))
 			told <- err
 		}()
 		synctest.Wait()
@@ -206,13 +206,13 @@ func TestWhatAHomeThatLeavesHasNotDecidedGoesToTheNextOne(t *testing.T) {
 
 func TestConnectedNodesMakeNoConflictInATableWithOrderHome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder, Ack: engine.AckLocal})
+		c := openWith(t, kv.TableOptions{Order: kv.HomeOrder, Ack: kv.AckLocal})
 		c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Jitter: 5 * time.Millisecond})
 		before, replaced := token(t, c.Node("a"), "carts", "0"), make([]string, 30)
 		require.NoError(t, errors.Join(together(c, len(replaced), func(i int, n *enginetest.Node) error {
-			var batch []engine.KV
+			var batch []kv.KV
 			for key := range 8 {
-				batch = append(batch, engine.KV{Key: strconv.Itoa(key), Value: []byte(strconv.Itoa(i))})
+				batch = append(batch, kv.KV{Key: strconv.Itoa(key), Value: []byte(strconv.Itoa(i))})
 			}
 			done, err := n.Put(t.Context(), "carts", batch)
 			if err == nil {
@@ -221,7 +221,7 @@ func TestConnectedNodesMakeNoConflictInATableWithOrderHome(t *testing.T) {
 			return err
 		})...))
 		require.Len(t, slices.Compact(slices.Sorted(slices.Values(replaced))), len(replaced), "each has replaced another one")
-		require.ErrorIs(t, tryPut(t.Context(), c.Node("b"), "0", "late", engine.WithContext(before)), engine.ErrConflict)
+		require.ErrorIs(t, tryPut(t.Context(), c.Node("b"), "0", "late", kv.WithContext(before)), kv.ErrConflict)
 		c.Converge()
 		require.Zero(t, c.Count(engine.EventConflict))
 
@@ -235,38 +235,38 @@ func TestConnectedNodesMakeNoConflictInATableWithOrderHome(t *testing.T) {
 
 func TestBatchSaysWhichKeysTheirHomeHasRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder})
+		c := openWith(t, kv.TableOptions{Order: kv.HomeOrder})
 		good, bad := homedAt(t, c, "b"), homedAt(t, c, "c")
-		done, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: good, Value: []byte("v")}, {Key: bad, Siblings: make([]engine.Version, 5000)}})
+		done, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: good, Value: []byte("v")}, {Key: bad, Siblings: make([]kv.Version, 5000)}})
 		refused, ok := errors.AsType[*kv.RefusedKeysError](err)
 		require.True(t, ok, "%v", err)
 		require.Equal(t, []string{bad}, refused.Keys)
-		require.ErrorIs(t, err, engine.ErrTooManySiblings)
+		require.ErrorIs(t, err, kv.ErrTooManySiblings)
 		require.Empty(t, done.Contexts[1])
-		put(t, c.Node("c"), "carts", good, "w", engine.IfUnchanged(done.Contexts[0]))
+		put(t, c.Node("c"), "carts", good, "w", kv.IfUnchanged(done.Contexts[0]))
 	})
 }
 
 func TestLargestValuesAreDecidedAtTheirHome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder, Ack: engine.AckLocal})
-		key, value := homedAt(t, c, "a"), strings.Repeat("x", engine.MaxValueBytes)
+		c := openWith(t, kv.TableOptions{Order: kv.HomeOrder, Ack: kv.AckLocal})
+		key, value := homedAt(t, c, "a"), strings.Repeat("x", kv.MaxValueBytes)
 		put(t, c.Node("b"), "carts", key, value, kv.IfAbsent())
 		require.Len(t, get(t, c.Node("b"), key).Value, len(value))
 		large := []byte(value)
-		_, err := c.Node("b").Put(t.Context(), "carts", []engine.KV{{Key: "1", Value: large}, {Key: "2", Value: large}, {Key: "3", Value: large}})
+		_, err := c.Node("b").Put(t.Context(), "carts", []kv.KV{{Key: "1", Value: large}, {Key: "2", Value: large}, {Key: "3", Value: large}})
 		require.ErrorContains(t, err, "in a table with order home")
 	})
 }
 
 func TestWriteWhoseClientHasGivenUpIsNotSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder})
+		c := openWith(t, kv.TableOptions{Order: kv.HomeOrder})
 		key, b := homedAt(t, c, "a"), c.Node("b")
 		c.Net().CutLink("b", "a")
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
-		require.ErrorIs(t, tryPut(ctx, b, key, "old"), engine.ErrNotAcknowledged)
+		require.ErrorIs(t, tryPut(ctx, b, key, "old"), kv.ErrNotAcknowledged)
 		c.Net().Heal()
 		put(t, b, "carts", key, "new")
 		c.Pass(time.Second)
@@ -276,12 +276,12 @@ func TestWriteWhoseClientHasGivenUpIsNotSentAgain(t *testing.T) {
 
 func TestWriteThatIsNotAnsweredHasAPlaceForEachKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		key, b := homedAt(t, c, "a"), c.Node("b")
 		read := token(t, b, "carts", key)
 		c.Crash("a")
-		w, err := b.Put(t.Context(), "carts", []engine.KV{{Key: key}}, engine.IfUnchanged(read), engine.WithAck(engine.AckLocal))
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		w, err := b.Put(t.Context(), "carts", []kv.KV{{Key: key}}, kv.IfUnchanged(read), kv.WithAck(kv.AckLocal))
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		require.Len(t, w.Contexts, 1)
 		require.Zero(t, w.Acked)
 	})
@@ -289,9 +289,9 @@ func TestWriteThatIsNotAnsweredHasAPlaceForEachKey(t *testing.T) {
 
 func TestConditionSucceedsOnceAlsoForTheValueThatIsThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		put(t, c.Node("a"), "carts", "k", "v")
-		read := engine.IfUnchanged(token(t, c.Node("a"), "carts", "k"))
+		read := kv.IfUnchanged(token(t, c.Node("a"), "carts", "k"))
 		put(t, c.Node("a"), "carts", "k", "v", read)
 		require.Error(t, tryPut(t.Context(), c.Node("b"), "k", "w", read))
 	})

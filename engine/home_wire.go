@@ -37,7 +37,7 @@ type operation struct {
 	Table string
 	Epoch uint64
 	Kind  opKind
-	Level AckLevel
+	Level kv.AckLevel
 	// Lease is the number of the request that acquired the lease that this one releases, or 0.
 	Lease uint64
 	// By is the increment. If SetsExpiry is set, an existing key that has no expiry time gets the
@@ -56,7 +56,7 @@ type operation struct {
 }
 
 // operationFor returns a write operation with the given options.
-func operationFor(t *table, o WriteOptions) operation {
+func operationFor(t *table, o kv.WriteOptions) operation {
 	return operation{Level: orDefault(o.Ack, t.options.Ack)}
 }
 
@@ -164,8 +164,8 @@ type handoffReplyFrame struct {
 // positions are part of the wire format.
 func wireErrors() []error {
 	return []error{
-		errNotHome, errBusy, errHasSiblings, ErrConflict, replica.ErrBehind, ErrBadContext, ErrTooManySiblings, ErrNoQuorum,
-		ErrOverloaded, ErrNotAcknowledged, ErrClosed, kv.ErrNotNumber, ErrValueTooLarge, ErrDiskFull, ErrNotReady,
+		errNotHome, errBusy, errHasSiblings, kv.ErrConflict, replica.ErrBehind, kv.ErrBadContext, kv.ErrTooManySiblings, kv.ErrNoQuorum,
+		kv.ErrOverloaded, kv.ErrNotAcknowledged, kv.ErrClosed, kv.ErrNotNumber, kv.ErrValueTooLarge, kv.ErrDiskFull, kv.ErrNotReady,
 		kv.ErrMemoryFull, kv.ErrErased,
 	}
 }
@@ -215,7 +215,7 @@ func (s sentWrite) write(at *store) (replica.Write, error) {
 		w.Fork.Base = new(s.Base.version())
 	}
 	if replica.IsAbsent(w.Fork.Siblings) {
-		return w, ErrBadSiblings
+		return w, kv.ErrBadSiblings
 	}
 	return w, tablerules.CheckKey(w.Key)
 }

@@ -228,7 +228,7 @@ func (s indexSource) Read(ctx context.Context, key string) memindex.Document {
 	}
 	t := s.e.shared.store.current(s.t) // its options must not be older than Rules
 	v := s.e.visibleView(ctx, t, key, t.readable(key, replica.Canonical(all)))
-	if d.Kind = memindex.Resolved; v.state == Unavailable || v.isIncomplete {
+	if d.Kind = memindex.Resolved; v.state == kv.Unavailable || v.isIncomplete {
 		d.Kind = memindex.Provisional
 	}
 	if !v.absent {
@@ -257,7 +257,7 @@ func (e *Engine) readableIndex(ctx context.Context, t *table, field string) (ind
 }
 
 // scanIndex is scan for a query that names an index.
-func (e *Engine) scanIndex(ctx context.Context, t *table, q kv.Query, s backend.Selection, yield func(Entry) bool) error {
+func (e *Engine) scanIndex(ctx context.Context, t *table, q kv.Query, s backend.Selection, yield func(kv.Entry) bool) error {
 	span, err := memindex.SpanOf(q.Index, &s)
 	if err != nil {
 		return err
@@ -280,7 +280,7 @@ func (e *Engine) scanIndex(ctx context.Context, t *table, q kv.Query, s backend.
 			return errBecameContent
 		}
 		if q.KeysOnly {
-			entry = Entry{Key: entry.Key}
+			entry = kv.Entry{Key: entry.Key}
 		}
 		entry.IndexPosition = name
 		if s.Limit--; !yield(entry) || s.Limit == 0 {
@@ -291,7 +291,7 @@ func (e *Engine) scanIndex(ctx context.Context, t *table, q kv.Query, s backend.
 }
 
 // describeIndexes adds this node's view of the table's indexes, and of their builds, to info.
-func (t *table) describeIndexes(info *TableInfo) {
+func (t *table) describeIndexes(info *kv.TableInfo) {
 	for _, x := range t.indexes() {
 		about := x.Info()
 		info.Indexes, info.Jobs = append(info.Indexes, about), append(info.Jobs, x.job(t, about.Ready, info.Keys))

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -58,7 +57,7 @@ func TestIndexHasAWriteAtOnceAndItsMemoryComesBack(t *testing.T) {
 		a, b := c.Node("a"), c.Node("b")
 		put(t, a, "carts", "before", `{"x":2}`)
 		addIndex(t, a, "x")
-		put(t, b, "carts", "after", `{"x":1}`, engine.WithAck(engine.AckLocal))
+		put(t, b, "carts", "after", `{"x":1}`, kv.WithAck(kv.AckLocal))
 		require.Equal(t, "after=1 before=2", byX(t, b))
 		c.Converge()
 		put(t, a, "carts", "after", `{"x":3}`)
@@ -88,7 +87,7 @@ func TestIndexFollowsTheHandler(t *testing.T) {
 		heal(c)
 		requireByX(t, c, "other=2 k=3") // unresolved
 		use := func(module string) {
-			_, err := a.InstallPlugin(t.Context(), "carts", []byte(module), engine.Limits{})
+			_, err := a.InstallPlugin(t.Context(), "carts", []byte(module), kv.Limits{})
 			require.NoError(t, err)
 			_, err = a.Activate(t.Context(), "carts", "carts")
 			require.NoError(t, err)

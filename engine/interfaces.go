@@ -5,6 +5,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Lanes of the network. A sender's payloads arrive in order within a lane, and lanes do not block
@@ -48,12 +49,12 @@ type recyclingPeers interface {
 // concurrent use.
 type Resolver interface {
 	// Check describes a module. If the module cannot be a handler, the error wraps ErrBadModule.
-	Check(ctx context.Context, module []byte, l Limits) (ModuleInfo, error)
+	Check(ctx context.Context, module []byte, l kv.Limits) (ModuleInfo, error)
 	// Load compiles a module.
-	Load(ctx context.Context, module []byte, l Limits) (LoadedHandler, error)
+	Load(ctx context.Context, module []byte, l kv.Limits) (LoadedHandler, error)
 	// Defaults returns the limits that apply where a field is zero. Those per byte apply only to new
 	// installations, which record them.
-	Defaults() Limits
+	Defaults() kv.Limits
 	// Rewriter returns the version of the metering rewriter, which is part of a handler's identity.
 	Rewriter() int
 }
@@ -122,7 +123,7 @@ type PurityReporter interface {
 
 // Verdict is a handler's decision.
 type Verdict struct {
-	Kind   VerdictKind
+	Kind   kv.VerdictKind
 	Value  []byte
 	Reason string
 	Fuel   uint64

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Membership.
@@ -272,8 +273,8 @@ func (m *membership) resolveNameClash(h hello) {
 // stopForNameClash stops this node permanently, because another has its name.
 func (m *membership) stopForNameClash() {
 	m.stopped = true
-	m.shared.report(Event{Kind: EventNameTaken, Peer: m.shared.cfg.Name, Err: ErrNameTaken})
-	m.do(Stop{Err: fmt.Errorf("%w (name %q)", ErrNameTaken, m.shared.cfg.Name)})
+	m.shared.report(Event{Kind: EventNameTaken, Peer: m.shared.cfg.Name, Err: kv.ErrNameTaken})
+	m.do(Stop{Err: fmt.Errorf("%w (name %q)", kv.ErrNameTaken, m.shared.cfg.Name)})
 }
 
 func (m *membership) addPeer(h hello) *peer {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 // 200,000 keys: alone, and while an empty node syncs from it. join-s is the time from that node's
 // start until it is ready.
 func BenchmarkPutWhileANodeJoins(b *testing.B) {
-	for _, ack := range []engine.AckLevel{engine.AckLocal, engine.AckAll} {
+	for _, ack := range []kv.AckLevel{kv.AckLocal, kv.AckAll} {
 		c := benchCluster(b, "a")
 		fill(b, c.Node("a"))
 		b.Run(fmt.Sprintf("ack=%s/alone", ack), func(b *testing.B) {
@@ -57,22 +57,22 @@ func BenchmarkPutWhileANodeJoins(b *testing.B) {
 func fill(b *testing.B, n *enginetest.Node) {
 	b.Helper()
 	for i := 0; i < joinKeys; {
-		var kvs []engine.KV
-		for ; len(kvs) < engine.MaxBatch && i < joinKeys; i++ {
+		var kvs []kv.KV
+		for ; len(kvs) < kv.MaxBatch && i < joinKeys; i++ {
 			kvs = append(kvs, joinKV(i))
 		}
-		_, err := n.Put(b.Context(), "t", kvs, engine.WithAck(engine.AckLocal))
+		_, err := n.Put(b.Context(), "t", kvs, kv.WithAck(kv.AckLocal))
 		require.NoError(b, err)
 	}
 }
 
-func joinKV(i int) engine.KV {
-	return engine.KV{Key: fmt.Sprintf("user/%08d", i), Value: fmt.Appendf(nil, "%0*d", joinValueSize, i)}
+func joinKV(i int) kv.KV {
+	return kv.KV{Key: fmt.Sprintf("user/%08d", i), Value: fmt.Appendf(nil, "%0*d", joinValueSize, i)}
 }
 
 // writeUntil writes at the given pace and returns how long each write took. Writes that are late
 // follow at once.
-func writeUntil(b *testing.B, n *enginetest.Node, ack engine.AckLevel, over <-chan time.Time) []time.Duration {
+func writeUntil(b *testing.B, n *enginetest.Node, ack kv.AckLevel, over <-chan time.Time) []time.Duration {
 	b.Helper()
 	began := time.Now()
 	var took []time.Duration
@@ -82,10 +82,10 @@ func writeUntil(b *testing.B, n *enginetest.Node, ack engine.AckLevel, over <-ch
 			return took
 		case <-time.After(time.Until(began.Add(time.Duration(i) * joinWritesEach))):
 		}
-		kv := joinKV(i * 7919 % joinKeys)
-		kv.Value = fmt.Append(kv.Value, i)
+		given := joinKV(i * 7919 % joinKeys)
+		given.Value = fmt.Append(given.Value, i)
 		at := time.Now()
-		_, err := n.Put(b.Context(), "t", []engine.KV{kv}, engine.WithAck(ack))
+		_, err := n.Put(b.Context(), "t", []kv.KV{given}, kv.WithAck(ack))
 		require.NoError(b, err)
 		took = append(took, time.Since(at))
 	}
@@ -109,7 +109,7 @@ func BenchmarkReadyWithManyTables(b *testing.B) {
 			c := enginetest.NewCluster(b, 1)
 			c.StartAll("a")
 			for i := range tables {
-				_, err := c.Node("a").CreateTable(b.Context(), fmt.Sprintf("t%04d", i), engine.TableOptions{})
+				_, err := c.Node("a").CreateTable(b.Context(), fmt.Sprintf("t%04d", i), kv.TableOptions{})
 				require.NoError(b, err)
 			}
 			b.Run("new", func(b *testing.B) {

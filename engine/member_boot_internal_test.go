@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestReadyButLeavingDonorMakesNobodyFirst(t *testing.T) {
@@ -35,14 +36,14 @@ func outdated(t *testing.T) *testCluster {
 	t.Helper()
 	f := newTestCluster(t, "a", "b", "c")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: OnDisk})
+	f.create("a", "t", kv.TableOptions{Storage: kv.OnDisk})
 	f.run(time.Second)
 	f.put("a", "t", "k", "v1")
 	f.run(2 * time.Second)
 	f.kill("a")
 	f.run(3 * time.Second)
 	f.call("b", func(ctx context.Context, e *Engine) error {
-		_, err := e.Put(ctx, "t", []KV{{Key: "k", Value: []byte("v2")}}, WithAck(AckQuorum))
+		_, err := e.Put(ctx, "t", []kv.KV{{Key: "k", Value: []byte("v2")}}, kv.WithAck(kv.AckQuorum))
 		return err
 	})
 	f.run(2 * time.Second)

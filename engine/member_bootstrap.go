@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/faultmodel"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Bootstrapping a cluster.
@@ -95,9 +96,9 @@ func (b *boot) describeWait() string {
 // errNotReady returns ErrNotReady, with the reason if this node waits for others.
 func (sh *sharedState) errNotReady() error {
 	if why := sh.published.Load().waiting; why != "" {
-		return reword.As("node not ready: "+why, ErrNotReady)
+		return reword.As("node not ready: "+why, kv.ErrNotReady)
 	}
-	return ErrNotReady
+	return kv.ErrNotReady
 }
 
 // reportWait logs each new reason for waiting, once the other nodes have had time to start.
@@ -111,13 +112,13 @@ func (b *boot) reportWait() {
 
 // checkHasSecondMember refuses a write at the level quorum if this node expects other members, and none has joined it.
 // If its disk were lost, they would bootstrap another cluster without that write.
-func (sh *sharedState) checkHasSecondMember(t *table, level AckLevel) error {
-	needsOthers := level == AckQuorum && sh.expectedNodes() > 1 && t.isReplicated()
+func (sh *sharedState) checkHasSecondMember(t *table, level kv.AckLevel) error {
+	needsOthers := level == kv.AckQuorum && sh.expectedNodes() > 1 && t.isReplicated()
 	if !needsOthers || len(sh.published.Load().known) > 1 {
 		return nil
 	}
 	return fmt.Errorf("%w: this node expects a cluster of %d, so ack level quorum needs a second member, and none has joined: "+
-		"start the other nodes, or remove --join and --bootstrap-expect from a single server", ErrNoQuorum, sh.expectedNodes())
+		"start the other nodes, or remove --join and --bootstrap-expect from a single server", kv.ErrNoQuorum, sh.expectedNodes())
 }
 
 // foundNobody is what the errors of a node say for which hasFoundNobody is true.
@@ -132,7 +133,7 @@ func (sh *sharedState) hasFoundNobody() bool {
 
 // errFoundNobody refuses a write that refers to a table which such a node does not know. The write is probably right, and
 // must wait for the cluster. If it were accepted as an old write, its base would count twice.
-func errFoundNobody() error { return reword.As("node not ready: "+foundNobody, ErrNotReady) }
+func errFoundNobody() error { return reword.As("node not ready: "+foundNobody, kv.ErrNotReady) }
 
 // explainNoTable keeps users from creating a table again that the cluster has.
 func (sh *sharedState) explainNoTable(err error) error {

@@ -11,11 +11,12 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func expectThree(cfg *engine.Config) { private.Of(cfg).SetBootstrapExpect(3) }
 
-func statusOf(t *testing.T, n *enginetest.Node) engine.Status {
+func statusOf(t *testing.T, n *enginetest.Node) kv.Status {
 	t.Helper()
 	s, err := n.Status(t.Context())
 	require.NoError(t, err)
@@ -31,7 +32,7 @@ func bootstrapStock(t *testing.T) (*enginetest.Cluster, map[string]*enginetest.D
 	}
 	awaitAllReady(c)
 	a := c.Node("a")
-	_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Ack: engine.AckQuorum})
+	_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk, Ack: kv.AckQuorum})
 	require.NoError(t, err)
 	activateAs(t, a, "sum", "sum")
 	put(t, a, "carts", "k", "100")
@@ -150,13 +151,13 @@ func TestSingleServerThatExpectsOthersIsNoQuorumUntilOneJoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, disk := enginetest.NewCluster(t, 1), &enginetest.Disk{}
 		a := c.Start("a", disk.Use)
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Ack: engine.AckQuorum})
+		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk, Ack: kv.AckQuorum})
 		require.NoError(t, err)
 		put(t, a, "carts", "k", "1")
 		c.Crash("a")
 		a = c.Start("a", expectThree, disk.Use)
 		err = tryPut(t.Context(), a, "k", "2")
-		require.ErrorIs(t, err, engine.ErrNoQuorum)
+		require.ErrorIs(t, err, kv.ErrNoQuorum)
 		require.ErrorContains(t, err, "start the other nodes")
 		c.Start("b", expectThree, new(enginetest.Disk).Use)
 		awaitAllReady(c)

@@ -19,11 +19,11 @@ func TestEditsOfACrashedMemberArriveWithoutAGapAfterAStall(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
 	f.run(3 * time.Second)
 	f.call("a", func(ctx context.Context, e *Engine) error {
-		_, err := e.InstallPlugin(ctx, "sum", []byte("sum"), Limits{})
+		_, err := e.InstallPlugin(ctx, "sum", []byte("sum"), kv.Limits{})
 		return err
 	})
 	f.run(time.Second)
-	f.create("a", "t", TableOptions{Handler: "sum", Merge: kv.MergeThreeWay})
+	f.create("a", "t", kv.TableOptions{Handler: "sum", Merge: kv.MergeThreeWay})
 	f.run(time.Second)
 	f.put("a", "t", "k", "10")
 	f.run(5 * time.Second)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // beforeAJoin returns the ready nodes a and c, with the table t. They repair only when they have a reason.
@@ -19,7 +21,7 @@ func beforeAJoin(t *testing.T) *testCluster {
 	f.start("a")
 	f.start("c")
 	f.run(3 * time.Second)
-	f.create("a", "t", TableOptions{})
+	f.create("a", "t", kv.TableOptions{})
 	f.run(time.Second)
 	return f
 }
@@ -28,7 +30,7 @@ func beforeAJoin(t *testing.T) *testCluster {
 func (f *testCluster) putAtAll(at, key, value string, acked func()) {
 	f.t.Helper()
 	_, err := f.nodes[at].d.Call(func(ctx context.Context, e *Engine) error {
-		_, err := e.Put(ctx, "t", []KV{{Key: key, Value: []byte(value)}}, WithAck(AckAll))
+		_, err := e.Put(ctx, "t", []kv.KV{{Key: key, Value: []byte(value)}}, kv.WithAck(kv.AckAll))
 		return err
 	}, func(_ int, err error) {
 		if err == nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Forgetting absent members.
@@ -194,7 +195,7 @@ func (m *membership) lastHeard(known []memberRecords) map[string]time.Time {
 
 // describeAbsence adds to a member that is not connected when it was last heard, and whether that was
 // longer ago than the delay.
-func (e *Engine) describeAbsence(v *clusterView, m *Member) {
+func (e *Engine) describeAbsence(v *clusterView, m *kv.Member) {
 	m.LastHeard = v.lastHeard[m.Name]
 	m.Overdue = e.shared.cfg.Now().Sub(orDefault(m.LastHeard, e.opened)) >= e.shared.cfg.forgetDelay()
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/lineage"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // helloEvery is the number of heartbeats between full hellos while nothing changes.
@@ -38,7 +39,7 @@ type hello struct {
 	Site       string
 	HTTP       string
 	Route      string
-	Level      Release // of the protocol
+	Level      kv.Release // of the protocol
 	Partitions int
 	Restarts   int
 	Rewriter   int

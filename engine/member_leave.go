@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Forget removes a member that is permanently gone. Quorums and garbage collection stop waiting for
@@ -27,9 +28,9 @@ func (e *Engine) Forget(ctx context.Context, name string) error {
 	at := slices.IndexFunc(v.known, func(m catalogue.Member) bool { return m.Name == name })
 	switch {
 	case connected:
-		return fmt.Errorf("%w (%s)", ErrMemberConnected, name)
+		return fmt.Errorf("%w (%s)", kv.ErrMemberConnected, name)
 	case at < 0:
-		return fmt.Errorf("%w (asked for %.40q)", ErrNoMember, name)
+		return fmt.Errorf("%w (asked for %.40q)", kv.ErrNoMember, name)
 	}
 	dot, events, err := e.shared.forgetMember(v.known[at])
 	if err != nil {
@@ -115,7 +116,7 @@ type resign struct{ done func(error) }
 
 func (r resign) apply(c *Core) {
 	if c.stopped || c.leaving != nil && (c.leaving.gone || c.leaving.resigned != nil) {
-		r.done(ErrClosed) // it has stopped or said bye, or is already resigning
+		r.done(kv.ErrClosed) // it has stopped or said bye, or is already resigning
 		return
 	}
 	c.leaving = &leaving{isAnnounced: true, resigned: r.done, deadline: c.now.Add(handOverTimeout)}
@@ -140,7 +141,7 @@ func (c *conflictManager) deregister(l *leaving) {
 		return
 	}
 	c.ackTracker.await(&waiter{
-		dots: []waitDot{{p: c.shared.store.catalogue, dot: dot}}, level: AckAll, timeout: leaveTimeout,
+		dots: []waitDot{{p: c.shared.store.catalogue, dot: dot}}, level: kv.AckAll, timeout: leaveTimeout,
 		done: func(acked int, _ error) {
 			switch {
 			case acked < 2 && !alone:

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestForgottenMemberHoldsNothingBack(t *testing.T) {
@@ -40,9 +41,9 @@ func TestForgottenMemberHoldsNothingBack(t *testing.T) {
 func TestConnectedOrUnknownMembersAreNotForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
-		require.ErrorIs(t, c.Node("a").Forget(t.Context(), "b"), engine.ErrMemberConnected)
-		require.ErrorIs(t, c.Node("a").Forget(t.Context(), "a"), engine.ErrMemberConnected)
-		require.ErrorIs(t, c.Node("a").Forget(t.Context(), "z"), engine.ErrNoMember)
+		require.ErrorIs(t, c.Node("a").Forget(t.Context(), "b"), kv.ErrMemberConnected)
+		require.ErrorIs(t, c.Node("a").Forget(t.Context(), "a"), kv.ErrMemberConnected)
+		require.ErrorIs(t, c.Node("a").Forget(t.Context(), "z"), kv.ErrNoMember)
 	})
 }
 
@@ -69,7 +70,7 @@ func TestMemberThatWasForgottenWhileDownComesBackWithItsWrites(t *testing.T) {
 		for _, name := range []string{"a", "b", "c"} {
 			require.Equal(t, "a,b,x", c.Node(name).Value(t.Context(), "carts", "k"))
 			_, err := c.Node(name).Get(t.Context(), "carts", "gone")
-			require.ErrorIs(t, err, engine.ErrNotFound)
+			require.ErrorIs(t, err, kv.ErrNotFound)
 			members, err := c.Node(name).Members(t.Context())
 			require.NoError(t, err)
 			require.Len(t, members, 3)
@@ -92,14 +93,14 @@ func TestQuorumIsRightWhenEveryNodeWasReplacedByOneWithANewName(t *testing.T) {
 					return err == nil && len(members) == 2
 				})
 				require.Less(t, took, 100*time.Millisecond)
-				_, err := c.Node(other).Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte(name)}}, engine.WithAck(engine.AckQuorum))
+				_, err := c.Node(other).Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte(name)}}, kv.WithAck(kv.AckQuorum))
 				require.NoError(t, err)
 			}
 			c.StartAll("new" + strconv.Itoa(i))
 		}
 		c.Crash("new0")
 		c.Pass(2 * time.Second)
-		w, err := c.Node("new1").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("two of three")}}, engine.WithAck(engine.AckQuorum))
+		w, err := c.Node("new1").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("two of three")}}, kv.WithAck(kv.AckQuorum))
 		require.NoError(t, err)
 		require.Equal(t, 2, w.Acked)
 		everywhere(t, c, "first", "1")
@@ -111,7 +112,7 @@ func TestNodeThatResignsHandsOnWhatOnlyItHas(t *testing.T) {
 		c := open(t, "", "a", "b")
 		c.Net().Cut([]string{"a"}, []string{"b"}) // nobody has noticed yet
 		for i := range 100 {
-			put(t, c.Node("b"), "carts", strconv.Itoa(i), "v", engine.WithAck(engine.AckLocal))
+			put(t, c.Node("b"), "carts", strconv.Itoa(i), "v", kv.WithAck(kv.AckLocal))
 		}
 		time.AfterFunc(500*time.Millisecond, c.Net().Heal)
 		c.Retire("b")
@@ -124,8 +125,8 @@ func TestNodeThatResignsTakesNoWritesAndComesBackAsAMember(t *testing.T) {
 		c := open(t, "", "a", "b")
 		b := c.Node("b")
 		require.NoError(t, b.Resign(t.Context()))
-		_, err := putAt(t, b, engine.AckLocal)
-		require.ErrorIs(t, err, engine.ErrClosed)
+		_, err := putAt(t, b, kv.AckLocal)
+		require.ErrorIs(t, err, kv.ErrClosed)
 		c.Pass(30 * time.Second) // it does not register again while it still runs
 		require.Zero(t, c.Count(engine.EventForgotten))
 		c.Crash("b")
@@ -134,12 +135,12 @@ func TestNodeThatResignsTakesNoWritesAndComesBackAsAMember(t *testing.T) {
 		members, err := c.Node("a").Members(t.Context())
 		require.NoError(t, err)
 		require.Len(t, members, 2)
-		_, err = putAt(t, c.Node("a"), engine.AckQuorum)
+		_, err = putAt(t, c.Node("a"), kv.AckQuorum)
 		require.NoError(t, err)
 		c.Crash("b")
 		c.Pass(2 * time.Second)
-		_, err = putAt(t, c.Node("a"), engine.AckQuorum)
-		require.ErrorIs(t, err, engine.ErrNoQuorum)
+		_, err = putAt(t, c.Node("a"), kv.AckQuorum)
+		require.ErrorIs(t, err, kv.ErrNoQuorum)
 		require.ErrorContains(t, err, "b is down: start it or repair the network, or 'kvnode cluster forget' it")
 	})
 }
@@ -162,7 +163,7 @@ func TestNodeDoesNotResignWhenTheContextHasEnded(t *testing.T) {
 		members, err := c.Node("a").Members(t.Context())
 		require.NoError(t, err)
 		require.Len(t, members, 2)
-		_, err = putAt(t, c.Node("b"), engine.AckQuorum)
+		_, err = putAt(t, c.Node("b"), kv.AckQuorum)
 		require.NoError(t, err)
 	})
 }
@@ -207,7 +208,7 @@ func TestNoWriteIsLostWhenNodesAreReplacedOverALossyNetwork(t *testing.T) {
 				names := c.Names()
 				leaves := names[random.IntN(len(names))]
 				for range 20 {
-					put(t, c.Node(leaves), "carts", strconv.Itoa(written), "v", engine.WithAck(engine.AckLocal))
+					put(t, c.Node(leaves), "carts", strconv.Itoa(written), "v", kv.WithAck(kv.AckLocal))
 					written++
 				}
 				c.Retire(leaves)

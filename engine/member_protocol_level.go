@@ -26,16 +26,16 @@ const (
 	// FirstRelease is the level whose nodes do not announce one; see package catalogue.
 	FirstRelease = catalogue.FirstRelease
 	// oldestLevel is that of version 0.1.0, the oldest that can share a cluster with this one.
-	oldestLevel Release = 13
+	oldestLevel kv.Release = 13
 	// level14 is that of version 0.2.0.
-	level14 Release = 14
+	level14 kv.Release = 14
 	// level15 is that of version 0.3.0.
-	level15 Release = 15
+	level15 kv.Release = 15
 	// level16 is that of version 0.4.0.
-	level16 Release = 16
+	level16 kv.Release = 16
 	// level17 is shared by everything that is added between the versions 0.4.0 and 0.5.0. Builds
 	// from between the two need not work with each other.
-	level17 Release = 17
+	level17 kv.Release = 17
 	// LatestRelease is the level that this program implements.
 	LatestRelease = level17
 )
@@ -48,7 +48,7 @@ type refusedFrame struct {
 }
 
 // requireProtocolLevel refuses a feature of a level while some member does not support it.
-func (sh *sharedState) requireProtocolLevel(level Release, feature string) error {
+func (sh *sharedState) requireProtocolLevel(level kv.Release, feature string) error {
 	if sh.store.understands(level) {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (m *membership) noteLevels() {
 	if !m.boot.ready {
 		least = 0
 	}
-	if before := Release(m.shared.store.protocolLevel.Swap(int64(least))); before != least {
+	if before := kv.Release(m.shared.store.protocolLevel.Swap(int64(least))); before != least {
 		m.shared.store.alignExpiryRules()
 		m.conflicts.reviewAll()
 	}
@@ -88,7 +88,7 @@ func (m *membership) noteLevels() {
 // leastLevel returns the lowest level of any member: from the hellos of peers, and from the
 // catalogue for the others. If a peer has the name of a listed member but another incarnation, both
 // count, since the peer may yet be refused.
-func (m *membership) leastLevel() Release {
+func (m *membership) leastLevel() kv.Release {
 	floor := oldestLevel
 	if m.shared.store.marks.Removes() {
 		// All members had level 15 when the mark was made. One whose level record has not arrived yet must not count
@@ -105,7 +105,7 @@ func (m *membership) leastLevel() Release {
 	return max(least, oldestLevel)
 }
 
-func (m *membership) leastPeerLevel() Release {
+func (m *membership) leastPeerLevel() kv.Release {
 	least := m.shared.cfg.Release
 	for _, p := range m.sorted {
 		least = min(least, p.hello.Level)
@@ -210,7 +210,7 @@ func (m *membership) onRefused(_ clock.Actor, f refusedFrame) error {
 	if f.Actor != m.shared.cfg.Actor || m.boot.ready {
 		return nil
 	}
-	m.stopPermanently(fmt.Errorf("%w: %s", ErrOldRelease, f.Reason))
+	m.stopPermanently(fmt.Errorf("%w: %s", kv.ErrOldRelease, f.Reason))
 	return nil
 }
 

@@ -16,15 +16,15 @@ import (
 )
 
 // level13 is that of version 0.1.0.
-const level13 engine.Release = 13
+const level13 kv.Release = 13
 
 // ofProtocolLevel starts a node of the given level.
-func ofProtocolLevel(level engine.Release) func(*engine.Config) {
+func ofProtocolLevel(level kv.Release) func(*engine.Config) {
 	return func(cfg *engine.Config) { cfg.Release = level }
 }
 
 // agreed returns the level that a node believes all members support.
-func agreed(t *testing.T, n *enginetest.Node) engine.Release {
+func agreed(t *testing.T, n *enginetest.Node) kv.Release {
 	t.Helper()
 	s, err := n.Status(t.Context())
 	require.NoError(t, err)
@@ -93,7 +93,7 @@ func TestMemberThatIsForgottenHoldsNoLevelBack(t *testing.T) {
 func TestOlderNodeThatJoinsAfterwardsIsRefusedAndToldWhy(t *testing.T) {
 	for _, tc := range []struct {
 		name            string
-		cluster, joiner engine.Release
+		cluster, joiner kv.Release
 		told, logged    string
 	}{
 		{"before 0.1.0", engine.LatestRelease, level13 - 1, upgradeStepByStep, upgradeStepByStep},
@@ -109,7 +109,7 @@ func TestOlderNodeThatJoinsAfterwardsIsRefusedAndToldWhy(t *testing.T) {
 				}
 				c.Pass(time.Second)
 				old := c.Start("old", ofProtocolLevel(tc.joiner))
-				require.ErrorIs(t, (<-old.Ended()).Err, engine.ErrOldRelease)
+				require.ErrorIs(t, (<-old.Ended()).Err, kv.ErrOldRelease)
 				require.False(t, old.Ready())
 				require.ErrorContains(t, errors.Join(errorsOf(c, "old")...), tc.told)
 				c.Crash("old")
@@ -222,7 +222,7 @@ func TestStrayNodeOfALaterReleaseHarmsNoOlderCluster(t *testing.T) {
 
 // unites returns a built-in handler "set-union" with one of the test modules, as another release
 // would ship it.
-func unites(module string, level engine.Release) func(*engine.Config) {
+func unites(module string, level kv.Release) func(*engine.Config) {
 	return func(cfg *engine.Config) {
 		cfg.Release = level
 		cfg.Builtin = func(name string) (engine.Builtin, bool) {
@@ -239,7 +239,7 @@ func TestFixedBuiltinHandlerTakesOverOnceAllMembersHaveIt(t *testing.T) {
 			require.NoError(t, c.Start(name, unites("latest", level13)).AwaitReady(t.Context()))
 		}
 		for _, table := range []string{"carts", "back"} {
-			_, err := c.Node("a").CreateTable(t.Context(), table, engine.TableOptions{Handler: "set-union"})
+			_, err := c.Node("a").CreateTable(t.Context(), table, kv.TableOptions{Handler: "set-union"})
 			require.NoError(t, err)
 		}
 		fork(t, c.Node("a"), "k", "1", "2")
@@ -251,7 +251,7 @@ func TestFixedBuiltinHandlerTakesOverOnceAllMembersHaveIt(t *testing.T) {
 			c.Pass(5 * time.Second)
 		}
 		upgrade("a")
-		_, err := c.Node("a").CreateTable(t.Context(), "new", engine.TableOptions{Handler: "set-union"})
+		_, err := c.Node("a").CreateTable(t.Context(), "new", kv.TableOptions{Handler: "set-union"})
 		require.NoError(t, err)
 		everywhere(t, c, "k", "2")
 		upgrade("b")
@@ -262,7 +262,7 @@ func TestFixedBuiltinHandlerTakesOverOnceAllMembersHaveIt(t *testing.T) {
 
 		_, err = c.Node("a").Rollback(t.Context(), "back")
 		require.NoError(t, err)
-		_, err = c.Node("a").CreateTable(t.Context(), "later", engine.TableOptions{Handler: "set-union"})
+		_, err = c.Node("a").CreateTable(t.Context(), "later", kv.TableOptions{Handler: "set-union"})
 		require.NoError(t, err)
 		upgrade("b")
 		require.Equal(t, 1, info(t, c.Node("a"), "back").Active.Number, "who has gone back stays there")

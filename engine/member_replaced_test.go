@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus/memory"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // restoreOntoNewMachines backs up a cluster of the old nodes, and stops it. It restores the backup at the new ones, and deletes
@@ -22,7 +22,7 @@ func restoreOntoNewMachines(t *testing.T, old, next []string) (*enginetest.Clust
 	a := c.Start("a", disk.Use)
 	require.NoError(t, a.AwaitReady(t.Context()))
 	c.StartAll(old[1:]...)
-	_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk})
+	_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk})
 	require.NoError(t, err)
 	put(t, a, "carts", "k", "deleted later")
 	var file bytes.Buffer

@@ -25,7 +25,7 @@ func TestALongLinkWithStallsDisconnectsNobody(t *testing.T) {
 	for end := c.now.Add(10 * time.Minute); c.now.Before(end); numWrites++ { // the first stall precedes u2's first sample
 		c.stalledUntil = c.now.Add(1500 * time.Millisecond)
 		_, err := c.nodes["e1"].d.Call(func(ctx context.Context, e *Engine) error {
-			_, err := e.Put(ctx, "carts", []KV{{Key: "k", Value: fmt.Append(nil, numWrites)}}, WithAck(AckAll))
+			_, err := e.Put(ctx, "carts", []kv.KV{{Key: "k", Value: fmt.Append(nil, numWrites)}}, kv.WithAck(kv.AckAll))
 			return err
 		}, func(_ int, err error) {
 			require.NoError(t, err)
@@ -99,14 +99,14 @@ func TestRequestsAndHandoffsCrossALongLinkOnce(t *testing.T) {
 	t.Parallel()
 	const numKeys = 8
 	c := newDistantCluster(t, "e1", "u1")
-	c.create("e1", "ordered", TableOptions{Order: kv.HomeOrder})
+	c.create("e1", "ordered", kv.TableOptions{Order: kv.HomeOrder})
 	c.roundTrip = 300 * time.Millisecond
 	c.pass(minRoundTripSamples * (pingInterval + time.Second))
 	c.resetCounts()
 	for i := range numKeys {
 		isDone := false
 		_, err := c.nodes["e1"].d.Call(func(ctx context.Context, e *Engine) error {
-			_, err := e.Put(ctx, "ordered", []KV{{Key: strconv.Itoa(i), Value: []byte("v")}}, WithAck(AckLocal))
+			_, err := e.Put(ctx, "ordered", []kv.KV{{Key: strconv.Itoa(i), Value: []byte("v")}}, kv.WithAck(kv.AckLocal))
 			return err
 		}, func(_ int, err error) {
 			require.NoError(t, err)

@@ -67,7 +67,7 @@ func (e *Engine) Sites() []kv.SiteStatus {
 }
 
 // newSiteStatus returns the status of a member's site, without what depends on its members.
-func (e *Engine) newSiteStatus(m Member) kv.SiteStatus {
+func (e *Engine) newSiteStatus(m kv.Member) kv.SiteStatus {
 	t := e.shared.store.counters.traffic.of(m.Site)
 	return kv.SiteStatus{Name: m.SiteName(), Lag: e.shared.lagOf(m.Site), BytesSent: t.sent, BytesReceived: t.received}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestNodeThatServesAloneTakesEverythingOrNothing(t *testing.T) {
@@ -72,7 +73,7 @@ func TestWriteOfANodeThatServesAloneDoesNotWaitForThoseItHasFound(t *testing.T) 
 	s.step(s.hello("b", peerActor(2), func(h *hello) { h.Ready = false }))
 	acked := 0
 	_, err := s.d.Call(func(ctx context.Context, e *Engine) error {
-		_, err := e.Put(ctx, "carts", []KV{{Key: "k", Value: []byte("v")}})
+		_, err := e.Put(ctx, "carts", []kv.KV{{Key: "k", Value: []byte("v")}})
 		return err //nolint:wrapcheck // the test's own
 	}, func(n int, err error) {
 		require.NoError(t, err)
@@ -135,7 +136,7 @@ func TestNoTableStaysWhenAStandaloneNodeSetsAsideWhatItHas(t *testing.T) {
 		space.mu.RUnlock()
 		runtime.Gosched()
 	}
-	space.tables["late"] = newTable("late", 1, TableOptions{}, space.self)
+	space.tables["late"] = newTable("late", 1, kv.TableOptions{}, space.self)
 	space.mu.RUnlock()
 	require.Len(t, (<-aside).tables, 1)
 	require.Empty(t, space.tables)
@@ -145,7 +146,7 @@ func TestReplayedWritesAreNotInMemoryTwice(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
 	s.call(func(ctx context.Context, e *Engine) error {
-		_, err := e.Put(ctx, "carts", []KV{{Key: "k", Value: []byte("v")}})
+		_, err := e.Put(ctx, "carts", []kv.KV{{Key: "k", Value: []byte("v")}})
 		return err
 	})
 	c := s.core()

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // startAlone stops node a, discarding its data, and starts it again without peers. The others do
@@ -116,7 +117,7 @@ func TestHandlersOfTheOthersWinAndThoseOfTablesCreatedAloneComeAlong(t *testing.
 		a := startAlone(t, c)
 		for _, table := range []string{"carts", "mine"} {
 			create(t, a, table, "latest")
-			_, err := a.InstallPlugin(t.Context(), "chosen", []byte("keep"), engine.Limits{})
+			_, err := a.InstallPlugin(t.Context(), "chosen", []byte("keep"), kv.Limits{})
 			require.NoError(t, err)
 			_, err = a.Activate(t.Context(), table, "chosen")
 			require.NoError(t, err)
@@ -136,7 +137,7 @@ func TestTableWithoutAHandlerGetsNoneFromANodeThatWasAlone(t *testing.T) {
 		fork(t, c.Node("b"), "k", "1", "2")
 		a := startAlone(t, c)
 		create(t, a, "carts", "")
-		_, err := a.InstallPlugin(t.Context(), "chosen", []byte("union"), engine.Limits{})
+		_, err := a.InstallPlugin(t.Context(), "chosen", []byte("union"), kv.Limits{})
 		require.NoError(t, err)
 		_, err = a.Activate(t.Context(), "carts", "chosen")
 		require.NoError(t, err)
@@ -150,7 +151,7 @@ func TestLocalTableOfANodeThatWasAloneStaysWithIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		a := startAlone(t, c)
-		_, err := a.CreateTable(t.Context(), "scratch", engine.TableOptions{Local: true})
+		_, err := a.CreateTable(t.Context(), "scratch", kv.TableOptions{Local: true})
 		require.NoError(t, err)
 		put(t, a, "scratch", "k", "v")
 		c.Converge()

@@ -16,10 +16,11 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // members lists the members as a node sees them.
-func members(t *testing.T, n *enginetest.Node) []engine.Member {
+func members(t *testing.T, n *enginetest.Node) []kv.Member {
 	t.Helper()
 	all, err := n.Members(t.Context())
 	require.NoError(t, err)
@@ -27,10 +28,10 @@ func members(t *testing.T, n *enginetest.Node) []engine.Member {
 }
 
 // member finds a member by name as a node sees it.
-func member(t *testing.T, n *enginetest.Node, name string) engine.Member {
+func member(t *testing.T, n *enginetest.Node, name string) kv.Member {
 	t.Helper()
 	all := members(t, n)
-	i := slices.IndexFunc(all, func(m engine.Member) bool { return m.Name == name })
+	i := slices.IndexFunc(all, func(m kv.Member) bool { return m.Name == name })
 	require.GreaterOrEqual(t, i, 0, "%s knows no %s", n.Name, name)
 	return all[i]
 }
@@ -47,7 +48,7 @@ func TestLateJoinerHasEverythingWhenItIsReady(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union "+strings.Repeat("x", 300<<10), "a", "b")
-		_, err := c.Node("a").CreateTable(t.Context(), "sorted", engine.TableOptions{Type: engine.OrderedSet})
+		_, err := c.Node("a").CreateTable(t.Context(), "sorted", kv.TableOptions{Type: kv.OrderedSet})
 		require.NoError(t, err)
 		for i := range 500 {
 			put(t, c.Node("a"), "sorted", fmt.Sprintf("k%03d", i), "v")
@@ -59,7 +60,7 @@ func TestLateJoinerHasEverythingWhenItIsReady(t *testing.T) {
 		late := c.Start("late")
 		require.NoError(t, late.AwaitReady(t.Context()))
 		require.Equal(t, "1,2", late.Value(t.Context(), "carts", "k"))
-		require.Len(t, matched(t, late, "sorted", engine.Pattern{}), 499)
+		require.Len(t, matched(t, late, "sorted", kv.Pattern{}), 499)
 		plugins, err := late.Plugins(t.Context())
 		require.NoError(t, err)
 		require.Len(t, plugins, 1)
@@ -82,7 +83,7 @@ func TestJoinerResolvesWhenItIsReadyWhateverPieceOfTheModuleCameLast(t *testing.
 				late := c.Start("late")
 				require.NoError(t, late.AwaitReady(t.Context()))
 				e := get(t, late, "k")
-				require.Equal(t, engine.Resolved, e.State, e.Reason)
+				require.Equal(t, kv.Resolved, e.State, e.Reason)
 				require.Equal(t, "1,2", string(e.Value))
 			})
 		})
@@ -209,12 +210,12 @@ func TestUnreadyNodeAnswersErrNotReady(t *testing.T) {
 		n := c.Start("a", func(cfg *engine.Config) { cfg.ExpectPeers, cfg.ReadyWait = true, time.Hour })
 		begin := time.Now()
 		_, err := n.Get(t.Context(), "carts", "k")
-		require.ErrorIs(t, err, engine.ErrNotReady)
+		require.ErrorIs(t, err, kv.ErrNotReady)
 		require.InDelta(t, 5, time.Since(begin).Seconds(), 0.1)
-		_, err = n.CreateTable(t.Context(), "carts", engine.TableOptions{})
-		require.ErrorIs(t, err, engine.ErrNotReady)
-		_, err = n.Put(t.Context(), "carts", []engine.KV{{Key: "k"}})
-		require.ErrorIs(t, err, engine.ErrNotReady)
+		_, err = n.CreateTable(t.Context(), "carts", kv.TableOptions{})
+		require.ErrorIs(t, err, kv.ErrNotReady)
+		_, err = n.Put(t.Context(), "carts", []kv.KV{{Key: "k"}})
+		require.ErrorIs(t, err, kv.ErrNotReady)
 		s, err := n.Status(t.Context())
 		require.NoError(t, err)
 		require.False(t, s.Ready)
@@ -244,7 +245,7 @@ func TestSecondLiveNodeOfANameIsRefusedAndAllOthersContinue(t *testing.T) {
 		original := actor(t, c.Node("a"))
 		younger := c.Start("impostor", func(cfg *engine.Config) { cfg.Name = "a" })
 		why := <-younger.Ended()
-		require.ErrorIs(t, why.Err, engine.ErrNameTaken)
+		require.ErrorIs(t, why.Err, kv.ErrNameTaken)
 		require.False(t, why.Restart)
 		require.NotEmpty(t, eventsOf(c, "impostor", engine.EventNameTaken))
 		require.False(t, younger.Ready())
@@ -255,7 +256,7 @@ func TestSecondLiveNodeOfANameIsRefusedAndAllOthersContinue(t *testing.T) {
 			m := member(t, c.Node(name), "a")
 			require.True(t, m.Connected, name)
 			require.Equal(t, original, m.Incarnation, name)
-			w, err := c.Node(name).Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte(name)}})
+			w, err := c.Node(name).Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte(name)}})
 			require.NoError(t, err)
 			require.Equal(t, 3, w.Acked, name)
 		}
@@ -321,9 +322,9 @@ func TestClusterOfAnotherNameIsIgnored(t *testing.T) {
 			require.NoError(t, c.Node(name).AwaitReady(t.Context()))
 		}
 		c.Await("the others to meet", func() bool { return len(members(t, c.Node("x"))) == 2 })
-		_, err := c.Node("x").CreateTable(t.Context(), "carts", engine.TableOptions{})
+		_, err := c.Node("x").CreateTable(t.Context(), "carts", kv.TableOptions{})
 		require.NoError(t, err)
-		_, err = c.Node("x").CreateTable(t.Context(), "theirs", engine.TableOptions{})
+		_, err = c.Node("x").CreateTable(t.Context(), "theirs", kv.TableOptions{})
 		require.NoError(t, err)
 		put(t, c.Node("x"), "carts", "k", "theirs")
 		put(t, c.Node("x"), "carts", "more", "theirs")
@@ -337,7 +338,7 @@ func TestClusterOfAnotherNameIsIgnored(t *testing.T) {
 			require.Equal(t, "ours", c.Node(name).Value(t.Context(), "carts", "k"))
 			require.Equal(t, "(key not found)", c.Node(name).Value(t.Context(), "carts", "more"))
 			_, err := c.Node(name).Table(t.Context(), "theirs")
-			require.ErrorIs(t, err, engine.ErrNoTable)
+			require.ErrorIs(t, err, kv.ErrNoTable)
 		}
 		require.Equal(t, "theirs", c.Node("y").Value(t.Context(), "carts", "k"))
 	})
@@ -365,7 +366,7 @@ func TestOfTwoNodesOfOneNameThatStartTogetherExactlyOneStops(t *testing.T) {
 				if len(second.Ended()) > 0 {
 					ended = second
 				}
-				require.ErrorIs(t, (<-ended.Ended()).Err, engine.ErrNameTaken)
+				require.ErrorIs(t, (<-ended.Ended()).Err, kv.ErrNameTaken)
 			})
 		})
 	}
@@ -400,15 +401,15 @@ func TestAWriteTellsHowManySiblingsItHasReplaced(t *testing.T) {
 		fork(t, a, "k", "1", "2")
 		seen := token(t, a, "carts", "k")
 		fork(t, a, "gone", "1", "2")
-		put(t, a, "carts", "k", "3", engine.WithContext(before))
+		put(t, a, "carts", "k", "3", kv.WithContext(before))
 
-		w, err := a.Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("4")}}, engine.WithContext(seen))
+		w, err := a.Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("4")}}, kv.WithContext(seen))
 		require.NoError(t, err)
 		require.Equal(t, []int{2}, w.Replaced, "one was not seen, and stays")
-		w, err = c.Node("b").Put(t.Context(), "carts", []engine.KV{{Key: "new"}, {Key: "k", Value: []byte("5")}})
+		w, err = c.Node("b").Put(t.Context(), "carts", []kv.KV{{Key: "new"}, {Key: "k", Value: []byte("5")}})
 		require.NoError(t, err)
 		require.Equal(t, []int{0, 2}, w.Replaced)
-		w, err = a.Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("6")}})
+		w, err = a.Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("6")}})
 		require.NoError(t, err)
 		require.Nil(t, w.Replaced, "there were no siblings")
 		w, err = a.Delete(t.Context(), "carts", []string{"gone"})
@@ -424,7 +425,7 @@ func TestSiblingsNameTheirConflictInTheJournal(t *testing.T) {
 		fork(t, c.Node("a"), "other", "1", "2")
 		for _, name := range c.Names() {
 			e := get(t, c.Node(name), "k")
-			conflicts, err := c.Node(name).Conflicts(t.Context(), engine.OfTable("carts"), engine.OfKey("k"))
+			conflicts, err := c.Node(name).Conflicts(t.Context(), kv.OfTable("carts"), kv.OfKey("k"))
 			require.NoError(t, err)
 			require.Len(t, conflicts, 1)
 			require.Equal(t, conflicts[0].ID, e.Conflict)

@@ -35,7 +35,7 @@ type clusterView struct {
 	// ownSite is this view without the members of other sites, or nil if there are none.
 	ownSite *clusterView
 	// levels holds the level of each known member, by name.
-	levels map[string]Release
+	levels map[string]kv.Release
 	// hasDisk is set if this node persists tables. hasDiskByActor says the same of each known
 	// member.
 	hasDisk        bool
@@ -61,7 +61,7 @@ type peerView struct {
 	route    string
 	restarts int
 	since    time.Time
-	level    Release
+	level    kv.Release
 	awaited  bool
 	disk     bool
 
@@ -78,7 +78,7 @@ func (m *membership) publish() {
 	m.noteActivity()
 	m.noteLevels()
 	v := &clusterView{
-		self: m.shared.cfg.Name, ready: m.boot.ready, levels: map[string]Release{},
+		self: m.shared.cfg.Name, ready: m.boot.ready, levels: map[string]kv.Release{},
 		hasDisk: m.shared.store.hasDisk(), hasDiskByActor: map[clock.Actor]bool{},
 		waiting: m.boot.describeWait(), isStandalone: m.boot.standalone, replacedBy: m.replacement.node,
 	}
@@ -163,7 +163,7 @@ func (v *clusterView) errTooFew(kind string, known []catalogue.Member, have int)
 		verb, them = "is", "it"
 	}
 	return fmt.Errorf("%w: ack level quorum needs %d of the %d %s; %s %s down: start %s or repair the network, or 'kvnode cluster forget' %[7]s if gone permanently",
-		ErrNoQuorum, quorum(len(known)), len(known), kind, v.disconnected(known), verb, them)
+		kv.ErrNoQuorum, quorum(len(known)), len(known), kind, v.disconnected(known), verb, them)
 }
 
 // membersWithDisks returns the known members that persist tables.
@@ -173,7 +173,7 @@ func (v *clusterView) membersWithDisks() []catalogue.Member {
 
 // reachableOnDisk returns an error if too few members with a disk are connected to acknowledge a
 // write to a table on disk at the given level.
-func (v *clusterView) reachableOnDisk(t *table, level AckLevel) error {
+func (v *clusterView) reachableOnDisk(t *table, level kv.AckLevel) error {
 	have := 0
 	if v.hasDisk {
 		have++
@@ -187,20 +187,20 @@ func (v *clusterView) reachableOnDisk(t *table, level AckLevel) error {
 	here := slices.DeleteFunc(slices.Clone(known), func(m catalogue.Member) bool { return m.Name != v.self && !v.isConnected(m) })
 	switch {
 	case have == 0 && !t.isReplicated():
-		return fmt.Errorf("%w: table %q is local and on disk, and this node has no working disk: see 'kvnode cluster status'", ErrNoQuorum, t.name)
+		return fmt.Errorf("%w: table %q is local and on disk, and this node has no working disk: see 'kvnode cluster status'", kv.ErrNoQuorum, t.name)
 	case have == 0:
-		return fmt.Errorf("%w: table %q is on disk, and no connected member has a working disk: see 'kvnode cluster health'", ErrNoQuorum, t.name)
+		return fmt.Errorf("%w: table %q is on disk, and no connected member has a working disk: see 'kvnode cluster health'", kv.ErrNoQuorum, t.name)
 	case !t.isReplicated():
-	case level == AckOne && have == 1:
-		return fmt.Errorf("%w: table %q is on disk, so ack level one needs two connected members with a working disk: start a second one with --data", ErrNoQuorum, t.name)
-	case level == AckQuorum && len(here) < quorum(len(known)):
+	case level == kv.AckOne && have == 1:
+		return fmt.Errorf("%w: table %q is on disk, so ack level one needs two connected members with a working disk: start a second one with --data", kv.ErrNoQuorum, t.name)
+	case level == kv.AckQuorum && len(here) < quorum(len(known)):
 		return v.errTooFew("members with a disk", known, len(here))
 	}
 	return nil
 }
 
 // membersBelow lists the known members whose level is lower than r, for an error message.
-func (v *clusterView) membersBelow(r Release) string {
+func (v *clusterView) membersBelow(r kv.Release) string {
 	var names []string
 	for _, m := range v.known {
 		if v.levels[m.Name] < r {
@@ -229,12 +229,12 @@ func (v *clusterView) countDisks(bad diskState, isLocal bool) (usable int, other
 	return usable, others
 }
 
-func (v *clusterView) disksNeeded(t *table, level AckLevel) int {
+func (v *clusterView) disksNeeded(t *table, level kv.AckLevel) int {
 	switch {
 	case !t.isReplicated():
-	case level == AckOne:
+	case level == kv.AckOne:
 		return 2
-	case level == AckQuorum, level == kv.AckRemote:
+	case level == kv.AckQuorum, level == kv.AckRemote:
 		return quorum(len(v.membersWithDisks()))
 	}
 	return 1

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // The budgets of caches and queues under a memory limit; see the overview in memory.go.
@@ -178,7 +179,7 @@ func (e *Engine) release(bytes int64) {
 
 // keysToScan is table.keys, and reserves the memory in which the keys of an unordered table are sorted.
 func (e *Engine) keysToScan(ctx context.Context, t *table, s backend.Selection) (_ iter.Seq[string], reserved int64, _ error) {
-	if e.shared.cfg.Memory.Bytes() == 0 || s.Order == backend.AnyOrder && t.options.Type != OrderedSet || t.parts[0].isOrdered() {
+	if e.shared.cfg.Memory.Bytes() == 0 || s.Order == backend.AnyOrder && t.options.Type != kv.OrderedSet || t.parts[0].isOrdered() {
 		return t.keys(s), 0, nil
 	}
 	const bytesPerKey = 2 * stringBytes

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestViewsOfAllTablesShareOneBudget(t *testing.T) {
@@ -18,7 +19,7 @@ func TestViewsOfAllTablesShareOneBudget(t *testing.T) {
 	const budget = memlimit.MinBytes / viewsDivisor
 	var tables []*table
 	for _, numViews := range []int{100, 100, 3} {
-		tab := newTable("t", 1, TableOptions{}, clock.ActorFrom([16]byte{1}))
+		tab := newTable("t", 1, kv.TableOptions{}, clock.ActorFrom([16]byte{1}))
 		for i := range numViews {
 			tab.views.put(strconv.Itoa(i), viewInput{}, view{value: make([]byte, 100<<10)})
 		}
@@ -29,13 +30,13 @@ func TestViewsOfAllTablesShareOneBudget(t *testing.T) {
 	require.Greater(t, left, int64(budget*9/10))
 	require.Len(t, tables[2].views.m, 3, "a busy table does not evict the views of others")
 
-	tables[0].views.put("large", viewInput{}, view{value: make([]byte, MaxValueBytes)})
+	tables[0].views.put("large", viewInput{}, view{value: make([]byte, kv.MaxValueBytes)})
 	c.trimViews(tables)
 	require.Contains(t, tables[0].views.m, "large", "one view of the largest size is kept")
 }
 
 func TestSortingInPassesYieldsEveryKeyOnceInOrder(t *testing.T) {
-	tab := newTable("t", 1, TableOptions{}, clock.ActorFrom([16]byte{1}))
+	tab := newTable("t", 1, kv.TableOptions{}, clock.ActorFrom([16]byte{1}))
 	for i := range 500 {
 		key := strconv.Itoa(i)
 		_, err := tab.partition(key).rep.Set(replica.Write{Key: key})
@@ -57,7 +58,7 @@ func TestOnlyDefaultBudgetsShrinkWithTheLimit(t *testing.T) {
 		require.Equal(t, want, en.lateBytes())
 	}
 	en.cfg.Memory = memlimit.New(memlimit.MinBytes)
-	require.Greater(t, en.mergedBytes(make([]byte, MaxValueBytes)), int64(MaxValueBytes))
+	require.Greater(t, en.mergedBytes(make([]byte, kv.MaxValueBytes)), int64(kv.MaxValueBytes))
 	en.cfg.FixLateBytes = true
 	require.EqualValues(t, 64<<20, en.lateBytes())
 	en.cfg.LateBytes, en.cfg.FixLateBytes = 100<<20, false

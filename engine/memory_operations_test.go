@@ -21,7 +21,7 @@ func TestDroppedTableIsReleasedAtOnce(t *testing.T) {
 	for name, limits := range map[string][]int64{"alone": {0}, "while a member is too small to join": {0, smallLimit}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openLimited(t, engine.TableOptions{}, limits[0])
+				c := openLimited(t, kv.TableOptions{}, limits[0])
 				c.write("k", 1000)
 				if len(limits) > 1 {
 					c.start("b", limits[1])
@@ -50,7 +50,7 @@ func TestOverwritesContinueWhileAMemberIsDown(t *testing.T) {
 	const limit, valueBytes = 64 << 20, 100_000 // room for about 315 values
 	start := func(t *testing.T, numKeys int) (c *limited, putAll func(prefix string, n int) error) {
 		t.Helper()
-		c = openLimited(t, engine.TableOptions{}, limit, limit, limit)
+		c = openLimited(t, kv.TableOptions{}, limit, limit, limit)
 		size := valueBytes
 		putAll = func(prefix string, n int) (err error) {
 			size-- // an equal value would not be written
@@ -82,7 +82,7 @@ func TestOverwritesContinueWhileAMemberIsDown(t *testing.T) {
 	t.Run("a handler keeps its bases", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c, putAll := start(t, 200)
-			_, err := c.Node("a").InstallPlugin(t.Context(), "t", []byte("latest"), engine.Limits{})
+			_, err := c.Node("a").InstallPlugin(t.Context(), "t", []byte("latest"), kv.Limits{})
 			require.NoError(t, err)
 			err = putAll("k", 200)
 			require.ErrorIs(t, err, kv.ErrMemoryFull)
@@ -94,22 +94,22 @@ func TestOverwritesContinueWhileAMemberIsDown(t *testing.T) {
 func TestEmptyTablesCountAsData(t *testing.T) {
 	for _, node := range []string{"a", "b"} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openLimited(t, engine.TableOptions{}, smallLimit, 0)
+			c := openLimited(t, kv.TableOptions{}, smallLimit, 0)
 			c.fill("a")
 			n, err := 0, error(nil)
 			for ; err == nil; n++ {
 				require.Less(t, n, 100, "no table is refused")
-				_, err = c.Node(node).CreateTable(t.Context(), fmt.Sprint("t", n), engine.TableOptions{})
+				_, err = c.Node(node).CreateTable(t.Context(), fmt.Sprint("t", n), kv.TableOptions{})
 			}
 			require.ErrorIs(t, err, kv.ErrMemoryFull)
 			require.ErrorContains(t, err, "(at a)")
 			require.Greater(t, n, 64)
 			require.False(t, c.member(node, "a").MemoryExhausted)
-			_, err = c.Node(node).CreateTable(t.Context(), "t0", engine.TableOptions{})
+			_, err = c.Node(node).CreateTable(t.Context(), "t0", kv.TableOptions{})
 			require.NoError(t, err, "it exists")
 
 			require.NoError(t, c.Node(node).DropTable(t.Context(), "t0"))
-			_, err = c.Node(node).CreateTable(t.Context(), "other", engine.TableOptions{})
+			_, err = c.Node(node).CreateTable(t.Context(), "other", kv.TableOptions{})
 			require.NoError(t, err)
 		})
 	}
@@ -132,7 +132,7 @@ func (r *rereadBackup) Seek(offset int64, whence int) (int64, error) {
 
 func TestRestoreConsidersTheSmallestMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := openLimited(t, engine.TableOptions{}, 0, 4*smallLimit), t.Context()
+		c, ctx := openLimited(t, kv.TableOptions{}, 0, 4*smallLimit), t.Context()
 		a, keys := c.Node("a"), c.write("k", 1000)
 		var large, full bytes.Buffer
 		require.NoError(t, a.Backup(ctx, &large))
@@ -171,7 +171,7 @@ func TestJoinerRaisesAnAlarmIfItServesAnIncompleteCopy(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	for _, losesDonor := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openLimited(t, engine.TableOptions{}, 0)
+			c := openLimited(t, kv.TableOptions{}, 0)
 			c.write("k", 1000)
 			b := c.start("b", smallLimit)
 			c.awaitExhausted("a", "b")

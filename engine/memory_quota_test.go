@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/users/issuer"
 	"github.com/kvnode/kvnode/internal/users/quota"
@@ -24,7 +23,7 @@ func TestTheRunningCountOfAPrefixEqualsANewOne(t *testing.T) {
 	rules := &quota.Rules{Grants: []quota.Grant{{Template: template}}}
 	for _, isThreeWay := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			c, random := openWith(t, engine.TableOptions{Deletes: engine.VisibleDeletes}), rand.New(rand.NewPCG(1, 2))
+			c, random := openWith(t, kv.TableOptions{Deletes: kv.VisibleDeletes}), rand.New(rand.NewPCG(1, 2))
 			if isThreeWay {
 				activateAs(t, c.Node("a"), "sum", "sum")
 			}
@@ -71,7 +70,7 @@ func TestTheRunningCountOfAPrefixEqualsANewOne(t *testing.T) {
 
 func TestEndUsersHaveTheRoomOfTheSmallestMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openLimited(t, engine.TableOptions{}, 0, smallLimit, 4*smallLimit)
+		c := openLimited(t, kv.TableOptions{}, 0, smallLimit, 4*smallLimit)
 		c.Pass(2 * time.Second)
 		for _, name := range slices.Backward(c.Names()) {
 			require.InEpsilon(t, smallLimit/2, private.Of(c.Node(name).Engine).QuotaRoom().Capacity, 0.06, name)

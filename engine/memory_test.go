@@ -38,7 +38,7 @@ type limited struct {
 }
 
 // openLimited starts the nodes a, b and so on with the given limits.
-func openLimited(t *testing.T, o engine.TableOptions, limits ...int64) *limited {
+func openLimited(t *testing.T, o kv.TableOptions, limits ...int64) *limited {
 	t.Helper()
 	c := &limited{Cluster: enginetest.NewCluster(t, 1), t: t, limits: map[string]*memlimit.Limit{}}
 	for i, limit := range limits {
@@ -92,14 +92,14 @@ func (c *limited) remove(node string, keys []string) {
 }
 
 // member returns what one node knows of another.
-func (c *limited) member(at, name string) engine.Member {
+func (c *limited) member(at, name string) kv.Member {
 	c.t.Helper()
 	all, err := c.Node(at).Members(c.t.Context())
 	require.NoError(c.t, err)
-	if i := slices.IndexFunc(all, func(m engine.Member) bool { return m.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(all, func(m kv.Member) bool { return m.Name == name }); i >= 0 {
 		return all[i]
 	}
-	return engine.Member{}
+	return kv.Member{}
 }
 
 func (c *limited) awaitExhausted(at, name string) {
@@ -132,9 +132,9 @@ func (c *limited) requireStaysStalled() {
 
 func TestFullMemberMakesAllNodesRefuseEveryWriteThatAddsData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := openLimited(t, engine.TableOptions{}, 0, smallLimit, 0), t.Context()
+		c, ctx := openLimited(t, kv.TableOptions{}, 0, smallLimit, 0), t.Context()
 		a := c.Node("a")
-		for name, o := range map[string]engine.TableOptions{"home": {Order: kv.HomeOrder}, "local": {Local: true}, "redis": {Type: kv.Redis}} {
+		for name, o := range map[string]kv.TableOptions{"home": {Order: kv.HomeOrder}, "local": {Local: true}, "redis": {Type: kv.Redis}} {
 			_, err := a.CreateTable(ctx, name, o)
 			require.NoError(t, err)
 		}
@@ -149,12 +149,12 @@ func TestFullMemberMakesAllNodesRefuseEveryWriteThatAddsData(t *testing.T) {
 			require.True(t, c.member(name, "b").MemoryFull)
 			require.False(t, c.member(name, "b").MemoryExhausted || c.member(name, "a").MemoryFull)
 			refused := map[string]error{"set": c.put(name, "new", 1), "growth": c.put(name, keys[0], fillBytes+1)}
-			_, refused["batch"] = n.Put(ctx, "t", []engine.KV{{Key: keys[0]}, {Key: "new"}})
-			_, refused["sibling"] = n.Put(ctx, "t", []engine.KV{{Key: keys[0], Siblings: []engine.Version{{Value: make([]byte, fillBytes)}, {Value: []byte("x")}}}})
-			_, refused["home"] = n.Put(ctx, "home", []engine.KV{{Key: "new"}})
-			_, refused["redis"] = n.Put(ctx, "redis", []engine.KV{{Key: "new", Value: []byte("v")}})
+			_, refused["batch"] = n.Put(ctx, "t", []kv.KV{{Key: keys[0]}, {Key: "new"}})
+			_, refused["sibling"] = n.Put(ctx, "t", []kv.KV{{Key: keys[0], Siblings: []kv.Version{{Value: make([]byte, fillBytes)}, {Value: []byte("x")}}}})
+			_, refused["home"] = n.Put(ctx, "home", []kv.KV{{Key: "new"}})
+			_, refused["redis"] = n.Put(ctx, "redis", []kv.KV{{Key: "new", Value: []byte("v")}})
 			_, refused["incr"] = n.Incr(ctx, "t", "new", 1)
-			_, refused["update"] = n.Update(ctx, "t", "new", func(engine.Entry) ([]byte, error) { return []byte("v"), nil })
+			_, refused["update"] = n.Update(ctx, "t", "new", func(kv.Entry) ([]byte, error) { return []byte("v"), nil })
 			_, refused["index"] = n.AddIndex(ctx, "t", kv.Index{Field: "name"})
 			_, refused["restore"] = n.Restore(ctx, bytes.NewReader(backup.Bytes()), func(o *kv.RestoreOptions) { o.Mode = kv.RestoreMerge })
 			for verb, err := range refused {
@@ -168,7 +168,7 @@ func TestFullMemberMakesAllNodesRefuseEveryWriteThatAddsData(t *testing.T) {
 		require.NoError(t, c.put("c", keys[1], fillBytes), "an overwrite that does not enlarge its key")
 		_, err := a.Expire(ctx, "t", keys[2], time.Hour)
 		require.NoError(t, err)
-		_, err = a.CreateTable(ctx, "other", engine.TableOptions{})
+		_, err = a.CreateTable(ctx, "other", kv.TableOptions{})
 		require.NoError(t, err)
 		c.remove("c", keys[:50])
 		c.requireAcceptsSoon("a")
@@ -177,7 +177,7 @@ func TestFullMemberMakesAllNodesRefuseEveryWriteThatAddsData(t *testing.T) {
 
 func TestConflictIsResolvedWhileMemoryIsExhausted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openLimited(t, engine.TableOptions{}, smallLimit, smallLimit)
+		c := openLimited(t, kv.TableOptions{}, smallLimit, smallLimit)
 		isolate(c.Cluster)
 		c.Pass(3 * time.Second)
 		require.NoError(t, c.put("a", "k", fillBytes))
@@ -196,7 +196,7 @@ func TestConflictIsResolvedWhileMemoryIsExhausted(t *testing.T) {
 
 func TestConcurrentLargeWritesDoNotOvershoot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openLimited(t, engine.TableOptions{}, smallLimit)
+		c := openLimited(t, kv.TableOptions{}, smallLimit)
 		a, value := c.Node("a"), make([]byte, 400<<10)
 		var writers sync.WaitGroup
 		for i := range 64 {
@@ -217,15 +217,15 @@ func TestDeletesFreeMemoryWhileAMemberIsDown(t *testing.T) {
 		hasHandler bool
 	}{
 		"hidden":  {},
-		"visible": {deletes: engine.VisibleDeletes},
+		"visible": {deletes: kv.VisibleDeletes},
 		// A table with a handler keeps its overwritten values, but not its deleted ones.
-		"visible, with a handler": {deletes: engine.VisibleDeletes, hasHandler: true},
+		"visible, with a handler": {deletes: kv.VisibleDeletes, hasHandler: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openLimited(t, engine.TableOptions{Deletes: is.deletes}, smallLimit, smallLimit, smallLimit)
+				c := openLimited(t, kv.TableOptions{Deletes: is.deletes}, smallLimit, smallLimit, smallLimit)
 				if is.hasHandler {
-					_, err := c.Node("a").InstallPlugin(t.Context(), "t", []byte("latest"), engine.Limits{})
+					_, err := c.Node("a").InstallPlugin(t.Context(), "t", []byte("latest"), kv.Limits{})
 					require.NoError(t, err)
 				}
 				c.Crash("c")
@@ -257,14 +257,14 @@ func TestBothSidesOfASplitFillUp(t *testing.T) {
 		},
 		"drop the table": func(c *limited, _, _ []string) int {
 			require.NoError(c.t, c.Node("b").DropTable(c.t.Context(), "t"))
-			_, err := c.Node("b").CreateTable(c.t.Context(), "t", engine.TableOptions{})
+			_, err := c.Node("b").CreateTable(c.t.Context(), "t", kv.TableOptions{})
 			require.NoError(c.t, err)
 			return 0
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openLimited(t, engine.TableOptions{}, smallLimit, smallLimit)
+				c := openLimited(t, kv.TableOptions{}, smallLimit, smallLimit)
 				isolate(c.Cluster)
 				c.Pass(3 * time.Second)
 				ofA, ofB := c.fill("a"), c.fill("b")
@@ -304,19 +304,19 @@ func TestDeleteThroughAHomeRemovesKeysThatOnlyTheClientsNodeHas(t *testing.T) {
 	}
 	ifExists := func(c *limited, node string, keys []string) {
 		for _, key := range keys {
-			_, err := c.Node(node).Delete(c.t.Context(), "t", []string{key}, func(o *engine.WriteOptions) { o.Exists = new(true) })
+			_, err := c.Node(node).Delete(c.t.Context(), "t", []string{key}, func(o *kv.WriteOptions) { o.Exists = new(true) })
 			require.NoError(c.t, err)
 		}
 	}
 	for name, tt := range map[string]struct {
-		options engine.TableOptions
+		options kv.TableOptions
 		remove  func(c *limited, node string, keys []string)
 	}{
-		"DEL":          {engine.TableOptions{Type: kv.Redis}, oneByOne},
-		"FLUSHDB":      {engine.TableOptions{Type: kv.Redis}, clearTable},
-		"order home":   {engine.TableOptions{Order: kv.HomeOrder}, (*limited).remove},
-		"clear":        {engine.TableOptions{Order: kv.HomeOrder}, clearTable},
-		"conditionals": {engine.TableOptions{}, ifExists},
+		"DEL":          {kv.TableOptions{Type: kv.Redis}, oneByOne},
+		"FLUSHDB":      {kv.TableOptions{Type: kv.Redis}, clearTable},
+		"order home":   {kv.TableOptions{Order: kv.HomeOrder}, (*limited).remove},
+		"clear":        {kv.TableOptions{Order: kv.HomeOrder}, clearTable},
+		"conditionals": {kv.TableOptions{}, ifExists},
 	} {
 		for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
 			t.Run(name+" at "+order[0], func(t *testing.T) {
@@ -348,7 +348,7 @@ func TestDeleteThroughAHomeRemovesKeysThatOnlyTheClientsNodeHas(t *testing.T) {
 func TestMemberWithRoomBecomesTheHomeInsteadOfOneThatLacksData(t *testing.T) {
 	for small, limits := range map[string][]int64{"a": {smallLimit, 0}, "b": {0, smallLimit}} {
 		synctest.Test(t, func(t *testing.T) {
-			c, large := openLimited(t, engine.TableOptions{Type: kv.Redis}, limits...), map[string]string{"a": "b", "b": "a"}[small]
+			c, large := openLimited(t, kv.TableOptions{Type: kv.Redis}, limits...), map[string]string{"a": "b", "b": "a"}[small]
 			isolate(c.Cluster)
 			c.Pass(3 * time.Second)
 			var keys []string
@@ -371,7 +371,7 @@ func TestMemberWithRoomBecomesTheHomeInsteadOfOneThatLacksData(t *testing.T) {
 
 func TestExhaustedNodeCatchesUpWithDeletesThatItHasMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openLimited(t, engine.TableOptions{}, 0, smallLimit)
+		c := openLimited(t, kv.TableOptions{}, 0, smallLimit)
 		old := c.write("old", 350)
 		isolate(c.Cluster)
 		c.Pass(3 * time.Second)
@@ -392,8 +392,8 @@ func TestExhaustedNodeCatchesUpWithDeletesThatItHasMissed(t *testing.T) {
 
 func TestExhaustedNodeAcknowledgesNothingThatItSkips(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openLimited(t, engine.TableOptions{}, 0, smallLimit)
-		require.ErrorIs(t, c.put("a", "large", 6<<20), engine.ErrNotAcknowledged)
+		c := openLimited(t, kv.TableOptions{}, 0, smallLimit)
+		require.ErrorIs(t, c.put("a", "large", 6<<20), kv.ErrNotAcknowledged)
 		require.Zero(t, info(t, c.Node("b"), "t").Keys)
 		require.True(t, c.member("a", "b").MemoryExhausted)
 
@@ -405,7 +405,7 @@ func TestExhaustedNodeAcknowledgesNothingThatItSkips(t *testing.T) {
 func TestNodeThatIsTooSmallJoinsOnceThereIsRoom(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openLimited(t, engine.TableOptions{}, 0)
+		c := openLimited(t, kv.TableOptions{}, 0)
 		keys := c.write("k", 1000)
 		b := c.start("b", smallLimit)
 		c.awaitExhausted("a", "b")
@@ -423,7 +423,7 @@ func TestNodeThatIsTooSmallJoinsOnceThereIsRoom(t *testing.T) {
 func TestStandaloneNodeTakesOnlyWhatFitsBesideItsOwnData(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openLimited(t, engine.TableOptions{}, 0, 0)
+		c := openLimited(t, kv.TableOptions{}, 0, 0)
 		theirs := c.write("k", 380)
 		c.Net().Cut([]string{"c"}, []string{"a", "b"})
 		limit := memlimit.New(smallLimit)
@@ -448,7 +448,7 @@ func TestStandaloneNodeTakesOnlyWhatFitsBesideItsOwnData(t *testing.T) {
 func TestNodeRestartsWithDataAboveItsLimit(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openLimited(t, engine.TableOptions{}, 0, 0)
+		c := openLimited(t, kv.TableOptions{}, 0, 0)
 		keys := c.write("k", 1000)
 		before := c.limits["b"].Refresh()
 		c.limits["b"].Set(smallLimit)
@@ -465,7 +465,7 @@ func TestNodeRestartsWithDataAboveItsLimit(t *testing.T) {
 
 func TestRestoreIsRefusedBeforeItDropsAnything(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, replace := openLimited(t, engine.TableOptions{}, smallLimit, smallLimit), func(o *kv.RestoreOptions) { o.Mode = kv.RestoreReplace }
+		c, replace := openLimited(t, kv.TableOptions{}, smallLimit, smallLimit), func(o *kv.RestoreOptions) { o.Mode = kv.RestoreReplace }
 		a, keys := c.Node("a"), c.fill("a")
 		var backup bytes.Buffer
 		require.NoError(t, a.Backup(t.Context(), &backup))
@@ -483,7 +483,7 @@ func TestRestoreIsRefusedBeforeItDropsAnything(t *testing.T) {
 func TestIndexIsCountedAndBuiltOnlyIfItFits(t *testing.T) {
 	testsize.SkipUnlessFullOrRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := openLimited(t, engine.TableOptions{}, 0, 0), t.Context()
+		c, ctx := openLimited(t, kv.TableOptions{}, 0, 0), t.Context()
 		elements := make([]string, 200)
 		for i := range elements {
 			elements[i] = strconv.Itoa(i)
@@ -515,10 +515,10 @@ func TestIndexIsCountedAndBuiltOnlyIfItFits(t *testing.T) {
 func TestLogForAnAbsentMemberIsBoundedForTheNode(t *testing.T) {
 	testsize.SkipUnlessFullOrRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openLimited(t, engine.TableOptions{}, memlimit.MinBytes, 0, 0)
+		c := openLimited(t, kv.TableOptions{}, memlimit.MinBytes, 0, 0)
 		c.Net().Cut([]string{"c"}, []string{"a", "b"})
 		c.Pass(3 * time.Second)
-		kvs := make([]engine.KV, 14_000)
+		kvs := make([]kv.KV, 14_000)
 		for i := range kvs {
 			kvs[i].Key = fmt.Sprintf("%01000d", i)
 		}

@@ -39,7 +39,7 @@ const (
 const expiryBytes = 64
 
 // errEvicting refuses a write, to any table, for which caches have yet to make room.
-var errEvicting = fmt.Errorf("%w: memory is short until caches have evicted keys", ErrOverloaded)
+var errEvicting = fmt.Errorf("%w: memory is short until caches have evicted keys", kv.ErrOverloaded)
 
 func errEvictingAt(members ...string) error {
 	return fmt.Errorf("%w (at %s): nothing was written, try again", errEvicting, joinNames(slices.Clone(members)))

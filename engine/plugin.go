@@ -17,6 +17,7 @@ import (
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Plugins.
@@ -49,15 +50,15 @@ import (
 //
 // Errors: ErrBadPluginName, ErrBuiltinName, ErrBadModule, ErrBadLimits, ErrBadCheck, ErrOldMembers,
 // ErrNotReady.
-func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, l Limits, opts ...InstallOption) (PluginInfo, error) {
+func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
 	if err := e.checkBuiltinName(ctx, name, module); err != nil {
-		return PluginInfo{}, err
+		return kv.PluginInfo{}, err
 	}
 	if e.shared.reserveLeft(e.shared.marginBytes()) <= 0 { // a handler may be needed to resolve conflicts, but modules are data too
-		return PluginInfo{}, errMemoryFull(e.shared.cfg.Name)
+		return kv.PluginInfo{}, errMemoryFull(e.shared.cfg.Name)
 	}
 	if err := e.AwaitReady(ctx); err != nil {
-		return PluginInfo{}, err
+		return kv.PluginInfo{}, err
 	}
 	before, _ := e.shared.store.plugin(catalogue.PluginKey(name, hashOf(module)))
 	awaiting := e.shared.store.awaiting(name)
@@ -116,32 +117,32 @@ func (sh *sharedState) setStandby(key string, isStandby bool, firstTime uint64) 
 // installAfter is InstallPlugin under any name, with choices for the new record. Its time is later than
 // after.Time, whatever the clock says. It takes after.Standby, and after.Number unless that is 0 or in use.
 func (e *Engine) installAfter(
-	ctx context.Context, after catalogue.Plugin, name string, module []byte, l Limits, opts ...InstallOption,
-) (PluginInfo, error) {
+	ctx context.Context, after catalogue.Plugin, name string, module []byte, l kv.Limits, opts ...kv.InstallOption,
+) (kv.PluginInfo, error) {
 	switch {
 	case !tablerules.IsName(name):
-		return PluginInfo{}, ErrBadPluginName
-	case len(module) > MaxModuleBytes:
-		return PluginInfo{}, fmt.Errorf("%w (this one has %d bytes)", ErrModuleTooLarge, len(module))
+		return kv.PluginInfo{}, kv.ErrBadPluginName
+	case len(module) > kv.MaxModuleBytes:
+		return kv.PluginInfo{}, fmt.Errorf("%w (this one has %d bytes)", kv.ErrModuleTooLarge, len(module))
 	}
-	isLimited := l != Limits{}
-	rec, asked := e.shared.newPlugin(name, module, isLimited), GatherInstallOptions(opts...)
+	isLimited := l != kv.Limits{}
+	rec, asked := e.shared.newPlugin(name, module, isLimited), kv.GatherInstallOptions(opts...)
 	rec.Time, rec.Number, rec.Standby = max(rec.Time, after.Time+1), after.Number, after.Standby
 	if rec.Check = asked.Check; len(rec.Check) > 0 {
-		if _, err := ReadCheck(rec.Check, rec.SHA256); err != nil {
-			return PluginInfo{}, err
+		if _, err := kv.ReadCheck(rec.Check, rec.SHA256); err != nil {
+			return kv.PluginInfo{}, err
 		}
 	}
 	if err := e.AwaitReady(ctx); err != nil {
-		return PluginInfo{}, err
+		return kv.PluginInfo{}, err
 	}
 	if err := e.shared.checkLoadableByAll(module); err != nil {
-		return PluginInfo{}, err
+		return kv.PluginInfo{}, err
 	}
 	rec.Limits = e.shared.installedLimits(l)
 	info, err := e.shared.loader.resolver.Check(ctx, module, rec.Limits)
 	if err != nil {
-		return PluginInfo{}, err
+		return kv.PluginInfo{}, err
 	}
 	own, _ := e.shared.builtinOf(name, rec.SHA256)
 	rec.Imports, rec.ThreeWay = boundedImports(info.Imports), info.ThreeWay || own.ThreeWay
@@ -149,14 +150,14 @@ func (e *Engine) installAfter(
 }
 
 // installedLimits returns the limits that an installation records if it is asked for these.
-func (sh *sharedState) installedLimits(asked Limits) Limits {
+func (sh *sharedState) installedLimits(asked kv.Limits) kv.Limits {
 	return tablerules.InstalledLimits(asked, sh.loader.resolver.Defaults())
 }
 
 // install writes whatever is missing of a module that has passed its check.
-func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byte) (PluginInfo, error) {
+func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byte) (kv.PluginInfo, error) {
 	if err := e.shared.checkCatalogueDisks(); err != nil {
-		return PluginInfo{}, err
+		return kv.PluginInfo{}, err
 	}
 	s := e.shared.store
 	held, known := s.plugin(rec.Key())
@@ -173,12 +174,12 @@ func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byt
 	if missing {
 		var err error
 		if dots, err = e.shared.storeModule(rec, module); err != nil {
-			return PluginInfo{}, err
+			return kv.PluginInfo{}, err
 		}
 	}
 	rec, written, err := e.shared.writePlugin(rec, missing) // rewritten with new bytes, to survive a concurrent removal
 	if err != nil {
-		return PluginInfo{}, err
+		return kv.PluginInfo{}, err
 	}
 	if dots = append(dots, written...); len(dots) > 0 {
 		err = e.awaitRecord(ctx, dots...)
@@ -287,11 +288,11 @@ func (s *store) hasModule(sha string) bool {
 
 // Plugins lists the installed modules. Those of one name are in order of installation, and names
 // are ordered by their first installation.
-func (e *Engine) Plugins(ctx context.Context) ([]PluginInfo, error) {
+func (e *Engine) Plugins(ctx context.Context) ([]kv.PluginInfo, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
-	out := []PluginInfo{}
+	out := []kv.PluginInfo{}
 	for _, r := range e.shared.store.plugins() {
 		out = append(out, e.shared.pluginInfo(r))
 	}
@@ -301,7 +302,7 @@ func (e *Engine) Plugins(ctx context.Context) ([]PluginInfo, error) {
 // Plugin describes in full all modules of a name, oldest first, or the one module named by
 // NAME@NUMBER, NAME@SHA-256, a SHA-256, or an unambiguous prefix of one. It returns ErrNoPlugin if
 // there is none.
-func (e *Engine) Plugin(ctx context.Context, plugin string) ([]PluginInfo, error) {
+func (e *Engine) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
@@ -314,7 +315,7 @@ func (e *Engine) Plugin(ctx context.Context, plugin string) ([]PluginInfo, error
 		}
 		records = append(records, found)
 	}
-	out := make([]PluginInfo, len(records))
+	out := make([]kv.PluginInfo, len(records))
 	for i, r := range records {
 		out[i] = e.shared.pluginInfo(r)
 		ran := s.runs.of(r.SHA256)
@@ -353,9 +354,9 @@ func (s *store) plugins() []catalogue.Plugin {
 	return s.facts.SortedPlugins()
 }
 
-func (sh *sharedState) pluginInfo(r catalogue.Plugin) PluginInfo {
+func (sh *sharedState) pluginInfo(r catalogue.Plugin) kv.PluginInfo {
 	s := sh.store
-	out := PluginInfo{
+	out := kv.PluginInfo{
 		Name: r.Name, SHA256: r.SHA256, Number: r.Number, Size: r.Size, Installed: time.UnixMilli(int64(r.Time)).UTC(), Limits: r.Limits,
 		Rewriter: r.Rewriter, Here: s.hasModule(r.SHA256), Tables: []string{}, Builtin: sh.isBuiltin(r),
 	}
@@ -385,9 +386,9 @@ func (s *store) findPlugin(ref string) (catalogue.Plugin, error) {
 	found := s.namedBy(ref)
 	switch {
 	case len(found) == 0:
-		return catalogue.Plugin{}, fmt.Errorf("%w (asked for %.80q)", ErrNoPlugin, ref)
+		return catalogue.Plugin{}, fmt.Errorf("%w (asked for %.80q)", kv.ErrNoPlugin, ref)
 	case found[0].Name != ref && slices.ContainsFunc(found, func(r catalogue.Plugin) bool { return r.SHA256 != found[0].SHA256 }):
-		return catalogue.Plugin{}, fmt.Errorf("%w (asked for %.80q)", ErrAmbiguous, ref)
+		return catalogue.Plugin{}, fmt.Errorf("%w (asked for %.80q)", kv.ErrAmbiguous, ref)
 	}
 	return found[len(found)-1], nil
 }
@@ -446,7 +447,7 @@ func (sh *sharedState) reportRenewed(p catalogue.Plugin) {
 
 // installed describes a module that was just written. If a table uses it, it also loads it, so that
 // the first conflict does not wait for compilation.
-func (e *Engine) installed(ctx context.Context, p catalogue.Plugin, err error) (PluginInfo, error) {
+func (e *Engine) installed(ctx context.Context, p catalogue.Plugin, err error) (kv.PluginInfo, error) {
 	out := e.shared.pluginInfo(p)
 	if err != nil || len(out.Tables)+len(out.Shadows) == 0 {
 		return out, err
@@ -477,7 +478,7 @@ func (e *Engine) RemovePlugin(ctx context.Context, plugin string) error {
 		return e.shared.explainNoPlugin(plugin, err)
 	}
 	if users := s.users(rec); len(users) > 0 {
-		return fmt.Errorf("%w (by %s)", ErrPluginInUse, strings.Join(users, ", "))
+		return fmt.Errorf("%w (by %s)", kv.ErrPluginInUse, strings.Join(users, ", "))
 	}
 	var dots []waitDot
 	for _, key := range s.keysOf(rec) {
@@ -496,7 +497,7 @@ func (e *Engine) RemovePlugin(ctx context.Context, plugin string) error {
 // onePlugin is findPlugin for a reference that must match exactly one module.
 func (s *store) onePlugin(ref string) (catalogue.Plugin, error) {
 	if len(s.namedBy(ref)) > 1 {
-		return catalogue.Plugin{}, fmt.Errorf("%w (asked for %.80q)", ErrAmbiguous, ref)
+		return catalogue.Plugin{}, fmt.Errorf("%w (asked for %.80q)", kv.ErrAmbiguous, ref)
 	}
 	return s.findPlugin(ref)
 }

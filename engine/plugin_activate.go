@@ -19,23 +19,23 @@ var _ kv.HandlerConfigurer = (*Engine)(nil)
 // one. The table keeps its configuration, which the module must accept, and gets the options that come with
 // the handler (plugin_options.go).
 // Errors: ErrNoTable, ErrNoPlugin, ErrBadOption, ErrOldMembers, ErrNotReady.
-func (e *Engine) Activate(ctx context.Context, table, plugin string) (Handler, error) {
+func (e *Engine) Activate(ctx context.Context, table, plugin string) (kv.Handler, error) {
 	return e.ActivateWith(ctx, table, plugin, kv.Activation{})
 }
 
 // ActivateAs is Activate with a merge mode; see [kv.MergeActivator].
-func (e *Engine) ActivateAs(ctx context.Context, table, plugin string, mode kv.MergeMode) (Handler, error) {
+func (e *Engine) ActivateAs(ctx context.Context, table, plugin string, mode kv.MergeMode) (kv.Handler, error) {
 	return e.ActivateWith(ctx, table, plugin, kv.Activation{Merge: mode})
 }
 
 // ActivateWith is Activate or ActivateShadow with further choices; see [kv.HandlerConfigurer].
-func (e *Engine) ActivateWith(ctx context.Context, table, plugin string, a kv.Activation) (Handler, error) {
+func (e *Engine) ActivateWith(ctx context.Context, table, plugin string, a kv.Activation) (kv.Handler, error) {
 	t, p, err := e.candidate(ctx, table, plugin, a.Config)
 	if err == nil {
 		err = e.checkRulePaths(ctx, t, p, t.options.Schema, a.Config)
 	}
 	if err != nil {
-		return Handler{}, err
+		return kv.Handler{}, err
 	}
 	before := e.shared.presentNeeds(t)
 	out, err := e.activate(ctx, table, plugin, a)
@@ -43,25 +43,25 @@ func (e *Engine) ActivateWith(ctx context.Context, table, plugin string, a kv.Ac
 }
 
 // activate is ActivateWith for a caller that sees to the table's options.
-func (e *Engine) activate(ctx context.Context, table, plugin string, a kv.Activation) (Handler, error) {
+func (e *Engine) activate(ctx context.Context, table, plugin string, a kv.Activation) (kv.Handler, error) {
 	if a.Shadow && a.Merge != "" {
-		return Handler{}, fmt.Errorf("%w: merge: a shadow runs in the merge mode of its table: leave the option out", ErrBadOption)
+		return kv.Handler{}, fmt.Errorf("%w: merge: a shadow runs in the merge mode of its table: leave the option out", kv.ErrBadOption)
 	}
 	t, p, err := e.candidate(ctx, table, plugin, a.Config)
 	if err == nil {
 		err = checkMergeMode(t.options, p.Name, a.Merge)
 	}
 	if err != nil {
-		return Handler{}, err
+		return kv.Handler{}, err
 	}
 	current, _ := e.shared.store.handler(t)
 	next, err := e.shared.loader.withConfig(ctx, p.Handler(t.epoch, e.shared.unixMilli()), current, a.Config)
-	if isOfOtherPlugin := a.Config == nil && p.Name != current.Plugin; a.Shadow && isOfOtherPlugin && errors.Is(err, ErrBadOption) {
+	if isOfOtherPlugin := a.Config == nil && p.Name != current.Plugin; a.Shadow && isOfOtherPlugin && errors.Is(err, kv.ErrBadOption) {
 		next.Config, err = "", nil // the table keeps the configuration anyway
 	}
 	switch {
 	case err != nil:
-		return Handler{}, err
+		return kv.Handler{}, err
 	case a.Shadow:
 		return e.startShadow(ctx, t, next)
 	}
@@ -70,7 +70,7 @@ func (e *Engine) activate(ctx context.Context, table, plugin string, a kv.Activa
 		return before.Then(next), nil
 	})
 	if err != nil {
-		return Handler{}, err
+		return kv.Handler{}, err
 	}
 	return e.activated(ctx, t, rec)
 }
@@ -89,7 +89,7 @@ func (e *Engine) candidate(ctx context.Context, name, plugin string, config *str
 		return nil, catalogue.Plugin{}, err
 	}
 	p, err := e.shared.moduleToActivate(plugin)
-	if errors.Is(err, ErrNoPlugin) && asksForConfig(config) {
+	if errors.Is(err, kv.ErrNoPlugin) && asksForConfig(config) {
 		err = errConfigNoPlugin
 	}
 	return t, p, err
@@ -129,10 +129,10 @@ func (e *Engine) changeHandler(ctx context.Context, t *table, decide func(catalo
 // module has now. Each further call goes back one more. A handler that an operator disabled counts as
 // the previous one, but one that was disabled for trapping too often does not. Modules that are no
 // longer installed are skipped. Errors: ErrNoTable, ErrNoEarlier, ErrNotReady.
-func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
+func (e *Engine) Rollback(ctx context.Context, table string) (kv.Handler, error) {
 	t, err := e.readable(ctx, table)
 	if err != nil {
-		return Handler{}, err
+		return kv.Handler{}, err
 	}
 	installed, needs := e.shared.store.plugins(), e.shared.presentNeeds(t)
 	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
@@ -143,13 +143,13 @@ func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 		return after, err
 	})
 	if err := e.bringOptions(ctx, t, needs, err); err != nil {
-		return Handler{}, err
+		return kv.Handler{}, err
 	}
 	return e.activated(ctx, t, rec)
 }
 
 // activated reports an activation and loads its module.
-func (e *Engine) activated(ctx context.Context, t *table, rec catalogue.Handler) (Handler, error) {
+func (e *Engine) activated(ctx context.Context, t *table, rec catalogue.Handler) (kv.Handler, error) {
 	e.shared.report(Event{Kind: EventHandlerActive, Table: t.name})
 	out := e.shared.store.publicHandler(rec)
 	if err := e.prepareHandlers(ctx); err != nil {
@@ -161,14 +161,14 @@ func (e *Engine) activated(ctx context.Context, t *table, rec catalogue.Handler)
 // Disable disables a table's handler on all nodes. Conflicts are not resolved, and readers see the
 // latest version and the siblings. Activate and Rollback undo it. Errors: ErrNoTable, ErrNoHandler,
 // ErrNotReady.
-func (e *Engine) Disable(ctx context.Context, table string) (Handler, error) {
+func (e *Engine) Disable(ctx context.Context, table string) (kv.Handler, error) {
 	t, err := e.readable(ctx, table)
 	if err != nil {
-		return Handler{}, err
+		return kv.Handler{}, err
 	}
 	rec, err := e.decideHandler(ctx, t, func(before catalogue.Handlers, found bool) (catalogue.Handlers, error) {
 		if !found {
-			return before, ErrNoHandler
+			return before, kv.ErrNoHandler
 		}
 		// A handler disabled for its traps must not become a rollback target.
 		byHand := !before.Active.Disabled || before.Active.ByHand
@@ -177,7 +177,7 @@ func (e *Engine) Disable(ctx context.Context, table string) (Handler, error) {
 		return before, nil
 	})
 	if err != nil {
-		return Handler{}, err
+		return kv.Handler{}, err
 	}
 	e.shared.report(Event{Kind: EventHandlerStopped, Table: t.name})
 	return e.shared.store.publicHandler(rec), nil
@@ -216,7 +216,7 @@ func (e *Engine) decideHandler(ctx context.Context, t *table, decide func(before
 }
 
 // publicHandler converts a record to its API form, with the limits that its module has now.
-func (s *store) publicHandler(r catalogue.Handler) Handler {
+func (s *store) publicHandler(r catalogue.Handler) kv.Handler {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Public(s.facts.AsInstalled(r))

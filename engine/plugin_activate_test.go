@@ -12,18 +12,19 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // install installs a module under a name.
-func install(t *testing.T, n *enginetest.Node, name, module string, opts ...engine.InstallOption) engine.PluginInfo {
+func install(t *testing.T, n *enginetest.Node, name, module string, opts ...kv.InstallOption) kv.PluginInfo {
 	t.Helper()
-	p, err := n.InstallPlugin(t.Context(), name, []byte(module), engine.Limits{}, opts...)
+	p, err := n.InstallPlugin(t.Context(), name, []byte(module), kv.Limits{}, opts...)
 	require.NoError(t, err)
 	return p
 }
 
 // activate makes a module the handler of carts.
-func activate(t *testing.T, n *enginetest.Node, plugin string) engine.Handler {
+func activate(t *testing.T, n *enginetest.Node, plugin string) kv.Handler {
 	t.Helper()
 	h, err := n.Activate(t.Context(), "carts", plugin)
 	require.NoError(t, err)
@@ -36,7 +37,7 @@ func TestRollbackGoesBackStepByStepAndOverRestarts(t *testing.T) {
 		fork(t, c.Node("a"), "k", "1", "2")
 		everywhere(t, c, "k", "1,2")
 		_, err := c.Node("a").Rollback(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoEarlier)
+		require.ErrorIs(t, err, kv.ErrNoEarlier)
 		install(t, c.Node("a"), "carts", "latest")
 		install(t, c.Node("a"), "carts", "delete")
 		require.Equal(t, 2, activate(t, c.Node("a"), "carts@2").Number)
@@ -57,7 +58,7 @@ func TestRollbackGoesBackStepByStepAndOverRestarts(t *testing.T) {
 		require.Equal(t, 1, h.Number, "the module that was in force before anybody activated one")
 		everywhere(t, c, "k", "1,2")
 		_, err = c.Node("b").Rollback(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoEarlier)
+		require.ErrorIs(t, err, kv.ErrNoEarlier)
 	})
 }
 
@@ -101,12 +102,12 @@ func TestHistoryOfADroppedTableIsNotTheNewOnes(t *testing.T) {
 		install(t, c.Node("a"), "carts", "latest")
 		activate(t, c.Node("a"), "carts@2")
 		require.NoError(t, c.Node("a").DropTable(t.Context(), "carts"))
-		_, err := c.Node("b").CreateTable(t.Context(), "carts", engine.TableOptions{})
+		_, err := c.Node("b").CreateTable(t.Context(), "carts", kv.TableOptions{})
 		require.NoError(t, err)
 		require.Empty(t, info(t, c.Node("a"), "carts").Earlier)
 		require.Equal(t, 1, info(t, c.Node("a"), "carts").Active.Number)
 		_, err = c.Node("a").Rollback(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoEarlier)
+		require.ErrorIs(t, err, kv.ErrNoEarlier)
 	})
 }
 
@@ -120,11 +121,11 @@ func TestADisabledHandlerResolvesNothingUntilOneIsActivated(t *testing.T) {
 		require.True(t, h.Disabled)
 		for _, name := range c.Names() {
 			e := get(t, c.Node(name), "k")
-			require.Equal(t, engine.Disabled, e.State)
+			require.Equal(t, kv.Disabled, e.State)
 			require.Equal(t, "2", string(e.Value))
 			require.Contains(t, e.Reason, "disabled by hand")
 			entry := journal(t, c.Node(name))[0]
-			require.Equal(t, engine.Disabled, entry.State)
+			require.Equal(t, kv.Disabled, entry.State)
 			require.Empty(t, entry.Verdict)
 			require.Len(t, e.Siblings, 2)
 		}
@@ -138,7 +139,7 @@ func TestADisabledHandlerResolvesNothingUntilOneIsActivated(t *testing.T) {
 		everywhere(t, c, "k", "1,2")
 		everywhere(t, c, "l", "1,2")
 		_, err = c.Node("a").Rollback(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoEarlier, "it was the same module all the time")
+		require.ErrorIs(t, err, kv.ErrNoEarlier, "it was the same module all the time")
 	})
 }
 
@@ -163,7 +164,7 @@ func TestRollbackOfADisabledHandlerIsThatHandlerAndThenTheOneBefore(t *testing.T
 			everywhere(t, c, "k", want.value)
 		}
 		_, err = c.Node("a").Rollback(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoEarlier)
+		require.ErrorIs(t, err, kv.ErrNoEarlier)
 	})
 }
 
@@ -204,9 +205,9 @@ func TestDisableNeedsAHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		_, err := c.Node("a").Disable(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoHandler)
+		require.ErrorIs(t, err, kv.ErrNoHandler)
 		_, err = c.Node("a").Disable(t.Context(), "nosuch")
-		require.ErrorIs(t, err, engine.ErrNoTable)
+		require.ErrorIs(t, err, kv.ErrNoTable)
 	})
 }
 
@@ -248,7 +249,7 @@ func TestACheckReportIsKnownEverywhereAndCanBeReplaced(t *testing.T) {
 		sha := info(t, c.Node("a"), "carts").Active.SHA256
 		for _, good := range []int{8, 10} {
 			want := map[int]string{8: "breaks 2 recommended", 10: "ok 14/14"}[good]
-			p := install(t, c.Node("a"), "carts", "union", engine.WithCheck(checkReport(sha, good)))
+			p := install(t, c.Node("a"), "carts", "union", kv.WithCheck(checkReport(sha, good)))
 			require.Equal(t, want, p.Checked.String())
 			require.Equal(t, 1, p.Number, "it is the same module")
 			all, err := c.Node("b").Plugins(t.Context())
@@ -269,7 +270,7 @@ func TestACheckReportOfBothSidesOfASplitIsNotLost(t *testing.T) {
 		c := open(t, "", "a", "b")
 		isolate(c)
 		p := install(t, c.Node("a"), "carts", "union")
-		install(t, c.Node("a"), "carts", "union", engine.WithCheck(checkReport(p.SHA256, 10)))
+		install(t, c.Node("a"), "carts", "union", kv.WithCheck(checkReport(p.SHA256, 10)))
 		c.Pass(time.Second)
 		install(t, c.Node("b"), "carts", "union")
 		c.Converge()
@@ -286,7 +287,7 @@ func TestACheckReportOfBothSidesOfASplitIsNotLost(t *testing.T) {
 func TestReportsThatSayNothingAboutTheModuleAreRefused(t *testing.T) {
 	const sha = "00ff"
 	good := string(checkReport(sha, 10))
-	_, err := engine.ReadCheck([]byte(good), sha)
+	_, err := kv.ReadCheck([]byte(good), sha)
 	require.NoError(t, err)
 	for name, bad := range map[string]string{
 		"no JSON":        "checked",
@@ -294,21 +295,21 @@ func TestReportsThatSayNothingAboutTheModuleAreRefused(t *testing.T) {
 		"another module": string(checkReport("00fe", 10)),
 		"no laws":        `{"sha256":"00ff","laws":[]}`,
 		"no state":       `{"sha256":"00ff","laws":[{"needed":true}]}`,
-		"too large":      good + strings.Repeat(" ", engine.MaxCheckBytes),
+		"too large":      good + strings.Repeat(" ", kv.MaxCheckBytes),
 	} {
-		_, err := engine.ReadCheck([]byte(bad), sha)
-		require.ErrorIs(t, err, engine.ErrBadCheck, name)
+		_, err := kv.ReadCheck([]byte(bad), sha)
+		require.ErrorIs(t, err, kv.ErrBadCheck, name)
 	}
 }
 
 func TestReportsOfOtherToolsMayNamePropertiesInTheirOwnWay(t *testing.T) {
-	summary, err := engine.ReadCheck([]byte(`{"sha256":"00ff","laws":[{"name":{"en":"order"},"problem":7,"needed":true,"state":"held"}]}`), "00ff")
+	summary, err := kv.ReadCheck([]byte(`{"sha256":"00ff","laws":[{"name":{"en":"order"},"problem":7,"needed":true,"state":"held"}]}`), "00ff")
 	require.NoError(t, err)
-	require.Equal(t, engine.CheckSummary{Needed: 1, NeededHeld: 1}, summary)
+	require.Equal(t, kv.CheckSummary{Needed: 1, NeededHeld: 1}, summary)
 }
 
 func TestASummarySaysWhatIsBroken(t *testing.T) {
-	for want, s := range map[string]engine.CheckSummary{
+	for want, s := range map[string]kv.CheckSummary{
 		"ok 14/14":                         {Needed: 4, NeededHeld: 4, Good: 10, GoodHeld: 10},
 		"breaks 2 recommended":             {Needed: 4, NeededHeld: 4, Good: 10, GoodHeld: 8},
 		"breaks 1 required":                {Needed: 4, NeededHeld: 3, Good: 10, GoodHeld: 10},
@@ -330,7 +331,7 @@ func TestInstallingTellsWhichTablesTheModuleResolvesFromThenOn(t *testing.T) {
 		require.Empty(t, first.CandidateFor)
 		require.Empty(t, install(t, c.Node("a"), "other", "latest").CandidateFor)
 		sha := first.SHA256
-		require.Equal(t, []string{"carts"}, install(t, c.Node("a"), "carts", "union", engine.WithCheck(checkReport(sha, 8))).Tables)
+		require.Equal(t, []string{"carts"}, install(t, c.Node("a"), "carts", "union", kv.WithCheck(checkReport(sha, 8))).Tables)
 	})
 }
 
@@ -345,7 +346,7 @@ func TestNumbersCountTheModulesOfAName(t *testing.T) {
 		}
 		for _, ref := range []string{"carts@3", "carts@", "@1", "1", "nosuch@1"} {
 			_, err := c.Node("a").Activate(t.Context(), "carts", ref)
-			require.ErrorIs(t, err, engine.ErrNoPlugin, ref)
+			require.ErrorIs(t, err, kv.ErrNoPlugin, ref)
 		}
 		isolate(c)
 		install(t, c.Node("a"), "carts", "keep")
@@ -360,9 +361,9 @@ func TestModuleWhoseBytesWereLostIsInstalledAgainAsItWas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		a := c.Node("a")
-		limits := engine.Limits{Fuel: 77}
+		limits := kv.Limits{Fuel: 77}
 		sha := install(t, a, "carts", "union").SHA256
-		before, err := a.InstallPlugin(t.Context(), "carts", []byte("union"), limits, engine.WithCheck(checkReport(sha, 10)))
+		before, err := a.InstallPlugin(t.Context(), "carts", []byte("union"), limits, kv.WithCheck(checkReport(sha, 10)))
 		require.NoError(t, err)
 		activate(t, a, "carts")
 		require.NoError(t, engine.LoseModule(a.Engine, sha))

@@ -23,7 +23,7 @@ import (
 type Builtin struct {
 	Module []byte
 	// Limits are what its installation asks for.
-	Limits Limits
+	Limits kv.Limits
 	// Check is its check report, which may be empty; see ReadCheck.
 	Check []byte
 	// ThreeWay makes kv.MergeThreeWay the default mode of its tables.
@@ -130,7 +130,7 @@ func (e *Engine) installCurrentVersion(ctx context.Context, name string, own Bui
 		return err
 	}
 	if installed && own.Limits.Reset == "" {
-		own.Limits.Reset = ResetStrict // without any limits, an installed module would keep its own
+		own.Limits.Reset = kv.ResetStrict // without any limits, an installed module would keep its own
 	}
 	// Date the installation after all activations so far. upgradeBuiltin takes an activation that
 	// is later than the installation to be an operator's rollback.
@@ -138,7 +138,7 @@ func (e *Engine) installCurrentVersion(ctx context.Context, name string, own Bui
 	if first, ok := e.shared.store.firstPlugin(name); ok && !e.shared.isBuiltinVersion(first) {
 		after.Time, after.Standby = max(after.Time, first.Time), true // the name stays the user's
 	}
-	if _, err := e.installAfter(ctx, after, name, own.Module, own.Limits, WithCheck(own.Check)); err != nil {
+	if _, err := e.installAfter(ctx, after, name, own.Module, own.Limits, kv.WithCheck(own.Check)); err != nil {
 		return fmt.Errorf("install the built-in handler %s: %w", name, err)
 	}
 	return nil
@@ -152,7 +152,7 @@ func (sh *sharedState) lacksPerByte(held catalogue.Plugin, own Builtin) bool {
 }
 
 // hasPerByte reports whether some limit grows with the input.
-func hasPerByte(l Limits) bool { return l.FuelPerByte != 0 || l.MemoryPerByte != 0 }
+func hasPerByte(l kv.Limits) bool { return l.FuelPerByte != 0 || l.MemoryPerByte != 0 }
 
 // lastActivation returns the latest time of any active handler record.
 func (s *store) lastActivation() (last uint64) {
@@ -251,11 +251,11 @@ func (e *uninstalledBuiltinError) Error() string {
 	return fmt.Sprintf("plugin %s is not installed yet: it is built in, and 'kvnode plugin activate TABLE %s' installs it", e.name, e.name)
 }
 
-func (e *uninstalledBuiltinError) Unwrap() error { return ErrNoPlugin }
+func (e *uninstalledBuiltinError) Unwrap() error { return kv.ErrNoPlugin }
 
 // explainNoPlugin makes ErrNoPlugin more helpful if ref names a built-in handler.
 func (sh *sharedState) explainNoPlugin(ref string, err error) error {
-	if !errors.Is(err, ErrNoPlugin) {
+	if !errors.Is(err, kv.ErrNoPlugin) {
 		return err
 	}
 	if _, ok := sh.builtin(ref); ok {
@@ -279,7 +279,7 @@ func (e *Engine) checkBuiltinName(ctx context.Context, name string, module []byt
 	case !ok:
 		return nil
 	case !own.lists(sha):
-		return fmt.Errorf("%w (asked for %q)", ErrBuiltinName, name)
+		return fmt.Errorf("%w (asked for %q)", kv.ErrBuiltinName, name)
 	case sha != hashOf(own.Module):
 		return nil
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // withBuiltin starts nodes that have the built-in handler "set-union".
@@ -32,7 +33,7 @@ func withBuiltin(t *testing.T, names ...string) *enginetest.Cluster {
 			cfg.Builtin = func(name string) (engine.Builtin, bool) {
 				sum := sha256.Sum256([]byte("union"))
 				report := checkReport(hex.EncodeToString(sum[:]), 8)
-				return engine.Builtin{Module: []byte("union"), Limits: engine.Limits{Fuel: 5}, Check: report}, name == "set-union"
+				return engine.Builtin{Module: []byte("union"), Limits: kv.Limits{Fuel: 5}, Check: report}, name == "set-union"
 			}
 		})
 	}
@@ -45,16 +46,16 @@ func withBuiltin(t *testing.T, names ...string) *enginetest.Cluster {
 func TestATableThatNamesABuiltinHandlerIsResolvedByIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withBuiltin(t, "a", "b")
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Handler: "set-union"})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Handler: "set-union"})
 		require.NoError(t, err)
 		fork(t, c.Node("a"), "k", "1", "2")
 		everywhere(t, c, "k", "1,2")
-		_, err = c.Node("b").CreateTable(t.Context(), "carts", engine.TableOptions{Handler: "set-union"})
+		_, err = c.Node("b").CreateTable(t.Context(), "carts", kv.TableOptions{Handler: "set-union"})
 		require.NoError(t, err)
 		installed, err := c.Node("b").Plugins(t.Context())
 		require.NoError(t, err)
 		require.Len(t, installed, 1)
-		require.Equal(t, engine.Limits{Fuel: 5}, installed[0].Limits)
+		require.Equal(t, kv.Limits{Fuel: 5}, installed[0].Limits)
 		require.Equal(t, "breaks 2 recommended", installed[0].Checked.String(), "it comes with its report")
 	})
 }
@@ -68,7 +69,7 @@ func TestABuiltinHandlerCanBeActivated(t *testing.T) {
 		fork(t, c.Node("a"), "k", "1", "2")
 		everywhere(t, c, "k", "1,2")
 		_, err = c.Node("a").Activate(t.Context(), "carts", "nothing")
-		require.ErrorIs(t, err, engine.ErrNoPlugin)
+		require.ErrorIs(t, err, kv.ErrNoPlugin)
 	})
 }
 
@@ -77,7 +78,7 @@ func TestABuiltinHandlerThatNobodyUsesSaysHowToBringItIn(t *testing.T) {
 		c := withBuiltin(t, "a")
 		_, shown := c.Node("a").Plugin(t.Context(), "set-union")
 		for _, err := range []error{shown, c.Node("a").RemovePlugin(t.Context(), "set-union")} {
-			require.ErrorIs(t, err, engine.ErrNoPlugin)
+			require.ErrorIs(t, err, kv.ErrNoPlugin)
 			require.EqualError(t, err, "plugin set-union is not installed yet: it is built in, and 'kvnode plugin activate TABLE set-union' installs it")
 		}
 		require.ErrorContains(t, c.Node("a").RemovePlugin(t.Context(), "nothing"), "no such plugin: install it")
@@ -87,12 +88,12 @@ func TestABuiltinHandlerThatNobodyUsesSaysHowToBringItIn(t *testing.T) {
 func TestTheNameOfABuiltinHandlerIsNotForOtherModules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withBuiltin(t, "a", "b")
-		_, err := c.Node("a").InstallPlugin(t.Context(), "set-union", []byte("latest"), engine.Limits{})
-		require.ErrorIs(t, err, engine.ErrBuiltinName)
+		_, err := c.Node("a").InstallPlugin(t.Context(), "set-union", []byte("latest"), kv.Limits{})
+		require.ErrorIs(t, err, kv.ErrBuiltinName)
 		all, err := c.Node("a").Plugins(t.Context())
 		require.NoError(t, err)
 		require.Empty(t, all)
-		own, err := c.Node("a").InstallPlugin(t.Context(), "set-union", []byte("union"), engine.Limits{})
+		own, err := c.Node("a").InstallPlugin(t.Context(), "set-union", []byte("union"), kv.Limits{})
 		require.NoError(t, err, "the very same module may")
 		require.True(t, own.Builtin)
 		require.False(t, install(t, c.Node("a"), "mine", "union").Builtin, "by another name")
@@ -114,10 +115,10 @@ func TestABuiltinHandlerIsReplayedWithoutBeingInstalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withBuiltin(t, "a")
 		create(t, c.Node("a"), "carts", "")
-		_, err := c.Node("a").Replay(t.Context(), engine.ReplayQuery{Table: "carts", Plugin: "set-unoin"})
-		require.ErrorIs(t, err, engine.ErrNoPlugin, "also without conflicts")
+		_, err := c.Node("a").Replay(t.Context(), kv.ReplayQuery{Table: "carts", Plugin: "set-unoin"})
+		require.ErrorIs(t, err, kv.ErrNoPlugin, "also without conflicts")
 		fork(t, c.Node("a"), "k", "1", "2")
-		r, err := c.Node("a").Replay(t.Context(), engine.ReplayQuery{Table: "carts", Plugin: "set-union"})
+		r, err := c.Node("a").Replay(t.Context(), kv.ReplayQuery{Table: "carts", Plugin: "set-union"})
 		require.NoError(t, err)
 		require.Len(t, r, 1)
 		require.Equal(t, "1,2", string(r[0].After.Value))
@@ -128,7 +129,7 @@ func TestABuiltinHandlerIsReplayedWithoutBeingInstalled(t *testing.T) {
 }
 
 // reinstall installs union again, as carts, with limits.
-func reinstall(t *testing.T, n *enginetest.Node, l engine.Limits) engine.PluginInfo {
+func reinstall(t *testing.T, n *enginetest.Node, l kv.Limits) kv.PluginInfo {
 	t.Helper()
 	p, err := n.InstallPlugin(t.Context(), "carts", []byte("union"), l)
 	require.NoError(t, err)
@@ -150,7 +151,7 @@ func TestNewLimitsAreInForceWhereverTheModuleIs(t *testing.T) {
 		require.NoError(t, err)
 		before := info(t, c.Node("b"), "notes").Active
 
-		limits := engine.Limits{Fuel: 77, Reset: engine.ResetNone}
+		limits := kv.Limits{Fuel: 77, Reset: kv.ResetNone}
 		answer := reinstall(t, c.Node("b"), limits)
 		require.Equal(t, []string{"bills", "carts"}, answer.Tables)
 		require.Equal(t, []string{"lists"}, answer.Shadows)
@@ -165,7 +166,7 @@ func TestNewLimitsAreInForceWhereverTheModuleIs(t *testing.T) {
 			require.Equal(t, before, info(t, c.Node(name), "notes").Active, "it runs another module")
 		}
 		was := digest(t, c.Node("a"))
-		reinstall(t, c.Node("a"), engine.Limits{})
+		reinstall(t, c.Node("a"), kv.Limits{})
 		require.Equal(t, was, digest(t, c.Node("a")), "no limits are no change")
 	})
 }
@@ -173,9 +174,9 @@ func TestNewLimitsAreInForceWhereverTheModuleIs(t *testing.T) {
 func TestStrictResetThatIsGivenReplacesOtherLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a")
-		reinstall(t, c.Node("a"), engine.Limits{Fuel: 77, Reset: engine.ResetNone})
-		reinstall(t, c.Node("a"), engine.Limits{Reset: engine.ResetStrict})
-		require.Equal(t, engine.Limits{}, info(t, c.Node("a"), "carts").Active.Limits, "strict, and the other defaults")
+		reinstall(t, c.Node("a"), kv.Limits{Fuel: 77, Reset: kv.ResetNone})
+		reinstall(t, c.Node("a"), kv.Limits{Reset: kv.ResetStrict})
+		require.Equal(t, kv.Limits{}, info(t, c.Node("a"), "carts").Active.Limits, "strict, and the other defaults")
 	})
 }
 
@@ -187,7 +188,7 @@ func TestNewLimitsLiftQuarantines(t *testing.T) {
 		restart(t, c, 1)
 		c.Converge()
 		quarantined(t, c, "k")
-		_, err := c.Node("a").InstallPlugin(t.Context(), "carts", []byte("trap"), engine.Limits{Fuel: 99})
+		_, err := c.Node("a").InstallPlugin(t.Context(), "carts", []byte("trap"), kv.Limits{Fuel: 99})
 		require.NoError(t, err)
 		restart(t, c, 2)
 	})
@@ -199,7 +200,7 @@ func TestADisabledHandlerStaysSoWithNewLimitsAndComesBackWithThem(t *testing.T) 
 		activate(t, c.Node("a"), "carts")
 		_, err := c.Node("a").Disable(t.Context(), "carts")
 		require.NoError(t, err)
-		reinstall(t, c.Node("b"), engine.Limits{Fuel: 77})
+		reinstall(t, c.Node("b"), kv.Limits{Fuel: 77})
 		require.True(t, info(t, c.Node("a"), "carts").Active.Disabled)
 		h, err := c.Node("a").Rollback(t.Context(), "carts")
 		require.NoError(t, err)
@@ -213,7 +214,7 @@ func TestTheWayBackIsToModulesAsTheyAreInstalledNow(t *testing.T) {
 		install(t, c.Node("a"), "carts", "latest")
 		activate(t, c.Node("a"), "carts@1")
 		activate(t, c.Node("a"), "carts@2")
-		reinstall(t, c.Node("b"), engine.Limits{Fuel: 77})
+		reinstall(t, c.Node("b"), kv.Limits{Fuel: 77})
 		h, err := c.Node("a").Rollback(t.Context(), "carts")
 		require.NoError(t, err)
 		require.Equal(t, 1, h.Number)
@@ -232,11 +233,11 @@ func change(t *testing.T, n *enginetest.Node, op string) {
 		_, err := n.ActivateShadow(t.Context(), "lists", "carts")
 		require.NoError(t, err)
 	case "report":
-		install(t, n, "carts", "union", engine.WithCheck(checkReport(info(t, n, "carts").Active.SHA256, 10)))
+		install(t, n, "carts", "union", kv.WithCheck(checkReport(info(t, n, "carts").Active.SHA256, 10)))
 	default:
 		fuel, err := strconv.ParseUint(op, 10, 64)
 		require.NoError(t, err)
-		reinstall(t, n, engine.Limits{Fuel: fuel})
+		reinstall(t, n, kv.Limits{Fuel: fuel})
 	}
 }
 
@@ -320,11 +321,11 @@ func TestNewLimitsOfADisabledHandlerAreNotAnActivation(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		activate(t, c.Node("a"), "carts")
 		before := c.Count(engine.EventHandlerActive)
-		reinstall(t, c.Node("b"), engine.Limits{Fuel: 66})
+		reinstall(t, c.Node("b"), kv.Limits{Fuel: 66})
 		require.Equal(t, before+1, c.Count(engine.EventHandlerActive))
 		_, err := c.Node("a").Disable(t.Context(), "carts")
 		require.NoError(t, err)
-		reinstall(t, c.Node("b"), engine.Limits{Fuel: 77})
+		reinstall(t, c.Node("b"), kv.Limits{Fuel: 77})
 		require.True(t, info(t, c.Node("a"), "carts").Active.Disabled)
 		require.Equal(t, before+1, c.Count(engine.EventHandlerActive), "it is not active")
 	})
@@ -334,7 +335,7 @@ func TestAModuleThatIsGivenOtherLimitsIsDisabledStillWhenItTrapsTooOften(t *test
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a", "b", "c")
 		activate(t, c.Node("a"), "carts")
-		_, err := c.Node("a").InstallPlugin(t.Context(), "carts", []byte("trap"), engine.Limits{Fuel: 99})
+		_, err := c.Node("a").InstallPlugin(t.Context(), "carts", []byte("trap"), kv.Limits{Fuel: 99})
 		require.NoError(t, err)
 		for i := range 3 {
 			fork(t, c.Node("a"), fmt.Sprint("k", i), "1", "2")
@@ -352,9 +353,9 @@ func TestLimitsThatBothSidesOfASplitChangeConverge(t *testing.T) {
 		activate(t, c.Node("a"), "carts")
 		fork(t, c.Node("a"), "k", "1", "2")
 		isolate(c)
-		reinstall(t, c.Node("a"), engine.Limits{Fuel: 77})
+		reinstall(t, c.Node("a"), kv.Limits{Fuel: 77})
 		c.Pass(time.Second)
-		reinstall(t, c.Node("b"), engine.Limits{Fuel: 88})
+		reinstall(t, c.Node("b"), kv.Limits{Fuel: 88})
 		c.Converge()
 		for _, name := range c.Names() {
 			require.Equal(t, uint64(88), info(t, c.Node(name), "carts").Active.Limits.Fuel, "the later one")
@@ -362,7 +363,7 @@ func TestLimitsThatBothSidesOfASplitChangeConverge(t *testing.T) {
 		}
 		everywhere(t, c, "k", "1,2")
 		_, err := c.Node("a").Rollback(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoEarlier, "it is one module")
+		require.ErrorIs(t, err, kv.ErrNoEarlier, "it is one module")
 	})
 }
 
@@ -391,15 +392,15 @@ func TestAReportThatWasMadeWithOtherLimitsSaysSo(t *testing.T) {
 				c := open(t, "union", "a", "b")
 				sha := info(t, c.Node("a"), "carts").Active.SHA256
 				report := strings.Replace(string(checkReport(sha, 10)), `"laws"`, `"limits":`+test.checked+`,"laws"`, 1)
-				var limits engine.Limits
+				var limits kv.Limits
 				require.NoError(t, json.Unmarshal([]byte(test.installed), &limits))
-				_, err := c.Node("a").InstallPlugin(t.Context(), "carts", []byte("union"), limits, engine.WithCheck([]byte(report)))
+				_, err := c.Node("a").InstallPlugin(t.Context(), "carts", []byte("union"), limits, kv.WithCheck([]byte(report)))
 				require.NoError(t, err)
 				all, err := c.Node("b").Plugins(t.Context())
 				require.NoError(t, err)
 				require.Equal(t, test.want, all[0].Checked.String())
 
-				_, err = c.Node("a").InstallPlugin(t.Context(), "carts", []byte("union"), engine.Limits{Fuel: defaults.Fuel + 1})
+				_, err = c.Node("a").InstallPlugin(t.Context(), "carts", []byte("union"), kv.Limits{Fuel: defaults.Fuel + 1})
 				require.NoError(t, err)
 				all, err = c.Node("b").Plugins(t.Context())
 				require.NoError(t, err)
@@ -416,7 +417,7 @@ type slowLoader struct {
 	loaded *atomic.Int32
 }
 
-func (l slowLoader) Load(ctx context.Context, module []byte, limits engine.Limits) (engine.LoadedHandler, error) {
+func (l slowLoader) Load(ctx context.Context, module []byte, limits kv.Limits) (engine.LoadedHandler, error) {
 	<-time.After(time.Second)
 	l.loaded.Add(1)
 	return l.Handlers.Load(ctx, module, limits)
@@ -431,10 +432,10 @@ func TestAModuleThatATableUsesIsLoadedWhenTheInstallationAnswers(t *testing.T) {
 		peers := net.NamedNode(cfg.Name, cfg.Actor.String())
 		e, err := engine.Open(cfg, peers, slowLoader{loaded: &loaded})
 		require.NoError(t, err)
-		_, err = e.CreateTable(t.Context(), "carts", engine.TableOptions{})
+		_, err = e.CreateTable(t.Context(), "carts", kv.TableOptions{})
 		require.NoError(t, err)
 		for want, name := range []string{"unused", "carts"} {
-			p, err := e.InstallPlugin(t.Context(), name, []byte("union"), engine.Limits{})
+			p, err := e.InstallPlugin(t.Context(), name, []byte("union"), kv.Limits{})
 			require.NoError(t, err)
 			require.Len(t, p.Tables, want)
 			require.Equal(t, int32(want), loaded.Load(), name)

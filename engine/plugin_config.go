@@ -24,7 +24,7 @@ import (
 var (
 	errTakesNoConfig  = errors.New("the module does not export check_config, and so takes no configuration")
 	errConfigNoPlugin = fmt.Errorf("%w: handler configuration: the handler is not installed: install it with 'kvnode plugin install', or name another one",
-		ErrBadOption)
+		kv.ErrBadOption)
 	errRulesNeedUpgrade = fmt.Errorf("a table's rules together with those of a plugin: %w", kv.ErrOldMembers)
 )
 
@@ -32,12 +32,12 @@ var (
 func asksForConfig(config *string) bool { return config != nil && *config != "" }
 
 // checkConfigOption refuses a configuration that no handler of a table with these options can have.
-func checkConfigOption(o TableOptions, config *string) error {
+func checkConfigOption(o kv.TableOptions, config *string) error {
 	switch err := tablerules.CheckHandlerConfig(config); {
 	case err != nil || !asksForConfig(config):
 		return err
 	case kinds.Has(o, kinds.NoHandler):
-		return fmt.Errorf("%w: handler configuration: a content table has no handler: leave the option out", ErrBadOption)
+		return fmt.Errorf("%w: handler configuration: a content table has no handler: leave the option out", kv.ErrBadOption)
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func (l *loader) checkConfig(ctx context.Context, r catalogue.Handler) error {
 	}
 	err = fmt.Errorf("handler configuration for %s@%d: %w", r.Plugin, l.store.publicHandler(r).Number, err)
 	if errors.Is(err, errTakesNoConfig) || errors.Is(err, errModuleMissing) {
-		return reword.As(err.Error(), ErrBadOption)
+		return reword.As(err.Error(), kv.ErrBadOption)
 	}
 	return err
 }
@@ -88,7 +88,7 @@ func configured(loaded LoadedHandler, config string) (LoadedHandler, error) {
 func (l *loader) withConfig(ctx context.Context, next, current catalogue.Handler, asked *string) (catalogue.Handler, error) {
 	next.Config = *cmp.Or(asked, &current.Config)
 	err := l.checkConfig(ctx, next)
-	if asked == nil && errors.Is(err, ErrBadOption) {
+	if asked == nil && errors.Is(err, kv.ErrBadOption) {
 		err = fmt.Errorf("%w; this is the table's current configuration: give another one, or remove it with --no-handler-config", err)
 	}
 	return next, err
@@ -96,7 +96,7 @@ func (l *loader) withConfig(ctx context.Context, next, current catalogue.Handler
 
 // firstHandler returns the handler record that a new table is created with, or nil if it has no
 // configuration. The handler's name means the same module as in an activation.
-func (e *Engine) firstHandler(ctx context.Context, o TableOptions, mode kv.MergeMode, config *string) (*catalogue.Handler, error) {
+func (e *Engine) firstHandler(ctx context.Context, o kv.TableOptions, mode kv.MergeMode, config *string) (*catalogue.Handler, error) {
 	if !asksForConfig(config) {
 		return nil, nil
 	}
@@ -121,9 +121,9 @@ func (s *store) checkSameConfig(name string, asked *string) error {
 	case *asked:
 		return nil
 	case "":
-		return fmt.Errorf("%w: it has no handler configuration: %s", ErrTableExists, next)
+		return fmt.Errorf("%w: it has no handler configuration: %s", kv.ErrTableExists, next)
 	default:
-		return fmt.Errorf("%w: it has another handler configuration, %.200q: %s", ErrTableExists, rec.Config, next)
+		return fmt.Errorf("%w: it has another handler configuration, %.200q: %s", kv.ErrTableExists, rec.Config, next)
 	}
 }
 
@@ -142,7 +142,7 @@ func (e *Engine) reconfigure(ctx context.Context, t *table, mode kv.MergeMode, c
 	}
 	return e.adjustHandler(ctx, t, func(h *catalogue.Handler) error {
 		if !h.SameModule(checked) {
-			return fmt.Errorf("%w: the table's handler was replaced meanwhile: try again", ErrConflict)
+			return fmt.Errorf("%w: the table's handler was replaced meanwhile: try again", kv.ErrConflict)
 		}
 		if h.Config = config; mode != "" && kinds.AllowsMode(t.options, mode) {
 			h.Merge = mode

@@ -21,22 +21,22 @@ import (
 type tagResolver struct{ enginetest.Handlers }
 
 // perByteDefaults are the limits that a new installation records.
-func perByteDefaults() engine.Limits { return engine.Limits{FuelPerByte: 1000, MemoryPerByte: 48} }
+func perByteDefaults() kv.Limits { return kv.Limits{FuelPerByte: 1000, MemoryPerByte: 48} }
 
-func (r tagResolver) Defaults() engine.Limits {
+func (r tagResolver) Defaults() kv.Limits {
 	l := r.Handlers.Defaults()
 	l.FuelPerByte, l.MemoryPerByte = perByteDefaults().FuelPerByte, perByteDefaults().MemoryPerByte
 	return l
 }
 
-func (r tagResolver) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
+func (r tagResolver) Check(ctx context.Context, module []byte, l kv.Limits) (engine.ModuleInfo, error) {
 	if name, _, _ := strings.Cut(string(module), " "); name == "tag" {
 		return engine.ModuleInfo{}, nil
 	}
 	return r.Handlers.Check(ctx, module, l)
 }
 
-func (r tagResolver) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
+func (r tagResolver) Load(ctx context.Context, module []byte, l kv.Limits) (engine.LoadedHandler, error) {
 	union, err := r.Handlers.Load(ctx, []byte("union"), l)
 	if name, _, _ := strings.Cut(string(module), " "); name == "tag" {
 		return tagHandler{LoadedHandler: union}, err
@@ -52,7 +52,7 @@ type tagHandler struct {
 
 func (tagHandler) CheckConfig(_ context.Context, config string) error {
 	if config == "bad" {
-		return fmt.Errorf("%w: it is bad", engine.ErrBadOption)
+		return fmt.Errorf("%w: it is bad", kv.ErrBadOption)
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func tagCluster(t *testing.T, seed uint64, names ...string) *enginetest.Cluster 
 func createTagged(t *testing.T, n *enginetest.Node, config string) {
 	t.Helper()
 	install(t, n, "tags", "tag")
-	_, err := n.CreateTable(t.Context(), "carts", engine.TableOptions{Handler: "tags", HandlerConfig: &config})
+	_, err := n.CreateTable(t.Context(), "carts", kv.TableOptions{Handler: "tags", HandlerConfig: &config})
 	require.NoError(t, err)
 }
 
@@ -100,7 +100,7 @@ func openTagged(t *testing.T) *enginetest.Cluster {
 	return c
 }
 
-func alterCarts(t *testing.T, n *enginetest.Node, o engine.TableOptions) {
+func alterCarts(t *testing.T, n *enginetest.Node, o kv.TableOptions) {
 	t.Helper()
 	_, err := n.AlterTable(t.Context(), "carts", o)
 	require.NoError(t, err)
@@ -108,10 +108,10 @@ func alterCarts(t *testing.T, n *enginetest.Node, o engine.TableOptions) {
 
 func configure(t *testing.T, n *enginetest.Node, config string) {
 	t.Helper()
-	alterCarts(t, n, engine.TableOptions{HandlerConfig: &config})
+	alterCarts(t, n, kv.TableOptions{HandlerConfig: &config})
 }
 
-func rollBack(t *testing.T, n *enginetest.Node) engine.Handler {
+func rollBack(t *testing.T, n *enginetest.Node) kv.Handler {
 	t.Helper()
 	h, err := n.Rollback(t.Context(), "carts")
 	require.NoError(t, err)
@@ -122,13 +122,13 @@ func TestNewConfigurationResolvesConflictsAgainAndCanBeRolledBack(t *testing.T) 
 	synctest.Test(t, func(t *testing.T) {
 		c := openTagged(t)
 		a, b := c.Node("a"), c.Node("b")
-		w := watch(t, b, engine.Pattern{})
+		w := watch(t, b, kv.Pattern{})
 		configure(t, a, "y")
 		w.next("k=y:1,2")
 		everywhere(t, c, "k", "y:1,2")
 		epoch := info(t, b, "carts").Active.Epoch
 		configure(t, a, "y")
-		alterCarts(t, a, engine.TableOptions{Handler: "tags", Ack: engine.AckOne})
+		alterCarts(t, a, kv.TableOptions{Handler: "tags", Ack: kv.AckOne})
 		require.Equal(t, epoch, info(t, b, "carts").Active.Epoch, "nothing has changed")
 		configure(t, a, "")
 		c.Converge()
@@ -138,14 +138,14 @@ func TestNewConfigurationResolvesConflictsAgainAndCanBeRolledBack(t *testing.T) 
 			everywhere(t, c, "k", want+":1,2")
 		}
 		_, err := b.Rollback(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoEarlier, "the table has never been without its first configuration")
+		require.ErrorIs(t, err, kv.ErrNoEarlier, "the table has never been without its first configuration")
 	})
 }
 
 func TestModeAndConfigurationChangeInOneStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := openTagged(t).Node("a")
-		alterCarts(t, a, engine.TableOptions{Merge: kv.MergeThreeWay, HandlerConfig: new("y")})
+		alterCarts(t, a, kv.TableOptions{Merge: kv.MergeThreeWay, HandlerConfig: new("y")})
 		now := info(t, a, "carts").Active
 		require.Equal(t, "three-way y", string(now.Merge)+" "+now.Config)
 		before := rollBack(t, a)
@@ -162,7 +162,7 @@ func TestAnotherModuleKeepsTheConfigurationOrIsRefused(t *testing.T) {
 
 		install(t, a, "tags", "union")
 		_, err := a.Activate(t.Context(), "carts", "tags")
-		require.ErrorIs(t, err, engine.ErrBadOption)
+		require.ErrorIs(t, err, kv.ErrBadOption)
 		require.ErrorContains(t, err, "tags@3: the module does not export check_config")
 		everywhere(t, c, "k", "x:1,2")
 		_, err = a.ActivateWith(t.Context(), "carts", "tags", kv.Activation{Config: new("")})
@@ -172,8 +172,8 @@ func TestAnotherModuleKeepsTheConfigurationOrIsRefused(t *testing.T) {
 
 		install(t, a, "other", "tag")
 		require.Equal(t, "x", activate(t, a, "other").Config)
-		alterCarts(t, a, engine.TableOptions{Handler: "tags", HandlerConfig: new("")})
-		alterCarts(t, a, engine.TableOptions{Handler: "other", HandlerConfig: new("z")})
+		alterCarts(t, a, kv.TableOptions{Handler: "tags", HandlerConfig: new("")})
+		alterCarts(t, a, kv.TableOptions{Handler: "other", HandlerConfig: new("z")})
 		everywhere(t, c, "k", "z:1,2")
 	})
 }
@@ -184,27 +184,27 @@ func TestRefusedConfigurationChangesNothing(t *testing.T) {
 		install(t, a, "plain", "union")
 		create(t, a, "bare", "")
 		was := digest(t, a)
-		for name, o := range map[string]engine.TableOptions{
+		for name, o := range map[string]kv.TableOptions{
 			"the module refuses it": {Handler: "tags", HandlerConfig: new("bad")},
 			"too long":              {Handler: "tags", HandlerConfig: new(strings.Repeat("x", kv.MaxHandlerConfigBytes+1))},
 			"not UTF-8":             {Handler: "tags", HandlerConfig: new("\xff")},
 			"the module takes none": {Handler: "plain", HandlerConfig: new("x")},
 			"there is no module":    {Handler: "missing", HandlerConfig: new("x")},
 		} {
-			o.Ack = engine.AckOne
+			o.Ack = kv.AckOne
 			_, err := a.CreateTable(ctx, "new", o)
-			require.ErrorIs(t, err, engine.ErrBadOption, name)
+			require.ErrorIs(t, err, kv.ErrBadOption, name)
 			for _, table := range []string{"carts", "bare"} {
 				_, err = a.AlterTable(ctx, table, o)
-				require.ErrorIs(t, err, engine.ErrBadOption, name)
+				require.ErrorIs(t, err, kv.ErrBadOption, name)
 			}
 			for _, isShadow := range []bool{false, true} {
 				_, err = a.ActivateWith(ctx, "carts", o.Handler, kv.Activation{Config: o.HandlerConfig, Shadow: isShadow})
-				require.ErrorIs(t, err, engine.ErrBadOption, name)
+				require.ErrorIs(t, err, kv.ErrBadOption, name)
 			}
 		}
-		_, err := a.AlterTable(ctx, "bare", engine.TableOptions{HandlerConfig: new("x")})
-		require.ErrorIs(t, err, engine.ErrBadOption)
+		_, err := a.AlterTable(ctx, "bare", kv.TableOptions{HandlerConfig: new("x")})
+		require.ErrorIs(t, err, kv.ErrBadOption)
 		require.Equal(t, was, digest(t, a))
 		configure(t, a, strings.Repeat("x", kv.MaxHandlerConfigBytes))
 	})
@@ -213,8 +213,8 @@ func TestRefusedConfigurationChangesNothing(t *testing.T) {
 func TestCreatingATableAgainComparesItsConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openTagged(t)
-		for config, want := range map[*string]error{nil: nil, new("x"): nil, new("y"): engine.ErrTableExists, new(""): engine.ErrTableExists} {
-			_, err := c.Node("b").CreateTable(t.Context(), "carts", engine.TableOptions{Handler: "tags", HandlerConfig: config})
+		for config, want := range map[*string]error{nil: nil, new("x"): nil, new("y"): kv.ErrTableExists, new(""): kv.ErrTableExists} {
+			_, err := c.Node("b").CreateTable(t.Context(), "carts", kv.TableOptions{Handler: "tags", HandlerConfig: config})
 			require.ErrorIs(t, err, want)
 		}
 		everywhere(t, c, "k", "x:1,2")
@@ -242,7 +242,7 @@ func TestTableWithAConfigurationIsCreatedWithTheNewestModule(t *testing.T) {
 func TestTableHasItsConfigurationWhileItsCreationAwaitsAMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := tagCluster(t, 1, "a", "b")
-		a, o := c.Node("a"), engine.TableOptions{Handler: "tags", HandlerConfig: new("x")}
+		a, o := c.Node("a"), kv.TableOptions{Handler: "tags", HandlerConfig: new("x")}
 		install(t, a, "tags", "tag")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		done := make(chan struct{})
@@ -316,7 +316,7 @@ func TestReplayUsesTheConfigurationThatAnActivationWould(t *testing.T) {
 			"": "x:1,2 ", "tags@2": "x:1,2 ", "other": "x:1,2 ",
 			"tags@3": "1,2 replayed without the table's handler configuration: the module does not export check_config, and so takes no configuration",
 		} {
-			r, err := a.Replay(t.Context(), engine.ReplayQuery{Table: "carts", Plugin: plugin})
+			r, err := a.Replay(t.Context(), kv.ReplayQuery{Table: "carts", Plugin: plugin})
 			require.NoError(t, err)
 			require.Equal(t, want, string(r[0].After.Value)+" "+r[0].After.Reason, plugin)
 		}
@@ -329,7 +329,7 @@ func TestBackupHasTheConfigurationsOfAllHandlers(t *testing.T) {
 		configure(t, a, "y")
 		createTagged(t, to, "other")
 		_, err := to.Restore(t.Context(), backUp(t, a))
-		require.ErrorIs(t, err, engine.ErrTableExists, "the empty table would keep its own")
+		require.ErrorIs(t, err, kv.ErrTableExists, "the empty table would keep its own")
 		restoreAt(t, to, a, kv.RestoreAs(kv.RestoreReplace))
 		require.Equal(t, "y:1,2", string(get(t, to, "k").Value))
 		require.Equal(t, "x", rollBack(t, to).Config)

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // turnResolver makes calls for keys that start with "large" wait until turn is closed.
@@ -25,7 +26,7 @@ type turnResolver struct {
 	waiting *atomic.Int32
 }
 
-func (r turnResolver) Load(ctx context.Context, module []byte, l engine.Limits) (_ engine.LoadedHandler, err error) {
+func (r turnResolver) Load(ctx context.Context, module []byte, l kv.Limits) (_ engine.LoadedHandler, err error) {
 	r.LoadedHandler, err = r.Handlers.Load(ctx, module, l)
 	return r, err
 }
@@ -50,7 +51,7 @@ func TestLargeCallsThatWaitHoldUpNeitherSmallConflictsNorReplication(t *testing.
 		c.StartAll("a", "b")
 		a := c.Node("a")
 		create(t, a, "carts", "union")
-		reinstall(t, a, engine.Limits{MemoryPerByte: 1 << 20})
+		reinstall(t, a, kv.Limits{MemoryPerByte: 1 << 20})
 		for i := range numLarge {
 			fork(t, a, "large"+strconv.Itoa(i), strings.Repeat("x", 22), strings.Repeat("y", 22))
 		}
@@ -60,7 +61,7 @@ func TestLargeCallsThatWaitHoldUpNeitherSmallConflictsNorReplication(t *testing.
 		fork(t, a, "small", strings.Repeat("x", 21), strings.Repeat("y", 21))
 		c.Pass(time.Second)
 		require.Equal(t, 1, c.Count(engine.EventResolved))
-		require.Equal(t, engine.Resolved, get(t, c.Node("b"), "small").State)
+		require.Equal(t, kv.Resolved, get(t, c.Node("b"), "small").State)
 
 		close(r.turn)
 		c.Pass(time.Second)

@@ -14,13 +14,14 @@ import (
 	"github.com/kvnode/kvnode/internal/model/ownrules"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // limitsToInstall completes the limits that an installer has asked for.
-func (sh *sharedState) limitsToInstall(name string, module []byte, asked Limits) Limits {
+func (sh *sharedState) limitsToInstall(name string, module []byte, asked kv.Limits) kv.Limits {
 	declared, defaults := pluginlimits.Of(module).Limits, sh.loader.resolver.Defaults()
 	switch known, isKnown := sh.store.plugin(catalogue.PluginKey(name, hashOf(module))); {
-	case asked != Limits{}:
+	case asked != kv.Limits{}:
 		// An installer who gives limits inherits none.
 	case !isKnown:
 		asked = declared.Inherited(defaults, sh.predecessors(name)...)
@@ -89,7 +90,7 @@ func (l *loader) maxValueFor(t *table, ws ...replica.Write) int {
 }
 
 // checkSize refuses a write that is too large for the table's handler.
-func (c valueChecker) checkSize(w replica.Write, base *[]byte, read func() Entry) error {
+func (c valueChecker) checkSize(w replica.Write, base *[]byte, read func() kv.Entry) error {
 	// Two accepted edits merge to more than the limit, and the key is deleted. It must still come back from the trash.
 	if w.Edit != nil && w.Edit.Mark == merge.Undo {
 		return nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // moduleChunk is the size of the chunks in which the catalogue stores a module.
@@ -48,7 +49,7 @@ type loader struct {
 // moduleID is what a compiled module depends on.
 type moduleID struct {
 	sha256 string
-	limits Limits
+	limits kv.Limits
 }
 
 func moduleOf(r catalogue.Handler) moduleID { return moduleID{sha256: r.SHA256, limits: r.Limits} }
@@ -157,7 +158,7 @@ func (l *loader) cached(job Job) (view, bool) {
 		return view{}, false
 	}
 	v, ok := job.cached()
-	isTrapOfReader := v.state == Quarantined && v.verdict == "" // that is not a verdict; see keepTrapAsVerdict
+	isTrapOfReader := v.state == kv.Quarantined && v.verdict == "" // that is not a verdict; see keepTrapAsVerdict
 	return v, ok && !isTrapOfReader
 }
 
@@ -202,10 +203,10 @@ func (l *loader) enter(id moduleID) (m *loadedModule, first bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
-		return nil, false, ErrClosed
+		return nil, false, kv.ErrClosed
 	}
 	l.uses++
-	if m, ok := l.loaded[id]; ok && (!m.failed() || !errors.Is(m.err, errModuleMissing) && !errors.Is(m.err, ErrOverloaded)) {
+	if m, ok := l.loaded[id]; ok && (!m.failed() || !errors.Is(m.err, errModuleMissing) && !errors.Is(m.err, kv.ErrOverloaded)) {
 		m.lastUse = l.uses
 		return m, false, nil
 	}
@@ -240,7 +241,7 @@ func (l *loader) prepare(ctx context.Context) (changed []moduleID, err error) {
 		switch _, err := l.load(ctx, r); {
 		case err == nil && l.markAnnounced(moduleOf(r)):
 			changed = append(changed, moduleOf(r))
-		case err != nil && !errors.Is(err, errModuleMissing) && !errors.Is(err, ErrClosed):
+		case err != nil && !errors.Is(err, errModuleMissing) && !errors.Is(err, kv.ErrClosed):
 			errs = append(errs, err)
 		}
 	}
@@ -377,16 +378,16 @@ func (s *store) activeHandlers() []catalogue.Handler {
 }
 
 // addRunStats returns the sum of r and s.
-func addRunStats(r, s RunStats) RunStats {
-	return RunStats{
+func addRunStats(r, s kv.RunStats) kv.RunStats {
+	return kv.RunStats{
 		Runs: r.Runs + s.Runs, Values: r.Values + s.Values, Deletes: r.Deletes + s.Deletes, Keeps: r.Keeps + s.Keeps, Errors: r.Errors + s.Errors,
 		Traps: r.Traps + s.Traps, Failures: r.Failures + s.Failures, Fuel: r.Fuel + s.Fuel, Took: r.Took + s.Took,
 	}
 }
 
 // runOf returns the statistics of a single run.
-func runOf(v view, err error) RunStats {
-	r := RunStats{Runs: 1, Fuel: v.fuel, Took: v.took}
+func runOf(v view, err error) kv.RunStats {
+	r := kv.RunStats{Runs: 1, Fuel: v.fuel, Took: v.took}
 	if trap, ok := asTrap(err); ok {
 		r.Traps, r.Fuel = 1, trap.Fuel
 		return r
@@ -395,14 +396,14 @@ func runOf(v view, err error) RunStats {
 		r.Failures = 1
 		return r
 	}
-	switch VerdictKind(v.verdict) {
-	case VerdictValue:
+	switch kv.VerdictKind(v.verdict) {
+	case kv.VerdictValue:
 		r.Values = 1
-	case VerdictDelete:
+	case kv.VerdictDelete:
 		r.Deletes = 1
-	case VerdictKeep:
+	case kv.VerdictKeep:
 		r.Keeps = 1
-	case VerdictError:
+	case kv.VerdictError:
 		r.Errors = 1
 	}
 	return r
@@ -414,28 +415,28 @@ type runs struct {
 	lackedMemory memoryRetries
 
 	mu sync.Mutex
-	m  map[string]RunStats
+	m  map[string]kv.RunStats
 }
 
-func newRuns() *runs { return &runs{m: map[string]RunStats{}} }
+func newRuns() *runs { return &runs{m: map[string]kv.RunStats{}} }
 
-func (r *runs) add(sha256 string, s RunStats) {
+func (r *runs) add(sha256 string, s kv.RunStats) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.m[sha256] = addRunStats(r.m[sha256], s)
 }
 
-func (r *runs) of(sha256 string) RunStats {
+func (r *runs) of(sha256 string) kv.RunStats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.m[sha256]
 }
 
 // all adds up the runs of all modules.
-func (r *runs) all() RunStats {
+func (r *runs) all() kv.RunStats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var out RunStats
+	var out kv.RunStats
 	for _, s := range r.m {
 		out = addRunStats(out, s)
 	}

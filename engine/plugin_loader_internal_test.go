@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // slow takes a second to load, and ten milliseconds to run.
@@ -21,14 +22,14 @@ type slow struct {
 	now *time.Time
 }
 
-func (s slow) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
+func (s slow) Load(context.Context, []byte, kv.Limits) (LoadedHandler, error) {
 	*s.now = s.now.Add(time.Second)
 	return s, nil
 }
 
 func (s slow) Judge(context.Context, string, []replica.Version, *replica.Version) (Verdict, error) {
 	*s.now = s.now.Add(10 * time.Millisecond)
-	return Verdict{Kind: VerdictKeep}, nil
+	return Verdict{Kind: kv.VerdictKeep}, nil
 }
 
 func TestWhatARunTookIsWithoutTheLoadingOfTheModule(t *testing.T) {
@@ -53,7 +54,7 @@ type recordsLoads struct {
 	loads *[]string
 }
 
-func (r recordsLoads) Load(_ context.Context, module []byte, _ Limits) (LoadedHandler, error) {
+func (r recordsLoads) Load(_ context.Context, module []byte, _ kv.Limits) (LoadedHandler, error) {
 	*r.loads = append(*r.loads, string(module))
 	return r, nil
 }
@@ -103,7 +104,7 @@ func late(t *testing.T) *solo {
 // invalidReasonHandler gives reasons that are not valid UTF-8.
 type invalidReasonHandler struct{ anyModule }
 
-func (invalidReasonHandler) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
+func (invalidReasonHandler) Load(context.Context, []byte, kv.Limits) (LoadedHandler, error) {
 	return invalidReasonHandler{}, nil
 }
 
@@ -111,7 +112,7 @@ func (invalidReasonHandler) Judge(_ context.Context, key string, _ []replica.Ver
 	if key == "trap" {
 		return Verdict{}, &Trap{Reason: "no \xff\xfe cart", Fuel: 7}
 	}
-	return Verdict{Kind: VerdictError, Reason: "no \xff\xfe cart"}, nil
+	return Verdict{Kind: kv.VerdictError, Reason: "no \xff\xfe cart"}, nil
 }
 
 func TestReasonsThatTravelAreTexts(t *testing.T) {
@@ -137,7 +138,7 @@ func TestReasonsThatTravelAreTexts(t *testing.T) {
 }
 
 // state returns the state that a reader sees for the key k of a table.
-func (s *solo) state(table string) (state State) {
+func (s *solo) state(table string) (state kv.State) {
 	s.t.Helper()
 	s.call(func(ctx context.Context, e *Engine) error {
 		entry, err := e.Get(ctx, table, "k")
@@ -149,28 +150,28 @@ func (s *solo) state(table string) (state State) {
 
 func TestReaderTriesAModuleAgainOnceItsBytesHaveArrived(t *testing.T) {
 	s := late(t)
-	require.Equal(t, Unavailable, s.state("carts"))
+	require.Equal(t, kv.Unavailable, s.state("carts"))
 	s.install("carts", "module")
-	require.Equal(t, Kept, s.state("carts"), "handlers were not prepared again meanwhile")
+	require.Equal(t, kv.Kept, s.state("carts"), "handlers were not prepared again meanwhile")
 }
 
 func TestReaderSeesNoVerdictOfAModuleWhoseBytesHaveGone(t *testing.T) {
 	s := late(t)
 	s.install("carts", "module")
-	require.Equal(t, Kept, s.state("carts"))
+	require.Equal(t, kv.Kept, s.state("carts"))
 	require.NoError(t, LoseModule(s.d.engine, s.core().shared.store.activeHandlers()[0].SHA256))
-	require.Equal(t, Unavailable, s.state("carts"), "handlers were not prepared again meanwhile")
+	require.Equal(t, kv.Unavailable, s.state("carts"), "handlers were not prepared again meanwhile")
 	s.install("carts", "module")
-	require.Equal(t, Kept, s.state("carts"))
+	require.Equal(t, kv.Kept, s.state("carts"))
 }
 
 func TestModuleWhoseBytesAreMissingIsNotLookedForUntilMoreArrive(t *testing.T) {
 	s := late(t)
-	require.Equal(t, Unavailable, s.state("carts"))
+	require.Equal(t, kv.Unavailable, s.state("carts"))
 	sha := s.core().shared.store.activeHandlers()[0].SHA256
 	s.create("other")
 	require.Contains(t, s.core().shared.store.facts.Complete, sha, "that they are missing is known")
-	require.Equal(t, Unavailable, s.state("carts"))
+	require.Equal(t, kv.Unavailable, s.state("carts"))
 	require.Empty(t, s.core().shared.loader.loaded, "nobody has tried to load it")
 }
 
@@ -178,19 +179,19 @@ func TestWatchersOfAllTablesAreToldOfAModuleThatAReaderLoadedFirst(t *testing.T)
 	s := late(t)
 	watches := map[string]*Subscription{}
 	for _, table := range []string{"carts", "bills"} {
-		w, err := s.d.Watch(table, Pattern{})
+		w, err := s.d.Watch(table, kv.Pattern{})
 		require.NoError(t, err)
 		watches[table] = w
-		require.Equal(t, Unavailable, s.state(table))
+		require.Equal(t, kv.Unavailable, s.state(table))
 	}
 	s.install("carts", "module")
-	require.Equal(t, Kept, s.state("carts"))
+	require.Equal(t, kv.Kept, s.state("carts"))
 	s.d.Prepare()
 	for table, w := range watches {
 		changes, err := w.Changes()
 		require.NoError(t, err)
 		require.Len(t, changes, 1, table)
-		require.Equal(t, Kept, changes[0].Entry.State, table)
+		require.Equal(t, kv.Kept, changes[0].Entry.State, table)
 	}
 	s.d.Prepare()
 	changes, err := watches["carts"].Changes()
@@ -208,7 +209,7 @@ type impureLater struct {
 
 var _ PurityReporter = impureLater{}
 
-func (c impureLater) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return c, nil }
+func (c impureLater) Load(context.Context, []byte, kv.Limits) (LoadedHandler, error) { return c, nil }
 
 func (c impureLater) Doubt() error { return *c.impurity }
 
@@ -220,7 +221,7 @@ func (c impureLater) Judge(_ context.Context, key string, _ []replica.Version, _
 	if key == "sample" {
 		*c.impurity = errors.New("it is not pure")
 	}
-	return Verdict{Kind: VerdictValue, Value: []byte(value)}, nil
+	return Verdict{Kind: kv.VerdictValue, Value: []byte(value)}, nil
 }
 
 func TestWhatAHandlerSaidBeforeItWasFoundNotToBePureIsComputedAgain(t *testing.T) {
@@ -235,7 +236,7 @@ func TestWhatAHandlerSaidBeforeItWasFoundNotToBePureIsComputedAgain(t *testing.T
 		s.forkIn(table, "early")
 		s.forkIn(table, "sample")
 	}
-	w, err := s.d.Watch("bills", Pattern{})
+	w, err := s.d.Watch("bills", kv.Pattern{})
 	require.NoError(t, err)
 	require.Equal(t, "early", s.value("bills", "early"))
 	require.Equal(t, "right", s.value("carts", "sample"))
@@ -281,7 +282,7 @@ func TestOneFindingIsReportedOnceForAllLimitsOfAModule(t *testing.T) {
 	for table, fuel := range map[string]uint64{"carts": 1, "bills": 2} {
 		s.create(table)
 		s.call(func(ctx context.Context, e *Engine) error {
-			_, err := e.InstallPlugin(ctx, table, []byte("module"), Limits{Fuel: fuel})
+			_, err := e.InstallPlugin(ctx, table, []byte("module"), kv.Limits{Fuel: fuel})
 			return err
 		})
 		s.forkIn(table, "k")
@@ -299,7 +300,7 @@ type impureAtOnce struct {
 
 var _ PurityReporter = (*impureAtOnce)(nil)
 
-func (*impureAtOnce) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
+func (*impureAtOnce) Load(context.Context, []byte, kv.Limits) (LoadedHandler, error) {
 	return &impureAtOnce{}, nil
 }
 
@@ -307,13 +308,13 @@ func (f *impureAtOnce) Doubt() error { return f.impurity }
 
 func (f *impureAtOnce) Judge(context.Context, string, []replica.Version, *replica.Version) (Verdict, error) {
 	f.impurity = errors.New("it is not pure")
-	return Verdict{Kind: VerdictKeep}, nil
+	return Verdict{Kind: kv.VerdictKeep}, nil
 }
 
 func TestStrictResetIsTheSameRecordAsNone(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
-	for name, limits := range map[string]Limits{"carts": {Reset: ResetStrict}, "quick": {Reset: ResetNone}} {
+	for name, limits := range map[string]kv.Limits{"carts": {Reset: kv.ResetStrict}, "quick": {Reset: kv.ResetNone}} {
 		s.call(func(ctx context.Context, e *Engine) error {
 			_, err := e.InstallPlugin(ctx, name, []byte("module"), limits)
 			return err
@@ -323,10 +324,10 @@ func TestStrictResetIsTheSameRecordAsNone(t *testing.T) {
 	t1, err := s.core().shared.store.table("carts")
 	require.NoError(t, err)
 	rec, _ := s.core().shared.store.handler(t1)
-	require.Equal(t, Limits{}, rec.Limits)
+	require.Equal(t, kv.Limits{}, rec.Limits)
 	s.activate("carts", "quick")
 	rec, _ = s.core().shared.store.handler(t1)
-	require.Equal(t, Limits{Reset: ResetNone}, rec.Limits)
+	require.Equal(t, kv.Limits{Reset: kv.ResetNone}, rec.Limits)
 }
 
 func TestALoadedModuleIsFoundEvenIfTheCallIsCanceled(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"iter"
 	"slices"
 	"sync"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // maxLogLines bounds the lines that are kept. Each has at most a few KiB.
@@ -15,7 +17,7 @@ const maxLogLines = 2000
 // zero value is not usable; see NewLog.
 type Log struct {
 	mu    sync.Mutex
-	lines []LogLine
+	lines []kv.LogLine
 	first uint64        // the number of lines[0], which is how many were evicted
 	news  chan struct{} // closed and replaced when a line is added
 }
@@ -24,7 +26,7 @@ type Log struct {
 func NewLog() *Log { return &Log{news: make(chan struct{})} }
 
 // Add adds a line.
-func (l *Log) Add(line LogLine) {
+func (l *Log) Add(line kv.LogLine) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.lines) == maxLogLines {
@@ -39,14 +41,14 @@ func (l *Log) Add(line LogLine) {
 // Lines yields the stored lines that choose selects, oldest first. With follow it continues with
 // new lines, and ends with the context's error. A reader that falls behind misses lines. It is told
 // so by ErrOverloaded, which does not end the iteration.
-func (l *Log) Lines(ctx context.Context, follow bool, choose func(LogLine) bool) iter.Seq2[LogLine, error] {
-	return func(yield func(LogLine, error) bool) {
+func (l *Log) Lines(ctx context.Context, follow bool, choose func(kv.LogLine) bool) iter.Seq2[kv.LogLine, error] {
+	return func(yield func(kv.LogLine, error) bool) {
 		next, news, more := l.yield(0, choose, yield)
 		for more && follow {
 			select {
 			case <-news:
 			case <-ctx.Done():
-				yield(LogLine{}, fmt.Errorf("follow the log: %w", ctx.Err()))
+				yield(kv.LogLine{}, fmt.Errorf("follow the log: %w", ctx.Err()))
 				return
 			}
 			next, news, more = l.yield(next, choose, yield)
@@ -57,9 +59,9 @@ func (l *Log) Lines(ctx context.Context, follow bool, choose func(LogLine) bool)
 // yield passes the selected lines to a reader, starting at the given line number. If some of them
 // were evicted, it passes an error first. It returns the next number, a channel that is closed when
 // a line is added, and whether the reader wants more.
-func (l *Log) yield(from uint64, choose func(LogLine) bool, hand func(LogLine, error) bool) (next uint64, news <-chan struct{}, more bool) {
+func (l *Log) yield(from uint64, choose func(kv.LogLine) bool, hand func(kv.LogLine, error) bool) (next uint64, news <-chan struct{}, more bool) {
 	lines, first, news := l.from(from)
-	if lost := first - from; from > 0 && lost > 0 && !hand(LogLine{}, fmt.Errorf("%w: %d lines lost", ErrOverloaded, lost)) {
+	if lost := first - from; from > 0 && lost > 0 && !hand(kv.LogLine{}, fmt.Errorf("%w: %d lines lost", kv.ErrOverloaded, lost)) {
 		return 0, nil, false
 	}
 	for _, line := range lines {
@@ -72,7 +74,7 @@ func (l *Log) yield(from uint64, choose func(LogLine) bool, hand func(LogLine, e
 
 // from returns a copy of the lines numbered next or higher, the number of the first of them, and a
 // channel that is closed when a line is added.
-func (l *Log) from(next uint64) (lines []LogLine, first uint64, news <-chan struct{}) {
+func (l *Log) from(next uint64) (lines []kv.LogLine, first uint64, news <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	first = max(next, l.first)

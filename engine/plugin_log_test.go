@@ -9,15 +9,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // anyLine chooses all lines.
-func anyLine(engine.LogLine) bool { return true }
+func anyLine(kv.LogLine) bool { return true }
 
 func TestALogKeepsTheLatestLines(t *testing.T) {
 	l := engine.NewLog()
 	for i := range 5000 {
-		l.Add(engine.LogLine{Text: strconv.Itoa(i)})
+		l.Add(kv.LogLine{Text: strconv.Itoa(i)})
 	}
 	var texts []string
 	for line, err := range l.Lines(t.Context(), false, anyLine) {
@@ -33,12 +34,12 @@ func TestALogKeepsTheLatestLines(t *testing.T) {
 func TestWhoFollowsALogSeesWhatComes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := engine.NewLog()
-		l.Add(engine.LogLine{Text: "before"})
+		l.Add(kv.LogLine{Text: "before"})
 		ctx, cancel := context.WithCancel(t.Context())
 		seen := make(chan string)
 		go func() {
 			defer close(seen)
-			for line, err := range l.Lines(ctx, true, func(line engine.LogLine) bool { return line.Text != "other" }) {
+			for line, err := range l.Lines(ctx, true, func(line kv.LogLine) bool { return line.Text != "other" }) {
 				if err != nil {
 					seen <- err.Error()
 					return
@@ -48,8 +49,8 @@ func TestWhoFollowsALogSeesWhatComes(t *testing.T) {
 		}()
 		require.Equal(t, "before", <-seen)
 		synctest.Wait()
-		l.Add(engine.LogLine{Text: "other"})
-		l.Add(engine.LogLine{Text: "after"})
+		l.Add(kv.LogLine{Text: "other"})
+		l.Add(kv.LogLine{Text: "after"})
 		require.Equal(t, "after", <-seen)
 		cancel()
 		require.Equal(t, "follow the log: context canceled", <-seen)
@@ -60,18 +61,18 @@ func TestWhoFollowsALogSeesWhatComes(t *testing.T) {
 
 func TestAReaderThatDoesNotKeepUpIsToldWhatItMissed(t *testing.T) {
 	l := engine.NewLog()
-	l.Add(engine.LogLine{Text: "first"})
+	l.Add(kv.LogLine{Text: "first"})
 	var got []string
 	for line, err := range l.Lines(t.Context(), true, anyLine) {
 		if err != nil {
-			require.ErrorIs(t, err, engine.ErrOverloaded)
+			require.ErrorIs(t, err, kv.ErrOverloaded)
 			got = append(got, "lost")
 			continue
 		}
 		got = append(got, line.Text)
 		if line.Text == "first" {
 			for i := range 3000 {
-				l.Add(engine.LogLine{Text: strconv.Itoa(i)})
+				l.Add(kv.LogLine{Text: strconv.Itoa(i)})
 			}
 		}
 		if line.Text == "2999" {

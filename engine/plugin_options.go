@@ -91,7 +91,7 @@ func (sh *sharedState) presentNeeds(t *table) handlerNeeds {
 
 // moduleAskedFor returns the module that a table has after a request with these options. A built-in one may not be
 // installed yet. t is nil if the request creates the table.
-func (sh *sharedState) moduleAskedFor(t *table, name string, o TableOptions) (_ catalogue.Plugin, ok bool) {
+func (sh *sharedState) moduleAskedFor(t *table, name string, o kv.TableOptions) (_ catalogue.Plugin, ok bool) {
 	var current catalogue.Handler
 	hasHandler := false
 	if t != nil {
@@ -114,7 +114,7 @@ func (sh *sharedState) moduleAskedFor(t *table, name string, o TableOptions) (_ 
 
 // withHandlerOptions fills in the options that CreateTable leaves open: those of the table if it exists, and otherwise
 // those that come with its handler.
-func (sh *sharedState) withHandlerOptions(name string, o TableOptions) TableOptions {
+func (sh *sharedState) withHandlerOptions(name string, o kv.TableOptions) kv.TableOptions {
 	if t, absent := sh.store.table(name); absent == nil {
 		if hasChoiceOfDeletes(o) {
 			o.Deletes = cmp.Or(o.Deletes, t.options.Deletes)
@@ -127,7 +127,7 @@ func (sh *sharedState) withHandlerOptions(name string, o TableOptions) TableOpti
 	}
 	needs := sh.needsOfModule(p, o.Merge)
 	if needs.deletes && hasChoiceOfDeletes(o) {
-		o.Deletes = cmp.Or(o.Deletes, VisibleDeletes)
+		o.Deletes = cmp.Or(o.Deletes, kv.VisibleDeletes)
 	}
 	if needs.values == jsonValues && sh.allowsSchema(o) {
 		o.Schema = cmp.Or(o.Schema, kv.AnyJSON)
@@ -136,7 +136,7 @@ func (sh *sharedState) withHandlerOptions(name string, o TableOptions) TableOpti
 }
 
 // withAlteredHandlerOptions is withHandlerOptions for AlterTable.
-func (sh *sharedState) withAlteredHandlerOptions(t *table, o TableOptions) TableOptions {
+func (sh *sharedState) withAlteredHandlerOptions(t *table, o kv.TableOptions) kv.TableOptions {
 	if o.Handler == "" && o.Merge == "" {
 		return o
 	}
@@ -153,10 +153,10 @@ func (sh *sharedState) withAlteredHandlerOptions(t *table, o TableOptions) Table
 }
 
 // optionsBrought returns the options that change when the needs of a table's handler do.
-func (sh *sharedState) optionsBrought(t *table, before, after handlerNeeds) (o TableOptions) {
+func (sh *sharedState) optionsBrought(t *table, before, after handlerNeeds) (o kv.TableOptions) {
 	beginsToMergeDeletes := after.deletes && !before.deletes && hasChoiceOfDeletes(t.options)
-	if beginsToMergeDeletes && t.options.Deletes == HiddenDeletes && !sh.hasChosenDeletes(t) {
-		o.Deletes = VisibleDeletes
+	if beginsToMergeDeletes && t.options.Deletes == kv.HiddenDeletes && !sh.hasChosenDeletes(t) {
+		o.Deletes = kv.VisibleDeletes
 	}
 	switch {
 	case after.values == before.values || !sh.allowsSchema(t.options):
@@ -175,7 +175,7 @@ func (sh *sharedState) optionsBrought(t *table, before, after handlerNeeds) (o T
 func (e *Engine) bringOptions(ctx context.Context, t *table, before handlerNeeds, err error) error {
 	t = e.shared.store.current(t)
 	brought := e.shared.optionsBrought(t, before, e.shared.presentNeeds(t))
-	if brought == (TableOptions{}) {
+	if brought == (kv.TableOptions{}) {
 		return err
 	}
 	wanted, refusal := kinds.AlterEventual(t.options, brought, t.name)
@@ -214,18 +214,18 @@ func (s *store) awaiting(plugin string) []*table {
 	})
 }
 
-func hasChoiceOfDeletes(o TableOptions) bool {
+func hasChoiceOfDeletes(o kv.TableOptions) bool {
 	return !kinds.Has(o, kinds.OwnedKeys|kinds.TypedValues|kinds.NoHandler)
 }
 
-func (sh *sharedState) allowsSchema(o TableOptions) bool {
+func (sh *sharedState) allowsSchema(o kv.TableOptions) bool {
 	return kinds.IsPlain(o) && !sh.store.hasPeerBefore(level14)
 }
 
 // recordedOptions returns the options of a new table as its record has them. Every release reads empty deletes as hidden,
 // so they can stand for hidden ones that the user has asked for.
-func recordedOptions(o TableOptions, asked Deletes) TableOptions {
-	if asked == HiddenDeletes {
+func recordedOptions(o kv.TableOptions, asked kv.Deletes) kv.TableOptions {
+	if asked == kv.HiddenDeletes {
 		o.Deletes = ""
 	}
 	return o
@@ -243,14 +243,14 @@ func (sh *sharedState) hasAltered(t *table, name string) bool {
 }
 
 // addChoices adds the records that say which defaults AlterTable was asked for.
-func (sh *sharedState) addChoices(t *table, asked TableOptions, changes map[string]string) {
-	if asked.Deletes == HiddenDeletes && !sh.hasChosenDeletes(t) {
-		changes["deletes"] = string(HiddenDeletes)
+func (sh *sharedState) addChoices(t *table, asked kv.TableOptions, changes map[string]string) {
+	if asked.Deletes == kv.HiddenDeletes && !sh.hasChosenDeletes(t) {
+		changes["deletes"] = string(kv.HiddenDeletes)
 	}
 	if asked.Schema == kv.NoSchema && kinds.IsPlain(t.options) && !sh.hasAltered(t, noSchemaChosen) {
 		changes[noSchemaChosen] = ""
 	}
-	if asked.Storage == InMemory && sh.isVolatileByDefault(t) {
+	if asked.Storage == kv.InMemory && sh.isVolatileByDefault(t) {
 		changes[memoryChosen] = ""
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // removeModule removes a module.
@@ -29,11 +30,11 @@ func TestARemovedModuleIsGoneEverywhereWithItsBytes(t *testing.T) {
 			require.Empty(t, engine.CatalogueKey(c.Node(name).Engine, "p/old/"), name)
 			require.Empty(t, engine.CatalogueKey(c.Node(name).Engine, "m/"+sha), name)
 			_, err := c.Node(name).Plugin(t.Context(), "old")
-			require.ErrorIs(t, err, engine.ErrNoPlugin)
+			require.ErrorIs(t, err, kv.ErrNoPlugin)
 		}
 		fork(t, c.Node("a"), "k", "1", "2")
 		everywhere(t, c, "k", "1,2")
-		require.ErrorIs(t, c.Node("a").RemovePlugin(t.Context(), "old"), engine.ErrNoPlugin)
+		require.ErrorIs(t, c.Node("a").RemovePlugin(t.Context(), "old"), kv.ErrNoPlugin)
 		require.Equal(t, 1, install(t, c.Node("a"), "old", "latest").Number, "it can come back")
 		activate(t, c.Node("a"), "old")
 		everywhere(t, c, "k", "2")
@@ -44,7 +45,7 @@ func TestAModuleInUseIsNotRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		inUse := func(plugin string) {
-			require.ErrorIs(t, c.Node("b").RemovePlugin(t.Context(), plugin), engine.ErrPluginInUse)
+			require.ErrorIs(t, c.Node("b").RemovePlugin(t.Context(), plugin), kv.ErrPluginInUse)
 		}
 		inUse("carts")
 		shadow(t, c.Node("a"), "latest")
@@ -55,7 +56,7 @@ func TestAModuleInUseIsNotRemoved(t *testing.T) {
 		inUse("next")
 		removeModule(t, c.Node("b"), "carts")
 		_, err = c.Node("a").Rollback(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoEarlier, "there is no way back to what is gone")
+		require.ErrorIs(t, err, kv.ErrNoEarlier, "there is no way back to what is gone")
 	})
 }
 
@@ -71,7 +72,7 @@ func TestAModuleThatIsDisabledCanBeRemoved(t *testing.T) {
 		for _, name := range c.Names() {
 			e, err := c.Node(name).Get(t.Context(), "carts", "k")
 			require.NoError(t, err)
-			require.Equal(t, engine.Disabled, e.State, name)
+			require.Equal(t, kv.Disabled, e.State, name)
 		}
 		h, err := c.Node("a").Rollback(t.Context(), "carts")
 		require.NoError(t, err)
@@ -98,7 +99,7 @@ func TestANameWithSeveralModulesIsNotRemovedAsAWhole(t *testing.T) {
 		c := open(t, "", "a")
 		install(t, c.Node("a"), "old", "union")
 		install(t, c.Node("a"), "old", "latest")
-		require.ErrorIs(t, c.Node("a").RemovePlugin(t.Context(), "old"), engine.ErrAmbiguous)
+		require.ErrorIs(t, c.Node("a").RemovePlugin(t.Context(), "old"), kv.ErrAmbiguous)
 		removeModule(t, c.Node("a"), "old@1")
 		require.Equal(t, 3, install(t, c.Node("a"), "old", "keep").Number, "numbers are not given again")
 		all, err := c.Node("a").Plugin(t.Context(), "old")
@@ -120,19 +121,19 @@ func TestAModuleThatIsActivatedOnTheOtherSideOfASplitComesBackByInstallingIt(t *
 		active := info(t, c.Node("a"), "carts").Active
 		require.Equal(t, *active, *info(t, c.Node("b"), "carts").Active)
 		e := get(t, c.Node("a"), "k")
-		require.Equal(t, engine.Unavailable, e.State)
+		require.Equal(t, kv.Unavailable, e.State)
 		require.Len(t, e.Siblings, 2)
 		install(t, c.Node("a"), "h", "union")
 		c.Pass(5 * time.Second)
 		for _, name := range c.Names() {
-			require.Equal(t, engine.Resolved, get(t, c.Node(name), "k").State)
+			require.Equal(t, kv.Resolved, get(t, c.Node(name), "k").State)
 		}
 		require.Zero(t, c.Count(engine.EventTrap))
 	})
 }
 
 // eachSees reads k of carts at all nodes: all show the same, in this state.
-func eachSees(t *testing.T, c *enginetest.Cluster, want engine.State) {
+func eachSees(t *testing.T, c *enginetest.Cluster, want kv.State) {
 	t.Helper()
 	first := get(t, c.Node("a"), "k")
 	require.Equal(t, want, first.State)
@@ -153,19 +154,19 @@ func TestWhatAHandlerSaidGoesEverywhereWithTheBytesOfItsModule(t *testing.T) {
 		activate(t, c.Node("b"), "h")
 		c.Pass(5 * time.Second)
 		require.Equal(t, "1,2", c.Node("b").Value(t.Context(), "carts", "k"))
-		w := watch(t, c.Node("c"), engine.Pattern{})
+		w := watch(t, c.Node("c"), kv.Pattern{})
 		c.Converge()
 		c.Pass(5 * time.Second)
-		eachSees(t, c, engine.Unavailable)
+		eachSees(t, c, kv.Unavailable)
 		w.next("k=2")
 		require.NoError(t, c.Restart("b").AwaitReady(t.Context()))
-		eachSees(t, c, engine.Unavailable)
+		eachSees(t, c, kv.Unavailable)
 		for len(w.news) > 0 {
 			<-w.news
 		}
 		install(t, c.Node("b"), "h", "union")
 		c.Pass(5 * time.Second)
-		eachSees(t, c, engine.Resolved)
+		eachSees(t, c, kv.Resolved)
 		w.next("k=1,2")
 	})
 }
@@ -175,12 +176,12 @@ func TestInstallingAModuleAgainGivesItTheNewLimits(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		before, err := c.Node("a").Plugins(t.Context())
 		require.NoError(t, err)
-		again, err := c.Node("b").InstallPlugin(t.Context(), before[0].Name, []byte("union"), engine.Limits{Fuel: 77, Reset: engine.ResetNone})
+		again, err := c.Node("b").InstallPlugin(t.Context(), before[0].Name, []byte("union"), kv.Limits{Fuel: 77, Reset: kv.ResetNone})
 		require.NoError(t, err)
-		require.Equal(t, engine.Limits{Fuel: 77, Reset: engine.ResetNone}, again.Limits)
+		require.Equal(t, kv.Limits{Fuel: 77, Reset: kv.ResetNone}, again.Limits)
 		require.Equal(t, before[0].Number, again.Number)
 		require.Equal(t, uint64(77), info(t, c.Node("a"), "carts").Active.Limits.Fuel)
-		again, err = c.Node("b").InstallPlugin(t.Context(), before[0].Name, []byte("union"), engine.Limits{})
+		again, err = c.Node("b").InstallPlugin(t.Context(), before[0].Name, []byte("union"), kv.Limits{})
 		require.NoError(t, err)
 		require.Equal(t, uint64(77), again.Limits.Fuel, "no limits are no change")
 	})
@@ -191,7 +192,7 @@ func TestAHashThatSeveralNamesShareNamesNoOneModuleToRemove(t *testing.T) {
 		c := open(t, "", "a")
 		sha := install(t, c.Node("a"), "one", "union").SHA256
 		install(t, c.Node("a"), "two", "union")
-		require.ErrorIs(t, c.Node("a").RemovePlugin(t.Context(), sha), engine.ErrAmbiguous)
+		require.ErrorIs(t, c.Node("a").RemovePlugin(t.Context(), sha), kv.ErrAmbiguous)
 		require.NoError(t, c.Node("a").RemovePlugin(t.Context(), "one@"+sha))
 		require.NoError(t, c.Node("a").RemovePlugin(t.Context(), sha))
 	})

@@ -27,7 +27,7 @@ import (
 // three-way table, an open conflict is merged again from its records, and another as in [ReplayOn].
 // The module gets q.HandlerConfig, or else the configuration that it would get if it were activated now.
 // Errors: ErrNoConflict, ErrNoTable, ErrNoPlugin, ErrNoHandler, ErrBadOption, ErrNotReady.
-func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) {
+func (e *Engine) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
@@ -36,18 +36,18 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 		return nil, err
 	}
 	if q.Plugin != "" {
-		if _, err := e.shared.store.findPlugin(q.Plugin); errors.Is(err, ErrNoPlugin) {
+		if _, err := e.shared.store.findPlugin(q.Plugin); errors.Is(err, kv.ErrNoPlugin) {
 			return e.replayBuiltin(ctx, q, chosen, err)
 		}
 	}
-	out := journallog.Replays{All: []Replayed{}}
+	out := journallog.Replays{All: []kv.Replayed{}}
 	for entry := range chosen {
 		loaded, rec, err := e.loadReplayer(ctx, entry.Table, q)
 		if err != nil {
 			return nil, err
 		}
 		entry.Plugin, entry.Config = rec.Plugin, rec.Config
-		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.shared.cfg.Now, e.shared.replayHere)
+		again, err := replayEach(ctx, loaded, []kv.Conflict{entry}, e.shared.cfg.Now, e.shared.replayHere)
 		if err != nil {
 			return nil, err
 		}
@@ -61,7 +61,7 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 
 // loadReplayer returns the installed module and the handler record with which a query replays the
 // conflicts of a table.
-func (e *Engine) loadReplayer(ctx context.Context, table string, q ReplayQuery) (LoadedHandler, catalogue.Handler, error) {
+func (e *Engine) loadReplayer(ctx context.Context, table string, q kv.ReplayQuery) (LoadedHandler, catalogue.Handler, error) {
 	rec, err := e.shared.store.replayer(table, q.Plugin)
 	if err != nil {
 		return nil, rec, err
@@ -81,7 +81,7 @@ func (e *Engine) loadReplayer(ctx context.Context, table string, q ReplayQuery) 
 
 // replayBuiltin replays with a built-in handler that is not installed yet. If there is no such
 // handler, it returns the error that the caller passed as none.
-func (e *Engine) replayBuiltin(ctx context.Context, q ReplayQuery, chosen iter.Seq[Conflict], none error) ([]Replayed, error) {
+func (e *Engine) replayBuiltin(ctx context.Context, q kv.ReplayQuery, chosen iter.Seq[kv.Conflict], none error) ([]kv.Replayed, error) {
 	own, ok := e.shared.cfg.Builtin(q.Plugin)
 	if !ok {
 		return nil, none
@@ -94,13 +94,13 @@ func (e *Engine) replayBuiltin(ctx context.Context, q ReplayQuery, chosen iter.S
 	if asksForConfig(q.HandlerConfig) {
 		config = *q.HandlerConfig
 		if err := checkConfigAt(ctx, loaded, config); err != nil {
-			return nil, errors.Join(reword.As(fmt.Sprintf("handler configuration for %s: %v", q.Plugin, err), ErrBadOption), loaded.Close())
+			return nil, errors.Join(reword.As(fmt.Sprintf("handler configuration for %s: %v", q.Plugin, err), kv.ErrBadOption), loaded.Close())
 		}
 	}
-	out := journallog.Replays{All: []Replayed{}}
+	out := journallog.Replays{All: []kv.Replayed{}}
 	for entry := range chosen {
 		entry.Plugin, entry.Config = q.Plugin, config
-		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.shared.cfg.Now, e.shared.replayHere)
+		again, err := replayEach(ctx, loaded, []kv.Conflict{entry}, e.shared.cfg.Now, e.shared.replayHere)
 		if err != nil {
 			return nil, errors.Join(err, loaded.Close())
 		}
@@ -111,12 +111,12 @@ func (e *Engine) replayBuiltin(ctx context.Context, q ReplayQuery, chosen iter.S
 
 // replayable is selectConflicts, but refuses those of content tables: a module could reveal their
 // references. It reads the values that the listing has left out, one entry at a time.
-func (e *Engine) replayable(q ReplayQuery) (iter.Seq[Conflict], error) {
+func (e *Engine) replayable(q kv.ReplayQuery) (iter.Seq[kv.Conflict], error) {
 	chosen, err := e.selectConflicts(q)
 	if _, isContent := ContentSource(e).Options(q.Table); isContent || slices.ContainsFunc(chosen, hasReference) {
 		return nil, kinds.Content.Refuse(kinds.Replay, q.Table)
 	}
-	return func(yield func(Conflict) bool) {
+	return func(yield func(kv.Conflict) bool) {
 		for _, entry := range chosen {
 			isKnown := true
 			if entry.Brief {
@@ -130,19 +130,19 @@ func (e *Engine) replayable(q ReplayQuery) (iter.Seq[Conflict], error) {
 }
 
 // selectConflicts returns the journal entries that a query selects, with their current state.
-func (e *Engine) selectConflicts(q ReplayQuery) ([]Conflict, error) {
+func (e *Engine) selectConflicts(q kv.ReplayQuery) ([]kv.Conflict, error) {
 	if q.ID == "" {
 		if _, err := e.shared.store.table(q.Table); err != nil {
 			return nil, err
 		}
-		return e.shared.listed(JournalOptions{Table: q.Table, Limit: q.Limit}), nil
+		return e.shared.listed(kv.JournalOptions{Table: q.Table, Limit: q.Limit}), nil
 	}
 	entry, err := e.shared.findConflict(q.ID)
 	if err != nil {
 		return nil, err
 	}
 	e.shared.refreshEntry(&entry)
-	return []Conflict{entry}, nil
+	return []kv.Conflict{entry}, nil
 }
 
 // replayer returns the handler record to replay with: that of plugin, or else the table's active
@@ -153,7 +153,7 @@ func (s *store) replayer(table, plugin string) (catalogue.Handler, error) {
 	if err == nil {
 		var ok bool
 		if active, ok = s.handler(t); !ok {
-			err = ErrNoHandler
+			err = kv.ErrNoHandler
 		}
 	}
 	if plugin == "" {
@@ -172,15 +172,15 @@ func (s *store) replayer(table, plugin string) (catalogue.Handler, error) {
 // result of the previous one, and skips the conflict if it has none. The handler gets each conflict's
 // Config. If it does not accept that, it runs without, and the reason in the result says so. The only
 // error is the context's.
-func ReplayOn(ctx context.Context, loaded LoadedHandler, conflicts []Conflict, now func() time.Time) ([]Replayed, error) {
+func ReplayOn(ctx context.Context, loaded LoadedHandler, conflicts []kv.Conflict, now func() time.Time) ([]kv.Replayed, error) {
 	return replayEach(ctx, loaded, conflicts, now, replayOne)
 }
 
 // replayFunc runs a handler on one conflict, unless that must be skipped.
-type replayFunc func(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool)
+type replayFunc func(ctx context.Context, loaded LoadedHandler, entry kv.Conflict) (_ view, ok bool)
 
-func replayEach(ctx context.Context, loaded LoadedHandler, conflicts []Conflict, now func() time.Time, replay replayFunc) ([]Replayed, error) {
-	out := []Replayed{}
+func replayEach(ctx context.Context, loaded LoadedHandler, conflicts []kv.Conflict, now func() time.Time, replay replayFunc) ([]kv.Replayed, error) {
+	out := []kv.Replayed{}
 	for _, entry := range conflicts {
 		if err := ctx.Err(); err != nil {
 			return nil, fmt.Errorf("replay: %w", err)
@@ -194,12 +194,12 @@ func replayEach(ctx context.Context, loaded LoadedHandler, conflicts []Conflict,
 		if note != "" {
 			again.reason = strings.TrimPrefix(again.reason+"; "+note, "; ")
 		}
-		r := Replayed{
+		r := kv.Replayed{
 			ID: entry.ID, Table: entry.Table, Key: entry.Key, Fuel: again.fuel, Took: now().Sub(begin),
 			Before: entry.Outcome(),
-			After:  Outcome{State: again.state, Verdict: again.verdict, Value: again.value, Reason: again.reason},
+			After:  kv.Outcome{State: again.state, Verdict: again.verdict, Value: again.value, Reason: again.reason},
 		}
-		r.Changed = r.Before.Verdict != "" && again.state != Unavailable && !isHypothetical(r.Before, again) && !endsAs(r.Before, r.After)
+		r.Changed = r.Before.Verdict != "" && again.state != kv.Unavailable && !isHypothetical(r.Before, again) && !endsAs(r.Before, r.After)
 		out = append(out, r)
 	}
 	return out, nil
@@ -217,7 +217,7 @@ func replayConfigured(ctx context.Context, loaded LoadedHandler, config string) 
 	return handler, ""
 }
 
-func replayOne(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool) {
+func replayOne(ctx context.Context, loaded LoadedHandler, entry kv.Conflict) (_ view, ok bool) {
 	versions := recordedVersions(entry.Inputs())
 	switch {
 	case len(entry.Calls) > 0 && entry.Type != "":
@@ -237,12 +237,12 @@ func replayOne(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ vie
 
 // replayRedis takes versions in their stored form, or displayed strings. A displayed hash does not say
 // which of its fields were written concurrently, and is replayed as a whole.
-func replayRedis(ctx context.Context, loaded LoadedHandler, entry Conflict, versions []replica.Version) (_ view, ok bool) {
+func replayRedis(ctx context.Context, loaded LoadedHandler, entry kv.Conflict, versions []replica.Version) (_ view, ok bool) {
 	base := recordedBase(entry.Base)
 	if base != nil && entry.Base.Type.IsCollection() {
 		base = nil
 	}
-	isDisplayedType := func(v Version) bool { return v.Type != "" && v.Type != kv.StringValue }
+	isDisplayedType := func(v kv.Version) bool { return v.Type != "" && v.Type != kv.StringValue }
 	if slices.ContainsFunc(entry.Versions, isDisplayedType) || !value.NeedsHandler(redisValues(versions), redisBaseOf(base, entry.New)) {
 		return replayAsWhole(ctx, loaded, entry)
 	}
@@ -254,7 +254,7 @@ func replayRedis(ctx context.Context, loaded LoadedHandler, entry Conflict, vers
 }
 
 // withStoredVersions undoes the display of a conflict of a Redis table, if the journal still has it.
-func (sh *sharedState) withStoredVersions(entry Conflict) Conflict {
+func (sh *sharedState) withStoredVersions(entry kv.Conflict) kv.Conflict {
 	if entry.Type == "" {
 		return entry
 	}
@@ -270,11 +270,11 @@ func replayed(versions []replica.Version, verdict Verdict, err error) view {
 	trap, isTrap := asTrap(err)
 	switch {
 	case isTrap:
-		v := latest(versions, Quarantined, validText(trap.Reason))
+		v := latest(versions, kv.Quarantined, validText(trap.Reason))
 		v.verdict, v.fuel = kv.VerdictTrap, trap.Fuel
 		return v
 	case err != nil:
-		return latest(versions, Unavailable, validText(err.Error()))
+		return latest(versions, kv.Unavailable, validText(err.Error()))
 	}
 	v := viewOf(versions, verdict)
 	v.reason = validText(v.reason)
@@ -282,7 +282,7 @@ func replayed(versions []replica.Version, verdict Verdict, err error) view {
 }
 
 // recordedVersions converts versions from their API form to the one that handlers take.
-func recordedVersions(versions []Version) []replica.Version {
+func recordedVersions(versions []kv.Version) []replica.Version {
 	out := make([]replica.Version, len(versions))
 	for i, v := range versions {
 		out[i] = recordedVersion(v)
@@ -290,14 +290,14 @@ func recordedVersions(versions []Version) []replica.Version {
 	return out
 }
 
-func recordedVersion(v Version) replica.Version {
+func recordedVersion(v kv.Version) replica.Version {
 	if v.Type == kv.StringValue {
 		v.Value = value.Escape(v.Value)
 	}
 	return replica.Version{Dot: clock.Dot{Actor: v.Actor}, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted, Ends: instantAt(v.Expires)}
 }
 
-func recordedBase(base *Version) *replica.Version {
+func recordedBase(base *kv.Version) *replica.Version {
 	if base == nil {
 		return nil
 	}
@@ -307,13 +307,13 @@ func recordedBase(base *Version) *replica.Version {
 
 // endsAs reports whether readers see the same under both outcomes. Outcomes that show the latest
 // version, for whatever reason, are compared by their state.
-func endsAs(o, p Outcome) bool {
+func endsAs(o, p kv.Outcome) bool {
 	switch o.Verdict {
-	case string(VerdictDelete):
+	case string(kv.VerdictDelete):
 		return o.Verdict == p.Verdict
-	case string(VerdictKeep), string(VerdictError), kv.VerdictTrap:
+	case string(kv.VerdictKeep), string(kv.VerdictError), kv.VerdictTrap:
 		return o.State == p.State
 	}
 	isReported := o.Value != nil // large values are not broadcast with the verdict
-	return o.State == p.State && p.Verdict != string(VerdictDelete) && (!isReported || bytes.Equal(o.Value, p.Value))
+	return o.State == p.State && p.Verdict != string(kv.VerdictDelete) && (!isReported || bytes.Equal(o.Value, p.Value))
 }

@@ -14,7 +14,7 @@ import (
 
 // replayHere is replayOne at a node, which has the records of the open conflicts of three-way tables.
 // Those also give the calls that the journal lacks, or that came after one that failed.
-func (sh *sharedState) replayHere(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool) {
+func (sh *sharedState) replayHere(ctx context.Context, loaded LoadedHandler, entry kv.Conflict) (_ view, ok bool) {
 	t, err := sh.store.table(entry.Table)
 	if err != nil || !t.isThreeWay() {
 		return replayOne(ctx, loaded, entry)
@@ -35,7 +35,7 @@ func (sh *sharedState) replayHere(ctx context.Context, loaded LoadedHandler, ent
 }
 
 // replayCalls repeats the recorded calls of a plan.
-func replayCalls(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool) {
+func replayCalls(ctx context.Context, loaded LoadedHandler, entry kv.Conflict) (_ view, ok bool) {
 	r := callReplay{hidesDeletes: entry.Type == ""}
 	for _, call := range entry.Calls {
 		if len(call.Versions) != 2 {
@@ -54,7 +54,7 @@ func replayCalls(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ v
 	}
 	verdict.Fuel = fuel
 	v := replayed(recordedVersions(entry.Versions), verdict, err)
-	if v.state == Resolved && hasUnrecordedCalls(entry) {
+	if v.state == kv.Resolved && hasUnrecordedCalls(entry) {
 		v.value, v.reason = nil, fmt.Sprintf("the result is unknown, because the recorded merge stopped at call %d", entry.NumCalls)
 	}
 	return v, true
@@ -62,16 +62,16 @@ func replayCalls(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ v
 
 // isMerge reports whether a plan continues after a call with this verdict.
 func isMerge(verdict string) bool {
-	return verdict == string(VerdictValue) || verdict == string(VerdictDelete)
+	return verdict == string(kv.VerdictValue) || verdict == string(kv.VerdictDelete)
 }
 
 // hasUnrecordedCalls reports whether the recorded merge may have stopped before its last call, which
 // would have been the first to include all siblings.
-func hasUnrecordedCalls(entry Conflict) bool {
-	isLeftOut := func(v Version) bool {
+func hasUnrecordedCalls(entry kv.Conflict) bool {
+	isLeftOut := func(v kv.Version) bool {
 		return !slices.ContainsFunc(entry.Calls, func(c kv.MergeCall) bool { return c.Versions[0].Dot == v.Dot || c.Versions[1].Dot == v.Dot })
 	}
-	return entry.Outcome().State != Resolved && slices.ContainsFunc(entry.Versions, isLeftOut)
+	return entry.Outcome().State != kv.Resolved && slices.ContainsFunc(entry.Versions, isLeftOut)
 }
 
 // callReplay passes the results of repeated calls on to the calls that had the recorded results.
@@ -84,7 +84,7 @@ type callReplay struct {
 }
 
 type replayedResult struct {
-	recorded Version
+	recorded kv.Version
 	now      replica.Version
 }
 
@@ -98,24 +98,24 @@ func (r *callReplay) run(ctx context.Context, loaded LoadedHandler, key string, 
 	newer := sides[1]
 	switch {
 	case sides[0].Deleted && sides[1].Deleted:
-		verdict.Kind = VerdictDelete
+		verdict.Kind = kv.VerdictDelete
 	case r.hidesDeletes && (sides[0].Deleted || sides[1].Deleted):
-		verdict = Verdict{Kind: VerdictValue, Value: slices.Concat(sides[0].Value, sides[1].Value)} // one of them is empty
+		verdict = Verdict{Kind: kv.VerdictValue, Value: slices.Concat(sides[0].Value, sides[1].Value)} // one of them is empty
 	default:
 		loaded = withStamps(loaded, fieldstamp.List(call.Stamps), call.Edit)
 		verdict, err = runHandler(ctx, loaded, key, sides, c.origin().given(), c.origin().isNew)
 	}
-	if newer.Value, newer.Deleted = nil, verdict.Kind == VerdictDelete; !newer.Deleted {
+	if newer.Value, newer.Deleted = nil, verdict.Kind == kv.VerdictDelete; !newer.Deleted {
 		newer.Value = verdict.Value
 	}
-	was := Version{Dot: call.Versions[1].Dot, Value: call.Value, Deleted: call.Verdict == string(VerdictDelete)}
+	was := kv.Version{Dot: call.Versions[1].Dot, Value: call.Value, Deleted: call.Verdict == string(kv.VerdictDelete)}
 	r.pending = append(r.pending, replayedResult{recorded: was, now: newer})
 	return verdict, err
 }
 
 // take returns an input of a call: the new result if it was the result of an earlier call, and
 // otherwise the recorded version.
-func (r *callReplay) take(v Version) replica.Version {
+func (r *callReplay) take(v kv.Version) replica.Version {
 	for i, p := range slices.Backward(r.pending) {
 		if p.recorded.Dot == v.Dot && p.recorded.Deleted == v.Deleted && bytes.Equal(p.recorded.Value, v.Value) {
 			r.pending = slices.Delete(r.pending, i, i+1)

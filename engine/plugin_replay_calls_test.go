@@ -7,15 +7,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
-func replayAt(t *testing.T, n *enginetest.Node, id, module string) engine.Replayed {
+func replayAt(t *testing.T, n *enginetest.Node, id, module string) kv.Replayed {
 	t.Helper()
-	_, err := n.InstallPlugin(t.Context(), "candidate", []byte(module), engine.Limits{})
+	_, err := n.InstallPlugin(t.Context(), "candidate", []byte(module), kv.Limits{})
 	require.NoError(t, err)
-	all, err := n.Replay(t.Context(), engine.ReplayQuery{ID: id, Plugin: "candidate"})
+	all, err := n.Replay(t.Context(), kv.ReplayQuery{ID: id, Plugin: "candidate"})
 	require.NoError(t, err)
 	require.Len(t, all, 1)
 	return all[0]
@@ -23,7 +23,7 @@ func replayAt(t *testing.T, n *enginetest.Node, id, module string) engine.Replay
 
 func TestReplayOfAThreeWayConflictChainsItsCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := openSums(t, engine.TableOptions{}).Node("a")
+		a := openSums(t, kv.TableOptions{}).Node("a")
 		twoRounds(t, a)
 		id := get(t, a, "k").Conflict
 		whileOpen := replayAt(t, a, id, "base")
@@ -34,13 +34,13 @@ func TestReplayOfAThreeWayConflictChainsItsCalls(t *testing.T) {
 		add(t, a, 1)
 		require.Equal(t, whileOpen.After, replayAt(t, a, id, "base 2").After, "the recorded calls give what the records did")
 		require.False(t, replayAt(t, a, id, "sum 3").Changed)
-		require.Equal(t, engine.Quarantined, replayAt(t, a, id, "trap").After.State)
+		require.Equal(t, kv.Quarantined, replayAt(t, a, id, "trap").After.State)
 	})
 }
 
 func TestReplayCountsEqualSiblings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := openSums(t, engine.TableOptions{}).Node("a")
+		a := openSums(t, kv.TableOptions{}).Node("a")
 		fork(t, a, "k", "11", "11")
 		id := get(t, a, "k").Conflict
 		add(t, a, 1)
@@ -50,7 +50,7 @@ func TestReplayCountsEqualSiblings(t *testing.T) {
 
 func TestReplayOfAMergeThatStoppedShowsNoPartialResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := openSums(t, engine.TableOptions{}).Node("a")
+		a := openSums(t, kv.TableOptions{}).Node("a")
 		fork(t, a, "k", "x", "y", "z")
 		id := get(t, a, "k").Conflict
 		require.Equal(t, "x,y,z", string(replayAt(t, a, id, "union").After.Value))
@@ -65,7 +65,7 @@ func TestReplayOfAMergeThatStoppedShowsNoPartialResult(t *testing.T) {
 
 func TestReplaySkipsAnEndedThreeWayConflictThatTheNodeHasNotMerged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		fork(t, c.Node("a"), "k", "11", "12")
 		id := get(t, c.Node("a"), "k").Conflict
 		add(t, c.Node("a"), 1)
@@ -73,7 +73,7 @@ func TestReplaySkipsAnEndedThreeWayConflictThatTheNodeHasNotMerged(t *testing.T)
 		for _, name := range c.Names() {
 			entry, err := c.Node(name).Conflict(t.Context(), id)
 			require.NoError(t, err)
-			all, err := c.Node(name).Replay(t.Context(), engine.ReplayQuery{ID: id})
+			all, err := c.Node(name).Replay(t.Context(), kv.ReplayQuery{ID: id})
 			require.NoError(t, err)
 			require.Len(t, all, entry.NumCalls, name)
 			skipped += 1 - len(all)
@@ -84,7 +84,7 @@ func TestReplaySkipsAnEndedThreeWayConflictThatTheNodeHasNotMerged(t *testing.T)
 
 func TestShadowOfAThreeWayTableRunsThePlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a := c.Node("a")
 		twoRounds(t, a)
 		shadow(t, a, "sum 2")

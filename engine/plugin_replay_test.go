@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestReplaySaysWhatAnotherModuleWouldChange(t *testing.T) {
@@ -28,7 +29,7 @@ func TestReplaySaysWhatAnotherModuleWouldChange(t *testing.T) {
 				before := journal(t, c.Node("b"))[0]
 				for module, changed := range modules {
 					p := install(t, c.Node("a"), "next", module)
-					for _, q := range []engine.ReplayQuery{{Table: "carts", Plugin: p.SHA256}, {ID: before.ID[:8], Plugin: p.SHA256}} {
+					for _, q := range []kv.ReplayQuery{{Table: "carts", Plugin: p.SHA256}, {ID: before.ID[:8], Plugin: p.SHA256}} {
 						r, err := c.Node("b").Replay(t.Context(), q)
 						require.NoError(t, err)
 						require.Len(t, r, 1)
@@ -56,14 +57,14 @@ func TestReplayUsesTheHandlerInForceAndKnowsConflictsThatAreOver(t *testing.T) {
 		}
 		install(t, c.Node("a"), "carts", "latest")
 		activate(t, c.Node("a"), "carts")
-		r, err := c.Node("a").Replay(t.Context(), engine.ReplayQuery{Table: "carts"})
+		r, err := c.Node("a").Replay(t.Context(), kv.ReplayQuery{Table: "carts"})
 		require.NoError(t, err)
 		require.Len(t, r, 2)
 		require.Equal(t, "l", r[0].Key, "newest first")
-		require.Equal(t, engine.Outcome{State: engine.Resolved, Verdict: "value", Value: []byte("1,2")}, r[0].Before)
-		require.Equal(t, engine.Outcome{State: engine.Resolved, Verdict: "value", Value: []byte("2")}, r[0].After)
+		require.Equal(t, kv.Outcome{State: kv.Resolved, Verdict: "value", Value: []byte("1,2")}, r[0].Before)
+		require.Equal(t, kv.Outcome{State: kv.Resolved, Verdict: "value", Value: []byte("2")}, r[0].After)
 		require.True(t, r[0].Changed)
-		r, err = c.Node("a").Replay(t.Context(), engine.ReplayQuery{Table: "carts", Limit: 1})
+		r, err = c.Node("a").Replay(t.Context(), kv.ReplayQuery{Table: "carts", Limit: 1})
 		require.NoError(t, err)
 		require.Len(t, r, 1)
 	})
@@ -74,14 +75,14 @@ func TestAConflictThatNobodyHasResolvedIsNotAChange(t *testing.T) {
 		c := open(t, "broken", "a")
 		fork(t, c.Node("a"), "k", "1", "2")
 		p := install(t, c.Node("a"), "next", "union")
-		r, err := c.Node("a").Replay(t.Context(), engine.ReplayQuery{Table: "carts", Plugin: p.SHA256})
+		r, err := c.Node("a").Replay(t.Context(), kv.ReplayQuery{Table: "carts", Plugin: p.SHA256})
 		require.NoError(t, err)
-		require.Equal(t, engine.Pending, r[0].Before.State)
+		require.Equal(t, kv.Pending, r[0].Before.State)
 		require.Equal(t, "1,2", string(r[0].After.Value))
 		require.False(t, r[0].Changed)
-		r, err = c.Node("a").Replay(t.Context(), engine.ReplayQuery{Table: "carts"})
+		r, err = c.Node("a").Replay(t.Context(), kv.ReplayQuery{Table: "carts"})
 		require.NoError(t, err)
-		require.Equal(t, engine.Unavailable, r[0].After.State)
+		require.Equal(t, kv.Unavailable, r[0].After.State)
 	})
 }
 
@@ -89,11 +90,11 @@ func TestReplayNeedsConflictsAndAModule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		fork(t, c.Node("a"), "k", "1", "2")
-		for want, q := range map[error]engine.ReplayQuery{
-			engine.ErrNoTable:    {Table: "nosuch"},
-			engine.ErrNoConflict: {ID: "ffff"},
-			engine.ErrNoHandler:  {Table: "carts"},
-			engine.ErrNoPlugin:   {Table: "carts", Plugin: "nosuch"},
+		for want, q := range map[error]kv.ReplayQuery{
+			kv.ErrNoTable:    {Table: "nosuch"},
+			kv.ErrNoConflict: {ID: "ffff"},
+			kv.ErrNoHandler:  {Table: "carts"},
+			kv.ErrNoPlugin:   {Table: "carts", Plugin: "nosuch"},
 		} {
 			_, err := c.Node("a").Replay(t.Context(), q)
 			require.ErrorIs(t, err, want)
@@ -105,21 +106,21 @@ func TestReplayShowsTheModuleWhatWasDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a")
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Deletes: engine.VisibleDeletes})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Deletes: kv.VisibleDeletes})
 		require.NoError(t, err)
 		install(t, c.Node("a"), "carts", "latest")
 		put(t, c.Node("a"), "carts", "k", "1")
 		seen := get(t, c.Node("a"), "k").Context
-		_, err = c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("2")}}, engine.WithContext(seen))
+		_, err = c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("2")}}, kv.WithContext(seen))
 		require.NoError(t, err)
-		_, err = c.Node("a").Delete(t.Context(), "carts", []string{"k"}, engine.WithContext(seen))
+		_, err = c.Node("a").Delete(t.Context(), "carts", []string{"k"}, kv.WithContext(seen))
 		require.NoError(t, err)
 		c.Pass(5 * time.Second)
 		next := install(t, c.Node("a"), "next", "remove")
-		r, err := c.Node("a").Replay(t.Context(), engine.ReplayQuery{Table: "carts", Plugin: next.SHA256})
+		r, err := c.Node("a").Replay(t.Context(), kv.ReplayQuery{Table: "carts", Plugin: next.SHA256})
 		require.NoError(t, err)
 		require.Len(t, r, 1)
-		require.Equal(t, string(engine.VerdictDelete), r[0].After.Verdict, "a delete among the versions wins")
+		require.Equal(t, string(kv.VerdictDelete), r[0].After.Verdict, "a delete among the versions wins")
 	})
 }
 
@@ -163,11 +164,11 @@ func TestAReplayOfAFileSaysWhatTheReplayOfAnInstalledModuleSays(t *testing.T) {
 					n := c.Node("a")
 					before := journal(t, n)[0]
 					since(t, n)
-					installed, err := n.Replay(t.Context(), engine.ReplayQuery{Table: "carts", Plugin: "next"})
+					installed, err := n.Replay(t.Context(), kv.ReplayQuery{Table: "carts", Plugin: "next"})
 					require.NoError(t, err)
 					require.Equal(t, before.Verdict, installed[0].Before.Verdict)
 					require.True(t, installed[0].Changed)
-					listed, err := n.Conflicts(t.Context(), engine.OfTable("carts"))
+					listed, err := n.Conflicts(t.Context(), kv.OfTable("carts"))
 					require.NoError(t, err)
 					shown, err := n.Conflict(t.Context(), before.ID)
 					require.NoError(t, err)
@@ -181,11 +182,11 @@ func TestAReplayOfAFileSaysWhatTheReplayOfAnInstalledModuleSays(t *testing.T) {
 
 // requireReplayed requires that a module's bytes give the same verdict on a conflict as the
 // installed module gave.
-func requireReplayed(t *testing.T, module string, want engine.Replayed, conflict engine.Conflict) {
+func requireReplayed(t *testing.T, module string, want kv.Replayed, conflict kv.Conflict) {
 	t.Helper()
-	loaded, err := enginetest.Handlers{}.Load(t.Context(), []byte(module), engine.Limits{})
+	loaded, err := enginetest.Handlers{}.Load(t.Context(), []byte(module), kv.Limits{})
 	require.NoError(t, err)
-	got, err := engine.ReplayOn(t.Context(), loaded, []engine.Conflict{conflict}, time.Now)
+	got, err := engine.ReplayOn(t.Context(), loaded, []kv.Conflict{conflict}, time.Now)
 	require.NoError(t, err)
 	require.Len(t, got, 1)
 	require.Equal(t, want.Before.State, got[0].Before.State)

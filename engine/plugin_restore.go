@@ -196,7 +196,7 @@ func (sh *sharedState) keepsRollback(h archive.Handler) bool {
 
 // installRestored installs a module of the backup; see installAfter.
 func (o *restoration) installRestored(ctx context.Context, p *archive.Plugin, after catalogue.Plugin) error {
-	info, err := o.engine.installAfter(ctx, after, p.Name, p.Module, pluginlimits.Exact(p.Limits), WithCheck(p.Check))
+	info, err := o.engine.installAfter(ctx, after, p.Name, p.Module, pluginlimits.Exact(p.Limits), kv.WithCheck(p.Check))
 	if err != nil {
 		return fmt.Errorf("restore the handler %s@%d: %w", p.Name, p.Number, err)
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -33,7 +32,7 @@ func handlerModuleOf(t *testing.T, n *enginetest.Node, table string) string {
 func TestRestoreDoesNotChangeWhichModuleANameMeans(t *testing.T) {
 	for _, isNewCluster := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			n, o := emptyNode(t), engine.TableOptions{Handler: "limit"}
+			n, o := emptyNode(t), kv.TableOptions{Handler: "limit"}
 			install(t, n, "limit", "union")
 			createWith(t, n, "saved", o)
 			backup, restoredAs := backUp(t, n), "limit@1"
@@ -86,7 +85,7 @@ func TestInstallationDoesNotReplaceAHandlerThatWasRestoredOnStandby(t *testing.T
 		install(t, n, "carts", "latest")
 		restore(t, n, backUp(t, from))
 		require.NoError(t, n.RemovePlugin(t.Context(), "carts@1"))
-		createWith(t, n, "carts", engine.TableOptions{})
+		createWith(t, n, "carts", kv.TableOptions{})
 		<-time.After(time.Second)
 		install(t, n, "carts", "delete")
 		require.Equal(t, "union", handlerModuleOf(t, n, "carts"))
@@ -113,7 +112,7 @@ func TestNewNameMeansItsNewestModuleFromTheStartEvenIfOnlyATableIsRestored(t *te
 		from, n := emptyNode(t), emptyNode(t)
 		install(t, from, "carts", "union")
 		install(t, from, "carts", "latest")
-		createWith(t, from, "carts", engine.TableOptions{})
+		createWith(t, from, "carts", kv.TableOptions{})
 		var seen []string
 		_, err := n.Restore(t.Context(), observedBackup{backUp(t, from), func() {
 			if module, err := n.ExportPlugin(t.Context(), "carts"); err == nil {
@@ -132,7 +131,7 @@ func TestRestoredTableStaysRolledBackToAnEarlierBuiltinModule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := halfUpgraded(t)
 		a := c.Node("a")
-		createWith(t, c.Node("old"), "carts", engine.TableOptions{Handler: "json"})
+		createWith(t, c.Node("old"), "carts", kv.TableOptions{Handler: "json"})
 		finishUpgrade(t, c)
 		rollBack(t, a)
 		backup, other := backUp(t, a, kv.BackupTables("carts")), tagCluster(t, 2)
@@ -141,7 +140,7 @@ func TestRestoredTableStaysRolledBackToAnEarlierBuiltinModule(t *testing.T) {
 			c.Pass(5 * time.Second)
 			require.Equal(t, "latest", handlerModuleOf(t, n, "carts"))
 			require.Equal(t, kv.MergeSiblings, modeOf(t, n))
-			createWith(t, n, "later", engine.TableOptions{Handler: "json"})
+			createWith(t, n, "later", kv.TableOptions{Handler: "json"})
 			require.Equal(t, "tag", handlerModuleOf(t, n, "later"))
 		}
 	})
@@ -152,7 +151,7 @@ func TestRestoredBuiltinHandlerDoesNotTakeTheNameOfAUsersPlugin(t *testing.T) {
 		c, from := halfUpgraded(t), tagCluster(t, 2).Start("a", thisRelease)
 		install(t, c.Node("old"), "text", "union")
 		finishUpgrade(t, c)
-		createWith(t, from, "notes", engine.TableOptions{Handler: "text"})
+		createWith(t, from, "notes", kv.TableOptions{Handler: "text"})
 		restoreAt(t, c.Node("a"), from)
 		require.Equal(t, "union", calledModule(t, c.Node("a"), "text"))
 		require.Equal(t, "tag text", handlerModuleOf(t, c.Node("a"), "notes"))

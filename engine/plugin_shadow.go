@@ -25,18 +25,18 @@ import (
 // ActivateShadow runs a module alongside a table's active handler on all its conflicts, including
 // the open ones, without any effect; see ShadowReport. It replaces the previous shadow. A shadow's
 // traps cause neither restarts nor quarantines. Its configuration and the errors are as for Activate.
-func (e *Engine) ActivateShadow(ctx context.Context, table, plugin string) (Handler, error) {
+func (e *Engine) ActivateShadow(ctx context.Context, table, plugin string) (kv.Handler, error) {
 	return e.ActivateWith(ctx, table, plugin, kv.Activation{Shadow: true})
 }
 
-func (e *Engine) startShadow(ctx context.Context, t *table, rec catalogue.Handler) (Handler, error) {
+func (e *Engine) startShadow(ctx context.Context, t *table, rec catalogue.Handler) (kv.Handler, error) {
 	err := e.decide(ctx, catalogue.KeyShadow+t.name, func(held []replica.Version) ([]byte, error) {
 		before, _ := catalogue.ShadowOf(e.shared.codec.Codec, held, t.epoch)
 		rec.Epoch = before.Epoch + 1
 		return e.shared.codec.Encode(rec), nil
 	})
 	if err != nil {
-		return Handler{}, err
+		return kv.Handler{}, err
 	}
 	if err := e.prepareHandlers(ctx); err != nil {
 		return e.shared.store.publicHandler(rec), errors.Join(errors.New("activated as a shadow, but this node cannot run it now"), err)
@@ -45,14 +45,14 @@ func (e *Engine) startShadow(ctx context.Context, t *table, rec catalogue.Handle
 }
 
 // Shadow reports on the shadow of a table. Errors: ErrNoTable, ErrNoShadow, ErrNotReady.
-func (e *Engine) Shadow(ctx context.Context, table string) (ShadowReport, error) {
+func (e *Engine) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) {
 	t, err := e.readable(ctx, table)
 	if err != nil {
-		return ShadowReport{}, err
+		return kv.ShadowReport{}, err
 	}
 	rec, ok := e.shared.store.shadow(t)
 	if !ok {
-		return ShadowReport{}, ErrNoShadow
+		return kv.ShadowReport{}, kv.ErrNoShadow
 	}
 	out := e.shared.store.shadows.report(table, rec.ID(e.shared.codec.Codec))
 	out.Table, out.Handler = table, e.shared.store.publicHandler(rec)
@@ -61,7 +61,7 @@ func (e *Engine) Shadow(ctx context.Context, table string) (ShadowReport, error)
 
 // EndShadow ends a table's shadow on all nodes, and returns its last report. Errors are those of
 // Shadow.
-func (e *Engine) EndShadow(ctx context.Context, table string) (ShadowReport, error) {
+func (e *Engine) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) {
 	out, err := e.Shadow(ctx, table)
 	if err != nil {
 		return out, err
@@ -117,14 +117,14 @@ type shadowReports struct {
 type shadowTally struct {
 	record   string
 	compared map[string]struct{}
-	report   ShadowReport
+	report   kv.ShadowReport
 }
 
 func newShadowReports() *shadowReports { return &shadowReports{m: map[string]*shadowTally{}} }
 
 // note changes a report, once for each ID of a conflict or a write. record identifies the shadow that has run.
 // The outcome of another shadow never replaces the tally of the active one.
-func (sr *shadowReports) note(table, record, active, id string, change func(*ShadowReport)) {
+func (sr *shadowReports) note(table, record, active, id string, change func(*kv.ShadowReport)) {
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
 	tally, ok := sr.m[table]
@@ -145,10 +145,10 @@ func (sr *shadowReports) note(table, record, active, id string, change func(*Sha
 	change(&tally.report)
 }
 
-func addComparison(r *ShadowReport, d Difference, isEqual bool) {
+func addComparison(r *kv.ShadowReport, d kv.Difference, isEqual bool) {
 	r.Compared++
 	switch d.Shadow.Verdict {
-	case string(VerdictError):
+	case string(kv.VerdictError):
 		r.Errors++
 	case kv.VerdictTrap:
 		r.Traps++
@@ -182,12 +182,12 @@ func (sr *shadowReports) knows(table, record, id string) bool {
 }
 
 // report returns the report on a shadow.
-func (sr *shadowReports) report(table, record string) ShadowReport {
+func (sr *shadowReports) report(table, record string) kv.ShadowReport {
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
 	tally, ok := sr.m[table]
 	if !ok || tally.record != record {
-		return ShadowReport{}
+		return kv.ShadowReport{}
 	}
 	out := tally.report
 	out.Differences, out.Refusals = slices.Clone(out.Differences), slices.Clone(out.Refusals)
@@ -195,8 +195,8 @@ func (sr *shadowReports) report(table, record string) ShadowReport {
 }
 
 // outcome converts a view to the form that is sent to other members.
-func (v view) outcome() Outcome {
-	o := Outcome{State: v.state, Verdict: v.verdict, Reason: v.reason}
+func (v view) outcome() kv.Outcome {
+	o := kv.Outcome{State: v.state, Verdict: v.verdict, Reason: v.reason}
 	if len(v.value) <= maxBroadcastValue && !v.absent {
 		o.Value = v.value
 	}
@@ -235,9 +235,9 @@ func (c *conflictManager) liveView(job Job, have, isQuarantined bool) (live view
 	case !have:
 		return policyView(job.versions, job.t.options.Unresolved), true
 	case job.handler.Disabled:
-		return latest(job.versions, Disabled, job.handler.WhyDisabled()), true
+		return latest(job.versions, kv.Disabled, job.handler.WhyDisabled()), true
 	case isQuarantined:
-		live = latest(job.versions, Quarantined, "")
+		live = latest(job.versions, kv.Quarantined, "")
 		live.verdict = kv.VerdictTrap
 		return live, true
 	}
@@ -266,7 +266,7 @@ func (c *conflictManager) onShadowFinished(e shadowFinished) {
 // reportComparison counts and broadcasts a run that has ended with a view or a trap.
 func (c *conflictManager) reportComparison(e shadowFinished) {
 	if trap, isTrap := asTrap(e.err); isTrap {
-		e.view = e.job.t.orMerged(latest(e.job.versions, Quarantined, trap.Reason), e.job.versions)
+		e.view = e.job.t.orMerged(latest(e.job.versions, kv.Quarantined, trap.Reason), e.job.versions)
 		e.view.verdict = kv.VerdictTrap
 	}
 	f := shadowFrame{
@@ -298,12 +298,12 @@ func (c *conflictManager) onShadow(_ clock.Actor, f shadowFrame) error {
 }
 
 func (c *conflictManager) noteShadow(f shadowFrame) {
-	d := Difference{ID: f.ID, Key: string(f.Key), Live: f.Live.public(), Shadow: f.Shadow.public(), Time: c.shared.cfg.Now().UTC()}
-	c.tallyShadow(f.Table, f.Record, f.ID, func(r *ShadowReport) { addComparison(r, d, f.Equal) })
+	d := kv.Difference{ID: f.ID, Key: string(f.Key), Live: f.Live.public(), Shadow: f.Shadow.public(), Time: c.shared.cfg.Now().UTC()}
+	c.tallyShadow(f.Table, f.Record, f.ID, func(r *kv.ShadowReport) { addComparison(r, d, f.Equal) })
 }
 
 // tallyShadow is shadowReports.note for a table that may have been dropped.
-func (c *conflictManager) tallyShadow(table, record, id string, change func(*ShadowReport)) {
+func (c *conflictManager) tallyShadow(table, record, id string, change func(*kv.ShadowReport)) {
 	t, err := c.shared.store.table(table)
 	if err != nil {
 		return
@@ -326,10 +326,10 @@ func (c *conflictManager) dropEndedShadowReports() {
 	c.shared.store.shadows.keep(active)
 }
 
-func frameOfOutcome(o Outcome) outcomeFrame {
+func frameOfOutcome(o kv.Outcome) outcomeFrame {
 	return outcomeFrame{State: o.State, Verdict: o.Verdict, Value: o.Value, Reason: o.Reason}
 }
 
-func (f outcomeFrame) public() Outcome {
-	return Outcome{State: f.State, Verdict: f.Verdict, Value: f.Value, Reason: f.Reason}
+func (f outcomeFrame) public() kv.Outcome {
+	return kv.Outcome{State: f.State, Verdict: f.Verdict, Value: f.Value, Reason: f.Reason}
 }

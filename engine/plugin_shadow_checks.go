@@ -99,7 +99,7 @@ func (e shadowRefused) apply(c *Core) {
 
 func (c *conflictManager) onRefusal(_ clock.Actor, f refusalFrame) error {
 	refusal := kv.Refusal{Key: string(f.Key), User: f.User, Message: f.Message, Time: c.shared.cfg.Now().UTC()}
-	c.tallyShadow(f.Table, f.Record, string(f.ID), func(r *ShadowReport) {
+	c.tallyShadow(f.Table, f.Record, string(f.ID), func(r *kv.ShadowReport) {
 		r.Refused++
 		r.Refusals = slices.Insert(r.Refusals[:min(len(r.Refusals), maxDifferences-1)], 0, refusal)
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // shadow starts a shadow for carts.
@@ -22,7 +23,7 @@ func shadow(t *testing.T, n *enginetest.Node, module string) {
 }
 
 // shadowReport reports on the shadow of carts.
-func shadowReport(t *testing.T, n *enginetest.Node) engine.ShadowReport {
+func shadowReport(t *testing.T, n *enginetest.Node) kv.ShadowReport {
 	t.Helper()
 	r, err := n.Shadow(t.Context(), "carts")
 	require.NoError(t, err)
@@ -54,7 +55,7 @@ func TestAShadowIsComparedOnEveryConflictAndHasNoEffect(t *testing.T) {
 					require.Equal(t, want, counts{r.Compared, r.Equal, r.Different, r.Errors, r.Traps}, name)
 					require.Len(t, r.Differences, want.different)
 					for _, d := range r.Differences {
-						require.Equal(t, engine.Outcome{State: engine.Resolved, Verdict: "value", Value: []byte("1,2")}, d.Live)
+						require.Equal(t, kv.Outcome{State: kv.Resolved, Verdict: "value", Value: []byte("1,2")}, d.Live)
 						require.NotEqual(t, d.Live, d.Shadow)
 						_, err := c.Node(name).Conflict(t.Context(), d.ID)
 						require.NoError(t, err, "it is a conflict of the journal")
@@ -83,9 +84,9 @@ func TestAShadowThatFixesATrapIsSeenToEndDifferently(t *testing.T) {
 		c.Pass(10 * time.Second)
 		r := shadowReport(t, c.Node("b"))
 		require.Equal(t, 1, r.Different)
-		require.Equal(t, engine.Quarantined, r.Differences[0].Live.State)
+		require.Equal(t, kv.Quarantined, r.Differences[0].Live.State)
 		require.Equal(t, "trap", r.Differences[0].Live.Verdict)
-		require.Equal(t, engine.Outcome{State: engine.Resolved, Verdict: "value", Value: []byte("1,2")}, r.Differences[0].Shadow)
+		require.Equal(t, kv.Outcome{State: kv.Resolved, Verdict: "value", Value: []byte("1,2")}, r.Differences[0].Shadow)
 		require.Equal(t, 1, c.Count(engine.EventRestart))
 		quarantined(t, c, "k")
 	})
@@ -99,7 +100,7 @@ func TestAShadowRunsWhereNothingElseDoes(t *testing.T) {
 		c.Pass(5 * time.Second)
 		require.Equal(t, 1, shadowReport(t, c.Node("b")).Different, "compared with the policy")
 		everywhere(t, c, "k", "2")
-		require.Equal(t, engine.Kept, get(t, c.Node("a"), "k").State)
+		require.Equal(t, kv.Kept, get(t, c.Node("a"), "k").State)
 	})
 }
 
@@ -128,9 +129,9 @@ func TestAnEndedShadowSaysWhatItFoundAndRunsNoMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		_, err := c.Node("a").Shadow(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoShadow)
+		require.ErrorIs(t, err, kv.ErrNoShadow)
 		_, err = c.Node("a").EndShadow(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoShadow)
+		require.ErrorIs(t, err, kv.ErrNoShadow)
 		shadow(t, c.Node("a"), "latest")
 		fork(t, c.Node("a"), "k", "1", "2")
 		c.Pass(5 * time.Second)
@@ -141,7 +142,7 @@ func TestAnEndedShadowSaysWhatItFoundAndRunsNoMore(t *testing.T) {
 		c.Pass(5 * time.Second)
 		require.Equal(t, 1, c.Count(engine.EventShadowed))
 		_, err = c.Node("a").Shadow(t.Context(), "carts")
-		require.ErrorIs(t, err, engine.ErrNoShadow)
+		require.ErrorIs(t, err, kv.ErrNoShadow)
 		require.Nil(t, info(t, c.Node("a"), "carts").Shadow)
 	})
 }
@@ -263,10 +264,10 @@ func TestAShadowNeedsATableAndAModule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a")
 		_, err := c.Node("a").ActivateShadow(t.Context(), "nosuch", "carts")
-		require.ErrorIs(t, err, engine.ErrNoTable)
+		require.ErrorIs(t, err, kv.ErrNoTable)
 		_, err = c.Node("a").ActivateShadow(t.Context(), "carts", "nosuch")
-		require.ErrorIs(t, err, engine.ErrNoPlugin)
+		require.ErrorIs(t, err, kv.ErrNoPlugin)
 		_, err = c.Node("a").Shadow(t.Context(), "nosuch")
-		require.ErrorIs(t, err, engine.ErrNoTable)
+		require.ErrorIs(t, err, kv.ErrNoTable)
 	})
 }

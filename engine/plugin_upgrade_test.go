@@ -26,7 +26,7 @@ func previousRelease(cfg *engine.Config) {
 	cfg.Release = level13
 	cfg.Builtin = func(name string) (engine.Builtin, bool) {
 		own, ok := map[string]engine.Builtin{
-			"json": {Module: []byte("latest"), Limits: engine.Limits{Fuel: 100}},
+			"json": {Module: []byte("latest"), Limits: kv.Limits{Fuel: 100}},
 			"same": {Module: []byte("union")},
 		}[name]
 		return own, ok
@@ -67,7 +67,7 @@ func finishUpgrade(t *testing.T, c *enginetest.Cluster) {
 	c.Pass(5 * time.Second)
 }
 
-func createWith(t *testing.T, n *enginetest.Node, table string, o engine.TableOptions) *engine.Handler {
+func createWith(t *testing.T, n *enginetest.Node, table string, o kv.TableOptions) *kv.Handler {
 	t.Helper()
 	created, err := n.CreateTable(t.Context(), table, o)
 	require.NoError(t, err)
@@ -75,7 +75,7 @@ func createWith(t *testing.T, n *enginetest.Node, table string, o engine.TableOp
 }
 
 // describeHandler lists what an upgrade changes of a handler.
-func describeHandler(h *engine.Handler) string {
+func describeHandler(h *kv.Handler) string {
 	return fmt.Sprintf("%s@%d %s fuel %d+%d config %q", h.Plugin, h.Number, h.Merge, h.Limits.Fuel, h.Limits.FuelPerByte, h.Config)
 }
 
@@ -84,9 +84,9 @@ func TestMixedClusterGetsThePreviousBuiltinHandlerAndThenTheNewOne(t *testing.T)
 		const before, after = `json@1 siblings fuel 100+0 config ""`, `json@2 three-way fuel 0+1000 config ""`
 		c := halfUpgraded(t)
 		a := c.Node("a")
-		require.Equal(t, before, describeHandler(createWith(t, c.Node("old"), "carts", engine.TableOptions{Handler: "json"})))
-		require.Equal(t, 1, createWith(t, a, "other", engine.TableOptions{Handler: "json"}).Number)
-		_, err := a.InstallPlugin(t.Context(), "json", []byte("tag"), engine.Limits{})
+		require.Equal(t, before, describeHandler(createWith(t, c.Node("old"), "carts", kv.TableOptions{Handler: "json"})))
+		require.Equal(t, 1, createWith(t, a, "other", kv.TableOptions{Handler: "json"}).Number)
+		_, err := a.InstallPlugin(t.Context(), "json", []byte("tag"), kv.Limits{})
 		require.ErrorIs(t, err, kv.ErrOldMembers)
 		fork(t, a, "k", "1", "2")
 		everywhere(t, c, "k", "2")
@@ -105,8 +105,8 @@ func TestMixedClusterGetsThePreviousBuiltinHandlerAndThenTheNewOne(t *testing.T)
 		require.Equal(t, before, describeHandler(new(rollBack(t, a))))
 		finishUpgrade(t, c)
 		everywhere(t, c, "k", "2")
-		_, err = a.AlterTable(t.Context(), "carts", engine.TableOptions{HandlerConfig: new("x")})
-		require.ErrorIs(t, err, engine.ErrBadOption, "the old module takes none")
+		_, err = a.AlterTable(t.Context(), "carts", kv.TableOptions{HandlerConfig: new("x")})
+		require.ErrorIs(t, err, kv.ErrBadOption, "the old module takes none")
 	})
 }
 
@@ -125,7 +125,7 @@ func TestMemberThatIsTwoReleasesBehindGetsItsOwnBuiltinHandler(t *testing.T) {
 			}
 		})
 		require.NoError(t, a.AwaitReady(t.Context()))
-		require.Equal(t, hashesOf("latest")[0], createWith(t, a, "carts", engine.TableOptions{Handler: "json"}).SHA256)
+		require.Equal(t, hashesOf("latest")[0], createWith(t, a, "carts", kv.TableOptions{Handler: "json"}).SHA256)
 	})
 }
 
@@ -138,7 +138,7 @@ func TestBuiltinHandlerIsRefusedIfTheOldestMembersModuleIsUnknown(t *testing.T) 
 			cfg.Release++
 		})
 		require.NoError(t, a.AwaitReady(t.Context()))
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Handler: "json"})
+		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Handler: "json"})
 		require.ErrorIs(t, err, kv.ErrOldMembers)
 	})
 }
@@ -146,16 +146,16 @@ func TestBuiltinHandlerIsRefusedIfTheOldestMembersModuleIsUnknown(t *testing.T) 
 func TestNewTableOfAnUpgradedClusterGetsTheNewModuleWhateverItAsksFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := halfUpgraded(t)
-		createWith(t, c.Node("old"), "carts", engine.TableOptions{Handler: "json"})
+		createWith(t, c.Node("old"), "carts", kv.TableOptions{Handler: "json"})
 		finishUpgrade(t, c)
 		for table, test := range map[string]struct {
-			o    engine.TableOptions
+			o    kv.TableOptions
 			want string
 		}{
-			"plain":  {engine.TableOptions{}, `json@2 three-way fuel 0+1000 config ""`},
-			"mode":   {engine.TableOptions{Merge: kv.MergeSiblings}, `json@2 siblings fuel 0+1000 config ""`},
-			"config": {engine.TableOptions{HandlerConfig: new("x")}, `json@2 three-way fuel 0+1000 config "x"`},
-			"both":   {engine.TableOptions{Merge: kv.MergeSiblings, HandlerConfig: new("x")}, `json@2 siblings fuel 0+1000 config "x"`},
+			"plain":  {kv.TableOptions{}, `json@2 three-way fuel 0+1000 config ""`},
+			"mode":   {kv.TableOptions{Merge: kv.MergeSiblings}, `json@2 siblings fuel 0+1000 config ""`},
+			"config": {kv.TableOptions{HandlerConfig: new("x")}, `json@2 three-way fuel 0+1000 config "x"`},
+			"both":   {kv.TableOptions{Merge: kv.MergeSiblings, HandlerConfig: new("x")}, `json@2 siblings fuel 0+1000 config "x"`},
 		} {
 			test.o.Handler = "json"
 			require.Equal(t, test.want, describeHandler(createWith(t, c.Node("a"), table, test.o)), table)
@@ -164,11 +164,11 @@ func TestNewTableOfAnUpgradedClusterGetsTheNewModuleWhateverItAsksFor(t *testing
 }
 
 func TestUnchangedBuiltinModuleGetsLimitsPerByteUnlessItWasGivenLimits(t *testing.T) {
-	for given, want := range map[engine.Limits]engine.Limits{{}: perByteDefaults(), {Fuel: 7}: {Fuel: 7}} {
+	for given, want := range map[kv.Limits]kv.Limits{{}: perByteDefaults(), {Fuel: 7}: {Fuel: 7}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := halfUpgraded(t)
 			a := c.Node("a")
-			createWith(t, c.Node("old"), "carts", engine.TableOptions{Handler: "same"})
+			createWith(t, c.Node("old"), "carts", kv.TableOptions{Handler: "same"})
 			_, err := c.Node("old").InstallPlugin(t.Context(), "same", []byte("union"), given)
 			require.NoError(t, err)
 			finishUpgrade(t, c)
@@ -180,22 +180,22 @@ func TestUnchangedBuiltinModuleGetsLimitsPerByteUnlessItWasGivenLimits(t *testin
 func TestNewBuiltinHandlerIsRefusedWhileAMemberIsOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := halfUpgraded(t)
-		a, ctx, o := c.Node("a"), t.Context(), engine.TableOptions{Handler: "text"}
+		a, ctx, o := c.Node("a"), t.Context(), kv.TableOptions{Handler: "text"}
 		from := tagCluster(t, 2).Start("a", thisRelease)
 		createWith(t, from, "notes", o)
 		create(t, a, "carts", "")
 		_, created := a.CreateTable(ctx, "notes", o)
 		_, altered := a.AlterTable(ctx, "carts", o)
 		_, activated := a.Activate(ctx, "carts", "text")
-		_, installed := a.InstallPlugin(ctx, "text", []byte("tag text"), engine.Limits{})
+		_, installed := a.InstallPlugin(ctx, "text", []byte("tag text"), kv.Limits{})
 		_, restored := a.Restore(ctx, backUp(t, from))
 		for i, err := range []error{created, altered, activated, installed, restored} {
 			require.ErrorIs(t, err, kv.ErrOldMembers, i)
 		}
 		finishUpgrade(t, c)
 		require.Equal(t, `text@1 three-way fuel 0+1000 config ""`, describeHandler(createWith(t, a, "notes", o)))
-		_, err := a.InstallPlugin(ctx, "text", []byte("union"), engine.Limits{})
-		require.ErrorIs(t, err, engine.ErrBuiltinName)
+		_, err := a.InstallPlugin(ctx, "text", []byte("union"), kv.Limits{})
+		require.ErrorIs(t, err, kv.ErrBuiltinName)
 	})
 }
 
@@ -203,7 +203,7 @@ func TestUsersPluginKeepsANameThatBecomesBuiltIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const users = `text@1 siblings fuel 0+0 config ""`
 		c := halfUpgraded(t)
-		a, o := c.Node("a"), engine.TableOptions{Handler: "text"}
+		a, o := c.Node("a"), kv.TableOptions{Handler: "text"}
 		install(t, c.Node("old"), "text", "union")
 		require.Equal(t, users, describeHandler(createWith(t, a, "carts", o)))
 		finishUpgrade(t, c)
@@ -224,7 +224,7 @@ func TestUsersPluginKeepsANameThatBecomesBuiltIn(t *testing.T) {
 func TestBackupOfThePreviousReleaseGetsTheCurrentBuiltinHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from := tagCluster(t, 2).Start("a", previousRelease)
-		createWith(t, from, "carts", engine.TableOptions{Handler: "json"})
+		createWith(t, from, "carts", kv.TableOptions{Handler: "json"})
 		mixed, upgraded := halfUpgraded(t).Node("a"), tagCluster(t, 3).Start("a", thisRelease)
 		for to, want := range map[*enginetest.Node]string{mixed: "latest", upgraded: "tag"} {
 			restoreAt(t, to, from)

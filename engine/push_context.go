@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/model/readinfo"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A device's context may be months old. It always comes with its base, so the write can be applied without
@@ -111,7 +112,7 @@ func (sh *sharedState) readEdited(t *table, key, context string) (replica.Precon
 	switch {
 	case err != nil, seen.Edit != nil:
 	case seen.Standing == nil:
-		err = fmt.Errorf("%w (its tag is missing)", ErrBadContext)
+		err = fmt.Errorf("%w (its tag is missing)", kv.ErrBadContext)
 	default:
 		seen.Edit = editOfTag(seen.Standing.Dots())
 		if *seen.Standing == "" {

@@ -6,13 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestPushedEditOfAnErasedValueIsBlocked(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, b := c.Node("a"), c.Node("b")
 		unanswered := s.adds(get(t, a, "k"), -1)
@@ -36,7 +36,7 @@ func TestPushedEditOfAnErasedValueIsBlocked(t *testing.T) {
 }
 
 func TestDeviceCanDeleteAndCreateAnErasedKey(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		deletion := s.deletes(get(t, a, "k"))
@@ -47,15 +47,15 @@ func TestDeviceCanDeleteAndCreateAnErasedKey(t *testing.T) {
 }
 
 func TestPushWithoutAContextPassesOnlyIfItsBaseIsNewerThanTheErasure(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		require.NoError(t, eraseKeys(t, a, "k"))
 		c.Pass(time.Second)
 		creation := s.creates("k", 50)
 		created := push.CreationOf(s.delivers(a, creation).Context)
-		from := func(context string) engine.Entry {
-			return engine.Entry{Key: "k", Value: []byte("50"), Context: context}
+		from := func(context string) kv.Entry {
+			return kv.Entry{Key: "k", Value: []byte("50"), Context: context}
 		}
 		add(t, a, 100)
 		require.Equal(t, created, push.CreationOf(s.delivers(a, creation).Context), "the answer to a repetition")
@@ -68,13 +68,13 @@ func TestPushWithoutAContextPassesOnlyIfItsBaseIsNewerThanTheErasure(t *testing.
 		require.NoError(t, eraseKeys(t, a, "k"))
 		put(t, a, "carts", "k", "7")
 		s.isBlocked(a, s.adds(from(push.WithoutVersions(created, false)), 1), push.BlockedErased)
-		s.delivers(a, s.adds(engine.Entry{Key: "k", Value: []byte("7")}, 1)) // as a device of version 0.2.0 does
+		s.delivers(a, s.adds(kv.Entry{Key: "k", Value: []byte("7")}, 1)) // as a device of version 0.2.0 does
 		everywhere(t, c, "k", "8")
 	})
 }
 
 func TestAnswerToARepeatedCreationDoesNotOutlastAnErasure(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, unanswered := c.Node("a"), s.creates("new", 5)
 		s.delivers(a, unanswered)

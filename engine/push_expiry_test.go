@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
@@ -25,7 +24,7 @@ func (s *shop) editsExpiring(at *enginetest.Node, key string) push.Write {
 }
 
 func TestPushKeepsItsExpiryTime(t *testing.T) {
-	withShop(t, engine.TableOptions{TTL: "1h"}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{TTL: "1h"}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		w := s.editsExpiring(a, "offer")
@@ -37,7 +36,7 @@ func TestPushKeepsItsExpiryTime(t *testing.T) {
 }
 
 func TestExpiredPushIsDeliveredAndRevivesNothing(t *testing.T) {
-	for name, o := range map[string]engine.TableOptions{"hidden deletes": {}, "visible deletes": {Deletes: kv.VisibleDeletes}} {
+	for name, o := range map[string]kv.TableOptions{"hidden deletes": {}, "visible deletes": {Deletes: kv.VisibleDeletes}} {
 		t.Run(name, func(t *testing.T) {
 			withShop(t, o, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 				t.Helper()
@@ -62,7 +61,7 @@ func TestExpiredPushIsDeliveredAndRevivesNothing(t *testing.T) {
 }
 
 func TestExpiredPushCountsInAKeyThatWasMadePersistent(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		w := s.editsExpiring(a, "offer")
@@ -75,7 +74,7 @@ func TestExpiredPushCountsInAKeyThatWasMadePersistent(t *testing.T) {
 }
 
 // editsKeepingExpiry is adds for a client that leaves the expiry time as it is.
-func (s *shop) editsKeepingExpiry(read engine.Entry, n int) push.Write {
+func (s *shop) editsKeepingExpiry(read kv.Entry, n int) push.Write {
 	w := s.adds(read, n)
 	w.Expires, w.KeepsExpiry = read.Expires, true
 	return w
@@ -88,7 +87,7 @@ func expireCart(t *testing.T, at *enginetest.Node, key string, ttl time.Duration
 }
 
 func TestPushedEditDoesNotUndoAShortenedExpiry(t *testing.T) {
-	for _, o := range []engine.TableOptions{{}, {TTL: "1h"}, {Deletes: kv.VisibleDeletes}} {
+	for _, o := range []kv.TableOptions{{}, {TTL: "1h"}, {Deletes: kv.VisibleDeletes}} {
 		for _, delay := range []time.Duration{2*time.Second + time.Millisecond, 20 * time.Second} { // before and after its removal
 			withShop(t, o, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 				t.Helper()
@@ -112,7 +111,7 @@ func TestPushedEditDoesNotUndoAShortenedExpiry(t *testing.T) {
 }
 
 func TestShortenedExpiryEndsWhenTheKeyIsCreatedAgain(t *testing.T) {
-	byDeletes{byDefault: "-1", hidden: "19"}.run(t, func(t *testing.T, o engine.TableOptions, want string) {
+	byDeletes{byDefault: "-1", hidden: "19"}.run(t, func(t *testing.T, o kv.TableOptions, want string) {
 		t.Helper()
 		withShop(t, o, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 			t.Helper()
@@ -131,7 +130,7 @@ func TestShortenedExpiryEndsWhenTheKeyIsCreatedAgain(t *testing.T) {
 func TestChangeOfTheExpiryDoesNotUndoAPushedDelete(t *testing.T) {
 	for _, deletes := range []kv.Deletes{kv.HiddenDeletes, kv.VisibleDeletes} {
 		for _, editsFirst := range []bool{false, true} {
-			withShop(t, engine.TableOptions{Deletes: deletes}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+			withShop(t, kv.TableOptions{Deletes: deletes}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 				t.Helper()
 				a := c.Node("a")
 				shown := get(t, a, "k")

@@ -26,7 +26,7 @@ func forgetsDevices(cfg *engine.Config) { cfg.ForgetDevicesAfter = devicePeriod 
 // openForgetfulShop starts the node a with the table carts.
 func openForgetfulShop(t *testing.T, adjust func(*engine.Config)) (*enginetest.Cluster, *shop) {
 	t.Helper()
-	c := openSums(t, engine.TableOptions{})
+	c := openSums(t, kv.TableOptions{})
 	require.NoError(t, c.Start("forgetful", adjust).AwaitReady(t.Context()))
 	c.Converge()
 	return c, openShop(t, c.Node("a"))
@@ -119,7 +119,7 @@ func TestNoDeviceIsForgottenWhileAMemberIsOlder(t *testing.T) {
 }
 
 func TestReceiptTotalsFollowWritesAndDrops(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		for i, key := range []string{"w", "x", "y", "z"} {

@@ -23,9 +23,10 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/kv"
 )
 
-var errFollowsLost = fmt.Errorf("%w: the cluster may have lost an earlier write of the key, which the device has to send again first", ErrNotReady)
+var errFollowsLost = fmt.Errorf("%w: the cluster may have lost an earlier write of the key, which the device has to send again first", kv.ErrNotReady)
 
 // mustKeep reports whether a device has to keep a write that has reached its level.
 func (tr *ackTracker) mustKeep(w *waiter) bool {
@@ -39,7 +40,7 @@ func (tr *ackTracker) mustKeep(w *waiter) bool {
 func (p privateEngine) CheckDelivered(ctx context.Context, entry *lost.Entry) (lost.Verdict, error) {
 	e, sh, key := p.Owner, p.Owner.shared, string(entry.Key)
 	t, err := e.readable(ctx, entry.Table)
-	if err != nil && !errors.Is(err, ErrNoTable) {
+	if err != nil && !errors.Is(err, kv.ErrNoTable) {
 		return lost.Undecided, err
 	}
 	var d clock.Dot
@@ -58,7 +59,7 @@ func (p privateEngine) CheckDelivered(ctx context.Context, entry *lost.Entry) (l
 		return verdict, nil
 	}
 	// The waiter has no time to wait, but it counts this node only once the write is on its disk.
-	w := newWaiter(t, []replica.Write{{Key: key}}, []replica.Written{{Dot: d}}, AckQuorum, 0)
+	w := newWaiter(t, []replica.Write{{Key: key}}, []replica.Written{{Dot: d}}, kv.AckQuorum, 0)
 	w.table, w.isPerSite, w.lazySync = nil, false, false
 	_, err = e.awaitWaiter(ctx, w)
 	return lost.Present, err
@@ -88,7 +89,7 @@ func (sh *sharedState) lacksKept(t *table, key, context string) bool {
 // checkDelivered is CheckLost for a write that a device keeps.
 func (e *Engine) checkDelivered(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {
 	verdict, err := privateEngine{e}.CheckDelivered(ctx, entry)
-	if errors.Is(err, ErrNotAcknowledged) {
+	if errors.Is(err, kv.ErrNotAcknowledged) {
 		return lost.Answer{Verdict: lost.Undecided}, nil
 	}
 	return lost.Answer{Verdict: verdict}, err

@@ -30,7 +30,7 @@ func withChecks(w push.Write, checks push.Checks) push.Write {
 }
 
 func TestPushSaysWhenAMajorityHasTheWrite(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, b := c.Node("a"), c.Node("b")
 		require.Empty(t, s.pushes(a, s.creates("x", 1)).Reason)
@@ -50,12 +50,12 @@ func TestPushSaysWhenAMajorityHasTheWrite(t *testing.T) {
 }
 
 func TestNoNodeConfirmsAKeptWriteThatIsLost(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		isolate(c)
 		answer := s.pushes(c.Node("a"), s.creates("y", 1))
-		plain := engine.Entry{Key: "y", Context: answer.Context}
-		kept := engine.Entry{Key: "y", Context: answer.Context + push.Needs{Kept: []string{answer.Context}}.Suffix()}
+		plain := kv.Entry{Key: "y", Context: answer.Context}
+		kept := kv.Entry{Key: "y", Context: answer.Context + push.Needs{Kept: []string{answer.Context}}.Suffix()}
 		require.True(t, s.isConfirmed(c.Node("a"), kept))
 		require.False(t, s.isConfirmed(c.Node("b"), kept))
 
@@ -87,7 +87,7 @@ func TestNoDeviceKeepsAWriteWhileAMemberIsOlder(t *testing.T) {
 }
 
 func TestResentWriteNeedsAQuorumAndCountsOnceBehindLaterOnes(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		shown := get(t, a, "k")

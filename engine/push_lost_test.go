@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/push"
@@ -18,7 +17,7 @@ import (
 
 // loseWrite stores a write only at a new member, which then loses its disk. It returns what a client has read there.
 // The member's actor is then finalized, and with isRetired also retired.
-func loseWrite(t *testing.T, c *enginetest.Cluster, s *shop, w push.Write, isRetired bool) engine.Entry {
+func loseWrite(t *testing.T, c *enginetest.Cluster, s *shop, w push.Write, isRetired bool) kv.Entry {
 	t.Helper()
 	read := loseWrites(t, c, w.Key, isRetired, func(d *enginetest.Node) { require.Equal(t, push.Later, s.pushes(d, w).Outcome) })
 	require.Equal(t, w.Value, read.Value)
@@ -26,7 +25,7 @@ func loseWrite(t *testing.T, c *enginetest.Cluster, s *shop, w push.Write, isRet
 }
 
 // loseWrites is loseWrite for any writes of a key.
-func loseWrites(t *testing.T, c *enginetest.Cluster, key string, isRetired bool, write func(*enginetest.Node)) engine.Entry {
+func loseWrites(t *testing.T, c *enginetest.Cluster, key string, isRetired bool, write func(*enginetest.Node)) kv.Entry {
 	t.Helper()
 	d := c.Start("d", expectThree, new(enginetest.Disk).Use)
 	awaitAllReady(c)
@@ -64,10 +63,10 @@ func TestLostWriteIsAppliedBeforeTheEditOfItsReader(t *testing.T) {
 			t.Run(fmt.Sprintf("%s %+v", tc.name, how), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					c, _ := bootstrapStock(t)
-					a, before := c.Node("a"), engine.Entry{Key: "doc"}
+					a, before := c.Node("a"), kv.Entry{Key: "doc"}
 					activateAs(t, a, tc.handler, tc.handler)
 					if tc.hidesDeletes {
-						alterCarts(t, a, engine.TableOptions{Deletes: engine.HiddenDeletes})
+						alterCarts(t, a, kv.TableOptions{Deletes: kv.HiddenDeletes})
 					}
 					if tc.before != "" {
 						put(t, a, "carts", "doc", tc.before)

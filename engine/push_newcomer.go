@@ -6,6 +6,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A node that joins under a new name serves as soon as it has copied the data, and may be cut off before any
@@ -13,7 +14,7 @@ import (
 // a write that they have applied too, nothing would show that the two are duplicates. So it takes no pushes
 // until some member has its registration.
 
-var errNewcomer = fmt.Errorf("%w: this node has just joined, and no member has confirmed that yet: check its connection to them", ErrNotReady)
+var errNewcomer = fmt.Errorf("%w: this node has just joined, and no member has confirmed that yet: check its connection to them", kv.ErrNotReady)
 
 // isJoiningAsNew reports whether the catalogue lists members, but not this node.
 func (sh *sharedState) isJoiningAsNew() bool {

@@ -65,8 +65,8 @@ func (rb *pushedRebase) run(ctx context.Context) error {
 	switch {
 	case isOfErased:
 		return kv.ErrErased
-	case entry.State == Unavailable:
-		return fmt.Errorf("%w: %s", ErrNotReady, entry.Reason)
+	case entry.State == kv.Unavailable:
+		return fmt.Errorf("%w: %s", kv.ErrNotReady, entry.Reason)
 	case !isDecided(*entry):
 		return fmt.Errorf("%w, because the key is %s: resolve it, or discard the write", errDiscardedBase, entry.State)
 	case !entry.Exists():
@@ -104,7 +104,7 @@ func (rb *pushedRebase) applyChange(ctx context.Context, listed *merge.Listed) (
 		return nil, err
 	}
 	v := rb.result
-	if v.state != Resolved || v.absent {
+	if v.state != kv.Resolved || v.absent {
 		return nil, fmt.Errorf("%w, because the handler gives no value (%s): discard the write, and edit the key again",
 			errDiscardedBase, cmp.Or(v.reason, v.verdict))
 	}
@@ -128,7 +128,7 @@ func (rb *pushedRebase) checkTakesOnlyChange(ctx context.Context, present []byte
 	}
 	// In any other format, a write that changes nothing must leave the key as it is, or as the handler rewrites it anyway.
 	withBase, err := rb.mergeUnchanged(ctx, rb.base)
-	if err != nil || withBase.state != Resolved || mergecheck.Equal(withBase.value, present) {
+	if err != nil || withBase.state != kv.Resolved || mergecheck.Equal(withBase.value, present) {
 		return err
 	}
 	rewritten, err := rb.mergeUnchanged(ctx, present)

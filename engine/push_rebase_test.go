@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestRebasedWriteMergesLikeAnyOther(t *testing.T) {
@@ -14,7 +14,7 @@ func TestRebasedWriteMergesLikeAnyOther(t *testing.T) {
 		overlapAfterADiscard, unreadOverlapBeforeARebase)
 }
 
-func (l *lamp) rebased(seen engine.Entry, field string, n int) push.Write {
+func (l *lamp) rebased(seen kv.Entry, field string, n int) push.Write {
 	w := l.offline(seen, field, n)
 	w.Context = push.RebaseContext
 	return w
@@ -30,7 +30,7 @@ func newerPriceAfterADiscard(l *lamp) {
 
 func twoPricesAfterADiscard(l *lamp) {
 	monday := l.rebased(l.first, "price", 1)
-	tuesday := l.rebased(engine.Entry{Key: l.key, Value: monday.Value}, "price", 2)
+	tuesday := l.rebased(kv.Entry{Key: l.key, Value: monday.Value}, "price", 2)
 	l.set("b", "note", 1)
 	l.deliver(monday)
 	l.deliver(tuesday)

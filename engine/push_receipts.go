@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/receipt"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // receiptOf returns the receipt that a write gets if it is applied now, without its dots. The ID leaves out
@@ -37,7 +38,7 @@ func hashIf(exists bool, value []byte) xxh3.Uint128 {
 }
 
 var errUserReceiptsFull = fmt.Errorf("%w: the nodes keep too many receipts for this user's devices, so each must deliver its oldest write first: "+
-	"unblock or remove that write", ErrOverloaded)
+	"unblock or remove that write", kv.ErrOverloaded)
 
 // checkEndUserReceiptsLocked keeps a stranger from filling the node with receipts, by writing and deleting many keys under
 // a watermark that never rises. Above the limit, it accepts only a device's oldest undelivered write, whose receipt replaces

@@ -32,7 +32,7 @@ func openShop(t *testing.T, at *enginetest.Node) *shop {
 }
 
 // adds returns a write that adds n to what was read. Its watermark says that all earlier writes are delivered.
-func (s *shop) adds(read engine.Entry, n int) push.Write {
+func (s *shop) adds(read kv.Entry, n int) push.Write {
 	s.number++
 	return push.Write{
 		Device: s.id, Number: s.number, Mark: s.number, Table: "carts", TableID: s.tableID, Key: read.Key,
@@ -40,9 +40,9 @@ func (s *shop) adds(read engine.Entry, n int) push.Write {
 	}
 }
 
-func (s *shop) creates(key string, n int) push.Write { return s.adds(engine.Entry{Key: key}, n) }
+func (s *shop) creates(key string, n int) push.Write { return s.adds(kv.Entry{Key: key}, n) }
 
-func (s *shop) deletes(read engine.Entry) push.Write {
+func (s *shop) deletes(read kv.Entry) push.Write {
 	w := s.adds(read, 0)
 	w.Value, w.IsDelete = nil, true
 	return w
@@ -56,12 +56,12 @@ func (s *shop) pushes(at *enginetest.Node, w push.Write) push.Answer {
 }
 
 // delivers pushes a write that must be delivered, and returns what the device then shows.
-func (s *shop) delivers(at *enginetest.Node, w push.Write) engine.Entry {
+func (s *shop) delivers(at *enginetest.Node, w push.Write) kv.Entry {
 	s.t.Helper()
 	a := s.pushes(at, w)
 	require.Equal(s.t, push.Delivered, a.Outcome, a.Message)
 	require.Equal(s.t, s.tableID, a.TableID)
-	return engine.Entry{Key: w.Key, Value: w.Value, Context: a.Context}
+	return kv.Entry{Key: w.Key, Value: w.Value, Context: a.Context}
 }
 
 func (s *shop) isBlocked(at *enginetest.Node, w push.Write, reason kv.BlockReason) {
@@ -78,7 +78,7 @@ func (s *shop) isPutOff(at *enginetest.Node, w push.Write, why string) {
 	require.Contains(s.t, a.Message, why)
 }
 
-func (s *shop) isConfirmed(at *enginetest.Node, shown engine.Entry) bool {
+func (s *shop) isConfirmed(at *enginetest.Node, shown kv.Entry) bool {
 	return at.HasDelivery(push.Delivery{Table: "carts", TableID: s.tableID, Key: shown.Key, Context: shown.Context})
 }
 
@@ -115,7 +115,7 @@ func deleteCart(t *testing.T, at *enginetest.Node, key string) {
 }
 
 // withShop runs a test on the cluster of openSums.
-func withShop(t *testing.T, o engine.TableOptions, run func(t *testing.T, c *enginetest.Cluster, s *shop)) {
+func withShop(t *testing.T, o kv.TableOptions, run func(t *testing.T, c *enginetest.Cluster, s *shop)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := openSums(t, o)
@@ -124,7 +124,7 @@ func withShop(t *testing.T, o engine.TableOptions, run func(t *testing.T, c *eng
 }
 
 // withShopOnDisks runs a test on the nodes a and b, which have disks, and whose key k is 10.
-func withShopOnDisks(t *testing.T, o engine.TableOptions, run func(t *testing.T, c *enginetest.Cluster, s *shop, a, b *enginetest.Disk)) {
+func withShopOnDisks(t *testing.T, o kv.TableOptions, run func(t *testing.T, c *enginetest.Cluster, s *shop, a, b *enginetest.Disk)) {
 	t.Helper()
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -139,7 +139,7 @@ func withShopOnDisks(t *testing.T, o engine.TableOptions, run func(t *testing.T,
 }
 
 func TestPushCountsOnceThroughALostAnswerAndACorrection(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, b := c.Node("a"), c.Node("b")
 		first := s.adds(get(t, a, "k"), -3)
@@ -163,7 +163,7 @@ func TestPushCountsOnceThroughALostAnswerAndACorrection(t *testing.T) {
 }
 
 func TestPushOfACloneIsBlocked(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, read, clone := c.Node("a"), get(t, c.Node("a"), "k"), *s
 		s.delivers(a, s.adds(read, 1))
@@ -182,7 +182,7 @@ func TestPushOfACloneIsBlocked(t *testing.T) {
 }
 
 func TestPushThatWaitsForRoomIsCheckedAfterwards(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, read, clone := c.Node("a"), get(t, c.Node("a"), "k"), *s
 		writes, outcomes := []push.Write{s.adds(read, 1), clone.adds(read, 2)}, make([]push.Outcome, 2)
@@ -200,7 +200,7 @@ func TestPushThatWaitsForRoomIsCheckedAfterwards(t *testing.T) {
 }
 
 func TestWritesOfAPushWaitForTheDisksTogether(t *testing.T) {
-	withShopOnDisks(t, engine.TableOptions{Storage: engine.OnDisk}, func(t *testing.T, c *enginetest.Cluster, s *shop, diskA, diskB *enginetest.Disk) {
+	withShopOnDisks(t, kv.TableOptions{Storage: kv.OnDisk}, func(t *testing.T, c *enginetest.Cluster, s *shop, diskA, diskB *enginetest.Disk) {
 		t.Helper()
 		const slow = 20 * time.Millisecond
 		diskA.SetSlow(slow)
@@ -224,7 +224,7 @@ func TestWritesOfAPushWaitForTheDisksTogether(t *testing.T) {
 func TestPushIsBlockedByTheSiblingsOfAnUnresolvedKey(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, read := c.Node("a"), get(t, c.Node("a"), "k")
 		_, err := a.Disable(t.Context(), "carts")
@@ -242,10 +242,10 @@ func TestPushIsBlockedByTheSiblingsOfAnUnresolvedKey(t *testing.T) {
 }
 
 func TestPushAnswersEachWriteSeparately(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
-		_, err := a.CreateTable(t.Context(), "plain", engine.TableOptions{AcceptOldWrites: true})
+		_, err := a.CreateTable(t.Context(), "plain", kv.TableOptions{AcceptOldWrites: true})
 		require.NoError(t, err)
 		isolate(c)
 		add(t, c.Node("b"), 100)
@@ -274,7 +274,7 @@ func TestPushAnswersEachWriteSeparately(t *testing.T) {
 }
 
 func TestPushOnBothSidesOfASplitCountsOnce(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, b := c.Node("a"), c.Node("b")
 		w := s.adds(get(t, a, "k"), 1000)
@@ -295,7 +295,7 @@ func TestPushOnBothSidesOfASplitCountsOnce(t *testing.T) {
 }
 
 func TestRepeatedPushDoesNotUndoADelete(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, b := c.Node("a"), c.Node("b")
 		keys := []string{"put", "incr", "pushed", "update", "if-absent"}
@@ -317,9 +317,9 @@ func TestRepeatedPushDoesNotUndoADelete(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, 1, count, "only k")
 
-		_, err = a.Update(t.Context(), "carts", "update", func(there engine.Entry) ([]byte, error) { return []byte(plus(there, 1)), nil })
+		_, err = a.Update(t.Context(), "carts", "update", func(there kv.Entry) ([]byte, error) { return []byte(plus(there, 1)), nil })
 		require.NoError(t, err)
-		_, err = a.Put(t.Context(), "carts", []engine.KV{{Key: "if-absent", Value: []byte("1")}}, kv.IfAbsent())
+		_, err = a.Put(t.Context(), "carts", []kv.KV{{Key: "if-absent", Value: []byte("1")}}, kv.IfAbsent())
 		require.NoError(t, err)
 		put(t, a, "carts", "put", "1")
 		_, err = a.Incr(t.Context(), "carts", "incr", 1)
@@ -332,7 +332,7 @@ func TestRepeatedPushDoesNotUndoADelete(t *testing.T) {
 }
 
 func TestSettlingTwoRepetitionsDoesNotUndoADelete(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, w := c.Node("a"), s.creates("new", 7)
 		c.Net().Cut([]string{"b"}, []string{"c"})
@@ -352,7 +352,7 @@ func TestSettlingTwoRepetitionsDoesNotUndoADelete(t *testing.T) {
 }
 
 func TestPushCountsOnceAlthoughItsUserHasChanged(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, renamed := c.Node("a"), *s
 		renamed.user = "shop17"
@@ -376,7 +376,7 @@ func TestPushCountsOnceAlthoughItsUserHasChanged(t *testing.T) {
 }
 
 func TestUserCannotBlockThePushesOfAnother(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, read, other := c.Node("a"), get(t, c.Node("a"), "k"), *s
 		other.user = "other"
@@ -388,7 +388,7 @@ func TestUserCannotBlockThePushesOfAnother(t *testing.T) {
 }
 
 func TestBusyKeyKeepsFewReceiptsBehindABlockedWrite(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, blocked := c.Node("a"), s.creates("blocked", 1)
 		shown := get(t, a, "k")
@@ -411,7 +411,7 @@ func TestBusyKeyKeepsFewReceiptsBehindABlockedWrite(t *testing.T) {
 
 func TestPushesOfFurtherKeysWaitFarBehindABlockedWrite(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		const limit = 2048
 		var writes []push.Write
@@ -438,7 +438,7 @@ func TestPushesOfFurtherKeysWaitFarBehindABlockedWrite(t *testing.T) {
 }
 
 func TestPushConflictsWithWhatTheDeviceHasNotSeen(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		created := s.delivers(a, s.creates("k", 5))
@@ -465,7 +465,7 @@ func TestPushConflictsWithWhatTheDeviceHasNotSeen(t *testing.T) {
 
 func TestManyDevicesEditOneKey(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		const devices = 500
 		read := get(t, c.Node("a"), "k")
@@ -487,7 +487,7 @@ func TestManyDevicesEditOneKey(t *testing.T) {
 }
 
 func TestTimeToLiveOfAPushStartsOnArrival(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, w := c.Node("a"), s.creates("new", 5)
 		w.TTL, w.EditTime = new(2*time.Second), time.Now().Add(-time.Hour)
@@ -497,7 +497,7 @@ func TestTimeToLiveOfAPushStartsOnArrival(t *testing.T) {
 }
 
 func TestPushIsAnsweredOnlyAtTheLevelOfItsTable(t *testing.T) {
-	o := engine.TableOptions{Storage: engine.OnDisk, Ack: engine.AckLocal, Sync: "1s"}
+	o := kv.TableOptions{Storage: kv.OnDisk, Ack: kv.AckLocal, Sync: "1s"}
 	withShopOnDisks(t, o, func(t *testing.T, c *enginetest.Cluster, s *shop, diskA, diskB *enginetest.Disk) {
 		t.Helper()
 		a := c.Node("a")
@@ -536,7 +536,7 @@ func TestPushIsAnsweredOnlyAtTheLevelOfItsTable(t *testing.T) {
 }
 
 func TestPushNeedsTheQuorumOfItsTable(t *testing.T) {
-	withShop(t, engine.TableOptions{Ack: engine.AckQuorum}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{Ack: kv.AckQuorum}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		w := s.adds(get(t, a, "k"), 1)
@@ -548,7 +548,7 @@ func TestPushNeedsTheQuorumOfItsTable(t *testing.T) {
 }
 
 func TestCoreThatStartedEmptyTakesNoPushBeforeItHasSynced(t *testing.T) {
-	withShopOnDisks(t, engine.TableOptions{Storage: engine.InMemory}, func(t *testing.T, c *enginetest.Cluster, s *shop, diskA, _ *enginetest.Disk) {
+	withShopOnDisks(t, kv.TableOptions{Storage: kv.InMemory}, func(t *testing.T, c *enginetest.Cluster, s *shop, diskA, _ *enginetest.Disk) {
 		t.Helper()
 		w := s.creates("new", 1)
 		s.delivers(c.Node("a"), w)
@@ -567,9 +567,9 @@ func TestCoreThatStartedEmptyTakesNoPushBeforeItHasSynced(t *testing.T) {
 }
 
 func TestCoreThatRestartsAloneFromItsDiskTakesPushes(t *testing.T) {
-	withShopOnDisks(t, engine.TableOptions{Storage: engine.OnDisk}, func(t *testing.T, c *enginetest.Cluster, s *shop, diskA, _ *enginetest.Disk) {
+	withShopOnDisks(t, kv.TableOptions{Storage: kv.OnDisk}, func(t *testing.T, c *enginetest.Cluster, s *shop, diskA, _ *enginetest.Disk) {
 		t.Helper()
-		_, err := c.Node("a").CreateTable(t.Context(), "empty", engine.TableOptions{Storage: engine.OnDisk})
+		_, err := c.Node("a").CreateTable(t.Context(), "empty", kv.TableOptions{Storage: kv.OnDisk})
 		require.NoError(t, err)
 		_, err = c.Node("a").Activate(t.Context(), "empty", "sum")
 		require.NoError(t, err)
@@ -591,7 +591,7 @@ func TestCoreThatRestartsAloneFromItsDiskTakesPushes(t *testing.T) {
 }
 
 func TestReceiptsStayWhileAMemberLacksTheWatermark(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		b := c.Node("b")
 		isolate(c)
@@ -618,7 +618,7 @@ func TestReceiptsStayWhileAMemberLacksTheWatermark(t *testing.T) {
 
 func TestEditOfALostVersionWaitsUntilItsActorIsFinalized(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, b := c.Node("a"), c.Node("b")
 		put(t, a, "carts", "deleted", "1")
@@ -655,7 +655,7 @@ func TestPushCountsOnceAfterAllNodesHaveBeenReplaced(t *testing.T) {
 			return n
 		}
 		at := join("installer") // the module keeps its actor alive
-		_, err := at.CreateTable(t.Context(), "carts", engine.TableOptions{})
+		_, err := at.CreateTable(t.Context(), "carts", kv.TableOptions{})
 		require.NoError(t, err)
 		activateAs(t, at, "sum", "sum")
 		at = join("a")
@@ -701,7 +701,7 @@ func TestContextsOfADeviceOutliveTheRecordsOfRetirement(t *testing.T) {
 			return n
 		}
 		at := join("first")
-		_, err := at.CreateTable(t.Context(), "carts", engine.TableOptions{})
+		_, err := at.CreateTable(t.Context(), "carts", kv.TableOptions{})
 		require.NoError(t, err)
 		activateAs(t, at, "sum", "sum")
 		replace := func(name string, prefixes ...string) { // and write to every partition
@@ -740,10 +740,10 @@ func TestContextsOfADeviceOutliveTheRecordsOfRetirement(t *testing.T) {
 }
 
 func TestEditOfAVersionByAnUnknownActorWaitsForAllMembers(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
-		w := s.adds(engine.Entry{Key: "k", Value: []byte("3"), Context: engine.ContextOfUnknownActor(a.Engine, "carts", "k")}, 1)
+		w := s.adds(kv.Entry{Key: "k", Value: []byte("3"), Context: engine.ContextOfUnknownActor(a.Engine, "carts", "k")}, 1)
 		isolate(c)
 		s.isPutOff(a, w, "has not arrived")
 		heal(c)

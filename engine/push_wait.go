@@ -44,12 +44,12 @@ func (b *pushBatch) apply(c *Core) {
 
 // pushLevel returns the level that a device's write must reach. The device forgets the write afterwards, so
 // one node is not enough while others are connected. It does not keep a write a second time, so that needs a quorum.
-func pushLevel(t *table, checks push.Checks) AckLevel {
+func pushLevel(t *table, checks push.Checks) kv.AckLevel {
 	switch {
 	case checks.IsResent && t.options.Ack != kv.AckRemote:
-		return AckQuorum
-	case t.options.Ack == AckLocal:
-		return AckAll
+		return kv.AckQuorum
+	case t.options.Ack == kv.AckLocal:
+		return kv.AckAll
 	}
 	return t.options.Ack
 }

@@ -62,7 +62,7 @@ func SummarizeReceipts(e *Engine) (out []kv.TableReceipts) {
 		for _, sum := range totals.Tables() {
 			t, largest := tables[sum.Name], sum.Largest()
 			out = append(out, kv.TableReceipts{
-				Table: t.name, InMemory: t.options.Storage != OnDisk, Devices: sum.NumDevices(), Bytes: sum.Bytes,
+				Table: t.name, InMemory: t.options.Storage != kv.OnDisk, Devices: sum.NumDevices(), Bytes: sum.Bytes,
 				LaggingBytes: sum.LaggingBytes, Lagging: e.shared.holdingBackReceipts(t, sum),
 				LargestDevice: push.DeviceID(largest.Device.Device).String(), LargestBytes: largest.OwnBytes(),
 			})
@@ -76,7 +76,7 @@ func (e *Engine) Receipts() (out []push.Receipts) {
 	e.shared.receipts.read(e.shared.store, func(totals *receipt.Totals, tables map[string]*table) {
 		for _, sum := range totals.Tables() {
 			t := tables[sum.Name]
-			all := push.Receipts{Table: t.name, InMemory: t.options.Storage != OnDisk, Lagging: e.shared.holdingBackReceipts(t, sum)}
+			all := push.Receipts{Table: t.name, InMemory: t.options.Storage != kv.OnDisk, Lagging: e.shared.holdingBackReceipts(t, sum)}
 			for s := range sum.Shares() {
 				all.Devices = append(all.Devices, push.DeviceReceipts{
 					User: s.Device.User, Device: s.Device.Device, Count: s.Count, Bytes: s.Bytes, BelowMark: s.BelowWatermark, LastWrite: time.UnixMilli(s.LastTime).UTC(),

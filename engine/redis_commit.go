@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // errStaleBatch means that a batch was not committed, and must be routed and run again.
@@ -84,7 +85,7 @@ func (e *Engine) beginBatchLocked(ctx context.Context, t *table) {
 	run := t.batches
 	run.keyspace.begin(ctx, e, t, true)
 	run.tx.Scripts, run.metSiblings = e.shared.cfg.Scripts, false
-	run.tx.DefaultTTL, run.tx.LargeBytes = ttlOf(t, WriteOptions{}), e.largeBytes
+	run.tx.DefaultTTL, run.tx.LargeBytes = ttlOf(t, kv.WriteOptions{}), e.largeBytes
 	run.tx.Missing = e.shared.missingWrites(t)
 }
 

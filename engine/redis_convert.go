@@ -21,10 +21,10 @@ import (
 var (
 	errRedisStripped = errors.New("this node had a Redis table while it was standalone, but the cluster has " +
 		"another type of table with this name: its keys were added to an ordinary table, with hashes and sets as JSON unless that exceeds 8 MiB")
-	errBecameRedis = reword.As("the table has just become a Redis table: try again", ErrNotReady)
+	errBecameRedis = reword.As("the table has just become a Redis table: try again", kv.ErrNotReady)
 )
 
-func withoutRedis(o TableOptions) TableOptions {
+func withoutRedis(o kv.TableOptions) kv.TableOptions {
 	if o.Type == kv.Redis {
 		o.Type = kv.Set
 	}
@@ -32,7 +32,7 @@ func withoutRedis(o TableOptions) TableOptions {
 }
 
 // understandsValuesOf reports whether t can store the references or typed values of another table.
-func (t *table) understandsValuesOf(o TableOptions) bool {
+func (t *table) understandsValuesOf(o kv.TableOptions) bool {
 	return !(kinds.TraitsOf(&o) &^ t.traits).Has(kinds.References | kinds.TypedValues)
 }
 
@@ -62,7 +62,7 @@ func (t *table) archivable(versions []replica.Version) []replica.Version {
 }
 
 // convertVersions returns the versions of a key for a table that may have another type.
-func convertVersions(versions []replica.Version, from, to TableOptions) []replica.Version {
+func convertVersions(versions []replica.Version, from, to kv.TableOptions) []replica.Version {
 	if (from.Type == kv.Redis) == (to.Type == kv.Redis) || !slices.ContainsFunc(versions, isTyped) {
 		return versions
 	}
@@ -83,7 +83,7 @@ func displayedVersions(versions []replica.Version) (out []replica.Version) {
 		values, versions = []value.Value{value.Merge(values)}, versions[len(versions)-1:]
 	}
 	for i, v := range values {
-		if text, _ := v.Display(); v.Exists() && len(text) <= MaxValueBytes {
+		if text, _ := v.Display(); v.Exists() && len(text) <= kv.MaxValueBytes {
 			out = append(out, replica.Version{Dot: versions[i].Dot, Stamp: versions[i].Stamp, Value: text, Ends: redisExpiry(v.Expires)})
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // batchKey stands for the keys of a batch in its request, since they are known only once it has run.
@@ -30,7 +31,7 @@ const (
 	keyOverheadBytes = 32
 )
 
-var errBatchLate = fmt.Errorf("%w: the table's home node is busy, or is catching up with the other members; nothing was written", ErrOverloaded)
+var errBatchLate = fmt.Errorf("%w: the table's home node is busy, or is catching up with the other members; nothing was written", kv.ErrOverloaded)
 
 // batchFrame is a request with a batch. Timeout is how long its sender still waits.
 type batchFrame struct {
@@ -99,7 +100,7 @@ func (rs *requesters) retain(one *receivedRequest, size int) {
 		return
 	}
 	// The result with one value of the largest size must not crowd out the small ones after it.
-	budget := min(rs.shared.cfg.Memory.Scale(maxRetainedResultBytes)+MaxValueBytes, maxRetainedResultBytes)
+	budget := min(rs.shared.cfg.Memory.Scale(maxRetainedResultBytes)+kv.MaxValueBytes, maxRetainedResultBytes)
 	if retained := rs.shared.retainedBytes.Load(); retained+int64(size) > budget && (retained > 0 || size > maxRetainedResultBytes) {
 		one.answer, one.keys = rs.shared.store.sendAnswer(answer{err: errUnanswered}, nil), nil
 		return

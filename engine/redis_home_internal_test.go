@@ -16,6 +16,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func runRedisScenario(t *testing.T, scenario func(w *simWorld, home, other *simNode)) {
@@ -58,7 +59,7 @@ func (w *simWorld) stallHandoffs(home *simNode) {
 // timeUntilAccepted repeats a command for as long as it is refused.
 func (n *simNode) timeUntilAccepted(command string) time.Duration {
 	began := n.w.now
-	n.w.await("a write is accepted", func() bool { return !errors.Is(n.submit(command), ErrOverloaded) })
+	n.w.await("a write is accepted", func() bool { return !errors.Is(n.submit(command), kv.ErrOverloaded) })
 	return n.w.now - began
 }
 
@@ -81,7 +82,7 @@ func TestWritesWaitTenSecondsForTheHandoffAndThenRaiseAnAlarm(t *testing.T) {
 func TestPauseDoesNotCountAsWaitingForTheHandoff(t *testing.T) {
 	runRedisScenario(t, func(w *simWorld, home, _ *simNode) {
 		w.stallHandoffs(home)
-		require.ErrorIs(w.t, home.submit("INCR n"), ErrOverloaded)
+		require.ErrorIs(w.t, home.submit("INCR n"), kv.ErrOverloaded)
 		home.isPaused, w.dropped = true, 0
 		w.run(tableHandoffTimeout)
 		home.resume()
@@ -166,8 +167,8 @@ func TestResultThatTheHomeCannotRetainIsInDoubtIfItsFrameIsLost(t *testing.T) {
 		}
 		require.NoError(w.t, other.submit("SET large "+strings.Repeat("v", room), "GET large"))
 		require.NoError(w.t, loseFirstAnswer("GET n"))
-		require.ErrorIs(w.t, loseFirstAnswer("GET large"), ErrNotAcknowledged)
-		require.ErrorIs(w.t, loseFirstAnswer(fmt.Sprintf("EXISTS %[1]s1 %[1]s2 %[1]s3 %[1]s4 %[1]s5", long)), ErrNotAcknowledged)
+		require.ErrorIs(w.t, loseFirstAnswer("GET large"), kv.ErrNotAcknowledged)
+		require.ErrorIs(w.t, loseFirstAnswer(fmt.Sprintf("EXISTS %[1]s1 %[1]s2 %[1]s3 %[1]s4 %[1]s5", long)), kv.ErrNotAcknowledged)
 		require.NoError(w.t, loseFirstAnswer("GET n"))
 		require.Equal(w.t, "4", home.counter())
 		w.run(answerRetention + time.Second)
@@ -181,7 +182,7 @@ func TestHomeRefusesBatchesWhileTooManyResultsAwaitAcknowledgements(t *testing.T
 		w.nodes[1].isPaused = true
 		other.spawn(func(task *simTask) { _ = (&simClient{simTask: task}).submit("INCR n") })
 		w.after(resendAfter, w.nodes[1].resume) // then both run at once
-		require.ErrorIs(w.t, other.submit("INCR n"), ErrOverloaded)
+		require.ErrorIs(w.t, other.submit("INCR n"), kv.ErrOverloaded)
 		w.run(time.Second)
 		require.NoError(w.t, other.submit("INCR n"))
 		require.Equal(w.t, "2", other.counter())
@@ -220,7 +221,7 @@ func TestHomeGivesUpItsGrantWhenAMemberThatHearsNobodyWrites(t *testing.T) {
 func TestNodeThatIsAboutToRestartConfirmsOnlyWritesThatItCanRead(t *testing.T) {
 	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
 		_, err := home.Call(func(ctx context.Context, e *Engine) error {
-			_, err := e.AlterTable(ctx, simTable, TableOptions{Ack: AckLocal})
+			_, err := e.AlterTable(ctx, simTable, kv.TableOptions{Ack: kv.AckLocal})
 			return err
 		}, func(int, error) {})
 		require.NoError(w.t, err)
@@ -230,7 +231,7 @@ func TestNodeThatIsAboutToRestartConfirmsOnlyWritesThatItCanRead(t *testing.T) {
 			other.core.shared.frozen.Store(true)
 			home.resume()
 		})
-		require.ErrorIs(w.t, other.submit("INCR n"), ErrNotAcknowledged)
+		require.ErrorIs(w.t, other.submit("INCR n"), kv.ErrNotAcknowledged)
 		require.Equal(w.t, "1", home.counter())
 	})
 }

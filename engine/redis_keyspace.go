@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/features/redis"
 	"github.com/kvnode/kvnode/internal/features/redis/value"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // keyspace implements redis.Keyspace on this node's copy of a table.
@@ -112,7 +113,7 @@ func (k *keyspace) rowAndView(key string, versions []replica.Version) (redis.Row
 		return redis.Row{Value: value.Merge(redisValues(versions))}, view{}
 	}
 	v := k.shared.viewOfSiblings(k.ctx, k.t, strings.Clone(key), replica.Canonical(versions))
-	return redis.Row{Value: value.Decode(v.redis.stored), IsUndecided: v.state != Single && v.state != Resolved}, v
+	return redis.Row{Value: value.Decode(v.redis.stored), IsUndecided: v.state != kv.Single && v.state != kv.Resolved}, v
 }
 
 func (k *keyspace) Version(key string) uint64 {

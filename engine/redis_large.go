@@ -107,7 +107,7 @@ func (g *batchGroup) apply(c *Core) {
 	if c.home.large.inFlight = g; g.acks == nil {
 		return
 	}
-	g.acks.level, g.acks.table, g.acks.timeout, g.acks.done = AckAll, nil, maxGroupFlight, func(int, error) {}
+	g.acks.level, g.acks.table, g.acks.timeout, g.acks.done = kv.AckAll, nil, maxGroupFlight, func(int, error) {}
 	for _, job := range g.jobs {
 		r := job.request
 		g.acks.timeout = min(g.acks.timeout, r.timeout-c.now.Sub(r.arrived)-4*TickInterval)
@@ -155,7 +155,7 @@ func (run *batchRunner) runGroup(ctx context.Context, e *Engine, g *batchGroup) 
 	}
 	ctx = caller.WithUser(ctx, jobs[0].user)
 	n, err := e.runTogetherLocked(ctx, jobs)
-	if n > 1 && (errors.Is(err, kv.ErrMemoryFull) || errors.Is(err, ErrDiskFull)) {
+	if n > 1 && (errors.Is(err, kv.ErrMemoryFull) || errors.Is(err, kv.ErrDiskFull)) {
 		run.reset()
 		n, err = e.runTogetherLocked(ctx, jobs[:1]) // alone, it may only remove data
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const largeSetMembers, largeSetBytes = 300, largeSetMembers << 10
@@ -46,10 +47,10 @@ func TestRedisHistoriesInGroupsWithNetworkSplits(t *testing.T) {
 	runRedisHistories(t, 5, p)
 }
 
-func (n *simNode) createLargeSet(level AckLevel) {
+func (n *simNode) createLargeSet(level kv.AckLevel) {
 	w := n.w
 	_, err := n.Call(func(ctx context.Context, e *Engine) error {
-		_, err := e.AlterTable(ctx, simTable, TableOptions{Ack: level})
+		_, err := e.AlterTable(ctx, simTable, kv.TableOptions{Ack: level})
 		return err
 	}, func(int, error) {})
 	require.NoError(w.t, err)
@@ -89,7 +90,7 @@ func sumOfFlags(c *simClient, command string) int {
 
 func TestWritersOfALargeSetShareVersionsAndLetOthersPass(t *testing.T) {
 	const writers, rounds = 30, 3
-	for _, level := range []AckLevel{AckAll, AckLocal} {
+	for _, level := range []kv.AckLevel{kv.AckAll, kv.AckLocal} {
 		runRedisScenario(t, func(w *simWorld, home, other *simNode) {
 			home.createLargeSet(level)
 			before, done := w.sentBytes, w.addToLargeSet(w.nodes, writers, rounds)
@@ -113,7 +114,7 @@ func TestWritersOfALargeSetShareVersionsAndLetOthersPass(t *testing.T) {
 
 func TestOneLargeVersionIsInFlightAndAPauseFollowsIt(t *testing.T) {
 	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
-		home.createLargeSet(AckLocal)
+		home.createLargeSet(kv.AckLocal)
 		require.NoError(w.t, other.submit("INCR n"))
 		versions := func() uint64 {
 			held, err := home.Held(simTable, "large")

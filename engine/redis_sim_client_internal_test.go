@@ -13,6 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/base/format/resp"
 	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -100,13 +101,13 @@ func (c *simClient) write(watches []redis.Watch, commands ...string) (replies []
 	b := &redis.Batch{Commands: encodeCommands(commands...), Writes: true, IsTransaction: watches != nil, Watches: watches}
 	err := RedisTables(c.n.engine).Run(call, simTable, b, &c.result)
 	switch {
-	case errors.Is(err, ErrNotAcknowledged) || err == nil && c.n.isDown:
+	case errors.Is(err, kv.ErrNotAcknowledged) || err == nil && c.n.isDown:
 		w.count("in doubt", c.n.name, began, commands, err)
 		w.check(promiseCertain, call.wasBehindScript, "%s is in doubt about %s: %v", c.n.name, marker, err)
 		applied.most = 1
 	case err != nil:
 		w.count("refused", c.n.name, began, commands, err)
-		w.check(promiseMerged, errors.Is(err, ErrOverloaded) || errors.Is(err, ErrNotReady) || errors.Is(err, ErrClosed), "not UNAVAILABLE: %v", err)
+		w.check(promiseMerged, errors.Is(err, kv.ErrOverloaded) || errors.Is(err, kv.ErrNotReady) || errors.Is(err, kv.ErrClosed), "not UNAVAILABLE: %v", err)
 	case len(scalarsOf(c.result.Replies)) == 1:
 		w.count("aborted transfer")
 	default:
@@ -202,7 +203,7 @@ func (c *simClient) setOwnKey() {
 	if c.sleep(c.w.upTo(200 * time.Millisecond)); c.n.isDown {
 		return
 	}
-	if _, err := c.n.engine.Put(c.newCall(), simTable, []KV{{Key: c.ownKey, Value: []byte(text)}}); err != nil {
+	if _, err := c.n.engine.Put(c.newCall(), simTable, []kv.KV{{Key: c.ownKey, Value: []byte(text)}}); err != nil {
 		c.ownKey = "" // the write may still be applied
 		return
 	}

@@ -147,17 +147,17 @@ func (w *simWorld) startCluster() {
 		w.startNew(20)
 	}
 	w.await("all are ready", func() bool { return len(w.serving()) == 3 })
-	options := TableOptions{Type: kv.Redis}
+	options := kv.TableOptions{Type: kv.Redis}
 	if w.hasDisks {
-		options.Storage = OnDisk
+		options.Storage = kv.OnDisk
 	}
 	if w.promise == promiseExclusive && w.chance(0.3) {
-		options.Ack = AckLocal // then only the handoff brings the writes to the next home node
+		options.Ack = kv.AckLocal // then only the handoff brings the writes to the next home node
 	}
 	w.createTable(options)
 }
 
-func (w *simWorld) createTable(options TableOptions) {
+func (w *simWorld) createTable(options kv.TableOptions) {
 	w.await("the table is created", func() bool {
 		_, err := w.nodes[0].Call(func(ctx context.Context, e *Engine) error {
 			_, err := e.CreateTable(ctx, simTable, options)

@@ -20,7 +20,7 @@ import (
 func (c *simClient) do(commands ...string) []string {
 	for {
 		err := c.submit(commands...)
-		if !errors.Is(err, ErrOverloaded) && !errors.Is(err, ErrNotReady) {
+		if !errors.Is(err, kv.ErrOverloaded) && !errors.Is(err, kv.ErrNotReady) {
 			c.w.check(promiseMerged, err == nil, "%s cannot run %q: %v", c.n.name, commands, err)
 			return scalarsOf(c.result.Replies)
 		}
@@ -108,7 +108,7 @@ func TestDeleteSparesAKeyThatTheOtherSideCreatedButEndsASession(t *testing.T) {
 		w.asClient(home, func(c *simClient) {
 			_, err := home.engine.Delete(c.newCall(), simTable, []string{"cart2", "session2"})
 			require.NoError(w.t, err)
-			_, err = home.engine.Put(c.newCall(), simTable, []KV{{Key: "reset", Value: []byte("0")}})
+			_, err = home.engine.Put(c.newCall(), simTable, []kv.KV{{Key: "reset", Value: []byte("0")}})
 			require.NoError(w.t, err)
 		})
 		other.do("HSET session seen 1", "HSET session2 seen 1")
@@ -140,7 +140,7 @@ func runSitesWith(t *testing.T, p simProfile, seed, nodesPerSite int, scenario f
 			w.startNew(20)
 		}
 		w.await("all are ready", w.isConverged)
-		w.createTable(TableOptions{Type: kv.Redis, Scope: kv.SiteScope})
+		w.createTable(kv.TableOptions{Type: kv.Redis, Scope: kv.SiteScope})
 		for from := range sites {
 			for to := range sites {
 				if sites[from] != sites[to] {
@@ -240,7 +240,7 @@ func TestOnlyMergesThatDiscardSomethingReachTheJournalOfASite(t *testing.T) {
 			n.do("INCR n", fmt.Sprintf("HSET cart %s 1", n.name), "SET motto "+n.name)
 		}
 		w.heal()
-		conflicts := w.nodes[0].core.shared.listed(JournalOptions{})
+		conflicts := w.nodes[0].core.shared.listed(kv.JournalOptions{})
 		require.Len(w.t, conflicts, 1)
 		require.Equal(w.t, "motto", conflicts[0].Key)
 		require.GreaterOrEqual(w.t, w.nodes[0].core.shared.store.tables[simTable].counts.routineMerges.Load(), uint64(2))

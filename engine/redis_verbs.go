@@ -15,11 +15,11 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-var errNoVerdict = fmt.Errorf("%w: the table's handler has no verdict on the key: put a value, or resolve the conflict", ErrConflict)
+var errNoVerdict = fmt.Errorf("%w: the table's handler has no verdict on the key: put a value, or resolve the conflict", kv.ErrConflict)
 
 // storeAsStrings converts the writes that were built from the arguments of a put. Of an exported
 // conflict between strings it keeps the siblings. Those of a counter would lose their lines.
-func storeAsStrings(ws []replica.Write, kvs []KV) (err error) {
+func storeAsStrings(ws []replica.Write, kvs []kv.KV) (err error) {
 	for i, given := range kvs {
 		if ws[i].Value, err = redis.StoredString(given.Key, ws[i].Value, given.Type); err != nil {
 			return err
@@ -31,7 +31,7 @@ func storeAsStrings(ws []replica.Write, kvs []KV) (err error) {
 	return nil
 }
 
-func storeSiblingsAsStrings(f *replica.Fork, given KV) error {
+func storeSiblingsAsStrings(f *replica.Fork, given kv.KV) error {
 	for i, s := range given.Siblings {
 		stored, err := redis.StoredString(given.Key, s.Value, s.Type)
 		switch {
@@ -50,15 +50,15 @@ func storeSiblingsAsStrings(f *replica.Fork, given KV) error {
 }
 
 // rewriteRedis writes a key's merged value back, with a new time to live unless ttl is nil.
-func (e *Engine) rewriteRedis(ctx context.Context, t *table, key string, op operation, ttl *time.Duration) (Written, error) {
-	return e.update(ctx, t, key, op, func(there Entry) (replica.Write, error) {
+func (e *Engine) rewriteRedis(ctx context.Context, t *table, key string, op operation, ttl *time.Duration) (kv.Written, error) {
+	return e.update(ctx, t, key, op, func(there kv.Entry) (replica.Write, error) {
 		switch {
-		case there.State == Unavailable:
+		case there.State == kv.Unavailable:
 			return replica.Write{}, errUnavailable
 		case !isDecided(there):
 			return replica.Write{}, errNoVerdict
 		case ttl != nil && !there.Exists():
-			return replica.Write{}, ErrNotFound
+			return replica.Write{}, kv.ErrNotFound
 		}
 		// If these are not the versions of the entry any more, the write's condition fails.
 		w := t.mergedWrite(key, e.shared.viewOfSiblings(ctx, t, key, t.siblings(key)))

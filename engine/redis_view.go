@@ -57,7 +57,7 @@ func (t *table) orMerged(v view, versions []replica.Version) view {
 	if !t.hasTypedValues() || v.redis != nil {
 		return v
 	}
-	if t.isWhole() && v.state != Single && v.state != Resolved {
+	if t.isWhole() && v.state != kv.Single && v.state != kv.Resolved {
 		return v.showing(value.Newest(redisValues(versions)))
 	}
 	return v.showing(value.Merge(redisValues(versions)))
@@ -92,18 +92,18 @@ func resolveRedis(ctx context.Context, loaded LoadedHandler, key string, version
 		}
 		last, err = runHandler(ctx, loaded, key+c.KeySuffix, sides, base, c.Base != nil && base == nil)
 		found.add(last.Overlaps, last.NumOverlaps)
-		if fuel += last.Fuel; last.Kind == VerdictValue {
+		if fuel += last.Fuel; last.Kind == kv.VerdictValue {
 			return value.NewString(last.Value), err == nil
 		}
-		return value.Deleted(), err == nil && last.Kind == VerdictDelete
+		return value.Deleted(), err == nil && last.Kind == kv.VerdictDelete
 	})
 	switch {
 	case !isDecided:
 		result = value.Merge(redisValues(versions))
 	case result.Exists():
-		last.Kind = VerdictValue
+		last.Kind = kv.VerdictValue
 	default:
-		last.Kind = VerdictDelete
+		last.Kind = kv.VerdictDelete
 	}
 	last.Fuel, last.Overlaps, last.NumOverlaps = fuel, found.places, found.count
 	return viewOf(versions, last).showing(result), err
@@ -120,7 +120,7 @@ func (e *Engine) redisValueOf(ctx context.Context, t *table, key string) (_ []by
 	versions := e.shared.unexpired(t, t.siblings(key))
 	entry := e.entry(ctx, t, key, versions)
 	if !entry.Exists() {
-		return nil, version, ErrNotFound
+		return nil, version, kv.ErrNotFound
 	}
 	if len(versions) == 1 {
 		version = versions[0].Dot
@@ -129,7 +129,7 @@ func (e *Engine) redisValueOf(ctx context.Context, t *table, key string) (_ []by
 }
 
 // showRedisEntry converts an entry that was built from stored values and their view.
-func (sh *sharedState) showRedisEntry(e *Entry, t *table, v view) {
+func (sh *sharedState) showRedisEntry(e *kv.Entry, t *table, v view) {
 	e.Siblings, e.Base = showRedisVersions(e.Siblings, e.Base)
 	if len(e.Siblings) == 1 {
 		e.Value, e.Type, e.Deleted = e.Siblings[0].Value, e.Siblings[0].Type, e.Siblings[0].Deleted
@@ -148,7 +148,7 @@ func (sh *sharedState) showRedisEntry(e *Entry, t *table, v view) {
 }
 
 // showRedisVersions returns copies, because the journal shares its versions.
-func showRedisVersions(versions []Version, base *Version) ([]Version, *Version) {
+func showRedisVersions(versions []kv.Version, base *kv.Version) ([]kv.Version, *kv.Version) {
 	versions = slices.Clone(versions)
 	for i, v := range versions {
 		versions[i] = showRedisVersion(v)
@@ -160,7 +160,7 @@ func showRedisVersions(versions []Version, base *Version) ([]Version, *Version) 
 }
 
 // showRedisVersion shows an empty hash or set as a delete, and dates a string as a handler sees it.
-func showRedisVersion(v Version) Version {
+func showRedisVersion(v kv.Version) kv.Version {
 	decoded := value.Decode(value.Stored{Bytes: v.Value, IsDeleted: v.Deleted, Stamp: v.Stamp})
 	if v.Value, v.Type = decoded.Display(); !decoded.Exists() {
 		v.Value, v.Deleted = nil, true

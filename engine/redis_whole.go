@@ -115,7 +115,7 @@ func resolveWhole(ctx context.Context, h wholeHandler, key string, sides []repli
 	}
 	switch {
 	case !slices.ContainsFunc(redisValues(sides), func(v value.Value) bool { return v.Exists() }):
-		return Verdict{}, Verdict{Kind: VerdictDelete}, nil
+		return Verdict{}, Verdict{Kind: kv.VerdictDelete}, nil
 	case len(changed) == 0:
 		return Verdict{}, verdictFor(sides[0]), nil
 	case len(changed) == 1:
@@ -127,7 +127,7 @@ func resolveWhole(ctx context.Context, h wholeHandler, key string, sides []repli
 	default:
 		answer, err = showWhole(key, sides, from).run(ctx, h.LoadedHandler)
 	}
-	if result = answer; err != nil || answer.Kind != VerdictValue {
+	if result = answer; err != nil || answer.Kind != kv.VerdictValue {
 		return answer, result, err
 	}
 	return answer, typedVerdict(answer, redisValues(sides)), nil
@@ -160,19 +160,19 @@ func (c wholeCall) run(ctx context.Context, loaded LoadedHandler) (Verdict, erro
 
 func verdictFor(winner replica.Version) Verdict {
 	if !new(redisValue(winner)).Exists() {
-		return Verdict{Kind: VerdictDelete}
+		return Verdict{Kind: kv.VerdictDelete}
 	}
-	return Verdict{Kind: VerdictValue, Value: winner.Value}
+	return Verdict{Kind: kv.VerdictValue, Value: winner.Value}
 }
 
 func typedVerdict(v Verdict, sides []value.Value) Verdict {
 	switch decided, err := value.ParseVerdict(v.Value, sides); {
 	case err != nil:
-		return Verdict{Kind: VerdictError, Reason: "the handler's value does not fit the key's type: " + err.Error(), Fuel: v.Fuel}
+		return Verdict{Kind: kv.VerdictError, Reason: "the handler's value does not fit the key's type: " + err.Error(), Fuel: v.Fuel}
 	case decided.Exists():
 		v.Value = decided.Encode().Bytes
 	default:
-		v.Kind, v.Value = VerdictDelete, nil
+		v.Kind, v.Value = kv.VerdictDelete, nil
 	}
 	return v
 }
@@ -207,15 +207,15 @@ func rebasedView(versions []replica.Version, verdict Verdict) view {
 	if !isMerge(string(verdict.Kind)) {
 		return viewOf(versions, verdict).showing(value.Newest(siblings))
 	}
-	decided := value.Rebase(value.Decode(value.Stored{Bytes: verdict.Value, IsDeleted: verdict.Kind == VerdictDelete}), siblings)
+	decided := value.Rebase(value.Decode(value.Stored{Bytes: verdict.Value, IsDeleted: verdict.Kind == kv.VerdictDelete}), siblings)
 	if !decided.Exists() {
-		verdict.Kind = VerdictDelete
+		verdict.Kind = kv.VerdictDelete
 	}
 	return viewOf(versions, verdict).showing(decided)
 }
 
 // storedResult returns the stored form of what an entry shows of its versions.
-func (e *Engine) storedResult(ctx context.Context, t *table, versions []replica.Version, shown *Entry) []byte {
+func (e *Engine) storedResult(ctx context.Context, t *table, versions []replica.Version, shown *kv.Entry) []byte {
 	if !t.hasTypedValues() || !shown.Exists() {
 		return shown.Value
 	}
@@ -224,7 +224,7 @@ func (e *Engine) storedResult(ctx context.Context, t *table, versions []replica.
 
 // isPending reports whether a view will soon have a verdict.
 func (v view) isPending() bool {
-	return v.state == Unavailable && (strings.HasSuffix(v.reason, errHistoryMissing.Error()) || v.reason == errPlanBusy.Error())
+	return v.state == kv.Unavailable && (strings.HasSuffix(v.reason, errHistoryMissing.Error()) || v.reason == errPlanBusy.Error())
 }
 
 // loadWhole is keyspace.Load for a table with kv.MergeWhole. A batch that only reads has no mutex, and so can
@@ -234,8 +234,8 @@ func (k *keyspace) loadWhole(p *partition, key string) (redis.Row, error) {
 	row, v := k.rowAndView(key, versions)
 	shouldFetch := func() bool { return v.isPending() && !k.isValidated }
 	for i := 0; i < readAttempts && shouldFetch(); i++ {
-		var entry Entry
-		if k.engine.readMerged(k.ctx, &entry, k.t, strings.Clone(key), true); entry.State == Unavailable {
+		var entry kv.Entry
+		if k.engine.readMerged(k.ctx, &entry, k.t, strings.Clone(key), true); entry.State == kv.Unavailable {
 			break
 		}
 		versions = k.read(p, key)
@@ -325,7 +325,7 @@ func resolveByHand(w *replica.Write, versions []replica.Version) (err error) {
 	decided, err := value.ParseVerdict(w.Value, siblings)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: %w", ErrBadResolution, err)
+		return fmt.Errorf("%w: %w", kv.ErrBadResolution, err)
 	case decided.Kind == value.String:
 		w.Value, err = redis.StoredString(w.Key, w.Value, kv.StringValue)
 		return err

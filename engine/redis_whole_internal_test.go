@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func runWholeScenario(t *testing.T, scenario func(w *simWorld, home, other *simNode)) {
@@ -34,7 +35,7 @@ func (w *simWorld) apart(a, b *simNode, atA, atB string) {
 	w.heal()
 }
 
-func (n *simNode) get(key string) (entry Entry) {
+func (n *simNode) get(key string) (entry kv.Entry) {
 	n.w.asClient(n, func(c *simClient) { entry = n.engine.read(c.newCall(), n.core.shared.store.tables[simTable], key) })
 	return entry
 }
@@ -98,7 +99,7 @@ func TestHandlerGetsWholeValuesInEveryKindOfConflict(t *testing.T) {
 			of := func(command string) string { return strings.Replace(command, " k", " "+key, 1) }
 			before, one, another = append(before, of(orDefault(k.before, "GET k"))), append(one, of(k.one)), append(another, of(k.other))
 			if verdicts[key] = valueVerdict(k.verdict); k.verdict == "" {
-				verdicts[key] = Verdict{Kind: VerdictDelete}
+				verdicts[key] = Verdict{Kind: kv.VerdictDelete}
 			}
 		}
 		home.do(before...)
@@ -168,7 +169,7 @@ func TestEveryWayToWriteBuildsOnTheVerdict(t *testing.T) {
 			counted, err := e.Incr(ctx, simTable, "incr", 1)
 			require.NoError(w.t, err)
 			require.EqualValues(w.t, 7, counted.Number)
-			_, err = e.Put(ctx, simTable, []KV{{Key: "put", Value: []byte("7")}})
+			_, err = e.Put(ctx, simTable, []kv.KV{{Key: "put", Value: []byte("7")}})
 			require.NoError(w.t, err)
 			_, err = e.Expire(ctx, simTable, "expire", time.Hour)
 			require.NoError(w.t, err)
@@ -188,7 +189,7 @@ func TestSiteIncrementOfSiblingsAsksTheHandlerOfWholeValues(t *testing.T) {
 	runSitesWith(t, simProfile{isLossless: true, isWhole: true}, 1, 1, func(w *simWorld) {
 		w.handler = func(_, _, _, _ string) Verdict { return valueVerdict("100") }
 		w.apart(w.nodes[0], w.nodes[1], "INCR n", "INCR n")
-		require.Len(w.t, w.nodes[0].core.shared.listed(JournalOptions{}), 1)
+		require.Len(w.t, w.nodes[0].core.shared.listed(kv.JournalOptions{}), 1)
 		require.NoError(w.t, w.nodes[0].call(func(ctx context.Context, e *Engine) error {
 			_, err := e.Incr(ctx, simTable, "n", 1)
 			return err
@@ -202,7 +203,7 @@ func TestVerdictThatFitsNoTypeLeavesTheKeyToAPerson(t *testing.T) {
 		w.handler = func(_, _, _, _ string) Verdict { return valueVerdict(`{"f":["nested"]}`) }
 		w.apart(home, other, "HSET h f a;HSET gone f a", "HSET h g b;HSET gone g b")
 		entry := home.get("h")
-		require.Equal(w.t, Failed, entry.State)
+		require.Equal(w.t, kv.Failed, entry.State)
 		require.Contains(w.t, entry.Reason, "a hash is a JSON object of strings")
 		require.Equal(w.t, "g b", home.do("HGETALL h"), "the newest value, and no mixture")
 		require.Contains(w.t, home.do("HSET h x y"), "CONFLICT")
@@ -210,15 +211,15 @@ func TestVerdictThatFitsNoTypeLeavesTheKeyToAPerson(t *testing.T) {
 
 		resolve := func(text string) error {
 			return other.call(func(ctx context.Context, e *Engine) error {
-				_, err := e.Resolve(ctx, entry.Conflict, Resolution{Value: []byte(text)})
+				_, err := e.Resolve(ctx, entry.Conflict, kv.Resolution{Value: []byte(text)})
 				return err
 			})
 		}
-		require.ErrorIs(w.t, resolve("text"), ErrBadResolution)
+		require.ErrorIs(w.t, resolve("text"), kv.ErrBadResolution)
 		require.NoError(w.t, resolve(`{"f":"c"}`))
 		require.Equal(w.t, "1 f c x y", home.do("HSET h x y", "HGETALL h"))
 
-		discarded := home.core.shared.listed(JournalOptions{Overlaps: true})
+		discarded := home.core.shared.listed(kv.JournalOptions{Overlaps: true})
 		require.Len(w.t, discarded, 1, "by DEL, and not by the resolution")
 		require.Equal(w.t, "gone", discarded[0].Key)
 		require.True(w.t, discarded[0].Discarded)

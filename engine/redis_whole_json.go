@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/features/redis/value"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const jsonMergeHandler = "json-merge"
@@ -33,7 +34,7 @@ func askJSONMerge(ctx context.Context, loaded LoadedHandler, key string, sides [
 	}
 	answer, err = call.run(ctx, loaded)
 	for _, place := range unadded {
-		if answer.Kind == VerdictValue && !slices.Contains(answer.Overlaps, place) {
+		if answer.Kind == kv.VerdictValue && !slices.Contains(answer.Overlaps, place) {
 			answer.Overlaps, answer.NumOverlaps = append(slices.Clip(answer.Overlaps), place), answer.NumOverlaps+1
 		}
 	}
@@ -51,12 +52,12 @@ func (c wholeCall) runQuoted(ctx context.Context, loaded LoadedHandler) (Verdict
 		c.base.Value = value.Quote(c.base.Value)
 	}
 	answer, err := c.run(ctx, loaded)
-	if err != nil || answer.Kind != VerdictValue {
+	if err != nil || answer.Kind != kv.VerdictValue {
 		return answer, err
 	}
 	text, ok := value.Unquote(answer.Value)
 	if !ok {
-		return Verdict{Kind: VerdictError, Reason: "the handler has merged JSON strings to something else", Fuel: answer.Fuel}, nil
+		return Verdict{Kind: kv.VerdictError, Reason: "the handler has merged JSON strings to something else", Fuel: answer.Fuel}, nil
 	}
 	answer.Value = text
 	return answer, nil

@@ -37,7 +37,7 @@ func (h wholeHandler) JudgeNew(ctx context.Context, key string, versions []repli
 }
 
 // bareVersion converts a version that has a type, and so is displayed, to a stored one.
-func bareVersion(v Version) Version {
+func bareVersion(v kv.Version) kv.Version {
 	if v.Type == "" || v.Deleted {
 		return v
 	}
@@ -47,7 +47,7 @@ func bareVersion(v Version) Version {
 	return v
 }
 
-func bareVersions(versions []Version, base *Version) (bare []Version, _ *Version) {
+func bareVersions(versions []kv.Version, base *kv.Version) (bare []kv.Version, _ *kv.Version) {
 	for _, v := range versions {
 		bare = append(bare, bareVersion(v))
 	}
@@ -58,12 +58,12 @@ func bareVersions(versions []Version, base *Version) (bare []Version, _ *Version
 }
 
 // replayWholeCalls is replayCalls for a table with kv.MergeWhole.
-func replayWholeCalls(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool) {
+func replayWholeCalls(ctx context.Context, loaded LoadedHandler, entry kv.Conflict) (_ view, ok bool) {
 	entry.Calls = slices.Clone(entry.Calls)
 	for i := range entry.Calls {
 		call := &entry.Calls[i]
-		if call.Versions, call.Base = bareVersions(call.Versions, call.Base); call.Verdict == string(VerdictValue) {
-			result := typedVerdict(Verdict{Kind: VerdictValue, Value: call.Value}, redisValues(recordedVersions(call.Versions)))
+		if call.Versions, call.Base = bareVersions(call.Versions, call.Base); call.Verdict == string(kv.VerdictValue) {
+			result := typedVerdict(Verdict{Kind: kv.VerdictValue, Value: call.Value}, redisValues(recordedVersions(call.Versions)))
 			call.Verdict, call.Value = string(result.Kind), result.Value
 		}
 	}
@@ -82,7 +82,7 @@ func displayed(v view) view {
 
 // replayAsWhole runs a handler on the whole values of a conflict that has no recorded calls, unless it has
 // only strings.
-func replayAsWhole(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool) {
+func replayAsWhole(ctx context.Context, loaded LoadedHandler, entry kv.Conflict) (_ view, ok bool) {
 	bare, base := bareVersions(entry.Versions, entry.Base)
 	versions := recordedVersions(bare)
 	if !slices.ContainsFunc(redisValues(versions), func(v value.Value) bool { return v.Kind > value.String && v.Exists() }) {
@@ -106,13 +106,13 @@ func resolveInTurn(ctx context.Context, loaded LoadedHandler, key string, versio
 			break
 		}
 		result = next
-		result.Value, result.Deleted = verdict.Value, verdict.Kind == VerdictDelete
+		result.Value, result.Deleted = verdict.Value, verdict.Kind == kv.VerdictDelete
 	}
 	verdict.Fuel = fuel
 	return verdict, err
 }
 
 // isHypothetical reports whether a replay has decided a conflict that the table would not give to a handler.
-func isHypothetical(before Outcome, again view) bool {
+func isHypothetical(before kv.Outcome, again view) bool {
 	return before.Verdict == kv.VerdictPolicy && strings.Contains(again.reason, replayedAsWhole)
 }

@@ -30,11 +30,11 @@ type simMerger struct {
 	w *simWorld
 }
 
-func (m simMerger) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return m, nil }
+func (m simMerger) Load(context.Context, []byte, kv.Limits) (LoadedHandler, error) { return m, nil }
 
 func (m simMerger) Judge(_ context.Context, key string, versions []replica.Version, base *replica.Version) (Verdict, error) {
 	if base == nil || len(versions) != 2 {
-		return Verdict{Kind: VerdictError, Reason: "not two versions and a base"}, nil
+		return Verdict{Kind: kv.VerdictError, Reason: "not two versions and a base"}, nil
 	}
 	m.w.counts["handler call"]++
 	return m.w.handler(key, string(versions[0].Value), string(versions[1].Value), string(base.Value)), nil
@@ -44,7 +44,7 @@ func (m simMerger) JudgeNew(ctx context.Context, key string, versions []replica.
 	return m.Judge(ctx, key, versions, &replica.Version{})
 }
 
-func valueVerdict(text string) Verdict { return Verdict{Kind: VerdictValue, Value: []byte(text)} }
+func valueVerdict(text string) Verdict { return Verdict{Kind: kv.VerdictValue, Value: []byte(text)} }
 
 // mergeExactly adds up the changes of numbers, and applies those of fields and members. The newer text wins.
 func mergeExactly(key, older, newer, base string) Verdict {
@@ -54,7 +54,7 @@ func mergeExactly(key, older, newer, base string) Verdict {
 		if merged := mergeScalars(older, newer, base); merged != "" {
 			return valueVerdict(merged)
 		}
-		return Verdict{Kind: VerdictDelete}
+		return Verdict{Kind: kv.VerdictDelete}
 	}
 	x, y, was, merged := fieldsIn(older), fieldsIn(newer), fieldsIn(base), map[string]string{}
 	for _, name := range slices.Concat(slices.Collect(maps.Keys(x)), slices.Collect(maps.Keys(y))) {
@@ -97,7 +97,7 @@ func fieldsIn(text string) map[string]string {
 
 func (w *simWorld) activateWhole() {
 	w.asClient(w.nodes[0], func(c *simClient) {
-		_, err := c.n.engine.InstallPlugin(c.newCall(), "merger", []byte("module"), Limits{})
+		_, err := c.n.engine.InstallPlugin(c.newCall(), "merger", []byte("module"), kv.Limits{})
 		require.NoError(w.t, err)
 		_, err = c.n.engine.ActivateAs(c.newCall(), simTable, "merger", kv.MergeWhole)
 		require.NoError(w.t, err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Catching up on demand.
@@ -343,7 +344,7 @@ func (e *Engine) catchUpForBackup(ctx context.Context, timeout time.Duration) er
 		timeout = 2 * catchUpRetry
 	}
 	err := e.awaitCatchUp(ctx, &catchUp{skipsDown: true, alarm: errDownDuringBackup, done: make(chan struct{})}, timeout)
-	if errors.Is(err, ErrNotReady) && isExhausted() {
+	if errors.Is(err, kv.ErrNotReady) && isExhausted() {
 		return fmt.Errorf("%w; it has no memory for what it lacks: back up at another member, or raise --max-memory", err)
 	}
 	return err
@@ -362,7 +363,7 @@ func (e *Engine) awaitCatchUp(ctx context.Context, w *catchUp, timeout time.Dura
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", w.timeoutError(), ctx.Err())
 	case <-e.ctx.Done():
-		return ErrClosed
+		return kv.ErrClosed
 	}
 }
 
@@ -372,5 +373,5 @@ func (w *catchUp) timeoutError() error {
 	if names := w.left.Load(); names != nil {
 		left = *names
 	}
-	return fmt.Errorf("%w (this node has not caught up with %s)", ErrNotReady, left)
+	return fmt.Errorf("%w (this node has not caught up with %s)", kv.ErrNotReady, left)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestHelloConfirmsNoWriteThatComesWhileItIsCompared(t *testing.T) {
@@ -132,9 +133,9 @@ func TestRepairUnderWayToAMemberIsBoundedInBytes(t *testing.T) {
 	a := newSolo(t)
 	a.create("carts")
 	a.call(func(ctx context.Context, e *Engine) error {
-		var kvs []KV
+		var kvs []kv.KV
 		for i := range 3 * Partitions {
-			kvs = append(kvs, KV{Key: strconv.Itoa(i), Value: make([]byte, large)})
+			kvs = append(kvs, kv.KV{Key: strconv.Itoa(i), Value: make([]byte, large)})
 		}
 		_, err := e.Put(ctx, "carts", kvs)
 		return err
@@ -180,7 +181,7 @@ func arrivals(from *solo, effects []Effect) (small, bulk []Input) {
 func TestNodeThatLeavesHandsOverThoughQuestionsAreLost(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "carts", TableOptions{})
+	f.create("a", "carts", kv.TableOptions{})
 	f.run(time.Second)
 	pulls := 0
 	f.deliver = func(_, _ string, e Transmit) bool {
@@ -191,7 +192,7 @@ func TestNodeThatLeavesHandsOverThoughQuestionsAreLost(t *testing.T) {
 		return pulls > 2 || kind != "pull" && kind != "mutations"
 	}
 	f.put("b", "carts", "k", "v")
-	outcome := ErrNotReady
+	outcome := kv.ErrNotReady
 	f.nodes["b"].in = append(f.nodes["b"].in, resign{done: func(err error) { outcome = err }})
 	f.run(2 * handOverTimeout)
 	require.Greater(t, pulls, 2)
@@ -207,13 +208,13 @@ func TestWriteIsConfirmedSoonAfterALossThatAlsoTookItsRepair(t *testing.T) {
 	f.start("a")
 	f.start("b")
 	f.run(3 * time.Second)
-	f.create("a", "t", TableOptions{})
+	f.create("a", "t", kv.TableOptions{})
 	f.run(time.Second)
 
 	f.deliver = func(string, string, Transmit) bool { return false }
 	acked := 0
 	_, err := f.nodes["a"].d.Call(func(ctx context.Context, e *Engine) error {
-		_, err := e.Put(ctx, "t", []KV{{Key: "k", Value: []byte("lost")}})
+		_, err := e.Put(ctx, "t", []kv.KV{{Key: "k", Value: []byte("lost")}})
 		return err
 	}, func(n int, _ error) { acked = n })
 	require.NoError(t, err)
@@ -252,20 +253,20 @@ func TestWriteIsConfirmedThoughTheClockMovesOnWhileItIsCompared(t *testing.T) {
 	s, peer, acked := newSolo(t, func(cfg *Config) { cfg.SuspectAfter = time.Hour }), peerActor(2), 0
 	s.create("carts")
 	s.step(s.hello("b", peer))
-	put := func(value string, level AckLevel, done func(int, error)) {
+	put := func(value string, level kv.AckLevel, done func(int, error)) {
 		_, err := s.d.Call(func(ctx context.Context, e *Engine) error {
-			return e.Set(ctx, "carts", "k", []byte(value), WithAck(level))
+			return e.Set(ctx, "carts", "k", []byte(value), kv.WithAck(level))
 		}, done)
 		require.NoError(t, err)
 	}
-	put("waits", AckAll, func(n int, _ error) { acked = n })
+	put("waits", kv.AckAll, func(n int, _ error) { acked = n })
 	s.run(2 * overdueAfter)
 	carts, err := s.core().shared.store.table("carts")
 	require.NoError(t, err)
 	p := carts.partition("k")
 	hash, _ := p.digest()
 	theirs := p.clock().AppendBinary(nil)
-	put("later", AckLocal, func(int, error) {})
+	put("later", kv.AckLocal, func(int, error) {})
 
 	answer := clocksFrame{Table: "carts", Epoch: carts.epoch, Equal: []partitionEqual{{Index: p.id.Index, Hash: hash}}}
 	require.Contains(t, sentKinds(s.d.Step(s.now, s.arrived(peer, frameClocks, answer))), frameProbe)

@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestOnlyANodeThatIsCatchingUpMergesChunksTogether(t *testing.T) {
 	f := newTestCluster(t, "a")
 	f.run(4 * time.Second)
-	f.create("a", "t", TableOptions{})
+	f.create("a", "t", kv.TableOptions{})
 	fill := func(value string) {
 		for i := range 200 {
 			f.put("a", "t", strconv.Itoa(i), value)
@@ -51,7 +53,7 @@ func TestChunkOfTheCatalogueIsMergedAlone(t *testing.T) {
 func TestStatusShowsOnlyLargeRepairs(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
 	f.run(4 * time.Second)
-	f.create("a", "t", TableOptions{})
+	f.create("a", "t", kv.TableOptions{})
 	f.deliver = func(_, _ string, e Transmit) bool { return frameKind(e.Payload[1]) != frameMutations }
 	for _, size := range []int{1, chunkBytes / 2} {
 		for i := range Partitions + 1 {

@@ -33,7 +33,7 @@ func (o *restoration) target() (*table, error) {
 	}
 	t, err := o.shared.store.table(o.current.Name)
 	if err != nil || !t.understandsValuesOf(o.current.Options) || kinds.Has(o.current.Options, kinds.References) && !t.hasReferences() {
-		return nil, fmt.Errorf("it was dropped meanwhile: %w", ErrNoTable) // another kind of table may have the name
+		return nil, fmt.Errorf("it was dropped meanwhile: %w", kv.ErrNoTable) // another kind of table may have the name
 	}
 	return t, nil
 }
@@ -146,7 +146,7 @@ func (o *restoration) flush(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("restore table %s: %w", o.current.Name, err)
 	}
-	if t.options.Deletes != VisibleDeletes {
+	if t.options.Deletes != kv.VisibleDeletes {
 		hideDeletes(ws)
 	}
 	if !t.isStaged {
@@ -158,7 +158,7 @@ func (o *restoration) flush(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("restore table %s: %w", o.current.Name, err)
 	}
-	w := &waiter{dots: o.count(t, ws, done), level: AckAll, timeout: restoreTimeout, isStaged: t.isStaged}
+	w := &waiter{dots: o.count(t, ws, done), level: kv.AckAll, timeout: restoreTimeout, isStaged: t.isStaged}
 	o.engine.wakeLoop()
 	if !t.isStaged && len(w.dots) > 0 {
 		o.current.state = incomplete
@@ -168,7 +168,7 @@ func (o *restoration) flush(ctx context.Context) error {
 		return nil
 	}
 	if !t.isReplicated() {
-		w.level = AckLocal
+		w.level = kv.AckLocal
 	}
 	_, err = o.engine.awaitWaiter(ctx, w)
 	return err
@@ -240,7 +240,7 @@ func (o *restoration) apply(ctx context.Context, t *table, ws []replica.Write) (
 		if err == nil {
 			break
 		}
-		if !errors.Is(err, ErrOverloaded) || ctx.Err() != nil {
+		if !errors.Is(err, kv.ErrOverloaded) || ctx.Err() != nil {
 			return nil, err
 		}
 	}

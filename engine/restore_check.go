@@ -35,7 +35,7 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 		return o.inspectContent(ctx, r.ContentTable)
 	case r.Table != nil && o.asked.Wants(r.Table.Name):
 		if !tablerules.IsName(r.Table.Name) {
-			return fmt.Errorf("%w: table %.128q: %w", ErrBadBackup, r.Table.Name, ErrBadTableName)
+			return fmt.Errorf("%w: table %.128q: %w", kv.ErrBadBackup, r.Table.Name, kv.ErrBadTableName)
 		}
 		r.Table.Options = o.optionsFor(r.Table.Options)
 		if err := o.keepSettings(r.Table); err != nil {
@@ -70,16 +70,16 @@ func (o *restoration) inspectContent(ctx context.Context, t *archive.Table) erro
 
 // optionsFor returns the options with which a table is created: those in the backup, with the
 // requested storage. It accepts old writes only once it is whole.
-func (o *restoration) optionsFor(t TableOptions) TableOptions {
+func (o *restoration) optionsFor(t kv.TableOptions) kv.TableOptions {
 	t.AcceptOldWrites = false
 	t.Storage, t.Order, t.TTL = cmp.Or(o.asked.Storage, t.Storage), cmp.Or(t.Order, kv.AnyOrder), cmp.Or(t.TTL, kv.NoTTL)
 	switch delay, _ := time.ParseDuration(string(t.Sync)); {
-	case t.Storage == InMemory:
+	case t.Storage == kv.InMemory:
 		t.Sync = ""
 	case delay > kv.MaxSync: // accepted by earlier releases
-		t.Sync = Sync(kv.MaxSync.String())
-	case t.Storage == OnDisk:
-		t.Sync = cmp.Or(t.Sync, SyncAlways) // an empty value would match any existing table
+		t.Sync = kv.Sync(kv.MaxSync.String())
+	case t.Storage == kv.OnDisk:
+		t.Sync = cmp.Or(t.Sync, kv.SyncAlways) // an empty value would match any existing table
 	}
 	return t
 }
@@ -128,18 +128,18 @@ func (o *restoration) checkExisting() error {
 		want, _ := kinds.NormalizeEventual(o.tables[name].Options, name)
 		switch want = kinds.MatchedTo(want, t.options); {
 		case (t.hasTypedValues() && !t.hasReferences()) != kinds.Has(o.tables[name].Options, kinds.TypedValues):
-			return fmt.Errorf("%w: %s has type=%s, and type=%s in the backup: drop it, or restore with --replace", ErrTableExists, name, t.options.Type, want.Type)
+			return fmt.Errorf("%w: %s has type=%s, and type=%s in the backup: drop it, or restore with --replace", kv.ErrTableExists, name, t.options.Type, want.Type)
 		case o.asked.Mode == kv.RestoreMerge:
 		case o.shared.info(t).Keys > 0, t.isIncomplete():
 			full = append(full, name)
 		case want != t.options:
-			return fmt.Errorf("%w: %s is empty and has %s: drop it, or restore with --replace", ErrTableExists, name, kinds.DescribeDifferences(t.options, want))
+			return fmt.Errorf("%w: %s is empty and has %s: drop it, or restore with --replace", kv.ErrTableExists, name, kinds.DescribeDifferences(t.options, want))
 		case o.tables[name].losesConfigTo(active):
-			return fmt.Errorf("%w: %s is empty and lacks the handler configuration in the backup: drop it, or restore with --replace", ErrTableExists, name)
+			return fmt.Errorf("%w: %s is empty and lacks the handler configuration in the backup: drop it, or restore with --replace", kv.ErrTableExists, name)
 		}
 	}
 	if len(full) > 0 {
-		return fmt.Errorf("%w (%s)", ErrNotEmpty, strings.Join(full, ", "))
+		return fmt.Errorf("%w (%s)", kv.ErrNotEmpty, strings.Join(full, ", "))
 	}
 	return nil
 }

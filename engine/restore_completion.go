@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A member that was down or cut off during a restore learns of the new table before repair has brought its
@@ -21,7 +22,7 @@ import (
 // wait also ends when no member can have more, and when a node starts with a table that is only in memory.
 
 var errIncomplete = reword.As("not ready: the table was restored while this node was down or cut off, and it has yet to fetch the keys: "+
-	"try another node, or start the members that are down", ErrNotReady)
+	"try another node, or start the members that are down", kv.ErrNotReady)
 
 // completion tracks whether a restored table has all of its keys. The copies of a table share it.
 type completion struct {
@@ -116,7 +117,7 @@ func (e *Engine) awaitComplete(ctx context.Context, t *table) error {
 		}
 		return nil
 	case <-e.ctx.Done():
-		return ErrClosed
+		return kv.ErrClosed
 	case <-timer.C:
 		return errIncomplete
 	case <-ctx.Done():

@@ -17,7 +17,7 @@ func TestAHelloFromBeforeARestoreDoesNotCompleteItsTable(t *testing.T) {
 	var backup bytes.Buffer
 	to, err := archive.NewWriter(&backup, archive.Head{Release: LatestRelease})
 	require.NoError(t, err)
-	require.NoError(t, to.Write(archive.Record{Table: &archive.Table{Name: "carts", Options: TableOptions{Handler: "carts"}}}))
+	require.NoError(t, to.Write(archive.Record{Table: &archive.Table{Name: "carts", Options: kv.TableOptions{Handler: "carts"}}}))
 	require.NoError(t, to.Write(archive.Record{Entry: &archive.Entry{Key: []byte("saved"), Versions: []archive.Version{{Value: []byte("1"), Stamp: 1 << 20}}}}))
 	require.NoError(t, to.Close())
 
@@ -38,7 +38,7 @@ func TestAHelloFromBeforeARestoreDoesNotCompleteItsTable(t *testing.T) {
 	}
 	hearsB = true
 	f.call("b", func(ctx context.Context, e *Engine) error { // the catalogues now differ, so b fetches a's
-		_, err := e.CreateTable(ctx, "other", TableOptions{})
+		_, err := e.CreateTable(ctx, "other", kv.TableOptions{})
 		return err
 	})
 	f.run(3 * time.Second)

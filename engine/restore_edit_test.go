@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -24,7 +23,7 @@ func addOnce(t *testing.T, at *enginetest.Node, n int, id string) {
 func TestRestoredKeyIsMergedWithTheEditsOfAnAbsentMember(t *testing.T) {
 	for _, deletes := range []kv.Deletes{kv.HiddenDeletes, kv.VisibleDeletes} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openSums(t, engine.TableOptions{Deletes: deletes, Ack: engine.AckLocal})
+			c := openSums(t, kv.TableOptions{Deletes: deletes, Ack: kv.AckLocal})
 			a, b := c.Node("a"), c.Node("b")
 			backup := backUp(t, a)
 			isolate(c)
@@ -41,7 +40,7 @@ func TestRestoredKeyIsMergedWithTheEditsOfAnAbsentMember(t *testing.T) {
 
 func TestDeletedKeyThatBothSidesRestoreCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal})
+		c := openSums(t, kv.TableOptions{Ack: kv.AckLocal})
 		first, second := backUp(t, c.Node("a")), backUp(t, c.Node("a"))
 		deleteCart(t, c.Node("a"), "k")
 		c.Converge()
@@ -58,7 +57,7 @@ func TestDeletedKeyThatBothSidesRestoreCountsOnce(t *testing.T) {
 
 func TestKeyThatBothSidesRestoreCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal})
+		c := openSums(t, kv.TableOptions{Ack: kv.AckLocal})
 		first, second := backUp(t, c.Node("a")), backUp(t, c.Node("a"))
 		isolate(c)
 		deleteCart(t, c.Node("a"), "k")
@@ -75,7 +74,7 @@ func TestKeyThatBothSidesRestoreCountsOnce(t *testing.T) {
 
 func TestKeyCanBeRestoredAfterEachDelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a := c.Node("a")
 		first, second := backUp(t, a), backUp(t, a)
 		deleteCart(t, a, "k")

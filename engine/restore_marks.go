@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/erasure"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // The marks of erasures in backups.
@@ -22,7 +23,7 @@ func (sh *sharedState) backUpMarks(to *archive.Writer, names []string) error {
 			continue
 		}
 		all := sh.store.marks.Where(sh.markTable(t), func(erasure.Record) bool { return true })
-		for batch := range slices.Chunk(all, MaxBatch) {
+		for batch := range slices.Chunk(all, kv.MaxBatch) {
 			if err := to.Write(archive.Record{Erasures: archivedMarks(t, batch)}); err != nil {
 				return err
 			}
@@ -75,7 +76,7 @@ func restoredMarks(saved *archive.Erasures) ([]erasure.Named, error) {
 	for i, m := range saved.Marks {
 		name, ok := erasure.ParseName(m.Name)
 		if !ok || m.Time <= 0 {
-			return nil, fmt.Errorf("%w: an erasure of table %.128q is malformed", ErrBadBackup, saved.Table)
+			return nil, fmt.Errorf("%w: an erasure of table %.128q is malformed", kv.ErrBadBackup, saved.Table)
 		}
 		marks[i] = erasure.Named{Name: name, Record: erasure.Record{Time: erasure.Time(m.Time), Owner: erasure.Owner(m.Owner)}}
 	}

@@ -213,7 +213,7 @@ func (o *restoration) measure(e *archive.Entry) {
 	if end := replica.ExpiryOf(w.Fork.Siblings); end.IsNever() || end.UnixMilli() > o.shared.time().UnixMilli() {
 		o.measureMemory(&w)
 		o.current.memory += int64(len(private.Of(e).Notes().Stamps))
-		if o.current.Options.Storage == OnDisk {
+		if o.current.Options.Storage == kv.OnDisk {
 			o.current.disk.add(w.Key, w.Fork.Siblings)
 		}
 	}
@@ -223,7 +223,7 @@ func (o *restoration) measure(e *archive.Entry) {
 func (o *restoration) measureMemory(w *replica.Write) {
 	t, options := o.current, replicaOptions(o.current.Options)
 	isThreeWay := t.Handler != nil && t.Handler.Merge == kv.MergeThreeWay
-	spills := isThreeWay && t.Options.Storage == OnDisk && o.shared.store.spill.folder.Load() != nil
+	spills := isThreeWay && t.Options.Storage == kv.OnDisk && o.shared.store.spill.folder.Load() != nil
 	if !spills {
 		t.memory += replica.MemoryOf(w.Key, w.Fork.Siblings, options)
 		return

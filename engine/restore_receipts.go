@@ -197,7 +197,7 @@ func (o *restoration) restoreHorizon(ctx context.Context) error {
 	}
 	o.shared.store.markToSend(p)
 	o.engine.wakeLoop()
-	_, err = o.engine.awaitWaiter(ctx, &waiter{dots: []waitDot{{p: p, dot: raised[0].Dots[0]}}, level: AckAll, timeout: restoreTimeout, isStaged: t.isStaged})
+	_, err = o.engine.awaitWaiter(ctx, &waiter{dots: []waitDot{{p: p, dot: raised[0].Dots[0]}}, level: kv.AckAll, timeout: restoreTimeout, isStaged: t.isStaged})
 	return err
 }
 

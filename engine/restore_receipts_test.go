@@ -20,7 +20,7 @@ import (
 )
 
 // repeats pushes writes again after a restore, and returns what the device shows of the last.
-func (s *shop) repeats(at *enginetest.Node, writes ...push.Write) (shown engine.Entry) {
+func (s *shop) repeats(at *enginetest.Node, writes ...push.Write) (shown kv.Entry) {
 	s.t.Helper()
 	for _, w := range writes {
 		w.Mark = writes[0].Number
@@ -31,7 +31,7 @@ func (s *shop) repeats(at *enginetest.Node, writes ...push.Write) (shown engine.
 
 func TestPushWhoseAnswerWasLostCountsOnceAfterARestore(t *testing.T) {
 	for _, mode := range []kv.RestoreMode{kv.RestoreReplace, kv.RestoreEmpty, kv.RestoreMerge} {
-		withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+		withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 			t.Helper()
 			a := c.Node("a")
 			read := get(t, a, "k")
@@ -66,7 +66,7 @@ func TestPushWhoseAnswerWasLostCountsOnceAfterARestore(t *testing.T) {
 
 func TestDelayedPushWhoseReceiptWasDroppedCountsOnceAfterARestore(t *testing.T) {
 	for _, mode := range []kv.RestoreMode{kv.RestoreReplace, kv.RestoreMerge} {
-		withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+		withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 			t.Helper()
 			a, to := c.Node("a"), emptyNode(t)
 			delayed, last := s.adds(get(t, a, "k"), -3), s.creates("other", 1)
@@ -91,7 +91,7 @@ func TestDelayedPushWhoseReceiptWasDroppedCountsOnceAfterARestore(t *testing.T) 
 
 // The increments of a continuous backup rely on this.
 func TestSavedReceiptHasTheWatermarkOfItsWrite(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		sale := s.adds(get(t, a, "k"), -3)
@@ -109,7 +109,7 @@ func TestSavedReceiptHasTheWatermarkOfItsWrite(t *testing.T) {
 }
 
 func TestDeviceCanDeleteARestoredValueThatIsItsOwnWrite(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		sale := s.adds(get(t, a, "k"), -3)
@@ -121,7 +121,7 @@ func TestDeviceCanDeleteARestoredValueThatIsItsOwnWrite(t *testing.T) {
 }
 
 func TestRestoredReceiptsSurviveARestartAndAnotherBackup(t *testing.T) {
-	withShopOnDisks(t, engine.TableOptions{Storage: engine.OnDisk}, func(t *testing.T, c *enginetest.Cluster, s *shop, diskA, diskB *enginetest.Disk) {
+	withShopOnDisks(t, kv.TableOptions{Storage: kv.OnDisk}, func(t *testing.T, c *enginetest.Cluster, s *shop, diskA, diskB *enginetest.Disk) {
 		t.Helper()
 		a, other := c.Node("a"), *s
 		other.id = push.DeviceID{2}
@@ -144,7 +144,7 @@ func TestRestoredReceiptsSurviveARestartAndAnotherBackup(t *testing.T) {
 }
 
 func TestKeyThatAMergingRestoreLeavesAloneGetsNoReceipts(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, to := c.Node("a"), emptyNode(t)
 		writes := []push.Write{s.adds(get(t, a, "k"), -3), s.creates("missing", 1)}
@@ -174,7 +174,7 @@ func (w *watchedWriter) Write(b []byte) (int, error) {
 }
 
 func TestPushesDuringABackupCountOnceAfterTheRestore(t *testing.T) {
-	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, to := c.Node("a"), emptyNode(t)
 		var writes []push.Write
@@ -204,7 +204,7 @@ func TestPushesDuringABackupCountOnceAfterTheRestore(t *testing.T) {
 }
 
 func TestBackupWaitsForTheReceiptOfAWriteThatAVersionHasOvertaken(t *testing.T) {
-	withShop(t, engine.TableOptions{Ack: engine.AckQuorum}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{Ack: kv.AckQuorum}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a, to := c.Node("a"), emptyNode(t)
 		sale, file := s.adds(get(t, a, "k"), -3), new(watchedWriter)
@@ -212,7 +212,7 @@ func TestBackupWaitsForTheReceiptOfAWriteThatAVersionHasOvertaken(t *testing.T) 
 			c.Net().CutLink("a", "c")
 			s.delivers(a, sale)
 			c.Net().CutLink("c", "b")
-			put(t, c.Node("c"), "carts", "k", "107", engine.WithContext(get(t, a, "k").Context), engine.WithAck(engine.AckLocal))
+			put(t, c.Node("c"), "carts", "k", "107", kv.WithContext(get(t, a, "k").Context), kv.WithAck(kv.AckLocal))
 			require.Zero(t, numReceipts(c.Node("c")))
 			c.Net().Heal()
 		})
@@ -226,7 +226,7 @@ func TestBackupWaitsForTheReceiptOfAWriteThatAVersionHasOvertaken(t *testing.T) 
 func TestDeviceEditsAKeyThatAMergingRestoreHasBroughtBack(t *testing.T) {
 	for _, deletes := range []kv.Deletes{kv.HiddenDeletes, kv.VisibleDeletes} {
 		for _, pause := range []time.Duration{0, 10 * time.Second} { // before and after the history is collected
-			withShop(t, engine.TableOptions{Deletes: deletes}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+			withShop(t, kv.TableOptions{Deletes: deletes}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 				t.Helper()
 				a := c.Node("a")
 				sale, backup := s.adds(get(t, a, "k"), -3), backUp(t, a)
@@ -236,7 +236,7 @@ func TestDeviceEditsAKeyThatAMergingRestoreHasBroughtBack(t *testing.T) {
 				s.delivers(c.Node("b"), sale)
 				c.Pass(15 * time.Second)
 				everywhere(t, c, "k", "7")
-				require.Equal(t, engine.Resolved, get(t, a, "k").State, get(t, a, "k").Reason)
+				require.Equal(t, kv.Resolved, get(t, a, "k").State, get(t, a, "k").Reason)
 			})
 		}
 	}
@@ -244,7 +244,7 @@ func TestDeviceEditsAKeyThatAMergingRestoreHasBroughtBack(t *testing.T) {
 
 func TestMergingRestoreWhileAMemberEditsTheDeletedKey(t *testing.T) {
 	for _, deletes := range []kv.Deletes{kv.HiddenDeletes, kv.VisibleDeletes} {
-		withShop(t, engine.TableOptions{Deletes: deletes, Ack: engine.AckLocal}, func(t *testing.T, c *enginetest.Cluster, _ *shop) {
+		withShop(t, kv.TableOptions{Deletes: deletes, Ack: kv.AckLocal}, func(t *testing.T, c *enginetest.Cluster, _ *shop) {
 			t.Helper()
 			b := c.Node("b")
 			backup := backUp(t, b)
@@ -254,7 +254,7 @@ func TestMergingRestoreWhileAMemberEditsTheDeletedKey(t *testing.T) {
 			restoreFile(t, b, backup, kv.RestoreAs(kv.RestoreMerge))
 			heal(c)
 			c.Pass(15 * time.Second)
-			require.Equal(t, engine.Resolved, get(t, b, "k").State, get(t, b, "k").Reason)
+			require.Equal(t, kv.Resolved, get(t, b, "k").State, get(t, b, "k").Reason)
 			everywhere(t, c, "k", "7")
 		})
 	}

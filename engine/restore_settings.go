@@ -53,7 +53,7 @@ func lacksPlugin(saved *archive.Table, plugin string, isInNewCluster bool) bool 
 
 // keepWriteOptions keeps the options that concern only later writes, and the storage unless the restore names one. A
 // history in the backup needs the disk.
-func (o *restoration) keepWriteOptions(saved *TableOptions, present TableOptions) {
+func (o *restoration) keepWriteOptions(saved *kv.TableOptions, present kv.TableOptions) {
 	saved.Ack = present.Ack
 	saved.Scope = present.Scope
 	saved.Order = present.Order
@@ -61,8 +61,8 @@ func (o *restoration) keepWriteOptions(saved *TableOptions, present TableOptions
 	if present.Evict == "" {
 		saved.Evict = "" // the table is no longer a cache
 	}
-	if needsDisk := kinds.HasHistory(*saved) && present.Storage != OnDisk; o.asked.Storage == "" && !needsDisk {
-		saved.Storage = cmp.Or(present.Storage, InMemory)
+	if needsDisk := kinds.HasHistory(*saved) && present.Storage != kv.OnDisk; o.asked.Storage == "" && !needsDisk {
+		saved.Storage = cmp.Or(present.Storage, kv.InMemory)
 		saved.Sync = present.Sync
 	}
 	*saved = o.optionsFor(*saved)
@@ -71,7 +71,7 @@ func (o *restoration) keepWriteOptions(saved *TableOptions, present TableOptions
 // checkOtherKind refuses to replace a table with one of another kind, if that would remove its schema or check.
 func checkOtherKind(saved *archive.Table, present *table, checksWrites bool) error {
 	if checksWrites || present.schema.HasRules() {
-		return fmt.Errorf("%w: it has a schema or a check, which the %s table in the backup cannot have: drop it first", ErrTableExists, kinds.Of(saved.Options))
+		return fmt.Errorf("%w: it has a schema or a check, which the %s table in the backup cannot have: drop it first", kv.ErrTableExists, kinds.Of(saved.Options))
 	}
 	return nil
 }
@@ -92,7 +92,7 @@ func keepIndexes(saved *archive.Table, present []kv.IndexInfo) {
 }
 
 // keepHandler keeps a handler with the options that it depends on. A rollback leads to the one of the backup.
-func keepHandler(saved *archive.Table, active archive.Handler, present TableOptions) {
+func keepHandler(saved *archive.Table, active archive.Handler, present kv.TableOptions) {
 	if h := saved.Handler; h != nil && *h != active {
 		saved.Earlier = append(saved.Earlier, *h)
 	}
@@ -106,7 +106,7 @@ func keepHandler(saved *archive.Table, active archive.Handler, present TableOpti
 }
 
 // keepHistory lets a table go on keeping a history, if the backup has none and its options allow one.
-func keepHistory(saved *archive.Table, present TableOptions) {
+func keepHistory(saved *archive.Table, present kv.TableOptions) {
 	with := saved.Options
 	with.History = present.History
 	isThreeWay := saved.Handler != nil && saved.Handler.Merge == kv.MergeThreeWay

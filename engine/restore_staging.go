@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Staged tables.
@@ -86,7 +87,7 @@ func (s *store) openStagedLocked(rec catalogue.Staging) {
 	}
 	rec.Options.Evict = "" // no key is evicted from it, so it counts as permanent data
 	t := newTable(rec.Table, rec.Epoch, rec.Options, s.self)
-	t.isStaged, t.isPersistent = true, rec.Options.Storage == OnDisk
+	t.isStaged, t.isPersistent = true, rec.Options.Storage == kv.OnDisk
 	s.staged[id] = t
 	s.noteContentLocked(t.hasReferences())
 	s.openLocked(t)

@@ -28,7 +28,7 @@ const largeValueBytes = 64 << 10
 // savedTable is a table of a backup, with keys "saved0" and so on whose values cannot be compressed.
 type savedTable struct {
 	name    string
-	storage engine.Storage
+	storage kv.Storage
 	numKeys int
 }
 
@@ -39,7 +39,7 @@ func backupOf(t *testing.T, tables ...savedTable) *bytes.Reader {
 	require.NoError(t, err)
 	random := rand.NewChaCha8([32]byte{})
 	for _, table := range tables {
-		options := engine.TableOptions{Handler: table.name, Storage: table.storage}
+		options := kv.TableOptions{Handler: table.name, Storage: table.storage}
 		require.NoError(t, to.Write(archive.Record{Table: &archive.Table{Name: table.name, Options: options}}))
 		for i := range table.numKeys {
 			v := archive.Version{Value: make([]byte, largeValueBytes), Stamp: 1 << 20}
@@ -93,7 +93,7 @@ func openOnDisks(t *testing.T, change func(name string, cfg *engine.Config), nam
 		disks[name] = &enginetest.Disk{}
 		require.NoError(t, c.Start(name, disks[name].Use, func(cfg *engine.Config) { change(name, cfg) }).AwaitReady(t.Context()))
 	}
-	_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk})
+	_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk})
 	require.NoError(t, err)
 	put(t, c.Node("a"), "carts", "k", "old")
 	return c, disks
@@ -127,7 +127,7 @@ func TestRestoreThatFailsChangesNoTableAndLeavesNothingOnDisk(t *testing.T) {
 		c, disks := openOnDisks(t, asUsual, "a", "b")
 		c.Pass(time.Second)
 		before := disks["b"].Len()
-		backup := backupOf(t, savedTable{"added", engine.OnDisk, 100}, savedTable{"carts", engine.OnDisk, 100})
+		backup := backupOf(t, savedTable{"added", kv.OnDisk, 100}, savedTable{"carts", kv.OnDisk, 100})
 		_, err := replaceWith(t, c.Node("a"), backup, func() error {
 			require.Greater(t, disks["b"].Len(), before+100)
 			return io.ErrClosedPipe
@@ -136,7 +136,7 @@ func TestRestoreThatFailsChangesNoTableAndLeavesNothingOnDisk(t *testing.T) {
 		c.Pass(time.Second)
 		everywhere(t, c, "k", "old")
 		_, err = c.Node("b").Table(t.Context(), "added")
-		require.ErrorIs(t, err, engine.ErrNoTable)
+		require.ErrorIs(t, err, kv.ErrNoTable)
 		require.Equal(t, before, disks["b"].Len())
 	})
 }
@@ -148,11 +148,11 @@ func TestMembersDiscardTheRestoreOfANodeThatDied(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, disks := openOnDisks(t, asUsual, "a", "b")
 				c.Pass(time.Second)
-				_, err := replaceWith(t, c.Node("a"), backupOf(t, savedTable{"carts", engine.OnDisk, 200}), func() error {
+				_, err := replaceWith(t, c.Node("a"), backupOf(t, savedTable{"carts", kv.OnDisk, 200}), func() error {
 					c.Crash("a")
 					return nil
 				})
-				require.ErrorIs(t, err, engine.ErrClosed)
+				require.ErrorIs(t, err, kv.ErrClosed)
 				require.Greater(t, disks["b"].Len(), 100)
 				if comesBack {
 					c.Start("a", disks["a"].Use)
@@ -191,15 +191,15 @@ func TestMemberThatMissedARestoreShowsNoPartOfIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, disks := openOnDisks(t, asUsual, "a", "b")
 		isolate(c)
-		restore(t, c.Node("a"), backupOf(t, savedTable{"carts", engine.OnDisk, 200}), kv.RestoreAs(kv.RestoreReplace))
+		restore(t, c.Node("a"), backupOf(t, savedTable{"carts", kv.OnDisk, 200}), kv.RestoreAs(kv.RestoreReplace))
 		c.Net().SetFaults(bus.Faults{Delay: 100 * time.Millisecond})
 		c.Net().Heal()
 		c.Await("b has some of the keys", func() bool { return disks["b"].Len() > 60 })
 		isolate(c)
 		require.Less(t, disks["b"].Len(), 200)
 		_, err := c.Node("b").Count(t.Context(), "carts", kv.Query{})
-		require.ErrorIs(t, err, engine.ErrNotReady)
-		require.ErrorIs(t, c.Node("b").Backup(t.Context(), io.Discard), engine.ErrNotReady)
+		require.ErrorIs(t, err, kv.ErrNotReady)
+		require.ErrorIs(t, c.Node("b").Backup(t.Context(), io.Discard), kv.ErrNotReady)
 
 		c.Crash("b")
 		c.Start("b", disks["b"].Use)
@@ -217,7 +217,7 @@ func TestMemberThatMissedARestoreShowsNoPartOfIt(t *testing.T) {
 func TestRestoredTableInMemoryServesAfterItsKeysAreLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, disks := openOnDisks(t, asUsual, "a", "b")
-		restore(t, c.Node("a"), backupOf(t, savedTable{"cache", engine.InMemory, 3}))
+		restore(t, c.Node("a"), backupOf(t, savedTable{"cache", kv.InMemory, 3}))
 		c.Crash("a")
 		c.Crash("b")
 		c.Start("a", disks["a"].Use)
@@ -292,16 +292,16 @@ func TestRestoreDropsFirstOnlyWithoutRoomForBothTables(t *testing.T) {
 						numKeys    int
 						dropsFirst bool
 					}{{30, false}, {40, false}, {70, true}} {
-						out, err := replace(savedTable{"carts", engine.OnDisk, step.numKeys})
+						out, err := replace(savedTable{"carts", kv.OnDisk, step.numKeys})
 						require.NoError(t, err)
 						require.Equal(t, step.dropsFirst, out.Tables[0].DroppedFirst, step.numKeys)
 						requireKeys(t, c, "carts", step.numKeys)
 					}
-					_, err := replace(savedTable{"added", engine.OnDisk, 1}, savedTable{"carts", engine.OnDisk, 150})
+					_, err := replace(savedTable{"added", kv.OnDisk, 1}, savedTable{"carts", kv.OnDisk, 150})
 					require.ErrorIs(t, err, l.refusal)
 					requireKeys(t, c, "carts", 70)
 
-					_, err = replace(savedTable{"added", engine.OnDisk, 70}, savedTable{"carts", engine.OnDisk, 5})
+					_, err = replace(savedTable{"added", kv.OnDisk, 70}, savedTable{"carts", kv.OnDisk, 5})
 					require.NoError(t, err, "the first table fits once the second has shrunk")
 					requireKeys(t, c, "added", 70)
 					requireKeys(t, c, "carts", 5)
@@ -315,14 +315,14 @@ func TestRestoreDoesNotDropFirstIfThatFreesNothing(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := openOnDisks(t, func(_ string, cfg *engine.Config) { cfg.Disk = smallDisk{cfg.Disk.(*enginetest.Disk), 100} }, "a")
-		require.False(t, restore(t, c.Node("a"), backupOf(t, savedTable{"carts", engine.OnDisk, 90}), replacing).Tables[0].DroppedFirst)
+		require.False(t, restore(t, c.Node("a"), backupOf(t, savedTable{"carts", kv.OnDisk, 90}), replacing).Tables[0].DroppedFirst)
 	})
 }
 
 func TestRestoreDropsNothingFromADiskThatWouldStayFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, disks := openOnDisks(t, asUsual, "a")
-		backup := backupOf(t, savedTable{"carts", engine.OnDisk, 20})
+		backup := backupOf(t, savedTable{"carts", kv.OnDisk, 20})
 		restore(t, c.Node("a"), backup, replacing)
 		c.Crash("a")
 		c.Start("a", disks["a"].Use, func(cfg *engine.Config) { cfg.Disk = smallDisk{disks["a"], -50} })

@@ -26,8 +26,8 @@ import (
 
 var (
 	errStagingDiscarded = reword.As("the other members lost contact with this node, or another restore of the table has overtaken this one: "+
-		"check the table, and repeat the restore", ErrNotReady)
-	errChangedMeanwhile = fmt.Errorf("%w: it was created or altered during the restore: drop it, or restore with --replace", ErrTableExists)
+		"check the table, and repeat the restore", kv.ErrNotReady)
+	errChangedMeanwhile = fmt.Errorf("%w: it was created or altered during the restore: drop it, or restore with --replace", kv.ErrTableExists)
 )
 
 // stage opens a staged table on all connected members.
@@ -47,10 +47,10 @@ func (o *restoration) stage(ctx context.Context, t *restored) error {
 }
 
 // stagedOptions returns the options that a table will have: its own, if it exists and is not replaced.
-func (o *restoration) stagedOptions(t *restored) (TableOptions, error) {
+func (o *restoration) stagedOptions(t *restored) (kv.TableOptions, error) {
 	if kept, absent := o.shared.store.table(t.Name); absent == nil && o.asked.Mode != kv.RestoreReplace {
 		if !kept.understandsValuesOf(t.Options) || kept.hasReferences() != kinds.Has(t.Options, kinds.References) {
-			return TableOptions{}, errChangedMeanwhile
+			return kv.TableOptions{}, errChangedMeanwhile
 		}
 		return kept.options, nil
 	}
@@ -62,7 +62,7 @@ func (o *restoration) stagedOptions(t *restored) (TableOptions, error) {
 }
 
 // newStaging returns the record of a staged table, with an epoch that no other attempt will pick.
-func (sh *sharedState) newStaging(name string, options TableOptions) catalogue.Staging {
+func (sh *sharedState) newStaging(name string, options kv.TableOptions) catalogue.Staging {
 	fact, _ := sh.store.tableFact(name)
 	id, numChanges := sh.cfg.Actor.Bytes(), sh.store.catalogue.entry(sh.cfg.Actor).Max()
 	random := xxh3.Hash(binary.BigEndian.AppendUint64(append(id[:], name...), numChanges))
@@ -109,7 +109,7 @@ func (o *restoration) swapFilled(ctx context.Context) error {
 		t.state, t.staged, o.hasReplaced = whole, nil, o.hasReplaced || swaps[i].replaces
 	}
 	o.engine.wakeLoop()
-	if _, err := o.engine.awaitWaiter(ctx, &waiter{dots: dots, level: AckAll, timeout: restoreTimeout}); err != nil {
+	if _, err := o.engine.awaitWaiter(ctx, &waiter{dots: dots, level: kv.AckAll, timeout: restoreTimeout}); err != nil {
 		return err
 	}
 	for i, t := range filled {

@@ -53,7 +53,7 @@ func (o *restoration) finishAllInPlace(ctx context.Context) error {
 // needsHandlerFirst reports whether the table's policy would do harm while its handler is missing.
 // RestartNode would restart a node, and LWW would expire keys with their newest sibling.
 func (t *restored) needsHandlerFirst() bool {
-	return t.Handler != nil && (t.Options.Unresolved == RestartNode || t.Options.Unresolved == LWW && t.hasExpiringSiblings)
+	return t.Handler != nil && (t.Options.Unresolved == kv.RestartNode || t.Options.Unresolved == kv.LWW && t.hasExpiringSiblings)
 }
 
 // writeEntries writes the entries of the chosen tables, in one reading of the backup.
@@ -139,7 +139,7 @@ func (o *restoration) dropFirst(ctx context.Context, t *restored) error {
 	if _, absent := o.shared.store.table(t.Name); absent != nil { // even if the drop was not acknowledged
 		t.state, t.count.DroppedFirst, o.hasReplaced = incomplete, true, true
 	}
-	if errors.Is(err, ErrNoTable) {
+	if errors.Is(err, kv.ErrNoTable) {
 		return nil
 	}
 	return err

@@ -19,7 +19,7 @@ import (
 const finalizeAfter = 3 * time.Second
 
 // openFinalizing returns nodes with the table carts, which soon finalize dead actors.
-func openFinalizing(t *testing.T, o engine.TableOptions, names ...string) *enginetest.Cluster {
+func openFinalizing(t *testing.T, o kv.TableOptions, names ...string) *enginetest.Cluster {
 	t.Helper()
 	testsize.SkipUnderRace(t)
 	c := enginetest.NewCluster(t, 1)
@@ -66,7 +66,7 @@ type sizes struct{ read, watched, written, sent int }
 func measure(t *testing.T, n *enginetest.Node) (s sizes) {
 	t.Helper()
 	s.read = len(get(t, n, "k").Context)
-	changes := n.Watch(t.Context(), "carts", engine.Pattern{Key: "k"})
+	changes := n.Watch(t.Context(), "carts", kv.Pattern{Key: "k"})
 	synctest.Wait()
 	before := n.SentBytes()
 	s.written = len(edit(t, n, get(t, n, "k"), 1).Contexts[0])
@@ -84,12 +84,12 @@ func TestContextsAndFramesDoNotGrowWithStartsWhoseValuesRemain(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	few := testsize.Pick(12, 100)
 	for name, tt := range map[string]struct {
-		options engine.TableOptions
+		options kv.TableOptions
 		starts  int
 	}{
-		"siblings":  {engine.TableOptions{}, testsize.Pick(290, 1000)}, // more than one round finalizes
-		"three-way": {engine.TableOptions{}, few},
-		"local":     {engine.TableOptions{Local: true}, few},
+		"siblings":  {kv.TableOptions{}, testsize.Pick(290, 1000)}, // more than one round finalizes
+		"three-way": {kv.TableOptions{}, few},
+		"local":     {kv.TableOptions{Local: true}, few},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestContextsAndFramesDoNotGrowWithStartsWhoseValuesRemain(t *testing.T) {
 // The writer's node has only a value that the client's has replaced, and whose actor is finalized.
 func TestAbbreviatedContextReplacesAnOlderValueOfAFinalizedActor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openFinalizing(t, engine.TableOptions{}, "a", "b")
+		c := openFinalizing(t, kv.TableOptions{}, "a", "b")
 		putAndRestart(t, c, "b", "0", append(neighbors(3), "k")...)
 		c.Pass(2 * finalizeAfter)
 		isolate(c)
@@ -136,7 +136,7 @@ func TestAbbreviatedContextReplacesAnOlderValueOfAFinalizedActor(t *testing.T) {
 
 func TestAbbreviatedContextOutlivesLaterFinalizationsAndRetirements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, keys := openFinalizing(t, engine.TableOptions{}, "a", "b"), neighbors(3)
+		c, keys := openFinalizing(t, kv.TableOptions{}, "a", "b"), neighbors(3)
 		putAndRestart(t, c, "b", "0", append(keys, "k")...)
 		c.Pass(2 * finalizeAfter)
 		read := get(t, c.Node("a"), "k")
@@ -153,7 +153,7 @@ func TestAbbreviatedContextOutlivesLaterFinalizationsAndRetirements(t *testing.T
 
 // readAtForgottenSide splits a from b. Then b makes a change and restarts, and finalizes that actor a little
 // before a finalizes its own. It returns a read at a, which b cannot expand.
-func readAtForgottenSide(t *testing.T, c *enginetest.Cluster, change func()) engine.Entry {
+func readAtForgottenSide(t *testing.T, c *enginetest.Cluster, change func()) kv.Entry {
 	t.Helper()
 	isolate(c)
 	require.NoError(t, c.Node("a").Forget(t.Context(), "b"))
@@ -170,12 +170,12 @@ func readAtForgottenSide(t *testing.T, c *enginetest.Cluster, change func()) eng
 
 func TestContextFromAForgottenSideReplacesOnlyWhatWasRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openFinalizing(t, engine.TableOptions{}, "a", "b")
+		c := openFinalizing(t, kv.TableOptions{}, "a", "b")
 		before := token(t, c.Node("a"), "carts", "k")
 		putAndRestart(t, c, "b", "0", "k")
-		read := readAtForgottenSide(t, c, func() { put(t, c.Node("b"), "carts", "k", "unseen", engine.WithContext(before)) })
-		_, err := c.Node("b").Put(t.Context(), "carts", []engine.KV{{Key: "k"}}, engine.IfUnchanged(read.Context))
-		require.ErrorIs(t, err, engine.ErrConflict)
+		read := readAtForgottenSide(t, c, func() { put(t, c.Node("b"), "carts", "k", "unseen", kv.WithContext(before)) })
+		_, err := c.Node("b").Put(t.Context(), "carts", []kv.KV{{Key: "k"}}, kv.IfUnchanged(read.Context))
+		require.ErrorIs(t, err, kv.ErrConflict)
 		edit(t, c.Node("b"), read, 1)
 		require.Equal(t, []string{"unseen", "1"}, siblingValues(t, c.Node("b")))
 	})
@@ -183,17 +183,17 @@ func TestContextFromAForgottenSideReplacesOnlyWhatWasRead(t *testing.T) {
 
 func TestConditionFromAForgottenSideHoldsIfTheKeyIsUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openFinalizing(t, engine.TableOptions{}, "a", "b")
+		c := openFinalizing(t, kv.TableOptions{}, "a", "b")
 		putAndRestart(t, c, "b", "0", "k")
 		read := readAtForgottenSide(t, c, func() {})
-		put(t, c.Node("b"), "carts", "k", "1", engine.IfUnchanged(read.Context))
+		put(t, c.Node("b"), "carts", "k", "1", kv.IfUnchanged(read.Context))
 		require.Equal(t, []string{"1"}, siblingValues(t, c.Node("b")))
 	})
 }
 
 func TestEditOfSiblingsFromAForgottenSideCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openFinalizing(t, engine.TableOptions{}, "a", "b")
+		c := openFinalizing(t, kv.TableOptions{}, "a", "b")
 		activateAs(t, c.Node("a"), "sum", "sum")
 		put(t, c.Node("b"), "carts", "k", "10")
 		first := get(t, c.Node("b"), "k")

@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // mutation is a frame with a put of a key of carts by another incarnation, on top of what others wrote.
@@ -261,8 +262,8 @@ func TestReportedRetirementSurvivesTheLossOfItsMutation(t *testing.T) {
 func TestTableInMemoryDoesNotKeepTheDead(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "disc", TableOptions{Storage: OnDisk})
-	f.create("a", "memory", TableOptions{})
+	f.create("a", "disc", kv.TableOptions{Storage: kv.OnDisk})
+	f.create("a", "memory", kv.TableOptions{})
 	f.run(time.Second)
 	f.put("a", "disc", "k", "v1")
 	f.put("a", "memory", "k", "m1")

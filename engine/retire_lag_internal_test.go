@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // newCutOff returns a cluster of two. One node is cut off, and has missed the retirement of its own
@@ -21,7 +22,7 @@ func newCutOff(t *testing.T, knows string) (*testCluster, clock.Actor) {
 	f.start(knows)
 	f.start("behind")
 	f.run(6 * time.Second)
-	f.create("behind", "carts", TableOptions{})
+	f.create("behind", "carts", kv.TableOptions{})
 	f.run(time.Second)
 	f.put("behind", "carts", "k", "v")
 	gone := f.core("behind").shared.cfg.Actor
@@ -211,7 +212,7 @@ func withKey(t *testing.T, change func(*Config)) *testCluster {
 	f.start("b")
 	f.start("a")
 	f.run(6 * time.Second)
-	f.create("b", "t", TableOptions{Storage: OnDisk})
+	f.create("b", "t", kv.TableOptions{Storage: kv.OnDisk})
 	f.run(time.Second)
 	f.put("b", "t", "k", "v")
 	f.run(2 * time.Second)
@@ -349,7 +350,7 @@ func TestNodeThatKnowsTheYoungestRecordThatWasDroppedKeepsItsDisk(t *testing.T) 
 	f.start("b")
 	f.start("a")
 	f.run(6 * time.Second)
-	f.create("b", "t", TableOptions{Storage: OnDisk})
+	f.create("b", "t", kv.TableOptions{Storage: kv.OnDisk})
 	over(t, f.core("b"), every(time.Second, 5, f.now)...)
 	f.run(5 * time.Second)
 	require.Positive(t, f.core("a").shared.store.facts.Dropped)

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // openRetiring returns nodes that retire dead actors after 20 s.
@@ -93,7 +94,7 @@ func TestGapThatADeadIncarnationLeftIsClosed(t *testing.T) {
 		c := openRetiring(t, "", "a", "b")
 		startRetiring(t, c, "c")
 		c.Pass(time.Second)
-		local := engine.WithAck(engine.AckLocal)
+		local := kv.WithAck(kv.AckLocal)
 		c.Net().CutLink("c", "a")
 		c.Net().CutLink("c", "b")
 		put(t, c.Node("c"), "carts", "0", "lost", local)
@@ -192,7 +193,7 @@ func TestValueComesBackWithAForgottenMemberWhenAllWhoKnewBetterHaveLostTheirMemo
 		c.Net().Heal()
 		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
 		everywhere(t, c, "k", "old")
-		put(t, c.Node("a"), "carts", "k", "newer", engine.WithContext(read))
+		put(t, c.Node("a"), "carts", "k", "newer", kv.WithContext(read))
 		everywhere(t, c, "k", "newer,old")
 	})
 }
@@ -217,10 +218,10 @@ func TestTokenThatNamesARetiredIncarnationStillCovers(t *testing.T) {
 		c.Crash("c")
 		startRetiring(t, c, "c")
 		read := token(t, c.Node("a"), "carts", "k")
-		put(t, c.Node("b"), "carts", "k", "w", engine.WithContext(read))
+		put(t, c.Node("b"), "carts", "k", "w", kv.WithContext(read))
 		c.Pass(2 * time.Minute)
 		require.LessOrEqual(t, incarnations(t, c.Node("a")), 3)
-		put(t, c.Node("a"), "carts", "k", "u", engine.WithContext(read))
+		put(t, c.Node("a"), "carts", "k", "u", kv.WithContext(read))
 		e, err := c.Node("b").Get(t.Context(), "carts", "k")
 		require.NoError(t, err)
 		require.Len(t, e.Siblings, 2)
@@ -347,7 +348,7 @@ func writeHalves(t *testing.T, c *enginetest.Cluster) {
 		c.Net().CutLink("dead", step.lacks)
 		c.Net().CutLink("a", "dead") // nobody can ask for what is missing
 		c.Net().CutLink("b", "dead")
-		put(t, c.Node("dead"), "carts", step.key, "v", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("dead"), "carts", step.key, "v", kv.WithAck(kv.AckLocal))
 		c.Pass(20 * time.Millisecond)
 		require.Equal(t, "v", c.Node(step.to).Value(t.Context(), "carts", step.key))
 		require.Equal(t, "(key not found)", c.Node(step.lacks).Value(t.Context(), "carts", step.key))
@@ -365,7 +366,7 @@ func TestWhatAForgottenMemberHadComesBackAlsoWhereATokenReplacedIt(t *testing.T)
 		read := token(t, c.Node("c"), "carts", "k")
 		require.NoError(t, c.Node("a").Forget(t.Context(), "c"))
 		c.Pass(time.Minute)
-		put(t, c.Node("a"), "carts", "k", "over it", engine.WithContext(read))
+		put(t, c.Node("a"), "carts", "k", "over it", kv.WithContext(read))
 		c.Net().Heal()
 		require.Equal(t, 1, restartFinalized(t, c, 30*time.Second))
 		c.Converge()
@@ -388,8 +389,8 @@ func TestConditionFromElsewhereIsRefusedWhereAReplacedVersionIsStillCurrent(t *t
 		}
 		c.Pass(time.Minute)
 		read := token(t, c.Node("b"), "carts", "k")
-		_, err := c.Node("c").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("x")}}, engine.IfUnchanged(read), engine.WithAck(engine.AckLocal))
-		require.ErrorIs(t, err, engine.ErrConflict)
+		_, err := c.Node("c").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("x")}}, kv.IfUnchanged(read), kv.WithAck(kv.AckLocal))
+		require.ErrorIs(t, err, kv.ErrConflict)
 		require.Equal(t, "old", c.Node("c").Value(t.Context(), "carts", "k"))
 	})
 }

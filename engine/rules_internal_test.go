@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Each test here checks a rule that no other test would miss. A single node meets fake peers whose
@@ -314,12 +315,12 @@ func TestTrapOfAnotherHandlerLeavesTheVerdictOfTheOneInForceInTheJournal(t *test
 	carts, err := c.shared.store.table("carts")
 	require.NoError(t, err)
 	job, _ := c.shared.job(carts, "k", carts.siblings("k"))
-	require.Equal(t, Kept, c.shared.listed(JournalOptions{})[0].State)
+	require.Equal(t, kv.Kept, c.shared.listed(kv.JournalOptions{})[0].State)
 	job.handler = catalogue.Handler{}
 	_, _, err = c.shared.putCatalogue(quarantineKey(job), c.shared.codec.Encode(c.conflicts.quarantineOf(job, "the table's policy restarts the merging node", true)), c.shared.stamp())
 	require.NoError(t, err)
 	s.run(time.Second)
-	require.Equal(t, Kept, c.shared.listed(JournalOptions{})[0].State)
+	require.Equal(t, kv.Kept, c.shared.listed(kv.JournalOptions{})[0].State)
 }
 
 // A node may join with its clock hours ahead. What restarted in this very minute counts all the same.

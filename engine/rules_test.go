@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Each test here checks a rule that no other test would miss.
@@ -20,7 +21,7 @@ func TestSecondActivationOfASideWinsOverALaterFirstOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "keep", "a", "b", "c")
 		for name, module := range map[string]string{"first": "union", "second": "latest", "third": "delete"} {
-			_, err := c.Node("a").InstallPlugin(t.Context(), name, []byte(module), engine.Limits{})
+			_, err := c.Node("a").InstallPlugin(t.Context(), name, []byte(module), kv.Limits{})
 			require.NoError(t, err)
 		}
 		isolate(c)
@@ -89,7 +90,7 @@ func TestTokenWhoseCodeIsWrongIsRefused(t *testing.T) {
 		require.NoError(t, err)
 		b[len(b)-1] ^= 1
 		forged := base64.RawURLEncoding.EncodeToString(b)
-		_, err = c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k"}}, engine.WithContext(forged))
-		require.ErrorIs(t, err, engine.ErrBadContext)
+		_, err = c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k"}}, kv.WithContext(forged))
+		require.ErrorIs(t, err, kv.ErrBadContext)
 	})
 }

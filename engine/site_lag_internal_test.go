@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestLagIsTheAgeOfTheOldestWriteThatASiteLacks(t *testing.T) {
@@ -57,7 +59,7 @@ func TestLagStaysSmallUnderWritesAndAfterRestarts(t *testing.T) {
 		c.pass(TickInterval)
 		require.Less(t, c.siteAt("e1", "u").Lag, 4*time.Second, "two repair rounds, with their round trips")
 	}
-	c.create("e1", "plain", TableOptions{Storage: OnDisk})
+	c.create("e1", "plain", kv.TableOptions{Storage: kv.OnDisk})
 	c.put("e1", "plain", "k", "v")
 	c.pass(2 * time.Second)
 	c.cutSites()

@@ -18,12 +18,12 @@ import (
 // The write then survives the loss of any one site, even if its home node is not where its client is.
 
 // reachableBySite is reachable for a table whose scope is the site, or for kv.AckRemote.
-func (sh *sharedState) reachableBySite(v *clusterView, t *table, level AckLevel) error {
+func (sh *sharedState) reachableBySite(v *clusterView, t *table, level kv.AckLevel) error {
 	if level == kv.AckRemote {
 		if err := cmp.Or(checkRemoteLevel(t, level), v.reachesTwoSites(t)); err != nil {
 			return err
 		}
-		level = AckQuorum
+		level = kv.AckQuorum
 	}
 	counted := v.within(t.isPerSite())
 	err := counted.reachable(t, level)
@@ -34,16 +34,16 @@ func (sh *sharedState) reachableBySite(v *clusterView, t *table, level AckLevel)
 }
 
 // checkRemoteLevel refuses kv.AckRemote if the table is local.
-func checkRemoteLevel(t *table, level AckLevel) error {
+func checkRemoteLevel(t *table, level kv.AckLevel) error {
 	if level != kv.AckRemote || t.isReplicated() {
 		return nil
 	}
-	return kinds.Local.CheckExcluded(TableOptions{Ack: level})
+	return kinds.Local.CheckExcluded(kv.TableOptions{Ack: level})
 }
 
 // reachesTwoSites returns an error unless the connected members that count for the table are in two sites.
 func (v *clusterView) reachesTwoSites(t *table) error {
-	onDisk := t.options.Storage == OnDisk
+	onDisk := t.options.Storage == kv.OnDisk
 	counts := func(m catalogue.Member) bool {
 		return slices.ContainsFunc(v.peers, func(p peerView) bool { return p.actor == m.Actor && p.awaited && (p.disk || !onDisk) })
 	}
@@ -52,9 +52,9 @@ func (v *clusterView) reachesTwoSites(t *table) error {
 		return nil
 	case onDisk:
 		return fmt.Errorf("%w: table %q is on disk, so ack level remote needs connected members with a working disk in two sites: "+
-			"see 'kvnode cluster sites', or use --ack quorum", ErrNoQuorum, t.name)
+			"see 'kvnode cluster sites', or use --ack quorum", kv.ErrNoQuorum, t.name)
 	}
-	return fmt.Errorf("%w: ack level remote needs a member of another site, and none is connected: see 'kvnode cluster sites', or use --ack quorum", ErrNoQuorum)
+	return fmt.Errorf("%w: ack level remote needs a member of another site, and none is connected: see 'kvnode cluster sites', or use --ack quorum", kv.ErrNoQuorum)
 }
 
 // isInTwoSites reports whether the connected members that count for a waiter, and have its dots, are in

@@ -40,7 +40,7 @@ func runInSites(t *testing.T, names string, o kv.TableOptions, test func(c *scop
 		}
 		first := c.Node(c.Names()[0])
 		if module, ok := map[string]string{"counter": "latest", "sum": "sum"}[o.Handler]; ok {
-			_, err := first.InstallPlugin(t.Context(), o.Handler, []byte(module), engine.Limits{})
+			_, err := first.InstallPlugin(t.Context(), o.Handler, []byte(module), kv.Limits{})
 			require.NoError(t, err)
 		}
 		_, err := first.CreateTable(t.Context(), "carts", o)

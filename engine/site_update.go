@@ -38,7 +38,7 @@ func (s *store) checkCountable(t *table) error {
 
 // recordRead gives the write of an update the result that it has read, if it has read siblings of a
 // three-way table. The key may have others by the time it is written. stored are the versions of the entry.
-func (sh *sharedState) recordRead(t *table, w *replica.Write, stored []replica.Version, there Entry) {
+func (sh *sharedState) recordRead(t *table, w *replica.Write, stored []replica.Version, there kv.Entry) {
 	if !t.isThreeWay() || len(stored) < 2 || w.Fork != nil {
 		return
 	}

@@ -52,7 +52,7 @@ func newDistantCluster(t *testing.T, names ...string) *distantCluster {
 		c.start(name)
 	}
 	c.await(10*time.Second, c.isInSync)
-	c.create(names[0], "carts", TableOptions{})
+	c.create(names[0], "carts", kv.TableOptions{})
 	c.pass(time.Second)
 	c.resetCounts()
 	return c
@@ -131,12 +131,12 @@ func (c *distantCluster) cutSites() {
 func (c *distantCluster) fill(at string, numKeys int) int {
 	c.t.Helper()
 	const valueBytes = 2000
-	entries := make([]KV, numKeys)
+	entries := make([]kv.KV, numKeys)
 	for i := range entries {
-		entries[i] = KV{Key: fmt.Sprint(at, "/", i), Value: make([]byte, valueBytes)}
+		entries[i] = kv.KV{Key: fmt.Sprint(at, "/", i), Value: make([]byte, valueBytes)}
 	}
 	c.call(at, func(ctx context.Context, e *Engine) error {
-		_, err := e.Put(ctx, "carts", entries, WithAck(AckLocal))
+		_, err := e.Put(ctx, "carts", entries, kv.WithAck(kv.AckLocal))
 		return err
 	})
 	c.pass(time.Second)

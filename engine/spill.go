@@ -261,8 +261,8 @@ func (p privateEngine) ScratchRoom() quota.Room {
 }
 
 // checkRoomInMemory refuses to move a table to memory if its values would not fit there.
-func (sh *sharedState) checkRoomInMemory(t *table, to Storage) error {
-	if to != InMemory || !t.hasSpilled() {
+func (sh *sharedState) checkRoomInMemory(t *table, to kv.Storage) error {
+	if to != kv.InMemory || !t.hasSpilled() {
 		return nil
 	}
 	needed, free := t.spillCounts().SpilledBytes, sh.roomToUnspill()

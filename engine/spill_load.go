@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Loading spilled values for reads and writes; see the overview in spill.go.
@@ -168,7 +169,7 @@ func (e *Engine) reserveForStream(ctx context.Context, t *table, key string) (re
 	}
 	for began := time.Now(); ; {
 		reserved, err = e.reserveForReads(ctx, t, key)
-		mayGetRoom := errors.Is(err, ErrOverloaded) && time.Since(began) < maxStreamWait
+		mayGetRoom := errors.Is(err, kv.ErrOverloaded) && time.Since(began) < maxStreamWait
 		if !mayGetRoom || !wait.Sleep(ctx, spillPoll) {
 			return reserved, err
 		}
@@ -177,14 +178,14 @@ func (e *Engine) reserveForStream(ctx context.Context, t *table, key string) (re
 
 // getSpilled is Get, and first waits until there is memory for a large spilled value. The server reserves that only once it has the
 // value, so many slow clients would otherwise all have theirs loaded while they wait.
-func (e *Engine) getSpilled(ctx context.Context, t *table, key string, out *Entry) error {
+func (e *Engine) getSpilled(ctx context.Context, t *table, key string, out *kv.Entry) error {
 	reserved, err := e.reserveForReads(ctx, t, key)
 	if err != nil {
 		return err
 	}
 	defer e.release(reserved)
 	if e.readInto(ctx, out, t, key, true); !out.Exists() {
-		return ErrNotFound
+		return kv.ErrNotFound
 	}
 	return nil
 }

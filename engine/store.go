@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/internal/model/erasure"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // store holds this node's data: the catalogue and the tables. It is shared by the step and by
@@ -168,7 +169,7 @@ func (s *store) table(name string) (*table, error) {
 	t, ok := s.tables[name]
 	s.mu.RUnlock()
 	if !ok {
-		return nil, ErrNoTable
+		return nil, kv.ErrNoTable
 	}
 	return t, nil
 }
@@ -178,7 +179,7 @@ func (s *store) tableAt(name string, epoch uint64) (*table, error) {
 	if t, err := s.table(name); err == nil && t.epoch == epoch {
 		return t, nil
 	}
-	return nil, ErrNoTable
+	return nil, kv.ErrNoTable
 }
 
 // current returns the latest version of t, whose options may have changed. If the table was
@@ -343,14 +344,14 @@ func (s *store) discard(toSend []*partition) (bytes int64) {
 }
 
 // hasPeerBefore reports whether this node or a connected member lacks a level.
-func (s *store) hasPeerBefore(r Release) bool {
-	least := Release(s.peerLevel.Load())
+func (s *store) hasPeerBefore(r kv.Release) bool {
+	least := kv.Release(s.peerLevel.Load())
 	return least != 0 && least < r
 }
 
 // understands reports whether every known member supports a level. It is false while this node is
 // not ready. It is cheap, and safe for concurrent use.
-func (s *store) understands(r Release) bool { return Release(s.protocolLevel.Load()) >= r }
+func (s *store) understands(r kv.Release) bool { return kv.Release(s.protocolLevel.Load()) >= r }
 
 // isReady reports whether the incarnation that has the store is ready.
 func (s *store) isReady() bool { return s.protocolLevel.Load() != 0 }

@@ -1,6 +1,9 @@
 package engine
 
-import "github.com/kvnode/kvnode/engine/internal/replica"
+import (
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
+)
 
 // The expiry rule of a table says when a key with siblings expires. It follows from the catalogue, so
 // nodes agree on it as soon as they agree on that. A node that is not ready may lack a table's handler, and uses
@@ -58,5 +61,5 @@ func (s *store) newestWinsLocked(t *table) bool {
 	if rec, ok := s.facts.Handler(t.name, t.epoch, t.options.Handler); ok {
 		return rec.Plugin == lwwHandler && !rec.Disabled
 	}
-	return t.options.Unresolved == LWW
+	return t.options.Unresolved == kv.LWW
 }

@@ -16,7 +16,7 @@ import (
 // forkWithTTLs gives a key of carts two siblings: "old", and the newer "new".
 func forkWithTTLs(t *testing.T, n *enginetest.Node, key string, older, newer time.Duration) {
 	t.Helper()
-	read := engine.WithContext(token(t, n, "carts", key))
+	read := kv.WithContext(token(t, n, "carts", key))
 	put(t, n, "carts", key, "old", read, kv.WithTTL(older))
 	put(t, n, "carts", key, "new", read, kv.WithTTL(newer))
 }
@@ -24,7 +24,7 @@ func forkWithTTLs(t *testing.T, n *enginetest.Node, key string, older, newer tim
 // activateAs installs a test handler under a name, and makes it the handler of carts.
 func activateAs(t *testing.T, n *enginetest.Node, name, module string) {
 	t.Helper()
-	_, err := n.InstallPlugin(t.Context(), name, []byte(module), engine.Limits{})
+	_, err := n.InstallPlugin(t.Context(), name, []byte(module), kv.Limits{})
 	require.NoError(t, err)
 	_, err = n.Activate(t.Context(), "carts", name)
 	require.NoError(t, err)
@@ -41,20 +41,20 @@ func requireHeld(t *testing.T, c *enginetest.Cluster, want int) {
 func TestKeyExpiresWithItsNewestSiblingOnlyWhereThatWins(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	for name, tc := range map[string]struct {
-		policy     engine.Policy
+		policy     kv.Policy
 		handler    string
 		isDisabled bool
 		newestWins bool
 	}{
-		"policy lww":                  {policy: engine.LWW, newestWins: true},
+		"policy lww":                  {policy: kv.LWW, newestWins: true},
 		"handler lww":                 {handler: "lww", newestWins: true},
 		"policy keep":                 {},
-		"policy lww, another handler": {policy: engine.LWW, handler: "other"},
+		"policy lww, another handler": {policy: kv.LWW, handler: "other"},
 		"handler lww, disabled":       {handler: "lww", isDisabled: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openWith(t, engine.TableOptions{Unresolved: tc.policy})
+				c := openWith(t, kv.TableOptions{Unresolved: tc.policy})
 				a := c.Node("a")
 				if tc.handler != "" {
 					activateAs(t, a, tc.handler, "latest")
@@ -83,11 +83,11 @@ func TestKeyExpiresWithItsNewestSiblingOnlyWhereThatWins(t *testing.T) {
 func TestExpiryOfExistingSiblingsFollowsThePolicyAndTheHandler(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		a := c.Node("a")
 		forkWithTTLs(t, a, "soon", kv.Forever, time.Second)
 		forkWithTTLs(t, a, "later", time.Minute, 10*time.Second)
-		_, err := a.AlterTable(t.Context(), "carts", engine.TableOptions{Unresolved: engine.LWW})
+		_, err := a.AlterTable(t.Context(), "carts", kv.TableOptions{Unresolved: kv.LWW})
 		require.NoError(t, err)
 		c.Pass(2 * time.Second)
 		requireHeld(t, c, 1)
@@ -102,7 +102,7 @@ func TestExpiryOfExistingSiblingsFollowsThePolicyAndTheHandler(t *testing.T) {
 
 func TestKeyThatHasExpiredWithItsNewestSiblingIsAbsentBeforeItIsDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, disk := openWithDiskAtA(t, engine.TableOptions{Unresolved: engine.LWW})
+		c, disk := openWithDiskAtA(t, kv.TableOptions{Unresolved: kv.LWW})
 		a := c.Node("a")
 		for _, key := range []string{"created", "counted"} {
 			forkWithTTLs(t, a, key, kv.Forever, 3*time.Second)
@@ -120,7 +120,7 @@ func TestKeyThatHasExpiredWithItsNewestSiblingIsAbsentBeforeItIsDeleted(t *testi
 
 func TestSettlingKeepsTheExpiryTimeOfTheNewestSibling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{Unresolved: engine.LWW})
+		c := openWith(t, kv.TableOptions{Unresolved: kv.LWW})
 		forkWithTTLs(t, c.Node("a"), "k", kv.Forever, time.Minute)
 		done, err := c.Node("b").Settle(t.Context(), "carts")
 		require.NoError(t, err)
@@ -132,7 +132,7 @@ func TestSettlingKeepsTheExpiryTimeOfTheNewestSibling(t *testing.T) {
 func TestSiblingsFromDiskExpireWithTheNewest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, disk := enginetest.NewCluster(t, 1), &enginetest.Disk{}
-		_, err := c.Start("a", disk.Use).CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk, Unresolved: engine.LWW})
+		_, err := c.Start("a", disk.Use).CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk, Unresolved: kv.LWW})
 		require.NoError(t, err)
 		forkWithTTLs(t, c.Node("a"), "k", kv.Forever, 30*time.Second)
 		c.Crash("a")
@@ -145,7 +145,7 @@ func TestSiblingsFromDiskExpireWithTheNewest(t *testing.T) {
 func TestRestoreExpiresSiblingsByTheRuleOfTheRestoredHandler(t *testing.T) {
 	for handler, expired := range map[string]int{"": 1, "other": 0} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openWith(t, engine.TableOptions{Unresolved: engine.LWW})
+			c := openWith(t, kv.TableOptions{Unresolved: kv.LWW})
 			if handler != "" {
 				activateAs(t, c.Node("a"), handler, "union")
 			}

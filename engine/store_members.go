@@ -6,13 +6,14 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // memberRecords is what the catalogue says about one incarnation of a member.
 type memberRecords struct {
 	catalogue.Member
 
-	level Release
+	level kv.Release
 	// levelRecord is the latest record of the name, which may be that of another incarnation.
 	levelRecord catalogue.Release
 	site        string

@@ -25,7 +25,7 @@ const Partitions = changes.Partitions
 type table struct {
 	name     string
 	epoch    uint64
-	options  TableOptions
+	options  kv.TableOptions
 	traits   kinds.Traits   // of the options
 	schema   *schema.Schema // nil if the options have none
 	parts    [Partitions]*partition
@@ -47,7 +47,7 @@ type table struct {
 	completion *completion
 }
 
-func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *table {
+func newTable(name string, epoch uint64, o kv.TableOptions, self clock.Actor) *table {
 	t := &table{name: name, epoch: epoch, options: o, views: newViewCache(), log: &changes.Log{}, batches: &batchRunner{}, indexSet: &indexSet{}}
 	t.traits, t.counts, t.completion = kinds.TraitsOf(&o), &tableCounts{}, &completion{}
 	t.schema = schema.New(o.Schema)
@@ -66,8 +66,8 @@ func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *tabl
 }
 
 // replicaOptions returns the options for a table's replicas.
-func replicaOptions(o TableOptions) replica.Options {
-	options := replica.Options{Ordered: o.Type == OrderedSet, HasTags: true}
+func replicaOptions(o kv.TableOptions) replica.Options {
+	options := replica.Options{Ordered: o.Type == kv.OrderedSet, HasTags: true}
 	if kinds.Has(o, kinds.TypedValues) {
 		options.Contending = contendingInRedis{}
 	}
@@ -119,7 +119,7 @@ func (t *table) visible(versions []replica.Version) []replica.Version {
 	switch {
 	case replica.IsAbsent(versions):
 		return nil
-	case t.options.Deletes == VisibleDeletes:
+	case t.options.Deletes == kv.VisibleDeletes:
 		return versions
 	}
 	if zeroed, ok := t.deletesAsZeros(versions); ok {
@@ -130,7 +130,7 @@ func (t *table) visible(versions []replica.Version) []replica.Version {
 
 // shown is visible without modifying its argument.
 func (t *table) shown(versions []replica.Version) []replica.Version {
-	if t.options.Deletes == VisibleDeletes || !slices.ContainsFunc(versions, func(v replica.Version) bool { return v.Deleted }) {
+	if t.options.Deletes == kv.VisibleDeletes || !slices.ContainsFunc(versions, func(v replica.Version) bool { return v.Deleted }) {
 		return versions
 	}
 	return t.visible(slices.Clone(versions))
@@ -155,7 +155,7 @@ func (t *table) conflicts() []string {
 
 // numConflicts counts the keys of a replica that have two or more visible versions.
 func (t *table) numConflicts(r *replica.Replica) int {
-	if t.options.Deletes == VisibleDeletes {
+	if t.options.Deletes == kv.VisibleDeletes {
 		return r.NumConflicts()
 	}
 	return r.NumContested()
@@ -192,8 +192,8 @@ func (t *table) describeKey(key string) replyFrame {
 
 // needsStorageChange reports whether the table must be moved to get the given storage. A table that
 // is still moving to disk has neither.
-func (t *table) needsStorageChange(to Storage) bool {
-	return to == OnDisk && t.options.Storage != OnDisk || to == InMemory && t.isPersistent
+func (t *table) needsStorageChange(to kv.Storage) bool {
+	return to == kv.OnDisk && t.options.Storage != kv.OnDisk || to == kv.InMemory && t.isPersistent
 }
 
 func (t *table) hasAllFinalized() bool {
@@ -215,7 +215,7 @@ const (
 // may include keys that do not match or have no visible value. No lock is held while it yields.
 func (t *table) keys(s backend.Selection) iter.Seq[string] {
 	switch {
-	case t.options.Type != OrderedSet && s.Order == backend.AnyOrder:
+	case t.options.Type != kv.OrderedSet && s.Order == backend.AnyOrder:
 		return t.placedKeys(s.Last)
 	case t.parts[0].isOrdered():
 		return t.mergedKeys(s.Range.After(s.Last, s.Order), s.Order)

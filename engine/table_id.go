@@ -46,7 +46,7 @@ func (s *store) isTableID(t *table, id uint64) bool {
 
 // TableID returns the ID with which the feed announces a table that TableDefinitions has listed. It is
 // for package kvnode.
-func TableID(e *Engine, table TableInfo) uint64 {
+func TableID(e *Engine, table kv.TableInfo) uint64 {
 	t, err := e.shared.store.tableAt(table.Name, table.Epoch)
 	if err != nil {
 		return table.Epoch

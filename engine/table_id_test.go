@@ -22,7 +22,7 @@ func idOfCarts(t *testing.T, n *enginetest.Node) uint64 {
 }
 
 // deliversOld pushes a write that was made to an earlier table, after which the shop knows the present one.
-func (s *shop) deliversOld(at *enginetest.Node, w push.Write) engine.Entry {
+func (s *shop) deliversOld(at *enginetest.Node, w push.Write) kv.Entry {
 	s.t.Helper()
 	s.tableID = idOfCarts(s.t, at)
 	require.NotEqual(s.t, s.tableID, w.TableID)
@@ -40,7 +40,7 @@ func TestTableIDOutlivesRestartsAndAllNodes(t *testing.T) {
 		require.Equal(t, info(t, c.Node("a"), "carts").Epoch, engine.EpochOf(c.Node("a").Engine, "carts", id))
 		c.Crash("a")
 		at := c.Start("a", disk.Use, retiresSoon)
-		alterCarts(t, at, engine.TableOptions{Ack: engine.AckQuorum})
+		alterCarts(t, at, kv.TableOptions{Ack: kv.AckQuorum})
 		for _, name := range []string{"b", "c"} {
 			require.Equal(t, id, idOfCarts(t, at))
 			next := c.Start(name, retiresSoon)
@@ -66,7 +66,7 @@ func TestWriteToAReplacedTableWaitsForTheOption(t *testing.T) {
 	for name, replace := range map[string]func(*testing.T, *enginetest.Node) *enginetest.Node{
 		"dropped and created": func(t *testing.T, n *enginetest.Node) *enginetest.Node {
 			t.Helper()
-			alterCarts(t, n, engine.TableOptions{AcceptOldWrites: true})
+			alterCarts(t, n, kv.TableOptions{AcceptOldWrites: true})
 			require.NoError(t, n.DropTable(t.Context(), "carts"))
 			return n
 		},
@@ -85,13 +85,13 @@ func TestWriteToAReplacedTableWaitsForTheOption(t *testing.T) {
 				s.isBlocked(n, first, kv.BlockedTableReplaced)
 				require.Zero(t, engine.EpochOf(n.Engine, "carts", first.TableID))
 
-				alterCarts(t, n, engine.TableOptions{AcceptOldWrites: true})
+				alterCarts(t, n, kv.TableOptions{AcceptOldWrites: true})
 				s.deliversOld(n, first)
 				s.deliversOld(n, first)
 				require.Equal(t, "107", string(get(t, n, "k").Value))
 
-				alterCarts(t, n, engine.TableOptions{RefuseOldWrites: true})
-				require.Equal(t, engine.TableOptions{Type: engine.Set, Ack: engine.AckAll, Unresolved: engine.Keep, Deletes: engine.VisibleDeletes, Handler: "carts"},
+				alterCarts(t, n, kv.TableOptions{RefuseOldWrites: true})
+				require.Equal(t, kv.TableOptions{Type: kv.Set, Ack: kv.AckAll, Unresolved: kv.Keep, Deletes: kv.VisibleDeletes, Handler: "carts"},
 					info(t, n, "carts").Options)
 				s.isBlocked(n, second, kv.BlockedTableReplaced)
 			})
@@ -133,7 +133,7 @@ func TestRestoreAcceptsOldWritesOnceItHasFinished(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			from := fresh(t, 1)
 			create(t, from, "carts", "sum")
-			alterCarts(t, from, engine.TableOptions{AcceptOldWrites: mode != kv.RestoreReplace}) // as after an earlier restore
+			alterCarts(t, from, kv.TableOptions{AcceptOldWrites: mode != kv.RestoreReplace}) // as after an earlier restore
 			for _, key := range []string{"k", "deleted", "changed"} {
 				put(t, from, "carts", key, "10")
 			}
@@ -164,7 +164,7 @@ func TestRestoreAcceptsOldWritesOnceItHasFinished(t *testing.T) {
 			_, err = to.Get(t.Context(), "carts", "deleted")
 			require.ErrorIs(t, err, kv.ErrNotFound, mode)
 
-			again, err := to.CreateTable(t.Context(), "carts", engine.TableOptions{})
+			again, err := to.CreateTable(t.Context(), "carts", kv.TableOptions{})
 			require.NoError(t, err, "a program that creates its table at each start keeps working")
 			require.True(t, again.Options.AcceptOldWrites)
 		})
@@ -175,7 +175,7 @@ func TestOldWritesCannotBeBothAcceptedAndRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := emptyNode(t)
 		create(t, n, "carts", "")
-		_, err := n.AlterTable(t.Context(), "carts", engine.TableOptions{AcceptOldWrites: true, RefuseOldWrites: true})
+		_, err := n.AlterTable(t.Context(), "carts", kv.TableOptions{AcceptOldWrites: true, RefuseOldWrites: true})
 		require.ErrorIs(t, err, kv.ErrBadOption)
 	})
 }

@@ -46,7 +46,7 @@ var _ kv.Resumer = (*Engine)(nil)
 // progressInterval is the minimum time between the fresh tokens that an idle watch sends.
 const progressInterval = 10 * time.Second
 
-var errWatchOverloaded = fmt.Errorf("%w: this watch did not keep up with the changes; read the entries, and watch again", ErrOverloaded)
+var errWatchOverloaded = fmt.Errorf("%w: this watch did not keep up with the changes; read the entries, and watch again", kv.ErrOverloaded)
 
 // watchCounts counts a node's watchers.
 type watchCounts struct {
@@ -61,20 +61,20 @@ type watchCounts struct {
 // iteration, which can be run only once. The iteration ends with ErrOverloaded if the reader does
 // not keep up, ErrNoTable if the table is dropped, ErrClosed if the node closes, or the context's
 // error.
-func (e *Engine) Watch(ctx context.Context, table string, p Pattern) iter.Seq2[Change, error] {
+func (e *Engine) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
 	all, err := e.WatchSince(ctx, table, p, kv.SinceNow)
-	return func(yield func(Change, error) bool) {
+	return func(yield func(kv.Change, error) bool) {
 		if err != nil {
-			yield(Change{}, err)
+			yield(kv.Change{}, err)
 			return
 		}
-		all(func(c Change, err error) bool { return c.Mark != "" || yield(c, err) })
+		all(func(c kv.Change, err error) bool { return c.Mark != "" || yield(c, err) })
 	}
 }
 
 // WatchSince is Watch, resumed from a token; see [kv.Resumer]. It waits up to two seconds for
 // changes that the token's watcher has seen and this node lacks.
-func (e *Engine) WatchSince(ctx context.Context, table string, p Pattern, since string) (iter.Seq2[Change, error], error) {
+func (e *Engine) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
 	s, err := backend.Select(table, kv.Query{Pattern: p, AnyOrder: true})
 	if err != nil {
 		return nil, err
@@ -96,12 +96,12 @@ func (e *Engine) WatchSince(ctx context.Context, table string, p Pattern, since 
 		e.shared.store.watches.open.Add(-1)
 	})
 	unsubscribe := context.AfterFunc(ctx, end)
-	return func(yield func(Change, error) bool) {
+	return func(yield func(kv.Change, error) bool) {
 		defer end()
 		defer unsubscribe()
 		w := watch{feed: f, yield: yield}
 		if err := w.run(ctx); err != nil {
-			yield(Change{}, err)
+			yield(kv.Change{}, err)
 		}
 	}, nil
 }
@@ -110,7 +110,7 @@ func (e *Engine) WatchSince(ctx context.Context, table string, p Pattern, since 
 type watch struct {
 	*feed
 
-	yield     func(Change, error) bool
+	yield     func(kv.Change, error) bool
 	lastToken string           // the last token delivered
 	progress  <-chan time.Time // nil unless there may be a newer token
 	anyChange <-chan struct{}  // set instead of progress
@@ -124,7 +124,7 @@ func (w *watch) run(ctx context.Context) error {
 			return err
 		}
 		if !w.await(ctx, news) {
-			return w.finalError(ctx, ErrClosed)
+			return w.finalError(ctx, kv.ErrClosed)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func (w *watch) deliver(ctx context.Context, key string, mark kv.WatchMark) bool
 	}
 	c, isShown, err := w.load(ctx, key, mark)
 	if err != nil {
-		w.yield(Change{}, err)
+		w.yield(kv.Change{}, err)
 		w.yield = nil
 		return false
 	}
@@ -150,7 +150,7 @@ func (w *watch) deliver(ctx context.Context, key string, mark kv.WatchMark) bool
 }
 
 // load is change, and first waits for the memory of a spilled value.
-func (w *watch) load(ctx context.Context, key string, mark kv.WatchMark) (c Change, isShown bool, _ error) {
+func (w *watch) load(ctx context.Context, key string, mark kv.WatchMark) (c kv.Change, isShown bool, _ error) {
 	reserved, err := w.engine.reserveForStream(ctx, w.table, key)
 	if err != nil {
 		return c, false, err
@@ -193,8 +193,8 @@ func (w *watch) finalError(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return fmt.Errorf("watch: %w", ctx.Err())
 	case err != nil && w.engine.ctx.Err() != nil:
-		return ErrClosed
-	case errors.Is(err, ErrOverloaded):
+		return kv.ErrClosed
+	case errors.Is(err, kv.ErrOverloaded):
 		w.engine.shared.store.watches.overloaded.Add(1)
 	}
 	return err
@@ -243,7 +243,7 @@ func (e *Engine) openFeed(t *table, s backend.Selection, since string, resume fu
 }
 
 // narrow spares the feed the changes of keys that its pattern cannot select.
-func (f *feed) narrow(p Pattern) {
+func (f *feed) narrow(p kv.Pattern) {
 	prefix, suffix := f.selection.Prefix(), p.Key[strings.LastIndexAny(p.Key, `*?]\`)+1:]
 	f.reader.Narrow(changes.Keys{Prefix: prefix, Suffix: suffix, IsExact: prefix == p.Key})
 }
@@ -275,7 +275,7 @@ func (f *feed) drain(take consumer) (news <-chan struct{}, err error) {
 		case err != nil && (f.table.hasMoved() || f.engine.shared.store.isRestoredAfter(f.table)):
 			return nil, errWatchMoved
 		case err != nil:
-			return nil, ErrNoTable
+			return nil, kv.ErrNoTable
 		case news == nil && !f.emit(key, take):
 			return nil, nil
 		}
@@ -342,8 +342,8 @@ func (f *feed) emitSynced(take consumer) bool {
 }
 
 // change reads a key or mark that drain has emitted, and reports whether the watcher should see it.
-func (f *feed) change(ctx context.Context, key string, mark kv.WatchMark) (c Change, isShown bool) {
-	c = Change{Table: f.table.name, Mark: mark}
+func (f *feed) change(ctx context.Context, key string, mark kv.WatchMark) (c kv.Change, isShown bool) {
+	c = kv.Change{Table: f.table.name, Mark: mark}
 	if mark == "" {
 		c.Entry = f.engine.readNow(ctx, f.engine.shared.store.current(f.table), key)
 		c.Deleted = isAbsent(c.Entry)
@@ -360,7 +360,7 @@ func (f *feed) change(ctx context.Context, key string, mark kv.WatchMark) (c Cha
 func (f *feed) checkTable(isAbsent bool) error {
 	switch store := f.engine.shared.store; {
 	case isAbsent && store.isRenamed(f.table): // the key may only have moved
-		return ErrNoTable
+		return kv.ErrNoTable
 	case store.becameContent(f.table):
 		return errBecameContent
 	}
@@ -370,7 +370,7 @@ func (f *feed) checkTable(isAbsent bool) error {
 // noteUnresolved records whether the watcher has been given a conflict that another node might show
 // differently although it has the same versions. That is so if the rules have changed meanwhile, or
 // the handler could not be run. The resume token then makes the next node send all conflicts again.
-func (f *feed) noteUnresolved(e Entry) {
+func (f *feed) noteUnresolved(e kv.Entry) {
 	delete(f.unresolved, e.Key)
 	if len(e.Siblings) < 2 {
 		return
@@ -378,7 +378,7 @@ func (f *feed) noteUnresolved(e Entry) {
 	if f.engine.shared.viewRulesHash(f.table) != f.rulesHash {
 		f.rulesHash, f.compared = unknownRules, 0
 	}
-	if e.State == Unavailable {
+	if e.State == kv.Unavailable {
 		if f.unresolved == nil {
 			f.unresolved = map[string]struct{}{}
 		}

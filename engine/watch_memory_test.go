@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // heap returns the bytes in use after a collection.
@@ -28,10 +29,10 @@ func heap() int64 {
 // putMany writes the keys k0, k1... of carts, batch by batch, and lets everybody see each batch.
 func putMany(t *testing.T, n *enginetest.Node, count int, value string) {
 	t.Helper()
-	for done := 0; done < count; done += engine.MaxBatch {
-		kvs := make([]engine.KV, min(engine.MaxBatch, count-done))
+	for done := 0; done < count; done += kv.MaxBatch {
+		kvs := make([]kv.KV, min(kv.MaxBatch, count-done))
 		for i := range kvs {
-			kvs[i] = engine.KV{Key: "k" + strconv.Itoa(done+i), Value: []byte(value)}
+			kvs[i] = kv.KV{Key: "k" + strconv.Itoa(done+i), Value: []byte(value)}
 		}
 		_, err := n.Put(t.Context(), "carts", kvs)
 		require.NoError(t, err)
@@ -40,7 +41,7 @@ func putMany(t *testing.T, n *enginetest.Node, count int, value string) {
 }
 
 // lastSeen reads a watch to its end, and returns the last value of each key and the final error.
-func lastSeen(t *testing.T, n *enginetest.Node, ctx context.Context, p engine.Pattern) func() (map[string]string, error) { //nolint:revive // the watch's own context
+func lastSeen(t *testing.T, n *enginetest.Node, ctx context.Context, p kv.Pattern) func() (map[string]string, error) { //nolint:revive // the watch's own context
 	t.Helper()
 	changes := n.Watch(ctx, "carts", p)
 	values := map[string]string{}
@@ -71,8 +72,8 @@ func TestTenThousandWatchersOfWhichHalfNeverReadShareOneBoundedLog(t *testing.T)
 		defer cancel()
 		ends := make([]func() (map[string]string, error), watchers)
 		for i := range ends {
-			n.Watch(ctx, "carts", engine.Pattern{}) // nobody reads this one
-			ends[i] = lastSeen(t, n, ctx, engine.Pattern{Key: "k7"})
+			n.Watch(ctx, "carts", kv.Pattern{}) // nobody reads this one
+			ends[i] = lastSeen(t, n, ctx, kv.Pattern{Key: "k7"})
 		}
 		synctest.Wait()
 		before := heap()
@@ -99,12 +100,12 @@ func TestSlowWatchersEndOverloadedAndTheOthersSeeEveryFinalState(t *testing.T) {
 		n := open(t, "", "a").Node("a")
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		slow := n.Watch(t.Context(), "carts", engine.Pattern{})
-		end := lastSeen(t, n, ctx, engine.Pattern{})
+		slow := n.Watch(t.Context(), "carts", kv.Pattern{})
+		end := lastSeen(t, n, ctx, kv.Pattern{})
 		putMany(t, n, keys/10, "old")
 		putMany(t, n, keys, "new")
 		for _, err := range slow {
-			require.ErrorIs(t, err, engine.ErrOverloaded)
+			require.ErrorIs(t, err, kv.ErrOverloaded)
 			require.ErrorContains(t, err, "read the entries, and watch again")
 		}
 		require.EqualValues(t, 1, n.Stats().WatchersOverloaded)
@@ -123,7 +124,7 @@ func TestWatchOfAKeyThatChangesAllTheTimeKeepsOneEntryForIt(t *testing.T) {
 		n := open(t, "", "a").Node("a")
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		n.Watch(ctx, "carts", engine.Pattern{}) // nobody reads this one
+		n.Watch(ctx, "carts", kv.Pattern{}) // nobody reads this one
 		put(t, n, "carts", "first", "")
 		for i := range 20_000 {
 			put(t, n, "carts", "hot", strconv.Itoa(i))
@@ -142,7 +143,7 @@ func TestWatchHistoryShrinksWithTheMemoryLimitAndSparesIdleWatchers(t *testing.T
 		c.Pass(time.Second)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		end := lastSeen(t, n, ctx, engine.Pattern{Key: "mine"})
+		end := lastSeen(t, n, ctx, kv.Pattern{Key: "mine"})
 		synctest.Wait()
 		putMany(t, n, 10_000, "v")
 		require.InEpsilon(t, 1<<20, engine.WatchBytes(n.Engine), 0.01)
@@ -163,7 +164,7 @@ func TestAnIdleWatcherIsWokenByEveryKeyOfItsPattern(t *testing.T) {
 			"a": "a", "b*": "b", "*c": "c", "d*d": "dd", "e?é": "e1é", "[fg]": "f", "h[hi]j": "hij", `k\*l`: "k*l", `*\m`: "m", `*n\\`: `n\`,
 		} {
 			ctx, cancel := context.WithCancel(t.Context())
-			end := lastSeen(t, n, ctx, engine.Pattern{Key: pattern})
+			end := lastSeen(t, n, ctx, kv.Pattern{Key: pattern})
 			synctest.Wait()
 			put(t, n, "carts", key, "v")
 			synctest.Wait()

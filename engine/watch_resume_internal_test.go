@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestWatchDoesNotResumeFromANodeThatHasMissedARetirement(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
 	f.run(4 * time.Second)
-	f.create("a", "t", TableOptions{})
+	f.create("a", "t", kv.TableOptions{})
 	f.put("a", "t", "k", "v")
 	f.run(time.Second)
 	moveFromAToB := func() error {

@@ -19,7 +19,7 @@ import (
 // and after Synced.
 func since(t *testing.T, n *enginetest.Node, token string) (news, tokens []string) {
 	t.Helper()
-	changes, err := n.WatchSince(t.Context(), "carts", engine.Pattern{}, token)
+	changes, err := n.WatchSince(t.Context(), "carts", kv.Pattern{}, token)
 	require.NoError(t, err)
 	for c, err := range changes {
 		switch tokens = append(tokens, c.Token); {
@@ -81,14 +81,14 @@ func TestTokenResumesIfTheWatchBeganBeforeTheStepHadSeenItsTable(t *testing.T) {
 		engine.HoldStep(n.Engine, release)
 		synctest.Wait()
 		go func() {
-			_, err := n.CreateTable(t.Context(), "carts", engine.TableOptions{})
+			_, err := n.CreateTable(t.Context(), "carts", kv.TableOptions{})
 			created <- err
 		}()
 		synctest.Wait()
 		go func() {
 			defer close(token)
-			if changes, err := n.WatchSince(t.Context(), "carts", engine.Pattern{}, kv.SinceNow); err == nil {
-				changes(func(synced engine.Change, _ error) bool {
+			if changes, err := n.WatchSince(t.Context(), "carts", kv.Pattern{}, kv.SinceNow); err == nil {
+				changes(func(synced kv.Change, _ error) bool {
 					token <- synced.Token
 					return false
 				})
@@ -214,7 +214,7 @@ func TestANewTableOfTheNameComesWholeAndAVisibleDeleteAgainAtItsEnd(t *testing.T
 		c, token := stocked(t)
 		a := c.Node("a")
 		require.NoError(t, a.DropTable(t.Context(), "carts"))
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Deletes: engine.VisibleDeletes})
+		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Deletes: kv.VisibleDeletes})
 		require.NoError(t, err)
 		put(t, a, "carts", "k", "1")
 		token = resumes(t, a, token, "reset", "k=1")
@@ -228,7 +228,7 @@ func TestANewTableOfTheNameComesWholeAndAVisibleDeleteAgainAtItsEnd(t *testing.T
 func TestAWatchThatSelectsNothingKeepsItsTokenYoung(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, token := stocked(t)
-		changes, err := c.Node("a").WatchSince(t.Context(), "carts", engine.Pattern{Key: "quiet"}, token)
+		changes, err := c.Node("a").WatchSince(t.Context(), "carts", kv.Pattern{Key: "quiet"}, token)
 		require.NoError(t, err)
 		next, stop := iter.Pull2(changes)
 		defer stop()
@@ -245,12 +245,12 @@ func TestAMutationThatNobodyHasResetsNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := stocked(t)
 		c.Net().Cut([]string{"a"}, []string{"b", "c"})
-		put(t, c.Node("a"), "carts", "k", "lost", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("a"), "carts", "k", "lost", kv.WithAck(kv.AckLocal))
 		synctest.Wait()
 		c.Net().Heal()
 		c.Net().CutLink("b", "a")
 		c.Net().CutLink("c", "a") // nobody can ask for it
-		put(t, c.Node("a"), "carts", "k", "behind a gap", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("a"), "carts", "k", "behind a gap", kv.WithAck(kv.AckLocal))
 		c.Pass(100 * time.Millisecond)
 		c.Crash("a")
 		everywhere(t, c, "k", "behind a gap")

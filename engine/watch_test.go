@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // watching is a watch of carts whose changes arrive in a channel, as "key=value", "key deleted", or
@@ -22,7 +23,7 @@ type watching struct {
 	ends chan error
 }
 
-func watch(t *testing.T, n *enginetest.Node, p engine.Pattern) watching {
+func watch(t *testing.T, n *enginetest.Node, p kv.Pattern) watching {
 	t.Helper()
 	w := watching{t: t, news: make(chan string, 100), ends: make(chan error, 1)}
 	synctest.Wait() // an earlier write that is still being processed would count as a change
@@ -70,7 +71,7 @@ func (w watching) end(want error) {
 func TestWatchSeesPutsAndDeletesOfAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
-		w := watch(t, c.Node("a"), engine.Pattern{Key: "k*"})
+		w := watch(t, c.Node("a"), kv.Pattern{Key: "k*"})
 		put(t, c.Node("a"), "carts", "k1", "1")
 		w.next("k1=1")
 		put(t, c.Node("b"), "carts", "other", "x")
@@ -88,7 +89,7 @@ func TestWatchSeesPutsAndDeletesOfAllNodes(t *testing.T) {
 func TestWatchSelectsByValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
-		w := watch(t, c.Node("a"), engine.Pattern{Value: `{"n":2}`})
+		w := watch(t, c.Node("a"), kv.Pattern{Value: `{"n":2}`})
 		put(t, c.Node("a"), "carts", "k", `{"n":1}`)
 		put(t, c.Node("a"), "carts", "l", `{"n":2}`)
 		w.next(`l={"n":2}`)
@@ -101,7 +102,7 @@ func TestWatchSeesTheHandlersViewOfAConflict(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		put(t, c.Node("a"), "carts", "k", "x")
 		isolate(c)
-		w := watch(t, c.Node("b"), engine.Pattern{})
+		w := watch(t, c.Node("b"), kv.Pattern{})
 		put(t, c.Node("b"), "carts", "k", "b")
 		w.next("k=b")
 		put(t, c.Node("a"), "carts", "k", "a")
@@ -113,9 +114,9 @@ func TestWatchSeesTheHandlersViewOfAConflict(t *testing.T) {
 func TestWatchEndsWhenTheTableIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
-		w := watch(t, c.Node("a"), engine.Pattern{})
+		w := watch(t, c.Node("a"), kv.Pattern{})
 		require.NoError(t, c.Node("b").DropTable(t.Context(), "carts"))
-		w.end(engine.ErrNoTable)
+		w.end(kv.ErrNoTable)
 	})
 }
 
@@ -124,13 +125,13 @@ func TestWatchWhoseReaderIsBehindShowsTheLastChangeAndEndsWhenTheTableIsDropped(
 		c := open(t, "", "a")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		changes := c.Node("a").Watch(ctx, "carts", engine.Pattern{})
+		changes := c.Node("a").Watch(ctx, "carts", kv.Pattern{})
 		put(t, c.Node("a"), "carts", "k", "1")
 		require.NoError(t, c.Node("a").DropTable(t.Context(), "carts"))
 		var seen []string
 		for change, err := range changes {
 			if err != nil {
-				require.ErrorIs(t, err, engine.ErrNoTable)
+				require.ErrorIs(t, err, kv.ErrNoTable)
 				continue
 			}
 			seen = append(seen, change.Entry.Key)
@@ -142,9 +143,9 @@ func TestWatchWhoseReaderIsBehindShowsTheLastChangeAndEndsWhenTheTableIsDropped(
 func TestWatchEndsWhenTheNodeCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
-		w := watch(t, c.Node("a"), engine.Pattern{})
+		w := watch(t, c.Node("a"), kv.Pattern{})
 		c.Crash("a")
-		w.end(engine.ErrClosed)
+		w.end(kv.ErrClosed)
 	})
 }
 
@@ -153,7 +154,7 @@ func TestWatchEndsWithItsContext(t *testing.T) {
 		c := open(t, "", "a")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		for _, err := range c.Node("a").Watch(ctx, "carts", engine.Pattern{}) {
+		for _, err := range c.Node("a").Watch(ctx, "carts", kv.Pattern{}) {
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 		}
 	})
@@ -165,17 +166,17 @@ func TestWatchOfASlowReaderEndsOverloadedAndDelaysNobody(t *testing.T) {
 		c := open(t, "", "a")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		changes := c.Node("a").Watch(ctx, "carts", engine.Pattern{})
-		kvs := make([]engine.KV, engine.MaxBatch)
+		changes := c.Node("a").Watch(ctx, "carts", kv.Pattern{})
+		kvs := make([]kv.KV, kv.MaxBatch)
 		for batch := range 12 {
 			for i := range kvs {
-				kvs[i] = engine.KV{Key: strconv.Itoa(batch*engine.MaxBatch + i)}
+				kvs[i] = kv.KV{Key: strconv.Itoa(batch*kv.MaxBatch + i)}
 			}
 			_, err := c.Node("a").Put(t.Context(), "carts", kvs)
 			require.NoError(t, err)
 		}
 		for _, err := range changes {
-			require.ErrorIs(t, err, engine.ErrOverloaded)
+			require.ErrorIs(t, err, kv.ErrOverloaded)
 		}
 	})
 }
@@ -183,7 +184,7 @@ func TestWatchOfASlowReaderEndsOverloadedAndDelaysNobody(t *testing.T) {
 func TestWatchShowsTheNewestStateOfAKeyThatChangesOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
-		changes := c.Node("a").Watch(t.Context(), "carts", engine.Pattern{})
+		changes := c.Node("a").Watch(t.Context(), "carts", kv.Pattern{})
 		for i := range 100 {
 			put(t, c.Node("a"), "carts", "k", strconv.Itoa(i))
 		}
@@ -200,18 +201,18 @@ func TestWatchShowsTheViewUnderTheOptionsThatWinAfterASplit(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")
 		for _, module := range []string{"union", "latest"} {
-			_, err := c.Node("a").InstallPlugin(t.Context(), module, []byte(module), engine.Limits{})
+			_, err := c.Node("a").InstallPlugin(t.Context(), module, []byte(module), kv.Limits{})
 			require.NoError(t, err)
 		}
 		isolate(c)
 		handlers := map[string]string{"a": "union", "b": "latest"}
 		for _, node := range c.Names() { // a creates it first, so its options win
-			_, err := c.Node(node).CreateTable(t.Context(), "carts", engine.TableOptions{Handler: handlers[node]})
+			_, err := c.Node(node).CreateTable(t.Context(), "carts", kv.TableOptions{Handler: handlers[node]})
 			require.NoError(t, err)
 			c.Pass(time.Second)
 			put(t, c.Node(node), "carts", "k", node)
 		}
-		w := watch(t, c.Node("b"), engine.Pattern{})
+		w := watch(t, c.Node("b"), kv.Pattern{})
 		c.Converge()
 		c.Pass(5 * time.Second)
 		everywhere(t, c, "k", "a,b")
@@ -231,18 +232,18 @@ func TestWatchShowsTheHandlersViewOnceItsModuleHasArrived(t *testing.T) {
 		require.NoError(t, engine.LoseModule(c.Node("a").Engine, plugins[0].SHA256))
 		c.StartAll("c")
 		isolate(c)
-		w := watch(t, c.Node("c"), engine.Pattern{})
+		w := watch(t, c.Node("c"), kv.Pattern{})
 		put(t, c.Node("a"), "carts", "k", "a")
 		c.Pass(time.Second)
 		put(t, c.Node("b"), "carts", "k", "b")
 		w.next("k=b")
 		c.Converge()
 		c.Pass(5 * time.Second)
-		require.Equal(t, engine.Unavailable, get(t, c.Node("c"), "k").State)
+		require.Equal(t, kv.Unavailable, get(t, c.Node("c"), "k").State)
 		for len(w.news) > 0 {
 			<-w.news
 		}
-		_, err = c.Node("a").InstallPlugin(t.Context(), "union", []byte("union"), engine.Limits{})
+		_, err = c.Node("a").InstallPlugin(t.Context(), "union", []byte("union"), kv.Limits{})
 		require.NoError(t, err)
 		w.next("k=a,b")
 	})
@@ -252,10 +253,10 @@ func TestWatchShowsTheHandlersViewOnceItsModuleHasArrived(t *testing.T) {
 func TestWatchIsWokenForEveryWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := open(t, "", "a").Node("a")
-		w := watch(t, a, engine.Pattern{})
+		w := watch(t, a, kv.Pattern{})
 		for i := range 3000 {
 			key, value := strconv.Itoa(i%3), strconv.Itoa(i)
-			put(t, a, "carts", key, value, engine.WithAck(engine.AckLocal))
+			put(t, a, "carts", key, value, kv.WithAck(kv.AckLocal))
 			w.next(key + "=" + value)
 		}
 	})

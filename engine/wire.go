@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/bufpool"
 	"github.com/kvnode/kvnode/internal/base/record"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Every frame begins with the protocol version and its kind. The rest is one deterministic CBOR
@@ -246,7 +247,7 @@ type verdictFrame struct {
 	Table   string
 	Key     []byte // arbitrary bytes, so not a CBOR text string
 	Merger  string
-	State   State
+	State   kv.State
 	Verdict string
 	Value   []byte
 	Reason  string
@@ -259,7 +260,7 @@ type verdictFrame struct {
 // endedFrame says how conflicts have ended, for the other members' journals.
 type endedFrame struct {
 	_   struct{} `cbor:",toarray"`
-	End State
+	End kv.State
 	IDs []string
 }
 
@@ -278,7 +279,7 @@ type shadowFrame struct {
 
 type outcomeFrame struct {
 	_       struct{} `cbor:",toarray"`
-	State   State
+	State   kv.State
 	Verdict string
 	Value   []byte
 	Reason  string

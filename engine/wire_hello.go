@@ -9,6 +9,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // The encoding of a hello.
@@ -167,7 +168,7 @@ func (f helloFrame) hello() hello {
 }
 
 func (h *hello) readLevel(d tableDigest) {
-	h.Level = Release(min(d.Epoch, maxAnnouncedLevel))
+	h.Level = kv.Release(min(d.Epoch, maxAnnouncedLevel))
 	h.Began = int64(d.Sum)
 	flags := d.Clocks
 	h.HasDisk = flags&flagHasDisk != 0

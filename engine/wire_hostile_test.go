@@ -89,14 +89,14 @@ func (p *pair) do(call func(ctx context.Context, e *engine.Engine) error) error 
 
 func (p *pair) put(table, key string) error {
 	return p.do(func(ctx context.Context, e *engine.Engine) error {
-		_, err := e.Put(ctx, table, []engine.KV{{Key: key, Value: []byte("v")}}, engine.WithAck(engine.AckLocal))
+		_, err := e.Put(ctx, table, []kv.KV{{Key: key, Value: []byte("v")}}, kv.WithAck(kv.AckLocal))
 		return err
 	})
 }
 
 func (p *pair) create(table string) error {
 	return p.do(func(ctx context.Context, e *engine.Engine) error {
-		_, err := e.CreateTable(ctx, table, engine.TableOptions{})
+		_, err := e.CreateTable(ctx, table, kv.TableOptions{})
 		return err
 	})
 }
@@ -161,7 +161,7 @@ func (p *pair) createRedisTable() string {
 	p.tb.Helper()
 	for name := "r"; ; name += "r" {
 		require.NoError(p.tb, p.do(func(ctx context.Context, e *engine.Engine) error {
-			_, err := e.CreateTable(ctx, name, engine.TableOptions{Type: kv.Redis})
+			_, err := e.CreateTable(ctx, name, kv.TableOptions{Type: kv.Redis})
 			return err
 		}))
 		if p.first().Home(name, "").String() == p.ids[0] {

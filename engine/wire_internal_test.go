@@ -21,6 +21,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/kv"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files again")
@@ -54,13 +55,13 @@ func goldenFrames() []struct {
 		}},
 		{"pull", framePull, pullFrame{ID: id, Xfer: 9, Step: 10, Full: true, Clock: []byte("clock"), Question: []byte("question")}},
 		{"verdict", frameVerdict, verdictFrame{
-			ID: "0123456789ab", Table: "carts", Key: []byte{'k', 0xff}, Merger: "b", State: Resolved, Verdict: "value", Value: []byte("v"), Plugin: "carts",
+			ID: "0123456789ab", Table: "carts", Key: []byte{'k', 0xff}, Merger: "b", State: kv.Resolved, Verdict: "value", Value: []byte("v"), Plugin: "carts",
 			SHA256: "ab", Fuel: 9, Took: 10,
 		}},
 		{"shadow", frameShadow, shadowFrame{
 			Table: "carts", Record: "cd", ID: "0123456789ab", Key: []byte{'k', 0xff}, Equal: true,
-			Live:   outcomeFrame{State: Resolved, Verdict: "value", Value: []byte("v")},
-			Shadow: outcomeFrame{State: Failed, Verdict: "error", Value: []byte("w"), Reason: "why"},
+			Live:   outcomeFrame{State: kv.Resolved, Verdict: "value", Value: []byte("v")},
+			Shadow: outcomeFrame{State: kv.Failed, Verdict: "error", Value: []byte("w"), Reason: "why"},
 		}},
 		{"closing", frameRetire, retireFrame{Round: 3, Actors: []retireProposal{{Actor: one, Digest: 4}, {Actor: two, Retire: true}}}},
 		{"closing reply", frameRetireReply, retireReplyFrame{Round: 3, Agreed: []bool{true, false}}},
@@ -79,12 +80,12 @@ func goldenFrames() []struct {
 		{"disputed", frameDisputed, disputedFrame{ID: id, Key: []byte{'k', 0xff}, Values: 2}},
 		{"ask objects", frameAskObjects, askObjectsFrame{ID: id, Keys: [][]byte{{'k', 0xff}}}},
 		{"objects", frameObjects, objectsFrame{ID: id, Retirements: 8, Delta: []byte("delta")}},
-		{"ended", frameEnded, endedFrame{End: ByHand, IDs: []string{"0123456789ab"}}},
+		{"ended", frameEnded, endedFrame{End: kv.ByHand, IDs: []string{"0123456789ab"}}},
 		{"refused", frameRefused, refusedFrame{Actor: one, Reason: "too old"}},
 		{"applied", frameApplied, ackFrame{Acks: []frameAcked{{Sequence: 7, Skipped: []int{1}}}}},
 		{"request", frameRequest, requestFrame{
 			Number: 7, Floor: 5, Retirements: 8, View: 9, Final: true, Objects: objects,
-			Operation: operation{Table: "carts", Epoch: 2, Kind: opIncr, Level: AckAll, Lease: 6, By: -3, SetsExpiry: true, TTL: 11},
+			Operation: operation{Table: "carts", Epoch: 2, Kind: opIncr, Level: kv.AckAll, Lease: 6, By: -3, SetsExpiry: true, TTL: 11},
 			Writes: []sentWrite{{
 				Key: []byte{'k', 0xff}, Has: []byte("has"), Versions: []sentVersion{{Value: []byte("v"), Expires: replica.InstantOf(10)}},
 				Base: &sentVersion{Deleted: true}, New: true,

@@ -11,11 +11,11 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // TestConflictsOfConnectedWritersComeWithTheirBase lets clients of connected nodes write some keys
@@ -112,7 +112,7 @@ func (w *witness) writeLate(t *testing.T) {
 	r := w.reads[0]
 	w.reads = w.reads[1:]
 	w.wrote++
-	put(t, w.node(), "carts", r.key, strconv.Itoa(w.wrote), engine.WithContext(r.token))
+	put(t, w.node(), "carts", r.key, strconv.Itoa(w.wrote), kv.WithContext(r.token))
 	w.tell(r.key, r.seen)
 }
 
@@ -121,7 +121,7 @@ func (w *witness) write(t *testing.T) {
 	t.Helper()
 	key := w.key()
 	w.wrote++
-	done := write(t, w.node(), engine.KV{Key: key, Value: []byte(strconv.Itoa(w.wrote))})
+	done := write(t, w.node(), kv.KV{Key: key, Value: []byte(strconv.Itoa(w.wrote))})
 	w.tell(key, w.seen(key, done.Previous[0].Siblings))
 }
 
@@ -130,7 +130,7 @@ func (w *witness) tell(key string, ancestry ghost.Set) {
 }
 
 // seen returns everything that a reader of these versions has seen.
-func (w *witness) seen(key string, versions []engine.Version) (ancestry ghost.Set) {
+func (w *witness) seen(key string, versions []kv.Version) (ancestry ghost.Set) {
 	for _, v := range w.named(versions) {
 		for _, e := range w.stories.Story(key).Events {
 			if e.Dot == v.Dot {
@@ -142,7 +142,7 @@ func (w *witness) seen(key string, versions []engine.Version) (ancestry ghost.Se
 }
 
 // named returns the names under which the witness has recorded versions.
-func (w *witness) named(versions []engine.Version) []replica.Version {
+func (w *witness) named(versions []kv.Version) []replica.Version {
 	out := make([]replica.Version, len(versions))
 	for i, v := range versions {
 		out[i].Dot.Counter, _ = strconv.ParseUint(string(v.Value), 10, 64)

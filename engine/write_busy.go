@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/format/yjsfield"
 	"github.com/kvnode/kvnode/internal/base/turns"
 	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Busy documents.
@@ -56,7 +57,7 @@ func (p privateConfig) ForceEarlySettlements(onSettlement func()) {
 func isEditOfDocument(t *table, ws []replica.Write) bool {
 	w := &ws[0]
 	isEdit := w.Context != nil && w.If == nil && w.Fork == nil && !w.Settles
-	return isEdit && t.schema != nil && t.options.Deletes == VisibleDeletes
+	return isEdit && t.schema != nil && t.options.Deletes == kv.VisibleDeletes
 }
 
 // noteSiblings counts the siblings that an edit of a document has met.
@@ -139,9 +140,9 @@ func (sh *sharedState) needsEarlySettlementLocked(r *writeRequest, w *replica.Wr
 
 // settleEarly does not wait for missing records, since other writers wait for their turns.
 func (e *Engine) settleEarly(ctx context.Context, r *writeRequest, next *replica.Write) {
-	var shown Entry
+	var shown kv.Entry
 	read := e.readMerged(ctx, &shown, r.table, next.Key, false)
-	isMergedCleanly := shown.State == Resolved && shown.Exists() && shown.NumOverlaps == 0
+	isMergedCleanly := shown.State == kv.Resolved && shown.Exists() && shown.NumOverlaps == 0
 	crowd := r.crowdLeftBy(next, read.versions) // a version may have arrived from another node
 	if !isMergedCleanly || crowd == nil {
 		return

@@ -22,7 +22,7 @@ const numTypists = 16
 
 func playWithTypists(t *testing.T, stories ...func(*lamp)) {
 	t.Helper()
-	playWithLampsIn(t, engine.TableOptions{Deletes: engine.VisibleDeletes, HandlerConfig: new(`{"/n":"sum","/text":"prose","/updated":"max"}`)}, stories...)
+	playWithLampsIn(t, kv.TableOptions{Deletes: kv.VisibleDeletes, HandlerConfig: new(`{"/n":"sum","/text":"prose","/updated":"max"}`)}, stories...)
 }
 
 // page is a document in which each typist has a line.
@@ -37,17 +37,17 @@ type page struct {
 	Body     map[string]string `json:"body"`
 }
 
-func (l *lamp) openPage() engine.Entry {
+func (l *lamp) openPage() kv.Entry {
 	var text strings.Builder
 	for line := range numTypists {
 		fmt.Fprintf(&text, "Line %d: (end)\n", line)
 	}
-	l.put("a", l.edited(engine.Entry{Value: []byte("{}")}, func(p *page) { p.Text, p.Body = text.String(), map[string]string{} }))
+	l.put("a", l.edited(kv.Entry{Value: []byte("{}")}, func(p *page) { p.Text, p.Body = text.String(), map[string]string{} }))
 	l.c.Converge()
 	return l.read("a")
 }
 
-func (l *lamp) edited(seen engine.Entry, change func(*page)) []byte {
+func (l *lamp) edited(seen kv.Entry, change func(*page)) []byte {
 	var p page
 	require.NoError(l.t, json.Unmarshal(seen.Value, &p))
 	change(&p)
@@ -64,7 +64,7 @@ func typing(line int, word string) func(*page) {
 func titling(title int) func(*page) { return func(p *page) { p.Title = title } }
 
 // pushed returns a device's write, which is later than all before it.
-func (l *lamp) pushed(seen engine.Entry, change func(*page)) push.Write {
+func (l *lamp) pushed(seen kv.Entry, change func(*page)) push.Write {
 	l.c.Pass(3 * time.Millisecond)
 	w := l.shop.adds(seen, 0)
 	w.Value, w.EditTime = l.edited(seen, change), time.Now().Add(-time.Millisecond)
@@ -72,7 +72,7 @@ func (l *lamp) pushed(seen engine.Entry, change func(*page)) push.Write {
 }
 
 // crowd lets all typists but the last three edit one read, which makes the key busy.
-func (l *lamp) crowd() (seen engine.Entry) {
+func (l *lamp) crowd() (seen kv.Entry) {
 	seen = l.openPage()
 	for line := range numTypists - 3 {
 		l.deliver(l.pushed(seen, typing(line, "hello")))
@@ -80,8 +80,8 @@ func (l *lamp) crowd() (seen engine.Entry) {
 	return seen
 }
 
-func hasSibling(e engine.Entry, value []byte) bool {
-	return slices.ContainsFunc(e.Siblings, func(v engine.Version) bool { return bytes.Equal(v.Value, value) })
+func hasSibling(e kv.Entry, value []byte) bool {
+	return slices.ContainsFunc(e.Siblings, func(v kv.Version) bool { return bytes.Equal(v.Value, value) })
 }
 
 func TestOnlyTypingInABusyDocumentIsSettledEarly(t *testing.T) {
@@ -177,7 +177,7 @@ func deleteStaysASibling(l *lamp) {
 	seen := l.crowd()
 	l.deliver(l.shop.deletes(seen))
 	l.deliver(l.pushed(seen, typing(numTypists-1, "hello")))
-	require.True(l.t, slices.ContainsFunc(l.read("b").Siblings, func(v engine.Version) bool { return v.Deleted }))
+	require.True(l.t, slices.ContainsFunc(l.read("b").Siblings, func(v kv.Version) bool { return v.Deleted }))
 }
 
 // The first attempt and the delete are on one side of a network split. The repetition causes a settlement on the other.
@@ -221,7 +221,7 @@ type shown struct {
 // returns what the key shows after each write, and how many siblings it has had in all.
 func (l *lamp) typeAtRandom(seed uint64, maySettleEarly bool) (reads []shown, numSiblings int) {
 	random := rand.New(rand.NewPCG(seed, 1))
-	seen := slices.Repeat([]engine.Entry{l.openPage()}, numTypists)
+	seen := slices.Repeat([]kv.Entry{l.openPage()}, numTypists)
 	for i := range 200 {
 		typist := random.IntN(numTypists)
 		at := l.c.Node(l.c.Names()[typist%2])

@@ -35,7 +35,7 @@ import (
 // refusalReportInterval bounds the events of one table and kind, since a stranger can make a check trap with every request.
 const refusalReportInterval = time.Second
 
-var errCheckNeedsThreeWay = fmt.Errorf("%w: the plugin checks writes, which only a three-way table does: use --merge three-way", ErrBadOption)
+var errCheckNeedsThreeWay = fmt.Errorf("%w: the plugin checks writes, which only a three-way table does: use --merge three-way", kv.ErrBadOption)
 
 // tableChecks is the state of a table's checks.
 type tableChecks struct {
@@ -70,7 +70,7 @@ func checkModeOfCheck(h catalogue.Handler) error {
 }
 
 // checkModeOfFirstCheck is checkModeOfCheck for the handler of a new table.
-func (sh *sharedState) checkModeOfFirstCheck(o TableOptions, asked kv.MergeMode) error {
+func (sh *sharedState) checkModeOfFirstCheck(o kv.TableOptions, asked kv.MergeMode) error {
 	p, isInstalled := sh.store.firstPlugin(o.Handler)
 	if !isInstalled {
 		return nil
@@ -136,12 +136,12 @@ func (sh *sharedState) loadCheck(ctx context.Context, rec catalogue.Handler) (wr
 
 // postponed returns the error of a write whose handler this node cannot run now. A device tries again.
 func postponed(cause error) error {
-	for _, known := range []error{ErrNotReady, ErrOverloaded, ErrClosed, context.Canceled, context.DeadlineExceeded} {
+	for _, known := range []error{kv.ErrNotReady, kv.ErrOverloaded, kv.ErrClosed, context.Canceled, context.DeadlineExceeded} {
 		if errors.Is(cause, known) {
 			return cause
 		}
 	}
-	return reword.As(fmt.Sprintf("not ready: nothing was written, because the table's plugin must see each write, and %v", cause), ErrNotReady)
+	return reword.As(fmt.Sprintf("not ready: nothing was written, because the table's plugin must see each write, and %v", cause), kv.ErrNotReady)
 }
 
 // run checks the changes that one write makes.
@@ -268,7 +268,7 @@ func (x *examination) changes() []writecheck.Write {
 	for i := range changes {
 		changes[i].IsMerged = true
 	}
-	own := Entry{State: Single, Deleted: x.base.Kind == merge.Absent, Value: x.base.Bytes, Siblings: []Version{{Value: x.base.Bytes}}, Expires: x.shown.Expires}
+	own := kv.Entry{State: kv.Single, Deleted: x.base.Kind == merge.Absent, Value: x.base.Bytes, Siblings: []kv.Version{{Value: x.base.Bytes}}, Expires: x.shown.Expires}
 	sent := x.sent
 	sent.Ends = stored.Ends
 	return append(sh.changesOfReplacement(x.t, &own, &sent), changes...)
@@ -276,7 +276,7 @@ func (x *examination) changes() []writecheck.Write {
 
 // changesOfReplacement returns the changes from an entry to the values of a write. Of an unresolved key, each sibling is
 // a value before, or a customer could end the conflict by dropping the one in which the order is paid.
-func (sh *sharedState) changesOfReplacement(t *table, shown *Entry, w *replica.Write) (changes []writecheck.Write) {
+func (sh *sharedState) changesOfReplacement(t *table, shown *kv.Entry, w *replica.Write) (changes []writecheck.Write) {
 	before := [][]byte{valueOrNil(shown.Value, !shown.Exists())}
 	if !isDecided(*shown) {
 		before = nil
@@ -289,7 +289,7 @@ func (sh *sharedState) changesOfReplacement(t *table, shown *Entry, w *replica.W
 		after = w.Fork.Siblings
 	}
 	expiry := writecheck.Expiry{
-		Before: uint64(instantAt(shown.Expires).UnixMilli()), Default: uint64(sh.expiryAfter(ttlOf(t, WriteOptions{})).UnixMilli()), IsNew: !shown.Exists(),
+		Before: uint64(instantAt(shown.Expires).UnixMilli()), Default: uint64(sh.expiryAfter(ttlOf(t, kv.WriteOptions{})).UnixMilli()), IsNew: !shown.Exists(),
 	}
 	for _, b := range before {
 		for _, a := range after {
@@ -316,7 +316,7 @@ func valueOrNil(value []byte, isAbsent bool) []byte {
 }
 
 // checkUpdate checks the write with which an update replaces an entry.
-func (e *Engine) checkUpdate(ctx context.Context, r writeRequest, there *Entry, w *replica.Write) error {
+func (e *Engine) checkUpdate(ctx context.Context, r writeRequest, there *kv.Entry, w *replica.Write) error {
 	if !r.table.hasAnyCheck() {
 		return nil
 	}
@@ -332,9 +332,9 @@ var errRepeated = errors.New("an earlier attempt has applied the write")
 
 // updateChecked makes a write that needs the home node as an update. The home cannot run a check, and this node may lack
 // the versions that the write would replace there.
-func (e *Engine) updateChecked(ctx context.Context, t *table, ws []replica.Write, op operation) (Written, error) {
+func (e *Engine) updateChecked(ctx context.Context, t *table, ws []replica.Write, op operation) (kv.Written, error) {
 	if len(ws) > 1 {
-		return Written{}, &backend.BatchTooLargeError{Size: len(ws), Limit: 1, Unit: "keys in a table with order home and a check"}
+		return kv.Written{}, &backend.BatchTooLargeError{Size: len(ws), Limit: 1, Unit: "keys in a table with order home and a check"}
 	}
 	w := ws[0]
 	out, err := e.updateRead(ctx, t, w.Key, op, func(read *updateRead) (replica.Write, error) {
@@ -344,7 +344,7 @@ func (e *Engine) updateChecked(ctx context.Context, t *table, ws []replica.Write
 			return w, errRepeated
 		case err != nil:
 			return w, err
-		case read.entry.State == Unavailable:
+		case read.entry.State == kv.Unavailable:
 			return w, errUnavailable
 		}
 		return withoutRead(w), e.shared.checkCondition(t, w, read.stored)
@@ -365,10 +365,10 @@ func (sh *sharedState) checkCondition(t *table, w replica.Write, versions []repl
 			err = errKeyChanged
 		}
 	})
-	isFalse := errors.Is(err, ErrConflict) || errors.Is(err, replica.ErrBehind) || errors.Is(err, merge.ErrParentsMissing)
+	isFalse := errors.Is(err, kv.ErrConflict) || errors.Is(err, replica.ErrBehind) || errors.Is(err, merge.ErrParentsMissing)
 	switch {
 	case isFalse, err == nil && !replacesAll(&w, versions):
-		return refusal(w.Key, ErrConflict)
+		return refusal(w.Key, kv.ErrConflict)
 	case err != nil:
 		return refusal(w.Key, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // mergeCheckedImports replaces each import of siblings by their merged value, if the table has a check. Otherwise siblings of 5
@@ -32,7 +33,7 @@ func (e *Engine) mergeImport(ctx context.Context, t *table, w *replica.Write) er
 	sh := e.shared
 	handler, _ := sh.store.handler(t) // a table with a check has one
 	if handler.Disabled {
-		return fmt.Errorf("%w: %s", ErrNotReady, handler.WhyDisabled())
+		return fmt.Errorf("%w: %s", kv.ErrNotReady, handler.WhyDisabled())
 	}
 	siblings, now := slices.Clone(w.Fork.Siblings), sh.stamp()
 	for i := range siblings {
@@ -52,7 +53,7 @@ func (e *Engine) mergeImport(ctx context.Context, t *table, w *replica.Write) er
 		return errUnmergeable(w.Key, trap.Reason)
 	case err != nil:
 		return postponed(err)
-	case result.state != Resolved:
+	case result.state != kv.Resolved:
 		return nil
 	}
 	w.Fork, w.Value, w.Delete, w.Ends = nil, result.value, result.absent, t.expiryRule().ExpiryOf(siblings)

@@ -204,7 +204,7 @@ func (sh *sharedState) claimedCreation(t *table, key string, claimed int64) eras
 }
 
 var errMarkAwaited = fmt.Errorf("%w: the value was created after an erasure that has not reached this node: "+
-	"if a member is down, bring it back or forget it", ErrNotReady)
+	"if a member is down, bring it back or forget it", kv.ErrNotReady)
 
 // checkClaimedCreation delays a device's write whose creation time has been limited, while the mark with that time may be on
 // its way. A node with a fast clock erases a key during a network split, and a device creates it again. If the other side

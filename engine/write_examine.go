@@ -36,7 +36,7 @@ import (
 
 var (
 	errNeedsExamination = errors.New("the write must first be examined")
-	errKeyChanged       = reword.As("overloaded: the key keeps changing while this write is checked: nothing was written, try again", ErrOverloaded)
+	errKeyChanged       = reword.As("overloaded: the key keeps changing while this write is checked: nothing was written, try again", kv.ErrOverloaded)
 )
 
 // needsExamination reports whether writes may be stored only as edits of what their keys show.
@@ -125,7 +125,7 @@ func (sh *sharedState) checkReadLocked(t *table, w replica.Write) error {
 	edit.Waived = merge.Unsettled | merge.Uncollected
 	w.Edit, w.Time = &edit, sh.time()
 	err := t.partition(w.Key).rep.Check(w)
-	objections := []error{merge.ErrParentsMissing, merge.ErrUndecidable, ErrConflict, replica.ErrBehind, replica.ErrContextAhead}
+	objections := []error{merge.ErrParentsMissing, merge.ErrUndecidable, kv.ErrConflict, replica.ErrBehind, replica.ErrContextAhead}
 	if !mayLackBase {
 		objections = append(objections, merge.ErrBaseMissing)
 	}
@@ -223,14 +223,14 @@ func (e *Engine) examine(ctx context.Context, r *writeRequest, w replica.Write) 
 	replacesAll := !followsRebase && replacesAll(&w, x.read.versions)
 	editsShown := x.base.Kind == merge.Present && bytes.Equal(x.base.Bytes, x.shown.Value)
 	switch {
-	case x.shown.State == Unavailable:
+	case x.shown.State == kv.Unavailable:
 		return nil, errUnavailable
 	case !t.isThreeWay(): // its mode has changed since the client's last write was rebased
 		return nil, fmt.Errorf("key %.64q: %w", w.Key, errReadLost)
 	case w.Fork != nil && replacesAll: // an import of a conflict that the handler leaves unresolved
 		return x, r.violation
 	case w.Fork != nil:
-		return nil, refusal(w.Key, ErrConflict)
+		return nil, refusal(w.Key, kv.ErrConflict)
 	case !isDecided(x.shown) && !replacesAll:
 		return x, cmp.Or(r.violation, x.checkEditsOneSibling(followsRebase))
 	case !x.shown.Exists():
@@ -299,7 +299,7 @@ func (x *examination) checkEditsOneSibling(followsRebase bool) error {
 		return nil
 	}
 	return fmt.Errorf("key %.64q: %w: it is %s, and this write cannot be checked without a merge: resolve it with 'kvnode conflict resolve %s'",
-		x.sent.Key, ErrConflict, x.shown.State, x.shown.Conflict)
+		x.sent.Key, kv.ErrConflict, x.shown.State, x.shown.Conflict)
 }
 
 // takeRead makes the stored write an edit of what the node has read.
@@ -326,7 +326,7 @@ func (x *examination) takeRead() {
 // rebaseWrite gives the stored write the result of applying the client's change.
 func (x *examination) rebaseWrite(ctx context.Context) error {
 	w, edit := &x.stored, x.stored.Edit
-	losesInAnyCase := w.Delete && x.t.options.Deletes != VisibleDeletes
+	losesInAnyCase := w.Delete && x.t.options.Deletes != kv.VisibleDeletes
 	if x.base.Kind == merge.Missing && !losesInAnyCase {
 		return fmt.Errorf("key %.64q: %w", w.Key, kv.ErrStaleContext)
 	}
@@ -425,14 +425,14 @@ func (x *examination) mergeInTurn(ctx context.Context, change *merge.Edit) error
 		// The write will be stored as a sibling, whose merge is reported like any other.
 	case isTrap:
 		x.engine.shared.reportRefused(writecheck.TrapEvent, x.t, x.job.handler, x.sent.Key, reason)
-	case err == nil && x.result.state == Failed:
+	case err == nil && x.result.state == kv.Failed:
 		x.engine.shared.reportRefused(writecheck.FailureEvent, x.t, x.job.handler, x.sent.Key, reason)
 	}
 	checker.charge(time.Duration(fuel / fuelPerNanosecond))
 	switch {
 	case err != nil && !isTrap:
 		return postponed(err)
-	case err == nil && x.result.state == Resolved:
+	case err == nil && x.result.state == kv.Resolved:
 		return nil
 	}
 	return cmp.Or(x.request.violation, errUnmergeable(x.sent.Key, reason))
@@ -444,7 +444,7 @@ func (x *examination) checkResult(ctx context.Context) error {
 	if w.Delete || w.Settles {
 		return nil
 	}
-	checker, shown := sh.checkerOf(ctx, x.t), func() Entry { return x.shown }
+	checker, shown := sh.checkerOf(ctx, x.t), func() kv.Entry { return x.shown }
 	checker.maxValueBytes = sh.loader.maxValueFor(x.t, w)
 	if err := cmp.Or(checkValue(w.Key, w.Value), x.checkGrowth(), checker.checkSize(w, nil, shown)); err != nil {
 		return err
@@ -473,7 +473,7 @@ func (x *examination) checkGrowth() error {
 		return nil
 	}
 	return fmt.Errorf("%w: after a merge with the key's other edits, key %.64q would have %d bytes, which is more than its user may store: %s",
-		ErrValueTooLarge, x.sent.Key, size, adviceAfterTrial)
+		kv.ErrValueTooLarge, x.sent.Key, size, adviceAfterTrial)
 }
 
 // isOutdatedLocked reports whether this node has written the key since it was read, as it does as a home node. x may be nil.

@@ -17,15 +17,15 @@ import (
 
 func TestDeleteRemovesOnlyTheIncrementsThatItHasSeen(t *testing.T) {
 	for name, run := range map[string]struct {
-		options                       engine.TableOptions
+		options                       kv.TableOptions
 		isPut, hasContext, bothDelete bool
 	}{
 		"counted up to 100": {},
 		"put to 100":        {isPut: true},
 		"with a context":    {hasContext: true},
 		"on both sides":     {bothDelete: true},
-		"visible deletes":   {options: engine.TableOptions{Deletes: engine.VisibleDeletes}},
-		"a time to live":    {options: engine.TableOptions{TTL: "1h"}},
+		"visible deletes":   {options: kv.TableOptions{Deletes: kv.VisibleDeletes}},
+		"a time to live":    {options: kv.TableOptions{TTL: "1h"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -38,9 +38,9 @@ func TestDeleteRemovesOnlyTheIncrementsThatItHasSeen(t *testing.T) {
 				}
 				for range 2 { // the second round deletes counts that have a delete behind them
 					isolate(c)
-					var opts []engine.WriteOption
+					var opts []kv.WriteOption
 					if run.hasContext {
-						opts = append(opts, engine.WithContext(token(t, a, "carts", "k")))
+						opts = append(opts, kv.WithContext(token(t, a, "carts", "k")))
 					}
 					remove(t, a, "k", opts...)
 					if run.bothDelete {
@@ -60,7 +60,7 @@ func TestDeleteRemovesOnlyTheIncrementsThatItHasSeen(t *testing.T) {
 
 func TestDeletedCounterStartsANewPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{TTL: "20s"})
+		c := openWith(t, kv.TableOptions{TTL: "20s"})
 		incr(t, c.Node("a"), "k", 100)
 		isolate(c)
 		incr(t, c.Node("b"), "k", 5)
@@ -75,13 +75,13 @@ func TestDeletedCounterStartsANewPeriod(t *testing.T) {
 func TestDeleteOfOneSiblingLeavesTheOtherAsItIs(t *testing.T) {
 	for _, deleted := range []string{"a", "b"} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openWith(t, engine.TableOptions{})
+			c := openWith(t, kv.TableOptions{})
 			isolate(c)
 			put(t, c.Node("a"), "carts", "k", "a")
 			put(t, c.Node("b"), "carts", "k", "b")
 			read := token(t, c.Node(deleted), "carts", "k")
 			heal(c)
-			remove(t, c.Node("c"), "k", engine.WithContext(read))
+			remove(t, c.Node("c"), "k", kv.WithContext(read))
 			c.Converge()
 			everywhere(t, c, "k", map[string]string{"a": "b", "b": "a"}[deleted])
 		})
@@ -115,7 +115,7 @@ func TestDeletedPutDoesNotConflictWithIncrements(t *testing.T) {
 		for _, handler := range []string{"", "lww", "max"} {
 			t.Run(name+"/"+handler, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					c := openWith(t, engine.TableOptions{})
+					c := openWith(t, kv.TableOptions{})
 					if handler != "" {
 						install(t, c.Node("a"), handler, "latest")
 						activate(t, c.Node("a"), handler)
@@ -136,7 +136,7 @@ func TestDeletedPutDoesNotConflictWithIncrements(t *testing.T) {
 
 func TestPutThatIsDeletedOnOneSideAndExpiresOnTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{TTL: "20s"})
+		c := openWith(t, kv.TableOptions{TTL: "20s"})
 		part(t, c, "100")
 		remove(t, c.Node("a"), "k")
 		c.Pass(time.Minute)
@@ -191,7 +191,7 @@ func (m *counterModel) merge(a, b counterModel) (_ counterModel, ok bool) {
 func TestRandomPutsDeletesAndIncrementsOnTwoSides(t *testing.T) {
 	for seed := range uint64(8) {
 		synctest.Test(t, func(t *testing.T) {
-			c, random := openWith(t, engine.TableOptions{}), rand.New(rand.NewPCG(seed, 0))
+			c, random := openWith(t, kv.TableOptions{}), rand.New(rand.NewPCG(seed, 0))
 			var model counterModel
 			for round := range 40 {
 				isolate(c)
@@ -220,13 +220,13 @@ func TestRandomPutsDeletesAndIncrementsOnTwoSides(t *testing.T) {
 func TestDeleteAloneRemovesWhatItHasSeen(t *testing.T) {
 	for _, before := range []string{"put 100", "incr 100"} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openWith(t, engine.TableOptions{TTL: "1h"})
+			c := openWith(t, kv.TableOptions{TTL: "1h"})
 			do(t, c.Node("a"), before)
 			isolate(c)
 			remove(t, c.Node("a"), "k")
 			incr(t, c.Node("b"), "k", 5)
 			expires := get(t, c.Node("b"), "k").Expires
-			watches := []watching{watch(t, c.Node("a"), engine.Pattern{}), watch(t, c.Node("b"), engine.Pattern{})}
+			watches := []watching{watch(t, c.Node("a"), kv.Pattern{}), watch(t, c.Node("b"), kv.Pattern{})}
 			heal(c)
 			c.Pass(time.Minute) // long enough to reap a tombstone
 			everywhere(t, c, "k", "5")
@@ -235,7 +235,7 @@ func TestDeleteAloneRemovesWhatItHasSeen(t *testing.T) {
 			}
 			for _, name := range c.Names() {
 				var scanned []string
-				for e, err := range c.Node(name).Match(t.Context(), "carts", engine.Pattern{}) {
+				for e, err := range c.Node(name).Match(t.Context(), "carts", kv.Pattern{}) {
 					require.NoError(t, err)
 					require.Equal(t, expires, e.Expires)
 					scanned = append(scanned, string(e.Value))
@@ -257,7 +257,7 @@ func TestDeleteAloneRemovesWhatItHasSeen(t *testing.T) {
 
 func TestDeleteOfACounterLosesToANewTimeToLive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		part(t, c, "100")
 		remove(t, c.Node("a"), "k")
 		_, err := c.Node("b").Expire(t.Context(), "carts", "k", time.Hour)

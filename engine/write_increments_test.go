@@ -22,7 +22,7 @@ import (
 
 func TestIncrementsOfAPlainTableAddUpAcrossASplit(t *testing.T) {
 	for name, run := range map[string]struct {
-		options      engine.TableOptions
+		options      kv.TableOptions
 		start        string
 		ours, theirs int64
 		want         int64
@@ -31,11 +31,11 @@ func TestIncrementsOfAPlainTableAddUpAcrossASplit(t *testing.T) {
 		"equal amounts":     {start: "100", ours: 5, theirs: 5, want: 110},
 		"opposite amounts":  {start: "100", ours: 5, theirs: -5, want: 100},
 		"a new key":         {ours: 5, theirs: 5, want: 10},
-		"a schema":          {options: engine.TableOptions{Schema: `{"minimum":0}`}, start: "100", ours: 5, theirs: 7, want: 112},
-		"lww":               {options: engine.TableOptions{Unresolved: engine.LWW}, start: "100", ours: 5, theirs: 7, want: 112},
-		"restart":           {options: engine.TableOptions{Unresolved: engine.RestartNode}, start: "100", ours: 5, theirs: 7, want: 112},
-		"order home":        {options: engine.TableOptions{Order: kv.HomeOrder}, start: "100", ours: 5, theirs: 7, want: 112},
-		"a time to live":    {options: engine.TableOptions{TTL: "1h"}, ours: 5, theirs: 7, want: 12},
+		"a schema":          {options: kv.TableOptions{Schema: `{"minimum":0}`}, start: "100", ours: 5, theirs: 7, want: 112},
+		"lww":               {options: kv.TableOptions{Unresolved: kv.LWW}, start: "100", ours: 5, theirs: 7, want: 112},
+		"restart":           {options: kv.TableOptions{Unresolved: kv.RestartNode}, start: "100", ours: 5, theirs: 7, want: 112},
+		"order home":        {options: kv.TableOptions{Order: kv.HomeOrder}, start: "100", ours: 5, theirs: 7, want: 112},
+		"a time to live":    {options: kv.TableOptions{TTL: "1h"}, ours: 5, theirs: 7, want: 12},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestIncrementsStayExactThroughSplitsRestartsAndPuts(t *testing.T) {
 			for _, name := range []string{"a", "b", "c"} {
 				startOn(t, c, name, disks[name])
 			}
-			_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk})
+			_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk})
 			require.NoError(t, err)
 			var want int64
 			for round := range 25 {
@@ -115,7 +115,7 @@ func TestIncrementsAddUpAlthoughASideChangesTheTimeToLive(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openWith(t, engine.TableOptions{})
+				c := openWith(t, kv.TableOptions{})
 				if run.start != "" {
 					put(t, c.Node("a"), "carts", "k", run.start)
 				}
@@ -149,7 +149,7 @@ func TestIncrementsAddUpAlthoughASideChangesTheTimeToLive(t *testing.T) {
 
 func TestPutConflictsWithTheIncrementsOfTheOtherSide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		part(t, c, "100")
 		incr(t, c.Node("a"), "k", 5)
 		put(t, c.Node("b"), "carts", "k", "0")
@@ -158,7 +158,7 @@ func TestPutConflictsWithTheIncrementsOfTheOtherSide(t *testing.T) {
 		require.Equal(t, kv.Kept, get(t, c.Node("c"), "k").State)
 		require.Equal(t, 1, info(t, c.Node("c"), "carts").Undecided)
 		_, err := c.Node("c").Incr(t.Context(), "carts", "k", 1)
-		require.ErrorIs(t, err, engine.ErrConflict)
+		require.ErrorIs(t, err, kv.ErrConflict)
 
 		put(t, c.Node("c"), "carts", "k", "12")
 		require.EqualValues(t, 13, incr(t, c.Node("a"), "k", 1))
@@ -167,7 +167,7 @@ func TestPutConflictsWithTheIncrementsOfTheOtherSide(t *testing.T) {
 
 func TestIncrementsStayAddedUpWhenTheTableGetsAHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{})
+		c := openWith(t, kv.TableOptions{})
 		part(t, c, "100")
 		incr(t, c.Node("a"), "k", 5)
 		incr(t, c.Node("b"), "k", 7)
@@ -182,7 +182,7 @@ func TestIncrementsStayAddedUpWhenTheTableGetsAHandler(t *testing.T) {
 func TestIncrementsAddUpUnderAHandlerThatCannotAdd(t *testing.T) {
 	for _, handler := range []string{"lww", "max", "set-union"} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openWith(t, engine.TableOptions{})
+			c := openWith(t, kv.TableOptions{})
 			install(t, c.Node("a"), handler, "latest")
 			activate(t, c.Node("a"), handler)
 			part(t, c, "100")
@@ -192,7 +192,7 @@ func TestIncrementsAddUpUnderAHandlerThatCannotAdd(t *testing.T) {
 			everywhere(t, c, "k", "112")
 			require.EqualValues(t, 113, incr(t, c.Node("c"), "k", 1))
 
-			_, err := c.Node("a").AlterTable(t.Context(), "carts", engine.TableOptions{Merge: kv.MergeThreeWay})
+			_, err := c.Node("a").AlterTable(t.Context(), "carts", kv.TableOptions{Merge: kv.MergeThreeWay})
 			require.NoError(t, err)
 			_, err = c.Node("a").Incr(t.Context(), "carts", "k", 1)
 			require.ErrorIs(t, err, kv.ErrUnsupported)
@@ -203,7 +203,7 @@ func TestIncrementsAddUpUnderAHandlerThatCannotAdd(t *testing.T) {
 
 func TestIncrementRefusesAnIdempotencyKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := openWith(t, engine.TableOptions{}).Node("a")
+		a := openWith(t, kv.TableOptions{}).Node("a")
 		_, err := a.Incr(kv.WithCallOptions(t.Context(), kv.CallOptions{IdempotencyKey: "order"}), "carts", "k", 1)
 		require.ErrorIs(t, err, kv.ErrUnsupported)
 		require.Zero(t, incr(t, a, "k", 0))
@@ -212,7 +212,7 @@ func TestIncrementRefusesAnIdempotencyKey(t *testing.T) {
 
 func TestIncrementsOfAnExpiredPeriodDoNotCountInTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openWith(t, engine.TableOptions{TTL: "10s"})
+		c := openWith(t, kv.TableOptions{TTL: "10s"})
 		incr(t, c.Node("a"), "k", 100)
 		isolate(c)
 		incr(t, c.Node("b"), "k", 7)
@@ -225,7 +225,7 @@ func TestIncrementsOfAnExpiredPeriodDoNotCountInTheNext(t *testing.T) {
 
 func TestIncrementsWorkWhenTheirTotalsOverflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := openWith(t, engine.TableOptions{}).Node("a")
+		a := openWith(t, kv.TableOptions{}).Node("a")
 		for range 5 {
 			require.Equal(t, int64(math.MaxInt64), incr(t, a, "k", math.MaxInt64))
 			require.Zero(t, incr(t, a, "k", -math.MaxInt64))

@@ -23,7 +23,7 @@ func cutBothWays(c *enginetest.Cluster, x, y string) {
 // The link returns in one direction, so b hears the newest edit of a, and cannot ask for the earlier ones.
 func TestEditThatArrivesWithoutItsAncestorsFailsNoKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal})
+		c := openSums(t, kv.TableOptions{Ack: kv.AckLocal})
 		a, b := c.Node("a"), c.Node("b")
 		c.Net().Cut([]string{"a"}, []string{"b", "c"}) // briefly, since a sends nothing to a member that it takes for down
 		for range 3 {
@@ -38,7 +38,7 @@ func TestEditThatArrivesWithoutItsAncestorsFailsNoKey(t *testing.T) {
 		add(t, a, 100)
 		for range 20 {
 			c.Pass(time.Second)
-			require.Equal(t, engine.Single, get(t, b, "k").State)
+			require.Equal(t, kv.Single, get(t, b, "k").State)
 			require.Equal(t, "14", string(get(t, b, "k").Value))
 		}
 		heal(c)
@@ -50,7 +50,7 @@ func TestEditThatArrivesWithoutItsAncestorsFailsNoKey(t *testing.T) {
 func TestHotKeyIsAcknowledgedAcrossAMissingLinkWithoutWaitingForRepair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const delay, numRounds = 5 * time.Millisecond, 50
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		c.Net().SetFaults(memory.Faults{Delay: delay})
 		cutBothWays(c, "a", "c")
 		c.Pass(3 * time.Second)
@@ -68,7 +68,7 @@ func TestHotKeyIsAcknowledgedAcrossAMissingLinkWithoutWaitingForRepair(t *testin
 func TestEditThatOvertakesItsParentWaitsForItWithoutRepair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const numEdits = 60
-		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal})
+		c := openSums(t, kv.TableOptions{Ack: kv.AckLocal})
 		c.Net().SetFaults(memory.Faults{Delay: time.Microsecond, Jitter: 200 * time.Microsecond})
 		for i := range numEdits {
 			add(t, c.Node(c.Names()[i%3]), 1)
@@ -82,11 +82,11 @@ func TestEditThatOvertakesItsParentWaitsForItWithoutRepair(t *testing.T) {
 // The frames of the home protocol carry the newest version of a key, whose ancestors only b has got from a.
 func TestUpdateAtAHomeNodeThatLacksTheAncestorsCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal})
+		c := openSums(t, kv.TableOptions{Ack: kv.AckLocal})
 		c.Net().SetFaults(memory.Faults{Delay: time.Millisecond})
 		for i := range 12 {
 			key := "k" + strconv.Itoa(i)
-			put(t, c.Node("a"), "carts", key, "10", engine.WithAck(engine.AckAll))
+			put(t, c.Node("a"), "carts", key, "10", kv.WithAck(kv.AckAll))
 			cutBothWays(c, "a", "c")
 			for range 3 {
 				edit(t, c.Node("a"), get(t, c.Node("a"), key), 100)
@@ -105,13 +105,13 @@ func TestUpdateAtAHomeNodeThatLacksTheAncestorsCountsOnce(t *testing.T) {
 
 func TestPutOfAMergedValueFromTheOtherSideIsRefusedWithANextStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a, b := c.Node("a"), c.Node("b")
 		isolate(c)
 		fork(t, a, "k", "110", "11")
 		merged := get(t, a, "k")
-		putAt := func(n *enginetest.Node, opts ...engine.WriteOption) error {
-			return tryPut(t.Context(), n, "k", plus(merged, 1000), append(opts, engine.WithContext(merged.Context))...)
+		putAt := func(n *enginetest.Node, opts ...kv.WriteOption) error {
+			return tryPut(t.Context(), n, "k", plus(merged, 1000), append(opts, kv.WithContext(merged.Context))...)
 		}
 		err := putAt(b)
 		require.ErrorIs(t, err, kv.ErrStaleContext)
@@ -136,22 +136,22 @@ func TestPutThatPrecedesItsParentAtASlowClockIsMerged(t *testing.T) {
 		create(t, a, "carts", "sum")
 		isolate(c)
 		absent := token(t, a, "carts", "k")
-		put(t, a, "carts", "k", "100", engine.WithContext(absent))
-		second, err := a.Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("10")}}, engine.WithContext(absent))
+		put(t, a, "carts", "k", "100", kv.WithContext(absent))
+		second, err := a.Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("10")}}, kv.WithContext(absent))
 		require.NoError(t, err)
 		c.Crash("c") // with all members up, a fallback plan would hide the fault
-		put(t, b, "carts", "k", "11", engine.WithContext(second.Contexts[0]))
+		put(t, b, "carts", "k", "11", kv.WithContext(second.Contexts[0]))
 		heal(c)
 		c.Pass(15 * time.Second)
 		everywhere(t, c, "k", "111")
-		require.Equal(t, engine.Resolved, get(t, a, "k").State)
+		require.Equal(t, kv.Resolved, get(t, a, "k").State)
 	})
 }
 
 // The frames of b overtake the edits of a, and together exceed the room for parked frames. The last alone does so too.
 func TestEditsBeyondTheRoomForParkedFramesStillArrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Ack: engine.AckLocal})
+		c := openSums(t, kv.TableOptions{Ack: kv.AckLocal})
 		c.Net().CutLink("a", "c")
 		random := rand.NewChaCha8([32]byte{})
 		values := map[string][]byte{}

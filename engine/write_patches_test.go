@@ -13,14 +13,15 @@ import (
 	"github.com/kvnode/kvnode/bus/memory"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const patchedSize = 10_000
 
 // openPatched returns three nodes with a three-way table, whose key k has a large value.
-func openPatched(t *testing.T, level engine.AckLevel) *enginetest.Cluster {
+func openPatched(t *testing.T, level kv.AckLevel) *enginetest.Cluster {
 	t.Helper()
-	c := openSums(t, engine.TableOptions{Ack: level})
+	c := openSums(t, kv.TableOptions{Ack: level})
 	addPadded(t, c.Node("a"), "k", 1, edited(patchedSize))
 	c.Pass(10 * time.Second)
 	return c
@@ -32,7 +33,7 @@ func numRepairs(n *enginetest.Node) uint64 { return n.Stats().RepairsByLog + n.S
 func TestPatchThatOvertakesItsSourceWaitsForIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const numEdits = 180
-		c := openPatched(t, engine.AckLocal)
+		c := openPatched(t, kv.AckLocal)
 		c.Net().SetFaults(memory.Faults{Delay: time.Microsecond, Jitter: 200 * time.Microsecond})
 		was := plus(get(t, c.Node("a"), "k"), numEdits)
 		var missed, repaired uint64
@@ -56,7 +57,7 @@ func TestPatchThatOvertakesItsSourceWaitsForIt(t *testing.T) {
 
 func TestHotKeyReturnsToPatchesAfterOneRepair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openPatched(t, engine.AckLocal)
+		c := openPatched(t, kv.AckLocal)
 		a, b := c.Node("a"), c.Node("b")
 		c.Net().SetFaults(memory.Faults{Delay: 20 * time.Millisecond})
 		before := numRepairs(b)
@@ -97,7 +98,7 @@ func TestMemberThatNoLongerHasTheSourceGetsTheWholeValue(t *testing.T) {
 // Only a has shown the merged value, and no node can merge it again.
 func TestBaseThatWasReadElsewhereIsFetchedAsAPatch(t *testing.T) {
 	for name, c := range map[string]struct {
-		level    engine.Release
+		level    kv.Release
 		maxBytes uint64
 	}{"upgraded": {engine.LatestRelease, 6000}, "with an older member": {14, 320_000}} {
 		t.Run(name, func(t *testing.T) {
@@ -106,9 +107,9 @@ func TestBaseThatWasReadElsewhereIsFetchedAsAPatch(t *testing.T) {
 				require.NoError(t, cluster.Start("c", func(cfg *engine.Config) { cfg.Release = c.level }).AwaitReady(t.Context()))
 				cluster.StartAll("a", "b")
 				a, b := cluster.Node("a"), cluster.Node("b")
-				change := func(at *enginetest.Node, read engine.Entry, field string) {
+				change := func(at *enginetest.Node, read kv.Entry, field string) {
 					value := strings.Replace(string(read.Value), field+`":0`, field+`":1`, 1)
-					require.NoError(t, tryPut(t.Context(), at, "k", value, engine.WithContext(read.Context)))
+					require.NoError(t, tryPut(t.Context(), at, "k", value, kv.WithContext(read.Context)))
 				}
 				create(t, a, "carts", "fields")
 				put(t, a, "carts", "k", `{"a":0,"b":0,"c":0,"d":0,"text":"`+strings.Repeat("x", 100_000)+`"}`)
@@ -162,7 +163,7 @@ func TestEditHandsTheDiskItsValueOnce(t *testing.T) {
 					require.NoError(t, c.Start(name, new(enginetest.Disk).Use, count).AwaitReady(t.Context()))
 				}
 				create(t, c.Node("a"), "carts", "sum")
-				_, err := c.Node("a").AlterTable(t.Context(), "carts", engine.TableOptions{Storage: engine.OnDisk})
+				_, err := c.Node("a").AlterTable(t.Context(), "carts", kv.TableOptions{Storage: kv.OnDisk})
 				require.NoError(t, err)
 				put(t, c.Node("a"), "carts", "k", "10")
 				addPadded(t, c.Node("a"), "k", 1, edited(size))

@@ -50,7 +50,7 @@ const (
 )
 
 var (
-	errHistoryFull = fmt.Errorf("%w: %w: nothing was written; bring the absent members back, or see 'kvnode cluster health'", ErrOverloaded, merge.ErrFull)
+	errHistoryFull = fmt.Errorf("%w: %w: nothing was written; bring the absent members back, or see 'kvnode cluster health'", kv.ErrOverloaded, merge.ErrFull)
 	errReadAhead   = reword.As("stale context: the version that was read has not arrived at this node: "+
 		"try again, or at the node of the read; after a crash, that can take a minute", kv.ErrStaleContext)
 	errReadLost = reword.As("stale context: what was read has been replaced, and this write cannot be merged without it: "+
@@ -143,7 +143,7 @@ func (sh *sharedState) waiveMissingRead(t *table, w *replica.Write, err error) e
 // neither its client nor a member has supplied.
 func lacksMergedBase(t *table, w *replica.Write) bool {
 	e := w.Edit
-	if isHiddenDelete := w.Delete && t.options.Deletes != VisibleDeletes; isHiddenDelete { // it loses without a merge
+	if isHiddenDelete := w.Delete && t.options.Deletes != kv.VisibleDeletes; isHiddenDelete { // it loses without a merge
 		return false
 	}
 	if e.Read == merge.NoRead { // the context is an ordinary token
@@ -233,10 +233,10 @@ func refusal(key string, err error) error {
 	case errors.Is(err, merge.ErrFull):
 		return fmt.Errorf("key %.64q: %w", key, errHistoryFull)
 	case errors.Is(err, merge.ErrNeedsResult):
-		return &reword.Error{Text: fmt.Sprintf("key %.64q keeps getting new siblings: nothing was written, try again", key), As: []error{err, errHasSiblings, ErrOverloaded}}
+		return &reword.Error{Text: fmt.Sprintf("key %.64q keeps getting new siblings: nothing was written, try again", key), As: []error{err, errHasSiblings, kv.ErrOverloaded}}
 	case errors.Is(err, replica.ErrContextAhead):
-		return fmt.Errorf("%w (it names mutations of this node that were never made)", ErrBadContext)
-	case errors.Is(err, ErrConflict):
+		return fmt.Errorf("%w (it names mutations of this node that were never made)", kv.ErrBadContext)
+	case errors.Is(err, kv.ErrConflict):
 		return fmt.Errorf("key %.64q: %w: read it again", key, err)
 	}
 	return fmt.Errorf("key %.64q: %w", key, err)
@@ -303,7 +303,7 @@ func (e *Engine) mergeSiblings(ctx context.Context, t *table, ws []replica.Write
 		if _, isSole := t.partition(w.Key).sole(w.Key); isSole || isPartial || w.Fork != nil {
 			continue
 		}
-		var entry Entry
+		var entry kv.Entry
 		r, _ := e.readAvailable(ctx, &entry, t, w.Key, e.shared.cfg.AckTimeout)
 		if len(r.versions) < 2 {
 			continue
@@ -327,16 +327,16 @@ func (e *Engine) mergeSiblings(ctx context.Context, t *table, ws []replica.Write
 // settleBefore writes a key's result back, as an edit that changes nothing. It does nothing if there is
 // no result. The write that asked for it is applied in any case, and waits for the acknowledgements.
 func (e *Engine) settleBefore(ctx context.Context, t *table, next *replica.Write) {
-	var entry Entry
+	var entry kv.Entry
 	r := e.readMerged(ctx, &entry, t, next.Key, true)
 	e.settleRead(ctx, t, next, r, &entry)
 }
 
 // settleRead is settleBefore for a caller that has read the key.
-func (e *Engine) settleRead(ctx context.Context, t *table, next *replica.Write, r seenKey, entry *Entry) {
+func (e *Engine) settleRead(ctx context.Context, t *table, next *replica.Write, r seenKey, entry *kv.Entry) {
 	key := next.Key
 	entry.Value = e.storedResult(ctx, t, r.versions, entry)
-	if !isDecided(*entry) || len(r.versions) == 0 || len(entry.Value) > MaxValueBytes {
+	if !isDecided(*entry) || len(r.versions) == 0 || len(entry.Value) > kv.MaxValueBytes {
 		return
 	}
 	edit := e.shared.editOfRead(t, r, entry)
@@ -351,20 +351,20 @@ func (e *Engine) settleRead(ctx context.Context, t *table, next *replica.Write, 
 	}
 	_, err := e.applyAfterSettlements(ctx, writeRequest{table: t, level: uncheckedLevel}, []replica.Write{w})
 	if err == nil && entry.Conflict != "" {
-		e.endConflicts(t, Settled, entry.Conflict)
+		e.endConflicts(t, kv.Settled, entry.Conflict)
 	}
 }
 
 // canBeSettled reports whether a key's siblings have a result, or are about to get one.
 func (e *Engine) canBeSettled(ctx context.Context, t *table, key string) bool {
 	entry := e.readNow(ctx, t, key)
-	return isDecided(entry) || entry.State == Unavailable
+	return isDecided(entry) || entry.State == kv.Unavailable
 }
 
 // mayGetResult is canBeSettled, but also for a key that only waits for its handler to be activated again.
 func (e *Engine) mayGetResult(ctx context.Context, t *table, key string) bool {
 	entry := e.readNow(ctx, t, key)
-	return isDecided(entry) || slices.Contains([]State{Unavailable, Disabled, Quarantined}, entry.State)
+	return isDecided(entry) || slices.Contains([]kv.State{kv.Unavailable, kv.Disabled, kv.Quarantined}, entry.State)
 }
 
 // awaitCollection pauses a write whose key's history is growing faster than it is collected. After

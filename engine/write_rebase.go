@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/model/readinfo"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Rebased writes.
@@ -27,7 +28,7 @@ type rebase struct {
 	engine *Engine
 	t      *table
 	read   seenKey
-	shown  Entry
+	shown  kv.Entry
 	// sentEdit is that of the client's write, or nil.
 	sentEdit *merge.Edit
 
@@ -61,7 +62,7 @@ func (rb *rebase) merge(ctx context.Context, edited replica.Version, edit *merge
 	sh, versions := rb.engine.shared, rb.read.versions
 	handler, _ := sh.store.handler(rb.t) // a three-way table has one
 	if handler.Disabled {
-		return fmt.Errorf("%w: %s", ErrNotReady, handler.WhyDisabled())
+		return fmt.Errorf("%w: %s", kv.ErrNotReady, handler.WhyDisabled())
 	}
 	present := replica.Version{Value: rb.shown.Value, Deleted: !rb.shown.Exists(), Stamp: rb.timeOfShown(edited, edit)}
 	present = present.WithAuthor(sh.metadataOfOtherSide(versions, nil).WithNotes(""))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // The write path.
@@ -54,7 +55,7 @@ type writeRequest struct {
 	// endUser is nil unless the author is an end user.
 	endUser caller.EndUser
 	// level is the acknowledgement level that must be within reach, or uncheckedLevel.
-	level  AckLevel
+	level  kv.AckLevel
 	policy obstaclePolicy
 	// keepsExpiry gives the only write the expiry time that its key has.
 	keepsExpiry bool
@@ -72,14 +73,14 @@ type writeRequest struct {
 }
 
 // uncheckedLevel is for the node's own writes, such as a settlement, for which nobody waits.
-const uncheckedLevel AckLevel = ""
+const uncheckedLevel kv.AckLevel = ""
 
 // writeGuard runs with the partitions of a request locked, just before its commit. It may change the writes
 // in place. If it returns an error, nothing is written. A nil guard accepts everything.
 type writeGuard func() error
 
 // requestOf returns the request of a client's call.
-func requestOf(ctx context.Context, t *table, level AckLevel) writeRequest {
+func requestOf(ctx context.Context, t *table, level kv.AckLevel) writeRequest {
 	user, endUser := caller.Writer(ctx)
 	return writeRequest{table: t, user: user, endUser: endUser, level: level, policy: removeObstacles}
 }
@@ -234,13 +235,13 @@ func (r *writeRequest) checkBatchLocked(ws []replica.Write) error {
 // to a new epoch.
 func (sh *sharedState) checkWritableLocked(parts []*partition) error {
 	if parts[0].rep.Self() != sh.cfg.Actor {
-		return ErrClosed // a later incarnation has adopted the replicas
+		return kv.ErrClosed // a later incarnation has adopted the replicas
 	}
 	if slices.ContainsFunc(parts, func(p *partition) bool { return p.isMoved }) {
-		return fmt.Errorf("%w: the table is being merged with another one of its name", ErrNotReady)
+		return fmt.Errorf("%w: the table is being merged with another one of its name", kv.ErrNotReady)
 	}
 	if sh.frozen.Load() {
-		return ErrClosed // shutting down: a peer may have confirmed that it has all our data
+		return kv.ErrClosed // shutting down: a peer may have confirmed that it has all our data
 	}
 	return nil
 }
@@ -265,7 +266,7 @@ func (sh *sharedState) stampWrites(t *table, ws []replica.Write) {
 			w.Time = sh.time()
 		}
 		w.Provenance = sh.provenanceLocked(t, w, datesCreations)
-		w.Now, w.Visible = now, t.options.Deletes == VisibleDeletes
+		w.Now, w.Visible = now, t.options.Deletes == kv.VisibleDeletes
 		w.Anew = w.Anew || t.hasTypedValues() // WATCH must notice a write of an equal value
 	}
 }

@@ -55,8 +55,8 @@ func TestAllWaysInGiveTheSameAuthorExpiryAndRefusal(t *testing.T) {
 	for name, write := range waysIn() {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openLimited(t, engine.TableOptions{}, smallLimit, smallLimit)
-				a, o := c.Node("a"), engine.TableOptions{TTL: "1h"}
+				c := openLimited(t, kv.TableOptions{}, smallLimit, smallLimit)
+				a, o := c.Node("a"), kv.TableOptions{TTL: "1h"}
 				if name == "redis" {
 					o.Type = kv.Redis
 				}
@@ -76,7 +76,7 @@ func TestAllWaysInGiveTheSameAuthorExpiryAndRefusal(t *testing.T) {
 				heal(c.Cluster)
 				conflict, err := a.Conflict(t.Context(), get(t, a, "k").Conflict)
 				require.NoError(t, err)
-				own := slices.IndexFunc(conflict.Versions, func(v engine.Version) bool { return string(v.Value) == "1" })
+				own := slices.IndexFunc(conflict.Versions, func(v kv.Version) bool { return string(v.Value) == "1" })
 				require.Equal(t, "anna", conflict.Versions[own].Author.User)
 
 				c.fill("a")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Blocking and resuming the writers that wait for acknowledgements.
@@ -40,9 +42,9 @@ func (e *Engine) awaitWaiter(ctx context.Context, w *waiter) (int, error) {
 	case <-b.answered:
 		return b.acked, b.err
 	case <-ctx.Done():
-		return 1, fmt.Errorf("%w: %w", ErrNotAcknowledged, e.interruption(ctx))
+		return 1, fmt.Errorf("%w: %w", kv.ErrNotAcknowledged, e.interruption(ctx))
 	case <-e.ctx.Done():
-		return 1, fmt.Errorf("%w: %w", ErrNotAcknowledged, ErrClosed)
+		return 1, fmt.Errorf("%w: %w", kv.ErrNotAcknowledged, kv.ErrClosed)
 	}
 }
 

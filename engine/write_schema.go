@@ -113,7 +113,7 @@ func (e *Engine) checkWrites(ctx context.Context, t *table, ws []replica.Write, 
 		if base != nil && len(*base) == 0 && !usesSentBase {
 			base = nil // that of a key that was absent
 		}
-		refusal := checker.check(ctx, w, base, func() Entry { return e.read(ctx, t, w.Key) })
+		refusal := checker.check(ctx, w, base, func() kv.Entry { return e.read(ctx, t, w.Key) })
 		if refusal == nil {
 			continue
 		}
@@ -159,7 +159,7 @@ func (e *Engine) alreadyCounts(ctx context.Context, t *table, w replica.Write) (
 
 // checkRevision passes on the result of a revision of an entry, unless its write breaks the schema or is too large
 // for the handler.
-func (sh *sharedState) checkRevision(t *table, there Entry, w replica.Write, err error) (replica.Write, error) {
+func (sh *sharedState) checkRevision(t *table, there kv.Entry, w replica.Write, err error) (replica.Write, error) {
 	if err == nil {
 		err = pluginlimits.CheckWrite(there.Key, len(w.Value), 0, sh.loader.maxValueFor(t, w), func() int { return len(there.Value) })
 	}
@@ -168,7 +168,7 @@ func (sh *sharedState) checkRevision(t *table, there Entry, w replica.Write, err
 	}
 	w.Key = there.Key
 	shown := there // a copy, so that the entries of other tables stay on the stack
-	return w, valueChecker{schema: t.schema}.checkSchema(w, nil, func() Entry { return shown })
+	return w, valueChecker{schema: t.schema}.checkSchema(w, nil, func() kv.Entry { return shown })
 }
 
 // checkPushed checks the write of a device. Of one that was rebased, w has the value without the discarded edit,
@@ -183,11 +183,11 @@ func (e *Engine) checkPushed(ctx context.Context, t *table, w replica.Write, pus
 	if pushed.IsNew || push.IsRebase(pushed.Context) {
 		base = nil
 	}
-	return checker.check(ctx, w, base, func() Entry { return e.readNow(ctx, t, key) })
+	return checker.check(ctx, w, base, func() kv.Entry { return e.readNow(ctx, t, key) })
 }
 
 // check checks the values of one write. It calls read only if one of them is not valid.
-func (c valueChecker) check(ctx context.Context, w replica.Write, base *[]byte, read func() Entry) error {
+func (c valueChecker) check(ctx context.Context, w replica.Write, base *[]byte, read func() kv.Entry) error {
 	if err := c.checkSize(w, base, read); err != nil {
 		return err
 	}
@@ -213,7 +213,7 @@ func (c valueChecker) check(ctx context.Context, w replica.Write, base *[]byte, 
 	return c.checkSchema(w, base, read)
 }
 
-func (c valueChecker) checkSchema(w replica.Write, base *[]byte, read func() Entry) error {
+func (c valueChecker) checkSchema(w replica.Write, base *[]byte, read func() kv.Entry) error {
 	// The handler gets the base of a delete too, if that meets an edit.
 	hasDistrustedBase := c.endUser != nil && base != nil && len(*base) > 0
 	if w.Delete && !hasDistrustedBase {
@@ -222,12 +222,12 @@ func (c valueChecker) checkSchema(w replica.Write, base *[]byte, read func() Ent
 	isUnavailable := false
 	shown := sync.OnceValues(func() ([]byte, bool) {
 		entry := read()
-		isUnavailable = entry.State == Unavailable
+		isUnavailable = entry.State == kv.Unavailable
 		return entry.Value, entry.Exists()
 	})
 	err := c.checkValues(w, base, shown)
 	if err != nil && isUnavailable { // the merged value may have the same violation
-		return reword.As(fmt.Sprintf("%v (%v)", errUnavailable, err), ErrNotReady)
+		return reword.As(fmt.Sprintf("%v (%v)", errUnavailable, err), kv.ErrNotReady)
 	}
 	return err
 }
@@ -264,7 +264,7 @@ func (e *Engine) incrChecked(ctx context.Context, t *table, key string, op opera
 }
 
 // checkPreset refuses to create a table with the preset while some member is older, even without its schema.
-func (sh *sharedState) checkPreset(asked TableOptions) error {
+func (sh *sharedState) checkPreset(asked kv.TableOptions) error {
 	if !asked.Documents {
 		return nil
 	}
@@ -272,9 +272,9 @@ func (sh *sharedState) checkPreset(asked TableOptions) error {
 }
 
 // withoutSchema strips the schema of a standalone node's table if some member would not obey it.
-func (b *boot) withoutSchema(name string, o TableOptions) TableOptions {
+func (b *boot) withoutSchema(name string, o kv.TableOptions) kv.TableOptions {
 	isUnmet := func(r kinds.Requirement) bool { return b.members.leastLevel() < r.Level }
-	if slices.ContainsFunc(kinds.Requirements(TableOptions{Schema: o.Schema}), isUnmet) {
+	if slices.ContainsFunc(kinds.Requirements(kv.TableOptions{Schema: o.Schema}), isUnmet) {
 		o.Schema = ""
 		b.shared.report(Event{Kind: EventAlarm, Table: name, Err: errSchemaStripped})
 	}

@@ -20,22 +20,22 @@ const notNegative = `{"type":"integer","minimum":0}`
 
 func setSchema(t *testing.T, at *enginetest.Node, schema string) {
 	t.Helper()
-	_, err := at.AlterTable(t.Context(), "carts", engine.TableOptions{Schema: schema})
+	_, err := at.AlterTable(t.Context(), "carts", kv.TableOptions{Schema: schema})
 	require.NoError(t, err)
 }
 
-func putCart(ctx context.Context, at *enginetest.Node, key, value string, opts ...engine.WriteOption) error {
-	_, err := at.Put(ctx, "carts", []engine.KV{{Key: key, Value: []byte(value)}}, opts...)
+func putCart(ctx context.Context, at *enginetest.Node, key, value string, opts ...kv.WriteOption) error {
+	_, err := at.Put(ctx, "carts", []kv.KV{{Key: key, Value: []byte(value)}}, opts...)
 	return err
 }
 
 func TestSchemaIsCheckedOnEveryWayIn(t *testing.T) {
 	for _, order := range []kv.Order{kv.AnyOrder, kv.HomeOrder} {
 		synctest.Test(t, func(t *testing.T) {
-			c := openSums(t, engine.TableOptions{Schema: notNegative, Order: order})
+			c := openSums(t, kv.TableOptions{Schema: notNegative, Order: order})
 			b, ctx, invalid := c.Node("b"), t.Context(), []byte("-1")
 			seen, before := get(t, b, "k"), digest(t, b)
-			toInvalid := func(engine.Entry) ([]byte, error) { return invalid, nil }
+			toInvalid := func(kv.Entry) ([]byte, error) { return invalid, nil }
 			errOf := func(_ any, err error) error { return err }
 			ways := map[string]error{
 				"put":       putCart(ctx, b, "k", "-1"),
@@ -44,8 +44,8 @@ func TestSchemaIsCheckedOnEveryWayIn(t *testing.T) {
 				"base":      putCart(ctx, b, "k", "1", kv.WithContext(seen.Context), kv.WithBase([]byte("{"))),
 				"unchanged": putCart(ctx, b, "k", "-1", kv.IfUnchanged(seen.Context)),
 				"absent":    putCart(ctx, b, "new", "-1", kv.IfAbsent()),
-				"batch":     errOf(b.Put(ctx, "carts", []engine.KV{{Key: "new", Value: []byte("1")}, {Key: "k", Value: invalid}})),
-				"siblings":  errOf(b.Put(ctx, "carts", []engine.KV{{Key: "k", Siblings: []kv.Version{{Value: []byte("1")}, {Value: invalid}}}})),
+				"batch":     errOf(b.Put(ctx, "carts", []kv.KV{{Key: "new", Value: []byte("1")}, {Key: "k", Value: invalid}})),
+				"siblings":  errOf(b.Put(ctx, "carts", []kv.KV{{Key: "k", Siblings: []kv.Version{{Value: []byte("1")}, {Value: invalid}}}})),
 				"update":    errOf(b.Update(ctx, "carts", "k", toInvalid)),
 				"incr":      errOf(b.Incr(ctx, "carts", "k", -11)),
 				"function":  errOf(command(t, b, "k", setting("-1"))),
@@ -71,9 +71,9 @@ func TestSchemaIsCheckedOnEveryWayIn(t *testing.T) {
 
 func TestSaveOfAnAbsentKeyMaySendAnEmptyBase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Schema: notNegative})
+		c := openSums(t, kv.TableOptions{Schema: notNegative})
 		ctx := caller.WithSave(kv.WithCallOptions(t.Context(), kv.CallOptions{IdempotencyKey: "first"}), caller.FirstSave)
-		absent := []engine.WriteOption{kv.WithContext(caller.AbsentContext), kv.WithBase([]byte{})}
+		absent := []kv.WriteOption{kv.WithContext(caller.AbsentContext), kv.WithBase([]byte{})}
 		require.ErrorIs(t, putCart(ctx, c.Node("a"), "new", "-1", absent...), kv.ErrInvalidValue)
 		require.NoError(t, putCart(ctx, c.Node("a"), "new", "1", absent...))
 		everywhere(t, c, "new", "1")
@@ -82,14 +82,14 @@ func TestSaveOfAnAbsentKeyMaySendAnEmptyBase(t *testing.T) {
 
 func TestMergedViolationIsToleratedOnlyWhileTheNodeShowsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Schema: notNegative})
+		c := openSums(t, kv.TableOptions{Schema: notNegative})
 		a, ctx := c.Node("a"), t.Context()
 		ten := get(t, a, "k")
 		save(t, a, ten, -7)
 		save(t, c.Node("b"), ten, -7)
 		everywhere(t, c, "k", "-4")
 		merged := get(t, a, "k")
-		_, err := a.Resolve(ctx, merged.Conflict, engine.Resolution{Value: []byte("-5")})
+		_, err := a.Resolve(ctx, merged.Conflict, kv.Resolution{Value: []byte("-5")})
 		require.ErrorIs(t, err, kv.ErrInvalidValue)
 		require.NoError(t, putCart(ctx, a, "k", "-4.0"))
 		require.NoError(t, putCart(ctx, a, "k", "3"))
@@ -99,7 +99,7 @@ func TestMergedViolationIsToleratedOnlyWhileTheNodeShowsIt(t *testing.T) {
 
 func TestNewSchemaDoesNotRefuseAWriteThatAlreadyCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{})
+		c := openSums(t, kv.TableOptions{})
 		a, s := c.Node("a"), openShop(t, c.Node("a"))
 		seen := get(t, a, "k")
 		attempt := func(at *enginetest.Node, idempotencyKey string, retry time.Duration) error {
@@ -126,7 +126,7 @@ func TestNewSchemaDoesNotRefuseAWriteThatAlreadyCounts(t *testing.T) {
 }
 
 func TestTheSchemaChecksALateEditsResultOnceAllMembersAreUpgraded(t *testing.T) {
-	for level, want := range map[engine.Release]string{15: "50", engine.LatestRelease: "39"} {
+	for level, want := range map[kv.Release]string{15: "50", engine.LatestRelease: "39"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := openForgetting(t, []string{"a", "b"}, func(cfg *engine.Config) { cfg.Release = level })
 			a := c.Node("a")
@@ -143,15 +143,15 @@ func TestTheSchemaChecksALateEditsResultOnceAllMembersAreUpgraded(t *testing.T) 
 }
 
 func TestPushThatBreaksTheSchemaIsBlocked(t *testing.T) {
-	withShop(t, engine.TableOptions{Schema: notNegative}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+	withShop(t, kv.TableOptions{Schema: notNegative}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()
 		a := c.Node("a")
 		seen := get(t, a, "k")
 		s.isBlocked(a, s.adds(seen, -11), kv.BlockedInvalidValue)
-		s.isBlocked(a, s.adds(engine.Entry{Key: "k", Value: []byte("{")}, 1), kv.BlockedInvalidValue)
+		s.isBlocked(a, s.adds(kv.Entry{Key: "k", Value: []byte("{")}, 1), kv.BlockedInvalidValue)
 
 		// The device has discarded the write of -1. Its next edit counts, although its value still contains that one.
-		rebased := s.adds(engine.Entry{Key: "k", Value: []byte("-1"), Context: push.RebaseContext}, -2)
+		rebased := s.adds(kv.Entry{Key: "k", Value: []byte("-1"), Context: push.RebaseContext}, -2)
 		s.delivers(a, rebased)
 		s.delivers(a, s.creates("new", 1))
 		everywhere(t, c, "k", "8")
@@ -160,7 +160,7 @@ func TestPushThatBreaksTheSchemaIsBlocked(t *testing.T) {
 
 func TestSchemaIsRestoredAndTheValuesAreNotChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		from, to := openWith(t, engine.TableOptions{}).Node("a"), tagCluster(t, 2, "z").Node("z")
+		from, to := openWith(t, kv.TableOptions{}).Node("a"), tagCluster(t, 2, "z").Node("z")
 		put(t, from, "carts", "k", "text")
 		setSchema(t, from, "{\n \"type\": \"integer\", \"minimum\": 0 }")
 		restoreAt(t, to, from)
@@ -185,17 +185,17 @@ func TestSchemaAndDocumentsAreRefusedWhileAMemberIsOld(t *testing.T) {
 		require.NoError(t, c.Start("old", ofProtocolLevel(13)).AwaitReady(ctx))
 		a := c.Start("a")
 		require.NoError(t, a.AwaitReady(ctx))
-		for _, o := range []engine.TableOptions{{Schema: kv.AnyJSON}, {Documents: true, Schema: kv.NoSchema, Storage: kv.InMemory}} {
+		for _, o := range []kv.TableOptions{{Schema: kv.AnyJSON}, {Documents: true, Schema: kv.NoSchema, Storage: kv.InMemory}} {
 			_, err := a.CreateTable(ctx, "carts", o)
 			require.ErrorIs(t, err, kv.ErrOldMembers)
 		}
-		_, err := a.CreateTable(ctx, "carts", engine.TableOptions{Schema: kv.NoSchema})
+		_, err := a.CreateTable(ctx, "carts", kv.TableOptions{Schema: kv.NoSchema})
 		require.NoError(t, err)
-		_, err = a.AlterTable(ctx, "carts", engine.TableOptions{Schema: kv.AnyJSON})
+		_, err = a.AlterTable(ctx, "carts", kv.TableOptions{Schema: kv.AnyJSON})
 		require.ErrorIs(t, err, kv.ErrOldMembers)
 
 		a = startAlone(t, c)
-		_, err = a.CreateTable(ctx, "alone", engine.TableOptions{Schema: kv.AnyJSON})
+		_, err = a.CreateTable(ctx, "alone", kv.TableOptions{Schema: kv.AnyJSON})
 		require.NoError(t, err)
 		c.Converge()
 		require.Empty(t, info(t, c.Node("old"), "alone").Options.Schema)
@@ -209,17 +209,17 @@ func TestPatternsBeyondRE2AreRefusedWhileAMemberIsOld(t *testing.T) {
 		require.NoError(t, c.Start("old", ofProtocolLevel(14)).AwaitReady(ctx))
 		a := c.Start("a")
 		require.NoError(t, a.AwaitReady(ctx))
-		_, err := a.CreateTable(ctx, "carts", engine.TableOptions{Schema: `{"pattern":"\\s"}`})
+		_, err := a.CreateTable(ctx, "carts", kv.TableOptions{Schema: `{"pattern":"\\s"}`})
 		require.NoError(t, err)
 		const lookahead = `{"maximum":1e399,"allOf":[{"pattern":"^(?!a)"}]}`
 		for _, schema := range []string{lookahead, `{"patternProperties":{"\\u00C0":false}}`} {
-			_, err = a.CreateTable(ctx, "new", engine.TableOptions{Schema: schema})
+			_, err = a.CreateTable(ctx, "new", kv.TableOptions{Schema: schema})
 			require.ErrorIs(t, err, kv.ErrOldMembers)
-			_, err = a.AlterTable(ctx, "carts", engine.TableOptions{Schema: schema})
+			_, err = a.AlterTable(ctx, "carts", kv.TableOptions{Schema: schema})
 			require.ErrorIs(t, err, kv.ErrOldMembers)
 		}
 
-		_, err = startAlone(t, c).CreateTable(ctx, "alone", engine.TableOptions{Schema: lookahead})
+		_, err = startAlone(t, c).CreateTable(ctx, "alone", kv.TableOptions{Schema: lookahead})
 		require.NoError(t, err)
 		c.Converge()
 		require.Empty(t, info(t, c.Node("old"), "alone").Options.Schema)
@@ -237,10 +237,10 @@ func TestTableThatMergesWithARedisTableLosesItsSchema(t *testing.T) {
 		c := tagCluster(t, 1, "a", "b")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		c.Pass(10 * time.Second)
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Schema: kv.AnyJSON})
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Schema: kv.AnyJSON})
 		require.NoError(t, err)
 		c.Pass(time.Second)
-		_, err = c.Node("b").CreateTable(t.Context(), "carts", engine.TableOptions{Type: kv.Redis})
+		_, err = c.Node("b").CreateTable(t.Context(), "carts", kv.TableOptions{Type: kv.Redis})
 		require.NoError(t, err)
 		c.Converge()
 		require.Empty(t, info(t, c.Node("a"), "carts").Options.Schema)
@@ -256,7 +256,7 @@ func TestAPluginWithACheckIsRefusedWhileAMemberIsOld(t *testing.T) {
 		require.NoError(t, c.Start("old", ofProtocolLevel(15)).AwaitReady(ctx))
 		a := c.Start("a")
 		require.NoError(t, a.AwaitReady(ctx))
-		_, err := a.InstallPlugin(ctx, "shop", []byte(exportsCheck), engine.Limits{})
+		_, err := a.InstallPlugin(ctx, "shop", []byte(exportsCheck), kv.Limits{})
 		require.ErrorIs(t, err, kv.ErrOldMembers)
 	})
 }

@@ -14,24 +14,25 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // putAt writes k at a level.
-func putAt(t *testing.T, n *enginetest.Node, level engine.AckLevel) (engine.Written, error) {
+func putAt(t *testing.T, n *enginetest.Node, level kv.AckLevel) (kv.Written, error) {
 	t.Helper()
-	return n.Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("v")}}, engine.WithAck(level))
+	return n.Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("v")}}, kv.WithAck(level))
 }
 
 func TestAckLevelSaysHowManyNodesAreWaitedFor(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	for level, want := range map[engine.AckLevel]struct {
+	for level, want := range map[kv.AckLevel]struct {
 		acked int
 		err   error
 	}{
-		engine.AckLocal:  {1, nil},
-		engine.AckOne:    {2, nil}, // b and c acknowledge at the same time
-		engine.AckQuorum: {3, nil},
-		engine.AckAll:    {3, engine.ErrNotAcknowledged},
+		kv.AckLocal:  {1, nil},
+		kv.AckOne:    {2, nil}, // b and c acknowledge at the same time
+		kv.AckQuorum: {3, nil},
+		kv.AckAll:    {3, kv.ErrNotAcknowledged},
 	} {
 		t.Run(string(level), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -42,7 +43,7 @@ func TestAckLevelSaysHowManyNodesAreWaitedFor(t *testing.T) {
 					c.Net().CutLink(from, "e")
 				}
 				begin := time.Now()
-				w, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: key, Value: []byte("v")}}, engine.WithAck(level))
+				w, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: key, Value: []byte("v")}}, kv.WithAck(level))
 				require.ErrorIs(t, err, want.err)
 				require.GreaterOrEqual(t, w.Acked, want.acked)
 				require.Equal(t, err != nil, time.Since(begin) >= 5*time.Second)
@@ -55,7 +56,7 @@ func TestAckLevelSaysHowManyNodesAreWaitedFor(t *testing.T) {
 func TestTablesLevelAppliesWhereTheCallNamesNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWithoutSuspicion(t, "a", "b")
-		_, err := c.Node("a").CreateTable(t.Context(), "quick", engine.TableOptions{Ack: engine.AckLocal})
+		_, err := c.Node("a").CreateTable(t.Context(), "quick", kv.TableOptions{Ack: kv.AckLocal})
 		require.NoError(t, err)
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		begin := time.Now()
@@ -69,7 +70,7 @@ func TestQuorumIsOfTheKnownMembersAlsoOfThoseThatAreGone(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		c.Crash("c")
 		c.Pass(2 * time.Second)
-		w, err := putAt(t, c.Node("a"), engine.AckQuorum)
+		w, err := putAt(t, c.Node("a"), kv.AckQuorum)
 		require.NoError(t, err)
 		require.Equal(t, 2, w.Acked)
 	})
@@ -82,9 +83,9 @@ func TestNoQuorumRefusesBeforeAnythingIsApplied(t *testing.T) {
 		c.Crash("c")
 		c.Pass(2 * time.Second)
 		before := digest(t, c.Node("a"))
-		for _, level := range []engine.AckLevel{engine.AckOne, engine.AckQuorum} {
+		for _, level := range []kv.AckLevel{kv.AckOne, kv.AckQuorum} {
 			_, err := putAt(t, c.Node("a"), level)
-			require.ErrorIs(t, err, engine.ErrNoQuorum, level)
+			require.ErrorIs(t, err, kv.ErrNoQuorum, level)
 		}
 		require.Equal(t, before, digest(t, c.Node("a")))
 		everywhere(t, c, "k", "(key not found)")
@@ -97,7 +98,7 @@ func TestAllIsLocalForANodeThatIsAlone(t *testing.T) {
 		c.Crash("b")
 		c.Pass(2 * time.Second)
 		begin := time.Now()
-		w, err := putAt(t, c.Node("a"), engine.AckAll)
+		w, err := putAt(t, c.Node("a"), kv.AckAll)
 		require.NoError(t, err)
 		require.Equal(t, 1, w.Acked)
 		require.Less(t, time.Since(begin), 100*time.Millisecond)
@@ -109,7 +110,7 @@ func TestMemberThatLeavesIsNotWaitedFor(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
 		c.Net().Cut([]string{"a", "b"}, []string{"c"})
 		begin := time.Now()
-		w, err := putAt(t, c.Node("a"), engine.AckAll)
+		w, err := putAt(t, c.Node("a"), kv.AckAll)
 		require.NoError(t, err)
 		require.Equal(t, 2, w.Acked)
 		require.Less(t, time.Since(begin), 2*time.Second)
@@ -121,8 +122,8 @@ func TestWriteThatIsNotAcknowledgedIsAppliedAndSpreads(t *testing.T) {
 		c := openWithoutSuspicion(t, "a", "b")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		begin := time.Now()
-		w, err := putAt(t, c.Node("a"), engine.AckAll)
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		w, err := putAt(t, c.Node("a"), kv.AckAll)
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		require.Equal(t, 1, w.Acked)
 		require.InDelta(t, 5, time.Since(begin).Seconds(), 0.1)
 		c.Converge()
@@ -136,7 +137,7 @@ func TestLostAckIsMadeUpForByAHeartbeat(t *testing.T) {
 		c.Net().CutLink("b", "a")
 		time.AfterFunc(time.Second, c.Net().Heal)
 		begin := time.Now()
-		w, err := putAt(t, c.Node("a"), engine.AckAll)
+		w, err := putAt(t, c.Node("a"), kv.AckAll)
 		require.NoError(t, err)
 		require.Equal(t, 2, w.Acked)
 		require.Less(t, time.Since(begin), 1500*time.Millisecond)
@@ -149,8 +150,8 @@ func TestWriterThatGivesUpIsToldThatTheWriteMaySpread(t *testing.T) {
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, err := c.Node("a").Put(ctx, "carts", []engine.KV{{Key: "k"}})
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		_, err := c.Node("a").Put(ctx, "carts", []kv.KV{{Key: "k"}})
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 	})
 }
@@ -161,9 +162,9 @@ func TestWriteThatWaitsIsToldThatItsNodeCloses(t *testing.T) {
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		a := c.Node("a")
 		time.AfterFunc(time.Second, func() { c.Crash("a") })
-		_, err := putAt(t, a, engine.AckAll)
-		require.ErrorIs(t, err, engine.ErrClosed)
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged, "it is applied there, and may have spread")
+		_, err := putAt(t, a, kv.AckAll)
+		require.ErrorIs(t, err, kv.ErrClosed)
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged, "it is applied there, and may have spread")
 	})
 }
 
@@ -173,10 +174,10 @@ func TestClosedNodeTakesNoWrites(t *testing.T) {
 		a := c.Node("a")
 		c.Crash("a")
 		for range 20 {
-			_, err := putAt(t, a, engine.AckLocal)
-			require.ErrorIs(t, err, engine.ErrClosed)
+			_, err := putAt(t, a, kv.AckLocal)
+			require.ErrorIs(t, err, kv.ErrClosed)
 			_, err = a.Get(t.Context(), "carts", "k")
-			require.ErrorIs(t, err, engine.ErrClosed)
+			require.ErrorIs(t, err, kv.ErrClosed)
 		}
 	})
 }
@@ -188,9 +189,9 @@ func TestLostFramesAreRepairedAndNoWriteIsLost(t *testing.T) {
 		c.Net().SetFaults(bus.Faults{Drop: 0.3, Duplicate: 0.2, Reorder: 0.3, Jitter: 20 * time.Millisecond})
 		for i := range 60 {
 			n := c.Node(c.Names()[i%3])
-			_, err := n.Put(t.Context(), "carts", []engine.KV{{Key: strconv.Itoa(i), Value: []byte("v")}})
+			_, err := n.Put(t.Context(), "carts", []kv.KV{{Key: strconv.Itoa(i), Value: []byte("v")}})
 			if err != nil {
-				require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+				require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 			}
 		}
 		c.Net().SetFaults(bus.Faults{})
@@ -214,7 +215,7 @@ func TestEqualValueReturnsPromptlyAfterAMemberCameBackEmpty(t *testing.T) {
 		c.Converge()
 		c.Pass(20 * time.Second)
 		begin := time.Now()
-		w, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("1")}})
+		w, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("1")}})
 		require.NoError(t, err)
 		require.Equal(t, 2, w.Acked)
 		require.Less(t, time.Since(begin), time.Second)
@@ -233,7 +234,7 @@ func TestQuorumCountsMembersThatConfirmedAndThenLeft(t *testing.T) {
 		c.Net().Cut([]string{"a", "b"}, []string{"c"})
 		quorum := make(chan error, 1)
 		go func() {
-			_, err := c.Node("a").Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: []byte("1")}}, engine.WithAck(engine.AckQuorum))
+			_, err := c.Node("a").Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("1")}}, kv.WithAck(kv.AckQuorum))
 			quorum <- err
 		}()
 		c.Await("b to have the write", func() bool { return c.Node("b").Value(t.Context(), "carts", "k") == "1" })
@@ -251,10 +252,10 @@ func TestQuorumCountsMembersThatConfirmedAndThenLeft(t *testing.T) {
 const block = 64 << 10
 
 // putBlocks writes more values to carts than any window holds, one after the other.
-func putBlocks(ctx context.Context, n *enginetest.Node, prefix string, count int, level engine.AckLevel) error {
+func putBlocks(ctx context.Context, n *enginetest.Node, prefix string, count int, level kv.AckLevel) error {
 	for i := range count {
 		value := bytes.Repeat([]byte{byte(i)}, block)
-		if _, err := n.Put(ctx, "carts", []engine.KV{{Key: prefix + strconv.Itoa(i), Value: value}}, engine.WithAck(level)); err != nil {
+		if _, err := n.Put(ctx, "carts", []kv.KV{{Key: prefix + strconv.Itoa(i), Value: value}}, kv.WithAck(level)); err != nil {
 			return err
 		}
 	}
@@ -267,10 +268,10 @@ func TestMemberThatConfirmsNothingIsSentNoMoreThanItsWindowAndDelaysNobody(t *te
 		c := openWithoutSuspicion(t, "a", "b", "c")
 		a := c.Node("a")
 		c.Net().Cut([]string{"a"}, []string{"b"})
-		require.NoError(t, putBlocks(t.Context(), a, "k", testsize.Pick(300, 1600), engine.AckLocal)) // 20 or 100 MB
-		require.NoError(t, putBlocks(t.Context(), a, "l", 100, engine.AckOne))
-		_, err := a.Put(t.Context(), "carts", []engine.KV{{Key: "m"}}, engine.WithAck(engine.AckAll))
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		require.NoError(t, putBlocks(t.Context(), a, "k", testsize.Pick(300, 1600), kv.AckLocal)) // 20 or 100 MB
+		require.NoError(t, putBlocks(t.Context(), a, "l", 100, kv.AckOne))
+		_, err := a.Put(t.Context(), "carts", []kv.KV{{Key: "m"}}, kv.WithAck(kv.AckAll))
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		s := a.Stats()
 		require.Equal(t, 1, s.Behind)
 		require.LessOrEqual(t, s.Unconfirmed, 9<<20)
@@ -279,7 +280,7 @@ func TestMemberThatConfirmsNothingIsSentNoMoreThanItsWindowAndDelaysNobody(t *te
 		require.Equal(t, "b", eventsOf(c, "a", engine.EventBehind)[0].Peer)
 		c.Converge()
 		c.Await("b keeps up again", func() bool { return a.Stats().Behind == 0 })
-		put(t, a, "carts", "n", "at all", engine.WithAck(engine.AckAll))
+		put(t, a, "carts", "n", "at all", kv.WithAck(kv.AckAll))
 		everywhere(t, c, "n", "at all")
 	})
 }
@@ -291,7 +292,7 @@ func TestWriteWaitsForRoomInTheQueueToTheOtherNodes(t *testing.T) {
 		a := c.Node("a")
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		begin := time.Now()
-		require.NoError(t, putBlocks(t.Context(), a, "k", 1600, engine.AckLocal))
+		require.NoError(t, putBlocks(t.Context(), a, "k", 1600, kv.AckLocal))
 		require.Positive(t, time.Since(begin), "virtual time passes only while a write waits")
 		require.Zero(t, a.Stats().Refused)
 	})
@@ -305,8 +306,8 @@ func TestWriteThatFindsNoRoomInTimeIsRefusedAndNothingIsWritten(t *testing.T) {
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		err := putBlocks(ctx, a, "k", 1600, engine.AckLocal)
-		require.ErrorIs(t, err, engine.ErrOverloaded)
+		err := putBlocks(ctx, a, "k", 1600, kv.AckLocal)
+		require.ErrorIs(t, err, kv.ErrOverloaded)
 		require.ErrorContains(t, err, "nothing was written")
 		s := a.Stats()
 		require.EqualValues(t, 1, s.Refused)
@@ -314,7 +315,7 @@ func TestWriteThatFindsNoRoomInTimeIsRefusedAndNothingIsWritten(t *testing.T) {
 		require.LessOrEqual(t, s.Waiting, 65<<20)
 		require.Equal(t, "(key not found)", a.Value(t.Context(), "carts", "k"+strconv.Itoa(info(t, a, "carts").Keys)))
 		c.Pass(2 * time.Second)
-		put(t, a, "carts", "later", "goes on", engine.WithAck(engine.AckLocal))
+		put(t, a, "carts", "later", "goes on", kv.WithAck(kv.AckLocal))
 		synctest.Wait()
 		require.Zero(t, a.Stats().Waiting)
 		c.Converge()
@@ -327,15 +328,15 @@ func TestRefusedWriteGivesItsRoomBack(t *testing.T) {
 		c := openWithoutSuspicion(t, "a", "b")
 		a := c.Node("a")
 		c.Net().Cut([]string{"a"}, []string{"b"})
-		put(t, a, "carts", "k", "1", engine.WithAck(engine.AckLocal))
+		put(t, a, "carts", "k", "1", kv.WithAck(kv.AckLocal))
 		stale := token(t, a, "carts", "k")
-		put(t, a, "carts", "k", "2", engine.WithAck(engine.AckLocal))
+		put(t, a, "carts", "k", "2", kv.WithAck(kv.AckLocal))
 		synctest.Wait()
 		before := a.Stats().Waiting
-		_, err := a.Put(t.Context(), "carts", []engine.KV{{Key: "k", Value: make([]byte, block)}}, engine.IfUnchanged(stale))
-		require.ErrorIs(t, err, engine.ErrConflict)
-		_, err = a.Put(t.Context(), "carts", []engine.KV{{Key: "k", Siblings: make([]engine.Version, 5000)}})
-		require.ErrorIs(t, err, engine.ErrTooManySiblings)
+		_, err := a.Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: make([]byte, block)}}, kv.IfUnchanged(stale))
+		require.ErrorIs(t, err, kv.ErrConflict)
+		_, err = a.Put(t.Context(), "carts", []kv.KV{{Key: "k", Siblings: make([]kv.Version, 5000)}})
+		require.ErrorIs(t, err, kv.ErrTooManySiblings)
 		require.Equal(t, before, a.Stats().Waiting)
 	})
 }
@@ -345,12 +346,12 @@ func TestLocalTablesTakeNoRoomInTheQueueToTheOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWithoutSuspicion(t, "a", "b")
 		a := c.Node("a")
-		_, err := a.CreateTable(t.Context(), "here", engine.TableOptions{Local: true})
+		_, err := a.CreateTable(t.Context(), "here", kv.TableOptions{Local: true})
 		require.NoError(t, err)
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		begin := time.Now()
 		for i := range 1600 {
-			_, err := a.Put(t.Context(), "here", []engine.KV{{Key: strconv.Itoa(i), Value: make([]byte, block)}})
+			_, err := a.Put(t.Context(), "here", []kv.KV{{Key: strconv.Itoa(i), Value: make([]byte, block)}})
 			require.NoError(t, err)
 		}
 		require.Zero(t, time.Since(begin))
@@ -361,12 +362,12 @@ func TestLocalTablesTakeNoRoomInTheQueueToTheOtherNodes(t *testing.T) {
 func TestBatchOfTooManyBytesIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
-		kvs := make([]engine.KV, 9)
+		kvs := make([]kv.KV, 9)
 		for i := range kvs {
-			kvs[i] = engine.KV{Key: strconv.Itoa(i), Value: make([]byte, engine.MaxValueBytes)}
+			kvs[i] = kv.KV{Key: strconv.Itoa(i), Value: make([]byte, kv.MaxValueBytes)}
 		}
 		_, err := c.Node("a").Put(t.Context(), "carts", kvs)
-		require.ErrorIs(t, err, engine.ErrOverloaded)
+		require.ErrorIs(t, err, kv.ErrOverloaded)
 		require.Zero(t, info(t, c.Node("a"), "carts").Keys)
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestNodeAloneHasNoUnstableMutations(t *testing.T) {
@@ -76,10 +77,10 @@ func TestGapBetweenFramesIsRepairedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openRare(t, 10*time.Second)
 		c.Net().CutLink("a", "b")
-		put(t, c.Node("a"), "carts", "lost", "1", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("a"), "carts", "lost", "1", kv.WithAck(kv.AckLocal))
 		c.Pass(engine.TickInterval)
 		c.Net().Heal()
-		put(t, c.Node("a"), "carts", "next", "2", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("a"), "carts", "next", "2", kv.WithAck(kv.AckLocal))
 		took := c.Await("the lost write", func() bool { return c.Node("b").Value(t.Context(), "carts", "lost") == "1" })
 		require.Less(t, took, 200*time.Millisecond)
 	})
@@ -89,7 +90,7 @@ func TestLostTailIsRepairedAtTheNextHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openRare(t, time.Second)
 		c.Net().CutLink("a", "b")
-		put(t, c.Node("a"), "carts", "lost", "1", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("a"), "carts", "lost", "1", kv.WithAck(kv.AckLocal))
 		c.Pass(engine.TickInterval)
 		c.Net().Heal()
 		took := c.Await("the lost write", func() bool { return c.Node("b").Value(t.Context(), "carts", "lost") == "1" })
@@ -102,7 +103,7 @@ func TestNodeThatHearsOfALossRepairsAtOnce(t *testing.T) {
 		c := openRare(t, 10*time.Second)
 		put(t, c.Node("b"), "carts", "known", "1")
 		c.Net().CutLink("a", "b")
-		put(t, c.Node("a"), "carts", "lost", "1", engine.WithAck(engine.AckLocal))
+		put(t, c.Node("a"), "carts", "lost", "1", kv.WithAck(kv.AckLocal))
 		c.Pass(engine.TickInterval)
 		c.Net().Heal()
 		c.Node("b").NetworkLost()
@@ -148,7 +149,7 @@ func TestSplitKeepsBothSidesWritesAndReadersSeeNoLoss(t *testing.T) {
 			put(t, c.Node("b"), "carts", "k", "x,b")
 			c.Converge()
 			everywhere(t, c, "k", "a,b,x")
-			put(t, c.Node("c"), "carts", "k", "x", engine.WithContext(token(t, c.Node("c"), "carts", "k")))
+			put(t, c.Node("c"), "carts", "k", "x", kv.WithContext(token(t, c.Node("c"), "carts", "k")))
 		}
 		stop()
 		views()

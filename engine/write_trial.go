@@ -186,7 +186,7 @@ func (tr *trial) checkLocked(w replica.Write) error {
 
 // previewLocked returns the conflict that a write would leave if it were committed now.
 func (sh *sharedState) previewLocked(t *table, w replica.Write) (_ replica.Preview, leavesConflict bool) {
-	w.Now, w.Time, w.Visible = sh.stamp(), sh.time(), t.options.Deletes == VisibleDeletes
+	w.Now, w.Time, w.Visible = sh.stamp(), sh.time(), t.options.Deletes == kv.VisibleDeletes
 	return t.partition(w.Key).rep.Preview(w)
 }
 
@@ -214,12 +214,12 @@ func (tr *trial) examine(ctx context.Context, w *replica.Write) error {
 		return nil
 	case isTrap:
 		return tr.refuseFailure(ctx, writecheck.TrapEvent, job, trap.Reason)
-	case errors.Is(err, ErrOverloaded), err != nil && ctx.Err() != nil:
+	case errors.Is(err, kv.ErrOverloaded), err != nil && ctx.Err() != nil:
 		return err // a client could bring these about to avoid its trial
-	case v.state == Failed:
+	case v.state == kv.Failed:
 		return tr.refuseFailure(ctx, writecheck.FailureEvent, job, v.reason)
-	case v.state == Resolved && !v.absent:
-		return tr.checker.checkMerged(ctx, w.Key, v.value, checksRules, func() Entry { return tr.engine.readNow(ctx, tr.t, w.Key) })
+	case v.state == kv.Resolved && !v.absent:
+		return tr.checker.checkMerged(ctx, w.Key, v.value, checksRules, func() kv.Entry { return tr.engine.readNow(ctx, tr.t, w.Key) })
 	}
 	// The handler has deleted the key or left it to a person, or this node cannot run it and so cannot tell.
 	return nil
@@ -267,7 +267,7 @@ func (tr *trial) refuseFailure(ctx context.Context, kind EventKind, job Job, rea
 	if tr.checker.endUser == nil {
 		return nil
 	}
-	if state := tr.engine.readNow(ctx, tr.t, job.key).State; state == Failed || state == Quarantined {
+	if state := tr.engine.readNow(ctx, tr.t, job.key).State; state == kv.Failed || state == kv.Quarantined {
 		return nil
 	}
 	tr.engine.shared.reportRefused(kind, tr.t, job.handler, job.key, reason)
@@ -281,7 +281,7 @@ func errUnmergeable(key, reason string) error {
 }
 
 // checkMerged refuses a result that is too large, not readable or, with checksRules, that breaks the schema.
-func (c valueChecker) checkMerged(ctx context.Context, key string, result []byte, checksRules bool, read func() Entry) error {
+func (c valueChecker) checkMerged(ctx context.Context, key string, result []byte, checksRules bool, read func() kv.Entry) error {
 	shown := func() ([]byte, bool) {
 		entry := read()
 		return entry.Value, entry.Exists()
@@ -305,14 +305,14 @@ func (c valueChecker) checkMerged(ctx context.Context, key string, result []byte
 }
 
 // checkMergedSize keeps two saves of 600 kB from one read from leaving a value that a browser could not save again.
-func (c valueChecker) checkMergedSize(key string, size int, read func() Entry) error {
+func (c valueChecker) checkMergedSize(key string, size int, read func() kv.Entry) error {
 	limits, isLimited := c.endUser.(caller.MergeLimiter)
 	if !isLimited || size <= limits.MaxMergedBytes(c.table, 0) {
 		return nil
 	}
 	if limit := limits.MaxMergedBytes(c.table, len(read().Value)); size > limit {
 		return reword.As(fmt.Sprintf("value too large: after a merge with its other edits, key %.64q would have %d bytes, and may have %d (value_bytes): "+
-			"make this edit smaller, or shorten the key's value first", key, size, limit), ErrValueTooLarge)
+			"make this edit smaller, or shorten the key's value first", key, size, limit), kv.ErrValueTooLarge)
 	}
 	return nil
 }

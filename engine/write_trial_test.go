@@ -9,20 +9,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/kv"
 )
 
 // Whatever siblings and history the key has, exactly those writes are refused whose base would make the sum odd.
 func TestATrialPredictsTheMerge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Schema: `{"multipleOf":2,"minimum":0}`})
+		c := openSums(t, kv.TableOptions{Schema: `{"multipleOf":2,"minimum":0}`})
 		s, random, sum := openShop(t, c.Node("a")), rand.New(rand.NewPCG(1, 2)), 10
 		first := get(t, c.Node("a"), "k")
 		for range 150 {
 			at := c.Node(c.Names()[random.IntN(3)])
 			base := random.IntN(20)
-			claimed := s.adds(engine.Entry{Key: "k", Value: []byte(strconv.Itoa(base))}, 4-base)
+			claimed := s.adds(kv.Entry{Key: "k", Value: []byte(strconv.Itoa(base))}, 4-base)
 			switch {
 			case random.IntN(4) == 0:
 				save(t, at, first, 2)
@@ -43,11 +42,11 @@ func TestATrialPredictsTheMerge(t *testing.T) {
 
 func TestATrialIncludesTheDeleteThatAWriteMeets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openSums(t, engine.TableOptions{Deletes: kv.VisibleDeletes})
+		c := openSums(t, kv.TableOptions{Deletes: kv.VisibleDeletes})
 		a := c.Node("a")
 		seen := get(t, a, "k")
 		deleteCart(t, a, "k")
-		late := []engine.WriteOption{kv.WithContext(seen.Context), kv.WithBase(seen.Value)}
+		late := []kv.WriteOption{kv.WithContext(seen.Context), kv.WithBase(seen.Value)}
 		require.ErrorIs(t, putCart(asEndUser(t, "eve"), a, "k", "no number", late...), kv.ErrInvalidValue)
 		require.NoError(t, putCart(asEndUser(t, "eve"), a, "k", "11", late...))
 	})

@@ -42,7 +42,7 @@ func newAckTracker() ackTracker {
 // waiter is a write that waits until enough members have its dots.
 type waiter struct {
 	dots  []waitDot
-	level AckLevel
+	level kv.AckLevel
 	// table is set if the home nodes of the keys must have the dots too; see isAtHome.
 	table *table
 	// onDisk is set for a table on disk, where only members that persist it count.
@@ -75,13 +75,13 @@ type waitDot struct {
 }
 
 // newWaiter returns a waiter for writes that were applied locally.
-func newWaiter(t *table, ws []replica.Write, done []replica.Written, level AckLevel, timeout time.Duration) *waiter {
+func newWaiter(t *table, ws []replica.Write, done []replica.Written, level kv.AckLevel, timeout time.Duration) *waiter {
 	if !t.isReplicated() {
-		level = AckLocal
+		level = kv.AckLocal
 	}
-	w := &waiter{level: level, onDisk: t.options.Storage == OnDisk, isPerSite: t.isPerSite(), lazySync: t.parts[0].isLazySync(), timeout: timeout}
+	w := &waiter{level: level, onDisk: t.options.Storage == kv.OnDisk, isPerSite: t.isPerSite(), lazySync: t.parts[0].isLazySync(), timeout: timeout}
 	w.dots, w.isRemoval = w.first[:0], !slices.ContainsFunc(ws, func(w replica.Write) bool { return !isRemoval(w) })
-	if level == AckOne || level == AckQuorum || level == kv.AckRemote {
+	if level == kv.AckOne || level == kv.AckQuorum || level == kv.AckRemote {
 		w.table = t
 	}
 	for i, d := range done {
@@ -123,7 +123,7 @@ func (tr *ackTracker) checkWaiter(w *waiter) bool {
 	case w.isStaged && w.dots[0].p.isClosed.Load():
 		tr.end(w, acked, errStagingDiscarded)
 	case !tr.now.Before(w.deadline) || tr.stopped: // a stopped node receives no more acks
-		tr.end(w, acked, ErrNotAcknowledged)
+		tr.end(w, acked, kv.ErrNotAcknowledged)
 	}
 	return w.over
 }
@@ -145,7 +145,7 @@ func errUnsaved(failed error) error {
 	if failed == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: this node could not write it to its disk: %w", ErrNotAcknowledged, failed)
+	return fmt.Errorf("%w: this node could not write it to its disk: %w", kv.ErrNotAcknowledged, failed)
 }
 
 // isAtHome reports whether the home node of each key has the write. Without this, a home could
@@ -185,15 +185,15 @@ func (tr *ackTracker) countAcks(w *waiter) (acked int, enough bool) {
 		}
 	}
 	switch w.level {
-	case AckAll:
+	case kv.AckAll:
 		return acked, all && acked > 0
-	case AckQuorum:
+	case kv.AckQuorum:
 		return acked, tr.hasQuorum(w)
 	case kv.AckRemote:
 		return acked, tr.hasQuorum(w) && tr.isInTwoSites(w)
-	case AckOne:
+	case kv.AckOne:
 		return acked, acked >= 2
-	case AckLocal:
+	case kv.AckLocal:
 	}
 	return acked, acked > 0
 }
@@ -327,7 +327,7 @@ func (tr *ackTracker) checkCatalogueSaved(w *waiter) error {
 	if !hasFailed {
 		return nil
 	}
-	return fmt.Errorf("%w: no disk has it, so a restart may undo it: see 'kvnode cluster health'", ErrNotAcknowledged)
+	return fmt.Errorf("%w: no disk has it, so a restart may undo it: see 'kvnode cluster health'", kv.ErrNotAcknowledged)
 }
 
 // abandon fails all writers that are still waiting for acknowledgements.
@@ -335,7 +335,7 @@ func (tr *ackTracker) abandon() {
 	for _, p := range sortedPartitions(tr.waiters) {
 		for _, w := range tr.waiters[p] {
 			if !w.over {
-				w.end(1, fmt.Errorf("%w: %w", ErrNotAcknowledged, ErrClosed))
+				w.end(1, fmt.Errorf("%w: %w", kv.ErrNotAcknowledged, kv.ErrClosed))
 			}
 		}
 	}

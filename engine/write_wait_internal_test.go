@@ -7,16 +7,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestWriterThatWaitsWhenItsNodeStopsIsToldThatItsWriteIsApplied(t *testing.T) {
 	s := newSolo(t)
 	var outcome error
-	s.step(await{&waiter{level: AckOne, timeout: time.Minute, dots: []waitDot{{p: s.core().shared.store.catalogue}}, done: func(_ int, err error) { outcome = err }}})
+	s.step(await{&waiter{level: kv.AckOne, timeout: time.Minute, dots: []waitDot{{p: s.core().shared.store.catalogue}}, done: func(_ int, err error) { outcome = err }}})
 	_, _, err := s.d.Close(s.now)
 	require.NoError(t, err)
-	require.ErrorIs(t, outcome, ErrClosed)
-	require.ErrorIs(t, outcome, ErrNotAcknowledged)
+	require.ErrorIs(t, outcome, kv.ErrClosed)
+	require.ErrorIs(t, outcome, kv.ErrNotAcknowledged)
 }
 
 func TestWriteThatIsAcknowledgedLocallyWaitsForNoOtherPartition(t *testing.T) {
@@ -31,7 +32,7 @@ func TestWriteThatIsAcknowledgedLocallyWaitsForNoOtherPartition(t *testing.T) {
 	defer parts[0].mu.Unlock()
 	done := make(chan error, 1)
 	go func() {
-		_, err := s.d.engine.Put(t.Context(), "carts", []KV{{Key: key}}, WithAck(AckLocal))
+		_, err := s.d.engine.Put(t.Context(), "carts", []kv.KV{{Key: key}}, kv.WithAck(kv.AckLocal))
 		done <- err
 	}()
 	select {
@@ -45,7 +46,7 @@ func TestWriteThatIsAcknowledgedLocallyWaitsForNoOtherPartition(t *testing.T) {
 func TestWriterThatAsksLateIsToldWhoHasItsWriteInMemory(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)
-	f.create("a", "t", TableOptions{Storage: OnDisk, Sync: SyncNever})
+	f.create("a", "t", kv.TableOptions{Storage: kv.OnDisk, Sync: kv.SyncNever})
 	c := f.core("a")
 	table, err := c.shared.store.table("t")
 	require.NoError(t, err)
@@ -54,7 +55,7 @@ func TestWriterThatAsksLateIsToldWhoHasItsWriteInMemory(t *testing.T) {
 	c.ackTracker.checkWaiters([]*partition{p})
 	acked := 0
 	c.ackTracker.await(&waiter{
-		level: AckAll, onDisk: true, lazySync: true, timeout: time.Minute, dots: []waitDot{{p: p, dot: d}}, done: func(n int, _ error) { acked = n },
+		level: kv.AckAll, onDisk: true, lazySync: true, timeout: time.Minute, dots: []waitDot{{p: p, dot: d}}, done: func(n int, _ error) { acked = n },
 	})
 	require.Equal(t, 2, acked)
 	f.run(time.Second)

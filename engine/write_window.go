@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -189,7 +190,7 @@ func (b *backlog) refuse() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.refused++
-	return fmt.Errorf("%w: %d MiB wait to be sent to other nodes; nothing was written", ErrOverloaded, b.bytes>>20)
+	return fmt.Errorf("%w: %d MiB wait to be sent to other nodes; nothing was written", kv.ErrOverloaded, b.bytes>>20)
 }
 
 func (b *backlog) counts() (bytes int, refused uint64) {
@@ -217,7 +218,7 @@ func (e *Engine) awaitRoom(ctx context.Context, size int) error {
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", b.refuse(), ctx.Err())
 		case <-e.ctx.Done():
-			return ErrClosed
+			return kv.ErrClosed
 		}
 	}
 	return nil

@@ -188,8 +188,8 @@ func (c *clients) value() string {
 	return string(c.w.wrap([]byte(v)))
 }
 
-func (c *clients) options(table string) engine.TableOptions {
-	unresolved := []engine.Policy{engine.Keep, engine.Keep, engine.LWW, engine.RestartNode}
+func (c *clients) options(table string) kv.TableOptions {
+	unresolved := []kv.Policy{kv.Keep, kv.Keep, kv.LWW, kv.RestartNode}
 	if !c.w.profile.traps {
 		unresolved = unresolved[:3]
 	}
@@ -197,12 +197,12 @@ func (c *clients) options(table string) engine.TableOptions {
 	if table == "lists" && c.w.options.Seed%8 == 0 {
 		order = kv.HomeOrder
 	}
-	return engine.TableOptions{
+	return kv.TableOptions{
 		Order:      order,
-		Type:       pick(c.w, []engine.TableType{engine.Set, engine.Set, engine.OrderedSet}),
-		Ack:        pick(c.w, []engine.AckLevel{engine.AckAll, engine.AckAll, engine.AckOne, engine.AckQuorum}),
+		Type:       pick(c.w, []kv.TableType{kv.Set, kv.Set, kv.OrderedSet}),
+		Ack:        pick(c.w, []kv.AckLevel{kv.AckAll, kv.AckAll, kv.AckOne, kv.AckQuorum}),
 		Unresolved: pick(c.w, unresolved),
-		Deletes:    pick(c.w, []engine.Deletes{engine.HiddenDeletes, engine.VisibleDeletes}),
+		Deletes:    pick(c.w, []kv.Deletes{kv.HiddenDeletes, kv.VisibleDeletes}),
 		Local:      isLocal(table),
 		Storage:    c.w.storage(),
 	}
@@ -254,7 +254,7 @@ func (c *clients) read(n *node, table, key string) {
 
 // write makes a write at a random acknowledgement level.
 func (c *clients) write(n *node, w write) {
-	w.level = pick(c.w, []engine.AckLevel{"", "", "", engine.AckAll, engine.AckQuorum, engine.AckOne, engine.AckLocal})
+	w.level = pick(c.w, []kv.AckLevel{"", "", "", kv.AckAll, kv.AckQuorum, kv.AckOne, kv.AckLocal})
 	w.level = c.w.maybeRemote(w.table, w.level)
 	_ = n.write(w) // write checks the outcome itself
 }

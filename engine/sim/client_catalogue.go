@@ -13,7 +13,7 @@ import (
 // expects; any other error is a violation. The simulation installs a table's plugins under the
 // table's own name.
 
-func (n *node) create(table string, o engine.TableOptions) error {
+func (n *node) create(table string, o kv.TableOptions) error {
 	_, existed := n.driver.TableEpoch(table)
 	o = n.w.withSiteOptions(o)
 	return n.alter("create "+table+" "+o.String(), func(ctx context.Context, e *engine.Engine) error {
@@ -22,18 +22,18 @@ func (n *node) create(table string, o engine.TableOptions) error {
 			n.noteCreated(table)
 		}
 		return err
-	}, engine.ErrTableExists)
+	}, kv.ErrTableExists)
 }
 
 func (n *node) drop(table string) error {
 	n.w.countDrop()
 	n.w.noteDrop(table)
-	return n.alter("drop "+table, func(ctx context.Context, e *engine.Engine) error { return e.DropTable(ctx, table) }, engine.ErrNoTable)
+	return n.alter("drop "+table, func(ctx context.Context, e *engine.Engine) error { return e.DropTable(ctx, table) }, kv.ErrNoTable)
 }
 
 func (n *node) install(name, module string) error {
 	return n.alter("install "+module+" as "+name, func(ctx context.Context, e *engine.Engine) error {
-		_, err := e.InstallPlugin(ctx, name, []byte(module), engine.Limits{})
+		_, err := e.InstallPlugin(ctx, name, []byte(module), kv.Limits{})
 		return err
 	}, kv.ErrMemoryFull)
 }
@@ -42,7 +42,7 @@ func (n *node) activate(table, plugin string) error {
 	return n.alter("activate "+plugin+" for "+table, func(ctx context.Context, e *engine.Engine) error {
 		_, err := e.Activate(ctx, table, plugin)
 		return err
-	}, engine.ErrNoTable, engine.ErrNoPlugin)
+	}, kv.ErrNoTable, kv.ErrNoPlugin)
 }
 
 // changeShadow either ends the table's shadow, a handler that is tried out beside the active one,
@@ -53,14 +53,14 @@ func (n *node) changeShadow(table string) {
 		_ = n.alter("end the shadow of "+table, func(ctx context.Context, e *engine.Engine) error {
 			_, err := e.EndShadow(ctx, table)
 			return err
-		}, engine.ErrNoTable, engine.ErrNoShadow)
+		}, kv.ErrNoTable, kv.ErrNoShadow)
 		return
 	}
 	ref := pick(n.w, all).SHA256
 	_ = n.alter("shadow "+table+" by "+ref, func(ctx context.Context, e *engine.Engine) error {
 		_, err := e.ActivateShadow(ctx, table, ref)
 		return err
-	}, engine.ErrNoTable, engine.ErrNoPlugin)
+	}, kv.ErrNoTable, kv.ErrNoPlugin)
 }
 
 // rollBackHandler returns the table to its previous handler, with Engine.Rollback.
@@ -68,7 +68,7 @@ func (n *node) rollBackHandler(table string) {
 	err := n.alter("roll back "+table, func(ctx context.Context, e *engine.Engine) error {
 		_, err := e.Rollback(ctx, table)
 		return err
-	}, engine.ErrNoTable, engine.ErrNoEarlier)
+	}, kv.ErrNoTable, kv.ErrNoEarlier)
 	if err == nil {
 		n.w.counts[CountStepBack]++
 	}
@@ -79,7 +79,7 @@ func (n *node) disable(table string) {
 	err := n.alter("disable the handler of "+table, func(ctx context.Context, e *engine.Engine) error {
 		_, err := e.Disable(ctx, table)
 		return err
-	}, engine.ErrNoTable, engine.ErrNoHandler)
+	}, kv.ErrNoTable, kv.ErrNoHandler)
 	if err == nil {
 		n.w.counts[CountDisable]++
 	}
@@ -93,15 +93,15 @@ func (n *node) remove(table string) {
 	}
 	ref := pick(n.w, all).SHA256
 	err := n.alter("remove "+ref, func(ctx context.Context, e *engine.Engine) error { return e.RemovePlugin(ctx, table+"@"+ref) },
-		engine.ErrNoPlugin, engine.ErrPluginInUse)
+		kv.ErrNoPlugin, kv.ErrPluginInUse)
 	if err == nil {
 		n.w.counts[CountRemove]++
 	}
 }
 
 // versions returns the modules installed under the table's name, oldest first.
-func (n *node) versions(table string) []engine.PluginInfo {
-	return slices.DeleteFunc(n.plugins(), func(p engine.PluginInfo) bool { return p.Name != table })
+func (n *node) versions(table string) []kv.PluginInfo {
+	return slices.DeleteFunc(n.plugins(), func(p kv.PluginInfo) bool { return p.Name != table })
 }
 
 // activateOlder activates a random one of the table's modules other than the newest.
@@ -116,13 +116,13 @@ func (n *node) activateOlder(table string) {
 }
 
 // plugins returns the installed modules, oldest first, or none while the node is not ready.
-func (n *node) plugins() []engine.PluginInfo {
-	var all []engine.PluginInfo
+func (n *node) plugins() []kv.PluginInfo {
+	var all []kv.PluginInfo
 	_, err := n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) {
 		all, err = e.Plugins(ctx)
 		return err
 	}, nil)
-	if err != nil && !errors.Is(err, engine.ErrNotReady) {
+	if err != nil && !errors.Is(err, kv.ErrNotReady) {
 		n.w.fail("modules of %s: %w", n.name, err)
 	}
 	return all
@@ -135,16 +135,16 @@ func (n *node) alter(what string, call func(ctx context.Context, e *engine.Engin
 		n.w.answered(n, what, nodes, err)
 	})
 	n.observe()
-	if err == nil || errors.Is(err, engine.ErrNotReady) {
+	if err == nil || errors.Is(err, kv.ErrNotReady) {
 		return err
 	}
 	isFull := func(m *node) bool { return !m.hasReliableDisk() }
 	// There may be no node that could store the table.
-	if errors.Is(err, engine.ErrNoQuorum) && slices.ContainsFunc(n.w.nodes, isFull) {
+	if errors.Is(err, kv.ErrNoQuorum) && slices.ContainsFunc(n.w.nodes, isFull) {
 		return err
 	}
 	// A member has crashed after its registration had left it, but not the record of its level.
-	if errors.Is(err, kv.ErrOldMembers) && slices.ContainsFunc(n.members(), func(m engine.Member) bool { return !m.Connected || !m.Ready }) {
+	if errors.Is(err, kv.ErrOldMembers) && slices.ContainsFunc(n.members(), func(m kv.Member) bool { return !m.Connected || !m.Ready }) {
 		return err
 	}
 	for _, e := range expected {

@@ -35,7 +35,7 @@ func (c callers) call(n *node) {
 	switch x := c.w.rand.Float64(); {
 	case !n.driver.Ready() || n.paused:
 	case !isThere:
-		_ = n.create(claims, engine.TableOptions{Storage: c.w.storage()})
+		_ = n.create(claims, kv.TableOptions{Storage: c.w.storage()})
 	case x < 0.04:
 		c.do(n, d)
 	case x < 0.25:
@@ -85,7 +85,7 @@ func (c callers) command(n *node, d *update, b behavior) {
 
 // failed checks the error of a command whose function has not answered.
 func (c callers) failed(n *node, d *update, err error) {
-	if errors.Is(err, engine.ErrConflict) {
+	if errors.Is(err, kv.ErrConflict) {
 		if c.w.counts[CountCallOnSiblings]++; n.isPerSite(d.table) {
 			return // two homes make siblings without any fault
 		}
@@ -107,9 +107,9 @@ func (c callers) query(n *node, at tableKey) {
 	case entry.Key == "":
 		return // the node serves no reads now
 	case !entry.Exists():
-		want = engine.ErrNotFound
-	case entry.State == engine.Kept:
-		want = engine.ErrConflict
+		want = kv.ErrNotFound
+	case entry.State == kv.Kept:
+		want = kv.ErrConflict
 	}
 	if c.w.counts[CountQuery]++; !errors.Is(err, want) || err == nil && string(result.Reply) != string(entry.Value) {
 		c.w.fail("%s reads %s at %v, and a query answers %q: %w", n.name, describe(entry), at, result.Reply, err)

@@ -32,12 +32,12 @@ func (n *node) run(r *homeCall, keys []string, call func(context.Context, *engin
 		n.w.note("%s: %s -> %v", n.name, r.what, err)
 		if some, inPart := errors.AsType[*kv.RefusedKeysError](err); inPart {
 			r.refused = some.Keys
-		} else if err != nil && !errors.Is(err, engine.ErrNotAcknowledged) {
+		} else if err != nil && !errors.Is(err, kv.ErrNotAcknowledged) {
 			r.refused = keys
 		}
 		n.w.checkHomeCall(r)
 		n.w.checkNoDoubt(n, r.what, began, err)
-		if errors.Is(err, engine.ErrNotAcknowledged) && len(r.applied) > 0 {
+		if errors.Is(err, kv.ErrNotAcknowledged) && len(r.applied) > 0 {
 			n.w.counts[CountUnanswered]++
 		}
 		if ctx.Err() == nil {
@@ -107,14 +107,14 @@ func (n *node) writeAtHome(here *pendingWrite) {
 		return observer{func(err error) { home.recordOutcome(a, err) }, func(nodes int, err error) { home.onAck(a, nodes, err) }}
 	}
 	n.run(r, here.keys, here.call, func(err error) {
-		switch isDecided := err == nil || errors.Is(err, engine.ErrConflict); {
+		switch isDecided := err == nil || errors.Is(err, kv.ErrConflict); {
 		case !hasWaited && err != nil:
 			n.checkRefusal(here, err)
 		case err == nil && !here.isClear && len(r.applied) < len(here.keys):
 			n.w.fail("%s says that %v is written, and homes have applied %v", n.name, here, r.applied)
 		case isDecided:
 			n.checkJoined(decided)
-		case n.mustAcknowledge(here) && len(decided) == 0 && !errors.Is(err, engine.ErrClosed):
+		case n.mustAcknowledge(here) && len(decided) == 0 && !errors.Is(err, kv.ErrClosed):
 			n.w.fail("%s: no faults were injected, but no home decides %v: %w", n.name, here, err)
 		}
 		if err != nil {

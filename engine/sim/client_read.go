@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // invoke makes one API call. The node takes its next step immediately or after a short random
@@ -35,17 +36,17 @@ func (n *node) begin(what string, call func(ctx context.Context, e *engine.Engin
 
 // read reads a key as a client would and checks the result against the oracle. The story is nil if
 // there is no such table.
-func (n *node) read(table, key string) (engine.Entry, *story, error) {
+func (n *node) read(table, key string) (kv.Entry, *story, error) {
 	quarantined := n.driver.Quarantined(table, key)
-	var entry engine.Entry
+	var entry kv.Entry
 	err := n.invoke("get "+table+"/"+key, func(ctx context.Context, e *engine.Engine) (err error) {
 		entry, err = e.Get(ctx, table, key)
 		return err
 	}, nil)
 	switch {
-	case errors.Is(err, engine.ErrNotReady), errors.Is(err, engine.ErrNoTable):
+	case errors.Is(err, kv.ErrNotReady), errors.Is(err, kv.ErrNoTable):
 		return entry, nil, err
-	case err != nil && !errors.Is(err, engine.ErrNotFound):
+	case err != nil && !errors.Is(err, kv.ErrNotFound):
 		n.w.fail("%s reads %s/%s: %w", n.name, table, key, err)
 	case quarantined && len(n.ran) > 0:
 		n.w.fail("a reader at %s runs a handler on siblings that are known to be quarantined: %s/%s", n.name, table, key)
@@ -56,11 +57,11 @@ func (n *node) read(table, key string) (engine.Entry, *story, error) {
 // checkEntry checks the result of a read, and returns the key's story. The siblings must match the
 // node's stored versions, which the oracle has verified. The value and the version tag must match
 // what other readers got for the same siblings.
-func (n *node) checkEntry(table string, entry engine.Entry) *story {
+func (n *node) checkEntry(table string, entry kv.Entry) *story {
 	n.w.ledger.checkView(n, table, entry)
 	n.checkContext(table, entry)
 	held, err := n.driver.Held(table, entry.Key)
-	same := slices.EqualFunc(n.shownOf(table, held.Versions), entry.Siblings, func(v replica.Version, s engine.Version) bool {
+	same := slices.EqualFunc(n.shownOf(table, held.Versions), entry.Siblings, func(v replica.Version, s kv.Version) bool {
 		return v.Dot.String() == s.Dot && v.Deleted == s.Deleted && bytes.Equal(v.Value, s.Value)
 	})
 	if err != nil || !same {
@@ -72,8 +73,8 @@ func (n *node) checkEntry(table string, entry engine.Entry) *story {
 
 // match reads the keys that a pattern selects, and compares the result with reading each key.
 func (n *node) match(table string) {
-	p, keys := engine.Pattern{Key: pick(n.w, []string{"*", "k*", "?*", ""})}, keys()
-	if info := n.table(table); info.Options.Type != engine.OrderedSet && info.Conflicts > 0 {
+	p, keys := kv.Pattern{Key: pick(n.w, []string{"*", "k*", "?*", ""})}, keys()
+	if info := n.table(table); info.Options.Type != kv.OrderedSet && info.Conflicts > 0 {
 		p.Key = keys[0] // otherwise handlers would run in a nondeterministic order
 	}
 	var got []string
@@ -90,7 +91,7 @@ func (n *node) match(table string) {
 		return // not ready, or no such table
 	}
 	n.w.counts[CountMatch]++
-	if n.table(table).Options.Type == engine.OrderedSet && !slices.IsSorted(got) {
+	if n.table(table).Options.Type == kv.OrderedSet && !slices.IsSorted(got) {
 		n.w.fail("%s matches %v of %s in no order", n.name, got, table)
 	}
 	var want []string
@@ -107,7 +108,7 @@ func (n *node) match(table string) {
 }
 
 // noteMatched checks an entry and appends its key, unless that is from a backup.
-func (n *node) noteMatched(keys []string, table string, entry engine.Entry) []string {
+func (n *node) noteMatched(keys []string, table string, entry kv.Entry) []string {
 	if isRestoredKey(entry.Key) {
 		return keys
 	}

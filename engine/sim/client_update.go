@@ -82,7 +82,7 @@ func (u *updaters) call(n *node) {
 	switch {
 	case !n.driver.Ready() || n.paused || n.stopping && u.w.options.GracefulStops:
 	case !isThere:
-		_ = n.create(at.table, engine.TableOptions{Handler: "counter", Storage: u.w.storage()})
+		_ = n.create(at.table, kv.TableOptions{Handler: "counter", Storage: u.w.storage()})
 	case at.table == sessions:
 		u.sessions.call(n)
 	default:
@@ -96,7 +96,7 @@ func (u *updaters) call(n *node) {
 func (u *updaters) do(n *node, d *update) {
 	u.updates, d.began = append(u.updates, d), u.w.now
 	var got string
-	level := engine.WithAck(pick(u.w, kv.AckLevels()))
+	level := kv.WithAck(pick(u.w, kv.AckLevels()))
 	n.run(u.homeCallOf(d), []string{d.key}, func(ctx context.Context, e *engine.Engine) (err error) {
 		got, err = d.call(ctx, e, level)
 		return err
@@ -110,19 +110,19 @@ func (u *updaters) homeCallOf(d *update) *homeCall {
 }
 
 // call makes the call and returns the counter value, or the versions that were replaced.
-func (d *update) call(ctx context.Context, e *engine.Engine, level engine.WriteOption) (got string, err error) {
+func (d *update) call(ctx context.Context, e *engine.Engine, level kv.WriteOption) (got string, err error) {
 	if d.table == hits {
 		counted, err := e.Incr(ctx, d.table, d.key, d.by, level)
 		return strconv.FormatInt(counted.Number, 10), err
 	}
-	_, err = e.Update(ctx, d.table, d.key, func(there engine.Entry) ([]byte, error) {
+	_, err = e.Update(ctx, d.table, d.key, func(there kv.Entry) ([]byte, error) {
 		got = describe(there)
 		return []byte(strings.Join(append(namesIn(there), d.name), " ")), nil
 	}, level)
 	return got, err
 }
 
-func namesIn(e engine.Entry) (names []string) {
+func namesIn(e kv.Entry) (names []string) {
 	for _, v := range e.Siblings {
 		names = append(names, strings.Fields(string(v.Value))...)
 	}
@@ -157,7 +157,7 @@ func (u *updaters) isQuiet() bool { return u.w.profile.isFaultFree() && !u.wereA
 func (u *updaters) told(n *node, d *update, got string, err error) {
 	isQuiet := u.isQuiet()
 	if err != nil {
-		if isQuiet && !errors.Is(err, engine.ErrNoQuorum) && !errors.Is(err, engine.ErrOverloaded) && (!n.stopping || !errors.Is(err, engine.ErrClosed)) {
+		if isQuiet && !errors.Is(err, kv.ErrNoQuorum) && !errors.Is(err, kv.ErrOverloaded) && (!n.stopping || !errors.Is(err, kv.ErrClosed)) {
 			u.w.fail("%s: no faults were injected, but update %s fails: %w", n.name, d.name, err)
 		}
 		return
@@ -225,7 +225,7 @@ func (u *updaters) checkSum(n *node, at tableKey) {
 }
 
 // get reads a key for which the oracle has no story.
-func (n *node) get(at tableKey) (entry engine.Entry) {
+func (n *node) get(at tableKey) (entry kv.Entry) {
 	// Without a table, the entry is empty.
 	_, _ = n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) {
 		entry, err = e.Get(ctx, at.table, at.key)
@@ -261,7 +261,7 @@ func (x *expiry) call(n *node) {
 	ttl := pick(x.w, []time.Duration{time.Second, 3 * time.Second, time.Hour})
 	s := session{key: strconv.Itoa(len(x.all)), expires: x.w.now.Add(ttl), author: holder{name: n.name, memory: n.memory}}
 	err := n.invoke("begin session "+s.key, func(ctx context.Context, e *engine.Engine) error {
-		_, err := e.Put(ctx, sessions, []engine.KV{{Key: s.key}}, kv.WithTTL(ttl), engine.WithAck(engine.AckLocal))
+		_, err := e.Put(ctx, sessions, []kv.KV{{Key: s.key}}, kv.WithTTL(ttl), kv.WithAck(kv.AckLocal))
 		return err
 	}, func(int, error) {})
 	if err == nil {

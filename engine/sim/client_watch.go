@@ -25,7 +25,7 @@ type watch struct {
 
 // watch starts a watch, whose client first reads every key once.
 func (n *node) watch(table string) {
-	sub, err := n.driver.Watch(table, engine.Pattern{})
+	sub, err := n.driver.Watch(table, kv.Pattern{})
 	if err != nil {
 		return // not ready, or no such table
 	}
@@ -39,7 +39,7 @@ func (n *node) watch(table string) {
 }
 
 // describe summarizes what a reader sees of a key.
-func describe(e engine.Entry) string {
+func describe(e kv.Entry) string {
 	dots := make([]string, len(e.Siblings))
 	for i, v := range e.Siblings {
 		dots[i] = v.Dot
@@ -62,7 +62,7 @@ func (n *node) pollWatches() {
 func (n *node) pollWatch(w *watch) bool {
 	changes, err := w.sub.Changes()
 	switch {
-	case errors.Is(err, engine.ErrNoTable) && n.isTableGone(w):
+	case errors.Is(err, kv.ErrNoTable) && n.isTableGone(w):
 		return false
 	case err != nil:
 		n.w.fail("%s ends the watch of %s: %w", n.name, w.table, err)
@@ -70,7 +70,7 @@ func (n *node) pollWatch(w *watch) bool {
 	case n.isTableGone(w):
 		return true // the table was dropped after these changes; a later poll reports that
 	}
-	for _, c := range slices.DeleteFunc(changes, func(c engine.Change) bool { return isRestoredKey(c.Entry.Key) }) {
+	for _, c := range slices.DeleteFunc(changes, func(c kv.Change) bool { return isRestoredKey(c.Entry.Key) }) {
 		n.w.counts[CountChange]++
 		n.checkEntry(w.table, c.Entry)
 		if gone := len(c.Entry.Siblings) == 0 || c.Entry.Deleted; gone != c.Deleted {
@@ -171,11 +171,11 @@ func (r *roamingWatcher) arrive() {
 		others = append(others, n.driver)
 	}
 	var err error
-	switch r.sub, err = r.driver.WatchSince(r.table, engine.Pattern{}, r.token, others); {
+	switch r.sub, err = r.driver.WatchSince(r.table, kv.Pattern{}, r.token, others); {
 	case err == nil:
 		r.w.counts[CountMove]++
 		r.w.note("%s: a watcher of %s comes", r.at.name, r.table)
-	case !errors.Is(err, engine.ErrNotReady) && !errors.Is(err, engine.ErrNoTable):
+	case !errors.Is(err, kv.ErrNotReady) && !errors.Is(err, kv.ErrNoTable):
 		r.w.fail("%s refuses the token of a watcher of %s: %w", r.at.name, r.table, err)
 	}
 }

@@ -36,21 +36,21 @@ type write struct {
 	byTag                 bool   // the condition is only the token's version tag
 	isPartial             bool   // the node that was asked cannot expand the token
 	isRetry               bool   // a retry after the node has asked its peers
-	level                 engine.AckLevel
+	level                 kv.AckLevel
 }
 
-func (w write) options() []engine.WriteOption {
-	var out []engine.WriteOption
+func (w write) options() []kv.WriteOption {
+	var out []kv.WriteOption
 	switch {
 	case w.byTag:
-		out = append(out, engine.IfUnchanged(engine.Tag(w.token.text)))
+		out = append(out, kv.IfUnchanged(kv.Tag(w.token.text)))
 	case w.token != nil && w.ifUnchanged:
-		out = append(out, engine.IfUnchanged(w.token.text))
+		out = append(out, kv.IfUnchanged(w.token.text))
 	case w.token != nil:
-		out = append(out, engine.WithContext(w.token.text))
+		out = append(out, kv.WithContext(w.token.text))
 	}
 	if w.level != "" {
-		out = append(out, engine.WithAck(w.level))
+		out = append(out, kv.WithAck(w.level))
 	}
 	return out
 }
@@ -81,9 +81,9 @@ func (w write) call(ctx context.Context, e *engine.Engine) error {
 	case len(w.keys) == 1 && xxh3.HashString(w.value)%2 == 0:
 		return e.Set(ctx, w.table, w.keys[0], []byte(w.value), w.options()...) //nolint:wrapcheck // the client's own call
 	}
-	kvs := make([]engine.KV, len(w.keys))
+	kvs := make([]kv.KV, len(w.keys))
 	for i, key := range w.keys {
-		kvs[i] = engine.KV{Key: key, Value: []byte(w.value)}
+		kvs[i] = kv.KV{Key: key, Value: []byte(w.value)}
 	}
 	_, err := e.Put(ctx, w.table, kvs, w.options()...)
 	return err //nolint:wrapcheck // the client's own call
@@ -94,7 +94,7 @@ type pendingWrite struct {
 	write
 
 	tableExists bool // before the write
-	level       engine.AckLevel
+	level       kv.AckLevel
 	parts       []*keyWrite
 	// awaited are the members that were connected when the wait began.
 	awaited []clock.Actor
@@ -191,7 +191,7 @@ func (n *node) write(w write) error {
 	}
 	waits, err := n.begin(w.String(), w.call, func(nodes int, err error) { n.onAck(a, nodes, err) })
 	n.recordOutcome(a, err)
-	if err == nil && !waits && a.level == engine.AckAll && !w.isClear && !n.table(w.table).Options.Local {
+	if err == nil && !waits && a.level == kv.AckAll && !w.isClear && !n.table(w.table).Options.Local {
 		n.onAck(a, 1, nil) // the node claims to be the only member
 	}
 	return err
@@ -319,15 +319,15 @@ func (n *node) checkRefusal(a *pendingWrite, err error) {
 		err   error
 		valid bool
 	}{
-		{engine.ErrNotReady, true},
-		{engine.ErrClosed, n.stopping || n.w.profile.exit}, // a node that is about to exit first hands over its data
-		{engine.ErrNoTable, !a.tableExists},
-		{engine.ErrDiskFull, n.mayLackRoom(a)},
+		{kv.ErrNotReady, true},
+		{kv.ErrClosed, n.stopping || n.w.profile.exit}, // a node that is about to exit first hands over its data
+		{kv.ErrNoTable, !a.tableExists},
+		{kv.ErrDiskFull, n.mayLackRoom(a)},
 		{kv.ErrMemoryFull, n.mayLackMemory(a)},
-		{engine.ErrNoQuorum, a.tableExists && (!isLocal(a.table) || !n.hasReliableDisk())},
-		{engine.ErrBadContext, isForeign || !n.w.profile.oneSecret && a.token != nil},
+		{kv.ErrNoQuorum, a.tableExists && (!isLocal(a.table) || !n.hasReliableDisk())},
+		{kv.ErrBadContext, isForeign || !n.w.profile.oneSecret && a.token != nil},
 		{kv.ErrErased, a.token != nil && a.token.lacksStartMark && !n.lacksStartMark(a.table, a.token.story.ID.key)},
-		{engine.ErrConflict, a.ifUnchanged && a.token != nil && !isForeign && p.mayRefuse(a)},
+		{kv.ErrConflict, a.ifUnchanged && a.token != nil && !isForeign && p.mayRefuse(a)},
 	}
 	if errors.Is(err, replica.ErrBehind) {
 		n.checkBehind(a, p)
@@ -396,7 +396,7 @@ func (n *node) onAck(w *pendingWrite, nodes int, err error) {
 		}
 	case err == nil:
 		n.w.counts[CountAckedEqual]++
-	case n.mustAcknowledge(w) && !errors.Is(err, engine.ErrClosed):
+	case n.mustAcknowledge(w) && !errors.Is(err, kv.ErrClosed):
 		n.w.fail("%s: no faults were injected, but %v is not acknowledged: %w", n.name, w, err)
 	default:
 		n.w.counts[CountNotAcked]++
@@ -457,13 +457,13 @@ func (n *node) connected() []clock.Actor {
 }
 
 // members returns the node's member list, which is empty while it is not ready.
-func (n *node) members() []engine.Member {
-	var out []engine.Member
+func (n *node) members() []kv.Member {
+	var out []kv.Member
 	_, err := n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) {
 		out, err = e.Members(ctx)
 		return err
 	}, nil)
-	if err != nil && !errors.Is(err, engine.ErrNotReady) {
+	if err != nil && !errors.Is(err, kv.ErrNotReady) {
 		n.w.fail("members of %s: %w", n.name, err)
 	}
 	return out
@@ -475,10 +475,10 @@ func (n *node) mustAcknowledge(w *pendingWrite) bool {
 	return n.w.profile.isFaultFree() && len(n.w.ledger.traps) == 0 && n.table(w.table).Epoch == w.parts[0].story.ID.epoch
 }
 
-func (n *node) levelOf(w write) engine.AckLevel {
+func (n *node) levelOf(w write) kv.AckLevel {
 	switch {
 	case isLocal(w.table):
-		return engine.AckLocal
+		return kv.AckLocal
 	case w.level != "" && !w.isClear:
 		return w.level
 	}

@@ -79,7 +79,7 @@ type deviceDisk struct {
 // deviceCopy is the result of a sync. It is immutable.
 type deviceCopy struct {
 	tableIDs  map[string]uint64
-	entries   map[queue.Key]engine.Entry
+	entries   map[queue.Key]kv.Entry
 	confirmed []push.Delivery
 	time      time.Time
 	feed      feed
@@ -472,7 +472,7 @@ func (s *devices) copyAt(n *node, deliveries []push.Delivery) (c deviceCopy, ok 
 	if !n.isServing() {
 		return c, false
 	}
-	c = deviceCopy{tableIDs: map[string]uint64{}, entries: map[queue.Key]engine.Entry{}, feed: feedOf(n), acceptsOldWrites: map[string]bool{}}
+	c = deviceCopy{tableIDs: map[string]uint64{}, entries: map[queue.Key]kv.Entry{}, feed: feedOf(n), acceptsOldWrites: map[string]bool{}}
 	c.sendTimes = map[string]int64{}
 	_, err := n.driver.Call(func(_ context.Context, e *engine.Engine) error {
 		c.time, c.confirmed = e.Time(), slices.DeleteFunc(deliveries, func(d push.Delivery) bool { return !e.HasDelivery(d) })

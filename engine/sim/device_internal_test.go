@@ -8,15 +8,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/sync/device/queue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // shops returns a cluster of three nodes without faults, whose key keptKey has a value, and devices that have
 // a copy of it. adjust changes the options of the tables.
-func shops(t *testing.T, numDevices int, hasDisks bool, adjust ...func(*engine.TableOptions)) *devices {
+func shops(t *testing.T, numDevices int, hasDisks bool, adjust ...func(*kv.TableOptions)) *devices {
 	t.Helper()
 	return shopsWith(t, numDevices, hasDisks, func(s *devices) {
 		for _, change := range adjust {

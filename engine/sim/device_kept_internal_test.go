@@ -6,14 +6,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/sync/device/queue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // shopWithAll returns a device in a cluster of three nodes with disks, whose tables have the level all.
 func shopWithAll(t *testing.T) (*devices, *device) {
 	t.Helper()
-	s := shops(t, 1, true, func(o *engine.TableOptions) { o.Ack = engine.AckAll })
+	s := shops(t, 1, true, func(o *kv.TableOptions) { o.Ack = kv.AckAll })
 	return s, s.all[0]
 }
 

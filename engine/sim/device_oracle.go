@@ -335,7 +335,7 @@ func (s *devices) onAnswer(n *node, p *pushedWrite, a push.Answer, awaited await
 	for _, c := range p.changes {
 		s.noteHolders(n, c)
 	}
-	hasLevelAll := s.x.table.Ack != engine.AckQuorum && !p.isResent
+	hasLevelAll := s.x.table.Ack != kv.AckQuorum && !p.isResent
 	if hasLevelAll && awaited.numDowns == s.w.numDowns() && !last.isSeparated() {
 		s.checkLevelAll(n, p, a, awaited)
 	}
@@ -513,7 +513,7 @@ func (w *world) hasLostData() bool {
 }
 
 // checkGone checks a note that was created once, and then deleted or left to expire.
-func (s *devices) checkGone(n *node, key queue.Key, entry engine.Entry, held engine.Held) {
+func (s *devices) checkGone(n *node, key queue.Key, entry kv.Entry, held engine.Held) {
 	creation, deletes := s.changes[key][0], s.changes[key][1:]
 	isLost := slices.ContainsFunc(creation.applied, func(a attempt) bool { return a.isLost || a.isSeparated || !held.Has(a.dot) })
 	isDeleted := slices.ContainsFunc(deletes, func(c *change) bool { return s.isDurableIn(c, held.Epoch) })
@@ -532,7 +532,7 @@ func (s *devices) checkGone(n *node, key queue.Key, entry engine.Entry, held eng
 }
 
 // checkDated checks that no edit of a note was clearly made after the one that has won.
-func (s *devices) checkDated(n *node, key queue.Key, entry engine.Entry, epoch uint64) {
+func (s *devices) checkDated(n *node, key queue.Key, entry kv.Entry, epoch uint64) {
 	changes := s.changes[key]
 	i := slices.IndexFunc(changes, func(c *change) bool { return entry.Exists() && bytes.Equal(c.written, entry.Value) })
 	if !s.doClocksAgree() || slices.ContainsFunc(changes, func(c *change) bool { return c.isTimeLost || c.isCloned || c.isRetried }) {
@@ -556,7 +556,7 @@ func (s *devices) checkDated(n *node, key queue.Key, entry engine.Entry, epoch u
 // If the key was restored, it has exactly the edits of the backup and those that were applied since, so one
 // that is in both counts twice, unless the backup has receipts. Otherwise the first old write has brought along the edits in its base, and
 // an edit may count once for each table that it was applied to.
-func (s *devices) checkStock(n *node, key queue.Key, entry engine.Entry, epoch uint64) {
+func (s *devices) checkStock(n *node, key queue.Key, entry kv.Entry, epoch uint64) {
 	restored, isExact := s.restoredDocument(key.Key, epoch)
 	d := shown(entry)
 	for _, c := range s.changes[key] {

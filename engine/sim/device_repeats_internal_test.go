@@ -9,10 +9,11 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/sync/device/queue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // hideDeletes also sets the level "all", which a node that is cut off can reach.
-func hideDeletes(o *engine.TableOptions) { o.Deletes, o.Ack = engine.HiddenDeletes, engine.AckAll }
+func hideDeletes(o *kv.TableOptions) { o.Deletes, o.Ack = kv.HiddenDeletes, kv.AckAll }
 
 // withDeviceTables creates notesTable and stockTable, and gives the devices a copy.
 func withDeviceTables(s *devices) *devices {
@@ -127,7 +128,7 @@ func TestDeviceRequestArrivesAgainAtAPartlyRepairedNode(t *testing.T) {
 // The members have collected the record of the first attempt, so a second one would count too.
 func TestDeviceRepeatsItsWriteAtANodeThatHasRestartedEmpty(t *testing.T) {
 	t.Parallel()
-	s := withDeviceTables(shops(t, 1, true, hideDeletes, func(o *engine.TableOptions) { o.Storage = engine.InMemory }))
+	s := withDeviceTables(shops(t, 1, true, hideDeletes, func(o *kv.TableOptions) { o.Storage = kv.InMemory }))
 	w, d, far := s.w, s.all[0], s.w.nodes[2]
 	d.write(queue.Key{Table: stockTable, Key: keptKey})
 	d.pushUnanswered(w.nodes[0])

@@ -149,16 +149,16 @@ func (h newestHandler) Judge(ctx context.Context, key string, versions []replica
 func (newestHandler) JudgeNew(_ context.Context, _ string, versions []replica.Version) (engine.Verdict, error) {
 	newest := versions[len(versions)-1]
 	if newest.Deleted {
-		return engine.Verdict{Kind: engine.VerdictDelete}, nil
+		return engine.Verdict{Kind: kv.VerdictDelete}, nil
 	}
-	return engine.Verdict{Kind: engine.VerdictValue, Value: newest.Value}, nil
+	return engine.Verdict{Kind: kv.VerdictValue, Value: newest.Value}, nil
 }
 
 // Close implements engine.LoadedHandler.
 func (newestHandler) Close() error { return nil }
 
 // read reads a key at a node. An absent key is not an error.
-func (s *devices) read(n *node, key queue.Key) (entry engine.Entry, err error) {
+func (s *devices) read(n *node, key queue.Key) (entry kv.Entry, err error) {
 	if key.Table == editTable {
 		return s.x.read(n, s.documents[key]), nil
 	}
@@ -168,7 +168,7 @@ func (s *devices) read(n *node, key queue.Key) (entry engine.Entry, err error) {
 		return err
 	}, nil)
 	n.checkNotFailed(key.Table, key.Key, entry)
-	if n.wake(0); errors.Is(err, engine.ErrNotFound) {
+	if n.wake(0); errors.Is(err, kv.ErrNotFound) {
 		return entry, nil
 	}
 	return entry, err //nolint:wrapcheck // the client's own call
@@ -240,7 +240,7 @@ func (s *devices) settle(n *node, key queue.Key) {
 	}, func(error) {})
 }
 
-func (s *devices) tableOptions(table string) engine.TableOptions {
+func (s *devices) tableOptions(table string) kv.TableOptions {
 	o := s.x.table
 	o.Handler, o.Merge = table, kv.MergeThreeWay
 	return o

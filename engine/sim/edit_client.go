@@ -186,7 +186,7 @@ func (x *editors) beginEdit(client int, n *node, k *editedKey) bool {
 // basisOf returns what a client makes of a read. Of an unresolved key, it may edit only the newest
 // sibling, as a program does that does not ask for siblings, or merge them itself. It leaves a key
 // failed if no exception explains that, so that the final check finds it.
-func (x *editors) basisOf(n *node, k *editedKey, entry engine.Entry) (b basis, isUsable bool) {
+func (x *editors) basisOf(n *node, k *editedKey, entry kv.Entry) (b basis, isUsable bool) {
 	b = x.shownAt(n, k, entry)
 	switch {
 	case isResolved(entry):
@@ -201,7 +201,7 @@ func (x *editors) basisOf(n *node, k *editedKey, entry engine.Entry) (b basis, i
 }
 
 // shownAt returns the value and the context of an entry that a node has just returned.
-func (x *editors) shownAt(n *node, k *editedKey, entry engine.Entry) basis {
+func (x *editors) shownAt(n *node, k *editedKey, entry kv.Entry) basis {
 	b := basis{key: k, context: entry.Context, isUnrecorded: !x.isThreeWay(n)}
 	if entry.Exists() {
 		b.value = entry.Value
@@ -219,7 +219,7 @@ func (b basis) hasArrivedAt(n *node) bool {
 	return hasTable && len(b.versions) > 0 && !slices.ContainsFunc(b.versions, func(d clock.Dot) bool { return !held.Has(d) })
 }
 
-func isResolved(e engine.Entry) bool {
+func isResolved(e kv.Entry) bool {
 	return len(e.Siblings) == 0 || e.State == kv.Single || e.State == kv.Resolved
 }
 
@@ -301,7 +301,7 @@ func (x *editors) sendLater(r *request, d time.Duration, roam float64) {
 func (x *editors) send(r *request, n *node) {
 	r.sends, r.lastSent = r.sends+1, x.w.now
 	if n == nil || r.isDelete() && x.settling[n] > 0 { // such a delete would block, which a call on a Driver cannot
-		x.onAnswer(r, x.w.now, basis{}, engine.ErrNotReady)
+		x.onAnswer(r, x.w.now, basis{}, kv.ErrNotReady)
 		return
 	}
 	n.countContext(editTable, r.key.name, r.context)
@@ -324,7 +324,7 @@ func (x *editors) send(r *request, n *node) {
 	if isLost {
 		timeout = x.w.upTo(pick(x.w, []time.Duration{10 * time.Millisecond, time.Second, 3 * clientTimeout}))
 	}
-	x.later(timeout, func() { hear(answer{err: engine.ErrNotAcknowledged}) })
+	x.later(timeout, func() { hear(answer{err: kv.ErrNotAcknowledged}) })
 }
 
 // answer is the result of an attempt.
@@ -348,7 +348,7 @@ func (x *editors) writeHere(n *node, r *request, tell func(answer)) {
 	waits, err := n.begin(r.String(), func(ctx context.Context, e *engine.Engine) (err error) {
 		finish := x.watchWrite(n, r.edit)
 		written, err = r.call(ctx, e, x.w.now)
-		if errors.Is(err, context.Canceled) && !errors.Is(err, engine.ErrNotAcknowledged) && r.id == "" && x.w.chance(0.5) {
+		if errors.Is(err, context.Canceled) && !errors.Is(err, kv.ErrNotAcknowledged) && r.id == "" && x.w.chance(0.5) {
 			x.w.note("%s stops waiting for what %v has read", n.name, r.edit)
 			isAhead := !r.hasArrivedAt(n)
 			r.mayLackBase = true
@@ -456,7 +456,7 @@ func (x *editors) onAnswer(r *request, sentAt time.Time, next basis, err error) 
 	case err == nil:
 		x.maybeRepeatLater(r)
 		x.continueFrom(r.client, next)
-	case !errors.Is(err, engine.ErrNotAcknowledged):
+	case !errors.Is(err, kv.ErrNotAcknowledged):
 		x.onRefusal(r, err)
 	case r.id == "" || r.context == "" || r.sends == maxSends:
 		x.startOver(r.client)
@@ -498,11 +498,11 @@ func (x *editors) continueFrom(client int, b basis) {
 // onRefusal continues after an attempt that wrote nothing. The node may be fetching what it lacks,
 // so the client tries again, sooner or later with the base.
 func (x *editors) onRefusal(r *request, err error) {
-	isConflict := r.isConditional && errors.Is(err, engine.ErrConflict)
+	isConflict := r.isConditional && errors.Is(err, kv.ErrConflict)
 	if !isConflict {
 		x.checkRefusal(r.key, err)
 	}
-	if r.context == "" || r.sends == maxSends || (isConflict || errors.Is(err, engine.ErrBadContext)) && r.unansweredSince.IsZero() {
+	if r.context == "" || r.sends == maxSends || (isConflict || errors.Is(err, kv.ErrBadContext)) && r.unansweredSince.IsZero() {
 		x.startOver(r.client)
 		return
 	}

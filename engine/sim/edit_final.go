@@ -103,7 +103,7 @@ const repairTime = 5 * time.Second
 func (x *editors) mayLackEdits(n *node) bool {
 	members := n.members()
 	isUnreachable := func(other *node) bool {
-		at := slices.IndexFunc(members, func(m engine.Member) bool { return m.Name == other.name })
+		at := slices.IndexFunc(members, func(m kv.Member) bool { return m.Name == other.name })
 		if at < 0 {
 			return !other.isRemoved
 		}
@@ -275,7 +275,7 @@ func (x *editors) repairHandler() {
 }
 
 // readFinal reads a key, and waits while the node fetches records.
-func (x *editors) readFinal(n *node, k *editedKey) engine.Entry {
+func (x *editors) readFinal(n *node, k *editedKey) kv.Entry {
 	entry := x.read(n, k)
 	for end := x.w.now.Add(quietPeriod); entry.State == kv.Unavailable && x.w.now.Before(end) && x.w.err == nil; {
 		x.w.run(250 * time.Millisecond)

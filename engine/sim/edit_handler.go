@@ -16,6 +16,7 @@ import (
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/internal/node/handlers"
 	"github.com/kvnode/kvnode/internal/sync/device/queue"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 )
 
@@ -80,7 +81,7 @@ func (h editHandler) Judge(_ context.Context, key string, versions []replica.Ver
 	x := h.n.w.editors
 	x.checkCall(h.n, key, versions, base)
 	if base == nil {
-		return engine.Verdict{Kind: engine.VerdictError, Reason: "the base is unknown"}, nil
+		return engine.Verdict{Kind: kv.VerdictError, Reason: "the base is unknown"}, nil
 	}
 	call := mergeCall{key: key, versions: versions, base: *base, stamps: h.stamps, edit: h.edit}
 	if x.w.bug.keepsField && len(x.forgotten) > 0 {
@@ -162,12 +163,12 @@ func (x *editors) merge(c mergeCall) engine.Verdict {
 	var err error
 	if x.subtractsDeletes(c.key) {
 		verdict = c.subtract()
-	} else if verdict, err = c.runJSONMerge(); err != nil || verdict.Kind == engine.VerdictError {
+	} else if verdict, err = c.runJSONMerge(); err != nil || verdict.Kind == kv.VerdictError {
 		x.w.fail("json-merge fails on %s: %s", c.key, fmt.Sprint(verdict.Reason, err))
 	}
 	// json-merge would take another hash for an edit, and let it win against a delete.
 	mayMeetDelete := c.key != keptKey && !x.hidesDeletes() && !x.subtractsDeletes(c.key)
-	if verdict.Kind == engine.VerdictValue && !mayMeetDelete {
+	if verdict.Kind == kv.VerdictValue && !mayMeetDelete {
 		verdict.Value = withCalls(verdict.Value, hash)
 	}
 	if len(x.verdicts) == maxVerdicts {
@@ -189,9 +190,9 @@ func (c mergeCall) subtract() engine.Verdict {
 		result, hasEdits = result.merge(decodeDocument(v.Value), base)
 	}
 	if !hasEdits {
-		return engine.Verdict{Kind: engine.VerdictDelete}
+		return engine.Verdict{Kind: kv.VerdictDelete}
 	}
-	return engine.Verdict{Kind: engine.VerdictValue, Value: result.encode()}
+	return engine.Verdict{Kind: kv.VerdictValue, Value: result.encode()}
 }
 
 func (c mergeCall) runJSONMerge() (engine.Verdict, error) {
@@ -214,5 +215,5 @@ func (x *editors) mergeAtDevice(key string, s queue.Sides) (value []byte, isMerg
 	x.w.counts[countDeviceMerge]++
 	versions := []replica.Version{{Value: s.Shown, Stamp: 1}, {Value: s.Saved, Stamp: 2}}
 	verdict := x.merge(mergeCall{key: key, versions: versions, base: replica.Version{Value: s.Base, Deleted: s.IsNew}})
-	return verdict.Value, verdict.Kind == engine.VerdictValue
+	return verdict.Value, verdict.Kind == kv.VerdictValue
 }

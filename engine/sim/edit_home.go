@@ -29,7 +29,7 @@ func (x *editors) update(client int, n *node, k *editedKey) {
 		case a.err == nil:
 			x.acknowledged(n, e)
 			proceed(e.next(a.written, !x.isThreeWay(n)))
-		case !errors.Is(a.err, engine.ErrConflict) && !errors.Is(a.err, engine.ErrNotAcknowledged):
+		case !errors.Is(a.err, kv.ErrConflict) && !errors.Is(a.err, kv.ErrNotAcknowledged):
 			x.checkRefusal(k, a.err)
 		}
 		proceed(basis{})
@@ -44,7 +44,7 @@ func (x *editors) revise(n *node, k *editedKey, entry kv.Entry) (*edit, error) {
 		if !b.isUnrecorded {
 			x.w.fail("%s updates %s although it is %s", n.name, k.name, entry.State)
 		}
-		return nil, engine.ErrConflict
+		return nil, kv.ErrConflict
 	}
 	if x.checkRead(n, k, entry); entry.Exists() {
 		b.value = entry.Value

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // TestOracleOfEditsDetectsInjectedBugs breaks one rule at a time. Some history must soon detect it.
@@ -157,7 +157,7 @@ func TestOldFormsReviveTheLastValue(t *testing.T) {
 		h := newHistory(Options{Seed: seed, Edits: true, Discs: true, Faults: Loss | Delay, Nodes: 2, Length: 10 * time.Second})
 		h.editors.editProfile = editProfile{
 			numClients: 2, numPeople: 3, think: 20 * time.Millisecond, pause: 300 * time.Millisecond, deletes: 0.25, operates: time.Second,
-			table: engine.TableOptions{Handler: editTable, Storage: h.storage(), Deletes: engine.VisibleDeletes},
+			table: kv.TableOptions{Handler: editTable, Storage: h.storage(), Deletes: kv.VisibleDeletes},
 		}.withDocumentOptions(h.world)
 		require.NoError(t, h.play())
 		require.Positive(t, h.counts[countEditOfLastValue])

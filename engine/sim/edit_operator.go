@@ -38,7 +38,7 @@ func (x *editors) isThreeWay(n *node) bool {
 	return active != nil && active.Merge == kv.MergeThreeWay
 }
 
-func (x *editors) hidesDeletes() bool { return x.table.Deletes == engine.HiddenDeletes }
+func (x *editors) hidesDeletes() bool { return x.table.Deletes == kv.HiddenDeletes }
 
 // operate makes an operator's calls at random intervals.
 func (x *editors) operate() {
@@ -83,7 +83,7 @@ func (x *editors) activate(n *node, module string) {
 	}
 	var refusals []error
 	if active := n.table(editTable).Active; active == nil || active.Merge != kv.MergeThreeWay {
-		refusals = append(refusals, engine.ErrNoQuorum) // a member may be absent
+		refusals = append(refusals, kv.ErrNoQuorum) // a member may be absent
 	}
 	_ = n.alter("activate "+module+" as three-way", func(ctx context.Context, e *engine.Engine) error { // alter checks the outcome itself
 		_, err := e.ActivateAs(ctx, editTable, moduleHash(module), kv.MergeThreeWay)

@@ -391,12 +391,12 @@ func (e *edit) expected(coverage []presence, removers []*edit) presence {
 }
 
 // read reads a key at a node that has the table, and checks the result.
-func (x *editors) read(n *node, k *editedKey) (entry engine.Entry) {
+func (x *editors) read(n *node, k *editedKey) (entry kv.Entry) {
 	err := n.invoke("get "+editTable+"/"+k.name, func(ctx context.Context, e *engine.Engine) (err error) {
 		entry, err = e.Get(ctx, editTable, k.name)
 		return err
 	}, nil)
-	if err != nil && !errors.Is(err, engine.ErrNotFound) {
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		x.w.fail("%s reads %s: %w", n.name, k.name, err)
 	}
 	x.checkRead(n, k, entry)
@@ -404,7 +404,7 @@ func (x *editors) read(n *node, k *editedKey) (entry engine.Entry) {
 }
 
 // checkRead checks an entry that a node has just returned.
-func (x *editors) checkRead(n *node, k *editedKey, entry engine.Entry) {
+func (x *editors) checkRead(n *node, k *editedKey, entry kv.Entry) {
 	siblings := n.siblings(editTable, k.name)
 	x.w.note("%s shows %s as %s %s, exists %v, siblings %s", n.name, k.name, entry.State, entry.Reason, entry.Exists(), siblings)
 	if n.checkContext(editTable, entry); !x.isThreeWay(n) {
@@ -431,7 +431,7 @@ func (x *editors) checkRead(n *node, k *editedKey, entry engine.Entry) {
 
 // checkPassingFailure checks a key that is failed without an excuse. The node must be cut off from an edit, or that edit
 // must have died with its node, which is not known before its actor is finalized.
-func (x *editors) checkPassingFailure(n *node, k *editedKey, entry engine.Entry) {
+func (x *editors) checkPassingFailure(n *node, k *editedKey, entry kv.Entry) {
 	x.w.counts[countPassingFailure]++
 	held, _ := k.held(n)
 	isLacking := func(d *trackedDot) bool {
@@ -454,10 +454,10 @@ func (x *editors) isOnlyCovered(k *editedKey, d *trackedDot, held engine.Held) b
 }
 
 // checkSameResult checks that equal siblings give equal results, on all nodes and at all times.
-func (x *editors) checkSameResult(n *node, k *editedKey, siblings string, entry engine.Entry) {
+func (x *editors) checkSameResult(n *node, k *editedKey, siblings string, entry kv.Entry) {
 	result := fmt.Sprintf("count %d, checksum %016x, deleted %v", decodeDocument(entry.Value).count, xxh3.Hash(entry.Value), entry.Deleted)
 	// The rules of plans are those of the oldest member, so the end of an upgrade may change a result.
-	if slices.ContainsFunc(n.members(), func(m engine.Member) bool { return m.Release == oldestLevel }) {
+	if slices.ContainsFunc(n.members(), func(m kv.Member) bool { return m.Release == oldestLevel }) {
 		siblings += " beside version 0.1.0"
 	}
 	if before, isKnown := k.results[siblings]; isKnown && before != result {
@@ -467,7 +467,7 @@ func (x *editors) checkSameResult(n *node, k *editedKey, siblings string, entry 
 }
 
 // shown returns the document of a resolved key, or the union of the siblings of an unresolved one.
-func shown(entry engine.Entry) (out document) {
+func shown(entry kv.Entry) (out document) {
 	if isResolved(entry) {
 		if entry.Exists() {
 			out = decodeDocument(entry.Value)
@@ -486,7 +486,7 @@ func shown(entry engine.Entry) (out document) {
 }
 
 // checkEdits checks that an entry contains the edits that it should, given their coverage.
-func (x *editors) checkEdits(n *node, k *editedKey, entry engine.Entry, coverage []presence) {
+func (x *editors) checkEdits(n *node, k *editedKey, entry kv.Entry, coverage []presence) {
 	d, isMerged := shown(entry), isResolved(entry)
 	sum, isSumKnown := int64(0), isMerged && k.name == keptKey
 	for _, e := range k.edits {
@@ -644,7 +644,7 @@ func (x *editors) noteEdit(e *edit, coverage []presence) {
 
 // mergeByHand returns the document with which a careful user would end a conflict: all that the
 // siblings contain, without what one of them has removed.
-func (x *editors) mergeByHand(n *node, k *editedKey, entry engine.Entry) []byte {
+func (x *editors) mergeByHand(n *node, k *editedKey, entry kv.Entry) []byte {
 	d, coverage := shown(entry), x.coverage(n, k)
 	for i := range d.contributions {
 		e, part := k.edits[i], &d.contributions[i]
@@ -685,8 +685,8 @@ func (x *editors) checkRefusal(k *editedKey, err error) {
 		return
 	}
 	for _, expected := range []error{
-		kv.ErrStaleContext, engine.ErrNotReady, engine.ErrClosed, engine.ErrNoTable, engine.ErrNoQuorum, engine.ErrDiskFull,
-		engine.ErrBadContext, kv.ErrOldMembers, kv.ErrOverloaded, kv.ErrTooManySiblings, context.Canceled,
+		kv.ErrStaleContext, kv.ErrNotReady, kv.ErrClosed, kv.ErrNoTable, kv.ErrNoQuorum, kv.ErrDiskFull,
+		kv.ErrBadContext, kv.ErrOldMembers, kv.ErrOverloaded, kv.ErrTooManySiblings, context.Canceled,
 	} {
 		if errors.Is(err, expected) {
 			x.w.counts["edit refused: "+expected.Error()]++

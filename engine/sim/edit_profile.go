@@ -3,7 +3,6 @@ package sim
 import (
 	"time"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -39,7 +38,7 @@ type editProfile struct {
 	// switchAfter.
 	switches    bool
 	switchAfter time.Duration
-	table       engine.TableOptions
+	table       kv.TableOptions
 }
 
 // exceptionalShare is the share of histories of edits in which anything may happen. The others have
@@ -57,14 +56,14 @@ func drawEditProfile(w *world, length time.Duration) editProfile {
 		deletes: pick(w, []float64{0.03, 0.25}), expiry: pick(w, []float64{0, 0, 0, 0.1}), autosaves: w.chance(0.25),
 		operates:      pick(w, []time.Duration{time.Second, 5 * time.Second}),
 		breaksHandler: w.profile.handlers && (w.profile.alwaysTrap || w.chance(0.1)),
-		table: engine.TableOptions{
+		table: kv.TableOptions{
 			Handler: editTable, Storage: w.storage(),
-			Ack:     pick(w, []engine.AckLevel{engine.AckAll, engine.AckAll, engine.AckQuorum, engine.AckLocal}),
-			Deletes: pick(w, []engine.Deletes{engine.HiddenDeletes, engine.VisibleDeletes}),
+			Ack:     pick(w, []kv.AckLevel{kv.AckAll, kv.AckAll, kv.AckQuorum, kv.AckLocal}),
+			Deletes: pick(w, []kv.Deletes{kv.HiddenDeletes, kv.VisibleDeletes}),
 		},
 	}
 	if w.options.settlesEarly {
-		p.table.Deletes = engine.VisibleDeletes // as in a table of documents
+		p.table.Deletes = kv.VisibleDeletes // as in a table of documents
 	}
 	p.numPeople, p.unmarked = w.rand.IntN(4), often(0.7)
 	p.lateBytes = pick(w, []int64{0, 0, 0, 4 << 10})
@@ -98,7 +97,7 @@ func (p editProfile) withDocumentOptions(w *world) editProfile {
 		return p
 	}
 	p.table.Schema = kv.AnyJSON
-	mergesDeletesAsJSON := p.table.Deletes == engine.VisibleDeletes && !p.hasOwnHandler
+	mergesDeletesAsJSON := p.table.Deletes == kv.VisibleDeletes && !p.hasOwnHandler
 	if w.options.Discs && mergesDeletesAsJSON && !p.switches {
 		p.table.History = "365d"
 	}

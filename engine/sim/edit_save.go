@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -65,7 +64,7 @@ func (x *editors) sendSave(p *person, n *node) {
 		p.saving.isUnmarked = x.mayRepeatUnmarked(e)
 	}
 	p.saving.expires = p.form.key.mayExpire // a save keeps the key's expiry time
-	p.lastError = engine.ErrNotAcknowledged
+	p.lastError = kv.ErrNotAcknowledged
 	x.send(p.saving, n)
 }
 
@@ -91,7 +90,7 @@ func (x *editors) onSaveAnswer(r *request, sentAt time.Time, next basis, err err
 	case err == nil:
 		x.onSaved(r, next)
 		return
-	case errors.Is(err, engine.ErrNotAcknowledged):
+	case errors.Is(err, kv.ErrNotAcknowledged):
 		if r.unansweredSince.IsZero() {
 			r.unansweredSince = sentAt
 		}
@@ -121,7 +120,7 @@ func (x *editors) onSaved(r *request, next basis) {
 
 // checkFirstSave is called when a node has not stored an attempt. It must not doubt one that is marked as the first.
 func (x *editors) checkFirstSave(n *node, r *request, err error) {
-	if r.saveHeader() == caller.FirstSave && errors.Is(err, engine.ErrNotAcknowledged) && x.isThreeWay(n) {
+	if r.saveHeader() == caller.FirstSave && errors.Is(err, kv.ErrNotAcknowledged) && x.isThreeWay(n) {
 		x.w.fail("%s neither stores nor refuses the first attempt of %v: %w", n.name, r, err)
 	}
 }
@@ -162,7 +161,7 @@ func (x *editors) saveOpenForms() {
 }
 
 func (x *editors) sendSaveAndWait(p *person) {
-	if r := p.saving; r != nil && errors.Is(p.lastError, engine.ErrNotAcknowledged) && r.unansweredSince.IsZero() {
+	if r := p.saving; r != nil && errors.Is(p.lastError, kv.ErrNotAcknowledged) && r.unansweredSince.IsZero() {
 		r.unansweredSince = r.lastSent // the faults have stopped before its timeout
 	}
 	x.sendSave(p, pick(x.w, x.w.staying()))
@@ -173,9 +172,9 @@ func (x *editors) sendSaveAndWait(p *person) {
 func (x *editors) checkUnsaved(p *person) {
 	r, err := p.saving, p.lastError
 	switch {
-	case errors.Is(err, engine.ErrNotAcknowledged) && r.unansweredSince.Before(x.w.faultsStoppedAt):
+	case errors.Is(err, kv.ErrNotAcknowledged) && r.unansweredSince.Before(x.w.faultsStoppedAt):
 		x.w.counts[countSaveUndecided]++ // every log that could have its ID has been lost
-	case errors.Is(err, engine.ErrBadContext) && x.exceptionsOf(r.key)&(standaloneNode|forgottenMember) != 0:
+	case errors.Is(err, kv.ErrBadContext) && x.exceptionsOf(r.key)&(standaloneNode|forgottenMember) != 0:
 		// The form comes from a cluster that no longer exists.
 	case errors.Is(err, kv.ErrErased) && x.mayRefuseAsErased():
 	case errors.Is(err, kv.ErrTooManySiblings) && x.excusesOf(r.key) != 0:

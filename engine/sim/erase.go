@@ -115,7 +115,7 @@ func (s *erasers) erase(n *node, name string) {
 	err := n.invoke(fmt.Sprintf("erase %q", name), func(ctx context.Context, e *engine.Engine) error {
 		remove := func() error {
 			_, err := e.Delete(ctx, erasedTable, names, kv.WithAck(kv.AckLocal))
-			if errors.Is(err, engine.ErrNotAcknowledged) { // a call on a Driver cannot wait for the disk
+			if errors.Is(err, kv.ErrNotAcknowledged) { // a call on a Driver cannot wait for the disk
 				return nil
 			}
 			return err //nolint:wrapcheck // the operator's own call

@@ -179,18 +179,18 @@ func (s *erasers) checkAnswer(n *node, w *lateWrite, err error) {
 		if w.value == nil || w.of.laterThanAll()[w] && !s.x.hasSeveralClusters() {
 			s.w.fail("%s refuses %v as erased, although it has nothing from before an erasure", n.name, w)
 		}
-	case !errors.Is(err, engine.ErrNotAcknowledged):
+	case !errors.Is(err, kv.ErrNotAcknowledged):
 		s.x.checkRefusal(w.key, err)
 	}
 }
 
 // read reads a key, and checks that the node shows nothing that it knows to be erased.
-func (s *erasers) read(n *node, k *erasedKey) (entry engine.Entry) {
+func (s *erasers) read(n *node, k *erasedKey) (entry kv.Entry) {
 	err := n.invoke("get "+k.name, func(ctx context.Context, e *engine.Engine) (err error) {
 		entry, err = e.Get(ctx, erasedTable, k.name)
 		return err
 	}, nil)
-	if err != nil && !errors.Is(err, engine.ErrNotFound) {
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		s.w.fail("%s reads %s: %w", n.name, k.name, err)
 	}
 	s.w.note("%s shows %s as %s, siblings %s", n.name, k.name, entry.State, n.siblings(erasedTable, k.name))

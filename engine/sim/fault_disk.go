@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 	"github.com/kvnode/kvnode/internal/base/scratch"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // disk is simulated storage that survives a node's crashes. It implements engine.Disk.
@@ -146,9 +147,9 @@ func (w *world) disk() *disk {
 }
 
 // storage returns the storage option for new tables.
-func (w *world) storage() engine.Storage {
+func (w *world) storage() kv.Storage {
 	if w.options.Discs {
-		return engine.OnDisk
+		return kv.OnDisk
 	}
 	return ""
 }
@@ -278,7 +279,7 @@ func (h *history) dropAndCrash(n *node, table string) {
 	})
 	n.observe()
 	areAllWorking := !slices.ContainsFunc(h.nodes, func(m *node) bool { return !m.hasReliableDisk() })
-	if errors.Is(err, engine.ErrDiskFull) || areAllWorking && errors.Is(err, engine.ErrNoQuorum) {
+	if errors.Is(err, kv.ErrDiskFull) || areAllWorking && errors.Is(err, kv.ErrNoQuorum) {
 		h.fail("%s does not drop %s from the reserve: %w", n.name, table, err)
 	}
 }

@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestHistoriesDropTablesWhileDisksAreFull(t *testing.T) {
@@ -21,6 +21,6 @@ func TestHistoriesDropTablesWhileDisksAreFull(t *testing.T) {
 		require.NoError(t, err, "seed %d", seed)
 		played++
 		drops += report.Counts[countDropOnFullDisk]
-		refusals += report.Counts["refused: "+engine.ErrDiskFull.Error()]
+		refusals += report.Counts["refused: "+kv.ErrDiskFull.Error()]
 	}
 }

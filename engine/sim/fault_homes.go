@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Histories with partial views, and histories with graceful stops.
@@ -130,7 +131,7 @@ func (h *history) checkMissingLinks(n *node, named [][2]string) {
 	}
 }
 
-func (n *node) status() (s engine.Status) {
+func (n *node) status() (s kv.Status) {
 	_, _ = n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) { // it fails only before the node is ready
 		s, err = e.Status(ctx)
 		return err
@@ -180,7 +181,7 @@ func (h *history) stopGracefully() {
 // may run into the acknowledgement timeout, as it may without any stop.
 func (w *world) checkNoDoubt(n *node, what string, began time.Time, err error) {
 	hasTimedOut := w.profile.loss > 0 && w.now.Sub(began) >= engine.DefaultConfig().AckTimeout
-	if w.options.GracefulStops && !hasTimedOut && errors.Is(err, engine.ErrNotAcknowledged) {
+	if w.options.GracefulStops && !hasTimedOut && errors.Is(err, kv.ErrNotAcknowledged) {
 		w.fail("all nodes stop gracefully, but %s is in doubt about %s: %w", n.name, what, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // failureTimeout is the silence after which the others consider a node down.
@@ -67,7 +68,7 @@ func (h *history) forget(n *node) {
 func (n *node) forget(other *node) {
 	err := n.alter("forget "+other.name, func(ctx context.Context, e *engine.Engine) error {
 		return e.Forget(ctx, other.name)
-	}, engine.ErrMemberConnected, engine.ErrNoMember)
+	}, kv.ErrMemberConnected, kv.ErrNoMember)
 	if err == nil {
 		n.w.counts[CountForget]++
 		other.isForgotten = true
@@ -81,7 +82,7 @@ func (w *world) forgetRemoved() {
 			continue
 		}
 		for _, m := range w.up() {
-			if m.driver.Ready() && slices.ContainsFunc(m.members(), func(l engine.Member) bool { return l.Name == n.name && !l.Connected }) {
+			if m.driver.Ready() && slices.ContainsFunc(m.members(), func(l kv.Member) bool { return l.Name == n.name && !l.Connected }) {
 				m.forget(n)
 				break
 			}
@@ -177,12 +178,12 @@ func drawUpgrade(o Options) time.Duration {
 
 // The protocol levels of the versions 0.1.0 and 0.3.0.
 const (
-	oldestLevel engine.Release = 13
-	level15     engine.Release = 15
+	oldestLevel kv.Release = 13
+	level15     kv.Release = 15
 )
 
 // level returns the level of a node that starts now.
-func (w *world) level() engine.Release {
+func (w *world) level() kv.Release {
 	if w.now.Sub(w.begin) < w.profile.upgrade {
 		return levelBeforeUpgrade(w.options.Seed)
 	}
@@ -191,15 +192,15 @@ func (w *world) level() engine.Release {
 
 // levelBeforeUpgrade chooses the level from which a history upgrades. The random source is one that selects none of
 // the seeds that tests pin for a fault with an earlier level.
-func levelBeforeUpgrade(seed uint64) engine.Release {
+func levelBeforeUpgrade(seed uint64) kv.Release {
 	if rand.NewPCG(seed, 0x151).Uint64()%4 == 0 {
 		return level15
 	}
-	return oldestLevel + engine.Release(seed%2)
+	return oldestLevel + kv.Release(seed%2)
 }
 
 // startsBefore reports whether the history's first nodes lack a level.
-func (w *world) startsBefore(level engine.Release) bool {
+func (w *world) startsBefore(level kv.Release) bool {
 	return w.profile.upgrade > 0 && levelBeforeUpgrade(w.options.Seed) < level
 }
 

@@ -216,7 +216,7 @@ func (w *world) mayJoin() bool {
 
 // areAllPresent reports whether `kvnode cluster health` would pass.
 func (w *world) areAllPresent() bool {
-	isAbsent := func(m engine.Member) bool { return !m.Connected || !m.Ready }
+	isAbsent := func(m kv.Member) bool { return !m.Connected || !m.Ready }
 	return !slices.ContainsFunc(w.nodes, func(n *node) bool {
 		return !n.isServing() || len(n.members()) < len(w.nodes) || slices.ContainsFunc(n.members(), isAbsent)
 	})
@@ -241,7 +241,7 @@ func (n *node) backUp(table string) []byte {
 }
 
 // checkNotFailed checks a read inside the model.
-func (n *node) checkNotFailed(table, key string, entry engine.Entry) {
+func (n *node) checkNotFailed(table, key string, entry kv.Entry) {
 	if n.w.isInModel() && entry.State == kv.Failed {
 		n.w.fail("%s shows %s/%s as failed inside the fault model (%s), siblings %s", n.name, table, key, entry.Reason, n.siblings(table, key))
 	}

@@ -54,7 +54,7 @@ func (w *world) nextSite() string {
 }
 
 // withSiteOptions returns the options with which a table is created in this history.
-func (w *world) withSiteOptions(o engine.TableOptions) engine.TableOptions {
+func (w *world) withSiteOptions(o kv.TableOptions) kv.TableOptions {
 	if w.sites != nil && !o.Local {
 		o.Scope = w.sites.scope
 	}
@@ -62,7 +62,7 @@ func (w *world) withSiteOptions(o engine.TableOptions) engine.TableOptions {
 }
 
 // maybeRemote replaces some levels with kv.AckRemote, in a history with sites.
-func (w *world) maybeRemote(table string, level engine.AckLevel) engine.AckLevel {
+func (w *world) maybeRemote(table string, level kv.AckLevel) kv.AckLevel {
 	if w.sites != nil && !isLocal(table) && w.chance(0.25) {
 		return kv.AckRemote
 	}
@@ -101,7 +101,7 @@ func (n *node) alterScope() {
 	if !n.isUp() || n.paused || n.stopping {
 		return
 	}
-	o := engine.TableOptions{Scope: pick(n.w, []kv.Scope{kv.SiteScope, kv.ClusterScope})}
+	o := kv.TableOptions{Scope: pick(n.w, []kv.Scope{kv.SiteScope, kv.ClusterScope})}
 	for _, table := range append(tables(), seats, hits, claims, editTable) {
 		if _, exists := n.driver.TableEpoch(table); !exists || isLocal(table) {
 			continue
@@ -109,7 +109,7 @@ func (n *node) alterScope() {
 		err := n.alter("give "+table+" the scope "+string(o.Scope), func(ctx context.Context, e *engine.Engine) error {
 			_, err := e.AlterTable(ctx, table, o)
 			return err
-		}, engine.ErrNoTable, engine.ErrDiskFull)
+		}, kv.ErrNoTable, kv.ErrDiskFull)
 		if err == nil {
 			n.w.counts[countScopeChanged]++
 		}
@@ -122,7 +122,7 @@ func (n *node) isPerSite(table string) bool {
 }
 
 // isCounted reports whether a write's level takes a member into account.
-func (n *node) isCounted(w *pendingWrite, m engine.Member) bool {
+func (n *node) isCounted(w *pendingWrite, m kv.Member) bool {
 	return !w.isPerSite || m.Site == n.site
 }
 
@@ -130,7 +130,7 @@ func (n *node) isCounted(w *pendingWrite, m engine.Member) bool {
 // sites. A member that may have confirmed it and gone down since counts too.
 func (n *node) checkRemote(w *pendingWrite, p *keyWrite) {
 	isElsewhere := func(m *node) bool {
-		mayHaveHadIt := !m.isUp() || m.isAlone || !slices.ContainsFunc(n.members(), func(l engine.Member) bool { return l.Incarnation == m.actor })
+		mayHaveHadIt := !m.isUp() || m.isAlone || !slices.ContainsFunc(n.members(), func(l kv.Member) bool { return l.Incarnation == m.actor })
 		return mayHaveHadIt && m != n || m.site != n.site && m.has(p.story.ID, p.made)
 	}
 	if w.level == kv.AckRemote && !slices.ContainsFunc(n.w.nodes, isElsewhere) {

@@ -113,12 +113,12 @@ func (n *node) changeIndex() {
 		_ = n.alter(fmt.Sprintf("index %s by %+v", table, x), func(ctx context.Context, e *engine.Engine) error {
 			_, err := e.AddIndex(ctx, table, x)
 			return err
-		}, engine.ErrNoTable, kv.ErrIndexExists)
+		}, kv.ErrNoTable, kv.ErrIndexExists)
 		return
 	}
 	err := n.alter("drop the index "+x.Field+" of "+table, func(ctx context.Context, e *engine.Engine) error {
 		return e.DropIndex(ctx, table, x.Field)
-	}, engine.ErrNoTable, kv.ErrNoIndex)
+	}, kv.ErrNoTable, kv.ErrNoIndex)
 	if err == nil {
 		n.w.counts[countIndexDropped]++
 	}
@@ -134,7 +134,7 @@ func (n *node) checkIndexes() {
 }
 
 func (n *node) checkIndex(table string, x kv.Index) {
-	var found, scanned []engine.Entry
+	var found, scanned []kv.Entry
 	waits, err := n.begin("compare the index "+x.Field+" of "+table, func(ctx context.Context, e *engine.Engine) (err error) {
 		if found, err = entriesOf(ctx, e, table, kv.Query{Index: kv.IndexQuery{Field: x.Field, From: kv.Null{}}}); err == nil {
 			scanned, err = entriesOf(ctx, e, table, kv.Query{})
@@ -163,13 +163,13 @@ func (n *node) checkIndex(table string, x kv.Index) {
 }
 
 // hidesExpiredKey reports whether the node still stores a key that has expired, and so has its rows.
-func (n *node) hidesExpiredKey(table string, scanned []engine.Entry) bool {
+func (n *node) hidesExpiredKey(table string, scanned []kv.Entry) bool {
 	held, _ := n.driver.Held(table, deletedKey)
 	return slices.ContainsFunc(held.Versions, func(v replica.Version) bool { return !v.Ends.IsNever() }) &&
-		!slices.ContainsFunc(scanned, func(e engine.Entry) bool { return e.Key == deletedKey })
+		!slices.ContainsFunc(scanned, func(e kv.Entry) bool { return e.Key == deletedKey })
 }
 
-func entriesOf(ctx context.Context, e *engine.Engine, table string, q kv.Query) (all []engine.Entry, _ error) {
+func entriesOf(ctx context.Context, e *engine.Engine, table string, q kv.Query) (all []kv.Entry, _ error) {
 	for entry, err := range e.Scan(ctx, table, q) {
 		if err != nil {
 			return nil, err
@@ -180,7 +180,7 @@ func entriesOf(ctx context.Context, e *engine.Engine, table string, q kv.Query) 
 }
 
 // keysInOrderOf returns the keys that a read of a whole index must yield.
-func keysInOrderOf(x kv.Index, entries []engine.Entry) (keys []string) {
+func keysInOrderOf(x kv.Index, entries []kv.Entry) (keys []string) {
 	var rows [][2]string
 	for _, e := range entries {
 		for _, term := range termsIn(e.Value, x) {

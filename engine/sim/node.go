@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // node is one named member of the cluster, across all its incarnations.
@@ -29,7 +30,7 @@ type node struct {
 	// address is the actor as it appears in frames.
 	address string
 	// level is the level that this incarnation runs.
-	level engine.Release
+	level kv.Release
 	// outdatedLeft is when an outdated incarnation stopped (see isOutdated). Its frames may still
 	// be in flight.
 	outdatedLeft time.Time
@@ -447,13 +448,13 @@ func (n *node) mayReport(e engine.Event) bool {
 		return true
 	case e.Kind == engine.EventAlarm && n.w.sites != nil && strings.Contains(e.Err.Error(), "and now has none"):
 		return true
-	case e.Kind == engine.EventAlarm && errors.Is(e.Err, engine.ErrOldRelease):
+	case e.Kind == engine.EventAlarm && errors.Is(e.Err, kv.ErrOldRelease):
 		return n.isOutdated()
 	case e.Kind == engine.EventAlarm, strings.HasPrefix(string(e.Kind), "audit"):
 		return false
 	case e.Kind == engine.EventNameTaken:
 		return n.isTwin()
-	case e.Kind == engine.EventError && n.limit.hasBeenSet && errors.Is(e.Err, engine.ErrOverloaded): // a plan does not fit
+	case e.Kind == engine.EventError && n.limit.hasBeenSet && errors.Is(e.Err, kv.ErrOverloaded): // a plan does not fit
 		return true
 	case e.Kind == engine.EventError && (n.isGarbled || n.w.refusesOutdated(e.Err)):
 		return true

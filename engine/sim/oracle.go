@@ -376,9 +376,9 @@ func (n *node) acknowledged(w *pendingWrite, nodes int) {
 // neverListed counts the awaited members that are no longer in the member list. They may have
 // confirmed the write and left while this node was still saving it. It returns 0 for a node without
 // a disk.
-func (n *node) neverListed(w *pendingWrite, members []engine.Member) (gone int) {
+func (n *node) neverListed(w *pendingWrite, members []kv.Member) (gone int) {
 	for _, a := range w.awaited {
-		isListed := slices.ContainsFunc(members, func(m engine.Member) bool { return m.Incarnation == a })
+		isListed := slices.ContainsFunc(members, func(m kv.Member) bool { return m.Incarnation == a })
 		if n.disk != nil && !isListed {
 			gone++
 		}
@@ -411,7 +411,7 @@ func (n *node) holdersOf(w *pendingWrite, p *keyWrite, nodes int) []holder {
 		case peer.has(p.story.ID, p.made):
 			holders = append(holders, holder{peer.name, peer.memory, false})
 		case slices.Contains(w.copying, peer.actor), slices.Contains(n.driver.Copying(), peer.actor), !n.isCounted(w, m):
-		case w.level == engine.AckAll && peer.hasReliableDisk() && slices.Contains(w.awaited, peer.actor) && !slices.Contains(w.wentDown, peer.actor):
+		case w.level == kv.AckAll && peer.hasReliableDisk() && slices.Contains(w.awaited, peer.actor) && !slices.Contains(w.wentDown, peer.actor):
 			n.w.fail("%s acknowledged %v of %v at level all, but %s lacks it", n.name, p.made.Dot, p.story.ID, peer.name)
 		}
 	}
@@ -426,10 +426,10 @@ func (n *node) holdersOf(w *pendingWrite, p *keyWrite, nodes int) []holder {
 func (n *node) needed(w *pendingWrite) int {
 	isQuiet := n.w.profile.isFaultFree() && n.w.now.Sub(n.w.booted) > settleTime
 	switch {
-	case w.level == engine.AckOne:
+	case w.level == kv.AckOne:
 		return 2
-	case (w.level == engine.AckQuorum || w.level == kv.AckRemote) && isQuiet:
-		return len(slices.DeleteFunc(n.members(), func(m engine.Member) bool { return !n.isCounted(w, m) }))/2 + 1
+	case (w.level == kv.AckQuorum || w.level == kv.AckRemote) && isQuiet:
+		return len(slices.DeleteFunc(n.members(), func(m kv.Member) bool { return !n.isCounted(w, m) }))/2 + 1
 	}
 	return 1
 }
@@ -456,7 +456,7 @@ type recorder struct {
 var _ engine.Resolver = recorder{}
 
 // Check implements engine.Resolver.
-func (r recorder) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
+func (r recorder) Check(ctx context.Context, module []byte, l kv.Limits) (engine.ModuleInfo, error) {
 	if isEditModule(module) {
 		return engine.ModuleInfo{ThreeWay: string(module) != siblingsEditModule}, nil
 	}
@@ -464,7 +464,7 @@ func (r recorder) Check(ctx context.Context, module []byte, l engine.Limits) (en
 }
 
 // Load implements engine.Resolver.
-func (r recorder) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
+func (r recorder) Load(ctx context.Context, module []byte, l kv.Limits) (engine.LoadedHandler, error) {
 	if string(module) == newestModule {
 		return recordedHandler{handler: newestHandler{}, n: r.n}, nil
 	}
@@ -520,7 +520,7 @@ func (h recordedHandler) WithStamps(stamps []fieldstamp.Stamp, edit int) engine.
 
 func (h recordedHandler) record(key string, v engine.Verdict) engine.Verdict {
 	h.n.ran = append(h.n.ran, key)
-	if v.Kind == engine.VerdictValue {
+	if v.Kind == kv.VerdictValue {
 		v.Value = h.n.w.wrap(v.Value)
 	}
 	if h.n.w.bug.biased {

@@ -8,6 +8,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Abbreviated contexts and clocks (engine/retire_abbreviation.go).
@@ -50,7 +51,7 @@ type issuedContexts struct {
 }
 
 // checkContext checks the context of an entry that the node has just read.
-func (n *node) checkContext(table string, entry engine.Entry) {
+func (n *node) checkContext(table string, entry kv.Entry) {
 	held, err := n.driver.Held(table, entry.Key)
 	if err != nil || entry.Context == "" {
 		return

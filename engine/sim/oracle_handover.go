@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // presence returns the writes that each running node knows in its current tables.
@@ -80,8 +81,8 @@ func (n *node) hasCaughtUp(s *story, theirs, contextOnly ghost.Set) bool {
 
 // among returns n's twin if that is a connected member in the list, and otherwise n. A twin can be
 // a donor until it is rejected.
-func (n *node) among(members []engine.Member) *node {
-	isSecond := func(m engine.Member) bool { return m.Connected && m.Incarnation == n.twin.actor }
+func (n *node) among(members []kv.Member) *node {
+	isSecond := func(m kv.Member) bool { return m.Connected && m.Incarnation == n.twin.actor }
 	if n.isTwinned() && slices.ContainsFunc(members, isSecond) {
 		return n.twin
 	}

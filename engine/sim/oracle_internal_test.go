@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A client read the member's write and overwrote it elsewhere. The others have since finalized the
@@ -73,7 +74,7 @@ func TestReturningMemberDropsAValueOnlyForItsReplacement(t *testing.T) {
 		n.boot(nil)
 	}
 	settle(nil)
-	settle(author.create("carts", engine.TableOptions{}))
+	settle(author.create("carts", kv.TableOptions{}))
 	settle(author.write(write{table: "carts", keys: []string{"other"}, value: "old"}))
 	carried := absent.closeGracefully()
 	absent.takeDown()
@@ -158,8 +159,8 @@ func TestSecondNodeOfANameIsNotTakenForTheFirst(t *testing.T) {
 	first := &node{w: w, name: "n0", actor: w.actor(), driver: &engine.Driver{}}
 	require.Same(t, first, first.among(nil))
 	first.twin = &node{w: w, name: "n0'", actor: w.actor(), driver: &engine.Driver{}}
-	require.Same(t, first, first.among([]engine.Member{{Incarnation: first.actor, Connected: true}, {Incarnation: first.twin.actor}}))
-	require.Same(t, first.twin, first.among([]engine.Member{{Incarnation: first.twin.actor, Connected: true}}))
+	require.Same(t, first, first.among([]kv.Member{{Incarnation: first.actor, Connected: true}, {Incarnation: first.twin.actor}}))
+	require.Same(t, first.twin, first.among([]kv.Member{{Incarnation: first.twin.actor, Connected: true}}))
 }
 
 func TestRepairedNodeMayLackInvisibleContextOnlyWrites(t *testing.T) {

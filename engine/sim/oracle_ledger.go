@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -54,7 +55,7 @@ func newLedger() ledger {
 // checkTag checks that version tags, on all nodes and at all times, correspond one to one to sets of
 // versions.
 func (l *ledger) checkTag(n *node, key tableKey, epoch uint64, versions []replica.Version, context string) {
-	tag := engine.Tag(context)
+	tag := kv.Tag(context)
 	if tag == context {
 		return
 	}
@@ -161,7 +162,7 @@ func (l *ledger) knewOf(n *node, r trapRestart) bool {
 
 // record returns a string that identifies the activation of a table's handler, or the table's
 // policy if it has no handler.
-func record(info engine.TableInfo) string {
+func record(info kv.TableInfo) string {
 	if info.Active == nil {
 		return string(info.Options.Unresolved)
 	}
@@ -169,14 +170,14 @@ func record(info engine.TableInfo) string {
 }
 
 // table describes a table as the node sees it.
-func (n *node) table(name string) engine.TableInfo {
-	var info engine.TableInfo
+func (n *node) table(name string) kv.TableInfo {
+	var info kv.TableInfo
 	_, err := n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) {
 		info, err = e.Table(ctx, name)
 		return err
 	}, nil)
 	if err != nil {
-		return engine.TableInfo{Name: name}
+		return kv.TableInfo{Name: name}
 	}
 	return info
 }
@@ -196,14 +197,14 @@ func (n *node) siblings(table, key string) string {
 
 // checkView checks that the same siblings, under the same activation of a handler, always give
 // readers the same result on every node. It skips reads for which the handler could not be run.
-func (l *ledger) checkView(n *node, table string, e engine.Entry) {
+func (l *ledger) checkView(n *node, table string, e kv.Entry) {
 	info := n.table(table)
-	if len(e.Siblings) < 2 || e.State == engine.Quarantined || e.State == engine.Disabled || e.State == engine.Unavailable {
+	if len(e.Siblings) < 2 || e.State == kv.Quarantined || e.State == kv.Disabled || e.State == kv.Unavailable {
 		return
 	}
 	what := fmt.Sprintf("%s/%d/%s %s %s %s", table, info.Epoch, e.Key, n.siblings(table, e.Key), info.Options.Deletes, record(info))
 	seen := fmt.Sprintf("%s %.300q deleted %v %s", e.State, e.Value, e.Deleted, e.Reason)
-	if slices.ContainsFunc(e.Siblings, func(v engine.Version) bool { return v.Deleted }) {
+	if slices.ContainsFunc(e.Siblings, func(v kv.Version) bool { return v.Deleted }) {
 		n.w.counts[CountBoth]++
 	}
 	if before, ok := l.views[what]; ok && before != seen {

@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // b moves the table first. a follows with a write that replaces one of b's copies, and with one that
@@ -82,7 +83,7 @@ func newSplitWithADrop(t *testing.T, further ...string) (w *world, a, b *node) {
 	w.regroup("abd", "c")
 	a, b, c := w.node("a"), w.node("b"), w.node("c")
 	for _, n := range []*node{a, c} {
-		require.NoError(t, n.create("carts", engine.TableOptions{Ack: engine.AckLocal}))
+		require.NoError(t, n.create("carts", kv.TableOptions{Ack: kv.AckLocal}))
 	}
 	w.run(time.Second)
 	require.NoError(t, c.drop("carts"))

@@ -6,11 +6,12 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // isVisible reports whether the table's deletes leave tombstones.
 func (n *node) isVisible(table string) bool {
-	return n.table(table).Options.Deletes == engine.VisibleDeletes
+	return n.table(table).Options.Deletes == kv.VisibleDeletes
 }
 
 // reaped records in the oracle that the node has reaped (removed) tombstones, which is a mutation

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -113,10 +114,10 @@ func (w *world) readAll(n *node) {
 // The exception is a handler whose module is missing: the only node with its bytes died after the
 // activation had been replicated. An operator would have to install the module again.
 func (w *world) checkResolved() {
-	seen := map[string]engine.State{}
+	seen := map[string]kv.State{}
 	for _, n := range w.staying() {
 		for _, c := range n.conflicts() {
-			if c.Open && (seen[c.ID] == "" || seen[c.ID] == engine.Pending) {
+			if c.Open && (seen[c.ID] == "" || seen[c.ID] == kv.Pending) {
 				seen[c.ID] = c.State
 			}
 		}
@@ -125,7 +126,7 @@ func (w *world) checkResolved() {
 		for _, c := range n.conflicts() {
 			active := n.table(c.Table).Active
 			switch {
-			case !c.Open || active == nil || active.Disabled || seen[c.ID] != engine.Pending:
+			case !c.Open || active == nil || active.Disabled || seen[c.ID] != kv.Pending:
 			case !n.hasModule(active.SHA256):
 				w.counts[CountModuleLost]++
 			default:
@@ -137,14 +138,14 @@ func (w *world) checkResolved() {
 
 // hasModule reports whether the node has all bytes of a module.
 func (n *node) hasModule(sha256 string) bool {
-	return slices.ContainsFunc(n.plugins(), func(p engine.PluginInfo) bool { return p.SHA256 == sha256 && p.Here })
+	return slices.ContainsFunc(n.plugins(), func(p kv.PluginInfo) bool { return p.SHA256 == sha256 && p.Here })
 }
 
-func (n *node) conflicts() []engine.Conflict {
+func (n *node) conflicts() []kv.Conflict {
 	if n.w.err != nil || !n.isUp() {
 		return nil
 	}
-	var out []engine.Conflict
+	var out []kv.Conflict
 	_, err := n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) {
 		out, err = e.Conflicts(ctx)
 		return err

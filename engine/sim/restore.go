@@ -100,7 +100,7 @@ func (h *history) interruptRestore(n *node, r *restore) {
 	}
 }
 
-func (r *restore) backup(w *world, o engine.TableOptions) *bytes.Reader {
+func (r *restore) backup(w *world, o kv.TableOptions) *bytes.Reader {
 	var file bytes.Buffer
 	to, err := archive.NewWriter(&file, archive.Head{Release: engine.LatestRelease})
 	if err == nil {
@@ -224,7 +224,7 @@ func (n *node) serves(table string) bool {
 		_, err := e.Table(ctx, table)
 		return err
 	}, nil)
-	return !errors.Is(err, engine.ErrNotReady)
+	return !errors.Is(err, kv.ErrNotReady)
 }
 
 // checkRestoresEnded checks that a quiescent cluster serves every table, and has no staged one.

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // TestScenarios runs the scripts in testdata. Each is one cluster on a network with a latency of
@@ -141,8 +141,8 @@ func (s *scenario) wait(err error) string {
 }
 
 func (s *scenario) create() string {
-	return s.wait(s.here().create(s.arg(1), engine.TableOptions{
-		Ack: engine.AckLevel(s.option("ack")), Unresolved: engine.Policy(s.option("unresolved")),
+	return s.wait(s.here().create(s.arg(1), kv.TableOptions{
+		Ack: kv.AckLevel(s.option("ack")), Unresolved: kv.Policy(s.option("unresolved")),
 	}))
 }
 
@@ -152,7 +152,7 @@ func (s *scenario) activate() string  { return s.wait(s.here().activate(s.arg(1)
 
 func (s *scenario) put() string {
 	w := write{
-		table: s.arg(1), keys: []string{s.arg(2)}, isDelete: s.d.Cmd == "delete", ifUnchanged: s.d.HasArg("if-unchanged"), level: engine.AckLevel(s.option("ack")),
+		table: s.arg(1), keys: []string{s.arg(2)}, isDelete: s.d.Cmd == "delete", ifUnchanged: s.d.HasArg("if-unchanged"), level: kv.AckLevel(s.option("ack")),
 	}
 	if !w.isDelete {
 		w.value = s.arg(3)
@@ -178,7 +178,7 @@ func (s *scenario) read() string {
 }
 
 // show formats an entry: its visible value, its state and its siblings.
-func show(e engine.Entry) string {
+func show(e kv.Entry) string {
 	text := fmt.Sprintf("%s (%s)", e.Value, e.State)
 	if e.Deleted {
 		text = fmt.Sprintf("absent (%s)", e.State)

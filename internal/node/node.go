@@ -215,7 +215,7 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 		if hasGivenUp := err != nil && ctx.Err() != nil; hasGivenUp && n.dir.IsIncomplete() {
 			return reword.As("node not ready: some of its stored data is damaged: see 'kvnode cluster health'", err)
 		}
-		if err == nil || ctx.Err() != nil || !errors.Is(err, engine.ErrNotReady) && !errors.Is(err, engine.ErrClosed) {
+		if err == nil || ctx.Err() != nil || !errors.Is(err, kv.ErrNotReady) && !errors.Is(err, kv.ErrClosed) {
 			return err
 		}
 	}
@@ -433,7 +433,7 @@ func (n *Node) incarnation(ctx context.Context) (*incarnation, error) {
 		case <-n.done:
 			return nil, kv.ErrClosed
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: the node is restarting: %w", engine.ErrNotReady, ctx.Err())
+			return nil, fmt.Errorf("%w: the node is restarting: %w", kv.ErrNotReady, ctx.Err())
 		}
 	}
 }

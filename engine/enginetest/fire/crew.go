@@ -8,15 +8,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/ledger"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Store is a node as its clients see it.
 type Store interface {
-	Put(ctx context.Context, table string, kvs []engine.KV, opts ...engine.WriteOption) (engine.Written, error)
-	Delete(ctx context.Context, table string, keys []string, opts ...engine.WriteOption) (engine.Written, error)
-	Get(ctx context.Context, table, key string) (engine.Entry, error)
+	Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error)
+	Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error)
+	Get(ctx context.Context, table, key string) (kv.Entry, error)
 }
 
 // Config describes the load.
@@ -26,7 +26,7 @@ type Config struct {
 	// Nodes are the names of the nodes.
 	Nodes []string
 	// Levels are the acknowledgement levels. There is one writer for each node and level.
-	Levels []engine.AckLevel
+	Levels []kv.AckLevel
 	// Rate is the target number of keys per second for all writers together. Batch is the number of
 	// keys per call.
 	Rate, Batch int
@@ -60,14 +60,14 @@ type Crew struct {
 	end    context.CancelFunc
 
 	mu     sync.Mutex // guards what follows
-	acked  map[engine.AckLevel]int
+	acked  map[kv.AckLevel]int
 	lastID int
 }
 
 // Start starts the clients. The caller must call Stop.
 func Start(ctx context.Context, cfg Config) *Crew {
 	ctx, end := context.WithCancel(ctx)
-	c := &Crew{cfg: cfg, ledger: ledger.New(cfg.Nodes...), end: end, acked: map[engine.AckLevel]int{}}
+	c := &Crew{cfg: cfg, ledger: ledger.New(cfg.Nodes...), end: end, acked: map[kv.AckLevel]int{}}
 	for i, node := range cfg.Nodes {
 		for j, level := range cfg.Levels {
 			w := &writer{crew: c, node: node, level: level, rand: rand.New(rand.NewPCG(cfg.Seed, uint64(i*len(cfg.Levels)+j)))}
@@ -81,7 +81,7 @@ func Start(ctx context.Context, cfg Config) *Crew {
 func (c *Crew) Ledger() *ledger.Ledger { return c.ledger }
 
 // Acked returns the number of acknowledged writes at a level.
-func (c *Crew) Acked(level engine.AckLevel) int {
+func (c *Crew) Acked(level kv.AckLevel) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.acked[level]
@@ -110,7 +110,7 @@ func (c *Crew) Stop() {
 type writer struct {
 	crew  *Crew
 	node  string
-	level engine.AckLevel
+	level kv.AckLevel
 	rand  *rand.Rand
 }
 
@@ -164,14 +164,14 @@ func (w *writer) batch() []string {
 
 func (w *writer) put(ctx context.Context) {
 	writes := w.begin(w.batch(), false, nil)
-	out, err := w.store().Put(ctx, w.crew.cfg.Table, kvs(writes), engine.WithAck(w.level))
+	out, err := w.store().Put(ctx, w.crew.cfg.Table, kvs(writes), kv.WithAck(w.level))
 	w.note(writes, out, err)
 }
 
 func (w *writer) remove(ctx context.Context) {
 	keys := w.batch()
 	writes := w.begin(keys, true, nil)
-	out, err := w.store().Delete(ctx, w.crew.cfg.Table, keys, engine.WithAck(w.level))
+	out, err := w.store().Delete(ctx, w.crew.cfg.Table, keys, kv.WithAck(w.level))
 	w.note(writes, out, err)
 }
 
@@ -184,7 +184,7 @@ func (w *writer) fork(ctx context.Context) {
 	}
 	for range 2 {
 		writes := w.begin([]string{key}, false, seen)
-		out, err := w.store().Put(ctx, w.crew.cfg.Table, kvs(writes), engine.WithAck(w.level), engine.WithContext(token))
+		out, err := w.store().Put(ctx, w.crew.cfg.Table, kvs(writes), kv.WithAck(w.level), kv.WithContext(token))
 		w.note(writes, out, err)
 	}
 }
@@ -200,24 +200,24 @@ func (w *writer) begin(keys []string, deleted bool, seen *ledger.Observation) []
 	return out
 }
 
-func (c *Crew) nextID(node string, level engine.AckLevel) string {
+func (c *Crew) nextID(node string, level kv.AckLevel) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastID++
 	return fmt.Sprintf("%d-%s-%s", c.lastID, node, level)
 }
 
-func kvs(writes []*ledger.Write) []engine.KV {
-	out := make([]engine.KV, len(writes))
+func kvs(writes []*ledger.Write) []kv.KV {
+	out := make([]kv.KV, len(writes))
 	for i, w := range writes {
-		out[i] = engine.KV{Key: w.Place.Key, Value: []byte(w.ID)}
+		out[i] = kv.KV{Key: w.Place.Key, Value: []byte(w.ID)}
 	}
 	return out
 }
 
 // note records a call's outcome in the ledger. A call that returned no previous entries wrote
 // nothing.
-func (w *writer) note(writes []*ledger.Write, out engine.Written, err error) {
+func (w *writer) note(writes []*ledger.Write, out kv.Written, err error) {
 	a := ledger.Answer{Outcome: ledger.Written, Acked: out.Acked, Told: true, Why: err}
 	switch {
 	case len(out.Previous) == 0:
@@ -237,7 +237,7 @@ func (w *writer) note(writes []*ledger.Write, out engine.Written, err error) {
 	}
 }
 
-func (c *Crew) count(level engine.AckLevel, writes int) {
+func (c *Crew) count(level kv.AckLevel, writes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.acked[level] += writes
@@ -248,14 +248,14 @@ func (c *Crew) count(level engine.AckLevel, writes int) {
 func (w *writer) read(ctx context.Context, key string) (seen *ledger.Observation, token string, ok bool) {
 	seen = w.crew.ledger.LookAt(w.node, w.crew.place(key))
 	e, err := w.store().Get(ctx, w.crew.cfg.Table, key)
-	if err != nil && !errors.Is(err, engine.ErrNotFound) {
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return nil, "", false
 	}
 	w.crew.ledger.Show(seen, "node "+w.node, values(e))
 	return seen, e.Context, true
 }
 
-func values(e engine.Entry) []string {
+func values(e kv.Entry) []string {
 	out := make([]string, len(e.Siblings))
 	for i, v := range e.Siblings {
 		out[i] = string(v.Value)

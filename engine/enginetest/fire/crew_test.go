@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest/fire"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // fakeStore keeps one value per key and can be made to misbehave.
@@ -28,11 +28,11 @@ type fakeStore struct {
 // lieAt is the call at which a fakeStore starts to misbehave.
 const lieAt = 400
 
-func (s *fakeStore) Put(_ context.Context, _ string, kvs []engine.KV, _ ...engine.WriteOption) (engine.Written, error) {
+func (s *fakeStore) Put(_ context.Context, _ string, kvs []kv.KV, _ ...kv.WriteOption) (kv.Written, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.puts++
-	out := engine.Written{Acked: 1}
+	out := kv.Written{Acked: 1}
 	for _, kv := range kvs {
 		out.Previous = append(out.Previous, s.entry(kv.Key))
 		s.old[kv.Key], s.held[kv.Key] = s.held[kv.Key], string(kv.Value)
@@ -43,10 +43,10 @@ func (s *fakeStore) Put(_ context.Context, _ string, kvs []engine.KV, _ ...engin
 	return out, nil
 }
 
-func (s *fakeStore) Delete(_ context.Context, _ string, keys []string, _ ...engine.WriteOption) (engine.Written, error) {
+func (s *fakeStore) Delete(_ context.Context, _ string, keys []string, _ ...kv.WriteOption) (kv.Written, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := engine.Written{Acked: 1}
+	out := kv.Written{Acked: 1}
 	for _, key := range keys {
 		out.Previous = append(out.Previous, s.entry(key))
 		delete(s.held, key)
@@ -54,16 +54,16 @@ func (s *fakeStore) Delete(_ context.Context, _ string, keys []string, _ ...engi
 	return out, nil
 }
 
-func (s *fakeStore) Get(_ context.Context, _, key string) (engine.Entry, error) {
+func (s *fakeStore) Get(_ context.Context, _, key string) (kv.Entry, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.entry(key), nil
 }
 
-func (s *fakeStore) entry(key string) engine.Entry {
-	e := engine.Entry{Key: key}
+func (s *fakeStore) entry(key string) kv.Entry {
+	e := kv.Entry{Key: key}
 	if v, ok := s.held[key]; ok {
-		e.Siblings = []engine.Version{{Value: []byte(v)}}
+		e.Siblings = []kv.Version{{Value: []byte(v)}}
 	}
 	return e
 }
@@ -81,7 +81,7 @@ func runLoad(t *testing.T, s *fakeStore) []string {
 	t.Helper()
 	s.held, s.old = map[string]string{}, map[string]string{}
 	crew := fire.Start(t.Context(), fire.Config{
-		Seed: 1, Table: "t", Nodes: []string{"a"}, Levels: []engine.AckLevel{engine.AckLocal}, Rate: 500, Batch: 10,
+		Seed: 1, Table: "t", Nodes: []string{"a"}, Levels: []kv.AckLevel{kv.AckLocal}, Rate: 500, Batch: 10,
 		Plain: 400, Forked: 1000, ForkEvery: 1_000_000, ReadEvery: 1, Node: func(string) fire.Store { return s },
 	})
 	<-time.After(10 * time.Second)

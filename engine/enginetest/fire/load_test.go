@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/engine/enginetest/fire"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // downtime is how long a stopped node stays down.
@@ -65,12 +66,12 @@ func startLoadWith(t *testing.T, handler string, onTrap engine.TrapAction, names
 		require.NoError(t, c.Node(name).AwaitReady(t.Context()))
 		b.nodes[name] = c.Node(name)
 	}
-	_, err := c.Node(names[0]).CreateTable(t.Context(), "carts", engine.TableOptions{})
+	_, err := c.Node(names[0]).CreateTable(t.Context(), "carts", kv.TableOptions{})
 	require.NoError(t, err)
-	_, err = c.Node(names[0]).InstallPlugin(t.Context(), "carts", []byte(handler), engine.Limits{})
+	_, err = c.Node(names[0]).InstallPlugin(t.Context(), "carts", []byte(handler), kv.Limits{})
 	require.NoError(t, err)
 	c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Jitter: time.Millisecond})
-	levels := []engine.AckLevel{engine.AckLocal, engine.AckOne, engine.AckQuorum, engine.AckAll}
+	levels := []kv.AckLevel{kv.AckLocal, kv.AckOne, kv.AckQuorum, kv.AckAll}
 	batch := testsize.Pick(10, 100)
 	b.began = time.Now()
 	b.crew = fire.Start(t.Context(), fire.Config{
@@ -148,7 +149,7 @@ func (b *loadTest) replaceModule() {
 	b.modules++
 	n := b.cluster.Node("a")
 	name := fmt.Sprint("module", b.modules)
-	_, err := n.InstallPlugin(b.t.Context(), name, []byte("some 100 "+name), engine.Limits{})
+	_, err := n.InstallPlugin(b.t.Context(), name, []byte("some 100 "+name), kv.Limits{})
 	require.NoError(b.t, err)
 	_, err = n.Activate(b.t.Context(), "carts", name)
 	require.NoError(b.t, err)
@@ -173,7 +174,7 @@ func (b *loadTest) stopAndVerify() {
 func contents(t *testing.T, n *enginetest.Node) map[string][]string {
 	t.Helper()
 	out := map[string][]string{}
-	for e, err := range n.Match(t.Context(), "carts", engine.Pattern{}) {
+	for e, err := range n.Match(t.Context(), "carts", kv.Pattern{}) {
 		require.NoError(t, err)
 		for _, v := range e.Siblings {
 			out[e.Key] = append(out[e.Key], string(v.Value))
@@ -187,7 +188,7 @@ func contents(t *testing.T, n *enginetest.Node) map[string][]string {
 func (b *loadTest) requireLoadAndRestarts() {
 	b.t.Helper()
 	l, total := b.crew.Ledger(), 0
-	for _, level := range []engine.AckLevel{engine.AckLocal, engine.AckOne, engine.AckQuorum, engine.AckAll} {
+	for _, level := range []kv.AckLevel{kv.AckLocal, kv.AckOne, kv.AckQuorum, kv.AckAll} {
 		require.Positive(b.t, b.crew.Acked(level), level)
 		total += b.crew.Acked(level)
 	}

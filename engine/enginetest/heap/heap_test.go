@@ -19,6 +19,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/engine/internal/changes"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -123,7 +124,7 @@ type fixture struct {
 	tb testing.TB
 }
 
-func open(tb testing.TB, options engine.TableOptions) fixture {
+func open(tb testing.TB, options kv.TableOptions) fixture {
 	tb.Helper()
 	s := fixture{enginetest.NewCluster(tb, 1), tb}
 	quiet := func(cfg *engine.Config) { cfg.Events = func(engine.Event) {} }
@@ -142,9 +143,9 @@ func open(tb testing.TB, options engine.TableOptions) fixture {
 func (s fixture) put(prefix string, count int) {
 	s.tb.Helper()
 	for i, keys := range s.batches(prefix, count) {
-		kvs := make([]engine.KV, len(keys))
+		kvs := make([]kv.KV, len(keys))
 		for j, key := range keys {
-			kvs[j] = engine.KV{Key: key, Value: fmt.Appendf(nil, "%064d", j)}
+			kvs[j] = kv.KV{Key: key, Value: fmt.Appendf(nil, "%064d", j)}
 		}
 		_, err := s.Node(s.Names()[i%3]).Put(s.tb.Context(), "carts", kvs)
 		require.NoError(s.tb, err)
@@ -162,10 +163,10 @@ func (s fixture) remove(prefix string, count int) {
 
 func (s fixture) batches(prefix string, count int) func(func(int, []string) bool) {
 	return func(yield func(int, []string) bool) {
-		for i := 0; i*engine.MaxBatch < count; i++ {
-			keys := make([]string, min(engine.MaxBatch, count-i*engine.MaxBatch))
+		for i := 0; i*kv.MaxBatch < count; i++ {
+			keys := make([]string, min(kv.MaxBatch, count-i*kv.MaxBatch))
 			for j := range keys {
-				keys[j] = fmt.Sprintf("%s/%09d", prefix, i*engine.MaxBatch+j)
+				keys[j] = fmt.Sprintf("%s/%09d", prefix, i*kv.MaxBatch+j)
 			}
 			if !yield(i, keys) {
 				return
@@ -174,7 +175,7 @@ func (s fixture) batches(prefix string, count int) func(func(int, []string) bool
 	}
 }
 
-func (s fixture) info(name string) engine.TableInfo {
+func (s fixture) info(name string) kv.TableInfo {
 	s.tb.Helper()
 	info, err := s.Node(name).Table(s.tb.Context(), "carts")
 	require.NoError(s.tb, err)
@@ -216,7 +217,7 @@ func (s fixture) awaitRetention() {
 // watch reads all changes of carts at all nodes until the test ends.
 func (s fixture) watch() {
 	for _, name := range s.Names() {
-		news := s.Node(name).Watch(s.tb.Context(), "carts", engine.Pattern{})
+		news := s.Node(name).Watch(s.tb.Context(), "carts", kv.Pattern{})
 		go func() {
 			for _, err := range news {
 				if err != nil {
@@ -228,10 +229,10 @@ func (s fixture) watch() {
 }
 
 // title names a table in the output.
-func title(o engine.TableOptions) string { return fmt.Sprintf("%s %s", o.Type, o.Deletes) }
+func title(o kv.TableOptions) string { return fmt.Sprintf("%s %s", o.Type, o.Deletes) }
 
 func TestNothingRemainsOfDeletedEntries(t *testing.T) {
-	tables := []engine.TableOptions{{Type: engine.OrderedSet, Deletes: engine.VisibleDeletes}, {Type: engine.Set, Deletes: engine.HiddenDeletes}}
+	tables := []kv.TableOptions{{Type: kv.OrderedSet, Deletes: kv.VisibleDeletes}, {Type: kv.Set, Deletes: kv.HiddenDeletes}}
 	for _, options := range testsize.Pick(tables[:1], tables) {
 		t.Run(title(options), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

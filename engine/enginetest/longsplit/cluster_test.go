@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -106,7 +107,7 @@ func (c *cluster) heal() (restarted []string) {
 	return slices.Compact(restarted)
 }
 
-func (c *cluster) members(at string) []engine.Member {
+func (c *cluster) members(at string) []kv.Member {
 	c.t.Helper()
 	members, err := c.Node(at).Members(c.t.Context())
 	require.NoError(c.t, err)
@@ -123,15 +124,15 @@ func (c *cluster) requireKnown(at, want string) {
 	require.Equal(c.t, want, strings.Join(names, " "), "the members at %s", at)
 }
 
-func (c *cluster) create(table string, o engine.TableOptions) {
+func (c *cluster) create(table string, o kv.TableOptions) {
 	c.t.Helper()
 	_, err := c.Node("a").CreateTable(c.t.Context(), table, o)
 	require.NoError(c.t, err)
 }
 
-func (c *cluster) put(at, table, key, value string, options ...engine.WriteOption) {
+func (c *cluster) put(at, table, key, value string, options ...kv.WriteOption) {
 	c.t.Helper()
-	_, err := c.Node(at).Put(c.t.Context(), table, []engine.KV{{Key: key, Value: []byte(value)}}, options...)
+	_, err := c.Node(at).Put(c.t.Context(), table, []kv.KV{{Key: key, Value: []byte(value)}}, options...)
 	require.NoError(c.t, err)
 }
 

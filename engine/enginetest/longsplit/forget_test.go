@@ -81,7 +81,7 @@ func TestMajorityForgetsAMinorityWithoutDataAndDoesNotRestartWhenItReturns(t *te
 	play(t, func(t *testing.T, c *cluster) {
 		t.Helper()
 		c.start("a b c d e")
-		c.create("t", engine.TableOptions{})
+		c.create("t", kv.TableOptions{})
 		for _, name := range c.Names() {
 			c.put(name, "t", "replaced-"+name, "old")
 		}
@@ -209,20 +209,20 @@ func TestContainerThatCrashesFiftyTimes(t *testing.T) {
 			play(t, func(t *testing.T, c *cluster) {
 				t.Helper()
 				c.start("a b c", tc.options...)
-				c.create("t", engine.TableOptions{Ack: engine.AckQuorum})
+				c.create("t", kv.TableOptions{Ack: kv.AckQuorum})
 				times := testsize.Pick(5, 50)
 				if tc.isUsual {
 					times = 50
 				}
 				c.crashContainers(times, tc.every, tc.options...)
 				c.skip(day)
-				_, err := c.Node("a").Put(t.Context(), "t", []engine.KV{{Key: "k"}})
+				_, err := c.Node("a").Put(t.Context(), "t", []kv.KV{{Key: "k"}})
 				if !tc.blocks {
 					require.NoError(t, err)
 					c.requireKnown("b", "a b c")
 					return
 				}
-				require.ErrorIs(t, err, engine.ErrNoQuorum)
+				require.ErrorIs(t, err, kv.ErrNoQuorum)
 				for _, m := range c.members("a") {
 					require.Equal(t, !m.Connected, m.Overdue, m.Name)
 				}
@@ -265,7 +265,7 @@ func TestMinorityFreesExpiredValuesDuringALongSplit(t *testing.T) {
 		t.Helper()
 		c.start("a", c.withData, func(cfg *engine.Config) { cfg.Memory = memlimit.New(8 << 20) })
 		c.start("b c d", c.withData)
-		c.create("t", engine.TableOptions{})
+		c.create("t", kv.TableOptions{})
 		c.cut("a", "b c d")
 		value := strings.Repeat("v", 10_000)
 		for week := range 6 {

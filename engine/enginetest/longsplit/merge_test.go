@@ -24,13 +24,13 @@ import (
 )
 
 // numberTables returns a table for each way of resolving conflicts. Their values are numbers.
-func numberTables() map[string]engine.TableOptions {
-	return map[string]engine.TableOptions{
+func numberTables() map[string]kv.TableOptions {
+	return map[string]kv.TableOptions{
 		"siblings": {},
-		"lww":      {Unresolved: engine.LWW},
+		"lww":      {Unresolved: kv.LWW},
 		"base":     {Handler: "base"},
-		"remove":   {Handler: "remove", Deletes: engine.VisibleDeletes},
-		"sum":      {Handler: "sum", Deletes: engine.VisibleDeletes},
+		"remove":   {Handler: "remove", Deletes: kv.VisibleDeletes},
+		"sum":      {Handler: "sum", Deletes: kv.VisibleDeletes},
 	}
 }
 
@@ -57,14 +57,14 @@ func (h history) restart(name string, crashes bool) {
 // resolver adds the handler "counter" to those of enginetest.
 type resolver struct{ enginetest.Handlers }
 
-func (r resolver) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
+func (r resolver) Check(ctx context.Context, module []byte, l kv.Limits) (engine.ModuleInfo, error) {
 	if string(module) == "counter" {
 		return engine.ModuleInfo{}, nil
 	}
 	return r.Handlers.Check(ctx, module, l)
 }
 
-func (r resolver) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
+func (r resolver) Load(ctx context.Context, module []byte, l kv.Limits) (engine.LoadedHandler, error) {
 	if string(module) == "counter" {
 		return counterHandler{}, nil
 	}
@@ -82,7 +82,7 @@ func (counterHandler) Judge(_ context.Context, _ string, versions []replica.Vers
 		}
 		all = append(all, c)
 	}
-	return engine.Verdict{Kind: engine.VerdictValue, Value: counter.Merge(all).Bytes()}, nil
+	return engine.Verdict{Kind: kv.VerdictValue, Value: counter.Merge(all).Bytes()}, nil
 }
 
 func (counterHandler) Close() error { return nil }
@@ -110,24 +110,24 @@ func (h history) add(at, table, key string, by int) {
 	h.t.Helper()
 	e, err := h.Node(at).Get(h.t.Context(), table, key)
 	if err != nil {
-		require.ErrorIs(h.t, err, engine.ErrNotFound)
+		require.ErrorIs(h.t, err, kv.ErrNotFound)
 	}
 	n, _ := strconv.Atoi(string(e.Value)) // an absent key counts as 0
-	h.put(at, table, key, strconv.Itoa(n+by), engine.WithContext(e.Context))
+	h.put(at, table, key, strconv.Itoa(n+by), kv.WithContext(e.Context))
 }
 
 func (h history) before() {
 	h.UseResolver(resolver{})
 	h.start(h.side+" "+h.otherSide, h.withData)
 	tables := numberTables()
-	tables["fields"], tables["counter"], tables["redis"] = engine.TableOptions{Handler: "fields"}, engine.TableOptions{Handler: "counter"}, engine.TableOptions{Type: kv.Redis}
+	tables["fields"], tables["counter"], tables["redis"] = kv.TableOptions{Handler: "fields"}, kv.TableOptions{Handler: "counter"}, kv.TableOptions{Type: kv.Redis}
 	for _, handler := range []string{"base", "remove", "sum", "fields", "counter"} {
-		_, err := h.Node("a").InstallPlugin(h.t.Context(), handler, []byte(handler), engine.Limits{})
+		_, err := h.Node("a").InstallPlugin(h.t.Context(), handler, []byte(handler), kv.Limits{})
 		require.NoError(h.t, err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(tables)) {
 		o := tables[name]
-		o.Storage = engine.OnDisk
+		o.Storage = kv.OnDisk
 		h.create(name, o)
 	}
 	for _, table := range slices.Sorted(maps.Keys(numberTables())) {
@@ -212,7 +212,7 @@ func (h history) read(at string) []string {
 func (h history) describe(at, table, key string) string {
 	e, err := h.Node(at).Get(h.t.Context(), table, key)
 	if err != nil {
-		require.ErrorIs(h.t, err, engine.ErrNotFound)
+		require.ErrorIs(h.t, err, kv.ErrNotFound)
 	}
 	parts := []string{fmt.Sprintf("%s/%s: %s, siblings", table, key, cmp.Or(string(e.Value), "-"))}
 	for _, v := range e.Siblings {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // fields merges the members of JSON objects. Where both sides have changed one, the newer wins, and that
@@ -20,7 +21,7 @@ const expensiveFuel = 20_000_000_000
 
 // Judge implements engine.LoadedHandler.
 func (fields) Judge(_ context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
-	verdict, was := engine.Verdict{Kind: engine.VerdictValue}, map[string]json.RawMessage{}
+	verdict, was := engine.Verdict{Kind: kv.VerdictValue}, map[string]json.RawMessage{}
 	if base != nil {
 		was = membersOf(base.Value)
 	}

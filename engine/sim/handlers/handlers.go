@@ -14,6 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Resolver is an engine.Resolver whose modules are the names of built-in functions. Any other name
@@ -39,17 +40,17 @@ var (
 )
 
 // Check implements engine.Resolver.
-func (Resolver) Check(_ context.Context, module []byte, _ engine.Limits) (engine.ModuleInfo, error) {
+func (Resolver) Check(_ context.Context, module []byte, _ kv.Limits) (engine.ModuleInfo, error) {
 	names := []string{"union", "latest", "remove", "delete", "keep", "fail", "trap", "some", "poison", "broken", "base", "sum", "fields"}
 	name, _, _ := strings.Cut(string(module), " ") // the rest only gives the same handler a different hash
 	if !slices.Contains(names, name) {
-		return engine.ModuleInfo{}, fmt.Errorf("%w: %.20q", engine.ErrBadModule, module)
+		return engine.ModuleInfo{}, fmt.Errorf("%w: %.20q", kv.ErrBadModule, module)
 	}
 	return engine.ModuleInfo{Imports: []string{"handlers." + name}, ThreeWay: name == "sum" || name == "fields"}, nil
 }
 
 // Load implements engine.Resolver.
-func (Resolver) Load(_ context.Context, module []byte, _ engine.Limits) (engine.LoadedHandler, error) {
+func (Resolver) Load(_ context.Context, module []byte, _ kv.Limits) (engine.LoadedHandler, error) {
 	name, rest, _ := strings.Cut(string(module), " ")
 	if name == "sum" {
 		return sum{}, nil
@@ -69,8 +70,8 @@ func (Resolver) Load(_ context.Context, module []byte, _ engine.Limits) (engine.
 }
 
 // Defaults implements engine.Resolver.
-func (Resolver) Defaults() engine.Limits {
-	return engine.Limits{MemoryBytes: 1 << 20, Fuel: 1000, OutputBytes: 1 << 10, Reset: engine.ResetStrict}
+func (Resolver) Defaults() kv.Limits {
+	return kv.Limits{MemoryBytes: 1 << 20, Fuel: 1000, OutputBytes: 1 << 10, Reset: kv.ResetStrict}
 }
 
 // Rewriter implements engine.Resolver.
@@ -84,28 +85,28 @@ func (h handler) Judge(_ context.Context, key string, versions []replica.Version
 	case h == "trap", h == "poison" && key == "poison":
 		return engine.Verdict{}, &engine.Trap{Reason: "unreachable"}
 	case h == "union", h == "poison":
-		return engine.Verdict{Kind: engine.VerdictValue, Value: union(versions)}, nil
+		return engine.Verdict{Kind: kv.VerdictValue, Value: union(versions)}, nil
 	case h == "latest":
 		return pick(versions[len(versions)-1]), nil
 	case h == "remove":
 		at := slices.IndexFunc(versions, func(v replica.Version) bool { return v.Deleted })
 		return pick(versions[max(at, 0)]), nil
 	case h == "base":
-		return engine.Verdict{Kind: engine.VerdictValue, Value: sinceBase(versions, base)}, nil
+		return engine.Verdict{Kind: kv.VerdictValue, Value: sinceBase(versions, base)}, nil
 	case h == "delete":
-		return engine.Verdict{Kind: engine.VerdictDelete}, nil
+		return engine.Verdict{Kind: kv.VerdictDelete}, nil
 	case h == "fail":
-		return engine.Verdict{Kind: engine.VerdictError, Reason: "the handler's own error"}, nil
+		return engine.Verdict{Kind: kv.VerdictError, Reason: "the handler's own error"}, nil
 	case h == "broken":
 		return engine.Verdict{}, errors.New("no memory for an instance")
 	}
-	return engine.Verdict{Kind: engine.VerdictKeep}, nil
+	return engine.Verdict{Kind: kv.VerdictKeep}, nil
 }
 
 // JudgeNew implements engine.NewKeyHandler.
 func (h handler) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
 	if h == "base" {
-		return engine.Verdict{Kind: engine.VerdictValue, Value: append([]byte("+>"), union(versions)...)}, nil
+		return engine.Verdict{Kind: kv.VerdictValue, Value: append([]byte("+>"), union(versions)...)}, nil
 	}
 	return h.Judge(ctx, key, versions, nil)
 }
@@ -113,9 +114,9 @@ func (h handler) JudgeNew(ctx context.Context, key string, versions []replica.Ve
 // pick returns the verdict by which v wins.
 func pick(v replica.Version) engine.Verdict {
 	if v.Deleted {
-		return engine.Verdict{Kind: engine.VerdictDelete}
+		return engine.Verdict{Kind: kv.VerdictDelete}
 	}
-	return engine.Verdict{Kind: engine.VerdictValue, Value: v.Value}
+	return engine.Verdict{Kind: kv.VerdictValue, Value: v.Value}
 }
 
 // sinceBase returns the base's value followed by the union of the versions.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // sumTrap is the value on which sum traps.
@@ -18,7 +19,7 @@ type sum struct{}
 // Judge implements engine.LoadedHandler.
 func (sum) Judge(_ context.Context, _ string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
 	if base == nil {
-		return engine.Verdict{Kind: engine.VerdictError, Reason: "no base"}, nil
+		return engine.Verdict{Kind: kv.VerdictError, Reason: "no base"}, nil
 	}
 	total := 0
 	for i, v := range append([]replica.Version{*base}, versions...) {
@@ -28,14 +29,14 @@ func (sum) Judge(_ context.Context, _ string, versions []replica.Version, base *
 		case string(v.Value) == sumTrap:
 			return engine.Verdict{}, &engine.Trap{Reason: "unreachable"}
 		case err != nil && !v.Deleted:
-			return engine.Verdict{Kind: engine.VerdictError, Reason: "not a number"}, nil
+			return engine.Verdict{Kind: kv.VerdictError, Reason: "not a number"}, nil
 		case i == 0:
 			total -= n * (len(versions) - 1)
 		default:
 			total += n
 		}
 	}
-	return engine.Verdict{Kind: engine.VerdictValue, Value: strconv.AppendInt(nil, int64(total), 10)}, nil
+	return engine.Verdict{Kind: kv.VerdictValue, Value: strconv.AppendInt(nil, int64(total), 10)}, nil
 }
 
 // JudgeNew implements engine.NewKeyHandler.

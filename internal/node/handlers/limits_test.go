@@ -25,7 +25,7 @@ type rig struct {
 	host *plugins.Host
 }
 
-func withRig(t *testing.T, level engine.Release, test func(*testing.T, rig)) {
+func withRig(t *testing.T, level kv.Release, test func(*testing.T, rig)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		host, err := plugins.NewHost(plugins.Config{})
@@ -143,7 +143,7 @@ func TestOversizeInputIsMergedOrFailsWithoutATrap(t *testing.T) {
 }
 
 func TestATrapStaysATrapWithinTheSizeOrWithOlderMembers(t *testing.T) {
-	for level, maxValue := range map[engine.Release]int{15: 1000, engine.LatestRelease: 5000} {
+	for level, maxValue := range map[kv.Release]int{15: 1000, engine.LatestRelease: 5000} {
 		withRig(t, level, func(t *testing.T, r rig) {
 			t.Helper()
 			require.NoError(t, r.putSiblings(2, 5000))

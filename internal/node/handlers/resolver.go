@@ -16,6 +16,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/internal/plugintools/builtin"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/abi"
 )
@@ -30,21 +31,21 @@ type Resolver struct {
 var _ engine.Resolver = Resolver{}
 
 // Check implements engine.Resolver.
-func (r Resolver) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
+func (r Resolver) Check(ctx context.Context, module []byte, l kv.Limits) (engine.ModuleInfo, error) {
 	info, err := r.Host.Check(ctx, module, HostLimits(l))
 	switch {
 	case errors.Is(err, plugins.ErrModule):
-		return engine.ModuleInfo{}, reword.As(err.Error(), engine.ErrBadModule, err)
+		return engine.ModuleInfo{}, reword.As(err.Error(), kv.ErrBadModule, err)
 	case errors.Is(err, plugins.ErrConfig):
-		return engine.ModuleInfo{}, reword.As(err.Error(), engine.ErrBadLimits, err)
+		return engine.ModuleInfo{}, reword.As(err.Error(), kv.ErrBadLimits, err)
 	case errors.Is(err, plugins.ErrClosed):
-		return engine.ModuleInfo{}, reword.As("the node is restarting or shutting down: try again", engine.ErrClosed, err)
+		return engine.ModuleInfo{}, reword.As("the node is restarting or shutting down: try again", kv.ErrClosed, err)
 	}
 	return engine.ModuleInfo{Imports: info.Imports, ThreeWay: info.ThreeWay, InitFuel: info.InitFuel}, err
 }
 
 // Load implements engine.Resolver.
-func (r Resolver) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
+func (r Resolver) Load(ctx context.Context, module []byte, l kv.Limits) (engine.LoadedHandler, error) {
 	m, err := r.Host.Load(ctx, module, HostLimits(l))
 	if err != nil {
 		return nil, err
@@ -53,10 +54,10 @@ func (r Resolver) Load(ctx context.Context, module []byte, l engine.Limits) (eng
 }
 
 // Defaults implements engine.Resolver.
-func (Resolver) Defaults() engine.Limits {
+func (Resolver) Defaults() kv.Limits {
 	d := plugins.DefaultLimits()
-	return engine.Limits{
-		MemoryBytes: d.MemoryBytes, Fuel: d.Fuel, OutputBytes: d.OutputBytes, Reset: engine.Reset(d.Reset),
+	return kv.Limits{
+		MemoryBytes: d.MemoryBytes, Fuel: d.Fuel, OutputBytes: d.OutputBytes, Reset: kv.Reset(d.Reset),
 		FuelPerByte: plugins.DefaultFuelPerByte, MemoryPerByte: plugins.DefaultMemoryPerByte,
 	}
 }
@@ -65,7 +66,7 @@ func (Resolver) Defaults() engine.Limits {
 func (Resolver) Rewriter() int { return plugins.Rewriter }
 
 // HostLimits translates the limits of an installed plugin for the host.
-func HostLimits(l engine.Limits) plugins.Limits {
+func HostLimits(l kv.Limits) plugins.Limits {
 	return plugins.Limits{
 		MemoryBytes: l.MemoryBytes, Fuel: l.Fuel, OutputBytes: l.OutputBytes, Reset: plugins.Reset(l.Reset),
 		FuelPerByte: l.FuelPerByte, MemoryPerByte: l.MemoryPerByte,
@@ -108,7 +109,7 @@ func (h handler) JudgeNew(ctx context.Context, key string, versions []engine.Sib
 func (h handler) CheckConfig(ctx context.Context, config string) error {
 	err := h.module.CheckConfig(ctx, []byte(config))
 	if errors.Is(err, plugins.ErrHandlerConfig) {
-		return reword.As(strings.TrimPrefix(err.Error(), plugins.ErrHandlerConfig.Error()+": "), engine.ErrBadOption)
+		return reword.As(strings.TrimPrefix(err.Error(), plugins.ErrHandlerConfig.Error()+": "), kv.ErrBadOption)
 	}
 	return err
 }
@@ -139,7 +140,7 @@ func (h handler) resolve(ctx context.Context, in plugins.Input) (engine.Verdict,
 		return engine.Verdict{}, err
 	}
 	if v.Kind == plugins.Pick && in.Versions[v.Index].Deleted {
-		return engine.Verdict{Kind: engine.VerdictDelete, Fuel: v.Fuel}, nil
+		return engine.Verdict{Kind: kv.VerdictDelete, Fuel: v.Fuel}, nil
 	}
 	return engine.Verdict{Kind: verdictKind(v.Kind), Value: v.Value, Reason: v.Message, Fuel: v.Fuel, Overlaps: v.Overlaps, NumOverlaps: v.NumOverlaps}, nil
 }
@@ -163,17 +164,17 @@ func inputVersion(v engine.Sibling) plugins.Version {
 	return plugins.Version{Value: v.Value, Time: uint64(v.Time()), Origin: v.Dot.Actor.Origin(), Deleted: v.Deleted, Expires: uint64(v.Ends.UnixMilli())}
 }
 
-func verdictKind(k plugins.Kind) engine.VerdictKind {
+func verdictKind(k plugins.Kind) kv.VerdictKind {
 	switch k {
 	case plugins.Set, plugins.Pick:
-		return engine.VerdictValue
+		return kv.VerdictValue
 	case plugins.Delete:
-		return engine.VerdictDelete
+		return kv.VerdictDelete
 	case plugins.Failed:
-		return engine.VerdictError
+		return kv.VerdictError
 	case plugins.Keep:
 	}
-	return engine.VerdictKeep
+	return kv.VerdictKeep
 }
 
 // Builtin looks up a built-in handler by name, for engine.Config.
@@ -186,7 +187,7 @@ func Builtin(name string) (engine.Builtin, bool) {
 }
 
 func engineBuiltin(h builtin.Handler) engine.Builtin {
-	out := engine.Builtin{Module: h.Module(), Limits: engine.Limits{Fuel: h.Fuel}, Check: h.Report(), ThreeWay: h.ThreeWay, Hashes: h.Hashes()}
+	out := engine.Builtin{Module: h.Module(), Limits: kv.Limits{Fuel: h.Fuel}, Check: h.Report(), ThreeWay: h.ThreeWay, Hashes: h.Hashes()}
 	out.Previous = func() (engine.Builtin, bool) {
 		if before, ok := h.Previous(); ok {
 			return engineBuiltin(before), true
@@ -207,8 +208,8 @@ func BuiltinNames() []string {
 
 // Replay runs a module on recorded conflicts, in a temporary host. It has the limits that a new
 // installation with l would get.
-func Replay(ctx context.Context, module []byte, l engine.Limits, conflicts []engine.Conflict) ([]engine.Replayed, error) {
-	return replay(ctx, nil, module, l, conflicts, func(*engine.Replayed) {})
+func Replay(ctx context.Context, module []byte, l kv.Limits, conflicts []kv.Conflict) ([]kv.Replayed, error) {
+	return replay(ctx, nil, module, l, conflicts, func(*kv.Replayed) {})
 }
 
 // Replayer replays conflicts for a server.
@@ -216,9 +217,9 @@ type Replayer struct{ Memory *memlimit.Limit }
 
 // Replay is like the function Replay, but its memory does not grow with the size of the values. It keeps
 // the values only of verdicts that change, up to 4 MiB in all, and shortens long reasons.
-func (p Replayer) Replay(ctx context.Context, module []byte, l engine.Limits, conflicts []engine.Conflict) ([]engine.Replayed, error) {
+func (p Replayer) Replay(ctx context.Context, module []byte, l kv.Limits, conflicts []kv.Conflict) ([]kv.Replayed, error) {
 	room := 4 << 20
-	return replay(ctx, p.Memory, module, l, conflicts, func(r *engine.Replayed) {
+	return replay(ctx, p.Memory, module, l, conflicts, func(r *kv.Replayed) {
 		r.Before.Reason, r.After.Reason = fmt.Sprintf("%.500s", r.Before.Reason), fmt.Sprintf("%.500s", r.After.Reason)
 		if size := len(r.Before.Value) + len(r.After.Value); r.Changed && size <= room {
 			room -= size
@@ -229,7 +230,7 @@ func (p Replayer) Replay(ctx context.Context, module []byte, l engine.Limits, co
 }
 
 // replay passes each result to trim before it computes the next.
-func replay(ctx context.Context, memory *memlimit.Limit, module []byte, l engine.Limits, conflicts []engine.Conflict, trim func(*engine.Replayed)) (_ []engine.Replayed, err error) {
+func replay(ctx context.Context, memory *memlimit.Limit, module []byte, l kv.Limits, conflicts []kv.Conflict, trim func(*kv.Replayed)) (_ []kv.Replayed, err error) {
 	host, err := plugins.NewHost(plugins.Config{Memory: memory})
 	if err != nil {
 		return nil, fmt.Errorf("handlers: %w", err)
@@ -244,7 +245,7 @@ func replay(ctx context.Context, memory *memlimit.Limit, module []byte, l engine
 	if err != nil {
 		return nil, err
 	}
-	all := []engine.Replayed{}
+	all := []kv.Replayed{}
 	for i := range conflicts {
 		results, err := engine.ReplayOn(ctx, loaded, conflicts[i:i+1], time.Now)
 		if err != nil {

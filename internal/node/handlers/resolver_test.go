@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/plugintest/wasm"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/abi"
 	"github.com/kvnode/kvnode/plugins/examples"
@@ -33,7 +34,7 @@ func TestAModuleIsThreeWayIfItExportsTheMarkerFunction(t *testing.T) {
 		"a function":     {wasm.WithExport(examples.Newest(), abi.ExportThreeWay, wasm.ExportedFunc), true},
 		"not a function": {wasm.WithExport(examples.Newest(), abi.ExportThreeWay, wasm.ExportedMemory), false},
 	} {
-		info, err := Resolver{Host: host}.Check(t.Context(), c.module, engine.Limits{})
+		info, err := Resolver{Host: host}.Check(t.Context(), c.module, kv.Limits{})
 		require.NoError(t, err, name)
 		require.Equal(t, c.want, info.ThreeWay, name)
 	}
@@ -56,7 +57,7 @@ func TestLoadedHandlerGetsItsConfigurationAndReportsOverlaps(t *testing.T) {
 	require.NoError(t, err)
 	configurable, ok := loaded.(engine.ConfigurableHandler)
 	require.True(t, ok)
-	require.ErrorIs(t, configurable.CheckConfig(t.Context(), "["), engine.ErrBadOption)
+	require.ErrorIs(t, configurable.CheckConfig(t.Context(), "["), kv.ErrBadOption)
 
 	versions := []engine.Sibling{{Value: []byte(`{"a":2,"b":2}`), Stamp: 1}, {Value: []byte(`{"a":3,"b":3}`), Stamp: 2}}
 	v, err := configurable.WithConfig(`{"/a":"sum"}`).Judge(t.Context(), "k", versions, &engine.Sibling{Value: []byte(`{"a":1,"b":1}`)})
@@ -73,7 +74,7 @@ func TestCheckReportsTheFuelOfTheInitialization(t *testing.T) {
 	want, err := host.Check(t.Context(), examples.PNCounter(), plugins.Limits{})
 	require.NoError(t, err)
 	require.NotZero(t, want.InitFuel)
-	got, err := Resolver{Host: host}.Check(t.Context(), examples.PNCounter(), engine.Limits{})
+	got, err := Resolver{Host: host}.Check(t.Context(), examples.PNCounter(), kv.Limits{})
 	require.NoError(t, err)
 	require.Equal(t, want.InitFuel, got.InitFuel)
 }

@@ -129,7 +129,7 @@ func emitDisk(emit emitFunc, dir *datadir.Dir) {
 	}
 }
 
-func emitRuns(emit emitFunc, r engine.RunStats) {
+func emitRuns(emit emitFunc, r kv.RunStats) {
 	for outcome, n := range map[string]uint64{
 		"value": r.Values, "delete": r.Deletes, "keep": r.Keeps, "error": r.Errors, "trap": r.Traps, "failure": r.Failures,
 	} {

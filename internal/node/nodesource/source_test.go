@@ -44,7 +44,7 @@ func trafficOf(c *enginetest.Cluster, work func()) uint64 {
 }
 
 // resumeAfterRestart returns the traffic between the nodes when a device resumes at one that has lost its change log.
-func resumeAfterRestart(t *testing.T, peer engine.Release, strangersKeys int) (bytes uint64) {
+func resumeAfterRestart(t *testing.T, peer kv.Release, strangersKeys int) (bytes uint64) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)

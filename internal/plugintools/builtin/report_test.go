@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/plugintools/builtin"
 	"github.com/kvnode/kvnode/internal/plugintools/check"
@@ -38,7 +37,7 @@ func TestTheReportsOfTheBuiltinsAreWhatACheckFinds(t *testing.T) {
 			require.Equal(t, string(raw), string(h.Report()))
 			var report check.Report
 			require.NoError(t, json.Unmarshal(raw, &report))
-			_, err = engine.ReadCheck(raw, report.SHA256)
+			_, err = kv.ReadCheck(raw, report.SHA256)
 			require.NoError(t, err, "nodes accept it")
 			if len(h.Module()) > 16<<10 { // the handlers of documents take seconds to check
 				testsize.SkipUnlessFull(t)
@@ -75,7 +74,7 @@ func examine(t *testing.T, h builtin.Handler, fixtures []fixture.Case, at time.T
 		Limits: limitsOf(h), Merge: mode, Fixtures: fixtures, Seed: 1, Now: func() time.Time { return at },
 	})
 	require.NoError(t, err)
-	return report.Fit(engine.MaxCheckBytes - 1)
+	return report.Fit(kv.MaxCheckBytes - 1)
 }
 
 func writeReport(t *testing.T, file string, report check.Report) {

@@ -6,9 +6,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/plugintest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins/abi"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/rest"
@@ -21,8 +21,8 @@ func TestDocumentThatBothSidesOfASplitChangedIsMergedFieldByField(t *testing.T) 
 	t.Parallel()
 	ctx := testContext(t)
 	l := lab(t, nil, "a", "b", "c")
-	tables := []engine.Deletes{kvnode.HiddenDeletes, kvnode.VisibleDeletes}
-	put := func(node, table, value string, ack engine.AckLevel) {
+	tables := []kv.Deletes{kvnode.HiddenDeletes, kvnode.VisibleDeletes}
+	put := func(node, table, value string, ack kv.AckLevel) {
 		_, err := l.Node(node).Put(ctx, table, []kvnode.KV{{Key: "doc:1", Value: []byte(value)}}, kvnode.WithAck(ack))
 		require.NoError(t, err)
 	}
@@ -31,14 +31,14 @@ func TestDocumentThatBothSidesOfASplitChangedIsMergedFieldByField(t *testing.T) 
 		require.NoError(t, err)
 		_, err = l.Node("a").InstallPlugin(ctx, string(table), examples.Document(), kvnode.Limits{})
 		require.NoError(t, err)
-		put("a", string(table), `{"title":"Plum","tags":["fruit"],"size":3}`, engine.AckAll)
+		put("a", string(table), `{"title":"Plum","tags":["fruit"],"size":3}`, kv.AckAll)
 	}
 	l.Cut([]string{"a"}, []string{"b", "c"})
 	require.NoError(t, l.AwaitPeers(ctx, "a", 0))
 	for _, table := range tables {
-		put("a", string(table), `{"title":"Prune","tags":["fruit"],"size":3}`, engine.AckLocal)
-		put("b", string(table), `{"title":"Plum","tags":["fruit","blue"],"size":3}`, engine.AckLocal)
-		put("b", string(table), `{"title":"Plum","tags":["fruit","blue"]}`, engine.AckLocal)
+		put("a", string(table), `{"title":"Prune","tags":["fruit"],"size":3}`, kv.AckLocal)
+		put("b", string(table), `{"title":"Plum","tags":["fruit","blue"],"size":3}`, kv.AckLocal)
+		put("b", string(table), `{"title":"Plum","tags":["fruit","blue"]}`, kv.AckLocal)
 	}
 	l.Heal()
 	require.NoError(t, l.AwaitWhole(ctx))

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
@@ -165,7 +165,7 @@ func createWithTrap(ctx context.Context, n *kvnode.Node, table string) error {
 // conflictOnTrap creates a conflict in such a table.
 func conflictOnTrap(ctx context.Context, n *kvnode.Node, table string) error {
 	before, err := n.Get(ctx, table, "poison")
-	if !errors.Is(err, engine.ErrNotFound) {
+	if !errors.Is(err, kv.ErrNotFound) {
 		return fmt.Errorf("read an absent key: got %w", err)
 	}
 	for _, value := range []string{"1", "2"} {

@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/plugintest"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -39,7 +40,7 @@ func TestWhatHandlersPrintAndWhyTheyTrapIsKeptOverRestarts(t *testing.T) {
 	var lines []kvnode.LogLine
 	for line, err := range n.HandlerLog(ctx, "t", true) {
 		require.NoError(t, err)
-		if lines = append(lines, line); line.Level == engine.LevelTrap {
+		if lines = append(lines, line); line.Level == kv.LevelTrap {
 			break
 		}
 	}
@@ -99,7 +100,7 @@ func TestAFileIsReplayedAsANodeWould(t *testing.T) {
 	require.True(t, got[0].Changed)
 	require.NotZero(t, got[0].Fuel)
 	_, err = kvnode.ReplayOffline(ctx, []byte("text"), kvnode.Limits{}, conflicts)
-	require.ErrorIs(t, err, engine.ErrBadModule)
+	require.ErrorIs(t, err, kv.ErrBadModule)
 }
 
 // fork gives a key siblings, by concurrent writes.
@@ -110,7 +111,7 @@ func fork(t *testing.T, n *kvnode.Node, table, key string, values ...string) {
 
 func siblings(ctx context.Context, n *kvnode.Node, table, key string, values ...string) error {
 	e, err := n.Get(ctx, table, key)
-	if err != nil && !errors.Is(err, engine.ErrNotFound) {
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return err
 	}
 	for _, v := range values {
@@ -142,9 +143,9 @@ func TestHandlerThatIsNotResetAndShouldBeRaisesAnAlarmAndIsResetFromThenOn(t *te
 	require.NoError(t, err)
 	defer client.Close()
 	_, err = client.InstallPlugin(ctx, "counts", plugintest.Module(t, "counter"), kvnode.Limits{Reset: "now and then"})
-	require.ErrorIs(t, err, engine.ErrBadLimits)
+	require.ErrorIs(t, err, kv.ErrBadLimits)
 	_, err = client.InstallPlugin(ctx, "counts", plugintest.Module(t, "counter"), kvnode.Limits{Fuel: 1})
-	require.ErrorIs(t, err, engine.ErrBadLimits)
+	require.ErrorIs(t, err, kv.ErrBadLimits)
 	require.ErrorContains(t, err, "1 units of fuel, and a conflict of two values of one byte takes")
 	_, err = client.InstallPlugin(ctx, "counts", plugintest.Module(t, "counter"), kvnode.Limits{Reset: kvnode.ResetNone})
 	require.NoError(t, err)

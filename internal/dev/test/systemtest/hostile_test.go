@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/plugintest/hostile"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -58,7 +58,7 @@ func runHostile(t *testing.T, n *kvnode.Node, name string, m hostile.Module) err
 	}
 	_, err := n.InstallPlugin(ctx, name, m.Code, kvnode.Limits{})
 	if m.Want == hostile.Refused && !isRestarting(err) {
-		require.ErrorIs(t, err, engine.ErrBadModule, m.Name)
+		require.ErrorIs(t, err, kv.ErrBadModule, m.Name)
 		return nil
 	}
 	if err != nil {
@@ -74,7 +74,7 @@ func runHostile(t *testing.T, n *kvnode.Node, name string, m hostile.Module) err
 	if err != nil {
 		return err
 	}
-	want := map[hostile.Outcome][]engine.State{
+	want := map[hostile.Outcome][]kv.State{
 		hostile.Trapped: {kvnode.Quarantined}, hostile.Resolved: {kvnode.Kept, kvnode.Resolved},
 	}[m.Want]
 	require.Contains(t, want, e.State, m.Name)
@@ -304,5 +304,5 @@ func unlessRestarting(b *testing.B, do func() error) {
 }
 
 func isRestarting(err error) bool {
-	return errors.Is(err, engine.ErrClosed) || errors.Is(err, engine.ErrNotReady)
+	return errors.Is(err, kv.ErrClosed) || errors.Is(err, kv.ErrNotReady)
 }

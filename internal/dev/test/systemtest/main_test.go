@@ -25,11 +25,11 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/logqueue"
 	"github.com/kvnode/kvnode/internal/base/sharddelay"
 	"github.com/kvnode/kvnode/internal/dev/test/nodetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -283,7 +283,7 @@ func trapOn(t *testing.T, n *kvnode.Node) {
 	seen, err := n.Get(ctx, "t", "poison")
 	require.NoError(t, err)
 	for _, value := range []string{"1", "2"} {
-		_, err = n.Put(ctx, "t", []kvnode.KV{{Key: "poison", Value: []byte(value)}}, engine.WithContext(seen.Context))
+		_, err = n.Put(ctx, "t", []kvnode.KV{{Key: "poison", Value: []byte(value)}}, kv.WithContext(seen.Context))
 		require.NoError(t, err)
 	}
 }
@@ -336,7 +336,9 @@ func startNATS(t *testing.T, options *server.Options) *server.Server {
 }
 
 // inRepo returns the path of a file that is named relative to the root of the repository.
-func inRepo(path string) string { return filepath.Join("..", "..", "..", "..", filepath.FromSlash(path)) }
+func inRepo(path string) string {
+	return filepath.Join("..", "..", "..", "..", filepath.FromSlash(path))
+}
 
 func must[T any](result T, err error) T {
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/test/porttest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestJoinThatNamesTheHTTPAddressOfANodeIsRefusedAndSaysSo(t *testing.T) {
@@ -100,13 +100,13 @@ func TestNodesThatAreReplacedUnderNewNamesLeaveNobodyBehind(t *testing.T) {
 	ctx := testContext(t)
 	a := open(t, leaving(t, "a"))
 	require.NoError(t, a.AwaitReady(ctx))
-	_, err := a.CreateTable(ctx, "t", kvnode.TableOptions{Ack: engine.AckQuorum})
+	_, err := a.CreateTable(ctx, "t", kvnode.TableOptions{Ack: kv.AckQuorum})
 	require.NoError(t, err)
 	for _, name := range []string{"b", "c", "d", "e"} {
 		n, err := kvnode.Open(ctx, leaving(t, name, a.RouteAddr()))
 		require.NoError(t, err)
 		require.NoError(t, n.AwaitReady(ctx))
-		_, err = n.Put(ctx, "t", []kvnode.KV{{Key: name, Value: []byte("v")}}, engine.WithAck(engine.AckLocal))
+		_, err = n.Put(ctx, "t", []kvnode.KV{{Key: name, Value: []byte("v")}}, kv.WithAck(kv.AckLocal))
 		require.NoError(t, err)
 		require.NoError(t, n.Close(ctx))
 		_, err = a.Put(ctx, "t", []kvnode.KV{{Key: "k", Value: []byte(name)}})

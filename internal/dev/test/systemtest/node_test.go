@@ -15,8 +15,8 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -62,9 +62,9 @@ func TestBadModulesAreRefusedAlikeEverywhere(t *testing.T) {
 		"large": append([]byte("\x00asm\x01\x00\x00\x00"), make([]byte, 17<<20)...),
 	} {
 		_, err := n.InstallPlugin(ctx, "p", module, kvnode.Limits{})
-		require.ErrorIs(t, err, engine.ErrBadModule, name)
+		require.ErrorIs(t, err, kv.ErrBadModule, name)
 		_, err = client.InstallPlugin(ctx, "p", module, kvnode.Limits{})
-		require.ErrorIs(t, err, engine.ErrBadModule, name)
+		require.ErrorIs(t, err, kv.ErrBadModule, name)
 	}
 	plugins, err := n.Plugins(ctx)
 	require.NoError(t, err)
@@ -126,7 +126,7 @@ func TestSecondLiveNodeWithTheSameNameStops(t *testing.T) {
 	cfg.Join = []string{a.RouteAddr()}
 	twin, err := kvnode.Open(testContext(t), cfg)
 	require.NoError(t, err)
-	require.ErrorIs(t, twin.Wait(), engine.ErrNameTaken)
+	require.ErrorIs(t, twin.Wait(), kv.ErrNameTaken)
 	require.True(t, a.Ready())
 }
 
@@ -135,7 +135,7 @@ func TestOneJoinAddressIsEnough(t *testing.T) {
 	l := lab(t, nil, "a", "b", "c")
 	_, err := l.Node("c").CreateTable(ctx, "t", kvnode.TableOptions{})
 	require.NoError(t, err)
-	size := testsize.UnderRace(1<<20, engine.MaxValueBytes)
+	size := testsize.UnderRace(1<<20, kv.MaxValueBytes)
 	_, err = l.Node("b").Put(ctx, "t", []kvnode.KV{{Key: "k", Value: []byte(strings.Repeat("v", size))}})
 	require.NoError(t, err)
 	e, err := l.Node("a").Get(ctx, "t", "k")
@@ -180,7 +180,7 @@ func TestTrapRestartsTheNodeWithItsDataOnTheSamePort(t *testing.T) {
 	require.Equal(t, route, n.RouteAddr())
 	e, err := n.Get(ctx, "t", "poison")
 	require.NoError(t, err)
-	require.Equal(t, engine.Quarantined, e.State)
+	require.Equal(t, kv.Quarantined, e.State)
 	require.Len(t, e.Siblings, 2)
 }
 
@@ -294,7 +294,7 @@ func TestTableUsesTheBuiltinHandlerThatItNames(t *testing.T) {
 	e, err := n.Get(ctx, "scores", "ada")
 	require.NoError(t, err)
 	require.Equal(t, "12", string(e.Value))
-	require.Equal(t, engine.Resolved, e.State)
+	require.Equal(t, kv.Resolved, e.State)
 	installed, err := n.Plugins(ctx)
 	require.NoError(t, err)
 	require.NotNil(t, installed[0].Checked, "its check report comes along")

@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -77,7 +77,7 @@ func TestMemberThatReadsNothingOverTCPCostsTheOthersABoundedNumberOfBytes(t *tes
 
 	l.Cut([]string{"c"}, []string{"a", "b"}) // the connections stay open, and what is sent is not read
 	for i := range outstandingMiB() {
-		_, err := a.Put(ctx, "t", mebibyte(i), kvnode.WithAck(engine.AckLocal))
+		_, err := a.Put(ctx, "t", mebibyte(i), kvnode.WithAck(kv.AckLocal))
 		require.NoError(t, err)
 		if i%10 == 0 {
 			got := gather(t, registry)
@@ -88,7 +88,7 @@ func TestMemberThatReadsNothingOverTCPCostsTheOthersABoundedNumberOfBytes(t *tes
 	}
 	require.NoError(t, l.AwaitPeers(ctx, "a", 1))
 	await(t, func() bool { return equalDigests(ctx, a, l.Node("b")) }) // or the next put would wait behind b's backlog
-	written, err := a.Put(ctx, "t", mebibyte(0), kvnode.WithAck(engine.AckAll))
+	written, err := a.Put(ctx, "t", mebibyte(0), kvnode.WithAck(kv.AckAll))
 	require.NoError(t, err, "c is known to be gone, and not waited for")
 	require.Equal(t, 2, written.Acked)
 	l.Heal()
@@ -145,11 +145,11 @@ func TestPausedProcessBlocksNobodyAndCatchesUpWhenItResumes(t *testing.T) {
 	require.NoError(t, err)
 
 	require.NoError(t, c.process.Signal(syscall.SIGSTOP))
-	if _, err := a.Put(ctx, "t", mebibyte(0), rest.WithAck(engine.AckAll)); err != nil {
-		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+	if _, err := a.Put(ctx, "t", mebibyte(0), rest.WithAck(kv.AckAll)); err != nil {
+		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 	}
 	for i := range outstandingMiB() {
-		_, err := a.Put(ctx, "t", mebibyte(i), rest.WithAck(engine.AckLocal))
+		_, err := a.Put(ctx, "t", mebibyte(i), rest.WithAck(kv.AckLocal))
 		require.NoError(t, err)
 		if i%20 == 0 {
 			require.LessOrEqual(t, metric(ctx, t, a.HTTP, "kvnode_bus_held_bytes"), float64(heldLimit))
@@ -157,7 +157,7 @@ func TestPausedProcessBlocksNobodyAndCatchesUpWhenItResumes(t *testing.T) {
 		}
 	}
 	require.NoError(t, until(ctx, "c is suspected", func() bool { return connected(ctx, a) == 2 }))
-	_, err = a.Put(ctx, "t", mebibyte(1), rest.WithAck(engine.AckAll))
+	_, err = a.Put(ctx, "t", mebibyte(1), rest.WithAck(kv.AckAll))
 	require.NoError(t, err)
 
 	require.NoError(t, c.process.Signal(syscall.SIGCONT))
@@ -181,14 +181,14 @@ func TestManyConcurrentWritersOfLargeValuesAreServedOrToldToRetry(t *testing.T) 
 	for i := range clients {
 		writers.Go(func() {
 			for range rounds {
-				_, err := n.Put(ctx, "t", []kvnode.KV{{Key: strconv.Itoa(i % 4), Value: make([]byte, engine.MaxValueBytes)}})
+				_, err := n.Put(ctx, "t", []kvnode.KV{{Key: strconv.Itoa(i % 4), Value: make([]byte, kv.MaxValueBytes)}})
 				failures <- err
 			}
 		})
 	}
 	for range clients * rounds {
 		if err := <-failures; err != nil {
-			require.ErrorIs(t, err, engine.ErrOverloaded)
+			require.ErrorIs(t, err, kv.ErrOverloaded)
 		}
 	}
 	writers.Wait()

@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest/fire"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
@@ -28,7 +29,7 @@ func startUnderLoad(t *testing.T, onTrap string, events func(engine.Event)) (*kv
 	_, err = l.Node("a").InstallPlugin(ctx, "t", examples.Loop(), kvnode.Limits{Fuel: 10_000})
 	require.NoError(t, err)
 	crew := fire.Start(t.Context(), fire.Config{
-		Seed: 1, Table: "t", Nodes: names, Levels: []engine.AckLevel{engine.AckLocal, engine.AckOne, engine.AckQuorum, engine.AckAll},
+		Seed: 1, Table: "t", Nodes: names, Levels: []kv.AckLevel{kv.AckLocal, kv.AckOne, kv.AckQuorum, kv.AckAll},
 		Rate: 500, Batch: 10, Plain: 300, Forked: 50, ForkEvery: 4, ReadEvery: 2,
 		Exits: onTrap == kvnode.OnTrapExit, Node: func(name string) fire.Store { return l.Node(name) },
 	})
@@ -39,7 +40,7 @@ func startUnderLoad(t *testing.T, onTrap string, events func(engine.Event)) (*kv
 func siblingValues(t *testing.T, n *kvnode.Node) map[string][]string {
 	t.Helper()
 	out := map[string][]string{}
-	for e, err := range n.Match(testContext(t), "t", engine.Pattern{}) {
+	for e, err := range n.Match(testContext(t), "t", kv.Pattern{}) {
 		require.NoError(t, err)
 		for _, v := range e.Siblings {
 			out[e.Key] = append(out[e.Key], string(v.Value))

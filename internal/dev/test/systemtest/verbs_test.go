@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -56,13 +55,13 @@ func TestDuplicateKeyInABatchCountsOnceWithItsLastValue(t *testing.T) {
 	_, err = client.Delete(ctx, "carts", keys)
 	require.NoError(t, err)
 	_, err = n.Put(ctx, "carts", kvs[2:], kvnode.IfUnchanged("no token"))
-	require.ErrorIs(t, err, engine.ErrBadContext)
+	require.ErrorIs(t, err, kv.ErrBadContext)
 }
 
 func TestEmptyBatchIsNotAnError(t *testing.T) {
 	ctx := testContext(t)
 	n := open(t, local(t, "a"))
-	_, err := n.CreateTable(ctx, "carts", kvnode.TableOptions{Ack: engine.AckOne})
+	_, err := n.CreateTable(ctx, "carts", kvnode.TableOptions{Ack: kv.AckOne})
 	require.NoError(t, err)
 	client, err := rest.NewClient(n.HTTPAddr())
 	require.NoError(t, err)
@@ -77,7 +76,7 @@ func TestEmptyBatchIsNotAnError(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, w.Previous)
 		_, err = write("nosuch")
-		require.ErrorIs(t, err, engine.ErrNoTable)
+		require.ErrorIs(t, err, kv.ErrNoTable)
 	}
 	for path, body := range map[string]string{"": `{"entries":[]}`, "/delete": "\ufeff{\"keys\":[]}"} {
 		r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+n.HTTPAddr()+"/v1/tables/carts/entries"+path, strings.NewReader(body))
