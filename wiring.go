@@ -11,7 +11,6 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/features/content"
 	"github.com/kvnode/kvnode/internal/features/content/source"
 	"github.com/kvnode/kvnode/internal/features/journal"
@@ -70,7 +69,7 @@ func engineConfig(c Config) engine.Config {
 		SuspectAfter: c.suspectAfter(), LateBytes: c.LateBytes, FixLateBytes: c.FixLateBytes, HistoryBytes: c.HistoryBytes,
 	}
 	if c.DataDir != "" {
-		private.Of(&cfg).PreferDisk()
+		cfg.PreferDisk()
 	}
 	return cfg
 }

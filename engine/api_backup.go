@@ -13,7 +13,6 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/internal/model/kinds"
@@ -60,7 +59,7 @@ type BackupSection struct {
 
 // BackupWith is Backup with an additional section.
 func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSection, opts ...kv.BackupOption) error {
-	if err := e.checkNoLoss(); err != nil {
+	if err := e.CheckNoLoss(); err != nil {
 		return err
 	}
 	o := kv.GatherBackupOptions(opts...)
@@ -74,8 +73,8 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 }
 
 // BackUpWithoutCatchUp is Backup for a simulation, which cannot wait for the other members.
-func (p privateEngine) BackUpWithoutCatchUp(ctx context.Context, w io.Writer, table string) error {
-	return p.Owner.writeBackup(ctx, w, BackupSection{}, kv.BackupOptions{Tables: []string{table}})
+func (e *Engine) BackUpWithoutCatchUp(ctx context.Context, w io.Writer, table string) error {
+	return e.writeBackup(ctx, w, BackupSection{}, kv.BackupOptions{Tables: []string{table}})
 }
 
 func (e *Engine) writeBackup(ctx context.Context, w io.Writer, section BackupSection, o kv.BackupOptions) error {
@@ -294,7 +293,7 @@ func (e *Engine) backupEntry(ctx context.Context, t *table, key string, all []re
 
 // withNotes gives an entry the creation time and the field stamps of the versions that it stands for.
 func (sh *sharedState) withNotes(e *archive.Entry, t *table, versions []replica.Version) *archive.Entry {
-	notes := private.Of(e).Notes()
+	notes := e.Notes()
 	if created := sh.creationOfRead(t, string(e.Key), versions); created > erasure.LongAgo {
 		notes.Created = int64(created)
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/changes"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/internal/model/increment"
@@ -25,8 +24,8 @@ var errBackupInMinority = fmt.Errorf("%w: this node reaches too few members, and
 
 // BeginIncrement writes the head, the plugins and the engine's own tables. The caller adds those of the section, unless
 // the request is for another cluster.
-func (p privateEngine) BeginIncrement(ctx context.Context, w *increment.Writer, section BackupSection) error {
-	e, sh := p.Owner, p.Owner.shared
+func (e *Engine) BeginIncrement(ctx context.Context, w *increment.Writer, section BackupSection) error {
+	sh := e.shared
 	if err := e.prepareIncrement(ctx); err != nil {
 		return err
 	}
@@ -52,8 +51,8 @@ func (p privateEngine) BeginIncrement(ctx context.Context, w *increment.Writer, 
 }
 
 // WriteContentIncrement adds a content table. convert replaces the references in an entry.
-func (p privateEngine) WriteContentIncrement(ctx context.Context, w *increment.Writer, name string, convert func(*archive.Entry) error) error {
-	e, sh := p.Owner, p.Owner.shared
+func (e *Engine) WriteContentIncrement(ctx context.Context, w *increment.Writer, name string, convert func(*archive.Entry) error) error {
+	sh := e.shared
 	t, err := sh.store.table(name)
 	if err != nil || !t.hasReferences() {
 		return fmt.Errorf("%w (the table was dropped during the backup)", kv.ErrNotReady)
@@ -71,8 +70,8 @@ func (p privateEngine) WriteContentIncrement(ctx context.Context, w *increment.W
 }
 
 // WriteErasures answers a request for marks. It also works at a node that has lost data, which is about to be restored.
-func (p privateEngine) WriteErasures(ctx context.Context, w *increment.Writer) error {
-	e, sh := p.Owner, p.Owner.shared
+func (e *Engine) WriteErasures(ctx context.Context, w *increment.Writer) error {
+	sh := e.shared
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
@@ -256,7 +255,7 @@ func (x *tableIncrement) changedKeys(ctx context.Context) (iter.Seq[string], err
 	}
 	defer reader.Close()
 	if x.to.Request.Operation == increment.Changes {
-		private.Of(x.table.log).RetainFrom(reader)
+		x.table.log.RetainFrom(reader)
 	}
 	var keys []string
 	for !reader.IsCaughtUp() {

@@ -72,12 +72,11 @@ type ChangeLog struct {
 //
 // Errors: ErrNoTable, kv.ErrBadToken, and kv.ErrCompacted if it cannot resume from the token.
 func (e *Engine) OpenChangeLog(ctx context.Context, table string, epoch uint64, since string) (*ChangeLog, error) {
-	return privateEngine{e}.OpenChangeLogOf(ctx, table, epoch, since, "")
+	return e.OpenChangeLogOf(ctx, table, epoch, since, "")
 }
 
 // OpenChangeLogOf is like [Engine.OpenChangeLog], but the log may leave out the keys that have none of the prefixes.
-func (p privateEngine) OpenChangeLogOf(ctx context.Context, table string, epoch uint64, since string, prefixes ...string) (*ChangeLog, error) {
-	e := p.Owner
+func (e *Engine) OpenChangeLogOf(ctx context.Context, table string, epoch uint64, since string, prefixes ...string) (*ChangeLog, error) {
 	t, err := e.shared.store.tableAt(table, epoch)
 	if err != nil || t.hasReferences() {
 		return nil, kv.ErrNoTable

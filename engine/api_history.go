@@ -27,8 +27,7 @@ var errEditAhead = reword.As("not ready: the edit has not arrived at this node: 
 
 // HistorySource returns the engine as package history sees it, and a channel that is closed once any table has had a
 // history.
-func (p privateEngine) HistorySource() (_ history.Engine, inUse <-chan struct{}) {
-	e := p.Owner
+func (e *Engine) HistorySource() (_ history.Engine, inUse <-chan struct{}) {
 	return historySource{e: e, cluster: contentSource{e: e, store: e.shared.store}}, e.shared.store.historyInUse
 }
 

@@ -32,14 +32,14 @@ var errRecoveryInSplit = fmt.Errorf("%w: another device may recover the key at a
 var errBeingRestored = fmt.Errorf("%w: the table is being restored: try again when that has succeeded", kv.ErrNotReady)
 
 // CheckLost says what has become of an entry.
-func (p privateEngine) CheckLost(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {
+func (e *Engine) CheckLost(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {
 	if entry.IsDelivered {
-		return p.Owner.checkDelivered(ctx, entry)
+		return e.checkDelivered(ctx, entry)
 	}
 	if entry.IsFile() {
-		return p.Owner.checkLostFile(ctx, entry)
+		return e.checkLostFile(ctx, entry)
 	}
-	k, err := p.Owner.readLost(ctx, entry)
+	k, err := e.readLost(ctx, entry)
 	switch {
 	case errors.Is(err, errBeingRestored):
 		return lost.Answer{Verdict: lost.Undecided}, nil
@@ -54,9 +54,9 @@ func (p privateEngine) CheckLost(ctx context.Context, entry *lost.Entry) (lost.A
 }
 
 // PlanRecovery returns the write that brings a lost entry back, or ErrConflict.
-func (p privateEngine) PlanRecovery(ctx context.Context, entry *lost.Entry, histories *history.Service) (lost.Recovery, error) {
+func (e *Engine) PlanRecovery(ctx context.Context, entry *lost.Entry, histories *history.Service) (lost.Recovery, error) {
 	for attempt := 1; ; attempt++ {
-		plan, err := p.Owner.planRecovery(ctx, entry, histories)
+		plan, err := e.planRecovery(ctx, entry, histories)
 		if !errors.Is(err, errWrittenMeanwhile) || attempt == replayAttempts {
 			return plan, err
 		}

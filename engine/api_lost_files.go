@@ -15,8 +15,8 @@ import (
 )
 
 // IsErased reports whether a mark applies to a key or prefix in any of some tables.
-func (p privateEngine) IsErased(tables []string, key string) bool {
-	return slices.ContainsFunc(tables, func(table string) bool { return p.Owner.shared.store.marks.Lookup(table, key).Latest != 0 })
+func (e *Engine) IsErased(tables []string, key string) bool {
+	return slices.ContainsFunc(tables, func(table string) bool { return e.shared.store.marks.Lookup(table, key).Latest != 0 })
 }
 
 func (e *Engine) checkLostFile(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {

@@ -11,7 +11,6 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/features/history"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/lost"
@@ -70,7 +69,7 @@ func (sh *sharedState) deliveryOf(t *table, w *push.Write, context string, check
 // keepSentChange adds a device's own change to the delivery of its rebased write, if its base may contain lost edits.
 func (x *examination) keepSentChange() {
 	w := &x.stored
-	d := lost.ParseDelivery(private.Of(w).Delivery())
+	d := lost.ParseDelivery(w.Delivery())
 	isChange := x.base.Kind == merge.Present && !x.sent.Delete && !w.Delete
 	if d == nil || !isChange {
 		return
@@ -80,7 +79,7 @@ func (x *examination) keepSentChange() {
 	continuesOwnWrite := x.sent.Edit.Read == merge.PartialRead
 	if (isFromBeforeRestore || continuesOwnWrite) && x.engine.shared.historyReachesRestore(x.t) {
 		d.Sent = lost.NewSentChange(x.base.Bytes, x.sent.Value, w.Value)
-		private.Of(w).SetDeliveryToKeep(d.Encode())
+		w.SetDeliveryToKeep(d.Encode())
 	}
 }
 

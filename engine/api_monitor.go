@@ -18,13 +18,13 @@ import (
 var errHandlerDisabled = errors.New("its handler is disabled, so concurrent edits are not merged: run 'kvnode plugin activate' with a working one")
 
 // ReportBackup records the state of a continuous backup, which the cluster expects from then on.
-func (p privateEngine) ReportBackup(ctx context.Context, report kv.BackupReport) error {
+func (e *Engine) ReportBackup(ctx context.Context, report kv.BackupReport) error {
 	report, err := backupreport.Normalize(report)
 	if err != nil {
 		return err
 	}
-	sh := p.Owner.shared
-	return p.Owner.decideWhenReady(ctx, backupreport.KeyPrefix+report.Destination, func(held []replica.Version) ([]byte, error) {
+	sh := e.shared
+	return e.decideWhenReady(ctx, backupreport.KeyPrefix+report.Destination, func(held []replica.Version) ([]byte, error) {
 		now := sh.cfg.Now()
 		switch known, isExpected := backupreport.Status(sh.codec.Codec, report.Destination, held, now); {
 		case isExpected && backupreport.IsRedundant(report, known):
@@ -38,9 +38,9 @@ func (p privateEngine) ReportBackup(ctx context.Context, report kv.BackupReport)
 }
 
 // ForgetBackup undoes ReportBackup. It returns ErrNotFound if the cluster does not expect the backup.
-func (p privateEngine) ForgetBackup(ctx context.Context, destination string) error {
-	sh := p.Owner.shared
-	return p.Owner.decideWhenReady(ctx, backupreport.KeyPrefix+destination, func([]replica.Version) ([]byte, error) {
+func (e *Engine) ForgetBackup(ctx context.Context, destination string) error {
+	sh := e.shared
+	return e.decideWhenReady(ctx, backupreport.KeyPrefix+destination, func([]replica.Version) ([]byte, error) {
 		var expected []string
 		for _, b := range sh.backupsIn(sh.store.catalogue.rep) {
 			expected = append(expected, b.Destination)
@@ -53,8 +53,8 @@ func (p privateEngine) ForgetBackup(ctx context.Context, destination string) err
 }
 
 // Backups describes the continuous backups that the cluster expects, sorted by destination.
-func (p privateEngine) Backups() (all []kv.BackupStatus) {
-	sh := p.Owner.shared
+func (e *Engine) Backups() (all []kv.BackupStatus) {
+	sh := e.shared
 	sh.store.catalogue.view(func(r *replica.Replica) { all = sh.backupsIn(r) })
 	return all
 }
@@ -71,8 +71,8 @@ func (sh *sharedState) backupsIn(r *replica.Replica) (all []kv.BackupStatus) {
 }
 
 // UnwritableTables returns the value of kv.Status.Unwritable.
-func (p privateEngine) UnwritableTables() (reasons map[string]string) {
-	sh := p.Owner.shared
+func (e *Engine) UnwritableTables() (reasons map[string]string) {
+	sh := e.shared
 	for _, t := range sh.store.servedTables() {
 		err := sh.whyUnwritable(t)
 		if err == nil {

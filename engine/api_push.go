@@ -13,7 +13,6 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/receipt"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/caller"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/erasure"
@@ -173,7 +172,7 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	if err != nil {
 		return pushResult{}, err
 	}
-	private.Of(&ws[0]).SetDelivery(delivery)
+	ws[0].SetDelivery(delivery)
 	wrongBase := cmp.Or(e.shared.checkFollowsKept(t, w.Key, checks), checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks),
 		e.shared.checkClaimedCreation(t, &ws[0], push.CreationOf(w.Context)))
 	check := func() (receipt.Receipt, error) { return e.checkPushedLocked(t, ws) }

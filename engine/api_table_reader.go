@@ -14,8 +14,6 @@ import (
 // TableReader reads the keys and entries of a table in one epoch, without waiting for other nodes. It is
 // for package kvnode, whose feed compares a device's copy with them.
 type TableReader struct {
-	tableReaderMethods
-
 	engine *Engine
 	table  *table
 }

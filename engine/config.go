@@ -21,8 +21,6 @@ import (
 
 // Config configures one incarnation of a node. Zero fields take the values of DefaultConfig.
 type Config struct {
-	configMethods
-
 	// Name is the node's human-readable name, unique among the live members of a cluster. Required.
 	Name string
 	// Cluster is the cluster's name, shown in Status. Default "kvnode".

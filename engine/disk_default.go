@@ -17,7 +17,7 @@ import (
 const memoryChosen = "memory-chosen"
 
 // PreferDisk makes the disk the default storage of all tables but caches, if Config.Storage is empty.
-func (p privateConfig) PreferDisk() { p.Owner.prefersDisk = true }
+func (c *Config) PreferDisk() { c.prefersDisk = true }
 
 // storageOf returns the storage that a new table with these options gets. It is empty for a table that stays in memory
 // although nobody has asked for that.

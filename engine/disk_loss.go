@@ -15,9 +15,9 @@ type lossTracker interface {
 	NoteLostHistory(cause error) error
 }
 
-// checkNoLoss refuses a backup while data is known to be lost. It would look complete, and replace a good one.
+// CheckNoLoss refuses a backup while data is known to be lost. It would look complete, and replace a good one.
 // The error is ErrNotReady, so that a client tries its other nodes.
-func (e *Engine) checkNoLoss() error {
+func (e *Engine) CheckNoLoss() error {
 	tracker, ok := e.shared.cfg.Disk.(lossTracker)
 	if !ok {
 		return nil
@@ -27,10 +27,6 @@ func (e *Engine) checkNoLoss() error {
 	}
 	return nil
 }
-
-// CheckNoLoss is for the router, whose increments bypass BackupWith, and whose other kinds would first wait for a
-// damaged node to become ready.
-func (p privateEngine) CheckNoLoss() error { return p.Owner.checkNoLoss() }
 
 // scanRecorder keeps the first error of a disk's scans.
 type scanRecorder struct {

@@ -18,8 +18,6 @@ import (
 // have the same outcome. API calls go through the real Engine (see Call), so the simulation runs
 // the production code. Not safe for concurrent use.
 type Driver struct {
-	driverMethods
-
 	engine      *Engine
 	core        *Core
 	pending     []Input

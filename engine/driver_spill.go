@@ -19,4 +19,4 @@ func (d *Driver) performSpills(effects []Effect) []Effect {
 }
 
 // NumSpilled returns the number of values that were out of memory after the last tick.
-func (p privateDriver) NumSpilled() int64 { return p.Owner.engine.shared.store.spill.numValues.Load() }
+func (d *Driver) NumSpilled() int64 { return d.engine.shared.store.spill.numValues.Load() }

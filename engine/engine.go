@@ -21,8 +21,6 @@ import (
 // maintains indexes, and short-lived ones that load modules, write to disk and pass on routes. Close
 // stops and awaits them all.
 type Engine struct {
-	engineMethods
-
 	shared *sharedState
 	loop   *eventLoop
 	peers  Peers

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 )
 
 func TestMarksOfDroppedTablesAreBounded(t *testing.T) {
@@ -30,7 +29,7 @@ func TestMarksOfDroppedTablesAreBounded(t *testing.T) {
 			t.Helper()
 			var marked []string
 			for _, table := range []string{"carts", "large", "old", "small", "unmarked"} {
-				if private.Of(c.Node("b").Engine).IsErased([]string{table}, "0") {
+				if c.Node("b").Engine.IsErased([]string{table}, "0") {
 					marked = append(marked, table)
 				}
 			}

@@ -10,7 +10,6 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/caller"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/features/history"
 	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/internal/model/kinds"
@@ -69,12 +68,11 @@ func (s *store) historyID(t *table) history.TableID {
 
 // historyEdit converts a logged edit.
 func (sh *sharedState) historyEdit(t *table, l *replica.LoggedEdit) history.Edit {
-	logged := private.Of(l)
 	e := sh.editOfRecord(l)
-	e.Delivery = logged.Delivery()
-	e.IsCurrent = !logged.IsLate()
-	setExpiry(t, &e, logged.NewExpiry())
-	if v := logged.Previous(); v != nil {
+	e.Delivery = l.Delivery()
+	e.IsCurrent = !l.IsLate()
+	setExpiry(t, &e, l.NewExpiry())
+	if v := l.Previous(); v != nil {
 		known := merge.Record{Version: v.ForMerge(), Base: merge.Value{Kind: merge.Unknown}}
 		e.Previous = new(sh.editOfRecord(&replica.LoggedEdit{Record: known, Key: l.Key}))
 		setExpiry(t, e.Previous, v.Ends)

@@ -28,15 +28,15 @@ import (
 // in which no member has had a disk therefore counts only once the expected number of nodes is connected.
 
 // SetBootstrapExpect sets the number of empty nodes that bootstrap a cluster. With 0, any empty node may.
-func (p privateConfig) SetBootstrapExpect(nodes int) {
-	p.Owner.bootstrapExpect = func() int { return nodes }
+func (c *Config) SetBootstrapExpect(nodes int) {
+	c.bootstrapExpect = func() int { return nodes }
 }
 
 // DeriveBootstrapExpect is SetBootstrapExpect for a number that may fall. The function must not block.
-func (p privateConfig) DeriveBootstrapExpect(nodes func() int) { p.Owner.bootstrapExpect = nodes }
+func (c *Config) DeriveBootstrapExpect(nodes func() int) { c.bootstrapExpect = nodes }
 
 // JoinOthers says that the operator has named other nodes, so that this one knows what it may lack if it serves alone.
-func (p privateConfig) JoinOthers() { p.Owner.joinsOthers = true }
+func (c *Config) JoinOthers() { c.joinsOthers = true }
 
 func (sh *sharedState) expectedNodes() int {
 	if sh.cfg.bootstrapExpect == nil {

@@ -10,11 +10,10 @@ import (
 	"github.com/kvnode/kvnode/bus/memory"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
-func expectThree(cfg *engine.Config) { private.Of(cfg).SetBootstrapExpect(3) }
+func expectThree(cfg *engine.Config) { cfg.SetBootstrapExpect(3) }
 
 func statusOf(t *testing.T, n *enginetest.Node) kv.Status {
 	t.Helper()
@@ -176,7 +175,7 @@ func TestMemberThatHasLostItsDiskDoesNotTakeEmptyNodesWithoutDisksForItsCluster(
 			for _, name := range inMemory {
 				require.NoError(t, c.Start(name).AwaitReady(t.Context()))
 			}
-			expectAll := func(cfg *engine.Config) { private.Of(cfg).SetBootstrapExpect(3 + len(inMemory)) }
+			expectAll := func(cfg *engine.Config) { cfg.SetBootstrapExpect(3 + len(inMemory)) }
 			a := c.Start("a", expectAll, new(enginetest.Disk).Use)
 			c.Pass(time.Minute)
 			require.False(t, a.Ready())

@@ -11,9 +11,9 @@ import (
 )
 
 // SetClock sets Config.Now, and the clock that limits removals. Without it, the engine believes every jump.
-func (p privateConfig) SetClock(c *steady.Clock) {
-	p.Owner.Now = c.Now
-	p.Owner.clock = c
+func (c *Config) SetClock(steadyClock *steady.Clock) {
+	c.Now = steadyClock.Now
+	c.clock = steadyClock
 }
 
 // retentionTime limits the time by which to measure the age of something that is kept for a period.

@@ -18,8 +18,7 @@ import (
 // that somebody asks for it with rules that cover it.
 
 // QuotaTable returns the count of a table under the rules, or nil if they do not cover it.
-func (p privateEngine) QuotaTable(rules *quota.Rules, name string) quota.Table {
-	e := p.Owner
+func (e *Engine) QuotaTable(rules *quota.Rules, name string) quota.Table {
 	t, err := e.shared.store.table(name)
 	if err != nil {
 		return nil
@@ -31,8 +30,7 @@ func (p privateEngine) QuotaTable(rules *quota.Rules, name string) quota.Table {
 }
 
 // QuotaLedgers yields the ledgers of the tables that the rules cover, by name.
-func (p privateEngine) QuotaLedgers(rules *quota.Rules) iter.Seq2[string, *quota.Ledger] {
-	e := p.Owner
+func (e *Engine) QuotaLedgers(rules *quota.Rules) iter.Seq2[string, *quota.Ledger] {
 	return func(yield func(string, *quota.Ledger) bool) {
 		for _, t := range e.shared.store.sortedTables() {
 			if m := t.meters.get(t, rules, e.shared); m.ledger != nil && !yield(t.name, m.ledger) {
@@ -43,7 +41,7 @@ func (p privateEngine) QuotaLedgers(rules *quota.Rules) iter.Seq2[string, *quota
 }
 
 // QuotaRoom says how full the memory of the smallest member is.
-func (p privateEngine) QuotaRoom() quota.Room { return p.Owner.shared.endUserRoom() }
+func (e *Engine) QuotaRoom() quota.Room { return e.shared.endUserRoom() }
 
 func (sh *sharedState) endUserRoom() quota.Room {
 	room := quota.Room{Used: sh.lastingBytes()}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/users/issuer"
 	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/kv"
@@ -31,9 +30,9 @@ func TestTheRunningCountOfAPrefixEqualsANewOne(t *testing.T) {
 				synctest.Wait()
 				for _, name := range slices.Backward(c.Names()) {
 					e := c.Node(name).Engine
-					size = private.Of(e).QuotaTable(rules, "carts").Ledger().Size("anna/")
-					require.Nil(t, private.Of(e).QuotaTable(nil, "carts"))
-					require.Equal(t, private.Of(e).QuotaTable(rules, "carts").Ledger().Size("anna/"), size, name)
+					size = e.QuotaTable(rules, "carts").Ledger().Size("anna/")
+					require.Nil(t, e.QuotaTable(nil, "carts"))
+					require.Equal(t, e.QuotaTable(rules, "carts").Ledger().Size("anna/"), size, name)
 				}
 				return size
 			}
@@ -73,7 +72,7 @@ func TestEndUsersHaveTheRoomOfTheSmallestMember(t *testing.T) {
 		c := openLimited(t, kv.TableOptions{}, 0, smallLimit, 4*smallLimit)
 		c.Pass(2 * time.Second)
 		for _, name := range slices.Backward(c.Names()) {
-			require.InEpsilon(t, smallLimit/2, private.Of(c.Node(name).Engine).QuotaRoom().Capacity, 0.06, name)
+			require.InEpsilon(t, smallLimit/2, c.Node(name).Engine.QuotaRoom().Capacity, 0.06, name)
 		}
 	})
 }

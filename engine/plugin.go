@@ -13,7 +13,6 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
@@ -197,7 +196,7 @@ func (sh *sharedState) newPlugin(name string, module []byte, isLimited bool) cat
 		rec.Given = rec.Time
 	}
 	if writecheck.IsExportedBy(module) {
-		return private.Of(rec).WithCheck()
+		return rec.WithCheck()
 	}
 	return rec
 }

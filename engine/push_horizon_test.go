@@ -12,7 +12,6 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/base/caller"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/steady"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/push"
@@ -84,7 +83,7 @@ func TestDeviceGetsItsWholePeriodAlthoughTheClockIsCorrected(t *testing.T) {
 		rightTime := time.Now().Add(time.Hour)
 		a := c.Start("a", func(cfg *engine.Config) {
 			forgetsDevices(cfg)
-			private.Of(cfg).SetClock(steady.Start(system, steady.State{Time: rightTime.UnixMilli()}))
+			cfg.SetClock(steady.Start(system, steady.State{Time: rightTime.UnixMilli()}))
 		})
 		require.NoError(t, a.AwaitReady(t.Context()))
 		create(t, a, "carts", "")

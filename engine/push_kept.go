@@ -37,8 +37,8 @@ func (tr *ackTracker) mustKeep(w *waiter) bool {
 
 // CheckDelivered says what has become of a write that a device keeps. The verdict Present is valid only without an error.
 // ErrNotAcknowledged means that no majority is known to have the write.
-func (p privateEngine) CheckDelivered(ctx context.Context, entry *lost.Entry) (lost.Verdict, error) {
-	e, sh, key := p.Owner, p.Owner.shared, string(entry.Key)
+func (e *Engine) CheckDelivered(ctx context.Context, entry *lost.Entry) (lost.Verdict, error) {
+	sh, key := e.shared, string(entry.Key)
 	t, err := e.readable(ctx, entry.Table)
 	if err != nil && !errors.Is(err, kv.ErrNoTable) {
 		return lost.Undecided, err
@@ -88,7 +88,7 @@ func (sh *sharedState) lacksKept(t *table, key, context string) bool {
 
 // checkDelivered is CheckLost for a write that a device keeps.
 func (e *Engine) checkDelivered(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {
-	verdict, err := privateEngine{e}.CheckDelivered(ctx, entry)
+	verdict, err := e.CheckDelivered(ctx, entry)
 	if errors.Is(err, kv.ErrNotAcknowledged) {
 		return lost.Answer{Verdict: lost.Undecided}, nil
 	}

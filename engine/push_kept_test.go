@@ -9,7 +9,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
@@ -19,7 +18,7 @@ import (
 func (s *shop) verdictOf(at *enginetest.Node, a push.Answer) lost.Verdict {
 	s.t.Helper()
 	question := lost.Entry{Table: "carts", TableID: a.TableID, Key: []byte("y"), Context: a.Context, IsDelivered: true}
-	answer, err := private.Of(at.Engine).CheckLost(s.t.Context(), &question)
+	answer, err := at.Engine.CheckLost(s.t.Context(), &question)
 	require.NoError(s.t, err)
 	return answer.Verdict
 }

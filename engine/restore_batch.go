@@ -10,7 +10,6 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/backend"
@@ -51,7 +50,7 @@ func (o *restoration) add(ctx context.Context, e *archive.Entry) error {
 		}
 		// The receipts stay, so that a device's repetition of a write is recognized. Their key must not get the value's stamps.
 		w.Fork = new(replica.Fork)
-		private.Of(e).Notes().Stamps = nil
+		e.Notes().Stamps = nil
 	case o.hasExpired(t, w.Fork.Siblings):
 		count.Expired++
 		if o.current.getsHistory {
@@ -66,7 +65,7 @@ func (o *restoration) add(ctx context.Context, e *archive.Entry) error {
 			return nil
 		}
 	}
-	if stamps := private.Of(e).Notes().Stamps; len(stamps) > 0 && o.shared.store.understands(level15) {
+	if stamps := e.Notes().Stamps; len(stamps) > 0 && o.shared.store.understands(level15) {
 		w.Author = &merge.Metadata{Notes: merge.NotesWithStamps(fieldstamp.List(stamps))}
 	}
 	o.batch, o.entries = append(o.batch, w), append(o.entries, e)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
@@ -22,7 +21,7 @@ import (
 // inspect validates one record during the first pass, before anything is written.
 func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 	o.measure(cmp.Or(r.Entry, r.ContentEntry, r.AbsentKey))
-	o.measureHistory(private.Of(&r).History())
+	o.measureHistory(r.History())
 	switch {
 	case r.Head != nil:
 		o.lineage = r.Head.Lineage

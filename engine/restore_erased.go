@@ -5,7 +5,6 @@ package engine
 import (
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/erasure"
 )
@@ -22,7 +21,7 @@ func (o *restoration) isErasedEntry(t *table, e *archive.Entry) bool {
 	for _, v := range e.Versions {
 		written = max(written, erasureTimeOf(v.Stamp))
 	}
-	return o.isErased(t, string(e.Key), erasure.Time(private.Of(e).Notes().Created), written)
+	return o.isErased(t, string(e.Key), erasure.Time(e.Notes().Created), written)
 }
 
 // isErased decides on a value by the times of its creation and of its last write. The creation time is 0 for long ago, but

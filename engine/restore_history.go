@@ -14,7 +14,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/format/archived"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/features/history"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/erasure"
@@ -27,7 +26,7 @@ func (e *Engine) beginHistoryExport(ctx context.Context, t *table, write func(*a
 		return nil, nil
 	}
 	if !e.isDriven { // a simulation cannot wait for the disk
-		source, _ := privateEngine{e}.HistorySource()
+		source, _ := e.HistorySource()
 		if _, err := source.Table(ctx, t.name); err != nil {
 			return nil, fmt.Errorf("back up the history of table %s: %w", t.name, err)
 		}
@@ -42,7 +41,7 @@ func (e *Engine) beginHistoryExport(ctx context.Context, t *table, write func(*a
 func historyWriter(to *archive.Writer) func(*archived.History) error {
 	return func(h *archived.History) error {
 		var r archive.Record
-		private.Of(&r).SetHistory(h)
+		r.SetHistory(h)
 		return to.Write(r)
 	}
 }
@@ -89,7 +88,7 @@ func (o *restoration) restoreHistory(ctx context.Context, was *restored) error {
 	}
 	into, isInTable := history.Import{Store: o.shared.history, Table: o.shared.historyOf(t)}, false
 	err = readBackup(ctx, o.from, func(r archive.Record) error {
-		switch h := private.Of(&r).History(); {
+		switch h := r.History(); {
 		case isInTable && (r.Table != nil || r.Consistent != nil || r.ContentTable != nil):
 			return errStopReading
 		case r.Table != nil:

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/kinds"
@@ -212,7 +211,7 @@ func (o *restoration) measure(e *archive.Entry) {
 	w := restoredWrite(*e)
 	if end := replica.ExpiryOf(w.Fork.Siblings); end.IsNever() || end.UnixMilli() > o.shared.time().UnixMilli() {
 		o.measureMemory(&w)
-		o.current.memory += int64(len(private.Of(e).Notes().Stamps))
+		o.current.memory += int64(len(e.Notes().Stamps))
 		if o.current.Options.Storage == kv.OnDisk {
 			o.current.disk.add(w.Key, w.Fork.Siblings)
 		}

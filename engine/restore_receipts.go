@@ -28,7 +28,6 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/receipt"
 	"github.com/kvnode/kvnode/engine/internal/replica"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/kv"
@@ -97,7 +96,7 @@ func (b *receiptBackup) read(ctx context.Context, key string) (*archive.Entry, e
 	if entry == nil {
 		entry, versions = &archive.Entry{Key: []byte(key)}, nil
 	}
-	notes := private.Of(entry).Notes()
+	notes := entry.Notes()
 	for _, r := range receipts {
 		isCurrent := len(versions) == 1 && versions[0].Dot == r.Dot
 		entry.Receipts = append(entry.Receipts, archive.Receipt{
@@ -131,7 +130,7 @@ func backUpDroppedReceipts(to *archive.Writer, t *table) error {
 		saved := archive.Receipt{User: r.User, Device: r.Device, Number: r.Mark, Time: r.Time, SendTime: r.SendTime}
 		key := fmt.Appendf(nil, "\x00watermark%x", hash128(append(r.Device[:], r.User...)))
 		entry := &archive.Entry{Key: key, Receipts: []archive.Receipt{saved}}
-		private.Of(entry).Notes().Watermarks = []uint64{r.Mark}
+		entry.Notes().Watermarks = []uint64{r.Mark}
 		if err := to.Write(archive.Record{AbsentKey: entry}); err != nil {
 			return err
 		}
@@ -158,7 +157,7 @@ func (t *table) watermarks() []receipt.Receipt {
 // returns the dots of the further mutations that this takes.
 func (sh *sharedState) restoreReceipts(rep *replica.Replica, key string, saved *archive.Entry, done replica.Written) (dots []clock.Dot) {
 	isVersionFree := done.New && len(done.Versions) == 1
-	watermarks := private.Of(saved).Notes().Watermarks
+	watermarks := saved.Notes().Watermarks
 	for i, s := range saved.Receipts {
 		r := receipt.Receipt{Sender: receipt.Sender{User: s.User, Device: s.Device}, Number: s.Number, ID: s.ID, Time: s.Time}
 		if i < len(watermarks) { // a backup of version 0.3.0 has none

@@ -13,7 +13,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
@@ -100,7 +99,7 @@ func TestSavedReceiptHasTheWatermarkOfItsWrite(t *testing.T) {
 		for r, err := range archive.Read(backUp(t, a)) {
 			require.NoError(t, err)
 			if r.Entry != nil {
-				saved = append(saved, private.Of(r.Entry).Notes().Watermarks...)
+				saved = append(saved, r.Entry.Notes().Watermarks...)
 			}
 		}
 		require.Len(t, saved, 1)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
@@ -22,7 +21,7 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 		return nil //nolint:nilerr // a table that is absent has no settings
 	}
 	active, hasHandler := o.shared.store.handler(present)
-	checksWrites := hasHandler && private.Of(active).ChecksWrites()
+	checksWrites := hasHandler && active.ChecksWrites()
 	if kinds.Of(saved.Options) != kinds.Of(present.options) {
 		return checkOtherKind(saved, present, checksWrites)
 	}

@@ -238,8 +238,8 @@ func (sv *spilledValues) store(found []replica.Spillable) ([]replica.Spillable, 
 }
 
 // ScratchStatus describes the values that are out of memory, or is nil if none has left.
-func (p privateEngine) ScratchStatus() *kv.ScratchStatus {
-	s := &p.Owner.shared.store.spill
+func (e *Engine) ScratchStatus() *kv.ScratchStatus {
+	s := &e.shared.store.spill
 	if !s.isOn.Load() {
 		return nil
 	}
@@ -250,8 +250,8 @@ func (p privateEngine) ScratchStatus() *kv.ScratchStatus {
 }
 
 // ScratchRoom says how much of the room on disk the spilled values have taken.
-func (p privateEngine) ScratchRoom() quota.Room {
-	s := &p.Owner.shared.store.spill
+func (e *Engine) ScratchRoom() quota.Room {
+	s := &e.shared.store.spill
 	folder := s.folder.Load()
 	if !s.isOn.Load() || folder.Room == nil {
 		return quota.Room{}

@@ -17,7 +17,6 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/scratch"
 	"github.com/kvnode/kvnode/internal/sync/feed/summary"
 	"github.com/kvnode/kvnode/internal/users/issuer"
@@ -121,7 +120,7 @@ func (c spilling) start(name string) {
 }
 
 func (c spilling) status(name string) *kv.ScratchStatus {
-	return private.Of(c.Node(name).Engine).ScratchStatus()
+	return c.Node(name).Engine.ScratchStatus()
 }
 
 // requireAll checks the field y of all documents at all nodes, and that none has read a value under a lock.
@@ -181,13 +180,13 @@ func TestCountsQuotasSumsAndScrubbingReadNoSpilledValue(t *testing.T) {
 		n, err := a.Count(t.Context(), "carts", kv.Query{})
 		require.NoError(t, err)
 		require.Equal(t, numDocuments, n)
-		ledger := private.Of(a.Engine).QuotaTable(&quota.Rules{Grants: []quota.Grant{{Template: template}}}, "carts").Ledger()
+		ledger := a.Engine.QuotaTable(&quota.Rules{Grants: []quota.Grant{{Template: template}}}, "carts").Ledger()
 		require.Equal(t, info(t, a, "carts").Bytes+numDocuments*quota.KeyOverhead, ledger.Size("anna/").Stored)
 		reader, err := a.OpenTableReader(t.Context(), "carts", 1)
 		require.NoError(t, err)
 		for i := range numDocuments {
 			var found summary.Entry
-			require.True(t, private.Of(reader).Summary(spillKey(i), &found))
+			require.True(t, reader.Summary(spillKey(i), &found))
 			require.Equal(t, xxh3.HashString(spillValue(i, 0)), found.ValueHash)
 		}
 		c.Pass(10 * time.Second)
@@ -287,10 +286,10 @@ func TestValuesStayInMemoryWhileTheScratchFileHasNoRoom(t *testing.T) {
 	withSpilling(t, "a", func(t *testing.T, c spilling) {
 		t.Helper()
 		d := c.disks["a"]
-		require.Less(t, private.Of(c.Node("a").Engine).QuotaRoom().Percent(), int64(10))
-		require.Zero(t, private.Of(c.Node("a").Engine).ScratchRoom().Percent())
+		require.Less(t, c.Node("a").Engine.QuotaRoom().Percent(), int64(10))
+		require.Zero(t, c.Node("a").Engine.ScratchRoom().Percent())
 		d.isFull.Store(true)
-		require.Zero(t, private.Of(c.Node("a").Engine).ScratchRoom().Allowance(0))
+		require.Zero(t, c.Node("a").Engine.ScratchRoom().Allowance(0))
 		var err error
 		for i := numDocuments; err == nil; i++ {
 			err = c.Node("a").Set(t.Context(), "carts", spillKey(i), []byte(spillValue(i, 0)))

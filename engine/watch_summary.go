@@ -6,14 +6,13 @@ import (
 	"encoding/base64"
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/sync/feed/summary"
 )
 
 // Summary describes what Get would return, and reuses the memory of out. That stays true until a Bookmark shows a change.
 // It returns false if the entry also depends on a handler or on the time, so that the caller needs Get.
-func (p privateTableReader) Summary(key string, out *summary.Entry) bool {
-	t := p.Owner.engine.shared.store.current(p.Owner.table)
+func (r TableReader) Summary(key string, out *summary.Entry) bool {
+	t := r.engine.shared.store.current(r.table)
 	v, hash, isSole := t.partition(key).soleHash(key)
 	isConstant := isSole && v.Ends.IsNever() && !t.hasTypedValues()
 	if !isConstant {
@@ -28,8 +27,8 @@ func (p privateTableReader) Summary(key string, out *summary.Entry) bool {
 }
 
 // Bookmark starts to track the changes of the keys that have one of the prefixes. The caller must close the result.
-func (p privateTableReader) Bookmark(prefixes ...string) summary.Bookmark {
-	return private.Of(p.Owner.table.log).Bookmark(prefixes...)
+func (r TableReader) Bookmark(prefixes ...string) summary.Bookmark {
+	return r.table.log.Bookmark(prefixes...)
 }
 
 func (p *partition) soleHash(key string) (replica.Version, uint64, bool) {

@@ -49,8 +49,8 @@ type busyDocuments struct {
 
 // ForceEarlySettlements makes every document busy, and takes every difference for typing. It is for the simulation, whose
 // documents have no prose. onSettlement is called before each early settlement.
-func (p privateConfig) ForceEarlySettlements(onSettlement func()) {
-	p.Owner.onForcedSettlement = onSettlement
+func (c *Config) ForceEarlySettlements(onSettlement func()) {
+	c.onForcedSettlement = onSettlement
 }
 
 // isEditOfDocument reports whether writes are a client's edit of one document, which may leave siblings.

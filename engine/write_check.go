@@ -13,7 +13,6 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/caller"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/base/turns"
 	"github.com/kvnode/kvnode/internal/model/backend"
@@ -54,8 +53,8 @@ func (s *store) alignChecksLocked() {
 	for _, t := range s.tables {
 		handler, hasHandler := s.facts.Handler(t.name, t.epoch, t.options.Handler)
 		shadow, hasShadow := s.facts.Shadow(t.name, t.epoch)
-		t.checks.isActive.Store(hasHandler && private.Of(handler).ChecksWrites())
-		t.checks.isShadowed.Store(hasShadow && private.Of(shadow).ChecksWrites() && handler.Merge == kv.MergeThreeWay)
+		t.checks.isActive.Store(hasHandler && handler.ChecksWrites())
+		t.checks.isShadowed.Store(hasShadow && shadow.ChecksWrites() && handler.Merge == kv.MergeThreeWay)
 	}
 }
 
@@ -63,7 +62,7 @@ func (t *table) hasAnyCheck() bool { return t.checks.isActive.Load() || t.checks
 
 // checkModeOfCheck refuses a handler record whose check would not see all writes.
 func checkModeOfCheck(h catalogue.Handler) error {
-	if private.Of(h).ChecksWrites() && h.Merge != kv.MergeThreeWay && !h.Disabled {
+	if h.ChecksWrites() && h.Merge != kv.MergeThreeWay && !h.Disabled {
 		return errCheckNeedsThreeWay
 	}
 	return nil
@@ -235,13 +234,13 @@ func (sh *sharedState) reportRefused(kind EventKind, t *table, rec catalogue.Han
 }
 
 // NumChecked returns how many checked writes have had an outcome at this node.
-func (p privateEngine) NumChecked(o writecheck.Outcome) uint64 {
-	return p.Owner.shared.store.counters.checks.Of(o).Load()
+func (e *Engine) NumChecked(o writecheck.Outcome) uint64 {
+	return e.shared.store.counters.checks.Of(o).Load()
 }
 
 // TablesAwaitingCheck returns kv.Status.WritesPostponed.
-func (p privateEngine) TablesAwaitingCheck() (names []string) {
-	s := p.Owner.shared.store
+func (e *Engine) TablesAwaitingCheck() (names []string) {
+	s := e.shared.store
 	for _, t := range s.tablesWhere(func(t *table) bool { return t.checks.isActive.Load() }) {
 		if h, _ := s.handler(t); h.Disabled || !s.hasModule(h.SHA256) {
 			names = append(names, t.name)

@@ -62,8 +62,6 @@ type Config struct {
 
 // Host checks and loads modules. It is safe for concurrent use.
 type Host struct {
-	hostMethods
-
 	config Config
 	// compiling is a semaphore that admits one compilation at a time, to bound their memory.
 	compiling chan struct{}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tetratelabs/wazero"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/plugins/abi"
 )
@@ -23,8 +22,6 @@ const hugePagesFrom = 1 << 20
 
 // Module is a compiled plugin with its pools of instances. It is safe for concurrent use.
 type Module struct {
-	moduleMethods
-
 	info     Info
 	limits   Limits
 	globals  []string
@@ -40,7 +37,7 @@ type Module struct {
 	functions *functionState
 	// configErr says why the module accepts no configuration, or is nil.
 	configErr error
-	// lastRules caches the result of rulesWith.
+	// lastRules caches the result of RulesWith.
 	lastRules atomic.Pointer[combinedRules]
 	// checksWrites means that the module exports check_write.
 	checksWrites bool
@@ -67,14 +64,6 @@ type Module struct {
 	closeErr   error
 	unregister func()
 }
-
-// privateModule has the methods of a Module that only kvnode's own packages can call.
-type privateModule struct{ Owner *Module }
-
-type moduleMethods = private.Methods[privateModule]
-
-// Only other packages use this field, through private.Of, which the linter cannot see.
-var _ = Module{}.moduleMethods
 
 // Info describes the module.
 func (m *Module) Info() Info { return m.info }

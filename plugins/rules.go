@@ -16,20 +16,17 @@ import (
 )
 
 // Rules returns what the module's merge_rules has returned, or nil if it is not linked with json-merge.
-func (p privateModule) Rules() []byte { return p.Owner.rules }
-
-// RulesWith is Rules in a table with a handler configuration.
-func (p privateModule) RulesWith(config []byte) []byte { return p.Owner.rulesWith(config) }
+func (m *Module) Rules() []byte { return m.rules }
 
 // takesTableRules reports whether the module has rules, and no configuration of its own. A table's configuration then has
 // further rules for json-merge, so that a table keeps its rules when it gets such a plugin.
 func (m *Module) takesTableRules() bool { return m.jsonMerge != nil && m.configErr != nil }
 
-// combinedRules is a result of rulesWith.
+// combinedRules is a result of RulesWith.
 type combinedRules struct{ config, rules []byte }
 
-// rulesWith returns the configuration of the module's copy of json-merge.
-func (m *Module) rulesWith(config []byte) []byte {
+// RulesWith is Rules in a table with a handler configuration. It configures the module's copy of json-merge.
+func (m *Module) RulesWith(config []byte) []byte {
 	if len(config) == 0 || !m.takesTableRules() {
 		return m.rules
 	}
@@ -60,7 +57,7 @@ func (m *Module) checkTableRules(ctx context.Context, config []byte) error {
 	if err := m.jsonMerge.CheckConfig(ctx, config); err != nil {
 		return err
 	}
-	refusal, err := m.tryRules(ctx, m.rulesWith(config))
+	refusal, err := m.tryRules(ctx, m.RulesWith(config))
 	if refusal != "" {
 		return fmt.Errorf("%w: together with the plugin's rules, %s", ErrHandlerConfig, refusal)
 	}
@@ -204,7 +201,7 @@ func (r *ruleMerge) mergeRange(ctx context.Context, versions []Version) (ownrule
 
 func (r *ruleMerge) mergePair(ctx context.Context, pair []Version) (ownrules.Result, error) {
 	in := *r.in
-	in.Versions, in.Config = pair, r.module.rulesWith(in.Config)
+	in.Versions, in.Config = pair, r.module.RulesWith(in.Config)
 	v, err := r.module.jsonMerge.Resolve(pluginlimits.Unmeasured(ctx), in)
 	r.jsonMergeFuel += v.Fuel
 	offer := ownrules.Result{Value: v.Value, Overlaps: v.Overlaps, NumOverlaps: v.NumOverlaps}

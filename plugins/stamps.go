@@ -39,7 +39,7 @@ func (m *Module) ListChanges(ctx context.Context, e Edit) (Changes, error) {
 		return Changes{}, fmt.Errorf("%w: %w", ErrNotListed, m.configErr)
 	}
 	if m.jsonMerge != nil {
-		e.Config = m.rulesWith(e.Config)
+		e.Config = m.RulesWith(e.Config)
 		return m.jsonMerge.ListChanges(pluginlimits.Unmeasured(ctx), e)
 	}
 	in := Input{Key: e.Key, Versions: []Version{{Value: e.Value}}, Base: &Version{Value: e.Base}, Config: e.Config}

@@ -4,22 +4,12 @@ import (
 	"context"
 	"errors"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/kv"
 )
 
-// privateHost has the methods of a Host that only this module can call.
-type privateHost struct{ Owner *Host }
-
-type hostMethods = private.Methods[privateHost]
-
-// Only other packages use this field, through private.Of, which the linter cannot see.
-var _ = Host{}.hostMethods
-
 // NearLimits returns the loaded modules whose recent calls have come near a limit.
-func (p privateHost) NearLimits() map[*Module][]kv.NearLimit {
-	h := p.Owner
+func (h *Host) NearLimits() map[*Module][]kv.NearLimit {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	all := map[*Module][]kv.NearLimit{}

@@ -11,14 +11,13 @@ import (
 )
 
 // ChecksWrites reports whether the module exports check_write.
-func (p privateModule) ChecksWrites() bool { return p.Owner.checksWrites }
+func (m *Module) ChecksWrites() bool { return m.checksWrites }
 
 // CheckWrite asks the module whether it accepts a write. A module without check_write accepts all. The call has the
 // limits of a conflict, and always starts from the state after initialisation. A write that is too large for it is refused.
 //
 // It returns a *Trap if the call was aborted, and ErrHost if this node cannot run it now.
-func (p privateModule) CheckWrite(ctx context.Context, w writecheck.Write) (writecheck.Result, error) {
-	m := p.Owner
+func (m *Module) CheckWrite(ctx context.Context, w writecheck.Write) (writecheck.Result, error) {
 	if !m.checksWrites {
 		return writecheck.Result{}, nil
 	}

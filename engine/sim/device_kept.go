@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
 )
@@ -47,7 +46,7 @@ func (n *node) checkDelivered(question *lost.Entry, tell func(lost.Verdict)) {
 		}
 	}
 	waits, err := n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) {
-		verdict, err = private.Of(e).CheckDelivered(ctx, question)
+		verdict, err = e.CheckDelivered(ctx, question)
 		return err
 	}, finish)
 	if n.wake(0); !waits {

@@ -9,4 +9,4 @@ package sim
 const countEarlySettlement = "early settlement"
 
 // SettleEarly makes the documents of a history with Edits or Devices busy.
-func (p privateOptions) SettleEarly() { p.Owner.settlesEarly = true }
+func (o *Options) SettleEarly() { o.settlesEarly = true }

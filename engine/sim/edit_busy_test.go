@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/sim"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 )
 
@@ -19,7 +18,7 @@ func TestEarlySettlementsLoseNoEdit(t *testing.T) {
 	for name, ordinary := range map[string]func(uint64) sim.Options{"edits": editOptions, "devices": quorumDeviceOptions} {
 		options := func(seed uint64) sim.Options {
 			o := ordinary(seed)
-			private.Of(&o).SettleEarly()
+			o.SettleEarly()
 			return o
 		}
 		t.Run(name, func(t *testing.T) {

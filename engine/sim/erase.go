@@ -11,7 +11,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/caller"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -56,7 +55,7 @@ func (h *history) eraseAtStart() {
 		return
 	}
 	for _, table := range []string{"carts", "lists", editTable, notesTable, stockTable} {
-		if err := private.Of(h.nodes[0].driver).MarkErased(table); err != nil {
+		if err := h.nodes[0].driver.MarkErased(table); err != nil {
 			h.fail("erase %s at the start: %w", table, err)
 		}
 	}

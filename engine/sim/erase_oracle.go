@@ -9,7 +9,6 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/sync/device/queue"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -81,7 +80,7 @@ func (k *erasedKey) storedAt(n *node) []*lateWrite {
 }
 
 func (k *erasedKey) knownAt(n *node) []*erasure {
-	latest := private.Of(n.driver).LatestErasure(erasedTable, k.name)
+	latest := n.driver.LatestErasure(erasedTable, k.name)
 	return slices.DeleteFunc(slices.Clone(k.erasures), func(e *erasure) bool { return e.mark > latest })
 }
 
@@ -136,7 +135,7 @@ func (n *node) asEditHolder() editHolder {
 
 func (s *erasers) noteErasure(n *node, k *erasedKey, seen []*lateWrite) {
 	s.w.counts[countErasure]++
-	e := &erasure{mark: private.Of(n.driver).LatestErasure(erasedTable, k.name), seen: seen, holders: []editHolder{n.asEditHolder()}}
+	e := &erasure{mark: n.driver.LatestErasure(erasedTable, k.name), seen: seen, holders: []editHolder{n.asEditHolder()}}
 	k.erasures = append(k.erasures, e)
 	s.w.note("%s has erased %s with the mark %d", n.name, k.name, e.mark)
 }
@@ -248,5 +247,5 @@ func (s *erasers) checkLaterEdits(n *node, k *erasedKey, d document) {
 // lacksStartMark reports whether a node does not know the erasure from the start, because it has begun again without
 // its data while the members that know it were away. Nothing shows that its values are not erased ones from a backup.
 func (n *node) lacksStartMark(table, key string) bool {
-	return n.w.counts[countErasedAtStart] > 0 && private.Of(n.driver).LatestErasure(table, key) == 0
+	return n.w.counts[countErasedAtStart] > 0 && n.driver.LatestErasure(table, key) == 0
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -36,18 +35,10 @@ const (
 	countRealRestore  = "restore of a backup with receipts"
 )
 
-type (
-	privateOptions struct{ Owner *Options }
-	optionsMethods = private.Methods[privateOptions]
-)
-
-// Only other packages use this field, through private.Of, which the linter cannot see.
-var _ = Options{}.optionsMethods
-
 // LimitToModel keeps a history with Edits or Devices inside the fault model. The level of its tables is kv.AckAll or
 // kv.AckQuorum. It implies Discs.
-func (p privateOptions) LimitToModel(level kv.AckLevel) {
-	p.Owner.modelLevel, p.Owner.Discs = level, true
+func (o *Options) LimitToModel(level kv.AckLevel) {
+	o.modelLevel, o.Discs = level, true
 }
 
 func (w *world) isInModel() bool { return w.options.modelLevel != "" }
@@ -232,7 +223,7 @@ func (w *world) mayRestore() bool {
 func (n *node) backUp(table string) []byte {
 	var file bytes.Buffer
 	_, err := n.driver.Call(func(ctx context.Context, e *engine.Engine) error {
-		return private.Of(e).BackUpWithoutCatchUp(ctx, &file, table)
+		return e.BackUpWithoutCatchUp(ctx, &file, table)
 	}, nil)
 	if err != nil {
 		return nil

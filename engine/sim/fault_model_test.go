@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/sim"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -19,7 +18,7 @@ var modelFlag = flag.Uint64("sim.model", testsize.Pick[uint64](2, enoughModelHis
 const enoughModelHistories = 40
 
 func insideModel(o sim.Options, level kv.AckLevel) sim.Options {
-	private.Of(&o).LimitToModel(level)
+	o.LimitToModel(level)
 	return o
 }
 

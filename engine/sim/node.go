@@ -10,7 +10,6 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -186,9 +185,9 @@ func (n *node) config(carried *engine.CarriedState) engine.Config {
 	if x := n.w.editors; x != nil && x.lateBytes > 0 {
 		cfg.LateBytes = x.lateBytes
 	}
-	private.Of(&cfg).SetBootstrapExpect(n.w.profile.bootstrapExpect)
+	cfg.SetBootstrapExpect(n.w.profile.bootstrapExpect)
 	if n.w.options.settlesEarly {
-		private.Of(&cfg).ForceEarlySettlements(func() { n.w.counts[countEarlySettlement]++ })
+		cfg.ForceEarlySettlements(func() { n.w.counts[countEarlySettlement]++ })
 	}
 	n.level = n.w.level()
 	cfg.Release = n.level

@@ -15,8 +15,6 @@ import (
 
 // Options select a history. The same options always give the same history.
 type Options struct {
-	optionsMethods
-
 	// Seed determines all random choices.
 	Seed uint64
 	// Nodes is the initial number of nodes, at most MaxNodes. If it is 0, the seed decides.
@@ -130,7 +128,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return report, nil
 	}
 	if hasUsualFaults && o.Seed/devicesOneIn%2 == 1 {
-		privateOptions{&o}.LimitToModel(kv.AckAll)
+		o.LimitToModel(kv.AckAll)
 	}
 	edits, err := runOne(ctx, o)
 	report.Counts.Add(edits.Counts)

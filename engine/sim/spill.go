@@ -1,9 +1,6 @@
 package sim
 
-import (
-	"github.com/kvnode/kvnode/internal/base/private"
-	"github.com/kvnode/kvnode/internal/base/scratch"
-)
+import "github.com/kvnode/kvnode/internal/base/scratch"
 
 const countSpilled = "step with values out of memory"
 
@@ -20,7 +17,7 @@ func (d *disk) Scratch() *scratch.Folder { return d.scratch }
 
 // countSpills notes that a node has values out of memory.
 func (n *node) countSpills() {
-	if n.w.options.Spills && private.Of(n.driver).NumSpilled() > 0 {
+	if n.w.options.Spills && n.driver.NumSpilled() > 0 {
 		n.w.counts[countSpilled]++
 	}
 }

@@ -28,7 +28,7 @@ func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption)
 		err = n.Router.WriteIncrement(ctx, e, to)
 	case increment.Erasures:
 		n.addStrongPosition(ctx, to)
-		err = private.Of(e).WriteErasures(ctx, to)
+		err = e.WriteErasures(ctx, to)
 	default:
 		err = fmt.Errorf("%w: operation %d of a continuous backup: upgrade the node", kv.ErrUnsupported, r.Operation)
 	}

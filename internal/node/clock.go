@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/steady"
 )
 
@@ -14,7 +13,7 @@ const clockSaveInterval = time.Minute
 // startClock gives the node's clock to the parts that keep something by age. Strong tables have their own, which cannot jump.
 func (n *Node) startClock(ctx context.Context) {
 	n.clock = steady.Start(steady.SystemOf(ctx), n.dir.LoadClock())
-	private.Of(&n.cfg.Engine).SetClock(n.clock)
+	n.cfg.Engine.SetClock(n.clock)
 	n.cfg.Journal.Now, n.cfg.Journal.Earliest = n.clock.Now, n.clock.Earliest
 }
 

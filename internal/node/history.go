@@ -10,7 +10,6 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/features/content"
 	"github.com/kvnode/kvnode/internal/features/content/source"
@@ -54,7 +53,7 @@ func (n *Node) History(ctx context.Context, table string) (*history.Service, err
 
 func newHistoryLink(n *Node, i *incarnation) *historyLink {
 	l := &historyLink{bus: i.bus, memory: n.memory}
-	l.source, l.inUse = private.Of(i.engine).HistorySource()
+	l.source, l.inUse = i.engine.HistorySource()
 	l.service = history.NewService(history.Config{Name: n.cfg.Name, Engine: l.source, Call: l.call, Owner: n.ownerOf})
 	return l
 }

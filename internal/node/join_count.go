@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/bus"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/wait"
 )
 
@@ -31,7 +30,7 @@ type joinCount struct {
 
 // configureBootstrap tells the engine how many empty nodes start a cluster.
 func (n *Node) configureBootstrap() {
-	engineCfg := private.Of(&n.cfg.Engine)
+	engineCfg := &n.cfg.Engine
 	engineCfg.SetBootstrapExpect(n.cfg.BootstrapExpect)
 	if len(n.cfg.Bus.Join) == 0 {
 		return

@@ -7,7 +7,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/server/health"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -15,7 +14,7 @@ import (
 // memoryStatus reads the node's gauges of memory.
 func (n *Node) memoryStatus(e *engine.Engine) *kv.MemoryStatus {
 	s := n.dataStatus(e)
-	s.Scratch = private.Of(e).ScratchStatus()
+	s.Scratch = e.ScratchStatus()
 	s.Uses = map[string]int64{}
 	for use, bytes := range n.memory.Usage() {
 		s.Uses[string(use)] = bytes

@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -28,7 +27,7 @@ func (n *Node) ReportBackup(ctx context.Context, report kv.BackupReport) error {
 	if err != nil {
 		return err
 	}
-	return private.Of(e).ReportBackup(ctx, report)
+	return e.ReportBackup(ctx, report)
 }
 
 // ForgetBackup makes the cluster stop expecting a continuous backup.
@@ -37,5 +36,5 @@ func (n *Node) ForgetBackup(ctx context.Context, destination string) error {
 	if err != nil {
 		return err
 	}
-	return private.Of(e).ForgetBackup(ctx, destination)
+	return e.ForgetBackup(ctx, destination)
 }

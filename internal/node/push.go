@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
@@ -31,7 +30,7 @@ func (n *Node) CheckLost(ctx context.Context, entry *lost.Entry) (lost.Answer, e
 	if e == nil {
 		return lost.Answer{}, kv.ErrNotReady
 	}
-	return private.Of(e).CheckLost(ctx, entry)
+	return e.CheckLost(ctx, entry)
 }
 
 // PlanRecovery returns the write that brings a lost entry back.
@@ -44,5 +43,5 @@ func (n *Node) PlanRecovery(ctx context.Context, entry *lost.Entry) (lost.Recove
 	if err != nil {
 		return lost.Recovery{}, err
 	}
-	return private.Of(e).PlanRecovery(ctx, entry, i.history.service)
+	return e.PlanRecovery(ctx, entry, i.history.service)
 }

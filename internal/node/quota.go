@@ -20,7 +20,7 @@ var _ quota.Node = (*Node)(nil)
 // QuotaTable implements quota.Node.
 func (n *Node) QuotaTable(name string) quota.Table {
 	if e := n.Engine(); e != nil && e.Ready() {
-		return private.Of(e).QuotaTable(private.Of(n.credentials.Users).QuotaRules(), name)
+		return e.QuotaTable(private.Of(n.credentials.Users).QuotaRules(), name)
 	}
 	return nil
 }
@@ -28,7 +28,7 @@ func (n *Node) QuotaTable(name string) quota.Table {
 // Ledgers yields the ledgers of all counted tables, by name.
 func (n *Node) Ledgers() iter.Seq2[string, *quota.Ledger] {
 	if e := n.Engine(); e != nil && e.Ready() {
-		return private.Of(e).QuotaLedgers(private.Of(n.credentials.Users).QuotaRules())
+		return e.QuotaLedgers(private.Of(n.credentials.Users).QuotaRules())
 	}
 	return func(func(string, *quota.Ledger) bool) {}
 }
@@ -36,7 +36,7 @@ func (n *Node) Ledgers() iter.Seq2[string, *quota.Ledger] {
 // MemoryRoom implements quota.Node. Once values leave memory, it is the room on disk if that is fuller.
 func (n *Node) MemoryRoom() quota.Room {
 	if e := n.Engine(); e != nil {
-		memory, disk := private.Of(e).QuotaRoom(), private.Of(e).ScratchRoom()
+		memory, disk := e.QuotaRoom(), e.ScratchRoom()
 		if disk.Percent() > memory.Percent() {
 			return disk
 		}
@@ -62,7 +62,7 @@ func (n *Node) ownerOf(table, key string) (prefix string, limit int64) {
 // maintainLedgers starts to count new tables, whose users may write only at other nodes, and releases collected chunks.
 func (n *Node) maintainLedgers(e *engine.Engine) {
 	var bytes int64
-	for _, ledger := range private.Of(e).QuotaLedgers(private.Of(n.credentials.Users).QuotaRules()) {
+	for _, ledger := range e.QuotaLedgers(private.Of(n.credentials.Users).QuotaRules()) {
 		ledger.ReleaseGarbage(n.Content.CollectedUntil())
 		bytes += ledger.Bytes()
 	}
@@ -79,8 +79,8 @@ func (n *Node) endUserRoom(e *engine.Engine) (all []kv.EndUserRoom) {
 			all = append(all, kv.EndUserRoom{Resource: resource, Percent: int(room.Percent()), Largest: largest})
 		}
 	}
-	add("memory", private.Of(e).QuotaRoom(), quota.Size.Memory)
-	add("disk", private.Of(e).ScratchRoom(), quota.Size.Memory)
+	add("memory", e.QuotaRoom(), quota.Size.Memory)
+	add("disk", e.ScratchRoom(), quota.Size.Memory)
 	add("content", n.ChunkRoom(), func(s quota.Size) int64 { return s.Chunks })
 	return all
 }
@@ -89,7 +89,7 @@ func (n *Node) largestPrefixes(e *engine.Engine, part func(quota.Size) int64) (l
 	bySize := func(a, b kv.PrefixSize) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), strings.Compare(a.Table, b.Table), strings.Compare(a.Prefix, b.Prefix))
 	}
-	for table, ledger := range private.Of(e).QuotaLedgers(private.Of(n.credentials.Users).QuotaRules()) {
+	for table, ledger := range e.QuotaLedgers(private.Of(n.credentials.Users).QuotaRules()) {
 		ledger.Each(func(prefix string, size quota.Size) {
 			p := kv.PrefixSize{Table: table, Prefix: prefix, Bytes: part(size)}
 			if at, _ := slices.BinarySearchFunc(largest, p, bySize); p.Bytes > 0 && at < numLargestPrefixes {

@@ -105,7 +105,7 @@ func (h spacesHost) CatchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return private.Of(m).CatchUp(ctx)
+	return m.CatchUp(ctx)
 }
 
 func (h spacesHost) Transact(ctx context.Context, do func(spaces.Tx) error) error {
@@ -143,7 +143,7 @@ func (h spacesHost) IsErased(names []string, prefix string) (bool, error) {
 	if e == nil || !e.Ready() {
 		return false, kv.ErrNotReady
 	}
-	return private.Of(e).IsErased(names, prefix), nil
+	return e.IsErased(names, prefix), nil
 }
 
 func (h spacesHost) Keys(ctx context.Context, table, prefix string) iter.Seq2[kv.Entry, error] {
@@ -184,7 +184,7 @@ func (s *membersSnapshot) Position() spaces.Position { return s.position }
 func (s *membersSnapshot) Close() { s.view.Close() }
 
 func (s *membersSnapshot) Sync(ctx context.Context) error {
-	return private.Of(s.member).Sync(ctx)
+	return s.member.Sync(ctx)
 }
 
 func (s *membersSnapshot) Changes(after uint64, visit func(*kv.Entry)) error {

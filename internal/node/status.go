@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/node/handlers"
 	"github.com/kvnode/kvnode/kv"
@@ -24,7 +23,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		n.addSecurityStatus(i, &status)
 		if status.Ready { // listing the plugins would wait for that
 			status.NearLimits = handlers.NearLimits(ctx, e.Plugins, i.host, n.Functions.Host())
-			status.Unwritable = private.Of(e).UnwritableTables()
+			status.Unwritable = e.UnwritableTables()
 		}
 		status.Ready, status.Content = status.Ready && i.contentLink.Ready(), i.contentLink.Status()
 		if problem := i.bus.Health(); problem != nil {
@@ -33,8 +32,8 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	}
 	status.Disc, status.Consistent = n.diskProblems(), n.Strong.Health(ctx)
 	disk, _ := n.dir.Stats()
-	status.WritesPostponed = private.Of(e).TablesAwaitingCheck()
-	status.Backups = private.Of(e).Backups()
+	status.WritesPostponed = e.TablesAwaitingCheck()
+	status.Backups = e.Backups()
 	status.MemoryBytes, status.DiskFreeBytes = MemoryBytes(), disk.FreeBytes
 	status.Memory = n.memoryStatus(e)
 	n.addSpacesStatus(ctx, &status)

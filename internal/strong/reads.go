@@ -21,7 +21,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/strong/shard"
 	"github.com/kvnode/kvnode/internal/strong/store"
 )
@@ -120,7 +119,7 @@ func (rs *reads) serve(r *shard.Replica, s *shard.Status, disk *store.Buffer, no
 // awaitSync requests a sync of the replica, once, and reports whether it has finished.
 func (q *read) awaitSync(r *shard.Replica, disk *store.Buffer) bool {
 	if q.synced == 0 && r.IsServing() {
-		q.synced = private.Of(r).Sync()
+		q.synced = r.Sync()
 	}
 	return q.synced != 0 && disk.IsWritten(q.synced)
 }

@@ -4,7 +4,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/strong/internal/multiraft"
 	"github.com/kvnode/kvnode/internal/strong/shard"
 	"github.com/kvnode/kvnode/internal/strong/store"
@@ -47,8 +46,6 @@ type (
 // Call is a client's request: a write (Request), a bootstrap (Birth), a Recovery, or otherwise a
 // Read. It gets exactly one Reply.
 type Call struct {
-	callMethods
-
 	// ID is returned in the reply. It must not be 0.
 	ID    uint64
 	Shard shard.ID
@@ -76,18 +73,9 @@ type Call struct {
 	awaitsSync bool
 }
 
-// privateCall has the methods that only this module calls.
-type (
-	privateCall struct{ Owner Call }
-	callMethods = private.Methods[privateCall]
-)
-
-var _ = Call{}.callMethods // only other packages use it, through private.Of
-
 // Synced returns a call whose local read waits until the state that the replica had at its start is on disk. Local reads
 // otherwise go back after a crash, until a leader says what was committed.
-func (w privateCall) Synced() Call {
-	call := w.Owner
+func (call Call) Synced() Call {
 	call.awaitsSync = true
 	return call
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/plugintools/project"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
@@ -83,7 +82,7 @@ func (sh *commands) pluginNew(c *cli.Context) error {
 }
 
 func createWithRules(dir, name, lang string) (project.Project, []string, error) {
-	return private.Of(project.Project{Dir: dir, Name: name, Lang: lang}).CreateWithRules()
+	return project.Project{Dir: dir, Name: name, Lang: lang}.CreateWithRules()
 }
 
 func (sh *commands) noteHandlerSteps(p project.Project) {

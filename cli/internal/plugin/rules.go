@@ -11,7 +11,6 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/format/wasmsection"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/mergerules"
 	"github.com/kvnode/kvnode/internal/model/ownrules"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
@@ -36,7 +35,7 @@ func (sh *commands) warnOfUnusedCheck(w offlineModule, isThreeWay bool) {
 
 // warnOfUnmatchedRules warns of the paths of a module's rules that no document of the fixtures has.
 func (sh *commands) warnOfUnmatchedRules(m *plugins.Module, cases []fixture.Case) {
-	rules := mergerules.Parse(string(private.Of(m).Rules()))
+	rules := mergerules.Parse(string(m.Rules()))
 	if len(rules) == 0 {
 		return
 	}
@@ -61,7 +60,7 @@ func valuesOf(cases []fixture.Case) (values [][]byte) {
 		if c.Base != nil {
 			values = append(values, c.Base.Value)
 		}
-		if w := private.Of(&c).Write(); w != nil {
+		if w := c.Write(); w != nil {
 			values = append(values, w.Before, w.After)
 		}
 	}
@@ -129,7 +128,7 @@ func (p *shownPlugin) askForRules(ctx context.Context) error {
 	if m, err := host.Load(ctx, p.linked, handlers.HostLimits(p.Limits)); err != nil {
 		p.ModuleError = err.Error()
 	} else {
-		p.Rules = json.RawMessage(mergerules.Parse(string(private.Of(m).Rules())).String())
+		p.Rules = json.RawMessage(mergerules.Parse(string(m.Rules())).String())
 	}
 	return host.Close(ctx)
 }

@@ -20,7 +20,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/dev/test/sumhandler"
 	"github.com/kvnode/kvnode/internal/server/health"
@@ -42,16 +41,8 @@ const (
 	shortCall = time.Second
 )
 
-type (
-	privateOptions struct{ Owner *Options }
-	optionsMethods = private.Methods[privateOptions]
-)
-
-// Only other packages use this field, through private.Of, which the linter cannot see.
-var _ = Options{}.optionsMethods
-
 // LimitToModel replaces the workload and the faults with those of the fault model. It implies OnDisc.
-func (p privateOptions) LimitToModel() { p.Owner.isInModel, p.Owner.OnDisc = true, true }
+func (o *Options) LimitToModel() { o.isInModel, o.OnDisc = true, true }
 
 // stockWorkload is the state of such a run.
 type stockWorkload struct {

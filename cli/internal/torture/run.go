@@ -20,8 +20,6 @@ import (
 
 // Options configure a run. Program and Logs are required; other zero fields take their defaults.
 type Options struct {
-	optionsMethods
-
 	// Program is the path of the binary whose command "start" runs a node.
 	Program string
 	// Logs is an existing directory for the nodes' logs and the log of episodes and violations.

@@ -15,7 +15,6 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/formoptions"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/internal/torture"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -58,7 +57,7 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 		},
 	}
 	if c.Bool("fault-model") {
-		private.Of(&o).LimitToModel()
+		o.LimitToModel()
 	}
 	report, err := torture.Run(formoptions.With(c.Context, forms), o)
 	bar.Stop()

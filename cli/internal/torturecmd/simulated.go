@@ -14,7 +14,6 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/engine/sim"
-	"github.com/kvnode/kvnode/internal/base/private"
 	strongsim "github.com/kvnode/kvnode/internal/strong/sim"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -58,7 +57,7 @@ func (sh *commands) tortureSimulated(c *cli.Context) error {
 // runInModel plays a history of edits inside the fault model. One in three has devices.
 func runInModel(ctx context.Context, o sim.Options) (sim.Report, error) {
 	o.Edits, o.Devices = true, o.Seed%3 == 0
-	private.Of(&o).LimitToModel(kv.AckAll)
+	o.LimitToModel(kv.AckAll)
 	return sim.Run(ctx, o)
 }
 

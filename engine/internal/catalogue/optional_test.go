@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -80,12 +79,12 @@ func TestConfigurationAndLimitsPerByteAreAddedToTheReleasedBytes(t *testing.T) {
 
 func TestRecordsOfAModuleWithACheckSaySo(t *testing.T) {
 	limits := kv.Limits{MemoryBytes: 1 << 20, Fuel: 1000}
-	p := private.Of(catalogue.Plugin{
+	p := catalogue.Plugin{
 		Name: "sum", SHA256: "ab", Number: 1, Size: 2, Chunks: 3, Time: 4, Limits: limits, Given: 5, Rewriter: 4, Imports: []string{"i"}, Check: []byte("{}"),
-	}).WithCheck()
+	}.WithCheck()
 	h := p.Handler(1, 3)
 	h.Epoch, h.Disabled = 2, true
-	require.True(t, private.Of(h).ChecksWrites())
+	require.True(t, h.ChecksWrites())
 	requireEncoding(t, "8c"+releasedHandler+"6060f5", h)
 	p.Rewriter = 6
 	requireEncoding(t, "8e"+releasedPlugin+"f4f4f5", p)

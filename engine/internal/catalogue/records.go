@@ -31,8 +31,6 @@ const (
 // at activation; while the module is installed, the ones in its Plugin record apply. See
 // [Facts.AsInstalled].
 type Handler struct {
-	handlerMethods
-
 	_          struct{} `cbor:",toarray"`
 	TableEpoch uint64
 	Plugin     string
@@ -53,8 +51,6 @@ type Handler struct {
 
 // Plugin describes an installed module. Its bytes are in the KeyModule records.
 type Plugin struct {
-	pluginMethods
-
 	_        struct{} `cbor:",toarray"`
 	Name     string
 	SHA256   string

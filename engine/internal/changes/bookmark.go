@@ -31,8 +31,8 @@ type bookmark struct {
 }
 
 // Bookmark returns a bookmark at the present. Changes are tracked until it is closed.
-func (p privateLog) Bookmark(prefixes ...string) summary.Bookmark {
-	b := &bookmark{owner: p.Owner.currentBookmarked()}
+func (l *Log) Bookmark(prefixes ...string) summary.Bookmark {
+	b := &bookmark{owner: l.currentBookmarked()}
 	b.at = b.owner.numChanges.Load()
 	for _, prefix := range prefixes { // there may be thousands, so writers get the lock in between
 		b.filters = append(b.filters, b.owner.add(prefix))

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine/internal/keyed"
-	"github.com/kvnode/kvnode/internal/base/private"
 )
 
 const (
@@ -36,8 +35,6 @@ const (
 // Log holds the changed keys of a table, each at the offset of its latest change. The zero Log is
 // empty and ready to use. It is safe for concurrent use and never waits for a reader.
 type Log struct {
-	logMethods
-
 	// budget is nil unless the log shares one. charged is the size last reported to it.
 	budget  *Budget
 	charged atomic.Int64
@@ -74,14 +71,6 @@ type Log struct {
 	// retained is nil unless RetainFrom has set it.
 	retained *age
 }
-
-// privateLog has the methods that only this module calls; see package private.
-type (
-	privateLog struct{ Owner *Log }
-	logMethods = private.Methods[privateLog]
-)
-
-var _ = Log{}.logMethods // only other packages use it, through private.Of
 
 // slot is one offset in the log. It is outdated once its record has moved to a later offset.
 type slot struct {
@@ -187,8 +176,7 @@ func (l *Log) Len() int {
 
 // RetainFrom keeps the changes that a reader has yet to read for a day, or until the next call, within the log's bounds.
 // Otherwise a backup whose upload takes longer than Retention would have to start over, again and again.
-func (p privateLog) RetainFrom(r *Reader) {
-	l := p.Owner
+func (l *Log) RetainFrom(r *Reader) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.retained = &age{offset: r.offset} // Age dates it

@@ -6,7 +6,6 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/internal/base/private"
 )
 
 // The edit log hands the edits of clients to a table's history. It holds them only until the next disk batch.
@@ -23,7 +22,6 @@ const (
 
 // LoggedEdit is a client's edit or, with the value merge.Expired, the expiry of a key. It is for package engine.
 type LoggedEdit struct {
-	loggedEditMethods
 	merge.Record
 
 	Key string
@@ -38,42 +36,29 @@ type LoggedEdit struct {
 	delivery       string
 }
 
-type (
-	privateLoggedEdit struct{ Owner *LoggedEdit }
-	loggedEditMethods = private.Methods[privateLoggedEdit]
-	privateWrite      struct{ Owner *Write }
-	writeMethods      = private.Methods[privateWrite]
-)
-
-// Only package engine calls these methods, which the linter cannot see.
-var (
-	_ = LoggedEdit{loggedEditMethods: loggedEditMethods{}}
-	_ = Write{writeMethods: writeMethods{}}
-)
-
 // SetDelivery describes how a device has sent the write. The replica only passes that to its edit log.
-func (p privateWrite) SetDelivery(delivery string) { p.Owner.delivery = delivery }
+func (w *Write) SetDelivery(delivery string) { w.delivery = delivery }
 
 // SetDeliveryToKeep is SetDelivery for a write that the edit log must list even if it changes nothing.
-func (p privateWrite) SetDeliveryToKeep(delivery string) {
-	p.Owner.delivery = delivery
-	p.Owner.isAlwaysListed = true
+func (w *Write) SetDeliveryToKeep(delivery string) {
+	w.delivery = delivery
+	w.isAlwaysListed = true
 }
 
 // Delivery returns what SetDelivery has said.
-func (p privateWrite) Delivery() string { return p.Owner.delivery }
+func (w *Write) Delivery() string { return w.delivery }
 
 // Delivery returns what SetDelivery has said about a local write.
-func (p privateLoggedEdit) Delivery() string { return p.Owner.delivery }
+func (e *LoggedEdit) Delivery() string { return e.delivery }
 
 // Previous returns the version that has expired or, for a late edit at this node, the key's only version. It may be nil.
-func (p privateLoggedEdit) Previous() *Version { return p.Owner.previous }
+func (e *LoggedEdit) Previous() *Version { return e.previous }
 
 // NewExpiry returns the edit's expiry time, unless the key had that already.
-func (p privateLoggedEdit) NewExpiry() Instant { return p.Owner.newExpiry }
+func (e *LoggedEdit) NewExpiry() Instant { return e.newExpiry }
 
 // IsLate reports whether the edit's base may differ from what the key had.
-func (p privateLoggedEdit) IsLate() bool { return p.Owner.isLate }
+func (e *LoggedEdit) IsLate() bool { return e.isLate }
 
 // compareWith sets what follows from the key's versions before the edit. ends is the edit's expiry time.
 func (e *LoggedEdit) compareWith(old []Version, ends Instant) {

@@ -13,8 +13,6 @@ import (
 
 // Write describes a local mutation of one key.
 type Write struct {
-	writeMethods
-
 	Key string
 	// Value is copied.
 	Value []byte

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/plugins"
 )
@@ -67,7 +66,7 @@ func (s *suite) checkRules(ctx context.Context, probe *plugins.Module) ([]Check,
 	}
 	for _, c := range checkWriteCases() {
 		check := Check{Name: "check_write: " + c.name}
-		got, err := private.Of(probe).CheckWrite(ctx, c.write)
+		got, err := probe.CheckWrite(ctx, c.write)
 		switch trap, isTrap := errors.AsType[*plugins.Trap](err); {
 		case isTrap:
 			check.Failure = "it traps: " + trap.Reason

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/ownrules"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/plugins"
@@ -68,11 +67,11 @@ func TestTheWATReadmeHasARuleAndACheck(t *testing.T) {
 		`{"a":0,"paid":[0]}`: "", `{"paid":[0],"pa":1,"paid2":1,"said":1}`: "",
 	} {
 		w := writecheck.Write{Before: []byte(`{"a":0,"paid":[0]}`), After: []byte(after)}
-		got, err := private.Of(m).CheckWrite(t.Context(), w)
+		got, err := m.CheckWrite(t.Context(), w)
 		require.NoError(t, err)
 		require.Empty(t, got.Refusal)
 		w.User.IsEndUser = true
-		got, err = private.Of(m).CheckWrite(t.Context(), w)
+		got, err = m.CheckWrite(t.Context(), w)
 		require.NoError(t, err)
 		require.Equal(t, want, got.Refusal, after)
 	}

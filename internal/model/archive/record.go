@@ -79,8 +79,6 @@ func newestMajor() (major int) {
 // Record is one item of an archive. One field is set, or none for a history or a kind of record from
 // a later minor version.
 type Record struct {
-	recordMethods
-
 	// Head is the first record, and occurs once.
 	Head *Head `cbor:"1,keyasint,omitempty"`
 	// Plugin is an installed module. All come before the first table.
@@ -278,8 +276,6 @@ type Handler struct {
 
 // Entry is a key with all its versions.
 type Entry struct {
-	entryMethods
-
 	Key []byte `cbor:"1,keyasint"`
 	// Versions are in canonical order. At least one is not a delete.
 	Versions []Version `cbor:"2,keyasint"`

@@ -9,7 +9,6 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/internal/base/format/archived"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/archive"
 )
 
@@ -71,7 +70,7 @@ func (w *Writer) WriteEntry(key string, e *archive.Entry) error {
 	if e == nil {
 		e = &archive.Entry{Key: []byte(key)}
 	}
-	return w.Write(Record{Entry: e, Notes: *private.Of(e).Notes()})
+	return w.Write(Record{Entry: e, Notes: *e.Notes()})
 }
 
 // WriteHistory writes a part of a key's history.

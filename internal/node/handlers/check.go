@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/plugins"
 )
@@ -15,7 +14,7 @@ var _ writecheck.Handler = handler{}
 // CheckWrite implements writecheck.Handler.
 func (h handler) CheckWrite(ctx context.Context, w writecheck.Write) (writecheck.Result, error) {
 	w.Config = h.config
-	result, err := private.Of(h.module).CheckWrite(ctx, w)
+	result, err := h.module.CheckWrite(ctx, w)
 	if trap, isTrap := errors.AsType[*plugins.Trap](err); isTrap {
 		return writecheck.Result{Fuel: trap.Fuel}, &engine.Trap{Reason: trap.Reason, Fuel: trap.Fuel}
 	}

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 )
@@ -18,7 +17,7 @@ func NearLimits(ctx context.Context, list func(context.Context) ([]kv.PluginInfo
 	byModule := map[*plugins.Module][]kv.NearLimit{}
 	for _, host := range hosts {
 		if host != nil {
-			maps.Copy(byModule, private.Of(host).NearLimits())
+			maps.Copy(byModule, host.NearLimits())
 		}
 	}
 	if len(byModule) == 0 {

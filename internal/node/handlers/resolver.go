@@ -12,7 +12,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/internal/plugintools/builtin"
@@ -121,7 +120,7 @@ func (h handler) WithConfig(config string) engine.LoadedHandler {
 }
 
 // Rules returns the configuration of json-merge within a plugin that has rules of its own, and otherwise "".
-func (h handler) Rules() string { return string(private.Of(h.module).RulesWith(h.config)) }
+func (h handler) Rules() string { return string(h.module.RulesWith(h.config)) }
 
 // Doubt implements engine.PurityReporter.
 func (h handler) Doubt() error { return h.module.Doubt() }

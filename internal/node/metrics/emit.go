@@ -114,7 +114,7 @@ func emitEngine(emit emitFunc, s engine.Stats) {
 
 func emitChecks(emit emitFunc, e *engine.Engine) {
 	for _, outcome := range []writecheck.Outcome{writecheck.Accepted, writecheck.Refused, writecheck.Trapped, writecheck.Postponed} {
-		emit("write_checks_total", float64(private.Of(e).NumChecked(outcome)), string(outcome))
+		emit("write_checks_total", float64(e.NumChecked(outcome)), string(outcome))
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/logqueue"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/features/redis/largekeys"
 	"github.com/kvnode/kvnode/internal/model/requeststats"
 	"github.com/kvnode/kvnode/internal/node/datadir"
@@ -161,7 +160,7 @@ func (m *Node) Collect(ch chan<- prometheus.Metric) {
 	emit("end_user_room_used_ratio", float64(n.Quota.MemoryRoom().Percent())/100, "memory")
 	emit("end_user_room_used_ratio", float64(n.Quota.ChunkRoom().Percent())/100, "content")
 	emitDisk(emit, n.Dir)
-	for _, b := range private.Of(now.Engine).Backups() {
+	for _, b := range now.Engine.Backups() {
 		emit("backup_behind_seconds", b.Behind.Seconds(), b.Destination)
 		emit("backup_silence_seconds", b.Silence.Seconds(), b.Destination)
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/kinds"
@@ -128,7 +127,7 @@ func (s Source) resume(ctx context.Context, t feed.Table, token string, prefixes
 }
 
 func (s Source) open(ctx context.Context, t feed.Table, since string, prefixes ...string) (feed.Log, error) {
-	log, err := private.Of(s.Engine).OpenChangeLogOf(ctx, t.Name, engine.EpochOf(s.Engine, t.Name, t.ID), since, prefixes...)
+	log, err := s.Engine.OpenChangeLogOf(ctx, t.Name, engine.EpochOf(s.Engine, t.Name, t.ID), since, prefixes...)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/features/content/source"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/increment"
@@ -20,7 +19,7 @@ import (
 func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
 	e, err := r.host.AwaitEngine(ctx)
 	if err == nil {
-		err = private.Of(e).CheckNoLoss()
+		err = e.CheckNoLoss()
 	}
 	if err != nil {
 		return err
@@ -32,11 +31,11 @@ func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 
 // WriteIncrement is like Backup, for an increment of a continuous backup. It does not close the writer.
 func (r *Router) WriteIncrement(ctx context.Context, e *engine.Engine, to *increment.Writer) error {
-	if err := private.Of(e).CheckNoLoss(); err != nil {
+	if err := e.CheckNoLoss(); err != nil {
 		return err
 	}
 	return r.withSnapshots(ctx, nil, func(section engine.BackupSection, snapshots []Snapshot) error {
-		if err := private.Of(e).BeginIncrement(ctx, to, section); err != nil || to.IsForOtherCluster() {
+		if err := e.BeginIncrement(ctx, to, section); err != nil || to.IsForOtherCluster() {
 			return err
 		}
 		for _, s := range snapshots {

@@ -39,7 +39,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/internal/plugintools/fixture"
 	"github.com/kvnode/kvnode/kv"
@@ -275,7 +274,7 @@ func separate(cases []fixture.Case) (conflicts, sequences, writes []fixture.Case
 		switch {
 		case c.Sequence != nil:
 			sequences = append(sequences, c)
-		case private.Of(&c).Write() != nil:
+		case c.Write() != nil:
 			writes = append(writes, c)
 		default:
 			conflicts = append(conflicts, c)

@@ -14,7 +14,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/mergerules"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/internal/plugintools/fixture"
@@ -26,7 +25,7 @@ const propRuleTypes = "rule-types"
 // rules returns the plugin's configuration of json-merge, or nil if it merges whole values itself.
 func (k *checker) rules() []byte {
 	if m, ok := k.subject.Reused.(*plugins.Module); ok {
-		return private.Of(m).Rules()
+		return m.Rules()
 	}
 	return nil
 }

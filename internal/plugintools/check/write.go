@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/internal/base/format/jsonchanges"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/internal/plugintools/fixture"
 	"github.com/kvnode/kvnode/plugins"
@@ -34,7 +33,7 @@ type decision struct {
 // examineWrites returns the properties of check_write, if the module exports it or has fixtures for it.
 func (k *checker) examineWrites(ctx context.Context, fixtures, recorded []fixture.Case) ([]Property, error) {
 	m, ok := k.subject.Reused.(*plugins.Module)
-	hasCheck := ok && private.Of(m).ChecksWrites()
+	hasCheck := ok && m.ChecksWrites()
 	if !hasCheck && len(fixtures) == 0 {
 		return nil, nil
 	}
@@ -67,7 +66,7 @@ func (c *writeChecker) call(ctx context.Context, w writecheck.Write) (decision, 
 	if err := ctx.Err(); err != nil {
 		return decision{}, err
 	}
-	result, err := private.Of(c.module).CheckWrite(ctx, w)
+	result, err := c.module.CheckWrite(ctx, w)
 	d := decision{refusal: result.Refusal, fuel: result.Fuel}
 	if trap, ok := errors.AsType[*plugins.Trap](err); ok {
 		d, err = decision{trap: trap.Reason, fuel: trap.Fuel}, nil
@@ -118,7 +117,7 @@ func (c *writeChecker) minimise(ctx context.Context, p Property, w writecheck.Wr
 func brokenByWrite(p Property, w writecheck.Write, problem string) Property {
 	p.State, p.Problem = Broken, truncate(problem, maxProblem)
 	p.Counterexample = &fixture.Case{Name: p.Name}
-	private.Of(p.Counterexample).SetWrite(w)
+	p.Counterexample.SetWrite(w)
 	return p
 }
 
@@ -138,7 +137,7 @@ func (c *writeChecker) examineCombined(ctx context.Context) (Property, error) {
 		if f.problem != "" {
 			p = brokenByWrite(p, s.direct, f.problem)
 			p.Note = "a device combines its offline edits, and would be blocked: refuse one of the two steps, or accept them together"
-			private.Of(p.Counterexample).ExpectAccepted()
+			p.Counterexample.ExpectAccepted()
 			break
 		}
 		if c.checker.spent > limit {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/internal/plugintools/fixture"
 	"github.com/kvnode/kvnode/plugins"
@@ -20,7 +19,7 @@ func writeCorpus(cases []fixture.Case, handler *corpus) ([]writecheck.Write, *co
 	var given []writecheck.Write
 	var values [][]byte
 	for i := range cases {
-		w := private.Of(&cases[i]).Write()
+		w := cases[i].Write()
 		given = append(given, *w)
 		values = append(values, w.Before, w.After)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/features/functions"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/internal/plugintools/fixture"
@@ -49,8 +48,8 @@ func newWorkload(ctx context.Context, m *plugins.Module, cases []fixture.Case, c
 
 // add adds the inputs of one case.
 func (w *workload) add(ctx context.Context, m *plugins.Module, c fixture.Case, isThreeWay bool) error {
-	switch write := private.Of(&c).Write(); {
-	case write != nil && !private.Of(m).ChecksWrites():
+	switch write := c.Write(); {
+	case write != nil && !m.ChecksWrites():
 		return fmt.Errorf("%w: a case is a write, but the module does not export %s", ErrConfig, abi.ExportCheckWrite)
 	case write != nil:
 		w.writes = append(w.writes, *write)
@@ -84,11 +83,11 @@ func (r recorder) Resolve(ctx context.Context, in plugins.Input) (plugins.Verdic
 // is a handler configuration.
 func defaultWorkload(m *plugins.Module, config string, isThreeWay bool) *workload {
 	a, b := []byte(strings.Repeat("a", 64)), []byte(strings.Repeat("b", 64))
-	if private.Of(m).Rules() != nil { // json-merge would refuse those at once
+	if m.Rules() != nil { // json-merge would refuse those at once
 		a, b = fmt.Appendf(nil, `{"a":"%.56s"}`, a), fmt.Appendf(nil, `{"b":"%.56s"}`, b)
 	}
 	w := &workload{}
-	if private.Of(m).ChecksWrites() {
+	if m.ChecksWrites() {
 		w.writes = []writecheck.Write{{Key: []byte("key"), Before: a, After: b, User: writecheck.User{Name: "ann", IsEndUser: true}, Config: []byte(config)}}
 	}
 	for _, kind := range []functions.Kind{functions.Command, functions.Query} {
@@ -120,7 +119,7 @@ func (w *workload) maxFrameBytes() (size uint64) {
 func (w *workload) run(ctx context.Context, m *plugins.Module, n int) (fuel uint64, err error) {
 	n %= w.size()
 	if at := n - len(w.conflicts) - len(w.calls); at >= 0 {
-		result, err := private.Of(m).CheckWrite(ctx, w.writes[at])
+		result, err := m.CheckWrite(ctx, w.writes[at])
 		if result.Refusal != "" {
 			err = kv.ErrRefused
 		}

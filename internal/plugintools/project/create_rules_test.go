@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/plugintools/project"
 )
 
@@ -15,7 +14,7 @@ func TestOnlySomeLanguagesHaveAProjectWithRules(t *testing.T) {
 	forms := map[string]string{"go": "rules.Handle", "rust": "json_merge!", "javascript": "jsonMerge(", "typescript": "jsonMerge<"}
 	for _, lang := range project.Languages() {
 		dir := filepath.Join(t.TempDir(), "tasks")
-		p, _, err := private.Of(project.Project{Dir: dir, Name: "tasks", Lang: lang}).CreateWithRules()
+		p, _, err := project.Project{Dir: dir, Name: "tasks", Lang: lang}.CreateWithRules()
 		if forms[lang] == "" {
 			require.ErrorIs(t, err, project.ErrLanguage)
 			require.ErrorContains(t, err, "use typescript, javascript, go or rust")

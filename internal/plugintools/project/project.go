@@ -31,8 +31,6 @@ const maxName = 128
 
 // Project is a folder with a plugin's source. All fields except Dir come from kvnode.json.
 type Project struct {
-	projectMethods
-
 	// Dir is the folder.
 	Dir string `json:"-"`
 	// Name is the name of the plugin and its module. An eventual table of the same name uses its

@@ -99,7 +99,6 @@ type Config struct {
 // Member serves the strong tables from one store. Its Slot stops its goroutines. It is safe for
 // concurrent use.
 type Member struct {
-	memberMethods
 	*tables.Store
 
 	cfg       Config

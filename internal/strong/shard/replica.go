@@ -10,7 +10,6 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/strong/internal/codec"
 	"github.com/kvnode/kvnode/internal/strong/store"
 )
@@ -19,8 +18,6 @@ import (
 // Propose and so on), then calls Advance and Dispatch, and only then takes a batch from the host's
 // buffer. A Replica is not safe for concurrent use.
 type Replica struct {
-	replicaMethods
-
 	host  *Host
 	log   log
 	state *state
@@ -368,17 +365,8 @@ func (r *Replica) Err() error { return r.err }
 // of Session, Answer and IsMarked are valid only then.
 func (r *Replica) IsServing() bool { return r.raft != nil && !r.log.hasDiverged }
 
-// privateReplica has the methods that only this module calls.
-type (
-	privateReplica struct{ Owner *Replica }
-	replicaMethods = private.Methods[privateReplica]
-)
-
-var _ = Replica{}.replicaMethods // only other packages use it, through private.Of
-
 // Sync makes the state that the replica has applied durable.
-func (w privateReplica) Sync() store.Ticket {
-	r := w.Owner
+func (r *Replica) Sync() store.Ticket {
 	r.log.save() // the state may have been written without a sync, and a store may skip an empty batch
 	return r.host.Disc.Sync()
 }

@@ -13,8 +13,6 @@ import (
 // Backup is a snapshot of some tables, all at one version. The caller must close it. The rows of
 // sharded tables are read only by Write, shard by shard.
 type Backup struct {
-	backupMethods
-
 	store  *Store
 	view   *shard.View
 	tables []record

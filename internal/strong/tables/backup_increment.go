@@ -10,7 +10,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/increment"
 	"github.com/kvnode/kvnode/internal/strong/shard"
 )
@@ -22,17 +21,8 @@ const (
 	changedKeyBytes = 48
 )
 
-// privateBackup has the methods that only this module calls; see package private.
-type (
-	privateBackup struct{ Owner *Backup }
-	backupMethods = private.Methods[privateBackup]
-)
-
-var _ = Backup{}.backupMethods // only other packages use it, through private.Of
-
 // WriteIncrement writes the tables, with the keys that have changed.
-func (p privateBackup) WriteIncrement(ctx context.Context, to *increment.Writer) error {
-	b := p.Owner
+func (b *Backup) WriteIncrement(ctx context.Context, to *increment.Writer) error {
 	changed, err := b.changedKeys(shard.Version(to.Request.Since.StrongVersion))
 	if err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/increment"
 	"github.com/kvnode/kvnode/internal/model/ref"
@@ -65,7 +64,7 @@ func (s *State) entries(t *table) iter.Seq2[*archive.Entry, error] {
 				s.NumErased++
 				r.Entry, r.Notes.Stamps = &archive.Entry{Key: r.Entry.Key, Receipts: r.Entry.Receipts}, nil
 			}
-			*private.Of(r.Entry).Notes() = r.Notes
+			*r.Entry.Notes() = r.Notes
 			if !yield(r.Entry, nil) {
 				return
 			}
@@ -114,7 +113,7 @@ func (s *State) writeHistory(to *archive.Writer, t *table) error {
 			return nil
 		}
 		var out archive.Record
-		private.Of(&out).SetHistory(r.History)
+		out.SetHistory(r.History)
 		return to.Write(out)
 	})
 }

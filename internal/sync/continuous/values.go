@@ -7,7 +7,6 @@ import (
 	"io"
 	"iter"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/increment"
 )
@@ -25,7 +24,7 @@ func (s *State) Entries(table string) iter.Seq2[*archive.Entry, error] {
 
 // IsErasedNow asks the cluster whether an entry has been erased since the state was read, and counts it if so.
 func (s *State) IsErasedNow(ctx context.Context, table string, e *archive.Entry) (bool, error) {
-	if _, err := s.erasures.refresh(ctx); err != nil || !s.erasures.appliesToEntry(table, e, private.Of(e).Notes().Created) {
+	if _, err := s.erasures.refresh(ctx); err != nil || !s.erasures.appliesToEntry(table, e, e.Notes().Created) {
 		return false, err
 	}
 	s.NumErased++

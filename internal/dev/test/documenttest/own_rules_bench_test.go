@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/dev/test/rulesplugin"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/plugins/examples"
@@ -44,7 +43,7 @@ func BenchmarkOwnRule(b *testing.B) {
 				merges = append(merges, plain)
 				rules = append(rules, timeOf(func() { require.Contains(b, string(merge(b, own, withConfig(in, config)).Value[:20]), "done") })-plain)
 				checks = append(checks, timeOf(func() {
-					result, err := private.Of(own).CheckWrite(b.Context(), write)
+					result, err := own.CheckWrite(b.Context(), write)
 					require.NoError(b, err)
 					require.Empty(b, result.Refusal)
 				}))

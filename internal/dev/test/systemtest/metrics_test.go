@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/dev/test/nodetest"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
@@ -70,7 +69,7 @@ func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
 	must(n.InstallPlugin(testContext(t), "calc", must(os.ReadFile(inRepo("testdata/modules/functions.wasm"))), kvnode.Limits{}))
 	must(n.CallCommand(testContext(t), "t", calcCall("keep", "k")))
 	createStock(t, n)
-	require.NoError(t, private.Of(nodetest.Engine(n)).ReportBackup(testContext(t), kv.BackupReport{Destination: "d"}))
+	require.NoError(t, nodetest.Engine(n).ReportBackup(testContext(t), kv.BackupReport{Destination: "d"}))
 
 	ofReplica := prometheus.NewRegistry()
 	r := serveReplica(t, kvnode.ReplicaConfig{Follow: []string{n.HTTPAddr()}, FollowTLS: kvnode.TLSFiles{CA: cfg.TLS.CA}, Metrics: ofReplica, DataDir: t.TempDir()})

@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/features/content/source"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/increment"
@@ -57,7 +56,7 @@ func (s section) Write(ctx context.Context, to *archive.Writer) error {
 
 func (s section) WriteIncrement(ctx context.Context, to *increment.Writer) error {
 	for _, name := range s.names {
-		if err := private.Of(s.link.engine).WriteContentIncrement(ctx, to, name, s.link.replaceReferences); err != nil {
+		if err := s.link.engine.WriteContentIncrement(ctx, to, name, s.link.replaceReferences); err != nil {
 			return fmt.Errorf("back up table %s: %w", name, err)
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/sharddelay"
 	"github.com/kvnode/kvnode/internal/features/content/source"
 	"github.com/kvnode/kvnode/internal/features/functions"
@@ -232,7 +231,7 @@ func (k *Kind) Backup(ctx context.Context, named []string) (router.Snapshot, err
 type snapshot struct{ *tables.Backup }
 
 func (s snapshot) WriteIncrement(ctx context.Context, to *increment.Writer) error {
-	return private.Of(s.Backup).WriteIncrement(ctx, to)
+	return s.Backup.WriteIncrement(ctx, to)
 }
 
 // CheckRestore implements router.Kind.

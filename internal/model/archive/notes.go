@@ -4,35 +4,19 @@ import (
 	"cmp"
 
 	"github.com/kvnode/kvnode/internal/base/format/archived"
-	"github.com/kvnode/kvnode/internal/base/private"
 )
 
 // historyLevel is the protocol level that added histories and field stamps to backups.
 const historyLevel = 16
 
-// These types have the methods that only this module calls; see package private.
-type (
-	privateRecord struct{ Owner *Record }
-	privateEntry  struct{ Owner *Entry }
-
-	recordMethods = private.Methods[privateRecord]
-	entryMethods  = private.Methods[privateEntry]
-)
-
-// Only other packages use these fields, through private.Of, which the linter cannot see.
-var (
-	_ = Record{}.recordMethods
-	_ = Entry{}.entryMethods
-)
-
 // History returns the record's history, or nil if it is of another kind.
-func (p privateRecord) History() *archived.History { return p.Owner.history }
+func (r *Record) History() *archived.History { return r.history }
 
 // SetHistory makes an empty record one of a history.
-func (p privateRecord) SetHistory(h *archived.History) { p.Owner.history = h }
+func (r *Record) SetHistory(h *archived.History) { r.history = h }
 
 // Notes returns the entry's notes, which the caller may change.
-func (p privateEntry) Notes() *archived.Notes { return &p.Owner.notes }
+func (e *Entry) Notes() *archived.Notes { return &e.notes }
 
 // storedRecord is a Record with its unexported parts.
 type storedRecord struct {

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/internal/base/format/archived"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -23,9 +22,9 @@ func TestHistoriesAndNotesStayReadable(t *testing.T) {
 		{Entry: &archive.Entry{Key: []byte("lamp"), Versions: []archive.Version{{Value: []byte("{}")}}}},
 		{},
 	}
-	private.Of(records[2].AbsentKey).Notes().Watermarks = []uint64{7}
-	*private.Of(records[3].Entry).Notes() = archived.Notes{Stamps: []byte("stamps"), Created: 5}
-	private.Of(&records[4]).SetHistory(&archived.History{Key: []byte("lamp"), Created: 5, Accepted: 6, Edits: []byte("edits")})
+	records[2].AbsentKey.Notes().Watermarks = []uint64{7}
+	*records[3].Entry.Notes() = archived.Notes{Stamps: []byte("stamps"), Created: 5}
+	records[4].SetHistory(&archived.History{Key: []byte("lamp"), Created: 5, Accepted: 6, Edits: []byte("edits")})
 	if *rewrite {
 		file, _ := write(t, records)
 		require.NoError(t, os.WriteFile(name, file, 0o600))
