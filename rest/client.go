@@ -11,7 +11,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -374,8 +373,8 @@ func (r request) withCallOptions(t kv.CallOptions) request {
 // sendWithCallOptions is send for a context that has call options.
 func (c *Client) sendWithCallOptions(ctx context.Context, r request, options kv.CallOptions) (*http.Response, error) {
 	resp, err := c.send(kv.WithCallOptions(ctx, kv.CallOptions{}), r.withCallOptions(options))
-	if isBadRequestWith(err, `unknown query parameter "`+paramAtLeast+`"`) {
-		err = fmt.Errorf("%w: read and at-least are for reads of keys, at a node that supports strong tables", kv.ErrUnsupported)
+	if refusesParam(err, paramAtLeast) {
+		err = fmt.Errorf("%w: read and at-least are for reads of keys", kv.ErrUnsupported)
 	}
 	if resp == nil || options.Report == nil {
 		return resp, err
@@ -394,40 +393,11 @@ func stalenessOf(header string) time.Duration {
 	return time.Duration(millis) * time.Millisecond
 }
 
-// explainOlderNode turns the error for an unknown path into ErrOlderNode. The parameter what is
-// added to the message, and says what that node cannot do.
-func explainOlderNode(err error, what string) error {
-	if errors.Is(err, ErrNoResource) {
-		return fmt.Errorf("%w; %s", ErrOlderNode, what)
-	}
-	return err
-}
-
-// explainOlderReader is explainOlderNode for scans and watches, whose newer parameters an older
-// node refuses.
-func explainOlderReader(err error) error {
-	const lacks = "it reads one key or all that match a glob, and watches from now on"
-	switch {
-	case isBadRequestWith(err, `unknown query parameter "content"`):
-		return fmt.Errorf("%w; %s", ErrOlderNode, lacksContent)
-	case refusesIndex(err):
-		return fmt.Errorf("%w; %s", ErrOlderNode, lacksIndexes)
-	case isBadRequestWith(err, `unknown query parameter "deleted"`):
-		return fmt.Errorf("%w; it leaves out the conflicts that were decided to be deletes", ErrOlderNode)
-	case isBadRequestWith(err, `unknown query parameter "without_pending"`):
-		return fmt.Errorf("%w; it cannot leave out pending writes", ErrOlderNode)
-	case isBadRequestWith(err, "unknown query parameter"):
-		return fmt.Errorf("%w; %s", ErrOlderNode, lacks)
-	}
-	return explainOlderNode(err, lacks)
-}
-
-// isBadRequestWith reports whether err is an ErrBadRequest that contains one of the phrases. That
-// is how an older node is recognized.
-func isBadRequestWith(err error, phrases ...string) bool {
-	return errors.Is(err, ErrBadRequest) && slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(err.Error(), phrase) })
-}
-
 func tablePath(table, rest string) string {
 	return tablesPath + pathSegment(table) + rest
+}
+
+// refusesParam reports whether a node has refused a request because its route does not take this query parameter.
+func refusesParam(err error, name string) bool {
+	return errors.Is(err, ErrBadRequest) && strings.Contains(err.Error(), "unknown query parameter "+strconv.Quote(name))
 }

@@ -28,7 +28,7 @@ func (c *Client) Members(ctx context.Context) ([]kv.Member, error) {
 func (c *Client) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) {
 	var body kv.ReadReplicaPage
 	_, err := c.call(ctx, request{method: http.MethodGet, path: replicasPath}, &body)
-	return body.Replicas, explainOlderNode(err, "it serves no read replicas")
+	return body.Replicas, err
 }
 
 // ReadReplicaPage returns a part of that list; see [kv.ReadReplicaPager].
@@ -38,47 +38,38 @@ func (c *Client) ReadReplicaPage(ctx context.Context, q kv.ReadReplicaQuery) (pa
 	}
 	query := url.Values{"after": {q.After}, "limit": {strconv.Itoa(q.Limit)}}
 	_, err = c.call(ctx, request{method: http.MethodGet, path: replicasPath, query: query}, &page)
-	if !isBadRequestWith(err, "unknown query parameter") {
-		return page, explainOlderNode(err, "it serves no read replicas")
-	}
-	all, err := c.ReadReplicas(ctx) // a node of version 0.1.0 has no pages
-	if err != nil {
-		return page, err
-	}
-	return replicapage.Cut(all, q)
+	return page, err
 }
 
 // Sites describes the sites of the cluster, and whether each is safe to lose; see [kv.SiteLister].
 func (c *Client) Sites(ctx context.Context) ([]kv.SiteStatus, error) {
 	var body sitesJSON
 	_, err := c.call(ctx, request{method: http.MethodGet, path: sitesPath}, &body)
-	return body.Sites, explainOlderNode(err, "it knows no sites")
+	return body.Sites, err
 }
 
 // Forget removes a member that is permanently gone. Errors: kv.ErrNoMember, kv.ErrMemberConnected,
 // and kv.ErrContentUnavailable while it may have the last copy of a value of a content table.
 func (c *Client) Forget(ctx context.Context, member string) error {
-	return c.forget(ctx, member, "?force=false") // see isUnawareOfForce
+	return c.forget(ctx, member, false)
 }
 
 // ForceForget is Forget, but accepts that values of content tables are lost with the member.
 func (c *Client) ForceForget(ctx context.Context, member string) error {
-	return c.forget(ctx, member, "?force=true")
+	return c.forget(ctx, member, true)
 }
 
-func (c *Client) forget(ctx context.Context, member, query string) error {
-	path := "/v1/cluster/members/" + pathSegment(member)
-	_, err := c.call(ctx, request{method: http.MethodDelete, path: path + query}, nil)
-	if isBadRequestWith(err, `unknown query parameter "force"`) { // an older node has no check
-		_, err = c.call(ctx, request{method: http.MethodDelete, path: path}, nil)
-	}
+// forget always sends the parameter force. Without it, a node of version 0.4.0 forces the request of a Go client.
+func (c *Client) forget(ctx context.Context, member string, isForced bool) error {
+	path := withParam("/v1/cluster/members/"+pathSegment(member), "force", strconv.FormatBool(isForced))
+	_, err := c.call(ctx, request{method: http.MethodDelete, path: path}, nil)
 	return err
 }
 
 // Voters lists the voters and learners of the strong tables; see [kv.VoterManager].
 func (c *Client) Voters(ctx context.Context) (voters kv.Voters, err error) {
 	_, err = c.call(ctx, request{method: http.MethodGet, path: votersPath}, &voters)
-	return voters, explainOlderNode(err, "it has no strong tables")
+	return voters, err
 }
 
 // SetVoters chooses the voters of the strong tables; see [kv.VoterManager].
@@ -87,7 +78,7 @@ func (c *Client) SetVoters(ctx context.Context, names []string) error {
 	if err == nil {
 		_, err = c.call(ctx, r, nil)
 	}
-	return explainOlderNode(err, "it has no strong tables")
+	return err
 }
 
 // Recover restores the strong tables to service after a majority of the voters is permanently lost;
@@ -99,7 +90,7 @@ func (c *Client) Recover(ctx context.Context, lost []string) (kv.Recovery, error
 		_, err = c.call(ctx, r, &body)
 	}
 	if err != nil {
-		return kv.Recovery{}, explainOlderNode(err, "it has no strong tables")
+		return kv.Recovery{}, err
 	}
 	return body.recovery()
 }
@@ -108,13 +99,13 @@ func (c *Client) Recover(ctx context.Context, lost []string) (kv.Recovery, error
 func (c *Client) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	var adoption adoptionJSON
 	_, err := c.call(ctx, request{method: http.MethodPost, path: adoptPath}, &adoption)
-	return adoption.Tables, explainOlderNode(err, "it has no strong tables")
+	return adoption.Tables, err
 }
 
 // AcceptCluster lets the devices of an earlier cluster follow this one; see [kv.ClusterAccepter].
 func (c *Client) AcceptCluster(ctx context.Context) error {
 	_, err := c.call(ctx, request{method: http.MethodPost, path: acceptPath}, nil)
-	return explainOlderNode(err, "it cannot accept the devices of another cluster")
+	return err
 }
 
 // ReportBackup tells the cluster how far a continuous backup is behind. Call it about every ten seconds. From the first
@@ -126,11 +117,11 @@ func (c *Client) ReportBackup(ctx context.Context, report kv.BackupReport) error
 	if err == nil {
 		_, err = c.call(ctx, r, nil)
 	}
-	return explainOlderNode(err, "it does not monitor backups")
+	return err
 }
 
 // ForgetBackup makes the cluster stop expecting reports about a destination. It returns kv.ErrNotFound if it expects none.
 func (c *Client) ForgetBackup(ctx context.Context, destination string) error {
 	_, err := c.call(ctx, request{method: http.MethodDelete, path: backupReportsPath, query: url.Values{"destination": {destination}}}, nil)
-	return explainOlderNode(err, "it does not monitor backups")
+	return err
 }

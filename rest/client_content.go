@@ -14,12 +14,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-const (
-	// lacksContent is the detail of ErrOlderNode for a node without content tables.
-	lacksContent = "it has no content tables"
-	// maxUnstreamedBytes is the size up to which PutFrom sends a value like Put.
-	maxUnstreamedBytes = 1 << 20
-)
+// maxUnstreamedBytes is the size up to which PutFrom sends a value like Put.
+const maxUnstreamedBytes = 1 << 20
 
 var (
 	_ kv.SiblingOpener   = (*Client)(nil)
@@ -27,17 +23,9 @@ var (
 	_ kv.ForceForgetter  = (*Client)(nil)
 )
 
-// WithContentType stores a media type with a value of a content table; see [kv.WithContentType]. A node
-// whose release lacks types refuses it with ErrOlderNode.
+// WithContentType stores a media type with a value of a content table; see [kv.WithContentType].
 func WithContentType(mediaType string) WriteOption {
 	return func(o *writeOptions) { o.contentType = mediaType }
-}
-
-func explainContentType(err error) error {
-	if isBadRequestWith(err, `unknown query parameter "`+paramContentType) {
-		return fmt.Errorf("%w; it stores no content types, and nothing was written", ErrOlderNode)
-	}
-	return err
 }
 
 // PutFrom reads a value to its end and writes it; see [kv.ContentStore]. If the node refuses the
@@ -60,7 +48,7 @@ func (c *Client) PutFrom(ctx context.Context, table, key string, value io.Reader
 	if failure := from.err.Swap(&fs.ErrClosed); failure != nil {
 		return kv.Written{}, fmt.Errorf("read the value: %w", *failure)
 	}
-	return written, explainContentType(err)
+	return written, err
 }
 
 // uploadSource stops reading once it has an error. net/http reads it on a goroutine that may
@@ -90,11 +78,7 @@ func (c *Client) OpenValue(ctx context.Context, table, key string) (io.ReadSeekC
 
 // OpenSibling is OpenValue for one version of a key of a content table; see [kv.SiblingOpener].
 func (c *Client) OpenSibling(ctx context.Context, table, key, dot string) (io.ReadSeekCloser, error) {
-	from, err := c.open(ctx, withParam(keyTarget(table, key), paramSibling, dot))
-	if isBadRequestWith(err, `unknown query parameter "`+paramSibling) {
-		return nil, fmt.Errorf("%w; it cannot send one sibling of a value", ErrOlderNode)
-	}
-	return from, err
+	return c.open(ctx, withParam(keyTarget(table, key), paramSibling, dot))
 }
 
 func (c *Client) open(ctx context.Context, path string) (io.ReadSeekCloser, error) {
@@ -214,7 +198,7 @@ func (d downloadAt) ReadAt(p []byte, offset int64) (n int, err error) {
 func (c *Client) ContentStatus(ctx context.Context) ([]kv.ContentStatus, error) {
 	var body contentStatusJSON
 	_, err := c.call(ctx, request{method: http.MethodGet, path: contentStatusPath}, &body)
-	return body.Nodes, explainOlderNode(err, lacksContent)
+	return body.Nodes, err
 }
 
 // CheckContent finds the keys of a content table whose chunks lack copies.
@@ -224,17 +208,13 @@ func (c *Client) CheckContent(ctx context.Context, table string) (kv.ContentChec
 
 // VerifyContent is CheckContent, but has the nodes read their copies; see [kv.ContentVerifier].
 func (c *Client) VerifyContent(ctx context.Context, table string) (kv.ContentCheck, error) {
-	check, err := c.checkContent(ctx, withParam(tablePath(table, contentCheckPath), "verify", "true"))
-	if isBadRequestWith(err, `unknown query parameter "verify"`) {
-		err = fmt.Errorf("%w; it cannot verify chunks on demand", ErrOlderNode)
-	}
-	return check, err
+	return c.checkContent(ctx, withParam(tablePath(table, contentCheckPath), "verify", "true"))
 }
 
 func (c *Client) checkContent(ctx context.Context, path string) (kv.ContentCheck, error) {
 	var body ContentCheckJSON
 	if _, err := c.call(ctx, request{method: http.MethodGet, path: path}, &body); err != nil {
-		return kv.ContentCheck{}, explainOlderNode(err, lacksContent)
+		return kv.ContentCheck{}, err
 	}
 	return body.check()
 }

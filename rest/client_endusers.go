@@ -42,7 +42,7 @@ func (c *Client) EndUsers(ctx context.Context, q EndUserQuery) ([]EndUser, error
 	var answer endUsersJSON
 	path := fmt.Sprintf("/v1/users?by_content=%t&exceptions=%t&limit=%d", q.ByContent, q.Exceptions, q.Limit)
 	_, err := c.call(ctx, request{method: http.MethodGet, path: path}, &answer)
-	return answer.Users, explainOlderNode(err, "it cannot list end users")
+	return answer.Users, err
 }
 
 // ChangeEndUser changes how all nodes treat an end user whose issuer has spaces. It needs the role admin on all tables,
@@ -52,15 +52,15 @@ func (c *Client) ChangeEndUser(ctx context.Context, user string, to EndUserChang
 	if err == nil {
 		_, err = c.call(ctx, r, &changed)
 	}
-	return changed, explainOlderNode(err, "it cannot block or limit one end user")
+	return changed, err
 }
 
 // Blocks implements spaces.BlockSource.
 func (p privateClient) Blocks(ctx context.Context, issuer, knownVersion string) (blocks spaces.Blocks, err error) {
 	query := url.Values{"issuer": {issuer}, "known": {knownVersion}}
 	_, err = p.Owner.call(ctx, request{method: http.MethodGet, path: blocksPath, query: query}, &blocks)
-	if errors.Is(err, ErrNoResource) || errors.Is(err, access.ErrForbidden) {
-		err = fmt.Errorf("%w: %w", kv.ErrUnsupported, explainOlderNode(err, "it blocks nobody"))
+	if errors.Is(err, access.ErrForbidden) {
+		err = fmt.Errorf("%w: %w", kv.ErrUnsupported, err)
 	}
 	return blocks, err
 }

@@ -2,15 +2,11 @@ package rest
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"net/url"
 
 	"github.com/kvnode/kvnode/kv"
 )
-
-// lacksErase is the detail of ErrOlderNode for a node that cannot erase.
-const lacksErase = "it cannot erase, and nothing was deleted"
 
 // Erase deletes keys permanently: any later edit of their old values fails with kv.ErrErased, and those values leave
 // the conflict journal and the caches of every member. It works for keys that are already deleted, and can be
@@ -20,8 +16,7 @@ func (c *Client) Erase(ctx context.Context, table string, keys []string, opts ..
 	if err != nil {
 		return kv.Written{}, err
 	}
-	written, err := c.write(ctx, r)
-	return written, explainOlderNode(err, lacksErase)
+	return c.write(ctx, r)
 }
 
 // ErasePrefix is Erase for all keys with a prefix that the table has or has had. It returns the number of keys that it
@@ -31,14 +26,11 @@ func (c *Client) ErasePrefix(ctx context.Context, table, prefix string, opts ...
 	r.query = url.Values{"prefix": {prefix}}
 	var body CountJSON
 	_, err := c.call(ctx, r, &body)
-	return body.Count, explainOlderNode(err, "it cannot erase a prefix, and nothing was deleted")
+	return body.Count, err
 }
 
 // EraseTable is ClearTable, and also does what Erase does for all keys that the table has or has had.
 func (c *Client) EraseTable(ctx context.Context, name string) error {
 	_, err := c.call(ctx, request{method: http.MethodDelete, path: withParam(tablePath(name, "/entries"), paramErase, "true")}, nil)
-	if isBadRequestWith(err, "takes no body and no query;") {
-		return fmt.Errorf("%w; %s", ErrOlderNode, lacksErase)
-	}
 	return err
 }

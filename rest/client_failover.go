@@ -51,13 +51,13 @@ func isUnavailable(err error) bool {
 }
 
 // tryWrite sends a write to one node. mayRepeat reports that it is safe to send the write to
-// another: it never got a connection, or the node was out of service or is too old for a save.
+// another: it never got a connection, or the node was out of service.
 func (c *Client) tryWrite(ctx context.Context, node *endpoint, r request) (_ *http.Response, mayRepeat bool, _ error) {
 	r.wasSent = new(atomic.Bool)
 	resp, err := c.sendTo(ctx, node, r)
 	switch {
 	case !errors.Is(err, ErrUnreachable):
-		return resp, isUnavailable(err) && r.stream == nil || lacksSave(err), err
+		return resp, isUnavailable(err) && r.stream == nil, err
 	case r.wasSent.Load():
 		return resp, false, fmt.Errorf("%w; %w", err, ErrNotRepeated)
 	default:

@@ -45,7 +45,7 @@ func (c *Client) callFunction(ctx context.Context, r request, call kv.FunctionCa
 	}
 	var body FunctionResultJSON
 	if _, err := c.call(ctx, r, &body); err != nil {
-		return kv.FunctionResult{}, explainOlderNode(err, "it cannot call functions, and nothing was written")
+		return kv.FunctionResult{}, err
 	}
 	return body.result()
 }

@@ -1,7 +1,6 @@
 package rest_test
 
 import (
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -12,27 +11,16 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-func TestHandlerConfigurationIsNotSentInVain(t *testing.T) {
+func TestAHandlerConfigurationThatJSONWouldAlterIsNotSent(t *testing.T) {
 	t.Parallel()
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		message := `bad request: the body is not the JSON that is wanted here: unknown field "handler_config"`
-		if r.URL.Query().Get("fuel_per_byte") == "0" {
-			message = `bad request: unknown query parameter "fuel_per_byte"`
-		}
-		w.WriteHeader(http.StatusBadRequest)
-		_, _ = fmt.Fprintf(w, `{"code":"bad_request","message":%q}`, message)
-	}))
-	t.Cleanup(older.Close)
-	client, err := rest.NewClient(older.URL)
+	node := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a request has arrived") }))
+	t.Cleanup(node.Close)
+	client, err := rest.NewClient(node.URL)
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
-	ctx := t.Context()
-	for config, want := range map[string]error{"{}": rest.ErrOlderNode, "\xff": kv.ErrBadOption} {
-		_, err = client.ActivateWith(ctx, "t", "rules", kv.Activation{Config: &config})
-		require.ErrorIs(t, err, want)
-		_, err = client.CreateTable(ctx, "t", kv.TableOptions{HandlerConfig: &config})
-		require.ErrorIs(t, err, want)
-	}
-	_, err = client.InstallPlugin(ctx, "rules", []byte("module"), kv.Limits{FuelPerByte: kv.ZeroPerByte})
-	require.ErrorIs(t, err, rest.ErrOlderNode)
+	config := "\xff"
+	_, err = client.ActivateWith(t.Context(), "t", "rules", kv.Activation{Config: &config})
+	require.ErrorIs(t, err, kv.ErrBadOption)
+	_, err = client.CreateTable(t.Context(), "t", kv.TableOptions{HandlerConfig: &config})
+	require.ErrorIs(t, err, kv.ErrBadOption)
 }

@@ -11,9 +11,6 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// lacksHistory is the detail of ErrOlderNode for a node without histories.
-const lacksHistory = "it keeps no history"
-
 var _ kv.HistoryStore = (*Client)(nil)
 
 // History implements [kv.HistoryStore].
@@ -25,7 +22,7 @@ func (c *Client) History(ctx context.Context, table, key string, q kv.HistoryQue
 	}
 	var page kv.HistoryPage
 	_, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, "/history"), query: query}, &page)
-	return page, explainOlderNode(err, lacksHistory)
+	return page, err
 }
 
 // Revision implements [kv.HistoryStore].
@@ -60,7 +57,7 @@ func (c *Client) UndoAll(ctx context.Context, table string, q kv.UndoQuery) (kv.
 	}
 	var body UndoPageJSON
 	if _, err := c.call(ctx, request{method: http.MethodPost, path: tablePath(table, "/undo"), query: query}, &body); err != nil {
-		return kv.UndoPage{}, explainOlderNode(err, "it undoes only single edits")
+		return kv.UndoPage{}, err
 	}
 	return body.page()
 }
@@ -73,7 +70,7 @@ func (c *Client) Trash(ctx context.Context, table string, q kv.TrashQuery) (kv.T
 	}
 	var body TrashJSON
 	if _, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, "/trash"), query: query}, &body); err != nil {
-		return kv.TrashPage{}, explainOlderNode(err, lacksHistory)
+		return kv.TrashPage{}, err
 	}
 	return body.page()
 }
@@ -85,7 +82,7 @@ func (c *Client) callOnEdit(ctx context.Context, r request, table, key, id strin
 	}
 	r.path, r.query = tablePath(table, "/history/"+pathSegment(id)+r.path), url.Values{"key": {key}}
 	_, err := c.call(ctx, r, answer)
-	return explainOlderNode(err, lacksHistory)
+	return err
 }
 
 func historyPageQuery(after string, limit int) url.Values {

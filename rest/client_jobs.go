@@ -15,12 +15,6 @@ var (
 	_ kv.Transformer = (*Client)(nil)
 )
 
-// The details of ErrOlderNode for a node without these features.
-const (
-	lacksIndexes    = "it has no indexes"
-	lacksTransforms = "it cannot transform tables"
-)
-
 // AddIndex defines an index and starts the job that builds it; see [kv.Indexer]. Wait for the job
 // with [Client.AwaitJob].
 func (c *Client) AddIndex(ctx context.Context, table string, index kv.Index) (kv.Job, error) {
@@ -28,8 +22,7 @@ func (c *Client) AddIndex(ctx context.Context, table string, index kv.Index) (kv
 	if err != nil {
 		return kv.Job{}, err
 	}
-	job, err := c.startJob(ctx, request{method: http.MethodPut, path: path}, indexJSON{Unique: index.Unique, Each: index.Each})
-	return job, explainOlderNode(err, lacksIndexes)
+	return c.startJob(ctx, request{method: http.MethodPut, path: path}, indexJSON{Unique: index.Unique, Each: index.Each})
 }
 
 // DropIndex removes an index; see [kv.Indexer].
@@ -39,7 +32,7 @@ func (c *Client) DropIndex(ctx context.Context, table, field string) error {
 		return err
 	}
 	_, err = c.call(ctx, request{method: http.MethodDelete, path: path}, nil)
-	return explainOlderNode(err, lacksIndexes)
+	return err
 }
 
 // indexPath returns the path of an index. It checks the field, because one such as ".." would make
@@ -58,14 +51,13 @@ func (c *Client) Transform(ctx context.Context, table string, t kv.Transform) (k
 	if err := functions.CheckTransform(t); err != nil {
 		return kv.Job{}, err
 	}
-	job, err := c.startJob(ctx, request{method: http.MethodPost, path: tablePath(table, transformPath)}, newTransformJSON(t))
-	return job, explainOlderNode(err, lacksTransforms)
+	return c.startJob(ctx, request{method: http.MethodPost, path: tablePath(table, transformPath)}, newTransformJSON(t))
 }
 
 // CancelTransform abandons a table's transform; see [kv.Transformer].
 func (c *Client) CancelTransform(ctx context.Context, table string) error {
 	_, err := c.call(ctx, request{method: http.MethodDelete, path: tablePath(table, transformPath)}, nil)
-	return explainOlderNode(err, lacksTransforms)
+	return err
 }
 
 func (c *Client) startJob(ctx context.Context, r request, body any) (job kv.Job, err error) {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/caller"
-	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/features/content/valueio"
 	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/internal/model/recentsaves"
@@ -78,7 +77,7 @@ func WithContext(token string) WriteOption {
 }
 
 // WithBase gives a put or delete of one key the value of the read that its context comes from; see
-// [kv.WithBase]. A node whose release lacks three-way tables refuses it with ErrOlderNode.
+// [kv.WithBase].
 func WithBase(value []byte) WriteOption {
 	return func(o *writeOptions) { o.base = &value }
 }
@@ -100,7 +99,6 @@ func IfPresent() WriteOption {
 }
 
 // AllowUnresolved lets a write with [IfPresent] replace unresolved siblings; see [kv.AllowUnresolved].
-// A node whose release lacks the option refuses it with ErrOlderNode.
 func AllowUnresolved() WriteOption {
 	return func(o *writeOptions) { o.allowsUnresolved = true }
 }
@@ -123,32 +121,17 @@ func WithPrevious() WriteOption {
 }
 
 // Put writes one key, or a batch that the node applies or refuses as a whole. On a table with
-// kv.HomeOrder a batch may instead fail with a kv.RefusedKeysError. A node whose release lacks
-// siblings, expiry or bags refuses a write that uses them with ErrOlderNode. If ctx ends first, the
+// kv.HomeOrder a batch may instead fail with a kv.RefusedKeysError. If ctx ends first, the
 // write may have been applied.
 func (c *Client) Put(ctx context.Context, table string, kvs []kv.KV, opts ...WriteOption) (kv.Written, error) {
 	r, err := putRequest(table, kvs, gather(opts))
 	if err != nil {
 		return kv.Written{}, err
 	}
-	written, err := c.putOrDelete(ctx, r)
-	hasSiblings := slices.ContainsFunc(kvs, func(item kv.KV) bool { return len(item.Siblings) > 0 })
-	switch {
-	case isBadRequestWith(err, `unknown query parameter "ttl"`, `unknown query parameter "expires"`, `unknown field "expires"`, `unknown field "persistent"`):
-		err = fmt.Errorf("%w; %s", ErrOlderNode, lacksExpiry)
-	case isBadRequestWith(err, `unknown field "values"`):
-		err = fmt.Errorf("%w; it has no bags, and nothing was written", ErrOlderNode)
-	case isBadRequestWith(err, `unknown field "type"`):
-		err = fmt.Errorf("%w; it does not know the field type, and nothing was written", ErrOlderNode)
-	case hasSiblings && isBadRequestWith(err, "neither value nor value_base64", `unknown field "base"`, `unknown field "new"`):
-		err = fmt.Errorf("%w; it takes no siblings, which some of these entries have, and nothing was written", ErrOlderNode)
-	}
-	return written, explainContentType(err)
+	return c.putOrDelete(ctx, r)
 }
 
-// putRequest builds the request of a put. Expiry goes into the query or the JSON body and never
-// into a header, because an older node refuses unknown parameters and fields but would ignore a
-// header.
+// putRequest builds the request of a put.
 func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 	if len(kvs) != 1 || needsBatch(kvs[0], o) {
 		body := EntriesJSON{Entries: make([]EntryJSON, len(kvs))}
@@ -204,18 +187,7 @@ func (c *Client) putOrDelete(ctx context.Context, r request) (kv.Written, error)
 	if kind := caller.SaveOf(ctx); kind != caller.NoSave {
 		r.header = withHeader(r.header, headerSave, string(kind))
 	}
-	written, err := c.write(ctx, r)
-	switch {
-	case lacksSave(err):
-		err = reword.As("old members: no node that has save could be reached, so this attempt was not applied: upgrade the nodes", kv.ErrOldMembers)
-	case isBadRequestWith(err, headerRetry+" is not a header"):
-		err = reword.As("not acknowledged: the node is of an earlier release, and cannot tell whether the first attempt was applied", kv.ErrNotAcknowledged)
-	case isBadRequestWith(err, headerBaseLength+" is not a header"):
-		err = fmt.Errorf("%w; it takes no base, and nothing was written", ErrOlderNode)
-	case isBadRequestWith(err, `unknown query parameter "`+paramAllowUnresolved):
-		err = fmt.Errorf("%w; it does not know %s, and nothing was written", ErrOlderNode, paramAllowUnresolved)
-	}
-	return written, err
+	return c.write(ctx, r)
 }
 
 var _ kv.Remover = (*Client)(nil)
@@ -231,7 +203,7 @@ func (c *Client) Remove(ctx context.Context, table, key string, value []byte, op
 	var body RemovalJSON
 	written, err := c.writeInto(ctx, r, &body)
 	if err != nil {
-		return kv.Removal{}, explainOlderNode(err, "it cannot delete by value, and nothing was deleted")
+		return kv.Removal{}, err
 	}
 	if !body.Removed {
 		written.Contexts = nil
@@ -360,24 +332,19 @@ func (c *Client) Incr(ctx context.Context, table, key string, by int64, opts ...
 	r.query.Set("by", strconv.FormatInt(by, 10))
 	var body CountedJSON
 	written, err := c.writeInto(ctx, r, &body)
-	return kv.Counted{Written: written, Number: body.Number}, explainOlderNode(err, "it cannot count")
+	return kv.Counted{Written: written, Number: body.Number}, err
 }
 
 // Expire sets a key's time to live; see [kv.Updater].
 func (c *Client) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (kv.Written, error) {
 	r := updateRequest(table, "/expire", key, append(slices.Clip(opts), WithTTL(ttl)))
-	written, err := c.write(ctx, r)
-	return written, explainOlderNode(err, lacksExpiry)
+	return c.write(ctx, r)
 }
 
 // Persist removes a key's expiry time; see [kv.Updater].
 func (c *Client) Persist(ctx context.Context, table, key string, opts ...WriteOption) (kv.Written, error) {
-	written, err := c.write(ctx, updateRequest(table, "/persist", key, opts))
-	return written, explainOlderNode(err, lacksExpiry)
+	return c.write(ctx, updateRequest(table, "/persist", key, opts))
 }
-
-// lacksExpiry is the detail of ErrOlderNode for a node without expiry.
-const lacksExpiry = "it does not support a time to live, and nothing was written"
 
 // updateRequest builds the request of an update. It is a POST, which net/http never resends once
 // any of it has been written.
@@ -391,7 +358,7 @@ func updateRequest(table, verb, key string, opts []WriteOption) request {
 func (c *Client) Explain(ctx context.Context, table, key string) (kv.Explanation, error) {
 	var j ExplanationJSON
 	if _, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, "/explain"), query: url.Values{"key": {key}}}, &j); err != nil {
-		return kv.Explanation{}, explainOlderNode(err, "it cannot explain")
+		return kv.Explanation{}, err
 	}
 	e, err := j.Entry.Entry()
 	return kv.Explanation{Entry: e, Options: j.Options, Handler: j.Handler, Members: j.Members}, err

@@ -22,8 +22,7 @@ func (c *Client) Modify(ctx context.Context, table, key string, fn kv.UpdateFunc
 }
 
 // Save writes value as an edit of the entry seen, however old that is; see [kv.Save], whose options it takes.
-// It also tries the other addresses if a node lacks the version that was read. If no node's release has
-// saves, the error is kv.ErrOldMembers.
+// It also tries the other addresses if a node lacks the version that was read.
 func (c *Client) Save(ctx context.Context, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
 	store := &keyStore{client: c, hasNoBase: !seen.Exists(), source: seen.Value}
 	if c.tokenFunc() == nil {
@@ -37,11 +36,6 @@ func (c *Client) Save(ctx context.Context, table string, seen kv.Entry, value []
 		c.authors.add(unconfirmed.IdempotencyKey, author)
 	}
 	return saved, err
-}
-
-// lacksSave reports whether a node of an earlier release has refused a save.
-func lacksSave(err error) bool {
-	return isBadRequestWith(err, headerSave+" is not a header")
 }
 
 // keyStore is a Client that takes the write options of package kv, for one call of Modify or Save.
@@ -83,17 +77,12 @@ func (s *keyStore) put(ctx context.Context, table string, kvs []kv.KV, opts []Wr
 	}
 	if p := patch.Make(s.source, kvs[0].Value, patch.XXH3); p != nil {
 		written, err := s.client.Put(ctx, table, kvs, append(slices.Clip(opts), func(o *writeOptions) { o.patch = p })...)
-		if !refusesPatch(err) {
+		if !errors.Is(err, ErrBadPatch) {
 			return written, err
 		}
 	}
 	s.source = nil
 	return s.client.Put(ctx, table, kvs, opts...)
-}
-
-// refusesPatch reports whether a node lacks the source of a patch, or is of a release without patches.
-func refusesPatch(err error) bool {
-	return errors.Is(err, ErrBadPatch) || isBadRequestWith(err, `unknown query parameter "`+paramPatch+`"`)
 }
 
 // Delete implements kv.KeyStore.

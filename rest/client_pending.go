@@ -12,16 +12,13 @@ import (
 
 var _ kv.Device = (*Client)(nil)
 
-// lacksPending is the detail of ErrOlderNode for a release without devices.
-const lacksPending = "it has no pending writes"
-
 // Pending lists a device's pending writes of the keys that the user may read; see [kv.Device]. Like
 // the other methods of that interface, it fails with kv.ErrUnsupported unless the client is connected
 // to a device.
 func (c *Client) Pending(ctx context.Context) ([]kv.PendingWrite, error) {
 	var body PendingJSON
 	if _, err := c.call(ctx, request{method: http.MethodGet, path: pendingPath}, &body); err != nil {
-		return nil, explainOlderNode(err, lacksPending)
+		return nil, err
 	}
 	return decodeEach("writes", body.Writes, PendingWriteJSON.write)
 }
@@ -33,7 +30,7 @@ func (c *Client) AwaitPending(ctx context.Context) error {
 	if errors.Is(err, kv.ErrConflict) {
 		return reword.As(err.Error(), err, kv.ErrBlocked)
 	}
-	return explainOlderNode(err, lacksPending)
+	return err
 }
 
 // DiscardPending removes pending writes of a device; see [kv.Device].
@@ -72,7 +69,7 @@ func (c *Client) DiscardHidden(ctx context.Context, user string) (int, error) {
 func (c *Client) changeHidden(ctx context.Context, verb, user string) (int, error) {
 	var body CountJSON
 	_, err := c.call(ctx, request{method: http.MethodPost, path: pendingPath + verb, query: url.Values{"user": {user}}}, &body)
-	return body.Count, explainOlderNode(err, "it hides no pending writes")
+	return body.Count, err
 }
 
 func (c *Client) changePending(ctx context.Context, verb string, which kv.PendingKeys, query url.Values) (int, error) {
@@ -85,5 +82,5 @@ func (c *Client) changePending(ctx context.Context, verb string, which kv.Pendin
 	}
 	var body CountJSON
 	_, err := c.call(ctx, request{method: http.MethodPost, path: pendingPath + verb, query: query}, &body)
-	return body.Count, explainOlderNode(err, lacksPending)
+	return body.Count, err
 }

@@ -42,9 +42,6 @@ func (c *Client) InstallPlugin(ctx context.Context, name string, module []byte, 
 		r.query.Set("reset", string(l.Reset))
 	}
 	_, err = c.call(ctx, r, &info)
-	if isBadRequestWith(err, `unknown query parameter "fuel_per_byte"`, `unknown query parameter "memory_per_byte"`) {
-		err = fmt.Errorf("%w; it has no limits per byte, and nothing was changed", ErrOlderNode)
-	}
 	return info, err
 }
 
@@ -106,14 +103,12 @@ var (
 	_ kv.HandlerConfigurer = (*Client)(nil)
 )
 
-// ActivateAs is Activate with a merge mode; see [kv.MergeActivator]. A node whose release lacks merge
-// modes refuses one with ErrOlderNode.
+// ActivateAs is Activate with a merge mode; see [kv.MergeActivator].
 func (c *Client) ActivateAs(ctx context.Context, table, plugin string, mode kv.MergeMode) (kv.Handler, error) {
 	return c.ActivateWith(ctx, table, plugin, kv.Activation{Merge: mode})
 }
 
-// ActivateWith is Activate or ActivateShadow with a handler configuration; see [kv.HandlerConfigurer]. A
-// node whose release lacks one of the choices refuses it with ErrOlderNode.
+// ActivateWith is Activate or ActivateShadow with a handler configuration; see [kv.HandlerConfigurer].
 func (c *Client) ActivateWith(ctx context.Context, table, plugin string, a kv.Activation) (kv.Handler, error) {
 	if err := tablerules.CheckHandlerConfig(a.Config); err != nil { // JSON would replace invalid UTF-8
 		return kv.Handler{}, err
@@ -126,14 +121,7 @@ func (c *Client) ActivateWith(ctx context.Context, table, plugin string, a kv.Ac
 	if err != nil {
 		return kv.Handler{}, err
 	}
-	record, err := c.handler(ctx, r)
-	switch {
-	case isBadRequestWith(err, `unknown field "merge"`):
-		err = fmt.Errorf("%w; it has no merge modes, and nothing was changed", ErrOlderNode)
-	case isBadRequestWith(err, `unknown field "handler_config"`):
-		err = fmt.Errorf("%w; it has no handler configurations, and nothing was changed", ErrOlderNode)
-	}
-	return record, err
+	return c.handler(ctx, r)
 }
 
 // Rollback reactivates the table's previous handler, or returns kv.ErrNoEarlier.
@@ -166,7 +154,7 @@ func (c *Client) RemovePlugin(ctx context.Context, plugin string) error {
 func (c *Client) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) {
 	resp, err := c.send(ctx, request{method: http.MethodGet, path: pluginPath(plugin) + "/module"})
 	if err != nil {
-		return nil, explainOlderNode(err, "it cannot export modules")
+		return nil, err
 	}
 	defer closeBody(resp)
 	module, err := io.ReadAll(resp.Body)

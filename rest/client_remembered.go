@@ -33,7 +33,7 @@ func (v rememberedValue) nameIn(header http.Header) {
 	if v.value != nil {
 		sum := patch.SHA256.Of(v.value)
 		header[headerHave] = []string{strings.TrimSpace(hex.EncodeToString(sum[:]) + " " + v.context)}
-		header[headerPrefer] = []string{preferBoth}
+		header[headerPrefer] = []string{preferPatches}
 	}
 }
 

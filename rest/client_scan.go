@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"iter"
 	"net/http"
@@ -66,10 +65,7 @@ func (c *Client) Count(ctx context.Context, table string, q kv.Query) (int, erro
 	}
 	var body CountJSON
 	_, err = c.call(ctx, request{method: http.MethodGet, path: tablePath(table, "/count"), query: query}, &body)
-	if refusesIndex(err) {
-		err = fmt.Errorf("%w; %s", ErrOlderNode, lacksIndexes)
-	}
-	return body.Count, explainOlderNode(err, "it cannot count entries")
+	return body.Count, err
 }
 
 // GetMany reads several keys, including absent ones; see [kv.Scanner].
@@ -93,7 +89,7 @@ func (c *Client) DeleteMatching(ctx context.Context, table string, p kv.Pattern,
 	r.query = valuesOf(kv.Query{Pattern: p})
 	var body CountJSON
 	_, err := c.call(ctx, r, &body)
-	return body.Count, explainOlderNode(err, "it cannot delete by a pattern")
+	return body.Count, err
 }
 
 func (c *Client) readEntries(ctx context.Context, r request, take func(kv.Entry) bool) (next string, err error) {
@@ -102,7 +98,7 @@ func (c *Client) readEntries(ctx context.Context, r request, take func(kv.Entry)
 	r.header.Set(headerPrefer, preferValueOnce)
 	resp, err := c.send(ctx, r)
 	if err != nil {
-		return "", explainOlderReader(err)
+		return "", err
 	}
 	defer closeBody(resp)
 	for lines := json.NewDecoder(resp.Body); ; {
@@ -143,11 +139,7 @@ func valuesWithIndexOf(q kv.Query) (url.Values, error) {
 	return v, err
 }
 
-// refusesIndex reports whether an older node has refused the read of an index.
-func refusesIndex(err error) bool { return isBadRequestWith(err, `unknown query parameter "index"`) }
-
-// valuesOf encodes a query, apart from its index. It omits fields that are not set, because older
-// nodes refuse parameters that they do not know.
+// valuesOf encodes a query, apart from its index.
 func valuesOf(q kv.Query) url.Values {
 	v := url.Values{"key": {q.Key}}
 	for name, text := range map[string]string{"value": q.Value, "json_key": q.JSONKey, "prefix": q.Prefix, "from": q.From, "to": q.To, "after": q.After, "content": q.Content} {

@@ -12,14 +12,11 @@ import (
 
 var _ kv.ShardManager = (*Client)(nil)
 
-// lacksShards is the detail of ErrOlderNode for a node without sharded tables.
-const lacksShards = "it has no sharded tables"
-
 // Shards lists a table's shards in key order; see [kv.ShardManager].
 func (c *Client) Shards(ctx context.Context, table string) ([]kv.Shard, error) {
 	var body ShardsJSON
 	if _, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, shardsPath)}, &body); err != nil {
-		return nil, explainOlderNode(err, lacksShards)
+		return nil, err
 	}
 	return decodeEach("shards", body.Shards, shardJSON.shard)
 }
@@ -38,7 +35,7 @@ func (c *Client) MergeShard(ctx context.Context, table, key string) error {
 
 func (c *Client) handOver(ctx context.Context, path, key string) error {
 	_, err := c.call(ctx, request{method: http.MethodPost, path: path, query: withTimeoutOf(ctx, url.Values{"key": {key}})}, nil)
-	return explainOlderNode(err, lacksShards)
+	return err
 }
 
 // withTimeoutOf adds timeout_ms to a query if ctx has a deadline. The node stops waiting first, so that

@@ -185,7 +185,7 @@ func (s Spaces) call(ctx context.Context, method, path string, body, answer any)
 	ctx = kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: cmp.Or(kv.CallOptionsOf(ctx).IdempotencyKey, rand.Text())})
 	_, err = s.client.call(ctx, r, answer)
 	if r.reads() || !isAnyOf(err, ErrUnreachable, ErrPeerFailed, kv.ErrOutcomeUnknown) {
-		return explainOlderNode(err, "it has no spaces")
+		return err
 	}
 	for n := 0; n < repetitions && wait.Sleep(ctx, pause); n++ {
 		// Any other error, such as a lack of a majority, says nothing about the first attempt.

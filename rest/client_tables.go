@@ -2,7 +2,6 @@ package rest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,9 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/increment"
-	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -34,24 +31,12 @@ func (c *Client) sendTable(ctx context.Context, method, name string, o kv.TableO
 	if !utf8.ValidString(o.Schema) {
 		return info, fmt.Errorf("%w: schema: it is not UTF-8 text: convert it", kv.ErrBadOption)
 	}
-	o.Storage = o.Storage.Canonical() // older servers know only "disc"
+	o.Storage = o.Storage.Canonical()
 	r, err := request{method: method, path: tablePath(name, "")}.withJSON(o)
 	if err != nil {
 		return info, err
 	}
 	_, err = c.call(ctx, r, &info)
-	switch {
-	case errors.Is(err, ErrBadMethod):
-		err = fmt.Errorf("%w; it cannot alter tables", ErrOlderNode)
-	case kinds.Has(o, kinds.ManyValues) && errors.Is(err, kv.ErrBadOption) && strings.Contains(err.Error(), "use set or ordered_set"):
-		err = fmt.Errorf("%w; it has no bags, and nothing was changed", ErrOlderNode)
-	case kinds.Has(o, kinds.TypedValues) && errors.Is(err, kv.ErrBadOption) && strings.Contains(err.Error(), `type "redis": use set`):
-		err = fmt.Errorf("%w; it has no Redis tables, and nothing was changed", ErrOlderNode)
-	case isBadRequestWith(err, "unknown field") && (o.Documents || o.Schema != ""):
-		err = reword.As(kinds.Schemas().Feature+": "+kv.ErrOldMembers.Error(), kv.ErrOldMembers, ErrOlderNode)
-	case isBadRequestWith(err, "unknown field"):
-		err = fmt.Errorf("%w; it does not know one of these options, and nothing was changed (%s)", ErrOlderNode, err.Error())
-	}
 	return info, err
 }
 
@@ -98,14 +83,13 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 	if o.Wait > 0 {
 		query.Set("wait_seconds", strconv.FormatInt(int64((o.Wait+time.Second-1)/time.Second), 10))
 	}
-	r, what := request{method: http.MethodGet, path: "/v1/backup", query: query}, "it cannot make backups"
+	r := request{method: http.MethodGet, path: "/v1/backup", query: query}
 	if asked, isContinuous := increment.RequestIn(ctx); isContinuous {
 		r = request{method: http.MethodPost, path: "/v1/backup/increment", body: asked.Encode(), contentType: typeOctets, isRead: true}
-		what = "continuous backups need version 0.4.0"
 	}
 	resp, err := c.send(ctx, r)
 	if err != nil {
-		return explainOlderNode(err, what)
+		return err
 	}
 	defer closeBody(resp)
 	from, to := &errorRecorder{Reader: resp.Body}, &tailHolder{to: w}
@@ -144,7 +128,10 @@ func (c *Client) Restore(ctx context.Context, from io.Reader, opts ...kv.Restore
 	if own.err != nil {
 		return out, fmt.Errorf("read the backup: %w", own.err)
 	}
-	return out, explainOlderNode(err, "it cannot restore backups")
+	if refusesParam(err, "old_members") {
+		return out, fmt.Errorf("%w; it cannot restore the old members of spaces, and nothing was changed", ErrOlderNode)
+	}
+	return out, err
 }
 
 func tablesQuery(names []string) url.Values {

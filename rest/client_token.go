@@ -120,7 +120,7 @@ func (c *Client) renew(ctx context.Context, try func() error) error {
 // with them.
 func (c *Client) watchRenewing(ctx context.Context, table string, p kv.Pattern) (iter.Seq2[kv.Change, error], error) {
 	changes, err := c.WatchSince(ctx, table, p, kv.SinceNow)
-	if errors.Is(err, ErrOlderNode) || errors.Is(err, kv.ErrUnsupported) {
+	if errors.Is(err, kv.ErrUnsupported) {
 		return c.watch(ctx, table, p, "", maxSilence, c.newWatchedValues(table, p))
 	}
 	if err != nil {

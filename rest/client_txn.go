@@ -2,12 +2,9 @@ package rest
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -32,22 +29,10 @@ func (c *Client) txnAt(ctx context.Context, path string, t kv.Txn) (kv.TxnResult
 		return kv.TxnResult{}, err
 	}
 	var body TxnResultJSON
-	switch _, err := c.call(ctx, r, &body); {
-	case refusesNewerStep(err):
-		return kv.TxnResult{}, fmt.Errorf("%w; it has neither the step scan nor remove, and nothing was written", ErrOlderNode)
-	case err != nil:
-		return kv.TxnResult{}, explainOlderNode(err, "it has no transactions")
+	if _, err := c.call(ctx, r, &body); err != nil {
+		return kv.TxnResult{}, err
 	}
 	return body.result()
-}
-
-// refusesNewerStep reports whether an older node has refused a step that scans or removes.
-func refusesNewerStep(err error) bool {
-	const unknownOp = `op is get, put, del or incr, not "`
-	isUnknown := func(op kv.Op) bool {
-		return errors.Is(err, kv.ErrBadTxn) && strings.Contains(err.Error(), unknownOp+string(op)+`"`)
-	}
-	return isUnknown(kv.OpScan) || isUnknown(kv.OpRemove) || isBadRequestWith(err, `unknown field "query"`)
 }
 
 // Converse runs an interactive transaction as a session at one node; see
@@ -56,7 +41,7 @@ func refusesNewerStep(err error) bool {
 func (c *Client) Converse(ctx context.Context, run func(kv.TxnPart) error) (uint64, error) {
 	path, err := c.beginSession(ctx)
 	if err != nil {
-		return 0, explainOlderNode(err, "it has no transactions")
+		return 0, err
 	}
 	err = run(func(t kv.Txn) (kv.TxnResult, error) { return c.txnAt(ctx, path, t) })
 	if err != nil {
@@ -79,8 +64,6 @@ func (c *Client) beginSession(ctx context.Context) (path string, err error) {
 		r.query.Set("timeout_ms", strconv.FormatInt(min(max(time.Until(deadline).Milliseconds(), 1), maxSessionMillis), 10))
 	}
 	var body sessionJSON
-	if _, err = c.call(ctx, r, &body); isBadRequestWith(err, `unknown query parameter "table"`) {
-		return "", fmt.Errorf("%w; %s", ErrOlderNode, lacksShards)
-	}
+	_, err = c.call(ctx, r, &body)
 	return sessionsPath + "/" + url.PathEscape(body.Session), err
 }

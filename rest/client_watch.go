@@ -100,7 +100,7 @@ func retry(ctx context.Context, err error, timeout time.Duration, try func() err
 // watch starts a watch. The node must start its response within the timeout.
 func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since string, timeout time.Duration, held *watchedValues) (iter.Seq2[kv.Change, error], error) {
 	p.Deleted = false
-	r := request{method: http.MethodGet, path: tablePath(table, "/watch"), query: valuesOf(kv.Query{Pattern: p}), header: http.Header{"Accept": {typeNDJSON}, headerPrefer: {preferBoth}}}
+	r := request{method: http.MethodGet, path: tablePath(table, "/watch"), query: valuesOf(kv.Query{Pattern: p}), header: http.Header{"Accept": {typeNDJSON}, headerPrefer: {preferPatches}}}
 	held.begin(r.header)
 	if since != "" {
 		r.query.Set("since", since)
@@ -113,7 +113,7 @@ func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since st
 	resp, err := c.send(ctx, r) //nolint:bodyclose // the iteration closes it
 	if err != nil {
 		cancel(nil)
-		return nil, explainOlderReader(err)
+		return nil, err
 	}
 	lines := json.NewDecoder(resp.Body)
 	node, _ := c.nodes.current()

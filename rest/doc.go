@@ -58,7 +58,7 @@ package rest
 // System calls are most of the cost of a small read, so reads of one table that start at the same moment share one
 // write, and so do their responses. HTTP/1.1 answers in order, so the client does this only while the node reports
 // that these reads are quick on average, and their values are small. The report is a hop-by-hop header, which
-// proxies remove and older nodes never send. If a batch breaks or stalls, each caller repeats its read alone, so a
+// proxies remove. If a batch breaks or stalls, each caller repeats its read alone, so a
 // read with a short deadline joins no batch.
 //
 // A write cannot be repeated, and it waits for other nodes, so it needs a response and a cancellation that are

@@ -250,3 +250,18 @@ func valuesOf[T ~string](schema *openapi3.SchemaRef) []T {
 	}
 	return out
 }
+
+func TestAFullDiskHasTheCodeNoQuorumAndReachesTheClientAsItself(t *testing.T) {
+	t.Parallel()
+	store, addr := table(t)
+	client := newClient(t, addr)
+	store.Fail(fmt.Errorf("%w (at a)", kv.ErrDiskFull))
+	got := do(t, addr, http.MethodGet, "/v1/tables", "")
+	require.Equal(t, http.StatusServiceUnavailable, got.status)
+	require.Equal(t, "no_quorum", got.code(t))
+	_, err := client.Tables(t.Context())
+	require.ErrorIs(t, err, kv.ErrDiskFull)
+	store.Fail(kv.ErrNoQuorum)
+	_, err = client.Tables(t.Context())
+	require.NotErrorIs(t, err, kv.ErrDiskFull)
+}

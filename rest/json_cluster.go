@@ -13,8 +13,7 @@ type TableJSON struct {
 	kv.TableInfo
 
 	// Kind names the kind of the table, which follows from its options: eventual, local, owned, content,
-	// redis, strong, strong-redis, bag or sharded. Earlier releases do not send it, but [NewTableJSON]
-	// works it out for any table.
+	// redis, strong, strong-redis, bag or sharded.
 	Kind string `json:"kind"`
 	// Warning is set if the handler that the table names is not installed.
 	Warning string `json:"warning,omitempty"`

@@ -211,7 +211,7 @@ func (j EntryJSON) KV() (kv.KV, error) {
 
 // omitsValue reports whether an entry to be written has a hash where it needs a value.
 func omitsValue(e kv.Entry) bool {
-	return len(e.Siblings) == 0 && e.Content != nil || slices.ContainsFunc(e.Siblings, isOmitted)
+	return len(e.Siblings) == 0 && e.Content != nil || slices.ContainsFunc(e.Siblings, func(v kv.Version) bool { return valueio.IsOmitted(v.Value, v.Content) })
 }
 
 // newKVJSON is the inverse of EntryJSON.KV.
@@ -224,7 +224,7 @@ func newKVJSON(item kv.KV) EntryJSON {
 		if item.ContentType != "" {
 			e.Content = &kv.Content{Type: item.ContentType}
 		}
-		if item.Type.IsCollection() { // no other type has an effect, and an older node refuses the field
+		if item.Type.IsCollection() { // no other type has an effect
 			e.Type = item.Type
 		}
 		return NewEntryJSON(e)
@@ -234,7 +234,7 @@ func newKVJSON(item kv.KV) EntryJSON {
 		if !v.Deleted {
 			siblings[i].Value = orEmpty(v.Value)
 		}
-		siblings[i].Author = nil // it has no effect, and an older node refuses the field
+		siblings[i].Author = nil // it has no effect
 	}
 	if item.Base != nil {
 		item.Base = new(*item.Base)

@@ -22,8 +22,7 @@ type ErrorJSON struct {
 	SHA256 string `json:"sha256,omitempty"`
 }
 
-// The causes are not codes of their own, because clients of release 6 treat an unknown code as an
-// internal error.
+// The values of ErrorJSON.Cause.
 const (
 	causeDiskFull      = "disk_full"
 	causeMemoryFull    = "memory_full"

@@ -11,8 +11,7 @@ type IndexesJSON struct {
 type indexJSON struct {
 	// A null is refused rather than read as false, which would allow duplicates.
 	Unique bool `json:"unique" strict:"nonnull"`
-	// Each is left out unless it is set, because earlier releases refuse it.
-	Each bool `json:"each,omitempty" strict:"nonnull"`
+	Each   bool `json:"each,omitempty" strict:"nonnull"`
 }
 
 // transformJSON is a kv.Transform in JSON.

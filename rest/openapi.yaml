@@ -158,7 +158,7 @@ paths:
           description: >-
             The raw value, the list of values of a bag, or the entry if siblings=true. A value of a content table has the media
             type that it was written with, unless the request comes from one of kvnode's own clients. Those are recognized by the
-            User-Agent "kvnode", by the header Kvnode-Base, or by ?key= together with "Accept: */*" and "Pragma: no-cache".
+            User-Agent "kvnode", or by the header Kvnode-Base.
           headers: &entryHeaders
             ETag: {$ref: "#/components/headers/ETag"}
             Kvnode-Context: {$ref: "#/components/headers/Context"}

@@ -64,8 +64,7 @@ const (
 	replicaNeedsUsers = "needs-users"
 )
 
-// headerReplicaBytes carries feed.Report.Bytes with a sync. Older nodes ignore it, but would refuse a name
-// that starts with "Kvnode-".
+// headerReplicaBytes carries feed.Report.Bytes with a sync.
 const headerReplicaBytes = "Replica-Bytes"
 
 // headerReplicaFeed names the feed of the device that sends a push or a part; see atFeedNode.
@@ -82,8 +81,7 @@ const (
 // headerReplicaConfirm asks that this feed confirms the writes of a push without a sync.
 const headerReplicaConfirm = "Replica-Confirm"
 
-// These carry feed.Request.ReadsOverlaps, ReadsLineage, ReadsAncestors and FetchesLarge, and are named like
-// headerReplicaBytes.
+// These carry feed.Request.ReadsOverlaps, ReadsLineage, ReadsAncestors and FetchesLarge.
 const (
 	headerReplicaOverlaps  = "Replica-Overlaps"
 	headerReplicaLineage   = "Replica-Lineage"
@@ -101,17 +99,16 @@ const (
 )
 
 // With preferPatches in headerPrefer, the entry of a get or watch may have patches; see server_patch_read.go. It
-// implies preferValueOnce, but not at an older node. headerHave names a value that the client has.
+// implies preferValueOnce. headerHave names a value that the client has.
 const (
 	preferPatches = "patches"
-	preferBoth    = preferValueOnce + ", " + preferPatches
-	// preferXXH3 asks for the faster checksum in those patches. Earlier releases ignore it.
+	// preferXXH3 asks for the faster checksum in those patches.
 	preferXXH3 = "xxh3"
 	headerHave = "Kvnode-Have"
 )
 
-// paramPatch says that the body of a put is a patch. It is a parameter because every release refuses those that it
-// does not know, and a proxy may drop a header. Either could otherwise make a node store the patch as the value.
+// paramPatch says that the body of a put is a patch. It is a parameter because a proxy may drop a header,
+// and the node would then store the patch as the value.
 const paramPatch = "patch"
 
 // paramAllowUnresolved is kv.AllowUnresolved.

@@ -210,32 +210,3 @@ func TestMergeModeReachesTheStore(t *testing.T) {
 	require.Equal(t, kv.Handler{Plugin: "sum", Merge: kv.MergeThreeWay}, handler)
 	require.Contains(t, do(t, addr, http.MethodPut, "/v1/tables/t/shadow", `{"plugin":"sum","merge":"siblings"}`).body, "leave merge out")
 }
-
-func TestOlderNodeRefusesModesBasesAndRetries(t *testing.T) {
-	t.Parallel()
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		message := `bad request: the body is not the JSON that is wanted here: unknown field "merge"`
-		for _, name := range []string{"Kvnode-Retry", "Kvnode-Base-Length"} {
-			if r.Header[name] != nil {
-				message = "bad request: " + name + " is not a header of requests: see /v1/openapi.yaml"
-			}
-		}
-		w.WriteHeader(http.StatusBadRequest)
-		_, _ = fmt.Fprintf(w, `{"code":"bad_request","message":%q}`, message)
-	}))
-	t.Cleanup(older.Close)
-	client, err := rest.NewClient(older.URL)
-	require.NoError(t, err)
-	t.Cleanup(client.Close)
-	ctx := t.Context()
-	_, err = client.ActivateAs(ctx, "t", "sum", kv.MergeThreeWay)
-	require.ErrorIs(t, err, rest.ErrOlderNode)
-	_, err = client.CreateTable(ctx, "t", kv.TableOptions{Merge: kv.MergeThreeWay})
-	require.ErrorIs(t, err, rest.ErrOlderNode)
-	_, err = client.AlterTable(ctx, "t", kv.TableOptions{Merge: kv.MergeSiblings})
-	require.ErrorIs(t, err, rest.ErrOlderNode)
-	_, err = client.Delete(ctx, "t", []string{"k"}, rest.WithContext("c"), rest.WithBase(nil))
-	require.ErrorIs(t, err, rest.ErrOlderNode)
-	_, err = client.Delete(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: "id", Retry: 1}), "t", []string{"k"})
-	require.ErrorIs(t, err, kv.ErrNotAcknowledged)
-}

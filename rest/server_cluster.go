@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/base/http/plain"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/server/health"
@@ -59,7 +58,7 @@ func (s *Server) forgetMember(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	forget := w.store().Forget
-	if isForced || isUnawareOfForce(r) {
+	if isForced {
 		forget = w.store().ForceForget
 	}
 	if err := forget(r.Context(), r.PathValue("name")); err != nil {
@@ -67,12 +66,6 @@ func (s *Server) forgetMember(w *responseWriter, r *http.Request) error {
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
-}
-
-// isUnawareOfForce recognizes the Go clients of earlier releases. Their command line checks for last
-// copies itself, and sends the same request with and without --force. Later clients always send ?force=.
-func isUnawareOfForce(r *http.Request) bool {
-	return !r.URL.Query().Has("force") && (r.UserAgent() == plain.UserAgent || isOlderClient(r))
 }
 
 func (s *Server) status(w *responseWriter, r *http.Request) error {

@@ -64,9 +64,6 @@ func (s *Server) listConflicts(w *responseWriter, r *http.Request) error {
 		if isBrief { // not every store knows the option
 			c = c.WithoutValues()
 		}
-		if err := checkOmittedInConflict(r, c); err != nil {
-			return err
-		}
 		body.Conflicts[i] = NewConflictJSON(c)
 	}
 	return writeJSON(w, body)
@@ -95,7 +92,7 @@ func (s *Server) getConflict(w *responseWriter, r *http.Request) error {
 	}
 	defer end()
 	conflict, err := w.store().Conflict(r.Context(), r.PathValue("id"))
-	if err := cmp.Or(err, checkOmittedInConflict(r, conflict)); err != nil {
+	if err != nil {
 		return err
 	}
 	return writeJSON(w, NewConflictJSON(conflict))
@@ -113,7 +110,7 @@ func (s *Server) resolveConflict(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	value, err := body.value()
-	if err := cmp.Or(err, checkOmittedResolved(w, r, id)); err != nil {
+	if err != nil {
 		return err
 	}
 	written, err := w.store().Resolve(r.Context(), id, kv.Resolution{Value: value, Pick: body.Pick, Delete: body.Delete})

@@ -75,9 +75,6 @@ func (all *connections) remove(c *connection) {
 	all.open.Delete(c.accepted)
 	all.limit.Remove()
 	all.count.Add(-1)
-	if c.onRemove != nil {
-		c.onRemove()
-	}
 }
 
 // connection is the state of one client connection. It is nil for a request that reaches ServeHTTP
@@ -94,8 +91,6 @@ type connection struct {
 	// drain is nil unless the connection is multiplexed or a stream of one. It ends the multiplexed
 	// connection gracefully.
 	drain func()
-	// onRemove, unless it is nil, is called when the connection has ended.
-	onRemove func()
 	// account has the memory that the store has reserved for the result of the current request.
 	account memlimit.Account
 

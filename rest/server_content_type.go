@@ -77,7 +77,7 @@ func setContentHeaders(w *responseWriter, c *kv.Content) {
 	w.setHeader(headerContent, c.Hash)
 	if c.Type != "" {
 		w.setHeader(headerContentType, c.Type)
-		w.Header().Add("Vary", "Accept, Pragma, User-Agent, "+headerBase)
+		w.Header().Add("Vary", "Accept, User-Agent, "+headerBase)
 	}
 }
 
@@ -105,15 +105,9 @@ func setTypeHeaders(w *responseWriter, r *http.Request, mediaType string) {
 }
 
 // isOwnClient recognizes the clients for Go, JavaScript and Python. They tell a value from a bag and from
-// a proxy's page by the type application/octet-stream, and their earlier releases know no other.
+// a proxy's page by the type application/octet-stream.
 func isOwnClient(r *http.Request) bool {
-	return r.UserAgent() == plain.UserAgent || r.Header[headerBase] != nil || isOlderGetStream(r)
-}
-
-// isOlderGetStream recognizes a download by an earlier JavaScript client, which has no header of its own.
-// It always has the key in the query, and the two headers that fetch adds to a request that is not to be cached.
-func isOlderGetStream(r *http.Request) bool {
-	return hasParam(r, "key") && r.Header.Get("Accept") == "*/*" && r.Header.Get("Pragma") == "no-cache"
+	return r.UserAgent() == plain.UserAgent || r.Header[headerBase] != nil
 }
 
 // isBrowser does not rely on Sec-Fetch-Dest alone, which browsers send only to secure origins.

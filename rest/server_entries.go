@@ -279,7 +279,7 @@ func (s *entryStream) add(e kv.Entry) error {
 	if s.r.Method == http.MethodHead {
 		return errOnlyHead
 	}
-	if err := cmp.Or(s.r.Context().Err(), checkOmitted(s.r, e)); err != nil {
+	if err := s.r.Context().Err(); err != nil {
 		return err
 	}
 	size := entryBytes(e)
@@ -394,4 +394,21 @@ func (s *entryStream) punctuate(text string) {
 	if !s.lines {
 		_, _ = s.buf.WriteString(text)
 	}
+}
+
+// writeEntry responds with one entry.
+func writeEntry(w *responseWriter, r *http.Request, e kv.Entry) error {
+	j := entryJSONFor(r, e)
+	sendValueOnce(w, r, &j)
+	if namesHeldValue(r) {
+		w.vary(headerPrefer)
+		w.vary(headerHave)
+	}
+	if prefers(r, preferPatches) {
+		defer w.server.config.Memory.Release(sendPatches(r.Context(), w, r, &j, heldValueOf(r)))
+	}
+	if entryBytes(e) <= smallJSONBytes {
+		return writeSmallJSON(w, j)
+	}
+	return writeJSON(w, j)
 }

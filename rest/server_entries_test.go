@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -141,35 +140,6 @@ func TestSiblingsAreWrittenWhereAnEntryHasNoValue(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "v", string(e.Value))
 		require.Len(t, e.Siblings, 1)
-	}
-}
-
-// TestNodesOfTheFirstReleaseAreToldFromLater tests the client against responses of the first
-// release.
-func TestNodesOfTheFirstReleaseAreToldFromLater(t *testing.T) {
-	t.Parallel()
-	for _, message := range []string{
-		`bad request: entry 0: bad request: key "k" has neither value nor value_base64`, `bad request: json: unknown field "base"`,
-		`bad request: unknown query parameter "deleted"; known here: ["key" "value"]`,
-	} {
-		old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.WriteHeader(http.StatusBadRequest)
-			_ = json.NewEncoder(w).Encode(rest.ErrorJSON{Code: "bad_request", Message: message})
-		}))
-		client, err := rest.NewClient(old.URL)
-		require.NoError(t, err)
-		if strings.Contains(message, "deleted") {
-			for _, wrong := range client.Match(t.Context(), "t", kv.Pattern{Deleted: true}) {
-				err = wrong
-			}
-		} else {
-			_, err = client.Put(t.Context(), "t", []kv.KV{{Key: "k", Siblings: []kv.Version{{Value: []byte("1")}, {Value: []byte("2")}}}})
-		}
-		require.ErrorIs(t, err, rest.ErrOlderNode, message)
-		_, err = client.Put(t.Context(), "t", []kv.KV{{Key: "k"}, {Key: "l"}})
-		require.ErrorIs(t, err, rest.ErrBadRequest, "other mistakes stay what they are")
-		client.Close()
-		old.Close()
 	}
 }
 

@@ -79,7 +79,7 @@ func (s *Server) syncFeed(w *responseWriter, r *http.Request) error {
 	}
 	sync, err := s.readSync(w, r)
 	if err == nil {
-		reported, _ := strconv.ParseInt(r.Header.Get(headerReplicaBytes), 10, 64) // older replicas send none
+		reported, _ := strconv.ParseInt(r.Header.Get(headerReplicaBytes), 10, 64) // a device has it in the sync
 		sync.Report.Bytes = max(sync.Report.Bytes, reported)
 		err = w.store().SyncFeed(r.PathValue("id"), sync)
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // callEchoStore replies to a call with a description of it. The plugins "refuse" and "trap" fail,
@@ -106,14 +105,6 @@ func TestLargestCallFitsInABodyEvenIfEveryByteIsEscaped(t *testing.T) {
 	result, err := newPlainClient(t, start(t, callEchoStore{resttest.New(t)})).CallCommand(t.Context(), "t", call)
 	require.NoError(t, err)
 	require.Greater(t, len(result.Reply), kv.MaxCallBytes)
-}
-
-func TestNodeWithoutFunctionsIsReportedAsOlder(t *testing.T) {
-	t.Parallel()
-	_, addr := table(t)
-	_, err := newPlainClient(t, addr).CallCommand(t.Context(), "t", simpleCall())
-	require.ErrorIs(t, err, rest.ErrOlderNode)
-	require.ErrorContains(t, err, "it cannot call functions")
 }
 
 func TestCommandThatMayHaveArrivedIsNotRepeatedButAQueryIs(t *testing.T) {

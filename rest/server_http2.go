@@ -115,20 +115,11 @@ func (s *Server) serveNegotiated(_ *http.Server, conn *tls.Conn, _ http.Handler)
 	accepted.meter.reset(false)
 	start := make([]byte, len(prefaceStart))
 	_ = conn.SetReadDeadline(time.Now().Add(headerTimeout))
-	if _, err := io.ReadFull(conn, start); err != nil {
+	if _, err := io.ReadFull(conn, start); err != nil || string(start) != prefaceStart {
 		return
 	}
 	state := conn.ConnectionState()
-	if string(start) == prefaceStart {
-		s.serveHTTP2(plain.Rewind(conn, start, nil), &http2Connection{connection: accepted, tls: &state, closed: make(chan struct{})})
-		return
-	}
-	// The Go client of 0.1.0 offers HTTP/2 and then speaks HTTP/1.1, if its tls.Config is also that of an http.Transport.
-	removed := make(chan struct{})
-	accepted.onRemove = func() { close(removed) }
-	if plain.HandOver(plain.Rewind(conn, start, &state), s.http) {
-		<-removed
-	}
+	s.serveHTTP2(plain.Rewind(conn, start, nil), &http2Connection{connection: accepted, tls: &state, closed: make(chan struct{})})
 }
 
 func (s *Server) serveHTTP2(conn net.Conn, c *http2Connection) {

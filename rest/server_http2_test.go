@@ -218,26 +218,6 @@ func TestTheGoClientKeepsHTTP1(t *testing.T) {
 	}
 }
 
-// The Go client of 0.1.0 does this if it shares its tls.Config with an http.Transport.
-func TestAClientThatOffersHTTP2MaySpeakHTTP1(t *testing.T) {
-	t.Parallel()
-	p := openPage(t)
-	p.tls.NextProtos = []string{"h2", "http/1.1"}
-	conn, err := (&tls.Dialer{Config: p.tls}).DialContext(t.Context(), "tcp", p.addr)
-	require.NoError(t, err)
-	defer func() { _ = conn.Close() }()
-	responses := bufio.NewReader(conn)
-	p.put(t, "t", "k")
-	for range 2 * rest.HijackAfter {
-		_, err = io.WriteString(conn, "GET /v1/tables/t/keys/k HTTP/1.1\r\nHost: localhost\r\n\r\n")
-		require.NoError(t, err)
-		resp, err := http.ReadResponse(responses, nil)
-		require.NoError(t, err)
-		require.Equal(t, http.StatusOK, resp.StatusCode)
-		require.NoError(t, resp.Body.Close())
-	}
-}
-
 func TestCloseEndsTheStreamsOfHTTP2(t *testing.T) {
 	t.Parallel()
 	g, ca := newGuarded(t, "read: [t]"), newTestCA(t)

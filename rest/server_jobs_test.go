@@ -2,7 +2,6 @@ package rest_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"iter"
 	"net/http"
@@ -130,30 +129,5 @@ func TestTransformThatMayHaveArrivedIsNotRepeated(t *testing.T) {
 		_, err := patientClient(t, first.URL, spare.URL).Transform(t.Context(), "t", kv.Transform{Plugin: "p"})
 		require.Error(t, err)
 		require.Equal(t, []int{1, 0}, []int{int(first.asked.Load()), int(spare.asked.Load())})
-	}
-}
-
-func TestNodeWithoutIndexesBagsAndTransformsIsReportedAsOlder(t *testing.T) {
-	t.Parallel()
-	ctx := t.Context()
-	// older returns a client of a node that refuses every request with one of the release's errors.
-	older := func(code, message string) *rest.Client {
-		body, err := json.Marshal(rest.ErrorJSON{Code: code, Message: message})
-		require.NoError(t, err)
-		return newPlainClient(t, serveText(t, http.StatusBadRequest, string(body)))
-	}
-	txn := func(op kv.Op, q kv.Query) kv.Txn { return kv.Txn{Then: []kv.Step{{Op: op, Table: "t", Query: q}}} }
-	noPath, noParameter := older("no_resource", "no such resource"), older("bad_request", `unknown query parameter "index"`)
-	for i, err := range []error{
-		errorOf(noPath.AddIndex(ctx, "t", kv.Index{Field: "city"})), noPath.DropIndex(ctx, "t", "city"),
-		errorOf(noPath.Transform(ctx, "t", kv.Transform{Plugin: "p"})), noPath.CancelTransform(ctx, "t"),
-		errorOf(noPath.Remove(ctx, "t", "k", nil)),
-		errorOf(noParameter.ScanPage(ctx, "t", inOslo())), errorOf(noParameter.Count(ctx, "t", inOslo())),
-		errorOf(older("bad_request", `json: unknown field "values"`).Put(ctx, "t", []kv.KV{bagEntry().KV()})),
-		errorOf(older("bad_request", `json: unknown field "query"`).Txn(ctx, txn(kv.OpScan, inOslo()))),
-		errorOf(older("bad_txn", `op is get, put, del or incr, not "remove"`).Txn(ctx, txn(kv.OpRemove, kv.Query{}))),
-		errorOf(older("bad_option", `type "bag": use set or ordered_set`).CreateTable(ctx, "t", kv.TableOptions{Type: kv.Bag})),
-	} {
-		require.ErrorIs(t, err, rest.ErrOlderNode, i)
 	}
 }

@@ -406,7 +406,7 @@ func (s *Server) explain(w *responseWriter, r *http.Request) error {
 		return fmt.Errorf("%w: name the key in the query, as in ?key=anna", ErrBadRequest)
 	}
 	x, err := w.store().Explain(r.Context(), r.PathValue("table"), keyOf(r))
-	if err := cmp.Or(err, checkOmitted(r, x.Entry)); err != nil {
+	if err != nil {
 		return err
 	}
 	return writeJSON(w, NewExplanationJSON(x))

@@ -402,31 +402,6 @@ func TestAllRefusedKeysReachTheClient(t *testing.T) {
 	require.Equal(t, "not_acknowledged", rest.ProblemOf(err).Code)
 }
 
-func TestAnOlderPeerIsNamedSo(t *testing.T) {
-	t.Parallel()
-	store, addr := table(t)
-	client, ctx := newPlainClient(t, addr), t.Context()
-	says := func(code, message string) {
-		store.SetReady(false, serveText(t, http.StatusBadRequest, fmt.Sprintf(`{"code":%q,"message":%q}`, code, message)))
-	}
-	isOlder := func(_ any, err error) {
-		t.Helper()
-		require.Equal(t, "older_node", rest.ProblemOf(err).Code, err)
-	}
-	says("bad_request", `bad request: unknown query parameter "ttl"; known here: ["ack" "previous"]`)
-	isOlder(client.Put(ctx, "t", []kv.KV{{Key: "k"}}, rest.WithTTL(time.Hour)))
-	says("bad_request", `bad request: json: unknown field "expires"`)
-	isOlder(client.Put(ctx, "t", []kv.KV{{Key: "k", Expires: time.Now()}, {Key: "l"}}))
-	says("bad_request", `bad request: json: unknown field "order"`)
-	isOlder(client.CreateTable(ctx, "t", kv.TableOptions{Order: kv.HomeOrder}))
-	says("bad_method", rest.ErrBadMethod.Error())
-	isOlder(client.AlterTable(ctx, "t", kv.TableOptions{TTL: "1h"}))
-	says("no_resource", rest.ErrNoResource.Error())
-	isOlder(client.Incr(ctx, "t", "k", 1))
-	isOlder(client.Expire(ctx, "t", "k", time.Hour))
-	isOlder(client.Persist(ctx, "t", "k"))
-}
-
 func TestACountWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	var counts atomic.Int32

@@ -332,7 +332,7 @@ func (res resource) serve(t *responseWriter, r *http.Request) error {
 
 // run validates, admits and serves a request that is authorized.
 func (s *Server) run(w *responseWriter, r *http.Request, rt route) (err error) {
-	if err := cmp.Or(rt.check(r), s.checkOmittedPrevious(r)); err != nil {
+	if err := rt.check(r); err != nil {
 		return rt.refused(w, r, err)
 	}
 	if r, err = withChecksum(r); err != nil {

@@ -152,18 +152,17 @@ func TestRestoreLeavesNoFileBehind(t *testing.T) {
 	}, 5*time.Second, 5*time.Millisecond)
 }
 
-func TestANodeOfAnEarlierReleaseMakesNoBackups(t *testing.T) {
+func TestANodeThatCannotRestoreOldMembersIsReportedAsOlder(t *testing.T) {
 	t.Parallel()
 	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusNotFound)
-		_, _ = io.WriteString(w, `{"code":"no_resource","message":"no such resource"}`)
+		w.WriteHeader(http.StatusBadRequest)
+		_, _ = io.WriteString(w, `{"code":"bad_request","message":"bad request: unknown query parameter \"old_members\""}`)
 	}))
 	defer old.Close()
 	client, err := rest.NewClient(old.URL)
 	require.NoError(t, err)
 	defer client.Close()
-	require.ErrorIs(t, client.Backup(t.Context(), io.Discard), rest.ErrOlderNode)
-	_, err = client.Restore(t.Context(), strings.NewReader(""))
+	_, err = client.Restore(t.Context(), strings.NewReader(""), func(o *kv.RestoreOptions) { o.OldMembers = true })
 	require.ErrorIs(t, err, rest.ErrOlderNode)
 }
 
@@ -266,7 +265,7 @@ func TestServerAcceptsBothSpellingsOfDisk(t *testing.T) {
 	}
 }
 
-func TestClientSendsTheSpellingThatOlderServersKnow(t *testing.T) {
+func TestClientSendsTheCanonicalSpellingOfDisk(t *testing.T) {
 	requests := make(chan string, 1)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

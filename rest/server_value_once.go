@@ -1,7 +1,7 @@
 package rest
 
 // An entry without a conflict has its value twice, since its only sibling has it too. A client can ask
-// to get it once. It does so with a preference (RFC 7240), which older nodes ignore.
+// to get it once. It does so with a preference (RFC 7240).
 
 import (
 	"bytes"

@@ -43,7 +43,7 @@ func (s *Server) watch(w *responseWriter, r *http.Request) error {
 	var pump sync.WaitGroup
 	pump.Go(func() {
 		defer close(steps)
-		s.pumpChanges(ctx, r, changes, steps)
+		s.pumpChanges(ctx, changes, steps)
 	})
 	defer pump.Wait()
 	defer cancel()
@@ -62,9 +62,8 @@ func subscribe(ctx context.Context, w *responseWriter, r *http.Request) (iter.Se
 
 // pumpChanges copies the changes to a channel, so that the handler can select between them and its
 // heartbeat. It returns when the sequence ends or ctx is done.
-func (s *Server) pumpChanges(ctx context.Context, r *http.Request, changes iter.Seq2[kv.Change, error], steps chan<- watchEvent) {
+func (s *Server) pumpChanges(ctx context.Context, changes iter.Seq2[kv.Change, error], steps chan<- watchEvent) {
 	for change, err := range changes {
-		err = cmp.Or(err, checkOmitted(r, change.Entry))
 		if !s.passOn(ctx, watchEvent{change, err}, steps) || err != nil {
 			return
 		}

@@ -78,5 +78,5 @@ func whoAmI(w *responseWriter, _ *http.Request) error {
 func (c *Client) WhoAmI(ctx context.Context) (Identity, error) {
 	var id Identity
 	_, err := c.call(ctx, request{method: http.MethodGet, path: whoAmIPath}, &id)
-	return id, explainOlderNode(err, "it has no route "+whoAmIPath)
+	return id, err
 }
