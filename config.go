@@ -16,7 +16,7 @@ import (
 	"github.com/kvnode/kvnode/internal/features/journal"
 	"github.com/kvnode/kvnode/internal/node/datadir"
 	"github.com/kvnode/kvnode/internal/node/httpport"
-	"github.com/kvnode/kvnode/rest"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 )
 
 // Design decisions.
@@ -272,7 +272,7 @@ func DefaultConfig() Config {
 	}
 	return Config{
 		Name: name, HTTP: noHTTP, Route: DefaultRoute, Cluster: DefaultCluster, OnTrap: OnTrapRestart, ReadyWait: 3 * time.Second,
-		ForgetAfter: 24 * time.Hour, LateBytes: engine.DefaultConfig().LateBytes, StaleAfter: bus.DefaultStaleAfter, MaxConnections: rest.DefaultConfig().MaxConnections,
+		ForgetAfter: 24 * time.Hour, LateBytes: engine.DefaultConfig().LateBytes, StaleAfter: bus.DefaultStaleAfter, MaxConnections: httpserver.DefaultConfig().MaxConnections,
 		JournalBytes: journal.DefaultMaxBytes, JournalAge: journal.DefaultMaxAge, ForgetDevicesAfter: engine.DefaultConfig().ForgetDevicesAfter,
 		Content: ContentConfig{}.withDefaults(),
 		Logger:  slog.New(slog.DiscardHandler), Events: func(Event) {}, WrapBus: func(c bus.Config) bus.Config { return c },

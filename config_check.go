@@ -14,7 +14,7 @@ import (
 	"github.com/kvnode/kvnode/internal/features/content"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/internal/node/security"
-	"github.com/kvnode/kvnode/rest"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 )
 
 // minJournalBytes leaves room for a few files of the journal.
@@ -135,10 +135,10 @@ func (c Config) clientChecks() []configCheck {
 		{c.MaxConnections > 0, "MaxConnections", strconv.Itoa(c.MaxConnections), "a positive number"},
 	}...)
 	for _, origin := range c.AllowOrigins {
-		checks = append(checks, configCheck{rest.CheckOrigin(origin) == nil, "AllowOrigins", origin, "a scheme and a host, such as https://app.example"})
+		checks = append(checks, configCheck{httpserver.CheckOrigin(origin) == nil, "AllowOrigins", origin, "a scheme and a host, such as https://app.example"})
 	}
 	for _, host := range c.AllowHosts {
-		checks = append(checks, configCheck{rest.CheckHost(host) == nil, "AllowHosts", host, "a DNS name without a scheme or a port, such as kv.example"})
+		checks = append(checks, configCheck{httpserver.CheckHost(host) == nil, "AllowHosts", host, "a DNS name without a scheme or a port, such as kv.example"})
 	}
 	return checks
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/model/valueio"
 	"github.com/kvnode/kvnode/internal/node/router/contentkind"
 	"github.com/kvnode/kvnode/kv"
 )

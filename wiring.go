@@ -23,12 +23,12 @@ import (
 	"github.com/kvnode/kvnode/internal/node/router/contentkind"
 	"github.com/kvnode/kvnode/internal/node/security"
 	"github.com/kvnode/kvnode/internal/server/console"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/sync/device"
 	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // This file turns the public configuration into those of the parts, which internal/node connects.
@@ -105,8 +105,8 @@ func (c Config) securityFiles() security.Files {
 }
 
 // serverConfig returns the part of the HTTP server's configuration that a node and a replica share.
-func serverConfig(c Config, store rest.Store) rest.Config {
-	return rest.Config{
+func serverConfig(c Config, store httpserver.Store) httpserver.Config {
+	return httpserver.Config{
 		Store: store, Builtins: Builtins(), OpenMetrics: c.OpenMetrics,
 		RequireClientCert: c.RequireClientCert, AllowOrigins: c.AllowOrigins, MaxConnections: c.MaxConnections,
 		Console: c.consoleHandler(), ReplayModule: handlers.Replayer{}.Replay, OwnHosts: c.ownHosts(), AllowHosts: c.AllowHosts,

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli"
 	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -79,7 +80,7 @@ func TestBenchCleansUpOrReportsLeftovers(t *testing.T) {
 			store := resttest.New(t)
 			_, err := store.CreateTable(t.Context(), "bench", kv.TableOptions{})
 			require.NoError(t, err)
-			server, err := rest.NewServer(rest.Config{Store: store})
+			server, err := httpserver.NewServer(httpserver.Config{Store: store})
 			require.NoError(t, err)
 			ctx, interrupt := context.WithCancel(t.Context())
 			defer interrupt()

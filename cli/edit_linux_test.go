@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -30,7 +31,7 @@ func TestEditOfAKeyThatExpiresMeanwhileIsKept(t *testing.T) {
 	_, err := store.CreateTable(t.Context(), "t", kv.TableOptions{})
 	require.NoError(t, err)
 	require.NoError(t, writeSiblings(t.Context(), store, "t", "k", []string{"v"}))
-	server, err := rest.NewServer(rest.Config{Store: expiringStore{store}})
+	server, err := httpserver.NewServer(httpserver.Config{Store: expiringStore{store}})
 	require.NoError(t, err)
 	node := httptest.NewServer(server)
 	defer node.Close()

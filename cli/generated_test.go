@@ -18,6 +18,7 @@ import (
 	"github.com/kvnode/kvnode/cli"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/node/metrics"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -189,7 +190,7 @@ type apiObject struct {
 
 func readSpecification(t *testing.T) (doc specification) {
 	t.Helper()
-	require.NoError(t, yaml.Unmarshal([]byte(rest.OpenAPI()), &doc))
+	require.NoError(t, yaml.Unmarshal([]byte(httpserver.OpenAPI()), &doc))
 	return doc
 }
 
@@ -216,7 +217,7 @@ func TestGeneratedPageOfRoutes(t *testing.T) {
 	doc := readSpecification(t)
 	var p generatedPage
 	p.paragraph("# Routes")
-	p.paragraph("[HTTP conventions](../reference/http.md) explains what all routes share. The [specification](../../rest/openapi.yaml),\n" +
+	p.paragraph("[HTTP conventions](../reference/http.md) explains what all routes share. The [specification](../../internal/server/httpserver/openapi.yaml),\n" +
 		"which every node serves at `/v1/openapi.yaml`, also has the responses and the nested fields.")
 	for _, path := range slices.Sorted(maps.Keys(doc.Paths)) {
 		operations := doc.Paths[path].operations()

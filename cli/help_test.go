@@ -20,6 +20,7 @@ import (
 	"github.com/kvnode/kvnode/cli"
 	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/rest"
@@ -166,7 +167,7 @@ func startExampleNode(t *testing.T) string {
 			ID: id, Table: "carts", Key: "alice", State: kv.Kept, Open: true, Versions: []kv.Version{{Value: []byte("1"), Stamp: 1}, {Value: []byte("2"), Stamp: 2}},
 		})
 	}
-	server, err := rest.NewServer(rest.Config{Store: localAckStore{chunklessStore{Store: store}}})
+	server, err := httpserver.NewServer(httpserver.Config{Store: localAckStore{chunklessStore{Store: store}}})
 	require.NoError(t, err)
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -205,7 +206,7 @@ func TestGzipBombIsRejected(t *testing.T) {
 	t.Parallel()
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
-	_, err := w.Write(append([]byte("\x00asm"), make([]byte, rest.MaxModuleBytes)...))
+	_, err := w.Write(append([]byte("\x00asm"), make([]byte, kv.MaxModuleBytes)...))
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
 	file := filepath.Join(t.TempDir(), "bomb.wasm.gz")

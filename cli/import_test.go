@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -49,7 +50,7 @@ func failDuringElection(t *testing.T, consistency string, codes ...string) (addr
 		defer mu.Unlock()
 		w.Header().Set("Content-Type", "application/json")
 		if r.Method == http.MethodGet {
-			_ = json.NewEncoder(w).Encode(rest.NewTableJSON(kv.TableInfo{Name: "t", Options: kv.TableOptions{Consistency: kv.Consistency(consistency)}}))
+			_ = json.NewEncoder(w).Encode(httpwire.NewTableJSON(kv.TableInfo{Name: "t", Options: kv.TableOptions{Consistency: kv.Consistency(consistency)}}))
 			return
 		}
 		if sent = append(sent, r.Header.Get("Idempotency-Key")); len(sent) > len(codes) {
@@ -57,7 +58,7 @@ func failDuringElection(t *testing.T, consistency string, codes ...string) (addr
 			return
 		}
 		w.WriteHeader(http.StatusServiceUnavailable)
-		_ = json.NewEncoder(w).Encode(rest.ErrorJSON{Code: codes[len(sent)-1], Message: codes[len(sent)-1]})
+		_ = json.NewEncoder(w).Encode(httpwire.ErrorJSON{Code: codes[len(sent)-1], Message: codes[len(sent)-1]})
 	}))
 	t.Cleanup(server.Close)
 	return server.URL, func() []string {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/cli"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -26,7 +27,7 @@ func serveJob(t *testing.T, look func(*kv.Job)) string {
 		var answer any = job
 		if r.URL.Path == "/v1/tables/t" {
 			look(&job)
-			answer = rest.NewTableJSON(kv.TableInfo{Name: "t", Options: kv.TableOptions{Consistency: kv.Strong}, Jobs: []kv.Job{job}})
+			answer = httpwire.NewTableJSON(kv.TableInfo{Name: "t", Options: kv.TableOptions{Consistency: kv.Strong}, Jobs: []kv.Job{job}})
 		}
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(answer) // an error fails the command

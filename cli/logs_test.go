@@ -14,14 +14,14 @@ import (
 	"github.com/kvnode/kvnode/cli"
 	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/internal/dev/test/porttest"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // serveAt serves the store at an address until end is called.
 func serveAt(t *testing.T, store *resttest.Store, addr string) (at string, end func()) {
 	t.Helper()
-	server, err := rest.NewServer(rest.Config{Store: store})
+	server, err := httpserver.NewServer(httpserver.Config{Store: store})
 	require.NoError(t, err)
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", addr)
 	require.NoError(t, err)

@@ -27,6 +27,7 @@ import (
 	"github.com/kvnode/kvnode/internal/dev/test/porttest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/dev/test/transporttest"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -125,7 +126,7 @@ func (d scriptCleanup) Cleanup(end func()) { d.Defer(end) }
 func fakeNode(ts *testscript.TestScript, _ bool, _ []string) {
 	h := stateOf(ts)
 	h.store = resttest.New(scriptCleanup{ts})
-	server, err := rest.NewServer(rest.Config{Store: h.store})
+	server, err := httpserver.NewServer(httpserver.Config{Store: h.store})
 	ts.Check(err)
 	listener, err := new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
 	ts.Check(err)

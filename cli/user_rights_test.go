@@ -22,6 +22,7 @@ import (
 	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/internal/dev/test/issuertest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -171,7 +172,7 @@ func (tr *trial) serve(t *testing.T) (*resttest.Store, *httptest.Server) {
 		})
 		store.Say(kv.LogLine{Level: "info", Text: table})
 	}
-	server, err := rest.NewServer(rest.Config{
+	server, err := httpserver.NewServer(httpserver.Config{
 		Store: stubbedStore{chunklessStore{Store: store}}, Users: tr.guard, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}),
 		ReplayModule: func(context.Context, []byte, kv.Limits, []kv.Conflict) ([]kv.Replayed, error) { return nil, nil },
 	})

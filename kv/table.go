@@ -203,7 +203,7 @@ const DefaultHandler = "-"
 // When CreateTable finds that the table exists, an empty Storage, Sync, Order, TTL, Evict, Scope,
 // Deletes, Schema or History matches whatever the table has.
 //
-// The options decide the kind of a table, which rest.NewTableJSON names in one word.
+// The options decide the kind of a table.
 type TableOptions struct {
 	Type       TableType `json:"type"`
 	Ack        AckLevel  `json:"ack"`

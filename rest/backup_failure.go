@@ -1,27 +1,15 @@
 package rest
 
-// A backup can fail after its status has been sent, for example at a lost chunk. The server must
-// then abort the connection, or a client such as curl would report success. That rules out an HTTP
-// trailer, so the reason is sent as the last bytes of the body: failurePrefix and an ErrorJSON.
-
 import (
 	"bytes"
 	"encoding/json"
 	"io"
+
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 )
 
-const (
-	failurePrefix = "\nkvnode backup failed: "
-	// maxFailureBytes is how far from the end of the body a client looks for the prefix.
-	maxFailureBytes = 4 << 10
-)
-
-// writeFailure ignores errors, since the connection is about to be aborted.
-func writeFailure(w *responseWriter, cause error) {
-	body, _ := encodeJSON(newErrorJSON(cause))
-	_, _ = w.Write(append([]byte(failurePrefix), body...))
-	_ = w.controller.Flush()
-}
+// maxFailureBytes is how far from the end of the body a client looks for the reason of a failure.
+const maxFailureBytes = 4 << 10
 
 // tailHolder passes on all but the last maxFailureBytes, so that a reader of the backup does not
 // take the reason of a failure for a damaged record.
@@ -43,9 +31,9 @@ func (h *tailHolder) Write(p []byte) (int, error) {
 
 // failure returns the reason at the end of an aborted body, or nil if there is none.
 func (h *tailHolder) failure() error {
-	var j ErrorJSON
-	if i := bytes.LastIndex(h.tail, []byte(failurePrefix)); i >= 0 && json.Unmarshal(h.tail[i+len(failurePrefix):], &j) == nil {
-		return j.err()
+	var j httpwire.ErrorJSON
+	if i := bytes.LastIndex(h.tail, []byte(httpwire.FailurePrefix)); i >= 0 && json.Unmarshal(h.tail[i+len(httpwire.FailurePrefix):], &j) == nil {
+		return decodeError(j)
 	}
 	return nil
 }

@@ -18,9 +18,10 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/http/plain"
-	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/model/recentsaves"
+	"github.com/kvnode/kvnode/internal/model/valueio"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -90,7 +91,7 @@ func NewClientWith(config ClientConfig) (*Client, error) {
 	c.nodes = &endpoints{all: all, timeout: config.Patience, probe: c.probe}
 	for _, node := range all {
 		node.plain = newPlainClient(node.url, transport)
-		node.plain.MultiplexTarget = node.prefix + multiplexPath
+		node.plain.MultiplexTarget = node.prefix + httpwire.MultiplexPath
 		node.plain.AwaitFailure = func(ctx context.Context) error { return c.awaitFailure(ctx, node) }
 		node.health.lock = make(chan struct{}, 1)
 	}
@@ -149,7 +150,7 @@ type request struct {
 func (r request) withRetryHeader() request {
 	if !r.firstSent.IsZero() {
 		seconds := (time.Since(r.firstSent) + time.Second - 1) / time.Second
-		r.header = withHeader(r.header.Clone(), headerRetry, strconv.FormatInt(int64(seconds), 10))
+		r.header = withHeader(r.header.Clone(), httpwire.HeaderRetry, strconv.FormatInt(int64(seconds), 10))
 	}
 	return r
 }
@@ -255,18 +256,18 @@ func (r *remoteError) Error() string { return r.message }
 func (r *remoteError) Unwrap() error { return r.err }
 
 func (e *endpoint) errorOf(r request, resp *http.Response) error {
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxBatchBytes)) // an error may list all keys of a batch
+	raw, err := io.ReadAll(io.LimitReader(resp.Body, httpwire.MaxBatchBytes)) // an error may list all keys of a batch
 	if bytes.HasPrefix(raw, []byte("Client sent an HTTP request to an HTTPS server")) {
 		return &remoteError{message: fmt.Sprintf("the node at %s %s", e.base, ErrWantsTLS), err: errors.Join(ErrBadAnswer, ErrWantsTLS)}
 	}
 	if err != nil {
 		return fmt.Errorf("%w at %s: read answer: %w", ErrUnreachable, e.base, err)
 	}
-	var body ErrorJSON
+	var body httpwire.ErrorJSON
 	if err := json.Unmarshal(raw, &body); err != nil || body.Code == "" {
 		return e.foreignError(r, resp)
 	}
-	return body.err()
+	return decodeError(body)
 }
 
 // foreignError converts an error page that does not come from a node. Some statuses are typical of
@@ -294,7 +295,7 @@ func (e *endpoint) foreignError(r request, resp *http.Response) error {
 }
 
 func (e *endpoint) decode(ctx context.Context, resp *http.Response, out any) error {
-	if _, isValue := out.(*rawValue); isValue && resp.ContentLength > kv.MaxValueBytes && resp.Header[headerContent] != nil {
+	if _, isValue := out.(*rawValue); isValue && resp.ContentLength > kv.MaxValueBytes && resp.Header[httpwire.HeaderContent] != nil {
 		return valueio.ErrNeedsStream
 	}
 	raw, err := plain.ReadAll(resp.Body)
@@ -312,8 +313,8 @@ func (e *endpoint) decode(ctx context.Context, resp *http.Response, out any) err
 
 // unmarshal is json.Unmarshal with a fast path for shortWritten.
 func unmarshal(raw []byte, out any) error {
-	if written, ok := out.(*writtenAnswer); ok {
-		return written.unmarshal(raw)
+	if written, ok := out.(*httpwire.WrittenAnswer); ok {
+		return written.Unmarshal(raw)
 	}
 	return json.Unmarshal(raw, out)
 }
@@ -338,7 +339,7 @@ func (c *Client) call(ctx context.Context, r request, out any) (http.Header, err
 
 // withJSON returns the request with a JSON body.
 func (r request) withJSON(body any) (request, error) {
-	raw, err := encodeJSON(body)
+	raw, err := httpwire.EncodeJSON(body)
 	if err != nil {
 		return r, err
 	}
@@ -353,14 +354,14 @@ func (r request) withCallOptions(t kv.CallOptions) request {
 	r.needsHeaders = t.Report != nil
 	isRead := r.reads()
 	if !isRead && t.IdempotencyKey != "" {
-		header := http.Header{headerIdempotencyKeyLower: {t.IdempotencyKey}}
+		header := http.Header{httpwire.HeaderIdempotencyKeyLower: {t.IdempotencyKey}}
 		maps.Copy(header, r.header)
 		r.header = header
 	}
 	if isRead && (t.Local || t.AtLeast > 0) {
-		query := url.Values{paramAtLeast: {strconv.FormatUint(t.AtLeast, 10)}}
+		query := url.Values{httpwire.ParamAtLeast: {strconv.FormatUint(t.AtLeast, 10)}}
 		if maps.Copy(query, r.query); t.Local {
-			query.Set(paramRead, "local")
+			query.Set(httpwire.ParamRead, "local")
 		}
 		r.query = query
 		if r.group != "" { // a local read must not wait behind one that needs other nodes
@@ -373,28 +374,24 @@ func (r request) withCallOptions(t kv.CallOptions) request {
 // sendWithCallOptions is send for a context that has call options.
 func (c *Client) sendWithCallOptions(ctx context.Context, r request, options kv.CallOptions) (*http.Response, error) {
 	resp, err := c.send(kv.WithCallOptions(ctx, kv.CallOptions{}), r.withCallOptions(options))
-	if refusesParam(err, paramAtLeast) {
+	if refusesParam(err, httpwire.ParamAtLeast) {
 		err = fmt.Errorf("%w: read and at-least are for reads of keys", kv.ErrUnsupported)
 	}
 	if resp == nil || options.Report == nil {
 		return resp, err
 	}
-	if version, err := strconv.ParseUint(resp.Header.Get(headerVersion), 10, 64); err == nil {
-		options.Report(kv.VersionInfo{Version: version, Staleness: stalenessOf(resp.Header.Get(headerStaleness))})
+	if version, err := strconv.ParseUint(resp.Header.Get(httpwire.HeaderVersion), 10, 64); err == nil {
+		options.Report(kv.VersionInfo{Version: version, Staleness: stalenessOf(resp.Header.Get(httpwire.HeaderStaleness))})
 	}
 	return resp, err
 }
 
 func stalenessOf(header string) time.Duration {
-	if header == unknownStaleness {
+	if header == httpwire.UnknownStaleness {
 		return kv.Forever
 	}
 	millis, _ := strconv.ParseInt(header, 10, 64) // the header is absent unless the read was local
 	return time.Duration(millis) * time.Millisecond
-}
-
-func tablePath(table, rest string) string {
-	return tablesPath + pathSegment(table) + rest
 }
 
 // refusesParam reports whether a node has refused a request because its route does not take this query parameter.

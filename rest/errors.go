@@ -3,21 +3,18 @@ package rest
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/backend"
-	"github.com/kvnode/kvnode/internal/server/gateway"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/users/access"
-	"github.com/kvnode/kvnode/internal/users/spaces"
 	"github.com/kvnode/kvnode/kv"
 )
 
 // Errors for requests that are refused before they reach the store.
 var (
-	ErrBadRequest      = errors.New("bad request")
+	ErrBadRequest      = httpwire.ErrBadRequest
 	ErrBadPatch        = errors.New("bad patch: this node does not have the value that it changes, and nothing was written: send the whole value")
 	ErrBadMediaType    = errors.New("bad media type: send JSON with 'Content-Type: application/json'")
 	ErrBadMethod       = errors.New("method not allowed here: see /v1/openapi.yaml")
@@ -30,29 +27,18 @@ var (
 var (
 	// ErrPeerFailed means that the node is not ready, and the ready peer to which it forwarded the
 	// request did not respond. If the request was a write, it may have been applied.
-	ErrPeerFailed = newLostAnswerError("this node is not ready, and the node to which it forwarded the request did not answer")
+	ErrPeerFailed = httpwire.NewLostAnswerError("this node is not ready, and the node to which it forwarded the request did not answer")
 	// ErrUnreachable is returned by the client when no node responds. A write whose response was
 	// lost may have been applied.
-	ErrUnreachable = newLostAnswerError("no node answers")
+	ErrUnreachable = httpwire.NewLostAnswerError("no node answers")
 	// ErrBadAnswer is returned by the client when the response does not come from a node, or from
 	// an incompatible one.
-	ErrBadAnswer = newLostAnswerError("the answer does not come from a node")
+	ErrBadAnswer = httpwire.ErrBadAnswer
 	// ErrOlderNode is returned by the client when the node's release does not support the request.
 	ErrOlderNode = errors.New("the node runs an older version: upgrade it, or ask another one")
 	// ErrInternal indicates a bug in the node. Its log has the details.
-	ErrInternal = newLostAnswerError("internal error: the node's log says more")
+	ErrInternal = httpwire.NewLostAnswerError("internal error: the node's log says more")
 )
-
-// lostAnswerError is an error after which a write may have been applied. kv.Modify, which cannot
-// name this package's errors, recognizes it by its method.
-type lostAnswerError struct{ text string }
-
-func newLostAnswerError(text string) error { return &lostAnswerError{text} }
-
-func (e *lostAnswerError) Error() string { return e.text }
-
-// LostAnswer marks the error.
-func (*lostAnswerError) LostAnswer() {}
 
 // Exit codes of the command line.
 const (
@@ -237,18 +223,14 @@ func ProblemOf(err error) Problem {
 	if _, ok := errors.AsType[*backend.BatchTooLargeError](err); ok {
 		err = ErrRequestTooLarge // the row of kv.ErrOverloaded would invite a retry
 	}
-	if isChangedAtDevice(err) {
+	if httpwire.IsChangedAtDevice(err) {
 		err = kv.ErrStaleContext // its other row is for conditions
 	}
 	problems := Problems()
 	for _, p := range problems {
-		if !errors.Is(err, p.Err) {
-			continue
+		if errors.Is(err, p.Err) {
+			return p
 		}
-		if _, ok := errors.AsType[unmatchedTagError](err); ok {
-			p.Status = http.StatusPreconditionFailed
-		}
-		return p
 	}
 	return problems[len(problems)-1]
 }
@@ -265,19 +247,27 @@ func problemByCode(code string) Problem {
 	return problems[len(problems)-1]
 }
 
-// fromGateway gives the gateway's errors for a missing feature the codes that clients expect of a
-// server without that feature: no_resource for an operation, and bad_request for expiry. It also translates
-// the errors for which package spaces has its own values.
-func fromGateway(err error) error {
-	switch {
-	case errors.Is(err, gateway.ErrNotImplemented):
-		return fmt.Errorf("%w: this server's store does not implement the operation", ErrNoResource)
-	case errors.Is(err, spaces.ErrForbidden):
-		return reword.As(err.Error(), access.ErrForbidden)
-	case errors.Is(err, spaces.ErrBadRequest):
-		return reword.As(err.Error(), ErrBadRequest)
-	case errors.Is(err, gateway.ErrNoExpiry):
-		return fmt.Errorf("%w: this server's store cannot expire keys", ErrBadRequest)
+// decodeError converts an error response back to an error.
+func decodeError(j httpwire.ErrorJSON) error {
+	out := &remoteError{message: j.Message, err: problemByCode(j.Code).Err}
+	switch j.Cause {
+	case httpwire.CauseDiskFull:
+		out.err = kv.ErrDiskFull
+	case httpwire.CauseMemoryFull:
+		out.err = kv.ErrMemoryFull
+	case httpwire.CauseIndexBuilding:
+		out.err = kv.ErrIndexBuilding
+	case httpwire.CauseKeyChanged:
+		out.err = errors.Join(kv.ErrStaleContext, kv.ErrConflict)
 	}
-	return err
+	if trapped := errors.Is(out.err, kv.ErrTrapped); trapped || errors.Is(out.err, kv.ErrRefused) {
+		out.err = &kv.FunctionError{Trapped: trapped, Reason: j.Reason, SHA256: j.SHA256}
+	}
+	if j.Refused == nil {
+		return out
+	}
+	if keys, err := httpwire.KeysOf(j.Refused.Keys); err == nil {
+		out.err = &kv.RefusedKeysError{Keys: keys, Err: decodeError(httpwire.ErrorJSON{Code: j.Refused.Code, Message: j.Refused.Message})}
+	}
+	return out
 }

@@ -5,11 +5,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/private"
-	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 )
-
-const whoAmIPath = "/v1/whoami"
 
 // Identity says as whom a node accepts a client, and what the client may do.
 type Identity struct {
@@ -49,34 +46,9 @@ func (g Grant) String() string {
 	return g.Table + ":" + g.Prefix
 }
 
-// IdentityOf describes a login.
-func IdentityOf(user access.Session) Identity {
-	id := Identity{Name: user.Name(), IsEndUser: user.IsEndUser(), Expires: user.Expires(), Grants: []Grant{}, Truncated: private.Of(user).TruncatedGrants()}
-	for _, grant := range user.Grants() {
-		id.Grants = append(id.Grants, Grant{Role: grant.Role.String(), Table: grant.Table, Prefix: grant.Prefix})
-	}
-	for _, s := range private.Of(user).AllSpaces() {
-		tables := SpaceTables{Issuer: s.Issuer, Shared: append([]string{}, s.Shared...), Authored: append([]string{}, s.Authored...)}
-		if !user.IsEndUser() {
-			tables.Table = s.Table
-		}
-		id.Spaces = append(id.Spaces, tables)
-	}
-	return id
-}
-
-func whoAmI(w *responseWriter, _ *http.Request) error {
-	id := IdentityOf(w.user)
-	if err := w.user.Check(anyLogin()); err != nil { // a token that has just expired would seem to grant nothing
-		return err
-	}
-	w.setHeader("Cache-Control", "no-store")
-	return writeJSON(w, id)
-}
-
 // WhoAmI returns the client's user and rights.
 func (c *Client) WhoAmI(ctx context.Context) (Identity, error) {
 	var id Identity
-	_, err := c.call(ctx, request{method: http.MethodGet, path: whoAmIPath}, &id)
+	_, err := c.call(ctx, request{method: http.MethodGet, path: httpwire.WhoAmIPath}, &id)
 	return id, err
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/kvnode/kvnode/internal/node/router/contentkind"
 	"github.com/kvnode/kvnode/internal/node/security"
 	"github.com/kvnode/kvnode/internal/server/gateway"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // Config is a valid kvnode.Config with its defaults, sorted by the parts that it concerns. Fields
@@ -49,5 +49,5 @@ type Config struct {
 	Engine  engine.Config
 	Journal journal.Config
 	Content contentkind.Config
-	HTTP    rest.Config
+	HTTP    httpserver.Config
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/server/health"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -124,7 +125,7 @@ func (sh *commands) recover(c *cli.Context) error {
 		} else {
 			sh.noteRecovery(r)
 		}
-		return sh.Show(c, rest.NewRecoveryJSON(r), func(w *shell.TableWriter) { fillRecovery(w, r) })
+		return sh.Show(c, httpwire.NewRecoveryJSON(r), func(w *shell.TableWriter) { fillRecovery(w, r) })
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -129,9 +130,9 @@ func (sh *commands) conflictList(c *cli.Context) error {
 		} else {
 			sh.NoteIfEmpty(c, len(conflicts), "this node knows of no conflicts")
 		}
-		values := make([]rest.ConflictJSON, len(conflicts))
+		values := make([]httpwire.ConflictJSON, len(conflicts))
 		for i, conflict := range conflicts {
-			values[i] = rest.NewConflictJSON(conflict)
+			values[i] = httpwire.NewConflictJSON(conflict)
 		}
 		return sh.Show(c, values, func(w *shell.TableWriter) {
 			fillList(w, conflicts)
@@ -185,7 +186,7 @@ func (sh *commands) conflictShow(c *cli.Context) error {
 			defer sh.noteProse(ctx, client, conflict)
 			defer sh.noteOverlaps(conflict)
 		}
-		return sh.Show(c, rest.NewConflictJSON(conflict), func(w *shell.TableWriter) { fillConflict(w, conflict) })
+		return sh.Show(c, httpwire.NewConflictJSON(conflict), func(w *shell.TableWriter) { fillConflict(w, conflict) })
 	})
 }
 

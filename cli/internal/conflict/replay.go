@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -47,7 +48,7 @@ func (sh *commands) conflictReplay(c *cli.Context) error {
 		if q.Table != "" {
 			defer sh.noteUnrecordedMerges(ctx, client, q.Table)
 		}
-		return sh.Show(c, rest.NewReplaysJSON(replayed), func(w *shell.TableWriter) { fillReplayed(w, replayed, q.ID != "") })
+		return sh.Show(c, httpwire.NewReplaysJSON(replayed), func(w *shell.TableWriter) { fillReplayed(w, replayed, q.ID != "") })
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -39,7 +40,7 @@ func (sh *commands) conflictResolve(c *cli.Context) error {
 			return fmt.Errorf("resolve conflict %s: %w", shell.Quoted(args[0]), err)
 		}
 		keys := []string{written.Previous[0].Key}
-		return sh.Show(c, rest.NewWrittenJSON(keys, written, true), func(w *shell.TableWriter) {
+		return sh.Show(c, httpwire.NewWrittenJSON(keys, written, true), func(w *shell.TableWriter) {
 			w.Row("key", shell.Cell(keys[0]))
 			w.Row("replaced", fmt.Sprintf("%d versions", len(written.Previous[0].Siblings)))
 			w.Row("acked", written.Acked)

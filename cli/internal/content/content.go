@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -112,7 +113,7 @@ func (sh *commands) check(c *cli.Context) error {
 		if err != nil {
 			return shell.TableError("check", args[0], err)
 		}
-		err = sh.Show(c, rest.NewContentCheckJSON(check), func(w *shell.TableWriter) { fillCheck(w, check) })
+		err = sh.Show(c, httpwire.NewContentCheckJSON(check), func(w *shell.TableWriter) { fillCheck(w, check) })
 		if err != nil || check.NumLacking == 0 {
 			return err
 		}
@@ -166,7 +167,7 @@ func (sh *commands) keys(c *cli.Context) error {
 
 func (sh *commands) showKey(c *cli.Context, e kv.Entry) error {
 	if c.String("output") == "json" {
-		return sh.ShowLine(rest.NewEntryJSON(e))
+		return sh.ShowLine(httpwire.NewEntryJSON(e))
 	}
 	_, err := fmt.Fprintln(sh.Stdout, shell.Cell(e.Key))
 	return shell.WrapOutputError(err)

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -68,7 +69,7 @@ func (sh *commands) delValue(c *cli.Context) error {
 		case err != nil:
 			return &shell.KeyError{Step: fmt.Sprintf("remove a value of %s from %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}
 		case sh.JSON:
-			return sh.Show(c, rest.RemovalJSON{WrittenJSON: rest.NewWrittenJSON([]string{key}, removal.Written, false), Removed: removal.Removed}, nil)
+			return sh.Show(c, httpwire.RemovalJSON{WrittenJSON: httpwire.NewWrittenJSON([]string{key}, removal.Written, false), Removed: removal.Removed}, nil)
 		case !removal.Removed:
 			sh.Notef("nothing was removed: %s does not have exactly this value", shell.Quoted(key))
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -95,7 +96,7 @@ func (sh *commands) callOnce(c *cli.Context, send func(context.Context, *rest.Cl
 			step := fmt.Sprintf("%s %s on %s in %s", c.Command.Name, shell.Quoted(call.Plugin), shell.Quoted(key), shell.Quoted(table))
 			return &shell.KeyError{Step: step, Table: table, Key: key, Hint: sh.callHint(call, err), Err: err}
 		case sh.JSON:
-			return sh.Show(c, rest.NewFunctionResultJSON(result), nil)
+			return sh.Show(c, httpwire.NewFunctionResultJSON(result), nil)
 		case len(result.Reply) == 0:
 			return nil
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -77,8 +78,8 @@ func (t timedCaller) CallCommand(ctx context.Context, table string, c kv.Functio
 
 // calledJSON is one line of 'call --all'. It has either a reply or Refused.
 type calledJSON struct {
-	rest.KeyJSON
-	rest.FunctionResultJSON
+	httpwire.KeyJSON
+	httpwire.FunctionResultJSON
 
 	Refused bool   `json:"refused,omitempty"`
 	Reason  string `json:"reason,omitempty"`
@@ -86,10 +87,10 @@ type calledJSON struct {
 
 // showCalled prints the outcome for one key at once, so that an interrupted run shows its progress.
 func (sh *commands) showCalled(key string, result kv.FunctionResult, refusal *kv.FunctionError) error {
-	line := calledJSON{KeyJSON: rest.NewEntryJSON(kv.Entry{Key: key}).KeyJSON, FunctionResultJSON: rest.NewFunctionResultJSON(result)}
+	line := calledJSON{KeyJSON: httpwire.NewEntryJSON(kv.Entry{Key: key}).KeyJSON, FunctionResultJSON: httpwire.NewFunctionResultJSON(result)}
 	outcome, text := "ok", string(result.Reply)
 	if refusal != nil {
-		line.FunctionResultJSON, line.Refused, line.Reason = rest.FunctionResultJSON{SHA256: refusal.SHA256}, true, refusal.Reason
+		line.FunctionResultJSON, line.Refused, line.Reason = httpwire.FunctionResultJSON{SHA256: refusal.SHA256}, true, refusal.Reason
 		outcome, text = "refused", refusal.Reason
 	}
 	if sh.JSON {

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -34,7 +35,7 @@ func (sh *commands) explain(c *cli.Context) error {
 		if err != nil {
 			return &shell.KeyError{Step: fmt.Sprintf("explain %s of %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}
 		}
-		return sh.Show(c, rest.NewExplanationJSON(x), explanation(x).fill)
+		return sh.Show(c, httpwire.NewExplanationJSON(x), explanation(x).fill)
 	})
 }
 

@@ -15,8 +15,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/ref"
+	"github.com/kvnode/kvnode/internal/model/valueio"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -231,14 +232,14 @@ func shownValue(e kv.Entry, value []byte) string {
 
 // entryJSON is an entry as 'get' and 'match' print it in JSON, and as 'put --from' reads it.
 type entryJSON struct {
-	rest.EntryJSON
+	httpwire.EntryJSON
 
 	// ValueSHA256 is set for a conflict, and is the hash of the value that readers saw. An import
 	// restores the siblings, unless the hash shows that the user has edited the value.
 	ValueSHA256 string `json:"value_sha256,omitempty"`
 }
 
-// numberJSON is an entry with its counter value, encoded as a string as in rest.CountedJSON.
+// numberJSON is an entry with its counter value, encoded as a string as in httpwire.CountedJSON.
 type numberJSON struct {
 	entryJSON
 
@@ -246,7 +247,7 @@ type numberJSON struct {
 }
 
 func newEntryJSON(e kv.Entry) entryJSON {
-	j := entryJSON{EntryJSON: rest.NewEntryJSON(e).OrAbsent()}
+	j := entryJSON{EntryJSON: httpwire.NewEntryJSON(e).OrAbsent()}
 	if len(e.Siblings) > 1 && !e.Deleted && !valueio.IsOmitted(e.Value, e.Content) {
 		j.ValueSHA256 = hashOf(e.Value)
 	}
@@ -262,7 +263,7 @@ func (j entryJSON) toKV() (kv.KV, error) {
 	}
 	isChanged := j.Deleted || j.ValueSHA256 != "" && j.ValueSHA256 != hashOf(e.Value)
 	if len(e.Siblings) > 1 && !isChanged && !j.Merged && shell.AreStrings(e.Siblings) {
-		j.ValueJSON = rest.ValueJSON{}
+		j.ValueJSON = httpwire.ValueJSON{}
 	}
 	return j.KV()
 }

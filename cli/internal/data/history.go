@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/difference"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -233,7 +234,7 @@ func changeLines(r kv.Revision) (lines []string) {
 
 func (sh *commands) showRevision(c *cli.Context, r kv.Revision) error {
 	if c.Bool("diff") || c.String("output") == "json" {
-		return sh.Show(c, rest.NewRevisionJSON(r), func(w *shell.TableWriter) {
+		return sh.Show(c, httpwire.NewRevisionJSON(r), func(w *shell.TableWriter) {
 			for _, line := range changeLines(r) {
 				w.Row(line)
 			}
@@ -288,7 +289,7 @@ func (sh *commands) trash(c *cli.Context) error {
 		if err != nil {
 			return &shell.KeyError{Step: "list the trash of " + shell.Quoted(args[0]), Table: args[0], Err: err}
 		}
-		err = sh.Show(c, rest.NewTrashJSON(page), func(w *shell.TableWriter) {
+		err = sh.Show(c, httpwire.NewTrashJSON(page), func(w *shell.TableWriter) {
 			w.Row("KEY", "ID", "DELETED", "USER")
 			for _, d := range page.Keys {
 				w.Row(shell.Cell(d.Key), shortID(d.ID), d.Time.UTC().Format(time.RFC3339), authorCell(d.Edit))

@@ -13,9 +13,9 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/format/input"
 	"github.com/kvnode/kvnode/internal/base/format/strictjson"
-	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
+	"github.com/kvnode/kvnode/internal/model/valueio"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest"
 )
 
 const (
@@ -236,7 +236,7 @@ func textOf(raw []byte) ([]byte, error) {
 	case !bytes.ContainsRune(raw, '\\'):
 		return bytes.Clone(raw[1 : len(raw)-1]), nil
 	}
-	var j rest.ValueJSON // rejects strings that decoding would alter
+	var j httpwire.ValueJSON // rejects strings that decoding would alter
 	if err := json.Unmarshal(raw, &j.Value); err != nil {
 		return nil, errors.New(shell.TrimBadRequest(err))
 	}

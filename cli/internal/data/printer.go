@@ -15,7 +15,8 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/csvfile"
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
+	"github.com/kvnode/kvnode/internal/model/valueio"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -64,7 +65,7 @@ func (p *entryPrinter) printPage(ctx context.Context, client *rest.Client, table
 	case p.omitted > 0:
 		p.sh.Notef("omitted %s resolved as a delete; use --deleted to include them", shell.Plural(p.omitted, "conflict"))
 	case next != "" && p.json:
-		return p.sh.ShowLine(rest.NextJSON{Type: "next", Next: next})
+		return p.sh.ShowLine(httpwire.NextJSON{Type: "next", Next: next})
 	case next != "":
 		p.sh.Notef("there are more entries: continue with --after %s", next)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -136,7 +137,7 @@ func (sh *commands) printCount(ctx context.Context, c *cli.Context, client *rest
 	if err != nil {
 		return 0, err
 	}
-	return n, sh.Show(c, rest.CountJSON{Count: n}, func(w *shell.TableWriter) { w.Row(n) })
+	return n, sh.Show(c, httpwire.CountJSON{Count: n}, func(w *shell.TableWriter) { w.Row(n) })
 }
 
 // jsonKeyHint is for users who write a JSON array where a glob is expected.

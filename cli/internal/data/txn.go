@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/format/input"
 	"github.com/kvnode/kvnode/internal/base/format/strictjson"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/jsonindex"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -63,7 +64,7 @@ func (sh *commands) txn(c *cli.Context) error {
 // showTxn prints the entries that a transaction has read, in the order of its steps.
 func (sh *commands) showTxn(c *cli.Context, t kv.Txn, result kv.TxnResult) (err error) {
 	if c.String("output") == "json" {
-		return sh.ShowLine(rest.NewTxnResultJSON(result))
+		return sh.ShowLine(httpwire.NewTxnResultJSON(result))
 	}
 	printer, steps := sh.newEntryPrinter(c), t.Then
 	if !result.Succeeded {
@@ -195,7 +196,7 @@ func readTxn(source io.Reader) (kv.Txn, error) {
 		return kv.Txn{}, errors.New(`a transaction is an object like {"if":[...],"then":[...],"else":[...]}`)
 	}
 	text, _ := input.Text(raw) // cannot fail: Document has decoded it
-	var j rest.TxnJSON
+	var j httpwire.TxnJSON
 	if wrong, ok := errors.AsType[*strictjson.Error](strictjson.Decode(text, &j)); ok {
 		return kv.Txn{}, errorAt(text, wrong.Offset, wrong)
 	}
@@ -224,7 +225,7 @@ func checkTxnParts(text []byte) error {
 }
 
 func checkTxnPart(list string, part []byte) error {
-	var j rest.TxnJSON
+	var j httpwire.TxnJSON
 	if err := strictjson.Decode(fmt.Appendf(nil, "{%q:[%s]}", list, part), &j); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -124,7 +125,7 @@ func undoPages(ctx context.Context, client *rest.Client, table string, q kv.Undo
 }
 
 func (sh *commands) showUndone(c *cli.Context, user string, all kv.UndoPage) error {
-	err := sh.Show(c, rest.NewUndoPageJSON(all), func(w *shell.TableWriter) {
+	err := sh.Show(c, httpwire.NewUndoPageJSON(all), func(w *shell.TableWriter) {
 		w.Row("KEY", "EDITS", "UNDO", "RESULT")
 		for _, k := range all.Keys {
 			w.Row(shell.Cell(k.Key), strconv.Itoa(k.Edits), shell.OrDash(shortID(k.ID)), shell.Printable(resultCell(k)))

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -74,7 +75,7 @@ func (sh *commands) incr(c *cli.Context) error {
 		if err != nil {
 			return &shell.KeyError{Step: fmt.Sprintf("incr %s in %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Hint: incrHint(err), Err: err}
 		}
-		return sh.Show(c, rest.NewCountedJSON(key, sum), func(w *shell.TableWriter) { w.Row(sum.Number) })
+		return sh.Show(c, httpwire.NewCountedJSON(key, sum), func(w *shell.TableWriter) { w.Row(sum.Number) })
 	})
 }
 
@@ -124,7 +125,7 @@ func (sh *commands) setTTL(c *cli.Context, table, key string, ttl time.Duration)
 		if err != nil {
 			return &shell.KeyError{Step: fmt.Sprintf("%s %s in %s", c.Command.Name, shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}
 		}
-		return sh.Show(c, rest.NewWrittenJSON([]string{key}, written, false), func(*shell.TableWriter) {})
+		return sh.Show(c, httpwire.NewWrittenJSON([]string{key}, written, false), func(*shell.TableWriter) {})
 	})
 }
 

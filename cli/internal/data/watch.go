@@ -11,7 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
+	"github.com/kvnode/kvnode/internal/model/valueio"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -125,7 +126,7 @@ func (sh *commands) showChange(c *cli.Context, change kv.Change) error {
 	var line string
 	switch {
 	case c.String("output") == "json":
-		return sh.ShowLine(rest.NewChangeJSON(change))
+		return sh.ShowLine(httpwire.NewChangeJSON(change))
 	case change.Mark == kv.Progressed:
 		return nil
 	case change.Mark != "":

@@ -15,6 +15,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -231,7 +232,7 @@ func (sh *commands) showWritten(c *cli.Context, done string, keys []string, writ
 		}
 		return nil
 	}
-	return sh.Show(c, rest.NewWrittenJSON(keys, written, false), func(*shell.TableWriter) {})
+	return sh.Show(c, httpwire.NewWrittenJSON(keys, written, false), func(*shell.TableWriter) {})
 }
 
 func (*commands) writeOptions(c *cli.Context) ([]rest.WriteOption, error) {
@@ -298,7 +299,7 @@ func (sh *commands) delMatching(c *cli.Context, opts []rest.WriteOption) error {
 				return &shell.KeyError{Step: "delete from " + shell.Quoted(table), Table: table, Err: err}
 			}
 		}
-		return sh.Show(c, rest.CountJSON{Count: n}, func(w *shell.TableWriter) { w.Row("deleted " + shell.Plural(n, "key")) })
+		return sh.Show(c, httpwire.CountJSON{Count: n}, func(w *shell.TableWriter) { w.Row("deleted " + shell.Plural(n, "key")) })
 	})
 }
 

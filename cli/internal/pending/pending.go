@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -159,7 +160,7 @@ func (sh *commands) list(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("list pending writes: %w", err)
 		}
-		list := rest.NewPendingJSON(writes)
+		list := httpwire.NewPendingJSON(writes)
 		if list.Hidden, err = hiddenWrites(ctx, client); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -128,7 +129,7 @@ func (sh *commands) shadowReport(c *cli.Context, what, table string, report func
 		if err != nil {
 			return shell.StepError(what+" "+shell.Quoted(table), err)
 		}
-		return sh.Show(c, rest.NewShadowJSON(r), func(w *shell.TableWriter) { fillShadow(w, r) })
+		return sh.Show(c, httpwire.NewShadowJSON(r), func(w *shell.TableWriter) { fillShadow(w, r) })
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/internal/node/handlers"
@@ -44,7 +45,7 @@ type installation struct {
 
 // changesJSON is what 'plugin install --output json' prints with --activate or --dry-run.
 type changesJSON struct {
-	rest.InstalledJSON
+	httpwire.InstalledJSON
 	shell.Changes
 }
 
@@ -73,7 +74,7 @@ func (sh *commands) install(ctx context.Context, c *cli.Context, client *rest.Cl
 		if len(in.changes.List) == 0 && !sh.JSON {
 			sh.Notef("plugin %s is unchanged", in.name)
 		}
-		return info, sh.Show(c, rest.NewInstalledJSON(info, in.check), func(w *shell.TableWriter) { fillPlugins(w, []kv.PluginInfo{info}) })
+		return info, sh.Show(c, httpwire.NewInstalledJSON(info, in.check), func(w *shell.TableWriter) { fillPlugins(w, []kv.PluginInfo{info}) })
 	}
 	status, _ := client.Status(ctx) // only for a warning
 	sh.WarnOfUnseenChanges(status.Members)
@@ -86,7 +87,7 @@ func (sh *commands) install(ctx context.Context, c *cli.Context, client *rest.Cl
 	}
 	slices.Sort(info.Tables)
 	info.Tables = slices.Compact(info.Tables)
-	return info, sh.Show(c, changesJSON{rest.NewInstalledJSON(info, in.check), in.changes},
+	return info, sh.Show(c, changesJSON{httpwire.NewInstalledJSON(info, in.check), in.changes},
 		func(w *shell.TableWriter) { in.changes.Fill(w, "plugin "+in.name, "installed") })
 }
 

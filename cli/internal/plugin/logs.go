@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/wait"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -140,7 +141,7 @@ func atNode(name string) string {
 
 func (sh *commands) showLogLine(c *cli.Context, line kv.LogLine) error {
 	if c.String("output") == "json" {
-		return sh.ShowLine(rest.NewLogLineJSON(line))
+		return sh.ShowLine(httpwire.NewLogLineJSON(line))
 	}
 	text := fmt.Sprintf("%s %s %-5s %s", line.Time.Format(time.RFC3339Nano), shell.ShortHash(line.SHA256), line.Level, line.Text)
 	if line.Table != "" {

@@ -23,7 +23,6 @@ import (
 	"github.com/kvnode/kvnode/internal/plugintools/gauge"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // The commands test, check and bench run a module in this process, with the same host as a node.
@@ -355,7 +354,7 @@ func (sh *commands) writeReport(c *cli.Context, module string, report check.Repo
 	if c.Bool("no-write") || module == "-" {
 		return nil
 	}
-	raw, err := json.MarshalIndent(report.Fit(rest.MaxCheckBytes), "", "  ")
+	raw, err := json.MarshalIndent(report.Fit(kv.MaxCheckBytes), "", "  ")
 	if err != nil {
 		return err
 	}

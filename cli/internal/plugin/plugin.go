@@ -20,6 +20,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/format/input"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/internal/plugintools/fixture"
 	"github.com/kvnode/kvnode/internal/plugintools/project"
@@ -109,7 +110,7 @@ func (sh *commands) pluginInstall(c *cli.Context) error {
 		if err != nil || c.Bool("dry-run") {
 			return err
 		}
-		sh.noteCheckResult(rest.NewInstalledJSON(info, check), file, outdated)
+		sh.noteCheckResult(httpwire.NewInstalledJSON(info, check), file, outdated)
 		sh.noteLimits(ctx, client, info, module, askedLimits(c))
 		sh.noteNotActive(ctx, client, info)
 		sh.noteNotNewest(ctx, client, info)
@@ -195,7 +196,7 @@ func (sh *commands) noteNotNewest(ctx context.Context, client *rest.Client, info
 
 // noteCheckResult prints the warnings of a module's check report, or notes that it has no current
 // report.
-func (sh *commands) noteCheckResult(p rest.InstalledJSON, moduleFile string, outdated bool) {
+func (sh *commands) noteCheckResult(p httpwire.InstalledJSON, moduleFile string, outdated bool) {
 	switch {
 	case outdated:
 		sh.Notef("kvnode: %s is outdated: run 'kvnode plugin check' again", reportPath(moduleFile))

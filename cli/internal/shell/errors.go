@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -114,7 +115,7 @@ func (sh *Shell) Report(err error) int {
 		return exit.Code
 	}
 	if sh.JSON {
-		body := rest.ErrorJSON{Code: codeOf(err), Message: err.Error(), Refused: rest.NewRefusedJSON(err)}
+		body := httpwire.ErrorJSON{Code: codeOf(err), Message: err.Error(), Refused: httpwire.NewRefusedJSON(err, codeOf)}
 		if failure, ok := errors.AsType[*kvnode.FunctionError](err); ok {
 			body.Reason, body.SHA256 = failure.Reason, failure.SHA256
 		}
@@ -135,7 +136,7 @@ func (sh *Shell) Report(err error) int {
 
 // errorJSON is the last line on stderr when a command with --output json fails.
 type errorJSON struct {
-	rest.ErrorJSON
+	httpwire.ErrorJSON
 
 	// Next is a hint on what to do, unless the message already has one.
 	Next string `json:"next,omitempty"`

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/kvnode/kvnode/internal/base/durable"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/ownrules"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/rest"
@@ -28,7 +29,7 @@ func (sh *Shell) ReadFile(ctx context.Context, file string) ([]byte, error) {
 func (sh *Shell) ReadModule(ctx context.Context, file string) ([]byte, error) {
 	module, err := sh.ReadFile(ctx, file)
 	if err == nil {
-		module, err = rest.UnpackModule(module)
+		module, err = httpwire.UnpackModule(module)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the module: %w", err)

@@ -3,7 +3,7 @@ package shell
 import (
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/model/valueio"
 	"github.com/kvnode/kvnode/kv"
 )
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/format/units"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -156,7 +157,7 @@ func (sh *commands) showShards(ctx context.Context, c *cli.Context, client *rest
 	if err != nil {
 		return shell.TableError("list the shards of", table, err)
 	}
-	return sh.Show(c, rest.NewShardsJSON(shards).Shards, func(w *shell.TableWriter) {
+	return sh.Show(c, httpwire.NewShardsJSON(shards).Shards, func(w *shell.TableWriter) {
 		w.Row("SHARD", "FROM", "TO", "KEYS", "BYTES", "LOAD", "LEADER", "COPIES", "STATE")
 		for _, s := range shards {
 			leader, copies := describeCopies(s.Copies)

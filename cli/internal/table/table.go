@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/internal/tablecopy"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -61,7 +62,7 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 		if err != nil {
 			return &shell.KeyError{Step: "create table " + shell.Quoted(args[0]), Table: args[0], Err: err}
 		}
-		if err := sh.Show(c, rest.NewTableJSON(info), func(w *shell.TableWriter) { fillCreated(w, info) }); err != nil {
+		if err := sh.Show(c, httpwire.NewTableJSON(info), func(w *shell.TableWriter) { fillCreated(w, info) }); err != nil {
 			return err
 		}
 		sh.warnOfCreated(ctx, client, info)
@@ -117,9 +118,9 @@ func (sh *commands) tableList(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("list tables: %w", err)
 		}
-		values := make([]rest.TableJSON, len(tables))
+		values := make([]httpwire.TableJSON, len(tables))
 		for i, t := range tables {
-			values[i] = rest.NewTableJSON(t)
+			values[i] = httpwire.NewTableJSON(t)
 		}
 		sh.NoteIfEmpty(c, len(tables), "no tables: create one with 'kvnode table create'")
 		return sh.Show(c, values, func(w *shell.TableWriter) {
@@ -169,7 +170,7 @@ func (sh *commands) tableInfo(c *cli.Context) error {
 }
 
 func (sh *commands) showTable(c *cli.Context, t kv.TableInfo) error {
-	return sh.Show(c, rest.NewTableJSON(t), func(w *shell.TableWriter) { fillTable(w, t) })
+	return sh.Show(c, httpwire.NewTableJSON(t), func(w *shell.TableWriter) { fillTable(w, t) })
 }
 
 func fillTable(w *shell.TableWriter, t kv.TableInfo) {

@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/format/input"
 	"github.com/kvnode/kvnode/internal/base/private"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/issuer"
 	"github.com/kvnode/kvnode/rest"
@@ -51,7 +52,7 @@ func (sh *commands) explain(c *cli.Context) error {
 	if private.Of(x.Session).Spaces().Service != nil {
 		sh.Notef("this ignores the blocks, limits and erasures that the cluster stores: 'kvnode whoami' with this token asks a node")
 	}
-	shown := explanationJSON{Identity: rest.IdentityOf(x.Session), Unused: x.Unused}
+	shown := explanationJSON{Identity: httpserver.IdentityOf(x.Session), Unused: x.Unused}
 	return sh.Show(c, shown, func(w *shell.TableWriter) {
 		writeIdentity(w, shown.Identity)
 		for _, grant := range shown.Unused {

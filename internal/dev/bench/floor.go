@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/bus"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -20,7 +21,7 @@ type floor struct{ clients int }
 
 const echoID = "echo"
 
-// These put a value with rest.Client to a rest.Server whose store does nothing. The callers share one
+// These put a value with rest.Client to a httpserver.Server whose store does nothing. The callers share one
 // client, or have one each and so share no connection.
 const restSystem, restApartSystem = "rest", "rest-apart"
 
@@ -181,7 +182,7 @@ func serveFloor(ctx context.Context, system, addr string) error {
 		return err
 	}
 	if system == restSystem || system == restApartSystem {
-		server, err := rest.NewServer(rest.Config{Store: emptyStore{written: kv.Written{Acked: 3, Contexts: []string{strings.Repeat("c", 64)}}}})
+		server, err := httpserver.NewServer(httpserver.Config{Store: emptyStore{written: kv.Written{Acked: 3, Contexts: []string{strings.Repeat("c", 64)}}}})
 		if err != nil {
 			return err
 		}

@@ -25,7 +25,7 @@ func (s *Store) added() ([]kv.Conflict, bool) {
 	return slices.Clone(s.conflicts), len(s.conflicts) > 0
 }
 
-// Conflicts implements rest.Store.
+// Conflicts implements kv.Store.
 func (s *Store) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
 	own, err := s.Engine.Conflicts(ctx, opts...)
 	conflicts, ok := s.added()
@@ -42,7 +42,7 @@ func (s *Store) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.C
 	return chosen, nil
 }
 
-// Conflict implements rest.Store.
+// Conflict implements kv.Store.
 func (s *Store) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 	conflicts, ok := s.added()
 	if !ok {
@@ -55,7 +55,7 @@ func (s *Store) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 	return conflicts[i], nil
 }
 
-// Resolve implements rest.Store. It closes a conflict of AddConflict, and writes the value to its
+// Resolve implements kv.Store. It closes a conflict of AddConflict, and writes the value to its
 // table if that exists.
 func (s *Store) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) {
 	if _, ok := s.added(); !ok {
@@ -97,7 +97,7 @@ func (s *Store) close(id string) {
 	}
 }
 
-// Replay implements rest.Store.
+// Replay implements kv.Store.
 func (s *Store) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error) {
 	if _, ok := s.added(); !ok {
 		return s.Engine.Replay(ctx, q)
@@ -121,12 +121,12 @@ func (s *Store) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, er
 	return out, nil
 }
 
-// Shadow implements rest.Store.
+// Shadow implements kv.Store.
 func (s *Store) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) {
 	return s.compare(s.Engine.Shadow(ctx, table))
 }
 
-// EndShadow implements rest.Store.
+// EndShadow implements kv.Store.
 func (s *Store) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) {
 	return s.compare(s.Engine.EndShadow(ctx, table))
 }

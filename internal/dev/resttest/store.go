@@ -1,4 +1,4 @@
-// Package resttest provides a rest.Store for tests of the HTTP server, its client and the command
+// Package resttest provides a httpserver.Store for tests of the HTTP server, its client and the command
 // line. It is a real single-node engine, ready when New returns. States that such an engine cannot
 // reach quickly can be faked: errors, other members and a journal of conflicts.
 package resttest
@@ -12,8 +12,8 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // Store is a node without a network. It is safe for concurrent use.
@@ -34,7 +34,7 @@ type Store struct {
 	watched chan struct{}
 }
 
-var _ rest.Store = (*Store)(nil)
+var _ httpserver.Store = (*Store)(nil)
 
 // New returns a ready store without tables. It is closed when the test ends.
 func New(t interface{ Cleanup(end func()) }) *Store {
@@ -67,14 +67,14 @@ func (s *Store) SetReady(ready bool, peer string) {
 	s.unready, s.peer = !ready, peer
 }
 
-// Ready implements rest.Store.
+// Ready implements httpserver.Store.
 func (s *Store) Ready() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.unready
 }
 
-// AwaitReady implements rest.Store. It does not wait.
+// AwaitReady implements httpserver.Store. It does not wait.
 func (s *Store) AwaitReady(context.Context) error {
 	if !s.Ready() {
 		return kv.ErrNotReady
@@ -82,7 +82,7 @@ func (s *Store) AwaitReady(context.Context) error {
 	return nil
 }
 
-// ReadyPeer implements rest.Store.
+// ReadyPeer implements httpserver.Store.
 func (s *Store) ReadyPeer() (string, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,7 +111,7 @@ func (s *Store) fails() error {
 	return s.failure
 }
 
-// Tables implements rest.Store.
+// Tables implements httpserver.Store.
 func (s *Store) Tables(ctx context.Context) ([]kv.TableInfo, error) {
 	if err := s.fails(); err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func (s *Store) Tables(ctx context.Context) ([]kv.TableInfo, error) {
 	return s.Engine.Tables(ctx)
 }
 
-// Put implements rest.Store.
+// Put implements httpserver.Store.
 func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
 	if err := s.fails(); err != nil {
 		return kv.Written{}, err
@@ -134,7 +134,7 @@ func (s *Store) AddMember(m kv.Member) {
 	s.members = append(s.members, m)
 }
 
-// Members implements rest.Store.
+// Members implements httpserver.Store.
 func (s *Store) Members(ctx context.Context) ([]kv.Member, error) {
 	members, err := s.Engine.Members(ctx)
 	s.mu.Lock()
@@ -145,7 +145,7 @@ func (s *Store) Members(ctx context.Context) ([]kv.Member, error) {
 	return append(members, s.members...), err
 }
 
-// Status implements rest.Store.
+// Status implements httpserver.Store.
 func (s *Store) Status(ctx context.Context) (kv.Status, error) {
 	status, err := s.Engine.Status(ctx)
 	if err != nil {
@@ -156,7 +156,7 @@ func (s *Store) Status(ctx context.Context) (kv.Status, error) {
 	return status, err
 }
 
-// Forget implements rest.Store.
+// Forget implements httpserver.Store.
 func (s *Store) Forget(ctx context.Context, member string) error {
 	s.mu.Lock()
 	known := len(s.members)
@@ -169,7 +169,7 @@ func (s *Store) Forget(ctx context.Context, member string) error {
 	return s.Engine.Forget(ctx, member)
 }
 
-// Watch implements rest.Store.
+// Watch implements httpserver.Store.
 func (s *Store) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
 	changes := s.Engine.Watch(ctx, table, p)
 	s.countWatches(1)
@@ -209,7 +209,7 @@ func (s *Store) AwaitWatchers(ctx context.Context, n int) error {
 // Say adds a line to the handler log, as if a handler had printed it.
 func (s *Store) Say(line kv.LogLine) { s.log.Add(line) }
 
-// HandlerLog implements rest.Store.
+// HandlerLog implements httpserver.Store.
 func (s *Store) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
 	if plugin == "" {
 		return s.log.Lines(ctx, follow, func(kv.LogLine) bool { return true })

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/kvnode/kvnode/rest"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 )
 
 // None is the address that turns HTTP off.
@@ -23,7 +23,7 @@ const closeTimeout = 2 * time.Second
 type Port struct {
 	// Addr is the address of the listener.
 	Addr   string
-	Server *rest.Server
+	Server *httpserver.Server
 
 	listener net.Listener
 	serving  sync.WaitGroup
@@ -31,12 +31,12 @@ type Port struct {
 }
 
 // Open listens and creates the server, which answers nothing before Serve.
-func (p *Port) Open(addr string, config rest.Config) error {
+func (p *Port) Open(addr string, config httpserver.Config) error {
 	listener, err := Listen(addr)
 	if listener == nil {
 		return err
 	}
-	server, err := rest.NewServer(config)
+	server, err := httpserver.NewServer(config)
 	if err != nil {
 		return errors.Join(fmt.Errorf("HTTP: %w", err), listener.Close())
 	}
@@ -79,7 +79,7 @@ func (p *Port) Close() error {
 }
 
 // CloseServer does not count cutting off slow clients as an error.
-func CloseServer(s *rest.Server) error {
+func CloseServer(s *httpserver.Server) error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	if err := s.Close(ctx); !errors.Is(err, context.DeadlineExceeded) {

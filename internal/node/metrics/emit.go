@@ -15,10 +15,10 @@ import (
 	"github.com/kvnode/kvnode/internal/node/router/strongkind"
 	"github.com/kvnode/kvnode/internal/node/runner"
 	"github.com/kvnode/kvnode/internal/node/security"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/server/redisserver"
 	"github.com/kvnode/kvnode/internal/sync/feed/publisher"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // emitFunc emits one value of a metric. The name is without the prefix kvnode_.
@@ -58,7 +58,7 @@ func emitCredentials(emit emitFunc, c *security.Credentials) {
 	}
 }
 
-func emitHTTP(emit emitFunc, from *rest.Server) {
+func emitHTTP(emit emitFunc, from *httpserver.Server) {
 	if from == nil {
 		emit("overloaded_total", 0, "request")
 		return

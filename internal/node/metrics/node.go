@@ -19,11 +19,11 @@ import (
 	"github.com/kvnode/kvnode/internal/node/router/strongkind"
 	"github.com/kvnode/kvnode/internal/node/runner"
 	"github.com/kvnode/kvnode/internal/node/security"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/server/redisserver"
 	"github.com/kvnode/kvnode/internal/sync/feed/publisher"
 	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/kv"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // NodeParts are the parts of a node that outlive its incarnations.
@@ -63,7 +63,7 @@ type Incarnation struct {
 	UserCheck *security.UserCheck
 	Replicas  *registry.Registry
 	// HTTP is nil if the node has no HTTP API.
-	HTTP *rest.Server
+	HTTP *httpserver.Server
 	// Traffic includes that of the earlier incarnations, so that the counters never go down.
 	Traffic   bus.Stats
 	Memory    *kv.MemoryStatus

@@ -8,11 +8,11 @@ import (
 	"github.com/kvnode/kvnode/internal/base/logqueue"
 	"github.com/kvnode/kvnode/internal/model/requeststats"
 	"github.com/kvnode/kvnode/internal/node/security"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/sync/device/store"
 	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // ReplicaParts are the parts of a read replica.
@@ -20,7 +20,7 @@ type ReplicaParts struct {
 	Copy        *readreplica.Replica
 	LogQueue    *logqueue.Queue
 	Credentials *security.Credentials
-	HTTP        *rest.Server
+	HTTP        *httpserver.Server
 	MaxBytes    int64
 	IsExposed   bool
 	// Dir is nil unless the replica is a device.

@@ -23,18 +23,18 @@ import (
 	"github.com/kvnode/kvnode/internal/node/localtables"
 	"github.com/kvnode/kvnode/internal/node/metrics"
 	"github.com/kvnode/kvnode/internal/node/security"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/sync/device/store"
 	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // Config is a valid kvnode.ReplicaConfig with its defaults, sorted by the parts that it concerns.
 type Config struct {
 	// Client and HTTP have the user's settings. The process adds the credentials, the log and the metrics.
 	Client   readreplica.Config
-	HTTP     rest.Config
+	HTTP     httpserver.Config
 	HTTPAddr string
 	Files    security.Files
 	OnEvent  func(readreplica.Event)
@@ -60,7 +60,7 @@ type Process struct {
 	metrics     *metrics.Replica
 	log         *slog.Logger
 	logQueue    *logqueue.Queue
-	server      *rest.Server
+	server      *httpserver.Server
 	httpAddr    string
 	outageLog   *rate.Sometimes // used only by handleEvent
 
@@ -168,7 +168,7 @@ func (r *Process) open(attach func(*readreplica.Replica)) (err error) {
 	config := r.cfg.HTTP
 	config.Users, config.TLS = r.credentials.Users, r.credentials.HTTP
 	config.Metrics, config.Requests, config.Logger = r.metrics.Handler(), r.metrics.Requests(), r.log
-	if r.server, err = rest.NewServer(config); err == nil {
+	if r.server, err = httpserver.NewServer(config); err == nil {
 		err = r.metrics.Register(metrics.ReplicaParts{
 			Copy: r.client, LogQueue: r.logQueue, Credentials: r.credentials, HTTP: r.server, MaxBytes: r.cfg.Client.MaxBytes, IsExposed: r.isExposed(),
 			Dir: r.dir,

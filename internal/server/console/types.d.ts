@@ -1,4 +1,4 @@
-// The types that the console's modules share. Most are the parts of rest/openapi.yaml that it reads.
+// The types that the console's modules share. Most are the parts of internal/server/httpserver/openapi.yaml that it reads.
 
 /** A key or value. A string stands for its UTF-8 bytes. */
 type Data = string | Uint8Array;

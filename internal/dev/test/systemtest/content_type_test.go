@@ -192,10 +192,9 @@ func ownClientsGetOctets(t *testing.T, n *kvnode.Node, table string) {
 		got := sendRaw(t, n, "GET /v1/tables/"+table+"/keys/k", header).header
 		require.Equal(t, untyped, got.Get("Content-Type"))
 		require.Equal(t, "application/json", got.Get("Kvnode-Content-Type"))
-		require.Equal(t, "Accept, Pragma, User-Agent, Kvnode-Base", got.Get("Vary"))
+		require.Equal(t, "Accept, User-Agent, Kvnode-Base", got.Get("Vary"))
 	}
 	inQuery := "GET /v1/tables/" + table + "/keys?key=k"
-	require.Equal(t, untyped, sendRaw(t, n, inQuery, "Accept: */*", "Pragma: no-cache").header.Get("Content-Type"), "as fetch asks")
 	require.Equal(t, "application/json", sendRaw(t, n, inQuery, "Accept: */*").header.Get("Content-Type"), "as curl asks")
 	require.Len(t, must(clientOf(t, n).Value(t.Context(), table, "k")), 15)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/features/redis"
 	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -67,7 +68,7 @@ func requestsForHiddenKey(t *testing.T, conflict string) map[string]string {
 	var doc struct {
 		Paths map[string]map[string]any
 	}
-	require.NoError(t, yaml.Unmarshal([]byte(rest.OpenAPI()), &doc))
+	require.NoError(t, yaml.Unmarshal([]byte(httpserver.OpenAPI()), &doc))
 	const own, hidden = `{"key":"shop1/tea"}`, `{"key":"` + hiddenKey + `"}`
 	const entries, keys = "POST /v1/tables/{table}/entries", ` {"keys":[` + own + `,` + hidden + `]}`
 	more := map[string]string{

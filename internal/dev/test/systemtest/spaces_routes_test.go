@@ -17,6 +17,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -33,7 +34,7 @@ func (n startingNode) HTTPAddr() string        { return n.Listener.Addr().String
 
 func forwardingTo(t *testing.T, peer *kvnode.Node, usersFile string) startingNode {
 	t.Helper()
-	server := must(rest.NewServer(rest.Config{Store: neverReady{peer}, Users: must(access.Open(usersFile)), Metrics: http.NotFoundHandler()}))
+	server := must(httpserver.NewServer(httpserver.Config{Store: neverReady{peer}, Users: must(access.Open(usersFile)), Metrics: http.NotFoundHandler()}))
 	n := startingNode{Server: httptest.NewServer(server)}
 	t.Cleanup(func() {
 		require.NoError(t, server.Close(context.WithoutCancel(t.Context())))

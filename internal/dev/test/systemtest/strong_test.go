@@ -17,6 +17,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/archive"
+	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -133,7 +134,7 @@ func TestCallOptionsApplyOverHTTPAlsoWhenForwarded(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, configWithDir(t, "a", ""))
 	require.NoError(t, createBank(ctx, n))
-	front := httptest.NewServer(must(rest.NewServer(rest.Config{Store: forwardingNode{n}})))
+	front := httptest.NewServer(must(httpserver.NewServer(httpserver.Config{Store: forwardingNode{n}})))
 	t.Cleanup(front.Close)
 	for _, addr := range []string{n.HTTPAddr(), front.URL} {
 		client := must(rest.NewClient(addr))

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/kvnode/kvnode/internal/features/content/source"
-	"github.com/kvnode/kvnode/internal/features/content/valueio"
+	"github.com/kvnode/kvnode/internal/model/valueio"
 	"github.com/kvnode/kvnode/kv"
 )
 

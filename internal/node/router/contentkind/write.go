@@ -14,10 +14,10 @@ import (
 
 	"github.com/kvnode/kvnode/internal/features/content"
 	"github.com/kvnode/kvnode/internal/features/content/source"
-	"github.com/kvnode/kvnode/internal/features/content/valueio"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/mediatype"
 	"github.com/kvnode/kvnode/internal/model/ref"
+	"github.com/kvnode/kvnode/internal/model/valueio"
 	"github.com/kvnode/kvnode/internal/node/router/eventualkind"
 	"github.com/kvnode/kvnode/kv"
 )
