@@ -2,7 +2,6 @@ package data
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/urfave/cli/v2"
@@ -45,12 +44,7 @@ func (sh *commands) deleteSelected(ctx context.Context, c *cli.Context, client *
 	}
 	if erasesPrefix(c) {
 		n, err = client.ErasePrefix(ctx, table, c.String("prefix"), opts...)
-	}
-	isBeforeUpgrade := errors.Is(err, rest.ErrOlderNode) || errors.Is(err, kv.ErrOldMembers)
-	if isBeforeUpgrade {
-		sh.Notef("kvnode: warning: some members are older than 0.3.0, so only the keys that exist are erased: erase again after the upgrade")
-	}
-	if !erasesPrefix(c) || isBeforeUpgrade {
+	} else {
 		n, err = eraseEach(ctx, client, table, p, opts)
 	}
 	if err == nil {

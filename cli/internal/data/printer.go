@@ -53,10 +53,6 @@ func (p *entryPrinter) printPage(ctx context.Context, client *rest.Client, table
 	isExport := p.json && q.Limit == 0 && !q.KeysOnly // an export reports what it omits
 	q.Deleted = p.deleted || isExport
 	next, err := p.addAll(ctx, client, table, q)
-	if errors.Is(err, rest.ErrOlderNode) && q.Deleted != p.deleted {
-		q.Deleted = false
-		next, err = p.addAll(ctx, client, table, q)
-	}
 	if err == nil {
 		p.header()
 	}

@@ -84,10 +84,7 @@ func orPrefix(c *cli.Context, glob string) (string, error) {
 
 func subscribe(ctx context.Context, c *cli.Context, client *rest.Client, table string, p kv.Pattern) (iter.Seq2[kv.Change, error], error) {
 	if c.IsSet("since") || len(shell.AddrsOf(c)) > 1 {
-		changes, err := client.Follow(ctx, table, p, c.String("since"), c.Duration("timeout"))
-		if c.IsSet("since") || !errors.Is(err, rest.ErrOlderNode) {
-			return changes, err
-		}
+		return client.Follow(ctx, table, p, c.String("since"), c.Duration("timeout"))
 	}
 	return client.Watch(ctx, table, p)
 }

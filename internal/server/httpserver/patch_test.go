@@ -133,32 +133,27 @@ func clientBehind(t *testing.T, addr string, change func(*http.Response) error, 
 
 func TestModifySendsTheWholeValueAfterARefusedPatch(t *testing.T) {
 	t.Parallel()
-	for status, refusal := range map[int]string{
-		http.StatusConflict:   `{"code":"bad_patch","message":"bad patch"}`,
-		http.StatusBadRequest: `{"code":"bad_request","message":"bad request: unknown query parameter \"patch\"; known here: []"}`,
-	} {
-		store, addr, doc := tableWithDrawing(t)
-		puts := make(chan http.Header, 10)
-		client := clientBehind(t, addr, nil, func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
-			if r.Method == http.MethodPut {
-				puts <- r.Header.Clone()
-			}
-			if !r.URL.Query().Has("patch") {
-				forward.ServeHTTP(w, r)
-				return
-			}
-			w.Header().Set("Content-Type", "application/json")
-			w.WriteHeader(status)
-			_, _ = io.WriteString(w, refusal)
-		})
-		_, err := client.Modify(t.Context(), "t", "k", func(e kv.Entry) ([]byte, error) { return drawing.Move(e.Value, 0), nil })
-		require.NoError(t, err)
-		requireStored(t, store, drawing.Move(doc, 0))
-		require.Len(t, puts, 2)
-		first, second := <-puts, <-puts
-		require.Equal(t, first.Get("Idempotency-Key"), second.Get("Idempotency-Key"))
-		require.Empty(t, second.Get("Kvnode-Retry"))
-	}
+	store, addr, doc := tableWithDrawing(t)
+	puts := make(chan http.Header, 10)
+	client := clientBehind(t, addr, nil, func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+		if r.Method == http.MethodPut {
+			puts <- r.Header.Clone()
+		}
+		if !r.URL.Query().Has("patch") {
+			forward.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusConflict)
+		_, _ = io.WriteString(w, `{"code":"bad_patch","message":"bad patch"}`)
+	})
+	_, err := client.Modify(t.Context(), "t", "k", func(e kv.Entry) ([]byte, error) { return drawing.Move(e.Value, 0), nil })
+	require.NoError(t, err)
+	requireStored(t, store, drawing.Move(doc, 0))
+	require.Len(t, puts, 2)
+	first, second := <-puts, <-puts
+	require.Equal(t, first.Get("Idempotency-Key"), second.Get("Idempotency-Key"))
+	require.Empty(t, second.Get("Kvnode-Retry"))
 }
 
 func TestGetReadsAgainAfterADamagedPatch(t *testing.T) {

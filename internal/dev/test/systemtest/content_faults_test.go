@@ -55,18 +55,6 @@ func TestMemberWithTheLastUsableCopyIsForgottenOnlyByForce(t *testing.T) {
 	require.ErrorIs(t, a.Forget(ctx, "b"), kv.ErrNoMember)
 }
 
-func TestReleasedClientsCanForgetTheLastHolder(t *testing.T) {
-	t.Parallel()
-	for _, agent := range []string{"kvnode", "Go-http-client/1.1"} {
-		a, b, file := pairWithValue(t, t.TempDir(), noise("k", 200))
-		closeNode(t, b)
-		awaitGone(t, a, "b")
-		require.NoError(t, os.Remove(file))
-		require.Empty(t, sendRaw(t, a, "DELETE /v1/cluster/members/b", "User-Agent: "+agent).body)
-		require.Len(t, must(a.Members(testContext(t))), 1)
-	}
-}
-
 func TestMemberWithoutADiskIsForgottenWhileTheLastHolderIsDown(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)

@@ -102,7 +102,6 @@ func TestContentTableOnOneNode(t *testing.T) {
 		"replaced":  callsFailIfTheKindChanges,
 		"renamed":   referencesMoveOnlyIntoAContentTable,
 		"position":  putWaitsOnlyForItsOwnKey,
-		"older":     olderClientsGetNoOmittedValue,
 		"base":      baseIsNotPartOfTheContent,
 	} {
 		t.Run(table, func(t *testing.T) {
@@ -318,24 +317,6 @@ func putWaitsOnlyForItsOwnKey(t *testing.T, n *kvnode.Node, table string) {
 	}
 	must(n.Put(t.Context(), table, others))
 	require.Equal(t, before, s.Position(table, []string{"k"}))
-}
-
-func olderClientsGetNoOmittedValue(t *testing.T, n *kvnode.Node, table string) {
-	t.Helper()
-	value, path := strings.Repeat("v", 200), " /v1/tables/"+table
-	setKey(t, n, table, "k", value)
-	require.Equal(t, 2, strings.Count(sendRaw(t, n, "GET"+path+"/keys/k?siblings=true").body, value))
-	must(n.Put(t.Context(), table, []kv.KV{{Key: "k", Siblings: []kv.Version{{Value: []byte(value)}, {Value: []byte("short")}}}}))
-	id := must(n.Get(t.Context(), table, "k")).Conflict
-	for _, request := range []string{
-		"GET" + path + "/keys/k?siblings=true", "GET" + path + "/scan", "GET" + path + "/entries", "GET" + path + "/explain?key=k",
-		"GET" + path + "/watch?since=start", "POST" + path + `/entries/get {"keys":[{"key":"k"}]}`, "DELETE" + path + "/keys/k?previous=true",
-		"GET /v1/conflicts", "GET /v1/conflicts/" + id, "POST /v1/conflicts/" + id + `/resolve {"pick":1}`,
-	} {
-		require.Contains(t, sendRaw(t, n, request).body, "upgrade the client", request)
-	}
-	require.Equal(t, http.StatusOK, sendRaw(t, n, "GET"+path+"/scan?keys_only=true").status)
-	require.Contains(t, sendRaw(t, n, "GET"+path+"/scan", "User-Agent: curl").body, id, "nothing was written")
 }
 
 func TestFullChunkStoreRefusesOnlyNewChunks(t *testing.T) {
