@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -9,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/erasure"
@@ -17,25 +15,18 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// maxErasureBytes bounds the Erasure records. Each side of a network split may write that many.
-const maxErasureBytes = 8 << 20
-
-var errTooManyErasures = fmt.Errorf("%w: too many erasures are kept for members of version 0.2.0, and nothing was deleted: "+
-	"try again once all members are upgraded", kv.ErrOverloaded)
-
 // Erase calls remove, which must delete the keys, and then marks them as erased; see erase.go. It returns when the
 // connected members have the marks. It is for package kvnode, which knows how each kind of table deletes.
 //
-// ErrNoTable, ErrOldMembers and ErrOverloaded may precede remove. After any error the call can be repeated.
+// ErrNoTable and ErrOverloaded may precede remove. After any error the call can be repeated.
 func (e *Engine) Erase(ctx context.Context, table string, keys []string, remove func() error) error {
 	t, err := e.readable(ctx, table)
 	if err != nil {
 		return err
 	}
-	r := erasureRequest{old: catalogue.Erasure{Table: table}, after: e.shared.latestTimeOf(t, slices.Values(keys))}
+	r := erasureRequest{after: e.shared.latestTimeOf(t, slices.Values(keys))}
 	for _, key := range keys {
 		r.marks = append(r.marks, erasure.Named{Name: erasure.OfKey(key), Record: erasure.Record{Owner: t.ownerOf(key)}})
-		r.old.Keys = append(r.old.Keys, catalogue.HashKey(key))
 	}
 	return e.erase(ctx, t, &r, remove)
 }
@@ -49,16 +40,16 @@ func (e *Engine) EraseTable(ctx context.Context, table string, remove func() err
 func (e *Engine) ErasePrefix(ctx context.Context, table, prefix string, remove func() error) error {
 	t, err := e.readable(ctx, table)
 	if err == nil && prefix != "" {
-		err = cmp.Or(tablerules.CheckKey(prefix), e.shared.requireProtocolLevel(level15, "erasing a prefix"))
+		err = tablerules.CheckKey(prefix)
 	}
 	if err != nil {
 		return err
 	}
 	sh, name := e.shared, e.shared.markTable(t)
 	r := erasureRequest{
-		marks: []erasure.Named{{Name: erasure.OfPrefix(prefix), Record: erasure.Record{Owner: t.ownerOf(prefix)}}},
-		old:   catalogue.Erasure{Table: table, IsOfAllKeys: prefix == ""},
-		after: max(sh.latestTimeOf(t, t.keysWithPrefix(prefix)), sh.store.marks.Latest(name)),
+		marks:       []erasure.Named{{Name: erasure.OfPrefix(prefix), Record: erasure.Record{Owner: t.ownerOf(prefix)}}},
+		isOfAllKeys: prefix == "",
+		after:       max(sh.latestTimeOf(t, t.keysWithPrefix(prefix)), sh.store.marks.Latest(name)),
 	}
 	if err := e.erase(ctx, t, &r, remove); err != nil {
 		return err
@@ -72,18 +63,15 @@ func (e *Engine) ErasePrefix(ctx context.Context, table, prefix string, remove f
 // erasureRequest says what is to be erased.
 type erasureRequest struct {
 	// marks lack their time and scope until they are written.
-	marks []erasure.Named
-	// old says the same to members of version 0.2.0.
-	old catalogue.Erasure
+	marks       []erasure.Named
+	isOfAllKeys bool
 	// after is a time that the marks must exceed.
 	after erasure.Time
 }
 
 func (e *Engine) erase(ctx context.Context, t *table, r *erasureRequest, remove func() error) error {
 	sh := e.shared
-	isUpgraded := sh.store.understands(level15)
-	tellsOlder := t.isReplicated() && !isUpgraded
-	if err := sh.checkErasure(r, tellsOlder); err != nil {
+	if err := sh.checkErasure(r); err != nil {
 		return err
 	}
 	if err := remove(); err != nil || len(r.marks) == 0 {
@@ -92,17 +80,9 @@ func (e *Engine) erase(ctx context.Context, t *table, r *erasureRequest, remove 
 	at := max(r.after, sh.plausibleTime(sh.stamp()), sh.erasureTime()) + 1
 	for i := range r.marks {
 		r.marks[i].Time = at
-		if isUpgraded {
-			r.marks[i].Scope = sh.store.marks.Scope()
-		}
+		r.marks[i].Scope = sh.store.marks.Scope()
 	}
-	if err := e.writeMarks(ctx, t, r.marks); err != nil || !tellsOlder {
-		return err
-	}
-	v := sh.published.Load()
-	r.old.Until, r.old.Absent = stampOf(at), v.disconnectedNames(v.known)
-	encoded := sh.codec.Encode(r.old)
-	return e.decide(ctx, catalogue.KeyOfErasure(encoded), func([]replica.Version) ([]byte, error) { return encoded, nil })
+	return e.writeMarks(ctx, t, r.marks)
 }
 
 // writeMarks writes marks, and waits until the connected members have them.
@@ -116,18 +96,10 @@ func (e *Engine) writeMarks(ctx context.Context, t *table, marks []erasure.Named
 }
 
 // checkErasure refuses an erasure whose records could not be written.
-func (sh *sharedState) checkErasure(r *erasureRequest, tellsOlder bool) error {
-	if tellsOlder {
-		if err := sh.requireProtocolLevel(level14, "erasing"); err != nil {
-			return err
-		}
-		if sh.store.erasureBytes()+r.old.Size() > maxErasureBytes {
-			return errTooManyErasures
-		}
-	}
+func (sh *sharedState) checkErasure(r *erasureRequest) error {
 	// Like new tables, marks may use a quarter of the reserve. That of a whole table replaces all its others.
 	needed := sh.dataBytes() - sh.evictableBytes() + int64(len(r.marks))*erasure.RecordBytes
-	if needed-sh.reserveBytes()/4 > sh.cfg.Memory.DataShare() && !r.old.IsOfAllKeys {
+	if needed-sh.reserveBytes()/4 > sh.cfg.Memory.DataShare() && !r.isOfAllKeys {
 		return fmt.Errorf("no room for the marks of erased keys, and nothing was deleted: %w", errMemoryFull(sh.cfg.Name))
 	}
 	return sh.checkCatalogueDisks()

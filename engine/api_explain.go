@@ -165,7 +165,7 @@ func (qs *peerQueries) ask(q *peerQuery) {
 	qs.last++
 	q.frame.Number, q.deadline = qs.last, qs.now.Add(queryTimeout)
 	qs.open[qs.last] = q
-	if q.wanted.hasEveryKey() || !qs.shared.store.understands(level15) {
+	if q.wanted.hasEveryKey() {
 		qs.send(q.to, LaneFast, qs.shared.codec.frame(frameQuery, q.frame))
 		return
 	}

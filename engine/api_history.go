@@ -102,10 +102,6 @@ func (s historySource) IsAbsent(ctx context.Context, h *history.Table, key strin
 	return replica.IsAbsent(versions) || len(versions) > 1 && s.e.readNow(ctx, t, key).Deleted
 }
 
-func (s historySource) CheckBulkUndo() error {
-	return s.e.shared.requireProtocolLevel(level16, "undoing many edits")
-}
-
 func (s historySource) Undo(ctx context.Context, h *history.Table, u *history.Undo) (acked int, _ error) {
 	sh := s.e.shared
 	t, err := s.e.routedTable(ctx, h.Name)
@@ -114,9 +110,6 @@ func (s historySource) Undo(ctx context.Context, h *history.Table, u *history.Un
 	}
 	if sh.store.historyID(t) != h.ID || t.mergeMode() != kv.MergeThreeWay {
 		return 0, fmt.Errorf("%w: table %s is no longer the three-way table that the edit was made in", kv.ErrUnsupported, t.name)
-	}
-	if err := sh.requireProtocolLevel(level15, "undo"); err != nil {
-		return 0, err
 	}
 	err = s.cluster.poll(ctx, editArrivalTimeout, func() (isFinal bool, _ error) {
 		isAhead := func(edit *history.Head) bool {

@@ -133,7 +133,7 @@ func (sh *sharedState) identifyRecovery(ctx context.Context, t *table, w *replic
 		return
 	}
 	editOf(w).ID = sh.recoveryID(t, entry)
-	if o.Exists != nil && sh.writesNotes(t) {
+	if o.Exists != nil && t.hasNotes() {
 		// The key may have been erased since the plan was made. It is then still absent, so the condition holds.
 		w.BaseCreated = sh.claimedCreation(t, w.Key, readinfo.Of(entry.Context).Created)
 	}

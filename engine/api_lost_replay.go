@@ -26,7 +26,7 @@ var errWrittenMeanwhile = fmt.Errorf("%w: the key is being written all the time:
 
 // mayReplay reports whether an entry is from before the restore of a table with a history.
 func (sh *sharedState) mayReplay(t *table, entry *lost.Entry) bool {
-	return t.keepsHistory() && !sh.store.isTableID(t, entry.TableID) && sh.store.understands(level16)
+	return t.keepsHistory() && !sh.store.isTableID(t, entry.TableID)
 }
 
 // formerRead decodes a context of a table's predecessor. It cannot be verified, but its sender may write the key anyway.

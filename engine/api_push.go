@@ -186,7 +186,7 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	}
 	invalid := cmp.Or(wrongBase, e.checkPushed(ctx, t, ws[0], w)) // this does not concern a write that has a receipt
 	var violation error
-	if rebased == nil && e.shared.mayMergeIntoValid(t, &ws[0], invalid) {
+	if rebased == nil && mayMergeIntoValid(t, &ws[0], invalid) {
 		violation, invalid = invalid, nil
 	}
 	if invalid == nil && e.shared.mayImport(t, &ws[0], w) {
@@ -304,9 +304,9 @@ func (sh *sharedState) tokenOfPush(t *table, w *push.Write, made pushResult) str
 	case w.IsDelete:
 		form, info = formOwnDelete, sh.infoOfDelete(t, made.created, w.Base)
 	case push.IsRebase(w.Context): // it has stored another value than the device has
-		info = sh.infoOf(t, made.created, nil)
+		info = infoOf(t, made.created, nil)
 	default:
-		info = sh.infoOf(t, made.created, &w.Value)
+		info = infoOf(t, made.created, &w.Value)
 	}
 	stored := t.partition(w.Key).versions(w.Key)
 	wasRebased := differsFromSent(made.Dot, stored, w.Value, w.IsDelete)
@@ -316,7 +316,7 @@ func (sh *sharedState) tokenOfPush(t *table, w *push.Write, made pushResult) str
 		// A device edits the note on Monday and the price on Tuesday, and the office sets a price on Wednesday. The version
 		// with the note is dated Wednesday. If the answer had that time, Tuesday's price would beat the office's.
 		info.Time = max(sh.editTime(w.EditTime).UnixMilli(), read+1)
-	case info.Time == 0 && read != 0 && sh.writesStamps(t):
+	case info.Time == 0 && read != 0 && t.writesStamps():
 		// A device with a slow clock has repeated a write that has been replaced since. Without a time in this answer, its
 		// next edit would be dated before the changes that it has read, and lose against them.
 		info.Time = read + 1

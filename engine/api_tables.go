@@ -52,7 +52,7 @@ func (e *Engine) createAsked(ctx context.Context, name string, asked kv.TableOpt
 	o.Schema = keywords.AssertingFormats(o.Schema, existing.Options.Schema)
 	mistake := e.checkMistakes(ctx, nil, name, o) // irrelevant if the table exists
 	return e.createTable(ctx, name, e.shared.withHandlerOptions(name, o), func() error {
-		return cmp.Or(e.shared.checkPreset(asked), mistake, e.shared.checkRoomForTable())
+		return cmp.Or(mistake, e.shared.checkRoomForTable())
 	})
 }
 
@@ -141,8 +141,7 @@ func (sh *sharedState) creationAsked(held []replica.Version, there catalogue.Tab
 // resolveStorage.
 func (sh *sharedState) creatable(o kv.TableOptions, instead string) (kv.TableOptions, error) {
 	o, err := sh.resolveStorage(sh.withContentStorage(o), instead)
-	o = kinds.WithoutDefaults(o)
-	return o, cmp.Or(err, sh.require(kinds.Requirements(o)...))
+	return kinds.WithoutDefaults(o), err
 }
 
 // creation returns the record of a new table, or errUnchanged if the table exists.
@@ -354,7 +353,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o kv.TableOptions)
 	if removesHandler {
 		o.Handler, o.HandlerConfig = "", nil // there is nothing to activate
 	}
-	if err := e.prepareAltered(ctx, t, o, wanted); err != nil {
+	if err := e.prepareAltered(ctx, t, o); err != nil {
 		return kv.TableInfo{}, err
 	}
 	if err = e.writeAltered(ctx, t, changes, o.Storage); err == nil && awaitsDisk {
@@ -371,12 +370,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o kv.TableOptions)
 
 // prepareAltered refuses options that the cluster cannot support, and installs, activates or
 // configures the handler that they name.
-func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted kv.TableOptions) error {
-	had := kinds.Requirements(t.options)
-	added := slices.DeleteFunc(kinds.Requirements(wanted), func(r kinds.Requirement) bool { return slices.Contains(had, r) })
-	if err := e.shared.require(added...); err != nil {
-		return err
-	}
+func (e *Engine) prepareAltered(ctx context.Context, t *table, o kv.TableOptions) error {
 	if o.Local = !t.isReplicated(); o.Storage == kv.OnDisk {
 		if _, err := e.shared.resolveStorage(o, "leave the table as it is"); err != nil {
 			return err

@@ -52,14 +52,12 @@ func (sh *sharedState) token(t *table, key string, seen clock.Context, versionTa
 }
 
 // infoOf returns what a token says about a value that was created at the given time. value is nil unless the client has
-// got exactly one stored value. Members before level 15 would refuse a token with either.
-func (sh *sharedState) infoOf(t *table, created erasure.Time, value *[]byte) (info readinfo.Info) {
-	isUpgraded := sh.store.understands(level15)
-	// A mark that removes shows that all members are upgraded, even if this node has not heard from the last one yet.
-	if created > erasure.LongAgo && (isUpgraded || sh.store.marks.Removes()) {
+// got exactly one stored value.
+func infoOf(t *table, created erasure.Time, value *[]byte) (info readinfo.Info) {
+	if created > erasure.LongAgo {
 		info.Created = int64(created)
 	}
-	if value != nil && isUpgraded && t.mergeMode() == kv.MergeThreeWay {
+	if value != nil && t.mergeMode() == kv.MergeThreeWay {
 		info.Hash = readinfo.HashOf(*value)
 	}
 	return info
@@ -71,7 +69,7 @@ func (sh *sharedState) infoOfRead(t *table, key string, versions []replica.Versi
 	if len(versions) == 0 && t.isThreeWay() {
 		created = sh.erased(t, key).Latest // whatever the client creates is newer than this mark
 	}
-	info := sh.infoOf(t, created, value)
+	info := infoOf(t, created, value)
 	info.Time = sh.timeOfRead(t, versions)
 	return info
 }

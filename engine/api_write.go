@@ -105,7 +105,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	}
 	var out kv.Written
 	switch invalid := e.checkWrites(ctx, t, ws, o.Base); {
-	case e.shared.mayMergeIntoValid(t, &ws[0], invalid):
+	case mayMergeIntoValid(t, &ws[0], invalid):
 		r := requestOf(ctx, t, op.Level)
 		r.violation = invalid
 		out, err = e.writeHere(ctx, r, ws)

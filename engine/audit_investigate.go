@@ -232,7 +232,7 @@ func (a *audit) onInspect(from clock.Actor, f inspectFrame) error {
 				others = append(others, string(key))
 			}
 		}
-		answer.Delta = a.shared.store.forPeers(r.Pack(others, chunkBytes)).AppendBinary(nil)
+		answer.Delta = r.Pack(others, chunkBytes).WithPatches().AppendBinary(nil)
 	})
 	a.send(from, LaneBulk, a.shared.codec.frame(frameInspected, answer))
 	a.noteCorrupt(p, corrupt)

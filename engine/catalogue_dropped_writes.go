@@ -21,7 +21,7 @@ import (
 //  2. A member that closes the table checks whether it was present. If so, the writes that the drop has not
 //     seen were only in flight, and are discarded as the operator intended.
 //  3. Otherwise it hands Config.Dropped the keys that have a version which those clocks lack. Without a
-//     record that is every key: a node of an earlier release writes none, and only the latest are kept.
+//     record that is every key: data of version 0.1.0 has none, and only the latest are kept.
 //
 // Invariant: step 3 precedes the disk batch that stores the drop. Package datadir writes the file before
 // that batch, so after a crash the node has either the file or the table.
@@ -43,7 +43,7 @@ type droppedTable struct {
 // partitions, so the catalogue must not be locked.
 func (sh *sharedState) describeDrop(name string) []byte {
 	t, _ := sh.store.table(name) // no table, nothing to describe
-	if t == nil || sh.cfg.Release < level14 {
+	if t == nil {
 		return nil
 	}
 	var present []clock.Actor

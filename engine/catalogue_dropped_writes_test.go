@@ -117,7 +117,7 @@ func TestNodeThatWasDownSetsAsideOnlyWhatNobodyElseHad(t *testing.T) {
 }
 
 func TestDropWithAllMembersPresentSetsNothingAside(t *testing.T) {
-	for _, level := range []kv.Release{13, engine.LatestRelease} {
+	for _, level := range []kv.Release{releasedLevel, engine.LatestRelease} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newDropRig(t, func(cfg *engine.Config) { cfg.Release = level })
 			r.Net().SetFaults(bus.Faults{Delay: 50 * time.Millisecond})
@@ -134,11 +134,12 @@ func TestDropWithAllMembersPresentSetsNothingAside(t *testing.T) {
 	}
 }
 
-func TestDropByAnEarlierReleaseSetsTheWholeTableAside(t *testing.T) {
+func TestDropWithoutARecordSetsTheWholeTableAside(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newDropRig(t, func(cfg *engine.Config) { cfg.Release = 13 })
+		r := newDropRig(t)
 		isolate(r.Cluster)
 		drop(t, r.Node("a"))
+		require.NoError(t, engine.RemoveDropRecord(r.Node("a").Engine, "carts"))
 		put(t, r.Node("b"), "carts", "order", "17")
 		r.Converge()
 		require.Equal(t, []string{`{"key":"changed","value":"1"}`, `{"key":"old","value":"1"}`, `{"key":"order","value":"17"}`}, r.setAside("b"))

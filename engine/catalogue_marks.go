@@ -108,10 +108,9 @@ func (b *boot) leaveScopeFor(h hello) {
 	}
 	ours := b.shared.store.scopeParts()
 	isForeign := func(origin uint64) bool { return !slices.Contains(ours, origin) }
-	hasOlderMember := len(h.Origins) == 0 // see announcedOrigins
-	// A standalone node replays its keys as creations.
-	ignoresMarks := (h.Level < level15 || hasOlderMember) && !h.IsStandalone
-	if ignoresMarks || slices.ContainsFunc(h.Origins, isForeign) {
+	// A peer that announces no origins may have any. A standalone node replays its keys as creations.
+	mayBeForeign := len(h.Origins) == 0 && !h.IsStandalone
+	if mayBeForeign || slices.ContainsFunc(h.Origins, isForeign) {
 		_, events, err := b.shared.putCatalogue(erasure.KeyScope, []byte(h.Actor.String()+b.shared.stamp().String()), b.shared.stamp())
 		b.shared.reportWritten(events, err)
 	}
@@ -183,12 +182,6 @@ func (b *boot) replayMarks(l *replaySet, t *table, isInCluster bool) {
 		_, events, err := b.shared.putMarks(b.shared.markTable(t), marks)
 		b.shared.reportWritten(events, err)
 	}
-}
-
-func (s *store) erasureBytes() int {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.facts.Erasures.Bytes
 }
 
 // erasureRecords returns a copy of the Erasure records by catalogue key, and their version.

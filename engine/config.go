@@ -112,7 +112,7 @@ type Config struct {
 	// names it, or when it is activated. By default there are none.
 	Builtin func(name string) (h Builtin, ok bool)
 	// Release is the protocol level that this node implements. Default LatestRelease; simulations
-	// of an upgrade set an earlier one. Other nodes refuse one below 13, which is that of version 0.1.0.
+	// of an upgrade set an earlier one. Other nodes refuse one below 16, which is that of version 0.4.0.
 	Release kv.Release
 	// Legacy is the state carried over from an earlier incarnation in this process, or read by
 	// Reopen. It may be nil.

@@ -107,20 +107,18 @@ func newAuthor(user string, device [16]byte) *merge.Metadata {
 // tagWrites marks writes as a user's, who may be "", and those with a receipt as their sender's. A
 // settlement is the node's own, whoever has caused it.
 func (sh *sharedState) tagWrites(t *table, user string, ws []replica.Write) {
-	tagged, storesAuthors := sh.userTags.of(user), sh.store.understands(level14)
-	if !storesAuthors {
-		tagged.author = nil
-	} else if tagged.author == nil {
+	tagged := sh.userTags.of(user)
+	if tagged.author == nil {
 		tagged.author = newAuthor(user, [16]byte{})
 	}
 	// A history names the user as soon as an edit arrives. After a network split, that may be before the record of its tag.
-	if storesAuthors && t.keepsHistory() {
+	if t.keepsHistory() {
 		tagged.tag = 0
 	}
 	for i := range ws {
 		switch w := &ws[i]; {
 		case w.Edit != nil && w.Edit.Writer == merge.Settler:
-		case w.Receipt != nil && storesAuthors:
+		case w.Receipt != nil:
 			w.Tag, w.Author = 0, newAuthor(w.Receipt.User, w.Receipt.Device)
 		default:
 			w.Tag, w.Author = tagged.tag, tagged.author
@@ -173,39 +171,14 @@ func (s *store) authorsOf(a clock.Actor) catalogue.Authors {
 	return catalogue.Authors{}
 }
 
-// forPeers returns a delta as it may be sent. A member of an earlier release can appear after authors have
-// been stored, for example one that was forgotten and returns.
-func (s *store) forPeers(d replica.Delta) replica.Delta {
-	switch {
-	case s.hasPeerBefore(level14):
-		return d.WithoutAuthors()
-	case s.hasOlderMember.Load():
-		return d.WithoutAuthors().WithNotes()
-	case !s.understands(level15):
-		return d.WithPatches()
-	}
-	return d.WithPatches().WithPatchedNotes()
-}
-
-// usersToReissue returns the users of a dead actor's tags, if its reissued versions may store them.
-func (rt *retirement) usersToReissue(a clock.Actor) []string {
-	if rt.members.leastLevel() < level14 {
-		return nil
-	}
-	return rt.shared.authorsOf(a).Users
-}
-
 // withReplayedMetadata returns a copy of a standalone node's versions, which are about to lose their tags. They store
-// their authors if all members can read them, and otherwise none.
-func (b *boot) withReplayedMetadata(l *replaySet, versions []replica.Version) []replica.Version {
-	out, storesAuthors := make([]replica.Version, len(versions)), b.members.leastLevel() >= level14
+// their authors instead.
+func withReplayedMetadata(l *replaySet, versions []replica.Version) []replica.Version {
+	out := make([]replica.Version, len(versions))
 	for i, v := range versions {
 		metadata := v.Author()
 		if user := replica.TagOf(v.Stamp).Among(l.facts.Authors[v.Dot.Actor].Users); user != "" {
 			metadata = newAuthor(user, [16]byte{}).WithNotes(v.Notes())
-		}
-		if !storesAuthors {
-			metadata = nil
 		}
 		out[i] = v.WithAuthor(metadata)
 	}
@@ -215,9 +188,6 @@ func (b *boot) withReplayedMetadata(l *replaySet, versions []replica.Version) []
 // metadataOfOtherSide returns the metadata of the newest sibling that a save does not replace, or nil. A settlement before
 // that save keeps its author, so that the conflict still says whose edit the save has met.
 func (sh *sharedState) metadataOfOtherSide(siblings []replica.Version, parents []clock.Dot) *merge.Metadata {
-	if !sh.store.understands(level14) {
-		return nil
-	}
 	for _, v := range slices.Backward(siblings) {
 		if slices.Contains(parents, v.Dot) {
 			continue

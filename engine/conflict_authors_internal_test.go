@@ -39,9 +39,4 @@ func TestWritesAreMarkedWithTheirUserAndDevice(t *testing.T) {
 		require.Equal(t, tc.tag, ws[0].Tag, tc.name)
 		require.Equal(t, tc.author, publicAuthor(ws[0].Author), tc.name)
 	}
-
-	ws := []replica.Write{{Receipt: pushed}}
-	c.shared.store.protocolLevel.Store(int64(oldestLevel))
-	c.shared.tagWrites(&table{options: kv.TableOptions{History: "30d"}}, "anna", ws)
-	require.Equal(t, replica.Write{Receipt: pushed, Tag: 1}, ws[0], "an old member can read only a tag")
 }

@@ -192,38 +192,6 @@ func conflictOfUsers(t *testing.T, at *enginetest.Node) {
 	writeAs(t, endUser(1), at, absent, "2")
 }
 
-func TestNoAuthorIsStoredWhileAMemberIsOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("old", ofProtocolLevel(13)).AwaitReady(t.Context()))
-		c.StartAll("a")
-		create(t, c.Node("a"), "carts", "")
-		conflictOfUsers(t, c.Node("a"))
-		c.Pass(5 * time.Second)
-		require.Equal(t, []kv.Author{{Node: "a", User: "anna"}, {Node: "a"}}, authorsAt(t, c.Node("a")))
-	})
-}
-
-func TestOldMemberThatReturnsIsSentNoAuthors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("old", ofProtocolLevel(13)).AwaitReady(t.Context()))
-		c.StartAll("a")
-		a := c.Node("a")
-		create(t, a, "carts", "")
-		c.Net().Cut([]string{"a"}, []string{"old"})
-		c.Pass(15 * time.Second)
-		require.NoError(t, a.Forget(t.Context(), "old"))
-		c.Pass(time.Second)
-		conflictOfUsers(t, a)
-		c.Net().Heal()
-		c.Pass(15 * time.Second)
-		c.Converge()
-		require.Equal(t, []kv.Author{{Node: "a", User: "anna"}, {Node: "a", User: endUser(1)}}, authorsAt(t, a))
-		require.Equal(t, []kv.Author{{Node: "a", User: "anna"}, {Node: "a"}}, authorsAt(t, c.Node("old")))
-	})
-}
-
 func TestWritesOfAStandaloneNodeKeepTheirUsers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")

@@ -149,7 +149,7 @@ func (c *conflictManager) onAskObjects(from clock.Actor, f askObjectsFrame) erro
 	}
 	var delta replica.Delta
 	p.view(func(r *replica.Replica) { delta = r.Pack(keys, chunkBytes) })
-	reply := objectsFrame{ID: f.ID, Retirements: c.retirement.digest, Delta: c.shared.store.forPeers(delta).AppendBinary(nil)}
+	reply := objectsFrame{ID: f.ID, Retirements: c.retirement.digest, Delta: delta.WithPatches().AppendBinary(nil)}
 	c.send(from, LaneBulk, c.shared.codec.frame(frameObjects, reply))
 	return nil
 }

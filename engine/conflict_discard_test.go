@@ -192,20 +192,3 @@ func TestDeliberateAndHarmlessWritesDiscardNothing(t *testing.T) {
 		}
 	})
 }
-
-func TestDiscardIsNotAnnouncedToAnOlderMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("b", func(cfg *engine.Config) { cfg.Release = 13 }).AwaitReady(t.Context()))
-		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
-		a := c.Node("a")
-		create(t, a, "carts", "fail")
-		fork(t, a, "k", "1", "2")
-		_, err := a.Put(kv.WithCallOptions(t.Context(), kv.CallOptions{OmitPrevious: true}), "carts", []kv.KV{{Key: "k", Value: []byte("3")}})
-		require.NoError(t, err)
-		c.Pass(time.Second)
-		requireDiscarded(t, a, "1", "2")
-		require.Empty(t, withOverlaps(t, c.Node("b")))
-		require.EqualValues(t, 1, a.JournalStats().Overlaps["carts"])
-	})
-}

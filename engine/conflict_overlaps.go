@@ -164,12 +164,6 @@ type overlapsFound struct {
 
 func (e overlapsFound) apply(c *Core) {
 	f := e.frame
-	if f.Handler == discardedByWrite && !c.shared.store.understands(level14) {
-		// An older member would take this for a handler's overlap. As the merger is not told, this node counts it.
-		f.Verdict.Merger = c.shared.cfg.Name
-		c.conflicts.countOverlaps(f)
-		return
-	}
 	if f.Verdict.Merger = c.conflicts.merger(e.t, string(f.Verdict.Key)); e.t.isReplicated() {
 		c.members.broadcast(c.shared.codec.frame(frameOverlaps, f))
 	}

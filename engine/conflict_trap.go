@@ -144,14 +144,11 @@ func (c *conflictManager) isCurrent(job Job) bool {
 }
 
 func (c *conflictManager) quarantineOf(job Job, reason string, restart bool) catalogue.Quarantine {
-	q := catalogue.Quarantine{
+	return catalogue.Quarantine{
 		Table: job.t.name, Epoch: job.t.epoch, Key: []byte(job.key), Siblings: job.roots(), Handler: job.handler, Reason: reason,
 		Restart: restart, Who: c.shared.cfg.Name, Actor: c.shared.cfg.Actor, Time: uint64(c.shared.cfg.Now().UnixMilli()),
+		EndUser: c.shared.endUserOf(job),
 	}
-	if c.shared.store.understands(level15) {
-		q.EndUser = c.shared.endUserOf(job)
-	}
-	return q
 }
 
 func (c *conflictManager) quarantine(job Job, reason string, restart bool) (waitDot, error) {

@@ -38,7 +38,7 @@ func (o *overlaps) addUnread(unread []merge.Overlaps) {
 
 // overlapsToKeep returns what a node keeps when it replaces versions that readers see as the entry, or nil.
 func (sh *sharedState) overlapsToKeep(t *table, versions []replica.Version, shown *kv.Entry) *merge.Overlaps {
-	if shown.NumOverlaps == 0 || !sh.writesNotes(t) {
+	if shown.NumOverlaps == 0 || !t.hasNotes() {
 		return nil
 	}
 	kept := &merge.Overlaps{Conflict: shown.Conflict, Places: shown.Overlaps, Count: shown.NumOverlaps}

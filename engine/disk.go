@@ -297,11 +297,8 @@ func (s *store) takeDiskChanges(isReady bool) (out []DiskChange) {
 	parts := s.dirtySet.Load().take()
 	updateAll(parts, func() {
 		for _, p := range parts {
-			if p != s.catalogue && s.understands(level14) { // until then, a node can be downgraded
+			if p != s.catalogue && s.isReady() { // a node that its cluster refuses must leave its disk in the old format
 				p.rep.StorePatches()
-			}
-			if p != s.catalogue && s.understands(level15) {
-				p.rep.StoreDependentRecords()
 			}
 			changes := p.takeChangesLocked()
 			s.unwrittenEdits.add(p, p.rep.TakeLoggedEdits())

@@ -79,7 +79,6 @@ func (m *membership) editView(known []clock.Actor) merge.View {
 // collectEditsLocked drops the records of a partition that no merge will need. A node that is not ready
 // may not know all members yet.
 func (c *Core) collectEditsLocked(p *partition, v merge.View) {
-	p.rep.PlanCollected(!c.shared.store.hasOlderMember.Load())
 	if !c.boot.ready && p.rep.Edits().Len() > 0 {
 		// Without this, a node that is catching up keeps a whole old value for each key, which can fill its memory.
 		p.rep.RebaseEdits()

@@ -116,10 +116,10 @@ func (c *conflictManager) askHistory(l *keyFetch) {
 	switch {
 	case l.attempt != nil:
 		frame = c.shared.codec.frame(frameAskAttempt, askAttemptFrame{History: ask, Question: *l.attempt})
-	case c.shared.store.understands(level15) && !l.needsWholeValues:
-		frame = c.shared.codec.frame(frameAskPatches, ask)
-	default:
+	case l.needsWholeValues:
 		frame = c.shared.codec.frame(frameAskHistory, ask)
+	default:
+		frame = c.shared.codec.frame(frameAskPatches, ask)
 	}
 	for _, member := range l.left {
 		c.send(member, LaneFast, frame)
@@ -162,7 +162,7 @@ func (c *conflictManager) answerHistory(f askHistoryFrame, pack historyPacker) (
 			answer.Base, answer.HasBase = v.Bytes, ok && v.Kind == merge.Present
 		}
 	})
-	answer.Objects.Delta = c.shared.store.forPeers(delta).AppendBinary(nil)
+	answer.Objects.Delta = delta.WithPatches().AppendBinary(nil)
 	return answer, p, nil
 }
 

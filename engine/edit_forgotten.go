@@ -49,7 +49,7 @@ func (sh *sharedState) forgetMember(m catalogue.Member) (dot clock.Dot, events [
 // That includes a disposable member. Two nodes with --forget-on-leave forget each other after a network split of a day,
 // although both are running and accept edits.
 func (sh *sharedState) keepHistoryFor(m catalogue.Member) ([]Event, error) {
-	needsHistory := sh.store.understands(level14) && sh.store.hasReplicatedEdits()
+	needsHistory := sh.store.isReady() && sh.store.hasReplicatedEdits()
 	if !needsHistory {
 		return nil, nil
 	}

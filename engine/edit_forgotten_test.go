@@ -1,6 +1,8 @@
 package engine_test
 
 import (
+	"bytes"
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -305,7 +308,26 @@ func TestNodeThatRanAloneAddsEachKeyAsOneCreation(t *testing.T) {
 	}
 }
 
-// The node runs 0.3.0. A later one does not join a cluster that has restored its backup.
+// withoutLineage returns a backup as version 0.1.0 has written it.
+func withoutLineage(t *testing.T, backup io.Reader) *bytes.Reader {
+	t.Helper()
+	var file bytes.Buffer
+	var to *archive.Writer
+	for r, err := range archive.Read(backup) {
+		require.NoError(t, err)
+		if r.Head != nil {
+			r.Head.Lineage = nil
+			to, err = archive.NewWriter(&file, *r.Head)
+		} else {
+			err = to.Write(r)
+		}
+		require.NoError(t, err)
+	}
+	require.NoError(t, to.Close())
+	return bytes.NewReader(file.Bytes())
+}
+
+// The backup does not say whose it is. Otherwise the node would not join the cluster that has restored it.
 func TestRestoreKeepsOnlyItsOwnTablesFromMergingWithAStandaloneNode(t *testing.T) {
 	for _, restored := range []string{"other", "carts"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -313,12 +335,12 @@ func TestRestoreKeepsOnlyItsOwnTablesFromMergingWithAStandaloneNode(t *testing.T
 			c.StartAll("c")
 			startOn(t, c, "b", &enginetest.Disk{})
 			c.Net().Cut([]string{"a"}, []string{"b", "c"})
-			startOn(t, c, "a", &enginetest.Disk{}, func(cfg *engine.Config) { cfg.ExpectPeers, cfg.Release = false, 15 })
+			startOn(t, c, "a", &enginetest.Disk{}, func(cfg *engine.Config) { cfg.ExpectPeers = false })
 			a, b := c.Node("a"), c.Node("b")
 			create(t, a, restored, "sum")
 			put(t, a, restored, "k", "100")
 			c.Pass(time.Second)
-			restore(t, b, backUp(t, a))
+			restore(t, b, withoutLineage(t, backUp(t, a)))
 			for _, n := range []*enginetest.Node{a, b} {
 				if restored != "carts" {
 					create(t, n, "carts", "sum")

@@ -75,9 +75,6 @@ func (o *restoration) noteImport(t *restored) error {
 }
 
 func (sh *sharedState) noteImports(table string, keys iter.Seq[string]) error {
-	if !sh.store.understands(level15) {
-		return nil
-	}
 	added, now := map[string]imported.Bucket{}, unixMilliOf(sh.cfg.Now())
 	for key := range keys {
 		id := imported.IDOf(table, key)

@@ -39,7 +39,7 @@ func versionsRead(w *replica.Write) []clock.Dot {
 // noteLostRead is called before a write, and notes the lost versions that it would bring back.
 func (sh *sharedState) noteLostRead(t *table, w *replica.Write) error {
 	// The cluster has no value of a lost version, so the client must have sent it.
-	if !isPutOfRead(w) || !w.Edit.IsBaseBorrowed || !sh.store.understands(level16) {
+	if !isPutOfRead(w) || !w.Edit.IsBaseBorrowed {
 		return nil
 	}
 	if !replica.IsAbsent(sh.unexpired(t, t.partition(w.Key).versions(w.Key))) {

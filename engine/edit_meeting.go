@@ -47,20 +47,10 @@ func (sh *sharedState) identity() (id catalogue.Identity) {
 	return id
 }
 
-// announcedOrigins returns the cluster's origins for a hello, with whatever else makes the scope of its marks. There are
-// none while a member has version 0.1.0, which would take them for tables.
-func (s *store) announcedOrigins() []uint64 {
-	if s.hasOlderMember.Load() {
-		return nil
-	}
-	return s.scopeParts()
-}
-
 // noteMeeting is called for each hello, before any data of its sender is accepted. If that belongs to an unrelated
 // cluster, it records the clocks of the three-way tables that both have.
 func (b *boot) noteMeeting(h hello) {
-	recordsMeetings := !b.standalone && b.shared.cfg.Release >= level14 // a standalone node replays its keys instead
-	if !recordsMeetings || len(h.Origins) == 0 {
+	if b.standalone || len(h.Origins) == 0 { // a standalone node replays its keys instead
 		return
 	}
 	ours := b.shared.identity().Origins

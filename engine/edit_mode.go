@@ -43,7 +43,6 @@ func (s *store) alignMergeModesLocked() {
 				for _, p := range t.parts {
 					p.threeWay.Store(is)
 					p.rep.SetThreeWay(is)
-					p.rep.PlanCollected(!s.hasOlderMember.Load())
 				}
 			})
 		}

@@ -20,23 +20,17 @@ import (
 )
 
 // The notes of a version (merge.Notes) need a handler, a context or the disk. This file gathers that before the write
-// takes its lock. Nothing is gathered until all members have level 15.
+// takes its lock.
 
-func (sh *sharedState) writesNotes(t *table) bool {
-	if t.mergeMode() != kv.MergeThreeWay {
-		return false
-	}
-	// A history shows that all members are upgraded, also while the level record of a new one has not arrived.
-	return sh.store.understands(level15) || t.keepsHistory() && !sh.store.hasPeerBefore(level15)
-}
+func (t *table) hasNotes() bool { return t.mergeMode() == kv.MergeThreeWay }
 
 // writesStamps reports whether the edits of a table get field stamps, provided that its handler lists changes.
-func (sh *sharedState) writesStamps(t *table) bool { return t.mayHaveStamps() && sh.writesNotes(t) }
+func (t *table) writesStamps() bool { return t.mayHaveStamps() && t.hasNotes() }
 
 // prepareNotes gives writes what their notes need. It is called before each attempt, since only a later one may have
 // the base.
 func (e *Engine) prepareNotes(ctx context.Context, t *table, ws []replica.Write) {
-	if !e.shared.writesNotes(t) {
+	if !t.hasNotes() {
 		return
 	}
 	if t.schema == nil {
@@ -102,7 +96,7 @@ func (e *Engine) listChanges(ctx context.Context, t *table, w *replica.Write) {
 // fetchBaseOfCondition asks the members for the versions that a condition names, if this node lacks one. The home node
 // may have them and accept the write, but only this node lists its changes.
 func (e *Engine) fetchBaseOfCondition(ctx context.Context, t *table, w *replica.Write) {
-	if len(w.If) != 1 || !e.shared.writesStamps(t) {
+	if len(w.If) != 1 || !t.writesStamps() {
 		return
 	}
 	read := parentsOfWrite(&replica.Write{Read: w.If[0].Standing, Edit: w.If[0].Edit})
@@ -178,7 +172,7 @@ func (sh *sharedState) useHashOfRead(t *table, w *replica.Write, seen *replica.P
 		hash = hashOfMerged(seen.Edit.MergedID)
 	}
 	switch {
-	case hash == 0, !sh.writesNotes(t):
+	case hash == 0, !t.hasNotes():
 	case w.Delete, !foundAbsent && w.Edit != nil && w.Edit.Read == merge.PartialRead:
 		editOf(w).ReadHash = hash
 	case !foundAbsent:
@@ -216,9 +210,9 @@ func isHashOfDeleted(hash uint64, t *table, key string, value []byte) bool {
 
 // infoOfDelete is infoOf for the context that a delete returns. deleted may be nil.
 func (sh *sharedState) infoOfDelete(t *table, created erasure.Time, deleted []byte) readinfo.Info {
-	info := sh.infoOf(t, created, nil)
+	info := infoOf(t, created, nil)
 	switch {
-	case deleted == nil, !sh.writesNotes(t):
+	case deleted == nil, !t.hasNotes():
 	case t.schema == nil: // its writes parse no JSON
 		info.Hash = readinfo.HashOf(deleted)
 	default:
@@ -229,7 +223,7 @@ func (sh *sharedState) infoOfDelete(t *table, created erasure.Time, deleted []by
 
 // timeOfRead returns readinfo.Info.Time for a client that has got these versions.
 func (sh *sharedState) timeOfRead(t *table, versions []replica.Version) (newest int64) {
-	if !sh.writesStamps(t) {
+	if !t.writesStamps() {
 		return 0
 	}
 	for i := range versions {

@@ -92,8 +92,6 @@ func (j Job) lacksHistory() bool {
 type planRules struct {
 	merge.Rules
 
-	// comparesUndos finds an undo that must be skipped without the handler's help; see edit_plan_undo.go.
-	comparesUndos bool
 	// skipsDeletedCreations is described in merge/plan_creations.go.
 	skipsDeletedCreations bool
 }
@@ -102,12 +100,7 @@ type planRules struct {
 // another result.
 func (sh *sharedState) planRules(t *table) planRules {
 	return planRules{
-		Rules: merge.Rules{
-			HidesDeletes:    t.options.Deletes != kv.VisibleDeletes,
-			WinnerKeepsTime: t.options.Deletes == kv.VisibleDeletes && !sh.store.hasOlderMember.Load(),
-			IgnoresNotes:    sh.store.hasPeerBefore(level15),
-		},
-		comparesUndos:         !sh.store.hasPeerBefore(level16),
+		Rules:                 merge.Rules{HidesDeletes: t.options.Deletes != kv.VisibleDeletes},
 		skipsDeletedCreations: t.mergesDeletesOfValues() && !sh.store.hasPeerBefore(level17),
 	}
 }
@@ -142,7 +135,7 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 	rules := orDefault(rulesOf(loaded), j.handler.Config)
 	run := planRun{key: j.key, loaded: loaded, plugin: j.handler.Plugin, calls: &mergeCalls{unlisted: overlap.Describer{Config: rules}}}
 	run.overlaps.Config = rules
-	run.comparesUndos = j.rules.comparesUndos && needsUndosCompared(j.handler.Plugin)
+	run.comparesUndos = needsUndosCompared(j.handler.Plugin)
 	result, err := plan.Run(j.rules.Rules, func(older, newer, base merge.Version, stamps merge.Stamps) (merge.Value, error) {
 		if j.t.hasTypedValues() {
 			return run.callWhole(ctx, older, newer, base)

@@ -55,8 +55,7 @@ func (sh *sharedState) identify(ctx context.Context, t *table, ws []replica.Writ
 	if call.Retry > 0 {
 		attempt.RetryAge = max(call.Retry.Milliseconds(), 1)
 	} else {
-		// Members of an earlier release cannot be asked, so most of these writes would be refused after a restart.
-		attempt.IsUnmarked = caller.SaveOf(ctx) != caller.FirstSave && sh.store.understands(level14)
+		attempt.IsUnmarked = caller.SaveOf(ctx) != caller.FirstSave
 	}
 	for i := range ws {
 		attempt.ID = writeID(call.IdempotencyKey, o.Context, &ws[i])
@@ -122,7 +121,7 @@ func (t *table) hasAttempt(w replica.Write) (has bool) {
 // searchAttempts asks the members for the earlier attempts at a write, and reports whether the write can now be
 // recognized or applied.
 func (e *Engine) searchAttempts(ctx context.Context, t *table, w *replica.Write) bool {
-	if w.Edit == nil || !e.shared.store.understands(level14) {
+	if w.Edit == nil {
 		return false
 	}
 	p, question := t.partition(w.Key), attemptQuestion{ID: w.Edit.ID}

@@ -104,7 +104,7 @@ func (b *boot) replayedEdits(l *replaySet, to *table, from *partition, key strin
 		}
 		v := handlerVersion(call.Edit)
 		v.Ends = ends
-		edits = append(edits, replayedEdit{b.withReplayedMetadata(l, []replica.Version{v})[0], call.Base, call.ID, v.Notes().Mark()})
+		edits = append(edits, replayedEdit{withReplayedMetadata(l, []replica.Version{v})[0], call.Base, call.ID, v.Notes().Mark()})
 	}
 	return edits, true
 }
@@ -149,7 +149,7 @@ const replaySuffix = "/replay"
 
 // noteReplay records which writes this node has replayed, since an absent member may have imported one of their values.
 func (b *boot) noteReplay(l *replaySet) {
-	if b.members.leastLevel() < level15 || len(l.own.Origins) == 0 {
+	if len(l.own.Origins) == 0 {
 		return
 	}
 	rec := catalogue.Meeting{Identity: l.own, Time: unixMilliOf(b.wall)}

@@ -66,7 +66,7 @@ func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, k
 	}
 	r := requestOf(ctx, t, operationFor(t, o).Level)
 	r.keepsExpiry, r.violation = keepsExpiry, e.checkWrites(ctx, t, ws, o.Base)
-	if r.violation != nil && !e.shared.mayMergeIntoValid(t, w, r.violation) {
+	if r.violation != nil && !mayMergeIntoValid(t, w, r.violation) {
 		return unknownOutcome(len(ws), r.violation), r.violation
 	}
 	out, err := e.writeHere(ctx, r, ws)

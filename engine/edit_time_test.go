@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/push"
@@ -148,10 +147,10 @@ func TestDuplicatesWithDifferentEditTimesGiveOneResult(t *testing.T) {
 	}
 }
 
-func TestLosingDeleteDatesTheValueUntilTheLastMemberIsUpgraded(t *testing.T) {
+func TestLosingDeleteDoesNotDateTheValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("b", func(cfg *engine.Config) { cfg.Release = 13 }).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("b", ofProtocolLevel(releasedLevel)).AwaitReady(t.Context()))
 		a := c.Start("a")
 		require.NoError(t, a.AwaitReady(t.Context()))
 		c.Converge()
@@ -169,14 +168,7 @@ func TestLosingDeleteDatesTheValueUntilTheLastMemberIsUpgraded(t *testing.T) {
 			s.id = push.DeviceID{byte(1 + i)}
 			s.delivers(a, s.sets(read, value, began.Add(time.Duration(1+i)*time.Second)))
 		}
-		everywhere(t, c, "k", `{"x":1}`)
-		token := resumes(t, a, kv.SinceNow)
-
-		c.Crash("b")
-		require.NoError(t, c.Start("b").AwaitReady(t.Context()))
-		c.Converge()
 		everywhere(t, c, "k", `{"x":2}`)
-		resumes(t, a, token, `k={"x":2}`)
 	})
 }
 

@@ -179,7 +179,7 @@ func (sh *sharedState) infoOfWrite(t *table, w *replica.Write, d *replica.Writte
 		created = sh.creationOfRepeated(t, w, d.Dot, since)
 	}
 	switch {
-	case w.Delete && sh.writesNotes(t):
+	case w.Delete && t.hasNotes():
 		deleted := t.baseOf(w, d.Previous)
 		info := sh.infoOfDelete(t, created, deleted)
 		hasReadHash := w.Edit != nil && w.Edit.ReadHash != 0
@@ -190,9 +190,9 @@ func (sh *sharedState) infoOfWrite(t *table, w *replica.Write, d *replica.Writte
 		}
 		return info
 	case w.Delete, w.Fork != nil:
-		return sh.infoOf(t, created, nil)
+		return infoOf(t, created, nil)
 	}
-	info := sh.infoOf(t, created, &w.Value)
+	info := infoOf(t, created, &w.Value)
 	info.Time = sh.timeOfWrite(t, d.Versions, d.Dot)
 	return info
 }

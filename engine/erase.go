@@ -22,8 +22,7 @@ import (
 //   - removes such versions: when a mark arrives, when a version does, and before it writes the key (this file);
 //   - removes their copies from its journal and caches (erase_purge.go).
 //
-// A member of version 0.2.0 knows no marks. While there is one, an erasure also writes the catalogue.Erasure record
-// that it understands, and the newer members turn its own records into marks.
+// Data of version 0.2.0 has catalogue.Erasure records instead of marks. They are turned into marks, and then deleted.
 
 const (
 	// scanKeys is how many keys a step examines for the marks of prefixes.
@@ -179,7 +178,7 @@ func (er *eraser) cleanUp() {
 		er.do(purgeErased{})
 		er.eraseForgottenHistory()
 	}
-	if er.shared.store.understands(level15) && er.members.hasSmallestActor() {
+	if er.boot.ready && er.members.hasSmallestActor() {
 		er.deleteOldRecords()
 	}
 }

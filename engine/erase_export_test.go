@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"crypto/sha256"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/model/erasure"
+	"github.com/zeebo/xxh3"
 )
 
 // Copies names the places in which a node's memory has something of a key of the table carts. overwritten is
@@ -69,8 +71,10 @@ func EraseAsVersion020(ctx context.Context, e *Engine, key string) error {
 		return err
 	}
 	until := clock.TimestampOf(e.shared.cfg.Now().Add(time.Millisecond))
-	encoded := e.shared.codec.Encode(catalogue.Erasure{Table: "carts", Until: until, Keys: []catalogue.KeyHash{catalogue.HashKey(key)}})
-	return e.decide(ctx, catalogue.KeyOfErasure(encoded), func([]replica.Version) ([]byte, error) { return encoded, nil })
+	sum := sha256.Sum256([]byte(key))
+	hash := catalogue.KeyHash{Fast: xxh3.HashString(key), Strong: [8]byte(sum[:])}
+	encoded := e.shared.codec.Encode(catalogue.Erasure{Table: "carts", Until: until, Keys: []catalogue.KeyHash{hash}})
+	return e.decide(ctx, catalogue.KeyErasure+"1", func([]replica.Version) ([]byte, error) { return encoded, nil })
 }
 
 // Marks returns those of the table carts.

@@ -51,5 +51,5 @@ func (sh *sharedState) datesCreations(t *table, now clock.Timestamp) bool {
 	hasLeaseEnded := len(v.peers) > 0 && uint64(now) >= sh.store.markLease.Load()
 	wasApart := hasLeaseEnded || slices.ContainsFunc(v.peers, hasReturned)
 	mayLackMarks := wasApart || v.hasForgotten || v.hasAbsentMembers()
-	return mayLackMarks && t.isReplicated() && sh.store.understands(level15)
+	return mayLackMarks && t.isReplicated()
 }

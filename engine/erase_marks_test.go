@@ -195,20 +195,17 @@ func TestMarksCountAsMemoryUntilOneReplacesThem(t *testing.T) {
 	})
 }
 
-func TestErasureDuringAnUpgradeLasts(t *testing.T) {
+func TestErasureRecordOfVersion020BecomesAMark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		level := kv.Release(14)
-		c := openForgetting(t, []string{"a"}, func(cfg *engine.Config) { cfg.Release = level })
+		c := openForgetting(t, []string{"a"})
 		old := get(t, c.Node("a"), "k")
 		require.NoError(t, engine.EraseAsVersion020(t.Context(), c.Node("a").Engine, "k"))
 		c.Pass(time.Second)
 		requireErased(t, c.Node("a"), old)
-		require.ErrorIs(t, c.Node("a").ErasePrefix(t.Context(), "carts", "k", nil), kv.ErrOldMembers)
 		put(t, c.Node("a"), "carts", "k", "5")
 		recent := get(t, c.Node("a"), "k")
 		add(t, c.Node("a"), 10)
 
-		level = engine.LatestRelease
 		a := c.Restart("a")
 		require.NoError(t, a.AwaitReady(t.Context()))
 		save(t, a, recent, 100)
@@ -221,8 +218,7 @@ func TestErasureDuringAnUpgradeLasts(t *testing.T) {
 
 func TestClusterWithAnErasureReachesTheLatestLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const level030 kv.Release = 15
-		level := level030
+		level := releasedLevel
 		c := openForgetting(t, []string{"a", "b"}, func(cfg *engine.Config) { cfg.Release = level })
 		erasePrefix(t, c.Node("a"), "")
 		c.Pass(time.Second)
@@ -231,7 +227,7 @@ func TestClusterWithAnErasureReachesTheLatestLevel(t *testing.T) {
 		require.NoError(t, c.Restart("a").AwaitReady(t.Context()))
 		c.Net().Cut([]string{"a"}, []string{"b"})
 		c.Pass(10 * time.Second)
-		require.Equal(t, level030, agreed(t, c.Node("a")), "an unreachable member keeps its level")
+		require.Equal(t, releasedLevel, agreed(t, c.Node("a")), "an unreachable member keeps its level")
 
 		c.Net().Heal()
 		require.NoError(t, c.Restart("b").AwaitReady(t.Context()))
@@ -275,13 +271,13 @@ func TestKeysThatACutOffMemberCreatesLaterKeepAllTheirEdits(t *testing.T) {
 	})
 }
 
-func TestMarkSparesTheWritesOfAMemberThatHasMetAnOlderNode(t *testing.T) {
+func TestMarkSparesTheWritesOfAMemberThatHasMetAnotherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		erasePrefix(t, c.Node("a"), "")
 		c.Net().Cut([]string{"a", "b"}, []string{"c", "d"})
 		for _, name := range []string{"c", "d"} {
-			require.NoError(t, c.Start(name, func(cfg *engine.Config) { cfg.Release = 13 }).AwaitReady(t.Context()))
+			require.NoError(t, c.Start(name, ofProtocolLevel(releasedLevel)).AwaitReady(t.Context()))
 		}
 		c.Pass(5 * time.Second)
 		c.Net().Heal()

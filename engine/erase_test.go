@@ -192,18 +192,3 @@ func TestErasureKeepsNoHistoryForAForgottenMemberAndRemovesItsEdit(t *testing.T)
 		})
 	}
 }
-
-func TestEraseThatCannotBeRecordedDeletesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := openFields(t, func(cfg *engine.Config) { cfg.Release = 14 }, "a")
-		put(t, c.Node("a"), "carts", "k", "1")
-		tooMany := slices.Repeat([]string{"k"}, 420_000)
-		require.ErrorIs(t, eraseKeys(t, c.Node("a"), tooMany...), kv.ErrOverloaded)
-		everywhere(t, c, "k", "1")
-	})
-	synctest.Test(t, func(t *testing.T) {
-		c := openFields(t, func(cfg *engine.Config) { cfg.Release = 13 }, "a")
-		require.ErrorIs(t, eraseKeys(t, c.Node("a"), "k"), kv.ErrOldMembers)
-		get(t, c.Node("a"), "k")
-	})
-}

@@ -32,9 +32,6 @@ func (sh *sharedState) checkHistoryOption(o kv.TableOptions, plugin string, curr
 	if !kinds.HasHistory(o) {
 		return nil
 	}
-	if err := sh.requireProtocolLevel(level15, "--history"); err != nil {
-		return err
-	}
 	own, _ := sh.builtin(plugin)
 	p, err := sh.moduleToActivate(plugin)
 	if err != nil { // a built-in handler is installed later

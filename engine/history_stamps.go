@@ -20,7 +20,7 @@ type historyStamper struct {
 func (s historySource) Stamper(ctx context.Context, h *history.Table, undone *history.Edit) history.Stamper {
 	sh := s.e.shared
 	t, err := sh.store.table(h.Name)
-	if err != nil || !sh.writesStamps(t) {
+	if err != nil || !t.writesStamps() {
 		return nil
 	}
 	handler := sh.stampHandler(ctx, t)

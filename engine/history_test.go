@@ -99,17 +99,3 @@ func TestEntriesAreAsDurableAsTheirWrites(t *testing.T) {
 		requireEntries(t, b, 3)
 	})
 }
-
-func TestHistoryNeedsUpgradedMembers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		a := c.Start("a", new(enginetest.Disk).Use)
-		require.NoError(t, a.AwaitReady(t.Context()))
-		require.NoError(t, c.Start("b", func(cfg *engine.Config) { cfg.Release = 14 }).AwaitReady(t.Context()))
-		c.Pass(time.Second)
-		require.ErrorIs(t, createWithHistory(t, a, "1d"), kv.ErrOldMembers)
-		require.NoError(t, createWithHistory(t, a, kv.NoTTL))
-		_, err := a.AlterTable(t.Context(), "carts", kv.TableOptions{History: "1d"})
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-	})
-}

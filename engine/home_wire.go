@@ -239,16 +239,16 @@ func (s *store) sendAnswer(a answer, has []replica.VersionTag) *answerFrame {
 		}
 	}
 	for i, d := range a.done {
-		f.Results = append(f.Results, s.sendResult(d, has[i]))
+		f.Results = append(f.Results, sendResult(d, has[i]))
 	}
 	return f
 }
 
-func (s *store) sendResult(d replica.Written, has replica.VersionTag) sentResult {
+func sendResult(d replica.Written, has replica.VersionTag) sentResult {
 	r := sentResult{New: d.New, Context: dotsOf(d.Context)}
 	if replica.VersionTagOf(d.Previous) != has {
 		previous := replica.Delta{Base: d.Context, Objects: []replica.Packed{{Object: replica.Object{Versions: d.Previous}}}}.WithoutAuthors()
-		if len(d.Previous) > 1 && !s.hasPeerBefore(level14) {
+		if len(d.Previous) > 1 {
 			// The requester merges these versions and caches the result. After a repeated write they are still the key's
 			// siblings, so without their stamps its readers would get another value than everybody else.
 			previous = previous.WithNotes()
@@ -370,7 +370,7 @@ func (pb piggyback) pack(table string, epoch uint64, keys []string, to clock.Act
 		}
 		p.view(func(r *replica.Replica) {
 			if news := slices.DeleteFunc(byPart[i], func(key string) bool { return r.KnowsKey(to, key) }); len(news) > 0 {
-				out = append(out, mutationGroup{ID: p.id, Delta: pb.shared.store.forPeers(r.Pack(news, room)).AppendBinary(nil)})
+				out = append(out, mutationGroup{ID: p.id, Delta: r.Pack(news, room).WithPatches().AppendBinary(nil)})
 				room -= len(out[len(out)-1].Delta)
 			}
 		})

@@ -103,7 +103,7 @@ func (b *boot) advance() {
 		// Silence means nothing without a network.
 		b.unreadySince, b.noPeersSince, b.coldStart.lastReadyPeer = b.now, b.now, b.now
 	case b.hasSkippedLevel():
-		b.stopForSkippedLevel()
+		b.stopForOlderMember(b.unsupported.name)
 	case b.isReplaced():
 		b.stopAsReplaced()
 	case b.awaitsLostData():
@@ -153,10 +153,14 @@ func (b *boot) copyFrom(donor *peer) {
 	if b.standalone {
 		b.setAsideForReplay()
 	}
-	if !b.takeDonor(donor) {
+	if !b.takeDonor(donor) || !b.pulledAll() {
 		return
 	}
-	if b.pulledAll() && !b.awaitsUnsupported() && !b.awaitsMemberWithDisk() && b.hasSyncedAll() {
+	if name, isListed := b.absentUnsupported(); isListed {
+		b.stopForOlderMember(name)
+		return
+	}
+	if !b.awaitsMemberWithDisk() && b.hasSyncedAll() {
 		b.complete(donor)
 	}
 }

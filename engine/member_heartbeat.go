@@ -63,7 +63,7 @@ type hello struct {
 	Tables       []tableDigest // the catalogue's is the first
 	Horizon      announcedHorizon
 	Lag          lag
-	Origins      []uint64 // see store.announcedOrigins
+	Origins      []uint64 // see store.scopeParts
 
 	Lineage        lineage.Lineage // see member_replaced.go
 	HasPartialCopy bool            // see member_bootstrap.go
@@ -148,7 +148,7 @@ func (hb *heartbeats) hello() hello {
 		h.Tables = sh.digests()
 		h.Horizon = sh.store.announcedHorizon()
 		h.Lag = hb.boot.retirement.lag()
-		h.Origins = sh.store.announcedOrigins()
+		h.Origins = sh.store.scopeParts()
 	}
 	h.Lineage = sh.lineage()
 	h.HasPartialCopy = hb.boot.hasPartialCopy()

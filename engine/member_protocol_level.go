@@ -9,7 +9,6 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/internal/base/reword"
-	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -19,20 +18,15 @@ import (
 // feature is used only once every known member has the level that added it. From then on, a node without that
 // level is refused when it joins.
 //
-// A node older than version 0.1.0 never becomes a peer. An old data directory may still list such members. They
-// count as oldestLevel, because they must be upgraded before they can return.
+// A node older than version 0.4.0 never becomes a peer, and this node does not join a cluster of 0.4.0 that has or
+// lists one. After a cold start, an old data directory may still list such members. They count as oldestLevel, because
+// they must be upgraded before they can return.
 
 const (
 	// FirstRelease is the level whose nodes do not announce one; see package catalogue.
 	FirstRelease = catalogue.FirstRelease
-	// oldestLevel is that of version 0.1.0, the oldest that can share a cluster with this one.
-	oldestLevel kv.Release = 13
-	// level14 is that of version 0.2.0.
-	level14 kv.Release = 14
-	// level15 is that of version 0.3.0.
-	level15 kv.Release = 15
-	// level16 is that of version 0.4.0.
-	level16 kv.Release = 16
+	// oldestLevel is that of version 0.4.0, the oldest that can share a cluster with this one.
+	oldestLevel kv.Release = 16
 	// level17 is shared by everything that is added between the versions 0.4.0 and 0.5.0. Builds
 	// from between the two need not work with each other.
 	level17 kv.Release = 17
@@ -55,21 +49,10 @@ func (sh *sharedState) requireProtocolLevel(level kv.Release, feature string) er
 	return fmt.Errorf("%s: %w (%s)", feature, kv.ErrOldMembers, sh.published.Load().membersBelow(level))
 }
 
-// require is requireProtocolLevel for what the options of a table need.
-func (sh *sharedState) require(all ...kinds.Requirement) error {
-	for _, r := range all {
-		if err := sh.requireProtocolLevel(r.Level, r.Feature); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // noteLevels recomputes the level that all members support. A node that is not ready does not
 // know the members yet, and has none.
 func (m *membership) noteLevels() {
 	least := m.leastLevel()
-	m.shared.store.hasOlderMember.Store(least < level14)
 	m.shared.store.peerLevel.Store(int64(m.leastPeerLevel()))
 	if !m.boot.ready {
 		least = 0
@@ -89,17 +72,11 @@ func (m *membership) noteLevels() {
 // catalogue for the others. If a peer has the name of a listed member but another incarnation, both
 // count, since the peer may yet be refused.
 func (m *membership) leastLevel() kv.Release {
-	floor := oldestLevel
-	if m.shared.store.marks.Removes() {
-		// All members had level 15 when the mark was made. One whose level record has not arrived yet must not count
-		// as old: versions would be sent without their authors and creation times, and be removed.
-		floor = level15
-	}
 	least := m.leastPeerLevel()
 	for _, r := range m.shared.store.members() {
 		_, connected := m.peers[r.Actor]
 		if r.Name != m.shared.cfg.Name && !connected {
-			least = min(least, max(r.level, floor))
+			least = min(least, r.level)
 		}
 	}
 	return max(least, oldestLevel)
@@ -165,7 +142,8 @@ type unsupportedNode struct {
 
 // unsupportedMember describes a node that is older than oldestLevel.
 func unsupportedMember(name string) string {
-	return "node " + name + " is older than 0.1.0: upgrade all members to 0.1.0 first, or stop all older ones before you start this version"
+	return "node " + name + " is older than 0.4.0: upgrade all members to 0.4.0 first, and 'kvnode cluster forget' those that are " +
+		"permanently gone, or stop all nodes before you start this version"
 }
 
 // refuseUnsupported handles the hello of a node that is older than oldestLevel.
@@ -179,29 +157,40 @@ func (m *membership) refuseUnsupported(from clock.Actor, h hello) error {
 	return m.refuse(from, fmt.Errorf("%w: %s", errForeign, reason))
 }
 
-// hasSkippedLevel reports whether an operator has started this node before all members had oldestLevel. If it
-// served, it would accept writes that the older ones never get. An old node is merely a stray one if a node of this
-// level serves beside it, or if this node did before it restarted in place.
+// hasSkippedLevel reports whether an operator has started this node while a member that is older than oldestLevel
+// serves. If this node served too, it would accept writes that the older one never gets.
 func (b *boot) hasSkippedLevel() bool {
 	hearsUnsupported := b.now.Sub(b.unsupported.heard) < 2*helloEvery*b.shared.cfg.HelloInterval
-	servesWithoutIt := func(p *peer) bool { return p.hello.Ready && p.hello.Level >= level15 }
-	return hearsUnsupported && b.shared.cfg.Restarts == 0 && !slices.ContainsFunc(b.members.sorted, servesWithoutIt)
+	return hearsUnsupported && !b.hasLeftOldLevels()
 }
 
-// awaitsUnsupported reports whether the catalogue lists a member older than oldestLevel whose hello may yet
-// arrive. A small cluster is copied faster than all its members are heard.
-func (b *boot) awaitsUnsupported() bool {
-	isUnsupported := func(m memberRecords) bool {
-		isKnown := m.level > FirstRelease
-		return isKnown && m.level < oldestLevel && m.Name != b.shared.cfg.Name && !b.members.hasPeerNamed(m.Name)
+// hasLeftOldLevels reports whether the cluster already does without members that are older than oldestLevel, so that
+// such a node is merely a stray one. That is so if a node that refuses them serves, or if this node did before it
+// restarted in place. A node of oldestLevel itself accepts them.
+func (b *boot) hasLeftOldLevels() bool {
+	refusesThem := func(p *peer) bool { return p.hello.Ready && p.hello.Level > oldestLevel }
+	return b.shared.cfg.Restarts > 0 || slices.ContainsFunc(b.members.sorted, refusesThem)
+}
+
+// absentUnsupported returns the name of a member older than oldestLevel that the donor's cluster still waits for.
+// If it returned, the nodes of oldestLevel would accept it, and this one would not.
+func (b *boot) absentUnsupported() (name string, ok bool) {
+	if b.hasLeftOldLevels() {
+		return "", false
 	}
-	return b.now.Sub(b.started) < b.livePeerWait() && slices.ContainsFunc(b.shared.store.members(), isUnsupported)
+	for _, m := range b.shared.store.members() {
+		isTooOld := m.level > FirstRelease && m.level < oldestLevel // FirstRelease stands for an unknown level
+		if isTooOld && m.Name != b.shared.cfg.Name && !b.members.hasPeerNamed(m.Name) {
+			return m.Name, true
+		}
+	}
+	return "", false
 }
 
-// stopForSkippedLevel stops this node once it has had time to hear from all members.
-func (b *boot) stopForSkippedLevel() {
+// stopForOlderMember stops this node once it has had time to hear from all members.
+func (b *boot) stopForOlderMember(name string) {
 	if !b.stopped && b.now.Sub(b.started) >= b.livePeerWait() {
-		b.members.stopPermanently(reword.As(unsupportedMember(b.unsupported.name), kv.ErrOldMembers))
+		b.members.stopPermanently(reword.As(unsupportedMember(name), kv.ErrOldMembers))
 	}
 }
 

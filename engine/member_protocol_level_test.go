@@ -15,8 +15,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// level13 is that of version 0.1.0.
-const level13 kv.Release = 13
+// releasedLevel is that of version 0.4.0.
+const releasedLevel kv.Release = 16
 
 // ofProtocolLevel starts a node of the given level.
 func ofProtocolLevel(level kv.Release) func(*engine.Config) {
@@ -48,7 +48,7 @@ func upgraded(t *testing.T) *enginetest.Cluster {
 	for _, name := range []string{"c", "a", "b"} {
 		level := engine.LatestRelease
 		if name == "c" {
-			level = level13
+			level = releasedLevel
 		}
 		require.NoError(t, c.Start(name, ofProtocolLevel(level)).AwaitReady(t.Context()))
 	}
@@ -59,14 +59,14 @@ func upgraded(t *testing.T) *enginetest.Cluster {
 func TestWhatALevelHasBroughtIsUsedOnceEveryKnownMemberUnderstandsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := upgraded(t)
-		require.Equal(t, level13, agreed(t, c.Node("a")))
-		require.Equal(t, level13, member(t, c.Node("a"), "c").Release, "the members name who lacks it")
+		require.Equal(t, releasedLevel, agreed(t, c.Node("a")))
+		require.Equal(t, releasedLevel, member(t, c.Node("a"), "c").Release, "the members name who lacks it")
 		require.Equal(t, engine.LatestRelease, member(t, c.Node("a"), "b").Release)
 
 		c.Crash("c")
 		c.Pass(time.Minute)
-		require.Equal(t, level13, agreed(t, c.Node("a")), "who is away is a member")
-		require.Equal(t, level13, member(t, c.Node("b"), "c").Release)
+		require.Equal(t, releasedLevel, agreed(t, c.Node("a")), "who is away is a member")
+		require.Equal(t, releasedLevel, member(t, c.Node("b"), "c").Release)
 
 		require.NoError(t, c.Start("c").AwaitReady(t.Context()))
 		c.Pass(time.Second)
@@ -96,8 +96,8 @@ func TestOlderNodeThatJoinsAfterwardsIsRefusedAndToldWhy(t *testing.T) {
 		cluster, joiner kv.Release
 		told, logged    string
 	}{
-		{"before 0.1.0", engine.LatestRelease, level13 - 1, upgradeStepByStep, upgradeStepByStep},
-		{"of a later release", level13 + 1, level13, "understand release 14, and this node release 13: upgrade it", "old understands release"},
+		{"before 0.4.0", engine.LatestRelease, releasedLevel - 1, upgradeStepByStep, upgradeStepByStep},
+		{"of a later release", releasedLevel + 1, releasedLevel, "understand release 17, and this node release 16: upgrade it", "old understands release"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -122,12 +122,12 @@ func TestOlderNodeThatJoinsAfterwardsIsRefusedAndToldWhy(t *testing.T) {
 	}
 }
 
-const upgradeStepByStep = "node old is older than 0.1.0: upgrade all members to 0.1.0 first"
+const upgradeStepByStep = "node old is older than 0.4.0: upgrade all members to 0.4.0 first"
 
 func TestNodeStopsRatherThanServeBesideAClusterThatIsTooOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("old", ofProtocolLevel(level13-1)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("old", ofProtocolLevel(releasedLevel-1)).AwaitReady(t.Context()))
 		c.Pass(time.Second)
 		a := c.Start("a")
 		err := (<-a.Ended()).Err
@@ -138,7 +138,7 @@ func TestNodeStopsRatherThanServeBesideAClusterThatIsTooOld(t *testing.T) {
 
 		c.Crash("a")
 		c.Crash("old")
-		require.NoError(t, c.Start("old", ofProtocolLevel(level13)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("old", ofProtocolLevel(releasedLevel)).AwaitReady(t.Context()))
 		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
 		require.Len(t, members(t, c.Node("a")), 2)
 	})
@@ -146,16 +146,10 @@ func TestNodeStopsRatherThanServeBesideAClusterThatIsTooOld(t *testing.T) {
 
 func TestNodeStopsInAClusterThatIsOnlyHalfUpgradedToTheOldestRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		// Unlike real nodes of their levels, these two would refuse each other. So b learns of old from its disk.
-		var disk enginetest.Disk
-		create(t, c.Start("old", ofProtocolLevel(level13-1), disk.Use), "carts", "")
-		c.Pass(time.Second)
-		c.Crash("old")
+		c := listingOldMember(t, new(enginetest.Disk))
 		c.Net().Cut([]string{"old"}, []string{"a", "b"})
-		require.NoError(t, c.Start("b", ofProtocolLevel(level13), disk.Use).AwaitReady(t.Context()))
-		require.NoError(t, c.Start("old", ofProtocolLevel(level13-1)).AwaitReady(t.Context()))
-		require.Equal(t, level13-1, member(t, c.Node("b"), "old").Release)
+		require.NoError(t, c.Start("old", ofProtocolLevel(releasedLevel-1)).AwaitReady(t.Context()))
+		require.Equal(t, releasedLevel-1, member(t, c.Node("b"), "old").Release)
 
 		a := c.Start("a")
 		c.Pass(time.Second) // it has its donor's data before it hears from old
@@ -166,10 +160,63 @@ func TestNodeStopsInAClusterThatIsOnlyHalfUpgradedToTheOldestRelease(t *testing.
 	})
 }
 
+// listingOldMember returns a cluster whose node b, of 0.4.0, has the table carts on disk. Its other member, old, is
+// listed with version 0.3.0, and is down. Unlike real nodes of those levels, these two could never have been peers.
+func listingOldMember(t *testing.T, disk *enginetest.Disk) *enginetest.Cluster {
+	t.Helper()
+	c := enginetest.NewCluster(t, 1)
+	startOn(t, c, "b", disk, ofProtocolLevel(releasedLevel))
+	startOn(t, c, "old", new(enginetest.Disk), ofProtocolLevel(releasedLevel))
+	b := c.Node("b")
+	create(t, b, "carts", "")
+	put(t, b, "carts", "k", "1")
+	c.Converge()
+	c.Crash("old")
+	c.Pass(5 * time.Second)
+	engine.SetListedLevel(b.Engine, member(t, b, "old"), releasedLevel-1)
+	c.Pass(time.Second)
+	return c
+}
+
+func TestNodeStopsInAClusterThatListsAnAbsentMemberThatIsTooOld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := listingOldMember(t, new(enginetest.Disk))
+		a := c.Start("a")
+		c.Pass(time.Minute)
+		require.False(t, a.Ready())
+		err := (<-a.Ended()).Err
+		require.ErrorIs(t, err, kv.ErrOldMembers)
+		require.ErrorContains(t, err, upgradeStepByStep+", and 'kvnode cluster forget'")
+
+		c.Crash("a")
+		require.NoError(t, c.Node("b").Forget(t.Context(), "old"))
+		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
+		everywhere(t, c, "k", "1")
+	})
+}
+
+func TestColdStartOfOldDirectoriesCountsTheirMembersAsUpgraded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var disk enginetest.Disk
+		c := listingOldMember(t, &disk)
+		c.Crash("b")
+		first := c.Start("b", disk.Use)
+		require.NoError(t, first.AwaitReady(t.Context()))
+		require.Equal(t, releasedLevel-1, member(t, first, "old").Release)
+		require.Equal(t, releasedLevel, agreed(t, first), "it may still return with 0.4.0")
+
+		require.NoError(t, c.Start("new").AwaitReady(t.Context()))
+		require.NoError(t, c.Start("old").AwaitReady(t.Context()))
+		c.Pass(time.Second)
+		require.Equal(t, engine.LatestRelease, agreed(t, first))
+		everywhere(t, c, "k", "1")
+	})
+}
+
 func TestSoleNodeTellsAJoinerThatItIsTooOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
-		old := c.Start("old", ofProtocolLevel(level13-1))
+		old := c.Start("old", ofProtocolLevel(releasedLevel-1))
 		c.Pass(time.Second)
 		require.Len(t, old.Ended(), 1)
 		require.ErrorContains(t, (<-old.Ended()).Err, upgradeStepByStep)
@@ -180,7 +227,7 @@ func TestStrayNodeThatIsTooOldStopsNoMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
 		c.Net().Cut([]string{"old"}, []string{"a", "b"})
-		require.NoError(t, c.Start("old", ofProtocolLevel(level13-1)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("old", ofProtocolLevel(releasedLevel-1)).AwaitReady(t.Context()))
 		c.Net().Heal()
 		c.Crash("b")
 		require.NoError(t, c.Start("b").AwaitReady(t.Context()), "it has a donor")
@@ -208,14 +255,14 @@ func TestStrayNodeOfALaterReleaseHarmsNoOlderCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		for _, name := range []string{"a", "b"} {
-			require.NoError(t, c.Start(name, ofProtocolLevel(level13)).AwaitReady(t.Context()))
+			require.NoError(t, c.Start(name, ofProtocolLevel(releasedLevel)).AwaitReady(t.Context()))
 		}
 		c.Start("stray")
 		c.Net().Cut([]string{"stray"}, []string{"a", "b"})
 		require.NoError(t, c.Node("stray").AwaitReady(t.Context()))
 		require.Equal(t, engine.LatestRelease, agreed(t, c.Node("stray")))
 		c.Converge()
-		require.Equal(t, level13, agreed(t, c.Node("stray")))
+		require.Equal(t, releasedLevel, agreed(t, c.Node("stray")))
 		require.Empty(t, c.Node("a").Ended())
 	})
 }
@@ -236,7 +283,7 @@ func TestFixedBuiltinHandlerTakesOverOnceAllMembersHaveIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		for _, name := range []string{"a", "b"} {
-			require.NoError(t, c.Start(name, unites("latest", level13)).AwaitReady(t.Context()))
+			require.NoError(t, c.Start(name, unites("latest", releasedLevel)).AwaitReady(t.Context()))
 		}
 		for _, table := range []string{"carts", "back"} {
 			_, err := c.Node("a").CreateTable(t.Context(), table, kv.TableOptions{Handler: "set-union"})

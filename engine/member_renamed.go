@@ -10,9 +10,6 @@ import (
 // self as a member that is down, lack a quorum, and refuse pushes as a newcomer. Unlike forgetMember, it keeps no
 // history, because this node has all that the other had.
 func (b *boot) forgetFormerNames() {
-	if b.shared.cfg.Release < level16 {
-		return
-	}
 	listed := b.shared.store.members()
 	// A second member may have begun with a copy of the first one's directory, and so descend from its actor. It is
 	// then listed too, and must not forget the first in a network split.

@@ -28,10 +28,10 @@ func (r replacement) err() error {
 	return fmt.Errorf("the cluster of %s was restored from a backup of the data that this node has, %s", r.node, faultmodel.TwoLineages)
 }
 
-// lineage returns the lineage for this node's hellos. There is none while a member has version 0.1.0; see announcedOrigins.
+// lineage returns the lineage for this node's hellos.
 func (sh *sharedState) lineage() lineage.Lineage {
 	secrets := sh.store.secrets()
-	if len(secrets) == 0 || sh.cfg.Release < level16 || sh.store.hasOlderMember.Load() {
+	if len(secrets) == 0 {
 		return lineage.Lineage{}
 	}
 	ancestors := catalogue.AncestorsOf(sh.codec.Codec, sh.store.catalogue.versions(catalogue.KeyAncestors))

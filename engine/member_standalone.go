@@ -333,7 +333,7 @@ func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 		return 0 // another member has just dropped the table
 	}
 	versions := b.shared.unexpired(t, convertVersions(b.replayedVersions(l, from, key), l.facts.Tables[t.name].Options, t.options))
-	versions = b.withReplayedMetadata(l, versions)
+	versions = withReplayedMetadata(l, versions)
 	p := t.partition(key)
 	again := replica.Reissued{Key: key}
 	edits, areEdits := b.replayedEdits(l, t, from, key, versions)
@@ -369,9 +369,10 @@ func (b *boot) replayCatalogue(l *replaySet) {
 	b.replayPlugins(l)
 	b.replayLineage(l)
 	for _, t := range l.tables {
-		o := b.withoutSchema(t.name, t.options)
 		hasKeys := slices.ContainsFunc(t.parts[:], (*partition).hasKeys)
-		_, events, err := b.shared.createRecord(t.name, func(held []replica.Version) ([]byte, error) { return b.shared.carriedCreation(held, o, hasKeys) })
+		_, events, err := b.shared.createRecord(t.name, func(held []replica.Version) ([]byte, error) {
+			return b.shared.carriedCreation(held, t.options, hasKeys)
+		})
 		if !errors.Is(err, errUnchanged) {
 			b.shared.reportWritten(events, err)
 		}

@@ -135,9 +135,6 @@ func (e *Engine) installAfter(
 	if err := e.AwaitReady(ctx); err != nil {
 		return kv.PluginInfo{}, err
 	}
-	if err := e.shared.checkLoadableByAll(module); err != nil {
-		return kv.PluginInfo{}, err
-	}
 	rec.Limits = e.shared.installedLimits(l)
 	info, err := e.shared.loader.resolver.Check(ctx, module, rec.Limits)
 	if err != nil {

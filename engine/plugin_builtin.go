@@ -32,8 +32,7 @@ type Builtin struct {
 	// modules of the name are assumed to have been.
 	Hashes []string
 	// Previous returns the handler as the previous release has it, or false if that has none. If Previous
-	// is nil, Module is installed whatever the members' releases are. The Previous of its result leads to the
-	// release before that.
+	// is nil, Module is installed whatever the members' releases are.
 	Previous func() (Builtin, bool)
 }
 
@@ -96,17 +95,10 @@ func (sh *sharedState) installableVersion(name string, own Builtin) (Builtin, er
 	if err == nil || own.Previous == nil {
 		return own, nil
 	}
-	for level := sh.cfg.Release - 1; own.Previous != nil; level-- {
-		previous, ok := own.Previous()
-		if !ok {
-			break
-		}
-		if sh.store.understands(level) {
-			return previous, nil
-		}
-		own = previous
+	if previous, ok := own.Previous(); ok && sh.store.isReady() {
+		return previous, nil
 	}
-	// The oldest member knows none of these modules, and may be unable to run them.
+	// The older members do not know this handler, and may be unable to run it.
 	return Builtin{}, err
 }
 

@@ -3,7 +3,6 @@ package engine
 // The limits and the largest value that a module declares; package pluginlimits has the rules.
 
 import (
-	"context"
 	"maps"
 	"slices"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/kvnode/kvnode/internal/base/format/wasmsection"
 	"github.com/kvnode/kvnode/internal/model/ownrules"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
-	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -46,28 +44,6 @@ func (sh *sharedState) predecessors(name string) (all []pluginlimits.Predecessor
 
 func (sh *sharedState) hasChosenLimits(p catalogue.Plugin) bool {
 	return p.Given != 0 && !sh.isBuiltin(p)
-}
-
-// checkLoadableByAll refuses a module that an older member could not load.
-func (sh *sharedState) checkLoadableByAll(module []byte) error {
-	if ownrules.IsLinked(module) {
-		return sh.requireProtocolLevel(level16, "a plugin with rules of its own")
-	}
-	if writecheck.IsExportedBy(module) {
-		return sh.requireProtocolLevel(level16, "a plugin that checks writes")
-	}
-	if !pluginlimits.ExceedsOldSegments(module) {
-		return nil
-	}
-	return sh.requireProtocolLevel(level16, "a module with more than 65,536 data segments")
-}
-
-// withTrapRule makes a handler trap on oversize input for as long as it would on some member.
-func (l *loader) withTrapRule(ctx context.Context) context.Context {
-	if hasOlderMember := l.store.isReady() && !l.store.understands(level16); hasOlderMember {
-		return pluginlimits.KeepTraps(ctx)
-	}
-	return ctx
 }
 
 // maxValueFor returns the largest value of a table's handler if one of the writes exceeds it, and otherwise 0.

@@ -99,7 +99,7 @@ func (l *loader) run(ctx context.Context, job Job) (view, error) {
 // call runs the job once. The view has the duration even if there is an error.
 func (l *loader) call(ctx context.Context, loaded LoadedHandler, job Job) (view, error) {
 	begin := l.now()
-	w, err := job.resolveWith(l.withTrapRule(ctx), loaded)
+	w, err := job.resolveWith(ctx, loaded)
 	took := l.now().Sub(begin)
 	if trap, ok := asTrap(err); ok {
 		return view{took: took, calls: w.calls, fuel: w.fuel}, &Trap{Reason: validText(trap.Reason), Fuel: trap.Fuel}

@@ -129,7 +129,7 @@ func (sh *sharedState) withHandlerOptions(name string, o kv.TableOptions) kv.Tab
 	if needs.deletes && hasChoiceOfDeletes(o) {
 		o.Deletes = cmp.Or(o.Deletes, kv.VisibleDeletes)
 	}
-	if needs.values == jsonValues && sh.allowsSchema(o) {
+	if needs.values == jsonValues && kinds.IsPlain(o) {
 		o.Schema = cmp.Or(o.Schema, kv.AnyJSON)
 	}
 	return o
@@ -159,7 +159,7 @@ func (sh *sharedState) optionsBrought(t *table, before, after handlerNeeds) (o k
 		o.Deletes = kv.VisibleDeletes
 	}
 	switch {
-	case after.values == before.values || !sh.allowsSchema(t.options):
+	case after.values == before.values || !kinds.IsPlain(t.options):
 	case after.values == jsonValues && t.options.Schema == "" && !sh.hasAltered(t, noSchemaChosen):
 		o.Schema = kv.AnyJSON
 	case before.values != jsonValues || t.options.Schema != kv.AnyJSON:
@@ -216,10 +216,6 @@ func (s *store) awaiting(plugin string) []*table {
 
 func hasChoiceOfDeletes(o kv.TableOptions) bool {
 	return !kinds.Has(o, kinds.OwnedKeys|kinds.TypedValues|kinds.NoHandler)
-}
-
-func (sh *sharedState) allowsSchema(o kv.TableOptions) bool {
-	return kinds.IsPlain(o) && !sh.store.hasPeerBefore(level14)
 }
 
 // recordedOptions returns the options of a new table as its record has them. Every release reads empty deletes as hidden,

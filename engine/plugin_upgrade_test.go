@@ -23,7 +23,7 @@ func hashesOf(modules ...string) (out []string) {
 
 // previousRelease has the built-in handlers "json" and "same".
 func previousRelease(cfg *engine.Config) {
-	cfg.Release = level13
+	cfg.Release = releasedLevel
 	cfg.Builtin = func(name string) (engine.Builtin, bool) {
 		own, ok := map[string]engine.Builtin{
 			"json": {Module: []byte("latest"), Limits: kv.Limits{Fuel: 100}},
@@ -107,39 +107,6 @@ func TestMixedClusterGetsThePreviousBuiltinHandlerAndThenTheNewOne(t *testing.T)
 		everywhere(t, c, "k", "2")
 		_, err = a.AlterTable(t.Context(), "carts", kv.TableOptions{HandlerConfig: new("x")})
 		require.ErrorIs(t, err, kv.ErrBadOption, "the old module takes none")
-	})
-}
-
-func TestMemberThatIsTwoReleasesBehindGetsItsOwnBuiltinHandler(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := tagCluster(t, 1)
-		require.NoError(t, c.Start("old", previousRelease).AwaitReady(t.Context()))
-		a := c.Start("a", func(cfg *engine.Config) {
-			thisRelease(cfg)
-			before := cfg.Builtin
-			cfg.Release++
-			cfg.Builtin = func(name string) (engine.Builtin, bool) {
-				own, ok := before(name)
-				own.Previous = func() (engine.Builtin, bool) { return before(name) }
-				return own, ok
-			}
-		})
-		require.NoError(t, a.AwaitReady(t.Context()))
-		require.Equal(t, hashesOf("latest")[0], createWith(t, a, "carts", kv.TableOptions{Handler: "json"}).SHA256)
-	})
-}
-
-func TestBuiltinHandlerIsRefusedIfTheOldestMembersModuleIsUnknown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := tagCluster(t, 1)
-		require.NoError(t, c.Start("old", previousRelease).AwaitReady(t.Context()))
-		a := c.Start("a", func(cfg *engine.Config) {
-			thisRelease(cfg)
-			cfg.Release++
-		})
-		require.NoError(t, a.AwaitReady(t.Context()))
-		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{Handler: "json"})
-		require.ErrorIs(t, err, kv.ErrOldMembers)
 	})
 }
 

@@ -274,7 +274,7 @@ func (sh *sharedState) mayBeBroughtBack(t *table, key string, d clock.Dot) bool 
 // parentAtForgotten returns a version of a read that a forgotten member has made and not passed on, or the zero Dot. An
 // unknown actor may be a later incarnation of that member. read may be nil.
 func (sh *sharedState) parentAtForgotten(t *table, key string, read *merge.Edit) clock.Dot {
-	if read == nil || !sh.published.Load().hasForgotten || !sh.writesNotes(t) {
+	if read == nil || !sh.published.Load().hasForgotten || !t.hasNotes() {
 		return clock.Dot{}
 	}
 	for _, d := range read.Parents {

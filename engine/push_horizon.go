@@ -30,11 +30,11 @@ func errForgotten(sendTime int64) error {
 	return reword.As(fmt.Sprintf(format, time.UnixMilli(sendTime).UTC().Format(time.DateOnly)), errDiverged)
 }
 
-// SendTime returns the send time that feeds announce for a table, or 0 unless all members know send times. It is for
+// SendTime returns the send time that feeds announce for a table, or 0 unless this node is ready. It is for
 // package kvnode.
 func SendTime(e *Engine, table string) int64 {
 	t, err := e.shared.store.table(table)
-	if err != nil || !e.shared.store.understands(level14) {
+	if err != nil || !e.shared.store.isReady() {
 		return 0
 	}
 	return e.shared.sendTime(t.horizon())
@@ -67,8 +67,7 @@ func (t *table) horizonLocked() (horizon int64) {
 // replaces the receipts of writes with lower numbers, which may have been sent later than this one was first.
 func (sh *sharedState) dateReceiptLocked(t *table, w *replica.Write) {
 	r := w.Receipt
-	if r.SendTime == 0 || !sh.store.understands(level14) {
-		r.SendTime = 0
+	if r.SendTime == 0 {
 		return
 	}
 	r.SendTime = max(r.SendTime, sh.sendTime(t.horizonLocked()))
@@ -84,9 +83,6 @@ func (c *Core) forgetDevices() {
 	}
 	c.nextDeviceForget = c.now.Add(receiptDropInterval)
 	defer c.shared.receipts.maybeUpdate(c.shared.store) // so that no report has much to count
-	if !c.shared.store.understands(level14) {
-		return
-	}
 	now, isConfirmed := c.process.clusterClock.safeTime(c.shared.published.Load(), c.now, c.wall)
 	mayRaise := isConfirmed && c.leaving == nil && !c.shared.frozen.Load()
 	limit, known := c.shared.cutoff(timeOf(now), c.shared.cfg.ForgetDevicesAfter).UnixMilli(), c.members.knownActors()

@@ -98,25 +98,6 @@ func TestDeviceGetsItsWholePeriodAlthoughTheClockIsCorrected(t *testing.T) {
 	})
 }
 
-func TestNoDeviceIsForgottenWhileAMemberIsOlder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("old", func(cfg *engine.Config) { cfg.Release = 13 }).AwaitReady(t.Context()))
-		a := c.Start("a", forgetsDevices)
-		require.NoError(t, a.AwaitReady(t.Context()))
-		c.Converge()
-		create(t, a, "carts", "")
-		activateAs(t, a, "sum", "sum")
-		require.Zero(t, engine.SendTime(a.Engine, "carts"))
-		s := openShop(t, a)
-		w := s.creates("k", 1)
-		w.SendTime = a.Time().UnixMilli()
-		s.delivers(a, w)
-		c.Pass(2 * devicePeriod)
-		requireReceipts(t, c, 1)
-	})
-}
-
 func TestReceiptTotalsFollowWritesAndDrops(t *testing.T) {
 	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()

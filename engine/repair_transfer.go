@@ -449,7 +449,7 @@ func (r *repairs) serveSlice(s *servedTransfer) bool {
 	// After Gone the peer starts a new transfer.
 	chunk := chunkFrame{ID: s.p.id, Xfer: s.id.id, Step: s.step, Gone: err != nil}
 	if err == nil {
-		s.answer.Delta = r.shared.store.forPeers(s.answer.Delta)
+		s.answer.Delta = s.answer.Delta.WithPatches()
 		r.encoded = s.answer.AppendBinary(r.encoded[:0])
 		chunk.Answer = r.encoded
 		s.plan.DropLoaded()

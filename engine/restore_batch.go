@@ -65,7 +65,7 @@ func (o *restoration) add(ctx context.Context, e *archive.Entry) error {
 			return nil
 		}
 	}
-	if stamps := e.Notes().Stamps; len(stamps) > 0 && o.shared.store.understands(level15) {
+	if stamps := e.Notes().Stamps; len(stamps) > 0 {
 		w.Author = &merge.Metadata{Notes: merge.NotesWithStamps(fieldstamp.List(stamps))}
 	}
 	o.batch, o.entries = append(o.batch, w), append(o.entries, e)
@@ -274,7 +274,7 @@ func (o *restoration) restoreLocked(t *table, ws []replica.Write, parts []*parti
 		case err != nil:
 			refused = refusal(w.Key, err)
 		case isAsSaved:
-			done[i].Others = sh.restoreReceipts(t.partition(w.Key).rep, w.Key, o.entries[i], done[i])
+			done[i].Others = restoreReceipts(t.partition(w.Key).rep, w.Key, o.entries[i], done[i])
 		}
 	}
 	sh.queue(&writeRequest{table: t}, ws)

@@ -52,7 +52,6 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 		return o.inspectMarks(r.Erasures)
 	case r.Horizon != 0 && o.current != nil:
 		o.current.horizon = r.Horizon
-		return o.shared.requireProtocolLevel(level14, "a table that has forgotten devices")
 	case r.Entry != nil && o.current != nil && slices.ContainsFunc(r.Entry.Versions, func(v archive.Version) bool { return v.Expires != 0 }):
 		o.current.hasExpiringSiblings = o.current.hasExpiringSiblings || len(r.Entry.Versions) > 1
 	}

@@ -155,16 +155,13 @@ func (t *table) watermarks() []receipt.Receipt {
 
 // restoreReceipts adds the receipts of a key that has just got the backup's value, with the outcome done. It
 // returns the dots of the further mutations that this takes.
-func (sh *sharedState) restoreReceipts(rep *replica.Replica, key string, saved *archive.Entry, done replica.Written) (dots []clock.Dot) {
+func restoreReceipts(rep *replica.Replica, key string, saved *archive.Entry, done replica.Written) (dots []clock.Dot) {
 	isVersionFree := done.New && len(done.Versions) == 1
 	watermarks := saved.Notes().Watermarks
 	for i, s := range saved.Receipts {
-		r := receipt.Receipt{Sender: receipt.Sender{User: s.User, Device: s.Device}, Number: s.Number, ID: s.ID, Time: s.Time}
+		r := receipt.Receipt{Sender: receipt.Sender{User: s.User, Device: s.Device}, Number: s.Number, ID: s.ID, Time: s.Time, SendTime: s.SendTime}
 		if i < len(watermarks) { // a backup of version 0.3.0 has none
 			r.Mark = watermarks[i]
-		}
-		if sh.store.understands(level14) { // a send time on disk would keep this node from going back to 0.1.0
-			r.SendTime = s.SendTime
 		}
 		if s.IsCurrent && isVersionFree {
 			// The answer to the repetition names this dot. If the device has deleted the key since, that delete

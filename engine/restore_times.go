@@ -44,7 +44,7 @@ func (o *restoration) noteBackupTime() error {
 	if err != nil {
 		return err
 	}
-	o.current.beginsHistory = o.current.staged != nil && o.shared.store.understands(level16)
+	o.current.beginsHistory = o.current.staged != nil
 	isUsedByDevices := o.current.Handler != nil || kinds.Has(o.current.Options, kinds.References)
 	if !isUsedByDevices || o.shared.restoreTime(backupEvent(t)) != 0 {
 		return nil

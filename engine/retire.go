@@ -193,7 +193,7 @@ func (rt *retirement) takeOverRecords(a clock.Actor) {
 		again = r.Reassign(a, func(key string) bool { return !strings.HasPrefix(key, catalogue.KeyModule) })
 	})
 	rt.sendReissued(p, again)
-	users := rt.usersToReissue(a)
+	users := rt.shared.authorsOf(a).Users
 	for _, p := range rt.shared.everyPartition() {
 		p.update(func(r *replica.Replica) {
 			r.NameTags(a, users)

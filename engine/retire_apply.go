@@ -233,7 +233,7 @@ func (rt *retirement) reincarnate(reason string) {
 func (rt *retirement) finalize(s catalogue.Retirement, ofPeers tableEpochs) {
 	keys := 0
 	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s, ofPeers)
-	users, keepsEdits := rt.usersToReissue(s.Actor), rt.members.leastLevel() >= level14
+	users := rt.shared.authorsOf(s.Actor).Users
 	successor, hasSuccessor := sync.OnceValue(func() clock.Actor { return rt.shared.successorActor(s) }), false
 	for _, p := range rt.shared.everyPartition() {
 		if skipped[p.id.Table] {
@@ -245,7 +245,7 @@ func (rt *retirement) finalize(s catalogue.Retirement, ofPeers tableEpochs) {
 		var err error
 		p.update(func(r *replica.Replica) {
 			r.NameTags(s.Actor, users)
-			if keepsEdits && p.threeWay.Load() {
+			if p.threeWay.Load() {
 				again = r.SealEdits(s.Actor, entries[p.id], successor())
 				hasSuccessor = hasSuccessor || r.IsOpen(successor())
 				return

@@ -64,7 +64,7 @@ func (e *Engine) settleQuiet() {
 
 // isQuietConflict reports whether a key has old siblings whose result is probably large enough to leave memory.
 func (sh *sharedState) isQuietConflict(t *table, key string) bool {
-	if !t.shouldSpill() || !sh.writesNotes(t) || sh.published.Load().diskState != 0 {
+	if !t.shouldSpill() || !t.hasNotes() || !sh.store.isReady() || sh.published.Load().diskState != 0 {
 		return false
 	}
 	versions, since := t.partition(key).versions(key), clock.TimestampOf(sh.cfg.Now().Add(-quietTime))

@@ -94,11 +94,8 @@ type store struct {
 	dirtySet atomic.Pointer[dirtySet]
 	// neededFormat is the highest format that anything written to disk has needed, or 0.
 	neededFormat atomic.Int64
-	// hasOlderMember is set while some member lacks level 14. Unlike understands, it does not assume so
-	// just because this node is not ready, since that would lose the authors of versions in what it sends.
-	hasOlderMember atomic.Bool
-	// peerLevel is the lowest level of this node and its peers. Versions have merge.Notes only once all members have
-	// had level 15, so a new member whose level record has not arrived must not make a node ignore or omit them.
+	// peerLevel is the lowest level of this node and its peers. Unlike protocolLevel, it does not fall for a new member
+	// whose level record has not arrived yet.
 	peerLevel atomic.Int64
 
 	toSendMu sync.Mutex

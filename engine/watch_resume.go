@@ -14,7 +14,6 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/changes"
-	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/kv"
@@ -196,22 +195,21 @@ const unknownRules = 0
 func (sh *sharedState) viewRulesHash(t *table) uint64 {
 	t = sh.store.current(t)
 	rec, _ := sh.store.handler(t)
-	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, t.expiryRule(), planRules{Rules: merge.Rules{IgnoresNotes: true}}}
-	if t.isThreeWay() {
+	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, t.expiryRule(), planRules{}}
+	isThreeWay := rec.RecordsEdits()
+	if isThreeWay {
 		r.plan = sh.planRules(t)
-		r.plan.IgnoresNotes = !sh.store.understands(level15) // so the hash stays while an older member restarts
-		r.plan.comparesUndos = sh.store.understands(level16) && needsUndosCompared(rec.Plugin)
-		r.plan.skipsDeletedCreations = sh.store.understands(level17) && t.mergesDeletesOfValues()
+		r.plan.skipsDeletedCreations = sh.store.understands(level17) && t.mergesDeletesOfValues() // so the hash stays while an older member restarts
 	}
 	return t.views.rulesHash.of(r, func() uint64 {
 		text := fmt.Append(nil, handlerText(r.handler), r.unresolved, r.deletes, true) // all releases must hash the same text
-		if r.plan.WinnerKeepsTime {
+		if isThreeWay && !r.plan.HidesDeletes {
 			text = append(text, " winner keeps time"...)
 		}
-		if !r.plan.IgnoresNotes {
+		if isThreeWay {
 			text = append(text, " notes"...)
 		}
-		if r.plan.comparesUndos {
+		if isThreeWay && needsUndosCompared(rec.Plugin) {
 			text = append(text, " compares undos"...)
 		}
 		if r.plan.skipsDeletedCreations {

@@ -64,15 +64,12 @@ const (
 	frameUserRequest
 	frameCache
 	framePing
-	// These are sent only once all members have level 14.
 	frameAskAttempt
 	frameAttempt
-	// These are sent only once all members have level 15.
 	frameNotedRequest
 	framePrefixQuery
 	frameAskPatches
 	framePatches
-	// This is sent only for a plugin that needs level 16.
 	frameRefusal
 )
 

@@ -71,8 +71,8 @@ func (e *Engine) noteSiblings(t *table, key string, siblings int) {
 func (e *Engine) isBusyDocument(t *table, w *replica.Write) bool {
 	switch {
 	case e.shared.cfg.onForcedSettlement != nil:
-		return e.shared.writesStamps(t)
-	case !e.busyKeys.IsBusy(tokenBinding(t, w.Key), e.shared.time().UnixMilli()), !e.shared.writesStamps(t):
+		return t.writesStamps()
+	case !e.busyKeys.IsBusy(tokenBinding(t, w.Key), e.shared.time().UnixMilli()), !t.writesStamps():
 		return false
 	}
 	handler, _ := e.shared.store.handler(t)

@@ -190,9 +190,6 @@ func (sh *sharedState) creationOfRepeated(t *table, w *replica.Write, d clock.Do
 
 // claimedCreation limits a creation time that is only the client's word. One in the future would outlast erasures.
 func (sh *sharedState) claimedCreation(t *table, key string, claimed int64) erasure.Time {
-	if !sh.store.understands(level15) {
-		return erasure.LongAgo
-	}
 	latest := max(sh.erasureTime(), sh.erased(t, key).Latest)
 	if erasure.Time(claimed) > latest {
 		latest = max(latest, sh.creationOfRead(t, key, t.partition(key).versions(key)))

@@ -97,37 +97,30 @@ func TestMemberThatNoLongerHasTheSourceGetsTheWholeValue(t *testing.T) {
 
 // Only a has shown the merged value, and no node can merge it again.
 func TestBaseThatWasReadElsewhereIsFetchedAsAPatch(t *testing.T) {
-	for name, c := range map[string]struct {
-		level    kv.Release
-		maxBytes uint64
-	}{"upgraded": {engine.LatestRelease, 6000}, "with an older member": {14, 320_000}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				cluster := enginetest.NewCluster(t, 1)
-				require.NoError(t, cluster.Start("c", func(cfg *engine.Config) { cfg.Release = c.level }).AwaitReady(t.Context()))
-				cluster.StartAll("a", "b")
-				a, b := cluster.Node("a"), cluster.Node("b")
-				change := func(at *enginetest.Node, read kv.Entry, field string) {
-					value := strings.Replace(string(read.Value), field+`":0`, field+`":1`, 1)
-					require.NoError(t, tryPut(t.Context(), at, "k", value, kv.WithContext(read.Context)))
-				}
-				create(t, a, "carts", "fields")
-				put(t, a, "carts", "k", `{"a":0,"b":0,"c":0,"d":0,"text":"`+strings.Repeat("x", 100_000)+`"}`)
-				first := get(t, a, "k")
-				change(a, first, "a")
-				change(a, first, "b")
-				merged := get(t, a, "k")
-				change(a, merged, "c")
-				requireNoHistory(t, cluster)
-				before := bytesSent(cluster)
-				change(b, merged, "d")
-				cluster.Pass(time.Millisecond)
-				t.Log(bytesSent(cluster)-before, "bytes")
-				require.Less(t, bytesSent(cluster)-before, c.maxBytes)
-				require.Equal(t, 4, strings.Count(string(get(t, a, "k").Value), ":1"))
-			})
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		cluster := enginetest.NewCluster(t, 1)
+		require.NoError(t, cluster.Start("c", ofProtocolLevel(releasedLevel)).AwaitReady(t.Context()))
+		cluster.StartAll("a", "b")
+		a, b := cluster.Node("a"), cluster.Node("b")
+		change := func(at *enginetest.Node, read kv.Entry, field string) {
+			value := strings.Replace(string(read.Value), field+`":0`, field+`":1`, 1)
+			require.NoError(t, tryPut(t.Context(), at, "k", value, kv.WithContext(read.Context)))
+		}
+		create(t, a, "carts", "fields")
+		put(t, a, "carts", "k", `{"a":0,"b":0,"c":0,"d":0,"text":"`+strings.Repeat("x", 100_000)+`"}`)
+		first := get(t, a, "k")
+		change(a, first, "a")
+		change(a, first, "b")
+		merged := get(t, a, "k")
+		change(a, merged, "c")
+		requireNoHistory(t, cluster)
+		before := bytesSent(cluster)
+		change(b, merged, "d")
+		cluster.Pass(time.Millisecond)
+		t.Log(bytesSent(cluster)-before, "bytes")
+		require.Less(t, bytesSent(cluster)-before, uint64(6000))
+		require.Equal(t, 4, strings.Count(string(get(t, a, "k").Value), ":1"))
+	})
 }
 
 func bytesSent(c *enginetest.Cluster) (n uint64) {

@@ -51,7 +51,7 @@ func (e *Engine) beginRebase(ctx context.Context, t *table, key string, mayWait 
 // listChanges returns what a write changes in a base, or nil if it gets no field stamps.
 func (rb *rebase) listChanges(ctx context.Context, w *replica.Write, base merge.Value) *merge.Listed {
 	edit := merge.Edit{Read: merge.FullRead, Base: base}
-	if !w.Delete && rb.engine.shared.writesStamps(rb.t) {
+	if !w.Delete && rb.t.writesStamps() {
 		rb.engine.listChanges(ctx, rb.t, &replica.Write{Key: w.Key, Value: w.Value, Edit: &edit})
 	}
 	return edit.Listed
@@ -112,7 +112,7 @@ func (rb *rebase) timeOfShown(edited replica.Version, edit *merge.Edit) (newest 
 func (rb *rebase) overlapsToKeep() *merge.Overlaps {
 	sh := rb.engine.shared
 	earlier := sh.overlapsToKeep(rb.t, rb.read.versions, &rb.shown)
-	if !rb.result.hasOverlaps() || !sh.writesNotes(rb.t) {
+	if !rb.result.hasOverlaps() || !rb.t.hasNotes() {
 		return earlier
 	}
 	all := overlaps{slices.Clone(rb.result.overlaps.places), rb.result.overlaps.count}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -26,11 +25,7 @@ import (
 // not check it again. Replication, restores and settlements are not checked, and merged results only in the cases of
 // write_trial.go. A late write whose own value is invalid is rebased, and accepted if the result is valid (write_examine.go).
 
-var (
-	errSchemaStripped = errors.New("this node had a table with a schema while it was standalone, but the cluster has members of an earlier release, " +
-		"so the table has none: upgrade them, and run 'kvnode table alter --schema'")
-	errCounterWithSchema = reword.As("invalid value: the values of the handler counter are not JSON: remove the table's schema with --schema none", kv.ErrInvalidValue)
-)
+var errCounterWithSchema = reword.As("invalid value: the values of the handler counter are not JSON: remove the table's schema with --schema none", kv.ErrInvalidValue)
 
 // valueChecker checks the values of one client's writes to a table.
 type valueChecker struct {
@@ -129,12 +124,12 @@ func (e *Engine) checkWrites(ctx context.Context, t *table, ws []replica.Write, 
 
 // mayMergeIntoValid reports whether a write that the schema has refused with err has its merged result checked instead. A member is
 // added to a document, and then required. A till that has been offline since before then changes only the note.
-func (sh *sharedState) mayMergeIntoValid(t *table, w *replica.Write, err error) bool {
+func mayMergeIntoValid(t *table, w *replica.Write, err error) bool {
 	if err == nil || !schema.IsViolation(err) {
 		return false
 	}
 	mayBeLate := w.Context != nil && w.If == nil && w.Fork == nil && t.mergeMode() == kv.MergeThreeWay && !t.ordersAtHome()
-	return mayBeLate && sh.store.understands(level16) // an older member would misread the context that a rebased write gets
+	return mayBeLate
 }
 
 // alreadyCounts reports whether an earlier attempt at a write was applied. It asks the members if this node cannot
@@ -261,22 +256,4 @@ func (e *Engine) incrChecked(ctx context.Context, t *table, key string, op opera
 		return kv.Counted{}, errCounterWithSchema
 	}
 	return e.incrResolved(ctx, t, key, op)
-}
-
-// checkPreset refuses to create a table with the preset while some member is older, even without its schema.
-func (sh *sharedState) checkPreset(asked kv.TableOptions) error {
-	if !asked.Documents {
-		return nil
-	}
-	return sh.require(kinds.Schemas())
-}
-
-// withoutSchema strips the schema of a standalone node's table if some member would not obey it.
-func (b *boot) withoutSchema(name string, o kv.TableOptions) kv.TableOptions {
-	isUnmet := func(r kinds.Requirement) bool { return b.members.leastLevel() < r.Level }
-	if slices.ContainsFunc(kinds.Requirements(kv.TableOptions{Schema: o.Schema}), isUnmet) {
-		o.Schema = ""
-		b.shared.report(Event{Kind: EventAlarm, Table: name, Err: errSchemaStripped})
-	}
-	return o
 }

@@ -2,14 +2,12 @@ package engine_test
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/model/push"
@@ -125,21 +123,18 @@ func TestNewSchemaDoesNotRefuseAWriteThatAlreadyCounts(t *testing.T) {
 	})
 }
 
-func TestTheSchemaChecksALateEditsResultOnceAllMembersAreUpgraded(t *testing.T) {
-	for level, want := range map[kv.Release]string{15: "50", engine.LatestRelease: "39"} {
-		synctest.Test(t, func(t *testing.T) {
-			c := openForgetting(t, []string{"a", "b"}, func(cfg *engine.Config) { cfg.Release = level })
-			a := c.Node("a")
-			put(t, a, "carts", "k", "10")
-			seen := get(t, a, "k")
-			put(t, a, "carts", "k", "50")
-			setSchema(t, a, notNegative)
-			require.ErrorIs(t, putCart(t.Context(), a, "k", "-41", kv.WithContext(seen.Context)), kv.ErrInvalidValue)
-			err := putCart(t.Context(), a, "k", "-1", kv.WithContext(seen.Context))
-			require.Equal(t, want == "50", errors.Is(err, kv.ErrInvalidValue), err)
-			everywhere(t, c, "k", want)
-		})
-	}
+func TestTheSchemaChecksALateEditsResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openForgetting(t, []string{"a", "b"})
+		a := c.Node("a")
+		put(t, a, "carts", "k", "10")
+		seen := get(t, a, "k")
+		put(t, a, "carts", "k", "50")
+		setSchema(t, a, notNegative)
+		require.ErrorIs(t, putCart(t.Context(), a, "k", "-41", kv.WithContext(seen.Context)), kv.ErrInvalidValue)
+		require.NoError(t, putCart(t.Context(), a, "k", "-1", kv.WithContext(seen.Context)))
+		everywhere(t, c, "k", "39")
+	})
 }
 
 func TestPushThatBreaksTheSchemaIsBlocked(t *testing.T) {
@@ -179,59 +174,6 @@ func TestSchemaSurvivesARestartOfAllNodes(t *testing.T) {
 	})
 }
 
-func TestSchemaAndDocumentsAreRefusedWhileAMemberIsOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, ctx := tagCluster(t, 1), t.Context()
-		require.NoError(t, c.Start("old", ofProtocolLevel(13)).AwaitReady(ctx))
-		a := c.Start("a")
-		require.NoError(t, a.AwaitReady(ctx))
-		for _, o := range []kv.TableOptions{{Schema: kv.AnyJSON}, {Documents: true, Schema: kv.NoSchema, Storage: kv.InMemory}} {
-			_, err := a.CreateTable(ctx, "carts", o)
-			require.ErrorIs(t, err, kv.ErrOldMembers)
-		}
-		_, err := a.CreateTable(ctx, "carts", kv.TableOptions{Schema: kv.NoSchema})
-		require.NoError(t, err)
-		_, err = a.AlterTable(ctx, "carts", kv.TableOptions{Schema: kv.AnyJSON})
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-
-		a = startAlone(t, c)
-		_, err = a.CreateTable(ctx, "alone", kv.TableOptions{Schema: kv.AnyJSON})
-		require.NoError(t, err)
-		c.Converge()
-		require.Empty(t, info(t, c.Node("old"), "alone").Options.Schema)
-		require.ErrorContains(t, eventsOf(c, "a", engine.EventAlarm)[0].Err, "--schema")
-	})
-}
-
-func TestPatternsBeyondRE2AreRefusedWhileAMemberIsOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, ctx := tagCluster(t, 1), t.Context()
-		require.NoError(t, c.Start("old", ofProtocolLevel(14)).AwaitReady(ctx))
-		a := c.Start("a")
-		require.NoError(t, a.AwaitReady(ctx))
-		_, err := a.CreateTable(ctx, "carts", kv.TableOptions{Schema: `{"pattern":"\\s"}`})
-		require.NoError(t, err)
-		const lookahead = `{"maximum":1e399,"allOf":[{"pattern":"^(?!a)"}]}`
-		for _, schema := range []string{lookahead, `{"patternProperties":{"\\u00C0":false}}`} {
-			_, err = a.CreateTable(ctx, "new", kv.TableOptions{Schema: schema})
-			require.ErrorIs(t, err, kv.ErrOldMembers)
-			_, err = a.AlterTable(ctx, "carts", kv.TableOptions{Schema: schema})
-			require.ErrorIs(t, err, kv.ErrOldMembers)
-		}
-
-		_, err = startAlone(t, c).CreateTable(ctx, "alone", kv.TableOptions{Schema: lookahead})
-		require.NoError(t, err)
-		c.Converge()
-		require.Empty(t, info(t, c.Node("old"), "alone").Options.Schema)
-
-		c.Crash("old")
-		require.NoError(t, c.Start("old", ofProtocolLevel(15)).AwaitReady(ctx))
-		c.Converge()
-		setSchema(t, c.Node("a"), lookahead)
-		require.ErrorIs(t, putCart(ctx, c.Node("old"), "k", `"a"`), kv.ErrInvalidValue)
-	})
-}
-
 func TestTableThatMergesWithARedisTableLosesItsSchema(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := tagCluster(t, 1, "a", "b")
@@ -249,14 +191,3 @@ func TestTableThatMergesWithARedisTableLosesItsSchema(t *testing.T) {
 }
 
 const exportsCheck = "\x00asm\x01\x00\x00\x00\x07\x0f\x01\x0bcheck_write\x00\x00"
-
-func TestAPluginWithACheckIsRefusedWhileAMemberIsOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, ctx := tagCluster(t, 1), t.Context()
-		require.NoError(t, c.Start("old", ofProtocolLevel(15)).AwaitReady(ctx))
-		a := c.Start("a")
-		require.NoError(t, a.AwaitReady(ctx))
-		_, err := a.InstallPlugin(ctx, "shop", []byte(exportsCheck), kv.Limits{})
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-	})
-}

@@ -113,7 +113,7 @@ func (o *outgoing) drain(p *partition) (g mutationGroup, own []clock.Dot, bytes 
 		var delta replica.Delta
 		delta, own = r.DrainTo(&o.buffer, frameBytes)
 		start := len(o.encoded)
-		o.encoded = o.shared.store.forPeers(delta).AppendAbbreviated(o.encoded, implied)
+		o.encoded = delta.WithPatches().AppendAbbreviated(o.encoded, implied)
 		g, more = mutationGroup{ID: p.id, Delta: o.encoded[start:]}, r.Pending() > 0
 		bytes = max(len(g.Delta), delta.ValueBytes())
 		sent := p.backlogBytes

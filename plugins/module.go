@@ -102,7 +102,7 @@ func (m *Module) Resolve(ctx context.Context, in Input) (Verdict, error) {
 		err = m.retryInTurn(ctx, err, size, func(i *instance) error { return i.resolve(&frame, size, &m.limits, &v) })
 	}
 	if m.maxValueBytes > 0 {
-		return m.applyMaxValue(ctx, &in, v, err)
+		return m.applyMaxValue(&in, v, err)
 	}
 	return v, err
 }

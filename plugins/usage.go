@@ -1,7 +1,6 @@
 package plugins
 
 import (
-	"context"
 	"errors"
 
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
@@ -23,11 +22,11 @@ func (h *Host) NearLimits() map[*Module][]kv.NearLimit {
 
 // applyMaxValue returns the outcome of a call, in which an error verdict replaces a trap if the input is larger than
 // the module has declared. No check has covered such input, so the trap is not the handler's fault.
-func (m *Module) applyMaxValue(ctx context.Context, in *Input, v Verdict, err error) (Verdict, error) {
+func (m *Module) applyMaxValue(in *Input, v Verdict, err error) (Verdict, error) {
 	largest, total := in.valueBytes()
 	m.peaks.Note(pluginlimits.ValueSize, uint64(max(largest, len(v.Value))), uint64(m.maxValueBytes))
 	trap, isTrap := errors.AsType[*Trap](err)
-	if !isTrap || pluginlimits.KeepsTraps(ctx) {
+	if !isTrap {
 		return v, err
 	}
 	reason := pluginlimits.Oversize(largest, total, m.maxValueBytes)

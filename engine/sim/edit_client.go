@@ -285,10 +285,10 @@ func (x *editors) newRequest(client int, b basis) *request {
 }
 
 // mayRepeatUnmarked draws whether the repetitions of an edit are unmarked. Across a gap in the ID log, such a
-// repetition of a creation may create a deleted key again, and members of an earlier release promise nothing.
+// repetition of a creation may create a deleted key again.
 func (x *editors) mayRepeatUnmarked(e *edit) bool {
 	mayCreateAgain := e.value == nil && e.key.name == deletedKey
-	return x.w.chance(x.unmarked) && !mayCreateAgain && !x.switches && !x.w.startsBefore(level15)
+	return x.w.chance(x.unmarked) && !mayCreateAgain && !x.switches
 }
 
 // sendLater sends a request after a delay, to the node that nodeFor picks then.

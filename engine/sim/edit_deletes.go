@@ -209,7 +209,7 @@ func (x *editors) mayPutBack(deletion *edit) bool {
 	if deletion == nil || !deletion.isDelete() || deletion.value == nil || deletion.isMergedByHand {
 		return false
 	}
-	// Members of an earlier release, and nodes in the mode "siblings", take that for a creation.
-	marksRestores := !x.w.startsBefore(level15) && !x.switches
+	// Nodes in the mode "siblings" take that for a creation.
+	marksRestores := !x.switches
 	return marksRestores && deletion.key.name == deletedKey && !x.subtractsDeletes(deletedKey) && x.w.chance(0.5)
 }

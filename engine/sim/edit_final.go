@@ -53,7 +53,6 @@ const (
 	unknownMember
 	carriedValue
 	separateTables
-	oldMeeting
 )
 
 func (set exceptions) names() (out []string) {
@@ -61,7 +60,6 @@ func (set exceptions) names() (out []string) {
 		"forgotten member", "standalone node", "lost write", "one-way link", "write without an ID whose parents had not arrived",
 		"conflict ended by hand", "switch of the mode", "member that was cut off before it was known",
 		"value that an old write has carried to a separate cluster", "tables that began separately",
-		"separate clusters with a member of version 0.1.0",
 	} {
 		if set&(1<<i) != 0 {
 			out = append(out, name)
@@ -89,7 +87,7 @@ func (x *editors) excusesOf(k *editedKey) exceptions {
 	if x.w.isInModel() {
 		return 0
 	}
-	set := k.exceptions & (mergedByHand | unknownBase | modeSwitch | carriedValue | oldMeeting)
+	set := k.exceptions & (mergedByHand | unknownBase | modeSwitch | carriedValue)
 	if slices.ContainsFunc(k.dots, func(d *trackedDot) bool { return d.isGone() || d.hasLostRecord }) {
 		set |= lostWrite
 	}
@@ -116,11 +114,6 @@ func (x *editors) mayLackEdits(n *node) bool {
 func (x *editors) onEvent(n *node, e engine.Event) {
 	if e.Kind == engine.EventMemberUp || e.Kind == engine.EventMemberDown || e.Kind == engine.EventReady {
 		x.lastChange = x.w.now
-	}
-	if e.Kind == engine.EventMemberUp && n.level == oldestLevel && x.exceptions&standaloneNode != 0 {
-		for _, k := range x.keys { // that version does not record which cluster has made an edit
-			k.exceptions |= oldMeeting
-		}
 	}
 	switch {
 	case e.Kind == engine.EventClosed, e.Kind == engine.EventRetired:

@@ -99,8 +99,7 @@ type edit struct {
 	// isPutBack is set if a device has discarded the edit, and has delivered a restore of a document that contains it.
 	isPutBack bool
 	// isCarried is set if an old write has taken the edit to a separate cluster, in its base and so without its field stamps.
-	// isImportUnknown says that this was before version 0.3.0, which is the first to note it.
-	isCarried, isImportUnknown bool
+	isCarried bool
 	// numCopies counts the different writes as which the clones of a device have delivered the edit.
 	numCopies int
 	// holders are the nodes that had the edit when it was acknowledged.
@@ -217,11 +216,9 @@ func (x *editors) carriesValue(n *node, e *edit) bool {
 // noteCarried is called for such a write.
 func (x *editors) noteCarried(e *edit) {
 	e.key.exceptions |= carriedValue
-	hasOldMember := slices.ContainsFunc(x.w.nodes, func(n *node) bool { return n.level != 0 && n.level < level15 })
 	for i, part := range decodeDocument(e.value).contributions {
 		if seen := e.key.edits[i]; part.times > 0 {
 			seen.isCarried = true
-			seen.isImportUnknown = seen.isImportUnknown || hasOldMember
 		}
 	}
 }
@@ -456,10 +453,6 @@ func (x *editors) isOnlyCovered(k *editedKey, d *trackedDot, held engine.Held) b
 // checkSameResult checks that equal siblings give equal results, on all nodes and at all times.
 func (x *editors) checkSameResult(n *node, k *editedKey, siblings string, entry kv.Entry) {
 	result := fmt.Sprintf("count %d, checksum %016x, deleted %v", decodeDocument(entry.Value).count, xxh3.Hash(entry.Value), entry.Deleted)
-	// The rules of plans are those of the oldest member, so the end of an upgrade may change a result.
-	if slices.ContainsFunc(n.members(), func(m kv.Member) bool { return m.Release == oldestLevel }) {
-		siblings += " beside version 0.1.0"
-	}
 	if before, isKnown := k.results[siblings]; isKnown && before != result {
 		x.w.fail("%s merges the siblings %s of %s to %s, and others to %s", n.name, siblings, k.name, result, before)
 	}
@@ -567,7 +560,7 @@ func (x *editors) mostTimes(e *edit) int {
 		return len(e.attempts) + len(e.contestedBy)
 	case len(e.contestedBy) > 0 && (x.hidesDeletes() || e.key.mayExpire): // each time that it is hidden, a concurrent edit may bring it back
 		return x.mostAttempts(e) + len(e.contestedBy)
-	case e.isOvertaken && e.key.exceptions&mergedByHand != 0, e.isImportUnknown:
+	case e.isOvertaken && e.key.exceptions&mergedByHand != 0:
 		return x.mostAttempts(e) + 1
 	}
 	return x.mostAttempts(e)

@@ -39,7 +39,6 @@ const (
 func (h *history) startErasures() {
 	switch remainder := h.options.Seed % erasuresOneIn; {
 	case h.options.Seed < erasuresOneIn: // the quick tests need these few seeds to reach their own cases
-	case h.startsBefore(level15): // members of earlier releases know no marks
 	case h.options.GracefulStops: // these begin at once, so eraseAtStart would never find the cluster quiescent
 	case remainder == seedErasesAtStart:
 		h.eraseAtStart()

@@ -176,32 +176,15 @@ func drawUpgrade(o Options) time.Duration {
 	return time.Duration(2+r.IntN(12)) * time.Second
 }
 
-// The protocol levels of the versions 0.1.0 and 0.3.0.
-const (
-	oldestLevel kv.Release = 13
-	level15     kv.Release = 15
-)
+// releasedLevel is the protocol level of version 0.4.0, from which a history upgrades.
+const releasedLevel kv.Release = 16
 
 // level returns the level of a node that starts now.
 func (w *world) level() kv.Release {
 	if w.now.Sub(w.begin) < w.profile.upgrade {
-		return levelBeforeUpgrade(w.options.Seed)
+		return releasedLevel
 	}
 	return engine.LatestRelease
-}
-
-// levelBeforeUpgrade chooses the level from which a history upgrades. The random source is one that selects none of
-// the seeds that tests pin for a fault with an earlier level.
-func levelBeforeUpgrade(seed uint64) kv.Release {
-	if rand.NewPCG(seed, 0x151).Uint64()%4 == 0 {
-		return level15
-	}
-	return oldestLevel + kv.Release(seed%2)
-}
-
-// startsBefore reports whether the history's first nodes lack a level.
-func (w *world) startsBefore(level kv.Release) bool {
-	return w.profile.upgrade > 0 && levelBeforeUpgrade(w.options.Seed) < level
 }
 
 // upgrade replaces the nodes one by one, at fixed intervals. Each loses its memory.

@@ -68,7 +68,7 @@ func (h *history) startRestores() {
 // dropped, and perhaps created again.
 func (h *history) restore() {
 	n, table := h.anyNode(), pick(h.world, []string{"carts", "lists"})
-	if !n.isUp() || !n.isReady || n.stopping || n.paused || n.restore != nil || n.driver.Release() < level15 {
+	if !n.isUp() || !n.isReady || n.stopping || n.paused || n.restore != nil {
 		return
 	}
 	r := &restore{number: len(h.restores), table: table, mode: kv.RestoreReplace, numKeys: pick(h.world, []int{40, 40, 40, 1100})}

@@ -1,23 +1,16 @@
 package catalogue
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"maps"
-
-	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/record"
 )
 
-// KeyErasure is the prefix of Erasure records, whose keys continue with a hash of the record. They are written
-// only once all members have level 14.
+// KeyErasure is the prefix of Erasure records, whose keys continue with a hash of the record. Only data that
+// has had a member of version 0.2.0 has any.
 const KeyErasure = "E/"
-
-// erasureOverhead is the approximate memory of an Erasure record apart from its value.
-const erasureOverhead = 256
 
 // Erasure asks every member to remove what it has kept of the old values of some keys of a table.
 type Erasure struct {
@@ -40,33 +33,10 @@ type KeyHash struct {
 	Strong [8]byte
 }
 
-// HashKey returns the hash of a key.
-func HashKey(key string) KeyHash {
-	sum := sha256.Sum256([]byte(key))
-	return KeyHash{Fast: xxh3.HashString(key), Strong: [8]byte(sum[:])}
-}
-
-// KeyOfErasure returns the catalogue key for an encoded Erasure.
-func KeyOfErasure(encoded []byte) string {
-	sum := sha256.Sum256(encoded)
-	return KeyErasure + hex.EncodeToString(sum[:12])
-}
-
-// Size returns the approximate bytes that a member needs for the record.
-func (e Erasure) Size() int {
-	const keyBytes = 20
-	size := erasureOverhead + len(e.Table) + keyBytes*len(e.Keys)
-	for _, name := range e.Absent {
-		size += len(name) + 1
-	}
-	return size
-}
-
 // Erasures holds the Erasure records. The zero value is empty.
 type Erasures struct {
 	byKey map[string]Erasure
-	// Bytes is the sum of their sizes, and Version is Facts.Version as of their last change.
-	Bytes   int
+	// Version is Facts.Version as of their last change.
 	Version uint64
 }
 
@@ -77,11 +47,5 @@ func (es *Erasures) learn(c record.Codec, key string, versions []replica.Version
 	if es.byKey == nil {
 		es.byKey = map[string]Erasure{}
 	}
-	if before, existed := es.byKey[key]; existed {
-		es.Bytes -= before.Size()
-	}
 	put(es.byKey, key, versions, c, latest)
-	if after, exists := es.byKey[key]; exists {
-		es.Bytes += after.Size()
-	}
 }

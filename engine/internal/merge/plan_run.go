@@ -23,20 +23,12 @@ type Stamps struct {
 type Rules struct {
 	// HidesDeletes lets a value win against a delete without a call of the handler.
 	HidesDeletes bool
-	// WinnerKeepsTime lets a value keep its own time if it wins against a newer delete. Otherwise it takes the time of
-	// the delete, as in version 0.1.0.
-	WinnerKeepsTime bool
-	// IgnoresNotes leaves out field stamps and roles, as version 0.2.0 does.
-	IgnoresNotes bool
 }
 
 // Run carries out the plan. The result is Present or Absent. The errors are those of the handler, and
 // ErrUnknownBase.
 func (p Plan) Run(rules Rules, handler Handler) (Value, error) {
-	r := runner{rules: rules, handler: handler}
-	if !rules.IgnoresNotes {
-		r.stamps = p.stamps
-	}
+	r := runner{rules: rules, handler: handler, stamps: p.stamps}
 	result, err := r.apply(p.first, p.last, p.steps)
 	value := result.Value.whole()
 	if err == nil && value.Kind == Missing {
@@ -82,9 +74,6 @@ func (r runner) withoutStamps() runner {
 
 // applyStep is call with the rules of deletes.go.
 func (r runner) applyStep(result Version, last Value, s step) (Version, error) {
-	if r.rules.IgnoresNotes {
-		return r.call(result, s.edit, s.base)
-	}
 	isRestore := s.edit.role() == Restore && s.base.Value.Kind == Absent
 	if isRestore && result.Value.Kind == Present {
 		return result, nil
@@ -116,7 +105,7 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 		older, newer = newer, older
 		stamps.Edit = 1
 	}
-	if edit.role() == Undo && !r.rules.IgnoresNotes {
+	if edit.role() == Undo {
 		stamps.Undo = stamps.Edit
 	}
 	if r.stamps == "" {
@@ -129,7 +118,7 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 	merged := newer
 	merged.Value, err = r.handler(older, newer, base, stamps)
 	hasDeleteLost := newer.Value.Kind != Present && merged.Value.Kind == Present
-	if hasDeleteLost && r.rules.WinnerKeepsTime {
+	if hasDeleteLost {
 		// Two devices set a price on Monday and on Tuesday, and the office deletes the key on Wednesday. With the time
 		// of that delete, Monday's price would win against Tuesday's.
 		merged.EditStamp = older.Time()

@@ -21,8 +21,6 @@ import (
 // threeWay is the part of a replica that only a three-way table uses.
 type threeWay struct {
 	isOn bool
-	// plansCollected is set if sole versions that meet without records get placeholders.
-	plansCollected bool
 	// wasOn is set if the replica was restored from a state that is as new as its stored log of write IDs.
 	wasOn bool
 	edits merge.Store
@@ -54,10 +52,6 @@ func (r *Replica) SetThreeWay(isOn bool) {
 	}
 	r.threeWay.isOn = isOn
 }
-
-// PlanCollected says whether two sole versions that meet after their records have been collected are merged by a plan.
-// Otherwise they are taken for siblings from before the table became three-way, which count once if they are equal.
-func (r *Replica) PlanCollected(isOn bool) { r.threeWay.plansCollected = isOn }
 
 // Edits returns the records of the replica's edits. They are guarded by the same lock.
 func (r *Replica) Edits() *merge.Store { return &r.threeWay.edits }

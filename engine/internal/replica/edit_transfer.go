@@ -65,8 +65,7 @@ func (r *Replica) prepareRecords(p *Packed, base clock.Context, old *entry, merg
 // areCollectedEdits reports whether siblings without records are the results of different edits. They are not if they have
 // a common ancestor from the table's time in another mode, or are copies of one version, as after a restore.
 func (r *Replica) areCollectedEdits(vs []Version) bool {
-	usesPlaceholders := r.threeWay.isOn && r.threeWay.plansCollected
-	if !usesPlaceholders || len(vs) != 2 {
+	if !r.threeWay.isOn || len(vs) != 2 {
 		return false
 	}
 	areCopies := vs[0].Equals(vs[1]) && r.untagged(vs[0].Time()) == r.untagged(vs[1].Time())
@@ -80,7 +79,7 @@ func (r *Replica) keepPlace(p *Packed, side, merged []Version, past func() merge
 	at := slices.IndexFunc(merged, func(v Version) bool { return v.Dot == side[0].Dot })
 	switch edits := &r.threeWay.edits; {
 	case at < 0 || edits.HasRecordOrPlaceholder(p.Key, side[0].Dot):
-	case r.threeWay.plansCollected && merged[at].Past.isRoot():
+	case merged[at].Past.isRoot():
 		// Two clusters have each created the key, and collected the record. A plan can begin with a placeholder but
 		// cannot apply one, so two placeholders would fail.
 		edits.KeepCreation(p.Key, merged[at].ForMerge(), past())

@@ -16,15 +16,14 @@ import (
 // whose allocation has room to spare. A version that has metadata but no ancestry gets an Ancestry for which
 // isNone is true, as it is for nil. Whoever replaces the Past of a version must pass its metadata on.
 //
-// The metadata is not part of a key's fingerprint. Members of an earlier release are sent versions without
-// their metadata, and must not count as differing.
+// The metadata is not part of a key's fingerprint. Data of version 0.1.0 has versions without
+// their metadata, which must not count as differing.
 //
 // The encoding is the same in messages and in flat cells:
 //
 //	metadata  twice the length of the user, plus one if there is a device, in two bytes; user; device
 //
-// A version's notes (merge.Notes) and then its provenance (erase.go) are encoded as the end of the user, so version
-// 0.2.0 passes them on.
+// A version's notes (merge.Notes) and then its provenance (erase.go) are encoded as the end of the user.
 
 const (
 	metadataHeaderSize = 2

@@ -160,8 +160,8 @@ func (r *Replica) appendObject(b []byte, e entry) []byte {
 	return r.appendForDisk(b, Delta{Base: base, Objects: []Packed{{Object: e.Object}}})
 }
 
-// StorePatches lets the siblings and bases within one stored object or record be patches. No patch refers to
-// another record, since the loss of that one would then lose more.
+// StorePatches lets the siblings and bases within one stored object or record be patches. It also lets a record be a
+// patch against a current version; see persist_records.go.
 func (r *Replica) StorePatches() { r.storesPatches = true }
 
 func (r *Replica) appendForDisk(b []byte, d Delta) []byte {

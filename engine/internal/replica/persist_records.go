@@ -30,7 +30,7 @@ const (
 
 // dependentRecords tracks the stored records that depend on their keys' objects.
 type dependentRecords struct {
-	areAllowed, wereStored bool
+	wereStored bool
 	byKey                  map[string][]clock.Dot
 }
 
@@ -53,12 +53,6 @@ func (d *dependentRecords) remove(key string, dot clock.Dot) {
 	}
 }
 
-// StoreDependentRecords lets records be stored as patches against a current version. It implies StorePatches.
-func (r *Replica) StoreDependentRecords() {
-	r.StorePatches()
-	r.dependents.areAllowed = true
-}
-
 // HasStoredDependentRecords reports whether the disk may have such a record.
 func (r *Replica) HasStoredDependentRecords() bool { return r.dependents.wereStored }
 
@@ -70,7 +64,7 @@ func (r *Replica) keepRecords() (out []PersistedObject) {
 		actor := c.Dot.Actor.Bytes()
 		o := PersistedObject{Key: string(binary.BigEndian.AppendUint64(actor[:], c.Dot.Counter))}
 		if record, ok := c.Record(); ok {
-			o.Object = r.encodeRecord(c.Key, record, r.dependents.areAllowed && !mustBeWhole[c.Dot])
+			o.Object = r.encodeRecord(c.Key, record, r.storesPatches && !mustBeWhole[c.Dot])
 		}
 		out = append(out, o)
 	}

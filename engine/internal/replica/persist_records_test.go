@@ -28,7 +28,7 @@ func TestStoredRecordsSurviveEveryChangeOfTheirKey(t *testing.T) {
 			values[i] = []byte("too small to be a source")
 		}
 		put(t, r, "k", string(values[i]))
-		r.StoreDependentRecords()
+		r.StorePatches()
 		batch, _ := r.Keep()
 		objects["k"] = batch.Objects[0].Object
 		for _, o := range batch.Records {
@@ -76,7 +76,7 @@ func TestRecordThatDependsOnItsKeyIsRead(t *testing.T) {
 func TestStoredRecordMayDependOnASiblingOfAnotherNode(t *testing.T) {
 	a, b, doc := openThreeWay(1), openThreeWay(2), drawing.New(2000, 1)
 	a.BeginKeeping()
-	a.StoreDependentRecords()
+	a.StorePatches()
 	put(t, a, "k", string(doc))
 	put(t, b, "k", string(drawing.Move(doc, 0)))
 	send(t, b, a)

@@ -19,9 +19,9 @@ type Delta struct {
 
 	omitsMetadata, keepsNotes bool
 	// The rest is described in wire_patches.go.
-	allowsPatches, allowsPatchedNotes bool
-	expandedBytes                     int
-	missingSources                    []clock.Dot
+	allowsPatches  bool
+	expandedBytes  int
+	missingSources []clock.Dot
 }
 
 // Packed is one key's object, with its context stripped against Delta.Base.

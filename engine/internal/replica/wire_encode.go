@@ -60,7 +60,7 @@ func (d Delta) appendTo(b []byte, implied []clock.Dot) []byte {
 	e.uvarint(uint64(len(d.Objects)))
 	for _, p := range d.Objects {
 		e.sources = valueSources{version: p.source}
-		if d.allowsPatchedNotes && e.hasPatches {
+		if e.hasPatches {
 			e.sources.notes = p.notesSource
 		}
 		if e.object(p, d.Base); version != wireVersion {

@@ -18,12 +18,6 @@ const (
 	maxNotesBytes   = 16 << 10
 )
 
-// WithPatchedNotes returns the delta as it may be encoded for nodes that know the patches of notes.
-func (d Delta) WithPatchedNotes() Delta {
-	d.allowsPatchedNotes = true
-	return d
-}
-
 // WithNotes returns a delta that has the metadata with notes, despite WithoutAuthors.
 func (d Delta) WithNotes() Delta {
 	d.keepsNotes = true

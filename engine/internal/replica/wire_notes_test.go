@@ -22,7 +22,7 @@ func changeField(t *testing.T, r *replica.Replica, place uint64) []byte {
 	_, err := r.Write(replica.Write{Key: "k", Value: []byte{byte(place)}, Anew: true, Author: &merge.Metadata{User: "anna"}, Edit: &merge.Edit{Listed: listed}})
 	require.NoError(t, err)
 	d, _ := r.Drain(1 << 30)
-	return d.WithPatches().WithPatchedNotes().AppendBinary(nil)
+	return d.WithPatches().AppendBinary(nil)
 }
 
 func TestInheritedStampsAreNotSentAgain(t *testing.T) {

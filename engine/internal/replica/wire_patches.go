@@ -28,7 +28,7 @@ const (
 // maxExpandedBytes bounds the results of the patches in one delta. It is the size of the largest frame.
 const maxExpandedBytes = 64 << 20
 
-// WithPatches returns the delta as it may be encoded for nodes that know patches.
+// WithPatches returns the delta as it is encoded for peers, with patches where those are shorter.
 func (d Delta) WithPatches() Delta {
 	d.allowsPatches = true
 	return d

@@ -28,11 +28,11 @@ type Matcher interface{ MatchString(text string) bool }
 // Parse parses a pattern. An error names what is not supported.
 func Parse(text string) (*Pattern, error) {
 	if pairedBrackets.MatchString(text) && !bracketClass.MatchString(text) {
-		if p, err := parse(text, dialect{hasEmptyClasses: true, hasAllScripts: true}); err == nil {
+		if p, err := parse(text, dialect{hasEmptyClasses: true}); err == nil {
 			return p, nil
 		}
 	}
-	return parse(text, dialect{hasAllScripts: true})
+	return parse(text, dialect{})
 }
 
 func parse(text string, d dialect) (*Pattern, error) {
@@ -57,24 +57,6 @@ func explain(mistake *syntax.Error, text string) error {
 		return fmt.Errorf("%s: %.60s", mistake.Code, mistake.Expr)
 	}
 	return errors.New(mistake.Code.String()) // the user would not recognise the translation
-}
-
-// IsBeyondRE2 reports whether a text is a valid pattern here, but not in RE2.
-func IsBeyondRE2(text string) bool {
-	if isRE2(text) {
-		return false
-	}
-	_, err := Parse(text)
-	return err == nil
-}
-
-// IsBeyondLevel15 reports whether a text is a valid pattern here, but not in version 0.3.0.
-func IsBeyondLevel15(text string) bool {
-	if _, err := parse(text, dialect{}); err == nil {
-		return false
-	}
-	_, err := Parse(text)
-	return err == nil
 }
 
 func isRE2(text string) bool {

@@ -76,13 +76,6 @@ func TestEveryScriptHasItsCharacters(t *testing.T) {
 	}
 }
 
-func TestOnlyPatternsThatLevel15RefusesAreBeyondIt(t *testing.T) {
-	t.Parallel()
-	for pattern, want := range map[string]bool{`\p{sc=Latn}`: true, `\p{sc=Latin}`: false, `^[^]*[.!?]$`: false, `\p{sc=None}`: false} {
-		require.Equal(t, want, ecma.IsBeyondLevel15(pattern), pattern)
-	}
-}
-
 func TestErrorsNameWhatIsNotSupported(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ pattern, want, corrected string }{

@@ -39,11 +39,10 @@ var (
 	bracketClass = regexp.MustCompile(`(?:^|[^\\])\[(?:\]\[|\^\]\[\])`)
 )
 
-// dialect has what has been added since version 0.3.0.
+// dialect says how to read what ECMA-262 and RE2 read differently.
 type dialect struct {
 	// hasEmptyClasses lets [^] and [] be whole classes even where RE2 could read on, as in [^]*[.!?].
 	hasEmptyClasses bool
-	hasAllScripts   bool
 }
 
 // translator rewrites a pattern in the syntax of RE2. It copies what it does not know, for the parser to refuse.
@@ -110,7 +109,7 @@ func (t *translator) escape() string {
 		return literal(t.joinSurrogates(runeOf(t.taken)))
 	case t.takeMatch(controlEscape):
 		return literal(rune(t.taken[2] % 32))
-	case t.dialect.hasAllScripts && t.takeMatch(scriptEscape):
+	case t.takeMatch(scriptEscape):
 		return t.script(t.taken)
 	case t.takeMatch(propertyKind):
 		return t.taken[:len(`\p{`)]

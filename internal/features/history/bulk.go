@@ -64,7 +64,7 @@ func (s *Service) UndoAll(ctx context.Context, table string, asked kv.UndoQuery)
 	if u.table, err = s.engine.Table(ctx, table); err != nil {
 		return kv.UndoPage{}, err
 	}
-	if err := cmp.Or(checkSelection(asked), u.readCursor(), s.engine.CheckBulkUndo()); err != nil {
+	if err := cmp.Or(checkSelection(asked), u.readCursor()); err != nil {
 		return kv.UndoPage{}, err
 	}
 	if err := u.catchUp(ctx); err != nil {

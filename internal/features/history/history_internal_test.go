@@ -91,7 +91,6 @@ type testNode struct {
 	isDown   bool
 	gaps     uint64
 	errs     []error
-	levelErr error
 	undoErr  error
 	numUndos int
 }
@@ -134,8 +133,6 @@ func (n *testNode) Undo(context.Context, *Table, *Undo) (int, error) {
 }
 
 func (n *testNode) Erasures(_ *Table, since uint64) []erasure.Named { return n.w.marks[since:] }
-
-func (n *testNode) CheckBulkUndo() error { return n.levelErr }
 
 func (n *testNode) Stamper(context.Context, *Table, *Edit) Stamper { return nil }
 

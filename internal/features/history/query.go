@@ -158,8 +158,7 @@ func (s *Service) History(ctx context.Context, table, key string, asked kv.Histo
 	}
 	l := listing{cursor: cursor, edits: []kv.Edit{}}
 	if asked.Group {
-		// An older member would refuse the cursor of an interleaved row.
-		l.rows = newRows(cursor.only == 0 && s.engine.CheckBulkUndo() == nil)
+		l.rows = newRows(cursor.only == 0)
 	}
 	r, err := pageRequest(opList, key, l.start(), asked.Limit)
 	if err != nil {

@@ -103,13 +103,6 @@ func TestBulkUndoEndsWithItsRequest(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-func TestBulkUndoIsRefusedBesideAnOlderMember(t *testing.T) {
-	w := newWorld(t, 1)
-	w.nodes[0].levelErr = kv.ErrOldMembers
-	_, err := w.nodes[0].service.UndoAll(t.Context(), "", kv.UndoQuery{User: "app:ben", Since: w.table.Now})
-	require.ErrorIs(t, err, kv.ErrOldMembers)
-}
-
 // Ben's time to live ends on one side of a network split, after Anna has removed it on the other.
 func TestAnExpiryThatHasMissedAnEditIsNotCurrent(t *testing.T) {
 	k := &keyHistory{key: "k"}

@@ -60,18 +60,3 @@ func TestEachEditIsInOneRowWhateverThePagesAndAnUndoSelectsThatRow(t *testing.T)
 	}
 	require.Len(t, isInRow, numEdits)
 }
-
-func TestRowsDoNotInterleaveBesideAnOlderMember(t *testing.T) {
-	w := newWorld(t, 1)
-	w.nodes[0].levelErr = kv.ErrUnsupported
-	w.typeTogether("page", 50)
-	numEdits := 0
-	for _, row := range w.nodes[0].list("page", kv.HistoryQuery{Group: true, Limit: 2}) {
-		numEdits++
-		if row.Group != nil {
-			require.False(t, row.Group.Interleaved)
-			numEdits += row.Group.Count - 1
-		}
-	}
-	require.Equal(t, 50, numEdits)
-}

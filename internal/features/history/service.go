@@ -43,8 +43,6 @@ type Engine interface {
 	IsAbsent(ctx context.Context, t *Table, key string) bool
 	// Erasures returns the marks that a table has gained since State.Erasures had some value.
 	Erasures(t *Table, since uint64) []erasure.Named
-	// CheckBulkUndo fails while a member would not recognize a bulk undo, and so could undo its edits again.
-	CheckBulkUndo() error
 	// Stamper returns nil if the table's edits get no field stamps. The errors of its handlers name the edit being undone.
 	Stamper(ctx context.Context, t *Table, undone *Edit) Stamper
 	// Undo makes the write of an undo.

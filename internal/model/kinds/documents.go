@@ -6,11 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
-	"github.com/kvnode/kvnode/internal/base/ecma"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -31,45 +29,6 @@ func WithPreset(o kv.TableOptions) kv.TableOptions {
 		o.Schema = cmp.Or(o.Schema, kv.AnyJSON)
 	}
 	return o
-}
-
-// Schemas returns the feature level of the options Schema and Documents.
-func Schemas() Requirement { return Requirement{14, "--schema or --documents"} }
-
-// patternRequirements returns the feature levels of the patterns in a schema that earlier versions cannot compile.
-func patternRequirements(schema string) (all []Requirement) {
-	var root any
-	_ = json.Unmarshal([]byte(schema), &root) // it continues after a number that is too large
-	patterns := appendPatterns(nil, root)
-	if slices.ContainsFunc(patterns, ecma.IsBeyondRE2) {
-		all = append(all, Requirement{15, `a schema whose patterns are not RE2, as with lookaheads or \u`})
-	}
-	if slices.ContainsFunc(patterns, ecma.IsBeyondLevel15) {
-		all = append(all, Requirement{16, `a schema whose patterns name scripts such as \p{sc=Latn}`})
-	}
-	return all
-}
-
-// appendPatterns looks into every object, because $ref can make any of them a subschema.
-func appendPatterns(patterns []string, value any) []string {
-	switch v := value.(type) {
-	case []any:
-		for _, element := range v {
-			patterns = appendPatterns(patterns, element)
-		}
-	case map[string]any:
-		if pattern, ok := v["pattern"].(string); ok {
-			patterns = append(patterns, pattern)
-		}
-		byPattern, _ := v["patternProperties"].(map[string]any)
-		for pattern := range byPattern {
-			patterns = append(patterns, pattern)
-		}
-		for _, member := range v {
-			patterns = appendPatterns(patterns, member)
-		}
-	}
-	return patterns
 }
 
 // AcceptsExisting reports whether the creation of a table, which has ended with err, succeeds with the table that
@@ -113,3 +72,9 @@ func withoutDocuments(kind string, others []exclusion) []exclusion {
 		{option: "history", except: string(kv.NoTTL), text: kind + " table cannot have a history" + advice},
 	}, others...)
 }
+
+// Requirement names a feature in errors.
+type Requirement struct{ Feature string }
+
+// Schemas returns the feature of the options Schema and Documents.
+func Schemas() Requirement { return Requirement{"--schema or --documents"} }

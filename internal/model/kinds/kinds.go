@@ -115,24 +115,6 @@ func (k Kind) BackupFormat() int { return rows[k].backupFormat }
 // table that has the name afterwards is of the kind with the higher number.
 func (k Kind) Precedence() int { return rows[k].precedence }
 
-// Requirement is a feature level that all members must have. Feature names what needs it, in errors.
-type Requirement struct {
-	Level   kv.Release
-	Feature string
-}
-
-// Requirements returns the feature levels that a table's options need, if version 0.1.0 lacks them. The
-// options must be without defaults; see [WithoutDefaults].
-func Requirements(o kv.TableOptions) []Requirement {
-	var all []Requirement
-	for _, option := range Options() {
-		if option.needs.Level != 0 && option.IsSet(o) {
-			all = append(all, option.needs)
-		}
-	}
-	return append(all, patternRequirements(o.Schema)...)
-}
-
 // IsCache reports whether a table evicts keys, or is a Redis table with a time to live. The options must
 // be without defaults.
 func IsCache(o kv.TableOptions) bool { return o.Evict != "" || o.Type == kv.Redis && o.TTL != "" }

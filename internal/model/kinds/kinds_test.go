@@ -70,12 +70,6 @@ func TestRefusalNamesTheTableAndGivesAdvice(t *testing.T) {
 	require.NoError(t, kinds.Sharded.Refuse(kinds.Shards, "t"))
 }
 
-func TestOnlyOptionsAfterTheOldestReleaseHaveRequirements(t *testing.T) {
-	t.Parallel()
-	require.Equal(t, []kinds.Requirement{kinds.Schemas()}, kinds.Requirements(kv.TableOptions{Schema: "{}", TTL: "1h"}))
-	require.Empty(t, kinds.Requirements(kv.TableOptions{Local: true, Ack: kv.AckOne}))
-}
-
 func TestEveryFieldOfTheOptionsIsDeclared(t *testing.T) {
 	t.Parallel()
 	fields := reflect.TypeFor[kv.TableOptions]()

@@ -40,8 +40,7 @@ type Option struct {
 	// check returns kv.ErrBadOption if the option has an invalid value. It is called only if that is set.
 	check func(kv.TableOptions) error
 	// show replaces the text for people.
-	show  func(kv.TableOptions) string
-	needs Requirement
+	show func(kv.TableOptions) string
 }
 
 // Options returns the declarations of all table options. Do not change them.
@@ -108,13 +107,13 @@ var options = []Option{
 	{
 		Name: "schema", field: text(func(o *kv.TableOptions) *string { return &o.Schema }), IsAlterable: true,
 		Usage:       "JSON `SCHEMA` that values must match: a file (- for standard input), the JSON itself, true (any JSON) or none",
-		DefaultText: kv.NoSchema, implied: kv.NoSchema, isRare: true, needs: Schemas(),
+		DefaultText: kv.NoSchema, implied: kv.NoSchema, isRare: true,
 	},
 	{
 		Name: "history", field: text(func(o *kv.TableOptions) *kv.TTL { return &o.History }), IsAlterable: true,
 		Usage: "keep each edit for a `DURATION` such as 30d, to list and undo it; none removes what was kept. It needs a three-way " +
 			"table on disk with visible deletes, as --documents creates",
-		DefaultText: string(kv.NoTTL), implied: string(kv.NoTTL), isRare: true, needs: Requirement{15, "--history"},
+		DefaultText: string(kv.NoTTL), implied: string(kv.NoTTL), isRare: true,
 		check: checkHistory,
 	},
 	{

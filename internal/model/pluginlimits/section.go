@@ -1,19 +1,14 @@
 package pluginlimits
 
 import (
-	"encoding/binary"
 	"encoding/json"
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/base/format/wasmsection"
 )
 
-const (
-	// sectionName is that of the custom section, which has a Declared in JSON.
-	sectionName = "kvnode.limits"
-	// maxOldSegments is the most data segments that versions up to 0.3.0 load.
-	maxOldSegments = 1 << 16
-)
+// sectionName is that of the custom section, which has a Declared in JSON.
+const sectionName = "kvnode.limits"
 
 // Of returns what a module declares. Like any custom section, one that is malformed is ignored.
 func Of(module []byte) Declared {
@@ -39,15 +34,4 @@ func (d Declared) Embed(module []byte) []byte {
 	}
 	text, _ := json.Marshal(d) // numbers and strings always encode
 	return wasmsection.AppendCustom(module, sectionName, text)
-}
-
-// ExceedsOldSegments reports whether versions up to 0.3.0 refuse a module for its number of data segments.
-func ExceedsOldSegments(module []byte) bool {
-	for s := range wasmsection.All(module) {
-		if s.ID == wasmsection.Data {
-			count, _ := binary.Uvarint(s.Content)
-			return count > maxOldSegments
-		}
-	}
-	return false
 }

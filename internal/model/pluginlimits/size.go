@@ -1,7 +1,6 @@
 package pluginlimits
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/kvnode/kvnode/internal/base/reword"
@@ -42,13 +41,3 @@ func Oversize(largest, total, maxBytes int) string {
 	}
 	return ""
 }
-
-type keepTrapsKey struct{}
-
-// KeepTraps returns a context in which a trap on oversize input stays a trap, as it does in versions up to 0.3.0.
-func KeepTraps(ctx context.Context) context.Context {
-	return context.WithValue(ctx, keepTrapsKey{}, true)
-}
-
-// KeepsTraps reports whether the context comes from KeepTraps.
-func KeepsTraps(ctx context.Context) bool { return ctx.Value(keepTrapsKey{}) != nil }

@@ -3,13 +3,11 @@ package handlers_test
 import (
 	"context"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/dev/plugintest"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
@@ -25,7 +23,7 @@ type rig struct {
 	host *plugins.Host
 }
 
-func withRig(t *testing.T, level kv.Release, test func(*testing.T, rig)) {
+func withRig(t *testing.T, test func(*testing.T, rig)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		host, err := plugins.NewHost(plugins.Config{})
@@ -33,7 +31,7 @@ func withRig(t *testing.T, level kv.Release, test func(*testing.T, rig)) {
 		t.Cleanup(func() { require.NoError(t, host.Close(context.Background())) })
 		c := enginetest.NewCluster(t, 1)
 		c.UseResolver(handlers.Resolver{Host: host})
-		n := c.Start("a", func(cfg *engine.Config) { cfg.Release = level })
+		n := c.Start("a")
 		require.NoError(t, n.AwaitReady(t.Context()))
 		_, err = n.CreateTable(t.Context(), "t", kv.TableOptions{})
 		require.NoError(t, err)
@@ -66,7 +64,7 @@ func (r rig) get() kv.Entry {
 }
 
 func TestLimitsTravelToTheNextVersion(t *testing.T) {
-	withRig(t, engine.LatestRelease, func(t *testing.T, r rig) {
+	withRig(t, func(t *testing.T, r rig) {
 		t.Helper()
 		for _, step := range []struct {
 			what                  string
@@ -97,7 +95,7 @@ func TestClientsKnowTheDefaultLimits(t *testing.T) {
 }
 
 func TestTheActiveModulesLimitsCountWhileANewerOneWaits(t *testing.T) {
-	withRig(t, engine.LatestRelease, func(t *testing.T, r rig) {
+	withRig(t, func(t *testing.T, r rig) {
 		t.Helper()
 		r.activate(1001, pluginlimits.Limits{}, kv.Limits{})
 		waiting, err := r.node.InstallPlugin(t.Context(), "t", plugintest.Module(t, "greedy"), kv.Limits{})
@@ -111,7 +109,7 @@ func TestTheActiveModulesLimitsCountWhileANewerOneWaits(t *testing.T) {
 }
 
 func TestAWriteAboveTheLargestValueIsRefusedUnlessTheKeyDoesNotGrow(t *testing.T) {
-	withRig(t, engine.LatestRelease, func(t *testing.T, r rig) {
+	withRig(t, func(t *testing.T, r rig) {
 		t.Helper()
 		set := func(key string, bytes int) error { return r.node.Set(t.Context(), "t", key, make([]byte, bytes)) }
 		require.NoError(t, set("old", 5000))
@@ -130,7 +128,7 @@ func TestAWriteAboveTheLargestValueIsRefusedUnlessTheKeyDoesNotGrow(t *testing.T
 
 func TestOversizeInputIsMergedOrFailsWithoutATrap(t *testing.T) {
 	for _, siblings := range []struct{ count, bytes int }{{2, 5000}, {10, 1000}} {
-		withRig(t, engine.LatestRelease, func(t *testing.T, r rig) {
+		withRig(t, func(t *testing.T, r rig) {
 			t.Helper()
 			require.NoError(t, r.putSiblings(siblings.count, siblings.bytes))
 			r.activate(1000, pluginlimits.Limits{Fuel: 30_000, FuelPerByte: 1}, kv.Limits{})
@@ -142,28 +140,17 @@ func TestOversizeInputIsMergedOrFailsWithoutATrap(t *testing.T) {
 	}
 }
 
-func TestATrapStaysATrapWithinTheSizeOrWithOlderMembers(t *testing.T) {
-	for level, maxValue := range map[kv.Release]int{15: 1000, engine.LatestRelease: 5000} {
-		withRig(t, level, func(t *testing.T, r rig) {
-			t.Helper()
-			require.NoError(t, r.putSiblings(2, 5000))
-			r.activate(maxValue, pluginlimits.Limits{Fuel: 30_000, FuelPerByte: 1}, kv.Limits{})
-			require.Equal(t, kv.Quarantined, r.get().State)
-		})
-	}
-}
-
-func TestAModuleThatOlderMembersCannotLoadWaitsForThem(t *testing.T) {
-	withRig(t, 15, func(t *testing.T, r rig) {
+func TestATrapStaysATrapWithinTheSize(t *testing.T) {
+	withRig(t, func(t *testing.T, r rig) {
 		t.Helper()
-		module := "\x00asm\x01\x00\x00\x00\x0b\x85\x80\x08\x81\x80\x04" + strings.Repeat("\x01\x00", 1<<16+1)
-		_, err := r.node.InstallPlugin(t.Context(), "t", []byte(module), kv.Limits{})
-		require.ErrorIs(t, err, kv.ErrOldMembers)
+		require.NoError(t, r.putSiblings(2, 5000))
+		r.activate(5000, pluginlimits.Limits{Fuel: 30_000, FuelPerByte: 1}, kv.Limits{})
+		require.Equal(t, kv.Quarantined, r.get().State)
 	})
 }
 
 func TestCallsNearALimitAreReportedUntilItIsRaised(t *testing.T) {
-	withRig(t, engine.LatestRelease, func(t *testing.T, r rig) {
+	withRig(t, func(t *testing.T, r rig) {
 		t.Helper()
 		near := func() []kv.NearLimit {
 			require.Equal(t, kv.Resolved, r.get().State)

@@ -44,11 +44,11 @@ func trafficOf(c *enginetest.Cluster, work func()) uint64 {
 }
 
 // resumeAfterRestart returns the traffic between the nodes when a device resumes at one that has lost its change log.
-func resumeAfterRestart(t *testing.T, peer kv.Release, strangersKeys int) (bytes uint64) {
+func resumeAfterRestart(t *testing.T, strangersKeys int) (bytes uint64) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		b := c.Start("b", func(cfg *engine.Config) { cfg.Release = peer })
+		b := c.Start("b")
 		require.NoError(t, b.AwaitReady(t.Context()))
 		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
 		create(t, b, kv.TableOptions{})
@@ -86,11 +86,9 @@ func resumeAfterRestart(t *testing.T, peer kv.Release, strangersKeys int) (bytes
 }
 
 func TestResumingAfterARestartFetchesNoKeysOfAStranger(t *testing.T) {
-	alone, beside := resumeAfterRestart(t, engine.LatestRelease, 0), resumeAfterRestart(t, engine.LatestRelease, 5000)
-	older := resumeAfterRestart(t, 14, 5000)
-	t.Logf("%d bytes alone, %d beside a stranger, and %d from a peer of version 0.2.0", alone, beside, older)
+	alone, beside := resumeAfterRestart(t, 0), resumeAfterRestart(t, 5000)
+	t.Logf("%d bytes alone, and %d beside a stranger", alone, beside)
 	require.LessOrEqual(t, beside, 2*alone)
-	require.Greater(t, older, 100*alone, "an older peer is not asked by prefixes")
 }
 
 func TestConcurrentCatchUpsShareTheirMessagesAndWaitForNoTick(t *testing.T) {

@@ -59,15 +59,15 @@ func (c Cluster) adviseOnSplit() {
 			h.Problems[i] = adviceOnLoss.ReplaceAllString(h.Problems[i], "")
 		}
 		if refused := h.refusedAmong(running); len(refused) > 0 {
-			h.addProblem(Degraded, "refuses the members that are older than 0.1.0 ("+strings.Join(refused, ", ")+"): upgrade them")
+			h.addProblem(Degraded, "refuses the members that are older than 0.4.0 ("+strings.Join(refused, ", ")+"): upgrade them")
 			continue
 		}
 		h.waitFor("is cut off from running nodes (" + strings.Join(running, ", ") + "): if that lasts, repair the network between them")
 	}
 }
 
-// Nodes from refusingLevel on refuse the members below oldestLevel, which is that of version 0.1.0.
-const oldestLevel, refusingLevel kv.Release = 13, 15
+// Nodes from refusingLevel on refuse the members below oldestLevel, which is that of version 0.4.0.
+const oldestLevel, refusingLevel kv.Release = 16, 17
 
 // refusedAmong returns those of the named members that are too old for h.
 func (h *Member) refusedAmong(names []string) (refused []string) {

@@ -60,12 +60,12 @@ func TestRefusedMemberIsNotMistakenForANetworkSplit(t *testing.T) {
 	t.Parallel()
 	report := func(self kv.Member) (health.Report, error) {
 		return health.Report{Status: kv.Status{Name: self.Name, Ready: true, Members: []kv.Member{
-			{Name: "a", HTTP: "a", Self: self.Name == "a", Connected: true, Release: 15},
-			{Name: "old", HTTP: "old", Self: self.Name == "old", Connected: self.Name == "old", Release: 12},
+			{Name: "a", HTTP: "a", Self: self.Name == "a", Connected: true, Release: 17},
+			{Name: "old", HTTP: "old", Self: self.Name == "old", Connected: self.Name == "old", Release: 15},
 		}}}, nil
 	}
 	first, _ := report(kv.Member{Name: "a"})
 	problems := problemsOf(health.Check(first, report))
-	require.Contains(t, problems, "older than 0.1.0 (old): upgrade them")
+	require.Contains(t, problems, "older than 0.4.0 (old): upgrade them")
 	require.NotContains(t, problems, "repair the network")
 }
