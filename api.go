@@ -533,3 +533,63 @@ type MemoryStatus = kv.MemoryStatus
 
 // ScratchStatus describes the values that a node has moved out of memory.
 type ScratchStatus = kv.ScratchStatus
+
+// Types for backup and restore.
+type (
+	// BackupOption is an option of [Node.Backup].
+	BackupOption = kv.BackupOption
+	// RestoreOption is an option of [Node.Restore].
+	RestoreOption = kv.RestoreOption
+	// RestoreMode says what a restore does with tables that already have data.
+	RestoreMode = kv.RestoreMode
+	// Restored is the result of a restore.
+	Restored = kv.Restored
+	// RestoredTable is the result of a restore for one table.
+	RestoredTable = kv.RestoredTable
+)
+
+// The modes of a restore.
+const (
+	RestoreEmpty   = kv.RestoreEmpty
+	RestoreMerge   = kv.RestoreMerge
+	RestoreReplace = kv.RestoreReplace
+)
+
+// BackupTables limits a backup to the named tables; see [kv.BackupTables].
+func BackupTables(names ...string) BackupOption { return kv.BackupTables(names...) }
+
+// BackupWait bounds how long the node may take to catch up with the other members before the backup.
+func BackupWait(d time.Duration) BackupOption { return kv.BackupWait(d) }
+
+// RestoreTables limits a restore to the named tables; see [kv.RestoreTables].
+func RestoreTables(names ...string) RestoreOption { return kv.RestoreTables(names...) }
+
+// RestoreAs says what a restore does with tables that already have data.
+func RestoreAs(mode RestoreMode) RestoreOption { return kv.RestoreAs(mode) }
+
+// RestoreStorage sets the storage of the tables that a restore creates; see [kv.RestoreStorage].
+func RestoreStorage(where Storage) RestoreOption { return kv.RestoreStorage(where) }
+
+// RestoreOldMembers lets RestoreReplace take the members of spaces back too; see [kv.RestoreOldMembers].
+func RestoreOldMembers() RestoreOption { return kv.RestoreOldMembers() }
+
+// Types of content tables.
+type (
+	// Content is the hash, the size and the media type of a value.
+	Content = kv.Content
+	// ContentStatus describes the chunk store of one node.
+	ContentStatus = kv.ContentStatus
+	// ContentCheck is the result of [Node.CheckContent].
+	ContentCheck = kv.ContentCheck
+	// KeyCopies is a key that lacks copies.
+	KeyCopies = kv.KeyCopies
+)
+
+// Errors of content tables; see package kv.
+var (
+	ErrContentUnavailable = kv.ErrContentUnavailable
+	ErrContentLost        = kv.ErrContentLost
+)
+
+// WithContentType stores a media type with a value of a content table; see [kv.WithContentType].
+func WithContentType(mediaType string) WriteOption { return kv.WithContentType(mediaType) }

@@ -86,6 +86,5 @@
 //     share. The common ones have aliases here.
 //   - [github.com/kvnode/kvnode/plugins/sdk] is for writing conflict handlers in Go.
 //
-// The module's other packages are the implementation. Their exported names keep working from
-// release to release, but they are not designed for use by programs.
+// The module's other packages are the implementation. They may change in any release.
 package kvnode

@@ -2,12 +2,16 @@ package kvnode
 
 import (
 	"context"
+	"log/slog"
 
+	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/sharddelay"
 	"github.com/kvnode/kvnode/internal/model/recentsaves"
 	"github.com/kvnode/kvnode/internal/node"
 	"github.com/kvnode/kvnode/internal/node/datadir"
 	"github.com/kvnode/kvnode/internal/node/metrics"
+	"github.com/kvnode/kvnode/internal/node/replica"
+	"github.com/kvnode/kvnode/internal/strong/tables"
 )
 
 // Errors of Open and Wait.
@@ -112,3 +116,95 @@ func (n *Node) RouteAddr() string { return partsOf(n).RouteAddr() }
 // ListenAddr returns the address on which the node accepts routes, or "" with an external NATS. It
 // differs from RouteAddr if Config.Advertise is set.
 func (n *Node) ListenAddr() string { return partsOf(n).ListenAddr() }
+
+// Event is something that happened in a node and that an operator may want to know; see Config.Events.
+type Event struct {
+	Kind EventKind
+	// Table, Key and Peer are empty unless the event concerns one.
+	Table, Key, Peer string
+	Err              error
+	// Attrs holds further details.
+	Attrs []slog.Attr
+}
+
+// EventKind says what happened. Its text is the message in the node's log.
+type EventKind string
+
+// The kinds of events.
+const (
+	EventMemberUp             = EventKind(engine.EventMemberUp)
+	EventMemberDown           = EventKind(engine.EventMemberDown)
+	EventLinksMissing         = EventKind(engine.EventLinksMissing)
+	EventNotAtomic            = EventKind(engine.EventNotAtomic)
+	EventForgotten            = EventKind(engine.EventForgotten)
+	EventReady                = EventKind(engine.EventReady)
+	EventRelease              = EventKind(engine.EventRelease)
+	EventOptionsDiffer        = EventKind(engine.EventOptionsDiffer)
+	EventTableDropped         = EventKind(engine.EventTableDropped)
+	EventConflict             = EventKind(engine.EventConflict)
+	EventResolved             = EventKind(engine.EventResolved)
+	EventUnresolved           = EventKind(engine.EventUnresolved)
+	EventOverlaps             = EventKind(engine.EventOverlaps)
+	EventTrap                 = EventKind(engine.EventTrap)
+	EventRestart              = EventKind(engine.EventRestart)
+	EventHandlerActive        = EventKind(engine.EventHandlerActive)
+	EventImpure               = EventKind(engine.EventImpure)
+	EventHandlerDisabled      = EventKind(engine.EventHandlerDisabled)
+	EventShadowed             = EventKind(engine.EventShadowed)
+	EventHandlerStopped       = EventKind(engine.EventHandlerStopped)
+	EventBehind               = EventKind(engine.EventBehind)
+	EventRepaired             = EventKind(engine.EventRepaired)
+	EventAlarm                = EventKind(engine.EventAlarm)
+	EventNameTaken            = EventKind(engine.EventNameTaken)
+	EventClosed               = EventKind(engine.EventClosed)
+	EventRetired              = EventKind(engine.EventRetired)
+	EventRestored             = EventKind(engine.EventRestored)
+	EventHistoryReleased      = EventKind(engine.EventHistoryReleased)
+	EventWritesReplayed       = EventKind(engine.EventWritesReplayed)
+	EventError                = EventKind(engine.EventError)
+	EventCorrupt              = EventKind(engine.EventCorrupt)
+	EventDiverged             = EventKind(engine.EventDiverged)
+	EventCorruptionRepaired   = EventKind(engine.EventCorruptionRepaired)
+	EventDisputed             = EventKind(engine.EventDisputed)
+	EventCorruptionUnrepaired = EventKind(engine.EventCorruptionUnrepaired)
+)
+
+// The events of a node's own life. They alternate, since a restart in place causes both.
+const (
+	// EventStarted means that the node runs. EventReady, which may come first, says that it has caught
+	// up with its peers.
+	EventStarted = EventKind(node.EventStarted)
+	// EventStopping means that the node is about to stop or to restart.
+	EventStopping = EventKind(node.EventStopping)
+)
+
+// The events of sharded tables. Only the node that makes a change reports it. The attribute "detail"
+// names the shard and the cause.
+const (
+	EventShardSplit  EventKind = "shard split"
+	EventShardMerged EventKind = "shard merged"
+	EventShardMoving EventKind = "shard moving"
+)
+
+// eventsTo passes the events of the parts to a program's function.
+func eventsTo(report func(Event)) func(engine.Event) {
+	return func(e engine.Event) {
+		report(Event{Kind: EventKind(e.Kind), Table: e.Table, Key: e.Key, Peer: e.Peer, Err: e.Err, Attrs: e.Attrs})
+	}
+}
+
+// Node, Replica and Tx hold their parts as values of type any, which keeps the builds of their users short.
+//
+// In every package that mentions a type, Go compiles the methods of all generic types that it reaches, even through
+// unexported fields and the signatures of unexported methods. For the parts, those are thousands. So whatever names
+// a part in its signature is a function, not a method. A method that is inlined into the user's package would
+// bring those types along, so neither the accessors nor the shortest methods are. internal/dev/scripts/compiled.sh checks the result.
+
+//go:noinline
+func partsOf(n *Node) *node.Node { return n.parts.(*node.Node) }
+
+//go:noinline
+func innerOf(tx *Tx) *tables.Tx { return tx.inner.(*tables.Tx) }
+
+//go:noinline
+func processOf(r *Replica) *replica.Process { return r.process.(*replica.Process) }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/base/certs"
 	"github.com/kvnode/kvnode/internal/features/content"
 	"github.com/kvnode/kvnode/internal/features/content/source"
 	"github.com/kvnode/kvnode/internal/features/journal"
@@ -43,8 +44,8 @@ func partsConfig(n *Node) node.Config {
 	return node.Config{
 		Name: c.Name, Cluster: c.Cluster, DataDir: c.DataDir, CacheDir: c.CacheDir, MaxMemory: c.MaxMemory,
 		ForgetOnLeave: c.ForgetOnLeave, LeaveTimeout: c.LeaveTimeout, BootstrapExpect: c.BootstrapExpect, Insecure: c.Insecure,
-		Logger: c.Logger, Events: c.Events, Metrics: c.Metrics, WrapBus: c.WrapBus,
-		HTTPAddr: c.HTTP, HTTP: serverConfig(c, httpStore{n}), RESPAddr: c.RESP, RESPAdvertise: c.RESPAdvertise, RedisStore: n, Eraser: n,
+		Logger: c.Logger, Events: eventsTo(c.Events), Metrics: c.Metrics, WrapBus: c.WrapBus,
+		HTTPAddr: c.HTTP, HTTP: serverConfig(c, httpStore{n}), RESPAddr: c.RESP, RESPAdvertise: c.RESPAdvertise, RedisStore: n,
 		Files: c.securityFiles(), ContentKeyFile: c.Content.KeyFile,
 		Bus: bus.Config{
 			Name: c.Name, Cluster: c.Cluster, Route: c.Route, Advertise: c.Advertise, Join: c.Join, URL: c.NATSURL,
@@ -100,7 +101,7 @@ func (c Config) placement() (p source.Placement) {
 func (c Config) securityFiles() security.Files {
 	return security.Files{
 		Users: c.UsersFile, ClusterSecret: c.ClusterSecretFile, NATSCredentials: c.NATSCredentialsFile,
-		HTTP: c.TLS, Route: c.RouteTLS, NATS: c.NATSTLS,
+		HTTP: certs.Files(c.TLS), Route: certs.Files(c.RouteTLS), NATS: certs.Files(c.NATSTLS),
 	}
 }
 
@@ -192,7 +193,7 @@ func processConfig(r *Replica) replica.Config {
 		Prefixes:    c.Prefixes,
 		DiskReserve: c.DiskReserve,
 		HTTPAddr:    c.HTTP, HTTP: serverConfig(c.shared(), replicaStore{r}),
-		Files: security.Files{Users: c.UsersFile, HTTP: c.TLS, Follow: c.FollowTLS},
+		Files: security.Files{Users: c.UsersFile, HTTP: certs.Files(c.TLS), Follow: certs.Files(c.FollowTLS)},
 	}
 }
 

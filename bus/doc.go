@@ -43,6 +43,8 @@
 //     settings in a running cluster.
 //   - reporter.go: the OnLoss and OnError callbacks, and parsing of the server's log.
 //   - memory.go, links.go: fault injection, in process and on real connections.
+//
+// This package is part of the implementation, and may change in any release.
 package bus
 
 // Design decisions.

@@ -14,6 +14,8 @@
 //
 // To add a command, declare it in the package of its noun, with two examples, which the tests run.
 // A new top-level command also needs a place in topics.
+//
+// This package is part of the implementation, and may change in any release.
 package cli
 
 import (

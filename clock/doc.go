@@ -16,6 +16,8 @@
 //
 // These are plain values that depend only on the standard library. None of them has a lock, so a
 // value must not be read while another goroutine modifies it.
+//
+// This package is part of the implementation, and may change in any release.
 package clock
 
 // Design decisions.

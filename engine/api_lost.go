@@ -124,11 +124,11 @@ func (sh *sharedState) recoveryID(t *table, entry *lost.Entry) merge.ID {
 }
 
 // identifyRecovery completes a write that recovers a lost entry, and leaves any other as it is.
-func (sh *sharedState) identifyRecovery(ctx context.Context, t *table, w *replica.Write, o kv.WriteOptions) {
+func (sh *sharedState) identifyRecovery(t *table, w *replica.Write, o kv.WriteOptions) {
 	if !o.Unchanged && o.Exists == nil {
 		return
 	}
-	entry := lost.RecoveredIn(ctx)
+	entry, _ := o.Internal.Recovers.(*lost.Entry)
 	if entry == nil {
 		return
 	}

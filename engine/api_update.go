@@ -151,7 +151,7 @@ func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operati
 		return out, errors.Is(err, errKeyChanged), err
 	}
 	w.Key, w.If = key, read.unchanged
-	if err := e.checkUpdate(ctx, requestOf(ctx, t, op.Level), &read.entry, &w); err != nil {
+	if err := e.checkUpdate(ctx, op.request(ctx, t), &read.entry, &w); err != nil {
 		return out, false, err
 	}
 	if t.isPerSite() {

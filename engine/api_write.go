@@ -37,7 +37,7 @@ func (e *Engine) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.
 		}
 		ws = append(ws, w)
 	}
-	o := e.gather(opts)
+	o := kv.GatherOptions(opts...)
 	if len(ws) == 1 && o.Context != "" && caller.SaveOf(ctx) != caller.NoSave {
 		if err := validWrites(ws, o); err != nil {
 			return kv.Written{}, err
@@ -50,28 +50,12 @@ func (e *Engine) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.
 // Delete removes keys and returns their previous entries. Deleting an absent key is not an error.
 // Options and errors are those of Put.
 func (e *Engine) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
-	ws := make([]replica.Write, len(keys))
+	ws, o := make([]replica.Write, len(keys)), kv.GatherOptions(opts...)
+	o.Internal.IsErasure = o.Internal.IsErasure || caller.IsErasure(ctx)
 	for i, key := range keys {
-		ws[i] = replica.Write{Key: key, Delete: true}
+		ws[i] = replica.Write{Key: key, Delete: true, IsErasure: o.Internal.IsErasure}
 	}
-	return e.write(ctx, table, ws, nil, e.gather(opts))
-}
-
-// gather is GatherOptions without an allocation.
-func (e *Engine) gather(opts []kv.WriteOption) (out kv.WriteOptions) {
-	if len(opts) == 0 {
-		return out
-	}
-	o, _ := e.writeOptions.Get().(*kv.WriteOptions)
-	if o == nil {
-		o = new(kv.WriteOptions)
-	}
-	for _, opt := range opts {
-		opt(o)
-	}
-	out, *o = *o, kv.WriteOptions{}
-	e.writeOptions.Put(o)
-	return out
+	return e.write(ctx, table, ws, nil, o)
 }
 
 // write implements Put and Delete. For a put, kvs are the arguments from which ws were built.
@@ -99,14 +83,14 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	if err := e.useContext(t, &ws[0], o); err != nil {
 		return kv.Written{}, err
 	}
-	e.shared.identifyRecovery(ctx, t, &ws[0], o)
+	e.shared.identifyRecovery(t, &ws[0], o)
 	if err := e.mergeCheckedImports(ctx, t, ws); err != nil {
 		return kv.Written{}, err
 	}
 	var out kv.Written
 	switch invalid := e.checkWrites(ctx, t, ws, o.Base); {
 	case mayMergeIntoValid(t, &ws[0], invalid):
-		r := requestOf(ctx, t, op.Level)
+		r := op.request(ctx, t)
 		r.violation = invalid
 		out, err = e.writeHere(ctx, r, ws)
 	case invalid != nil:
@@ -163,9 +147,9 @@ func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op o
 		if err := e.shared.checkLevel(t, ws, level); err != nil { // a node that is cut off would wait for the home in vain
 			return kv.Written{}, err
 		}
-		switch r := requestOf(ctx, t, level); {
+		switch r := op.request(ctx, t); {
 		case op.Lease != 0: // the write of an update has been checked
-		case r.isChecked(ctx):
+		case r.isChecked():
 			return e.updateChecked(ctx, t, ws, op)
 		default:
 			e.showToShadow(ctx, r, ws)
@@ -175,7 +159,7 @@ func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op o
 		}
 		return e.writeAtHome(ctx, t, ws, op)
 	}
-	return e.writeHere(ctx, requestOf(ctx, t, level), ws)
+	return e.writeHere(ctx, op.request(ctx, t), ws)
 }
 
 // writeHere is writeTo for writes that this node decides itself.
@@ -323,7 +307,7 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 	if err := checkValue(key, value); err != nil {
 		return err
 	}
-	o, ws := e.gather(opts), []replica.Write{{Key: key, Value: value}}
+	o, ws := kv.GatherOptions(opts...), []replica.Write{{Key: key, Value: value}}
 	t, err := e.writable(ctx, table, ws, o)
 	if err != nil {
 		return err

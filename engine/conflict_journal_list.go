@@ -40,7 +40,7 @@ func (e *Engine) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.
 			return nil, err
 		}
 	}
-	return e.shared.listedFor(o, caller.JournalFilterOf(ctx))
+	return e.shared.listedFor(o, o.Internal.Filter)
 }
 
 // listed returns the journal entries that o selects, newest first, with their current state. It ignores
@@ -64,7 +64,7 @@ func (sh *sharedState) listedFor(o kv.JournalOptions, filter caller.JournalFilte
 		limit = min(limit, o.Limit)
 	}
 	for h := range sh.heads(start, func(h journallog.Head) bool {
-		return sh.isSelected(h, o) && (filter == nil || filter(h.Table, h.Key, h.ID))
+		return sh.isSelected(h, o) && (filter == nil || filter.Includes(h.Table, h.Key, h.ID))
 	}) {
 		entry, ok := sh.entryWithin(h.ID, o.Brief, &room)
 		if ok && (entry.Open || !o.Open) {
@@ -165,7 +165,7 @@ func mergeHeads(some []journallog.Head, others iter.Seq[journallog.Head], yield 
 func (sh *sharedState) findHead(prefix string, filter caller.JournalFilter) (journallog.Head, error) {
 	var found []journallog.Head
 	isWanted := func(h journallog.Head) bool {
-		return strings.HasPrefix(h.ID, prefix) && (filter == nil || filter(h.Table, h.Key, h.ID))
+		return strings.HasPrefix(h.ID, prefix) && (filter == nil || filter.Includes(h.Table, h.Key, h.ID))
 	}
 	switch h, ok := sh.journal.head(prefix); {
 	case ok && isWanted(h):

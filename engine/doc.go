@@ -59,6 +59,8 @@
 //   - retire.go, retire_*.go: removing dead actors from the clocks.
 //   - audit.go, audit_investigate.go: detecting and repairing corruption.
 //   - watch.go, watch_resume.go: change feeds.
+//
+// This package is part of the implementation, and may change in any release.
 package engine
 
 // Design decisions.

@@ -11,7 +11,6 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
-	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/internal/model/kinds"
@@ -38,7 +37,7 @@ func (e *Engine) prepareNotes(ctx context.Context, t *table, ws []replica.Write)
 	}
 	for i := range ws {
 		w := &ws[i]
-		if t.keepsHistory() && !caller.IsErasure(ctx) {
+		if t.keepsHistory() && !w.IsErasure {
 			e.shared.keepLastValue(t, w)
 		}
 		isEditOfValue := !w.Delete && !w.Settles && w.Fork == nil

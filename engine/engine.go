@@ -39,7 +39,6 @@ type Engine struct {
 	settling     settling
 	busyKeys     busykeys.Tracker
 	redisReaders sync.Pool
-	writeOptions sync.Pool // of zero *WriteOptions
 
 	ctx     context.Context //nolint:containedctx // the engine's own lifetime, which its goroutines share
 	cancel  context.CancelFunc

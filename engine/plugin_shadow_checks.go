@@ -30,7 +30,7 @@ type refusalFrame struct {
 
 // showToShadow lets a shadow check writes that are stored without an examination. It never fails them.
 func (e *Engine) showToShadow(ctx context.Context, request writeRequest, ws []replica.Write) {
-	if !request.table.checks.isShadowed.Load() || !request.isOfClient(ctx) {
+	if !request.table.checks.isShadowed.Load() || !request.isOfClient() {
 		return
 	}
 	t, r := request.table, new(request)         // a copy, so that the requests of other tables stay on the stack

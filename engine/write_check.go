@@ -80,13 +80,13 @@ func (sh *sharedState) checkModeOfFirstCheck(o kv.TableOptions, asked kv.MergeMo
 }
 
 // isOfClient reports whether a request is subject to checks. The node's own writes have uncheckedLevel.
-func (r *writeRequest) isOfClient(ctx context.Context) bool {
-	return r.level != uncheckedLevel && !caller.IsErasure(ctx)
+func (r *writeRequest) isOfClient() bool {
+	return r.level != uncheckedLevel && !r.isErasure
 }
 
 // isChecked reports whether the table's handler must accept the writes of a request.
-func (r *writeRequest) isChecked(ctx context.Context) bool {
-	return r.table.checks.isActive.Load() && r.isOfClient(ctx)
+func (r *writeRequest) isChecked() bool {
+	return r.table.checks.isActive.Load() && r.isOfClient()
 }
 
 // writeCheck runs the checks for one request.
@@ -102,8 +102,8 @@ type writeCheck struct {
 // checkOf returns the checks of a request, or why its writes must wait.
 func (e *Engine) checkOf(ctx context.Context, r *writeRequest) (c writeCheck, err error) {
 	sh, t := e.shared, r.table
-	c = writeCheck{engine: e, t: t, isShadowed: t.checks.isShadowed.Load() && r.isOfClient(ctx)}
-	if !r.isChecked(ctx) {
+	c = writeCheck{engine: e, t: t, isShadowed: t.checks.isShadowed.Load() && r.isOfClient()}
+	if !r.isChecked() {
 		return c, nil
 	}
 	c.record, _ = sh.store.handler(t)
@@ -349,7 +349,7 @@ func (e *Engine) updateChecked(ctx context.Context, t *table, ws []replica.Write
 		return withoutRead(w), e.shared.checkCondition(t, w, read.stored)
 	})
 	if errors.Is(err, errRepeated) {
-		return e.writeHere(ctx, requestOf(ctx, t, op.Level), ws)
+		return e.writeHere(ctx, op.request(ctx, t), ws)
 	}
 	if err != nil && len(out.Contexts) == 0 {
 		out = unknownOutcome(len(ws), err)

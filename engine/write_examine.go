@@ -40,8 +40,8 @@ var (
 )
 
 // needsExamination reports whether writes may be stored only as edits of what their keys show.
-func (r *writeRequest) needsExamination(ctx context.Context, ws []replica.Write) bool {
-	return r.isChecked(ctx) || r.violation != nil || r.table.followsRebase(&ws[0]) || r.table.followsLostDelete(&ws[0])
+func (r *writeRequest) needsExamination(ws []replica.Write) bool {
+	return r.isChecked() || r.violation != nil || r.table.followsRebase(&ws[0]) || r.table.followsLostDelete(&ws[0])
 }
 
 // attemptExamined is attempt for such writes. It leaves their values as the client has sent them.

@@ -57,6 +57,8 @@ type writeRequest struct {
 	// level is the acknowledgement level that must be within reach, or uncheckedLevel.
 	level  kv.AckLevel
 	policy obstaclePolicy
+	// isErasure exempts the deletes of an erasure from a plugin's check.
+	isErasure bool
 	// keepsExpiry gives the only write the expiry time that its key has.
 	keepsExpiry bool
 	// deletesCounts is set by attemptReserved, if the tombstones of numbers are to keep their counts.
@@ -83,6 +85,13 @@ type writeGuard func() error
 func requestOf(ctx context.Context, t *table, level kv.AckLevel) writeRequest {
 	user, endUser := caller.Writer(ctx)
 	return writeRequest{table: t, user: user, endUser: endUser, level: level, policy: removeObstacles}
+}
+
+// request is requestOf for an operation that this node makes for its own client.
+func (op operation) request(ctx context.Context, t *table) writeRequest {
+	r := requestOf(ctx, t, op.Level)
+	r.isErasure = op.isErasure
+	return r
 }
 
 // attempt admits and commits writes, or changes nothing. It blocks while the send backlog is full.

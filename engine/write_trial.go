@@ -83,7 +83,7 @@ func (e *Engine) attemptAfterTrial(ctx context.Context, r writeRequest, ws []rep
 	if err := e.shared.noteLostRead(r.table, &ws[0]); err != nil {
 		return nil, err
 	}
-	isExamined := r.needsExamination(ctx, ws)
+	isExamined := r.needsExamination(ws)
 	if e.shared.mayRepeatLostRead(&r, &ws[0]) {
 		ofCaller, sent := guard, ws[0] // an examination replaces the write
 		guard = func() error { return cmp.Or(ofCaller(), r.table.checkLostReadLocked(&sent, isExamined)) }

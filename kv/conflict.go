@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/kvnode/kvnode/internal/base/caller"
 )
 
 // Conflict is an entry in a node's journal of conflicts: one set of siblings of a key in an
@@ -260,6 +262,8 @@ type JournalOptions struct {
 	Overlaps, Brief bool
 	// Before, unless empty, selects the conflicts that are older than the one with this ID.
 	Before string
+	// Internal is set by the parts of a node.
+	Internal caller.JournalOptions
 }
 
 // MaxListedConflicts bounds one listing of the journal; continue it with [OlderThan]. Beyond 32 MiB of

@@ -3,7 +3,10 @@ package kv
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
+
+	"github.com/kvnode/kvnode/internal/base/caller"
 )
 
 // WriteOption configures one write.
@@ -28,6 +31,8 @@ type WriteOptions struct {
 	AllowUnresolved bool `json:"-"`
 	// ContentType is the argument of WithContentType.
 	ContentType string `json:"-"`
+	// Internal is set by [Save] and by the parts of a node. A store that wraps another must pass it on.
+	Internal caller.WriteOptions `json:"-"`
 }
 
 // WithContext bases a write on an earlier read, given that read's Entry.Context. On an eventual
@@ -91,10 +96,23 @@ func WithAck(level AckLevel) WriteOption {
 // GatherOptions applies options in order, so later ones override earlier ones.
 func GatherOptions(opts ...WriteOption) WriteOptions {
 	if len(opts) == 0 {
-		return WriteOptions{} // gather would allocate
+		return WriteOptions{}
 	}
-	return gather(opts)
+	o, _ := spareOptions.Get().(*WriteOptions)
+	if o == nil {
+		o = new(WriteOptions)
+	}
+	for _, opt := range opts {
+		opt(o)
+	}
+	gathered := *o
+	*o = WriteOptions{}
+	spareOptions.Put(o)
+	return gathered
 }
+
+// spareOptions saves an allocation for each write, since whatever an option is applied to escapes to the heap.
+var spareOptions sync.Pool //nolint:gochecknoglobals // it holds only zero values
 
 func gather[Options any, Option ~func(*Options)](opts []Option) Options {
 	var o Options

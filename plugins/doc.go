@@ -46,6 +46,8 @@
 //   - imports.go, console.go: the host functions that a module may import, and its log output.
 //
 // Handlers written in Go link package sdk.
+//
+// This package is part of the implementation, and may change in any release.
 package plugins
 
 // Design decisions.

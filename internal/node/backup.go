@@ -53,3 +53,12 @@ func (n *Node) addStrongPosition(ctx context.Context, to *increment.Writer) {
 		_ = snapshot.WriteIncrement(ctx, to) // it has nothing to read or write
 	}
 }
+
+// AcceptCluster implements the method of kvnode.Node.
+func (n *Node) AcceptCluster(ctx context.Context) error {
+	e, err := n.AwaitEngine(ctx)
+	if err != nil {
+		return err
+	}
+	return e.AcceptCluster(ctx)
+}

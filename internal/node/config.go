@@ -11,7 +11,6 @@ import (
 	"github.com/kvnode/kvnode/internal/features/journal"
 	"github.com/kvnode/kvnode/internal/node/router/contentkind"
 	"github.com/kvnode/kvnode/internal/node/security"
-	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -36,8 +35,6 @@ type Config struct {
 	RESPAdvertise      string
 	// RedisStore serves the verbs behind the port for Redis clients.
 	RedisStore kv.Store
-	// Eraser erases the keys of deleted spaces.
-	Eraser gateway.PrefixEraser
 	// Files has the credentials, and ContentKeyFile the key of content hashes.
 	Files          security.Files
 	ContentKeyFile string

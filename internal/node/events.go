@@ -30,7 +30,7 @@ func (n *Node) handleShardEvent(kind, table, detail string) {
 // to the log. It runs on the engine's goroutines, and must not block.
 func (n *Node) handleEvent(e engine.Event) {
 	n.Metrics.Count(e)
-	n.HandlerLog.AddTrap(e)
+	n.handlerLog.AddTrap(e)
 	n.dir.NoteEvent(e)
 	if e.Kind == engine.EventMemberUp {
 		n.compareUsers()

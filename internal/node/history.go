@@ -39,8 +39,8 @@ type historyLink struct {
 	isClosed  bool
 }
 
-// History returns the service that answers for a table's history.
-func (n *Node) History(ctx context.Context, table string) (*history.Service, error) {
+// historyOf returns the service that answers for a table's history.
+func (n *Node) historyOf(ctx context.Context, table string) (*history.Service, error) {
 	if _, err := n.Router.ErasingEngine(ctx, table); errors.Is(err, kv.ErrUnsupported) { // the table is strong
 		return nil, kinds.RefuseHistory(table)
 	}

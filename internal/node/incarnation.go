@@ -106,7 +106,7 @@ func (i *incarnation) openHost(n *Node) error {
 
 // hostConfig configures the WebAssembly hosts: one for handlers, and one for functions.
 func (n *Node) hostConfig() plugins.Config {
-	return plugins.Config{CacheDir: cmp.Or(n.cfg.CacheDir, n.dir.CacheDir()), Logger: n.cfg.Logger, Listen: n.HandlerLog.AddOutput, Memory: n.memory}
+	return plugins.Config{CacheDir: cmp.Or(n.cfg.CacheDir, n.dir.CacheDir()), Logger: n.cfg.Logger, Listen: n.handlerLog.AddOutput, Memory: n.memory}
 }
 
 func (n *Node) reportDataDirFailure(err error) {

@@ -47,14 +47,14 @@ const (
 
 // Node is the running parts of one member of a cluster. It is safe for concurrent use.
 type Node struct {
-	Router     *router.Router
-	Strong     *strongkind.Kind
-	Content    *contentkind.Kind
-	Functions  *runner.Runner
-	HandlerLog *handlers.Log
-	Metrics    *metrics.Node
+	Router    *router.Router
+	Strong    *strongkind.Kind
+	Content   *contentkind.Kind
+	Functions *runner.Runner
+	Metrics   *metrics.Node
 
 	cfg         Config
+	handlerLog  *handlers.Log
 	memory      *memlimit.Limit
 	verdicts    *handlers.RecentVerdicts
 	owned       ownedTables
@@ -97,7 +97,7 @@ var _ strongkind.Host = (*Node)(nil)
 // New wires up the parts that outlive incarnations. It does no I/O. A new kind of table is
 // added to the router here.
 func New(cfg Config, shardDelays sharddelay.Delays) *Node {
-	n := &Node{HandlerLog: handlers.NewLog(cfg.Name), changed: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
+	n := &Node{handlerLog: handlers.NewLog(cfg.Name), changed: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
 	cfg.Logger, n.logQueue = logqueue.Wrap(cfg.Logger)
 	n.cfg, n.memory = cfg, memlimit.New(cfg.MaxMemory)
 	n.configureBootstrap()
@@ -106,7 +106,7 @@ func New(cfg Config, shardDelays sharddelay.Delays) *Node {
 		Path: cfg.DataDir, Node: cfg.Name, Cluster: cfg.Cluster, Logger: cfg.Logger, Alarm: n.Alarm,
 		HasPeers: len(otherAddrs(cfg.Bus)) > 0 || cfg.Bus.URL != "", IsRequired: cfg.Engine.Storage != kv.InMemory, Memory: n.memory,
 	})
-	n.Functions = runner.New(runner.Config{Host: n.hostConfig(), LogTrap: n.HandlerLog.AddFunctionTrap}, n)
+	n.Functions = runner.New(runner.Config{Host: n.hostConfig(), LogTrap: n.handlerLog.AddFunctionTrap}, n)
 	n.Strong = strongkind.New(strongkind.Config{
 		Name: cfg.Name, DataDir: cfg.DataDir, Join: cfg.Bus.Join, Logger: cfg.Logger, Functions: n.Functions,
 		ShardDelays: shardDelays, ShardEvent: n.handleShardEvent, Memory: n.memory, HasSite: cfg.Engine.Site != "",

@@ -36,13 +36,13 @@ func (o ownedTables) close() {
 	o.owner.Close()
 }
 
-// IsForOwner reports whether the engine has refused a write because its table is owned. Finding out
+// isForOwner reports whether the engine has refused a write because its table is owned. Finding out
 // this way costs the writes to other tables nothing.
-func IsForOwner(err error) bool { return err != nil && errors.Is(err, owned.ErrPutOrDelete) }
+func isForOwner(err error) bool { return err != nil && errors.Is(err, owned.ErrPutOrDelete) }
 
-// WriteOwned writes this node's rows or, if claim is not nil, those of a replica. It also deletes the
+// writeOwnedBatch writes this node's rows or, if claim is not nil, those of a replica. It also deletes the
 // rows of absent owners. A key may occur more than once.
-func (n *Node) WriteOwned(ctx context.Context, table string, w owned.Write, claim *owned.Claim) (kv.Written, error) {
+func (n *Node) writeOwnedBatch(ctx context.Context, table string, w owned.Write, claim *owned.Claim) (kv.Written, error) {
 	var indexes []int
 	w.Rows, indexes = eventualkind.Deduplicate(w.Rows, func(row kv.KV) string { return row.Key })
 	written, err := n.writeOwned(ctx, strings.Clone(table), w, claim) // keeps the caller's string from escaping
@@ -67,13 +67,13 @@ func (n *Node) writeOwned(ctx context.Context, name string, w owned.Write, claim
 	return n.owned.store.Write(ctx, t, w)
 }
 
-// DeleteMatchingOwned deletes rows of an absent owner.
-func (n *Node) DeleteMatchingOwned(ctx context.Context, table string, p kv.Pattern, opts []kv.WriteOption) (int, error) {
+// deleteMatchingOwned deletes rows of an absent owner.
+func (n *Node) deleteMatchingOwned(ctx context.Context, table string, p kv.Pattern, o kv.WriteOptions) (int, error) {
 	t, cluster, err := n.ownedTable(ctx, table)
 	if err != nil {
 		return 0, err
 	}
-	return cluster.DeleteMatching(ctx, n.owned.store, t, p, opts...)
+	return cluster.DeleteMatching(ctx, n.owned.store, t, p, eventualkind.WithOptions(o))
 }
 
 // ownedTable returns an owned table and its possible owners.

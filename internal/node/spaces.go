@@ -134,7 +134,7 @@ func withoutNodeNames(err error) error {
 }
 
 func (h spacesHost) ErasePrefix(ctx context.Context, table, prefix string) error {
-	_, err := h.node.cfg.Eraser.ErasePrefix(ctx, table, prefix)
+	_, err := h.node.ErasePrefix(ctx, table, prefix, kv.WriteOptions{})
 	return err
 }
 
@@ -147,11 +147,7 @@ func (h spacesHost) IsErased(names []string, prefix string) (bool, error) {
 }
 
 func (h spacesHost) Keys(ctx context.Context, table, prefix string) iter.Seq2[kv.Entry, error] {
-	b, err := h.node.Router.Backend(ctx, table)
-	if err != nil {
-		return func(yield func(kv.Entry, error) bool) { yield(kv.Entry{}, err) }
-	}
-	return b.Scan(ctx, table, kv.Query{Prefix: prefix, KeysOnly: true})
+	return h.node.Scan(ctx, table, kv.Query{Prefix: prefix, KeysOnly: true})
 }
 
 func (h spacesHost) Names() (self string, all []string, _ error) {

@@ -139,6 +139,8 @@ type operation struct {
 	last shard.Answer
 	// time estimates the shard's time when the latest view was taken.
 	time shard.Time
+	// mayUseReserve is that of the transaction that is being committed.
+	mayUseReserve bool
 }
 
 // maxTimeout bounds the duration of an operation, and thus of its locks.
@@ -171,7 +173,7 @@ func (o *operation) call(ctx context.Context, call Call) Reply {
 // request submits r and turns its verdict into an error, which is nil for Done.
 func (o *operation) request(ctx context.Context, r shard.Request) error {
 	r.Owner = o.owner
-	reply := o.call(ctx, Call{Request: &r})
+	reply := o.call(ctx, Call{Request: &r, MayUseReserve: o.mayUseReserve})
 	o.last, o.owner = reply.Answer, max(o.owner, reply.Answer.Owner)
 	switch reply.Answer.Verdict {
 	case shard.Stale:

@@ -54,7 +54,9 @@ type Call struct {
 
 	// Request is answered once this node has applied it, and must not be modified until then.
 	Request *shard.Request
-	Birth   *Bootstrap
+	// MayUseReserve lets the Request use the disk space that is reserved for deletes; see [Tx.AllowReserve].
+	MayUseReserve bool
+	Birth         *Bootstrap
 	// Recovery is answered once it has started. It is complete when the node is the leader.
 	Recovery *Recovery
 	Read     Read

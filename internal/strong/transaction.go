@@ -117,6 +117,7 @@ func (t *transaction) run(ctx context.Context, do func(*Tx) error, locksOnConfli
 	case tx.writes.Len() == 0 && !tx.hasLocks:
 		return tx.version(), false, nil
 	}
+	t.mayUseReserve = tx.mayUseReserve
 	commit := tx.commit()
 	if t.isOptimistic && commit.Validate() != nil {
 		return 0, false, errUnconfirmed

@@ -39,6 +39,8 @@ type Tx struct {
 	writes   *btree.Map[string, txEntry]
 	bytes    int // total size of writes
 	hasLocks bool
+	// mayUseReserve is set by AllowReserve.
+	mayUseReserve bool
 	// err aborts the run, even if the function ignores it.
 	err error
 }
@@ -330,3 +332,7 @@ func (tx *Tx) View() (*shard.View, error) {
 	}
 	return tx.view(), nil
 }
+
+// AllowReserve lets the commit use the disk space that is reserved for deletes, although it stores values. Removing a
+// member of a space, for example, also updates two counters. Clients cannot ask for this.
+func (tx *Tx) AllowReserve() { tx.mayUseReserve = true }

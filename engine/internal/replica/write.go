@@ -26,6 +26,8 @@ type Write struct {
 	Anew bool
 	// Delete removes the versions that the context covers. Value is ignored.
 	Delete bool
+	// IsErasure marks a write that an erasure has caused, which keeps no last value. The replica ignores it.
+	IsErasure bool
 	// IsRemoval marks a put whose value means that the key is absent. The replica ignores it.
 	IsRemoval bool
 	// Visible makes a delete leave a tombstone, which conflicts with concurrent writes until a

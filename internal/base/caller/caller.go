@@ -13,7 +13,6 @@ import (
 
 type (
 	userKey    struct{}
-	journalKey struct{}
 	erasureKey struct{}
 	limiterKey struct{}
 )
@@ -161,21 +160,7 @@ func Writer(ctx context.Context) (name string, endUser EndUser) {
 	return "", nil
 }
 
-// JournalFilter reports whether a listing of the conflict journal includes an entry.
-type JournalFilter func(table, key, id string) bool
-
-// WithJournalFilter makes a listing skip entries before it reads or counts them.
-func WithJournalFilter(ctx context.Context, f JournalFilter) context.Context {
-	return context.WithValue(ctx, journalKey{}, f)
-}
-
-// JournalFilterOf returns the filter that WithJournalFilter has set, or nil.
-func JournalFilterOf(ctx context.Context) JournalFilter {
-	f, _ := ctx.Value(journalKey{}).(JournalFilter)
-	return f
-}
-
-// WithErasure marks the deletes that are made with the returned context as those of an erasure. They keep no last value.
+// WithErasure sets WriteOptions.IsErasure for the deletes that clear a table.
 func WithErasure(ctx context.Context) context.Context {
 	return context.WithValue(ctx, erasureKey{}, true)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"math"
 	"strings"
 
@@ -145,9 +146,14 @@ func Cursor(table string, q kv.Query, last string) string {
 	return PageToken.Wrap(table, []byte(cursorHead(q)+last))
 }
 
+// Scanner is the part of kv.Scanner that EachOfPage needs.
+type Scanner interface {
+	Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error]
+}
+
 // EachOfPage passes each entry of one page to the callback, and returns the cursor of the next page
 // if there is one.
-func EachOfPage(ctx context.Context, s kv.Scanner, table string, q kv.Query, take func(kv.Entry) error) (next string, err error) {
+func EachOfPage(ctx context.Context, s Scanner, table string, q kv.Query, take func(kv.Entry) error) (next string, err error) {
 	limit, taken, last := q.Limit, 0, ""
 	if limit > 0 && limit < math.MaxInt {
 		q.Limit++ // to see whether anything follows

@@ -52,7 +52,6 @@
 package lost
 
 import (
-	"context"
 	"fmt"
 	"time"
 
@@ -167,19 +166,6 @@ func (e *Entry) Unanswered(now time.Time) *Entry {
 	case now.Sub(time.UnixMilli(e.UnansweredSince)) > maxUnanswered:
 		return nil
 	}
-	return e
-}
-
-type recoveryKey struct{}
-
-// WithRecovery returns the context of the put that recovers an entry.
-func WithRecovery(ctx context.Context, e *Entry) context.Context {
-	return context.WithValue(ctx, recoveryKey{}, e)
-}
-
-// RecoveredIn returns the entry of WithRecovery, or nil.
-func RecoveredIn(ctx context.Context) *Entry {
-	e, _ := ctx.Value(recoveryKey{}).(*Entry)
 	return e
 }
 

@@ -12,9 +12,9 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Backend serves the verbs of a replica that can concern a local table. Its methods are those of
+// tableBackend serves the verbs of a replica that can concern a local table. Its methods are those of
 // [readreplica.Replica], which serves all other tables.
-type Backend interface {
+type tableBackend interface {
 	Get(ctx context.Context, table, key string) (kv.Entry, error)
 	Value(ctx context.Context, table, key string) ([]byte, error)
 	GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error)
@@ -36,25 +36,25 @@ type Backend interface {
 	ClearTable(ctx context.Context, table string) error
 }
 
-// Backend returns what serves a table.
-func (r *Process) Backend(ctx context.Context, table string) (Backend, error) {
+// backend returns what serves a table.
+func (r *Process) backend(ctx context.Context, table string) (tableBackend, error) {
 	return r.backendOf(r.local.Route(ctx, table))
 }
 
-// BackendForGrowth is Backend for a write that may add data. It fails for a local table once those are full.
-func (r *Process) BackendForGrowth(ctx context.Context, table string) (Backend, error) {
+// backendForGrowth is backend for a write that may add data. It fails for a local table once those are full.
+func (r *Process) backendForGrowth(ctx context.Context, table string) (tableBackend, error) {
 	return r.backendOf(r.local.RouteGrowth(ctx, table))
 }
 
-func (r *Process) backendOf(local *engine.Engine, err error) (Backend, error) {
+func (r *Process) backendOf(local *engine.Engine, err error) (tableBackend, error) {
 	if local != nil {
 		return localBackend{local}, err
 	}
 	return r.client, err
 }
 
-// IsFromCluster reports whether a table is known not to be a local one.
-func (r *Process) IsFromCluster(ctx context.Context, table string) bool {
+// isFromCluster reports whether a table is known not to be a local one.
+func (r *Process) isFromCluster(ctx context.Context, table string) bool {
 	e, err := r.local.Route(ctx, table)
 	return err == nil && e == nil
 }
@@ -72,7 +72,7 @@ func (b localBackend) ScanPage(ctx context.Context, table string, q kv.Query) (k
 }
 
 func (b localBackend) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
-	return eventualkind.Put(ctx, b.Engine, table, kvs, opts...)
+	return eventualkind.Put(ctx, b.Engine, table, kvs, kv.GatherOptions(opts...))
 }
 
 func (b localBackend) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {

@@ -159,7 +159,7 @@ func (r *Router) refuseOrEngine(ctx context.Context, k Namespace, table string, 
 }
 
 // ScanPage collects the entries of one page of a scan.
-func ScanPage(ctx context.Context, s kv.Scanner, table string, q kv.Query) (page kv.Page, err error) {
+func ScanPage(ctx context.Context, s backend.Scanner, table string, q kv.Query) (page kv.Page, err error) {
 	page.Next, err = backend.EachOfPage(ctx, s, table, q, func(e kv.Entry) error {
 		page.Entries = append(page.Entries, e)
 		return nil

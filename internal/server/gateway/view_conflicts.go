@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
@@ -53,7 +52,7 @@ func (v View) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Con
 	defer m.stop(ctx)
 	mayRead := v.readableKeys(ctx)
 	isHidden := func(c kv.Conflict) bool { return !mayRead(c.Table, c.Key) }
-	all, err := v.gateway.store.Conflicts(caller.WithJournalFilter(ctx, func(table, key, _ string) bool { return mayRead(table, key) }), opts...)
+	all, err := v.gateway.store.Conflicts(ctx, append(slices.Clip(opts), onlyIf(func(table, key, _ string) bool { return mayRead(table, key) }))...)
 	if o.Limit > 0 && slices.ContainsFunc(all, isHidden) { // only a node applies the filter
 		all, err = v.gateway.store.Conflicts(ctx, append(slices.Clip(opts), kv.AtMost(0))...)
 	}
@@ -143,7 +142,7 @@ func (v View) findConflict(ctx context.Context, verb Verb, id string, role acces
 	defer m.stop(ctx)
 	mayRead := v.readableKeys(ctx)
 	isMeant := func(table, key, whole string) bool { return strings.HasPrefix(whole, id) && mayRead(table, key) }
-	all, err := v.gateway.store.Conflicts(caller.WithJournalFilter(ctx, isMeant), kv.Briefly())
+	all, err := v.gateway.store.Conflicts(ctx, onlyIf(isMeant), kv.Briefly())
 	if err != nil {
 		return kv.Conflict{}, err
 	}
@@ -166,4 +165,14 @@ func (v View) checkRoleOnKey(ctx context.Context, role access.Role, table, key s
 	case access.Admin:
 	}
 	return v.user.Check(access.On(role, table))
+}
+
+// journalFilter implements caller.JournalFilter.
+type journalFilter func(table, key, id string) bool
+
+func (f journalFilter) Includes(table, key, id string) bool { return f(table, key, id) }
+
+// onlyIf makes a listing skip the other conflicts before it reads or counts them.
+func onlyIf(f journalFilter) kv.JournalOption {
+	return func(o *kv.JournalOptions) { o.Internal.Filter = f }
 }

@@ -121,7 +121,7 @@ func (v View) recoverLost(ctx context.Context, store lostChecker, e *lost.Entry)
 			condition = kv.IfUnchanged(plan.Context)
 		}
 		put[0].Value = plan.Value
-		_, err = v.Put(lost.WithRecovery(ctx, e), e.Table, put, condition)
+		_, err = v.Put(ctx, e.Table, put, condition, func(o *kv.WriteOptions) { o.Internal.Recovers = e })
 		if errors.Is(err, kv.ErrErased) {
 			return lost.Gone, nil
 		}

@@ -78,6 +78,8 @@ func (r fakeRows) PutFor(_, key string, value []byte, _ time.Duration) error {
 	return nil
 }
 
+func (fakeRows) AllowReserve() {}
+
 func (r fakeRows) Delete(table, key string) error { return r.PutFor(table, key, nil, 0) }
 
 // endUserAt logs anna in, at an issuer that shares the table t.

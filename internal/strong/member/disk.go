@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/disk"
-	"github.com/kvnode/kvnode/internal/base/diskreserve"
 	"github.com/kvnode/kvnode/internal/base/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/strong"
@@ -165,7 +164,7 @@ func (g gate) SpareDiskBytes() (_ int64, isKnown bool) {
 }
 
 // checkSpace returns an error if there is not enough disk space for a request.
-func (m *Member) checkSpace(ctx context.Context, r *shard.Request) error {
+func (m *Member) checkSpace(ctx context.Context, r *shard.Request, mayUseReserve bool) error {
 	if r == nil || len(r.Writes) == 0 {
 		return nil
 	}
@@ -177,7 +176,7 @@ func (m *Member) checkSpace(ctx context.Context, r *shard.Request) error {
 		used.Store(0)
 	}
 	switch {
-	case diskreserve.IsAllowed(ctx) && m.network.space.admitsUrgent(r, free):
+	case mayUseReserve && m.network.space.admitsUrgent(r, free):
 		return nil
 	case free < exhaustedBytes:
 		return fmt.Errorf("%w (at %s, including the reserve): remove other files there, or enlarge the disk", kv.ErrDiskFull, m.cfg.Name)

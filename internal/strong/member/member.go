@@ -318,7 +318,7 @@ func (g gate) Call(ctx context.Context, call strong.Call) strong.Reply {
 			return strong.Reply{Err: err}
 		}
 	}
-	if err := cmp.Or(g.m.checkSpace(ctx, call.Request), g.m.checkMemory(call.Request)); err != nil {
+	if err := cmp.Or(g.m.checkSpace(ctx, call.Request, call.MayUseReserve), g.m.checkMemory(call.Request)); err != nil {
 		return strong.Reply{Err: err}
 	}
 	reply := g.m.window.call(ctx, g.m.node, call)

@@ -262,3 +262,6 @@ func (tx *Tx) nearest(table string, q kv.Query) (kv.Entry, error) {
 	}
 	return kv.Entry{}, kv.ErrNotFound
 }
+
+// AllowReserve is [strong.Tx.AllowReserve].
+func (tx *Tx) AllowReserve() { tx.raw.AllowReserve() }

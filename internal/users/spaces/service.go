@@ -94,6 +94,8 @@ type Tx interface {
 	Scan(table string, q kv.Query) iter.Seq2[kv.Entry, error]
 	PutFor(table, key string, value []byte, ttl time.Duration) error
 	Delete(table, key string) error
+	// AllowReserve lets the commit use the disk space that is reserved for deletes.
+	AllowReserve()
 }
 
 // Service is the spaces of one issuer, under one version of the users file. It is safe for concurrent use.

@@ -7,12 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/kvnode/kvnode/internal/base/diskreserve"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -66,14 +64,15 @@ func transact[T any](ctx context.Context, c Caller, do func(*txn) (T, error)) (r
 			return result, err
 		}
 	}
-	var mayUseReserve atomic.Bool
-	ctx = diskreserve.With(kv.WithCallOptions(ctx, kv.CallOptions{}), &mayUseReserve)
+	ctx = kv.WithCallOptions(ctx, kv.CallOptions{})
 	err = node.Transact(ctx, func(tx Tx) (err error) {
 		t := &txn{Caller: c, tx: tx, limits: s.limitsOf(hashOf(c.User)), now: node.Now().UTC().Truncate(time.Millisecond)}
 		t.refreshMirror = func() error { return s.mirror.refresh(ctx, node) }
 		t.readEpoch(ctx, node)
 		result, err = do(t)
-		mayUseReserve.Store(!t.isCounted)
+		if !t.isCounted {
+			tx.AllowReserve()
+		}
 		if c.Charge != nil {
 			c.Charge(time.Duration(t.numRows) * timePerRow)
 		}

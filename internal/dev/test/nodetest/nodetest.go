@@ -23,10 +23,10 @@ import (
 )
 
 // DataDir returns the node's data directory.
-func DataDir(n *kvnode.Node) *datadir.Dir { return field[*datadir.Dir](parts(n)) }
+func DataDir(n *kvnode.Node) *datadir.Dir { return field[*datadir.Dir](Parts(n)) }
 
 // Strong returns the node's strong tables.
-func Strong(n *kvnode.Node) *strongkind.Kind { return parts(n).Strong }
+func Strong(n *kvnode.Node) *strongkind.Kind { return Parts(n).Strong }
 
 // FakeStrongFreeBytes overrides the free disk space by which the node's strong tables admit writes.
 func FakeStrongFreeBytes(n *kvnode.Node, bytes uint64) {
@@ -35,26 +35,26 @@ func FakeStrongFreeBytes(n *kvnode.Node, bytes uint64) {
 }
 
 // Router returns the node's router.
-func Router(n *kvnode.Node) *router.Router { return parts(n).Router }
+func Router(n *kvnode.Node) *router.Router { return Parts(n).Router }
 
 // Content returns the node's content tables.
-func Content(n *kvnode.Node) *contentkind.Kind { return parts(n).Content }
+func Content(n *kvnode.Node) *contentkind.Kind { return Parts(n).Content }
 
 // Functions returns the source of the node's functions.
-func Functions(n *kvnode.Node) *runner.Runner { return parts(n).Functions }
+func Functions(n *kvnode.Node) *runner.Runner { return Parts(n).Functions }
 
 // Engine returns the node's current engine, or nil during a restart.
-func Engine(n *kvnode.Node) *engine.Engine { return parts(n).Engine() }
+func Engine(n *kvnode.Node) *engine.Engine { return Parts(n).Engine() }
 
 // NumMerges counts the calls of handlers for conflicts that the node has made.
-func NumMerges(n *kvnode.Node) int64 { return field[*handlers.RecentVerdicts](parts(n)).NumRuns() }
+func NumMerges(n *kvnode.Node) int64 { return field[*handlers.RecentVerdicts](Parts(n)).NumRuns() }
 
 // Memory returns the node's memory limit.
-func Memory(n *kvnode.Node) *memlimit.Limit { return field[*memlimit.Limit](parts(n)) }
+func Memory(n *kvnode.Node) *memlimit.Limit { return field[*memlimit.Limit](Parts(n)) }
 
 // Bus returns the network of the node's current incarnation.
 func Bus(n *kvnode.Node) *bus.NATS {
-	current := reflect.ValueOf(parts(n)).Elem().FieldByName("current")
+	current := reflect.ValueOf(Parts(n)).Elem().FieldByName("current")
 	pointer := reflect.NewAt(current.Type(), current.Addr().UnsafePointer())
 	return field[*bus.NATS](pointer.MethodByName("Load").Call(nil)[0].Interface())
 }
@@ -66,10 +66,10 @@ func AreReady(members []kvnode.Member, names ...string) bool {
 	})
 }
 
-// parts is not inlined, so that its callers need not compile the generic types of all parts.
+// Parts returns what runs behind the node. It is not inlined, so that its callers need not compile the generic types of all parts.
 //
 //go:noinline
-func parts(n *kvnode.Node) *node.Node { return field[any](n).(*node.Node) }
+func Parts(n *kvnode.Node) *node.Node { return field[any](n).(*node.Node) }
 
 // field returns the first field of type T in the struct that owner points to.
 func field[T any](owner any) T {

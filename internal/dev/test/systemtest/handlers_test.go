@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/dev/plugintest"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -130,7 +129,7 @@ func TestHandlerThatIsNotResetAndShouldBeRaisesAnAlarmAndIsResetFromThenOn(t *te
 	cfg.Events = func(e kvnode.Event) {
 		mu.Lock()
 		defer mu.Unlock()
-		if e.Kind == engine.EventImpure {
+		if e.Kind == kvnode.EventImpure {
 			alarms = append(alarms, e)
 		}
 	}

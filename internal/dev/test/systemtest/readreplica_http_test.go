@@ -208,7 +208,7 @@ func TestReadReplicaLendsItsLoginToNobody(t *testing.T) {
 	r := serveReplica(t, following)
 	must(reader.at(t, r, ca).Get(ctx, "t", "k"))
 	require.ErrorIs(t, errOf(reader.at(t, r, ca).Get(ctx, "secret", "k")), access.ErrForbidden)
-	certified := must(rest.NewClientWith(rest.ClientConfig{Addrs: []string{r.HTTPAddr()}, TLS: must(certs.Open(cfg.TLS, nil)).Client()}))
+	certified := must(rest.NewClientWith(rest.ClientConfig{Addrs: []string{r.HTTPAddr()}, TLS: must(certs.Open(certs.Files(cfg.TLS), nil)).Client()}))
 	defer certified.Close()
 	must(certified.Get(ctx, "secret", "k"))
 	require.ErrorContains(t, errOf(certified.Put(ctx, "t", oneKey("k", "x"))), "cannot pass on a login by certificate")

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest/fire"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
@@ -18,7 +17,7 @@ import (
 
 // startUnderLoad opens three nodes on real routes, with a handler that runs out of fuel on every
 // conflict, and starts writing to them at all acknowledgement levels.
-func startUnderLoad(t *testing.T, onTrap string, events func(engine.Event)) (*kvnode.Lab, *fire.Crew) {
+func startUnderLoad(t *testing.T, onTrap string, events func(kvnode.Event)) (*kvnode.Lab, *fire.Crew) {
 	t.Helper()
 	ctx := testContext(t)
 	names := []string{"a", "b", "c"}
@@ -53,8 +52,8 @@ func TestNodesThatRestartUnderLoadLoseNoWriteOverRealRoutes(t *testing.T) {
 	testsize.SkipUnlessFullOrRace(t)
 	parallelIfShort(t)
 	var restarts atomic.Int64
-	l, crew := startUnderLoad(t, kvnode.OnTrapRestart, func(e engine.Event) {
-		if e.Kind == engine.EventRestart {
+	l, crew := startUnderLoad(t, kvnode.OnTrapRestart, func(e kvnode.Event) {
+		if e.Kind == kvnode.EventRestart {
 			restarts.Add(1)
 		}
 	})
@@ -74,8 +73,8 @@ func TestNodesThatRestartUnderLoadLoseNoWriteOverRealRoutes(t *testing.T) {
 func TestProcessThatExitsUnderLoadLosesNoAcknowledgedWrite(t *testing.T) {
 	parallelIfShort(t)
 	var disabled atomic.Bool
-	l, crew := startUnderLoad(t, kvnode.OnTrapExit, func(e engine.Event) {
-		if e.Kind == engine.EventHandlerDisabled {
+	l, crew := startUnderLoad(t, kvnode.OnTrapExit, func(e kvnode.Event) {
+		if e.Kind == kvnode.EventHandlerDisabled {
 			disabled.Store(true)
 		}
 	})

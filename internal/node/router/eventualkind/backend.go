@@ -17,9 +17,9 @@ import (
 type Backend struct{ *engine.Engine }
 
 // Put is the engine's Put for any batch. It takes the engine itself, so that no argument escapes.
-func Put(ctx context.Context, e *engine.Engine, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+func Put(ctx context.Context, e *engine.Engine, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	kvs, indexes := Deduplicate(kvs, func(item kv.KV) string { return item.Key })
-	return WriteBatch(ctx, e, table, len(kvs), indexes, func() (kv.Written, error) { return e.Put(ctx, table, kvs, opts...) })
+	return WriteBatch(ctx, e, table, len(kvs), indexes, func() (kv.Written, error) { return e.Put(ctx, table, kvs, WithOptions(o)) })
 }
 
 // Delete implements router.Backend.

@@ -1,4 +1,4 @@
-package kvnode
+package nodebench_test
 
 import (
 	"encoding/binary"
@@ -11,7 +11,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
 	"golang.org/x/sync/errgroup"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/dev/test/nodetest"
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/forgetdelay"
@@ -26,11 +30,11 @@ import (
 func BenchmarkDepartedDevices(b *testing.B) {
 	const numDevices, period = 100_000, 2 * time.Minute
 	for b.Loop() {
-		cfg := DefaultConfig()
+		cfg := kvnode.DefaultConfig()
 		cfg.Name, cfg.HTTP, cfg.Route, cfg.CacheDir = "a", "127.0.0.1:0", "127.0.0.1:0", b.TempDir()
-		n, err := Open(forgetdelay.WithDevices(b.Context(), period), cfg)
+		n, err := kvnode.Open(forgetdelay.WithDevices(b.Context(), period), cfg)
 		require.NoError(b, err)
-		_, err = n.CreateTable(b.Context(), "notes", TableOptions{Handler: "lww", Merge: kv.MergeThreeWay})
+		_, err = n.CreateTable(b.Context(), "notes", kvnode.TableOptions{Handler: "lww", Merge: kv.MergeThreeWay})
 		require.NoError(b, err)
 		b.ReportMetric(heapMiB(), "MiB-before")
 
@@ -38,7 +42,7 @@ func BenchmarkDepartedDevices(b *testing.B) {
 		pushFromMany(b, n, numDevices)
 		b.ReportMetric(time.Since(start).Seconds(), "s-pushes")
 		numKnown := func() (known int) {
-			for _, t := range engine.SummarizeReceipts(partsOf(n).Engine()) {
+			for _, t := range engine.SummarizeReceipts(nodetest.Parts(n).Engine()) {
 				known += t.Devices
 			}
 			return known
@@ -58,9 +62,9 @@ func BenchmarkDepartedDevices(b *testing.B) {
 	}
 }
 
-func pushFromMany(b *testing.B, n *Node, numDevices int) {
+func pushFromMany(b *testing.B, n *kvnode.Node, numDevices int) {
 	b.Helper()
-	e := partsOf(n).Engine()
+	e := nodetest.Parts(n).Engine()
 	tables, err := e.TableDefinitions()
 	require.NoError(b, err)
 	var pushes errgroup.Group
@@ -72,7 +76,7 @@ func pushFromMany(b *testing.B, n *Node, numDevices int) {
 		}
 		binary.LittleEndian.PutUint64(w.Device[:], uint64(i+1))
 		pushes.Go(func() error {
-			answers, err := partsOf(n).Push(b.Context(), fmt.Sprint("app:", i), []push.Write{w})
+			answers, err := nodetest.Parts(n).Push(b.Context(), fmt.Sprint("app:", i), []push.Write{w})
 			if err == nil && answers[0].Outcome != push.Delivered {
 				return fmt.Errorf("write %d: %s", i, answers[0].Message)
 			}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package kvnode
+package nodebench_test
 
 import (
 	"net/http"
@@ -14,6 +14,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/dev/test/nodetest"
 
 	"github.com/kvnode/kvnode/rest"
 )
@@ -43,13 +46,13 @@ func BenchmarkRequestMetrics(b *testing.B) {
 func compareCountingWithReading(b *testing.B, clients int) {
 	b.Helper()
 	ctx := b.Context()
-	n, err := Open(ctx, Config{HTTP: "127.0.0.1:0", Route: "127.0.0.1:0"})
+	n, err := kvnode.Open(ctx, kvnode.Config{HTTP: "127.0.0.1:0", Route: "127.0.0.1:0"})
 	require.NoError(b, err)
 	defer func() { require.NoError(b, n.Close(ctx)) }()
-	_, err = n.CreateTable(ctx, "t", TableOptions{})
+	_, err = n.CreateTable(ctx, "t", kvnode.TableOptions{})
 	require.NoError(b, err)
 	require.NoError(b, n.Set(ctx, "t", "k", make([]byte, 100)))
-	route := partsOf(n).Metrics.Requests().Route("benchmark")
+	route := nodetest.Parts(n).Metrics.Requests().Route("benchmark")
 	var reading, counting time.Duration
 	for b.Loop() {
 		reading += processorTime(b, func() { runReader(b, n.HTTPAddr()) })

@@ -1,6 +1,6 @@
 //go:build unix
 
-package kvnode
+package nodebench_test
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode"
 
 	"github.com/kvnode/kvnode/rest"
 )
@@ -43,11 +45,11 @@ func (w idleWatchers) compare(b *testing.B) {
 	b.Helper()
 	const puts = 50_000
 	ctx := b.Context()
-	n, err := Open(ctx, Config{HTTP: "127.0.0.1:0", Route: "127.0.0.1:0"})
+	n, err := kvnode.Open(ctx, kvnode.Config{HTTP: "127.0.0.1:0", Route: "127.0.0.1:0"})
 	require.NoError(b, err)
 	defer func() { require.NoError(b, n.Close(ctx)) }()
 	for _, table := range []string{"t", "other"} {
-		_, err = n.CreateTable(ctx, table, TableOptions{})
+		_, err = n.CreateTable(ctx, table, kvnode.TableOptions{})
 		require.NoError(b, err)
 	}
 	keys, value := make([]string, 10_000), make([]byte, 100)
@@ -80,18 +82,18 @@ func (w idleWatchers) compare(b *testing.B) {
 	b.ReportMetric(float64(with)/float64(without), "ratio")
 }
 
-func (w idleWatchers) start(b *testing.B, n *Node) (stop func()) {
+func (w idleWatchers) start(b *testing.B, n *kvnode.Node) (stop func()) {
 	b.Helper()
 	client, err := rest.NewClient(n.HTTPAddr())
 	require.NoError(b, err)
 	ctx, cancel := context.WithCancel(b.Context())
 	var readers sync.WaitGroup
 	for i := range 500 {
-		var p Pattern
+		var p kvnode.Pattern
 		if w.prefix != "" {
 			p.Key = w.prefix + strconv.Itoa(i) + w.suffix
 		}
-		var changes iter.Seq2[Change, error]
+		var changes iter.Seq2[kvnode.Change, error]
 		if w.overHTTP {
 			changes, err = client.Watch(ctx, w.table, p)
 			require.NoError(b, err)
@@ -99,7 +101,7 @@ func (w idleWatchers) start(b *testing.B, n *Node) (stop func()) {
 			changes = n.Watch(ctx, w.table, p)
 		}
 		if !w.isPaused {
-			readers.Go(func() { changes(func(Change, error) bool { return true }) })
+			readers.Go(func() { changes(func(kvnode.Change, error) bool { return true }) })
 		}
 	}
 	<-time.After(50 * time.Millisecond) // until they wait
