@@ -55,25 +55,71 @@ linters:
     # is a prefix, unless it ends in "$". Within one list, no prefix may cover another entry: depguard tries only the nearest.
     depguard:
       rules:
-        layers:
-          files: ["${config-path}/*/**.go", "!${config-path}/{cli,cmd,rest,readreplica,bench,internal/node}/**", "!${config-path}/**test/**", "!$test"]
-          deny:
-            - {pkg: github.com/kvnode/kvnode$, desc: &upwards "imports point downwards"}
-            - {pkg: github.com/kvnode/kvnode/cli, desc: *upwards}
-            - {pkg: github.com/kvnode/kvnode/readreplica, desc: *upwards}
-            - {pkg: github.com/kvnode/kvnode/rest, desc: *upwards}
-        # The wiring lies below the root package, and above the HTTP server.
-        wiring:
-          files: ["${config-path}/internal/node/**", "!$test"]
-          deny:
-            - {pkg: github.com/kvnode/kvnode$, desc: *upwards}
+        # The layers. A rule names one layer, and the folders below it, which must not import it. The simulations and the helpers of
+        # tests, whose folders end in "sim" and "test", count as internal/dev.
+        below-cli:
+          files: [$all, "!${config-path}/{cmd,cli}/**", &helpers "!${config-path}/**{test,/sim}/**", "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/cli$, desc: &upwards "imports point downwards"}, {pkg: github.com/kvnode/kvnode/cli/, desc: *upwards}]
+        below-dev:
+          files: [$all, "!${config-path}/{cmd,cli,internal/dev}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/internal/dev, desc: *upwards}]
+        below-root:
+          files: ["${config-path}/*/**.go", "!${config-path}/{cmd,cli,internal/dev}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode$, desc: *upwards}]
+        below-node:
+          files: ["${config-path}/*/**.go", "!${config-path}/{cmd,cli,internal/{dev,node}}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/internal/node, desc: *upwards}]
+        below-readreplica:
+          files: ["${config-path}/*/**.go", "!${config-path}/{cmd,cli,readreplica,internal/{dev,node}}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/readreplica, desc: *upwards}]
+        below-server:
+          files: ["${config-path}/*/**.go", "!${config-path}/{cmd,cli,readreplica,internal/{dev,node,server}}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/internal/server, desc: *upwards}]
+        below-rest:
+          files: ["${config-path}/*/**.go", "!${config-path}/{cmd,cli,readreplica,rest,internal/{dev,node,server}}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/rest, desc: *upwards}]
+        below-strong:
+          files: ["${config-path}/*/**.go", "!${config-path}/{cmd,cli,readreplica,rest,internal/{dev,node,server,strong}}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/internal/strong, desc: *upwards}]
+        below-engine:
+          files: ["${config-path}/*/**.go", "!${config-path}/{cmd,cli,readreplica,rest,engine,internal/{dev,node,server,strong}}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/engine, desc: *upwards}]
+        below-plugintools:
+          files: ["${config-path}/{plugins,bus,kv,clock,internal/{sync,features,users,model,base}}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/internal/plugintools, desc: *upwards}]
+        below-plugins:
+          files: ["${config-path}/{bus,kv,clock,internal/{sync,features,users,model,base}}/**", *helpers, "!$test"]
+          list-mode: lax
+          allow: [github.com/kvnode/kvnode/plugins/abi$] # it imports nothing of ours
+          deny: [{pkg: github.com/kvnode/kvnode/plugins, desc: *upwards}]
+        below-bus:
+          files: ["${config-path}/{kv,clock,internal/{sync,features,users,model,base}}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/bus, desc: *upwards}]
+        below-sync:
+          files: ["${config-path}/{kv,clock,internal/{features,users,model,base}}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/internal/sync, desc: *upwards}]
+        below-features:
+          files: ["${config-path}/{kv,clock,internal/{users,model,base}}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/internal/features, desc: *upwards}]
+        below-users:
+          files: ["${config-path}/{kv,clock,internal/{model,base}}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/internal/users, desc: *upwards}]
+        below-model:
+          files: ["${config-path}/{kv,clock,internal/base}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/internal/model, desc: *upwards}]
+        below-kv:
+          files: ["${config-path}/{clock,internal/base}/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/kv, desc: *upwards}]
+        below-base:
+          files: ["${config-path}/clock/**", *helpers, "!$test"]
+          deny: [{pkg: github.com/kvnode/kvnode/internal/base, desc: *upwards}]
+        # The parts of a node know each other only by interfaces, although their layers would allow more.
         engine:
           files: ["${config-path}/engine/**", "!${config-path}/**test/**", "!$test"]
           deny:
             - {pkg: github.com/kvnode/kvnode/bus, desc: &apart "the parts of a node do not import each other: declare an interface"}
             - {pkg: github.com/kvnode/kvnode/internal/base/disk, desc: *apart}
             - {pkg: github.com/kvnode/kvnode/plugins, desc: *apart}
-            - {pkg: github.com/kvnode/kvnode/internal/strong, desc: *apart}
         strong:
           files: ["${config-path}/internal/strong/**", "!${config-path}/**test/**", "!$test"]
           deny:
@@ -85,34 +131,10 @@ linters:
           deny:
             - {pkg: github.com/kvnode/kvnode/bus, desc: *apart}
             - {pkg: github.com/kvnode/kvnode/internal/base/disk, desc: *apart}
-            - {pkg: github.com/kvnode/kvnode/engine, desc: *apart}
-            - {pkg: github.com/kvnode/kvnode/internal/strong, desc: *apart}
         bus:
           files: ["${config-path}/bus/**", "!${config-path}/**test/**", "!$test"]
           deny:
             - {pkg: github.com/kvnode/kvnode/internal/base/disk, desc: *apart}
-            - {pkg: github.com/kvnode/kvnode/engine, desc: *apart}
-            - {pkg: github.com/kvnode/kvnode/plugins, desc: *apart}
-            - {pkg: github.com/kvnode/kvnode/internal/strong, desc: *apart}
-        # Every package but the root, the programs, the parts above, and the adapters between them. So a program that uses
-        # only rest or readreplica links no part of a node.
-        shared:
-          files:
-            - "${config-path}/*/**.go"
-            - "!${config-path}/{cli,bench,engine,strong,plugins,bus}/**"
-            - "!${config-path}/internal/{datadir,device/store,handlers,node,router,security}/**"
-            - "!${config-path}/internal/{feed/localtables,feed/nodesource,feed/registry,functions/runner,redis/server}/**"
-            - "!${config-path}/**test/**"
-            - "!$test"
-          list-mode: lax
-          allow: [github.com/kvnode/kvnode/internal/base/record$]
-          deny:
-            - {pkg: github.com/kvnode/kvnode/bus, desc: &adapters "only the root package and its adapters use the parts of a node"}
-            - {pkg: github.com/kvnode/kvnode/internal/base/disk, desc: *adapters}
-            - {pkg: github.com/kvnode/kvnode/engine, desc: *adapters}
-            - {pkg: github.com/kvnode/kvnode/internal/node/router, desc: *adapters}
-            - {pkg: github.com/kvnode/kvnode/plugins, desc: *adapters}
-            - {pkg: github.com/kvnode/kvnode/internal/strong, desc: *adapters}
         # The exclusions below name the owner of each.
         libraries:
           files: [$all, "!${config-path}/internal/dev/bench/**", "!$test"]
@@ -149,8 +171,7 @@ linters:
         embedding:
           files: [$all, "!${config-path}/{cli,cmd,engine/sim,internal/strong/sim}/**", "!${config-path}/**test/**", "!$test"]
           deny:
-            - {pkg: github.com/kvnode/kvnode/cli, desc: &embedding "programs that embed a node must not link this"}
-            - {pkg: github.com/kvnode/kvnode/engine/sim, desc: *embedding}
+            - {pkg: github.com/kvnode/kvnode/engine/sim, desc: &embedding "programs that embed a node must not link this"}
             - {pkg: github.com/kvnode/kvnode/internal/strong/sim, desc: *embedding}
         product:
           files: [$all, "!${config-path}/**test/**", "!$test"]
@@ -217,7 +238,7 @@ linters:
         text: "the error type name `(Trap|Violation|Damage)`"
       # A guest has no main that could be handed anything: a handler registers itself in init, and its buffers are the
       # module's own memory, which the host finds through exports. One instance serves one call at a time.
-      - path: ^plugins/(examples|abitest/probe)/
+      - path: ^(plugins/examples|internal/dev/abitest/probe)/
         linters: [gochecknoglobals, gochecknoinits]
       # Called by the host, through //go:wasmexport.
       - path: ^plugins/sdk/((changes|command|config|query|rules|threeway|writes)/.*|guest)\.go$
