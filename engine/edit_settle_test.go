@@ -55,6 +55,23 @@ func TestSettlementDoesNotUndoAnOfflineDelete(t *testing.T) {
 			})
 		})
 	})
+	t.Run("of one of two attempts at a write", func(t *testing.T) {
+		withShop(t, kv.TableOptions{Deletes: kv.HiddenDeletes}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+			t.Helper()
+			a, b := c.Node("a"), c.Node("b")
+			creation := s.creates("new", 5)
+			isolate(c)
+			s.delivers(a, creation)
+			s.delivers(b, creation)
+			read := get(t, b, "new")
+			heal(c)
+			isolate(c)
+			settleAll(t, a)
+			s.delivers(b, s.deletes(read))
+			heal(c)
+			requireNowhere(t, c, "new")
+		})
+	})
 	t.Run("but an edit does", func(t *testing.T) {
 		byDeletes{byDefault: "1", hidden: "14"}.run(t, func(t *testing.T, o kv.TableOptions, want string) {
 			t.Helper()

@@ -3,6 +3,8 @@ package merge
 import (
 	"bytes"
 	"slices"
+
+	"github.com/kvnode/kvnode/clock"
 )
 
 // AreValuesReplaced reports whether there is a version with a value, and each of those adds nothing to what has been
@@ -32,15 +34,28 @@ func (h *history) hasReplacedTwin(r *Record, versions []Version) bool {
 	return slices.ContainsFunc(h.twins(), func(o *Record) bool { return r.isDuplicateOf(o) && !hasDot(versions, o.Dot) })
 }
 
-// settlesDeleted reports whether r is a settlement, and one of the versions is a delete that has seen all its parents.
+// settlesDeleted reports whether r is a settlement, and one of the versions is a delete that has seen all its edits.
 func (h *history) settlesDeleted(r *Record, versions []Version) bool {
 	// Anna reads two siblings and deletes the key. Meanwhile a node settles them, which stores their merged
 	// value unchanged. That is nobody's edit, and must not win against her delete as a concurrent put would.
 	isSettlement := len(r.Parents) > 1 && r.Base.Kind == Present && bytes.Equal(r.Base.whole().Bytes, r.Value.whole().Bytes)
 	return isSettlement && slices.ContainsFunc(versions, func(v Version) bool {
 		deletion := h.find(v.Dot)
-		return deletion != nil && deletion.Value.Kind == Absent && !deletion.IsPlaceholder && deletion.Past.coversAll(r.Parents)
+		if deletion == nil || deletion.Value.Kind != Absent || deletion.IsPlaceholder {
+			return false
+		}
+		return !slices.ContainsFunc(r.Parents, func(parent clock.Dot) bool { return !h.hasSeenAttempt(deletion, parent) })
 	})
+}
+
+// hasSeenAttempt reports whether r was written after a write, or after another attempt at it. A device sends its edit to two
+// nodes. Whoever has read one of the two versions has read that edit.
+func (h *history) hasSeenAttempt(r *Record, write clock.Dot) bool {
+	if r.Past.Covers(write) {
+		return true
+	}
+	unseen := h.find(write)
+	return unseen != nil && slices.ContainsFunc(h.twins(), func(o *Record) bool { return unseen.isDuplicateOf(o) && r.Past.Covers(o.Dot) })
 }
 
 // IsRewritten reports whether the key has only the value that the client of a write has read, but as another version.
