@@ -45,6 +45,9 @@ func (sh *sharedState) noteImport(t *table, key string) error {
 	switch versions := t.partition(key).versions(key); {
 	case replica.IsAbsent(versions):
 		keys = append(keys, imported.WholeValue(key))
+		if err := sh.noteReadOfEarlierTable(t, key); err != nil {
+			return err
+		}
 	case sh.areOfJoinedClusters(t.partition(key), versions):
 		// Two clusters have joined, and the key has the value of each. Then somebody saves a form that was open all
 		// the time. That cannot have carried anything from one to the other, and must not make the key fail.
@@ -72,6 +75,11 @@ func (o *restoration) noteImport(t *restored) error {
 		return nil
 	}
 	return o.shared.noteImports(t.Name, slices.Values([]string{imported.WholeTable}))
+}
+
+// wasRestored reports whether a restore may have written a three-way table. It is true before the keys become visible.
+func (sh *sharedState) wasRestored(t *table) bool {
+	return sh.lastImport(sh.store.catalogue.versions, t.name, imported.WholeTable) != 0
 }
 
 func (sh *sharedState) noteImports(table string, keys iter.Seq[string]) error {

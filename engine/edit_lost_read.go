@@ -51,15 +51,31 @@ func (sh *sharedState) noteLostRead(t *table, w *replica.Write) error {
 		if !sh.wasFinalizedWithout(t, w.Key, d) || sh.lostReadsOf(key).Has(note) {
 			continue
 		}
-		_, events, err := sh.decideCatalogue(key.RecordKey(), sh.stamp(), func(held []replica.Version) ([]byte, error) {
-			return sh.codec.Encode(sh.lostReadsIn(held).With(note)), nil
-		})
-		if err != nil {
+		if err := sh.addLostRead(note); err != nil {
 			return err
 		}
-		sh.report(events...)
 	}
 	return nil
+}
+
+// noteReadOfEarlierTable is called before an absent key gets an edit of a value that is no version of it.
+//
+// A device sells one of 100, and misses the answer. Anna's device reads the 99, and sells ten. The operator restores a backup
+// without the key, which then gets her whole value, 89. The first device must not sell its one again.
+func (sh *sharedState) noteReadOfEarlierTable(t *table, key string) error {
+	mayHaveEarlierTable := t.options.AcceptOldWrites || sh.wasRestored(t)
+	if !mayHaveEarlierTable || !sh.store.understands(level17) {
+		return nil
+	}
+	return sh.addLostRead(lostread.Note{Key: lostread.KeyOf(t.name, key), At: sh.time().UnixMilli()})
+}
+
+func (sh *sharedState) addLostRead(note lostread.Note) error {
+	_, events, err := sh.decideCatalogue(note.Key.RecordKey(), sh.stamp(), func(held []replica.Version) ([]byte, error) {
+		return sh.codec.Encode(sh.lostReadsIn(held).With(note)), nil
+	})
+	sh.report(events...)
+	return err
 }
 
 // mayRepeatLostRead reports whether a write is a repetition, and a noted version may contain its first attempt.

@@ -63,6 +63,33 @@ func TestPushWhoseAnswerWasLostCountsOnceAfterARestore(t *testing.T) {
 	}
 }
 
+func TestPushIsNotRepeatedOnceAnotherDeviceHasBroughtItBackAfterARestore(t *testing.T) {
+	withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+		t.Helper()
+		a := c.Node("a")
+		backup := backUp(t, a)
+		put(t, a, "carts", "new", "100")
+		sale := s.adds(get(t, a, "new"), -1)
+		sale.EditTime = time.Now()
+		s.delivers(a, sale) // its answer is lost
+		reader := openShopWithID(t, a, 2)
+		later := reader.adds(get(t, a, "new"), -10)
+		c.Pass(time.Second)
+		restoreFile(t, a, backup, kv.RestoreAs(kv.RestoreReplace))
+		reader.deliversOld(a, later)
+		everywhere(t, c, "new", "89")
+
+		s.isBlocked(c.Node("b"), asRepeated(sale), kv.BlockedDiverged)
+		everywhere(t, c, "new", "89")
+
+		// The 89 cannot contain an edit of itself, or a write that is sent for the first time.
+		other := openShopWithID(t, a, 3)
+		other.delivers(a, asRepeated(other.adds(get(t, a, "new"), -2)))
+		other.delivers(a, other.creates("new", 1000))
+		everywhere(t, c, "new", "1087")
+	})
+}
+
 func TestDelayedPushWhoseReceiptWasDroppedCountsOnceAfterARestore(t *testing.T) {
 	for _, mode := range []kv.RestoreMode{kv.RestoreReplace, kv.RestoreMerge} {
 		withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {

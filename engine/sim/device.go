@@ -284,8 +284,8 @@ func (d *device) push() {
 	}
 	d.store(changes)
 	p := &sentPush{from: d.name, whole: request.Writes, encoded: d.encode(request), keepExpiry: request.EncodeKeepExpiry()}
-	p.checks = d.keptChecks(request)
 	for i, w := range request.Writes {
+		p.checks = append(p.checks, d.queue.Checks(&w))
 		p.changes = append(p.changes, d.beginAttempt(w, p.checks[i].IsResent))
 	}
 	if d.crashesAt("before it sends a push") {
@@ -393,6 +393,8 @@ func (d *device) onAnswers(request push.Request, answers []push.Answer) {
 			delete(d.sent, key)
 		case a.Reason == kv.BlockedDiverged && w.SendTime != 0 && d.s.mayBeForgotten(sent.at):
 			d.w.counts[countTooOld]++
+		case a.Reason == kv.BlockedDiverged && isBlockedAsContained(a.Message):
+			d.s.checkMayBeContained(d, sent.changes[0])
 		case a.Reason == kv.BlockedDiverged && !d.s.clonedIDs[w.Device] && !sent.changes[0].isCloned:
 			// An image may also have writes under an ID that the device had already given up.
 			d.w.fail("%s is told that %v has diverged, although it has no clone", d.name, sent.changes[0])
@@ -507,6 +509,8 @@ func (d *device) attend() {
 		case w.Reason == blockedDiscardedBase, w.Reason == push.BlockedErased && d.s.mayBlockAsErased(key):
 			d.discard(key)
 		case w.Reason != kv.BlockedDiverged:
+		case isBlockedAsContained(w.Message):
+			d.retryIfMissing(key)
 		case d.w.chance(0.5):
 			d.discard(key)
 		default:

@@ -45,6 +45,7 @@ const (
 	countRebased        = "write that is rebased after a discard"
 	countTimeCorrected  = "edit time that a device must correct"
 	countRetried        = "diverged write retried"
+	countMayBeContained = "repeated write that another edit may contain"
 	countDaysPassed     = "days that pass at once"
 	countOldPush        = "push that arrives again"
 	countPushed         = "pushed write"

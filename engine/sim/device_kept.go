@@ -3,10 +3,12 @@ package sim
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/sync/device/queue"
 )
 
 // A device keeps the writes that are delivered without a majority. With each sync it asks its core about them, and it
@@ -54,21 +56,37 @@ func (n *node) checkDelivered(question *lost.Entry, tell func(lost.Verdict)) {
 	}
 }
 
-// keptChecks returns the checks of a request's writes, as far as they concern kept writes.
-func (d *device) keptChecks(r push.Request) []push.Checks {
-	all := make([]push.Checks, len(r.Writes))
-	for i := range r.Writes {
-		if checks := d.queue.Checks(&r.Writes[i]); checks.IsResent {
-			all[i] = checks
-		} else {
-			all[i].After = checks.After
-		}
-	}
-	return all
-}
-
 // noteKept records the changes of a write that the device keeps.
 func (d *device) noteKept(w push.Write, changes []*change) {
 	d.w.counts[countKept]++
 	d.kept[w.ID()] = slices.Clip(changes)
+}
+
+// isBlockedAsContained reports whether a message says that somebody's edit may have brought an earlier attempt back.
+func isBlockedAsContained(message string) bool {
+	return strings.Contains(message, "may have brought it back")
+}
+
+// checkMayBeContained checks that a write is blocked for that reason only if the cluster has lost something.
+func (s *devices) checkMayBeContained(d *device, c *change) {
+	s.w.counts[countMayBeContained]++
+	isTableReplaced := c.at.Table == stockTable && s.w.counts[countStockReplaced] > 0
+	if !isTableReplaced && !s.w.hasLostData() {
+		s.w.fail("%s is told that %v may have been lost and brought back, although nothing was lost", d.name, c)
+	}
+}
+
+// retryIfMissing follows the advice for such a write. The person waits until the cluster is whole, and looks at the key.
+func (d *device) retryIfMissing(key queue.Key) {
+	if !d.s.isDraining || d.core == nil {
+		return
+	}
+	entry, err := d.s.read(d.core, key)
+	switch {
+	case err != nil: // the person looks again later
+	case key.Table != notesTable && shown(entry).contribution(d.sent[key].changes[0].index).times > 0:
+		d.discard(key)
+	default:
+		d.retry(key)
+	}
 }

@@ -43,6 +43,11 @@ func (d *device) encode(r push.Request) []byte {
 
 // onPatchedAnswers handles the answers to a push, and at once repeats the writes that the core could not expand.
 func (d *device) onPatchedAnswers(request push.Request, answers []push.Answer) {
+	for i, a := range answers {
+		if a.Outcome == push.Unexpanded {
+			d.store(d.queue.NotApplied(request.Writes[i]))
+		}
+	}
 	answered, answers := d.patcher.Answer(request, answers)
 	if len(answered.Writes) > 0 {
 		d.onAnswers(answered, answers)

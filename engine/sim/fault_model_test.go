@@ -70,18 +70,20 @@ func TestInsideTheModelEveryEditCountsOnceAndNoKeyFails(t *testing.T) {
 func TestHistoriesInsideTheModelWithRareCases(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	for name, o := range map[string]sim.Options{
-		"a push arrives after a restore, when its receipt has been dropped":          quorumDeviceOptions(310000640),
-		"a lost creation is repeated after an edit has removed its field":            quorumDeviceOptions(310000331),
-		"a device edits an erased value whose creation has been repeated":            quorumEditOptions(320000001),
-		"only another member's log has the creation of an erased value":              quorumEditOptions(322000643),
-		"an edit arrives before its parent":                                          quorumEditOptions(153),
-		"a repetition is answered from a receipt that a restore has given a new dot": modelDeviceOptions(880035),
-		"the same, with a dot that the table had before the restore":                 modelDeviceOptions(880047),
-		"a repeated creation is answered after a node with a fast clock has made it": modelEditOptions(9100720),
-		"a key is created again at a node whose clock is hours behind":               modelEditOptions(5101052),
-		"a late delete has read late edits, which were merged":                       modelEditOptions(9200035),
-		"a late delete has read a sibling that an earlier delete has missed":         modelEditOptions(9400742),
-		"a lost write is sent again while its device may not write":                  modelDeviceOptions(9300780),
+		"a push arrives after a restore, when its receipt has been dropped":            quorumDeviceOptions(310000640),
+		"a lost creation is repeated after an edit has removed its field":              quorumDeviceOptions(310000331),
+		"a device edits an erased value whose creation has been repeated":              quorumEditOptions(320000001),
+		"only another member's log has the creation of an erased value":                quorumEditOptions(322000643),
+		"an edit arrives before its parent":                                            quorumEditOptions(153),
+		"a repetition is answered from a receipt that a restore has given a new dot":   modelDeviceOptions(880035),
+		"the same, with a dot that the table had before the restore":                   modelDeviceOptions(880047),
+		"a repeated creation is answered after a node with a fast clock has made it":   modelEditOptions(9100720),
+		"a key is created again at a node whose clock is hours behind":                 modelEditOptions(5101052),
+		"a late delete has read late edits, which were merged":                         modelEditOptions(9200035),
+		"a late delete has read a sibling that an earlier delete has missed":           modelEditOptions(9400742),
+		"a lost write is sent again while its device may not write":                    modelDeviceOptions(9300780),
+		"a push is repeated after another device has brought it into a restored table": modelDeviceOptions(9400359),
+		"two attempts are settled while a delete reads one of them":                    modelDeviceOptions(9400896),
 	} {
 		_, err := sim.Run(t.Context(), o)
 		require.NoError(t, err, name)

@@ -6,6 +6,8 @@
 // So the node that accepts such an edit adds a [Note] to the catalogue, and all nodes then refuse the repetitions that her
 // value may contain. They cannot acknowledge one instead, even if it equals her base: another creation may have arrived
 // in time for merges to take only her change, and the acknowledged 100 would then be missing.
+//
+// A restore loses writes too. If the backup lacks the key, an edit of the replaced table brings its whole value back.
 package lostread
 
 import (
@@ -37,7 +39,7 @@ func (k Key) RecordKey() string { return fmt.Sprintf("z/lostread/%02x", uint64(k
 type Note struct {
 	_   struct{} `cbor:",toarray"`
 	Key Key
-	// Origin and Counter name that version.
+	// Origin and Counter name that version. Both are 0 if it was in an earlier table of that name.
 	Origin, Counter uint64
 	// At is a time after the loss, in Unix milliseconds.
 	At int64
@@ -68,6 +70,9 @@ func (l List) MayContain(key Key, madeAt int64, read []clock.Dot) bool {
 	return slices.ContainsFunc(l, func(n Note) bool {
 		// Bob has read the same 100 as Anna, so it cannot contain his sale.
 		isSameOrLater := func(d clock.Dot) bool { return d.Actor.Origin() == n.Origin && d.Counter >= n.Counter }
-		return n.Key == key && madeAt < n.At && !slices.ContainsFunc(read, isSameOrLater)
+		// A value of an earlier table cannot contain an edit of a version of this one.
+		isOfEarlierTable := n.Counter == 0
+		hasReadLater := slices.ContainsFunc(read, isSameOrLater) || isOfEarlierTable && len(read) > 0
+		return n.Key == key && madeAt < n.At && !hasReadLater
 	})
 }

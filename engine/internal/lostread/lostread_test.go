@@ -25,6 +25,13 @@ func TestNoteConcernsOnlyEarlierWritesOfItsKey(t *testing.T) {
 	require.False(t, list.MayContain(8, 19, nil))
 }
 
+func TestValueOfAnEarlierTableContainsNoEditOfThisOne(t *testing.T) {
+	t.Parallel()
+	list := lostread.List{{Key: 7, At: 20}}
+	require.True(t, list.MayContain(7, 19, nil))
+	require.False(t, list.MayContain(7, 19, []clock.Dot{{Actor: clock.ActorFrom([clock.ActorSize]byte{1}), Counter: 1}}))
+}
+
 func TestListKeepsItsNewestNotesOnce(t *testing.T) {
 	t.Parallel()
 	var list lostread.List
