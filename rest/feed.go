@@ -27,7 +27,6 @@ func (c *Client) MarkAsReplica() {
 
 // OpenFeed opens the feed of a read replica, and returns its encoded frames. It is for package
 // readreplica. The frames of a device are decompressed, and only ctx limits its calls.
-// A node that is too old for devices gives kv.ErrOldMembers.
 func (c *Client) OpenFeed(ctx context.Context, r feed.Request) (io.ReadCloser, error) {
 	if r.IsDevice {
 		return c.openDeviceFeed(ctx, r)
@@ -56,15 +55,7 @@ func (c *Client) openDeviceFeed(ctx context.Context, r feed.Request) (io.ReadClo
 		closeBody(resp)
 		return nil, reword.As("a web page has answered instead of the node at "+node.base, ErrBadAnswer, ErrFromProxy)
 	}
-	_, err = c.framesOf(resp, err)
-	switch {
-	case errors.Is(err, ErrBadRequest) && strings.Contains(err.Error(), feed.ErrVersion.Error()): // it has no code of its own
-		if r.Followed != nil {
-			r.Followed = nil
-			return c.openDeviceFeed(ctx, r)
-		}
-		return nil, fmt.Errorf("%w: the node at %s serves no devices: upgrade it", kv.ErrOldMembers, node.base)
-	case err != nil:
+	if _, err := c.framesOf(resp, err); err != nil {
 		return nil, err
 	}
 	return decompressed(c.withPolls(ctx, node, resp)), nil
@@ -97,10 +88,7 @@ func (c *Client) OpenFeedEntry(ctx context.Context, id string, r feed.EntryReque
 		req = feedRequest(req.path, r.EncodeBatch())
 	}
 	resp, err := node.sendVia(ctx, c.http, req) //nolint:bodyclose // the caller closes it
-	switch {
-	case lacksRoute(resp):
-		return nil, feed.ErrNoFetch
-	case err != nil:
+	if err != nil {
 		return nil, err
 	}
 	return decompressed(resp.Body), nil
@@ -109,10 +97,8 @@ func (c *Client) OpenFeedEntry(ctx context.Context, id string, r feed.EntryReque
 // framesOf returns the body of the response that opens a feed.
 func (c *Client) framesOf(resp *http.Response, err error) (io.ReadCloser, error) {
 	switch {
-	case errors.Is(err, ErrNoResource) && c.nodes.all[0].prefix != "":
-		return nil, fmt.Errorf("%w: there is no feed at %s: check the path, or upgrade the node", kv.ErrUnsupported, c.Addr())
 	case errors.Is(err, ErrNoResource):
-		return nil, fmt.Errorf("%w: the node at %s serves no read replicas: upgrade it", kv.ErrUnsupported, c.Addr())
+		return nil, fmt.Errorf("%w: the node at %s serves no read replicas: upgrade it, or check the address and its path", kv.ErrUnsupported, c.Addr())
 	case err != nil:
 		return nil, err
 	}
@@ -140,7 +126,7 @@ func (c *Client) syncDeviceFeed(ctx context.Context, r request) error {
 		for err == nil && !u.IsComplete() {
 			err = sender.Step(ctx, u, pushSender{c}.SendPart)
 		}
-		// If the node is too old for parts or has no room for them, the sync may still arrive in one piece.
+		// If the node has no room for the parts, the sync may still arrive in one piece.
 		if err == nil {
 			r.body, r.query = nil, url.Values{httpwire.ParamUpload: {u.Digest().String()}}
 		}

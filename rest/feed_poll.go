@@ -20,7 +20,7 @@ type polledBody struct {
 	closeIdle func()
 }
 
-// withPolls returns the whole feed that a response opens. A node before version 0.3.0 always sends an endless one.
+// withPolls returns the whole feed that a response opens.
 func (c *Client) withPolls(ctx context.Context, node *endpoint, first *http.Response) io.ReadCloser {
 	id := first.Header.Get(httpwire.HeaderReplicaPollID)
 	if id == "" {

@@ -3,19 +3,15 @@ package rest
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 
 	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
-	"github.com/kvnode/kvnode/internal/sync/feed"
-	"github.com/kvnode/kvnode/kv"
 )
 
 // pushHandle gives package readreplica a client's pushSender.
@@ -24,8 +20,7 @@ type pushHandle = push.Handle
 // pushSender delivers the pending writes of a device.
 type pushSender struct{ client *Client }
 
-// Send implements push.Sender. A node that is too old for devices gives kv.ErrOldMembers, and one that is too
-// old for the request's patches push.ErrNoPatches.
+// Send implements push.Sender.
 //
 // Only ctx limits the call. Health checks would compete with the request for a slow link, and could
 // time out behind it.
@@ -37,12 +32,7 @@ func (c pushSender) Send(ctx context.Context, r push.Request) ([]push.Answer, er
 	}
 	req.header.Set(push.KeepExpiryHeader, r.EncodeKeepExpiry())
 	resp, err := node.sendVia(ctx, c.client.http, req)
-	switch {
-	case errors.Is(err, ErrNoResource), errors.Is(err, ErrBadMethod):
-		return nil, fmt.Errorf("%w: the node at %s accepts no writes from devices: upgrade it", kv.ErrOldMembers, node.base)
-	case errors.Is(err, ErrBadRequest) && r.HasPatches():
-		return nil, push.ErrNoPatches
-	case err != nil:
+	if err != nil {
 		return nil, err
 	}
 	defer closeBody(resp)
@@ -67,10 +57,7 @@ func (c pushSender) SendPart(ctx context.Context, p push.Part) (received int, _ 
 	req.query = url.Values{httpwire.ParamUpload: {p.Digest.String()}, "size": {strconv.Itoa(p.Size)}, "offset": {strconv.Itoa(p.Offset)}}
 	req.answer = &answer
 	node, _ := c.client.nodes.current()
-	resp, err := node.sendVia(ctx, c.client.http, req) //nolint:bodyclose // it is closed once the answer is decoded
-	if lacksRoute(resp) {
-		return 0, push.ErrNoParts
-	}
+	_, err := node.sendVia(ctx, c.client.http, req) //nolint:bodyclose // it is closed once the answer is decoded
 	return answer.Received, err
 }
 
@@ -83,11 +70,8 @@ func (c pushSender) SendLost(ctx context.Context, r lost.Request) ([]lost.Answer
 	var response lost.Response
 	req := request{method: http.MethodPost, path: httpwire.LostPath, header: http.Header{"Content-Type": {"application/json"}}, body: body, answer: &response}
 	node, _ := c.client.nodes.current()
-	resp, err := node.sendVia(ctx, c.client.http, req) //nolint:bodyclose // it is closed once the answer is decoded
-	switch n := len(response.Answers); {
-	case lacksRoute(resp) && !r.Recovers:
-		return nil, fmt.Errorf("%w: the node at %s cannot tell which entries are lost: upgrade it", kv.ErrOldMembers, node.base)
-	case err == nil && (n == 0 || n > len(r.Entries)):
+	_, err = node.sendVia(ctx, c.client.http, req) //nolint:bodyclose // it is closed once the answer is decoded
+	if n := len(response.Answers); err == nil && (n == 0 || n > len(r.Entries)) {
 		return nil, fmt.Errorf("%w: %s has answered %d of %d entries", ErrBadAnswer, node.base, n, len(r.Entries))
 	}
 	return response.Answers, err
@@ -96,14 +80,8 @@ func (c pushSender) SendLost(ctx context.Context, r lost.Request) ([]lost.Answer
 // requestInFeed returns a request that any node forwards to the one which serves the feed.
 func requestInFeed(id, path string, body []byte) request {
 	r := feedRequest(path, body)
-	if feed.NamesCore(id) {
+	if id != "" {
 		r.header.Set(httpwire.HeaderReplicaFeed, id)
 	}
 	return r
-}
-
-// lacksRoute reports whether a response, which may be nil, is that of a node of 0.1.0 to a later route, or of
-// a proxy that passes on only the routes of that release.
-func lacksRoute(resp *http.Response) bool {
-	return resp != nil && slices.Contains([]int{http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}, resp.StatusCode)
 }

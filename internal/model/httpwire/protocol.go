@@ -77,7 +77,8 @@ const (
 // HeaderReplicaConfirm asks that this feed confirms the writes of a push without a sync.
 const HeaderReplicaConfirm = "Replica-Confirm"
 
-// These carry feed.Request.ReadsOverlaps, ReadsLineage, ReadsAncestors and FetchesLarge.
+// A replica opens a feed with the first two, and a device with the third. They say that it can decode those parts of
+// frames, which a node of version 0.4.0 leaves out otherwise. The others carry the options of a feed.Request.
 const (
 	HeaderReplicaOverlaps  = "Replica-Overlaps"
 	HeaderReplicaLineage   = "Replica-Lineage"

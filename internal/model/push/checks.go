@@ -17,7 +17,7 @@ const (
 )
 
 // Checks asks a core to refuse a write in cases that the write itself does not show. They follow its context, each after
-// a space. A core before version 0.3.0 cannot use such a context. The words are:
+// a space. The words are:
 //
 //   - "repeated": an earlier attempt got no answer. The write is blocked as diverged if a recovered entry or a reader's
 //     edit may include it.

@@ -7,7 +7,6 @@ package push
 //
 //	flags                       one byte; see the constants below
 //	extension                   one byte, if hasExtension: the encoding plus hasSendTime, and never zero.
-//	                            A core of 0.1.0 refuses that flag.
 //	device ID                   16 bytes, if hasDevice
 //	table, table ID             if hasTable
 //	number, watermark           differences from those of the previous write

@@ -9,9 +9,9 @@ import (
 // Sender sends pushes to one core. After an error, any of the writes may have been applied.
 type Sender interface {
 	Send(ctx context.Context, r Request) ([]Answer, error)
-	// SendPart returns how many bytes of the upload the core has, or ErrNoParts.
+	// SendPart returns how many bytes of the upload the core has.
 	SendPart(ctx context.Context, p Part) (received int, err error)
-	// SendLost returns the answers to the first entries, and at least one, or kv.ErrOldMembers.
+	// SendLost returns the answers to the first entries, and at least one.
 	SendLost(ctx context.Context, r lost.Request) ([]lost.Answer, error)
 }
 

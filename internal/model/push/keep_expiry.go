@@ -1,8 +1,6 @@
 package push
 
-// KeepExpiryHeader is the HTTP header for Write.KeepsExpiry. That is not part of a request's encoding, because
-// a core of version 0.1.0 refuses a flag that it does not know, but ignores a header, unless its name begins
-// with "Kvnode-".
+// KeepExpiryHeader is the HTTP header for Write.KeepsExpiry, which is not part of a request's encoding.
 const KeepExpiryHeader = "Keep-Expiry"
 
 // EncodeKeepExpiry returns the value of KeepExpiryHeader, which has the digit 0 or 1 for each write.

@@ -12,7 +12,7 @@ func TestKeepExpiryHeaderHasADigitForEachWrite(t *testing.T) {
 	sent := push.Request{Writes: []push.Write{{}, {KeepsExpiry: true}}}
 	require.Equal(t, "01", sent.EncodeKeepExpiry())
 	got := push.Request{Writes: make([]push.Write, 2)}
-	require.NoError(t, got.DecodeKeepExpiry(""), "version 0.1.0 sends none")
+	require.NoError(t, got.DecodeKeepExpiry(""), "the header is optional")
 	for _, bad := range []string{"1", "011", "0x"} {
 		require.ErrorIs(t, got.DecodeKeepExpiry(bad), push.ErrMalformed, bad)
 	}

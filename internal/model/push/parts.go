@@ -3,15 +3,11 @@ package push
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 )
 
 // MaxSmallBytes is the size above which a write is large.
 const MaxSmallBytes = 16 << 10
-
-// ErrNoParts means that a core is too old to accept parts.
-var ErrNoParts = errors.New("the node accepts no uploads in parts")
 
 // Digest is the SHA-256 of something that travels in parts. It names it, and proves it complete.
 type Digest [sha256.Size]byte

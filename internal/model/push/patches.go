@@ -25,7 +25,7 @@ type Encoding uint8
 
 // The encodings. Their numbers are part of the format.
 const (
-	// Whole is the only one that a core of 0.1.0 knows.
+	// Whole means that neither is a patch.
 	Whole Encoding = iota
 	// PatchedBase has a patch against the value in Base.
 	PatchedBase
@@ -34,9 +34,6 @@ const (
 	// PatchedValue has that too, and a patch against the base in Value.
 	PatchedValue
 )
-
-// ErrNoPatches means that a core has refused a request with patches as a whole, and has applied none of its writes.
-var ErrNoPatches = errors.New("the node accepts no patches")
 
 var errNoBase = errors.New("the node does not have the base of the write")
 

@@ -40,7 +40,7 @@
 // The core answers a [Part] with {"received":N}, which is the offset of the next. It keeps what has arrived of a
 // part that is cut, and a part without a body only asks for the offset. An upload has no effect until a push names
 // it, and the core then checks it against its [Digest]. It is in the memory of one core, which may drop it at any
-// time; the device then starts again. A core of 0.1.0 answers a part with 404, and gets the write in one piece.
+// time; the device then starts again.
 //
 // # Patches
 //
@@ -107,7 +107,7 @@ type Write struct {
 	// that arrives after it is applied like any other, and readers do not see its value.
 	Expires time.Time
 	// KeepsExpiry says that the client has not changed the expiry time. The key then keeps the one that it has on
-	// arrival. TTL and Expires apply if it is absent, and at a core of version 0.1.0. See [KeepExpiryHeader].
+	// arrival. TTL and Expires apply if it is absent. See [KeepExpiryHeader].
 	KeepsExpiry bool
 
 	// Base is the value that the device showed when the write was made. IsNew says that it showed none.
@@ -123,11 +123,10 @@ type Write struct {
 }
 
 // RebaseContext is the context of a put whose base and value may contain an edit that was discarded. The core
-// stores only its change, applied to the key's present value. Version 0.1.0 takes it for an empty context.
+// stores only its change, applied to the key's present value.
 const RebaseContext = "(rebase)"
 
 // RestoreContext is the context of a put that takes back a delete which the device has discarded, and so cannot name.
-// Versions before 0.3.0 take it for an empty context.
 const RestoreContext = createdSuffix + "restore"
 
 // createdSuffix follows the empty context or RebaseContext, and precedes a creation time.

@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/internal/sync/feed/publisher"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -24,7 +25,10 @@ const (
 	feedGrowth = 8
 )
 
-var errLargeFeedRequest = fmt.Errorf("%w: a request for a feed has at most 4 MiB: select fewer tables", rest.ErrBadRequest)
+var (
+	errLargeFeedRequest = fmt.Errorf("%w: a request for a feed has at most 4 MiB: select fewer tables", rest.ErrBadRequest)
+	errOlderReplica     = fmt.Errorf("%w: this read replica or device is older than version 0.4.0: upgrade it; a device keeps its pending writes", kv.ErrUnsupported)
+)
 
 // registerFeed adds the routes of read replicas. They are local, because a replica has to know which
 // node it follows: a node that is not ready refuses them.
@@ -48,10 +52,10 @@ func (s *Server) feed(w *responseWriter, r *http.Request) error {
 	_ = w.controller.SetReadDeadline(time.Time{})
 	req, err := feed.DecodeRequest(body)
 	w.releaseReserved()
+	if err == nil && isOlderReplica(r, req) {
+		return errOlderReplica
+	}
 	if err == nil {
-		req.ReadsOverlaps = r.Header.Get(httpwire.HeaderReplicaOverlaps) == "true"
-		req.ReadsLineage = r.Header.Get(httpwire.HeaderReplicaLineage) == "true"
-		req.ReadsAncestors = r.Header.Get(httpwire.HeaderReplicaAncestors) == "true"
 		req.PausesSpaces = r.Header.Get(httpwire.HeaderReplicaPauses) == "true"
 		req.FetchesLarge = r.Header.Get(httpwire.HeaderReplicaFetches) == "true"
 		req.ReadsPatches = r.Header.Get(httpwire.HeaderReplicaPatches) == "true"
@@ -67,6 +71,14 @@ func (s *Server) feed(w *responseWriter, r *http.Request) error {
 		err = w.store().Feed(r.Context(), req, feedSink{w, r.ProtoMajor == 1})
 	}
 	return fromFeed(err)
+}
+
+// isOlderReplica reports whether a replica or device lacks the header which says that it can decode today's frames.
+func isOlderReplica(r *http.Request, req feed.Request) bool {
+	if req.IsDevice {
+		return r.Header.Get(httpwire.HeaderReplicaAncestors) != "true"
+	}
+	return r.Header.Get(httpwire.HeaderReplicaLineage) != "true"
 }
 
 // syncFeed responds at once; the answer to the sync comes in the feed. For a user from the users

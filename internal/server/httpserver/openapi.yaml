@@ -1724,9 +1724,8 @@ paths:
         The feed has only the tables that the user may read. A node that is not ready refuses it with `not_ready`.
         A device's feed is compressed, has no empty frames, and also has the keys that rights on prefixes grant.
       parameters:
-        - {name: Replica-Overlaps, in: header, description: The replica can decode the overlaps of entries, schema: {type: boolean}}
-        - {name: Replica-Lineage, in: header, description: The replica can decode the identity of the cluster and the time of its last restore, schema: {type: boolean}}
-        - {name: Replica-Ancestors, in: header, description: The device can decode which clusters this one was restored from, schema: {type: boolean}}
+        - {name: Replica-Lineage, in: header, description: Required of a replica that is not a device, schema: {type: boolean}}
+        - {name: Replica-Ancestors, in: header, description: Required of a device, schema: {type: boolean}}
         - {name: Replica-Fetches, in: header, description: "The device accepts references in place of large entries, and comparisons of strong tables", schema: {type: boolean}}
         - {name: Replica-Polls, in: header, description: "The device wants a response that ends. Its header Replica-Poll-Id then has the ID to poll", schema: {type: boolean}}
         - {name: Replica-Pauses, in: header, description: The device keeps its spaces while the feed announces them as paused, schema: {type: boolean}}
@@ -2558,7 +2557,7 @@ components:
     prefer:
       name: Prefer
       in: header
-      description: "With value-once, the only sibling of an entry has `same_value` instead of repeating a value above 1 KiB. With patches, which implies that, the entry of a get or watch may have `value_patch`. Older nodes ignore what they do not know."
+      description: "With value-once, the only sibling of an entry has `same_value` instead of repeating a value above 1 KiB. With patches, which implies that, the entry of a get or watch may have `value_patch`."
       schema: {type: string}
     have:
       name: Kvnode-Have
@@ -2568,7 +2567,7 @@ components:
     patch:
       name: patch
       in: query
-      description: The body is a patch against the value that was read with Kvnode-Context, or against the current one. Send the whole value after 409 `bad_patch`, or if an older node refuses this parameter.
+      description: The body is a patch against the value that was read with Kvnode-Context, or against the current one. Send the whole value after 409 `bad_patch`.
       schema: {type: boolean}
     ack:
       name: ack
@@ -3476,7 +3475,7 @@ components:
         rewriter: {type: integer}
         disabled: {type: boolean}
         reason: {type: string, description: Why it is disabled}
-        merge: {type: string, enum: [three-way, siblings, whole], description: "The table's merge mode. Nodes of earlier releases omit it, which means siblings."}
+        merge: {type: string, enum: [three-way, siblings, whole], description: "The table's merge mode."}
         config: {type: string, description: The handler configuration}
         has_rules: {type: boolean, description: The table's active handler has rules of its own on top of json-merge}
         checks_writes: {type: boolean, description: The module exports check_write}

@@ -50,10 +50,9 @@ func TestPushRefusesBadBodiesBeforeItDecodesThem(t *testing.T) {
 	require.ErrorIs(t, err, rest.ErrRequestTooLarge)
 }
 
-func TestPushRecognizesWhatIsNotACurrentNode(t *testing.T) {
+func TestPushRecognizesWhatIsNotANode(t *testing.T) {
 	t.Parallel()
 	for want, addr := range map[error]string{
-		kv.ErrOldMembers:    serveText(t, http.StatusNotFound, `{"code":"no_resource","message":"no such resource"}`),
 		rest.ErrBadAnswer:   serveText(t, http.StatusOK, string(push.EncodeAnswers(nil))),
 		rest.ErrUnreachable: serveText(t, http.StatusBadGateway, "<html>"),
 	} {

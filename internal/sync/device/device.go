@@ -27,7 +27,7 @@ var errClosed = reword.As("the device is closed: open it again", kv.ErrClosed)
 type Transport interface {
 	// Push returns an answer for each write. After an error, any of them may have been applied.
 	Push(ctx context.Context, addr string, r push.Request) ([]push.Answer, error)
-	// PushPart returns how many bytes of the upload the core has, or push.ErrNoParts.
+	// PushPart returns how many bytes of the upload the core has.
 	PushPart(ctx context.Context, addr string, p push.Part) (received int, err error)
 	// Lost is push.Sender.SendLost.
 	Lost(ctx context.Context, addr string, r lost.Request) ([]lost.Answer, error)

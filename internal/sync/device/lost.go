@@ -64,7 +64,7 @@ func hasOtherRights(before, after *follower.Snapshot) bool {
 func (d *Device) awaitLostCheck(ctx context.Context) error {
 	for {
 		err := d.checkLost(ctx)
-		if err == nil || errors.Is(err, kv.ErrOldMembers) {
+		if err == nil {
 			return nil
 		}
 		if !wait.Sleep(ctx, minLostPause) {
@@ -90,17 +90,10 @@ func (d *Device) checkLost(ctx context.Context) (failure error) {
 	changes := map[*lost.Entry]*lost.Entry{}
 	defer func() {
 		d.follower.UpdateAside(changes)
-		if !errors.Is(failure, kv.ErrOldMembers) { // health must pass during a rolling upgrade
-			d.follower.NoteLostCheck(failure)
-		}
+		d.follower.NoteLostCheck(failure)
 	}()
 	for len(left) > 0 {
 		answers, err := d.askAbout(ctx, s.Core, left[:min(len(left), lostBatch)])
-		if errors.Is(err, kv.ErrOldMembers) {
-			for _, e := range left {
-				changes[e] = e.Unanswered(time.Now())
-			}
-		}
 		if err != nil {
 			return fmt.Errorf("ask whether the cluster has lost entries: %w", err)
 		}
@@ -118,8 +111,7 @@ func (d *Device) askAbout(ctx context.Context, core follower.Core, entries []*lo
 	r := lost.Request{Entries: make([]lost.Entry, len(entries))}
 	for i, e := range entries {
 		r.Entries[i] = *e
-		r.Entries[i].Value, r.Entries[i].Base, r.Entries[i].UnansweredSince = nil, nil, 0
-		r.Entries[i].Siblings = nil
+		r.Entries[i].Value, r.Entries[i].Base, r.Entries[i].Siblings = nil, nil, nil
 	}
 	return d.transport.Lost(ctx, core.Addr, r)
 }
@@ -187,7 +179,7 @@ func (d *Device) RecoverLost(ctx context.Context, which kv.PendingKeys) (count i
 	return count, first
 }
 
-// recoverAt sends an entry's siblings only if it is refused without them, since a core of version 0.3.0 rejects that field.
+// recoverAt sends an entry's siblings only if it is refused without them, since they may be large and are rarely needed.
 func (d *Device) recoverAt(ctx context.Context, core follower.Core, e *lost.Entry) ([]lost.Answer, error) {
 	r := lost.Request{Entries: []lost.Entry{*e}, Recovers: true}
 	r.Entries[0].Siblings = nil

@@ -56,9 +56,6 @@ type pusher struct {
 	uploads map[uploadID]*parts.Upload
 	sender  parts.Sender
 	patcher push.Patcher
-	// coreWithoutParts is the last connection whose core was too old for uploads. coreWithoutPatches is the last
-	// whose pushes have reached an older core than its feed, as through a load balancer.
-	coreWithoutParts, coreWithoutPatches follower.Core
 }
 
 func newPusher(d *Device, transport Transport) *pusher {
@@ -159,7 +156,7 @@ func hadNoEffect(cause error) bool {
 
 // encode returns the writes with patches, if the core accepts those.
 func (p *pusher) encode(core follower.Core, writes []push.Write) []push.Write {
-	if !core.AcceptsPatches || p.coreWithoutPatches == core {
+	if !core.AcceptsPatches {
 		p.patcher = push.Patcher{}
 		return writes
 	}
@@ -180,12 +177,7 @@ func (p *pusher) deliver(ctx context.Context, core follower.Core, request, sent 
 	var answers []push.Answer
 	sent.Feed = core.Feed
 	p.attempt(ctx, core, sizeOf(sent), func(ctx context.Context) { answers, err = p.transport.Push(ctx, core.Addr, p.withChecks(sent)) })
-	switch {
-	case errors.Is(err, push.ErrNoPatches):
-		// A load balancer has sent the push to an older core than the feed. The writes stay due, and are sent whole.
-		p.coreWithoutPatches = core
-		return nil
-	case err != nil:
+	if err != nil {
 		if !hadNoEffect(err) {
 			p.noteAttempt(request)
 		}

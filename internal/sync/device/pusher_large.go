@@ -5,7 +5,6 @@ package device
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
@@ -44,7 +43,7 @@ func (p *pusher) advanceLarge(ctx context.Context, core follower.Core, writes, s
 func (p *pusher) advanceWrite(ctx context.Context, core follower.Core, w, sent push.Write, u *parts.Upload) error {
 	whole := push.Request{Writes: []push.Write{w}}
 	switch {
-	case p.coreWithoutParts == core, p.sender.IsNeedless(u):
+	case p.sender.IsNeedless(u):
 		u.Doubt() // if this push fails, parts may still get through
 		return p.deliverLarge(ctx, core, whole, push.Request{Writes: []push.Write{sent}})
 	case u.IsComplete():
@@ -58,8 +57,6 @@ func (p *pusher) advanceWrite(ctx context.Context, core follower.Core, w, sent p
 		return received, err
 	})
 	switch {
-	case errors.Is(err, push.ErrNoParts):
-		p.coreWithoutParts = core
 	case err != nil:
 		return p.handleFailure(ctx, whole, err)
 	case u.Received() > before:

@@ -14,10 +14,9 @@ import (
 const (
 	// Version is that of all frames, and of the requests and syncs of a replica that is not a device.
 	Version = 1
-	// DeviceVersion is that of a device's requests and syncs. A core that does not know it refuses them
-	// with ErrVersion.
+	// DeviceVersion is that of a device's requests and syncs.
 	DeviceVersion = 2
-	// PrefixesVersion is that of a device's request with Request.Followed. A core before 0.3.0 refuses it likewise.
+	// PrefixesVersion is that of a device's request with Request.Followed.
 	PrefixesVersion = 3
 )
 

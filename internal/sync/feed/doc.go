@@ -89,11 +89,9 @@
 //  11. The device checks an entry against its digest, and drops it if the feed has replaced the reference by an
 //     entry or a delete. If its Sum is not the reference's, it may be ahead of the feed. It is then shown only
 //     after the answer to a later sync, and the key keeps any reference that has come since the request.
-//  12. A core of 0.1.0 sends no references, and answers the request with 404. A device that still has some
-//     reconnects without FetchesLarge, and asks for a comparison in which their buckets differ.
 //
 // A POST to the same path asks for several entries; see [EntryRequest.EncodeBatch]. Their responses follow each other.
-// A core before 0.3.0 answers 405. A device shows the delete of a value only after the entries that it awaited by then,
+// A device shows the delete of a value only after the entries that it awaited by then,
 // because the value may have moved to one of their keys.
 //
 // A sync above 64 KiB is uploaded in parts like a large write (see package push), and then sent without a body.
@@ -108,9 +106,9 @@
 //
 // A patch that is damaged, or whose source the replica lacks, fails its checksum. These rules then apply:
 //
-//  13. A device treats the entry as a reference, where it could have got one. If the patches of a fetched entry
+//  12. A device treats the entry as a reference, where it could have got one. If the patches of a fetched entry
 //     fail, it fetches that again without any.
-//  14. Otherwise the replica reconnects, and the catch-up has the whole value. If that happens twice in a minute, it
+//  13. Otherwise the replica reconnects, and the catch-up has the whole value. If that happens twice in a minute, it
 //     reconnects without ReadsPatches.
 //
 // A device whose request is [WithSiblingHashes] gets hashes in place of the values of a resolved key's siblings.
@@ -121,8 +119,7 @@
 // change them it reconnects, and says in [Copy.Keys] what each copy has. The core then resumes the keys that stay, and
 // adds all entries of the new ones to that catch-up.
 //
-//  15. At Resume, the device removes the keys outside Access.Read from its private copy.
-//  16. If the core refuses the request's version, the device repeats it without prefixes, and copies all readable keys.
+//  14. At Resume, the device removes the keys outside Access.Read from its private copy.
 package feed
 
 // Design decisions.

@@ -68,8 +68,7 @@ func appendEntry(b []byte, e *kv.Entry, appendValue func(b, value []byte) []byte
 	return b
 }
 
-// AppendOverlaps follows AppendEntry, and appends the entry's overlaps if it has any. Only a replica with
-// Request.ReadsOverlaps may get them.
+// AppendOverlaps follows AppendEntry, and appends the entry's overlaps if it has any.
 func AppendOverlaps(b []byte, e *kv.Entry) []byte {
 	if e.NumOverlaps == 0 || !e.Exists() {
 		return b
@@ -111,7 +110,7 @@ func (p *parser) entry(form byte) kv.Entry {
 	if p.Need(len(e.Siblings) > 0); hasBase {
 		e.Base = &appendCharged(p, nil, p.version(e.Value))[0]
 	}
-	// Merged is not encoded, because version 0.1.0 neither sends, stores nor accepts such a flag.
+	// Merged is not encoded, and stored copies have no such flag.
 	e.Merged = e.State == kv.Resolved && partial.ListsVersions(e.Context)
 	if len(p.Left()) > 0 && p.Left()[0] == overlapsOfEntry {
 		p.Take(1)

@@ -53,8 +53,7 @@ type Cluster struct {
 	// Self is the name of the core that sends the feed.
 	Self string
 	// Cores lists all known members, including Self.
-	Cores []Core
-	// Lineage is sent only to a replica whose request has ReadsLineage.
+	Cores   []Core
 	Lineage Lineage
 }
 

@@ -14,7 +14,7 @@ import (
 // NewID returns the ID for a new feed of a core.
 func NewID(core string) string { return rand.Text() + suffixOf(core) }
 
-// NamesCore reports whether an ID says which core serves its feed. Those of version 0.1.0 do not.
+// NamesCore reports whether an ID has the form that NewID gives it.
 func NamesCore(id string) bool { return strings.Contains(id, ".") }
 
 // IsServedBy reports whether an ID is that of one of a core's feeds.

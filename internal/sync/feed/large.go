@@ -20,9 +20,6 @@ const (
 	maxHeadBytes = 1 << 20
 )
 
-// ErrNoFetch means that a core is too old to serve an EntryRequest.
-var ErrNoFetch = errors.New("the node serves no large entries beside the feed")
-
 // Reference takes the place of an entry that the device has to fetch.
 type Reference struct {
 	// Bytes is about the size of the encoded entry.
@@ -164,3 +161,6 @@ func ReadEntryHead(r io.Reader) (EntryHead, error) {
 	p.Need(h.Offset < h.Bytes)
 	return h, p.End()
 }
+
+// ErrNoFetch is no longer returned.
+var ErrNoFetch = errors.New("the node serves no large entries beside the feed")

@@ -27,7 +27,7 @@ type Lineage struct {
 	// RestoredAt is when a restore of all tables last succeeded in the cluster, in Unix milliseconds, or 0.
 	RestoredAt uint64
 
-	// The other fields are sent only to a device whose request has ReadsAncestors.
+	// The other fields are sent only to a device.
 
 	// Ancestors has the origins of the backups that have been restored into the cluster, and their ancestors.
 	Ancestors []uint64
@@ -36,7 +36,7 @@ type Lineage struct {
 	AcceptedAt uint64
 }
 
-// IsZero reports whether the lineage is unknown, as at a core of an earlier release.
+// IsZero reports whether the lineage is unknown, as before the first connection.
 func (l Lineage) IsZero() bool { return l.Equal(Lineage{}) }
 
 // Equal reports whether all fields are equal.
@@ -62,7 +62,7 @@ func (l Lineage) IsRestoredFrom(known Lineage) bool {
 		// The known cluster replaces this one, which may once have been restored from a backup of 0.1.0.
 		return false
 	case len(l.Ancestors) == 0:
-		// A node of version 0.1.0 records only the time of a restore.
+		// Version 0.1.0 has stored only the time of a restore.
 		return l.RestoredAt > known.RestoredAt
 	}
 	return slices.Contains(l.Ancestors, UnknownOrigin)

@@ -37,7 +37,7 @@ func TestOnlyASurvivorOrALaterRestoreSupersedesTheKnownMembers(t *testing.T) {
 		"a minority of a restored cluster":   cluster("xYZ", 6, 2),
 		"the other side of a long split":     cluster("d", 5, 1),
 		"the cluster from before a restore":  cluster("xyz", 4, 2),
-		"a core of an earlier release":       cluster("a", 0),
+		"a core without a lineage":           cluster("a", 0),
 		"a restored cluster of another name": otherName,
 	} {
 		require.False(t, c.Supersedes(known, time.UnixMilli(5)), what)

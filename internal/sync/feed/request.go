@@ -37,27 +37,18 @@ type Request struct {
 	// Strong is the position of all strong tables among Copies. If there are none it is the last
 	// one that the replica has seen, or zero. No catch-up of a strong table is older.
 	Strong Position
-	// ReadsOverlaps says that the replica can decode what AppendOverlaps appends. Encode leaves it out,
-	// because older cores would refuse the longer message; the transport sends it separately.
-	ReadsOverlaps bool
-	// ReadsLineage says that it can decode Cluster.Lineage, and travels like ReadsOverlaps.
-	ReadsLineage bool
-	// ReadsAncestors says that it can also decode Lineage.Ancestors and AcceptedAt, and travels likewise.
-	ReadsAncestors bool
-	// IsDevice asks for a device's feed, and implies ReadsOverlaps and ReadsLineage.
+	// IsDevice asks for a device's feed.
 	IsDevice bool
-	// FetchesLarge says that a device accepts references to entries, and comparisons of strong tables. It
-	// travels like ReadsOverlaps.
+	// FetchesLarge says that a device accepts references to entries, and comparisons of strong tables. Encode leaves
+	// it out, like the next three fields; the transport sends them separately.
 	FetchesLarge bool
-	// ReadsPatches says that the replica can decode what AppendPatched appends. It implies ReadsOverlaps, and
-	// travels like it.
+	// ReadsPatches says that the replica can decode what AppendPatched appends.
 	ReadsPatches bool
-	// PausesSpaces says that a device understands Access.SpacesPaused, and travels like ReadsOverlaps.
+	// PausesSpaces says that a device understands Access.SpacesPaused.
 	PausesSpaces bool
 	// IsPolled asks the transport to carry a device's feed in responses that end; see package poll.
 	IsPolled bool
-	// Followed, unless it is nil, narrows a device's feed to these keys. The transport leaves it out for a core that is
-	// too old for it.
+	// Followed, unless it is nil, narrows a device's feed to these keys.
 	Followed *access.Keys
 
 	wantsSiblingHashes bool
@@ -108,8 +99,7 @@ type Report struct {
 	IsCaughtUp bool
 	// LastFullCopy may have come from another core. It is zero if there has been none.
 	LastFullCopy kv.FullCopy
-	// Bytes estimates the memory of its copies. Sync.Encode leaves it out, because older cores would
-	// refuse the longer message; the transport sends it separately. That does not apply to a device.
+	// Bytes estimates the memory of its copies. Sync.Encode leaves it out; the transport sends it separately.
 	Bytes int64
 	// DeviceID is the push.DeviceID under which a device now writes, as text. It is empty before the
 	// first write. Pending describes its queue, and is set in every sync of a device.

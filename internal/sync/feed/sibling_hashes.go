@@ -13,7 +13,7 @@ import (
 )
 
 // WithSiblingHashes returns a request for the entries of HashSiblings. The transport sends that option as it does
-// Request.ReadsOverlaps.
+// Request.FetchesLarge.
 func WithSiblingHashes(r Request) Request {
 	r.wantsSiblingHashes = true
 	return r

@@ -106,7 +106,7 @@ func TestReadsArePipelinedOnlyWhileTheyAreQuickOnAverage(t *testing.T) {
 		b, _ := p.join(Request{})
 		return b != nil
 	}
-	require.False(t, isPipelinedAfter(func(int) { p.note(new(http.Response), 0) }), "an older node")
+	require.False(t, isPipelinedAfter(func(int) { p.note(new(http.Response), 0) }), "behind a proxy")
 	require.False(t, isPipelinedAfter(func(int) { p.note(prompt, batchTimeout/2) }), "a distant node")
 	require.True(t, isPipelinedAfter(func(int) { p.note(prompt, 0) }))
 	require.False(t, isPipelinedAfter(func(int) { p.note(nil, 0) }), "reads that fail")

@@ -28,7 +28,7 @@ import (
 // record, and larger messages rarely arrive in one piece.
 const MaxBytes = 16 << 10
 
-// UserAgent names the client. Earlier releases send the default of net/http.
+// UserAgent names the client.
 const UserAgent = "kvnode"
 
 const (

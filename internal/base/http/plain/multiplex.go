@@ -18,8 +18,8 @@ package plain
 //   - The server never starts a request that it has declined, or that is unanswered at frameClosed.
 //     The client sends only those again, on a connection of their own. If the connection breaks, the
 //     outcome of every unanswered request is unknown.
-//   - A server that is closing says so in the payload of these two frames, which version 0.1.0 neither
-//     sends nor reads. The client then does not send the request to it again: the server is closing the
+//   - A server that is closing says so in the payload of these two frames.
+//     The client then does not send the request to it again: the server is closing the
 //     idle connections too, and the outcome of a write that crosses such a close is unknown.
 //
 // The upgrade lasts as long as the connection, so the client needs no knowledge of the server's

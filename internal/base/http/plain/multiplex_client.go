@@ -23,7 +23,7 @@ const (
 	// upgradeTimeout limits dialing and upgrading a connection.
 	upgradeTimeout = 10 * time.Second
 	// upgradeInterval is the least time between two attempts to upgrade, and refusedUpgradeInterval that
-	// after a refusal, as from a proxy or an earlier release.
+	// after a refusal, as from a proxy.
 	upgradeInterval, refusedUpgradeInterval = time.Second, time.Minute
 	// silenceTimeout is how long a connection takes further requests while nothing arrives on it. It may
 	// have broken without notice, which must not affect all writes until TCP gives up.

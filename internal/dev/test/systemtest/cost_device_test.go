@@ -180,22 +180,13 @@ func TestCostOfEditsAfterADeviceHasMovedToAnotherCore(t *testing.T) {
 func TestAnEditCountsOnceWhateverBecomesOfItsPatch(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		// spoil may change a push with patches, and reports whether it has answered that itself.
-		spoil      func(http.ResponseWriter, *push.Write) bool
-		isReleased bool
-		numPatched int64
+		// spoil changes a push with patches.
+		spoil          func(*push.Write)
+		withoutPatches bool
+		numPatched     int64
 	}{
-		"a core of 0.1.0": {isReleased: true},
-		"a core of 0.1.0 behind a balancer": {numPatched: 1, spoil: func(w http.ResponseWriter, _ *push.Write) bool {
-			w.Header().Set("Content-Type", "application/json")
-			w.WriteHeader(http.StatusBadRequest)
-			_, _ = io.WriteString(w, `{"code":"bad_request","message":"malformed push message"}`)
-			return true
-		}},
-		"an unknown base and a damaged patch": {numPatched: 2, spoil: func(_ http.ResponseWriter, w *push.Write) bool {
-			w.Base[7]++
-			return false
-		}},
+		"a feed without patches":              {withoutPatches: true},
+		"an unknown base and a damaged patch": {numPatched: 2, spoil: func(w *push.Write) { w.Base[7]++ }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -208,13 +199,14 @@ func TestAnEditCountsOnceWhateverBecomesOfItsPatch(t *testing.T) {
 			d := openDevice(t, n, kvnode.ReplicaConfig{})
 			d.disconnect()
 			var numPatched atomic.Int64
-			intercept := func(w http.ResponseWriter, r *http.Request) bool {
-				if c.isReleased {
+			intercept := func(_ http.ResponseWriter, r *http.Request) bool {
+				if c.withoutPatches {
 					r.Header.Del("Replica-Patches")
 				}
 				return spoilPatches(r, func(write *push.Write) bool {
 					numPatched.Add(1)
-					return c.spoil(w, write)
+					c.spoil(write)
+					return false
 				})
 			}
 			d.link.intercept.Store(&intercept)

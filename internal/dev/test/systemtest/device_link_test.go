@@ -251,24 +251,24 @@ func TestASmallWriteWaitsForOnePartOfALargeOne(t *testing.T) {
 	require.True(t, hasOvertaken.Load())
 }
 
-func TestLargeValuesTravelWholeIfTheCoreLacksTheirRoutes(t *testing.T) {
+func TestAnOlderDeviceIsToldToUpgradeAndKeepsItsQueue(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))
-	must(n.CreateTable(ctx, "photos", kv.TableOptions{Handler: "lww", Merge: kv.MergeThreeWay}))
+	must(n.CreateTable(ctx, "notes", kv.TableOptions{Handler: "lww", Merge: kv.MergeThreeWay}))
 	d := openDevice(t, n, kvnode.ReplicaConfig{})
-	lacksRoutes := func(w http.ResponseWriter, r *http.Request) bool {
-		switch {
-		case strings.HasSuffix(r.URL.Path, "/parts"): // as a proxy answers
-			http.Error(w, "not allowed", http.StatusForbidden)
-			return true
-		case strings.HasSuffix(r.URL.Path, "/entry"): // as an older node does
-			r.URL.Path += "-unknown"
+	d.disconnect()
+	must(d.Put(ctx, "notes", oneKey("k", "written offline")))
+	var isUpgraded atomic.Bool
+	asOlderDevice := func(_ http.ResponseWriter, r *http.Request) bool {
+		if !isUpgraded.Load() {
+			r.Header.Del("Replica-Ancestors")
 		}
 		return false
 	}
-	d.link.intercept.Store(&lacksRoutes)
-	must(n.Put(ctx, "photos", oneKey("down", string(photo(0)))))
-	must(d.Put(ctx, "photos", oneKey("up", string(photo(1)))))
-	awaitBytes(t, d, "photos", "down", photo(0))
-	awaitBytes(t, d, "photos", "up", photo(1))
+	d.link.intercept.Store(&asOlderDevice)
+	d.link.core.Store(n)
+	await(t, func() bool { return strings.Contains(must(d.Status(ctx)).ReadReplica.Problem, "upgrade it") }, "the device is not told to upgrade")
+	require.Len(t, must(d.Pending(ctx)), 1)
+	isUpgraded.Store(true)
+	awaitBytes(t, n, "notes", "k", []byte("written offline"))
 }

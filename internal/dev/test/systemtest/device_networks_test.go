@@ -74,21 +74,14 @@ func TestADeviceKeepsItsFeedIfOtherRequestsReachAFrozenNode(t *testing.T) {
 	require.Zero(t, numFeeds.Load())
 }
 
-func TestADeviceFetchesManyEntriesWithOneRequestUnlessTheNodeIsOlder(t *testing.T) {
+func TestADeviceFetchesManyEntriesWithOneRequest(t *testing.T) {
 	t.Parallel()
-	const numNotes = 30
-	for isOlder, most := range map[bool]int64{false: 5, true: numNotes + 5} {
-		var numRequests atomic.Int64
-		openBehindProxy(t, numNotes, func(_ http.ResponseWriter, r *http.Request) bool {
-			if path.Base(r.URL.Path) != "entry" {
-				return false
-			}
+	var numRequests atomic.Int64
+	openBehindProxy(t, 30, func(_ http.ResponseWriter, r *http.Request) bool {
+		if path.Base(r.URL.Path) == "entry" {
 			numRequests.Add(1)
-			if isOlder && r.Method == http.MethodPost {
-				r.Method = http.MethodPut // which the route does not have
-			}
-			return false
-		})
-		require.LessOrEqual(t, numRequests.Load(), most)
-	}
+		}
+		return false
+	})
+	require.LessOrEqual(t, numRequests.Load(), int64(5))
 }

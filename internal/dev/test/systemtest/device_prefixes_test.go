@@ -1,16 +1,12 @@
 package systemtest_test
 
 import (
-	"bytes"
 	"context"
-	"io"
-	"net/http"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
 )
@@ -51,29 +47,6 @@ func TestADeviceUsesOnlyThePrefixesThatItFollows(t *testing.T) {
 	awaitStock(t, "b/tea", 7, d)
 	d.refuses("a/tea", kvnode.ErrNotFollowed)
 	require.Empty(t, d.observed.eventsOf(readreplica.FullCopy, "stock"))
-}
-
-func TestADeviceFollowsPrefixesAtANodeThatDoesNotKnowThem(t *testing.T) {
-	t.Parallel()
-	ctx, a := testContext(t), lab(t, nil, "a").Node("a")
-	createStock(t, a, "a/tea", "b/tea", "c/tea")
-	d := openDevice(t, a, kvnode.ReplicaConfig{Prefixes: []string{}})
-	d.link.intercept.Store(new(func(_ http.ResponseWriter, r *http.Request) bool {
-		body, _ := io.ReadAll(r.Body) // the node refuses a truncated one
-		if r.URL.Path == "/v1/feed" && bytes.HasPrefix(body, []byte{feed.PrefixesVersion}) {
-			body[0]++
-		}
-		r.Body = io.NopCloser(bytes.NewReader(body))
-		return false
-	}))
-	require.NoError(t, d.Follow(ctx, "a/"))
-	require.Equal(t, 3, must(d.Status(ctx)).Keys)
-	d.refuses("b/tea", kvnode.ErrNotFollowed)
-
-	d.link.intercept.Store(nil)
-	require.NoError(t, d.Follow(ctx, "b/"))
-	require.Equal(t, 2, must(d.Status(ctx)).Keys)
-	awaitStock(t, "b/tea", 10, d)
 }
 
 // refuses expects an error from each way to use a key of the copy.

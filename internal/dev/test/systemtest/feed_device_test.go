@@ -2,11 +2,8 @@ package systemtest_test
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"net"
-	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -98,16 +95,4 @@ func TestFeedOfADeviceFollowsItsPrefixesAndIsCheapWhenIdle(t *testing.T) {
 	setKey(t, n, "stock", "shop1/tea", "revoked")
 	f.CatchUp(c)
 	require.Equal(t, []string{"shop2/tea=3"}, c.Lines())
-}
-
-func TestCoreOfAnEarlierReleaseRefusesADeviceAsOldMembers(t *testing.T) {
-	t.Parallel()
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusBadRequest)
-		_, _ = fmt.Fprint(w, `{"code":"bad_request","message":"bad request: unknown version of the feed: got 2, but only 1 is known here: upgrade the older side"}`)
-	}))
-	defer old.Close()
-	client := must(rest.NewClientWith(rest.ClientConfig{Addrs: []string{old.URL}}))
-	defer client.Close()
-	require.ErrorIs(t, errOf(client.OpenFeed(testContext(t), feed.Request{IsDevice: true})), kv.ErrOldMembers)
 }

@@ -42,6 +42,8 @@ func feedClientOf(t *testing.T, n *kvnode.Node, token string) feedClient {
 // post returns the body of a successful response, or else an error with the status and the body.
 func (c feedClient) post(ctx context.Context, path string, body []byte) (io.ReadCloser, error) {
 	req := must(http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.addr+path, bytes.NewReader(body)))
+	req.Header.Set("Replica-Lineage", "true")
+	req.Header.Set("Replica-Ancestors", "true")
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}

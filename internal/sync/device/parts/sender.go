@@ -71,8 +71,6 @@ func (s *Sender) Step(ctx context.Context, u *Upload, send SendFunc) error {
 	isPossible := received >= 0 && received <= len(u.data)
 	isIgnored := len(part.Data) > 0 && received <= part.Offset
 	switch {
-	case errors.Is(err, push.ErrNoParts):
-		return err
 	case err != nil:
 		return s.fail(u, part, err)
 	case !isPossible, isIgnored:

@@ -4,10 +4,9 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/model/push"
-	"github.com/kvnode/kvnode/internal/model/readinfo"
 )
 
-// Checks returns those of a write from Next. It leaves out those that could spoil its context for an older core.
+// Checks returns those of a write from Next.
 func (q *Queue) Checks(sent *push.Write) (checks push.Checks) {
 	if w := q.kept.resent(sent); w != nil {
 		checks = w.kept.checks
@@ -17,9 +16,8 @@ func (q *Queue) Checks(sent *push.Write) (checks push.Checks) {
 	if earlier := q.kept.first(Key{sent.Table, sent.Key}); earlier != nil {
 		checks.After = earlier.kept.answer.Context
 	}
-	w, info := q.awaiting(sent), readinfo.Of(sent.Context)
-	isFromUpgradedCluster := info.Hash != 0 || info.Time != 0 || push.CreationOf(sent.Context) != 0
-	if isSafe := isFromUpgradedCluster || sent.Context == ""; w == nil || !isSafe {
+	w := q.awaiting(sent)
+	if w == nil {
 		return checks
 	}
 	checks.IsRepeated, checks.Sources = w.attempts == earlierUnknown, q.sourcesOf(w)

@@ -30,7 +30,7 @@ func (m *Machine) applyOnDevice(d *draft, s *feed.Section, old *table) (err erro
 		d.dropOtherKeys(old)
 		d.forgetPausedEntries()
 		if s.Kind == feed.Compare {
-			m.conn.sums, m.conn.wantsSync = d.sum(s, m.conn.isInline), true
+			m.conn.sums, m.conn.wantsSync = d.sum(s), true
 		}
 	case d.phase != catchingUp:
 		d.buckets, d.earlier = nil, rows{}
@@ -79,9 +79,8 @@ func (d *draft) takeRows(unfinished *draft, old *table) {
 	}
 }
 
-// sum returns the answer to a Compare section, and notes which keys each bucket has. If the core is to send
-// all entries inline, the buckets with awaited ones differ.
-func (d *draft) sum(compare *feed.Section, isInline bool) *feed.Sums {
+// sum returns the answer to a Compare section, and notes which keys each bucket has.
+func (d *draft) sum(compare *feed.Section) *feed.Sums {
 	sums := feed.NewSums(compare)
 	d.buckets = make([][]string, compare.Buckets)
 	ordered.ScanMap(d.rows.tree, func(key string, r *row) bool {
@@ -89,12 +88,9 @@ func (d *draft) sum(compare *feed.Section, isInline bool) *feed.Sums {
 			return true
 		}
 		bucket := feed.BucketOf(key, compare.Buckets)
-		switch {
-		case r.awaited == nil:
+		if r.awaited == nil {
 			sums.Buckets[bucket] += feed.HashOf(new(r.entry(key)))
-		case isInline:
-			sums.Buckets[bucket] += r.awaited.Sum + 1
-		default:
+		} else {
 			sums.Buckets[bucket] += r.awaited.Sum
 		}
 		d.buckets[bucket] = append(d.buckets[bucket], key)

@@ -37,8 +37,6 @@ type device struct {
 	unfinished map[string]*draft
 	// downloads has one for each lane, or nil.
 	downloads [numLanes]*download
-	// wantsInline says that the last core could not serve them, so the next connection asks for no references.
-	wantsInline bool
 
 	// hidden is nil unless the storage has another user's copy, and no core has yet been allowed to replace that.
 	hidden *hiddenCopy
@@ -106,13 +104,11 @@ func (d *device) present(s *Snapshot) (changes []Change) {
 // completeRequest adds a device's part to the request for a feed.
 func (m *Machine) completeRequest(r *feed.Request) {
 	d := m.device
-	r.IsDevice, r.FetchesLarge = true, !d.wantsInline
+	r.IsDevice, r.FetchesLarge = true, true
 	for i, c := range r.Copies {
-		lacksEntries := d.wantsInline && !m.state.tables[c.Table].rows.awaited.isEmpty()
-		r.Copies[i].MustCompare = lacksEntries || d.unfinished[c.Table].isWorthComparing()
+		r.Copies[i].MustCompare = d.unfinished[c.Table].isWorthComparing()
 	}
 	m.requestPrefixes(r)
-	d.wantsInline = false
 	d.deliveries.restart()
 }
 

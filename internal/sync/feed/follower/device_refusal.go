@@ -25,7 +25,7 @@ type failedAttempt struct {
 
 func needsOperator(err error) bool {
 	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	causes := []error{ErrMisconfigured, access.ErrForbidden, kv.ErrOldMembers, kv.ErrUnsupported}
+	causes := []error{ErrMisconfigured, access.ErrForbidden, kv.ErrUnsupported}
 	return isUntrusted || slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 

@@ -391,7 +391,7 @@ func TestDevicePrefersAMajorityCoreButFollowsAnyThatHasItsTables(t *testing.T) {
 
 func TestDeviceLeavesASilentCoreAfterAMinuteAndRetriesSoonerForAWaiter(t *testing.T) {
 	s := newDevice(t)
-	s.cores, s.failure = nil, kv.ErrOldMembers
+	s.cores, s.failure = nil, kv.ErrUnsupported
 	for start := s.now; s.snapshot.Core != (follower.Core{}); s.tick() {
 		require.Less(t, s.now-start, 61*time.Second)
 	}
@@ -402,7 +402,7 @@ func TestDeviceLeavesASilentCoreAfterAMinuteAndRetriesSoonerForAWaiter(t *testin
 	}
 	require.InDelta(t, 12, longest.Seconds(), 4.1)
 	require.Len(t, s.events, events+1, "the same failure is reported once")
-	require.Contains(t, s.snapshot.Status(s.now).ReadReplica.Problem, kv.ErrOldMembers.Error())
+	require.Contains(t, s.snapshot.Status(s.now).ReadReplica.Problem, kv.ErrUnsupported.Error())
 
 	last := s.conn.Stream
 	s.machine.AddWaiters(s.now, 1)

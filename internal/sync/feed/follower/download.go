@@ -121,10 +121,6 @@ func (m *Machine) failRequest(now time.Duration, dl *download, cause error) {
 		dl.backOff(now)
 	}
 	m.closeRequest(dl)
-	if errors.Is(cause, feed.ErrNoFetch) {
-		m.device.wantsInline = true
-		m.disconnect(now, cause)
-	}
 	m.advanceDownloads(now)
 }
 

@@ -141,21 +141,16 @@ func TestAFirstCopyWaitsForItsLargeEntriesAndKeepsThoseThatHaveArrived(t *testin
 }
 
 // The sample has rows that await an entry, with and without an earlier one.
-func TestAwaitedEntriesAreStoredAndAnOlderCoreSendsThemInline(t *testing.T) {
+func TestAwaitedEntriesAreStored(t *testing.T) {
 	all := []kv.Entry{entry("a", "large"), entry("b", "large")}
 	want := newDevice(t, entry("a", "old"))
 	want.send(liveLarge(all...))
 	s := startDevice(t, sampleDisk(t, "testdata/copy-1-awaited.golden", want.disk), want.now, "a")
 	require.Equal(t, "a=old", s.scan(kv.Query{}))
 	s.resume()
-	require.True(t, s.conn.Request.FetchesLarge)
-
-	s.machine.Fail(s.now, s.fetches["a"].Stream, feed.ErrNoFetch)
-	s.awaitConnection()
-	require.False(t, s.conn.Request.FetchesLarge)
-	require.True(t, s.conn.Request.Copies[0].MustCompare)
-	s.begin(1)
-	s.finish(s.compare(all)...)
+	for _, e := range all {
+		s.respond(e, whole)
+	}
 	require.Equal(t, "a=large b=large", s.scan(kv.Query{}))
 }
 

@@ -33,7 +33,7 @@ type Transport interface {
 	Open(ctx context.Context, addr string, r feed.Request) (io.ReadCloser, error)
 	// Sync sends a sync, whose answer arrives in the feed.
 	Sync(ctx context.Context, addr, feedID string, s feed.Sync) error
-	// OpenEntry returns the decompressed response to a device's request for an entry, or feed.ErrNoFetch.
+	// OpenEntry returns the decompressed response to a device's request for an entry.
 	OpenEntry(ctx context.Context, addr, feedID string, r feed.EntryRequest) (io.ReadCloser, error)
 }
 

@@ -13,9 +13,6 @@ import (
 // applyFrame applies a frame of the connection, and publishes the result. An error ends the
 // connection.
 func (m *Machine) applyFrame(now time.Duration, f *feed.Frame) error {
-	if m.device != nil && f.Answered <= m.conn.answered.id {
-		f.Answered = 0 // a node before version 0.3.0 answers a repeated sync again
-	}
 	if err := m.applyHeader(now, f); err != nil {
 		return err
 	}

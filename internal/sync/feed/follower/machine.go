@@ -120,8 +120,6 @@ type connection struct {
 	// copy, and sums go with the next sync.
 	hasOurTables bool
 	sums         *feed.Sums
-	// isInline says that it has asked for no references to large entries.
-	isInline bool
 	// followed is that of its request.
 	followed *access.Keys
 }
@@ -282,10 +280,10 @@ func (m *Machine) connect(now time.Duration, name, addr string) {
 	if m.device != nil {
 		m.completeRequest(&r)
 	}
-	r.ReadsPatches = m.readsPatches(now, &r)
+	r.ReadsPatches = now >= m.patchFailures.pausedUntil
 	m.conn = &connection{
 		Core: m.open(addr, r), name: name, openedAt: now, heardAt: now, minoritySince: never, drafts: map[string]*draft{},
-		strongClock: m.state.strongClock, sent: syncRequest{numSelected: len(r.Tables)}, wantsSync: true, isInline: !r.FetchesLarge,
+		strongClock: m.state.strongClock, sent: syncRequest{numSelected: len(r.Tables)}, wantsSync: true,
 		followed: m.state.followed,
 	}
 }

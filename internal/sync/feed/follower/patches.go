@@ -30,11 +30,6 @@ func (f *patchFailures) add(now time.Duration) {
 	f.repeatedUntil = now + patchFailureWindow
 }
 
-// readsPatches reports whether a request for a feed should ask for patches.
-func (m *Machine) readsPatches(now time.Duration, r *feed.Request) bool {
-	return now >= m.patchFailures.pausedUntil && (!r.IsDevice || r.FetchesLarge)
-}
-
 // expand replaces the patched entries of a section by whole ones. If that fails, a device gets a reference where it may.
 // Otherwise the error ends the connection, and the next one's catch-up has the whole value.
 func (m *Machine) expand(now time.Duration, d *draft, s *feed.Section) error {

@@ -37,7 +37,7 @@ func TestDeviceStaysConsistentUnderFaults(t *testing.T) {
 	for seed := range testsize.Pick[uint64](8, 80) {
 		synctest.Test(t, func(t *testing.T) {
 			w := &deviceWorld{world: newWorld(seed, &metrics), counts: counts, disk: newDisk()}
-			w.hasLarge, w.isReleased = seed >= 5 && seed%4 != 0, seed < 5
+			w.hasLarge = seed >= 5 && seed%4 != 0
 			require.NoError(t, w.play(t.Context()), "seed %d", seed)
 			counts["continued fetches"] += w.continuedFetches
 		})

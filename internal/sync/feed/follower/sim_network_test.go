@@ -25,8 +25,7 @@ func (w *world) Open(ctx context.Context, addr string, r feed.Request) (io.ReadC
 	if err != nil {
 		return nil, err
 	}
-	r.ReadsLineage, r.FetchesLarge = true, fetchesLarge && !w.isReleased
-	r.ReadsPatches = readsPatches && !w.isReleased
+	r.FetchesLarge, r.ReadsPatches = fetchesLarge, readsPatches
 	name := fmt.Sprint(addr, " ", len(r.Tables), " ", time.Now().Format("05.000000000"))
 	w.pauseAs(ctx, name, w.latency)
 	w.mu.Lock()

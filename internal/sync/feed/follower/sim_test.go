@@ -78,8 +78,6 @@ type world struct {
 	hasSplits bool
 	// hasLarge makes some entries so large that a device fetches them.
 	hasLarge bool
-	// isReleased makes the cores ignore feed.Request.FetchesLarge, like those of 0.1.0.
-	isReleased bool
 	// patches is nil unless the values are documents. sourceBytes is as in publisher.Config.
 	patches     *patchFaults
 	sourceBytes int

@@ -27,9 +27,9 @@ type catchUp struct {
 	position feed.Position
 	peers    *peerCatchUp
 	chunks   chan<- chunk
-	// sendsOverlaps and sendsPatches are set if the replica can read those.
-	sendsOverlaps, sendsPatches bool
-	device                      *device // nil for any other replica
+	// sendsPatches is set if the replica has asked for patches.
+	sendsPatches bool
+	device       *device // nil for any other replica
 	// turn is one of the publisher's.
 	turn chan struct{}
 
@@ -188,10 +188,7 @@ func (c *catchUp) appendEntry(b []byte, e *kv.Entry) []byte {
 			return patched
 		}
 	}
-	if b = feed.AppendEntry(b, e); c.sendsOverlaps {
-		b = feed.AppendOverlaps(b, e)
-	}
-	return b
+	return feed.AppendOverlaps(feed.AppendEntry(b, e), e)
 }
 
 func (c *catchUp) fetchesLarge() bool { return c.device != nil && c.device.fetchesLarge }

@@ -15,9 +15,9 @@ type catchUps struct {
 	position feed.Position
 	chunks   chan chunk
 	results  chan error
-	// sendsOverlaps and sendsPatches are set if the replica can read those.
-	sendsOverlaps, sendsPatches bool
-	device                      *device // nil for any other replica
+	// sendsPatches is set if the replica has asked for patches.
+	sendsPatches bool
+	device       *device // nil for any other replica
 
 	queue []*subscription
 	// peers is for the preparation and the next announcements.
@@ -29,7 +29,7 @@ type catchUps struct {
 
 func newCatchUps(p *Publisher, req feed.Request) catchUps {
 	return catchUps{
-		publisher: p, position: req.Strong, sendsOverlaps: req.ReadsOverlaps, sendsPatches: req.ReadsPatches,
+		publisher: p, position: req.Strong, sendsPatches: req.ReadsPatches,
 		chunks: make(chan chunk), results: make(chan error, 1), peers: &peerCatchUp{},
 	}
 }
@@ -70,7 +70,7 @@ func (q *catchUps) advance(ctx context.Context, tables *subscriptions) {
 	sub := q.queue[0]
 	q.running, q.queue = sub, q.queue[1:]
 	job := &catchUp{
-		publisher: q.publisher, table: sub.table, peers: sub.peers, position: q.position, chunks: q.chunks, sendsOverlaps: q.sendsOverlaps,
+		publisher: q.publisher, table: sub.table, peers: sub.peers, position: q.position, chunks: q.chunks,
 		sendsPatches: q.sendsPatches, device: q.device, turn: q.publisher.turn,
 	}
 	if c, ok := tables.copies[sub.table.Name]; ok && (identity{c.Table, c.ID, c.Token == ""}) == identityOf(sub.table) {

@@ -89,7 +89,7 @@ func newConnection(p *Publisher, id string, client Client, req feed.Request, sin
 		publisher: p, id: id, client: client, wake: make(chan struct{}, 1),
 		wanted: union(req.Tables), startStep: notYet, heartbeat: heartbeatInterval, readsPatches: req.ReadsPatches,
 		progress: progress{name: req.Replica, started: req.Started, heardAt: time.Now(), isDevice: req.IsDevice},
-		out:      output{publisher: p, sink: sink, sendsLineage: req.ReadsLineage, sendsAncestors: req.ReadsAncestors, compresses: req.IsDevice, hidesAddresses: client.HidesAddresses},
+		out:      output{publisher: p, sink: sink, sendsAncestors: req.IsDevice, compresses: req.IsDevice, hidesAddresses: client.HidesAddresses},
 		tables:   newSubscriptions(req, client.MayRead), catchUps: newCatchUps(p, req),
 	}
 	if req.IsDevice {
@@ -280,7 +280,7 @@ func (c *connection) deliverToReplica(d delivery, f *feed.Frame) {
 		case s.patched != nil && c.tables.active[s.table.name].getsPatches(d, s):
 			c.sections, changes = append(c.sections, s.patched), changes+s.changes
 		default:
-			c.sections, changes = s.appendTo(c.sections, c.catchUps.sendsOverlaps), changes+s.changes
+			c.sections, changes = append(c.sections, s.encoded), changes+s.changes
 		}
 	}
 	if d.isHeartbeat || f.ShouldMove || f.Answered != 0 || len(f.Sections)+len(c.sections) > 0 {

@@ -4,7 +4,6 @@ package publisher
 // the others write. So a batch wakes only the devices that get something of it.
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -30,8 +29,6 @@ const (
 	// scopeSeparator is between a token and the hash of the prefixes for which it was issued.
 	scopeSeparator = "~"
 )
-
-var errNoDevices = fmt.Errorf("%w: this node serves no devices: upgrade it", feed.ErrVersion)
 
 // device is what the connection of a device has beyond that of any replica.
 type device struct {

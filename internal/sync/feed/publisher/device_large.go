@@ -30,7 +30,7 @@ const (
 	maxComparedInlineBytes = 1 << 10
 )
 
-// errNotInFeed must not become a 404, which a device takes for the answer of an older core.
+// errNotInFeed must not become a 404, after which a device of version 0.4.0 stops fetching large entries.
 var errNotInFeed = reword.As("the feed has ended, or does not have this key: open a new one", kv.ErrNotReady)
 
 // newEntryCache returns the cache of entries that take several responses. It saves encoding them for each,

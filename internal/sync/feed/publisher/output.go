@@ -14,8 +14,8 @@ type output struct {
 	publisher *Publisher
 	sink      Sink
 	buffer    *bufio.Writer
-	// sendsLineage and sendsAncestors are set if the replica can read those.
-	sendsLineage, sendsAncestors bool
+	// sendsAncestors is set for a device. Other replicas do not decode them.
+	sendsAncestors bool
 	// compresses is set for a device. hasChanges says that it has got live changes since the last flush.
 	compresses, hasChanges bool
 	// hidesAddresses is that of the Client.
@@ -51,9 +51,6 @@ func (o *output) writeStart(f *feed.Frame, bytes int) {
 		f = new(*f)
 		f.Cluster = new(*f.Cluster) // other connections share it
 		f.Cluster.Lineage.Ancestors, f.Cluster.Lineage.AcceptedAt = nil, 0
-		if !o.sendsLineage {
-			f.Cluster.Lineage = feed.Lineage{}
-		}
 	}
 	if f.Cluster != nil && o.hidesAddresses {
 		f = new(*f)

@@ -50,9 +50,9 @@ func TestPatchesGoOnlyToThoseWhoAskAndMayReadTheKey(t *testing.T) {
 			r.write("s1 s=" + edited(version, 600))
 		}
 		write(1)
-		released, replica := r.follow("s1", "t"), r.open(feed.Request{Tables: feed.Selection{"s1", "t"}, ReadsPatches: true})
+		plainReplica, replica := r.follow("s1", "t"), r.open(feed.Request{Tables: feed.Selection{"s1", "t"}, ReadsPatches: true})
 		replica.Until("synced s1", "synced t")
-		releasedDevice, _ := r.shop().follow()
+		plainDevice, _ := r.shop().follow()
 		device := r.shop("a/").open(feed.Request{Tables: feed.Selection{"t"}, ReadsPatches: true, FetchesLarge: true})
 		device.CatchUp(feedtest.NewCopy("t"))
 		device.Sync()
@@ -61,7 +61,7 @@ func TestPatchesGoOnlyToThoseWhoAskAndMayReadTheKey(t *testing.T) {
 		write(2)
 		require.ElementsMatch(t, []string{"a/1", "b/1", "s"}, patchedKeys(replica))
 		require.Equal(t, []string{"a/1"}, patchedKeys(device))
-		for _, f := range []*feedtest.Reader{released, releasedDevice} {
+		for _, f := range []*feedtest.Reader{plainReplica, plainDevice} {
 			require.Empty(t, patchedKeys(f))
 			require.False(t, f.First.AcceptsPatches)
 		}

@@ -33,7 +33,7 @@ const writeBufferBytes = 64 << 10
 type Config struct {
 	// Source is the core. Required.
 	Source feed.Source
-	// Devices is the core too. Without it, the feeds of devices are refused with feed.ErrVersion.
+	// Devices is the core too. Required.
 	Devices feed.DeviceSource
 	// RingBytes limits the batches that wait for slow replicas. Default 64 MiB, scaled by Memory.
 	RingBytes int
@@ -154,17 +154,11 @@ func New(cfg Config) *Publisher {
 
 // Serve writes a feed until ctx is done, the sink fails or the core has to refuse.
 //
-// It returns an error only if it has not used the sink: feed.ErrMalformed, feed.ErrVersion,
+// It returns an error only if it has not used the sink: feed.ErrMalformed,
 // kv.ErrOverloaded, or that of a source that is not ready. Any later reason for ending is sent in the feed.
 func (p *Publisher) Serve(ctx context.Context, client Client, req feed.Request, sink Sink) error {
 	if err := req.Validate(); err != nil {
 		return err
-	}
-	req.ReadsOverlaps = req.ReadsOverlaps || req.ReadsPatches
-	if req.IsDevice {
-		if req.ReadsOverlaps, req.ReadsLineage = true, true; p.cfg.Devices == nil {
-			return errNoDevices
-		}
 	}
 	if _, err := p.cfg.Source.Tables(); err != nil {
 		return err

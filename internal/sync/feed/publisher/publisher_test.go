@@ -126,26 +126,28 @@ func TestFullCopyIsFollowedByLiveChanges(t *testing.T) {
 	}
 }
 
-func TestOnlyAReplicaThatCanReadOverlapsGetsThem(t *testing.T) {
-	for reads, want := range map[bool]string{true: `=overlap ["" "/x"] of 3`, false: "=overlap"} {
-		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t)
-			r.write("t a=overlap")
-			f := r.open(feed.Request{Tables: feed.Selection{"t"}, ReadsOverlaps: reads})
-			require.Contains(t, f.Until("synced t"), "catch-up t a"+want)
-			r.write("t b=overlap")
-			r.write("t c=1")
-			require.Equal(t, []string{"live t b" + want, "live t c=1"}, f.Sync())
-		})
-	}
+func TestAReplicaGetsOverlaps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const want = `=overlap ["" "/x"] of 3`
+		r := newRig(t)
+		r.write("t a=overlap")
+		f := r.open(feed.Request{Tables: feed.Selection{"t"}})
+		require.Contains(t, f.Until("synced t"), "catch-up t a"+want)
+		r.write("t b=overlap")
+		r.write("t c=1")
+		require.Equal(t, []string{"live t b" + want, "live t c=1"}, f.Sync())
+	})
 }
 
-func TestOnlyAReplicaThatCanReadTheLineageGetsIt(t *testing.T) {
+func TestOnlyADeviceGetsTheAncestorsOfTheLineage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		for _, want := range []feed.Lineage{{}, {Origins: []uint64{1}}, {Origins: []uint64{1}, Ancestors: []uint64{3}, AcceptedAt: 1}} {
-			f := r.open(feed.Request{Tables: feed.Selection{"absent", "t"}, ReadsLineage: !want.IsZero(), ReadsAncestors: want.AcceptedAt > 0})
-			for numClusters := 0; numClusters < 2; { // with the absence, and with the full copy
+		request := feed.Request{Tables: feed.Selection{"absent", "t"}}
+		for f, want := range map[*feedtest.Reader]feed.Lineage{
+			r.open(request):        {Origins: []uint64{1}},
+			r.shop().open(request): {Origins: []uint64{1}, Ancestors: []uint64{3}, AcceptedAt: 1},
+		} {
+			for numClusters := 0; numClusters < 2; { // with the absence, and with the copy
 				if c := f.Next().Cluster; c != nil {
 					require.Equal(t, want, c.Lineage)
 					numClusters++

@@ -59,8 +59,6 @@ type section struct {
 	changes uint64 // the number of its entries
 	// patched is the same section with patches, or nil if it has none.
 	patched []byte
-	// overlaps has the ranges of encoded that an older replica must not get.
-	overlaps []byteRange
 	// forDevices is nil unless a device was connected when the step began.
 	forDevices *deviceSection
 	// withSiblingHashes takes the section's place for the devices that want those. It is nil if the section suits them.
@@ -72,15 +70,6 @@ func newSection(t feed.Table, encoded []byte, changes uint64, patches []patchedE
 }
 
 type byteRange struct{ from, to int }
-
-// appendTo appends the section to the parts of a frame.
-func (s section) appendTo(parts [][]byte, withOverlaps bool) [][]byte {
-	from := 0
-	for i := 0; !withOverlaps && i < len(s.overlaps); i++ {
-		parts, from = append(parts, s.encoded[from:s.overlaps[i].from]), s.overlaps[i].to
-	}
-	return append(parts, s.encoded[from:])
-}
 
 // identity distinguishes a table from earlier and later ones of the same name.
 type identity struct {

@@ -49,11 +49,10 @@ type sectionEncoder struct {
 
 // sectionDraft is one form of a section, without its end.
 type sectionDraft struct {
-	encoded  []byte
-	changes  uint64
-	overlaps []byteRange
-	patches  []patchedEntry
-	spans    []span
+	encoded []byte
+	changes uint64
+	patches []patchedEntry
+	spans   []span
 	// wholeBytes is the size that encoded would have without references.
 	wholeBytes int
 }
@@ -86,7 +85,7 @@ func (s *sectionEncoder) finish(t feed.Table, token string, b *batch) {
 func (d *sectionDraft) clone() *sectionDraft {
 	return &sectionDraft{
 		encoded: slices.Clone(d.encoded), changes: d.changes, wholeBytes: d.wholeBytes,
-		overlaps: slices.Clone(d.overlaps), patches: slices.Clone(d.patches), spans: slices.Clone(d.spans),
+		patches: slices.Clone(d.patches), spans: slices.Clone(d.spans),
 	}
 }
 
@@ -146,19 +145,13 @@ func patchedFor(a audience, e *kv.Entry, hashes, source []byte) []byte {
 }
 
 func (d *sectionDraft) appendWhole(e *kv.Entry, hashes []byte) {
-	d.encoded = feed.AppendEntry(d.encoded, e)
-	from := len(d.encoded)
-	d.encoded = feed.AppendOverlaps(d.encoded, e)
-	if len(d.encoded) > from {
-		d.overlaps = append(d.overlaps, byteRange{from, len(d.encoded)})
-	}
+	d.encoded = feed.AppendOverlaps(feed.AppendEntry(d.encoded, e), e)
 	d.encoded = append(d.encoded, hashes...)
 }
 
 func (d *sectionDraft) finish(t feed.Table, token string, a audience) section {
 	d.encoded = feed.EndSection(d.encoded, token)
 	s := newSection(t, slices.Clone(d.encoded), d.changes, d.patches)
-	s.overlaps = d.overlaps
 	if a.ofSpans > 0 {
 		s.forDevices = &deviceSection{spans: d.spans, token: token}
 	}
