@@ -58,6 +58,23 @@ func TestDeleteRemovesOnlyTheIncrementsThatItHasSeen(t *testing.T) {
 	}
 }
 
+func TestDeletedPutStillConflictsWithTheIncrementsThatItHasOverwritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, kv.TableOptions{})
+		a := c.Node("a")
+		incr(t, a, "k", 100)
+		isolate(c)
+		put(t, a, "carts", "k", "0")
+		remove(t, a, "k")
+		incr(t, a, "k", 3)
+		incr(t, c.Node("b"), "k", 5)
+		heal(c)
+		read := get(t, c.Node("c"), "k")
+		require.Equal(t, kv.Kept, read.State, "the 100 must not be added to the 3")
+		require.ElementsMatch(t, []string{"3", "105"}, []string{string(read.Siblings[0].Value), string(read.Siblings[1].Value)})
+	})
+}
+
 func TestDeletedCounterStartsANewPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, kv.TableOptions{TTL: "20s"})

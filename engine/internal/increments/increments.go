@@ -10,7 +10,8 @@
 //
 // A delete removes what its node has seen. Its tombstone keeps the counts, and the next increment continues them with
 // a note of what was removed. So if one side deletes 100 and adds 3 while the other adds 5, the sum is 108 - 100. Without
-// the 3 it is 105 - 100, since the tombstone merges as the number 0. A put keeps no counts, so a delete after it removes only that put.
+// the 3 it is 105 - 100, since the tombstone merges as the number 0. A put keeps no counts, so it conflicts with the
+// counts that began before it, also once it has been deleted.
 package increments
 
 import (
@@ -60,23 +61,36 @@ func Merge(versions []Version) (merged Counts, sum int64, ok bool) {
 		if all[i], ok = v.parse(); !ok {
 			return Counts{}, 0, false
 		}
-		lastBegin = max(lastBegin, beginOf(all[i]))
+		lastBegin = max(lastBegin, beginOf(all[i]).Time().UnixMilli())
 	}
 	var added, removed []counter.Counter
+	var current []Counts
 	for i, v := range versions {
 		// A rate limit's key expires during a split, and one side starts it again. The other side's count is of the old period.
 		if isOfEarlierPeriod := v.Expires != 0 && v.Expires < lastBegin; isOfEarlierPeriod {
 			continue
 		}
 		added, removed = append(added, all[i].Added), append(removed, all[i].Removed)
+		current = append(current, all[i])
 		merged.Resumed = max(merged.Resumed, all[i].Resumed)
 	}
-	if len(added) == 0 || !alignStarts(added, removed) {
+	if len(added) == 0 || hasOverwrittenCounts(current) || !alignStarts(added, removed) {
 		return Counts{}, 0, false
 	}
 	merged.Added, merged.Removed = counter.Merge(added), counter.Merge(removed)
 	sum, ok = merged.Sum()
 	return merged, sum, ok
+}
+
+// hasOverwrittenCounts reports whether one version has counted from a put, and another from before it. One side replaces
+// a count of 100 by 0, deletes that and adds 3. Nothing shows how much of the other side's 105 it has removed.
+func hasOverwrittenCounts(all []Counts) bool {
+	return slices.ContainsFunc(all, func(c Counts) bool {
+		put := startIn(c.Added)
+		return put != start{} && slices.ContainsFunc(all, func(o Counts) bool {
+			return startIn(o.Added) != put && beginOf(o) < stampOf(put.name)
+		})
+	})
 }
 
 // alignStarts reports whether the counts of some versions have the same start. If they differ, it drops those that were
@@ -169,16 +183,21 @@ func (v Version) parse() (c Counts, ok bool) {
 	return c, isWellFormed && addsUpToValue
 }
 
-// beginOf returns when the key was last created, in Unix milliseconds.
-func beginOf(c Counts) int64 {
+// beginOf returns when the key was last created.
+func beginOf(c Counts) clock.Timestamp {
 	if c.Resumed != 0 {
-		return c.Resumed.Time().UnixMilli()
+		return c.Resumed
 	}
-	first := uint64(math.MaxUint64)
+	first := clock.Timestamp(math.MaxUint64)
 	for name := range c.Added {
-		digits, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(strings.TrimPrefix(name, "@"), "set."), "old."), ".")
-		stamp, _ := strconv.ParseUint(digits, 16, 64) // only nodes write counts
-		first = min(first, stamp)
+		first = min(first, stampOf(name))
 	}
-	return clock.Timestamp(first).Time().UnixMilli()
+	return first
+}
+
+// stampOf returns when a line was first written.
+func stampOf(name string) clock.Timestamp {
+	digits, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(strings.TrimPrefix(name, "@"), "set."), "old."), ".")
+	stamp, _ := strconv.ParseUint(digits, 16, 64) // only nodes write counts
+	return clock.Timestamp(stamp)
 }
