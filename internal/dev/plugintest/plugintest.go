@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"sync"
 	"testing"
 
@@ -70,19 +69,13 @@ func Module(tb testing.TB, name string) []byte {
 	return module
 }
 
-// root is the repository's: the folder above plugins.
+// root returns the repository's folder. A test runs in the folder of its package.
 func root(tb testing.TB) string {
 	tb.Helper()
-	_, file, _, ok := runtime.Caller(0)
-	require.True(tb, ok)
-	if filepath.IsAbs(file) {
-		return filepath.Dir(filepath.Dir(filepath.Dir(file)))
-	}
-	// With -trimpath the file has no location, but a test runs in its package's folder.
 	dir, err := os.Getwd()
 	require.NoError(tb, err)
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "plugins", "plugintest")); err == nil {
+		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
 			break
 		}
 	}
