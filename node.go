@@ -52,7 +52,7 @@ func open(ctx context.Context, cfg Config, labSecret string) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{cfg: cfg, saves: &recentsaves.List{}}
-	parts := partsConfig(n)
+	parts := partsConfig(cfg)
 	parts.OwnSecret = labSecret
 	n.parts = node.New(parts, sharddelay.Of(ctx))
 	if err := partsOf(n).Start(ctx); err != nil {

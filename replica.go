@@ -46,10 +46,11 @@ func OpenReplica(ctx context.Context, cfg ReplicaConfig) (*Replica, error) {
 		return nil, err
 	}
 	r := &Replica{cfg: cfg.withDefaults(), saves: &recentsaves.List{}}
-	r.process = replica.New(processConfig(r))
-	if err := processOf(r).Start(ctx, func(opened *readreplica.Replica) { r.Replica = opened }); err != nil {
+	r.process = replica.New(processConfig(r.cfg))
+	if err := processOf(r).Start(ctx); err != nil {
 		return nil, err
 	}
+	r.Replica = processOf(r).Verbs().Replica
 	return r, nil
 }
 

@@ -1,8 +1,6 @@
 package kvnode
 
 import (
-	"context"
-	"crypto/tls"
 	"embed"
 	"net"
 	"net/http"
@@ -15,9 +13,6 @@ import (
 	"github.com/kvnode/kvnode/internal/features/content"
 	"github.com/kvnode/kvnode/internal/features/content/source"
 	"github.com/kvnode/kvnode/internal/features/journal"
-	"github.com/kvnode/kvnode/internal/model/kinds"
-	"github.com/kvnode/kvnode/internal/model/lost"
-	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/node"
 	"github.com/kvnode/kvnode/internal/node/handlers"
 	"github.com/kvnode/kvnode/internal/node/replica"
@@ -25,10 +20,6 @@ import (
 	"github.com/kvnode/kvnode/internal/node/security"
 	"github.com/kvnode/kvnode/internal/server/console"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
-	"github.com/kvnode/kvnode/internal/sync/device"
-	"github.com/kvnode/kvnode/internal/sync/feed/follower"
-	"github.com/kvnode/kvnode/internal/users/quota"
-	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
 )
 
@@ -39,13 +30,12 @@ import (
 //go:embed clients/javascript/src/*.js
 var javaScriptClient embed.FS
 
-func partsConfig(n *Node) node.Config {
-	c := n.cfg
+func partsConfig(c Config) node.Config {
 	return node.Config{
 		Name: c.Name, Cluster: c.Cluster, DataDir: c.DataDir, CacheDir: c.CacheDir, MaxMemory: c.MaxMemory,
 		ForgetOnLeave: c.ForgetOnLeave, LeaveTimeout: c.LeaveTimeout, BootstrapExpect: c.BootstrapExpect, Insecure: c.Insecure,
 		Logger: c.Logger, Events: eventsTo(c.Events), Metrics: c.Metrics, WrapBus: c.WrapBus,
-		HTTPAddr: c.HTTP, HTTP: serverConfig(c, httpStore{n}), RESPAddr: c.RESP, RESPAdvertise: c.RESPAdvertise, RedisStore: n,
+		HTTPAddr: c.HTTP, HTTP: serverConfig(c), RESPAddr: c.RESP, RESPAdvertise: c.RESPAdvertise,
 		Files: c.securityFiles(), ContentKeyFile: c.Content.KeyFile,
 		Bus: bus.Config{
 			Name: c.Name, Cluster: c.Cluster, Route: c.Route, Advertise: c.Advertise, Join: c.Join, URL: c.NATSURL,
@@ -106,9 +96,9 @@ func (c Config) securityFiles() security.Files {
 }
 
 // serverConfig returns the part of the HTTP server's configuration that a node and a replica share.
-func serverConfig(c Config, store httpserver.Store) httpserver.Config {
+func serverConfig(c Config) httpserver.Config {
 	return httpserver.Config{
-		Store: store, Builtins: Builtins(), OpenMetrics: c.OpenMetrics,
+		Builtins: Builtins(), OpenMetrics: c.OpenMetrics,
 		RequireClientCert: c.RequireClientCert, AllowOrigins: c.AllowOrigins, MaxConnections: c.MaxConnections,
 		Console: c.consoleHandler(), ReplayModule: handlers.Replayer{}.Replay, OwnHosts: c.ownHosts(), AllowHosts: c.AllowHosts,
 	}
@@ -133,66 +123,12 @@ func (c Config) consoleHandler() http.Handler {
 	return console.Handler(javaScriptClient)
 }
 
-// httpStore adds what the HTTP server needs of a node. It is a separate type so that this stays out of
-// the public API.
-type httpStore struct{ *Node }
-
-func (s httpStore) ServesWhileNotReady(ctx context.Context, table string) bool {
-	return partsOf(s.Node).ServesWhileNotReady(ctx, table)
-}
-
-func (s httpStore) SeemsToLack(table string) bool { return partsOf(s.Node).SeemsToLack(table) }
-
-func (s httpStore) MembersWithoutSeats() []Member { return partsOf(s.Node).MembersWithoutSeats() }
-
-func (s httpStore) IsLocalTable(table string) bool { return partsOf(s.Node).IsLocalTable(table) }
-
-func (s httpStore) ValueRead(ctx context.Context, table, key, token string) []byte {
-	return partsOf(s.Node).ValueRead(ctx, table, key, token)
-}
-
-func (s httpStore) IsPlainTable(ctx context.Context, table string) (bool, error) {
-	if partsOf(s.Node).SeemsToLack(table) { // the router would leave that answer to the strong tables
-		return false, ErrNoTable
-	}
-	return partsOf(s.Node).Router.IsPlain(ctx, table)
-}
-
-func (s httpStore) Push(ctx context.Context, user string, writes []push.Write) ([]push.Answer, error) {
-	return partsOf(s.Node).Push(ctx, user, writes)
-}
-
-func (s httpStore) CheckLost(ctx context.Context, e *lost.Entry) (lost.Answer, error) {
-	return partsOf(s.Node).CheckLost(ctx, e)
-}
-
-func (s httpStore) PlanRecovery(ctx context.Context, e *lost.Entry) (lost.Recovery, error) {
-	return partsOf(s.Node).PlanRecovery(ctx, e)
-}
-
-func (s httpStore) IsStatusOK(ctx context.Context) bool { return partsOf(s.Node).IsStatusOK(ctx) }
-
-func (s httpStore) ReportBackup(ctx context.Context, report kv.BackupReport) error {
-	return partsOf(s.Node).ReportBackup(ctx, report)
-}
-
-func (s httpStore) ForgetBackup(ctx context.Context, destination string) error {
-	return partsOf(s.Node).ForgetBackup(ctx, destination)
-}
-
-func (s httpStore) Quota() quota.Node { return partsOf(s.Node) }
-
-func (s httpStore) KnowsDevice(user string, w *push.Write) bool {
-	return partsOf(s.Node).KnowsDevice(user, w)
-}
-
-func processConfig(r *Replica) replica.Config {
-	c := r.cfg
+func processConfig(c ReplicaConfig) replica.Config {
 	return replica.Config{
 		Client: c.client(), OnEvent: c.OnEvent, Logger: c.Logger, Metrics: c.Metrics, DataDir: c.DataDir, PendingBytes: c.PendingBytes,
 		Prefixes:    c.Prefixes,
 		DiskReserve: c.DiskReserve,
-		HTTPAddr:    c.HTTP, HTTP: serverConfig(c.shared(), replicaStore{r}),
+		HTTPAddr:    c.HTTP, HTTP: serverConfig(c.shared()),
 		Files: security.Files{Users: c.UsersFile, HTTP: certs.Files(c.TLS), Follow: certs.Files(c.FollowTLS)},
 	}
 }
@@ -205,22 +141,3 @@ func (c ReplicaConfig) client() readreplica.Config {
 		MaxBytes: c.MaxBytes, MaxStaleness: c.MaxStaleness, ReadLocal: c.ReadLocal,
 	}
 }
-
-// replicaStore adds what the HTTP server needs of a replica. It is a separate type so that these
-// methods stay out of the public API.
-type replicaStore struct{ *Replica }
-
-func (s replicaStore) Follower() *follower.Follower { return processOf(s.Replica).Follower }
-func (s replicaStore) Device() *device.Device       { return device.Of(s.Replica.Replica) }
-func (s replicaStore) CoreTLS() *tls.Config         { return processOf(s.Replica).CoreTLS() }
-func (s replicaStore) CoreProxy() string            { return s.cfg.FollowProxy }
-func (s replicaStore) HasCertificate() bool         { return s.cfg.FollowTLS.Cert != "" }
-
-// IsPlainTable needs no core for a table that the replica knows. Requests for the others are forwarded.
-func (s replicaStore) IsPlainTable(ctx context.Context, table string) (bool, error) {
-	t, isKnown, err := processOf(s.Replica).Follower.Describe(ctx, table)
-	return isKnown && kinds.IsPlain(t.Options), err
-}
-
-// HasConsistentTables reports whether a read without options may come from the copy of a strong table.
-func (s replicaStore) HasConsistentTables() bool { return s.cfg.ReadLocal }

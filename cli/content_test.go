@@ -17,7 +17,6 @@ import (
 // chunklessStore answers 'kvnode content' as if every table were a content table without chunks.
 type chunklessStore struct {
 	*resttest.Store
-	kv.ContentStore // nil: nothing is streamed
 }
 
 func (chunklessStore) ContentStatus(context.Context) ([]kv.ContentStatus, error) { return nil, nil }

@@ -131,12 +131,14 @@ func run(t *testing.T, args []string) (out, errOut string, code int) {
 // localAckStore accepts every acknowledgement level, although it is a single node.
 type localAckStore struct{ chunklessStore }
 
-func (o localAckStore) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
-	return o.Store.Put(ctx, table, kvs, append(opts, kv.WithAck(kv.AckLocal))...)
+func (s localAckStore) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
+	o.Ack = kv.AckLocal
+	return s.Store.Put(ctx, table, kvs, o)
 }
 
-func (o localAckStore) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
-	return o.Store.Delete(ctx, table, keys, append(opts, kv.WithAck(kv.AckLocal))...)
+func (s localAckStore) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
+	o.Ack = kv.AckLocal
+	return s.Store.Delete(ctx, table, keys, o)
 }
 
 // startExampleNode returns the address of a node that has the data that the examples use.

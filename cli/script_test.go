@@ -284,7 +284,7 @@ func writeSiblings(ctx context.Context, store *resttest.Store, table, key string
 		return err
 	}
 	for _, value := range values {
-		if _, err := store.Put(ctx, table, []kv.KV{{Key: key, Value: []byte(value)}}, kv.WithContext(e.Context)); err != nil {
+		if _, err := store.Put(ctx, table, []kv.KV{{Key: key, Value: []byte(value)}}, kv.WriteOptions{Context: e.Context}); err != nil {
 			return err
 		}
 	}

@@ -162,7 +162,7 @@ func (tr *trial) serve(t *testing.T) (*resttest.Store, *httptest.Server) {
 	must(store.CreateTable(ctx, "empty", kv.TableOptions{}))
 	for i, table := range []string{"carts", "payroll"} {
 		must(store.CreateTable(ctx, table, kv.TableOptions{}))
-		must(store.Put(ctx, table, []kv.KV{{Key: "k", Value: []byte("1")}}))
+		must(store.Put(ctx, table, []kv.KV{{Key: "k", Value: []byte("1")}}, kv.WriteOptions{}))
 		must(store.Activate(ctx, table, "next"))
 		must(store.Activate(ctx, table, "merge"))
 		must(store.ActivateShadow(ctx, table, "next"))
@@ -202,12 +202,12 @@ func (f stubbedStore) WatchSince(ctx context.Context, table string, p kv.Pattern
 	return changes, err
 }
 
-func (f stubbedStore) Erase(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
-	return f.Delete(ctx, table, keys, opts...)
+func (f stubbedStore) Erase(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
+	return f.Delete(ctx, table, keys, o)
 }
 
-func (f stubbedStore) ErasePrefix(ctx context.Context, table, prefix string, opts ...kv.WriteOption) (int, error) {
-	_, err := f.Delete(ctx, table, []string{prefix}, opts...)
+func (f stubbedStore) ErasePrefix(ctx context.Context, table, prefix string, o kv.WriteOptions) (int, error) {
+	_, err := f.Delete(ctx, table, []string{prefix}, o)
 	return 1, err
 }
 
@@ -245,7 +245,7 @@ func (stubbedStore) Recover(context.Context, []string) (kv.Recovery, error) {
 
 func (stubbedStore) Adopt(context.Context) ([]kv.RestoredTable, error) { return nil, nil }
 
-func (stubbedStore) CallCommand(context.Context, string, kv.FunctionCall, ...kv.WriteOption) (kv.FunctionResult, error) {
+func (stubbedStore) CallCommand(context.Context, string, kv.FunctionCall, kv.WriteOptions) (kv.FunctionResult, error) {
 	return kv.FunctionResult{}, nil
 }
 
@@ -253,7 +253,7 @@ func (stubbedStore) CallQuery(context.Context, string, kv.FunctionCall) (kv.Func
 	return kv.FunctionResult{}, nil
 }
 
-func (stubbedStore) Remove(context.Context, string, string, []byte, ...kv.WriteOption) (kv.Removal, error) {
+func (stubbedStore) Remove(context.Context, string, string, []byte, kv.WriteOptions) (kv.Removal, error) {
 	return kv.Removal{Removed: true}, nil
 }
 

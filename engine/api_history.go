@@ -175,7 +175,7 @@ func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int
 	w.Edit.Mark, w.Edit.PutsBack = merge.Undo, !shown.Exists()
 	// The undo brings back a part of the edited value, so any erasure of that value applies to it too.
 	w.BaseCreated = e.shared.erased(t, w.Key).Shown(max(erasure.Time(edit.Creation), erasure.LongAgo))
-	if err := e.checkWrites(ctx, t, ws, nil); err != nil {
+	if err := e.checkWrites(ctx, t, ws, kv.WriteOptions{}); err != nil {
 		return 0, err
 	}
 	written, err := e.writeTo(ctx, t, ws, operationFor(t, o))

@@ -46,7 +46,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Wr
 		err = resolveByHand(&w, versions)
 	}
 	if err == nil && r.Value != nil {
-		err = e.checkWrites(ctx, t, []replica.Write{w}, nil)
+		err = e.checkWrites(ctx, t, []replica.Write{w}, kv.WriteOptions{})
 	}
 	if err != nil {
 		return kv.Written{}, err

@@ -225,16 +225,22 @@ func (e *Engine) drop(ctx context.Context, name string, decide decision) error {
 
 // ClearTable deletes all entries that this node knows of. Writes that it has not seen survive.
 func (e *Engine) ClearTable(ctx context.Context, name string) error {
+	return e.ClearTableWith(ctx, name, kv.WriteOptions{})
+}
+
+// ClearTableWith is ClearTable with options for its deletes.
+func (e *Engine) ClearTableWith(ctx context.Context, name string, o kv.WriteOptions) error {
+	options := func(to *kv.WriteOptions) { *to = o }
 	t, err := e.readable(ctx, name)
 	if err != nil {
 		return err
 	}
 	for batch := range slices.Chunk(slices.Collect(t.sortedKeys(backend.Range{}, backend.Ascending)), kv.MaxBatch) {
 		if t.hasOwnedKeys() {
-			_, err = e.writeOwned(ctx, t, owned.Delete(batch))
+			_, err = e.writeOwned(ctx, t, owned.Delete(batch, options))
 		} else {
 			_, err = batches.Fit(batch, func(some []string) error {
-				_, err := e.Delete(ctx, name, some)
+				_, err := e.Delete(ctx, name, some, options)
 				return err
 			})
 		}

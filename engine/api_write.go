@@ -11,7 +11,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
-	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/internal/model/valueio"
@@ -38,7 +37,7 @@ func (e *Engine) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.
 		ws = append(ws, w)
 	}
 	o := kv.GatherOptions(opts...)
-	if len(ws) == 1 && o.Context != "" && caller.SaveOf(ctx) != caller.NoSave {
+	if len(ws) == 1 && o.Context != "" && o.Internal.IsSave() {
 		if err := validWrites(ws, o); err != nil {
 			return kv.Written{}, err
 		}
@@ -51,7 +50,6 @@ func (e *Engine) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.
 // Options and errors are those of Put.
 func (e *Engine) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
 	ws, o := make([]replica.Write, len(keys)), kv.GatherOptions(opts...)
-	o.Internal.IsErasure = o.Internal.IsErasure || caller.IsErasure(ctx)
 	for i, key := range keys {
 		ws[i] = replica.Write{Key: key, Delete: true, IsErasure: o.Internal.IsErasure}
 	}
@@ -88,7 +86,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 		return kv.Written{}, err
 	}
 	var out kv.Written
-	switch invalid := e.checkWrites(ctx, t, ws, o.Base); {
+	switch invalid := e.checkWrites(ctx, t, ws, o); {
 	case mayMergeIntoValid(t, &ws[0], invalid):
 		r := op.request(ctx, t)
 		r.violation = invalid
@@ -101,7 +99,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 		out, err = e.writeTo(ctx, t, ws, op)
 	}
 	if err != nil {
-		err = refusalOfAttempt(ctx, t, ws, err)
+		err = refusalOfAttempt(t, ws, o, err)
 	}
 	return out, err
 }

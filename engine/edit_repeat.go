@@ -55,7 +55,7 @@ func (sh *sharedState) identify(ctx context.Context, t *table, ws []replica.Writ
 	if call.Retry > 0 {
 		attempt.RetryAge = max(call.Retry.Milliseconds(), 1)
 	} else {
-		attempt.IsUnmarked = caller.SaveOf(ctx) != caller.FirstSave
+		attempt.IsUnmarked = o.Internal.Save != caller.FirstSave
 	}
 	for i := range ws {
 		attempt.ID = writeID(call.IdempotencyKey, o.Context, &ws[i])
@@ -95,7 +95,7 @@ func writeID(idempotencyKey, context string, w *replica.Write) merge.ID {
 
 // refusalOfAttempt corrects the error of writes that have IDs. A refusal concerns only this attempt, and an earlier
 // one may count. For example, the members that a write's level needs may have gone since it was applied.
-func refusalOfAttempt(ctx context.Context, t *table, ws []replica.Write, err error) error {
+func refusalOfAttempt(t *table, ws []replica.Write, o kv.WriteOptions, err error) error {
 	hasIDs := ws[0].Edit != nil && ws[0].Edit.ID != merge.ID{}
 	if !hasIDs || errors.Is(err, kv.ErrNotAcknowledged) {
 		return err
@@ -106,7 +106,7 @@ func refusalOfAttempt(ctx context.Context, t *table, ws []replica.Write, err err
 		// The client lost the answer to its first attempt. If it were told that nothing was written, it would make the
 		// edit again under a new idempotency key.
 		return reword.As("not acknowledged: an earlier attempt was applied, but cannot be confirmed now: "+text, kv.ErrNotAcknowledged)
-	case caller.SaveOf(ctx) == caller.FirstSave:
+	case o.Internal.Save == caller.FirstSave:
 		return err
 	}
 	return reword.As(text, err)

@@ -65,13 +65,13 @@ func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, k
 		return unknownOutcome(len(ws), err), err
 	}
 	r := requestOf(ctx, t, operationFor(t, o).Level)
-	r.keepsExpiry, r.violation = keepsExpiry, e.checkWrites(ctx, t, ws, o.Base)
+	r.keepsExpiry, r.violation = keepsExpiry, e.checkWrites(ctx, t, ws, o)
 	if r.violation != nil && !mayMergeIntoValid(t, w, r.violation) {
 		return unknownOutcome(len(ws), r.violation), r.violation
 	}
 	out, err := e.writeHere(ctx, r, ws)
 	if err != nil {
-		return out, refusalOfAttempt(ctx, t, ws, err)
+		return out, refusalOfAttempt(t, ws, o, err)
 	}
 	if v, isSole := t.partition(w.Key).sole(w.Key); !isSole || merge.NotesOf(v.ForMerge()).HasOverlaps() {
 		merged := e.readNow(ctx, t, w.Key)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -80,7 +79,7 @@ func TestEntriesAreAsDurableAsTheirWrites(t *testing.T) {
 			return err
 		}
 		require.NoError(t, write(a, "1"))
-		_, err := a.Delete(caller.WithErasure(t.Context()), "carts", []string{"k"})
+		_, err := a.Delete(t.Context(), "carts", []string{"k"}, func(o *kv.WriteOptions) { o.Internal.IsErasure = true })
 		require.NoError(t, err)
 		require.NoError(t, write(a, "2"))
 		c.Crash("a")

@@ -96,12 +96,13 @@ func (c valueChecker) reserve(ctx context.Context, rules *schema.Schema, value [
 
 // checkWrites refuses a put whose values, or the base that was sent with them, break the table's schema or an end user's limits.
 // A write that already counts passes, since those may have changed since its first attempt.
-func (e *Engine) checkWrites(ctx context.Context, t *table, ws []replica.Write, base *[]byte) error {
+func (e *Engine) checkWrites(ctx context.Context, t *table, ws []replica.Write, o kv.WriteOptions) error {
 	checker := e.shared.checkerOf(ctx, t)
 	checker.maxValueBytes = e.shared.loader.maxValueFor(t, ws...)
 	if !checker.isNeeded() {
 		return nil
 	}
+	base := o.Base
 	for i := range ws {
 		w := ws[i] // a copy, so that the writes to other tables stay on the stack
 		usesSentBase := w.Edit != nil && w.Edit.IsBaseBorrowed && w.Edit.Base.Kind == merge.Present
@@ -116,7 +117,7 @@ func (e *Engine) checkWrites(ctx context.Context, t *table, ws []replica.Write, 
 		case err != nil:
 			return err
 		case !counts:
-			return refusalOfAttempt(ctx, t, ws, refusal)
+			return refusalOfAttempt(t, ws, o, refusal)
 		}
 	}
 	return nil

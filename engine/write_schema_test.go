@@ -70,8 +70,8 @@ func TestSchemaIsCheckedOnEveryWayIn(t *testing.T) {
 func TestSaveOfAnAbsentKeyMaySendAnEmptyBase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openSums(t, kv.TableOptions{Schema: notNegative})
-		ctx := caller.WithSave(kv.WithCallOptions(t.Context(), kv.CallOptions{IdempotencyKey: "first"}), caller.FirstSave)
-		absent := []kv.WriteOption{kv.WithContext(caller.AbsentContext), kv.WithBase([]byte{})}
+		ctx := kv.WithCallOptions(t.Context(), kv.CallOptions{IdempotencyKey: "first"})
+		absent := []kv.WriteOption{kv.WithContext(caller.AbsentContext), kv.WithBase([]byte{}), func(o *kv.WriteOptions) { o.Internal.Save = caller.FirstSave }}
 		require.ErrorIs(t, putCart(ctx, c.Node("a"), "new", "-1", absent...), kv.ErrInvalidValue)
 		require.NoError(t, putCart(ctx, c.Node("a"), "new", "1", absent...))
 		everywhere(t, c, "new", "1")

@@ -62,7 +62,7 @@ func (s *scriptedStore) write(ctx context.Context, verb string, opts []kv.WriteO
 		s.ids = append(s.ids, call.IdempotencyKey)
 	}
 	line := fmt.Sprint(verb, slices.Index(s.ids, call.IdempotencyKey)+1)
-	if kind := caller.SaveOf(ctx); kind != caller.NoSave {
+	if kind := kv.GatherOptions(opts...).Internal.Save; kind != caller.NoSave {
 		line += "+" + string(kind)
 	}
 	if s.retry = call.Retry; call.Retry > 0 {

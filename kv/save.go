@@ -52,7 +52,9 @@ func Save(ctx context.Context, store KeyStore, table string, seen Entry, value [
 	if err != nil {
 		return Entry{}, err
 	}
-	caller.ReportAckCount(ctx, written.Acked)
+	if acked := s.options.Internal.Acked; acked != nil {
+		*acked = written.Acked
+	}
 	value = bytes.Clone(value) // it is the base of the next save
 	saved := Entry{
 		Key: seen.Key, Value: value, State: Single, Siblings: []Version{{Value: value}}, Pending: written.Pending,
@@ -119,7 +121,7 @@ func (s *saving) identify(ctx context.Context) {
 	switch made, isOurs := caller.TimeOfSaveKey(s.id); {
 	case s.id == "":
 		s.id, s.isNew = caller.NewSaveKey(now), true
-	case caller.SaveOf(ctx) == caller.FirstSave: // package recentsaves has just made the key
+	case s.options.Internal.Save == caller.FirstSave: // package recentsaves has just made the key
 		s.isNew = true
 	case call.Retry > 0:
 		s.firstSent = now.Add(-call.Retry)
@@ -183,8 +185,8 @@ func (s *saving) send(ctx context.Context) (Written, error) {
 	} else if s.isNew {
 		kind = caller.FirstSave
 	}
-	ctx = caller.WithSave(WithCallOptions(ctx, call), kind)
-	written, err := s.store.Put(ctx, s.table, []KV{{Key: s.seen.Key, Value: s.value}}, s.writeOptions()...)
+	ctx = WithCallOptions(ctx, call)
+	written, err := s.store.Put(ctx, s.table, []KV{{Key: s.seen.Key, Value: s.value}}, s.writeOptions(kind)...)
 	if s.unknown == nil && mayHaveBeenApplied(err) {
 		s.unknown = err
 		if s.isNew {
@@ -194,8 +196,8 @@ func (s *saving) send(ctx context.Context) (Written, error) {
 	return written, err
 }
 
-func (s *saving) writeOptions() []WriteOption {
-	opts := []WriteOption{WithAck(s.options.Ack), WithContext(s.seen.Context)}
+func (s *saving) writeOptions(kind caller.Save) []WriteOption {
+	opts := []WriteOption{WithAck(s.options.Ack), WithContext(s.seen.Context), func(o *WriteOptions) { o.Internal.Save = kind }}
 	if s.seen.Context == "" {
 		opts = append(opts, WithContext(caller.AbsentContext))
 	}

@@ -70,9 +70,13 @@ func (r *Replica) putAtDevice(ctx context.Context, table string, kvs []kv.KV, o 
 	for i := range kvs {
 		keys[i] = kvs[i].Key
 	}
-	return r.writeAfterPending(ctx, table, keys, o, func(c *rest.Client, opts []rest.WriteOption) (kv.Written, error) {
+	written, err := r.writeAfterPending(ctx, table, keys, o, func(c *rest.Client, opts []rest.WriteOption) (kv.Written, error) {
 		return c.Put(ctx, table, kvs, opts...)
 	})
+	if o.Internal.IsSave() {
+		err = r.device.ExplainSave(table, err)
+	}
+	return written, err
 }
 
 // deleteAtDevice is like putAtDevice.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/reword"
-	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/internal/sync/feed/follower"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -28,7 +27,7 @@ func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFun
 }
 
 func (r *Replica) awaitCore(ctx context.Context, table string) (core follower.Core, _ *rest.Client, err error) {
-	if _, isOfOwner := owned.ClaimOf(ctx); !isOfOwner && !follower.MayForward(ctx) {
+	if !follower.MayForward(ctx) {
 		return follower.Core{}, nil, errReplaced
 	}
 	ctx, cancel := withDefaultTimeout(ctx)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/internal/model/kinds"
@@ -23,7 +24,7 @@ var errNoCore = errors.New("no node can be reached")
 
 // startOwner starts the repair of the replica's rows.
 func (r *Replica) startOwner(cfg follower.Config) {
-	store := ownedStore{r, owned.Claim{Name: cfg.Name, Started: cfg.Started.UnixMicro()}}
+	store := ownedStore{r, caller.Claim{Name: cfg.Name, Started: cfg.Started.UnixMicro()}}
 	r.owner = owned.StartOwner(cfg.Name, store, func(err error) {
 		r.follower.Report(follower.Event{Kind: follower.RepairFailed, Err: err})
 	})
@@ -47,7 +48,7 @@ func (r *Replica) isOwned(ctx context.Context, table string) (bool, error) {
 // ownedStore implements [owned.Store]. It reads the copy and writes at the core.
 type ownedStore struct {
 	replica *Replica
-	claim   owned.Claim
+	claim   caller.Claim
 }
 
 func (s ownedStore) Tables() ([]owned.Table, error) {
@@ -75,8 +76,9 @@ func (s ownedStore) Write(ctx context.Context, t owned.Table, w owned.Write) (kv
 		return kv.Written{}, undelivered(errNoCore)
 	}
 	// An eventual table ignores the other options, such as a client's idempotency key.
-	ctx = kv.WithCallOptions(owned.WithClaim(ctx, s.claim), kv.CallOptions{OmitPrevious: kv.CallOptionsOf(ctx).OmitPrevious})
-	written, err := s.replica.writeWith(ctx, t.Name, []kv.WriteOption{kv.WithAck(w.Options.Ack)}, func(c *rest.Client, o []rest.WriteOption) (kv.Written, error) {
+	ctx = kv.WithCallOptions(follower.WithForwarding(ctx), kv.CallOptions{OmitPrevious: kv.CallOptionsOf(ctx).OmitPrevious})
+	opts := []kv.WriteOption{kv.WithAck(w.Options.Ack), func(o *kv.WriteOptions) { o.Internal.Claim = &s.claim }}
+	written, err := s.replica.writeWith(ctx, t.Name, opts, func(c *rest.Client, o []rest.WriteOption) (kv.Written, error) {
 		if w.IsDelete {
 			return c.Delete(ctx, t.Name, w.Keys(), o...)
 		}

@@ -33,7 +33,6 @@ type internalHandle = follower.Handle
 type Replica struct {
 	internalHandle
 	deviceHandle
-	replicaMethods
 
 	follower *follower.Follower
 	owner    *owned.Owner

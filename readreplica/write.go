@@ -34,7 +34,7 @@ func (r *Replica) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv
 	switch isOwned, err := r.isOwned(ctx, table); {
 	case err != nil:
 		return kv.Written{}, err
-	case isOwned && caller.SaveOf(ctx) != caller.NoSave:
+	case isOwned && kv.GatherOptions(opts...).Internal.IsSave():
 		return kv.Written{}, kinds.RefuseSave(table)
 	case isOwned && len(kvs) > 0:
 		return r.owner.Write(ctx, table, owned.Put(kvs, opts...))
@@ -232,6 +232,9 @@ func (r *Replica) writeWith(ctx context.Context, table string, opts []kv.WriteOp
 // clientOptions converts write options to those of a client.
 func clientOptions(o kv.WriteOptions) ([]rest.WriteOption, error) {
 	options := []rest.WriteOption{rest.WithAck(o.Ack), rest.WithContentType(o.ContentType)}
+	if o.Internal != (caller.WriteOptions{}) {
+		options = append(options, rest.WithInternal(o.Internal))
+	}
 	if o.TTL != nil {
 		options = append(options, rest.WithTTL(*o.TTL))
 	}

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/spaces"
@@ -22,15 +21,6 @@ type (
 	// EndUserQuery selects the result of [Client.EndUsers].
 	EndUserQuery = kv.EndUserQuery
 )
-
-// privateClient has the methods that only this module calls; see package private.
-type (
-	privateClient struct{ Owner *Client }
-	clientMethods = private.Methods[privateClient]
-)
-
-// Only other packages use this field, through private.Of, which the linter cannot see.
-var _ = Client{}.clientMethods
 
 // EndUsers returns the end users who keep the most, in that order. It needs the role admin on all tables.
 func (c *Client) EndUsers(ctx context.Context, q EndUserQuery) ([]EndUser, error) {
@@ -50,12 +40,15 @@ func (c *Client) ChangeEndUser(ctx context.Context, user string, to EndUserChang
 	return changed, err
 }
 
-// Blocks implements spaces.BlockSource.
-func (p privateClient) Blocks(ctx context.Context, issuer, knownVersion string) (blocks spaces.Blocks, err error) {
+// Blocks gives a read replica the end users whom the cluster has blocked. Programs do not need it.
+func (c *Client) Blocks(ctx context.Context, issuer, knownVersion string) (blocks spaces.Blocks, err error) {
 	query := url.Values{"issuer": {issuer}, "known": {knownVersion}}
-	_, err = p.Owner.call(ctx, request{method: http.MethodGet, path: httpwire.BlocksPath, query: query}, &blocks)
+	_, err = c.call(ctx, request{method: http.MethodGet, path: httpwire.BlocksPath, query: query}, &blocks)
 	if errors.Is(err, access.ErrForbidden) {
 		err = fmt.Errorf("%w: %w", kv.ErrUnsupported, err)
 	}
 	return blocks, err
 }
+
+// clientMethods has no fields and no methods.
+type clientMethods = struct{}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/caller"
-	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/recentsaves"
 	"github.com/kvnode/kvnode/internal/model/valueio"
@@ -33,6 +32,7 @@ type writeOptions struct {
 
 	allowsUnresolved bool
 	contentType      string
+	internal         caller.WriteOptions
 }
 
 // request returns a request with the options. Its path includes their parameters.
@@ -46,7 +46,14 @@ func (o writeOptions) request(method, path string) request {
 	if o.ttl != nil {
 		path = withParam(path, "ttl", string(*o.ttl))
 	}
-	return request{method: method, path: path, header: o.header}
+	r := request{method: method, path: path, header: o.header}
+	if o.internal.IsSave() {
+		r.header = withHeader(r.header, httpwire.HeaderSave, string(o.internal.Save))
+	}
+	if claim := o.internal.Claim; claim != nil {
+		r.header = withHeader(r.header, httpwire.HeaderOwner, claim.String())
+	}
+	return r
 }
 
 // keyRequest returns the request of a put or delete of one key. Its body is the base, if there is one,
@@ -113,6 +120,11 @@ func WithTTL(ttl time.Duration) WriteOption {
 // WithAck overrides the table's acknowledgement level, unless level is empty.
 func WithAck(level kv.AckLevel) WriteOption {
 	return func(o *writeOptions) { o.ack = level }
+}
+
+// WithInternal passes on the field Internal of [kv.WriteOptions], as a read replica must. Programs do not need it.
+func WithInternal(internal caller.WriteOptions) WriteOption {
+	return func(o *writeOptions) { o.internal = internal }
 }
 
 // WithPrevious requests the entries that the write replaced. Without it, Written.Previous holds
@@ -185,9 +197,6 @@ func (c *Client) putOrDelete(ctx context.Context, r request) (kv.Written, error)
 	if since := kv.CallOptionsOf(ctx).Retry; since > 0 {
 		r.firstSent = time.Now().Add(-since)
 	}
-	if kind := caller.SaveOf(ctx); kind != caller.NoSave {
-		r.header = withHeader(r.header, httpwire.HeaderSave, string(kind))
-	}
 	return c.write(ctx, r)
 }
 
@@ -243,9 +252,6 @@ func gather(opts []WriteOption) writeOptions {
 }
 
 func (c *Client) write(ctx context.Context, r request) (kv.Written, error) {
-	if claim, ok := owned.ClaimOf(ctx); ok {
-		r.header = withHeader(r.header, httpwire.HeaderOwner, claim.String())
-	}
 	return c.writeInto(ctx, r, new(httpwire.WrittenAnswer))
 }
 

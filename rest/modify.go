@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/base/format/patch"
 	"github.com/kvnode/kvnode/internal/base/jwtclaims"
 	"github.com/kvnode/kvnode/kv"
@@ -101,10 +100,13 @@ func (s *keyStore) attempt(ctx context.Context, opts []kv.WriteOption, write fun
 	if o.Base != nil {
 		options = append(options, WithBase(*o.Base))
 	}
+	if o.Internal.IsSave() {
+		options = append(options, WithInternal(o.Internal))
+	}
 	node, _ := s.client.nodes.current()
 	written, err := write(options)
 	asksForBase := o.Base == nil && errors.Is(err, kv.ErrStaleContext) && !s.hasNoBase
-	isStuckSave := caller.SaveOf(ctx) != caller.NoSave && (errors.Is(err, kv.ErrStaleContext) || errors.Is(err, kv.ErrNotAcknowledged))
+	isStuckSave := o.Internal.IsSave() && (errors.Is(err, kv.ErrStaleContext) || errors.Is(err, kv.ErrNotAcknowledged))
 	isFailedRetry := err != nil && kv.CallOptionsOf(ctx).Retry > 0
 	if (isStuckSave || isFailedRetry) && !asksForBase {
 		s.client.nodes.skip(node)

@@ -407,14 +407,18 @@ func (r *request) call(ctx context.Context, e *engine.Engine, now time.Time) (kv
 	if age := now.Sub(r.unansweredSince); !r.unansweredSince.IsZero() && (!r.isUnmarked || age >= repeatWindow) {
 		o.Retry = age + 1
 	}
-	if r.person != nil {
-		ctx = caller.WithSave(ctx, r.saveHeader())
-	}
 	options := r.options
+	if r.person != nil {
+		options = append(slices.Clone(options), asSave(r.saveHeader()))
+	}
 	if r.sendsBase && r.value != nil && !r.isMergedByHand {
 		options = append(slices.Clone(options), kv.WithBase(r.value))
 	}
 	return r.write(kv.WithCallOptions(ctx, o), e, options...)
+}
+
+func asSave(kind caller.Save) kv.WriteOption {
+	return func(o *kv.WriteOptions) { o.Internal.Save = kind }
 }
 
 // write puts the edited document, or deletes the key.

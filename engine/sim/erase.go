@@ -198,7 +198,7 @@ func (s *erasers) save(w *lateWrite, n *node, hear func(context string, err erro
 		if ctx = kv.WithCallOptions(ctx, call); w.isDelete() {
 			written, err = e.Delete(ctx, erasedTable, []string{w.of.name}, options...)
 		} else {
-			written, err = e.Put(caller.WithSave(ctx, mark), erasedTable, []kv.KV{{Key: w.of.name, Value: w.written}}, options...)
+			written, err = e.Put(ctx, erasedTable, []kv.KV{{Key: w.of.name, Value: w.written}}, append(options, asSave(mark))...)
 		}
 		return err //nolint:wrapcheck // the client's own call
 	}, onAck)

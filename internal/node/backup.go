@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/increment"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -35,7 +34,7 @@ func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption)
 	if err != nil {
 		return err
 	}
-	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
+	for _, s := range n.credentials.Users.Spaces().Services() {
 		to.Summary.MemberTables = append(to.Summary.MemberTables, s.Table)
 	}
 	return to.Close()

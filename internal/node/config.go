@@ -12,7 +12,6 @@ import (
 	"github.com/kvnode/kvnode/internal/node/router/contentkind"
 	"github.com/kvnode/kvnode/internal/node/security"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
-	"github.com/kvnode/kvnode/kv"
 )
 
 // Config is a valid kvnode.Config with its defaults, sorted by the parts that it concerns. Fields
@@ -33,8 +32,6 @@ type Config struct {
 	// HTTPAddr and RESPAddr are the addresses of the ports for clients.
 	HTTPAddr, RESPAddr string
 	RESPAdvertise      string
-	// RedisStore serves the verbs behind the port for Redis clients.
-	RedisStore kv.Store
 	// Files has the credentials, and ContentKeyFile the key of content hashes.
 	Files          security.Files
 	ContentKeyFile string

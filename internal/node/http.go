@@ -30,6 +30,7 @@ func (n *Node) Drain() {
 // no effect on other nodes. The port and its connections stay open during a restart in place.
 func (n *Node) prepareHTTP() error {
 	config := n.cfg.HTTP
+	config.Store = n
 	config.Logger, config.Users, config.TLS = n.cfg.Logger, n.credentials.Users, n.credentials.HTTP
 	config.Memory, config.ReplayModule, config.Connections = n.memory, handlers.Replayer{Memory: n.memory}.Replay, n.connections
 	config.Erasures = n.erasureVersion

@@ -92,7 +92,10 @@ type Node struct {
 	err       error
 }
 
-var _ strongkind.Host = (*Node)(nil)
+var (
+	_ gateway.Node    = (*Node)(nil)
+	_ strongkind.Host = (*Node)(nil)
+)
 
 // New wires up the parts that outlive incarnations. It does no I/O. A new kind of table is
 // added to the router here.

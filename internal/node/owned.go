@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/internal/node/router/eventualkind"
 	"github.com/kvnode/kvnode/internal/users/access"
@@ -40,16 +41,17 @@ func (o ownedTables) close() {
 // this way costs the writes to other tables nothing.
 func isForOwner(err error) bool { return err != nil && errors.Is(err, owned.ErrPutOrDelete) }
 
-// writeOwnedBatch writes this node's rows or, if claim is not nil, those of a replica. It also deletes the
+// writeOwnedBatch writes this node's rows or, with a claim, those of a replica. It also deletes the
 // rows of absent owners. A key may occur more than once.
-func (n *Node) writeOwnedBatch(ctx context.Context, table string, w owned.Write, claim *owned.Claim) (kv.Written, error) {
+func (n *Node) writeOwnedBatch(ctx context.Context, table string, w owned.Write) (kv.Written, error) {
 	var indexes []int
 	w.Rows, indexes = eventualkind.Deduplicate(w.Rows, func(row kv.KV) string { return row.Key })
-	written, err := n.writeOwned(ctx, strings.Clone(table), w, claim) // keeps the caller's string from escaping
+	written, err := n.writeOwned(ctx, strings.Clone(table), w) // keeps the caller's string from escaping
 	return eventualkind.Expand(written, indexes), err
 }
 
-func (n *Node) writeOwned(ctx context.Context, name string, w owned.Write, claim *owned.Claim) (kv.Written, error) {
+func (n *Node) writeOwned(ctx context.Context, name string, w owned.Write) (kv.Written, error) {
+	claim := w.Options.Internal.Claim
 	if claim == nil && !w.IsDeleteOfOthers(n.cfg.Name) {
 		return n.owned.owner.Write(ctx, name, w)
 	}
@@ -105,7 +107,7 @@ func (n *Node) possibleOwners(ctx context.Context, table string) (c owned.Cluste
 	right := access.On(access.Write, table)
 	for _, r := range replicas {
 		if r.State != kv.ReadReplicaOffline && slices.Contains(r.Tables, table) && n.credentials.Users.Allows(r.User, right) {
-			c.Replicas = append(c.Replicas, owned.Replica{Claim: owned.Claim{Name: r.Name, Started: r.Started.UnixMicro()}, Silence: r.Silence})
+			c.Replicas = append(c.Replicas, owned.Replica{Claim: caller.Claim{Name: r.Name, Started: r.Started.UnixMicro()}, Silence: r.Silence})
 		}
 	}
 	return c, err

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -20,7 +19,7 @@ var _ quota.Node = (*Node)(nil)
 // QuotaTable implements quota.Node.
 func (n *Node) QuotaTable(name string) quota.Table {
 	if e := n.Engine(); e != nil && e.Ready() {
-		return e.QuotaTable(private.Of(n.credentials.Users).QuotaRules(), name)
+		return e.QuotaTable(n.credentials.Users.QuotaRules(), name)
 	}
 	return nil
 }
@@ -28,7 +27,7 @@ func (n *Node) QuotaTable(name string) quota.Table {
 // Ledgers yields the ledgers of all counted tables, by name.
 func (n *Node) Ledgers() iter.Seq2[string, *quota.Ledger] {
 	if e := n.Engine(); e != nil && e.Ready() {
-		return e.QuotaLedgers(private.Of(n.credentials.Users).QuotaRules())
+		return e.QuotaLedgers(n.credentials.Users.QuotaRules())
 	}
 	return func(func(string, *quota.Ledger) bool) {}
 }
@@ -56,13 +55,13 @@ func (n *Node) ChunkRoom() quota.Room {
 
 // ownerOf implements journal.Config.Owner.
 func (n *Node) ownerOf(table, key string) (prefix string, limit int64) {
-	return private.Of(n.credentials.Users).QuotaRules().Owner(table, key)
+	return n.credentials.Users.QuotaRules().Owner(table, key)
 }
 
 // maintainLedgers starts to count new tables, whose users may write only at other nodes, and releases collected chunks.
 func (n *Node) maintainLedgers(e *engine.Engine) {
 	var bytes int64
-	for _, ledger := range e.QuotaLedgers(private.Of(n.credentials.Users).QuotaRules()) {
+	for _, ledger := range e.QuotaLedgers(n.credentials.Users.QuotaRules()) {
 		ledger.ReleaseGarbage(n.Content.CollectedUntil())
 		bytes += ledger.Bytes()
 	}
@@ -89,7 +88,7 @@ func (n *Node) largestPrefixes(e *engine.Engine, part func(quota.Size) int64) (l
 	bySize := func(a, b kv.PrefixSize) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), strings.Compare(a.Table, b.Table), strings.Compare(a.Prefix, b.Prefix))
 	}
-	for table, ledger := range e.QuotaLedgers(private.Of(n.credentials.Users).QuotaRules()) {
+	for table, ledger := range e.QuotaLedgers(n.credentials.Users.QuotaRules()) {
 		ledger.Each(func(prefix string, size quota.Size) {
 			p := kv.PrefixSize{Table: table, Prefix: prefix, Bytes: part(size)}
 			if at, _ := slices.BinarySearchFunc(largest, p, bySize); p.Bytes > 0 && at < numLargestPrefixes {
@@ -99,3 +98,6 @@ func (n *Node) largestPrefixes(e *engine.Engine, part func(quota.Size) int64) (l
 	}
 	return largest
 }
+
+// Quota implements gateway.Node.
+func (n *Node) Quota() quota.Node { return n }

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/node/handlers"
 	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/server/redisserver"
@@ -40,13 +39,13 @@ func (n *Node) prepareRedis(ctx context.Context) error {
 		return err
 	}
 	cfg := redisserver.Config{
-		Gateway: gateway.New(gateway.Config{Store: n.cfg.RedisStore, Builtins: handlers.BuiltinNames(), Memory: n.memory, Redis: n.Router.RedisTables(n.scripts)}),
+		Gateway: gateway.New(gateway.Config{Store: n, Builtins: handlers.BuiltinNames(), Memory: n.memory, Redis: n.Router.RedisTables(n.scripts)}),
 		Scripts: n.scripts, LargeKeys: n.largeKeys, Users: n.credentials.Users, RequireClientCert: n.cfg.HTTP.RequireClientCert,
 		Connections: n.connections, Node: n.cfg.Name, Logger: n.cfg.Logger, Memory: n.memory,
 		Cluster: n.cfg.Cluster, Address: n.cfg.announcedRESP(listener.Addr().String(), n.credentials.HTTP != nil), Ready: n.Ready,
 	}
 	if n.credentials.HTTP != nil {
-		cfg.TLS = private.Of(n.credentials.HTTP).ServerAskingIf(func() bool { return cfg.RequireClientCert || private.Of(cfg.Users).HasCertificateUsers() })
+		cfg.TLS = n.credentials.HTTP.ServerAskingIf(func() bool { return cfg.RequireClientCert || cfg.Users.HasCertificateUsers() })
 	}
 	n.redis = redisPort{server: redisserver.New(cfg), addr: listener.Addr().String(), announced: cfg.Address, listener: listener, stopWaiting: func() {}}
 	if !strings.HasSuffix(n.cfg.RESPAddr, ":0") {

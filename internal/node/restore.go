@@ -11,7 +11,6 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/users/spaces"
@@ -42,7 +41,7 @@ func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreO
 		return restored, err
 	}
 	log.Info("restore finished", "tables", len(restored.Tables))
-	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
+	for _, s := range n.credentials.Users.Spaces().Services() {
 		if slices.ContainsFunc(restored.Tables, func(t kv.RestoredTable) bool { return t.Name == s.Table }) {
 			_ = s.Confirm(ctx) // the background task tries again
 			log.Warn("spaces have the members of the backup again, and their invitations have ended; devices list their entries of newer spaces as lost; "+
@@ -58,7 +57,7 @@ func (n *Node) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreO
 // pauseErasing protects the keys of the deleted spaces that a restore may bring back.
 func (n *Node) pauseErasing(ctx context.Context, o kv.RestoreOptions, kept []string, log *slog.Logger) (resumeAll func()) {
 	var resumes []func()
-	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
+	for _, s := range n.credentials.Users.Spaces().Services() {
 		if o.Mode == kv.RestoreReplace && o.Wants(s.Table) && !slices.Contains(kept, s.Table) {
 			resumes = append(resumes, s.PauseErasing(ctx, log))
 		}
@@ -72,7 +71,7 @@ func (n *Node) pauseErasing(ctx context.Context, o kv.RestoreOptions, kept []str
 
 // eraseRevived follows a restore that has kept the members, even one that has failed halfway. Without members, no space counts as deleted.
 func (n *Node) eraseRevived(ctx context.Context, restored kv.Restored) error {
-	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
+	for _, s := range n.credentials.Users.Spaces().Services() {
 		for _, t := range restored.Tables {
 			if !s.Covers(t.Name) {
 				continue
@@ -91,7 +90,7 @@ func (n *Node) membersToKeep(ctx context.Context, backup io.ReadSeeker, o kv.Res
 	if o.Mode == kv.RestoreEmpty || o.Mode == kv.RestoreReplace && o.OldMembers {
 		return nil
 	}
-	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
+	for _, s := range n.credentials.Users.Spaces().Services() {
 		hasRows := n.Router.IsOutsideEngine(ctx, s.Table) && !s.IsEmpty(ctx)
 		mayBeReplaced := hasRows && o.Mode == kv.RestoreReplace && o.Wants(s.Table)
 		if hasRows && (!mayBeReplaced || !s.MayBeReplacedBy(ctx, rowsOf(backup, s.Table))) {

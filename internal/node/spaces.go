@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/memlimit"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/server/health"
 	"github.com/kvnode/kvnode/internal/strong"
@@ -26,7 +25,7 @@ type spacesHost struct{ node *Node }
 
 // startSpaces returns a function that stops them, and may be called more than once.
 func (n *Node) startSpaces() (stop func()) {
-	registry := private.Of(n.credentials.Users).Spaces()
+	registry := n.credentials.Users.Spaces()
 	if registry == nil {
 		return func() {}
 	}
@@ -40,7 +39,7 @@ func (n *Node) startSpaces() (stop func()) {
 
 // addSpacesStatus adds the issuers whose spaces need an operator.
 func (n *Node) addSpacesStatus(ctx context.Context, status *kv.Status) {
-	for _, s := range private.Of(n.credentials.Users).Spaces().Services() {
+	for _, s := range n.credentials.Users.Spaces().Services() {
 		if s.HasFullShare() {
 			status.FullNewAccounts = append(status.FullNewAccounts, s.Issuer)
 		}

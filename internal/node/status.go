@@ -77,6 +77,14 @@ func (n *Node) ServesWhileNotReady(ctx context.Context, table string) bool {
 	return n.Strong.Claim(ctx, nil, table).IsCertain
 }
 
+// IsPlainTable implements gateway.Store.
+func (n *Node) IsPlainTable(ctx context.Context, table string) (bool, error) {
+	if n.SeemsToLack(table) { // the router would leave that answer to the strong tables
+		return false, kv.ErrNoTable
+	}
+	return n.Router.IsPlain(ctx, table)
+}
+
 // IsLocalTable works while the node is not ready, but the node may then not know the table yet.
 func (n *Node) IsLocalTable(table string) bool {
 	i := n.current.Load()

@@ -15,7 +15,7 @@ func (n *Node) PutFrom(ctx context.Context, table, key string, value io.Reader, 
 	switch t, err := n.contentTable(ctx, table); {
 	case err != nil:
 		return kv.Written{}, err
-	case t != nil && claimOf(ctx) == nil:
+	case t != nil && o.Internal.Claim == nil:
 		return t.PutFrom(ctx, table, key, value, o)
 	}
 	whole, err := ReadWhole(ctx, n, table, value, o)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/batches"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
@@ -69,7 +68,7 @@ func (n *Node) EraseTable(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return e.EraseTable(ctx, name, func() error { return n.ClearTable(caller.WithErasure(ctx), name) })
+	return e.EraseTable(ctx, name, func() error { return n.clearTable(ctx, name, asErasure(kv.WriteOptions{})) })
 }
 
 func asErasure(o kv.WriteOptions) kv.WriteOptions {

@@ -29,11 +29,15 @@ func (n *Node) DropTable(ctx context.Context, name string) error {
 
 // ClearTable implements the method of kvnode.Node.
 func (n *Node) ClearTable(ctx context.Context, name string) error {
+	return n.clearTable(ctx, name, kv.WriteOptions{})
+}
+
+func (n *Node) clearTable(ctx context.Context, name string, o kv.WriteOptions) error {
 	b, err := n.Router.Backend(ctx, name)
 	if err != nil {
 		return err
 	}
-	return b.ClearTable(ctx, name)
+	return b.ClearTable(ctx, name, o)
 }
 
 // Tables implements the method of kvnode.Node.

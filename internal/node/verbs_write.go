@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/node/router"
@@ -19,19 +18,19 @@ import (
 // Put implements the method of kvnode.Node.
 func (n *Node) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	b, e, err := n.Router.Route(ctx, table)
-	switch claim := claimOf(ctx); {
+	switch claim := o.Internal.Claim; {
 	case err != nil:
 		return kv.Written{}, err
-	case (b != nil || claim != nil) && caller.SaveOf(ctx) != caller.NoSave:
+	case (b != nil || claim != nil) && o.Internal.IsSave():
 		return kv.Written{}, kinds.RefuseSave(strings.Clone(table))
 	case claim != nil:
-		return n.writeOwnedBatch(ctx, table, owned.Put(kvs, eventualkind.WithOptions(o)), claim)
+		return n.writeOwnedBatch(ctx, table, owned.Put(kvs, eventualkind.WithOptions(o)))
 	case b != nil:
 		return b.Put(ctx, strings.Clone(table), slices.Clone(kvs), o)
 	}
 	written, err := eventualkind.Put(ctx, e, table, kvs, o)
 	if isForOwner(err) {
-		return n.writeOwnedBatch(ctx, table, owned.Put(kvs, eventualkind.WithOptions(o)), nil)
+		return n.writeOwnedBatch(ctx, table, owned.Put(kvs, eventualkind.WithOptions(o)))
 	}
 	return written, err
 }
@@ -46,7 +45,7 @@ func (n *Node) Set(ctx context.Context, table, key string, value []byte, o kv.Wr
 		return b.Set(ctx, strings.Clone(table), key, value, o)
 	}
 	if err = e.Set(ctx, table, key, value, eventualkind.WithOptions(o)); isForOwner(err) {
-		_, err = n.writeOwnedBatch(ctx, table, owned.Put([]kv.KV{{Key: key, Value: value}}, eventualkind.WithOptions(o)), claimOf(ctx))
+		_, err = n.writeOwnedBatch(ctx, table, owned.Put([]kv.KV{{Key: key, Value: value}}, eventualkind.WithOptions(o)))
 	}
 	return err
 }
@@ -57,13 +56,12 @@ func (n *Node) Delete(ctx context.Context, table string, keys []string, o kv.Wri
 	if err != nil {
 		return kv.Written{}, err
 	}
-	claim := claimOf(ctx)
-	if claim == nil {
+	if o.Internal.Claim == nil {
 		if written, err := b.Delete(ctx, table, keys, o); !isForOwner(err) {
 			return written, err
 		}
 	}
-	return n.writeOwnedBatch(ctx, table, owned.Delete(keys, eventualkind.WithOptions(o)), claim)
+	return n.writeOwnedBatch(ctx, table, owned.Delete(keys, eventualkind.WithOptions(o)))
 }
 
 // Remove implements the method of kvnode.Node.
@@ -122,13 +120,4 @@ func (n *Node) Expire(ctx context.Context, table, key string, ttl time.Duration,
 		return kv.Written{}, err
 	}
 	return b.Expire(ctx, table, key, ttl, o)
-}
-
-// claimOf returns the claim of a write that comes from a replica as an owner, or nil. Such a write must
-// not reach any other kind of table, where the replica's repair would delete keys that it does not own.
-func claimOf(ctx context.Context) *owned.Claim {
-	if claim, ok := owned.ClaimOf(ctx); ok {
-		return new(claim)
-	}
-	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -117,7 +118,7 @@ func cutNewline(text []byte) (_ []byte, found bool) {
 // save saves a value, tells the user about its overlaps or a failed merge, and returns the result in the form of a put's.
 func (sh *commands) save(ctx context.Context, client *rest.Client, table string, seen kv.Entry, value []byte, opts []kv.WriteOption) (kv.Written, error) {
 	var acked int
-	saved, err := client.Save(caller.WithAckCount(ctx, &acked), table, seen, value, opts...)
+	saved, err := client.Save(ctx, table, seen, value, append(slices.Clip(opts), func(o *kv.WriteOptions) { o.Internal.Acked = &acked })...)
 	if err != nil {
 		return kv.Written{}, err //nolint:wrapcheck // the callers name the step
 	}

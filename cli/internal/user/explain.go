@@ -9,7 +9,6 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/format/input"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/issuer"
@@ -49,7 +48,7 @@ func (sh *commands) explain(c *cli.Context) error {
 	if x.Err != nil {
 		return cli.Exit("the token is refused: "+strings.TrimPrefix(x.Err.Error(), access.ErrUnauthenticated.Error()+": "), rest.ExitDenied)
 	}
-	if private.Of(x.Session).Spaces().Service != nil {
+	if x.Session.Spaces().Service != nil {
 		sh.Notef("this ignores the blocks, limits and erasures that the cluster stores: 'kvnode whoami' with this token asks a node")
 	}
 	shown := explanationJSON{Identity: httpserver.IdentityOf(x.Session), Unused: x.Unused}

@@ -12,7 +12,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/issuer"
 	"github.com/kvnode/kvnode/rest"
@@ -88,9 +87,9 @@ func (sh *commands) addIssuer(c *cli.Context) error {
 	err = changeUsers(c, false, func(f *access.File) error {
 		switch old, isChosen := f.Issuer(i.Name), c.IsSet("refuse-bound-tokens"); {
 		case old == nil:
-			private.Of(i).SetBoundTokensDirective(!isChosen)
+			i.SetBoundTokensDirective(!isChosen)
 		case isChosen:
-			private.Of(old).SetBoundTokensDirective(false)
+			old.SetBoundTokensDirective(false)
 		default:
 			i.RefuseBoundTokens = old.RefuseBoundTokens
 		}
@@ -262,7 +261,7 @@ func (sh *commands) listIssuers(c *cli.Context) error {
 	for n, i := range f.Issuers {
 		issuers[n] = issuerJSON{
 			Name: i.Name, Issuer: i.Issuer, Audience: i.Audience, Keys: i.Keys, Secret: i.Secret, Read: i.Read, Write: i.Write,
-			AudienceClaim: i.AudienceClaim, RefuseBoundTokens: private.Of(i).RefusesBoundTokens(), Spaces: i.Spaces, Shared: i.Shared, Authored: i.Authored,
+			AudienceClaim: i.AudienceClaim, RefuseBoundTokens: i.RefusesBoundTokens(), Spaces: i.Spaces, Shared: i.Shared, Authored: i.Authored,
 		}
 	}
 	list := func(grants []string) string { return shell.OrDash(shell.Printable(strings.Join(grants, ","))) }

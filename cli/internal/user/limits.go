@@ -11,7 +11,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/signup"
 	"github.com/kvnode/kvnode/kv"
@@ -164,7 +163,7 @@ func roundedSize(bytes int64) string {
 
 // applyPolicyFlags sets what the flags of 'issuer add' say about new accounts and tables, and keeps the rest.
 func applyPolicyFlags(c *cli.Context, i *access.Issuer) error {
-	policy := private.Of(i).Policy()
+	policy := i.Policy()
 	if c.IsSet("new-accounts") {
 		if err := eachSetting("new-accounts", strings.Join(c.StringSlice("new-accounts"), ","), policy.NewAccounts.Set); err != nil {
 			return err

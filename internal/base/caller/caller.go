@@ -1,5 +1,7 @@
-// Package caller passes what is known about a client and its request to the engine, in the context of a call.
-// The interfaces of package kv have no place for it, and programs cannot set it.
+// Package caller has what a node knows about a client and its request, beyond the arguments that a program passes.
+//
+// Who is calling travels in the context, as it applies to all that a request does: the user's name and an end user's
+// limits (caller.go). What is asked is a field of the request's options (options.go).
 package caller
 
 import (
@@ -13,7 +15,6 @@ import (
 
 type (
 	userKey    struct{}
-	erasureKey struct{}
 	limiterKey struct{}
 )
 
@@ -159,11 +160,3 @@ func Writer(ctx context.Context) (name string, endUser EndUser) {
 	}
 	return "", nil
 }
-
-// WithErasure sets WriteOptions.IsErasure for the deletes that clear a table.
-func WithErasure(ctx context.Context) context.Context {
-	return context.WithValue(ctx, erasureKey{}, true)
-}
-
-// IsErasure reports whether WithErasure has marked a context.
-func IsErasure(ctx context.Context) bool { return ctx.Value(erasureKey{}) != nil }

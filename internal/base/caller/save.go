@@ -1,7 +1,6 @@
 package caller
 
 import (
-	"context"
 	"crypto/rand"
 	"fmt"
 	"strconv"
@@ -26,33 +25,6 @@ const (
 // AbsentContext is the causal context of a save whose client has found the key absent, but got no context
 // with that answer, as at a read replica. Other writes refuse it.
 const AbsentContext = "absent"
-
-type saveKey struct{}
-
-// WithSave marks the put that is made with the returned context as a save.
-func WithSave(ctx context.Context, s Save) context.Context {
-	return context.WithValue(ctx, saveKey{}, s)
-}
-
-// SaveOf returns what WithSave has set, or NoSave.
-func SaveOf(ctx context.Context) Save {
-	s, _ := ctx.Value(saveKey{}).(Save)
-	return s
-}
-
-type ackCountKey struct{}
-
-// WithAckCount makes a save store the number of nodes that have acknowledged it, which its result lacks.
-func WithAckCount(ctx context.Context, count *int) context.Context {
-	return context.WithValue(ctx, ackCountKey{}, count)
-}
-
-// ReportAckCount stores a number where WithAckCount has asked for it, if it has.
-func ReportAckCount(ctx context.Context, acked int) {
-	if count, ok := ctx.Value(ackCountKey{}).(*int); ok {
-		*count = acked
-	}
-}
 
 // The idempotency keys that saves make have the form "save.SECONDS.RANDOM", with the Unix time. The clients
 // in other languages use the same one. A repetition can then tell the node how far back to look, even days

@@ -11,8 +11,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/kvnode/kvnode/internal/base/private"
 )
 
 // Files names the PEM files of a TLS endpoint.
@@ -29,8 +27,6 @@ type Files struct {
 // While they are unusable, for example between the renewal of a certificate and of its key, it
 // keeps the previous contents. It is safe for concurrent use and starts no goroutine.
 type Source struct {
-	sourceMethods
-
 	files  Files
 	log    *slog.Logger
 	serves bool // the certificate must be usable by a server
@@ -39,14 +35,6 @@ type Source struct {
 	seen   []os.FileInfo // the files' state before the last attempt to read them
 	loaded material
 }
-
-// privateSource has the methods that only this module calls; see package private.
-type (
-	privateSource struct{ Owner *Source }
-	sourceMethods = private.Methods[privateSource]
-)
-
-var _ = Source{}.sourceMethods // only other packages use it, through private.Of
 
 // material is the parsed contents of the files.
 type material struct {
@@ -100,14 +88,14 @@ func (s *Source) Expires() time.Time {
 // verifies the certificate of any client that presents one. Session resumption is off, so every
 // connection is checked against the current files.
 func (s *Source) Server() *tls.Config {
-	return privateSource{s}.ServerAskingIf(func() bool { return true })
+	return s.ServerAskingIf(func() bool { return true })
 }
 
 // ServerAskingIf is like Server, but asks a client for its certificate only if isUseful, which is called for each
 // handshake. A browser that is asked may show a dialog, or fail the other requests that it has begun.
-func (p privateSource) ServerAskingIf(isUseful func() bool) *tls.Config {
+func (s *Source) ServerAskingIf(isUseful func() bool) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		now := p.Owner.current()
+		now := s.current()
 		config := &tls.Config{MinVersion: tls.VersionTLS12, SessionTicketsDisabled: true}
 		if now.own != nil {
 			config.Certificates = []tls.Certificate{*now.own}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/bus"
+	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -80,14 +81,14 @@ func dialREST(ctx context.Context, addr string) (operation, error) {
 
 // emptyStore acknowledges every put, with a context of the usual length.
 type emptyStore struct {
-	kv.Store
+	resttest.Stub
 
 	written kv.Written
 }
 
 func (emptyStore) Ready() bool { return true }
 
-func (s emptyStore) Put(context.Context, string, []kv.KV, ...kv.WriteOption) (kv.Written, error) {
+func (s emptyStore) Put(context.Context, string, []kv.KV, kv.WriteOptions) (kv.Written, error) {
 	return s.written, nil
 }
 

@@ -25,7 +25,7 @@ func (s *Store) added() ([]kv.Conflict, bool) {
 	return slices.Clone(s.conflicts), len(s.conflicts) > 0
 }
 
-// Conflicts implements kv.Store.
+// Conflicts implements gateway.Node.
 func (s *Store) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
 	own, err := s.Engine.Conflicts(ctx, opts...)
 	conflicts, ok := s.added()
@@ -42,7 +42,7 @@ func (s *Store) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.C
 	return chosen, nil
 }
 
-// Conflict implements kv.Store.
+// Conflict implements gateway.Node.
 func (s *Store) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 	conflicts, ok := s.added()
 	if !ok {
@@ -55,7 +55,7 @@ func (s *Store) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 	return conflicts[i], nil
 }
 
-// Resolve implements kv.Store. It closes a conflict of AddConflict, and writes the value to its
+// Resolve implements gateway.Node. It closes a conflict of AddConflict, and writes the value to its
 // table if that exists.
 func (s *Store) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) {
 	if _, ok := s.added(); !ok {
@@ -77,9 +77,9 @@ func (s *Store) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Wri
 	}
 	s.close(c.ID)
 	if r.Delete {
-		_, err = s.Delete(ctx, c.Table, []string{c.Key})
+		_, err = s.Delete(ctx, c.Table, []string{c.Key}, kv.WriteOptions{})
 	} else {
-		_, err = s.Put(ctx, c.Table, []kv.KV{{Key: c.Key, Value: value}})
+		_, err = s.Put(ctx, c.Table, []kv.KV{{Key: c.Key, Value: value}}, kv.WriteOptions{})
 	}
 	if err != nil && !errors.Is(err, kv.ErrNoTable) {
 		return kv.Written{}, err
@@ -97,7 +97,7 @@ func (s *Store) close(id string) {
 	}
 }
 
-// Replay implements kv.Store.
+// Replay implements gateway.Node.
 func (s *Store) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error) {
 	if _, ok := s.added(); !ok {
 		return s.Engine.Replay(ctx, q)
@@ -121,12 +121,12 @@ func (s *Store) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, er
 	return out, nil
 }
 
-// Shadow implements kv.Store.
+// Shadow implements gateway.Node.
 func (s *Store) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) {
 	return s.compare(s.Engine.Shadow(ctx, table))
 }
 
-// EndShadow implements kv.Store.
+// EndShadow implements gateway.Node.
 func (s *Store) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) {
 	return s.compare(s.Engine.EndShadow(ctx, table))
 }

@@ -1,4 +1,4 @@
-// Package resttest provides a httpserver.Store for tests of the HTTP server, its client and the command
+// Package resttest provides a gateway.Node for tests of the HTTP server, its client and the command
 // line. It is a real single-node engine, ready when New returns. States that such an engine cannot
 // reach quickly can be faked: errors, other members and a journal of conflicts.
 package resttest
@@ -9,16 +9,22 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/server/httpserver"
+	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/model/lost"
+	"github.com/kvnode/kvnode/internal/node/router/eventualkind"
+	"github.com/kvnode/kvnode/internal/server/gateway"
+	"github.com/kvnode/kvnode/internal/sync/feed/replicapage"
 	"github.com/kvnode/kvnode/kv"
 )
 
 // Store is a node without a network. It is safe for concurrent use.
 type Store struct {
 	*engine.Engine
+	beyondEngine
 
 	log *engine.Log
 
@@ -34,7 +40,7 @@ type Store struct {
 	watched chan struct{}
 }
 
-var _ httpserver.Store = (*Store)(nil)
+var _ gateway.Node = (*Store)(nil)
 
 // New returns a ready store without tables. It is closed when the test ends.
 func New(t interface{ Cleanup(end func()) }) *Store {
@@ -67,14 +73,14 @@ func (s *Store) SetReady(ready bool, peer string) {
 	s.unready, s.peer = !ready, peer
 }
 
-// Ready implements httpserver.Store.
+// Ready implements gateway.Node.
 func (s *Store) Ready() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.unready
 }
 
-// AwaitReady implements httpserver.Store. It does not wait.
+// AwaitReady implements gateway.Node. It does not wait.
 func (s *Store) AwaitReady(context.Context) error {
 	if !s.Ready() {
 		return kv.ErrNotReady
@@ -82,7 +88,7 @@ func (s *Store) AwaitReady(context.Context) error {
 	return nil
 }
 
-// ReadyPeer implements httpserver.Store.
+// ReadyPeer implements gateway.Node.
 func (s *Store) ReadyPeer() (string, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,7 +117,7 @@ func (s *Store) fails() error {
 	return s.failure
 }
 
-// Tables implements httpserver.Store.
+// Tables implements gateway.Node.
 func (s *Store) Tables(ctx context.Context) ([]kv.TableInfo, error) {
 	if err := s.fails(); err != nil {
 		return nil, err
@@ -119,12 +125,82 @@ func (s *Store) Tables(ctx context.Context) ([]kv.TableInfo, error) {
 	return s.Engine.Tables(ctx)
 }
 
-// Put implements httpserver.Store.
-func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+// Put implements gateway.Node.
+func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	if err := s.fails(); err != nil {
 		return kv.Written{}, err
 	}
-	return s.Engine.Put(ctx, table, kvs, opts...)
+	return s.Engine.Put(ctx, table, kvs, eventualkind.WithOptions(o))
+}
+
+// Delete implements gateway.Node.
+func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
+	return s.Engine.Delete(ctx, table, keys, eventualkind.WithOptions(o))
+}
+
+// DeleteMatching implements gateway.Node.
+func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, o kv.WriteOptions) (int, error) {
+	return s.Engine.DeleteMatching(ctx, table, p, eventualkind.WithOptions(o))
+}
+
+// Incr implements gateway.Node.
+func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.WriteOptions) (kv.Counted, error) {
+	return s.Engine.Incr(ctx, table, key, by, eventualkind.WithOptions(o))
+}
+
+// Expire implements gateway.Node.
+func (s *Store) Expire(ctx context.Context, table, key string, ttl time.Duration, o kv.WriteOptions) (kv.Written, error) {
+	return s.Engine.Expire(ctx, table, key, ttl, eventualkind.WithOptions(o))
+}
+
+// IsPlainTable implements gateway.Node.
+func (s *Store) IsPlainTable(ctx context.Context, table string) (bool, error) {
+	info, err := s.Table(ctx, table)
+	return err == nil && kinds.IsPlain(info.Options), err
+}
+
+// IsStatusOK implements gateway.Node.
+func (s *Store) IsStatusOK(context.Context) bool { return s.Ready() }
+
+// MembersWithoutSeats implements gateway.Node.
+func (s *Store) MembersWithoutSeats() []kv.Member {
+	members, _ := s.Members(context.Background()) // it neither waits nor fails
+	return members
+}
+
+// ReadReplicaPage implements gateway.Node.
+func (*Store) ReadReplicaPage(_ context.Context, q kv.ReadReplicaQuery) (kv.ReadReplicaPage, error) {
+	return replicapage.Cut(nil, q)
+}
+
+// The engine has other methods of these names, which only a node can call.
+
+// CallCommand implements gateway.Node.
+func (*Store) CallCommand(context.Context, string, kv.FunctionCall, kv.WriteOptions) (kv.FunctionResult, error) {
+	return kv.FunctionResult{}, gateway.ErrNotImplemented
+}
+
+// CallQuery implements gateway.Node.
+func (*Store) CallQuery(context.Context, string, kv.FunctionCall) (kv.FunctionResult, error) {
+	return kv.FunctionResult{}, gateway.ErrNotImplemented
+}
+
+// Erase implements gateway.Node.
+func (*Store) Erase(context.Context, string, []string, kv.WriteOptions) (kv.Written, error) {
+	return kv.Written{}, gateway.ErrNotImplemented
+}
+
+// ErasePrefix implements gateway.Node.
+func (*Store) ErasePrefix(context.Context, string, string, kv.WriteOptions) (int, error) {
+	return 0, gateway.ErrNotImplemented
+}
+
+// EraseTable implements gateway.Node.
+func (*Store) EraseTable(context.Context, string) error { return gateway.ErrNotImplemented }
+
+// PlanRecovery implements gateway.Node.
+func (*Store) PlanRecovery(context.Context, *lost.Entry) (lost.Recovery, error) {
+	return lost.Recovery{}, gateway.ErrNotImplemented
 }
 
 // AddMember adds a fake member to those that the store reports.
@@ -134,7 +210,7 @@ func (s *Store) AddMember(m kv.Member) {
 	s.members = append(s.members, m)
 }
 
-// Members implements httpserver.Store.
+// Members implements gateway.Node.
 func (s *Store) Members(ctx context.Context) ([]kv.Member, error) {
 	members, err := s.Engine.Members(ctx)
 	s.mu.Lock()
@@ -145,7 +221,7 @@ func (s *Store) Members(ctx context.Context) ([]kv.Member, error) {
 	return append(members, s.members...), err
 }
 
-// Status implements httpserver.Store.
+// Status implements gateway.Node.
 func (s *Store) Status(ctx context.Context) (kv.Status, error) {
 	status, err := s.Engine.Status(ctx)
 	if err != nil {
@@ -156,7 +232,7 @@ func (s *Store) Status(ctx context.Context) (kv.Status, error) {
 	return status, err
 }
 
-// Forget implements httpserver.Store.
+// Forget implements gateway.Node.
 func (s *Store) Forget(ctx context.Context, member string) error {
 	s.mu.Lock()
 	known := len(s.members)
@@ -169,7 +245,10 @@ func (s *Store) Forget(ctx context.Context, member string) error {
 	return s.Engine.Forget(ctx, member)
 }
 
-// Watch implements httpserver.Store.
+// ForceForget implements gateway.Node.
+func (s *Store) ForceForget(ctx context.Context, member string) error { return s.Forget(ctx, member) }
+
+// Watch implements gateway.Node.
 func (s *Store) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
 	changes := s.Engine.Watch(ctx, table, p)
 	s.countWatches(1)
@@ -209,7 +288,7 @@ func (s *Store) AwaitWatchers(ctx context.Context, n int) error {
 // Say adds a line to the handler log, as if a handler had printed it.
 func (s *Store) Say(line kv.LogLine) { s.log.Add(line) }
 
-// HandlerLog implements httpserver.Store.
+// HandlerLog implements gateway.Node.
 func (s *Store) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
 	if plugin == "" {
 		return s.log.Lines(ctx, follow, func(kv.LogLine) bool { return true })

@@ -1,13 +1,11 @@
 package owned
 
 import (
-	"context"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/kv"
@@ -26,14 +24,14 @@ type Cluster struct {
 
 // Replica is a read replica with an open feed.
 type Replica struct {
-	Claim
+	caller.Claim
 
 	// Silence is the time since its last sync.
 	Silence time.Duration
 }
 
 // CheckClaim returns kv.ErrNameTaken if a connected core or a later replica has the claimed name.
-func (c Cluster) CheckClaim(claim Claim) error {
+func (c Cluster) CheckClaim(claim caller.Claim) error {
 	isLater := func(r Replica) bool { return r.isLiveAs(claim.Name) && r.Started > claim.Started }
 	if c.hasCore(claim.Name) || slices.ContainsFunc(c.Replicas, isLater) {
 		return reword.As(fmt.Sprintf("a node or a later replica is also named %s, and owns its keys: give each its own --name", claim.Name), kv.ErrNameTaken)
@@ -64,38 +62,8 @@ func (c Cluster) mayClean() bool {
 	return first >= 0 && c.Members[first].Self && 2*numConnected > len(c.Members)
 }
 
-// Claim identifies the run of a replica that writes as an owner.
-type Claim struct {
-	Name string
-	// Started is when the replica was opened, in Unix microseconds by its own clock.
-	Started int64
-}
-
-const startedParameter = "; started="
-
-// String formats the claim as the header Kvnode-Owner has it.
-func (c Claim) String() string { return c.Name + startedParameter + strconv.FormatInt(c.Started, 10) }
-
-// ParseClaim is the inverse of String. A name alone is a claim that precedes all others.
-func ParseClaim(text string) (c Claim, ok bool) {
-	name, started, hasStarted := strings.Cut(text, startedParameter)
-	micros, err := strconv.ParseInt(started, 10, 64)
-	return Claim{Name: name, Started: micros}, tablerules.IsName(name) && (err == nil || !hasStarted)
-}
-
-type claimKey struct{}
-
-// WithClaim returns a context whose puts and deletes are those of a replica as an owner. Package
-// rest carries the claim from its client to the store behind its server.
-//
-// The claim is in the context because it passes through Put and Delete of rest.Client and of kv.Store,
-// whose signatures are released. The node reads it there, and passes it on as an argument.
-func WithClaim(ctx context.Context, c Claim) context.Context {
-	return context.WithValue(ctx, claimKey{}, c)
-}
-
-// ClaimOf returns the claim that WithClaim has set.
-func ClaimOf(ctx context.Context) (c Claim, ok bool) {
-	c, ok = ctx.Value(claimKey{}).(Claim)
-	return c, ok
+// ParseClaim is caller.ParseClaim for a claim with a valid name.
+func ParseClaim(text string) (c caller.Claim, ok bool) {
+	c, ok = caller.ParseClaim(text)
+	return c, ok && tablerules.IsName(c.Name)
 }

@@ -9,6 +9,7 @@ package recentsaves
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -67,7 +68,7 @@ func (l *List) Save(ctx context.Context, store kv.KeyStore, table string, seen k
 	s, isFirst := l.begin(n, editOf(value, kv.GatherOptions(opts...).TTL))
 	call.IdempotencyKey = s.idempotencyKey
 	if isFirst {
-		ctx = caller.WithSave(ctx, caller.FirstSave)
+		opts = append(slices.Clip(opts), func(o *kv.WriteOptions) { o.Internal.Save = caller.FirstSave })
 	} else {
 		call.Retry = max(time.Since(s.firstSent), time.Nanosecond)
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/features/redis/largekeys"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/internal/node/datadir"
@@ -68,7 +67,7 @@ func emitHTTP(emit emitFunc, from *httpserver.Server) {
 	emit("http_denied_total", float64(l.Unauthenticated), "unauthenticated")
 	emit("http_denied_total", float64(l.Forbidden), "forbidden")
 	emit("http_denied_total", float64(l.Throttled), "too_many_requests")
-	for limit, n := range private.Of(from).EndUserRefusals() {
+	for limit, n := range from.EndUserRefusals() {
 		emit("end_user_refusals_total", float64(n), limit)
 	}
 	emit("http_connections", float64(l.Connections))

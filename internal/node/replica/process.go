@@ -16,7 +16,6 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/kvnode/kvnode/internal/base/logqueue"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/requeststats"
 	"github.com/kvnode/kvnode/internal/node"
 	"github.com/kvnode/kvnode/internal/node/httpport"
@@ -49,8 +48,7 @@ type Config struct {
 
 // Process is the running parts of one read replica. It is safe for concurrent use.
 type Process struct {
-	Follower *follower.Follower
-
+	follower    *follower.Follower
 	cfg         Config
 	client      *readreplica.Replica
 	dir         *store.Dir // nil unless it is a device
@@ -78,9 +76,8 @@ func New(cfg Config) *Process {
 	return r
 }
 
-// Start returns as soon as the replica listens. It calls attach with the part that follows the cluster
-// before it uses the store of Config.HTTP. After an error nothing is running.
-func (r *Process) Start(ctx context.Context, attach func(*readreplica.Replica)) error {
+// Start returns as soon as the replica listens. After an error nothing is running.
+func (r *Process) Start(ctx context.Context) error {
 	defer r.logQueue.Flush()
 	var err error
 	if r.credentials, err = security.Read(r.cfg.Files, r.cfg.DataDir, r.log); err != nil {
@@ -96,7 +93,7 @@ func (r *Process) Start(ctx context.Context, attach func(*readreplica.Replica)) 
 	if listener != nil {
 		r.httpAddr = listener.Addr().String()
 	}
-	if err := r.open(attach); err != nil {
+	if err := r.open(); err != nil {
 		if listener != nil {
 			err = errors.Join(err, listener.Close())
 		}
@@ -155,17 +152,17 @@ func (r *Process) Close(ctx context.Context) error {
 }
 
 // open starts to follow the cluster, and prepares the HTTP API. After an error nothing is running.
-func (r *Process) open(attach func(*readreplica.Replica)) (err error) {
+func (r *Process) open() (err error) {
 	r.metrics = metrics.NewReplica(r.kindOf)
 	clientCfg := r.cfg.Client
 	clientCfg.TLS, clientCfg.OnEvent = r.CoreTLS(), r.handleEvent
 	if r.client, err = r.openClient(clientCfg); err != nil {
 		return err
 	}
-	attach(r.client)
-	r.Follower = follower.Of(r.client)
-	r.local = localtables.New(r.cfg.Client.Name, r.Follower, r.cfg.Client.MaxBytes)
+	r.follower = follower.Of(r.client)
+	r.local = localtables.New(r.cfg.Client.Name, r.follower, r.cfg.Client.MaxBytes)
 	config := r.cfg.HTTP
+	config.Store = serverStore{r.Verbs()}
 	config.Users, config.TLS = r.credentials.Users, r.credentials.HTTP
 	config.Metrics, config.Requests, config.Logger = r.metrics.Handler(), r.metrics.Requests(), r.log
 	if r.server, err = httpserver.NewServer(config); err == nil {
@@ -185,7 +182,7 @@ func (r *Process) run(ctx context.Context, listener net.Listener) {
 	defer close(r.done)
 	defer r.logQueue.Flush()
 	defer r.metrics.Unregister()
-	stopFollowingBlocks := private.Of(r.credentials.Users).Spaces().FollowBlocks(private.Of(r.client).Blocks, r.log)
+	stopFollowingBlocks := r.credentials.Users.Spaces().FollowBlocks(r.client.Blocks, r.log)
 	var serving sync.WaitGroup
 	if listener != nil {
 		serving.Go(func() {
@@ -253,7 +250,7 @@ func (r *Process) warnOfExposure() {
 }
 
 func (r *Process) kindOf(table string) requeststats.Kind {
-	if t, ok := r.Follower.Snapshot().Table(table); ok {
+	if t, ok := r.follower.Snapshot().Table(table); ok {
 		return requeststats.KindOf(t.Options)
 	}
 	return requeststats.None

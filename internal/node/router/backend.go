@@ -21,7 +21,7 @@ import (
 type Backend interface {
 	Table(ctx context.Context, table string) (kv.TableInfo, error)
 	AlterTable(ctx context.Context, table string, o kv.TableOptions) (kv.TableInfo, error)
-	ClearTable(ctx context.Context, table string) error
+	ClearTable(ctx context.Context, table string, o kv.WriteOptions) error
 	DropTable(ctx context.Context, table string) error
 
 	GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error)

@@ -1,12 +1,9 @@
-// Package gateway sits between the network protocols and a [kv.Store]. It holds everything that a
+// Package gateway sits between the network protocols and a [Store], which is a node or a read replica. It holds everything that a
 // protocol server needs apart from its wire format, so that each protocol enforces the same rules
 // without implementing them again.
 //
-// A [Gateway] wraps one store and adds four things:
+// A [Gateway] wraps one store and adds three things:
 //
-//   - A complete store. kv.Store has optional interfaces, which the gateway asserts once. An
-//     operation that the store lacks is emulated where that is safe, and otherwise fails with an
-//     error that wraps kv.ErrUnsupported (store.go).
 //   - Authorization. [Gateway.As] returns a [View], the store as one user sees it. Each [Verb]
 //     requires a right (verb.go), which the view checks before it calls the store (view.go). Results
 //     that span tables are filtered down to the tables that the user may read (view_filter.go).
@@ -34,6 +31,6 @@
 // Invariants:
 //
 //   - The store is reachable only through a View, apart from its readiness. View does not embed the
-//     store, so a method added to kv.Store is unreachable until it has a check here.
+//     store, so a method added to Store is unreachable until it has a check here.
 //   - An object that the user may not see gives the same error as one that does not exist.
 package gateway

@@ -21,7 +21,7 @@ import (
 // Config configures a Gateway.
 type Config struct {
 	// Store serves the operations. Required.
-	Store kv.Store
+	Store Store
 	// Builtins names the handlers that the store installs on first use. Every user may choose them.
 	Builtins []string
 	// Limits configures admission control.
@@ -42,7 +42,8 @@ type Config struct {
 
 // Gateway is the entry point of a protocol server to one store. It is safe for concurrent use.
 type Gateway struct {
-	store     completeStore
+	store     Store
+	node      Node // the same store, or nil at a read replica
 	builtins  []string
 	admission *Admission
 	sessions  sessions
@@ -76,11 +77,11 @@ type Gateway struct {
 	replaying    chan struct{} // a semaphore for replayModule
 }
 
-// New returns a gateway to config.Store. It does not call the store.
+// New returns a gateway to config.Store.
 func New(config Config) *Gateway {
 	admission := newAdmission(config.Limits, config.Memory)
 	g := &Gateway{
-		store:     complete(config.Store),
+		store:     config.Store,
 		builtins:  config.Builtins,
 		admission: admission,
 		sessions:  sessions{memory: config.Memory},
@@ -92,8 +93,8 @@ func New(config Config) *Gateway {
 		replayModule: config.ReplayModule,
 		replaying:    make(chan struct{}, 1),
 	}
-	if node, ok := config.Store.(interface{ Quota() quota.Node }); ok {
-		g.counter = node.Quota()
+	if node, ok := config.Store.(Node); ok {
+		g.node, g.counter = node, node.Quota()
 	}
 	g.users.Shared = admission.shareOfEndUsers
 	g.users.SharedStreams = admission.streamsOfNewAccounts
@@ -116,28 +117,6 @@ func (g *Gateway) As(user access.Session) View { return View{gateway: g, user: u
 // Admission returns the admission control that all users share.
 func (g *Gateway) Admission() *Admission { return g.admission }
 
-// Supports reports whether the store implements a verb. It lets a server refuse a request before it
-// reads the body; the View would return [ErrNotImplemented].
-func (g *Gateway) Supports(verb Verb) bool {
-	if verb == Feed {
-		return g.feeds != nil
-	}
-	if verb == Spaces {
-		return true // they come with the users
-	}
-	if verb == Push {
-		_, ok := g.store.Store.(pusher)
-		return ok
-	}
-	if verb == ReplayModule {
-		return g.replayModule != nil
-	}
-	return g.store.supports(verb)
-}
-
-// HonorsCallOptions reports whether the store understands kv.CallOptions.
-func (g *Gateway) HonorsCallOptions() bool { return isImplemented(g.store.StrongTableReporter) }
-
 // HasStrongTables reports whether an operation may have a version to report. While it is false, a
 // server can save the cost of setting kv.CallOptions.Report. It never blocks.
 func (g *Gateway) HasStrongTables() bool { return g.store.HasConsistentTables() }
@@ -150,8 +129,8 @@ func (g *Gateway) AwaitReady(ctx context.Context) error { return g.store.AwaitRe
 
 // Members returns the members for forwarding a request, or none if they are unknown. Its user need not be allowed to see them.
 func (g *Gateway) Members(ctx context.Context) []kv.Member {
-	if lister, ok := g.store.Store.(interface{ MembersWithoutSeats() []kv.Member }); ok {
-		return lister.MembersWithoutSeats() // the seats would take a turn in the event loop of the strong tables
+	if g.node != nil {
+		return g.node.MembersWithoutSeats()
 	}
 	members, _ := g.store.Members(ctx) // a store without members has nobody to forward to
 	return members

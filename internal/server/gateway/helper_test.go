@@ -46,7 +46,7 @@ func (u users) login(t *testing.T, name string) access.Session {
 	return session
 }
 
-func newGateway(t *testing.T, store kv.Store) *gateway.Gateway {
+func newGateway(t *testing.T, store gateway.Store) *gateway.Gateway {
 	t.Helper()
 	g := gateway.New(gateway.Config{Store: store, Builtins: []string{"counter"}})
 	t.Cleanup(g.Close)
@@ -54,7 +54,7 @@ func newGateway(t *testing.T, store kv.Store) *gateway.Gateway {
 }
 
 // viewWith returns the store as anna sees it with the given rights.
-func viewWith(t *testing.T, store kv.Store, rights string) gateway.View {
+func viewWith(t *testing.T, store gateway.Store, rights string) gateway.View {
 	t.Helper()
 	return newGateway(t, store).As(newUsers(t, rights).login(t, "anna"))
 }
@@ -64,9 +64,9 @@ const (
 	noRights  = "metrics: true"
 )
 
-// fakeStore has the tables t and secret, with a conflict and a plugin each. It implements none of the
-// optional interfaces, and its other methods panic.
-type fakeStore struct{ kv.Store }
+// fakeStore has the tables t and secret, with a conflict and a plugin each. It is not a gateway.Node,
+// and its other methods panic.
+type fakeStore struct{ gateway.Store }
 
 func (fakeStore) Status(context.Context) (kv.Status, error) {
 	strong := &kv.ReplicaStatus{Shards: &kv.ShardHealth{AtRisk: []string{"secret has lost a copy"}}}
@@ -84,6 +84,8 @@ func (fakeStore) Tables(context.Context) ([]kv.TableInfo, error) {
 func (fakeStore) Table(_ context.Context, name string) (kv.TableInfo, error) {
 	return kv.TableInfo{Name: name}, nil
 }
+
+func (fakeStore) IsPlainTable(context.Context, string) (bool, error) { return true, nil }
 
 func (fakeStore) CreateTable(_ context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	return kv.TableInfo{Name: name, Options: o}, nil

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -21,8 +22,6 @@ type View struct {
 	user    access.Session
 }
 
-var _ fullStore = View{}
-
 // WithCallOptions is kv.WithCallOptions with the idempotency key scoped to the user, so that one
 // user cannot obtain the result of another's write, or suppress it, by using the same key.
 func (v View) WithCallOptions(ctx context.Context, o kv.CallOptions) context.Context {
@@ -37,19 +36,7 @@ func (v View) asWriter(ctx context.Context) context.Context {
 	return v.gateway.writers.WithUser(ctx, v.user.Name())
 }
 
-// Ready implements [kv.Store]. It needs no right.
-func (v View) Ready() bool { return v.gateway.Ready() }
-
-// AwaitReady implements [kv.Store]. It needs no right.
-func (v View) AwaitReady(ctx context.Context) error { return v.gateway.AwaitReady(ctx) }
-
-// ReadyPeer implements [kv.Store]. It needs no right.
-func (v View) ReadyPeer() (httpAddr string, ok bool) { return v.gateway.ReadyPeer() }
-
-// HasConsistentTables implements [kv.StrongTableReporter]. It needs no right.
-func (v View) HasConsistentTables() bool { return v.gateway.HasStrongTables() }
-
-// Get implements [kv.Store].
+// Get implements [Store].
 func (v View) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	if err := v.checkKeys(ctx, Get, table, key); err != nil {
 		return kv.Entry{}, err
@@ -57,7 +44,7 @@ func (v View) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	return v.gateway.store.Get(ctx, table, key)
 }
 
-// GetMany implements [kv.Scanner].
+// GetMany implements [Store].
 func (v View) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) {
 	if err := v.checkKeys(ctx, GetMany, table, keys...); err != nil {
 		return nil, err
@@ -66,7 +53,7 @@ func (v View) GetMany(ctx context.Context, table string, keys []string) ([]kv.En
 	return v.gateway.store.GetMany(ctx, table, keys)
 }
 
-// Match implements [kv.Store].
+// Match implements [Store].
 func (v View) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
 	if err := v.checkQuery(ctx, Match, table, kv.Query{Pattern: p}); err != nil {
 		return failed[kv.Entry](err)
@@ -74,7 +61,7 @@ func (v View) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[k
 	return v.metered(ctx, table, v.gateway.store.Match(ctx, table, p))
 }
 
-// Scan implements [kv.Scanner].
+// Scan implements [Store].
 func (v View) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
 	if err := v.checkQuery(ctx, Scan, table, q); err != nil {
 		return failed[kv.Entry](err)
@@ -82,7 +69,7 @@ func (v View) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.E
 	return v.metered(ctx, table, v.gateway.store.Scan(ctx, table, q))
 }
 
-// Count implements [kv.Scanner].
+// Count implements [Store].
 func (v View) Count(ctx context.Context, table string, q kv.Query) (int, error) {
 	if err := v.checkQuery(ctx, Count, table, q); err != nil {
 		return 0, err
@@ -106,40 +93,40 @@ func (v View) Page(ctx context.Context, table string, q kv.Query, take func(kv.E
 		return "", err
 	}
 	defer m.stop(ctx)
-	return v.gateway.store.page(ctx, table, q, m.around(take))
+	take = m.around(take)
+	if needsOnlyMatch := q == (kv.Query{Pattern: q.Pattern, AnyOrder: true}) && q.JSONKey == ""; !needsOnlyMatch {
+		return backend.EachOfPage(ctx, v.gateway.store, table, q, take)
+	}
+	for e, err := range v.gateway.store.Match(ctx, table, q.Pattern) {
+		if err == nil {
+			err = take(e)
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	return "", nil
 }
 
-// Explain implements [kv.Explainer].
+// Explain implements [Node].
 func (v View) Explain(ctx context.Context, table, key string) (kv.Explanation, error) {
-	if err := v.check(Explain, table); err != nil {
+	node, err := v.checkAtNode(Explain, table)
+	if err != nil {
 		return kv.Explanation{}, err
 	}
-	return v.gateway.store.Explain(ctx, table, key)
+	return node.Explain(ctx, table, key)
 }
 
-// Watch implements [kv.Store].
-func (v View) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
-	if err := v.beginWatch(ctx, table, p, ""); err != nil {
-		return failed[kv.Change](err)
-	}
-	return v.gateway.store.Watch(ctx, table, p)
-}
-
-// WatchSince implements [kv.Resumer].
-func (v View) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
-	if err := v.beginWatch(ctx, table, p, since); err != nil {
-		return nil, err
-	}
-	return v.gateway.store.WatchSince(ctx, table, p, since)
-}
-
-// Subscribe is WatchSince, or Watch if since is empty. Unlike Watch it returns a refusal as an
+// Subscribe is the store's WatchSince, or its Watch if since is empty. It returns a refusal as an
 // error, so that a server can report it before it starts the stream.
 func (v View) Subscribe(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
 	if err := v.beginWatch(ctx, table, p, since); err != nil {
 		return nil, err
 	}
-	return v.gateway.store.subscribe(ctx, table, p, since)
+	if since == "" {
+		return v.gateway.store.Watch(ctx, table, p), nil
+	}
+	return v.gateway.store.WatchSince(ctx, table, p, since)
 }
 
 // beginWatch authorizes a watch, and charges it to the user.
@@ -150,78 +137,70 @@ func (v View) beginWatch(ctx context.Context, table string, p kv.Pattern, since 
 	return v.chargeWatch(ctx, table, since)
 }
 
-// Put implements [kv.Store].
-func (v View) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+// Put implements [Store].
+func (v View) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	if err := v.checkPut(ctx, table, kvs); err != nil {
 		return kv.Written{}, err
 	}
 	if v.user.IsEndUser() {
-		return v.putLimited(ctx, table, kvs, opts)
+		return v.putLimited(ctx, table, kvs, o)
 	}
-	return v.gateway.store.Put(v.asWriter(ctx), table, kvs, opts...)
+	return v.gateway.store.Put(v.asWriter(ctx), table, kvs, o)
 }
 
-// Delete implements [kv.Store].
-func (v View) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+// Delete implements [Store].
+func (v View) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
 	if err := v.checkDelete(ctx, table, keys); err != nil {
 		return kv.Written{}, err
 	}
 	if v.user.IsEndUser() {
-		return v.deleteLimited(ctx, table, keys, opts)
+		return v.deleteLimited(ctx, table, keys, o)
 	}
-	return v.gateway.store.Delete(v.asWriter(ctx), table, keys, opts...)
+	return v.gateway.store.Delete(v.asWriter(ctx), table, keys, o)
 }
 
-// Remove implements [kv.Remover].
-func (v View) Remove(ctx context.Context, table, key string, value []byte, opts ...kv.WriteOption) (kv.Removal, error) {
+// Remove implements [Store].
+func (v View) Remove(ctx context.Context, table, key string, value []byte, o kv.WriteOptions) (kv.Removal, error) {
 	if err := v.check(Remove, table); err != nil {
 		return kv.Removal{}, err
 	}
-	return v.gateway.store.Remove(ctx, table, key, value, opts...)
+	return v.gateway.store.Remove(ctx, table, key, value, o)
 }
 
-// DeleteMatching implements [kv.Scanner].
-func (v View) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (int, error) {
+// DeleteMatching implements [Store].
+func (v View) DeleteMatching(ctx context.Context, table string, p kv.Pattern, o kv.WriteOptions) (int, error) {
 	if err := v.check(DeleteMatching, table); err != nil {
 		return 0, err
 	}
-	return v.gateway.store.DeleteMatching(v.asWriter(ctx), table, p, opts...)
+	return v.gateway.store.DeleteMatching(v.asWriter(ctx), table, p, o)
 }
 
-// Incr implements [kv.Updater].
-func (v View) Incr(ctx context.Context, table, key string, by int64, opts ...kv.WriteOption) (kv.Counted, error) {
+// Incr implements [Store].
+func (v View) Incr(ctx context.Context, table, key string, by int64, o kv.WriteOptions) (kv.Counted, error) {
 	if err := v.check(Incr, table); err != nil {
 		return kv.Counted{}, err
 	}
-	return v.gateway.store.Incr(v.asWriter(ctx), table, key, by, opts...)
+	return v.gateway.store.Incr(v.asWriter(ctx), table, key, by, o)
 }
 
-// Expire implements [kv.Updater].
-func (v View) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...kv.WriteOption) (kv.Written, error) {
+// Expire implements [Store].
+func (v View) Expire(ctx context.Context, table, key string, ttl time.Duration, o kv.WriteOptions) (kv.Written, error) {
 	if err := v.check(Expire, table); err != nil {
 		return kv.Written{}, err
 	}
-	return v.gateway.store.Expire(v.asWriter(ctx), table, key, ttl, opts...)
+	return v.gateway.store.Expire(v.asWriter(ctx), table, key, ttl, o)
 }
 
-// Persist implements [kv.Updater].
-func (v View) Persist(ctx context.Context, table, key string, opts ...kv.WriteOption) (kv.Written, error) {
-	if err := v.check(Persist, table); err != nil {
-		return kv.Written{}, err
-	}
-	return v.gateway.store.Persist(v.asWriter(ctx), table, key, opts...)
-}
-
-// CallCommand implements [kv.FunctionCaller]. The user may name any installed plugin: a function
+// CallCommand implements [Store]. The user may name any installed plugin: a function
 // can do nothing to the keys that the user could not do directly, and its module is not revealed.
-func (v View) CallCommand(ctx context.Context, table string, c kv.FunctionCall, opts ...kv.WriteOption) (kv.FunctionResult, error) {
+func (v View) CallCommand(ctx context.Context, table string, c kv.FunctionCall, o kv.WriteOptions) (kv.FunctionResult, error) {
 	if err := v.check(CallCommand, table); err != nil {
 		return kv.FunctionResult{}, err
 	}
-	return v.gateway.store.CallCommand(v.asWriter(ctx), table, c, opts...)
+	return v.gateway.store.CallCommand(v.asWriter(ctx), table, c, o)
 }
 
-// CallQuery implements [kv.FunctionCaller].
+// CallQuery implements [Store].
 func (v View) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (kv.FunctionResult, error) {
 	if err := v.check(CallQuery, table); err != nil {
 		return kv.FunctionResult{}, err
@@ -229,7 +208,7 @@ func (v View) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (k
 	return v.gateway.store.CallQuery(ctx, table, c)
 }
 
-// Table implements [kv.Store]. A user with a right on a prefix gets only its options and its handler.
+// Table implements [Store]. A user with a right on a prefix gets only its options and its handler.
 func (v View) Table(ctx context.Context, name string) (kv.TableInfo, error) {
 	if err := v.checkKeys(ctx, Table, name); err != nil {
 		return kv.TableInfo{}, err
@@ -246,7 +225,7 @@ func (v View) Table(ctx context.Context, name string) (kv.TableInfo, error) {
 	return v.describe(t), nil
 }
 
-// CreateTable implements [kv.Store]. The user must be allowed to choose o.Handler.
+// CreateTable implements [Store]. The user must be allowed to choose o.Handler.
 func (v View) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	o, err := v.checkTableOptions(ctx, CreateTable, name, o)
 	if err != nil {
@@ -255,7 +234,7 @@ func (v View) CreateTable(ctx context.Context, name string, o kv.TableOptions) (
 	return v.gateway.store.CreateTable(ctx, name, o)
 }
 
-// AlterTable implements [kv.TableAlterer]. The user must be allowed to choose o.Handler.
+// AlterTable implements [Store]. The user must be allowed to choose o.Handler.
 func (v View) AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	o, err := v.checkTableOptions(ctx, AlterTable, name, o)
 	if err != nil {
@@ -269,14 +248,11 @@ func (v View) checkTableOptions(ctx context.Context, verb Verb, table string, o 
 	if err := v.check(verb, table); err != nil {
 		return o, err
 	}
-	o, err := v.gateway.store.normalize(o)
-	if err != nil {
-		return o, err
-	}
+	o.Storage = o.Storage.Canonical()
 	return o, v.checkHandler(ctx, table, o.Handler)
 }
 
-// ClearTable implements [kv.Store].
+// ClearTable implements [Store].
 func (v View) ClearTable(ctx context.Context, name string) error {
 	if err := v.check(ClearTable, name); err != nil {
 		return err
@@ -284,7 +260,7 @@ func (v View) ClearTable(ctx context.Context, name string) error {
 	return v.gateway.store.ClearTable(v.asWriter(ctx), name)
 }
 
-// DropTable implements [kv.Store].
+// DropTable implements [Store].
 func (v View) DropTable(ctx context.Context, name string) error {
 	if err := v.check(DropTable, name); err != nil {
 		return err
@@ -292,7 +268,7 @@ func (v View) DropTable(ctx context.Context, name string) error {
 	return v.gateway.store.DropTable(ctx, name)
 }
 
-// AddIndex implements [kv.Indexer].
+// AddIndex implements [Store].
 func (v View) AddIndex(ctx context.Context, table string, index kv.Index) (kv.Job, error) {
 	if err := v.check(AddIndex, table); err != nil {
 		return kv.Job{}, err
@@ -300,7 +276,7 @@ func (v View) AddIndex(ctx context.Context, table string, index kv.Index) (kv.Jo
 	return v.gateway.store.AddIndex(ctx, table, index)
 }
 
-// DropIndex implements [kv.Indexer].
+// DropIndex implements [Store].
 func (v View) DropIndex(ctx context.Context, table, field string) error {
 	if err := v.check(DropIndex, table); err != nil {
 		return err
@@ -308,7 +284,7 @@ func (v View) DropIndex(ctx context.Context, table, field string) error {
 	return v.gateway.store.DropIndex(ctx, table, field)
 }
 
-// Transform implements [kv.Transformer]. As with CallCommand, the user may name any installed plugin.
+// Transform implements [Store]. As with CallCommand, the user may name any installed plugin.
 func (v View) Transform(ctx context.Context, table string, t kv.Transform) (kv.Job, error) {
 	if err := v.check(Transform, table); err != nil {
 		return kv.Job{}, err
@@ -316,7 +292,7 @@ func (v View) Transform(ctx context.Context, table string, t kv.Transform) (kv.J
 	return v.gateway.store.Transform(ctx, table, t)
 }
 
-// CancelTransform implements [kv.Transformer].
+// CancelTransform implements [Store].
 func (v View) CancelTransform(ctx context.Context, table string) error {
 	if err := v.check(CancelTransform, table); err != nil {
 		return err
@@ -324,7 +300,7 @@ func (v View) CancelTransform(ctx context.Context, table string) error {
 	return v.gateway.store.CancelTransform(ctx, table)
 }
 
-// Shards implements [kv.ShardManager].
+// Shards implements [Store].
 func (v View) Shards(ctx context.Context, table string) ([]kv.Shard, error) {
 	if err := v.check(Shards, table); err != nil {
 		return nil, err
@@ -332,7 +308,7 @@ func (v View) Shards(ctx context.Context, table string) ([]kv.Shard, error) {
 	return v.gateway.store.Shards(ctx, table)
 }
 
-// SplitShard implements [kv.ShardManager].
+// SplitShard implements [Store].
 func (v View) SplitShard(ctx context.Context, table, key string) error {
 	if err := v.check(SplitShard, table); err != nil {
 		return err
@@ -340,7 +316,7 @@ func (v View) SplitShard(ctx context.Context, table, key string) error {
 	return v.gateway.store.SplitShard(ctx, table, key)
 }
 
-// MergeShard implements [kv.ShardManager].
+// MergeShard implements [Store].
 func (v View) MergeShard(ctx context.Context, table, key string) error {
 	if err := v.check(MergeShard, table); err != nil {
 		return err
@@ -348,23 +324,25 @@ func (v View) MergeShard(ctx context.Context, table, key string) error {
 	return v.gateway.store.MergeShard(ctx, table, key)
 }
 
-// Backup implements [kv.BackupRestorer].
+// Backup implements [Node].
 func (v View) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
-	if err := v.check(Backup, kv.GatherBackupOptions(opts...).Tables...); err != nil {
+	node, err := v.checkAtNode(Backup, kv.GatherBackupOptions(opts...).Tables...)
+	if err != nil {
 		return err
 	}
-	return v.gateway.store.Backup(ctx, w, opts...)
+	return node.Backup(ctx, w, opts...)
 }
 
-// Restore implements [kv.BackupRestorer].
+// Restore implements [Node].
 func (v View) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
-	if err := v.check(Restore); err != nil {
+	node, err := v.checkAtNode(Restore)
+	if err != nil {
 		return kv.Restored{}, err
 	}
-	return v.gateway.store.Restore(ctx, r, opts...)
+	return node.Restore(ctx, r, opts...)
 }
 
-// InstallPlugin implements [kv.Store].
+// InstallPlugin implements [Store].
 func (v View) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
 	if err := v.check(InstallPlugin); err != nil {
 		return kv.PluginInfo{}, err
@@ -372,7 +350,7 @@ func (v View) InstallPlugin(ctx context.Context, name string, module []byte, l k
 	return v.gateway.store.InstallPlugin(ctx, name, module, l, opts...)
 }
 
-// RemovePlugin implements [kv.Store].
+// RemovePlugin implements [Store].
 func (v View) RemovePlugin(ctx context.Context, plugin string) error {
 	if err := v.check(RemovePlugin); err != nil {
 		return err
@@ -380,7 +358,7 @@ func (v View) RemovePlugin(ctx context.Context, plugin string) error {
 	return v.gateway.store.RemovePlugin(ctx, plugin)
 }
 
-// HandlerLog implements [kv.Store].
+// HandlerLog implements [Store].
 func (v View) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
 	if err := v.check(HandlerLog); err != nil {
 		return failed[kv.LogLine](err)
@@ -388,18 +366,7 @@ func (v View) HandlerLog(ctx context.Context, plugin string, follow bool) iter.S
 	return v.gateway.store.HandlerLog(ctx, plugin, follow)
 }
 
-// Activate implements [kv.Store]. The user must be allowed to choose the plugin.
-func (v View) Activate(ctx context.Context, table, plugin string) (kv.Handler, error) {
-	return v.ActivateWith(ctx, table, plugin, kv.Activation{})
-}
-
-// ActivateAs implements [kv.MergeActivator].
-func (v View) ActivateAs(ctx context.Context, table, plugin string, mode kv.MergeMode) (kv.Handler, error) {
-	return v.ActivateWith(ctx, table, plugin, kv.Activation{Merge: mode})
-}
-
-// ActivateWith implements [kv.HandlerConfigurer]. The store needs only the interfaces for the choices that
-// are made.
+// ActivateWith implements [Store]. The user must be allowed to choose the plugin.
 func (v View) ActivateWith(ctx context.Context, table, plugin string, a kv.Activation) (kv.Handler, error) {
 	verb := Activate
 	if a.Shadow {
@@ -411,19 +378,10 @@ func (v View) ActivateWith(ctx context.Context, table, plugin string, a kv.Activ
 	if err := v.checkHandler(ctx, table, plugin); err != nil {
 		return kv.Handler{}, err
 	}
-	switch store := v.gateway.store; {
-	case a.Config != nil, a.Shadow && a.Merge != "":
-		return store.ActivateWith(ctx, table, plugin, a)
-	case a.Shadow:
-		return store.ActivateShadow(ctx, table, plugin)
-	case a.Merge != "":
-		return store.ActivateAs(ctx, table, plugin, a.Merge)
-	default:
-		return store.Activate(ctx, table, plugin)
-	}
+	return v.gateway.store.ActivateWith(ctx, table, plugin, a)
 }
 
-// Rollback implements [kv.Store].
+// Rollback implements [Store].
 func (v View) Rollback(ctx context.Context, table string) (kv.Handler, error) {
 	if err := v.check(Rollback, table); err != nil {
 		return kv.Handler{}, err
@@ -431,7 +389,7 @@ func (v View) Rollback(ctx context.Context, table string) (kv.Handler, error) {
 	return v.gateway.store.Rollback(ctx, table)
 }
 
-// Disable implements [kv.Store].
+// Disable implements [Store].
 func (v View) Disable(ctx context.Context, table string) (kv.Handler, error) {
 	if err := v.check(Disable, table); err != nil {
 		return kv.Handler{}, err
@@ -439,12 +397,7 @@ func (v View) Disable(ctx context.Context, table string) (kv.Handler, error) {
 	return v.gateway.store.Disable(ctx, table)
 }
 
-// ActivateShadow implements [kv.Store]. The user must be allowed to choose the plugin.
-func (v View) ActivateShadow(ctx context.Context, table, plugin string) (kv.Handler, error) {
-	return v.ActivateWith(ctx, table, plugin, kv.Activation{Shadow: true})
-}
-
-// Shadow implements [kv.Store].
+// Shadow implements [Store].
 func (v View) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) {
 	if err := v.check(Shadow, table); err != nil {
 		return kv.ShadowReport{}, err
@@ -452,7 +405,7 @@ func (v View) Shadow(ctx context.Context, table string) (kv.ShadowReport, error)
 	return v.gateway.store.Shadow(ctx, table)
 }
 
-// EndShadow implements [kv.Store].
+// EndShadow implements [Store].
 func (v View) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) {
 	if err := v.check(EndShadow, table); err != nil {
 		return kv.ShadowReport{}, err
@@ -460,7 +413,7 @@ func (v View) EndShadow(ctx context.Context, table string) (kv.ShadowReport, err
 	return v.gateway.store.EndShadow(ctx, table)
 }
 
-// Settle implements [kv.Store].
+// Settle implements [Store].
 func (v View) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
 	if err := v.check(Settle, table); err != nil {
 		return kv.Settlement{}, err
@@ -468,7 +421,7 @@ func (v View) Settle(ctx context.Context, table string, keys ...string) (kv.Sett
 	return v.gateway.store.Settle(v.asWriter(ctx), table, keys...)
 }
 
-// Members implements [kv.Store].
+// Members implements [Store].
 func (v View) Members(ctx context.Context) ([]kv.Member, error) {
 	if err := v.check(Members); err != nil {
 		return nil, err
@@ -476,7 +429,7 @@ func (v View) Members(ctx context.Context) ([]kv.Member, error) {
 	return v.gateway.store.Members(ctx)
 }
 
-// Forget implements [kv.Store].
+// Forget implements [Store].
 func (v View) Forget(ctx context.Context, member string) error {
 	if err := v.check(Forget); err != nil {
 		return err
@@ -484,47 +437,63 @@ func (v View) Forget(ctx context.Context, member string) error {
 	return v.gateway.store.Forget(ctx, member)
 }
 
-// Voters implements [kv.VoterManager].
+// Voters implements [Node].
 func (v View) Voters(ctx context.Context) (kv.Voters, error) {
-	if err := v.check(Voters); err != nil {
+	node, err := v.checkAtNode(Voters)
+	if err != nil {
 		return kv.Voters{}, err
 	}
-	return v.gateway.store.Voters(ctx)
+	return node.Voters(ctx)
 }
 
-// SetVoters implements [kv.VoterManager].
+// SetVoters implements [Node].
 func (v View) SetVoters(ctx context.Context, names []string) error {
-	if err := v.check(SetVoters); err != nil {
+	node, err := v.checkAtNode(SetVoters)
+	if err != nil {
 		return err
 	}
-	return v.gateway.store.SetVoters(ctx, names)
+	return node.SetVoters(ctx, names)
 }
 
-// Recover implements [kv.Recoverer].
+// Recover implements [Node].
 func (v View) Recover(ctx context.Context, lost []string) (kv.Recovery, error) {
-	if err := v.check(Recover); err != nil {
+	node, err := v.checkAtNode(Recover)
+	if err != nil {
 		return kv.Recovery{}, err
 	}
-	return v.gateway.store.Recover(ctx, lost)
+	return node.Recover(ctx, lost)
 }
 
-// Adopt implements [kv.Recoverer].
+// Adopt implements [Node].
 func (v View) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
-	if err := v.check(Adopt); err != nil {
+	node, err := v.checkAtNode(Adopt)
+	if err != nil {
 		return nil, err
 	}
-	return v.gateway.store.Adopt(ctx)
+	return node.Adopt(ctx)
 }
 
-// AcceptCluster implements [kv.ClusterAccepter].
+// AcceptCluster implements [Node].
 func (v View) AcceptCluster(ctx context.Context) error {
-	if err := v.check(AcceptCluster); err != nil {
+	node, err := v.checkAtNode(AcceptCluster)
+	if err != nil {
 		return err
 	}
-	return v.gateway.store.AcceptCluster(ctx)
+	return node.AcceptCluster(ctx)
 }
 
 func (v View) check(verb Verb, tables ...string) error { return v.user.Check(verb.Right(tables...)) }
+
+// checkAtNode is check for a verb that a read replica lacks.
+func (v View) checkAtNode(verb Verb, tables ...string) (Node, error) {
+	if err := v.check(verb, tables...); err != nil {
+		return nil, err
+	}
+	if v.gateway.node == nil {
+		return nil, ErrNotImplemented
+	}
+	return v.gateway.node, nil
+}
 
 // failed returns a sequence that yields only an error.
 func failed[T any](err error) iter.Seq2[T, error] {

@@ -30,7 +30,7 @@ func (v View) readableKeys(ctx context.Context) func(table, key string) bool {
 	}
 }
 
-// Conflicts implements [kv.Store]. It lists conflicts of the keys that the user may read, and
+// Conflicts implements [Store]. It lists conflicts of the keys that the user may read, and
 // applies the limit after filtering.
 func (v View) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
 	if err := v.check(Conflicts); err != nil {
@@ -63,7 +63,7 @@ func (v View) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Con
 	return shown, err
 }
 
-// Conflict implements [kv.Store]. The user needs the read role on the conflict's key.
+// Conflict implements [Store]. The user needs the read role on the conflict's key.
 func (v View) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 	found, err := v.findConflict(ctx, Conflict, id, access.Read)
 	if err != nil {
@@ -77,7 +77,7 @@ func (v View) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 	return v.gateway.store.Conflict(ctx, found.ID)
 }
 
-// Resolve implements [kv.Store]. The user needs the write role on the conflict's key.
+// Resolve implements [Store]. The user needs the write role on the conflict's key.
 func (v View) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) {
 	found, err := v.findConflict(ctx, Resolve, id, access.Write)
 	if err != nil {
@@ -100,7 +100,7 @@ func (v View) CheckResolve(ctx context.Context, id string) (string, error) {
 	return found.ID, err
 }
 
-// Replay implements [kv.Store]. It chooses code to run, so the user needs the admin role on the
+// Replay implements [Store]. It chooses code to run, so the user needs the admin role on the
 // tables concerned, and must be allowed to choose the plugin.
 func (v View) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error) {
 	err := v.check(Replay)

@@ -11,21 +11,20 @@ import (
 
 // IsContentTable reports whether a table's values should be streamed. It never blocks.
 func (g *Gateway) IsContentTable(table string) bool {
-	store, ok := g.store.ContentStore.(interface{ IsContentTable(table string) bool })
-	return ok && store.IsContentTable(table)
+	return g.node != nil && g.node.IsContentTable(table)
 }
 
-// PutFrom implements [kv.ContentStore].
-func (v View) PutFrom(ctx context.Context, table, key string, value io.Reader, opts ...kv.WriteOption) (kv.Written, error) {
+// PutFrom implements [Store].
+func (v View) PutFrom(ctx context.Context, table, key string, value io.Reader, o kv.WriteOptions) (kv.Written, error) {
 	if err := v.checkKeys(ctx, Put, table, key); err != nil {
 		return kv.Written{}, err
 	}
 	if v.user.IsEndUser() {
-		return v.sparingFiles(ctx, table, []string{key}, opts, func(opts []kv.WriteOption) (kv.Written, error) {
-			return v.putFromLimited(ctx, table, key, value, opts)
+		return v.sparingFiles(ctx, table, []string{key}, o, func(o kv.WriteOptions) (kv.Written, error) {
+			return v.putFromLimited(ctx, table, key, value, o)
 		})
 	}
-	return v.gateway.store.PutFrom(v.asWriter(ctx), table, key, value, opts...)
+	return v.gateway.store.PutFrom(v.asWriter(ctx), table, key, value, o)
 }
 
 // checkDelete authorizes a delete. In an authored content table, the owner of a space may also delete the files of other
@@ -42,7 +41,7 @@ func (v View) checkDelete(ctx context.Context, table string, keys []string) erro
 	return v.checkFilesAbsent(ctx, table, keys...)
 }
 
-// OpenValue implements [kv.ContentStore].
+// OpenValue implements [Store].
 func (v View) OpenValue(ctx context.Context, table, key string) (io.ReadSeekCloser, error) {
 	if err := v.checkKeys(ctx, Get, table, key); err != nil {
 		return nil, err
@@ -50,19 +49,15 @@ func (v View) OpenValue(ctx context.Context, table, key string) (io.ReadSeekClos
 	return v.gateway.store.OpenValue(ctx, table, key)
 }
 
-// OpenSibling implements [kv.SiblingOpener].
+// OpenSibling implements [Store].
 func (v View) OpenSibling(ctx context.Context, table, key, dot string) (io.ReadSeekCloser, error) {
 	if err := v.checkKeys(ctx, Get, table, key); err != nil {
 		return nil, err
 	}
-	store, ok := v.gateway.store.ContentStore.(kv.SiblingOpener)
-	if !ok {
-		return nil, ErrNotImplemented
-	}
-	return store.OpenSibling(ctx, table, key, dot)
+	return v.gateway.store.OpenSibling(ctx, table, key, dot)
 }
 
-// ContentStatus implements [kv.ContentStore].
+// ContentStatus implements [Store].
 func (v View) ContentStatus(ctx context.Context) ([]kv.ContentStatus, error) {
 	if err := v.check(ContentStatus); err != nil {
 		return nil, err
@@ -70,7 +65,7 @@ func (v View) ContentStatus(ctx context.Context) ([]kv.ContentStatus, error) {
 	return v.gateway.store.ContentStatus(ctx)
 }
 
-// CheckContent implements [kv.ContentStore].
+// CheckContent implements [Store].
 func (v View) CheckContent(ctx context.Context, table string) (kv.ContentCheck, error) {
 	if err := v.check(CheckContent, table); err != nil {
 		return kv.ContentCheck{}, err
@@ -78,27 +73,20 @@ func (v View) CheckContent(ctx context.Context, table string) (kv.ContentCheck, 
 	return v.gateway.store.CheckContent(ctx, table)
 }
 
-// VerifyContent implements [kv.ContentVerifier].
+// VerifyContent implements [Store].
 func (v View) VerifyContent(ctx context.Context, table string) (kv.ContentCheck, error) {
 	if err := v.check(CheckContent, table); err != nil {
 		return kv.ContentCheck{}, err
 	}
-	store, ok := v.gateway.store.ContentStore.(kv.ContentVerifier)
-	if !ok {
-		return kv.ContentCheck{}, ErrNotImplemented
-	}
-	return store.VerifyContent(ctx, table)
+	return v.gateway.store.VerifyContent(ctx, table)
 }
 
-// ForceForget implements [kv.ForceForgetter]. A store without that interface has no check to skip.
+// ForceForget implements [Store].
 func (v View) ForceForget(ctx context.Context, member string) error {
 	if err := v.check(Forget); err != nil {
 		return err
 	}
-	if store, ok := v.gateway.store.Store.(kv.ForceForgetter); ok {
-		return store.ForceForget(ctx, member)
-	}
-	return v.gateway.store.Forget(ctx, member)
+	return v.gateway.store.ForceForget(ctx, member)
 }
 
 // withoutSizes removes what would tell a user whether a table that the user may not read already

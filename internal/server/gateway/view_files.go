@@ -44,13 +44,13 @@ func (v View) checkFilesAbsent(ctx context.Context, table string, keys ...string
 
 // sparingFiles calls put unless that would replace a file which the user may not destroy.
 func (v View) sparingFiles(
-	ctx context.Context, table string, keys []string, opts []kv.WriteOption, put func([]kv.WriteOption) (kv.Written, error),
+	ctx context.Context, table string, keys []string, o kv.WriteOptions, put func(kv.WriteOptions) (kv.Written, error),
 ) (kv.Written, error) {
 	at := slices.IndexFunc(keys, func(key string) bool { return v.mayOnlyAddFile(table, key) })
 	if at < 0 {
-		return put(opts)
+		return put(o)
 	}
-	switch o := kv.GatherOptions(opts...); {
+	switch {
 	case o.Exists != nil && *o.Exists:
 		return kv.Written{}, fileOfOthersError(keys[at])
 	case len(keys) > 1 || o.Context != "":
@@ -58,12 +58,13 @@ func (v View) sparingFiles(
 		if err := v.checkFilesAbsent(ctx, table, keys...); err != nil {
 			return kv.Written{}, err
 		}
-		return put(opts)
+		return put(o)
 	case o.Exists != nil:
-		return put(opts)
+		return put(o)
 	}
 	// A condition also spares a file that the owner adds while this one is still on its way.
-	written, err := put(append(slices.Clip(opts), kv.IfAbsent()))
+	o.Exists = new(false)
+	written, err := put(o)
 	if errors.Is(err, kv.ErrConflict) {
 		return kv.Written{}, fileOfOthersError(keys[at])
 	}

@@ -15,7 +15,7 @@ import (
 // The methods in this file are open to any user, because the tables that they concern are known only
 // from the store's answer. They behave as if only the tables that the user may read existed.
 
-// Tables implements [kv.Store]. It lists the tables of which the user may read some keys.
+// Tables implements [Store]. It lists the tables of which the user may read some keys.
 func (v View) Tables(ctx context.Context) ([]kv.TableInfo, error) {
 	if err := v.check(Tables); err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func (v View) Tables(ctx context.Context) ([]kv.TableInfo, error) {
 	return shown, err
 }
 
-// Status implements [kv.Store]. It counts only the tables that the user may read.
+// Status implements [Store]. It counts only the tables that the user may read.
 func (v View) Status(ctx context.Context) (kv.Status, error) {
 	if err := v.check(Status); err != nil {
 		return kv.Status{}, err
@@ -95,7 +95,7 @@ func withoutShardDetails(s *kv.ReplicaStatus) *kv.ReplicaStatus {
 	return &shown
 }
 
-// ReadReplicas implements [kv.ReadReplicaLister]. It names only the tables that the user may read, and
+// ReadReplicas implements [Store]. It names only the tables that the user may read, and
 // shows the replicas' logins only to administrators. A user who may not read all tables sees only the
 // devices with the same login.
 func (v View) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) {
@@ -106,13 +106,13 @@ func (v View) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) {
 	return v.visibleReplicas(all), err
 }
 
-// ReadReplicaPage implements [kv.ReadReplicaPager], and shows what ReadReplicas does.
+// ReadReplicaPage implements [Store], and shows what ReadReplicas does.
 func (v View) ReadReplicaPage(ctx context.Context, q kv.ReadReplicaQuery) (kv.ReadReplicaPage, error) {
 	if err := v.check(ReadReplicas); err != nil {
 		return kv.ReadReplicaPage{}, err
 	}
-	if pager, ok := v.gateway.store.Store.(kv.ReadReplicaPager); ok && v.readsAll() { // otherwise its cursor may name a hidden device
-		page, err := pager.ReadReplicaPage(ctx, q)
+	if v.readsAll() { // otherwise its cursor may name a hidden device
+		page, err := v.gateway.store.ReadReplicaPage(ctx, q)
 		page.Replicas = v.visibleReplicas(page.Replicas)
 		return page, err
 	}
@@ -140,7 +140,7 @@ func (v View) visibleReplicas(all []kv.ReadReplica) []kv.ReadReplica {
 	return all
 }
 
-// Plugins implements [kv.Store]. It lists the built-in plugins and those of the user's tables.
+// Plugins implements [Store]. It lists the built-in plugins and those of the user's tables.
 func (v View) Plugins(ctx context.Context) ([]kv.PluginInfo, error) {
 	if err := v.check(Plugins); err != nil {
 		return nil, err
@@ -152,7 +152,7 @@ func (v View) Plugins(ctx context.Context) ([]kv.PluginInfo, error) {
 	return v.visiblePlugins(all), nil
 }
 
-// Plugin implements [kv.Store]. A plugin that Plugins would not list is kv.ErrNoPlugin.
+// Plugin implements [Store]. A plugin that Plugins would not list is kv.ErrNoPlugin.
 func (v View) Plugin(ctx context.Context, name string) ([]kv.PluginInfo, error) {
 	if err := v.check(Plugin); err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 // waits for the network.
 const timePerQuery, timePerEdit = 500 * time.Microsecond, 20 * time.Microsecond
 
-// History implements [kv.HistoryStore]. It needs the right to read the key.
+// History implements [Store]. It needs the right to read the key.
 func (v View) History(ctx context.Context, table, key string, q kv.HistoryQuery) (page kv.HistoryPage, err error) {
 	if err := v.checkKeys(ctx, History, table, key); err != nil {
 		return page, err
@@ -31,7 +31,7 @@ func (v View) History(ctx context.Context, table, key string, q kv.HistoryQuery)
 	return page, err
 }
 
-// Revision implements [kv.HistoryStore]. It needs the right to read the key.
+// Revision implements [Store]. It needs the right to read the key.
 func (v View) Revision(ctx context.Context, table, key, id string) (r kv.Revision, err error) {
 	if err := v.checkKeys(ctx, History, table, key); err != nil {
 		return r, err
@@ -43,7 +43,7 @@ func (v View) Revision(ctx context.Context, table, key, id string) (r kv.Revisio
 	return r, err
 }
 
-// Trash implements [kv.HistoryStore]. It needs the right to read all keys with the query's prefix.
+// Trash implements [Store]. It needs the right to read all keys with the query's prefix.
 func (v View) Trash(ctx context.Context, table string, q kv.TrashQuery) (page kv.TrashPage, err error) {
 	if err := v.checkQuery(ctx, History, table, kv.Query{Prefix: q.Prefix}); err != nil {
 		return page, err
@@ -76,7 +76,7 @@ func (v View) readInTurn(ctx context.Context, read func() (spent time.Duration, 
 	return err
 }
 
-// Undo implements [kv.HistoryStore]. It needs the right to write the key.
+// Undo implements [Store]. It needs the right to write the key.
 func (v View) Undo(ctx context.Context, table, key, id string) (undone kv.Undone, err error) {
 	if err := v.checkKeys(ctx, Undo, table, key); err != nil {
 		return undone, err
@@ -91,17 +91,13 @@ func (v View) Undo(ctx context.Context, table, key, id string) (undone kv.Undone
 	return undone, err
 }
 
-// UndoAll implements [kv.BulkUndoer]. It needs the right to write the key, or all keys with the prefix, also for a preview.
+// UndoAll implements [Store]. It needs the right to write the key, or all keys with the prefix, also for a preview.
 func (v View) UndoAll(ctx context.Context, table string, q kv.UndoQuery) (kv.UndoPage, error) {
 	if err := v.checkKeys(ctx, Undo, table, cmp.Or(q.Key, q.Prefix)); err != nil {
 		return kv.UndoPage{}, err
 	}
-	store, ok := v.gateway.store.HistoryStore.(kv.BulkUndoer)
-	if !ok {
-		return kv.UndoPage{}, ErrNotImplemented
-	}
 	if !v.user.IsEndUser() {
-		return store.UndoAll(v.asWriter(ctx), table, q)
+		return v.gateway.store.UndoAll(v.asWriter(ctx), table, q)
 	}
 	endTurn, err := v.gateway.bulkUndos.Take(ctx, v.user.Name())
 	if err != nil {
@@ -111,7 +107,7 @@ func (v View) UndoAll(ctx context.Context, table string, q kv.UndoQuery) (kv.Und
 	if err := v.readInTurn(ctx, func() (time.Duration, error) { return 0, nil }); err != nil {
 		return kv.UndoPage{}, err
 	}
-	return store.UndoAll(v.withUndoLimiter(v.asWriter(ctx), table), table, q)
+	return v.gateway.store.UndoAll(v.withUndoLimiter(v.asWriter(ctx), table), table, q)
 }
 
 // withUndoLimiter makes an end user pay for the edits that the history reads.
@@ -147,20 +143,4 @@ func (l undoLimiter) ChargeRead(rows, bytes int) {
 // AdmitValue implements caller.ValueAdmitter.
 func (p *writePlan) AdmitValue(ctx context.Context, size int) error {
 	return p.grow(ctx, p.writes[0], int64(size))
-}
-
-func (notImplemented) History(context.Context, string, string, kv.HistoryQuery) (kv.HistoryPage, error) {
-	return kv.HistoryPage{}, ErrNotImplemented
-}
-
-func (notImplemented) Revision(context.Context, string, string, string) (kv.Revision, error) {
-	return kv.Revision{}, ErrNotImplemented
-}
-
-func (notImplemented) Undo(context.Context, string, string, string) (kv.Undone, error) {
-	return kv.Undone{}, ErrNotImplemented
-}
-
-func (notImplemented) Trash(context.Context, string, kv.TrashQuery) (kv.TrashPage, error) {
-	return kv.TrashPage{}, ErrNotImplemented
 }

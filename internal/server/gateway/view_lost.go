@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/internal/users/access"
@@ -17,27 +16,18 @@ import (
 // recoveryAttempts limits how often a recovery reads its key again, because another write came first.
 const recoveryAttempts = 4
 
-// lostChecker is a store that knows which entries its cluster has lost.
-type lostChecker interface {
-	CheckLost(ctx context.Context, e *lost.Entry) (lost.Answer, error)
-	PlanRecovery(ctx context.Context, e *lost.Entry) (lost.Recovery, error)
-}
-
 // Lost answers a device's request about the entries that it has set aside. It recovers one entry at a time.
 func (v View) Lost(ctx context.Context, r lost.Request) ([]lost.Answer, error) {
-	if err := v.check(Push); err != nil {
+	store, err := v.checkAtNode(Push)
+	if err != nil {
 		return nil, err
-	}
-	store, ok := v.gateway.store.Store.(lostChecker)
-	if !ok {
-		return nil, ErrNotImplemented
 	}
 	if r.Recovers {
 		verdict, err := v.recoverLost(ctx, store, &r.Entries[0])
 		return []lost.Answer{{Verdict: verdict}}, err
 	}
 	var answers []lost.Answer
-	authorize := private.Of(v.user).Authorizer(ctx)
+	authorize := v.user.Authorizer(ctx)
 	for size := 0; len(answers) < len(r.Entries) && size < lost.MaxBaseBytes; {
 		answer, err := v.checkLost(ctx, authorize, store, &r.Entries[len(answers)])
 		if err != nil {
@@ -50,7 +40,7 @@ func (v View) Lost(ctx context.Context, r lost.Request) ([]lost.Answer, error) {
 	return answers, v.check(Push) // revoked credentials must not make a device drop its entries
 }
 
-func (v View) checkLost(ctx context.Context, authorize func(access.Right) error, store lostChecker, e *lost.Entry) (lost.Answer, error) {
+func (v View) checkLost(ctx context.Context, authorize func(access.Right) error, store Node, e *lost.Entry) (lost.Answer, error) {
 	var epoch, proof string
 	e.Context, epoch, proof = feed.CutSpacesEpoch(e.Context)
 	err := authorize(Get.RightForKeys(e.Table, string(e.Key)))
@@ -87,7 +77,7 @@ func (v View) isOfFormerMembers(e *lost.Entry, epoch string) bool {
 // checkVanished answers for an entry of a space that the user has lost without a removal. That is only the device's word,
 // so the answer must not depend on the space's keys. It says only whether the whole space was erased, as by its deletion,
 // and only to a former member.
-func (v View) checkVanished(ctx context.Context, store lostChecker, e lost.Entry, proof string) (lost.Answer, error) {
+func (v View) checkVanished(ctx context.Context, store Node, e lost.Entry, proof string) (lost.Answer, error) {
 	if s := v.ownSpaces(); s == nil || !s.WasMember(v.user.Name(), string(e.Key), proof) {
 		return lost.Answer{Verdict: lost.Lost}, nil
 	}
@@ -99,7 +89,7 @@ func (v View) checkVanished(ctx context.Context, store lostChecker, e lost.Entry
 	return lost.Answer{Verdict: lost.Lost}, err
 }
 
-func (v View) recoverLost(ctx context.Context, store lostChecker, e *lost.Entry) (lost.Verdict, error) {
+func (v View) recoverLost(ctx context.Context, store Node, e *lost.Entry) (lost.Verdict, error) {
 	if verdict, err := v.recoverSpaceOf(ctx, e); verdict == lost.Gone || err != nil {
 		return verdict, err
 	}
@@ -116,12 +106,13 @@ func (v View) recoverLost(ctx context.Context, store lostChecker, e *lost.Entry)
 		if err != nil || plan.Verdict != lost.Lost {
 			return plan.Verdict, err
 		}
-		condition := kv.IfAbsent()
+		o := kv.WriteOptions{Exists: new(false)}
 		if plan.Context != "" {
-			condition = kv.IfUnchanged(plan.Context)
+			o = kv.WriteOptions{Context: plan.Context, Unchanged: true}
 		}
+		o.Internal.Recovers = e
 		put[0].Value = plan.Value
-		_, err = v.Put(ctx, e.Table, put, condition, func(o *kv.WriteOptions) { o.Internal.Recovers = e })
+		_, err = v.Put(ctx, e.Table, put, o)
 		if errors.Is(err, kv.ErrErased) {
 			return lost.Gone, nil
 		}
@@ -149,7 +140,7 @@ func (v View) recoverSpaceOf(ctx context.Context, e *lost.Entry) (lost.Verdict, 
 }
 
 // planRecovery applies an end user's limits to an entry, before a handler sees it.
-func (v View) planRecovery(ctx context.Context, store lostChecker, e *lost.Entry) (lost.Recovery, error) {
+func (v View) planRecovery(ctx context.Context, store Node, e *lost.Entry) (lost.Recovery, error) {
 	if !v.user.IsEndUser() || e.IsFile() {
 		return store.PlanRecovery(ctx, e)
 	}

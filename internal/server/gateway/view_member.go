@@ -1,9 +1,6 @@
 package gateway
 
-import (
-	"github.com/kvnode/kvnode/internal/base/caller"
-	"github.com/kvnode/kvnode/internal/base/private"
-)
+import "github.com/kvnode/kvnode/internal/base/caller"
 
 var _ caller.Member = (*writePlan)(nil)
 
@@ -16,4 +13,4 @@ func (p *writePlan) RoleIn(table, key string) string {
 }
 
 // Claims implements caller.Member.
-func (p *writePlan) Claims() []byte { return private.Of(p.view.user).Claims() }
+func (p *writePlan) Claims() []byte { return p.view.user.Claims() }

@@ -13,12 +13,12 @@ import (
 // timePerModuleByte estimates assembling a module, verifying its hash, and sending it.
 const timePerModuleByte = 10 * time.Nanosecond
 
-// ExportPlugin implements [kv.PluginExporter]. No module belongs to one table, so it needs the right to read all. But a
+// ExportPlugin implements [Node]. No module belongs to one table, so it needs the right to read all. But a
 // device merges with the rules of its table's handler, so whoever may read that table gets this module by its SHA-256.
 func (v View) ExportPlugin(ctx context.Context, plugin string) (module []byte, _ error) {
 	refusal := v.user.Check(access.Everywhere(access.Read))
 	if refusal == nil {
-		return v.gateway.store.ExportPlugin(ctx, plugin)
+		return v.gateway.exportPlugin(ctx, plugin)
 	}
 	if isHash := len(plugin) == 2*sha256.Size; !isHash {
 		return nil, refusal
@@ -34,8 +34,15 @@ func (v View) ExportPlugin(ctx context.Context, plugin string) (module []byte, _
 	}
 	err = v.readInTurn(ctx, func() (_ time.Duration, err error) {
 		// Another plugin may have that hash as its name.
-		module, err = v.gateway.store.ExportPlugin(ctx, tables[at].Active.Plugin+"@"+plugin)
+		module, err = v.gateway.exportPlugin(ctx, tables[at].Active.Plugin+"@"+plugin)
 		return time.Duration(len(module)) * timePerModuleByte, err
 	})
 	return module, err
+}
+
+func (g *Gateway) exportPlugin(ctx context.Context, plugin string) ([]byte, error) {
+	if g.node == nil {
+		return nil, ErrNotImplemented
+	}
+	return g.node.ExportPlugin(ctx, plugin)
 }

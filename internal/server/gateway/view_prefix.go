@@ -10,20 +10,12 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/spaces"
 	"github.com/kvnode/kvnode/kv"
 )
-
-// plainTableChecker is a store that knows the kind of a table without describing it, which may take as
-// long as a scan, or need the network.
-type plainTableChecker interface {
-	// IsPlainTable is kinds.IsPlain for a table's options.
-	IsPlainTable(ctx context.Context, table string) (bool, error)
-}
 
 // Keys returns the keys on which the user now has the role, in a table with the given options. In a feed,
 // rights on prefixes count only for plain eventual tables.
@@ -53,7 +45,7 @@ func (v View) checkKeys(ctx context.Context, verb Verb, table string, keys ...st
 
 // checkPart authorizes a verb for a user who lacks its right on the table, by a right on a part of it.
 func (v View) checkPart(ctx context.Context, verb Verb, table string, right access.Right) error {
-	if err := private.Of(v.user).Authorize(ctx, right); err != nil {
+	if err := v.user.Authorize(ctx, right); err != nil {
 		return err
 	}
 	if takes, err := v.gateway.takesPrefixes(ctx, table); err != nil || takes {
@@ -157,11 +149,7 @@ func (g *Gateway) takesPrefixes(ctx context.Context, table string) (bool, error)
 	if g.IsContentTable(table) {
 		return true, nil
 	}
-	if store, ok := g.store.Store.(plainTableChecker); ok {
-		return store.IsPlainTable(withoutCallOptions(ctx), table)
-	}
-	info, err := g.store.Table(withoutCallOptions(ctx), table)
-	return err == nil && kinds.IsPlain(info.Options), err
+	return g.store.IsPlainTable(withoutCallOptions(ctx), table)
 }
 
 // describe returns what the user may know of a table. Whoever may read only a part of it gets no figures, since

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/users/access"
@@ -19,6 +20,10 @@ type describingStore struct {
 	trapStore
 
 	options kv.TableOptions
+}
+
+func (s describingStore) IsPlainTable(context.Context, string) (bool, error) {
+	return kinds.IsPlain(s.options), nil
 }
 
 func (s describingStore) Table(context.Context, string) (kv.TableInfo, error) {
@@ -58,9 +63,9 @@ func errorsOfNamedKeys(ctx context.Context, v gateway.View, keys ...string) (rea
 	}
 	reads = append(reads, try(func() (any, error) { return v.GetMany(ctx, "t", keys) }))
 	reads = append(reads, try(func() (any, error) { return v.Get(ctx, "t", slices.Max(keys)) }))
-	writes = append(writes, try(func() (any, error) { return v.Put(ctx, "t", kvs) }))
-	writes = append(writes, try(func() (any, error) { return v.Delete(ctx, "t", keys) }), try(func() (any, error) { return v.Erase(ctx, "t", keys) }))
-	writes = append(writes, try(func() (any, error) { return v.ErasePrefix(ctx, "t", slices.Max(keys)) }))
+	writes = append(writes, try(func() (any, error) { return v.Put(ctx, "t", kvs, kv.WriteOptions{}) }))
+	writes = append(writes, try(func() (any, error) { return v.Delete(ctx, "t", keys, kv.WriteOptions{}) }), try(func() (any, error) { return v.Erase(ctx, "t", keys, kv.WriteOptions{}) }))
+	writes = append(writes, try(func() (any, error) { return v.ErasePrefix(ctx, "t", slices.Max(keys), kv.WriteOptions{}) }))
 	reads = append(reads, try(func() (any, error) { return v.History(ctx, "t", slices.Max(keys), kv.HistoryQuery{}) }))
 	reads = append(reads, try(func() (any, error) { return v.Revision(ctx, "t", slices.Max(keys), "7f3a") }))
 	reads = append(reads, try(func() (any, error) { return v.Trash(ctx, "t", kv.TrashQuery{Prefix: slices.Max(keys)}) }))

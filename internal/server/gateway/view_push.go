@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
@@ -13,16 +12,6 @@ import (
 
 // These are the codes of kv.ErrValueTooLarge and access.ErrQuotaExceeded.
 const blockedTooLarge, blockedQuota kv.BlockReason = "value_too_large", "quota_exceeded"
-
-// pusher is a store that accepts the writes of devices. Its method is that of engine.Engine.
-type pusher interface {
-	Push(ctx context.Context, user string, writes []push.Write) ([]push.Answer, error)
-}
-
-// deviceFinder is a store that can tell whether a device has written before.
-type deviceFinder interface {
-	KnowsDevice(user string, w *push.Write) bool
-}
 
 // Push delivers the pending writes of a device, and returns an answer for each. A write that the user
 // may not make is blocked without reaching the store, and does not affect the others. Rights on prefixes
@@ -41,19 +30,16 @@ func (v View) Push(ctx context.Context, writes []push.Write) ([]push.Answer, err
 }
 
 func (v View) push(ctx context.Context, writes []push.Write) ([]push.Answer, error) {
-	if err := v.check(Push); err != nil {
+	store, err := v.checkAtNode(Push)
+	if err != nil {
 		return nil, err
-	}
-	store, ok := v.gateway.store.Store.(pusher)
-	if !ok {
-		return nil, ErrNotImplemented
 	}
 	plan, err := v.planPush(writes)
 	if err != nil {
 		return nil, err
 	}
 	answers, allowed := make([]push.Answer, len(writes)), make([]push.Write, 0, len(writes))
-	authorize := private.Of(v.user).Authorizer(ctx)
+	authorize := v.user.Authorizer(ctx)
 	for i, w := range writes {
 		if answers[i] = v.refusalOf(ctx, authorize, plan, &w); answers[i] == (push.Answer{}) {
 			allowed = append(allowed, w)
@@ -103,9 +89,8 @@ func (v View) planPush(writes []push.Write) (*writePlan, error) {
 		return nil, nil
 	}
 	plan, err := v.planWrites(len(writes))
-	store, canTell := v.gateway.store.Store.(deviceFinder)
-	for i := 0; canTell && i < len(writes) && err == nil; i++ {
-		if w := &writes[i]; !store.KnowsDevice(plan.user.Name, w) {
+	for i := 0; i < len(writes) && err == nil; i++ {
+		if w := &writes[i]; !v.gateway.node.KnowsDevice(plan.user.Name, w) {
 			err = v.gateway.users.CountDevice(plan.user, w.Device)
 		}
 	}
@@ -134,7 +119,7 @@ func (v View) refusalOf(ctx context.Context, authorize func(access.Right) error,
 	}
 	v.limitPushedLifetime(ctx, w)
 	planned := plannedWrite{table: w.Table, key: w.Key, size: int64(w.ValueBytes()), baseSize: int64(w.BaseBytes()), hasLimitedTTL: true}
-	_, planned.mayBeRepeated = v.gateway.store.Store.(deviceFinder)
+	planned.mayBeRepeated = true
 	if w.IsDelete {
 		planned.size = -1
 	}

@@ -429,9 +429,9 @@ func (v View) writeLimited(ctx context.Context, writes []plannedWrite, write fun
 	return written, p.explain(err)
 }
 
-func (v View) putLimited(ctx context.Context, table string, kvs []kv.KV, opts []kv.WriteOption) (kv.Written, error) {
-	kvs, opts = v.limitLifetimes(ctx, table, kvs, opts)
-	writes, o := make([]plannedWrite, len(kvs)), kv.GatherOptions(opts...)
+func (v View) putLimited(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
+	kvs, o = v.limitLifetimes(ctx, table, kvs, o)
+	writes := make([]plannedWrite, len(kvs))
 	mayBeRepeated := len(kvs) == 1 && kv.CallOptionsOf(ctx).IdempotencyKey != "" && v.gateway.isInEngine(ctx, table)
 	keys := make([]string, len(kvs))
 	for i, item := range kvs {
@@ -442,18 +442,18 @@ func (v View) putLimited(ctx context.Context, table string, kvs []kv.KV, opts []
 		writes[i] = plannedWrite{table: table, key: item.Key, size: int64(len(item.Value)), baseSize: baseSizeOf(o), isExact: o.Context == "", mayBeRepeated: mayBeRepeated}
 		writes[i].hasLimitedTTL = true
 	}
-	return v.sparingFiles(ctx, table, keys, opts, func(opts []kv.WriteOption) (kv.Written, error) {
-		return v.writeLimited(ctx, writes, func(ctx context.Context) (kv.Written, error) { return v.gateway.store.Put(ctx, table, kvs, opts...) })
+	return v.sparingFiles(ctx, table, keys, o, func(o kv.WriteOptions) (kv.Written, error) {
+		return v.writeLimited(ctx, writes, func(ctx context.Context) (kv.Written, error) { return v.gateway.store.Put(ctx, table, kvs, o) })
 	})
 }
 
-func (v View) deleteLimited(ctx context.Context, table string, keys []string, opts []kv.WriteOption) (kv.Written, error) {
-	writes, o := make([]plannedWrite, len(keys)), kv.GatherOptions(opts...)
+func (v View) deleteLimited(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
+	writes := make([]plannedWrite, len(keys))
 	for i, key := range keys {
 		writes[i] = plannedWrite{table: table, key: key, size: -1, baseSize: baseSizeOf(o), isExact: o.Context == ""}
 	}
 	return v.writeLimited(ctx, writes, func(ctx context.Context) (kv.Written, error) {
-		return v.gateway.store.Delete(ctx, table, keys, opts...)
+		return v.gateway.store.Delete(ctx, table, keys, o)
 	})
 }
 
@@ -466,22 +466,20 @@ func baseSizeOf(o kv.WriteOptions) int64 {
 
 // isInEngine reports whether the puts to a table go to a node's engine, which asks the plan for refusals.
 func (g *Gateway) isInEngine(ctx context.Context, table string) bool {
-	_, isNode := g.store.Store.(deviceFinder)
-	store, canTell := g.store.Store.(plainTableChecker)
-	if !isNode || !canTell {
+	if g.node == nil {
 		return false
 	}
-	isPlain, _ := store.IsPlainTable(withoutCallOptions(ctx), table)
+	isPlain, _ := g.store.IsPlainTable(withoutCallOptions(ctx), table)
 	return isPlain
 }
 
 // putFromLimited admits a streamed value as it arrives.
-func (v View) putFromLimited(ctx context.Context, table, key string, value io.Reader, opts []kv.WriteOption) (kv.Written, error) {
+func (v View) putFromLimited(ctx context.Context, table, key string, value io.Reader, o kv.WriteOptions) (kv.Written, error) {
 	p, err := v.planWrites(1)
 	if err != nil {
 		return kv.Written{}, err
 	}
-	_, opts = v.limitLifetimes(ctx, table, nil, opts)
+	_, o = v.limitLifetimes(ctx, table, nil, o)
 	w, err := p.add(ctx, plannedWrite{table: table, key: key, hasLimitedTTL: true})
 	if err != nil {
 		return kv.Written{}, err
@@ -494,7 +492,7 @@ func (v View) putFromLimited(ctx context.Context, table, key string, value io.Re
 		}
 		return n, err
 	})
-	written, err := v.gateway.store.PutFrom(p.within(ctx), table, key, limited, opts...)
+	written, err := v.gateway.store.PutFrom(p.within(ctx), table, key, limited, o)
 	p.finish(ctx, err)
 	return written, p.explain(err)
 }

@@ -27,7 +27,7 @@ func (v View) ReplayModule(ctx context.Context, table string, module []byte, lim
 	switch t, err := g.store.Table(ctx, table); {
 	case err != nil:
 		return nil, err
-	case g.replayModule == nil:
+	case g.replayModule == nil, g.node == nil:
 		return nil, ErrNotImplemented
 	case kinds.Has(t.Options, kinds.NoHandler):
 		return nil, errTakesNoHandler
@@ -42,7 +42,7 @@ func (v View) ReplayModule(ctx context.Context, table string, module []byte, lim
 	if err != nil {
 		return nil, err
 	}
-	limits := pluginlimits.InheritedIn(ctx, g.store, table, module)
+	limits := pluginlimits.InheritedIn(ctx, g.node, table, module)
 	out := journal.Replays{All: []kv.Replayed{}}
 	for isFirst := true; isFirst || len(conflicts) > 0; isFirst = false { // a bad module is refused even without conflicts
 		var batch []kv.Conflict

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/quota"
@@ -25,7 +24,7 @@ var (
 )
 
 func (v View) tableLimits(table string) signup.TableLimits {
-	return private.Of(v.user).Policy().Tables[table]
+	return v.user.Policy().Tables[table]
 }
 
 // valueLimitIn lowers a user's limit on values to that of a table.
@@ -44,10 +43,10 @@ func (v View) limitedTTL(ctx context.Context, table string, asked *time.Duration
 }
 
 // limitLifetimes returns the arguments of a put in which no key lives longer than its table allows.
-func (v View) limitLifetimes(ctx context.Context, table string, kvs []kv.KV, opts []kv.WriteOption) ([]kv.KV, []kv.WriteOption) {
+func (v View) limitLifetimes(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) ([]kv.KV, kv.WriteOptions) {
 	limit := v.tableLimits(table).TTL
 	if limit == 0 {
-		return kvs, opts
+		return kvs, o
 	}
 	kvs = slices.Clone(kvs)
 	for i := range kvs {
@@ -56,7 +55,8 @@ func (v View) limitLifetimes(ctx context.Context, table string, kvs []kv.KV, opt
 			kvs[i].Expires = time.Time{}
 		}
 	}
-	return kvs, append(slices.Clip(opts), kv.WithTTL(v.limitedTTL(ctx, table, kv.GatherOptions(opts...).TTL, limit)))
+	o.TTL = new(v.limitedTTL(ctx, table, o.TTL, limit))
+	return kvs, o
 }
 
 // limitPushedLifetime is limitLifetimes for the write of a device.
@@ -71,7 +71,7 @@ func (v View) limitPushedLifetime(ctx context.Context, w *push.Write) {
 	}
 }
 
-func (v View) newAccountsRule() signup.NewAccounts { return private.Of(v.user).Policy().NewAccounts }
+func (v View) newAccountsRule() signup.NewAccounts { return v.user.Policy().NewAccounts }
 
 // limitsNewAccounts is false during a launch, when there is nobody to protect from them.
 func (v View) limitsNewAccounts() bool {
@@ -108,7 +108,7 @@ func (p *writePlan) applyPolicy(ctx context.Context, w *plannedWrite) {
 func (v View) noteWrite(ctx context.Context, w *plannedWrite) {
 	rule := v.newAccountsRule()
 	hasOldKeys := func() bool {
-		isPersonal := private.Of(v.user).PrefixOwners(w.table)(w.prefix.Prefix) == v.user.Name()
+		isPersonal := v.user.PrefixOwners(w.table)(w.prefix.Prefix) == v.user.Name()
 		return !rule.HasFixedShare() && isPersonal && v.hasOldKeys(w.prefix.Prefix)
 	}
 	// Someone whose keys are older than the rule must begin to age even on a full node.

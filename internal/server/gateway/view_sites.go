@@ -7,7 +7,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Sites implements [kv.SiteLister]. Whether a site may be lost depends on all tables, but the risks name
+// Sites implements [Store]. Whether a site may be lost depends on all tables, but the risks name
 // only those that the user may read.
 func (v View) Sites(ctx context.Context) ([]kv.SiteStatus, error) {
 	if err := v.check(Sites); err != nil {

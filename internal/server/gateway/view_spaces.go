@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/quota"
@@ -45,7 +44,7 @@ func (v View) Spaces(issuer string) (spaces.Caller, error) {
 	default:
 		charge := func(d time.Duration) { v.gateway.users.ChargeCPU(v.limited(), d) }
 		return spaces.Caller{
-			Service: found[0], User: v.user.Name(), Name: private.Of(v.user).Spaces().Name, Charge: charge, Shortage: v.shortage(),
+			Service: found[0], User: v.user.Name(), Name: v.user.Spaces().Name, Charge: charge, Shortage: v.shortage(),
 			Measure: v.measureOf(found[0]),
 		}, nil
 	}
@@ -60,7 +59,7 @@ func (v View) shortage() error {
 	case v.limited().IsNew && !v.hasRoomForNewAccounts():
 		return errNoRoomForNew
 	}
-	return private.Of(v.user).CheckNotErased()
+	return v.user.CheckNotErased()
 }
 
 func (v View) checkSpaces() error {
@@ -71,7 +70,7 @@ func (v View) checkSpaces() error {
 }
 
 func (v View) spacesOf(issuer string) []*spaces.Service {
-	return without(private.Of(v.user).AllSpaces(), func(s *spaces.Service) bool { return issuer != "" && s.Issuer != issuer })
+	return without(v.user.AllSpaces(), func(s *spaces.Service) bool { return issuer != "" && s.Issuer != issuer })
 }
 
 // EraseUser ends an end user's memberships, and erases what belongs to that user alone. It can be repeated after any error.
@@ -81,7 +80,7 @@ func (v View) EraseUser(ctx context.Context, user string) (spaces.ErasedUser, er
 		return result, err
 	}
 	issuer, _, _ := strings.Cut(user, ":")
-	own, kept, isKnown := private.Of(v.user).PersonalGrants(user)
+	own, kept, isKnown := v.user.PersonalGrants(user)
 	switch {
 	case v.user.IsEndUser() && user != v.user.Name():
 		return result, fmt.Errorf("%w: only an administrator can erase another user", access.ErrForbidden)
@@ -110,10 +109,6 @@ func (v View) endMemberships(ctx context.Context, s *spaces.Service, result *spa
 }
 
 func (v View) eraseGrants(ctx context.Context, grants []access.Grant, result *spaces.ErasedUser) error {
-	store, ok := v.gateway.store.Eraser.(PrefixEraser)
-	if !ok {
-		return ErrNotImplemented
-	}
 	tables, err := v.gateway.store.Tables(ctx)
 	for _, t := range tables {
 		for _, g := range grants {
@@ -121,7 +116,7 @@ func (v View) eraseGrants(ctx context.Context, grants []access.Grant, result *sp
 				continue
 			}
 			v.chargeEndUser(timePerPrefixErasure)
-			n, err := store.ErasePrefix(ctx, t.Name, g.Prefix)
+			n, err := v.gateway.store.ErasePrefix(ctx, t.Name, g.Prefix, kv.WriteOptions{})
 			if err != nil {
 				return fmt.Errorf("erase %q in the table %s: %w", g.Prefix, t.Name, err)
 			}
@@ -247,7 +242,7 @@ func (p *writePlan) assignSpaceQuota(w *plannedWrite, s *spaces.Service) {
 	g := p.view.gateway
 	w.space = &spaceQuota{subject: "this space and those that share its quota"}
 	w.space.name, w.space.prefixes = s.Account(w.prefix.Prefix)
-	limits := private.Of(p.view.user).LimitsOfAccount(w.space.name)
+	limits := p.view.user.LimitsOfAccount(w.space.name)
 	w.maxValue = p.view.valueLimitOf(w.space.name, w.isContent)
 	w.space.limit = limits.SpaceBytes
 	if w.isContent {
@@ -273,9 +268,8 @@ func (v View) valueLimitOf(account string, isContent bool) access.Size {
 		}
 		return l.ValueBytes
 	}
-	session := private.Of(v.user)
-	own, ofSpace := pick(v.user.Limits()), pick(session.LimitsOfAccount(account))
-	if usual := pick(session.LimitsOfAccount("")); own < usual {
+	own, ofSpace := pick(v.user.Limits()), pick(v.user.LimitsOfAccount(account))
+	if usual := pick(v.user.LimitsOfAccount("")); own < usual {
 		return min(own, ofSpace)
 	}
 	return ofSpace
@@ -321,7 +315,7 @@ func (p *writePlan) reserveForReader(w *plannedWrite, size, growth int64) error 
 }
 
 // ownSpaces returns the spaces of an end user's issuer, or nil.
-func (v View) ownSpaces() *spaces.Service { return private.Of(v.user).Spaces().Service }
+func (v View) ownSpaces() *spaces.Service { return v.user.Spaces().Service }
 
 // confirmIfEmpty fails if a table may look empty only because the node has not learned of the user's spaces.
 func (v View) confirmIfEmpty(ctx context.Context, table string) error {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/dev/test/issuertest"
 	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/sync/feed"
@@ -89,7 +88,7 @@ func endUserAt(t *testing.T, node spaces.Node) access.Session {
 	text := "users:\n- {name: root, certificate: true, admin: ['*']}\n" + issuer.Section("spaces: members, shared: [t], write: ['own:{sub}/']")
 	require.NoError(t, os.WriteFile(u.path, []byte(text), 0o600))
 	require.NoError(t, u.guard.Reload())
-	t.Cleanup(private.Of(u.guard).Spaces().Start(node, slog.New(slog.DiscardHandler)))
+	t.Cleanup(u.guard.Spaces().Start(node, slog.New(slog.DiscardHandler)))
 	session, err := u.guard.Login(t.Context(), access.Credentials{Token: issuer.Token(t, "anna", nil)})
 	require.NoError(t, err)
 	return session
@@ -116,20 +115,26 @@ func TestAStartingNodeWaitsForALeaderBeforeItServesSpaces(t *testing.T) {
 	t.Parallel()
 	node := &fakeMembers{numLeaderless: 2}
 	right := gateway.Get.RightForKeys("t", "space/aaaaaaaaaaaaaaaaaaaa/k")
-	require.ErrorIs(t, private.Of(endUserAt(t, node)).Authorize(t.Context(), right), access.ErrForbidden)
+	require.ErrorIs(t, endUserAt(t, node).Authorize(t.Context(), right), access.ErrForbidden)
 	require.False(t, node.wasReadEarly.Load())
 }
 
 // filledStore has a percentage of its memory in use.
 type filledStore struct {
-	fakeStore
+	trapStore
+
+	percent int64
+}
+
+func (s filledStore) Quota() quota.Node { return filledQuota{percent: s.percent} }
+
+type filledQuota struct {
 	quota.Node
 
 	percent int64
 }
 
-func (s filledStore) Quota() quota.Node { return s }
-func (s filledStore) MemoryRoom() quota.Room {
+func (s filledQuota) MemoryRoom() quota.Room {
 	return quota.Room{Used: s.percent << 20, Capacity: 100 << 20}
 }
 

@@ -15,49 +15,21 @@ import (
 	"github.com/kvnode/kvnode/internal/features/redis"
 	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/kv"
 )
 
-// trapStore implements every optional interface with nil, so any call that reaches it panics.
-type trapStore struct {
-	kv.Store
-	kv.BackupRestorer
-	kv.ClusterAccepter
-	kv.ContentStore
-	kv.ContentVerifier
-	gateway.Eraser
-	gateway.PrefixEraser
-	kv.Explainer
-	kv.HistoryStore
-	kv.BulkUndoer
-	kv.FunctionCaller
-	kv.Indexer
-	kv.InteractiveTransactor
-	kv.MergeActivator
-	kv.PluginExporter
-	kv.Recoverer
-	kv.Remover
-	kv.Resumer
-	kv.Scanner
-	kv.ShardManager
-	kv.SiblingOpener
-	kv.SiteLister
-	kv.TableAlterer
-	kv.Transactor
-	kv.Transformer
-	kv.Updater
-	kv.ReadReplicaLister
-	kv.VoterManager
-}
+// trapStore is a node whose verbs panic.
+type trapStore struct{ gateway.Node }
+
+func (trapStore) Quota() quota.Node { return nil }
+
+func (trapStore) IsContentTable(string) bool { return false }
 
 // Converse does not panic, because a session calls it in a goroutine of its own.
 func (trapStore) Converse(context.Context, func(kv.TxnPart) error) (uint64, error) {
 	return 0, errReached
 }
-
-func (trapStore) ReportBackup(context.Context, kv.BackupReport) error { return errReached }
-
-func (trapStore) ForgetBackup(context.Context, string) error { return errReached }
 
 var errReached = errors.New("the call reached the store")
 
@@ -119,18 +91,18 @@ type requirement struct {
 func requirements() []requirement {
 	return []requirement{
 		{"read: [t]", []string{"admin: [other]"}, []string{
-			"Get", "GetMany", "Match", "Scan", "ScanReadable", "Page", "Count", "Explain", "Watch", "WatchSince", "Subscribe", "CallQuery", "Table", "Shadow",
+			"Get", "GetMany", "Match", "Scan", "ScanReadable", "Page", "Count", "Explain", "Subscribe", "CallQuery", "Table", "Shadow",
 			"History", "Revision", "Trash",
 			"OpenValue", "OpenSibling", "CheckContent", "VerifyContent", "Shards", "ScanRedis", "ValueRead",
 		}},
 		{"write: [t]", []string{"read: ['*'], admin: [other]"}, []string{
-			"PutFrom", "Put", "Delete", "Remove", "DeleteMatching", "Incr", "Expire", "Persist", "CallCommand", "CreateTable", "ClearTable", "Settle",
+			"PutFrom", "Put", "Delete", "Remove", "DeleteMatching", "Incr", "Expire", "CallCommand", "CreateTable", "ClearTable", "Settle",
 			"Erase", "ErasePrefix", "EraseTable", "Undo", "UndoAll",
 			"RunRedis",
 		}},
 		{"admin: [t]", []string{"write: ['*'], admin: [other]"}, []string{
 			"AlterTable", "DropTable", "AddIndex", "DropIndex", "Transform", "CancelTransform", "SplitShard", "MergeShard",
-			"Activate", "ActivateAs", "ActivateWith", "Rollback", "Disable", "ActivateShadow", "EndShadow",
+			"ActivateWith", "Rollback", "Disable", "EndShadow",
 		}},
 		{"read: ['*']", []string{"admin: [t, '?*']"}, []string{"Backup", "ReportBackup", "ForgetBackup", "ExportPlugin", "HandlerLog", "ContentStatus"}},
 		{allRights, []string{"write: ['*'], admin: [t, '?*']"}, []string{
@@ -148,7 +120,7 @@ func requirements() []requirement {
 
 func TestEveryMethodOfTheViewHasARequirement(t *testing.T) {
 	t.Parallel()
-	listed := []string{"Ready", "AwaitReady", "ReadyPeer", "HasConsistentTables", "WithCallOptions", "FailSession", "Keys"} // these need no right
+	listed := []string{"WithCallOptions", "FailSession", "Keys"} // these need no right
 	listed = append(listed, "CountRequest", "Refuse", "Begin", "MaxBodyBytes")
 	for _, r := range requirements() {
 		listed = append(listed, r.methods...)
@@ -274,8 +246,8 @@ func TestUserCannotChooseAHiddenHandler(t *testing.T) {
 		errs := map[string]error{}
 		_, errs["create"] = view.CreateTable(ctx, "t", o)
 		_, errs["alter"] = view.AlterTable(ctx, "t", o)
-		_, errs["activate"] = view.Activate(ctx, "t", handler)
-		_, errs["shadow"] = view.ActivateShadow(ctx, "t", handler)
+		_, errs["activate"] = view.ActivateWith(ctx, "t", handler, kv.Activation{})
+		_, errs["shadow"] = view.ActivateWith(ctx, "t", handler, kv.Activation{Shadow: true})
 		_, errs["replay"] = view.Replay(ctx, kv.ReplayQuery{Table: "t", Plugin: handler})
 		for _, verb := range slices.Sorted(maps.Keys(errs)) {
 			require.ErrorIs(t, errs[verb], access.ErrForbidden, "%s with %s", verb, handler)
@@ -299,7 +271,7 @@ type nopStore struct{ trapStore }
 
 func (nopStore) Get(context.Context, string, string) (kv.Entry, error) { return kv.Entry{}, nil }
 
-func (nopStore) Put(context.Context, string, []kv.KV, ...kv.WriteOption) (kv.Written, error) {
+func (nopStore) Put(context.Context, string, []kv.KV, kv.WriteOptions) (kv.Written, error) {
 	return kv.Written{}, nil
 }
 
@@ -307,10 +279,10 @@ func (nopStore) Put(context.Context, string, []kv.KV, ...kv.WriteOption) (kv.Wri
 func TestGetAndPutDoNotAllocate(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	g, anna := newGateway(t, nopStore{}), newUsers(t, "write: [t]").login(t, "anna")
-	ctx, kvs, opts := t.Context(), []kv.KV{{Key: "k"}}, []kv.WriteOption{kv.IfAbsent()}
+	ctx, kvs, o := t.Context(), []kv.KV{{Key: "k"}}, kv.WriteOptions{Exists: new(false)}
 	require.Zero(t, testing.AllocsPerRun(1000, func() {
 		_, _ = g.As(anna).Get(ctx, "t", "k")
-		_, _ = g.As(anna).Put(ctx, "t", kvs, opts...)
+		_, _ = g.As(anna).Put(ctx, "t", kvs, o)
 	}))
 }
 

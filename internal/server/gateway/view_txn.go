@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Txn implements [kv.Transactor]. The user needs the rights that CheckTxn describes.
+// Txn implements [Store]. The user needs the rights that CheckTxn describes.
 func (v View) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	if err := v.CheckTxn(t); err != nil {
 		return kv.TxnResult{}, err
@@ -28,7 +28,7 @@ func (v View) CheckTxn(t kv.Txn) error {
 	return checkAll(v.user, rightsOf(t))
 }
 
-// Converse implements [kv.InteractiveTransactor]. Each part is authorized like a Txn, and all parts
+// Converse implements [Store]. Each part is authorized like a Txn, and all parts
 // again before the commit. It does not count towards the limits on sessions, so a server that
 // keeps a transaction open while it waits for a client must use BeginSession instead.
 func (v View) Converse(ctx context.Context, run func(kv.TxnPart) error) (version uint64, err error) {
@@ -58,7 +58,7 @@ func (v View) BeginSession(timeout time.Duration, group kv.KeyGroup) (id string,
 		return "", err
 	}
 	timeout = min(cmp.Or(timeout, defaultSessionTimeout), MaxSessionTimeout)
-	return v.gateway.sessions.begin(&v.gateway.store, v.user.Name(), timeout, group)
+	return v.gateway.sessions.begin(v.gateway.store, v.user.Name(), timeout, group)
 }
 
 // checkBegin authorizes the start of an interactive transaction. Naming a key group needs the right

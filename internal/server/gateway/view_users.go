@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/internal/users/spaces"
@@ -76,7 +75,7 @@ func (v View) ChangeEndUser(ctx context.Context, user string, to kv.EndUserChang
 	}
 	limits := map[string]int64{}
 	for name, text := range to.Limits {
-		value, err := private.Of(v.user).ParseLimit(name, text)
+		value, err := v.user.ParseLimit(name, text)
 		if err != nil {
 			return kv.EndUser{}, fmt.Errorf("%w: %.40q: %s", spaces.ErrBadRequest, name, err.Error())
 		}
@@ -160,7 +159,7 @@ func (v View) usageByAccount() map[string]accountUsage {
 	for table, ledger := range node.Ledgers() {
 		var all []prefixSize // a copy, because writes wait during Each
 		ledger.Each(func(prefix string, size quota.Size) { all = append(all, prefixSize{prefix, size}) })
-		ownerOf := private.Of(v.user).PrefixOwners(table)
+		ownerOf := v.user.PrefixOwners(table)
 		for _, p := range all {
 			user, account := ownerOf(p.prefix), v.gateway.accountOfSpace(table, p.prefix)
 			if user != "" {

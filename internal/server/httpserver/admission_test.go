@@ -31,10 +31,10 @@ type stalled struct {
 	release chan struct{}
 }
 
-func (s stalled) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+func (s stalled) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	s.arrived <- struct{}{}
 	<-s.release
-	return s.Store.Put(ctx, table, kvs, opts...)
+	return s.Store.Put(ctx, table, kvs, o)
 }
 
 // limited serves the table t of a stalled store with limits.
@@ -247,7 +247,7 @@ func TestWatchThatDoesNotKeepUpIsToldSo(t *testing.T) {
 		for i := range kvs {
 			kvs[i].Key = strconv.Itoa(written + i)
 		}
-		_, err = store.Put(t.Context(), "t", kvs)
+		_, err = store.Put(t.Context(), "t", kvs, kv.WriteOptions{})
 		require.NoError(t, err)
 	}
 	close(store.resume)
@@ -275,7 +275,7 @@ func TestBatchThatCanNeverFitIsTooLargeAndNotToBeRetried(t *testing.T) {
 	require.NoError(t, err)
 	value := []byte(strings.Repeat("v", 7<<20))
 	batch := []kv.KV{{Key: "a", Value: value}, {Key: "b", Value: value}, {Key: "c", Value: value}, {Key: "d", Value: value}}
-	_, err = store.Put(t.Context(), "home", batch)
+	_, err = store.Put(t.Context(), "home", batch, kv.WriteOptions{})
 	require.Equal(t, http.StatusRequestEntityTooLarge, rest.ProblemOf(err).Status)
 	require.NotContains(t, err.Error(), "try again")
 	require.ErrorIs(t, err, kv.ErrOverloaded, "programs that embed a node test for this")

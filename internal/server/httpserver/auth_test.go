@@ -57,7 +57,7 @@ func (g *guarded) give(tb testing.TB, rights string) {
 
 func (g *guarded) put(tb testing.TB, table, key string) {
 	tb.Helper()
-	_, err := g.Put(tb.Context(), table, []kv.KV{{Key: key, Value: []byte("v")}})
+	_, err := g.Put(tb.Context(), table, []kv.KV{{Key: key, Value: []byte("v")}}, kv.WriteOptions{})
 	require.NoError(tb, err)
 }
 

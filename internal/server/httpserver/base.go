@@ -17,9 +17,9 @@ import (
 var errBaseNeedsContext = fmt.Errorf("%w: %s needs the context of the read that returned the base: send it as %s", rest.ErrBadRequest, httpwire.HeaderBaseLength, httpwire.HeaderContext)
 
 // takeBase reads the base of a write, if it has one. It returns a request whose body is the
-// remainder, and the base as a write option. Lengths are checked before any memory is taken: a
+// remainder, and the base or nil. Lengths are checked before any memory is taken: a
 // remainder that is announced to exceed maxRest fails with an error that wraps tooLarge.
-func takeBase(w *responseWriter, r *http.Request, maxRest int64, tooLarge error) (*http.Request, kv.WriteOption, error) {
+func takeBase(w *responseWriter, r *http.Request, maxRest int64, tooLarge error) (*http.Request, *[]byte, error) {
 	if r.Header[httpwire.HeaderBaseLength] == nil {
 		return r, nil, nil
 	}
@@ -42,7 +42,7 @@ func takeBase(w *responseWriter, r *http.Request, maxRest int64, tooLarge error)
 	if r.ContentLength > 0 {
 		rest.ContentLength -= length
 	}
-	return rest, kv.WithBase(base), nil
+	return rest, &base, nil
 }
 
 func baseLengthOf(r *http.Request) (int64, error) {
@@ -69,7 +69,7 @@ func shortBody(length, got int64) error {
 }
 
 // takeOnlyBase is takeBase for a delete, whose body has nothing after the base.
-func takeOnlyBase(w *responseWriter, r *http.Request) (kv.WriteOption, error) {
+func takeOnlyBase(w *responseWriter, r *http.Request) (*[]byte, error) {
 	r, base, err := takeBase(w, r, 0, errOnlyBase)
 	if base == nil || r.ContentLength == 0 {
 		return base, err
@@ -80,10 +80,8 @@ func takeOnlyBase(w *responseWriter, r *http.Request) (kv.WriteOption, error) {
 
 var errOnlyBase = fmt.Errorf("%w: the body of a delete is only its base", rest.ErrBadRequest)
 
-// withBase adds the option that takeBase has returned, which may be nil.
-func withBase(opts []kv.WriteOption, base kv.WriteOption) []kv.WriteOption {
-	if base == nil {
-		return opts
-	}
-	return append(opts, base)
+// withBase sets the base that takeBase has returned, which may be nil.
+func withBase(o kv.WriteOptions, base *[]byte) kv.WriteOptions {
+	o.Base = base
+	return o
 }

@@ -40,12 +40,12 @@ type mergeWrite struct {
 
 const noBase = "(none)"
 
-func (s *mergeStore) record(ctx context.Context, value []byte, opts []kv.WriteOption) (kv.Written, error) {
+func (s *mergeStore) record(ctx context.Context, value []byte, o kv.WriteOptions) (kv.Written, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	call := kv.CallOptionsOf(ctx)
 	s.last = mergeWrite{value: string(value), base: noBase, id: strings.TrimSpace(call.IdempotencyKey), retry: call.Retry}
-	if base := kv.GatherOptions(opts...).Base; base != nil {
+	if base := o.Base; base != nil {
 		s.last.base = string(*base)
 	}
 	return kv.Written{Acked: 1, Contexts: []string{"c"}}, nil
@@ -57,12 +57,12 @@ func (s *mergeStore) lastWrite() mergeWrite {
 	return s.last
 }
 
-func (s *mergeStore) Put(ctx context.Context, _ string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
-	return s.record(ctx, kvs[0].Value, opts)
+func (s *mergeStore) Put(ctx context.Context, _ string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
+	return s.record(ctx, kvs[0].Value, o)
 }
 
-func (s *mergeStore) Delete(ctx context.Context, _ string, _ []string, opts ...kv.WriteOption) (kv.Written, error) {
-	return s.record(ctx, nil, opts)
+func (s *mergeStore) Delete(ctx context.Context, _ string, _ []string, o kv.WriteOptions) (kv.Written, error) {
+	return s.record(ctx, nil, o)
 }
 
 func (s *mergeStore) Get(context.Context, string, string) (kv.Entry, error) { return s.entry, nil }
@@ -71,8 +71,8 @@ func (s *mergeStore) GetMany(context.Context, string, []string) ([]kv.Entry, err
 	return []kv.Entry{s.entry}, nil
 }
 
-func (*mergeStore) ActivateAs(_ context.Context, _, plugin string, mode kv.MergeMode) (kv.Handler, error) {
-	return kv.Handler{Plugin: plugin, Merge: mode}, nil
+func (*mergeStore) ActivateWith(_ context.Context, _, plugin string, a kv.Activation) (kv.Handler, error) {
+	return kv.Handler{Plugin: plugin, Merge: a.Merge}, nil
 }
 
 func TestBaseAndRetryReachTheStore(t *testing.T) {

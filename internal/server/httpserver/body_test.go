@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -110,19 +111,19 @@ func TestServerThatClosesDoesNotWaitForTheRestOfARequest(t *testing.T) {
 
 // slow is a store whose deletes block for a while, unless the request is canceled.
 type slow struct {
-	httpserver.Store
+	gateway.Store
 
 	takes time.Duration
 	ended chan error
 }
 
-func (s slow) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+func (s slow) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
 	select {
 	case <-ctx.Done():
 		s.ended <- ctx.Err()
 		return kv.Written{}, ctx.Err()
 	case <-time.After(s.takes):
-		return s.Store.Delete(ctx, table, keys, opts...)
+		return s.Store.Delete(ctx, table, keys, o)
 	}
 }
 

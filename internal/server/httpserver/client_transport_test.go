@@ -140,7 +140,7 @@ func TestValueReadsTheBytesAlone(t *testing.T) {
 	_, err := client.Value(t.Context(), "t", "k")
 	require.ErrorIs(t, err, kv.ErrNotFound)
 	for _, want := range []string{"", "\xff\r\n\r\n", strings.Repeat("v", 100<<10)} {
-		_, err := store.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: []byte(want)}})
+		_, err := store.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: []byte(want)}}, kv.WriteOptions{})
 		require.NoError(t, err)
 		got, err := client.Value(t.Context(), "t", "k")
 		require.NoError(t, err)

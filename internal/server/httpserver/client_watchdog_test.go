@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -159,7 +160,7 @@ func TestFollowMovesOnFromANodeThatIsFrozenOrCutOff(t *testing.T) {
 
 // disconnectedPeerStore is a node that is not ready, and whose ready peer has disconnected.
 type disconnectedPeerStore struct {
-	kv.Store
+	resttest.Stub
 
 	peer string
 }

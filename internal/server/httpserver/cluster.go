@@ -5,7 +5,6 @@ import (
 	"context"
 	_ "embed"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/httpwire"
-	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/server/health"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -177,7 +175,7 @@ func (s *Server) clusterHealth(w *responseWriter, r *http.Request) error {
 	if err := cmp.Or(err, refuseEmptyParams(r, "without")); err != nil {
 		return err
 	}
-	own, err := health.Ask(r.Context(), localSource{w.store()})
+	own, err := health.Ask(r.Context(), w.store())
 	if err != nil {
 		return err
 	}
@@ -206,18 +204,6 @@ func (s *Server) clusterHealth(w *responseWriter, r *http.Request) error {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 	return writeJSON(w, answer)
-}
-
-// localSource is the health.Source of this node, as the user may see it.
-type localSource struct{ gateway.View }
-
-// Voters implements health.Source. A store without strong tables has no voters.
-func (l localSource) Voters(ctx context.Context) (kv.Voters, error) {
-	voters, err := l.View.Voters(ctx)
-	if errors.Is(err, gateway.ErrNotImplemented) {
-		return kv.Voters{}, nil
-	}
-	return voters, err
 }
 
 // peerSource is the health.Source of another member, queried over HTTP.

@@ -56,20 +56,26 @@ func moreThanOne(headers ...[]string) bool {
 
 func isStar(lines []string) bool { return len(lines) == 1 && strings.TrimSpace(lines[0]) == "*" }
 
-// writeIf calls write with the options that express the condition.
-func writeIf(r *http.Request, c condition, write writeFunc) (kv.Written, error) {
-	switch {
-	case c.context != "":
-		return write(r.Context(), []kv.WriteOption{kv.WithContext(c.context)})
-	case c.isMatch:
-		return writeIfMatch(r, c.tags, write)
-	case c.exists == nil:
-		return write(r.Context(), nil)
-	case *c.exists:
-		return write(r.Context(), []kv.WriteOption{kv.IfPresent()})
-	default:
-		return write(r.Context(), []kv.WriteOption{kv.IfAbsent()})
+// applyTo returns options with the condition.
+func (c condition) applyTo(o kv.WriteOptions) kv.WriteOptions {
+	o.Context, o.Exists = c.context, c.exists
+	if c.isMatch {
+		o.Context, o.Unchanged = strings.Join(c.tags, " "), true
 	}
+	return o
+}
+
+// writeIf calls write with options that include the condition.
+func writeIf(r *http.Request, c condition, o kv.WriteOptions, write writeFunc) (kv.Written, error) {
+	if c.isMatch && len(c.tags) == 0 {
+		return kv.Written{}, unmatchedTagError{fmt.Errorf("%w: a weak tag (W/) never matches; send the ETag as it was received or, "+
+			"if it was weak then, resolve the key's conflict", kv.ErrBadContext)}
+	}
+	written, err := write(r.Context(), c.applyTo(o))
+	if c.isMatch && errors.Is(err, kv.ErrBadContext) {
+		err = unmatchedTagError{err}
+	}
+	return written, err
 }
 
 // unmatchedTagError wraps a kv.ErrBadContext caused by If-Match. A tag that this store never issued
@@ -77,18 +83,6 @@ func writeIf(r *http.Request, c condition, write writeFunc) (kv.Written, error) 
 type unmatchedTagError struct{ error }
 
 func (u unmatchedTagError) Unwrap() error { return u.error }
-
-func writeIfMatch(r *http.Request, tags []string, write writeFunc) (kv.Written, error) {
-	if len(tags) == 0 {
-		return kv.Written{}, unmatchedTagError{fmt.Errorf("%w: a weak tag (W/) never matches; send the ETag as it was received or, "+
-			"if it was weak then, resolve the key's conflict", kv.ErrBadContext)}
-	}
-	written, err := write(r.Context(), []kv.WriteOption{kv.IfUnchanged(strings.Join(tags, " "))})
-	if errors.Is(err, kv.ErrBadContext) {
-		err = unmatchedTagError{err}
-	}
-	return written, err
-}
 
 // strongTags returns the strong entity tags in the form that the store knows: without quotes and
 // without the "~view" suffix.

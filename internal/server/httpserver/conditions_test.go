@@ -1,14 +1,11 @@
 package httpserver_test
 
 import (
-	"context"
-	"fmt"
 	"net/http"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -54,38 +51,6 @@ func TestForeignTagIsABadContextForTheClient(t *testing.T) {
 	_, err := newPlainClient(t, addr).Put(t.Context(), "t", []kv.KV{{Key: "k"}}, rest.IfUnchanged("foreign"))
 	require.ErrorIs(t, err, kv.ErrBadContext)
 	require.Equal(t, rest.ExitUsage, rest.ProblemOf(err).Exit)
-}
-
-// busy is a store in which, for a while, every read is followed by another client's write. It is
-// not a kv.Updater.
-type busy struct {
-	httpserver.Store
-
-	left *int
-}
-
-func (b busy) Get(ctx context.Context, table, key string) (kv.Entry, error) {
-	e, err := b.Store.Get(ctx, table, key)
-	if *b.left > 0 {
-		*b.left--
-		_, _ = b.Put(ctx, table, []kv.KV{{Key: key, Value: fmt.Appendf(nil, "%d left", *b.left)}})
-	}
-	return e, err
-}
-
-func TestStarConditionSucceedsWhileOthersChangeTheKey(t *testing.T) {
-	t.Parallel()
-	store, _ := table(t)
-	put(t, store, "k", "1")
-	left := 3
-	addr := start(t, busy{store, &left})
-	require.Equal(t, http.StatusOK, do(t, addr, http.MethodPut, "/v1/tables/t/keys/k", "2", "If-Match", "*").status)
-	require.Zero(t, left)
-	left = 1
-	require.Equal(t, "conflict", do(t, addr, http.MethodPut, "/v1/tables/t/keys/new", "2", "If-None-Match", "*").code(t))
-	e, err := store.Get(t.Context(), "t", "new")
-	require.NoError(t, err)
-	require.Equal(t, "0 left", string(e.Value))
 }
 
 func TestReadsMustBeRevalidatedByCaches(t *testing.T) {

@@ -138,7 +138,7 @@ func TestUnusedConnectionsOfStrangersGiveWayToNewOnes(t *testing.T) {
 	require.Eventually(t, func() bool { return isServed(connect(), "/v1/tables/t", anna) }, time.Minute, 50*time.Millisecond)
 	require.False(t, isServed(idle, "/v1/tables/t", eve))
 	require.True(t, isServed(trusted, "/v1/tables/t", own))
-	_, err = store.Put(t.Context(), "t", []kv.KV{{Key: "k"}})
+	_, err = store.Put(t.Context(), "t", []kv.KV{{Key: "k"}}, kv.WriteOptions{})
 	require.NoError(t, err)
 	_, err = watching.Read(make([]byte, 1))
 	require.NoError(t, err)

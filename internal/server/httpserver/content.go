@@ -60,8 +60,9 @@ func (s *Server) putStream(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	key := strings.Clone(keyOf(r))
-	return s.putTyped(w, r, key, func(ctx context.Context, mediaType string, opts []kv.WriteOption) (kv.Written, error) {
-		return w.store().PutFrom(ctx, r.PathValue("table"), key, body, append(opts, kv.WithContentType(mediaType))...)
+	return s.putTyped(w, r, key, func(ctx context.Context, mediaType string, o kv.WriteOptions) (kv.Written, error) {
+		o.ContentType = mediaType
+		return w.store().PutFrom(ctx, r.PathValue("table"), key, body, o)
 	})
 }
 

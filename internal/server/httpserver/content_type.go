@@ -33,7 +33,7 @@ const (
 )
 
 // typedWrite is a put of one key with a media type, which may be empty.
-type typedWrite func(ctx context.Context, mediaType string, opts []kv.WriteOption) (kv.Written, error)
+type typedWrite func(ctx context.Context, mediaType string, o kv.WriteOptions) (kv.Written, error)
 
 // putTyped is writeKey for a put, with the media type of the request.
 //
@@ -44,8 +44,8 @@ func (s *Server) putTyped(w *responseWriter, r *http.Request, key string, put ty
 	if err != nil {
 		return err
 	}
-	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
-		written, err := put(ctx, mediaType, opts)
+	return s.writeKey(w, r, key, func(ctx context.Context, o kv.WriteOptions) (kv.Written, error) {
+		written, err := put(ctx, mediaType, o)
 		if err == nil && s.gateway.IsContentTable(r.PathValue("table")) {
 			w.setHeader(httpwire.HeaderUploaded, strconv.FormatInt(time.Now().UnixMilli(), 10))
 		}

@@ -101,7 +101,7 @@ func (rw *responseWriter) errorJSON(err error) *httpwire.ErrorJSON {
 }
 
 // EndUserRefusals counts the requests and pushed writes of end users that were refused, by limit.
-func (p privateServer) EndUserRefusals() map[string]uint64 { return p.Owner.gateway.EndUserRefusals() }
+func (s *Server) EndUserRefusals() map[string]uint64 { return s.gateway.EndUserRefusals() }
 
 // retryAfter returns the header of that name for a request that was throttled.
 func retryAfter(err error) string {

@@ -45,8 +45,8 @@ func (s *Server) putEntries(w *responseWriter, r *http.Request) error {
 		}
 		kvs[i], keys[i] = item, item.Key
 	}
-	return s.writeMany(w, r, keys, func(opts []kv.WriteOption) (kv.Written, error) {
-		return w.store().Put(r.Context(), r.PathValue("table"), kvs, opts...)
+	return s.writeMany(w, r, keys, func(o kv.WriteOptions) (kv.Written, error) {
+		return w.store().Put(r.Context(), r.PathValue("table"), kvs, o)
 	})
 }
 
@@ -56,8 +56,8 @@ func (s *Server) deleteEntries(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return s.writeMany(w, r, keys, func(opts []kv.WriteOption) (kv.Written, error) {
-		return w.store().Delete(r.Context(), r.PathValue("table"), keys, opts...)
+	return s.writeMany(w, r, keys, func(o kv.WriteOptions) (kv.Written, error) {
+		return w.store().Delete(r.Context(), r.PathValue("table"), keys, o)
 	})
 }
 
@@ -66,8 +66,8 @@ func (s *Server) eraseEntries(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return s.writeMany(w, r, keys, func(opts []kv.WriteOption) (kv.Written, error) {
-		return w.store().Erase(r.Context(), r.PathValue("table"), keys, opts...)
+	return s.writeMany(w, r, keys, func(o kv.WriteOptions) (kv.Written, error) {
+		return w.store().Erase(r.Context(), r.PathValue("table"), keys, o)
 	})
 }
 
@@ -83,8 +83,8 @@ func readKeys(w *responseWriter, r *http.Request) ([]string, error) {
 }
 
 // writeMany is the common part of putEntries and deleteEntries.
-func (s *Server) writeMany(w *responseWriter, r *http.Request, keys []string, write func([]kv.WriteOption) (kv.Written, error)) error {
-	opts, err := optionsOf(r)
+func (s *Server) writeMany(w *responseWriter, r *http.Request, keys []string, write func(kv.WriteOptions) (kv.Written, error)) error {
+	o, err := optionsOf(r)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (s *Server) writeMany(w *responseWriter, r *http.Request, keys []string, wr
 	if err != nil {
 		return err
 	}
-	written, err := write(opts)
+	written, err := write(o)
 	if err != nil {
 		return err
 	}
@@ -150,11 +150,11 @@ func (s *Server) getEntries(w *responseWriter, r *http.Request) error {
 }
 
 func (s *Server) erasePrefix(w *responseWriter, r *http.Request) error {
-	opts, err := optionsOf(r)
+	o, err := optionsOf(r)
 	if err != nil {
 		return err
 	}
-	n, err := w.store().ErasePrefix(r.Context(), r.PathValue("table"), r.URL.Query().Get("prefix"), opts...)
+	n, err := w.store().ErasePrefix(r.Context(), r.PathValue("table"), r.URL.Query().Get("prefix"), o)
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (s *Server) deleteMatching(w *responseWriter, r *http.Request) error {
 	if err := refuseEmptyParams(r, "json_key", "value"); err != nil { // an empty filter would delete too much
 		return err
 	}
-	opts, err := optionsOf(r)
+	o, err := optionsOf(r)
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (s *Server) deleteMatching(w *responseWriter, r *http.Request) error {
 		}
 		p.Key = rest.PrefixGlob(query.Get("prefix"))
 	}
-	n, err := w.store().DeleteMatching(r.Context(), r.PathValue("table"), p, opts...)
+	n, err := w.store().DeleteMatching(r.Context(), r.PathValue("table"), p, o)
 	if err != nil {
 		return err
 	}

@@ -201,7 +201,7 @@ func keysOf(t *testing.T, client *rest.Client, p kv.Pattern) []string {
 func TestAMatchThatFailsIsNeverTakenForAWholeOne(t *testing.T) {
 	t.Parallel()
 	store, _ := table(t)
-	_, err := store.Put(t.Context(), "t", []kv.KV{{Key: "a", Value: make([]byte, 64<<10)}})
+	_, err := store.Put(t.Context(), "t", []kv.KV{{Key: "a", Value: make([]byte, 64<<10)}}, kv.WriteOptions{})
 	require.NoError(t, err)
 	addr := start(t, failing{store})
 	var keys []string
@@ -249,7 +249,7 @@ func populated(t *testing.T, keys ...string) (*rest.Client, string) {
 	t.Helper()
 	store, addr := table(t)
 	for _, key := range keys {
-		_, err := store.Put(t.Context(), "t", []kv.KV{{Key: key, Value: []byte(key)}})
+		_, err := store.Put(t.Context(), "t", []kv.KV{{Key: key, Value: []byte(key)}}, kv.WriteOptions{})
 		require.NoError(t, err)
 	}
 	return newClient(t, addr), addr

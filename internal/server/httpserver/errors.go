@@ -13,9 +13,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// fromGateway gives the gateway's errors for a missing feature the codes that clients expect of a
-// server without that feature: no_resource for an operation, and bad_request for expiry. It also translates
-// the errors for which package spaces has its own values.
+// fromGateway translates the errors for which the gateway and package spaces have their own values.
 func fromGateway(err error) error {
 	switch {
 	case errors.Is(err, gateway.ErrNotImplemented):
@@ -24,8 +22,6 @@ func fromGateway(err error) error {
 		return reword.As(err.Error(), access.ErrForbidden)
 	case errors.Is(err, spaces.ErrBadRequest):
 		return reword.As(err.Error(), rest.ErrBadRequest)
-	case errors.Is(err, gateway.ErrNoExpiry):
-		return fmt.Errorf("%w: this server's store cannot expire keys", rest.ErrBadRequest)
 	}
 	return err
 }

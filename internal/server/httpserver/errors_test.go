@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/internal/dev/resttest"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -95,7 +96,7 @@ func snake(name string) string {
 func TestEveryErrorReachesTheClientAsItself(t *testing.T) {
 	t.Parallel()
 	store := resttest.New(t)
-	addr := start(t, store)
+	addr := start(t, struct{ gateway.Store }{store}) // the server of a node would take kv.ErrClosed for a restart
 	client := newClient(t, addr)
 	for _, p := range rest.Problems() {
 		t.Run(p.Code, func(t *testing.T) {

@@ -61,7 +61,7 @@ func conflict(t *testing.T, store *resttest.Store) {
 	e, err := store.Get(t.Context(), "t", "k")
 	require.ErrorIs(t, err, kv.ErrNotFound)
 	for _, value := range []string{"one", "\xfftwo"} {
-		_, err := store.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: []byte(value)}}, kv.WithContext(e.Context))
+		_, err := store.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: []byte(value)}}, kv.WriteOptions{Context: e.Context})
 		require.NoError(t, err)
 	}
 }

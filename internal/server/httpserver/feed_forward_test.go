@@ -21,7 +21,7 @@ type memberStore struct {
 	members []kv.Member
 }
 
-func (s memberStore) Members(context.Context) ([]kv.Member, error) { return s.members, nil }
+func (s memberStore) MembersWithoutSeats() []kv.Member { return s.members }
 
 func (s memberStore) Push(context.Context, string, []push.Write) ([]push.Answer, error) {
 	return []push.Answer{{Outcome: push.Delivered, Context: "at " + s.members[0].Name}}, nil

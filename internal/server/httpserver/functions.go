@@ -11,7 +11,7 @@ import (
 var errTooManyCallKeys = fmt.Errorf("%w: name at most %d keys", kv.ErrBadCall, kv.MaxCallKeys)
 
 func (s *Server) callCommand(w *responseWriter, r *http.Request) error {
-	opts, err := ackOption(r)
+	ack, err := ackParam(r)
 	if err != nil {
 		return err
 	}
@@ -19,7 +19,7 @@ func (s *Server) callCommand(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	result, err := w.store().CallCommand(r.Context(), r.PathValue("table"), call, opts...)
+	result, err := w.store().CallCommand(r.Context(), r.PathValue("table"), call, kv.WriteOptions{Ack: ack})
 	if err != nil {
 		return err
 	}

@@ -20,8 +20,8 @@ type callEchoStore struct{ *resttest.Store }
 
 func (callEchoStore) HasConsistentTables() bool { return true }
 
-func (s callEchoStore) CallCommand(ctx context.Context, table string, c kv.FunctionCall, opts ...kv.WriteOption) (kv.FunctionResult, error) {
-	return s.echo(ctx, fmt.Sprintf("command ack=%s on %s", kv.GatherOptions(opts...).Ack, table), c)
+func (s callEchoStore) CallCommand(ctx context.Context, table string, c kv.FunctionCall, o kv.WriteOptions) (kv.FunctionResult, error) {
+	return s.echo(ctx, fmt.Sprintf("command ack=%s on %s", o.Ack, table), c)
 }
 
 func (s callEchoStore) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (kv.FunctionResult, error) {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/internal/model/httpwire"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -29,7 +30,7 @@ import (
 
 // start serves the store and returns the server's address. Only the traffic of a client from
 // newClient is validated against the OpenAPI document.
-func start(tb testing.TB, store httpserver.Store, change ...func(*httpserver.Config)) string {
+func start(tb testing.TB, store gateway.Store, change ...func(*httpserver.Config)) string {
 	tb.Helper()
 	config := httpserver.Config{Store: store}
 	for _, c := range change {

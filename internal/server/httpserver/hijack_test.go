@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
@@ -26,7 +27,7 @@ const keysOfT = "/v1/tables/t/keys/"
 
 // echoStore is a store whose responses depend only on the request, and echo it.
 type echoStore struct {
-	kv.Store
+	resttest.Stub
 
 	// resume lets a read of the key "slow" end.
 	resume chan struct{}
@@ -59,15 +60,25 @@ func (m echoStore) Get(ctx context.Context, table, key string) (kv.Entry, error)
 	return kv.Entry{Key: key, Value: []byte(table + " " + key), Context: key}, ctx.Err()
 }
 
-func (echoStore) Put(_ context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
-	return kv.Written{Acked: len(opts), Contexts: []string{fmt.Sprintf("%s.%x", table, kvs[0].Value)}}, nil
+func (echoStore) Put(_ context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
+	return kv.Written{Acked: numOptions(o), Contexts: []string{fmt.Sprintf("%s.%x", table, kvs[0].Value)}}, nil
 }
 
-func (echoStore) Delete(_ context.Context, table string, _ []string, opts ...kv.WriteOption) (kv.Written, error) {
-	return kv.Written{Acked: len(opts), Contexts: []string{table}}, nil
+func (echoStore) Delete(_ context.Context, table string, _ []string, o kv.WriteOptions) (kv.Written, error) {
+	return kv.Written{Acked: numOptions(o), Contexts: []string{table}}, nil
 }
 
-func (echoStore) CallCommand(_ context.Context, table string, c kv.FunctionCall, _ ...kv.WriteOption) (kv.FunctionResult, error) {
+// numOptions lets an answer show which options have reached the store.
+func numOptions(o kv.WriteOptions) (n int) {
+	for _, isSet := range []bool{o.Context != "", o.Ack != "", o.Exists != nil, o.TTL != nil, o.Base != nil, o.AllowUnresolved} {
+		if isSet {
+			n++
+		}
+	}
+	return n
+}
+
+func (echoStore) CallCommand(_ context.Context, table string, c kv.FunctionCall, _ kv.WriteOptions) (kv.FunctionResult, error) {
 	return kv.FunctionResult{Reply: fmt.Appendf(nil, "%s %v", table, c)}, nil
 }
 

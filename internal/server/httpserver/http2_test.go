@@ -188,7 +188,7 @@ func TestARefusedStreamKeepsNoMemoryForItsBody(t *testing.T) {
 func TestAStalledStreamIsEndedAlone(t *testing.T) {
 	t.Parallel()
 	p := openPage(t, func(c *httpserver.Config) { c.RequestTimeout, c.MaxRequests = 400*time.Millisecond, 1 })
-	_, err := p.Put(t.Context(), "payroll", []kv.KV{{Key: "large", Value: make([]byte, 1<<20)}})
+	_, err := p.Put(t.Context(), "payroll", []kv.KV{{Key: "large", Value: make([]byte, 1<<20)}}, kv.WriteOptions{})
 	require.NoError(t, err)
 	lines := p.watch(t)
 	_, unread := p.send(t, http.MethodGet, "/v1/tables/payroll/keys/large", nil)

@@ -55,7 +55,7 @@ func (s *jobStore) Table(context.Context, string) (kv.TableInfo, error) {
 
 func (s *jobStore) Get(context.Context, string, string) (kv.Entry, error) { return bagEntry(), nil }
 
-func (s *jobStore) Remove(context.Context, string, string, []byte, ...kv.WriteOption) (kv.Removal, error) {
+func (s *jobStore) Remove(context.Context, string, string, []byte, kv.WriteOptions) (kv.Removal, error) {
 	return kv.Removal{Removed: true}, nil
 }
 

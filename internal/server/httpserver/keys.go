@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -167,13 +166,13 @@ func (s *Server) putKey(w *responseWriter, r *http.Request) error {
 		return valueio.PreferNoTable(r.Context(), w.store(), r.PathValue("table"), err)
 	}
 	table, key := r.PathValue("table"), strings.Clone(keyOf(r)) // so that the stored key does not pin the request line
-	return s.putTyped(w, r, key, func(ctx context.Context, mediaType string, opts []kv.WriteOption) (kv.Written, error) {
-		return w.store().Put(ctx, table, []kv.KV{{Key: key, Value: value, Expires: expires, ContentType: mediaType}}, withBase(opts, base)...)
+	return s.putTyped(w, r, key, func(ctx context.Context, mediaType string, o kv.WriteOptions) (kv.Written, error) {
+		return w.store().Put(ctx, table, []kv.KV{{Key: key, Value: value, Expires: expires, ContentType: mediaType}}, withBase(o, base))
 	})
 }
 
 // readValue reads the body of a put: the value and, if there is one, the base before it.
-func readValue(w *responseWriter, r *http.Request, tooLarge error) (value []byte, base kv.WriteOption, err error) {
+func readValue(w *responseWriter, r *http.Request, tooLarge error) (value []byte, base *[]byte, err error) {
 	if r, base, err = takeBase(w, r, kv.MaxValueBytes, tooLarge); err != nil {
 		return nil, nil, err
 	}
@@ -190,8 +189,8 @@ func (s *Server) deleteKey(w *responseWriter, r *http.Request) error {
 		return removeValue(w, r, []byte(value))
 	}
 	table, key := r.PathValue("table"), keyOf(r)
-	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
-		return w.store().Delete(ctx, table, []string{key}, withBase(opts, base)...)
+	return s.writeKey(w, r, key, func(ctx context.Context, o kv.WriteOptions) (kv.Written, error) {
+		return w.store().Delete(ctx, table, []string{key}, withBase(o, base))
 	})
 }
 
@@ -209,8 +208,8 @@ func (s *Server) remove(w *responseWriter, r *http.Request) error {
 
 func removeValue(w *responseWriter, r *http.Request, value []byte) error {
 	var removal kv.Removal
-	written, previous, err := writeAsRequested(r, func(ctx context.Context, opts []kv.WriteOption) (_ kv.Written, err error) {
-		removal, err = w.store().Remove(ctx, r.PathValue("table"), keyOf(r), value, opts...)
+	written, previous, err := writeAsRequested(r, func(ctx context.Context, o kv.WriteOptions) (_ kv.Written, err error) {
+		removal, err = w.store().Remove(ctx, r.PathValue("table"), keyOf(r), value, o)
 		return removal.Written, err
 	})
 	if err != nil {
@@ -220,7 +219,7 @@ func removeValue(w *responseWriter, r *http.Request, value []byte) error {
 	return writeJSON(w, httpwire.RemovalJSON{WrittenJSON: httpwire.NewWrittenJSON([]string{keyOf(r)}, written, previous), Removed: removal.Removed})
 }
 
-type writeFunc func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error)
+type writeFunc func(ctx context.Context, o kv.WriteOptions) (kv.Written, error)
 
 // writeKey is the common part of putKey and deleteKey.
 func (s *Server) writeKey(w *responseWriter, r *http.Request, key string, write writeFunc) error {
@@ -234,19 +233,15 @@ func (s *Server) writeKey(w *responseWriter, r *http.Request, key string, write 
 // writeAsRequested writes one key with the request's options and condition. It also reports whether
 // the response is to include the previous entry.
 func writeAsRequested(r *http.Request, write writeFunc) (written kv.Written, previous bool, err error) {
-	opts, optionsErr := optionsOf(r)
+	o, optionsErr := optionsOf(r)
 	condition, conditionErr := conditionOf(r)
 	previous, previousErr := boolParam(r, "previous")
 	allowsUnresolved, allowErr := boolParam(r, httpwire.ParamAllowUnresolved)
 	if err := cmp.Or(optionsErr, conditionErr, previousErr, allowErr); err != nil {
 		return written, false, err
 	}
-	if allowsUnresolved {
-		opts = append(opts, kv.AllowUnresolved())
-	}
-	written, err = writeIf(r, condition, func(ctx context.Context, more []kv.WriteOption) (kv.Written, error) {
-		return write(ctx, append(slices.Clip(opts), more...))
-	})
+	o.AllowUnresolved = allowsUnresolved
+	written, err = writeIf(r, condition, o, write)
 	return written, previous, err
 }
 
@@ -273,38 +268,31 @@ func setLateHeader(w *responseWriter, written kv.Written) {
 	}
 }
 
-// optionsOf returns the write options in the query.
-func optionsOf(r *http.Request) ([]kv.WriteOption, error) {
-	ack, err := ackOption(r)
-	if err != nil {
-		return nil, err
+// optionsOf returns the write options in the query and the headers, except for the condition. The route has refused
+// those that it does not take.
+func optionsOf(r *http.Request) (o kv.WriteOptions, err error) {
+	if o.Ack, err = ackParam(r); err != nil {
+		return o, err
 	}
-	ttl, err := ttlOption(r)
-	return append(ack, ttl...), err
+	if hasParam(r, "ttl") {
+		ttl, err := ttlParam(r)
+		if err != nil {
+			return o, err
+		}
+		o.TTL = &ttl
+	}
+	o.Internal.Save = saveOf(r)
+	o.Internal.Claim, err = claimOf(r)
+	return o, err
 }
 
-func ackOption(r *http.Request) ([]kv.WriteOption, error) {
+func ackParam(r *http.Request) (kv.AckLevel, error) {
 	name, isGiven := param(r, "ack")
 	level := kv.AckLevel(name)
-	switch {
-	case !isGiven:
-		return nil, nil
-	case !tablerules.IsAckLevel(level):
-		return nil, fmt.Errorf("%w: ack is %s, not %q", rest.ErrBadRequest, tablerules.AckNames, level)
+	if isGiven && !tablerules.IsAckLevel(level) {
+		return "", fmt.Errorf("%w: ack is %s, not %q", rest.ErrBadRequest, tablerules.AckNames, level)
 	}
-	return []kv.WriteOption{kv.WithAck(level)}, nil
-}
-
-// ttlOption returns the write option for the parameter ttl, if it is given.
-func ttlOption(r *http.Request) ([]kv.WriteOption, error) {
-	if !hasParam(r, "ttl") {
-		return nil, nil
-	}
-	ttl, err := ttlParam(r)
-	if err != nil {
-		return nil, err
-	}
-	return []kv.WriteOption{kv.WithTTL(ttl)}, nil
+	return level, nil
 }
 
 // ttlParam parses the parameter ttl. It refuses an empty value, so that an unset shell variable
@@ -336,7 +324,7 @@ func expiresParam(r *http.Request) (time.Time, error) {
 // update holds the arguments that the verbs of kv.Updater share.
 type update struct {
 	table, key string
-	opts       []kv.WriteOption
+	options    kv.WriteOptions
 	previous   bool
 }
 
@@ -346,7 +334,7 @@ func updateOf(r *http.Request) (u update, err error) {
 		return u, fmt.Errorf("%w: name the key in the query, as in ?key=visits", rest.ErrBadRequest)
 	}
 	u = update{table: r.PathValue("table"), key: keyOf(r)}
-	if u.opts, err = optionsOf(r); err != nil {
+	if u.options, err = optionsOf(r); err != nil {
 		return u, err
 	}
 	u.previous, err = boolParam(r, "previous")
@@ -365,7 +353,7 @@ func (s *Server) incr(w *responseWriter, r *http.Request) error {
 			return fmt.Errorf("%w: by is a whole number of 64 bits, not %.40q", rest.ErrBadRequest, query.Get("by"))
 		}
 	}
-	counted, err := w.store().Incr(r.Context(), u.table, u.key, by, u.opts...)
+	counted, err := w.store().Incr(r.Context(), u.table, u.key, by, u.options)
 	if err != nil {
 		return err
 	}
@@ -383,7 +371,7 @@ func (s *Server) expire(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	written, err := w.store().Expire(r.Context(), u.table, u.key, ttl, u.opts...)
+	written, err := w.store().Expire(r.Context(), u.table, u.key, ttl, u.options)
 	if err != nil {
 		return err
 	}
@@ -396,7 +384,7 @@ func (s *Server) persist(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	written, err := w.store().Persist(r.Context(), u.table, u.key, u.opts...)
+	written, err := w.store().Expire(r.Context(), u.table, u.key, kv.Forever, u.options)
 	if err != nil {
 		return err
 	}

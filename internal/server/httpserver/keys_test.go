@@ -356,7 +356,6 @@ func TestABatchKeepsTheExpiryOfItsEntries(t *testing.T) {
 func TestBadUpdatesWriteNothing(t *testing.T) {
 	t.Parallel()
 	store, addr := table(t)
-	plain := start(t, struct{ httpserver.Store }{store}) // no kv.Updater
 	const expiry = "2100-01-01T00:00:00Z"
 	for _, c := range []struct{ addr, method, path, body, code string }{
 		{addr, http.MethodPost, "/incr", "", "bad_request"},
@@ -374,12 +373,6 @@ func TestBadUpdatesWriteNothing(t *testing.T) {
 		{addr, http.MethodPut, "/keys/k?ttl=5&expires=" + expiry, "", "bad_request"},
 		{addr, http.MethodPost, "/entries", `{"entries":[{"key":"k","value":"","ttl_ms":5000}]}`, "bad_request"},
 		{addr, http.MethodPost, "/entries", `{"entries":[{"key":"k","value":"","persistent":true,"expires":"` + expiry + `"}]}`, "bad_request"},
-		{plain, http.MethodPost, "/incr?key=k", "", "no_resource"},
-		{plain, http.MethodPut, "/keys/k?ttl=5", "", "bad_request"},
-		{plain, http.MethodPut, "/keys/k?expires=" + expiry, "", "bad_request"},
-		{plain, http.MethodPost, "/entries", `{"entries":[{"key":"k","siblings":[{"value":"","expires":"` + expiry + `"}]}]}`, "bad_request"},
-		{plain, http.MethodPut, "", `{"order":"home"}`, "bad_option"},
-		{plain, http.MethodPut, "", `{"ttl":"1h"}`, "bad_option"},
 	} {
 		require.Equal(t, c.code, do(t, c.addr, c.method, "/v1/tables/t"+c.path, c.body).code(t), c)
 	}

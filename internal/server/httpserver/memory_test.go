@@ -21,6 +21,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -118,9 +119,9 @@ type measuringStore struct {
 	reserved *atomic.Int64
 }
 
-func (s measuringStore) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+func (s measuringStore) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	s.reserved.Store(reservedOf(s.memory))
-	return s.Store.Put(ctx, table, kvs, opts...)
+	return s.Store.Put(ctx, table, kvs, o)
 }
 
 func TestListsThatCannotFitAreTooLarge(t *testing.T) {
@@ -210,7 +211,7 @@ func (s copyingStore) Get(ctx context.Context, table, key string) (kv.Entry, err
 func TestReadersOfOneValueReserveItOnce(t *testing.T) {
 	t.Parallel()
 	memory, store := fullMemory(), storeWith(t, strings.Repeat("\xff", kv.MaxValueBytes))
-	for _, store := range []httpserver.Store{store, copyingStore{store, memory}} {
+	for _, store := range []gateway.Store{store, copyingStore{store, memory}} {
 		_, addr := serve(t, httpserver.Config{Store: store, Memory: memory})
 		var bodies []io.Closer
 		for range 10 {

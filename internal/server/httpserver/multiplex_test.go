@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/internal/model/requeststats"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/users/access"
@@ -32,7 +33,7 @@ const numParked = 7
 // waitingStore answers a put with its table, key, value and idempotency key as the context. It sets Acked to
 // 1 if the put was multiplexed. A put of a key that starts with "slow" waits for resume or its context.
 type waitingStore struct {
-	kv.Store
+	resttest.Stub
 
 	resume   chan struct{}
 	waiting  chan struct{} // receives an element when a slow put has begun
@@ -42,7 +43,7 @@ type waitingStore struct {
 
 func (*waitingStore) Ready() bool { return true }
 
-func (s *waitingStore) Put(ctx context.Context, table string, kvs []kv.KV, _ ...kv.WriteOption) (kv.Written, error) {
+func (s *waitingStore) Put(ctx context.Context, table string, kvs []kv.KV, _ kv.WriteOptions) (kv.Written, error) {
 	s.numPuts.Add(1)
 	key := kvs[0].Key
 	switch {

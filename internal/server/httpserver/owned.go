@@ -6,24 +6,24 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
-// handleOwnable calls the handler of a put or delete, with the claim of the header Kvnode-Owner.
-func handleOwnable(handle handler) handler {
-	return func(w *responseWriter, r *http.Request) error {
-		if lines := r.Header[httpwire.HeaderOwner]; lines != nil {
-			claim, ok := owned.ParseClaim(lines[0])
-			if !ok || len(lines) > 1 || hasParam(r, "value") {
-				return fmt.Errorf("%w: %s is the name of one read replica, in a plain put or delete: see /v1/openapi.yaml", rest.ErrBadRequest, httpwire.HeaderOwner)
-			}
-			return handle(w, r.WithContext(owned.WithClaim(r.Context(), claim)))
-		}
-		return handle(w, r)
+// claimOf returns the claim in the header Kvnode-Owner of a put or delete, or nil.
+func claimOf(r *http.Request) (*caller.Claim, error) {
+	lines := r.Header[httpwire.HeaderOwner]
+	if lines == nil {
+		return nil, nil
 	}
+	claim, ok := owned.ParseClaim(lines[0])
+	if !ok || len(lines) > 1 || hasParam(r, "value") {
+		return nil, fmt.Errorf("%w: %s is the name of one read replica, in a plain put or delete: see /v1/openapi.yaml", rest.ErrBadRequest, httpwire.HeaderOwner)
+	}
+	return &claim, nil
 }
 
 // refuseNotOwner inspects the response of a peer to which a node that is not ready has forwarded a

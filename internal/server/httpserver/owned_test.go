@@ -6,17 +6,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/kv"
 )
 
 // refusingDeletes is a store whose deletes fail.
 type refusingDeletes struct {
-	kv.Store
+	gateway.Store
 
 	err error
 }
 
-func (s refusingDeletes) Delete(context.Context, string, []string, ...kv.WriteOption) (kv.Written, error) {
+func (s refusingDeletes) Delete(context.Context, string, []string, kv.WriteOptions) (kv.Written, error) {
 	return kv.Written{}, s.err
 }
 

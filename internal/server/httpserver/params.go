@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/base/format/units"
 	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
@@ -254,19 +253,15 @@ func accepts(r *http.Request, mediaType string) bool {
 	return strings.Contains(strings.Join(r.Header["Accept"], ","), mediaType)
 }
 
-// readParams returns the query parameters of a read: the given ones, plus those of the call options
-// if the store honors them.
-func (s *Server) readParams(params ...string) []string {
-	if !s.gateway.HonorsCallOptions() {
-		return params
-	}
+// readParams returns the query parameters of a read: the given ones, plus those of the call options.
+func readParams(params ...string) []string {
 	return append(params, httpwire.ParamRead, httpwire.ParamAtLeast)
 }
 
 // needsCallOptions reports whether a request has call options, or its response may have a version
 // to report. Other requests skip the allocations of applyCallOptions.
 func (s *Server) needsCallOptions(r *http.Request) bool {
-	return r.Header[httpwire.HeaderIdempotencyKey] != nil || s.gateway.HonorsCallOptions() && (s.gateway.HasStrongTables() || hasParam(r, httpwire.ParamRead) || hasParam(r, httpwire.ParamAtLeast))
+	return r.Header[httpwire.HeaderIdempotencyKey] != nil || s.gateway.HasStrongTables() || hasParam(r, httpwire.ParamRead) || hasParam(r, httpwire.ParamAtLeast)
 }
 
 // applyCallOptions puts the request's call options into its context.
@@ -291,9 +286,5 @@ func applyCallOptions(w *responseWriter, r *http.Request) (*http.Request, error)
 			w.Header().Set(httpwire.HeaderStaleness, strconv.FormatInt(b.Staleness.Milliseconds(), 10))
 		}
 	}
-	ctx := w.store().WithCallOptions(r.Context(), options)
-	if kind := saveOf(r); kind != caller.NoSave {
-		ctx = caller.WithSave(ctx, kind)
-	}
-	return r.WithContext(ctx), err
+	return r.WithContext(w.store().WithCallOptions(r.Context(), options)), err
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/internal/dev/test/drawing"
 	"github.com/kvnode/kvnode/internal/model/httpwire"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -34,12 +35,12 @@ func tableWithDrawing(t *testing.T) (_ *resttest.Store, addr string, doc []byte)
 	t.Helper()
 	store, addr := table(t)
 	doc = drawing.New(5000, 1)
-	_, err := store.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: doc}})
+	_, err := store.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: doc}}, kv.WriteOptions{})
 	require.NoError(t, err)
 	return store, addr, doc
 }
 
-func requireStored(t *testing.T, store httpserver.Store, want []byte) {
+func requireStored(t *testing.T, store gateway.Store, want []byte) {
 	t.Helper()
 	e, err := store.Get(t.Context(), "t", "k")
 	require.NoError(t, err)
@@ -82,7 +83,7 @@ func TestLimitOnBodiesCountsTheResultOfAPatch(t *testing.T) {
 func TestPatchTellsNothingOfAKeyThatTheUserMayNotRead(t *testing.T) {
 	t.Parallel()
 	g, doc := newGuarded(t, "write: ['t:own/']"), drawing.New(5000, 1)
-	_, err := g.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: doc}})
+	_, err := g.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: doc}}, kv.WriteOptions{})
 	require.NoError(t, err)
 	addr := start(t, g, g.users)
 	guess := func(value []byte) string {

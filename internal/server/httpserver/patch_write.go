@@ -20,7 +20,7 @@ import (
 var errPatchWithBase = fmt.Errorf("%w: a put with %s cannot be a patch: send the whole value", rest.ErrBadRequest, httpwire.HeaderBaseLength)
 
 // readPatch is readValue for a body that is a patch.
-func readPatch(w *responseWriter, r *http.Request, tooLarge error) (value []byte, base kv.WriteOption, err error) {
+func readPatch(w *responseWriter, r *http.Request, tooLarge error) (value []byte, base *[]byte, err error) {
 	if r.Header[httpwire.HeaderBaseLength] != nil {
 		return nil, nil, errPatchWithBase
 	}

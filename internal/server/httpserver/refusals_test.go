@@ -125,7 +125,7 @@ func (s leaderless) GetMany(ctx context.Context, _ string, _ []string) ([]kv.Ent
 	return nil, s.wait(ctx)
 }
 
-func (s leaderless) Put(ctx context.Context, _ string, _ []kv.KV, _ ...kv.WriteOption) (kv.Written, error) {
+func (s leaderless) Put(ctx context.Context, _ string, _ []kv.KV, _ kv.WriteOptions) (kv.Written, error) {
 	return kv.Written{}, s.wait(ctx)
 }
 

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/base/format/strictjson"
 	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/server/gateway"
@@ -63,21 +64,25 @@ func (s *replicaServer) queues(r *http.Request) (bool, error) {
 	if err != nil || hasParam(r, "value") {
 		return false, err
 	}
-	ack, err := ackOption(r)
-	if err != nil {
+	if o.Ack, err = ackParam(r); err != nil {
 		return false, err
 	}
-	o.Ack = kv.GatherOptions(ack...).Ack
+	o.Internal.Save = saveOf(r)
 	return s.device.Queues(r.Context(), r.PathValue("table"), o)
 }
 
 // conditionOptions returns the context or condition of a request as options.
 func conditionOptions(r *http.Request) (kv.WriteOptions, error) {
 	c, err := conditionOf(r)
-	if c.isMatch {
-		c.context = strings.Join(c.tags, " ")
+	return c.applyTo(kv.WriteOptions{}), err
+}
+
+// explainOffline returns the error of a request to a table that has waited for the device's core.
+func (s *replicaServer) explainOffline(r *http.Request, table string, err error) error {
+	if saveOf(r) == caller.NoSave {
+		return err
 	}
-	return kv.WriteOptions{Context: c.context, Unchanged: c.isMatch, Exists: c.exists}, err
+	return s.device.ExplainSave(table, err)
 }
 
 // describing returns the handler that describes a table. It prefers the core's description, but needs
@@ -123,7 +128,7 @@ func (s *replicaServer) afterPending(verb gateway.Verb, forward handler) handler
 			err = s.awaitKeysOfBody(w, r, table)
 		}
 		if err != nil {
-			return w.pendingError(err)
+			return w.pendingError(s.explainOffline(r, table, err))
 		}
 		return forward(w, r)
 	}

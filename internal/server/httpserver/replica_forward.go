@@ -103,6 +103,7 @@ func (f *forwardedRequest) RoundTrip(r *http.Request) (*http.Response, error) {
 	var err error
 	if d := f.replica.device; d != nil {
 		f.core, err = d.AwaitCore(ctx, f.table)
+		err = f.replica.explainOffline(r, f.table, err)
 	} else {
 		f.core, err = f.replica.follower.AwaitCore(ctx)
 	}

@@ -4,7 +4,6 @@ package httpserver
 // keep running.
 
 import (
-	"context"
 	"errors"
 	"net/http"
 
@@ -17,17 +16,6 @@ var (
 	errRestarting = reword.As("not ready: the node is restarting; try again, here or at another node", kv.ErrNotReady)
 	errDraining   = reword.As("not ready: the node is about to stop; use another node", kv.ErrNotReady)
 )
-
-// nodeStore is the Store of a node.
-type nodeStore interface {
-	// ServesWhileNotReady reports whether a table works although the node is not ready.
-	ServesWhileNotReady(ctx context.Context, table string) bool
-	// SeemsToLack reports whether the node is ready and knows no table of that name, of any kind. It never
-	// waits, and takes constant time.
-	SeemsToLack(table string) bool
-	// IsLocalTable reports whether the node knows a local table of that name. It never waits.
-	IsLocalTable(table string) bool
-}
 
 // servesWhileNotReady reports whether a request need not wait for the node to become ready.
 func (s *Server) servesWhileNotReady(r *http.Request, rt route) bool {

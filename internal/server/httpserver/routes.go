@@ -101,17 +101,14 @@ func (s *Server) metricsRight(*http.Request) (access.Right, bool) {
 }
 
 // on adds the route for one of the store's verbs. pattern has the form "METHOD /path". The gateway
-// decides which right the verb requires and whether the store supports it.
+// decides which right the verb requires.
 func (s *Server) on(pattern string, verb gateway.Verb, rt route) {
 	rt.verb = verb
 	if verb == gateway.Put || verb == gateway.Delete {
-		rt.ownable, rt.retriable, rt.handle = true, true, handleOwnable(rt.handle)
+		rt.ownable, rt.retriable = true, true
 	}
 	if s.replica == nil && takesBodyForTable(verb) {
 		rt.handle = s.checkingBeforeBody(rt.handle)
-	}
-	if !s.gateway.Supports(verb) {
-		rt.handle = refusing(gateway.ErrNotImplemented)
 	}
 	if s.config.Feed != nil {
 		rt.handle = s.checkingReplicas(verb, rt.handle)
@@ -179,7 +176,7 @@ func (s *Server) register() {
 
 func (s *Server) registerKey(path string, query ...string) {
 	write := append([]string{"ack", "previous", httpwire.ParamAllowUnresolved}, query...)
-	s.on("GET "+path, gateway.Get, route{handle: s.getKey, query: append(s.readParams("siblings", httpwire.ParamSibling), query...)})
+	s.on("GET "+path, gateway.Get, route{handle: s.getKey, query: append(readParams("siblings", httpwire.ParamSibling), query...)})
 	s.on("PUT "+path, gateway.Put, route{handle: s.putKey, query: append([]string{"ttl", "expires", httpwire.ParamContentType, httpwire.ParamPatch}, write...), conditional: true, takesBase: true})
 	s.on("DELETE "+path, gateway.Delete, route{handle: s.deleteKey, query: append([]string{"value"}, write...), conditional: true, takesBase: true})
 }
@@ -187,13 +184,13 @@ func (s *Server) registerKey(path string, query ...string) {
 // registerEntries adds the other verbs on data. Those on a single key take it in the query, because
 // everything after "/keys/" in a path is the key.
 func (s *Server) registerEntries() {
-	s.on("GET /v1/tables/{table}/entries", gateway.Match, route{handle: s.match, selects: selectedBy, query: queryParams(s.readParams("reverse", "keys_only", "after", paramPreview)...), stream: true})
-	s.on("GET /v1/tables/{table}/scan", gateway.Scan, route{handle: s.scan, selects: selectedBy, query: queryParams(s.readParams("reverse", "keys_only", "after", paramPreview)...), stream: true})
-	s.on("GET /v1/tables/{table}/count", gateway.Count, route{handle: s.count, selects: selectedBy, query: queryParams(s.readParams()...), stream: true})
-	s.on("GET /v1/tables/{table}/tree", gateway.Scan, route{handle: s.tree, selects: selectedBy, query: s.readParams("prefix", "from", "limit", paramPreview), stream: true})
+	s.on("GET /v1/tables/{table}/entries", gateway.Match, route{handle: s.match, selects: selectedBy, query: queryParams(readParams("reverse", "keys_only", "after", paramPreview)...), stream: true})
+	s.on("GET /v1/tables/{table}/scan", gateway.Scan, route{handle: s.scan, selects: selectedBy, query: queryParams(readParams("reverse", "keys_only", "after", paramPreview)...), stream: true})
+	s.on("GET /v1/tables/{table}/count", gateway.Count, route{handle: s.count, selects: selectedBy, query: queryParams(readParams()...), stream: true})
+	s.on("GET /v1/tables/{table}/tree", gateway.Scan, route{handle: s.tree, selects: selectedBy, query: readParams("prefix", "from", "limit", paramPreview), stream: true})
 	s.on("GET /v1/tables/{table}/explain", gateway.Explain, route{handle: s.explain, query: []string{"key"}})
-	s.on("POST /v1/tables/{table}/entries/get", gateway.GetMany, route{handle: s.getEntries, query: s.readParams("siblings"), readOnly: true})
-	s.on("GET /v1/tables/{table}/watch", gateway.Watch, route{handle: s.watch, selects: selectedBy, query: s.readParams("key", "json_key", "value", "since"), stream: true})
+	s.on("POST /v1/tables/{table}/entries/get", gateway.GetMany, route{handle: s.getEntries, query: readParams("siblings"), readOnly: true})
+	s.on("GET /v1/tables/{table}/watch", gateway.Watch, route{handle: s.watch, selects: selectedBy, query: readParams("key", "json_key", "value", "since"), stream: true})
 	s.on("POST /v1/tables/{table}/entries", gateway.Put, route{handle: s.putEntries, query: []string{"ack", "previous", "ttl"}})
 	s.on("POST /v1/tables/{table}/entries/delete", gateway.Delete, route{handle: s.deleteEntries, query: []string{"ack", "previous"}})
 	s.on("POST /v1/tables/{table}/entries/erase", gateway.Erase, route{handle: s.eraseEntries, query: []string{"ack", "previous"}})
@@ -208,7 +205,7 @@ func (s *Server) registerEntries() {
 
 func (s *Server) registerFunctions() {
 	s.on("POST "+commandPattern, gateway.CallCommand, route{handle: s.callCommand, query: []string{"ack"}})
-	s.on("POST "+queryPattern, gateway.CallQuery, route{handle: s.callQuery, query: s.readParams(), readOnly: true})
+	s.on("POST "+queryPattern, gateway.CallQuery, route{handle: s.callQuery, query: readParams(), readOnly: true})
 }
 
 // registerTransactions adds routes whose bodies name the tables.
@@ -226,7 +223,7 @@ func (s *Server) registerTables() {
 	s.on("PUT /v1/tables/{table}", gateway.CreateTable, route{handle: s.putTable})
 	s.on("PATCH /v1/tables/{table}", gateway.AlterTable, route{handle: s.alterTable})
 	s.on("DELETE /v1/tables/{table}", gateway.DropTable, route{handle: s.dropTable})
-	s.on("GET /v1/backup", gateway.Backup, route{handle: s.backup, query: s.readParams("tables", "wait_seconds"), stream: true})
+	s.on("GET /v1/backup", gateway.Backup, route{handle: s.backup, query: readParams("tables", "wait_seconds"), stream: true})
 	s.on("POST /v1/backup/increment", gateway.Backup, route{handle: s.backupIncrement, readOnly: true, stream: true})
 	s.on("POST /v1/restore", gateway.Restore, route{handle: s.restore, query: []string{"tables", "mode", "storage", "old_members"}, large: true})
 }

@@ -8,12 +8,14 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/internal/server/gateway"
 )
 
 // The table of rights in docs/generated/rights.md is made from the document, so no route may be missing there.
 func TestTheDocumentHasExactlyTheRoutesAndSaysWhichTakeALogin(t *testing.T) {
 	t.Parallel()
-	s, err := NewServer(Config{Store: struct{ Store }{}, Metrics: http.NotFoundHandler()})
+	s, err := NewServer(Config{Store: struct{ gateway.Store }{}, Metrics: http.NotFoundHandler()})
 	require.NoError(t, err)
 	doc, err := openapi3.NewLoader().LoadFromData([]byte(OpenAPI()))
 	require.NoError(t, err)

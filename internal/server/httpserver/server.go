@@ -18,7 +18,6 @@ import (
 
 	"github.com/kvnode/kvnode/internal/base/certs"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/base/turns"
 	"github.com/kvnode/kvnode/internal/model/requeststats"
 	"github.com/kvnode/kvnode/internal/model/valueio"
@@ -26,17 +25,13 @@ import (
 	"github.com/kvnode/kvnode/internal/sync/device/parts"
 	"github.com/kvnode/kvnode/internal/sync/feed/poll"
 	"github.com/kvnode/kvnode/internal/users/access"
-	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
-
-// Store is the interface that the server needs from a node.
-type Store = kv.Store
 
 // Config configures a Server. Zero fields mean the defaults.
 type Config struct {
 	// Store serves the requests. Required.
-	Store Store
+	Store gateway.Store
 	// Metrics serves GET /metrics. Default: the route does not exist.
 	Metrics http.Handler
 	// Requests counts the requests. Only package kvnode can set it. Default: they are not counted.
@@ -174,8 +169,6 @@ func (c Config) withDefaults() Config {
 // Server serves the HTTP API of one node. It is safe for concurrent use. Use it as an http.Handler
 // in another server, or run it on its own with Serve and Close.
 type Server struct {
-	serverMethods
-
 	config      Config
 	gateway     *gateway.Gateway
 	admission   *gateway.Admission
@@ -197,7 +190,7 @@ type Server struct {
 	// replica is nil unless the store is that of a read replica.
 	replica *replicaServer
 	// node is nil unless the store is a node, which may restart in place while the server runs.
-	node nodeStore
+	node gateway.Node
 	// journalReads has an element for each request that holds values from the conflict journal.
 	journalReads, endUserJournalReads chan struct{}
 	journalTurns                      turns.ByName
@@ -211,14 +204,6 @@ type Server struct {
 	closing   chan struct{}
 	closeOnce sync.Once
 }
-
-// privateServer has the methods that only this module calls; see package private.
-type (
-	privateServer struct{ Owner *Server }
-	serverMethods = private.Methods[privateServer]
-)
-
-var _ = Server{}.serverMethods // only other packages use it, through private.Of
 
 var _ http.Handler = (*Server)(nil)
 
@@ -235,7 +220,7 @@ func NewServer(config Config) (*Server, error) {
 		uploads: newUploads(config.Memory, config.Erasures),
 	}
 	s.gateway = gateway.New(gateway.Config{
-		Spaces: private.Of(config.Users).Spaces(),
+		Spaces: config.Users.Spaces(),
 		Store:  config.Store, Builtins: config.Builtins, Feed: config.Feed, ReplayModule: config.ReplayModule, Memory: config.Memory, Logger: config.Logger,
 		Limits: gateway.Limits{
 			MaxRequests: config.MaxRequests, MaxStreams: config.MaxStreams,
@@ -243,7 +228,7 @@ func NewServer(config Config) (*Server, error) {
 		},
 	})
 	s.admission, s.replica = s.gateway.Admission(), newReplicaServer(s)
-	s.node, _ = config.Store.(nodeStore)
+	s.node, _ = config.Store.(gateway.Node)
 	s.register()
 	s.connections.users, s.connections.began = config.Users, time.Now()
 	s.hijacked.open = map[*hijackHandler]chan struct{}{}
@@ -272,7 +257,7 @@ func (s *Server) Serve(listener net.Listener) error {
 		listener = newMeteredListener(listener, s.config)
 	}
 	if s.config.TLS != nil {
-		secured := private.Of(s.config.TLS).ServerAskingIf(func() bool { return s.config.RequireClientCert || private.Of(s.config.Users).HasCertificateUsers() })
+		secured := s.config.TLS.ServerAskingIf(func() bool { return s.config.RequireClientCert || s.config.Users.HasCertificateUsers() })
 		listener = tls.NewListener(listener, withHTTP2(secured))
 	}
 	if err := s.http.Serve(listener); !errors.Is(err, http.ErrServerClosed) {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/server/gateway"
@@ -188,21 +187,21 @@ func (s *Server) checkRight(w *responseWriter, r *http.Request, rt *route, right
 	if !w.user.IsEndUser() {
 		return right, w.user.Check(right)
 	}
-	if !private.Of(w.user).MayNeedSpaces(right) {
-		err := private.Of(w.user).Authorize(r.Context(), right)
+	if !w.user.MayNeedSpaces(right) {
+		err := w.user.Authorize(r.Context(), right)
 		if errors.Is(err, access.ErrForbidden) && spaces.PrefixOf(keyOf(r)) != "" { // a device would block its attachment
-			err = cmp.Or(private.Of(s.config.Users).Spaces().ConfirmSettings(), err)
+			err = cmp.Or(s.config.Users.Spaces().ConfirmSettings(), err)
 		}
 		return right, err
 	}
 	if key := keyOf(r); key != "" && rt.selects == nil {
 		right = rt.verb.RightForKeys(r.PathValue("table"), key) // a removal must also end the transfer of an attachment
 	}
-	if s.replica != nil && private.Of(w.user).MayNeedSpaces(right) {
+	if s.replica != nil && w.user.MayNeedSpaces(right) {
 		rt.handle = s.replica.forSpaces(r, *rt)
 		return anyLogin(), nil
 	}
-	err := private.Of(w.user).Authorize(r.Context(), right)
+	err := w.user.Authorize(r.Context(), right)
 	if errors.Is(err, access.ErrForbidden) && rt.verb == gateway.Delete && s.gateway.IsContentTable(r.PathValue("table")) {
 		// The owner of a space may also delete the files of other members.
 		if asOwner := gateway.Erase.RightForKeys(r.PathValue("table"), keyOf(r)); w.user.Check(asOwner) == nil {

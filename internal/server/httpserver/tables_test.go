@@ -32,7 +32,7 @@ func TestABackupOverHTTPIsRestoredOverHTTP(t *testing.T) {
 	module := []byte("\x00asm\x01\xff")
 	_, err := store.InstallPlugin(t.Context(), "t", module, kv.Limits{})
 	require.NoError(t, err)
-	_, err = store.Put(t.Context(), "t", []kv.KV{{Key: "\xff/..", Value: []byte{0, 0xfe}}, {Key: "both", Siblings: []kv.Version{{Value: []byte("1")}, {Value: []byte("2")}}}})
+	_, err = store.Put(t.Context(), "t", []kv.KV{{Key: "\xff/..", Value: []byte{0, 0xfe}}, {Key: "both", Siblings: []kv.Version{{Value: []byte("1")}, {Value: []byte("2")}}}}, kv.WriteOptions{})
 	require.NoError(t, err)
 	client := newClient(t, addr)
 	var file bytes.Buffer
@@ -92,7 +92,7 @@ func TestAnInterruptedBackupDoesNotLookComplete(t *testing.T) {
 func TestANodeThatIsNotReadyForwardsBackupsAndRestores(t *testing.T) {
 	t.Parallel()
 	ready, addr := table(t)
-	_, err := ready.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: []byte("v")}})
+	_, err := ready.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: []byte("v")}}, kv.WriteOptions{})
 	require.NoError(t, err)
 	starting := resttest.New(t)
 	starting.SetReady(false, addr)
@@ -189,7 +189,7 @@ func TestAServerThatClosesDoesNotWaitForSlowClients(t *testing.T) {
 	for i := range 6 { // more than the buffers of a connection hold, and nothing that can be compressed
 		value := make([]byte, kv.MaxValueBytes)
 		_, _ = noise.Read(value)
-		_, err := store.Put(t.Context(), "t", []kv.KV{{Key: strconv.Itoa(i), Value: value}})
+		_, err := store.Put(t.Context(), "t", []kv.KV{{Key: strconv.Itoa(i), Value: value}}, kv.WriteOptions{})
 		require.NoError(t, err)
 	}
 	for name, ask := range map[string]func(*rest.Client, *blockedWriter) error{

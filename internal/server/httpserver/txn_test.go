@@ -13,13 +13,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/dev/resttest"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/kv"
 )
 
 // countingTransactor is a store that accepts and counts transactions.
 type countingTransactor struct {
-	kv.Store
+	resttest.Stub
 
 	open, committed *atomic.Int32
 }
@@ -74,7 +75,7 @@ func TestSessionsAreBoundedInTimeAndBytesAndCommitOnce(t *testing.T) {
 }
 
 // lateTransactor is a store that starts a session only after its timeout.
-type lateTransactor struct{ kv.Store }
+type lateTransactor struct{ resttest.Stub }
 
 func (lateTransactor) Converse(ctx context.Context, run func(kv.TxnPart) error) (uint64, error) {
 	<-ctx.Done()

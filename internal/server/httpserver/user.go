@@ -3,7 +3,6 @@ package httpserver
 import (
 	"net/http"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -43,11 +42,11 @@ func (s *Server) getUser(w *responseWriter, r *http.Request) error {
 
 // IdentityOf describes a login.
 func IdentityOf(user access.Session) rest.Identity {
-	id := rest.Identity{Name: user.Name(), IsEndUser: user.IsEndUser(), Expires: user.Expires(), Grants: []rest.Grant{}, Truncated: private.Of(user).TruncatedGrants()}
+	id := rest.Identity{Name: user.Name(), IsEndUser: user.IsEndUser(), Expires: user.Expires(), Grants: []rest.Grant{}, Truncated: user.TruncatedGrants()}
 	for _, grant := range user.Grants() {
 		id.Grants = append(id.Grants, rest.Grant{Role: grant.Role.String(), Table: grant.Table, Prefix: grant.Prefix})
 	}
-	for _, s := range private.Of(user).AllSpaces() {
+	for _, s := range user.AllSpaces() {
 		tables := rest.SpaceTables{Issuer: s.Issuer, Shared: append([]string{}, s.Shared...), Authored: append([]string{}, s.Authored...)}
 		if !user.IsEndUser() {
 			tables.Table = s.Table

@@ -35,7 +35,7 @@ func TestAWatchSeesEveryWriteThatBeginsAfterIt(t *testing.T) {
 	require.Equal(t, "1", string(change.Entry.Value))
 	require.Equal(t, "t", change.Table)
 	require.False(t, change.Deleted)
-	_, err = store.Delete(t.Context(), "t", []string{"a\xff"})
+	_, err = store.Delete(t.Context(), "t", []string{"a\xff"}, kv.WriteOptions{})
 	require.NoError(t, err)
 	change, err, ok = next()
 	require.True(t, ok)
@@ -47,7 +47,7 @@ func TestAWatchSeesEveryWriteThatBeginsAfterIt(t *testing.T) {
 
 func put(t *testing.T, store *resttest.Store, key, value string) {
 	t.Helper()
-	_, err := store.Put(t.Context(), "t", []kv.KV{{Key: key, Value: []byte(value)}})
+	_, err := store.Put(t.Context(), "t", []kv.KV{{Key: key, Value: []byte(value)}}, kv.WriteOptions{})
 	require.NoError(t, err)
 }
 

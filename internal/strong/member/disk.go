@@ -114,7 +114,7 @@ const (
 	// graceBytes lets sessions expire and elections complete on a disk that other programs have
 	// filled.
 	graceBytes = 256 << 10
-	// urgentBytes is what the requests of package diskreserve may take on such a disk. Each is written several
+	// urgentBytes is what the transactions with Tx.AllowReserve may take on such a disk. Each is written several
 	// times: to the Raft log, the table and the change log.
 	urgentBytes = graceBytes / 8
 )

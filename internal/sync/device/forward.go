@@ -5,6 +5,7 @@ package device
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -38,15 +39,30 @@ func (d *Device) AwaitCore(ctx context.Context, table string) (follower.Core, er
 	switch s := d.follower.Snapshot(); {
 	case err == nil, s.IsClosed():
 		return core, err
-	case isSave(ctx) && refusesSaves(s, table):
-		return core, kinds.RefuseSave(table)
 	case s.Refusal() != nil:
-		return core, reword.As("the device reaches no node, and this request needs the cluster, so nothing was sent: "+s.Refusal().Error(), kv.ErrNotReady)
-	case isSave(ctx):
-		return core, reword.As("the device is offline, so nothing was sent: it saves without the cluster only an entry that was read here", kv.ErrNotReady)
+		return core, offlineError{reword.As("the device reaches no node, and this request needs the cluster, so nothing was sent: "+s.Refusal().Error(), kv.ErrNotReady)}
 	default:
-		return core, reword.As("the device is offline, and this request needs the cluster, so nothing was sent: "+adviceFor(s, table), kv.ErrNotReady)
+		return core, offlineError{reword.As("the device is offline, and this request needs the cluster, so nothing was sent: "+adviceFor(s, table), kv.ErrNotReady)}
 	}
+}
+
+// offlineError marks the error of a request that has found no core.
+type offlineError struct{ error }
+
+func (e offlineError) Unwrap() error { return e.error }
+
+// ExplainSave corrects the error of a save that had to be forwarded, if the device has found no core for it.
+func (d *Device) ExplainSave(table string, err error) error {
+	if _, isOffline := errors.AsType[offlineError](err); !isOffline {
+		return err
+	}
+	switch s := d.follower.Snapshot(); {
+	case refusesSaves(s, table):
+		return kinds.RefuseSave(table)
+	case s.Refusal() != nil:
+		return err
+	}
+	return reword.As("the device is offline, so nothing was sent: it saves without the cluster only an entry that was read here", kv.ErrNotReady)
 }
 
 // refusesSaves reports whether a table, as last announced, is of a kind that has no saves.

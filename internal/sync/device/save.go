@@ -22,8 +22,6 @@ import (
 
 var errLargeSave = reword.As("value too large: a pending write has at most 1 MiB: read the key at a node, and save that entry", kv.ErrValueTooLarge)
 
-func isSave(ctx context.Context) bool { return caller.SaveOf(ctx) != caller.NoSave }
-
 // save is Put for a save.
 func (d *Device) save(ctx context.Context, b batch) (kv.Written, error) {
 	b.call = kv.CallOptionsOf(ctx)
@@ -36,7 +34,7 @@ func (d *Device) save(ctx context.Context, b batch) (kv.Written, error) {
 	}
 	var written kv.Written
 	err := d.do(ctx, func(s *step) (err error) {
-		written, err = s.save(b, caller.SaveOf(ctx) == caller.FirstSave, cmp.Or(unavailable, d.cfg.Queue.CheckRoom()))
+		written, err = s.save(b, b.options.Internal.Save == caller.FirstSave, cmp.Or(unavailable, d.cfg.Queue.CheckRoom()))
 		return err
 	})
 	if err != nil {

@@ -22,7 +22,7 @@ var errTableChanged = reword.As("device not ready: the table has just been repla
 // Queues reports whether a put or delete with these options becomes a pending write. Otherwise it must
 // be forwarded. It waits for the table's first copy, as a read does, except for a save.
 func (d *Device) Queues(ctx context.Context, table string, o kv.WriteOptions) (bool, error) {
-	if isSave(ctx) {
+	if o.Internal.IsSave() {
 		return push.IsDeviceContext(o.Context), nil
 	}
 	hasCondition := o.Unchanged || o.Exists != nil
@@ -49,7 +49,7 @@ func (d *Device) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteO
 			return kv.Written{}, err
 		}
 	}
-	if isSave(ctx) {
+	if o.Internal.IsSave() {
 		return d.save(ctx, batch{table: table, items: kvs, options: o})
 	}
 	return d.write(ctx, batch{table: table, items: kvs, options: o})

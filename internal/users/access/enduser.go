@@ -15,7 +15,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/users/issuer"
 	"github.com/kvnode/kvnode/internal/users/spaces"
 	"github.com/kvnode/kvnode/kv"
@@ -111,7 +110,7 @@ func (s *userSet) providerOf(t *issuer.Token) (*provider, error) {
 			if err = t.CheckAudience(p.Audience, p.AudienceClaim); err != nil {
 				continue
 			}
-			if t.IsBound() && private.Of(p.Issuer).RefusesBoundTokens() {
+			if t.IsBound() && p.Issuer.RefusesBoundTokens() {
 				return nil, errBoundToken
 			}
 			return p, nil
@@ -182,8 +181,8 @@ func (u *endUser) derive(users *userSet) *derivedRights {
 }
 
 // Claims returns the claims of an end user's token as a JSON object, or nil for other users.
-func (w privateSession) Claims() []byte {
-	if u := w.Owner.endUser; u != nil {
+func (s Session) Claims() []byte {
+	if u := s.endUser; u != nil {
 		return issuer.Payload(u.token)
 	}
 	return nil

@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/base/private"
 	"github.com/kvnode/kvnode/internal/dev/test/issuertest"
 	"github.com/kvnode/kvnode/internal/users/access"
 )
@@ -107,13 +106,13 @@ func TestTooManyTeamsTakeNoOtherRightsAway(t *testing.T) {
 	for _, team := range teams[:64] {
 		require.NoError(t, user.Check(writing(fmt.Sprintf("team/%d/x", team))))
 	}
-	require.Len(t, private.Of(user).TruncatedGrants(), 3)
+	require.Len(t, user.TruncatedGrants(), 3)
 	require.ErrorContains(t, user.Check(writing("team/64/x")), "get a token with fewer")
 
 	user, err = app.login(t, "anna", map[string]any{"teams": teams[1:65]})
 	require.NoError(t, err)
 	require.NoError(t, user.Check(writing("team/64/x")))
-	require.Empty(t, private.Of(user).TruncatedGrants())
+	require.Empty(t, user.TruncatedGrants())
 }
 
 func TestEndUsersHaveOnlyTheRightsThatAreOpenedToThem(t *testing.T) {

@@ -22,8 +22,6 @@ var errWrong = fmt.Errorf("%w: wrong name, password or token", ErrUnauthenticate
 // Guard holds the users of a node. It is safe for concurrent use and starts no goroutines. A nil
 // *Guard stands for a node without users, where everyone may do everything.
 type Guard struct {
-	guardMethods
-
 	path      string
 	options   Options
 	users     atomic.Pointer[userSet]
@@ -104,8 +102,8 @@ func (g *Guard) Reload() error {
 func (g *Guard) HasIssuers() bool { return g != nil && len(g.users.Load().providers) > 0 }
 
 // HasCertificateUsers reports whether some user can log in with a client certificate.
-func (w privateGuard) HasCertificateUsers() bool {
-	return w.Owner != nil && w.Owner.users.Load().hasCertificateUsers
+func (g *Guard) HasCertificateUsers() bool {
+	return g != nil && g.users.Load().hasCertificateUsers
 }
 
 func (g *Guard) recheckAll() {

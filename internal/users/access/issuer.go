@@ -16,8 +16,6 @@ import (
 // Issuer is an identity provider in a File. Whoever has a valid token from it is an end user, whose name
 // is that of the issuer, a colon, and the token's subject.
 type Issuer struct {
-	issuerMethods `yaml:"-"`
-
 	Name string `yaml:"name"`
 	// Issuer must equal a token's claim "iss", and Audience must be in its claim "aud".
 	Issuer   string `yaml:"issuer"`

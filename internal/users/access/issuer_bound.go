@@ -16,8 +16,7 @@ const (
 )
 
 // RefusesBoundTokens reports whether the entry has RefuseBoundTokens, or the comment of SetBoundTokensDirective.
-func (w privateIssuer) RefusesBoundTokens() bool {
-	i := w.Owner
+func (i *Issuer) RefusesBoundTokens() bool {
 	for _, comments := range i.comments {
 		if slices.ContainsFunc(comments, func(c *yaml.Comment) bool { return slices.ContainsFunc(c.Texts, isDirective) }) {
 			return true
@@ -28,8 +27,7 @@ func (w privateIssuer) RefusesBoundTokens() bool {
 
 // SetBoundTokensDirective adds or removes the comment "# kvnode:refuse_bound_tokens". It has the effect of
 // RefuseBoundTokens, but nodes of release 0.2.0 ignore it instead of refusing the file.
-func (w privateIssuer) SetBoundTokensDirective(isSet bool) {
-	i := w.Owner
+func (i *Issuer) SetBoundTokensDirective(isSet bool) {
 	for path, comments := range i.comments {
 		for _, c := range comments {
 			c.Texts = slices.DeleteFunc(c.Texts, isDirective)

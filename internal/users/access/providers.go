@@ -121,8 +121,7 @@ func (g *Guard) refreshKeys(ctx context.Context) {
 }
 
 // QuotaRules returns the grants by which a node counts the data of end users.
-func (w privateGuard) QuotaRules() *quota.Rules {
-	g := w.Owner
+func (g *Guard) QuotaRules() *quota.Rules {
 	if g == nil {
 		return nil
 	}

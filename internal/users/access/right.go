@@ -38,8 +38,6 @@ const AllTables = "*"
 
 // Right is the permission that an operation needs. No user has the zero Right.
 type Right struct {
-	rightMethods
-
 	scope  scope
 	role   Role
 	tables []string
@@ -73,8 +71,8 @@ const (
 func AnyUser() Right { return Right{scope: anyUser} }
 
 // OrAnyEndUser turns Everywhere(Admin) into a right that every end user has too.
-func (w privateRight) OrAnyEndUser() Right {
-	return Right{scope: adminOrEndUser, role: w.Owner.role, admitsEndUsers: true}
+func (r Right) OrAnyEndUser() Right {
+	return Right{scope: adminOrEndUser, role: r.role, admitsEndUsers: true}
 }
 
 // On returns the right that needs the role on each of the tables. With no tables it is Everywhere.

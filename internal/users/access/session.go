@@ -18,8 +18,6 @@ var (
 // Session is an authenticated client. Its methods consult the current users, so it may be kept
 // across reloads. Sessions with the same credentials compare equal. The zero Session has no rights.
 type Session struct {
-	sessionMethods
-
 	guard  *Guard
 	name   string
 	method loginMethod
@@ -88,8 +86,7 @@ func (s Session) Grants() (grants []Grant) {
 
 // TruncatedGrants lists the grants of an end user's issuer for which the token has too many values. Each gives only
 // the prefixes of the first 64.
-func (w privateSession) TruncatedGrants() []string {
-	s := w.Owner
+func (s Session) TruncatedGrants() []string {
 	if a := s.account(); a != nil {
 		return slices.Clone(a.truncated)
 	}

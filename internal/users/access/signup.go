@@ -32,19 +32,19 @@ var (
 )
 
 // Policy returns a pointer to the issuer's rules for open sign-up.
-func (w privateIssuer) Policy() *signup.Policy { return &w.Owner.policy }
+func (i *Issuer) Policy() *signup.Policy { return &i.policy }
 
 // Policy returns the rules of an end user's issuer.
-func (w privateSession) Policy() signup.Policy {
-	if a := w.Owner.account(); a != nil && a.provider != nil {
+func (s Session) Policy() signup.Policy {
+	if a := s.account(); a != nil && a.provider != nil {
 		return a.provider.policy
 	}
 	return signup.Policy{}
 }
 
 // LimitsOfAccount is Limits for another account of an end user's issuer, such as the one that a space is charged to.
-func (w privateSession) LimitsOfAccount(name string) Limits {
-	if a := w.Owner.account(); a != nil && a.provider != nil {
+func (s Session) LimitsOfAccount(name string) Limits {
+	if a := s.account(); a != nil && a.provider != nil {
 		return a.provider.limitsOf(name)
 	}
 	return Limits{}.withDefaults()
@@ -71,7 +71,7 @@ func (p *provider) limitsOf(account string) Limits {
 }
 
 // ParseLimit parses a limit that is named as in the users file. The text "default" is 0.
-func (privateSession) ParseLimit(name, text string) (int64, error) {
+func (Session) ParseLimit(name, text string) (int64, error) {
 	numbers, sizes := limitFields(new(Limits))
 	most := int64(math.MaxInt32)
 	switch {
@@ -98,8 +98,8 @@ func (a *account) isBlocked() bool { return a.isBlockedInFile || a.spaces.IsBloc
 
 // CheckNotErased returns an error if an administrator has erased the user since the token was issued. Such a token
 // may add nothing. It still reads, so that the user's devices learn that their entries are gone.
-func (w privateSession) CheckNotErased() error {
-	if a := w.Owner.account(); a != nil && a.isErased() {
+func (s Session) CheckNotErased() error {
+	if a := s.account(); a != nil && a.isErased() {
 		return errErased
 	}
 	return nil
@@ -114,10 +114,10 @@ func (a *account) isErased() bool {
 }
 
 // PrefixOwners returns a function that names the end user to whom alone a prefix of a table belongs, or returns "".
-func (w privateSession) PrefixOwners(table string) func(prefix string) string {
+func (s Session) PrefixOwners(table string) func(prefix string) string {
 	type personalGrant struct{ issuer, before, after string }
 	var grants []personalGrant
-	providers := w.providers()
+	providers := s.providers()
 	for _, p := range providers {
 		for _, t := range p.write {
 			pattern, prefix, _ := strings.Cut(t.String(), prefixSeparator)
@@ -138,11 +138,11 @@ func (w privateSession) PrefixOwners(table string) func(prefix string) string {
 	}
 }
 
-func (w privateSession) providers() []*provider {
-	if w.Owner.guard == nil {
+func (s Session) providers() []*provider {
+	if s.guard == nil {
 		return nil
 	}
-	return w.Owner.guard.users.Load().providers
+	return s.guard.users.Load().providers
 }
 
 // blockedUsers returns names as ISSUER:SUBJECT. An entry that has that form already counts both ways, since a subject may contain colons.

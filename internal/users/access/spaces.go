@@ -16,8 +16,7 @@ import (
 )
 
 // Spaces returns the spaces of all issuers, or nil for a nil Guard.
-func (w privateGuard) Spaces() *spaces.Registry {
-	g := w.Owner
+func (g *Guard) Spaces() *spaces.Registry {
 	if g == nil {
 		return nil
 	}
@@ -25,8 +24,7 @@ func (w privateGuard) Spaces() *spaces.Registry {
 }
 
 // Spaces returns the spaces of an end user's issuer. The Service is nil if it has none.
-func (w privateSession) Spaces() spaces.Caller {
-	s := w.Owner
+func (s Session) Spaces() spaces.Caller {
 	if a := s.account(); a != nil && a.spaces != nil {
 		return spaces.Caller{Service: a.spaces, User: s.name, Name: a.displayName}
 	}
@@ -34,34 +32,32 @@ func (w privateSession) Spaces() spaces.Caller {
 }
 
 // AllSpaces returns the spaces that the user can use or administer.
-func (w privateSession) AllSpaces() []*spaces.Service {
-	s := w.Owner
-	if own := w.Spaces().Service; own != nil {
+func (s Session) AllSpaces() []*spaces.Service {
+	if own := s.Spaces().Service; own != nil {
 		return []*spaces.Service{own}
 	}
 	if s.Check(Everywhere(Admin)) != nil {
 		return nil
 	}
-	return privateGuard{s.guard}.Spaces().Services()
+	return s.guard.Spaces().Services()
 }
 
 // WithSpaceOwners extends a result of OnKeys to the end users who own the spaces of all its keys, and to no others.
-func (w privateRight) WithSpaceOwners() Right {
-	r := w.Owner
+func (r Right) WithSpaceOwners() Right {
 	r.admitsOwners = true
 	return r
 }
 
 // Authorize is Check for the start of a request. The node may not have learned yet that the user has joined a space, so it
 // asks a majority before it refuses one. If it cannot, the error wraps kv.ErrNotReady.
-func (w privateSession) Authorize(ctx context.Context, right Right) error {
-	return w.Owner.authorize(ctx, right, &confirmation{})
+func (s Session) Authorize(ctx context.Context, right Right) error {
+	return s.authorize(ctx, right, &confirmation{})
 }
 
 // Authorizer returns Authorize for all keys of one request. It asks the majority at most once.
-func (w privateSession) Authorizer(ctx context.Context) func(Right) error {
+func (s Session) Authorizer(ctx context.Context) func(Right) error {
 	var shared confirmation
-	return func(right Right) error { return w.Owner.authorize(ctx, right, &shared) }
+	return func(right Right) error { return s.authorize(ctx, right, &shared) }
 }
 
 // confirmation is the result of spaces.Service.Confirm, once a request has needed it.
@@ -93,8 +89,7 @@ func (s Session) authorize(ctx context.Context, right Right, c *confirmation) er
 
 // MayNeedSpaces reports whether a request with this right may concern the keys of spaces. That includes one in a table of
 // spaces whose keys are not known yet.
-func (w privateSession) MayNeedSpaces(right Right) bool {
-	s := w.Owner
+func (s Session) MayNeedSpaces(right Right) bool {
 	a := s.account()
 	return a != nil && a.isOfSpaces(right) && (len(right.keys) == 0 || slices.ContainsFunc(right.keys, isInSpace))
 }
@@ -175,8 +170,7 @@ func (a *account) keys(role Role, table string) Keys {
 
 // PersonalGrants returns the prefixes that belong to an end user alone, and the other grants that contain the subject.
 // An end user's session gets only those that it may write. ok is false for an unknown issuer.
-func (w privateSession) PersonalGrants(user string) (own []Grant, kept []string, ok bool) {
-	s := w.Owner
+func (s Session) PersonalGrants(user string) (own []Grant, kept []string, ok bool) {
 	name, subject, _ := strings.Cut(user, ":")
 	if s.guard == nil || subject == "" {
 		return nil, nil, false

@@ -31,9 +31,14 @@ func waysToSave() map[string]func(*servedReplica) savingStore {
 
 func stockOf(n int) []byte { return fmt.Appendf(nil, `{"n":%d}`, n) }
 
+func asSave(kind caller.Save) rest.WriteOption {
+	return rest.WithInternal(caller.WriteOptions{Save: kind})
+}
+
 // attemptSave makes one attempt at saving a stock of 7, whose idempotency key is that of the entry.
 func attemptSave(ctx context.Context, at *rest.Client, retry time.Duration, seen kv.Entry, opts ...rest.WriteOption) error {
-	ctx = caller.WithSave(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: seen.Key, Retry: retry}), caller.AnySave)
+	ctx = kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: seen.Key, Retry: retry})
+	opts = append(opts, asSave(caller.AnySave))
 	return errOf(at.Put(ctx, "stock", oneKey(seen.Key, string(stockOf(7))), append(opts, rest.WithContext(seen.Context), rest.WithBase(seen.Value))...))
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/dev/test/porttest"
-	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
@@ -63,7 +62,7 @@ func TestOwnedRowsOfAReplicaAreDeliveredLaterAndOutliveTheCleanup(t *testing.T) 
 	n = open(t, cfg)
 	awaitServices(t, "r/new=2", n, r)
 	before := must(n.Get(ctx, services, "r/new")).Siblings
-	must(clientOf(t, n).Put(owned.WithClaim(ctx, owned.Claim{Name: "stopped"}), services, service("stopped/a/b", "3")))
+	must(clientOf(t, n).Put(ctx, services, service("stopped/a/b", "3"), asOwner("stopped")))
 	awaitServices(t, "r/new=2", n)
 	require.Equal(t, before, must(n.Get(ctx, services, "r/new")).Siblings, "the row of a live replica was never deleted")
 }

@@ -13,8 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
 )
 
 const services = "services"
@@ -119,11 +121,11 @@ func TestOwnedTableRefusesOtherWrites(t *testing.T) {
 	require.Equal(t, "a/k=1", pairsOf(n.Scan(ctx, services, kv.Query{})))
 
 	must(n.CreateTable(ctx, "ordinary", kv.TableOptions{}))
-	client, claimed := clientOf(t, n), owned.WithClaim(ctx, owned.Claim{Name: "r"})
-	require.ErrorIs(t, errOf(client.Delete(claimed, "ordinary", []string{"r/k"})), kv.ErrNotOwner)
-	require.ErrorIs(t, errOf(client.Delete(claimed, services, []string{"a/k"})), kv.ErrNotOwner)
-	require.ErrorContains(t, errOf(client.Persist(claimed, "ordinary", "r/k")), "Kvnode-Owner")
-	require.ErrorContains(t, errOf(client.Put(owned.WithClaim(ctx, owned.Claim{}), services, service("/k", ""))), "Kvnode-Owner")
+	client, claimed := clientOf(t, n), asOwner("r")
+	require.ErrorIs(t, errOf(client.Delete(ctx, "ordinary", []string{"r/k"}, claimed)), kv.ErrNotOwner)
+	require.ErrorIs(t, errOf(client.Delete(ctx, services, []string{"a/k"}, claimed)), kv.ErrNotOwner)
+	require.ErrorContains(t, errOf(client.Persist(ctx, "ordinary", "r/k", claimed)), "Kvnode-Owner")
+	require.ErrorContains(t, errOf(client.Put(ctx, services, service("/k", ""), asOwner(""))), "Kvnode-Owner")
 }
 
 func TestOwnedRowsSurviveATrapAndARestore(t *testing.T) {
@@ -156,11 +158,15 @@ func TestOwnedTableOnDiskOpensWithoutTheRowsOfThePreviousProcess(t *testing.T) {
 		n := open(t, asSample(onDisk(t, "a", *writeOwned)))
 		must(n.CreateTable(ctx, services, kv.TableOptions{Owned: kv.GraceForever}))
 		must(n.Put(ctx, services, service("a/k", "1")))
-		must(n.Put(owned.WithClaim(ctx, owned.Claim{Name: "r"}), services, service("r/k", "1")))
+		must(n.Put(ctx, services, service("r/k", "1"), func(o *kv.WriteOptions) { o.Internal.Claim = &caller.Claim{Name: "r"} }))
 		closeNode(t, n)
 		require.NoError(t, os.RemoveAll(filepath.Join(*writeOwned, "cache")))
 		require.NoError(t, os.RemoveAll(filepath.Join(*writeOwned, "members.json")))
 	}
 	require.NoError(t, os.CopyFS(dir, os.DirFS(inRepo("testdata/owned"))))
 	awaitServices(t, "r/k=1", open(t, asSample(onDisk(t, "a", dir))))
+}
+
+func asOwner(name string) rest.WriteOption {
+	return rest.WithInternal(caller.WriteOptions{Claim: &caller.Claim{Name: name}})
 }

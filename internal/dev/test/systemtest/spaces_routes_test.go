@@ -15,8 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/dev/test/nodetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
@@ -26,15 +28,19 @@ import (
 // startingNode is a node that never becomes ready, and so forwards to its peer.
 type startingNode struct{ *httptest.Server }
 
-type neverReady struct{ *kvnode.Node }
+type neverReady struct {
+	gateway.Store
+
+	peer string
+}
 
 func (neverReady) Ready() bool                 { return false }
-func (n neverReady) ReadyPeer() (string, bool) { return n.HTTPAddr(), true }
+func (n neverReady) ReadyPeer() (string, bool) { return n.peer, true }
 func (n startingNode) HTTPAddr() string        { return n.Listener.Addr().String() }
 
 func forwardingTo(t *testing.T, peer *kvnode.Node, usersFile string) startingNode {
 	t.Helper()
-	server := must(httpserver.NewServer(httpserver.Config{Store: neverReady{peer}, Users: must(access.Open(usersFile)), Metrics: http.NotFoundHandler()}))
+	server := must(httpserver.NewServer(httpserver.Config{Store: neverReady{nodetest.Parts(peer), peer.HTTPAddr()}, Users: must(access.Open(usersFile)), Metrics: http.NotFoundHandler()}))
 	n := startingNode{Server: httptest.NewServer(server)}
 	t.Cleanup(func() {
 		require.NoError(t, server.Close(context.WithoutCancel(t.Context())))

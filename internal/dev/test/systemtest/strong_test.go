@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/dev/test/nodetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/server/httpserver"
@@ -122,19 +123,11 @@ func TestLargeValueIsReplacedAndDeletedUnderIdempotencyKeys(t *testing.T) {
 	require.ErrorIs(t, errOf(client.Delete(once("4"), "bank", []string{"k"}, rest.WithPrevious())), kv.ErrBadTxn, "its answer was not kept")
 }
 
-// forwardingNode claims not to be ready, so that its HTTP server forwards requests to the real
-// node.
-type forwardingNode struct{ *kvnode.Node }
-
-func (forwardingNode) Ready() bool { return false }
-
-func (p forwardingNode) ReadyPeer() (string, bool) { return p.HTTPAddr(), true }
-
 func TestCallOptionsApplyOverHTTPAlsoWhenForwarded(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, configWithDir(t, "a", ""))
 	require.NoError(t, createBank(ctx, n))
-	front := httptest.NewServer(must(httpserver.NewServer(httpserver.Config{Store: forwardingNode{n}})))
+	front := httptest.NewServer(must(httpserver.NewServer(httpserver.Config{Store: neverReady{nodetest.Parts(n), n.HTTPAddr()}})))
 	t.Cleanup(front.Close)
 	for _, addr := range []string{n.HTTPAddr(), front.URL} {
 		client := must(rest.NewClient(addr))

@@ -194,7 +194,7 @@ func (h *checkedHistory) count(n *kvnode.Node) (step string) {
 	h.sum++
 	if h.random.IntN(2) == 0 { // that node may lack the read
 		repeated := []kv.KV{{Key: countedOrder, Value: edited.bytes()}}
-		_, _ = h.as("eve", oneOf(h.random, h.nodes...)).Put(caller.WithSave(once, caller.AnySave), "stock", repeated, rest.WithContext(form.Context), rest.WithBase(form.Value))
+		_, _ = h.as("eve", oneOf(h.random, h.nodes...)).Put(once, "stock", repeated, asSave(caller.AnySave), rest.WithContext(form.Context), rest.WithBase(form.Value))
 	}
 	return "a count"
 }
@@ -222,7 +222,7 @@ func (h *checkedHistory) lie(eve *rest.Client, n *kvnode.Node, key string) (step
 	case "late put":
 		written, err = eve.Put(h.ctx, "stock", put, rest.WithContext(token), withBase)
 	case "save":
-		written, err = eve.Put(caller.WithSave(once, caller.FirstSave), "stock", put, rest.WithContext(oneOf(h.random, token, caller.AbsentContext)), withBase)
+		written, err = eve.Put(once, "stock", put, asSave(caller.FirstSave), rest.WithContext(oneOf(h.random, token, caller.AbsentContext)), withBase)
 	case "condition":
 		written, err = eve.Put(h.ctx, "stock", put, oneOf(h.random, rest.IfUnchanged(token), rest.IfAbsent(), rest.IfPresent()))
 	case "delete":

@@ -32,8 +32,8 @@ func (t *Table) AlterTable(ctx context.Context, table string, o kv.TableOptions)
 }
 
 // ClearTable implements router.Backend.
-func (t *Table) ClearTable(ctx context.Context, table string) error {
-	return t.link.engine.ClearTable(source.WithReferences(ctx), table)
+func (t *Table) ClearTable(ctx context.Context, table string, o kv.WriteOptions) error {
+	return t.link.engine.ClearTableWith(source.WithReferences(ctx), table, o)
 }
 
 // DropTable implements router.Backend.

@@ -30,6 +30,11 @@ func (b Backend) Delete(ctx context.Context, table string, keys []string, o kv.W
 	})
 }
 
+// ClearTable implements router.Backend.
+func (b Backend) ClearTable(ctx context.Context, table string, o kv.WriteOptions) error {
+	return b.ClearTableWith(ctx, table, o)
+}
+
 // Update implements router.Backend.
 func (b Backend) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, o kv.WriteOptions) (kv.Written, error) {
 	return b.Engine.Update(ctx, table, key, fn, WithOptions(o))

@@ -43,7 +43,7 @@ func (b *memberBackend) AlterTable(ctx context.Context, table string, o kv.Table
 	return describe(locally(ctx), b.Member, table)
 }
 
-func (b *memberBackend) ClearTable(ctx context.Context, table string) error {
+func (b *memberBackend) ClearTable(ctx context.Context, table string, _ kv.WriteOptions) error {
 	_, err := b.DeleteMatching(ctx, table, kv.Pattern{Key: "*"})
 	return err
 }

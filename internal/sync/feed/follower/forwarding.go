@@ -13,5 +13,10 @@ func WithoutForwarding(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noForwardingKey{}, true)
 }
 
+// WithForwarding undoes WithoutForwarding, for the rows that a replica writes at the core as their owner.
+func WithForwarding(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noForwardingKey{}, nil)
+}
+
 // MayForward is false for a context from WithoutForwarding.
 func MayForward(ctx context.Context) bool { return ctx.Value(noForwardingKey{}) == nil }
