@@ -154,7 +154,7 @@ function copyClient(source) {
   symlinkSync(fileURLToPath(new URL("node_modules", import.meta.url)), join(root, "node_modules"));
   if (existsSync(join(source, packer))) {
     cpSync(join(source, packer), join(copy, packer));
-    symlinkSync(resolve(source, "../../../../plugins"), join(root, "plugins"));
+    symlinkSync(resolve(source, "../../plugins"), join(root, "plugins"));
     execFileSync(process.execPath, [join(copy, packer)]);
   }
   return pathToFileURL(join(copy, "src/")).href;
