@@ -37,8 +37,6 @@ type cores struct {
 	renewed atomic.Pointer[string]
 	// link repeats the unanswered requests of a device.
 	link hedge.Link
-	// feedWithoutBatches is the ID of the last feed in which a request for several entries has met an older node.
-	feedWithoutBatches atomic.Value
 
 	mu       sync.Mutex // guards the fields below
 	cfg      Config     // only its login and its proxy are used

@@ -5,17 +5,13 @@ package readreplica
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/sync/feed"
-	"github.com/kvnode/kvnode/internal/sync/feed/publisher"
 	"github.com/kvnode/kvnode/readreplica/internal/hedge"
-	"github.com/kvnode/kvnode/rest"
 )
 
 // timePerByte is that of a link with 16 kbit/s.
@@ -56,20 +52,11 @@ func (c *cores) Sync(ctx context.Context, addr, feedID string, s feed.Sync) erro
 		return c.sync(ctx, addr, feedID, s)
 	}
 	sendTime := time.Duration(len(s.Encode())) * timePerByte
-	body, err := c.link.Do(ctx, sendTime, func(ctx context.Context, attempt int) (io.ReadCloser, error) {
-		err := c.sync(ctx, addr, feedID, s)
-		if attempt > 0 && isSyncPending(err) { // an earlier attempt has arrived, at a node before version 0.3.0
-			err = nil
-		}
-		return http.NoBody, err
+	body, err := c.link.Do(ctx, sendTime, func(ctx context.Context, _ int) (io.ReadCloser, error) {
+		return http.NoBody, c.sync(ctx, addr, feedID, s)
 	})
 	if err != nil {
 		return err
 	}
 	return body.Close()
-}
-
-// isSyncPending recognizes an error that has no code of its own.
-func isSyncPending(err error) bool {
-	return errors.Is(err, rest.ErrBadRequest) && strings.Contains(err.Error(), publisher.ErrSyncPending.Error())
 }

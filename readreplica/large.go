@@ -5,7 +5,6 @@ package readreplica
 
 import (
 	"context"
-	"errors"
 	"io"
 	"time"
 
@@ -20,18 +19,8 @@ func (c *cores) OpenEntry(ctx context.Context, addr, feedID string, r feed.Entry
 	if err != nil {
 		return nil, err
 	}
-	open := func() (io.ReadCloser, error) {
-		sendTime := time.Duration(len(r.EncodeBatch())) * timePerByte
-		return c.link.Do(ctx, sendTime, func(ctx context.Context, _ int) (io.ReadCloser, error) { return client.OpenFeedEntry(ctx, feedID, r) })
-	}
-	if len(r.More) > 0 && c.feedWithoutBatches.Load() != feedID {
-		if body, err := open(); !errors.Is(err, feed.ErrNoFetch) {
-			return body, err
-		}
-		c.feedWithoutBatches.Store(feedID)
-	}
-	r.More = nil
-	return open()
+	sendTime := time.Duration(len(r.EncodeBatch())) * timePerByte
+	return c.link.Do(ctx, sendTime, func(ctx context.Context, _ int) (io.ReadCloser, error) { return client.OpenFeedEntry(ctx, feedID, r) })
 }
 
 // PushPart implements device.Transport.

@@ -90,7 +90,7 @@ func TestReplicaHasTheMethodsOfAClient(t *testing.T) {
 	t.Parallel()
 	own := methodNames[*readreplica.Replica]()
 	require.ElementsMatch(t, []string{
-		"Addr", "MarkAsReplica", "OpenFeed", "OpenFeedEntry", "SyncFeed", "Follow", "ScanEach", "UserName", "WhoAmI", // they are about one client
+		"Addr", "MarkAsReplica", "Relay", "OpenFeed", "OpenFeedEntry", "SyncFeed", "Follow", "ScanEach", "UserName", "WhoAmI", // they are about one client
 		"ReportBackup", "ForgetBackup", // they are for the follower of a continuous backup
 		"Spaces", "EraseUser", "EndUsers", "ChangeEndUser", // they need the login of an end user or an administrator
 		"Adopt", "Recover", "Explain", // they are about one core
@@ -189,7 +189,7 @@ func TestErrorsSayThatTheNodeServesNoFeed(t *testing.T) {
 	defer r.Close()
 	for e := range events {
 		require.Equal(t, readreplica.Disconnected, e.Kind)
-		if strings.Contains(e.Err.Error(), "serves no read replicas: upgrade it") {
+		if strings.Contains(e.Err.Error(), "check the address and its path") {
 			break
 		}
 	}

@@ -98,7 +98,7 @@ func (c *Client) OpenFeedEntry(ctx context.Context, id string, r feed.EntryReque
 func (c *Client) framesOf(resp *http.Response, err error) (io.ReadCloser, error) {
 	switch {
 	case errors.Is(err, ErrNoResource):
-		return nil, fmt.Errorf("%w: the node at %s serves no read replicas: upgrade it, or check the address and its path", kv.ErrUnsupported, c.Addr())
+		return nil, fmt.Errorf("%w: there is no feed at %s: check the address and its path", kv.ErrUnsupported, c.Addr())
 	case err != nil:
 		return nil, err
 	}

@@ -53,13 +53,9 @@ package lost
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/zeebo/xxh3"
 )
-
-// maxUnanswered is how long a device keeps an entry about which it cannot ask. No erasure reaches that.
-const maxUnanswered = 7 * 24 * time.Hour
 
 // Limits of a request and its response.
 const (
@@ -84,14 +80,12 @@ type Entry struct {
 	Expires  int64 `json:"expires_at_ms,omitempty"`
 	// IsLost is set once a node has answered with Lost. Later answers then have no base.
 	IsLost bool `json:"lost,omitempty"`
-	// IsDelivered asks about a kept write. A node before version 0.5.0 refuses the field, and lets no device keep a write.
+	// IsDelivered asks about a kept write. A node of version 0.4.0 refuses the field, and lets no device keep a write.
 	IsDelivered bool `json:"delivered,omitempty"`
-	// UnansweredSince is when a node first lacked the route, by the device's clock. It is not sent.
-	UnansweredSince int64 `json:"unanswered_since_ms,omitempty"`
 	// Value and Base are sent only to recover the entry. Base is that of the first answer.
 	Value []byte `json:"value_base64,omitzero"`
 	Base  []byte `json:"base_base64,omitzero"`
-	// Siblings is also sent only then, and may be missing. A node before version 0.4.0 refuses the field.
+	// Siblings is also sent only then, and may be missing.
 	Siblings []Sibling `json:"siblings,omitempty"`
 }
 
@@ -148,23 +142,9 @@ func (e *Entry) After(a Answer) *Entry {
 		return nil
 	case a.Verdict == Lost:
 		next := *e
-		next.IsLost, next.UnansweredSince = true, 0
+		next.IsLost = true
 		next.Base = a.Base
 		return &next
-	}
-	return e
-}
-
-// Unanswered is After for a node that lacks the route, as one of version 0.2.0 does. Another may have it.
-func (e *Entry) Unanswered(now time.Time) *Entry {
-	switch {
-	case e.IsLost:
-	case e.UnansweredSince == 0:
-		next := *e
-		next.UnansweredSince = now.UnixMilli()
-		return &next
-	case now.Sub(time.UnixMilli(e.UnansweredSince)) > maxUnanswered:
-		return nil
 	}
 	return e
 }

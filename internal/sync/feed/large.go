@@ -4,7 +4,6 @@ package feed
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 
@@ -161,6 +160,3 @@ func ReadEntryHead(r io.Reader) (EntryHead, error) {
 	p.Need(h.Offset < h.Bytes)
 	return h, p.End()
 }
-
-// ErrNoFetch is no longer returned.
-var ErrNoFetch = errors.New("the node serves no large entries beside the feed")
