@@ -22,11 +22,20 @@ type CarriedState struct {
 	deadSince map[clock.Actor]time.Time
 	fenced    map[clock.Actor]struct{}
 	retired   map[clock.Actor]struct{}
-	// before is the startup state to continue from. It has no pointers to the other components,
-	// which would keep the old Core alive.
-	before boot
+	// before is the startup state to continue from.
+	before carriedBoot
 	// routes holds the route addresses of the peers that were connected.
 	routes []string
+}
+
+// carriedBoot has the fields of boot that outlast an incarnation.
+type carriedBoot struct {
+	hadPeers, standalone, needsFirstSync, journalIncomplete bool
+
+	keys           uint64
+	toReplay       []*replaySet
+	volumes        volumes
+	futileRestarts int
 }
 
 // processState is the part of the step's state that all incarnations of a process have in common.
@@ -70,12 +79,15 @@ func (s *CarriedState) Routes() []string {
 	return slices.Compact(out)
 }
 
-// boot returns the startup state of the next incarnation.
-func (s *CarriedState) boot() boot {
+// resumedBoot returns the startup state of the incarnation that gets s.
+func resumedBoot(s *CarriedState) boot {
 	b := s.before
-	b.hasReplicas, b.pulled, b.retirementsKnownUntil = true, newBoot().pulled, s.store.retirementsAppliedUntil()
-	b.needsFirstSync = b.needsFirstSync || s.store.catalogue.isBlank() // a node record may lack the field
-	return b
+	return boot{
+		hadPeers: b.hadPeers, standalone: b.standalone, journalIncomplete: b.journalIncomplete,
+		keys: b.keys, toReplay: b.toReplay, volumes: b.volumes, futileRestarts: b.futileRestarts,
+		hasReplicas: true, pulled: newBoot().pulled, retirementsKnownUntil: s.store.retirementsAppliedUntil(),
+		needsFirstSync: b.needsFirstSync || s.store.catalogue.isBlank(), // a node record may lack the field
+	}
 }
 
 // carryOver returns the state for the next incarnation. The Core must not be stepped afterwards.
@@ -87,7 +99,7 @@ func (c *Core) carryOver() *CarriedState {
 		}
 	}
 	return &CarriedState{
-		before: boot{
+		before: carriedBoot{
 			hadPeers: len(c.members.sorted) > 0, standalone: c.boot.standalone, keys: c.boot.keys, needsFirstSync: c.boot.needsFirstSync,
 			toReplay: c.boot.toReplay, volumes: c.boot.volumes,
 			futileRestarts: c.boot.futileRestarts, journalIncomplete: c.boot.journalIncomplete,

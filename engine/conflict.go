@@ -331,7 +331,7 @@ func (c *conflictManager) consider(id tableKey) {
 	if len(job.versions) < 2 || c.merger(t, id.key) != c.shared.cfg.Name && !c.replacesMerger(job) {
 		return
 	}
-	_, isQuarantined := c.shared.store.quarantined(job)
+	_, isQuarantined := c.shared.quarantined(job)
 	switch {
 	case isQuarantined, job.handler.Disabled:
 	case !have && t.options.Unresolved == kv.RestartNode:

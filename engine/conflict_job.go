@@ -147,7 +147,7 @@ func (sh *sharedState) resolve(ctx context.Context, t *table, key string, versio
 	if job.handler.Disabled {
 		return latest(distinct, kv.Disabled, job.handler.WhyDisabled())
 	}
-	if q, ok := sh.store.quarantined(job); ok {
+	if q, ok := sh.quarantined(job); ok {
 		return latest(distinct, kv.Quarantined, q.Reason)
 	}
 	if v, ok := job.cached(); ok && v.state == kv.Quarantined {
@@ -180,7 +180,9 @@ func (sh *sharedState) run(ctx context.Context, job Job) view {
 // runCounted runs a handler on the caller's goroutine, and counts the outcome.
 func (sh *sharedState) runCounted(ctx context.Context, job Job) (view, error) {
 	v, err := sh.loader.run(ctx, job)
-	sh.store.runs.lackedMemory.note(job, err)
+	if errors.Is(err, kv.ErrOverloaded) && !job.isShadow {
+		sh.store.runs.lackedMemory.add(job.id(), err, sh.cfg.Now())
+	}
 	if !errors.Is(err, errHistoryMissing) {
 		sh.store.runs.add(job.handler.SHA256, runOf(v, err))
 	}
@@ -239,4 +241,12 @@ func anonymousVersions(versions []replica.Version) []kv.Version {
 
 func anonymousVersion(v replica.Version) kv.Version {
 	return kv.Version{Value: v.Value, Stamp: v.Time(), Time: v.Time().Time(), Actor: v.Dot.Actor, Dot: v.Dot.String(), Deleted: v.Deleted, Expires: timeOf(v.Ends)}
+}
+
+// quarantined returns the quarantine of the job's handler record on exactly these siblings, if there is one.
+func (sh *sharedState) quarantined(j Job) (catalogue.Quarantine, bool) {
+	if !sh.store.hasQuarantines() { // the key costs a hash
+		return catalogue.Quarantine{}, false
+	}
+	return sh.store.quarantineAt(quarantineKey(j))
 }

@@ -288,7 +288,7 @@ func (sh *sharedState) refreshOpen(entry *kv.Conflict) (*table, []replica.Versio
 // refreshState updates an open entry for the handler that is active now, without running it.
 func (sh *sharedState) refreshState(t *table, entry *kv.Conflict, versions []replica.Version) {
 	job, have := sh.job(t, entry.Key, versions)
-	q, quarantined := sh.store.quarantined(job)
+	q, quarantined := sh.quarantined(job)
 	v, isCached := sh.loader.cached(job)
 	isLifted := entry.State == kv.Quarantined && !quarantined
 	if isLifted && sh.endUserOf(job) != "" { // the trap may never have had a record; see keepTrapAsVerdict

@@ -1,11 +1,8 @@
 package engine
 
 import (
-	"errors"
 	"sync"
 	"time"
-
-	"github.com/kvnode/kvnode/kv"
 )
 
 // A handler's call for which this node has no memory fails with ErrOverloaded. That says nothing about
@@ -25,23 +22,19 @@ type memoryRetries struct {
 	pause time.Duration
 }
 
-// note records the outcome of a run.
-func (r *memoryRetries) note(job Job, err error) {
-	if !errors.Is(err, kv.ErrOverloaded) || job.isShadow {
-		return
-	}
+// add records that the handler of a conflict has lacked memory.
+func (r *memoryRetries) add(id tableKey, err error, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.keys == nil {
-		now := job.shared.cfg.Now()
 		if now.Sub(r.at) > maxMemoryRetry {
 			r.pause = 0
 		}
 		r.pause = min(max(2*r.pause, handlerRetry), maxMemoryRetry)
 		r.keys, r.at = map[tableKey]struct{}{}, now.Add(r.pause)
 	}
-	r.keys[job.id()] = struct{}{}
-	r.last = Event{Kind: EventError, Table: job.t.name, Key: job.key, Err: err}
+	r.keys[id] = struct{}{}
+	r.last = Event{Kind: EventError, Table: id.table, Key: id.key, Err: err}
 }
 
 // takeDue returns the conflicts once their pause is over, with one event for all of them.

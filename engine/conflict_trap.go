@@ -87,7 +87,7 @@ func (c *conflictManager) trapped(job Job, reason string) {
 		State: kv.Quarantined, Verdict: kv.VerdictTrap, Reason: reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Time: c.now.UTC(),
 		Config: job.handler.Config,
 	}, job.origin))
-	if _, already := c.shared.store.quarantined(job); already || !c.isCurrent(job) {
+	if _, already := c.shared.quarantined(job); already || !c.isCurrent(job) {
 		return
 	}
 	endUser := c.shared.endUserOf(job)

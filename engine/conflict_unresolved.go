@@ -169,7 +169,7 @@ func (c *conflictManager) undecidedState(job Job, known handlerFailure) kv.State
 	case isCached:
 		return ""
 	}
-	switch _, isQuarantined := c.shared.store.quarantined(job); {
+	switch _, isQuarantined := c.shared.quarantined(job); {
 	case isQuarantined, job.handler.Disabled:
 		return kv.Failed
 	case known.state != "" && known.isAbout(job.conflict(), job.handler.SHA256):

@@ -86,7 +86,7 @@ func NewCore(cfg Config, resolver Resolver) *Core {
 	}
 	if cfg.Legacy != nil {
 		c.process = cfg.Legacy.process
-		c.boot = cfg.Legacy.boot()
+		c.boot = resumedBoot(cfg.Legacy)
 		c.members.former = append(slices.Clone(cfg.Legacy.former), cfg.Legacy.actor)
 		c.conflicts.quarantineSeen = maps.Clone(cfg.Legacy.seen)
 		c.retirement.deadSince, c.retirement.fenced, c.retirement.retired = cfg.Legacy.deadSince, cfg.Legacy.fenced, cfg.Legacy.retired

@@ -197,7 +197,7 @@ func reopen(d volume) (l *CarriedState, damage, err error) {
 	l = &CarriedState{
 		cluster: node.Cluster, store: s, journal: newJournal(), actor: node.Actor, former: node.Former, seen: map[string]time.Time{},
 		deadSince: map[clock.Actor]time.Time{}, fenced: setOf(node.Fenced), retired: s.withoutNamed(setOf(node.Retired)),
-		before: boot{standalone: node.Standalone, needsFirstSync: node.NeedsFirstSync, journalIncomplete: true}, process: newProcessState(s),
+		before: carriedBoot{standalone: node.Standalone, needsFirstSync: node.NeedsFirstSync, journalIncomplete: true}, process: newProcessState(s),
 	}
 	for _, q := range node.Seen {
 		l.seen[string(q.Key)] = time.UnixMilli(q.At)

@@ -410,6 +410,6 @@ func (d *Driver) Quarantined(table, key string) bool {
 		return false
 	}
 	job, _ := c.shared.job(t, key, t.siblings(key))
-	_, known := c.shared.store.quarantined(job)
+	_, known := c.shared.quarantined(job)
 	return known
 }

@@ -39,6 +39,7 @@ type Engine struct {
 	settling     settling
 	busyKeys     busykeys.Tracker
 	redisReaders sync.Pool
+	batchRunners sync.Pool
 
 	ctx     context.Context //nolint:containedctx // the engine's own lifetime, which its goroutines share
 	cancel  context.CancelFunc

@@ -23,8 +23,10 @@ func (purgeErased) effect() {}
 // sparedEntries has the journal entries that the last purge has read and found to be newer than their marks.
 type sparedEntries struct {
 	mu    sync.Mutex // held while a purge reads the journal
-	heads map[journallog.Head]erasure.Erased
+	heads sparedHeads
 }
+
+type sparedHeads map[journallog.Head]erasure.Erased
 
 // purge performs purgeErased.
 func (sh *sharedState) purge() {
@@ -32,7 +34,7 @@ func (sh *sharedState) purge() {
 	if len(tables) == 0 {
 		return
 	}
-	ids := sh.store.spared.findOthers(sh)
+	ids := sh.findErasedEntries()
 	for _, t := range tables {
 		// After a new mark the journal's files are searched in any case, since they may have superseded entries.
 		if sh.store.marks.TakeUnpurged(sh.markTable(t)) || len(ids[t.name]) > 0 {
@@ -42,23 +44,31 @@ func (sh *sharedState) purge() {
 	}
 }
 
-// findOthers returns the IDs of the journal entries to remove, by table.
-func (s *sparedEntries) findOthers(sh *sharedState) map[string][]string {
+// renew replaces the entries with what find returns, which gets those that there were.
+func (s *sparedEntries) renew(find func(before sparedHeads) sparedHeads) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ids, spared := map[string][]string{}, map[journallog.Head]erasure.Erased{}
-	sh.storeHeard()
-	mergeHeads(sh.journal.unloggedBefore(newestHead()), sh.journal.log.Before(newestHead()), func(h journallog.Head) bool {
-		switch t, erased := sh.erasureOfEntry(h); {
-		case erased.Latest == 0:
-		case s.heads[h] == erased || !sh.hasErasedValues(t, h, erased):
-			spared[h] = erased
-		default:
-			ids[h.Table] = append(ids[h.Table], h.ID)
-		}
-		return true
+	s.heads = find(s.heads)
+}
+
+// findErasedEntries returns the IDs of the journal entries to remove, by table.
+func (sh *sharedState) findErasedEntries() map[string][]string {
+	ids := map[string][]string{}
+	sh.store.spared.renew(func(before sparedHeads) sparedHeads {
+		spared := sparedHeads{}
+		sh.storeHeard()
+		mergeHeads(sh.journal.unloggedBefore(newestHead()), sh.journal.log.Before(newestHead()), func(h journallog.Head) bool {
+			switch t, erased := sh.erasureOfEntry(h); {
+			case erased.Latest == 0:
+			case before[h] == erased || !sh.hasErasedValues(t, h, erased):
+				spared[h] = erased
+			default:
+				ids[h.Table] = append(ids[h.Table], h.ID)
+			}
+			return true
+		})
+		return spared
 	})
-	s.heads = spared
 	return ids
 }
 

@@ -185,7 +185,7 @@ func (sh *sharedState) makeRoom(t *table, ws []replica.Write) {
 	size += evictionBytes
 	// Writers at other nodes see the same excess, so each evicts only a little more than its own part.
 	for left := 2 * size; left > 0; {
-		freed, _ := sh.store.caches.evictRound(sh, size)
+		freed, _ := sh.evictRound(size)
 		if left -= freed; freed == 0 {
 			break
 		}
@@ -212,10 +212,15 @@ func (sh *sharedState) freeBytes() int64 {
 
 // evictRound evicts some keys unless all connected members have room for that many more bytes. It
 // returns about how much it has freed.
-func (c *caches) evictRound(sh *sharedState, wanted int64) (freed int64, numKeys int) {
+func (sh *sharedState) evictRound(wanted int64) (freed int64, numKeys int) {
+	return sh.store.caches.evict(wanted, sh.freeBytes, sh.evictLocked)
+}
+
+// evict chooses the keys of a round. freeBytes measures this node's room, and remove reports whether it has evicted a key.
+func (c *caches) evict(wanted int64, freeBytes func() int64, remove func(victim) bool) (freed int64, numKeys int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own, peers := sh.freeBytes(), int64(math.MaxInt64)
+	own, peers := freeBytes(), int64(math.MaxInt64)
 	if room := c.peersRoom.Load(); room != nil {
 		peers = *room - c.replicatedBytes()
 	}
@@ -229,7 +234,7 @@ func (c *caches) evictRound(sh *sharedState, wanted int64) (freed int64, numKeys
 		switch {
 		case !found:
 			return freed, numKeys
-		case sh.evictLocked(v):
+		case remove(v):
 			freed, numKeys = freed+v.bytes, numKeys+1
 		default:
 			numMissed++

@@ -101,7 +101,7 @@ func (e *evictor) tick() {
 func (e *evictor) evictExcess() {
 	evictsForAll := e.evictsForAll() && !e.outgoing.isWindowFull()
 	for left := maxEvictedKeys; left > 0 && (evictsForAll || e.shared.dataBytes() > e.shared.cfg.Memory.DataShare()); {
-		_, numKeys := e.shared.store.caches.evictRound(e.shared, 0)
+		_, numKeys := e.shared.evictRound(0)
 		if left -= numKeys; numKeys == 0 {
 			return
 		}

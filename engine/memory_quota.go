@@ -23,7 +23,7 @@ func (e *Engine) QuotaTable(rules *quota.Rules, name string) quota.Table {
 	if err != nil {
 		return nil
 	}
-	if m := t.meters.get(t, rules, e.shared); m.ledger != nil {
+	if m := e.shared.meterOf(t, rules); m.ledger != nil {
 		return m
 	}
 	return nil
@@ -33,7 +33,7 @@ func (e *Engine) QuotaTable(rules *quota.Rules, name string) quota.Table {
 func (e *Engine) QuotaLedgers(rules *quota.Rules) iter.Seq2[string, *quota.Ledger] {
 	return func(yield func(string, *quota.Ledger) bool) {
 		for _, t := range e.shared.store.sortedTables() {
-			if m := t.meters.get(t, rules, e.shared); m.ledger != nil && !yield(t.name, m.ledger) {
+			if m := e.shared.meterOf(t, rules); m.ledger != nil && !yield(t.name, m.ledger) {
 				return
 			}
 		}
@@ -64,24 +64,30 @@ type meterCache struct {
 	current atomic.Pointer[tableMeter]
 }
 
-// get counts the table again if its grants have changed.
-func (c *meterCache) get(t *table, rules *quota.Rules, sh *sharedState) *tableMeter {
-	if m := c.current.Load(); m != nil && m.rules == rules && m.table == t {
+// meterOf counts the table again if its grants have changed.
+func (sh *sharedState) meterOf(t *table, rules *quota.Rules) *tableMeter {
+	if m := t.meters.current.Load(); m != nil && m.rules == rules && m.table == t {
 		return m
 	}
+	m := &tableMeter{table: t, rules: rules, now: sh.cfg.Now, marks: &sh.store.marks, markTable: sh.markTable(t)}
+	t.meters.replace(m)
+	return m
+}
+
+// replace makes m the current meter. It takes over the ledger of the last one, or counts the table.
+func (c *meterCache) replace(m *tableMeter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	m := &tableMeter{table: t, rules: rules, now: sh.cfg.Now, marks: &sh.store.marks, markTable: sh.markTable(t)}
 	defer c.current.Store(m)
-	grants := rules.Of(t.name)
+	grants := m.rules.Of(m.table.name)
 	if earlier := c.current.Load(); earlier != nil && earlier.ledger.Counts(grants) {
 		m.ledger = earlier.ledger
-		return m
+		return
 	}
 	if len(grants) > 0 {
 		m.ledger = quota.NewLedger(grants)
 	}
-	for _, p := range t.parts {
+	for _, p := range m.table.parts {
 		p.update(func(r *replica.Replica) {
 			p.meter = m
 			m.move(r, r)
@@ -90,7 +96,6 @@ func (c *meterCache) get(t *table, rules *quota.Rules, sh *sharedState) *tableMe
 	if m.ledger != nil {
 		m.ledger.StartDating()
 	}
-	return m
 }
 
 // tableMeter passes the changes of a table's replicas to its ledger. It is immutable, and implements quota.Table.

@@ -38,7 +38,7 @@ type redisCleaner struct {
 	piggyback
 	home *home
 
-	walks map[*batchRunner]*cleanupWalk
+	walks map[*batchState]*cleanupWalk
 }
 
 type cleanupWalk struct {
@@ -72,7 +72,7 @@ func (c *redisCleaner) tick() {
 			w = &cleanupWalk{nextAt: c.now.Add(shortCleanupPause), asksUntil: c.now.Add(shortCleanupPause)}
 		}
 		if c.walks == nil {
-			c.walks = map[*batchRunner]*cleanupWalk{}
+			c.walks = map[*batchState]*cleanupWalk{}
 		}
 		c.walks[t.batches] = w
 		c.advanceHorizons(t, w)

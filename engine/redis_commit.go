@@ -20,8 +20,8 @@ var errStaleBatch = errors.New("the grant or a key has changed")
 // minBatchTime is what must be left of its timeout for a batch to start.
 const minBatchTime = 400 * time.Millisecond
 
-// batchRunner runs the batches that write to one table, one at a time, and reuses their buffers.
-type batchRunner struct {
+// batchState is what a Redis table keeps between its batches.
+type batchState struct {
 	// grant is changed only by the step.
 	grant atomic.Pointer[grant]
 	// newGarbage counts the keys that may have become garbage; see redis_cleanup.go.
@@ -31,7 +31,18 @@ type batchRunner struct {
 	// homeName is the home node's name at the last tick, for TableInfo.
 	homeName atomic.Value
 
-	mu       sync.Mutex // guards what follows; taken before the partitions' locks, and never by the step
+	// mu lets one batch write at a time. It is taken before the partitions' locks, and never by the step.
+	mu sync.Mutex
+}
+
+func (s *batchState) lock()   { s.mu.Lock() }
+func (s *batchState) unlock() { s.mu.Unlock() }
+
+// batchRunner runs batches that write to a table, whose mutex it holds. Its buffers are reused.
+type batchRunner struct {
+	engine *Engine
+	t      *table
+
 	tx       redis.Tx
 	keyspace keyspace
 	parts    []*partition
@@ -43,9 +54,20 @@ type batchRunner struct {
 	metSiblings bool
 }
 
+// lockBatches waits for a table's mutex. The caller must call unlock.
+func (e *Engine) lockBatches(t *table) *batchRunner {
+	t.batches.lock()
+	run, ok := e.batchRunners.Get().(*batchRunner)
+	if !ok {
+		run = &batchRunner{engine: e}
+	}
+	run.t = t
+	return run
+}
+
 // runGranted runs a batch on its client's goroutine, and waits for the acknowledgements.
 func (e *Engine) runGranted(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) error {
-	acks, err := t.batches.runInTurn(ctx, e, t, g, b, r)
+	acks, err := e.runInTurn(ctx, t, g, b, r)
 	if acks != nil {
 		_, err = e.awaitWaiter(ctx, acks)
 	}
@@ -53,57 +75,57 @@ func (e *Engine) runGranted(ctx context.Context, t *table, g *grant, b *redis.Ba
 }
 
 // runInTurn waits for the table's mutex. It returns a waiter if the batch needs acknowledgements.
-func (run *batchRunner) runInTurn(ctx context.Context, e *Engine, t *table, g *grant, b *redis.Batch, r *redis.Result) (*waiter, error) {
-	run.mu.Lock()
+func (e *Engine) runInTurn(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) (*waiter, error) {
+	run := e.lockBatches(t)
 	defer run.unlock()
 	deadline, hasDeadline := ctx.Deadline()
 	if hasDeadline && time.Until(deadline) < minBatchTime {
 		return nil, errBatchLate
 	}
 	run.tx.Deadline = deadline
-	err := e.runLocked(ctx, t, g, b, r)
+	err := run.runBatch(ctx, g, b, r)
 	isFinished := err == nil && !run.metSiblings && e.sendWithoutAcks(t, run.done, t.options.Ack)
 	if err != nil || isFinished {
 		return nil, err
 	}
-	return run.newWaiter(t), nil
+	return run.newWaiter(), nil
 }
 
-// runLocked runs a batch and commits it. After an error nothing was written.
-func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) error {
-	if err := redis.PredictLargeWrite(e.shared.cfg.LargeKeys, t.name, b); err != nil {
+// runBatch runs a batch and commits it. After an error nothing was written.
+func (run *batchRunner) runBatch(ctx context.Context, g *grant, b *redis.Batch, r *redis.Result) error {
+	if err := redis.PredictLargeWrite(run.engine.shared.cfg.LargeKeys, run.t.name, b); err != nil {
 		return err
 	}
-	e.beginBatchLocked(ctx, t)
-	if err := t.batches.tx.Run(&t.batches.keyspace, b, r); err != nil {
+	run.begin(ctx)
+	if err := run.tx.Run(&run.keyspace, b, r); err != nil {
 		return err
 	}
-	return e.commitBatchLocked(ctx, t, g)
+	return run.commit(ctx, g)
 }
 
-func (e *Engine) beginBatchLocked(ctx context.Context, t *table) {
-	run := t.batches
+func (run *batchRunner) begin(ctx context.Context) {
+	e, t := run.engine, run.t
 	run.keyspace.begin(ctx, e, t, true)
 	run.tx.Scripts, run.metSiblings = e.shared.cfg.Scripts, false
 	run.tx.DefaultTTL, run.tx.LargeBytes = ttlOf(t, kv.WriteOptions{}), e.largeBytes
 	run.tx.Missing = e.shared.missingWrites(t)
 }
 
-// commitBatchLocked commits what the table's Tx has written.
-func (e *Engine) commitBatchLocked(ctx context.Context, t *table, g *grant) error {
-	run := t.batches
-	if err := run.loadOverwritten(t); err != nil {
+// commit stores what the Tx has written.
+func (run *batchRunner) commit(ctx context.Context, g *grant) error {
+	e, t := run.engine, run.t
+	if err := run.loadOverwritten(); err != nil {
 		return err
 	}
 	t.counts.addReads(run.tx.Reads())
-	run.collect(t, e.shared.store.hasHandler(t))
+	run.collect(e.shared.store.hasHandler(t))
 	if len(run.parts) == 0 {
 		return nil
 	}
-	e.shared.noteGivenExpiries(t, run)
+	run.noteGivenExpiries()
 	request := writeRequest{table: t, user: caller.User(ctx), level: t.options.Ack, policy: rerunBatch, locks: run.parts}
 	run.brief = slices.Grow(run.brief[:0], len(run.writes)+1)[:len(run.writes)] // never nil
-	if _, err := e.attempt(ctx, request, run.writes, func() error { return e.shared.validateBatchLocked(t, g) }, run.brief); err != nil {
+	if _, err := e.attempt(ctx, request, run.writes, func() error { return run.validateLocked(g) }, run.brief); err != nil {
 		return err
 	}
 	for i, done := range run.brief {
@@ -119,7 +141,8 @@ func (e *Engine) commitBatchLocked(ctx context.Context, t *table, g *grant) erro
 }
 
 // collect encodes the writes, and lists the partitions that were read or will be written.
-func (run *batchRunner) collect(t *table, hasHandler bool) {
+func (run *batchRunner) collect(hasHandler bool) {
+	t := run.t
 	var isUsed [Partitions]bool
 	for key, row := range run.tx.Writes {
 		w := redisWrite(key, row.EncodeIn(&run.encoded))
@@ -127,11 +150,11 @@ func (run *batchRunner) collect(t *table, hasHandler bool) {
 		w.Edit = run.keyspace.editOf(key)
 		if !w.Delete && !row.Exists() {
 			w.IsRemoval = true
-			run.newGarbage.Add(1)
+			t.batches.newGarbage.Add(1)
 		}
 		mayDeleteUnseen := w.IsRemoval && run.tx.Missing != redis.MissingNowhere
 		if mayDeleteUnseen && len(t.partition(key).versions(key)) == 0 {
-			run.noteAbsentDelete(&w)
+			t.batches.noteAbsentDelete(&w)
 		}
 		run.writes, isUsed[t.partition(key).id.Index] = append(run.writes, w), true
 	}
@@ -145,22 +168,45 @@ func (run *batchRunner) collect(t *table, hasHandler bool) {
 	}
 }
 
-// validateBatchLocked is the guard of a batch: its node must still be the home, and its reads still be true.
-func (sh *sharedState) validateBatchLocked(t *table, g *grant) error {
-	if sh.validGrant(t, sh.cfg.Now()) != g || !sh.validateReadsLocked(t) {
+// noteGivenExpiries records the expiry times that the commands of a batch may have named, or have moved from
+// one key to another.
+func (run *batchRunner) noteGivenExpiries() {
+	sh, t := run.engine.shared, run.t
+	if !sh.tracksGivenExpiries() {
+		return
+	}
+	wasRead := map[replica.Instant]bool{}
+	for _, read := range run.keyspace.reads {
+		for _, v := range read.versions {
+			if v.Dot.Actor != sh.cfg.Actor || read.p.givenExpiries.contains(v.Ends) {
+				wasRead[v.Ends] = true
+			}
+		}
+	}
+	for i := range run.writes {
+		if w := &run.writes[i]; run.tx.HasAbsoluteExpiry() || wasRead[w.Ends] {
+			t.noteGivenExpiry(w.Key, w.Ends)
+		}
+	}
+}
+
+// validateLocked is the guard of a batch: its node must still be the home, and its reads still be true.
+func (run *batchRunner) validateLocked(g *grant) error {
+	sh, t := run.engine.shared, run.t
+	if sh.validGrant(t, sh.cfg.Now()) != g || !run.validateReadsLocked() {
 		return errStaleBatch
 	}
 	return nil
 }
 
 // validateReadsLocked reports whether the keys that a batch has read allow it to commit.
-func (sh *sharedState) validateReadsLocked(t *table) bool {
-	for i, read := range t.batches.keyspace.reads {
+func (run *batchRunner) validateReadsLocked() bool {
+	for i, read := range run.keyspace.reads {
 		if !read.hasChangedLocked() {
 			continue
 		}
 		// Another site's home writes at any time. Its version becomes a sibling, and the batch need not run again.
-		isFromOtherSite := t.isPerSite() && sh.overlookInBatchLocked(t, i)
+		isFromOtherSite := run.t.isPerSite() && run.overlookLocked(i)
 		if !isFromOtherSite {
 			return false
 		}
@@ -169,11 +215,11 @@ func (sh *sharedState) validateReadsLocked(t *table) bool {
 }
 
 // newWaiter returns nil if the last batch wrote nothing.
-func (run *batchRunner) newWaiter(t *table) *waiter {
+func (run *batchRunner) newWaiter() *waiter {
 	if len(run.writes) == 0 {
 		return nil
 	}
-	return newWaiter(t, run.writes, run.done, t.options.Ack, redis.Timeout)
+	return newWaiter(run.t, run.writes, run.done, run.t.options.Ack, redis.Timeout)
 }
 
 // usedKeys returns the keys that the last batch has read or written, sorted.
@@ -186,9 +232,13 @@ func (run *batchRunner) usedKeys() []string {
 	return slices.Compact(keys)
 }
 
+// unlock releases the table. The runner must not be used afterwards.
 func (run *batchRunner) unlock() {
+	state := run.t.batches
 	run.reset()
-	run.mu.Unlock()
+	run.t = nil
+	run.engine.batchRunners.Put(run)
+	state.unlock()
 }
 
 func (run *batchRunner) reset() {

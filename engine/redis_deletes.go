@@ -61,8 +61,8 @@ func (sh *sharedState) missingWrites(t *table) redis.Missing {
 }
 
 // noteAbsentDelete counts a removal of a key that has no versions.
-func (run *batchRunner) noteAbsentDelete(w *replica.Write) {
-	run.absentDeleteBytes.Add(int64(absentDeleteOverhead + len(w.Key) + len(w.Value)))
+func (s *batchState) noteAbsentDelete(w *replica.Write) {
+	s.absentDeleteBytes.Add(int64(absentDeleteOverhead + len(w.Key) + len(w.Value)))
 }
 
 // renewAbsentDeletes restores a table's room for deletes of absent keys, once its home can remove them.

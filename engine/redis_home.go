@@ -166,25 +166,25 @@ func (e *Engine) runJobs(jobs []*batchJob) {
 	ctx, cancel := context.WithTimeout(e.ctx, redis.Timeout/2)
 	defer cancel()
 	if g := jobs[0].group; g != nil {
-		g.jobs[0].t.batches.runGroup(ctx, e, g)
+		e.runGroup(ctx, g)
 		e.post(g)
 		return
 	}
 	for _, job := range jobs {
-		job.t.batches.runJob(caller.WithUser(ctx, job.user), e, job)
+		e.runJob(caller.WithUser(ctx, job.user), job)
 		e.post(job)
 	}
 }
 
-func (run *batchRunner) runJob(ctx context.Context, e *Engine, job *batchJob) {
-	run.mu.Lock()
+func (e *Engine) runJob(ctx context.Context, job *batchJob) {
+	run := e.lockBatches(job.t)
 	defer run.unlock()
 	if job.err = e.checkJob(job); job.err != nil {
 		return
 	}
 	run.tx.Deadline = e.deadlineOf(job)
-	if job.err = e.runLocked(ctx, job.t, job.grant, job.batch, &job.result); job.err == nil {
-		e.noteCommitted(job, run.usedKeys())
+	if job.err = run.runBatch(ctx, job.grant, job.batch, &job.result); job.err == nil {
+		run.noteCommitted(job, run.usedKeys())
 	}
 }
 
@@ -203,11 +203,11 @@ func (e *Engine) deadlineOf(job *batchJob) time.Time {
 	return time.Now().Add(job.lateAt.Sub(e.shared.cfg.Now()) + minBatchTime)
 }
 
-// noteCommitted prepares the answer. The table's mutex must still be held.
-func (e *Engine) noteCommitted(job *batchJob, keys []string) {
-	job.keys, job.acks = keys, job.t.batches.newWaiter(job.t)
+// noteCommitted prepares the answer.
+func (run *batchRunner) noteCommitted(job *batchJob, keys []string) {
+	job.keys, job.acks = keys, run.newWaiter()
 	job.resultBytes = job.measureResult()
-	e.shared.unsentBytes.Add(job.heldBytes())
+	run.engine.shared.unsentBytes.Add(job.heldBytes())
 }
 
 func (job *batchJob) heldBytes() int64 { return int64(len(job.batch.Commands) + job.resultBytes) }

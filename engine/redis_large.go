@@ -140,9 +140,9 @@ func (g *batchGroup) keysToSend(tr *ackTracker, keys []string, to clock.Actor) [
 }
 
 // runGroup commits as many jobs as it can, and marks the others to be routed again.
-func (run *batchRunner) runGroup(ctx context.Context, e *Engine, g *batchGroup) {
+func (e *Engine) runGroup(ctx context.Context, g *batchGroup) {
 	t := g.jobs[0].t
-	run.mu.Lock()
+	run := e.lockBatches(t)
 	defer run.unlock()
 	var jobs []*batchJob
 	for _, job := range g.jobs {
@@ -154,32 +154,32 @@ func (run *batchRunner) runGroup(ctx context.Context, e *Engine, g *batchGroup) 
 		return
 	}
 	ctx = caller.WithUser(ctx, jobs[0].user)
-	n, err := e.runTogetherLocked(ctx, jobs)
+	n, err := run.runTogether(ctx, jobs)
 	if n > 1 && (errors.Is(err, kv.ErrMemoryFull) || errors.Is(err, kv.ErrDiskFull)) {
 		run.reset()
-		n, err = e.runTogetherLocked(ctx, jobs[:1]) // alone, it may only remove data
+		n, err = run.runTogether(ctx, jobs[:1]) // alone, it may only remove data
 	}
 	var keys []string
 	if err == nil {
-		keys, g.acks = run.usedKeys(), run.newWaiter(t)
+		keys, g.acks = run.usedKeys(), run.newWaiter()
 		run.tx.NoteWrites(e.shared.cfg.LargeKeys, t.name)
 	}
 	for _, job := range jobs[:n] {
 		if job.err = err; err == nil {
-			e.noteCommitted(job, keys)
+			run.noteCommitted(job, keys)
 		}
 	}
 }
 
-// runTogetherLocked is runLocked for the first n jobs.
-func (e *Engine) runTogetherLocked(ctx context.Context, jobs []*batchJob) (n int, err error) {
-	t, calls := jobs[0].t, make([]redis.Call, len(jobs))
+// runTogether is runBatch for the first n jobs.
+func (run *batchRunner) runTogether(ctx context.Context, jobs []*batchJob) (n int, err error) {
+	calls := make([]redis.Call, len(jobs))
 	for i, job := range jobs {
-		calls[i] = redis.Call{Batch: job.batch, Result: &job.result, Deadline: e.deadlineOf(job)}
+		calls[i] = redis.Call{Batch: job.batch, Result: &job.result, Deadline: run.engine.deadlineOf(job)}
 	}
-	e.beginBatchLocked(ctx, t)
-	if n, err = t.batches.tx.RunGroup(&t.batches.keyspace, calls); err != nil {
+	run.begin(ctx)
+	if n, err = run.tx.RunGroup(&run.keyspace, calls); err != nil {
 		return n, err
 	}
-	return n, e.commitBatchLocked(ctx, t, jobs[0].grant)
+	return n, run.commit(ctx, jobs[0].grant)
 }

@@ -296,7 +296,8 @@ func editReplacing(versions []replica.Version) *merge.Edit {
 
 // loadOverwritten reads the siblings that a batch has overwritten without reading them, since even a SET
 // needs a base.
-func (run *batchRunner) loadOverwritten(t *table) error {
+func (run *batchRunner) loadOverwritten() error {
+	t := run.t
 	if !t.isThreeWay() {
 		return nil
 	}

@@ -87,12 +87,11 @@ func lateEdit(e merge.Edit) *merge.Edit {
 	return &e
 }
 
-// overlookInBatchLocked reports whether only other sites have changed the key of a batch's read. If so,
+// overlookLocked reports whether only other sites have changed the key of a batch's read. If so,
 // it limits the batch's write of that key to the versions that were read.
-func (sh *sharedState) overlookInBatchLocked(t *table, index int) bool {
-	run := t.batches
+func (run *batchRunner) overlookLocked(index int) bool {
 	read, seen := run.keyspace.reads[index], run.keyspace.contexts[index]
-	if sh.mustRereadLocked(t, read.key, seen) {
+	if run.engine.shared.mustRereadLocked(run.t, read.key, seen) {
 		return false
 	}
 	i := slices.IndexFunc(run.writes, func(w replica.Write) bool { return w.Key == read.key })

@@ -62,24 +62,3 @@ func (sh *sharedState) noteKeptExpiriesLocked(t *table, ws []replica.Write) {
 		}
 	}
 }
-
-// noteGivenExpiries records the expiry times that the commands of a batch may have named, or have moved from
-// one key to another.
-func (sh *sharedState) noteGivenExpiries(t *table, run *batchRunner) {
-	if !sh.tracksGivenExpiries() {
-		return
-	}
-	wasRead := map[replica.Instant]bool{}
-	for _, read := range run.keyspace.reads {
-		for _, v := range read.versions {
-			if v.Dot.Actor != sh.cfg.Actor || read.p.givenExpiries.contains(v.Ends) {
-				wasRead[v.Ends] = true
-			}
-		}
-	}
-	for i := range run.writes {
-		if w := &run.writes[i]; run.tx.HasAbsoluteExpiry() || wasRead[w.Ends] {
-			t.noteGivenExpiry(w.Key, w.Ends)
-		}
-	}
-}

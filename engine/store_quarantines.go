@@ -6,15 +6,16 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 )
 
-// quarantined returns the quarantine of the job's handler record on exactly these siblings, if
-// there is one.
-func (s *store) quarantined(j Job) (catalogue.Quarantine, bool) {
+func (s *store) hasQuarantines() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if len(s.facts.Quarantines) == 0 {
-		return catalogue.Quarantine{}, false
-	}
-	q, ok := s.facts.Quarantines[quarantineKey(j)]
+	return len(s.facts.Quarantines) > 0
+}
+
+func (s *store) quarantineAt(key string) (catalogue.Quarantine, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	q, ok := s.facts.Quarantines[key]
 	return q, ok
 }
 

@@ -37,7 +37,7 @@ type table struct {
 	checks   *tableChecks
 	busy     *busyDocuments
 	// batches is used only by a Redis table.
-	batches *batchRunner
+	batches *batchState
 	// storageChange is the last change of the table's storage. isPersistent is set if the table is
 	// on disk or being moved there.
 	storageChange catalogue.StorageChange
@@ -48,7 +48,7 @@ type table struct {
 }
 
 func newTable(name string, epoch uint64, o kv.TableOptions, self clock.Actor) *table {
-	t := &table{name: name, epoch: epoch, options: o, views: newViewCache(), log: &changes.Log{}, batches: &batchRunner{}, indexSet: &indexSet{}}
+	t := &table{name: name, epoch: epoch, options: o, views: newViewCache(), log: &changes.Log{}, batches: &batchState{}, indexSet: &indexSet{}}
 	t.traits, t.counts, t.completion = kinds.TraitsOf(&o), &tableCounts{}, &completion{}
 	t.schema = schema.New(o.Schema)
 	t.meters, t.checks = &meterCache{}, &tableChecks{}

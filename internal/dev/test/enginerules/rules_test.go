@@ -15,6 +15,7 @@ func TestTheEngineKeepsItsRules(t *testing.T) {
 	step := findStepTypes(s)
 	step.check()
 	checkMutexes(s)
+	checkLayers(s)
 	checkChanges(t, s, step)
 
 	for _, file := range s.files {

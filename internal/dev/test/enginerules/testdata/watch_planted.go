@@ -16,7 +16,7 @@ func (*sharedState) takesAPeer(p *peer) bool {
 	return p.isCopying // breach: uses the step's state outside the step
 }
 
-func (c *Core) leavesTheStep(e *Engine) {
+func (c *Core) leavesTheStep(e *Engine) { // breach: the step points upwards, to Engine of the API
 	go c.noteActivity()      // breach: the step starts a goroutine
 	e.work.Go(nil)           // breach: starts a goroutine with Go
 	<-c.shared.store.invited // breach: the step waits for a channel
@@ -54,4 +54,16 @@ func (e *Engine) changesEverything(ctx context.Context, r *replica.Replica) {
 	_ = r.Receipts().DropBelow     // breach: changes receipts
 	_ = e.shared.cfg.Disk.Write    // breach: changes disk
 	_ = r.Take                     // breach: say what Take changes
+}
+
+type callsBack struct {
+	shared *sharedState // breach: the store points upwards, to sharedState of the shared state, through store > table > callsBack
+}
+
+func (*table) holdsItsCaller(callsBack) {}
+
+func (*sharedState) needsTheAPI() { opensAnEngine() }
+
+func opensAnEngine() {
+	_ = new(Engine) // breach: the shared state points upwards, to Engine of the API, through sharedState > opensAnEngine
 }
