@@ -156,12 +156,6 @@ func (p *parking) Err() error {
 // Ready reports whether the node serves requests.
 func (d *Driver) Ready() bool { return d.engine.Ready() }
 
-// Release returns the level that the node believes all members support, or 0 while it is not
-// ready.
-func (d *Driver) Release() kv.Release {
-	return kv.Release(d.core.shared.store.protocolLevel.Load())
-}
-
 // MadeAgain returns the mutations that the last Step reissued.
 func (d *Driver) MadeAgain() []Reissued { return d.reissued }
 

@@ -15,11 +15,11 @@ const (
 	countDamagedPatch = "patch of a device that is damaged"
 )
 
-// encode returns a request as the device sends it. Some go whole, as to a core of 0.1.0, and some have damaged patches.
+// encode returns a request as the device sends it. Some go whole, and some have damaged patches.
 func (d *device) encode(r push.Request) []byte {
-	const olderCores, damage = 0.1, 0.1
+	const whole, damage = 0.1, 0.1
 	hasFault := func(p float64) bool { return !d.w.faultsStopped && d.w.chance(p) }
-	if !d.s.usesPatches || hasFault(olderCores) {
+	if !d.s.usesPatches || hasFault(whole) {
 		d.patcher = push.Patcher{}
 		return r.Encode()
 	}

@@ -93,9 +93,6 @@ func drawEditProfile(w *world, length time.Duration) editProfile {
 
 // withDocumentOptions gives the table a schema, without which it has no field stamps, and a history, where it can have them.
 func (p editProfile) withDocumentOptions(w *world) editProfile {
-	if w.profile.upgrade > 0 {
-		return p
-	}
 	p.table.Schema = kv.AnyJSON
 	mergesDeletesAsJSON := p.table.Deletes == kv.VisibleDeletes && !p.hasOwnHandler
 	if w.options.Discs && mergesDeletesAsJSON && !p.switches {

@@ -30,8 +30,7 @@ type memoryLimit struct {
 }
 
 // withLimits adds memory limits, and values that are large enough to reach them. It turns off the faults
-// in which a node replays its writes, since a replay is never refused, and upgrades, since earlier releases
-// have no limit.
+// in which a node replays its writes, since a replay is never refused, and upgrades.
 func (p faultProfile) withLimits() faultProfile {
 	p.limits, p.bulky = 1500*time.Millisecond, true
 	p.standalones, p.rebuilds, p.upgrade = 0, 0, 0

@@ -72,9 +72,3 @@ func withoutDocuments(kind string, others []exclusion) []exclusion {
 		{option: "history", except: string(kv.NoTTL), text: kind + " table cannot have a history" + advice},
 	}, others...)
 }
-
-// Requirement names a feature in errors.
-type Requirement struct{ Feature string }
-
-// Schemas returns the feature of the options Schema and Documents.
-func Schemas() Requirement { return Requirement{"--schema or --documents"} }

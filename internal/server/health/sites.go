@@ -22,7 +22,7 @@ func (c Cluster) WithSites(ctx context.Context, first Report, node kv.SiteLister
 		return nil, fmt.Errorf("%w: a read replica does not check the members: ask a node of the cluster", kv.ErrUnsupported)
 	}
 	sites, err := node.Sites(ctx)
-	if err != nil && without != "" { // notes alone are not worth a failure, and an older node has none
+	if err != nil && without != "" { // notes alone are not worth a failure
 		return nil, fmt.Errorf("list sites: %w", err)
 	}
 	var names []string

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# A node from before 0.1.0 cannot share a cluster with today's. Whichever of them joins the other must stop, and the operator must be
-# told to upgrade to 0.1.0 first.
+# A node from before 0.4.0 cannot share a cluster with today's. Whichever of them joins the other must stop, and the operator must be
+# told to upgrade to 0.4.0 first.
 #
 # Usage: internal/dev/scripts/upgrade/unsupported.sh
 # KVNODE names today's binary; by default it is built. KEEP=1 leaves the nodes' logs behind.
@@ -25,14 +25,14 @@ is_refused() {
 	wait "${PIDS[$joiner]}" || code=$?
 	unset "PIDS[$joiner]"
 	((code == 4)) || fail "$joiner exits with code $code, want 4"
-	grep -q 'to 0\.1\.0 first' "$WORK/$joiner.log" || fail "$joiner does not advise an upgrade to 0.1.0"
+	grep -q 'to 0\.4\.0 first' "$WORK/$joiner.log" || fail "$joiner does not advise an upgrade to 0.4.0"
 	quietly kv "$member" put notes k v || fail "$member no longer accepts writes"
-	ok "$joiner advises an upgrade to 0.1.0, and $member keeps serving"
+	ok "$joiner advises an upgrade to 0.4.0, and $member keeps serving"
 	kill_nodes "$member" "$second"
 }
 
 need go git tar
 make_work_dir
-build 88502d59
+build 8225b047 # 0.3.0
 is_refused today released
 is_refused released today
