@@ -220,14 +220,16 @@ func (sh *sharedState) viewRulesHash(t *table) uint64 {
 	})
 }
 
-// handlerText formats a record. One that earlier releases can read has the text that they give it.
+// handlerText formats a record exactly as version 0.4.0 does, whatever fields its type has now.
 func handlerText(h catalogue.Handler) string {
-	if h != h.WithoutAdditions() {
-		return fmt.Sprint(h)
-	}
 	l := h.Limits
-	return fmt.Sprintf("{{} %d %s %s %d %d {%d %d %d %s} %d %t %t}",
-		h.TableEpoch, h.Plugin, h.SHA256, h.Epoch, h.Time, l.MemoryBytes, l.Fuel, l.OutputBytes, l.Reset, h.Rewriter, h.Disabled, h.ByHand)
+	if h == h.WithoutAdditions() {
+		return fmt.Sprintf("{{} %d %s %s %d %d {%d %d %d %s} %d %t %t}",
+			h.TableEpoch, h.Plugin, h.SHA256, h.Epoch, h.Time, l.MemoryBytes, l.Fuel, l.OutputBytes, l.Reset, h.Rewriter, h.Disabled, h.ByHand)
+	}
+	return fmt.Sprintf("{{} {} %d %s %s %d %d {%d %d %d %s %d %d} %d %t %t %s %s %t}",
+		h.TableEpoch, h.Plugin, h.SHA256, h.Epoch, h.Time, l.MemoryBytes, l.Fuel, l.OutputBytes, l.Reset, l.FuelPerByte, l.MemoryPerByte,
+		h.Rewriter, h.Disabled, h.ByHand, h.Merge, h.Config, h.ChecksWrites())
 }
 
 // invalidateViews makes the watchers of a table check whether viewRulesHash has changed.

@@ -6,8 +6,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/kv"
 )
+
+// With another text, a watcher or a device that moves between the nodes of a rolling upgrade gets all conflicts again.
+func TestHandlerIsHashedAsTheLastReleaseDoes(t *testing.T) {
+	h := catalogue.Handler{TableEpoch: 1, Plugin: "sum", SHA256: "ab", Epoch: 2, Time: 3, Rewriter: 7}
+	h.Limits = kv.Limits{MemoryBytes: 4, Fuel: 5, OutputBytes: 6, Reset: kv.ResetStrict}
+	require.Equal(t, "{{} 1 sum ab 2 3 {4 5 6 strict} 7 false false}", handlerText(h))
+	h.Merge, h.Config, h.Limits.FuelPerByte, h.Limits.MemoryPerByte = kv.MergeThreeWay, "rules", 8, 9
+	require.Equal(t, "{{} {} 1 sum ab 2 3 {4 5 6 strict 8 9} 7 false false three-way rules false}", handlerText(h))
+}
 
 func TestWatchDoesNotResumeFromANodeThatHasMissedARetirement(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
