@@ -1,7 +1,5 @@
 package engine
 
-// What a node can say about the entries that devices have set aside. Package lost has the overview.
-
 import (
 	"bytes"
 	"cmp"
@@ -16,12 +14,16 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/format/mergecheck"
 	"github.com/kvnode/kvnode/internal/features/history"
+	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/erasure"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/model/readinfo"
 	"github.com/kvnode/kvnode/kv"
 )
+
+// What a node can say about the entries that devices have set aside. Package lost has the overview.
 
 var errChangedSinceLoss = fmt.Errorf("%w: the key has changed since the entry was lost, perhaps by a pending write of this device, "+
 	"and a merge could discard an edit or count one twice: save the value that the key should have, and discard the lost entry", kv.ErrConflict)
@@ -339,4 +341,226 @@ func (e *Engine) mergeLost(ctx context.Context, t *table, present []byte, entry 
 		return nil, errChangedSinceLoss
 	}
 	return v.value, nil
+}
+
+// What lost.Replay needs of the engine.
+
+// replayAttempts limits how often a recovery reads a key and its history, because a write came between the two.
+const replayAttempts = 8
+
+var errWrittenMeanwhile = fmt.Errorf("%w: the key is being written all the time: recover the entry again in a moment", kv.ErrNotReady)
+
+// mayReplay reports whether an entry is from before the restore of a table with a history.
+func (sh *sharedState) mayReplay(t *table, entry *lost.Entry) bool {
+	return t.keepsHistory() && !sh.store.isTableID(t, entry.TableID)
+}
+
+// formerRead decodes a context of a table's predecessor. It cannot be verified, but its sender may write the key anyway.
+func formerRead(tableID uint64, context string) (read lost.Read) {
+	_, token, _ := backend.SplitContext(context)
+	if !hasTokenForm(token) {
+		return read
+	}
+	body, err := decodeTokenBody(token[:len(token)-tokenCode], true)
+	switch {
+	case err != nil:
+		// The versions stay unknown.
+	case body.edit == nil:
+		read.Dots = lost.DotsOf(tableID, context)
+		read.IsFull = len(read.Dots) == 1
+	case len(body.edit.Parents) <= lost.MaxSiblings:
+		read.IsFull = body.edit.IsMerged && body.edit.Base.Kind == merge.Missing
+		for _, d := range body.edit.Parents {
+			read.Dots = append(read.Dots, lost.NewDot(tableID, d))
+		}
+	}
+	return read
+}
+
+// deliveryOf returns the lost.Delivery of a write as JSON, for the history. context is the one that the device has sent.
+func (sh *sharedState) deliveryOf(t *table, w *push.Write, context string, checks push.Checks) string {
+	switch {
+	case !t.keepsHistory():
+		return ""
+	case sh.store.isTableID(t, w.TableID):
+		return "{}"
+	}
+	d := lost.Delivery{Read: formerRead(w.TableID, context).Dots, Hash: readinfo.HashOf(w.Value), IsRepeated: checks.IsRepeated}
+	if !w.EditTime.IsZero() {
+		d.EditedAt = max(w.EditTime.UnixMilli(), readinfo.Of(context).Time+1) // as the old cluster would have dated it
+	}
+	return d.Encode()
+}
+
+// keepSentChange adds a device's own change to the delivery of its rebased write, if its base may contain lost edits.
+func (x *examination) keepSentChange() {
+	w := &x.stored
+	d := lost.ParseDelivery(w.Delivery())
+	isChange := x.base.Kind == merge.Present && !x.sent.Delete && !w.Delete
+	if d == nil || !isChange {
+		return
+	}
+	isFromBeforeRestore := d.Hash != 0
+	// The device has not read the key since its last write, which may have been such a one.
+	continuesOwnWrite := x.sent.Edit.Read == merge.PartialRead
+	if (isFromBeforeRestore || continuesOwnWrite) && x.engine.shared.historyReachesRestore(x.t) {
+		d.Sent = lost.NewSentChange(x.base.Bytes, x.sent.Value, w.Value)
+		w.SetDeliveryToKeep(d.Encode())
+	}
+}
+
+// historyReachesRestore reports whether a table was restored recently enough for a replay.
+func (sh *sharedState) historyReachesRestore(t *table) bool {
+	backupAt := sh.restoreTime(backupEvent(t))
+	return backupAt != 0 && sh.historyOf(t).Reaches(clock.TimestampOf(time.UnixMilli(backupAt)))
+}
+
+// replayLost returns the value that a changed key has with a lost entry's edits, or lost.ErrUnproved.
+func (e *Engine) replayLost(ctx context.Context, k *lostKey, entry *lost.Entry, histories *history.Service) ([]byte, error) {
+	sh, t, key := e.shared, k.table, string(entry.Key)
+	if k.verdict != lost.Lost || !sh.mayReplay(t, entry) || !isDecided(k.shown) {
+		return nil, lost.ErrUnproved
+	}
+	backupAt := sh.restoreTime(backupEvent(t))
+	edits, newestInBackup, err := histories.SinceRestore(ctx, t.name, key, clock.TimestampOf(time.UnixMilli(backupAt)))
+	isBehindBackup := newestInBackup.Time().UnixMilli() > entry.EditedAt
+	switch {
+	case errors.Is(err, history.ErrIncomplete), isBehindBackup:
+		return nil, lost.ErrUnproved
+	case err != nil:
+		return nil, err
+	}
+	replay := lost.Replay{Entry: entry, Read: formerRead(entry.TableID, entry.Context), Merge: e.replayHandler(ctx, t, key)}
+	// An edit that is replayed although the read lacks it would count again as a sibling.
+	hasReadAll := true
+	for i := range edits {
+		edit := &edits[i]
+		hasReadAll = hasReadAll && (sh.hasApplied(t.partition(key), edit.Dot()) || sh.isOfForgottenActor(&edit.Head))
+		replay.WasAbsent = replay.WasAbsent || edit.Creation >= backupAt
+		replay.Edits = append(replay.Edits, editSinceRestore(edit))
+	}
+	switch {
+	case replay.IsRecovered():
+		return k.shown.Value, nil
+	case !hasReadAll, !t.isCurrent(key, k.read.versions):
+		return nil, errWrittenMeanwhile
+	case len(edits) == 0:
+		return nil, lost.ErrUnproved // the history does not explain why the key has changed
+	}
+	return replay.Run()
+}
+
+func editSinceRestore(e *history.Edit) lost.Edit {
+	out := lost.Edit{ID: e.ID, Base: e.Base, Value: e.Value, IsChange: e.HasBase() && e.HasValue(), IsUndo: e.IsUndo}
+	out.Delivery = lost.ParseDelivery(e.Delivery)
+	if out.Delivery == nil && e.Device == "" {
+		out.Delivery = &lost.Delivery{}
+	}
+	return out
+}
+
+func (e *Engine) replayHandler(ctx context.Context, t *table, key string) func(older, newer, base []byte) ([]byte, error) {
+	now := e.shared.stamp()
+	version := func(value []byte, n uint64) replica.Version {
+		return replica.Version{Dot: clock.Dot{Actor: e.shared.cfg.Actor, Counter: n}, Stamp: now + clock.Timestamp(n), Value: value}
+	}
+	return func(older, newer, base []byte) ([]byte, error) {
+		verdict, err := e.callHandler(ctx, t, key, []replica.Version{version(older, 2), version(newer, 3)}, version(base, 1), history.Stamps{})
+		if _, isTrap := asTrap(err); err != nil && !isTrap {
+			return nil, err
+		}
+		hasOverlaps := verdict.NumOverlaps > 0 || len(verdict.Overlaps) > 0
+		if keepsBoth := err == nil && verdict.Kind == kv.VerdictValue && !hasOverlaps; !keepsBoth {
+			return nil, lost.ErrUnproved
+		}
+		return verdict.Value, nil
+	}
+}
+
+// What a node can say about the files that browsers have cached from a content table. Package lost has the overview.
+
+// IsErased reports whether a mark applies to a key or prefix in any of some tables.
+func (e *Engine) IsErased(tables []string, key string) bool {
+	return slices.ContainsFunc(tables, func(table string) bool { return e.shared.store.marks.Lookup(table, key).Latest != 0 })
+}
+
+func (e *Engine) checkLostFile(ctx context.Context, entry *lost.Entry) (lost.Answer, error) {
+	sh := e.shared
+	if sh.isDroppedForRestore(entry.Table) || sh.awaitsFiles(entry.Table) {
+		return lost.Answer{Verdict: lost.Undecided}, nil
+	}
+	t, err := e.readable(ctx, entry.Table)
+	_, isKnown := sh.store.tableFact(entry.Table)
+	switch {
+	case errors.Is(err, kv.ErrNoTable) && isKnown: // it was dropped
+		return lost.Answer{Verdict: lost.Gone}, nil
+	case errors.Is(err, kv.ErrNoTable): // it is newer than the backup, or still to be restored
+		return lost.Answer{Verdict: lost.Lost}, nil
+	case err != nil:
+		return lost.Answer{}, err
+	case sh.isErasedOrExpired(t, entry):
+		return lost.Answer{Verdict: lost.Gone}, nil
+	}
+	verdict := sh.verdictOfUpload(t, entry)
+	// A second restore has a backup that is newer than the file, and lacks it only because of the first.
+	staysLost := verdict == lost.Replaced && entry.IsLost
+	if verdict != lost.Lost && !staysLost {
+		return lost.Answer{Verdict: verdict}, nil
+	}
+	return lost.CompareFile(entry, sh.uploadTime(t, entry), sh.recoveryOfFile(t, entry.Key)), nil
+}
+
+func (sh *sharedState) isErasedOrExpired(t *table, entry *lost.Entry) bool {
+	isErased := max(erasure.Time(readinfo.Of(entry.Context).Created), erasure.LongAgo) < sh.erased(t, string(entry.Key)).Latest
+	hasExpired := entry.Expires != 0 && entry.Expires <= sh.time().UnixMilli()
+	return isErased || hasExpired
+}
+
+// verdictOfUpload says whether the table has lost the write of a file, whatever its key has now.
+func (sh *sharedState) verdictOfUpload(t *table, entry *lost.Entry) lost.Verdict {
+	backupAt := sh.restoreTime(backupEvent(t))
+	if !kinds.Has(t.options, kinds.References) || entry.EditedAt < backupAt {
+		return lost.Replaced
+	}
+	if _, err := sh.readEdited(t, string(entry.Key), entry.Context); err == nil {
+		verdict, _ := sh.compareWithClock(&lostKey{table: t}, entry)
+		return verdict
+	}
+	switch {
+	case backupAt != 0:
+		return lost.Lost
+	case t.epoch > 0: // the table was dropped, and created again
+		return lost.Gone
+	case sh.hasRestoreTimes(): // the backup lacked the table, so the operator has created it
+		return lost.Lost
+	}
+	return lost.Replaced
+}
+
+// uploadTime returns the time of the newest file under an entry's key, or 0 if there is none.
+func (sh *sharedState) uploadTime(t *table, entry *lost.Entry) (at int64) {
+	key := string(entry.Key)
+	for _, v := range sh.unexpired(t, t.partition(key).versions(key)) {
+		if !v.Deleted {
+			at = max(at, v.Stamp.Time().UnixMilli())
+		}
+	}
+	return at
+}
+
+// confirmFile follows the upload by which a browser has recovered a file.
+func (e *Engine) confirmFile(ctx context.Context, entry *lost.Entry) (lost.Verdict, error) {
+	sh := e.shared
+	t, err := e.readable(ctx, entry.Table)
+	switch {
+	case err != nil:
+		return "", err
+	case sh.isErasedOrExpired(t, entry):
+		return lost.Gone, nil
+	case sh.verdictOfUpload(t, entry) != lost.Lost:
+		return lost.Present, nil
+	}
+	// The upload may have gone to another node, and not have arrived here yet.
+	at := max(sh.uploadTime(t, entry), sh.time().UnixMilli())
+	return lost.Present, sh.noteRecoveredFile(lost.RecoveredFile{Key: fileKey(t, entry.Key), EditedAt: entry.EditedAt, RecoveredAt: at})
 }

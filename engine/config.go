@@ -146,11 +146,11 @@ type Config struct {
 	bootstrapExpect func() int
 	// joinsOthers is set if the node was told of other nodes.
 	joinsOthers bool
-	// prefersDisk is described in disk_default.go.
+	// prefersDisk is described in disk_storage.go.
 	prefersDisk bool
 	// onForcedSettlement is set by ForceEarlySettlements.
 	onForcedSettlement func()
-	// clock is described in member_time_jumps.go. It may be nil.
+	// clock is described in member_time.go. It may be nil.
 	clock *steady.Clock
 }
 

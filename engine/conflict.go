@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -35,7 +36,7 @@ import (
 //   - The merger emits a RunHandler effect, and broadcasts the verdict for the other journals.
 //
 // Whichever node finds overlaps keeps what lost, and tells the others (conflict_overlaps.go). So does a
-// node at which a write replaces siblings that the handler has failed to resolve (conflict_discard.go).
+// node at which a write replaces siblings that the handler has failed to resolve (conflict_overlaps.go).
 //
 // Only a trap at the merger quarantines the conflict and restarts the node (conflict_trap.go). A
 // trap during a read affects only what that node's readers see. A table without a handler uses its
@@ -73,7 +74,7 @@ type conflictManager struct {
 	queued  map[tableKey]struct{}
 	running map[tableKey]struct{}
 	large   largeJobs
-	// shadowedBytes is described in plugin_shadow_rebases.go.
+	// shadowedBytes is described in plugin_shadow.go.
 	shadowedBytes int
 	// allowance is how many more conflicts may be taken from pending before the next tick.
 	allowance int
@@ -456,5 +457,62 @@ func (f verdictFrame) entry(now time.Time) kv.Conflict {
 	return kv.Conflict{
 		ID: f.ID, Table: f.Table, Key: string(f.Key), Merger: f.Merger, State: f.State, Verdict: f.Verdict, Value: f.Value, Reason: f.Reason,
 		Plugin: f.Plugin, SHA256: f.SHA256, Fuel: f.Fuel, Took: time.Duration(f.Took), Time: now.UTC(),
+	}
+}
+
+// A handler's call for which this node has no memory fails with ErrOverloaded. That says nothing about
+// the conflict, so it is not cached, and the key is unavailable only here. The merger, watchers and
+// indexes try again after a pause. The pause grows while calls keep failing, since one that never fits
+// costs processor time until it is aborted.
+
+// maxMemoryRetry is the longest of those pauses.
+const maxMemoryRetry = 8 * handlerRetry
+
+// memoryRetries holds the conflicts whose handler has lacked memory. Safe for concurrent use.
+type memoryRetries struct {
+	mu    sync.Mutex // guards the fields below
+	keys  map[tableKey]struct{}
+	last  Event // describes the latest failure
+	at    time.Time
+	pause time.Duration
+}
+
+// add records that the handler of a conflict has lacked memory.
+func (r *memoryRetries) add(id tableKey, err error, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.keys == nil {
+		if now.Sub(r.at) > maxMemoryRetry {
+			r.pause = 0
+		}
+		r.pause = min(max(2*r.pause, handlerRetry), maxMemoryRetry)
+		r.keys, r.at = map[tableKey]struct{}{}, now.Add(r.pause)
+	}
+	r.keys[id] = struct{}{}
+	r.last = Event{Kind: EventError, Table: id.table, Key: id.key, Err: err}
+}
+
+// takeDue returns the conflicts once their pause is over, with one event for all of them.
+func (r *memoryRetries) takeDue(now time.Time) (keys map[tableKey]struct{}, last Event) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !now.Before(r.at) {
+		keys, r.keys = r.keys, nil
+	}
+	return keys, r.last
+}
+
+// retryForMemory has the conflicts whose handler has lacked memory resolved again.
+func (c *conflictManager) retryForMemory() {
+	keys, last := c.shared.store.runs.lackedMemory.takeDue(c.now)
+	if keys == nil {
+		return
+	}
+	c.shared.report(last)
+	for id := range keys {
+		if t, err := c.shared.store.table(id.table); err == nil {
+			t.log.Rejudge(id.key)
+			c.enqueue(id)
+		}
 	}
 }

@@ -14,7 +14,9 @@
 //
 // A receiver says which goroutine runs a method. Core and the components that embed env belong to the
 // step. Engine, sharedState and store may be used from any goroutine, and cannot reach the step's state.
-// The test in internal/dev/test/enginerules enforces this.
+//
+// The package has four layers: the store, the shared state, the step, and the API. None names anything of
+// a higher one, but any may pass an [Input] to the step. The test in internal/dev/test/enginerules enforces both rules.
 //
 // The network, the handler runtime and the disk are behind [Peers], [Resolver] and [Disk].
 //
@@ -35,7 +37,7 @@
 //
 // Files are grouped by prefix. The first file named for each protocol begins with its overview.
 //
-//   - core*.go, env.go, engine*.go, driver*.go: the state machine, and the two ways to run it.
+//   - core*.go, engine.go, driver*.go: the state machine, and the two ways to run it.
 //   - shared_state.go: what the step shares with the other goroutines.
 //   - store*.go: tables and partitions in memory. wire*.go: the frames.
 //   - api_*.go: the public verbs.
@@ -47,15 +49,15 @@
 //   - conflict.go, conflict_*.go: conflict resolution; conflict_trap.go covers the restart after a
 //     handler traps.
 //   - edit.go, edit_*.go: three-way tables.
-//   - push_*.go, receipts_summary.go: the writes of devices.
-//   - restore_*.go: restoring a backup. erase*.go: erasing keys permanently.
+//   - push_*.go: the writes of devices.
+//   - restore_*.go: restoring a backup. erase.go: erasing keys permanently.
 //   - plugin.go, plugin_*.go: installing, activating and loading handlers.
 //   - home.go, home_*.go: conditional writes, updates and counters at a key's home node.
 //   - site_*.go: tables whose scope is the site, and the other uses of sites.
 //   - index.go: the indexes of tables.
 //   - redis.go, redis_*.go: Redis tables.
 //   - disk.go, disk_*.go: persistence.
-//   - memory.go, memory_*.go: staying within the node's memory limit. evict*.go: eviction.
+//   - memory.go, memory_*.go: staying within the node's memory limit. evict.go: eviction.
 //   - retire.go, retire_*.go: removing dead actors from the clocks.
 //   - audit.go, audit_investigate.go: detecting and repairing corruption.
 //   - watch.go, watch_resume.go: change feeds.

@@ -9,7 +9,10 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/abbreviation"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/model/backend"
+	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -406,4 +409,92 @@ func (d *Driver) Quarantined(table, key string) bool {
 	job, _ := c.shared.job(t, key, t.siblings(key))
 	_, known := c.shared.quarantined(job)
 	return known
+}
+
+// performSpills performs the effects that move or load spilled values, and returns the others.
+func (d *Driver) performSpills(effects []Effect) []Effect {
+	return slices.DeleteFunc(effects, func(effect Effect) bool {
+		switch f := effect.(type) {
+		case moveValues:
+			d.engine.shared.moveValues()
+		case *transferLoad:
+			f.perform().apply(d.core)
+			d.core.unfinished = true
+		default:
+			return false
+		}
+		return true
+	})
+}
+
+// NumSpilled returns the number of values that were out of memory after the last tick.
+func (d *Driver) NumSpilled() int64 { return d.engine.shared.store.spill.numValues.Load() }
+
+// LatestErasure returns the time of the latest mark that the node has for a key of a replicated table, or 0.
+func (d *Driver) LatestErasure(table, key string) int64 {
+	return int64(d.engine.shared.store.marks.Lookup(table, key).Latest)
+}
+
+// MarkErased writes the mark that Engine.EraseTable leaves of an empty replicated table. The table need not exist yet.
+func (d *Driver) MarkErased(table string) error {
+	sh := d.engine.shared
+	mark := erasure.Record{Time: sh.erasureTime(), Scope: sh.store.marks.Scope()}
+	_, events, err := sh.putMarks(table, []erasure.Named{{Name: erasure.OfPrefix(""), Record: mark}})
+	sh.report(events...)
+	return err
+}
+
+// Expansion is what a node makes of a version vector that may be abbreviated.
+type Expansion struct {
+	// Vector includes the actors that the node has retired.
+	Vector        clock.Context
+	IsAbbreviated bool
+	// IsPartial is set if the node lacks the omitted entries. Vector is then incomplete.
+	IsPartial bool
+}
+
+// ExpandContext decodes a causal context as a write would.
+func (d *Driver) ExpandContext(table, key, context string) (Expansion, error) {
+	s := d.core.shared.store
+	t, err := s.table(table)
+	if err != nil {
+		return Expansion{}, err
+	}
+	seen, err := d.core.shared.readSeen(t, key, context)
+	if err != nil {
+		return Expansion{}, err
+	}
+	seen.Context.Join(seen.Over)
+	_, token, _ := backend.SplitContext(context) // both have just succeeded
+	body, _ := s.signer.openToken(s.secrets(), t, key, token)
+	return Expansion{Vector: seen.Context, IsAbbreviated: body.omitted != abbreviation.ID{}, IsPartial: seen.IsPartial}, nil
+}
+
+// ExpandClocks decodes the abbreviated clocks in a mutation frame as their receiver would. That of a
+// table which the node lacks is partial.
+func (d *Driver) ExpandClocks(frame []byte) (out []Expansion, _ error) {
+	c := d.core
+	kind, body, err := c.shared.codec.open(frame)
+	if err != nil || kind != frameMutations {
+		return nil, err
+	}
+	f, err := decode[mutationsFrame](c.shared.codec, body)
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range f.Groups {
+		if _, rest := replica.CutAbbreviation(g.Delta); len(rest) == len(g.Delta) {
+			continue
+		}
+		e := Expansion{IsAbbreviated: true, IsPartial: true}
+		if p := c.shared.store.find(g.ID); p != nil {
+			delta, ok, err := c.shared.store.parseGroup(&replica.Buffer{}, p, g.Delta)
+			if err != nil {
+				return nil, err
+			}
+			e.Vector, e.IsPartial = delta.Base, !ok
+		}
+		out = append(out, e)
+	}
+	return out, nil
 }

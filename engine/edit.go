@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
@@ -27,8 +28,8 @@ import (
 //   - Readers and the merger run the plan (edit_plan.go, edit_read.go). A missing record or base is
 //     fetched from the members (edit_fetch.go).
 //   - The members agree on who is absent, which decides what can be collected (edit_collect.go).
-//   - Members that return after being forgotten (edit_forgotten.go), after running alone (edit_replay.go) or from
-//     another cluster (edit_meeting.go) are merged too, if need be by a fallback plan (edit_fallback.go).
+//   - Members that return after being forgotten (edit_forgotten.go), after running alone (edit_copy.go) or from
+//     another cluster (edit_meeting.go) are merged too, if need be by a fallback plan (edit_read.go).
 //   - A Redis table can be three-way too, and converts its values for the handler (redis_whole.go).
 
 var errWrongBase = reword.As("bad context: the base is not the value that was read with the context: "+
@@ -110,4 +111,14 @@ func (e *Engine) useSentBase(t *table, w *replica.Write, seen *replica.Precondit
 		return checkValue(w.Key, *sent)
 	}
 	return nil
+}
+
+// editTime converts the time at which a device says that it made a write. One that is in the future, or
+// unknown, becomes the cluster's present time.
+func (sh *sharedState) editTime(claimed time.Time) replica.Instant {
+	now := sh.time()
+	if claimed.IsZero() || claimed.After(timeOf(now)) {
+		return now
+	}
+	return replica.InstantOf(claimed.UnixMilli())
 }

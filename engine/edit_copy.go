@@ -1,11 +1,14 @@
 package engine
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/features/redis/value"
@@ -94,4 +97,159 @@ func (e *Engine) resultOrSettle(ctx context.Context, t *table, w *replica.Write,
 	}
 	e.settleBefore(ctx, t, w)
 	return nil
+}
+
+// A standalone node has no edit in common with the cluster that it joins. So it replays each key of a three-way table as
+// one creation, which the handler merges with the cluster's value like any other.
+
+// replayedEdit is a write that replaces nothing, and counts by its base alone.
+type replayedEdit struct {
+	replica.Version
+
+	base merge.Value
+	// id is that of the original write, or zero. Its client may have repeated it at the cluster.
+	id   merge.ID
+	role merge.Role
+}
+
+// compareIdentities notes the identities of both sides, as far as they concern the current table of a replay set.
+func (b *boot) compareIdentities(l *replaySet) {
+	own, cluster := b.shared.identityOf(l.catalogue), b.shared.identity()
+	if isNeverRestored(l.current, catalogue.AncestorsOf(b.shared.codec.Codec, l.catalogue.Get(catalogue.KeyAncestors))) {
+		own.Restored = 0
+	}
+	if t, err := b.shared.store.table(l.current.name); err == nil && isNeverRestored(t, l.clusterAncestors) {
+		cluster.Restored = 0
+	}
+	l.own, l.cluster = own, cluster
+}
+
+// mayShareEdits reports whether the cluster may have some of the edits that a standalone node has of a key.
+func (b *boot) mayShareEdits(l *replaySet, key string) bool {
+	own, cluster := l.own, l.cluster
+	own.Restored = max(own.Restored, b.shared.lastImport(l.catalogue.Get, l.current.name, key))
+	cluster.Restored = max(cluster.Restored, b.shared.lastImport(b.shared.store.catalogue.versions, l.current.name, key))
+	return len(own.Origins) == 0 || own.MayShareEdits(cluster)
+}
+
+// isNeverRestored reports whether a cluster is known to have restored only other tables. A restore that the record
+// does not list yet counts as an import.
+func isNeverRestored(t *table, a catalogue.Ancestors) bool {
+	listsAllRestored := a.Time != 0 && len(a.Tables) < catalogue.MaxRestoredTables
+	return listsAllRestored && !a.HasTable(t.name)
+}
+
+// replayedVersions returns what a standalone node replays of a key. No handler can run in the step, but
+// the node has been the merger of all its conflicts. It still has their results, unless its process
+// has been restarted since.
+func (b *boot) replayedVersions(l *replaySet, from *partition, key string) []replica.Version {
+	t, versions := l.current, from.versions(key)
+	if len(versions) < 2 || !t.isThreeWay() {
+		return versions
+	}
+	siblings := t.siblings(key)
+	rec, _ := l.facts.Handler(t.name, t.epoch, t.options.Handler)
+	input := viewInput{siblings: siblingsHash(siblings), handler: rec.ID(b.shared.codec.Codec), deletes: t.options.Deletes}
+	v := t.views.underAnyRules(key, input) // meeting a member of an earlier release may just have changed them
+	switch {
+	case len(siblings) < 2:
+		return siblings
+	case v.state != kv.Resolved || len(v.value) > kv.MaxValueBytes:
+		return versions
+	case v.absent:
+		return nil
+	case v.redis != nil:
+		return t.resultAsVersion(siblings, v.redis.stored.Bytes)
+	default:
+		return t.resultAsVersion(siblings, v.value)
+	}
+}
+
+// replayedEdits returns the edits with which the versions of a key are replayed into a table. ok is false if they must be
+// added without records instead. Siblings without a result are replayed as the calls of their plan.
+func (b *boot) replayedEdits(l *replaySet, to *table, from *partition, key string, versions []replica.Version) (edits []replayedEdit, ok bool) {
+	areBothPlain := to.mergeMode() == kv.MergeThreeWay && !l.current.hasTypedValues()
+	if !areBothPlain || b.mayShareEdits(l, key) {
+		// If both have the same edits, as after a restore from one backup, a creation would count those again.
+		return nil, false
+	}
+	if replica.IsAbsent(versions) {
+		return nil, true
+	}
+	if len(versions) == 1 {
+		return []replayedEdit{{Version: versions[0], base: merge.Value{Kind: merge.Absent}}}, true
+	}
+	var plan merge.Plan
+	err := merge.ErrIncomplete
+	from.view(func(r *replica.Replica) { plan, err = r.PlanMerge(key, versions) })
+	if err != nil || plan.Len() >= maxReplayedEdits {
+		return nil, false
+	}
+	ends := l.current.expiryRule().ExpiryOf(replica.Canonical(versions))
+	for _, call := range plan.Calls() {
+		if call.Edit.Value.Kind == merge.Missing { // its patch is damaged
+			return nil, false
+		}
+		v := handlerVersion(call.Edit)
+		v.Ends = ends
+		edits = append(edits, replayedEdit{withReplayedMetadata(l, []replica.Version{v})[0], call.Base, call.ID, v.Notes().Mark()})
+	}
+	return edits, true
+}
+
+// maxReplayedEdits leaves a key room for the siblings that it has in the cluster.
+const maxReplayedEdits = 128
+
+// replayEdits writes the edits of a key, and returns their dots. Their IDs are the same if a crash makes the node
+// replay them again. ok is false if the key takes no more siblings.
+func (b *boot) replayEdits(l *replaySet, t *table, key string, edits []replayedEdit) (dots []clock.Dot, ok bool) {
+	for i, e := range edits {
+		id := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(key), l.own.Origins[0]), uint64(i))
+		seen := readOfNoVersion(e.base)
+		seen.Edit.ID, seen.Edit.Waived = cmp.Or(e.id, hash128(id)), merge.AllObstacles
+		seen.Edit.Mark, seen.Edit.KeepsLast = e.role.Requested()
+		ws := []replica.Write{{
+			Key: key, Value: e.Value, Delete: e.Deleted, Ends: e.Ends, Anew: true, Author: e.Author(),
+			EditTime: instantAt(e.Time().Time()), Context: seen.Context, Edit: seen.Edit,
+		}}
+		var done replica.Written
+		var err error
+		t.partition(key).update(func(r *replica.Replica) {
+			b.shared.stampWrites(t, ws)
+			ws[0].Provenance = b.shared.provenanceOfCopyLocked(t, key)
+			ws[0].Alone = !t.isReplicated() // the node may not know the members yet
+			if done, err = r.Write(ws[0]); !t.isReplicated() {
+				dropReplicationState(r)
+			}
+		})
+		if err != nil {
+			return dots, false
+		}
+		if done.New {
+			dots = append(dots, done.Dot)
+		}
+	}
+	return dots, true
+}
+
+// replaySuffix ends the key of a catalogue.Meeting that has the identity of a standalone node, and covers its replay.
+const replaySuffix = "/replay"
+
+// noteReplay records which writes this node has replayed, since an absent member may have imported one of their values.
+func (b *boot) noteReplay(l *replaySet) {
+	if len(l.own.Origins) == 0 {
+		return
+	}
+	rec := catalogue.Meeting{Identity: l.own, Time: unixMilliOf(b.wall)}
+	for _, t := range b.shared.store.tablesWhere((*table).replicatesEdits) {
+		for _, p := range t.parts {
+			if last := p.entry(b.shared.cfg.Actor).Max(); last > 0 { // this incarnation has not served yet
+				rec.Clocks = append(rec.Clocks, catalogue.PartitionClock{ID: p.id, Last: []clock.Dot{{Actor: b.shared.cfg.Actor, Counter: last}}})
+			}
+		}
+	}
+	if len(rec.Clocks) > 0 {
+		_, events, err := b.shared.putCatalogue(catalogue.KeyMeeting+b.shared.cfg.Actor.String()+replaySuffix, b.shared.codec.Encode(rec), b.shared.stamp())
+		b.shared.reportWritten(events, err)
+	}
 }

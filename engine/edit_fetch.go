@@ -3,11 +3,15 @@ package engine
 import (
 	"context"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/format/patch"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A node that lacks a record, a version that a client has read, or the value of that read, asks all
@@ -193,4 +197,156 @@ func (e historyAwaited) apply(c *Core) {
 		c.conflicts.bases[e.id] = &baseFetch{}
 		c.conflicts.enqueue(e.id)
 	}
+}
+
+// keyFetchTimeout bounds the wait for the peers' answers.
+const keyFetchTimeout = time.Second
+
+// keyFetch is a call or a parked frame that waits for the peers' versions and records of its key.
+type keyFetch struct {
+	id       catalogue.PartitionID
+	key      string
+	left     []clock.Actor // peers that have not answered yet
+	deadline time.Time
+	// news signals each answer. It is closed when no more are expected.
+	news chan struct{}
+	// isPerSite limits the fetch to this node's site.
+	isPerSite bool
+
+	// number identifies the answers, and base is set by one that has the wanted value.
+	want   wantedBase
+	number uint64
+	asked  time.Time
+	base   atomic.Pointer[[]byte]
+	// needsWholeValues is set once an answer had patches that this node could not expand.
+	needsWholeValues bool
+	// attempt is set if the members are also asked for a repeated write; see edit_repeat.go.
+	attempt *attemptQuestion
+}
+
+// apply implements Input. It asks the peers.
+func (l *keyFetch) apply(c *Core) {
+	for _, p := range c.members.sorted {
+		if c.isInScope(p, l.isPerSite) {
+			l.left = append(l.left, p.actor)
+		}
+	}
+	if len(l.left) == 0 || c.boot.standalone {
+		close(l.news)
+		return
+	}
+	c.conflicts.startFetch(l)
+}
+
+// maxFetchesForFrames is the number of running fetches from which parked frames start no more. After a long network
+// split there can be thousands of such keys, which repair brings faster.
+const maxFetchesForFrames = 64
+
+// fetchFrom asks one peer for a key, with the records that this node lacks. It reports false if it has to wait for
+// other fetches.
+func (c *conflictManager) fetchFrom(p *peer, id catalogue.PartitionID, key string) bool {
+	asksSame := func(l *keyFetch) bool { return l.id == id && l.key == key && slices.Contains(l.left, p.actor) }
+	if len(c.keyFetches) >= maxFetchesForFrames || slices.ContainsFunc(c.keyFetches, asksSame) {
+		return false
+	}
+	c.startFetch(&keyFetch{id: id, key: key, left: []clock.Actor{p.actor}, news: make(chan struct{}, 1)})
+	return true
+}
+
+func (c *conflictManager) startFetch(l *keyFetch) {
+	l.deadline = c.now.Add(keyFetchTimeout + c.members.answerDelay(l.left...))
+	c.keyFetches = append(c.keyFetches, l)
+	c.lastFetch++
+	l.number = c.lastFetch
+	c.askHistory(l)
+}
+
+// answered records an answer, and reports whether it was the last one.
+func (l *keyFetch) answered(from clock.Actor) (over bool) {
+	if l.left = slices.DeleteFunc(l.left, func(a clock.Actor) bool { return a == from }); len(l.left) == 0 {
+		close(l.news)
+		return true
+	}
+	select {
+	case l.news <- struct{}{}:
+	default:
+	}
+	return false
+}
+
+// expireKeyFetches ends the fetches whose deadline has passed, and repeats unanswered questions.
+func (c *conflictManager) expireKeyFetches() {
+	c.keyFetches = slices.DeleteFunc(c.keyFetches, func(l *keyFetch) bool {
+		if c.now.Before(l.deadline) {
+			if c.now.Sub(l.asked) >= askHistoryInterval+c.members.answerDelay(l.left...) {
+				c.askHistory(l)
+			}
+			return false
+		}
+		close(l.news)
+		return true
+	})
+}
+
+// A node that asks for a key's history nearly always has a similar value. If it sends its askHistoryFrame as a
+// frameAskPatches, a member answers with patches against a version that is in the question's clock. The node may
+// have dropped that version's value since. It then asks again for whole values.
+
+// patchesFrame answers a frameAskPatches.
+type patchesFrame struct {
+	_       struct{} `cbor:",toarray"`
+	History historyFrame
+	// BaseSource has one dot if History.Base is a patch against that version.
+	BaseSource []clock.Dot
+}
+
+func (c *conflictManager) onAskPatches(from clock.Actor, f askHistoryFrame) error {
+	var source *merge.Version
+	history, p, err := c.answerHistory(f, func(r *replica.Replica, key string, theirs clock.Clock) (d replica.Delta) {
+		d, source = r.PackHistoryAsPatches(key, theirs)
+		return d
+	})
+	if p == nil {
+		return err
+	}
+	answer := patchesFrame{History: history}
+	if source != nil && len(history.Base) >= patch.MinBytes {
+		if base := patch.Make(source.Value.Bytes, history.Base, patch.XXH3); base != nil {
+			answer.History.Base, answer.BaseSource = base, []clock.Dot{source.Dot}
+		}
+	}
+	c.send(from, LaneBulk, c.shared.codec.frame(framePatches, answer))
+	return nil
+}
+
+func (c *conflictManager) onPatches(from clock.Actor, f patchesFrame) error {
+	at := slices.IndexFunc(c.keyFetches, func(l *keyFetch) bool { return l.number == f.History.Number })
+	if at < 0 { // nobody waits any more
+		return c.onHistory(from, f.History)
+	}
+	l := c.keyFetches[at]
+	isExpanded := c.expandBase(l, &f) // first, because the objects may replace the source
+	missingSources, err := c.applyObjects(from, f.History.Objects, fromHistoryFetch)
+	switch {
+	case isExpanded && len(missingSources) == 0:
+		c.noteHistoryAnswer(from, f.History)
+	case !l.needsWholeValues:
+		l.needsWholeValues = true
+		c.askHistory(l)
+	}
+	return err
+}
+
+// expandBase makes the base of an answer whole, and reports whether it could.
+func (c *conflictManager) expandBase(l *keyFetch, f *patchesFrame) bool {
+	if len(f.BaseSource) == 0 {
+		return true
+	}
+	p := c.shared.store.find(l.id)
+	if p == nil {
+		return false
+	}
+	base, err := patch.Apply(p.ValueOf(l.key, f.BaseSource[0]), f.History.Base, kv.MaxValueBytes)
+	f.History.Base = base
+	return err == nil
 }

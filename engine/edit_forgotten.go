@@ -24,7 +24,7 @@ import (
 //     derive from the retirement record (replica/retire_edits.go).
 //
 // Once the history is given up, the member's own still suffices, unless it has forgotten the others and given up too
-// (edit_fallback.go).
+// (edit_read.go).
 //
 // The member could instead deliver its edits again, with their bases, as a device does. But several members may
 // bring the same edits, months apart, and only receipts that never expire could make those count once. Under

@@ -5,9 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
+	"github.com/kvnode/kvnode/internal/base/format/mergecheck"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/model/overlap"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -336,4 +341,166 @@ func (j Job) roots() string {
 		return j.siblings
 	}
 	return j.t.rootsHash(j.key, j.planned)
+}
+
+// planWait is how long a reader waits for another's run of the same plan.
+const planWait = time.Second
+
+var errPlanBusy = errors.New("these versions are still being merged: read again")
+
+// runningPlans lets the readers of the same siblings share one run of a plan, which may be long. The
+// zero value is ready, and safe for concurrent use.
+type runningPlans struct {
+	mu sync.Mutex
+	m  map[runningPlan]planWaiters
+}
+
+type runningPlan struct {
+	key   string
+	input viewInput
+}
+
+// planWaiters describes the readers that have found a plan running.
+type planWaiters struct {
+	// ended is nil until somebody waits, and closed when the run has ended.
+	ended chan struct{}
+	// hasGivenUp is set once one of them has been shown the key as unavailable.
+	hasGivenUp bool
+}
+
+// begin reports whether the caller is to run the plan, and must then call end. Otherwise it has waited for
+// another's run, whose result is then cached unless that has failed.
+func (r *runningPlans) begin(ctx context.Context, id runningPlan) (isFirst bool, err error) {
+	other := r.join(id)
+	if other == nil {
+		return true, nil
+	}
+	select {
+	case <-other:
+		return false, nil
+	case <-time.After(planWait):
+	case <-ctx.Done():
+	}
+	return false, r.giveUp(id)
+}
+
+// join returns the channel of a run that is in progress. If there is none, it registers the caller's.
+func (r *runningPlans) join(id runningPlan) chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.m == nil {
+		r.m = map[runningPlan]planWaiters{}
+	}
+	waiters, isRunning := r.m[id]
+	if isRunning && waiters.ended == nil {
+		waiters.ended = make(chan struct{})
+	}
+	r.m[id] = waiters
+	return waiters.ended
+}
+
+// giveUp returns errPlanBusy, unless the run has just ended.
+func (r *runningPlans) giveUp(id runningPlan) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	waiters, isRunning := r.m[id]
+	if !isRunning {
+		return nil
+	}
+	waiters.hasGivenUp = true
+	r.m[id] = waiters
+	return errPlanBusy
+}
+
+// end reports whether a reader has given up waiting for the run.
+func (r *runningPlans) end(id runningPlan) (hasGivenUp bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	waiters := r.m[id]
+	if waiters.ended != nil {
+		close(waiters.ended)
+	}
+	delete(r.m, id)
+	return waiters.hasGivenUp
+}
+
+// runShared is sharedState.run for a plan.
+func (sh *sharedState) runShared(ctx context.Context, job Job) view {
+	id := runningPlan{job.key, job.input()}
+	isFirst, err := job.t.views.running.begin(ctx, id)
+	switch {
+	case err != nil:
+		return latest(job.versions, kv.Unavailable, err.Error())
+	case isFirst:
+		defer job.endSharedRun(id)
+	}
+	if v, ok := job.cached(); ok {
+		return v
+	}
+	return sh.run(ctx, job)
+}
+
+// endSharedRun announces the key again if a reader has given up. That may have been a watcher or the feed of a device,
+// which would otherwise show the newest sibling until the key is next written.
+func (j Job) endSharedRun(id runningPlan) {
+	if j.t.views.running.end(id) {
+		j.t.log.Rejudge(j.key)
+	}
+}
+
+// A card with 5 votes is removed. One node undoes that, while a late vote brings the card back at another, with 6. A node
+// that had both would have refused the undo, and applying it would give 11. So a plan skips an undo whose call has an
+// overlap, if it adds something that the other side has added too. That is the rule for restores, within a document.
+// The overlap is still reported. A user's handler need not report overlaps or list changes, so its values are compared too.
+
+// needsUndosCompared excludes the two handlers that report all overlaps, so that their results stay as they are.
+func needsUndosCompared(plugin string) bool {
+	return plugin != kinds.DocumentHandler && plugin != kinds.TextHandler
+}
+
+// maybeSkipUndo returns the verdict of a call with an undo, or else one with the other side's value.
+func (r *planRun) maybeSkipUndo(ctx context.Context, c *mergeCall, v Verdict) (Verdict, error) {
+	undo, other := c.versions[c.stamps.Undo-1], c.versions[2-c.stamps.Undo]
+	if len(v.Overlaps) > 0 {
+		switch isSkipped, err := r.doBothAdd(ctx, c); {
+		case err != nil:
+			return v, err
+		case isSkipped:
+			v.Value = other.Value
+			return v, nil
+		}
+	}
+	if !r.comparesUndos || v.Kind != kv.VerdictValue {
+		return v, nil
+	}
+	values := mergecheck.ConcurrentUndo{Base: c.base.Value, Undo: undo.Value, Other: other.Value, Merged: v.Value}
+	if place, found := values.AddedTwice(); found {
+		v.Value = other.Value
+		v.Overlaps, v.NumOverlaps = []string{place}, 1
+	}
+	return v, nil
+}
+
+// doBothAdd reports whether two versions add the same member or element to their base, as far as the handler can tell.
+func (r *planRun) doBothAdd(ctx context.Context, c *mergeCall) (bool, error) {
+	handler, ok := r.loaded.(StampHandler)
+	hasDelete := c.base.Deleted || slices.ContainsFunc(c.versions[:], func(v replica.Version) bool { return v.Deleted })
+	if !ok || !handler.ListsChanges() || hasDelete {
+		return false, nil
+	}
+	isAdded := map[uint64]bool{}
+	for _, v := range c.versions {
+		changes, fuel, err := handler.ListChanges(ctx, r.key, c.base.Value, v.Value)
+		r.fuel += fuel
+		if err != nil && !errors.Is(err, fieldstamp.ErrNotListed) {
+			return false, err // another node would get a result
+		}
+		for _, change := range changes {
+			if change.Kind == fieldstamp.Added && isAdded[change.Place] {
+				return true, nil
+			}
+			isAdded[change.Place] = change.Kind == fieldstamp.Added
+		}
+	}
+	return false, nil
 }

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 	"github.com/kvnode/kvnode/internal/features/history"
 	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/internal/model/kinds"
@@ -20,7 +23,7 @@ import (
 //
 // Package history keeps their edits. A replica logs each edit that it accepts or receives. The persister takes that log
 // together with the partition's other changes, and the goroutine that writes the batch turns it into entries
-// (disk_history.go). The step thus computes no patch, and never reads the disk. What package history needs of the
+// (disk.go). The step thus computes no patch, and never reads the disk. What package history needs of the
 // engine is in api_history.go.
 
 // keepsHistory reports whether the table has the option History.
@@ -178,4 +181,55 @@ func (q *editQueue) removeFirst(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.queued = slices.Delete(q.queued, 0, n)
+}
+
+// historyStamper implements history.Stamper for one undo.
+type historyStamper struct {
+	listChanges func(*history.Edit) ([]fieldstamp.Change, error)
+	handler     func(history.Stamps) history.Handler
+}
+
+func (s historySource) Stamper(ctx context.Context, h *history.Table, undone *history.Edit) history.Stamper {
+	sh := s.e.shared
+	t, err := sh.store.table(h.Name)
+	if err != nil || !t.writesStamps() {
+		return nil
+	}
+	handler := sh.stampHandler(ctx, t)
+	if handler == nil {
+		return nil
+	}
+	return historyStamper{
+		handler: func(stamps history.Stamps) history.Handler { return s.e.undoHandler(ctx, t, undone, stamps) },
+		listChanges: func(e *history.Edit) ([]fieldstamp.Change, error) {
+			checker := sh.checkerOf(ctx, t)
+			endTurn, err := checker.takeTurn(ctx)
+			if err != nil {
+				return nil, err
+			}
+			defer endTurn()
+			changes, fuel, err := handler.ListChanges(ctx, e.Key, e.Base, e.Value)
+			checker.charge(time.Duration(fuel / fuelPerNanosecond))
+			return changes, err
+		},
+	}
+}
+
+func (s historyStamper) Handler(stamps history.Stamps) history.Handler { return s.handler(stamps) }
+
+func (s historyStamper) StampsOf(e *history.Edit, read clock.Timestamp) (fieldstamp.List, error) {
+	changes, err := s.listChanges(e)
+	switch {
+	case errors.Is(err, fieldstamp.ErrNotListed):
+		return "", nil
+	case err != nil:
+		return "", err
+	}
+	earliest := e.Time // each attempt of a device has the time of the edit
+	if e.Device == "" {
+		earliest = merge.EarliestAttempt(read, e.Accepted)
+	}
+	var stamps fieldstamp.Union
+	stamps.AddEdit(changes, e.Time, earliest)
+	return stamps.List(), nil
 }

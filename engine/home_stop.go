@@ -23,7 +23,7 @@ import (
 //  3. It asks each peer whether it may go. A peer agrees once it has the answers to all its requests to the
 //     node, and none of its writes needs the node's acknowledgement. Until then, lost answers are
 //     resent as usual.
-//  4. It accepts no more writes, and may be closed, which says bye (member_bye.go).
+//  4. It accepts no more writes, and may be closed, which says bye (member_leave.go).
 //
 // The question is a handoff read without keys. The wait ends after AckTimeout.
 

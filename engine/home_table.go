@@ -17,7 +17,7 @@ package engine
 // Requests wait for the handoff. A repair after a long network split can take minutes, however, so
 // after tableHandoffTimeout the node takes the grant anyway and raises an alarm. The handoff continues,
 // and the grant counts as forced until it is complete. If no member has the memory to catch up, each
-// takes a forced grant for its own clients at once; see memory_reserve.go.
+// takes a forced grant for its own clients at once; see memory_writes.go.
 //
 // If the table's scope is the site, all of this happens within each site, and concerns only the writes that
 // were made there.

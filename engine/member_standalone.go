@@ -32,7 +32,7 @@ import (
 //     node;
 //   - replays the set before it serves again, like a client that has read nothing. Its values
 //     become siblings of the cluster's, and tables and plugins that the cluster lacks are added.
-//     Deletes and drops are not replayed. For three-way tables, see edit_replay.go.
+//     Deletes and drops are not replayed. For three-way tables, see edit_copy.go.
 //
 // The replay set survives a crash: on disk it stays in its own volume until it has been replayed
 // completely (disk_format.go).

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"maps"
 	"slices"
@@ -441,4 +442,143 @@ func (r *runs) all() kv.RunStats {
 		out = addRunStats(out, s)
 	}
 	return out
+}
+
+// largeCallBytes is the memory above which a Resolver may run calls one at a time.
+const largeCallBytes = 64 << 20
+
+// largeJobs keeps the merger from filling all of its maxHandlerRuns with jobs that wait for each other.
+// Only one large job runs, and the conflicts of the others wait here.
+type largeJobs struct {
+	running   *tableKey
+	waiting   []tableKey
+	isWaiting map[tableKey]bool
+}
+
+// isLarge estimates whether a call of the job may use more than largeCallBytes. A call gets at most all
+// versions, and a base that is assumed to be as large as the largest of them.
+func (sh *sharedState) isLarge(job Job) bool {
+	var sum, base uint64
+	for _, v := range job.versions {
+		sum, base = sum+uint64(len(v.Value)), max(base, uint64(len(v.Value)))
+	}
+	if given := job.given(); given != nil {
+		base = uint64(len(given.Value))
+	}
+	l := job.handler.Limits
+	return cmp.Or(l.MemoryBytes, sh.loader.resolver.Defaults().MemoryBytes)+l.MemoryPerByte*(sum+base) > largeCallBytes
+}
+
+// startJob marks a job as running and returns true, unless it has to wait for another large one. Its
+// conflict is then considered again by endJob.
+func (c *conflictManager) startJob(job Job) bool {
+	id, large := job.id(), &c.large
+	switch {
+	case !c.shared.isLarge(job):
+	case large.running == nil:
+		large.running = &id
+	case large.isWaiting[id]:
+		return false
+	default:
+		if large.isWaiting == nil {
+			large.isWaiting = map[tableKey]bool{}
+		}
+		large.waiting, large.isWaiting[id] = append(large.waiting, id), true
+		return false
+	}
+	c.running[id] = struct{}{}
+	return true
+}
+
+// endJob undoes startJob, and gives the next large job its turn.
+func (c *conflictManager) endJob(job Job) {
+	delete(c.running, job.id())
+	large := &c.large
+	if large.running == nil || *large.running != job.id() {
+		return
+	}
+	for large.running = nil; large.running == nil && len(large.waiting) > 0; {
+		id := large.waiting[0]
+		large.waiting = large.waiting[1:]
+		delete(large.isWaiting, id)
+		if len(c.running) < maxHandlerRuns {
+			c.reconsider(id)
+		} else {
+			c.enqueue(id)
+		}
+	}
+	if len(large.waiting) == 0 {
+		large.waiting, large.isWaiting = nil, nil
+	}
+}
+
+// maxLogLines bounds the lines that are kept. Each has at most a few KiB.
+const maxLogLines = 2000
+
+// Log keeps the most recent lines that a node's handlers have logged. Safe for concurrent use. The
+// zero value is not usable; see NewLog.
+type Log struct {
+	mu    sync.Mutex
+	lines []kv.LogLine
+	first uint64        // the number of lines[0], which is how many were evicted
+	news  chan struct{} // closed and replaced when a line is added
+}
+
+// NewLog returns an empty log.
+func NewLog() *Log { return &Log{news: make(chan struct{})} }
+
+// Add adds a line.
+func (l *Log) Add(line kv.LogLine) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.lines) == maxLogLines {
+		l.lines = slices.Delete(l.lines, 0, maxLogLines/10)
+		l.first += maxLogLines / 10
+	}
+	l.lines = append(l.lines, line)
+	close(l.news)
+	l.news = make(chan struct{})
+}
+
+// Lines yields the stored lines that choose selects, oldest first. With follow it continues with
+// new lines, and ends with the context's error. A reader that falls behind misses lines. It is told
+// so by ErrOverloaded, which does not end the iteration.
+func (l *Log) Lines(ctx context.Context, follow bool, choose func(kv.LogLine) bool) iter.Seq2[kv.LogLine, error] {
+	return func(yield func(kv.LogLine, error) bool) {
+		next, news, more := l.yield(0, choose, yield)
+		for more && follow {
+			select {
+			case <-news:
+			case <-ctx.Done():
+				yield(kv.LogLine{}, fmt.Errorf("follow the log: %w", ctx.Err()))
+				return
+			}
+			next, news, more = l.yield(next, choose, yield)
+		}
+	}
+}
+
+// yield passes the selected lines to a reader, starting at the given line number. If some of them
+// were evicted, it passes an error first. It returns the next number, a channel that is closed when
+// a line is added, and whether the reader wants more.
+func (l *Log) yield(from uint64, choose func(kv.LogLine) bool, hand func(kv.LogLine, error) bool) (next uint64, news <-chan struct{}, more bool) {
+	lines, first, news := l.from(from)
+	if lost := first - from; from > 0 && lost > 0 && !hand(kv.LogLine{}, fmt.Errorf("%w: %d lines lost", kv.ErrOverloaded, lost)) {
+		return 0, nil, false
+	}
+	for _, line := range lines {
+		if choose(line) && !hand(line, nil) {
+			return 0, nil, false
+		}
+	}
+	return first + uint64(len(lines)), news, true
+}
+
+// from returns a copy of the lines numbered next or higher, the number of the first of them, and a
+// channel that is closed when a line is added.
+func (l *Log) from(next uint64) (lines []kv.LogLine, first uint64, news <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	first = max(next, l.first)
+	return slices.Clone(l.lines[first-l.first:]), first, l.news
 }

@@ -24,7 +24,7 @@ const minBatchTime = 400 * time.Millisecond
 type batchState struct {
 	// grant is changed only by the step.
 	grant atomic.Pointer[grant]
-	// newGarbage counts the keys that may have become garbage; see redis_cleanup.go.
+	// newGarbage counts the keys that may have become garbage; see redis_deletes.go.
 	newGarbage atomic.Int64
 	// absentDeleteBytes counts towards maxAbsentDeleteBytes.
 	absentDeleteBytes atomic.Int64

@@ -1,5 +1,21 @@
 package engine
 
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/internal/features/redis/value"
+	"github.com/kvnode/kvnode/kv"
+)
+
 // Redis tables whose handler gets whole values (kv.MergeWhole).
 //
 // Such a table is three-way (edit.go): each write records the value that it was made from, and siblings are
@@ -12,27 +28,12 @@ package engine
 //     itself, as every reader does. If a record has not arrived yet, it waits at the home node, without the
 //     table's mutex.
 //   - An expired value leaves no trace: records say which of their parents had expired, and plans skip those.
-//   - json-merge knows neither increments nor plain text, and gets help with them (redis_whole_json.go).
+//   - json-merge knows neither increments nor plain text, and gets help with them.
 //   - Without a verdict, readers see the newest value, and only SET and DEL may write.
 //   - Siblings from before the table had this mode have no records. They are merged with their common ancestor,
 //     and keep the built-in merge if that is unknown.
 //
 // Contexts are conditions in a Redis table, so it has no edit tokens, repeated writes or devices.
-
-import (
-	"bytes"
-	"cmp"
-	"context"
-	"fmt"
-	"slices"
-	"strings"
-
-	"github.com/kvnode/kvnode/engine/internal/merge"
-	"github.com/kvnode/kvnode/engine/internal/replica"
-	"github.com/kvnode/kvnode/internal/features/redis"
-	"github.com/kvnode/kvnode/internal/features/redis/value"
-	"github.com/kvnode/kvnode/kv"
-)
 
 // errMergePending means that a batch has to run again a little later.
 var errMergePending = fmt.Errorf("%w: its siblings cannot be merged yet", errStaleBatch)
@@ -334,4 +335,164 @@ func resolveByHand(w *replica.Write, versions []replica.Version) (err error) {
 	stored := new(value.Rebase(decided, siblings)).Encode()
 	w.Value, w.Delete, w.Ends = stored.Bytes, stored.IsDeleted, redisExpiry(stored.Expires)
 	return checkValue(w.Key, w.Value)
+}
+
+// json-merge in a table with kv.MergeWhole.
+//
+// That handler knows only JSON documents. It would take two equal increments for one change, and fail on
+// plain text. So increments are added up before it is called, and text is given to it as a JSON string.
+
+const jsonMergeHandler = "json-merge"
+
+// askJSONMerge calls json-merge on stored values, which it changes as value.AddIncrements does.
+func askJSONMerge(ctx context.Context, loaded LoadedHandler, key string, sides []replica.Version, from origin) (answer Verdict, err error) {
+	var unadded []string
+	if base := from.redisBase(); base != nil && len(sides) == 2 {
+		values := redisValues(sides)
+		unadded = value.AddIncrements(&values[0], &values[1], base)
+		for i := range values {
+			stored := values[i].Encode()
+			sides[i].Value, sides[i].Deleted = stored.Bytes, stored.IsDeleted
+		}
+	}
+	call := showWhole(key, sides, from)
+	if slices.ContainsFunc(call.sides, func(v replica.Version) bool { return !v.Deleted && !json.Valid(v.Value) }) {
+		return call.runQuoted(ctx, loaded)
+	}
+	answer, err = call.run(ctx, loaded)
+	for _, place := range unadded {
+		if answer.Kind == kv.VerdictValue && !slices.Contains(answer.Overlaps, place) {
+			answer.Overlaps, answer.NumOverlaps = append(slices.Clip(answer.Overlaps), place), answer.NumOverlaps+1
+		}
+	}
+	return answer, err
+}
+
+// runQuoted gives the handler each value as a JSON string.
+func (c wholeCall) runQuoted(ctx context.Context, loaded LoadedHandler) (Verdict, error) {
+	for i := range c.sides {
+		if !c.sides[i].Deleted {
+			c.sides[i].Value = value.Quote(c.sides[i].Value)
+		}
+	}
+	if c.base != nil {
+		c.base.Value = value.Quote(c.base.Value)
+	}
+	answer, err := c.run(ctx, loaded)
+	if err != nil || answer.Kind != kv.VerdictValue {
+		return answer, err
+	}
+	text, ok := value.Unquote(answer.Value)
+	if !ok {
+		return Verdict{Kind: kv.VerdictError, Reason: "the handler has merged JSON strings to something else", Fuel: answer.Fuel}, nil
+	}
+	answer.Value = text
+	return answer, nil
+}
+
+// Replays of conflicts of Redis tables with whole values.
+
+// replayedAsWhole is the note on the replay of a conflict that its table does not give to a handler in that form.
+const replayedAsWhole = "replayed with whole values, which the handler gets only with --merge whole"
+
+// wholeHandler is a handler that takes and returns stored values.
+type wholeHandler struct {
+	LoadedHandler
+
+	plugin string
+}
+
+func (h wholeHandler) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (Verdict, error) {
+	from := origin{}
+	if base != nil {
+		from.base = &replica.Ancestor{Version: *base}
+	}
+	_, result, err := resolveWhole(ctx, h, key, slices.Clone(versions), from)
+	return result, err
+}
+
+func (h wholeHandler) JudgeNew(ctx context.Context, key string, versions []replica.Version) (Verdict, error) {
+	_, result, err := resolveWhole(ctx, h, key, slices.Clone(versions), origin{isNew: true})
+	return result, err
+}
+
+// bareVersion converts a version that has a type, and so is displayed, to a stored one.
+func bareVersion(v kv.Version) kv.Version {
+	if v.Type == "" || v.Deleted {
+		return v
+	}
+	bare, _ := value.ParseWhole(v.Value, v.Type) // a damaged one counts as a delete
+	stored := bare.Encode()
+	v.Value, v.Deleted, v.Type = stored.Bytes, stored.IsDeleted, ""
+	return v
+}
+
+func bareVersions(versions []kv.Version, base *kv.Version) (bare []kv.Version, _ *kv.Version) {
+	for _, v := range versions {
+		bare = append(bare, bareVersion(v))
+	}
+	if base != nil {
+		base = new(bareVersion(*base))
+	}
+	return bare, base
+}
+
+// replayWholeCalls is replayCalls for a table with kv.MergeWhole.
+func replayWholeCalls(ctx context.Context, loaded LoadedHandler, entry kv.Conflict) (_ view, ok bool) {
+	entry.Calls = slices.Clone(entry.Calls)
+	for i := range entry.Calls {
+		call := &entry.Calls[i]
+		if call.Versions, call.Base = bareVersions(call.Versions, call.Base); call.Verdict == string(kv.VerdictValue) {
+			result := typedVerdict(Verdict{Kind: kv.VerdictValue, Value: call.Value}, redisValues(recordedVersions(call.Versions)))
+			call.Verdict, call.Value = string(result.Kind), result.Value
+		}
+	}
+	entry.Versions, _ = bareVersions(entry.Versions, nil)
+	v, ok := replayCalls(ctx, wholeHandler{loaded, entry.Plugin}, entry)
+	return displayed(v), ok
+}
+
+// displayed converts the stored value of a replay.
+func displayed(v view) view {
+	if v.value != nil {
+		v.value, _ = new(value.Decode(value.Stored{Bytes: v.value})).Display()
+	}
+	return v
+}
+
+// replayAsWhole runs a handler on the whole values of a conflict that has no recorded calls, unless it has
+// only strings.
+func replayAsWhole(ctx context.Context, loaded LoadedHandler, entry kv.Conflict) (_ view, ok bool) {
+	bare, base := bareVersions(entry.Versions, entry.Base)
+	versions := recordedVersions(bare)
+	if !slices.ContainsFunc(redisValues(versions), func(v value.Value) bool { return v.Kind > value.String && v.Exists() }) {
+		return view{}, false
+	}
+	verdict, err := resolveInTurn(ctx, wholeHandler{loaded, entry.Plugin}, entry.Key, versions, recordedBase(base), entry.New)
+	v := displayed(replayed(versions, verdict, err))
+	v.reason = strings.TrimPrefix(v.reason+"; "+replayedAsWhole, "; ")
+	return v, true
+}
+
+// resolveInTurn gives a handler two versions at a time, as a plan does, unless their base is unknown.
+func resolveInTurn(ctx context.Context, loaded LoadedHandler, key string, versions []replica.Version, base *replica.Version, isNew bool) (verdict Verdict, err error) {
+	if base == nil && !isNew {
+		return runHandler(ctx, loaded, key, versions, nil, false)
+	}
+	result, fuel := versions[0], uint64(0)
+	for _, next := range versions[1:] {
+		verdict, err = runHandler(ctx, loaded, key, []replica.Version{result, next}, base, isNew)
+		if fuel += verdict.Fuel; err != nil || !isMerge(string(verdict.Kind)) {
+			break
+		}
+		result = next
+		result.Value, result.Deleted = verdict.Value, verdict.Kind == kv.VerdictDelete
+	}
+	verdict.Fuel = fuel
+	return verdict, err
+}
+
+// isHypothetical reports whether a replay has decided a conflict that the table would not give to a handler.
+func isHypothetical(before kv.Outcome, again view) bool {
+	return before.Verdict == kv.VerdictPolicy && strings.Contains(again.reason, replayedAsWhole)
 }

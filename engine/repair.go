@@ -24,7 +24,7 @@ import (
 //     sequence, or a loss reported by the network, triggers this at once.
 //   - If the peer's clock has dots that the local one lacks, the node starts a transfer for that
 //     partition (repair_transfer.go). It pulls one chunk at a time, so the receiver sets the pace,
-//     and merges each into its replica (repair_merge.go).
+//     and merges each into its replica (repair_transfer.go).
 //   - The sender's replica decides the kind of transfer. An incremental one sends the keys that its
 //     dot log lists for the missing dots. A full one walks the partition, and is needed when the
 //     log does not reach back far enough.

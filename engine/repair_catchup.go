@@ -21,7 +21,7 @@ import (
 // them. An answer could have been in transit since before the backup began. So each member must
 // first acknowledge a fence, which is an empty mutation frame. A sender's frames arrive in order,
 // so whatever the member says after that ack is recent enough. Nodes of every release understand
-// these frames. A starting node catches up in the same way (member_final_sync.go).
+// these frames. A starting node catches up in the same way (member_boot.go).
 //
 // A feed catches up before each comparison, and a thousand devices may connect at once. They cannot
 // join a catch-up whose fence has been sent, so they wait for its end, and then share the next.

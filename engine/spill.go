@@ -23,12 +23,12 @@ import (
 // and no other node can tell where a value is.
 //
 //   - A worker writes values without a lock, and replaces the cells that are still unchanged (spill_worker.go). A value
-//     must be its key's only version, so the worker also settles quiet conflicts (spill_settle.go). A starting node spills
-//     while it reads the store (spill_start.go).
+//     must be its key's only version, so the worker also settles quiet conflicts (spill_worker.go). A starting node spills
+//     while it reads the store (spill_worker.go).
 //   - A read loads its value without a lock, and leaves it in the file. So a scan evicts nothing, and the kernel's page
 //     cache keeps what is read often. Transfers do the same between two steps.
 //   - A write needs the old value as its base. It first takes that back into memory, and marks the key as in use for a
-//     few seconds (spill_load.go). The network's goroutine does that for the keys of a frame (spill_frames.go).
+//     few seconds. The network's goroutine does that for the keys of a frame (spill_load.go).
 //   - Any other code that asks a replica for a version makes it read the file under the lock. That is counted.
 //   - Writers and transfers wait while values arrive faster than they leave.
 //
@@ -270,4 +270,23 @@ func (sh *sharedState) checkRoomInMemory(t *table, to kv.Storage) error {
 		return sh.errTooLargeForMemory("the rest of the table", needed, free)
 	}
 	return nil
+}
+
+// outageDivisor gives the part of the room for data up to which the history may grow by values that writes take back.
+const outageDivisor = 3
+
+// checkRoomForOutage refuses to take spilled values back for writes, if too many must stay for absent members.
+// Deleting a whole table would fill this node, and the returning member could not hold as much while it catches up.
+func (sh *sharedState) checkRoomForOutage(t *table, bytes int64) error {
+	v, share := sh.published.Load(), sh.cfg.Memory.DataShare()
+	keepsValues := bytes > 0 && t.isReplicated() && v.hasAbsentMembers()
+	hasRoom := sh.store.memory.history.Load()+bytes <= share/outageDivisor && !sh.isAboveOwnCeiling(bytes)
+	if !keepsValues || hasRoom {
+		return nil
+	}
+	if wouldFit := t.spillCounts().SpilledBytes <= share-sh.dataBytes(); wouldFit {
+		return nil
+	}
+	return fmt.Errorf("%w: replaced and deleted values stay in memory for the members that are down (%s): "+
+		"start them, or 'kvnode cluster forget' them if gone permanently", kv.ErrMemoryFull, v.disconnected(v.known))
 }

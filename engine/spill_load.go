@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
@@ -281,4 +282,183 @@ func (r *repairs) startLoad(s *servedTransfer) bool {
 		r.do(&transferLoad{values: s.p.spill.values, wanted: wanted})
 	}
 	return len(wanted) > 0
+}
+
+// Loading the spilled values that the step will need for a frame; see the overview in spill.go. The frame is decoded
+// twice then. Errors are left for the step to report.
+
+// loadForFrame runs on the network's goroutine, before the frame is queued.
+func (sh *sharedState) loadForFrame(payload []byte) {
+	if !sh.store.spill.isOn.Load() {
+		return
+	}
+	if kind, body, err := sh.codec.open(payload); err == nil {
+		if kind == frameUserRequest {
+			f := decodeOrZero[userRequestFrame](sh.codec, body)
+			kind, body = f.Kind, f.Body
+		}
+		sh.store.loadForBody(sh.codec, kind, body)
+	}
+}
+
+func decodeOrZero[T any](c codec, body []byte) T {
+	f, _ := decode[T](c, body)
+	return f
+}
+
+func (s *store) loadForBody(c codec, kind frameKind, body []byte) {
+	switch kind { //nolint:exhaustive // the others name no keys, or only those that are in use already
+	case frameMutations:
+		f, _ := readMutations(body)
+		s.loadForGroups(f.Groups)
+	case frameChunk:
+		f, _ := readChunk(body)
+		s.loadForChunk(f)
+	case frameRequest:
+		s.loadForRequest(decodeOrZero[requestFrame](c, body))
+	case frameEditRequest:
+		s.loadForRequest(decodeOrZero[editRequestFrame](c, body).Request)
+	case frameNotedRequest:
+		s.loadForRequest(decodeOrZero[notedRequestFrame](c, body).Request)
+	case frameHandoff:
+		f := decodeOrZero[handoffFrame](c, body)
+		s.useKeys(f.Table, f.Epoch, f.Keys...)
+	case frameAskObjects:
+		f := decodeOrZero[askObjectsFrame](c, body)
+		s.useKeys(f.ID.Table, f.ID.Epoch, f.Keys...)
+	case frameAskHistory, frameAskPatches:
+		f := decodeOrZero[askHistoryFrame](c, body)
+		s.useKeys(f.ID.Table, f.ID.Epoch, f.Key)
+	case frameAskAttempt:
+		f := decodeOrZero[askAttemptFrame](c, body).History
+		s.useKeys(f.ID.Table, f.ID.Epoch, f.Key)
+	}
+}
+
+// findSpilling is find for a partition that may have spilled values.
+func (s *store) findSpilling(id catalogue.PartitionID) *partition {
+	if p := s.find(id); p != nil && p.spill.isOn.Load() {
+		return p
+	}
+	return nil
+}
+
+func (s *store) loadForGroups(groups []mutationGroup) {
+	var buffer replica.Buffer
+	for _, g := range groups {
+		if p := s.findSpilling(g.ID); p != nil {
+			delta, _, _ := s.parseGroup(&buffer, p, g.Delta)
+			p.useAll(delta)
+		}
+	}
+}
+
+func (s *store) loadForChunk(f chunkFrame) {
+	if p := s.findSpilling(f.ID); p != nil {
+		if answer, err := replica.ParseAnswerTo(new(replica.Buffer), f.Answer); err == nil {
+			p.useAll(answer.Delta)
+		}
+	}
+}
+
+func (p *partition) useAll(d replica.Delta) {
+	for i := range d.Objects {
+		p.use(d.Objects[i].Key)
+	}
+}
+
+func (s *store) loadForRequest(f requestFrame) {
+	for _, w := range f.Writes {
+		s.useKeys(f.Operation.Table, f.Operation.Epoch, w.Key)
+	}
+}
+
+func (s *store) useKeys(table string, epoch uint64, keys ...[]byte) {
+	if t, err := s.tableAt(table, epoch); err == nil {
+		for _, key := range keys {
+			t.partition(string(key)).use(string(key))
+		}
+	}
+}
+
+// A table that moves to a later epoch (catalogue_drop.go) is saved in one batch with the catalogue. Its spilled values
+// would not fit into that, so they are written first, in small batches. Until the large one, the partition has the marker
+// of a backfill, and the old epoch is still on disk. After a crash the move is therefore repeated.
+//
+// The node does nothing else meanwhile, which takes about as long as a start.
+
+// spilledMove writes the spilled values of a partition to its successor's scratch file and store.
+type spilledMove struct {
+	to     *partition
+	volume *volume
+	prefix []byte
+	batch  []DiskChange
+	bytes  int
+	err    error
+}
+
+// newSpilledMove returns nil if the values have to go through memory instead.
+func (s *store) newSpilledMove(from, to *table, index int) *spilledMove {
+	p, saved := to.parts[index], s.spill.saved.Load()
+	var isUnwritten bool
+	p.view(func(*replica.Replica) { isUnwritten = p.isNew })
+	canWrite := saved != nil && s.hasDisk() && isUnwritten && p.isBlank()
+	if !from.hasSpilled() || !to.canSpill() || !canWrite {
+		return nil
+	}
+	s.spill.beginSpilling(to)
+	prefix := partitionKey(p.id)
+	return &spilledMove{to: p, volume: saved, prefix: prefix, batch: []DiskChange{
+		{Key: saved.key(prefix), Until: saved.key(prefixEnd(prefix))},
+		{Key: saved.key(stateKey(prefix)), Value: []byte(partialState)},
+	}}
+}
+
+// renamed is Replica.Renamed. m may be nil.
+func (m *spilledMove) renamed(r *replica.Replica, o replica.Options, by Moved) *replica.Replica {
+	if m == nil {
+		return r.Renamed(o, by.Actor)
+	}
+	defer m.flush()
+	return r.RenamedWith(m.to.spill.values, m.add, o, by.Actor)
+}
+
+func (m *spilledMove) add(r *replica.Replica, key string) {
+	object := r.KeepKey(key).Object
+	m.batch = append(m.batch, DiskChange{Key: m.volume.key(objectKey(m.prefix, key)), Value: object})
+	m.bytes += len(object)
+	if m.bytes >= backfillBytes {
+		m.flush()
+	}
+	value, mayLeave := r.Spillable(key, 1)
+	if !mayLeave {
+		return
+	}
+	if stored, err := m.to.spill.values.store([]replica.Spillable{value}); err == nil {
+		r.Spill(&stored[0], isNeverInUse)
+	}
+}
+
+func (m *spilledMove) flush() {
+	write := m.volume.Write
+	if d, ok := m.volume.Disk.(interface {
+		WriteAhead(changes []DiskChange) error
+	}); ok {
+		write = d.WriteAhead // a data directory's Write first reads dropped tables, which needs the store's lock
+	}
+	if m.err == nil && len(m.batch) > 0 {
+		m.err = write(m.batch)
+	}
+	m.batch, m.bytes = nil, 0
+}
+
+// finish leaves the written keys out of the next batch, once the successor has its replica. m may be nil.
+func (m *spilledMove) finish() {
+	if m == nil || m.err != nil {
+		return
+	}
+	m.to.update(func(r *replica.Replica) {
+		r.SkipSpilled()
+		m.to.isNew = false
+	})
 }

@@ -1,11 +1,16 @@
 package engine
 
 import (
+	"fmt"
 	"runtime"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // The worker that moves values; see the overview in spill.go. Each tick starts it, unless it is still running.
@@ -243,4 +248,218 @@ func (sh *sharedState) noteSpillProgress(hasMoved bool) {
 		s.waitUntil.Store(sh.cfg.Now().Add(spillTimeout).UnixNano())
 	}
 	s.worker.lastData = data
+}
+
+// Settling quiet conflicts, so that their values can leave memory; see the overview in spill.go.
+//
+// Such a settlement keeps the overlaps, so readers are told of them as before. Two members that settled the same key at
+// once would only make new siblings, so they take turns by the cluster's time.
+
+const (
+	// quietTime is how long nobody must have written a key.
+	quietTime = time.Minute
+	// settleTurn is the length of a member's turn. It starts to settle in the first quarter, and stops after another.
+	settleTurn = 4 * time.Second
+)
+
+// settleQuiet is the effect that settles for one turn.
+type settleQuiet struct{}
+
+func (settleQuiet) effect() {}
+
+// maybeSettleQuiet starts this node's turn. While a member is absent, the records would stay in memory anyway.
+func (c *Core) maybeSettleQuiet() {
+	s, now := &c.shared.store.spill, c.shared.time().UnixMilli()
+	turn := now / settleTurn.Milliseconds()
+	isBeginning := now%settleTurn.Milliseconds() < settleTurn.Milliseconds()/4 && turn != c.lastSettleTurn
+	if !isBeginning || !s.isOn.Load() || !c.boot.ready {
+		return
+	}
+	c.lastSettleTurn = turn
+	actors := c.members.connectedActors()
+	isOwn := actors[turn%int64(len(actors))] == c.shared.cfg.Actor
+	if isOwn && !c.members.isAnyAbsent(c.members.knownActors()) && !s.isSettling.Swap(true) {
+		c.do(settleQuiet{})
+	}
+}
+
+// settleQuiet performs the effect. It continues after the last turn's keys, since some may never get a result.
+func (e *Engine) settleQuiet() {
+	sh, s := e.shared, &e.shared.store.spill
+	defer s.isSettling.Store(false)
+	deadline, last := sh.cfg.Now().Add(settleTurn/4), s.lastSettled
+	for _, t := range sh.store.tablesWhere(func(t *table) bool { return t.hasSpilled() && t.name >= last.table }) {
+		for _, key := range slices.Sorted(slices.Values(t.conflicts())) {
+			if e.ctx.Err() != nil || sh.cfg.Now().After(deadline) {
+				return
+			}
+			isVisited := t.name == last.table && key <= last.key
+			if !isVisited && sh.isQuietConflict(t, key) {
+				s.lastSettled = tableKey{t.name, t.epoch, key}
+				e.settleBefore(e.ctx, t, &replica.Write{Key: key})
+				e.post(conflictNoticed{t, key})
+			}
+		}
+	}
+	s.lastSettled = tableKey{}
+}
+
+// isQuietConflict reports whether a key has old siblings whose result is probably large enough to leave memory.
+func (sh *sharedState) isQuietConflict(t *table, key string) bool {
+	if !t.shouldSpill() || !t.hasNotes() || !sh.store.isReady() || sh.published.Load().diskState != 0 {
+		return false
+	}
+	versions, since := t.partition(key).versions(key), clock.TimestampOf(sh.cfg.Now().Add(-quietTime))
+	isRecent := func(v replica.Version) bool { return v.Stamp > since }
+	isLarge := func(v replica.Version) bool { return len(v.Value) >= replica.MinSpilledBytes }
+	return len(versions) > 1 && !slices.ContainsFunc(versions, isRecent) && slices.ContainsFunc(versions, isLarge)
+}
+
+// Spilling while a node reads its store; see the overview in spill.go.
+//
+// Nobody knows beforehand how much memory the keys and the other tables will need. So once the data exceed half of their
+// share, all values leave, also those that have been read already.
+
+// startSpiller is shared by the goroutines that read partitions.
+type startSpiller struct {
+	state *spillState
+	// data is the memory of the replicas so far, and peak the most that it has been.
+	data, peak atomic.Int64
+	// failure is set if the data do not fit, and cannot leave either.
+	failure atomic.Pointer[error]
+
+	mu sync.Mutex
+	// waiting has the partitions that were read whole before their values had to leave.
+	waiting []*partitionSpiller
+}
+
+// partitionSpiller follows the reading of one partition.
+type partitionSpiller struct {
+	*startSpiller
+
+	table   *table
+	values  *spilledValues
+	rep     *replica.Replica
+	counted int64
+	// isSpilling is set once the earlier values have left.
+	isSpilling bool
+}
+
+// of returns the spiller of a partition, or nil if that has no scratch file.
+func (s *startSpiller) of(t *table, p *partition) *partitionSpiller {
+	if p.spill.values == nil {
+		return nil
+	}
+	return &partitionSpiller{startSpiller: s, table: t, values: p.spill.values}
+}
+
+func (s *startSpiller) err() error {
+	if err := s.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// mustSpill reports whether the partition's values have to leave. Those of a table that is not three-way do so only if the
+// node could not run otherwise, for example because a large table has lost its handler.
+func (ps *partitionSpiller) mustSpill() bool {
+	limit, peak := ps.state.folder.Load().Memory, ps.peak.Load()
+	if ps.table.shouldSpill() && peak > limit.DataShare()/2 {
+		return true
+	}
+	return ps.table.canSpill() && (ps.state.takesAll() || peak-limit.DataShare()/8 > limit.DataShareWithReserve())
+}
+
+// restored is called after each key. It reports whether the reading may continue.
+func (ps *partitionSpiller) restored(r *replica.Replica, key string) bool {
+	ps.rep = r
+	if ps.isSpilling {
+		if s, ok := r.Spillable(key, ps.state.minBytes()); ok {
+			ps.spill([]replica.Spillable{s})
+		}
+	}
+	if abs(r.Memory().Data-ps.counted) > maxGranule {
+		ps.catchUp()
+	}
+	return ps.failure.Load() == nil
+}
+
+// catchUp counts the partition, and spills what has been read if the time has come.
+func (ps *partitionSpiller) catchUp() {
+	ps.count()
+	if !ps.isSpilling && ps.mustSpill() {
+		ps.spillAll()
+	}
+	for _, other := range ps.takeDue() {
+		other.spillAll()
+	}
+}
+
+func (ps *partitionSpiller) count() {
+	now := ps.rep.Memory().Data
+	if data := ps.data.Add(now - ps.counted); data > ps.peak.Load() {
+		ps.peak.Store(data)
+	}
+	ps.counted = now
+}
+
+func (ps *partitionSpiller) spillAll() {
+	ps.isSpilling = true
+	ps.state.beginSpilling(ps.table)
+	var at replica.Sweep
+	for hasEnded := false; !hasEnded; hasEnded = at == (replica.Sweep{}) {
+		ps.spill(ps.rep.NextSpillable(&at, ps.state.minBytes(), isNeverInUse))
+	}
+	ps.count()
+}
+
+func (ps *partitionSpiller) spill(found []replica.Spillable) {
+	_ = ps.values.ClearFreed() // a damaged partition is copied, and frees its places; the worker reports a failure
+	found, err := ps.values.store(found)
+	for i := range found {
+		ps.rep.Spill(&found[i], isNeverInUse)
+	}
+	if limit := ps.state.folder.Load().Memory.Bytes(); err != nil && ps.data.Load() > limit-limit/4 {
+		ps.failure.Store(new(fmt.Errorf("%w, and values cannot move to the disk (%w): free space there, or raise --max-memory", kv.ErrMemoryFull, err)))
+	}
+}
+
+// finish is called when the partition has been read. Its replica may then be changed by the other readers.
+func (ps *partitionSpiller) finish() {
+	if ps == nil || ps.rep == nil {
+		return
+	}
+	if ps.catchUp(); !ps.isSpilling && ps.table.shouldSpill() {
+		ps.addWaiting(ps)
+	}
+}
+
+func (s *startSpiller) addWaiting(ps *partitionSpiller) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waiting = append(s.waiting, ps)
+}
+
+func (s *startSpiller) takeDue() (due []*partitionSpiller) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.waiting) > 0 && s.waiting[0].mustSpill() {
+		due, s.waiting = s.waiting, nil
+	}
+	return due
+}
+
+// finishSpilledStart completes the contexts of the tables that have been read; see replica.Replica.DropFromContexts.
+func (s *store) finishSpilledStart() {
+	if s.spill.folder.Load() == nil {
+		return
+	}
+	for _, t := range s.allTables() {
+		for _, p := range t.parts {
+			if t.isReplicated() {
+				p.update(func(r *replica.Replica) { r.DropFromContexts(s.isRetired) })
+			}
+		}
+	}
+	s.spill.numLocked.Store(0) // nobody has waited for those reads
 }

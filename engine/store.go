@@ -66,7 +66,7 @@ type store struct {
 	unprunedBytes atomic.Int64
 	// clusterTime is the latest result of the step's clusterClock.
 	clusterTime atomic.Pointer[clockReading]
-	// markLease is the timestamp until which no peer can have a mark that this node lacks; see erase_lease.go.
+	// markLease is the timestamp until which no peer can have a mark that this node lacks; see erase.go.
 	markLease atomic.Uint64
 	// now is Config.Now, or nil until an incarnation has the store.
 	now atomic.Pointer[func() time.Time]

@@ -20,7 +20,7 @@ import (
 //
 // The frame is parked meanwhile, and handled again as soon as the parent arrives. Usually that is only late: b has
 // edited what a wrote, and its frame has reached c first. Otherwise the node fetches the key from the frame's sender.
-// A frame whose patch lacks its source is parked in the same way (write_patches.go).
+// A frame whose patch lacks its source is parked in the same way.
 //
 // Dropping the frame would be safe too. But after a loss, each edit of a hot key builds on one that the node lacks, so
 // it would have to repair for as long as the key is hot.
@@ -173,4 +173,39 @@ func (o *outgoing) tickParked() {
 			f.isRequested = o.request(sender, f.awaited)
 		}
 	}
+}
+
+// An edit of a large value travels as a patch against an earlier version (replica/wire_patches.go). A receiver that
+// lacks that version treats the edit as lost, and repairs at once. It also parks the edit, and applies it as soon as the
+// version arrives.
+
+// ValueOf implements replica.Sources.
+func (p *partition) ValueOf(key string, d clock.Dot) (value []byte) {
+	if p.spill.isOn.Load() {
+		return p.loadValueOf(key, d)
+	}
+	p.view(func(r *replica.Replica) {
+		v, _ := r.ValueOf(key, d)
+		value = v.Bytes
+	})
+	return value
+}
+
+// NotesOf is ValueOf for the notes of a version.
+func (p *partition) NotesOf(key string, d clock.Dot) (notes merge.Notes) {
+	p.use(key)
+	p.view(func(r *replica.Replica) { notes = r.NotesOf(key, d) })
+	return notes
+}
+
+// awaitedSources returns those sources of patches that may still arrive, or nil. One that has arrived, but whose value
+// is gone, will not come again.
+func (p *partition) awaitedSources(sources []clock.Dot) *awaitedVersions {
+	p.view(func(r *replica.Replica) {
+		sources = slices.DeleteFunc(slices.Clone(sources), func(d clock.Dot) bool { return d.IsZero() || hasArrived(r, "", d) })
+	})
+	if len(sources) == 0 {
+		return nil
+	}
+	return &awaitedVersions{p: p, dots: sources}
 }

@@ -34,7 +34,7 @@ import (
 //     carries the whole state of each key, never an operation, so duplicates and reordering are
 //     harmless. Frames are not retransmitted: a receiver that sees a gap in the sequence numbers
 //     starts anti-entropy (repair.go). A send window for each peer bounds the unacknowledged bytes
-//     (write_window.go).
+//     (write_send.go).
 //   - Acknowledgement. The caller blocks until enough members are known to have its dots
 //     (write_wait.go). That knowledge comes from ack frames, and from the clocks that anti-entropy
 //     exchanges.

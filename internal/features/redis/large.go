@@ -14,7 +14,7 @@ package redis
 //   - One group is in flight at a time.
 //   - While other clients write, a pause follows each group, so that their writes seldom wait for one.
 //
-// This file has what eventual and strong tables share. Their queues are in engine/redis_large.go and
+// This file has what eventual and strong tables share. Their queues are in engine/redis_home.go and
 // internal/strong/tables/redis_large.go.
 
 import (

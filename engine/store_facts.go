@@ -1,11 +1,13 @@
 package engine
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -115,4 +117,128 @@ func keysOfForgotten[T any](f *catalogue.Facts, prefix string, records map[strin
 		}
 	}
 	return keys
+}
+
+func (s *store) hasQuarantines() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return len(s.facts.Quarantines) > 0
+}
+
+func (s *store) quarantineAt(key string) (catalogue.Quarantine, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	q, ok := s.facts.Quarantines[key]
+	return q, ok
+}
+
+// quarantines returns a copy of the quarantine records, by catalogue key.
+func (s *store) quarantines() map[string]catalogue.Quarantine {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return maps.Clone(s.facts.Quarantines)
+}
+
+// quarantinesWithRestart returns only those for which a member restarts.
+func (s *store) quarantinesWithRestart() map[string]catalogue.Quarantine {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	out := map[string]catalogue.Quarantine{}
+	for key, q := range s.facts.Quarantines {
+		if q.Restart {
+			out[key] = q
+		}
+	}
+	return out
+}
+
+func (s *store) numQuarantines() int {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return len(s.facts.Quarantines)
+}
+
+// hasRoomForQuarantine reports whether an end user's conflict may get another record.
+func (s *store) hasRoomForQuarantine(endUser string) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	numOwn, bytes := 0, 0
+	for _, q := range s.facts.Quarantines {
+		bytes += quarantineOverhead + len(q.Key) + len(q.Reason) + len(q.Handler.Config) + len(q.EndUser)
+		if q.EndUser == endUser {
+			numOwn++
+		}
+	}
+	return numOwn < maxQuarantinesOfUser && bytes < maxQuarantineBytes
+}
+
+// retirements returns all retirement records, including those only reported by peers, sorted by
+// actor.
+func (s *store) retirements() []catalogue.Retirement {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	all := maps.Clone(s.facts.Seals)
+	for a := range s.facts.Told {
+		all[a], _ = s.facts.Seal(a)
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b catalogue.Retirement) int { return a.Actor.Compare(b.Actor) })
+}
+
+// retirement returns the retirement record of an actor.
+func (s *store) retirement(a clock.Actor) (catalogue.Retirement, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.facts.Seal(a)
+}
+
+// setRetired publishes a copy of the set of retired actors.
+func (s *store) setRetired(actors map[clock.Actor]struct{}) {
+	set := maps.Clone(actors)
+	s.retired.Store(&set)
+}
+
+// isRetired reports whether an actor has been removed from all local clocks.
+func (s *store) isRetired(a clock.Actor) bool {
+	_, retired := (*s.retired.Load())[a]
+	return retired
+}
+
+// hasLostMutation reports whether an object contains a mutation of a retired actor that the
+// retirement record declares lost. Its sender will reissue that mutation. Until then no part of the
+// object may be applied, or the versions that the mutation replaced would vanish with nothing in
+// their place. For actors that are not yet retired, the replicas make this check themselves.
+func (s *store) hasLostMutation(p *partition, object replica.Packed) bool {
+	return object.Brings(func(d clock.Dot) bool {
+		if !s.isRetired(d.Actor) {
+			return false
+		}
+		rec, known := s.retirement(d.Actor)
+		return known && !rec.Of(p.id).Has(d.Counter)
+	})
+}
+
+// retirementHorizon returns the time up to which retirement records have been deleted, or 0.
+func (s *store) retirementHorizon() uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.facts.Dropped
+}
+
+// pendingReports returns the retirements that members have reported ahead of the catalogue, sorted by actor.
+func (s *store) pendingReports() (out []catalogue.ReportedRetirement) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, a := range clock.SortedActors(s.facts.Told) {
+		out = append(out, s.facts.Told[a])
+	}
+	return out
+}
+
+// restoreReports adds the pending reports that were read from disk.
+func (s *store) restoreReports(reports []catalogue.ReportedRetirement) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range reports {
+		s.facts.Told[r.Seal.Actor] = r
+	}
 }
