@@ -91,7 +91,7 @@ func TestReplicaHasTheMethodsOfAClient(t *testing.T) {
 	own := methodNames[*readreplica.Replica]()
 	require.ElementsMatch(t, []string{
 		"Addr", "MarkAsReplica", "Relay", "OpenFeed", "OpenFeedEntry", "SyncFeed", "Follow", "ScanEach", "UserName", "WhoAmI", // they are about one client
-		"ReportBackup", "ForgetBackup", // they are for the follower of a continuous backup
+		"BackupIncrement", "ReportBackup", "ForgetBackup", // they are for the follower of a continuous backup
 		"Spaces", "EraseUser", "EndUsers", "ChangeEndUser", // they need the login of an end user or an administrator
 		"Adopt", "Recover", "Explain", // they are about one core
 		"Backup", "Restore", "ExportPlugin", "Voters", "SetVoters", "AcceptCluster", // they are for operators
@@ -108,7 +108,7 @@ func TestViewCannotWrite(t *testing.T) {
 // A new method counts as a write until it is listed as a read.
 func TestEveryWriteSyncsEvenAfterAConflict(t *testing.T) {
 	t.Parallel()
-	reads := strings.Fields(`AwaitReady AwaitTables CallQuery CheckContent Close Conflict Conflicts ContentStatus Count Get GetMany HandlerLog
+	reads := strings.Fields(`AwaitReady AwaitTables Blocks CallQuery CheckContent Close Conflict Conflicts ContentStatus Count Get GetMany HandlerLog
 		LockHolder Match Members OpenSibling OpenValue Plugin Plugins ReadReplicaPage ReadReplicas Ready ReadyPeer Replay Scan ScanPage SetLogin Shadow Shards Sites Staleness Status Sync
 		Table Tables Value VerifyContent View Watch WatchLock WatchSince History Revision Trash`)
 	require.Subset(t, methodNames[*readreplica.Replica](), reads)
