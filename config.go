@@ -17,6 +17,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/base/tuning"
 	"github.com/kvnode/kvnode/internal/features/content"
 	"github.com/kvnode/kvnode/internal/features/journal"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
@@ -231,6 +232,8 @@ type Config struct {
 	// WrapBus may change the configuration of the network before it opens. It is meant for tests
 	// and demonstrations that cut links. Default: none.
 	WrapBus func(bus.Config) bus.Config
+	// Internal is set by the command line and by the tests of this module. Programs leave it zero.
+	Internal tuning.Options
 }
 
 // ContentConfig configures how a node stores the chunks of content tables. A zero field means its

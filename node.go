@@ -5,7 +5,6 @@ import (
 	"log/slog"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/sharddelay"
 	"github.com/kvnode/kvnode/internal/model/recentsaves"
 	"github.com/kvnode/kvnode/internal/node"
 	"github.com/kvnode/kvnode/internal/node/datadir"
@@ -54,7 +53,7 @@ func open(ctx context.Context, cfg Config, labSecret string) (*Node, error) {
 	n := &Node{cfg: cfg, saves: &recentsaves.List{}}
 	parts := partsConfig(cfg)
 	parts.OwnSecret = labSecret
-	n.parts = node.New(parts, sharddelay.Of(ctx))
+	n.parts = node.New(parts)
 	if err := partsOf(n).Start(ctx); err != nil {
 		return nil, err
 	}
@@ -80,7 +79,7 @@ func (n *Node) Drain() { partsOf(n).Drain() }
 // settings also apply after a restart in place.
 //
 // It returns the names of the other fields that differ from those given to Open; changing these
-// needs a new node. Logger, Events, Metrics and WrapBus are ignored.
+// needs a new node. Logger, Events, Metrics, WrapBus and Internal are ignored.
 //
 // An invalid cfg changes nothing. If a file is broken, its previous contents stay in effect and the
 // error names it. The other files take effect regardless, so that a bad certificate cannot preserve

@@ -34,7 +34,7 @@ func partsConfig(c Config) node.Config {
 	return node.Config{
 		Name: c.Name, Cluster: c.Cluster, DataDir: c.DataDir, CacheDir: c.CacheDir, MaxMemory: c.MaxMemory,
 		ForgetOnLeave: c.ForgetOnLeave, LeaveTimeout: c.LeaveTimeout, BootstrapExpect: c.BootstrapExpect, Insecure: c.Insecure,
-		Logger: c.Logger, Events: eventsTo(c.Events), Metrics: c.Metrics, WrapBus: c.WrapBus,
+		Logger: c.Logger, Events: eventsTo(c.Events), Metrics: c.Metrics, WrapBus: c.WrapBus, Tuning: c.Internal,
 		HTTPAddr: c.HTTP, HTTP: serverConfig(c), RESPAddr: c.RESP, RESPAdvertise: c.RESPAdvertise,
 		Files: c.securityFiles(), ContentKeyFile: c.Content.KeyFile,
 		Bus: bus.Config{

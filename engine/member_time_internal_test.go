@@ -41,7 +41,7 @@ func TestOnlyAMemberThatHasKeptRunningConfirmsDowntime(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	stopped := now.Add(-time.Hour)
-	own := steady.Start(steady.SystemOf(t.Context()), steady.State{Time: stopped.UnixMilli()})
+	own := steady.Start(steady.Machine(), steady.State{Time: stopped.UnixMilli()})
 	for uptime, want := range map[time.Duration]time.Time{time.Second: stopped, steady.SettleTime: now} {
 		began := now.Add(-uptime)
 		c := clusterClock{own: own, heard: map[string]peerClock{"b": {began: began.UnixMilli(), since: began, at: now}}}

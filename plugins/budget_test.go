@@ -88,7 +88,7 @@ func (*offHeapCounter) IsShortOfMemory() bool    { return false }
 func TestPluginsGiveAllTheirMemoryBack(t *testing.T) {
 	limit := memlimit.New(256 << 20) // too little to keep the first call's memory as spare
 	var offHeap offHeapCounter
-	limit.UseProcess(memlimit.WithProcess(t.Context(), &offHeap))
+	limit.UseProcess(&offHeap)
 	m, err := newHost(t, plugins.Config{Memory: limit}).Load(t.Context(), plugintest.Module(t, "greedy"), plugins.Limits{Reset: plugins.ResetNone})
 	require.NoError(t, err)
 	resolve(t, m, framed("g", 1<<20))

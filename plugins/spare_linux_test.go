@@ -45,7 +45,7 @@ func TestSpareMemoryIsBoundedCountedAndReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limit := memlimit.New(256 << 20) // allows 8 MiB
 		var offHeap offHeapCounter
-		limit.UseProcess(memlimit.WithProcess(t.Context(), &offHeap))
+		limit.UseProcess(&offHeap)
 		h := newHost(t, plugins.Config{Memory: limit})
 		var modules [2]*plugins.Module
 		for i := range modules {

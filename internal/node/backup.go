@@ -9,12 +9,13 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Backup implements the method of kvnode.Node, which also answers the requests of a continuous backup.
+// Backup implements the method of kvnode.Node.
 func (n *Node) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
-	r, isContinuous := increment.RequestIn(ctx)
-	if !isContinuous {
-		return n.Router.Backup(ctx, w, opts...)
-	}
+	return n.Router.Backup(ctx, w, opts...)
+}
+
+// BackupIncrement answers a request of a continuous backup.
+func (n *Node) BackupIncrement(ctx context.Context, w io.Writer, r increment.Request) error {
 	e, err := n.AwaitEngine(ctx)
 	if err != nil {
 		return err
@@ -47,7 +48,7 @@ func (n *Node) addStrongPosition(ctx context.Context, to *increment.Writer) {
 		return
 	}
 	noTables := []string{""}
-	if snapshot, _ := n.Strong.Backup(ctx, noTables); snapshot != nil {
+	if snapshot, _ := n.Strong.Backup(ctx, noTables, true); snapshot != nil {
 		defer snapshot.Close()
 		_ = snapshot.WriteIncrement(ctx, to) // it has nothing to read or write
 	}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/steady"
@@ -11,8 +10,12 @@ import (
 const clockSaveInterval = time.Minute
 
 // startClock gives the node's clock to the parts that keep something by age. Strong tables have their own, which cannot jump.
-func (n *Node) startClock(ctx context.Context) {
-	n.clock = steady.Start(steady.SystemOf(ctx), n.dir.LoadClock())
+func (n *Node) startClock() {
+	clocks := n.cfg.Tuning.Clocks
+	if clocks == nil {
+		clocks = steady.Machine()
+	}
+	n.clock = steady.Start(clocks, n.dir.LoadClock())
 	n.cfg.Engine.SetClock(n.clock)
 	n.cfg.Journal.Now, n.cfg.Journal.Earliest = n.clock.Now, n.clock.Earliest
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/base/tuning"
 	"github.com/kvnode/kvnode/internal/features/journal"
 	"github.com/kvnode/kvnode/internal/node/router/contentkind"
 	"github.com/kvnode/kvnode/internal/node/security"
@@ -28,6 +29,8 @@ type Config struct {
 	Events            func(engine.Event)
 	Metrics           prometheus.Registerer
 	WrapBus           func(bus.Config) bus.Config
+	// Tuning is the field Internal of kvnode.Config.
+	Tuning tuning.Options
 
 	// HTTPAddr and RESPAddr are the addresses of the ports for clients.
 	HTTPAddr, RESPAddr string

@@ -1,5 +1,8 @@
-// Package node connects the parts of a node, and starts, restarts and stops them. kvnode.Node is its
-// public face: it validates the configuration, and sends the verbs to the parts that [Node] exports.
+// Package node connects the parts of a node, and starts, restarts and stops them. It also has the verbs.
+//
+// The verbs are in verbs_*.go. kvnode.Node calls them for a program, and the gateway for the clients of HTTP and Redis,
+// through the interface gateway.Node. They check no rights. Most ask the router for the table's backend, and call it.
+// A write has all its options in one kv.WriteOptions, which is passed down unchanged.
 //
 // A node is a supervisor over a series of incarnations. An incarnation (incarnation.go) is
 // everything that a restart in place replaces: the WebAssembly host, the bus and the engine,

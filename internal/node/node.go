@@ -11,7 +11,6 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/forgetdelay"
 	"github.com/kvnode/kvnode/internal/base/logqueue"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/base/reword"
@@ -99,7 +98,7 @@ var (
 
 // New wires up the parts that outlive incarnations. It does no I/O. A new kind of table is
 // added to the router here.
-func New(cfg Config, shardDelays sharddelay.Delays) *Node {
+func New(cfg Config) *Node {
 	n := &Node{handlerLog: handlers.NewLog(cfg.Name), changed: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
 	cfg.Logger, n.logQueue = logqueue.Wrap(cfg.Logger)
 	n.cfg, n.memory = cfg, memlimit.New(cfg.MaxMemory)
@@ -112,7 +111,7 @@ func New(cfg Config, shardDelays sharddelay.Delays) *Node {
 	n.Functions = runner.New(runner.Config{Host: n.hostConfig(), LogTrap: n.handlerLog.AddFunctionTrap}, n)
 	n.Strong = strongkind.New(strongkind.Config{
 		Name: cfg.Name, DataDir: cfg.DataDir, Join: cfg.Bus.Join, Logger: cfg.Logger, Functions: n.Functions,
-		ShardDelays: shardDelays, ShardEvent: n.handleShardEvent, Memory: n.memory, HasSite: cfg.Engine.Site != "",
+		ShardDelays: cmp.Or(cfg.Tuning.ShardDelays, sharddelay.Default()), ShardEvent: n.handleShardEvent, Memory: n.memory, HasSite: cfg.Engine.Site != "",
 	}, n)
 	cfg.Content.HasLostKeys, cfg.Content.Alarm, cfg.Content.Memory = n.dir.HasLostKeys, n.Alarm, n.memory
 	cfg.Content.CreateTable = func(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
@@ -128,12 +127,12 @@ func New(cfg Config, shardDelays sharddelay.Delays) *Node {
 
 // Start starts a new node, and returns as soon as it listens. After an error nothing is running.
 func (n *Node) Start(ctx context.Context) error {
-	n.memory.UseProcess(ctx)
+	n.memory.UseProcess(n.cfg.Tuning.Process)
 	defer n.logQueue.Flush()
-	n.cfg.Engine.ForgetDelay = forgetdelay.Of(ctx)
-	n.cfg.Engine.ForgetDevicesAfter = cmp.Or(forgetdelay.OfDevices(ctx), n.cfg.Engine.ForgetDevicesAfter)
+	n.cfg.Engine.ForgetDelay = n.cfg.Tuning.ForgetDelay
+	n.cfg.Engine.ForgetDevicesAfter = cmp.Or(n.cfg.Tuning.ForgetDevicesAfter, n.cfg.Engine.ForgetDevicesAfter)
 	n.warnOfForgetAfter()
-	n.startClock(ctx)
+	n.startClock()
 	var err error
 	if n.credentials, err = security.Read(n.cfg.Files, n.cfg.DataDir, n.cfg.Logger); err != nil {
 		return err

@@ -18,9 +18,8 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/internal/sysmem"
-	"github.com/kvnode/kvnode/internal/base/forgetdelay"
-	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/base/sharddelay"
+	"github.com/kvnode/kvnode/internal/base/tuning"
 	"github.com/kvnode/kvnode/internal/base/wait"
 )
 
@@ -74,14 +73,14 @@ func (sh *commands) start(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, err := withTestDelays(c)
-	if err != nil {
+	if config.Internal, err = testDelays(c); err != nil {
 		return err
 	}
 	sysmem.TuneMalloc()
 	limit := newSoftLimit()
 	defer tuneGC(limit, config.maxMemory.bytes, config.gcCeiling())()
-	s, err := sh.openService(memlimit.WithProcess(ctx, limit), config)
+	config.Internal.Process = limit
+	s, err := sh.openService(c.Context, config)
 	if err != nil {
 		return err
 	}
@@ -103,21 +102,21 @@ func (sh *commands) start(c *cli.Context) error {
 	return nil
 }
 
-func withTestDelays(c *cli.Context) (context.Context, error) {
+func testDelays(c *cli.Context) (o tuning.Options, err error) {
 	for _, flag := range []string{forgetDelayFlag, deviceDelayFlag} {
 		if c.IsSet(flag) && c.Duration(flag) <= 0 {
-			return nil, shell.Usagef("--%s %s: use a positive duration such as 30s", flag, c.Duration(flag))
+			return o, shell.Usagef("--%s %s: use a positive duration such as 30s", flag, c.Duration(flag))
 		}
 	}
-	ctx := forgetdelay.WithDevices(forgetdelay.With(c.Context, c.Duration(forgetDelayFlag)), c.Duration(deviceDelayFlag))
+	o.ForgetDelay = c.Duration(forgetDelayFlag)
+	o.ForgetDevicesAfter = c.Duration(deviceDelayFlag)
 	if !c.IsSet(shardDelaysFlag) {
-		return ctx, nil
+		return o, nil
 	}
-	delays, err := sharddelay.Parse(c.String(shardDelaysFlag))
-	if err != nil {
-		return nil, shell.Usagef("--%s %s", shardDelaysFlag, err)
+	if o.ShardDelays, err = sharddelay.Parse(c.String(shardDelaysFlag)); err != nil {
+		return o, shell.Usagef("--%s %s", shardDelaysFlag, err)
 	}
-	return sharddelay.With(ctx, delays), nil
+	return o, nil
 }
 
 // openService opens a node and prints its addresses.

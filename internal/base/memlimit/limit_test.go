@@ -98,7 +98,7 @@ func (p *process) IsShortOfMemory() bool { return p.Load() }
 func TestOnlyLargeRequestsWaitWhileTheProcessIsShortOfMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, isShort := memlimit.New(512*mib), new(process)
-		l.UseProcess(memlimit.WithProcess(t.Context(), isShort))
+		l.UseProcess(isShort)
 		isShort.Store(true)
 		require.NoError(t, l.TryReserve(1<<10))
 		require.ErrorIs(t, l.Reserve(t.Context(), mib), kv.ErrOverloaded)

@@ -1,7 +1,5 @@
 package memlimit
 
-import "context"
-
 // Process is the program in which a node runs alone, and which tunes the Go runtime for it. Its
 // methods are called concurrently.
 type Process interface {
@@ -13,17 +11,8 @@ type Process interface {
 	IsShortOfMemory() bool
 }
 
-type processKey struct{}
-
-// WithProcess returns a context with which kvnode.Open starts a node that consults p.
-func WithProcess(ctx context.Context, p Process) context.Context {
-	return context.WithValue(ctx, processKey{}, p)
-}
-
-// UseProcess makes the limit consult the process in ctx, if there is one. Call it before the limit is shared.
-func (l *Limit) UseProcess(ctx context.Context) {
-	l.process, _ = ctx.Value(processKey{}).(Process)
-}
+// UseProcess makes the limit consult a process, which may be nil. Call it before the limit is shared.
+func (l *Limit) UseProcess(p Process) { l.process = p }
 
 // AddOffHeap announces memory that is about to be taken outside the Go heap, or with a negative
 // number, that has been freed. It does not reserve that memory.

@@ -45,7 +45,7 @@ func TestWorkThatNeverEndsDelaysOnlyTheNextTurn(t *testing.T) {
 func TestATurnWaitsForASecondWhileTheProcessIsShortOfMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, isShort := memlimit.New(memlimit.MinBytes), new(process)
-		l.UseProcess(memlimit.WithProcess(t.Context(), isShort))
+		l.UseProcess(isShort)
 		isShort.Store(true)
 		require.Zero(t, takeTurn(l, mib, 0), "small work takes no turn")
 		require.Equal(t, time.Second, takeTurn(l, l.Room(), 0))
@@ -56,7 +56,7 @@ func TestWorkThatHasWaitedTogetherDoesNotStartTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const takes = 700 * time.Millisecond
 		l, isShort := memlimit.New(memlimit.MinBytes), new(process)
-		l.UseProcess(memlimit.WithProcess(t.Context(), isShort))
+		l.UseProcess(isShort)
 		isShort.Store(true)
 		waits := make(chan time.Duration, 3)
 		for range cap(waits) {

@@ -2,7 +2,6 @@
 package sharddelay
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -24,21 +23,6 @@ type Delays struct {
 // Default returns the delays that nodes use.
 func Default() Delays {
 	return Delays{Cooldown: 10 * time.Second, LoadWindow: time.Minute, Retire: 10 * time.Minute, Long: 10 * time.Minute, Short: 10 * time.Second}
-}
-
-type contextKey struct{}
-
-// With returns a context with which kvnode.Open starts a node that has other delays.
-func With(ctx context.Context, d Delays) context.Context {
-	return context.WithValue(ctx, contextKey{}, d)
-}
-
-// Of returns the delays in a context, or the default ones.
-func Of(ctx context.Context) Delays {
-	if d, ok := ctx.Value(contextKey{}).(Delays); ok {
-		return d
-	}
-	return Default()
 }
 
 // Parse reads a list such as "cooldown=1s,long=5s". The delays that it leaves out keep their defaults.

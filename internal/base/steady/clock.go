@@ -1,7 +1,6 @@
 package steady
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,20 +23,8 @@ type machine struct{ *stopwatch.Stopwatch }
 
 func (machine) Now() time.Time { return time.Now() }
 
-type systemKey struct{}
-
-// WithSystem returns a context with which kvnode.Open starts a node that has other clocks. It is for tests.
-func WithSystem(ctx context.Context, s System) context.Context {
-	return context.WithValue(ctx, systemKey{}, s)
-}
-
-// SystemOf returns the clocks in a context, or else those of this machine.
-func SystemOf(ctx context.Context) System {
-	if s, ok := ctx.Value(systemKey{}).(System); ok {
-		return s
-	}
-	return machine{stopwatch.Start()}
-}
+// Machine returns the clocks of this machine.
+func Machine() System { return machine{stopwatch.Start()} }
 
 // Clock is the wall clock of a node. It is safe for concurrent use.
 type Clock struct {

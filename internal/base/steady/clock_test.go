@@ -150,7 +150,7 @@ func TestSampleOfTheFormatIsRead(t *testing.T) {
 }
 
 func BenchmarkNow(b *testing.B) {
-	c := steady.Start(steady.SystemOf(b.Context()), steady.State{})
+	c := steady.Start(steady.Machine(), steady.State{})
 	for name, now := range map[string]func() time.Time{"system": time.Now, "steady": c.Now} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {

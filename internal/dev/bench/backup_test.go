@@ -180,10 +180,10 @@ func (n *backupNode) follow() *process {
 // increment asks for the changes since its last call, as a follower does.
 func (n *backupNode) increment() (micros float64, size, numKeys int) {
 	require.NoError(n.b, pause(n.b.Context(), time.Second)) // for the work that the writes have left behind
-	ctx := increment.WithRequest(n.b.Context(), increment.Request{Operation: increment.Changes, Since: n.position})
+	asked := increment.Request{Operation: increment.Changes, Since: n.position}
 	var answer bytes.Buffer
 	before := n.micros()
-	require.NoError(n.b, n.clients[0].Backup(ctx, &answer))
+	require.NoError(n.b, n.clients[0].BackupIncrement(n.b.Context(), &answer, asked))
 	micros, size = n.micros()-before, answer.Len()
 	for r, err := range increment.Read(&answer) {
 		require.NoError(n.b, err)

@@ -24,7 +24,7 @@ func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 	if err != nil {
 		return err
 	}
-	return r.withSnapshots(ctx, kv.GatherBackupOptions(opts...).Tables, func(section engine.BackupSection, _ []Snapshot) error {
+	return r.withSnapshots(ctx, kv.GatherBackupOptions(opts...).Tables, false, func(section engine.BackupSection, _ []Snapshot) error {
 		return e.BackupWith(ctx, w, section, opts...)
 	})
 }
@@ -34,7 +34,7 @@ func (r *Router) WriteIncrement(ctx context.Context, e *engine.Engine, to *incre
 	if err := e.CheckNoLoss(); err != nil {
 		return err
 	}
-	return r.withSnapshots(ctx, nil, func(section engine.BackupSection, snapshots []Snapshot) error {
+	return r.withSnapshots(ctx, nil, true, func(section engine.BackupSection, snapshots []Snapshot) error {
 		if err := e.BeginIncrement(ctx, to, section); err != nil || to.IsForOtherCluster() {
 			return err
 		}
@@ -48,14 +48,14 @@ func (r *Router) WriteIncrement(ctx context.Context, e *engine.Engine, to *incre
 }
 
 // withSnapshots calls use with the named tables of the kinds outside the engine, or with all.
-func (r *Router) withSnapshots(ctx context.Context, named []string, use func(engine.BackupSection, []Snapshot) error) error {
+func (r *Router) withSnapshots(ctx context.Context, named []string, isIncrement bool, use func(engine.BackupSection, []Snapshot) error) error {
 	var snapshots []Snapshot
 	var tables []string
 	for _, k := range r.kinds {
 		if len(named) > 0 && !r.routesAnyTo(ctx, k, named) {
 			continue // a backup of other tables must work while this kind is unavailable
 		}
-		s, err := k.Backup(ctx, named)
+		s, err := k.Backup(ctx, named, isIncrement)
 		if err != nil {
 			return err
 		}

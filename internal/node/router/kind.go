@@ -61,7 +61,8 @@ type Kind interface {
 
 	// Backup takes a snapshot of the named tables of this kind, or of all if none is named. It returns
 	// nil if there is nothing to back up.
-	Backup(ctx context.Context, named []string) (Snapshot, error)
+	// isIncrement says that a continuous backup asks, whose user cannot choose the tables.
+	Backup(ctx context.Context, named []string, isIncrement bool) (Snapshot, error)
 	// CheckRestore returns the reason why a table of a backup cannot be restored. It changes nothing.
 	CheckRestore(ctx context.Context, t archive.TableContents, mode kv.RestoreMode) error
 	// PlanRestore makes the checks that need the whole backup, and returns the function that restores the

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/model/increment"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/users/quota"
@@ -130,6 +131,8 @@ type Node interface {
 	kv.Recoverer
 	kv.VoterManager
 
+	// BackupIncrement answers a request of a continuous backup.
+	BackupIncrement(ctx context.Context, w io.Writer, r increment.Request) error
 	// ReportBackup records the state of a continuous backup, and ForgetBackup undoes that.
 	ReportBackup(ctx context.Context, report kv.BackupReport) error
 	ForgetBackup(ctx context.Context, destination string) error

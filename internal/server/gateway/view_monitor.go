@@ -2,9 +2,20 @@ package gateway
 
 import (
 	"context"
+	"io"
 
+	"github.com/kvnode/kvnode/internal/model/increment"
 	"github.com/kvnode/kvnode/kv"
 )
+
+// BackupIncrement implements [Node]. It needs the right to back up all tables.
+func (v View) BackupIncrement(ctx context.Context, w io.Writer, r increment.Request) error {
+	node, err := v.checkAtNode(Backup)
+	if err != nil {
+		return err
+	}
+	return node.BackupIncrement(ctx, w, r)
+}
 
 // ReportBackup records the state of a continuous backup. It needs the right to back up all tables.
 func (v View) ReportBackup(ctx context.Context, report kv.BackupReport) error {

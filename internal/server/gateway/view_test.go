@@ -104,7 +104,7 @@ func requirements() []requirement {
 			"AlterTable", "DropTable", "AddIndex", "DropIndex", "Transform", "CancelTransform", "SplitShard", "MergeShard",
 			"ActivateWith", "Rollback", "Disable", "EndShadow",
 		}},
-		{"read: ['*']", []string{"admin: [t, '?*']"}, []string{"Backup", "ReportBackup", "ForgetBackup", "ExportPlugin", "HandlerLog", "ContentStatus"}},
+		{"read: ['*']", []string{"admin: [t, '?*']"}, []string{"Backup", "BackupIncrement", "ReportBackup", "ForgetBackup", "ExportPlugin", "HandlerLog", "ContentStatus"}},
 		{allRights, []string{"write: ['*'], admin: [t, '?*']"}, []string{
 			"Restore", "InstallPlugin", "RemovePlugin", "Forget", "ForceForget", "SetVoters", "Recover", "Adopt", "AcceptCluster", "Replay", "ReplayModule",
 			"Spaces", "EraseUser", "EndUsers", "ChangeEndUser",

@@ -129,13 +129,20 @@ func namingAbsent(w *responseWriter, r *http.Request, err error) error {
 // and compressed forms.
 const archiveBytes = 3 * kv.MaxValueBytes
 
-// backup streams a backup. If it fails midway the connection is aborted, so that the client does
-// not mistake the output for a complete backup.
+// backup streams a backup.
 func (s *Server) backup(w *responseWriter, r *http.Request) error {
 	wait, err := durationParam(r, "wait_seconds", time.Second)
 	if err := cmp.Or(err, checkTablesParam(r)); err != nil {
 		return err
 	}
+	return s.streamBackup(w, r, func(to io.Writer) error {
+		return w.store().Backup(r.Context(), to, kv.BackupTables(tablesParam(r)...), kv.BackupWait(time.Duration(min(wait, maxWaitSeconds))*time.Second))
+	})
+}
+
+// streamBackup responds with what write produces. If that fails midway the connection is aborted, so that the client
+// does not mistake the output for a complete backup.
+func (s *Server) streamBackup(w *responseWriter, r *http.Request, write func(io.Writer) error) error {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	answer := &backupWriter{w: w}
 	if r.Method == http.MethodHead {
@@ -145,7 +152,7 @@ func (s *Server) backup(w *responseWriter, r *http.Request) error {
 	if err := w.chargeAhead(archiveBytes); err != nil {
 		return err
 	}
-	err = w.store().Backup(r.Context(), answer, kv.BackupTables(tablesParam(r)...), kv.BackupWait(time.Duration(min(wait, maxWaitSeconds))*time.Second))
+	err := write(answer)
 	if err != nil && w.wrote && r.Context().Err() == nil {
 		s.log.Warn("backup failed", "error", err)
 		writeFailure(w, err)
@@ -163,7 +170,7 @@ func (s *Server) backupIncrement(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return fmt.Errorf("%w: this route is for 'kvnode backup --follow': %w", rest.ErrBadRequest, err)
 	}
-	return s.backup(w, r.WithContext(increment.WithRequest(r.Context(), asked)))
+	return s.streamBackup(w, r, func(to io.Writer) error { return w.store().BackupIncrement(r.Context(), to, asked) })
 }
 
 // maxWaitSeconds is one year. It keeps the conversion to a time.Duration from overflowing.

@@ -30,7 +30,7 @@ const (
 
 // Node is a node, or a client of some.
 type Node interface {
-	Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error
+	BackupIncrement(ctx context.Context, w io.Writer, r increment.Request) error
 }
 
 // answer is a whole increment. It is read before anything is uploaded, so a slow destination never occupies the node.
@@ -44,7 +44,7 @@ type answer struct {
 // ask returns an answer whose spool the caller must close.
 func ask(ctx context.Context, node Node, op increment.Operation, since increment.Position) (*answer, error) {
 	a := new(answer)
-	err := node.Backup(increment.WithRequest(ctx, increment.Request{Operation: op, Since: since}), &a.spool)
+	err := node.BackupIncrement(ctx, &a.spool, increment.Request{Operation: op, Since: since})
 	if err == nil {
 		err = a.each(func(r increment.Record) error {
 			a.head, a.summary = cmp.Or(a.head, r.Head), r.Summary
@@ -183,7 +183,7 @@ func (u *upload) storeChunk(ctx context.Context, c ref.Chunk, name string) error
 	}
 	var data bytes.Buffer
 	u.follower.chunkRequests <- struct{}{}
-	err := u.follower.cfg.Node.Backup(increment.WithRequest(ctx, increment.Request{Operation: increment.Chunk, Chunk: c}), &data)
+	err := u.follower.cfg.Node.BackupIncrement(ctx, &data, increment.Request{Operation: increment.Chunk, Chunk: c})
 	<-u.follower.chunkRequests
 	switch {
 	case err != nil:

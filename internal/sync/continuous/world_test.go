@@ -142,10 +142,9 @@ func (n *node) snapshot() map[string]string { return maps.Clone(n.values) }
 
 func (*node) Tables(context.Context) ([]kv.TableInfo, error) { return nil, nil }
 
-func (n *node) Backup(ctx context.Context, to io.Writer, _ ...kv.BackupOption) error {
+func (n *node) BackupIncrement(_ context.Context, to io.Writer, r increment.Request) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	r, _ := increment.RequestIn(ctx)
 	if r.Operation == increment.Chunk {
 		if n.chunks[r.Chunk.Hash] == "lost" {
 			return kv.ErrContentLost

@@ -18,7 +18,6 @@ import (
 	"github.com/kvnode/kvnode/internal/dev/test/nodetest"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/forgetdelay"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -32,7 +31,8 @@ func BenchmarkDepartedDevices(b *testing.B) {
 	for b.Loop() {
 		cfg := kvnode.DefaultConfig()
 		cfg.Name, cfg.HTTP, cfg.Route, cfg.CacheDir = "a", "127.0.0.1:0", "127.0.0.1:0", b.TempDir()
-		n, err := kvnode.Open(forgetdelay.WithDevices(b.Context(), period), cfg)
+		cfg.Internal.ForgetDevicesAfter = period
+		n, err := kvnode.Open(b.Context(), cfg)
 		require.NoError(b, err)
 		_, err = n.CreateTable(b.Context(), "notes", kvnode.TableOptions{Handler: "lww", Merge: kv.MergeThreeWay})
 		require.NoError(b, err)

@@ -41,11 +41,12 @@ func runChildNode() error {
 		kvnode.Config
 
 		ShardDelays sharddelay.Delays
-	}{ShardDelays: sharddelay.Default()}
+	}{}
 	if err := json.Unmarshal([]byte(os.Getenv("KVNODE_TEST_NODE")), &cfg); err != nil {
 		return fmt.Errorf("decode configuration: %w", err)
 	}
-	n, err := kvnode.Open(sharddelay.With(context.Background(), cfg.ShardDelays), cfg.Config)
+	cfg.Internal.ShardDelays = cfg.ShardDelays
+	n, err := kvnode.Open(context.Background(), cfg.Config)
 	if err != nil {
 		return err
 	}

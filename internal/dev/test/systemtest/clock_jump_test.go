@@ -42,7 +42,8 @@ func newClockedServer(t *testing.T) *clockedServer {
 
 func (s *clockedServer) start(ahead time.Duration) {
 	s.system.SetAhead(ahead)
-	s.node = must(kvnode.Open(steady.WithSystem(testContext(s.t), s.system), s.cfg))
+	s.cfg.Internal.Clocks = s.system
+	s.node = must(kvnode.Open(testContext(s.t), s.cfg))
 	require.NoError(s.t, s.node.AwaitReady(testContext(s.t)))
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/dev/test/nodetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/increment"
@@ -36,16 +37,16 @@ func newFollowed(t *testing.T) followed {
 	return followed{continuous.Destination{Store: objects.Folder(t.TempDir())}, t}
 }
 
-func (b followed) round(from continuous.Node) error {
+func (b followed) round(from *kvnode.Node) error {
 	f := continuous.NewFollower(continuous.Config{
-		Destination: b.Destination, Node: from, Interval: time.Second, FullEvery: time.Hour, Keep: time.Hour, Log: slog.New(slog.DiscardHandler),
+		Destination: b.Destination, Node: nodetest.Parts(from), Interval: time.Second, FullEvery: time.Hour, Keep: time.Hour, Log: slog.New(slog.DiscardHandler),
 	})
 	defer f.Close()
 	return f.Round(testContext(b.t))
 }
 
 // save makes one round with a new follower, and returns a time that selects its state.
-func (b followed) save(from continuous.Node) time.Time {
+func (b followed) save(from *kvnode.Node) time.Time {
 	require.NoError(b.t, b.round(from))
 	at := time.Now()
 	await(b.t, func() bool { return time.Since(at) > time.Millisecond })
@@ -58,7 +59,7 @@ func (b followed) archive(at time.Time, into *kvnode.Node) *bytes.Reader {
 }
 
 func (b followed) read(at time.Time, into *kvnode.Node) (_ *bytes.Reader, replacesMembers bool) {
-	state := must(b.Read(testContext(b.t), continuous.Selection{At: at}, into))
+	state := must(b.Read(testContext(b.t), continuous.Selection{At: at}, nodetest.Parts(into)))
 	defer state.Close()
 	var backup bytes.Buffer
 	require.NoError(b.t, state.WriteArchive(testContext(b.t), &backup))
@@ -146,7 +147,7 @@ func TestAnIncrementHasOnlyWhatHasChanged(t *testing.T) {
 	client, position := clientOf(t, n), increment.Position{}
 	next := func() (keys []string, hasChanges bool) {
 		var out bytes.Buffer
-		require.NoError(t, client.Backup(increment.WithRequest(ctx, increment.Request{Operation: increment.Changes, Since: position}), &out))
+		require.NoError(t, client.BackupIncrement(ctx, &out, increment.Request{Operation: increment.Changes, Since: position}))
 		for r, err := range increment.Read(&out) {
 			switch {
 			case must(r, err).Entry != nil:
@@ -320,7 +321,7 @@ func TestARestoreNamesTheStateBeforeARestartEmptiedATable(t *testing.T) {
 	closeNode(t, n)
 	n = open(t, cfg)
 	b.save(n)
-	state := must(b.Read(ctx, continuous.Selection{}, n))
+	state := must(b.Read(ctx, continuous.Selection{}, nodetest.Parts(n)))
 	defer state.Close()
 	require.Len(t, state.Emptied, 1)
 	must(b.restore(time.UnixMilli(state.Emptied["cache"]), n).Get(ctx, "cache", "k"))

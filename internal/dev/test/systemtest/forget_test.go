@@ -8,14 +8,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/internal/base/forgetdelay"
 	"github.com/kvnode/kvnode/kv"
 )
 
 func TestOfTwoStoppedNodesOnlyTheOneWithoutDataIsForgotten(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
-	a, err := kvnode.Open(forgetdelay.With(ctx, 200*time.Millisecond), local(t, "a"))
+	impatient := local(t, "a")
+	impatient.Internal.ForgetDelay = 200 * time.Millisecond
+	a, err := kvnode.Open(ctx, impatient)
 	require.NoError(t, err)
 	defer closeNode(t, a)
 	require.NoError(t, a.AwaitReady(ctx))

@@ -26,7 +26,6 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/base/logqueue"
-	"github.com/kvnode/kvnode/internal/base/sharddelay"
 	"github.com/kvnode/kvnode/internal/dev/test/nodetest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
@@ -119,7 +118,8 @@ func open(t *testing.T, cfg kvnode.Config) *kvnode.Node {
 
 func lab(t *testing.T, configure func(*kvnode.Config), names ...string) *kvnode.Lab {
 	t.Helper()
-	l, err := kvnode.OpenLab(sharddelay.With(testContext(t), shortShardDelays()), names, func(cfg *kvnode.Config) {
+	l, err := kvnode.OpenLab(testContext(t), names, func(cfg *kvnode.Config) {
+		cfg.Internal.ShardDelays = shortShardDelays()
 		if cfg.Cluster = clusterOf(t); configure != nil {
 			configure(cfg)
 		}

@@ -62,7 +62,7 @@ func TestShardsSplitAndMergeByTheirNumberOfKeys(t *testing.T) {
 	t.Parallel()
 	ctx, delays := t.Context(), sharddelay.Default()
 	delays.Cooldown = 100 * time.Millisecond
-	n := must(kvnode.Open(sharddelay.With(ctx, delays), kvnode.Config{Route: "127.0.0.1:0"}))
+	n := must(kvnode.Open(ctx, withShardDelays(kvnode.Config{Route: "127.0.0.1:0"}, delays)))
 	t.Cleanup(func() { require.NoError(t, n.Close(context.WithoutCancel(ctx))) })
 	must(n.CreateTable(ctx, "orders", kvnode.TableOptions{Consistency: kvnode.Strong, Shards: kvnode.ShardPolicy{Max: 16, Keys: 100, Separator: "/"}}))
 	awaitShards := func(want ...string) {
@@ -85,4 +85,9 @@ func TestShardsSplitAndMergeByTheirNumberOfKeys(t *testing.T) {
 	awaitShards(`100 keys from "" to "100"`, `100 keys from "100" to ""`)
 	require.NoError(t, n.ClearTable(ctx, "orders"))
 	awaitShards(`0 keys from "" to ""`)
+}
+
+func withShardDelays(cfg kvnode.Config, delays sharddelay.Delays) kvnode.Config {
+	cfg.Internal.ShardDelays = delays
+	return cfg
 }

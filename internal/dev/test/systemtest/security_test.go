@@ -420,7 +420,7 @@ func TestAReloadNamesEveryFieldThatNeedsARestart(t *testing.T) {
 	var want []string
 	for field := range reflect.TypeFor[kvnode.Config]().Fields() {
 		switch field.Name {
-		case "MaxMemory", "JournalSkipMemoryTables", "ClusterSecretFile", "RouteTLS", "Logger", "Events", "Metrics", "WrapBus":
+		case "MaxMemory", "JournalSkipMemoryTables", "ClusterSecretFile", "RouteTLS", "Logger", "Events", "Metrics", "WrapBus", "Internal":
 		case "TLS", "NATSTLS", "Content":
 			for inner := range field.Type.Fields() {
 				want = append(want, field.Name+"."+inner.Name)

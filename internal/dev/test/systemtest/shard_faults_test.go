@@ -67,7 +67,7 @@ func TestARequestThatAHandoverOutlastsNamesTheShardAndWritesNothing(t *testing.T
 	t.Parallel()
 	testsize.SkipUnlessFull(t)
 	ctx := testContext(t)
-	n := must(kvnode.Open(sharddelay.With(ctx, slowHandovers()), local(t, "a")))
+	n := must(kvnode.Open(ctx, withShardDelays(local(t, "a"), slowHandovers())))
 	defer closeNode(t, n)
 	s := shardedTable{t, clientOf(t, n), "t"}
 	s.create(kv.ShardPolicy{Min: 2, Max: 2})

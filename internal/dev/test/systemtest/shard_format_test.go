@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/internal/base/sharddelay"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -23,7 +22,7 @@ func fillShards(t *testing.T, dir string) {
 	t.Helper()
 	ctx, delays := testContext(t), slowHandovers()
 	delays.Retire, delays.Step = time.Second, time.Second
-	n := must(kvnode.Open(sharddelay.With(ctx, delays), asSample(configWithDir(t, "a", dir))))
+	n := must(kvnode.Open(ctx, withShardDelays(asSample(configWithDir(t, "a", dir)), delays)))
 	s := shardedTable{t, clientOf(t, n), "orders"}
 	s.create(kv.ShardPolicy{Min: 2, Max: 4, Separator: "/", Keys: 3, Load: 1000})
 	require.NoError(t, putPairs(ctx, n, "orders", "anna/1=apples", "anna/2=pears"))

@@ -19,7 +19,7 @@ import (
 
 // Backup implements router.Kind. As with other eventual tables, each key is saved as it is when the
 // backup reaches it.
-func (k *Kind) Backup(ctx context.Context, named []string) (router.Snapshot, error) {
+func (k *Kind) Backup(ctx context.Context, named []string, _ bool) (router.Snapshot, error) {
 	l, err := k.readyLink(ctx)
 	if err != nil {
 		return nil, err

@@ -210,16 +210,16 @@ func (k *Kind) CreateTable(ctx context.Context, name string, o kv.TableOptions) 
 }
 
 // Backup implements router.Kind. All tables of the snapshot are at the same version.
-func (k *Kind) Backup(ctx context.Context, named []string) (router.Snapshot, error) {
+func (k *Kind) Backup(ctx context.Context, named []string, isIncrement bool) (router.Snapshot, error) {
 	m, err := k.Member(ctx)
 	if m == nil {
 		return nil, err
 	}
 	b, err := m.Backup(ctx, named)
-	switch _, isContinuous := increment.RequestIn(ctx); {
+	switch {
 	case errors.Is(err, kv.ErrNoTable): // the groups have not been bootstrapped
 		return nil, nil
-	case err != nil && isContinuous:
+	case err != nil && isIncrement:
 		return nil, fmt.Errorf("strong tables: %w", err)
 	case err != nil:
 		return nil, fmt.Errorf("strong tables (name only the other tables, or back up this node's replica with --read local): %w", err)
