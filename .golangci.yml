@@ -217,6 +217,8 @@ linters:
       - {linters: [depguard], path: '^plugins/[^/]*$', text: only plugins imports}
       - {linters: [depguard], path: '^cli/', text: only cli imports}
       - {linters: [depguard], path: '^internal/strong/shard/', text: only internal/strong/shard imports}
+      # A caller that gets no memory passes the refusal on to its client as it is, so that wraps kv.ErrOverloaded.
+      - {linters: [depguard], path: '^internal/base/memlimit/reserve\.go$', text: below-kv}
       # The simulation merges documents with the real json-merge.
       - {linters: [depguard], path: '^engine/sim/edit_handler\.go$', text: kvnode/plugins}
       # Redis commands pass their caller's context on to the table.
