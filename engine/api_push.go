@@ -115,7 +115,7 @@ func (e *Engine) applyPush(ctx context.Context, user string, writes []push.Write
 		}
 		var made pushResult
 		if err == nil {
-			made, err = e.pushOne(ctx, t, user, &w, checks, e.shared.deliveryOf(t, &w, sentContext, checks))
+			made, err = e.pushOne(ctx, t, user, &w, checks, sentContext)
 		}
 		if err != nil {
 			b.answers[i] = refusedPush(err)
@@ -167,12 +167,12 @@ type pushResult struct {
 }
 
 // pushOne applies a write unless an earlier attempt has.
-func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Write, checks push.Checks, delivery string) (pushResult, error) {
+func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Write, checks push.Checks, sentContext string) (pushResult, error) {
 	ws, err := e.shared.pushedWrite(t, user, w)
 	if err != nil {
 		return pushResult{}, err
 	}
-	ws[0].SetDelivery(delivery)
+	ws[0].SetDelivery(e.shared.deliveryOf(t, w, sentContext, checks))
 	wrongBase := cmp.Or(e.shared.checkFollowsKept(t, w.Key, checks), checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks),
 		e.shared.checkClaimedCreation(t, &ws[0], push.CreationOf(w.Context)))
 	check := func() (receipt.Receipt, error) { return e.checkPushedLocked(t, ws) }
@@ -190,7 +190,7 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 		violation, invalid = invalid, nil
 	}
 	if invalid == nil && e.shared.mayImport(t, &ws[0], w) {
-		invalid = e.shared.noteImport(t, w.Key)
+		invalid = e.shared.noteImport(t, w.Key, sentContext)
 	}
 	// The whole table is locked, because the device's watermark is in any partition, and a receipt may be dropped as
 	// soon as a higher watermark arrives.

@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/model/readinfo"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -109,12 +110,17 @@ func (sh *sharedState) noteLostRead(t *table, w *replica.Write) error {
 //
 // A device sells one of 100, and misses the answer. Anna's device reads the 99, and sells ten. The operator restores a backup
 // without the key, which then gets her whole value, 89. The first device must not sell its one again.
-func (sh *sharedState) noteReadOfEarlierTable(t *table, key string) error {
+func (sh *sharedState) noteReadOfEarlierTable(t *table, key, context string) error {
 	mayHaveEarlierTable := t.options.AcceptOldWrites || sh.wasRestored(t)
 	if !mayHaveEarlierTable || !sh.store.understands(level17) {
 		return nil
 	}
-	return sh.addLostRead(lostread.Note{Key: lostread.KeyOf(t.name, key), At: sh.time().UnixMilli()})
+	note := lostread.Note{Key: lostread.KeyOf(t.name, key), At: sh.time().UnixMilli()}
+	if newest := readinfo.Of(context).Time; newest != 0 {
+		// Anna has read the key on Monday, so her value cannot contain a sale of Tuesday.
+		note.At = min(note.At, newest+1)
+	}
+	return sh.addLostRead(note)
 }
 
 func (sh *sharedState) addLostRead(note lostread.Note) error {

@@ -227,13 +227,13 @@ func (sh *sharedState) mayImport(t *table, w *replica.Write, pushed *push.Write)
 	return !sh.store.isTableID(t, pushed.TableID) || len(t.partition(w.Key).versions(w.Key)) == 0
 }
 
-// noteImport is called before a key gets such a value.
-func (sh *sharedState) noteImport(t *table, key string) error {
+// noteImport is called before a key gets such a value. context is that of its read, or "".
+func (sh *sharedState) noteImport(t *table, key, context string) error {
 	keys := []string{key}
 	switch versions := t.partition(key).versions(key); {
 	case replica.IsAbsent(versions):
 		keys = append(keys, imported.WholeValue(key))
-		if err := sh.noteReadOfEarlierTable(t, key); err != nil {
+		if err := sh.noteReadOfEarlierTable(t, key, context); err != nil {
 			return err
 		}
 	case sh.areOfJoinedClusters(t.partition(key), versions):

@@ -107,7 +107,7 @@ func (e *Engine) useSavedRead(t *table, w *replica.Write, o kv.WriteOptions) err
 	w.Context, w.Over, w.IsPartial = seen.Context, seen.Over, seen.IsPartial
 	edit.Writer = merge.Saver
 	if isBaseOfNoVersion := len(edit.Parents) == 0 && edit.Base.Kind == merge.Present; isBaseOfNoVersion {
-		return e.shared.noteImport(t, w.Key)
+		return e.shared.noteImport(t, w.Key, o.Context)
 	}
 	return nil
 }

@@ -130,7 +130,7 @@ func (sh *sharedState) waiveMissingRead(t *table, w *replica.Write, err error) e
 		isOfStranger := func(d clock.Dot) bool { return sh.store.catalogue.entry(d.Actor).IsEmpty() }
 		if errors.Is(err, merge.ErrParentsMissing) && slices.ContainsFunc(parentsOfWrite(w), isOfStranger) {
 			// They may be those of another cluster with the same secret.
-			return sh.noteImport(t, w.Key)
+			return sh.noteImport(t, w.Key, "")
 		}
 		return nil
 	case isAhead:

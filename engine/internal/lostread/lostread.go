@@ -41,7 +41,7 @@ type Note struct {
 	Key Key
 	// Origin and Counter name that version. Both are 0 if it was in an earlier table of that name.
 	Origin, Counter uint64
-	// At is a time after the loss, in Unix milliseconds.
+	// At is a time after every edit that the version contains, in Unix milliseconds.
 	At int64
 }
 
