@@ -243,7 +243,7 @@ steps:
     limit: 40m
 
   - name: cold-starts
-    about: The data directories, the backup and the device of every release open whole. A node from before 0.1.0 is refused.
+    about: The data directories, the backup and the device of every release open whole. A node from before 0.4.0 is refused.
     in: [long]
     run: |
       for sample in testdata/releases/*.tar.xz; do internal/dev/scripts/upgrade.sh --cold "$(basename "$sample" .tar.xz)"; done
