@@ -2,7 +2,9 @@ package resttest
 
 import (
 	"context"
+	"io"
 
+	"github.com/kvnode/kvnode/internal/model/increment"
 	"github.com/kvnode/kvnode/internal/server/gateway"
 	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/kv"
@@ -30,3 +32,6 @@ func (beyondEngine) Voters(context.Context) (kv.Voters, error)        { return k
 func (beyondEngine) Converse(context.Context, func(kv.TxnPart) error) (uint64, error) {
 	return 0, gateway.ErrNotImplemented
 }
+
+// BackupIncrement succeeds with an empty answer, which is enough for tests of rights.
+func (beyondEngine) BackupIncrement(context.Context, io.Writer, increment.Request) error { return nil }

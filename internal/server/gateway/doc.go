@@ -1,6 +1,6 @@
-// Package gateway sits between the network protocols and a [Store], which is a node or a read replica. It holds everything that a
-// protocol server needs apart from its wire format, so that each protocol enforces the same rules
-// without implementing them again.
+// Package gateway sits between the network protocols and a [Store], which is a node or a read replica.
+// It holds everything that a protocol server needs apart from its wire format, so that each protocol
+// enforces the same rules without implementing them again.
 //
 // A [Gateway] wraps one store and adds three things:
 //

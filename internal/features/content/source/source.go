@@ -124,8 +124,7 @@ type referencesKey struct{}
 // WithReferences marks a call of the engine as one that reads and writes references. The engine
 // serves the keys of content tables only to such calls, and those of other tables only to others.
 //
-// The flag is in the context because these calls are the engine's exported verbs, such as Get and Put,
-// whose signatures are released.
+// The flag is in the context because it applies to every verb of the engine, and reads such as Get take no options.
 func WithReferences(ctx context.Context) context.Context {
 	return context.WithValue(ctx, referencesKey{}, true)
 }

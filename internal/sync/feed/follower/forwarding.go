@@ -7,8 +7,7 @@ type noForwardingKey struct{}
 // WithoutForwarding marks a client's call that the replica has decided to serve itself. If its table
 // is replaced just then, the call fails instead of reaching the core with the replica's login.
 //
-// The flag is in the context because the HTTP server reaches the replica through the verbs of kv.Store,
-// whose signatures are released.
+// The flag is in the context because it also applies to reads, which take no options.
 func WithoutForwarding(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noForwardingKey{}, true)
 }
