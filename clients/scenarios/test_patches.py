@@ -5,14 +5,13 @@ import re
 from http.client import HTTPResponse
 
 from nodes import Node
-from proxy import Proxy, forward, lose_response, refuse, respond
+from proxy import Proxy, forward, lose_response, refuse
 from scenario import KINDS, Scenario
 
 SUM = {"handler": "json-merge", "handler_config": '{"/n":"sum"}'}
 MAX_BYTES = 1500
 
 NO_SOURCE = refuse(409, "bad_patch")
-OLD = respond(400, {"code": "bad_request", "message": 'bad request: unknown query parameter "patch"; known here: []'})
 
 
 def document(size=100_000):
@@ -104,9 +103,9 @@ class PatchTest(Scenario):
     def test_a_refused_patch_is_sent_whole_and_counts_once(self):
         stale = refuse(409, "stale_context")
         for faults, patched in [
-            ([NO_SOURCE], [True, False]), ([OLD], [True, False]), ([stale], [True, False]),
+            ([NO_SOURCE], [True, False]), ([stale], [True, False]),
             ([NO_SOURCE, stale], [True, False, False]), ([lose_response], [True, True]),
-            ([lose_response, NO_SOURCE], [True, True, False]), ([OLD, lose_response], [True, False, False]),
+            ([lose_response, NO_SOURCE], [True, True, False]), ([NO_SOURCE, lose_response], [True, False, False]),
         ]:
             table, proxied, seen = self.opened(document(2000), **SUM)
             self.proxy.faults = list(faults)

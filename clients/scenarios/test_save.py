@@ -17,7 +17,6 @@ SUM = {"handler": "json-merge", "handler_config": '{"/n":"sum"}', "schema": "non
 
 STALE = refuse(409, "stale_context")
 UNDECIDED = refuse(504, "not_acknowledged")
-OLD = respond(400, {"code": "bad_request", "message": "bad request: Kvnode-Save is not a header of requests"})
 ACCEPT = respond(200, {"entries": [{"key": "k", "context": "next"}], "acked": 1})
 
 
@@ -257,7 +256,7 @@ class Requests(SaveScenario):
 
     def test_is_the_first_attempt_until_one_is_in_doubt(self) -> None:
         table, seen = self.opened("v")
-        self.faulty(table, refuse(503, "not_ready"), STALE, STALE, UNDECIDED, OLD, STALE, ACCEPT).save(seen, "w")
+        self.faulty(table, refuse(503, "not_ready"), STALE, STALE, UNDECIDED, UNDECIDED, STALE, ACCEPT).save(seen, "w")
         self.assertEqual(self.sent("Kvnode-Save"), ["first"] * 4 + ["true"] * 3)
         self.assertEqual([seconds is not None for seconds in self.sent("Kvnode-Retry")], [False] * 4 + [True] * 3)
         self.assertEqual([request.body for request in self.proxy.requests], [b"w"] * 2 + [b"vw"] * 5)
@@ -278,7 +277,7 @@ class Requests(SaveScenario):
 
     def test_no_refusal_is_passed_on_after_an_unknown_outcome(self) -> None:
         table, seen = self.opened("v")
-        for refusals in ([STALE, STALE], [OLD], [refuse(400, "bad_context")], [refuse(503, "no_quorum")]):
+        for refusals in ([STALE, STALE], [refuse(400, "bad_context")], [refuse(503, "no_quorum")]):
             with self.fails(UnconfirmedSaveError, "not_acknowledged") as caught:
                 self.faulty(table, UNDECIDED, *refusals, retry_timeout=0).save(seen, "w")
             self.assertIn(caught.exception.idempotency_key, str(caught.exception))
@@ -288,23 +287,18 @@ class Requests(SaveScenario):
         with self.fails(KvnodeError, "bad_context"):
             self.faulty(table, refuse(400, "bad_context")).save(seen, "w")
 
-    def test_moves_on_from_a_node_that_lacks_the_version_or_saves(self) -> None:
+    def test_moves_on_from_a_node_that_lacks_the_version(self) -> None:
         table, seen = self.opened({"n": 0})
-        for faults in ([STALE, STALE], [OLD]):
-            first = self.enterContext(Proxy(self.node, faults))
-            both = self.connect([first.address, self.node.address], retry_timeout=0).table(table.name)
-            both.save(seen, {"n": 1})
-            both.get("k")
-            self.assertEqual(len(first.requests), len(faults))
-        self.assertEqual(table.get("k").json(), {"n": 2})
+        first = self.enterContext(Proxy(self.node, [STALE, STALE]))
+        both = self.connect([first.address, self.node.address], retry_timeout=0).table(table.name)
+        both.save(seen, {"n": 1})
+        both.get("k")
+        self.assertEqual(len(first.requests), 2)
+        self.assertEqual(table.get("k").json(), {"n": 1})
 
-    def test_old_members_only_if_no_other_node_answers(self) -> None:
+    def test_a_refusal_says_more_than_a_node_that_is_down(self) -> None:
         table, seen = self.opened("v")
-        with self.fails(KvnodeError, "old_members"):
-            self.faulty(table, OLD, OLD).save(seen, "w")
-        with self.fails(StaleContextError, "stale_context"):
-            self.faulty(table, STALE, STALE, OLD, retry_timeout=0).save(seen, "w")
         with Proxy(self.node, []) as down:
-            old = self.enterContext(Proxy(self.node, [OLD]))
-        with self.fails(KvnodeError, "old_members"):
-            self.connect([old.address, down.address], retry_timeout=0).table(table.name).save(seen, "w")
+            stale = self.enterContext(Proxy(self.node, [STALE, STALE]))
+        with self.fails(StaleContextError, "stale_context"):
+            self.connect([stale.address, down.address], retry_timeout=0).table(table.name).save(seen, "w")

@@ -11,9 +11,8 @@ import { applyPatch, checksum, MIN_PATCHED_BYTES } from "./patch.js";
 const MAX_BYTES = 16 << 20;
 const MIN_COUNTED_BYTES = 64 << 10;
 
-/** Implies value-once, but not at an older node. A request that expects large values therefore names both. */
+/** Implies value-once. */
 export const PREFER_PATCHES = { Prefer: "patches" };
-const PREFER_BOTH = { Prefer: "value-once, patches" };
 
 /**
  * A value with the causal context of its read or write. Nobody changes its bytes.
@@ -73,7 +72,7 @@ export class WatchedValues {
   /** Returns the headers of a new subscription. Its first event may be a patch against the value that they name. */
   async begin() {
     this.#byKey = new Remembered();
-    return this.#newest ? offer(this.#newest) : PREFER_BOTH;
+    return this.#newest ? offer(this.#newest) : PREFER_PATCHES;
   }
 
   /**
@@ -97,7 +96,7 @@ export class WatchedValues {
  */
 export async function offer({ context, value }) {
   const digits = Array.from(await checksum(value), (byte) => byte.toString(16).padStart(2, "0")).join("");
-  return { ...PREFER_BOTH, "Kvnode-Have": `${digits} ${context}` };
+  return { ...PREFER_PATCHES, "Kvnode-Have": `${digits} ${context}` };
 }
 
 /**

@@ -372,7 +372,8 @@ class EditCall extends Call {
     try {
       return await super.send(endpoint, this.#patch);
     } catch (error) {
-      if (!this.#patch || !refusesPatch(error)) throw error;
+      const lacksSource = error instanceof KvnodeError && error.code === "bad_patch";
+      if (!this.#patch || !lacksSource) throw error;
     }
     this.#patch = null;
     this.markAttempt();
@@ -399,9 +400,9 @@ class EditCall extends Call {
 /**
  * SaveCall is an edit of a read of any age. It follows kv.Save in Go.
  *
- * Its caller cannot read again, so it moves on to the next address if a node lacks the version that was read, or is of
- * a release without saves. While its idempotency key is new and no attempt is in doubt, it is marked as the first
- * attempt, which a node applies even if it has forgotten the keys of earlier writes.
+ * Its caller cannot read again, so it moves on to the next address if a node lacks the version that was read.
+ * While its idempotency key is new and no attempt is in doubt, it is marked as the first attempt, which a node applies
+ * even if it has forgotten the keys of earlier writes.
  */
 class SaveCall extends EditCall {
   #key;
@@ -409,8 +410,6 @@ class SaveCall extends EditCall {
   #firstSent;
   /** An attempt has been sent, and has neither been answered nor failed. */
   #isInFlight = false;
-  /** All errors so far came from nodes without saves, so waiting does not help. */
-  #hasMetOnlyOldNodes = true;
   /** @type {KvnodeError | undefined} The error that says most about why nothing was written. */
   #refusal;
 
@@ -439,7 +438,7 @@ class SaveCall extends EditCall {
       return reply;
     } catch (error) {
       this.#isInFlight = this.isAbortedWith(error);
-      throw isFromOldNode(error) ? oldMembersError(error) : error;
+      throw error;
     }
   }
 
@@ -452,7 +451,7 @@ class SaveCall extends EditCall {
 
   /** @param {KvnodeError} error */
   blamesNode(error) {
-    return super.blamesNode(error) || error instanceof StaleContextError || error.code === "old_members";
+    return super.blamesNode(error) || error instanceof StaleContextError;
   }
 
   /** @param {KvnodeError} error */
@@ -462,15 +461,10 @@ class SaveCall extends EditCall {
 
   /** @param {KvnodeError} error */
   async failUnlessRepeatable(error) {
-    if (error.code !== "old_members") this.#hasMetOnlyOldNodes = false;
-    if (!this.#refusal || significance(error) >= significance(this.#refusal)) this.#refusal = error;
+    // Any response says more than none.
+    const isAnswered = (/** @type {KvnodeError | undefined} */ one) => one && one.code !== "unreachable";
+    if (isAnswered(error) || !isAnswered(this.#refusal)) this.#refusal = error;
     await super.failUnlessRepeatable(error);
-  }
-
-  /** @param {KvnodeError} last */
-  async backOff(last) {
-    if (this.#hasMetOnlyOldNodes) throw last;
-    await super.backOff(last);
   }
 
   /** @param {KvnodeError} last */
@@ -478,38 +472,6 @@ class SaveCall extends EditCall {
     if (!this.ambiguous) return this.#refusal ?? last;
     return unconfirmedSave(this.#key.text, this.ambiguous, isAmbiguous(last) ? undefined : last);
   }
-}
-
-/**
- * @param {unknown} error
- * @returns {error is KvnodeError}
- */
-function isFromOldNode(error) {
-  return error instanceof KvnodeError && error.status === 400 && error.message.includes("Kvnode-Save is not a header");
-}
-
-/**
- * Reports whether a node lacks the source of a patch, or is of a release without patches.
- * @param {unknown} error
- */
-function refusesPatch(error) {
-  if (!(error instanceof KvnodeError)) return false;
-  return error.code === "bad_patch" || error.status === 400 && error.message.includes('unknown query parameter "patch"');
-}
-
-/** @param {KvnodeError} cause */
-function oldMembersError(cause) {
-  const message = "no node that has save could be reached, so this attempt was not applied: upgrade the nodes";
-  return new KvnodeError("old_members", message, { status: cause.status, headers: cause.headers, cause });
-}
-
-/**
- * Ranks the refusals of a save: any response says more than none, and that of a node with saves says most.
- * @param {KvnodeError} error
- */
-function significance({ code }) {
-  if (code === "unreachable") return 0;
-  return code === "old_members" ? 1 : 2;
 }
 
 /** Reads both clocks: the monotonic one may stop while the machine sleeps, and the wall clock may be set back. */

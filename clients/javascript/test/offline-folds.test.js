@@ -270,7 +270,7 @@ test("other writes are neither held nor folded", () => {
   const cases = {
     "an old write": { age: 5000 },
     "a clock that went back": { age: -1 },
-    "a node of 0.2.0": { edit: { mayBeFolded: false } },
+    "a table whose handler is disabled": { edit: { mayBeFolded: false } },
     "a time to live": { edit: { keepsExpiry: false, ttl: 1000 } },
     "a delete": { edit: { value: null } },
     "a creation": { edit: { seen: undefined, copy: { tableID: 1n, value: null, context: "" } } },

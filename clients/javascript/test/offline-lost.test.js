@@ -183,10 +183,11 @@ test("a table that is created again has lost nothing", LIMIT, async (t) => {
   assert.deepEqual(lostOf(store), {});
 });
 
-test("a node without the route deletes nothing, and a drop deletes all", LIMIT, async (t) => {
+test("a node that cannot tell deletes nothing, and a drop deletes all", LIMIT, async (t) => {
+  const UNDECIDED = { answers: [{ verdict: "undecided" }] };
   const { node, remote, browser, store, table, whileAway } = await start(t, { k: {} }), restore = backUp(node);
   await table.put("k", { n: 1 });
-  browser.intercept = (path, send) => path === "/v1/push/lost" ? new Response("", { status: 404 }) : send();
+  browser.intercept = (path, send) => path === "/v1/push/lost" ? Response.json(UNDECIDED) : send();
   await whileAway(restore);
   assert.equal(store.status().undecided, 1);
   await assert.rejects(store.destroy(), { code: "pending_writes" });

@@ -27,43 +27,35 @@ async function scan(table, range) {
   return found;
 }
 
-/** Makes the node refuse prefixes as version 0.2.0 does, by sending a version that it does not know either. */
-function asOldNode(path, send, { body }) {
-  return send(path === "/v1/feed" && body[0] === 3 ? { body: body.with(0, 100) } : {});
-}
+test("only followed keys can be used", LIMIT, async (t) => {
+  const { remote, browser } = await start(t);
+  const [store, table] = await openNotes(t, browser, { prefixes: ["a/"] });
+  assert.deepEqual(await scan(table, { from: "a/", to: "a0" }), { "a/1": { n: 1 } });
+  assert.equal((await storedKeys(store)).length, 1);
+  const calls = [
+    () => table.get("b/1"), () => table.put("b/1", {}), () => table.delete("b/1"), () => table.move("a/1", "b/1"),
+    () => table.edit("b/1"), () => scan(table), () => scan(table, { from: "a/", to: "c" }),
+    async () => table.subscribe({ prefix: "b/" }, () => {}),
+  ];
+  for (const call of calls) await assert.rejects(call, NOT_FOLLOWED, String(call));
 
-for (const isOld of [false, true]) {
-  test(`only followed keys can be used, at ${isOld ? "an old" : "a new"} node`, LIMIT, async (t) => {
-    const { remote, browser } = await start(t);
-    if (isOld) browser.intercept = asOldNode;
-    const [store, table] = await openNotes(t, browser, { prefixes: ["a/"] });
-    assert.deepEqual(await scan(table, { from: "a/", to: "a0" }), { "a/1": { n: 1 } });
-    assert.equal((await storedKeys(store)).length, isOld ? 4 : 1);
-    const calls = [
-      () => table.get("b/1"), () => table.put("b/1", {}), () => table.delete("b/1"), () => table.move("a/1", "b/1"),
-      () => table.edit("b/1"), () => scan(table), () => scan(table, { from: "a/", to: "c" }),
-      async () => table.subscribe({ prefix: "b/" }, () => {}),
-    ];
-    for (const call of calls) await assert.rejects(call, NOT_FOLLOWED, String(call));
+  const [tab, ofTab] = await openNotes(t, browser);
+  await Promise.all([tab.follow("b/"), tab.follow("é/"), tab.unfollow("a/")]);
+  await remote.put("b/2", { n: 4 });
+  await store.sync();
+  browser.goOffline();
+  for (const key of ["b/large", "é/1"]) assert.deepEqual((await ofTab.get(key)).json(), ENTRIES[key]);
+  await assert.rejects(table.get("a/1"), NOT_FOLLOWED);
+  assert.equal((await storedKeys(store)).includes("a/1"), false);
+  await Promise.all([store.close(), tab.close()]);
 
-    const [tab, ofTab] = await openNotes(t, browser);
-    await Promise.all([tab.follow("b/"), tab.follow("é/"), tab.unfollow("a/")]);
-    await remote.put("b/2", { n: 4 });
-    await store.sync();
-    browser.goOffline();
-    for (const key of ["b/large", "é/1"]) assert.deepEqual((await ofTab.get(key)).json(), ENTRIES[key]);
-    await assert.rejects(table.get("a/1"), NOT_FOLLOWED);
-    assert.equal((await storedKeys(store)).includes("a/1"), isOld);
-    await Promise.all([store.close(), tab.close()]);
-
-    const [reloaded, again] = await openNotes(t, browser, { prefixes: ["c/"] });
-    assert.deepEqual(reloaded.status().prefixes, ["b/", "c/", "é/"]);
-    await reloaded.follow("b/");
-    assert.deepEqual((await again.get("b/2")).json(), { n: 4 });
-    await assert.rejects(again.get("c/1"), { code: "not_ready" });
-    await assert.rejects(reloaded.unfollow("b/x/"), { code: "unsupported" });
-  });
-}
+  const [reloaded, again] = await openNotes(t, browser, { prefixes: ["c/"] });
+  assert.deepEqual(reloaded.status().prefixes, ["b/", "c/", "é/"]);
+  await reloaded.follow("b/");
+  assert.deepEqual((await again.get("b/2")).json(), { n: 4 });
+  await assert.rejects(again.get("c/1"), { code: "not_ready" });
+  await assert.rejects(reloaded.unfollow("b/x/"), { code: "unsupported" });
+});
 
 test("reads, writes and subscriptions wait for a new prefix, and never see it empty", LIMIT, async (t) => {
   const logged = t.mock.method(console, "error", () => {});

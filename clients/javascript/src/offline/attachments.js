@@ -287,7 +287,7 @@ export async function download({ remote, signal }, method, { table, key }) {
 }
 
 /**
- * Returns what is needed to tell whether a file is lost, and to upload it again. Nodes before 0.4.0 send no time.
+ * Returns what is needed to tell whether a file is lost, and to upload it again.
  * @param {Headers} headers
  */
 export function originOf(headers) {

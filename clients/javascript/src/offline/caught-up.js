@@ -48,7 +48,7 @@ export class CaughtUp {
   }
 
   /** @param {Link} link */
-  async noteLink({ connected, error, caughtUp = this.#tables }) {
+  async noteLink({ connected, error, caughtUp = [] }) {
     if (!connected && error) {
       this.#caughtUp = new Set();
       this.#onChange(false);

@@ -28,10 +28,6 @@ const MIN_ASK_DELAY_MS = 250;
 /** How long after a push the next sync is sent, if the node confirms writes without one. */
 const EXPECTED_WITHIN_MS = 1000;
 const MAX_NOTED_ROWS = 1024;
-/** The status with which a node refuses a sync while it has another. */
-const SYNC_PENDING = 400;
-/** A node before version 0.3.0 says this about a request with prefixes. The error has no code of its own. */
-const UNKNOWN_VERSION = "unknown version of the feed";
 
 /** Connection is a feed. Call `run` once. */
 export class Connection {
@@ -120,8 +116,8 @@ export class Connection {
   }
 
   /**
-   * Returns the handler and rules of a table, as this feed has announced them. There are none if the node is too old
-   * to identify the module, or if the copy can no longer be stored.
+   * Returns the handler and rules of a table, as this feed has announced them. There are none if the handler is
+   * disabled, or if the copy can no longer be stored.
    * @param {string} table
    */
   rulesOf(table) {
@@ -165,12 +161,7 @@ export class Connection {
     const { remote, database } = this.#leader;
     const name = `browser-${database.meta.issuer.slice(0, 8)}`, copies = this.#follower.copies(tables);
     const prefixes = this.#prefixes ?? (copies.some(({ keys }) => keys) ? [""] : undefined);
-    try {
-      yield* openFeed(remote, encodeRequest(name, tables, copies, prefixes), this.signal);
-    } catch (error) {
-      if (!prefixes || !asKvnodeError(error).message.includes(UNKNOWN_VERSION)) throw error;
-      yield* openFeed(remote, encodeRequest(name, tables, copies), this.signal);
-    }
+    yield* openFeed(remote, encodeRequest(name, tables, copies, prefixes), this.signal);
   }
 
   /** @param {string[]} tables */
@@ -345,13 +336,11 @@ export class Connection {
 
   /** @param {Uint8Array} body */
   async #postUntilHeard(body) {
-    for (let isRepeated = false; this.#follower.sent > this.#follower.answered; isRepeated = true) {
+    while (this.#follower.sent > this.#follower.answered) {
       try {
         return void await this.#leader.remote.call(`/v1/feed/${this.feed}/sync`, { body, series: "sync" }, this.signal);
       } catch (error) {
-        const { status, details } = asKvnodeError(error);
-        if (isRepeated && status === SYNC_PENDING) return;
-        if (!details.isSilent || this.signal.aborted) throw error;
+        if (!asKvnodeError(error).details.isSilent || this.signal.aborted) throw error;
       }
     }
   }

@@ -17,7 +17,7 @@ import { hashOfValue } from "./xxh3.js";
 const MAX_NAMED_CONTEXT = 2048;
 /** The entries of a response that arrive within this time are stored together. */
 const GROUP_MS = 200;
-/** So many entries are fetched one by one after a batch has failed, as at an older node or on a link that cuts it. */
+/** So many entries are fetched one by one after a batch has failed, as on a link that cuts it. */
 const SINGLES_AFTER_FAILURE = 16;
 
 /** Downloads belongs to one feed. Call `run` once for each of its two lanes. */

@@ -32,7 +32,7 @@ export class StoredDrafts {
     const { unfinished } = this.#leader;
     for (const [table, { id, isNew, isFirst, bytes }] of step.meta.drafts ?? []) {
       const { copy } = step.meta.tables.get(table) ?? {};
-      // A tab of version 0.2.0 may have replaced the copy since.
+      // In a database that version 0.2.0 has used, the copy may have been replaced since.
       const fitsCopy = isFirst ? !copy : copy && isNew === (copy.id !== id);
       if (unfinished.has(table) || !fitsCopy) continue;
       const rows = new Map((isFirst ? await step.rows(table) : []).map((row) => [row.key, row]));

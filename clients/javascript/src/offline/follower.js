@@ -12,7 +12,6 @@ import {
 import { updateHeldDeletes } from "./held-deletes.js";
 import { checkCluster } from "./lineage.js";
 import { areSame } from "./prefixes.js";
-import { IS_FOLDING_ENABLED } from "./queue/folds.js";
 import { addPausedSpaces, addsSpace, canContinue, followedBy, isPaused } from "./space-copy.js";
 import { timeSlices } from "./tasks.js";
 import { need, toKey } from "./wire.js";
@@ -509,7 +508,7 @@ function describe({ access = {}, storage, schema, ttl, handler, accept_old_write
     hasSchema: Boolean(schema),
     isOnDisk: ["disk", "disc"].includes(storage),
     handler: String(access.handler ?? handler),
-    handlerHash: IS_FOLDING_ENABLED ? String(access.handler_sha256 ?? "") : "",
+    handlerHash: String(access.handler_sha256 ?? ""),
     ...access.handler_has_rules ? { handlerHasRules: true } : {},
     config: String(access.handler_config ?? ""),
   };

@@ -24,7 +24,7 @@ import { idOf } from "./wire.js";
 /** @import { Mode, OpenOptions, Status } from "./types.js" */
 
 /**
- * `caughtUp` has the tables whose copies have caught up since the last failure. A tab before version 0.4.0 lacks it.
+ * `caughtUp` has the tables whose copies have caught up since the last failure.
  * @typedef {Pick<Status, "connected" | "error"> & {lacksLogin?: boolean, caughtUp?: string[]}} Link
  */
 

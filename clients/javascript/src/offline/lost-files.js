@@ -86,8 +86,7 @@ export async function refineAnswer(device, entry, answer) {
 /** @type {(entry: Aside, answer: Answer) => Aside | undefined} */
 export function afterFile(entry, { verdict, found = entry.found }) {
   if (verdict === "lost") return entry.isLost && entry.found === found ? entry : { ...entry, isLost: true, found };
-  const isOpen = verdict === "undecided" || verdict === "unanswered" && entry.isLost;
-  return isOpen ? entry : undefined;
+  return verdict === "undecided" ? entry : undefined;
 }
 
 /** @type {(device: Device, named: Named) => ReturnType<typeof download>} */

@@ -5,7 +5,7 @@
 
 import { toBytes, toText } from "../encoding.js";
 import { nodeError } from "../errors.js";
-import { NO_ROUTE, postJSON } from "./lost.js";
+import { postJSON } from "./lost.js";
 import { asKvnodeError } from "./remote.js";
 import { epochOf } from "./space-copy.js";
 import { readSpaces } from "./space-list.js";
@@ -76,7 +76,7 @@ export async function askAboutSpace(device, entry) {
     return await postSpace(device, entry, false);
   } catch (cause) {
     const { status, code } = asKvnodeError(cause);
-    if (NO_ROUTE.includes(status) || code === "unsupported") return { verdict: "replaced" };
+    if (status === 403 || status === 404 || code === "unsupported") return { verdict: "replaced" };
     const needsRetry = !status || [401, 429].includes(status);
     if (needsRetry) throw cause;
     // The other entries must not wait for a majority. After any other refusal, `recover` says what is wrong.

@@ -36,7 +36,7 @@ import { xxh3 } from "./xxh3.js";
  */
 /**
  * @typedef {Held & {table: string, tableID: bigint, hash: bigint, seenAt: number, isLost?: boolean,
- *   base?: Uint8Array, unansweredSince?: number, epoch?: string, file?: {hash?: string, type?: string}, found?: string,
+ *   base?: Uint8Array, epoch?: string, file?: {hash?: string, type?: string}, found?: string,
  *   space?: {changedAt: number}}} Aside `epoch` is the last one of the members of spaces in which the key was readable.
  *   If the right has ended within it, the user was removed. `found` is from the last answer that had it.
  */
@@ -57,10 +57,6 @@ const MAX_BYTES = 64 << 20, OVERHEAD = 1 << 10, BATCH = 256, MAX_SIBLINGS = 64;
 const MIN_PAUSE_MS = 2000, MAX_PAUSE_MS = 600_000;
 /** The kept writes are asked about more often, and in batches that fit a poor link. */
 const MAX_KEPT_PAUSE_MS = 16_000, KEPT_BATCH = 64;
-/** A node before version 0.3.0 answers with one of these, and so does a proxy that allows only its routes. */
-export const NO_ROUTE = [403, 404, 405];
-/** How long an entry is kept about which no node can be asked. No erasure reaches it. */
-const MAX_UNANSWERED_MS = 7 * 86_400_000;
 /** It stands for the members of spaces before a start from snapshots, which keeps their epoch. */
 export const ENDED_EPOCH = "ended";
 
@@ -351,10 +347,7 @@ async function askAbout(leader, entries, signal) {
  */
 export async function ask(device, entries) {
   if (entries[0].space) return [await askAboutSpace(device, entries[0])];
-  const answers = await post(device, { entries: entries.map(encode) }).catch((error) => {
-    if (!NO_ROUTE.includes(asKvnodeError(error).status)) throw error;
-    return entries.map(() => ({ verdict: "unanswered" }));
-  });
+  const answers = await post(device, { entries: entries.map(encode) });
   // If that fails, a file is listed needlessly, and recovering it changes nothing.
   return Promise.all(answers.map((answer, i) => refineAnswer(device, entries[i], answer).catch(() => answer)));
 }
@@ -364,10 +357,6 @@ function after(entry, { verdict, base_base64: base }) {
   if (verdict === "present" || verdict === "gone") return undefined;
   if (entry.isLost) return entry;
   if (verdict === "lost") return { ...entry, isLost: true, base: base === undefined ? undefined : fromBase64(base) };
-  if (verdict === "unanswered") {
-    if (!entry.unansweredSince) return { ...entry, unansweredSince: now().wall };
-    return now().wall - entry.unansweredSince > MAX_UNANSWERED_MS ? undefined : entry;
-  }
   return verdict === "replaced" ? undefined : entry;
 }
 
@@ -459,7 +448,7 @@ async function recoverEntry(device, entry) {
   const { database, remote, signal } = device, name = nameOf(entry);
   const send = entry.file ? recoverFile : recoverAt;
   const verdict = entry.space ? await recoverSpace(device, entry) : await send(device, entry);
-  if (verdict === "undecided" || verdict === "unanswered") {
+  if (verdict === "undecided") {
     throw new UnavailableError("not_ready", "the node cannot tell whether the file is still lost: try again later");
   }
   await database.transact("sync", (step) => verdict === "gone" ? discardAside(step, name) : updateAside(step, name));
@@ -473,26 +462,18 @@ async function recoverEntry(device, entry) {
  */
 export async function recoverAt(device, entry) {
   const values = { value_base64: toBase64(entry.value), base_base64: entry.base && toBase64(entry.base) };
-  const sent = { ...encode(entry), ...entry.file ? {} : values }, { siblings } = entry;
-  const answers = await post(device, { entries: [{ ...sent, siblings }], recover: true }).catch((error) => {
-    if (!siblings || asKvnodeError(error).status !== 400) throw error;
-    return post(device, { entries: [sent], recover: true }); // a node of version 0.3.0 refuses the siblings
-  });
+  const sent = { ...encode(entry), ...entry.file ? {} : values, siblings: entry.siblings };
+  const answers = await post(device, { entries: [sent], recover: true });
   return answers[0].verdict;
 }
 
 /**
- * Reports whether a key of a content table has been erased since a time. Without the route, nothing says so.
+ * Reports whether a key of a content table has been erased since a time.
  * @type {(remote: Remote, key: {table: string, key: Key}, since: number, signal: AbortSignal) => Promise<boolean>}
  */
 export async function isErasedSince(remote, { table, key }, since, signal) {
   const entries = [{ table, key_base64: toBase64(keyBytes(key)), edited_at_ms: Math.floor(since) }];
-  try {
-    return (await post({ remote, signal }, { entries }))[0].verdict === "gone";
-  } catch (error) {
-    if (NO_ROUTE.includes(asKvnodeError(error).status)) return false;
-    throw error;
-  }
+  return (await post({ remote, signal }, { entries }))[0].verdict === "gone";
 }
 
 /**

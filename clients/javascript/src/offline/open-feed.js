@@ -55,7 +55,7 @@ export async function* openFeed(remote, body, signal) {
  * @returns {AsyncGenerator<Uint8Array, void>}
  */
 async function* readFeed(remote, { body, login, isPolled }, signal) {
-  let pollID = ""; // a node before version 0.3.0 gives none, and sends an endless response
+  let pollID = ""; // it stays empty for an endless response
   const onHeaders = (/** @type {Headers} */ headers) => { pollID = headers.get("Replica-Poll-Id") ?? ""; };
   /** @type {Record<string, string>} */
   const headers = { ...HEADERS };

@@ -54,7 +54,7 @@ export class OwnRules {
   constructor(jsonMerge, withGuest) {
     this.#jsonMerge = jsonMerge;
     this.#withGuest = withGuest;
-    /** Linking has renamed the export, so that clients up to 0.3.0 do not take the plugin for a whole handler. */
+    /** Linking has renamed the export, because the plugin is not a whole handler. */
     this.abiVersion = withGuest(({ exports }) => exports.kv_own_version?.());
     /** A plugin that takes no configuration of its own leaves the table's to json-merge. */
     this.takesTableRules = withGuest(({ exports }) => !("check_config" in exports));

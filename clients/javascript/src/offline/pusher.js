@@ -156,9 +156,7 @@ export class Pusher {
     }
     const limit = this.#isLarge ? 1 : this.#maxWrites;
     return step.queue.pushes.next(step.now, { isLarge: this.#isLarge, limit, copies }).map((sent) => {
-      // A node before version 0.3.0 announces no rules, and cannot use a context that has checks.
-      const mayCheck = !sent.context || connection.rulesOf(sent.table);
-      const checks = mayCheck && !sent.isResent ? checksOf(step.queue, sent) : "";
+      const checks = sent.isResent ? "" : checksOf(step.queue, sent);
       return { ...sent, context: sent.context + checks + keptChecksOf(step.queue, sent) };
     });
   }

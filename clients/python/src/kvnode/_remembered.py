@@ -16,9 +16,7 @@ _MAX_BYTES = 16 << 20
 _MIN_COUNTED_BYTES = 64 << 10
 
 PREFER_PATCHES = {"Prefer": "patches"}
-"""Implies value-once, but not at an older node. A request that expects large values therefore names both."""
-
-PREFER_BOTH = {"Prefer": "value-once, patches"}
+"""Implies value-once."""
 
 
 class Held(NamedTuple):
@@ -29,7 +27,7 @@ class Held(NamedTuple):
 
     def headers(self) -> dict[str, str]:
         """Return the headers that offer the value as a source."""
-        return {**PREFER_BOTH, "Kvnode-Have": f"{checksum(self.value).hex()} {self.context}".strip()}
+        return {**PREFER_PATCHES, "Kvnode-Have": f"{checksum(self.value).hex()} {self.context}".strip()}
 
 
 class Remembered:
@@ -78,7 +76,7 @@ class WatchedValues:
     def begin(self) -> dict[str, str]:
         """Return the headers of a new subscription. Its first event may be a patch against the value that they name."""
         self._by_key = Remembered()
-        return self._newest.headers() if self._newest else PREFER_BOTH
+        return self._newest.headers() if self._newest else PREFER_PATCHES
 
     def expand(self, raw: dict[str, Any]) -> None:
         """Expand the entry of an event, and remember its value. After PatchError, the next subscription names none."""

@@ -74,15 +74,6 @@ test("the list shows Redis types, the values of a bag, and files", async (t) => 
   await see(row(page, "k"), /text\/csv2 KiB/);
 });
 
-test("keys are listed by a node that does not know previews", async (t) => {
-  await tableOf("older", ["a"]);
-  const page = await visit(t, url);
-  const json = { code: "bad_request", message: 'bad request: unknown query parameter "preview"' };
-  await page.route(/preview=/, (route) => route.fulfill({ status: 400, json }));
-  await page.goto(`${ui}/tables/older`);
-  await listed(page, ["a"]);
-});
-
 for (const consistency of ["eventual", "strong"]) {
   test(`an index is searched for a value and for a range: ${consistency}`, async (t) => {
     const table = await client.table(`people-${consistency}`).create({ consistency });

@@ -89,22 +89,18 @@ test("an unconfirmed edit counts once, also if the user has typed more", async (
   assert.deepEqual((await table.get("k")).json(), { n: 106 });
 });
 
-for (const [name, refusal] of Object.entries({
-  unsupported: { code: "unsupported", message: "not a three-way table" },
-  released: { code: "bad_request", message: "bad request: Kvnode-Save is not a header of requests" },
-})) {
-  test(`without saves, an edit is conditional: ${name}`, async (t) => {
-    const { table, page, type } = await openEditor(t, name, { a: 0 });
-    await onPut(page, (route) =>
-      route.request().headers()["kvnode-save"] ? route.fulfill({ status: 400, json: refusal }) : route.fallback());
-    await table.put("k", { a: "theirs" });
-    await type({ a: "mine" });
-    await press(page, "Save");
-    await see(section(page, "Theirs"), "theirs");
-    await confirm(page, "Overwrite");
-    assert.deepEqual((await table.get("k")).siblings.map((one) => one.json()), [{ a: "mine" }]);
-  });
-}
+test("without saves, an edit is conditional", async (t) => {
+  const refusal = { code: "unsupported", message: "not a three-way table" };
+  const { table, page, type } = await openEditor(t, "unsupported", { a: 0 });
+  await onPut(page, (route) =>
+    route.request().headers()["kvnode-save"] ? route.fulfill({ status: 400, json: refusal }) : route.fallback());
+  await table.put("k", { a: "theirs" });
+  await type({ a: "mine" });
+  await press(page, "Save");
+  await see(section(page, "Theirs"), "theirs");
+  await confirm(page, "Overwrite");
+  assert.deepEqual((await table.get("k")).siblings.map((one) => one.json()), [{ a: "mine" }]);
+});
 
 test("an edit keeps the digits of the other fields", async (t) => {
   const { table, page } = await openEditor(t, "digits", '{"id":1895131128281567233,"title":"a"}');

@@ -27,9 +27,6 @@ import { MAX_VALUE_BYTES, sizeOf } from "./records.js";
  * @typedef {(value: Uint8Array, write: Write, options?: {mayOverwrite?: boolean}) => Folded | undefined} Apply
  */
 
-/** Without this, a device treats every node like one of 0.2.0: it neither holds nor folds a write. */
-export const IS_FOLDING_ENABLED = true;
-
 /** A folded edit wins against all that the copy has. So an older write is not folded, and none is held for longer. */
 const MAX_AGE_MS = 5000;
 const MAX_PARTS = 32;

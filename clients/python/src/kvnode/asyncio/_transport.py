@@ -282,7 +282,7 @@ class _EditCall(_Call):
         try:
             return await super().attempt(endpoint, since)
         except KvnodeError as error:
-            if "patch" not in self._request.query or not _refuses_patch(error):
+            if "patch" not in self._request.query or error.code != "bad_patch":
                 raise
             self._replace_body(self._value)
         return await super().attempt(endpoint, since)
@@ -313,44 +313,31 @@ class _EditCall(_Call):
 class _SaveCall(_EditCall):
     """An edit of a read of any age. It follows kv.Save in Go.
 
-    Its caller cannot read again, so it moves on to the next address if a node lacks the version that was read, or
-    is of a release without saves. While its idempotency key is new and no attempt is in doubt, it is marked as the
-    first attempt, which a node applies even if it has forgotten the keys of earlier writes.
+    Its caller cannot read again, so it moves on to the next address if a node lacks the version that was read.
+    While its idempotency key is new and no attempt is in doubt, it is marked as the first attempt, which a node
+    applies even if it has forgotten the keys of earlier writes.
     """
 
     def __init__(self, request: Request, retry_timeout: float, base: bytes | None, key: SaveKey) -> None:
         super().__init__(request, retry_timeout, base)
         self._key = key
         self._first_sent = None if key.age is None else _read_clocks(key.age)
-        self._has_met_only_old_nodes = True  # so waiting does not help
         self._refusal: KvnodeError | None = None  # the error that says most about why nothing was written
 
     def blames_node(self, error: KvnodeError) -> bool:
-        return super().blames_node(error) or error.code in ("stale_context", "old_members")
+        return super().blames_node(error) or error.code == "stale_context"
 
     async def fail_unless_repeatable(self, error: KvnodeError) -> None:
-        if error.code != "old_members":
-            self._has_met_only_old_nodes = False
-        if not self._refusal or _significance(error) >= _significance(self._refusal):
+        # Any response says more than none.
+        if not self._refusal or self._refusal.code == "unreachable" or error.code != "unreachable":
             self._refusal = error
         await super().fail_unless_repeatable(error)
-
-    async def back_off(self, last: KvnodeError) -> None:
-        if self._has_met_only_old_nodes:
-            raise last
-        await super().back_off(last)
 
     async def _is_repeatable(self, error: KvnodeError) -> bool:
         return self.blames_node(error)
 
     async def _send(self, endpoint: Endpoint, connection: Connection) -> Reply:
-        try:
-            reply = await super()._send(endpoint, connection)
-        except KvnodeError as error:
-            if error.status != 400 or "Kvnode-Save is not a header" not in error.message:
-                raise
-            message = "no node that has save could be reached, so this attempt was not applied: upgrade the nodes"
-            raise KvnodeError("old_members", message, error.status, error.headers) from error
+        reply = await super()._send(endpoint, connection)
         await reply.json()  # without the new context, the save has to be repeated
         return reply
 
@@ -366,16 +353,6 @@ class _SaveCall(_EditCall):
         if self._ambiguous:
             raise unconfirmed_save(self._key.text, self._ambiguous, last) from last
         raise self._refusal or last
-
-
-def _refuses_patch(error: KvnodeError) -> bool:
-    """Whether a node lacks the source of a patch, or is of a release without patches."""
-    return error.code == "bad_patch" or error.status == 400 and 'unknown query parameter "patch"' in error.message
-
-
-def _significance(error: KvnodeError) -> int:
-    """Rank the refusals of a save: any response says more than none, and that of a node with saves says most."""
-    return {"unreachable": 0, "old_members": 1}.get(error.code, 2)
 
 
 def _read_clocks(seconds_ago: float = 0) -> tuple[float, float]:

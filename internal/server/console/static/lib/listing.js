@@ -1,11 +1,11 @@
 // Loads one page of a table's keys, with a preview of each value.
 
-import { get, hasCode } from "./api.js";
+import { get } from "./api.js";
 import { keyOf, toBase64 } from "./bytes.js";
 import { isStrong } from "./kinds.js";
 
 /**
- * A key or a folder. A key has only its name if a node of an earlier release has listed it.
+ * A key or a folder.
  * @typedef {Partial<Entry> & {folder?: boolean, preview?: Preview}} Listed
  */
 /** @typedef {Valued & {size: number, num_values?: number, num_siblings?: number}} Preview */
@@ -49,27 +49,21 @@ export function idOf(keyed) {
  */
 export async function loadPage(signal, table, query) {
   const load = showsTree(table, query) ? loadTree : loadList;
-  try {
-    return await load(signal, table, query, PREVIEW_BYTES);
-  } catch (error) {
-    // During an upgrade, the request may be forwarded to a node that does not know the parameter.
-    if (!hasCode(error, "bad_request") || !error.message.includes('"preview"')) throw error;
-    return load(signal, table, query);
-  }
+  return load(signal, table, query);
 }
 
-/** @type {(signal: AbortSignal, table: TableInfo, query: Query, preview?: number) => Promise<Page>} */
-async function loadTree(signal, { name }, { prefix, page }, preview) {
+/** @type {(signal: AbortSignal, table: TableInfo, query: Query) => Promise<Page>} */
+async function loadTree(signal, { name }, { prefix, page }) {
   /** @type {{children: (Listed & {entry?: Listed})[], next?: Keyed}} */
   const { children, next } =
-    await get(signal, ["tables", name, "tree"], { prefix, from: page, limit: PAGE_SIZE, preview });
+    await get(signal, ["tables", name, "tree"], { prefix, from: page, limit: PAGE_SIZE, preview: PREVIEW_BYTES });
   return { rows: children.map((child) => child.entry ?? child), next: next && keyOf(next) };
 }
 
 /** @type {typeof loadTree} */
-async function loadList(signal, table, { prefix, filter, index, equal, from, to, page }, preview) {
+async function loadList(signal, table, { prefix, filter, index, equal, from, to, page }) {
   const search = index ? { index, equal, from, to } : { prefix, key: filter && globOf(filter) };
-  const query = { ...search, after: page, limit: PAGE_SIZE, ...preview ? { preview } : { keys_only: true } };
+  const query = { ...search, after: page, limit: PAGE_SIZE, preview: PREVIEW_BYTES };
   const route = index || isCheapToSort(table) ? "scan" : "entries";
   /** @type {{entries: Listed[], next?: string}} */
   const { entries, next } = await get(signal, ["tables", table.name, route], query);

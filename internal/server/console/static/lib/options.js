@@ -261,7 +261,7 @@ export function isOnlyInMemory(table, clusterHasDisk) {
 }
 
 /**
- * Returns what a request must say to create a table. It leaves out defaults, which an older member may not know.
+ * Returns what a request must say to create a table. It leaves out defaults.
  * @param {Kind} kind
  * @param {Values} values
  */

@@ -3,7 +3,7 @@
 // The node computes the key's value for each choice, so no JSON is parsed here and no number is rounded. A choice is
 // an edit of the entry that came with it. A three-way table merges that with later edits, and any other refuses it.
 
-import { client, get, hasCode } from "../lib/api.js";
+import { client, get } from "../lib/api.js";
 import { field, keyOf, printable } from "../lib/bytes.js";
 import { mergesEdits } from "../lib/kinds.js";
 import { command } from "../ui/command.js";
@@ -22,13 +22,9 @@ import { saver } from "./save.js";
  * @param {boolean} canWrite
  */
 export function choiceBar(signal, conflict, index, canWrite) {
-  /** @type {() => Promise<Choices | undefined>} */
-  const load = () => get(signal, ["conflicts", conflict.id, "choices"], { overlap: index + 1 }).catch((error) => {
-    if (!hasCode(error, "no_resource")) throw error; // this is a read replica whose core is of an earlier release
-  });
-  return live(signal, load, (loaded) => {
-    if (!loaded) return undefined;
-    const { entry, choices, prose } = loaded;
+  /** @type {() => Promise<Choices>} */
+  const load = () => get(signal, ["conflicts", conflict.id, "choices"], { overlap: index + 1 });
+  return live(signal, load, ({ entry, choices, prose }) => {
     const buttons = choices.map((choice) =>
       button(`Use side ${choice.side} here`, () => choose(signal, conflict, index, entry, choice)));
     const none = "This place has changed since, or cannot be replaced alone. To use the other side, edit the key.";

@@ -169,13 +169,8 @@ function replicaPages(signal) {
  * @param {string} [after]
  * @returns {Promise<{replicas: ReadReplica[], next?: string}>}
  */
-async function loadReplicaPage(signal, after) {
-  try {
-    return await get(signal, ["cluster", "replicas"], { limit: REPLICA_PAGE_ROWS, after });
-  } catch (error) {
-    if (!hasCode(error, "bad_request")) throw error;
-    return get(signal, ["cluster", "replicas"]); // a node of version 0.1.0 has no pages
-  }
+function loadReplicaPage(signal, after) {
+  return get(signal, ["cluster", "replicas"], { limit: REPLICA_PAGE_ROWS, after });
 }
 
 /** @param {ReadReplica[]} replicas */

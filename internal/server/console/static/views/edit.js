@@ -113,8 +113,8 @@ export function editKey(info, opened) {
     try {
       if (save) return await reportSave(dialog, info, opened, await save(value, ttl.value || undefined));
     } catch (error) {
-      // The table may have been altered meanwhile, or this is a read replica whose core is of an earlier release.
-      if (!hasCode(error, "unsupported", "old_members")) throw error;
+      // The table may have been altered meanwhile.
+      if (!hasCode(error, "unsupported")) throw error;
     }
     const options = { ...expiry(seen, ttl.value), contentType: type.value || undefined };
     await table.put(key, value, { ...await unchanged(info, seen), ...options });
