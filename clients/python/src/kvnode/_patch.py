@@ -1,4 +1,4 @@
-"""Encodes a value as its difference from another one, the source. The format is that of internal/base/format/patch in Go.
+"""Encodes a value as its difference from another one, the source. The format is that of package patch in Go.
 
     patch    1, length of the source, length of the result, 8 bytes of the result's SHA-256, steps
     step     number of new bytes, those bytes, number of bytes to copy, their offset in the source

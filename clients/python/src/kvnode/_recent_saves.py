@@ -1,6 +1,6 @@
 """What a client remembers of its recent saves, so that a double click counts once.
 
-The same save is sent again as a repetition with the first one's idempotency key, as in internal/model/recentsaves in Go.
+The same save is sent again as a repetition with the first one's idempotency key, as in package recentsaves in Go.
 """
 
 import hashlib

@@ -7,6 +7,8 @@ import { connect, killAll, launch, repositoryFile, TIMEOUT_MS } from "./nodes.js
 
 export { connect, exampleModule, freeAddress, repositoryFile, scratch, shell, startNode } from "./nodes.js";
 
+const STATIC = "internal/server/console/static";
+
 let browser;
 
 export async function startDemo() {
@@ -44,7 +46,7 @@ export async function openPage(url, options = {}) {
 function serveFromDisk(page) {
   const ownFile = /\/ui\/((?:(?:lib|ui|views|css)\/\w+|app|demo)\.\w+)$/;
   return page.route(ownFile, (route) =>
-    route.fulfill({ path: repositoryFile(`internal/server/console/static/${ownFile.exec(route.request().url())[1]}`) }));
+    route.fulfill({ path: repositoryFile(`${STATIC}/${ownFile.exec(route.request().url())[1]}`) }));
 }
 
 /** Opens a page for the duration of a test. */

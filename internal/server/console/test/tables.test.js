@@ -16,7 +16,8 @@ after(stopAll);
 
 /** Returns the properties of a schema in the API's description, each with the values that it lists. */
 function schema(name) {
-  const text = readFileSync(repositoryFile("internal/server/httpserver/openapi.yaml"), "utf8").split("\n  schemas:\n")[1];
+  const text = readFileSync(repositoryFile("internal/server/httpserver/openapi.yaml"), "utf8")
+    .split("\n  schemas:\n")[1];
   const body = new RegExp(`^    ${name}:\\n[^]*?^      properties:\\n((?:        .*\\n)+)`, "m").exec(text)[1];
   const valuesOf = (property) => /enum: \[(.*?)\]/.exec(property)?.[1].match(/[\w-]+/g) ?? [];
   return new Map(body.split(/^ {8}(?=\w)/m).slice(1).map((property) => [property.split(":")[0], valuesOf(property)]));
