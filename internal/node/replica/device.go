@@ -74,11 +74,11 @@ func (r *Process) openClient(cfg readreplica.Config) (*readreplica.Replica, erro
 	logRefused := func(cause error) {
 		r.log.Error("device cannot use the cluster, and keeps its writes", "error", cause.Error())
 	}
-	r.merger.log, r.merger.dir = r.log, r.dir
+	r.merger = newMerger(r.log, r.dir)
 	device.Attach(&cfg, device.Config{
 		Queue: r.dir.QueueStore(), Copy: r.dir.CopyStorage(), Logins: r.dir, Issuer: r.dir.Issuer, MaxPendingBytes: r.cfg.PendingBytes,
 		OnBlocked: logBlocked, OnRefused: logRefused, Merge: r.merger.merge, Prefixes: r.cfg.Prefixes,
-		Modules: r.dir, OnNoModule: r.merger.logNoModule,
+		Modules: r.dir, NeedsModule: r.merger.needsModule, OnNoModule: r.merger.logNoModule,
 	})
 	client, err := readreplica.Open(cfg)
 	switch {

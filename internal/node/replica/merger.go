@@ -24,6 +24,8 @@ type merger struct {
 	log  *slog.Logger
 	dir  *store.Dir
 	host *plugins.Host
+	// embedded has the built-in handlers of this release and the last by their SHA-256. It never changes.
+	embedded map[string]builtin.Handler
 	// modules has the compiled ones by their SHA-256.
 	modules map[string]compiledModule
 }
@@ -34,8 +36,28 @@ type compiledModule struct {
 	isDownloaded bool
 }
 
+func newMerger(log *slog.Logger, dir *store.Dir) merger {
+	embedded := map[string]builtin.Handler{}
+	for _, h := range builtin.All() {
+		embedded[hashOf(h)] = h
+		if previous, ok := h.Previous(); ok {
+			embedded[hashOf(previous)] = previous
+		}
+	}
+	return merger{log: log, dir: dir, embedded: embedded}
+}
+
+// needsModule implements device.Config.NeedsModule. A table runs a built-in handler of another release after a rollback,
+// or if the cluster was upgraded before the device.
+func (m *merger) needsModule(table feed.Access) bool {
+	_, isBuiltin := builtin.Find(table.Handler)
+	_, isEmbedded := m.embedded[table.HandlerSHA256]
+	isOfOtherRelease := isBuiltin && !isEmbedded && table.HandlerSHA256 != ""
+	return isOfOtherRelease || feed.FullAccessOf(table).HandlerHasRules
+}
+
 func (m *merger) logNoModule(table feed.Table, cause error) {
-	m.log.Warn("cannot download a handler, so the device shows saved values until the cluster has merged them",
+	m.log.Warn("cannot download a handler, so the device may show other values until the cluster has merged them",
 		"table", table.Name, "handler", table.Access.Handler, "error", cause.Error())
 }
 
@@ -64,33 +86,26 @@ func (m *merger) close() error {
 	return m.host.Close(context.Background())
 }
 
-// builtinModule returns the module of a table's handler, or nil if that is not built in. It takes this release's
-// if the core names none, as version 0.2.0 does, or one of a later release.
-func builtinModule(table feed.Access) (code []byte, sha string) {
-	current, isBuiltin := builtin.Find(table.Handler)
-	if !isBuiltin {
-		return nil, ""
+// moduleOf returns the SHA-256 of the module that merges a table, and its code if that is embedded. This release's version
+// of a built-in handler stands in for one that has not been downloaded yet.
+func (m *merger) moduleOf(table feed.Access) (sha string, code []byte) {
+	if h, isEmbedded := m.embedded[table.HandlerSHA256]; isEmbedded {
+		return table.HandlerSHA256, h.Module()
 	}
-	for h, exists := current, true; exists; h, exists = h.Previous() {
-		if code, sha := moduleOf(h); sha == table.HandlerSHA256 {
-			return code, sha
-		}
+	if h, isBuiltin := builtin.Find(table.Handler); isBuiltin && !m.dir.HasModule(table.HandlerSHA256) {
+		return hashOf(h), h.Module()
 	}
-	return moduleOf(current)
+	return table.HandlerSHA256, nil
 }
 
-func moduleOf(h builtin.Handler) (code []byte, sha string) {
-	code = h.Module()
-	sum := sha256.Sum256(code)
-	return code, hex.EncodeToString(sum[:])
+func hashOf(h builtin.Handler) string {
+	sum := sha256.Sum256(h.Module())
+	return hex.EncodeToString(sum[:])
 }
 
 // resolve keeps both sides if the device lacks the handler. It needs no context, because fuel bounds a call.
 func (m *merger) resolve(table feed.Access, in plugins.Input) (plugins.Verdict, error) {
-	code, sha := builtinModule(table)
-	if code == nil {
-		sha = table.HandlerSHA256
-	}
+	sha, code := m.moduleOf(table)
 	if _, isKnown := m.modules[sha]; !isKnown {
 		if err := m.compile(sha, code); err != nil {
 			return plugins.Verdict{}, err

@@ -30,9 +30,8 @@ type Handler struct {
 	ThreeWay bool
 
 	module func() []byte
-	// report and releasesAgo are set only for a handler of an earlier release.
-	report      string
-	releasesAgo int
+	// report is set only for a handler of the last release.
+	report string
 }
 
 // Module returns its WebAssembly module. The caller owns the bytes.

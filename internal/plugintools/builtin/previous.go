@@ -9,10 +9,10 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// previous has a folder for each earlier release, with its modules and check reports, and with its commit
-// in the file COMMIT. They are never rebuilt.
+// previous has the modules and check reports of the last release, whose commit is in the file COMMIT. They are never
+// rebuilt.
 //
-//go:embed previous/*/*/*
+//go:embed previous/*/*
 var previous embed.FS
 
 // hashes has a line "NAME SHA-256" for every module that has been built in. Lines are only ever added, by
@@ -21,36 +21,25 @@ var previous embed.FS
 //go:embed hashes.txt
 var hashes string
 
-// previousReleases lists the folders of previous, newest first.
-func previousReleases() []string { return []string{"0.4.0", "0.3.0", "0.2.0", "0.1.0"} }
-
-// Previous returns the handler as the release before h's has it, or false if that has none of this name.
-// A node installs it while the oldest member of its cluster runs that release. It has no Example, and
-// its Fuel is 0, because all released handlers have the default.
+// Previous returns the handler as the last release has it, or false if that has none of this name, or if h is from
+// there. A node installs it while a member of its cluster runs that release. It has no Example, and its Fuel is 0,
+// because all released handlers have the default.
 func (h Handler) Previous() (Handler, bool) {
-	earlier := previousReleases()[h.releasesAgo:]
-	if len(earlier) == 0 {
+	report, err := previous.ReadFile(path.Join("previous", h.Name, h.Name+".check.json"))
+	if isPrevious := h.report != ""; isPrevious || err != nil {
 		return Handler{}, false
 	}
-	dir := path.Join("previous", earlier[0])
-	report, err := previous.ReadFile(path.Join(dir, h.Name, h.Name+".check.json"))
-	if err != nil {
-		return Handler{}, false
-	}
-	return Handler{
-		Name: h.Name, ThreeWay: h.ThreeWay,
-		module: func() []byte { return mustReadPrevious(dir, h.Name) }, report: string(report), releasesAgo: h.releasesAgo + 1,
-	}, true
+	return Handler{Name: h.Name, ThreeWay: h.ThreeWay, module: func() []byte { return mustReadPrevious(h.Name) }, report: string(report)}, true
 }
 
-func mustReadPrevious(dir, name string) []byte {
-	folder, err := fs.Sub(previous, dir)
+func mustReadPrevious(name string) []byte {
+	folder, err := fs.Sub(previous, "previous")
 	var module []byte
 	if err == nil {
 		module, err = examples.Read(folder, name)
 	}
 	if err != nil {
-		panic("builtin: a handler of an earlier release without its module: " + err.Error())
+		panic("builtin: a handler of the last release without its module: " + err.Error())
 	}
 	return module
 }

@@ -48,28 +48,21 @@ func TestTheListOfHashesKeepsThoseOfEarlierReleases(t *testing.T) {
 	require.Equal(t, "558fcf4f66ce77ded39f5118507435f6b1e88c0339cf27923567370c4ba8eac0", hashOf([]byte(strings.Join(lines[:upToLevel16], ""))))
 }
 
-func TestThePreviousHandlersAreThoseOfEachRelease(t *testing.T) {
-	releases := []string{"0.4.0", "0.3.0", "0.2.0", "0.1.0"}
-	var commits []string
-	for _, release := range releases {
-		commits = append(commits, readText(t, path.Join("previous", release, "COMMIT")))
-	}
-	require.Contains(t, commits, readText(t, "../../../testdata/released/COMMIT"),
-		"copy that release's modules and reports to a folder in previous/, and add it to previousReleases")
+func TestThePreviousHandlersAreThoseOfTheLastRelease(t *testing.T) {
+	require.Equal(t, readText(t, "../../../testdata/released/COMMIT"), readText(t, "previous/COMMIT"),
+		"replace the modules and reports in previous/ with that release's")
 	for _, name := range []string{"counter", "json-merge", "lww", "max", "set-union", "text-merge"} {
 		h, ok := builtin.Find(name)
 		require.True(t, ok, name)
-		for _, release := range releases {
-			h, ok = h.Previous()
-			require.True(t, ok, "%s of %s", name, release)
-			sha := hashOf(h.Module())
-			require.Equal(t, hashOf([]byte(readText(t, path.Join("previous", release, name, name+".wasm")))), sha)
-			require.Contains(t, h.Hashes(), sha, name)
-			var report kv.CheckReport
-			require.NoError(t, json.Unmarshal(h.Report(), &report))
-			require.Equal(t, sha, report.SHA256, name)
-			require.Equal(t, report.Limits.Fuel, plugins.Limits{Fuel: h.Fuel}.FuelFor(0), name)
-		}
+		h, ok = h.Previous()
+		require.True(t, ok, name)
+		sha := hashOf(h.Module())
+		require.Equal(t, hashOf([]byte(readText(t, path.Join("previous", name, name+".wasm")))), sha)
+		require.Contains(t, h.Hashes(), sha, name)
+		var report kv.CheckReport
+		require.NoError(t, json.Unmarshal(h.Report(), &report))
+		require.Equal(t, sha, report.SHA256, name)
+		require.Equal(t, report.Limits.Fuel, plugins.Limits{Fuel: h.Fuel}.FuelFor(0), name)
 		_, ok = h.Previous()
 		require.False(t, ok, name)
 	}

@@ -14,7 +14,8 @@ import (
 const timePerModuleByte = 10 * time.Nanosecond
 
 // ExportPlugin implements [Node]. No module belongs to one table, so it needs the right to read all. But a
-// device merges with the rules of its table's handler, so whoever may read that table gets this module by its SHA-256.
+// device merges with its table's handler if that has rules or is built in, so whoever may read that table gets such a
+// module by its SHA-256.
 func (v View) ExportPlugin(ctx context.Context, plugin string) (module []byte, _ error) {
 	refusal := v.user.Check(access.Everywhere(access.Read))
 	if refusal == nil {
@@ -27,9 +28,8 @@ func (v View) ExportPlugin(ctx context.Context, plugin string) (module []byte, _
 	if err != nil {
 		return nil, err
 	}
-	hasRules := func(t kv.TableInfo) bool { return t.Active != nil && t.Active.HasRules && t.Active.SHA256 == plugin }
-	at := slices.IndexFunc(tables, hasRules)
-	if at < 0 {
+	at := slices.IndexFunc(tables, func(t kv.TableInfo) bool { return t.Active != nil && t.Active.SHA256 == plugin })
+	if at < 0 || !v.runsOnDevices(ctx, *tables[at].Active) {
 		return nil, refusal
 	}
 	err = v.readInTurn(ctx, func() (_ time.Duration, err error) {
@@ -45,4 +45,12 @@ func (g *Gateway) exportPlugin(ctx context.Context, plugin string) ([]byte, erro
 		return nil, ErrNotImplemented
 	}
 	return g.node.ExportPlugin(ctx, plugin)
+}
+
+func (v View) runsOnDevices(ctx context.Context, h kv.Handler) bool {
+	if h.HasRules {
+		return true
+	}
+	found, err := v.gateway.store.Plugin(ctx, h.Plugin+"@"+h.SHA256)
+	return err == nil && len(found) == 1 && found[0].Builtin
 }

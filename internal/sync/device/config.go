@@ -28,6 +28,8 @@ type Config struct {
 	Merge func(table feed.Access, key string, sides queue.Sides) (value []byte, isMerged bool)
 	// Modules, if not nil, gets the handlers that the device downloads for Merge.
 	Modules ModuleStore
+	// NeedsModule reports whether the device should download a table's handler. It is required with Modules.
+	NeedsModule func(table feed.Access) bool
 	// OnNoModule, if not nil, is called after the first failed download of a table's handler.
 	OnNoModule func(table feed.Table, cause error)
 	// OnBlocked, if not nil, is called once when a write becomes blocked. It must not block.

@@ -1,7 +1,7 @@
 package device
 
-// A device downloads the plugins with rules of their own as soon as its tables name them, because it needs them when it
-// is offline. Without one it only shows a saved value in place of the merge, so a failure holds up nothing else.
+// A device downloads the handlers that it needs as soon as its tables name them, because it needs them when it is
+// offline. Without one it only shows a saved value in place of the merge, so a failure holds up nothing else.
 
 import (
 	"context"
@@ -47,7 +47,7 @@ func (d *Device) runModuleDownloads(ctx context.Context) {
 			continue
 		}
 		for _, t := range s.Tables() {
-			if feed.FullAccessOf(t.Access).HandlerHasRules && !d.cfg.Modules.HasModule(t.Access.HandlerSHA256) {
+			if d.cfg.NeedsModule(t.Access) && !d.cfg.Modules.HasModule(t.Access.HandlerSHA256) {
 				d.maybeDownloadModule(ctx, s, t, failures)
 			}
 		}

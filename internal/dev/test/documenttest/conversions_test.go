@@ -128,7 +128,7 @@ func pressKeys(random *rand.Rand, text string) string {
 
 // Release 0.3.0 knew no conversions of prose.
 func TestTypingIsNotTakenForAConversion(t *testing.T) {
-	released, err := os.ReadFile("../../../plugintools/builtin/previous/0.3.0/text-merge/text-merge.wasm")
+	released, err := os.ReadFile("../../../../testdata/handlers/text-merge-0.3.0.wasm")
 	require.NoError(t, err)
 	withoutConversions, mergeTexts := load(t, released), withBothHandlers(t)
 	random := rand.New(rand.NewPCG(1, 1))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/dev/test/rulesplugin"
+	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -71,6 +72,22 @@ func TestADeviceMergesByAPluginsOwnRules(t *testing.T) {
 	require.Equal(t, `{"n":7}`, d.saveTwice("jam", `{"n":7}`, `{"n":9}`))
 }
 
+func TestADeviceDownloadsTheBuiltInHandlerOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createStock(t, n, "tea")
+	sha := must(n.InstallPlugin(ctx, "json-merge", must(os.ReadFile(inRepo("testdata/handlers/json-merge-0.2.0.wasm"))), kv.Limits{})).SHA256
+	require.Equal(t, sha, must(n.Activate(ctx, "stock", sha)).SHA256)
+	d := openDevice(t, n, kvnode.ReplicaConfig{})
+	d.awaitOnlyModule(sha)
+	d.disconnect()
+	d.restart()
+	shown := d.saveTwice("tea", `{"n":7,"a":1}`, `{"n":9,"b":1}`)
+	require.JSONEq(t, `{"n":6,"a":1,"b":1}`, shown)
+	require.NoError(t, d.deliverTo(n))
+	require.Equal(t, shown, string(must(n.Get(ctx, "stock", "tea")).Value))
+}
+
 func TestADeviceThatCannotDownloadAPluginLeavesTheMergeToTheCluster(t *testing.T) {
 	t.Parallel()
 	n := open(t, local(t, "a"))
@@ -98,12 +115,15 @@ func TestADeviceThatCannotDownloadAPluginLeavesTheMergeToTheCluster(t *testing.T
 	require.Equal(t, 1, strings.Count(logged(), "cannot download a handler"))
 }
 
-func TestAnEndUserDownloadsOnlyTheRulesOfATableThatTheyMayRead(t *testing.T) {
+func TestAnEndUserDownloadsOnlyTheRulesOrBuiltInHandlerOfATableThatTheyMayRead(t *testing.T) {
 	t.Parallel()
 	ctx, app := testContext(t), newSharingApp(t, "")
 	n := open(t, app.config("a"))
 	createStock(t, n)
-	eve, whole := app.as("eve", n), must(n.Table(ctx, "stock")).Active.SHA256
+	eve, builtIn := app.as("eve", n), must(n.Table(ctx, "stock")).Active.SHA256
+	module := must(eve.ExportPlugin(ctx, builtIn))
+	whole := must(n.InstallPlugin(ctx, "own", pluginlimits.Declared{MaxValueBytes: 1000}.Embed(module), kv.Limits{})).SHA256
+	must(n.Activate(ctx, "stock", whole))
 	require.ErrorIs(t, errOf(eve.ExportPlugin(ctx, whole)), access.ErrForbidden)
 
 	sha := activateRules(t, n, `{"/n":"own"}`)

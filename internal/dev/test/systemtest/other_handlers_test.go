@@ -203,7 +203,7 @@ func TestUndoThatMeetsARevivalDoublesNothingUnderAUsersHandler(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
 	l, a, b := labWithHistory(t)
-	module := must(os.ReadFile(inRepo("internal/plugintools/builtin/previous/0.2.0/json-merge/json-merge.wasm")))
+	module := must(os.ReadFile(inRepo("testdata/handlers/json-merge-0.2.0.wasm")))
 	must(a.InstallPlugin(ctx, "own", module, kvnode.Limits{}))
 	config := must(a.Table(ctx, "stock")).Active.Config
 	must(a.AlterTable(ctx, "stock", kv.TableOptions{Handler: "own", Merge: kv.MergeThreeWay, HandlerConfig: &config}))
@@ -225,7 +225,7 @@ func TestKeyAboveTheHandlersLargestValueCanBeShortenedAndBroughtBack(t *testing.
 	t.Parallel()
 	ctx := testContext(t)
 	n := open(t, onDisk(t, "a", t.TempDir()))
-	module := must(os.ReadFile(inRepo("internal/plugintools/builtin/previous/0.3.0/json-merge/json-merge.wasm")))
+	module := must(os.ReadFile(inRepo("testdata/handlers/json-merge-0.3.0.wasm")))
 	must(n.InstallPlugin(ctx, "own", pluginlimits.Declared{MaxValueBytes: 1000}.Embed(module), kvnode.Limits{}))
 	must(n.CreateTable(ctx, "stock", kv.TableOptions{Documents: true, Handler: "own", History: "30d"}))
 	document := func(a, b int) []byte {
