@@ -13,7 +13,6 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/internal/version"
-	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/server/health"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -83,7 +82,7 @@ func (sh *commands) noteOutdated(members []kv.Member) {
 	}
 	var outdated []string
 	for _, m := range members {
-		if m.Release > 0 && m.Release < latest { // level 1 reports no number
+		if m.Release > 0 && m.Release < latest { // it is 0 if it is not known
 			outdated = append(outdated, shell.Truncate(m.Name))
 		}
 	}
@@ -102,8 +101,6 @@ func (sh *commands) forget(c *cli.Context) error {
 		forget := client.Forget
 		if c.Bool("force") {
 			forget = client.ForceForget
-		} else if err := checkChunksRemain(ctx, client, names); err != nil {
-			return err
 		}
 		ctx, cancel := shell.WithTimeout(ctx, c)
 		defer cancel()
@@ -136,52 +133,6 @@ func riskOfForgetting(ctx context.Context, client *rest.Client, names []string) 
 		Effect:  "edits that only " + shell.JoinList(absent) + " had are lost, and some can count twice if a forgotten member returns with its data",
 		Instead: "start the member again; if its disk is lost, start it under the same name with an empty directory",
 	}
-}
-
-// nodesCheckLastCopies reports whether all connected members refuse to forget one that may have a last copy.
-func nodesCheckLastCopies(ctx context.Context, client *rest.Client) bool {
-	const firstLevel = 13
-	members, _ := client.Members(ctx) // after an error, the command line checks
-	return len(members) > 0 && !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Connected && m.Release < firstLevel })
-}
-
-// checkChunksRemain fails if one of the members is down, and may have the last copy of a chunk. It
-// stands in for the more exact check that nodes of earlier releases lack.
-func checkChunksRemain(ctx context.Context, client *rest.Client, members []string) error {
-	stores, err := client.ContentStatus(ctx)
-	if errors.Is(err, rest.ErrUnreachable) {
-		return fmt.Errorf("forget %s: %w", shell.Quoted(members[0]), err)
-	}
-	// After any other error, the node has no content tables or will also refuse to forget.
-	if !slices.ContainsFunc(stores, func(s kv.ContentStatus) bool { return s.Error != "" && slices.Contains(members, s.Name) }) {
-		return nil
-	}
-	if nodesCheckLastCopies(ctx, client) {
-		return nil
-	}
-	tables, err := client.Tables(ctx)
-	for i := 0; err == nil && i < len(tables); i++ {
-		if kinds.Has(tables[i].Options, kinds.References) {
-			err = checkReadable(ctx, client, tables[i].Name)
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("nothing was forgotten: %w; start the members that are down and move their chunks, or accept the loss with --force", err)
-	}
-	return nil
-}
-
-// checkReadable fails unless every value of a content table is known to have a reachable copy.
-func checkReadable(ctx context.Context, client *rest.Client, table string) error {
-	switch check, err := client.CheckContent(ctx, table); {
-	case err != nil:
-		return shell.TableError("check", table, err)
-	case slices.ContainsFunc(check.Lacking, func(k kv.KeyCopies) bool { return k.Copies == 0 }):
-		return fmt.Errorf("some values are on no reachable node (see 'kvnode content check %s')", table)
-	case check.NumLacking > len(check.Lacking):
-		return fmt.Errorf("too many keys of %s await repair to tell whether each has a copy left", table)
-	}
-	return nil
 }
 
 func fillMembers(w *shell.TableWriter, members []kv.Member) {

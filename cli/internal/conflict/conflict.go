@@ -99,9 +99,6 @@ func (sh *commands) fetchConflicts(c *cli.Context, isBrief bool, report func(con
 	option := func(o *kv.JournalOptions) { *o = given }
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 		conflicts, err := client.Conflicts(ctx, option)
-		if given.Brief = false; isBrief && len(conflicts) > 0 && !conflicts[0].Brief { // an older node does not count the versions
-			conflicts, err = client.Conflicts(ctx, option)
-		}
 		if err != nil {
 			return shell.StepError("list conflicts"+ofTable(c), err)
 		}

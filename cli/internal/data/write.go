@@ -64,8 +64,7 @@ func (sh *commands) putCommand() *cli.Command {
 			"An import stops at the first error, and earlier rows stay stored. With --keep-going, it continues after a refused value. If a node in --addr fails, an import into a strong " +
 			"table continues at another one. An import into a sharded table may have to be run again.\n\n" +
 			"In an eventual table, entries that have not changed are not written again. A key that was exported with a conflict gets " +
-			"its siblings back, unless you have edited its \"value\". A merged key of a three-way table gets just the merged value. " +
-			"Before you export such a table from a read replica or device of version 0.1.0, run 'kvnode conflict settle TABLE --all'.",
+			"its siblings back, unless you have edited its \"value\". A merged key of a three-way table gets just the merged value.",
 		Flags: append(writeFlags(
 			&cli.BoolFlag{Name: "if-absent", Usage: "write only if the key is absent"},
 			&cli.StringFlag{Name: "ttl", Usage: "time to live, as a `DURATION`: " + shell.TTLValues, DefaultText: "the table's"},

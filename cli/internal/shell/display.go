@@ -149,7 +149,7 @@ func (sh *Shell) noteRestored(t kv.RestoredTable) {
 		sh.Notef("skipped in %s: %s that the cluster has erased since the backup", t.Name, Plural(t.Erased, "key"))
 	}
 	if t.DroppedFirst {
-		sh.Notef("%s was dropped before it was restored, because there was no room for both tables, or a member is not yet upgraded", t.Name)
+		sh.Notef("%s was dropped before it was restored, because there was no room for both tables", t.Name)
 	}
 	if t.Kept > 0 {
 		sh.Notef("skipped in %s: %s with a different value, which a three-way or strong table keeps", t.Name, Plural(t.Kept, "key"))

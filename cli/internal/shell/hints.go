@@ -86,12 +86,10 @@ func hasBadRules(err error) bool {
 	return isBadModule && slices.ContainsFunc(causes, func(cause string) bool { return strings.Contains(err.Error(), cause) })
 }
 
-// isBareNoQuorum reports whether err is a no_quorum error that has no advice of its own. That is
-// either kv.ErrNoQuorum with nothing appended, or an error from an older node. Only older nodes say
-// "too few members are reachable".
+// isBareNoQuorum reports whether err is a no_quorum error that has no advice of its own.
 func isBareNoQuorum(err error) bool {
 	hasNoAdvice := strings.HasSuffix(err.Error(), "nothing was written") || strings.HasSuffix(err.Error(), "this attempt was not applied")
-	return rest.ProblemOf(err).Code == "no_quorum" && (hasNoAdvice || strings.Contains(err.Error(), "too few members are reachable"))
+	return rest.ProblemOf(err).Code == "no_quorum" && hasNoAdvice
 }
 
 // HintForCode returns the hint for an error code of package rest.
