@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"container/list"
 	"context"
 	"math"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/format/patch"
+	"github.com/kvnode/kvnode/internal/base/lru"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -21,10 +21,8 @@ import (
 // writes. No version has such a value, so it is found by its hash. A large one is kept as a patch against one
 // of its siblings, which the replica remembers for about as long. The zero value is ready, and safe for concurrent use.
 type mergedValues struct {
-	mu    sync.Mutex // guards what follows
-	byID  map[merge.ID]*list.Element
-	order list.List // of *mergedValue, least recently read first
-	bytes int64
+	mu   sync.Mutex // guards byID
+	byID lru.Cache[merge.ID, *mergedValue]
 }
 
 // mergedValue is immutable.
@@ -69,28 +67,15 @@ func (sh *sharedState) keepMerged(t *table, key string, id merge.ID, value []byt
 func (m *mergedValues) refresh(id merge.ID, siblings []replica.Version) (isKept bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	at := m.byID[id]
-	if at == nil {
-		return false
-	}
-	m.order.MoveToBack(at)
-	source := at.Value.(*mergedValue).source
-	return source.IsZero() || slices.ContainsFunc(siblings, func(s replica.Version) bool { return s.Dot == source })
+	v, ok := m.byID.Get(id)
+	return ok && (v.source.IsZero() || slices.ContainsFunc(siblings, func(s replica.Version) bool { return s.Dot == v.source }))
 }
 
 func (m *mergedValues) add(v *mergedValue, maxBytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if at := m.byID[v.id]; at != nil {
-		m.removeLocked(at)
-	}
-	if m.byID == nil {
-		m.byID = map[merge.ID]*list.Element{}
-	}
-	m.byID[v.id], m.bytes = m.order.PushBack(v), m.bytes+v.size()
-	for m.bytes > maxBytes {
-		m.removeLocked(m.order.Front())
-	}
+	m.byID.Put(v.id, v, v.size())
+	m.byID.Trim(maxBytes)
 }
 
 // get returns a merged value of a key of p, which must not be locked.
@@ -109,16 +94,14 @@ func (m *mergedValues) get(p *partition, id merge.ID) (value []byte, ok bool) {
 func (m *mergedValues) find(id merge.ID) *mergedValue {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if at := m.byID[id]; at != nil {
-		return at.Value.(*mergedValue)
-	}
-	return nil
+	v, _ := m.byID.Peek(id)
+	return v
 }
 
 func (m *mergedValues) size() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.bytes
+	return m.byID.Bytes()
 }
 
 // fill gives an edit of a merged value its base, and reports whether it has one or needs none.
@@ -133,21 +116,12 @@ func (m *mergedValues) fill(p *partition, e *merge.Edit) bool {
 	return ok
 }
 
-func (m *mergedValues) removeLocked(at *list.Element) {
-	v := m.order.Remove(at).(*mergedValue)
-	m.bytes -= v.size()
-	delete(m.byID, v.id)
-	if len(m.byID) == 0 {
-		m.byID = nil // an empty map would keep its memory
-	}
-}
-
 // erase drops values of a table. It calls isErased without its lock.
 func (m *mergedValues) erase(table string, isErased func(key string, firstRead clock.Timestamp) bool) {
 	var values []*mergedValue
 	m.mu.Lock()
-	for at := m.order.Front(); at != nil; at = at.Next() {
-		if v := at.Value.(*mergedValue); v.table == table {
+	for _, v := range m.byID.All() {
+		if v.table == table {
 			values = append(values, v)
 		}
 	}
@@ -156,9 +130,7 @@ func (m *mergedValues) erase(table string, isErased func(key string, firstRead c
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, v := range values {
-		if at := m.byID[v.id]; at != nil {
-			m.removeLocked(at)
-		}
+		m.byID.Remove(v.id)
 	}
 }
 

@@ -1,5 +1,11 @@
 package history
 
+import (
+	"unsafe"
+
+	"github.com/kvnode/kvnode/internal/base/lru"
+)
+
 // maxCachedBytes is enough for the summaries and snapshots of 20 documents of 100 kB, or 300 of 5 kB.
 const maxCachedBytes = 2 << 20
 
@@ -8,10 +14,7 @@ const maxCachedBytes = 2 << 20
 //
 // Invariant: a cached row equals that on disk. Any row may be missing. Its contents are guarded by Store.writeMu. The
 // store gets a new cache whenever the disk changes other than by a batch.
-type rowCache struct {
-	rows  map[string][]byte
-	bytes int
-}
+type rowCache struct{ rows lru.Cache[string, []byte] }
 
 func isReadByNextEdit(row string) bool {
 	tag := row[1+len(TableID{})]
@@ -23,7 +26,8 @@ func (c *rowCache) get(row []byte) []byte {
 	if c == nil {
 		return nil
 	}
-	return c.rows[string(row)]
+	value, _ := c.rows.Peek(unsafe.String(unsafe.SliceData(row), len(row))) // a conversion would allocate, and Peek keeps no key
+	return value
 }
 
 // note follows a batch that has been written. One without edits, such as that of a sweep, only removes rows.
@@ -39,22 +43,16 @@ func (c *rowCache) note(b *batch) {
 	}
 }
 
-// set removes a row if the value is nil. A full cache is emptied, and the keys that are still being edited fill it again.
+// set removes a row if the value is nil.
 func (c *rowCache) set(row string, value []byte) {
 	if !isReadByNextEdit(row) {
 		return
 	}
-	if old, isCached := c.rows[row]; isCached {
-		c.bytes -= recentBytes(row, old)
-		delete(c.rows, row)
-	}
 	size := recentBytes(row, value)
 	if value == nil || size > maxCachedBytes/2 {
+		c.rows.Remove(row)
 		return
 	}
-	if c.rows == nil || c.bytes+size > maxCachedBytes {
-		*c = rowCache{rows: map[string][]byte{}}
-	}
-	c.rows[row] = value
-	c.bytes += size
+	c.rows.Put(row, value, int64(size))
+	c.rows.Trim(maxCachedBytes)
 }

@@ -10,14 +10,14 @@ import (
 // requireCacheOfDisk checks the cache's invariant and its bound.
 func (n *testNode) requireCacheOfDisk() {
 	bytes := 0
-	for row, value := range n.store.cache.rows {
+	for row, value := range n.store.cache.rows.All() {
 		at := n.find([]byte(row))
 		require.Less(n.w, at, len(n.rows))
 		require.Equal(n.w, row, string(n.rows[at].Key))
 		require.Equal(n.w, string(value), string(n.rows[at].Value))
 		bytes += recentBytes(row, value)
 	}
-	require.Equal(n.w, bytes, n.store.cache.bytes)
+	require.EqualValues(n.w, bytes, n.store.cache.rows.Bytes())
 	require.LessOrEqual(n.w, bytes, maxCachedBytes)
 }
 
@@ -52,7 +52,7 @@ func TestRowCacheFollowsTheDisk(t *testing.T) {
 		func() { n.store.SetDisk(nil) },
 	} {
 		n.commit(w.edit("lamp", w.text(100)))
-		require.Positive(t, n.store.cache.bytes)
+		require.Positive(t, n.store.cache.rows.Bytes())
 		empty()
 		require.Empty(t, n.store.cache.rows)
 	}

@@ -5,7 +5,7 @@
 // client has dropped. The Python and JavaScript clients follow the same rule.
 package recent
 
-import "container/list"
+import "github.com/kvnode/kvnode/internal/base/lru"
 
 const (
 	// MaxBytes bounds the sum of the sizes.
@@ -15,49 +15,22 @@ const (
 )
 
 // Values maps keys to values. The zero value is empty. It is not safe for concurrent use.
-type Values[K comparable, V any] struct {
-	byKey map[K]*list.Element
-	order list.List // of item, oldest first
-	bytes int
-}
-
-type item[K comparable, V any] struct {
-	key   K
-	value V
-	size  int
-}
+type Values[K comparable, V any] struct{ cache lru.Cache[K, V] }
 
 // Get returns the value of a key, or the zero value. It does not change the order.
-func (vs *Values[K, V]) Get(key K) V { return vs.itemAt(vs.byKey[key]).value }
+func (vs *Values[K, V]) Get(key K) V {
+	value, _ := vs.cache.Peek(key)
+	return value
+}
 
 // Bytes returns the sum of the sizes.
-func (vs *Values[K, V]) Bytes() int { return vs.bytes }
+func (vs *Values[K, V]) Bytes() int { return int(vs.cache.Bytes()) }
 
 // Put adds or replaces a value, and drops the oldest ones that exceed the bound.
 func (vs *Values[K, V]) Put(key K, value V, size int) {
-	vs.Remove(key)
-	if vs.byKey == nil {
-		vs.byKey = map[K]*list.Element{}
-	}
-	size = max(size, MinBytes)
-	vs.byKey[key], vs.bytes = vs.order.PushBack(item[K, V]{key, value, size}), vs.bytes+size
-	for vs.bytes > MaxBytes {
-		vs.Remove(vs.itemAt(vs.order.Front()).key)
-	}
+	vs.cache.Put(key, value, int64(max(size, MinBytes)))
+	vs.cache.Trim(MaxBytes)
 }
 
 // Remove drops the value of a key, if there is one.
-func (vs *Values[K, V]) Remove(key K) {
-	if at := vs.byKey[key]; at != nil {
-		vs.bytes -= vs.itemAt(at).size
-		vs.order.Remove(at)
-		delete(vs.byKey, key)
-	}
-}
-
-func (*Values[K, V]) itemAt(at *list.Element) (it item[K, V]) {
-	if at != nil {
-		it, _ = at.Value.(item[K, V]) // the list has nothing else
-	}
-	return it
-}
+func (vs *Values[K, V]) Remove(key K) { vs.cache.Remove(key) }

@@ -1,13 +1,13 @@
 package parts
 
 import (
-	"container/list"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/lru"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
@@ -52,10 +52,7 @@ type Store struct {
 	limits Limits
 
 	mu    sync.Mutex // guards the fields below, and the items
-	items map[itemKey]*item
-	// byUse has the items, the least recently used first.
-	byUse list.List
-	bytes int64
+	items lru.Cache[itemKey, *item]
 	owned map[string]int64
 }
 
@@ -71,7 +68,6 @@ type item struct {
 	data   []byte
 	cost   int64
 	usedAt time.Time
-	place  *list.Element
 	expiry *time.Timer
 	// erasures is the result of Limits.Erasures when the item was added.
 	erasures uint64
@@ -82,7 +78,7 @@ func NewStore(limits Limits) *Store {
 	if limits.Erasures == nil {
 		limits.Erasures = func() uint64 { return 0 }
 	}
-	return &Store{limits: limits, items: map[itemKey]*item{}, owned: map[string]int64{}}
+	return &Store{limits: limits, owned: map[string]int64{}}
 }
 
 // Add adds what is new in a part, and returns how many bytes of the upload the store has. It ignores a
@@ -154,7 +150,7 @@ func (s *Store) GetVerified(owner string, digest push.Digest) ([]byte, error) {
 func (s *Store) Remove(owner string, digest push.Digest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if it := s.items[itemKey{owner, digest}]; it != nil {
+	if it, ok := s.items.Peek(itemKey{owner, digest}); ok {
 		s.removeLocked(it)
 	}
 }
@@ -163,16 +159,15 @@ func (s *Store) Remove(owner string, digest push.Digest) {
 func (s *Store) Clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, it := range s.items {
+	for _, it := range s.items.All() {
 		s.removeLocked(it)
 	}
 }
 
 func (s *Store) useLocked(key itemKey) *item {
-	it := s.items[key]
-	if it != nil {
+	it, ok := s.items.Get(key)
+	if ok {
 		it.usedAt = time.Now()
-		s.byUse.MoveToBack(it.place)
 	}
 	return it
 }
@@ -183,8 +178,7 @@ func (s *Store) insertLocked(key itemKey, size int) *item {
 	if !s.makeRoomLocked(it) || !s.limits.Memory.ReserveIfFree(it.cost) {
 		return nil
 	}
-	s.items[key], it.place = it, s.byUse.PushBack(it)
-	s.bytes += it.cost
+	s.items.Put(key, it, it.cost)
 	s.owned[key.owner] += it.cost
 	it.erasures, it.expiry = s.limits.Erasures(), time.AfterFunc(checkInterval, func() { s.expire(it) })
 	return it
@@ -198,8 +192,9 @@ func (s *Store) expire(it *item) {
 	if s.limits.Erasures() != it.erasures {
 		lifetime = s.limits.LifetimeAfterErasure
 	}
+	current, _ := s.items.Peek(it.itemKey)
 	switch left := lifetime - time.Since(it.usedAt); {
-	case s.items[it.itemKey] != it: // it was removed while the timer fired
+	case current != it: // it was removed while the timer fired
 	case left > 0:
 		it.expiry.Reset(min(left, checkInterval))
 	default:
@@ -211,27 +206,24 @@ func (s *Store) expire(it *item) {
 func (s *Store) makeRoomLocked(next *item) bool {
 	limit := s.limits.MaxBytes()
 	exceedsShare := func() bool { return s.owned[next.owner] > 0 && s.owned[next.owner]+next.cost > limit/shares }
-	for place := s.byUse.Front(); exceedsShare() || s.bytes+next.cost > limit; {
-		if place == nil || next.cost > limit {
-			return false
+	exceedsLimit := func() bool { return s.items.Bytes()+next.cost > limit }
+	if next.cost > limit {
+		return false
+	}
+	for _, oldest := range s.items.All() {
+		if fits := !exceedsShare() && !exceedsLimit(); fits || time.Since(oldest.usedAt) < s.limits.EvictAfter {
+			break
 		}
-		oldest, _ := place.Value.(*item) // the list has no other type
-		if time.Since(oldest.usedAt) < s.limits.EvictAfter {
-			return false
-		}
-		place = place.Next()
-		if oldest.owner == next.owner || s.bytes+next.cost > limit {
+		if oldest.owner == next.owner || exceedsLimit() {
 			s.removeLocked(oldest)
 		}
 	}
-	return true
+	return !exceedsShare() && !exceedsLimit()
 }
 
 func (s *Store) removeLocked(it *item) {
 	it.expiry.Stop()
-	s.byUse.Remove(it.place)
-	delete(s.items, it.itemKey)
-	s.bytes -= it.cost
+	s.items.Remove(it.itemKey)
 	s.owned[it.owner] -= it.cost
 	if s.owned[it.owner] == 0 {
 		delete(s.owned, it.owner)

@@ -2,12 +2,12 @@ package publisher
 
 import (
 	"bytes"
-	"container/list"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/lru"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/kv"
@@ -32,12 +32,9 @@ type sentValues struct {
 	cfg   Config
 	bytes atomic.Int64 // may be read without the lock
 
-	mu    sync.Mutex // guards the fields below, and the values
-	byKey map[tableKey]*sentValue
-	byID  map[valueID]*sentValue
-	// Both lists have their oldest *sentValue first.
-	current, superseded list.List
-	supersededBytes     int64
+	mu         sync.Mutex // guards the fields below, and the values
+	current    lru.Cache[tableKey, *sentValue]
+	superseded lru.Cache[valueID, *sentValue]
 	// step is the ring's latest one, and complete is state.complete before it.
 	step, complete uint64
 	// isWanted says that a replica which reads patches was connected when that step began.
@@ -67,7 +64,6 @@ type sentValue struct {
 	sharedFrom uint64
 	// supersededAt is zero for a current value.
 	supersededAt time.Time
-	place        *list.Element
 }
 
 func sentBytes(key string, value []byte) int64 {
@@ -95,7 +91,7 @@ func (s *sentValues) replace(table identity, e *kv.Entry, now time.Time) (source
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old := s.byKey[id.tableKey]; old != nil {
+	if old, ok := s.current.Peek(id.tableKey); ok {
 		isExpiring := !old.expires.IsZero() && old.expires.Before(now.Add(expiryMargin))
 		if old.sharedFrom <= s.complete && !isExpiring {
 			source = old.value
@@ -117,8 +113,8 @@ func (s *sentValues) offer(table identity, e *kv.Entry) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	key, currentBytes := tableKey{table, e.Key}, s.bytes.Load()-s.supersededBytes
-	if s.byKey[key] == nil && currentBytes+sentBytes(e.Key, e.Value) <= s.cfg.sourceBytes() {
+	key := tableKey{table, e.Key}
+	if _, hasCurrent := s.current.Peek(key); !hasCurrent && s.current.Bytes()+sentBytes(e.Key, e.Value) <= s.cfg.sourceBytes() {
 		// The catch-up may be ahead of the logs. The other replicas then get this value only in a later step.
 		s.addLocked(valueID{key, feed.SourceIDOf(e.Value)}, e, s.step+1)
 		s.trimLocked()
@@ -129,7 +125,10 @@ func (s *sentValues) offer(table identity, e *kv.Entry) {
 func (s *sentValues) find(table identity, key string, id feed.SourceID) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if v := s.byID[valueID{tableKey{table, key}, id}]; v != nil {
+	if v, ok := s.current.Peek(tableKey{table, key}); ok && v.id == id {
+		return v.value
+	}
+	if v, ok := s.superseded.Peek(valueID{tableKey{table, key}, id}); ok {
 		return v.value
 	}
 	return nil
@@ -139,65 +138,38 @@ func (s *sentValues) find(table identity, key string, id feed.SourceID) []byte {
 func (s *sentValues) supersede(isMissed func(identity) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for at := s.current.Front(); at != nil; {
-		v := sentValueAt(at)
-		if at = at.Next(); isMissed(v.table) {
+	for _, v := range s.current.All() {
+		if isMissed(v.table) {
 			s.supersedeLocked(v)
 		}
 	}
 	s.trimLocked()
 }
 
-func sentValueAt(at *list.Element) *sentValue {
-	v, _ := at.Value.(*sentValue) // the lists have no other type
-	return v
-}
-
+// addLocked adds the value of a key that has no current one.
 func (s *sentValues) addLocked(id valueID, e *kv.Entry, sharedFrom uint64) {
 	if s.untrack == nil {
-		s.byKey, s.byID = map[tableKey]*sentValue{}, map[valueID]*sentValue{}
 		s.untrack, s.erasures = s.cfg.Memory.Track(memlimit.Network, s.bytes.Load), s.cfg.erasures()
 		time.AfterFunc(sweepInterval, s.sweep)
 	}
-	if same := s.byID[id]; same != nil {
-		s.removeLocked(same)
-	}
+	s.superseded.Remove(id)
 	id.key = strings.Clone(id.key)
 	v := &sentValue{valueID: id, value: bytes.Clone(e.Value), expires: e.Expires, sharedFrom: sharedFrom}
-	s.byKey[id.tableKey], s.byID[id], v.place = v, v, s.current.PushBack(v)
-	s.bytes.Add(sentBytes(v.key, v.value))
+	s.current.Put(id.tableKey, v, sentBytes(v.key, v.value))
 }
 
 func (s *sentValues) supersedeLocked(v *sentValue) {
-	s.current.Remove(v.place)
-	delete(s.byKey, v.tableKey)
-	v.supersededAt, v.place = time.Now(), s.superseded.PushBack(v)
-	s.supersededBytes += sentBytes(v.key, v.value)
+	s.current.Remove(v.tableKey)
+	v.supersededAt = time.Now()
+	s.superseded.Put(v.valueID, v, sentBytes(v.key, v.value))
 }
 
-func (s *sentValues) removeLocked(v *sentValue) {
-	if v.supersededAt.IsZero() {
-		s.supersedeLocked(v)
-	}
-	s.superseded.Remove(v.place)
-	delete(s.byID, v.valueID)
-	s.supersededBytes -= sentBytes(v.key, v.value)
-	s.bytes.Add(-sentBytes(v.key, v.value))
-}
-
-// trimLocked evicts the oldest values, superseded ones first.
+// trimLocked follows every change. It evicts the oldest values, superseded ones first.
 func (s *sentValues) trimLocked() {
 	limit := s.cfg.sourceBytes()
-	for s.supersededBytes > limit/supersededShares || s.bytes.Load() > limit {
-		s.removeLocked(s.oldestLocked())
-	}
-}
-
-func (s *sentValues) oldestLocked() *sentValue {
-	if at := s.superseded.Front(); at != nil {
-		return sentValueAt(at)
-	}
-	return sentValueAt(s.current.Front())
+	s.superseded.Trim(min(limit/supersededShares, limit-s.current.Bytes()))
+	s.current.Trim(limit)
+	s.bytes.Store(s.current.Bytes() + s.superseded.Bytes())
 }
 
 // sweep drops the values that were superseded long ago. After an erasure it drops all, since it is not told the key.
@@ -205,16 +177,21 @@ func (s *sentValues) sweep() {
 	erasures := s.cfg.erasures()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for erasures != s.erasures && len(s.byID) > 0 {
-		s.removeLocked(s.oldestLocked())
+	if erasures != s.erasures {
+		s.current.Trim(0)
+		s.superseded.Trim(0)
 	}
-	for s.superseded.Len() > 0 && time.Since(s.oldestLocked().supersededAt) >= supersededLifetime {
-		s.removeLocked(s.oldestLocked())
+	for _, v := range s.superseded.All() {
+		if time.Since(v.supersededAt) < supersededLifetime {
+			break
+		}
+		s.superseded.Remove(v.valueID)
 	}
-	if len(s.byID) > 0 {
+	s.trimLocked()
+	if s.bytes.Load() > 0 {
 		time.AfterFunc(sweepInterval, s.sweep)
 		return
 	}
 	s.untrack()
-	s.byKey, s.byID, s.untrack = nil, nil, nil
+	s.untrack = nil
 }
