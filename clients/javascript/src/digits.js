@@ -4,7 +4,7 @@
 // A number is unchanged if it equals the one that was read at its place. The elements of an array are matched by their
 // contents. A long number keeps its digits at any other place too, as when a card is moved to another list.
 
-import { Digits, isData, stringifyJSON, valueBytes } from "./encoding.js";
+import { Digits, isData, stringifyJSON, valueBytes, withoutByteOrderMark } from "./encoding.js";
 
 /** @import { Value } from "./types.js" */
 /** @typedef {{read: any, exact: any}} Part A part of the base, and the same with Digits in place of its numbers. */
@@ -40,7 +40,7 @@ export function editedJSON(value, base) {
  * @param {string} text The base.
  */
 export function withDigits(value, text) {
-  const base = parseExactly(text.replace(/^\uFEFF/, ""));
+  const base = parseExactly(withoutByteOrderMark(text));
   return base ? new Matcher(base, value).restore(value, base) : value;
 }
 

@@ -49,6 +49,14 @@ export function toText(bytes) {
 }
 
 /**
+ * A value keeps its byte order mark, so that it is written back unchanged. A parser of JSON must not get it.
+ * @param {string} text
+ */
+export function withoutByteOrderMark(text) {
+  return text.replace(/^\uFEFF/, "");
+}
+
+/**
  * @param {Uint8Array | null} a
  * @param {Uint8Array | null} b
  */

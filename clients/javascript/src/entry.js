@@ -1,6 +1,6 @@
 // Entries and their siblings, decoded from the JSON of the HTTP API.
 
-import { bytesField, toText } from "./encoding.js";
+import { bytesField, toText, withoutByteOrderMark } from "./encoding.js";
 import { ConflictError, KvnodeError } from "./errors.js";
 
 /** @import { Author, Data, EntryState, Page, StoredEntry, Written } from "./types.js" */
@@ -48,7 +48,7 @@ export class StoredValue {
    * @returns {T}
    */
   json() {
-    return JSON.parse(this.text()?.replace(/^\uFEFF/, "") ?? "null");
+    return JSON.parse(withoutByteOrderMark(this.text() ?? "null"));
   }
 }
 

@@ -1,7 +1,7 @@
 // Reads and writes of one table. Each is one transaction, and none waits for the network once there is a copy.
 
 import { editedBytes } from "../digits.js";
-import { toText } from "../encoding.js";
+import { toText, withoutByteOrderMark } from "../encoding.js";
 import { Entry, isUnresolved, unresolvedError } from "../entry.js";
 import { ConflictError, KvnodeError, nodeError, NotFoundError } from "../errors.js";
 import { TableHistory } from "../history.js";
@@ -441,7 +441,7 @@ export function checkWrite(step, table, key, value) {
   const copy = checkAccess(step, table, key, "write");
   if (!copy.allowsOfflineWrites) throw new KvnodeError("unsupported", `the table ${table} cannot be written offline: create it with --documents`);
   try {
-    if (value && copy.hasSchema) JSON.parse(textOfValue(value).replace(/^\uFEFF/, ""));
+    if (value && copy.hasSchema) JSON.parse(withoutByteOrderMark(textOfValue(value)));
   } catch (cause) {
     throw new KvnodeError("invalid_value", `the table ${table} takes only JSON: pass an object`, { cause });
   }

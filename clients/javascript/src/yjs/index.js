@@ -1,6 +1,7 @@
 // kvnode/yjs: keeps a Y.Doc in a field of a JSON document, for Tiptap, CodeMirror and the other editors of Yjs.
 // It needs the packages yjs and y-protocols. members.js describes what is stored.
 
+import { withoutByteOrderMark } from "../encoding.js";
 import { Awareness } from "y-protocols/awareness";
 import * as Y from "yjs";
 import { editedJSON } from "../digits.js";
@@ -279,7 +280,7 @@ export class KvnodeProvider {
    */
   #parse(entry) {
     const text = textOfEntry(entry);
-    if (text !== this.#parsed.text) this.#parsed = { text, value: JSON.parse(text?.replace(/^\uFEFF/, "") ?? "null") };
+    if (text !== this.#parsed.text) this.#parsed = { text, value: JSON.parse(withoutByteOrderMark(text ?? "null")) };
     return this.#parsed.value;
   }
 

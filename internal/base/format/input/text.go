@@ -3,12 +3,13 @@
 // Input that it cannot read without guessing is rejected, with the line number and advice on how to
 // fix it.
 //
-// PowerShell writes UTF-16. The package decodes that itself, because golang.org/x/text replaces invalid
-// input with U+FFFD, which would store a value that nobody wrote. Unmarked code pages are rejected, and
+// PowerShell writes UTF-16. The package decodes that itself, because the decoders of golang.org/x/text, and so
+// its BOMOverride, replace invalid input with U+FFFD, which would store a value that nobody wrote. Unmarked code pages are rejected, and
 // JSON is read one value at a time to bound memory.
 package input
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
@@ -16,6 +17,9 @@ import (
 	"io"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/transform"
 
 	"github.com/kvnode/kvnode/internal/base/format/jsonstream"
 )
@@ -38,7 +42,7 @@ const chunkBytes = 32 << 10
 // bytes, since text never contains NUL. For any other encoding, Read fails at the first invalid
 // byte.
 func NewReader(r io.Reader) io.Reader {
-	return &reader{src: r, chunk: make([]byte, chunkBytes)}
+	return transform.NewReader(bufio.NewReaderSize(r, chunkBytes), new(decoder))
 }
 
 // Text is like [NewReader] for data in memory. UTF-8 is returned as a subslice of raw and is not
@@ -101,98 +105,65 @@ func encodingOf(head []byte) (order binary.ByteOrder, mark int) {
 	}
 }
 
-// reader decodes a chunk at a time.
-type reader struct {
-	src   io.Reader
-	begun bool
-	order binary.ByteOrder // nil for UTF-8
-	chunk []byte
-	text  []byte // decoded but not yet read; may alias chunk
-	rest  []byte // an incomplete character at the end of chunk
-	err   error  // returned once text is consumed
+// decoder is a transform.Transformer that finds the encoding in the first bytes.
+type decoder struct {
+	hasBegun bool
+	order    binary.ByteOrder // nil for UTF-8
 }
 
-func (r *reader) Read(p []byte) (int, error) {
-	for len(r.text) == 0 && r.err == nil {
-		r.fill()
+func (d *decoder) Reset() { *d = decoder{} }
+
+func (d *decoder) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+	const longestSignature = 4
+	mark := 0
+	if !d.hasBegun {
+		if len(src) < longestSignature && !atEOF {
+			return 0, 0, transform.ErrShortSrc
+		}
+		if err := unsupportedFormat(src); err != nil {
+			return 0, 0, err
+		}
+		d.order, mark = encodingOf(src)
+		d.hasBegun = true
 	}
-	if len(r.text) == 0 {
-		return 0, r.err
+	if d.order != nil {
+		written, read, err = d.decodeUTF16(dst, src[mark:], atEOF)
+		return written, mark + read, err
 	}
-	n := copy(p, r.text)
-	r.text = r.text[n:]
-	return n, nil
+	written, read, err = encoding.UTF8Validator.Transform(dst, src[mark:], atEOF)
+	if errors.Is(err, encoding.ErrInvalidUTF8) {
+		err = errEncoding
+	}
+	return written, mark + read, err
 }
 
-// fill reads and decodes the next chunk.
-func (r *reader) fill() {
-	least := 1
-	if !r.begun {
-		least = 4 // the longest byte order mark
-	}
-	left := copy(r.chunk, r.rest)
-	n, err := io.ReadAtLeast(r.src, r.chunk[left:], least)
-	raw := r.chunk[:left+n]
-	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = io.EOF
-	}
-	if !r.begun {
-		if r.err = unsupportedFormat(raw); r.err != nil {
-			return
+func (d *decoder) decodeUTF16(dst, src []byte, atEOF bool) (written, read int, _ error) {
+	for read < len(src) {
+		char, size := d.firstOfUTF16(src[read:])
+		switch {
+		case size == 0 && !atEOF:
+			return written, read, transform.ErrShortSrc
+		case size == 0, size == 4 && char == utf8.RuneError: // a surrogate without its partner
+			return written, read, errUTF16
+		case len(dst)-written < utf8.UTFMax:
+			return written, read, transform.ErrShortDst
 		}
-		order, mark := encodingOf(raw)
-		r.order, r.begun, raw = order, true, raw[mark:]
+		written += utf8.EncodeRune(dst[written:], char)
+		read += size
 	}
-	decode, cut := wholeUTF8, errEncoding
-	if r.order != nil {
-		decode, cut = r.decodeUTF16, errUTF16
-	}
-	r.text, r.rest, r.err = decode(raw)
-	switch {
-	case r.err != nil:
-	case len(r.rest) > 0 && errors.Is(err, io.EOF):
-		r.err = cut
-	default:
-		r.err = err
-	}
+	return written, read, nil
 }
 
-// wholeUTF8 splits raw into valid text and a trailing incomplete character. At invalid UTF-8 it
-// returns the text so far and an error.
-func wholeUTF8(raw []byte) (text, rest []byte, err error) {
-	if utf8.Valid(raw) {
-		return raw, nil, nil
+// firstOfUTF16 returns the first character and its size, which is 0 if src has only a part of it.
+func (d *decoder) firstOfUTF16(src []byte) (char rune, size int) {
+	if len(src) < 2 {
+		return 0, 0
 	}
-	at := 0
-	for at < len(raw) {
-		r, size := utf8.DecodeRune(raw[at:])
-		if r == utf8.RuneError && size == 1 {
-			break
-		}
-		at += size
+	if char = rune(d.order.Uint16(src)); !utf16.IsSurrogate(char) {
+		return char, 2
 	}
-	if utf8.FullRune(raw[at:]) {
-		return raw[:at], nil, errEncoding
+	if len(src) < 4 {
+		return 0, 0
 	}
-	return raw[:at], raw[at:], nil
-}
-
-func (r *reader) decodeUTF16(raw []byte) (text, rest []byte, err error) {
-	text = make([]byte, 0, len(raw)+len(raw)/2)
-	for len(raw) >= 2 {
-		unit := rune(r.order.Uint16(raw))
-		if !utf16.IsSurrogate(unit) {
-			text, raw = utf8.AppendRune(text, unit), raw[2:]
-			continue
-		}
-		if len(raw) < 4 {
-			break
-		}
-		char := utf16.DecodeRune(unit, rune(r.order.Uint16(raw[2:])))
-		if char == utf8.RuneError {
-			return text, nil, errUTF16
-		}
-		text, raw = utf8.AppendRune(text, char), raw[4:]
-	}
-	return text, raw, nil
+	return utf16.DecodeRune(char, rune(d.order.Uint16(src[2:]))), 4
 }

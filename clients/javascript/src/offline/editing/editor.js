@@ -5,6 +5,7 @@
 // in only if nothing is unsaved, or if the table's handler can apply the unsaved changes to it without a loss. An entry
 // that lacks the editor's own pending saves is never taken in.
 
+import { withoutByteOrderMark } from "../../encoding.js";
 import { editedJSON } from "../../digits.js";
 import { makeOpaque } from "../../opaque.js";
 import { creationOfEntry, hasSameValue, plainEntry, textOfEntry } from "../entries.js";
@@ -389,7 +390,7 @@ export class Editor {
   /** @param {string | null} text */
   #decode(text) {
     if (this.#isText || text === null) return text;
-    return deepFreeze(JSON.parse(text.replace(/^\uFEFF/, "")));
+    return deepFreeze(JSON.parse(withoutByteOrderMark(text)));
   }
 
   static {
