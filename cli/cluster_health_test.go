@@ -177,8 +177,8 @@ func TestHealthAndStatusSayHowFullTheMemoryIs(t *testing.T) {
 		direct.Start()
 		out, said, code = run(t, []string{"cluster", "status", "--addr", direct.URL, "--timeout", "1m"})
 		require.Zero(t, code, said)
-		require.Regexp(t, `the limit is 200.0 MiB\nmemory for data +\S+ MiB of 100.0 MiB.*\nmemory for tables .*\nmemory for internal buffers +3.0 MiB`, out)
-		require.Regexp(t, `other memory +about 40.0 MiB of garbage and the runtime`, out)
+		require.Regexp(t, `the limit is 200 MiB\nmemory for data +\S+ \w+ of 100 MiB.*\nmemory for tables .*\nmemory for internal buffers +3.0 MiB`, out)
+		require.Regexp(t, `other memory +about 40 MiB of garbage and the runtime`, out)
 		require.Equal(t, c.data-c.evictable >= 80, strings.Contains(out, "raise --max-memory"), out)
 	}
 }

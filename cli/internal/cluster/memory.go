@@ -20,27 +20,27 @@ func fillMemory(w *shell.TableWriter, s kv.Status) {
 	if m == nil {
 		return
 	}
-	limit, data := "no limit", mebibytes(m.DataBytes)
+	limit, data := "no limit", shell.Size(m.DataBytes)
 	if m.Limit > 0 {
-		limit, data = "the limit is "+mebibytes(m.Limit), data+" of "+mebibytes(m.DataLimit)
+		limit, data = "the limit is "+shell.Size(m.Limit), data+" of "+shell.Size(m.DataLimit)
 	}
 	if m.EvictableBytes > 0 {
-		data += ", of which " + mebibytes(m.EvictableBytes) + " in tables that evict"
+		data += ", of which " + shell.Size(m.EvictableBytes) + " in tables that evict"
 	}
-	w.Row("memory", fmt.Sprintf("%s in the Go runtime; %s", mebibytes(int64(s.MemoryBytes)), limit))
+	w.Row("memory", fmt.Sprintf("%s in the Go runtime; %s", shell.Size(int64(s.MemoryBytes)), limit))
 	w.Row("memory for data", data)
 	if m.Scratch != nil {
-		w.Row("scratch files", fmt.Sprintf("%s, for %d values that have left memory", mebibytes(m.Scratch.Bytes), m.Scratch.Values))
+		w.Row("scratch files", fmt.Sprintf("%s, for %d values that have left memory", shell.Size(m.Scratch.Bytes), m.Scratch.Values))
 	}
 	largestFirst := func(a, b string) int { return cmp.Or(cmp.Compare(m.Uses[b], m.Uses[a]), cmp.Compare(a, b)) }
 	rest := int64(s.MemoryBytes)
 	for _, use := range slices.SortedFunc(maps.Keys(m.Uses), largestFirst) {
 		if rest -= m.Uses[use]; m.Uses[use] >= minShownBytes {
-			w.Row("memory for "+describeUse(use), mebibytes(m.Uses[use]))
+			w.Row("memory for "+describeUse(use), shell.Size(m.Uses[use]))
 		}
 	}
 	if rest >= minShownBytes {
-		w.Row("other memory", "about "+mebibytes(rest)+" of garbage and the runtime")
+		w.Row("other memory", "about "+shell.Size(rest)+" of garbage and the runtime")
 	}
 }
 

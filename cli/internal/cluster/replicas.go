@@ -112,7 +112,7 @@ func describeFullCopy(c kv.FullCopy) string {
 		return "-"
 	}
 	return fmt.Sprintf("%s at %s: %s, %s in %s", shell.Cell(c.Table), c.Finished.UTC().Format(time.RFC3339),
-		shell.Plural(int(c.Keys), "key"), mebibytes(int64(c.Bytes)), c.Duration.Round(time.Millisecond))
+		shell.Plural(int(c.Keys), "key"), shell.Size(int64(c.Bytes)), c.Duration.Round(time.Millisecond))
 }
 
 // fillReplicaStatus is fillStatus for a read replica.
@@ -136,7 +136,7 @@ func fillReplicaStatus(w *shell.TableWriter, s kv.Status) {
 	w.OptionalRow("missing", shell.Printable(shell.JoinList(r.Missing)))
 	w.Row("tables", s.Tables)
 	w.Row("keys", s.Keys)
-	w.Row("memory", mebibytes(r.Bytes))
+	w.Row("memory", shell.Size(r.Bytes))
 	if r.Pending != nil {
 		fillQueueStatus(w, *r.Pending)
 		w.OptionalRow("disk", shell.Printable(s.Disc))
@@ -145,11 +145,9 @@ func fillReplicaStatus(w *shell.TableWriter, s kv.Status) {
 
 // fillQueueStatus adds the rows of a device.
 func fillQueueStatus(w *shell.TableWriter, p kv.PendingSummary) {
-	w.Row("pending", fmt.Sprintf("%s, %s of %s", shell.Plural(p.Writes, "write"), mebibytes(p.Bytes), mebibytes(p.MaxBytes)))
+	w.Row("pending", fmt.Sprintf("%s, %s of %s", shell.Plural(p.Writes, "write"), shell.Size(p.Bytes), shell.Size(p.MaxBytes)))
 	if p.Writes > 0 {
 		w.Row("blocked", p.Blocked)
 		w.Row("oldest", p.Age.Round(time.Second))
 	}
 }
-
-func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }

@@ -67,15 +67,10 @@ func whyNoLimit(text string) string {
 
 // formatLimit writes a limit as --max-memory accepts it.
 func formatLimit(bytes int64) string {
-	switch {
-	case bytes == 0:
+	if bytes == 0 {
 		return memoryNone
-	case bytes%(1<<30) == 0:
-		return fmt.Sprintf("%dGiB", bytes>>30)
-	case bytes%(1<<20) == 0:
-		return fmt.Sprintf("%dMiB", bytes>>20)
 	}
-	return strconv.FormatInt(bytes, 10)
+	return units.FormatBytes(bytes)
 }
 
 // detect finds the memory that the process has, unless that is given.

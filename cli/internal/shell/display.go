@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/clock"
@@ -176,3 +177,6 @@ func AreStrings(versions []kv.Version) bool {
 	}
 	return true
 }
+
+// Size rounds a number of bytes for people, as in "1.5 GiB".
+func Size(bytes int64) string { return humanize.IBytes(uint64(max(bytes, 0))) }

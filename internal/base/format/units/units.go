@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"math/big"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -73,6 +74,20 @@ func ParseBytes(text string) (int64, error) {
 		return 0, errSize
 	}
 	return n, nil
+}
+
+// FormatBytes is the inverse of ParseBytes. It uses the largest unit that divides the size, as in "16MiB". To round
+// a size for people, use humanize.IBytes.
+func FormatBytes(bytes int64) string {
+	for _, unit := range []struct {
+		name  string
+		bytes int64
+	}{{"GiB", 1 << 30}, {"GB", 1e9}, {"MiB", 1 << 20}, {"MB", 1e6}, {"KiB", 1 << 10}, {"kB", 1e3}} {
+		if bytes > 0 && bytes%unit.bytes == 0 {
+			return strconv.FormatInt(bytes/unit.bytes, 10) + unit.name
+		}
+	}
+	return strconv.FormatInt(bytes, 10)
 }
 
 func factorOf(unit string) (int64, error) {

@@ -42,3 +42,12 @@ func TestSizesAreDecimalOrBinary(t *testing.T) {
 	_, err := units.ParseBytes("64M")
 	require.ErrorContains(t, err, "is ambiguous")
 }
+
+func TestAFormattedSizeIsExact(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"0", "1023", "1kB", "1025KiB", "500MB", "1536MiB", "2GB", "1024GiB"} {
+		bytes, err := units.ParseBytes(text)
+		require.NoError(t, err)
+		require.Equal(t, text, units.FormatBytes(bytes))
+	}
+}
