@@ -101,7 +101,7 @@ func (c *Client) mayRenew(err error) bool {
 // of an identity provider, which expires by design. One from the users file is refused because it was revoked.
 func (c *Client) renew(ctx context.Context, try func() error) error {
 	began := time.Now()
-	for pause := followPause; ; pause = min(2*pause, maxRenewalPause) {
+	for pause := followPause; ; pause = wait.NextPause(pause, followPause, maxRenewalPause) {
 		if !wait.Sleep(ctx, pause) {
 			return fmt.Errorf("watch: %w", context.Cause(ctx))
 		}

@@ -103,7 +103,7 @@ func (s *batchSender) retry(ctx context.Context, attempt func(context.Context) e
 	retries, cancel := shell.WithTimeout(ctx, s.command)
 	defer cancel()
 	isUnwritten := errors.Is(err, kv.ErrOverloaded)
-	for pause := firstRetryPause; err != nil && s.mayRetry(retries, err); pause = min(2*pause, longestRetryPause) {
+	for pause := firstRetryPause; err != nil && s.mayRetry(retries, err); pause = wait.NextPause(pause, firstRetryPause, longestRetryPause) {
 		if !wait.Sleep(retries, pause) {
 			return err
 		}

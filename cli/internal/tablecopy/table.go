@@ -103,12 +103,12 @@ func (t *table) checkEpoch(ctx context.Context, node *rest.Client) error {
 // the timeout.
 func (t *table) retry(ctx context.Context, isTransient func(error) bool, try func() error) error {
 	var failingSince time.Time
-	pause := firstRetryPause / 2
+	var pause time.Duration
 	return wait.Retry(ctx, try, func(err error) (time.Duration, bool) {
 		if failingSince.IsZero() {
 			failingSince = time.Now()
 		}
-		pause = min(2*pause, longestRetryPause)
+		pause = wait.NextPause(pause, firstRetryPause, longestRetryPause)
 		return pause, isTransient(err) && (t.timeout == 0 || time.Since(failingSince)+pause < t.timeout)
 	})
 }

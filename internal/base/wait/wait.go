@@ -1,5 +1,5 @@
-// Package wait has the pause that a context can interrupt, and the retry loop that is made of it. Both
-// use the runtime's timers. Code with an injected clock waits on that instead.
+// Package wait has the pause that a context can interrupt, pauses that double, the retry loop, and waiting for bytes.
+// It uses the runtime's timers. Code with an injected clock takes the pauses, and waits on that instead.
 package wait
 
 import (
@@ -16,6 +16,11 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil
+}
+
+// NextPause returns the pause that follows the last one, which is 0 at first. Pauses double from first to longest.
+func NextPause(last, first, longest time.Duration) time.Duration {
+	return min(max(2*last, first), longest)
 }
 
 // Retry calls try until it succeeds. After each failure, policy says whether to try again and how long

@@ -60,3 +60,11 @@ func TestKeepCausePrefersAnEarlierErrorToThatOfTheContext(t *testing.T) {
 	require.ErrorIs(t, try(), io.ErrClosedPipe)
 	require.ErrorIs(t, wait.KeepCause(ctx, ctx.Err)(), context.Canceled)
 }
+
+func TestPausesDoubleFromTheFirstToTheLongest(t *testing.T) {
+	var pause time.Duration
+	for _, want := range []time.Duration{2, 4, 8, 10, 10} {
+		pause = wait.NextPause(pause, 2, 10)
+		require.Equal(t, want, pause)
+	}
+}

@@ -19,6 +19,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/features/content/chunkstore"
 	"github.com/kvnode/kvnode/internal/features/content/source"
 	"github.com/kvnode/kvnode/internal/model/ref"
@@ -110,7 +111,7 @@ func (n *Node) ReplanRoom(ctx context.Context, tables []Incoming, earlier []stri
 	const longestPause = 15 * time.Second // each plan scans all references
 	clock := n.cfg.Scheduler
 	deadline := clock.Now().Add(roomTimeout)
-	for pause := lastRoomPause; ; pause = min(2*pause, longestPause) {
+	for pause := lastRoomPause; ; pause = wait.NextPause(pause, lastRoomPause, longestPause) {
 		dropsFirst, err = n.PlanRoom(ctx, tables)
 		mayFitLater := (errors.Is(err, kv.ErrDiskFull) || errors.Is(err, kv.ErrMemoryFull)) && !errors.Is(err, errQuota)
 		dropsMore := slices.ContainsFunc(dropsFirst, func(name string) bool { return !slices.Contains(earlier, name) })
@@ -128,7 +129,7 @@ func (n *Node) ReplanRoom(ctx context.Context, tables []Incoming, earlier []stri
 func (n *Node) AwaitRoom(ctx context.Context, t Incoming) error {
 	clock, leastUsed := n.cfg.Scheduler, int64(chunkstore.Unlimited)
 	var deadline time.Time
-	for pause := firstRoomPause; ; pause = min(2*pause, lastRoomPause) {
+	for pause := firstRoomPause; ; pause = wait.NextPause(pause, firstRoomPause, lastRoomPause) {
 		p, err := n.survey(ctx, []Incoming{t}, pause > firstRoomPause)
 		if err != nil {
 			return err

@@ -18,6 +18,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -39,7 +40,7 @@ func (u uncheckedUndos) isDue(now time.Time) bool {
 }
 
 func (u uncheckedUndos) afterFailure(now time.Time) uncheckedUndos {
-	u.Failed, u.Pause = now.UnixMilli(), min(max(2*u.Pause, interval), maxCheckPause)
+	u.Failed, u.Pause = now.UnixMilli(), wait.NextPause(u.Pause, interval, maxCheckPause)
 	return u
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/format/dirlayout"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/base/scratch"
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/features/dropped"
 	devicestore "github.com/kvnode/kvnode/internal/sync/device/store"
 	"github.com/kvnode/kvnode/kv"
@@ -497,7 +498,7 @@ func (d *Dir) backOffLocked() {
 	if time.Since(d.failedAt) > 2*maxBackoff {
 		d.backoff = minBackoff
 	} else {
-		d.backoff = min(2*d.backoff, maxBackoff)
+		d.backoff = wait.NextPause(d.backoff, minBackoff, maxBackoff)
 	}
 	d.failedAt = time.Now()
 }

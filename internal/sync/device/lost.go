@@ -33,7 +33,7 @@ const (
 var errRecoveryOffline = reword.As("a lost entry can be sent only while the device is connected: 'kvnode cluster status' says why it is not", kv.ErrNotReady)
 
 func (d *Device) runLostChecks(ctx context.Context) {
-	for pause := minLostPause; ; pause = min(2*pause, maxLostPause) {
+	for pause := minLostPause; ; pause = wait.NextPause(pause, minLostPause, maxLostPause) {
 		_ = d.checkLost(ctx) // it is repeated, and the status reports a failure
 		var again <-chan time.Time
 		if d.state.Load().numKept > 0 {

@@ -69,7 +69,7 @@ func (d *Device) maybeDownloadModule(ctx context.Context, s *follower.Snapshot, 
 	if !hasFailed && d.cfg.OnNoModule != nil {
 		d.cfg.OnNoModule(t, err)
 	}
-	pause := min(max(2*last.pause, moduleCheckInterval), maxModulePause)
+	pause := wait.NextPause(last.pause, moduleCheckInterval, maxModulePause)
 	failures[sha] = failedDownload{core: s.Core, at: d.running.Elapsed(), pause: pause}
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/sync/device/parts"
 	"github.com/kvnode/kvnode/internal/sync/device/queue"
@@ -71,7 +72,7 @@ func (p *pusher) run(ctx context.Context) {
 		switch idle, err := p.pushNext(ctx, core); {
 		case err != nil:
 			p.pause(ctx, p.backoff/2+rand.N(p.backoff/2), nil)
-			p.backoff = min(2*p.backoff, maxBackoff)
+			p.backoff = wait.NextPause(p.backoff, minBackoff, maxBackoff)
 		case idle > 0:
 			p.pause(ctx, idle, p.device.hasWork)
 		default:

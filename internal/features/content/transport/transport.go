@@ -21,6 +21,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/base/record"
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/features/content"
 	"github.com/kvnode/kvnode/internal/model/ref"
 	"github.com/kvnode/kvnode/kv"
@@ -166,7 +167,7 @@ func (t *Transport) exchange(ctx context.Context, peer string, request message, 
 			if !t.cfg.IsConnected(peer) {
 				return message{}, content.ErrDown
 			}
-			pause = min(2*pause, lastProbe)
+			pause = wait.NextPause(pause, firstProbe, lastProbe)
 			t.send(peer, message{kind: kindProbe, call: request.call, attempt: request.attempt})
 		case <-ctx.Done():
 			return message{}, context.Cause(ctx)

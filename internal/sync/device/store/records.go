@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/disk"
+	"github.com/kvnode/kvnode/internal/base/wait"
 )
 
 const (
@@ -190,7 +191,7 @@ func (r *Records) working() (*disk.Store, error) {
 		r.backoff = 0
 	}
 	r.failure = r.reopen()
-	r.reopenedAt, r.backoff = time.Now(), min(max(2*r.backoff, minBackoff), maxBackoff)
+	r.reopenedAt, r.backoff = time.Now(), wait.NextPause(r.backoff, minBackoff, maxBackoff)
 	return r.store.Load(), r.failure
 }
 

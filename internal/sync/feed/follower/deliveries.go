@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/sync/feed"
 )
@@ -145,7 +146,7 @@ func (m *Machine) confirm(now time.Duration, had []bool) error {
 	case len(ds.isAwaited) == 0:
 		ds.again, ds.askDelay = nil, 0
 	case !wasWaiting && len(ds.again) > 0:
-		ds.askDelay = min(max(2*ds.askDelay, minAskDelay), feed.DeviceSyncInterval)
+		ds.askDelay = wait.NextPause(ds.askDelay, minAskDelay, feed.DeviceSyncInterval)
 		ds.againAt = now + ds.askDelay
 	}
 	return nil

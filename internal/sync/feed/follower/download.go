@@ -12,6 +12,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/sync/feed"
 )
 
@@ -125,7 +126,7 @@ func (m *Machine) failRequest(now time.Duration, dl *download, cause error) {
 }
 
 func (dl *download) backOff(now time.Duration) {
-	dl.pause = min(max(2*dl.pause, minFetchPause), maxFetchPause)
+	dl.pause = wait.NextPause(dl.pause, minFetchPause, maxFetchPause)
 	dl.retryAt = now + dl.pause
 }
 
