@@ -203,7 +203,8 @@ func (c *conn) reserveReply(bytes, mostBytes int) error {
 		return fmt.Errorf("%w: %w", errNoReplyRoom, err)
 	}
 	if c.held.building == 0 {
-		if !c.server.building.acquire(c.ctx, mostBytes) {
+		// Acquire alone would fail after the end of the context even if there is room.
+		if building := c.server.building; !building.TryAcquire(int64(mostBytes)) && building.Acquire(c.ctx, int64(mostBytes)) != nil {
 			return errManyBuilding
 		}
 		c.held.building = mostBytes
@@ -213,7 +214,7 @@ func (c *conn) reserveReply(bytes, mostBytes int) error {
 
 func (c *conn) endLargeReply() {
 	if c.release(&c.held.reply); c.held.building > 0 {
-		c.server.building.release(c.held.building)
+		c.server.building.Release(int64(c.held.building))
 		c.held.building = 0
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"github.com/kvnode/kvnode/internal/base/memlimit"
@@ -85,7 +86,7 @@ type Server struct {
 	requests *requeststats.Route
 
 	usage    usage
-	building buildingBudget
+	building *semaphore.Weighted
 	stalls   stallCheck
 	untrack  func()
 
@@ -107,7 +108,7 @@ type Server struct {
 
 // New returns a server. It starts nothing.
 func New(cfg Config) *Server {
-	s := &Server{cfg: cfg, handlers: handlers(), started: time.Now(), conns: map[*conn]struct{}{}}
+	s := &Server{building: semaphore.NewWeighted(maxBuildingBytes), cfg: cfg, handlers: handlers(), started: time.Now(), conns: map[*conn]struct{}{}}
 	s.warnings.Interval, s.usage.limit = time.Second, cfg.Memory
 	s.untrack = cfg.Memory.Track(memlimit.Connections, s.usage.unreserved.Load)
 	s.ctx, s.cancel = context.WithCancel(context.Background())

@@ -3,8 +3,6 @@ package redisserver
 // The memory of all connections together. memory.go has that of one, and the overview.
 
 import (
-	"context"
-	"sync"
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/internal/base/memlimit"
@@ -15,7 +13,7 @@ const (
 	maxBufferedBytes = 512 << 20
 	// maxUnsentBytes is when reading pauses, and when a subscriber is closed.
 	maxUnsentBytes = 64 << 20
-	// maxBuildingBytes applies to the large replies that are not complete yet.
+	// maxBuildingBytes applies to the large replies that are not complete yet, also on a node without a memory limit.
 	maxBuildingBytes = 256 << 20
 
 	// firstBuffersBytes is what a connection's buffers may hold without counting towards the budget.
@@ -91,51 +89,5 @@ func (p *payload) release() {
 	size := int64(cap(p.bytes))
 	if p.counter().Add(-size); p.isReserved {
 		p.usage.limit.Release(size)
-	}
-}
-
-// buildingBudget keeps the replies that are being built within maxBuildingBytes, also on a node
-// without a memory limit. The zero value is ready to use.
-type buildingBudget struct {
-	mu       sync.Mutex // guards what follows
-	used     int
-	released chan struct{} // nil if nobody waits
-}
-
-// acquire reports false if ctx ends first.
-func (b *buildingBudget) acquire(ctx context.Context, bytes int) bool {
-	for {
-		released := b.take(bytes)
-		if released == nil {
-			return true
-		}
-		select {
-		case <-released:
-		case <-ctx.Done():
-			return false
-		}
-	}
-}
-
-// take returns nil, or a channel that is closed when it is worth trying again.
-func (b *buildingBudget) take(bytes int) <-chan struct{} {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.used+bytes <= maxBuildingBytes {
-		b.used += bytes
-		return nil
-	}
-	if b.released == nil {
-		b.released = make(chan struct{})
-	}
-	return b.released
-}
-
-func (b *buildingBudget) release(bytes int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.used -= bytes; b.released != nil {
-		close(b.released)
-		b.released = nil
 	}
 }

@@ -5,12 +5,13 @@ package member
 // its shards together.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/strong"
 	"github.com/kvnode/kvnode/internal/strong/shard"
 	"github.com/kvnode/kvnode/kv"
@@ -33,10 +34,7 @@ var errWindowFull = fmt.Errorf("%w: the node has no memory free for more large w
 // concurrent use.
 type writeWindow struct {
 	limit *memlimit.Limit
-
-	mu    sync.Mutex // guards the fields below
-	bytes int64
-	freed chan struct{} // closed when bytes decreases; nil if nobody waits
+	bytes wait.Budget
 }
 
 // call makes a call to a node, once the window has room for it.
@@ -45,7 +43,7 @@ func (w *writeWindow) call(ctx context.Context, node *strong.Node, call strong.C
 		if err := w.acquire(ctx, bytes); err != nil {
 			return strong.Reply{Err: err}
 		}
-		defer w.release(bytes)
+		defer w.bytes.Release(bytes)
 	}
 	return node.Call(ctx, call)
 }
@@ -62,39 +60,10 @@ func (w *writeWindow) sizeOf(r *shard.Request) int64 {
 }
 
 func (w *writeWindow) acquire(ctx context.Context, bytes int64) error {
-	timeout := time.NewTimer(windowTimeout)
-	defer timeout.Stop()
-	for freed := w.tryAcquire(bytes); freed != nil; freed = w.tryAcquire(bytes) {
-		select {
-		case <-freed:
-		case <-timeout.C:
-			return errWindowFull
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	waiting, cancel := context.WithTimeout(ctx, windowTimeout)
+	defer cancel()
+	if w.bytes.Acquire(waiting, bytes, w.limit.Scale(windowBytes)) != nil {
+		return cmp.Or(ctx.Err(), errWindowFull)
 	}
 	return nil
-}
-
-// tryAcquire returns nil if it has succeeded, and otherwise a channel to wait for.
-func (w *writeWindow) tryAcquire(bytes int64) <-chan struct{} {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.bytes == 0 || w.bytes+bytes <= w.limit.Scale(windowBytes) {
-		w.bytes += bytes
-		return nil
-	}
-	if w.freed == nil {
-		w.freed = make(chan struct{})
-	}
-	return w.freed
-}
-
-func (w *writeWindow) release(bytes int64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.bytes -= bytes; w.freed != nil {
-		close(w.freed)
-		w.freed = nil
-	}
 }

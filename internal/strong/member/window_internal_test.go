@@ -22,7 +22,7 @@ func TestSmallNodeProposesOneLargestWriteAtATime(t *testing.T) {
 		largest := sizeOf(kv.MaxValueBytes)
 		require.NoError(t, w.acquire(t.Context(), largest))
 		require.ErrorIs(t, w.acquire(t.Context(), largest), kv.ErrOverloaded)
-		time.AfterFunc(windowTimeout/2, func() { w.release(largest) })
+		time.AfterFunc(windowTimeout/2, func() { w.bytes.Release(largest) })
 		require.NoError(t, w.acquire(t.Context(), largest))
 
 		w.limit.Set(8 << 30)
