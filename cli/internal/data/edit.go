@@ -116,7 +116,7 @@ func (sh *commands) modify(c *cli.Context, k keyEdit) error {
 				return value, err
 			}
 			result, err := sh.save(requests, client, k.table, e, value, k.opts)
-			if isSaveUnavailable(err) {
+			if errors.Is(err, kv.ErrUnsupported) { // the table has no saves
 				return value, nil
 			}
 			saved = &result

@@ -137,8 +137,3 @@ func (sh *commands) save(ctx context.Context, client *rest.Client, table string,
 		Conflict: saved.Conflict, Overlaps: saved.Overlaps, NumOverlaps: saved.NumOverlaps,
 	}, nil
 }
-
-// isSaveUnavailable reports whether a save was refused because its table or its node has no saves.
-func isSaveUnavailable(err error) bool {
-	return errors.Is(err, kv.ErrUnsupported) || errors.Is(err, kv.ErrOldMembers)
-}

@@ -46,12 +46,10 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 			"claim, so use only claims that users cannot edit. Write a nested claim as {app_metadata.teams}, and the names of an " +
 			"object's members as {roles.*}.\n\n" +
 			"The provider's keys are found by OpenID Connect discovery, unless --keys, --secret-file or --dev is given. To change an " +
-			"issuer's limits, edit the file. Upgrade all nodes first: 0.1.0 refuses a file with issuers, and 0.2.0 one with " +
-			"--spaces, --audience-claim or --refuse-bound-tokens. 0.3.0 refuses --new-accounts and --table-limits.\n\n" +
+			"issuer's limits, edit the file.\n\n" +
 			"With --spaces, users can share the prefix space/ID/ of the --shared and --authored tables; see 'kvnode space'. Create the " +
 			"table for the members with 'kvnode table create TABLE --consistency strong'.\n\n" +
-			"A new issuer refuses tokens with the claim cnf, because nodes check no proof of possession. Its entry says so in a " +
-			"comment, which 0.2.0 ignores.",
+			"A new issuer refuses tokens with the claim cnf, because nodes check no proof of possession. Its entry says so in a comment.",
 		Flags: []cli.Flag{
 			usersFileFlag(),
 			&cli.StringFlag{Name: "issuer", Usage: "the `URL` in the claim iss of the provider's tokens"},

@@ -13,11 +13,10 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/signup"
-	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
-const aboutExceptions = "USER is ISSUER:SUBJECT, and the issuer must have spaces. All connected nodes follow within two seconds, apart from those before 0.4.0. "
+const aboutExceptions = "USER is ISSUER:SUBJECT, and the issuer must have spaces. All connected nodes follow within two seconds. "
 
 func (sh *commands) topCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
@@ -106,27 +105,8 @@ func (sh *commands) changeEndUser(c *cli.Context, to rest.EndUserChange) error {
 		if err != nil {
 			return fmt.Errorf("%s %s: %w", c.Command.Name, shell.Quoted(args[0]), err)
 		}
-		status, _ := client.Status(ctx) // the change has been made in any case
-		if warning := olderNodesWarning(status.Members); warning != "" && (user.Blocked || len(user.Limits) > 0) {
-			sh.Notef("%s", warning)
-		}
 		return sh.Show(c, user, func(w *shell.TableWriter) { writeEndUsers(w, user) })
 	})
-}
-
-// olderNodesWarning returns "" if all members apply blocks and a user's own limits.
-func olderNodesWarning(members []kv.Member) string {
-	const exceptionsLevel = 16
-	var names []string
-	for _, m := range members {
-		if m.Release < exceptionsLevel {
-			names = append(names, shell.Printable(m.Name))
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	return "warning: nodes before 0.4.0 keep serving this user as before: upgrade " + strings.Join(names, ", ")
 }
 
 func writeEndUsers(w *shell.TableWriter, users ...rest.EndUser) {
@@ -147,18 +127,8 @@ func writeEndUsers(w *shell.TableWriter, users ...rest.EndUser) {
 			}
 			limits = append(limits, name+"="+value)
 		}
-		w.Row(shell.OrDash(shell.Printable(u.User)), roundedSize(u.StoredBytes), roundedSize(u.ContentBytes), state, shell.OrDash(strings.Join(limits, ",")))
+		w.Row(shell.OrDash(shell.Printable(u.User)), shell.Size(u.StoredBytes), shell.Size(u.ContentBytes), state, shell.OrDash(strings.Join(limits, ",")))
 	}
-}
-
-func roundedSize(bytes int64) string {
-	switch {
-	case bytes < 1<<10:
-		return fmt.Sprintf("%d B", bytes)
-	case bytes < 1<<20:
-		return fmt.Sprintf("%.1f KiB", float64(bytes)/(1<<10))
-	}
-	return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
 }
 
 // applyPolicyFlags sets what the flags of 'issuer add' say about new accounts and tables, and keeps the rest.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/kvnode/kvnode/internal/base/format/units"
 	"github.com/kvnode/kvnode/internal/users/issuer"
 	"github.com/kvnode/kvnode/internal/users/signup"
 )
@@ -95,15 +95,7 @@ type Size int64
 
 // String returns the size in the largest unit that divides it, as in "16MiB".
 func (s Size) String() string {
-	for _, unit := range []struct {
-		name string
-		size Size
-	}{{"GiB", 1 << 30}, {"GB", 1e9}, {"MiB", 1 << 20}, {"MB", 1e6}, {"KiB", 1 << 10}, {"kB", 1e3}} {
-		if s > 0 && s%unit.size == 0 {
-			return strconv.FormatInt(int64(s/unit.size), 10) + unit.name
-		}
-	}
-	return strconv.FormatInt(int64(s), 10)
+	return units.FormatBytes(int64(s))
 }
 
 // MarshalYAML writes the result of String.
