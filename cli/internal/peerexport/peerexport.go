@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/kvnode/kvnode/internal/base/format/input"
+	"github.com/kvnode/kvnode/internal/base/format/jsonscan"
 	"github.com/kvnode/kvnode/internal/base/format/jsonstream"
 	"github.com/kvnode/kvnode/internal/base/format/strictjson"
 )
@@ -189,21 +190,7 @@ func stringOf(value []byte) (text string, ok bool) {
 
 // rawMembers yields the name of each member of a compact object as it is written, with its quotes, and the value.
 func rawMembers(object []byte) iter.Seq2[[]byte, []byte] {
-	return func(yield func(name, value []byte) bool) {
-		at := 1
-		for _, value := range strictjson.Members(object) {
-			end := at + 1
-			for ; object[end] != '"'; end++ {
-				if object[end] == '\\' {
-					end++
-				}
-			}
-			if !yield(object[at:end+1], value) {
-				return
-			}
-			at = end + len(`":`) + len(value) + len(",")
-		}
-	}
+	return func(yield func(name, value []byte) bool) { jsonscan.EachChild(object, yield) }
 }
 
 // appendMember adds a member to an object that is still open.

@@ -73,7 +73,7 @@ func explainInvalid(text []byte) error {
 	for i, depth := start, 0; i < len(text); i++ {
 		switch text[i] {
 		case '"':
-			i = endOfString(text, i)
+			i = jsonscan.EndOfString(text, i) - 1
 		case '[', '{':
 			if depth++; depth > maxDepth {
 				return fmt.Errorf("has more than %d levels, at byte %d", maxDepth, i)
@@ -87,17 +87,6 @@ func explainInvalid(text []byte) error {
 		return fmt.Errorf("is not JSON, at byte %d (%w)", start+int(syntax.Offset), err)
 	}
 	return fmt.Errorf("is not JSON (%w)", err)
-}
-
-// endOfString returns the index of the quote that matches the one at start, or at least len(text).
-func endOfString(text []byte, start int) int {
-	i := start + 1
-	for ; i < len(text) && text[i] != '"'; i++ {
-		if text[i] == '\\' {
-			i++
-		}
-	}
-	return i
 }
 
 // document is decoded JSON whose numbers are canonical, so that equal values are deeply equal.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/base/format/jsonscan"
 	"github.com/kvnode/kvnode/internal/dev/test/jsonpairs"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
@@ -21,7 +22,7 @@ func referenceMeasure(text []byte) (deepest, numValues int, _ error) {
 	for i, depth := start, 0; i < len(text); i++ {
 		switch text[i] {
 		case '"':
-			i = endOfString(text, i)
+			i = jsonscan.EndOfString(text, i) - 1
 		case ',':
 			numValues++
 		case '[', '{':

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/kvnode/kvnode/internal/base/format/jsonscan"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/kv"
@@ -53,10 +54,8 @@ func (p Path) Terms(document []byte, each bool, limit int) (terms []Term, isTrun
 	case value[0] != '[':
 		return alone(termOf(value)), false
 	}
-	elements := parser{rest: value[1:]}
-	elements.list("]", func() bool {
-		elements.value(nil, true)
-		term, ok := termOf(elements.found)
+	jsonscan.EachChild(value, func(_, element []byte) bool {
+		term, ok := termOf(element)
 		if i, isKnown := slices.BinarySearch(terms, term); ok && !isKnown {
 			if isTruncated = len(terms) == limit; !isTruncated {
 				terms = slices.Insert(terms, i, term)

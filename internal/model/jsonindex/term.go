@@ -3,7 +3,7 @@
 //
 // Whichever node handles a write computes the index rows to remove from the old value. Nodes of all
 // releases must therefore compute exactly the same terms, or rows would be left behind. That is why
-// this package has its own parser instead of encoding/json, whose behaviour may change with Go, and
+// this package uses jsonscan instead of encoding/json, whose behaviour may change with Go, and
 // why the golden file in testdata must never change.
 //
 // A term is a tag byte, followed for numbers and strings by:

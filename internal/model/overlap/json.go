@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/kvnode/kvnode/internal/base/format/jsonscan"
 	"github.com/kvnode/kvnode/internal/model/mergerules"
 )
 
@@ -25,7 +26,7 @@ type position struct {
 func newRoot(docs [][]byte, d *Describer) *position {
 	p := &position{describer: d}
 	for _, doc := range docs {
-		isJSON := json.Valid(doc)
+		isJSON := jsonscan.Valid(doc)
 		if d.scanned += len(doc); isJSON {
 			doc = bytes.TrimSpace(doc)
 		}
@@ -102,45 +103,15 @@ func (p *position) isContainer(doc int, opening byte) bool {
 // items calls yield with the elements of an array, or with the names and values of an object in turn.
 // The container must be valid JSON.
 func items(container []byte, yield func(item []byte) bool) {
-	depth, start := 0, 1
-	for i := 1; i < len(container); i++ {
-		switch c := container[i]; {
-		case c == '"':
-			i = endOfString(container, i)
-		case c == '{' || c == '[':
-			depth++
-		case depth > 0 && (c == '}' || c == ']'):
-			depth--
-		case depth == 0 && (c == ',' || c == ':' || i == len(container)-1):
-			if item := bytes.TrimSpace(container[start:i]); len(item) > 0 && !yield(item) {
-				return
-			}
-			start = i + 1
-		}
-	}
-}
-
-// endOfString returns the index of the quote that closes the string at start.
-func endOfString(b []byte, start int) int {
-	i := start + 1
-	for ; b[i] != '"'; i++ {
-		if b[i] == '\\' {
-			i++
-		}
-	}
-	return i
+	jsonscan.EachChild(container, func(name, value []byte) bool { return (name == nil || yield(name)) && yield(value) })
 }
 
 // member returns the value of an object's member, or nil. Of repeated members the last counts.
 func member(object []byte, name string) (value []byte) {
-	isName, isWanted := true, false
-	items(object, func(item []byte) bool {
-		if isName {
-			isWanted = string(unquote(item)) == name
-		} else if isWanted {
-			value = item
+	jsonscan.EachChild(object, func(quoted, candidate []byte) bool {
+		if string(unquote(quoted)) == name {
+			value = candidate
 		}
-		isName = !isName
 		return true
 	})
 	return value

@@ -62,3 +62,39 @@ func BenchmarkValid(b *testing.B) {
 func BenchmarkCompare(b *testing.B) {
 	jsonpairs.Benchmark(b, func(p jsonpairs.Pair) { jsonscan.Compare(p.Base, p.Value, jsonscan.MaxDepth) })
 }
+
+func FuzzPartsAgreeWithTheStandardLibrary(f *testing.F) {
+	jsonpairs.Fuzz(f, testsize.Pick(5000, 500_000), func(tb testing.TB, p jsonpairs.Pair) {
+		tb.Helper()
+		var elements []json.RawMessage
+		members := map[string]json.RawMessage{}
+		isValid := jsonscan.EachChild(p.Value, func(quoted, value []byte) bool {
+			if quoted == nil {
+				elements = append(elements, value)
+			} else {
+				require.Len(tb, quoted, jsonscan.EndOfString(append(quoted[:len(quoted):len(quoted)], `,"`...), 0))
+				members[unquote(quoted)] = value
+			}
+			return true
+		})
+		require.Equal(tb, json.Valid(p.Value), isValid, "%q", p)
+		require.Equal(tb, isValid, jsonscan.Find(p.Value, nil, nil) != nil, "%q", p)
+		var wantElements []json.RawMessage
+		if json.Unmarshal(p.Value, &wantElements) == nil && len(wantElements) > 0 {
+			require.Equal(tb, wantElements, elements, "%q", p)
+		}
+		var wantMembers map[string]json.RawMessage
+		if json.Unmarshal(p.Value, &wantMembers) == nil && wantMembers != nil {
+			require.Equal(tb, wantMembers, members, "%q", p)
+		}
+		for name, want := range wantMembers {
+			found := jsonscan.Find(p.Value, []string{name}, func(quoted []byte, name string) bool { return unquote(quoted) == name })
+			require.Equal(tb, string(want), string(found), "%q", p)
+		}
+	})
+}
+
+func unquote(quoted []byte) (name string) {
+	_ = json.Unmarshal(quoted, &name) // an invalid name stays empty, and fails the comparison
+	return name
+}

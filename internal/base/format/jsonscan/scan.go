@@ -50,6 +50,8 @@ type scanner struct {
 	text     []byte
 	maxDepth int
 	summary  Summary
+	// ignoresEncoding saves the time for Summary.HasInvalidUTF8.
+	ignoresEncoding bool
 }
 
 // byteAt returns 0, which no rule accepts, for an offset outside the text.
@@ -214,14 +216,20 @@ func (s *scanner) characters(at int) int {
 	return invalid
 }
 
+const ones, wordBytes = 0x0101010101010101, 8
+
+// markSpecial sets the high bit of each quote, backslash and control character among the ASCII bytes of a word.
+func markSpecial(word uint64) uint64 {
+	quotes, backslashes, controls := (word^ones*'"')-ones, (word^ones*'\\')-ones, word-ones*' '
+	return quotes | backslashes | controls
+}
+
 // skipPlain skips the ASCII that stands for itself in a string. It tests eight bytes at once, as in "Determine if a
 // word has a byte less than n" of Bit Twiddling Hacks. A borrow can mark a plain byte, but only after one that is not.
 func skipPlain(text []byte, at int) int {
-	const ones, wordBytes = 0x0101010101010101, 8
 	for ; at+wordBytes <= len(text); at += wordBytes {
 		word := binary.LittleEndian.Uint64(text[at : at+wordBytes])
-		quotes, backslashes, controls := (word^ones*'"')-ones, (word^ones*'\\')-ones, word-ones*' '
-		if marks := (quotes | backslashes | controls | word) & (ones * utf8.RuneSelf); marks != 0 {
+		if marks := (markSpecial(word) | word) & (ones * utf8.RuneSelf); marks != 0 {
 			return at + bits.TrailingZeros64(marks)/8
 		}
 	}
@@ -250,7 +258,21 @@ func (s *scanner) escape(at int) int {
 	}
 }
 
+// skipUnescaped is skipPlain that also skips the bytes above ASCII, but may leave the last seven of the text.
+func skipUnescaped(text []byte, at int) int {
+	for ; at+wordBytes <= len(text); at += wordBytes {
+		word := binary.LittleEndian.Uint64(text[at : at+wordBytes])
+		if marks := markSpecial(word) &^ word & (ones * utf8.RuneSelf); marks != 0 {
+			return at + bits.TrailingZeros64(marks)/8
+		}
+	}
+	return at
+}
+
 func (s *scanner) nonASCII(start int) int {
+	if s.ignoresEncoding {
+		return skipUnescaped(s.text, start+1)
+	}
 	end := start
 	for s.byteAt(end) >= utf8.RuneSelf {
 		_, size := utf8.DecodeRune(s.text[end:])

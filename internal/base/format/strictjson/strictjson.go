@@ -18,6 +18,8 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+
+	"github.com/kvnode/kvnode/internal/base/format/jsonscan"
 )
 
 // Error is a mistake in a JSON text. Its message names fields and JSON types, never Go types.
@@ -155,15 +157,7 @@ func (w *walker) name() []byte {
 }
 
 func (w *walker) skipString() {
-	for isEscaped := true; isEscaped; {
-		w.at += 1 + bytes.IndexByte(w.text[w.at+1:], '"')
-		backslashes := 0
-		for w.text[w.at-backslashes-1] == '\\' {
-			backslashes++
-		}
-		isEscaped = backslashes%2 == 1
-	}
-	w.at++
+	w.at = jsonscan.EndOfString(w.text, w.at)
 }
 
 func (w *walker) skipValue() {
