@@ -302,7 +302,7 @@ func (sh *sharedState) tokenOfPush(t *table, w *push.Write, made pushResult) str
 	var info readinfo.Info
 	switch {
 	case w.IsDelete:
-		form, info = formOwnDelete, sh.infoOfDelete(t, made.created, w.Base)
+		form, info = formOwnDelete, infoOfDelete(t, made.created, w.Base)
 	case push.IsRebase(w.Context): // it has stored another value than the device has
 		info = infoOf(t, made.created, nil)
 	default:

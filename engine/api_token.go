@@ -70,7 +70,7 @@ func (sh *sharedState) infoOfRead(t *table, key string, versions []replica.Versi
 		created = sh.erased(t, key).Latest // whatever the client creates is newer than this mark
 	}
 	info := infoOf(t, created, value)
-	info.Time = sh.timeOfRead(t, versions)
+	info.Time = timeOfRead(t, versions)
 	return info
 }
 

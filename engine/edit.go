@@ -65,7 +65,7 @@ func (e *Engine) useRead(t *table, w *replica.Write, seen *replica.Precondition,
 	}
 	if len(w.If) == 1 {
 		// The condition of a restore holds only at this node. An edit may have revived the key elsewhere.
-		e.shared.useHashOfRead(t, w, &w.If[0])
+		useHashOfRead(t, w, &w.If[0])
 	}
 	if hasOtherMode := isPartial && !t.isThreeWay(); hasOtherMode && e.shared.awaitsParent(t, w) {
 		// The client has read one sibling at a node that has just made the table three-way. Here its write would

@@ -157,11 +157,11 @@ func (sh *sharedState) useReadInfo(t *table, w *replica.Write, seen *replica.Pre
 	if seen.Info.Time != 0 {
 		editOf(w).ReadTime = clock.TimestampOf(timeOf(replica.InstantOf(seen.Info.Time)))
 	}
-	sh.useHashOfRead(t, w, seen)
+	useHashOfRead(t, w, seen)
 }
 
 // useHashOfRead notes what a delete or a partial write has read, and recognizes the put that takes it back.
-func (sh *sharedState) useHashOfRead(t *table, w *replica.Write, seen *replica.Precondition) {
+func useHashOfRead(t *table, w *replica.Write, seen *replica.Precondition) {
 	if w.Edit != nil {
 		w.Edit.ReadCreated = seen.Info.Created
 	}
@@ -208,7 +208,7 @@ func isHashOfDeleted(hash uint64, t *table, key string, value []byte) bool {
 }
 
 // infoOfDelete is infoOf for the context that a delete returns. deleted may be nil.
-func (sh *sharedState) infoOfDelete(t *table, created erasure.Time, deleted []byte) readinfo.Info {
+func infoOfDelete(t *table, created erasure.Time, deleted []byte) readinfo.Info {
 	info := infoOf(t, created, nil)
 	switch {
 	case deleted == nil, !t.hasNotes():
@@ -221,7 +221,7 @@ func (sh *sharedState) infoOfDelete(t *table, created erasure.Time, deleted []by
 }
 
 // timeOfRead returns readinfo.Info.Time for a client that has got these versions.
-func (sh *sharedState) timeOfRead(t *table, versions []replica.Version) (newest int64) {
+func timeOfRead(t *table, versions []replica.Version) (newest int64) {
 	if !t.writesStamps() {
 		return 0
 	}
@@ -239,5 +239,5 @@ func (sh *sharedState) timeOfWrite(t *table, versions []replica.Version, own clo
 	if at < 0 {
 		return 0
 	}
-	return sh.timeOfRead(t, versions[at:at+1])
+	return timeOfRead(t, versions[at:at+1])
 }

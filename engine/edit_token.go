@@ -181,7 +181,7 @@ func (sh *sharedState) infoOfWrite(t *table, w *replica.Write, d *replica.Writte
 	switch {
 	case w.Delete && t.hasNotes():
 		deleted := t.baseOf(w, d.Previous)
-		info := sh.infoOfDelete(t, created, deleted)
+		info := infoOfDelete(t, created, deleted)
 		hasReadHash := w.Edit != nil && w.Edit.ReadHash != 0
 		if hasReadHash && !isHashOfRead(w.Edit.ReadHash, t, w.Key, deleted) {
 			// The delete has been repeated at a node that lacks the value, or was decided by its home node. Without the

@@ -567,7 +567,7 @@ func (rs *requesters) read(from clock.Actor, f requestFrame) (*receivedRequest, 
 	}
 	one := &receivedRequest{request: r, keys: keysOf(r.ws), until: rs.now.Add(answerRetention)}
 	r.reply = func(a answer) {
-		if one.answer, r.ws = rs.shared.store.sendAnswer(a, has), nil; r.batch != nil {
+		if one.answer, r.ws = sendAnswer(a, has), nil; r.batch != nil {
 			one.keys, r.batch = a.keys, nil
 		}
 		if hasEdits {

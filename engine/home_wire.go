@@ -230,7 +230,7 @@ func (v sentVersion) version() replica.Version {
 }
 
 // sendAnswer encodes an answer for a requester whose versions of the keys have the given tags.
-func (s *store) sendAnswer(a answer, has []replica.VersionTag) *answerFrame {
+func sendAnswer(a answer, has []replica.VersionTag) *answerFrame {
 	f := &answerFrame{Homes: a.homes, Acked: a.acked, Count: a.count, Time: a.time, result: a.result}
 	if a.err != nil {
 		f.Reason = strings.ToValidUTF8(a.err.Error(), "?")

@@ -102,7 +102,7 @@ func (rs *requesters) retain(one *receivedRequest, size int) {
 	// The result with one value of the largest size must not crowd out the small ones after it.
 	budget := min(rs.shared.cfg.Memory.Scale(maxRetainedResultBytes)+kv.MaxValueBytes, maxRetainedResultBytes)
 	if retained := rs.shared.retainedBytes.Load(); retained+int64(size) > budget && (retained > 0 || size > maxRetainedResultBytes) {
-		one.answer, one.keys = rs.shared.store.sendAnswer(answer{err: errUnanswered}, nil), nil
+		one.answer, one.keys = sendAnswer(answer{err: errUnanswered}, nil), nil
 		return
 	}
 	one.retainedBytes = int64(size)
