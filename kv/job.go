@@ -134,7 +134,8 @@ const maxJobPause = 250 * time.Millisecond
 // the cluster elects a leader or lacks a majority. If ctx is done first, the job continues.
 func AwaitJob(ctx context.Context, s TableDescriber, job Job, progress func(Job)) (Job, error) {
 	ctx = WithCallOptions(ctx, CallOptions{})
-	for pause := 5 * time.Millisecond; job.State == JobRunning; pause = min(2*pause, maxJobPause) {
+	const firstPause = 5 * time.Millisecond
+	for pause := firstPause; job.State == JobRunning; pause = wait.NextPause(pause, firstPause, maxJobPause) {
 		if progress != nil {
 			progress(job)
 		}

@@ -161,7 +161,7 @@ func (s *saving) isWorthRepeating(err error) bool {
 	if s.unknown == nil {
 		return errors.Is(err, ErrStaleContext)
 	}
-	return mayHaveBeenApplied(err) || isTransient(err) || errors.Is(err, ErrOldMembers)
+	return mayHaveBeenApplied(err) || isTransient(err)
 }
 
 // failure returns the error of the call, given that of its last attempt.

@@ -26,7 +26,7 @@ func TestSaveNeverReadsAndRepeatsOnlyThatVeryWrite(t *testing.T) {
 		"a refusal":                     {"", []error{kv.ErrNoQuorum}, "put1+first", kv.ErrNoQuorum},
 		"an old read":                   {"", []error{stale, nil}, "put1+first put1+first+base=v", nil},
 		"a version that is on its way":  {"", []error{stale, stale, nil}, "put1+first put1+first+base=v put1+first+base=v", nil},
-		"a lost answer":                 {"", []error{lost, kv.ErrOldMembers, stale, nil}, "put1+first put1+true+retry put1+true+retry put1+true+retry+base=v", nil},
+		"a lost answer":                 {"", []error{lost, kv.ErrNotReady, stale, nil}, "put1+first put1+true+retry put1+true+retry put1+true+retry+base=v", nil},
 		"a refusal after a lost answer": {"", []error{lost, kv.ErrBadContext}, "put1+first put1+true+retry", lost},
 		// The caller may have used its key before, so nothing is said about the first attempt.
 		"the caller's key": {"job-7", []error{lost, nil}, "put1+true put1+true", nil},

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/jwtclaims"
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/sync/device/login"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/rest"
@@ -110,7 +111,7 @@ func (r *Replica) adoptTokens(ctx context.Context) {
 		case <-r.cores.hasOtherToken:
 		case <-time.After(pause):
 		}
-		if pause = min(2*pause, maxTokenInterval); r.adoptToken(ctx) {
+		if pause = wait.NextPause(pause, tokenInterval, maxTokenInterval); r.adoptToken(ctx) {
 			pause = tokenInterval
 		}
 	}

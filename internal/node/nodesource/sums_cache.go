@@ -1,11 +1,11 @@
 package nodesource
 
 import (
-	"container/list"
 	"sync"
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/internal/base/format/varfield"
+	"github.com/kvnode/kvnode/internal/base/lru"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/internal/sync/feed/summary"
@@ -26,10 +26,8 @@ type SumCache struct {
 	// numHashed counts the keys for which no cached sum could be used.
 	numHashed atomic.Int64
 
-	mu   sync.Mutex // guards the fields below
-	byID map[sumsID]*list.Element
-	// byAge has the oldest cachedSums first.
-	byAge list.List
+	mu   sync.Mutex // guards byID
+	byID lru.Cache[sumsID, *tableSums]
 }
 
 // sumsID names some keys of a table. A bookmark shows if the table has been replaced.
@@ -38,15 +36,9 @@ type sumsID struct {
 	numPrefixes     int
 }
 
-type cachedSums struct {
-	*tableSums
-
-	id sumsID
-}
-
 // NewSumCache returns an empty cache for a node with a memory limit, which may be nil.
 func NewSumCache(memory *memlimit.Limit) *SumCache {
-	return &SumCache{memory: memory, byID: map[sumsID]*list.Element{}}
+	return &SumCache{memory: memory}
 }
 
 // Bytes estimates the memory of the cache.
@@ -65,9 +57,8 @@ func sumsIDOf(table string, keys access.Keys) sumsID {
 func (c *SumCache) get(id sumsID, now summary.Bookmark) (_ *tableSums, isChanged [summary.HashRanges]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if at := c.byID[id]; at != nil {
-		s := sumsAt(at)
-		return s.tableSums, now.ChangedSince(s.at)
+	if s, ok := c.byID.Peek(id); ok {
+		return s, now.ChangedSince(s.at)
 	}
 	return nil, isChanged
 }
@@ -76,36 +67,23 @@ func (c *SumCache) get(id sumsID, now summary.Bookmark) (_ *tableSums, isChanged
 func (c *SumCache) put(id sumsID, s *tableSums) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if old := c.byID[id]; old != nil {
-		c.removeLocked(old)
+	defer func() { c.bytes.Store(c.byID.Bytes()) }()
+	if old, ok := c.byID.Remove(id); ok {
+		old.at.Close()
 	}
-	added, limit := cachedSums{s, id}, c.memory.ScaleDownTo(maxSumsBytes, minSumsBytes)
+	size, limit := sizeOf(id, s), c.memory.ScaleDownTo(maxSumsBytes, minSumsBytes)
 	// A device that follows a thousand nearly empty prefixes would evict the sums of many others, and gain little.
-	if len(s.buckets) < id.numPrefixes || added.size() > limit {
+	if len(s.buckets) < id.numPrefixes || size > limit {
 		s.at.Close()
 		return
 	}
-	c.byID[id] = c.byAge.PushBack(added)
-	c.bytes.Add(added.size())
-	for c.Bytes() > limit {
-		c.removeLocked(c.byAge.Front())
+	c.byID.Put(id, s, size)
+	for c.byID.Bytes() > limit {
+		c.byID.RemoveOldest().at.Close()
 	}
 }
 
-func (c *SumCache) removeLocked(at *list.Element) {
-	s := sumsAt(at)
-	s.at.Close()
-	c.byAge.Remove(at)
-	delete(c.byID, s.id)
-	c.bytes.Add(-s.size())
-}
-
-func sumsAt(at *list.Element) cachedSums {
-	s, _ := at.Value.(cachedSums) // the list has no other type
-	return s
-}
-
-// size counts the prefixes twice, because the bookmark has them too.
-func (s cachedSums) size() int64 {
-	return int64(bytesPerSums + len(s.buckets)*bytesPerBucket + s.id.numPrefixes*bytesPerPrefix + 2*len(s.id.prefixes))
+// sizeOf counts the prefixes twice, because the bookmark has them too.
+func sizeOf(id sumsID, s *tableSums) int64 {
+	return int64(bytesPerSums + len(s.buckets)*bytesPerBucket + id.numPrefixes*bytesPerPrefix + 2*len(id.prefixes))
 }

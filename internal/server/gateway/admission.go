@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/internal/base/memlimit"
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -49,7 +49,7 @@ type Stats struct {
 type Admission struct {
 	limits      Limits
 	memory      *memlimit.Limit
-	streamBytes byteSemaphore
+	streamBytes wait.Budget
 	pins        pins
 
 	requests, streams, bodyBytes                      atomic.Int64
@@ -58,10 +58,9 @@ type Admission struct {
 
 func newAdmission(limits Limits, memory *memlimit.Limit) *Admission {
 	return &Admission{
-		limits:      limits,
-		memory:      memory,
-		pins:        pins{values: map[pinKey]*pinnedValue{}},
-		streamBytes: byteSemaphore{limit: limits.MaxStreamBytes, released: make(chan struct{})},
+		limits: limits,
+		memory: memory,
+		pins:   pins{values: map[pinKey]*pinnedValue{}},
 	}
 }
 
@@ -135,21 +134,11 @@ func (a *Admission) ReleaseBody(size int64) { a.bodyBytes.Add(-size) }
 // ReleaseStream. It waits until enough is free or ctx is done. A size above the limit is admitted
 // once nothing else is reserved.
 func (a *Admission) ReserveStream(ctx context.Context, size int64) error {
-	for {
-		released := a.streamBytes.tryAcquire(size)
-		if released == nil {
-			return nil
-		}
-		select {
-		case <-released:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
+	return a.streamBytes.Acquire(ctx, size, a.limits.MaxStreamBytes)
 }
 
 // ReleaseStream returns memory reserved with ReserveStream.
-func (a *Admission) ReleaseStream(size int64) { a.streamBytes.release(size) }
+func (a *Admission) ReleaseStream(size int64) { a.streamBytes.Release(size) }
 
 // Refuse counts a refusal and returns kv.ErrOverloaded with the reason. A server calls it for limits
 // of its own, such as the number of connections.
@@ -179,49 +168,10 @@ func (a *Admission) Stats() Stats {
 	return Stats{
 		Requests:        int(a.requests.Load() + a.streams.Load()),
 		BodyBytes:       a.bodyBytes.Load(),
-		StreamBytes:     a.streamBytes.held(),
+		StreamBytes:     a.streamBytes.Held(),
 		Overloaded:      a.overloaded.Load(),
 		Unauthenticated: a.unauthenticated.Load(),
 		Forbidden:       a.forbidden.Load(),
 		Throttled:       a.throttled.Load(),
 	}
-}
-
-// byteSemaphore is a weighted semaphore that also admits one holder larger than its limit.
-type byteSemaphore struct {
-	limit int64
-
-	mu         sync.Mutex // guards the fields below
-	acquired   int64
-	released   chan struct{} // closed and replaced by a release while there are waiters
-	hasWaiters bool
-}
-
-// tryAcquire returns nil on success, and otherwise a channel that is closed when it is worth trying
-// again.
-func (s *byteSemaphore) tryAcquire(size int64) <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.acquired > 0 && s.acquired+size > s.limit {
-		s.hasWaiters = true
-		return s.released
-	}
-	s.acquired += size
-	return nil
-}
-
-func (s *byteSemaphore) release(size int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.acquired -= size
-	if s.hasWaiters {
-		close(s.released)
-		s.released, s.hasWaiters = make(chan struct{}), false
-	}
-}
-
-func (s *byteSemaphore) held() int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.acquired
 }
