@@ -23,6 +23,18 @@ var (
 	ErrCrossOrigin     = errors.New("refused: the request comes from a web page of another origin")
 )
 
+// Errors for requests that are refused because of who sends them.
+var (
+	// ErrUnauthenticated means that the credentials are missing, wrong or revoked.
+	ErrUnauthenticated = access.ErrUnauthenticated
+	// ErrForbidden means that the user is logged in, but lacks the right.
+	ErrForbidden = access.ErrForbidden
+	// ErrTooManyRequests means that the client has exceeded a rate limit. The request was not carried out.
+	ErrTooManyRequests = access.ErrTooManyRequests
+	// ErrQuotaExceeded means that an end user's write would store more than the node allows.
+	ErrQuotaExceeded = access.ErrQuotaExceeded
+)
+
 // Errors on the path between a client and the node that serves it.
 var (
 	// ErrPeerFailed means that the node is not ready, and the ready peer to which it forwarded the
@@ -190,7 +202,7 @@ func storeProblems() []Problem {
 	}
 }
 
-// httpProblems returns the rows for the errors of this package, of package access and of contexts.
+// httpProblems returns the rows for the errors of this package and of contexts.
 func httpProblems() []Problem {
 	return []Problem{
 		{ErrBadRequest, "bad_request", http.StatusBadRequest, ExitUsage},
@@ -200,10 +212,10 @@ func httpProblems() []Problem {
 		{ErrNoResource, "no_resource", http.StatusNotFound, ExitError},
 		{ErrRequestTooLarge, "request_too_large", http.StatusRequestEntityTooLarge, ExitUsage},
 		{ErrCrossOrigin, "cross_origin", http.StatusForbidden, ExitError},
-		{access.ErrUnauthenticated, "unauthenticated", http.StatusUnauthorized, ExitDenied},
-		{access.ErrForbidden, "forbidden", http.StatusForbidden, ExitDenied},
-		{access.ErrTooManyRequests, "too_many_requests", http.StatusTooManyRequests, ExitUnavailable},
-		{access.ErrQuotaExceeded, "quota_exceeded", http.StatusRequestEntityTooLarge, ExitConflict},
+		{ErrUnauthenticated, "unauthenticated", http.StatusUnauthorized, ExitDenied},
+		{ErrForbidden, "forbidden", http.StatusForbidden, ExitDenied},
+		{ErrTooManyRequests, "too_many_requests", http.StatusTooManyRequests, ExitUnavailable},
+		{ErrQuotaExceeded, "quota_exceeded", http.StatusRequestEntityTooLarge, ExitConflict},
 
 		{ErrPeerFailed, "peer_failed", http.StatusBadGateway, ExitUnavailable},
 		{ErrUnreachable, "unreachable", http.StatusBadGateway, ExitUnavailable},
