@@ -121,6 +121,7 @@ func TestLostSaveThatItsReaderHasBroughtBackIsNotRepeated(t *testing.T) {
 		}
 		read := loseWrites(t, c, "new", false, func(d *enginetest.Node) { require.ErrorIs(t, send(d, 0), kv.ErrNotAcknowledged) })
 		savesSale(t, a, savesSale(t, a, read))
+		c.Converge() // b need not have been in their quorum
 		err := send(c.Node("b"), time.Since(firstSent))
 		require.ErrorIs(t, err, kv.ErrNotAcknowledged)
 		require.ErrorContains(t, err, "may have brought it back")
