@@ -59,7 +59,6 @@ var (
 // arrived is never sent again, except by Modify. An interrupted stream ends with an error.
 type Client struct {
 	pushHandle
-	clientMethods
 
 	nodes    *endpoints
 	http     *http.Client

@@ -49,6 +49,3 @@ func (c *Client) Blocks(ctx context.Context, issuer, knownVersion string) (block
 	}
 	return blocks, err
 }
-
-// clientMethods has no fields and no methods.
-type clientMethods = struct{}

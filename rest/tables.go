@@ -84,10 +84,15 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 	if o.Wait > 0 {
 		query.Set("wait_seconds", strconv.FormatInt(int64((o.Wait+time.Second-1)/time.Second), 10))
 	}
-	r := request{method: http.MethodGet, path: "/v1/backup", query: query}
-	if asked, isContinuous := increment.RequestIn(ctx); isContinuous {
-		r = request{method: http.MethodPost, path: "/v1/backup/increment", body: asked.Encode(), contentType: httpwire.TypeOctets, isRead: true}
-	}
+	return c.copyBackup(ctx, w, request{method: http.MethodGet, path: "/v1/backup", query: query})
+}
+
+// BackupIncrement is for 'kvnode backup --follow'. It writes the node's answer to one request of a continuous backup.
+func (c *Client) BackupIncrement(ctx context.Context, w io.Writer, asked increment.Request) error {
+	return c.copyBackup(ctx, w, request{method: http.MethodPost, path: "/v1/backup/increment", body: asked.Encode(), contentType: httpwire.TypeOctets, isRead: true})
+}
+
+func (c *Client) copyBackup(ctx context.Context, w io.Writer, r request) error {
 	resp, err := c.send(ctx, r)
 	if err != nil {
 		return err

@@ -17,7 +17,6 @@
 package increment
 
 import (
-	"context"
 	"slices"
 
 	"github.com/fxamacker/cbor/v2"
@@ -98,18 +97,4 @@ type TablePosition struct {
 type MarksPosition struct {
 	Actor   [16]byte `cbor:"1,keyasint"`
 	Version uint64   `cbor:"2,keyasint"`
-}
-
-type requestKey struct{}
-
-// WithRequest makes the method Backup of a node or a client answer a request, instead of writing a backup. The request
-// thus needs the same right, and no public interface has to name it.
-func WithRequest(ctx context.Context, r Request) context.Context {
-	return context.WithValue(ctx, requestKey{}, r)
-}
-
-// RequestIn returns the request of WithRequest.
-func RequestIn(ctx context.Context) (_ Request, found bool) {
-	r, found := ctx.Value(requestKey{}).(Request)
-	return r, found
 }
