@@ -317,6 +317,25 @@ test("a write that another device has recovered is not repeated", LIMIT, async (
   assert.deepEqual(await read("k"), { n: 11 });
 });
 
+test("a write that another device's edit has brought back is not repeated", LIMIT, async (t) => {
+  const { node, remote, browser: reader, store, table: read } = await start(t, { other: {} }), restore = backUp(node);
+  await remote().put("k", { n: 100 });
+  const browser = new Browser([node]), [writer, table] = await openNotes(t, browser);
+  await writer.sync();
+  goOfflineAtNextAnswer(browser);
+  await table.put("k", { n: 99 });
+  await until(() => browser.isOffline);
+  await store.sync();
+  reader.goOffline();
+  await read.modify("k", (entry) => ({ n: entry.json().n - 10 }));
+  restore();
+  reader.isOffline = false;
+  await store.sync();
+  Object.assign(browser, { isOffline: false, intercept: (_, send) => send() });
+  await assert.rejects(writer.sync(), { details: { reason: "diverged" } });
+  assert.deepEqual((await remote().get("k")).json(), { n: 89 });
+});
+
 test("a row that awaits a large value is not lost", LIMIT, async (t) => {
   const { node, remote, browser, store, table } = await start(t, { k: {} });
   browser.intercept = (path, send) => path.endsWith("/entry") ? Promise.reject(new TypeError("too slow")) : send();
