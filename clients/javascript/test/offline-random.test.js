@@ -1,8 +1,8 @@
 // Plays random scenarios against the browser's queue and the Go device's, and compares every result. It needs Go. Run
 // it from the root of the repository. FIRST_SEED (1) and SCENARIOS (600) select the seeds.
 //
-// The scenarios avoid only what internal/sync/device/queue/testdata/scenarios/differences.txt lists. A failure is printed
-// in the format of that folder.
+// The scenarios avoid only what internal/sync/device/queue/testdata/scenarios/differences.txt lists. A failure
+// is printed in the format of that folder.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";

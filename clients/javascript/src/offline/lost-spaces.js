@@ -1,4 +1,4 @@
-// The spaces and members that the cluster has lost. recover.go in package internal/users/spaces in Go explains the rules.
+// The spaces and members that the cluster has lost. recover.go in package spaces in Go explains the rules.
 //
 // When the members have gone back, each space of the stored list gets an entry of lost.js, with no table, and with the
 // space's prefix as its key. The record "owned" has the members that an owner would then name.

@@ -1,6 +1,6 @@
 // Puts the answers of a plugin's own rules into the output of json-merge. It runs no module.
 //
-// This is a port of package internal/model/ownrules in Go, which describes the format of that output. Both must give the same
+// This is a port of package ownrules in Go, which describes the format of that output. Both must give the same
 // bytes and overlaps, because a browser may store its result.
 
 import { concat, toBytes } from "../encoding.js";

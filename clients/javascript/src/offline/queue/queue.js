@@ -1,4 +1,4 @@
-// The pending writes of a device. This is a state machine without clock or I/O. It follows internal/sync/device/queue in Go,
+// The pending writes of a device. This is a state machine without clock or I/O. It follows package queue in Go,
 // which explains the rules, and both run the scenarios in that package's testdata.
 //
 // A write is waiting, sent, blocked or delivered. A key has at most one delivered write, which is shown until the copy
