@@ -36,10 +36,10 @@ import (
 //   - A core that lacks the first attempt applies the write again. The two records have the same ID, so a
 //     merge counts them once (package merge).
 //   - The device's context may name versions that have not arrived, or never will (push_context.go).
-//   - A value that contains a discarded edit is not stored, but only its change (push_context.go).
+//   - A value that contains a discarded edit is not stored, but only its change (push_rebase.go).
 //   - A write with patches is expanded first, or else the device sends it again with fewer (push_context.go).
 //   - The answer waits until the write is at the table's level, also if an earlier attempt has applied it.
-//     The device then forgets the write, unless no majority has it (push_wait.go).
+//     The device then forgets the write (push_wait.go), unless no majority has it (push_kept.go).
 //   - Receipts are dropped once all members have a higher watermark, or their key has a later one (push_receipts.go).
 //     Those of a device that stays away are dropped too, and a write that they might stand for is refused (push_receipts.go).
 //
