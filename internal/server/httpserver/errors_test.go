@@ -36,6 +36,7 @@ func TestEveryNamedErrorHasARow(t *testing.T) {
 	declared = slices.DeleteFunc(declared, func(name string) bool { return name == "ErrDeleteKey" || name == "ErrLeaveKey" })                                                                            // no store returns them
 	details := []string{"ErrWantsTLS", "ErrCertificateRefused", "ErrRedirected", "ErrNotRepeated", "ErrNotResponding", "ErrFromProxy", "ErrDiskFull", "ErrMemoryFull", "ErrIndexBuilding", "ErrBlocked"} // they come with an error that has a row
 	declared = slices.DeleteFunc(declared, func(name string) bool { return slices.Contains(details, name) })
+	declared = slices.Compact(slices.Sorted(slices.Values(declared))) // package rest repeats those of package access
 	require.Contains(t, declared, "ErrNotFound")
 	for _, name := range declared {
 		require.True(t, codes[snake(strings.TrimPrefix(name, "Err"))], "%s has no row", name)
