@@ -199,6 +199,7 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	request.violation = violation
 	if checks.IsRepeated || checks.IsResent {
 		request.repeatsEditAt = max(w.EditTime.UnixMilli(), 1) // an unknown time may be any
+		request.repeatsReadAt = readinfo.Of(sentContext).Time
 	}
 	var earlier receipt.Receipt
 	done, err := e.applyOrPostpone(ctx, request, ws, func() (err error) {

@@ -144,7 +144,7 @@ func (sh *sharedState) mayRepeatLostRead(r *writeRequest, w *replica.Write) bool
 		return false
 	}
 	key := lostread.KeyOf(r.table.name, w.Key)
-	return sh.lostReadsOf(key).MayContain(key, madeAt, versionsRead(w))
+	return sh.lostReadsOf(key).MayContain(key, lostread.Repetition{MadeAt: madeAt, ReadAt: r.repeatsReadAt, Read: versionsRead(w)})
 }
 
 // checkLostReadLocked refuses such a write, unless it will count once. An examined write is applied to what the key shows.

@@ -90,6 +90,28 @@ func TestPushIsNotRepeatedOnceAnotherDeviceHasBroughtItBackAfterARestore(t *test
 	})
 }
 
+func TestPushOfADeviceWhoseClockIsSlightlyAheadIsNotRepeatedAfterARestore(t *testing.T) {
+	withShop(t, kv.TableOptions{Schema: kv.AnyJSON}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
+		t.Helper()
+		a := c.Node("a")
+		backup := backUp(t, a)
+		put(t, a, "carts", "new", "100")
+		c.Pass(time.Second)
+		sale := s.adds(get(t, a, "new"), -1)
+		sale.EditTime = time.Now().Add(100 * time.Millisecond) // a device does not correct so small an error
+		s.delivers(a, sale)                                    // its answer is lost
+		reader := openShopWithID(t, a, 2)
+		later := reader.adds(get(t, a, "new"), -10)
+		c.Pass(time.Minute)
+		restoreFile(t, a, backup, kv.RestoreAs(kv.RestoreReplace))
+		reader.deliversOld(a, later)
+		everywhere(t, c, "new", "89")
+
+		s.isBlocked(c.Node("b"), asRepeated(sale), kv.BlockedDiverged)
+		everywhere(t, c, "new", "89")
+	})
+}
+
 func TestDelayedPushWhoseReceiptWasDroppedCountsOnceAfterARestore(t *testing.T) {
 	for _, mode := range []kv.RestoreMode{kv.RestoreReplace, kv.RestoreMerge} {
 		withShop(t, kv.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {

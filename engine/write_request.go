@@ -70,6 +70,8 @@ type writeRequest struct {
 	violation error
 	// repeatsEditAt is 0, or the time in Unix milliseconds of the edit that a device says it is sending again.
 	repeatsEditAt int64
+	// repeatsReadAt is 0, or the time of the newest version that this edit has read.
+	repeatsReadAt int64
 	// locks are the partitions that the guard needs, including those of the writes. Nil means only those.
 	locks []*partition
 }

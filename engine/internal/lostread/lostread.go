@@ -65,14 +65,28 @@ func (l List) With(n Note) (out List) {
 	return out
 }
 
-// MayContain reports whether a noted version may contain a write, which was made at a time and has read some versions.
-func (l List) MayContain(key Key, madeAt int64, read []clock.Dot) bool {
-	return slices.ContainsFunc(l, func(n Note) bool {
-		// Bob has read the same 100 as Anna, so it cannot contain his sale.
-		isSameOrLater := func(d clock.Dot) bool { return d.Actor.Origin() == n.Origin && d.Counter >= n.Counter }
-		// A value of an earlier table cannot contain an edit of a version of this one.
-		isOfEarlierTable := n.Counter == 0
-		hasReadLater := slices.ContainsFunc(read, isSameOrLater) || isOfEarlierTable && len(read) > 0
-		return n.Key == key && madeAt < n.At && !hasReadLater
-	})
+// Repetition describes a write that is sent again. Its times are in Unix milliseconds.
+type Repetition struct {
+	// MadeAt is the time of the edit, as its client says.
+	MadeAt int64
+	// ReadAt is the time of the newest version that it has read, or 0 if that is unknown.
+	ReadAt int64
+	// Read names those versions, as far as they are of the present table.
+	Read []clock.Dot
+}
+
+// MayContain reports whether a noted version may contain the first attempt at a write.
+func (l List) MayContain(key Key, r Repetition) bool {
+	return slices.ContainsFunc(l, func(n Note) bool { return n.Key == key && n.mayContain(r) })
+}
+
+func (n Note) mayContain(r Repetition) bool {
+	if isOfEarlierTable := n.Counter == 0; isOfEarlierTable {
+		// At may be the very time of the first attempt. Its node has limited that to its own clock, which may be behind the client's.
+		earliest := max(r.MadeAt-clock.MaxDrift.Milliseconds(), r.ReadAt)
+		return earliest < n.At && len(r.Read) == 0
+	}
+	// Bob has read the same 100 as Anna, so it cannot contain his sale.
+	isSameOrLater := func(d clock.Dot) bool { return d.Actor.Origin() == n.Origin && d.Counter >= n.Counter }
+	return r.MadeAt < n.At && !slices.ContainsFunc(r.Read, isSameOrLater)
 }

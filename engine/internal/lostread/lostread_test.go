@@ -18,18 +18,21 @@ func TestNoteConcernsOnlyEarlierWritesOfItsKey(t *testing.T) {
 	var list lostread.List
 	require.NoError(t, cbor.Unmarshal(sample, &list))
 	require.Equal(t, lostread.List{{Key: 7, Counter: 5, At: 20}}, list)
-	require.True(t, list.MayContain(7, 19, nil))
-	require.True(t, list.MayContain(7, 19, []clock.Dot{{Counter: 4}}))
-	require.False(t, list.MayContain(7, 19, []clock.Dot{{Counter: 5}}))
-	require.False(t, list.MayContain(7, 20, nil))
-	require.False(t, list.MayContain(8, 19, nil))
+	require.True(t, list.MayContain(7, lostread.Repetition{MadeAt: 19}))
+	require.True(t, list.MayContain(7, lostread.Repetition{MadeAt: 19, Read: []clock.Dot{{Counter: 4}}}))
+	require.False(t, list.MayContain(7, lostread.Repetition{MadeAt: 19, Read: []clock.Dot{{Counter: 5}}}))
+	require.False(t, list.MayContain(7, lostread.Repetition{MadeAt: 20}))
+	require.False(t, list.MayContain(8, lostread.Repetition{MadeAt: 19}))
 }
 
-func TestValueOfAnEarlierTableContainsNoEditOfThisOne(t *testing.T) {
+func TestValueOfAnEarlierTableContainsNoLaterEdit(t *testing.T) {
 	t.Parallel()
 	list := lostread.List{{Key: 7, At: 20}}
-	require.True(t, list.MayContain(7, 19, nil))
-	require.False(t, list.MayContain(7, 19, []clock.Dot{{Actor: clock.ActorFrom([clock.ActorSize]byte{1}), Counter: 1}}))
+	require.True(t, list.MayContain(7, lostread.Repetition{MadeAt: 120, ReadAt: 10}), "its clock may be ahead")
+	require.False(t, list.MayContain(7, lostread.Repetition{MadeAt: 120, ReadAt: 20}), "it has read something later")
+	require.False(t, list.MayContain(7, lostread.Repetition{MadeAt: 20 + clock.MaxDrift.Milliseconds()}))
+	require.True(t, list.MayContain(7, lostread.Repetition{MadeAt: 19}))
+	require.False(t, list.MayContain(7, lostread.Repetition{MadeAt: 19, Read: []clock.Dot{{Actor: clock.ActorFrom([clock.ActorSize]byte{1}), Counter: 1}}}))
 }
 
 func TestListKeepsItsNewestNotesOnce(t *testing.T) {
