@@ -1,7 +1,7 @@
 // The key of a lock, and the requests that read and write it.
 //
 // A lock is one key of a strong table, with a time to live. Its value is a record with a random ID, the holder's name
-// and the fencing token. Nodes know nothing of locks, so all clients must follow the protocol of Go's internal/features/lock:
+// and the fencing token. Nodes know nothing of locks, so all clients must follow Go's internal/features/lock:
 //
 // A contender writes a claim, which is a record without a token, if the key is absent. The version of that write is
 // its token. It then adds the token to the record, on condition that the key still has that version. The holder renews

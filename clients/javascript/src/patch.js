@@ -1,4 +1,4 @@
-// Encodes a value as its difference from another one, the source. The format is that of internal/base/format/patch in Go.
+// Encodes a value as its difference from another one, the source. Go has it in internal/base/format/patch.
 //
 //   patch    kind of checksum, length of the source, length of the result, 8 bytes of its checksum, steps
 //   step     number of new bytes, those bytes, number of bytes to copy, their offset in the source

@@ -1,8 +1,10 @@
-// Carries out the edits of internal/dev/scripts/edits.sh and saves.sh with the JavaScript client: one for each line of input.
+// Carries out the edits of edits.sh and saves.sh with the JavaScript client: one for each line of input.
 
 import { createInterface } from "node:readline";
 
-import { Client, KvnodeError, OutcomeUnknownError, UnconfirmedSaveError } from "../../../../clients/javascript/src/index.js";
+import {
+  Client, KvnodeError, OutcomeUnknownError, UnconfirmedSaveError,
+} from "../../../../clients/javascript/src/index.js";
 
 /**
  * @typedef {object} Edit

@@ -1,4 +1,4 @@
-"""Carries out the edits of internal/dev/scripts/edits.sh and saves.sh with the Python client: one for each line of input."""
+"""Carries out the edits of edits.sh and saves.sh with the Python client: one for each line of input."""
 
 import json
 import sys

@@ -13,7 +13,8 @@ import { cwd, expiryOf, kvnode, provider, setUpUsers, start, until } from "./har
 const site = createServer((request, response) => {
   const isScript = /^\/[\w-]+\.js$/.test(request.url);
   response.writeHead(200, { "Content-Type": isScript ? "text/javascript" : "text/html" });
-  response.end(isScript ? readFileSync(new URL(`../../../../clients/javascript/src${request.url}`, import.meta.url)) : "");
+  const script = new URL(`../../../../clients/javascript/src${request.url}`, import.meta.url);
+  response.end(isScript ? readFileSync(script) : "");
 });
 await once(site.listen(0, "127.0.0.1").unref(), "listening");
 const { port } = site.address();

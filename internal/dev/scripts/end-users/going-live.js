@@ -1,4 +1,4 @@
-// The operator and the users of docs/start/going-live.md. internal/dev/scripts/going-live.sh runs this, and provides the shell
+// The operator and the users of docs/start/going-live.md. going-live.sh runs this, and provides the shell
 // functions. Each test continues where the last one has ended.
 
 import assert from "node:assert/strict";

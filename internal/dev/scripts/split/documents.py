@@ -1,4 +1,4 @@
-"""The clients of the scenario "documents" in internal/dev/scripts/split.sh, which edit a catalogue of 1 MiB and a to-do list.
+"""The clients of the scenario "documents" in split.sh, which edit a catalogue of 1 MiB and a to-do list.
 
     documents.py create ADDRESS
     documents.py edit ADDRESS NAME STOP_FILE     prints the number of each round once its edits are acknowledged

@@ -38,7 +38,8 @@ export class People {
     const page = await browser.newPage();
     await page.goto(this.#url);
     const person = (...call) => page.evaluate(
-      async ([name, ...values]) => (await import("/internal/dev/scripts/end-users/lost-server/page.js"))[name](...values), call);
+      async ([name, ...values]) =>
+        (await import("/internal/dev/scripts/end-users/lost-server/page.js"))[name](...values), call);
     await person("logIn", user, await kvnode("user", "issuer", "sign", "app", user, "--users=users.yaml"));
     this.#everyone.unshift(person); // the latest login recovers first
     return person;

@@ -1,4 +1,4 @@
-// The operator of a server that is lost in every test. internal/dev/scripts/lost-server.sh runs this. Each test continues with the
+// The operator of a server that is lost in every test. lost-server.sh runs this. Each test continues with the
 // restored server of the last one, and with the same bucket and browsers.
 
 import assert from "node:assert/strict";
