@@ -240,7 +240,7 @@ linters:
         text: "the error type name `(Trap|Violation|Damage)`"
       # A guest has no main that could be handed anything: a handler registers itself in init, and its buffers are the
       # module's own memory, which the host finds through exports. One instance serves one call at a time.
-      - path: ^(plugins/examples|internal/dev/abitest/probe)/
+      - path: ^plugins/(examples|abitest/probe)/
         linters: [gochecknoglobals, gochecknoinits]
       # Called by the host, through //go:wasmexport.
       - path: ^plugins/sdk/((changes|command|config|query|rules|threeway|writes)/.*|guest)\.go$

@@ -22,5 +22,5 @@ export KVNODE_STRIP=1
 ../../plugins/sdk/c/build.sh checked.c checked.wasm
 ../../plugins/sdk/c/build.sh functions.c functions.wasm
 ../../plugins/sdk/c/build.sh ../../cli/internal/torture/workload/plugin/functions.c ../../cli/internal/torture/workload/plugin/functions.wasm
-wat2wasm ../../internal/dev/abitest/seed.wat -o ../../internal/dev/abitest/seed.wasm
+wat2wasm ../../plugins/abitest/seed.wat -o ../../plugins/abitest/seed.wasm
 wat2wasm ../../internal/dev/test/sumhandler/sum.wat -o ../../internal/dev/test/sumhandler/sum.wasm

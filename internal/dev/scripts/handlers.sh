@@ -13,7 +13,7 @@ plugins/sdk/c/test.sh plugins/sdk/c/function_test.cpp
 CRATES=/usr/share/cargo/registry plugins/sdk/rust/test.sh plugins/sdk/rust --features json
 plugins/sdk/zig/test.sh plugins/sdk/zig/kvnode.zig
 node --test plugins/sdk/javascript/*.test.mjs plugins/sdk/wat/readme.test.mjs
-go test -count=1 -run TestTheWATReadme ./internal/dev/abitest
+go test -count=1 -run TestTheWATReadme ./plugins/abitest
 
 echo "==> the examples"
 plugins/examples/test.sh
@@ -22,8 +22,8 @@ go run ./internal/dev/rebuild
 echo "==> the contract"
 probes=$(mktemp -d)
 trap 'rm -rf "$probes"' EXIT
-internal/dev/abitest/probe/build.sh -o "$probes"
+plugins/abitest/probe/build.sh -o "$probes"
 for probe in "$probes"/*.wasm; do
 	echo "$probe"
-	go run ./internal/dev/abitest/cmd/abitest "$probe" | grep -v '^ok '
+	go run ./plugins/abitest/cmd/abitest "$probe" | grep -v '^ok '
 done

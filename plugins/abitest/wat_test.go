@@ -25,7 +25,7 @@ func loadFromWATReadme(t *testing.T, exports ...string) *plugins.Module {
 	if _, err := exec.LookPath("wat2wasm"); err != nil {
 		t.Skip("wat2wasm is not installed")
 	}
-	page, err := os.ReadFile("../../../plugins/sdk/wat/README.md")
+	page, err := os.ReadFile("../sdk/wat/README.md")
 	require.NoError(t, err)
 	blocks := regexp.MustCompile("(?s)```wat\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	start, _, _ := strings.Cut(blocks[0][1], "  ;; Takes the frame's address")

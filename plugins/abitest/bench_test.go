@@ -21,7 +21,7 @@ func BenchmarkProbe(b *testing.B) {
 		{"rust", func() []byte { return readProbe(b, "rust") }},
 		{"zig", func() []byte { return readProbe(b, "zig") }},
 		{"assemblyscript", func() []byte { return readProbe(b, "assemblyscript") }},
-		{"go", func() []byte { return plugintest.BuildGo(b, "internal/dev/abitest/probe/go") }},
+		{"go", func() []byte { return plugintest.BuildGo(b, "plugins/abitest/probe/go") }},
 		{"javascript", func() []byte { return javaScript(b) }},
 	} {
 		m := loadModule(b, language.module())

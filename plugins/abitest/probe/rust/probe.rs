@@ -1,4 +1,4 @@
-//! The probe of internal/dev/abitest, in Rust.
+//! The probe of plugins/abitest, in Rust.
 use kvnode::{hash, Call, Change, ChangeKind, Changes, Conflict, Context, Edit, Record, Verdict, Version};
 
 kvnode::plugin!(command: command, handler: probe, query: query);

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/dev/abitest"
 	"github.com/kvnode/kvnode/plugins"
+	"github.com/kvnode/kvnode/plugins/abitest"
 )
 
 // fault is a probe with one injected fault in its input or output.

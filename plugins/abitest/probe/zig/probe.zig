@@ -1,4 +1,4 @@
-//! The probe of internal/dev/abitest, in Zig.
+//! The probe of plugins/abitest, in Zig.
 const std = @import("std");
 const kvnode = @import("kvnode");
 

@@ -1,4 +1,4 @@
-// The probe of internal/dev/abitest, in Go.
+// The probe of plugins/abitest, in Go.
 package main
 
 import (

@@ -108,7 +108,7 @@ func expiring(in plugins.Input) plugins.Input {
 	return in
 }
 
-func golden() fs.FS { return os.DirFS("../../../testdata/golden/v1") }
+func golden() fs.FS { return os.DirFS("../../testdata/golden/v1") }
 
 // readGolden reads a golden module, packed or not.
 func readGolden(t *testing.T, name string) []byte {

@@ -1,7 +1,7 @@
-// The probe of internal/dev/abitest, in AssemblyScript.
-import { Answer, Bytes, Call, Conflict, KeyRecord, Verdict, Version, checkConfig, handle, log, serve } from "../../../../../plugins/sdk/assemblyscript/kvnode";
-import { ChangeKind, hash, listChanges } from "../../../../../plugins/sdk/assemblyscript/kvnode";
-export { kv_abi_version, kv_alloc } from "../../../../../plugins/sdk/assemblyscript/kvnode";
+// The probe of plugins/abitest, in AssemblyScript.
+import { Answer, Bytes, Call, Conflict, KeyRecord, Verdict, Version, checkConfig, handle, log, serve } from "../../../sdk/assemblyscript/kvnode";
+import { ChangeKind, hash, listChanges } from "../../../sdk/assemblyscript/kvnode";
+export { kv_abi_version, kv_alloc } from "../../../sdk/assemblyscript/kvnode";
 
 export function handle_conflict(frame: usize): i32 {
   return handle(frame, probe);

@@ -1,6 +1,6 @@
 // The probe for rules and checks of writes, in AssemblyScript.
-import { Bytes, Field, checkWrite, handle, mergeRules } from "../../../../../plugins/sdk/assemblyscript/kvnode";
-export { kv_abi_version, kv_alloc } from "../../../../../plugins/sdk/assemblyscript/kvnode";
+import { Bytes, Field, checkWrite, handle, mergeRules } from "../../../sdk/assemblyscript/kvnode";
+export { kv_abi_version, kv_alloc } from "../../../sdk/assemblyscript/kvnode";
 
 export function merge_rules(frame: usize): i32 {
   return mergeRules(frame, `{"/n":"sum","/items/*":"own"}`);

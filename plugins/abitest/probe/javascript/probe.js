@@ -1,4 +1,4 @@
-// The probe of internal/dev/abitest, in JavaScript.
+// The probe of plugins/abitest, in JavaScript.
 export default function probe(c) {
   const [command, arg] = cut(c.key);
   switch (command) {

@@ -1,5 +1,5 @@
 // Command abitest runs the conformance checks on a probe module and prints the results. See
-// internal/dev/abitest/README.md.
+// plugins/abitest/README.md.
 package main
 
 import (
@@ -9,7 +9,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/kvnode/kvnode/internal/dev/abitest"
+	"github.com/kvnode/kvnode/plugins/abitest"
 )
 
 // The exit codes.
@@ -20,7 +20,7 @@ const (
 )
 
 // errUsage is returned unless there is exactly one argument.
-var errUsage = errors.New("usage: abitest PROBE.wasm, the probe of internal/dev/abitest/README.md, built with the SDK to be tested")
+var errUsage = errors.New("usage: abitest PROBE.wasm, the probe of plugins/abitest/README.md, built with the SDK to be tested")
 
 func main() {
 	code, err := run(context.Background(), os.Args[1:], os.Stdout)

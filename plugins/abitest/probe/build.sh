@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds the probes from their sources, with the SDKs as they are: build.sh [-o DIR]
-# It replaces the committed ones, or with -o makes DIR/LANGUAGE-NAME.wasm. internal/dev/scripts/toolchains.sh installs what it needs; the probe in Go is
+# It replaces the committed ones, or with -o makes DIR/LANGUAGE-NAME.wasm. scripts/toolchains.sh installs what it needs; the probe in Go is
 # built by the tests.
 set -eu
 export KVNODE_STRIP=1
@@ -12,7 +12,7 @@ for source in */probe.* */rules.*; do
 	built=${source%.*}.wasm
 	module=${out:+$out/${built%/*}-${built#*/}}
 	echo "build $source"
-	../../../../plugins/sdk/build.sh "$source" "${module:-$built}"
+	../../sdk/build.sh "$source" "${module:-$built}"
 	# JavaScript's is committed packed: the engine is in it.
 	if [ -z "$out" ] && [ -e "$built.gz" ]; then gzip -9 -n -f "$built"; fi
 done

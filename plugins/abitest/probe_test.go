@@ -7,14 +7,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/dev/abitest"
 	"github.com/kvnode/kvnode/internal/dev/plugintest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/plugins/abitest"
 )
 
 func TestTheGoProbeConforms(t *testing.T) {
 	testsize.SkipUnlessFull(t)
-	conforms(t, plugintest.BuildGo(t, "internal/dev/abitest/probe/go"), "stamps: one")
+	conforms(t, plugintest.BuildGo(t, "plugins/abitest/probe/go"), "stamps: one")
 }
 
 // conforms runs the kit. Every check must be supported, and pass. The optional ones must have been made.

@@ -1,4 +1,4 @@
-// The probe of internal/dev/abitest, in C++.
+// The probe of plugins/abitest, in C++.
 #include "kvnode_function.hpp"
 #include "kvnode_stamps.hpp"
 
