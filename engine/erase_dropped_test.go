@@ -29,7 +29,7 @@ func TestMarksOfDroppedTablesAreBounded(t *testing.T) {
 			t.Helper()
 			var marked []string
 			for _, table := range []string{"carts", "large", "old", "small", "unmarked"} {
-				if c.Node("b").Engine.IsErased([]string{table}, "0") {
+				if c.Node("b").IsErased([]string{table}, "0") {
 					marked = append(marked, table)
 				}
 			}

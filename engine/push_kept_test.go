@@ -18,7 +18,7 @@ import (
 func (s *shop) verdictOf(at *enginetest.Node, a push.Answer) lost.Verdict {
 	s.t.Helper()
 	question := lost.Entry{Table: "carts", TableID: a.TableID, Key: []byte("y"), Context: a.Context, IsDelivered: true}
-	answer, err := at.Engine.CheckLost(s.t.Context(), &question)
+	answer, err := at.CheckLost(s.t.Context(), &question)
 	require.NoError(s.t, err)
 	return answer.Verdict
 }

@@ -120,7 +120,7 @@ func (c spilling) start(name string) {
 }
 
 func (c spilling) status(name string) *kv.ScratchStatus {
-	return c.Node(name).Engine.ScratchStatus()
+	return c.Node(name).ScratchStatus()
 }
 
 // requireAll checks the field y of all documents at all nodes, and that none has read a value under a lock.

@@ -75,7 +75,7 @@ func (c *Client) Voters(ctx context.Context) (voters kv.Voters, err error) {
 
 // SetVoters chooses the voters of the strong tables; see [kv.VoterManager].
 func (c *Client) SetVoters(ctx context.Context, names []string) error {
-	r, err := request{method: http.MethodPut, path: httpwire.VotersPath}.withJSON(httpwire.SetVotersJSON{httpwire.OrEmpty(names)})
+	r, err := request{method: http.MethodPut, path: httpwire.VotersPath}.withJSON(httpwire.SetVotersJSON{Nodes: httpwire.OrEmpty(names)})
 	if err == nil {
 		_, err = c.call(ctx, r, nil)
 	}
@@ -86,7 +86,7 @@ func (c *Client) SetVoters(ctx context.Context, names []string) error {
 // see [kv.Recoverer].
 func (c *Client) Recover(ctx context.Context, lost []string) (kv.Recovery, error) {
 	var body httpwire.RecoveryJSON
-	r, err := request{method: http.MethodPost, path: httpwire.RecoverPath, isRead: len(lost) == 0}.withJSON(httpwire.RecoverJSON{httpwire.OrEmpty(lost)})
+	r, err := request{method: http.MethodPost, path: httpwire.RecoverPath, isRead: len(lost) == 0}.withJSON(httpwire.RecoverJSON{Lost: httpwire.OrEmpty(lost)})
 	if err == nil {
 		_, err = c.call(ctx, r, &body)
 	}

@@ -96,7 +96,7 @@ func (s Spaces) Get(ctx context.Context, id string) (space Space, err error) {
 
 // Rename changes the name of a space.
 func (s Spaces) Rename(ctx context.Context, id, name string) (space Space, err error) {
-	err = s.call(ctx, http.MethodPatch, spacePath(id), httpwire.SpaceNameJSON{&name}, &space)
+	err = s.call(ctx, http.MethodPatch, spacePath(id), httpwire.SpaceNameJSON{Name: &name}, &space)
 	return space, err
 }
 
@@ -151,7 +151,7 @@ func (s Spaces) Revoke(ctx context.Context, id, invitation string) error {
 
 // Join accepts an invitation. memberName is what the other members see. If it is empty, they see the name in the token.
 func (s Spaces) Join(ctx context.Context, code, memberName string) (space Space, err error) {
-	err = s.call(ctx, http.MethodPost, httpwire.SpacesPath+"/join", httpwire.JoinJSON{code, memberName}, &space)
+	err = s.call(ctx, http.MethodPost, httpwire.SpacesPath+"/join", httpwire.JoinJSON{Code: code, MemberName: memberName}, &space)
 	return space, err
 }
 

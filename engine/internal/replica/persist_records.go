@@ -31,7 +31,7 @@ const (
 // dependentRecords tracks the stored records that depend on their keys' objects.
 type dependentRecords struct {
 	wereStored bool
-	byKey                  map[string][]clock.Dot
+	byKey      map[string][]clock.Dot
 }
 
 func (d *dependentRecords) add(key string, dot clock.Dot) {

@@ -298,6 +298,7 @@ func NewReplaysJSON(all []kv.Replayed) ReplaysJSON {
 	return j
 }
 
+// Replayed converts j to a kv.Replayed.
 func (j ReplayedJSON) Replayed() (kv.Replayed, error) {
 	key, err := j.DecodeKey()
 	if err != nil {

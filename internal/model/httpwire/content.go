@@ -30,6 +30,7 @@ func NewContentCheckJSON(c kv.ContentCheck) ContentCheckJSON {
 	return j
 }
 
+// Check converts j to a kv.ContentCheck.
 func (j ContentCheckJSON) Check() (kv.ContentCheck, error) {
 	lacking, err := DecodeEach("lacking", j.Lacking, func(k keyCopiesJSON) (kv.KeyCopies, error) {
 		key, err := k.DecodeKey()

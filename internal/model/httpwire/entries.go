@@ -288,11 +288,13 @@ func (j ChangeJSON) Change(table string) (kv.Change, error) {
 	return c, err
 }
 
+// NewKeyJSON encodes a key.
 func NewKeyJSON(key string) KeyJSON {
 	t, b64 := splitBytes([]byte(key))
 	return KeyJSON{Key: t, KeyBase64: b64}
 }
 
+// DecodeKey returns the key, whichever of its fields has it.
 func (j KeyJSON) DecodeKey() (string, error) {
 	key, err := joinBytes("key", j.Key, j.KeyBase64)
 	if err == nil && key == nil {
@@ -301,6 +303,7 @@ func (j KeyJSON) DecodeKey() (string, error) {
 	return string(key), err
 }
 
+// NewKeysJSON encodes keys.
 func NewKeysJSON(keys []string) []KeyJSON {
 	all := make([]KeyJSON, len(keys))
 	for i, key := range keys {
@@ -322,15 +325,18 @@ func KeysOf(all []KeyJSON) ([]string, error) {
 	return keys, nil
 }
 
+// NewValueJSON encodes a value.
 func NewValueJSON(value []byte) ValueJSON {
 	t, b64 := splitBytes(value)
 	return ValueJSON{Value: t, ValueBase64: b64}
 }
 
+// DecodeValue returns the value, whichever of its fields has it.
 func (j ValueJSON) DecodeValue() ([]byte, error) {
 	return joinBytes("value", j.Value, j.ValueBase64)
 }
 
+// NewValuesJSON encodes values.
 func NewValuesJSON(values [][]byte) (all []ValueJSON) {
 	for _, value := range values {
 		all = append(all, NewValueJSON(OrEmpty(value)))

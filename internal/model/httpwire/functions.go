@@ -19,6 +19,7 @@ type FunctionCallJSON struct {
 	IfExists bool `json:"if_exists,omitempty" strict:"nonnull"`
 }
 
+// NewFunctionCallJSON encodes a call.
 func NewFunctionCallJSON(c kv.FunctionCall) FunctionCallJSON {
 	j := FunctionCallJSON{Plugin: c.Plugin, IfExists: c.IfExists}
 	j.Arg, j.ArgBase64 = splitBytes(c.Arg)
@@ -28,6 +29,7 @@ func NewFunctionCallJSON(c kv.FunctionCall) FunctionCallJSON {
 	return j
 }
 
+// Call converts j to a kv.FunctionCall.
 func (j FunctionCallJSON) Call() (kv.FunctionCall, error) {
 	keys, err := DecodeEach("keys", j.Keys, func(key CallKeyJSON) (string, error) { return KeyJSON(key).DecodeKey() })
 	if err != nil {
@@ -75,6 +77,7 @@ func NewFunctionResultJSON(r kv.FunctionResult) FunctionResultJSON {
 	return j
 }
 
+// Result converts j to a kv.FunctionResult.
 func (j FunctionResultJSON) Result() (kv.FunctionResult, error) {
 	reply, err := joinBytes("reply", j.Reply, j.ReplyBase64)
 	if err != nil || reply == nil {

@@ -29,6 +29,7 @@ func NewRevisionJSON(r kv.Revision) RevisionJSON {
 	return j
 }
 
+// Revision converts j to a kv.Revision.
 func (j RevisionJSON) Revision() (kv.Revision, error) {
 	base, baseErr := joinBytes("base", j.Base, j.BaseBase64)
 	value, valueErr := joinBytes("value", j.Value, j.ValueBase64)
@@ -57,6 +58,7 @@ func NewTrashJSON(page kv.TrashPage) TrashJSON {
 	return j
 }
 
+// Page converts j to a kv.TrashPage.
 func (j TrashJSON) Page() (kv.TrashPage, error) {
 	page := kv.TrashPage{Next: j.Next, Missing: j.Missing}
 	for _, deleted := range j.Keys {
@@ -91,6 +93,7 @@ func NewUndoPageJSON(page kv.UndoPage) UndoPageJSON {
 	return j
 }
 
+// Page converts j to a kv.UndoPage.
 func (j UndoPageJSON) Page() (kv.UndoPage, error) {
 	page := kv.UndoPage{Next: j.Next, Missing: j.Missing}
 	for _, undone := range j.Keys {

@@ -21,12 +21,14 @@ type TransformJSON struct {
 	ArgBase64 []byte `json:"arg_base64,omitempty"`
 }
 
+// NewTransformJSON encodes a transform.
 func NewTransformJSON(t kv.Transform) TransformJSON {
 	j := TransformJSON{Plugin: t.Plugin}
 	j.Arg, j.ArgBase64 = splitBytes(t.Arg)
 	return j
 }
 
+// Transform converts j to a kv.Transform.
 func (j TransformJSON) Transform() (kv.Transform, error) {
 	arg, err := joinBytes("arg", j.Arg, j.ArgBase64)
 	return kv.Transform{Plugin: j.Plugin, Arg: arg}, err

@@ -13,6 +13,7 @@ import (
 )
 
 var (
+	// ErrPatchFailed means that the value in an answer cannot be rebuilt from its patch.
 	ErrPatchFailed     = fmt.Errorf("%w: it has a patch that does not fit", ErrBadAnswer)
 	errUnexpandedPatch = fmt.Errorf("%w: value_patch is a field of answers: give the whole value", ErrBadRequest)
 )

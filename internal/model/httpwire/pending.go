@@ -46,6 +46,7 @@ func newPendingWriteJSON(w kv.PendingWrite) PendingWriteJSON {
 	return j
 }
 
+// Write converts j to a kv.PendingWrite.
 func (j PendingWriteJSON) Write() (kv.PendingWrite, error) {
 	key, err := j.DecodeKey()
 	if err != nil {

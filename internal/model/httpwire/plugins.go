@@ -189,6 +189,7 @@ func NewLogLineJSON(line kv.LogLine) LogLineJSON {
 	return j
 }
 
+// Line converts j to a kv.LogLine.
 func (j LogLineJSON) Line() (kv.LogLine, error) {
 	key, err := joinBytes("key", j.Key, j.KeyBase64)
 	return kv.LogLine{Time: j.Time, Node: j.Node, SHA256: j.SHA256, Level: j.Level, Text: j.Text, Table: j.Table, Key: string(key)}, err

@@ -202,6 +202,7 @@ const (
 	MaxSessionMillis = int64(time.Minute / time.Millisecond)
 )
 
+// IsSpecialSegment reports whether servers and proxies would remove or resolve a segment of a path.
 func IsSpecialSegment(segment string) bool { return segment == "" || segment == "." || segment == ".." }
 
 // FailurePrefix begins the reason of a backup that fails after its status has been sent, for example at a lost chunk.

@@ -71,6 +71,7 @@ type ShardsJSON struct {
 	Shards []ShardJSON `json:"shards"`
 }
 
+// ShardJSON is a kv.Shard.
 type ShardJSON struct {
 	keyRangeJSON
 
@@ -95,6 +96,7 @@ func NewShardsJSON(shards []kv.Shard) ShardsJSON {
 	return j
 }
 
+// Shard converts j to a kv.Shard.
 func (j ShardJSON) Shard() (kv.Shard, error) {
 	from, to, err := j.bounds()
 	return kv.Shard{
@@ -126,6 +128,7 @@ func NewRecoveryJSON(r kv.Recovery) RecoveryJSON {
 	return j
 }
 
+// Decode converts j to a kv.Recovery.
 func (j RecoveryJSON) Decode() (kv.Recovery, error) {
 	r := j.Recovery
 	for _, part := range j.Ranges {

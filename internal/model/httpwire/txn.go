@@ -79,6 +79,7 @@ func NewTxnResultJSON(r kv.TxnResult) TxnResultJSON {
 	return j
 }
 
+// Result converts j to a kv.TxnResult.
 func (j TxnResultJSON) Result() (kv.TxnResult, error) {
 	entries, entriesErr := DecodeEach("entries", j.Entries, EntryJSON.Entry)
 	pages, pagesErr := DecodeEach("pages", j.Pages, PageJSON.page)
@@ -93,6 +94,7 @@ func (j TxnJSON) Txn() (kv.Txn, error) {
 	return kv.Txn{If: conditions, Then: then, Else: otherwise}, cmp.Or(ifErr, thenErr, elseErr)
 }
 
+// DecodeEach decodes the elements of a list. Its errors name the field.
 func DecodeEach[J, T any](field string, list []J, decode func(J) (T, error)) (all []T, _ error) {
 	for i, j := range list {
 		one, err := decode(j)
@@ -140,6 +142,7 @@ func (j stepJSON) step() (kv.Step, error) {
 
 func needsValue(op kv.Op) bool { return op == kv.OpPut || op == kv.OpRemove }
 
+// NewTxnJSON encodes a transaction.
 func NewTxnJSON(t kv.Txn) (TxnJSON, error) {
 	then, thenErr := newStepsJSON(t.Then)
 	otherwise, elseErr := newStepsJSON(t.Else)
@@ -170,10 +173,12 @@ func newStepsJSON(steps []kv.Step) (all []stepJSON, err error) {
 	return all, nil
 }
 
+// SessionJSON names an interactive transaction.
 type SessionJSON struct {
 	Session string `json:"session"`
 }
 
+// CommittedJSON is the answer to a commit.
 type CommittedJSON struct {
 	Version uint64 `json:"version,string"`
 }

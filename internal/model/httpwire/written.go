@@ -102,14 +102,14 @@ type RemovalJSON struct {
 	Removed bool `json:"removed"`
 }
 
-// shortWritten is the most common WrittenJSON: one key, nothing to escape and no previous entry. It
+// ShortWritten is the most common WrittenJSON: one key, nothing to escape and no previous entry. It
 // is encoded and decoded without reflection, to exactly the bytes of encoding/json.
-type shortWritten struct {
+type ShortWritten struct {
 	acked, replaced int
 	key, context    string
 }
 
-// The fixed text around the fields of a shortWritten.
+// The fixed text around the fields of a ShortWritten.
 const (
 	beforeAcked    = `{"acked":`
 	beforeKey      = `,"entries":[{"key":"`
@@ -120,8 +120,8 @@ const (
 
 // ShortWrittenOf converts the result of writing one key, or returns false if it does not fit the
 // short form.
-func ShortWrittenOf(key string, w kv.Written) (shortWritten, bool) {
-	r := shortWritten{acked: w.Acked, key: key}
+func ShortWrittenOf(key string, w kv.Written) (ShortWritten, bool) {
+	r := ShortWritten{acked: w.Acked, key: key}
 	if len(w.Contexts) > 0 {
 		r.context = w.Contexts[0]
 	}
@@ -132,7 +132,7 @@ func ShortWrittenOf(key string, w kv.Written) (shortWritten, bool) {
 }
 
 // parseShortWritten parses exactly what appendTo writes, and returns false for anything else.
-func parseShortWritten(raw []byte) (r shortWritten, ok bool) {
+func parseShortWritten(raw []byte) (r ShortWritten, ok bool) {
 	acked, rest, _ := strings.Cut(strings.TrimPrefix(string(raw), beforeAcked), beforeKey)
 	r.acked, _ = strconv.Atoi(acked)
 	r.key, rest, _ = strings.Cut(rest, beforeContext)
@@ -143,13 +143,14 @@ func parseShortWritten(raw []byte) (r shortWritten, ok bool) {
 	return r, r.needsNoEscape() && string(r.appendTo(make([]byte, 0, 256))) == string(raw)
 }
 
-func (w shortWritten) needsNoEscape() bool { return needsNoEscape(w.key) && needsNoEscape(w.context) }
+func (w ShortWritten) needsNoEscape() bool { return needsNoEscape(w.key) && needsNoEscape(w.context) }
 
-func (w shortWritten) Encode() []byte {
+// Encode returns the JSON.
+func (w ShortWritten) Encode() []byte {
 	return w.appendTo(make([]byte, 0, 64+len(w.key)+len(w.context)))
 }
 
-func (w shortWritten) appendTo(b []byte) []byte {
+func (w ShortWritten) appendTo(b []byte) []byte {
 	b = strconv.AppendInt(append(b, beforeAcked...), int64(w.acked), 10)
 	for _, part := range []string{beforeKey, w.key, beforeContext, w.context, `"`} {
 		b = append(b, part...)
@@ -160,7 +161,7 @@ func (w shortWritten) appendTo(b []byte) []byte {
 	return append(b, afterFields...)
 }
 
-func (w shortWritten) written() kv.Written {
+func (w ShortWritten) written() kv.Written {
 	written := kv.Written{Acked: w.acked, Contexts: []string{w.context}, Previous: []kv.Entry{{Key: w.key}}}
 	if w.replaced > 0 {
 		written.Replaced = []int{w.replaced}
@@ -168,12 +169,13 @@ func (w shortWritten) written() kv.Written {
 	return written
 }
 
-// WrittenAnswer receives the response to a write, as a shortWritten if it is one.
+// WrittenAnswer receives the response to a write, as a ShortWritten if it is one.
 type WrittenAnswer struct {
-	short shortWritten
+	short ShortWritten
 	long  *WrittenJSON // nil if short is set
 }
 
+// Unmarshal decodes the answer to a write.
 func (a *WrittenAnswer) Unmarshal(raw []byte) error {
 	if short, ok := parseShortWritten(raw); ok {
 		*a = WrittenAnswer{short: short}

@@ -28,7 +28,7 @@ type tableSums struct {
 
 // Count implements feed.TableReader.
 func (r tableReader) Count(keys access.Keys) (n int) {
-	now := r.TableReader.Bookmark(feed.PrefixesOf(keys)...)
+	now := r.Bookmark(feed.PrefixesOf(keys)...)
 	defer now.Close()
 	if cached, isChanged := r.cache.get(sumsIDOf(r.name, keys), now); cached != nil && !slices.Contains(isChanged[:], true) {
 		return cached.numKeys
@@ -42,7 +42,7 @@ func (r tableReader) Count(keys access.Keys) (n int) {
 // Sums implements feed.TableReader.
 func (r tableReader) Sums(ctx context.Context, keys access.Keys, buckets int) ([]uint64, error) {
 	id := sumsIDOf(r.name, keys)
-	s := &tableSums{at: r.TableReader.Bookmark(feed.PrefixesOf(keys)...), buckets: make([]uint64, buckets), isStale: slices.Repeat([]bool{true}, buckets)}
+	s := &tableSums{at: r.Bookmark(feed.PrefixesOf(keys)...), buckets: make([]uint64, buckets), isStale: slices.Repeat([]bool{true}, buckets)}
 	if cached, isChanged := r.cache.get(id, s.at); cached != nil && len(cached.buckets) == buckets {
 		s.reuse(cached, isChanged[:])
 	}
@@ -96,7 +96,7 @@ func (r tableReader) computeStale(ctx context.Context, keys access.Keys, s *tabl
 // hashOf returns what a key adds to the sum of its bucket, and whether only a write can change that.
 func (r tableReader) hashOf(ctx context.Context, key string, s *summary.Entry) (hash uint64, isConstant bool, _ error) {
 	r.cache.numHashed.Add(1)
-	if r.TableReader.Summary(key, s) {
+	if r.Summary(key, s) {
 		if s.Exists {
 			hash = feed.HashOfSingle(key, s.Tag, s.Persistent, s.ValueHash)
 		}

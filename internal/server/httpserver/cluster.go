@@ -49,7 +49,7 @@ func (s *Server) sites(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, httpwire.SitesJSON{httpwire.OrEmpty(sites)})
+	return writeJSON(w, httpwire.SitesJSON{Sites: httpwire.OrEmpty(sites)})
 }
 
 func (s *Server) forgetMember(w *responseWriter, r *http.Request) error {
@@ -154,7 +154,7 @@ func (s *Server) adoptTables(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, httpwire.AdoptionJSON{httpwire.OrEmpty(tables)})
+	return writeJSON(w, httpwire.AdoptionJSON{Tables: httpwire.OrEmpty(tables)})
 }
 
 func (s *Server) acceptCluster(w *responseWriter, r *http.Request) error {

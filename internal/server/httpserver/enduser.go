@@ -123,7 +123,7 @@ func listEndUsers(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, httpwire.EndUsersJSON{users})
+	return writeJSON(w, httpwire.EndUsersJSON{Users: users})
 }
 
 func listBlocks(w *responseWriter, r *http.Request) error {

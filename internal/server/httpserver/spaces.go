@@ -66,7 +66,7 @@ func (s *Server) registerSpaces() {
 	s.on("POST "+space+"/takeover", gateway.Spaces, route{handle: takeOver, query: []string{"user", "issuer"}, noBody: true})
 	on("GET "+space+"/members", withSpaces(func(r spaceRequest) (any, error) {
 		members, err := r.spaces.Members(r.Context(), r.id)
-		return httpwire.SpaceMembersJSON[spaces.Member]{members}, err
+		return httpwire.SpaceMembersJSON[spaces.Member]{Members: members}, err
 	}))
 	on("PUT "+space+"/members/{user}", withSpaceBody(func(r spaceRequest, to rest.SpaceMemberChange) (any, error) {
 		return r.spaces.SetMember(r.Context(), r.id, r.user, to)
@@ -75,7 +75,7 @@ func (s *Server) registerSpaces() {
 	on("POST "+space+"/invitations", withSpaceBody(invite))
 	on("GET "+space+"/invitations", withSpaces(func(r spaceRequest) (any, error) {
 		invitations, err := r.spaces.Invitations(r.Context(), r.id)
-		return httpwire.InvitationsJSON[spaces.Invitation]{invitations}, err
+		return httpwire.InvitationsJSON[spaces.Invitation]{Invitations: invitations}, err
 	}))
 	on("DELETE "+space+"/invitations/{invitation}", withSpaces(func(r spaceRequest) (any, error) {
 		return nil, r.spaces.Revoke(r.Context(), r.id, r.PathValue("invitation"))

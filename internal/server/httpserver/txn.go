@@ -56,7 +56,7 @@ func (s *Server) beginSession(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, httpwire.SessionJSON{id})
+	return writeJSON(w, httpwire.SessionJSON{Session: id})
 }
 
 func (s *Server) runInSession(w *responseWriter, r *http.Request) (err error) {
@@ -92,7 +92,7 @@ func (s *Server) commitSession(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, httpwire.CommittedJSON{version})
+	return writeJSON(w, httpwire.CommittedJSON{Version: version})
 }
 
 func (s *Server) abortSession(w *responseWriter, r *http.Request) error {

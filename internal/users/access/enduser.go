@@ -110,7 +110,7 @@ func (s *userSet) providerOf(t *issuer.Token) (*provider, error) {
 			if err = t.CheckAudience(p.Audience, p.AudienceClaim); err != nil {
 				continue
 			}
-			if t.IsBound() && p.Issuer.RefusesBoundTokens() {
+			if t.IsBound() && p.RefusesBoundTokens() {
 				return nil, errBoundToken
 			}
 			return p, nil

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds the probes from their sources, with the SDKs as they are: build.sh [-o DIR]
-# It replaces the committed ones, or with -o makes DIR/LANGUAGE-NAME.wasm. scripts/toolchains.sh installs what it needs; the probe in Go is
+# It replaces the committed ones, or with -o makes DIR/LANGUAGE-NAME.wasm. internal/dev/scripts/toolchains.sh installs what it needs; the probe in Go is
 # built by the tests.
 set -eu
 export KVNODE_STRIP=1

@@ -2,6 +2,7 @@ package jsonscan_test
 
 import (
 	"encoding/json"
+	"slices"
 	"testing"
 	"unicode/utf8"
 
@@ -72,7 +73,7 @@ func FuzzPartsAgreeWithTheStandardLibrary(f *testing.F) {
 			if quoted == nil {
 				elements = append(elements, value)
 			} else {
-				require.Len(tb, quoted, jsonscan.EndOfString(append(quoted[:len(quoted):len(quoted)], `,"`...), 0))
+				require.Len(tb, quoted, jsonscan.EndOfString(append(slices.Clip(quoted), `,"`...), 0))
 				members[unquote(quoted)] = value
 			}
 			return true

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
@@ -67,15 +67,14 @@ func TestShardsSplitAndMergeByTheirNumberOfKeys(t *testing.T) {
 	must(n.CreateTable(ctx, "orders", kvnode.TableOptions{Consistency: kvnode.Strong, Shards: kvnode.ShardPolicy{Max: 16, Keys: 100, Separator: "/"}}))
 	awaitShards := func(want ...string) {
 		t.Helper()
-		require.EventuallyWithT(t, func(c *assert.CollectT) {
+		require.Eventually(t, func() bool {
 			shards, err := n.Shards(ctx, "orders")
-			require.NoError(c, err)
 			var got []string
 			for _, shard := range shards {
 				got = append(got, fmt.Sprintf("%d keys from %q to %q", shard.Keys, shard.From, shard.To))
 			}
-			require.Equal(c, want, got)
-		}, time.Minute, 100*time.Millisecond)
+			return err == nil && slices.Equal(want, got)
+		}, time.Minute, 100*time.Millisecond, "the shards are not %q", want)
 	}
 	var orders []kvnode.KV
 	for i := range 200 {
