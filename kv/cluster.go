@@ -77,7 +77,7 @@ type Status struct {
 	// Unresolved counts, by table, the keys that a handler has failed to resolve: those that are
 	// Failed, Quarantined or Disabled. It omits tables that have none, and may lag by some seconds.
 	Unresolved map[string]int `json:"unresolved,omitempty"`
-	// DefaultStorage is where the node stores a new eventual table that does not say. Nodes up to version 0.3.0 leave it empty.
+	// DefaultStorage is where the node stores a new eventual table that does not say.
 	DefaultStorage Storage `json:"default_storage,omitempty"`
 	// MemoryTables names, in order, the tables that lose their keys when all nodes stop. It leaves out those that are
 	// meant to: tables that evict or have owned keys, and those for which memory was chosen. It is empty without a data directory.

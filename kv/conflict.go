@@ -110,8 +110,7 @@ type Author struct {
 	// Node is the name of the node that applied the write. For one that was forwarded, that is the
 	// key's home node. It is empty if only the user or the device is known.
 	Node string `json:"node"`
-	// User is empty if the node has no users, or the user is not known. While a member runs 0.1.0, a node
-	// names only the first 896 users that write after it has started, with up to 16 KiB of names.
+	// User is empty if the node has no users, or the user is not known.
 	User string `json:"user,omitempty"`
 	// Device is the ID of the device that pushed the write, in hexadecimal. It is empty for any other
 	// write, and for one that was applied while a member ran 0.1.0.
