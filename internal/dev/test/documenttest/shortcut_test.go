@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -16,7 +17,6 @@ import (
 
 	"github.com/kvnode/kvnode/internal/dev/test/rulesplugin"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
-	"github.com/kvnode/kvnode/internal/plugintools/builtin"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/examples"
 )
@@ -267,13 +267,9 @@ func smallEdits(size, numOlder int) map[string]plugins.Input {
 // releasedJSONMerge returns the module of release 0.3.0.
 func releasedJSONMerge(tb testing.TB) *plugins.Module {
 	tb.Helper()
-	const hash = "8e30a0d8a2d7a2b5f9acfc1fffcdb94e4d93d80805adc24bd34347180f55bc37"
-	h, ok := builtin.Find("json-merge")
-	for ok && !strings.Contains(string(h.Report()), hash) {
-		h, ok = h.Previous()
-	}
-	require.True(tb, ok)
-	return load(tb, h.Module())
+	module, err := os.ReadFile("../../../../testdata/handlers/json-merge-0.3.0.wasm")
+	require.NoError(tb, err)
+	return load(tb, module)
 }
 
 func TestSmallEditsOf100kBNeedAFractionOfTheFuelOfRelease030(t *testing.T) {
