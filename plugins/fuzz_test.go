@@ -20,7 +20,7 @@ const small = 32 << 10
 func committed(tb testing.TB, right func(int) bool) map[string][]byte {
 	tb.Helper()
 	modules := map[string][]byte{}
-	for _, pattern := range []string{"../testdata/modules/*.wasm", "meter/testdata/*.wasm", "examples/*/*.wasm"} {
+	for _, pattern := range []string{"../testdata/modules/*.wasm", "../internal/base/meter/testdata/*.wasm", "examples/*/*.wasm"} {
 		paths, err := filepath.Glob(pattern)
 		require.NoError(tb, err)
 		require.NotEmpty(tb, paths, pattern)

@@ -158,7 +158,7 @@ func TestDamagedCopiesOfModulesAreRefusedOrSurvived(t *testing.T) {
 	// About one copy in 300 traps, depending on the modules, so further copies are tried until enough have.
 	// At the default size they are too few to require a share.
 	enoughTraps := testsize.Pick(0, *mutants/250)
-	for round := 0; round < 3 && outcomes[trapped] <= enoughTraps; round++ {
+	for round := 0; round < 10 && outcomes[trapped] <= enoughTraps; round++ {
 		for _, path := range slices.Sorted(maps.Keys(modules)) {
 			seed++
 			for m := range hostile.Mutants(modules[path], seed, *mutants/len(modules)+1) {
