@@ -84,6 +84,7 @@ func TestHistoriesInsideTheModelWithRareCases(t *testing.T) {
 		"a lost write is sent again while its device may not write":                    modelDeviceOptions(9300780),
 		"a push is repeated after another device has brought it into a restored table": modelDeviceOptions(9400359),
 		"two attempts are settled while a delete reads one of them":                    modelDeviceOptions(9400896),
+		"one node collects a delete that the other side has repeated":                  modelEditOptions(9600263),
 	} {
 		_, err := sim.Run(t.Context(), o)
 		require.NoError(t, err, name)

@@ -252,7 +252,7 @@ func (h *history) anchor(top *Record) (anchor *Record) {
 const maxRecordsForRepeats = 128
 
 // dropBefore drops the records that precede the anchor. While a member is absent, it drops only
-// those of the anchor's run. Siblings, the starts of runs and duplicates of remaining records stay.
+// those of the anchor's run. Siblings, the starts of runs, and the duplicates and concurrent deletes of remaining records stay.
 func (s *Store) dropBefore(h *history, anchor *Record, versions []Version, mayBeRepeated RepeatTest) {
 	isAnchorInRun := anchor.View == s.view.ID && !anchor.Start.IsZero()
 	if s.view.hasAbsentMembers() && !isAnchorInRun {
@@ -272,6 +272,12 @@ func (s *Store) dropBefore(h *history, anchor *Record, versions []Version, mayBe
 	isKeptTwin := func(r *Record) bool {
 		return slices.ContainsFunc(h.twins(), func(o *Record) bool { return o.ID == r.ID && !isObsolete(o) })
 	}
+	// Both sides of a network split have deleted a value. A plan that begins with one side must find that side's delete,
+	// and whether it was taken back, for as long as it applies the other's edits; see repeated_deletes.go.
+	isKeptDelete := func(r *Record) bool {
+		isAboutDelete := r.deletesValue() || r.role().takesBack()
+		return isAboutDelete && slices.ContainsFunc(h.records, func(o *Record) bool { return o.hasNotSeen(r) && !isObsolete(o) })
+	}
 	starts := make([]clock.Dot, 0, shortHistory)
 	for _, r := range h.records {
 		isInKeptRun := !r.Start.IsZero() && (!isObsolete(r) || isKeptTwin(r))
@@ -279,7 +285,9 @@ func (s *Store) dropBefore(h *history, anchor *Record, versions []Version, mayBe
 			starts = append(starts, r.Start)
 		}
 	}
-	s.drop(h, func(r *Record) bool { return isObsolete(r) && !slices.Contains(starts, r.Dot) && !isKeptTwin(r) })
+	s.drop(h, func(r *Record) bool {
+		return isObsolete(r) && !slices.Contains(starts, r.Dot) && !isKeptTwin(r) && !isKeptDelete(r)
+	})
 }
 
 // hasOvertakenParent reports whether only r shows that the anchor contains the parent of r; see planner.includeOvertaken.
