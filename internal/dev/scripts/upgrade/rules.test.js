@@ -8,7 +8,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import test, { after } from "node:test";
@@ -106,7 +106,7 @@ test("today's page merges with it in the same database", async () => {
   await tab.close();
 });
 
-test("a device of the release shows its saves, and they count once", async () => {
+test("a device of the release merges with the plugin, and its saves count once", async () => {
   const link = await Network.start(node.url, 0), address = await freeAddress();
   writeFileSync(join(scratch, "till.token"), signToken("till"), { mode: 0o600 });
   install("released");
@@ -116,12 +116,14 @@ test("a device of the release shows its saves, and they count once", async () =>
   till.stderr.on("data", (text) => { log += text; });
   const docs = connect(address).table("docs");
   await expectAt(docs);
+  const isModule = (name) => /^[0-9a-f]{64}(\.wasm)?$/.test(name);
+  await eventually(() => assert.ok(readdirSync(join(scratch, "till/plugins")).some(isModule)));
 
   for (let round = 0; round < ROUNDS; round++) {
     link.cut();
     const form = await docs.get(KEY);
     for (const save of ["first", "second"]) await docs.save(form, edited(form, `till ${round} ${save}`));
-    assert.equal((await docs.get(KEY)).json().n, form.json().n + 1, "it shows the last save, and no merge");
+    assert.equal((await docs.get(KEY)).json().n, form.json().n + 2, "it shows both saves");
     await editAtNode(`till ${round} at the node`);
     heal(link);
     await expectAt(table);
@@ -131,5 +133,5 @@ test("a device of the release shows its saves, and they count once", async () =>
   await once(till, "close");
   assert.match(log, /replica started/);
   assert.doesNotMatch(log, /ERROR|handler/);
-  assert.ok(link.bodyBytes < module.length, "it has not downloaded the plugin");
+  assert.ok(link.bodyBytes < 2 * module.length, "it has downloaded the plugin only once");
 });
