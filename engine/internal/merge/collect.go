@@ -272,12 +272,6 @@ func (s *Store) dropBefore(h *history, anchor *Record, versions []Version, mayBe
 	isKeptTwin := func(r *Record) bool {
 		return slices.ContainsFunc(h.twins(), func(o *Record) bool { return o.ID == r.ID && !isObsolete(o) })
 	}
-	// Both sides of a network split have deleted a value. A plan that begins with one side must find that side's delete,
-	// and whether it was taken back, for as long as it applies the other's edits; see repeated_deletes.go.
-	isKeptDelete := func(r *Record) bool {
-		isAboutDelete := r.deletesValue() || r.role().takesBack()
-		return isAboutDelete && slices.ContainsFunc(h.records, func(o *Record) bool { return o.hasNotSeen(r) && !isObsolete(o) })
-	}
 	starts := make([]clock.Dot, 0, shortHistory)
 	for _, r := range h.records {
 		isInKeptRun := !r.Start.IsZero() && (!isObsolete(r) || isKeptTwin(r))
@@ -286,7 +280,7 @@ func (s *Store) dropBefore(h *history, anchor *Record, versions []Version, mayBe
 		}
 	}
 	s.drop(h, func(r *Record) bool {
-		return isObsolete(r) && !slices.Contains(starts, r.Dot) && !isKeptTwin(r) && !isKeptDelete(r)
+		return isObsolete(r) && !slices.Contains(starts, r.Dot) && !isKeptTwin(r) && !h.needsDelete(r, isObsolete)
 	})
 }
 

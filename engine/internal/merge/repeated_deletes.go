@@ -45,6 +45,15 @@ func (h *history) wouldHideDelete(start clock.Dot, end *Record) bool {
 	return isFirstOfView || slices.ContainsFunc(h.deletes(), isInRun)
 }
 
+// needsDelete reports whether r deletes a value or takes a delete back, and a record that stays has not seen it.
+//
+// Both sides of a network split have deleted a value. A plan that begins with one side must find that side's delete, and
+// whether it was taken back, for as long as it applies the other's edits. Otherwise nodes would merge differently.
+func (h *history) needsDelete(r *Record, isObsolete func(*Record) bool) bool {
+	isAboutDelete := r.deletesValue() || r.role().takesBack()
+	return isAboutDelete && slices.ContainsFunc(h.records, func(o *Record) bool { return o.hasNotSeen(r) && !isObsolete(o) })
+}
+
 // editsDeletedValue reports whether all that the client of a step's write has read is deleted when the plan reaches that step.
 func (p *planner) editsDeletedValue(first *Record, at int) bool {
 	r := p.find(p.steps[at].edit.Dot)
