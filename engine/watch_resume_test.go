@@ -127,6 +127,7 @@ func TestATokenThatIsTooOldGetsAllEntriesMarkedAsSuch(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, old := stocked(t)
+		put(t, c.Node("a"), "carts", "gone", "text") // a number would leave a tombstone, whose removal is a later change
 		remove(t, c.Node("a"), "gone")
 		last := resumes(t, c.Node("a"), old, "gone deleted")
 		c.Pass(11 * time.Minute)
