@@ -71,7 +71,8 @@ func isBlockedAsContained(message string) bool {
 func (s *devices) checkMayBeContained(d *device, c *change) {
 	s.w.counts[countMayBeContained]++
 	isTableReplaced := c.at.Table == stockTable && s.w.counts[countStockReplaced] > 0
-	if !isTableReplaced && !s.w.hasLostData() {
+	// A write of a separate cluster is lost to the other one until the two have met.
+	if !isTableReplaced && !s.w.hasLostData() && !s.x.hasSeveralClusters() {
 		s.w.fail("%s is told that %v may have been lost and brought back, although nothing was lost", d.name, c)
 	}
 }
