@@ -159,7 +159,7 @@ func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int
 			return 0, err
 		}
 	}
-	ws := []replica.Write{{Key: edit.Key, Value: undone.Bytes, Delete: !undone.Exists, Anew: true, Ends: instantAt(shown.Expires)}}
+	ws := []replica.Write{{Key: edit.Key, Value: undone.Bytes, Delete: !undone.Exists, IsForced: true, Ends: instantAt(shown.Expires)}}
 	w, o := &ws[0], kv.WriteOptions{Context: shown.Context, Base: &shown.Value}
 	if !shown.Exists() {
 		o.Base = nil

@@ -209,7 +209,7 @@ func (b *boot) replayEdits(l *replaySet, t *table, key string, edits []replayedE
 		seen.Edit.ID, seen.Edit.Waived = cmp.Or(e.id, hash128(id)), merge.AllObstacles
 		seen.Edit.Mark, seen.Edit.KeepsLast = e.role.Requested()
 		ws := []replica.Write{{
-			Key: key, Value: e.Value, Delete: e.Deleted, Ends: e.Ends, Anew: true, Author: e.Author(),
+			Key: key, Value: e.Value, Delete: e.Deleted, Ends: e.Ends, IsForced: true, Author: e.Author(),
 			EditTime: instantAt(e.Time().Time()), Context: seen.Context, Edit: seen.Edit,
 		}}
 		var done replica.Written

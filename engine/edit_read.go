@@ -160,7 +160,7 @@ func (j Job) settleLater(v view) {
 	shown := kv.Entry{Key: j.key, Conflict: j.conflict()}
 	j.t.showOverlaps(&shown, v, j.planned)
 	edit.Overlaps = j.shared.overlapsToKeep(j.t, j.planned, &shown)
-	w := replica.Write{Key: j.key, Delete: v.absent, Anew: true, Context: v.fallback.seen, Edit: &edit, Settles: true}
+	w := replica.Write{Key: j.key, Delete: v.absent, IsForced: true, Context: v.fallback.seen, Edit: &edit, Settles: true}
 	w.BaseCreated = j.shared.creationOfRead(j.t, j.key, v.fallback.versions)
 	if !v.absent {
 		w.Value, w.Ends = value, j.t.resultAsVersion(j.versions, value)[0].Ends

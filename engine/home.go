@@ -264,7 +264,7 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 	}
 	// A conditional write creates a new version even if the value is unchanged. Otherwise a second
 	// write with the same condition would succeed too.
-	r.ws[0].Anew = r.ws[0].If != nil
+	r.ws[0].IsForced = r.ws[0].If != nil
 	if t.isThreeWay() {
 		withoutObstacles(r.ws)
 	}

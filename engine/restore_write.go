@@ -563,7 +563,7 @@ func (o *restoration) recreateLocked(t *table, key string, saved replica.Version
 		edit.ID = id
 	}
 	t.noteGivenExpiry(key, saved.Ends)
-	ws := []replica.Write{{Key: key, Value: saved.Value, Ends: saved.Ends, Anew: true, EditTime: instantAt(saved.Stamp.Time()), Edit: edit}}
+	ws := []replica.Write{{Key: key, Value: saved.Value, Ends: saved.Ends, IsForced: true, EditTime: instantAt(saved.Stamp.Time()), Edit: edit}}
 	o.shared.stampWrites(t, ws)
 	return rep.Write(ws[0]) //nolint:wrapcheck // the caller adds the key
 }

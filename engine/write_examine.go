@@ -346,7 +346,7 @@ func (x *examination) rebaseWrite(ctx context.Context) error {
 	if hasDeleteLost := x.sent.Delete && !w.Delete; hasDeleteLost {
 		w.Ends, w.Settles = instantAt(x.shown.Expires), bytes.Equal(w.Value, x.shown.Value)
 	} else {
-		w.Anew = true // a write whose changes have all lost still counts, and keeps its overlaps
+		w.IsForced = true // a write whose changes have all lost still counts, and keeps its overlaps
 		w.Ends = x.expiryAsSibling()
 	}
 	return x.checkResult(ctx)

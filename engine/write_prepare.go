@@ -343,7 +343,7 @@ func (e *Engine) settleRead(ctx context.Context, t *table, next *replica.Write, 
 	edit.Writer, edit.Waived = merge.Settler, merge.Unsettled|merge.Uncollected
 	edit.Overlaps = e.shared.overlapsToKeep(t, r.versions, entry)
 	w := replica.Write{
-		Key: key, Value: entry.Value, Delete: !entry.Exists(), Ends: instantAt(entry.Expires), Anew: true, IsErasure: next.IsErasure,
+		Key: key, Value: entry.Value, Delete: !entry.Exists(), Ends: instantAt(entry.Expires), IsForced: true, IsErasure: next.IsErasure,
 		Context: contextOf(r.seen), Edit: &edit, Settles: true, BaseCreated: e.shared.creationOfRead(t, key, r.versions),
 	}
 	if writer := editOf(next).Writer; writer == merge.Saver || writer == merge.Device {

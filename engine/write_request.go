@@ -278,7 +278,7 @@ func (sh *sharedState) stampWrites(t *table, ws []replica.Write) {
 		}
 		w.Provenance = sh.provenanceLocked(t, w, datesCreations)
 		w.Now, w.Visible = now, t.options.Deletes == kv.VisibleDeletes
-		w.Anew = w.Anew || t.hasTypedValues() // WATCH must notice a write of an equal value
+		w.IsForced = w.IsForced || t.hasTypedValues() // WATCH must notice a write of an equal value
 	}
 }
 

@@ -193,7 +193,7 @@ func (n *node) write(q *request) (err error) {
 }
 
 func (n *node) apply(value []byte, seen clock.Context, e merge.Edit) (replica.Written, error) {
-	w := replica.Write{Key: theKey, Value: value, Delete: value == nil, Visible: !n.hidesDeletes, Anew: true, Edit: &e, Now: n.stamp()}
+	w := replica.Write{Key: theKey, Value: value, Delete: value == nil, Visible: !n.hidesDeletes, IsForced: true, Edit: &e, Now: n.stamp()}
 	w.Context, w.Over = seen.Clone(), clock.Context{}
 	for a := range n.isRetired {
 		delete(w.Context, a)

@@ -159,7 +159,7 @@ func (n *node) tick() {
 		}
 	}
 	if !n.isForCosts && n.now < n.duration { // another key makes counters and clocks advance
-		_, err := n.rep.Write(replica.Write{Key: "other" + n.rep.Self().Short(), Value: []byte{byte(n.now)}, Anew: true, Now: n.stamp()})
+		_, err := n.rep.Write(replica.Write{Key: "other" + n.rep.Self().Short(), Value: []byte{byte(n.now)}, IsForced: true, Now: n.stamp()})
 		n.must(err)
 	}
 	n.notePeak()

@@ -98,7 +98,7 @@ func TestBusyKeyDoesNotEvictTheHistoryOfAnother(t *testing.T) {
 	r := newNumbered(1)
 	overwrite := func(key string, times int) {
 		for range times {
-			_, err := r.Set(Write{Key: key, Anew: true, Alone: true})
+			_, err := r.Set(Write{Key: key, IsForced: true, Alone: true})
 			require.NoError(t, err)
 		}
 	}

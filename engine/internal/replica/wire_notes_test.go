@@ -19,7 +19,7 @@ func (s sourcesIn) NotesOf(key string, d clock.Dot) merge.Notes { return s.r.Not
 func changeField(t *testing.T, r *replica.Replica, place uint64) []byte {
 	t.Helper()
 	listed := &merge.Listed{Changes: []fieldstamp.Change{{Place: place * 0x9e3779b97f4a7c15, Value: place}}}
-	_, err := r.Write(replica.Write{Key: "k", Value: []byte{byte(place)}, Anew: true, Author: &merge.Metadata{User: "anna"}, Edit: &merge.Edit{Listed: listed}})
+	_, err := r.Write(replica.Write{Key: "k", Value: []byte{byte(place)}, IsForced: true, Author: &merge.Metadata{User: "anna"}, Edit: &merge.Edit{Listed: listed}})
 	require.NoError(t, err)
 	d, _ := r.Drain(1 << 30)
 	return d.WithPatches().AppendBinary(nil)

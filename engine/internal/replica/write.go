@@ -22,8 +22,8 @@ type Write struct {
 	EditTime Instant
 	// Settles marks a write of what the replaced versions resolve to, which is no newer than they are.
 	Settles bool
-	// Anew forces a new mutation even if the key already has this value.
-	Anew bool
+	// IsForced makes the write a new mutation even if the key already has this value.
+	IsForced bool
 	// Delete removes the versions that the context covers. Value is ignored.
 	Delete bool
 	// IsErasure marks a write that an erasure has caused, which keeps no last value. The replica ignores it.
@@ -311,7 +311,7 @@ func (r *Replica) isNoOp(w *Write, old *entry, kept []Version) (clock.Dot, bool)
 		return r.lastRemoval(w.Key)
 	case !replacesSoleValue, !bytes.Equal(old.Versions[0].Value, w.Value):
 		return clock.Dot{}, false
-	case w.Anew, involvesExpiry:
+	case w.IsForced, involvesExpiry:
 		return clock.Dot{}, false
 	default:
 		return old.Versions[0].Dot, true
