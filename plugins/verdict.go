@@ -32,6 +32,8 @@ type Input struct {
 	// Config is the table's handler configuration, or empty. It should have passed
 	// [Module.CheckConfig]. The verdict is Failed if the module accepts none.
 	Config []byte
+	// RemovalsWin is the table's choice; see [abi.FlagRemovalsWin].
+	RemovalsWin bool
 	// Stamps are the key's field stamps, in any order and each with another place. Edit is the index of the
 	// version whose change is being applied to the other. A module without list_changes gets neither.
 	Stamps []abi.Stamp
@@ -128,6 +130,7 @@ func (in *Input) validate() error {
 // fill sets f to the frame for this input.
 func (in *Input) fill(f *abi.Frame) {
 	f.Key, f.Versions, f.Base, f.New, f.Config = in.Key, in.Versions, in.Base, in.New, in.Config
+	f.RemovalsWin = in.RemovalsWin
 	f.Now, f.Seed = in.Versions[len(in.Versions)-1].Time, in.seed()
 }
 

@@ -19,7 +19,7 @@
 //	40 u32 out        value pointer  44 u32 out_len   (written by the guest)
 //	48 u32 reply      text pointer   52 u32 reply_len (written by the guest)
 //	56 u32 aux        picked index, or overlap count  (written by the guest)
-//	60 u32 flags      bit 0: a base follows the versions; bit 1: there never was a base; bits 2 to 4: see below
+//	60 u32 flags      bit 0: a base follows the versions; bit 1: there never was a base; bits 2 to 5: see below
 //	64 version[n], 32 bytes each:
 //	    0 u64 time  8 u64 origin  16 u32 value  20 u32 value_len  24 u32 flags (bit 0: delete)  28 u32 expires
 //
@@ -158,6 +158,9 @@ const (
 	// declares that the handler is three-way: given two versions and a base, it applies to one
 	// version the change that the other made to the base. Its tables then merge three-way by default.
 	ExportThreeWay = "merge_three_way"
+	// ExportRemovals is an optional function of any type, which is never called. Exporting it declares
+	// that the handler obeys FlagRemovalsWin, which its new tables then set.
+	ExportRemovals = "merge_removals"
 	// ExportCheckConfig is an optional function (frame i32) -> i32 that checks the configuration in
 	// the frame's arg. It returns StatusDone, or a negative number to reject it. A module without it
 	// never gets a configuration.
@@ -253,6 +256,10 @@ const FlagPlace = 8
 
 // FlagWrite in the frame's flags means that a [CheckedWrite] follows the version records.
 const FlagWrite = 16
+
+// FlagRemovalsWin in the frame's flags means that the table lets removals win: a removal is to win against
+// a concurrent edit inside what it has removed.
+const FlagRemovalsWin = 32
 
 // Status is the result of handle_conflict. Any negative number is an error reported by the handler.
 // A positive number that is not listed here violates the ABI.

@@ -31,6 +31,8 @@ type Frame struct {
 	Seed uint64
 	// Config is the table's handler configuration, or empty.
 	Config []byte
+	// RemovalsWin is FlagRemovalsWin.
+	RemovalsWin bool
 	// Stamps are the key's field stamps, ascending by place. If there are any, Edit is the index of the
 	// version whose change is being applied to the other.
 	Stamps []Stamp
@@ -100,6 +102,9 @@ func (f *Frame) Encode(buf []byte, addr uint32) {
 		at = w.version(record, f.Base, at)
 	} else if f.New {
 		binary.LittleEndian.PutUint32(header[OffFlags:], FlagNew)
+	}
+	if f.RemovalsWin {
+		header[OffFlags] |= FlagRemovalsWin
 	}
 	switch extension := HeaderBytes + VersionBytes*f.records(); {
 	case f.Place != nil:
@@ -184,6 +189,7 @@ func Decode(buf []byte, addr uint32) (Frame, error) {
 	}
 	f := Frame{
 		Key: r.bytes(OffKey), Now: r.u64(OffNow), Seed: r.u64(OffSeed), Versions: make([]Sibling, n), New: flags&(FlagBase|FlagNew) == FlagNew,
+		RemovalsWin: flags&FlagRemovalsWin != 0,
 	}
 	for i := range f.Versions {
 		f.Versions[i] = r.version(HeaderBytes + VersionBytes*i)

@@ -16,6 +16,7 @@
 #include "changes.h"
 #include "moves.h"
 #include "own.h"
+#include "removals.h"
 #include "shortcut.h"
 #include "stamps.h"
 #include "strings.h"
@@ -228,13 +229,14 @@ static uint32_t merge_containers(struct scope *s, uint32_t older, uint32_t newer
 // merge_removal writes a value that at least one side has removed, and the other has not left as it was.
 static inline bool merge_removal(struct scope *s, uint32_t older, uint32_t newer, uint32_t base) {
 	bool is_edited = older || newer;
-	if (action_of(s) == SUM && s->name && !s->is_delete_wins && merge_sum(s, older, newer, base)) return true;
+	bool is_removed = removal_wins(s, newer ? newer : older, base);
+	if (action_of(s) == SUM && s->name && !is_removed && merge_sum(s, older, newer, base)) return true;
 	bool is_element = s != scopes && !s->name;
-	if (is_edited && s->is_delete_wins && is_element && !s->is_manual)
+	if (is_edited && is_removed && is_element && !s->is_manual)
 		report(s - 1); // its index belongs to the next element
 	else if (is_edited)
 		overlap(s);
-	return !s->is_delete_wins && copy(s, newer ? newer : older);
+	return !is_removed && copy(s, newer ? newer : older);
 }
 
 // wraps_array reports whether a value is an array of one array. Those take only two bytes a level, too few to pay for matching their elements.
@@ -343,7 +345,7 @@ static inline struct span parse_and_merge(const struct span in[3], uint32_t firs
 	bool are_equal = node(older)->class == node(newer)->class;
 	if (!older && !newer) return in[NEWER];
 	if (!is_base_known() && (!are_equal || scopes->has_sum || has_own_rules())) return fail(UNKNOWN_BASE), in[NEWER];
-	if (in[BASE].at && !base && (!older || !newer)) return overlap(scopes), scopes->is_delete_wins ? (struct span){0} : in[newer ? NEWER : OLDER];
+	if (in[BASE].at && !base && (!older || !newer)) return overlap(scopes), is_delete_wins(scopes) ? (struct span){0} : in[newer ? NEWER : OLDER];
 	uint32_t only = only_change(older, newer, base);
 	if (only != NONE) return keep_changes_back(in, in[only == newer ? NEWER : OLDER]);
 	// Keep what surrounds the newest document, such as its last line end.

@@ -8,10 +8,10 @@ enum action { BY_DEFAULT, SUM, MAXIMUM, MINIMUM, SET, LIST, LINES, TEXT, PROSE, 
 
 static inline bool is_text_action(enum action action) { return action >= LINES && action <= PROSE; }
 
-// A rule is all that the configuration says about one path. One that has only delete-wins or own has no action.
+// A rule is all that the configuration says about one path. One that has only delete-wins, edit-wins or own has no action.
 struct rule {
 	enum action action;
-	bool is_manual, is_delete_wins, is_own;
+	bool is_manual, is_delete_wins, is_edit_wins, is_own;
 	struct span path; // if is_own
 	struct span id;   // the member that BY_ID matches elements by
 	struct span *tokens;
@@ -22,11 +22,11 @@ struct rule {
 struct scope {
 	const struct rule *rule;    // or null
 	const struct rule *own;     // the plugin's own rule, or null
+	const struct rule *removal; // the rule delete-wins or edit-wins, or null
 	const struct rule **deeper; // the rules whose paths lead through this place
 	uint32_t num_deeper, depth;
 	uint32_t name, index;       // the class of a member's name, or 0 and the index of an element
 	bool is_manual, has_manual; // an overlap here is an error; one somewhere below is
-	bool is_delete_wins;
 	bool has_sum, has_cells; // a sum applies here or below; the children are summed or compared
 	bool has_prose;          // the rule prose applies below
 	bool has_own;            // the rule own applies below
@@ -54,7 +54,8 @@ static inline bool is_more_specific(const struct rule *rule, const struct rule *
 
 static inline void add_to_scope(struct scope *s, const struct rule *rule) {
 	if (rule->depth == s->depth) {
-		s->is_delete_wins |= rule->is_delete_wins;
+		bool decides_removal = rule->is_delete_wins || rule->is_edit_wins;
+		if (decides_removal && (!s->removal || is_more_specific(rule, s->removal))) s->removal = rule;
 		if (rule->action != BY_DEFAULT && (!s->rule || is_more_specific(rule, s->rule))) s->rule = rule;
 		if (rule->is_own && (!s->own || is_more_specific(rule, s->own))) s->own = rule;
 		return;
@@ -68,6 +69,8 @@ static inline void add_to_scope(struct scope *s, const struct rule *rule) {
 }
 
 static inline enum action action_of(const struct scope *s) { return s->rule ? s->rule->action : BY_DEFAULT; }
+
+static inline bool is_delete_wins(const struct scope *s) { return s->removal && s->removal->is_delete_wins; }
 
 static inline void finish_scope(struct scope *s) {
 	s->is_manual = s->is_manual || (s->rule && s->rule->is_manual);
@@ -142,19 +145,34 @@ static inline void read_own(struct rule *rule, uint32_t path) {
 	rule->is_own = true;
 }
 
-// read_action adds what one name says to a rule. Only manual, delete-wins and own go with others.
+// read_removal reports whether a name is delete-wins or edit-wins, and adds it to a rule.
+static inline bool read_removal(struct rule *rule, uint32_t path, struct span name) {
+	if (is_same(name, SPAN("delete-wins")))
+		rule->is_delete_wins = true;
+	else if (is_same(name, SPAN("edit-wins")))
+		rule->is_edit_wins = true;
+	else
+		return false;
+	if (rule->is_delete_wins && rule->is_edit_wins)
+		fail_about(SPAN("the path "), node(path)->text, SPAN(" has both delete-wins and edit-wins: remove one"));
+	return true;
+}
+
+// read_action adds what one name says to a rule. Only manual, delete-wins, edit-wins and own go with others.
 static void read_action(struct rule *rule, uint32_t path, uint32_t name) {
 	struct span text = has_kind(name, STRING) ? bytes_of(node(name)->class) : SPAN("");
 	if (is_same(text, SPAN("own"))) return read_own(rule, path);
-	bool is_delete_wins = is_same(text, SPAN("delete-wins")), has_action = rule->action != BY_DEFAULT && rule->action != MANUAL;
+	if (read_removal(rule, path, text)) return;
+	bool has_action = rule->action != BY_DEFAULT && rule->action != MANUAL;
 	enum action action = action_named(rule, text);
-	rule->is_delete_wins |= is_delete_wins, rule->is_manual |= action == MANUAL;
-	if (action == BY_DEFAULT && !is_delete_wins)
+	rule->is_manual |= action == MANUAL;
+	if (action == BY_DEFAULT)
 		fail_about(SPAN("there is no rule "), node(name)->text,
-		           SPAN(": use sum, max, min, set, list, id:NAME, lines, text, prose, newest, delete-wins or manual"));
-	else if (action != BY_DEFAULT && action != MANUAL && has_action)
-		fail_about(SPAN("the rules of the path "), node(path)->text, SPAN(" exclude each other: only manual and delete-wins go with another rule"));
-	else if (action != BY_DEFAULT && !has_action)
+		           SPAN(": use sum, max, min, set, list, id:NAME, lines, text, prose, newest, delete-wins, edit-wins or manual"));
+	else if (action != MANUAL && has_action)
+		fail_about(SPAN("the rules of the path "), node(path)->text,
+		           SPAN(" exclude each other: only manual, delete-wins and edit-wins go with another rule"));
+	else if (!has_action)
 		rule->action = action;
 }
 

@@ -20,7 +20,7 @@ export type Rule<T> = BuiltInRule | OwnRule<T> | readonly (BuiltInRule | OwnRule
 
 export type BuiltInRule =
   | "sum" | "max" | "min" | "set" | "list" | `id:${string}` | "lines" | "text" | "prose" | "newest" | "delete-wins"
-  | "manual";
+  | "edit-wins" | "manual";
 
 /** Returns the value for a place that both sides have changed. An exception leaves the key unresolved. */
 export type OwnRule<T> = (place: Place<T>) => T | Picked;

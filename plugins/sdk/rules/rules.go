@@ -53,6 +53,7 @@ const (
 	Prose      BuiltIn = "prose"
 	Newest     BuiltIn = "newest"
 	DeleteWins BuiltIn = "delete-wins"
+	EditWins   BuiltIn = "edit-wins"
 	Manual     BuiltIn = "manual"
 )
 
