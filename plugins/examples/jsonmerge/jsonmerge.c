@@ -6,6 +6,8 @@
 //
 // Most calls have a few small edits of a document. A shortcut merges those without parsing the rest (shortcut.h).
 //
+// A string that people type in may have runs beside it, which give each character an ID (runs.h, typed.h).
+//
 // Where the newest change wins, field stamps say which that is (stamps.h). A node makes them from the changes that the
 // handler lists for each edit (changes.h).
 //
@@ -21,6 +23,7 @@
 #include "stamps.h"
 #include "strings.h"
 #include "sum.h"
+#include "typed.h"
 
 KV_THREE_WAY
 
@@ -28,7 +31,8 @@ enum { FUEL_PER_SUM = 1000 };
 
 static struct {
 	struct buffer out, digits[3];
-	bool is_base_damaged; // it has bytes, but they are not JSON
+	bool is_base_damaged;             // it has bytes, but they are not JSON
+	const struct typed_result *typed; // the merge of the string that is being written, if it has runs
 } merger;
 
 static __attribute__((noinline)) void write_node(uint32_t n) { append(&merger.out, node(n)->text); }
@@ -185,21 +189,44 @@ static struct scope *enter_step(struct scope *s, const struct children *c, enum 
 	return inner;
 }
 
+// write_typed_step writes a string that has been merged by its runs, or those runs, and reports whether there are any.
+static __attribute__((noinline)) bool write_typed_step(struct scope *s, const struct children *c, const struct step *step,
+                                                       const struct typed_step *typed) {
+	if (typed->part == TYPED_RUNS) {
+		if (typed->result.runs.at) append_string(&merger.out, typed->result.runs);
+		return typed->result.runs.at;
+	}
+	merger.typed = &typed->result;
+	merge_changes(s, child_of(c, step, OLDER), child_of(c, step, NEWER), child_of(c, step, BASE));
+	merger.typed = 0;
+	return true;
+}
+
 // merge_children writes a merged container. It returns the flags of its steps.
 static inline uint32_t merge_children(struct scope *s, const struct children *c, enum kind kind, uint32_t layout) {
 	uint32_t count = 0, flags = 0;
 	append_byte(&merger.out, *node(layout)->text.at);
 	const struct step *end = c->steps.at + c->steps.len;
+	const struct typed_step *all_typed = kind == OBJECT && s->has_prose ? find_typed_steps(s, c) : 0;
 	for (const struct step *step = c->steps.at; step < end && !call.error; step++) {
 		uint32_t older = child_of(c, step, OLDER), newer = child_of(c, step, NEWER), base = child_of(c, step, BASE);
 		bool is_plain = !moves.is_any && !(c->is_keyed && step->index[BASE] & STEP_MOVED);
-		uint32_t only = is_plain ? only_change(older, newer, base) : NONE, value = only != NONE ? only : newer ? newer : older ? older : base;
+		const struct typed_step *typed = all_typed ? &all_typed[step - c->steps.at] : 0;
+		bool is_typed = typed && typed->part != UNTYPED;
+		uint32_t only = is_plain && !is_typed ? only_change(older, newer, base) : NONE, value = only != NONE ? only
+		                                                                                        : newer      ? newer
+		                                                                                        : older      ? older
+		                                                                                                     : base;
 		flags |= step->index[BASE] & ~NONE;
 		if (!value) continue;
 		uint32_t before = merger.out.len;
 		write_child(value, kind, layout, count == 0, only != NONE);
 		struct scope *place = only == NONE ? enter_step(s, c, kind, value, count) : 0;
-		if (!place || (is_plain ? merge_changes(place, older, newer, base) : merge_child(place, c, step)))
+		bool is_written = !place     ? true
+		                  : is_typed ? write_typed_step(place, c, step, typed)
+		                  : is_plain ? merge_changes(place, older, newer, base)
+		                             : merge_child(place, c, step);
+		if (is_written)
 			count++;
 		else
 			merger.out.len = before;
@@ -244,20 +271,11 @@ static inline bool wraps_array(uint32_t n) {
 	return n && node(n)->text.len > 2 && node(n)->text.at[0] == '[' && node(n)->text.at[1] == '[' && node(n + 1)->next == node(n)->next;
 }
 
-// merge_agreed writes a value that both sides have changed alike. Only a line that both have opened in prose counts twice.
+// merge_agreed writes a value that both sides have changed alike.
 static inline bool merge_agreed(struct scope *s, uint32_t older, uint32_t newer, uint32_t base) {
-	if (action_of(s) == PROSE && has_opened_line(base, newer)) return merge_by_rule(s, older, newer, base);
-	enum kind kind = kind_of(node(newer)->class);
-	bool may_contain_prose = s->has_prose && kind >= ARRAY && has_kind(base, kind);
 	if (moves.is_any) note_agreed_moves(older, newer);
-	if (!may_contain_prose || moves.is_any) {
-		if (s->has_own) note_agreed(s, older, newer, base);
-		return copy(s, newer);
-	}
-	agreed_levels++;
-	merge_containers(s, older, newer, base);
-	agreed_levels--;
-	return true;
+	if (s->has_own) note_agreed(s, older, newer, base);
+	return copy(s, newer);
 }
 
 // merge_as_offer is merge_changes for a value that the plugin's own rule will decide.
@@ -275,7 +293,10 @@ static bool merge_changes(struct scope *s, uint32_t older, uint32_t newer, uint3
 	if (!older || !newer) return merge_removal(s, older, newer, base);
 	if (s->own && !offers[s->depth].is_open) return merge_as_offer(s, older, newer, base);
 	bool are_equal = node(older)->class == node(newer)->class;
-	if (action_of(s) == NEWEST) return copy(s, latest_of(s, older, newer, base));
+	if (s->rule) {
+		if (merger.typed) return write_typed(s, merger.typed, &merger.out);
+		if (s->rule->action == NEWEST) return copy(s, latest_of(s, older, newer, base));
+	}
 	if (are_equal && !s->has_sum) return merge_agreed(s, older, newer, base);
 	if (s->rule && merge_by_rule(s, older, newer, base)) return true;
 	if (!s->rule && !moves.is_any && wraps_array(older) && wraps_array(newer) && wraps_array(base)) {

@@ -8,8 +8,6 @@
 enum { MAX_PLACE = 1024 };
 
 static struct buffer place_text;
-// agreed_levels counts the containers around the current place that both sides have alike. Nothing overlaps in those.
-static uint32_t agreed_levels;
 
 // An offer is open while a value with the rule own is being merged. The plugin may withdraw the overlaps at that place,
 // so the rule manual does not stop at them here. There is one for each depth.
@@ -40,13 +38,12 @@ static struct span place_of(const struct scope *last) {
 
 // report reports an overlap that the rule manual does not stop at.
 static __attribute__((noinline)) void report(const struct scope *s) {
-	if (agreed_levels > 0) return;
 	if (s->own) offers[s->depth].num_overlaps++;
 	if (!count_unlisted_overlap()) report_overlap(place_of(s));
 }
 
 static __attribute__((noinline)) void overlap(const struct scope *s) {
-	if (s->is_manual && agreed_levels == 0) {
+	if (s->is_manual) {
 		if (!offers[s->depth].is_open)
 			return fail_about(SPAN("the changes overlap at \""), place_of(s), SPAN("\": choose a version, or write the merged document"));
 		offers[s->depth].needs_decision = true;

@@ -4,6 +4,7 @@
 #define OWN_H
 
 #include "places.h"
+#include "runs.h"
 #include "stamps.h"
 
 // is_older_changed_last reports whether the stamps say that the older version has the later change of a value.
@@ -35,6 +36,7 @@ static __attribute__((noinline)) void note_merged(struct scope *s, uint32_t olde
 }
 
 static __attribute__((noinline)) void add_agreed(const struct scope *s, uint32_t older, uint32_t newer, uint32_t base) {
+	if (is_runs(s, node(newer)->text)) return;
 	if (!own.agreed) {
 		own.agreed = temporary(4ull * json.count);
 		if (!own.agreed) return;

@@ -3,6 +3,7 @@
 #ifndef SHARED_LINES_H
 #define SHARED_LINES_H
 
+#include "shared_runs.h"
 #include "sides.h"
 #include "strings.h"
 
@@ -190,6 +191,8 @@ static __attribute__((noinline)) uint32_t merge_shared_prose(const struct scope 
 	for (enum side side = OLDER; side <= BASE; side++)
 		in[side] = (struct span){d[side].text, (uint32_t)(d[side].end - d[side].text)};
 	uint32_t changed = (is_same(in[OLDER], in[BASE]) ? 0 : BY_OLDER) | (is_same(in[NEWER], in[BASE]) ? 0 : BY_NEWER);
+	uint32_t typists = find_shared_runs(s, base.at + base.len);
+	if (typists && (typists | changed) == BY_BOTH) return merge_shared_typed(s, in, out);
 	if (changed != BY_BOTH) return changed;
 	if (s->own || is_same(in[OLDER], in[NEWER])) return decline();
 	strings.has_overlap = false;

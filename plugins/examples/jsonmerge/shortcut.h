@@ -141,6 +141,7 @@ static __attribute__((noinline)) void copy_added(const struct scope *s, struct c
 		uint32_t n = parse_next(rest, s->depth + 1);
 		if (c->is_object) {
 			if (!has_kind(n, STRING) || is_id_in(s, node(n)->class)) return (void)decline();
+			if (s->has_prose && is_name_of_runs(s, bytes_of(node(n)->class))) return (void)decline();
 			pass_colon(rest);
 			parse_next(rest, s->depth + 1);
 		}
@@ -285,6 +286,7 @@ static uint32_t merge_value(struct scope *s, const struct entry *e, const uint8_
 		for (enum side side = OLDER; side <= NEWER; side++) sides[side].rest.at += end - value;
 		return 0;
 	}
+	if (may_be_runs(s)) return merge_shared_runs(value, shortcut.out);
 	bool are_alike = peek(&sides[OLDER].rest) == *value && peek(&sides[NEWER].rest) == *value;
 	if (are_alike && is_entered(s, e, *value)) return merge_shared_container(s, e, *value);
 	if (are_alike && *value == '"' && action_of(s) == PROSE)
@@ -308,6 +310,7 @@ static inline struct span merge_outlined(const struct span in[3]) {
 	begin_nodes(0);
 	if (call.error) return (struct span){0};
 	begin_shared_lines();
+	forget_shared_runs();
 	moves.is_any = false;
 	moves.count = 0;
 	moves.id = classify(STRING, SPAN("id").at, 2, false);

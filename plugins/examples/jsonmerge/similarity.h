@@ -3,7 +3,7 @@
 #define SIMILARITY_H
 
 #include "../textmerge/diff.h"
-#include "parse.h"
+#include "runs.h"
 
 // MAX_SIMILAR is the longest change, in elements, within which they are compared. count_common looks SEARCHED_LEVELS deep.
 enum { MAX_SIMILAR = 12, SEARCHED_LEVELS = 3, FUEL_PER_COMPARISON = 160 };
@@ -14,6 +14,12 @@ static bool is_moved(uint32_t class) { return kind_of(class) >= ARRAY && *note_o
 
 static inline uint32_t size_of_member(uint64_t member) { return bytes_of((uint32_t)member).len + 1; }
 
+// looks_like_runs goes by a member's name alone. Runs change whenever their string does, so that would count twice.
+static inline bool looks_like_runs(uint64_t member) {
+	bool has_name = member >> 32 < classes.count; // the placeholder of a moved object has none
+	return has_name && ends_in_tilde(bytes_of(member >> 32));
+}
+
 // similarity returns the size of the values that two objects share, or 0 if that is less than half of the first one's. Long values count more,
 // because records that merely share a flag are not the same record.
 static uint32_t similarity(uint32_t base, uint32_t side) {
@@ -22,6 +28,7 @@ static uint32_t similarity(uint32_t base, uint32_t side) {
 	uint32_t shared = 0, total = 0;
 	for (uint32_t i = 0, k = 0; i < a.len; i += 8) {
 		uint64_t member = kv_word(a.at + i);
+		if (looks_like_runs(member)) continue;
 		while (k < b.len && kv_word(b.at + k) < member) k += 8;
 		total += size_of_member(member), shared += k < b.len && kv_word(b.at + k) == member ? size_of_member(member) : 0;
 	}

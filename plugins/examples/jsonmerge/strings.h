@@ -36,12 +36,6 @@ static inline void merge_string(const struct scope *s, const uint32_t v[3], stru
 	if (strings.has_overlap) overlap(s);
 }
 
-// has_opened_line reports whether two values are strings that differ only by a line that was just opened.
-static __attribute__((noinline)) bool has_opened_line(uint32_t base, uint32_t side) {
-	if (!has_kind(base, STRING) || !has_kind(side, STRING)) return false;
-	return only_opens_line(bytes_of(node(base)->class), bytes_of(node(side)->class));
-}
-
 // join_lines reports whether the elements of an array are the lines of a text, and if so leaves that in a buffer. Only the last may lack its end.
 static inline bool join_lines(uint32_t array, struct buffer *text) {
 	text->len = 0;

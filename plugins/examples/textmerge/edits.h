@@ -20,7 +20,6 @@ struct edit {
 	bool is_touched, is_overlap;
 	bool is_final;      // it is not described again
 	bool is_from_other; // the inserted range is one of the other side
-	bool is_displaced;  // it has been moved to the next line
 	bool is_continued;  // both sides are still typing the number that it starts with
 	// After it has been described by characters: those edits, and whether they have removed as well as inserted.
 	uint32_t first_part, num_parts;

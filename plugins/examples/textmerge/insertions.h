@@ -9,7 +9,7 @@
 
 #include "edits.h"
 
-enum { FUEL_PER_SLID_BYTE = 120, FUEL_PER_COMPARED_BYTE = 25, FUEL_PER_EQUAL_LINE = 3000, MAX_FIRST_WORD = 64 };
+enum { FUEL_PER_SLID_BYTE = 120, FUEL_PER_COMPARED_BYTE = 25 };
 
 // What a text has at an offset. Insertions at one place are ordered by what they start with.
 enum start { CONTINUATION, SPACE, LINE_BREAK };
@@ -67,70 +67,9 @@ static enum side first_side(const struct span in[3], const struct edit *older, c
 static inline bool is_line_end(uint8_t c) { return c == '\n' || c == '\r'; }
 static inline bool is_one_line(struct span text) { return kv_index(text.at, text.len, '\n') == text.len; }
 
-// is_first_word reports whether a text is one word and a space, perhaps after a bullet, as in "- buy ".
-static bool is_first_word(struct span text) {
-	if (text.len > MAX_FIRST_WORD || text.at[text.len - 1] != ' ') return false;
-	uint32_t start = text.len - 1;
-	while (start > 0 && text.at[start - 1] != ' ') start--;
-	return is_one_line(text) && !has_letters((struct span){text.at, start});
-}
-
-// opens_line reports whether an edit inserts a bare line break, or a new line with only its first word and a space.
-// That counts even if the other side has the same: two people have pressed Enter, and each needs a line to type in.
-// Two who split a paragraph with "\n\n" at the same place need only one gap.
-static bool opens_line(struct span base, struct span side, struct part p) {
-	if (!is_insertion(p)) return false;
-	uint32_t breaks = 0;
-	while (p.side < p.side_end && is_line_end(side.at[p.side])) breaks += side.at[p.side++] == '\n';
-	while (p.side < p.side_end && is_line_end(side.at[p.side_end - 1])) breaks += side.at[--p.side_end] == '\n';
-	bool is_between_lines = is_line_start(base, p.base) || start_at(base, p.base) == LINE_BREAK;
-	bool adds_lines = breaks > 0 && is_between_lines;
-	if (inserted_bytes(p) == 0) return adds_lines || breaks == 1;
-	return adds_lines && is_first_word(inserted_text(side, p));
-}
-
-// only_opens_line reports whether such an edit is the only difference between two texts.
-static bool only_opens_line(struct span base, struct span side) {
-	if (side.len <= base.len || !can_spend((uint64_t)(FUEL_PER_COMPARED_BYTE + FUEL_PER_SLID_BYTE) * side.len))
-		return false;
-	spend((uint64_t)FUEL_PER_COMPARED_BYTE * side.len);
-	uint32_t at = 0;
-	while (at < base.len && base.at[at] == side.at[at]) at++;
-	struct part p = {at, at, at, at + side.len - base.len};
-	struct span rest = {base.at + at, base.len - at};
-	if (!is_same(rest, (struct span){side.at + p.side_end, rest.len})) return false;
-	return opens_line(base, side, slide(base, side, p, 0, at));
-}
-
-// end_of_equal_line returns the end of the next line, if the line that ends at an offset has just been opened, and the
-// next one is the same. Otherwise it returns NONE.
-static uint32_t end_of_equal_line(struct span base, uint32_t end) {
-	if (end == base.len || start_at(base, end) != LINE_BREAK || !spend(FUEL_PER_EQUAL_LINE)) return NONE;
-	uint32_t start = end, next = min(end + 1 + (base.at[end] == '\r'), base.len);
-	while (!is_line_start(base, start) && end - start <= MAX_FIRST_WORD) start--;
-	struct span line = {base.at + start, end - start}, rest = {base.at + next, base.len - next};
-	bool is_opened = line.len == 0 || is_first_word(line);
-	bool is_equal = is_line_start(base, next) && begins_with(rest, line) && start_at(rest, line.len) == LINE_BREAK;
-	return is_opened && is_equal ? next + line.len : NONE;
-}
-
-// move_to_equal_line separates two people who have each opened the line "buy ". Neither can tell which of the two
-// lines is their own, so both type in the first. The newer text is moved to the second, if that ends by the offset to.
-static bool move_to_equal_line(const struct span in[3], const struct edit *older, struct edit *newer, uint32_t to) {
-	struct part p = older->range, q = newer->range;
-	if (p.base != q.base || !older->is_overlap) return false;
-	bool both_continue = is_one_line(inserted_text(in[OLDER], p)) && is_one_line(inserted_text(in[NEWER], q));
-	uint32_t end = both_continue ? end_of_equal_line(in[BASE], p.base) : NONE;
-	if (end > to) return false;
-	newer->range.base = newer->range.base_end = end;
-	newer->is_displaced = true;
-	return true;
-}
-
 static inline bool can_slide(const struct edit *e, uint32_t from, uint32_t to) {
 	bool is_within = from <= e->range.base && e->range.base <= to;
-	bool is_where_typed = !e->is_from_other && !e->is_displaced;
-	return is_within && is_where_typed && is_insertion(e->range);
+	return is_within && !e->is_from_other && is_insertion(e->range);
 }
 
 // place_insertions decides where the next edits of both sides go, if they are insertions. The result so far ends at the
@@ -143,8 +82,7 @@ static void place_insertions(const struct span in[3], const struct edits list[2]
 	for (enum side side = OLDER; side <= NEWER; side++)
 		if (next[side] + 1 < list[side].len) to = min(to, list[side].at[next[side] + 1].range.base);
 	if (!can_slide(older, from, to) || !can_slide(newer, from, to)) return;
-	if (!can_spend(FUEL_PER_EQUAL_LINE + 2ull * FUEL_PER_SLID_BYTE * (to - from + 1))) return;
-	if (move_to_equal_line(in, older, newer, to)) return;
+	if (!can_spend(2ull * FUEL_PER_SLID_BYTE * (to - from + 1))) return;
 	struct edit a = *older, b = *newer;
 	a.range = slide(in[BASE], in[OLDER], a.range, from, to);
 	b.range = slide(in[BASE], in[NEWER], b.range, from, to);

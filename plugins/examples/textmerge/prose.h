@@ -11,7 +11,7 @@
 // MAX_GAP is the most bytes of blank lines between two edits that are joined. MIN_REPEAT is the length from which the same text counts once even if
 // the sides have put it in place of different words.
 enum { MAX_GAP = 16, MIN_REPEAT = 12 };
-enum { FUEL_PER_COUNTED_EDIT = 150, MAX_AMOUNT = 4 };
+enum { MAX_AMOUNT = 4 };
 
 static inline struct span removed_text(const struct span in[3], struct part p) { return (struct span){in[BASE].at + p.base, removed_bytes(p)}; }
 static inline bool intersects(struct part p, struct part q) { return p.base < q.base_end && q.base < p.base_end; }
@@ -56,48 +56,13 @@ static inline bool is_rest_of_paragraph(struct span base, struct part p, struct 
 	return starts_within_line && is_same((struct span){base.at + start, inserted.len}, inserted) && has_letters(inserted);
 }
 
-// A line that both sides have opened counts twice if two people have just pressed Enter, and once in a revision.
-static struct {
-	bool is_found;
-	uint32_t num_shared_edits;
-} revision;
-
 static inline bool is_shared(const struct span in[3], struct part p, struct part q) {
 	return has_same_range(p, q) && is_same(inserted_text(in[OLDER], p), inserted_text(in[NEWER], q));
-}
-
-static void count_shared_edit(const struct span in[3], struct edit *a, struct edit *b) {
-	if (a->is_from_other || b->is_from_other) return;
-	revision.num_shared_edits += is_shared(in, a->range, b->range);
-}
-
-// adds_several_gaps reports whether a side has inserted bare line breaks at more than one place.
-static bool adds_several_gaps(struct span side, const struct edits *list) {
-	uint32_t count = 0;
-	for (uint32_t i = 0; i < list->len && count < 2; i++) {
-		struct part p = list->at[i].range;
-		if (!is_insertion(p) || list->at[i].is_from_other) continue;
-		while (p.side < p.side_end && is_line_end(side.at[p.side])) p.side++;
-		count += inserted_bytes(p) == 0;
-	}
-	return count > 1;
-}
-
-// find_revision notes if the sides share more than one edit, or one has added several gaps. Two people who both space
-// out a text's paragraphs want one blank line in each gap.
-static void find_revision(const struct span in[3], const struct edits list[2]) {
-	if (revision.is_found || max(list[OLDER].len, list[NEWER].len) < 2) return;
-	if (!spend((uint64_t)FUEL_PER_COUNTED_EDIT * (list[OLDER].len + list[NEWER].len))) return;
-	revision.num_shared_edits = 0;
-	for_pairs(in, list, count_shared_edit);
-	bool is_spaced_out = adds_several_gaps(in[OLDER], &list[OLDER]) || adds_several_gaps(in[NEWER], &list[NEWER]);
-	revision.is_found = is_spaced_out || revision.num_shared_edits > 1;
 }
 
 static void mark_shared_lines(const struct span in[3], struct edit *a, struct edit *b) {
 	if (!is_shared(in, a->range, b->range)) return;
 	struct span text = inserted_text(in[OLDER], a->range);
-	if (!revision.is_found && only_opens_line(removed_text(in, a->range), text)) return;
 	if (!is_rest_of_paragraph(in[BASE], a->range, text)) a->is_final = b->is_final = true;
 }
 
@@ -206,7 +171,6 @@ static void keep_words_whole(const struct span in[3], struct edit *a, struct edi
 
 static inline void adjust_lines(const struct span in[3], struct edits list[2]) {
 	if (call.error || kv_index(in[BASE].at, in[BASE].len, '\n') == in[BASE].len) return;
-	find_revision(in, list);
 	for_pairs(in, list, mark_shared_lines);
 	for (enum side side = OLDER; side <= NEWER; side++) join_across_gaps(in[BASE], &list[side]);
 	for (enum side side = OLDER; side <= NEWER; side++) keep_edited_lines(in, list, side);
@@ -267,13 +231,6 @@ static inline bool would_run_together(struct span before, struct span text, bool
 	return are_replacements && is_letter(read_code(before, &start)) && is_letter(read_code(text, &at));
 }
 
-// may_repeat reports whether a side's edit and the other side's edit before it can count as one.
-static bool may_repeat(const struct span in[3], const struct edit *before, const struct edit *e, enum side side) {
-	if (revision.is_found) return true;
-	if (before->is_from_other || e->is_from_other) return true;
-	return !opens_line(in[BASE], in[!side], before->range) && !opens_line(in[BASE], in[side], e->range);
-}
-
 static void apply_edits(const struct span in[3], const struct edits list[2], struct buffer *out, void (*on_overlap)(uint32_t line)) {
 	uint32_t next[2] = {0, 0}, done = 0, counted = out->len, line = 1, reported = 0;
 	struct span last = {0}; // the insertion that the result ends with, if any
@@ -287,7 +244,7 @@ static void apply_edits(const struct span in[3], const struct edits list[2], str
 		done = max(done, e->range.base_end);
 		bool is_at_last = e->range.base == last_edit->range.base || intersects(e->range, last_edit->range);
 		bool meets_last = last.at && side != last_side && (is_at_last || min(text.len, last.len) >= MIN_REPEAT);
-		if (meets_last && may_repeat(in, last_edit, e, side)) {
+		if (meets_last) {
 			bool are_replacements = removed_bytes(e->range) > 0 && removed_bytes(last_edit->range) > 0;
 			if (repeats(last, text))
 				text.len = 0, last.at = 0;
@@ -311,10 +268,8 @@ static void apply_edits(const struct span in[3], const struct edits list[2], str
 
 // merge_edits is merge_prose for sides that have been described by lines.
 static void merge_edits(const struct span in[3], struct edits list[2], struct buffer *out, void (*on_overlap)(uint32_t line)) {
-	revision.is_found = false;
 	adjust_lines(in, list);
 	describe_words(in, list);
-	find_revision(in, list); // by lines, a gap next to an edited line was a part of that edit
 	describe_corrections(in, list);
 	if (reserve(out, (uint64_t)in[OLDER].len + in[NEWER].len)) apply_edits(in, list, out, on_overlap);
 }

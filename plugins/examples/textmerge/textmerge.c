@@ -87,15 +87,9 @@ static struct span merge_texts(const struct span in[3]) {
 	return contents(&out);
 }
 
-// counts_twice reports whether a change that both sides have made is not simply kept.
-static bool counts_twice(struct span base, struct span text) {
-	bool is_prose = rules.text == AS_PROSE && base.len > 0 && !is_binary(text);
-	return is_prose && only_opens_line(base, text);
-}
-
 static struct span merge_pair(const struct span in[3], uint32_t first) {
 	(void)first;
-	if (is_same(in[OLDER], in[NEWER]) && !counts_twice(in[BASE], in[NEWER])) return in[NEWER];
+	if (is_same(in[OLDER], in[NEWER])) return in[NEWER];
 	if (!is_base_known()) return fail(UNKNOWN_BASE), in[NEWER];
 	if (is_same(in[OLDER], in[BASE])) return in[NEWER];
 	if (is_same(in[NEWER], in[BASE])) return in[OLDER];

@@ -94,7 +94,7 @@ func TestProseTellsTypingFromConversions(t *testing.T) {
 		"a join at the only CRLF":           {"a\r\nb\nc", "ab\nc\nd", "e\r\na\r\nb\nc", "e\r\nab\nc\nd"},
 		"a space that has just been typed":  {"milk \ntea \neggs", "milk\ntea\neggs", "milk \ntea \neggs ", "milk\ntea\neggs "},
 		"a word after the only blank":       {"buy \ntea", "buy milk\ntea", "buy \ntea ", "buy milk\ntea "},
-		"two people press Enter":            {"milk", "milk\n", "milk\n", "milk\n\n"},
+		"both add only a last end":          {"milk", "milk\n", "milk\n", "milk\n"},
 		"one presses Enter, and one types":  {"milk", "milk\n", "milk 2l\n", "milk 2l\n\n"},
 		"the removal of the only tab's row": {"a\tb\nc\n", "c\n", "a\tb\nc\nd\te\n", "c\nd\te\n"},
 	} {
@@ -111,8 +111,7 @@ func TestRemovingTheOnlyTabLeavesTheOtherSidesTabs(t *testing.T) {
 }
 
 // pressKeys types up to four keys at the end of a line. A '\b' is Backspace.
-func pressKeys(random *rand.Rand, text string) string {
-	const keys = "  \t\n\n\b\b\bxy"
+func pressKeys(random *rand.Rand, text, keys string) string {
 	lines := strings.Split(text, "\n")
 	before := strings.Join(lines[:1+random.IntN(len(lines))], "\n")
 	after := text[len(before):]
@@ -126,7 +125,7 @@ func pressKeys(random *rand.Rand, text string) string {
 	return before + after
 }
 
-// Release 0.3.0 knew no conversions of prose.
+// Release 0.3.0 knew no conversions of prose. It counted a line break twice if both sides had typed it, so only one does.
 func TestTypingIsNotTakenForAConversion(t *testing.T) {
 	released, err := os.ReadFile("../../../../testdata/handlers/text-merge-0.3.0.wasm")
 	require.NoError(t, err)
@@ -134,7 +133,10 @@ func TestTypingIsNotTakenForAConversion(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	for _, base := range []string{"milk", "milk\n", "buy \ntea", "milk\nbuy ", "milk\t\ntea\n", "\tmilk\n\t", "milk\n \n"} {
 		for range 60 {
-			older, newer := pressKeys(random, base), pressKeys(random, base)
+			older, newer := pressKeys(random, base, "  \t\n\n\b\b\bxy"), pressKeys(random, base, "  \t\b\b\bxy")
+			if random.IntN(2) == 0 {
+				older, newer = newer, older
+			}
 			want := merge(t, withoutConversions, withConfig(conflict(base, older, newer), `{"":"prose"}`))
 			got := mergeTexts("prose", base, older, newer)
 			require.Equal(t, string(want.Value), string(got.Value), "%q, %q, %q", base, older, newer)

@@ -143,13 +143,9 @@ func TestProseOrdersInsertionsThatMeetWhicheverIsOlder(t *testing.T) {
 		"a line above a new first word":   {"Hi\ncat", "Hi\nThe cat", "Hi\n\ncat", "Hi\n\nThe cat"},
 		"the same at the top":             {"cat", "The cat", "Title\ncat", "Title\nThe cat"},
 		"a line after a removed one":      {"a\nc\n", "a\nb\nc\n", "c\n", "b\nc\n"},
-		"two line breaks at the end":      {"Notes:", "Notes:\n", "Notes:\n", "Notes:\n\n"},
-		"two line breaks between lines":   {"a\nb\n", "a\n\nb\n", "a\n\nb\n", "a\n\n\nb\n"},
-		"two line breaks and an edit":     {"a\nb\nNotes:", "a!\nb\nNotes:\n", "a\nb\nNotes:\n", "a!\nb\nNotes:\n\n"},
-		"the same first word":             {"a\n- b\n", "a\n- buy \n- b\n", "a\n- buy \n- b\n", "a\n- buy \n- buy \n- b\n"},
+		"the same gap":                    {"a\nb\n", "a\n\nb\n", "a\n\nb\n", "a\n\nb\n"},
 		"the same finished line":          {"a", "a\nmilk", "a\nmilk", "a\nmilk"},
 		"a word that ends a new line too": {"read ", "read notes", "read \nsend notes", "read notes\nsend notes"},
-		"two new paragraphs":              {"Notes:", "Notes:\n\n", "Notes:\n\n", "Notes:\n\n\n\n"},
 		"the same gaps and a word":        {"a\nb\nc\nd\n", "a\n\nb\n\nc\n\nd\n", "a\n\nb\n\nc\n\nd e\n", "a\n\nb\n\nc\n\nd e\n"},
 		"one of several gaps":             {"a\nb\nc\n", "a\n\nb\n\nc\n", "a\n\nb\nc\n", "a\n\nb\n\nc\n"},
 		"the same splits and a word":      {"a. b. c", "a. \nb. \nc", "a. \nb. \nc d", "a. \nb. \nc d"},
@@ -168,24 +164,6 @@ func TestProseOrdersInsertionsThatMeetWhicheverIsOlder(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestARuleForProseDoesNotAffectOtherEqualChanges(t *testing.T) {
-	m := load(t, examples.JSONMerge())
-	forEditors(t, func(t *rapid.T, e *editor) {
-		document := func() string {
-			var cards []string
-			for _, id := range e.Perm(6)[:e.IntN(6)] {
-				cards = append(cards, fmt.Sprintf(`{"%s":%d,"notes":"n%d"}`, []string{"id", "id", "id", "id", "no"}[e.IntN(5)], id, e.IntN(2)))
-			}
-			return `{"cards":[` + strings.Join(cards, ",") + `]}`
-		}
-		base, changed := document(), document()
-		got := merge(t, m, withConfig(conflict(base, changed, changed), `{"/cards/*/notes":"prose"}`))
-		want := merge(t, m, conflict(base, changed, changed))
-		require.JSONEq(t, string(want.Value), string(got.Value), base)
-		require.Equal(t, want.Overlaps, got.Overlaps)
-	})
 }
 
 func TestProseRepeatsANumberOnlyIfItWasReplaced(t *testing.T) {
