@@ -189,7 +189,9 @@ func (sh *sharedState) archived(t *table) archive.Table {
 }
 
 func archivedHandler(h catalogue.Handler) archive.Handler {
-	return archive.Handler{Plugin: h.Plugin, SHA256: h.SHA256, Disabled: h.Disabled, ByHand: h.ByHand, Merge: h.Merge, Config: h.Config}
+	return archive.Handler{
+		Plugin: h.Plugin, SHA256: h.SHA256, Disabled: h.Disabled, ByHand: h.ByHand, Merge: h.Merge, Config: h.Config, RemovalsWin: h.RemovalsWin(),
+	}
 }
 
 // backUpPlugins writes the wanted modules in order of installation. It skips a module whose bytes

@@ -66,6 +66,7 @@ func (e *Engine) createTable(ctx context.Context, name string, o kv.TableOptions
 		return kv.TableInfo{}, kv.ErrBadTableName
 	}
 	asked, mode, config, askedDeletes := o.Handler, o.Merge, o.HandlerConfig, o.Deletes
+	removals := o.Removals
 	o, err := kinds.NormalizeEventual(o, name)
 	if err == nil {
 		err = schema.Verify(o.Schema)
@@ -86,7 +87,8 @@ func (e *Engine) createTable(ctx context.Context, name string, o kv.TableOptions
 		return kv.TableInfo{}, err
 	}
 	first, refusal := e.firstHandler(ctx, kinds.WithoutDefaults(o), mode, config) // irrelevant if the table exists
-	refusal = cmp.Or(refusal, e.shared.checkModeOfFirstCheck(kinds.WithoutDefaults(o), mode))
+	first, badRemovals := e.shared.withFirstRemovals(first, kinds.WithoutDefaults(o), mode, removals)
+	refusal = cmp.Or(refusal, badRemovals, e.shared.checkModeOfFirstCheck(kinds.WithoutDefaults(o), mode))
 	there, _ := e.shared.store.tableFact(name)
 	err = e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
 		return e.shared.createRecordWith(name, first, func(held []replica.Version) ([]byte, error) {
@@ -96,7 +98,8 @@ func (e *Engine) createTable(ctx context.Context, name string, o kv.TableOptions
 	})
 	existed := errors.Is(err, errUnchanged)
 	if existed {
-		mode, err = "", cmp.Or(e.shared.store.checkSameMode(name, mode), e.shared.store.checkSameConfig(name, config))
+		mode, err = "", cmp.Or(e.shared.store.checkSameMode(name, mode), e.shared.store.checkSameConfig(name, config),
+			e.shared.store.checkSameRemovals(name, removals))
 	}
 	if t, missing := e.shared.store.table(name); missing == nil && (err == nil || errors.Is(err, kv.ErrNotAcknowledged)) {
 		err = cmp.Or(err, e.finishHandler(ctx, t, mode)) // a table that exists must have its mode
@@ -351,11 +354,14 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o kv.TableOptions)
 		e.shared.checkRoomInMemory(t, o.Storage), e.checkMistakes(ctx, t, name, asked)); err != nil {
 		return kv.TableInfo{}, err
 	}
+	if err := e.checkAlteredRemovals(ctx, t, o); err != nil {
+		return kv.TableInfo{}, err
+	}
 	changes := catalogue.Differences(t.options, wanted)
 	e.shared.addChoices(t, asked, changes)
 	e.shared.addSchemaOrigin(t, asked.Schema, o.Schema, changes)
 	awaitsDisk := o.Storage == kv.OnDisk && (t.needsStorageChange(kv.OnDisk) || t.storageChange.Stamp != 0)
-	changesHandler := e.shared.store.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil
+	changesHandler := e.shared.store.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil || o.Removals != ""
 	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !changesHandler {
 		return e.Table(ctx, name)
 	}
@@ -420,9 +426,11 @@ func (e *Engine) finishAlteredHandler(ctx context.Context, t *table, o kv.TableO
 			return e.shared.deleteCatalogue(catalogue.KeyHandler+t.name, e.shared.stamp())
 		})
 	case o.Handler != "" || o.Merge != "":
-		return e.finishHandler(ctx, t, o.Merge)
+		if err := e.finishHandler(ctx, t, o.Merge); err != nil {
+			return err
+		}
 	}
-	return nil
+	return e.setRemovals(ctx, t, o.Removals)
 }
 
 // hasOtherHandler reports whether wanted names a handler, and the table's current handler is either

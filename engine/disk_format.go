@@ -41,8 +41,11 @@ const (
 	// creation time, which the next upgrade would remove. It also added histories, from which an earlier release would
 	// not erase anything, and records that are patches against a current version, which it would take for damage.
 	marksDiskFormat = 4
+	// removalsDiskFormat added handler records with kv.RemovalsWin. An earlier release would skip them, and merge without the
+	// table's rules.
+	removalsDiskFormat = 5
 	// diskFormat is the latest version.
-	diskFormat = marksDiskFormat
+	diskFormat = removalsDiskFormat
 )
 
 // ErrLaterFormat is returned by Reopen for data that a later release has written.
@@ -93,17 +96,24 @@ func (s *store) noteStoredAdditions(r *replica.Replica) {
 // and a peer's records can arrive before the mode does.
 func (s *store) noteFormatLocked(p *partition, changes []DiskChange) {
 	s.noteStoredAdditions(p.rep)
-	if s.diskFormat() >= editsDiskFormat || p != s.catalogue && p.rep.Edits().Len() == 0 && p.rep.Receipts().IsEmpty() {
+	if p != s.catalogue {
+		if p.rep.Edits().Len() > 0 || !p.rep.Receipts().IsEmpty() {
+			s.raiseFormat(editsDiskFormat)
+		}
 		return
 	}
 	prefix := objectKey(partitionKey(p.id), "")
-	hasAdditions := func(c DiskChange) bool {
-		key, isObject := bytes.CutPrefix(c.Key, prefix)
-		return isObject && catalogue.HasAdditions(string(key), p.rep.Get(string(key)))
+	raiseIf := func(format int, isNeeded func(key string, versions []replica.Version) bool) {
+		needsFormat := func(c DiskChange) bool {
+			key, isObject := bytes.CutPrefix(c.Key, prefix)
+			return isObject && isNeeded(string(key), p.rep.Get(string(key)))
+		}
+		if s.diskFormat() < format && slices.ContainsFunc(changes, needsFormat) {
+			s.raiseFormat(format)
+		}
 	}
-	if p != s.catalogue || slices.ContainsFunc(changes, hasAdditions) {
-		s.raiseFormat(editsDiskFormat)
-	}
+	raiseIf(editsDiskFormat, catalogue.HasAdditions)
+	raiseIf(removalsDiskFormat, catalogue.HasWinningRemovals)
 }
 
 func nodeKey() []byte { return []byte{nodeKeyByte} }

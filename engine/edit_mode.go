@@ -171,7 +171,9 @@ func (e *Engine) decideHandlerSettling(ctx context.Context, t *table, decide fun
 	rec, err := e.decideHandler(ctx, t, func(before catalogue.Handlers, found bool) (catalogue.Handlers, error) {
 		after, err := decide(before, found)
 		changesOnlyMode := after.Active.Merge != t.mergeMode() && after.Active.SHA256 == before.Active.SHA256
-		mustSettle := hasConflicts && changesOnlyMode
+		// An edit has brought a deleted document back, and nobody has written it since. It must not vanish now.
+		changesRemovals := after.Active.RemovalsWin() != before.Active.RemovalsWin() && after.Active.SHA256 == before.Active.SHA256
+		mustSettle := hasConflicts && (changesOnlyMode || changesRemovals)
 		// A broken three-way handler can always be replaced with another module, whatever its mode.
 		switchesMode := after.Active.RecordsEdits() != t.isThreeWay() && (changesOnlyMode || !t.isThreeWay())
 		if err == nil && switchesMode {

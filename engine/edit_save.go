@@ -73,9 +73,10 @@ func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, k
 	if err != nil {
 		return out, refusalOfAttempt(t, ws, o, err)
 	}
-	if v, isSole := t.partition(w.Key).sole(w.Key); !isSole || merge.NotesOf(v.ForMerge()).HasOverlaps() {
+	if v, isSole := t.partition(w.Key).sole(w.Key); !isSole || v.Deleted || merge.NotesOf(v.ForMerge()).HasOverlaps() {
 		merged := e.readNow(ctx, t, w.Key)
 		out.Conflict, out.Overlaps, out.NumOverlaps = merged.Conflict, merged.Overlaps, merged.NumOverlaps
+		out.KeyDeleted = !merged.Exists()
 	}
 	return out, nil
 }

@@ -98,6 +98,13 @@ type ConfigurableHandler interface {
 	WithConfig(config string) LoadedHandler
 }
 
+// RemovalHandler is a LoadedHandler whose module may obey kv.RemovalsWin.
+type RemovalHandler interface {
+	// WithWinningRemovals returns a handler that passes that choice to every call. It shares the compiled module, and
+	// must not be closed.
+	WithWinningRemovals() LoadedHandler
+}
+
 // StampHandler is a LoadedHandler whose module may use field stamps, which say when each field of a value
 // was last changed.
 type StampHandler interface {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -68,7 +69,7 @@ func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, 
 	awaiting := e.shared.store.awaiting(name)
 	info, err := e.installAfter(ctx, catalogue.Plugin{}, name, module, e.shared.limitsToInstall(name, module, l), opts...)
 	for _, t := range awaiting {
-		err = e.bringOptions(ctx, t, handlerNeeds{}, err)
+		err = e.bringOptions(ctx, t, handlerNeeds{}, cmp.Or(err, e.adoptRemovals(ctx, t)))
 	}
 	isHandler := len(info.Tables)+len(info.CandidateFor) > 0
 	if err != nil || !isHandler || info.Builtin {
@@ -613,6 +614,8 @@ type moduleSections struct {
 	// takesTableRules says that the module has rules and no configuration of its own, so the table's is for json-merge.
 	takesTableRules bool
 	listsChanges    bool
+	// obeysRemovals says that the module, or its copy of json-merge, knows kv.RemovalsWin.
+	obeysRemovals bool
 }
 
 // sectionsOf returns nothing if the module has not arrived. It does not wait for compilation.
@@ -630,6 +633,7 @@ func (l *loader) sectionsOf(sha string) moduleSections {
 	sections = moduleSections{maxValueBytes: pluginlimits.Of(module).MaxValueBytes, hasRules: ownrules.IsLinked(module)}
 	sections.takesTableRules = sections.hasRules && wasmsection.FindExport(module, "check_config") == nil
 	sections.listsChanges = sections.hasRules || wasmsection.FindExport(module, "list_changes") != nil
+	sections.obeysRemovals = wasmsection.FindExport(ownrules.Merger(module), "merge_removals") != nil
 	active := l.store.activeHandlers()
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -58,7 +58,8 @@ func (e *Engine) activate(ctx context.Context, table, plugin string, a kv.Activa
 		return kv.Handler{}, err
 	}
 	current, _ := e.shared.store.handler(t)
-	next, err := e.shared.loader.withConfig(ctx, p.Handler(t.epoch, e.shared.unixMilli()), current, a.Config)
+	next := p.Handler(t.epoch, e.shared.unixMilli()).WithRemovals(e.shared.removalsAfter(t, p.SHA256))
+	next, err = e.shared.loader.withConfig(ctx, next, current, a.Config)
 	if isOfOtherPlugin := a.Config == nil && p.Name != current.Plugin; a.Shadow && isOfOtherPlugin && errors.Is(err, kv.ErrBadOption) {
 		next.Config, err = "", nil // the table keeps the configuration anyway
 	}

@@ -222,7 +222,7 @@ func (e *Engine) replaceModule(ctx context.Context, t *table, before catalogue.H
 	if err != nil {
 		return err
 	}
-	next, err := e.shared.loader.withConfig(ctx, p.Handler(t.epoch, e.shared.unixMilli()), before, nil)
+	next, err := e.shared.loader.withConfig(ctx, p.Handler(t.epoch, e.shared.unixMilli()).WithRemovals(before.RemovalsWin()), before, nil)
 	if err != nil {
 		return err
 	}

@@ -168,7 +168,7 @@ func (l *loader) load(ctx context.Context, r catalogue.Handler) (LoadedHandler, 
 	if err != nil {
 		return nil, err
 	}
-	return configured(loaded, r.Config)
+	return configured(withRemovals(loaded, r), r.Config)
 }
 
 // loadModule returns the compiled module of a handler record, if its bytes are present. One of several

@@ -77,7 +77,7 @@ func (e *Engine) loadReplayer(ctx context.Context, table string, q kv.ReplayQuer
 		}
 	}
 	loaded, err := e.shared.loader.loadModule(ctx, rec)
-	return loaded, rec, err
+	return withRemovals(loaded, rec), rec, err
 }
 
 // replayBuiltin replays with a built-in handler that is not installed yet. If there is no such
@@ -161,7 +161,7 @@ func (s *store) replayer(table, plugin string) (catalogue.Handler, error) {
 		return active, err
 	}
 	p, err := s.findPlugin(plugin)
-	rec := p.Handler(0, 0)
+	rec := p.Handler(0, 0).WithRemovals(active.RemovalsWin())
 	rec.Config = active.Config // as an activation would keep it
 	return rec, err
 }

@@ -270,7 +270,7 @@ func (sh *sharedState) restoredHandler(t *table, h archive.Handler) (catalogue.H
 	if !installed || checkConfigOption(t.options, &h.Config) != nil {
 		return catalogue.Handler{}, false
 	}
-	out := p.Handler(t.epoch, activated)
+	out := p.Handler(t.epoch, activated).WithRemovals(h.RemovalsWin && sh.store.understands(level17))
 	out.Disabled, out.ByHand, out.Merge, out.Config = h.Disabled, h.ByHand, sh.restoredMode(t, h), h.Config
 	return out, true
 }

@@ -171,6 +171,9 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 	if keepsHandler {
 		keepHandler(saved, archivedHandler(active), present.options)
 	}
+	if hasSamePlugin := saved.Handler != nil && saved.Handler.Plugin == active.Plugin; hasSamePlugin && !isInNewCluster {
+		saved.Handler.RemovalsWin = active.RemovalsWin()
+	}
 	staysJSON := keepsHandler || saved.Handler == nil || saved.Handler.Plugin == active.Plugin
 	keepSchema(saved, present, staysJSON)
 	keepHistory(saved, present.options)

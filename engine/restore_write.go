@@ -177,6 +177,7 @@ func (o *restoration) makeTable(ctx context.Context, t *restored) error {
 	}
 	options := t.Options
 	options.Handler = t.askedHandler()
+	options.Removals = kv.RemovalsLose                                                // the handler of the backup brings its own choice
 	_, err := o.engine.createTable(ctx, t.Name, options, func() error { return nil }) // checkMemory has counted it
 	if _, absent := o.shared.store.table(t.Name); absent == nil {
 		t.state = incomplete

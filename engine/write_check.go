@@ -258,6 +258,9 @@ func (x *examination) changes() []writecheck.Write {
 		stored.Ends = instantAt(x.shown.Expires)
 	}
 	changes := sh.changesOfReplacement(x.t, &x.shown, &stored)
+	if hasLostToDelete := x.isLate && stored.Delete && !x.shown.Exists(); hasLostToDelete {
+		changes = nil // the key stays absent, and a check would take a change without a value before it for a creation
+	}
 	if edit := stored.Edit; x.isLate && edit.IsBaseBorrowed && edit.Base.Kind == merge.Present {
 		// The write brings a deleted key back, and merges count it as an edit of the deleted value.
 		changes = append(changes, writecheck.Write{Key: []byte(stored.Key), Before: valueOrNil(edit.Base.Bytes, false), After: valueOrNil(stored.Value, false)})

@@ -145,6 +145,8 @@ type Entry struct {
 	// if the list was cut. The journal has what lost, under the ID in Conflict.
 	Overlaps    []string
 	NumOverlaps int
+	// KeyDeleted is set only in the result of a [Save]. Someone has deleted the key meanwhile, and it stays deleted.
+	KeyDeleted bool `json:",omitzero"`
 	// Pending reports that a device shows a write of its own, which its copy of the table lacks.
 	Pending bool
 	// ReadID is random for each read. By it, the method Save tells two people's forms from a double click.
@@ -218,6 +220,8 @@ type Written struct {
 	Conflict    string   `json:",omitzero"`
 	Overlaps    []string `json:",omitzero"`
 	NumOverlaps int      `json:",omitzero"`
+	// KeyDeleted is set for a [Save] after which the key has no value, because a delete has won against it.
+	KeyDeleted bool `json:",omitzero"`
 }
 
 // Exists reports whether readers see a value at the key.

@@ -30,6 +30,8 @@ type Handler struct {
 	Merge MergeMode `json:"merge,omitempty"`
 	// Config is the handler configuration, a text that the module gets with every conflict.
 	Config string `json:"config,omitempty"`
+	// RemovalsWin reports that the table has the option of that name.
+	RemovalsWin bool `json:"removals_win,omitempty"`
 	// HasRules reports that the module has rules of its own on top of json-merge. It is set only for a table's active
 	// handler, once the node has the module.
 	HasRules bool `json:"has_rules,omitempty"`

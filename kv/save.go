@@ -29,8 +29,8 @@ import (
 // Context that the delete has returned.
 //
 // The returned entry has the caller's own value. Pass it to the next Save of the same editor. Its Overlaps
-// and Conflict describe the merge with other edits, as far as the node knows them. If value equals that of
-// seen, nothing is written.
+// and Conflict describe the merge with other edits, as far as the node knows them. Its KeyDeleted says that
+// the edit has lost against a delete. If value equals that of seen, nothing is written.
 //
 // The key keeps its expiry time unless [WithTTL] is given. Save also takes [WithAck].
 //
@@ -58,7 +58,7 @@ func Save(ctx context.Context, store KeyStore, table string, seen Entry, value [
 	value = bytes.Clone(value) // it is the base of the next save
 	saved := Entry{
 		Key: seen.Key, Value: value, State: Single, Siblings: []Version{{Value: value}}, Pending: written.Pending,
-		Conflict: written.Conflict, Overlaps: written.Overlaps, NumOverlaps: written.NumOverlaps,
+		Conflict: written.Conflict, Overlaps: written.Overlaps, NumOverlaps: written.NumOverlaps, KeyDeleted: written.KeyDeleted,
 	}
 	if len(written.Contexts) > 0 {
 		saved.Context = written.Contexts[0]

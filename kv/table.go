@@ -89,6 +89,17 @@ const (
 	VisibleDeletes Deletes = "visible"
 )
 
+// Removals selects what json-merge and plugins with rules make of a removal and a concurrent edit inside what it has removed.
+type Removals string
+
+// The treatments of concurrent removals. The rules delete-wins and edit-wins override them for a place.
+const (
+	// RemovalsWin keeps a removed document, object, array or text removed. This is the default for a new table.
+	RemovalsWin Removals = "win"
+	// RemovalsLose brings it back as the edit has it, as in the tables that version 0.4.0 has created.
+	RemovalsLose Removals = "lose"
+)
+
 // Storage selects where a table is stored.
 type Storage string
 
@@ -264,6 +275,9 @@ type TableOptions struct {
 	// MaxHandlerConfigBytes, which the handler must accept. The empty string means none. nil leaves the
 	// configuration unchanged, and matches any existing table. TableInfo reports it in Active.
 	HandlerConfig *string `cbor:"-" json:"handler_config,omitempty"`
+	// Removals asks CreateTable or AlterTable for a treatment of concurrent removals. Empty leaves it unchanged, and
+	// matches any existing table. It stays when the handler or its configuration changes. TableInfo reports it in Active.
+	Removals Removals `cbor:"-" json:"removals,omitempty"`
 	// Schema is the text of a JSON Schema that refers to no file or URL. A plain eventual table then
 	// refuses the values that break it with ErrInvalidValue, except for violations that the key's
 	// current value has too. AlterTable removes it with NoSchema, and does not check stored values.

@@ -22,6 +22,9 @@ const baseFileName = "base-file"
 var errWrongBaseFile = reword.As("bad context: --"+baseFileName+" does not hold the value that was read with --context: "+
 	"write it with 'jq -j .value', and edit a copy", kv.ErrBadContext)
 
+var errKeyDeleted = reword.As("not found: the key has been deleted since you read it, and stays deleted: "+
+	"'kvnode restore-edit' brings it back with your edit", kv.ErrNotFound)
+
 func baseFileFlag() cli.Flag {
 	return &cli.StringFlag{
 		Name: baseFileName, TakesFile: true,
@@ -121,6 +124,9 @@ func (sh *commands) save(ctx context.Context, client *rest.Client, table string,
 	saved, err := client.Save(ctx, table, seen, value, append(slices.Clip(opts), func(o *kv.WriteOptions) { o.Internal.Acked = &acked })...)
 	if err != nil {
 		return kv.Written{}, err //nolint:wrapcheck // the callers name the step
+	}
+	if saved.KeyDeleted {
+		return kv.Written{}, errKeyDeleted
 	}
 	if saved.NumOverlaps > 0 {
 		key := &shell.KeyError{Table: table, Key: seen.Key}

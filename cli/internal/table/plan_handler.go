@@ -57,7 +57,7 @@ func (p *plan) compareHandler() error {
 	active, name := p.active(), p.wanted.Handler
 	// Only an activation makes the handler differ from the table's option.
 	wasActivated := !slices.Contains([]string{"", name, p.current.Options.Handler}, active.Plugin)
-	describesHandler := p.asked.Handler != "" || p.asked.Merge != "" || p.asked.HandlerConfig != nil
+	describesHandler := p.asked.Handler != "" || p.asked.Merge != "" || p.asked.HandlerConfig != nil || p.asked.Removals != ""
 	switch {
 	case wasActivated && !describesHandler:
 		p.notef("the handler stays %[1]s, which was activated separately: add --handler %[1]s, so that reverting this command reverts the handler too", active.Plugin)
@@ -80,11 +80,28 @@ func (p *plan) compareHandler() error {
 		return p.checkWithoutModule()
 	}
 	p.changes.Add("merge", string(active.Merge), string(mode))
+	p.compareRemovals()
 	if p.alteration.Handler != "" || active.Config != p.config() || active.Merge != mode {
 		p.alteration.Merge = mode
 		p.alteration.HandlerConfig = new(p.config())
 	}
 	return p.checkHistory(module, mode)
+}
+
+// compareRemovals changes the option only if it is given, since the tables of earlier releases lack the default.
+func (p *plan) compareRemovals() {
+	present := kv.RemovalsLose
+	if p.active().RemovalsWin {
+		present = kv.RemovalsWin
+	}
+	if p.asked.Removals == "" || p.exists() && p.asked.Removals == present {
+		return
+	}
+	if !p.exists() {
+		present = ""
+	}
+	p.changes.Add("removals", string(present), string(p.asked.Removals))
+	p.alteration.Removals = p.asked.Removals
 }
 
 // chooseModule keeps the active module, unless a script adds a history together with the three-way module that it needs.

@@ -200,6 +200,9 @@ func fillEventualTable(w *shell.TableWriter, t kv.TableInfo) {
 	if t.Active != nil {
 		w.Row("merge", cmp.Or(t.Active.Merge, kv.MergeSiblings))
 		w.HandlerConfigRow("config", *t.Active)
+		if t.Active.RemovalsWin {
+			w.Row("removals", kv.RemovalsWin)
+		}
 		w.OptionalRow("module", t.Active.SHA256)
 		if t.Active.ChecksWrites {
 			w.Row("checks writes", "yes")

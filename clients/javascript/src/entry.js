@@ -96,6 +96,8 @@ export class Entry extends StoredValue {
     this.overlaps = json.overlaps ?? [];
     /** @type {number} The number of overlaps, which is greater than the length of `overlaps` if that list was cut. */
     this.numOverlaps = json.num_overlaps ?? 0;
+    /** True for the result of a save if the key has been deleted meanwhile, and stays deleted. */
+    this.keyDeleted = json.key_deleted === true;
     /** True if a device shows its own put or delete, which the cluster may not have yet. */
     this.pending = json.pending === true;
     /** False if a device lacks the key, but its copy is not current. The key may then exist in the cluster. */

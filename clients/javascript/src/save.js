@@ -40,9 +40,9 @@ export async function save(transport, { path, isAbsent }, given, value, { ttl, a
     const write = { key: toBytes(seen.key), context: seen.context || ABSENT_CONTEXT, idempotencyKey: id.text, ttl, ack, signal };
     const reply = await transport.sendSave(path, { ...writeRequest(write), body }, seen.value, id);
     const { entries: [written], pending } = await reply.json();
-    const { context, conflict, overlaps, num_overlaps } = written;
+    const { context, conflict, overlaps, num_overlaps, key_deleted } = written;
     const own = { ...dataField("key", seen.key), ...dataField("value", body), state: "single" };
-    return new Entry({ ...own, context, pending, conflict, overlaps, num_overlaps });
+    return new Entry({ ...own, context, pending, conflict, overlaps, num_overlaps, key_deleted });
   };
   const id = saveKey(idempotencyKey), { saves } = transport;
   if (!id.isNew) return send(id);

@@ -209,6 +209,7 @@
  * @property {"none" | "lru"} [evict]
  * @property {number} [copies] Makes a new table a content table, whose values are stored on this many nodes.
  * @property {ShardPolicy} [shards] Spreads a new strong table over the cluster.
+ * @property {"win" | "lose"} [removals] Whether a removal wins against a concurrent edit inside it.
  * @property {boolean} [acceptOldWrites] Accept what devices wrote to an earlier three-way table of this name.
  * @property {boolean} [refuseOldWrites] Turns acceptOldWrites off.
  */

@@ -56,8 +56,10 @@ func (h Handler) SameModule(as Handler) bool {
 	return h.Plugin == as.Plugin && h.SHA256 == as.SHA256
 }
 
-// DecidesAlike reports whether two records run the same module with the same configuration.
-func (h Handler) DecidesAlike(as Handler) bool { return h.SameModule(as) && h.Config == as.Config }
+// DecidesAlike reports whether two records run the same module with the same configuration and removals.
+func (h Handler) DecidesAlike(as Handler) bool {
+	return h.SameModule(as) && h.Config == as.Config && h.removalsWin == as.removalsWin
+}
 
 // mergesAlike reports whether two records run the same module with the same configuration and mode.
 func (h Handler) mergesAlike(as Handler) bool {
@@ -77,8 +79,8 @@ func (h Handler) SameActivation(as Handler) bool {
 // Runs reports whether the record runs the module p.
 func (h Handler) Runs(p Plugin) bool { return h.Plugin == p.Name && h.SHA256 == p.SHA256 }
 
-// laterHandler reports whether a wins over b. It compares table epoch, epoch, time, SHA-256, mode and
-// configuration, in that order; if all are equal, a disabled record wins.
+// laterHandler reports whether a wins over b. It compares table epoch, epoch, time, SHA-256, mode,
+// configuration and removals, in that order; if all are equal, a disabled record wins.
 func laterHandler(a, b Handler) bool {
 	switch {
 	case a.TableEpoch != b.TableEpoch:
@@ -93,6 +95,8 @@ func laterHandler(a, b Handler) bool {
 		return a.Merge > b.Merge
 	case a.Config != b.Config:
 		return a.Config > b.Config
+	case a.removalsWin != b.removalsWin:
+		return a.removalsWin
 	}
 	return a.Disabled && !b.Disabled
 }
@@ -211,7 +215,7 @@ func (f *Facts) Public(r Handler) kv.Handler {
 	return kv.Handler{
 		Plugin: r.Plugin, SHA256: r.SHA256, Number: f.Plugins[PluginKey(r.Plugin, r.SHA256)].Number, Epoch: r.Epoch,
 		Time: time.UnixMilli(int64(r.Time)).UTC(), Limits: r.Limits, Rewriter: r.Rewriter, Disabled: r.Disabled, Reason: r.WhyDisabled(),
-		Merge: cmp.Or(r.Merge, kv.MergeSiblings), Config: r.Config, ChecksWrites: r.checksWrites,
+		Merge: cmp.Or(r.Merge, kv.MergeSiblings), Config: r.Config, ChecksWrites: r.checksWrites, RemovalsWin: r.removalsWin,
 	}
 }
 

@@ -60,6 +60,27 @@ func cutCheck(b []byte, full byte) (fields []byte, checksWrites bool) {
 	return slices.Concat([]byte{full}, b[1:len(b)-1]), true
 }
 
+// encodeWithRemovals encodes all fields of a handler, followed by checksWrites and removalsWin. Level 17 has added that.
+func encodeWithRemovals(h Handler) []byte {
+	b := codec.Encode(handlerFields(h))
+	b[0] += 2
+	if h.checksWrites {
+		return append(b, trueValue, trueValue)
+	}
+	return append(b, falseValue, trueValue)
+}
+
+// cutRemovals reverses encodeWithRemovals, but leaves a check that is set to cutCheck.
+func cutRemovals(b []byte) (fields []byte, removalsWin bool) {
+	switch {
+	case len(b) < 3 || b[0] != fullHandler+2 || b[len(b)-1] != trueValue:
+		return b, false
+	case b[len(b)-2] == falseValue:
+		return slices.Concat([]byte{fullHandler}, b[1:len(b)-2]), true
+	}
+	return slices.Concat([]byte{fullHandler + 1}, b[1:len(b)-1]), true
+}
+
 // The same fields without the methods.
 type (
 	handlerFields    Handler
@@ -71,6 +92,8 @@ type (
 func (h Handler) MarshalCBOR() ([]byte, error) {
 	omitted := 0
 	switch {
+	case h.removalsWin:
+		return encodeWithRemovals(h), nil
 	case h.checksWrites:
 		return encodeWithCheck(handlerFields(h)), nil
 	case h.Config != "":
@@ -84,10 +107,12 @@ func (h Handler) MarshalCBOR() ([]byte, error) {
 
 // UnmarshalCBOR implements cbor.Unmarshaler.
 func (h *Handler) UnmarshalCBOR(b []byte) error {
+	b, removalsWin := cutRemovals(b)
 	b, checksWrites := cutCheck(b, fullHandler)
 	fields, err := decodeOptional[handlerFields](b, fullHandler, optionalInHandler, emptyText)
 	*h = Handler(fields)
 	h.checksWrites = checksWrites
+	h.removalsWin = removalsWin
 	return err
 }
 

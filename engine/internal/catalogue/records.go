@@ -47,6 +47,7 @@ type Handler struct {
 	Config string
 
 	checksWrites bool // see checks.go and optional.go
+	removalsWin  bool // see removals.go and optional.go
 }
 
 // Plugin describes an installed module. Its bytes are in the KeyModule records.

@@ -50,7 +50,9 @@ func (r Rules) isTyping(path []string, d jsonscan.Difference) bool {
 }
 
 // isNeutral is true for the rules that only say how elements are matched, and what a removal does.
-func isNeutral(rule string) bool { return rule == "delete-wins" || strings.HasPrefix(rule, "id:") }
+func isNeutral(rule string) bool {
+	return rule == "delete-wins" || rule == "edit-wins" || strings.HasPrefix(rule, "id:")
+}
 
 func keepsBoth(rule string, a, b []byte) bool {
 	areStrings, areNumbers := a[0] == '"' && b[0] == '"', isNumber(a) && isNumber(b)

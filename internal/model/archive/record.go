@@ -272,6 +272,8 @@ type Handler struct {
 	// RolledBackFrom is the SHA-256 of the built-in module to which an operator has preferred this earlier
 	// one, or empty. Since version 1.4.
 	RolledBackFrom string `cbor:"7,keyasint,omitempty"`
+	// RemovalsWin is the table's option. Version 0.4.0 skips it, and lets edits win.
+	RemovalsWin bool `cbor:"8,keyasint,omitempty"`
 }
 
 // Entry is a key with all its versions.

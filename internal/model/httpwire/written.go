@@ -29,6 +29,8 @@ type WrittenEntryJSON struct {
 	Conflict    string   `json:"conflict,omitempty"`
 	Overlaps    []string `json:"overlaps,omitempty"`
 	NumOverlaps int      `json:"num_overlaps,omitempty"`
+	// KeyDeleted is present only for a save that has lost against a delete.
+	KeyDeleted bool `json:"key_deleted,omitempty"`
 	// Previous is present only if it was requested and the key existed.
 	Previous *EntryJSON `json:"previous,omitempty"`
 }
@@ -40,6 +42,7 @@ func NewWrittenJSON(keys []string, w kv.Written, previous bool) WrittenJSON {
 	for i, key := range keys {
 		j.Entries[i].KeyJSON = NewKeyJSON(key)
 		j.Entries[i].Conflict, j.Entries[i].Overlaps, j.Entries[i].NumOverlaps = w.Conflict, w.Overlaps, w.NumOverlaps
+		j.Entries[i].KeyDeleted = w.KeyDeleted
 		if i < len(w.Contexts) {
 			j.Entries[i].Context = w.Contexts[i]
 		}
@@ -61,6 +64,7 @@ func (j WrittenJSON) Written() (kv.Written, error) {
 	for i, e := range j.Entries {
 		w.Contexts = append(w.Contexts, e.Context)
 		w.Conflict, w.Overlaps, w.NumOverlaps = e.Conflict, e.Overlaps, e.NumOverlaps // a save has one key
+		w.KeyDeleted = e.KeyDeleted
 		if e.Replaced > 0 {
 			if w.Replaced == nil {
 				w.Replaced = make([]int, len(j.Entries))
@@ -128,7 +132,7 @@ func ShortWrittenOf(key string, w kv.Written) (ShortWritten, bool) {
 	if len(w.Replaced) > 0 {
 		r.replaced = w.Replaced[0]
 	}
-	return r, w.Copies == 0 && !w.Pending && w.Conflict == "" && r.needsNoEscape()
+	return r, w.Copies == 0 && !w.Pending && w.Conflict == "" && !w.KeyDeleted && r.needsNoEscape()
 }
 
 // parseShortWritten parses exactly what appendTo writes, and returns false for anything else.

@@ -24,6 +24,7 @@ func NormalizeEventual(o kv.TableOptions, table string) (kv.TableOptions, error)
 		return o, err
 	}
 	o.Consistency, o.Merge, o.HandlerConfig, o.RefuseOldWrites, o.Storage = "", "", nil, false, o.Storage.Canonical()
+	o.Removals = ""
 	if o.Type == kv.Redis {
 		o.Deletes, o.Unresolved = kv.VisibleDeletes, kv.LWW
 	}

@@ -105,6 +105,12 @@ var options = []Option{
 		isUnstored: true,
 	},
 	{
+		Name: "removals", field: text(func(o *kv.TableOptions) *kv.Removals { return &o.Removals }), IsAlterable: true,
+		Usage: "`RESULT` for the removal of a document, object, array or text that is edited concurrently, under json-merge " +
+			"or a plugin with rules: win, or lose (the edit brings it back)",
+		DefaultText: string(kv.RemovalsWin), isRare: true, isUnstored: true,
+	},
+	{
 		Name: "schema", field: text(func(o *kv.TableOptions) *string { return &o.Schema }), IsAlterable: true,
 		Usage:       "JSON `SCHEMA` that values must match: a file (- for standard input), the JSON itself, true (any JSON) or none",
 		DefaultText: kv.NoSchema, implied: kv.NoSchema, isRare: true,

@@ -36,7 +36,7 @@ func AdviseProse(c kv.Conflict, details []kv.Overlap, active *kv.Handler) *Prose
 			continue
 		}
 		names := rules.At(mergerules.Tokens(o.Place))
-		if slices.ContainsFunc(names, func(name string) bool { return name != "delete-wins" }) {
+		if slices.ContainsFunc(names, func(name string) bool { return name != "delete-wins" && name != "edit-wins" }) {
 			continue
 		}
 		result := c.Value

@@ -21,6 +21,14 @@ func IsLinked(module []byte) bool {
 	return ok
 }
 
+// Merger returns a module's copy of json-merge, or the module itself if it has none.
+func Merger(module []byte) []byte {
+	if s, ok := wasmsection.FindCustom(module, sectionName); ok {
+		return s.Content
+	}
+	return module
+}
+
 // NeedsLink reports whether a module has rules, but no copy of json-merge yet.
 func NeedsLink(module []byte) bool {
 	return wasmsection.FindExport(module, rulesExport) != nil && !IsLinked(module)

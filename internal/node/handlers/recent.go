@@ -123,7 +123,7 @@ func hashOf(seed maphash.Seed, in *plugins.Input) uint64 {
 	}
 	addBytes(in.Key)
 	addBytes(in.Config)
-	maphash.WriteComparable(&h, [2]bool{in.New, in.Base != nil})
+	maphash.WriteComparable(&h, [3]bool{in.New, in.Base != nil, in.RemovalsWin})
 	maphash.WriteComparable(&h, [2]int{len(in.Stamps), in.Edit})
 	for _, s := range in.Stamps {
 		maphash.WriteComparable(&h, s)

@@ -74,15 +74,17 @@ func HostLimits(l kv.Limits) plugins.Limits {
 
 // handler adapts one loaded module to the engine.
 type handler struct {
-	module *plugins.Module
-	recent *RecentVerdicts
-	config []byte
-	stamps []abi.Stamp
-	edit   int
+	module      *plugins.Module
+	recent      *RecentVerdicts
+	config      []byte
+	stamps      []abi.Stamp
+	edit        int
+	removalsWin bool
 }
 
 var (
 	_ engine.NewKeyHandler       = handler{}
+	_ engine.RemovalHandler      = handler{}
 	_ engine.PurityReporter      = handler{}
 	_ engine.ConfigurableHandler = handler{}
 )
@@ -119,6 +121,12 @@ func (h handler) WithConfig(config string) engine.LoadedHandler {
 	return h
 }
 
+// WithWinningRemovals implements engine.RemovalHandler.
+func (h handler) WithWinningRemovals() engine.LoadedHandler {
+	h.removalsWin = true
+	return h
+}
+
 // Rules returns the configuration of json-merge within a plugin that has rules of its own, and otherwise "".
 func (h handler) Rules() string { return string(h.module.RulesWith(h.config)) }
 
@@ -129,7 +137,7 @@ func (h handler) Doubt() error { return h.module.Doubt() }
 func (h handler) Close() error { return h.module.Close(context.Background()) }
 
 func (h handler) resolve(ctx context.Context, in plugins.Input) (engine.Verdict, error) {
-	in.Config = h.config
+	in.Config, in.RemovalsWin = h.config, h.removalsWin
 	in.Stamps, in.Edit = h.stamps, h.edit
 	v, err := h.recent.resolve(ctx, h.module, in)
 	if trap, ok := errors.AsType[*plugins.Trap](err); ok {

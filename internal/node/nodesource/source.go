@@ -71,7 +71,9 @@ func (s Source) Tables() ([]feed.Table, error) {
 			tables[i].Access.SendTime = engine.SendTime(s.Engine, t.Name)
 			if !t.Active.Disabled {
 				tables[i].Access.HandlerSHA256 = t.Active.SHA256
-				tables[i].Access = feed.FullAccess{Access: tables[i].Access, HandlerHasRules: t.Active.HasRules}.AsAccess()
+				tables[i].Access = feed.FullAccess{
+					Access: tables[i].Access, HandlerHasRules: t.Active.HasRules, RemovalsWin: t.Active.RemovalsWin,
+				}.AsAccess()
 			}
 		}
 		for _, x := range t.Indexes {

@@ -65,7 +65,7 @@ func (m *merger) logNoModule(table feed.Table, cause error) {
 func (m *merger) merge(table feed.Access, key string, sides queue.Sides) (value []byte, isMerged bool) {
 	// Only the cluster knows the real times and origins.
 	in := plugins.Input{
-		Key: []byte(key), New: sides.IsNew, Config: []byte(table.HandlerConfig),
+		Key: []byte(key), New: sides.IsNew, Config: []byte(table.HandlerConfig), RemovalsWin: feed.FullAccessOf(table).RemovalsWin,
 		Versions: []plugins.Version{{Value: sides.Shown, Time: 1, Origin: 1}, {Value: sides.Saved, Time: 2, Origin: 2}},
 	}
 	if !sides.IsNew {

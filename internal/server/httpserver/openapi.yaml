@@ -3135,6 +3135,7 @@ components:
               conflict: {type: string, description: "Only from a save that has left siblings: their ID in the journal"}
               overlaps: {type: array, items: {type: string}, description: "Only from such a save: as in Entry"}
               num_overlaps: {type: integer}
+              key_deleted: {type: boolean, description: "Only for a save: the key has been deleted meanwhile, and stays deleted"}
               previous: {$ref: "#/components/schemas/Entry"}
     FunctionCall:
       type: object
@@ -3301,6 +3302,7 @@ components:
         handler: {type: string, description: "The plugin that resolves the table's conflicts; by default the one named like the table. In a change, `-` returns to that default, even if it leaves the table without a handler"}
         merge: {type: string, enum: ["", three-way, siblings, whole], description: "The merge mode of the handler, which must be installed or built in. In an eventual Redis table, `whole` takes the place of `three-way`: the handler gets whole hashes, sets and counters. Absent means the handler's default. Responses have it in `active` instead."}
         handler_config: {type: string, description: "The handler configuration, at most 16 KiB, which the handler must accept. Empty means none. Absent leaves it unchanged. Responses have it in `active` instead."}
+        removals: {type: string, enum: ["", win, lose], description: "Whether the removal of a document, object, array or text wins against a concurrent edit inside it, under json-merge or a plugin with rules. In a new table it does. Responses have it in `active`."}
         schema: {type: string, description: "The text of a JSON Schema for the values of a plain eventual table, at most 64 KiB. `true` accepts any JSON, and `none` removes it. A write that breaks it gets 422 `invalid_value`. Responses omit none."}
         documents: {type: boolean, description: "A preset for a new table: the handler json-merge, the type ordered_set, storage on disk, visible deletes and the schema `true`. Other fields override these parts. Responses have only the parts."}
         if_not_exists: {type: boolean, description: "Creating a table accepts one that exists, whatever its kind and options. Responses never have it."}
@@ -3478,6 +3480,7 @@ components:
         merge: {type: string, enum: [three-way, siblings, whole], description: "The table's merge mode."}
         config: {type: string, description: The handler configuration}
         has_rules: {type: boolean, description: The table's active handler has rules of its own on top of json-merge}
+        removals_win: {type: boolean, description: The table's option `removals` is `win`}
         checks_writes: {type: boolean, description: The module exports check_write}
     Check:
       type: object

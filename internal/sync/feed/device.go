@@ -56,7 +56,7 @@ type Access struct {
 	// device keeps those of its copy; see WithSpacesOf. It does not change within a feed.
 	SpacesPaused bool `json:"spaces_paused,omitempty"`
 
-	handlerHasRules bool
+	handlerHasRules, removalsWin bool
 }
 
 // FullAccess is an Access as it is sent and stored. Users' programs can reach Access, so its newer fields are exported
@@ -66,14 +66,17 @@ type FullAccess struct {
 
 	// HandlerHasRules says that the module HandlerSHA256 has rules of its own, and that the device may download it.
 	HandlerHasRules bool `json:"handler_has_rules,omitempty"`
+	// RemovalsWin is that of the active handler.
+	RemovalsWin bool `json:"removals_win,omitempty"`
 }
 
 // FullAccessOf returns all fields of an Access.
-func FullAccessOf(a Access) FullAccess { return FullAccess{a, a.handlerHasRules} }
+func FullAccessOf(a Access) FullAccess { return FullAccess{a, a.handlerHasRules, a.removalsWin} }
 
 // AsAccess is the inverse of FullAccessOf.
 func (f FullAccess) AsAccess() Access {
 	f.handlerHasRules = f.HandlerHasRules
+	f.removalsWin = f.RemovalsWin
 	return f.Access
 }
 
@@ -82,7 +85,7 @@ func (a Access) Equal(other Access) bool {
 	return a.Read.Equal(other.Read) && a.Write.Equal(other.Write) && a.AllowsOfflineWrites == other.AllowsOfflineWrites &&
 		a.IsRestored == other.IsRestored && a.SendTime == other.SendTime && a.Spaces == other.Spaces && a.SpacesEpoch == other.SpacesEpoch &&
 		a.Handler == other.Handler && a.HandlerConfig == other.HandlerConfig && a.HandlerSHA256 == other.HandlerSHA256 &&
-		a.handlerHasRules == other.handlerHasRules && a.SpacesPaused == other.SpacesPaused
+		a.handlerHasRules == other.handlerHasRules && a.removalsWin == other.removalsWin && a.SpacesPaused == other.SpacesPaused
 }
 
 // isOfDevice reports whether the sync needs DeviceVersion.

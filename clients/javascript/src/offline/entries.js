@@ -85,7 +85,8 @@ export function entryOf(step, table, key, stored, { isTyped, isInternal } = {}) 
  * @param {Use} [use]
  */
 export function savedEntry({ meta, queue }, saved, origin, { isInternal } = {}) {
-  const fields = { context: contextOf(meta.issuer, origin), pending: Boolean(queue.last(idOf(saved))) };
+  const last = queue.last(idOf(saved)), lost = last?.merged === null && { key_deleted: true };
+  const fields = { context: contextOf(meta.issuer, origin), pending: Boolean(last), ...lost };
   return (isInternal ? internalEntry : plainEntry)(saved.key, saved.value, fields);
 }
 

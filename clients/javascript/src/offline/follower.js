@@ -510,6 +510,7 @@ function describe({ access = {}, storage, schema, ttl, handler, accept_old_write
     handler: String(access.handler ?? handler),
     handlerHash: String(access.handler_sha256 ?? ""),
     ...access.handler_has_rules ? { handlerHasRules: true } : {},
+    ...access.removals_win ? { removalsWin: true } : {},
     config: String(access.handler_config ?? ""),
   };
 }

@@ -15,6 +15,7 @@ import { toBytes } from "../encoding.js";
  * @property {Bytes} newer
  * @property {Bytes} base
  * @property {string | Uint8Array} [config]
+ * @property {boolean} [removalsWin]
  * @property {{rule: Uint8Array, pointer: Uint8Array, merged: Uint8Array}} [place] It is set in a call for one rule.
  */
 
@@ -34,7 +35,7 @@ const PAGE_BYTES = 64 << 10;
 
 const Frame = { SIZE: 0, VERSIONS: 4, KEY: 8, CONFIG: 16, NOW: 24, SEED: 32, OUT: 40, REPLY: 48, AUX: 56, FLAGS: 60 };
 const Version = { TIME: 0, ORIGIN: 8, VALUE: 16, FLAGS: 24 };
-const Flag = { DELETE: 1, BASE: 1, NEW: 2, PLACE: 8 };
+const Flag = { DELETE: 1, BASE: 1, NEW: 2, PLACE: 8, REMOVALS_WIN: 32 };
 const Errno = { SUCCESS: 0, BAD_FILE: 8, NOT_SUPPORTED: 52 };
 
 /** @typedef {{memory: Uint8Array, globals: [string, unknown][], random: bigint}} Snapshot */
@@ -157,7 +158,8 @@ export class Guest {
     put(Frame.VERSIONS, 2);
     view.setBigUint64(Frame.NOW, times[1], true);
     put(Frame.SEED, seed);
-    put(Frame.FLAGS, (base ? Flag.BASE : Flag.NEW) | (place ? Flag.PLACE : 0));
+    const removals = conflict.removalsWin ? Flag.REMOVALS_WIN : 0;
+    put(Frame.FLAGS, (base ? Flag.BASE : Flag.NEW) | (place ? Flag.PLACE : 0) | removals);
     for (const [i, value] of [older, newer].entries()) {
       view.setBigUint64(recordOf(i) + Version.TIME, times[i], true);
       put(recordOf(i) + Version.ORIGIN, origins[i]);

@@ -25,6 +25,7 @@ import { deflate } from "./wire.js";
  * @property {Uint8Array | null} value The edit, which counts as the newer side.
  * @property {Uint8Array | null} seen The value that was edited.
  * @property {string | Uint8Array} [config] The table's handler configuration.
+ * @property {boolean} [removalsWin] The table's choice.
  */
 
 /**
@@ -167,8 +168,8 @@ function rulesRunner(plugin) {
  * @param {Edit} edit
  * @returns {Conflict}
  */
-function conflictOf({ key, shown, value, seen, config }) {
-  return { key, older: shown, newer: value, base: seen, config };
+function conflictOf({ key, shown, value, seen, config, removalsWin }) {
+  return { key, older: shown, newer: value, base: seen, config, removalsWin };
 }
 
 /**

@@ -6,7 +6,7 @@ import { parsePointer, valueAt } from "./editing/pointer.js";
 /** @import { Bytes } from "./wire.js" */
 
 /** These rules do not say how to merge a value, so a path with only them leaves that to a less specific path. */
-const ADDITIONS = ["own", "delete-wins"];
+const ADDITIONS = ["own", "delete-wins", "edit-wins"];
 
 /**
  * Reports whether a built-in handler has merged all the places as prose.

@@ -189,7 +189,8 @@ export class Pusher {
     const rules = connection.rulesOf(table), handler = exactHandlerOf(this.#leader.handlers, rules);
     if (!handler) return undefined;
     return (shown, { key, value, base }, { mayOverwrite } = {}) => {
-      const edit = { key: keyBytes(key), shown, value, seen: base, config: rules?.config };
+      const { config, removalsWin } = rules ?? {};
+      const edit = { key: keyBytes(key), shown, value, seen: base, config, removalsWin };
       return mayOverwrite ? handler.overwrite(edit) : handler.fold(edit);
     };
   }

@@ -364,7 +364,8 @@ export class DeviceTable extends TableHistory {
    */
   async #write(step, key, value, expiry, entry) {
     const { name: table } = this, { queue, now, meta } = step;
-    const { hasDefaultTTL, acceptsOldWrites, handler, handlerHash, config } = checkWrite(step, table, key, value);
+    const rules = checkWrite(step, table, key, value);
+    const { hasDefaultTTL, acceptsOldWrites, handler, handlerHash, config, removalsWin } = rules;
     let copy = await copyOf(step, table, key);
     const isTyped = this.#isTyped(step), last = queue.shown(idOf({ table, key }), isTyped);
     const shown = last ? queue.show(last, now).value : copy.value;
@@ -375,7 +376,8 @@ export class DeviceTable extends TableHistory {
     if (seen) copy = { ...copy, context: narrow(copy.context), isUnresolved: false };
     const isOlder = seen && !isEqual(seen.value, shown);
     const loaded = handlerOf(this.#store.handlers, { handler, handlerHash });
-    const merged = isOlder ? loaded?.merge({ key: keyBytes(key), shown, value, seen: seen.value, config }) : undefined;
+    const edit = { key: keyBytes(key), shown, value, seen: seen?.value ?? null, config, removalsWin };
+    const merged = isOlder ? loaded?.merge(edit) : undefined;
     const { ttl, expires } = expiryOfWrite(value, expiry, shown && (last ?? copy));
     step.addsData = true;
     const ofTable = { table, hasDefaultTTL, acceptsOldWrites, isTyped, mayBeFolded: Boolean(handlerHash) };

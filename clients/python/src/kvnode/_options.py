@@ -37,6 +37,7 @@ class TableOptions(TypedDict, total=False):
     handler: str  # the plugin that resolves conflicts
     handler_config: HandlerConfig | None
     merge: MergeMode | None
+    removals: Literal["win", "lose"]  # against a concurrent edit inside what was removed
     unresolved: Literal["keep", "lww", "restart"]
     deletes: Literal["hidden", "visible"]  # whether a delete is kept as a sibling of a concurrent put
     ack: Ack

@@ -85,7 +85,8 @@ class Entry(StoredValue):
     has not resolved them, and `conflict` is the ID that `kvnode conflict` takes. `overlaps` lists the places
     where the handler had to choose between changes, as JSON Pointers or line numbers. `num_overlaps` is their
     number, which is greater if the list was cut. `pending` is true if a device shows its own put or delete, which
-    the cluster may not have yet.
+    the cluster may not have yet. `key_deleted` is true for the result of a save if the key has been deleted meanwhile,
+    and stays deleted.
 
     To store an entry, use `json.dumps(entry.raw)`. `Entry(json.loads(text))` restores it. A read adds a random
     `read_id` to `raw`, by which `save` tells two people's forms from a double click.
@@ -104,6 +105,7 @@ class Entry(StoredValue):
         self.overlaps: list[str] = raw.get("overlaps", [])
         self.num_overlaps: int = raw.get("num_overlaps", 0)
         self.pending: bool = raw.get("pending", False)
+        self.key_deleted: bool = raw.get("key_deleted", False)
         for item in raw.get("siblings", []):
             if item.pop("same_value", False):
                 item.update({name: raw[name] for name in ("value", "value_base64") if name in raw})

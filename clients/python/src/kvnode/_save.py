@@ -60,6 +60,6 @@ def seen_entry(given: Entry | Mapping[str, Any]) -> Entry:
 def saved_entry(seen: Entry, value: bytes, response: Mapping[str, Any]) -> Entry:
     """Return the entry from which the next save starts. It has the caller's own value, and not the merged one."""
     written = response["entries"][0]
-    merge = {name: written.get(name) for name in ("context", "conflict", "overlaps", "num_overlaps")}
+    merge = {name: written.get(name) for name in ("context", "conflict", "overlaps", "num_overlaps", "key_deleted")}
     own = data_field("key", seen.key) | data_field("value", value) | {"state": "single"}
     return Entry(without_none({**own, **merge, "pending": response.get("pending")}))

@@ -254,7 +254,7 @@ func TestALaterEditOfAnotherFieldDoesNotUndoANewerValue(t *testing.T) {
 
 func TestADeleteThatLosesDoesNotMakeAnOlderEditWin(t *testing.T) {
 	t.Parallel()
-	n, sender := openPushedStock(t, stockOptions())
+	n, sender := openPushedStock(t, whereEditsWin(stockOptions()))
 	for _, key := range []string{"open", "settled", "rebased"} {
 		k := newPushedKey(t, n, sender, key, offlineHistory{
 			first:  []byte(`{"price":1}`),
@@ -278,7 +278,7 @@ func TestADevicesDeleteMeansTheSameBeforeAndAfterCollection(t *testing.T) {
 	for name, deletes := range map[string]kv.Deletes{"default": "", "hidden": kv.HiddenDeletes} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o := stockOptions()
+			o := whereEditsWin(stockOptions())
 			o.Deletes = deletes
 			deleteBeforeAndAfterCollection(t, o)
 		})

@@ -60,6 +60,7 @@ func TestADiscardedEditDoesNotComeBackWithTheNextOne(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))
 	createStock(t, n, "tea", "rice")
+	letEditsWin(t, n, "stock") // so that the last delete shows that it has not seen the sale
 	original := openDevice(t, n, kvnode.ReplicaConfig{})
 	original.disconnect()
 	original.sell("tea", 5)

@@ -191,6 +191,7 @@ func TestUndoTakesOneEditBackOrSaysWhyNot(t *testing.T) {
 func TestUndoOfARemovalThatLostIsRefused(t *testing.T) {
 	t.Parallel()
 	n := openWithHistory(t)
+	letEditsWin(t, n, "stock")
 	d := newStockItem(t, n, "card")
 	form := d.read()
 	removal := d.change(lampCard, "")
@@ -210,7 +211,7 @@ func TestOldFormRevivesTheLastValue(t *testing.T) {
 	t.Parallel()
 	ctx, cfg := testContext(t), onDisk(t, "a", t.TempDir())
 	n := open(t, cfg)
-	must(n.CreateTable(ctx, "stock", historyOptions()))
+	must(n.CreateTable(ctx, "stock", whereEditsWin(historyOptions())))
 	d := newStockItem(t, n, "lamp")
 	form := d.read()
 	d.change(`"n":100,"price":20`, `"n":60`)
@@ -229,6 +230,7 @@ func TestOldFormRevivesTheLastValue(t *testing.T) {
 func TestUndosAcrossANetworkSplitDoubleNothing(t *testing.T) {
 	t.Parallel()
 	l, a, b := labWithHistory(t)
+	letEditsWin(t, a, "stock")
 	sold, restored, revived, voted := newStockItem(t, a, "sold"), newStockItem(t, a, "restored"), newStockItem(t, a, "revived"), newStockItem(t, a, "voted")
 	twice, stockForm, cardForm := newStockItem(t, a, "twice"), revived.read(), voted.read()
 	sale, removal := sold.change(`"n":100`, `"n":90`), voted.change(lampCard, "")

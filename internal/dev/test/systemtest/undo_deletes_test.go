@@ -58,6 +58,7 @@ func TestAnUndoKeepsAKeyThatWasDeletedTwiceAndPutBack(t *testing.T) {
 func TestUndoOfAnOlderDeleteNamesTheLast(t *testing.T) {
 	t.Parallel()
 	d, ctx := openSharedDocs(t, ""), t.Context()
+	letEditsWin(t, d.node, "photos")
 	key := d.create("k", `{"n":100}`)
 	read := d.get(key)
 	must(d.ben.Delete(ctx, "photos", []string{key}))
@@ -267,6 +268,7 @@ func (l *randomLife) step(random *rand.Rand, at people) {
 func TestUndosLeaveTheOtherEditsAndDeletesInEffect(t *testing.T) {
 	t.Parallel()
 	d, random := openSplitDocs(t), rand.New(rand.NewPCG(1, 2))
+	letEditsWin(t, d.node, "photos")
 	sides := []people{{}, {}}
 	for _, user := range []string{"anna", "ben", "eve"} {
 		sides[0][user], sides[1][user] = d.cluster.as(user, d.cluster.nodes["a"]), d.cluster.as(user, d.cluster.nodes["c"])

@@ -56,6 +56,7 @@ func TestUndoOfAnExpiryPutsBackTheSettledValue(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := openSharedDocs(t, "")
+			letEditsWin(t, d.node, "photos")
 			key, last := d.editAndExpire("k", func(key string) {
 				edit(d, key)
 				must(d.node.Settle(t.Context(), "photos", key))

@@ -40,7 +40,7 @@ func TestAnExpiryIsUndoneWithTheEditThatHasSetIt(t *testing.T) {
 // Ben's node has taken his writes for ones of the current value, but Anna had just edited that at another node.
 func TestAnUndoKeepsAnEditFromTheOtherSideOfASplit(t *testing.T) {
 	t.Parallel()
-	h, options := startSpaceHistory(t, 1), historyOptions()
+	h, options := startSpaceHistory(t, 1), whereEditsWin(historyOptions())
 	options.Ack = kv.AckLocal
 	must(h.nodes["a"].CreateTable(testContext(t), "photos", options))
 	d, ctx := h.shareDocs(h.nodes["a"], h.nodes["c"]), t.Context()

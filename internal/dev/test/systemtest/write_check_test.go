@@ -190,7 +190,7 @@ func TestAnEditorContinuesFromARebasedSave(t *testing.T) {
 	t.Parallel()
 	ctx, l := testContext(t), lab(t, nil, "a", "b")
 	a, b := l.Node("a"), l.Node("b")
-	createChecked(t, a, kv.TableOptions{}, "k", `{"n":10,"title":"a"}`)
+	createChecked(t, a, whereEditsWin(kv.TableOptions{}), "k", `{"n":10,"title":"a"}`)
 	form := must(a.Get(ctx, "stock", "k"))
 	must(a.Put(ctx, "stock", oneKey("k", `{"n":110,"title":"b","more":1}`)))
 
@@ -260,7 +260,7 @@ func TestALateWriteLeavesWhatItWouldLeaveWithoutACheck(t *testing.T) {
 func TestACreationAfterALostDeleteKeepsTheEditsOfOthers(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))
-	createChecked(t, n, kv.TableOptions{}, "k", `{"n":10}`)
+	createChecked(t, n, whereEditsWin(kv.TableOptions{}), "k", `{"n":10}`)
 	old, device := must(n.Get(ctx, "stock", "k")), push.Via(clientOf(t, n))
 	must(n.Put(ctx, "stock", oneKey("k", `{"n":10,"a":1}`)))
 	w := push.Write{Table: "stock", Key: "k", Number: 1, Mark: 1, Device: [16]byte{1}, Base: old.Value, IsDelete: true, Context: old.Context}

@@ -71,7 +71,7 @@ const SAMPLES = {
 /** Reports whether a node makes a table of the kind with this value, as opposed to refusing or ignoring it. */
 async function takesEffect(kind, name, value) {
   const table = client.table("trial");
-  const handler = ["merge", "handler_config", "history"].includes(name) && { handler: "json-merge" };
+  const handler = ["merge", "handler_config", "removals", "history"].includes(name) && { handler: "json-merge" };
   if (name === "history") Object.assign(handler, { deletes: "visible" });
   try {
     await table.create(toRequest({ ...valuesToCreate(kind, defaultValues(kind)), ...handler, [name]: value }));

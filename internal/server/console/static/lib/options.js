@@ -88,6 +88,12 @@ export const OPTIONS = [
     applies: ({ handler }) => takesRules(handler),
   },
   {
+    name: "removals", label: "Removals", kinds: ["eventual", "redis", "local"],
+    choices: () => ({ "": "The handler's default", "win": "Win against an edit", "lose": "Lose against an edit" }),
+    applies: ({ handler }) => Boolean(handler),
+    help: "Whether a removal wins against a concurrent edit inside it, under json-merge or a plugin with rules.",
+  },
+  {
     name: "schema", label: "Schema", kinds: ["eventual"], input: "json", initial: "none",
     help: "The JSON Schema that values must match, true for any JSON, or none. A handler of JSON turns none into true.",
   },
@@ -242,7 +248,14 @@ export function currentValues(table) {
     storage: isOnDisk(table) ? "disk" : "memory",
     handler: table.active?.plugin ?? (handler === table.name ? "" : handler),
     merge: table.active ? table.active.merge ?? "siblings" : "",
+    removals: removalsOf(table),
   };
+}
+
+/** @param {TableInfo} table */
+function removalsOf({ active }) {
+  if (active?.removals_win) return "win";
+  return active?.plugin === "json-merge" || active?.has_rules ? "lose" : "";
 }
 
 /** @param {TableInfo} table */

@@ -20,6 +20,7 @@ const JSON_RULES = {
   "text": "Merge by lines, then by words",
   "prose": "Keep all typed text",
   "delete-wins": "A removal wins over an edit",
+  "edit-wins": "An edit wins over a removal",
   "manual": "A person decides overlaps",
 };
 const MANUAL_TEXT = '{"":"manual"}';
