@@ -49,10 +49,10 @@ async function openPage(t, initial = { name: "Pat", note: "One.", n: 0 }) {
       release();
       await flush();
     },
-    /** Returns the cluster's value. A refused value may be sent again before its correction is. */
+    /** Returns the cluster's value. */
     async delivered() {
       await flush();
-      await until(() => store.sync().then(() => true, (error) => assert.equal(error.code, "blocked")));
+      await store.sync();
       const value = (await remote.get(key)).json(), doc = new Y.Doc();
       for (const member of Object.values(value.body ?? {})) Y.applyUpdate(doc, Buffer.from(member, "base64"));
       return { ...value, body: String(doc.getText()) };
@@ -155,6 +155,21 @@ test("the status lists the overlap of a save from a value that was corrected sin
   assert.equal((await delivered()).name, "Sam");
   assert.deepEqual(store.status().overlaps.map(({ places }) => places), [["/state"]]);
 });
+
+for (const seats of [10, 8]) {
+  test(`a refused write hides only its own change, while others make ${seats} of its field`, LIMIT, async (t) => {
+    const { store, table, key, editor, refusal, delivered } = await openPage(t, { name: 10, room: "a", n: 0 });
+    await table.modify(key, (entry) => ({ ...entry.json(), name: LONG_NAME, n: 1 }));
+    await refusal("invalid_value");
+    await remote.put(key, { name: seats, room: "b", n: 100 });
+    await until(() => editor.value.room === "b");
+    const form = await table.get(key);
+    assert.deepEqual(form.json(), { name: LONG_NAME, room: "b", n: 101 });
+    await table.save(form, { name: "Sam", room: "a", n: 101 });
+    assert.deepEqual(store.status().blocked, []);
+    assert.deepEqual(await delivered(), { name: "Sam", room: "a", n: 101, body: "" });
+  });
+}
 
 test("an editor keeps its saves while a form's refused value is shown and discarded", LIMIT, async (t) => {
   const { store, table, key, editor, refusal, delivered } = await openPage(t);

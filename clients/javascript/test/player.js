@@ -2,6 +2,7 @@
 
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
 const { BLOCKED, DELIVERED, LATER } = await internal("push-codec.js");
+const { mergeBlocked } = await internal("queue/blocked-merges.js");
 const { keptChecksOf } = await internal("queue/checks.js");
 const { showRetained } = await internal("queue/retained.js");
 const { Queue } = await internal("queue/queue.js");
@@ -21,6 +22,7 @@ export class Player {
   #queue;
   #sent;
   #maxBytes;
+  #hasHandler = false;
 
   constructor(maxBytes = 1 << 20) {
     this.#maxBytes = maxBytes;
@@ -32,7 +34,9 @@ export class Player {
   run(command) {
     const [verb, ...args] = command.split(" ");
     try {
-      return this[verb](...args);
+      const result = this[verb](...args);
+      if (this.#hasHandler) this.#mergeBlocked();
+      return result;
     } catch (error) {
       if (error.code !== "stale_context") throw error;
       return error.code;
@@ -46,6 +50,16 @@ export class Player {
 
   copy(key, value, context = "") {
     this.#copies.set(key, { tableID: 1n, value: valueOf(value), context });
+  }
+
+  handler() {
+    this.#hasHandler = true;
+  }
+
+  #mergeBlocked() {
+    for (const write of this.#queue.undelivered()) {
+      mergeBlocked(this.#queue, idOf(write), this.#copyOf(write.key), mergeFields);
+    }
   }
 
   conflict(key) {
@@ -71,6 +85,8 @@ export class Player {
   save(name, text, result) {
     const { key, seen } = this.#entries.get(name), edit = this.#editOf(key, text);
     edit.copy = { ...edit.copy, isUnresolved: false }; // a save replaces only the sibling that was read
+    const shown = this.#hasHandler && valueOf(this.read("", key));
+    if (shown) edit.merged = mergeFields(shown, { base: seen.value, value: edit.value }).value;
     const origin = this.#queue.write(this.#now, { ...edit, seen, keepsExpiry: true, ttl: this.#shown(key)?.ttl });
     this.#entries.set(result, { key, seen: { value: edit.value, origin } });
   }
@@ -161,6 +177,18 @@ export class Player {
   #copyOf(key) {
     return this.#copies.get(key) ?? { tableID: 1n, value: valueOf("10"), context: "copy" };
   }
+}
+
+function mergeFields(value, change) {
+  const [shown, saved, base] = [value, change.value, change.base].map((bytes) => textOf(bytes).split(","));
+  let hasOverlap = false;
+  const fields = saved.map((field, i) => {
+    if (/^\d+$/.test(field)) return Number(shown[i]) + Number(field) - Number(base[i]);
+    if (field === base[i]) return shown[i];
+    hasOverlap ||= ![base[i], field].includes(shown[i]);
+    return field;
+  });
+  return { value: valueOf(fields.join(",")), hasOverlap };
 }
 
 function answerOf(word) {

@@ -62,7 +62,7 @@ func (m *merger) logNoModule(table feed.Table, cause error) {
 }
 
 // merge implements device.Config.Merge.
-func (m *merger) merge(table feed.Access, key string, sides queue.Sides) (value []byte, isMerged bool) {
+func (m *merger) merge(table feed.Access, key string, sides queue.Sides) (_ queue.Merged, isMerged bool) {
 	// Only the cluster knows the real times and origins.
 	in := plugins.Input{
 		Key: []byte(key), New: sides.IsNew, Config: []byte(table.HandlerConfig), RemovalsWin: feed.FullAccessOf(table).RemovalsWin,
@@ -74,9 +74,10 @@ func (m *merger) merge(table feed.Access, key string, sides queue.Sides) (value 
 	verdict, err := m.resolve(table, in)
 	if err != nil {
 		m.log.Warn("cannot merge a save, so the device shows the saved value", "handler", table.Handler, "error", err.Error())
-		return nil, false
+		return queue.Merged{}, false
 	}
-	return verdict.Value, verdict.Kind == plugins.Set || verdict.Kind == plugins.Pick
+	merged := queue.Merged{Value: verdict.Value, HasOverlap: verdict.Kind == plugins.Pick || verdict.NumOverlaps > 0}
+	return merged, verdict.Kind == plugins.Set || verdict.Kind == plugins.Pick
 }
 
 func (m *merger) close() error {

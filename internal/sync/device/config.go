@@ -23,9 +23,9 @@ type Config struct {
 	// MaxPendingBytes is the size of the queue beyond which writes are refused. Zero means
 	// queue.DefaultMaxBytes.
 	MaxPendingBytes int64
-	// Merge, if not nil, runs a table's handler, so that the device can show the merge of a save. It reports false if it
-	// lacks the handler, or if that gives no value. The device makes one call at a time.
-	Merge func(table feed.Access, key string, sides queue.Sides) (value []byte, isMerged bool)
+	// Merge, if not nil, runs a table's handler, so that the device can show the merge of a save or a blocked write. It
+	// reports false if it lacks the handler, or if that gives no value. The device makes one call at a time.
+	Merge func(table feed.Access, key string, sides queue.Sides) (_ queue.Merged, isMerged bool)
 	// Modules, if not nil, gets the handlers that the device downloads for Merge.
 	Modules ModuleStore
 	// NeedsModule reports whether the device should download a table's handler. It is required with Modules.

@@ -37,12 +37,13 @@ type Transport interface {
 
 // Device holds the pending writes of a replica, and delivers them. It is safe for concurrent use.
 type Device struct {
-	cfg      Config
-	running  *stopwatch.Stopwatch
-	follower *follower.Follower
-	watchers watchers
-	schemas  schemas
-	state    atomic.Pointer[state]
+	cfg         Config
+	running     *stopwatch.Stopwatch
+	follower    *follower.Follower
+	watchers    watchers
+	copyChanges copyChanges
+	schemas     schemas
+	state       atomic.Pointer[state]
 
 	tasks chan *task
 	// needsStep is raised by a snapshot that has news for the queue.
@@ -225,6 +226,9 @@ func (d *Device) publishState() {
 	if before != nil && (before.numKept == 0) != (s.numKept == 0) {
 		d.needsLostCheck.raise()
 	}
+	if before != nil && before.summary.Blocked == 0 && s.summary.Blocked > 0 {
+		d.needsStep.raise() // the copy may have changed during the step that has blocked the first write
+	}
 }
 
 // noteSnapshot runs with the follower's lock held.
@@ -248,7 +252,9 @@ func (d *Device) noteSnapshot(s *follower.Snapshot, changes []follower.Change) {
 		d.wasRefused = true
 		d.cfg.OnRefused(cause)
 	}
-	if len(s.Confirmed()) > 0 {
+	d.copyChanges.add(changes)
+	mayAffectBlocked := len(changes) > 0 && d.state.Load().summary.Blocked > 0
+	if len(s.Confirmed()) > 0 || mayAffectBlocked {
 		d.needsStep.raise()
 	}
 }

@@ -22,6 +22,7 @@
 // Requests that cannot be queued go to the core, after the pending writes of their keys (forward.go).
 // Its contexts differ from those of the cores, so that a retry counts once (contexts.go).
 // Saves are queued even if the key has changed (save.go).
+// A blocked write is shown merged with the copy (blocked.go).
 // Another login stops these goroutines, and replaces the queue and the copy (logins.go).
 // Watches are served from the snapshots (watch.go).
 package device

@@ -102,9 +102,7 @@ func (s *step) save(b batch, isFirst bool, obstacle error) (kv.Written, error) {
 	}
 	request.Copy, request.AcceptsOldWrites = copyOf(t, shown, ""), t.Options.AcceptOldWrites
 	s.setExpiryOfSave(&request.Edit, t, item, b.options, shown)
-	if s.merge != nil {
-		request.Merge = func(sides queue.Sides) ([]byte, bool) { return s.merge(t.Access, item.Key, sides) }
-	}
+	request.Merge = s.handlerOf(key).Value
 	saved, changes, err := s.queue.Save(s.now, request)
 	if errors.Is(err, kv.ErrValueTooLarge) {
 		err = errLargeSave

@@ -25,7 +25,7 @@ type step struct {
 	queue    *queue.Queue
 	snapshot *follower.Snapshot
 	schemas  schemas
-	merge    func(feed.Access, string, queue.Sides) ([]byte, bool) // Config.Merge
+	merge    func(feed.Access, string, queue.Sides) (queue.Merged, bool) // Config.Merge
 	now      queue.Time
 	// copyTime is the same point in time on the follower's clock.
 	copyTime time.Duration
@@ -48,8 +48,10 @@ func (s *step) add(c queue.Changes) {
 
 // addEdits is add for changes that may undo a write: those of a client's edit, or of a refusal that finds a correction.
 func (s *step) addEdits(c queue.Changes) {
+	merges := s.mergeBlocked()
 	s.add(c)
-	for _, key := range c.Keys {
+	s.add(merges)
+	for _, key := range slices.Concat(c.Keys, merges.Keys) {
 		if _, isQueued := s.queue.Shown(key); !isQueued {
 			s.hasUndoneWrite = true
 		}
@@ -149,11 +151,16 @@ func (d *Device) runStep(next *task) {
 		return
 	}
 	s := &step{queue: d.queue, schemas: d.schemas, merge: d.cfg.Merge}
+	d.copyChanges.passTo(s.queue)
 	d.refresh(s)
 	var tasks []*task
 	for ; next != nil; next = d.nextTask(s, len(tasks)) {
 		d.refresh(s)
 		next.err, tasks = next.run(s), append(tasks, next)
+	}
+	if merges := s.mergeBlocked(); len(merges.Keys) > 0 {
+		s.add(merges)
+		d.hasWork.raise() // a refused write may have been corrected
 	}
 	err := d.commit(s)
 	if confirmed := s.snapshot.Confirmed(); err == nil && len(confirmed) > 0 {

@@ -188,6 +188,8 @@ export class Step {
 export class Database {
   /** @type {(changed: Changed, isOwn: boolean) => void} Is called after a transaction that has made or found changes. */
   onChange = () => {};
+  /** @type {(step: Step) => Promise<void>} Is called after the work of a transaction that may change something. */
+  beforeStore = async () => {};
   /** @type {() => void} Is called when the data is gone. */
   onLost = () => {};
   isDeleted = false;
@@ -288,10 +290,11 @@ export class Database {
       seen.found = await this.#catchUp(records, meta.revision);
       if (seen.isNews) this.meta = structuredClone(meta); // the work may change it, and then fail
       const step = seen.step = new Step(records, meta, this.queue, this.#rowCache), result = await work(step);
+      const isLogged = mode === "write" || mode === "sync";
+      if (isLogged && meta.issuer) await this.beforeStore(step);
       const undelivered = step.addsData ? step.queue.undelivered() : [];
       seen.needsReserve = undelivered.length > 0 || step.addsData && Boolean(meta.uploads?.length);
       if (seen.needsReserve) await keepReserve(records, undelivered);
-      const isLogged = mode === "write" || mode === "sync";
       if (isLogged && meta.issuer) store(records, step);
       return result;
     };

@@ -4,10 +4,11 @@ import { ConflictError, nodeError, UnavailableError } from "../errors.js";
 import { makeOpaque } from "../opaque.js";
 import { abortable, sleep } from "../wait.js";
 import { describeUpload, DeviceAttachments, removeUpload, retryUpload } from "./attachments.js";
+import { mergeBlockedKeys, mergeChangedKeys } from "./blocked-keys.js";
 import { CaughtUp } from "./caught-up.js";
 import { closedError } from "./database.js";
 import { Presence } from "./editing/presence.js";
-import { plainEntry, savedEntry } from "./entries.js";
+import { copyOf, plainEntry, savedEntry } from "./entries.js";
 import { forwarderOf } from "./forward.js";
 import { moduleOf } from "./handler-download.js";
 import { loadHandler } from "./handler.js";
@@ -15,6 +16,7 @@ import { isOwner } from "./identity.js";
 import { LostList } from "./lost.js";
 import { addPrefixes, areSame, fromPrefix, isCopied, removePrefix, spanOf, toPrefix } from "./prefixes.js";
 import { needsRetry } from "./queue/blocked.js";
+import { awaitsJoin } from "./queue/joins.js";
 import { Remote } from "./remote.js";
 import { NewRights } from "./rights.js";
 import { SpaceList, StoreSpaces } from "./spaces.js";
@@ -110,6 +112,7 @@ export class DeviceStore {
     this.#tables = new Map(options.tables.map((name) => [name, new DeviceTable(this, name)]));
     this.#tabs = new Tabs(options, database, this.handlers, this.#controller.signal, () => this.#noteLink());
     database.onChange = (changed, isOwn) => this.#noteChange(changed, isOwn);
+    database.beforeStore = (step) => mergeChangedKeys(step, this.handlers);
     database.onLost = () => void this.#closeDeleted();
     this.#noteChange(undefined, options.prefixes !== undefined); // the leading tab may have to follow them
     // A browser may ask the person, who need not ever answer.
@@ -158,18 +161,41 @@ export class DeviceStore {
   async sync({ signal } = {}) {
     this.#tabs.noteLogin();
     const [round, position] = await this.#transact(({ queue }) => [queue.makeAllDue(), queue.header.position]);
-    const earlier = () => [...this.database.queue.writes.values()].filter((write) => (write.firstPosition ?? write.position) <= position);
-    await this.until(() => {
-      const uploads = this.database.meta.uploads?.filter((upload) => upload.position <= position) ?? [];
-      const blocked = [...earlier(), ...uploads].find((write) => {
-        return write.reason && (needsRetry(write) || (write.round ?? 0) >= round);
-      });
-      if (blocked) throw new ConflictError("blocked", `a write is blocked as ${blocked.reason}: ${blocked.message}`, { details: { reason: blocked.reason } });
+    const isDone = () => {
       const isCurrent = this.database.meta.syncedRound >= round && this.#lost.isCheckedSince(round);
-      return earlier().length + uploads.length === 0 && isCurrent;
-    }, signal);
+      return isCurrent && this.#undeliveredUpTo(position).length === 0;
+    };
+    for (;;) {
+      await this.until(() => isDone() || Boolean(this.#refusedIn(round, position)), signal);
+      if (isDone()) break;
+      // A listener may correct the value as soon as it hears of the refusal, as a Yjs provider does.
+      await sleep(0, signal);
+      await this.database.idle();
+      const { reason, message } = this.#refusedIn(round, position) ?? {};
+      if (!reason) continue;
+      throw new ConflictError("blocked", `a write is blocked as ${reason}: ${message}`, { details: { reason } });
+    }
     await this.caughtUp.add(this.#options.tables);
     await abortable(Promise.all(this.#loading.values()), signal); // the person may go offline next
+  }
+
+  /** @param {number} position */
+  #undeliveredUpTo(position) {
+    const { queue, meta } = this.database;
+    const writes = [...queue.writes.values()].filter((write) => (write.firstPosition ?? write.position) <= position);
+    return [...writes, ...meta.uploads?.filter((upload) => upload.position <= position) ?? []];
+  }
+
+  /**
+   * Returns a write or an upload up to a position that needs a person, although it was repeated in a round.
+   * @param {number} round
+   * @param {number} position
+   */
+  #refusedIn(round, position) {
+    return this.#undeliveredUpTo(position).find((write) => {
+      const isRefused = write.reason && (needsRetry(write) || (write.round ?? 0) >= round);
+      return isRefused && !("awaitsJoin" in write && awaitsJoin(this.database.queue, write));
+    });
   }
 
   /**
@@ -221,9 +247,10 @@ export class DeviceStore {
   async replace(write, value) {
     if (write.attachment) throw new TypeError("to replace an attachment, put or delete its key again");
     const bytes = value === null ? null : bytesOf(value, this.database.queue.writes.get(write.id)?.value);
-    return this.#decide(write, (step, { table, key }) => {
+    return this.#decide(write, async (step, { table, key }) => {
       checkSize(bytes, step.queue.writes.get(write.id)?.value);
-      const origin = step.queue.replace(step.now, write.id, bytes, checkWrite(step, table, key, bytes).id);
+      checkWrite(step, table, key, bytes);
+      const origin = step.queue.replace(step.now, write.id, bytes, await copyOf(step, table, key));
       return savedEntry(step, { table, key, value: bytes }, origin);
     });
   }
@@ -451,8 +478,14 @@ export class DeviceStore {
       if (this.handlers.has(id) || !isDue) continue;
       // If it takes longer, the last saved value is shown meanwhile.
       const late = AbortSignal.timeout(HANDLER_WAIT_MS);
-      this.#loading.set(id, abortable(this.#loadHandler(copy.handler, id), late).catch(() => {}));
+      const loading = this.#loadHandler(copy.handler, id).then(() => this.#mergeBlocked());
+      this.#loading.set(id, abortable(loading, late).catch(() => {}));
     }
+  }
+
+  /** Catches up on the changes that the copy has gained while a handler was being loaded. */
+  async #mergeBlocked() {
+    if (this.#status.blocked.length > 0) await this.#transact((step) => mergeBlockedKeys(step, this.handlers));
   }
 
   /**

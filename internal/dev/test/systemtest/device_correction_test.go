@@ -51,12 +51,18 @@ func TestADeviceDeliversTheCorrectionOfABlockedWrite(t *testing.T) {
 			must(d.Put(ctx, "stock", oneKey("tea", document(999, c.newPhotoBytes))))
 			require.ErrorContains(t, d.deliverTo(n), "correct the value")
 			must(n.Put(ctx, "stock", oneKey("tea", document(110, c.oldPhotoBytes))))
+			retryUntil(t, nil, func() error {
+				if shown := stockIn(must(d.Get(ctx, "stock", "tea"))); shown != 1099 {
+					return fmt.Errorf("the device shows %d, which lacks the office's 100", shown)
+				}
+				return nil
+			})
 
 			if c.restarts {
 				d.disconnect()
 				d.restart()
 			}
-			must(d.Put(ctx, "stock", oneKey("tea", document(9, c.newPhotoBytes))))
+			must(d.Put(ctx, "stock", oneKey("tea", document(109, c.newPhotoBytes))))
 			if c.restarts {
 				d.restart()
 				d.deliverWithoutAnswer(n)

@@ -130,9 +130,10 @@ func (q *Queue) hasRoom(edits []Edit, now Time) bool {
 		case addsWrite:
 			w := q.successor(last, e)
 			w.Value, w.merge = e.value(), e.merge
-			if isCorrection := e.branch == nil && last != nil && last.isCorrectable() && w.isEditOf(last); isCorrection {
+			editsLast := last != nil && (e.branch == nil && w.isEditOf(last) || w.isEditOfMerge(last))
+			if editsLast && last.isCorrectable() {
 				// A queue that is full of refused values could otherwise never be emptied by correcting them.
-				growth += int64(len(w.Value) - len(last.Value))
+				growth += int64(len(w.Value) - len(last.shownValue()))
 				continue
 			}
 			growth, saved = growth+w.storedSize(), saved+bytesSaved(last, w)

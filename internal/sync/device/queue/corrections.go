@@ -56,6 +56,7 @@ func (q *Queue) notApplied(c *Changes, w *write) {
 	}
 	w.storeNote(c)
 	q.combineRefused(c, w.key())
+	q.markUnmerged(w.key())
 }
 
 // isRefusedForValue reports whether a write is blocked for a reason that another value may remove.
@@ -74,18 +75,44 @@ func (q *Queue) shown(key Key) *write {
 	if !q.hasRefusedValue(key) {
 		return q.last(key)
 	}
+	writes := q.shownWrites(key)
+	return writes[len(writes)-1]
+}
+
+// shownWrites returns the undelivered writes of a key whose edits readers see.
+func (q *Queue) shownWrites(key Key) []*write {
+	all := q.undelivered(key)
+	if !q.hasRefusedValue(key) {
+		return all
+	}
 	// A correction stays a separate write while the outcome of an attempt is unknown.
-	w := q.undelivered(key)[0]
-	for {
+	var writes []*write
+	for w := all[0]; w != nil; {
+		writes = append(writes, w)
 		next, isObsolete := q.nextEdit(w)
 		switch {
 		case isObsolete:
-			return q.last(key)
-		case next == nil:
-			return w
+			return all
+		case next == nil && !all[0].isCorrectable():
+			next = q.nextEditOfMerge(w)
 		}
 		w = next
 	}
+	return writes
+}
+
+func (q *Queue) nextEditOfMerge(w *write) *write {
+	for later := range q.dependents(w) {
+		if later.isEditOfMerge(w) {
+			return later
+		}
+	}
+	return nil
+}
+
+// isEditOfMerge reports whether a write starts from a merge that an earlier one has shown.
+func (w *write) isEditOfMerge(earlier *write) bool {
+	return w.parent == earlier.position && w.awaitsFrom != 0 && !w.IsNew
 }
 
 func (w *write) isCorrectable() bool { return w.attempts == noneApplied && w.isRefusedForValue() }

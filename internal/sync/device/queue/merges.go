@@ -81,7 +81,7 @@ func (q *Queue) mergeOf(e *Edit, handler func(Sides) ([]byte, bool)) merge {
 func (q *Queue) sidesOf(e *Edit) (_ Sides, isNeeded bool) {
 	last := q.shown(e.key())
 	switch {
-	case q.hasRefusedValue(e.key()), last != nil && last.isRebased():
+	case q.hasRefusedValue(e.key()) && !e.dependsOn(last), last != nil && last.isRebased():
 		// The merge would contain a refused or discarded edit.
 		return Sides{}, false
 	case e.continuesSave:
@@ -100,13 +100,17 @@ func (q *Queue) sidesOf(e *Edit) (_ Sides, isNeeded bool) {
 	return sides, sides.IsNew || !bytes.Equal(sides.Shown, sides.Base)
 }
 
-// logCopy enters the copy's version into the log of versions, as the first part of a merge. An edit of the merge may
+// dependsOn reports whether a save starts from an entry of the write that is shown, and that shows a merge.
+func (e *Edit) dependsOn(shown *write) bool {
+	return e.continuesSave || shown.hasMerge() && e.branch != nil && e.branch.parent == shown.position
+}
+
+// logCopy enters the copy's version into the log of versions, as a part of a merge. An edit of the merge may
 // remove a field that only the copy had. At a core that lacks that version it would remove nothing.
-func (q *Queue) logCopy(c *Changes, e *Edit) {
-	q.header.position++
-	copied := &write{position: q.header.position}
-	copied.Table, copied.TableID, copied.Key = e.Table, e.Copy.TableID, e.Key
-	copied.Value, copied.Context = e.Copy.Value, e.Copy.Context
+func (q *Queue) logCopy(c *Changes, key Key, entry Copy, position Position) {
+	copied := &write{position: position}
+	copied.Table, copied.TableID, copied.Key = key.Table, entry.TableID, key.Key
+	copied.Value, copied.Context = entry.Value, entry.Context
 	c.Records = append(c.Records, q.versions.add(copied)...)
 }
 

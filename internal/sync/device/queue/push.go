@@ -313,9 +313,9 @@ func (q *Queue) block(c *Changes, w *write, answer push.Answer, now Time) {
 		q.forgetOwnDelete(c, w.key())
 	}
 	w.refusal.postponed = streak{}
-	numBlocked := len(c.Blocked)
+	numBlocked, wasRefusedForValue := len(c.Blocked), w.isRefusedForValue()
 	q.refuse(c, w, kv.PendingBlocked, answer, now, blockedPause)
-	if w.isRefusedForValue() {
+	if w.isRefusedForValue() && !wasRefusedForValue {
 		q.forgetMerges(c, w.key())
 	}
 	q.notApplied(c, w)
@@ -346,6 +346,7 @@ func (q *Queue) refuse(c *Changes, w *write, state kv.PendingState, answer push.
 		w.message = strings.Clone(strings.ToValidUTF8(answer.Message[:min(len(answer.Message), maxMessageBytes)], ""))
 		w.refusal = refusal{count: w.refusal.count + 1, round: w.sentRound, due: now.Elapsed + pause, postponed: w.refusal.postponed}
 	})
+	q.markUnmerged(w.key())
 	if !isChanged {
 		return
 	}

@@ -11,7 +11,7 @@
 //     nodes has it, the queue also keeps it until one does (kept.go), and shows it again whenever the copy may lose it (retained.go).
 //
 // A key has at most one delivered write, then at most one that is sent or blocked, and then waiting ones.
-// Readers see the last, unless a value needs a correction.
+// Readers see the last, unless a value needs a correction. A blocked write is merged with the copy (blocked_merges.go).
 //
 // A write that follows an undelivered one is held until that is answered. Its base
 // is the earlier value, and its context is the dot in the answer, so that it replaces nothing else. A save of
@@ -104,6 +104,8 @@ type Queue struct {
 	sendTimes map[string]int64
 	// corrected has the writes whose times have changed since they were stored.
 	corrected []*write
+	// unmerged has the keys with a blocked write that MergeBlocked has yet to visit.
+	unmerged map[Key]struct{}
 	// round is the current one. A refused write that was sent in an earlier round is due.
 	round Round
 	// failure says why the last push got no answer, and unanswered counts such pushes.
@@ -127,6 +129,8 @@ type write struct {
 	// merge is shown in place of the value. awaitsFrom is merge.from of the merge that is the base, or zero.
 	merge      merge
 	awaitsFrom Position
+	// copyPosition is where the log of versions has the copy with which a blocked write is merged. It is not stored.
+	copyPosition Position
 	// unconfirmed caches the result of awaitedBy. It is not stored.
 	unconfirmed []push.Delivery
 	// hasDiscardedBase is set if the base may contain an edit that was discarded (rebase.go).
@@ -201,7 +205,7 @@ func Open(config Config, records []Record, now Time) (*Queue, error) {
 	q := &Queue{
 		config: config, header: stored.header, keys: map[Key][]*write{}, index: newIndex(), clock: stored.header.time.resume(now), round: 1,
 		saves: newSaveLog(cmp.Or(config.MaxSaves, DefaultMaxSaves), stored.saves, now), versions: stored.versions, sendTimes: map[string]int64{},
-		kept: newKeptWrites(), retained: retainedWrites{byKey: map[Key]*write{}},
+		kept: newKeptWrites(), retained: retainedWrites{byKey: map[Key]*write{}}, unmerged: map[Key]struct{}{},
 	}
 	q.versions.storedAt = stored.header.time.cluster
 	if stored.header.time.hasWallGoneBack(now) {
@@ -226,6 +230,7 @@ func Open(config Config, records []Record, now Time) (*Queue, error) {
 	for _, w := range stored.kept {
 		q.kept.add(w)
 	}
+	q.NoteCopyReplaced()
 	return q, nil
 }
 
@@ -308,6 +313,7 @@ func (q *Queue) detach(c *Changes, w *write) {
 		delete(q.keys, key)
 	}
 	q.index.remove(w)
+	q.markUnmerged(key)
 }
 
 func (q *Queue) deleteRecords(c *Changes, w *write) {

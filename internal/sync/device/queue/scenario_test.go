@@ -7,6 +7,7 @@ package queue_test
 //
 //	scenario TEXT          start again; the copy has the value 10 for every key, and the clocks agree
 //	copy KEY VALUE CONTEXT change the copy
+//	handler                from now on, merge the fields of values such as "few,a,10": numbers add up, and a newer word wins
 //	conflict KEY           the key is unresolved in the copy
 //	put KEY VALUE [TTL]    VALUE "-" is a delete, and TTL is in seconds
 //	move KEY NEW           put the shown value as NEW, and delete KEY
@@ -84,6 +85,7 @@ func play(t *testing.T, text string) string {
 			p.commit(p.ObserveTime(epoch(), p.now))
 		default:
 			result := p.run(words[0], words[1:])
+			p.mergeBlocked()
 			if _, inBrowser, differs := strings.Cut(line, browserResult); differs {
 				result = cmp.Or(result, "ok") + browserResult + inBrowser
 			}
@@ -103,8 +105,9 @@ type player struct {
 	entries map[string]queue.Save
 	sent    push.Request
 	// sendTime is stored with the copy, and so outlasts a restart.
-	sendTime int64
-	numSaves int
+	sendTime   int64
+	numSaves   int
+	hasHandler bool
 }
 
 func (p *player) run(command string, args []string) (result string) {
@@ -113,6 +116,9 @@ func (p *player) run(command string, args []string) (result string) {
 	switch command {
 	case "copy":
 		p.copies[args[0]] = queue.Copy{TableID: 1, Exists: args[1] != "-", Value: []byte(args[1]), Context: args[2]}
+		p.NoteCopyChanged(keyOf(args[0]))
+	case "handler":
+		p.hasHandler = true
 	case "conflict":
 		copied := p.editOf(args[0], "").Copy
 		copied.IsUnresolved = true
@@ -177,6 +183,29 @@ func (p *player) run(command string, args []string) (result string) {
 	return ""
 }
 
+func (p *player) mergeBlocked() {
+	if p.hasHandler {
+		p.commit(p.MergeBlocked(func(key queue.Key) (queue.Copy, queue.Handler) { return p.editOf(key.Key, "").Copy, mergeFields }))
+	}
+}
+
+func mergeFields(sides queue.Sides) (merged queue.Merged, isMerged bool) {
+	split := func(value []byte) []string { return strings.Split(string(value), ",") }
+	shown, fields, base := split(sides.Shown), split(sides.Saved), split(sides.Base)
+	for i, field := range fields {
+		switch number, err := strconv.Atoi(field); {
+		case err == nil:
+			fields[i] = strconv.Itoa(numberIn(shown[i]) + number - numberIn(base[i]))
+		case field == base[i]:
+			fields[i] = shown[i]
+		case shown[i] != base[i] && shown[i] != field:
+			merged.HasOverlap = true
+		}
+	}
+	merged.Value = []byte(strings.Join(fields, ","))
+	return merged, true
+}
+
 func (p *player) editOf(key, value string) queue.Edit {
 	e := edit(key, strings.TrimPrefix(value, "-"))
 	if changed, ok := p.copies[key]; ok {
@@ -210,6 +239,9 @@ func (p *player) read(name, key string) string {
 func (p *player) saveEntry(name, value, result string) {
 	seen := p.entries[name]
 	s := queue.Save{Edit: p.editOf(seen.Key, value), Base: seen.Base, IsFirst: true}
+	if p.hasHandler {
+		s.Merge = queue.Handler(mergeFields).Value
+	}
 	p.numSaves++
 	s.Context, s.IdempotencyKey, s.KeepsExpiry = seen.Context, strconv.Itoa(p.numSaves), true
 	if shown, ok := p.Shown(keyOf(seen.Key)); ok {

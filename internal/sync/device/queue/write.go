@@ -190,6 +190,7 @@ func (q *Queue) isShown(e *Edit) bool {
 
 func (q *Queue) write(c *Changes, e *Edit, now Time) placement {
 	q.retries.add(e.hash(), now)
+	q.markUnmerged(e.key())
 	switch last := q.shown(e.key()); q.effectOf(e, now) {
 	case changesNothing:
 	case undoesWrite:
@@ -203,7 +204,8 @@ func (q *Queue) write(c *Changes, e *Edit, now Time) placement {
 		w := q.newWrite(last, e, now)
 		q.identify(w, now)
 		if w.hasMerge() && last == nil {
-			q.logCopy(c, e)
+			q.header.position++
+			q.logCopy(c, e.key(), e.Copy, q.header.position)
 		}
 		q.header.position++
 		w.Base, w.position = bytes.Clone(w.Base), q.header.position

@@ -3,14 +3,15 @@
 // to 9, the cluster gets one write, from 10 to 9. In Go, these rules are in corrections.go.
 //
 // A person can correct only what is shown. Suppose that one form saves 10 as 999, and another saves 10 as 11. Neither
-// the 11 nor the merge of both can take the place of the 999. So while that is refused, readers see it alone.
+// the 11 nor the merge of both can take the place of the 999. So while that is refused, readers see it without the
+// other save.
 
 import { idOf, isEqual } from "../wire.js";
 import { isBasedOn } from "./links.js";
 import { awaitsMove } from "./moves.js";
 
 /** @import { Records } from "./records.js" */
-/** @import { Write } from "./types.js" */
+/** @import { Link, Write } from "./types.js" */
 
 /** Another value may end these refusals. */
 const CONTENT_REASONS = ["invalid_value", "value_too_large", "too_large", "quota_exceeded"];
@@ -22,16 +23,45 @@ const CONTENT_REASONS = ["invalid_value", "value_too_large", "too_large", "quota
  * @returns {Write | undefined}
  */
 export function shownWrite(records, id) {
-  const first = records.firstUndelivered(id);
-  if (!first || !CONTENT_REASONS.includes(first.reason ?? "")) return records.last(id);
+  if (!hasRefusedValue(records, id)) return records.last(id);
+  const writes = shownWrites(records, id), write = writes[writes.length - 1];
+  const includesOthers = write.mergedFrom?.some((source) => !writes.some(({ position }) => position === source));
+  return includesOthers ? { ...write, merged: undefined, mergedFrom: [] } : write;
+}
+
+/**
+ * Returns the undelivered writes of a key whose edits readers see.
+ * @param {Records} records
+ * @param {string} id
+ */
+export function shownWrites(records, id) {
+  const all = records.undeliveredOf(id);
+  if (!hasRefusedValue(records, id)) return all;
   // A correction stays a separate write while the outcome of an attempt is unknown.
-  let write = first;
-  for (const later of records.undeliveredOf(id)) {
+  const writes = all.slice(0, 1), awaitsOutcome = !isCorrectable(all[0]);
+  for (const later of all) {
+    const write = writes[writes.length - 1];
     if (!isBasedOn(later, write.position)) continue;
-    if (isEditOf(later, write)) write = later;
-    else if (createsKey(later)) return records.last(id);
+    if (isEditOf(later, write) || awaitsOutcome && isEditOfMerge(later, writes)) writes.push(later);
+    else if (createsKey(later)) return all;
   }
-  return { ...write, merged: undefined, mergedFrom: [] };
+  return writes;
+}
+
+/** @type {(records: Records, id: string) => boolean} */
+function hasRefusedValue(records, id) {
+  return CONTENT_REASONS.includes(records.firstUndelivered(id)?.reason ?? "");
+}
+
+/**
+ * Reports whether an edit starts from a merge of the copy with some writes, and with no others.
+ * @param {Link} edit
+ * @param {Write[]} writes
+ */
+export function isEditOfMerge(edit, writes) {
+  const ofWrites = edit.awaited.filter(({ context }) => !context), hasCopy = ofWrites.length < edit.awaited.length;
+  const awaitsNoOthers = ofWrites.every(({ position }) => writes.some((write) => write.position === position));
+  return edit.base !== null && hasCopy && awaitsNoOthers && isBasedOn(edit, writes[writes.length - 1].position);
 }
 
 /**

@@ -47,10 +47,8 @@ export class Joins {
 
   /** @param {Write} write */
   #isDue(write) {
-    if (!isCorrectable(write) || !this.#records.isNext(write)) return false;
+    if (!needsJoin(this.#records, write)) return false;
     const writes = this.#records.undeliveredOf(idOf(write)), attempt = this.#attempts.get(write.position);
-    const isJoined = writes.length === 1 && (!write.isTyped || haveOneBase(writes));
-    if (isJoined || !canJoin(writes)) return false;
     if (!attempt || writes.some((one, i) => one !== attempt.writes[i])) return true;
     return attempt.lacking.length > 0 && attempt.lacking.every((version) => this.#deliveries.isInCopy(version));
   }
@@ -75,10 +73,13 @@ export class Joins {
     const versions = usesCopy ? versionsIn(this.#records, first) : [];
     const lacking = versions.filter((version) => !this.#deliveries.isInCopy(version, copy));
     this.#attempts.set(first.position, { writes, lacking });
-    if (!apply || lacking.length > 0) return [];
-    const overCopy = usesCopy ? joinOverCopy(writes, copy, apply) : undefined;
-    const joined = overCopy ?? joinOverFirst(writes, apply) ?? joinOverlapping(writes, copy, apply);
-    return joined && this.#replace(writes, joined.fields) ? joined.overlaps : [];
+    if (apply && lacking.length > 0) return [];
+    const overCopy = apply && usesCopy ? joinOverCopy(writes, copy, apply) : undefined;
+    const joined = apply && (overCopy ?? joinOverFirst(writes, apply) ?? joinOverlapping(writes, copy, apply));
+    if (joined && this.#replace(writes, joined.fields)) return joined.overlaps;
+    // The attempt keeps the changed write, which would otherwise be due again.
+    if (first.awaitsJoin) writes[0] = this.#records.update(first, { awaitsJoin: undefined });
+    return [];
   }
 
   /**
@@ -89,16 +90,37 @@ export class Joins {
    */
   #replace(writes, fields) {
     const records = this.#records, [first] = writes, { position, editTime } = writes[writes.length - 1];
-    const unrefused = { round: undefined, reason: undefined, message: undefined, parts: undefined };
+    const unrefused = { round: undefined, reason: undefined, message: undefined, awaitsJoin: undefined };
     const firstPosition = first.firstPosition ?? first.position;
     const isTyped = writes.some((write) => write.isTyped);
-    const joined = { ...first, ...fields, ...unrefused, position, firstPosition, editTime, isTyped };
+    const joined = { ...first, ...fields, ...unrefused, parts: undefined, position, firstPosition, editTime, isTyped };
     const growth = writes.reduce((size, write) => size - storedSizeOf(write), storedSizeOf(joined));
     if (fields.value.length > MAX_VALUE_BYTES || !records.hasRoom(growth)) return false;
     for (const write of writes) records.remove(write);
     records.update(joined, { state: "waiting" });
     return true;
   }
+}
+
+/**
+ * Reports whether a write is refused, and may be joined with the later ones of its key.
+ * @param {Records} records
+ * @param {Write} write
+ */
+export function needsJoin(records, write) {
+  if (!isCorrectable(write) || !records.isNext(write)) return false;
+  const writes = records.undeliveredOf(idOf(write));
+  const isJoined = writes.length === 1 && (!write.isTyped || write.awaited.length === 0);
+  return !isJoined && canJoin(writes);
+}
+
+/**
+ * Reports whether a write's refusal may be obsolete, because the edits behind it have not been joined with it yet.
+ * @param {Records} records
+ * @param {Write} write
+ */
+export function awaitsJoin(records, write) {
+  return Boolean(write.awaitsJoin) && needsJoin(records, write);
 }
 
 /**

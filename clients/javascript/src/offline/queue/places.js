@@ -21,6 +21,31 @@ export function canShareTime(...values) {
 }
 
 /**
+ * Reports whether the third value agrees with the second, and never with the first, where those two differ.
+ * @param {[Bytes, Bytes, Bytes]} values
+ */
+export function isEditOfSecond(...values) {
+  try {
+    const [first, second, edit] = values.map((bytes) => bytes && JSON.parse(new TextDecoder().decode(bytes)));
+    const sides = agreeingSides(first, second, edit);
+    return sides.includes("second") && !sides.includes("first");
+  } catch {
+    return false; // it is not JSON
+  }
+}
+
+/** @type {(first: any, second: any, edit: any) => ("first" | "second")[]} */
+function agreeingSides(first, second, edit) {
+  if (isSame(first, second)) return [];
+  if (isSame(edit, first)) return ["first"];
+  if (isSame(edit, second)) return ["second"];
+  if (!areSameContainers(first, second) || !areSameContainers(first, edit) || Array.isArray(first)) return [];
+  return Object.keys({ ...first, ...second }).flatMap((name) => {
+    return agreeingSides(memberOf(first, name), memberOf(second, name), memberOf(edit, name));
+  });
+}
+
+/**
  * Reports whether `second` differs from `first` in every leaf in which `first` differs from `base`. A member that
  * `first` has added is exempt if `second` adds another to the same object.
  * @param {any} base

@@ -5,6 +5,7 @@ import { idOf, isEqual } from "../wire.js";
 import { needsRetry } from "./blocked.js";
 import { combineRefused } from "./corrections.js";
 import { possibleParts, unfold } from "./folds.js";
+import { needsJoin } from "./joins.js";
 import { contextToSend, isRebased } from "./links.js";
 import { awaitsMove } from "./moves.js";
 import { sizeOf, WRITE_OVERHEAD } from "./records.js";
@@ -139,6 +140,8 @@ export class Pushes {
     else if (outcome !== UNEXPANDED) this.postpone(now, sent, message);
     // This comes last, since the new reason decides about a correction: an invalid write may now be a diverged one.
     if (outcome === BLOCKED || outcome === UNEXPANDED) this.notApplied(sent);
+    const refused = this.#awaitingAnswer(sent);
+    if (refused && needsJoin(this.#records, refused)) this.#records.update(refused, { awaitsJoin: true });
   }
 
   /**

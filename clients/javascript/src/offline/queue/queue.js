@@ -5,18 +5,19 @@
 // has it, and then undelivered ones, of which only the first may be sent. Readers see the last, unless a value
 // needs a correction.
 //
-//   records.js       what is stored, and what readers see
-//   write.js         what an edit does to the queue
-//   links.js         which base and context a write gets
-//   pushes.js        which writes are sent when, and what the answers mean
-//   folds.js         how waiting writes become one edit of the copy
-//   deliveries.js    delivered writes, until the feed confirms them
-//   kept.js          delivered writes, until a majority of the nodes has them
-//   retained.js      showing their edits whenever the copy may lack them
-//   corrections.js   how an edit takes the place of a refused value
-//   joins.js         how a refused write and the edits after it become one
-//   moves.js         the delete of a move waits for its put
-//   blocked.js       discarding, replacing and retrying
+//   records.js         what is stored, and what readers see
+//   write.js           what an edit does to the queue
+//   links.js           which base and context a write gets
+//   pushes.js          which writes are sent when, and what the answers mean
+//   folds.js           how waiting writes become one edit of the copy
+//   deliveries.js      delivered writes, until the feed confirms them
+//   kept.js            delivered writes, until a majority of the nodes has them
+//   retained.js        showing their edits whenever the copy may lack them
+//   corrections.js     how an edit takes the place of a refused value
+//   blocked-merges.js  how readers see the changes of others beside a blocked write
+//   joins.js           how a refused write and the edits after it become one
+//   moves.js           the delete of a move waits for its put
+//   blocked.js         discarding, replacing and retrying
 //
 // The caller stores `changes` atomically, and only then acknowledges a write or sends a push.
 
@@ -25,6 +26,7 @@ import { idOf } from "../wire.js";
 import {
   blockedAt, cancelMoves, discardAlone, discardWithDependents, needsRetry, renew, replace,
 } from "./blocked.js";
+import { withBaseOf } from "./blocked-merges.js";
 import { shownWrite } from "./corrections.js";
 import { Deliveries } from "./deliveries.js";
 import { Folds } from "./folds.js";
@@ -36,7 +38,7 @@ import { Writer } from "./write.js";
 
 /** @import { Report } from "../feed-codec.js" */
 /** @import { Bytes } from "../wire.js" */
-/** @import { Edit, Time } from "./types.js" */
+/** @import { Copy, Edit, Time } from "./types.js" */
 
 /** Queue holds the pending writes of all tabs. Each tab has its own, and loads the changes of the others. */
 export class Queue extends Records {
@@ -81,10 +83,11 @@ export class Queue extends Records {
    * @param {Time} now
    * @param {number} position
    * @param {Bytes} value
-   * @param {bigint} tableID That of the copy.
+   * @param {Copy} copy
    */
-  replace(now, position, value, tableID) {
-    return cancelMoves(this, () => replace(this, now, blockedAt(this, position), { value, tableID }));
+  replace(now, position, value, copy) {
+    const write = withBaseOf(this, blockedAt(this, position), value, copy);
+    return cancelMoves(this, () => replace(this, now, write, { value, tableID: copy.tableID }));
   }
 
   /**

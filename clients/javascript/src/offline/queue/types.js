@@ -61,6 +61,7 @@
  * @property {boolean} [isRetained] It is delivered and in the copy, but its key has kept writes.
  * @property {string[]} [formerlyKept] The contexts of earlier writes that the feed must confirm with this delivered one.
  * @property {number} unanswered Counts the attempts that may have been applied, up to two.
+ * @property {boolean} [awaitsJoin] Its refusal may end with a join, which the leading tab has yet to try or finish.
  * @property {number} [round] That in which it was last refused.
  * @property {string} [reason]
  * @property {string} [message]

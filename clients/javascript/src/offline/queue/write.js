@@ -3,7 +3,7 @@
 
 import { advance } from "../clock.js";
 import { idOf, isEqual } from "../wire.js";
-import { combineRefused, isCorrectable, shownWrite } from "./corrections.js";
+import { combineRefused, isCorrectable, isEditOfMerge, shownWrite } from "./corrections.js";
 import { shownToTypists } from "./joins.js";
 import { branchOf, MAX_MERGED_FROM, originOfBase, successorOf } from "./links.js";
 import { canShareTime } from "./places.js";
@@ -148,7 +148,8 @@ export class Writer {
     const records = this.#records, { table, key, value, ttl, expires, isTyped, movedTo } = edit;
     const fields = { table, key, ...link, value, merged, ttl, expires, keepsExpiry, isTyped, movedTo };
     // A correction takes the room of the refused value. A queue that is full of those could otherwise never be emptied.
-    const isCorrection = !isBranch && last !== undefined && current.value !== null && isCorrectable(last);
+    const editsLast = last !== undefined && (!isBranch || isEditOfMerge(link, [last]));
+    const isCorrection = editsLast && current.value !== null && isCorrectable(last);
     records.checkRoom(isCorrection ? storedSizeOf({ ...last, value }) - storedSizeOf(last) : storedSizeOf(fields));
     const editTime = this.#advanceClock(now);
     const begunAt = edit.mayBeFolded ? now.wall : undefined, endsConflict = current.isUnresolved;
