@@ -134,6 +134,10 @@ type (
 	TrashQuery = kv.TrashQuery
 	// TrashPage is the result of [Node.Trash].
 	TrashPage = kv.TrashPage
+	// OverlapReport is an item of the result of [Node.OverlapReports].
+	OverlapReport = kv.OverlapReport
+	// Person is a user, or a device without one.
+	Person = kv.Person
 	// ReplayQuery selects recorded conflicts, and the module to run on them.
 	ReplayQuery = kv.ReplayQuery
 	// Replayed is the result of a module for one recorded conflict.

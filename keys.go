@@ -21,6 +21,7 @@ var (
 	_ kv.ContentStore          = (*Node)(nil)
 	_ kv.ContentVerifier       = (*Node)(nil)
 	_ kv.HistoryStore          = (*Node)(nil)
+	_ kv.OverlapReporter       = (*Node)(nil)
 	_ kv.InteractiveTransactor = (*Node)(nil)
 	_ kv.Locker                = (*Node)(nil)
 	_ kv.Remover               = (*Node)(nil)
@@ -251,6 +252,17 @@ func (n *Node) Undo(ctx context.Context, table, key, id string) (Undone, error) 
 // UndoAll takes back a group of edits, or all that a user has made under a prefix since a time; see [kv.BulkUndoer].
 func (n *Node) UndoAll(ctx context.Context, table string, q UndoQuery) (UndoPage, error) {
 	return partsOf(n).UndoAll(ctx, table, q)
+}
+
+// OverlapReports lists the overlaps of the edits of a user, or of a device without one; see [kv.OverlapReporter].
+func (n *Node) OverlapReports(ctx context.Context, of Person) ([]OverlapReport, error) {
+	all, err := partsOf(n).OverlapReports(ctx, of)
+	return all[max(len(all)-kv.MaxOverlapReports, 0):], err
+}
+
+// DismissOverlapReports hides some of a person's reports; see [kv.OverlapReporter].
+func (n *Node) DismissOverlapReports(ctx context.Context, of Person, reports ...OverlapReport) error {
+	return partsOf(n).DismissOverlapReports(ctx, of, reports...)
 }
 
 // Trash lists the deleted keys in order, each with the delete to undo.

@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/internal/features/dropped"
 	journallog "github.com/kvnode/kvnode/internal/features/journal"
 	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/internal/features/reports"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -136,6 +137,8 @@ type Config struct {
 	// Journal keeps the lasting entries of the conflict journal. Only kvnode.Open can set it. By default
 	// they are in memory.
 	Journal *journallog.Log
+	// Reports keeps the overlaps of each person's edits. Only kvnode.Open can set it. By default nobody is told.
+	Reports *reports.Store
 	// Dropped gets the writes that this node must discard because their table was dropped or replaced while it
 	// was away. Only kvnode.Open can set it. By default they are lost.
 	Dropped *dropped.Folder

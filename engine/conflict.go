@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/reports"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -102,6 +103,7 @@ type conflictManager struct {
 	// the tables.
 	overlapEvents map[string]overlapEvents
 	journalEpochs map[string]uint64
+	reportSender  reports.Sender[clock.Actor]
 }
 
 // tableKey identifies a key within one epoch of a table.
@@ -239,6 +241,7 @@ func (c *conflictManager) rewriterOf(t *table) int {
 // tick processes the queue, once the membership is stable.
 func (c *conflictManager) tick() {
 	c.tickUnresolved()
+	c.sendReports()
 	if c.mustWait() {
 		return
 	}

@@ -115,7 +115,9 @@ func (sh *sharedState) tagWrites(t *table, user string, ws []replica.Write) {
 	if t.keepsHistory() {
 		tagged.tag = 0
 	}
+	namesWriters := t.hasNotes() && sh.store.understands(level17)
 	for i := range ws {
+		ws[i].NamesWriter = namesWriters
 		switch w := &ws[i]; {
 		case w.Edit != nil && w.Edit.Writer == merge.Settler:
 		case w.Receipt != nil:

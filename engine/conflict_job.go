@@ -28,6 +28,8 @@ type Job struct {
 	isShadow bool
 	// previewed is the plan of a trial merge or a rebase, whose last write the key does not have yet.
 	previewed *merge.Plan
+	// rebased is nil unless the job is a rebase, and then has the key's versions.
+	rebased []replica.Version
 	// isRoutine is the result of sharedState.isRoutineMerge. The job then has no origin.
 	isRoutine bool
 	// rules are read once, so that the result is cached under those that have produced it.
@@ -76,7 +78,7 @@ func (j Job) cache(v view) {
 	if v.fallback != nil {
 		j.settleLater(v)
 	}
-	v.calls, v.edits, v.fallback = nil, nil, nil
+	v.calls, v.edits, v.fallback, v.reports = nil, nil, nil, nil
 	j.t.views.put(j.key, j.input(), v)
 }
 
@@ -97,7 +99,11 @@ func (j Job) resolveWith(ctx context.Context, loaded LoadedHandler) (view, error
 		return resolveRedis(ctx, loaded, j.key, j.versions, j.given(), j.isNew)
 	}
 	verdict, err := runHandler(ctx, loaded, j.key, j.versions, j.given(), j.isNew)
-	return viewOf(j.versions, verdict), err
+	v := viewOf(j.versions, verdict)
+	if v.hasOverlaps() {
+		v.reports = j.reportsOfCall(ctx, loaded, v)
+	}
+	return v, err
 }
 
 // job builds the run of the active handler on versions, which must be in canonical order. If the

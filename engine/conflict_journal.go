@@ -495,6 +495,9 @@ func (s *store) tableEpochs() map[string]uint64 {
 func (c *conflictManager) dropJournalEntries() {
 	for _, m := range c.moved {
 		c.shared.journal.move(m)
+		if store := c.shared.cfg.Reports; store != nil {
+			store.Move(m.Table, m.From, m.To)
+		}
 	}
 	epochs := c.shared.store.tableEpochs()
 	if maps.Equal(epochs, c.journalEpochs) {

@@ -98,6 +98,7 @@ func handlerHash(h catalogue.Handler) uint64 { return xxh3.HashString(h.SHA256 +
 // keepOverlaps adds a run of the handler to the journal, and has it announced if its overlaps are new. It
 // may wait for the disk.
 func (sh *sharedState) keepOverlaps(job Job, v view) {
+	sh.keepReports(v.reports)
 	head := journallog.Head{ID: job.conflict(), Table: job.t.name, Key: job.key, Epoch: job.t.epoch, Handler: handlerHash(job.handler), Rank: journallog.Merged}
 	if known, _ := sh.journal.log.Find(head.ID); known.Rank == head.Rank && known.Handler == head.Handler {
 		return

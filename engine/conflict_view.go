@@ -8,6 +8,7 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/features/reports"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -26,6 +27,8 @@ type view struct {
 	// overlaps is empty unless the state is Resolved. isJournaled is set if the journal was given them.
 	overlaps    overlaps
 	isJournaled bool
+	// reports has the rows for the people whose edits overlap. They are not cached.
+	reports []reports.Row
 	// redis is set in a Redis table, where value is the displayed form.
 	redis *redisResult
 	// The rest is set by a plan. origin is that of its only call, if it has just one. calls and edits

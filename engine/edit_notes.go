@@ -87,6 +87,9 @@ func (e *Engine) listChanges(ctx context.Context, t *table, w *replica.Write) {
 	}
 	changes, fuel, err := handler.ListChanges(ctx, w.Key, base, w.Value)
 	checker.charge(time.Duration(fuel / fuelPerNanosecond))
+	if !e.shared.store.understands(level17) { // the key's home node may be older
+		changes = slices.DeleteFunc(changes, func(c fieldstamp.Change) bool { return c.Kind == fieldstamp.Edited })
+	}
 	if err == nil {
 		editOf(w).Listed = &merge.Listed{Base: base, Changes: changes}
 	}

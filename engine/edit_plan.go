@@ -8,10 +8,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 	"github.com/kvnode/kvnode/internal/base/format/mergecheck"
+	"github.com/kvnode/kvnode/internal/features/reports"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/model/overlap"
 	"github.com/kvnode/kvnode/kv"
@@ -140,6 +142,7 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 	rules := orDefault(rulesOf(loaded), j.handler.Config)
 	run := planRun{key: j.key, loaded: loaded, plugin: j.handler.Plugin, calls: &mergeCalls{unlisted: overlap.Describer{Config: rules}}}
 	run.overlaps.Config = rules
+	run.job, run.first = j, plan.First()
 	run.comparesUndos = needsUndosCompared(j.handler.Plugin)
 	result, err := plan.Run(j.rules.Rules, func(older, newer, base merge.Version, stamps merge.Stamps) (merge.Value, error) {
 		if j.t.hasTypedValues() {
@@ -163,6 +166,7 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 	v = j.viewOf(verdict)
 	if v.overlaps.count > 0 {
 		v.edits = plan.Edits()
+		v.reports = run.reports()
 	}
 	v.calls, v.fallback = run.calls, fallback
 	if plan.Len() == 1 && run.calls.count == 1 {
@@ -191,6 +195,31 @@ type planRun struct {
 
 	overlaps      overlap.Places
 	comparesUndos bool
+
+	job   Job
+	first clock.Dot
+	// reporter is nil until a call has overlaps.
+	reporter *reporter
+}
+
+// report finds whom the overlaps of the last call concern.
+func (r *planRun) report(ctx context.Context) error {
+	last := &r.calls.last[len(r.calls.last)-1]
+	if last.overlaps.count == 0 || last.stamps.Applied == 0 || !r.job.mayReport() {
+		return nil
+	}
+	if r.reporter == nil {
+		r.reporter = newReporter(r.job, r.loaded)
+		r.reporter.first = r.first
+	}
+	return r.reporter.add(ctx, r.calls.public(true), last.stamps)
+}
+
+func (r *planRun) reports() []reports.Row {
+	if r.reporter == nil {
+		return nil
+	}
+	return r.reporter.rows
 }
 
 func (r *planRun) call(ctx context.Context, older, newer, base merge.Version, stamps merge.Stamps) (merge.Value, error) {
@@ -202,6 +231,9 @@ func (r *planRun) call(ctx context.Context, older, newer, base merge.Version, st
 		verdict, err = r.maybeSkipUndo(ctx, &c, verdict)
 	}
 	if err := r.record(c, verdict, err); err != nil {
+		return merge.Value{}, err
+	}
+	if err := r.report(ctx); err != nil {
 		return merge.Value{}, err
 	}
 	return r.proceed(verdict)

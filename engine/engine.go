@@ -191,6 +191,9 @@ func (e *Engine) perform(effect Effect) {
 
 func (e *Engine) save(f Save) {
 	e.shared.journal.log.Sync() // the batch may overwrite the only other copy of what lost a merge
+	if store := e.shared.cfg.Reports; store != nil {
+		store.Sync()
+	}
 	err := f.Write()
 	if err != nil {
 		e.failedBatch.Store(f.Number) // for Close, since the loop may have exited

@@ -311,14 +311,17 @@ func (sh *sharedState) purge() {
 	if len(tables) == 0 {
 		return
 	}
-	ids := sh.findErasedEntries()
+	ids, hasNewMark := sh.findErasedEntries(), false
 	for _, t := range tables {
 		// After a new mark the journal's files are searched in any case, since they may have superseded entries.
-		if sh.store.marks.TakeUnpurged(sh.markTable(t)) || len(ids[t.name]) > 0 {
+		isUnpurged := sh.store.marks.TakeUnpurged(sh.markTable(t))
+		if isUnpurged || len(ids[t.name]) > 0 {
 			sh.journal.erase(t.name, ids[t.name])
 		}
 		sh.purgeCaches(t)
+		hasNewMark = hasNewMark || isUnpurged
 	}
+	sh.purgeReports(hasNewMark)
 }
 
 // renew replaces the entries with what find returns, which gets those that there were.

@@ -52,12 +52,17 @@ func (sh *sharedState) historyOf(t *table) *history.Table {
 		Name: t.name, ID: sh.store.historyID(t), Period: period, IsReplicated: t.isReplicated(), HasTTL: ttlOf(t, kv.WriteOptions{}) != kv.Forever,
 		Now: now, Earliest: sh.retentionTime(now, period), IsTimeUnchecked: sh.isClockUnchecked(),
 		IsErased: func(key string, creation int64, accepted clock.Timestamp) bool {
-			// A mark that removes no versions, as after a restore, leaves values with an old creation time. Their later
-			// edits are not erased.
-			erased, created := sh.erased(t, key), erasure.Time(creation)
-			return created < erased.Removing.Time || max(created, erasureTimeOf(accepted)) < erased.Latest
+			return sh.isEditErased(t, key, creation, accepted)
 		},
 	}
+}
+
+// isEditErased reports whether an erasure applies to an edit of a value that was created at the given time.
+func (sh *sharedState) isEditErased(t *table, key string, creation int64, accepted clock.Timestamp) bool {
+	// A mark that removes no versions, as after a restore, leaves values with an old creation time. Their later
+	// edits are not erased.
+	erased, created := sh.erased(t, key), erasure.Time(creation)
+	return created < erased.Removing.Time || max(created, erasureTimeOf(accepted)) < erased.Latest
 }
 
 func (s *store) historyID(t *table) history.TableID {

@@ -72,6 +72,7 @@ const (
 	frameAskPatches
 	framePatches
 	frameRefusal
+	frameReports
 )
 
 // frames gives each kind of frame its name in traces, and its receiver. No receiver may call
@@ -138,6 +139,7 @@ var frames = [...]struct {
 
 	framePrefixQuery: {"prefix query", func(c *Core) receiver { return on(c, c.queries.onPrefixQuery) }},
 	frameRefusal:     {"refusal", func(c *Core) receiver { return on(c, c.conflicts.onRefusal) }},
+	frameReports:     {"reports", func(c *Core) receiver { return on(c, c.conflicts.onReports) }},
 }
 
 // FrameName names the kind of a payload, for traces.

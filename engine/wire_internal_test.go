@@ -21,6 +21,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/features/redis"
+	"github.com/kvnode/kvnode/internal/features/reports"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -153,6 +154,10 @@ func goldenFrames() []struct {
 			Query: queryFrame{Number: 7, Table: "carts", Epoch: 2, Since: []byte("since")}, Prefixes: [][]byte{{'k', 0xff}},
 		}},
 		{"refusal", frameRefusal, refusalFrame{Table: "orders", Record: "9c", ID: []byte{7}, Key: []byte{'k', 0xff}, User: "anna", Message: "no"}},
+		{"reports", frameReports, reportsFrame{Last: 7, Rows: []reports.Row{{Person: "p", ID: "i", Found: 1, Order: 3, Report: &reports.Report{
+			Source: reports.Source{Table: "boards", Epoch: 2, Key: []byte{'k', 0xff}}, Place: []byte("[]"), Outcome: kv.OverlapLost,
+			Loser: reports.Side{User: "anna", Value: []byte("1")}, Winner: reports.Side{User: "ben", IsRemoved: true},
+		}}}}},
 	}
 }
 
@@ -205,6 +210,8 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[notedRequestFrame](c, body)
 		case frameEditAnswer:
 			back, err = decode[editAnswerFrame](c, body)
+		case frameReports:
+			back, err = decode[reportsFrame](c, body)
 		case frameRefusal:
 			back, err = decode[refusalFrame](c, body)
 		case framePatches:

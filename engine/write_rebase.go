@@ -81,6 +81,7 @@ func (rb *rebase) merge(ctx context.Context, edited replica.Version, edit *merge
 		isShadow: true, // these are not the key's siblings, so the result must not be cached
 		siblings: siblingsHash(versions) + string(edit.ID[:]),
 		origin:   origin{isNew: true},
+		rebased:  append([]replica.Version{}, versions...),
 	}
 	if edit.Base.Kind != merge.Absent {
 		rb.job.origin = origin{base: &replica.Ancestor{Version: replica.Version{Value: edit.Base.Bytes}}}

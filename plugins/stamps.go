@@ -22,9 +22,22 @@ type Edit struct {
 type Changes struct {
 	// List has at most abi.MaxStamps changes, each with another place.
 	List []abi.Change
+	// Edited has the places of the changes with the value abi.Edited, which List leaves out.
+	Edited []uint64
 	// Fuel is how much the call used.
 	Fuel uint64
 }
+
+func (c *Changes) separateEdited() {
+	for _, change := range c.List {
+		if isEdited(change) {
+			c.Edited = append(c.Edited, change.Place)
+		}
+	}
+	c.List = slices.DeleteFunc(c.List, isEdited)
+}
+
+func isEdited(c abi.Change) bool { return c.Value == abi.Edited }
 
 // ListChanges asks the module what an edit has changed. The call has the limits of a conflict, and always
 // starts from the state after initialisation.
@@ -60,6 +73,7 @@ func (m *Module) ListChanges(ctx context.Context, e Edit) (Changes, error) {
 		}
 		return err
 	})
+	changes.separateEdited()
 	return changes, cmp.Or(err, refusal)
 }
 

@@ -39,8 +39,9 @@ type Replica struct {
 	device   *device.Device // nil without a data directory
 	// cores is not embedded, and neither is a client: a method that a client gains would otherwise
 	// write without a sync.
-	cores *cores
-	saves *recentsaves.List
+	cores     *cores
+	saves     *recentsaves.List
+	dismissed *dismissals
 }
 
 // Open starts a replica, which connects in the background until it is closed. It fails only for an
@@ -55,7 +56,7 @@ func Open(cfg Config) (*Replica, error) {
 			cfg.Cores[i] = "https://" + addr // as the node advertises it, so that it is probed once
 		}
 	}
-	r := &Replica{cores: &cores{cfg: cfg}, saves: &recentsaves.List{}}
+	r := &Replica{cores: &cores{cfg: cfg}, saves: &recentsaves.List{}, dismissed: &dismissals{}}
 	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	following := cfg.follower()
 	if stores := device.ConfigOf(&cfg); stores != nil {

@@ -133,6 +133,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 	cfg.ExpectPeers = cfg.ExpectPeers || len(known) > 0
 	cfg.Events, cfg.Builtin, cfg.Scripts, cfg.LargeKeys = n.handleEvent, handlers.Builtin, n.scripts, n.largeKeys
 	cfg.Journal, cfg.Memory, cfg.MayForget = n.journal, n.memory, n.Content.MayForget
+	cfg.Reports = n.reports
 	if !i.isRestart { // after a restart the node serves even without the network, as it would in a split
 		cfg.Attached = func() bool { return i.bus.Health() == nil }
 	}
@@ -150,6 +151,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 	i.tasks.Go(i.contentLink.Run)
 	i.history = newHistoryLink(n, i)
 	i.tasks.Go(func() { i.history.run(e) })
+	i.tasks.Go(func() { n.maintainReports(e) })
 	i.tasks.Go(func() { i.strongLink.Run(e) })
 	i.tasks.Go(func() { signals.forward(e) })
 	i.tasks.Go(func() { network.members.Retry(e.Done()) })

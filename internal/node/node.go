@@ -19,6 +19,7 @@ import (
 	"github.com/kvnode/kvnode/internal/features/journal"
 	"github.com/kvnode/kvnode/internal/features/redis/largekeys"
 	"github.com/kvnode/kvnode/internal/features/redis/script"
+	"github.com/kvnode/kvnode/internal/features/reports"
 	"github.com/kvnode/kvnode/internal/node/datadir"
 	"github.com/kvnode/kvnode/internal/node/handlers"
 	"github.com/kvnode/kvnode/internal/node/httpport"
@@ -62,6 +63,7 @@ type Node struct {
 	dir         *datadir.Dir
 	clock       *steady.Clock
 	journal     *journal.Log
+	reports     *reports.Store
 	credentials *security.Credentials
 	// joinCount is nil unless it is the default of BootstrapExpect.
 	joinCount *joinCount
@@ -240,6 +242,7 @@ func (n *Node) bootFirst(ctx context.Context) (*incarnation, error) {
 	journalCfg.OnEvicted, journalCfg.Memory = n.warnOfEvictions, n.memory
 	journalCfg.Owner = n.ownerOf
 	n.journal = n.dir.OpenJournal(journalCfg)
+	n.reports = n.dir.OpenReports(reports.Config{Memory: n.memory, OnError: n.warnOfReports})
 	n.Strong.Resume()
 	var first *incarnation
 	if err = n.prepareHTTP(); err == nil {
@@ -261,6 +264,8 @@ func (n *Node) supervise(i *incarnation) {
 	defer n.Metrics.Unregister()
 	defer func() { n.err = errors.Join(n.err, n.Strong.Close(), n.Functions.Close(), n.dir.Close()) }()
 	defer n.journal.Close()
+	defer n.reports.Sync()
+	defer n.memory.Track(memlimit.Caches, n.reports.Bytes)()
 	defer n.stopSpaces()
 	defer n.owned.close()
 	defer n.redis.close()

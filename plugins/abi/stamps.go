@@ -35,6 +35,10 @@ const (
 	Removed
 )
 
+// Edited is the Value of a change at a place whose edits are merged, such as a sum. That change gets no stamp. The
+// node notes its writer, who is told if the edit is lost.
+const Edited uint64 = 0x646574696465766b
+
 // Change is one difference between an edit's base and its value.
 type Change struct {
 	// Place and Value are the handler's own hashes of a place and of its new value.

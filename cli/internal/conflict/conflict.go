@@ -60,6 +60,7 @@ func (sh *commands) conflictCommand() *cli.Command {
 				Flags:  []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "settle every key of the table that has a conflict"}},
 				Action: sh.conflictSettle,
 			}, "kvnode conflict settle carts alice", "kvnode conflict settle carts --all"),
+			sh.conflictReportsCommand(),
 			sh.conflictReplayCommand(),
 			shell.WithExamples(&cli.Command{
 				Name: "export", Usage: "export conflicts as fixtures for 'kvnode plugin test' and 'kvnode plugin check --recorded'",

@@ -4,11 +4,13 @@ import { decodeWritten } from "./entry.js";
 import { newIdempotencyKey } from "./idempotency.js";
 import { makeOpaque } from "./opaque.js";
 import { checkLimit, refuseUnknown, requireValues, snakeCase, withoutNull } from "./options.js";
+import { decodeReport, dismissalsOf, OVERLAPS_PATH } from "./overlaps.js";
 import { Spaces } from "./spaces.js";
 import { Table } from "./table.js";
 import { Transport } from "./transport.js";
 import { runTxn } from "./txn.js";
 
+/** @import { OverlapReport } from "./overlaps.js" */
 /** @import { Abortable, ClientOptions, ConflictFilter, PluginInfo, PluginLimits, RequestOptions } from "./types.js" */
 /** @import { ErasedUser, Identity, Resolution, Site, TableInfo, Txn, TxnOptions } from "./types.js" */
 
@@ -117,6 +119,28 @@ export class Client {
     const query = withoutNull({ table, key, open, overlaps, brief, before, limit });
     const { conflicts } = await this.#send("GET", "/v1/conflicts", { query, signal });
     return conflicts.map((/** @type {object} */ json) => new Conflict(json));
+  }
+
+  /**
+   * Lists the overlaps of the user's own edits that are not dismissed, oldest first. An administrator can name a `user`.
+   * @param {{user?: string} & Abortable} [options]
+   * @returns {Promise<OverlapReport[]>}
+   */
+  async overlaps({ user, signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    const { overlaps } = await this.#send("GET", OVERLAPS_PATH, { query: withoutNull({ user }), signal });
+    return overlaps.map(decodeReport);
+  }
+
+  /**
+   * Removes reports from the list of `overlaps`, on all of the user's devices.
+   * @param {OverlapReport[]} reports
+   * @param {{user?: string} & Abortable} [options]
+   */
+  async dismiss(reports, { user, signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    const request = { query: withoutNull({ user }), json: dismissalsOf(reports), signal };
+    await this.request("POST", `${OVERLAPS_PATH}/dismiss`, request);
   }
 
   /**

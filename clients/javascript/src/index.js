@@ -14,3 +14,5 @@ export { Spaces } from "./spaces.js";
 export { Table } from "./table.js";
 export * from "./types.js";
 export { Watch } from "./watch.js";
+
+/** @typedef {import("./overlaps.js").OverlapReport} OverlapReport */

@@ -33,6 +33,31 @@ func SetNotes(v *Version, n Notes) { v.Author = v.Author.WithNotes(n) }
 // HasDevice reports whether a device has pushed the write.
 func (m *Metadata) HasDevice() bool { return m.Device != [16]byte{} }
 
+// deviceMark begins the Writer of a device without a user. No name of a user has it.
+const deviceMark = "\xff"
+
+// Writer returns the author for a field stamp: the user, or else the device, or "". m may be nil.
+func (m *Metadata) Writer() string {
+	switch {
+	case !m.IsNamed():
+		return ""
+	case m.User != "":
+		return m.User
+	}
+	return deviceMark + string(m.Device[:])
+}
+
+// AuthorOfWriter is the inverse of Writer.
+func AuthorOfWriter(writer string) *Metadata {
+	device, isDevice := strings.CutPrefix(writer, deviceMark)
+	if !isDevice {
+		return &Metadata{User: writer}
+	}
+	var m Metadata
+	copy(m.Device[:], device)
+	return &m
+}
+
 // Bytes returns about the memory that the metadata takes. It is 0 for nil.
 func (m *Metadata) Bytes() int {
 	const overhead = 72 // the struct, and the rounding of the name

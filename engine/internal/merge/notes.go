@@ -104,9 +104,9 @@ type Listed struct {
 // addRebasedTo adds the changes of a rebased edit like those of a sibling. A device sets a price on Monday and another on
 // Tuesday, and the office edits the note on Wednesday. The version with Monday's price is dated after the note. If its
 // stamp were too, Tuesday's price would lose.
-func (l *Listed) addRebasedTo(stamps *fieldstamp.Union) {
+func (l *Listed) addRebasedTo(stamps *fieldstamp.Union, by fieldstamp.Author) {
 	var own fieldstamp.Union
-	own.AddEdit(l.Changes, l.RebasedFrom, l.RebasedFrom)
+	own.AddEditBy(by, l.Changes, l.RebasedFrom, l.RebasedFrom)
 	stamps.AddVersion(own.List(), l.RebasedFrom)
 }
 
@@ -121,8 +121,8 @@ func (l *Listed) describes(r *Record) bool {
 }
 
 // NotesFor returns the notes of the version v that a drafted write makes. e may be nil. isSettlement says that the
-// write stores what its parents merge to.
-func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool) Notes {
+// write stores what its parents merge to. The stamps of its changes name the writer, who may be "".
+func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool, writer string) Notes {
 	if e == nil {
 		e = &Edit{}
 	}
@@ -130,12 +130,12 @@ func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool
 	knowsChanges := isSettlement || e.Listed.describes(&d.record)
 	if knowsChanges && v.Value.Kind == Present {
 		stamps = s.histories[k.Name].stampsOf(k.Versions, d.Replaces)
-		switch {
+		switch by := (fieldstamp.Author{Writer: writer, Origin: fieldstamp.OriginOf(v.Dot)}); {
 		case isSettlement:
 		case e.Listed.RebasedFrom != 0:
-			e.Listed.addRebasedTo(&stamps)
+			e.Listed.addRebasedTo(&stamps, by)
 		default:
-			stamps.AddEdit(e.Listed.Changes, v.Time(), s.earliestTime(k, e, d, v))
+			stamps.AddEditBy(by, e.Listed.Changes, v.Time(), s.earliestTime(k, e, d, v))
 		}
 	}
 	if d.role == CarriesLost {
@@ -209,8 +209,8 @@ func PlanOfChange(versions []Version, result, edited Version, e *Edit) Plan {
 	if e.Listed != nil {
 		stamps := unionOfStamps(versions, func(clock.Dot) bool { return true })
 		dated := Listed{Changes: e.Listed.Changes, RebasedFrom: edited.Time()}
-		dated.addRebasedTo(&stamps)
-		p.stamps = stamps.List()
+		dated.addRebasedTo(&stamps, fieldstamp.Author{})
+		p.stamps = stamps.ListForHandler()
 	}
 	return p
 }

@@ -46,6 +46,7 @@ type step struct {
 	// last is the last value of the edit, if its role says that it has one.
 	last  Value
 	isRun bool
+	read  Seen
 	id    ID // zero for a run
 	// deletesNothing is set for a delete that only cancels the numDeleted steps before it; see plan_creations.go.
 	deletesNothing bool
@@ -106,7 +107,7 @@ func (s *Store) planFrom(k *Key, sibling *Record, ranked []*Record) (Plan, error
 	}
 	p.noteDeletedCreations(first)
 	stamps := h.stampsOf(k.Versions, func(clock.Dot) bool { return true })
-	plan := Plan{first: p.dated(first), last: first.lastValue(), steps: p.steps, stamps: stamps.List()}
+	plan := Plan{first: p.dated(first), last: first.lastValue(), steps: p.steps, stamps: stamps.ListForHandler()}
 	isFallback := k.BaseOf != nil // no member has what is missing, and a revived key does without it
 	if plan.last.Kind == Missing && !isFallback {
 		return Plan{}, ErrIncomplete
@@ -301,7 +302,10 @@ func (p *planner) addEdit(r *Record) error {
 // stepOf returns the step that applies one edit. The base is dated by the read, which unlike the
 // parents' records is known to every node.
 func stepOf(r *Record) step {
-	s := step{edit: r.Version, base: Version{Value: r.Base}, last: r.lastValue(), id: r.ID}
+	s := step{edit: r.Version, base: Version{Value: r.Base}, last: r.lastValue(), id: r.ID, read: Seen{Dots: r.Past, IsWhole: len(r.Past) > 0}}
+	if r.IsPartial {
+		s.read = Seen{Dots: r.Parents}
+	}
 	if r.role() == CarriesLast {
 		s.base.Value = Value{Kind: Absent}
 	}
@@ -320,7 +324,7 @@ func stepOf(r *Record) step {
 // addRun plans everything from start to end as one call. An edit in the run of which the result has
 // a duplicate is added to the base, so that the call does not apply it again.
 func (p *planner) addRun(start, end *Record) error {
-	s := step{edit: end.Version, base: start.Version, isRun: true}
+	s := step{edit: end.Version, base: start.Version, isRun: true, read: Seen{Dots: start.Past.joined(Vector{start.Dot}), IsWhole: len(start.Past) > 0}}
 	if end.HasExpiredInRun {
 		// A counter was 10 at the start of the run, has expired, and has been counted up to 2 again. With the start
 		// as its base, the call would subtract 8.

@@ -26,6 +26,9 @@ func (p Plan) Edits() []Version {
 	return edits
 }
 
+// First returns the version with which the plan begins.
+func (p Plan) First() clock.Dot { return p.first.Dot }
+
 // AppliesCreation reports whether the plan adds a creation of the key that is chosen, given the version with which it begins.
 func (p Plan) AppliesCreation(isChosen func(first, creation clock.Dot) bool) bool {
 	return slices.ContainsFunc(p.steps, func(s step) bool {

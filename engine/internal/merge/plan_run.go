@@ -17,6 +17,18 @@ type Stamps struct {
 	Edit int
 	// Undo is like Edit if the edit is an undo, also without stamps. Otherwise it is zero.
 	Undo int
+	// Applied is like Edit, also without stamps. It is zero in a call that only computes the base of a run.
+	Applied int
+	// IsRun says that the edit stands for a run of edits.
+	IsRun bool
+	Read  Seen
+}
+
+// Seen says which writes the base of an edit contains. It has no later write of the actors of Dots. If IsWhole is set, it
+// has none of other actors either, unless those are retired.
+type Seen struct {
+	Dots    Vector
+	IsWhole bool
 }
 
 // Rules say how a plan is carried out.
@@ -41,16 +53,21 @@ type runner struct {
 	rules   Rules
 	handler Handler
 	stamps  fieldstamp.List
+	// computesBase, isRun and read describe the current step.
+	computesBase, isRun bool
+	read                Seen
 }
 
 // apply applies the steps to a result. last is the value that this had before it was deleted, if that is known.
 func (r runner) apply(result Version, last Value, steps []step) (_ Version, err error) {
 	for _, s := range steps {
 		// The base of a run must contain its duplicates whole, even where a newer change has beaten them.
-		if s.base, err = r.withoutStamps().apply(s.base, Value{Kind: Absent}, s.duplicates); err != nil {
+		if s.base, err = r.forBase().apply(s.base, Value{Kind: Absent}, s.duplicates); err != nil {
 			return result, err
 		}
 		before := result.Value
+		r.isRun = s.isRun
+		r.read = s.read
 		if result, err = r.applyStep(result, last, s); err != nil {
 			return result, err
 		}
@@ -70,6 +87,11 @@ func (r runner) apply(result Version, last Value, steps []step) (_ Version, err 
 func (r runner) withoutStamps() runner {
 	r.stamps = ""
 	return r
+}
+
+func (r runner) forBase() runner {
+	r.computesBase = true
+	return r.withoutStamps()
 }
 
 // applyStep is call with the rules of deletes.go.
@@ -100,13 +122,16 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 		return result, ErrUnknownBase
 	}
 	older, newer := result.whole(), edit.whole()
-	stamps := Stamps{List: r.stamps, Edit: 2}
+	stamps := Stamps{List: r.stamps, Edit: 2, IsRun: r.isRun, Read: r.read}
 	if older.compareTime(newer) > 0 {
 		older, newer = newer, older
 		stamps.Edit = 1
 	}
 	if edit.role() == Undo {
 		stamps.Undo = stamps.Edit
+	}
+	if !r.computesBase {
+		stamps.Applied = stamps.Edit
 	}
 	if r.stamps == "" {
 		stamps.Edit = 0

@@ -270,7 +270,11 @@ func (r *Replica) notesOf(w *Write, k *merge.Key, d *merge.Draft, v Version) mer
 		return ""
 	}
 	r.threeWay.edits.SetMark(k, w.Edit, d, w.Delete)
-	return r.threeWay.edits.NotesFor(k, w.Edit, d, v.ForMerge(), w.Settles)
+	var writer string
+	if w.NamesWriter {
+		writer = w.Author.Writer()
+	}
+	return r.threeWay.edits.NotesFor(k, w.Edit, d, v.ForMerge(), w.Settles, writer)
 }
 
 // writeTombstone replaces all versions of a key that readers see as absent with a new tombstone. kind

@@ -76,6 +76,8 @@ type Write struct {
 	// Author, unless it is nil, is stored with the version if that gets no tag. Its user must be shorter
 	// than 32 KiB.
 	Author *merge.Metadata
+	// NamesWriter puts the author into the field stamps of the write's changes.
+	NamesWriter bool
 	// Provenance is stored with the version. BaseCreated is the creation time of what the client has read, or 0 if
 	// that was nothing. The replica ignores it.
 	Provenance  erasure.Provenance

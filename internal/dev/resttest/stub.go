@@ -35,3 +35,11 @@ func (beyondEngine) Converse(context.Context, func(kv.TxnPart) error) (uint64, e
 
 // BackupIncrement succeeds with an empty answer, which is enough for tests of rights.
 func (beyondEngine) BackupIncrement(context.Context, io.Writer, increment.Request) error { return nil }
+
+func (beyondEngine) OverlapReports(context.Context, kv.Person) ([]kv.OverlapReport, error) {
+	return nil, nil
+}
+
+func (beyondEngine) DismissOverlapReports(context.Context, kv.Person, ...kv.OverlapReport) error {
+	return nil
+}

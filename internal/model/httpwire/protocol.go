@@ -87,6 +87,7 @@ const (
 	HeaderReplicaPatches   = "Replica-Patches"
 	HeaderReplicaHashes    = "Replica-Hashes"
 	HeaderReplicaPauses    = "Replica-Pauses"
+	HeaderReplicaReports   = "Replica-Reports"
 )
 
 // With PreferValueOnce in HeaderPrefer, the only sibling of an entry need not repeat its value.

@@ -35,12 +35,17 @@ func (id identity) identifies(value []byte) bool {
 }
 
 // idNames returns the members that may identify the children of a position, the preferred one first.
-func (p *position) idNames() []string {
-	d := p.describer
+func (p *position) idNames() []string { return p.describer.idNamesAt(p.path) }
+
+func (d *Describer) rulesAt(tokens []string) []string {
 	if d.rules == nil {
 		d.rules = new(mergerules.Parse(d.Config))
 	}
-	if name, ok := mergerules.IDMember(d.rules.At(p.path)); ok {
+	return d.rules.At(tokens)
+}
+
+func (d *Describer) idNamesAt(tokens []string) []string {
+	if name, ok := mergerules.IDMember(d.rulesAt(tokens)); ok {
 		return []string{name, "id", "_id"}
 	}
 	return []string{"id", "_id"}

@@ -8,7 +8,7 @@
 // the diff in match.go. In the same way, places.go follows the places of several calls to the final result.
 // An object with an ID is found wherever a version has moved it (objects.go).
 //
-// choice.go builds on this to give a key's current value what one side had at a place, and prose.go to name
+// contest.go says which side has won at a place, and names that by IDs (path.go). choice.go builds on this to give a key's current value what one side had at a place, and prose.go to name
 // the rule that would have merged a string.
 //
 // The results are for people, and no merge depends on them. Work and output are bounded; the journal has

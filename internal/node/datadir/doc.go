@@ -16,6 +16,7 @@
 //	content/        the chunks of content tables (package chunkstore)
 //	content.keep    stops their garbage collection; see chunks.go
 //	journal/        the conflict journal (package journal)
+//	reports/        the overlaps of each person's edits (package reports)
 //	dropped/        writes that a drop on another node has discarded (package dropped)
 //	scratch/        the values that have left memory, until the process ends (package scratch)
 //	cache/          compiled handlers (package plugins)

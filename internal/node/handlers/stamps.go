@@ -28,9 +28,12 @@ func (h handler) ListChanges(ctx context.Context, key string, base, value []byte
 	if err != nil {
 		return nil, 0, fmt.Errorf("%s: %w", abi.ExportListChanges, err)
 	}
-	changes := make([]fieldstamp.Change, len(listed.List))
+	changes := make([]fieldstamp.Change, len(listed.List), len(listed.List)+len(listed.Edited))
 	for i, c := range listed.List {
 		changes[i] = fieldstamp.Change{Place: c.Place, Value: c.Value, Kind: fieldstamp.Kind(c.Kind)}
+	}
+	for _, place := range listed.Edited {
+		changes = append(changes, fieldstamp.Change{Place: place, Kind: fieldstamp.Edited})
 	}
 	return changes, listed.Fuel, nil
 }

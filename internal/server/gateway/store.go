@@ -31,6 +31,7 @@ type Store interface {
 	kv.HistoryStore
 	kv.Indexer
 	kv.InteractiveTransactor
+	kv.OverlapReporter
 	kv.ShardManager
 	kv.Transactor
 	kv.Transformer
@@ -136,6 +137,10 @@ type Node interface {
 	// ReportBackup records the state of a continuous backup, and ForgetBackup undoes that.
 	ReportBackup(ctx context.Context, report kv.BackupReport) error
 	ForgetBackup(ctx context.Context, destination string) error
+	// ReportsVersion changes when a person gets or dismisses a report. It never waits.
+	ReportsVersion(of kv.Person) int64
+	// EraseReports removes a user's reports from all nodes.
+	EraseReports(user string)
 	// ValueRead returns the value that a client got or wrote with a causal context, or nil.
 	ValueRead(ctx context.Context, table, key, token string) []byte
 }

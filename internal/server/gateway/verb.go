@@ -93,6 +93,8 @@ const (
 	Replay
 	ReplayModule
 	Settle
+	// OverlapReports covers listing and dismissing them.
+	OverlapReports
 
 	// Verbs on the cluster.
 
@@ -213,6 +215,7 @@ var verbRules = [numVerbs]verbRule{ //nolint:gochecknoglobals // it is never cha
 	EndShadow:      {scope: onTables, role: access.Admin},
 	Conflicts:      {scope: anyUser, traits: forEndUsers | needsView},
 	Conflict:       {scope: anyUser, traits: forEndUsers | needsView},
+	OverlapReports: {scope: anyUser, traits: forEndUsers | needsView},
 	Resolve:        {scope: anyUser, traits: forEndUsers | needsView},
 	Replay:         {scope: anyUser, traits: needsView},
 	// It runs uploaded code.

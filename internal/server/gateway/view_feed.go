@@ -45,6 +45,9 @@ func (v View) Feed(ctx context.Context, req feed.Request, sink publisher.Sink) e
 		CheckLogin: v.checkFeed,
 		Charge:     func(table string, d time.Duration) { v.noteScan(ctx, table, d) },
 	}
+	if req.FollowsReports && v.gateway.node != nil {
+		client.Reports = v.followReports(ctx)
+	}
 	if v.user.IsEndUser() {
 		if !req.IsDevice {
 			return errReplicaOfEndUser

@@ -96,6 +96,9 @@ func (v View) EraseUser(ctx context.Context, user string) (spaces.ErasedUser, er
 			return result, err
 		}
 	}
+	if node := v.gateway.node; node != nil {
+		node.EraseReports(user)
+	}
 	err := v.eraseGrants(ctx, own, &result)
 	return result, err
 }

@@ -57,6 +57,7 @@ func (s *Server) feed(w *responseWriter, r *http.Request) error {
 	}
 	if err == nil {
 		req.PausesSpaces = r.Header.Get(httpwire.HeaderReplicaPauses) == "true"
+		req.FollowsReports = r.Header.Get(httpwire.HeaderReplicaReports) == "true"
 		req.FetchesLarge = r.Header.Get(httpwire.HeaderReplicaFetches) == "true"
 		req.ReadsPatches = r.Header.Get(httpwire.HeaderReplicaPatches) == "true"
 		if r.Header.Get(httpwire.HeaderReplicaHashes) == "true" {

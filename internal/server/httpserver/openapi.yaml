@@ -1335,6 +1335,44 @@ paths:
             application/x-ndjson:
               schema: {type: string}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/overlaps:
+    parameters: &reportsOf
+      - {name: user, in: query, description: "Another user than the caller, which needs the role admin", schema: {type: string}}
+      - {name: device, in: query, description: "The ID of a device, in a cluster without users", schema: {type: string}}
+    get:
+      operationId: listOverlapReports
+      summary: List the newest 200 overlaps of the caller's own edits that are not dismissed, oldest first
+      responses:
+        "200":
+          description: The reports
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/OverlapReports"}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/overlaps/dismiss:
+    parameters: *reportsOf
+    post:
+      operationId: dismissOverlapReports
+      summary: Hide up to 200 reports, on all nodes
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [overlaps]
+              properties:
+                overlaps:
+                  type: array
+                  items:
+                    type: object
+                    required: [id, order]
+                    properties:
+                      id: {type: string}
+                      order: {type: integer, format: int64}
+      responses:
+        "204": {description: Dismissed}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/conflicts:
     get:
       operationId: listConflicts
@@ -1729,6 +1767,7 @@ paths:
         - {name: Replica-Fetches, in: header, description: "The device accepts references in place of large entries, and comparisons of strong tables", schema: {type: boolean}}
         - {name: Replica-Polls, in: header, description: "The device wants a response that ends. Its header Replica-Poll-Id then has the ID to poll", schema: {type: boolean}}
         - {name: Replica-Pauses, in: header, description: The device keeps its spaces while the feed announces them as paused, schema: {type: boolean}}
+        - {name: Replica-Reports, in: header, description: The device wants to be told when its reports of overlaps change, schema: {type: boolean}}
         - {name: Replica-Hashes, in: header, description: The device wants hashes in place of the values of a resolved key's siblings, schema: {type: boolean}}
         - {name: Replica-Patches, in: header, description: The replica accepts patches in place of large values, schema: {type: boolean}}
       requestBody:
@@ -3394,6 +3433,40 @@ components:
               overlaps: {type: array, items: {type: string}, description: "Places that do not go back, because others have changed them too"}
         next: *historyNext
         missing: *historyMissing
+    OverlapReports:
+      type: object
+      required: [overlaps, digest]
+      properties:
+        digest: {type: string, description: What a device's feed announces for this list}
+        overlaps:
+          type: array
+          items:
+            type: object
+            required: [id, order, table, place, pointer, outcome, loser, winner, conflict]
+            properties:
+              id: {type: string, description: "Identifies the table, key and place"}
+              order: {type: integer, format: int64, description: A later overlap at the place has a higher one}
+              table: {type: string}
+              key: {type: string}
+              key_base64: {type: string, format: byte}
+              place: {type: array, items: {}, description: 'A path such as ["cards",{"id":"c7"},"due"], or the number of a line'}
+              pointer: {type: string, description: "The place as a JSON Pointer or a line number, at the time of the merge"}
+              outcome: {type: string, enum: [lost, won, merged], description: "With merged, the result differs from both sides, and the winner is the newer"}
+              base: {description: What both had read there}
+              loser: {$ref: "#/components/schemas/OverlapReportSide"}
+              winner: {$ref: "#/components/schemas/OverlapReportSide"}
+              text: {type: boolean, description: "The key's value is not JSON, and the report has its lines as strings"}
+              cut: {type: boolean, description: "The values are left out, because one is binary or above 256 KiB, or the caller may not read the key"}
+              conflict: {type: string, description: The ID of the journal's entry}
+    OverlapReportSide:
+      type: object
+      properties:
+        user: {type: string}
+        device: {type: string}
+        time: {type: string, format: date-time}
+        value: {description: What the side had at the place}
+        removed: {type: boolean}
+        moved_to: {type: array, items: {}, description: The place to which the side has moved the element}
     Trash:
       type: object
       required: [keys, next, missing]

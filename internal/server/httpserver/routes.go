@@ -167,6 +167,7 @@ func (s *Server) register() {
 	s.registerContent()
 	s.registerHandlers()
 	s.registerConflicts()
+	s.registerReports()
 	s.registerNode()
 	s.registerFeed()
 	s.registerPush()

@@ -157,6 +157,9 @@ const (
 	Bucket
 	// Delivered confirms a write like Frame.Confirmed, but without a sync. It is sent only if the push has asked for it.
 	Delivered
+	// Reports has no table. Its token is the digest of the reports of overlaps that the device's person is shown, and is
+	// sent with the first answer and when it changes. Only a browser asks for it.
+	Reports
 )
 
 // RefusalError says why a core ends a feed.

@@ -40,12 +40,14 @@ type Request struct {
 	// IsDevice asks for a device's feed.
 	IsDevice bool
 	// FetchesLarge says that a device accepts references to entries, and comparisons of strong tables. Encode leaves
-	// it out, like the next three fields; the transport sends them separately.
+	// it out, like the next four fields; the transport sends them separately.
 	FetchesLarge bool
 	// ReadsPatches says that the replica can decode what AppendPatched appends.
 	ReadsPatches bool
 	// PausesSpaces says that a device understands Access.SpacesPaused.
 	PausesSpaces bool
+	// FollowsReports asks for Reports sections in a device's feed.
+	FollowsReports bool
 	// IsPolled asks the transport to carry a device's feed in responses that end; see package poll.
 	IsPolled bool
 	// Followed, unless it is nil, narrows a device's feed to these keys.

@@ -3,15 +3,21 @@
 //
 // An element that is removed from one array and added to another has been moved, and only the fields that differ are
 // listed. Otherwise dragging a card would count as the newest change of its title.
+//
+// The sums and texts that it has edited come last. They decide nothing, but say whose edit a removal has discarded.
 #ifndef CHANGES_H
 #define CHANGES_H
 
 #include "compare.h"
 
+enum { MAX_EDITED = 32 };
+
 static struct {
 	struct kv_change all[KV_MAX_STAMPS];
 	uint32_t count, num_changed; // those of the kind KV_CHANGED come first
 	struct buffer removed;       // a cursor for each removed element
+	uint64_t edited[MAX_EDITED];
+	uint32_t num_edited;
 	bool is_in_addition;
 	bool has_missed_move; // an element was listed as new before its removal was found
 } changes;
@@ -75,16 +81,27 @@ static void list_unmatched(struct scope *s, struct child child) {
 	list_new(s, KV_ADDED, child.value);
 }
 
+static void note_edited(const struct scope *s) {
+	uint64_t place = hash_place(s);
+	bool is_noted = changes.num_edited > 0 && changes.edited[changes.num_edited - 1] == place;
+	if (is_noted || changes.is_in_addition || changes.num_edited == MAX_EDITED) return;
+	changes.edited[changes.num_edited++] = place;
+}
+
+static inline void list_differences(struct span base, struct span value) {
+	static const struct visitor lister = {.replaced = list_replaced, .unmatched = list_unmatched, .edited = note_edited};
+	changes.count = changes.num_changed = changes.num_edited = 0;
+	compare_documents(base, value, &lister);
+}
+
 // find_changes fills changes.all.
 static inline void find_changes(struct span base, struct span value) {
-	static const struct visitor lister = {.replaced = list_replaced, .unmatched = list_unmatched};
 	changes.removed = (struct buffer){0};
 	changes.has_missed_move = false;
-	changes.count = changes.num_changed = 0;
-	compare_documents(base, value, &lister);
-	if (!changes.has_missed_move) return;
-	changes.count = changes.num_changed = 0;
-	compare_documents(base, value, &lister);
+	list_differences(base, value);
+	if (changes.has_missed_move) list_differences(base, value);
+	for (uint32_t i = 0; i < changes.num_edited && changes.count < KV_MAX_STAMPS; i++)
+		changes.all[changes.count++] = (struct kv_change){changes.edited[i], KV_EDITED, KV_ADDED, 0};
 }
 
 #endif

@@ -9,6 +9,7 @@
 #define COMPARE_H
 
 #include "hashes.h"
+#include "runs.h"
 #include "scan.h"
 
 enum { BEFORE, AFTER };
@@ -29,6 +30,9 @@ struct visitor {
 	void (*replaced)(struct scope *s, struct cursor before, struct cursor after);
 	// unmatched, which may be null, gets a child that only one text has.
 	void (*unmatched)(struct scope *s, struct child child);
+	// edited, which may be null, gets a value that differs, but has no places within it: a sum, a text, or an array
+	// whose elements have no IDs.
+	void (*edited)(const struct scope *s);
 	// checks_ids leaves out the arrays in which an ID is missing or repeated, at the cost of reading all elements.
 	bool checks_ids;
 };
@@ -130,8 +134,9 @@ static inline uint32_t count_children(void) { return comparer.children.len / siz
 static inline struct child *nth_child(uint32_t i) { return (struct child *)comparer.children.at + i; }
 
 // set_aside moves past the upcoming child of a text. It keeps the child if that has a key.
-static __attribute__((noinline)) void set_aside(uint32_t text, uint32_t index) {
+static __attribute__((noinline)) void set_aside(const struct scope *s, uint32_t text, uint32_t index) {
 	struct child *child = &upcoming[text];
+	if (!child->key && comparer.visitor->edited) comparer.visitor->edited(s);
 	comparer.text[text] = child->value;
 	pass_value(&comparer.text[text]);
 	child->value.end = comparer.text[text].at;
@@ -165,6 +170,11 @@ static struct scope *enter_child(struct scope *parent, uint32_t key, uint32_t in
 
 static void compare_values(struct scope *s);
 
+// The runs beside a text change with it, and are no place of their own.
+static inline bool has_runs(const struct scope *s, struct cursor value) {
+	return is_runs(s, (struct span){value.at, bytes_left(&value)});
+}
+
 static inline void set_cursors(struct cursor before, struct cursor after) {
 	comparer.text[BEFORE] = before;
 	comparer.text[AFTER] = after;
@@ -172,9 +182,13 @@ static inline void set_cursors(struct cursor before, struct cursor after) {
 	comparer.equal_until[AFTER] = after.at;
 }
 
+static inline bool have_same_bytes(struct cursor before, struct cursor after) {
+	return bytes_left(&before) == bytes_left(&after) && count_equal(&before, &after) == bytes_left(&after);
+}
+
 // compare_texts compares two values away from the cursors, and leaves those where they were.
 static void compare_texts(struct scope *s, struct cursor before, struct cursor after) {
-	if (bytes_left(&before) == bytes_left(&after) && count_equal(&before, &after) == bytes_left(&after)) return;
+	if (have_same_bytes(before, after)) return;
 	struct cursor outer_before = comparer.text[BEFORE], outer_after = comparer.text[AFTER];
 	set_cursors(before, after);
 	compare_values(s);
@@ -190,7 +204,7 @@ static void compare_set_aside(struct scope *s, uint32_t first, bool is_object) {
 		struct scope *inner = enter_child(s, child->key, child->index, is_object);
 		if (child->partner)
 			compare_texts(inner, nth_child(child->partner - 1)->value, child->value);
-		else if (comparer.visitor->unmatched)
+		else if (comparer.visitor->unmatched && !has_runs(inner, child->value))
 			comparer.visitor->unmatched(inner, *child);
 	}
 }
@@ -208,9 +222,9 @@ static inline void walk_in_step(struct scope *s, bool is_object) {
 			*after = upcoming[AFTER].value;
 			compare_values(enter_child(s, upcoming[AFTER].key, index++, is_object));
 		} else if (has_before && has_after ? bytes_left(before) > bytes_left(after) : has_before) {
-			set_aside(BEFORE, 0);
+			set_aside(s, BEFORE, 0);
 		} else {
-			set_aside(AFTER, index++);
+			set_aside(s, AFTER, index++);
 		}
 		pass_separators(before);
 		pass_separators(after);
@@ -223,7 +237,7 @@ static inline bool set_all_aside(const struct scope *s) {
 	for (uint32_t text = BEFORE; text <= AFTER; text++) {
 		for (uint32_t index = 0; spend(FUEL_PER_CHILD) && look_ahead(s, text, false); index++) {
 			have_ids = have_ids && upcoming[text].key;
-			set_aside(text, index);
+			set_aside(s, text, index);
 		}
 	}
 	return have_ids;
@@ -261,7 +275,11 @@ static void compare_values(struct scope *s) {
 	pass_value(&comparer.text[AFTER]);
 	before.end = comparer.text[BEFORE].at;
 	after.end = comparer.text[AFTER].at;
-	if (!are_merged) comparer.visitor->replaced(s, before, after);
+	if (has_runs(s, before) && has_runs(s, after)) return;
+	if (!are_merged)
+		comparer.visitor->replaced(s, before, after);
+	else if (comparer.visitor->edited && !have_same_bytes(before, after))
+		comparer.visitor->edited(s);
 }
 
 static inline struct cursor cursor_at_root(struct span text) {

@@ -8,7 +8,7 @@ import { COMPARE, encodeRequest, encodeSync, readBlocks, readFrames } from "./fe
 import { Follower, REOPEN } from "./follower.js";
 import { setAside } from "./lost.js";
 import { openFeed } from "./open-feed.js";
-import { confirmWrites, noteOverlaps } from "./overlaps.js";
+import { noteAnnounced } from "./overlaps.js";
 import { showRetained } from "./queue/retained.js";
 import { areSame, wouldDrop } from "./prefixes.js";
 import { asKvnodeError, MIN_BYTES_PER_MS, SILENCE_MS, silentError, within } from "./remote.js";
@@ -49,6 +49,8 @@ export class Connection {
   #syncedAt = now();
   /** The round of the queue when the last sync was sent. */
   #round = 0;
+  /** The device's ID in the last sync. A cluster without users finds the reports of overlaps by it. */
+  #device = "";
   /** @type {Set<string>} The contexts that syncs have named. Those that were not confirmed are named again later. */
   #named = new Set();
   #askDelay = 0;
@@ -220,7 +222,8 @@ export class Connection {
   async #write({ tables, confirmed, cluster }, frame) {
     for (const { kind, table } of frame?.sections ?? []) if (kind === COMPARE) this.#compared.add(table);
     const announced = frame?.sections.filter(({ announcement }) => announcement.access?.send_time) ?? [];
-    if (tables.length + announced.length + confirmed.length === 0 && !frame?.answered) return;
+    const hasNews = tables.length + announced.length + confirmed.length > 0 || frame?.reports !== undefined;
+    if (!hasNews && !frame?.answered) return;
     const round = frame?.answered && this.isCurrent && !this.#fullError ? this.#round : 0;
     await this.#leader.transact("write", async (step) => {
       const { meta, queue } = step;
@@ -233,7 +236,8 @@ export class Connection {
       if (wouldDrop(meta, this.#prefixes)) throw REOPEN;
       if (!this.#hasWritten) showRetained(queue);
       for (const update of tables) await this.#writeTable(step, update, sentAt);
-      await confirmWrites(step, confirmed);
+      for (const write of confirmed) queue.deliveries.confirm(write);
+      if (frame?.reports !== undefined) noteAnnounced(meta, frame.reports);
       meta.cluster = cluster ?? meta.cluster;
       if (areSame(meta.prefixes, this.#prefixes)) meta.syncedRound = Math.max(meta.syncedRound, round);
     });
@@ -254,7 +258,6 @@ export class Connection {
     // Subscriptions also wait for a new prefix that has no keys.
     if (!areSame(step.meta.tables.get(update.table)?.copy?.followed, update.copy?.followed)) step.changed = undefined;
     await step.updateTable(update);
-    for (const row of update.rows.values()) noteOverlaps(step, update.table, row);
   }
 
   /**
@@ -298,7 +301,8 @@ export class Connection {
       if (this.#named.size === 0) this.#askDelay = 0;
       if (time.elapsed >= this.#askAgainAt) this.#named.clear();
       const deliveries = queue.unconfirmed().filter((one) => !this.#named.has(one.context) && follower.canConfirm(one));
-      const isUrgent = queue.header.round > this.#round || follower.wantsSync;
+      const hasNewID = !database.meta.user && (queue.header.device ?? "") !== this.#device;
+      const isUrgent = queue.header.round > this.#round || follower.wantsSync || hasNewID;
       const pause = this.#pauseBeforeSync(time, deliveries);
       if (!isUrgent && pause > 0) {
         await this.wait(Math.min(pause, this.#named.size > 0 ? this.#askAgainAt - time.elapsed : Infinity));
@@ -313,6 +317,7 @@ export class Connection {
       }
       for (const { context } of sync.deliveries) this.#named.add(context);
       [this.#round, this.#syncedAt] = [queue.header.round, time];
+      this.#device = queue.header.device ?? "";
       const body = encodeSync({ ...sync, isUrgent, report: queue.report(time) });
       await this.#postSync(body);
       allowedAt = now().elapsed + body.length / MIN_BYTES_PER_MS;

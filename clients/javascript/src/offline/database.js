@@ -8,6 +8,7 @@
 //   l REVISION         the names of the queue's records and of the keys that one transaction has changed
 //   a, b…, x…          see attachments.js and lost.js
 //   spaces, members    see space-list.js
+//   overlaps           see overlaps.js
 //   owned              see lost-spaces.js
 //   spare, spare size  see reserve.js
 //
@@ -47,6 +48,7 @@ import { idOf } from "./wire.js";
  * @property {string[]} [adopted] The issuers of the former databases whose contents it has taken.
  * @property {number} syncedRound The copy has everything that its node had when this round of the queue began.
  * @property {{id: number, table: string, key: Key, places: string[]}[]} overlaps
+ * @property {import("./overlaps.js").ReportState} [reports]
  */
 /** @typedef {Set<string> | undefined} Changed The IDs of some keys, or undefined if any may have changed. */
 /** @typedef {{step?: Step, found?: Changed, isNews?: boolean, needsReserve?: boolean}} Attempt How far a transaction has got. */

@@ -50,6 +50,7 @@ import { hashOfValue, xxh3 } from "./xxh3.js";
 
 export const LIVE = 1, BEGIN = 2, RESUME = 3, FULL_COPY = 4, CATCH_UP = 5, SYNCED = 6, ALTER = 7, ABSENT = 8;
 export const FORBIDDEN = 9, LOCAL = 10, FORWARDED = 11, COMPARE = 12, BUCKET = 13, DELIVERY = 14;
+const REPORTS = 15;
 
 /** A response has at most this much of one large entry. */
 export const MAX_PART_BYTES = 512 << 10;
@@ -199,19 +200,17 @@ export function joinFrames(frames) {
  * Reports whether a frame has nothing but new rows and confirmations.
  * @param {Frame} frame
  */
-function hasOnlyPuts({ feed, answered, cluster, refusal, sections }) {
-  if (feed || answered || cluster || refusal) return false;
+function hasOnlyPuts({ feed, answered, cluster, refusal, sections, reports }) {
+  if (feed || answered || cluster || refusal || reports !== undefined) return false;
   return sections.every(({ kind, items }) => kind === DELIVERY || kind === LIVE && items.every(({ row }) => row));
 }
 
 /**
- * A row with overlaps must be looked at, since the next one may no longer have them. So must the row that the copy
- * has when a write is confirmed.
+ * The row that the copy has when a write is confirmed must be looked at.
  * @param {Frame} frame
  */
 function mayBeSuperseded(frame) {
-  const isPlain = (/** @type {Section} */ { kind, items }) => kind === LIVE && !items.some(({ row }) => row?.overlaps);
-  return hasOnlyPuts(frame) && frame.sections.every(isPlain);
+  return hasOnlyPuts(frame) && frame.sections.every(({ kind }) => kind === LIVE);
 }
 
 /** @param {Reader} from */
@@ -227,7 +226,8 @@ function decodeFrame(from) {
   for (let left = hasConfirmed ? from.number() : 0; left > 0; left -= 8) confirmed.push(...from.flags().slice(0, left));
   const sections = [];
   while (from.peek() !== undefined) sections.push(decodeSection(from));
-  return { feed, time, answered, acceptsPatches, cluster, refusal, confirmed, sections };
+  const reports = sections.at(-1)?.kind === REPORTS ? sections.pop()?.token : undefined;
+  return { feed, time, answered, acceptsPatches, cluster, refusal, confirmed, sections, reports };
 }
 
 /**
@@ -251,7 +251,7 @@ function decodeCluster(from, hasLineage) {
  */
 function decodeSection(from) {
   const kind = from.byte(), table = from.text();
-  need(kind >= LIVE && kind <= DELIVERY);
+  need(kind >= LIVE && kind <= REPORTS);
   const announces = [BEGIN, ALTER, LOCAL, FORWARDED].includes(kind);
   const id = announces || kind === COMPARE ? from.id() : 0n;
   const announcement = announces ? JSON.parse(from.text()) : {};

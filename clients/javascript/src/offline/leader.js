@@ -8,6 +8,7 @@ import { StoredDrafts } from "./drafts.js";
 import { REOPEN, UncopyableError } from "./follower.js";
 import { isOwner, loginOf } from "./identity.js";
 import { runLostChecks } from "./lost.js";
+import { runReports } from "./overlaps.js";
 import { areSame, spanOf } from "./prefixes.js";
 import { Pusher } from "./pusher.js";
 import { asKvnodeError, Remote } from "./remote.js";
@@ -142,7 +143,7 @@ export class Leader {
     });
     this.select([]);
     const senders = [...pushers, this.#uploader].map((sender) => () => sender.run(connection));
-    const checks = [runLostChecks, runSpaceList].map((run) => () => run(this, connection));
+    const checks = [runLostChecks, runSpaceList, runReports].map((run) => () => run(this, connection));
     return connection.run(selected, [...senders, ...checks]);
   }
 

@@ -8,7 +8,7 @@ import { copyOf } from "./entries.js";
 import { narrow } from "./feed-codec.js";
 import { exactHandlerOf } from "./handler.js";
 import { dropResent } from "./lost.js";
-import { confirmWrites, listOverlap } from "./overlaps.js";
+import { listOverlap } from "./overlaps.js";
 import {
   BLOCKED, decodeAnswers, DELIVERED, encodePush, LATER, NO_MAJORITY, NO_WRITE, UNEXPANDED, withPatches,
 } from "./push-codec.js";
@@ -70,7 +70,7 @@ async function storeAnswers(connection, step, push, answers) {
   });
   if (asksForConfirmation(connection, push)) delivered.forEach(({ context }) => connection.expectConfirmation(context));
   // The feed's confirmation may overtake the answer.
-  return confirmWrites(step, delivered.filter((write) => deliveries.isInCopy(write)));
+  for (const write of delivered.filter((one) => deliveries.isInCopy(one))) deliveries.confirm(write);
 }
 
 /**
@@ -142,12 +142,11 @@ export class Pusher {
       if (places.length > 0) listOverlap(step.meta, { id, table, key, places });
     }
     await Promise.all(folds.candidates(step.now).map(async (write) => {
-      const { table, key, position: id } = write;
+      const { table, key } = write;
       // A folded write is dated after the copy. One from a tunnel would then beat a newer edit of another device.
       const wasOffline = (write.begunAt ?? 0) < connection.firstAnsweredAt;
       const apply = wasOffline ? undefined : this.#applyOf(connection, table);
-      const places = folds.fold(step.now, write, await copyOf(step, table, key), apply);
-      if (places.length > 0) listOverlap(step.meta, { id, table, key, places });
+      folds.fold(step.now, write, await copyOf(step, table, key), apply);
     }));
     const copies = new Map();
     for (const { table, key, position } of step.queue.pushes.lackingContext()) {

@@ -30,7 +30,7 @@ const FIRST_WAIT_MS = 5000, USUAL_BYTES_PER_MS = 16;
 /** This is less than SILENCE_MS, so that the error names the token and not the node. */
 const TOKEN_WAIT_MS = 15_000;
 /** The requests that start a copy, or carry pending writes or attachments. */
-const PERSONAL_PATH = /^\/v1\/(feed$|push|tables\/)/;
+const PERSONAL_PATH = /^\/v1\/(feed$|push|overlaps|tables\/)/;
 
 /** UnsentError means that a request was not sent, for lack of a token with the right user. */
 export class UnsentError extends KvnodeError {}

@@ -14,6 +14,7 @@ import { moduleOf } from "./handler-download.js";
 import { loadHandler } from "./handler.js";
 import { isOwner } from "./identity.js";
 import { LostList } from "./lost.js";
+import { OverlapList } from "./overlaps.js";
 import { addPrefixes, areSame, fromPrefix, isCopied, removePrefix, spanOf, toPrefix } from "./prefixes.js";
 import { needsRetry } from "./queue/blocked.js";
 import { awaitsJoin } from "./queue/joins.js";
@@ -61,6 +62,7 @@ export class DeviceStore {
   #tables;
   #tabs;
   #lost;
+  #overlaps;
   /** @type {SpaceList} */
   #spaceList;
   /** It is for the requests that any tab makes by itself. */
@@ -102,6 +104,7 @@ export class DeviceStore {
       this.#setStatus({ current: hasAll && !this.#status.closed });
     });
     this.#lost = new LostList(database);
+    this.#overlaps = new OverlapList(database);
     this.#remote = new Remote(options, async (identity, token) => {
       this.#checkUser(identity.name, token);
       this.identity = identity;
@@ -163,7 +166,7 @@ export class DeviceStore {
     const [round, position] = await this.#transact(({ queue }) => [queue.makeAllDue(), queue.header.position]);
     const isDone = () => {
       const isCurrent = this.database.meta.syncedRound >= round && this.#lost.isCheckedSince(round);
-      return isCurrent && this.#undeliveredUpTo(position).length === 0;
+      return isCurrent && this.#overlaps.isSettled && this.#undeliveredUpTo(position).length === 0;
     };
     for (;;) {
       await this.until(() => isDone() || Boolean(this.#refusedIn(round, position)), signal);
@@ -263,7 +266,14 @@ export class DeviceStore {
 
   /** @param {Overlap} overlap */
   async dismiss({ id }) {
-    await this.#transact(({ meta }) => { meta.overlaps = meta.overlaps.filter((overlap) => overlap.id !== id); });
+    await this.#transact((step) => this.#overlaps.dismiss(step, id));
+  }
+
+  /** Brings the overlaps in the status up to date. */
+  async #loadOverlaps() {
+    if (!this.#overlaps.isStale) return;
+    await this.#overlaps.load();
+    if (!this.#status.closed) this.#setStatus({ overlaps: this.#overlaps.shown() });
   }
 
   async close() {
@@ -428,7 +438,8 @@ export class DeviceStore {
     }));
     const writes = queue.undelivered().map((write) => this.#describe(write));
     const pending = [...writes, ...this.#uploads.values()].sort((a, b) => a.id - b.id);
-    const overlaps = meta.overlaps.map((one) => this.#status.overlaps.find(({ id }) => id === one.id) ?? { ...one, key: plainEntry(one.key, null).key });
+    this.#loadOverlaps().catch((error) => this.#status.closed || console.error(error));
+    const overlaps = this.#overlaps.shown();
     const copying = this.#options.tables.filter((name) => !meta.tables.has(name)).map((name) => this.#progressOf(name));
     const ready = this.#status.ready || copying.length === 0;
     const blocked = pending.filter(({ state }) => state === "blocked");

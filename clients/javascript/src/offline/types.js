@@ -82,7 +82,8 @@
  *   Derive the value from `write.value`. To correct a value and keep all edits, use `save` or `modify` instead.
  * @property {(write: PendingWrite) => Promise<void>} retry Sends a write that is blocked as "diverged" or "erased" as a new
  *   one. Other blocked writes are repeated every minute anyway.
- * @property {(overlap: Overlap) => Promise<void>} dismiss Removes an overlap from the status.
+ * @property {(overlap: Overlap) => Promise<void>} dismiss Removes an overlap from the status, on all of the
+ *   person's devices.
  * @property {() => Promise<void>} close Stops this tab's use of the store. Its data stays.
  * @property {(options?: {force?: boolean}) => Promise<void>} destroy Deletes the data, and closes the store in all
  *   tabs. Without `force`, it fails with the code "pending_writes" while there are any.
@@ -107,7 +108,7 @@
  * @property {LostEntry[]} lost The entries that the copy had, and that the cluster has lost, as in a restore.
  * @property {number} undecided The number of entries of which no node has said yet whether they are lost.
  * @property {number} omitted The number of further entries that may be lost, and that the store had no room to keep.
- * @property {Overlap[]} overlaps The latest of this device's edits that overlapped another.
+ * @property {Overlap[]} overlaps The latest overlaps of the person's edits, on any device.
  * @property {boolean} persistent The browser has promised not to evict the data.
  * @property {boolean} closed The store was closed, or its data was deleted by any tab or by the browser.
  */
@@ -150,7 +151,11 @@
  *   may be lost.
  */
 
-/** @typedef {{id: number, table: string, key: Data, places: string[]}} Overlap Places are JSON Pointers or line numbers. */
+/**
+ * Overlap has the report's pointer as its `places`. One between two tabs of this device has no further details.
+ * @typedef {Omit<import("../overlaps.js").OverlapReport, "id" | "order" | "pointer" | "conflict"> &
+ *   {id: number, places: string[], conflict?: string}} Overlap
+ */
 
 /** @typedef {{key?: Data, prefix?: Data, from?: Data, to?: Data, reverse?: boolean, limit?: number}} Range `to` is exclusive. */
 

@@ -18,6 +18,7 @@ from ._identity import Grant, Identity
 from ._lock_record import LockHolder
 from ._management import Handler, Index, Job, PluginInfo
 from ._options import Condition, Query, ReadOptions, Step, TableOptions, Txn, WriteOptions
+from ._overlaps import OverlapReport, OverlapSide
 from ._results import Author, Change, Content, Deleted, Entry, Page, Sibling, State, TxnResult, Written
 from ._sharing import ErasedUser, Invitation, Member, Space
 from ._sites import Site, SiteRisk
@@ -26,7 +27,8 @@ __all__ = [
     "AccessError", "Author", "Change", "Client", "CommittedError", "Condition", "Conflict", "ConflictError", "Content",
     "Data", "Deleted", "Difference", "Edit", "EditGroup", "EditPage", "Entry", "ErasedUser", "FunctionError", "Grant",
     "Handler", "Identity", "Index", "Invitation", "Job", "KvnodeError", "Lock", "LockHeldError", "LockHolder",
-    "LockLostError", "LockWatch", "Member", "NotFoundError", "OpenConflict", "OutcomeUnknownError", "Page",
+    "LockLostError", "LockWatch", "Member", "NotFoundError", "OpenConflict", "OutcomeUnknownError",
+    "OverlapReport", "OverlapSide", "Page",
     "PartialWriteError", "PluginInfo", "Query", "ReadOptions", "Reply", "Revision", "Settlement", "Sibling", "Site",
     "SiteRisk", "Space", "Spaces", "StaleContextError", "State", "Step", "Table", "TableOptions", "Txn", "TxnResult",
     "UnavailableError", "UnconfirmedSaveError", "UndoReport", "Undone", "UndoneKey", "Value", "Watch",

@@ -21,7 +21,7 @@ class Conflict(StoredValue):
         self.raw = raw
         self.id: str = raw["id"]
         self.table: str = raw["table"]
-        self.key = _key_of(raw)
+        self.key = key_of(raw)
         self.state: State = raw["state"]
         self.verdict: Verdict | None = raw.get("verdict") or None
         self.reason: str | None = raw.get("reason")
@@ -57,7 +57,7 @@ class Settlement(TypedDict):
 
 
 def decode_open_conflict(raw: dict[str, Any]) -> OpenConflict:
-    return OpenConflict(raw["id"], _key_of(raw), raw["state"], raw["time"])
+    return OpenConflict(raw["id"], key_of(raw), raw["state"], raw["time"])
 
 
 def encode_resolution(value: Value | None, pick: int | None, delete: bool) -> dict[str, object]:
@@ -68,5 +68,5 @@ def encode_resolution(value: Value | None, pick: int | None, delete: bool) -> di
     return {"delete": True} if delete else {"pick": pick}
 
 
-def _key_of(raw: dict[str, Any]) -> Data:
+def key_of(raw: dict[str, Any]) -> Data:
     return raw.get("key") or bytes_field(raw, "key") or ""

@@ -22,6 +22,7 @@ const (
 	Shards  = "shards"
 	Content = "content"
 	Journal = "journal"
+	Reports = "reports"
 	Dropped = "dropped"
 	Scratch = "scratch"
 	Issuers = "issuers"
@@ -36,7 +37,7 @@ var copySuffix = regexp.MustCompile(`\.(next|whole|aside-\d+|until-\d{8}-[\d.]+)
 // IsOwnFolder reports whether a node has made the folder with this name.
 func IsOwnFolder(name string) bool {
 	return slices.Contains([]string{Store, Strong, Shards}, copySuffix.ReplaceAllString(name, "")) ||
-		slices.Contains([]string{Content, Journal, Dropped, Scratch, Issuers}, name)
+		slices.Contains([]string{Content, Journal, Reports, Dropped, Scratch, Issuers}, name)
 }
 
 // Marker returns the path of a folder's marker.

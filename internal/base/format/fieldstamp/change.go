@@ -6,6 +6,8 @@
 // pass them to the handler, which lets the side win whose value matches the stamp.
 //
 // Only the handler knows what the hashes stand for.
+//
+// A stamp may also name its writer, so that the node can tell that person if the change is lost (writers.go).
 package fieldstamp
 
 import (
@@ -17,7 +19,7 @@ import (
 // ErrNotListed means that a handler lists no changes for an edit, at any node. It has refused, or trapped.
 var ErrNotListed = errors.New("the handler has not listed the changes")
 
-// Kind says what an edit did at a place. The numbers are those of the plugin ABI.
+// Kind says what an edit did at a place. The first three numbers are those of the plugin ABI.
 type Kind uint8
 
 // The kinds of changes.
@@ -28,6 +30,8 @@ const (
 	Added
 	// Removed means that only the base had the place.
 	Removed
+	// Edited means that the place has a value whose edits are merged, such as a sum. No handler gets such a stamp.
+	Edited
 )
 
 // Change is one difference between an edit's base and its value.
@@ -44,4 +48,8 @@ type Stamp struct {
 	// Time is the time of the edit. A write that is retried gets a later time with each attempt, and
 	// Earliest is the earliest time that any of them can have.
 	Time, Earliest clock.Timestamp
+	// Writer is empty if the write had no author.
+	Writer string
+	// Origin is set only for the kind Edited.
+	Origin Origin
 }

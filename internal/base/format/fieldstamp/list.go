@@ -16,6 +16,8 @@ const maxListed = 128
 //	list     the time since which it is complete, then stamps sorted by place
 //	stamp    place, value, time, and (time - earliest) << 8 | kind; each has 8 bytes, big-endian
 //
+// writers.go has the form of a list that names writers.
+//
 // A version without stamps may have changed any field, for example if it has created its key or comes from a backup.
 // If it was written on Wednesday, the stamp of Tuesday's offline edit must not beat it. So a union has no stamps from
 // before the latest such version.
@@ -27,12 +29,15 @@ const (
 	kindBits    = 8
 )
 
-// Stamps decodes the list.
-func (l List) Stamps() []Stamp { return l.appendTo(nil) }
+// Stamps decodes the stamps that a handler gets, without their writers.
+func (l List) Stamps() []Stamp { return l.appendPlain(nil) }
 
-func (l List) appendTo(out []Stamp) []Stamp {
+// IsFull reports whether the list may have dropped stamps for lack of room.
+func (l List) IsFull() bool { return l.endOfStamps() >= headerBytes+maxListed*stampBytes }
+
+func (l List) appendPlain(out []Stamp) []Stamp {
 	out = slices.Grow(out, len(l)/stampBytes)
-	for at := headerBytes; at+stampBytes <= len(l); at += stampBytes {
+	for at, end := headerBytes, l.endOfStamps(); at+stampBytes <= end; at += stampBytes {
 		time, rest := clock.Timestamp(l.number(at+16)), l.number(at+24)
 		change := Change{Place: l.number(at), Value: l.number(at + 8), Kind: Kind(rest)}
 		out = append(out, Stamp{Change: change, Time: time, Earliest: time - clock.Timestamp(rest>>kindBits)})
@@ -56,56 +61,106 @@ func (u *Union) AddVersion(l List, time clock.Timestamp) {
 		return
 	}
 	u.stamps = l.appendTo(u.stamps)
-	u.since = max(u.since, clock.Timestamp(l.number(0)))
+	u.since = max(u.since, clock.Timestamp(l.number(0)&^namesWriters))
 	u.hasList = true
 }
 
 // AddEdit adds the changes of an edit that replaces the versions. earliest is at most some years before time.
 func (u *Union) AddEdit(changes []Change, time, earliest clock.Timestamp) {
+	u.AddEditBy(Author{}, changes, time, earliest)
+}
+
+// AddEditBy is AddEdit for an edit whose author is to be named.
+func (u *Union) AddEditBy(by Author, changes []Change, time, earliest clock.Timestamp) {
 	// Times that devices give have only milliseconds, so an edit can look as old as a change that it has overwritten.
 	u.stamps = slices.DeleteFunc(u.stamps, func(s Stamp) bool {
-		return s.Time >= time && slices.ContainsFunc(changes, func(c Change) bool { return c.Place == s.Place })
+		isOverwritten := func(c Change) bool { return c.Place == s.Place && c.Kind != Edited && s.Kind != Edited }
+		return s.Time >= time && slices.ContainsFunc(changes, isOverwritten)
 	})
 	u.since = min(u.since, time)
 	for _, c := range changes {
-		u.stamps = append(u.stamps, Stamp{Change: c, Time: time, Earliest: min(earliest, time)})
+		switch {
+		case c.Kind != Edited:
+			u.stamps = append(u.stamps, Stamp{Change: c, Time: time, Earliest: min(earliest, time), Writer: by.Writer})
+		case by.Writer != "":
+			u.stamps = append(u.stamps, Stamp{Change: c, Time: time, Writer: by.Writer, Origin: by.Origin})
+		}
 	}
 	u.hasList = true
 }
 
 // List returns the newest stamp of each place. If those are too many, it drops first additions and removals, and then
 // the oldest. It is empty if no version had stamps and there is no edit.
-func (u *Union) List() List {
+func (u *Union) List() List { return u.encode(true) }
+
+// ListForHandler is List without the writers.
+func (u *Union) ListForHandler() List { return u.encode(false) }
+
+func (u *Union) encode(withWriters bool) List {
 	if !u.hasList {
 		return ""
 	}
 	u.stamps = slices.DeleteFunc(u.stamps, func(s Stamp) bool { return s.Time < u.since })
 	slices.SortFunc(u.stamps, byPlaceAndNewest)
-	u.stamps = slices.CompactFunc(u.stamps, func(a, b Stamp) bool { return a.Place == b.Place })
-	if len(u.stamps) > maxListed {
-		slices.SortFunc(u.stamps, byImportance)
-		u.stamps = u.stamps[:maxListed]
-		slices.SortFunc(u.stamps, byPlaceAndNewest)
-	}
-	b := binary.BigEndian.AppendUint64(make([]byte, 0, headerBytes+len(u.stamps)*stampBytes), uint64(u.since))
-	for _, s := range u.stamps {
+	u.stamps = slices.CompactFunc(u.stamps, supersede)
+	stamps, edited := cutEdited(u.stamps)
+	stamps = mostImportant(stamps, maxListed)
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, headerBytes+len(stamps)*stampBytes), uint64(u.since))
+	for _, s := range stamps {
 		for _, n := range [...]uint64{s.Place, s.Value, uint64(s.Time), uint64(s.Time-s.Earliest)<<kindBits | uint64(s.Kind)} {
 			b = binary.BigEndian.AppendUint64(b, n)
 		}
 	}
+	if withWriters && slices.ContainsFunc(u.stamps, func(s Stamp) bool { return s.Writer != "" }) {
+		b = appendWriters(b, stamps, mostImportant(edited, maxEdited))
+	}
 	return List(b)
 }
 
-func byPlaceAndNewest(a, b Stamp) int {
-	if a.Place != b.Place {
-		return cmp.Compare(a.Place, b.Place)
+// supersede reports whether only the newer of two stamps is kept. All who have edited a sum lose if it is removed, so each
+// keeps a stamp there.
+func supersede(a, b Stamp) bool {
+	if a.Kind == Edited || b.Kind == Edited {
+		return a.Change == b.Change && a.Writer == b.Writer
 	}
-	return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.Value, b.Value), cmp.Compare(a.Earliest, b.Earliest), cmp.Compare(a.Kind, b.Kind))
+	return a.Place == b.Place
+}
+
+// cutEdited divides sorted stamps into the others and those of the kind Edited.
+func cutEdited(sorted []Stamp) (others, edited []Stamp) {
+	if at := slices.IndexFunc(sorted, func(s Stamp) bool { return s.Kind == Edited }); at >= 0 {
+		return sorted[:at], sorted[at:]
+	}
+	return sorted, nil
+}
+
+// mostImportant returns up to limit of the stamps, which are sorted and stay so.
+func mostImportant(stamps []Stamp, limit int) []Stamp {
+	if len(stamps) > limit {
+		slices.SortFunc(stamps, byImportance)
+		stamps = stamps[:limit]
+		slices.SortFunc(stamps, byPlaceAndNewest)
+	}
+	return stamps
+}
+
+// byPlaceAndNewest sorts the stamps of the kind Edited last, and also by their writers.
+func byPlaceAndNewest(a, b Stamp) int {
+	switch isEdited := a.Kind == Edited; {
+	case isEdited != (b.Kind == Edited):
+		return cmp.Compare(a.Kind, b.Kind)
+	case a.Place != b.Place:
+		return cmp.Compare(a.Place, b.Place)
+	case isEdited:
+		return cmp.Or(cmp.Compare(a.Writer, b.Writer), cmp.Compare(b.Time, a.Time), a.Origin.compare(b.Origin))
+	}
+	return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.Value, b.Value), cmp.Compare(a.Earliest, b.Earliest), cmp.Compare(a.Kind, b.Kind),
+		cmp.Compare(b.Writer, a.Writer))
 }
 
 func byImportance(a, b Stamp) int {
 	if (a.Kind == Changed) != (b.Kind == Changed) {
 		return cmp.Compare(a.Kind, b.Kind)
 	}
-	return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.Place, b.Place))
+	return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.Place, b.Place), cmp.Compare(a.Writer, b.Writer))
 }

@@ -82,6 +82,8 @@ type delivery struct {
 	sync *pendingSync
 	// confirmations has the encoded Delivered sections that the batch covers.
 	confirmations []byte
+	// deviceID is that of the last sync.
+	deviceID string
 }
 
 func newConnection(p *Publisher, id string, client Client, req feed.Request, sink Sink) *connection {
@@ -226,6 +228,7 @@ func (c *connection) take() (delivery, error) {
 		d.isHeartbeat, c.heartbeatAt = true, now.Add(c.heartbeat)
 	}
 	d.shouldMove, c.progress.mustAsk, c.isDelivering = c.progress.mustAsk, false, c.device != nil
+	d.deviceID = c.progress.report.DeviceID
 	d.mayAwaitEntries = c.device != nil && !c.progress.report.IsCaughtUp
 	return d, nil
 }

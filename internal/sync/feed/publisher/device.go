@@ -37,6 +37,9 @@ type device struct {
 	charge func(table string, d time.Duration)
 	// tokensAt is when the changed tokens were last sent. The connection's goroutine owns it.
 	tokensAt time.Time
+	// reports is the digest that was last sent, if hasSentReports is set. That goroutine owns both too.
+	reports        string
+	hasSentReports bool
 
 	// Publisher.mu guards the fields below.
 
@@ -103,11 +106,30 @@ func (c *connection) deliverToDevice(d delivery, f *feed.Frame) {
 	if len(d.confirmations) > 0 {
 		parts = append(parts, plainPart(d.confirmations))
 	}
+	if section := c.changedReports(d, f); section != nil {
+		parts = append(parts, plainPart(section))
+	}
 	if f.Answered != 0 || f.Cluster != nil || len(f.Sections) > 0 || sizeOf(parts) > 0 {
 		c.noteSent(changes)
 		c.out.hasChanges = c.out.hasChanges || changes > 0
 		c.out.writeParts(f, parts)
 	}
+}
+
+// changedReports returns a Reports section, or nil. The node has the rows of a merge before its feeds have the result.
+// Those that another member has found are announced with the next heartbeat.
+func (c *connection) changedReports(d delivery, f *feed.Frame) []byte {
+	// A device without a user is known only by the ID in its syncs.
+	if c.client.Reports == nil || !c.device.hasSentReports && f.Answered == 0 {
+		return nil
+	}
+	digest := c.client.Reports(d.deviceID, f.Answered != 0 || len(f.Sections) > 0)
+	if c.device.hasSentReports && digest == c.device.reports {
+		return nil
+	}
+	c.device.reports = digest
+	c.device.hasSentReports = true
+	return feed.EndSection(feed.StartSection(nil, feed.Reports, ""), digest)
 }
 
 // changedTokens returns a Live section for each table whose token is newer than the device's.

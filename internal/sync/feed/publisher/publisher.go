@@ -108,6 +108,9 @@ type Client struct {
 	OnChange      func(changed func()) (stop func())
 	// Charge is told about how much processor time the comparison of a device's copy has taken. It may be nil, and may block.
 	Charge func(table string, d time.Duration)
+	// Reports returns the digest of the reports that a device is shown. Unless mustCheck is set, it may overlook a change
+	// of the rights. It may be nil.
+	Reports func(deviceID string, mustCheck bool) string
 	// HidesAddresses leaves the members' addresses out of the feed.
 	HidesAddresses bool
 }

@@ -20,8 +20,6 @@ export class Deliveries {
   #records;
   /** @type {Map<number, string[]>} For each write, the contexts of the awaited ones that the current node has. */
   #confirmed;
-  /** @type {Map<number, Write["base"]>} The bases of the delivered writes, which their records leave out. */
-  #bases;
   /** @type {Set<string>} The latest versions that the current feed has shown or confirmed. */
   #noted = new Set();
   #notedBytes = 0;
@@ -30,7 +28,6 @@ export class Deliveries {
   constructor(records) {
     this.#records = records;
     this.#confirmed = records.newMapByPosition();
-    this.#bases = records.newMapByPosition();
   }
 
   /**
@@ -51,7 +48,6 @@ export class Deliveries {
         records.update(other, { tableID, awaited });
       }
     }
-    this.#bases.set(position, write.base);
     const base = write.base && new Uint8Array(); // only its existence still matters
     const obsolete = { awaited: [], parts: undefined, reason: undefined };
     const created = creationOf(context);
@@ -60,19 +56,6 @@ export class Deliveries {
     for (const part of write.parts ?? [write]) {
       records.setVersion({ position: part.position, id, tableID, context, digest, mergedOver, editTime });
     }
-  }
-
-  /**
-   * Returns the writes of a key that this tab has sent and the feed has not confirmed, each with its whole base.
-   * @param {string} id
-   * @returns {Write[]}
-   */
-  inFlight(id) {
-    return this.#records.writesOf(id).flatMap((write) => {
-      const base = this.#bases.get(write.position);
-      if (base !== undefined) return [{ ...write, base }];
-      return write.state === "sent" ? [write] : [];
-    });
   }
 
   /**

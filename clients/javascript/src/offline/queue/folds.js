@@ -58,27 +58,26 @@ export class Folds {
 
   /**
    * Folds the waiting writes of a key and marks the result as sent, or holds them, or leaves them to be sent as they
-   * are. Returns the places at which both sides were kept.
+   * are.
    * @param {Time} now
    * @param {Write} first
    * @param {Copy} copy
    * @param {Apply | undefined} apply It is missing if the device does not have the table's handler.
-   * @returns {string[]}
    */
   fold(now, first, copy, apply) {
     const parts = this.#records.undeliveredOf(idOf(first));
     this.#held.delete(first.position);
     const fitsCopy = !copy.isUnresolved && parts.every((write) => hasSameHistory(write, copy));
-    if (!apply || !copy.value || !fitsCopy) return [];
+    if (!apply || !copy.value || !fitsCopy) return;
 
     const lacking = versionsIn(this.#records, first).filter((version) => !this.#deliveries.isInCopy(version, copy));
     if (lacking.length > 0) {
       this.#held.set(first.position, lacking);
-      return [];
+      return;
     }
     const isEditOfCopy = parts.length === 1 && isEqual(first.base, copy.value);
     const folded = isEditOfCopy ? undefined : applyAll(copy.value, parts, apply);
-    return folded && this.#combine(parts, copy, folded.value) ? folded.overlaps : [];
+    if (folded) this.#combine(parts, copy, folded.value);
   }
 
   /**
@@ -121,11 +120,10 @@ export class Folds {
   #combine(parts, { value: base, context }, value) {
     const records = this.#records, [first, ...others] = parts;
     const fields = { value, base, context, awaited: [], merged: undefined, mergedFrom: [], mergedOver: undefined };
-    if (value.length > MAX_VALUE_BYTES || !records.hasRoom(sizeOf({ ...first, ...fields }))) return false;
+    if (value.length > MAX_VALUE_BYTES || !records.hasRoom(sizeOf({ ...first, ...fields }))) return;
     for (const write of others) records.remove(write);
     const editTime = Math.max(...parts.map((write) => write.editTime));
     records.update(first, { ...fields, editTime, parts, state: "sent" });
-    return true;
   }
 }
 

@@ -11,6 +11,7 @@ from .._encoding import Data, IdempotencyKey, Value, to_bytes
 from .._identity import Identity, decode_identity
 from .._management import PluginInfo
 from .._options import Txn
+from .._overlaps import OVERLAPS_PATH, OverlapReport, decode_report
 from .._request import Request, check_limit, path_segment
 from .._results import TxnResult, Written, decode_written
 from .._sharing import ErasedUser
@@ -125,6 +126,18 @@ class Client:
             "open": open, "overlaps": overlaps, "brief": brief, "before": before, "limit": limit,
         }
         return [Conflict(item) for item in (await self._get("/v1/conflicts", query))["conflicts"]]
+
+    async def overlaps(self, *, user: str | None = None) -> list[OverlapReport]:
+        """List the overlaps of the user's own edits that are not dismissed, oldest first.
+
+        An administrator can name another `user`.
+        """
+        return [decode_report(item) for item in (await self._get(OVERLAPS_PATH, {"user": user}))["overlaps"]]
+
+    async def dismiss(self, reports: Iterable[OverlapReport], *, user: str | None = None) -> None:
+        """Remove reports from the list of `overlaps`, on all of the user's devices."""
+        body = {"overlaps": [{"id": report.id, "order": report.order} for report in reports]}
+        await self.request("POST", OVERLAPS_PATH + "/dismiss", query={"user": user}, json=body)
 
     async def conflict(self, conflict_id: str) -> Conflict:
         """Return one conflict. Its ID is in a listing, or in `conflict` of an entry."""

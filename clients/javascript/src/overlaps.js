@@ -1,0 +1,53 @@
+// The reports that tell a person of the overlaps of their own edits.
+
+import { bytesField } from "./encoding.js";
+
+/** @import { Data } from "./types.js" */
+
+/**
+ * @typedef {object} OverlapSide One of the two changes.
+ * @property {string} [user] Who has made it, if that is known.
+ * @property {string} [device] It takes the place of `user` in a cluster without users.
+ * @property {string} [time]
+ * @property {any} [value] What it had at the place.
+ * @property {boolean} [removed]
+ * @property {Place} [movedTo] Where it has moved the element.
+ */
+/** @typedef {(string | number | Record<string, any>)[]} Place Such as `["cards", {id: "c7"}, "due"]`. */
+/**
+ * @typedef {object} OverlapReport
+ * @property {string} id With `order`, it identifies the report.
+ * @property {number} order
+ * @property {string} table
+ * @property {Data} key
+ * @property {Place} place
+ * @property {string} pointer The place as a JSON Pointer or a line number, at the time of the merge.
+ * @property {"lost" | "won" | "merged"} outcome With "merged", the result differs from both, and `winner` is the newer.
+ * @property {any} [base] What both had read there.
+ * @property {OverlapSide} loser
+ * @property {OverlapSide} winner
+ * @property {boolean} [text] The key's value is not JSON, and the report has its lines as strings.
+ * @property {boolean} [cut] The report has no values, because one is binary or above 256 KiB.
+ * @property {string} conflict The ID of the entry in the journal of conflicts.
+ */
+
+export const OVERLAPS_PATH = "/v1/overlaps";
+
+/**
+ * @param {Record<string, any>} json
+ * @returns {OverlapReport}
+ */
+export function decodeReport({ key_base64: encodedKey, ...json }) {
+  const key = json.key ?? bytesField({ key_base64: encodedKey }, "key");
+  return /** @type {OverlapReport} */ ({ ...json, key, loser: decodeSide(json.loser), winner: decodeSide(json.winner) });
+}
+
+/** @param {Record<string, any>} json */
+function decodeSide({ moved_to: movedTo, ...side }) {
+  return movedTo ? { ...side, movedTo } : side;
+}
+
+/** @param {Pick<OverlapReport, "id" | "order">[]} reports */
+export function dismissalsOf(reports) {
+  return { overlaps: reports.map(({ id, order }) => ({ id, order })) };
+}

@@ -1,0 +1,254 @@
+package systemtest_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+const (
+	boardRules = `{"/*/*/votes":"sum","/*/*/text":"prose"}`
+	twoLanes   = `{"todo":[{"id":"a","due":"Mon","votes":3,"text":"milk"},{"id":"b","due":"Mon","votes":0,"text":""}],"doing":[],"done":[]}`
+)
+
+// colleagues are some users of one table.
+type colleagues struct {
+	t     *testing.T
+	ctx   context.Context
+	users map[string]tokenUser
+	file  string
+}
+
+func newColleagues(t *testing.T) *colleagues {
+	t.Helper()
+	m := &colleagues{t: t, ctx: testContext(t), users: map[string]tokenUser{"root": newTokenUser("root", "admin")}}
+	all := []tokenUser{m.users["root"]}
+	for _, name := range []string{"anna", "ben", "carl", "dan"} {
+		m.users[name] = newTokenUser(name, "write")
+		all = append(all, m.users[name])
+	}
+	m.file = fileWith(t, usersText(all...))
+	return m
+}
+
+func (m *colleagues) open(cfg kvnode.Config) *kvnode.Node {
+	cfg.UsersFile = m.file
+	return open(m.t, cfg)
+}
+
+func (m *colleagues) at(n *kvnode.Node, user string) *rest.Client { return m.users[user].at(m.t, n, "") }
+
+func (m *colleagues) createBoard(n *kvnode.Node, keys ...string) {
+	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Documents: true, HandlerConfig: new(boardRules)}))
+	for _, key := range keys {
+		must(n.Put(m.ctx, "boards", []kv.KV{{Key: key, Value: []byte(twoLanes)}}))
+	}
+}
+
+// form reads a key now. The function that it returns saves an edit of that later, given pairs of old and new text.
+func (m *colleagues) form(n *kvnode.Node, user, key string) func(pairs ...string) {
+	client := m.at(n, user)
+	seen := must(client.Get(m.ctx, "boards", key))
+	return func(pairs ...string) {
+		if len(pairs) == 0 {
+			must(client.Delete(m.ctx, "boards", []string{key}, rest.WithContext(seen.Context)))
+			return
+		}
+		value := string(seen.Value)
+		for pair := range slices.Chunk(pairs, 2) {
+			require.Contains(m.t, value, pair[0])
+			value = strings.Replace(value, pair[0], pair[1], 1)
+		}
+		seen = must(client.Save(m.ctx, "boards", seen, []byte(value)))
+	}
+}
+
+// told returns what a user is told about a key, after a read has merged that.
+func (m *colleagues) told(n *kvnode.Node, user, key string) (lines []string) {
+	_, _ = n.Get(m.ctx, "boards", key) // it may be deleted
+	describe := func(s kv.OverlapSide) string {
+		switch {
+		case s.Removed:
+			return s.User + " removed"
+		case s.MovedTo != nil:
+			return s.User + " moved to " + string(s.MovedTo)
+		}
+		return s.User + " " + string(s.Value)
+	}
+	for _, r := range must(m.at(n, user).OverlapReports(m.ctx, kv.Person{})) {
+		if r.Key == key {
+			lines = append(lines, fmt.Sprintf("%s %s: %s < %s", r.Outcome, r.Place, describe(r.Loser), describe(r.Winner)))
+		}
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+const cardA = `{"id":"a","due":"Mon","votes":3,"text":"milk"},`
+
+func TestBothPeopleOfAnOverlapAreToldAndNobodyElse(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	n := m.open(configWithDir(t, "a", t.TempDir()))
+	m.createBoard(n, "field", "removal", "chain", "move", "document", "typing", "own")
+
+	// Carl's later edit has Anna's date in it, but he has not chosen that. Ben's new card shifts the indexes.
+	ben := m.form(n, "ben", "field")
+	m.form(n, "anna", "field")(`"Mon"`, `"Tue"`)
+	m.form(n, "carl", "field")(`"votes":0`, `"votes":1`)
+	ben(`"Mon"`, `"Fri"`, `"todo":[`, `"todo":[{"id":"new"},`)
+	const due = ` ["todo",{"id":"a"},"due"]: anna "Tue" < ben "Fri"`
+	require.Equal(t, []string{"lost" + due}, m.told(n, "anna", "field"))
+	require.Equal(t, []string{"won" + due}, m.told(n, "ben", "field"))
+	require.Empty(t, m.told(n, "carl", "field"))
+
+	// Ben has seen Dan's vote, but neither Anna's nor Carl's.
+	m.form(n, "dan", "removal")(`"votes":3`, `"votes":4`)
+	ben = m.form(n, "ben", "removal")
+	m.form(n, "anna", "removal")(`"votes":4`, `"votes":5`)
+	m.form(n, "carl", "removal")(`"votes":5`, `"votes":6`)
+	ben(strings.Replace(cardA, "3", "4", 1), "")
+	for _, user := range []string{"anna", "carl"} {
+		want := `lost ["todo",{"id":"a"}]: ` + user + ` {"id":"a","due":"Mon","votes":6,"text":"milk"} < ben removed`
+		require.Equal(t, []string{want}, m.told(n, user, "removal"))
+	}
+	require.Empty(t, m.told(n, "dan", "removal"))
+	require.Len(t, m.told(n, "ben", "removal"), 1)
+
+	// Anna's two late edits make one report, from the base of the first.
+	anna := m.form(n, "anna", "chain")
+	m.form(n, "ben", "chain")(cardA, "")
+	anna(`"votes":3`, `"votes":4`)
+	anna("milk", "milk, eggs")
+	require.Equal(t, []string{`lost ["todo",{"id":"a"}]: anna {"id":"a","due":"Mon","votes":4,"text":"milk, eggs"} < ben removed`}, m.told(n, "anna", "chain"))
+	all := must(n.OverlapReports(m.ctx, kv.Person{User: "anna"}))
+	require.JSONEq(t, strings.TrimSuffix(cardA, ","), string(all[len(all)-1].Base))
+
+	card := strings.TrimSuffix(cardA, ",")
+	ben = m.form(n, "ben", "move")
+	m.form(n, "anna", "move")(cardA, "", `"doing":[`, `"doing":[`+card)
+	m.form(n, "carl", "move")(`"votes":0`, `"votes":1`)
+	ben(cardA, "", `"done":[`, `"done":[`+card)
+	require.Equal(t, []string{`lost ["done",{"id":"a"}]: anna moved to ["doing",{"id":"a"}] < ben moved to ["done",{"id":"a"}]`}, m.told(n, "anna", "move"))
+	require.Empty(t, m.told(n, "carl", "move"))
+
+	ben = m.form(n, "ben", "document")
+	m.form(n, "anna", "document")("milk", "tea")
+	ben()
+	require.Equal(t, []string{"lost []: anna " + strings.Replace(twoLanes, "milk", "tea", 1) + " < ben removed"}, m.told(n, "anna", "document"))
+
+	ben = m.form(n, "ben", "typing")
+	m.form(n, "anna", "typing")("milk", "silk")
+	ben("milk", "mile")
+	require.Empty(t, m.told(n, "anna", "typing"), "prose drops nothing")
+
+	phone := m.form(n, "anna", "own")
+	m.form(n, "anna", "own")(`"Mon"`, `"Tue"`)
+	phone(`"Mon"`, `"Fri"`)
+	require.Equal(t, []string{`lost ["todo",{"id":"a"},"due"]: anna "Tue" < anna "Fri"`}, m.told(n, "anna", "own"))
+}
+
+func TestTheWritersOfATextAreToldOfTheLine(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	n := m.open(configWithDir(t, "a", t.TempDir()))
+	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Handler: "text-merge"}))
+	must(n.Put(m.ctx, "boards", []kv.KV{{Key: "k", Value: []byte("one\ntwo\nthree\n")}}))
+	ben := m.form(n, "ben", "k")
+	m.form(n, "anna", "k")("two", "zwei")
+	ben("two", "deux")
+	require.Equal(t, []string{`lost [2]: anna "zwei\n" < ben "deux\n"`}, m.told(n, "anna", "k"))
+}
+
+func TestAReportReachesEveryNodeAndIsDismissedOnce(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	l := lab(t, func(cfg *kvnode.Config) { cfg.UsersFile, cfg.HTTP, cfg.DataDir = m.file, "127.0.0.1:0", t.TempDir() }, "a", "b", "c")
+	a, b, c := l.Node("a"), l.Node("b"), l.Node("c")
+	m.createBoard(a, "k")
+	awaitConverged(t, a, b, c)
+
+	// The overlap begins and ends while c is cut off.
+	l.Cut([]string{"a", "b"}, []string{"c"})
+	require.NoError(t, l.AwaitPeers(m.ctx, "a", 1))
+	ben := m.form(a, "ben", "k")
+	m.form(a, "anna", "k")(`"Mon"`, `"Tue"`)
+	ben(`"Mon"`, `"Fri"`)
+	m.form(a, "carl", "k")(`"votes":0`, `"votes":1`)
+	l.Heal()
+	await(t, func() bool { return len(m.told(c, "anna", "k")) == 1 })
+
+	anna := m.at(c, "anna")
+	require.NoError(t, anna.DismissOverlapReports(m.ctx, kv.Person{}, must(anna.OverlapReports(m.ctx, kv.Person{}))...))
+	for _, n := range []*kvnode.Node{a, b, c} {
+		await(t, func() bool { return len(m.told(n, "anna", "k")) == 0 && len(m.told(n, "ben", "k")) == 1 })
+	}
+
+	// A later overlap at the same place is news.
+	ben = m.form(a, "ben", "k")
+	m.form(a, "anna", "k")(`"Fri"`, `"Tue"`)
+	ben(`"Fri"`, `"Sat"`)
+	require.Equal(t, []string{`lost ["todo",{"id":"a"},"due"]: anna "Tue" < ben "Sat"`}, m.told(a, "anna", "k"))
+}
+
+func TestReportsSurviveARestartAndKeepToRightsAndErasures(t *testing.T) {
+	t.Parallel()
+	m, cfg := newColleagues(t), configWithDir(t, "a", t.TempDir())
+	n := m.open(cfg)
+	m.createBoard(n, "kept", "erased")
+	for _, key := range []string{"kept", "erased"} {
+		ben := m.form(n, "ben", key)
+		m.form(n, "anna", key)(`"Mon"`, `"secret of `+key+`"`)
+		ben(`"Mon"`, `"Fri"`)
+		must(n.Settle(m.ctx, "boards", key))
+	}
+	closeNode(t, n)
+
+	n = m.open(cfg)
+	require.Len(t, m.told(n, "anna", "erased"), 1)
+	require.ErrorIs(t, errOf(m.at(n, "carl").OverlapReports(m.ctx, kv.Person{User: "anna"})), access.ErrForbidden)
+	require.ErrorIs(t, m.at(n, "carl").DismissOverlapReports(m.ctx, kv.Person{User: "anna"}), access.ErrForbidden)
+	require.ErrorIs(t, m.at(n, "carl").DismissOverlapReports(m.ctx, kv.Person{}, kv.OverlapReport{ID: "erased", Order: 1}), kv.ErrBadToken)
+	require.Len(t, must(m.at(n, "root").OverlapReports(m.ctx, kv.Person{User: "anna"})), 2)
+
+	must(n.Erase(m.ctx, "boards", []string{"erased"}))
+	require.Empty(t, m.told(n, "anna", "erased"))
+	stored := func() string { return string(must(os.ReadFile(filepath.Join(cfg.DataDir, "reports", "rows")))) }
+	await(t, func() bool { return !strings.Contains(stored(), "secret of erased") })
+	require.Contains(t, stored(), "secret of kept")
+	closeNode(t, n)
+
+	anna := m.users["anna"]
+	anna.line = strings.Replace(anna.line, "['*']", "[other]", 1)
+	m.file = fileWith(t, usersText(m.users["root"], m.users["ben"], anna))
+	n = m.open(cfg)
+	require.Empty(t, m.told(n, "anna", "kept"), "she may no longer read the table")
+	require.Len(t, m.told(n, "ben", "kept"), 1)
+	require.NoError(t, n.DropTable(m.ctx, "boards"))
+	require.Empty(t, must(n.OverlapReports(m.ctx, kv.Person{User: "ben"})))
+}
+
+func TestTheReportsOfATableInMemoryStayOffTheDisk(t *testing.T) {
+	t.Parallel()
+	m, cfg := newColleagues(t), configWithDir(t, "a", t.TempDir())
+	n := m.open(cfg)
+	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Documents: true, Storage: kv.InMemory}))
+	must(n.Put(m.ctx, "boards", []kv.KV{{Key: "k", Value: []byte(twoLanes)}}))
+	ben := m.form(n, "ben", "k")
+	m.form(n, "anna", "k")(`"Mon"`, `"secret"`)
+	ben(`"Mon"`, `"Fri"`)
+	require.Len(t, m.told(n, "anna", "k"), 1)
+	closeNode(t, n)
+	require.NotContains(t, string(must(os.ReadFile(filepath.Join(cfg.DataDir, "reports", "rows")))), "secret")
+}

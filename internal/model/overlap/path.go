@@ -1,0 +1,114 @@
+package overlap
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strconv"
+
+	"github.com/kvnode/kvnode/internal/model/mergerules"
+)
+
+// Path names a place by the IDs of the elements on the way. Unlike a pointer, it stays right when others are added.
+type Path []Step
+
+// Step is a member, an element with an ID, or else an index.
+type Step struct {
+	// Name is that of a member, or of the member that has an element's ID.
+	Name string
+	// ID is the JSON of an element's ID, or nil.
+	ID      []byte
+	IsIndex bool
+	Index   int
+}
+
+// JSON returns an array such as ["cards",{"id":"c7"},"due"].
+func (p Path) JSON() []byte {
+	steps := make([][]byte, len(p))
+	for i, s := range p {
+		switch {
+		case s.IsIndex:
+			steps[i] = strconv.AppendInt(nil, int64(s.Index), 10)
+		case s.ID != nil:
+			steps[i] = enclose('{', s.member(s.ID), '}')
+		default:
+			steps[i] = quote(s.Name)
+		}
+	}
+	return enclose('[', bytes.Join(steps, []byte(",")), ']')
+}
+
+func (s Step) member(value []byte) []byte { return slices.Concat(quote(s.Name), []byte(":"), value) }
+
+func quote(text string) []byte {
+	quoted, _ := json.Marshal(text) //nolint:errchkjson // a string always has an encoding
+	return quoted
+}
+
+func enclose(opening byte, inner []byte, closing byte) []byte {
+	return slices.Concat([]byte{opening}, inner, []byte{closing})
+}
+
+// isAt ignores indexes, which differ as soon as one side has inserted an element.
+func (p Path) isAt(other Path) bool {
+	return slices.EqualFunc(p, other, func(a, b Step) bool { return a.Name == b.Name && a.IsIndex == b.IsIndex && isSame(a.ID, b.ID) })
+}
+
+// isSame compares two JSON values, of which either may be absent.
+func isSame(a, b []byte) bool {
+	return bytes.Equal(a, b) || a != nil && b != nil && hashOf(a) == hashOf(b)
+}
+
+// document returns the smallest document that has a value at the path. The value is nil if there is none.
+func (p Path) document(value []byte) []byte {
+	for i, s := range slices.Backward(p) {
+		isLast := i == len(p)-1
+		switch {
+		case s.ID != nil && !isLast: // the value is an object that still lacks the ID
+			members := slices.DeleteFunc([][]byte{s.member(s.ID), value[1 : len(value)-1]}, func(m []byte) bool { return len(m) == 0 })
+			value = enclose('[', enclose('{', bytes.Join(members, []byte(",")), '}'), ']')
+		case s.ID != nil, s.IsIndex:
+			value = enclose('[', value, ']')
+		case value == nil:
+			value = []byte("{}")
+		default:
+			value = enclose('{', s.member(value), '}')
+		}
+	}
+	return value
+}
+
+// pathOf converts a pointer into a valid document. Only its last member may be missing there.
+func (d *Describer) pathOf(doc []byte, pointer string) (path Path) {
+	tokens := mergerules.Tokens(pointer)
+	for i, token := range tokens {
+		if doc == nil {
+			break
+		}
+		d.scanned += len(doc)
+		if doc[0] != '[' {
+			path = append(path, Step{Name: token})
+			doc = member(doc, token)
+			continue
+		}
+		index, _ := strconv.Atoi(token) // the pointer was made from this document
+		doc = elementAt(doc, index)
+		step := Step{IsIndex: true, Index: index}
+		if id, ok := identityOf(doc, d.idNamesAt(tokens[:i])...); ok {
+			step = Step{Name: id.name, ID: member(doc, id.name)}
+		}
+		path = append(path, step)
+	}
+	return path
+}
+
+func elementAt(array []byte, index int) (found []byte) {
+	items(array, func(element []byte) bool {
+		if index == 0 {
+			found = element
+		}
+		index--
+		return index >= 0
+	})
+	return found
+}
