@@ -65,7 +65,33 @@ func (s historySource) Table(ctx context.Context, name string) (*history.Table, 
 			return nil, err
 		}
 	}
-	return s.e.shared.historyOf(t), nil
+	h := s.e.shared.historyOf(t)
+	handler, _ := s.e.shared.store.handler(t)
+	h.RemovalsWin = handler.RemovalsWin()
+	return h, nil
+}
+
+func (s historySource) ThreeWayTable(ctx context.Context, name string) (_ *history.Table, hasHistory bool, _ error) {
+	t, err := s.e.readable(ctx, name)
+	switch {
+	case err != nil:
+		return nil, false, err
+	case t.mergeMode() != kv.MergeThreeWay || t.ordersAtHome():
+		return nil, false, kinds.RefuseSave(name)
+	case !t.keepsHistory():
+		return s.e.shared.historyOf(t), false, nil
+	}
+	h, err := s.Table(ctx, name)
+	return h, true, err
+}
+
+func (s historySource) Read(ctx context.Context, h *history.Table, key string) history.Value {
+	t, err := s.e.shared.store.table(h.Name)
+	if err != nil {
+		return history.Value{}
+	}
+	shown := s.e.read(ctx, t, key)
+	return history.Value{Bytes: shown.Value, Exists: shown.Exists()}
 }
 
 func (s historySource) State(h *history.Table) history.State {
@@ -172,9 +198,13 @@ func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int
 		return 0, err
 	}
 	editOf(w).ID = merge.ID(u.ID)
-	w.Edit.Mark, w.Edit.PutsBack = merge.Undo, !shown.Exists()
-	// The undo brings back a part of the edited value, so any erasure of that value applies to it too.
-	w.BaseCreated = e.shared.erased(t, w.Key).Shown(max(erasure.Time(edit.Creation), erasure.LongAgo))
+	if u.Role == history.AsUndo {
+		w.Edit.Mark, w.Edit.PutsBack = merge.Undo, !shown.Exists()
+	}
+	if u.Role != history.AsClient {
+		// The write brings back a part of the edited value, so any erasure of that value applies to it too.
+		w.BaseCreated = e.shared.erased(t, w.Key).Shown(max(erasure.Time(edit.Creation), erasure.LongAgo))
+	}
 	if err := e.checkWrites(ctx, t, ws, kv.WriteOptions{}); err != nil {
 		return 0, err
 	}

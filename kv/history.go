@@ -35,6 +35,32 @@ type BulkUndoer interface {
 	UndoAll(ctx context.Context, table string, q UndoQuery) (UndoPage, error)
 }
 
+// VersionStore is a HistoryStore that can compute what a key was.
+type VersionStore interface {
+	// Version returns the key's value with an edit and all that History lists below it, or nil if the key was absent then. For
+	// the newest edit, that is the current value. It returns ErrConflict if the history lacks an edit that this takes.
+	Version(ctx context.Context, table, key string, q VersionQuery) ([]byte, error)
+	// GoBack saves that value as a new edit, or deletes the key, and reports whether that has changed anything. Edits that
+	// arrive meanwhile are merged with it, and their overlaps are reported, as for any save.
+	GoBack(ctx context.Context, table, key string, q VersionQuery) (changed bool, _ error)
+}
+
+// VersionQuery selects a version.
+type VersionQuery struct {
+	// ID is that of an edit.
+	ID string
+	// Before leaves that edit out.
+	Before bool
+}
+
+// EditRestorer is a Store that can restore an edit that has lost against a removal, or against another edit.
+type EditRestorer interface {
+	// RestoreEdit makes the loser's change of a report again, and reports whether the key has changed. What was removed returns
+	// with all edits that the table's history has of it, or else as the loser had it. A repetition changes nothing. It returns
+	// ErrConflict if what the place was in has been removed too, or if the report does not say enough.
+	RestoreEdit(ctx context.Context, report OverlapReport) (changed bool, _ error)
+}
+
 // UndoQuery selects either the edits of User, or one Group.
 type UndoQuery struct {
 	// User selects that user's edits of the keys with Prefix. Since is required, and applies to when a node has accepted
@@ -111,8 +137,19 @@ type EditGroup struct {
 	// After, as HistoryQuery.After, lists the edits of the group that are older than its newest.
 	After string `json:"after"`
 	// Interleaved says that others have edited in between. The difference from the first edit's base to the newest edit's
-	// value then includes their changes, so compare each edit with its own base.
+	// value then includes their changes, unlike Changes.
 	Interleaved bool `json:"interleaved,omitempty"`
+	// Changes has the first 100 changes that the group's edits have made, if HistoryQuery.Changes asks for them.
+	Changes []PlaceChange `json:"changes,omitempty"`
+}
+
+// PlaceChange is a change that is shortened for people. Its form may change.
+type PlaceChange struct {
+	// Place is a JSON Pointer, the number of a line, or empty for the whole value.
+	Place string `json:"place"`
+	// Before is empty for an addition, and After for a removal.
+	Before string `json:"before,omitempty"`
+	After  string `json:"after,omitempty"`
 }
 
 // HistoryQuery selects a page of a key's history.
@@ -124,6 +161,8 @@ type HistoryQuery struct {
 	// Group lists the edits of one user and device as one item, if they are at most ten minutes apart, or one minute if others
 	// have edited in between. Creations, deletes, undos and edits that were undone singly are always listed singly.
 	Group bool
+	// Changes fills in EditGroup.Changes, for which the node reads all edits of the groups.
+	Changes bool
 }
 
 // HistoryPage is a part of a key's history.
@@ -135,7 +174,7 @@ type HistoryPage struct {
 	Missing []string `json:"missing"`
 }
 
-// Revision is an edit with what its author saw and saved, without any concurrent edits.
+// Revision is an edit with what its author saw and saved, without any concurrent edits. To go back to it, see [VersionStore].
 type Revision struct {
 	Edit
 

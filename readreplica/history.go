@@ -36,6 +36,27 @@ func (r *Replica) UndoAll(ctx context.Context, table string, q kv.UndoQuery) (kv
 	return change(ctx, r, table, func(c *rest.Client) (kv.UndoPage, error) { return c.UndoAll(ctx, table, q) })
 }
 
+// Version asks the core; see [kv.VersionStore].
+func (r *Replica) Version(ctx context.Context, table, key string, q kv.VersionQuery) ([]byte, error) {
+	return forward(ctx, r, func(c *rest.Client) ([]byte, error) { return c.Version(ctx, table, key, q) })
+}
+
+// GoBack is like Undo for a version; see [kv.VersionStore].
+func (r *Replica) GoBack(ctx context.Context, table, key string, q kv.VersionQuery) (changed bool, _ error) {
+	if err := r.awaitKeys(ctx, table, key); err != nil {
+		return false, err
+	}
+	return change(ctx, r, table, func(c *rest.Client) (bool, error) { return c.GoBack(ctx, table, key, q) })
+}
+
+// RestoreEdit is like Undo for an edit that has lost; see [kv.EditRestorer].
+func (r *Replica) RestoreEdit(ctx context.Context, report kv.OverlapReport) (changed bool, _ error) {
+	if err := r.awaitKeys(ctx, report.Table, report.Key); err != nil {
+		return false, err
+	}
+	return change(ctx, r, report.Table, func(c *rest.Client) (bool, error) { return c.RestoreEdit(ctx, report) })
+}
+
 // Trash asks the core; see [kv.HistoryStore].
 func (r *Replica) Trash(ctx context.Context, table string, q kv.TrashQuery) (kv.TrashPage, error) {
 	return forward(ctx, r, func(c *rest.Client) (kv.TrashPage, error) { return c.Trash(ctx, table, q) })

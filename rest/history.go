@@ -3,6 +3,7 @@ package rest
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -20,6 +21,9 @@ func (c *Client) History(ctx context.Context, table, key string, q kv.HistoryQue
 	query.Set("key", key)
 	if q.Group {
 		query.Set("group", "true")
+	}
+	if q.Changes {
+		query.Set("changes", "true")
 	}
 	var page kv.HistoryPage
 	_, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, "/history"), query: query}, &page)
@@ -40,6 +44,35 @@ func (c *Client) Undo(ctx context.Context, table, key, id string) (kv.Undone, er
 	var undone kv.Undone
 	err := c.callOnEdit(ctx, request{method: http.MethodPost, path: "/undo"}, table, key, id, &undone)
 	return undone, err
+}
+
+// Version implements [kv.VersionStore].
+func (c *Client) Version(ctx context.Context, table, key string, q kv.VersionQuery) ([]byte, error) {
+	var body httpwire.RevisionJSON
+	query := url.Values{"version": {"true"}, "before": {strconv.FormatBool(q.Before)}}
+	if err := c.callOnEdit(ctx, request{method: http.MethodGet, query: query}, table, key, q.ID, &body); err != nil {
+		return nil, err
+	}
+	return body.VersionBytes()
+}
+
+// GoBack implements [kv.VersionStore].
+func (c *Client) GoBack(ctx context.Context, table, key string, q kv.VersionQuery) (changed bool, _ error) {
+	var body httpwire.ChangedJSON
+	query := url.Values{"before": {strconv.FormatBool(q.Before)}}
+	err := c.callOnEdit(ctx, request{method: http.MethodPost, path: "/go-back", query: query}, table, key, q.ID, &body)
+	return body.Changed, err
+}
+
+// RestoreEdit implements [kv.EditRestorer].
+func (c *Client) RestoreEdit(ctx context.Context, report kv.OverlapReport) (changed bool, _ error) {
+	r, err := request{method: http.MethodPost, path: tablePath(report.Table, "/restore-edit")}.withJSON(httpwire.NewReportsJSON([]kv.OverlapReport{report}).Overlaps[0])
+	if err != nil {
+		return false, err
+	}
+	var body httpwire.ChangedJSON
+	_, err = c.call(ctx, r, &body)
+	return body.Changed, err
 }
 
 // UndoAll implements [kv.BulkUndoer].
@@ -81,7 +114,9 @@ func (c *Client) callOnEdit(ctx context.Context, r request, table, key, id strin
 	if id == "" {
 		return fmt.Errorf("%w: the ID of the edit is empty", kv.ErrBadToken)
 	}
-	r.path, r.query = tablePath(table, "/history/"+pathSegment(id)+r.path), url.Values{"key": {key}}
+	query := url.Values{"key": {key}}
+	maps.Copy(query, r.query)
+	r.path, r.query = tablePath(table, "/history/"+pathSegment(id)+r.path), query
 	_, err := c.call(ctx, r, answer)
 	return err
 }

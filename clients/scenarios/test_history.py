@@ -42,8 +42,22 @@ class History(Scenario):
         group, rest = page.edits[0].group, table.history("k", after=page.next)
         self.assertEqual((group.count, rest.edits[0].kind, rest.next, rest.missing), (3, "create", None, []))
         self.assertEqual(table.history("k", after=group.after, limit=2).edits[1].id, group.first_id)
-        self.write("k", table.revision("k", group.first_id).before.value)
+        [change] = table.history("k", group=True, changes=True).edits[0].group.changes
+        self.assertEqual((change.place, change.before, change.after), ("/text", '"a"', '"abcd"'))
+        table.go_back("k", group.first_id, before=True)
         self.assertEqual(table.get("k").json(), {"text": "a"})
+
+    def test_a_version_has_concurrent_edits(self):
+        table = self.table
+        table.put("k", {"n": 1})
+        form = table.get("k")
+        self.write("k", {"n": 1, "card": "ben"})
+        table.save(form, {"n": 2})
+        newest = table.history("k").edits[0].id
+        self.write("k", {"n": 7})
+        self.assertEqual(table.revision("k", newest, version=True).version.json(), {"n": 2, "card": "ben"})
+        table.go_back("k", newest)
+        self.assertEqual(table.get("k").json(), {"n": 2, "card": "ben"})
 
     def test_a_group_is_previewed_and_undone(self):
         table = self.table
@@ -69,7 +83,7 @@ class History(Scenario):
 
     def test_saving_what_one_has_deleted_doubles_nothing(self):
         table = self.table
-        table.alter(history="none")
+        table.alter(history="none", removals="lose")
         table.put("k", {"n": 100})
         till, deleted = table.get("k"), table.delete("k")
         table.save(till, {"n": 99})

@@ -61,6 +61,7 @@ func (sh *commands) conflictCommand() *cli.Command {
 				Action: sh.conflictSettle,
 			}, "kvnode conflict settle carts alice", "kvnode conflict settle carts --all"),
 			sh.conflictReportsCommand(),
+			sh.conflictRestoreCommand(),
 			sh.conflictReplayCommand(),
 			shell.WithExamples(&cli.Command{
 				Name: "export", Usage: "export conflicts as fixtures for 'kvnode plugin test' and 'kvnode plugin check --recorded'",

@@ -1,7 +1,6 @@
 package data
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -12,7 +11,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
-	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/difference"
 	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/kv"
@@ -24,8 +22,6 @@ const (
 	editsPerScreen = 20
 	changesPerEdit = 5
 	shortIDLength  = 8
-	// editsPerGroup is how many of a row's first edits are read. Others' concurrent changes usually arrive during those.
-	editsPerGroup = 4
 )
 
 func historyPageFlags(defaultLimit string, more ...cli.Flag) []cli.Flag {
@@ -40,7 +36,7 @@ func (sh *commands) historyCommand() *cli.Command {
 		Name: "history", Usage: "list who has changed a key, or print an earlier value", ArgsUsage: "TABLE KEY [ID]",
 		Description: "The table needs --history. The newest edit comes first. Each person's stretch of edits shares one row, which has the " +
 			"ID of the last. JSON lists each edit.\n\n" +
-			"With an ID, the command prints the value that this edit saved. That lacks what others were changing at the same time. " +
+			"With an ID, the command prints the key's value with this edit and all that are listed below it. " +
 			"--save goes back to that value, as a new edit. To take back one edit and keep the later ones, use 'kvnode undo'.",
 		Flags: historyPageFlags("20, or 100 in JSON",
 			&cli.BoolFlag{Name: "each", Usage: "give each edit its own row"},
@@ -73,14 +69,10 @@ func (sh *commands) history(c *cli.Context) error {
 		if c.NArg() == 2 {
 			return historyError("list the history of", table, key, sh.listEdits(ctx, c, client, table, key))
 		}
-		r, err := client.Revision(ctx, table, key, args[2])
-		switch {
-		case err != nil:
-			return historyError("read an edit of", table, key, err)
-		case c.Bool("save"):
-			return historyError("save an earlier value of", table, key, sh.saveRevision(ctx, c, client, table, key, r))
+		if c.Bool("save") {
+			return historyError("save an earlier value of", table, key, sh.goBack(ctx, c, client, table, key, args[2]))
 		}
-		return sh.showRevision(c, r)
+		return historyError("read an edit of", table, key, sh.showRevision(ctx, c, client, table, key, args[2]))
 	})
 }
 
@@ -121,6 +113,7 @@ func (sh *commands) listEdits(ctx context.Context, c *cli.Context, client *rest.
 	q, isJSON := kv.HistoryQuery{After: c.String("after"), Limit: c.Int("limit")}, c.String("output") == "json"
 	if !isJSON {
 		q.Limit, q.Group = cmp.Or(q.Limit, editsPerScreen), !c.Bool("each")
+		q.Changes = q.Group
 	}
 	page, err := client.History(ctx, table, key, q)
 	if err != nil {
@@ -151,66 +144,38 @@ func (sh *commands) listEdits(ctx context.Context, c *cli.Context, client *rest.
 
 // describeEdit returns at least one line on what an edit, or its whole group, has changed.
 func describeEdit(ctx context.Context, client *rest.Client, table, key string, e kv.Edit) ([]string, error) {
-	runs, err := readRuns(ctx, client, table, key, e)
-	if errors.Is(err, kv.ErrNotFound) {
-		return []string{"(it is no longer kept)"}, nil
-	}
 	var lines []string
-	for _, r := range runs {
-		lines = append(lines, changeLines(r)...)
-	}
-	leavesOutEdits := e.Group != nil && e.Group.Interleaved && e.Group.Count > editsPerGroup+1
-	if len(lines) > changesPerEdit || leavesOutEdits {
-		lines = append(lines[:min(len(lines), changesPerEdit-1)], "and more: --diff lists the changes of one edit")
-	}
-	return lines, err
-}
-
-// readRuns joins the edits of a row, oldest first, where one begins with the value of the one before. If Ben's letters
-// have reached Anna between two of her saves, they lie between two runs, and are not shown as hers.
-func readRuns(ctx context.Context, client *rest.Client, table, key string, e kv.Edit) (runs []kv.Revision, _ error) {
-	ids, err := firstIDs(ctx, client, table, key, e.Group)
-	if err != nil {
-		return nil, err
-	}
-	// The edits that are not read count as one run, unless the edits of others lie between them.
-	skipsEdits := e.Group != nil && e.Group.Count > len(ids)+1 && !e.Group.Interleaved
-	for i, id := range append(ids, e.ID) {
-		r, err := client.Revision(ctx, table, key, id)
+	if e.Group != nil {
+		lines = linesOf(e.Group.Changes)
+	} else {
+		r, err := client.Revision(ctx, table, key, e.ID)
+		if errors.Is(err, kv.ErrNotFound) {
+			return []string{"(it is no longer kept)"}, nil
+		}
 		if err != nil {
 			return nil, err
 		}
-		followsSkipped := skipsEdits && id == e.ID
-		continuesRun := i > 0 && (followsSkipped || bytes.Equal(r.Base, runs[len(runs)-1].Value))
-		if continuesRun {
-			runs[len(runs)-1].Value = r.Value
-		} else {
-			runs = append(runs, r)
-		}
+		lines = changeLines(r)
 	}
-	return runs, nil
+	if len(lines) > changesPerEdit {
+		lines = append(lines[:changesPerEdit-1], "and more: --diff lists the changes of one edit")
+	}
+	return lines, nil
 }
 
-// firstIDs lists the oldest edits of a group, without its last one.
-func firstIDs(ctx context.Context, client *rest.Client, table, key string, g *kv.EditGroup) (ids []string, _ error) {
-	switch {
-	case g == nil:
-		return nil, nil
-	case g.Count == 2, g.Count > kv.MaxHistoryLimit:
-		return []string{g.FirstID}, nil
-	}
-	page, err := client.History(ctx, table, key, kv.HistoryQuery{After: g.After, Limit: g.Count - 1})
-	for _, e := range slices.Backward(page.Edits) {
-		ids = append(ids, e.ID)
-	}
-	return ids[:min(len(ids), editsPerGroup)], err
-}
-
-func changeLines(r kv.Revision) (lines []string) {
+func changeLines(r kv.Revision) []string {
 	if r.Base == nil && r.Kind != kv.EditCreate {
 		return []string{"(the earlier value is not known)"}
 	}
+	var changes []kv.PlaceChange
 	for _, change := range difference.Between(r.Base, r.Value) {
+		changes = append(changes, kv.PlaceChange(change))
+	}
+	return linesOf(changes)
+}
+
+func linesOf(changes []kv.PlaceChange) (lines []string) {
+	for _, change := range changes {
 		line := change.Before + " -> " + change.After
 		switch {
 		case change.Before == "":
@@ -232,51 +197,39 @@ func changeLines(r kv.Revision) (lines []string) {
 	return lines
 }
 
-func (sh *commands) showRevision(c *cli.Context, r kv.Revision) error {
-	if c.Bool("diff") || c.String("output") == "json" {
+func (sh *commands) showRevision(ctx context.Context, c *cli.Context, client *rest.Client, table, key, id string) error {
+	r, err := client.Revision(ctx, table, key, id)
+	switch {
+	case err != nil:
+		return err
+	case c.Bool("diff") || c.String("output") == "json":
 		return sh.Show(c, httpwire.NewRevisionJSON(r), func(w *shell.TableWriter) {
 			for _, line := range changeLines(r) {
 				w.Row(line)
 			}
 		})
 	}
-	value, err := chosenValue(c, r)
-	if err != nil {
+	value, err := client.Version(ctx, table, key, kv.VersionQuery{ID: r.ID, Before: c.Bool("base")})
+	switch {
+	case err != nil:
 		return err
+	case value == nil && c.Bool("base"):
+		return shell.Usagef("--base: there is no value from before the edit %s: omit the flag", shortID(r.ID))
+	case value == nil:
+		return shell.Usagef("the key is deleted after the edit %s: add --base for its value before that", shortID(r.ID))
 	}
 	return sh.showValue(value)
 }
 
-func chosenValue(c *cli.Context, r kv.Revision) ([]byte, error) {
-	switch {
-	case c.Bool("base") && r.Base == nil:
-		return nil, shell.Usagef("--base: there is no value from before the edit %s: omit the flag", shortID(r.ID))
-	case c.Bool("base"):
-		return r.Base, nil
-	case r.Kind == kv.EditDelete:
-		return nil, shell.Usagef("the edit %s is a delete: add --base for the value that it has deleted", shortID(r.ID))
-	}
-	return r.Value, nil
-}
-
-func (sh *commands) saveRevision(ctx context.Context, c *cli.Context, client *rest.Client, table, key string, r kv.Revision) error {
-	value, err := chosenValue(c, r)
+func (sh *commands) goBack(ctx context.Context, c *cli.Context, client *rest.Client, table, key, id string) error {
+	changed, err := client.GoBack(ctx, table, key, kv.VersionQuery{ID: id, Before: c.Bool("base")})
 	if err != nil {
 		return err
 	}
-	seen, err := client.Get(ctx, table, key)
-	if err != nil && !errors.Is(err, kv.ErrNotFound) {
-		return err
+	if !changed {
+		sh.Notef("nothing was changed, because the key has that value already")
 	}
-	written, err := sh.save(ctx, client, table, seen, value, nil)
-	if unconfirmed, is := errors.AsType[*kv.UnconfirmedSaveError](err); is {
-		// Its advice is to repeat the save with the same entry, which this command cannot do.
-		return reword.As("not acknowledged: the value may or may not be saved", unconfirmed)
-	}
-	if err != nil {
-		return err
-	}
-	return sh.showWritten(c, "replaced", []string{key}, written)
+	return sh.Show(c, httpwire.ChangedJSON{Changed: changed}, func(*shell.TableWriter) {})
 }
 
 func (sh *commands) trash(c *cli.Context) error {

@@ -23,7 +23,7 @@ var errWrongBaseFile = reword.As("bad context: --"+baseFileName+" does not hold 
 	"write it with 'jq -j .value', and edit a copy", kv.ErrBadContext)
 
 var errKeyDeleted = reword.As("not found: the key has been deleted since you read it, and stays deleted: "+
-	"'kvnode restore-edit' brings it back with your edit", kv.ErrNotFound)
+	"to bring it back, use 'kvnode conflict restore' if you are logged in, or else 'kvnode trash' or 'kvnode put'", kv.ErrNotFound)
 
 func baseFileFlag() cli.Flag {
 	return &cli.StringFlag{

@@ -3,16 +3,20 @@
 import { bytesField, pathSegment, toBytes } from "./encoding.js";
 import { StoredValue } from "./entry.js";
 import { checkLimit, refuseUnknown, requireValues, withoutNull } from "./options.js";
+import { encodeLostEdit } from "./overlaps.js";
 import { sleep } from "./wait.js";
 
+/** @import { LostEdit } from "./overlaps.js" */
 /** @import { Abortable, Data, Params } from "./types.js" */
 
 /** @typedef {Abortable & {limit?: number, after?: string}} Paging `after` is `next` of the previous page. */
 /** @typedef {{next: string | undefined, missing: string[]}} PageEnd `missing` names the members that did not answer. */
 /**
  * Send makes a request below the table's path, and returns the JSON of its response.
- * @typedef {(method: string, route: string, request: Abortable & {query: Params}) => Promise<any>} Send
+ * @typedef {(method: string, route: string, request: Abortable & {query: Params, json?: object}) => Promise<any>} Send
  */
+
+/** @typedef {{place: string, before?: string, after?: string}} Difference It is shortened for people. */
 
 /** Edit describes one write of a key. */
 export class Edit {
@@ -55,19 +59,26 @@ export class EditGroup {
     this.after = json.after;
     /** @type {boolean} Others have edited in between, so the first and the newest edit also differ by their changes. */
     this.interleaved = json.interleaved ?? false;
+    /** @type {Difference[]} The first 100 changes that these edits have made, if they were asked for. */
+    this.changes = json.changes ?? [];
   }
 }
 
 /** Revision is an edit with what its author saw and saved, without any concurrent edits. */
 export class Revision extends Edit {
-  /** @param {Record<string, any>} json */
-  constructor(json) {
+  /**
+   * @param {Record<string, any>} json
+   * @param {boolean} [hasVersion]
+   */
+  constructor(json, hasVersion = false) {
     super(json);
+    /** The key with this edit and all that are listed below it, if that was asked for. */
+    this.version = hasVersion ? storedValue(json.version, json.version_base64) : undefined;
     /** It does not exist for a creation, or if no node knew it. */
     this.before = storedValue(json.base, json.base_base64);
     /** It does not exist for a delete. */
     this.after = storedValue(json.value, json.value_base64);
-    /** @type {{place: string, before?: string, after?: string}[]} The first 100 differences, shortened for people. */
+    /** @type {Difference[]} The first 100 differences. */
     this.changes = json.changes ?? [];
   }
 }
@@ -114,25 +125,49 @@ export class TableHistory {
 
   /**
    * Lists the edits of a key, newest first, and 100 by default. `group` lists a person's stretch of edits as one.
+   * `changes` adds what each group has changed.
    * @param {Data} key
-   * @param {Paging & {group?: boolean}} [options]
+   * @param {Paging & {group?: boolean, changes?: boolean}} [options]
    * @returns {Promise<PageEnd & {edits: Edit[]}>}
    */
-  async history(key, { group, ...paging } = {}) {
-    const { edits, next, missing } = await this.#page("/history", { key: toBytes(key), group }, paging);
+  async history(key, { group, changes, ...paging } = {}) {
+    const { edits, next, missing } = await this.#page("/history", { key: toBytes(key), group, changes }, paging);
     return { edits: edits.map((/** @type {object} */ json) => new Edit({ ...json, key })), next, missing };
   }
 
   /**
-   * Returns one edit with its values. To go back to one of them, save it.
-   * @example await table.save(await table.get(key), (await table.revision(key, id)).after.json())
+   * Returns one edit with its values. `version` adds what the key was, or throws ConflictError if edits are missing.
    * @param {Data} key
    * @param {string} id
-   * @param {Abortable} [options]
+   * @param {Abortable & {version?: boolean}} [options]
    */
-  async revision(key, id, { signal, ...rest } = {}) {
+  async revision(key, id, { version, signal, ...rest } = {}) {
     refuseUnknown(rest);
-    return new Revision({ ...await this.#send("GET", routeOf(id), { query: { key: toBytes(key) }, signal }), key });
+    const query = withoutNull({ key: toBytes(key), version: version || undefined });
+    return new Revision({ ...await this.#send("GET", routeOf(id), { query, signal }), key }, version);
+  }
+
+  /**
+   * Saves the version of an edit as a new edit. `before` leaves that edit out of it.
+   * @param {Data} key
+   * @param {string} id
+   * @param {Abortable & {before?: boolean}} [options]
+   * @returns {Promise<{changed: boolean}>}
+   */
+  async goBack(key, id, { before, signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    return this.#send("POST", `${routeOf(id)}/go-back`, { query: withoutNull({ key: toBytes(key), before }), signal });
+  }
+
+  /**
+   * Brings back an edit that has lost, with what was removed. It needs no history, and is safe to repeat.
+   * @param {LostEdit} report
+   * @param {Abortable} [options]
+   * @returns {Promise<{changed: boolean}>}
+   */
+  async restoreEdit(report, { signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    return this.#send("POST", "/restore-edit", { query: {}, json: encodeLostEdit(report), signal });
   }
 
   /**

@@ -1,6 +1,6 @@
 // The reports that tell a person of the overlaps of their own edits.
 
-import { bytesField } from "./encoding.js";
+import { bytesField, dataField } from "./encoding.js";
 
 /** @import { Data } from "./types.js" */
 
@@ -31,6 +31,11 @@ import { bytesField } from "./encoding.js";
  * @property {string} conflict The ID of the entry in the journal of conflicts.
  */
 
+/**
+ * LostEdit has the fields of a report that restoring needs.
+ * @typedef {Pick<OverlapReport, "key" | "place" | "loser"> & Partial<Omit<OverlapReport, "id">>} LostEdit
+ */
+
 export const OVERLAPS_PATH = "/v1/overlaps";
 
 /**
@@ -45,6 +50,13 @@ export function decodeReport({ key_base64: encodedKey, ...json }) {
 /** @param {Record<string, any>} json */
 function decodeSide({ moved_to: movedTo, ...side }) {
   return movedTo ? { ...side, movedTo } : side;
+}
+
+/** @param {LostEdit} report */
+export function encodeLostEdit({ table, key, place, outcome, base, loser, winner = {}, text, cut }) {
+  const encodeSide = (/** @type {OverlapSide} */ { movedTo, ...side }) => ({ ...side, moved_to: movedTo });
+  const sides = { loser: encodeSide(loser), winner: encodeSide(winner) };
+  return { table, ...dataField("key", key), place, outcome, base, ...sides, text, cut };
 }
 
 /** @param {Pick<OverlapReport, "id" | "order">[]} reports */

@@ -144,15 +144,50 @@ test("going back to a revision reaches open pages, and survives their typing", L
   typist.text.format(0, 3, { bold: true });
   await typist.type(" three");
 
-  const page = await openPage(t, owner, key), { after } = await owner.table.revision(key, id);
-  assert.throws(() => page.provider.revertTo(after), { code: "invalid_value" });
-  page.provider.revertTo(after.json());
-  page.provider.revertTo(after.json());
+  const page = await openPage(t, owner, key), { version } = await owner.table.revision(key, id, { version: true });
+  assert.throws(() => page.provider.revertTo(version), { code: "invalid_value" });
+  page.provider.revertTo(version.json());
+  page.provider.revertTo(version.json());
   await page.deliver();
   await until(() => !String(typist.text).includes("three"));
   assert.deepEqual(contentOf(typist), wanted);
   await typist.type("!");
   assert.equal(String((await openPage(t, owner, key)).text), "one two!");
+});
+
+test("a store restores a vote that has lost against a removal, with the card's other edits", LIMIT, async (t) => {
+  administer("table", "alter", "notes", "--handler-config", '{"/cards/*/votes":"sum"}');
+  const { owner, member: { store, table }, key } = await share(t), ofOwner = owner.client.table("notes");
+  const boardWith = (votes, text) => `{"cards":[{"id":12345678901234567891,"votes":${votes},"text":"${text}"}]}`;
+  await ofOwner.put(key, boardWith(3, "milk"));
+  await store.sync();
+  const seen = await table.get(key);
+  await ofOwner.put(key, boardWith(8, "milk and eggs"));
+  await ofOwner.put(key, { cards: [] });
+  await table.save(seen, boardWith(4, "milk"));
+  await until(() => store.status().overlaps.length === 1);
+  const [report] = store.status().overlaps;
+  const clicks = await Promise.all([store.restore(report), store.restore(report)]);
+  assert.deepEqual(clicks.map(({ changed }) => changed).sort(), [false, true]);
+  await store.sync();
+  assert.deepEqual([(await table.get(key)).text(), store.status().overlaps], [boardWith(9, "milk and eggs"), []]);
+});
+
+test("a save of a deleted document says so, and a client restores it", LIMIT, async (t) => {
+  const { owner, member: { store, table, client }, key } = await share(t), ofMember = client.table("notes");
+  await notes.put(key, { stock: 100, secret: "s" });
+  await store.sync();
+  const [form, page] = [await ofMember.get(key), await table.get(key)];
+  await notes.put(key, { stock: 60 });
+  await owner.client.table("notes").delete(key);
+  assert.equal((await ofMember.save(form, { ...form.json(), note: "form" })).keyDeleted, true);
+  const [report] = await client.overlaps();
+  await store.sync();
+  assert.equal((await table.save(page, { ...page.json(), tag: "page" })).keyDeleted, true);
+  await store.sync();
+  assert.deepEqual(await ofMember.restoreEdit(report), { changed: true });
+  assert.deepEqual(await ofMember.restoreEdit(report), { changed: false });
+  assert.deepEqual((await notes.get(key)).json(), { stock: 60, note: "form", tag: "page" });
 });
 
 test("a restore has the old history, and a lost entry enters it unless an owner erases it", LIMIT, async (t) => {

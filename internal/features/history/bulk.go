@@ -259,6 +259,38 @@ func (u *bulk) write(ctx context.Context, r *replay, decide func(Shown, Handler)
 	return u.service.engine.Undo(ctx, u.table, undo)
 }
 
+// newKeyReplays prepares for replays of single keys.
+func (s *Service) newKeyReplays(ctx context.Context, t *Table) (*bulk, error) {
+	u := &bulk{service: s, table: t, limiter: caller.KeyLimiterOf(ctx)}
+	return u, u.catchUp(ctx)
+}
+
+// rewrite makes the write that plan returns for a replay that drops nothing yet. Its Decide may use the replay.
+func (u *bulk) rewrite(ctx context.Context, key string, plan func(*replay) (*Undo, error)) (acked int, _ error) {
+	err := u.retryIfBusy(ctx, func() error {
+		k := u.service.store.newBatch().open(u.table, key)
+		r := emptyReplay(ctx, k)
+		defer func() { u.limiter.ChargeRead(int(k.Edits), r.bytesRead) }()
+		undo, err := plan(r)
+		if err := cmp.Or(k.b.err, err); err != nil {
+			return err
+		}
+		r.newest = undo.Edit
+		decide := undo.Decide
+		undo.Decide = func(shown Shown, handler Handler) (*Result, error) {
+			if err := u.checkUnchanged(ctx, k); err != nil {
+				return nil, err
+			}
+			r.handler, r.keyExists = handler, shown.Exists
+			r.stamper = u.service.engine.Stamper(ctx, u.table, r.newest)
+			return decide(shown, handler)
+		}
+		acked, err = u.service.engine.Undo(ctx, u.table, undo)
+		return err
+	})
+	return acked, err
+}
+
 // checkNoneEvicted is for a key without selected edits, which may all have been evicted.
 func (u *bulk) checkNoneEvicted(k *keyHistory) error {
 	if u.asked.User != "" && k.hasLoss(func(l loss) bool { return l.mayBeOf(u.asked.User, u.asked.Since) }) {

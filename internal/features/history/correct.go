@@ -17,7 +17,6 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -125,8 +124,8 @@ func (s *Service) correct(ctx context.Context, t *Table, key string, from uint64
 	if k := s.store.newBatch().open(t, key); newCorrection(ctx, k, from) == nil {
 		return k.b.err
 	}
-	u := &bulk{service: s, table: t, limiter: caller.KeyLimiterOf(ctx)}
-	if err := u.catchUp(ctx); err != nil {
+	u, err := s.newKeyReplays(ctx, t)
+	if err != nil {
 		return err
 	}
 	unlock, err := s.lockKey(ctx, t.Name, key)

@@ -31,4 +31,7 @@
 // A bulk undo takes back many edits of one user (bulk.go). It replays each key's history without them (replay.go), and
 // its ID says which they were (span.go). Undos with different IDs can thus take back the same edit. A redo allows for that
 // (redo.go), and if two nodes have made them at once, the value is corrected when they meet (correct.go).
+//
+// Replays also give the version of a key at an edit (version.go), and the value that a removal has won against (removed.go,
+// restore_edit.go).
 package history

@@ -172,6 +172,9 @@ type Edit struct {
 	Parents []clock.Dot
 	// Previous describes the version that has expired, or the one that a late edit has met. It may be nil, and is not stored.
 	Previous *Edit
+
+	// action is what a refusal says cannot be done, if that is not an undo.
+	action string
 }
 
 // Table says which entries of a table are kept at present.
@@ -185,6 +188,8 @@ type Table struct {
 	Earliest     time.Time
 	Period       time.Duration
 	IsReplicated bool
+	// RemovalsWin is the option of the table. It is set only in a result of Engine.Table.
+	RemovalsWin bool
 	// HasTTL is set if the table has a time to live.
 	HasTTL bool
 	// IsErased reports whether an erasure applies to an edit. If it does, it also applies with earlier times.

@@ -134,6 +134,12 @@ func (n *testNode) Undo(context.Context, *Table, *Undo) (int, error) {
 
 func (n *testNode) Erasures(_ *Table, since uint64) []erasure.Named { return n.w.marks[since:] }
 
+func (n *testNode) ThreeWayTable(context.Context, string) (*Table, bool, error) {
+	return &n.w.table, true, nil
+}
+
+func (n *testNode) Read(context.Context, *Table, string) Value { return Value{} }
+
 func (n *testNode) Stamper(context.Context, *Table, *Edit) Stamper { return nil }
 
 func (n *testNode) IsAbsent(_ context.Context, _ *Table, key string) bool {

@@ -171,6 +171,9 @@ func (s *Service) History(ctx context.Context, table, key string, asked kv.Histo
 	l.limit = r.Limit
 	next, err := q.fill(ctx, &l, r)
 	caller.KeyLimiterOf(ctx).ChargeRead(l.numSkipped*len(q.members), 0)
+	if err == nil && asked.Changes {
+		err = s.addChanges(ctx, q.table, key, l.edits)
+	}
 	if err != nil {
 		return kv.HistoryPage{}, err
 	}

@@ -30,11 +30,11 @@ func (k *keyHistory) needsReplayToRedo(ctx context.Context, e *Edit) bool {
 
 // undoByReplay takes back an undo, or an expiry. The key must be locked.
 func (s *Service) undoByReplay(ctx context.Context, t *Table, e *Edit) (acked int, _ error) {
-	u := &bulk{service: s, table: t, limiter: caller.KeyLimiterOf(ctx)}
-	if err := u.catchUp(ctx); err != nil {
+	u, err := s.newKeyReplays(ctx, t)
+	if err != nil {
 		return 0, err
 	}
-	err := u.retryIfBusy(ctx, func() (err error) {
+	err = u.retryIfBusy(ctx, func() (err error) {
 		k := s.store.newBatch().open(t, e.Key)
 		u.limiter.ChargeRead(int(k.Edits), 0)
 		r := newReplay(ctx, k, kv.UndoQuery{Group: e.ID.String()}, e.ID)

@@ -531,6 +531,9 @@ func (r *replay) apply(e *Edit) error {
 	if e.HasValue() {
 		r.seen[xxh3.Hash(e.Value)] = true
 	}
+	if r.losesToDelete(e) {
+		return r.applyToDeleted(e)
+	}
 	stamps, err := r.stampsFor(e)
 	switch {
 	case err != nil:

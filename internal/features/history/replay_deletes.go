@@ -23,6 +23,23 @@ func (r *replay) hasRemovedKey(h *Head) bool {
 	return hasSeenPrevious && !r.keyExists
 }
 
+// losesToDelete reports whether the key is deleted, and stays so after an edit of its value.
+func (r *replay) losesToDelete(e *Edit) bool {
+	if !r.k.table.RemovalsWin || e.Kind != Changed || r.value.Exists || !r.last.Exists {
+		return false
+	}
+	merged, _, err := r.handler(Value{}, e.value(), e.base())
+	return err == nil && !merged.Exists
+}
+
+// applyToDeleted adds such an edit to the last value, since an undo of the delete brings that back with it.
+func (r *replay) applyToDeleted(e *Edit) error {
+	r.set(r.last)
+	err := r.apply(e)
+	r.set(Value{})
+	return err
+}
+
 // keepPutBack is for an undo that has taken the key from the trash. Dropping it together with its delete is not enough if two
 // people have deleted the key at once.
 func (r *replay) keepPutBack(at int) {

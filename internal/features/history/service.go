@@ -37,6 +37,10 @@ type Engine interface {
 	Tables() []*Table
 	// Table finds a table, once the edits that it has so far are in the store. It fails if the table has no history.
 	Table(ctx context.Context, name string) (*Table, error)
+	// ThreeWayTable is Table for any table that takes saves.
+	ThreeWayTable(ctx context.Context, name string) (_ *Table, hasHistory bool, _ error)
+	// Read returns what readers get for a key.
+	Read(ctx context.Context, t *Table, key string) Value
 	// State describes a table.
 	State(t *Table) State
 	// IsAbsent reports whether readers find no value for a key.

@@ -16,12 +16,26 @@ const (
 	isYjsTyping  = "it is typing in a field of Yjs, on which later typing depends: go back with the provider's revertTo instead"
 )
 
+// Role says what a write counts as.
+type Role uint8
+
+// The roles.
+const (
+	// AsUndo is the undo of the edits that its ID names.
+	AsUndo Role = iota
+	// FromHistory is an ordinary edit that brings back a part of the value of Undo.Edit.
+	FromHistory
+	// AsClient is an ordinary edit that has only what its client has sent.
+	AsClient
+)
+
 // Undo is a write that takes edits back.
 type Undo struct {
 	// Edit is one of them. Its values may be missing.
 	Edit *Edit
-	// ID is the write ID.
-	ID ID
+	// ID is the write ID. Decide may still set it, and Role.
+	ID   ID
+	Role Role
 	// Needs are the edits that must have arrived at this node.
 	Needs []*Head
 	// Decide returns what to write, or nil.
@@ -66,12 +80,7 @@ func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 	if err != nil {
 		return kv.Undone{}, err
 	}
-	var acked int
-	if s.needsReplay(ctx, q.table, e) {
-		acked, err = s.undoByReplay(ctx, q.table, e)
-	} else {
-		acked, err = s.engine.Undo(ctx, q.table, &Undo{Edit: e, ID: e.ID.OfUndo(), Needs: []*Head{&e.Head}, Decide: e.decideUndo})
-	}
+	acked, err := s.writeUndo(ctx, q.table, e)
 	if errors.Is(err, kv.ErrInvalidValue) {
 		err = fmt.Errorf("the undo would write a value that the table now refuses, so %s: %w", adviceToSave, err)
 	}
@@ -79,6 +88,18 @@ func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 		return kv.Undone{}, err
 	}
 	return kv.Undone{ID: e.ID.OfUndo().String(), Acked: acked}, nil
+}
+
+func (s *Service) writeUndo(ctx context.Context, t *Table, e *Edit) (acked int, _ error) {
+	if s.needsReplay(ctx, t, e) {
+		return s.undoByReplay(ctx, t, e)
+	}
+	if t.RemovalsWin {
+		if acked, hasRemoved, err := s.undoRemoving(ctx, t, e); hasRemoved {
+			return acked, err
+		}
+	}
+	return s.engine.Undo(ctx, t, &Undo{Edit: e, ID: e.ID.OfUndo(), Needs: []*Head{&e.Head}, Decide: e.decideUndo})
 }
 
 // needsReplay reports whether inverting an edit is not enough to undo it.
@@ -170,5 +191,8 @@ func (q *query) errIncomplete() error {
 
 // Refuse returns the error for an edit that cannot be undone.
 func (e *Edit) Refuse(reason string) error {
+	if e.action != "" {
+		return reword.As(fmt.Sprintf("conflict: cannot %s key %.64q: %s", e.action, e.Key, reason), kv.ErrConflict)
+	}
 	return reword.As(fmt.Sprintf("conflict: edit %.8s of key %.64q cannot be undone: %s", e.ID, e.Key, reason), kv.ErrConflict)
 }

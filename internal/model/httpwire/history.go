@@ -14,6 +14,9 @@ type RevisionJSON struct {
 
 	Base       *text  `json:"base,omitempty"`
 	BaseBase64 []byte `json:"base_base64,omitempty"`
+	// Version is present only if it was asked for, and the key had a value.
+	Version       *text  `json:"version,omitempty"`
+	VersionBase64 []byte `json:"version_base64,omitempty"`
 	// Changes is empty if the base is not known.
 	Changes []difference.Change `json:"changes,omitempty"`
 }
@@ -27,6 +30,22 @@ func NewRevisionJSON(r kv.Revision) RevisionJSON {
 		j.Changes = difference.Between(r.Base, r.Value)
 	}
 	return j
+}
+
+// WithVersion adds the result of kv.VersionStore.Version.
+func (j RevisionJSON) WithVersion(version []byte) RevisionJSON {
+	j.Version, j.VersionBase64 = splitBytes(version)
+	return j
+}
+
+// VersionBytes is the inverse of WithVersion.
+func (j RevisionJSON) VersionBytes() ([]byte, error) {
+	return joinBytes("version", j.Version, j.VersionBase64)
+}
+
+// ChangedJSON is the result of going back, and of restoring an edit.
+type ChangedJSON struct {
+	Changed bool `json:"changed"`
 }
 
 // Revision converts j to a kv.Revision.

@@ -28,6 +28,7 @@ type Store interface {
 	clusterReporter
 
 	kv.BulkUndoer
+	kv.EditRestorer
 	kv.HistoryStore
 	kv.Indexer
 	kv.InteractiveTransactor
@@ -35,6 +36,7 @@ type Store interface {
 	kv.ShardManager
 	kv.Transactor
 	kv.Transformer
+	kv.VersionStore
 }
 
 // Writer has the verbs that write keys. Everything that a client asks of a write is in their arguments and options.

@@ -76,19 +76,57 @@ func (v View) readInTurn(ctx context.Context, read func() (spent time.Duration, 
 	return err
 }
 
+// Version implements [Store]. It needs the right to read the key.
+func (v View) Version(ctx context.Context, table, key string, q kv.VersionQuery) (value []byte, err error) {
+	if err := v.checkKeys(ctx, History, table, key); err != nil {
+		return nil, err
+	}
+	// The replay calls the handler, which takes the user's turn by itself.
+	if err := v.readInTurn(ctx, func() (time.Duration, error) { return 0, nil }); err != nil {
+		return nil, err
+	}
+	return v.gateway.store.Version(v.withUndoLimiter(v.asWriter(ctx), table), table, key, q)
+}
+
 // Undo implements [Store]. It needs the right to write the key.
 func (v View) Undo(ctx context.Context, table, key, id string) (undone kv.Undone, err error) {
-	if err := v.checkKeys(ctx, Undo, table, key); err != nil {
-		return undone, err
-	}
-	if !v.user.IsEndUser() {
-		return v.gateway.store.Undo(v.asWriter(ctx), table, key, id)
-	}
-	_, err = v.writeLimited(ctx, []plannedWrite{{table: table, key: key}}, func(ctx context.Context) (_ kv.Written, err error) {
-		undone, err = v.gateway.store.Undo(v.withUndoLimiter(ctx, table), table, key, id)
-		return kv.Written{}, err
+	err = v.rewrite(ctx, table, key, func(ctx context.Context) (err error) {
+		undone, err = v.gateway.store.Undo(ctx, table, key, id)
+		return err
 	})
 	return undone, err
+}
+
+// GoBack implements [Store]. It needs the right to write the key.
+func (v View) GoBack(ctx context.Context, table, key string, q kv.VersionQuery) (changed bool, err error) {
+	err = v.rewrite(ctx, table, key, func(ctx context.Context) (err error) {
+		changed, err = v.gateway.store.GoBack(ctx, table, key, q)
+		return err
+	})
+	return changed, err
+}
+
+// RestoreEdit implements [Store]. It needs the right to write the key.
+func (v View) RestoreEdit(ctx context.Context, report kv.OverlapReport) (changed bool, err error) {
+	err = v.rewrite(ctx, report.Table, report.Key, func(ctx context.Context) (err error) {
+		changed, err = v.gateway.store.RestoreEdit(ctx, report)
+		return err
+	})
+	return changed, err
+}
+
+// rewrite runs a write whose value the node computes, within the user's rights and limits.
+func (v View) rewrite(ctx context.Context, table, key string, write func(context.Context) error) error {
+	if err := v.checkKeys(ctx, Undo, table, key); err != nil {
+		return err
+	}
+	if !v.user.IsEndUser() {
+		return write(v.asWriter(ctx))
+	}
+	_, err := v.writeLimited(ctx, []plannedWrite{{table: table, key: key}}, func(ctx context.Context) (kv.Written, error) {
+		return kv.Written{}, write(v.withUndoLimiter(ctx, table))
+	})
+	return err
 }
 
 // UndoAll implements [Store]. It needs the right to write the key, or all keys with the prefix, also for a preview.

@@ -1,6 +1,7 @@
 package httpserver
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"time"
@@ -13,8 +14,10 @@ import (
 
 func (s *Server) registerHistory() {
 	const history = "/v1/tables/{table}/history"
-	s.on("GET "+history, gateway.History, route{handle: withKeyParam(s.history), query: []string{"key", "after", "limit", "group"}})
-	s.on("GET "+history+"/{id}", gateway.History, route{handle: withKeyParam(s.revision), query: []string{"key"}})
+	s.on("GET "+history, gateway.History, route{handle: withKeyParam(s.history), query: []string{"key", "after", "limit", "group", "changes"}})
+	s.on("GET "+history+"/{id}", gateway.History, route{handle: withKeyParam(s.revision), query: []string{"key", "version", "before"}})
+	s.on("POST "+history+"/{id}/go-back", gateway.Undo, route{handle: withKeyParam(s.goBack), query: []string{"key", "before"}, noBody: true})
+	s.on("POST /v1/tables/{table}/restore-edit", gateway.Undo, route{handle: s.restoreEdit})
 	s.on("POST "+history+"/{id}/undo", gateway.Undo, route{handle: withKeyParam(s.undo), query: []string{"key"}, noBody: true})
 	s.on("POST /v1/tables/{table}/undo", gateway.Undo, route{
 		handle: s.undoAll, query: []string{"user", "since", "prefix", "key", "group", "preview", "after"}, noBody: true,
@@ -49,6 +52,9 @@ func (s *Server) history(w *responseWriter, r *http.Request) (err error) {
 	if q.Group, err = boolParam(r, "group"); err != nil {
 		return err
 	}
+	if q.Changes, err = boolParam(r, "changes"); err != nil {
+		return err
+	}
 	page, err := w.store().History(r.Context(), r.PathValue("table"), keyOf(r), q)
 	if err != nil {
 		return err
@@ -62,7 +68,56 @@ func (s *Server) revision(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, httpwire.NewRevisionJSON(revision))
+	wantsVersion, badFlag := boolParam(r, "version")
+	q, err := versionQuery(r)
+	if err := cmp.Or(badFlag, err); err != nil {
+		return err
+	}
+	var version []byte
+	if wantsVersion {
+		if version, err = w.store().Version(r.Context(), r.PathValue("table"), keyOf(r), q); err != nil {
+			return err
+		}
+	}
+	return writeJSON(w, httpwire.NewRevisionJSON(revision).WithVersion(version))
+}
+
+func versionQuery(r *http.Request) (kv.VersionQuery, error) {
+	before, err := boolParam(r, "before")
+	return kv.VersionQuery{ID: r.PathValue("id"), Before: before}, err
+}
+
+func (s *Server) goBack(w *responseWriter, r *http.Request) error {
+	q, err := versionQuery(r)
+	if err != nil {
+		return err
+	}
+	changed, err := w.store().GoBack(r.Context(), r.PathValue("table"), keyOf(r), q)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, httpwire.ChangedJSON{Changed: changed})
+}
+
+func (s *Server) restoreEdit(w *responseWriter, r *http.Request) error {
+	var body httpwire.ReportJSON
+	if err := readJSON(w, r, httpwire.MaxSmallBytes+2*kv.MaxValueBytes, false, &body); err != nil {
+		return err
+	}
+	reports, err := httpwire.ReportsJSON{Overlaps: []httpwire.ReportJSON{body}}.Reports()
+	if err != nil {
+		return asBadRequest(err)
+	}
+	report, table := reports[0], r.PathValue("table")
+	if report.Table != "" && report.Table != table {
+		return fmt.Errorf("%w: the report is of the table %.64q, so send it there", rest.ErrBadRequest, report.Table)
+	}
+	report.Table = table
+	changed, err := w.store().RestoreEdit(r.Context(), report)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, httpwire.ChangedJSON{Changed: changed})
 }
 
 func (s *Server) undo(w *responseWriter, r *http.Request) error {

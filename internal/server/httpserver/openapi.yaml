@@ -651,6 +651,7 @@ paths:
         - {$ref: "#/components/parameters/after"}
         - {$ref: "#/components/parameters/historyLimit"}
         - {name: group, in: query, schema: {type: boolean}, description: "List the edits of one user and device as one item, if they are at most ten minutes apart, or one minute if others have edited in between"}
+        - {name: changes, in: query, schema: {type: boolean}, description: Add what each group has changed}
       responses:
         "200":
           description: A page of edits
@@ -662,7 +663,10 @@ paths:
     parameters: [{$ref: "#/components/parameters/table"}, {$ref: "#/components/parameters/editID"}, {$ref: "#/components/parameters/key"}]
     get:
       operationId: revision
-      summary: Read what the author of an edit saw and saved
+      summary: Read what the author of an edit saw and saved, and what the key was then
+      parameters:
+        - {name: version, in: query, schema: {type: boolean}, description: "Add the key's value with this edit and all that are listed below it. The error is `conflict` if the history lacks one of them."}
+        - &beforeEdit {name: before, in: query, schema: {type: boolean}, description: Leave this edit out of the version}
       responses:
         "200":
           description: The edit with its values
@@ -670,6 +674,31 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Revision"}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/history/{id}/go-back:
+    parameters: [{$ref: "#/components/parameters/table"}, {$ref: "#/components/parameters/editID"}, {$ref: "#/components/parameters/key"}]
+    post:
+      operationId: goBack
+      summary: Save the version of an edit as a new edit
+      parameters: [*beforeEdit]
+      responses: &changedResponses
+        "200":
+          description: Whether the key has changed
+          content:
+            application/json:
+              schema: {type: object, required: [changed], properties: {changed: {type: boolean}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/restore-edit:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    post:
+      operationId: restoreEdit
+      summary: Make the loser's change of an overlap report again, and bring back what was removed
+      description: The table needs no history. It is safe to repeat.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, description: "An item of `GET /v1/overlaps`, of which `key`, `place` and `loser` are required"}
+      responses: *changedResponses
   /v1/tables/{table}/history/{id}/undo:
     parameters: [{$ref: "#/components/parameters/table"}, {$ref: "#/components/parameters/editID"}, {$ref: "#/components/parameters/key"}]
     post:
@@ -3380,6 +3409,7 @@ components:
             first_time: {type: string, format: date-time}
             after: {type: string, description: The page cursor that lists the group's other edits}
             interleaved: {type: boolean, description: "Others have edited in between, so the first and the newest edit also differ by their changes"}
+            changes: {type: array, items: {$ref: "#/components/schemas/Difference"}, description: "The first 100 changes that these edits have made, if they were asked for"}
     History:
       type: object
       required: [edits, next, missing]
@@ -3396,16 +3426,17 @@ components:
         base_base64: {type: string, format: byte}
         value: {type: string, description: What the author saved. It is absent for a delete.}
         value_base64: {type: string, format: byte}
-        changes:
-          type: array
-          description: The first 100 differences between base and value, shortened for people. Their form may change.
-          items:
-            type: object
-            required: [place]
-            properties:
-              place: {type: string, description: "A JSON Pointer, the number of a line, or empty for the whole value"}
-              before: {type: string, description: It is absent for an addition.}
-              after: {type: string, description: It is absent for a removal.}
+        version: {type: string, description: "What the key was, if that was asked for. It is absent if the key was."}
+        version_base64: {type: string, format: byte}
+        changes: {type: array, items: {$ref: "#/components/schemas/Difference"}, description: The first 100 differences between base and value}
+    Difference:
+      type: object
+      description: A change that is shortened for people. Its form may change.
+      required: [place]
+      properties:
+        place: {type: string, description: "A JSON Pointer, the number of a line, or empty for the whole value"}
+        before: {type: string, description: It is absent for an addition.}
+        after: {type: string, description: It is absent for a removal.}
     Undone:
       type: object
       required: [id, acked]

@@ -14,7 +14,8 @@ const PAGE_SIZE = 10;
  * @param {string} key
  */
 export function showHistory(boards, key, group = true) {
-  return show("History", boards, [(after) => boards.history(key, { group, after, limit: PAGE_SIZE })]);
+  const options = { group, changes: group, limit: PAGE_SIZE };
+  return show("History", boards, [(after) => boards.history(key, { ...options, after })]);
 }
 
 /**
@@ -45,15 +46,25 @@ async function itemsOf(boards, list, after) {
 /** @type {(boards: Table, edit: Edit) => Promise<HTMLElement>} */
 async function itemOf(boards, { key, id, user, time, kind, group, undoneBy }) {
   const last = await boards.revision(key, id);
-  // If others have edited in between, the difference from the first edit would show their changes too.
   const first = group && !group.interleaved ? await boards.revision(key, group.firstId) : last;
   const item = element("article", {}), board = last.after.json();
+  // If others have edited in between, the difference from the first edit would show their changes too.
+  const lines = group?.interleaved ? group.changes.map(describeChange) : describeChanges(first.before.json(), board);
   item.append(element("small", { textContent: `${user ?? "Somebody"}, ${new Date(time).toLocaleString()}` }),
-    ...describeChanges(first.before.json(), board).map((textContent) => element("p", { textContent })));
+    ...lines.map((textContent) => element("p", { textContent })));
   if (group) item.append(action(`List the ${group.count} edits`, () => showHistory(boards, String(key), false)));
   else if (!undoneBy) item.append(action(kind === "delete" ? "Restore" : "Undo", () => boards.undo(key, id)));
-  if (board) item.append(action("Go back to this version", async () => boards.save(await boards.get(key), board)));
+  if (board) item.append(action("Go back to this version", () => boards.goBack(key, id)));
   return item;
+}
+
+/** @param {{place: string, before?: string, after?: string}} change */
+function describeChange({ place, before, after }) {
+  const [, member = "", index] = /([^/]*?)(\/\d+)?$/.exec(place) ?? [];
+  if (member === "photo") return "Changed the photo";
+  if (member === "cards" && !index) return "Reordered the cards";
+  if (member === "cards") return `${after ? "Added" : "Removed"} a card`;
+  return `Changed the ${member} from ${before ?? "nothing"} to ${after ?? "nothing"}`;
 }
 
 /** @type {(textContent: string, act: () => Promise<unknown>) => HTMLElement} */

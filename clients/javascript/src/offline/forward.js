@@ -1,6 +1,6 @@
 // The requests that a store cannot answer from its copy. Any tab sends them itself, and none is queued or repeated.
 
-import { pathSegment, toText } from "../encoding.js";
+import { pathSegment, toBytes, toText } from "../encoding.js";
 import { KvnodeError, OutcomeUnknownError, UnavailableError } from "../errors.js";
 import { closedError } from "./database.js";
 import { Remote, UnsentError } from "./remote.js";
@@ -21,14 +21,15 @@ export function forwarderOf(store, options, table) {
     if (owner === name) return;
     throw new KvnodeError("other_user", `the stored data belongs to ${owner}, and the token does not: log in again`);
   });
-  return async (method, route, { query, signal = new AbortController().signal }) => {
+  return async (method, route, { query, json, signal = new AbortController().signal }) => {
     const { closed, connected, error: cause } = store.status(), isWrite = method !== "GET";
     if (closed) throw closedError();
     if (isWrite && !connected && cause) {
       throw new UnavailableError("unreachable", "nothing was sent, because the store is not connected", { cause });
     }
     const path = `/v1/tables/${pathSegment(table, "a table's name")}${route}`;
-    const body = await remote.call(path, { method, query }, signal).catch((error) => {
+    const content = json && { body: toBytes(JSON.stringify(json)), headers: { "Content-Type": "application/json" } };
+    const body = await remote.call(path, { method, query, ...content }, signal).catch((error) => {
       signal.throwIfAborted();
       const isUnanswered = error.code === "unreachable" && !(error instanceof UnsentError);
       if (!isWrite || !isUnanswered) throw error;

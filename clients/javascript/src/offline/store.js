@@ -269,6 +269,16 @@ export class DeviceStore {
     await this.#transact((step) => this.#overlaps.dismiss(step, id));
   }
 
+  /**
+   * @param {Overlap} overlap
+   * @param {Abortable} [options]
+   */
+  async restore(overlap, options) {
+    const result = await this.table(overlap.table).restoreEdit(overlap, options);
+    await this.dismiss(overlap);
+    return result;
+  }
+
   /** Brings the overlaps in the status up to date. */
   async #loadOverlaps() {
     if (!this.#overlaps.isStale) return;

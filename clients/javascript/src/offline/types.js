@@ -84,6 +84,8 @@
  *   one. Other blocked writes are repeated every minute anyway.
  * @property {(overlap: Overlap) => Promise<void>} dismiss Removes an overlap from the status, on all of the
  *   person's devices.
+ * @property {(overlap: Overlap, options?: Abortable) => Promise<{changed: boolean}>} restore Makes the loser's change
+ *   again, with what was removed, and dismisses the overlap. It needs the network, and is safe to repeat.
  * @property {() => Promise<void>} close Stops this tab's use of the store. Its data stays.
  * @property {(options?: {force?: boolean}) => Promise<void>} destroy Deletes the data, and closes the store in all
  *   tabs. Without `force`, it fails with the code "pending_writes" while there are any.
@@ -189,9 +191,11 @@
  *   entries have been read and after each change, until the returned function is called. An unchanged entry stays the
  *   same object.
  * @property {(range?: Range) => View} view Returns the same view for equal ranges.
- * @property {TableHistory["history"]} history This and the next five ask a node, so they know no pending write.
+ * @property {TableHistory["history"]} history This and the next seven ask a node, so they know no pending write.
  * @property {TableHistory["revision"]} revision
  * @property {TableHistory["undo"]} undo The copy shows the result a moment later, or after `store.sync()`.
+ * @property {TableHistory["goBack"]} goBack
+ * @property {TableHistory["restoreEdit"]} restoreEdit
  * @property {TableHistory["undoGroup"]} undoGroup
  * @property {TableHistory["undoUser"]} undoUser
  * @property {TableHistory["trash"]} trash

@@ -174,12 +174,12 @@ export class KvnodeProvider {
   /**
    * Changes the Y.Doc back to its content in an earlier value of the key, as a new edit. Saving that value would only
    * remove stored updates, which every open Y.Doc keeps and saves again.
-   * @example provider.revertTo((await pages.revision(key, id)).after.json());
+   * @example provider.revertTo((await pages.revision(key, id, { version: true })).version.json());
    * @param {unknown} value The whole document. Its other fields are ignored.
    */
   revertTo(value) {
     if (!valueAt(value, this.#path)) {
-      throw new KvnodeError("invalid_value", `${this.#options.pointer} is missing: pass a revision's after.json()`);
+      throw new KvnodeError("invalid_value", `${this.#options.pointer} is missing: pass a revision's version.json()`);
     }
     Y.applyUpdate(this.doc, revertingUpdate(this.#membersOf(value), this.doc));
   }

@@ -8,11 +8,21 @@ from ._results import StoredValue
 
 
 @dataclass(frozen=True)
+class Difference:
+    """One change, shortened for people. `place` is a JSON Pointer or a line number. An addition has no `before`."""
+
+    place: str
+    before: str | None
+    after: str | None
+
+
+@dataclass(frozen=True)
 class EditGroup:
     """One person's stretch of edits.
 
     `after` is the page cursor that lists them, apart from the newest. `interleaved` says that others have edited in
-    between, so that the first and the newest edit also differ by their changes.
+    between, so that the first and the newest edit also differ by their changes. `changes` has the first 100
+    that these edits have made, if they were asked for.
     """
 
     count: int
@@ -20,6 +30,7 @@ class EditGroup:
     first_time: str
     after: str
     interleaved: bool = False
+    changes: tuple[Difference, ...] = ()
 
 
 class Edit:
@@ -42,34 +53,28 @@ class Edit:
         self.group: EditGroup | None = None
         if group := raw.get("group"):
             self.group = EditGroup(
-                group["count"], group["first_id"], group["first_time"], group["after"], group.get("interleaved", False)
+                group["count"], group["first_id"], group["first_time"], group["after"], group.get("interleaved", False),
+                tuple(_differences(group)),
             )
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({vars(self)!r})"
 
 
-@dataclass(frozen=True)
-class Difference:
-    """One change, shortened for people. `place` is a JSON Pointer or a line number. An addition has no `before`."""
-
-    place: str
-    before: str | None
-    after: str | None
-
-
 class Revision(Edit):
     """An edit with what its author saw and saved, without any concurrent edits.
 
     `before` does not exist for a creation or if no node knew it, and `after` does not exist for a delete.
-    `changes` has their first 100 differences.
+    `changes` has their first 100 differences. `version` is the key with this edit and all that are listed below it, or
+    None if that was not asked for.
     """
 
-    def __init__(self, raw: dict[str, Any]) -> None:
+    def __init__(self, raw: dict[str, Any], has_version: bool = False) -> None:
         super().__init__(raw)
         self.before = _stored_value(raw, "base")
         self.after = _stored_value(raw, "value")
-        self.changes = [Difference(one["place"], one.get("before"), one.get("after")) for one in raw.get("changes", [])]
+        self.changes = _differences(raw)
+        self.version = _stored_value(raw, "version") if has_version else None
 
 
 @dataclass(frozen=True)
@@ -121,6 +126,10 @@ class UndoReport:
 
     keys: list[UndoneKey]
     missing: list[str]
+
+
+def _differences(raw: dict[str, Any]) -> list[Difference]:
+    return [Difference(one["place"], one.get("before"), one.get("after")) for one in raw.get("changes", [])]
 
 
 def _stored_value(raw: dict[str, Any], name: str) -> StoredValue:

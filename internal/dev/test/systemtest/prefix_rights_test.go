@@ -88,6 +88,8 @@ func requestsForHiddenKey(t *testing.T, conflict string) map[string]string {
 	for _, route := range []string{"GET /v1/tables/{table}/history", "GET /v1/tables/{table}/history/{id}", "POST /v1/tables/{table}/history/{id}/undo"} {
 		more[route] = "?key=" + hiddenKey
 	}
+	more["POST /v1/tables/{table}/history/{id}/go-back"] = "?key=" + hiddenKey
+	more["POST /v1/tables/{table}/restore-edit"] = ` {"key":"` + hiddenKey + `","place":[],"loser":{"value":{}}}`
 	fill := strings.NewReplacer("{table}", "stock", "{key}", hiddenKey, "{field}", "name", "{id}", conflict, "{profile}", "goroutine", "{name}", "x", "{session}", "x")
 	requests := map[string]string{}
 	for path, item := range doc.Paths {

@@ -354,6 +354,11 @@ func (d *sharedDocs) requestsOfBen(read kv.Entry) map[string]func() {
 			edits := d.edits(key, false)
 			_, _ = d.ben.Undo(ctx, "photos", key, edits[int(r.Uint32()>>1)%len(edits)].ID)
 		},
+		"POST T/history/{id}/go-back": func() {
+			edits := d.edits(key, false)
+			_, _ = d.ben.GoBack(ctx, "photos", key, kv.VersionQuery{ID: edits[int(r.Uint32()>>1)%len(edits)].ID, Before: true})
+		},
+		"POST T/restore-edit": send(`POST %s/restore-edit {"key":%q,"place":[],"loser":{"value":%s}}`, table, key, value),
 		"POST /v1/conflicts/{id}/resolve": func() {
 			_, _ = d.ben.Save(ctx, "photos", read, []byte(`{"note":"one"}`))
 			_, _ = d.ben.Save(ctx, "photos", read, []byte(`{"note":"two"}`))

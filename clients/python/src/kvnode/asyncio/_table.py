@@ -20,6 +20,7 @@ from .._history import Edit, EditPage, Revision, Undone, UndoneKey, UndoReport
 from .._lock_record import LockHolder
 from .._management import Handler, Index, Job
 from .._options import Ack, HandlerConfig, MergeMode, Pattern, Query, ReadOptions, TableOptions, WriteOptions
+from .._overlaps import OverlapReport
 from .._patch import MIN_BYTES, PatchError
 from .._recent_saves import name_of_save
 from .._remembered import PREFER_PATCHES, WatchedValues, expand_patches
@@ -394,20 +395,42 @@ class Table:
         """Iterate over the current holder of a lock and then each change, with None while nobody holds it."""
         return LockWatch(LockKey(self._transport, self.name, key))
 
-    async def history(self, key: Data, *, group: bool = False, limit: int = 100, after: str | None = None) -> EditPage:
+    async def history(
+        self, key: Data, *, group: bool = False, changes: bool = False, limit: int = 100, after: str | None = None,
+    ) -> EditPage:
         """List the edits of a key, newest first. The table needs the option `history`.
 
-        `group` lists a person's consecutive edits as one.
+        `group` lists a person's consecutive edits as one, and `changes` adds what each group has changed.
         """
         check_limit(limit)
-        query = {"key": to_bytes(key), "group": group, "limit": limit, "after": after}
+        query = {"key": to_bytes(key), "group": group, "changes": changes or None, "limit": limit, "after": after}
         page = await self._send(Request("GET", self._path + "/history", query, read_only=True))
         return EditPage([Edit(item | {"key": key}) for item in page["edits"]], page["next"] or None, page["missing"])
 
-    async def revision(self, key: Data, edit_id: str) -> Revision:
-        """Return one edit with its values. To go back to one of them, save it."""
-        request = Request("GET", self._edit_path(edit_id), {"key": to_bytes(key)}, read_only=True)
-        return Revision(await self._send(request) | {"key": key})
+    async def revision(self, key: Data, edit_id: str, *, version: bool = False) -> Revision:
+        """Return one edit with its values.
+
+        `version` adds what the key was, or raises ConflictError if edits are missing.
+        """
+        query = {"key": to_bytes(key), "version": version or None}
+        request = Request("GET", self._edit_path(edit_id), query, read_only=True)
+        return Revision(await self._send(request) | {"key": key}, version)
+
+    async def go_back(self, key: Data, edit_id: str, *, before: bool = False) -> bool:
+        """Save the version of an edit as a new edit, and return whether the key has changed.
+
+        `before` leaves that edit out of the version.
+        """
+        request = Request("POST", self._edit_path(edit_id) + "/go-back", {"key": to_bytes(key), "before": before})
+        return bool((await self._send(request))["changed"])
+
+    async def restore_edit(self, report: OverlapReport) -> bool:
+        """Bring back the lost edit of an overlap report with what was removed, and return whether the key has changed.
+
+        It needs no history, and is safe to repeat.
+        """
+        request = Request("POST", self._path + "/restore-edit").with_json(report.raw)
+        return bool((await self._send(request))["changed"])
 
     async def undo(self, key: Data, edit_id: str) -> Undone:
         """Take one edit back, and keep the later ones. To redo it, undo the undo.

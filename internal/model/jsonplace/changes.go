@@ -1,0 +1,129 @@
+package jsonplace
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kvnode/kvnode/internal/base/format/mergecheck"
+)
+
+// Change is a part in which two documents differ.
+type Change struct {
+	Place Place
+	// Pointer is the JSON Pointer of the place after the change, or before a removal.
+	Pointer       string
+	Before, After []byte
+}
+
+// Key returns a text that is the same for equal places.
+func (p Place) Key() string { return fmt.Sprintf("%#v", []step(p)) }
+
+// Changes returns the smallest parts in which two documents differ. An array is one part if its elements lack unique IDs, or
+// have been reordered.
+func Changes(before, after []byte) []Change {
+	return Change{Before: bytes.TrimSpace(before), After: bytes.TrimSpace(after)}.split(nil)
+}
+
+// Removed returns the places of the objects, arrays and strings that an edit has removed, and not just moved.
+func Removed(before, after []byte) []Place {
+	return Change{Before: before, After: after}.appendRemoved(nil, after)
+}
+
+func (c Change) appendRemoved(found []Place, document []byte) []Place {
+	parts, hasParts := c.parts()
+	switch {
+	case hasParts:
+		for _, part := range parts {
+			found = part.appendRemoved(found, document)
+		}
+	case c.After == nil && strings.IndexByte(`{["`, kindOf(c.Before)) >= 0:
+		if _, moved := c.Place.Follow(document); moved == nil || !c.Place.endsWithID() {
+			found = append(found, c.Place)
+		}
+	}
+	return found
+}
+
+func (c Change) split(found []Change) []Change {
+	parts, hasParts := c.parts()
+	if !hasParts || c.isReordered() {
+		if isSame := c.Before != nil && c.After != nil && mergecheck.Equal(c.Before, c.After); isSame {
+			return found
+		}
+		return append(found, c)
+	}
+	for _, part := range parts {
+		found = part.split(found)
+	}
+	return found
+}
+
+// parts returns the children whose bytes differ. It reports false unless both sides are containers of one kind, whose children
+// have names or IDs.
+func (c Change) parts() (parts []Change, ok bool) {
+	before, after := keyedChildrenOf(c.Before), keyedChildrenOf(c.After)
+	if before == nil || after == nil || kindOf(c.Before) != kindOf(c.After) || len(c.Place) == maxDepth {
+		return nil, false
+	}
+	add := func(s step, index int) {
+		token := strings.NewReplacer("~", "~0", "/", "~1").Replace(s.name)
+		if !s.isMember() {
+			token = strconv.Itoa(index)
+		}
+		parts = append(parts, Change{c.Place.with(s), c.Pointer + "/" + token, before.values[s], after.values[s]})
+	}
+	for i, s := range before.order {
+		if after.values[s] == nil {
+			add(s, i)
+		}
+	}
+	for i, s := range after.order {
+		if !bytes.Equal(before.values[s], after.values[s]) {
+			add(s, i)
+		}
+	}
+	return parts, true
+}
+
+// isReordered is for a change that has parts.
+func (c Change) isReordered() bool {
+	if kindOf(c.Before) != '[' {
+		return false
+	}
+	before, after := keyedChildrenOf(c.Before), keyedChildrenOf(c.After)
+	return !slices.Equal(before.sharedWith(after), after.sharedWith(before))
+}
+
+// keyedChildren are the children of a container by their names or IDs.
+type keyedChildren struct {
+	order  []step
+	values map[step][]byte
+}
+
+// keyedChildrenOf returns nil for a scalar, and for an array in which some element has no ID of its own.
+func keyedChildrenOf(value []byte) *keyedChildren {
+	kind := kindOf(value)
+	if kind != '{' && kind != '[' {
+		return nil
+	}
+	all := &keyedChildren{values: map[step][]byte{}}
+	for i, c := range childrenOf(value) {
+		s := step{name: c.name}
+		if kind == '[' {
+			s = stepOfElement(c.value, i)
+		}
+		if s.isIndex || all.values[s] != nil {
+			return nil
+		}
+		all.order = append(all.order, s)
+		all.values[s] = c.value
+	}
+	return all
+}
+
+func (k *keyedChildren) sharedWith(other *keyedChildren) []step {
+	return slices.DeleteFunc(slices.Clone(k.order), func(s step) bool { return other.values[s] == nil })
+}
