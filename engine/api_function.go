@@ -45,7 +45,7 @@ func (e *Engine) CallCommand(ctx context.Context, source functions.Source, table
 			return w, err
 		}
 		w, err = e.shared.commandWrite(t, there, out.Writes[0])
-		return e.shared.checkRevision(t, there, w, err)
+		return e.shared.checkRevision(ctx, t, there, w, err)
 	})
 	if err != nil && !errors.Is(err, kv.ErrNotAcknowledged) {
 		return kv.FunctionResult{}, err

@@ -72,7 +72,7 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 		if o.TTL != nil || !there.Exists() {
 			w.Ends = e.shared.expiryAfter(ttlOf(t, o))
 		}
-		return e.shared.checkRevision(t, there, w, err)
+		return e.shared.checkRevision(ctx, t, there, w, err)
 	})
 }
 
@@ -270,7 +270,7 @@ func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op oper
 		if next.Value, out.Number, err = addDecimal(there.Value, op.By); err == nil && op.By == 0 {
 			return next, kv.ErrLeaveKey
 		}
-		return e.shared.checkRevision(t, there, next, notNumber(key, err))
+		return e.shared.checkRevision(ctx, t, there, next, notNumber(key, err))
 	})
 	return out, err
 }

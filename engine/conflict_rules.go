@@ -19,15 +19,18 @@ func rulesOf(loaded LoadedHandler) string {
 }
 
 // loadedRules is rulesOf for a module, if that has been compiled.
-func (l *loader) loadedRules(sha string) string {
+func (l *loader) loadedRules(sha string) string { return rulesOf(l.compiled(sha)) }
+
+// compiled returns a module if it has been compiled, and otherwise nil.
+func (l *loader) compiled(sha string) LoadedHandler {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, m := range l.loaded {
 		if id.sha256 == sha && m.finished() && m.err == nil {
-			return rulesOf(m.handler)
+			return m.handler
 		}
 	}
-	return ""
+	return nil
 }
 
 // addDecisions repeats an entry's calls, to see what each rule answers. The journal does not keep that, since few

@@ -614,6 +614,7 @@ type moduleSections struct {
 	// takesTableRules says that the module has rules and no configuration of its own, so the table's is for json-merge.
 	takesTableRules bool
 	listsChanges    bool
+	mergesRuns      bool
 	// obeysRemovals says that the module, or its copy of json-merge, knows kv.RemovalsWin.
 	obeysRemovals bool
 }
@@ -634,6 +635,7 @@ func (l *loader) sectionsOf(sha string) moduleSections {
 	sections.takesTableRules = sections.hasRules && wasmsection.FindExport(module, "check_config") == nil
 	sections.listsChanges = sections.hasRules || wasmsection.FindExport(module, "list_changes") != nil
 	sections.obeysRemovals = wasmsection.FindExport(ownrules.Merger(module), "merge_removals") != nil
+	sections.mergesRuns = mergesRuns(module)
 	active := l.store.activeHandlers()
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -16,6 +16,7 @@ import (
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -37,6 +38,10 @@ type valueChecker struct {
 	needsUTF8 bool
 	// maxValueBytes is the largest value of the table's handler, or 0 if no write exceeds it.
 	maxValueBytes int
+	// mergeRules say which members are runs. They are set only for a schema that has rules.
+	mergeRules string
+	// loadMergeRules is set instead while the table's plugin, which has them, has not been compiled.
+	loadMergeRules func(context.Context) (string, error)
 }
 
 func (c valueChecker) isNeeded() bool {
@@ -47,7 +52,8 @@ func (c valueChecker) isNeeded() bool {
 // One such value would leave a key that others share without a result.
 func (sh *sharedState) checkerOf(ctx context.Context, t *table) valueChecker {
 	_, endUser := caller.Writer(ctx)
-	c := valueChecker{table: t.name, schema: t.schema, endUser: endUser, memory: sh.cfg.Memory}
+	c := sh.schemaCheckerOf(t)
+	c.endUser = endUser
 	if endUser == nil {
 		return c
 	}
@@ -60,11 +66,43 @@ func (sh *sharedState) checkerOf(ctx context.Context, t *table) valueChecker {
 	return c
 }
 
+// schemaCheckerOf is checkerOf for a user who is trusted.
+func (sh *sharedState) schemaCheckerOf(t *table) valueChecker {
+	c := valueChecker{table: t.name, schema: t.schema, memory: sh.cfg.Memory}
+	if !t.schema.HasRules() {
+		return c
+	}
+	handler, _ := sh.store.handler(t)
+	rules, isKnown := sh.loader.jsonMergeRules(handler)
+	c.mergeRules = rules
+	if !isKnown {
+		c.loadMergeRules = sh.loader.rulesLoader(handler)
+	}
+	return c
+}
+
+// forValue waits for the table's plugin if a value may have runs, and only that can tell. If it does not load, the
+// checker is unchanged.
+func (c valueChecker) forValue(ctx context.Context, value []byte) valueChecker {
+	if !c.lacksRulesFor(value) {
+		return c
+	}
+	if rules, err := c.loadMergeRules(ctx); err == nil {
+		c.mergeRules = rules
+		c.loadMergeRules = nil
+	}
+	return c
+}
+
+func (c valueChecker) lacksRulesFor(value []byte) bool {
+	return c.loadMergeRules != nil && textruns.MayHave(value)
+}
+
 func (c valueChecker) options() schema.Options {
 	if c.endUser == nil {
-		return schema.Options{}
+		return schema.Options{MergeRules: c.mergeRules}
 	}
-	return schema.Options{NeedsUTF8: c.needsUTF8, Charge: c.endUser.Charge}
+	return schema.Options{MergeRules: c.mergeRules, NeedsUTF8: c.needsUTF8, Charge: c.endUser.Charge}
 }
 
 // takeTurn and charge are those of caller.EndUser, and do nothing for other users.
@@ -155,7 +193,7 @@ func (e *Engine) alreadyCounts(ctx context.Context, t *table, w replica.Write) (
 
 // checkRevision passes on the result of a revision of an entry, unless its write breaks the schema or is too large
 // for the handler.
-func (sh *sharedState) checkRevision(t *table, there kv.Entry, w replica.Write, err error) (replica.Write, error) {
+func (sh *sharedState) checkRevision(ctx context.Context, t *table, there kv.Entry, w replica.Write, err error) (replica.Write, error) {
 	if err == nil {
 		err = pluginlimits.CheckWrite(there.Key, len(w.Value), 0, sh.loader.maxValueFor(t, w), func() int { return len(there.Value) })
 	}
@@ -164,7 +202,7 @@ func (sh *sharedState) checkRevision(t *table, there kv.Entry, w replica.Write, 
 	}
 	w.Key = there.Key
 	shown := there // a copy, so that the entries of other tables stay on the stack
-	return w, valueChecker{schema: t.schema}.checkSchema(w, nil, func() kv.Entry { return shown })
+	return w, sh.schemaCheckerOf(t).forValue(ctx, w.Value).checkSchema(w, nil, func() kv.Entry { return shown })
 }
 
 // checkPushed checks the write of a device. Of one that was rebased, w has the value without the discarded edit,
@@ -187,6 +225,7 @@ func (c valueChecker) check(ctx context.Context, w replica.Write, base *[]byte, 
 	if err := c.checkSize(w, base, read); err != nil {
 		return err
 	}
+	c = c.forValue(ctx, w.Value)
 	if c.endUser == nil {
 		return c.checkSchema(w, base, read)
 	}
@@ -222,6 +261,9 @@ func (c valueChecker) checkSchema(w replica.Write, base *[]byte, read func() kv.
 		return entry.Value, entry.Exists()
 	})
 	err := c.checkValues(w, base, shown)
+	if schema.IsViolation(err) && c.lacksRulesFor(w.Value) {
+		return postponed(fmt.Errorf("it has not been loaded (%v)", err)) //nolint:errorlint // it may not be a violation
+	}
 	if err != nil && isUnavailable { // the merged value may have the same violation
 		return reword.As(fmt.Sprintf("%v (%v)", errUnavailable, err), kv.ErrNotReady)
 	}

@@ -298,7 +298,7 @@ func (c valueChecker) checkMerged(ctx context.Context, key string, result []byte
 		return err
 	}
 	defer c.memory.Release(reserved)
-	if err := rules.CheckMerged(result, shown, c.options()); err != nil {
+	if err := rules.CheckMerged(result, shown, c.forValue(ctx, result).options()); err != nil {
 		return fmt.Errorf("%w for key %.64q: after a merge of this write with the key's other edits, %w: %s", kv.ErrInvalidValue, key, err, adviceAfterTrial)
 	}
 	return nil

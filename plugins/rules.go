@@ -7,11 +7,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 
 	"github.com/kvnode/kvnode/internal/base/meter"
 	"github.com/kvnode/kvnode/internal/model/mergerules"
 	"github.com/kvnode/kvnode/internal/model/ownrules"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
@@ -211,7 +214,24 @@ func (r *ruleMerge) mergePair(ctx context.Context, pair []Version) (ownrules.Res
 	case v.Kind != Set:
 		return offer, ownrules.MergeError(v.Message)
 	}
-	return ownrules.Apply(offer, r.module.limits.OutputBytes, func(p ownrules.Place) (ownrules.Result, error) { return r.decide(ctx, p) })
+	prose := sync.OnceValue(func() textruns.Rules { return textruns.Parse(string(in.Config)) })
+	return ownrules.Apply(offer, r.module.limits.OutputBytes, func(p ownrules.Place) (ownrules.Result, error) {
+		if !slices.ContainsFunc([][]byte{p.Older, p.Newer, p.Base}, textruns.MayHave) {
+			return r.decide(ctx, p)
+		}
+		return r.decideWithoutRuns(ctx, p, prose().At(string(p.Pointer)))
+	})
+}
+
+// decideWithoutRuns hides the runs of typed text from a rule. A string that the rule keeps gets its runs back.
+func (r *ruleMerge) decideWithoutRuns(ctx context.Context, p ownrules.Place, prose textruns.Rules) (ownrules.Result, error) {
+	merged := p.Merged
+	for _, value := range []*[]byte{&p.Older, &p.Newer, &p.Base, &p.Merged} {
+		*value = prose.Strip(*value)
+	}
+	answer, err := r.decide(ctx, p)
+	answer.Value = prose.Restore(answer.Value, merged)
+	return answer, err
 }
 
 // decide implements ownrules.Rule.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/kvnode/kvnode/internal/base/format/jsonchanges"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/plugins/abi"
 )
@@ -23,6 +24,11 @@ func (m *Module) CheckWrite(ctx context.Context, w writecheck.Write) (writecheck
 	}
 	if m.refusesConfig(w.Config) {
 		return writecheck.Result{Refusal: m.configErr.Error()}, nil // it is an answer, the same on every node
+	}
+	if textruns.MayHave(w.Before) || textruns.MayHave(w.After) {
+		prose := textruns.Parse(string(m.RulesWith(w.Config)))
+		w.Before = prose.Strip(w.Before)
+		w.After = prose.Strip(w.After)
 	}
 	w.Config = m.ownConfig(w.Config)
 	found := jsonchanges.Find(w.Before, w.After)

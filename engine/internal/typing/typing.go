@@ -11,11 +11,13 @@ import (
 	"github.com/kvnode/kvnode/internal/base/format/strictjson"
 	"github.com/kvnode/kvnode/internal/base/format/yjsfield"
 	"github.com/kvnode/kvnode/internal/model/mergerules"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 )
 
 // Rules is a configuration of json-merge.
 type Rules struct {
 	rules mergerules.Rules
+	runs  textruns.Rules
 	// HasProse says that some string is merged as prose.
 	HasProse bool
 }
@@ -23,12 +25,12 @@ type Rules struct {
 // Parse reads a configuration. One of another handler has no rules.
 func Parse(config string) Rules {
 	rules := mergerules.Parse(config)
-	return Rules{rules: rules, HasProse: slices.ContainsFunc(rules, func(r mergerules.Rule) bool { return slices.Contains(r.Names, "prose") })}
+	return Rules{rules: rules, runs: textruns.Parse(config), HasProse: slices.ContainsFunc(rules, func(r mergerules.Rule) bool { return slices.Contains(r.Names, "prose") })}
 }
 
 // IsOnlyDifference reports whether two documents differ only in typing. In doubt it returns false.
 func (r Rules) IsOnlyDifference(a, b []byte) bool {
-	compared := jsonscan.Compare(a, b, jsonscan.MaxDepth)
+	compared := jsonscan.Compare(r.runs.Strip(a), r.runs.Strip(b), jsonscan.MaxDepth)
 	return compared.AreBothValid && r.isTyping(nil, compared.Difference)
 }
 

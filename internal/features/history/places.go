@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/base/format/jsonscan"
 	"github.com/kvnode/kvnode/internal/base/format/strictjson"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 )
 
 // A change beyond the last four bounds is reported at the object or array that contains it.
@@ -23,7 +24,7 @@ const (
 
 // placesOf returns JSON Pointers to the first changes between two values, or nil if either is not JSON.
 func placesOf(base, value []byte) []string {
-	compared := jsonscan.Compare(base, value, jsonscan.MaxDepth)
+	compared := jsonscan.Compare(textruns.Strip(base), textruns.Strip(value), jsonscan.MaxDepth)
 	if !compared.AreBothValid {
 		return nil
 	}

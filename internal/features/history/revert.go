@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/base/format/mergecheck"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -27,7 +28,7 @@ func (v Value) isIdentical(other Value) bool {
 }
 
 func (v Value) isEquivalent(other Value) bool {
-	return v.Exists == other.Exists && mergecheck.Equal(v.Bytes, other.Bytes)
+	return v.Exists == other.Exists && mergecheck.Equal(textruns.Strip(v.Bytes), textruns.Strip(other.Bytes))
 }
 
 // Handler merges two versions, and may list the places at which it had to choose. It returns kv.ErrConflict if it does

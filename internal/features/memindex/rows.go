@@ -31,6 +31,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/ordered"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/jsonindex"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -51,6 +52,9 @@ func Define(x kv.Index) Definition { return Definition{Index: x, path: jsonindex
 // array that exceeds the limit it returns the first elements. Like json-merge, it skips a byte order
 // mark. Strong tables cannot, because their stored rows depend on the parser.
 func (d Definition) terms(value []byte) (_ []jsonindex.Term, isTruncated bool) {
+	if strings.HasSuffix(d.Field, "~") {
+		value = textruns.Strip(value)
+	}
 	return d.path.Terms(bytes.TrimPrefix(value, []byte("\ufeff")), d.Each, kv.MaxIndexRows)
 }
 

@@ -19,6 +19,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -91,8 +92,10 @@ func (s *Schema) MemoryFor(value []byte) int64 {
 // only for a value that is not valid.
 type Shown func() (value []byte, exists bool)
 
-// Options adapt a check to a client that is not trusted.
+// Options adapt a check to a table, and to a client that is not trusted.
 type Options struct {
+	// MergeRules is the table's configuration of json-merge. The runs beside its prose are not checked.
+	MergeRules string
 	// NeedsUTF8 refuses other encodings, which browsers cannot read, unless the shown value has one too. It also
 	// applies with a nil Schema. With any other, it likewise refuses the numbers that Python cannot read.
 	NeedsUTF8 bool
@@ -107,6 +110,13 @@ func (o Options) charge(n int, each time.Duration) {
 	if o.Charge != nil {
 		o.Charge(time.Duration(n) * each)
 	}
+}
+
+func (o Options) withoutRuns(text []byte) []byte {
+	if o.MergeRules == "" || !textruns.MayHave(text) {
+		return text
+	}
+	return textruns.Parse(o.MergeRules).Strip(text)
 }
 
 // Check returns kv.ErrInvalidValue unless a client may write the value to the key.
@@ -186,7 +196,18 @@ func (s *Schema) check(value scannedText, shown Shown, o Options) error {
 	case bytes.Equal(old, value.text):
 		return nil
 	case IsViolation(err):
-		return s.evaluate(value, old, o)
+		return s.evaluateAgainst(value, old, o)
+	}
+	return err
+}
+
+// evaluateAgainst is evaluate for a key that exists.
+func (s *Schema) evaluateAgainst(value scannedText, shown []byte, o Options) error {
+	data := o.withoutRuns(shown)
+	err := s.evaluate(value, data, o)
+	// A program that knows no runs sets a string to null. Its runs are now data, but they are unchanged.
+	if hasRuns := len(data) < len(shown); err != nil && hasRuns && s.evaluate(value, shown, o) == nil {
+		return nil
 	}
 	return err
 }
@@ -228,7 +249,7 @@ func (s *Schema) evaluate(value scannedText, shown []byte, o Options) error {
 			return fmt.Errorf("this release cannot use the table's schema, so replace it with 'kvnode table alter': %w", err)
 		}
 	}
-	found, err := v.examine(value.text, value.summary, o)
+	found, err := v.examine(o.withoutRuns(value.text), value.summary, o)
 	if err != nil || len(found.violations) == 0 {
 		return err
 	}

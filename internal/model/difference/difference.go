@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/kvnode/kvnode/internal/model/textruns"
 )
 
 const (
@@ -41,6 +43,7 @@ type changes []Change
 // Between returns the first MaxChanges differences of two values. Nil stands for an absent key.
 func Between(before, after []byte) []Change {
 	all := changes{}
+	before, after = textruns.Strip(before), textruns.Strip(after)
 	a, isBeforeJSON := parse(before)
 	b, isAfterJSON := parse(after)
 	switch {

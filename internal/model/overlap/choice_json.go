@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/kvnode/kvnode/internal/model/mergerules"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 )
 
 // reach is follow for a pointer that must be followed to its end, and lead to one certain part of a document.
@@ -56,7 +57,7 @@ func (m *merge) chooseJSON(place string, doc int, current []byte) (_ []byte, ok 
 	default:
 		out = splice(current, offsetIn(current, have.value), len(have.value), e.want.value)
 	}
-	return out, json.Valid(out) && e.keepsObjects(current, out)
+	return textruns.WithoutOrphans(out), json.Valid(out) && e.keepsObjects(current, out)
 }
 
 // isWhole reports whether a document's part is all of it. An object that has moved there cannot be taken out.
@@ -91,7 +92,7 @@ func isEquivalent(a, b []byte) bool {
 	if a == nil || b == nil {
 		return a == nil && b == nil
 	}
-	return hashOf(a) == hashOf(b)
+	return hashOf(textruns.Strip(a)) == hashOf(textruns.Strip(b))
 }
 
 // splicer puts values where a side has its part. Its methods return nil if they cannot.

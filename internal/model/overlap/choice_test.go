@@ -53,6 +53,10 @@ func TestAChoiceChangesOnlyItsPlace(t *testing.T) {
 		"a removed member": {
 			call: call(`{"a\"":0,"b":0}`, `{"b":0}`, `{"a\"":1,"b":0}`, `{ "a\"" : 1, "b":0}`, `/a"`), want: [2]string{`{ "b":0}`, none},
 		},
+		"a removed string takes its runs along": {
+			call:    call(`{"a":"x"}`, `{}`, `{"a":"y"}`, `{"a":"y"}`, "/a"),
+			current: `{"a":"y","a~":"5f0c91d2.0.1.0123abcd"}`, want: [2]string{`{}`, none},
+		},
 		"a removed element":         {call: removal, want: [2]string{`[{"id":1}]`, none}},
 		"back after a removal":      {call: removal, current: `[{"id":1},{"id":3}]`, want: [2]string{none, `[{"id":1},{"id":2,"n":1},{"id":3}]`}},
 		"no removal of later edits": {call: removal, current: `[{"id":1},{"id":2,"n":5}]`},

@@ -13,7 +13,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Contest is an overlap as it concerns the people who have made the changes. Its values share memory with the calls.
+// Contest is an overlap as it concerns the people who have made the changes. Its values lack the runs of typed text,
+// and may share memory with the calls.
 type Contest struct {
 	Pointer string
 	Place   Path
@@ -114,7 +115,7 @@ func (m *merge) hasText() bool {
 
 func (m *merge) wholeParts() (parts []part) {
 	for _, doc := range m.documents() {
-		parts = append(parts, part{value: doc})
+		parts = append(parts, part{value: m.describer.dataOf(part{value: doc})})
 	}
 	return parts
 }
@@ -233,7 +234,7 @@ func (m *merge) pathIn(doc int, parts []part) Path {
 }
 
 func (m *merge) contestOf(place string, parts []part) Contest {
-	result, base := parts[resultIndex].value, parts[baseIndex].value
+	result, base := m.describer.dataOf(parts[resultIndex]), m.describer.dataOf(parts[baseIndex])
 	c := Contest{Pointer: place, Base: base, Place: m.placeOf(place, parts)}
 	c.Name = m.nameOf(c.Place)
 	from := c.Place
@@ -241,7 +242,7 @@ func (m *merge) contestOf(place string, parts []part) Contest {
 		from = m.pathIn(baseIndex, parts)
 	}
 	for i, p := range parts[firstSide:] {
-		side := Side{Value: p.value, Version: m.soleWriterOf(i, p), path: from}
+		side := Side{Value: m.describer.dataOf(p), Version: m.soleWriterOf(i, p), path: from}
 		if p.value != nil {
 			side.path = m.pathIn(firstSide+i, parts)
 		}

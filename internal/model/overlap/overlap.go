@@ -22,6 +22,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/kvnode/kvnode/internal/model/mergerules"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -43,6 +44,7 @@ type Describer struct {
 
 	scanned int
 	rules   *mergerules.Rules // Config, once it is needed
+	prose   *textruns.Rules   // likewise
 }
 
 // Add describes the overlaps of consecutive calls, of which the first has the given number.
@@ -147,9 +149,9 @@ func (m *merge) describe(place string) (_ kv.Overlap, ok bool) {
 	if parts == nil {
 		return kv.Overlap{}, false
 	}
-	o := kv.Overlap{Place: place, Result: excerpt(parts[resultIndex]), Base: excerpt(parts[baseIndex])}
+	o := kv.Overlap{Place: place, Result: m.describer.excerpt(parts[resultIndex]), Base: m.describer.excerpt(parts[baseIndex])}
 	for i, p := range parts[firstSide:] {
-		side := excerpt(p)
+		side := m.describer.excerpt(p)
 		value := side.Value
 		side.Version, side.Merged = m.writerOf(i, p)
 		side.Value = value
@@ -178,10 +180,23 @@ func (m *merge) writerOf(side int, p part) (_ kv.Version, isMerged bool) {
 	return v, true
 }
 
-func excerpt(p part) kv.Excerpt {
+// dataOf returns the value of a part without the runs of typed text.
+func (d *Describer) dataOf(p part) []byte {
+	if !textruns.MayHave(p.value) {
+		return p.value
+	}
+	if d.prose == nil {
+		d.prose = new(textruns.Parse(d.Config))
+	}
+	d.scanned += len(p.value)
+	return d.prose.At(p.at).Strip(p.value)
+}
+
+func (d *Describer) excerpt(p part) kv.Excerpt {
 	if p.value == nil {
 		return kv.Excerpt{Absent: true}
 	}
+	p.value = d.dataOf(p)
 	end := min(len(p.value), maxExcerptBytes)
 	for end < len(p.value) && end > maxExcerptBytes-utf8.UTFMax && !utf8.RuneStart(p.value[end]) {
 		end--

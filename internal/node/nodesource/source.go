@@ -73,6 +73,7 @@ func (s Source) Tables() ([]feed.Table, error) {
 				tables[i].Access.HandlerSHA256 = t.Active.SHA256
 				tables[i].Access = feed.FullAccess{
 					Access: tables[i].Access, HandlerHasRules: t.Active.HasRules, RemovalsWin: t.Active.RemovalsWin,
+					RunRules: engine.RunRules(s.Engine, t.Name),
 				}.AsAccess()
 			}
 		}

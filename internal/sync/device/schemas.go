@@ -27,10 +27,11 @@ func (s *step) checkValue(t feed.Table, b batch, item kv.KV, shown kv.Entry) err
 	rules, base := s.schemas[t.Name], b.options.Base
 	hasBase := base != nil && len(*base) > 0 // an empty one is that of a key that was absent
 	read := func() ([]byte, bool) { return shown.Value, shown.Exists() }
-	err := rules.Check(item.Key, item.Value, read)
+	options := schema.Options{MergeRules: feed.FullAccessOf(t.Access).RunRules}
+	err := rules.CheckWith(item.Key, item.Value, read, options)
 	if hasBase && schema.IsViolation(err) {
 		// A form was opened before a member became required. The core checks the merged result of such an edit.
-		err = rules.Check(item.Key, item.Value, func() ([]byte, bool) { return *base, true })
+		err = rules.CheckWith(item.Key, item.Value, func() ([]byte, bool) { return *base, true }, options)
 	}
 	if err != nil || !hasBase {
 		return err

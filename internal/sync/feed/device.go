@@ -57,6 +57,7 @@ type Access struct {
 	SpacesPaused bool `json:"spaces_paused,omitempty"`
 
 	handlerHasRules, removalsWin bool
+	runRules                     string
 }
 
 // FullAccess is an Access as it is sent and stored. Users' programs can reach Access, so its newer fields are exported
@@ -68,15 +69,21 @@ type FullAccess struct {
 	HandlerHasRules bool `json:"handler_has_rules,omitempty"`
 	// RemovalsWin is that of the active handler.
 	RemovalsWin bool `json:"removals_win,omitempty"`
+	// RunRules is the configuration of json-merge, including that of a plugin. It is set only if pages may write the runs
+	// of typed text, which all members and the handler must know.
+	RunRules string `json:"run_rules,omitempty"`
 }
 
 // FullAccessOf returns all fields of an Access.
-func FullAccessOf(a Access) FullAccess { return FullAccess{a, a.handlerHasRules, a.removalsWin} }
+func FullAccessOf(a Access) FullAccess {
+	return FullAccess{a, a.handlerHasRules, a.removalsWin, a.runRules}
+}
 
 // AsAccess is the inverse of FullAccessOf.
 func (f FullAccess) AsAccess() Access {
 	f.handlerHasRules = f.HandlerHasRules
 	f.removalsWin = f.RemovalsWin
+	f.runRules = f.RunRules
 	return f.Access
 }
 
@@ -85,7 +92,8 @@ func (a Access) Equal(other Access) bool {
 	return a.Read.Equal(other.Read) && a.Write.Equal(other.Write) && a.AllowsOfflineWrites == other.AllowsOfflineWrites &&
 		a.IsRestored == other.IsRestored && a.SendTime == other.SendTime && a.Spaces == other.Spaces && a.SpacesEpoch == other.SpacesEpoch &&
 		a.Handler == other.Handler && a.HandlerConfig == other.HandlerConfig && a.HandlerSHA256 == other.HandlerSHA256 &&
-		a.handlerHasRules == other.handlerHasRules && a.removalsWin == other.removalsWin && a.SpacesPaused == other.SpacesPaused
+		a.handlerHasRules == other.handlerHasRules && a.removalsWin == other.removalsWin && a.SpacesPaused == other.SpacesPaused &&
+		a.runRules == other.runRules
 }
 
 // isOfDevice reports whether the sync needs DeviceVersion.

@@ -8,7 +8,7 @@
 // A program that knows no runs changes only the string. The runs that still fit at its two ends keep their IDs, and the
 // text between them is anonymous. Its author is a hash of the string and the member, so all readers agree on it.
 //
-// docs/reference/formats.md defines the format. It is also in package runs, and in the JavaScript client's runs.js.
+// docs/reference/formats.md defines the format. It is also in package textruns, and in the JavaScript client's runs.js.
 #ifndef RUNS_H
 #define RUNS_H
 
@@ -50,8 +50,8 @@ static void add_run(struct runs *list, struct run r) {
 	list->at[list->len++] = r;
 }
 
-// part_of returns len bytes of a run, from an offset on.
-static inline struct run part_of(struct run r, uint32_t offset, uint32_t len) {
+// slice_run returns len bytes of a run, from an offset on.
+static inline struct run slice_run(struct run r, uint32_t offset, uint32_t len) {
 	r.id += offset;
 	r.text = (struct span){r.text.at + offset, len};
 	return r;
@@ -146,7 +146,7 @@ static struct runs read_runs(struct span text, struct span member, uint64_t *sta
 	if (from < to) {
 		uint64_t author = ANONYMOUS | hash_text(hash_text(HASH_SEED, member), text);
 		struct run whole = {.id = author << COUNTER_BITS, .typist = author, .text = text};
-		add_run(&found, part_of(whole, from, to - from));
+		add_run(&found, slice_run(whole, from, to - from));
 		if (member.at) *stale = author;
 	}
 	for (uint32_t i = back; i < listed.len; i++) add_run(&found, listed.at[i]);

@@ -94,7 +94,7 @@ static __attribute__((noinline)) bool split_into_slots(void) {
 		struct runs whole = weaver.version[side], split = {0};
 		for (const struct run *r = whole.at; r < whole.at + whole.len; r++) {
 			for (uint32_t k = index_of_cut(cuts, count, r->id); cuts[k] < r->id + r->text.len; k++) {
-				struct run part = part_of(*r, (uint32_t)(cuts[k] - r->id), (uint32_t)(cuts[k + 1] - cuts[k]));
+				struct run part = slice_run(*r, (uint32_t)(cuts[k] - r->id), (uint32_t)(cuts[k + 1] - cuts[k]));
 				part.slot = k + 1;
 				if (!occupy(side, &part, split.len)) return false;
 				add_run(&split, part);
@@ -124,7 +124,7 @@ static void join_texts(struct stretch *s) {
 static struct run rest_at(struct stretch *s, uint32_t offset) {
 	while (offset >= s->start + s->runs.at[s->index].text.len) s->start += s->runs.at[s->index++].text.len;
 	struct run r = s->runs.at[s->index];
-	return part_of(r, offset - s->start, r.text.len - (offset - s->start));
+	return slice_run(r, offset - s->start, r.text.len - (offset - s->start));
 }
 
 // note_kept notes that the base's text from one edit up to an offset is also the side's.
@@ -132,7 +132,7 @@ static void note_kept(struct stretch *missing, struct stretch *unknown, struct p
 	for (uint32_t at = after.base_end, len; at < end && spend(FUEL_PER_RUN); at += len) {
 		struct run old = rest_at(missing, at), renamed = rest_at(unknown, after.side_end + at - after.base_end);
 		len = min(min(old.text.len, renamed.text.len), end - at);
-		struct rename rename = {at - missing->start, part_of(renamed, 0, len)};
+		struct rename rename = {at - missing->start, slice_run(renamed, 0, len)};
 		if (slot_of(&old)->num_renames++ == 0) slot_of(&old)->first_rename = count_renames();
 		append(&weaver.renames, (struct span){(const uint8_t *)&rename, sizeof rename});
 	}
@@ -206,13 +206,13 @@ static void apply_renames(struct runs *version) {
 		const struct rename *rename = (const struct rename *)weaver.renames.at + slot_of(r)->first_rename;
 		uint32_t done = 0;
 		for (const struct rename *end = rename + slot_of(r)->num_renames; rename < end; rename++) {
-			if (done < rename->offset) add_run(&out, part_of(*r, done, rename->offset - done));
+			if (done < rename->offset) add_run(&out, slice_run(*r, done, rename->offset - done));
 			struct run renamed = rename->renamed;
 			if (!(r->typist & ANONYMOUS)) renamed.typist = r->typist;
 			add_run(&out, renamed);
 			done = rename->offset + renamed.text.len;
 		}
-		if (done < r->text.len) add_run(&out, part_of(*r, done, r->text.len - done));
+		if (done < r->text.len) add_run(&out, slice_run(*r, done, r->text.len - done));
 	}
 	*version = out;
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/kvnode/kvnode/internal/dev/test/rulesplugin"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/examples"
 )
@@ -149,6 +152,16 @@ func TestRunsDecideWhereTypingGoes(t *testing.T) {
 	}
 }
 
+// The sample has a base, two edits of it by pages, and their merge.
+func TestTheStoredSampleOfRunsIsMergedByThem(t *testing.T) {
+	sample, err := os.ReadFile("../../../../clients/javascript/test/testdata/runs.jsonl")
+	require.NoError(t, err)
+	documents := strings.Split(string(sample), "\n")
+	got := merge(t, load(t, examples.JSONMerge()), withConfig(conflict(documents[0], documents[1], documents[2]), noteRule))
+	require.Equal(t, documents[3], string(got.Value))
+	require.Equal(t, `{"note":"To do: Buy milk 🥛Call the café"}`, string(textruns.Parse(noteRule).Strip(got.Value)))
+}
+
 func TestOnlyRunsBesideProseAreRuns(t *testing.T) {
 	m := load(t, examples.JSONMerge())
 	one, other := note{}.edit(1, "", "", "a").document(), note{}.edit(2, "", "", "b").document()
@@ -182,6 +195,40 @@ func TestRunsGoWithTheirString(t *testing.T) {
 	got := merge(t, m, withConfig(conflict(`{"todo":[`+card(base)+`],"done":[]}`, `{"todo":[`+card(typed)+`],"done":[]}`,
 		`{"todo":[],"done":[`+card(base.edit(2, "a", "", "c"))+`]}`), `{"/*/*/note":"prose"}`))
 	require.JSONEq(t, `{"todo":[],"done":[`+card(typed.edit(2, "ab", "", "c"))+`]}`, string(got.Value))
+}
+
+func TestOwnRulesDoNotSeeRuns(t *testing.T) {
+	base := note{}.edit(1, "", "", "a")
+	older, newer := base.edit(1, "a", "", "b"), base.edit(2, "", "", "c")
+	in := conflict(base.document(), older.document(), newer.document())
+	around := load(t, rulesplugin.Module(`{"":"own","/note":"prose"}`))
+	require.Equal(t, `[{"note":"ab"},{"note":"ca"},{"note":"a"}] 0 []`, outcomeOf(t, around, withConfig(in, "sides")))
+	merged := older.edit(2, "", "", "c").document() + " 0 []"
+	require.Equal(t, merged, outcomeOf(t, around, in))
+
+	inList := func(n note) string { return "[" + n.document() + "]" }
+	wrapping := load(t, rulesplugin.Module(`{"":"own","/*/note":"prose","/*/*/note":"prose"}`))
+	got := outcomeOf(t, wrapping, withConfig(conflict(inList(base), inList(older), inList(newer)), "wrap"))
+	require.Equal(t, "["+inList(older.edit(2, "", "", "c"))+"] 0 []", got, "a string that the rule keeps has its runs")
+
+	beside := load(t, rulesplugin.Module(`{"/*":"own","/note":"prose"}`))
+	require.Equal(t, merged, outcomeOf(t, beside, withConfig(in, "trap")))
+	same := conflict(base.document(), older.document(), older.document())
+	require.Equal(t, older.document()+" 0 []", outcomeOf(t, beside, withConfig(same, "trap")))
+}
+
+func TestRunsHaveNoStamps(t *testing.T) {
+	m, typed := load(t, examples.JSONMerge()), note{}.edit(1, "", "", "a")
+	changes := func(base, value string) any {
+		listed, err := m.ListChanges(t.Context(), plugins.Edit{Base: []byte(base), Value: []byte(value), Config: []byte(noteRule)})
+		require.NoError(t, err)
+		return listed.List
+	}
+	longer := typed.edit(1, "a", "", "b")
+	require.Equal(t, changes(withoutRuns("a"), withoutRuns("ab")), changes(typed.document(), longer.document()))
+	require.Equal(t, changes(`{}`, withoutRuns("a")), changes(`{}`, typed.document()))
+	require.Equal(t, changes(withoutRuns("a"), `{}`), changes(typed.document(), `{}`))
+	require.NotEmpty(t, changes(typed.document(), `{"note":"a","note~":"secret"}`))
 }
 
 // A byte order mark before the base makes the shortcut decline, and so does another order of the members.
