@@ -7,6 +7,7 @@ import { explainReason, shellQuote } from "../static/lib/format.js";
 import { dataPercent, shownHealth, summarize } from "../static/lib/health.js";
 import { indentJSON, sortFields } from "../static/lib/json.js";
 import { parseMetrics, trafficBetween } from "../static/lib/metrics.js";
+import { hideRuns } from "../static/lib/runs.js";
 
 test("indenting JSON keeps large numbers and the inside of strings", () => {
   assert.equal(indentJSON('{"a": 9007199254740993,"b":"\\", {"}'), '{\n  "a": 9007199254740993,\n  "b": "\\", {"\n}');
@@ -14,6 +15,15 @@ test("indenting JSON keeps large numbers and the inside of strings", () => {
 
 test("fields are sorted, and elements are not", () => {
   assert.equal(sortFields('{"b": [2, 1.0, {"z":"}", "y":{}}], "a":[]}'), '{"a":[],"b":[2,1.0,{"y":{},"z":"}"}]}');
+});
+
+test("runs are hidden, and return to the strings that are unchanged", () => {
+  const runs = '"5f0c91d2.0.1.0123abcd"', other = '{"c":"\\"a\\":\\"x","c~":"data"}';
+  const document = `[{"a":"x"},{"a": "x", "a~": ${runs},"b":"y","b~":${runs}},${other}]`;
+  const { text, restore } = hideRuns(document);
+  assert.equal(text, `[{"a":"x"},{"a": "x","b":"y"},${other}]`);
+  assert.equal(restore(text), document);
+  assert.equal(restore(text.replace('"y"', '"z"')), `[{"a":"x"},{"a": "x", "a~": ${runs},"b":"z"},${other}]`);
 });
 
 test("an alignment has all lines of the version and of the reference, in order", () => {

@@ -4,6 +4,7 @@ import { toLines, usesCRLF } from "../lib/bytes.js";
 import { align, changedWords } from "../lib/diff.js";
 import { plural } from "../lib/format.js";
 import { sortFields } from "../lib/json.js";
+import { hideRuns } from "../lib/runs.js";
 import { fill, h } from "./dom.js";
 import { formatSwitch, truncationNotice } from "./value.js";
 import { badge, notice } from "./widgets.js";
@@ -44,8 +45,8 @@ export function comparison(columns) {
  */
 function grid(columns, format) {
   const isCRLF = usesCRLF(columns.map(({ value }) => value ?? ""));
-  const versions = columns.map(({ value }) =>
-    value === undefined ? undefined : toLines(format === "JSON" ? sortFields(String(value)) : value, format, isCRLF));
+  const shown = (/** @type {Data} */ value) => format === "JSON" ? sortFields(hideRuns(String(value)).text) : value;
+  const versions = columns.map(({ value }) => value === undefined ? undefined : toLines(shown(value), format, isCRLF));
   const all = fold(align(versions.find(Boolean) ?? [], versions, format === "JSON"));
   const rows = all.slice(0, MAX_CELLS / columns.length);
   const element = h("div.columns", columns.map((column, i) => {

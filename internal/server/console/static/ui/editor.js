@@ -3,6 +3,7 @@
 import { hexLines, parseHex, toBytes, toData } from "../lib/bytes.js";
 import { withLineEnds, withSpacing } from "../lib/edits.js";
 import { indentJSON, isDocument, jsonProblem } from "../lib/json.js";
+import { hideRuns } from "../lib/runs.js";
 import { button, labelled, segmented } from "./controls.js";
 import { fill, h } from "./dom.js";
 
@@ -72,11 +73,15 @@ function show(area, value, format) {
     area.value = hexLines(value, 16).join("\n");
     return () => toData(parseHex(area.value));
   }
-  const text = String(value);
-  const isIndented = format === "JSON" && isDocument(text) && !/[\r\n]/.test(text.trim());
+  const isJSON = format === "JSON" && isDocument(String(value));
+  const { text, restore } = isJSON ? hideRuns(String(value)) : { text: String(value), restore: String };
+  const isIndented = isJSON && !/[\r\n]/.test(text.trim());
   area.value = isIndented ? formatted(text) : text;
   area.setSelectionRange(0, 0);
-  return () => isIndented && !jsonProblem(area.value) ? withSpacing(text, area.value) : withLineEnds(text, area.value);
+  return () => {
+    if (jsonProblem(area.value)) return withLineEnds(text, area.value);
+    return restore(isIndented ? withSpacing(text, area.value) : withLineEnds(text, area.value));
+  };
 }
 
 /** @param {string} json */
