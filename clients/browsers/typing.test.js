@@ -23,7 +23,7 @@ const browser = new Browser();
 after(() => browser.close().finally(killAll));
 await buildPages();
 const site = await startSite(), nodes = await startCluster(site, ["a", "b", "c"]);
-const handlerConfig = { "/note": "prose", "/votes": "sum" };
+const handlerConfig = { "/note": "prose", "/title": "prose", "/votes": "sum" };
 const pages = await nodes[0].client.table("pages").create({ documents: true, ack: "quorum", handlerConfig });
 await nodes[0].client.table("presence").create({ storage: "memory" });
 const balancer = await startBalancer(nodes);

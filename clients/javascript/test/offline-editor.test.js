@@ -1,8 +1,10 @@
 // Editors, bound fields and presence, against a real node. clients/browsers has the tests with real fields.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { after, test } from "node:test";
 import { bindText } from "kvnode/offline";
+import { Field } from "./field.js";
 import { Browser, Node, pageEvents, until } from "./nodes.js";
 
 const internal = (name) => import(new URL(`editing/${name}.js`, import.meta.resolve("kvnode/offline")));
@@ -10,58 +12,15 @@ const { diff } = await internal("diff"), { apply, follow, invert, transform } = 
 const LIMIT = { timeout: 120_000 };
 
 const node = await new Node("a").start(), client = node.client();
-const remote = await client.table("docs").create({ documents: true, handlerConfig: { "/note": "prose", "/n": "sum" } });
-await client.table("texts").create({ documents: true, handler: "text-merge" });
+const prose = Object.fromEntries(["/note", "/title", "/a~1b/c", "/cards/*/text", "/list/*"].map((at) => [at, "prose"]));
+const remote = await client.table("docs").create({ documents: true, handlerConfig: { ...prose, "/n": "sum" } });
+await client.table("texts").create({ documents: true, handler: "text-merge", handlerConfig: { "": "prose" } });
 await client.table("lines").create({ handler: "set-union", merge: "three-way" });
 await client.table("here").create({ storage: "memory" });
 const browsers = [0, 1].map(() => new Browser([node], { tables: ["docs", "texts", "lines", "here"] }));
 const [store, otherStore] = await Promise.all(browsers.map((browser) => browser.open()));
 const docs = store.table("docs");
 after(() => Promise.all([store.close(), otherStore.close()]));
-
-/** Field behaves like a textarea. */
-class Field extends EventTarget {
-  selectionStart = 0;
-  selectionEnd = 0;
-  #value = "";
-
-  get value() {
-    return this.#value;
-  }
-
-  set value(text) {
-    this.#value = this.sanitize(text);
-    this.setSelectionRange(this.#value.length, this.#value.length);
-  }
-
-  sanitize(text) {
-    return text.replace(/\r\n?/g, "\n");
-  }
-
-  /** The text with its selection in brackets. */
-  get marked() {
-    const { value, selectionStart: start, selectionEnd: end } = this;
-    return `${value.slice(0, start)}[${value.slice(start, end)}]${value.slice(end)}`;
-  }
-
-  setSelectionRange(selectionStart, selectionEnd) {
-    Object.assign(this, { selectionStart, selectionEnd });
-  }
-
-  send(type, fields) {
-    this.dispatchEvent(Object.assign(new Event(type), fields));
-  }
-
-  type(text) {
-    for (const letter of text) this.replace(this.selectionStart, this.selectionEnd, letter, "insertText");
-  }
-
-  replace(from, to, text, inputType) {
-    this.value = this.value.slice(0, from) + text + this.value.slice(to);
-    this.setSelectionRange(from + text.length, from + text.length);
-    this.send("input", { inputType });
-  }
-}
 
 class Input extends Field {
   sanitize(text) {
@@ -212,6 +171,7 @@ test("a misuse throws, and changes nothing", LIMIT, async () => {
   assert.throws(() => editor.change(async (draft) => draft.list.pop()), /async/);
   assert.throws(() => editor.change((draft) => draft.list.pop().no.such), TypeError);
   assert.throws(() => bindText(new Field(), editor, "note"), /JSON Pointer/);
+  assert.throws(() => bindText(new Field(), editor, "/owner/name"), /add {"\/owner\/name":"prose"}/);
   assert.throws(() => bindText(new Field(), Promise.resolve(editor), "/note"), /await/);
   for (const replace of [() => ({}), () => null, () => [], () => ({ id: 1 }), ({ no }) => ({ ...no })]) {
     assert.throws(() => editor.change(replace), /in place/, String(replace));
@@ -225,14 +185,17 @@ test("a misuse throws, and changes nothing", LIMIT, async () => {
 });
 
 test("typing creates an absent key, also in a table of texts", LIMIT, async () => {
-  for (const [table, pointer, expected] of [["docs", "/a~1b/c", '{"a/b":{"c":"hello"}}'], ["texts", "", "hello"]]) {
+  for (const [table, pointer, expected] of [
+    ["docs", "/a~1b/c", /^{"a\/b":{"c":"hello","c~":"\w{8}\.0\.5\.\w{8}"}}$/],
+    ["texts", "", /^hello$/],
+  ]) {
     const editor = await store.table(table).edit("absent"), field = new Field();
     bindText(field, editor, pointer);
     assert.equal(editor.value, null);
     field.type("hello");
     await editor.close();
     await store.sync();
-    assert.equal((await client.table(table).get("absent")).text(), expected);
+    assert.match((await client.table(table).get("absent")).text(), expected);
   }
 });
 
@@ -290,24 +253,78 @@ test("undo and redo change only one's own typing", LIMIT, async (t) => {
   assert.equal(field.marked, "We meet on Easter Monday[]. Yes.");
 });
 
-test("a new line is withheld until its first word ends, or the typist pauses or leaves", LIMIT, async (t) => {
-  const { editor, field, unbind, stored } = await bind("Notes:[]");
-  await store.sync();
-  const expectWithheld = async (text, release) => {
-    const before = field.value;
-    const timers = t.mock.method(globalThis, "setTimeout", () => {});
+const storedOf = async (editor) => editor.flush().then(() => docs.get(editor.key)).then((entry) => entry.json());
+
+test("an editor hides runs, and keeps them with their string through any change", LIMIT, async () => {
+  const editor = await edit({ cards: [{ text: "" }, { id: 2, text: "" }] });
+  for (const [i, text] of ["one", "two"].entries()) {
+    const field = new Field(), unbind = bindText(field, editor, `/cards/${i}/text`);
     field.type(text);
-    const [pause] = timers.mock.calls.at(-1).arguments;
-    timers.mock.restore();
-    assert.deepEqual([await stored(), editor.unsaved], [before, true]);
-    release(pause);
-    assert.equal(await stored(), field.value);
+    unbind();
+  }
+  const [one, two] = (await storedOf(editor)).cards, visible = [{ text: "one" }, { id: 2, text: "two" }];
+  assert.deepEqual([Object.keys(one), editor.value.cards], [["text", "text~"], visible]);
+  editor.change((draft) => assert.deepEqual(draft.cards, visible));
+  assert.equal(editor.unsaved, false);
+  editor.change((draft) => draft.cards = draft.cards.map((card) => ({ ...card })).reverse());
+  assert.deepEqual((await storedOf(editor)).cards, [two, one]);
+  editor.change(({ cards }) => {
+    cards[0].text += "!";
+    cards[1].text = null;
+  });
+  assert.deepEqual((await storedOf(editor)).cards, [{ ...two, text: "two!" }, { text: null }]);
+  assert.ok(Object.isFrozen(editor.value.cards[0]));
+  editor.change(({ cards }) => cards[0].text = "three");
+  assert.deepEqual((await storedOf(editor)).cards[0], { id: 2, text: "three" });
+});
+
+test("a member that is only named like runs stays, and an array has none", LIMIT, async () => {
+  const runs = "5f0c91d2.0.1.0123abcd", others = { "note~": "mine", other: "a", "other~": runs, "title~": runs };
+  const editor = await edit({ note: "", list: [""], ...others });
+  for (const pointer of ["/note", "/list/0"]) {
+    const field = new Field();
+    bindText(field, editor, pointer);
+    field.type("a");
+  }
+  const expected = { note: "a", list: ["a"], ...others };
+  assert.deepEqual([editor.value, await storedOf(editor)], [expected, expected]);
+});
+
+test("typing in the stored sample keeps its runs", LIMIT, async () => {
+  const sample = readFileSync(new URL("testdata/runs.jsonl", import.meta.url), "utf8");
+  const merged = JSON.parse(sample.split("\n")[3]), editor = await edit(merged), field = new Field();
+  bindText(field, editor, "/note");
+  field.replace(field.value.length, field.value.length, "!", "insertText");
+  assert.deepEqual(editor.value, { note: "To do: Buy milk 🥛Call the café!" });
+  assert.deepEqual((await storedOf(editor))["note~"].split(" ").slice(0, -1), merged["note~"].split(" "));
+});
+
+test("a page writes no runs until its node announces them", LIMIT, async (t) => {
+  const { FieldRules } = await internal("field-rules"), { of } = FieldRules;
+  t.mock.method(FieldRules, "of", (table) => of({ ...table, runRules: undefined }));
+  const { editor, field } = await bind("[]");
+  field.type("a");
+  assert.deepEqual(await storedOf(editor), { note: "a" });
+});
+
+test("many runs are dropped after a rest, and too many at once", LIMIT, async (t) => {
+  const { editor, field } = await bind("[]"), start = Date.now(), clock = t.mock.method(Date, "now", () => start);
+  const numRunsAfter = async (numKeys) => {
+    for (let i = 0; i < numKeys; i++) field.replace(0, 0, "a", "insertText");
+    return (await storedOf(editor))["note~"].split(" ").length;
   };
-  await expectWithheld("\nbook", () => field.type(" "));
-  await expectWithheld("\n\n- send", (pause) => pause());
-  await expectWithheld("\n会", () => field.type("议".repeat(30)));
-  await expectWithheld("\ncall", () => field.send("blur"));
-  await expectWithheld("\npay", unbind);
+  assert.equal(await numRunsAfter(300), 300);
+  clock.mock.mockImplementation(() => start + 5000);
+  assert.deepEqual([await numRunsAfter(1), await numRunsAfter(1022), await numRunsAfter(1)], [2, 1024, 2]);
+  assert.equal(editor.value.note, "a".repeat(1324));
+});
+
+test("a hold can keep one's own changes from being saved", LIMIT, async () => {
+  const { editor, field, stored } = await bind("[]"), release = editor.hold({ saves: true });
+  field.type("a");
+  assert.deepEqual([await stored(), editor.unsaved], ["", true]);
+  release();
+  assert.equal(await stored(), "a");
 });
 
 test("other people's changes wait for the end of a composition", LIMIT, async () => {
@@ -345,7 +362,8 @@ test("a composition holds only its own string, and is saved meanwhile", LIMIT, a
   await editor.flush();
   assert.equal(note.marked, "one\ntwo 日本[].");
   const expected = { note: "zero\r\n1\r\ntwo 日本. three", title: "new", n: 2 };
-  assert.deepEqual((await docs.get(editor.key)).json(), expected);
+  assert.deepEqual(editor.value, expected);
+  assert.equal((await docs.get(editor.key)).json().note, expected.note);
   note.send("compositionend");
   await editor.flush();
   assert.equal(note.marked, "zero\n1\ntwo 日本[]. three");
@@ -513,6 +531,7 @@ test("neither undo nor pending typing brings an erased text back", LIMIT, async 
   const release = editor.hold();
   await remote.erase(editor.key);
   await remote.put(editor.key, { note: "hi x!" });
+  await store.sync(); // if the copy had only the delete, that would win, and the field would be empty
   field.type("y");
   release();
   await until(() => store.status().pending.some(({ reason }) => reason === "erased"));
@@ -527,7 +546,7 @@ test("neither undo nor pending typing brings an erased text back", LIMIT, async 
   field.type("o");
   await editor.flush();
   await store.sync();
-  assert.deepEqual((await remote.get(editor.key)).json(), { note: "ohi x!" });
+  assert.equal((await remote.get(editor.key)).json().note, "ohi x!");
 });
 
 test("undo brings nothing back if an erased key is created again with the same text", LIMIT, async () => {
@@ -546,7 +565,7 @@ test("undo brings nothing back if an erased key is created again with the same t
   assert.equal(field.value, "hi x");
 });
 
-test("leaving the page asks first while a new line is unsaved", LIMIT, async (t) => {
+test("leaving the page asks first while typing is unsaved", LIMIT, async (t) => {
   const send = pageEvents(t), { editor, field, stored } = await bind("Notes:[]");
   field.type("\nbook");
   assert.equal(send("beforeunload").defaultPrevented, true);
@@ -584,7 +603,7 @@ test("an editor opens with the changes of one that is still closing", LIMIT, asy
   await (await docs.edit("reopened")).close();
 });
 
-test("two people who start an empty text with the same letter keep their words", LIMIT, async (t) => {
+test("two people who start an empty text with the same letter keep their words", LIMIT, async () => {
   for (const initial of [undefined, { note: "" }]) {
     const key = `k${numKeys++}`, stores = [store, otherStore];
     if (initial) await remote.put(key, initial);
@@ -597,9 +616,7 @@ test("two people who start an empty text with the same letter keep their words",
       return field;
     });
     for (const parts of [["t", "t"], ["he ", "ell "]]) {
-      const timers = t.mock.method(globalThis, "setTimeout", () => {});
       fields.forEach((field, i) => field.type(parts[i]));
-      timers.mock.restore();
       await settle();
       for (const one of stores) await one.sync();
     }

@@ -50,6 +50,18 @@ test("a plugin without a configuration of its own adds its rules to the table's,
   assert.deepEqual(JSON.parse(got[0].value), { n: 12, m: 2, own: 12 });
 });
 
+test("a rule does not see runs, and the strings that it keeps get them back, as in a node", LIMIT, async () => {
+  const { TypedText, Typist } = await import(`${FOLDER}editing/runs.js`);
+  const typed = (old, from, text) => old.edit([new Typist().sign({ from, to: from, text })]);
+  const first = typed(TypedText.read(""), 0, "é"), texts = [first, typed(first, 1, "b"), typed(first, 0, "c")];
+  const [base, older, newer] = texts.map((one) => JSON.stringify([{ note: one.text, "note~": one.toMember() }]));
+  const module = rulesPlugin({ "": "own", "/*/note": "prose", "/*/*/note": "prose" });
+  const merges = ["sides", "wrap", "older"].map((config) => ({ base, older, newer, config }));
+  const got = await atDevice(module.toString("base64"), merges);
+  assertSameOutcomes(merges, got, outcomesAtNode(module, merges));
+  assert.deepEqual(got.map(({ value }) => value.includes("note~")), [false, true, false]);
+});
+
 test("no call sees another's memory, however the module is given", async () => {
   const bytes = rulesPlugin({ "/*": "own" }), large = "x".repeat(300_000);
   for (const module of [bytes, new WebAssembly.Module(bytes)]) {

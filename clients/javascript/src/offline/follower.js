@@ -511,6 +511,7 @@ function describe({ access = {}, storage, schema, ttl, handler, accept_old_write
     handlerHash: String(access.handler_sha256 ?? ""),
     ...access.handler_has_rules ? { handlerHasRules: true } : {},
     ...access.removals_win ? { removalsWin: true } : {},
+    ...access.run_rules ? { runRules: String(access.run_rules) } : {},
     config: String(access.handler_config ?? ""),
   };
 }

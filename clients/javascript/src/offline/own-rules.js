@@ -5,6 +5,7 @@
 // checks between two calls.
 
 import { toText } from "../encoding.js";
+import { withoutRuns } from "./editing/rule-values.js";
 import { resettingGuests } from "./guest-reset.js";
 import { Guest, Status } from "./guest.js";
 import { applyRules, MergeError, pointerOf } from "./own-places.js";
@@ -85,16 +86,17 @@ export class OwnRules {
    * @returns {Output | undefined}
    */
   resolve(conflict, choices) {
-    const offer = new Guest(this.#jsonMerge).resolve({ ...conflict, config: this.rulesWith(conflict.config) });
+    const config = this.rulesWith(conflict.config), offer = new Guest(this.#jsonMerge).resolve({ ...conflict, config });
     if (offer.status === Status.DELETE) return offer;
     if (offer.status !== Status.SET || !offer.value) return undefined;
     const deadline = performance.now() + MAX_RULES_MS;
     try {
-      const result = applyRules({ ...offer, value: offer.value }, (place, merged) => {
+      const result = applyRules({ ...offer, value: offer.value }, (listed, offered) => {
         if (performance.now() > deadline) throw new RangeError(`the rules of one merge take over ${MAX_RULES_MS} ms`);
+        const { place, merged, restore } = withoutRuns(listed, offered, config);
         const answer = this.#decide(conflict, place, merged);
         if (choices && answer) this.#noteChoice(choices, conflict, place, merged, answer);
-        return answer;
+        return answer && { ...answer, value: restore(answer.value) };
       });
       return { status: Status.SET, ...result };
     } catch (error) {

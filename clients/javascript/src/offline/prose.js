@@ -42,13 +42,24 @@ function isText(value) {
  * @param {Record<string, string | string[]>} rules
  * @param {string} place
  */
-function hasProseRule(rules, place) {
-  const names = place.split("/");
-  const merging = Object.keys(rules).filter((path) => [rules[path]].flat().some((rule) => !ADDITIONS.includes(rule)));
-  const paths = merging.map((path) => path.split("/")).filter(({ length }) => length === names.length);
-  const matching = paths.filter((path) => path.every((name, i) => name === "*" || name === names[i]));
+export function hasProseRule(rules, place) {
+  const merges = (/** @type {string} */ path) => [rules[path]].flat().some((rule) => !ADDITIONS.includes(rule));
+  const matching = pathsMatching(rules, place).filter(merges).map((path) => path.split("/"));
   // Of two paths, the one whose first * comes later applies.
   const stars = (/** @type {string[]} */ path) => path.map((name) => Number(name === "*")).join("");
   const [best] = matching.sort((a, b) => stars(a) < stars(b) ? -1 : 1);
   return best !== undefined && [rules[best.join("/")]].flat().includes("prose");
+}
+
+/**
+ * Returns the paths of the rules that match a place.
+ * @param {Record<string, unknown>} rules
+ * @param {string} place
+ */
+export function pathsMatching(rules, place) {
+  const names = place.split("/");
+  return Object.keys(rules).filter((path) => {
+    const pattern = path.split("/");
+    return pattern.length === names.length && pattern.every((name, i) => name === "*" || name === names[i]);
+  });
 }

@@ -10,6 +10,7 @@ import { nameOfSave, RecentSaves } from "../recent-saves.js";
 import { durationMs } from "../time.js";
 import { abortable } from "../wait.js";
 import { Editor } from "./editing/editor.js";
+import { FieldRules } from "./editing/field-rules.js";
 import { guardUnload } from "./editing/unload.js";
 import { copyOf, entryOf, savedEntry, seenOf, textOfValue, valueOfText } from "./entries.js";
 import { narrow } from "./feed-codec.js";
@@ -81,8 +82,9 @@ export class DeviceTable extends TableHistory {
    */
   async edit(key, { signal, onError, text } = {}) {
     const table = this.forTyping(), entry = await table.get(key, { signal });
-    const isText = text ?? this.#store.database.meta.tables.get(this.name)?.copy?.handler === "text-merge";
-    return new Editor(table, entry, { isText, onError, rebase: this.#rebase.bind(this) });
+    const copy = () => this.#store.database.meta.tables.get(this.name)?.copy;
+    const isText = text ?? copy()?.handler === "text-merge", rules = () => FieldRules.of(copy());
+    return new Editor(table, entry, { isText, onError, rules, rebase: this.#rebase.bind(this) });
   }
 
   /**

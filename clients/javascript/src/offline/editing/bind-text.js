@@ -2,13 +2,17 @@
 //
 // The exception is a composition, as of Japanese or of any word on Android, which a change of the field's value would
 // end. The editor keeps taking in other people's changes, but the field misses those of its string until the end.
-// Meanwhile, each input is moved past the missed changes, to its place in the editor's string.
+// Meanwhile, each input is carried over to its place in the editor's string.
+//
+// Whatever is typed gets IDs (runs.js). They are saved with the string, and the caret follows them (matching.js).
 
 import { diff, spliceBetween } from "./diff.js";
 import { Editor } from "./editor.js";
 import { FieldText } from "./field-text.js";
-import { canSetAt, parsePointer, valueAt } from "./pointer.js";
-import { apply, follow, transform } from "./splices.js";
+import { Matching } from "./matching.js";
+import { canSetAt, parsePointer, toPointer, valueAt } from "./pointer.js";
+import { isAnonymous, TypedText, Typist } from "./runs.js";
+import { follow } from "./splices.js";
 import { UndoHistory } from "./undo.js";
 
 /** @import { Splice } from "./splices.js" */
@@ -26,16 +30,17 @@ import { UndoHistory } from "./undo.js";
  * @property {(type: string, listener: (event: any) => void, options: {signal: AbortSignal}) => void} addEventListener
  */
 
-/** A pause of this length saves a new line, and starts a new step for undo. */
+/** A pause of this length starts a new step for undo. */
 const PAUSE_MS = 1000;
-/** A bullet, as in "- milk", is not a word. */
-const WORD_END = /[\p{L}\p{N}]\p{M}*[^\p{L}\p{N}\p{M}]/u;
-/** Some scripts have no spaces, and their first word would never end. */
-const MAX_WITHHELD_INPUTS = 24;
+/**
+ * More runs than this are dropped, when typing resumes in a string that has not changed for REST_MS. Nobody's edit of
+ * it is on its way then, unless they are offline.
+ */
+const MANY_RUNS = 256, REST_MS = 5000;
 
 /**
  * Shows a string of a document in a textarea or an input, and saves what is typed there. The selection, a composition
- * and one's own undo survive other people's changes. Give the string the rule prose.
+ * and one's own undo survive other people's changes. It throws if the string lacks the rule prose.
  * @example bindText(document.querySelector("textarea"), await boards.edit("team/7/plan"), "/note");
  * @template T
  * @param {TextField} element
@@ -48,12 +53,25 @@ export function bindText(element, editor, pointer) {
   if (typeof element?.selectionStart !== "number") throw new TypeError("bindText needs a textarea or a text input");
   if (!editor?.subscribe) throw new TypeError("bindText needs an editor: await table.edit(key)");
   const fixedPath = typeof pointer === "function" ? undefined : parsePointer(pointer);
-  const binding = new TextBinding(element, editor, () => {
+  const findPath = () => {
     if (typeof pointer !== "function" || editor.value === null) return fixedPath;
     const found = pointer(editor.value);
     return found === undefined ? undefined : parsePointer(found);
-  });
+  };
+  checkRule(editor, findPath());
+  const binding = new TextBinding(element, editor, findPath);
   return () => binding.close();
+}
+
+/**
+ * @param {Editor} editor
+ * @param {string[] | undefined} path
+ */
+function checkRule(editor, path) {
+  if (!path || !Editor.rules(editor).losesTyping(path)) return;
+  const rule = JSON.stringify({ [toPointer(path)]: "prose" });
+  throw new TypeError("bindText needs the rule prose, or one of two typists would lose: " +
+    `add ${rule} to the table's handler configuration, with * for an index`);
 }
 
 class TextBinding {
@@ -67,17 +85,20 @@ class TextBinding {
   #numReceived = 0;
   /** The field's text after the last event. */
   #text;
-  /** @type {string | undefined} The editor's string. */
+  #typist = new Typist();
+  /** The field's stored string. */
+  #typed;
+  /** The editor's string. It is the same object, unless the field has missed a change. */
   #latest;
-  /** @type {Splice[]} The change from the field's stored string to the editor's. */
-  #missed = [];
+  /** @type {string | undefined} The runs that the editor has for it. */
+  #member;
+  #changedAt = 0;
+  #hasReportedRule = false;
   #hasMadeReadOnly = false;
   /** @type {{type: string, at: number} | undefined} */
   #lastInput;
   /** @type {"none" | "open" | "ending"} */
   #composition = "none";
-  /** @type {{start: number, inputs: number, release: () => void, timer?: ReturnType<typeof setTimeout>} | undefined} */
-  #newLine;
 
   /**
    * @param {TextField} field
@@ -89,58 +110,97 @@ class TextBinding {
     this.#editor = editor;
     this.#findPath = findPath;
     this.#text = new FieldText(field.value, field.value);
+    this.#typed = TypedText.read(field.value);
+    this.#latest = this.#typed;
     const options = { signal: this.#controller.signal };
     field.addEventListener("input", (event) => this.#noteInput(event), options);
     field.addEventListener("keydown", (event) => this.#revert(event, commandOfKey(event)), options);
     field.addEventListener("beforeinput", (event) => this.#revert(event, event.inputType), options);
     field.addEventListener("compositionstart", () => { this.#composition = "open"; }, options);
     field.addEventListener("compositionend", () => this.#endComposition(), options);
-    field.addEventListener("blur", () => this.#release(), options);
-    for (const type of ["visibilitychange", "beforeunload", "pagehide"]) {
-      globalThis.addEventListener?.(type, () => this.#saveNewLine(), options);
-    }
+    field.addEventListener("blur", () => this.#endComposition(), options);
     this.#unsubscribe = editor.subscribe(() => this.#show());
   }
 
   close() {
     this.#controller.abort();
     this.#unsubscribe();
-    this.#release();
     this.#setWritable(true);
   }
 
   #show() {
     const { path, text = "" } = this.#locate(), { generation } = this.#editor;
-    const isSameDocument = generation === this.#generation, isNew = text !== this.#latest;
+    const isSameDocument = generation === this.#generation, isNew = text !== this.#latest.text;
     // The page's own change cannot wait, as when a button has sent the text and cleared it.
     const numReceived = Editor.numReceived(this.#editor), isChangedByPage = isNew && numReceived === this.#numReceived;
     this.#generation = generation;
     this.#numReceived = numReceived;
-    this.#latest = text;
-    this.#setWritable(path !== undefined);
+    const member = path && Editor.runsAt(this.#editor, path);
+    if (isNew || member !== this.#member) this.#setLatest(TypedText.read(text, member), member);
+    // The rules may be known only now, or a function has found the string only now.
+    const losesTyping = path !== undefined && Editor.rules(this.#editor).losesTyping(path);
+    this.#setWritable(path !== undefined && !losesTyping);
     // Undo must not bring back the words that were removed from an erased text.
     if (!isSameDocument) this.#history = new UndoHistory();
     const keepsComposition = this.#composition !== "none" && path !== undefined && isSameDocument && !isChangedByPage;
-    if (!keepsComposition) this.#setField(text);
-    else if (isNew) this.#missed = diff(this.#text.stored, text);
+    if (!keepsComposition && this.#typed !== this.#latest) this.#setField();
+    if (losesTyping) this.#reportRule(path);
   }
 
-  /** @param {string} text */
-  #setField(text) {
-    this.#missed = [];
-    if (text === this.#text.stored) return;
+  /**
+   * Throws only once. The editor reports that like any exception of a listener.
+   * @param {string[]} path
+   */
+  #reportRule(path) {
+    if (this.#hasReportedRule) return;
+    this.#hasReportedRule = true;
+    checkRule(this.#editor, path);
+  }
+
+  /**
+   * @param {TypedText} latest
+   * @param {string | undefined} member
+   */
+  #setLatest(latest, member) {
+    this.#latest = latest;
+    this.#member = member;
+    this.#changedAt = Date.now();
+  }
+
+  #setField() {
     const field = this.#field, { selectionStart, selectionEnd, selectionDirection, scrollTop, scrollLeft } = field;
-    field.value = text;
-    const shown = field.value, change = diff(this.#text.shown, shown);
-    this.#text = new FieldText(text, shown);
+    const old = this.#text, { text } = this.#latest;
+    if (text !== old.stored) field.value = text;
+    this.#text = new FieldText(text, field.value);
+    const { change, caret: end } = this.#compare(old, selectionEnd ?? 0);
+    this.#typed = this.#latest;
+    if (text === old.stored && end === selectionEnd) return;
     // The composition is over, and a browser need not send an event for that.
-    if (change.length > 0) this.#composition = "none";
+    if (old.shown !== this.#text.shown) this.#composition = "none";
     this.#history.rebase(change);
     // A caret stays with the text before it, and a selection does not grow at its ends.
-    const end = follow(selectionEnd ?? 0, change, "before");
-    const start = Math.min(follow(selectionStart ?? 0, change, "after"), end);
+    const start = selectionStart === selectionEnd ? end : Math.min(follow(selectionStart ?? 0, change, "after"), end);
     field.setSelectionRange(start, end, selectionDirection);
     Object.assign(field, { scrollTop, scrollLeft });
+  }
+
+  /**
+   * Returns how the shown text has changed, and where a caret is now.
+   * @param {FieldText} old
+   * @param {number} caret
+   */
+  #compare(old, caret) {
+    const now = this.#text;
+    if (this.#latest.runs.every(isAnonymous)) {
+      const change = diff(old.shown, now.shown);
+      return { change, caret: follow(caret, change, "before") };
+    }
+    const matching = new Matching(this.#typed, this.#latest);
+    const isShownAsStored = old.stored === old.shown && now.stored === now.shown;
+    return {
+      change: isShownAsStored ? matching.splices() : diff(old.shown, now.shown),
+      caret: now.shownPosition(matching.follow(old.storedPosition(caret))),
+    };
   }
 
   /** Finds the string, or the place for one. Typing must not replace an object or a number. */
@@ -169,10 +229,7 @@ class TextBinding {
     const hasPaused = !last || at - last.at >= PAUSE_MS && this.#composition !== "open";
     this.#history.record(splice, inverse, !hasPaused && last.type === inputType);
     this.#lastInput = { type: inputType, at };
-    // Two people start an empty text with "the" and "tell". If both saved the "t", it would count once.
-    if (splice.text === "\n" || before === "") this.#startNewLine(splice.from);
     this.#store(text, splices);
-    this.#continueNewLine(splice);
   }
 
   /**
@@ -180,41 +237,18 @@ class TextBinding {
    * @param {Splice[]} splices The change of its stored string.
    */
   #store(text, splices) {
-    const { path, text: latest = "" } = this.#locate(), missed = this.#missed;
+    const signed = splices.map((splice) => this.#typist.sign(splice)), hasMissedChange = this.#typed !== this.#latest;
+    const carried = hasMissedChange ? new Matching(this.#typed, this.#latest).carry(signed) : signed;
+    const dropsRuns = this.#latest.runs.length > MANY_RUNS && Date.now() - this.#changedAt >= REST_MS;
+    let latest = (dropsRuns ? TypedText.read(this.#latest.text) : this.#latest).edit(carried);
+    if (latest.hasTooManyRuns) latest = TypedText.read(this.#latest.text).edit(carried);
+    if (latest.hasTooManyRuns) latest = TypedText.read(latest.text); // one undo has that many parts
     this.#text = text;
-    this.#latest = missed.length === 0 ? text.stored : apply(latest, transform(splices, missed, "before"));
-    this.#missed = transform(missed, splices, "after");
-    if (path) Editor.setString(this.#editor, path, this.#latest);
-  }
-
-  /**
-   * Withholds a new line until it has a word. If two people have each saved a bare line break at one place, no
-   * comparison of texts can tell whose line the next letters belong to.
-   * @param {number} start
-   */
-  #startNewLine(start) {
-    const followsBlankLine = this.#newLine && this.#text.shown.slice(this.#newLine.start, start).trim() === "";
-    if (followsBlankLine) return;
-    this.#saveNewLine();
-    this.#newLine = { start, inputs: 0, release: this.#editor.hold({ saves: true }) };
-  }
-
-  /** @param {Splice} splice */
-  #continueNewLine({ from, text }) {
-    const line = this.#newLine;
-    if (!line) return;
-    clearTimeout(line.timer);
-    line.inputs++;
-    const typed = this.#text.shown.slice(line.start, from + text.length), hasLeftLine = typed === "";
-    const isDue = hasLeftLine || WORD_END.test(typed) || line.inputs >= MAX_WITHHELD_INPUTS;
-    if (isDue) this.#saveNewLine();
-    else line.timer = setTimeout(() => this.#saveNewLine(), PAUSE_MS);
-  }
-
-  #saveNewLine() {
-    clearTimeout(this.#newLine?.timer);
-    this.#newLine?.release();
-    this.#newLine = undefined;
+    this.#typed = hasMissedChange ? this.#typed.edit(signed) : latest;
+    const { path } = this.#locate();
+    const takesRuns = path !== undefined && Editor.takesRuns(this.#editor, path);
+    this.#setLatest(latest, takesRuns ? latest.toMember() : this.#member);
+    if (path) Editor.setString(this.#editor, path, latest.text, this.#member);
   }
 
   /** Shows the missed changes a moment later. In Korean, the key that ends one composition starts the next. */
@@ -225,11 +259,6 @@ class TextBinding {
     if (this.#composition !== "ending" || this.#controller.signal.aborted) return;
     this.#composition = "none";
     this.#show();
-  }
-
-  #release() {
-    this.#endComposition();
-    this.#saveNewLine();
   }
 
   /**
@@ -246,7 +275,6 @@ class TextBinding {
     this.#field.setSelectionRange(result.caret, result.caret);
     this.#lastInput = undefined;
     this.#store(result.text, diff(this.#text.stored, result.text.stored));
-    this.#saveNewLine();
   }
 }
 

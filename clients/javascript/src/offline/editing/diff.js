@@ -1,4 +1,4 @@
-// Finds what has changed in a text. Only the selection and undo depend on the result, and never what is saved.
+// Finds what has changed in a text whose characters have no IDs.
 //
 // The diff keeps the longest common run, and repeats on both sides of it, as Ratcliff and Obershelp's does. A shortest
 // edit script would find the letters of one's own word scattered over somebody else's new sentence.

@@ -12,10 +12,12 @@ import { creationOfEntry, hasSameValue, plainEntry, textOfEntry } from "../entri
 import { notify } from "../view.js";
 import { toKey } from "../wire.js";
 import { isContainer, valueAt, withValueAt } from "./pointer.js";
+import { hasRoomForRuns, hideRuns, restoreRuns, runsAt, withRunsAt } from "./run-members.js";
 
 /** @import { Entry } from "../../entry.js" */
 /** @import { Data, Value } from "../../types.js" */
 /** @import { Table } from "../types.js" */
+/** @import { FieldRules } from "./field-rules.js" */
 /** @typedef {(text: string, seen: Entry, shown: Entry) => string | undefined} Rebase */
 
 /**
@@ -42,6 +44,7 @@ export class Editor {
   #table;
   #isText;
   #rebase;
+  #rules;
   #onError;
   #unsubscribe;
   #unguard;
@@ -50,7 +53,9 @@ export class Editor {
   /** The entry that the next save is an edit of. */
   #seen;
   /** @type {T | null} */
-  #value;
+  #value = null;
+  /** @type {unknown} The value with the runs of its typed strings. */
+  #stored = null;
   /** @type {string | undefined} The value to save next. It stays until its save has succeeded. */
   #due;
   /** @type {string | undefined} A later value, which a hold keeps from being saved. */
@@ -79,18 +84,19 @@ export class Editor {
   /**
    * @param {TypingTable} table
    * @param {Entry} entry
-   * @param {{isText: boolean, rebase: Rebase, onError?: (error: Error) => void}} options
+   * @param {{isText: boolean, rebase: Rebase, rules: () => FieldRules, onError?: (error: Error) => void}} options
    */
-  constructor(table, entry, { isText, rebase, onError = console.error }) {
+  constructor(table, entry, { isText, rebase, rules, onError = console.error }) {
     /** @readonly */
     this.key = entry.key;
     this.#table = table;
     this.#isText = isText;
     this.#rebase = rebase;
+    this.#rules = rules;
     this.#onError = onError;
     this.#seen = entry;
     this.#noteCreation(entry);
-    this.#value = this.#decode(textOfEntry(entry));
+    this.#show(textOfEntry(entry));
     this.#unsubscribe = table.subscribe({ key: entry.key }, () => this.#schedule());
     this.#unguard = table.guardUnload(() => this.unsaved);
     this.#isLoaded = entry.loaded;
@@ -148,9 +154,12 @@ export class Editor {
   change(change) {
     this.#checkOpen();
     const before = this.#value ?? (this.#isText ? "" : {});
-    const text = this.#encode(changed(before, change)), value = this.#decode(text);
+    const after = changed(before, change), { isProse } = this.#rules();
+    const hidden = this.#stored === this.#value ? [] : hideRuns(this.#stored, isProse).hidden;
+    const print = (/** @type {unknown} */ value) => this.#encode(restoreRuns(value, hidden, isProse));
+    const text = print(after), { value, stored } = this.#decode(text);
     // Comparing is faster than printing, but misses a new order of members.
-    if (differs(value, before) || text !== this.#encode(before)) this.#setValue(value, text);
+    if (differs(value, before) || text !== print(before)) this.#setValue(value, stored, text);
   }
 
   /**
@@ -191,16 +200,41 @@ export class Editor {
   }
 
   /**
-   * Is `change` for one string, without copying and parsing the rest. This and the next two are for bindText.
+   * Is `change` for one string, without copying and parsing the rest. This and the next five are for bindText.
    * @param {Editor} editor
    * @param {string[]} path
    * @param {string} string
+   * @param {string | undefined} runs
    */
-  static setString(editor, path, string) {
+  static setString(editor, path, string, runs) {
     editor.#checkOpen();
     if (valueAt(editor.#value, path) === string) return;
     const value = withValueAt(editor.#value, path, string);
-    editor.#setValue(value, editor.#encode(value));
+    const withString = editor.#stored === editor.#value ? value : withValueAt(editor.#stored, path, string);
+    const stored = Editor.takesRuns(editor, path) ? withRunsAt(withString, path, runs) : withString;
+    editor.#setValue(value, stored, editor.#encode(stored));
+  }
+
+  /**
+   * @param {Editor} editor
+   * @param {string[]} path
+   */
+  static runsAt(editor, path) {
+    return runsAt(editor.#stored, path);
+  }
+
+  /**
+   * @param {Editor} editor
+   * @param {string[]} path
+   */
+  static takesRuns(editor, path) {
+    const { allowsRuns, isProse } = editor.#rules();
+    return allowsRuns && isProse(path) && hasRoomForRuns(editor.#stored, path);
+  }
+
+  /** @param {Editor} editor */
+  static rules(editor) {
+    return editor.#rules();
   }
 
   /** @param {Editor} editor */
@@ -223,10 +257,12 @@ export class Editor {
 
   /**
    * @param {T} value
+   * @param {unknown} stored
    * @param {string} text
    */
-  #setValue(value, text) {
+  #setValue(value, stored, text) {
     this.#value = value;
+    this.#stored = stored;
     this.#withheld = text;
     this.#saveUnlessHeld();
     this.#publish();
@@ -283,14 +319,14 @@ export class Editor {
   #dropUnsaved() {
     this.#due = undefined;
     this.#withheld = undefined;
-    this.#value = this.#decode(textOfEntry(this.#seen));
+    this.#show(textOfEntry(this.#seen));
     this.#publish();
   }
 
   /** Stops showing the document, after a logout in any tab, or once the user may no longer read it. */
   #forget() {
     this.#seen = plainEntry(toKey(this.key), null);
-    this.#value = null;
+    this.#show(null);
     this.#generation++;
   }
 
@@ -358,7 +394,7 @@ export class Editor {
     // On a slow device, another key is typed during every save. Waiting for a pause would hide the others' typing.
     const due = this.#due === undefined ? undefined : this.#rebase(this.#due, this.#seen, entry);
     if (this.unsaved && due === undefined) return false;
-    this.#value = this.#decode(due ?? textOfEntry(entry));
+    this.#show(due ?? textOfEntry(entry));
     this.#due = due;
     this.#numReceived++;
     return true;
@@ -387,10 +423,21 @@ export class Editor {
     return text;
   }
 
-  /** @param {string | null} text */
+  /**
+   * @param {string | null} text
+   * @returns {{value: any, stored: unknown}}
+   */
   #decode(text) {
-    if (this.#isText || text === null) return text;
-    return deepFreeze(JSON.parse(withoutByteOrderMark(text)));
+    if (this.#isText || text === null) return { value: text, stored: text };
+    const stored = deepFreeze(JSON.parse(withoutByteOrderMark(text))), mayHaveRuns = /~|\\u007e/i.test(text);
+    return { value: mayHaveRuns ? hideRuns(stored, this.#rules().isProse).visible : stored, stored };
+  }
+
+  /** @param {string | null} text */
+  #show(text) {
+    const { value, stored } = this.#decode(text);
+    this.#value = value;
+    this.#stored = stored;
   }
 
   static {

@@ -43,6 +43,22 @@ export class FieldText {
   }
 
   /**
+   * Returns the position in the stored string that is directly behind a shown one's left character.
+   * @param {number} index
+   */
+  storedPosition(index) {
+    return this.stored === this.shown ? index : this.#hiddenBefore(index).from;
+  }
+
+  /**
+   * Is the inverse of storedPosition.
+   * @param {number} position
+   */
+  shownPosition(position) {
+    return this.stored === this.shown ? position : this.#findHidden((_, to) => to >= position).index;
+  }
+
+  /**
    * Hidden characters are removed only with the shown ones on both their sides. Typing continues the text before them.
    * @param {Edit} edit
    * @returns {Splice}
@@ -60,11 +76,16 @@ export class FieldText {
    * @param {number} index
    */
   #hiddenBefore(index) {
+    return this.#findHidden((i) => i === index);
+  }
+
+  /** @param {(index: number, to: number) => boolean} isFound */
+  #findHidden(isFound) {
     const { stored, shown } = this;
     for (let i = 0, from = 0; ; i++) {
       let to = from;
       while (to < stored.length && isHidden(stored[to], shown[i])) to++;
-      if (i === index) return { from, to };
+      if (isFound(i, to)) return { from, to, index: i };
       const isCRLF = stored[to] === "\r" && stored[to + 1] === "\n";
       from = to + (isCRLF ? 2 : 1);
     }

@@ -16,6 +16,11 @@ export function parsePointer(pointer) {
   return path.map((name) => name.replaceAll("~1", "/").replaceAll("~0", "~"));
 }
 
+/** @param {string[]} path */
+export function toPointer(path) {
+  return path.map((name) => `/${name.replaceAll("~", "~0").replaceAll("/", "~1")}`).join("");
+}
+
 /**
  * @param {any} root
  * @param {string[]} path
