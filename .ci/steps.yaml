@@ -122,6 +122,7 @@ steps:
     run: |
       node clients/javascript/pack-handlers.js
       for name in rules feed random folds short editor own-rules; do node --test-reporter=spec "clients/javascript/test/offline-$name.test.js"; done
+      node --test-reporter=spec clients/javascript/test/typists/trials.test.js
     needs: [build]
     packages: [npm]
 
@@ -228,6 +229,16 @@ steps:
     run: make histories-shards FIRST=1 HISTORIES=100
     inputs: {tests: [./internal/strong/sim]}
     limit: 40m
+
+  - name: typists
+    about: In 2,000 trials, two to ten people type at one spot, with typos and offline spells. Each line stays whole.
+    in: [long]
+    run: |
+      node clients/javascript/pack-handlers.js
+      TRIALS=2000 node --test-reporter=spec clients/javascript/test/typists/trials.test.js
+    packages: [npm]
+    inputs: {files: [clients/javascript, plugins/examples, internal/plugintools/builtin/previous]}
+    limit: 45m
 
   # Real nodes.
 
