@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Upgrades a web application: its three nodes, which have end users and a schema, and its pages, which have pending writes in the
 # release's IndexedDB database. browser.test.js has the steps, and spaces.test.js has those for spaces.
-# In rules.test.js, a page and a device of the release meet a plugin with rules of its own.
+# In rules.test.js, a page and a device of the release meet a plugin with rules of its own. In typing.test.js,
+# such a page types beside today's.
 #
 # Usage: internal/dev/scripts/upgrade/browser.sh     upgrade from the release in testdata/released/COMMIT
 # KVNODE names today's binary; by default it is built. CHROMIUM names the browser.
@@ -35,4 +36,5 @@ export WORK
 run_tests internal/dev/scripts/upgrade/browser.test.js
 run_tests internal/dev/scripts/upgrade/spaces.test.js
 run_tests internal/dev/scripts/upgrade/rules.test.js
+run_tests internal/dev/scripts/upgrade/typing.test.js
 ok "a web application is upgraded from $RELEASED"
