@@ -345,7 +345,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		"del --value": "v carts k", "table index add": "carts f --no-wait", "table index ls": "carts", "table index drop": "carts f", "table transform": "carts next --no-wait",
 		"plugin install": "new " + fileWith(t, "\x00asm\x01\x00\x00\x00"), "plugin ls": "", "plugin show": "merge", "plugin rm": "old", "plugin export": "merge -",
 		"plugin activate": "carts next", "plugin shadow": "carts", "plugin logs": "", "plugin rollback": "carts", "plugin disable": "carts",
-		"conflict ls": "", "conflict restore": "carts k", "conflict show": "c0", "conflict resolve": "c0 --value 2", "conflict settle": "carts --all", "conflict replay": "--table carts", "conflict export": "",
+		"conflict ls": "", "conflict reports": "", "conflict restore": "carts k", "conflict show": "c0", "conflict resolve": "c0 --value 2", "conflict settle": "carts --all", "conflict replay": "--table carts", "conflict export": "",
 		"cluster members": "", "cluster status": "", "cluster health": "", "cluster forget": "b", "cluster voters": "", "cluster voters NODE": "",
 		"cluster recover": "", "cluster adopt": "", "cluster accept": "", "cluster replicas": "", "cluster sites": "", "table wait": "carts", "table copy": "carts empty",
 		"table shards": "carts", "table shards carts split": "k", "table shards carts merge": "k",
@@ -386,6 +386,7 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 		"transform": plugin, "checkRules": `{"handler_config":"{}"}`, "backupIncrement": "\xa0", "reportBackup": `{"destination":"d"}`,
 	}
 	bodies["restoreEdit"] = `{"key":"k","place":[],"loser":{"value":{}}}`
+	bodies["dismissOverlapReports"] = `{"overlaps":[{"id":"AAAAAAAAAAAAAAAAAAAAAA","order":1}]}`
 	bodies["playInSession"] = bodies["txn"]
 	queries := map[string]string{"expire": "?key=k&ttl=1h", "erasePrefix": "?prefix=k", "forgetBackup": "?destination=d"}
 	for _, id := range []string{"getKeyByQuery", "putKeyByQuery", "deleteKeyByQuery", "incr", "persist", "explain", "deleteMatching", "remove", "splitShard", "mergeShard", "history", "revision", "undo", "goBack"} {

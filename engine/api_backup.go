@@ -311,7 +311,7 @@ func (sh *sharedState) withNotes(e *archive.Entry, t *table, versions []replica.
 			stamps.AddVersion(v.Notes().Stamps(), v.Time())
 		}
 	}
-	notes.Stamps = []byte(stamps.List())
+	notes.Stamps, notes.Writers = stamps.List().CutWriters()
 	return e
 }
 

@@ -42,7 +42,7 @@ const (
 	// not erase anything, and records that are patches against a current version, which it would take for damage.
 	marksDiskFormat = 4
 	// removalsDiskFormat added handler records with kv.RemovalsWin. An earlier release would skip them, and merge without the
-	// table's rules.
+	// table's rules. It also added field stamps that name their writers, whose names an earlier release would take for stamps.
 	removalsDiskFormat = 5
 	// diskFormat is the latest version.
 	diskFormat = removalsDiskFormat
@@ -88,6 +88,9 @@ func (s *store) noteStoredAdditions(r *replica.Replica) {
 	hasMarks := r.KnowsErasures() || s.marks.Removes()
 	if hasMarks || r.LogsEdits() || r.HasStoredDependentRecords() {
 		s.raiseFormat(marksDiskFormat)
+	}
+	if r.NamesWriters() {
+		s.raiseFormat(removalsDiskFormat)
 	}
 }
 

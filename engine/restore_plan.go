@@ -211,7 +211,7 @@ func (o *restoration) measure(e *archive.Entry) {
 	w := restoredWrite(*e)
 	if end := replica.ExpiryOf(w.Fork.Siblings); end.IsNever() || end.UnixMilli() > o.shared.time().UnixMilli() {
 		o.measureMemory(&w)
-		o.current.memory += int64(len(e.Notes().Stamps))
+		o.current.memory += int64(len(e.Notes().Stamps) + len(e.Notes().Writers))
 		if o.current.Options.Storage == kv.OnDisk {
 			o.current.disk.add(w.Key, w.Fork.Siblings)
 		}

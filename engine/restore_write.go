@@ -308,8 +308,11 @@ func (o *restoration) add(ctx context.Context, e *archive.Entry) error {
 			return nil
 		}
 	}
-	if stamps := e.Notes().Stamps; len(stamps) > 0 {
-		w.Author = &merge.Metadata{Notes: merge.NotesWithStamps(fieldstamp.List(stamps))}
+	if !o.engine.shared.store.understands(level17) {
+		e.Notes().Writers = nil
+	}
+	if notes := e.Notes(); len(notes.Stamps) > 0 {
+		w.Author = &merge.Metadata{Notes: merge.NotesWithStamps(fieldstamp.Join(notes.Stamps, notes.Writers))}
 	}
 	o.batch, o.entries = append(o.batch, w), append(o.entries, e)
 	if o.size += writeSize(&w) + memoryOfReceipts(e); o.size >= backend.RestoreBytes || len(o.batch) == backend.RestoreKeys {

@@ -44,9 +44,9 @@ async function saveBehind(t, [base, theirs, ours], options) {
   return { pushed, places, result: (await remote.get(t.name)).json() };
 }
 
-test("typing at one place is folded, and reported as an overlap", OPTIONS, async (t) => {
+test("typing at one place is folded, and makes no report", OPTIONS, async (t) => {
   const { pushed, places, result } = await saveBehind(t, [{ text: "cat" }, { text: "cat a" }, { text: "cat b" }]);
-  assert.deepEqual([pushed, places, result], [[result], ["/text"], { text: "cat a b" }]);
+  assert.deepEqual([pushed, places, result], [[result], [], { text: "cat a b" }]);
 });
 
 test("an edit that discards a value is left to the cluster", OPTIONS, async (t) => {

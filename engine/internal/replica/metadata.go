@@ -49,6 +49,9 @@ func (v Version) withOnlyMetadata(m *merge.Metadata) Version {
 // the disk.
 func (r *Replica) HasAuthors() bool { return r.objects.hasMetadata }
 
+// NamesWriters reports whether the replica has ever stored a version whose field stamps name their writers.
+func (r *Replica) NamesWriters() bool { return r.objects.namesWriters }
+
 // WithoutAuthors returns a delta whose encoding leaves out all metadata.
 func (d Delta) WithoutAuthors() Delta {
 	d.omitsMetadata = true

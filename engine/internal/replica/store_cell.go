@@ -195,8 +195,8 @@ type cells struct {
 	forgotten, rootAncestry *Ancestry
 	// bytes is the memory of all cells; see cell.memory.
 	bytes int64
-	// hasMetadata and knowsErasures are the results of those methods of Replica.
-	hasMetadata, knowsErasures bool
+	// These are the results of Replica.HasAuthors, NamesWriters and KnowsErasures.
+	hasMetadata, namesWriters, knowsErasures bool
 	// latestCreation is the result of Replica.LatestCreation.
 	latestCreation erasure.Time
 	// scratch is nil unless values may leave memory.
@@ -308,6 +308,7 @@ func (cs *cells) replace(old *cell, e *entry) *cell {
 	cs.release(old)
 	for i := range e.Versions {
 		cs.hasMetadata = cs.hasMetadata || e.Versions[i].metadata() != nil
+		cs.namesWriters = cs.namesWriters || e.Versions[i].Notes().Stamps().HasWriters()
 		if p := e.Versions[i].Provenance(); p != "" {
 			cs.noteProvenance(p)
 		}

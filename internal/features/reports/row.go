@@ -112,7 +112,7 @@ func RowsOf(from Source, found time.Time, c *overlap.Contest, writers [][]Writer
 		if outcome == kv.OverlapLost {
 			other, order = winner, order+1
 		}
-		r.Digest = xxh3.Hash(fmt.Appendf(nil, "%s %d %q %q", r.Outcome, other.Time, r.Loser.Value, r.Winner.Value))
+		r.Digest = xxh3.Hash(fmt.Appendf(nil, "%s %d %x %x", r.Outcome, other.Time, xxh3.Hash(r.Loser.Value), xxh3.Hash(r.Winner.Value)))
 		rows = append(rows, Row{Person: hashOfPerson(own.Person), ID: hashOf(from.Table, string(from.Key), c.Name), Found: found.UnixMilli(), Order: order, Report: r})
 	}
 	newestOf := func(side int) Writer {

@@ -38,6 +38,9 @@ func (s *replicaServer) atDevice(verb gateway.Verb, own, forward handler) handle
 		return s.afterPending(verb, forward)
 	case gateway.Watch:
 		return choosing(func(r *http.Request) (bool, error) { return s.device.ServesWatch(r.Context(), r.PathValue("table")) }, withoutCore, forward)
+	case gateway.OverlapReports:
+		// The core knows a queued write by the device's login and ID, and not by the login of the client that has made it.
+		return choosing(func(r *http.Request) (bool, error) { return personParam(r) == kv.Person{}, nil }, own, forward)
 	case gateway.Tables:
 		return withoutCore
 	case gateway.Table:

@@ -10,6 +10,8 @@ type Notes struct {
 	// Watermarks has a number for each receipt. Its device has had the answers to all its writes to the table below that. A
 	// receipt without an ID says only this, and has an absent key of its own.
 	Watermarks []uint64 `cbor:"3,keyasint,omitempty"`
+	// Writers is what fieldstamp.List.CutWriters has cut from Stamps. Version 0.4.0 skips it.
+	Writers []byte `cbor:"4,keyasint,omitempty"`
 }
 
 // History is a part of the history of one key. The parts may overlap, and may come in any order.

@@ -65,10 +65,29 @@ func (s Stamp) Describes(c Change) bool {
 // WithWriters decodes all stamps, also those of the kind Edited.
 func (l List) WithWriters() []Stamp { return l.appendTo(nil) }
 
-func (l List) hasWriters() bool { return len(l) > headerBytes && l.number(0)&namesWriters != 0 }
+// CutWriters returns the list in the form that release 0.4.0 reads, and the rest, which may be empty.
+func (l List) CutWriters() (plain, writers []byte) {
+	plain, writers = []byte(l[:l.endOfStamps()]), []byte(l[l.endOfStamps():])
+	if l.HasWriters() {
+		plain[0] &^= namesWriters >> 56
+	}
+	return plain, writers
+}
+
+// Join is the inverse of CutWriters.
+func Join(plain, writers []byte) List {
+	joined := slices.Concat(plain, writers)
+	if len(writers) > 0 {
+		joined[0] |= namesWriters >> 56
+	}
+	return List(joined)
+}
+
+// HasWriters reports whether the list has the form that names writers.
+func (l List) HasWriters() bool { return len(l) > headerBytes && l.number(0)&namesWriters != 0 }
 
 func (l List) endOfStamps() int {
-	if !l.hasWriters() {
+	if !l.HasWriters() {
 		return len(l)
 	}
 	return min(headerBytes+int(l[len(l)-1])*stampBytes, len(l)-1)
@@ -78,7 +97,7 @@ func (l List) endOfStamps() int {
 func (l List) appendTo(out []Stamp) []Stamp {
 	first := len(out)
 	out = l.appendPlain(out)
-	if !l.hasWriters() {
+	if !l.HasWriters() {
 		return out
 	}
 	var room [16]string

@@ -65,4 +65,10 @@ func TestAStoredListWithWritersKeepsItsMeaning(t *testing.T) {
 		"\x00\x00\x00\x00\x00\x00\x00\x02" + "\x00\x00\x00\x00\x00\x00\x00\x0a" + "\xff\xff\xff\xfe" + "\x01\x00\x00\x00\x00\x0a" + "\x01" + "\x01"
 	require.Equal(t, fieldstamp.List(stored), editedBy("", "anna", 10, fieldstamp.Change{Place: 1, Value: 7}, fieldstamp.Change{Place: 2, Kind: fieldstamp.Edited}))
 	require.Equal(t, []string{"1:anna@10", "2:anna@10"}, writersIn(stored))
+
+	plain, writers := fieldstamp.List(stored).CutWriters()
+	require.Equal(t, editedBy("", "", 10, fieldstamp.Change{Place: 1, Value: 7}), fieldstamp.List(plain))
+	require.Equal(t, fieldstamp.List(stored), fieldstamp.Join(plain, writers))
+	plain, writers = fieldstamp.List("").CutWriters()
+	require.Empty(t, fieldstamp.Join(plain, writers))
 }

@@ -1,6 +1,7 @@
 package systemtest_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -251,4 +252,68 @@ func TestTheReportsOfATableInMemoryStayOffTheDisk(t *testing.T) {
 	require.Len(t, m.told(n, "anna", "k"), 1)
 	closeNode(t, n)
 	require.NotContains(t, string(must(os.ReadFile(filepath.Join(cfg.DataDir, "reports", "rows")))), "secret")
+}
+
+// A backup has no reports, but its stamps name their writers. An edit from after the restore can still overlap with theirs.
+func TestWhoeverLosesIsToldAlsoAfterARestore(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	n := m.open(configWithDir(t, "a", t.TempDir()))
+	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Documents: true, AcceptOldWrites: true}))
+	must(n.Put(m.ctx, "boards", oneKey("k", twoLanes)))
+	ben := m.form(n, "ben", "k")
+	m.form(n, "anna", "k")(`"Mon"`, `"Tue"`)
+	var backup bytes.Buffer
+	require.NoError(t, n.Backup(m.ctx, &backup))
+	require.NoError(t, n.DropTable(m.ctx, "boards"))
+	must(n.Restore(m.ctx, bytes.NewReader(backup.Bytes())))
+	ben(`"Mon"`, `"Fri"`)
+	require.Equal(t, []string{`lost ["todo",{"id":"a"},"due"]: anna "Tue" < ben "Fri"`}, m.told(n, "anna", "k"))
+}
+
+func TestTheReportsOfEndUsersEndWithTheirMembershipOrAccount(t *testing.T) {
+	t.Parallel()
+	ctx, app, n := openSharing(t, "")
+	require.NoError(t, n.DropTable(ctx, "stock"))
+	must(n.CreateTable(ctx, "stock", kv.TableOptions{Documents: true}))
+	space := app.share(n, "ben", "writer", "carl", "writer")
+	anna := app.as("anna", n)
+	for _, loser := range []string{"ben", "carl"} {
+		key := space.Prefix + loser
+		must(anna.Put(ctx, "stock", oneKey(key, `{"due":0}`)))
+		seen := must(anna.Get(ctx, "stock", key))
+		must(app.as(loser, n).Save(ctx, "stock", must(app.as(loser, n).Get(ctx, "stock", key)), []byte(`{"due":1}`)))
+		must(anna.Save(ctx, "stock", seen, []byte(`{"due":2}`)))
+		require.Equal(t, "app:anna", must(app.as(loser, n).OverlapReports(ctx, kv.Person{}))[0].Winner.User)
+	}
+	require.ErrorIs(t, errOf(anna.OverlapReports(ctx, kv.Person{User: "app:ben"})), access.ErrForbidden)
+
+	require.NoError(t, anna.Spaces().Remove(ctx, space.ID, "app:ben"))
+	require.Empty(t, must(app.as("ben", n).OverlapReports(ctx, kv.Person{})), "he may no longer read the key")
+
+	must(app.as("carl", n).EraseUser(ctx, "me"))
+	require.Empty(t, must(n.OverlapReports(ctx, kv.Person{User: "app:carl"})))
+	won := must(anna.OverlapReports(ctx, kv.Person{}))
+	require.Equal(t, []string{"app:ben", ""}, []string{won[0].Loser.User, won[1].Loser.User})
+}
+
+func TestADeviceWithoutAUserIsToldInGoAndOverHTTP(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, onDisk(t, "a", t.TempDir()))
+	must(n.CreateTable(ctx, "boards", kv.TableOptions{Documents: true}))
+	must(n.Put(ctx, "boards", oneKey("k", twoLanes)))
+	d, other := openDevice(t, n, kvnode.ReplicaConfig{}), openDevice(t, n, kvnode.ReplicaConfig{})
+	d.disconnect()
+	must(d.Put(ctx, "boards", oneKey("k", strings.Replace(twoLanes, "milk", "tea", 1))))
+	must(n.Put(ctx, "boards", oneKey("k", strings.Replace(twoLanes, cardA, "", 1))))
+	require.NoError(t, d.deliverTo(n))
+	must(n.Get(ctx, "boards", "k"))
+
+	reports := must(d.OverlapReports(ctx, kv.Person{}))
+	require.Len(t, reports, 1)
+	require.Equal(t, `lost ["todo",{"id":"a"}]`, fmt.Sprintf("%s %s", reports[0].Outcome, reports[0].Place))
+	require.Equal(t, reports, must(d.client.OverlapReports(ctx, kv.Person{})))
+	require.Empty(t, must(other.client.OverlapReports(ctx, kv.Person{})))
+	require.NoError(t, d.client.DismissOverlapReports(ctx, kv.Person{}, reports...))
+	require.Empty(t, must(n.OverlapReports(ctx, reports[0].Loser.Person)))
 }

@@ -206,7 +206,7 @@ function joinOverlapping(writes, copy, apply) {
  * @param {string} place
  * @param {(Uint8Array | null)[]} documents
  */
-export function isSameAt(place, documents) {
+function isSameAt(place, documents) {
   try {
     const path = parsePointer(place).slice(0, 1);
     const [one, other] = documents.map((bytes) => {

@@ -88,7 +88,6 @@
  * @property {string} context
  * @property {string} [mergedOver] That of its write.
  * @property {number} [editTime] That of its write.
- * @property {boolean} [isReported]
  */
 /**
  * @typedef {object} Header
