@@ -24,9 +24,25 @@ test("edits are grouped and compared, one is undone, and a save goes back", asyn
   await press(page.getByRole("row", { name: "/note" }).last(), "Undo");
   await see(page.getByRole("alert"), "/note");
 
-  await press(section(page, "Before"), "Go back to this value");
+  await press(page, "Go back to before it…");
+  await see(section(page, "That version"), '"note": "a"');
   await confirm(page, "Save");
   assert.deepEqual((await table.get("k")).json(), { price: 1, note: "a" });
+});
+
+test("going back to a version keeps what was added beside its edit", async (t) => {
+  await table.put("board", { cards: [], votes: 0 });
+  const [bens, annas] = [await table.get("board"), await table.get("board")];
+  await table.save(bens, { cards: ["Ben's"], votes: 0 });
+  await table.save(annas, { cards: [], votes: 1 });
+  await table.save(await table.get("board"), { cards: ["Ben's"], votes: 7 });
+  const page = await visit(t, `${node.url}/ui/#/tables/stock/history?each=true&key=board`);
+  await page.getByRole("link", { name: "1 edit" }).nth(1).click();
+  await press(page, "Go back to this version…");
+  await see(section(page, "That version"), "Ben's");
+  await table.modify("board", (entry) => ({ ...entry.json(), late: true }));
+  await confirm(page, "Save");
+  assert.deepEqual((await table.get("board")).json(), { cards: ["Ben's"], votes: 1, late: true });
 });
 
 test("a group of edits is undone after a preview", async (t) => {
@@ -52,7 +68,7 @@ test("two people who type at once get one row each, which shows and undoes only 
     await ofBen.put("k", { a: "a".repeat(n), b: "b".repeat(n) });
   }
   const [bensRow] = (await shell(`KVNODE_TOKEN=${token} kvnode history notes k --addr ${shared.http}`)).split("anna");
-  assert.match(bensRow, /ben +7 edits +\/b: .*and more/s);
+  assert.match(bensRow, /ben +7 edits +\/b: "" -> "bbbbbbb"/);
   assert.doesNotMatch(bensRow, /\/a/);
 
   const page = await visit(t, `${shared.url}/ui/#/tables/notes?key=k`);
@@ -62,8 +78,8 @@ test("two people who type at once get one row each, which shows and undoes only 
   const row = page.getByRole("row", { name: "ben" });
   await row.getByRole("link", { name: "7 edits" }).click();
   await see(page, "Their changes are left out");
-  const changed = await section(page, "After").locator(".line:not(.same)").allTextContents();
-  assert.deepEqual(changed.map((line) => line.trim()), [1, 2, 3, 4, 5, 6, 7].map((n) => `"b": "${"b".repeat(n)}"`));
+  const changed = await section(page, "Difference").getByRole("cell").allTextContents();
+  assert.deepEqual(changed, ["/b", '""', '"bbbbbbb"']);
   await press(row, "Undo all…");
   await confirm(page, "Undo");
   assert.deepEqual((await ofAnna.get("k")).json(), { a: "aaaaaaa", b: "" });

@@ -1,22 +1,20 @@
 // The tab with a table's trash, or with the edits of one key.
 
-import { client, may, UnconfirmedSaveError } from "../lib/api.js";
+import { client, may } from "../lib/api.js";
 import { printable } from "../lib/bytes.js";
 import { plural } from "../lib/format.js";
 import { command } from "../ui/command.js";
-import { comparison } from "../ui/comparison.js";
-import { announce, button, openDialog } from "../ui/controls.js";
+import { announce, button } from "../ui/controls.js";
 import { h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
 import { region, url, urlWith } from "../ui/router.js";
 import { badge, card, dataTable, empty, notice, timeAgo } from "../ui/widgets.js";
-import { queryOfRow, readRuns } from "./runs.js";
+import { PAGE_SIZE, queryOfRow, revisionCard } from "./revision.js";
 import { undoGroupButton, undoUserButton } from "./undo.js";
 
 /** @import { Edit, Table } from "../clients/javascript/src/index.js" */
-/** @typedef {{signal: AbortSignal, table: Table, canWrite: boolean, after?: string}} Scope */
+/** @import { Scope } from "./revision.js" */
 
-const PAGE_SIZE = 25;
 /** Each request asks all members. */
 const RARELY = { every: 10_000 };
 
@@ -37,7 +35,7 @@ export function historyTab(signal, { name }, user) {
 /** @param {Scope} scope */
 function trashCard({ signal, table, canWrite, after }) {
   const row = (/** @type {Edit} */ edit) => [
-    h("a", { href: urlWith({ key: edit.key, id: edit.id, after: "" }) }, h("code", printable(edit.key))),
+    h("a", { href: urlWith({ ...queryOfRow(edit), key: edit.key, after: "" }) }, h("code", printable(edit.key))),
     timeAgo(edit.time),
     authorOf(edit),
     canWrite && h("div.row", undoButton("Restore", table, edit), undoUserButton(table, edit)),
@@ -71,35 +69,6 @@ function editsCard({ signal, table, canWrite, after }, key, group) {
     command("history", [table.name, key], { each: !group }));
 }
 
-/** @type {(scope: Scope, key: Data, row: Query) => Child} */
-function revisionCard({ signal, table, canWrite }, key, row) {
-  /** @type {(title: string, value?: Data) => import("../ui/comparison.js").Column} */
-  const column = (title, value) => ({
-    title, value, placeholder: "No value",
-    action: canWrite && value !== undefined && button("Go back to this value", () => goBack(table, key, value)),
-  });
-  return card("Difference", live(signal, () => readRuns(table, key, row, signal), ({ runs, numLeftOut }) => [
-    runs.length > 1 && h("p.muted.padded", "Others have edited at the same time. Their changes are left out."),
-    runs.map(({ before, after }) => h("div.padded", comparison([column("Before", before), column("After", after)]))),
-    numLeftOut > 0 && notice("warn", `${plural(numLeftOut, "edit")} not shown. To see them, choose List each edit.`),
-  ], { once: true }));
-}
-
-/** @type {(table: Table, key: Data, value: Data) => Promise<void>} */
-async function goBack(table, key, value) {
-  const seen = await table.get(key);
-  /** @type {string | undefined} It lets a second press count once. */
-  let idempotencyKey;
-  const text = h("p", "It is saved as a new edit, in place of the current value. The history keeps the later edits.");
-  openDialog("Go back to this value?", text, "Save", async () => {
-    await table.save(seen, value, { idempotencyKey }).catch((error) => {
-      if (error instanceof UnconfirmedSaveError) idempotencyKey = error.idempotencyKey;
-      throw error;
-    });
-    return "The earlier value is saved.";
-  });
-}
-
 /** @type {(label: string, table: Table, edit: Edit) => Child} */
 function undoButton(label, table, { key, id, kind }) {
   return button(label, async () => {
@@ -112,7 +81,7 @@ function undoButton(label, table, { key, id, kind }) {
 function pageEnd({ next, missing }) {
   return [
     missing.length > 0 && notice("warn", `The list may be incomplete, because ${missing.join(", ")} did not answer.`),
-    next && h("div.padded", h("a", { href: urlWith({ after: next }) }, "Next page")),
+    next && h("div.padded", h("a", { href: urlWith({ after: next, id: "" }) }, "Next page")),
   ];
 }
 
