@@ -10,7 +10,14 @@ type Query = Record<string, Data | undefined>;
 
 interface Route { path: string[]; query: Query }
 interface Login { token?: string; user?: string; password?: string }
-interface User { name?: string; role?: Role; metrics: boolean; spaces?: IssuerSpaces[] }
+interface User {
+  name?: string; role?: Role; metrics: boolean; spaces?: IssuerSpaces[];
+  read_prefixes?: string[]; write_prefixes?: string[];
+}
+interface EndUser {
+  user: string; stored_bytes: number; content_bytes: number; new: boolean; blocked: boolean;
+  limits?: Record<string, number>; warnings?: string[];
+}
 interface IssuerSpaces { issuer: string; shared?: string[]; authored?: string[] }
 
 interface Keyed { key?: string; key_base64?: string }
@@ -54,7 +61,7 @@ interface Replayed extends Keyed { id: string; before: Outcome; after: Outcome; 
 
 interface Handler {
   plugin: string; number?: number; sha256: string; time: string; disabled?: boolean; reason?: string; merge?: string;
-  config?: string;
+  config?: string; has_rules?: boolean; removals_win?: boolean;
 }
 interface Shadow {
   handler: Handler; compared: number; different: number; errors: number; traps: number;

@@ -1,9 +1,10 @@
 // The connection to the node that served the page, and the login.
 //
 // The login is never a cookie, so no other site can make the browser send it. An access token is kept
-// for the life of the tab. A password is kept only in memory.
+// for the life of the tab. A password is kept only in memory. Logging out ends the logins of all tabs.
 
 import { Client, KvnodeError, UnconfirmedSaveError } from "../clients/javascript/src/index.js";
+import { startsWith, toBase64 } from "./bytes.js";
 
 /** @import { Params, RequestOptions } from "../clients/javascript/src/index.js" */
 
@@ -13,13 +14,19 @@ export { KvnodeError, UnconfirmedSaveError };
 export const address = new URL("../..", import.meta.url).href.slice(0, -1);
 
 const TOKEN_ITEM = `kvnode token ${address}`;
+/** It changes with each logout. A token is stored with its value, so a tab that is restored later has missed none. */
+const LOGOUT_ITEM = `kvnode logout ${address}`;
 const MAX_ATTEMPTS = 5;
 const ROLES = [undefined, "read", "write", "admin"];
 
 /** Dispatches "ended" when a login is needed. */
 export const session = new EventTarget();
 
-export let client = connect(address, { token: sessionStorage.getItem(TOKEN_ITEM) ?? undefined });
+/** @type {string | undefined} The header of the current login. */
+let authorization = storedAuthorization();
+
+/** It always uses the current login, so a dialog that outlasts one can continue with the next. */
+export const client = new Client([address], { retryTimeout: 0, fetch: fetchWithLogin });
 
 /** Whether the page comes from a device; see detectDevice. */
 export let isDevice = false;
@@ -31,6 +38,15 @@ export let isDevice = false;
  */
 export function connect(url, login) {
   return new Client([url], { ...login, retryTimeout: 0, fetch: fetchWithinRate });
+}
+
+/** @type {typeof fetch} */
+async function fetchWithLogin(url, init) {
+  const [headers, used] = [new Headers(init?.headers), authorization];
+  if (used) headers.set("Authorization", used);
+  const response = await fetchWithinRate(url, { ...init, headers });
+  if (response.status === 401 && used === authorization) endLogin();
+  return response;
 }
 
 /**
@@ -54,17 +70,40 @@ function fetchWithoutDialog(url, init) {
   return fetch(url, { ...init, headers });
 }
 
-/** @param {Login} login */
+/**
+ * Returns the name of the user.
+ * @param {Login} login
+ * @returns {Promise<string | undefined>}
+ */
 export async function logIn(login) {
-  const candidate = connect(address, login);
-  await candidate.request("GET", "/v1/user");
-  client = candidate;
-  if (login.token) sessionStorage.setItem(TOKEN_ITEM, login.token);
+  const { name } = await (await connect(address, login).request("GET", "/v1/user")).json();
+  authorization = login.token ? `Bearer ${login.token}` : `Basic ${toBase64(`${login.user}:${login.password}`)}`;
+  if (login.token) sessionStorage.setItem(TOKEN_ITEM, `${lastLogout()} ${login.token}`);
+  return name;
 }
 
 export function logOut() {
+  localStorage.setItem(LOGOUT_ITEM, String(Math.random()));
+  endLogin();
+}
+
+export function followOtherTabs() {
+  addEventListener("storage", ({ key }) => key === LOGOUT_ITEM && endLogin());
+}
+
+function endLogin() {
   sessionStorage.removeItem(TOKEN_ITEM);
-  client = connect(address);
+  authorization = undefined;
+  session.dispatchEvent(new Event("ended"));
+}
+
+function lastLogout() {
+  return localStorage.getItem(LOGOUT_ITEM) ?? "never";
+}
+
+function storedAuthorization() {
+  const [logout, token] = sessionStorage.getItem(TOKEN_ITEM)?.split(" ") ?? [];
+  return token && logout === lastLogout() ? `Bearer ${token}` : undefined;
 }
 
 /**
@@ -74,12 +113,7 @@ export function logOut() {
  * @param {RequestOptions} [options]
  */
 export async function send(method, path, options) {
-  try {
-    return await (await client.request(method, apiPath(path), options)).json();
-  } catch (error) {
-    if (hasCode(error, "unauthenticated")) session.dispatchEvent(new Event("ended"));
-    throw error;
-  }
+  return (await client.request(method, apiPath(path), options)).json();
 }
 
 /** @param {string[]} segments They may come from a link, so none may lead to another route. */
@@ -137,9 +171,12 @@ export function currentUser(signal, table) {
  * Decides only what the page offers. The node checks every request.
  * @param {User} user
  * @param {Role} role
+ * @param {Data} [key] A key or a prefix. Without it, the role must apply to the whole table.
  */
-export function may(user, role) {
-  return ROLES.indexOf(user.role) >= ROLES.indexOf(role);
+export function may(user, role, key = "") {
+  if (ROLES.indexOf(user.role) >= ROLES.indexOf(role)) return true;
+  const prefixes = { read: user.read_prefixes, write: user.write_prefixes, admin: [] }[role];
+  return prefixes?.some((prefix) => startsWith(key, prefix)) ?? false;
 }
 
 /**

@@ -159,3 +159,9 @@ export function parseHex(text) {
   if (digits.length % 2 || /[^\da-f]/i.test(digits)) throw new Error("write each byte as two hexadecimal digits");
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16));
 }
+
+/** @type {(data: Data, prefix: Data) => boolean} */
+export function startsWith(data, prefix) {
+  const bytes = toBytes(data);
+  return toBytes(prefix).every((byte, i) => byte === bytes[i]);
+}

@@ -14,7 +14,8 @@ import { isStrong, kindOf } from "./kinds.js";
  * @property {string} label
  * @property {string} [help]
  * @property {Kind[]} kinds The kinds in which there is a choice.
- * @property {"number" | "limit" | "switch" | "rules" | "json"} [input] By default a menu, or text without choices.
+ * @property {"number" | "limit" | "switch" | "rules" | "json" | "duration"} [input] By default a menu, or text
+ *   without choices.
  * @property {(kind: Kind) => Record<string, string>} [choices] The label of each value. The first is the default.
  * @property {string} [initial] What a node chooses by default, or for a required option what the form proposes.
  * @property {boolean} [isRequired] A new table needs it, so the form shows it first.
@@ -71,6 +72,7 @@ export const OPTIONS = [
   },
   {
     name: "owned", label: "Grace period", kinds: ["owned"], isRequired: true, isFixed: true, initial: "15s",
+    input: "duration",
     help: "How long a node may be gone before its keys are deleted, or forever.",
   },
   { name: "shards.min", label: "Fewest shards", kinds: ["sharded"], input: "number", isRequired: true, initial: "1" },
@@ -98,7 +100,7 @@ export const OPTIONS = [
     help: "The JSON Schema that values must match, true for any JSON, or none. A handler of JSON turns none into true.",
   },
   {
-    name: "history", label: "History", kinds: ["eventual"], initial: "none",
+    name: "history", label: "History", kinds: ["eventual"], input: "duration", initial: "none",
     help: "How long the edits of documents can be listed and undone, such as 30d. With none, what was kept is removed.",
   },
   {
@@ -130,7 +132,7 @@ export const OPTIONS = [
   },
   {
     name: "ttl", label: "Time to live", kinds: [...STRONG, "eventual", "redis", "content", "local"], initial: "none",
-    help: "The default for keys, such as 30m or 7d.",
+    input: "duration", help: "The default for keys, such as 30m or 7d.",
   },
   {
     name: "evict", label: "When memory is full", kinds: ["eventual", "redis", "local"],

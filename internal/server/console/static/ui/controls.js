@@ -7,6 +7,8 @@ import { refresh } from "./live.js";
 import { errorNotice, notice } from "./widgets.js";
 
 const TOAST_MS = 6000;
+/** The attributes of a field for a duration. A node would take the number 30 for seconds. */
+export const WITH_UNIT = { pattern: "(?![\\d. ]*$).*", title: "Give a unit, as in 30m, 12h or 30d." };
 
 /** @type {HTMLElement | undefined} The button that was pressed last. */
 let pressed;
@@ -107,21 +109,24 @@ export function form(fields, label, action, otherButtons) {
     fill(problem);
     whileBusy(submit, action).catch((error) => fill(problem, errorNotice(error)));
   };
-  const listeners = { onsubmit, onclick: ignoreRepetition, onkeydown: ignoreRepetition };
-  return h("form.stack", listeners, fields, problem, h("div.row.end", otherButtons, submit));
+  return h("form.stack", { onsubmit }, fields, problem, h("div.row.end", otherButtons, submit));
 }
 
 /**
- * Keeps a double click, or an Enter that is held down, from submitting a form. After the first press, its button
- * may mean something that the user has not read yet: "Overwrite" instead of "Save", or "Save" instead of "Preview".
- * @param {Event} event
+ * Keeps a double click, or a key that is held down, from pressing a second button. After the first press, that may
+ * mean something that the user has not read yet: "Overwrite" instead of "Save", or "Undo" in another row.
  */
-function ignoreRepetition(event) {
-  const { target } = event;
-  const isRepeated = event instanceof KeyboardEvent
-    ? event.repeat && event.key === "Enter" && !(target instanceof HTMLTextAreaElement)
-    : event instanceof MouseEvent && event.detail > 1 && target instanceof HTMLButtonElement;
-  if (isRepeated) event.preventDefault();
+export function ignoreRepeatedPresses() {
+  addEventListener("click", (event) => {
+    const isOnButton = event.target instanceof Element && event.target.closest("button");
+    if (event.detail < 2 || !isOnButton) return;
+    event.preventDefault();
+    event.stopPropagation();
+  }, { capture: true });
+  addEventListener("keydown", (event) => {
+    const isEnter = event.key === "Enter" && !(event.target instanceof HTMLTextAreaElement);
+    if (event.repeat && isEnter) event.preventDefault();
+  }, { capture: true });
 }
 
 /**

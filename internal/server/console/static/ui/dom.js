@@ -48,9 +48,15 @@ export function fill(parent, ...children) {
   if (successor instanceof HTMLElement) successor.focus({ preventScroll: true });
 }
 
-/** @param {Element} control */
+/**
+ * Names a control together with its row, so that the focus does not pass to the "Undo" of another edit.
+ * @param {Element} control
+ */
 function identity(control) {
-  return control.getAttribute("href") ?? control.getAttribute("aria-label") ?? control.textContent;
+  const nameOf = (/** @type {Element} */ one) =>
+    one.getAttribute("href") ?? one.getAttribute("aria-label") ?? one.getAttribute("title") ?? one.textContent;
+  const cell = control.closest("tr")?.cells[0];
+  return JSON.stringify([nameOf(control), cell && nameOf(cell.querySelector("a") ?? cell)]);
 }
 
 /**

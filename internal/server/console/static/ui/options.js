@@ -1,7 +1,7 @@
 // The fields of a form that creates or alters a table.
 
 import { optionsOf } from "../lib/options.js";
-import { labelled } from "./controls.js";
+import { labelled, WITH_UNIT } from "./controls.js";
 import { fill, h } from "./dom.js";
 import { rulesEditor } from "./rules.js";
 
@@ -78,7 +78,8 @@ function control({ name, choices, input, initial }, { kind, values, isNew }) {
   if (input === "json") return h("textarea", { rows: 2, required: true, spellcheck: "false" }, value);
   // To the API, an empty option means no change. So an option that has a value cannot be emptied.
   const required = Boolean(initial || (!isNew || values.documents) && value);
-  return h("input", { value, required, list: name === "handler" && "handlers", placeholder: !required && "none" });
+  return h("input", { value, required, list: name === "handler" && "handlers", placeholder: !required && "none" },
+    input === "duration" && WITH_UNIT);
 }
 
 /**

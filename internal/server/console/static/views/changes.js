@@ -11,6 +11,7 @@ import { live, poll } from "../ui/live.js";
 import { url } from "../ui/router.js";
 import { preview } from "../ui/value.js";
 import { badge, card, dataTable, empty, errorNotice } from "../ui/widgets.js";
+import { withinPrefix } from "./prefixes.js";
 
 /** @typedef {{time: number, type: string, key?: Data, text: string}} Change */
 
@@ -19,8 +20,14 @@ const MAX_CHANGES = 100;
 /**
  * @param {AbortSignal} signal
  * @param {TableInfo} table
+ * @param {User} user
  */
-export function changesTab(signal, { name }) {
+export function changesTab(signal, { name }, user) {
+  return withinPrefix(signal, user, (signal, prefix) => changesCard(signal, name, prefix));
+}
+
+/** @type {(signal: AbortSignal, name: string, prefix?: Data) => Child} */
+function changesCard(signal, name, prefix) {
   /** @type {Change[]} */
   const changes = [];
   /** @type {Change[] | undefined} */
@@ -32,7 +39,7 @@ export function changesTab(signal, { name }) {
     if (changes[0]?.key) changes.unshift({ time: Date.now(), type: "gap", text: "Changes may have been missed here." });
   };
   poll(signal, async () => {
-    await follow(signal, name, changes, onOpen).catch((error) => fill(problem, errorNotice(error)));
+    await follow(signal, { name, prefix }, changes, onOpen).catch((error) => fill(problem, errorNotice(error)));
     fill(state, badge("warn", "reconnecting"));
     return 1000;
   });
@@ -41,21 +48,21 @@ export function changesTab(signal, { name }) {
     fill(pause, frozen ? "Resume" : "Pause");
   });
   const list = live(signal, async () => frozen ?? changes, (shown) => changeTable(name, shown), { every: 250 });
-  return card("Latest changes", [problem, list], state, command("watch", [name]), pause);
+  return card("Latest changes", [problem, list], state, command("watch", [name], { prefix }), pause);
 }
 
 /**
  * Records changes until the watch is interrupted or the tab is hidden. It does not resume, because
  * that could transfer the whole table.
  * @param {AbortSignal} signal
- * @param {string} table
+ * @param {{name: string, prefix?: Data}} keys
  * @param {Change[]} changes Newest first.
  * @param {() => void} onOpen
  */
-async function follow(signal, table, changes, onOpen) {
+async function follow(signal, { name, prefix }, changes, onOpen) {
   /** @type {() => void} */
   const close = () => watch.close();
-  const watch = await client.table(table).watch({ signal, onRetry: close });
+  const watch = await client.table(name).watch({ ...prefix && { prefix }, signal, onRetry: close });
   document.addEventListener("visibilitychange", close, { once: true, signal });
   if (document.hidden) close();
   onOpen();

@@ -27,6 +27,7 @@ import { deleteSiblings, editSiblings, pickSibling, settleKey } from "./resolve.
  * @property {Holding[]} members
  * @property {boolean} canWrite
  * @property {boolean} canResolve
+ * @property {boolean} canSettle
  * @property {boolean} lacksCalls The table is three-way, but this node has no record of the merge's calls.
  */
 
@@ -37,16 +38,24 @@ const MAX_EDITS = 100;
  * @param {Query} query
  */
 export function conflictPane(signal, query) {
-  return live(signal, () => load(signal, query), (loaded) => {
+  let { id } = query;
+  const follow = async () => {
+    const loaded = await load(signal, { ...query, id }), next = loaded && successorOf(loaded);
+    if (!next) return loaded;
+    id = next;
+    return load(signal, { ...query, id });
+  };
+  return live(signal, follow, (loaded) => {
     if (!loaded) return h("div.card", empty("This conflict has ended, or this node does not know it"));
     const { conflict, members } = loaded;
     return [
-      h("article.card.padded.stack", heading(loaded), comparison(columns(loaded))),
+      id !== query.id && conflict.open && notice("info", "The siblings have changed. These are the current ones."),
+      h("article.card.padded.stack", heading(signal, loaded), comparison(columns(loaded))),
       overlapList(signal, loaded),
       decisionList(conflict),
       editList(conflict, members),
       callList(conflict, members),
-      h("div.halves", conflict.open && holdings(conflict, members), details(conflict)),
+      h("div.halves", conflict.open && members.length > 0 && holdings(conflict, members), details(conflict)),
     ];
   });
 }
@@ -61,23 +70,42 @@ async function load(signal, { id, of, table = of, key }) {
   let conflict = await get(signal, ["conflicts", String(id)]).catch(ignore("no_conflict"));
   if (conflict) [table, key] = [conflict.table, keyOf(conflict)];
   if (typeof table !== "string" || !key) return undefined;
-  const options = { query: { key }, headers: { "Kvnode-Base": "true" }, signal };
-  /** @type {[Explanation | undefined, User]} */
-  const [explanation, user] = await Promise.all([
-    send("GET", ["tables", table, "explain"], options).catch(ignore("no_table")),
-    currentUser(signal, table),
-  ]);
+  const user = await currentUser(signal, table);
+  const explanation = await explain(signal, table, key, user).catch(ignore("no_table"));
   conflict ??= explanation && fromKey(table, explanation);
   const { entry: current, members = [], handler } = explanation ?? {};
   const lacksCalls = handler?.merge === "three-way" && !conflict?.calls;
-  const canWrite = may(user, "write");
-  return conflict && { conflict, current, members, lacksCalls, canWrite, canResolve: conflict.open && canWrite };
+  const [canWrite, canSettle] = [may(user, "write", key), may(user, "write")];
+  const rights = { canWrite, canSettle, canResolve: canWrite && Boolean(conflict?.open) };
+  return conflict && { conflict, current, members, lacksCalls, ...rights };
+}
+
+/**
+ * A user with a right on a prefix gets only the key's entry.
+ * @type {(signal: AbortSignal, table: string, key: Data, user: User) => Promise<Explanation | undefined>}
+ */
+async function explain(signal, table, key, user) {
+  const options = { query: { key }, headers: { "Kvnode-Base": "true" }, signal };
+  if (may(user, "read")) return send("GET", ["tables", table, "explain"], options);
+  const read = send("GET", ["tables", table, "keys"], { ...options, query: { key, siblings: true } });
+  const entry = await read.catch(ignore("not_found"));
+  return entry && { entry, members: [] };
+}
+
+/**
+ * Returns the ID with which a conflict continues. It gets a new one whenever a sibling is added or replaced.
+ * @param {Loaded} loaded
+ */
+function successorOf({ conflict, current }) {
+  const isRemaining = (/** @type {Version} */ { dot }) => current?.siblings?.some((sibling) => sibling.dot === dot);
+  return !conflict.open && conflict.versions.some(isRemaining) ? current?.conflict : undefined;
 }
 
 /** @param {string} code */
 function ignore(code) {
   return (/** @type {unknown} */ error) => {
     if (!hasCode(error, code)) throw error;
+    return undefined;
   };
 }
 
@@ -96,8 +124,8 @@ function fromKey(table, { entry, handler }) {
   return { ...entry, id, table, versions, verdict, time, plugin: handler?.plugin, open: true };
 }
 
-/** @param {Loaded} loaded */
-function heading({ conflict, canResolve, lacksCalls }) {
+/** @type {(signal: AbortSignal, loaded: Loaded) => Child} */
+function heading(signal, { conflict, canResolve, lacksCalls }) {
   const { id, table, state, versions } = conflict;
   const key = keyOf(conflict);
   const canEdit = canResolve && !(conflict.context && isCollection(conflict)); // only the journal's route takes one
@@ -111,7 +139,7 @@ function heading({ conflict, canResolve, lacksCalls }) {
       h("div.row",
         canEdit && button("Edit", () => editSiblings(conflict)),
         canExport && button("Export as fixture", exportFixture),
-        canResolve && button("Delete", () => deleteSiblings(conflict), "danger"))),
+        canResolve && button("Delete", () => deleteSiblings(signal, conflict), "danger"))),
     h("p.muted.subtitle", explainState(state)));
 }
 
@@ -119,7 +147,7 @@ function heading({ conflict, canResolve, lacksCalls }) {
  * @param {Loaded} loaded
  * @returns {Column[]}
  */
-function columns({ conflict, current, members, canResolve }) {
+function columns({ conflict, current, members, canResolve, canSettle }) {
   const { versions, plugin, verdict, state, open } = conflict;
   return [
     baseColumn(conflict, members),
@@ -134,7 +162,7 @@ function columns({ conflict, current, members, canResolve }) {
       ...outcomeColumn("Verdict", conflict),
       ...!open && { tone: "neutral" },
       detail: verdict === "policy" ? "by the table's policy" : plugin && `by ${plugin}`,
-      action: canResolve && state === "resolved" && button("Settle", () => settleKey(conflict), "primary"),
+      action: open && canSettle && state === "resolved" && button("Settle", () => settleKey(conflict), "primary"),
     },
     ...current && !open ? [currentColumn(current)] : [],
   ];

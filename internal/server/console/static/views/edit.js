@@ -10,7 +10,7 @@ import { field, keyOf, printable, toBase64, toBytes } from "../lib/bytes.js";
 import { plural } from "../lib/format.js";
 import { isBag, keepsHistory, kindOf, mergesEdits } from "../lib/kinds.js";
 import { comparison } from "../ui/comparison.js";
-import { labelled, openDialog, toast } from "../ui/controls.js";
+import { labelled, openDialog, toast, WITH_UNIT } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
 import { valueEditor } from "../ui/editor.js";
 import { refresh } from "../ui/live.js";
@@ -28,7 +28,7 @@ const REPLACE_SIBLINGS = "Replace all siblings";
 export function createKey(info, prefix) {
   const [table, kind] = [client.table(info.name), kindOf(info)];
   const input = h("input.mono", { required: true, value: printable(prefix) });
-  const ttl = h("input", { placeholder: "The table's default; or 30m, 7d, none" });
+  const ttl = h("input", { placeholder: "The table's default; or 30m, 7d, none" }, WITH_UNIT);
   const editor = valueEditor("", info.active?.plugin === "json-merge" || Boolean(info.indexes?.length));
   const type = typeInput();
   const file = fileInput(input, type);
@@ -94,7 +94,7 @@ function typedKey(text, prefix) {
  */
 export function editKey(info, opened) {
   const [table, key] = [client.table(info.name), keyOf(opened)];
-  const ttl = h("input", { placeholder: "Unchanged; or 30m, 7d, none" });
+  const ttl = h("input", { placeholder: "Unchanged; or 30m, 7d, none" }, WITH_UNIT);
   const editor = valueEditor(field(opened, "value") ?? "");
   const clash = h("div.contents", siblingReport(opened));
   let seen = opened;

@@ -1,6 +1,6 @@
 // The navigation bar. It also tells the user when the node stops answering.
 
-import { getStatus, hasCode, isDevice, session } from "../lib/api.js";
+import { getStatus, hasCode, isDevice, logOut } from "../lib/api.js";
 import { clockTime, count } from "../lib/format.js";
 import { button } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
@@ -45,12 +45,13 @@ export function header(signal, user) {
     navLink("#/tables", section === "tables", "Tables"),
     navLink("#/conflicts", section === "conflicts", "Conflicts", conflicts),
     navLink("#/plugins", section === "plugins" || section === "replay", "Plugins"),
-    user.spaces && navLink("#/spaces", section === "spaces", "Spaces"),
+    user.spaces?.[0] && navLink("#/spaces", section === "spaces", "Spaces"),
+    user.spaces && navLink("#/users", section === "users", "Users"),
   ]);
-  const logOut = user.name && button(`Log out ${user.name}`, () => session.dispatchEvent(new Event("ended")), "quiet");
+  const leave = user.name && button(`Log out ${user.name}`, logOut, "quiet");
   return [
     h("header.top", brand(), h("nav.tabs", { "aria-label": "Sections" }, links),
-      h("div.row.end.grow", node, button("Theme", toggleTheme, "quiet"), logOut)),
+      h("div.row.end.grow", node, button("Theme", toggleTheme, "quiet"), leave)),
     outage,
   ];
 }

@@ -4,11 +4,12 @@ import { client, may } from "../lib/api.js";
 import { printable } from "../lib/bytes.js";
 import { plural } from "../lib/format.js";
 import { command } from "../ui/command.js";
-import { announce, button } from "../ui/controls.js";
+import { announce, button, openDialog } from "../ui/controls.js";
 import { h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
 import { region, url, urlWith } from "../ui/router.js";
 import { badge, card, dataTable, empty, notice, timeAgo } from "../ui/widgets.js";
+import { withinPrefix } from "./prefixes.js";
 import { PAGE_SIZE, queryOfRow, revisionCard } from "./revision.js";
 import { undoGroupButton, undoUserButton } from "./undo.js";
 
@@ -26,26 +27,27 @@ const RARELY = { every: 10_000 };
 export function historyTab(signal, { name }, user) {
   return region(signal, ({ query }) => query, (signal, { query }) => {
     const { key, id, after, each } = query;
-    const scope = { signal, table: client.table(name), canWrite: may(user, "write"), after: after && String(after) };
-    if (!key) return trashCard(scope);
+    const canWrite = may(user, "write", key);
+    const scope = { signal, table: client.table(name), canWrite, after: after && String(after) };
+    if (!key) return withinPrefix(signal, user, (signal, prefix) => trashCard({ ...scope, signal }, user, prefix));
     return [id && revisionCard(scope, key, query), editsCard(scope, key, !each)];
   });
 }
 
-/** @param {Scope} scope */
-function trashCard({ signal, table, canWrite, after }) {
+/** @type {(scope: Scope, user: User, prefix?: Data) => Child} */
+function trashCard({ signal, table, after }, user, prefix) {
   const row = (/** @type {Edit} */ edit) => [
     h("a", { href: urlWith({ ...queryOfRow(edit), key: edit.key, after: "" }) }, h("code", printable(edit.key))),
     timeAgo(edit.time),
     authorOf(edit),
-    canWrite && h("div.row", undoButton("Restore", table, edit), undoUserButton(table, edit)),
+    may(user, "write", edit.key) && h("div.row", undoButton("Restore", table, edit), undoUserButton(table, edit)),
   ];
-  const list = live(signal, () => table.trash({ after, limit: PAGE_SIZE, signal }), (page) => [
+  const list = live(signal, () => table.trash({ prefix: prefix ?? "", after, limit: PAGE_SIZE, signal }), (page) => [
     page.edits.length > 0 ? dataTable(["Key", "Deleted", "By", ""], page.edits.map(row)) : empty("The trash is empty"),
     pageEnd(page),
   ], RARELY);
   return [h("p.muted", "To see the edits of a key that exists, open it and choose History."),
-    card("Trash", list, command("trash", [table.name]))];
+    card("Trash", list, command("trash", [table.name], { prefix }))];
 }
 
 /** @type {(scope: Scope, key: Data, group: boolean) => Child} */
@@ -71,10 +73,13 @@ function editsCard({ signal, table, canWrite, after }, key, group) {
 
 /** @type {(label: string, table: Table, edit: Edit) => Child} */
 function undoButton(label, table, { key, id, kind }) {
-  return button(label, async () => {
+  const undo = async () => {
     await table.undo(key, id);
-    announce(kind === "delete" ? "The key is restored." : "The edit is undone.");
-  });
+    return { create: "The key is deleted.", edit: "The edit is undone.", delete: "The key is restored." }[kind];
+  };
+  if (kind !== "create") return button(label, async () => announce(await undo()));
+  const text = "This edit has created the key, so undoing it deletes the key. You can restore it from the trash.";
+  return button(`${label}…`, () => openDialog(`Delete ${printable(key)}?`, h("p", text), "Delete", undo));
 }
 
 /** @param {{next?: string, missing: string[]}} page */

@@ -25,7 +25,7 @@ const MAX_BAG_VALUES = 100;
  * @param {Data} key
  */
 export function keyPane(signal, table, user, key) {
-  const canWrite = may(user, "write");
+  const canWrite = may(user, "write", key);
   const render = (/** @type {Entry | undefined} */ entry) => [
     h("div.row", h("h2.key.grow", printable(key)),
       keepsHistory(table) && h("a", { href: url(["tables", table.name, "history"], { key }) }, "History"),

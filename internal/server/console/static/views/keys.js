@@ -2,7 +2,7 @@
 // key is opened beside it.
 
 import { may } from "../lib/api.js";
-import { printable, toBytes, toData } from "../lib/bytes.js";
+import { printable, startsWith, toBytes, toData } from "../lib/bytes.js";
 import { list, plural } from "../lib/format.js";
 import { globOf, loadPage, PAGE_SIZE, showsTree } from "../lib/listing.js";
 import { command } from "../ui/command.js";
@@ -35,11 +35,26 @@ export function keysTab(signal, table, user) {
   const views = region(signal, ({ query }) => query, (_, { query }) => viewSwitch(showsTree(table, query)));
   const detail = region(signal, ({ query }) => query.key ?? query, (signal, { query }) =>
     query.key ? h("div.card.detail", keyPane(signal, table, user, query.key)) : listCommand(table, query));
-  const create = may(user, "write") && button("New key", () => createKey(table, currentRoute().query.prefix ?? ""));
+  const canCreate = may(user, "write") || user.write_prefixes;
+  const create = canCreate && button("New key", () => createKey(table, prefixOfNewKey(user)));
   return h("div.browser",
     h("section.card.keys", { "aria-label": "Keys" },
       h("header.row", views, searchBar(signal, table, results), create), results),
     detail);
+}
+
+/** @param {User} user */
+function prefixOfNewKey(user) {
+  const { prefix = "" } = currentRoute().query;
+  return may(user, "write", prefix) ? prefix : user.write_prefixes?.[0] ?? prefix;
+}
+
+/**
+ * Lists the user's prefixes as folders, in place of keys that the user may not list.
+ * @type {(user: User, prefix: Data) => Page}
+ */
+function grantedFolders({ read_prefixes: granted = [] }, prefix) {
+  return { rows: granted.filter((key) => startsWith(key, prefix)).map((key) => ({ key, folder: true })) };
 }
 
 /** @param {Route} route */
@@ -93,9 +108,10 @@ function browseURL(changes) {
  */
 function keyList(signal, table, user, query) {
   const { prefix = "" } = query;
-  const selection = may(user, "write") ? new Selection(table) : undefined;
+  const selection = may(user, "write", prefix) ? new Selection(table) : undefined;
   const footer = h("footer.row");
-  const rows = live(signal, () => loadPage(signal, table, query), (page) => {
+  const load = async () => may(user, "read", prefix) ? loadPage(signal, table, query) : grantedFolders(user, prefix);
+  const rows = live(signal, load, (page) => {
     fill(footer, pager(page, query));
     const boxes = selection?.show(page.rows);
     if (page.rows.length === 0) return noKeys(query);

@@ -1,8 +1,9 @@
 // The dialogs that create, alter, clear and drop a table.
 
+import { durationMs } from "../clients/javascript/src/time.js";
 import { apiPath, client, get, may } from "../lib/api.js";
 import { list, plural } from "../lib/format.js";
-import { isStrong, kindOf } from "../lib/kinds.js";
+import { isStrong, keepsHistory, kindOf } from "../lib/kinds.js";
 import {
   currentValues, defaultValues, KINDS, optionsOf, toFlags, toRequest, valuesToAlter, valuesToCreate, withPreset,
 } from "../lib/options.js";
@@ -14,6 +15,7 @@ import { url } from "../ui/router.js";
 import { clusterHasDisk } from "../ui/storage.js";
 import { ruleWarnings } from "../ui/rules.js";
 import { card, notice } from "../ui/widgets.js";
+import { deleteWarning } from "./edit.js";
 
 /** @import { Values } from "../lib/options.js" */
 
@@ -114,12 +116,30 @@ export async function alterTable(signal, name) {
     h("small.muted", `The table's ${list(names)} cannot be changed.`),
     line);
   showConsequences();
-  openDialog(`Alter ${name}`, fields, "Save", async () => {
-    const changes = valuesToAlter(table, values);
+  const dialog = openDialog(`Alter ${name}`, fields, "Save", async () => {
+    const changes = valuesToAlter(table, values), loss = historyLoss(table, changes);
     if (Object.keys(changes).length === 0) return "Nothing was changed.";
-    await client.table(name).alter(toRequest(changes));
-    return `Table ${name} has its new options.`;
+    const alter = async () => {
+      await client.table(name).alter(toRequest(changes));
+      dialog.close();
+      return `Table ${name} has its new options.`;
+    };
+    if (!loss) return alter();
+    openDialog(`Shorten the history of ${name}?`, h("p.irreversible", loss), "Delete these edits", alter);
+    return undefined;
   });
+}
+
+/**
+ * Says what a change deletes from the history, if anything.
+ * @param {TableInfo} table
+ * @param {Values} changes
+ */
+function historyLoss(table, { history }) {
+  if (!history || !keepsHistory(table)) return undefined;
+  if (durationMs(history) >= durationMs(String(table.options.history))) return undefined;
+  const edits = history === "none" ? "all edits" : `the edits that are older than ${history}`;
+  return `This deletes ${edits} from the history and the trash, on every node. It cannot be undone.`;
 }
 
 /**
@@ -169,8 +189,8 @@ async function clearTable(signal, name) {
   const table = await get(signal, ["tables", name]);
   const [keys, where] = [plural(table.keys, "key"), kindOf(table) === "local" ? "on this node" : "on every node"];
   const text = [
-    h("p.irreversible", "This deletes the ", h("strong", keys), " of ", h("strong", name), ` ${where}.`,
-      " It cannot be undone."),
+    h("p", "This deletes the ", h("strong", keys), " of ", h("strong", name), ` ${where}.`),
+    deleteWarning(table),
     command("table clear", [name]),
   ];
   openDialog(`Clear ${name}?`, text, "Clear the table", async () => {

@@ -1,6 +1,6 @@
 // The ways to end a conflict.
 
-import { client } from "../lib/api.js";
+import { client, get } from "../lib/api.js";
 import { field, keyOf, printable, toBase64 } from "../lib/bytes.js";
 import { count, list, plural } from "../lib/format.js";
 import { isCollection } from "../ui/collection.js";
@@ -9,7 +9,7 @@ import { openDialog } from "../ui/controls.js";
 import { h } from "../ui/dom.js";
 import { valueEditor } from "../ui/editor.js";
 import { preview } from "../ui/value.js";
-import { expiry } from "./edit.js";
+import { deleteWarning, expiry } from "./edit.js";
 
 /**
  * @param {Conflict} conflict
@@ -37,9 +37,13 @@ export function editSiblings(conflict) {
   });
 }
 
-/** @param {Conflict} conflict */
-export function deleteSiblings(conflict) {
-  const text = h("p.irreversible", "This deletes the key with all its siblings. It cannot be undone.");
+/**
+ * @param {AbortSignal} signal
+ * @param {Conflict} conflict
+ */
+export async function deleteSiblings(signal, conflict) {
+  const table = await get(signal, ["tables", conflict.table]);
+  const text = [h("p", "This deletes the key with all its siblings."), deleteWarning(table)];
   openDialog(`Delete ${printable(keyOf(conflict))}?`, text, "Delete",
     () => resolve(conflict, { delete: true }, { deleted: true }));
 }

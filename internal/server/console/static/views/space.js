@@ -2,7 +2,7 @@
 
 import { client } from "../lib/api.js";
 import { command } from "../ui/command.js";
-import { announce, button, labelled, openDialog, select } from "../ui/controls.js";
+import { announce, button, labelled, openDialog, select, WITH_UNIT } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
 import { url } from "../ui/router.js";
@@ -116,7 +116,7 @@ function askToRemove(spaces, id, { user }) {
 
 /** @type {(spaces: Spaces, id: string, output: HTMLElement) => void} */
 function askToInvite(spaces, id, output) {
-  const role = select(ROLES), ttl = h("input", { value: "7d", required: true });
+  const role = select(ROLES), ttl = h("input", { value: "7d", required: true }, WITH_UNIT);
   const uses = h("input", { type: "number", min: 1, value: 1, required: true });
   const fields = [labelled("Role", role), labelled("Valid for", ttl), labelled("Uses", uses)];
   openDialog("Invite", fields, "Invite", async () => {

@@ -2,7 +2,7 @@
 
 import { currentUser, get, may } from "../lib/api.js";
 import { field, printable } from "../lib/bytes.js";
-import { count, plural, sentence, size } from "../lib/format.js";
+import { count, list, plural, sentence, size } from "../lib/format.js";
 import { keepsHistory, kindOf, takesHandler } from "../lib/kinds.js";
 import { isOnlyInMemory } from "../lib/options.js";
 import { command } from "../ui/command.js";
@@ -19,6 +19,8 @@ import { keysTab } from "./keys.js";
 import { alterTable, refusal, removalCard } from "./manage.js";
 import { kindBadges, tableSize } from "./tables.js";
 
+const MAX_NAMED_PREFIXES = 3;
+
 /**
  * @param {AbortSignal} signal
  * @param {string} name
@@ -32,8 +34,8 @@ export function tableView(signal, name) {
     const warning = h("div.contents");
     const summary = live(signal, describe, (current) => {
       fill(warning, current.warning && notice("warn", sentence(current.warning)));
-      const readOnly = !may(user, "write") && badge("warn", "read-only");
-      return [kindBadges(current), memoryBadge(current, hasDisk), readOnly, sizes(current)];
+      const extent = may(user, "read") ? sizes(current) : h("span.muted", `Your keys: ${prefixList(user, "read")}`);
+      return [kindBadges(current), memoryBadge(current, hasDisk), writeBadge(user), extent];
     });
     return [
       pageHeading(name, summary),
@@ -41,6 +43,18 @@ export function tableView(signal, name) {
       region(signal, ({ path }) => path[2], (signal, { path }) => tabs(signal, table, user, path[2])),
     ];
   }, { once: true });
+}
+
+/** @param {User} user */
+function writeBadge(user) {
+  if (may(user, "write")) return undefined;
+  return user.write_prefixes ? badge("neutral", `writes ${prefixList(user, "write")}`) : badge("warn", "read-only");
+}
+
+/** @type {(user: User, role: "read" | "write") => string} */
+function prefixList(user, role) {
+  const prefixes = user[`${role}_prefixes`] ?? [], rest = prefixes.length - MAX_NAMED_PREFIXES;
+  return list([...prefixes.slice(0, MAX_NAMED_PREFIXES).map(printable), ...rest > 0 ? [`${count(rest)} more`] : []]);
 }
 
 /** @param {TableInfo} table */
@@ -89,7 +103,7 @@ function optionsTab(signal, table, user) {
   return [
     card("Options", options, command("table info", [name]), alter),
     indexes,
-    kindOf(table) === "sharded" && card("Shards",
+    kindOf(table) === "sharded" && may(user, "read") && card("Shards",
       live(signal, () => get(signal, ["tables", name, "shards"]), shardTable), command("table shards", [name])),
     removalCard(signal, name, user),
   ];
@@ -107,9 +121,16 @@ function describeOptions(table, hasDisk) {
   return Object.fromEntries([
     ...Object.entries(all).map(([name, value]) => [name.replaceAll("_", " "), value && String(value)]),
     ...Object.entries(shards).map(([name, value]) => [`shards: ${name}`, shardLimit(name, value)]),
+    ["removals", describeRemovals(table.active)],
     ["stored on this node", table.total_bytes && size(table.bytes)],
     ["history on this node", table.history && `${plural(table.history.edits, "edit")}, ${size(table.history.bytes)}`],
   ]);
+}
+
+/** @param {Handler} [handler] */
+function describeRemovals(handler) {
+  if (handler?.plugin !== "json-merge" && !handler?.has_rules) return undefined;
+  return `${handler.removals_win ? "win" : "lose"} against a concurrent edit inside what is removed`;
 }
 
 /**

@@ -1,6 +1,6 @@
 // The list of tables.
 
-import { listTables } from "../lib/api.js";
+import { currentUser, listTables, may } from "../lib/api.js";
 import { count, handlerName, NONE, size } from "../lib/format.js";
 import { isStrong, kindOf } from "../lib/kinds.js";
 import { command } from "../ui/command.js";
@@ -12,11 +12,22 @@ import { clusterHasDisk, memoryBadge } from "../ui/storage.js";
 import { badge, dataTable, empty, pageHeading } from "../ui/widgets.js";
 import { createTable } from "./manage.js";
 
-/** @param {AbortSignal} signal */
-export function tablesView(signal) {
+/**
+ * @param {AbortSignal} signal
+ * @param {User} user
+ */
+export function tablesView(signal, user) {
+  /** @type {Map<string, boolean>} A node reports no sizes to a user who may read only prefixes. */
+  const isPartial = new Map();
+  const load = async () => {
+    const [tables, hasDisk] = await Promise.all([listTables(signal), clusterHasDisk(signal)]);
+    const unknown = may(user, "read") ? [] : tables.filter(({ name, keys }) => keys === 0 && !isPartial.has(name));
+    for (const { name } of unknown) isPartial.set(name, !may(await currentUser(signal, name), "read"));
+    return { tables, hasDisk, partial: tables.map(({ name, keys }) => keys === 0 && Boolean(isPartial.get(name))) };
+  };
   return [
     pageHeading("Tables", command("table ls"), button("New table", () => createTable(signal), "primary")),
-    h("div.card", live(signal, () => Promise.all([listTables(signal), clusterHasDisk(signal)]), tableList)),
+    h("div.card", live(signal, load, tableList)),
   ];
 }
 
@@ -38,17 +49,17 @@ export function tableSize(table) {
   return size(table.total_bytes ?? table.bytes);
 }
 
-/** @param {[TableInfo[], boolean]} loaded */
-function tableList([tables, hasDisk]) {
+/** @param {{tables: TableInfo[], hasDisk: boolean, partial: boolean[]}} loaded */
+function tableList({ tables, hasDisk, partial }) {
   if (tables.length === 0) return empty("No tables yet", "Tables that you may read appear here.");
   const columns = ["Table", "Kind", "Storage", "Handler", "#Keys", "#Size", "#Open conflicts", "#Need a person"];
-  return dataTable(columns, tables.map((table) => [
+  return dataTable(columns, tables.map((table, i) => [
     h("a.name", { href: url(["tables", table.name]) }, table.name),
     kindBadges(table),
     memoryBadge(table, hasDisk) ?? "on disk",
     table.active ? handlerName(table.active) : NONE,
-    count(table.keys),
-    tableSize(table),
+    partial[i] ? h("span.muted", "only your prefixes") : count(table.keys),
+    partial[i] ? NONE : tableSize(table),
     table.conflicts
       ? h("a", { href: url(["conflicts"], { table: table.name, show: "open" }) }, count(table.conflicts)) : NONE,
     table.undecided
