@@ -23,6 +23,7 @@ import { deviceView } from "./views/device.js";
 import { header } from "./views/header.js";
 import { inboxView } from "./views/inbox.js";
 import { loginDialog, loginView } from "./views/login.js";
+import { overlapsView } from "./views/overlaps.js";
 import { pluginView } from "./views/plugin.js";
 import { pluginsView } from "./views/plugins.js";
 import { acceptDroppedModules, replayView } from "./views/replay.js";
@@ -76,6 +77,7 @@ function view(signal, { path: [section, name] }, user) {
     case "cluster": return (isDevice ? deviceView : clusterView)(signal, user);
     case "tables": return name ? tableView(signal, name) : tablesView(signal, user);
     case "conflicts": return inboxView(signal);
+    case "overlaps": return overlapsView(signal);
     case "plugins": return name ? pluginView(signal, name, user) : pluginsView(signal);
     case "spaces": return spacesView(signal, name, user);
     case "users": return usersView(signal);

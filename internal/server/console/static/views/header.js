@@ -8,6 +8,7 @@ import { poll } from "../ui/live.js";
 import { region } from "../ui/router.js";
 import { toggleTheme } from "../ui/theme.js";
 import { badge, navLink, notice } from "../ui/widgets.js";
+import { overlapsBadge } from "./overlaps.js";
 
 export function brand() {
   return h("span.brand", h("img", { src: "logo.svg", alt: "" }), "kvnode");
@@ -40,10 +41,12 @@ export function header(signal, user) {
     }
     return 2000;
   });
+  const overlaps = (user.name || isDevice) && overlapsBadge(signal); // other writes have no author
   const links = region(signal, ({ path }) => path[0], (_, { path: [section] }) => [
     navLink("#/cluster", section === "cluster", isDevice ? "Device" : "Cluster", pending),
     navLink("#/tables", section === "tables", "Tables"),
     navLink("#/conflicts", section === "conflicts", "Conflicts", conflicts),
+    overlaps && navLink("#/overlaps", section === "overlaps", "Your overlaps", overlaps),
     navLink("#/plugins", section === "plugins" || section === "replay", "Plugins"),
     user.spaces?.[0] && navLink("#/spaces", section === "spaces", "Spaces"),
     user.spaces && navLink("#/users", section === "users", "Users"),
