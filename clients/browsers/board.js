@@ -45,3 +45,35 @@ export async function typeAfter(page, selector, words, text) {
   await putCaret(page, selector, words);
   await page.keyboard.type(text);
 }
+
+export const click = async (page, selector) => (await page.waitForSelector(selector, { visible: true })).click();
+
+export async function goOffline(page) {
+  await page.click("#network");
+  await expectStatus(page, "Offline · all delivered");
+}
+
+export async function goOnline(page) {
+  await page.click("#network");
+  await expectStatus(page, "Online · all delivered");
+}
+
+/** Answers the question that an action raises, and returns its text. */
+export async function answer(page, agrees, act) {
+  const asked = new Promise((resolve) => page.once("dialog", resolve)), acted = act();
+  const dialog = await asked;
+  await (agrees ? dialog.accept() : dialog.dismiss());
+  await acted;
+  return dialog.message();
+}
+
+// These run in the page.
+export const lanes = () => [...document.querySelectorAll(".lane")].map((lane) => [...lane.querySelectorAll(".card")]
+  .map((card) => `${card.querySelector("textarea").value} ${card.querySelector(".vote").textContent}`));
+export const marked = (mark) => [...document.querySelectorAll(`main .${mark}`)]
+  .map((part) => part.id || part.querySelector("textarea").value);
+export const photoWidth = () => document.querySelector("#photo img:not([hidden])")?.naturalWidth;
+
+/** Waits for the notices, each as its text and the labels of its buttons. */
+export const expectNotices = (page, expected) => expectIn(page, () => [...document.querySelectorAll(".notice")]
+  .map((notice) => [...notice.children].map((child) => child.textContent).join(" | ")).sort(), expected);

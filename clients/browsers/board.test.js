@@ -9,7 +9,10 @@ import { join } from "node:path";
 import test, { after } from "node:test";
 import { killAll, scratch } from "../../internal/server/console/test/nodes.js";
 import { png } from "../../internal/server/console/test/png.js";
-import { expectStatus, expectValue, logIn, press, putCaret, startDemo, typeAfter } from "./board.js";
+import {
+  answer, expectStatus, expectValue, goOffline, goOnline, lanes, logIn, marked, photoWidth, press, putCaret, startDemo,
+  typeAfter,
+} from "./board.js";
 import { Browser, eventually, expectIn } from "./browser.js";
 import { ROUND_TRIP_MS, startDelay } from "./cluster.js";
 
@@ -18,22 +21,8 @@ demo.url = `${await startDelay(demo.url, ROUND_TRIP_MS / 2)}/board/`;
 after(() => browser.close().finally(killAll));
 const anna = await logIn(browser, demo, "anna"), ben = await logIn(browser, demo, "ben");
 
-// These run in the page.
-const lanes = () => [...document.querySelectorAll(".lane")].map((lane) =>
-  [...lane.querySelectorAll(".card")].map((card) => `${card.querySelector("textarea").value} ${card.querySelector(".vote").textContent}`));
-const marked = (mark) => [...document.querySelectorAll(`main .${mark}`)].map((part) => part.id || part.querySelector("textarea").value);
+// It runs in the page.
 const boards = () => [...document.querySelectorAll("#boards a")].map((link) => link.firstChild.textContent).sort();
-const photoWidth = () => document.querySelector("#photo img:not([hidden])")?.naturalWidth;
-
-async function goOffline(page) {
-  await page.click("#network");
-  await expectStatus(page, "Offline · all delivered");
-}
-
-async function goOnline(page) {
-  await page.click("#network");
-  await expectStatus(page, "Online · all delivered");
-}
 
 test("edits from both sides of an offline spell merge", async () => {
   await goOffline(anna);
@@ -64,9 +53,11 @@ test("an overlap is shown at its card", async () => {
   await press(anna, "Paint the sign", ".forward");
   await goOnline(anna);
   await expectIn(anna, marked, ["Paint the sign"], "overlap");
-  assert.match(await anna.$eval(".notice", (notice) => notice.textContent), /both changed the card “Paint the sign”/);
-  await anna.click(".notice button");
-  await expectIn(anna, marked, [], "overlap");
+  for (const page of [anna, ben]) {
+    await page.waitForSelector(".notice ::-p-text(both moved the card “Paint the sign”)");
+    await page.click(".notice button:last-child");
+    await expectIn(page, marked, [], "overlap");
+  }
 });
 
 test("two people type into one note at once", async () => {
@@ -223,7 +214,7 @@ test("an edit is listed and undone, a version is saved again, and a deleted boar
   await pick("article:nth-child(2) ::-p-text(Go back)");
   await expectValue(mia, "#title", title);
 
-  await choose("#delete");
+  await answer(mia, true, () => choose("#delete"));
   await eventually(async () => assert.ok(!(await ben.evaluate(boards)).some((one) => one.startsWith("Harvest"))));
   await mia.click("#show-trash");
   await pick("::-p-xpath(.//article[contains(., 'Harvest')]/button)");

@@ -8,7 +8,9 @@ import { join } from "node:path";
 import test, { after } from "node:test";
 import { killAll, scratch } from "../../internal/server/console/test/nodes.js";
 import { png } from "../../internal/server/console/test/png.js";
-import { expectStatus, expectValue, logIn, press, putCaret, startDemo, typeAfter } from "./board.js";
+import {
+  answer, click, expectNotices, expectStatus, expectValue, logIn, photoWidth, press, putCaret, startDemo, typeAfter,
+} from "./board.js";
 import { Browser, expectIn } from "./browser.js";
 import { ROUND_TRIP_MS, startDelay } from "./cluster.js";
 
@@ -21,8 +23,6 @@ let ben, mia, bensLink;
 
 const texts = (selector) => [...document.querySelectorAll(selector)].map((one) => one.value || one.textContent);
 const expectTexts = (page, selector, expected) => expectIn(page, texts, expected, selector);
-const photoWidth = () => document.querySelector("#photo img:not([hidden])")?.naturalWidth;
-const click = async (page, selector) => (await page.waitForSelector(selector, { visible: true })).click();
 
 async function inDialog(page, act) {
   await page.click("#share");
@@ -83,6 +83,15 @@ test("editors type together, while a viewer watches and is seen", async () => {
   assert.equal(await refusalOf(mia, "boards", "delete", await boardKey()), "forbidden");
 });
 
+test("a viewer can read the history, and is offered no way to change the board", async () => {
+  await mia.click("#user");
+  await click(mia, "#show-history");
+  await click(mia, "#edits ::-p-text(List the)");
+  await expectIn(mia, () => document.querySelectorAll("#history[open] article > button").length, 0);
+  await mia.waitForSelector("#history[open] small::-p-text(anna, )");
+  await mia.keyboard.press("Escape");
+});
+
 test("a viewer comments, and only she can edit that", async () => {
   await mia.type("#comments input", "Nice\n");
   await expectTexts(anna, "#comments p > :not([hidden])", ["mia", "Nice"]);
@@ -119,19 +128,22 @@ test("a member who is removed while offline delivers nothing, and can keep what 
   await ben.reload();
   await expectTexts(ben, "#space", ["Shared in Ideas"]);
   await inDialog(anna, async () => {
-    await anna.click("#members p:nth-child(2) button");
+    await answer(anna, true, () => anna.click("#members p:nth-child(2) button"));
     await expectTexts(anna, "#members span", ["anna", "mia"]);
   });
   await typeAfter(anna, "#title", "Ideas", " without Ben");
   await expectValue(mia, "#title", "Ideas without Ben");
 
   await ben.click("#network");
-  await ben.waitForSelector(".notice ::-p-text(“Too late” was refused)");
+  const why = "was refused. You are no longer allowed to change this board.";
+  await expectNotices(ben, [
+    `A change to “Ideas” ${why} | Keep a private copy | Discard`, `Your comment “Too late” ${why} | Discard`,
+  ]);
   await click(ben, ".notice ::-p-text(Keep a private copy)");
   await expectTexts(ben, "#title, #space", ["Ideas", "Private"]);
   await expectIn(ben, () => document.querySelector(".vote").textContent, "▲ 2");
   await expectIn(ben, () => document.querySelectorAll(".notice").length, 1);
-  await click(ben, ".notice ::-p-text(Discard)");
+  await answer(ben, true, () => click(ben, ".notice ::-p-text(Discard)"));
   await expectStatus(ben, "Online · all delivered");
   await expectTexts(ben, "#boards small", ["Private", "Shared in Launch", "Shared in Orchard"]);
   await expectTexts(anna, ".vote, #comments span", ["▲ 1", "<b>Very</b> nice"]);
@@ -140,20 +152,19 @@ test("a member who is removed while offline delivers nothing, and can keep what 
 test("his old link does not bring him back", async () => {
   ben.once("dialog", (dialog) => dialog.accept());
   await ben.evaluate((hash) => globalThis.location.hash = hash, new URL(bensLink).hash);
-  await ben.waitForSelector(".notice ::-p-text(invitation)");
+  await expectNotices(ben, ["This invitation is no longer valid. Ask for a new link. | OK"]);
   assert.equal(await refusalOf(ben, "boards", "get", await boardKey()), "forbidden");
 });
 
 test("the owner cannot abandon a member, and deletes the space once that has left", async () => {
   const leave = async (page) => {
     await page.click("#share");
-    await click(page, "#leave");
+    await answer(page, true, () => click(page, "#leave"));
   };
   await leave(anna);
-  await anna.waitForSelector(".notice ::-p-text(owner)");
+  await expectNotices(anna, ["Make someone else an owner first. | OK"]);
   await leave(mia);
   await expectTexts(mia, "#boards small", ["Shared in Orchard"]);
-  anna.once("dialog", (dialog) => dialog.accept());
   await leave(anna);
   await expectTexts(anna, "#boards small", ["Shared in Launch"]);
   for (const page of [anna, mia]) await page.waitForSelector("#nothing", { visible: true });

@@ -1,13 +1,16 @@
 // A shared board that works offline. It needs no server besides kvnode; README.md describes the files.
 
-import { AccessError, Client, StaleContextError } from "kvnode";
+import { AccessError, Client, KvnodeError, StaleContextError } from "kvnode";
 import { open } from "kvnode/offline";
-import { changedParts, nameOf, newBoard, partAt } from "./board.js";
+import { changedParts, newBoard } from "./board.js";
 import { showComments } from "./comments.js";
-import { $, clone, element, setChildren } from "./dom.js";
+import { $, clone, element, ignoreRepeatedPresses, setChildren } from "./dom.js";
 import { showHistory, showTrash } from "./history.js";
 import { logOut, token, url, user } from "./login.js";
+import { explainError, explainRefusal, PlainError } from "./messages.js";
+import { learnNames } from "./names.js";
 import { connectSwitch, switchedFetch } from "./network.js";
+import { describeOverlap, partOfOverlap } from "./overlaps.js";
 import { enterBoard, showPeople } from "./people.js";
 import { loadPhoto, savePhoto } from "./photos.js";
 import { acceptInvitation, invitationInURL, showSharing } from "./share.js";
@@ -16,7 +19,7 @@ import { showBoard } from "./view.js";
 /** @import { Entry, Space } from "kvnode" */
 /** @import { Editor, LostEntry, Overlap, PendingWrite, Status } from "kvnode/offline" */
 /** @import { Board } from "./board.js" */
-/** @typedef {{text: string, actions: Record<string, () => unknown>}} Notice */
+/** @typedef {{id?: number, text: string, actions: Record<string, () => unknown>}} Notice */
 
 /** Waiting does not end these. For example, a demo that was started again is another cluster. */
 const LASTING_ERRORS = ["other_cluster", "other_user", "unauthenticated"];
@@ -47,8 +50,8 @@ const editors = new Map();
 let spaces = [];
 /** @type {string | undefined} The key of the shared board whose people and comments are shown. */
 let room;
-/** @type {Record<number, string[]>} The parts of each overlap. */
-const overlapParts = JSON.parse(localStorage.getItem(`overlaps:${user}`) ?? "{}");
+/** @type {WeakSet<Overlap>} Those for which the names have been asked for. */
+const namedOverlaps = new WeakSet();
 /** @type {string | undefined} */
 let shownPhoto;
 let photoTimer = 0;
@@ -61,15 +64,19 @@ let wasConnected = false;
 $("header").hidden = false;
 $("#user").textContent = user;
 $("#share").onclick = share;
-$("#show-history").onclick = () => chosenKey && showHistory(boards, chosenKey);
-$("#show-trash").onclick = async () => showTrash(boards, [await privatePrefix(), ...spaces.map((one) => one.prefix)]);
-$("#delete").onclick = () => chosenKey && boards.delete(chosenKey);
+$("#show-history").onclick = openHistory;
+$("#show-trash").onclick = openTrash;
+$("#delete").onclick = deleteBoard;
 $("#logout").onclick = leave;
 $("#photo input").onchange = addPhoto;
 connectSwitch($("#network"), () => store.sync().catch(() => {})); // the status shows any failure
+ignoreRepeatedPresses(".vote");
 addEventListener("hashchange", chooseBoard);
 addEventListener("hashchange", () => acceptInvitation(store).catch(showError));
-addEventListener("unhandledrejection", ({ reason }) => showError(reason));
+addEventListener("unhandledrejection", (event) => {
+  if (event.reason instanceof KvnodeError || event.reason instanceof PlainError) event.preventDefault(); // no bug
+  showError(event.reason);
+});
 acceptInvitation(store).catch(showError);
 showSpaces();
 
@@ -93,7 +100,7 @@ store.subscribe((status) => {
   if (status.closed) return void forgetUser();
   if (status.connected && !wasConnected) privatePrefix().catch(() => {}); // so that it is known offline
   wasConnected = status.connected;
-  status.overlaps.forEach(locate);
+  if (status.connected) nameOverlaps(status.overlaps);
   render();
 });
 
@@ -148,12 +155,13 @@ function render() {
   showNotices([
     ...failure ? [{ text: failure, actions: { OK: () => showFailure(undefined) } }] : [],
     ...[...editors.values()].filter(needsNotice).map(editorNotice),
-    ...status.error && LASTING_ERRORS.includes(status.error.code) ? [{ text: status.error.message, actions: { "Log out": leave } }] : [],
+    ...status.error && LASTING_ERRORS.includes(status.error.code)
+      ? [{ text: explainError(status.error), actions: { "Log out": leave } }] : [],
     ...status.blocked.map(blockedNotice),
     ...status.lost.map(lostNotice),
-    ...status.overlaps.filter(({ id }) => overlapParts[id]).map(overlapNotice),
+    ...status.overlaps.map(overlapNotice),
   ]);
-  $("main").hidden = !board;
+  $("main").hidden = $("#delete").hidden = $("#show-history").hidden = !board;
   $("#nothing").hidden = Boolean(board) || !status.ready;
   enterRoom(String(editor?.key));
   if (!editor || !board) return;
@@ -161,7 +169,7 @@ function render() {
   const key = String(editor.key);
   const pending = status.pending.filter((write) => write.key === key)
     .flatMap((write) => changedParts(write.base.json(), write.value.json()));
-  const overlap = status.overlaps.filter((overlap) => overlap.key === key).flatMap(({ id }) => overlapParts[id] ?? []);
+  const overlap = status.overlaps.filter((overlap) => overlap.key === key).flatMap((one) => partOfOverlap(one) ?? []);
   showBoard(board, editor, { pending, overlap });
   showRights(key);
   showPeople();
@@ -181,10 +189,15 @@ function enterRoom(key) {
  * Decides only what the page offers. The nodes check every write.
  * @param {string} key
  */
+function mayWrite(key) {
+  return isPrivate(key) || (spaceOf(key)?.role ?? "reader") !== "reader";
+}
+
+/** @param {string} key */
 function showRights(key) {
-  const role = isPrivate(key) ? "owner" : spaceOf(key)?.role, isReadOnly = !role || role === "reader";
+  const isReadOnly = !mayWrite(key);
   $("#space").textContent = spaceName(key) + (isReadOnly ? " · view only" : "");
-  $("#share").hidden = !role;
+  $("#share").hidden = !isPrivate(key) && !spaceOf(key);
   $("#photo input").disabled = isReadOnly;
   document.body.classList.toggle("read-only", isReadOnly);
   for (const field of $("main").querySelectorAll("textarea")) field.readOnly = isReadOnly;
@@ -207,13 +220,13 @@ function lostNotice(lost) {
   const recover = () => store.recover(lost);
   if (lost.attachment || lost.space) {
     const text = `The server has lost ${lost.space ? `who shares “${lost.value.json().name}”` : "a photo"}.`;
-    return { text, actions: { Recover: recover, Discard: discard } };
+    return { text, actions: { Recover: recover, Discard: asking(discard) } };
   }
   if (lost.table === "comments") {
     const text = `The server has lost your comment “${lost.value.json()?.text}”.`;
-    return { text, actions: { Recover: recover, Discard: discard } };
+    return { text, actions: { Recover: recover, Discard: asking(discard) } };
   }
-  const actions = { Recover: recover, "Keep a private copy": keep, Discard: discard };
+  const actions = { Recover: recover, "Keep a private copy": keep, Discard: asking(discard) };
   return { text: `The server has lost recent changes to “${titleOf(lost.value)}”.`, actions };
 }
 
@@ -227,13 +240,13 @@ function needsNotice({ error, unsaved }) {
  * @returns {Notice}
  */
 function editorNotice(failed) {
-  const message = String(failed.error?.message), retry = () => failed.flush().catch(() => {}); // the notice stays
+  const message = explainError(failed.error), retry = () => failed.flush().catch(() => {}); // the notice stays
   if (!failed.unsaved) return { text: message, actions: { Retry: retry } };
-  const text = `A change to “${failed.value?.title || "Untitled"}” is not saved: ${message}`;
+  const text = `A change to “${failed.value?.title || "Untitled"}” is not saved. ${message}`;
   const discard = () => failed.discard(), keep = () => createPrivateBoard(failed.value ?? newBoard()).then(discard);
   // The change was typed on top of one that has been discarded, so saving it again cannot succeed.
   const isStale = failed.error instanceof StaleContextError;
-  return { text, actions: { ...isStale ? { "Keep a private copy": keep } : { Retry: retry }, Discard: discard } };
+  return { text, actions: { ...isStale ? { "Keep a private copy": keep } : { Retry: retry }, Discard: asking(discard) } };
 }
 
 /**
@@ -242,10 +255,11 @@ function editorNotice(failed) {
  */
 function blockedNotice(write) {
   const discard = () => store.discard(write);
-  if (write.attachment) return { text: `A photo was refused: ${write.message}`, actions: { Discard: discard } };
+  const why = explainRefusal(write), actions = { Discard: asking(discard) };
+  if (write.attachment) return { text: `A photo was refused. ${why}`, actions };
   if (write.table === "comments") {
     const { text } = write.value.json() ?? write.base.json() ?? {};
-    return { text: `Your comment “${text}” was refused: ${write.message}`, actions: { Discard: discard } };
+    return { text: `Your comment “${text}” was refused. ${why}`, actions };
   }
   const isValueRefused = /invalid_value|too_large|quota_exceeded/.test(write.reason ?? "");
   const keep = async () => {
@@ -260,9 +274,9 @@ function blockedNotice(write) {
     await discard();
   };
   // The editor's next save takes the place of a refused value.
-  const advice = isValueRefused && !write.mayHaveCounted ? ". Edit the board to correct it." : "";
-  const text = `A change to “${titleOf(write.value)}” was refused: ${write.message}${advice}`;
-  return { text, actions: { "Keep a private copy": keep, "Discard": discard } };
+  const advice = isValueRefused && !write.mayHaveCounted ? " Edit the board to correct it." : "";
+  const text = `A change to “${titleOf(write.value)}” was refused. ${why}${advice}`;
+  return { text, actions: { "Keep a private copy": keep, ...actions } };
 }
 
 /**
@@ -270,47 +284,52 @@ function blockedNotice(write) {
  * @returns {Notice}
  */
 function overlapNotice(overlap) {
-  const board = entries.find(({ key }) => key === overlap.key)?.json();
-  const names = new Set(overlapParts[overlap.id].map((part) => nameOf(board, part)));
-  const text = `You and someone else both changed ${new Intl.ListFormat("en").format(names)}. Please check the result.`;
-  return { text, actions: { OK: () => store.dismiss(overlap) } };
+  const { table, key, place, outcome, winner, cut } = overlap;
+  const entry = table === "boards" ? entries.find((one) => one.key === key) : undefined;
+  const where = entry && key !== chosenKey && place.length > 0 ? `On “${titleOf(entry)}”: ` : "";
+  const canRestore = outcome === "lost" && (winner.removed || !cut) && (table === "comments" || mayWrite(String(key)));
+  const restore = { [winner.removed ? "Restore" : "Use mine"]: () => store.restore(overlap) };
+  const actions = { ...canRestore && restore, OK: () => store.dismiss(overlap) };
+  return { id: overlap.id, text: where + describeOverlap(overlap, entry?.json()), actions };
 }
 
-/**
- * Finds the parts of a new overlap at once, because its places are positions, and cards move.
- * @param {Overlap} overlap
- */
-async function locate({ id, table, key, places }) {
-  if (overlapParts[id] || table !== "boards") return;
-  const board = (await boards.get(key)).json();
-  overlapParts[id] ??= places.map((place) => partAt(board, place));
-  const current = store.status().overlaps.map(({ id }) => String(id));
-  localStorage.setItem(`overlaps:${user}`, JSON.stringify(overlapParts, current));
-  render();
+/** @param {Overlap[]} overlaps */
+function nameOverlaps(overlaps) {
+  const added = overlaps.filter((one) => !namedOverlaps.has(one) && spaceOf(String(one.key)));
+  for (const one of added) namedOverlaps.add(one);
+  for (const space of new Set(added.flatMap(({ key }) => spaceOf(String(key)) ?? []))) {
+    learnNames(store, space).then(render);
+  }
+}
+
+/** @param {() => unknown} discard */
+function asking(discard) {
+  return () => confirm("Discard this permanently?") && discard();
 }
 
 /** @param {Notice[]} list */
 function showNotices(list) {
-  notices = new Map(list.map(({ text, actions }) => {
-    const node = notices.get(text) ?? clone("notice");
+  notices = new Map(list.map(({ id, text, actions }) => {
+    const name = JSON.stringify([id ?? text, Object.keys(actions)]), node = notices.get(name) ?? clone("notice");
     $("p", node).textContent = text;
     Object.entries(actions).forEach(([textContent, onclick], i) => {
       Object.assign(node.children[i + 1] ?? node.appendChild(element("button", { textContent })), { onclick });
     });
-    return [text, node];
+    return [name, node];
   }));
   setChildren($("#notices"), [...notices.values()]);
 }
 
 /** @param {Error} error */
 function showError(error) {
-  showFailure(error.message);
+  console.warn(error);
+  showFailure(explainError(error));
 }
 
 /** @param {string | undefined} message */
 function showFailure(message) {
   failure = message;
-  $("#sharing").close(); // it would cover the notice
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close(); // it would cover the notice
   render();
 }
 
@@ -351,6 +370,23 @@ async function createBoard(prefix, board) {
 /** @param {Board} board */
 async function createPrivateBoard(board) {
   return createBoard(await privatePrefix(), board);
+}
+
+async function openHistory() {
+  const key = String(chosenKey), space = spaceOf(key);
+  if (space) await learnNames(store, space);
+  await showHistory({ boards, mayWrite }, key);
+}
+
+async function openTrash() {
+  await Promise.all(spaces.map((space) => learnNames(store, space)));
+  await showTrash({ boards, mayWrite }, [await privatePrefix(), ...spaces.map((one) => one.prefix)]);
+}
+
+async function deleteBoard() {
+  const key = String(editor?.key), title = editor?.value?.title || "Untitled";
+  const question = `Delete “${title}”${isPrivate(key) ? "" : " for everyone"}? You can restore it from the trash.`;
+  if (confirm(question)) await boards.delete(key);
 }
 
 async function share() {
@@ -436,7 +472,7 @@ async function showPhoto(key) {
 /** Runs in every tab, since each may store something until its store is closed. */
 async function forgetUser() {
   await store.destroy(); // leaving the page would interrupt that
-  for (const name of ["prefix", "overlaps", "offline"]) localStorage.removeItem(`${name}:${user}`);
+  for (const name of ["prefix", "offline"]) localStorage.removeItem(`${name}:${user}`);
   logOut();
 }
 

@@ -49,7 +49,7 @@ export function moveCard(board, id, step) {
   target.cards.push(card);
 }
 
-/** @param {Card} card Its ID may be any text, even "note". */
+/** @param {{id: string}} card Its ID may be any text, even "note". */
 export function partOf(card) {
   return `card:${card.id}`;
 }
@@ -86,26 +86,4 @@ function contentsOfParts(board) {
     for (const card of lane.cards) contents.set(partOf(card), `“${card.text}” (${lane.name}, ▲ ${card.votes})`);
   }
   return contents;
-}
-
-/**
- * Returns the part that a JSON Pointer, such as /lanes/0/cards/2/text, leads to.
- * @param {Board | null} board
- * @param {string} pointer
- */
-export function partAt(board, pointer) {
-  const [, member = "", lane, , index] = pointer.split("/");
-  const card = board?.lanes[Number(lane)]?.cards[Number(index)];
-  if (card) return partOf(card);
-  return member === "lanes" ? "" : member;
-}
-
-/**
- * @param {Board | null} board
- * @param {string} part
- */
-export function nameOf(board, part) {
-  const card = board?.lanes.flatMap((lane) => lane.cards).find((card) => partOf(card) === part);
-  if (card) return `the card “${card.text}”`;
-  return ["title", "note", "photo"].includes(part) ? `the ${part}` : "the board";
 }

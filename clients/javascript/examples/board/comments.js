@@ -1,14 +1,13 @@
 // Comments are in an authored table, under space/ID/AUTHOR/BOARD/RANDOM. Nodes let only that author write there.
 
 import { $, clone, setChildren } from "./dom.js";
+import { knownName, learnNames } from "./names.js";
 
-/** @import { Entry, Member, Space } from "kvnode" */
+/** @import { Entry, Space } from "kvnode" */
 /** @import { Store, Table } from "kvnode/offline" */
 
 /** @type {(() => void) | undefined} */
 let unsubscribe;
-/** @type {Member[]} Those of the last space that was asked for. */
-let members = [];
 
 /**
  * @param {Store} store
@@ -28,13 +27,18 @@ export function showComments(store, key, space) {
     setChildren($("#comments div"), here.map((entry) => showComment(items.get(entry.key), comments, entry, space)));
     showNames();
     const hasUnknownAuthor = here.some((entry) => !authorOf(String(entry.key)));
-    if (hasUnknownAuthor) store.spaces.members(space.id).then(showNames, () => {}); // else subjects must do
+    if (hasUnknownAuthor) learnNames(store, space).then(showNames);
   });
   $("#comments form").onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault();
-    const comment = { text: $("#comments input").value, time: Date.now() };
-    await comments.put(`${space.authorPrefix}${board}/${crypto.randomUUID()}`, comment);
-    $("#comments form").reset();
+    const field = $("#comments input"), text = field.value;
+    field.value = ""; // at once, so that a second Enter has nothing to send
+    try {
+      await comments.put(`${space.authorPrefix}${board}/${crypto.randomUUID()}`, { text, time: Date.now() });
+    } catch (error) {
+      field.value = text + field.value;
+      throw error;
+    }
   };
 }
 
@@ -48,19 +52,18 @@ function showComment(item, comments, entry, space) {
     const text = prompt("Edit your comment", comment.text);
     if (text) await comments.save(entry, { ...comment, text });
   };
-  $(".remove", item).onclick = () => comments.delete(key);
+  $(".remove", item).onclick = () => confirm(`Delete your comment “${comment.text}”?`) && comments.delete(key);
   return item;
 }
 
-function showNames(current = members) {
-  members = current;
+function showNames() {
   for (const label of $("#comments").querySelectorAll("b")) {
     label.title = decodeURIComponent(label.dataset.key.split("/")[2]);
-    label.textContent = authorOf(label.dataset.key)?.name ?? label.title;
+    label.textContent = authorOf(label.dataset.key) ?? label.title;
   }
 }
 
 /** @param {string} key */
 function authorOf(key) {
-  return members.find(({ authorPrefix }) => key.startsWith(authorPrefix));
+  return knownName(`${key.split("/", 3).join("/")}/`);
 }

@@ -1,59 +1,70 @@
 // A dialog with the edits of a board, or with the deleted boards. The nodes keep both, so it needs a network.
 
 import { describeChanges } from "./board.js";
-import { $, element } from "./dom.js";
+import { $, element, focusBox } from "./dom.js";
+import { authorName } from "./names.js";
 
 /** @import { Edit } from "kvnode" */
 /** @import { Table } from "kvnode/offline" */
 /** @typedef {(after?: string) => Promise<{edits: Edit[], next?: string}>} ListPage */
+/** @typedef {{boards: Table, mayWrite: (key: string) => boolean}} Scope */
 
 const PAGE_SIZE = 10;
 
 /**
- * @param {Table} boards
+ * @param {Scope} scope
  * @param {string} key
  */
-export function showHistory(boards, key, group = true) {
+export function showHistory(scope, key, group = true) {
   const options = { group, changes: group, limit: PAGE_SIZE };
-  return show("History", boards, [(after) => boards.history(key, { ...options, after })]);
+  return show("History", scope, [(after) => scope.boards.history(key, { ...options, after })]);
 }
 
 /**
- * @param {Table} boards
+ * @param {Scope} scope
  * @param {string[]} prefixes
  */
-export function showTrash(boards, prefixes) {
-  return show("Trash", boards, prefixes.map((prefix) => (after) => boards.trash({ prefix, after, limit: PAGE_SIZE })));
+export function showTrash(scope, prefixes) {
+  const { boards } = scope;
+  return show("Trash", scope, prefixes.map((prefix) => (after) => boards.trash({ prefix, after, limit: PAGE_SIZE })));
 }
 
-/** @type {(title: string, boards: Table, lists: ListPage[]) => Promise<void>} */
-async function show(title, boards, lists) {
-  const items = await Promise.all(lists.map((list) => itemsOf(boards, list)));
+/** @type {(title: string, scope: Scope, lists: ListPage[]) => Promise<void>} */
+async function show(title, scope, lists) {
+  const items = await Promise.all(lists.map((list) => itemsOf(scope, list)));
   $("#history h2").textContent = title;
   $("#edits").replaceChildren(...items.flat());
   $("#history").showModal();
 }
 
-/** @type {(boards: Table, list: ListPage, after?: string) => Promise<HTMLElement[]>} */
-async function itemsOf(boards, list, after) {
+/** @type {(scope: Scope, list: ListPage, after?: string) => Promise<HTMLElement[]>} */
+async function itemsOf(scope, list, after) {
   const { edits, next } = await list(after);
-  const items = await Promise.all(edits.map((edit) => itemOf(boards, edit)));
+  const items = await Promise.all(edits.map((edit) => itemOf(scope, edit)));
   const more = element("button", { textContent: "More" });
-  more.onclick = async () => more.replaceWith(...await itemsOf(boards, list, next));
+  more.onclick = async () => {
+    const added = await itemsOf(scope, list, next);
+    more.replaceWith(...added);
+    focusBox(added[0] ?? $("#edits"));
+  };
   return next ? [...items, more] : items;
 }
 
-/** @type {(boards: Table, edit: Edit) => Promise<HTMLElement>} */
-async function itemOf(boards, { key, id, user, time, kind, group, undoneBy }) {
-  const last = await boards.revision(key, id);
+/** @type {(scope: Scope, edit: Edit) => Promise<HTMLElement>} */
+async function itemOf(scope, { key, id, user, time, kind, group, undoneBy }) {
+  const { boards, mayWrite } = scope, last = await boards.revision(key, id);
   const first = group && !group.interleaved ? await boards.revision(key, group.firstId) : last;
   const item = element("article", {}), board = last.after.json();
   // If others have edited in between, the difference from the first edit would show their changes too.
   const lines = group?.interleaved ? group.changes.map(describeChange) : describeChanges(first.before.json(), board);
-  item.append(element("small", { textContent: `${user ?? "Somebody"}, ${new Date(time).toLocaleString()}` }),
+  item.append(element("small", { textContent: `${authorName(user)}, ${new Date(time).toLocaleString()}` }),
     ...lines.map((textContent) => element("p", { textContent })));
-  if (group) item.append(action(`List the ${group.count} edits`, () => showHistory(boards, String(key), false)));
-  else if (!undoneBy) item.append(action(kind === "delete" ? "Restore" : "Undo", () => boards.undo(key, id)));
+  if (group) item.append(action(`List the ${group.count} edits`, () => showHistory(scope, String(key), false)));
+  if (!mayWrite(String(key))) return item;
+  const undo = async () => {
+    if (kind !== "create" || confirm("Undoing this deletes the board. Continue?")) await boards.undo(key, id);
+  };
+  if (!group && !undoneBy) item.append(action(kind === "delete" ? "Restore" : "Undo", undo));
   if (board) item.append(action("Go back to this version", () => boards.goBack(key, id)));
   return item;
 }

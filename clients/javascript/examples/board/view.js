@@ -2,7 +2,7 @@
 
 import { bindText } from "kvnode/offline";
 import { findCard, moveCard, partOf, pointerToText, removeCard } from "./board.js";
-import { $, clone, setChildren } from "./dom.js";
+import { $, clone, focusBox, setChildren } from "./dom.js";
 
 /** @import { Editor } from "kvnode/offline" */
 /** @import { Board, Card, Lane } from "./board.js" */
@@ -41,7 +41,9 @@ export function showBoard(board, editor, marks) {
   for (const [mark, parts] of Object.entries(marks)) {
     for (const [part, node] of shown) node.classList.toggle(mark, parts.includes(part));
   }
-  if (focused !== document.activeElement) focused.focus({ preventScroll: true }); // its card has moved
+  // The card with the focus may have moved, even to the last lane, where its arrow is disabled.
+  if (focused.matches(".card :disabled")) focusBox(focused.closest(".card"));
+  else if (focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
 
 /**
