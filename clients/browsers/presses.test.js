@@ -118,6 +118,15 @@ test("errors are shown in plain words", async () => {
   await goOnline(ben);
 });
 
+test("a blocked account is not sent to the login, and an unknown error is not quoted", async () => {
+  const messages = await ben.evaluate(async () => {
+    const { AccessError } = await import("kvnode"), { explainError } = await import("./messages.js");
+    const blocked = new AccessError("unauthenticated", "not logged in: this account is blocked");
+    return [blocked, new TypeError("x is undefined")].map(explainError);
+  });
+  assert.deepEqual(messages, ["Your account is blocked.", "Something went wrong. Please try again later."]);
+});
+
 test("undoing the creation of a board asks before it deletes that", async () => {
   await anna.click("#user");
   await click(anna, "#spaces ::-p-text(Private)");

@@ -40,6 +40,7 @@ export class PlainError extends Error {}
 /** @param {any} error */
 export function explainError(error) {
   if (error instanceof PlainError) return error.message;
+  if (/this account is blocked/.test(error?.message)) return "Your account is blocked."; // no login helps
   if (error instanceof OutcomeUnknownError) return "No answer came. Please check whether it has worked.";
   return MESSAGES.get(error?.code) ?? MESSAGES.get(error?.name) ?? MESSAGES.get(error?.cause?.name) ?? FALLBACK;
 }
