@@ -90,7 +90,7 @@ export const OPTIONS = [
     applies: ({ handler }) => takesRules(handler),
   },
   {
-    name: "removals", label: "Removals", kinds: ["eventual", "redis", "local"],
+    name: "removals", label: "Removals", kinds: WITH_HANDLER,
     choices: () => ({ "": "The handler's default", "win": "Win against an edit", "lose": "Lose against an edit" }),
     applies: ({ handler }) => Boolean(handler),
     help: "Whether a removal wins against a concurrent edit inside it, under json-merge or a plugin with rules.",
