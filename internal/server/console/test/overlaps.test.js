@@ -42,7 +42,7 @@ test("both people see an overlap, and the loser restores her change or dismisses
   assert.deepEqual((await ofAnna.get("removed")).json(), cards("<b>Tuesday"));
   await row("removed").waitFor({ state: "detached" });
   await press(row("set"), "Dismiss");
-  await see(page, "None of your edits has overlapped");
+  await see(page, "No new overlaps");
   assert.deepEqual([await node.client.overlaps(), (await ofAnna.get("set")).json()], [[], { due: "Friday" }]);
 
   const bens = await open(t, "overlaps", bensToken), won = bens.getByRole("row", { name: "plans set" });

@@ -39,7 +39,7 @@ export function overlapsView(signal) {
     return reports;
   };
   const render = (/** @type {OverlapReport[]} */ reports) => reports.length === 0
-    ? empty("None of your edits has overlapped", "If you and someone else change the same thing, it is listed here.")
+    ? empty("No new overlaps", "If you and someone else change the same thing, it is listed here.")
     : dataTable(["Key", "Place", "Result", "Your change", "The other change", ""],
       reports.map((report) => row(report, /** @type {User} */ (rights.get(report.table)))));
   return [
