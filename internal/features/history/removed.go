@@ -51,11 +51,12 @@ func follow(place jsonplace.Place, v Value) (jsonplace.Place, []byte) {
 type placeEdit struct {
 	*Edit
 
-	// at is where the base has the place.
-	at            jsonplace.Place
+	// inBase is where the base has the place.
+	inBase        jsonplace.Place
 	before, after []byte
 }
 
+func (e placeEdit) changes() bool { return !present(e.before).isEquivalent(present(e.after)) }
 func (e placeEdit) removes() bool { return e.before != nil && e.after == nil }
 func (e placeEdit) adds() bool    { return e.before == nil && e.after != nil && !e.LacksBase }
 
@@ -64,9 +65,13 @@ func (r *replay) loadAt(i int, place jsonplace.Place) (placeEdit, error) {
 	if err != nil {
 		return placeEdit{}, err
 	}
-	at, before := follow(place, e.base())
+	return e.at(place), nil
+}
+
+func (e *Edit) at(place jsonplace.Place) placeEdit {
+	inBase, before := follow(place, e.base())
 	_, after := follow(place, e.value())
-	return placeEdit{e, at, before, after}, nil
+	return placeEdit{e, inBase, before, after}
 }
 
 // findRemoved returns nil if the history has no removal of the place.
@@ -117,7 +122,7 @@ func (r *replay) addToRemoved(found *removedValue, e placeEdit) error {
 	case found.value == nil:
 		found.value = e.before
 	}
-	isEditInside := e.before != nil && e.after != nil && !present(e.before).isEquivalent(present(e.after))
+	isEditInside := e.before != nil && e.after != nil && e.changes()
 	if !isEditInside {
 		return nil
 	}
@@ -136,12 +141,12 @@ func (r *replay) addToRemoved(found *removedValue, e placeEdit) error {
 // mergeInside applies an edit to another value of its place. The rest of the document is the edit's own base, so the rules
 // and stamps of that place apply.
 func (r *replay) mergeInside(e placeEdit, value []byte) ([]byte, error) {
-	document, _ := e.at.Set(e.Base, value) // the base has the place
+	document, _ := e.inBase.Set(e.Base, value) // the base has the place
 	r.set(present(document))
 	if err := r.apply(e.Edit); err != nil {
 		return nil, err
 	}
-	if _, merged := follow(e.at, r.value); merged != nil {
+	if _, merged := follow(e.inBase, r.value); merged != nil {
 		return merged, nil
 	}
 	return value, nil

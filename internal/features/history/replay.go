@@ -273,10 +273,18 @@ func (r *replay) decide(shown Shown, handler Handler) (*Result, error) {
 // run returns the key's value without the dropped edits, and whether that is what readers get already.
 func (r *replay) run(shown Shown, handler Handler) (_ *Result, isUnchanged bool, _ error) {
 	r.handler, r.keyExists = handler, shown.Exists
-	for _, step := range []func() error{r.checkComplete, r.runLeadIn, r.runRest} {
-		if err := step(); err != nil {
-			return nil, false, err
-		}
+	if err := r.checkComplete(); err != nil {
+		return nil, false, err
+	}
+	if err := r.runLeadIn(); err != nil {
+		return nil, false, err
+	}
+	before := r.value
+	if err := r.runRest(); err != nil {
+		return nil, false, err
+	}
+	if err := r.keepUntouched(shown, before); err != nil {
+		return nil, false, err
 	}
 	r.keepsTyping = hasYjsUpdate(r.value.Bytes) && addsYjsUpdate(r.value.Bytes, shown.Bytes)
 	if r.keepsTyping {

@@ -1,13 +1,19 @@
 package systemtest_test
 
 import (
+	"encoding/json"
 	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // pastMoment returns a time between the edits so far and the next one.
@@ -41,6 +47,15 @@ func (d *sharedDocs) loseOneOfTwoFields(key string) {
 	d.push(readOffline, push.Write{Value: []byte(`{"n":99,"note":"x","price":10,"title":"E"}`), EditTime: monday})
 }
 
+// loseToUndoneEdit has a device's price lose against one that Anna undoes afterwards.
+func (d *sharedDocs) loseToUndoneEdit(key string) {
+	d.putAll(d.anna, key, `{"n":99,"note":"x","price":5,"title":"E"}`)
+	readOffline, monday := d.get(key), d.pastMoment()
+	d.putAll(d.anna, key, `{"n":99,"note":"x","price":20,"title":"E"}`)
+	d.push(readOffline, push.Write{Value: []byte(`{"n":99,"note":"x","price":10,"title":"E"}`), EditTime: monday})
+	must(d.anna.Undo(d.t.Context(), "photos", key, d.edits(key, false)[0].ID))
+}
+
 // createWithEditOfEve returns a key of which Eve has sold one, and changed the title.
 func (d *sharedDocs) createWithEditOfEve(name, price string) string {
 	key := d.create(name, `{"n":100,"note":"","price":`+price+`,"title":"A"}`)
@@ -57,6 +72,7 @@ func TestBulkUndoKeepsTheWinnerOfOtherPeoplesEdits(t *testing.T) {
 	}{
 		"change-back": {"5", d.loseToChangeBack},
 		"undo":        {"5", d.loseToUndo},
+		"undone-edit": {"5", d.loseToUndoneEdit},
 		"two-fields":  {"1", d.loseOneOfTwoFields},
 	} {
 		kept, deleted := d.createWithEditOfEve(name+"/kept", c.price), d.createWithEditOfEve(name+"/deleted", c.price)
@@ -113,4 +129,83 @@ func TestBulkUndoFoldsLateEditsBesideAnUndoOfAnotherField(t *testing.T) {
 	d.push(d.get(key), push.Write{Value: []byte(`{"price":1,"title":"E"}`), EditTime: tuesday})
 	d.undoUser(d.anna, "eve", key)
 	d.requireValue(key, `{"price":1,"title":"A"}`)
+}
+
+// playBesideEve lets Anna edit and undo, and Ben deliver old edits, while Eve changes only the title and the sum. It returns
+// the value without Eve's edits.
+func (d *sharedDocs) playBesideEve(key string, random *rand.Rand) string {
+	type offlineRead struct {
+		entry kv.Entry
+		time  time.Time
+	}
+	edited := func(read kv.Entry, edit func(doc map[string]int)) string {
+		var doc map[string]int
+		require.NoError(d.t, json.Unmarshal(read.Value, &doc))
+		edit(doc)
+		return string(must(json.Marshal(doc)))
+	}
+	someFields := func(doc map[string]int) {
+		for range 1 + random.IntN(2) {
+			field := []string{"a", "b", "c"}[random.IntN(3)]
+			doc[field] = (doc[field] + 1 + random.IntN(2)) % 3
+		}
+	}
+	ofEve := func(doc map[string]int) {
+		doc["title"]++
+		doc["n"]--
+	}
+	d.putAll(d.eve, key, edited(d.get(key), ofEve))
+	reads := []offlineRead{{d.get(key), d.pastMoment()}}
+	for range 12 {
+		old := reads[random.IntN(len(reads))]
+		switch random.IntN(9) {
+		case 0, 1:
+			d.putAll(d.anna, key, edited(d.get(key), someFields))
+		case 2:
+			reads = append(reads, offlineRead{d.get(key), d.pastMoment()})
+		case 3, 4:
+			d.push(old.entry, push.Write{Value: []byte(edited(old.entry, someFields)), EditTime: old.time})
+		case 5:
+			d.save(d.anna, old.entry, edited(old.entry, someFields))
+		case 6:
+			d.save(d.eve, old.entry, edited(old.entry, ofEve))
+		default:
+			edits := d.edits(key, false)
+			if e := edits[random.IntN(min(len(edits), 3))]; e.User != "app:eve" && e.Kind == kv.EditChange {
+				_, _ = d.anna.Undo(d.t.Context(), "photos", key, e.ID) // a later edit may be in its way
+			}
+		}
+	}
+	return edited(d.get(key), func(doc map[string]int) {
+		doc["title"] = 0
+		doc["n"] = 100
+	})
+}
+
+func (d *sharedDocs) describeEdits(key string) string {
+	var lines strings.Builder
+	for _, e := range slices.Backward(d.edits(key, false)) {
+		r := must(d.anna.Revision(d.t.Context(), "photos", key, e.ID))
+		fmt.Fprintf(&lines, "%.6s by %s, undoing %.6q: %s to %s\n", e.ID, e.User, e.Undoes, r.Base, r.Value)
+	}
+	return lines.String()
+}
+
+func TestBulkUndoChangesNoFieldThatTheUserHasNeverTouched(t *testing.T) {
+	t.Parallel()
+	const keysPerNode = 100
+	for first := 0; first < testsize.Pick(100, 1000); first += keysPerNode {
+		t.Run(fmt.Sprint("from ", first), func(t *testing.T) {
+			t.Parallel()
+			d := openSharedDocs(t, "")
+			for seed := first; seed < first+keysPerNode; seed++ {
+				key := d.create(fmt.Sprintf("%04d", seed), `{"a":0,"b":0,"c":0,"n":100,"title":0}`)
+				want := d.playBesideEve(key, rand.New(rand.NewPCG(uint64(seed), 0)))
+				d.undoUser(d.anna, "eve", key)
+				if got := string(d.get(key).Value); got != want {
+					t.Errorf("seed %d: got %s, want %s, after\n%s", seed, got, want, d.describeEdits(key))
+				}
+			}
+		})
+	}
 }
