@@ -134,13 +134,13 @@ func (sh *sharedState) keepLastValue(t *table, w *replica.Write) {
 	edit.KeepsLast, edit.Last = true, nil
 	isLateEdit := w.Context != nil && edit.Base.Kind != merge.Absent && t.lacksValue(w.Key)
 	if isLateEdit || w.Settles && w.Delete {
-		edit.Last, _ = sh.lastValue(t, w.Key)
+		edit.Last, edit.LastTime = sh.lastValue(t, w.Key)
 	}
 }
 
-// lastValue returns what this node's history has as the last value of an absent key. It reads the disk, and the key's
-// partition must not be locked.
-func (sh *sharedState) lastValue(t *table, key string) (_ []byte, found bool) {
+// lastValue returns what this node's history has as the last value of an absent key, or nil, and its time. It reads the
+// disk, and the key's partition must not be locked.
+func (sh *sharedState) lastValue(t *table, key string) ([]byte, clock.Timestamp) {
 	// An edit moves from the log to the queue and then to the disk, so they are read in that order.
 	p := t.partition(key)
 	newest := loggedEdits{p: p}

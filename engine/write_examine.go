@@ -380,7 +380,7 @@ func (x *examination) change(ctx context.Context) merge.Edit {
 		change.Mark = merge.Restore
 	}
 	if !x.shown.Exists() && x.t.keepsHistory() {
-		change.Last, _ = sh.lastValue(x.t, w.Key)
+		change.Last, change.LastTime = sh.lastValue(x.t, w.Key)
 	}
 	change.Listed = x.listChanges(ctx, w, x.base)
 	if change.Listed != nil && w.Receipt != nil {

@@ -65,15 +65,16 @@ func (s *Store) SetMark(k *Key, e *Edit, d *Draft, isDelete bool) {
 	case r.Base.Kind == Present:
 		d.role = Deletes
 	case r.Base.Kind == Absent:
-		if last := s.lastValue(k, e); last.Kind == Present {
-			d.role, r.Base = CarriesLast, last
+		if last := s.lastValue(k, e); last.value.Kind == Present {
+			d.role, r.Base = CarriesLast, last.value
+			d.lastTime = last.time
 		}
 	}
 }
 
 // lastValue returns the last value of an absent key, or Absent. It prefers that of the tombstone whose read was newest
 // to the one that the caller has found.
-func (s *Store) lastValue(k *Key, e *Edit) Value {
+func (s *Store) lastValue(k *Key, e *Edit) datedLast {
 	var top *Record
 	for _, v := range k.Versions {
 		r := s.histories[k.Name].find(v.Dot)
@@ -83,11 +84,11 @@ func (s *Store) lastValue(k *Key, e *Edit) Value {
 	}
 	switch {
 	case top != nil:
-		return top.Base.whole()
+		return datedLast{top.Base.whole(), top.datedLast(k.Versions).time}
 	case e.Last != nil:
-		return Value{Bytes: e.Last}
+		return datedLast{Value{Bytes: e.Last}, e.LastTime}
 	}
-	return Value{Kind: Absent}
+	return noLast()
 }
 
 // lastValue returns Absent if the write has no last value, and Missing if this node lacks it.
@@ -99,6 +100,30 @@ func (r *Record) lastValue() Value {
 		return Value{Kind: Missing}
 	}
 	return r.Base
+}
+
+// datedLast is the last value of a key, or Absent.
+type datedLast struct {
+	value Value
+	// time is that of the newest version in it, or 0 if that is not known.
+	time clock.Timestamp
+}
+
+func noLast() datedLast { return datedLast{value: Value{Kind: Absent}} }
+
+// datedLast dates a delete's last value by its read, which unlike the parents' records is known to every node. A tombstone
+// that only carries the value has that time in its notes, and so needs to be among the siblings.
+func (r *Record) datedLast(siblings []Version) datedLast {
+	last := datedLast{value: r.lastValue()}
+	if r.role() == Deletes && r.Rank.Class == Current {
+		last.time = r.Rank.Stamp
+	}
+	for _, v := range siblings {
+		if v.Dot == r.Dot && r.role() == CarriesLast {
+			last.time = NotesOf(v).timeOfLast()
+		}
+	}
+	return last
 }
 
 // wouldHideRole reports whether a run from start to end would have a write with a role in its middle, or at its end.

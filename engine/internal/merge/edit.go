@@ -47,6 +47,8 @@ type Edit struct {
 	// KeepsLast gives the tombstones that the write makes a last value. Last is nil, or that of a key that is absent.
 	KeepsLast bool
 	Last      []byte
+	// LastTime is 0, or the time of the newest version that the delete of Last has read.
+	LastTime clock.Timestamp
 	// IsReadLost is for the caller, and says that a Device has read a version which a crash or a restore may have lost.
 	IsReadLost bool
 	// LostRead is zero, or a version that was read and is left out of Parents, with which a forgotten member may return.

@@ -18,7 +18,8 @@ import (
 //	stamps, overlaps, the length of each (2 bytes), role, 0xfd
 //
 // The role CarriesLost includes the name of a version, which takes the place of the overlaps. So do the counts of
-// an increment (package increments), which has countsMark in place of a role.
+// an increment (package increments), which has countsMark in place of a role. With the role CarriesLast, the only stamp
+// dates the last value. Handlers never get the stamps of a tombstone.
 type Notes string
 
 const (
@@ -35,6 +36,22 @@ func newNotes(stamps fieldstamp.List, overlaps string, role Role) Notes {
 	binary.BigEndian.PutUint16(trailer[:], uint16(len(stamps)))
 	binary.BigEndian.PutUint16(trailer[2:], uint16(len(overlaps)))
 	return Notes(string(stamps) + overlaps + string(trailer[:]))
+}
+
+// notesOfCarriedLast takes the time of the last value, or 0.
+func notesOfCarriedLast(time clock.Timestamp, overlaps string) Notes {
+	var stamps fieldstamp.Union
+	if time != 0 {
+		stamps.AddEdit([]fieldstamp.Change{{}}, time, time)
+	}
+	return newNotes(stamps.List(), overlaps, CarriesLast)
+}
+
+func (n Notes) timeOfLast() clock.Timestamp {
+	if stamps := n.Stamps().Stamps(); len(stamps) > 0 {
+		return stamps[0].Time
+	}
+	return 0
 }
 
 // NotesWithStamps returns the notes of a version from a backup, whose list it brings within the usual bounds.
@@ -126,6 +143,9 @@ func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool
 	if e == nil {
 		e = &Edit{}
 	}
+	if d.role == CarriesLast {
+		return notesOfCarriedLast(d.lastTime, e.Overlaps.encode())
+	}
 	var stamps fieldstamp.Union
 	knowsChanges := isSettlement || e.Listed.describes(&d.record)
 	if knowsChanges && v.Value.Kind == Present {
@@ -204,7 +224,7 @@ func PlanOfChange(versions []Version, result, edited Version, e *Edit) Plan {
 	SetNotes(&edited, newNotes("", "", e.Mark))
 	p := PlanWithBase([]Version{result, edited}, Version{Value: e.Base})
 	if e.Last != nil {
-		p.last = Value{Bytes: e.Last}
+		p.last = datedLast{Value{Bytes: e.Last}, e.LastTime}
 	}
 	if e.Listed != nil {
 		stamps := unionOfStamps(versions, func(clock.Dot) bool { return true })

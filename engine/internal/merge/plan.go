@@ -32,7 +32,7 @@ type Plan struct {
 	first   Version
 	firstID ID // set only if first is a single edit, which has created the key
 	// last is the last value of first, or Absent.
-	last   Value
+	last   datedLast
 	steps  []step
 	stamps fieldstamp.List
 }
@@ -44,7 +44,7 @@ type step struct {
 	base       Version
 	duplicates []step
 	// last is the last value of the edit, if its role says that it has one.
-	last  Value
+	last  datedLast
 	isRun bool
 	read  Seen
 	id    ID // zero for a run
@@ -107,9 +107,9 @@ func (s *Store) planFrom(k *Key, sibling *Record, ranked []*Record) (Plan, error
 	}
 	p.noteDeletedCreations(first)
 	stamps := h.stampsOf(k.Versions, func(clock.Dot) bool { return true })
-	plan := Plan{first: p.dated(first), last: first.lastValue(), steps: p.steps, stamps: stamps.ListForHandler()}
+	plan := Plan{first: p.dated(first), last: first.datedLast(k.Versions), steps: p.steps, stamps: stamps.ListForHandler()}
 	isFallback := k.BaseOf != nil // no member has what is missing, and a revived key does without it
-	if plan.last.Kind == Missing && !isFallback {
+	if plan.last.value.Kind == Missing && !isFallback {
 		return Plan{}, ErrIncomplete
 	}
 	if first.isCreation() {
@@ -165,7 +165,7 @@ func (s *Store) Root(key string, v Version) Version {
 
 // PlanWithBase returns the plan for versions that have no records, but a common ancestor.
 func PlanWithBase(versions []Version, base Version) Plan {
-	p := Plan{first: versions[0], last: Value{Kind: Absent}}
+	p := Plan{first: versions[0], last: noLast()}
 	for _, v := range versions[1:] {
 		p.steps = append(p.steps, step{edit: v, base: base, last: p.last})
 	}
@@ -302,7 +302,7 @@ func (p *planner) addEdit(r *Record) error {
 // stepOf returns the step that applies one edit. The base is dated by the read, which unlike the
 // parents' records is known to every node.
 func stepOf(r *Record) step {
-	s := step{edit: r.Version, base: Version{Value: r.Base}, last: r.lastValue(), id: r.ID, read: Seen{Dots: r.Past, IsWhole: len(r.Past) > 0}}
+	s := step{edit: r.Version, base: Version{Value: r.Base}, last: r.datedLast(nil), id: r.ID, read: Seen{Dots: r.Past, IsWhole: len(r.Past) > 0}}
 	if r.IsPartial {
 		s.read = Seen{Dots: r.Parents}
 	}
@@ -416,9 +416,9 @@ func (p Plan) Calls() []Call {
 	}
 	SetNotes(&p.first, "") // as a restore, it would not be added to the value that it meets
 	calls := []Call{{p.first.whole(), Value{Kind: Absent}, p.firstID}}
-	if p.last.Kind == Present { // a delete keeps its last value only as an edit of that
+	if p.last.value.Kind == Present { // a delete keeps its last value only as an edit of that
 		created := p.first
-		created.Value = p.last.whole()
+		created.Value = p.last.value.whole()
 		SetNotes(&p.first, newNotes("", "", Deletes))
 		calls = []Call{{Edit: created, Base: Value{Kind: Absent}}, {Edit: p.first, Base: created.Value}}
 	}

@@ -78,7 +78,7 @@ func (p *planner) addByAncestry(r *Record) (isAdded bool) {
 	if !ok {
 		return false
 	}
-	p.steps, p.contained = append(p.steps, step{edit: r.Version, base: base, last: r.lastValue()}), anyOrigin
+	p.steps, p.contained = append(p.steps, step{edit: r.Version, base: base, last: r.datedLast(nil)}), anyOrigin
 	for _, d := range ancestors {
 		p.extra.add(d)
 	}

@@ -59,13 +59,13 @@ type runner struct {
 }
 
 // apply applies the steps to a result. last is the value that this had before it was deleted, if that is known.
-func (r runner) apply(result Version, last Value, steps []step) (_ Version, err error) {
+func (r runner) apply(result Version, last datedLast, steps []step) (_ Version, err error) {
 	for _, s := range steps {
 		// The base of a run must contain its duplicates whole, even where a newer change has beaten them.
-		if s.base, err = r.forBase().apply(s.base, Value{Kind: Absent}, s.duplicates); err != nil {
+		if s.base, err = r.forBase().apply(s.base, noLast(), s.duplicates); err != nil {
 			return result, err
 		}
-		before := result.Value
+		before := result
 		r.isRun = s.isRun
 		r.read = s.read
 		if result, err = r.applyStep(result, last, s); err != nil {
@@ -73,11 +73,11 @@ func (r runner) apply(result Version, last Value, steps []step) (_ Version, err 
 		}
 		switch {
 		case result.Value.Kind == Present:
-			last = Value{Kind: Absent}
+			last = noLast()
 		case !s.edit.hasLastValue():
-		case before.Kind == Present:
-			last = before
-		case last.Kind != Present:
+		case before.Value.Kind == Present:
+			last = datedLast{before.Value, before.Time()}
+		case last.value.Kind != Present:
 			last = s.last
 		}
 	}
@@ -95,18 +95,23 @@ func (r runner) forBase() runner {
 }
 
 // applyStep is call with the rules of deletes.go.
-func (r runner) applyStep(result Version, last Value, s step) (Version, error) {
+func (r runner) applyStep(result Version, last datedLast, s step) (Version, error) {
 	isRestore := s.edit.role() == Restore && s.base.Value.Kind == Absent
 	if isRestore && result.Value.Kind == Present {
 		return result, nil
 	}
 	merged, err := r.call(result, s.edit, s.base)
 	revives := result.Value.Kind != Present && merged.Value.Kind == Present && s.base.Value.Kind == Present
-	if err != nil || !revives || last.Kind != Present {
+	if err != nil || !revives || last.value.Kind != Present {
 		return merged, err
 	}
 	// The stamps of the last value went with the delete, so those of the edit would make it win however old it is.
-	result.Value = last
+	result.Value = last.value
+	if last.time != 0 {
+		// The office sets a price on Monday, and deletes the key on Wednesday. With the time of that delete, its price would
+		// win against a device's from Tuesday.
+		result.EditStamp = min(last.time, result.Time())
+	}
 	return r.withoutStamps().call(result, s.edit, s.base)
 }
 

@@ -8,7 +8,7 @@ func (s *Store) PlanAfter(k *Key, e *Edit, d *Draft, v Version, after []Version)
 	if d.NeedsTombstone {
 		edit := step{edit: v, base: Version{Value: d.record.Base}}
 		tombstone := Version{Stamp: v.Stamp - 1, Value: Value{Kind: Absent}}
-		plan := Plan{first: tombstone, last: Value{Kind: Absent}, steps: []step{edit}}
+		plan := Plan{first: tombstone, last: noLast(), steps: []step{edit}}
 		if e != nil && e.KeepsLast {
 			plan.last = s.lastValue(k, e)
 		}

@@ -106,6 +106,8 @@ type Draft struct {
 	// write can then be accepted by members that lack these, so no run may hide its ID.
 	isRebased bool
 	role      Role
+	// lastTime dates the last value for the role CarriesLast, or is 0.
+	lastTime clock.Timestamp
 	// mayMeetUndo is set if the table keeps a history.
 	mayMeetUndo bool
 	// isBaseBorrowed is set while the record's base is still the caller's memory.

@@ -185,7 +185,7 @@ func (r *Replica) writeEdit(w *Write, old *entry, buf *[1]Version) (done Done, _
 			tombstone.EditTime = r.timeOfRemovedDelete(w)
 		}
 		if w.Edit != nil && w.Edit.KeepsLast {
-			tombstone.Edit = &merge.Edit{KeepsLast: true, Last: w.Edit.Last}
+			tombstone.Edit = &merge.Edit{KeepsLast: true, Last: w.Edit.Last, LastTime: w.Edit.LastTime}
 		}
 		r.writeTombstone(&tombstone, kind)
 		settled, _ := r.objects.get(old.at.key)

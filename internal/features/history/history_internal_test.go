@@ -429,7 +429,8 @@ func TestCreationEndsTheLastValue(t *testing.T) {
 	w.nodes[0].commit(created, deleted, again)
 	w.nodes[1].commit(again, deleted, created)
 	for _, n := range w.nodes {
-		_, found := n.store.LastValue(&w.table, "lamp", nil)
+		last, _ := n.store.LastValue(&w.table, "lamp", nil)
+		found := last != nil
 		require.False(t, found)
 	}
 }

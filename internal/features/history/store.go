@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -104,18 +105,18 @@ func (s *Store) Commit(all []Edits, write func([]Change) error) error {
 	return s.finishLocked(b, write)
 }
 
-// LastValue returns the base of the key's delete whose read was newest. unwritten are the key's edits that may not be
-// committed yet.
-func (s *Store) LastValue(t *Table, key string, unwritten []Edit) (_ []byte, found bool) {
+// LastValue returns the base of the key's delete whose read was newest, or nil, and the time of that read. unwritten are
+// the key's edits that may not be committed yet.
+func (s *Store) LastValue(t *Table, key string, unwritten []Edit) (_ []byte, read clock.Timestamp) {
 	b := s.newBatch() // which is never written
 	s.loadTotals(b, t.ID)
 	s.add(b, t, unwritten)
 	k := b.open(t, key)
 	if k.Trash == nil {
-		return nil, false
+		return nil, 0
 	}
-	e, found := k.edit(k.Trash.ID)
-	return e.Base, found
+	e, _ := k.edit(k.Trash.ID)
+	return e.Base, e.Read
 }
 
 // Info describes a table's history.

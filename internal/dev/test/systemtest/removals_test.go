@@ -2,12 +2,17 @@ package systemtest_test
 
 import (
 	"bytes"
+	"flag"
+	"os"
+	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/dev/test/rulesplugin"
+	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -134,4 +139,51 @@ func TestAnEditOfADeletedDocumentIsNoCreationToACheck(t *testing.T) {
 	}
 	must(n.Undo(ctx, "stock", "lamp", must(n.Trash(ctx, "stock", kv.TrashQuery{})).Keys[0].ID))
 	require.JSONEq(t, `{"n":100,"max":100}`, stockValue(t, n, "lamp"))
+}
+
+func TestALosingDeleteDoesNotMakeTheLastValueNewer(t *testing.T) {
+	t.Parallel()
+	ctx, app, n := openSharing(t, "")
+	must(n.CreateTable(ctx, "photos", whereEditsWin(historyOptions())))
+	d := app.shareDocs(n, n)
+	for name, price := range map[string]string{"before": "20", "after": "10"} {
+		key := d.create(name, `{"price":1,"note":""}`)
+		readOffline, sunday := d.get(key), d.pastMoment()
+		d.putAll(d.anna, key, `{"price":20,"note":"a"}`)
+		times := map[string]time.Time{"before": sunday, "after": d.pastMoment()}
+		must(d.anna.Delete(ctx, "photos", []string{key}))
+		d.push(readOffline, push.Write{Value: []byte(`{"price":10,"note":""}`), EditTime: times[name]})
+		d.requireValue(key, `{"price":`+price+`,"note":"a"}`)
+	}
+}
+
+//nolint:gochecknoglobals // a flag of the test binary.
+var writeRemovals = flag.String("write-removals", "", "write a data directory whose removals win there, for testdata/removals/5")
+
+// fillWithRemovals leaves an open conflict between a removal and a vote, in a table of each choice.
+func fillWithRemovals(t *testing.T, dir string) {
+	t.Helper()
+	n := open(t, asSample(onDisk(t, "a", dir)))
+	for _, choice := range []kv.Removals{kv.RemovalsWin, kv.RemovalsLose} {
+		must(n.CreateTable(testContext(t), string(choice), kv.TableOptions{Documents: true, Removals: choice}))
+		removalWins(t, n, string(choice))
+	}
+	closeNode(t, n)
+	for _, name := range []string{"cache", "members.json", "journal"} {
+		require.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
+	}
+}
+
+func TestTablesOnDiskKeepTheirChoiceOfRemovals(t *testing.T) {
+	t.Parallel()
+	if *writeRemovals != "" {
+		fillWithRemovals(t, *writeRemovals)
+	}
+	ctx, dir := testContext(t), t.TempDir()
+	require.NoError(t, os.CopyFS(dir, os.DirFS(inRepo("testdata/removals/5"))))
+	n := open(t, asSample(onDisk(t, "a", dir)))
+	for table, want := range map[string]string{"win": `{"cards":[]}`, "lose": `{"cards":[{"id":"c","votes":4}]}`} {
+		require.JSONEq(t, want, string(must(n.Get(ctx, table, "probe")).Value))
+		require.Equal(t, table == "win", removalWins(t, n, table))
+	}
 }
