@@ -30,6 +30,18 @@ class Spaces(Scenario):
     def log_in(self, subject, proxy=None):
         return self.connect((proxy or self.node).address, token=self.user("issuer", "sign", "app", subject, self.users))
 
+    def test_an_edit_of_a_deleted_document_is_restored(self):
+        anna, key = self.log_in("carla"), "user/carla/lamp"
+        table = anna.table("notes")
+        table.put(key, {"price": 1})
+        form = table.get(key)
+        table.delete(key)
+        self.assertTrue(table.save(form, {"price": 2}).key_deleted)
+        self.assertFalse(table.get(key).exists)
+        [report] = anna.overlaps()
+        table.restore_edit(report)
+        self.assertEqual(table.get(key).json(), {"price": 2})
+
     def test_rights_follow_the_role(self):
         anna, ben = self.log_in("anna"), self.log_in("idp|b/en")
         space = anna.spaces.create(name="Launch", member_name="Anna")

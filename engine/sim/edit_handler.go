@@ -26,7 +26,7 @@ import (
 // short name in its place, so that it is compiled once for all histories.
 //
 // In some histories, deletedKey is merged by document.merge instead, which stands for a user's handler. That gives each
-// delete an exact result, whereas json-merge lets any concurrent edit win against it.
+// delete an exact result, whereas json-merge lets any concurrent edit win against it: the table has kv.RemovalsLose.
 
 // The modules of the three-way table. They give the same results, except that the second traps on
 // some inputs, and that the default mode of the third is "siblings".

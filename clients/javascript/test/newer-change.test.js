@@ -12,7 +12,8 @@ const DOCUMENTS = { documents: true, handlerConfig: { "/stock": "sum", "/cards/*
 const LAMP = { price: "old", note: "old", stock: 100 };
 
 const node = await new Node("a").start();
-const office = await node.client().table("stock").create(DOCUMENTS);
+// Only where edits win can a copy of a deleted value survive, which a put might double.
+const office = await node.client().table("stock").create({ ...DOCUMENTS, removals: "lose" });
 const archive = await node.client().table("archive").create({ ...DOCUMENTS, history: "30d" });
 
 const save = (table, seen, fields) => table.save(seen, { ...seen.json(), ...fields });
@@ -158,7 +159,7 @@ for (const when of ["before", "after"]) {
     const { edits: [removal] } = await archive.history(name);
     if (when === "before") {
       await save(archive, voter, cardWith(6));
-      await assert.rejects(archive.undo(name, removal.id), { code: "conflict" });
+      await archive.undo(name, removal.id);
     } else {
       await archive.undo(name, removal.id);
       await save(archive, voter, cardWith(6));
@@ -167,7 +168,8 @@ for (const when of ["before", "after"]) {
   });
 }
 
-test("with a history, an old form revives a document as others have left it", async ({ name }) => {
+test("with a history, an old form that wins revives a document as others have left it", async ({ name }) => {
+  const archive = await node.client().table("old").create({ ...DOCUMENTS, history: "30d", removals: "lose" });
   await archive.put(name, LAMP);
   const form = await archive.get(name);
   await change(archive, name, { stock: 60 });

@@ -48,6 +48,9 @@ func (s *Service) RestoreEdit(ctx context.Context, report kv.OverlapReport) (cha
 	if err != nil {
 		return false, err
 	}
+	if !x.Loser.Time.IsZero() && t.IsErased(x.Key, x.Loser.Time.UnixMilli(), 0) {
+		return false, kv.ErrErased
+	}
 	before := s.engine.Read(ctx, t, x.Key)
 	if hasHistory && x.Winner.Removed && !x.place.EndsWithIndex() {
 		err = x.undoRemoval(ctx, s, t)
@@ -124,7 +127,9 @@ func (x *editRestore) decideReturn(r *replay, undo *Undo, shown Shown) (*Result,
 		return nil, nil
 	}
 	if _, value := follow(x.place, shown.Value); value != nil {
-		x.isContained = x.isContained || found.isBackWhole && found.contains(&x.Loser)
+		// Anna has put the card back by hand, and the merge may still have added Ben's vote to it.
+		isWhole := found.isBackWhole || present(value).isEquivalent(present(found.value))
+		x.isContained = x.isContained || isWhole && found.contains(&x.Loser)
 		return nil, nil
 	}
 	if len(x.place) > 0 && !json.Valid(shown.Bytes) {

@@ -1,0 +1,82 @@
+package systemtest_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/internal/model/push"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// versions returns the version of each edit, newest first. That of a delete is empty.
+func (d *sharedDocs) versions(key string) (all []string) {
+	for _, e := range d.edits(key, false) {
+		all = append(all, string(must(d.eve.Version(d.t.Context(), "photos", key, kv.VersionQuery{ID: e.ID}))))
+	}
+	return all
+}
+
+func TestAVersionHasTheEditsThatAreListedBelowIt(t *testing.T) {
+	t.Parallel()
+	ctx, d := t.Context(), openSharedDocs(t, "")
+	key := d.create("k", `{"n":1,"cards":[]}`)
+	readOffline, monday := d.get(key), d.pastMoment()
+	d.putAll(d.anna, key, `{"n":2,"cards":[]}`, `{"n":3,"cards":[]}`)
+	d.push(readOffline, push.Write{Value: []byte(`{"n":1,"cards":["ben"]}`), EditTime: monday})
+	want := []string{`{"n":3,"cards":["ben"]}`, `{"n":2,"cards":["ben"]}`, `{"n":1,"cards":["ben"]}`, `{"n":1,"cards":[]}`}
+	require.Equal(t, want, d.versions(key))
+
+	edits := d.edits(key, false)
+	require.False(t, must(d.anna.GoBack(ctx, "photos", key, kv.VersionQuery{ID: edits[0].ID})), "the newest row")
+	require.True(t, must(d.anna.GoBack(ctx, "photos", key, kv.VersionQuery{ID: edits[0].ID, Before: true})))
+	require.False(t, must(d.anna.GoBack(ctx, "photos", key, kv.VersionQuery{ID: edits[1].ID})), "the same version")
+	d.requireValue(key, want[1])
+
+	must(d.anna.Delete(ctx, "photos", []string{key}))
+	d.push(readOffline, push.Write{Value: []byte(`{"n":9,"cards":[]}`)})
+	require.NoError(t, d.put(d.anna, key, `{"n":0}`))
+	require.Equal(t, append([]string{`{"n":0}`, "", "", want[1]}, want...), d.versions(key))
+}
+
+func TestAGroupListsEachPlaceThatItsEditsHaveChanged(t *testing.T) {
+	t.Parallel()
+	d := openSharedDocs(t, "")
+	key := d.create("k", `{"n":1,"note":"a","cards":[`+lampCard+`]}`)
+	d.putAll(d.ben, key, `{"n":2,"note":"a","cards":[{"id":"c","votes":6}]}`)
+	d.putAll(d.eve, key, `{"n":2,"note":"eve","cards":[{"id":"e"},{"id":"c","votes":6}]}`)
+	d.putAll(d.ben, key, `{"n":2,"note":"eve","cards":[{"id":"e"},{"id":"c","votes":7}],"tag":1}`)
+	page := must(d.anna.History(t.Context(), "photos", key, kv.HistoryQuery{Group: true, Changes: true}))
+	require.Equal(t, []kv.PlaceChange{
+		{Place: "/n", Before: "1", After: "2"}, {Place: "/cards/1/votes", Before: "5", After: "7"}, {Place: "/tag", After: "1"},
+	}, page.Edits[0].Group.Changes)
+}
+
+func TestAVersionIsRefusedIfItsEditsAreMissing(t *testing.T) {
+	t.Parallel()
+	ctx, d := t.Context(), openSharedDocs(t, "")
+	key := d.create("k", `{"n":1}`)
+	readOffline := d.get(key)
+	d.putAll(d.ben, key, `{"n":1,"b":1}`)
+	d.save(d.eve, readOffline, `{"n":2}`)
+	ofEve := kv.VersionQuery{ID: d.edits(key, false)[0].ID}
+	for range 12 { // a full history drops Ben's oldest edits
+		d.putAll(d.ben, key, d.noise("x", 1_000_000))
+	}
+	require.ErrorIs(t, errOf(d.anna.Version(ctx, "photos", key, ofEve)), kv.ErrConflict)
+	require.ErrorIs(t, errOf(d.anna.GoBack(ctx, "photos", key, ofEve)), kv.ErrConflict)
+	newest := kv.VersionQuery{ID: d.edits(key, false)[0].ID}
+	require.Equal(t, d.get(key).Value, must(d.anna.Version(ctx, "photos", key, newest)))
+}
+
+func TestGoingBackOverlapsLikeASave(t *testing.T) {
+	t.Parallel()
+	d := openSharedDocs(t, "")
+	key := d.create("k", `{"price":1}`)
+	d.putAll(d.anna, key, `{"price":2}`)
+	readOffline, monday := d.get(key), d.pastMoment()
+	require.True(t, must(d.eve.GoBack(t.Context(), "photos", key, kv.VersionQuery{ID: d.edits(key, false)[1].ID})))
+	d.push(readOffline, push.Write{Value: []byte(`{"price":3,"note":"b"}`), EditTime: monday})
+	d.requireValue(key, `{"price":1,"note":"b"}`)
+	require.Equal(t, "app:eve", d.lostEdit(d.ben, key).Winner.User)
+}
