@@ -427,8 +427,13 @@ func (r *replay) applyEarlier(e *Edit) error {
 	case isPutBack:
 		// An undo of Ben's edits may put back an older value than he has deleted. An edit from another node must stay too.
 		e.Kind, e.Base = Changed, r.inTrash.Base
+		if r.k.table.RemovalsWin { // as an edit, it would lose against the delete
+			r.set(r.last)
+		}
 	}
-	r.noteTrash(e)
+	if !r.losesToDelete(e) {
+		r.noteTrash(e)
+	}
 	if canMerge {
 		if err := r.apply(e); !errors.Is(err, kv.ErrConflict) {
 			return err
