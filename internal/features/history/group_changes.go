@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/model/difference"
 	"github.com/kvnode/kvnode/internal/model/jsonplace"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -77,7 +78,7 @@ func (g *groupChanges) add(e *Edit) {
 	}
 	changes := []jsonplace.Change{{Before: e.Base, After: e.Value}}
 	if json.Valid(e.Base) && json.Valid(e.Value) {
-		changes = jsonplace.Changes(e.Base, e.Value)
+		changes = jsonplace.Changes(textruns.Strip(e.Base), textruns.Strip(e.Value))
 	}
 	for _, c := range changes {
 		g.addAtPlace(c)

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/model/jsonplace"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -188,7 +189,7 @@ func (e *Edit) removedPlaces() []jsonplace.Place {
 	case !json.Valid(e.Value):
 		return nil
 	}
-	return jsonplace.Removed(e.Base, e.Value)
+	return jsonplace.Removed(textruns.Strip(e.Base), textruns.Strip(e.Value))
 }
 
 // withUnseenEdits returns a removal whose base also has the edits that it has won against.

@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/model/jsonplace"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 )
 
 // driftedField is a scalar that the replay has changed, although no selected edit has.
@@ -70,7 +71,7 @@ func (r *replay) isSelected(h *Head) bool { return r.isDropped[h.ID] && r.span.h
 func (r *replay) differingFields(actual Value) (fields []driftedField) {
 	hasParts := func(value []byte) bool { return len(value) > 0 && (value[0] == '{' || value[0] == '[') }
 	hasLoss := r.k.hasLoss(func(loss) bool { return true })
-	for _, c := range jsonplace.Changes(r.value.Bytes, actual.Bytes) {
+	for _, c := range jsonplace.Changes(textruns.Strip(r.value.Bytes), textruns.Strip(actual.Bytes)) {
 		if len(c.Place) > 0 && !hasParts(c.Before) && !hasParts(c.After) && len(fields) < maxPlaces {
 			fields = append(fields, driftedField{place: c.Place, actual: c.After, mayBeHidden: hasLoss})
 		}

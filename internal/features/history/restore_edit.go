@@ -18,6 +18,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/model/jsonplace"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
+	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -150,7 +151,7 @@ func (x *editRestore) decideReturn(r *replay, undo *Undo, shown Shown) (*Result,
 func (x *editRestore) returnOf(r *replay, removal *Edit) (ID, Role) {
 	at, _ := follow(x.place, removal.base())
 	rest, _ := at.Set(removal.Base, nil)
-	if present(rest).isEquivalent(removal.value()) && !r.k.has(removal.ID.OfUndo()) {
+	if present(textruns.WithoutOrphans(rest)).isEquivalent(removal.value()) && !r.k.has(removal.ID.OfUndo()) {
 		return removal.ID.OfUndo(), AsUndo
 	}
 	return xxh3.HashString128(removal.ID.String() + x.place.Key()).Bytes(), FromHistory
@@ -213,7 +214,7 @@ func (x *editRestore) removeAgain(document Value, at jsonplace.Place, value []by
 		return Value{}, x.asEdit().Refuse("another element may have that index by now: " + adviceToSave)
 	}
 	rest, _ := at.Set(document.Bytes, nil) // the document has the place
-	return present(rest), nil
+	return present(textruns.WithoutOrphans(rest)), nil
 }
 
 func (x *editRestore) move(document Value, from jsonplace.Place, value []byte) (Value, error) {

@@ -52,6 +52,15 @@ func TestAGroupListsEachPlaceThatItsEditsHaveChanged(t *testing.T) {
 	}, page.Edits[0].Group.Changes)
 }
 
+func TestAGroupListsNoRunsOfTypedText(t *testing.T) {
+	t.Parallel()
+	d := openCards(t, "1d")
+	key := d.create("k", typedNote(1, "Call", runOfCall))
+	d.putAll(d.ben, key, typedNote(1, "Bu", runOfBu), typedNote(1, "Buy", runOfBuy))
+	page := must(d.anna.History(t.Context(), "photos", key, kv.HistoryQuery{Group: true, Changes: true}))
+	require.Equal(t, []kv.PlaceChange{{Place: "/note", Before: `"Call"`, After: `"Buy"`}}, page.Edits[0].Group.Changes)
+}
+
 func TestAVersionIsRefusedIfItsEditsAreMissing(t *testing.T) {
 	t.Parallel()
 	ctx, d := t.Context(), openSharedDocs(t, "")

@@ -169,7 +169,7 @@ func fillWithRemovals(t *testing.T, dir string) {
 		removalWins(t, n, string(choice))
 	}
 	closeNode(t, n)
-	for _, name := range []string{"cache", "members.json", "journal"} {
+	for _, name := range []string{"cache", "members.json", "journal", "clock.json", "node.name", "store.used"} {
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
 	}
 }

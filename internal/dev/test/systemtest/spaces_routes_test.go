@@ -108,8 +108,8 @@ func TestEveryRouteGivesEachRoleInASpaceItsRights(t *testing.T) {
 	siblings := []kv.Version{{Value: []byte(`"secret"`), Stamp: 1}, {Value: []byte(`"secret too"`), Stamp: 2}}
 	must(n.Put(ctx, "stock", []kv.KV{{Key: app.share(n).Prefix + "foreign", New: true, Siblings: siblings}}))
 
-	// The table has no history, and its conflicts have no overlaps. Only someone with the right is told so.
-	pastRights, refusal := regexp.MustCompile(`"bad_token"|history|0 overlaps`), regexp.MustCompile(`"(forbidden|no_space|no_conflict)"`)
+	// The table has no history, takes no saves, and its conflicts have no overlaps. Only someone with the right is told so.
+	pastRights, refusal := regexp.MustCompile(`"bad_token"|history|0 overlaps|three-way`), regexp.MustCompile(`"(forbidden|no_space|no_conflict)"`)
 	for i, server := range servers {
 		space := app.share(n, "reader", "reader", "writer", "writer", "owner", "owner", "removed", "owner")
 		require.NoError(t, anna.Remove(testContext(t), space.ID, "app:removed"))
