@@ -109,7 +109,7 @@ func TestEveryRouteGivesEachRoleInASpaceItsRights(t *testing.T) {
 	must(n.Put(ctx, "stock", []kv.KV{{Key: app.share(n).Prefix + "foreign", New: true, Siblings: siblings}}))
 
 	// The table has no history, takes no saves, and its conflicts have no overlaps. Only someone with the right is told so.
-	pastRights, refusal := regexp.MustCompile(`"bad_token"|history|0 overlaps|three-way`), regexp.MustCompile(`"(forbidden|no_space|no_conflict)"`)
+	pastRights, refusal := regexp.MustCompile(`"bad_token"|history|0 overlaps|stock is not one`), regexp.MustCompile(`"(forbidden|no_space|no_conflict)"`)
 	for i, server := range servers {
 		space := app.share(n, "reader", "reader", "writer", "writer", "owner", "owner", "removed", "owner")
 		require.NoError(t, anna.Remove(testContext(t), space.ID, "app:removed"))
