@@ -223,6 +223,18 @@ func (stubbedStore) Revision(context.Context, string, string, string) (kv.Revisi
 	return kv.Revision{}, nil
 }
 
+func (stubbedStore) GoBack(context.Context, string, string, kv.VersionQuery) (changed bool, _ error) {
+	return true, nil
+}
+
+func (stubbedStore) RestoreEdit(context.Context, kv.OverlapReport) (changed bool, _ error) {
+	return true, nil
+}
+
+func (stubbedStore) OverlapReports(context.Context, kv.Person) ([]kv.OverlapReport, error) {
+	return []kv.OverlapReport{{Table: "carts", Key: "k", Place: []byte("[]"), Outcome: kv.OverlapLost}}, nil
+}
+
 func (stubbedStore) Undo(context.Context, string, string, string) (kv.Undone, error) {
 	return kv.Undone{}, nil
 }
