@@ -49,19 +49,21 @@ for (const merge of ["three-way", "siblings"]) {
   });
 }
 
-test("a delete is chosen, and taken back", async (t) => {
-  const table = await node.client.table("deleted").create({ handler: "json-merge", deletes: "visible" });
-  const { context } = await table.put("k", '{"a":0}');
-  await table.delete("k", { context });
-  await table.put("k", '{"a":1}', { context });
-  const page = await visit(t, `${node.url}/ui/#/conflicts?show=overlaps&id=${(await table.get("k")).raw.conflict}`);
-  await press(page, "Use side 1 here");
-  await confirm(page, "Save");
-  assert.equal((await table.get("k")).exists, false);
-  await press(page, "Use side 2 here");
-  await confirm(page, "Save");
-  assert.deepEqual((await table.get("k")).json(), { a: 1 });
-});
+for (const [removals, sides] of [["lose", [1, 2]], ["win", [2, 1]]]) {
+  test(`a delete and an edit are chosen in turn, where removals ${removals}`, async (t) => {
+    const table = await node.client.table(`deleted-${removals}`).create({ handler: "json-merge", removals });
+    const { context } = await table.put("k", '{"a":0}');
+    await table.delete("k", { context });
+    await table.put("k", '{"a":1}', { context });
+    await table.get("k");
+    const page = await visit(t, `${node.url}/ui/#/conflicts?show=overlaps&table=${table.name}`);
+    for (const side of sides) {
+      await press(page, `Use side ${side} here`);
+      await confirm(page, "Save");
+      assert.deepEqual((await table.get("k")).json(), side === 1 ? null : { a: 1 });
+    }
+  });
+}
 
 test("a long string without a rule gets advice, in which names stay text", async (t) => {
   const docs = ["", "big ", "old "].map((word) => ({ "<img>": [{ id: 1, s: `The ${word}cat sat on the red mat.` }] }));
