@@ -91,16 +91,19 @@ func (r *replay) withoutTouched(fields []driftedField, heads []*Head) ([]drifted
 		if err != nil || e.LacksBase {
 			return nil, err
 		}
-		var untouched []driftedField
-		for _, f := range fields {
-			if at := e.at(f.place); !at.changes() {
-				f.mayBeHidden = f.mayBeHidden || !e.IsCurrent && present(at.after).isEquivalent(present(f.actual))
-				untouched = append(untouched, f)
-			}
-		}
-		fields = untouched
+		fields = e.untouchedAmong(fields)
 	}
 	return fields, nil
+}
+
+func (e *Edit) untouchedAmong(fields []driftedField) (untouched []driftedField) {
+	for _, f := range fields {
+		if at := e.at(f.place); !at.changes() {
+			f.mayBeHidden = f.mayBeHidden || !e.IsCurrent && present(at.after).isEquivalent(present(f.actual))
+			untouched = append(untouched, f)
+		}
+	}
+	return untouched
 }
 
 // isChosenWhole reports whether the handler chooses one of two changes of a field. A sum or a text is as the replay has
