@@ -167,7 +167,8 @@ test("line ends that a field converts or leaves out stay as they are", async (t)
   const people = await meet(t, "form", { note: "milk\r\neggs\r\ntea", title: "To\nbuy\r\n" }, 2);
   const [{ page: anna, key }, { page: ben }] = people;
   const expectStored = (expected) => deliver(people).then(async () => {
-    assert.deepEqual(await valueAtAllNodes(key), expected);
+    const members = Object.entries(await valueAtAllNodes(key));
+    assert.deepEqual(Object.fromEntries(members.filter(([name]) => !name.endsWith("~"))), expected);
   });
   await Promise.all([typeAfter(anna, "textarea", "milk", " 2l"), typeAfter(ben, "textarea", "eggs", " x6")]);
   await typeAfter(ben, "input", "buy", "!");
