@@ -11,7 +11,7 @@
 #include "similarity.h"
 
 // Places deeper than STAMPED_LEVELS have no stamps, which bounds the stack.
-enum { STAMPED_LEVELS = 32, FUEL_PER_HASH = 200 };
+enum { STAMPED_LEVELS = 32, FUEL_PER_HASH = 200, FUEL_PER_STAMP = 50 };
 
 #define PATH_BITS 0xffffffull
 
@@ -57,6 +57,10 @@ static inline void set_place(const struct scope *s, uint32_t key) {
 static inline uint64_t hash_place(const struct scope *s) {
 	return (places[s->depth].from_id & ~PATH_BITS) | (places[s->depth].of_path & PATH_BITS);
 }
+
+// location_of returns the place of the stamp that says where an element was last moved to, given the class of its ID.
+// That stamp's value is the element's new of_path.
+static inline uint64_t location_of(uint32_t id) { return combine(~hash_class(id), 0) & ~PATH_BITS; }
 
 // Two values of the same shape are merged, unless that is WHOLE: then the newest wins. The stamp of a value that is
 // not WHOLE has its shape instead of a hash, so that it still matches after a merge.

@@ -16,6 +16,7 @@
 //
 // The walk calls itself for 100 levels on a stack of 16 KiB, so whatever needs arrays or spans on the stack is in functions that are not inlined.
 #include "changes.h"
+#include "move_stamps.h"
 #include "moves.h"
 #include "own.h"
 #include "removals.h"
@@ -115,7 +116,10 @@ static inline bool merge_moved(struct scope *s, struct object *o, bool are_toget
 	for (enum side side = OLDER; side <= BASE; side++)
 		if (o->node[side]) node(o->node[side])->class = o->content[side];
 	uint32_t only = older && newer ? only_change(older, newer, base) : NONE;
-	if (older && newer && (o->is_undone || (o->is_contested && !are_together))) overlap(s);
+	if (older && newer && (o->is_undone || (o->is_contested && !are_together)))
+		overlap(s);
+	else if (o->is_moved_back) // as for a field that is changed back, the rule manual does not stop here
+		report(s);
 	if (only != NONE) note_agreed_moves(older, newer);
 	return only == NONE ? merge_changes(s, older, newer, base) : copy(s, only);
 }
@@ -328,7 +332,7 @@ static bool merge_changes(struct scope *s, uint32_t older, uint32_t newer, uint3
 
 // merge_document writes the merge of two changed documents, or reports that the result is a delete.
 static inline bool merge_document(const uint32_t roots[3]) {
-	find_moves(roots);
+	find_dated_moves(roots);
 	struct reported before = reported_so_far();
 	uint32_t start = merger.out.len;
 	for (uint32_t attempt = 1; moves.is_any && !call.error; attempt++) {
@@ -368,7 +372,12 @@ static inline struct span parse_and_merge(const struct span in[3], uint32_t firs
 	if (!is_base_known() && (!are_equal || scopes->has_sum || has_own_rules())) return fail(UNKNOWN_BASE), in[NEWER];
 	if (in[BASE].at && !base && (!older || !newer)) return overlap(scopes), is_delete_wins(scopes) ? (struct span){0} : in[newer ? NEWER : OLDER];
 	uint32_t only = only_change(older, newer, base);
-	if (only != NONE) return keep_changes_back(in, in[only == newer ? NEWER : OLDER]);
+	const uint32_t roots[3] = {older, newer, base};
+	if (only != NONE) {
+		enum side changed = only == newer ? NEWER : OLDER;
+		bool has_moved_back = may_have_moved_back(!changed) && find_dated_moves(roots);
+		if (!has_moved_back) return keep_changes_back(in, in[changed]);
+	}
 	// Keep what surrounds the newest document, such as its last line end.
 	struct span whole = in[newer ? NEWER : OLDER], value = node(newer ? newer : older)->text;
 	merger.out = (struct buffer){0};
@@ -376,7 +385,7 @@ static inline struct span parse_and_merge(const struct span in[3], uint32_t firs
 	append(&merger.out, (struct span){whole.at, (uint32_t)(value.at - whole.at)});
 	// Whatever one side has removed from a base that cannot be read looks like an addition of the other.
 	if (merger.is_base_damaged && !are_equal) overlap(scopes);
-	if (!merge_document((const uint32_t[]){older, newer, base})) return (struct span){0};
+	if (!merge_document(roots)) return (struct span){0};
 	append(&merger.out, (struct span){value.at + value.len, (uint32_t)(whole.at + whole.len - value.at) - value.len});
 	return keep_changes_back(in, contents(&merger.out));
 }

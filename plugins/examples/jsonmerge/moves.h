@@ -29,6 +29,7 @@ struct object {
 	bool is_ambiguous; // it is not one thing
 	bool has_left[2], is_reordered[2];
 	bool is_moved, is_contested, is_undone;
+	bool is_moved_back; // its target is at its old place, by a field stamp
 };
 
 // marks has an entry for each node: twice the number of its object, counted from 1, plus HAS_OBJECTS if it contains any.

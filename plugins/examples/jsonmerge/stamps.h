@@ -10,7 +10,7 @@
 #include "moves.h"
 #include "places.h"
 
-enum { FUEL_PER_LOOKUP = 1000, FUEL_PER_STAMP = 50, FUEL_PER_ID_RANK = 150 };
+enum { FUEL_PER_LOOKUP = 1000, FUEL_PER_ID_RANK = 150 };
 
 // stamps_of_call returns null unless the call applies one edit and has stamps.
 static inline const struct kv_stamp_list *stamps_of_call(void) {

@@ -95,6 +95,16 @@ func TestMergedValuesAreNotListedAsChanges(t *testing.T) {
 	require.Empty(t, changesOf(t, load(t, examples.JSONMerge()), rules, fmt.Sprintf(document, 1), fmt.Sprintf(document, 2)))
 }
 
+func TestAMoveInEitherDirectionIsOneChange(t *testing.T) {
+	const inA, inB = `{"a":[{"id":1,"t":0}],"b":[]}`, `{"a":[],"b":[{"id":1,"t":0}]}`
+	m := load(t, examples.JSONMerge())
+	there, back := changesOf(t, m, "", inA, inB), changesOf(t, m, "", inB, inA)
+	require.Equal(t, kindCounts{abi.Changed: 1}, countKinds(there))
+	require.Equal(t, kindCounts{abi.Changed: 1}, countKinds(back))
+	require.Equal(t, there[0].Place, back[0].Place)
+	require.NotEqual(t, there[0].Value, back[0].Value)
+}
+
 func TestAdditionsGiveWayInAFullListOfChanges(t *testing.T) {
 	members := map[string]int{}
 	for i := range 300 {

@@ -100,6 +100,23 @@ func TestStampsDecideWhereTheNewestWins(t *testing.T) {
 			[]string{"/a/0/t"},
 		},
 		{
+			"the newer move wins, whatever was edited later", "", `{"a":[{"id":1}],"b":[],"c":[]}`,
+			[]string{`{"a":[],"b":[{"id":1}],"c":[]}`, device + `{"a":[],"b":[],"c":[{"id":1}]}`, `{"a":[],"b":[{"id":1}],"c":[],"n":1}`},
+			`{"a":[],"b":[],"c":[{"id":1}],"n":1}`,
+			[]string{"/c/0"},
+		},
+		{
+			"a card that was moved back later stays, also under manual", `{"":"manual"}`, `{"a":[{"id":1,"t":0}],"b":[]}`,
+			[]string{device + `{"a":[],"b":[{"id":1,"t":1}]}`, `{"a":[],"b":[{"id":1,"t":0}]}`, `{"a":[{"id":1,"t":0}],"b":[]}`},
+			`{"a":[{"id":1,"t":1}],"b":[]}`,
+			[]string{"/a/0"},
+		},
+		{
+			"a move wins against an earlier move back", "", `{"a":[{"id":1}],"b":[]}`,
+			[]string{`{"a":[],"b":[{"id":1}]}`, `{"a":[{"id":1}],"b":[]}`, device + `{"a":[],"b":[{"id":1}]}`},
+			`{"a":[],"b":[{"id":1}]}`, nil,
+		},
+		{
 			"equal IDs in two arrays are different records", "", `{"a":[{"id":1,"t":0}],"b":[{"id":1,"t":0}]}`,
 			[]string{
 				`{"a":[{"id":1,"t":1}],"b":[{"id":1,"t":0}]}`, device + `{"a":[{"id":1,"t":2}],"b":[{"id":1,"t":0}]}`,
@@ -186,6 +203,26 @@ func TestStampsDecideWhereTheNewestWins(t *testing.T) {
 			require.Equal(t, c.overlaps, v.Overlaps)
 		})
 	}
+}
+
+// One call applies all edits from one side of a network split. Those have moved a card, and later moved it back.
+func TestAMoveBackWinsAlsoWithinTheAppliedEdits(t *testing.T) {
+	const base, moved = `[{"id":"x","in":[]},{"id":"y","in":[{"id":1}]}]`, `[{"id":"x","in":[{"id":1}]},{"id":"y","in":[]}]`
+	m := load(t, examples.JSONMerge())
+	k, office := newStampedKey(t, m, ""), save{base, moved, 11}
+	for _, s := range []save{office, {base, moved, 12}, {moved, base, 13}} {
+		k.accept(s, s.time)
+	}
+	v := merge(t, m, k.input(office, save{base, base, 13}))
+	require.JSONEq(t, base, string(v.Value))
+	require.Equal(t, []string{"/1/in/0"}, v.Overlaps)
+
+	v = merge(t, m, k.input(office, save{base, base, 12}))
+	require.JSONEq(t, moved, string(v.Value), "the move back is a later edit, which a further call will apply")
+
+	k.accept(save{moved, base, 13}, 0)
+	v = merge(t, m, k.input(office, save{base, base, 13}))
+	require.JSONEq(t, moved, string(v.Value), "it may be a late retry of a move that the base has")
 }
 
 // A write sets the price to 1, a colleague corrects it to 2, and a late retry of the write then gets the newest stamp.
