@@ -122,6 +122,9 @@ func (sh *sharedState) tagWrites(t *table, user string, ws []replica.Write) {
 		case w.Edit != nil && w.Edit.Writer == merge.Settler:
 		case w.Receipt != nil:
 			w.Tag, w.Author = 0, newAuthor(w.Receipt.User, w.Receipt.Device)
+		case w.Delete && namesWriters:
+			// Its author is remembered for late edits, when the tombstone with its tag is gone.
+			w.Tag, w.Author = 0, tagged.author
 		default:
 			w.Tag, w.Author = tagged.tag, tagged.author
 		}

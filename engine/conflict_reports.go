@@ -130,7 +130,7 @@ func (r *reporter) writersOf(ctx context.Context, side *overlap.Side, isApplied 
 	if isOneEdit := isApplied && !plan.IsRun || plan.Applied == 0; isOneEdit && author != nil {
 		return author, nil
 	}
-	stamps, err := r.stampsOf(ctx, side, plan.Read)
+	stamps, err := r.stampsOf(ctx, side, isApplied, plan)
 	if len(stamps) > 0 || err != nil {
 		return writersOfStamps(stamps), err
 	}
@@ -150,7 +150,7 @@ func (r *reporter) wouldHaveStamp(v *kv.Version) bool {
 }
 
 // stampsOf returns the stamps of a side's changes, the newest first.
-func (r *reporter) stampsOf(ctx context.Context, side *overlap.Side, read merge.Seen) (found []fieldstamp.Stamp, _ error) {
+func (r *reporter) stampsOf(ctx context.Context, side *overlap.Side, isApplied bool, plan merge.Stamps) (found []fieldstamp.Stamp, _ error) {
 	handler, ok := r.loaded.(StampHandler)
 	if !ok || !handler.ListsChanges() || len(r.stamps) == 0 {
 		return nil, nil
@@ -169,8 +169,12 @@ func (r *reporter) stampsOf(ctx context.Context, side *overlap.Side, read merge.
 	hasNewest := make([]bool, len(changes))
 	for _, s := range r.stamps {
 		at := slices.IndexFunc(changes, s.Describes)
+		// Anna and Carl have both voted, but Carl's edit is not in this side.
+		if at >= 0 && s.Kind == fieldstamp.Edited && plan.IsPending(s.Origin) != isApplied {
+			continue
+		}
 		// Anna voted last month, and Dan today. Ben has removed the card with her vote in it, so only Dan's is lost.
-		if at >= 0 && (!hasNewest[at] || s.Kind == fieldstamp.Edited && r.isUnread(s, read)) {
+		if at >= 0 && (!hasNewest[at] || s.Kind == fieldstamp.Edited && r.isUnread(s, plan.Read)) {
 			hasNewest[at] = true
 			found = append(found, s)
 		}

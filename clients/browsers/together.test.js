@@ -114,7 +114,7 @@ test("a board that was deleted during an offline edit is restored with that edit
   await anna.waitForSelector("#nothing", { visible: true });
   await expectStatus(anna, "Online · all delivered");
   await goOnline(ben);
-  await ben.waitForSelector(".notice ::-p-text(Your change to the board “Spring launch” was lost)");
+  await expectNotices(ben, ["Your change to the board “Spring launch” was lost, because anna removed it. | Restore | OK"]);
 
   await goOffline(ben);
   await click(ben, ".notice ::-p-text(Restore)");

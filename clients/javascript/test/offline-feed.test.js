@@ -104,7 +104,7 @@ function randomFrames(random) {
   });
 }
 
-/** Returns the copy after some frames, and the rows from which overlaps would be listed. */
+/** Returns the copy after some frames, with the deletes, and the rows that it had when writes were confirmed. */
 async function follow(frames) {
   const tables = new Map([["t", { copy: { id: 1n, read: [""], awaited: new Map() } }]]), rows = new Map(), used = [];
   // No delete is held. Whether a held one is shown before its key's next put depends on timing in any case.
@@ -119,7 +119,7 @@ async function follow(frames) {
     const update = await follower.receive(frame);
     for (const [key, row] of update.tables.flatMap((table) => [...table.rows])) {
       rows.set(key, row);
-      if (!row || row.overlaps) used.push([key, row]);
+      if (!row) used.push([key, row]);
     }
     used.push(...update.confirmed.map(({ key, context }) => [context, rows.get(key)]));
   }
@@ -127,7 +127,7 @@ async function follow(frames) {
   return { rows, used, token, awaited: [...awaited] };
 }
 
-test("frames that are joined give the same copy, deletes, overlaps and confirmations", async () => {
+test("frames that are joined give the same copy, deletes and confirmations", async () => {
   let numJoined = 0;
   for (let seed = 1; seed <= 200; seed++) {
     const joined = joinFrames(randomFrames(seeded(seed)));

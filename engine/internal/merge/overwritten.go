@@ -29,18 +29,25 @@ type overwritten struct {
 	created erasure.Time
 	// source is nil unless value is a patch, and then names the version from which it was made.
 	source *clock.Dot
-	// name is the key, if the value was the last before a delete or an erasure. It lets the erasure of a prefix find them.
-	name *string
+	// last is nil unless the value was the last before a delete or an erasure.
+	last *lastValue
 	// deleted is 0, or the time of the delete that has left the key without a value.
 	deleted clock.Timestamp
 	// deleteStamp is the timestamp of that delete. It is also set if the key's next creation has arrived together with it.
 	deleteStamp clock.Timestamp
 }
 
+type lastValue struct {
+	// key lets the erasure of a prefix find the value.
+	key string
+	// deleter is the Writer of the delete, or "".
+	deleter string
+}
+
 // size includes the header and the key that share the value's allocation.
 func (o overwritten) size() int64 {
-	if o.name != nil {
-		return 144 + int64(len(o.value)+len(o.notes)+len(*o.name))
+	if o.last != nil {
+		return 144 + int64(len(o.value)+len(o.notes)+len(o.last.key)+len(o.last.deleter))
 	}
 	return 144 + int64(len(o.value)+len(o.notes))
 }
@@ -57,7 +64,7 @@ func (s *Store) NoteOverwritten(key string, v, next Version) {
 		}
 	}
 	if next.Dot.IsZero() || ProvenanceOf(next) != ProvenanceOf(v) {
-		o.name = new(strings.Clone(key))
+		o.last = &lastValue{key: strings.Clone(key)}
 	}
 	s.overwritten.push(o)
 }
@@ -65,8 +72,13 @@ func (s *Store) NoteOverwritten(key string, v, next Version) {
 // NoteDeleted says that the value of the last call of NoteOverwritten was replaced by a delete.
 func (s *Store) NoteDeleted(deletion Version) {
 	if items := s.overwritten.items; len(items) > 0 {
-		items[len(items)-1].deleted = deletion.Time()
-		items[len(items)-1].deleteStamp = deletion.Stamp
+		o := &items[len(items)-1]
+		s.overwritten.bytes -= o.size()
+		o.deleted, o.deleteStamp = deletion.Time(), deletion.Stamp
+		if o.last != nil {
+			o.last.deleter = strings.Clone(deletion.Author.Writer())
+		}
+		s.overwritten.bytes += o.size()
 		s.latestDelete = max(s.latestDelete, deletion.Stamp)
 	}
 }
@@ -92,6 +104,14 @@ func (s *Store) StampOfFutureDelete(key string, now clock.Timestamp) clock.Times
 func (s *Store) LastOverwritten(key string) (_ clock.Dot, deleted clock.Timestamp, ok bool) {
 	o, ok := lastOfKey(s.overwritten.items, key)
 	return o.dot, o.deleted, ok
+}
+
+// LastDeleter returns who has deleted the value of LastOverwritten, or nil.
+func (s *Store) LastDeleter(key string) *Metadata {
+	if o, _ := lastOfKey(s.overwritten.items, key); o.last != nil && o.last.deleter != "" {
+		return AuthorOfWriter(o.last.deleter)
+	}
+	return nil
 }
 
 func lastOfKey(items []overwritten, key string) (_ overwritten, ok bool) {

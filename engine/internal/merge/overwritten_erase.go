@@ -13,8 +13,8 @@ import (
 func (s *Store) EraseOverwritten(until func(key string) clock.Timestamp, untilByHash func(key uint64) clock.Timestamp) {
 	q, byName := &s.overwritten, map[uint64]clock.Timestamp{}
 	for i, o := range slices.Backward(q.items) {
-		if o.name != nil {
-			byName[o.key] = until(*o.name)
+		if o.last != nil {
+			byName[o.key] = until(o.last.key)
 		}
 		if o.stamp < max(byName[o.key], untilByHash(o.key)) {
 			q.items[i] = overwritten{} // the item keeps its place, by which the others are dated

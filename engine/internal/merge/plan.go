@@ -47,6 +47,7 @@ type step struct {
 	last  datedLast
 	isRun bool
 	read  Seen
+	past  Vector // of the end of a run
 	id    ID // zero for a run
 	// deletesNothing is set for a delete that only cancels the numDeleted steps before it; see plan_creations.go.
 	deletesNothing bool
@@ -324,7 +325,8 @@ func stepOf(r *Record) step {
 // addRun plans everything from start to end as one call. An edit in the run of which the result has
 // a duplicate is added to the base, so that the call does not apply it again.
 func (p *planner) addRun(start, end *Record) error {
-	s := step{edit: end.Version, base: start.Version, isRun: true, read: Seen{Dots: start.Past.joined(Vector{start.Dot}), IsWhole: len(start.Past) > 0}}
+	s := step{edit: end.Version, base: start.Version, isRun: true, past: end.Past}
+	s.read = Seen{Dots: start.Past.joined(Vector{start.Dot}), IsWhole: len(start.Past) > 0}
 	if end.HasExpiredInRun {
 		// A counter was 10 at the start of the run, has expired, and has been counted up to 2 again. With the start
 		// as its base, the call would subtract 8.

@@ -3,6 +3,7 @@ package merge
 import (
 	"slices"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 )
 
@@ -22,6 +23,17 @@ type Stamps struct {
 	// IsRun says that the edit stands for a run of edits.
 	IsRun bool
 	Read  Seen
+	// pending has the step of the call, and those after it.
+	pending []step
+}
+
+// IsPending reports whether the result so far lacks a write, because this call or a later one applies it.
+func (s Stamps) IsPending(write fieldstamp.Origin) bool {
+	covers := func(d clock.Dot) bool { return fieldstamp.OriginOf(d).Actor == write.Actor && d.Counter >= write.Counter }
+	return slices.ContainsFunc(s.pending, func(p step) bool {
+		isInRun := slices.ContainsFunc(p.past, covers) && !slices.ContainsFunc(p.read.Dots, covers)
+		return isInRun || fieldstamp.OriginOf(p.edit.Dot) == write
+	})
 }
 
 // Seen says which writes the base of an edit contains. It has no later write of the actors of Dots. If IsWhole is set, it
@@ -53,21 +65,20 @@ type runner struct {
 	rules   Rules
 	handler Handler
 	stamps  fieldstamp.List
-	// computesBase, isRun and read describe the current step.
-	computesBase, isRun bool
-	read                Seen
+	// pending begins with the current step.
+	pending      []step
+	computesBase bool
 }
 
 // apply applies the steps to a result. last is the value that this had before it was deleted, if that is known.
 func (r runner) apply(result Version, last datedLast, steps []step) (_ Version, err error) {
-	for _, s := range steps {
+	for i, s := range steps {
 		// The base of a run must contain its duplicates whole, even where a newer change has beaten them.
 		if s.base, err = r.forBase().apply(s.base, noLast(), s.duplicates); err != nil {
 			return result, err
 		}
 		before := result
-		r.isRun = s.isRun
-		r.read = s.read
+		r.pending = steps[i:]
 		if result, err = r.applyStep(result, last, s); err != nil {
 			return result, err
 		}
@@ -127,7 +138,7 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 		return result, ErrUnknownBase
 	}
 	older, newer := result.whole(), edit.whole()
-	stamps := Stamps{List: r.stamps, Edit: 2, IsRun: r.isRun, Read: r.read}
+	stamps := Stamps{List: r.stamps, Edit: 2, IsRun: r.pending[0].isRun, Read: r.pending[0].read, pending: r.pending}
 	if older.compareTime(newer) > 0 {
 		older, newer = newer, older
 		stamps.Edit = 1

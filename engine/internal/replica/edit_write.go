@@ -184,6 +184,9 @@ func (r *Replica) writeEdit(w *Write, old *entry, buf *[1]Version) (done Done, _
 		if len(old.Versions) == 0 {
 			tombstone.EditTime = r.timeOfRemovedDelete(w)
 		}
+		if len(old.Versions) == 0 && w.NamesWriter { // whoever has deleted the key is told of the overlap too
+			tombstone.Author = r.threeWay.edits.LastDeleter(w.Key)
+		}
 		if w.Edit != nil && w.Edit.KeepsLast {
 			tombstone.Edit = &merge.Edit{KeepsLast: true, Last: w.Edit.Last, LastTime: w.Edit.LastTime}
 		}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"time"
@@ -112,7 +113,7 @@ func RowsOf(from Source, found time.Time, c *overlap.Contest, writers [][]Writer
 		if outcome == kv.OverlapLost {
 			other, order = winner, order+1
 		}
-		r.Digest = xxh3.Hash(fmt.Appendf(nil, "%s %d %x %x", r.Outcome, other.Time, xxh3.Hash(r.Loser.Value), xxh3.Hash(r.Winner.Value)))
+		r.Digest = r.digest(other.Time)
 		rows = append(rows, Row{Person: hashOfPerson(own.Person), ID: hashOf(from.Table, string(from.Key), c.Name), Found: found.UnixMilli(), Order: order, Report: r})
 	}
 	newestOf := func(side int) Writer {
@@ -133,6 +134,15 @@ func RowsOf(from Source, found time.Time, c *overlap.Contest, writers [][]Writer
 		}
 	}
 	return rows
+}
+
+// digest leaves out the time of the person's own edit.
+func (r *Report) digest(timeOfOther int64) uint64 {
+	parts := fmt.Appendf(nil, "%s %d", r.Outcome, timeOfOther)
+	for _, value := range [][]byte{r.Loser.Value, r.Loser.MovedTo, r.Winner.Value, r.Winner.MovedTo} {
+		parts = binary.BigEndian.AppendUint64(parts, xxh3.Hash(value))
+	}
+	return xxh3.Hash(parts)
 }
 
 func sideOf(c *overlap.Contest, index int, w Writer) Side {

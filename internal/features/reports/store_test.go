@@ -109,7 +109,7 @@ func TestRowsExpire(t *testing.T) {
 	require.Zero(t, s.Bytes())
 }
 
-func TestOnePersonsRowsDisplaceOnlyHerOwn(t *testing.T) {
+func TestOnePersonsRowsEvictOnlyHerOwn(t *testing.T) {
 	t.Parallel()
 	for limit, bound := range map[*memlimit.Limit]int64{nil: 4<<20 + 2000, memlimit.New(64 << 20): 1 << 20} {
 		path := filepath.Join(t.TempDir(), "rows")

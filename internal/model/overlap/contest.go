@@ -290,7 +290,11 @@ func (c *Contest) chooseMove(from Path, result []byte) bool {
 		s := &c.Sides[i]
 		s.HasChanged = true
 		s.MovedTo = s.path
-		s.Edits = []Edit{{from.document(c.Base), from.document(nil)}}
+		origin := from
+		if s.path.isAt(from) { // it has moved the element away and back
+			origin = c.Sides[(i+1)%len(c.Sides)].path
+		}
+		s.Edits = []Edit{origin.moveTo(s.path, c.Base)}
 	}
 	return true
 }
@@ -329,7 +333,7 @@ func (c *Contest) describeEdits(from Path) {
 		s.Edits = []Edit{{s.path.document(before), s.path.document(s.Value)}}
 		if hasMoved {
 			s.MovedTo = s.path
-			s.Edits = append(s.Edits, Edit{from.document(c.Base), from.document(nil)})
+			s.Edits = append(s.Edits, from.moveTo(s.path, c.Base))
 		}
 	}
 }

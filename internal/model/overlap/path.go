@@ -40,6 +40,8 @@ func (p Path) JSON() []byte {
 
 func (s Step) member(value []byte) []byte { return slices.Concat(quote(s.Name), []byte(":"), value) }
 
+func (s Step) withID(object []byte) []byte { return joined(enclose('{', s.member(s.ID), '}'), object) }
+
 func quote(text string) []byte {
 	quoted, _ := json.Marshal(text) //nolint:errchkjson // a string always has an encoding
 	return quoted
@@ -65,8 +67,7 @@ func (p Path) document(value []byte) []byte {
 		isLast := i == len(p)-1
 		switch {
 		case s.ID != nil && !isLast: // the value is an object that still lacks the ID
-			members := slices.DeleteFunc([][]byte{s.member(s.ID), value[1 : len(value)-1]}, func(m []byte) bool { return len(m) == 0 })
-			value = enclose('[', enclose('{', bytes.Join(members, []byte(",")), '}'), ']')
+			value = enclose('[', s.withID(value), ']')
 		case s.ID != nil, s.IsIndex:
 			value = enclose('[', value, ']')
 		case value == nil:
@@ -76,6 +77,31 @@ func (p Path) document(value []byte) []byte {
 		}
 	}
 	return value
+}
+
+// moveTo returns the smallest edit that moves a value from the path to another.
+func (p Path) moveTo(to Path, value []byte) Edit {
+	shared := 0
+	for shared < min(len(p), len(to))-1 && p[shared:shared+1].isAt(to[shared:shared+1]) {
+		shared++
+	}
+	both := func(atOrigin, atTarget []byte) []byte {
+		inner := joined(p[shared:].document(atOrigin), to[shared:].document(atTarget))
+		if p[:shared].endsWithID() {
+			inner = p[shared-1].withID(inner)
+		}
+		return p[:shared].document(inner)
+	}
+	return Edit{Before: both(value, nil), After: both(nil, value)}
+}
+
+// joined returns an object or array with the children of two. If those differ in kind, it returns the first.
+func joined(a, b []byte) []byte {
+	if len(a) < 2 || len(b) < 2 || a[0] != b[0] {
+		return a
+	}
+	children := slices.DeleteFunc([][]byte{a[1 : len(a)-1], b[1 : len(b)-1]}, func(c []byte) bool { return len(c) == 0 })
+	return enclose(a[0], bytes.Join(children, []byte(",")), a[len(a)-1])
 }
 
 // pathOf converts a pointer into a valid document. Only its last member may be missing there.

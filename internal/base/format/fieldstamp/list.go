@@ -79,12 +79,12 @@ func (u *Union) AddEditBy(by Author, changes []Change, time, earliest clock.Time
 	})
 	u.since = min(u.since, time)
 	for _, c := range changes {
-		switch {
-		case c.Kind != Edited:
-			u.stamps = append(u.stamps, Stamp{Change: c, Time: time, Earliest: min(earliest, time), Writer: by.Writer})
-		case by.Writer != "":
-			u.stamps = append(u.stamps, Stamp{Change: c, Time: time, Writer: by.Writer, Origin: by.Origin})
+		s := Stamp{Change: c, Time: time, Earliest: min(earliest, time), Writer: by.Writer}
+		if c.Kind == Edited {
+			// An unnamed client gets one too, or its change would be taken for that of whoever had edited the sum before.
+			s = Stamp{Change: c, Time: time, Writer: by.Writer, Origin: by.Origin}
 		}
+		u.stamps = append(u.stamps, s)
 	}
 	u.hasList = true
 }
@@ -111,11 +111,13 @@ func (u *Union) encode(withWriters bool) List {
 			b = binary.BigEndian.AppendUint64(b, n)
 		}
 	}
-	if withWriters && slices.ContainsFunc(u.stamps, func(s Stamp) bool { return s.Writer != "" }) {
+	if withWriters && (len(edited) > 0 || slices.ContainsFunc(stamps, isNamed)) {
 		b = appendWriters(b, stamps, mostImportant(edited, maxEdited))
 	}
 	return List(b)
 }
+
+func isNamed(s Stamp) bool { return s.Writer != "" }
 
 // supersede reports whether only the newer of two stamps is kept. All who have edited a sum lose if it is removed, so each
 // keeps a stamp there.

@@ -155,12 +155,10 @@ func appendWriters(b []byte, stamps, edited []Stamp) []byte {
 		b = append(b, numberOf(s))
 	}
 	for _, s := range edited {
-		if number := numberOf(s); number != 0 {
-			b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, s.Place), uint64(s.Time))
-			b = binary.BigEndian.AppendUint32(b, s.Origin.Actor)
-			b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(b, uint16(s.Origin.Counter>>32)), uint32(s.Origin.Counter))
-			b = append(b, number)
-		}
+		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, s.Place), uint64(s.Time))
+		b = binary.BigEndian.AppendUint32(b, s.Origin.Actor)
+		b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(b, uint16(s.Origin.Counter>>32)), uint32(s.Origin.Counter))
+		b = append(b, numberOf(s))
 	}
 	return append(b, byte(len(stamps)))
 }

@@ -32,12 +32,12 @@ func TestAFieldHasItsLastWriterAndASumAllOfThem(t *testing.T) {
 	l = editedBy(l, "ben", 11, due, votes)
 	l = editedBy(l, "anna", 12, votes)
 	l = editedBy(l, "", 13, votes, fieldstamp.Change{Place: 3})
-	require.Equal(t, []string{"1:ben@11", "3:@13", "2:anna@12", "2:ben@11"}, writersIn(l))
-	require.Equal(t, fieldstamp.Origin{Actor: 0xfffffffe, Counter: 1<<40 + 12}, l.WithWriters()[2].Origin)
+	require.Equal(t, []string{"1:ben@11", "3:@13", "2:@13", "2:anna@12", "2:ben@11"}, writersIn(l))
+	require.Equal(t, fieldstamp.Origin{Actor: 0xfffffffe, Counter: 1<<40 + 12}, l.WithWriters()[3].Origin)
 
 	var u fieldstamp.Union
 	u.AddVersion(l, 13)
-	anonymous := editedBy(editedBy("", "", 11, due, votes), "", 13, fieldstamp.Change{Place: 3})
+	anonymous := editedBy(editedBy("", "", 11, due), "", 13, fieldstamp.Change{Place: 3})
 	require.Equal(t, anonymous, u.ListForHandler(), "writers decide no merge")
 	require.Equal(t, anonymous.Stamps(), l.Stamps())
 }

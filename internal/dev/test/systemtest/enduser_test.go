@@ -70,7 +70,7 @@ func classifyRoutes() map[string]endUserRoute {
 			GET T/history, GET T/history/{id}, POST T/history/{id}/undo, POST T/history/{id}/go-back, POST T/restore-edit,
 			POST T/undo, GET T/trash`,
 		filtered: `GET /healthz, GET /readyz, GET /statusz, GET /v1/statusz, GET /v1/user, GET /v1/whoami, GET /v1/tables, GET T, GET T/conflicts,
-			GET /v1/conflicts, GET /v1/conflicts/{id}, GET /v1/conflicts/{id}/choices, POST /v1/conflicts/{id}/resolve,
+			GET /v1/conflicts, GET /v1/conflicts/{id}, GET /v1/conflicts/{id}/choices, POST /v1/conflicts/{id}/resolve, GET /v1/overlaps, POST /v1/overlaps/dismiss,
 			POST /v1/feed, POST /v1/feed/{id}/sync, GET /v1/feed/{id}/entry, POST /v1/feed/{id}/entry, POST /v1/feed/{id}/poll,
 			POST /v1/push, POST /v1/push/parts, POST /v1/push/lost`,
 		ofSpaces: `GET /v1/spaces, POST /v1/spaces, POST /v1/spaces/join, GET /v1/spaces/{space}, PATCH /v1/spaces/{space}, DELETE /v1/spaces/{space},

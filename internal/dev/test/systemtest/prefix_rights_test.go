@@ -110,6 +110,7 @@ func routesOpenToEveryUser() []string {
 		"GET /v1/users/blocks",
 		"GET /v1/tables", "GET /v1/tables/{table}", "GET /v1/tables/{table}/conflicts", "GET /v1/plugins", "GET /v1/plugins/{name}",
 		"GET /v1/conflicts", "GET /v1/conflicts/{id}", "GET /v1/conflicts/{id}/choices", "POST /v1/conflicts/{id}/resolve",
+		"GET /v1/overlaps", "POST /v1/overlaps/dismiss",
 		"GET /v1/cluster/status", "GET /v1/cluster/health", "GET /v1/cluster/members", "GET /v1/cluster/replicas", "GET /v1/cluster/sites", "GET /v1/cluster/voters",
 		"POST /v1/feed", "POST /v1/feed/{id}/sync", "GET /v1/feed/{id}/entry", "POST /v1/feed/{id}/entry", "POST /v1/feed/{id}/poll",
 		"POST /v1/push", "POST /v1/push/parts", "POST /v1/push/lost",

@@ -102,7 +102,7 @@ func TestBothPeopleOfAnOverlapAreToldAndNobodyElse(t *testing.T) {
 	t.Parallel()
 	m := newColleagues(t)
 	n := m.open(configWithDir(t, "a", t.TempDir()))
-	m.createBoard(n, "field", "removal", "chain", "move", "document", "typing", "own")
+	m.createBoard(n, "field", "removal", "chain", "move", "document", "late", "typing", "own")
 
 	// Carl's later edit has Anna's date in it, but he has not chosen that. Ben's new card shifts the indexes.
 	ben := m.form(n, "ben", "field")
@@ -149,6 +149,14 @@ func TestBothPeopleOfAnOverlapAreToldAndNobodyElse(t *testing.T) {
 	ben()
 	require.Equal(t, []string{"lost []: anna " + strings.Replace(twoLanes, "milk", "tea", 1) + " < ben removed"}, m.told(n, "anna", "document"))
 
+	// Anna's edit arrives when nothing is left of the key.
+	anna = m.form(n, "anna", "late")
+	m.form(n, "ben", "late")()
+	anna("milk", "tea")
+	late := " []: anna " + strings.Replace(twoLanes, "milk", "tea", 1) + " < ben removed"
+	require.Equal(t, []string{"lost" + late}, m.told(n, "anna", "late"))
+	require.Equal(t, []string{"won" + late}, m.told(n, "ben", "late"))
+
 	ben = m.form(n, "ben", "typing")
 	m.form(n, "anna", "typing")("milk", "silk")
 	ben("milk", "mile")
@@ -158,6 +166,20 @@ func TestBothPeopleOfAnOverlapAreToldAndNobodyElse(t *testing.T) {
 	m.form(n, "anna", "own")(`"Mon"`, `"Tue"`)
 	phone(`"Mon"`, `"Fri"`)
 	require.Equal(t, []string{`lost ["todo",{"id":"a"},"due"]: anna "Tue" < anna "Fri"`}, m.told(n, "anna", "own"))
+}
+
+func TestEachMoveOfARemovedCardIsReported(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	n := m.open(configWithDir(t, "a", t.TempDir()))
+	m.createBoard(n, "k")
+	anna, card := m.form(n, "anna", "k"), strings.TrimSuffix(cardA, ",")
+	m.form(n, "ben", "k")(cardA, "")
+	anna(cardA, "", `"doing":[`, `"doing":[`+card)
+	require.Equal(t, []string{`lost ["todo",{"id":"a"}]: anna moved to ["doing",{"id":"a"}] < ben removed`}, m.told(n, "anna", "k"))
+	require.NoError(t, n.DismissOverlapReports(m.ctx, kv.Person{User: "anna"}, must(n.OverlapReports(m.ctx, kv.Person{User: "anna"}))...))
+	anna(card, "", `"done":[`, `"done":[`+card)
+	require.Equal(t, []string{`lost ["doing",{"id":"a"}]: anna moved to ["done",{"id":"a"}] < ben removed`}, m.told(n, "anna", "k"))
 }
 
 func TestTheWritersOfATextAreToldOfTheLine(t *testing.T) {

@@ -381,7 +381,7 @@ func TestRandomWriterHasEveryRouteThatWrites(t *testing.T) {
 	for route, class := range classifyRoutes() {
 		isRead := strings.HasPrefix(route, "GET") || strings.HasSuffix(route, "/get") || strings.Contains(route, "/feed")
 		isOpen := class == withinPrefixes || class == filtered
-		if isOpen && !isRead {
+		if writesKeys := !isRead && route != "POST /v1/overlaps/dismiss"; isOpen && writesKeys {
 			require.Contains(t, d.requestsOfBen(kv.Entry{}), strings.Replace(route, "/v1/tables/{table}", "T", 1))
 		}
 	}
