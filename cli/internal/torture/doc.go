@@ -24,6 +24,7 @@
 // After the episodes, a device and then its core are killed at each step of a push (devices_push.go).
 //
 // A run with forms has a workload of its own (forms.go). Package formcheck verifies that the newer change of a field wins.
+// It also verifies that whoever loses a change on a board is told (forms_boards.go).
 // The documents can be a shop's orders, which a plugin with rules of its own merges (forms_orders.go).
 //
 // A run inside the fault model has a workload and two faults of its own (model.go).

@@ -2,7 +2,8 @@ package torture
 
 // With Options.Forms, people edit documents through forms that stay open: at each node, at each device, and in the
 // browser's store. An episode has several rounds, in each of which every document gets one save. The devices, the browser
-// and sometimes a node are cut off for some of the rounds. After each episode, package formcheck checks the documents.
+// and sometimes a node are cut off for some of the rounds. Otherwise a node is killed between two of them.
+// After each episode, package formcheck checks the documents.
 
 import (
 	"context"
@@ -41,6 +42,8 @@ type formClient struct {
 	// kind describes it in the counts.
 	kind   string
 	editor editcheck.Editor
+	// device is nil unless it is one.
+	device *node
 	// links connect its node, device or browser with the nodes.
 	links *bus.Links
 	// It is offline from the round offlineFrom until before offlineTo.
@@ -64,6 +67,7 @@ type formWorkload struct {
 	options formoptions.Options
 	rand    *rand.Rand
 	history *formcheck.History
+	boards  *formcheck.Boards
 	keys    []string
 	// clients has those of the nodes first, and the browser last.
 	clients  []*formClient
@@ -102,6 +106,9 @@ func (r *run) tortureForms(ctx context.Context) error {
 	r.edits.expectSuccess(ctx, w.playEpisodes(ctx))
 	r.report.Forms = w.history.Counts()
 	maps.Copy(r.report.Forms, w.counts)
+	if !w.options.Orders {
+		maps.Copy(r.report.Forms, w.boards.Counts())
+	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("interrupted: %w", context.Cause(ctx))
 	}
@@ -119,6 +126,7 @@ func (w *formWorkload) createDocuments(ctx context.Context) error {
 		documents = append(documents, kv.KV{Key: w.keys[i], Value: []byte(initial)})
 	}
 	w.history = newHistory(w.keys)
+	documents = append(documents, w.newBoards()...)
 	if err := w.createTable(ctx); err != nil {
 		return err
 	}
@@ -153,7 +161,7 @@ func (w *formWorkload) openClients(ctx context.Context, browserLinks *bus.Links)
 		w.clients = append(w.clients, &formClient{name: n.name, kind: "a node", addr: n.http, editor: &editcheck.GoEditor{}, links: c.links})
 	}
 	for _, d := range c.replicas {
-		w.clients = append(w.clients, &formClient{name: d.name, kind: "a device", addr: d.http, editor: &editcheck.GoEditor{}, links: d.links})
+		w.clients = append(w.clients, &formClient{name: d.name, kind: "a device", addr: d.http, editor: &editcheck.GoEditor{}, device: &d.node, links: d.links})
 	}
 	browserLinks.Attach(c.nodes[0].name, c.nodes[0].http)
 	via, err := browserLinks.Via(browserName, c.nodes[0].name)
@@ -214,15 +222,28 @@ func (w *formWorkload) playEpisode(ctx context.Context) error {
 			c.offlineTo = roundsPerEpisode - w.rand.IntN(roundsPerEpisode/2)
 		}
 	}
+	restartRound := w.rand.IntN(roundsPerEpisode)
 	for round := range roundsPerEpisode {
-		w.setLinks(round)
-		for _, key := range w.keys {
-			if err := w.save(ctx, key, round); err != nil {
-				return err
-			}
+		if cutNode >= numNodes && round == restartRound {
+			w.counts["restarts"]++
+			w.run.restartNode(ctx, w.run.cluster.nodes[cutNode-numNodes], action{fault: Kill})
+		}
+		if err := w.playRound(ctx, round); err != nil {
+			return err
 		}
 	}
 	w.setLinks(roundsPerEpisode)
+	return nil
+}
+
+func (w *formWorkload) playRound(ctx context.Context, round int) error {
+	w.setLinks(round)
+	for _, key := range w.keys {
+		if err := w.save(ctx, key, round); err != nil {
+			return err
+		}
+	}
+	w.maybeLookAtReports(ctx, round)
 	return nil
 }
 
@@ -254,6 +275,9 @@ func (w *formWorkload) save(ctx context.Context, key string, round int) error {
 	}
 	w.lastForm[key] = f
 	return w.saveForm(ctx, f, f.client.isOfflineIn(round), func(shown string, by formcheck.Author) (string, error) {
+		if w.boards.Has(key) {
+			return w.boards.Edit(key, shown, by, w.rand)
+		}
 		return w.history.Edit(key, shown, by, w.rand)
 	})
 }
@@ -266,6 +290,9 @@ func (w *formWorkload) awaitSaveGap(ctx context.Context, key string) {
 func (w *formWorkload) saveForm(ctx context.Context, f form, isOffline bool, edit func(string, formcheck.Author) (string, error)) (err error) {
 	c, key := f.client, f.key
 	by := formcheck.Author{Name: fmt.Sprintf("%s, form %d,", c.name, f.number), IsBrowser: c.name == browserName, IsOffline: isOffline}
+	if slices.Contains(w.people(), c) {
+		by.Person = c.name
+	}
 	shown, isOpen := w.shown[f]
 	if !isOpen {
 		by.Name += " reads and"
@@ -338,7 +365,11 @@ func (w *formWorkload) checkpoint(ctx context.Context) error {
 		}) {
 			return err
 		}
-		w.fail(w.history.Check(key, value))
+		if !w.boards.Has(key) {
+			w.fail(w.history.Check(key, value))
+		} else if err := w.checkBoard(settling, key, value); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -18,6 +18,9 @@ import (
 // Sync asks the browser to deliver its writes, and to bring its copy up to date.
 const Sync editcheck.Action = "sync"
 
+// TakeReports asks the browser to dismiss the overlaps in its status. The answer's value has them as a list of kv.OverlapReport.
+const TakeReports editcheck.Action = "take-reports"
+
 //go:embed browser.mjs
 var browserScript []byte
 

@@ -10,7 +10,8 @@
 //
 // Between the checks, a read just after a save must have that save's change, and no addition that nobody has made.
 //
-// The documents can also be the orders of a shop, which a plugin's own rules merge (orders.go).
+// The documents can also be the orders of a shop, which a plugin's own rules merge (orders.go). Boards have their own
+// checks (boards.go), which include the reports of overlaps (reports.go).
 package formcheck
 
 import (
@@ -28,7 +29,7 @@ import (
 // Table is a table of documents with the Rules, whose keys start with the value Initial.
 const (
 	Table   = "forms"
-	Rules   = `{"/count":"sum","/cards/*/count":"sum"}`
+	Rules   = `{"/count":"sum","/cards/*/count":"sum","/*/*/votes":"sum"}`
 	Initial = `{` + documentMembers + `}`
 
 	documentMembers = `"id":"","title":"","note":"","count":0,"tags":[],"cards":[` +
@@ -105,7 +106,8 @@ func (d *document) sums() map[string]*int {
 
 // Author says who makes a save, and when.
 type Author struct {
-	Name                 string
+	// Person is empty for a client of a node, which has no name.
+	Name, Person         string
 	Time                 time.Time
 	IsBrowser, IsOffline bool
 }

@@ -1,0 +1,82 @@
+package formcheck_test
+
+import (
+	"encoding/json"
+	"math/rand/v2"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/cli/internal/torture/internal/formcheck"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// firstEdit returns the seed for an edit of the initial board whose result matches a pattern.
+func firstEdit(t *testing.T, pattern string) uint64 {
+	t.Helper()
+	for seed := range uint64(1000) {
+		value, err := formcheck.NewBoards([]string{"k"}).Edit("k", formcheck.InitialBoard, formcheck.Author{}, rand.New(rand.NewPCG(seed, 0)))
+		require.NoError(t, err)
+		if regexp.MustCompile(pattern).MatchString(value) {
+			return seed
+		}
+	}
+	t.Fatalf("no edit gives %s", pattern)
+	return 0
+}
+
+// twoEdits lets Anna edit the initial board, and Ben a second later. It returns his value.
+func twoEdits(t *testing.T, ofAnna, ofBen string) (b *formcheck.Boards, value string) {
+	t.Helper()
+	b = formcheck.NewBoards([]string{"k"})
+	for i, e := range []struct{ person, pattern string }{{"anna", ofAnna}, {"ben", ofBen}} {
+		by := formcheck.Author{Person: e.person, Time: time.Unix(int64(10+i), 0)}
+		var err error
+		value, err = b.Edit("k", formcheck.InitialBoard, by, rand.New(rand.NewPCG(firstEdit(t, e.pattern), 0)))
+		require.NoError(t, err)
+	}
+	return b, value
+}
+
+const (
+	datesA   = `"id":"a","due":"v`
+	votesA   = `"id":"a","due":"","votes":1`
+	removesA = `^{"doing":\[\],"done":\[{"id":"b"[^{]*"todo":\[{"id":"c"[^{]*$`
+)
+
+func TestALossMustBeToldOnceToItsAuthorAtItsCard(t *testing.T) {
+	b, value := twoEdits(t, datesA, datesA)
+	right := kv.OverlapReport{
+		Key: "k", Place: json.RawMessage(`["doing",{"id":"a"},"due"]`), Outcome: kv.OverlapLost,
+		Loser: kv.OverlapSide{Time: time.Unix(10, 0), Value: json.RawMessage(`"v1"`)},
+	}
+	otherCard := right
+	otherCard.Place = json.RawMessage(`["done",{"id":"b"},"due"]`)
+	require.Contains(t, strings.Join(b.Tell("anna", otherCard), ""), "has not made that change")
+	require.Contains(t, strings.Join(b.Tell("ben", right), ""), "has not made that change")
+	require.Contains(t, strings.Join(b.Check("k", value), ""), "is not told")
+	require.Empty(t, b.Tell("anna", right))
+	require.Empty(t, b.Check("k", value))
+	require.Contains(t, strings.Join(b.Tell("anna", right), ""), "the second time")
+}
+
+func TestARemovedCardMustNotReturn(t *testing.T) {
+	b, value := twoEdits(t, votesA, removesA)
+	require.Contains(t, strings.Join(b.Check("k", formcheck.InitialBoard), ""), "has returned")
+	require.Contains(t, strings.Join(b.Check("k", value), ""), "is not told")
+	require.Empty(t, b.Tell("anna", kv.OverlapReport{
+		Key: "k", Place: json.RawMessage(`["doing",{"id":"a"}]`), Outcome: kv.OverlapLost,
+		Loser: kv.OverlapSide{Time: time.Unix(10, 0)}, Winner: kv.OverlapSide{Removed: true},
+	}))
+	require.Empty(t, b.Check("k", value))
+}
+
+func TestACardMustHaveAllItsVotes(t *testing.T) {
+	b, value := twoEdits(t, votesA, votesA)
+	require.Contains(t, strings.Join(b.Check("k", value), ""), "should have 11")
+	require.Empty(t, b.Check("k", strings.Replace(value, `"votes":2`, `"votes":3`, 1)))
+	require.Contains(t, strings.Join(b.Check("k", strings.Replace(value, `{"id":"a","due":"","votes":2}`, "", 1)), ""), "it is missing")
+}
