@@ -7,11 +7,24 @@ import { pathToFileURL } from "node:url";
 import { runInNewContext } from "node:vm";
 
 const BOARD = "clients/javascript/examples/board";
-const { changedParts } = await import(pathToFileURL(`${BOARD}/board.js`));
+const { changedParts, describeDifferences } = await import(pathToFileURL(`${BOARD}/board.js`));
 
 test("a card with the ID note is not the note", () => {
   const board = (note) => ({ title: "", note, lanes: [{ id: "l", cards: [{ id: "note", text: "", votes: 0 }] }] });
   assert.deepEqual(changedParts(board("a"), board("b")), ["note"]);
+});
+
+test("a row between other people's edits names its cards, and tells a move from a removal", () => {
+  const card = (id, text) => JSON.stringify({ id, text, votes: 0 });
+  assert.deepEqual(describeDifferences([
+    { place: "/note", before: '"Hi."', after: '"Hi. Be"' },
+    { place: "/note", before: '"Hi. Be An"', after: '"Hi. Ben An"' },
+    { place: "/lanes/0/cards/2", after: card("c3", "Paint") },
+    { place: "/lanes/1/cards/0", before: card("c3", "Paint") },
+    { place: "/lanes/0/cards/0", before: card("c1", "Print") },
+    { place: "/lanes/2/cards/0", after: '{"id":"c9","text":"A very lo…' },
+    { place: "/lanes/0/cards/1/votes", before: "3", after: "4" },
+  ]), ["Changed the note", "Moved “Paint”", "Removed “Print”", "Added a card", "Changed the votes from 3 to 4"]);
 });
 
 /** Returns the service worker's response for a file that it has cached. */

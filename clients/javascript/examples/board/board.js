@@ -4,6 +4,7 @@
 /** @typedef {{id: string, text: string, votes: number}} Card */
 /** @typedef {{id: string, name: string, cards: Card[]}} Lane */
 /** @typedef {{title: string, note: string, photo?: string, lanes: Lane[]}} Board */
+/** @typedef {{place: string, before?: string, after?: string}} Difference Its values are JSON, and may be shortened. */
 
 /** @returns {Board} */
 export function newBoard() {
@@ -77,6 +78,41 @@ export function describeChanges(before, after) {
     if (!old.has(part)) return `Added ${now.get(part)}`;
     return now.has(part) ? `Changed ${old.get(part)} to ${now.get(part)}` : `Removed ${old.get(part)}`;
   });
+}
+
+/**
+ * Returns sentences for the differences that a row of the history lists, each sentence once.
+ * @param {Difference[]} differences
+ */
+export function describeDifferences(differences) {
+  return [...new Set(differences.map((difference) => describeDifference(difference, differences)))];
+}
+
+/** @type {(difference: Difference, all: Difference[]) => string} */
+function describeDifference({ place, before, after }, all) {
+  const [, member = "", index] = /([^/]*?)(\/\d+)?$/.exec(place) ?? [];
+  if (member === "cards") return index ? describeCard(after ?? before, Boolean(after), all) : "Reordered the cards";
+  // While two people type in one text, each has a difference for every few letters.
+  const isRepeated = all.filter((other) => other.place === place).length > 1;
+  if (member === "photo" || (isRepeated && member !== "votes")) return `Changed the ${member}`;
+  return `Changed the ${member} from ${before ?? "nothing"} to ${after ?? "nothing"}`;
+}
+
+/** @type {(json: string | undefined, isAdded: boolean, all: Difference[]) => string} */
+function describeCard(json, isAdded, all) {
+  const card = parseCard(json), name = card?.text ? `“${card.text}”` : "a card";
+  const isMoved = card && all.some((other) => parseCard(isAdded ? other.before : other.after)?.id === card.id);
+  if (isMoved) return `Moved ${name}`;
+  return `${isAdded ? "Added" : "Removed"} ${name}`;
+}
+
+/** @type {(json?: string) => Card | undefined} */
+function parseCard(json = "") {
+  try {
+    return JSON.parse(json);
+  } catch {
+    return undefined; // it is absent or shortened
+  }
 }
 
 /** @param {Board | null} board */

@@ -1,6 +1,6 @@
 // A dialog with the edits of a board, or with the deleted boards. The nodes keep both, so it needs a network.
 
-import { describeChanges } from "./board.js";
+import { describeChanges, describeDifferences } from "./board.js";
 import { $, element, focusBox } from "./dom.js";
 import { authorName } from "./names.js";
 
@@ -56,7 +56,7 @@ async function itemOf(scope, { key, id, user, time, kind, group, undoneBy }) {
   const first = group && !group.interleaved ? await boards.revision(key, group.firstId) : last;
   const item = element("article", {}), board = last.after.json();
   // If others have edited in between, the difference from the first edit would show their changes too.
-  const lines = group?.interleaved ? group.changes.map(describeChange) : describeChanges(first.before.json(), board);
+  const lines = group?.interleaved ? describeDifferences(group.changes) : describeChanges(first.before.json(), board);
   item.append(element("small", { textContent: `${authorName(user)}, ${new Date(time).toLocaleString()}` }),
     ...lines.map((textContent) => element("p", { textContent })));
   if (group) item.append(action(`List the ${group.count} edits`, () => showHistory(scope, String(key), false)));
@@ -67,15 +67,6 @@ async function itemOf(scope, { key, id, user, time, kind, group, undoneBy }) {
   if (!group && !undoneBy) item.append(action(kind === "delete" ? "Restore" : "Undo", undo));
   if (board) item.append(action("Go back to this version", () => boards.goBack(key, id)));
   return item;
-}
-
-/** @param {{place: string, before?: string, after?: string}} change */
-function describeChange({ place, before, after }) {
-  const [, member = "", index] = /([^/]*?)(\/\d+)?$/.exec(place) ?? [];
-  if (member === "photo") return "Changed the photo";
-  if (member === "cards" && !index) return "Reordered the cards";
-  if (member === "cards") return `${after ? "Added" : "Removed"} a card`;
-  return `Changed the ${member} from ${before ?? "nothing"} to ${after ?? "nothing"}`;
 }
 
 /** @type {(textContent: string, act: () => Promise<unknown>) => HTMLElement} */
