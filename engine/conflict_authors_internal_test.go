@@ -35,7 +35,7 @@ func TestWritesAreMarkedWithTheirUserAndDevice(t *testing.T) {
 		{name: "a long name", user: strings.Repeat("x", 40_000), author: &kv.Author{User: strings.Repeat("x", maxAuthorBytes)}},
 	} {
 		ws := []replica.Write{tc.write}
-		c.shared.tagWrites(&table{options: kv.TableOptions{History: tc.history}}, tc.user, ws)
+		c.shared.tagWrites(&table{options: kv.TableOptions{History: tc.history}, parts: [Partitions]*partition{{}}}, tc.user, ws)
 		require.Equal(t, tc.tag, ws[0].Tag, tc.name)
 		require.Equal(t, tc.author, publicAuthor(ws[0].Author), tc.name)
 	}

@@ -38,8 +38,8 @@ type reporter struct {
 	stamps   []fieldstamp.Stamp
 	// first is the version with which the plan begins.
 	first clock.Dot
-	// readBefore is a time before which the base of the current call was read.
-	readBefore clock.Timestamp
+	// seen is the ancestry of the current call's base, or nil if that has not been needed.
+	seen *merge.Seen
 }
 
 func newReporter(j Job, loaded LoadedHandler) *reporter {
@@ -69,9 +69,7 @@ func (r *reporter) add(ctx context.Context, calls []kv.MergeCall, plan merge.Sta
 	if !r.hasNames(calls[len(calls)-1].Versions) {
 		return nil
 	}
-	if plan.Applied != 0 {
-		r.readBefore = r.earliestAttempt(calls[len(calls)-1].Versions[plan.Applied-1].Stamp)
-	}
+	r.seen = nil
 	for _, c := range r.describer.Contests(calls) {
 		writers := make([][]reports.Writer, len(c.Sides))
 		for i := range c.Sides {
@@ -84,16 +82,6 @@ func (r *reporter) add(ctx context.Context, calls []kv.MergeCall, plan merge.Sta
 	}
 	r.rows = slices.Delete(r.rows, 0, max(len(r.rows)-maxRowsOfMerge, 0))
 	return nil
-}
-
-// earliestAttempt returns the earliest time at which the edit with the given time can have been made.
-func (r *reporter) earliestAttempt(edit clock.Timestamp) clock.Timestamp {
-	for _, s := range r.stamps {
-		if s.Time == edit && s.Kind != fieldstamp.Edited {
-			return s.Earliest
-		}
-	}
-	return edit
 }
 
 // hasNames reports whether one of a call's versions, or any field stamp, names a person.
@@ -119,6 +107,9 @@ func (r *reporter) rowsOf(c *overlap.Contest, writers [][]reports.Writer) []repo
 		}
 	}
 	from := reports.Source{Table: j.t.name, Epoch: j.t.epoch, Key: []byte(j.key), Conflict: j.conflict(), IsInMemory: !j.t.isPersistent}
+	if end := replica.ExpiryOf(r.siblings); !end.IsNever() {
+		from.Expires = end.UnixMilli()
+	}
 	from.Created = int64(j.shared.creationOfRead(j.t, j.key, r.siblings))
 	return reports.RowsOf(from, newest.Time(), c, writers)
 }
@@ -166,32 +157,40 @@ func (r *reporter) stampsOf(ctx context.Context, side *overlap.Side, isApplied b
 		}
 		changes = append(changes, listed...)
 	}
-	hasNewest := make([]bool, len(changes))
+	isExplained := make([]bool, len(changes))
 	for _, s := range r.stamps {
 		at := slices.IndexFunc(changes, s.Describes)
-		// Anna and Carl have both voted, but Carl's edit is not in this side.
-		if at >= 0 && s.Kind == fieldstamp.Edited && plan.IsPending(s.Origin) != isApplied {
-			continue
-		}
-		// Anna voted last month, and Dan today. Ben has removed the card with her vote in it, so only Dan's is lost.
-		if at >= 0 && (!hasNewest[at] || s.Kind == fieldstamp.Edited && r.isUnread(s, plan.Read)) {
-			hasNewest[at] = true
+		if at >= 0 && r.isOfSide(s, isApplied, plan, isExplained[at]) {
+			isExplained[at] = true
 			found = append(found, s)
 		}
 	}
 	return found, nil
 }
 
-// isUnread reports whether the base of the current call certainly lacks an edit.
-func (r *reporter) isUnread(edit fieldstamp.Stamp, read merge.Seen) bool {
-	isItsActor := func(a clock.Actor) bool { return fieldstamp.OriginOf(clock.Dot{Actor: a}).Actor == edit.Origin.Actor }
-	if at := slices.IndexFunc(read.Dots, func(d clock.Dot) bool { return isItsActor(d.Actor) }); at >= 0 {
-		return read.Dots[at].Counter < edit.Origin.Counter
+// isOfSide reports whether a stamp that describes one of a side's changes is that of an edit in the side. isExplained
+// says that a newer stamp of that change is.
+func (r *reporter) isOfSide(s fieldstamp.Stamp, isApplied bool, plan merge.Stamps, isExplained bool) bool {
+	switch {
+	case s.Kind != fieldstamp.Edited: // it has the side's value
+		return !isExplained
+	case isApplied:
+		return plan.IsPending(s.Origin)
+	case plan.IsPending(s.Origin):
+		// Anna and Carl have both voted, but Carl's edit has yet to be applied.
+		return false
 	}
-	sh := r.job.shared
-	isMember := isItsActor(sh.cfg.Actor) || slices.ContainsFunc(sh.published.Load().peers, func(p peerView) bool { return isItsActor(p.actor) })
-	// A context has its time in whole milliseconds.
-	return read.IsWhole && isMember || edit.Time.Time().UnixMilli() > r.readBefore.Time().UnixMilli()
+	if r.seen == nil {
+		r.job.t.partition(r.job.key).view(func(rep *replica.Replica) { r.seen = new(rep.Edits().SeenBy(r.job.key, plan.Read)) })
+	}
+	// Anna voted last month, and Dan today. Ben has removed the card with her vote in it, so only Dan's is lost. Where
+	// that cannot be told any more, the newest is.
+	return r.seen.Lacks(s, r.job.shared.isMemberOrigin(s.Origin)) || !isExplained && !r.seen.Has(s)
+}
+
+func (sh *sharedState) isMemberOrigin(o fieldstamp.Origin) bool {
+	isItsActor := func(a clock.Actor) bool { return fieldstamp.OriginOf(clock.Dot{Actor: a}).Actor == o.Actor }
+	return isItsActor(sh.cfg.Actor) || slices.ContainsFunc(sh.published.Load().peers, func(p peerView) bool { return isItsActor(p.actor) })
 }
 
 // writersOfStamps returns each person once, with the time of the first of the stamps.

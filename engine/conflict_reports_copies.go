@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/features/reports"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -54,6 +55,20 @@ func (sh *sharedState) isReportErased(r *reports.Row) bool {
 	return err == nil && sh.isEditErased(t, string(r.Report.Key), r.Report.Created, clock.TimestampOf(time.UnixMilli(r.Found)))
 }
 
+// hasKeyExpired is false if the key's time to live has been extended since the report.
+func (sh *sharedState) hasKeyExpired(r *reports.Row) bool {
+	if r.Report.Expires == 0 || r.Report.Expires > timeOf(sh.time()).UnixMilli() {
+		return false
+	}
+	t, err := sh.store.table(r.Report.Table)
+	key := string(r.Report.Key)
+	return err == nil && replica.IsAbsent(sh.unexpired(t, t.partition(key).versions(key)))
+}
+
+func (sh *sharedState) earliestReport() time.Time {
+	return sh.cutoff(timeOf(sh.time()), reports.MaxAge)
+}
+
 func (sh *sharedState) lacksTableOf(r *reports.Row) bool {
 	_, err := sh.store.tableAt(r.Report.Table, r.Report.Epoch)
 	return err != nil
@@ -65,12 +80,11 @@ func (sh *sharedState) purgeReports(hasNewMark bool) {
 	if store == nil {
 		return
 	}
-	before := store.Bytes()
 	store.Sweep(time.Time{}, sh.isReportErased)
-	if hasNewMark || store.Bytes() < before {
+	if hasNewMark {
 		store.Scrub()
-		store.Flush()
 	}
+	store.Flush()
 }
 
 // SweepReports removes the rows that have expired. It removes those whose table is gone if that was also so at the last call,
@@ -80,19 +94,21 @@ func SweepReports(e *Engine, orphans map[reports.Row]bool) map[reports.Row]bool 
 		return nil
 	}
 	sh, next := e.shared, map[reports.Row]bool{}
-	sh.cfg.Reports.Sweep(sh.cutoff(timeOf(sh.time()), reports.MaxAge), func(r *reports.Row) bool {
+	sh.cfg.Reports.Sweep(sh.earliestReport(), func(r *reports.Row) bool {
 		if sh.lacksTableOf(r) {
 			next[*r] = true
 		}
-		return next[*r] && orphans[*r]
+		return next[*r] && orphans[*r] || sh.hasKeyExpired(r)
 	})
 	return next
 }
 
 // OverlapReports returns those of a person's reports that are not dismissed, oldest first. It is for internal use.
 func OverlapReports(e *Engine, of kv.Person) (shown []kv.OverlapReport) {
-	for _, r := range e.shared.cfg.Reports.Of(of) {
-		if !e.shared.lacksTableOf(&r) && !e.shared.isReportErased(&r) {
+	sh := e.shared
+	earliest := sh.earliestReport().UnixMilli()
+	for _, r := range sh.cfg.Reports.Of(of) {
+		if isGone := r.Found < earliest || sh.lacksTableOf(&r) || sh.isReportErased(&r) || sh.hasKeyExpired(&r); !isGone {
 			shown = append(shown, r.Public())
 		}
 	}

@@ -106,9 +106,10 @@ type planRules struct {
 // planRules returns the rules of a table's plans. They are those of the oldest member, which would otherwise get
 // another result.
 func (sh *sharedState) planRules(t *table) planRules {
+	hasOlderMember := sh.store.hasPeerBefore(level17)
 	return planRules{
-		Rules:                 merge.Rules{HidesDeletes: t.options.Deletes != kv.VisibleDeletes},
-		skipsDeletedCreations: t.mergesDeletesOfValues() && !sh.store.hasPeerBefore(level17),
+		Rules:                 merge.Rules{HidesDeletes: t.options.Deletes != kv.VisibleDeletes, DatesLastByDelete: hasOlderMember},
+		skipsDeletedCreations: t.mergesDeletesOfValues() && !hasOlderMember,
 	}
 }
 

@@ -49,6 +49,8 @@ type OverlapReport struct {
 	// Place is a path such as ["cards",{"id":"c7"},"due"], with the index of an element that has no ID. It is [] for
 	// the whole value. In a text it has the number of a line.
 	Place json.RawMessage `json:"place"`
+	// RepeatedID says that another element of the document has the last ID of Place too.
+	RepeatedID bool `json:"repeated_id,omitempty"`
 	// Pointer is the place as in Entry.Overlaps, at the time of the merge.
 	Pointer string         `json:"pointer"`
 	Outcome OverlapOutcome `json:"outcome"`
@@ -58,7 +60,7 @@ type OverlapReport struct {
 	Winner OverlapSide     `json:"winner"`
 	// Text says that the key's value is not JSON. The report then has its lines as JSON strings.
 	Text bool `json:"text,omitempty"`
-	// Cut says that the report has no values, because one is binary or above 256 KiB, or the person may not read the key.
+	// Cut says that the report has no values, because one is binary or above 256 KiB.
 	Cut bool `json:"cut,omitempty"`
 	// Conflict is the ID of the entry in the journal of conflicts, which has the whole values.
 	Conflict string `json:"conflict"`

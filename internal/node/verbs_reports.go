@@ -29,7 +29,7 @@ func (n *Node) DismissOverlapReports(_ context.Context, of kv.Person, dismissed 
 	for _, r := range dismissed {
 		n.reports.Dismiss(of, r.ID, r.Order, n.clock.Now())
 	}
-	n.reports.Sync()
+	n.reports.Flush()
 	return nil
 }
 

@@ -46,9 +46,9 @@ type step struct {
 	// last is the last value of the edit, if its role says that it has one.
 	last  datedLast
 	isRun bool
-	read  Seen
-	past  Vector // of the end of a run
-	id    ID // zero for a run
+	// since and until are what the start and the end of a run contain.
+	since, until Vector
+	id           ID // zero for a run
 	// deletesNothing is set for a delete that only cancels the numDeleted steps before it; see plan_creations.go.
 	deletesNothing bool
 	numDeleted     int
@@ -303,10 +303,7 @@ func (p *planner) addEdit(r *Record) error {
 // stepOf returns the step that applies one edit. The base is dated by the read, which unlike the
 // parents' records is known to every node.
 func stepOf(r *Record) step {
-	s := step{edit: r.Version, base: Version{Value: r.Base}, last: r.datedLast(nil), id: r.ID, read: Seen{Dots: r.Past, IsWhole: len(r.Past) > 0}}
-	if r.IsPartial {
-		s.read = Seen{Dots: r.Parents}
-	}
+	s := step{edit: r.Version, base: Version{Value: r.Base}, last: r.datedLast(nil), id: r.ID}
 	if r.role() == CarriesLast {
 		s.base.Value = Value{Kind: Absent}
 	}
@@ -325,8 +322,7 @@ func stepOf(r *Record) step {
 // addRun plans everything from start to end as one call. An edit in the run of which the result has
 // a duplicate is added to the base, so that the call does not apply it again.
 func (p *planner) addRun(start, end *Record) error {
-	s := step{edit: end.Version, base: start.Version, isRun: true, past: end.Past}
-	s.read = Seen{Dots: start.Past.joined(Vector{start.Dot}), IsWhole: len(start.Past) > 0}
+	s := step{edit: end.Version, base: start.Version, isRun: true, since: start.Past.joined(Vector{start.Dot}), until: end.Past}
 	if end.HasExpiredInRun {
 		// A counter was 10 at the start of the run, has expired, and has been counted up to 2 again. With the start
 		// as its base, the call would subtract 8.

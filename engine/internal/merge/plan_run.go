@@ -22,31 +22,26 @@ type Stamps struct {
 	Applied int
 	// IsRun says that the edit stands for a run of edits.
 	IsRun bool
-	Read  Seen
+	// Read is the write whose ancestry the call's base has: the edit itself, or the start of its run.
+	Read clock.Dot
 	// pending has the step of the call, and those after it.
 	pending []step
 }
 
 // IsPending reports whether the result so far lacks a write, because this call or a later one applies it.
 func (s Stamps) IsPending(write fieldstamp.Origin) bool {
-	covers := func(d clock.Dot) bool { return fieldstamp.OriginOf(d).Actor == write.Actor && d.Counter >= write.Counter }
 	return slices.ContainsFunc(s.pending, func(p step) bool {
-		isInRun := slices.ContainsFunc(p.past, covers) && !slices.ContainsFunc(p.read.Dots, covers)
+		isInRun := p.until.coversOrigin(write) && !p.since.coversOrigin(write)
 		return isInRun || fieldstamp.OriginOf(p.edit.Dot) == write
 	})
-}
-
-// Seen says which writes the base of an edit contains. It has no later write of the actors of Dots. If IsWhole is set, it
-// has none of other actors either, unless those are retired.
-type Seen struct {
-	Dots    Vector
-	IsWhole bool
 }
 
 // Rules say how a plan is carried out.
 type Rules struct {
 	// HidesDeletes lets a value win against a delete without a call of the handler.
 	HidesDeletes bool
+	// DatesLastByDelete gives a last value the time of its delete, as a member of version 0.4.0 does.
+	DatesLastByDelete bool
 }
 
 // Run carries out the plan. The result is Present or Absent. The errors are those of the handler, and
@@ -118,7 +113,7 @@ func (r runner) applyStep(result Version, last datedLast, s step) (Version, erro
 	}
 	// The stamps of the last value went with the delete, so those of the edit would make it win however old it is.
 	result.Value = last.value
-	if last.time != 0 {
+	if last.time != 0 && !r.rules.DatesLastByDelete {
 		// The office sets a price on Monday, and deletes the key on Wednesday. With the time of that delete, its price would
 		// win against a device's from Tuesday.
 		result.EditStamp = min(last.time, result.Time())
@@ -138,7 +133,10 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 		return result, ErrUnknownBase
 	}
 	older, newer := result.whole(), edit.whole()
-	stamps := Stamps{List: r.stamps, Edit: 2, IsRun: r.pending[0].isRun, Read: r.pending[0].read, pending: r.pending}
+	stamps := Stamps{List: r.stamps, Edit: 2, IsRun: r.pending[0].isRun, Read: edit.Dot, pending: r.pending}
+	if stamps.IsRun {
+		stamps.Read = base.Dot
+	}
 	if older.compareTime(newer) > 0 {
 		older, newer = newer, older
 		stamps.Edit = 1

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
@@ -184,9 +185,6 @@ func (r *Replica) writeEdit(w *Write, old *entry, buf *[1]Version) (done Done, _
 		if len(old.Versions) == 0 {
 			tombstone.EditTime = r.timeOfRemovedDelete(w)
 		}
-		if len(old.Versions) == 0 && w.NamesWriter { // whoever has deleted the key is told of the overlap too
-			tombstone.Author = r.threeWay.edits.LastDeleter(w.Key)
-		}
 		if w.Edit != nil && w.Edit.KeepsLast {
 			tombstone.Edit = &merge.Edit{KeepsLast: true, Last: w.Edit.Last, LastTime: w.Edit.LastTime}
 		}
@@ -240,6 +238,10 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 	if d.IsCreation() {
 		buf[0].Past = r.rootAncestry // lets two clusters merge their creations after the records are gone
 	}
+	if w.Settles && w.Delete && w.Author == nil {
+		w.Author = r.deleterOf(w.Key, old.Versions)
+	}
+	buf[0].Dot = r.upcomingDot() // the stamps name it
 	buf[0].Past = buf[0].Past.withMetadata(w.metadataAt(buf[0].Stamp, r.notesOf(w, &s.key, d, buf[0])))
 	// The token that Anna's put has returned may cover Bob's sibling, which she has never seen. If her next write
 	// stored that context, it would remove his edit.
@@ -265,6 +267,20 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 	s.after = appendEditVersions(s.after[:0], next.Versions)
 	r.threeWay.edits.Commit(&s.key, d, buf[0].ForMerge(), s.after)
 	return next.Object
+}
+
+// deleterOf returns who has deleted a key, or nil. A tombstone that takes the place of that delete names this person, who
+// is told if a late edit loses against it.
+func (r *Replica) deleterOf(key string, versions []Version) *merge.Metadata {
+	if len(versions) == 0 {
+		return r.threeWay.edits.LastDeleter(key)
+	}
+	for i := range versions {
+		if v := &versions[i]; v.Deleted && v.metadata().IsNamed() {
+			return merge.AuthorOfWriter(strings.Clone(v.metadata().Writer()))
+		}
+	}
+	return nil
 }
 
 // notesOf completes a draft with its role, and returns the notes of its version v. k is the key before the write.

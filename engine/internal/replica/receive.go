@@ -279,10 +279,15 @@ func (r *Replica) newDot(key string) clock.Dot {
 
 // nextDot issues this replica's next dot without logging it.
 func (r *Replica) nextDot() clock.Dot {
-	d := clock.Dot{Actor: r.self, Counter: r.clock.Base(r.self) + 1}
+	d := r.upcomingDot()
 	r.clock.Add(d)
 	r.noteLearned(d)
 	return d
+}
+
+// upcomingDot returns what nextDot will.
+func (r *Replica) upcomingDot() clock.Dot {
+	return clock.Dot{Actor: r.self, Counter: r.clock.Base(r.self) + 1}
 }
 
 // has reports whether a mutation is known, including deferred dots.

@@ -53,12 +53,14 @@ func (f *file) load(s *Store) {
 		err = errFormat
 	}
 	f.report("read", err)
+	var rows []Row
 	for err == nil && len(rest) > 0 {
 		var r Row
 		if rest, err = cbor.UnmarshalFirst(rest, &r); err == nil {
-			s.Add(r)
+			rows = append(rows, r)
 		}
 	}
+	s.Add(rows...)
 	f.written = s.Version()
 	f.erasures = s.erasures()
 	f.size = int64(len(data))

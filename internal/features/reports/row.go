@@ -55,7 +55,8 @@ type Report struct {
 	// Since is the time of the person's first edit that the report covers.
 	Since int64 `cbor:"10,keyasint"`
 	// Digest is the same for each attempt at the person's edit, although those have different times.
-	Digest uint64 `cbor:"11,keyasint"`
+	Digest        uint64 `cbor:"11,keyasint"`
+	HasRepeatedID bool   `cbor:"12,keyasint,omitempty"`
 }
 
 // Source is the merge that a report is about.
@@ -68,6 +69,8 @@ type Source struct {
 	Conflict string `cbor:"5,keyasint"`
 	// IsInMemory says that the table is, so its values must stay off the disk.
 	IsInMemory bool `cbor:"6,keyasint,omitempty"`
+	// Expires is when the key was due to expire, or 0.
+	Expires int64 `cbor:"7,keyasint,omitempty"`
 }
 
 // Side is a kv.OverlapSide.
@@ -159,7 +162,8 @@ func sideOf(c *overlap.Contest, index int, w Writer) Side {
 
 // newReport copies the values, as JSON.
 func newReport(from Source, c *overlap.Contest, loser, winner Side) *Report {
-	r := &Report{Source: from, Place: c.Place.JSON(), Pointer: c.Pointer, Base: c.Base, Loser: loser, Winner: winner, IsText: c.IsText}
+	r := &Report{Source: from, Place: c.Place.JSON(), Pointer: c.Pointer, Base: c.Base, Loser: loser, Winner: winner}
+	r.IsText, r.HasRepeatedID = c.IsText, c.HasRepeatedID
 	values := []*[]byte{&r.Base, &r.Loser.Value, &r.Winner.Value}
 	for _, v := range values {
 		r.IsCut = r.IsCut || len(*v) > maxValueBytes || !utf8.Valid(*v)
@@ -249,6 +253,7 @@ func (r *Row) Public() kv.OverlapReport {
 	return kv.OverlapReport{
 		ID: r.ID, Order: r.Order, Table: p.Table, Key: string(p.Key), Place: p.Place, Pointer: p.Pointer, Outcome: p.Outcome,
 		Base: p.Base, Loser: p.Loser.public(), Winner: p.Winner.public(), Text: p.IsText, Cut: p.IsCut, Conflict: p.Conflict,
+		RepeatedID: p.HasRepeatedID,
 	}
 }
 

@@ -3,6 +3,7 @@ package reports
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -43,6 +44,8 @@ type Store struct {
 	numRows int
 	// numErasures counts the removals that must also leave the file.
 	numErasures int
+	// scrubbedUntil is the argument of the last Sweep that has counted as one.
+	scrubbedUntil time.Time
 }
 
 type person struct {
@@ -94,8 +97,12 @@ func (s *Store) Bytes() int64 { return s.bytes.Load() }
 func (s *Store) Add(rows ...Row) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	erasuresBefore := s.numErasures
 	for _, r := range rows {
 		s.addLocked(r)
+	}
+	if s.numErasures != erasuresBefore {
+		s.applyErasuresLocked()
 	}
 	s.shrinkLocked()
 }
@@ -115,7 +122,7 @@ func (s *Store) addLocked(r Row) {
 	}
 	s.putLocked(r)
 	if r.ID == erasureID {
-		s.applyErasureLocked(r)
+		s.numErasures++
 	}
 	if p := s.people[r.Person]; p.bytes > maxPersonBytes {
 		s.trimLocked(p, maxPersonBytes/8*7)
@@ -165,8 +172,20 @@ func (s *Store) trimLocked(p *person, size int64) {
 	if p.bytes <= size {
 		return
 	}
-	for _, r := range slices.SortedFunc(maps.Values(p.rows), byAge) {
-		if p.bytes > size && r.ID != erasureID {
+	// The newest dismissed rows may keep half of the room. Without its row, a report could be shown again.
+	var removable []numberedRow
+	numToSpare := size / 2 / rowBytes
+	for _, r := range slices.Backward(slices.SortedFunc(maps.Values(p.rows), byAge)) {
+		switch {
+		case r.ID == erasureID:
+		case r.Report == nil && numToSpare > 0:
+			numToSpare--
+		default:
+			removable = append(removable, r)
+		}
+	}
+	for _, r := range slices.Backward(removable) {
+		if p.bytes > size {
 			s.removeLocked(r.Person, r.ID)
 		}
 	}
@@ -249,12 +268,11 @@ func (s *Store) isErasedLocked(side *Side) bool {
 	return side.User != "" && side.Time <= s.erasedAtLocked(hashOfPerson(kv.Person{User: side.User}))
 }
 
-func (s *Store) applyErasureLocked(erasure Row) {
-	s.numErasures++
-	for _, r := range s.afterLocked(0, maxBytes) {
-		report := r.Report.withoutErased(s.isErasedLocked)
-		switch {
-		case r.Person == erasure.Person && r.ID != erasureID && r.Found <= erasure.Order:
+// applyErasuresLocked takes one pass, however many users have been erased.
+func (s *Store) applyErasuresLocked() {
+	for _, r := range s.afterLocked(0, math.MaxInt64) {
+		switch report := r.Report.withoutErased(s.isErasedLocked); {
+		case r.ID != erasureID && r.Found <= s.erasedAtLocked(r.Person):
 			s.removeLocked(r.Person, r.ID)
 		case report != r.Report:
 			r.Report = report
@@ -265,7 +283,7 @@ func (s *Store) applyErasureLocked(erasure Row) {
 
 // Sweep removes the rows from before a time, and those with a report that isGone chooses. That is called without a lock.
 func (s *Store) Sweep(earliest time.Time, isGone func(*Row) bool) {
-	gone := slices.DeleteFunc(s.after(0, maxBytes), func(r numberedRow) bool {
+	gone := slices.DeleteFunc(s.after(0, math.MaxInt64), func(r numberedRow) bool {
 		hasExpired := r.Found < earliest.UnixMilli()
 		return !hasExpired && (r.Report == nil || !isGone(&r.Row))
 	})
@@ -275,6 +293,12 @@ func (s *Store) Sweep(earliest time.Time, isGone func(*Row) bool) {
 		if kept, _ := s.findLocked(r.Person, r.ID); kept.number == r.number {
 			s.removeLocked(r.Person, r.ID)
 		}
+	}
+	// The values of old and of dismissed reports leave the file once a day, and those of other removed ones at once.
+	isRecent := func(r numberedRow) bool { return r.Found >= earliest.UnixMilli() }
+	if slices.ContainsFunc(gone, isRecent) || earliest.Sub(s.scrubbedUntil) > 24*time.Hour {
+		s.numErasures++
+		s.scrubbedUntil = earliest
 	}
 	s.shrinkLocked()
 }
@@ -290,7 +314,7 @@ func (s *Store) Scrub() {
 func (s *Store) Move(table string, from, to uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, r := range s.afterLocked(0, maxBytes) {
+	for _, r := range s.afterLocked(0, math.MaxInt64) {
 		if r.Report != nil && r.Report.Table == table && r.Report.Epoch == from {
 			r.Report = new(*r.Report)
 			r.Report.Epoch = to

@@ -129,6 +129,41 @@ func TestOnePersonsRowsEvictOnlyHerOwn(t *testing.T) {
 	}
 }
 
+func TestADismissalOutlastsLargerReports(t *testing.T) {
+	t.Parallel()
+	s, first := reports.Open(reports.Config{}), rowsOf("k", edit{"anna", "Tue", 1}, edit{"ben", "Fri", 2})
+	s.Add(first...)
+	dismissAll(s, "anna")
+	for i := range int64(30) {
+		s.Add(rowsOf(fmt.Sprint(i), edit{"anna", strings.Repeat("x", 200_000), 10 + i}, edit{"", "y", 11 + i})...)
+	}
+	dismissAll(s, "anna")
+	s.Add(first...)
+	require.Empty(t, shownTo(s, "anna"))
+}
+
+func TestRemovedAndDismissedValuesLeaveTheFile(t *testing.T) {
+	t.Parallel()
+	path, now := filepath.Join(t.TempDir(), "rows"), time.Unix(5, 0)
+	s := reports.Open(reports.Config{Path: path})
+	sweep := func(goneKey string) string {
+		s.Flush()
+		s.Sweep(now, func(r *reports.Row) bool { return string(r.Report.Key) == goneKey })
+		s.Flush()
+		stored, err := os.ReadFile(path)
+		require.NoError(t, err)
+		return string(stored)
+	}
+	const later = 200_000
+	s.Add(rowsOf("dropped", edit{"anna", "first secret", later}, edit{"", "y", later + 1})...)
+	s.Add(rowsOf("dismissed", edit{"ben", "second secret", later}, edit{"", "y", later + 1})...)
+	require.Contains(t, sweep(""), "first secret")
+	require.NotContains(t, sweep("dropped"), "first secret")
+	dismissAll(s, "ben")
+	now = now.Add(25 * time.Hour)
+	require.NotContains(t, sweep(""), "second secret")
+}
+
 func TestAValueAboveTheBoundIsLeftOut(t *testing.T) {
 	t.Parallel()
 	r := rowsOf("k", edit{"anna", strings.Repeat("x", 256<<10), 1}, edit{"ben", "Fri", 2})[0].Public()

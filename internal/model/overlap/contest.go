@@ -20,6 +20,8 @@ type Contest struct {
 	Place   Path
 	// Name identifies the place in the key, also after an element on the way has been moved.
 	Name string
+	// HasRepeatedID says that the last ID of Place is also that of another element.
+	HasRepeatedID bool
 	// IsText says that the values are not JSON.
 	IsText bool
 	Base   []byte
@@ -236,7 +238,7 @@ func (m *merge) pathIn(doc int, parts []part) Path {
 func (m *merge) contestOf(place string, parts []part) Contest {
 	result, base := m.describer.dataOf(parts[resultIndex]), m.describer.dataOf(parts[baseIndex])
 	c := Contest{Pointer: place, Base: base, Place: m.placeOf(place, parts)}
-	c.Name = m.nameOf(c.Place)
+	c.Name, c.HasRepeatedID = m.nameOf(c.Place)
 	from := c.Place
 	if base != nil {
 		from = m.pathIn(baseIndex, parts)
@@ -265,13 +267,14 @@ func (m *merge) placeOf(place string, parts []part) Path {
 
 // nameOf leaves out the steps before the last element whose ID is unique. A card's due date is then one place, in
 // whichever column a node finds the card.
-func (m *merge) nameOf(path Path) string {
+func (m *merge) nameOf(path Path) (name string, hasRepeatedID bool) {
 	for i, s := range slices.Backward(path) {
 		if s.ID != nil && m.root.objects.uniqueIn(identity{s.Name, hashOf(s.ID)}) != nil {
-			return string(path[i:].JSON())
+			return string(path[i:].JSON()), hasRepeatedID
 		}
+		hasRepeatedID = hasRepeatedID || s.ID != nil
 	}
-	return strings.TrimPrefix(string(path.JSON()), "[]")
+	return strings.TrimPrefix(string(path.JSON()), "[]"), hasRepeatedID
 }
 
 func (p Path) endsWithID() bool { return len(p) > 0 && p[len(p)-1].ID != nil }
@@ -331,6 +334,13 @@ func (c *Contest) describeEdits(from Path) {
 			before = c.Sides[(i+1)%len(c.Sides)].Value
 		}
 		s.Edits = []Edit{{s.path.document(before), s.path.document(s.Value)}}
+		switch {
+		case s.Value == nil:
+			s.Edits = append(s.Edits, from.removalsAround()...)
+		case !s.HasChanged && from.endsWithID(): // it may have moved the element within its array
+			array := from[:len(from)-1]
+			s.Edits = append(s.Edits, Edit{array.document([]byte("[0]")), array.document([]byte("[1]"))})
+		}
 		if hasMoved {
 			s.MovedTo = s.path
 			s.Edits = append(s.Edits, from.moveTo(s.path, c.Base))

@@ -45,6 +45,8 @@ type Describer struct {
 	scanned int
 	rules   *mergerules.Rules // Config, once it is needed
 	prose   *textruns.Rules   // likewise
+
+	idCounts map[countedArray]map[identity]int
 }
 
 // Add describes the overlaps of consecutive calls, of which the first has the given number.

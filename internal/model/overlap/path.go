@@ -20,6 +20,8 @@ type Step struct {
 	ID      []byte
 	IsIndex bool
 	Index   int
+	// withRepeatedID is the step that an index stands for if the element has an ID, which another in its array has too.
+	withRepeatedID *Step
 }
 
 // JSON returns an array such as ["cards",{"id":"c7"},"due"].
@@ -65,6 +67,9 @@ func isSame(a, b []byte) bool {
 func (p Path) document(value []byte) []byte {
 	for i, s := range slices.Backward(p) {
 		isLast := i == len(p)-1
+		if s.withRepeatedID != nil {
+			s = *s.withRepeatedID
+		}
 		switch {
 		case s.ID != nil && !isLast: // the value is an object that still lacks the ID
 			value = enclose('[', s.withID(value), ']')
@@ -77,6 +82,18 @@ func (p Path) document(value []byte) []byte {
 		}
 	}
 	return value
+}
+
+// removalsAround returns the edits that remove one of the values around the path.
+func (p Path) removalsAround() (edits []Edit) {
+	for end := 1; end < len(p); end++ {
+		around, value := p[:end], []byte("{}")
+		if around.endsWithID() {
+			value = p[end-1].withID(value)
+		}
+		edits = append(edits, Edit{around.document(value), around.document(nil)})
+	}
+	return edits
 }
 
 // moveTo returns the smallest edit that moves a value from the path to another.
@@ -118,14 +135,44 @@ func (d *Describer) pathOf(doc []byte, pointer string) (path Path) {
 			continue
 		}
 		index, _ := strconv.Atoi(token) // the pointer was made from this document
-		doc = elementAt(doc, index)
+		array := doc
+		doc = elementAt(array, index)
 		step := Step{IsIndex: true, Index: index}
 		if id, ok := identityOf(doc, d.idNamesAt(tokens[:i])...); ok {
-			step = Step{Name: id.name, ID: member(doc, id.name)}
+			step.withRepeatedID = &Step{Name: id.name, ID: member(doc, id.name)}
+			if !d.isRepeatedIn(array, id) {
+				step = *step.withRepeatedID
+			}
 		}
 		path = append(path, step)
 	}
 	return path
+}
+
+// isRepeatedIn counts the IDs of each array once.
+func (d *Describer) isRepeatedIn(array []byte, id identity) bool {
+	key := countedArray{&array[0], id.name}
+	if d.idCounts[key] == nil {
+		counts := map[identity]int{}
+		items(array, func(element []byte) bool {
+			if other, ok := identityOf(element, id.name); ok {
+				counts[other]++
+			}
+			return true
+		})
+		d.scanned += len(array)
+		if d.idCounts == nil {
+			d.idCounts = map[countedArray]map[identity]int{}
+		}
+		d.idCounts[key] = counts
+	}
+	return d.idCounts[key][id] > 1
+}
+
+// countedArray is the first byte of an array, and the name of its elements' IDs.
+type countedArray struct {
+	start *byte
+	name  string
 }
 
 func elementAt(array []byte, index int) (found []byte) {

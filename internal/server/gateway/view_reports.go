@@ -64,39 +64,38 @@ func (v View) readableReports(ctx context.Context, of kv.Person) ([]kv.OverlapRe
 	all, err := v.gateway.store.OverlapReports(ctx, of)
 	var shown []kv.OverlapReport
 	for _, r := range slices.Backward(all) {
-		switch {
-		case len(shown) == kv.MaxOverlapReports:
-		case v.user.Keys(access.Read, r.Table).Has(r.Key):
+		if len(shown) < kv.MaxOverlapReports && v.user.Keys(access.Read, r.Table).Has(r.Key) {
 			shown = append(shown, r)
-		case v.user.Keys(access.Write, r.Table).Has(r.Key):
-			shown = append(shown, withoutValues(r))
 		}
 	}
 	slices.Reverse(shown)
 	return shown, err
 }
 
-// withoutValues is what somebody learns who may write a key, but not read it.
-func withoutValues(r kv.OverlapReport) kv.OverlapReport {
-	return kv.OverlapReport{ID: r.ID, Order: r.Order, Table: r.Table, Key: r.Key, Place: []byte("[]"), Outcome: r.Outcome, Cut: true}
-}
-
 // followReports returns the function for publisher.Client.Reports.
 func (v View) followReports(ctx context.Context) func(device string, mustCheck bool) string {
-	var digest string
-	var version int64
+	const pauseBetweenChecks = time.Second // a typist's page syncs several times a second
+	var (
+		digest    string
+		version   int64
+		checked   time.Time
+		owesCheck bool
+	)
 	return func(device string, mustCheck bool) string {
 		of, err := v.personOf(kv.Person{Device: device})
 		if err != nil { // the feed is about to end
 			return digest
 		}
 		current := v.gateway.node.ReportsVersion(of)
-		if current == version && (!mustCheck || current == 0) {
+		owesCheck = (owesCheck || mustCheck) && current != 0
+		if isDue := owesCheck && time.Since(checked) >= pauseBetweenChecks; current == version && !isDue {
 			return digest
 		}
 		if shown, err := v.readableReports(ctx, of); err == nil {
 			digest = httpwire.DigestOfReports(shown)
 			version = current
+			checked = time.Now()
+			owesCheck = false
 		}
 		return digest
 	}

@@ -10,7 +10,7 @@
 
 #include "compare.h"
 
-enum { MAX_EDITED = 32 };
+enum { MAX_EDITED = 64 }; // as many as a node keeps
 
 static struct {
 	struct kv_change all[KV_MAX_STAMPS];
@@ -105,7 +105,11 @@ static void note_edited(const struct scope *s) {
 }
 
 static inline void list_differences(struct span base, struct span value) {
-	static const struct visitor lister = {.replaced = list_replaced, .unmatched = list_unmatched, .edited = note_edited};
+	static const struct visitor lister = {
+		.replaced = list_replaced,
+		.unmatched = list_unmatched,
+		.edited = note_edited,
+	};
 	changes.count = changes.num_changed = changes.num_edited = 0;
 	compare_documents(base, value, &lister);
 }

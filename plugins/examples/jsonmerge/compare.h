@@ -31,7 +31,7 @@ struct visitor {
 	// unmatched, which may be null, gets a child that only one text has.
 	void (*unmatched)(struct scope *s, struct child child);
 	// edited, which may be null, gets a value that differs, but has no places within it: a sum, a text, or an array
-	// whose elements have no IDs.
+	// whose elements have no IDs. It also gets an array whose order may have changed.
 	void (*edited)(const struct scope *s);
 	// checks_ids leaves out the arrays in which an ID is missing or repeated, at the cost of reading all elements.
 	bool checks_ids;
@@ -201,6 +201,8 @@ static void compare_set_aside(struct scope *s, uint32_t first, bool is_object) {
 	for (uint32_t i = first; i < count_children() && spend(FUEL_PER_CHILD); i++) {
 		const struct child *child = nth_child(i);
 		if (child->partner && child->text == BEFORE) continue;
+		bool is_reordered = child->partner && !is_object;
+		if (is_reordered && comparer.visitor->edited) comparer.visitor->edited(s);
 		struct scope *inner = enter_child(s, child->key, child->index, is_object);
 		if (child->partner)
 			compare_texts(inner, nth_child(child->partner - 1)->value, child->value);

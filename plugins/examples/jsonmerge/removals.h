@@ -1,8 +1,8 @@
 // Whether a removal wins against a concurrent edit of what it has removed.
 //
 // The edit has only its author's copy of the value. A card has 3 votes, one side votes it to 8 and removes it, and the
-// other adds a vote. If that edit won, the card would return with 4 votes. So in a table whose removals win, the removal
-// of anything with parts does. A value that was set again has nothing old in it, and stays.
+// other adds a vote. If that edit won, the card would return with 4 votes. So in a table whose removals win, the
+// removal of anything with parts does. A value that was set again has nothing old in it, and stays.
 #ifndef REMOVALS_H
 #define REMOVALS_H
 

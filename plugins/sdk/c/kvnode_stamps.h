@@ -11,8 +11,8 @@ extern "C" {
 // A key keeps at most KV_MAX_STAMPS stamps. Those of additions and removals are dropped first.
 enum { KV_MAX_STAMPS = 128 };
 enum kv_change_kind { KV_CHANGED, KV_ADDED, KV_REMOVED };
-// A change with the value KV_EDITED is that of a place whose edits are merged, such as a sum. It gets no stamp. The node
-// notes its writer, who is told if that edit is lost.
+// A change with the value KV_EDITED is that of a place whose edits are merged, such as a sum. It gets no stamp. The
+// node notes its writer, who is told if that edit is lost.
 #define KV_EDITED 0x646574696465766bull
 
 // One difference between an edit's base and its value.

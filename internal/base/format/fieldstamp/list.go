@@ -33,7 +33,10 @@ const (
 func (l List) Stamps() []Stamp { return l.appendPlain(nil) }
 
 // IsFull reports whether the list may have dropped stamps for lack of room.
-func (l List) IsFull() bool { return l.endOfStamps() >= headerBytes+maxListed*stampBytes }
+func (l List) IsFull() bool {
+	stamps, edited := cutEdited(l.WithWriters())
+	return len(stamps) >= maxListed || len(edited) >= maxEdited
+}
 
 func (l List) appendPlain(out []Stamp) []Stamp {
 	out = slices.Grow(out, len(l)/stampBytes)

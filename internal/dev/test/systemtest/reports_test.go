@@ -48,7 +48,9 @@ func (m *colleagues) open(cfg kvnode.Config) *kvnode.Node {
 	return open(m.t, cfg)
 }
 
-func (m *colleagues) at(n *kvnode.Node, user string) *rest.Client { return m.users[user].at(m.t, n, "") }
+func (m *colleagues) at(n *kvnode.Node, user string) *rest.Client {
+	return m.users[user].at(m.t, n, "")
+}
 
 func (m *colleagues) createBoard(n *kvnode.Node, keys ...string) {
 	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Documents: true, HandlerConfig: new(boardRules)}))
@@ -152,7 +154,9 @@ func TestBothPeopleOfAnOverlapAreToldAndNobodyElse(t *testing.T) {
 	// Anna's edit arrives when nothing is left of the key.
 	anna = m.form(n, "anna", "late")
 	m.form(n, "ben", "late")()
-	anna("milk", "tea")
+	anna("milk", "rum")
+	must(n.Settle(m.ctx, "boards", "late"))
+	anna("rum", "tea")
 	late := " []: anna " + strings.Replace(twoLanes, "milk", "tea", 1) + " < ben removed"
 	require.Equal(t, []string{"lost" + late}, m.told(n, "anna", "late"))
 	require.Equal(t, []string{"won" + late}, m.told(n, "ben", "late"))
@@ -166,6 +170,94 @@ func TestBothPeopleOfAnOverlapAreToldAndNobodyElse(t *testing.T) {
 	m.form(n, "anna", "own")(`"Mon"`, `"Tue"`)
 	phone(`"Mon"`, `"Fri"`)
 	require.Equal(t, []string{`lost ["todo",{"id":"a"},"due"]: anna "Tue" < anna "Fri"`}, m.told(n, "anna", "own"))
+}
+
+// Anna saves first, and Carl changes something else. Ben has read the document before both.
+func TestTheLoserIsToldAlsoWhereNoFieldHasAStamp(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	n := m.open(configWithDir(t, "a", t.TempDir()))
+	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Documents: true, HandlerConfig: new(`{"/*/*/votes":"sum","/text":"text"}`)}))
+	const abc = `{"id":"a"},{"id":"b"},{"id":"c"},{"id":"d"},{"id":"e"}`
+	for _, c := range []struct {
+		name, member string
+		anna, ben    []string
+		want         string
+	}{
+		{"no IDs", `"g":[[1,2],[3,4]]`, []string{"3", "30"}, []string{"3", "31"}, `lost ["g",1,0]: anna 30 < ben 31`},
+		{"a text", `"text":"one two"`, []string{"two", "2"}, []string{"two", "II"}, `lost ["text"]: anna "one 2" < ben "one II"`},
+		{
+			"a repeated ID", `"in":[{"id":1,"x":"p"},{"id":1,"x":"q"}]`,
+			[]string{`"q"`, `"A"`},
+			[]string{`"q"`, `"B"`},
+			`lost ["in",1,"x"]: anna "A" < ben "B"`,
+		},
+		{
+			"an order", `"in":[` + abc + `]`,
+			[]string{`{"id":"c"},`, "", `]`, `,{"id":"c"}]`},
+			[]string{`{"id":"c"},`, "", `[`, `[{"id":"c"},`},
+			`lost ["in",{"id":"c"}]: anna {"id":"c"} < ben {"id":"c"}`,
+		},
+	} {
+		must(n.Put(m.ctx, "boards", oneKey(c.name, `{"other":0,`+c.member+`}`)))
+		ben := m.form(n, "ben", c.name)
+		m.form(n, "anna", c.name)(c.anna...)
+		m.form(n, "carl", c.name)(`"other":0`, `"other":1`)
+		ben(c.ben...)
+		require.Equal(t, []string{c.want}, m.told(n, "anna", c.name), c.name)
+		require.Equal(t, []string{strings.Replace(c.want, "lost", "won", 1)}, m.told(n, "ben", c.name), c.name)
+		require.Empty(t, m.told(n, "carl", c.name), c.name)
+	}
+}
+
+func TestAllWhoseVotesARemovalDiscardsAreTold(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	n := m.open(configWithDir(t, "a", t.TempDir()))
+	m.createBoard(n, "chain", "late")
+	lostCard := func(user, votes string) []string {
+		return []string{`lost ["todo",{"id":"a"}]: ` + user + ` {"id":"a","due":"Mon","votes":` + votes + `,"text":"milk"} < ben removed`}
+	}
+
+	// Ben has voted too, before his removal.
+	ben := m.form(n, "ben", "chain")
+	m.form(n, "anna", "chain")(`"votes":3`, `"votes":4`)
+	ben(`"votes":3`, `"votes":13`)
+	ben(strings.Replace(cardA, "3", "13", 1), "")
+	require.Equal(t, lostCard("anna", "14"), m.told(n, "anna", "chain"))
+	require.Regexp(t, "^won", strings.Join(m.told(n, "ben", "chain"), "\n"))
+
+	anna, ben, dan := m.form(n, "anna", "late"), m.form(n, "ben", "late"), m.form(n, "dan", "late")
+	anna(`"votes":3`, `"votes":4`)
+	ben(cardA, "")
+	dan(`"votes":3`, `"votes":103`)
+	require.Equal(t, lostCard("anna", "4"), m.told(n, "anna", "late"))
+	require.Equal(t, lostCard("dan", "103"), m.told(n, "dan", "late"))
+
+	// More sums than a document remembers the writers of.
+	cards := make([]string, 100)
+	for i := range cards {
+		cards[i] = fmt.Sprintf(`{"id":%d,"votes":0}`, i)
+	}
+	all := strings.Join(cards, ",")
+	must(n.Put(m.ctx, "boards", oneKey("many", `{"todo":[`+all+`]}`)))
+	ben = m.form(n, "ben", "many")
+	m.form(n, "anna", "many")(all, strings.ReplaceAll(all, `"votes":0`, `"votes":1`))
+	ben(all, "")
+	require.Len(t, m.told(n, "anna", "many"), len(cards))
+}
+
+func TestTheReportsOfAKeyExpireWithIt(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	n := m.open(configWithDir(t, "a", t.TempDir()))
+	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Documents: true, TTL: "3s"}))
+	must(n.Put(m.ctx, "boards", oneKey("k", twoLanes)))
+	ben := m.form(n, "ben", "k")
+	m.form(n, "anna", "k")(`"Mon"`, `"Tue"`)
+	ben(`"Mon"`, `"Fri"`)
+	await(t, func() bool { return errOf(n.Get(m.ctx, "boards", "k")) != nil })
+	require.Empty(t, m.told(n, "anna", "k"))
 }
 
 func TestEachMoveOfARemovedCardIsReported(t *testing.T) {
