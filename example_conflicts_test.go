@@ -433,6 +433,63 @@ func ExampleNode_UndoAll() {
 	// Output: {"price":20,"note":""}
 }
 
+func ExampleNode_Version() {
+	ctx, node, done := withLamp() // its price was changed, and then its note
+	defer done()
+
+	edits := must(node.History(ctx, "stock", "lamp", kvnode.HistoryQuery{})).Edits
+	fmt.Printf("%s\n", must(node.Version(ctx, "stock", "lamp", kvnode.VersionQuery{ID: edits[1].ID})))
+	// Output: {"price":2,"note":""}
+}
+
+func ExampleNode_GoBack() {
+	ctx, node, done := withLamp() // its price was changed, and then its note
+	defer done()
+
+	page := must(node.History(ctx, "stock", "lamp", kvnode.HistoryQuery{}))
+	must(node.GoBack(ctx, "stock", "lamp", kvnode.VersionQuery{ID: page.Edits[2].ID, AsOf: page.AsOf}))
+	fmt.Printf("%s\n", must(node.Get(ctx, "stock", "lamp")).Value)
+	// Output: {"price":20,"note":""}
+}
+
+func ExampleNode_OverlapReports() {
+	ctx, node, done := withLamp()
+	defer done()
+
+	// A back end can tell a user of her lost edits. Anna has none.
+	for _, report := range must(node.OverlapReports(ctx, kvnode.Person{User: "anna"})) {
+		fmt.Printf("%s at %s: %s\n", report.Key, report.Place, report.Outcome)
+	}
+	// Output:
+}
+
+func ExampleNode_DismissOverlapReports() {
+	ctx, node, done := withLamp()
+	defer done()
+
+	anna := kvnode.Person{User: "anna"}
+	check(node.DismissOverlapReports(ctx, anna, must(node.OverlapReports(ctx, anna))...))
+	fmt.Println(len(must(node.OverlapReports(ctx, anna))))
+	// Output: 0
+}
+
+func ExampleNode_RestoreEdit() {
+	ctx, node, done := withLamp()
+	defer done()
+
+	seen := must(node.Get(ctx, "stock", "lamp")) // a form opens
+	must(node.Delete(ctx, "stock", []string{"lamp"}))
+	saved := must(node.Save(ctx, "stock", seen, []byte(`{"price":3,"note":"red"}`)))
+	if saved.KeyDeleted {
+		// A user would get such a report from OverlapReports.
+		report := kvnode.OverlapReport{Table: "stock", Key: "lamp", Place: []byte(`[]`), Base: seen.Value}
+		report.Loser.Value, report.Winner.Removed = saved.Value, true
+		must(node.RestoreEdit(ctx, report))
+	}
+	fmt.Printf("%s\n", must(node.Get(ctx, "stock", "lamp")).Value)
+	// Output: {"price":3,"note":"red"}
+}
+
 func ExampleNode_Trash() {
 	ctx, node, done := withLamp()
 	defer done()

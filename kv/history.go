@@ -41,7 +41,7 @@ type VersionStore interface {
 	// the newest edit, that is the current value. It returns ErrConflict if the history lacks an edit that this takes.
 	Version(ctx context.Context, table, key string, q VersionQuery) ([]byte, error)
 	// GoBack saves that value as a new edit, or deletes the key, and reports whether that has changed anything. Edits that
-	// arrive meanwhile are merged with it, and their overlaps are reported, as for any save.
+	// arrive later are merged with it, and their overlaps are reported, as for any save. Of two concurrent calls, one counts.
 	GoBack(ctx context.Context, table, key string, q VersionQuery) (changed bool, _ error)
 }
 
@@ -51,13 +51,16 @@ type VersionQuery struct {
 	ID string
 	// Before leaves that edit out.
 	Before bool
+	// AsOf, if set, is that of the first page that a person has chosen the edit from. The edits that have arrived since then
+	// stay. If one of them overlaps with going back, the error is ErrConflict.
+	AsOf string
 }
 
 // EditRestorer is a Store that can restore an edit that has lost against a removal, or against another edit.
 type EditRestorer interface {
 	// RestoreEdit makes the loser's change of a report again, and reports whether the key has changed. What was removed returns
-	// with all edits that the table's history has of it, or else as the loser had it. A repetition changes nothing. It returns
-	// ErrConflict if what the place was in has been removed too, or if the report does not say enough.
+	// with all edits that the table's history has of it, or else as the loser had it. It is safe to repeat. It returns
+	// ErrConflict if that would replace a later change, might count the edit twice, or might change another element.
 	RestoreEdit(ctx context.Context, report OverlapReport) (changed bool, _ error)
 }
 
@@ -172,6 +175,8 @@ type HistoryPage struct {
 	Next string `json:"next"`
 	// Missing names the members that have not answered. They may have further edits.
 	Missing []string `json:"missing"`
+	// AsOf says when the page was read; see VersionQuery.
+	AsOf string `json:"as_of"`
 }
 
 // Revision is an edit with what its author saw and saved, without any concurrent edits. To go back to it, see [VersionStore].

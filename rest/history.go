@@ -49,7 +49,8 @@ func (c *Client) Undo(ctx context.Context, table, key, id string) (kv.Undone, er
 // Version implements [kv.VersionStore].
 func (c *Client) Version(ctx context.Context, table, key string, q kv.VersionQuery) ([]byte, error) {
 	var body httpwire.RevisionJSON
-	query := url.Values{"version": {"true"}, "before": {strconv.FormatBool(q.Before)}}
+	query := versionQuery(q)
+	query.Set("version", "true")
 	if err := c.callOnEdit(ctx, request{method: http.MethodGet, query: query}, table, key, q.ID, &body); err != nil {
 		return nil, err
 	}
@@ -59,8 +60,7 @@ func (c *Client) Version(ctx context.Context, table, key string, q kv.VersionQue
 // GoBack implements [kv.VersionStore].
 func (c *Client) GoBack(ctx context.Context, table, key string, q kv.VersionQuery) (changed bool, _ error) {
 	var body httpwire.ChangedJSON
-	query := url.Values{"before": {strconv.FormatBool(q.Before)}}
-	err := c.callOnEdit(ctx, request{method: http.MethodPost, path: "/go-back", query: query}, table, key, q.ID, &body)
+	err := c.callOnEdit(ctx, request{method: http.MethodPost, path: "/go-back", query: versionQuery(q)}, table, key, q.ID, &body)
 	return body.Changed, err
 }
 
@@ -119,6 +119,14 @@ func (c *Client) callOnEdit(ctx context.Context, r request, table, key, id strin
 	r.path, r.query = tablePath(table, "/history/"+pathSegment(id)+r.path), query
 	_, err := c.call(ctx, r, answer)
 	return err
+}
+
+func versionQuery(q kv.VersionQuery) url.Values {
+	query := url.Values{"before": {strconv.FormatBool(q.Before)}}
+	if q.AsOf != "" {
+		query.Set("as_of", q.AsOf)
+	}
+	return query
 }
 
 func historyPageQuery(after string, limit int) url.Values {

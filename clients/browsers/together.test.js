@@ -114,7 +114,8 @@ test("a board that was deleted during an offline edit is restored with that edit
   await anna.waitForSelector("#nothing", { visible: true });
   await expectStatus(anna, "Online · all delivered");
   await goOnline(ben);
-  await expectNotices(ben, ["Your change to the board “Spring launch” was lost, because anna removed it. | Restore | OK"]);
+  const notice = "Your change to the board “Spring launch” was lost, because anna removed it.";
+  await expectNotices(ben, [`${notice} | Restore | OK`]);
 
   await goOffline(ben);
   await click(ben, ".notice ::-p-text(Restore)");

@@ -43,10 +43,11 @@ func (sh *commands) conflictRestore(c *cli.Context) error {
 		changed, err := client.RestoreEdit(ctx, report)
 		if err != nil {
 			step := fmt.Sprintf("restore an edit of %s in %s", shell.Quoted(key), shell.Quoted(table))
-			return &shell.KeyError{Step: step, Table: table, Key: key, Err: err}
+			hint := "see the report with 'kvnode conflict reports', and change the key with 'kvnode edit'"
+			return &shell.KeyError{Step: step, Table: table, Key: key, Err: err, Hint: hint}
 		}
 		if !changed {
-			sh.Notef("nothing was changed, because that edit has been restored already")
+			sh.Notef("nothing was changed, because the key has that edit or its value already")
 		}
 		return sh.Show(c, httpwire.ChangedJSON{Changed: changed}, func(*shell.TableWriter) {})
 	})
@@ -69,5 +70,5 @@ func findLost(ctx context.Context, c *cli.Context, client *rest.Client, table, k
 		return reports[0], nil
 	}
 	return kv.OverlapReport{}, shell.Usagef("%d changes of the key are lost: choose one, such as --place %s",
-		len(reports), shell.Quoted(string(reports[0].Place)))
+		len(reports), shell.Printable(shell.QuoteArg(string(reports[0].Place))))
 }

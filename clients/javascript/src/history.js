@@ -128,11 +128,12 @@ export class TableHistory {
    * `changes` adds what each group has changed.
    * @param {Data} key
    * @param {Paging & {group?: boolean, changes?: boolean}} [options]
-   * @returns {Promise<PageEnd & {edits: Edit[]}>}
+   * @returns {Promise<PageEnd & {edits: Edit[], asOf: string}>}
    */
   async history(key, { group, changes, ...paging } = {}) {
-    const { edits, next, missing } = await this.#page("/history", { key: toBytes(key), group, changes }, paging);
-    return { edits: edits.map((/** @type {object} */ json) => new Edit({ ...json, key })), next, missing };
+    const page = await this.#page("/history", { key: toBytes(key), group, changes }, paging);
+    const edits = page.edits.map((/** @type {object} */ json) => new Edit({ ...json, key }));
+    return { edits, next: page.next, missing: page.missing, asOf: page.as_of };
   }
 
   /**
@@ -148,19 +149,22 @@ export class TableHistory {
   }
 
   /**
-   * Saves the version of an edit as a new edit. `before` leaves that edit out of it.
+   * Saves the version of an edit as a new edit. `before` leaves that edit out of it. With the `asOf` of the first page
+   * of a list, the edits that have arrived since then stay. It throws ConflictError if they cannot.
    * @param {Data} key
    * @param {string} id
-   * @param {Abortable & {before?: boolean}} [options]
+   * @param {Abortable & {before?: boolean, asOf?: string}} [options]
    * @returns {Promise<{changed: boolean}>}
    */
-  async goBack(key, id, { before, signal, ...rest } = {}) {
+  async goBack(key, id, { before, asOf, signal, ...rest } = {}) {
     refuseUnknown(rest);
-    return this.#send("POST", `${routeOf(id)}/go-back`, { query: withoutNull({ key: toBytes(key), before }), signal });
+    const query = withoutNull({ key: toBytes(key), before, as_of: asOf });
+    return this.#send("POST", `${routeOf(id)}/go-back`, { query, signal });
   }
 
   /**
    * Brings back an edit that has lost, with what was removed. It needs no history, and is safe to repeat.
+   * Throws ConflictError if that would replace a later change, or might count the edit twice.
    * @param {LostEdit} report
    * @param {Abortable} [options]
    * @returns {Promise<{changed: boolean}>}

@@ -21,6 +21,7 @@ import { bytesField, dataField } from "./encoding.js";
  * @property {string} table
  * @property {Data} key
  * @property {Place} place
+ * @property {boolean} [repeatedId] Another element of the document has the last ID of `place` too.
  * @property {string} pointer The place as a JSON Pointer or a line number, at the time of the merge.
  * @property {"lost" | "won" | "merged"} outcome With "merged", the result differs from both, and `winner` is the newer.
  * @property {any} [base] What both had read there.
@@ -33,7 +34,7 @@ import { bytesField, dataField } from "./encoding.js";
 
 /**
  * LostEdit has the fields of a report that restoring needs.
- * @typedef {Pick<OverlapReport, "key" | "place" | "loser"> & Partial<Omit<OverlapReport, "id">>} LostEdit
+ * @typedef {Pick<OverlapReport, "key" | "place" | "loser" | "winner"> & Partial<Omit<OverlapReport, "id">>} LostEdit
  */
 
 export const OVERLAPS_PATH = "/v1/overlaps";
@@ -42,9 +43,10 @@ export const OVERLAPS_PATH = "/v1/overlaps";
  * @param {Record<string, any>} json
  * @returns {OverlapReport}
  */
-export function decodeReport({ key_base64: encodedKey, ...json }) {
+export function decodeReport({ key_base64: encodedKey, repeated_id: repeatedId, ...json }) {
   const key = json.key ?? bytesField({ key_base64: encodedKey }, "key");
-  return /** @type {OverlapReport} */ ({ ...json, key, loser: decodeSide(json.loser), winner: decodeSide(json.winner) });
+  const sides = { loser: decodeSide(json.loser), winner: decodeSide(json.winner) };
+  return /** @type {OverlapReport} */ ({ ...json, ...repeatedId && { repeatedId }, key, ...sides });
 }
 
 /** @param {Record<string, any>} json */
@@ -53,10 +55,10 @@ function decodeSide({ moved_to: movedTo, ...side }) {
 }
 
 /** @param {LostEdit} report */
-export function encodeLostEdit({ table, key, place, outcome, base, loser, winner = {}, text, cut }) {
+export function encodeLostEdit({ table, key, place, repeatedId, outcome, base, loser, winner, text, cut }) {
   const encodeSide = (/** @type {OverlapSide} */ { movedTo, ...side }) => ({ ...side, moved_to: movedTo });
   const sides = { loser: encodeSide(loser), winner: encodeSide(winner) };
-  return { table, ...dataField("key", key), place, outcome, base, ...sides, text, cut };
+  return { table, ...dataField("key", key), place, repeated_id: repeatedId, outcome, base, ...sides, text, cut };
 }
 
 /** @param {Pick<OverlapReport, "id" | "order">[]} reports */

@@ -24,7 +24,8 @@ async function lose(key, due = "Tue") {
 test("a client lists its user's reports until it dismisses them", LIMIT, async () => {
   await lose("k");
   const reports = await anna.overlaps(), [{ key, place, outcome, base, loser, winner }] = reports;
-  assert.deepEqual([reports.length, key, place, outcome, base], [1, "k", ["cards", { id: "c7" }, "due"], "lost", "Mon"]);
+  assert.deepEqual([reports.length, key, outcome, base], [1, "k", "lost", "Mon"]);
+  assert.deepEqual(place, ["cards", { id: "c7" }, "due"]);
   assert.deepEqual([loser.user, loser.value, winner.user, winner.value], ["anna", "Tue", "ben", "Fri"]);
   assert.deepEqual(await root.overlaps({ user: "anna" }), reports);
   await assert.rejects(ben.overlaps({ user: "anna" }), { code: "forbidden" });
@@ -44,7 +45,8 @@ test("the command line shows a report as text, and dismisses it", LIMIT, async (
 });
 
 test("each of a person's browsers shows a report, until one dismisses it, even offline", LIMIT, async (t) => {
-  const [phone, laptop] = [0, 1].map(() => new Browser([node], { tables: ["boards"], token: tokens.anna, user: "anna" }));
+  const options = { tables: ["boards"], token: tokens.anna, user: "anna" };
+  const [phone, laptop] = [0, 1].map(() => new Browser([node], options));
   const open = async (browser) => {
     const store = await browser.open();
     t.after(() => store.close());

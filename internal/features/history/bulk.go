@@ -109,7 +109,7 @@ func (u *bulk) catchUp(ctx context.Context) error {
 	s := u.service
 	state := s.engine.State(u.table)
 	if !state.HasRoom {
-		return reword.As("not ready: this node has no disk with room for the history: undo at another node", kv.ErrNotReady)
+		return reword.As("not ready: this node has no disk with room for the history: try at another node", kv.ErrNotReady)
 	}
 	q, err := s.newQuery(ctx, u.table.Name)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/base/caller"
@@ -24,7 +25,8 @@ func (s *Service) addChanges(ctx context.Context, t *Table, key string, edits []
 	if !slices.ContainsFunc(edits, func(e kv.Edit) bool { return e.Group != nil }) {
 		return nil
 	}
-	if _, err := s.newKeyReplays(ctx, t); err != nil {
+	// While a member is down, the page names it as missing.
+	if _, err := s.newKeyReplays(ctx, t); err != nil && !errors.Is(err, kv.ErrNotReady) {
 		return err
 	}
 	k := s.store.newBatch().open(t, key)

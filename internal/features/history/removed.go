@@ -5,38 +5,47 @@ package history
 // bring back the card with 9 votes. So the edits of that one place are replayed as if it had never been removed.
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/model/jsonplace"
-	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/kv"
 )
 
-// maxRemovedPlaces bounds the replays for the undo of one edit.
-const maxRemovedPlaces = 64
-
-// removedValue is what a history knows about the latest removal of a place.
+// removedValue is what a history knows about a place that has been removed.
 type removedValue struct {
+	// removal is the latest one.
 	removal *Edit
-	// value has all edits of the place until it was put back, or until now.
+	// value has all edits of the place, as if it had never been removed, and place is where they have left it.
 	value []byte
-	// merged has the values of the edits that the removal has not seen, and what each has made of the place.
-	merged [][]byte
-	// edits has those edits.
-	edits []Head
-	// isBack says that a later edit has put the place back, and isBackWhole that it has put back value.
-	isBack, isBackWhole bool
+	place jsonplace.Place
+	// isExact says that the history has all of those edits, so value may replace what the place has now.
+	isExact bool
+	// removedValues has what the authors of the removals had read there.
+	removedValues [][]byte
+	// numRestores counts the writes that have saved an earlier result of this replay.
+	numRestores int
+	// hasNewValue says that somebody has put the place back with a value that the replay cannot explain.
+	hasNewValue bool
+
+	loser loserState
+	// hasReturned says that the place has been put back after the loser's edit.
+	hasReturned bool
 }
 
-// contains reports whether the loser's edit of a report is among the replayed ones.
-func (v *removedValue) contains(loser *kv.OverlapSide) bool {
-	isItsEdit := func(h Head) bool { return h.Time.Time().UnixMilli() == loser.Time.UnixMilli() && h.User == loser.User }
-	isItsValue := func(b []byte) bool { return present(b).isEquivalent(present(loser.Value)) }
-	return slices.ContainsFunc(v.edits, isItsEdit) || slices.ContainsFunc(v.merged, isItsValue)
-}
+// loserState says what a replay knows about the lost edit of a report.
+type loserState uint8
+
+const (
+	// notReplayed means that the history lacks the edit, or its value.
+	notReplayed loserState = iota
+	// onlyReplayed means that removedValue.value has the edit, and the key may lack it.
+	onlyReplayed
+	// savedAgain means that a later write has brought the edit back.
+	savedAgain
+	// maybeSavedAgain is for an edit before a new value. Anna types a removed card in again, and may have counted Ben's vote.
+	maybeSavedAgain
+)
 
 func present(b []byte) Value { return Value{b, b != nil} }
 
@@ -52,14 +61,18 @@ func follow(place jsonplace.Place, v Value) (jsonplace.Place, []byte) {
 type placeEdit struct {
 	*Edit
 
-	// inBase is where the base has the place.
-	inBase        jsonplace.Place
-	before, after []byte
+	// inBase and inValue say where the base and the value have the place.
+	inBase, inValue jsonplace.Place
+	before, after   []byte
 }
 
 func (e placeEdit) changes() bool { return !present(e.before).isEquivalent(present(e.after)) }
 func (e placeEdit) removes() bool { return e.before != nil && e.after == nil }
 func (e placeEdit) adds() bool    { return e.before == nil && e.after != nil && !e.LacksBase }
+func (e placeEdit) keeps() bool   { return e.before != nil && e.after != nil }
+
+// canBeginReplay reports whether the edit knows all that has happened to the place before.
+func (e placeEdit) canBeginReplay() bool { return e.adds() || e.IsCurrent && e.before != nil }
 
 func (r *replay) loadAt(i int, place jsonplace.Place) (placeEdit, error) {
 	e, err := r.load(i)
@@ -71,18 +84,19 @@ func (r *replay) loadAt(i int, place jsonplace.Place) (placeEdit, error) {
 
 func (e *Edit) at(place jsonplace.Place) placeEdit {
 	inBase, before := follow(place, e.base())
-	_, after := follow(place, e.value())
-	return placeEdit{e, inBase, before, after}
+	inValue, after := follow(place, e.value())
+	return placeEdit{e, inBase, inValue, before, after}
 }
 
-// findRemoved returns nil if the history has no removal of the place.
-func (r *replay) findRemoved(place jsonplace.Place) (*removedValue, error) {
-	start, removal, err := r.findRemoval(place)
-	if err != nil || removal == nil {
+// findRemoved returns nil if the history has no removal of the place. loser is that of a report, or zero.
+func (r *replay) findRemoved(place jsonplace.Place, loser *kv.OverlapSide) (*removedValue, error) {
+	loserAt := r.indexOfSide(loser)
+	start, found, err := r.findRemoval(place, loserAt)
+	if err != nil || found.removal == nil {
 		return nil, err
 	}
-	found := &removedValue{removal: removal}
-	for i := start; i < len(r.heads) && !found.isBack; i++ {
+	removalAt := r.indexOf[found.removal.ID]
+	for i := start; i < len(r.heads); i++ {
 		e, err := r.loadAt(i, place)
 		if err != nil {
 			return nil, err
@@ -90,53 +104,115 @@ func (r *replay) findRemoved(place jsonplace.Place) (*removedValue, error) {
 		if err := r.addToRemoved(found, e); err != nil {
 			return nil, err
 		}
+		// A report of a client without a name has no time.
+		mayHaveLost := !e.IsCurrent || i < removalAt && !found.removal.IsCurrent
+		hasItsValue := loserAt < 0 && mayHaveLost && e.changes() && isAmong(loser.Value, e.after, found.value)
+		if e.keeps() && (i == loserAt || hasItsValue) {
+			found.loser = onlyReplayed
+			found.hasReturned = false
+		}
 	}
 	return found, nil
 }
 
-// findRemoval returns the latest edit that has removed a place, and the index of an edit that knows all that came before.
-func (r *replay) findRemoval(place jsonplace.Place) (start int, removal *Edit, _ error) {
+// indexOfSide returns the index of a report's edit, or -1.
+func (r *replay) indexOfSide(side *kv.OverlapSide) int {
+	return lastIndexFunc(r.heads, func(h *Head) bool { return isOfSide(h, side) })
+}
+
+func isOfSide(h *Head, side *kv.OverlapSide) bool {
+	return h.User == side.User && h.Time.Time().UnixMilli() == side.Time.UnixMilli()
+}
+
+func isAmong(value []byte, others ...[]byte) bool {
+	return slices.ContainsFunc(others, func(other []byte) bool { return present(value).isEquivalent(present(other)) })
+}
+
+// findRemoval finds the latest removal of a place, and the index at which to begin: before that, and before the loser's edit.
+func (r *replay) findRemoval(place jsonplace.Place, loserAt int) (start int, found *removedValue, _ error) {
+	found = &removedValue{place: place}
+	// A restore that has added to the place may have brought back edits of any age.
+	var needsAll bool
 	for i := range slices.Backward(r.heads) {
 		e, err := r.loadAt(i, place)
 		if err != nil {
 			return 0, nil, err
 		}
-		if removal == nil && e.removes() {
-			removal = e.Edit
+		if found.removal == nil && e.removes() {
+			found.removal = e.Edit
 		}
-		if removal != nil && (e.adds() || e.IsCurrent && e.before != nil) {
-			return i, removal, nil
+		needsAll = needsAll || e.keeps() && e.ID.isReplayOf(place)
+		isEarlyEnough := found.removal != nil && (loserAt < 0 || i <= loserAt)
+		if !isEarlyEnough || !e.canBeginReplay() {
+			continue
+		}
+		start = i
+		found.isExact = !r.hasLossAfter(&e.Head)
+		if !needsAll {
+			break
 		}
 	}
-	return 0, removal, nil
+	return start, found, nil
 }
 
-func (r *replay) addToRemoved(found *removedValue, e placeEdit) error {
-	isAfterRemoval := r.indexOf[e.ID] > r.indexOf[found.removal.ID]
+func (r *replay) addToRemoved(found *removedValue, e placeEdit) (err error) {
+	if found.value == nil && e.before != nil {
+		found.value, found.place = e.before, e.inBase
+	}
+	hasMoved := e.keeps() && !slices.Equal(e.inBase, e.inValue)
+	if hasMoved || e.adds() {
+		found.place = e.inValue
+	}
 	switch {
-	case e.adds() && isAfterRemoval:
-		found.isBack = true
-		found.isBackWhole = present(e.after).isEquivalent(present(jsonplace.WithoutMoved(found.value, e.Base, found.removal.Base)))
-		return nil
-	case e.adds():
+	case e.LacksBase:
+		found.isExact = false
+	case e.removes():
+		found.removedValues = append(found.removedValues, e.before)
+	case e.adds() && len(found.removedValues) == 0:
 		found.value = e.after
-	case found.value == nil:
-		found.value = e.before
+	case e.adds():
+		found.addReturn(e)
+	case !e.keeps():
+		// Its author has not seen the place.
+	case e.ID.isReplayOf(found.place), restoredByReplay.isOn(e.ID) && found.isSavedBy(e):
+		found.addRestore(e)
+	case e.changes():
+		found.value, err = r.mergeInside(e, found.value)
 	}
-	isEditInside := e.before != nil && e.after != nil && e.changes()
-	if !isEditInside {
-		return nil
+	return err
+}
+
+// addReturn takes an edit that has put the place back.
+func (v *removedValue) addReturn(e placeEdit) {
+	v.hasReturned = true
+	isComputed := restoredByReplay.isOn(e.ID) || e.IsUndo && !e.IsBulk
+	if isComputed || v.isSavedBy(e) || isAmong(e.after, v.removedValues...) {
+		v.addRestore(e)
+		return
 	}
-	merged, err := r.mergeInside(e, found.value)
-	if err != nil {
-		return err
+	v.value = e.after
+	v.hasNewValue = true
+	if v.loser != notReplayed {
+		v.loser = maybeSavedAgain
 	}
-	found.value = merged
-	if isAfterRemoval || !found.removal.IsCurrent {
-		found.merged = append(found.merged, e.after, merged)
-		found.edits = append(found.edits, e.Head)
+}
+
+// addRestore takes a write that has only edits which the replay has applied already.
+func (v *removedValue) addRestore(e placeEdit) {
+	v.numRestores++
+	switch {
+	case v.loser == notReplayed, v.loser == maybeSavedAgain:
+		// The write cannot say anything about it.
+	case v.isSavedBy(e):
+		v.loser = savedAgain
+	default:
+		v.loser = onlyReplayed
 	}
-	return nil
+}
+
+// isSavedBy reports whether an edit has all that the replay has so far.
+func (v *removedValue) isSavedBy(e placeEdit) bool {
+	return isAmong(e.after, v.value) || e.adds() && isAmong(e.after, jsonplace.WithoutMoved(v.value, e.Base, v.removal.Base))
 }
 
 // mergeInside applies an edit to another value of its place. The rest of the document is the edit's own base, so the rules
@@ -151,69 +227,4 @@ func (r *replay) mergeInside(e placeEdit, value []byte) ([]byte, error) {
 		return merged, nil
 	}
 	return value, nil
-}
-
-// undoRemoving is the write of Undo for a table whose removals win. It returns false if the edit has removed nothing.
-func (s *Service) undoRemoving(ctx context.Context, t *Table, e *Edit) (acked int, hasRemoved bool, _ error) {
-	places := e.removedPlaces()
-	if len(places) == 0 {
-		return 0, false, nil
-	}
-	u, err := s.newKeyReplays(ctx, t)
-	if errors.Is(err, kv.ErrNotReady) && e.IsCurrent {
-		return 0, false, nil // its base lacks only the edits that have lost, whose authors can still restore them
-	}
-	if err != nil {
-		return 0, true, err
-	}
-	acked, err = u.rewrite(ctx, e.Key, func(r *replay) (*Undo, error) {
-		undo := &Undo{Edit: e, ID: e.ID.OfUndo(), Needs: []*Head{&e.Head}}
-		undo.Decide = func(shown Shown, handler Handler) (*Result, error) {
-			completed, err := r.withUnseenEdits(e, places, shown)
-			if err != nil {
-				return nil, err
-			}
-			return completed.decideUndo(shown, handler)
-		}
-		return undo, nil
-	})
-	return acked, true, err
-}
-
-func (e *Edit) removedPlaces() []jsonplace.Place {
-	switch {
-	case !e.HasBase() || !json.Valid(e.Base):
-		return nil
-	case e.Kind == Deleted:
-		return []jsonplace.Place{{}}
-	case !json.Valid(e.Value):
-		return nil
-	}
-	return jsonplace.Removed(textruns.Strip(e.Base), textruns.Strip(e.Value))
-}
-
-// withUnseenEdits returns a removal whose base also has the edits that it has won against.
-func (r *replay) withUnseenEdits(e *Edit, places []jsonplace.Place, shown Shown) (*Edit, error) {
-	at, isKept := r.indexOf[e.ID]
-	hasMissedNothing := isKept && !slices.ContainsFunc(r.heads[at:], func(h *Head) bool { return !h.IsCurrent })
-	if hasMissedNothing {
-		return e, nil
-	}
-	if len(places) > maxRemovedPlaces {
-		return nil, e.Refuse("it has removed too many values that others may have edited: go back to an earlier version instead")
-	}
-	completed := *e
-	for _, place := range places {
-		if _, value := follow(place, shown.Value); value != nil {
-			continue
-		}
-		found, err := r.findRemoved(place)
-		if err != nil {
-			return nil, err
-		}
-		if found != nil {
-			completed.Base, _ = place.Set(completed.Base, found.value) // the base has the place
-		}
-	}
-	return &completed, nil
 }

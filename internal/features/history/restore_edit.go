@@ -1,19 +1,19 @@
 package history
 
-// Restoring an edit that has lost takes up to two writes. The first brings back what was removed, with all the edits that the
-// history has of it (removed.go). The second saves the lost edit from its base, unless it was among those. Without a history
-// there is only the second, which puts the author's value back if nobody else has.
+// Restoring an edit that has lost must never count it twice, change another element, or replace later work. Where that is in
+// doubt, it is refused.
 //
-// The ID of each write follows from what it restores, so a repetition counts once, also at another node.
+// If a removal has won and the history has the edit, the place gets the value that it would have had without the removal
+// (removed.go). That is the same for everyone who has lost there. Otherwise there is only the report (restore_report.go).
+//
+// The ID of each write follows from what it restores, so two at different nodes count once.
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strconv"
-
-	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/model/jsonplace"
@@ -26,13 +26,21 @@ import (
 type editRestore struct {
 	kv.OverlapReport
 
-	// place is where the loser has left the value.
-	place jsonplace.Place
-	// id is the write ID of the second write.
-	id ID
-	// isContained says that the place has the lost edit, by the first write or an earlier one.
-	isContained bool
+	// reported is the report's place, and place is where the loser has left the value.
+	reported, place jsonplace.Place
+	// id is that of a write which has only the loser's change.
+	id    ID
+	known knowledge
 }
+
+// knowledge says what the history has told about the lost edit.
+type knowledge uint8
+
+const (
+	keyMayHaveIt knowledge = iota
+	keyHasIt
+	keyLacksIt
+)
 
 // RestoreEdit implements [kv.EditRestorer].
 func (s *Service) RestoreEdit(ctx context.Context, report kv.OverlapReport) (changed bool, _ error) {
@@ -54,10 +62,12 @@ func (s *Service) RestoreEdit(ctx context.Context, report kv.OverlapReport) (cha
 	}
 	before := s.engine.Read(ctx, t, x.Key)
 	if hasHistory && x.Winner.Removed && !x.place.EndsWithIndex() {
-		err = x.undoRemoval(ctx, s, t)
+		err = x.restoreByReplay(ctx, s, t)
 	}
-	if err == nil && !x.isContained {
-		_, err = s.engine.Undo(ctx, t, &Undo{Edit: x.asEdit(), ID: x.id, Role: AsClient, Decide: x.saveAgain})
+	if err == nil && x.known != keyHasIt {
+		undo := &Undo{Edit: x.asEdit(), ID: x.id, Role: AsClient}
+		undo.Decide = func(shown Shown, handler Handler) (*Result, error) { return x.decideFromReport(undo, shown, handler) }
+		_, err = s.engine.Undo(ctx, t, undo)
 	}
 	return err == nil && !s.engine.Read(ctx, t, x.Key).isIdentical(before), err
 }
@@ -68,176 +78,146 @@ func newEditRestore(ctx context.Context, report *kv.OverlapReport) (*editRestore
 	if x.Loser.MovedTo != nil {
 		path = x.Loser.MovedTo
 	}
-	var err error
-	if x.place, err = jsonplace.Parse(path); err != nil {
+	reported, badPlace := jsonplace.Parse(x.Place)
+	place, err := jsonplace.Parse(path)
+	if err := cmp.Or(badPlace, err); err != nil {
 		return nil, fmt.Errorf("%w: %w", kv.ErrBadPattern, err)
 	}
-	hasValue := json.Valid(x.Loser.Value) && (x.Base == nil || json.Valid(x.Base))
-	switch {
-	case x.Text:
-		return nil, x.asEdit().Refuse("its value is not JSON: " + adviceToSave)
-	case x.Outcome == kv.OverlapMerged:
-		// Saving it again would count the part twice that has been merged.
-		return nil, x.asEdit().Refuse("it has been merged, at least in part: " + adviceToSave)
-	case !hasValue && !x.Cut && !x.Loser.Removed:
-		return nil, fmt.Errorf("%w: the loser's value is required, and it and the base must be JSON", kv.ErrInvalidValue)
+	x.reported, x.place = reported, place
+	if x.RepeatedID {
+		x.reported, x.place = reported.WithRepeatedID(), place.WithRepeatedID()
 	}
-	x.id = x.writeID(caller.User(ctx))
-	return x, tablerules.CheckKey(x.Key)
+	x.id = x.idOf(&x.Loser)
+	if x.Loser.Time.IsZero() { // a program may make up a report, for a save that it has made without a user
+		x.id = restoredFromReport.newID(x.place, caller.User(ctx), string(x.Base), string(x.Loser.Value))
+	}
+	return x, cmp.Or(x.check(), tablerules.CheckKey(x.Key))
 }
 
-// writeID is the same for the loser's and the winner's report, however a client has encoded them. A program may also make
-// up a report, for a save that it has made without a user.
-func (x *editRestore) writeID(restorer string) ID {
-	name := []string{x.Loser.User, x.Loser.Device, strconv.FormatInt(x.Loser.Time.UnixMilli(), 10), x.place.Key()}
-	if x.Loser.Time.IsZero() {
-		name = append(name, restorer, string(x.Base), string(x.Loser.Value))
+func (x *editRestore) check() error {
+	isComplete := func(side *kv.OverlapSide) bool { return side.Removed || x.Cut || json.Valid(side.Value) }
+	switch {
+	case x.Text:
+		return x.refuse("its value is not JSON")
+	case x.Outcome == kv.OverlapMerged:
+		// Saving it again would count the part twice that has been merged.
+		return x.refuse("it has been merged, at least in part")
+	case x.Loser.MovedTo == nil && x.Loser.Value != nil && isAmong(x.Loser.Value, x.Winner.Value):
+		return x.refuse("it is a move within an array, and the report lacks the position")
+	case x.place.IsWithinIndex():
+		return x.refuse("it is in an element that has no ID of its own, and another may have that index by now")
+	case !isComplete(&x.Loser), !isComplete(&x.Winner), x.Base != nil && !json.Valid(x.Base):
+		return fmt.Errorf("%w: the loser and the winner each need a value or 'removed', and all values must be JSON", kv.ErrInvalidValue)
 	}
-	return xxh3.HashString128(fmt.Sprintf("%q", name)).Bytes()
+	return nil
+}
+
+// idOf is the same for the loser's and the winner's report, however a client has encoded them.
+func (x *editRestore) idOf(side *kv.OverlapSide) ID {
+	return restoredFromReport.newID(x.place, side.User, side.Device, strconv.FormatInt(side.Time.UnixMilli(), 10))
 }
 
 func (x *editRestore) asEdit() *Edit {
 	return &Edit{Key: x.Key, action: "restore the edit of"}
 }
 
-// undoRemoval makes the first write, if the place is absent and the history has its removal.
-func (x *editRestore) undoRemoval(ctx context.Context, s *Service, t *Table) error {
+func (x *editRestore) refuse(reason string) error {
+	return x.asEdit().Refuse(reason + ": " + adviceToSave)
+}
+
+func (x *editRestore) errNoParent() error {
+	return x.asEdit().Refuse("what it was in has been removed too: bring that back first")
+}
+
+func (x *editRestore) restoreByReplay(ctx context.Context, s *Service, t *Table) error {
 	u, err := s.newKeyReplays(ctx, t)
 	if err != nil {
 		return err
 	}
 	_, err = u.rewrite(ctx, x.Key, func(r *replay) (*Undo, error) {
 		undo := &Undo{Edit: x.asEdit()}
-		undo.Decide = func(shown Shown, _ Handler) (*Result, error) { return x.decideReturn(r, undo, shown) }
+		undo.Decide = func(shown Shown, _ Handler) (*Result, error) { return x.decideByReplay(r, undo, shown) }
 		return undo, nil
 	})
 	return err
 }
 
-// decideReturn also chooses the ID and the role of the write.
-func (x *editRestore) decideReturn(r *replay, undo *Undo, shown Shown) (*Result, error) {
+// decideByReplay also chooses the ID and the role of the write.
+func (x *editRestore) decideByReplay(r *replay, undo *Undo, shown Shown) (*Result, error) {
 	if err := undo.Edit.checkResolved(shown); err != nil {
 		return nil, err
 	}
-	found, err := r.findRemoved(x.place)
-	if err != nil {
+	found, err := r.findRemoved(x.place, &x.Loser)
+	if err != nil || found == nil {
 		return nil, err
 	}
-	x.isContained = r.k.has(x.id)
-	if found == nil {
-		return nil, nil
-	}
-	if _, value := follow(x.place, shown.Value); value != nil {
-		// Anna has put the card back by hand, and the merge may still have added Ben's vote to it.
-		isWhole := found.isBackWhole || present(value).isEquivalent(present(found.value))
-		x.isContained = x.isContained || isWhole && found.contains(&x.Loser)
-		return nil, nil
-	}
-	if len(x.place) > 0 && !json.Valid(shown.Bytes) {
-		return nil, x.errNoParent()
-	}
-	value := jsonplace.WithoutMoved(found.value, shown.Bytes, found.removal.Base)
-	restored, hasParent := x.place.Insert(shown.Bytes, value, found.removal.Base)
-	if !hasParent {
-		return nil, x.errNoParent()
-	}
-	x.isContained = x.isContained || found.contains(&x.Loser)
+	at, value := follow(x.place, shown.Value)
+	x.known = x.knowledgeFrom(r, found, value != nil)
 	undo.Edit.Creation = found.removal.Creation
-	undo.ID, undo.Role = x.returnOf(r, found.removal)
-	return &Result{Value: present(restored)}, nil
+	undo.ID, undo.Role = restoredByReplay.newID(x.place, found.removal.ID.String(), strconv.Itoa(found.numRestores)), FromHistory
+	isRemovedAgain := found.hasReturned && found.loser != notReplayed && !x.Winner.Time.IsZero() && !isOfSide(&found.removal.Head, &x.Winner)
+	switch {
+	case value == nil && isRemovedAgain:
+		return nil, x.asEdit().Refuse(fmt.Sprintf("it has been brought back, and removed again: undo edit %.8s instead", found.removal.ID))
+	case x.known == keyMayHaveIt:
+		return nil, nil
+	case value == nil:
+		if x.isOnlyChangeOf(found.removal) && !r.k.has(found.removal.ID.OfUndo()) {
+			undo.ID, undo.Role = found.removal.ID.OfUndo(), AsUndo
+		}
+		return x.putBack(found, shown.Value)
+	case found.loser != onlyReplayed, r.k.has(x.id):
+		return nil, nil
+	}
+	// Anna has put the card back as she had it, without Ben's vote.
+	completed, _ := at.Set(shown.Bytes, found.value) // the document has the place
+	restored, err := x.moveIfUnmoved(present(completed))
+	return resultIfChanged(restored, shown), err
 }
 
-// returnOf describes the first write. It counts as the undo of an edit that has done nothing else.
-func (x *editRestore) returnOf(r *replay, removal *Edit) (ID, Role) {
+// knowledgeFrom says what is true of the key after the write of decideByReplay.
+func (x *editRestore) knowledgeFrom(r *replay, found *removedValue, isPresent bool) knowledge {
+	// A table with a check stores an edit of a deleted key as a delete.
+	hasNoValueInHistory := x.Loser.Time.IsZero() || r.indexOfSide(&x.Loser) >= 0
+	switch {
+	case r.k.has(x.id), found.loser == savedAgain:
+		return keyHasIt
+	case found.loser == onlyReplayed && (found.isExact || !isPresent):
+		return keyHasIt
+	case found.loser == notReplayed && hasNoValueInHistory && !found.hasNewValue:
+		return keyLacksIt
+	}
+	return keyMayHaveIt
+}
+
+func (x *editRestore) putBack(found *removedValue, document Value) (*Result, error) {
+	if len(x.place) > 0 && !json.Valid(document.Bytes) {
+		return nil, x.errNoParent()
+	}
+	// Anna has moved the card to another lane, and then removed it. It returns there, unless Ben has moved it too.
+	places := []jsonplace.Place{found.place, x.place}
+	if x.Loser.MovedTo != nil {
+		places = places[1:]
+	}
+	value := jsonplace.WithoutMoved(found.value, document.Bytes, found.removal.Base)
+	for _, place := range places {
+		if restored, hasParent := place.Insert(document.Bytes, value, found.removal.Base); hasParent {
+			return &Result{Value: present(restored)}, nil
+		}
+	}
+	return nil, x.errNoParent()
+}
+
+// isOnlyChangeOf reports whether an edit has done nothing but remove the place. Putting that back then counts as its undo.
+func (x *editRestore) isOnlyChangeOf(removal *Edit) bool {
 	at, _ := follow(x.place, removal.base())
 	rest, _ := at.Set(removal.Base, nil)
-	if present(textruns.WithoutOrphans(rest)).isEquivalent(removal.value()) && !r.k.has(removal.ID.OfUndo()) {
-		return removal.ID.OfUndo(), AsUndo
-	}
-	return xxh3.HashString128(removal.ID.String() + x.place.Key()).Bytes(), FromHistory
+	return present(textruns.WithoutOrphans(rest)).isEquivalent(removal.value())
 }
 
-// saveAgain decides the second write.
-func (x *editRestore) saveAgain(shown Shown, handler Handler) (*Result, error) {
-	if err := x.asEdit().checkResolved(shown); err != nil {
-		return nil, err
+func resultIfChanged(restored Value, shown Shown) *Result {
+	if restored.isEquivalent(shown.Value) {
+		return nil
 	}
-	restored, err := x.applyTo(shown.Value, handler)
-	if err != nil || restored.isEquivalent(shown.Value) {
-		return nil, err
-	}
-	return &Result{Value: restored}, nil
-}
-
-// applyTo returns a document with the lost change.
-func (x *editRestore) applyTo(document Value, handler Handler) (Value, error) {
-	at, value := follow(x.place, document)
-	switch {
-	case x.Loser.Removed:
-		return x.removeAgain(document, at, value)
-	case x.Cut:
-		return Value{}, x.asEdit().Refuse("the report lacks its value: " + adviceToSave)
-	case len(x.place) > 0 && !json.Valid(document.Bytes):
-		return Value{}, x.errNoParent()
-	case value == nil, x.isRemovedElementWithoutID(value):
-		return x.insert(document.Bytes, x.withoutMoved(document))
-	case x.Loser.MovedTo != nil && !x.Winner.Removed:
-		// Both have moved a card. Only the move has lost, and the card has the other changes of both.
-		return x.move(document, at, value)
-	}
-	edited, _ := at.Set(document.Bytes, x.Loser.Value) // the document has the place
-	if x.Base == nil {
-		return present(edited), nil
-	}
-	base, _ := at.Set(document.Bytes, x.Base)
-	merged, _, err := handler(document, present(edited), present(base))
-	if err != nil || x.Loser.MovedTo == nil {
-		return merged, err
-	}
-	at, value = follow(at, merged)
-	return x.move(merged, at, value)
-}
-
-// withoutMoved returns the loser's lane without the cards that somebody has moved out of it.
-func (x *editRestore) withoutMoved(document Value) []byte {
-	if !x.Winner.Removed {
-		return x.Loser.Value
-	}
-	return jsonplace.WithoutMoved(x.Loser.Value, document.Bytes, x.Loser.Value)
-}
-
-func (x *editRestore) removeAgain(document Value, at jsonplace.Place, value []byte) (Value, error) {
-	if value == nil {
-		return document, nil
-	}
-	if x.place.EndsWithIndex() && !present(value).isEquivalent(present(x.Winner.Value)) {
-		return Value{}, x.asEdit().Refuse("another element may have that index by now: " + adviceToSave)
-	}
-	rest, _ := at.Set(document.Bytes, nil) // the document has the place
-	return present(textruns.WithoutOrphans(rest)), nil
-}
-
-func (x *editRestore) move(document Value, from jsonplace.Place, value []byte) (Value, error) {
-	if value == nil || slices.Equal(from, x.place) {
-		return document, nil
-	}
-	rest, _ := from.Set(document.Bytes, nil) // the document has the place
-	return x.insert(rest, value)
-}
-
-func (x *editRestore) insert(document, value []byte) (Value, error) {
-	restored, hasParent := x.place.Insert(document, value, nil)
-	if !hasParent {
-		return Value{}, x.errNoParent()
-	}
-	return present(restored), nil
-}
-
-// isRemovedElementWithoutID tells the successor of a removed element from the element.
-func (x *editRestore) isRemovedElementWithoutID(there []byte) bool {
-	return x.place.EndsWithIndex() && x.Winner.Removed && !present(there).isEquivalent(present(x.Loser.Value))
-}
-
-func (x *editRestore) errNoParent() error {
-	return x.asEdit().Refuse("what it was in has been removed too: bring that back first")
+	return &Result{Value: restored}
 }

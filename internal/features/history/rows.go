@@ -54,8 +54,8 @@ func newRows(mayInterleave bool) *rows {
 
 // add returns the row of an edit.
 func (all *rows) add(h *Head) (_ *row, isNew bool) {
-	if h.Kind != Changed {
-		clear(all.open) // no row continues across a delete or a creation
+	if h.Kind != Changed || wentBack.isOn(h.ID) {
+		clear(all.open) // no row continues across a delete, a creation or a return to an earlier version
 	}
 	r := all.open[personOf(h)]
 	isNew = r == nil || !all.canJoin(r, h)
@@ -121,6 +121,8 @@ type listing struct {
 	lastRead   Position
 	// end is set once an edit has not fitted, and is where the next page begins.
 	end *Position
+	// lastAccepted is the latest time at which a node has accepted one of the edits that have been read.
+	lastAccepted clock.Timestamp
 	// numSkipped counts the edits that have been read, but are not on the page.
 	numSkipped int
 }
@@ -141,6 +143,7 @@ func (l *listing) start() []byte {
 func (l *listing) add(heads []Head) (isComplete bool) {
 	for i := range heads {
 		h := &heads[i]
+		l.lastAccepted = max(l.lastAccepted, h.Accepted)
 		switch {
 		case l.cursor.only != 0 && personOf(h) != l.cursor.only:
 			l.numSkipped++

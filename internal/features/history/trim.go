@@ -127,7 +127,7 @@ func (k *keyHistory) countFreedBytes(inOrder []*item) {
 
 // continues reports whether two edits are plain changes that one person has made at about the same time.
 func (h Head) continues(o *Head) bool {
-	isPlain := func(h *Head) bool { return h.Kind == Changed && !h.IsUndo && !h.IsUndone }
+	isPlain := func(h *Head) bool { return h.Kind == Changed && !h.IsUndo && !h.IsUndone && !h.ID.isMarked() }
 	isSamePerson := h.User == o.User && h.Device == o.Device
 	isSoon := h.Time.Time().Sub(o.Time.Time()).Abs() <= maxPause
 	areBothPlain := isPlain(&h) && isPlain(o)

@@ -186,7 +186,7 @@ func (q *query) checkLastDelete(ctx context.Context, e *Edit) error {
 
 func (q *query) errIncomplete() error {
 	return reword.As(fmt.Sprintf("not ready: this node may lack a part of the key's history, and cannot reach %s: "+
-		"undo at another node, or when they are back", strings.Join(q.missing, ", ")), kv.ErrNotReady)
+		"try at another node, or when they are back", strings.Join(q.missing, ", ")), kv.ErrNotReady)
 }
 
 // Refuse returns the error for an edit that cannot be undone.

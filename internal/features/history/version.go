@@ -7,9 +7,11 @@ package history
 
 import (
 	"context"
-	"crypto/rand"
+	"fmt"
 	"slices"
+	"strconv"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -44,6 +46,10 @@ func (s *Service) GoBack(ctx context.Context, table, key string, q kv.VersionQue
 
 // withVersion computes a version, and writes what decide returns, as an edit of the value that the replay has been checked against.
 func (s *Service) withVersion(ctx context.Context, table, key string, asked kv.VersionQuery, decide func(Value, Shown) *Result) error {
+	asOf, err := parseAsOf(asked.AsOf)
+	if err != nil {
+		return err
+	}
 	q, err := s.newQuery(ctx, table)
 	if err != nil {
 		return err
@@ -61,10 +67,9 @@ func (s *Service) withVersion(ctx context.Context, table, key string, asked kv.V
 		if _, isKept := r.indexOf[e.ID]; !isKept {
 			return nil, e.Refuse(isIncomplete)
 		}
-		undo := &Undo{Edit: e, Role: FromHistory, Needs: r.heads[max(len(r.heads)-minLeadIn, 0):]}
-		_, _ = rand.Read(undo.ID[:]) // it never fails
+		undo := &Undo{Edit: e, ID: r.idOfGoingBack(), Role: FromHistory, Needs: r.heads[max(len(r.heads)-minLeadIn, 0):]}
 		undo.Decide = func(shown Shown, _ Handler) (*Result, error) {
-			version, err := r.versionAt(e, asked.Before, shown)
+			version, err := r.versionAt(versionBounds{e.Position, asked.Before, asOf}, shown)
 			if err != nil {
 				return nil, err
 			}
@@ -75,10 +80,51 @@ func (s *Service) withVersion(ctx context.Context, table, key string, asked kv.V
 	return err
 }
 
-// versionAt drops the edits that are listed above one, and with before that one too.
-func (r *replay) versionAt(e *Edit, before bool, shown Shown) (Value, error) {
+func parseAsOf(text string) (clock.Timestamp, error) {
+	if text == "" {
+		return clock.MaxTimestamp, nil
+	}
+	asOf, err := strconv.ParseUint(text, asOfBase, 64)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %.40q is not the 'as_of' of a page of the history", kv.ErrBadToken, text)
+	}
+	return clock.Timestamp(asOf), nil
+}
+
+// idOfGoingBack follows from the previous such write. If Anna and Ben go back from 10 votes to 3 at two nodes, their writes
+// are thus attempts at one, and do not each subtract 7.
+func (r *replay) idOfGoingBack() ID {
+	previous := r.heads[max(lastIndexFunc(r.heads, func(h *Head) bool { return wentBack.isOn(h.ID) }), 0)]
+	if r.hasLossAfter(previous) { // a later one may have been evicted, whose ID must not be used again
+		previous = r.heads[len(r.heads)-1]
+	}
+	return wentBack.newID(nil, previous.ID.String())
+}
+
+// versionBounds is a kv.VersionQuery.
+type versionBounds struct {
+	at     Position
+	before bool
+	asOf   clock.Timestamp
+}
+
+func (b versionBounds) excludes(h *Head) bool {
+	if h.ID == b.at.ID {
+		return b.before
+	}
+	return h.compare(b.at) < 0
+}
+
+// isUnseen reports whether an edit stays only because it was not in the caller's list. If somebody else has gone back
+// meanwhile, that does not stay, since it would take the same edits back again.
+func (b versionBounds) isUnseen(h *Head) bool {
+	return b.excludes(h) && h.Accepted > b.asOf && !wentBack.isOn(h.ID)
+}
+
+// versionAt drops the edits that are listed above one.
+func (r *replay) versionAt(b versionBounds, shown Shown) (Value, error) {
 	for _, h := range r.heads {
-		r.isDropped[h.ID] = h.compare(e.Position) < 0 && h.ID != e.ID || before && h.ID == e.ID
+		r.isDropped[h.ID] = b.excludes(h) && !b.isUnseen(h)
 	}
 	r.first = slices.IndexFunc(r.heads, func(h *Head) bool { return !r.stays(h) })
 	if r.first < 0 && shown.Conflict == "" {
@@ -92,14 +138,25 @@ func (r *replay) versionAt(e *Edit, before bool, shown Shown) (Value, error) {
 		return Value{}, err
 	}
 	for i := next; i < len(r.heads); i++ {
-		if !r.stays(r.heads[i]) {
+		h := r.heads[i]
+		if !r.stays(h) {
 			continue
 		}
+		r.overlaps = nil
 		if err := r.addToVersion(i, r.heads[max(next-1, 0)]); err != nil {
 			return Value{}, err
 		}
+		if b.isUnseen(h) && !r.hasMergedCleanly(h) {
+			return Value{}, r.newest.Refuse(fmt.Sprintf("edit %.8s was made after the list, and depends on what would be taken back: "+
+				"list the history again", h.ID))
+		}
 	}
 	return r.value, nil
+}
+
+// hasMergedCleanly is for the edit that has just been applied. An undo or a restore may refer to edits that are dropped.
+func (r *replay) hasMergedCleanly(h *Head) bool {
+	return len(r.overlaps) == 0 && r.value.Exists && !h.IsUndo && !h.ID.isRestore()
 }
 
 // beginVersion sets a value that the key really has had, and returns the index of the first edit that it lacks.

@@ -29,22 +29,26 @@ func Changes(before, after []byte) []Change {
 
 // Removed returns the places of the objects, arrays and strings that an edit has removed, and not just moved.
 func Removed(before, after []byte) []Place {
-	return Change{Before: before, After: after}.appendRemoved(nil, after)
+	whole := Change{Before: before, After: after}
+	return whole.appendRemoved(nil, &whole)
 }
 
-func (c Change) appendRemoved(found []Place, document []byte) []Place {
+func (c Change) appendRemoved(found []Place, whole *Change) []Place {
 	parts, hasParts := c.parts()
-	switch {
-	case hasParts:
-		for _, part := range parts {
-			found = part.appendRemoved(found, document)
-		}
-	case c.After == nil && strings.IndexByte(`{["`, kindOf(c.Before)) >= 0:
-		if _, moved := c.Place.Follow(document); moved == nil || !c.Place.endsWithID() {
-			found = append(found, c.Place)
-		}
+	for _, part := range parts {
+		found = part.appendRemoved(found, whole)
 	}
-	return found
+	if hasParts || c.After != nil || strings.IndexByte(`{["`, kindOf(c.Before)) < 0 {
+		return found
+	}
+	place := c.Place
+	if i := place.lastID(); i >= 0 && len(place[i].search(nil, whole.Before)) > 1 {
+		place = place.WithRepeatedID()
+	}
+	if _, moved := place.Follow(whole.After); moved != nil && place.endsWithID() {
+		return found
+	}
+	return append(found, place)
 }
 
 func (c Change) split(found []Change) []Change {

@@ -29,6 +29,8 @@ type step struct {
 	id      string
 	index   int
 	isIndex bool
+	// isRepeated says that another element has had the same ID, so the step cannot be followed.
+	isRepeated bool
 }
 
 func (s step) isMember() bool { return s.id == "" && !s.isIndex }
@@ -58,6 +60,47 @@ func Parse(text []byte) (Place, error) {
 
 // EndsWithIndex reports whether the place is an element without an ID. Once that is removed, its successor is there.
 func (p Place) EndsWithIndex() bool { return len(p) > 0 && p[len(p)-1].isIndex }
+
+// IsWithinIndex reports whether the place is inside an element without an ID.
+func (p Place) IsWithinIndex() bool {
+	return len(p) > 0 && slices.ContainsFunc(p[:len(p)-1], func(s step) bool { return s.isIndex })
+}
+
+// lastID returns the position of the last step that has an ID, or -1.
+func (p Place) lastID() int {
+	for i, s := range slices.Backward(p) {
+		if s.id != "" {
+			return i
+		}
+	}
+	return -1
+}
+
+// WithRepeatedID returns the place for a document in which its last ID occurs twice. If user 1 is removed, post 1 must not
+// be taken for him.
+func (p Place) WithRepeatedID() Place {
+	p = slices.Clone(p)
+	if i := p.lastID(); i >= 0 {
+		p[i].isRepeated = true
+	}
+	return p
+}
+
+// Name is like Key, but stays the same when an element on the way is moved.
+func (p Place) Name() string {
+	if i := p.lastID(); i >= 0 && !p[i].isRepeated {
+		return p[i:].Key()
+	}
+	return p.Key()
+}
+
+// Siblings returns the values in the container that the place is in.
+func (p Place) Siblings(document []byte) (values [][]byte) {
+	for _, c := range childrenOf(p[:len(p)-1].In(document)) {
+		values = append(values, c.value)
+	}
+	return values
+}
 
 func (p Place) endsWithID() bool { return len(p) > 0 && p[len(p)-1].id != "" }
 
@@ -148,15 +191,13 @@ func (p Place) Follow(document []byte) (Place, []byte) {
 	if value := p.In(document); value != nil {
 		return p, value
 	}
-	for i, s := range slices.Backward(p) {
-		if s.id == "" {
-			continue
-		}
-		if found := s.search(nil, document); len(found) == 1 {
-			moved := append(found[0], p[i+1:]...)
-			return moved, moved.In(document)
-		}
-		break
+	i := p.lastID()
+	if i < 0 || p[i].isRepeated {
+		return p, nil
+	}
+	if found := p[i].search(nil, document); len(found) == 1 {
+		moved := append(found[0], p[i+1:]...)
+		return moved, moved.In(document)
 	}
 	return p, nil
 }

@@ -47,6 +47,14 @@ func TestAMoveIsNoRemoval(t *testing.T) {
 	require.JSONEq(t, `[{"id":"b","n":12345678901234567890}]`, string(lane))
 }
 
+func TestAnElementIsNotFollowedToAnotherWithItsID(t *testing.T) {
+	before, after := []byte(`{"users":[{"id":1}],"posts":[{"id":1}]}`), []byte(`{"users":[],"posts":[{"id":1}]}`)
+	user := parse(t, `["users",{"id":1}]`).WithRepeatedID()
+	require.Equal(t, []jsonplace.Place{user}, jsonplace.Removed(before, after))
+	_, value := user.Follow(after)
+	require.Nil(t, value)
+}
+
 func TestChangesNameElementsByTheirIDs(t *testing.T) {
 	changes := jsonplace.Changes([]byte(board), []byte(`{"todo":[{"id":"b","n":1},{"id":"c"}], "done":[ ]}`))
 	require.Equal(t, []jsonplace.Change{

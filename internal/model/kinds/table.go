@@ -229,7 +229,8 @@ func redisExclusions() []exclusion {
 func handlerOptions(kind string) []exclusion {
 	why := ": a " + kind + " table has no conflict handler: leave the option out"
 	return []exclusion{
-		{option: "merge", text: "merge" + why}, {option: "handler_config", text: "handler configuration" + why},
+		{option: "merge", text: "merge" + why},
+		{option: "handler_config", text: "handler configuration" + why},
 		{option: "removals", text: "removals" + why},
 	}
 }

@@ -15,8 +15,8 @@ import (
 func (s *Server) registerHistory() {
 	const history = "/v1/tables/{table}/history"
 	s.on("GET "+history, gateway.History, route{handle: withKeyParam(s.history), query: []string{"key", "after", "limit", "group", "changes"}})
-	s.on("GET "+history+"/{id}", gateway.History, route{handle: withKeyParam(s.revision), query: []string{"key", "version", "before"}})
-	s.on("POST "+history+"/{id}/go-back", gateway.Undo, route{handle: withKeyParam(s.goBack), query: []string{"key", "before"}, noBody: true})
+	s.on("GET "+history+"/{id}", gateway.History, route{handle: withKeyParam(s.revision), query: []string{"key", "version", "before", "as_of"}})
+	s.on("POST "+history+"/{id}/go-back", gateway.Undo, route{handle: withKeyParam(s.goBack), query: []string{"key", "before", "as_of"}, noBody: true})
 	s.on("POST /v1/tables/{table}/restore-edit", gateway.Undo, route{handle: s.restoreEdit})
 	s.on("POST "+history+"/{id}/undo", gateway.Undo, route{handle: withKeyParam(s.undo), query: []string{"key"}, noBody: true})
 	s.on("POST /v1/tables/{table}/undo", gateway.Undo, route{
@@ -84,7 +84,7 @@ func (s *Server) revision(w *responseWriter, r *http.Request) error {
 
 func versionQuery(r *http.Request) (kv.VersionQuery, error) {
 	before, err := boolParam(r, "before")
-	return kv.VersionQuery{ID: r.PathValue("id"), Before: before}, err
+	return kv.VersionQuery{ID: r.PathValue("id"), Before: before, AsOf: r.URL.Query().Get("as_of")}, err
 }
 
 func (s *Server) goBack(w *responseWriter, r *http.Request) error {

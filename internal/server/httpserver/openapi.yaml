@@ -667,6 +667,7 @@ paths:
       parameters:
         - {name: version, in: query, schema: {type: boolean}, description: "Add the key's value with this edit and all that are listed below it. The error is `conflict` if the history lacks one of them."}
         - &beforeEdit {name: before, in: query, schema: {type: boolean}, description: Leave this edit out of the version}
+        - &versionAsOf {name: as_of, in: query, schema: {type: string}, description: "That of a first page of the history. The edits that have arrived since stay, or the error is `conflict`."}
       responses:
         "200":
           description: The edit with its values
@@ -679,7 +680,7 @@ paths:
     post:
       operationId: goBack
       summary: Save the version of an edit as a new edit
-      parameters: [*beforeEdit]
+      parameters: [*beforeEdit, *versionAsOf]
       responses: &changedResponses
         "200":
           description: Whether the key has changed
@@ -692,12 +693,12 @@ paths:
     post:
       operationId: restoreEdit
       summary: Make the loser's change of an overlap report again, and bring back what was removed
-      description: The table needs no history. It is safe to repeat.
+      description: The table needs no history. It is safe to repeat. The error is `conflict` if it would replace a later change, or might count the edit twice.
       requestBody:
         required: true
         content:
           application/json:
-            schema: {type: object, description: "An item of `GET /v1/overlaps`, of which `key`, `place` and `loser` are required"}
+            schema: {type: object, description: "An item of `GET /v1/overlaps`, of which `key`, `place`, `loser` and `winner` are required"}
       responses: *changedResponses
   /v1/tables/{table}/history/{id}/undo:
     parameters: [{$ref: "#/components/parameters/table"}, {$ref: "#/components/parameters/editID"}, {$ref: "#/components/parameters/key"}]
@@ -3417,6 +3418,7 @@ components:
         edits: {type: array, items: {$ref: "#/components/schemas/Edit"}}
         next: &historyNext {type: string, description: The page cursor; empty on the last page}
         missing: &historyMissing {type: array, items: {type: string}, description: The members that have not answered}
+        as_of: {type: string, description: "Says when the page was read, for going back to one of its versions"}
     Revision:
       type: object
       required: [id, time, kind, places]
@@ -3481,13 +3483,14 @@ components:
               key: {type: string}
               key_base64: {type: string, format: byte}
               place: {type: array, items: {}, description: 'A path such as ["cards",{"id":"c7"},"due"], or the number of a line'}
+              repeated_id: {type: boolean, description: Another element of the document has the last ID of the place too}
               pointer: {type: string, description: "The place as a JSON Pointer or a line number, at the time of the merge"}
               outcome: {type: string, enum: [lost, won, merged], description: "With merged, the result differs from both sides, and the winner is the newer"}
               base: {description: What both had read there}
               loser: {$ref: "#/components/schemas/OverlapReportSide"}
               winner: {$ref: "#/components/schemas/OverlapReportSide"}
               text: {type: boolean, description: "The key's value is not JSON, and the report has its lines as strings"}
-              cut: {type: boolean, description: "The values are left out, because one is binary or above 256 KiB, or the caller may not read the key"}
+              cut: {type: boolean, description: "The values are left out, because one is binary or above 256 KiB"}
               conflict: {type: string, description: The ID of the journal's entry}
     OverlapReportSide:
       type: object

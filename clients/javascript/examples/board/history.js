@@ -6,8 +6,8 @@ import { authorName } from "./names.js";
 
 /** @import { Edit } from "kvnode" */
 /** @import { Table } from "kvnode/offline" */
-/** @typedef {(after?: string) => Promise<{edits: Edit[], next?: string}>} ListPage */
-/** @typedef {{boards: Table, mayWrite: (key: string) => boolean}} Scope */
+/** @typedef {(after?: string) => Promise<{edits: Edit[], next?: string, asOf?: string}>} ListPage */
+/** @typedef {{boards: Table, mayWrite: (key: string) => boolean, asOf?: string}} Scope */
 
 const PAGE_SIZE = 10;
 
@@ -37,9 +37,10 @@ async function show(title, scope, lists) {
   $("#history").showModal();
 }
 
-/** @type {(scope: Scope, list: ListPage, after?: string) => Promise<HTMLElement[]>} */
-async function itemsOf(scope, list, after) {
-  const { edits, next } = await list(after);
+/** @type {(previous: Scope, list: ListPage, after?: string) => Promise<HTMLElement[]>} */
+async function itemsOf(previous, list, after) {
+  const { edits, next, asOf } = await list(after);
+  const scope = { asOf, ...previous }; // going back keeps what others have done since the first page
   const items = await Promise.all(edits.map((edit) => itemOf(scope, edit)));
   const more = element("button", { textContent: "More" });
   more.onclick = async () => {
@@ -52,20 +53,21 @@ async function itemsOf(scope, list, after) {
 
 /** @type {(scope: Scope, edit: Edit) => Promise<HTMLElement>} */
 async function itemOf(scope, { key, id, user, time, kind, group, undoneBy }) {
-  const { boards, mayWrite } = scope, last = await boards.revision(key, id);
+  const { boards, mayWrite, asOf } = scope, last = await boards.revision(key, id);
   const first = group && !group.interleaved ? await boards.revision(key, group.firstId) : last;
   const item = element("article", {}), board = last.after.json();
   // If others have edited in between, the difference from the first edit would show their changes too.
   const lines = group?.interleaved ? describeDifferences(group.changes) : describeChanges(first.before.json(), board);
   item.append(element("small", { textContent: `${authorName(user)}, ${new Date(time).toLocaleString()}` }),
     ...lines.map((textContent) => element("p", { textContent })));
-  if (group) item.append(action(`List the ${group.count} edits`, () => showHistory(scope, String(key), false)));
+  const listEach = () => showHistory({ boards, mayWrite }, String(key), false);
+  if (group) item.append(action(`List the ${group.count} edits`, listEach));
   if (!mayWrite(String(key))) return item;
   const undo = async () => {
     if (kind !== "create" || confirm("Undoing this deletes the board. Continue?")) await boards.undo(key, id);
   };
   if (!group && !undoneBy) item.append(action(kind === "delete" ? "Restore" : "Undo", undo));
-  if (board) item.append(action("Go back to this version", () => boards.goBack(key, id)));
+  if (board) item.append(action("Go back to this version", () => boards.goBack(key, id, { asOf })));
   return item;
 }
 

@@ -67,8 +67,8 @@ export async function runReports(leader, connection) {
     const error = await exchange(leader, before, connection.signal).catch((cause) => cause);
     await leader.transact("write", (step) => {
       const state = stateOf(step.meta);
-      const isNew = (/** @type {ReportState["dismissed"][0]} */ one) => !before.dismissed.some((old) => isSame(old, one));
-      state.isDue = state.announced !== before.announced || state.dismissed.some(isNew);
+      const hasNewDismissal = state.dismissed.some((one) => !before.dismissed.some((old) => isSame(old, one)));
+      state.isDue = state.announced !== before.announced || hasNewDismissal;
     });
     // The documents do not depend on the reports. A node behind a load balancer may also lack the announced ones.
     failures = hasWork(leader.database.meta) ? failures + 1 : 0;
@@ -88,7 +88,8 @@ async function exchange(leader, { announced, digest, dismissed }, signal) {
     });
   }
   if (announced === digest) return;
-  const fetchList = async () => JSON.parse(toText(await remote.call(OVERLAPS_PATH, { query, series: "overlaps" }, signal)));
+  const request = { query, series: "overlaps" };
+  const fetchList = async () => JSON.parse(toText(await remote.call(OVERLAPS_PATH, request, signal)));
   const list = announced === "" ? { overlaps: [], digest: "" } : await fetchList();
   await leader.transact("write", ({ meta, records }) => {
     records.put("overlaps", list.overlaps.map(decodeReport));
@@ -137,7 +138,8 @@ export class OverlapList {
       /** @type {OverlapReport[]} */
       const reports = await records.get("overlaps") ?? [];
       const known = new Map(this.#loaded.map((one) => [JSON.stringify(one.report), one]));
-      this.#loaded = reports.map((report) => known.get(JSON.stringify(report)) ?? { report, overlap: describe(report) });
+      this.#loaded = reports.map((report) =>
+        known.get(JSON.stringify(report)) ?? { report, overlap: describe(report) });
       this.#digest = meta.reports?.digest ?? "";
     });
   }

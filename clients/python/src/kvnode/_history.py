@@ -82,12 +82,13 @@ class EditPage:
     """A page of a history or of the trash.
 
     `next` is the page cursor to pass as `after`, or None on the last page. `missing` names the members that did not
-    answer, which may have further edits.
+    answer, which may have further edits. `as_of` is for `go_back`.
     """
 
     edits: list[Edit]
     next: str | None
     missing: list[str]
+    as_of: str | None = None
 
 
 @dataclass(frozen=True)

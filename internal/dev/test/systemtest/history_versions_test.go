@@ -89,3 +89,56 @@ func TestGoingBackOverlapsLikeASave(t *testing.T) {
 	d.requireValue(key, `{"price":1,"note":"b"}`)
 	require.Equal(t, "app:eve", d.lostEdit(d.ben, key).Winner.User)
 }
+
+func TestGoingBackKeepsWhatHasArrivedSinceTheList(t *testing.T) {
+	t.Parallel()
+	ctx, d := t.Context(), openSharedDocs(t, "")
+	key := d.create("k", `{"n":3,"price":1,"cards":[]}`)
+	readOffline, monday := d.get(key), d.pastMoment()
+	d.putAll(d.anna, key, `{"n":10,"price":2,"cards":[]}`)
+	page := must(d.anna.History(ctx, "photos", key, kv.HistoryQuery{}))
+	first := kv.VersionQuery{ID: page.Edits[1].ID, AsOf: page.AsOf}
+	d.pastMoment()
+	d.push(readOffline, push.Write{Value: []byte(`{"n":4,"price":1,"cards":["ben"]}`), EditTime: monday})
+	require.True(t, must(d.anna.GoBack(ctx, "photos", key, first)))
+	require.False(t, must(d.eve.GoBack(ctx, "photos", key, first)), "Eve has the same list")
+	d.requireValue(key, `{"n":4,"price":1,"cards":["ben"]}`)
+
+	d.putAll(d.anna, key, `{"n":4,"price":5,"cards":["ben"]}`)
+	require.Len(t, d.edits(key, true), 5, "going back has its own row")
+	first.AsOf = must(d.anna.History(ctx, "photos", key, kv.HistoryQuery{})).AsOf
+	d.pastMoment()
+	d.putAll(d.ben, key, `{"n":4,"price":6,"cards":["ben"]}`)
+	require.ErrorIs(t, errOf(d.anna.GoBack(ctx, "photos", key, first)), kv.ErrConflict)
+	first.AsOf = "?"
+	require.ErrorIs(t, errOf(d.anna.GoBack(ctx, "photos", key, first)), kv.ErrBadToken)
+}
+
+func TestGoingBackOrRestoringAtTwoNodesCountsOnce(t *testing.T) {
+	t.Parallel()
+	for _, history := range []kv.TTL{"", "1d"} {
+		ctx, h := t.Context(), startSpaceHistory(t, 1)
+		must(h.nodes["a"].CreateTable(ctx, "photos", kv.TableOptions{Documents: true, History: history, HandlerConfig: new(cardRules), Ack: kv.AckLocal}))
+		d, cutOff := h.shareDocs(h.nodes["a"], h.nodes["a"]), h.as("eve", h.nodes["c"])
+		sum, board := d.create("sum", `{"n":3}`), d.loseVotes("board", boardWith(""))
+		d.putAll(d.anna, sum, `{"n":10}`)
+		ofBen, ofEve := d.lostEdit(d.ben, board), d.lostEdit(d.eve, board)
+		want := map[string]string{board: `"votes":4,`, sum: `{"n":10}`}
+		requests := []func(){func() { must(d.ben.RestoreEdit(ctx, ofBen)) }, func() { must(cutOff.RestoreEdit(ctx, ofEve)) }}
+		h.heal()
+		if history != "" {
+			first := kv.VersionQuery{ID: d.edits(sum, false)[1].ID}
+			must(cutOff.Version(ctx, "photos", sum, first)) // this copies the history
+			want = map[string]string{board: `"votes":10,`, sum: `{"n":3}`}
+			requests = append(requests, func() { must(d.anna.GoBack(ctx, "photos", sum, first)) }, func() { must(cutOff.GoBack(ctx, "photos", sum, first)) })
+		}
+		h.links.Cut([]string{"c"}, []string{"a", "b"})
+		runAtOnce(t, requests)
+		h.heal()
+		for key, part := range want {
+			for _, n := range h.nodes {
+				require.Contains(t, string(must(n.Get(ctx, "photos", key)).Value), part, history)
+			}
+		}
+	}
+}

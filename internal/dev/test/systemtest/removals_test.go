@@ -76,7 +76,9 @@ func TestATableKeepsItsChoiceOfRemovals(t *testing.T) {
 				must(n.Activate(ctx, "docs", "text-merge"))
 				must(n.Activate(ctx, "docs", "json-merge"))
 			}},
-			{"rules", func() { must(n.AlterTable(ctx, "docs", kv.TableOptions{HandlerConfig: new(`{"/cards/*/votes":"sum"}`)})) }},
+			{"rules", func() {
+				must(n.AlterTable(ctx, "docs", kv.TableOptions{HandlerConfig: new(`{"/cards/*/votes":"sum"}`)}))
+			}},
 			{"a restart", func() {
 				closeNode(t, n)
 				n = open(t, cfg)

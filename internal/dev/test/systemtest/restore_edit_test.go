@@ -58,6 +58,15 @@ func (d *sharedDocs) restore(c *rest.Client, key string) bool {
 	return d.restoreTwice(c, d.lostEdit(c, key))
 }
 
+func (d *sharedDocs) requireRefusal(c *rest.Client, key, reason string) {
+	d.t.Helper()
+	report, before := d.lostEdit(c, key), d.get(key).Value
+	_, err := c.RestoreEdit(d.t.Context(), report)
+	require.ErrorIs(d.t, err, kv.ErrConflict, key)
+	require.ErrorContains(d.t, err, reason, key)
+	require.Equal(d.t, before, d.get(key).Value, key)
+}
+
 func (d *sharedDocs) save(c *rest.Client, read kv.Entry, value string) {
 	must(c.Save(d.t.Context(), "photos", read, []byte(value)))
 }
@@ -95,8 +104,93 @@ func TestARestoredCardHasEachEditOnce(t *testing.T) {
 	key = d.loseVotes("added-by-hand", boardWith(""))
 	d.putAll(d.anna, key, boardWith(cardWith(8, "milk and eggs")))
 	require.True(t, d.restore(d.ben, key))
-	require.True(t, d.restore(d.eve, key))
+	require.False(t, d.restore(d.eve, key))
 	d.requireValue(key, whole)
+}
+
+func TestARestoreIsRefusedIfTheCardMayHaveTheEditOrWasRemovedAgain(t *testing.T) {
+	t.Parallel()
+	d := openCards(t, "1d")
+	key := d.loseVotes("typed-in-again", boardWith(""))
+	d.putAll(d.anna, key, boardWith(cardWith(9, "milk, eggs")))
+	d.requireRefusal(d.ben, key, "may have that edit already")
+
+	key = d.loseVotes("removed-again", boardWith(""))
+	require.True(t, d.restore(d.ben, key))
+	d.putAll(d.anna, key, boardWith(cardWith(11, "milk and eggs")))
+	require.False(t, d.restore(d.eve, key))
+	d.pastMoment()
+	d.putAll(d.anna, key, boardWith(""))
+	d.requireRefusal(d.eve, key, "removed again")
+}
+
+func TestAnOldRemovalOfTwoVotesIsRestoredOnce(t *testing.T) {
+	t.Parallel()
+	for _, history := range []kv.TTL{"", "1d"} {
+		d := openCards(t, history)
+		key := d.create("k", boardWith(cardWith(3, "milk")))
+		weekOld := d.get(key)
+		d.putAll(d.ben, key, boardWith(cardWith(4, "milk")))
+		d.putAll(d.eve, key, boardWith(cardWith(5, "milk")))
+		d.save(d.anna, weekOld, boardWith(""))
+		require.True(t, d.restore(d.ben, key))
+		require.False(t, d.restore(d.eve, key))
+		d.putAll(d.anna, key, boardWith(cardWith(6, "milk")))
+		if history == "" {
+			d.requireRefusal(d.eve, key, "may have that edit already")
+		} else {
+			require.False(t, d.restore(d.eve, key))
+		}
+		d.requireValue(key, boardWith(cardWith(6, "milk")))
+	}
+}
+
+func TestARestoreChangesNoOtherElementAndNoLaterWork(t *testing.T) {
+	t.Parallel()
+	for _, history := range []kv.TTL{"", "1d"} {
+		d := openCards(t, history)
+		for name, c := range map[string]struct{ base, ofBen, ofAnna, later, refusal, want string }{
+			"index":   {`[[1,2],[3,4]]`, `[[1,2],[5,4]]`, `[[1,2],[6,4]]`, `[[0],[6],[6,4]]`, "no ID of its own", ""},
+			"shifted": {`[1,2,3]`, `[1,5,3]`, `[1,6,3]`, `[0,1,6,3]`, "changed again", ""},
+			"later":   {`{"a":1}`, `{"a":2}`, `{"a":3}`, `{"a":4}`, "changed again", ""},
+			"removed": {`{"a":1}`, `{"a":2}`, `{"a":3}`, `{}`, "removed since", ""},
+			"order":   {`[{"id":1},{"id":2},{"id":3},{"id":4},{"id":5}]`, `[{"id":1},{"id":2},{"id":4},{"id":5},{"id":3}]`, `[{"id":3},{"id":1},{"id":2},{"id":4},{"id":5}]`, "", "position", ""},
+			"moved": {
+				`{"a":[{"id":1}],"b":[],"c":[]}`, `{"a":[],"b":[{"id":1}],"c":[]}`, `{"a":[],"b":[],"c":[{"id":1}]}`,
+				`{"a":[{"id":1}],"b":[],"c":[]}`, "moved again", "",
+			},
+			"same-ID": {
+				`{"users":[{"id":1,"x":0}],"posts":[{"id":1,"x":0}]}`, `{"users":[{"id":1,"x":1}],"posts":[{"id":1,"x":0}]}`,
+				`{"users":[],"posts":[{"id":1,"x":0}]}`, "", "", `{"users":[{"id":1,"x":1}],"posts":[{"id":1,"x":0}]}`,
+			},
+		} {
+			key := d.create(name, c.base)
+			read := d.get(key)
+			d.save(d.ben, read, c.ofBen)
+			d.save(d.anna, read, c.ofAnna)
+			d.get(key)
+			if c.later != "" {
+				d.putAll(d.anna, key, c.later)
+			}
+			if c.refusal != "" {
+				d.requireRefusal(d.ben, key, c.refusal)
+				continue
+			}
+			require.True(t, d.restore(d.ben, key), name)
+			d.requireValue(key, c.want)
+		}
+	}
+}
+
+func TestARestoredCardIsInTheLaneFromWhichItWasRemoved(t *testing.T) {
+	t.Parallel()
+	d := openCards(t, "1d")
+	key := d.create("k", `{"todo":[`+cardWith(3, "milk")+`],"done":[]}`)
+	read := d.get(key)
+	d.putAll(d.anna, key, `{"todo":[],"done":[`+cardWith(3, "milk")+`]}`, `{"todo":[],"done":[]}`)
+	d.save(d.ben, read, `{"todo":[`+cardWith(4, "milk")+`],"done":[]}`)
+	require.True(t, d.restore(d.ben, key))
+	d.requireValue(key, `{"todo":[],"done":[`+cardWith(4, "milk")+`]}`)
 }
 
 func TestWithoutAHistoryARestorePutsTheLosersValueBack(t *testing.T) {
@@ -104,8 +198,8 @@ func TestWithoutAHistoryARestorePutsTheLosersValueBack(t *testing.T) {
 	d := openCards(t, "")
 	key := d.loseVotes("k", boardWith(""))
 	require.True(t, d.restore(d.ben, key))
-	require.True(t, d.restore(d.eve, key))
-	d.requireValue(key, `{"todo":[{"id":"a"},{"id":"z"},`+cardWith(5, "milk")+`],"done":[]}`)
+	require.False(t, d.restore(d.eve, key), "the card is as she had it")
+	d.requireValue(key, `{"todo":[{"id":"a"},{"id":"z"},`+cardWith(4, "milk")+`],"done":[]}`)
 
 	key = d.loseVotes("without-the-lane", boardWith(""))
 	report := d.lostEdit(d.ben, key)

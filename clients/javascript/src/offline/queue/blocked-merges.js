@@ -3,8 +3,8 @@
 // seats and the new room. The write itself is repeated as it was made. In Go, these rules are in blocked_merges.go.
 //
 // A correction is then an edit of that merge, and not of the write's value. So the refused write is first restated as
-// the same change with the merge as its value, which corrections.js can combine with the edit. Its new base is the merge
-// without its change. That is the copy, unless the copy has changed again, or the office has changed the seats too.
+// the same change with the merge as its value, which corrections.js can combine with the edit. Its new base is the
+// merge without its change. That is the copy, unless that has changed again, or the office has changed the seats too.
 
 import { creationOf } from "../feed-codec.js";
 import { idOf, isEqual } from "../wire.js";

@@ -405,7 +405,8 @@ class Table:
         check_limit(limit)
         query = {"key": to_bytes(key), "group": group, "changes": changes or None, "limit": limit, "after": after}
         page = await self._send(Request("GET", self._path + "/history", query, read_only=True))
-        return EditPage([Edit(item | {"key": key}) for item in page["edits"]], page["next"] or None, page["missing"])
+        edits = [Edit(item | {"key": key}) for item in page["edits"]]
+        return EditPage(edits, page["next"] or None, page["missing"], page.get("as_of"))
 
     async def revision(self, key: Data, edit_id: str, *, version: bool = False) -> Revision:
         """Return one edit with its values.
@@ -416,18 +417,21 @@ class Table:
         request = Request("GET", self._edit_path(edit_id), query, read_only=True)
         return Revision(await self._send(request) | {"key": key}, version)
 
-    async def go_back(self, key: Data, edit_id: str, *, before: bool = False) -> bool:
+    async def go_back(self, key: Data, edit_id: str, *, before: bool = False, as_of: str | None = None) -> bool:
         """Save the version of an edit as a new edit, and return whether the key has changed.
 
-        `before` leaves that edit out of the version.
+        `before` leaves that edit out of the version. With the `as_of` of the first page of a list, the edits that have
+        arrived since then stay. Raise ConflictError if they cannot.
         """
-        request = Request("POST", self._edit_path(edit_id) + "/go-back", {"key": to_bytes(key), "before": before})
+        query = {"key": to_bytes(key), "before": before, "as_of": as_of}
+        request = Request("POST", self._edit_path(edit_id) + "/go-back", query)
         return bool((await self._send(request))["changed"])
 
     async def restore_edit(self, report: OverlapReport) -> bool:
         """Bring back the lost edit of an overlap report with what was removed, and return whether the key has changed.
 
-        It needs no history, and is safe to repeat.
+        It needs no history, and is safe to repeat. Raise ConflictError if that would replace a later change, or might
+        count the edit twice.
         """
         request = Request("POST", self._path + "/restore-edit").with_json(report.raw)
         return bool((await self._send(request))["changed"])

@@ -92,7 +92,7 @@ function askToRestore(report) {
   const { table, key, loser, winner } = report;
   const effect = winner.removed
     ? "This brings back what was removed, with your change:"
-    : "This makes your change again, in place of what is there now:";
+    : "This makes your change again, in place of the other one:";
   const text = [h("p", effect), h("p.mono.wrap", placeOf(report)), change(report, loser)];
   openDialog(`Restore your change of ${printable(key)}?`, text, "Restore", async () => {
     await client.table(table).restoreEdit(report);

@@ -1,6 +1,6 @@
 // What one row of a history has changed, and the way back to the versions around it.
 
-import { get, UnconfirmedSaveError } from "../lib/api.js";
+import { get } from "../lib/api.js";
 import { field, printable, toData } from "../lib/bytes.js";
 import { NONE } from "../lib/format.js";
 import { comparison } from "../ui/comparison.js";
@@ -83,25 +83,21 @@ function changeTable(changes) {
 }
 
 /**
- * Saves the version as an edit of the value that the dialog shows, so that a change made meanwhile survives.
+ * Goes back from the value that the dialog shows, so that a change made meanwhile survives.
  * @type {(scope: Scope, key: Data, edit: {id: string, before?: boolean}) => Promise<void>}
  */
 async function goBack({ signal, table }, key, { id, before }) {
+  const { asOf } = await table.history(key, { limit: 1, signal });
   const seen = await table.get(key, { signal });
   const revision = await get(signal, ["tables", table.name, "history", id], { key, version: true, before });
   const version = field(revision, "version");
   if (version === undefined) throw new Error("the key did not exist then, so there is no value to go back to");
-  /** @type {string | undefined} It lets a second press count once. */
-  let idempotencyKey;
   const text = [
     h("p", "The version is saved as a new edit, in place of the current value. The history keeps the later edits."),
     comparison([column("Now", seen.value ? toData(seen.value) : undefined), column("That version", version)]),
   ];
   openDialog("Go back to this version?", text, "Save", async () => {
-    await table.save(seen, version, { idempotencyKey }).catch((error) => {
-      if (error instanceof UnconfirmedSaveError) idempotencyKey = error.idempotencyKey;
-      throw error;
-    });
+    await table.goBack(key, id, { before, asOf });
     return "The earlier version is saved.";
   });
 }

@@ -1,0 +1,147 @@
+package history
+
+// Restoring from a report alone. Its value may have the edits of others too. Ben and Eve vote for a card one after the other,
+// and an older removal then wins. Both their reports have both votes. So the first to restore puts the card back, and a
+// change is added to a card that is back only if adding it twice would do no harm.
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/kvnode/kvnode/internal/model/jsonplace"
+	"github.com/kvnode/kvnode/internal/model/textruns"
+)
+
+const isChangedSince = "that place has been changed again since"
+
+// decideFromReport may choose another ID for the write.
+func (x *editRestore) decideFromReport(undo *Undo, shown Shown, handler Handler) (*Result, error) {
+	if err := undo.Edit.checkResolved(shown); err != nil {
+		return nil, err
+	}
+	if _, value := follow(x.place, shown.Value); value == nil && x.Winner.Removed && !x.Winner.Time.IsZero() {
+		// If Ben and Eve put the card back at two nodes, a merge of two new cards would add up their votes.
+		undo.ID = x.idOf(&x.Winner)
+	}
+	restored, err := x.applyTo(shown.Value, handler)
+	if err != nil {
+		return nil, err
+	}
+	return resultIfChanged(restored, shown), nil
+}
+
+// applyTo returns a document with the lost change.
+func (x *editRestore) applyTo(document Value, handler Handler) (Value, error) {
+	at, value := follow(x.place, document)
+	switch {
+	case x.Loser.Removed && value == nil:
+		return document, nil
+	case x.Cut:
+		return Value{}, x.refuse("the report lacks its value")
+	case len(x.place) > 0 && !json.Valid(document.Bytes):
+		return Value{}, x.errNoParent()
+	case x.Winner.Removed && x.place.EndsWithIndex():
+		return x.insertAtIndex(document)
+	case x.Winner.Removed && value == nil:
+		return x.insert(document.Bytes, x.withoutMoved(document))
+	case x.Winner.Removed:
+		return x.addToReturned(document, at, handler)
+	case value == nil:
+		return Value{}, x.refuse("that place has been removed since")
+	case x.Loser.MovedTo != nil:
+		// Both have moved a card. Only the move has lost, and the card has the other changes of both.
+		if !slices.Equal(at, x.place) && !slices.Equal(at, x.reported) {
+			return Value{}, x.refuse("it has been moved again since")
+		}
+		return x.moveIfUnmoved(document)
+	}
+	return x.replaceWinner(document, at, handler)
+}
+
+// replaceWinner is for a place that the winner has changed.
+func (x *editRestore) replaceWinner(document Value, at jsonplace.Place, handler Handler) (restored Value, err error) {
+	value := at.In(document.Bytes)
+	if isAmong(value, x.Loser.Value) {
+		return document, nil
+	}
+	// The winner may have reordered an array and voted in it. Only the order must be replaced.
+	if x.Base != nil && !x.Loser.Removed {
+		restored, _, err = x.merge(document, at, handler)
+	} else {
+		edited, _ := at.Set(document.Bytes, x.Loser.Value) // the document has the place
+		restored = present(textruns.WithoutOrphans(edited))
+	}
+	if err == nil && !restored.isEquivalent(document) && !isAmong(value, x.Winner.Value) {
+		return Value{}, x.refuse(isChangedSince)
+	}
+	return restored, err
+}
+
+// addToReturned is for a removed place that is back.
+func (x *editRestore) addToReturned(document Value, at jsonplace.Place, handler Handler) (Value, error) {
+	value := at.In(document.Bytes)
+	switch {
+	case x.known != keyLacksIt && isAmong(value, x.Loser.Value, x.withoutMoved(document)):
+		return x.moveIfUnmoved(document)
+	case x.Base == nil:
+		return Value{}, x.refuse(isChangedSince)
+	}
+	once, overlaps, err := x.merge(document, at, handler)
+	if err != nil {
+		return Value{}, err
+	}
+	if x.known == keyLacksIt || isAmong(value, x.Base) {
+		return x.moveIfUnmoved(once)
+	}
+	twice, _, err := x.merge(once, at, handler)
+	switch {
+	case err != nil:
+		return Value{}, err
+	case !twice.isEquivalent(once):
+		return Value{}, x.refuse("what was removed is back, and may have that edit already")
+	case len(overlaps) > 0:
+		return Value{}, x.refuse(isChangedSince)
+	}
+	return x.moveIfUnmoved(once)
+}
+
+// merge saves the loser's value from its base, in a document that has the place.
+func (x *editRestore) merge(document Value, at jsonplace.Place, handler Handler) (_ Value, overlaps []string, _ error) {
+	edited, _ := at.Set(document.Bytes, x.Loser.Value)
+	base, _ := at.Set(document.Bytes, x.Base)
+	return handler(document, present(edited), present(base))
+}
+
+// withoutMoved returns the loser's lane without the cards that somebody has moved out of it.
+func (x *editRestore) withoutMoved(document Value) []byte {
+	rest := document.Bytes
+	if at, value := follow(x.place, document); value != nil {
+		rest, _ = at.Set(rest, nil) // the document has the place
+	}
+	return jsonplace.WithoutMoved(x.Loser.Value, rest, x.Loser.Value)
+}
+
+// moveIfUnmoved makes the loser's move, if the element is still at the report's place.
+func (x *editRestore) moveIfUnmoved(document Value) (Value, error) {
+	if slices.Equal(x.reported, x.place) || x.reported.In(document.Bytes) == nil {
+		return document, nil
+	}
+	rest, _ := x.reported.Set(document.Bytes, nil) // the document has the place
+	return x.insert(rest, x.reported.In(document.Bytes))
+}
+
+// insertAtIndex is for an element without an ID, which only its value can identify.
+func (x *editRestore) insertAtIndex(document Value) (Value, error) {
+	if isAmong(x.Loser.Value, x.place.Siblings(document.Bytes)...) {
+		return document, nil
+	}
+	return x.insert(document.Bytes, x.Loser.Value)
+}
+
+func (x *editRestore) insert(document, value []byte) (Value, error) {
+	restored, hasParent := x.place.Insert(document, value, nil)
+	if !hasParent {
+		return Value{}, x.errNoParent()
+	}
+	return present(restored), nil
+}
