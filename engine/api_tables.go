@@ -361,8 +361,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o kv.TableOptions)
 	e.shared.addChoices(t, asked, changes)
 	e.shared.addSchemaOrigin(t, asked.Schema, o.Schema, changes)
 	awaitsDisk := o.Storage == kv.OnDisk && (t.needsStorageChange(kv.OnDisk) || t.storageChange.Stamp != 0)
-	changesHandler := e.shared.store.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil || o.Removals != ""
-	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !changesHandler {
+	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !e.shared.store.mayChangeHandler(t, o) {
 		return e.Table(ctx, name)
 	}
 	if removesHandler {
@@ -381,6 +380,10 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o kv.TableOptions)
 		return kv.TableInfo{}, err
 	}
 	return e.Table(ctx, name)
+}
+
+func (s *store) mayChangeHandler(t *table, o kv.TableOptions) bool {
+	return s.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil || o.Removals != ""
 }
 
 // prepareAltered refuses options that the cluster cannot support, and installs, activates or

@@ -55,9 +55,11 @@ func newReporter(j Job, loaded LoadedHandler) *reporter {
 	for _, v := range r.siblings {
 		r.stamps = append(r.stamps, v.Notes().Stamps().WithWriters()...)
 	}
-	slices.SortStableFunc(r.stamps, func(a, b fieldstamp.Stamp) int { return cmp.Compare(b.Time, a.Time) })
+	slices.SortStableFunc(r.stamps, newestFirst)
 	return r
 }
+
+func newestFirst(a, b fieldstamp.Stamp) int { return cmp.Compare(b.Time, a.Time) }
 
 // mayReport is false for a merge whose result nobody sees.
 func (j Job) mayReport() bool {
@@ -146,8 +148,31 @@ func (r *reporter) stampsOf(ctx context.Context, side *overlap.Side, isApplied b
 	if !ok || !handler.ListsChanges() || len(r.stamps) == 0 {
 		return nil, nil
 	}
-	var changes []fieldstamp.Change
-	for _, e := range side.Edits {
+	changes, err := r.listChanges(ctx, handler, side.Edits...)
+	isExplained := make([]bool, len(changes))
+	for _, s := range r.stamps {
+		at := slices.IndexFunc(changes, s.Describes)
+		if at >= 0 && r.isOfSide(s, isApplied, plan, isExplained[at]) {
+			isExplained[at] = true
+			found = append(found, s)
+		}
+	}
+	if err != nil || len(found) == 0 || side.Addition == nil || isApplied {
+		return found, err
+	}
+	// Ben has restored a card with his vote, and another old removal of it arrives. That has not seen the restore either.
+	added, err := r.listChanges(ctx, handler, *side.Addition)
+	oldest := found[len(found)-1]
+	isReturn := func(s fieldstamp.Stamp) bool { return s.Time > oldest.Time && len(added) > 0 && s.Describes(added[0]) }
+	if at := slices.IndexFunc(r.stamps, isReturn); at >= 0 {
+		found = append(found, r.stamps[at])
+		slices.SortStableFunc(found, newestFirst)
+	}
+	return found, err
+}
+
+func (r *reporter) listChanges(ctx context.Context, handler StampHandler, edits ...overlap.Edit) (changes []fieldstamp.Change, _ error) {
+	for _, e := range edits {
 		if e.Before == nil || e.After == nil { // the whole key was created or deleted
 			continue
 		}
@@ -157,15 +182,7 @@ func (r *reporter) stampsOf(ctx context.Context, side *overlap.Side, isApplied b
 		}
 		changes = append(changes, listed...)
 	}
-	isExplained := make([]bool, len(changes))
-	for _, s := range r.stamps {
-		at := slices.IndexFunc(changes, s.Describes)
-		if at >= 0 && r.isOfSide(s, isApplied, plan, isExplained[at]) {
-			isExplained[at] = true
-			found = append(found, s)
-		}
-	}
-	return found, nil
+	return changes, nil
 }
 
 // isOfSide reports whether a stamp that describes one of a side's changes is that of an edit in the side. isExplained

@@ -47,6 +47,7 @@ func playWithLampsIn(t *testing.T, table kv.TableOptions, stories ...func(*lamp)
 		require.NoError(t, err)
 		rules := cmp.Or(table.HandlerConfig, new(`{"/n":"sum"}`))
 		options := kv.TableOptions{Handler: "documents", HandlerConfig: rules, Schema: kv.AnyJSON, Deletes: table.Deletes, Ack: kv.AckLocal}
+		options.Removals = table.Removals
 		_, err = c.Node("a").CreateTable(t.Context(), "carts", options)
 		require.NoError(t, err)
 		s := openShop(t, c.Node("a"))
@@ -244,7 +245,8 @@ func oldPriceAfterACreation(l *lamp) {
 }
 
 func TestDocumentThatIsPutBackDoublesNothing(t *testing.T) {
-	playWithLamps(t, putBackOffline, putBackWhileTheOtherSideRevives, putBackAfterAThirdEdit, putBackOnBothSidesOfASplit, otherDocumentIsACreation,
+	editsWin := kv.TableOptions{Deletes: kv.VisibleDeletes, Removals: kv.RemovalsLose}
+	playWithLampsIn(t, editsWin, putBackOffline, putBackWhileTheOtherSideRevives, putBackAfterAThirdEdit, putBackOnBothSidesOfASplit, otherDocumentIsACreation,
 		putBackAfterARepeatedDelete, putBackWithConditions, putBackWhileTheHandlerIsDisabled, putBackAfterAnErasure,
 		putBackAfterADiscardedDelete)
 }

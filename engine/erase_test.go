@@ -192,3 +192,32 @@ func TestErasureKeepsNoHistoryForAForgottenMemberAndRemovesItsEdit(t *testing.T)
 		})
 	}
 }
+
+func TestTheConflictOfAMemberThatMissedAnErasureStaysInNoJournal(t *testing.T) {
+	for _, apart := range []time.Duration{time.Second, 20 * time.Second} {
+		for _, isCreatedAgain := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				c := openFields(t, withDefaults, "a", "b", "c")
+				a, b := c.Node("a"), c.Node("b")
+				put(t, a, "carts", "anna", `{"x":0}`)
+				c.Converge()
+				isolate(c)
+				c.Pass(apart)
+				require.NoError(t, eraseKeys(t, a, "anna"))
+				if isCreatedAgain {
+					put(t, a, "carts", "anna", `{"new":0}`)
+				}
+				c.Pass(apart)
+				put(t, b, "carts", "anna", `{"x":0,"y":0}`)
+				fork(t, b, "anna", `{"x":1}`, `{"x":2}`)
+				require.Positive(t, get(t, b, "anna").NumOverlaps)
+				c.Pass(apart)
+				c.Converge()
+				c.Pass(2 * purgeTime)
+				for _, name := range c.Names() {
+					require.Empty(t, journaled(t, c.Node(name)), "at %s, %v apart, created again: %v", name, apart, isCreatedAgain)
+				}
+			})
+		}
+	}
+}

@@ -4,7 +4,8 @@ package engine
 //
 // The choice is a field of a table's handler record, apart from the rules, and each call of the handler gets it as a flag.
 // A table gets kv.RemovalsWin together with its first handler for JSON, if that module obeys the flag. From then on, only
-// AlterTable and its rollback change it. So the tables of earlier releases keep their results.
+// AlterTable and its rollback change it. So the tables of earlier releases keep their results. So do Redis tables,
+// whose clients cannot be told that their write has lost.
 
 import (
 	"cmp"
@@ -57,7 +58,7 @@ func (sh *sharedState) withFirstRemovals(first *catalogue.Handler, o kv.TableOpt
 		rec = p.Handler(0, sh.unixMilli())
 		rec.Merge = sh.modeFor(o, p, catalogue.Handler{}, mode)
 	}
-	if asked == kv.RemovalsLose || !sh.canLetRemovalsWin(rec.SHA256) {
+	if asked == kv.RemovalsLose || asked == "" && o.Type == kv.Redis || !sh.canLetRemovalsWin(rec.SHA256) {
 		return first, sh.checkRemovals(rec.SHA256, asked)
 	}
 	return new(rec.WithRemovals(true)), sh.checkRemovals(rec.SHA256, asked)
@@ -83,16 +84,16 @@ func (sh *sharedState) removalsAfter(t *table, sha string) (win bool) {
 	}
 	for _, h := range slices.Backward(all) {
 		needs := sh.needsOfModule(catalogue.Plugin{Name: h.Plugin, SHA256: h.SHA256}, h.Merge)
-		if h.RemovalsWin() || needs.values == jsonValues {
+		if hasChosen := h.RemovalsWin() || sh.loader.sectionsOf(h.SHA256).obeysRemovals; hasChosen || needs.values == jsonValues {
 			return h.RemovalsWin()
 		}
 	}
-	return sh.store.understands(level17)
+	return sh.store.understands(level17) && !t.hasTypedValues()
 }
 
 // adoptRemovals gives the default to a table that has just got its first handler by an installation.
 func (e *Engine) adoptRemovals(ctx context.Context, t *table) error {
-	if first, ok := e.shared.store.handler(t); !ok || !e.shared.canLetRemovalsWin(first.SHA256) {
+	if first, ok := e.shared.store.handler(t); !ok || t.hasTypedValues() || !e.shared.canLetRemovalsWin(first.SHA256) {
 		return nil
 	}
 	return e.changeHandler(ctx, t, func(h catalogue.Handlers, _ bool) (catalogue.Handlers, error) {

@@ -171,14 +171,21 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 	if keepsHandler {
 		keepHandler(saved, archivedHandler(active), present.options)
 	}
-	if hasSamePlugin := saved.Handler != nil && saved.Handler.Plugin == active.Plugin; hasSamePlugin && !isInNewCluster {
-		saved.Handler.RemovalsWin = active.RemovalsWin()
+	if !isInNewCluster {
+		keepRemovals(saved.Handler, archivedHandler(active))
 	}
 	staysJSON := keepsHandler || saved.Handler == nil || saved.Handler.Plugin == active.Plugin
 	keepSchema(saved, present, staysJSON)
 	keepHistory(saved, present.options)
 	keepIndexes(saved, info.Indexes)
 	return nil
+}
+
+// keepRemovals applies only to the same plugin. saved may be nil.
+func keepRemovals(saved *archive.Handler, present archive.Handler) {
+	if saved != nil && saved.Plugin == present.Plugin {
+		saved.RemovalsWin = present.RemovalsWin
+	}
 }
 
 // lacksPlugin reports whether a table in the backup has no handler, or one that this cluster has replaced since. A table that

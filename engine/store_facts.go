@@ -165,7 +165,7 @@ func (s *store) hasRoomForQuarantine(endUser string) bool {
 	numOwn, bytes := 0, 0
 	for _, q := range s.facts.Quarantines {
 		bytes += quarantineOverhead + len(q.Key) + len(q.Reason) + len(q.Handler.Config) + len(q.EndUser)
-		if q.EndUser == endUser {
+		if endUser != "" && q.EndUser == endUser {
 			numOwn++
 		}
 	}

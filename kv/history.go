@@ -41,7 +41,8 @@ type VersionStore interface {
 	// the newest edit, that is the current value. It returns ErrConflict if the history lacks an edit that this takes.
 	Version(ctx context.Context, table, key string, q VersionQuery) ([]byte, error)
 	// GoBack saves that value as a new edit, or deletes the key, and reports whether that has changed anything. Edits that
-	// arrive later are merged with it, and their overlaps are reported, as for any save. Of two concurrent calls, one counts.
+	// arrive later are merged with it, and their overlaps are reported, as for any save. It returns ErrNotReady
+	// unless a majority of the members is connected.
 	GoBack(ctx context.Context, table, key string, q VersionQuery) (changed bool, _ error)
 }
 
@@ -61,6 +62,7 @@ type EditRestorer interface {
 	// RestoreEdit makes the loser's change of a report again, and reports whether the key has changed. What was removed returns
 	// with all edits that the table's history has of it, or else as the loser had it. It is safe to repeat. It returns
 	// ErrConflict if that would replace a later change, might count the edit twice, or might change another element.
+	// Like GoBack, it needs a majority of the members.
 	RestoreEdit(ctx context.Context, report OverlapReport) (changed bool, _ error)
 }
 

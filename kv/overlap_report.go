@@ -49,7 +49,7 @@ type OverlapReport struct {
 	// Place is a path such as ["cards",{"id":"c7"},"due"], with the index of an element that has no ID. It is [] for
 	// the whole value. In a text it has the number of a line.
 	Place json.RawMessage `json:"place"`
-	// RepeatedID says that another element of the document has the last ID of Place too.
+	// RepeatedID says that another element of the document has the last ID of Place too, or one in the removed value.
 	RepeatedID bool `json:"repeated_id,omitempty"`
 	// Pointer is the place as in Entry.Overlaps, at the time of the merge.
 	Pointer string         `json:"pointer"`

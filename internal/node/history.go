@@ -26,7 +26,7 @@ const (
 )
 
 // historyLink connects an incarnation's history service to the other members. Its requests travel as the data of the
-// transport that content tables use, on a port of their own. Until a table has a history, there is no port and no work.
+// transport that content tables use, on a port of their own. Until a table has a history, it only serves the locks of restores.
 type historyLink struct {
 	service *history.Service
 	source  history.Engine
@@ -65,7 +65,6 @@ func (l *historyLink) run(e *engine.Engine) {
 	var tasks sync.WaitGroup
 	tasks.Go(func() {
 		if l.awaitUse(ctx, e) {
-			_, _ = l.open() // each call tries again
 			l.service.Run(ctx)
 		}
 	})
@@ -80,6 +79,7 @@ func (l *historyLink) awaitUse(ctx context.Context, e *engine.Engine) bool {
 			return false
 		}
 	}
+	_, _ = l.open() // each call tries again
 	if hasHistories := l.service.Start(); hasHistories {
 		return true
 	}

@@ -46,8 +46,10 @@ func (sh *commands) conflictRestore(c *cli.Context) error {
 			hint := "see the report with 'kvnode conflict reports', and change the key with 'kvnode edit'"
 			return &shell.KeyError{Step: step, Table: table, Key: key, Err: err, Hint: hint}
 		}
-		if !changed {
-			sh.Notef("nothing was changed, because the key has that edit or its value already")
+		if changed {
+			sh.Notef("the edit is restored, and 'kvnode conflict reports --dismiss' removes its report")
+		} else {
+			sh.Notef("nothing was changed, because that edit has been brought back before")
 		}
 		return sh.Show(c, httpwire.ChangedJSON{Changed: changed}, func(*shell.TableWriter) {})
 	})
@@ -59,13 +61,15 @@ func findLost(ctx context.Context, c *cli.Context, client *rest.Client, table, k
 		return kv.OverlapReport{}, err
 	}
 	reports = slices.DeleteFunc(reports, func(r kv.OverlapReport) bool {
-		isElsewhere := c.IsSet("place") && !mergecheck.Equal(r.Place, []byte(c.String("place")))
+		isElsewhere := c.IsSet("place") && c.String("place") != r.Pointer && !mergecheck.Equal(r.Place, []byte(c.String("place")))
 		return r.Table != table || r.Key != key || r.Outcome != kv.OverlapLost || isElsewhere
 	})
 	switch len(reports) {
 	case 0:
-		return kv.OverlapReport{}, reword.As("not found: there is no such report of a lost change: "+
-			"'kvnode conflict reports' lists them", kv.ErrNotFound)
+		return kv.OverlapReport{}, &shell.KeyError{
+			Step: "find the report", Table: table, Key: key, Hint: "list the reports with 'kvnode conflict reports'",
+			Err: reword.As("not found: there is no such report of a lost change", kv.ErrNotFound),
+		}
 	case 1:
 		return reports[0], nil
 	}

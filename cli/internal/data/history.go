@@ -226,7 +226,9 @@ func (sh *commands) goBack(ctx context.Context, c *cli.Context, client *rest.Cli
 	if err != nil {
 		return err
 	}
-	if !changed {
+	if changed {
+		sh.Notef("that version is saved as a new edit, which 'kvnode undo' can take back")
+	} else {
 		sh.Notef("nothing was changed, because the key has that value already")
 	}
 	return sh.Show(c, httpwire.ChangedJSON{Changed: changed}, func(*shell.TableWriter) {})

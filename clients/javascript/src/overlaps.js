@@ -56,6 +56,7 @@ function decodeSide({ moved_to: movedTo, ...side }) {
 
 /** @param {LostEdit} report */
 export function encodeLostEdit({ table, key, place, repeatedId, outcome, base, loser, winner, text, cut }) {
+  if (!loser || !winner) throw new TypeError("pass a report from client.overlaps(), not an entry's overlap");
   const encodeSide = (/** @type {OverlapSide} */ { movedTo, ...side }) => ({ ...side, moved_to: movedTo });
   const sides = { loser: encodeSide(loser), winner: encodeSide(winner) };
   return { table, ...dataField("key", key), place, repeated_id: repeatedId, outcome, base, ...sides, text, cut };

@@ -33,5 +33,6 @@
 // (redo.go), and if two nodes have made them at once, the value is corrected when they meet (correct.go).
 //
 // Replays also give the version of a key at an edit (version.go), and the value that a removal has won against (removed.go,
-// restore_edit.go). The IDs of the writes that save those say what they are (marked_id.go).
+// restore_edit.go). The IDs of the writes that save those say what they are (marked_id.go), and nodes take turns in making them
+// (key_lock.go).
 package history

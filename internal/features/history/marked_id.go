@@ -29,7 +29,7 @@ const placeOffset, checksumOffset = 8, 12
 
 // newID returns the ID that follows from some values.
 func (m mark) newID(place jsonplace.Place, of ...string) (id ID) {
-	binary.BigEndian.PutUint64(id[:], xxh3.HashString(fmt.Sprintf("%q", of)))
+	binary.BigEndian.PutUint64(id[:], xxh3.HashString(fmt.Sprintf("%q%s", of, place.Name())))
 	binary.BigEndian.PutUint32(id[placeOffset:], hashOfPlace(place))
 	binary.BigEndian.PutUint32(id[checksumOffset:], m.checksumOf(id))
 	return id

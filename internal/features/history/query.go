@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -28,8 +27,6 @@ const (
 	maxRounds = 64
 	// minDigits is the length of the shortest prefix of an ID.
 	minDigits = 4
-	// asOfBase is that of the timestamp in kv.HistoryPage.AsOf.
-	asOfBase = 36
 )
 
 var errBadCursor = fmt.Errorf("%w: this is not a page cursor: pass 'next' of the previous page", kv.ErrBadToken)
@@ -180,8 +177,7 @@ func (s *Service) History(ctx context.Context, table, key string, asked kv.Histo
 	if err != nil {
 		return kv.HistoryPage{}, err
 	}
-	asOf := strconv.FormatUint(uint64(max(l.lastAccepted, clock.TimestampOf(q.table.Now))), asOfBase)
-	return kv.HistoryPage{Edits: l.edits, Next: listCursor{next, cursor.only}.String(), Missing: q.missing, AsOf: asOf}, nil
+	return kv.HistoryPage{Edits: l.edits, Next: listCursor{next, cursor.only}.String(), Missing: q.missing, AsOf: q.asOf(l.lastAccepted)}, nil
 }
 
 // fill asks the members until a page is complete. It returns where the next one begins, or nil.

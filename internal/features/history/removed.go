@@ -5,6 +5,7 @@ package history
 // bring back the card with 9 votes. So the edits of that one place are replayed as if it had never been removed.
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 
@@ -19,6 +20,8 @@ type removedValue struct {
 	// value has all edits of the place, as if it had never been removed, and place is where they have left it.
 	value []byte
 	place jsonplace.Place
+	// document is nil, or the whole document as it would then be. A lane needs that, since its cards may leave it and return.
+	document []byte
 	// isExact says that the history has all of those edits, so value may replace what the place has now.
 	isExact bool
 	// removedValues has what the authors of the removals had read there.
@@ -107,7 +110,7 @@ func (r *replay) findRemoved(place jsonplace.Place, loser *kv.OverlapSide) (*rem
 		// A report of a client without a name has no time.
 		mayHaveLost := !e.IsCurrent || i < removalAt && !found.removal.IsCurrent
 		hasItsValue := loserAt < 0 && mayHaveLost && e.changes() && isAmong(loser.Value, e.after, found.value)
-		if e.keeps() && (i == loserAt || hasItsValue) {
+		if i == loserAt && e.after != nil || e.keeps() && hasItsValue {
 			found.loser = onlyReplayed
 			found.hasReturned = false
 		}
@@ -128,7 +131,8 @@ func isAmong(value []byte, others ...[]byte) bool {
 	return slices.ContainsFunc(others, func(other []byte) bool { return present(value).isEquivalent(present(other)) })
 }
 
-// findRemoval finds the latest removal of a place, and the index at which to begin: before that, and before the loser's edit.
+// findRemoval finds the latest removal of a place. start is the index at which the replay must begin, so that it has both
+// that removal and the loser's edit.
 func (r *replay) findRemoval(place jsonplace.Place, loserAt int) (start int, found *removedValue, _ error) {
 	found = &removedValue{place: place}
 	// A restore that has added to the place may have brought back edits of any age.
@@ -155,31 +159,38 @@ func (r *replay) findRemoval(place jsonplace.Place, loserAt int) (start int, fou
 	return start, found, nil
 }
 
-func (r *replay) addToRemoved(found *removedValue, e placeEdit) (err error) {
-	if found.value == nil && e.before != nil {
-		found.value, found.place = e.before, e.inBase
-	}
-	hasMoved := e.keeps() && !slices.Equal(e.inBase, e.inValue)
-	if hasMoved || e.adds() {
-		found.place = e.inValue
+func (r *replay) addToRemoved(found *removedValue, e placeEdit) error {
+	switch {
+	case found.value == nil && e.before != nil:
+		found.begin(e.Base, e.inBase)
+	case e.adds() && len(found.removedValues) == 0:
+		found.begin(e.Value, e.inValue)
+		return nil
 	}
 	switch {
 	case e.LacksBase:
 		found.isExact = false
 	case e.removes():
 		found.removedValues = append(found.removedValues, e.before)
-	case e.adds() && len(found.removedValues) == 0:
-		found.value = e.after
 	case e.adds():
 		found.addReturn(e)
-	case !e.keeps():
-		// Its author has not seen the place.
-	case e.ID.isReplayOf(found.place), restoredByReplay.isOn(e.ID) && found.isSavedBy(e):
+	case e.keeps() && (e.ID.isReplayOf(found.place) || restoredByReplay.isOn(e.ID) && found.isSavedBy(e)):
 		found.addRestore(e)
-	case e.changes():
-		found.value, err = r.mergeInside(e, found.value)
+	case found.document != nil && e.Kind == Changed:
+		return r.mergeIntoDocument(found, e)
+	case e.keeps():
+		return r.mergeIntoPlace(found, e)
 	}
-	return err
+	return nil
+}
+
+// begin takes the value of a place from a document.
+func (v *removedValue) begin(document []byte, place jsonplace.Place) {
+	v.value, v.place = place.In(document), place
+	v.document = nil
+	if _, last := follow(place, v.removal.base()); bytes.ContainsRune(last, '[') || bytes.ContainsRune(v.value, '[') {
+		v.document = document
+	}
 }
 
 // addReturn takes an edit that has put the place back.
@@ -190,7 +201,7 @@ func (v *removedValue) addReturn(e placeEdit) {
 		v.addRestore(e)
 		return
 	}
-	v.value = e.after
+	v.begin(e.Value, e.inValue)
 	v.hasNewValue = true
 	if v.loser != notReplayed {
 		v.loser = maybeSavedAgain
@@ -212,19 +223,58 @@ func (v *removedValue) addRestore(e placeEdit) {
 
 // isSavedBy reports whether an edit has all that the replay has so far.
 func (v *removedValue) isSavedBy(e placeEdit) bool {
-	return isAmong(e.after, v.value) || e.adds() && isAmong(e.after, jsonplace.WithoutMoved(v.value, e.Base, v.removal.Base))
+	return slices.Equal(e.inValue, v.place) && isAmong(e.after, v.valueBeside(e.Value))
 }
 
-// mergeInside applies an edit to another value of its place. The rest of the document is the edit's own base, so the rules
+// valueBeside returns the value that the place should have in a document. Each card of a lane must exist once: one that is in
+// another lane is left out, and one whose move to another lane has lost against the removal stays.
+func (v *removedValue) valueBeside(document []byte) []byte {
+	if v.document == nil || len(v.place) == 0 {
+		return v.value
+	}
+	_, removed := follow(v.place, v.removal.base())
+	value := jsonplace.WithMovedOut(v.value, removed, v.document)
+	return jsonplace.WithoutMoved(value, without(v.place, document), v.removal.Base)
+}
+
+// without returns a document that lacks a place, or nil if it is not JSON.
+func without(place jsonplace.Place, document []byte) []byte {
+	if !json.Valid(document) {
+		return nil
+	}
+	if at, value := place.Follow(document); value != nil {
+		document, _ = at.Set(document, nil) // it has the place
+	}
+	return document
+}
+
+func (r *replay) mergeIntoDocument(found *removedValue, e placeEdit) error {
+	r.set(present(found.document))
+	if err := r.apply(e.Edit); err != nil {
+		return err
+	}
+	if at, merged := follow(found.place, r.value); merged != nil {
+		found.document, found.place, found.value = r.value.Bytes, at, merged
+	}
+	return nil
+}
+
+// mergeIntoPlace applies an edit to another value of its place. The rest of the document is the edit's own base, so the rules
 // and stamps of that place apply.
-func (r *replay) mergeInside(e placeEdit, value []byte) ([]byte, error) {
-	document, _ := e.inBase.Set(e.Base, value) // the base has the place
+func (r *replay) mergeIntoPlace(found *removedValue, e placeEdit) error {
+	if hasMoved := !slices.Equal(e.inBase, e.inValue); hasMoved {
+		found.place = e.inValue
+	}
+	if !e.changes() {
+		return nil
+	}
+	document, _ := e.inBase.Set(e.Base, found.value) // the base has the place
 	r.set(present(document))
 	if err := r.apply(e.Edit); err != nil {
-		return nil, err
+		return err
 	}
 	if _, merged := follow(e.inBase, r.value); merged != nil {
-		return merged, nil
+		found.value = merged
 	}
-	return value, nil
+	return nil
 }

@@ -74,10 +74,10 @@ type replay struct {
 	value, last Value
 	// inTrash is the delete that the trash would list at this point of the lead-in, or nil.
 	inTrash *Edit
-	// seen has hashes of the values that the key has had in this replay.
-	seen      map[uint64]bool
-	overlaps  places
-	bytesRead int
+	// reached has hashes of the values that the key has had in this replay, and seen also those of the applied edits.
+	reached, seen map[uint64]bool
+	overlaps      places
+	bytesRead     int
 	// isAmbiguous says that a later edit may or may not have been meant to repair a sum.
 	isAmbiguous bool
 	// keepsTyping says that some dropped edits are typing in a field of Yjs, which stays.
@@ -88,7 +88,8 @@ type replay struct {
 func emptyReplay(ctx context.Context, k *keyHistory) *replay {
 	r := &replay{
 		k: k, checkContext: ctx.Err,
-		indexOf: map[ID]int{}, isDropped: map[ID]bool{}, seen: map[uint64]bool{}, changes: map[*Head]*editChanges{},
+		indexOf: map[ID]int{}, isDropped: map[ID]bool{}, changes: map[*Head]*editChanges{},
+		reached: map[uint64]bool{}, seen: map[uint64]bool{},
 	}
 	all := k.items()
 	k.clearCurrentIfConcurrent(all)
@@ -464,8 +465,13 @@ func (r *replay) runRest() error {
 		case e.LacksBase:
 			return r.newest.Refuse(isIncomplete)
 		}
-		i = r.fold(e, i)
-		if err := r.apply(e); err != nil {
+		if wentBack.isOn(e.ID) {
+			err = r.applyGoingBack(e)
+		} else {
+			i = r.fold(e, i)
+			err = r.apply(e)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -521,7 +527,7 @@ func (r *replay) fold(e *Edit, i int) int {
 	// An offline edit keeps its own time, which decides whether it loses against one that has arrived first.
 	mayLose := func(e *Edit) bool { return len(r.newerBefore(e, r.stays)) > 0 || len(r.newerAtSamePlaces(e)) > 0 }
 	canContinue := (e.Kind == Changed || r.isCreatedAgain(e)) && !mayLose(e)
-	for ; canContinue && i+1 < len(r.heads) && !r.isDropped[r.heads[i+1].ID]; i++ {
+	for ; canContinue && i+1 < len(r.heads) && r.stays(r.heads[i+1]) && !wentBack.isOn(r.heads[i+1].ID); i++ {
 		next, err := r.load(i + 1)
 		if err != nil || next.Kind != Changed || !next.base().isIdentical(e.value()) || len(r.newerAtSamePlaces(next)) > 0 {
 			break
@@ -535,7 +541,8 @@ func (r *replay) set(v Value) {
 	r.value = v
 	if v.Exists {
 		r.last = v
-		r.seen[xxh3.Hash(v.Bytes)] = true
+		hash := xxh3.Hash(v.Bytes)
+		r.reached[hash], r.seen[hash] = true, true
 	}
 }
 

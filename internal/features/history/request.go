@@ -28,6 +28,9 @@ const (
 	opLog
 	// opFetch asks for the edits of Items, with their values.
 	opFetch
+	// opLock and opUnlock are for the lock of Key, and Number is the caller's token. The table needs no history.
+	opLock
+	opUnlock
 )
 
 // maxFetchBytes ends the answer to an opFetch. It counts whole values, which the receiver has in memory together.
@@ -84,6 +87,10 @@ func (s *Service) Serve(ctx context.Context, encoded []byte) ([]byte, error) {
 	if !s.engine.Ready() {
 		return nil, kv.ErrNotReady
 	}
+	if r.Op == opLock || r.Op == opUnlock {
+		answer, err := s.answer(ctx, nil, r)
+		return s.store.codec.Encode(answer), err
+	}
 	if isQuery := r.Op != opLog && r.Op != opFetch; isQuery { // copying must not cause syncs
 		if _, err := s.engine.Table(ctx, r.Table); err != nil {
 			return nil, err
@@ -130,6 +137,8 @@ func (s *Service) answer(ctx context.Context, t *Table, r request) (out response
 		out = s.answerLog(b, t, r)
 	case opFetch:
 		out = answerFetch(b, t, r)
+	case opLock, opUnlock:
+		out = s.locks.answer(&r)
 	default:
 		return out, fmt.Errorf("%w: operation %d on a history", kv.ErrUnsupported, r.Op)
 	}

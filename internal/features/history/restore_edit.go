@@ -6,7 +6,7 @@ package history
 // If a removal has won and the history has the edit, the place gets the value that it would have had without the removal
 // (removed.go). That is the same for everyone who has lost there. Otherwise there is only the report (restore_report.go).
 //
-// The ID of each write follows from what it restores, so two at different nodes count once.
+// The ID of each write follows from what it restores, so a repetition counts once.
 
 import (
 	"cmp"
@@ -31,6 +31,8 @@ type editRestore struct {
 	// id is that of a write which has only the loser's change.
 	id    ID
 	known knowledge
+	// hasWritten says that a write has been decided, which the engine drops if it knows its ID.
+	hasWritten bool
 }
 
 // knowledge says what the history has told about the lost edit.
@@ -48,11 +50,6 @@ func (s *Service) RestoreEdit(ctx context.Context, report kv.OverlapReport) (cha
 	if err != nil {
 		return false, err
 	}
-	unlock, err := s.lockKey(ctx, x.Table, x.Key)
-	if err != nil {
-		return false, err
-	}
-	defer unlock()
 	t, hasHistory, err := s.engine.ThreeWayTable(ctx, x.Table)
 	if err != nil {
 		return false, err
@@ -60,16 +57,26 @@ func (s *Service) RestoreEdit(ctx context.Context, report kv.OverlapReport) (cha
 	if !x.Loser.Time.IsZero() && t.IsErased(x.Key, x.Loser.Time.UnixMilli(), 0) {
 		return false, kv.ErrErased
 	}
+	unlock, err := s.lockWithMajority(ctx, t, x.Key)
+	if err != nil {
+		return false, err
+	}
+	defer unlock()
 	before := s.engine.Read(ctx, t, x.Key)
 	if hasHistory && x.Winner.Removed && !x.place.EndsWithIndex() {
 		err = x.restoreByReplay(ctx, s, t)
 	}
 	if err == nil && x.known != keyHasIt {
-		undo := &Undo{Edit: x.asEdit(), ID: x.id, Role: AsClient}
-		undo.Decide = func(shown Shown, handler Handler) (*Result, error) { return x.decideFromReport(undo, shown, handler) }
-		_, err = s.engine.Undo(ctx, t, undo)
+		_, err = s.engine.Undo(ctx, t, &Undo{Edit: x.asEdit(), ID: x.id, Role: AsClient, Decide: x.decideFromReport})
 	}
-	return err == nil && !s.engine.Read(ctx, t, x.Key).isIdentical(before), err
+	if err != nil {
+		return false, err
+	}
+	changed = !s.engine.Read(ctx, t, x.Key).isIdentical(before)
+	if isRepetition := x.hasWritten && !changed; isRepetition {
+		return false, x.refuse("it has been restored before, and " + changedSinceReason)
+	}
+	return changed, nil
 }
 
 func newEditRestore(ctx context.Context, report *kv.OverlapReport) (*editRestore, error) {
@@ -87,7 +94,8 @@ func newEditRestore(ctx context.Context, report *kv.OverlapReport) (*editRestore
 	if x.RepeatedID {
 		x.reported, x.place = reported.WithRepeatedID(), place.WithRepeatedID()
 	}
-	x.id = x.idOf(&x.Loser)
+	// This is the same for the loser's and the winner's report, however a client has encoded them.
+	x.id = restoredFromReport.newID(x.place, x.Loser.User, x.Loser.Device, strconv.FormatInt(x.Loser.Time.UnixMilli(), 10))
 	if x.Loser.Time.IsZero() { // a program may make up a report, for a save that it has made without a user
 		x.id = restoredFromReport.newID(x.place, caller.User(ctx), string(x.Base), string(x.Loser.Value))
 	}
@@ -106,15 +114,12 @@ func (x *editRestore) check() error {
 		return x.refuse("it is a move within an array, and the report lacks the position")
 	case x.place.IsWithinIndex():
 		return x.refuse("it is in an element that has no ID of its own, and another may have that index by now")
+	case x.Loser.Removed && x.Winner.Removed:
+		return fmt.Errorf("%w: only one side can have removed the place", kv.ErrInvalidValue)
 	case !isComplete(&x.Loser), !isComplete(&x.Winner), x.Base != nil && !json.Valid(x.Base):
 		return fmt.Errorf("%w: the loser and the winner each need a value or 'removed', and all values must be JSON", kv.ErrInvalidValue)
 	}
 	return nil
-}
-
-// idOf is the same for the loser's and the winner's report, however a client has encoded them.
-func (x *editRestore) idOf(side *kv.OverlapSide) ID {
-	return restoredFromReport.newID(x.place, side.User, side.Device, strconv.FormatInt(side.Time.UnixMilli(), 10))
 }
 
 func (x *editRestore) asEdit() *Edit {
@@ -126,7 +131,7 @@ func (x *editRestore) refuse(reason string) error {
 }
 
 func (x *editRestore) errNoParent() error {
-	return x.asEdit().Refuse("what it was in has been removed too: bring that back first")
+	return x.asEdit().Refuse("what it was in has been removed too: first restore the report of that, or undo its removal")
 }
 
 func (x *editRestore) restoreByReplay(ctx context.Context, s *Service, t *Table) error {
@@ -135,7 +140,7 @@ func (x *editRestore) restoreByReplay(ctx context.Context, s *Service, t *Table)
 		return err
 	}
 	_, err = u.rewrite(ctx, x.Key, func(r *replay) (*Undo, error) {
-		undo := &Undo{Edit: x.asEdit()}
+		undo := &Undo{Edit: x.asEdit(), Needs: r.latestHeads()}
 		undo.Decide = func(shown Shown, _ Handler) (*Result, error) { return x.decideByReplay(r, undo, shown) }
 		return undo, nil
 	})
@@ -159,39 +164,46 @@ func (x *editRestore) decideByReplay(r *replay, undo *Undo, shown Shown) (*Resul
 	switch {
 	case value == nil && isRemovedAgain:
 		return nil, x.asEdit().Refuse(fmt.Sprintf("it has been brought back, and removed again: undo edit %.8s instead", found.removal.ID))
+	case value != nil && found.hasNewValue && x.known == keyMayHaveIt:
+		return nil, x.refuse(mayBeContainedReason)
 	case x.known == keyMayHaveIt:
 		return nil, nil
 	case value == nil:
 		if x.isOnlyChangeOf(found.removal) && !r.k.has(found.removal.ID.OfUndo()) {
 			undo.ID, undo.Role = found.removal.ID.OfUndo(), AsUndo
 		}
-		return x.putBack(found, shown.Value)
+		return x.putBack(found, shown)
 	case found.loser != onlyReplayed, r.k.has(x.id):
 		return nil, nil
 	}
 	// Anna has put the card back as she had it, without Ben's vote.
-	completed, _ := at.Set(shown.Bytes, found.value) // the document has the place
+	completed, _ := at.Set(shown.Bytes, found.valueBeside(shown.Bytes)) // the document has the place
 	restored, err := x.moveIfUnmoved(present(completed))
-	return resultIfChanged(restored, shown), err
+	if err != nil {
+		return nil, err
+	}
+	return x.resultOf(restored, shown)
 }
 
 // knowledgeFrom says what is true of the key after the write of decideByReplay.
 func (x *editRestore) knowledgeFrom(r *replay, found *removedValue, isPresent bool) knowledge {
-	// A table with a check stores an edit of a deleted key as a delete.
-	hasNoValueInHistory := x.Loser.Time.IsZero() || r.indexOfSide(&x.Loser) >= 0
+	// A table with a check stores an edit of a deleted key as a delete, or not at all. A report without a time is made up for
+	// such an edit. But an edit that the history lacks may also have become too old, and the replay then begins with its
+	// result. That cannot be if the removal had seen all earlier edits.
+	isNeverStored := x.Loser.Time.IsZero() || r.indexOfSide(&x.Loser) >= 0 || found.removal.IsCurrent && found.isExact
 	switch {
 	case r.k.has(x.id), found.loser == savedAgain:
 		return keyHasIt
 	case found.loser == onlyReplayed && (found.isExact || !isPresent):
 		return keyHasIt
-	case found.loser == notReplayed && hasNoValueInHistory && !found.hasNewValue:
+	case found.loser == notReplayed && isNeverStored && !found.hasNewValue:
 		return keyLacksIt
 	}
 	return keyMayHaveIt
 }
 
-func (x *editRestore) putBack(found *removedValue, document Value) (*Result, error) {
-	if len(x.place) > 0 && !json.Valid(document.Bytes) {
+func (x *editRestore) putBack(found *removedValue, shown Shown) (*Result, error) {
+	if len(x.place) > 0 && !json.Valid(shown.Bytes) {
 		return nil, x.errNoParent()
 	}
 	// Anna has moved the card to another lane, and then removed it. It returns there, unless Ben has moved it too.
@@ -199,10 +211,10 @@ func (x *editRestore) putBack(found *removedValue, document Value) (*Result, err
 	if x.Loser.MovedTo != nil {
 		places = places[1:]
 	}
-	value := jsonplace.WithoutMoved(found.value, document.Bytes, found.removal.Base)
+	value := found.valueBeside(shown.Bytes)
 	for _, place := range places {
-		if restored, hasParent := place.Insert(document.Bytes, value, found.removal.Base); hasParent {
-			return &Result{Value: present(restored)}, nil
+		if restored, hasParent := place.Insert(shown.Bytes, value, found.removal.Base); hasParent {
+			return x.resultOf(present(restored), shown)
 		}
 	}
 	return nil, x.errNoParent()
@@ -215,9 +227,16 @@ func (x *editRestore) isOnlyChangeOf(removal *Edit) bool {
 	return present(textruns.WithoutOrphans(rest)).isEquivalent(removal.value())
 }
 
-func resultIfChanged(restored Value, shown Shown) *Result {
+// resultOf returns nil if there is nothing to write. Ben has moved a card out of a lane that Anna has removed, and put back.
+// His lane lacks the card, which restoring that must not remove.
+func (x *editRestore) resultOf(restored Value, shown Shown) (*Result, error) {
 	if restored.isEquivalent(shown.Value) {
-		return nil
+		return nil, nil
 	}
-	return &Result{Value: restored}
+	addsToRemoved := x.Winner.Removed && json.Valid(shown.Bytes)
+	if addsToRemoved && !jsonplace.ElementsOf(restored.Bytes).HasAllOf(jsonplace.ElementsOf(shown.Bytes)) && !x.hasWritten {
+		return nil, x.refuse("what was removed is back, and that would remove one of its elements")
+	}
+	x.hasWritten = true
+	return &Result{Value: restored}, nil
 }

@@ -2,7 +2,7 @@ package history
 
 // Restoring from a report alone. Its value may have the edits of others too. Ben and Eve vote for a card one after the other,
 // and an older removal then wins. Both their reports have both votes. So the first to restore puts the card back, and a
-// change is added to a card that is back only if adding it twice would do no harm.
+// change is added to a card that is back only if that is exactly as its author had read it.
 
 import (
 	"encoding/json"
@@ -12,22 +12,20 @@ import (
 	"github.com/kvnode/kvnode/internal/model/textruns"
 )
 
-const isChangedSince = "that place has been changed again since"
+const (
+	changedSinceReason   = "that place has been changed again since"
+	mayBeContainedReason = "what was removed is back, and may have that edit already"
+)
 
-// decideFromReport may choose another ID for the write.
-func (x *editRestore) decideFromReport(undo *Undo, shown Shown, handler Handler) (*Result, error) {
-	if err := undo.Edit.checkResolved(shown); err != nil {
+func (x *editRestore) decideFromReport(shown Shown, handler Handler) (*Result, error) {
+	if err := x.asEdit().checkResolved(shown); err != nil {
 		return nil, err
-	}
-	if _, value := follow(x.place, shown.Value); value == nil && x.Winner.Removed && !x.Winner.Time.IsZero() {
-		// If Ben and Eve put the card back at two nodes, a merge of two new cards would add up their votes.
-		undo.ID = x.idOf(&x.Winner)
 	}
 	restored, err := x.applyTo(shown.Value, handler)
 	if err != nil {
 		return nil, err
 	}
-	return resultIfChanged(restored, shown), nil
+	return x.resultOf(restored, shown)
 }
 
 // applyTo returns a document with the lost change.
@@ -58,51 +56,46 @@ func (x *editRestore) applyTo(document Value, handler Handler) (Value, error) {
 	return x.replaceWinner(document, at, handler)
 }
 
-// replaceWinner is for a place that the winner has changed.
-func (x *editRestore) replaceWinner(document Value, at jsonplace.Place, handler Handler) (restored Value, err error) {
+// replaceWinner is for a place that the winner has changed. He may have undone that, so that the loser can have her way.
+func (x *editRestore) replaceWinner(document Value, at jsonplace.Place, handler Handler) (_ Value, err error) {
 	value := at.In(document.Bytes)
 	if isAmong(value, x.Loser.Value) {
 		return document, nil
 	}
-	// The winner may have reordered an array and voted in it. Only the order must be replaced.
+	edited, _ := at.Set(document.Bytes, x.Loser.Value) // the document has the place
+	restored := present(textruns.WithoutOrphans(edited))
+	var overlaps []string
 	if x.Base != nil && !x.Loser.Removed {
-		restored, _, err = x.merge(document, at, handler)
-	} else {
-		edited, _ := at.Set(document.Bytes, x.Loser.Value) // the document has the place
-		restored = present(textruns.WithoutOrphans(edited))
+		// The winner may have reordered an array and voted in it. Only the order must be replaced.
+		restored, overlaps, err = x.merge(document, at, handler)
 	}
-	if err == nil && !restored.isEquivalent(document) && !isAmong(value, x.Winner.Value) {
-		return Value{}, x.refuse(isChangedSince)
+	switch isUnchanged := restored.isEquivalent(document); {
+	case err != nil:
+		return Value{}, err
+	case isUnchanged && len(overlaps) > 0:
+		return Value{}, x.refuse("it would lose again")
+	case !isUnchanged && !isAmong(value, x.Winner.Value, x.Base):
+		return Value{}, x.refuse(changedSinceReason)
 	}
-	return restored, err
+	return restored, nil
 }
 
 // addToReturned is for a removed place that is back.
 func (x *editRestore) addToReturned(document Value, at jsonplace.Place, handler Handler) (Value, error) {
-	value := at.In(document.Bytes)
-	switch {
-	case x.known != keyLacksIt && isAmong(value, x.Loser.Value, x.withoutMoved(document)):
-		return x.moveIfUnmoved(document)
-	case x.Base == nil:
-		return Value{}, x.refuse(isChangedSince)
+	if x.Base == nil {
+		return Value{}, x.refuse(changedSinceReason)
 	}
-	once, overlaps, err := x.merge(document, at, handler)
-	if err != nil {
-		return Value{}, err
-	}
-	if x.known == keyLacksIt || isAmong(value, x.Base) {
-		return x.moveIfUnmoved(once)
-	}
-	twice, _, err := x.merge(once, at, handler)
+	merged, overlaps, err := x.merge(document, at, handler)
+	isAsRead := isAmong(at.In(document.Bytes), x.Base) && (slices.Equal(at, x.place) || slices.Equal(at, x.reported))
 	switch {
 	case err != nil:
 		return Value{}, err
-	case !twice.isEquivalent(once):
-		return Value{}, x.refuse("what was removed is back, and may have that edit already")
-	case len(overlaps) > 0:
-		return Value{}, x.refuse(isChangedSince)
+	case len(overlaps) > 0 && !x.hasWritten:
+		return Value{}, x.refuse(changedSinceReason)
+	case x.known != keyLacksIt && !isAsRead && !merged.isEquivalent(document):
+		return Value{}, x.refuse(mayBeContainedReason)
 	}
-	return x.moveIfUnmoved(once)
+	return x.moveIfUnmoved(merged)
 }
 
 // merge saves the loser's value from its base, in a document that has the place.
@@ -114,11 +107,10 @@ func (x *editRestore) merge(document Value, at jsonplace.Place, handler Handler)
 
 // withoutMoved returns the loser's lane without the cards that somebody has moved out of it.
 func (x *editRestore) withoutMoved(document Value) []byte {
-	rest := document.Bytes
-	if at, value := follow(x.place, document); value != nil {
-		rest, _ = at.Set(rest, nil) // the document has the place
+	if x.RepeatedID || len(x.place) == 0 {
+		return x.Loser.Value
 	}
-	return jsonplace.WithoutMoved(x.Loser.Value, rest, x.Loser.Value)
+	return jsonplace.WithoutMoved(x.Loser.Value, document.Bytes, x.Loser.Value)
 }
 
 // moveIfUnmoved makes the loser's move, if the element is still at the report's place.

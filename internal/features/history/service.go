@@ -82,6 +82,7 @@ type Service struct {
 	copying map[TableID]copyState
 	// undoing has a lock for each key that is being undone.
 	undoing turns.ByName
+	locks   keyLocks
 
 	mu sync.Mutex // guards filledGaps
 	// filledGaps has State.Gaps as of each table's last complete round of copying. It is nil until Start.

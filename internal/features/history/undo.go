@@ -39,8 +39,10 @@ type Undo struct {
 	// Needs are the edits that must have arrived at this node.
 	Needs []*Head
 	// Decide returns what to write, or nil.
-	Decide func(Shown, Handler) (*Result, error)
+	Decide decision
 }
+
+type decision func(Shown, Handler) (*Result, error)
 
 // Shown is what readers get for a key.
 type Shown struct {
@@ -70,6 +72,7 @@ func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 	if err != nil {
 		return kv.Undone{}, err
 	}
+	defer s.lockIfReachable(ctx, q.table, key)()
 	e, err := q.edit(ctx, key, id)
 	if errors.Is(err, kv.ErrNotFound) && q.table.IsErased(key, 0, 0) {
 		err = reword.As(fmt.Sprintf("erased: key %.64q has been erased, and has had no edit %s since: an erasure cannot be undone", key, id), kv.ErrErased)
@@ -99,7 +102,8 @@ func (s *Service) writeUndo(ctx context.Context, t *Table, e *Edit) (acked int, 
 			return acked, err
 		}
 	}
-	return s.engine.Undo(ctx, t, &Undo{Edit: e, ID: e.ID.OfUndo(), Needs: []*Head{&e.Head}, Decide: e.decideUndo})
+	decide := s.store.newBatch().open(t, e.Key).guardAfterGoingBack(e, e.decideUndo)
+	return s.engine.Undo(ctx, t, &Undo{Edit: e, ID: e.ID.OfUndo(), Needs: []*Head{&e.Head}, Decide: decide})
 }
 
 // needsReplay reports whether inverting an edit is not enough to undo it.

@@ -36,7 +36,7 @@ func (s *Service) undoRemoving(ctx context.Context, t *Table, e *Edit) (acked in
 			if err != nil {
 				return nil, err
 			}
-			return completed.decideUndo(shown, handler)
+			return r.k.guardAfterGoingBack(e, completed.decideUndo)(shown, handler)
 		}
 		return undo, nil
 	})
@@ -58,8 +58,8 @@ func (e *Edit) removedPlaces() []jsonplace.Place {
 // withUnseenEdits returns a removal whose base also has the edits that it has won against.
 func (r *replay) withUnseenEdits(e *Edit, places []jsonplace.Place, shown Shown) (*Edit, error) {
 	at, isKept := r.indexOf[e.ID]
-	hasMissedNothing := isKept && !slices.ContainsFunc(r.heads[at:], func(h *Head) bool { return !h.IsCurrent })
-	if hasMissedNothing {
+	mayDiffer := func(h *Head) bool { return !h.IsCurrent || h.ID.isRestore() }
+	if hasMissedNothing := isKept && !slices.ContainsFunc(r.heads[at:], mayDiffer); hasMissedNothing {
 		return e, nil
 	}
 	if len(places) > maxRemovedPlaces {
@@ -68,6 +68,10 @@ func (r *replay) withUnseenEdits(e *Edit, places []jsonplace.Place, shown Shown)
 	completed := *e
 	for _, place := range places {
 		if _, value := follow(place, shown.Value); value != nil {
+			// Ben has restored one of the two cards that the edit has removed. The undo brings back the other.
+			if len(place) > 0 {
+				completed.Base, _ = place.Set(completed.Base, nil) // the base has the place
+			}
 			continue
 		}
 		found, err := r.findRemoved(place, &kv.OverlapSide{})
@@ -75,7 +79,7 @@ func (r *replay) withUnseenEdits(e *Edit, places []jsonplace.Place, shown Shown)
 			return nil, err
 		}
 		if found != nil {
-			completed.Base, _ = place.Set(completed.Base, found.value) // the base has the place
+			completed.Base, _ = place.Set(completed.Base, found.valueBeside(shown.Bytes))
 		}
 	}
 	return &completed, nil

@@ -7,12 +7,17 @@ package history
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/kv"
+)
+
+const (
+	asOfFormat   = "%x-%d"
+	adviceToList = "list the history again"
 )
 
 var _ kv.VersionStore = (*Service)(nil)
@@ -30,13 +35,18 @@ func (s *Service) Version(ctx context.Context, table, key string, q kv.VersionQu
 
 // GoBack implements [kv.VersionStore].
 func (s *Service) GoBack(ctx context.Context, table, key string, q kv.VersionQuery) (changed bool, _ error) {
-	unlock, err := s.lockKey(ctx, table, key)
+	t, err := s.engine.Table(ctx, table)
+	if err != nil {
+		return false, err
+	}
+	unlock, err := s.lockWithMajority(ctx, t, key)
 	if err != nil {
 		return false, err
 	}
 	defer unlock()
 	err = s.withVersion(ctx, table, key, q, func(version Value, shown Shown) *Result {
-		if changed = !version.isEquivalent(shown.Value) || shown.Conflict != ""; !changed {
+		changed = !version.isEquivalent(shown.Value) || shown.Conflict != ""
+		if !changed {
 			return nil
 		}
 		return &Result{Value: version}
@@ -46,10 +56,6 @@ func (s *Service) GoBack(ctx context.Context, table, key string, q kv.VersionQue
 
 // withVersion computes a version, and writes what decide returns, as an edit of the value that the replay has been checked against.
 func (s *Service) withVersion(ctx context.Context, table, key string, asked kv.VersionQuery, decide func(Value, Shown) *Result) error {
-	asOf, err := parseAsOf(asked.AsOf)
-	if err != nil {
-		return err
-	}
 	q, err := s.newQuery(ctx, table)
 	if err != nil {
 		return err
@@ -59,6 +65,10 @@ func (s *Service) withVersion(ctx context.Context, table, key string, asked kv.V
 		return err
 	}
 	e.action = "compute that version of"
+	asOf, err := q.parseAsOf(asked.AsOf, e)
+	if err != nil {
+		return err
+	}
 	u, err := s.newKeyReplays(ctx, q.table)
 	if err != nil {
 		return err
@@ -67,11 +77,15 @@ func (s *Service) withVersion(ctx context.Context, table, key string, asked kv.V
 		if _, isKept := r.indexOf[e.ID]; !isKept {
 			return nil, e.Refuse(isIncomplete)
 		}
-		undo := &Undo{Edit: e, ID: r.idOfGoingBack(), Role: FromHistory, Needs: r.heads[max(len(r.heads)-minLeadIn, 0):]}
+		undo := &Undo{Edit: e, ID: wentBack.newID(nil, rand.Text()), Role: FromHistory, Needs: r.latestHeads()}
 		undo.Decide = func(shown Shown, _ Handler) (*Result, error) {
 			version, err := r.versionAt(versionBounds{e.Position, asked.Before, asOf}, shown)
 			if err != nil {
 				return nil, err
+			}
+			isNewReturn := func(h *Head) bool { return h.Accepted > asOf && wentBack.isOn(h.ID) }
+			if slices.ContainsFunc(r.heads, isNewReturn) && !version.isEquivalent(shown.Value) {
+				return nil, e.Refuse("somebody has gone back to another version meanwhile: " + adviceToList)
 			}
 			return decide(version, shown), nil
 		}
@@ -80,25 +94,29 @@ func (s *Service) withVersion(ctx context.Context, table, key string, asked kv.V
 	return err
 }
 
-func parseAsOf(text string) (clock.Timestamp, error) {
+func (r *replay) latestHeads() []*Head { return r.heads[max(len(r.heads)-minLeadIn, 0):] }
+
+// asOf returns kv.HistoryPage.AsOf. It has the number of missing members, whose edits are older than the list, but not in it.
+func (q *query) asOf(lastAccepted clock.Timestamp) string {
+	return fmt.Sprintf(asOfFormat, uint64(max(lastAccepted, clock.TimestampOf(q.table.Now))), len(q.missing))
+}
+
+// parseAsOf refuses a list that cannot be compared with the present one. e is the edit that was chosen from it.
+func (q *query) parseAsOf(text string, e *Edit) (clock.Timestamp, error) {
 	if text == "" {
 		return clock.MaxTimestamp, nil
 	}
-	asOf, err := strconv.ParseUint(text, asOfBase, 64)
-	if err != nil {
+	var asOf uint64
+	var numMissing int
+	switch _, err := fmt.Sscanf(text, asOfFormat, &asOf, &numMissing); {
+	case err != nil:
 		return 0, fmt.Errorf("%w: %.40q is not the 'as_of' of a page of the history", kv.ErrBadToken, text)
+	case len(q.missing) < numMissing:
+		return 0, e.Refuse("the list has lacked the edits of a member that is back: " + adviceToList)
+	case e.Accepted > clock.Timestamp(asOf):
+		return 0, e.Refuse("that edit is newer than 'as_of': " + adviceToList)
 	}
 	return clock.Timestamp(asOf), nil
-}
-
-// idOfGoingBack follows from the previous such write. If Anna and Ben go back from 10 votes to 3 at two nodes, their writes
-// are thus attempts at one, and do not each subtract 7.
-func (r *replay) idOfGoingBack() ID {
-	previous := r.heads[max(lastIndexFunc(r.heads, func(h *Head) bool { return wentBack.isOn(h.ID) }), 0)]
-	if r.hasLossAfter(previous) { // a later one may have been evicted, whose ID must not be used again
-		previous = r.heads[len(r.heads)-1]
-	}
-	return wentBack.newID(nil, previous.ID.String())
 }
 
 // versionBounds is a kv.VersionQuery.
@@ -147,8 +165,7 @@ func (r *replay) versionAt(b versionBounds, shown Shown) (Value, error) {
 			return Value{}, err
 		}
 		if b.isUnseen(h) && !r.hasMergedCleanly(h) {
-			return Value{}, r.newest.Refuse(fmt.Sprintf("edit %.8s was made after the list, and depends on what would be taken back: "+
-				"list the history again", h.ID))
+			return Value{}, r.newest.Refuse(fmt.Sprintf("edit %.8s was made after the list, and depends on what would be taken back: %s", h.ID, adviceToList))
 		}
 	}
 	return r.value, nil

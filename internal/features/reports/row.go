@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -120,7 +121,7 @@ func RowsOf(from Source, found time.Time, c *overlap.Contest, writers [][]Writer
 		rows = append(rows, Row{Person: hashOfPerson(own.Person), ID: hashOf(from.Table, string(from.Key), c.Name), Found: found.UnixMilli(), Order: order, Report: r})
 	}
 	newestOf := func(side int) Writer {
-		return append(writers[side][:len(writers[side]):len(writers[side])], Writer{})[0]
+		return append(slices.Clip(writers[side]), Writer{})[0]
 	}
 	winning := newestOf(c.Winner)
 	winner := sideOf(c, c.Winner, winning)

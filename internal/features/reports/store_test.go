@@ -116,7 +116,7 @@ func TestOnePersonsRowsEvictOnlyHerOwn(t *testing.T) {
 		s := reports.Open(reports.Config{Path: path, Memory: limit})
 		s.Add(rowsOf("k", edit{"anna", "Tue", 1}, edit{"ben", "Fri", 2})...)
 		for i := range int64(1200) {
-			s.Add(rowsOf(fmt.Sprint(i), edit{"eve", strings.Repeat("x", 10_000), 10 + i}, edit{"", "y", 11 + i})...)
+			s.Add(rowsOf(fmt.Sprint("k", i), edit{"eve", strings.Repeat("x", 10_000), 10 + i}, edit{"", "y", 11 + i})...)
 			s.Flush()
 			require.LessOrEqual(t, s.Bytes(), bound)
 		}
@@ -135,7 +135,7 @@ func TestADismissalOutlastsLargerReports(t *testing.T) {
 	s.Add(first...)
 	dismissAll(s, "anna")
 	for i := range int64(30) {
-		s.Add(rowsOf(fmt.Sprint(i), edit{"anna", strings.Repeat("x", 200_000), 10 + i}, edit{"", "y", 11 + i})...)
+		s.Add(rowsOf(fmt.Sprint("k", i), edit{"anna", strings.Repeat("x", 200_000), 10 + i}, edit{"", "y", 11 + i})...)
 	}
 	dismissAll(s, "anna")
 	s.Add(first...)
@@ -242,7 +242,7 @@ func TestMembersAgreeDespiteLostPagesAndDisks(t *testing.T) {
 			default:
 				second := random.Int64N(100)
 				value := fmt.Sprint(second, strings.Repeat("x", 8000)) // a store then has several pages
-				rows := rowsOf(fmt.Sprint(random.IntN(20)), edit{"anna", value, second}, edit{"ben", "Fri", second + 1})
+				rows := rowsOf(fmt.Sprint("k", random.IntN(20)), edit{"anna", value, second}, edit{"ben", "Fri", second + 1})
 				m.store.Add(rows...)
 				all.Add(rows...)
 			}

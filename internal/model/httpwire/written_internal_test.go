@@ -38,5 +38,5 @@ func FuzzShortWrittenMatchesEncodingJSON(f *testing.F) {
 
 func TestShortWrittenCoversAllFieldsOfWrittenJSON(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, 4+7, reflect.TypeFor[WrittenJSON]().NumField()+reflect.TypeFor[WrittenEntryJSON]().NumField(), "teach ShortWrittenOf the new one")
+	require.Equal(t, 4+8, reflect.TypeFor[WrittenJSON]().NumField()+reflect.TypeFor[WrittenEntryJSON]().NumField(), "teach ShortWrittenOf the new one")
 }

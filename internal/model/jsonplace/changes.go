@@ -29,26 +29,24 @@ func Changes(before, after []byte) []Change {
 
 // Removed returns the places of the objects, arrays and strings that an edit has removed, and not just moved.
 func Removed(before, after []byte) []Place {
-	whole := Change{Before: before, After: after}
-	return whole.appendRemoved(nil, &whole)
+	return Change{Before: before, After: after}.appendRemoved(nil, ElementsOf(before), ElementsOf(after))
 }
 
-func (c Change) appendRemoved(found []Place, whole *Change) []Place {
+func (c Change) appendRemoved(found []Place, before, after Elements) []Place {
 	parts, hasParts := c.parts()
 	for _, part := range parts {
-		found = part.appendRemoved(found, whole)
+		found = part.appendRemoved(found, before, after)
 	}
 	if hasParts || c.After != nil || strings.IndexByte(`{["`, kindOf(c.Before)) < 0 {
 		return found
 	}
-	place := c.Place
-	if i := place.lastID(); i >= 0 && len(place[i].search(nil, whole.Before)) > 1 {
-		place = place.WithRepeatedID()
-	}
-	if _, moved := place.Follow(whole.After); moved != nil && place.endsWithID() {
+	switch i := c.Place.lastID(); {
+	case i >= 0 && len(before[c.Place[i]]) > 1:
+		return append(found, c.Place.WithRepeatedID())
+	case c.Place.endsWithID() && len(after[c.Place[i]]) == 1: // it has been moved
 		return found
 	}
-	return append(found, place)
+	return append(found, c.Place)
 }
 
 func (c Change) split(found []Change) []Change {

@@ -97,29 +97,3 @@ func encode(kind byte, children []child) []byte {
 	}
 	return append(out.Bytes(), ']')
 }
-
-// WithoutMoved returns a removed value without the elements that have left it for another place of a document. former is the
-// document from which it was removed. An ID that occurs twice there is a reference, and stays.
-func WithoutMoved(value, document, former []byte) []byte {
-	return withoutMoved(0, value, func(id step) bool {
-		return len(id.search(nil, document)) > 0 && len(id.search(nil, former)) == 1
-	})
-}
-
-func withoutMoved(depth int, value []byte, hasMoved func(id step) bool) []byte {
-	children := childrenOf(value)
-	if len(children) == 0 || depth == maxDepth {
-		return value
-	}
-	var kept []child
-	for i, c := range children {
-		if id := stepOfElement(c.value, i); kindOf(value) == '[' && !id.isIndex && hasMoved(id) {
-			continue
-		}
-		kept = append(kept, child{c.name, withoutMoved(depth+1, c.value, hasMoved)})
-	}
-	if slices.EqualFunc(kept, children, func(a, b child) bool { return bytes.Equal(a.value, b.value) }) {
-		return value
-	}
-	return encode(kindOf(value), kept)
-}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/kvnode/kvnode/internal/model/jsonplace"
 	"github.com/kvnode/kvnode/internal/model/mergerules"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -20,7 +21,7 @@ type Contest struct {
 	Place   Path
 	// Name identifies the place in the key, also after an element on the way has been moved.
 	Name string
-	// HasRepeatedID says that the last ID of Place is also that of another element.
+	// HasRepeatedID says that the last ID of Place, or one in a removed value, is also that of another element.
 	HasRepeatedID bool
 	// IsText says that the values are not JSON.
 	IsText bool
@@ -45,6 +46,8 @@ type Side struct {
 	// Edits are small documents that differ as the base and the side do at the place. From what a handler lists for them,
 	// the caller can find the field stamps of the change.
 	Edits []Edit
+	// Addition is set if another side has removed the value, and adds that. Whoever has put it back unseen loses too.
+	Addition *Edit
 
 	path Path
 }
@@ -239,6 +242,11 @@ func (m *merge) contestOf(place string, parts []part) Contest {
 	result, base := m.describer.dataOf(parts[resultIndex]), m.describer.dataOf(parts[baseIndex])
 	c := Contest{Pointer: place, Base: base, Place: m.placeOf(place, parts)}
 	c.Name, c.HasRepeatedID = m.nameOf(c.Place)
+	if isRemoved := result == nil && base != nil; isRemoved && !c.HasRepeatedID && bytes.ContainsRune(base, '[') {
+		document := m.root.parts[baseIndex].value
+		m.describer.scanned += len(document)
+		c.HasRepeatedID = jsonplace.ElementsOf(document).RepeatsAnyOf(base)
+	}
 	from := c.Place
 	if base != nil {
 		from = m.pathIn(baseIndex, parts)
@@ -344,6 +352,30 @@ func (c *Contest) describeEdits(from Path) {
 		if hasMoved {
 			s.MovedTo = s.path
 			s.Edits = append(s.Edits, from.moveTo(s.path, c.Base))
+		} else if !s.path.isAt(from) { // it may have edited a text before moving its card to where another rule applies
+			s.Edits = append(s.Edits, Edit{from.document(before), from.document(s.Value)})
+		}
+		if hasLostToRemoval := c.Sides[c.Winner].Value == nil && s.Value != nil && c.Base != nil; hasLostToRemoval {
+			s.Addition = &Edit{s.path.document(nil), s.path.document(s.Value)}
+			s.Edits = append(s.Edits, s.movesInto(c.Base)...)
 		}
 	}
+}
+
+// movesInto returns an edit for the elements that are new in the side's value, as if they had been moved there.
+func (s *Side) movesInto(base []byte) []Edit {
+	var added [][]byte
+	for _, change := range jsonplace.Changes(base, s.Value) {
+		if change.Before == nil && change.After[0] == '{' {
+			added = append(added, change.After)
+		}
+	}
+	if added == nil || len(s.path) == 0 {
+		return nil
+	}
+	origin := Path{{Name: "\x00"}}
+	return []Edit{{
+		Before: joined(s.path.document(base), origin.document(enclose('[', bytes.Join(added, []byte(",")), ']'))),
+		After:  joined(s.path.document(s.Value), origin.document([]byte("[]"))),
+	}}
 }

@@ -144,14 +144,7 @@ func (r Rules) Restore(value, earlier []byte) []byte {
 	if !r.mayApplyTo(earlier) {
 		return value
 	}
-	runsByText := map[string][]byte{}
-	r.eachObject(earlier, func(o *object) {
-		for _, m := range o.members {
-			if text, isRuns := r.textOf(o, m); isRuns {
-				runsByText[decode(text.value(earlier))] = m.value(earlier)
-			}
-		}
-	})
+	runsByText := r.runsByText(earlier)
 	var insertions []replacement
 	r.eachObject(value, func(o *object) {
 		for _, m := range o.members {
@@ -166,6 +159,18 @@ func (r Rules) Restore(value, earlier []byte) []byte {
 		}
 	})
 	return replace(value, insertions)
+}
+
+func (r Rules) runsByText(document []byte) map[string][]byte {
+	all := map[string][]byte{}
+	r.eachObject(document, func(o *object) {
+		for _, m := range o.members {
+			if text, isRuns := r.textOf(o, m); isRuns {
+				all[decode(text.value(document))] = m.value(document)
+			}
+		}
+	})
+	return all
 }
 
 type replacement struct {

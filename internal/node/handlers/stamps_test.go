@@ -28,8 +28,9 @@ func TestAHandlerGetsItsOwnChangesBackAsStamps(t *testing.T) {
 	h := loadStampHandler(t, examples.JSONMerge(), `{"/n":"sum"}`)
 	changes, _, err := h.ListChanges(t.Context(), "k", []byte(`{"n":1}`), []byte(`{"n":2,"s":0}`))
 	require.NoError(t, err)
-	require.Len(t, changes, 1)
+	require.Len(t, changes, 2)
 	require.Equal(t, fieldstamp.Added, changes[0].Kind)
+	require.Equal(t, fieldstamp.Edited, changes[1].Kind)
 
 	versions := []engine.Sibling{{Value: []byte(`{"n":2,"s":0}`), Stamp: 1}, {Value: []byte(`{"n":2,"s":1}`), Stamp: 2}}
 	stamped := h.WithStamps([]fieldstamp.Stamp{{Change: changes[0], Time: 4, Earliest: 3}}, 1)

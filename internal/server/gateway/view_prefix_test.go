@@ -38,6 +38,7 @@ func TestOtherMethodsIgnoreRightsOnPrefixes(t *testing.T) {
 			if !slices.Contains([]string{
 				"Get", "GetMany", "ValueRead", "OpenValue", "OpenSibling", "Put", "PutFrom", "Delete", "Erase", "ErasePrefix", "Table",
 				"Match", "Scan", "ScanReadable", "Page", "Count", "Watch", "WatchSince", "Subscribe", "History", "Revision", "Undo", "UndoAll", "Trash",
+				"Version", "GoBack", "RestoreEdit",
 			}, method) {
 				want, got := call(t.Context(), without, method), call(t.Context(), with, method)
 				require.True(t, reflect.DeepEqual(want, got), "%s: %v instead of %v", method, got, want)

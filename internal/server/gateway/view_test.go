@@ -44,6 +44,8 @@ func call(ctx context.Context, v gateway.View, name string) (err error) {
 			args = append(args, reflect.ValueOf(ctx))
 		case typ == reflect.TypeFor[*redis.Batch]():
 			args = append(args, reflect.ValueOf(&redis.Batch{Writes: true}))
+		case typ == reflect.TypeFor[kv.OverlapReport]():
+			args = append(args, reflect.ValueOf(kv.OverlapReport{Table: "t", Key: "t"}))
 		case typ.Kind() == reflect.String:
 			args = append(args, reflect.ValueOf("t").Convert(typ))
 		default:
@@ -92,12 +94,12 @@ func requirements() []requirement {
 	return []requirement{
 		{"read: [t]", []string{"admin: [other]"}, []string{
 			"Get", "GetMany", "Match", "Scan", "ScanReadable", "Page", "Count", "Explain", "Subscribe", "CallQuery", "Table", "Shadow",
-			"History", "Revision", "Trash",
+			"History", "Revision", "Trash", "Version",
 			"OpenValue", "OpenSibling", "CheckContent", "VerifyContent", "Shards", "ScanRedis", "ValueRead",
 		}},
 		{"write: [t]", []string{"read: ['*'], admin: [other]"}, []string{
 			"PutFrom", "Put", "Delete", "Remove", "DeleteMatching", "Incr", "Expire", "CallCommand", "CreateTable", "ClearTable", "Settle",
-			"Erase", "ErasePrefix", "EraseTable", "Undo", "UndoAll",
+			"Erase", "ErasePrefix", "EraseTable", "Undo", "UndoAll", "GoBack", "RestoreEdit",
 			"RunRedis",
 		}},
 		{"admin: [t]", []string{"write: ['*'], admin: [other]"}, []string{
@@ -114,6 +116,7 @@ func requirements() []requirement {
 		{noRights, nil, []string{
 			"Txn", "CheckTxn", "Tables", "Status", "Members", "Blocks", "Voters", "Plugins", "Plugin", "Conflicts", "Conflict", "Resolve", "CheckResolve",
 			"Feed", "SyncFeed", "ConfirmInFeed", "SendFeedEntry", "Push", "Lost", "ReadReplicas", "ReadReplicaPage", "Sites",
+			"OverlapReports", "DismissOverlapReports",
 		}},
 	}
 }

@@ -106,9 +106,9 @@ static void note_edited(const struct scope *s) {
 
 static inline void list_differences(struct span base, struct span value) {
 	static const struct visitor lister = {
-		.replaced = list_replaced,
-		.unmatched = list_unmatched,
-		.edited = note_edited,
+	    .replaced = list_replaced,
+	    .unmatched = list_unmatched,
+	    .edited = note_edited,
 	};
 	changes.count = changes.num_changed = changes.num_edited = 0;
 	compare_documents(base, value, &lister);

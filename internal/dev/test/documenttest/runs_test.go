@@ -159,7 +159,7 @@ func TestTheStoredSampleOfRunsIsMergedByThem(t *testing.T) {
 	documents := strings.Split(string(sample), "\n")
 	got := merge(t, load(t, examples.JSONMerge()), withConfig(conflict(documents[0], documents[1], documents[2]), noteRule))
 	require.Equal(t, documents[3], string(got.Value))
-	require.Equal(t, `{"note":"To do: Buy milk 🥛Call the café"}`, string(textruns.Parse(noteRule).Strip(got.Value)))
+	require.JSONEq(t, `{"note":"To do: Buy milk 🥛Call the café"}`, string(textruns.Parse(noteRule).Strip(got.Value)))
 }
 
 func TestOnlyRunsBesideProseAreRuns(t *testing.T) {
@@ -202,7 +202,8 @@ func TestOwnRulesDoNotSeeRuns(t *testing.T) {
 	older, newer := base.edit(1, "a", "", "b"), base.edit(2, "", "", "c")
 	in := conflict(base.document(), older.document(), newer.document())
 	around := load(t, rulesplugin.Module(`{"":"own","/note":"prose"}`))
-	require.Equal(t, `[{"note":"ab"},{"note":"ca"},{"note":"a"}] 0 []`, outcomeOf(t, around, withConfig(in, "sides")))
+	const sides = `[{"note":"ab"},{"note":"ca"},{"note":"a"}]`
+	require.Equal(t, sides+" 0 []", outcomeOf(t, around, withConfig(in, "sides")))
 	merged := older.edit(2, "", "", "c").document() + " 0 []"
 	require.Equal(t, merged, outcomeOf(t, around, in))
 

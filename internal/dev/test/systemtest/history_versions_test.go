@@ -1,8 +1,11 @@
 package systemtest_test
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/internal/model/push"
@@ -114,31 +117,57 @@ func TestGoingBackKeepsWhatHasArrivedSinceTheList(t *testing.T) {
 	require.ErrorIs(t, errOf(d.anna.GoBack(ctx, "photos", key, first)), kv.ErrBadToken)
 }
 
-func TestGoingBackOrRestoringAtTwoNodesCountsOnce(t *testing.T) {
+func TestAnEditThatGoingBackHasTakenBackIsNotSubtractedAgain(t *testing.T) {
 	t.Parallel()
-	for _, history := range []kv.TTL{"", "1d"} {
-		ctx, h := t.Context(), startSpaceHistory(t, 1)
-		must(h.nodes["a"].CreateTable(ctx, "photos", kv.TableOptions{Documents: true, History: history, HandlerConfig: new(cardRules), Ack: kv.AckLocal}))
-		d, cutOff := h.shareDocs(h.nodes["a"], h.nodes["a"]), h.as("eve", h.nodes["c"])
-		sum, board := d.create("sum", `{"n":3}`), d.loseVotes("board", boardWith(""))
+	ctx, d := t.Context(), openSharedDocs(t, "")
+	key := d.create("k", `{"n":0}`)
+	d.putAll(d.ben, key, `{"n":1}`)
+	d.putAll(d.eve, key, `{"n":11}`)
+	edits := d.edits(key, false)
+	must(d.anna.GoBack(ctx, "photos", key, kv.VersionQuery{ID: edits[2].ID}))
+	require.ErrorContains(t, errOf(d.eve.Undo(ctx, "photos", key, edits[0].ID)), "has gone back")
+	d.putAll(d.ben, key, `{"n":100}`)
+	d.undoUser(d.anna, "eve", key)
+	d.requireValue(key, `{"n":100}`)
+
+	key = d.create("undone", `{"n":0}`)
+	d.putAll(d.eve, key, `{"n":10}`)
+	edits = d.edits(key, false)
+	must(d.anna.GoBack(ctx, "photos", key, kv.VersionQuery{ID: edits[1].ID}))
+	must(d.anna.Undo(ctx, "photos", key, d.edits(key, false)[0].ID))
+	must(d.eve.Undo(ctx, "photos", key, edits[0].ID))
+	d.requireValue(key, `{"n":0}`)
+}
+
+func TestGoingBackRestoringAndUndoingAtSeveralNodesCountOnce(t *testing.T) {
+	t.Parallel()
+	ctx, h := t.Context(), startSpaceHistory(t, 1)
+	must(h.nodes["a"].CreateTable(ctx, "photos", kv.TableOptions{Documents: true, History: "1d", HandlerConfig: new(cardRules)}))
+	d, atB, atC := h.shareDocs(h.nodes["a"], h.nodes["a"]), h.as("anna", h.nodes["b"]), h.as("eve", h.nodes["c"])
+	mayLose := func(err error) { assert.True(t, err == nil || errors.Is(err, kv.ErrConflict), err) }
+	for round := range 5 {
+		sum, board := d.create(fmt.Sprint("sum", round), `{"n":3}`), d.loseVotes(fmt.Sprint("board", round), `{"todo":[],"done":[]}`)
 		d.putAll(d.anna, sum, `{"n":10}`)
-		ofBen, ofEve := d.lostEdit(d.ben, board), d.lostEdit(d.eve, board)
-		want := map[string]string{board: `"votes":4,`, sum: `{"n":10}`}
-		requests := []func(){func() { must(d.ben.RestoreEdit(ctx, ofBen)) }, func() { must(cutOff.RestoreEdit(ctx, ofEve)) }}
+		ofBen, ofEve, removal, edits := d.lostEdit(d.ben, board), d.lostEdit(d.eve, board), d.edits(board, false)[2].ID, d.edits(sum, false)
 		h.heal()
-		if history != "" {
-			first := kv.VersionQuery{ID: d.edits(sum, false)[1].ID}
-			must(cutOff.Version(ctx, "photos", sum, first)) // this copies the history
-			want = map[string]string{board: `"votes":10,`, sum: `{"n":3}`}
-			requests = append(requests, func() { must(d.anna.GoBack(ctx, "photos", sum, first)) }, func() { must(cutOff.GoBack(ctx, "photos", sum, first)) })
-		}
-		h.links.Cut([]string{"c"}, []string{"a", "b"})
-		runAtOnce(t, requests)
+		runAtOnce(t, []func(){
+			func() { mayLose(errOf(d.ben.RestoreEdit(ctx, ofBen))) },
+			func() { mayLose(errOf(atC.RestoreEdit(ctx, ofEve))) },
+			func() { mayLose(errOf(atB.Undo(ctx, "photos", board, removal))) },
+			func() { mayLose(errOf(d.ben.GoBack(ctx, "photos", sum, kv.VersionQuery{ID: edits[1].ID}))) },
+			func() { mayLose(errOf(atC.GoBack(ctx, "photos", sum, kv.VersionQuery{ID: edits[1].ID}))) },
+			func() { mayLose(errOf(atB.Undo(ctx, "photos", sum, edits[0].ID))) },
+		})
 		h.heal()
-		for key, part := range want {
-			for _, n := range h.nodes {
-				require.Contains(t, string(must(n.Get(ctx, "photos", key)).Value), part, history)
-			}
-		}
+		d.requireValue(sum, `{"n":3}`)
+		require.Contains(t, string(d.get(board).Value), `"votes":10,`)
 	}
+
+	key := d.prefix + "sum0"
+	first := kv.VersionQuery{ID: d.edits(key, false)[1].ID}
+	h.links.Cut([]string{"c"}, []string{"a", "b"})
+	require.ErrorIs(t, errOf(atC.GoBack(ctx, "photos", key, first)), kv.ErrNotReady)
+	first.AsOf = must(d.anna.History(ctx, "photos", key, kv.HistoryQuery{})).AsOf
+	h.heal()
+	require.ErrorContains(t, errOf(d.anna.GoBack(ctx, "photos", key, first)), "list the history again")
 }

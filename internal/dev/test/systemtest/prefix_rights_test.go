@@ -89,7 +89,7 @@ func requestsForHiddenKey(t *testing.T, conflict string) map[string]string {
 		more[route] = "?key=" + hiddenKey
 	}
 	more["POST /v1/tables/{table}/history/{id}/go-back"] = "?key=" + hiddenKey
-	more["POST /v1/tables/{table}/restore-edit"] = ` {"key":"` + hiddenKey + `","place":[],"loser":{"value":{}}}`
+	more["POST /v1/tables/{table}/restore-edit"] = ` {"key":"` + hiddenKey + `","place":[],"loser":{"value":{}},"winner":{"removed":true}}`
 	fill := strings.NewReplacer("{table}", "stock", "{key}", hiddenKey, "{field}", "name", "{id}", conflict, "{profile}", "goroutine", "{name}", "x", "{session}", "x")
 	requests := map[string]string{}
 	for path, item := range doc.Paths {

@@ -2,7 +2,6 @@ package systemtest_test
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -26,14 +25,13 @@ const (
 // colleagues are some users of one table.
 type colleagues struct {
 	t     *testing.T
-	ctx   context.Context
 	users map[string]tokenUser
 	file  string
 }
 
 func newColleagues(t *testing.T) *colleagues {
 	t.Helper()
-	m := &colleagues{t: t, ctx: testContext(t), users: map[string]tokenUser{"root": newTokenUser("root", "admin")}}
+	m := &colleagues{t: t, users: map[string]tokenUser{"root": newTokenUser("root", "admin")}}
 	all := []tokenUser{m.users["root"]}
 	for _, name := range []string{"anna", "ben", "carl", "dan"} {
 		m.users[name] = newTokenUser(name, "write")
@@ -53,19 +51,19 @@ func (m *colleagues) at(n *kvnode.Node, user string) *rest.Client {
 }
 
 func (m *colleagues) createBoard(n *kvnode.Node, keys ...string) {
-	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Documents: true, HandlerConfig: new(boardRules)}))
+	must(n.CreateTable(m.t.Context(), "boards", kv.TableOptions{Documents: true, HandlerConfig: new(boardRules)}))
 	for _, key := range keys {
-		must(n.Put(m.ctx, "boards", []kv.KV{{Key: key, Value: []byte(twoLanes)}}))
+		must(n.Put(m.t.Context(), "boards", []kv.KV{{Key: key, Value: []byte(twoLanes)}}))
 	}
 }
 
 // form reads a key now. The function that it returns saves an edit of that later, given pairs of old and new text.
 func (m *colleagues) form(n *kvnode.Node, user, key string) func(pairs ...string) {
 	client := m.at(n, user)
-	seen := must(client.Get(m.ctx, "boards", key))
+	seen := must(client.Get(m.t.Context(), "boards", key))
 	return func(pairs ...string) {
 		if len(pairs) == 0 {
-			must(client.Delete(m.ctx, "boards", []string{key}, rest.WithContext(seen.Context)))
+			must(client.Delete(m.t.Context(), "boards", []string{key}, rest.WithContext(seen.Context)))
 			return
 		}
 		value := string(seen.Value)
@@ -73,13 +71,13 @@ func (m *colleagues) form(n *kvnode.Node, user, key string) func(pairs ...string
 			require.Contains(m.t, value, pair[0])
 			value = strings.Replace(value, pair[0], pair[1], 1)
 		}
-		seen = must(client.Save(m.ctx, "boards", seen, []byte(value)))
+		seen = must(client.Save(m.t.Context(), "boards", seen, []byte(value)))
 	}
 }
 
 // told returns what a user is told about a key, after a read has merged that.
 func (m *colleagues) told(n *kvnode.Node, user, key string) (lines []string) {
-	_, _ = n.Get(m.ctx, "boards", key) // it may be deleted
+	_, _ = n.Get(m.t.Context(), "boards", key) // it may be deleted
 	describe := func(s kv.OverlapSide) string {
 		switch {
 		case s.Removed:
@@ -89,7 +87,7 @@ func (m *colleagues) told(n *kvnode.Node, user, key string) (lines []string) {
 		}
 		return s.User + " " + string(s.Value)
 	}
-	for _, r := range must(m.at(n, user).OverlapReports(m.ctx, kv.Person{})) {
+	for _, r := range must(m.at(n, user).OverlapReports(m.t.Context(), kv.Person{})) {
 		if r.Key == key {
 			lines = append(lines, fmt.Sprintf("%s %s: %s < %s", r.Outcome, r.Place, describe(r.Loser), describe(r.Winner)))
 		}
@@ -135,7 +133,7 @@ func TestBothPeopleOfAnOverlapAreToldAndNobodyElse(t *testing.T) {
 	anna(`"votes":3`, `"votes":4`)
 	anna("milk", "milk, eggs")
 	require.Equal(t, []string{`lost ["todo",{"id":"a"}]: anna {"id":"a","due":"Mon","votes":4,"text":"milk, eggs"} < ben removed`}, m.told(n, "anna", "chain"))
-	all := must(n.OverlapReports(m.ctx, kv.Person{User: "anna"}))
+	all := must(n.OverlapReports(m.t.Context(), kv.Person{User: "anna"}))
 	require.JSONEq(t, strings.TrimSuffix(cardA, ","), string(all[len(all)-1].Base))
 
 	card := strings.TrimSuffix(cardA, ",")
@@ -155,7 +153,7 @@ func TestBothPeopleOfAnOverlapAreToldAndNobodyElse(t *testing.T) {
 	anna = m.form(n, "anna", "late")
 	m.form(n, "ben", "late")()
 	anna("milk", "rum")
-	must(n.Settle(m.ctx, "boards", "late"))
+	must(n.Settle(m.t.Context(), "boards", "late"))
 	anna("rum", "tea")
 	late := " []: anna " + strings.Replace(twoLanes, "milk", "tea", 1) + " < ben removed"
 	require.Equal(t, []string{"lost" + late}, m.told(n, "anna", "late"))
@@ -177,7 +175,7 @@ func TestTheLoserIsToldAlsoWhereNoFieldHasAStamp(t *testing.T) {
 	t.Parallel()
 	m := newColleagues(t)
 	n := m.open(configWithDir(t, "a", t.TempDir()))
-	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Documents: true, HandlerConfig: new(`{"/*/*/votes":"sum","/text":"text"}`)}))
+	must(n.CreateTable(m.t.Context(), "boards", kv.TableOptions{Documents: true, HandlerConfig: new(`{"/*/*/votes":"sum","/text":"text"}`)}))
 	const abc = `{"id":"a"},{"id":"b"},{"id":"c"},{"id":"d"},{"id":"e"}`
 	for _, c := range []struct {
 		name, member string
@@ -199,7 +197,7 @@ func TestTheLoserIsToldAlsoWhereNoFieldHasAStamp(t *testing.T) {
 			`lost ["in",{"id":"c"}]: anna {"id":"c"} < ben {"id":"c"}`,
 		},
 	} {
-		must(n.Put(m.ctx, "boards", oneKey(c.name, `{"other":0,`+c.member+`}`)))
+		must(n.Put(m.t.Context(), "boards", oneKey(c.name, `{"other":0,`+c.member+`}`)))
 		ben := m.form(n, "ben", c.name)
 		m.form(n, "anna", c.name)(c.anna...)
 		m.form(n, "carl", c.name)(`"other":0`, `"other":1`)
@@ -240,7 +238,7 @@ func TestAllWhoseVotesARemovalDiscardsAreTold(t *testing.T) {
 		cards[i] = fmt.Sprintf(`{"id":%d,"votes":0}`, i)
 	}
 	all := strings.Join(cards, ",")
-	must(n.Put(m.ctx, "boards", oneKey("many", `{"todo":[`+all+`]}`)))
+	must(n.Put(m.t.Context(), "boards", oneKey("many", `{"todo":[`+all+`]}`)))
 	ben = m.form(n, "ben", "many")
 	m.form(n, "anna", "many")(all, strings.ReplaceAll(all, `"votes":0`, `"votes":1`))
 	ben(all, "")
@@ -251,12 +249,12 @@ func TestTheReportsOfAKeyExpireWithIt(t *testing.T) {
 	t.Parallel()
 	m := newColleagues(t)
 	n := m.open(configWithDir(t, "a", t.TempDir()))
-	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Documents: true, TTL: "3s"}))
-	must(n.Put(m.ctx, "boards", oneKey("k", twoLanes)))
+	must(n.CreateTable(m.t.Context(), "boards", kv.TableOptions{Documents: true, TTL: "3s"}))
+	must(n.Put(m.t.Context(), "boards", oneKey("k", twoLanes)))
 	ben := m.form(n, "ben", "k")
 	m.form(n, "anna", "k")(`"Mon"`, `"Tue"`)
 	ben(`"Mon"`, `"Fri"`)
-	await(t, func() bool { return errOf(n.Get(m.ctx, "boards", "k")) != nil })
+	await(t, func() bool { return errOf(n.Get(m.t.Context(), "boards", "k")) != nil })
 	require.Empty(t, m.told(n, "anna", "k"))
 }
 
@@ -269,7 +267,7 @@ func TestEachMoveOfARemovedCardIsReported(t *testing.T) {
 	m.form(n, "ben", "k")(cardA, "")
 	anna(cardA, "", `"doing":[`, `"doing":[`+card)
 	require.Equal(t, []string{`lost ["todo",{"id":"a"}]: anna moved to ["doing",{"id":"a"}] < ben removed`}, m.told(n, "anna", "k"))
-	require.NoError(t, n.DismissOverlapReports(m.ctx, kv.Person{User: "anna"}, must(n.OverlapReports(m.ctx, kv.Person{User: "anna"}))...))
+	require.NoError(t, n.DismissOverlapReports(m.t.Context(), kv.Person{User: "anna"}, must(n.OverlapReports(m.t.Context(), kv.Person{User: "anna"}))...))
 	anna(card, "", `"done":[`, `"done":[`+card)
 	require.Equal(t, []string{`lost ["doing",{"id":"a"}]: anna moved to ["done",{"id":"a"}] < ben removed`}, m.told(n, "anna", "k"))
 }
@@ -278,8 +276,8 @@ func TestTheWritersOfATextAreToldOfTheLine(t *testing.T) {
 	t.Parallel()
 	m := newColleagues(t)
 	n := m.open(configWithDir(t, "a", t.TempDir()))
-	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Handler: "text-merge"}))
-	must(n.Put(m.ctx, "boards", []kv.KV{{Key: "k", Value: []byte("one\ntwo\nthree\n")}}))
+	must(n.CreateTable(m.t.Context(), "boards", kv.TableOptions{Handler: "text-merge"}))
+	must(n.Put(m.t.Context(), "boards", []kv.KV{{Key: "k", Value: []byte("one\ntwo\nthree\n")}}))
 	ben := m.form(n, "ben", "k")
 	m.form(n, "anna", "k")("two", "zwei")
 	ben("two", "deux")
@@ -296,7 +294,7 @@ func TestAReportReachesEveryNodeAndIsDismissedOnce(t *testing.T) {
 
 	// The overlap begins and ends while c is cut off.
 	l.Cut([]string{"a", "b"}, []string{"c"})
-	require.NoError(t, l.AwaitPeers(m.ctx, "a", 1))
+	require.NoError(t, l.AwaitPeers(m.t.Context(), "a", 1))
 	ben := m.form(a, "ben", "k")
 	m.form(a, "anna", "k")(`"Mon"`, `"Tue"`)
 	ben(`"Mon"`, `"Fri"`)
@@ -305,7 +303,7 @@ func TestAReportReachesEveryNodeAndIsDismissedOnce(t *testing.T) {
 	await(t, func() bool { return len(m.told(c, "anna", "k")) == 1 })
 
 	anna := m.at(c, "anna")
-	require.NoError(t, anna.DismissOverlapReports(m.ctx, kv.Person{}, must(anna.OverlapReports(m.ctx, kv.Person{}))...))
+	require.NoError(t, anna.DismissOverlapReports(m.t.Context(), kv.Person{}, must(anna.OverlapReports(m.t.Context(), kv.Person{}))...))
 	for _, n := range []*kvnode.Node{a, b, c} {
 		await(t, func() bool { return len(m.told(n, "anna", "k")) == 0 && len(m.told(n, "ben", "k")) == 1 })
 	}
@@ -326,18 +324,18 @@ func TestReportsSurviveARestartAndKeepToRightsAndErasures(t *testing.T) {
 		ben := m.form(n, "ben", key)
 		m.form(n, "anna", key)(`"Mon"`, `"secret of `+key+`"`)
 		ben(`"Mon"`, `"Fri"`)
-		must(n.Settle(m.ctx, "boards", key))
+		must(n.Settle(m.t.Context(), "boards", key))
 	}
 	closeNode(t, n)
 
 	n = m.open(cfg)
 	require.Len(t, m.told(n, "anna", "erased"), 1)
-	require.ErrorIs(t, errOf(m.at(n, "carl").OverlapReports(m.ctx, kv.Person{User: "anna"})), access.ErrForbidden)
-	require.ErrorIs(t, m.at(n, "carl").DismissOverlapReports(m.ctx, kv.Person{User: "anna"}), access.ErrForbidden)
-	require.ErrorIs(t, m.at(n, "carl").DismissOverlapReports(m.ctx, kv.Person{}, kv.OverlapReport{ID: "erased", Order: 1}), kv.ErrBadToken)
-	require.Len(t, must(m.at(n, "root").OverlapReports(m.ctx, kv.Person{User: "anna"})), 2)
+	require.ErrorIs(t, errOf(m.at(n, "carl").OverlapReports(m.t.Context(), kv.Person{User: "anna"})), access.ErrForbidden)
+	require.ErrorIs(t, m.at(n, "carl").DismissOverlapReports(m.t.Context(), kv.Person{User: "anna"}), access.ErrForbidden)
+	require.ErrorIs(t, m.at(n, "carl").DismissOverlapReports(m.t.Context(), kv.Person{}, kv.OverlapReport{ID: "erased", Order: 1}), kv.ErrBadToken)
+	require.Len(t, must(m.at(n, "root").OverlapReports(m.t.Context(), kv.Person{User: "anna"})), 2)
 
-	must(n.Erase(m.ctx, "boards", []string{"erased"}))
+	must(n.Erase(m.t.Context(), "boards", []string{"erased"}))
 	require.Empty(t, m.told(n, "anna", "erased"))
 	stored := func() string { return string(must(os.ReadFile(filepath.Join(cfg.DataDir, "reports", "rows")))) }
 	await(t, func() bool { return !strings.Contains(stored(), "secret of erased") })
@@ -350,16 +348,16 @@ func TestReportsSurviveARestartAndKeepToRightsAndErasures(t *testing.T) {
 	n = m.open(cfg)
 	require.Empty(t, m.told(n, "anna", "kept"), "she may no longer read the table")
 	require.Len(t, m.told(n, "ben", "kept"), 1)
-	require.NoError(t, n.DropTable(m.ctx, "boards"))
-	require.Empty(t, must(n.OverlapReports(m.ctx, kv.Person{User: "ben"})))
+	require.NoError(t, n.DropTable(m.t.Context(), "boards"))
+	require.Empty(t, must(n.OverlapReports(m.t.Context(), kv.Person{User: "ben"})))
 }
 
 func TestTheReportsOfATableInMemoryStayOffTheDisk(t *testing.T) {
 	t.Parallel()
 	m, cfg := newColleagues(t), configWithDir(t, "a", t.TempDir())
 	n := m.open(cfg)
-	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Documents: true, Storage: kv.InMemory}))
-	must(n.Put(m.ctx, "boards", []kv.KV{{Key: "k", Value: []byte(twoLanes)}}))
+	must(n.CreateTable(m.t.Context(), "boards", kv.TableOptions{Documents: true, Storage: kv.InMemory}))
+	must(n.Put(m.t.Context(), "boards", []kv.KV{{Key: "k", Value: []byte(twoLanes)}}))
 	ben := m.form(n, "ben", "k")
 	m.form(n, "anna", "k")(`"Mon"`, `"secret"`)
 	ben(`"Mon"`, `"Fri"`)
@@ -373,14 +371,14 @@ func TestWhoeverLosesIsToldAlsoAfterARestore(t *testing.T) {
 	t.Parallel()
 	m := newColleagues(t)
 	n := m.open(configWithDir(t, "a", t.TempDir()))
-	must(n.CreateTable(m.ctx, "boards", kv.TableOptions{Documents: true, AcceptOldWrites: true}))
-	must(n.Put(m.ctx, "boards", oneKey("k", twoLanes)))
+	must(n.CreateTable(m.t.Context(), "boards", kv.TableOptions{Documents: true, AcceptOldWrites: true}))
+	must(n.Put(m.t.Context(), "boards", oneKey("k", twoLanes)))
 	ben := m.form(n, "ben", "k")
 	m.form(n, "anna", "k")(`"Mon"`, `"Tue"`)
 	var backup bytes.Buffer
-	require.NoError(t, n.Backup(m.ctx, &backup))
-	require.NoError(t, n.DropTable(m.ctx, "boards"))
-	must(n.Restore(m.ctx, bytes.NewReader(backup.Bytes())))
+	require.NoError(t, n.Backup(m.t.Context(), &backup))
+	require.NoError(t, n.DropTable(m.t.Context(), "boards"))
+	must(n.Restore(m.t.Context(), bytes.NewReader(backup.Bytes())))
 	ben(`"Mon"`, `"Fri"`)
 	require.Equal(t, []string{`lost ["todo",{"id":"a"},"due"]: anna "Tue" < ben "Fri"`}, m.told(n, "anna", "k"))
 }

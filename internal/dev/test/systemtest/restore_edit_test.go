@@ -1,6 +1,7 @@
 package systemtest_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -49,7 +50,9 @@ func (d *sharedDocs) lostEdit(c *rest.Client, key string) kv.OverlapReport {
 func (d *sharedDocs) restoreTwice(c *rest.Client, report kv.OverlapReport) bool {
 	d.t.Helper()
 	changed := must(c.RestoreEdit(d.t.Context(), report))
-	require.False(d.t, must(c.RestoreEdit(d.t.Context(), report)), "the second click")
+	again, err := c.RestoreEdit(d.t.Context(), report)
+	require.False(d.t, again, "the second click")
+	require.True(d.t, err == nil || errors.Is(err, kv.ErrConflict), err)
 	return changed
 }
 
@@ -134,7 +137,6 @@ func TestAnOldRemovalOfTwoVotesIsRestoredOnce(t *testing.T) {
 		d.putAll(d.eve, key, boardWith(cardWith(5, "milk")))
 		d.save(d.anna, weekOld, boardWith(""))
 		require.True(t, d.restore(d.ben, key))
-		require.False(t, d.restore(d.eve, key))
 		d.putAll(d.anna, key, boardWith(cardWith(6, "milk")))
 		if history == "" {
 			d.requireRefusal(d.eve, key, "may have that edit already")
@@ -158,6 +160,12 @@ func TestARestoreChangesNoOtherElementAndNoLaterWork(t *testing.T) {
 			"moved": {
 				`{"a":[{"id":1}],"b":[],"c":[]}`, `{"a":[],"b":[{"id":1}],"c":[]}`, `{"a":[],"b":[],"c":[{"id":1}]}`,
 				`{"a":[{"id":1}],"b":[],"c":[]}`, "moved again", "",
+			},
+			"new-ID": {`{"users":[{"id":1,"x":0}]}`, `{"users":[{"id":1,"x":1}]}`, `{"users":[]}`, `{"users":[],"posts":[{"id":1}]}`, "cannot restore", ""},
+			"undone": {`{"a":1}`, `{"a":2}`, `{"a":3}`, `{"a":1}`, "", `{"a":2}`},
+			"inner-ID": {
+				`{"users":[{"id":1,"x":0}],"posts":[{"id":1}]}`, `{"users":[{"id":1,"x":1}],"posts":[{"id":1}]}`, `{"posts":[{"id":1}]}`,
+				"", "", `{"users":[{"id":1,"x":1}],"posts":[{"id":1}]}`,
 			},
 			"same-ID": {
 				`{"users":[{"id":1,"x":0}],"posts":[{"id":1,"x":0}]}`, `{"users":[{"id":1,"x":1}],"posts":[{"id":1,"x":0}]}`,
@@ -198,8 +206,10 @@ func TestWithoutAHistoryARestorePutsTheLosersValueBack(t *testing.T) {
 	d := openCards(t, "")
 	key := d.loseVotes("k", boardWith(""))
 	require.True(t, d.restore(d.ben, key))
-	require.False(t, d.restore(d.eve, key), "the card is as she had it")
+	d.requireRefusal(d.eve, key, "may have that edit already")
 	d.requireValue(key, `{"todo":[{"id":"a"},{"id":"z"},`+cardWith(4, "milk")+`],"done":[]}`)
+	d.putAll(d.anna, key, boardWith(cardWith(3, "milk")))
+	d.requireRefusal(d.ben, key, "restored before")
 
 	key = d.loseVotes("without-the-lane", boardWith(""))
 	report := d.lostEdit(d.ben, key)

@@ -107,7 +107,7 @@ func TestRandomRestoresCountNoVoteTwice(t *testing.T) {
 		d, numRestored := openCards(t, history), 0
 		for seed := range uint64(25) {
 			v := &cardUsers{sharedDocs: d, random: rand.New(rand.NewPCG(seed, 1)), next: 1, steps: []string{fmt.Sprint(history, " seed ", seed)}}
-			v.key = d.create(fmt.Sprint(seed), `{"todo":[{"id":"c","votes":0}],"done":[]}`)
+			v.key = d.create(fmt.Sprint("seed", seed), `{"todo":[{"id":"c","votes":0}],"done":[]}`)
 			first := d.get(v.key)
 			v.reads = map[*rest.Client]kv.Entry{d.anna: first, d.ben: first, d.eve: first}
 			for range 24 {

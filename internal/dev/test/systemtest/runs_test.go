@@ -27,10 +27,12 @@ func TestASchemaSeesEverythingButRuns(t *testing.T) {
 	t.Parallel()
 	for name, create := range map[string]func(*testing.T, *kvnode.Node){
 		"json-merge": func(t *testing.T, n *kvnode.Node) {
+			t.Helper()
 			o := kv.TableOptions{Documents: true, Schema: strictSchema, HandlerConfig: new(`{"/note":"prose"}`)}
 			must(n.CreateTable(testContext(t), "stock", o))
 		},
 		"a plugin with rules": func(t *testing.T, n *kvnode.Node) {
+			t.Helper()
 			createChecked(t, n, kv.TableOptions{Documents: true, Schema: strictSchema})
 		},
 	} {

@@ -358,7 +358,13 @@ func (d *sharedDocs) requestsOfBen(read kv.Entry) map[string]func() {
 			edits := d.edits(key, false)
 			_, _ = d.ben.GoBack(ctx, "photos", key, kv.VersionQuery{ID: edits[int(r.Uint32()>>1)%len(edits)].ID, Before: true})
 		},
-		"POST T/restore-edit": send(`POST %s/restore-edit {"key":%q,"place":[],"loser":{"value":%s}}`, table, key, value),
+		"POST T/restore-edit": func() {
+			now := d.get(key)
+			_, _ = d.ben.RestoreEdit(ctx, kv.OverlapReport{
+				Table: "photos", Key: key, Place: []byte("[]"), Loser: kv.OverlapSide{Value: []byte(value)},
+				Winner: kv.OverlapSide{Value: now.Value, Removed: !now.Exists()},
+			})
+		},
 		"POST /v1/conflicts/{id}/resolve": func() {
 			_, _ = d.ben.Save(ctx, "photos", read, []byte(`{"note":"one"}`))
 			_, _ = d.ben.Save(ctx, "photos", read, []byte(`{"note":"two"}`))

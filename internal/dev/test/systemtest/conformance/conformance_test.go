@@ -139,8 +139,8 @@ func checkPage(t *testing.T, outcomes map[[2]string]outcome) {
 func TestEveryMethodOfNodeIsCovered(t *testing.T) {
 	// These do not name a table.
 	covered := strings.Fields(`AcceptCluster Adopt AwaitReady Close Conflict ContentStatus ExportPlugin ForceForget Forget HandlerLog InstallPlugin Members Plugin Plugins
-		ReadReplicaPage ReadReplicas Recover Reload RemovePlugin Resolve SetVoters Sites Status Voters`)
-	covered = append(covered, "History", "Revision", "Undo", "UndoAll", "Trash") // see TestTablesWithoutAHistoryRefuseItsVerbs
+		ReadReplicaPage ReadReplicas Recover Reload RemovePlugin Resolve SetVoters Sites Status Voters OverlapReports DismissOverlapReports`)
+	covered = append(covered, "History", "Revision", "Undo", "UndoAll", "Trash", "Version", "GoBack", "RestoreEdit") // see TestTablesWithoutAHistoryRefuseItsVerbs
 	for _, v := range verbs() {
 		covered = append(covered, v.method)
 	}
@@ -162,6 +162,12 @@ func TestTablesWithoutAHistoryRefuseItsVerbs(t *testing.T) {
 			require.ErrorIs(t, errOf(s.Revision(ctx, table, "a", "7f3a")), kv.ErrUnsupported, k.name)
 			require.ErrorIs(t, errOf(s.Undo(ctx, table, "a", "7f3a")), kv.ErrUnsupported, k.name)
 			require.ErrorIs(t, errOf(s.(kv.BulkUndoer).UndoAll(ctx, table, kv.UndoQuery{Key: "a", Group: "7f3a"})), kv.ErrUnsupported, k.name)
+			versions, first := s.(kv.VersionStore), kv.VersionQuery{ID: "7f3a"}
+			require.ErrorIs(t, errOf(versions.Version(ctx, table, "a", first)), kv.ErrUnsupported, k.name)
+			require.ErrorIs(t, errOf(versions.GoBack(ctx, table, "a", first)), kv.ErrUnsupported, k.name)
+			report := kv.OverlapReport{Table: table, Key: "a", Place: []byte("[]")}
+			report.Loser.Value, report.Winner.Removed = []byte("1"), true
+			require.ErrorIs(t, errOf(s.(kv.EditRestorer).RestoreEdit(ctx, report)), kv.ErrUnsupported, k.name)
 			require.ErrorIs(t, errOf(s.Trash(ctx, table, kv.TrashQuery{})), kv.ErrUnsupported, k.name)
 		}
 	}
