@@ -176,7 +176,8 @@ func (n *Node) Rollback(ctx context.Context, table string) (Handler, error) {
 }
 
 // Disable switches off an eventual table's handler until the next Activate or Rollback. Meanwhile
-// readers see the latest sibling of each conflict.
+// readers see the latest sibling of each conflict. That would hide edits in a three-way table, so the error
+// there is ErrBadOption, unless the table has no siblings and its plugin checks writes, which then stop.
 func (n *Node) Disable(ctx context.Context, table string) (Handler, error) {
 	return partsOf(n).Disable(ctx, table)
 }

@@ -148,7 +148,7 @@ const (
 	EventRestart              = EventKind(engine.EventRestart)
 	EventHandlerActive        = EventKind(engine.EventHandlerActive)
 	EventImpure               = EventKind(engine.EventImpure)
-	EventHandlerDisabled      = EventKind(engine.EventHandlerDisabled)
+	EventHandlerDisabled      = EventKind(engine.EventRestartsPaused) // only its restarts are disabled
 	EventShadowed             = EventKind(engine.EventShadowed)
 	EventHandlerStopped       = EventKind(engine.EventHandlerStopped)
 	EventBehind               = EventKind(engine.EventBehind)

@@ -113,8 +113,8 @@ func errUnresolved(there kv.Entry) error {
 	if there.Reason != "" {
 		why = fmt.Sprintf(" (handler %s: %.200q)", there.State, there.Reason)
 	}
-	return reword.As(fmt.Sprintf("conflict: key %.64q has %d unresolved versions%s, so the function was not run: choose a value with 'kvnode conflict resolve %s'",
-		there.Key, len(there.Siblings), why, there.Conflict), kv.ErrConflict)
+	return reword.As(fmt.Sprintf("conflict: key %.64q has %d unresolved versions%s, so the function was not run: %s",
+		there.Key, len(there.Siblings), why, reword.AdviceForUnresolved(string(there.State), there.Conflict)), kv.ErrConflict)
 }
 
 // commandWrite converts what a command does to a key into the write for Engine.update. It returns

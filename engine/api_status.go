@@ -287,13 +287,15 @@ func (sh *sharedState) whyUnwritable(t *table) error {
 		return err
 	}
 	h, _ := sh.store.handler(t)
-	keepsSiblingsOnPurpose := h.ByHand && !t.isThreeWay()
+	if err := t.checks.warnings.whyUnwritable(sh.cfg.Now()); err != nil {
+		return err
+	}
 	isUnsynced := func(p *partition) (is bool) {
 		p.view(func(*replica.Replica) { is = p.mayLackReceiptsLocked() })
 		return is
 	}
 	switch {
-	case h.Disabled && !keepsSiblingsOnPurpose:
+	case h.Disabled && t.isThreeWay(): // any other table then keeps its siblings on purpose
 		return errHandlerDisabled
 	case t.isIncomplete():
 		return errUnsynced

@@ -48,7 +48,11 @@ func TestNoReadModifyWriteDiscardsSiblingsThatJSONMergeHasNotResolved(t *testing
 				require.ErrorIs(t, err, kv.ErrConflict)
 				require.ErrorContains(t, err, "("+string(state))
 				require.ErrorContains(t, err, before.Reason)
-				require.ErrorContains(t, err, "kvnode conflict resolve "+before.Conflict)
+				advice := "kvnode conflict resolve " + before.Conflict
+				if state == kv.Disabled {
+					advice = "kvnode plugin rollback"
+				}
+				require.ErrorContains(t, err, advice)
 				_, err = b.UpdateAll(ctx, "carts", joinSiblings)
 				require.ErrorIs(t, err, kv.ErrConflict)
 				_, err = b.Incr(ctx, "carts", "k", 1)

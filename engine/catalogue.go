@@ -190,7 +190,7 @@ func (s *store) refresh(keys []string) []Event {
 	}
 	s.alignExpiryRulesLocked()
 	s.alignMergeModesLocked()
-	s.alignChecksLocked()
+	events = append(events, s.alignChecksLocked()...)
 	s.alignCachesLocked()
 	s.wakeIndexer() // conflicts may resolve differently
 	s.inviteLocked()

@@ -92,6 +92,8 @@ type conflictManager struct {
 	// quarantineSeen is when this node learned of each quarantine. Restart intensity is measured by
 	// the local clock.
 	quarantineSeen map[string]time.Time
+	// pauseReported is the time of the last EventRestartsPaused.
+	pauseReported time.Time
 	// undated holds the quarantines that were learned during startup, and whose authors have not
 	// been heard from yet. The value is when this node learned of each; see estimateAge.
 	undated map[string]time.Time

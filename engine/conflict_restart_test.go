@@ -235,10 +235,8 @@ func TestRestartsOfOneModuleCountOverAllItsTables(t *testing.T) {
 			restart(t, c, i+1)
 		}
 		forkIn(t, c.Node("a"), "others", "k")
-		c.Await("the module to be disabled", func() bool { return c.Count(engine.EventHandlerDisabled) > 0 })
+		c.Await("the restarts to pause", func() bool { return c.Count(engine.EventRestartsPaused) > 0 })
 		require.Equal(t, 3, c.Count(engine.EventRestart))
-		require.True(t, info(t, c.Node("a"), "others").Active.Disabled)
-		require.False(t, info(t, c.Node("a"), "carts").Active.Disabled, "a module is disabled table by table")
 	})
 }
 

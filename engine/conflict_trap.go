@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -30,8 +31,8 @@ import (
 //     members trap at once, they see each other's records before they go down, and only one
 //     restarts.
 //   - Restart intensity. A module may cause maxRestarts restarts within intensityWindow in the
-//     whole cluster, as under an OTP supervisor. The next trap disables it for its table.
-//     End users' conflicts have stricter rules.
+//     whole cluster, as under an OTP supervisor. After those, its traps only quarantine for an hour, or until it
+//     is activated again. It keeps merging all other keys. End users' conflicts have stricter rules.
 //
 // The restart itself is a Restart effect. The embedding program closes the engine and opens a new
 // incarnation with the carried state, so no data is lost. With ExitProcess the process exits
@@ -50,6 +51,8 @@ const (
 	// down within a minute.
 	intensityWindow = time.Minute + leaveTimeout
 	maxRestarts     = 3
+	// restartPause is how long a module restarts no node once it has used up its restarts.
+	restartPause = time.Hour + leaveTimeout
 	// trustedSkew is how old a record's own time must be before it is believed.
 	trustedSkew = 10 * time.Minute
 	// restartTimeout is how long a member that went down for a restart is expected back.
@@ -82,8 +85,7 @@ func quarantineKey(j Job) string {
 }
 
 // trapped quarantines the handler on these siblings, and restarts this node, the merger. It does
-// not restart if another member is restarting, or if the module has used up its restarts; in the
-// latter case it disables the module for the table.
+// not restart if another member is restarting, or if the module has used up its restarts.
 func (c *conflictManager) trapped(job Job, reason string) {
 	c.shared.journal.noteOf(job.t.epoch, nil, withOrigin(kv.Conflict{
 		ID: job.conflict(), Table: job.t.name, Key: job.key, Versions: publicVersions(job.versions), Type: job.t.conflictType(job.versions),
@@ -94,16 +96,18 @@ func (c *conflictManager) trapped(job Job, reason string) {
 		return
 	}
 	endUser := c.shared.endUserOf(job)
-	if endUser != "" && !c.shared.store.hasRoomForQuarantine(endUser) {
+	noneRestarting := c.leaving == nil && !c.anyRestarting()
+	isPaused := c.pausesRestarts(job.handler, job.t.name)
+	restart := noneRestarting && !isPaused && (endUser == "" || len(c.restartsOf(job.handler, job.t.name)) == 0)
+	// The count of restarts can be too high while a member is restarting: members that trap at the
+	// same time each record a restart, and all but one withdraw it later.
+	if isPaused && noneRestarting {
+		c.reportPause(job)
+	}
+	if needsRoom := endUser != "" || !restart; needsRoom && !c.shared.store.hasRoomForQuarantine(endUser) {
 		c.keepTrapAsVerdict(job, reason)
 		return
 	}
-	// The count of restarts can be too high while a member is restarting: members that trap at the
-	// same time each record a restart, and all but one withdraw it later. So the module is disabled
-	// only when no member is restarting.
-	noneRestarting := c.leaving == nil && !c.anyRestarting()
-	spent, mustDisable := c.checkIntensity(job, endUser != "")
-	restart := noneRestarting && !spent
 	dot, err := c.quarantine(job, reason, restart)
 	if err != nil {
 		c.shared.report(Event{Kind: EventError, Table: job.t.name, Key: job.key, Err: err})
@@ -113,22 +117,9 @@ func (c *conflictManager) trapped(job Job, reason string) {
 		Kind: EventTrap, Table: job.t.name, Key: job.key,
 		Attrs: []slog.Attr{slog.String("reason", reason), slog.Bool("restart", restart), slog.String("plugin", job.handler.Plugin), slog.String("module", job.handler.SHA256)},
 	})
-	if noneRestarting && mustDisable {
-		c.disable(job)
-	}
 	if restart {
 		c.beginRestart(job, reason, dot)
 	}
-}
-
-// checkIntensity reports whether the job's module has used up its restarts, and whether this trap disables it.
-func (c *conflictManager) checkIntensity(job Job, isOfEndUser bool) (spent, mustDisable bool) {
-	if isOfEndUser {
-		all, _ := c.restartsOf(job, endUserWindow)
-		return all > 0, false
-	}
-	all, ofEndUsers := c.restartsOf(job, intensityWindow)
-	return all >= maxRestarts, all-ofEndUsers >= maxRestarts && job.handler.SHA256 != ""
 }
 
 // isCurrent reports whether the job still matches the key's siblings and the active handler. The
@@ -159,23 +150,6 @@ func (c *conflictManager) quarantine(job Job, reason string, restart bool) (wait
 	dot, events, err := c.shared.putCatalogue(quarantineKey(job), c.shared.codec.Encode(rec), c.shared.stamp())
 	c.shared.report(events...)
 	return waitDot{p: c.shared.store.catalogue, dot: dot}, err
-}
-
-// disable disables a module for its table. Siblings are kept, and readers see the latest version.
-func (c *conflictManager) disable(job Job) {
-	_, events, err := c.shared.decideCatalogue(catalogue.KeyHandler+job.t.name, c.shared.stamp(), func(held []replica.Version) ([]byte, error) {
-		entry, activated := catalogue.HandlersOf(c.shared.codec.Codec, held, job.t.epoch)
-		if activated && !entry.Active.SameActivation(job.handler) {
-			return nil, errUnchanged // another one was activated meanwhile
-		}
-		entry.Active = job.handler.Disable(uint64(c.shared.cfg.Now().UnixMilli()))
-		return c.shared.codec.Encode(entry), nil
-	})
-	if errors.Is(err, errUnchanged) {
-		return
-	}
-	c.shared.report(events...)
-	c.shared.report(Event{Kind: EventHandlerDisabled, Table: job.t.name, Err: err, Attrs: []slog.Attr{slog.String("plugin", job.handler.Plugin)}})
 }
 
 // beginRestart announces that this node is leaving, so that others take over as mergers, and waits
@@ -376,20 +350,45 @@ func (c *conflictManager) quarantinedConflict(q catalogue.Quarantine) kv.Conflic
 	return entry
 }
 
-// restartsOf counts the restarts that the job's module has caused within a window, in all
-// tables and on all members. Without a module it counts those of the table's policy.
-func (c *conflictManager) restartsOf(job Job, window time.Duration) (all, ofEndUsers int) {
+// pastRestart has the time at which this node has learned of a restart, and that of its own record.
+type pastRestart struct {
+	seen     time.Time
+	recorded uint64
+}
+
+// restartsOf returns the restarts that a module has caused within restartPause, in all tables and on
+// all members, oldest first. Without a module, it returns those of the table's policy.
+func (c *conflictManager) restartsOf(h catalogue.Handler, table string) (all []pastRestart) {
 	for key, q := range c.shared.store.quarantinesWithRestart() {
-		sameCause := q.Handler.SHA256 == job.handler.SHA256 && (q.Handler.SHA256 != "" || q.Table == job.t.name)
-		if !sameCause || c.now.Sub(c.quarantineSeen[key]) >= window {
-			continue
-		}
-		all++
-		if q.EndUser != "" {
-			ofEndUsers++
+		sameCause := q.Handler.SHA256 == h.SHA256 && (h.SHA256 != "" || q.Table == table)
+		if sameCause && c.now.Sub(c.quarantineSeen[key]) < restartPause {
+			all = append(all, pastRestart{c.quarantineSeen[key], q.Time})
 		}
 	}
-	return all, ofEndUsers
+	slices.SortFunc(all, func(a, b pastRestart) int { return cmp.Or(a.seen.Compare(b.seen), cmp.Compare(a.recorded, b.recorded)) })
+	return all
+}
+
+// pausesRestarts reports whether a module has used up its restarts just now, or at any time within restartPause since its activation.
+func (c *conflictManager) pausesRestarts(h catalogue.Handler, table string) bool {
+	all := c.restartsOf(h, table)
+	for i := maxRestarts - 1; i < len(all); i++ {
+		first, last := all[i-maxRestarts+1], all[i]
+		isOfActivation := h.SHA256 != "" && first.recorded >= h.Time
+		if c.now.Sub(first.seen) < intensityWindow || isOfActivation && last.seen.Sub(first.seen) < intensityWindow {
+			return true
+		}
+	}
+	return false
+}
+
+// reportPause reports at most once in intensityWindow.
+func (c *conflictManager) reportPause(job Job) {
+	if job.handler.SHA256 == "" || c.now.Sub(c.pauseReported) < intensityWindow {
+		return
+	}
+	c.pauseReported = c.now
+	c.shared.report(Event{Kind: EventRestartsPaused, Table: job.t.name, Attrs: []slog.Attr{slog.String("plugin", job.handler.Plugin)}})
 }
 
 // anyRestarting reports whether some member has gone down for a restart and is not ready again yet.
@@ -427,7 +426,7 @@ func (c *conflictManager) liftedQuarantines() []string {
 	quarantines := c.shared.store.quarantines()
 	var out []string
 	for _, key := range slices.Sorted(maps.Keys(quarantines)) {
-		if c.now.Sub(c.quarantineSeen[key]) > retentionOf(quarantines[key]) && c.mustLift(quarantines[key]) {
+		if c.now.Sub(c.quarantineSeen[key]) > c.retentionOf(quarantines[key]) && c.mustLift(quarantines[key]) {
 			out = append(out, key)
 		}
 	}
@@ -455,17 +454,15 @@ func (c *conflictManager) mustLift(q catalogue.Quarantine) bool {
 // A stranger who has found an input on which a handler traps can repeat it at will. So the rules
 // above differ for a conflict to which an end user has contributed:
 //
-//   - Its trap never disables the handler, and does not count towards that.
-//   - It restarts the merger only if the module has caused no restart within endUserWindow. The quarantine names
+//   - It restarts the merger only if the module has caused no restart within restartPause. The quarantine names
 //     the user, and is kept for that long, even if the user overwrites the key.
-//   - The catalogue takes a bounded number of such quarantines. Beyond that, the merger treats a trap like a
-//     handler's error: it caches and broadcasts the verdict. Readers and health see no difference, but each node
+//   - The catalogue takes a bounded number of such quarantines, as of all that cause no restart. Beyond that, the
+//     merger treats a trap like a handler's error: it caches and broadcasts the verdict. Readers and health see no difference, but each node
 //     may run the handler on those siblings again.
 
 const (
-	endUserWindow = time.Hour + leaveTimeout
-	// maxQuarantinesOfUser bounds the records of one end user. No end user gets another once all records together
-	// have maxQuarantineBytes. Mergers that trap at the same time can exceed both by a few.
+	// maxQuarantinesOfUser bounds the records of one end user. Once all records together have maxQuarantineBytes,
+	// only a restart adds another. Mergers that trap at the same time can exceed both by a few.
 	maxQuarantinesOfUser = 16
 	maxQuarantineBytes   = 1 << 20
 	// quarantineOverhead is about the size of a record without its texts of arbitrary length.
@@ -511,9 +508,9 @@ func (c *conflictManager) keepTrapAsVerdict(job Job, reason string) {
 }
 
 // retentionOf returns how long a quarantine is kept at least, so that its restart is counted.
-func retentionOf(q catalogue.Quarantine) time.Duration {
-	if q.Restart && q.EndUser != "" {
-		return endUserWindow
+func (c *conflictManager) retentionOf(q catalogue.Quarantine) time.Duration {
+	if q.Restart && (q.EndUser != "" || c.pausesRestarts(q.Handler, q.Table)) {
+		return restartPause
 	}
 	return intensityWindow
 }

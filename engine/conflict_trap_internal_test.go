@@ -8,62 +8,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 )
 
-// trapUnderWay returns a node whose module has used up its restarts, and an unfinished job of that
-// module.
-func trapUnderWay(t *testing.T) (*solo, Job) {
-	t.Helper()
-	return trapAfter(t, func(i int) catalogue.Quarantine {
-		return catalogue.Quarantine{Who: "a", Actor: clock.ActorFrom([16]byte{byte(i + 2)})} // earlier incarnations of this node
-	})
-}
-
-// trapAfter returns a node with an unfinished job, and three quarantine records that announce
-// restarts.
-func trapAfter(t *testing.T, who func(i int) catalogue.Quarantine) (*solo, Job) {
-	t.Helper()
+func TestAHandlerThatItsTrapsHaveDisabledMergesAgain(t *testing.T) {
 	s, job := inFlight(t, "old")
-	for i := range maxRestarts {
-		spent := job
-		spent.key = "spent" + strconv.Itoa(i)
-		rec := s.core().conflicts.quarantineOf(spent, "unreachable", true)
-		rec.Who, rec.Actor = who(i).Who, who(i).Actor
-		_, _, err := s.core().shared.putCatalogue(quarantineKey(spent), s.core().shared.codec.Encode(rec), s.core().shared.stamp())
-		require.NoError(t, err)
-	}
+	sh := s.core().shared
+	stored := catalogue.Handlers{Active: job.handler.Disable(job.handler.Time + 1)}
+	_, _, err := sh.putCatalogue(catalogue.KeyHandler+"carts", sh.codec.Encode(stored), sh.stamp())
+	require.NoError(t, err)
 	s.step()
-	restarts, _ := s.core().conflicts.restartsOf(job, intensityWindow)
-	require.Equal(t, maxRestarts, restarts)
-	return s, job
-}
-
-func TestTrapOfTheRecordInForceDisablesIt(t *testing.T) {
-	s, job := trapUnderWay(t)
-	s.step(handlerFinished{job: job, err: &Trap{Reason: "unreachable"}})
-	require.True(t, s.active().Disabled)
-}
-
-func TestTrapWhileMembersDecideWhoRestartsDoesNotDisable(t *testing.T) {
-	s, job := trapAfter(t, func(i int) catalogue.Quarantine {
-		// Those that cancel their restart will say so.
-		return catalogue.Quarantine{Who: "b", Actor: clock.ActorFrom([16]byte{byte(i + 2)})}
-	})
-	s.step(handlerFinished{job: job, err: &Trap{Reason: "unreachable"}})
+	require.Equal(t, stored.Active.Epoch, s.active().Epoch)
 	require.False(t, s.active().Disabled)
-}
-
-func TestLateTrapOfAnOldRecordDoesNotDisableTheNewOne(t *testing.T) {
-	s, job := trapUnderWay(t)
-	s.install("good", "good")
-	s.activate("carts", "good")
-	s.step(handlerFinished{job: job, err: &Trap{Reason: "unreachable"}})
-	require.Equal(t, "good", s.active().Plugin)
-	require.False(t, s.active().Disabled)
-	s.core().conflicts.disable(job)
-	require.Equal(t, "good", s.active().Plugin, "also when it is activated in the meantime")
 }
 
 func TestLateTrapOfAnOldRecordDoesNotRestart(t *testing.T) {
@@ -98,9 +54,7 @@ func TestRestartIsDatedByTheClockOfTheMemberThatRestarted(t *testing.T) {
 	require.NoError(t, err)
 	c.applyCatalogueChanges()
 	c.boot.ready = true
-	restarts, _ := c.conflicts.restartsOf(job, intensityWindow)
-	require.Zero(t, restarts)
+	require.Empty(t, c.conflicts.restartsOf(job.handler, "carts"))
 	s.step(s.hello("b", peerActor(2), func(h *hello) { h.Began = theirs.UnixMilli() }))
-	restarts, _ = c.conflicts.restartsOf(job, intensityWindow)
-	require.Equal(t, 1, restarts)
+	require.Len(t, c.conflicts.restartsOf(job.handler, "carts"), 1)
 }

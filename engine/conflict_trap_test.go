@@ -319,36 +319,25 @@ func TestOneConflictCostsOneRestartInEachIsland(t *testing.T) {
 	})
 }
 
-func TestMoreThanThreeRestartsInAMinuteDisableTheHandler(t *testing.T) {
+func TestThreeRestartsInAMinuteAreFollowedByNoneForAnHour(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := open(t, "trap", "a", "b", "c")
+		c := open(t, "trap", "a")
 		for i := range 3 {
 			fork(t, c.Node("a"), fmt.Sprint("k", i), "1", "2")
-			restart(t, c, i+1)
+			put(t, restart(t, c, i+1), "carts", fmt.Sprint("k", i), "1,2") // the pause must outlast the conflicts
 		}
+		c.Pass(58 * time.Minute)
 		fork(t, c.Node("a"), "k3", "1", "2")
-		c.Await("the module to be disabled", func() bool { return c.Count(engine.EventHandlerDisabled) > 0 })
-		c.Pass(10 * time.Second)
+		c.Await("the restarts to pause", func() bool { return c.Count(engine.EventRestartsPaused) > 0 })
+		c.Pass(3 * time.Minute)
+		quarantined(t, c, "k3")
 		require.Equal(t, 3, c.Count(engine.EventRestart))
-		for _, name := range c.Names() {
-			require.True(t, info(t, c.Node(name), "carts").Active.Disabled, name)
-		}
-		fork(t, c.Node("b"), "k4", "1", "2")
-		c.Pass(5 * time.Second)
-		require.Equal(t, 4, c.Count(engine.EventTrap), "a disabled module does not run")
-		for _, name := range c.Names() {
-			for i, verdict := range []string{"", "trap", "trap", "trap", "trap"} {
-				entry := journal(t, c.Node(name))[i]
-				require.Equal(t, kv.Disabled, get(t, c.Node(name), entry.Key).State, name)
-				require.Equal(t, kv.Disabled, entry.State, name)
-				require.Equal(t, verdict, entry.Verdict, "%s of %s", entry.Key, name)
-				require.Contains(t, entry.Reason, "trapped too often")
-			}
-		}
-		_, err := c.Node("b").InstallPlugin(t.Context(), "fixed", []byte("union"), kv.Limits{})
+		fork(t, c.Node("a"), "k4", "1", "2")
+		restart(t, c, 4)
+		_, err := c.Node("a").InstallPlugin(t.Context(), "fixed", []byte("union"), kv.Limits{})
 		require.NoError(t, err)
-		_, err = c.Node("b").Activate(t.Context(), "carts", "fixed")
+		_, err = c.Node("a").Activate(t.Context(), "carts", "fixed")
 		require.NoError(t, err)
 		for i := range 5 {
 			everywhere(t, c, fmt.Sprint("k", i), "1,2")
@@ -356,16 +345,47 @@ func TestMoreThanThreeRestartsInAMinuteDisableTheHandler(t *testing.T) {
 	})
 }
 
-func TestRestartsMoreThanAMinuteApartDoNotDisableTheHandler(t *testing.T) {
+func TestTrapsDuringAHealAffectNoOtherKey(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		const numKeys = 60
+		c := open(t, "some 25", "a", "b", "c")
+		c.Net().Cut([]string{"a"}, []string{"b"}, []string{"c"})
+		c.Pass(2 * time.Second)
+		for _, name := range c.Names() {
+			for i := range numKeys {
+				put(t, c.Node(name), "carts", fmt.Sprint("k", i), name, kv.WithAck(kv.AckLocal))
+			}
+		}
+		c.Net().Heal()
+		states := map[kv.State]int{}
+		for range 40 {
+			passRestarting(c, time.Second)
+			clear(states)
+			for _, name := range c.Names() {
+				for i := 0; i < numKeys && c.Node(name).Ready(); i++ {
+					e := get(t, c.Node(name), fmt.Sprint("k", i))
+					states[e.State]++
+					require.Contains(t, []kv.State{kv.Single, kv.Resolved, kv.Quarantined}, e.State, "%s at %s", e.Key, name)
+				}
+			}
+		}
+		require.LessOrEqual(t, c.Count(engine.EventRestart), 3)
+		require.Greater(t, states[kv.Quarantined], 3*4)
+		require.Greater(t, states[kv.Resolved], 3*numKeys/2)
+	})
+}
+
+func TestRestartsMoreThanAMinuteApartDoNotPause(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a", "b")
 		for i := range 5 {
 			fork(t, c.Node("a"), fmt.Sprint("k", i), "1", "2")
 			restart(t, c, i+1)
-			c.Pass(25 * time.Second)
+			c.Pass(35 * time.Second)
 		}
-		require.Zero(t, c.Count(engine.EventHandlerDisabled))
+		require.Zero(t, c.Count(engine.EventRestartsPaused))
 	})
 }
 
@@ -468,7 +488,7 @@ func TestTrapInALocalTableRestartsOnceAndItsQuarantineStays(t *testing.T) {
 	})
 }
 
-func TestRestartPolicyWithoutAHandlerDisablesNothing(t *testing.T) {
+func TestRestartPolicyWithoutAHandlerDoesNotPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a", "b")
@@ -482,7 +502,7 @@ func TestRestartPolicyWithoutAHandlerDisablesNothing(t *testing.T) {
 		c.Await("the policy to be applied", func() bool { return c.Count(engine.EventTrap) == 4 })
 		c.Pass(5 * time.Second)
 		require.Equal(t, 3, c.Count(engine.EventRestart))
-		require.Zero(t, c.Count(engine.EventHandlerDisabled))
+		require.Zero(t, c.Count(engine.EventRestartsPaused))
 		for _, name := range c.Names() {
 			require.Nil(t, info(t, c.Node(name), "carts").Active, name)
 		}

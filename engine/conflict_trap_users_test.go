@@ -31,7 +31,7 @@ func forkAs(t *testing.T, n *enginetest.Node, key, first, second string) error {
 	return putCart(asEndUser(t, second), n, key, "2", before)
 }
 
-func TestEndUsersTrapsRestartOnceAnHourAndNeverDisable(t *testing.T) {
+func TestEndUsersTrapsRestartOnceAnHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a")
 		require.NoError(t, forkAs(t, c.Node("a"), "first", "eve", "eve"))
@@ -49,7 +49,7 @@ func TestEndUsersTrapsRestartOnceAnHourAndNeverDisable(t *testing.T) {
 		require.NoError(t, forkAs(t, a, "later", "eve", "eve"))
 		a = restart(t, c, 2)
 
-		// Other users' traps still restart. The third would disable the handler if Eve's restart counted.
+		// Other users' traps still restart. Eve's restart counts towards their limit.
 		for nth := 3; nth <= 4; nth++ {
 			fork(t, a, fmt.Sprint("own", nth), "1", "2")
 			a = restart(t, c, nth)
@@ -58,7 +58,6 @@ func TestEndUsersTrapsRestartOnceAnHourAndNeverDisable(t *testing.T) {
 		c.Pass(5 * time.Second)
 		quarantined(t, c, "third")
 		require.Equal(t, 4, c.Count(engine.EventRestart))
-		require.Zero(t, c.Count(engine.EventHandlerDisabled))
 	})
 }
 

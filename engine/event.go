@@ -22,7 +22,7 @@ const (
 	EventRestart         EventKind = "node restarts"
 	EventHandlerActive   EventKind = "handler active"
 	EventImpure          EventKind = "handler depends on earlier calls: what it said is computed anew, and it is reset between calls from now on"
-	EventHandlerDisabled EventKind = "handler disabled: restart intensity exceeded"
+	EventRestartsPaused  EventKind = "the handler traps too often: it restarts no node for an hour, and keeps merging the other keys"
 	EventShadowed        EventKind = "shadow compared"
 	EventHandlerStopped  EventKind = "handler disabled by hand"
 	EventBehind          EventKind = "member does not keep up with the mutations: it takes what it misses by repair"

@@ -174,10 +174,8 @@ func (e *Engine) Disable(ctx context.Context, table string) (kv.Handler, error) 
 		if !found {
 			return before, kv.ErrNoHandler
 		}
-		// A handler disabled for its traps must not become a rollback target.
-		byHand := !before.Active.Disabled || before.Active.ByHand
 		before.Active = before.Active.Disable(e.shared.unixMilli())
-		before.Active.ByHand = byHand
+		before.Active.ByHand = true
 		return before, nil
 	})
 	if err != nil {

@@ -130,7 +130,7 @@ func TestADisabledHandlerResolvesNothingUntilOneIsActivated(t *testing.T) {
 			require.Len(t, e.Siblings, 2)
 		}
 		require.Equal(t, 1, c.Count(engine.EventHandlerStopped))
-		require.Zero(t, c.Count(engine.EventHandlerDisabled), "nothing is wrong with it")
+		require.Zero(t, c.Count(engine.EventRestartsPaused), "nothing is wrong with it")
 		fork(t, c.Node("a"), "l", "1", "2")
 		hasHandler := c.Count(engine.EventResolved)
 		c.Pass(10 * time.Second)
@@ -178,7 +178,7 @@ func TestRollbackOfAHandlerThatTrappedTooOftenIsTheOneBefore(t *testing.T) {
 			restart(t, c, i+1)
 		}
 		fork(t, c.Node("a"), "k", "1", "2")
-		c.Await("the handler to be disabled", func() bool { return info(t, c.Node("a"), "carts").Active.Disabled })
+		c.Await("the restarts to pause", func() bool { return c.Count(engine.EventRestartsPaused) > 0 })
 		h, err := c.Node("a").Rollback(t.Context(), "carts")
 		require.NoError(t, err)
 		require.Equal(t, 1, h.Number)

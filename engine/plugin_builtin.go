@@ -176,7 +176,7 @@ func (e *Engine) upgradeBuiltins(ctx context.Context) error {
 func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
 	s := e.shared.store
 	before, ok := s.handler(t)
-	if !ok || before.Disabled && before.ByHand || !s.understands(e.shared.cfg.Release) {
+	if !ok || before.Disabled || !s.understands(e.shared.cfg.Release) {
 		return nil
 	}
 	own, ok := e.shared.builtinOf(before.Plugin, before.SHA256)
@@ -190,7 +190,7 @@ func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
 	switch err := e.installCurrentVersion(ctx, before.Plugin, own); {
 	case err != nil:
 		return err
-	case sha == before.SHA256 && own.ThreeWay && before.Merge == "" && !before.Disabled:
+	case sha == before.SHA256 && own.ThreeWay && before.Merge == "":
 		return e.setMergeMode(ctx, t, kv.MergeThreeWay)
 	case sha == before.SHA256:
 		return nil

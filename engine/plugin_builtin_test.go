@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -328,22 +327,6 @@ func TestNewLimitsOfADisabledHandlerAreNotAnActivation(t *testing.T) {
 		reinstall(t, c.Node("b"), kv.Limits{Fuel: 77})
 		require.True(t, info(t, c.Node("a"), "carts").Active.Disabled)
 		require.Equal(t, before+1, c.Count(engine.EventHandlerActive), "it is not active")
-	})
-}
-
-func TestAModuleThatIsGivenOtherLimitsIsDisabledStillWhenItTrapsTooOften(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := open(t, "trap", "a", "b", "c")
-		activate(t, c.Node("a"), "carts")
-		_, err := c.Node("a").InstallPlugin(t.Context(), "carts", []byte("trap"), kv.Limits{Fuel: 99})
-		require.NoError(t, err)
-		for i := range 3 {
-			fork(t, c.Node("a"), fmt.Sprint("k", i), "1", "2")
-			restart(t, c, i+1)
-		}
-		fork(t, c.Node("a"), "k3", "1", "2")
-		c.Await("the module to be disabled", func() bool { return info(t, c.Node("a"), "carts").Active.Disabled })
-		require.Equal(t, uint64(99), info(t, c.Node("b"), "carts").Active.Limits.Fuel)
 	})
 }
 

@@ -65,7 +65,7 @@ func TestAShadowIsComparedOnEveryConflictAndHasNoEffect(t *testing.T) {
 					everywhere(t, c, key, "1,2")
 				}
 				require.Equal(t, 3, c.Count(engine.EventShadowed), "by the mergers, once each")
-				for _, kind := range []engine.EventKind{engine.EventTrap, engine.EventRestart, engine.EventHandlerDisabled, engine.EventError} {
+				for _, kind := range []engine.EventKind{engine.EventTrap, engine.EventRestart, engine.EventRestartsPaused, engine.EventError} {
 					require.Zero(t, c.Count(kind), kind)
 				}
 				require.Zero(t, engine.NumQuarantines(c.Node("a").Engine))

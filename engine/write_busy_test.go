@@ -177,7 +177,9 @@ func deleteStaysASibling(l *lamp) {
 	seen := l.crowd()
 	l.deliver(l.shop.deletes(seen))
 	l.deliver(l.pushed(seen, typing(numTypists-1, "hello")))
-	require.True(l.t, slices.ContainsFunc(l.read("b").Siblings, func(v kv.Version) bool { return v.Deleted }))
+	deleted, err := l.c.Node("b").Get(l.t.Context(), "carts", l.key)
+	require.ErrorIs(l.t, err, kv.ErrNotFound)
+	require.True(l.t, slices.ContainsFunc(deleted.Siblings, func(v kv.Version) bool { return v.Deleted }))
 }
 
 // The first attempt and the delete are on one side of a network split. The repetition causes a settlement on the other.

@@ -48,16 +48,20 @@ type tableChecks struct {
 	turns turns.ByName
 	// These are the times of the last events of reportRefused, in Unix milliseconds.
 	lastTrapReport, lastFailureReport atomic.Int64
+	warnings                          pluginWarnings
 }
 
 // alignChecksLocked tells all tables whether their handler records have checks.
-func (s *store) alignChecksLocked() {
+func (s *store) alignChecksLocked() (events []Event) {
 	for _, t := range s.tables {
 		handler, hasHandler := s.facts.Handler(t.name, t.epoch, t.options.Handler)
 		shadow, hasShadow := s.facts.Shadow(t.name, t.epoch)
 		t.checks.isActive.Store(hasHandler && handler.ChecksWrites())
 		t.checks.isShadowed.Store(hasShadow && shadow.ChecksWrites() && handler.Merge == kv.MergeThreeWay)
+		events = append(events, t.checks.warnings.noteHandler(t.name, handler)...)
 	}
+	slices.SortFunc(events, func(a, b Event) int { return cmp.Compare(a.Table, b.Table) })
+	return events
 }
 
 func (t *table) hasAnyCheck() bool { return t.checks.isActive.Load() || t.checks.isShadowed.Load() }
@@ -221,6 +225,7 @@ func (c writeCheck) conclude(key, refusal string, err error) error {
 
 // reportRefused tells the operator that a write was refused because the plugin has failed on it. A trap restarts nothing then.
 func (sh *sharedState) reportRefused(kind EventKind, t *table, rec catalogue.Handler, key, reason string) {
+	t.checks.warnings.noteFailure(validText(reason), sh.cfg.Now())
 	lastReport := &t.checks.lastTrapReport
 	if kind == writecheck.FailureEvent {
 		lastReport = &t.checks.lastFailureReport

@@ -298,8 +298,8 @@ func (x *examination) checkEditsOneSibling(followsRebase bool) error {
 	if editsOneVersion && x.t.hasValueOf(x.sent.Key, parents) {
 		return nil
 	}
-	return fmt.Errorf("key %.64q: %w: it is %s, and this write cannot be checked without a merge: resolve it with 'kvnode conflict resolve %s'",
-		x.sent.Key, kv.ErrConflict, x.shown.State, x.shown.Conflict)
+	return fmt.Errorf("key %.64q: %w: it is %s, and this write cannot be checked without a merge: %s",
+		x.sent.Key, kv.ErrConflict, x.shown.State, reword.AdviceForUnresolved(string(x.shown.State), x.shown.Conflict))
 }
 
 // takeRead makes the stored write an edit of what the node has read.

@@ -189,6 +189,9 @@ func (sh *sharedState) commitLocked(r *writeRequest, ws []replica.Write, brief [
 		return nil, err
 	}
 	sh.stampWrites(r.table, ws)
+	if r.isOfClient() {
+		r.table.checks.warnings.noteWrite(ws[0].Now.Time())
+	}
 	if r.deletesCounts {
 		for i := range ws {
 			sh.keepDeletedCountsLocked(r.table, &ws[i])

@@ -105,8 +105,10 @@ type Status struct {
 	// WritesPostponed lists the tables that take no writes at this node, because their plugin checks writes, and is disabled
 	// or has not arrived.
 	WritesPostponed []string `json:"writes_postponed,omitempty"`
+	// PluginWarnings has up to eight sentences on plugins that have failed on writes at this node, or have not checked some.
+	PluginWarnings []string `json:"plugin_warnings,omitempty"`
 	// Unwritable has up to eight eventual tables that cannot be edited at this node, each with the reason: their
-	// acknowledgement level is out of reach, the writes of devices are refused, or their handler is disabled.
+	// acknowledgement level is out of reach, the writes of devices are refused, or their handler is disabled or keeps failing.
 	Unwritable map[string]string `json:"unwritable,omitempty"`
 	// Backups lists the continuous backups that the cluster expects, by destination.
 	Backups []BackupStatus `json:"backups,omitempty"`

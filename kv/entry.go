@@ -38,8 +38,7 @@ const (
 	Failed State = "failed"
 	// Quarantined means that the handler trapped on exactly these siblings. Value is the latest.
 	Quarantined State = "quarantined"
-	// Disabled means that the handler is disabled, by hand or because it trapped too often. Value
-	// is the latest sibling.
+	// Disabled means that an operator has disabled the handler. Value is the latest sibling.
 	Disabled State = "disabled"
 	// Unavailable means that the handler cannot run at this node now, and will be retried. Value is
 	// the latest sibling.

@@ -140,8 +140,8 @@ func unresolvedError(e Entry) error {
 	if e.Reason != "" {
 		cause += fmt.Sprintf(": %.200q", e.Reason)
 	}
-	return reword.As(fmt.Sprintf("conflict: the key has %d unresolved versions (%s), so nothing was written: choose a value with 'kvnode conflict resolve %s'",
-		len(e.Siblings), cause, e.Conflict), ErrConflict)
+	return reword.As(fmt.Sprintf("conflict: the key has %d unresolved versions (%s), so nothing was written: %s",
+		len(e.Siblings), cause, reword.AdviceForUnresolved(string(e.State), e.Conflict)), ErrConflict)
 }
 
 // edit is the write of one result of fn, through all its attempts.

@@ -119,7 +119,7 @@ func reached() map[string]int {
 		sim.CountCollected: 5, sim.CountTwin: 10, sim.CountTwinRefused: 10, string(engine.EventNameTaken): 10,
 		sim.CountFull: 2_500, sim.CountFullRemoved: 2, sim.CountDelta: 2_500, sim.CountAborted: 600, sim.CountDropInRepair: 100,
 		string(engine.EventConflict): 10_000, sim.CountMergerRun: 1_000, sim.CountMergerChange: 15, string(engine.EventTrap): 500,
-		string(engine.EventHandlerDisabled): 10, sim.CountRollBack: 100, string(engine.EventOptionsDiffer): 50,
+		string(engine.EventRestartsPaused): 10, sim.CountRollBack: 100, string(engine.EventOptionsDiffer): 50,
 		sim.CountAcked + " at one": 2_500, sim.CountAcked + " at quorum": 2_500, sim.CountAcked + " at all": 2_500, sim.CountNotAcked: 500,
 		sim.CountReaped: 900, sim.CountBoth: 1_000, sim.CountBehind: 50, sim.CountUpgrade: 50,
 		sim.CountRebuild: 10, sim.CountMoved: 20, sim.CountStandalone: 100, sim.CountStandaloneFound: 100, sim.CountStandaloneWrite: 250,

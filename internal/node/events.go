@@ -58,8 +58,8 @@ func logLevel(kind engine.EventKind) slog.Level {
 	switch kind {
 	case engine.EventConflict, engine.EventResolved, engine.EventRepaired, engine.EventShadowed, EventStarted, EventStopping:
 		return slog.LevelDebug
-	case engine.EventTrap, engine.EventRestart, engine.EventOptionsDiffer, engine.EventHandlerDisabled, engine.EventCorruptionRepaired, engine.EventDisputed, engine.EventBehind, engine.EventUnresolved, engine.EventOverlaps,
-		engine.EventLinksMissing, writecheck.TrapEvent, writecheck.FailureEvent, faultmodel.WaitEvent:
+	case engine.EventTrap, engine.EventRestart, engine.EventOptionsDiffer, engine.EventRestartsPaused, engine.EventCorruptionRepaired, engine.EventDisputed, engine.EventBehind, engine.EventUnresolved, engine.EventOverlaps,
+		engine.EventLinksMissing, writecheck.TrapEvent, writecheck.FailureEvent, writecheck.MissedEvent, faultmodel.WaitEvent:
 		return slog.LevelWarn
 	case engine.EventAlarm, engine.EventNameTaken, engine.EventError, engine.EventCorrupt, engine.EventDiverged, engine.EventCorruptionUnrepaired, engine.EventImpure,
 		engine.EventNotAtomic:

@@ -33,6 +33,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	status.Disc, status.Consistent = n.diskProblems(), n.Strong.Health(ctx)
 	disk, _ := n.dir.Stats()
 	status.WritesPostponed = e.TablesAwaitingCheck()
+	status.PluginWarnings = e.PluginWarnings()
 	status.Backups = e.Backups()
 	status.MemoryBytes, status.DiskFreeBytes = MemoryBytes(), disk.FreeBytes
 	status.Memory = n.memoryStatus(e)

@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 
+	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -95,7 +97,29 @@ func (n *Node) Disable(ctx context.Context, table string) (kv.Handler, error) {
 	if err != nil {
 		return kv.Handler{}, err
 	}
+	info, err := e.Table(ctx, table)
+	if err == nil {
+		err = checkDisabling(&info)
+	}
+	if err != nil {
+		return kv.Handler{}, err
+	}
 	return e.Disable(ctx, table)
+}
+
+// checkDisabling refuses to show one person's edit of a document in place of its merge. A table whose check is disabled
+// takes no writes, and so gets no further siblings.
+func checkDisabling(t *kv.TableInfo) error {
+	const refusal = "readers of the three-way table %s would get one edit in place of a merge: "
+	switch h := t.Active; {
+	case h == nil || h.Disabled || h.Merge != kv.MergeThreeWay:
+		return nil
+	case !h.ChecksWrites:
+		return reword.As(fmt.Sprintf(refusal+"run 'kvnode plugin activate' or 'kvnode plugin rollback' instead", t.Name), kv.ErrBadOption)
+	case t.Conflicts > 0:
+		return reword.As(fmt.Sprintf(refusal+"run 'kvnode conflict settle %[1]s --all' first", t.Name), kv.ErrBadOption)
+	}
+	return nil
 }
 
 // ActivateShadow implements the method of kvnode.Node.

@@ -155,6 +155,8 @@ func (sh *commands) warnIfUnresolved(table string, e kv.Entry) (hasWarned bool) 
 	switch {
 	case e.State == kv.Unavailable:
 		next = "read it again, or at another node"
+	case e.State == kv.Disabled:
+		next = (&shell.KeyError{Table: table}).ExpandHint("merge them with 'kvnode plugin rollback TABLE'")
 	case id == "":
 		next = (&shell.KeyError{Table: table, Key: e.Key}).ExpandHint("compare them with 'kvnode get TABLE KEY --siblings'")
 	}

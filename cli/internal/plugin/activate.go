@@ -63,7 +63,8 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 		shell.WithExamples(&cli.Command{
 			Name: "disable", Usage: "disable a table's conflict handler", ArgsUsage: "TABLE", Action: sh.pluginDisable,
 			Description: "Until a module is activated again, readers of a key with a conflict get the latest version " +
-				"and are told that it has siblings. If the handler checks writes, the table takes none meanwhile.",
+				"and are told that it has siblings. So a three-way table refuses this, unless it has no siblings and its handler " +
+				"checks writes. It then takes none meanwhile.",
 		}, "kvnode plugin disable carts", "kvnode plugin disable carts --output json"),
 	}
 }

@@ -479,16 +479,20 @@ func (r *run) note(format string, args ...any) {
 	}
 }
 
-// rearm reactivates the handler if it was disabled for trapping too often.
+// rearm activates the handler again if it may have used up its restarts, which would end them for an hour.
 func (r *run) rearm(ctx context.Context) {
+	const restartsPerActivation = 3
+	if r.report.Restarts < r.restarts.atActivation+restartsPerActivation {
+		return
+	}
 	api, err := r.cluster.nodes[0].awaitClient(ctx)
 	if err != nil {
 		return
 	}
-	info, err := api.Table(ctx, handlerTable)
-	if err != nil || info.Active == nil || !info.Active.Disabled {
+	if _, err := api.Disable(ctx, handlerTable); err != nil {
 		return
 	}
+	r.restarts.atActivation = r.report.Restarts
 	// Overwrite the old siblings first, or they would trap again and count as the same conflict.
 	w := write{place: ledger.Place{Table: handlerTable, Key: poisonKey}, level: kv.AckAll}
 	r.traps++

@@ -38,6 +38,8 @@ type restartLedger struct {
 	// limits has the number of restarts that each conflict may cause.
 	limits map[string]int
 	total  int
+	// atActivation is the number of all restarts when the handler was last activated.
+	atActivation int
 }
 
 // checkRestarts checks, for an episode in which all nodes stayed connected, that each trap caused

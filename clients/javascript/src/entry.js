@@ -165,7 +165,9 @@ export function isUnresolved(entry) {
 /** @param {Entry} entry */
 export function unresolvedError({ state, reason, conflict }) {
   const cause = reason ? `${state}: ${reason}` : state;
-  const advice = `choose a value with 'kvnode conflict resolve ${conflict}'`;
+  const advice = state === "disabled"
+    ? "enable the table's handler with 'kvnode plugin rollback'"
+    : `choose a value with 'kvnode conflict resolve ${conflict}'`;
   const message = `the key is unresolved (${cause}), so nothing was written: ${advice}`;
   return new ConflictError("conflict", message, { details: { state, reason, conflict } });
 }

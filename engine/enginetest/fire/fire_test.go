@@ -35,7 +35,7 @@ func TestOnePercentTrapsLoseNoWriteAtAnyLevel(t *testing.T) {
 	})
 }
 
-func TestFiftyPercentTrapsDisableTheModuleAndLoseNoWrite(t *testing.T) {
+func TestFiftyPercentTrapsPauseTheRestartsAndLoseNoWrite(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestFiftyPercentTrapsDisableTheModuleAndLoseNoWrite(t *testing.T) {
 		b.stopAndVerify()
 		b.requireLoadAndRestarts()
 		b.requireRestartLimits()
-		b.requireDisabled()
+		b.requirePause()
 	})
 }
 
@@ -55,7 +55,7 @@ func TestTrapsOnEveryConflictAndNodeLoseNoWrite(t *testing.T) {
 		b.stopAndVerify()
 		b.requireLoadAndRestarts()
 		b.requireRestartLimits()
-		b.requireDisabled()
+		b.requirePause()
 	})
 }
 

@@ -215,16 +215,16 @@ func (b *loadTest) requireRestartLimits() {
 	}
 }
 
-// requireDisabled checks that the module was disabled on all nodes after three restarts, that this
-// was reported, and that its conflicts remain.
-func (b *loadTest) requireDisabled() {
+// requirePause checks that the module has caused only three restarts, that this was reported, and that
+// it is still active.
+func (b *loadTest) requirePause() {
 	b.t.Helper()
 	require.Len(b.t, b.outages, 3)
-	require.Positive(b.t, b.cluster.Count(engine.EventHandlerDisabled))
+	require.Positive(b.t, b.cluster.Count(engine.EventRestartsPaused))
 	for name := range b.nodes {
 		i, err := b.cluster.Node(name).Table(b.t.Context(), "carts")
 		require.NoError(b.t, err, name)
-		require.True(b.t, i.Active.Disabled, name)
+		require.False(b.t, i.Active.Disabled, name)
 		require.Positive(b.t, i.Conflicts, name)
 	}
 }

@@ -160,10 +160,14 @@ func (f *Facts) handler(table string, epoch uint64, name string) (Handler, bool)
 // AsInstalled returns r with the limits and the metering version (Rewriter) that its module has
 // now. These can change when the module is installed again, and handler records are not rewritten
 // then. Cached views and quarantines are keyed by the result, so a change invalidates them.
+//
+// A stored record may say that the handler is disabled because of its traps. That does not apply, since
+// readers of all other keys would get one sibling in place of their merge.
 func (f *Facts) AsInstalled(r Handler) Handler {
 	key := append(append(make([]byte, 0, 256), KeyPlugin...), r.Plugin...) // PluginKey would allocate for every merge
 	if p, ok := f.Plugins[string(append(append(key, '/'), r.SHA256...))]; ok {
 		r.Limits, r.Rewriter = p.Limits, p.Rewriter
+		r.Disabled = r.Disabled && r.ByHand
 	}
 	return r
 }
@@ -192,22 +196,13 @@ func (f *Facts) Earlier(table string, epoch uint64) (out []Handler) {
 	return out
 }
 
-// The reasons why a handler can be disabled.
-const (
-	reasonTrapped = "the handler is disabled: it trapped too often; activate another module"
-	reasonManual  = "the handler is disabled by hand; activate a module to resolve conflicts again"
-)
-
 // WhyDisabled returns the reason that readers are given for a disabled handler, or "" if it is
 // enabled.
 func (h Handler) WhyDisabled() string {
-	switch {
-	case !h.Disabled:
+	if !h.Disabled {
 		return ""
-	case h.ByHand:
-		return reasonManual
 	}
-	return reasonTrapped
+	return "the handler is disabled by hand; activate a module to resolve conflicts again"
 }
 
 // Public converts the record to its API form.

@@ -40,7 +40,7 @@ type Handler struct {
 	Limits     kv.Limits
 	Rewriter   int
 	Disabled   bool
-	ByHand     bool // disabled by an operator, not for causing too many restarts
+	ByHand     bool // disabled by an operator; see Facts.AsInstalled
 	// Merge is the table's merge mode. Empty means kv.MergeSiblings by default. See optional.go.
 	Merge kv.MergeMode
 	// Config is the handler configuration. See optional.go.

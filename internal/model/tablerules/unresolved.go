@@ -24,7 +24,6 @@ func RefuseUnresolved(e kv.Entry) error {
 	if e.Reason != "" {
 		cause += fmt.Sprintf(": %.200q", e.Reason)
 	}
-	return reword.As(fmt.Sprintf("conflict: key %.64q has %d versions that its handler has not resolved (%s), so nothing was written: "+
-		"see them with 'kvnode conflict show %[4]s', and choose a value with 'kvnode conflict resolve %[4]s'",
-		e.Key, len(e.Siblings), cause, e.Conflict), kv.ErrConflict)
+	return reword.As(fmt.Sprintf("conflict: key %.64q has %d versions that its handler has not resolved (%s), so nothing was written: %s",
+		e.Key, len(e.Siblings), cause, reword.AdviceForUnresolved(string(e.State), e.Conflict)), kv.ErrConflict)
 }

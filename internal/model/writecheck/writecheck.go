@@ -85,3 +85,6 @@ const (
 	// FailureEvent is for a handler's error in such a merge.
 	FailureEvent = "write refused: the handler cannot merge it"
 )
+
+// MissedEvent is the kind of event for a node that hears of a new check after it has accepted writes.
+const MissedEvent = "writes were accepted unchecked, because this node was cut off when the plugin was activated"

@@ -31,10 +31,10 @@ func (l *Log) AddFunctionTrap(sha256, reason string) {
 	l.Add(kv.LogLine{Time: time.Now().UTC(), Node: l.node, SHA256: sha256, Level: kv.LevelTrap, Text: reason})
 }
 
-// AddTrap records the reason if the event is a trap of an active or a shadow handler. It ignores other
-// events.
+// AddTrap records the reason if the event is a trap of an active or a shadow handler, or an error for
+// which a write was refused. It ignores other events.
 func (l *Log) AddTrap(e engine.Event) {
-	isOfActive := e.Kind == engine.EventTrap || e.Kind == writecheck.TrapEvent
+	isOfActive := e.Kind == engine.EventTrap || e.Kind == writecheck.TrapEvent || e.Kind == writecheck.FailureEvent
 	if !isOfActive && e.Kind != engine.EventShadowed {
 		return
 	}
@@ -46,7 +46,11 @@ func (l *Log) AddTrap(e engine.Event) {
 	if !isTrap || attrs["module"] == "" {
 		return
 	}
+	level := kv.LevelTrap
+	if e.Kind == writecheck.FailureEvent {
+		level = "error"
+	}
 	l.Add(kv.LogLine{
-		Time: time.Now().UTC(), Node: l.node, SHA256: attrs["module"], Level: kv.LevelTrap, Text: attrs["reason"], Table: e.Table, Key: e.Key,
+		Time: time.Now().UTC(), Node: l.node, SHA256: attrs["module"], Level: level, Text: attrs["reason"], Table: e.Table, Key: e.Key,
 	})
 }

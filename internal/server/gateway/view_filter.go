@@ -47,7 +47,7 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 	status.Memory, status.Receipts, status.Unresolved = nil, nil, maps.Clone(status.Unresolved)
 	maps.DeleteFunc(status.Unresolved, func(table string, _ int) bool { return v.hides(table) })
 	status.FullNewAccounts = nil
-	status.EndUserRoom, status.NearLimits, status.WritesPostponed = nil, nil, nil
+	status.EndUserRoom, status.NearLimits, status.WritesPostponed, status.PluginWarnings = nil, nil, nil, nil
 	status.Unwritable, status.Backups = nil, nil
 	status.MemoryTables = slices.DeleteFunc(slices.Clone(status.MemoryTables), v.hides)
 	status.ThreeWayTables = slices.DeleteFunc(slices.Clone(status.ThreeWayTables), func(t kv.ThreeWayTable) bool { return v.hides(t.Name) })

@@ -248,6 +248,7 @@ func (h *Member) assess(m kv.Member, r Report, err error) {
 		h.noteHistory(r.Status)
 		h.noteNearLimits(r.Status.NearLimits)
 		h.notePostponedWrites(r.Status.WritesPostponed)
+		h.warn(r.Status.PluginWarnings...)
 		h.assessMemory(r.Status)
 		h.noteUnwritable(r.Status)
 		h.noteBackups(r.Status.Backups)

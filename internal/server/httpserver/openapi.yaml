@@ -4082,6 +4082,10 @@ components:
               silence_ns: {type: integer, format: int64, description: The time since the last report}
               behind_ns: {type: integer, format: int64}
               problem: {type: string}
+        plugin_warnings:
+          type: array
+          description: Sentences on plugins that have failed on writes at this node, or have not checked some
+          items: {type: string}
         writes_postponed:
           type: array
           description: The tables that take no writes at this node, because their plugin checks writes, and is disabled or has not arrived

@@ -60,11 +60,10 @@ func TestStatuszFailsWhileATableCannotBeEdited(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))
 	must(n.CreateTable(ctx, "lists", kv.TableOptions{Handler: "lww", Merge: kv.MergeThreeWay}))
+	require.ErrorIs(t, errOf(n.Disable(ctx, "lists")), kv.ErrBadOption)
 	require.Empty(t, must(n.Status(ctx)).Unwritable)
 	must(n.CreateTable(ctx, "pairs", kv.TableOptions{Ack: kv.AckOne}))
-	must(n.Disable(ctx, "lists"))
 	awaitStatusz(t, n, http.StatusServiceUnavailable)
 	health := sendRaw(t, n, "GET /v1/cluster/health").body
-	require.Contains(t, health, "table lists cannot be edited: its handler is disabled")
 	require.Contains(t, health, "needs another node")
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -541,4 +542,25 @@ func BenchmarkCheckedSave(b *testing.B) {
 func stockOfPrefix(value []byte) (n int) {
 	_, _ = fmt.Sscanf(string(value[:min(len(value), 20)]), `{"n":%d`, &n) // an absent key has none
 	return n
+}
+
+func TestARuleThatFailsOnWritesShowsInTheLogAndTheHealth(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createChecked(t, n, kv.TableOptions{HandlerConfig: new("fail")}, "tea", `{"own":10}`)
+	form := must(n.Get(ctx, "stock", "tea"))
+	must(n.Save(ctx, "stock", form, []byte(`{"own":9}`)))
+	for range 10 {
+		require.Empty(t, must(n.Status(ctx)).Unwritable)
+		requireRefused(t, errOf(n.Save(ctx, "stock", form, []byte(`{"own":8}`))), "cannot merge")
+		require.Contains(t, strings.Join(warningsOf(t, n), " "), "plugin has failed on")
+	}
+	awaitStatusz(t, n, http.StatusServiceUnavailable)
+	for line, err := range n.HandlerLog(ctx, "shop", true) {
+		require.Equal(t, "error tea", must(line, err).Level+" "+line.Key)
+		break
+	}
+	must(n.ActivateWith(ctx, "stock", "shop", kv.Activation{Config: new("sum")}))
+	require.NotContains(t, strings.Join(warningsOf(t, n), " "), "plugin")
+	awaitStatusz(t, n, http.StatusOK)
 }

@@ -153,9 +153,9 @@ func (c *cardChange) mayHaveSeen(earlier *cardChange) bool {
 		return c.seen.Votes&earlier.vote() != 0
 	case setsDue:
 		return c.seen.Due == earlier.after.Due
-	default:
-		return c.from == earlier.to
+	case addsCard, removesCard, movesCard:
 	}
+	return c.from == earlier.to
 }
 
 // Counts returns the figures for a report.
