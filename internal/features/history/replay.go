@@ -92,7 +92,7 @@ func emptyReplay(ctx context.Context, k *keyHistory) *replay {
 		reached: map[uint64]bool{}, seen: map[uint64]bool{},
 	}
 	all := k.items()
-	k.clearCurrentIfConcurrent(all)
+	clearCurrentIfConcurrent(all)
 	for _, it := range all {
 		if k.keeps(&it.Head) {
 			r.indexOf[it.ID] = len(r.heads)
@@ -106,14 +106,15 @@ func emptyReplay(ctx context.Context, k *keyHistory) *replay {
 // clearCurrentIfConcurrent finds the edits that have missed an earlier one. During a network split, Anna adds a note at one
 // node, and then Ben deletes the key at another. There his delete is current, and her edit arrives late. A replay must merge
 // the two, as it does at her node.
-func (k *keyHistory) clearCurrentIfConcurrent(inOrderOfAcceptance []*item) {
+func clearCurrentIfConcurrent(inOrderOfAcceptance []*item) {
 	var lastLateArrival uint64
 	for i, it := range inOrderOfAcceptance {
-		// Each node makes the entry of an expiry by itself, but that names the newest version that it has seen.
-		isLateExpiry := i > 0 && k.isExpiry(&it.Head) && it.Read < inOrderOfAcceptance[i-1].Accepted
+		// Her entry is current too if it was copied from her node, and each node makes the entry of an expiry by itself.
+		// But a delete names the newest version that it has seen.
+		isLateDelete := i > 0 && it.Kind == Deleted && it.Read < inOrderOfAcceptance[i-1].Accepted
 		if !it.IsCurrent {
 			lastLateArrival = max(lastLateArrival, it.number)
-		} else if it.number < lastLateArrival || isLateExpiry {
+		} else if it.number < lastLateArrival || isLateDelete {
 			it.IsCurrent = false
 		}
 	}

@@ -6,7 +6,7 @@ package history
 import "slices"
 
 // hasRemovedKey reports whether a delete has counted. IsCurrent alone does not tell. A delete of two siblings is not current,
-// although it has seen both. And one that has lost against an edit at another node may be current in a copied history.
+// although it has seen both. And one that has lost against a later edit at another node may be current.
 func (r *replay) hasRemovedKey(h *Head) bool {
 	at := r.indexOf[h.ID]
 	hasSeenPrevious := h.IsCurrent || at > 0 && h.Read >= r.heads[at-1].Accepted

@@ -14,6 +14,9 @@ import (
 )
 
 func addUp(older, newer, base Value) (Value, []string, error) {
+	if !newer.Exists { // an edit wins against a delete
+		return older, nil, nil
+	}
 	number := func(v Value) int {
 		n, _ := strconv.Atoi(string(v.Bytes))
 		return n
@@ -114,7 +117,23 @@ func TestAnExpiryThatHasMissedAnEditIsNotCurrent(t *testing.T) {
 		}
 		expiry := all[2]
 		expiry.Kind, expiry.ID, expiry.Read = Deleted, k.idOfExpiry(expiry.Accepted), read
-		k.clearCurrentIfConcurrent(all)
+		clearCurrentIfConcurrent(all)
 		require.Equal(t, want, expiry.IsCurrent)
 	}
+}
+
+// During a network split, Anna changes 100 to 110, and then Carl deletes the key. Her entry is copied to his node, so both
+// are current there. Ben edits the two siblings.
+func TestADeleteThatHasLostStaysSoInACopiedHistory(t *testing.T) {
+	w := newWorld(t, 1)
+	since := w.table.Now
+	created, ofAnna, ofCarl := w.edit("k", "100"), w.edit("k", "110"), w.edit("k", "")
+	ofCarl.Base, ofCarl.Read = created.Value, created.Accepted
+	w.values["k"] = ofAnna.Value
+	ofBen := w.editOfBen("k", "111")
+	ofBen.IsCurrent = false
+	w.nodes[0].commit(created, ofCarl)
+	w.nodes[0].commit(ofAnna)
+	w.nodes[0].commit(ofBen)
+	w.requireUndo(since, "110")
 }
