@@ -146,6 +146,9 @@ func (e *Engine) installAfter(
 	if err != nil {
 		return kv.PluginInfo{}, err
 	}
+	if err := e.shared.checkImports(info.Imports); err != nil {
+		return kv.PluginInfo{}, err
+	}
 	own, _ := e.shared.builtinOf(name, rec.SHA256)
 	rec.Imports, rec.ThreeWay = boundedImports(info.Imports), info.ThreeWay || own.ThreeWay
 	return e.install(ctx, rec, module)

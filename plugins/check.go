@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tetratelabs/wazero/api"
+
 	"github.com/kvnode/kvnode/internal/base/meter"
 	"github.com/kvnode/kvnode/internal/model/ownrules"
 	"github.com/kvnode/kvnode/plugins/abi"
@@ -98,13 +100,8 @@ func checkImports(imports []meter.Import) error {
 
 // importAdvice suggests how to remove an import that a toolchain added. It may return "".
 func importAdvice(i meter.Import) string {
-	switch {
-	case i.Module != abi.ImportWASI:
-		return ""
-	case strings.HasPrefix(i.Name, "path_"):
-		return "; remove what reads files, such as package os"
-	case strings.HasPrefix(i.Name, "sock_"):
-		return "; remove what uses the network, such as package net"
+	if strings.HasPrefix(i.Module, "__wbindgen") {
+		return "; a crate expects a browser: run `rustup target add wasm32-wasip1`, and build again"
 	}
 	return ""
 }
@@ -149,11 +146,8 @@ func checkFunction(info *meter.Info, name, signature string) error {
 func typesOf(signature string) string {
 	words := func(letters string) string {
 		names := make([]string, len(letters))
-		for i, c := range letters {
-			names[i] = "i32"
-			if c == 'I' {
-				names[i] = "i64"
-			}
+		for i, t := range valueTypes(letters) {
+			names[i] = api.ValueTypeName(t)
 		}
 		return "(" + strings.Join(names, " ") + ")"
 	}

@@ -19,7 +19,7 @@ func TestCheckSaysWhatIsWrongWithAModule(t *testing.T) {
 		text string
 	}{
 		"program":    {plugins.ErrNotReactor, "-buildmode=c-shared"},
-		"openfile":   {plugins.ErrImport, "imports the func wasi_snapshot_preview1.path_open; remove what reads files, such as package os"},
+		"browser":    {plugins.ErrImport, "imports the func __wbindgen_placeholder__.__wbindgen_describe; a crate expects a browser"},
 		"importtype": {plugins.ErrSignature, "kvnode.log as (i32) -> (), but the host provides (i32 i32 i32) -> ()"},
 		"noalloc":    {plugins.ErrExport, "the function kv_alloc(i32) -> (i32)"},
 		"nohandler":  {plugins.ErrExport, "the function handle_conflict(i32) -> (i32)"},

@@ -212,6 +212,8 @@ func (i *instance) callFunction(kind functions.Kind, f *abi.FunctionFrame) (addr
 	if *export == nil {
 		*export = i.module.ExportedFunction(string(kind))
 	}
+	i.now = f.Now
+	i.random = i.pristine.random + f.Seed
 	result, err := i.call(*export, addr)
 	return addr, abi.Status(result), err
 }

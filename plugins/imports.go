@@ -5,8 +5,10 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf16"
 
 	"github.com/tetratelabs/wazero"
@@ -17,18 +19,19 @@ import (
 )
 
 // hostFunc implements one import. signature lists the parameters, a colon and the results, one
-// letter each: i is i32 and I is i64. stack holds the parameters and receives the result.
+// letter each: i is i32, I is i64 and F is f64. stack holds the parameters and receives the result.
 type hostFunc struct {
 	signature string
 	call      func(g guest, stack []uint64)
 }
 
-// allowedImports returns everything that a module may import, by "module.name". The functions that
-// toolchains require return fixed values, so that none can distinguish calls or nodes.
+// allowedImports returns everything that a module may import, by "module.name". Their results
+// depend only on the call's frame, so that none can distinguish nodes.
 func allowedImports() map[string]hostFunc {
 	funcs := map[string]hostFunc{
-		abi.ImportLog + ".log":   {"iii:", guest.log},
-		abi.ImportEnv + ".abort": {"iiii:", guest.abort},
+		abi.ImportLog + ".log":      {"iii:", guest.log},
+		abi.ImportEnv + ".abort":    {"iiii:", guest.abort},
+		abi.ImportEnv + ".Date.now": {":F", guest.dateNow},
 	}
 	for name, f := range wasiFuncs() {
 		funcs[abi.ImportWASI+"."+name] = f
@@ -36,8 +39,8 @@ func allowedImports() map[string]hostFunc {
 	return funcs
 }
 
-// wasiFuncs returns stubs for the harmless functions of WASI preview 1. The path_ and sock_
-// functions are left out, because a module that imports one needs a file system or a network.
+// wasiFuncs returns all functions of WASI preview 1. Those for files, sockets and signals fail with
+// EBADF. They must exist all the same, because libraries link them without calling them.
 func wasiFuncs() map[string]hostFunc {
 	funcs := map[string]hostFunc{
 		"args_get":          {"ii:i", guest.succeed},
@@ -58,6 +61,10 @@ func wasiFuncs() map[string]hostFunc {
 		"fd_filestat_set_size": "iI:i", "fd_filestat_set_times": "iIIi:i", "fd_pread": "iiiIi:i",
 		"fd_prestat_get": "ii:i", "fd_prestat_dir_name": "iii:i", "fd_pwrite": "iiiIi:i", "fd_read": "iiii:i",
 		"fd_readdir": "iiiIi:i", "fd_renumber": "ii:i", "fd_seek": "iIii:i", "fd_sync": "i:i", "fd_tell": "ii:i",
+		"path_create_directory": "iii:i", "path_filestat_get": "iiiii:i", "path_filestat_set_times": "iiiiIIi:i",
+		"path_link": "iiiiiii:i", "path_open": "iiiiiIIii:i", "path_readlink": "iiiiii:i", "path_remove_directory": "iii:i",
+		"path_rename": "iiiiii:i", "path_symlink": "iiiii:i", "path_unlink_file": "iii:i", "proc_raise": "i:i",
+		"sock_accept": "iii:i", "sock_recv": "iiiiii:i", "sock_send": "iiiii:i", "sock_shutdown": "ii:i",
 	} {
 		funcs[name] = hostFunc{signature, guest.badFile}
 	}
@@ -74,7 +81,9 @@ func signatureOf(t meter.FuncType) string {
 				b.WriteByte('i')
 			case meter.I64:
 				b.WriteByte('I')
-			case meter.F32, meter.F64, meter.FuncRef, meter.ExternRef:
+			case meter.F64:
+				b.WriteByte('F')
+			case meter.F32, meter.FuncRef, meter.ExternRef:
 				b.WriteByte('?')
 			}
 		}
@@ -87,9 +96,13 @@ func signatureOf(t meter.FuncType) string {
 func valueTypes(letters string) []api.ValueType {
 	types := make([]api.ValueType, len(letters))
 	for i, c := range letters {
-		types[i] = api.ValueTypeI32
-		if c == 'I' {
+		switch c {
+		case 'I':
 			types[i] = api.ValueTypeI64
+		case 'F':
+			types[i] = api.ValueTypeF64
+		default:
+			types[i] = api.ValueTypeI32
 		}
 	}
 	return types
@@ -132,9 +145,12 @@ const (
 // maxLogBytes is how much of one line reaches the log.
 const maxLogBytes = 1 << 10
 
-// guestTime is the constant time, in nanoseconds, on all of a module's clocks. It is not 0, which
-// some runtimes treat as a broken clock.
+// guestTime is the constant time, in nanoseconds, on a module's clocks, apart from the wall clock of a
+// check or a function. It is not 0, which some runtimes treat as a broken clock.
 const guestTime = 1
+
+// wasiRealtime is the ID of the wall clock.
+const wasiRealtime = 0
 
 // guest is the receiver of the host functions, valid for one call of an import. Only the low 32
 // bits of an i32 parameter are meaningful; the high bits vary from call to call.
@@ -201,12 +217,22 @@ func (g guest) clockRes(stack []uint64) {
 	stack[0] = status(g.module.Memory().WriteUint64Le(uint32(stack[1]), 1))
 }
 
+// clockTime leaves the monotonic clocks constant, so that a runtime never finds a timer due.
 func (g guest) clockTime(stack []uint64) {
-	stack[0] = status(g.module.Memory().WriteUint64Le(uint32(stack[2]), guestTime))
+	const nanosPerMilli = uint64(time.Millisecond)
+	nanos := uint64(guestTime)
+	if uint32(stack[0]) == wasiRealtime {
+		nanos = max(guestTime, min(g.instance.now, math.MaxInt64/nanosPerMilli)*nanosPerMilli)
+	}
+	stack[0] = status(g.module.Memory().WriteUint64Le(uint32(stack[2]), nanos))
 }
 
+// dateNow is AssemblyScript's Date.now.
+func (g guest) dateNow(stack []uint64) { stack[0] = api.EncodeF64(float64(g.instance.now)) }
+
 // random fills the buffer from a fixed stream (SplitMix64: Steele, Lea, Flood, OOPSLA 2014). Every
-// call resumes the stream at the position that it had after initialisation.
+// call resumes the stream at the position that it had after initialisation. A function's seed
+// moves that position, so that the IDs which it generates differ.
 func (g guest) random(stack []uint64) {
 	buf, ok := g.bytes(stack[0], stack[1])
 	for i := 0; i < len(buf); i += 8 {

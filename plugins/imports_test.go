@@ -1,7 +1,9 @@
 package plugins_test
 
 import (
+	"encoding/binary"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/dev/plugintest"
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
+	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/plugins"
 )
 
@@ -96,4 +99,45 @@ func TestTheLogHasAllLinesWhereTheHostIsToldSo(t *testing.T) {
 		resolve(t, m, conflict("l", "a", "b"))
 	}
 	require.Len(t, log.all(), 50)
+}
+
+func TestFilesAndSocketsMayBeImportedAndFail(t *testing.T) {
+	m := load(t, plugintest.Module(t, "system"), plugins.Limits{})
+	const badFile, numImports = "\x08", 15
+	require.Equal(t, strings.Repeat(badFile, numImports), string(resolve(t, m, conflict("files", "a", "b")).Value))
+}
+
+func TestTheWallClockShowsTheTimeOfAWriteOrCallButNotInAMerge(t *testing.T) {
+	for _, reset := range []plugins.Reset{plugins.ResetStrict, plugins.ResetNone} {
+		m := load(t, plugintest.Module(t, "system"), plugins.Limits{Reset: reset})
+		for _, now := range []uint64{1_800_000_000_123, 5} {
+			result, err := m.CheckWrite(t.Context(), writecheck.Write{Key: []byte("k"), After: []byte("{}"), Now: now})
+			require.NoError(t, err)
+			require.Empty(t, result.Refusal)
+			require.Equal(t, clocks(1, 0), string(resolve(t, m, conflict("time", "a", "b")).Value))
+		}
+		require.Equal(t, clocks(1234_000_000, 1234), replyOf(t, m, functionInput("", "v"))[:24])
+		require.Equal(t, clocks(1, 0), string(resolve(t, m, conflict("time", "a", "b")).Value))
+	}
+}
+
+// clocks returns what the module "system" reads of the wall clock, the monotonic clock and Date.now.
+func clocks(nanos, millis uint64) string {
+	var b []byte
+	for _, n := range []uint64{nanos, 1, millis} {
+		b = binary.LittleEndian.AppendUint64(b, n)
+	}
+	return string(b)
+}
+
+func TestRandomBytesOfAFunctionDependOnItsSeed(t *testing.T) {
+	m := load(t, plugintest.Module(t, "system"), plugins.Limits{})
+	draw := func(seed uint64) string {
+		in := functionInput("", "v")
+		in.Seed = seed
+		return replyOf(t, m, in)[24:]
+	}
+	first := draw(1)
+	require.NotEqual(t, first, draw(2))
+	require.Equal(t, first, draw(1))
 }

@@ -44,6 +44,9 @@ type instance struct {
 	stack   [1]uint64
 	console console
 	random  uint64
+	// now is the wall clock in Unix milliseconds. It is 0 unless a check or a function is running, because
+	// a merge must have the same result at any time.
+	now uint64
 	// peaks is the module's. It is nil during initialisation, which has other limits.
 	peaks *pluginlimits.Peaks
 	// broken means that a call trapped, so the instance must be discarded.
@@ -185,6 +188,7 @@ func (i *instance) restore(image *image) error {
 // resetHostState resets the per-call state that the host keeps.
 func (i *instance) resetHostState() {
 	i.random = i.pristine.random
+	i.now = 0
 	i.console.reset()
 }
 

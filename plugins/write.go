@@ -79,6 +79,7 @@ func (i *instance) checkWrite(f *abi.Frame, size uint64, limits *Limits) (refusa
 		i.check = i.module.ExportedFunction(abi.ExportCheckWrite)
 	}
 	f.Encode(i.bytes()[addr:], addr)
+	i.now = f.Now
 	result, err := i.call(i.check, addr)
 	status := abi.Status(result)
 	if err != nil || status == abi.StatusDone {

@@ -183,10 +183,11 @@ const (
 	// ImportLog is the module of log(level, pointer, length i32), the only function that is
 	// kvnode's own.
 	ImportLog = "kvnode"
-	// ImportEnv is the module of abort(message, file, line, column i32).
+	// ImportEnv is the module of AssemblyScript's abort(message, file, line, column i32) and Date.now() f64.
 	ImportEnv = "env"
-	// ImportWASI is the module of the WASI functions that toolchains require. They return fixed
-	// values.
+	// ImportWASI is the module of WASI preview 1. Its functions for files and sockets fail with EBADF. The
+	// wall clock shows the frame's time in check_write, command and query, and otherwise the start of 1970.
+	// Random bytes come from a fixed stream, whose start in command and query depends on the seed.
 	ImportWASI = "wasi_snapshot_preview1"
 
 	LogDebug = 0

@@ -2,14 +2,16 @@ package writes
 
 import (
 	"bytes"
+	"time"
 
 	"github.com/kvnode/kvnode/plugins/abi"
 	"github.com/kvnode/kvnode/plugins/sdk/internal/rawjson"
 )
 
 // New makes a write for a test. before is nil for a creation, and after for a delete. Its Changes have no limit.
+// Its Now is the present, so that it agrees with time.Now, as it does in a module.
 func New(user User, before, after []byte) Write {
-	w := Write{Key: []byte("key"), User: user, Before: before, After: after}
+	w := Write{Key: []byte("key"), User: user, Before: before, After: after, Now: uint64(time.Now().UnixMilli())}
 	oldText, wasJSON := w.before().at(nil)
 	newText, isJSON := w.after().at(nil)
 	if !wasJSON || !isJSON {

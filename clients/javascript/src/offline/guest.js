@@ -242,6 +242,7 @@ function systemCalls(memory, nextRandom) {
     args_sizes_get: emptySizes, environ_sizes_get: emptySizes,
     clock_res_get: (_clock, result) => oneNanosecond(result),
     clock_time_get: (_clock, _precision, result) => oneNanosecond(result),
+    "Date.now": () => 0,
     poll_oneoff: () => Errno.NOT_SUPPORTED,
     random_get(address, length) {
       for (let i = 0, word = 0n; i < length; i++, word >>= 8n) {

@@ -279,9 +279,8 @@ func importAbusers() []Module {
 		{"a call of a null function", Trapped, indirect.module()},
 	}
 	for _, f := range [][2]string{
-		{abi.ImportWASI, "path_open"},
-		{abi.ImportWASI, "sock_accept"},
-		{abi.ImportWASI, "proc_raise"},
+		{abi.ImportWASI, "path_open"}, // of another type
+		{abi.ImportWASI, "sock_connect"},
 		{"env", "memory_grow"},
 		{"wasi_unstable", "fd_write"},
 		{"", ""},

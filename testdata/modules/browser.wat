@@ -1,7 +1,6 @@
-;; Wants a file system.
+;; Was built in Rust with a crate that expects a browser.
 (module
-  (import "wasi_snapshot_preview1" "path_open"
-    (func (param i32 i32 i32 i32 i32 i64 i64 i32 i32) (result i32)))
+  (import "__wbindgen_placeholder__" "__wbindgen_describe" (func (param i32)))
   (memory (export "memory") 2)
   (func (export "kv_abi_version") (result i32) (i32.const 1))
   (func (export "kv_alloc") (param $n i32) (result i32)
