@@ -14,6 +14,9 @@ KV_CHECK_CONFIG(accept_config)
 int32_t kv_handle(struct kv_frame *f) {
 	const struct kv_version *base = kv_base(f);
 	if (has_fault(f, 't') && base && base->value[0] == 'n') __builtin_trap(); // "types"
+	if (has_fault(f, 'e')) return kv_fail(f, "TypeError: not a function"); // "errors"
+	if (has_fault(f, 'o') && f->version[0].value[0] == 'n') return kv_fail(f, "TypeError: null"); // "other types"
+	if (has_fault(f, 'g') && f->version[0].value[0] == 'n') return kv_fail(f, "ReferenceError: Buffer"); // "global"
 	return kv_pick(f, 0);
 }
 
@@ -29,6 +32,7 @@ static int32_t check(struct kv_frame *f) {
 	const struct kv_version *after = &f->version[0];
 	if (has_fault(f, 'd') && after->deleted) __builtin_trap(); // "deletes"
 	if (has_fault(f, 'b') && after->value_len > 0 && after->value[0] == 0xff) __builtin_trap(); // "binary"
+	if (has_fault(f, 'm') && after->deleted) return kv_fail(f, "ReferenceError: Buffer"); // "missing"
 	if (has_fault(f, 's') && skips_step(f)) return kv_fail(f, "one step at a time"); // "steps"
 	if (has_fault(f, 'l') && after->value_len > 18000) { // "large"
 		for (volatile uint32_t i = 0; i < 200000; i++) {}

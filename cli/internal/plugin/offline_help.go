@@ -22,7 +22,7 @@ A case for the check of writes has a "key", may have a "config", and has:
 
   write.before, write.after: the two values. Without "before" the key is created, and without "after" it is deleted.
   write.user: any of "name", "end_user": true, "role", and "claims" as an object.
-  write.now, write.expires: the node's time and the new expiry time, in Unix milliseconds. Both are optional.
+  write.now, write.expires: the node's time and the new expiry time, in Unix milliseconds. The defaults are the present and never.
   want: a "verdict", which is accept, or refuse with part of the "message".
 
 A case for functions has:
@@ -74,9 +74,10 @@ A three-way handler that exports list_changes has these too, of which the first 
   newer-change: where the newest version wins, the older one wins instead if it matches the field stamp.
 
 A module with rules of its own leaves the rest of a merge to json-merge, whose fuel is not counted. Of the recommended
-properties it has only fixtures and scale. This one is required too:
+properties it has only fixtures and scale. These are required too:
 
   rule-types: no rule traps on a value of another type, such as null for a list, or on one that lacks a part. It may return an error.
+  rule-errors: no rule throws or returns an error on values like those of the fixtures, unless a fixture expects that error.
 
 A check of writes has these properties, of which the first three are required. A trap refuses the write.
 
@@ -93,6 +94,8 @@ Functions have these properties, of which all but the last are required. docs/gu
   call-traps: ordinary calls neither trap nor run out of fuel, even on absent keys and on the function's own writes.
   call-hostile: the same for any argument or value up to 16 KiB, extreme numbers and times, and 1 to 64 keys.
   call-fixtures: the expectations of the fixtures are met.
+
+In JavaScript, a ReferenceError counts as a trap, because it means that the code uses something that a module lacks.
 
 A pass means only that no counterexample was found. The check skips conflicts for which the handler keeps all
 versions or returns an error. If it has to skip all of them, the property is shown as not applicable. Without fixtures,

@@ -28,7 +28,7 @@
 // generate.go, mutate.go and hostile.go generate conflicts, and shrink.go minimises them. function.go
 // and function_inputs.go do the same for functions. threeway.go has the properties of three-way
 // handlers, history.go generates their histories, and parts.go the edits in those. stamps.go has those
-// of field stamps, rules.go those of a plugin with rules of its own, and write*.go those of check_write.
+// of field stamps, rule*.go those of a plugin with rules of its own, and write*.go those of check_write.
 package check
 
 import (
@@ -304,8 +304,18 @@ func (k *checker) examineHandler(ctx context.Context, r *Report) error {
 		}
 		r.Laws = append(r.Laws, examined)
 	}
-	if err := k.conclude(ctx, r); err != nil || k.declared == nil {
+	if err := k.conclude(ctx, r); err != nil {
 		return err
+	}
+	if k.rules() != nil {
+		examined, err := k.examineRuleErrors(ctx)
+		if err != nil {
+			return err
+		}
+		r.Laws = slices.Insert(r.Laws, slices.IndexFunc(r.Laws, func(l Property) bool { return !l.Needed }), examined)
+	}
+	if k.declared == nil {
+		return nil
 	}
 	return k.examineSize(ctx, r)
 }

@@ -2,6 +2,7 @@ package check
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -296,7 +297,7 @@ func (f *functionChecker) testInterpreter(ctx context.Context, c functions.Call)
 // testTraps requires that the call does not trap, for whatever reason.
 func (f *functionChecker) testTraps(ctx context.Context, c functions.Call) (finding, error) {
 	a, err := f.run(ctx, c)
-	return tested(a.trap), err
+	return tested(cmp.Or(a.trap, missingGlobal(a.refusal))), err
 }
 
 // testPurity compares a run after a reset with one in the state left by all earlier calls. A host

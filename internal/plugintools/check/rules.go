@@ -6,6 +6,7 @@ package check
 // merged are left out. A rule that computes a total would violate them anyway. Only the rules' fuel counts against the limits.
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"iter"
@@ -30,11 +31,11 @@ func (k *checker) rules() []byte {
 	return nil
 }
 
-// ownPaths returns the tokens of each path with the rule "own".
-func (k *checker) ownPaths() (paths [][]string) {
+// ownRules returns each path with the rule "own".
+func (k *checker) ownRules() (paths []string) {
 	for _, rule := range mergerules.Parse(string(k.rules())) {
 		if slices.Contains(rule.Names, "own") {
-			paths = append(paths, mergerules.Tokens(rule.Path))
+			paths = append(paths, rule.Path)
 		}
 	}
 	return paths
@@ -80,7 +81,7 @@ func testRuleTypes(ctx context.Context, k *checker, in plugins.Input) (finding, 
 	if o.verdict.Kind == plugins.Failed && k.ruleNote == "" {
 		k.ruleNote = "such values can leave a key unresolved, unless the table's schema refuses them: " + truncate(o.verdict.Message, 2*shortProblem)
 	}
-	return tested(o.trap), nil
+	return tested(cmp.Or(o.trap, missingGlobal(o.verdict.Message))), nil
 }
 
 // ruleSite is a path with the rule "own", a document around it, and two different values that are ordinary there.
@@ -88,6 +89,8 @@ type ruleSite struct {
 	path          []string
 	document      any
 	first, second any
+	// numFound is how many of those two are from the corpus. The others are numbers.
+	numFound int
 }
 
 // siteOf takes the document and the values from the corpus, as far as that has them.
@@ -104,8 +107,9 @@ func (c *corpus) siteOf(path []string) ruleSite {
 			return part
 		})
 	}
-	found = append(found, json.Number("1"), json.Number("2"))
-	found = slices.CompactFunc(found, func(a, b any) bool { return fixture.Equal(encode(a), encode(b)) })
+	isSame := func(a, b any) bool { return fixture.Equal(encode(a), encode(b)) }
+	site.numFound = min(len(slices.CompactFunc(slices.Clone(found), isSame)), 2)
+	found = slices.CompactFunc(append(found, json.Number("1"), json.Number("2")), isSame)
 	site.first, site.second = found[0], found[1]
 	return site
 }
@@ -136,10 +140,13 @@ func replacePart(part any, path []string, replace func(any) any) any {
 	return object
 }
 
+func (s ruleSite) documentWith(value any) []byte {
+	return encode(replacePart(s.document, s.path, func(any) any { return value }))
+}
+
 // conflicts returns conflicts in which both sides have changed the site. A strange value is on each side, on both, and in the base.
 func (s ruleSite) conflicts(g *generator, strange any) (all []plugins.Input) {
-	document := func(value any) []byte { return encode(replacePart(s.document, s.path, func(any) any { return value })) }
-	odd, first, second := document(strange), document(s.first), document(s.second)
+	odd, first, second := s.documentWith(strange), s.documentWith(s.first), s.documentWith(s.second)
 	for _, values := range [][][]byte{{odd, second, first}, {second, odd, first}, {odd, odd, first}, {first, second, odd}, {first, odd}} {
 		in := g.conflict(2)
 		in.New = len(values) == 2
@@ -154,8 +161,8 @@ func (s ruleSite) conflicts(g *generator, strange any) (all []plugins.Input) {
 // otherTypes yields conflicts with each strange value at each rule's path, and then with random ones within those values.
 func otherTypes(k *checker, g *generator) iter.Seq[plugins.Input] {
 	var sites []ruleSite
-	for _, path := range k.ownPaths() {
-		sites = append(sites, g.corpus.siteOf(path))
+	for _, path := range k.ownRules() {
+		sites = append(sites, g.corpus.siteOf(mergerules.Tokens(path)))
 	}
 	if len(sites) == 0 {
 		return chain[plugins.Input]()

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -104,10 +105,10 @@ func testPurity(ctx context.Context, k *checker, in plugins.Input) (finding, err
 // testTraps requires that the call does not trap. Running out of fuel is a separate property.
 func testTraps(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	o, err := k.call(ctx, in)
-	if err != nil || o.trap == "" || o.exhausted {
+	if err != nil || o.exhausted {
 		return tested(""), err
 	}
-	return tested(o.trap), nil
+	return tested(cmp.Or(o.trap, missingGlobal(o.verdict.Message))), nil
 }
 
 // testTrapsUnlike is like testTraps, but counts a trap only if the simplified conflict plain(in)

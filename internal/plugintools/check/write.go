@@ -56,6 +56,9 @@ func (k *checker) examineWrites(ctx context.Context, fixtures, recorded []fixtur
 	return []Property{usual, hostile, size, expectations, combined}, cmp.Or(errUsual, errHostile, errSize, errCombined)
 }
 
+// fault returns the trap, or a refusal that can only be a bug. It returns "" if there is neither.
+func (d decision) fault() string { return cmp.Or(d.trap, missingGlobal(d.refusal)) }
+
 func (c *writeChecker) generator(name string) *writeGenerator {
 	g := newGenerator(c.checker, name, c.checker.config.Runs)
 	g.corpus = c.corpus
@@ -87,8 +90,8 @@ func (c *writeChecker) examineTraps(ctx context.Context, name string, inputs fun
 			return p, err
 		}
 		p.Count++
-		if d.trap != "" {
-			return c.minimise(ctx, p, w, d.trap)
+		if d.fault() != "" {
+			return c.minimise(ctx, p, w, d.fault())
 		}
 		maxFuel = max(maxFuel, d.fuel)
 		if c.checker.spent > limit {
@@ -108,8 +111,8 @@ func (c *writeChecker) minimise(ctx context.Context, p Property, w writecheck.Wr
 			return false, nil
 		}
 		d, err := c.call(ctx, w)
-		trap = cmp.Or(d.trap, trap)
-		return d.trap != "", err
+		trap = cmp.Or(d.fault(), trap)
+		return d.fault() != "", err
 	})
 	return brokenByWrite(p, small, trap), err
 }
