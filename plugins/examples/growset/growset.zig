@@ -16,12 +16,12 @@ const max_bytes = 48 << 10;
 const max_lines = 4096;
 
 fn grow(c: kvnode.Conflict) !kvnode.Verdict {
-    var lines = std.ArrayList([]const u8).init(c.allocator);
+    var lines = std.ArrayListUnmanaged([]const u8){};
     var bytes: usize = if (c.base) |base| base.len else 0;
     for (c.versions) |v| bytes += v.len;
     if (bytes > max_bytes) return error.TooLarge;
-    for (c.versions) |*v| try collect(&lines, v);
-    if (c.base) |base| try collect(&lines, base);
+    for (c.versions) |*v| try collect(c.allocator, &lines, v);
+    if (c.base) |base| try collect(c.allocator, &lines, base);
     if (lines.items.len > max_lines) return error.TooManyLines;
     const sorted = sort(lines.items, try c.allocator.alloc([]const u8, lines.items.len));
     const set = try std.mem.join(c.allocator, "\n", distinct(sorted));
@@ -32,9 +32,9 @@ fn grow(c: kvnode.Conflict) !kvnode.Verdict {
 }
 
 /// Appends the lines of a version; a delete has none.
-fn collect(lines: *std.ArrayList([]const u8), v: *const kvnode.Version) !void {
+fn collect(allocator: std.mem.Allocator, lines: *std.ArrayListUnmanaged([]const u8), v: *const kvnode.Version) !void {
     var parts = std.mem.tokenizeScalar(u8, v.value(), '\n');
-    while (parts.next()) |line| try lines.append(line);
+    while (parts.next()) |line| try lines.append(allocator, line);
 }
 
 const Lines = [][]const u8;

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds a handler in Zig 0.11 to 0.13: build.sh SOURCE.zig OUT.wasm
+# Builds a handler in Zig 0.11 to 0.15: build.sh SOURCE.zig OUT.wasm
 # It takes $ZIG, the zig in PATH, or the one that internal/dev/scripts/toolchains.sh has installed.
 # KVNODE_STRIP=1 makes the module smaller, but its traps name no function.
 set -eu

@@ -19,7 +19,19 @@
 const std = @import("std");
 const builtin = @import("builtin");
 
-const guest = builtin.target.isWasm();
+const guest = builtin.target.cpu.arch == .wasm32;
+
+// Zig 0.14 has renamed the tags of types and calling conventions, and its @export takes a pointer.
+const since_0_14 = @hasField(std.builtin.Type, "fn");
+const c_convention: std.builtin.CallingConvention = if (since_0_14) .c else .C;
+const inline_convention: std.builtin.CallingConvention = if (since_0_14) .@"inline" else .Inline;
+const function_tag: std.builtin.TypeId = if (since_0_14) .@"fn" else .Fn;
+const error_union_tag: std.builtin.TypeId = if (since_0_14) .error_union else .ErrorUnion;
+
+fn exportAs(comptime name: []const u8, comptime function: anytype) void {
+    const exported = if (since_0_14) &function else function;
+    @export(exported, .{ .name = name });
+}
 
 /// One of the concurrent versions of a key, or their base. In a module it is the host's own record.
 pub const Version = extern struct {
@@ -154,34 +166,36 @@ pub const Verdict = union(enum) {
 /// once, in a comptime block. For other targets than WebAssembly it does nothing.
 pub fn handler(comptime decide: anytype) void {
     const exports = struct {
-        fn version() callconv(.C) i32 {
+        fn version() callconv(c_convention) i32 {
             return 1;
         }
 
-        fn handleConflict(frame: *Frame) callconv(.C) i32 {
+        fn handleConflict(frame: *Frame) callconv(c_convention) i32 {
             return frame.answer(@call(ownFrame(decide), decide, .{frame.conflict()}));
         }
     };
     if (guest) {
-        @export(exports.version, .{ .name = "kv_abi_version" });
-        @export(alloc, .{ .name = "kv_alloc" });
-        @export(exports.handleConflict, .{ .name = "handle_conflict" });
+        exportAs("kv_abi_version", exports.version);
+        exportAs("kv_alloc", alloc);
+        exportAs("handle_conflict", exports.handleConflict);
     }
 }
 
 /// Keeps a function from being inlined unless it asks for that, so that a trap can name it.
 fn ownFrame(comptime function: anytype) std.builtin.CallModifier {
     const info = @typeInfo(@TypeOf(function));
-    return if (info == .Fn and info.Fn.calling_convention != .Inline) .never_inline else .auto;
+    if (info != function_tag) return .auto;
+    const convention = @field(info, @tagName(function_tag)).calling_convention;
+    return if (std.meta.eql(convention, inline_convention)) .auto else .never_inline;
 }
 
 /// Declares the handler three-way: given two versions and a base, it applies to one the change that the other made to the
 /// base. Its tables then merge three-way by default. A module calls it once, in a comptime block.
 pub fn threeWay() void {
     const exports = struct {
-        fn marker() callconv(.C) void {}
+        fn marker() callconv(c_convention) void {}
     };
-    if (guest) @export(exports.marker, .{ .name = "merge_three_way" });
+    if (guest) exportAs("merge_three_way", exports.marker);
 }
 
 /// Lets tables configure the handler. The node calls check(allocator, config) before it accepts a configuration. It returns null to accept it,
@@ -233,13 +247,13 @@ pub fn hash(bytes: []const u8) u64 {
 /// node reads 128. After an error, the edit is saved without stamps. A module calls this once, in a comptime block.
 pub fn listChanges(comptime list: anytype) void {
     const exports = struct {
-        fn serve(frame: *Frame) callconv(.C) i32 {
+        fn serve(frame: *Frame) callconv(c_convention) i32 {
             const outcome: anyerror![]const Change = @call(ownFrame(list), list, .{frame.edit()});
             const changes = outcome catch |e| return frame.finish(e);
             return frame.output(std.mem.sliceAsBytes(changes));
         }
     };
-    if (guest) @export(exports.serve, .{ .name = "list_changes" });
+    if (guest) exportAs("list_changes", exports.serve);
 }
 
 /// A value that both sides have changed. The conflict's two versions and its base have only the JSON of that value.
@@ -256,11 +270,11 @@ pub const Place = struct {
 /// rule "own". A module calls this once, in a comptime block.
 pub fn mergeRules(comptime rules: []const u8) void {
     const exports = struct {
-        fn serve(frame: *Frame) callconv(.C) i32 {
+        fn serve(frame: *Frame) callconv(c_convention) i32 {
             return frame.output(rules);
         }
     };
-    if (guest) @export(exports.serve, .{ .name = "merge_rules" });
+    if (guest) exportAs("merge_rules", exports.serve);
 }
 
 /// A place in a JSON document, with its JSON before and after a write. That is null where it is absent.
@@ -333,7 +347,7 @@ pub const Write = struct {
 /// otherwise the reason, or an error, whose name is the reason. A module calls this once, in a comptime block.
 pub fn checkWrite(comptime check: anytype) void {
     const exports = struct {
-        fn serve(frame: *Frame) callconv(.C) i32 {
+        fn serve(frame: *Frame) callconv(c_convention) i32 {
             return frame.finish(decide(frame));
         }
 
@@ -342,7 +356,7 @@ pub fn checkWrite(comptime check: anytype) void {
             return if (try outcome) |reason| .{ .refuse = reason } else .{ .reply = "" };
         }
     };
-    if (guest) @export(exports.serve, .{ .name = "check_write" });
+    if (guest) exportAs("check_write", exports.serve);
 }
 
 /// One key of a call. If a command changes it several times, the last change counts. A change in a query is a trap.
@@ -448,11 +462,11 @@ pub fn plugin(comptime parts: anytype) void {
 
 fn exportFunction(comptime name: []const u8, comptime function: anytype) void {
     const exports = struct {
-        fn serve(frame: *Frame) callconv(.C) i32 {
+        fn serve(frame: *Frame) callconv(c_convention) i32 {
             return frame.finish(function(frame.call()));
         }
     };
-    if (guest) @export(exports.serve, .{ .name = name });
+    if (guest) exportAs(name, exports.serve);
 }
 
 fn noHandler(_: Conflict) Verdict {
@@ -609,7 +623,7 @@ const Frame = extern struct {
 
     fn answer(f: *Frame, outcome: anytype) i32 {
         const verdict: Verdict = switch (@typeInfo(@TypeOf(outcome))) {
-            .ErrorUnion => outcome catch |e| .{ .fail = @errorName(e) },
+            error_union_tag => outcome catch |e| .{ .fail = @errorName(e) },
             else => outcome,
         };
         switch (verdict) {
@@ -658,7 +672,7 @@ var reported: Overlaps = undefined;
 /// The host's buffer for all but the largest frames.
 var buffer: [page / 8]u64 = undefined;
 
-fn alloc(n: u32) callconv(.C) usize {
+fn alloc(n: u32) callconv(c_convention) usize {
     if (n <= page) return @intFromPtr(&buffer);
     const first = @wasmMemoryGrow(0, (n - 1) / page + 1);
     return if (first < 0) 0 else @as(usize, @intCast(first)) * page;
@@ -673,7 +687,8 @@ pub fn say(level: i32, text: []const u8) void {
 
 /// Says why in the reason of the trap. A module makes it its own with pub const panic = kvnode.panic.
 pub fn panic(message: []const u8, trace: ?*std.builtin.StackTrace, at: ?usize) noreturn {
-    if (!guest) std.builtin.default_panic(message, trace, at);
+    if (!guest and since_0_14) std.debug.defaultPanic(message, at);
+    if (!guest and !since_0_14) std.builtin.default_panic(message, trace, at);
     say(3, message);
     @trap();
 }

@@ -61,8 +61,8 @@ fn grow(allocator: std.mem.Allocator, n: usize) !kvnode.Verdict {
 }
 
 fn echo(c: kvnode.Conflict) !kvnode.Verdict {
-    var text = std.ArrayList(u8).init(c.allocator);
-    const out = text.writer();
+    var text = std.ArrayListUnmanaged(u8){};
+    const out = text.writer(c.allocator);
     try out.print("key {d}:{s}\nnow {d}\nseed {d}\n", .{ c.key.len, c.key, c.now, c.seed });
     for (c.versions) |*v| try version(out, "version", v);
     if (c.base) |v| try version(out, "base", v) else try out.writeAll(if (c.is_new) "base new\n" else "base none\n");
@@ -118,8 +118,8 @@ fn change(allocator: std.mem.Allocator, r: *kvnode.Record) !void {
 }
 
 fn dumpCall(c: kvnode.Call, kind: []const u8) !kvnode.Answer {
-    var text = std.ArrayList(u8).init(c.allocator);
-    const out = text.writer();
+    var text = std.ArrayListUnmanaged(u8){};
+    const out = text.writer(c.allocator);
     try out.print("{s} {d}:{s}\nnow {d}\nseed {d}\n", .{ kind, c.arg.len, c.arg, c.now, c.seed });
     for (c.records) |*r| {
         const value = r.value() orelse "";

@@ -21,8 +21,8 @@ fn rule(c: kvnode.Conflict) !kvnode.Verdict {
 
 fn check(w: kvnode.Write) !?[]const u8 {
     if (!w.changed(w.key)) return null;
-    var text = std.ArrayList(u8).init(w.allocator);
-    const out = text.writer();
+    var text = std.ArrayListUnmanaged(u8){};
+    const out = text.writer(w.allocator);
     try out.print("{s}|{s}|{s}|{d}|", .{ w.user.name, w.user.role, w.user.claims, @intFromBool(w.user.is_end_user) });
     try out.print("{d}|{d}|{s}|{s}|", .{ w.now, w.expires, w.before orelse "-", w.after orelse "-" });
     for (w.changes) |change| try field(out, change);
