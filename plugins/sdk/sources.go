@@ -14,6 +14,7 @@ import "embed"
 //go:embed javascript/NOTICE javascript/README.md javascript/adapter.wat javascript/package.json javascript/*.sh
 //go:embed javascript/build.mjs javascript/kvnode.js javascript/testing.mjs javascript/kvnode.d.ts javascript/testing.d.mts
 //go:embed javascript/bundle.mjs javascript/locate.js javascript/encode.js javascript/json.js javascript/rules.js javascript/rules.d.ts javascript/write.js
+//go:embed javascript/clone.js javascript/locale.js javascript/sandbox.mjs javascript/supplies.mjs javascript/tools.mjs
 //go:embed rust/Cargo.toml rust/README.md rust/*.sh rust/src
 //go:embed wat/README.md
 //go:embed zig/README.md zig/*.sh zig/*.zig

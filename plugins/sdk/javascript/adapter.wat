@@ -10,9 +10,9 @@
   (import "qjs" "_initialize" (func $libc_init))
   (import "qjs" "qjs_init2" (func $init (param i32) (result i32)))
   (import "qjs" "qjs_get_context_ptr" (func $get_context (result i32)))
-  (import "qjs" "qjs_set_module_loader" (func $use_loader (param i32)))
   (import "qjs" "qjs_new_host_function" (func $new_host_function (param i32 i32 i32) (result i32)))
   (import "qjs" "JS_Eval" (func $eval (param i32 i32 i32 i32 i32) (result i64)))
+  (import "qjs" "JS_ReadObject" (func $read_object (param i32 i32 i32 i32) (result i64)))
   (import "qjs" "JS_PromiseState" (func $promise_state (param i32 i64) (result i32)))
   (import "qjs" "JS_PromiseResult" (func $promise_result (param i32 i64) (result i64)))
   (import "qjs" "JS_GetException" (func $get_exception (param i32) (result i64)))
@@ -30,9 +30,7 @@
   (import "qjs" "JS_ThrowRangeError" (func $throw_range_error (param i32 i32 i32) (result i64)))
   (import "qjs" "malloc" (func $malloc (param i32) (result i32)))
   (import "qjs" "free" (func $free (param i32)))
-  (import "qjs" "strdup" (func $strdup (param i32) (result i32)))
   (import "qjs" "memcmp" (func $memcmp (param i32 i32 i32) (result i32)))
-  (import "qjs" "strcmp" (func $strcmp (param i32 i32) (result i32)))
   (import "kvnode" "log" (func $log (param i32 i32 i32)))
   (import "wasi_snapshot_preview1" "fd_write" (func $fd_write (param i32 i32 i32 i32) (result i32)))
 
@@ -69,11 +67,23 @@
     ;; All but weak references, the order of whose end nobody knows, and performance.now.
     (if (call $init (i32.const 0x19ff)) (then unreachable))
     (global.set $context (call $get_context))
-    (call $use_loader (i32.const 1))
     (global.set $scratch (call $must_alloc (i32.const 32)))
     (global.set $names (call $must_alloc (i32.const @NAMES_BYTES@)))
     (memory.init $names (global.get $names) (i32.const 0) (i32.const @NAMES_BYTES@))
+    (call $read_modules)
     (call $load))
+
+  ;; Reads the bytecode of kvnode.js and the handler, so that the main module finds them by name. The flag 1 allows bytecode.
+  (func $read_modules
+    (local $at i32)
+    (local.set $at (call $must_alloc (i32.const @SDK_BYTES@)))
+    (memory.init $sdk (local.get $at) (i32.const 0) (i32.const @SDK_BYTES@))
+    (drop (call $check (call $read_object (global.get $context) (local.get $at) (i32.const @SDK_BYTES@) (i32.const 1))))
+    (call $free (local.get $at))
+    (local.set $at (call $must_alloc (i32.const @HANDLER_BYTES@)))
+    (memory.init $handler (local.get $at) (i32.const 0) (i32.const @HANDLER_BYTES@))
+    (drop (call $check (call $read_object (global.get $context) (local.get $at) (i32.const @HANDLER_BYTES@) (i32.const 1))))
+    (call $free (local.get $at)))
 
   ;; Runs the main module, which is the last of the names, and takes what it leaves in globalThis.__kvnode.
   (func $load
@@ -332,25 +342,9 @@
         (return (i64.const 0x300000000))))
     (local.get $string))
 
-  (func (export "host_module_normalize") (param i32) (param $name i32) (result i32) (call $strdup (local.get $name)))
-
-  ;; The text of a module, from malloc, and its length; 0 for all but the two that there are.
-  (func (export "host_module_load") (param $name i32) (param $length i32) (result i32)
-    (local $text i32)
-    (if (i32.eqz (call $strcmp (local.get $name) (call $name (i32.const @AT_SDK@))))
-      (then
-        (local.set $text (call $must_alloc (i32.const @SDK_BYTES@)))
-        (memory.init $sdk (local.get $text) (i32.const 0) (i32.const @SDK_BYTES@))
-        (i32.store (local.get $length) (i32.const @SDK_LENGTH@))
-        (return (local.get $text))))
-    (if (i32.eqz (call $strcmp (local.get $name) (call $name (i32.const @AT_HANDLER@))))
-      (then
-        (local.set $text (call $must_alloc (i32.const @HANDLER_BYTES@)))
-        (memory.init $handler (local.get $text) (i32.const 0) (i32.const @HANDLER_BYTES@))
-        (i32.store (local.get $length) (i32.const @HANDLER_LENGTH@))
-        (return (local.get $text))))
-    (i32.const 0))
-
+  ;; No module is loaded on demand.
+  (func (export "host_module_normalize") (param i32 i32) (result i32) (i32.const 0))
+  (func (export "host_module_load") (param i32 i32) (result i32) (i32.const 0))
   (func (export "host_interrupt") (result i32) (i32.const 0))
   (func (export "host_promise_rejection") (param i32 i32 i32))
   (func (export "host_get_timezone_offset") (param i32 i32) (result i32) (i32.const 0))

@@ -4,8 +4,10 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { MissingToolError, bundle, packages } from "./bundle.mjs";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { bundle } from "./bundle.mjs";
+import { suppliesFor } from "./supplies.mjs";
+import { MissingToolError, packages } from "./tools.mjs";
 
 const sdk = dirname(fileURLToPath(import.meta.url));
 
@@ -40,7 +42,7 @@ function names(main) {
   const texts = {
     TEXT: "__text", UTF8: "__utf8", LOG: "__log", NESTING: "__nesting", DEEP: "calls nest too deep", KVNODE: "__kvnode", ATTACH: "attach", JUDGE: "judge",
     HASH: "__hash", WRITE: "write", CHANGES: "changes", RULES: "rules",
-    CHECK: "check", COMMAND: "command", QUERY: "query", SDK: "kvnode", HANDLER: "handler", MAIN: main,
+    CHECK: "check", COMMAND: "command", QUERY: "query", MAIN: main,
   };
   const fields = {}, parts = [];
   let at = 0;
@@ -52,16 +54,26 @@ function names(main) {
   return { ...fields, NAMES: escaped(Buffer.concat(parts)), NAMES_BYTES: at, MAIN_BYTES: Buffer.byteLength(main) };
 }
 
-// source is one JavaScript module for the adapter.
-function source(name, text) {
-  const bytes = terminated(text);
-  return { [name]: escaped(bytes), [name + "_BYTES"]: bytes.length, [name + "_LENGTH"]: bytes.length - 1 };
+/**
+ * Compiles the SDK and the plugin to bytecode. A node would spend most of the fuel for loading on parsing their sources,
+ * and the engine would keep those in memory.
+ * @param {{code: string, supplies: string}} bundled
+ */
+async function compile({ code, supplies }) {
+  const folder = join(packages, "quickjs-wasi");
+  const { QuickJS, EvalFlags, CompileFlags } = await import(pathToFileURL(join(folder, "dist/index.js")));
+  const engine = await QuickJS.create({ wasm: readFileSync(join(folder, "quickjs.wasm")) });
+  const bytecode = (text, name) => engine.compile(text, name, EvalFlags.TYPE_MODULE, CompileFlags.STRIP_SOURCE);
+  const sdkCode = readFileSync(join(sdk, "kvnode.js"), "utf8") + supplies;
+  return { sdkBytes: bytecode(sdkCode, "kvnode"), handlerBytes: bytecode(code, "handler") };
 }
 
-function adapter({ code, table, plugin }) {
-  const sdkCode = readFileSync(join(sdk, "kvnode.js"), "utf8");
+// segment is one module's bytecode for the adapter.
+const segment = (name, bytes) => ({ [name]: escaped(bytes), [name + "_BYTES"]: bytes.length });
+
+function adapter({ table, plugin, sdkBytes, handlerBytes }) {
   const main = mainModule(table, plugin.checkWrite !== undefined);
-  const fields = { ...names(main), ...source("SDK", sdkCode), ...source("HANDLER", code) };
+  const fields = { ...names(main), ...segment("SDK", sdkBytes), ...segment("HANDLER", handlerBytes) };
   return readFileSync(join(sdk, "adapter.wat"), "utf8").replace(/@(\w+)@/g, (_, name) => {
     if (!(name in fields)) throw new Error(`adapter.wat: nobody fills @${name}@`);
     return fields[name];
@@ -199,5 +211,6 @@ if (out === undefined || process.argv.length > 4) {
   process.exit(2);
 }
 // What node refuses, the engine refuses as well, and node says where.
-const bundled = await bundle(handlerFile).catch(exitWith);
-build(bundled, optionalExports(bundled.plugin, basename(handlerFile)), out);
+const bundled = await bundle(handlerFile).then((b) => ({ ...b, supplies: suppliesFor(b.code) })).catch(exitWith);
+const functions = optionalExports(bundled.plugin, basename(handlerFile));
+build({ ...bundled, ...await compile(bundled) }, functions, out);

@@ -1,28 +1,19 @@
 // Turns a plugin's sources and npm packages into the one JavaScript module that the engine loads.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { homedir, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-
-const toolchains = process.env.KVNODE_TOOLCHAINS ?? join(homedir(), ".cache/kvnode-toolchains");
-
-/** The folder of the npm packages that build plugins. */
-export const packages = resolve(toolchains, "javascript/node_modules");
+import { leave } from "./sandbox.mjs";
+import { MissingToolError, findPackage } from "./tools.mjs";
 
 const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 // LIBRARY matches the files of npm packages and of this SDK.
 const LIBRARY = /node_modules\/|(kvnode|sdk)\/javascript\//;
 
-export class MissingToolError extends Error {
-  constructor(file) {
-    super(`${file} needs esbuild: npm install --prefix ${dirname(packages)} esbuild@0.28.2`);
-  }
-}
-
 /**
- * Returns the module's code, its exports as Node.js evaluates them, and the table of positions for locate.js.
+ * Returns the module's code, its exports as evaluated in sandbox.mjs, and the table of positions for locate.js.
  * @param {string | URL} source
  */
 export async function bundle(source) {
@@ -43,36 +34,43 @@ export async function bundle(source) {
 }
 
 function findEsbuild(file) {
-  const require = createRequire(import.meta.url);
   try {
-    return require(require.resolve("esbuild", { paths: [packages, resolve(dirname(file))] }));
+    return createRequire(import.meta.url)(findPackage("esbuild", file, dirname(file)));
   } catch (e) {
-    if (e.code === "MODULE_NOT_FOUND") return undefined;
+    if (e instanceof MissingToolError) return undefined;
     throw e;
   }
 }
 
 // singleFile is bundle without esbuild, which JavaScript that imports nothing does not need.
 async function singleFile(file) {
-  if (!/\.m?js$/.test(file)) throw new MissingToolError(file);
+  if (!/\.m?js$/.test(file)) throw new MissingToolError(file, "esbuild");
   const code = readFileSync(file, "utf8");
   const positions = code.split("\n").flatMap((_, i) => [i + 1, 0, 0, i + 1]);
   try {
     return { code, plugin: await evaluate(file, code), table: { files: [basename(file)], positions } };
   } catch (e) {
-    throw e.code === "ERR_MODULE_NOT_FOUND" ? new MissingToolError(file) : e;
+    throw e.code === "ERR_MODULE_NOT_FOUND" ? new MissingToolError(file, "esbuild") : e;
   }
 }
 
 // evaluate imports code from an empty folder. Like the engine, it then finds none of the project's other files.
+// The imports of one module are evaluated without a pause, so nothing else runs while the globals are replaced.
 async function evaluate(file, code) {
-  const folder = mkdtempSync(join(tmpdir(), "kvnode-js-"));
-  const copy = join(folder, `${basename(file)}.mjs`);
+  const folder = mkdtempSync(join(tmpdir(), "kvnode-js-")), copy = `${basename(file)}.mjs`;
+  const sandbox = JSON.stringify(new URL("sandbox.mjs", import.meta.url));
+  const files = {
+    [copy]: code,
+    "enter.mjs": `import { enter } from ${sandbox}; enter(0);`,
+    "load.mjs": `import { leave } from ${sandbox}; import "./enter.mjs";
+      export * as plugin from "./${encodeURIComponent(copy)}"; leave();`,
+  };
   process.setSourceMapsEnabled(true);
   try {
-    writeFileSync(copy, code);
-    return await import(pathToFileURL(copy));
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+    return (await import(pathToFileURL(join(folder, "load.mjs")))).plugin;
   } finally {
+    leave();
     rmSync(folder, { recursive: true });
   }
 }

@@ -5,8 +5,9 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { bundle, packages } from "./bundle.mjs";
+import { bundle } from "./bundle.mjs";
 import { locate } from "./locate.js";
+import { packages } from "./tools.mjs";
 
 function project(t, files) {
   const folder = mkdtempSync(join(tmpdir(), "kvnode test-"));

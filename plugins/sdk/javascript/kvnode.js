@@ -12,15 +12,17 @@
 // build.mjs makes a WebAssembly module of it. In node the same file is called with conflicts that testing.mjs makes.
 
 // What the engine gives, or its likes in node. __text is undefined for bytes that are no UTF-8.
-const { __text, __utf8, __log, __nesting, __hash } = globalThis.__text ? globalThis : forNode();
+const isEngine = "__text" in globalThis;
+const { __text, __utf8, __log, __nesting, __hash } = isEngine ? globalThis : forNode();
 for (const name of ["__text", "__utf8", "__log", "__nesting", "__hash"]) delete globalThis[name];
-if (__nesting) JSON.parse = shallow(JSON.parse);
-globalThis.TextEncoder ??= class TextEncoder {
+
+class Encoder {
   encode(text = "") {
     return __utf8(String(text).toWellFormed());
   }
-};
-globalThis.TextDecoder ??= class TextDecoder {
+}
+
+class Decoder {
   /**
    * @param {string} [label]
    * @param {{fatal?: boolean, ignoreBOM?: boolean}} [options]
@@ -40,9 +42,22 @@ globalThis.TextDecoder ??= class TextDecoder {
     const bytes = input instanceof Uint8Array ? input : bytesOf(input), s = this.fatal ? text(bytes) : lenientText(bytes);
     return !this.ignoreBOM && s[0] === "\ufeff" ? s.slice(1) : s;
   }
-};
-globalThis.crypto ??= { getRandomValues };
-globalThis.console ??= Object.freeze({ log: print, info: print, debug: print, warn: print, error: print });
+}
+
+/**
+ * installGlobals adds what every module has besides the engine's globals. sandbox.mjs calls it for tests.
+ * @param {(...args: unknown[]) => void} log
+ */
+export function installGlobals(log) {
+  JSON.parse = shallow(JSON.parse);
+  Math.random = () => Number(nextRandom() >> 11n) / 2 ** 53;
+  globalThis.TextEncoder = Encoder;
+  globalThis.TextDecoder = Decoder;
+  globalThis.crypto = { getRandomValues, randomUUID };
+  globalThis.console = Object.freeze({ log, info: log, debug: log, warn: log, error: log });
+}
+
+if (isEngine) installGlobals(print);
 
 function forNode() {
   const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }), encoder = new TextEncoder();
@@ -55,7 +70,15 @@ function forNode() {
   };
   const mix = (sum, byte) => BigInt.asUintN(64, (sum ^ BigInt(byte)) * FNV_PRIME);
   const __hash = (bytes) => BigUint64Array.of(bytes.reduce(mix, FNV_OFFSET));
-  return { __hash, __text: decode, __utf8: (text) => encoder.encode(text), __log: () => {} };
+  const __nesting = (json) => {
+    let depth = 0, deepest = 0;
+    for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]/g)) {
+      if (token[0] !== '"') depth += "[{".includes(token) ? 1 : -1;
+      deepest = Math.max(deepest, depth);
+    }
+    return deepest;
+  };
+  return { __hash, __nesting, __text: decode, __utf8: (text) => encoder.encode(text) };
 }
 
 function print(...args) {
@@ -105,17 +128,27 @@ export function getRandomValues(array) {
     throw new TypeError("getRandomValues takes a typed array of integers");
   }
   if (array.byteLength > 65536) throw new RangeError("getRandomValues fills at most 65536 bytes");
-  if (unseeded) randomState = unseeded.u64[SEED];
-  unseeded = null;
   const words = new BigUint64Array((array.byteLength + 7) >> 3);
-  for (let i = 0; i < words.length; i++) {
-    let z = (randomState = BigInt.asUintN(64, randomState + 0x9e3779b97f4a7c15n));
-    z = BigInt.asUintN(64, (z ^ (z >> 30n)) * 0xbf58476d1ce4e5b9n);
-    z = BigInt.asUintN(64, (z ^ (z >> 27n)) * 0x94d049bb133111ebn);
-    words[i] = z ^ (z >> 31n);
-  }
+  for (let i = 0; i < words.length; i++) words[i] = nextRandom();
   bytesOf(array).set(new Uint8Array(words.buffer, 0, array.byteLength));
   return array;
+}
+
+/** @returns {bigint} */
+function nextRandom() {
+  if (unseeded) randomState = unseeded.u64[SEED];
+  unseeded = null;
+  let z = (randomState = BigInt.asUintN(64, randomState + 0x9e3779b97f4a7c15n));
+  z = BigInt.asUintN(64, (z ^ (z >> 30n)) * 0xbf58476d1ce4e5b9n);
+  z = BigInt.asUintN(64, (z ^ (z >> 27n)) * 0x94d049bb133111ebn);
+  return z ^ (z >> 31n);
+}
+
+/** @returns {string} a UUID of version 4 */
+function randomUUID() {
+  const hex = ((nextRandom() << 64n) | nextRandom()).toString(16).padStart(32, "0");
+  const variant = "89ab"[parseInt(hex[16], 16) & 3];
+  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-${variant}${hex.slice(17, 20)}-${hex.slice(20)}`;
 }
 
 /**

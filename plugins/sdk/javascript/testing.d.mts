@@ -51,6 +51,7 @@ export interface WriteFixture {
   before?: Bytes;
   after?: Bytes;
   user?: { name?: string; role?: string; end_user?: boolean; claims?: object };
+  /** The time of the write, which Date shows too. The default is the present. */
   now?: Integer;
   expires?: Integer;
   key?: Bytes;

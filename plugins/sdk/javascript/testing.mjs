@@ -11,8 +11,9 @@
 // memory and time are not limited here; `kvnode plugin test` runs a module as a node does. For commands and queries, see functions.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { Conflict, Frame, ask, changeLister, configChecker, getRandomValues, invoke } from "./kvnode.js";
+import { Conflict, Frame, ask, changeLister, configChecker, invoke } from "./kvnode.js";
 import { childrenOf, escapeName, isContainer, isEqual } from "./json.js";
+import { sandboxed } from "./sandbox.mjs";
 import { writeChecker } from "./write.js";
 
 const HEADER = 64, RECORD = 32, MOMENT = 8, BUFFER = 64 << 10;
@@ -22,29 +23,21 @@ const align = (n) => (n + 7) & ~7;
 // judge runs the source of a handler in JavaScript. The function that it returns takes a conflict and returns its verdict:
 // {verdict, value, index, message}, and if it reported overlaps, their places and their number as {overlaps, numOverlaps}.
 export function judge(handler) {
-  return (conflict) => {
-    const address = 4096, buf = new Uint8Array(frameSize(conflict));
-    encode(buf, address, conflict);
-    const v = { ...seeded(() => ask(handler, new Conflict(new Frame(buf, address)))) };
-    if (v.verdict === "set") v.value = typeof v.value === "string" ? utf8.encode(v.value) : v.value.slice();
-    return v.overlaps ? { ...v, ...overlapsOf(v.overlaps.list, v.overlaps.count) } : v;
-  };
+  return judgeAt(0, handler);
 }
 
 /**
- * seeded calls run while crypto.getRandomValues gives what it gives in a module.
- * @template T
- * @param {() => T} run
- * @returns {T}
+ * @param {number} now what the clock shows, in Unix milliseconds
+ * @param {import("./kvnode.js").Handler} handler
  */
-function seeded(run) {
-  const crypto = (globalThis.crypto ??= {}), original = crypto.getRandomValues;
-  crypto.getRandomValues = getRandomValues;
-  try {
-    return run();
-  } finally {
-    crypto.getRandomValues = original;
-  }
+function judgeAt(now, handler) {
+  return (conflict) => {
+    const address = 4096, buf = new Uint8Array(frameSize(conflict));
+    encode(buf, address, conflict);
+    const v = { ...sandboxed(now, () => ask(handler, new Conflict(new Frame(buf, address)))) };
+    if (v.verdict === "set") v.value = typeof v.value === "string" ? utf8.encode(v.value) : v.value.slice();
+    return v.overlaps ? { ...v, ...overlapsOf(v.overlaps.list, v.overlaps.count) } : v;
+  };
 }
 
 /**
@@ -109,8 +102,9 @@ function resolve(module, conflict, name = "handle_conflict") {
 }
 
 // instantiate makes a new instance for one call, so that nothing is left of earlier ones, and allocates a frame in it.
-function instantiate(module, size) {
+function instantiate(module, size, now = 0) {
   const env = { abort: (message, file, line, column) => { throw new Error(`abort at line ${line} column ${column}`); } };
+  env["Date.now"] = () => now;
   const { exports } = new WebAssembly.Instance(module, { env, kvnode: { log() {} } });
   exports._initialize?.();
   assert.equal(exports.kv_abi_version(), 1);
@@ -244,7 +238,7 @@ export function runRule(handler, path, { older, newer, base, merged = newer, poi
 }
 
 /** @type {typeof import("./testing.mjs").runCheck} */
-export function runCheck(checkWrite, { key, config, before, after, user = {}, now = 0, expires }) {
+export function runCheck(checkWrite, { key, config, before, after, user = {}, now = Date.now(), expires }) {
   const versions = [{ value: after, deleted: after === undefined, expires, time: 0, origin: 0 }];
   const base = before === undefined ? undefined : { value: before };
   const c = conflict({ key, config, versions, base, new: !base });
@@ -256,7 +250,7 @@ export function runCheck(checkWrite, { key, config, before, after, user = {}, no
     user.end_user ? 1 : 0, changes.length, members.length, 0,
     ...[...changes, ...members].flatMap(({ pointer, texts }) => [bytes(pointer), ...texts.flatMap(span)]),
   ];
-  return judge(writeChecker(checkWrite))({ ...c, now, extension: { flag: 16, items } }).message;
+  return judgeAt(Number(now), writeChecker(checkWrite))({ ...c, now, extension: { flag: 16, items } }).message;
 }
 
 /**
@@ -334,12 +328,12 @@ export function functions(plugin) {
 function callSource(run, call) {
   const address = 4096, buf = new Uint8Array(callSize(call)), view = new DataView(buf.buffer);
   encodeCall(buf, address, call);
-  const out = seeded(() => invoke(run, new Frame(buf, address)));
+  const out = sandboxed(Number(call.now), () => invoke(run, new Frame(buf, address)));
   return outcome(view.getInt32(56, true), view, out, call);
 }
 
 function callModule(module, name, call) {
-  const { exports, frame, buf } = instantiate(module, callSize(call));
+  const { exports, frame, buf } = instantiate(module, callSize(call), Number(call.now));
   encodeCall(buf, frame, call);
   const status = exports[name](frame);
   return outcome(status, new DataView(exports.memory.buffer, frame), new Uint8Array(exports.memory.buffer), call);
