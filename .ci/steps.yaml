@@ -603,6 +603,29 @@ steps:
     inputs: {}
     limit: 30m
 
+  - name: libraries
+    about: The most used libraries for validation, dates, money and IDs answer in a module as in a unit test, in TypeScript, Go and Rust.
+    in: [long]
+    run: |
+      internal/dev/scripts/toolchains.sh rust typescript
+      internal/dev/scripts/libraries.sh
+    needs: [build]
+    packages: [
+      librust-bigdecimal-dev, librust-chrono-dev, librust-chrono-tz-dev, librust-humantime-dev, librust-regex+default-dev,
+      librust-rust-decimal-dev, librust-semver-dev, librust-time-dev, librust-url-dev, librust-uuid-dev,
+    ]
+    inputs: {files: [testdata/libraries]}
+    limit: 30m
+
+  - name: newest-toolchains
+    about: The SDKs, their probes and new projects build and pass their tests with the newest compilers. The other steps use the oldest.
+    in: [long]
+    run: internal/dev/scripts/newest-toolchains.sh
+    needs: [build]
+    packages: [g++, librust-serde-derive-dev, librust-serde-json-dev, npm]
+    inputs: {programs: [./plugins/abitest/cmd/abitest], files: [plugins]}
+    limit: 40m
+
   - name: orders
     about: Five handlers with libraries merge orders of up to 100 kB after a network split, and a panic names its line. Plugins with rules pass their checks.
     in: [long]

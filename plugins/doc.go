@@ -1,5 +1,5 @@
 // Package plugins runs untrusted conflict handlers and functions, which are WebAssembly modules, in
-// a sandbox without access to files, the network or a clock.
+// a sandbox without access to files or the network. Only checks and functions have a clock.
 //
 // Every node must reach the same verdict on the same conflict, so a call has to be deterministic,
 // and that includes its failures. A timeout would not be. Execution is bounded by fuel instead, a

@@ -16,7 +16,10 @@ case $1 in
 *.go)
 	out=$(cd "$(dirname "$2")" && pwd)/$(basename "$2")
 	cd "$(dirname "$1")"
-	GOOS=wasip1 GOARCH=wasm exec go build -buildmode=c-shared -trimpath -buildvcs=false -ldflags="-s -w" -o "$out" .
+	build() { GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -trimpath -buildvcs=false -ldflags="-s -w" -o "$out" "$@" .; }
+	build
+	# A unit test reads time zones from this machine's files. A module needs its own copy, which takes 400 KB.
+	if grep -q 'time\.LoadLocation' "$out" && ! grep -q 'loadFromEmbeddedTZData' "$out"; then build -tags timetzdata; fi
 	;;
 *)
 	echo "build.sh: no SDK is known for $1" >&2

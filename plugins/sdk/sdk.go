@@ -31,6 +31,11 @@
 // appears in the node's log. A panic is a trap, which restarts the merging node, so a handler that
 // simply cannot decide should return Fail.
 //
+// A plugin may import any package, but opening a file or a socket fails. time.Now gives the time of the
+// write in a check, that of the call in a function, and the start of 1970 in a merge. time.Local is UTC.
+// `kvnode plugin build` embeds the time zones if the plugin uses time.LoadLocation. Random numbers are
+// never secret. Those of crypto/rand differ between the calls of a function, and all others repeat.
+//
 // The package compiles on every platform, so a handler can be tested with plain "go test": call it
 // with NewConflict, or through Run.
 //

@@ -96,7 +96,7 @@ install_wat() {
 }
 
 install_javascript() {
-	npm_package javascript quickjs-wasi@3.6.2 binaryen@132.0.0 esbuild@0.28.2
+	npm_package javascript quickjs-wasi@3.6.2 binaryen@132.0.0 esbuild@0.28.2 core-js-pure@3.52.0
 	echo "quickjs-wasi 3.6.2, $(node "$toolchains/javascript/node_modules/.bin/wasm-merge" --version)"
 }
 

@@ -32,7 +32,7 @@ const (
 	lineSet    = "it keeps the lines that either side has added, and drops those that either side has removed"
 	toolchains = "${KVNODE_TOOLCHAINS:-~/.cache/kvnode-toolchains}"
 
-	javaScriptTools = "node, and `npm install --prefix " + toolchains + "/javascript quickjs-wasi@3.6.2 binaryen@132.0.0 esbuild@0.28.2`"
+	javaScriptTools = "node, and `npm install --prefix " + toolchains + "/javascript quickjs-wasi@3.6.2 binaryen@132.0.0 esbuild@0.28.2 core-js-pure@3.52.0`"
 )
 
 // languages returns the languages that have an SDK, in display order.
@@ -45,7 +45,7 @@ func languages() []language {
 		{
 			name: "rust", title: "Rust", templates: []string{"lines", "rust"}, what: lineSet, source: "src/lib.rs", test: "cargo test",
 			sdk: []string{"rust"}, guide: "kvnode/rust/README.md", ignore: []string{"/target/"},
-			needs: "Rust 1.63 or later with `rustup target add wasm32-unknown-unknown`, or `apt-get install cargo rustc libstd-rust-dev-wasm32 lld`",
+			needs: "Rust 1.63 or later with `rustup target add wasm32-unknown-unknown wasm32-wasip1`, or `apt-get install cargo rustc libstd-rust-dev-wasm32 lld`",
 		},
 		{
 			name: "c", title: "C", templates: []string{"lines", "c"}, what: lineSet, source: "NAME.c", test: "kvnode/c/test.sh NAME_test.c",
@@ -60,13 +60,14 @@ func languages() []language {
 			test: "node --test", guide: "kvnode/assemblyscript/README.md",
 			sdk: []string{
 				"assemblyscript", "javascript/json.js", "javascript/kvnode.js", "javascript/package.json", "javascript/testing.mjs", "javascript/write.js",
+				"javascript/clone.js", "javascript/locale.js", "javascript/sandbox.mjs", "javascript/tools.mjs",
 			},
 			needs: "node, and `npm install --prefix " + toolchains + "/assemblyscript assemblyscript@0.28.20`",
 		},
 		{
 			name: "zig", title: "Zig", templates: []string{"lines", "zig"}, what: lineSet, source: "NAME.zig", test: "kvnode/zig/test.sh NAME.zig",
 			sdk: []string{"zig"}, guide: "kvnode/zig/README.md", ignore: []string{"/zig-cache/", "/.zig-cache/"},
-			needs: "Zig 0.11 to 0.13, or `micromamba create -p " + toolchains + "/zig-0.13 -c conda-forge zig=0.13.0`",
+			needs: "Zig 0.11 to 0.15, or `micromamba create -p " + toolchains + "/zig-0.13 -c conda-forge zig=0.13.0`",
 		},
 		{
 			name: "javascript", title: "JavaScript", templates: []string{"lines", "javascript"}, what: lineSet, source: "NAME.js",
