@@ -23,6 +23,7 @@ import (
 	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/internal/plugintools/fixture"
+	"github.com/kvnode/kvnode/internal/plugintools/metered"
 	"github.com/kvnode/kvnode/internal/plugintools/project"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -469,7 +470,11 @@ func (sh *commands) pluginExportCommand() *cli.Command {
 		Name: "export", Usage: "write an installed module to a file", ArgsUsage: "PLUGIN FILE",
 		Description: "PLUGIN is a name (meaning its latest module), NAME@NUMBER, or a SHA-256 or a prefix of one. " +
 			"Use '-' as FILE for stdout.",
-		Flags: []cli.Flag{shell.ForceFlag()}, Action: sh.pluginExport,
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "metered", Usage: "write the form for a page's option 'handlers', which obeys the limits on fuel and memory; it cannot be installed"},
+			shell.ForceFlag(),
+		},
+		Action: sh.pluginExport,
 	}, "kvnode plugin export carts carts.old.wasm", "kvnode plugin export carts@1 -")
 }
 
@@ -480,6 +485,9 @@ func (sh *commands) pluginExport(c *cli.Context) error {
 	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 		module, err := client.ExportPlugin(ctx, args[0])
+		if err == nil && c.Bool("metered") {
+			module, err = metered.Build(module)
+		}
 		if err != nil {
 			return fmt.Errorf("export plugin %s: %w", shell.Quoted(args[0]), err)
 		}

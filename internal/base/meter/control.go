@@ -47,6 +47,7 @@ func (f *function) plain(at int, op byte) error {
 		return f.m.memoryIndex(r)
 	case opMemoryGrow:
 		f.chargeLength(at, shiftEntries)
+		f.limitGrowth()
 		return f.m.memoryIndex(r)
 	case opSelectTyped:
 		_, err = r.valTypes("types of select")

@@ -60,8 +60,8 @@
 //
 // module.go, sections.go and segments.go parse a module. function.go and control.go rewrite one
 // function body, with the costs in opcodes.go and weights.go. yield.go emits the yield, float.go
-// the NaN handling, and workaround.go avoids bugs in wazero's compilers. rewriter.go assembles the
-// result.
+// the NaN handling, and workaround.go avoids bugs in wazero's compilers. standalone.go limits memory
+// for a browser. rewriter.go assembles the result.
 package meter
 
 // Design decisions.

@@ -40,6 +40,7 @@ type function struct {
 	mutable                 uint64 // mutable globals, the counters included
 	allReloads              uint64 // reloads of mutable globals after calls, over all functions
 	unrestorable            bool
+	limitsMemory            bool // see limitGrowth
 
 	signature FuncType
 	locals    uint32 // parameters and declared locals

@@ -26,6 +26,9 @@ type Config struct {
 	// InitFuel is the initial fuel, for calls made before the host sets the counters; 100,000,000
 	// by default.
 	InitFuel int64
+	// IsStandalone is for a host that only sets globals, such as a browser. The module then runs its own start
+	// function, and obeys [MaxPagesGlobal].
+	IsStandalone bool
 }
 
 // DefaultConfig returns the defaults.

@@ -19,7 +19,7 @@ func newRewriter(m *module, c Config) *rewriter {
 		config: c,
 		f: function{
 			m: m, ops: newOpTable(), fuelGlobal: fuel, stackGlobal: fuel + 1, yieldFunc: uint32(len(m.funcs)),
-			mutable: uint64(len(m.mutableGlobals())) + numCounters,
+			mutable: uint64(len(m.mutableGlobals())) + numCounters, limitsMemory: c.IsStandalone,
 		},
 		code:     make([]byte, 0, m.raw[sectionCode].len()*2),
 		wrappers: map[string]uint32{},
@@ -161,9 +161,13 @@ func (w *rewriter) assemble() ([]byte, error) {
 		return nil, err
 	}
 	out = w.verbatim(out, sectionMemory)
-	out = w.extended(out, sectionGlobal, w.newGlobals(), numCounters)
+	globals, numGlobals := w.newGlobals()
+	out = w.extended(out, sectionGlobal, globals, numGlobals)
 	exports, n := w.newExports(numAdded)
 	out = w.extended(out, sectionExport, exports, n)
+	if w.config.IsStandalone && w.m.HasStart {
+		out = appendSection(out, sectionStart, appendU32(nil, w.m.start))
+	}
 	for _, id := range []int{sectionElement, sectionDataCount} {
 		out = w.verbatim(out, id)
 	}
@@ -232,14 +236,18 @@ func (w *rewriter) tableLimits(b []byte, t *table) []byte {
 	return appendU32(appendU32(append(b, 1), t.min), hi)
 }
 
-func (w *rewriter) newGlobals() []byte {
+func (w *rewriter) newGlobals() (b []byte, n uint32) {
 	slice := min(w.config.InitFuel, Slice)
-	b := []byte{byte(I64), 1}
+	b = []byte{byte(I64), 1}
 	b = append(appendConst64(b, slice), opEnd)
 	b = append(b, byte(I32), 1)
 	b = append(appendConst32(b, int32(w.config.StackBudget)), opEnd)
 	b = append(b, byte(I64), 1)
-	return append(appendConst64(b, w.config.InitFuel-slice), opEnd)
+	b = append(appendConst64(b, w.config.InitFuel-slice), opEnd)
+	if w.config.IsStandalone {
+		return appendMaxPages(b), numCounters + 1
+	}
+	return b, numCounters
 }
 
 // newExports exports the globals and, if there is a start function, its wrapper, which is the last
@@ -252,6 +260,9 @@ func (w *rewriter) newExports(numAdded uint32) (b []byte, n uint32) {
 	export(FuelGlobal, w.f.fuelGlobal)
 	export(StackGlobal, w.f.stackGlobal)
 	export(RestGlobal, w.f.restGlobal())
+	if w.config.IsStandalone {
+		export(MaxPagesGlobal, w.f.maxPagesGlobal())
+	}
 	for _, index := range w.m.mutableGlobals() {
 		export(globalName(index), index)
 	}

@@ -24,6 +24,7 @@ const (
 
 	HeaderBaseLength  = "Kvnode-Base-Length"
 	HeaderSave        = "Kvnode-Save"
+	HeaderSkipCheck   = "Kvnode-Skip-Check"
 	HeaderContentType = "Kvnode-Content-Type"
 	HeaderUploaded    = "Kvnode-Uploaded-Ms"
 
@@ -135,6 +136,9 @@ const (
 	TypeNDJSON = "application/x-ndjson"
 	TypeSSE    = "text/event-stream"
 	TypeOctets = "application/octet-stream"
+	TypeWasm   = "application/wasm"
+	// TypeMetered is a plugin in the form that browsers run.
+	TypeMetered = "application/vnd.kvnode.metered-wasm"
 )
 
 // Paths that both the client and the server name.

@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/plugintools/builtin"
 	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -73,7 +74,7 @@ func (s Source) Tables() ([]feed.Table, error) {
 				tables[i].Access.HandlerSHA256 = t.Active.SHA256
 				tables[i].Access = feed.FullAccess{
 					Access: tables[i].Access, HandlerHasRules: t.Active.HasRules, RemovalsWin: t.Active.RemovalsWin,
-					RunRules: engine.RunRules(s.Engine, t.Name),
+					RunRules: engine.RunRules(s.Engine, t.Name), HandlerLimits: limitsForDevices(t.Active),
 				}.AsAccess()
 			}
 		}
@@ -82,6 +83,14 @@ func (s Source) Tables() ([]feed.Table, error) {
 		}
 	}
 	return withRestored(tables, engine.Ancestors(s.Engine).HasTable), err
+}
+
+// limitsForDevices leaves out the limits of a built-in handler, since devices have their own copy of it.
+func limitsForDevices(h *kv.Handler) kv.Limits {
+	if _, isBuiltin := builtin.Find(h.Plugin); isBuiltin && !h.HasRules {
+		return kv.Limits{}
+	}
+	return h.Limits
 }
 
 // withRestored sets Access.IsRestored.

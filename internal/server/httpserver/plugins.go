@@ -169,18 +169,6 @@ func (s *Server) removePlugin(w *responseWriter, r *http.Request) error {
 	return noContent(w, w.store().RemovePlugin(r.Context(), r.PathValue("name")))
 }
 
-// getModule responds with the bytes of an installed module.
-func (s *Server) getModule(w *responseWriter, r *http.Request) error {
-	if err := w.chargeAhead(kv.MaxModuleBytes); err != nil {
-		return err
-	}
-	module, err := w.store().ExportPlugin(r.Context(), r.PathValue("name"))
-	if err != nil {
-		return err
-	}
-	return writeBytes(w, "application/wasm", module)
-}
-
 func (s *Server) getShadow(w *responseWriter, r *http.Request) error {
 	return writeShadow(w, r, w.store().Shadow)
 }

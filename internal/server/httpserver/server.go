@@ -180,6 +180,8 @@ type Server struct {
 	http2       *http2Server
 	connections connections
 	hijacked    hijackedSet
+	// packedModules has the modules that were last downloaded.
+	packedModules packedModules
 	// plainStats counts the requests of the plain API by method, and otherStats those without a route.
 	plainStats map[string]*requeststats.Route
 	otherStats *requeststats.Route

@@ -58,6 +58,7 @@ type Access struct {
 
 	handlerHasRules, removalsWin bool
 	runRules                     string
+	handlerLimits                kv.Limits
 }
 
 // FullAccess is an Access as it is sent and stored. Users' programs can reach Access, so its newer fields are exported
@@ -72,11 +73,13 @@ type FullAccess struct {
 	// RunRules is the configuration of json-merge, including that of a plugin. It is set only if pages may write the runs
 	// of typed text, which all members and the handler must know.
 	RunRules string `json:"run_rules,omitempty"`
+	// HandlerLimits are those of the active handler, if it is not built in. A core that sends them also serves metered modules.
+	HandlerLimits kv.Limits `json:"handler_limits,omitzero"`
 }
 
 // FullAccessOf returns all fields of an Access.
 func FullAccessOf(a Access) FullAccess {
-	return FullAccess{a, a.handlerHasRules, a.removalsWin, a.runRules}
+	return FullAccess{a, a.handlerHasRules, a.removalsWin, a.runRules, a.handlerLimits}
 }
 
 // AsAccess is the inverse of FullAccessOf.
@@ -84,6 +87,7 @@ func (f FullAccess) AsAccess() Access {
 	f.handlerHasRules = f.HandlerHasRules
 	f.removalsWin = f.RemovalsWin
 	f.runRules = f.RunRules
+	f.handlerLimits = f.HandlerLimits
 	return f.Access
 }
 
@@ -93,7 +97,7 @@ func (a Access) Equal(other Access) bool {
 		a.IsRestored == other.IsRestored && a.SendTime == other.SendTime && a.Spaces == other.Spaces && a.SpacesEpoch == other.SpacesEpoch &&
 		a.Handler == other.Handler && a.HandlerConfig == other.HandlerConfig && a.HandlerSHA256 == other.HandlerSHA256 &&
 		a.handlerHasRules == other.handlerHasRules && a.removalsWin == other.removalsWin && a.SpacesPaused == other.SpacesPaused &&
-		a.runRules == other.runRules
+		a.runRules == other.runRules && a.handlerLimits == other.handlerLimits
 }
 
 // isOfDevice reports whether the sync needs DeviceVersion.

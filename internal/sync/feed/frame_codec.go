@@ -86,7 +86,7 @@ func (s *Section) Append(b []byte) []byte {
 	case s.Kind == Delivered:
 		b = varfield.AppendText(b, s.Key)
 	case s.Kind.announces():
-		options, _ := json.Marshal(announcement{s.Options, s.Indexes, FullAccessOf(s.Access)}) //nolint:errchkjson // it has only strings and booleans
+		options, _ := json.Marshal(announcement{s.Options, s.Indexes, FullAccessOf(s.Access)}) //nolint:errchkjson // it has only strings, integers and booleans
 		b = varfield.AppendText(binary.AppendUvarint(b, s.ID), options)
 	}
 	for i := range s.Entries {
