@@ -29,7 +29,8 @@ export async function mergeBlockedKeys(step, handlers, ids) {
     const description = meta.tables.get(table)?.copy, handler = handlerOf(handlers, description);
     if (!handler) continue;
     mergeBlocked(queue, idOf({ table, key }), await copyOf(step, table, key), (shown, { base, value }) => {
-      const edit = { key: keyBytes(key), shown, value, seen: base, config: description?.config };
+      const { config, handlerLimits: limits } = description ?? {};
+      const edit = { key: keyBytes(key), shown, value, seen: base, config, limits };
       const folded = handler.fold(edit), merged = folded?.value ?? handler.merge(edit);
       return merged ? { value: merged, hasOverlap: !folded } : undefined;
     });

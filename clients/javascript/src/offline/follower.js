@@ -17,6 +17,7 @@ import { timeSlices } from "./tasks.js";
 import { need, toKey } from "./wire.js";
 
 /** @import { Cluster, Delivery, Frame, Item, Reference, Row, Section, Sums } from "./feed-codec.js" */
+/** @import { Limits } from "./handler-limits.js" */
 /** @import { Held } from "./lineage.js" */
 /** @import { Key } from "./wire.js" */
 
@@ -510,6 +511,7 @@ function describe({ access = {}, storage, schema, ttl, handler, accept_old_write
     handler: String(access.handler ?? handler),
     handlerHash: String(access.handler_sha256 ?? ""),
     ...access.handler_has_rules ? { handlerHasRules: true } : {},
+    ...access.handler_limits ? { handlerLimits: /** @type {Limits} */ (access.handler_limits) } : {},
     ...access.removals_win ? { removalsWin: true } : {},
     ...access.run_rules ? { runRules: String(access.run_rules) } : {},
     config: String(access.handler_config ?? ""),

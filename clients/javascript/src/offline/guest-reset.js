@@ -4,6 +4,7 @@
 // The state is the memory and the globals. A node refuses a plugin with rules that changes anything else.
 
 import { Guest } from "./guest.js";
+import { descriptionOf } from "./handler-limits.js";
 import { Reader, Writer } from "./wire.js";
 
 /** @typedef {<T>(call: (guest: Guest) => T) => T} WithGuest Runs a call that cannot see any earlier one. */
@@ -18,8 +19,16 @@ const EXPORT_OF_GLOBAL = 3;
  * @returns {Promise<WithGuest>}
  */
 export async function resettingGuests(module, bytes) {
+  if (descriptionOf(module)) return resetting(module); // metering has exported its globals
   if (!bytes) return (call) => call(new Guest(module));
-  const exporting = await WebAssembly.compile(/** @type {BufferSource} */ (exportGlobals(bytes)));
+  return resetting(await WebAssembly.compile(/** @type {BufferSource} */ (exportGlobals(bytes))));
+}
+
+/**
+ * @param {WebAssembly.Module} exporting It exports all its mutable globals.
+ * @returns {WithGuest}
+ */
+function resetting(exporting) {
   let guest = new Guest(exporting);
   const snapshot = guest.snapshot();
   return (call) => {

@@ -9,6 +9,7 @@
 import { fromBase64, toBytes, toText } from "../encoding.js";
 import { PACKED_HANDLERS } from "./generated/handlers.js";
 import { Guest, MAX_VALUE_BYTES, Status } from "./guest.js";
+import { Budget, descriptionOf } from "./handler-limits.js";
 import { hasOwnRules, OwnRules } from "./own-rules.js";
 import { areAllProse } from "./prose.js";
 import { isSameDocument } from "./same-document.js";
@@ -16,6 +17,7 @@ import { sha256Hex } from "./tasks.js";
 import { deflate } from "./wire.js";
 
 /** @import { Conflict, Metadata, Output } from "./guest.js" */
+/** @import { Limits } from "./handler-limits.js" */
 /** @import { Choices } from "./own-rules.js" */
 
 /**
@@ -26,6 +28,7 @@ import { deflate } from "./wire.js";
  * @property {Uint8Array | null} seen The value that was edited.
  * @property {string | Uint8Array} [config] The table's handler configuration.
  * @property {boolean} [removalsWin] The table's choice.
+ * @property {Limits} [limits] Those of the table's handler. Without them, a metered module gets those that it declares.
  */
 
 /**
@@ -36,7 +39,7 @@ import { deflate } from "./wire.js";
  *   undefined unless the result is a value that has the changes of both sides.
  * @property {(edit: Edit) => {value: Uint8Array, overlaps: string[]} | undefined} overwrite Is like `fold`, but a
  *   change may lose at the listed overlaps.
- * @property {string} [hash] The module's SHA-256. That of a WebAssembly.Module is unknown.
+ * @property {string} [hash] The module's SHA-256. That of a WebAssembly.Module is unknown, unless it is metered.
  */
 
 /**
@@ -95,7 +98,8 @@ export function exactHandlerOf(handlers, table) {
  * @returns {Promise<Handler>}
  */
 export async function loadHandler(name, { module, onTrap } = {}) {
-  const { compiled, bytes, hash } = await compile(module ?? await builtIn(name));
+  const { compiled, bytes } = await compile(module ?? await builtIn(name));
+  const hash = descriptionOf(compiled)?.sha256 ?? (bytes && await sha256Hex(bytes).catch(() => undefined));
   const plugin = hasOwnRules(compiled) ? await OwnRules.load(compiled, bytes) : undefined;
   const runner = plugin ? rulesRunner(plugin) : wholeRunner(name, compiled);
   if (runner.abiVersion !== ABI_VERSION) {
@@ -131,8 +135,12 @@ export async function loadHandler(name, { module, onTrap } = {}) {
  * @returns {Runner}
  */
 function wholeRunner(name, module) {
+  const declared = descriptionOf(module)?.limits;
   /** @type {Run} Each call gets a new instance, so that none depends on an earlier one. */
-  const run = (edit, metadata) => verdictOf(new Guest(module).resolve(conflictOf(edit), metadata));
+  const run = (edit, metadata) => {
+    const conflict = conflictOf(edit), budget = new Budget(conflict.limits ?? declared, conflict);
+    return verdictOf(budget.resolve(new Guest(module), conflict, metadata));
+  };
   return {
     abiVersion: new Guest(module).exports.kv_abi_version?.(),
     run,
@@ -166,10 +174,10 @@ function rulesRunner(plugin) {
 
 /**
  * @param {Edit} edit
- * @returns {Conflict}
+ * @returns {Conflict & {limits?: Limits}}
  */
-function conflictOf({ key, shown, value, seen, config, removalsWin }) {
-  return { key, older: shown, newer: value, base: seen, config, removalsWin };
+function conflictOf({ key, shown, value, seen, config, removalsWin, limits }) {
+  return { key, older: shown, newer: value, base: seen, config, removalsWin, limits };
 }
 
 /**
@@ -222,7 +230,7 @@ async function compile(source) {
   const buffer = isURL ? await download(source) : /** @type {BufferSource} */ (source);
   const isView = ArrayBuffer.isView(buffer);
   const bytes = isView ? new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength) : new Uint8Array(buffer);
-  return { compiled: await WebAssembly.compile(buffer), bytes, hash: await sha256Hex(buffer).catch(() => undefined) };
+  return { compiled: await WebAssembly.compile(buffer), bytes };
 }
 
 /**

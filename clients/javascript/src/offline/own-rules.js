@@ -1,19 +1,21 @@
 // Runs a plugin that has rules of its own, as plugins/rules.go does in a node. The plugin contains a copy of
 // json-merge, which merges the documents and lists the places for the rules. own-places.js puts their answers in.
 //
-// A node gives the rules of one merge a budget of fuel. This host has no fuel, so it gives them a time limit, which it
-// checks between two calls.
+// The rules of one merge share a budget of fuel. If the module is not metered, they share a time limit instead, which
+// can only be checked between two calls.
 
 import { toText } from "../encoding.js";
 import { withoutRuns } from "./editing/rule-values.js";
 import { resettingGuests } from "./guest-reset.js";
 import { Guest, Status } from "./guest.js";
+import { Budget, descriptionOf } from "./handler-limits.js";
 import { applyRules, MergeError, pointerOf } from "./own-places.js";
 import { isSameDocument } from "./same-document.js";
 import { isEqual } from "./wire.js";
 
 /** @import { WithGuest } from "./guest-reset.js" */
 /** @import { Conflict, Output } from "./guest.js" */
+/** @import { Limits } from "./handler-limits.js" */
 /** @import { Place, Result } from "./own-places.js" */
 
 /**
@@ -21,6 +23,8 @@ import { isEqual } from "./wire.js";
  * the order of the sides. The real order is known only to the cluster.
  * @typedef {{reported: string[], byOrder: string[]}} Choices
  */
+
+/** @typedef {Conflict & {budget: Budget}} Merge */
 
 const SECTION = "kvnode.json-merge";
 const MAX_RULES_MS = 2000;
@@ -37,6 +41,7 @@ export function hasOwnRules(module) {
 export class OwnRules {
   #jsonMerge;
   #withGuest;
+  #declaredLimits;
 
   /**
    * @param {WebAssembly.Module} module
@@ -45,14 +50,17 @@ export class OwnRules {
   static async load(module, bytes) {
     const [jsonMerge] = WebAssembly.Module.customSections(module, SECTION);
     if (!jsonMerge) throw new TypeError("the plugin has rules but no json-merge: build it with 'kvnode plugin build'");
-    return new OwnRules(await WebAssembly.compile(jsonMerge), await resettingGuests(module, bytes));
+    const withGuest = await resettingGuests(module, bytes);
+    return new OwnRules(await WebAssembly.compile(jsonMerge), withGuest, descriptionOf(module)?.limits);
   }
 
   /**
    * @param {WebAssembly.Module} jsonMerge
    * @param {WithGuest} withGuest
+   * @param {Limits} [declaredLimits] Only a metered module has them.
    */
-  constructor(jsonMerge, withGuest) {
+  constructor(jsonMerge, withGuest, declaredLimits) {
+    this.#declaredLimits = declaredLimits;
     this.#jsonMerge = jsonMerge;
     this.#withGuest = withGuest;
     /** Linking has renamed the export, because the plugin is not a whole handler. */
@@ -81,7 +89,7 @@ export class OwnRules {
 
   /**
    * Merges two documents. It returns undefined where a node would leave the key unresolved, and throws for a trap.
-   * @param {Conflict} conflict
+   * @param {Conflict & {limits?: Limits}} conflict
    * @param {Choices} [choices] It is filled in, for which each rule is called twice.
    * @returns {Output | undefined}
    */
@@ -89,13 +97,15 @@ export class OwnRules {
     const config = this.rulesWith(conflict.config), offer = new Guest(this.#jsonMerge).resolve({ ...conflict, config });
     if (offer.status === Status.DELETE) return offer;
     if (offer.status !== Status.SET || !offer.value) return undefined;
-    const deadline = performance.now() + MAX_RULES_MS;
+    const deadline = this.#declaredLimits ? Infinity : performance.now() + MAX_RULES_MS;
+    const newMerge = () => ({ ...conflict, budget: new Budget(conflict.limits ?? this.#declaredLimits, conflict) });
+    const asGiven = newMerge(), swapped = newMerge();
     try {
       const result = applyRules({ ...offer, value: offer.value }, (listed, offered) => {
         if (performance.now() > deadline) throw new RangeError(`the rules of one merge take over ${MAX_RULES_MS} ms`);
         const { place, merged, restore } = withoutRuns(listed, offered, config);
-        const answer = this.#decide(conflict, place, merged);
-        if (choices && answer) this.#noteChoice(choices, conflict, place, merged, answer);
+        const answer = this.#decide(asGiven, place, merged);
+        if (choices && answer) this.#noteChoice(choices, swapped, place, merged, answer);
         return answer && { ...answer, value: restore(answer.value) };
       });
       return { status: Status.SET, ...result };
@@ -106,7 +116,7 @@ export class OwnRules {
   }
 
   /**
-   * @param {Conflict} conflict
+   * @param {Merge} conflict
    * @param {Place} place
    * @param {Uint8Array} merged
    * @returns {Result | undefined}
@@ -121,7 +131,7 @@ export class OwnRules {
   /**
    * Calls a rule again, as a node would if the other side had changed the place last.
    * @param {Choices} choices
-   * @param {Conflict} conflict
+   * @param {Merge} conflict
    * @param {Place} place
    * @param {Uint8Array} merged
    * @param {Result} answer
@@ -140,16 +150,16 @@ export class OwnRules {
   }
 
   /**
-   * @param {Conflict} conflict
+   * @param {Merge} conflict
    * @param {Place} place
    * @param {Uint8Array} merged
    */
-  #call({ key, config }, place, merged) {
+  #call({ key, config, budget }, place, merged) {
     const { rule, pointer, older, newer } = place, base = place.base.length > 0 ? place.base : null;
     try {
       const ownConfig = this.takesTableRules ? undefined : config;
       const input = { key, config: ownConfig, older, newer, base, place: { rule, pointer, merged } };
-      return this.#withGuest((guest) => guest.resolve(input));
+      return this.#withGuest((guest) => budget.resolve(guest, input));
     } catch (cause) {
       const message = cause instanceof Error ? cause.message : cause;
       throw new Error(`${message}, in the rule for "${toText(rule)}", at "${pointerOf(place)}"`, { cause });

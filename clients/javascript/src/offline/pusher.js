@@ -188,8 +188,8 @@ export class Pusher {
     const rules = connection.rulesOf(table), handler = exactHandlerOf(this.#leader.handlers, rules);
     if (!handler) return undefined;
     return (shown, { key, value, base }, { mayOverwrite } = {}) => {
-      const { config, removalsWin } = rules ?? {};
-      const edit = { key: keyBytes(key), shown, value, seen: base, config, removalsWin };
+      const { config, removalsWin, handlerLimits: limits } = rules ?? {};
+      const edit = { key: keyBytes(key), shown, value, seen: base, config, removalsWin, limits };
       return mayOverwrite ? handler.overwrite(edit) : handler.fold(edit);
     };
   }

@@ -10,8 +10,7 @@ import { closedError } from "./database.js";
 import { Presence } from "./editing/presence.js";
 import { copyOf, plainEntry, savedEntry } from "./entries.js";
 import { forwarderOf } from "./forward.js";
-import { moduleOf } from "./handler-download.js";
-import { loadHandler } from "./handler.js";
+import { HandlerLoads } from "./handler-loads.js";
 import { isOwner } from "./identity.js";
 import { LostList } from "./lost.js";
 import { OverlapList } from "./overlaps.js";
@@ -23,7 +22,7 @@ import { NewRights } from "./rights.js";
 import { SpaceList, StoreSpaces } from "./spaces.js";
 import { bytesOf, checkSize, checkWrite, DeviceTable } from "./table.js";
 import { Tabs } from "./tabs.js";
-import { pauseAfter, Wakeup } from "./tasks.js";
+import { Wakeup } from "./tasks.js";
 import { notify } from "./view.js";
 
 /** @import { Abortable, Value } from "../types.js" */
@@ -37,8 +36,8 @@ import { notify } from "./view.js";
 
 /** With these errors, no first copy will arrive until a person acts. */
 const LASTING_CODES = ["unauthenticated", "forbidden", "other_user", "unsupported", "cross_origin"];
-/** How long writes wait for a handler that is being loaded. */
-const HANDLER_WAIT_MS = 2000;
+/** How long a decision about a blocked write waits for the answer to its repetition. */
+const REPETITION_WAIT_MS = 2000;
 /** How long a refused call waits to hear whether its right is new, and then for the copy that has it. */
 const IDENTITY_WAIT_MS = 3000, RIGHT_WAIT_MS = 30_000;
 
@@ -85,10 +84,7 @@ export class DeviceStore {
   #hadCopy;
   /** @type {WeakMap<Write, PendingWrite>} */
   #described = new WeakMap();
-  /** @type {Map<string, Promise<unknown>>} */
-  #loading = new Map();
-  /** @type {Set<string>} The handlers whose last load has ended with an error. */
-  #failedLoads = new Set();
+  #loads;
 
   /**
    * @param {OpenOptions & {locks: Locks}} options
@@ -110,6 +106,10 @@ export class DeviceStore {
       this.identity = identity;
     });
     const device = { store: this, remote: this.#remote, closed: this.#controller.signal };
+    this.#loads = new HandlerLoads({
+      ...device, database, given: options.handlers, status: this.status,
+      setWarnings: (warnings) => this.#setStatus({ warnings }), onLoaded: () => this.#mergeBlocked(),
+    }, this.handlers);
     this.#spaceList = new SpaceList(device);
     this.spaces = new StoreSpaces(device, this.#spaceList);
     this.#tables = new Map(options.tables.map((name) => [name, new DeviceTable(this, name)]));
@@ -179,7 +179,8 @@ export class DeviceStore {
       throw new ConflictError("blocked", `a write is blocked as ${reason}: ${message}`, { details: { reason } });
     }
     await this.caughtUp.add(this.#options.tables);
-    await abortable(Promise.all(this.#loading.values()), signal); // the person may go offline next
+    this.#loadHandlers(true);
+    await this.until(() => this.#loads.isComplete(this.#options.tables), signal); // the person may go offline next
   }
 
   /** @param {number} position */
@@ -385,8 +386,7 @@ export class DeviceStore {
       }
       return false;
     }, signal);
-    const copy = this.database.meta.tables.get(name)?.copy;
-    if (isWrite && copy) await this.#loading.get(this.#handlerID(copy));
+    if (isWrite) await this.#loads.awaitBriefly(name);
   }
 
   /**
@@ -397,7 +397,7 @@ export class DeviceStore {
    */
   async #decide({ id, mayHaveCounted }, change) {
     const isAsSeen = () => mayHaveCounted || this.database.queue.writes.get(id)?.unanswered !== 1;
-    await this.until(isAsSeen, AbortSignal.timeout(HANDLER_WAIT_MS)).catch(() => {});
+    await this.until(isAsSeen, AbortSignal.timeout(REPETITION_WAIT_MS)).catch(() => {});
     return this.#transact((step) => {
       const write = step.queue.writes.get(id);
       if (write?.state === "blocked" && (mayHaveCounted || !write.unanswered)) return change(step, write);
@@ -487,79 +487,14 @@ export class DeviceStore {
     this.#setStatus({ ready, connected, error: isSameError ? this.#status.error : error });
   }
 
-  /**
-   * Loads the handlers before they are needed, because by then the network may be gone. The leading tab needs those of
-   * the other tabs' tables too.
-   */
+  /** The leading tab needs the handlers of the other tabs' tables too. */
   #loadHandlers(triesAgain = false) {
-    for (const table of [...this.#options.tables, ...this.#tabs.leader?.tables ?? []]) {
-      const copy = this.database.meta.tables.get(table)?.copy;
-      if (!copy?.allowsOfflineWrites) continue;
-      const id = this.#handlerID(copy), isDue = !this.#loading.has(id) || triesAgain && this.#failedLoads.has(id);
-      if (this.handlers.has(id) || !isDue) continue;
-      // If it takes longer, the last saved value is shown meanwhile.
-      const late = AbortSignal.timeout(HANDLER_WAIT_MS);
-      const loading = this.#loadHandler(copy.handler, id).then(() => this.#mergeBlocked());
-      this.#loading.set(id, abortable(loading, late).catch(() => {}));
-    }
+    this.#loads.start([...this.#options.tables, ...this.#tabs.leader?.tables ?? []], triesAgain);
   }
 
   /** Catches up on the changes that the copy has gained while a handler was being loaded. */
   async #mergeBlocked() {
     if (this.#status.blocked.length > 0) await this.#transact((step) => mergeBlockedKeys(step, this.handlers));
-  }
-
-  /**
-   * Returns the hash of a handler that has to come from the cluster, and the name of any other.
-   * @param {{handler: string, handlerHash: string, handlerHasRules?: boolean}} table
-   */
-  #handlerID({ handler, handlerHash, handlerHasRules }) {
-    const isDownloaded = handlerHasRules && handlerHash && !this.#options.handlers?.[handler];
-    return isDownloaded ? handlerHash : handler;
-  }
-
-  /**
-   * @param {string} name
-   * @param {string} id
-   * @param {number} [failures]
-   */
-  async #loadHandler(name, id, failures = 0) {
-    const given = this.#options.handlers?.[name], { signal: closed } = this.#controller;
-    if (name === "lww" && !given) return; // its result is the last saved value
-    this.#failedLoads.delete(id);
-    try {
-      const onTrap = (/** @type {unknown} */ error) => this.#warn("handler_failed", name, `has failed (${error})`);
-      const device = { database: this.database, remote: this.#remote, closed };
-      const handler = await loadHandler(name, { module: id === name ? given : await moduleOf(device, id), onTrap });
-      this.handlers.set(id, handler).set(name, handler);
-      this.#setStatus({ warnings: this.#status.warnings.filter(({ handler }) => handler !== name) });
-    } catch (error) {
-      if (closed.aborted) return;
-      const isForbidden = /Content.Security.Policy|CSP|unsafe-eval|disallowed by embedder/i.test(String(error));
-      const policy = "is forbidden by the page's Content Security Policy (add 'wasm-unsafe-eval' to script-src)";
-      if (isForbidden) this.#warn("handler_forbidden", name, policy);
-      else this.#warn("handler_missing", name, `is not loaded (${error})`);
-      // A node may announce a handler before it has the module. Any other failure waits for the next connection.
-      if (error instanceof UnavailableError && this.#status.connected) {
-        await sleep(pauseAfter(failures, error), closed);
-        await this.#loadHandler(name, id, failures + 1);
-      } else {
-        this.#failedLoads.add(id);
-      }
-    }
-  }
-
-  /**
-   * @param {string} code
-   * @param {string} handler
-   * @param {string} problem
-   */
-  #warn(code, handler, problem) {
-    const { warnings } = this.#status;
-    if (warnings.some((one) => one.code === code && one.handler === handler)) return;
-    const message = `the handler ${handler} ${problem}, so a save may hide another until the cluster has merged them`;
-    console.warn(`kvnode: ${message}`);
-    this.#setStatus({ warnings: [...warnings, { code, handler, message }] });
   }
 
   /** @param {Write} write */

@@ -15,11 +15,12 @@ import { guardUnload } from "./editing/unload.js";
 import { copyOf, entryOf, savedEntry, seenOf, textOfValue, valueOfText } from "./entries.js";
 import { narrow } from "./feed-codec.js";
 import { hasKey } from "./follower.js";
-import { exactHandlerOf, handlerOf } from "./handler.js";
+import { exactHandlerOf } from "./handler.js";
 import { checkCopied, checkFollowed, spanOf } from "./prefixes.js";
 import { isCorrectable } from "./queue/corrections.js";
 import { hashOfKey, lacksSave } from "./queue/links.js";
 import { MAX_VALUE_BYTES } from "./queue/records.js";
+import { mergeToShow } from "./stand-in.js";
 import { boundsOf, inOrder, LiveView, readRange } from "./view.js";
 import { idOf, isEqual, keyBytes, toKey } from "./wire.js";
 
@@ -98,7 +99,7 @@ export class DeviceTable extends TableHistory {
     if (![seen, shown].every(({ pending, exists }) => pending && exists)) return undefined;
     const copy = this.#store.database.meta.tables.get(this.name)?.copy;
     const edit = { key: seen.key, shown: shown.value, value: bytesOf(text), seen: seen.value, config: copy?.config };
-    const merged = exactHandlerOf(this.#store.handlers, copy)?.fold(edit);
+    const merged = exactHandlerOf(this.#store.handlers, copy)?.fold({ ...edit, limits: copy?.handlerLimits });
     return merged && toText(merged.value);
   }
 
@@ -367,7 +368,7 @@ export class DeviceTable extends TableHistory {
   async #write(step, key, value, expiry, entry) {
     const { name: table } = this, { queue, now, meta } = step;
     const rules = checkWrite(step, table, key, value);
-    const { hasDefaultTTL, acceptsOldWrites, handler, handlerHash, config, removalsWin } = rules;
+    const { hasDefaultTTL, acceptsOldWrites, handlerHash } = rules;
     let copy = await copyOf(step, table, key);
     const isTyped = this.#isTyped(step), last = queue.shown(idOf({ table, key }), isTyped);
     const shown = last ? queue.show(last, now).value : copy.value;
@@ -377,9 +378,8 @@ export class DeviceTable extends TableHistory {
     // Of an unresolved key, the person has seen one sibling, and replaces only that.
     if (seen) copy = { ...copy, context: narrow(copy.context), isUnresolved: false };
     const isOlder = seen && !isEqual(seen.value, shown);
-    const loaded = handlerOf(this.#store.handlers, { handler, handlerHash });
-    const edit = { key: keyBytes(key), shown, value, seen: seen?.value ?? null, config, removalsWin };
-    const merged = isOlder ? loaded?.merge(edit) : undefined;
+    const edit = { key: keyBytes(key), shown, value, seen: seen?.value ?? null };
+    const merged = isOlder ? mergeToShow(this.#store.handlers, rules, edit) : undefined;
     const { ttl, expires } = expiryOfWrite(value, expiry, shown && (last ?? copy));
     step.addsData = true;
     const ofTable = { table, hasDefaultTTL, acceptsOldWrites, isTyped, mayBeFolded: Boolean(handlerHash) };

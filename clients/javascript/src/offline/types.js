@@ -17,7 +17,8 @@
  * @property {string | (() => string | Promise<string>)} [token] A function is called for each request. If it throws, the
  *   error is "unauthenticated", but "unreachable" for the TypeError of a fetch without a network.
  * @property {Record<string, string | URL | BufferSource | WebAssembly.Module>} [handlers] The modules of your own
- *   handlers, by their names in the cluster. json-merge, text-merge and plugins with rules need none.
+ *   handlers, by their names in the cluster. json-merge, text-merge and plugins with rules need none. A module has limits on
+ *   fuel and memory only if it comes from `kvnode plugin export --metered`.
  * @property {number} [maxPendingBytes] The size of the pending writes beyond which a write fails; 64 MiB by default.
  *   Delivered writes that no majority of the nodes has may take another quarter of it.
  * @property {number} [maxUploadBytes] The same for pending attachments; 128 MiB by default.
@@ -71,7 +72,8 @@
  * @property {(listener: (status: Status) => void) => () => void} subscribe Calls the listener now and after each
  *   change of the status, until the returned function is called.
  * @property {(options?: Abortable) => Promise<void>} sync Connects and pushes at once. Resolves when the earlier writes
- *   are delivered and the copy is current, and rejects if one of them is blocked.
+ *   are delivered, the copy is current, and the tables' plugins with rules have arrived. It rejects if one of the writes
+ *   is blocked, or as "handler_missing" if such a plugin cannot be downloaded.
  * @property {(write: PendingWrite | LostEntry) => Promise<void>} discard Drops a lost entry, or a blocked write and the
  *   edits that are based on it. Those of a "diverged" write stay.
  * @property {(entry: LostEntry) => Promise<void>} recover Gives a lost entry back to the cluster, which needs the
