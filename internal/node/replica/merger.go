@@ -1,12 +1,14 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"log/slog"
 
+	"github.com/kvnode/kvnode/internal/model/mergerules"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
 	"github.com/kvnode/kvnode/internal/node/handlers"
 	"github.com/kvnode/kvnode/internal/plugintools/builtin"
@@ -26,8 +28,13 @@ type merger struct {
 	host *plugins.Host
 	// embedded has the built-in handlers of this release and the last by their SHA-256. It never changes.
 	embedded map[string]builtin.Handler
-	// modules has the compiled ones by their SHA-256.
-	modules map[string]compiledModule
+	modules  map[moduleID]compiledModule
+}
+
+// moduleID has no limits if the core has named none.
+type moduleID struct {
+	sha    string
+	limits kv.Limits
 }
 
 // compiledModule has no module if this release cannot load it, such as one that was built for a later release.
@@ -73,11 +80,23 @@ func (m *merger) merge(table feed.Access, key string, sides queue.Sides) (_ queu
 	}
 	verdict, err := m.resolve(table, in)
 	if err != nil {
-		m.log.Warn("cannot merge a save, so the device shows the saved value", "handler", table.Handler, "error", err.Error())
-		return queue.Merged{}, false
+		m.log.Warn("cannot merge a save, so the device may show another value until the cluster has", "handler", table.Handler, "error", err.Error())
 	}
-	merged := queue.Merged{Value: verdict.Value, HasOverlap: verdict.Kind == plugins.Pick || verdict.NumOverlaps > 0}
-	return merged, verdict.Kind == plugins.Set || verdict.Kind == plugins.Pick
+	isUndecided := err != nil || verdict.Kind == plugins.Keep || verdict.Kind == plugins.Failed
+	usesStandIn := isUndecided && feed.FullAccessOf(table).HandlerHasRules
+	if usesStandIn {
+		verdict, err = m.resolveWithoutPlugin(table, in)
+	}
+	merged := queue.Merged{Value: verdict.Value, HasOverlap: verdict.Kind == plugins.Pick || verdict.NumOverlaps > 0, IsApproximate: usesStandIn}
+	return merged, err == nil && (verdict.Kind == plugins.Set || verdict.Kind == plugins.Pick)
+}
+
+// resolveWithoutPlugin lets json-merge stand in for a plugin with rules that is missing or has failed. Otherwise a save from
+// one form would hide all that was saved from another. In JavaScript, this is in stand-in.js.
+func (m *merger) resolveWithoutPlugin(table feed.Access, in plugins.Input) (plugins.Verdict, error) {
+	rules := mergerules.Parse(cmp.Or(feed.FullAccessOf(table).RunRules, table.HandlerConfig))
+	in.Config = []byte(rules.Automatic().String())
+	return m.resolve(feed.Access{Handler: mergerules.Handler}, in)
 }
 
 func (m *merger) close() error {
@@ -107,12 +126,13 @@ func hashOf(h builtin.Handler) string {
 // resolve keeps both sides if the device lacks the handler. It needs no context, because fuel bounds a call.
 func (m *merger) resolve(table feed.Access, in plugins.Input) (plugins.Verdict, error) {
 	sha, code := m.moduleOf(table)
-	if _, isKnown := m.modules[sha]; !isKnown {
-		if err := m.compile(sha, code); err != nil {
+	id := moduleID{sha, feed.FullAccessOf(table).HandlerLimits}
+	if _, isKnown := m.modules[id]; !isKnown {
+		if err := m.compile(id, code); err != nil {
 			return plugins.Verdict{}, err
 		}
 	}
-	module := m.modules[sha].module
+	module := m.modules[id].module
 	if module == nil {
 		return plugins.Verdict{Kind: plugins.Keep}, nil
 	}
@@ -120,10 +140,10 @@ func (m *merger) resolve(table feed.Access, in plugins.Input) (plugins.Verdict, 
 }
 
 // compile adds a built-in module to m.modules or, if code is nil, a downloaded one that the directory has.
-func (m *merger) compile(sha string, code []byte) (err error) {
+func (m *merger) compile(id moduleID, code []byte) (err error) {
 	isDownloaded := code == nil
 	if isDownloaded {
-		if code, err = m.dir.Module(sha); code == nil {
+		if code, err = m.dir.Module(id.sha); code == nil {
 			return err
 		}
 	}
@@ -131,25 +151,25 @@ func (m *merger) compile(sha string, code []byte) (err error) {
 		if m.host, err = plugins.NewHost(plugins.Config{Workers: 1}); err != nil {
 			return err
 		}
-		m.modules = map[string]compiledModule{}
+		m.modules = map[moduleID]compiledModule{}
 	}
 	m.closeReplaced()
-	// The limits of the installation are not known here, so those that the module declares apply.
-	limits := pluginlimits.Of(code).Limits.Installed(kv.Limits{Reset: kv.ResetStrict}, pluginlimits.Defaults())
+	limits := cmp.Or(id.limits, pluginlimits.Of(code).Limits.Installed(kv.Limits{}, pluginlimits.Defaults()))
+	limits.Reset = kv.ResetStrict
 	module, err := m.host.Load(context.Background(), code, handlers.HostLimits(limits))
 	if !errors.Is(err, plugins.ErrHost) { // any other error would only recur
-		m.modules[sha] = compiledModule{module: module, isDownloaded: isDownloaded}
+		m.modules[id] = compiledModule{module: module, isDownloaded: isDownloaded}
 	}
 	return err
 }
 
 // closeReplaced frees the downloaded modules that no table runs any more.
 func (m *merger) closeReplaced() {
-	for sha, c := range m.modules {
-		if !c.isDownloaded || m.dir.HasModule(sha) {
+	for id, c := range m.modules {
+		if !c.isDownloaded || m.dir.HasModule(id.sha) {
 			continue
 		}
-		delete(m.modules, sha)
+		delete(m.modules, id)
 		if c.module != nil {
 			_ = c.module.Close(context.Background()) // nobody could act on an error
 		}

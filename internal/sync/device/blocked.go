@@ -52,7 +52,12 @@ func (c *copyChanges) passTo(q *queue.Queue) {
 
 // mergeBlocked returns the changes that bring the merges of the blocked writes up to date.
 func (s *step) mergeBlocked() queue.Changes {
-	return s.queue.MergeBlocked(func(key queue.Key) (queue.Copy, queue.Handler) { return s.copied(key), s.handlerOf(key) })
+	return s.queue.MergeBlocked(func(key queue.Key) (queue.Copy, queue.Handler) {
+		return s.copied(key), func(sides queue.Sides) (queue.Merged, bool) {
+			merged, isMerged := s.handlerOf(key)(sides)
+			return merged, isMerged && !merged.IsApproximate // a correction may store the result
+		}
+	})
 }
 
 func (s *step) handlerOf(key queue.Key) queue.Handler {

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/base/stopwatch"
+	"github.com/kvnode/kvnode/internal/base/turns"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/sync/device/queue"
@@ -54,6 +55,8 @@ type Device struct {
 	needsLostCheck signal
 	// numAside and numLost count the entries of the last snapshot.
 	numAside, numLost atomic.Int64
+	// downloading admits one download of a module at a time.
+	downloading turns.ByName
 
 	stopped chan struct{} // closed when no more tasks are taken
 	users   atomic.Pointer[users]

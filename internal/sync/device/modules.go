@@ -1,18 +1,21 @@
 package device
 
 // A device downloads the handlers that it needs as soon as its tables name them, because it needs them when it is
-// offline. Without one it only shows a saved value in place of the merge, so a failure holds up nothing else.
+// offline. Without one it only shows an approximate merge, so a failure holds up nothing but AwaitPending.
 
 import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/internal/sync/feed/follower"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -61,7 +64,7 @@ func (d *Device) maybeDownloadModule(ctx context.Context, s *follower.Snapshot, 
 	if isPaused := last.core == s.Core && d.running.Elapsed() < last.at+last.pause; isPaused {
 		return
 	}
-	err := d.downloadModule(ctx, s, sha)
+	err := d.downloadModule(ctx, d.transport, s, sha)
 	if err == nil || ctx.Err() != nil {
 		delete(failures, sha)
 		return
@@ -73,13 +76,39 @@ func (d *Device) maybeDownloadModule(ctx context.Context, s *follower.Snapshot, 
 	failures[sha] = failedDownload{core: s.Core, at: d.running.Elapsed(), pause: pause}
 }
 
-func (d *Device) downloadModule(ctx context.Context, s *follower.Snapshot, sha string) error {
+// awaitModules downloads the plugins with rules that are missing, since the device may go offline next.
+func (d *Device) awaitModules(ctx context.Context) error {
+	d.mu.Lock()
+	transport := d.transport
+	d.mu.Unlock()
+	s := d.follower.Snapshot()
+	for _, t := range s.Tables() {
+		if d.cfg.Modules == nil || !feed.FullAccessOf(t.Access).HandlerHasRules {
+			continue
+		}
+		if err := d.downloadModule(ctx, transport, s, t.Access.HandlerSHA256); err != nil {
+			return reword.As(fmt.Sprintf("not ready: the writes are delivered, but the device cannot download the plugin of table %s: %v", t.Name, err), kv.ErrNotReady)
+		}
+	}
+	return nil
+}
+
+// downloadModule does nothing if the module is stored.
+func (d *Device) downloadModule(ctx context.Context, transport Transport, s *follower.Snapshot, sha string) error {
+	endTurn, err := d.downloading.Take(ctx, "") // storing one module deletes the files of others
+	if err != nil {
+		return err
+	}
+	defer endTurn()
+	if d.cfg.Modules.HasModule(sha) {
+		return nil
+	}
 	if err := d.cfg.Queue.CheckRoom(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, moduleTimeout)
 	defer cancel()
-	module, err := d.transport.Module(ctx, s.Core.Addr, sha)
+	module, err := transport.Module(ctx, s.Core.Addr, sha)
 	if err != nil {
 		return err
 	}

@@ -82,6 +82,9 @@ func (d *Device) awaitCurrent(ctx context.Context) error {
 	if err == nil {
 		err = d.follower.Sync(ctx)
 	}
+	if err == nil {
+		err = d.awaitModules(ctx)
+	}
 	if err != nil {
 		return err
 	}

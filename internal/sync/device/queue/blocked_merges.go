@@ -27,6 +27,8 @@ type Merged struct {
 	Value []byte
 	// HasOverlap is set if both sides have changed the same place.
 	HasOverlap bool
+	// IsApproximate is set if another handler has stood in for the table's. The value may only be shown.
+	IsApproximate bool
 }
 
 // Handler merges two edits of a key. It reports false if that gives no value.
