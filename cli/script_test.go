@@ -52,6 +52,7 @@ func TestMain(m *testing.M) {
 //	fakenode                     serve a fake standalone node, and connect to it from now on
 //	node NAME [JOIN-NAME]        run a real node, joined to an earlier one, and connect to it from now on
 //	node --disk NAME             run one that keeps its tables on disk
+//	node --users FILE NAME       run one with these users, and the secret in the file cluster.secret
 //	ask NAME                     connect to that node from now on; $ROUTE is its route address
 //	exits CODE kvnode ARG...     run a command that must end with the exit code
 //	fake ready|unready           say whether the fake node is ready
@@ -146,6 +147,10 @@ func realNode(ts *testscript.TestScript, _ bool, args []string) {
 	config := kvnode.Config{HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", Cluster: ts.Name(), ReadyWait: scriptTimeout}
 	if args[0] == "--site" {
 		config.Site, args = args[1], args[2:]
+	}
+	if args[0] == "--users" {
+		config.UsersFile, config.ClusterSecretFile = ts.MkAbs(args[1]), ts.MkAbs("cluster.secret")
+		args = args[2:]
 	}
 	if args[0] == "--disk" {
 		args = args[1:]

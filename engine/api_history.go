@@ -198,6 +198,7 @@ func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int
 		return 0, err
 	}
 	editOf(w).ID = merge.ID(u.ID)
+	noteReturn(w, u)
 	if u.Role == history.AsUndo {
 		w.Edit.Mark, w.Edit.PutsBack = merge.Undo, !shown.Exists()
 	}
@@ -208,7 +209,7 @@ func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int
 	if err := e.checkWrites(ctx, t, ws, kv.WriteOptions{}); err != nil {
 		return 0, err
 	}
-	written, err := e.writeTo(ctx, t, ws, operationFor(t, o))
+	written, err := e.writeTo(ctx, t, ws, operationFor(t, o).withRepair(ctx, t))
 	return written.Acked, err
 }
 

@@ -71,7 +71,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	if err != nil {
 		return kv.Written{}, err
 	}
-	op := operationFor(t, o)
+	op := operationFor(t, o).withRepair(ctx, t)
 	if isPlain(kvs) {
 		op = op.withTTL(ttlOf(t, o))
 	}

@@ -64,7 +64,7 @@ func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, k
 	if err := e.useSavedRead(t, w, o); err != nil {
 		return unknownOutcome(len(ws), err), err
 	}
-	r := requestOf(ctx, t, operationFor(t, o).Level)
+	r := operationFor(t, o).withRepair(ctx, t).request(ctx, t)
 	r.keepsExpiry, r.violation = keepsExpiry, e.checkWrites(ctx, t, ws, o)
 	if r.violation != nil && !mayMergeIntoValid(t, w, r.violation) {
 		return unknownOutcome(len(ws), r.violation), r.violation

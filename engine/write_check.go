@@ -30,8 +30,8 @@ import (
 //   - One that this node decides is examined (write_examine.go). If it is late, the change that its client has made is checked too.
 //   - One that a home node decides is an update (api_update.go), whose condition is that the key still has the checked versions.
 //
-// Replication, settlements, restores, erasures and repetitions are not checked. If the check cannot run, the write is
-// postponed. A shadow's check only reports; see plugin_shadow.go.
+// Replication, settlements, restores, erasures, repetitions and an administrator's repairs (caller.SkippingCheck) are not
+// checked. If the check cannot run, the write is postponed. A shadow's check only reports; see plugin_shadow.go.
 
 // refusalReportInterval bounds the events of one table and kind, since a stranger can make a check trap with every request.
 const refusalReportInterval = time.Second
@@ -65,6 +65,12 @@ func (s *store) alignChecksLocked() (events []Event) {
 }
 
 func (t *table) hasAnyCheck() bool { return t.checks.isActive.Load() || t.checks.isShadowed.Load() }
+
+// withRepair exempts the operation of an administrator's repair from checks, like that of an erasure.
+func (op operation) withRepair(ctx context.Context, t *table) operation {
+	op.isErasure = op.isErasure || t.hasAnyCheck() && caller.SkipsCheck(ctx)
+	return op
+}
 
 // checkModeOfCheck refuses a handler record whose check would not see all writes.
 func checkModeOfCheck(h catalogue.Handler) error {
@@ -262,6 +268,7 @@ func (x *examination) changes() []writecheck.Write {
 	if x.request.keepsExpiry && x.shown.Exists() {
 		stored.Ends = instantAt(x.shown.Expires)
 	}
+	stored.BringsBack = stored.BringsBack || x.isLate
 	changes := sh.changesOfReplacement(x.t, &x.shown, &stored)
 	if hasLostToDelete := x.isLate && stored.Delete && !x.shown.Exists(); hasLostToDelete {
 		changes = nil // the key stays absent, and a check would take a change without a value before it for a creation
@@ -292,6 +299,8 @@ func (sh *sharedState) changesOfReplacement(t *table, shown *kv.Entry, w *replic
 		for _, v := range shown.Siblings {
 			before = append(before, valueOrNil(v.Value, v.Deleted))
 		}
+	} else if !shown.Exists() {
+		before[0] = sh.valueBeforeReturn(t, w)
 	}
 	after := []replica.Version{{Value: w.Value, Deleted: w.Delete, Ends: w.Ends}}
 	if w.Fork != nil {
@@ -396,7 +405,7 @@ func withoutRead(w replica.Write) replica.Write {
 // and 6 with a base of -1000 would show a sum of 1011, which the check has never seen. Siblings that the handler leaves
 // unresolved are kept.
 func (e *Engine) mergeCheckedImports(ctx context.Context, t *table, ws []replica.Write) error {
-	if !t.checks.isActive.Load() {
+	if !t.checks.isActive.Load() || caller.SkipsCheck(ctx) {
 		return nil
 	}
 	for i := range ws {

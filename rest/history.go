@@ -71,7 +71,7 @@ func (c *Client) RestoreEdit(ctx context.Context, report kv.OverlapReport) (chan
 		return false, err
 	}
 	var body httpwire.ChangedJSON
-	_, err = c.call(ctx, r, &body)
+	_, err = c.call(ctx, r.skippingCheckIfAsked(ctx), &body)
 	return body.Changed, err
 }
 
@@ -90,7 +90,8 @@ func (c *Client) UndoAll(ctx context.Context, table string, q kv.UndoQuery) (kv.
 		query.Set("preview", "true")
 	}
 	var body httpwire.UndoPageJSON
-	if _, err := c.call(ctx, request{method: http.MethodPost, path: tablePath(table, "/undo"), query: query}, &body); err != nil {
+	r := request{method: http.MethodPost, path: tablePath(table, "/undo"), query: query}
+	if _, err := c.call(ctx, r.skippingCheckIfAsked(ctx), &body); err != nil {
 		return kv.UndoPage{}, err
 	}
 	return body.Page()
@@ -117,7 +118,7 @@ func (c *Client) callOnEdit(ctx context.Context, r request, table, key, id strin
 	query := url.Values{"key": {key}}
 	maps.Copy(query, r.query)
 	r.path, r.query = tablePath(table, "/history/"+pathSegment(id)+r.path), query
-	_, err := c.call(ctx, r, answer)
+	_, err := c.call(ctx, r.skippingCheckIfAsked(ctx), answer)
 	return err
 }
 

@@ -197,7 +197,15 @@ func (c *Client) putOrDelete(ctx context.Context, r request) (kv.Written, error)
 	if since := kv.CallOptionsOf(ctx).Retry; since > 0 {
 		r.firstSent = time.Now().Add(-since)
 	}
-	return c.write(ctx, r)
+	return c.write(ctx, r.skippingCheckIfAsked(ctx))
+}
+
+// skippingCheckIfAsked applies caller.SkippingCheck to a write.
+func (r request) skippingCheckIfAsked(ctx context.Context) request {
+	if r.method != http.MethodGet && caller.SkipsCheck(ctx) {
+		r.header = withHeader(r.header.Clone(), httpwire.HeaderSkipCheck, "true")
+	}
+	return r
 }
 
 var _ kv.Remover = (*Client)(nil)

@@ -19,7 +19,8 @@ import (
 const restoreContinuousHelp = "In place of FILE, name the destination of 'kvnode backup --follow' to restore its latest state, or that of --at. " +
 	"What the destination or the cluster knows to be erased is left out. The members of spaces do not go back: the cluster keeps its " +
 	"own, or gets the latest. With --prefix, keys get their old values by ordinary writes, and newer keys stay. Then --merge writes only " +
-	"the keys that are absent, and --replace also deletes the newer ones."
+	"the keys that are absent, and --replace also deletes the newer ones. These writes skip the check of a table's plugin, so such a " +
+	"table needs the role admin."
 
 func restoreContinuousFlags() []cli.Flag {
 	return []cli.Flag{

@@ -1,7 +1,7 @@
 package backup
 
 // Restoring a prefix into tables that stay in use. The keys are written as any client would, so devices keep their copies,
-// concurrent edits are merged, and each write can be undone.
+// concurrent edits are merged, and each write can be undone. Only the check of a table's plugin is skipped.
 
 import (
 	"bytes"
@@ -72,20 +72,13 @@ func (sh *commands) restorePrefix(ctx context.Context, c *cli.Context, client *r
 // editTables gives the keys with a prefix the values that they have in the state. With kv.RestoreMerge it writes only absent
 // keys, and with kv.RestoreReplace it also deletes the newer ones.
 func editTables(ctx context.Context, e tableEditor) (all []edited, _ error) {
-	var tables []increment.Table
-	for _, name := range e.state.Tables() {
-		t := e.state.Table(name)
-		switch isPlain := !kinds.Has(t.Definition.Options, kinds.ManyValues|kinds.TypedValues|kinds.OwnedKeys); {
-		case isPlain:
-			tables = append(tables, t)
-		case e.state.HasEntries(name):
-			return nil, fmt.Errorf("%w: %s is a bag, a Redis table or an owned table, which is restored only whole: name the other tables", kv.ErrUnsupported, name)
-		}
+	tables, err := e.tablesToEdit(ctx)
+	if err != nil {
+		return nil, err
 	}
-	// Files come first, so that no document names one that is missing.
-	slices.SortStableFunc(tables, func(a, b increment.Table) int { return cmp.Compare(b.Kind, a.Kind) })
 	for _, e.table = range tables {
 		e.out, e.saved = edited{Table: e.table.Definition.Name}, map[string]bool{}
+		ctx := e.table.target.contextOfWrites(ctx)
 		err := e.restoreKeys(ctx)
 		if err == nil {
 			err = e.removeNewerKeys(ctx)
@@ -108,10 +101,39 @@ type tableEditor struct {
 	isDryRun bool
 	note     func(format string, args ...any)
 
-	table increment.Table
+	table editedTable
 	// saved has the keys that have a value in the state.
 	saved map[string]bool
 	out   edited
+}
+
+// editedTable is a table of the state, and what it is restored into.
+type editedTable struct {
+	increment.Table
+
+	target target
+}
+
+// tablesToEdit returns the tables in the order in which to write them, or why none is written.
+func (e *tableEditor) tablesToEdit(ctx context.Context) (tables []editedTable, _ error) {
+	for _, name := range e.state.Tables() {
+		t := e.state.Table(name)
+		isPlain := !kinds.Has(t.Definition.Options, kinds.ManyValues|kinds.TypedValues|kinds.OwnedKeys)
+		switch {
+		case !isPlain && e.state.HasEntries(name):
+			return nil, fmt.Errorf("%w: %s is a bag, a Redis table or an owned table, which is restored only whole: name the other tables", kv.ErrUnsupported, name)
+		case !isPlain:
+			continue
+		}
+		target, err := e.targetOf(ctx, name)
+		if err != nil {
+			return nil, fmt.Errorf("nothing was written, because of table %s: %w", name, err)
+		}
+		tables = append(tables, editedTable{t, target})
+	}
+	// Files come first, so that no document names one that is missing.
+	slices.SortStableFunc(tables, func(a, b editedTable) int { return cmp.Compare(b.Kind, a.Kind) })
+	return tables, nil
 }
 
 func (e *tableEditor) restoreKeys(ctx context.Context) error {
@@ -178,7 +200,23 @@ func (e *tableEditor) restoreKey(ctx context.Context, saved *archive.Entry) erro
 	if isErased, err := e.state.IsErasedNow(ctx, e.out.Table, saved); isErased || err != nil {
 		return err
 	}
+	if err := e.foreseeRefusal(saved, now); err != nil {
+		return err
+	}
 	return e.change("write", string(saved.Key), &e.out.Written, func() error { return e.write(ctx, saved, e.optionsToEdit(now)) })
+}
+
+// foreseeRefusal lets a dry run count the same refusals as the restore.
+func (e *tableEditor) foreseeRefusal(saved *archive.Entry, now kv.Entry) error {
+	handler := e.table.Definition.Handler
+	importsSiblings := e.table.Kind != increment.Content && (handler == nil || handler.Merge != kv.MergeThreeWay)
+	switch {
+	case len(saved.Versions) > 1 && !importsSiblings:
+		return errUnresolved
+	case e.isDryRun:
+		return e.table.target.checkSchema(saved, now)
+	}
+	return nil
 }
 
 // change names each key that it changes, so that an operator knows what to undo.
@@ -228,16 +266,12 @@ func (e *tableEditor) optionsToEdit(now kv.Entry) []rest.WriteOption {
 }
 
 func (e *tableEditor) write(ctx context.Context, saved *archive.Entry, opts []rest.WriteOption) error {
-	first, handler := saved.Versions[0], e.table.Definition.Handler
-	isContent, isThreeWay := e.table.Kind == increment.Content, handler != nil && handler.Merge == kv.MergeThreeWay
+	first := saved.Versions[0]
 	item := kv.KV{Key: string(saved.Key), Value: first.Value, Expires: first.End(), Persistent: first.Expires == 0}
 	switch {
-	case len(saved.Versions) == 1 && isContent:
+	case e.table.Kind == increment.Content:
 		return e.upload(ctx, item.Key, first, opts)
-	case len(saved.Versions) == 1:
-	case isContent, isThreeWay:
-		return errUnresolved
-	default:
+	case len(saved.Versions) > 1:
 		item = kv.KV{Key: item.Key, New: saved.New, Persistent: true}
 		for _, v := range saved.Versions {
 			item.Siblings = append(item.Siblings, kv.Version{Value: v.Value, Deleted: v.Deleted, Expires: v.End()})

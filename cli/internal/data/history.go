@@ -43,6 +43,7 @@ func (sh *commands) historyCommand() *cli.Command {
 			&cli.BoolFlag{Name: "diff", Usage: "with an ID: print what the edit has changed"},
 			&cli.BoolFlag{Name: "base", Usage: "with an ID: use the value from before the edit"},
 			&cli.BoolFlag{Name: "save", Usage: "with an ID: save the value instead of printing it"},
+			shell.SkipCheckFlag(),
 		),
 		Action: sh.history,
 	}, "kvnode history stock lamp", "kvnode history stock lamp 7f3a09c2 --save")

@@ -33,6 +33,7 @@ func (sh *commands) undoCommand() *cli.Command {
 			&cli.StringFlag{Name: "since", Usage: "with --author: from this `TIME` on, such as 2030-01-31T12:00:00Z or '2h ago'"},
 			&cli.StringFlag{Name: "prefix", Usage: "with --author: only in the keys that start with this `TEXT`"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "with --group or --author: list what would change, and write nothing"},
+			shell.SkipCheckFlag(),
 		},
 		Action: sh.undo,
 	}, "kvnode undo stock lamp 7f3a09c2", "kvnode undo stock --author app:ben --since 2h --dry-run")

@@ -68,7 +68,7 @@ func (sh *commands) putCommand() *cli.Command {
 		Flags: append(writeFlags(
 			&cli.BoolFlag{Name: "if-absent", Usage: "write only if the key is absent"},
 			&cli.StringFlag{Name: "ttl", Usage: "time to live, as a `DURATION`: " + shell.TTLValues, DefaultText: "the table's"},
-			contentTypeFlag(), baseFileFlag(),
+			contentTypeFlag(), baseFileFlag(), shell.SkipCheckFlag(),
 		), importFlags()...),
 		Action: sh.put,
 	}, "kvnode put carts alice 2 --ack one", "kvnode put carts --from carts.jsonl")

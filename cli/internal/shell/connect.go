@@ -174,7 +174,7 @@ func (sh *Shell) withCallOptions(c *cli.Context) (context.Context, error) {
 	if options.Local {
 		options.Report = sh.noteStaleness
 	}
-	return kv.WithCallOptions(c.Context, options), nil
+	return kv.WithCallOptions(WithSkipCheck(c), options), nil
 }
 
 // warnIfKeyIgnored performs a write, and warns if it had an idempotency key that its table ignores.

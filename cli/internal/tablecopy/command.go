@@ -39,6 +39,7 @@ func Command(sh *shell.Shell) *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "follow", Usage: "keep applying the changes of FROM until interrupted"},
 			&cli.BoolFlag{Name: "replace", Usage: "allow a TO that has keys: overwrite them, and delete those that FROM lacks"},
+			shell.SkipCheckFlag(),
 		}, destinationFlags()...),
 		Action: func(c *cli.Context) error { return run(sh, c) },
 	}, "kvnode table copy carts carts2", "kvnode table copy carts carts --to-addr 127.0.0.1:7071 --follow")
@@ -52,6 +53,7 @@ func run(sh *shell.Shell, c *cli.Context) error {
 	if slices.Contains(args, "") {
 		return shell.Usagef("bad table name: FROM or TO is empty")
 	}
+	c.Context = shell.WithSkipCheck(c)
 	from := &source{table: table{name: args[0], timeout: c.Duration("timeout")}}
 	to := &destination{table: table{name: args[1], timeout: from.timeout}, isRemote: c.IsSet(toAddr), label: args[1]}
 	if to.isRemote {

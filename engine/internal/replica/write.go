@@ -28,6 +28,9 @@ type Write struct {
 	Delete bool
 	// IsErasure marks a write that an erasure has caused, which keeps no last value. The replica ignores it.
 	IsErasure bool
+	// BringsBack marks a write that is no creation even if the key is absent, such as an undo. IsDeletedValue says that it has
+	// the value that was deleted. The replica ignores both.
+	BringsBack, IsDeletedValue bool
 	// IsRemoval marks a put whose value means that the key is absent. The replica ignores it.
 	IsRemoval bool
 	// Visible makes a delete leave a tombstone, which conflicts with concurrent writes until a

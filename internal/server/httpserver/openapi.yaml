@@ -213,6 +213,7 @@ paths:
         - {$ref: "#/components/parameters/expires"}
         - {$ref: "#/components/parameters/contentType"}
         - {$ref: "#/components/parameters/owner"}
+        - {$ref: "#/components/parameters/skipCheck"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
         - {$ref: "#/components/parameters/context"}
@@ -238,6 +239,7 @@ paths:
         - {$ref: "#/components/parameters/baseLength"}
         - {$ref: "#/components/parameters/allowUnresolved"}
         - {$ref: "#/components/parameters/owner"}
+        - {$ref: "#/components/parameters/skipCheck"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
         - {$ref: "#/components/parameters/context"}
@@ -449,6 +451,7 @@ paths:
         - {$ref: "#/components/parameters/retry"}
         - {$ref: "#/components/parameters/ttl"}
         - {$ref: "#/components/parameters/owner"}
+        - {$ref: "#/components/parameters/skipCheck"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
       requestBody:
@@ -482,6 +485,7 @@ paths:
         - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/retry"}
         - {$ref: "#/components/parameters/owner"}
+        - {$ref: "#/components/parameters/skipCheck"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
       requestBody: &keysBody
@@ -680,7 +684,7 @@ paths:
     post:
       operationId: goBack
       summary: Save the version of an edit as a new edit
-      parameters: [*beforeEdit, *versionAsOf]
+      parameters: [*beforeEdit, *versionAsOf, {$ref: "#/components/parameters/skipCheck"}]
       responses: &changedResponses
         "200":
           description: Whether the key has changed
@@ -694,6 +698,7 @@ paths:
       operationId: restoreEdit
       summary: Make the loser's change of an overlap report again, and bring back what was removed
       description: The table needs no history. It is safe to repeat. The error is `conflict` if it would replace a later change, or might count the edit twice.
+      parameters: [{$ref: "#/components/parameters/skipCheck"}]
       requestBody:
         required: true
         content:
@@ -706,6 +711,7 @@ paths:
       operationId: undo
       summary: Take one edit back, and keep the later ones
       description: The error is `conflict` if the undo would discard a later edit or change nothing, or if the edit is already undone. So it is safe to repeat.
+      parameters: [{$ref: "#/components/parameters/skipCheck"}]
       responses:
         "200":
           description: The undo is written
@@ -726,6 +732,7 @@ paths:
         - {name: key, in: query, schema: {type: string}, description: The key of the group}
         - {name: group, in: query, schema: {type: string}, description: The ID of the newest edit of the group}
         - {name: preview, in: query, schema: {type: boolean}, description: "Write nothing. The schema, the table's check and quotas are not applied."}
+        - {$ref: "#/components/parameters/skipCheck"}
         - {$ref: "#/components/parameters/after"}
       responses:
         "200":
@@ -1202,11 +1209,16 @@ paths:
       description: |
         It needs the right to read all tables. The exception is the SHA-256 of a handler with rules of its own, which
         whoever may read some keys of its table can download, including end users.
+
+        The answer is compressed if `Accept-Encoding` lists gzip. With `Accept: application/vnd.kvnode.metered-wasm`, it is
+        the module as `kvnode plugin export --metered` writes it.
       responses:
         "200":
-          description: The module, as it was installed
+          description: The module, as it was installed or metered
           content:
             application/wasm:
+              schema: {type: string, format: binary}
+            application/vnd.kvnode.metered-wasm:
               schema: {type: string, format: binary}
         default: {$ref: "#/components/responses/Problem"}
   /v1/backup/increment:
@@ -2547,6 +2559,7 @@ components:
     read: {name: read, in: query, schema: {type: string, enum: [majority, local]}, description: "For strong tables: local reads the node's replica as it is, and Kvnode-Staleness-Ms says how stale that may be"}
     atLeast: {name: at_least, in: query, schema: {type: integer, minimum: 0}, description: "For strong tables: wait for this version, as given in Kvnode-Version of an earlier response"}
     owner: {name: Kvnode-Owner, in: header, schema: {type: string}, description: "Sent by a read replica that writes its rows of an owned table: its name, optionally followed by '; started=' and its start time in Unix microseconds. Other tables answer not_owner."}
+    skipCheck: {name: Kvnode-Skip-Check, in: header, schema: {type: string, enum: ["true"]}, description: "For a repair: the check of the table's plugin does not run, but the schema applies. It needs the role admin on the table."}
     content: {name: content, in: query, schema: {type: string}, description: "For content tables: select the keys whose value has this content hash"}
     range: {name: Range, in: header, schema: {type: string}, description: "For content tables: one range of bytes, such as bytes=0-1023. One that starts after the value gets 416. A suffix of an empty value gets 200. HEAD and other tables ignore it."}
     ifRange: {name: If-Range, in: header, schema: {type: string}, description: Ignore Range unless this is the key's ETag}

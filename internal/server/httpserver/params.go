@@ -169,6 +169,8 @@ func checkWriteHeader(r *http.Request, rt route, name string, lines []string) er
 		return checkRetry(r, rt)
 	case httpwire.HeaderSave:
 		return checkSave(r, rt)
+	case httpwire.HeaderSkipCheck:
+		return checkSkipHeader(rt, lines)
 	case httpwire.HeaderBaseLength:
 		return checkBaseLength(r, rt)
 	case "If-Unmodified-Since":

@@ -107,6 +107,9 @@ func (s *Server) on(pattern string, verb gateway.Verb, rt route) {
 	if verb == gateway.Put || verb == gateway.Delete {
 		rt.ownable, rt.retriable = true, true
 	}
+	if maySkipCheck(verb) {
+		rt.handle = skippingCheck(rt.handle)
+	}
 	if s.replica == nil && takesBodyForTable(verb) {
 		rt.handle = s.checkingBeforeBody(rt.handle)
 	}
