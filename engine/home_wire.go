@@ -53,13 +53,13 @@ type operation struct {
 	timeout time.Duration
 	// user is the one on whose behalf the operation is made, if any. It travels in a userRequestFrame.
 	user string
-	// isErasure is that of writeRequest. It does not travel.
-	isErasure bool
+	// skipsCheck is that of writeRequest. It does not travel.
+	skipsCheck bool
 }
 
 // operationFor returns a write operation with the given options.
 func operationFor(t *table, o kv.WriteOptions) operation {
-	return operation{Level: orDefault(o.Ack, t.options.Ack), isErasure: o.Internal.IsErasure}
+	return operation{Level: orDefault(o.Ack, t.options.Ack), skipsCheck: o.Internal.IsErasure}
 }
 
 // writes reports whether the operation changes data, and so must not be performed twice.

@@ -66,9 +66,9 @@ func (s *store) alignChecksLocked() (events []Event) {
 
 func (t *table) hasAnyCheck() bool { return t.checks.isActive.Load() || t.checks.isShadowed.Load() }
 
-// withRepair exempts the operation of an administrator's repair from checks, like that of an erasure.
+// withRepair exempts the operation of an administrator's repair from checks.
 func (op operation) withRepair(ctx context.Context, t *table) operation {
-	op.isErasure = op.isErasure || t.hasAnyCheck() && caller.SkipsCheck(ctx)
+	op.skipsCheck = op.skipsCheck || t.hasAnyCheck() && caller.SkipsCheck(ctx)
 	return op
 }
 
@@ -93,7 +93,7 @@ func (sh *sharedState) checkModeOfFirstCheck(o kv.TableOptions, asked kv.MergeMo
 
 // isOfClient reports whether a request is subject to checks. The node's own writes have uncheckedLevel.
 func (r *writeRequest) isOfClient() bool {
-	return r.level != uncheckedLevel && !r.isErasure
+	return r.level != uncheckedLevel && !r.skipsCheck
 }
 
 // isChecked reports whether the table's handler must accept the writes of a request.

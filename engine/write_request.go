@@ -57,8 +57,8 @@ type writeRequest struct {
 	// level is the acknowledgement level that must be within reach, or uncheckedLevel.
 	level  kv.AckLevel
 	policy obstaclePolicy
-	// isErasure exempts the deletes of an erasure from a plugin's check.
-	isErasure bool
+	// skipsCheck exempts the deletes of an erasure, and an administrator's repair, from a plugin's check.
+	skipsCheck bool
 	// keepsExpiry gives the only write the expiry time that its key has.
 	keepsExpiry bool
 	// deletesCounts is set by attemptReserved, if the tombstones of numbers are to keep their counts.
@@ -92,7 +92,7 @@ func requestOf(ctx context.Context, t *table, level kv.AckLevel) writeRequest {
 // request is requestOf for an operation that this node makes for its own client.
 func (op operation) request(ctx context.Context, t *table) writeRequest {
 	r := requestOf(ctx, t, op.Level)
-	r.isErasure = op.isErasure
+	r.skipsCheck = op.skipsCheck
 	return r
 }
 

@@ -11,7 +11,8 @@ type Device interface {
 	// Pending lists the writes that the cluster does not have yet, oldest first.
 	Pending(ctx context.Context) ([]PendingWrite, error)
 	// AwaitPending pushes at once, and waits until the writes that were made before the call are
-	// delivered and the copy is current. It fails with ErrBlocked if that needs a person.
+	// delivered and the copy is current. It fails with ErrBlocked if that needs a person. It also waits for the
+	// tables' plugins with rules, and fails with ErrNotReady if it cannot download one.
 	AwaitPending(ctx context.Context) error
 	// DiscardPending removes pending writes, and returns their number. One that has been sent may have
 	// been applied all the same. Of a key whose first write is BlockedDiverged, it removes only that one.

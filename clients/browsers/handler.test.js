@@ -10,7 +10,7 @@ import test, { after } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { exampleModule, killAll, repositoryFile, startNode } from "../../internal/server/console/test/nodes.js";
 import {
-  BUILT_IN_RULES, compareAllModes, outcomesAtDevice, randomMerges, realJSONMerges, rulesPlugin,
+  BUILT_IN_RULES, compareAllModes, greedyPlugin, outcomesAtDevice, randomMerges, realJSONMerges, rulesPlugin,
 } from "../javascript/test/own-rules.js";
 import { Browser, eventually, expectIn } from "./browser.js";
 import { startSite } from "./site.js";
@@ -135,4 +135,33 @@ test("a page downloads a table's plugin, and has it after a reload without a net
     return (await docs.get("k")).json();
   });
   assert.deepEqual(shown, { n: 6 });
+});
+
+test("a page gets the plugin compressed, and a rule that loops or allocates fails without hiding a save", async (t) => {
+  const node = await startNode("c", ["--data", "c", "--allow-origin", page.url().slice(0, -1)]);
+  const module = greedyPlugin(repositoryFile(""));
+  const results = { loop: "loop", allocate: "allocate", recurse: "recurse", measure: 256, other: "rest" };
+  await node.client.installPlugin("greedy", module);
+  const table = await node.client.table("docs").create({ documents: true, handler: "greedy" });
+  await table.putMany(Object.keys(results).map((key) => [key, { n: 10, task: "none" }]));
+  const download = page.waitForResponse((one) => one.url().endsWith("/module") && one.request().method() === "GET");
+  await page.evaluate(async (url) => {
+    await globalThis.store?.close();
+    globalThis.store = await (await import("kvnode/offline")).open({ url, tables: ["docs"] });
+    await globalThis.store.sync();
+  }, node.url);
+  node.process.kill("SIGKILL");
+  const { "content-encoding": encoding, "content-length": length } = (await download).headers();
+  assert.ok(encoding === "gzip" && length < module.length, `${length} bytes as ${encoding}`);
+  for (const [key, task] of Object.entries(results)) {
+    const { shown, ms } = await page.evaluate(async (key) => {
+      const docs = globalThis.store.table("docs"), form = await docs.get(key), began = performance.now();
+      await docs.save(form, { n: 7, task: "rest", a: 1 });
+      await docs.save(form, { n: 9, task: key, b: 1 });
+      return { shown: (await docs.get(key)).json(), ms: performance.now() - began };
+    }, key);
+    assert.deepEqual(shown, { n: 6, task, a: 1, b: 1 }, key);
+    t.diagnostic(`${key}: ${ms.toFixed()} ms`);
+  }
+  t.diagnostic(`${length} bytes for a module of ${module.length}`);
 });

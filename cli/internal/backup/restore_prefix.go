@@ -214,7 +214,7 @@ func (e *tableEditor) foreseeRefusal(saved *archive.Entry, now kv.Entry) error {
 	case len(saved.Versions) > 1 && !importsSiblings:
 		return errUnresolved
 	case e.isDryRun:
-		return e.table.target.checkSchema(saved, now)
+		return e.table.target.checkValues(saved, now)
 	}
 	return nil
 }

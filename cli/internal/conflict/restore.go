@@ -24,6 +24,7 @@ func (sh *commands) conflictRestoreCommand() *cli.Command {
 			&cli.StringFlag{Name: "place", Usage: "choose the report with this `PLACE`, if the key has several"},
 			&cli.StringFlag{Name: "user", Usage: "restore the change of another `USER`, which needs the role admin"},
 			&cli.StringFlag{Name: "device", Usage: "restore that of the device with this `ID`, in a cluster without users"},
+			shell.SkipCheckFlag(),
 		},
 		Action: sh.conflictRestore,
 	}, "kvnode conflict restore stock lamp", `kvnode conflict restore boards main --place '["cards",{"id":"c7"}]'`)

@@ -91,6 +91,7 @@ func (sh *commands) delCommand() *cli.Command {
 			jsonKeyFlag(),
 			&cli.StringFlag{Name: "value", Usage: "strong tables only: remove exactly this `VALUE`, which is not a pattern; '-' for stdin"},
 			shell.EraseFlag(),
+			shell.SkipCheckFlag(),
 			shell.YesFlag(),
 		),
 		Action: sh.del,
@@ -193,6 +194,9 @@ func (sh *commands) del(c *cli.Context) error {
 	if slices.ContainsFunc(SelectingFlags(), c.IsSet) {
 		if c.IsSet(shell.IdempotencyKeyName) {
 			return shell.Usagef("deleting by pattern takes many writes, but --%s identifies a single one: omit it, or name the keys", shell.IdempotencyKeyName)
+		}
+		if c.Bool(shell.SkipCheckName) {
+			return shell.Usagef("deleting by pattern is always checked: omit --%s, or name the keys", shell.SkipCheckName)
 		}
 		return sh.delMatching(c, opts)
 	}

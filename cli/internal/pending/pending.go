@@ -62,9 +62,9 @@ func (sh *commands) waitCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:  "wait",
 		Usage: "send the pending writes now, and wait until the cluster has them",
-		Description: "Returns once all earlier writes are delivered and the device's copy is up to date. The exit code is 4 if one of " +
-			"those writes is blocked or hidden, or if the cluster refuses the device. It is 5 after --timeout. The device keeps trying in " +
-			"either case.",
+		Description: "Returns once all earlier writes are delivered, the device's copy is up to date, and it has its tables' plugins with rules. " +
+			"The exit code is 4 if one of those writes is blocked or hidden, or if the cluster refuses the device. " +
+			"It is 5 after --timeout, or if a plugin cannot be downloaded. The device keeps trying in either case.",
 		Action: sh.wait,
 	}, "kvnode pending wait", "kvnode pending wait --timeout 5m")
 }

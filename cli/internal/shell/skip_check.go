@@ -8,16 +8,17 @@ import (
 	"github.com/kvnode/kvnode/internal/base/caller"
 )
 
-const skipCheckName = "skip-check"
+// SkipCheckName is the name of SkipCheckFlag.
+const SkipCheckName = "skip-check"
 
 // SkipCheckFlag returns the flag --skip-check. Request, Stream and Transfer apply it.
 func SkipCheckFlag() cli.Flag {
-	return &cli.BoolFlag{Name: skipCheckName, Usage: "write even what the check of the table's plugin would refuse; needs the role admin"}
+	return &cli.BoolFlag{Name: SkipCheckName, Usage: "write even what the check of the table's plugin would refuse; needs the role admin"}
 }
 
 // WithSkipCheck returns the command's context with --skip-check applied.
 func WithSkipCheck(c *cli.Context) context.Context {
-	if c.Bool(skipCheckName) {
+	if c.Bool(SkipCheckName) {
 		return caller.SkippingCheck(c.Context)
 	}
 	return c.Context

@@ -2,11 +2,15 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
-import { Browser, Node, until } from "./nodes.js";
+import { gunzipSync } from "node:zlib";
+import { Browser, command, directory, Node, until } from "./nodes.js";
 import {
-  assertSameOutcomes, BUILT_IN_RULES, compareAllModes, outcomesAtDevice, outcomesAtNode, randomMerges, rulesPlugin,
-  unlinkedPlugin,
+  assertSameOutcomes, BUILT_IN_RULES, compareAllModes, greedyPlugin, outcomesAtDevice, outcomesAtNode, randomMerges,
+  rulesPlugin, unlinkedPlugin,
 } from "./own-rules.js";
 
 const LIMIT = { timeout: 120_000 };
@@ -72,7 +76,7 @@ test("no call sees another's memory, however the module is given", async () => {
   }
 });
 
-test("a trap names its place, and the rules of one merge share a time limit", async (t) => {
+test("a trap names its place, and the rules of a module that is not metered share a time limit", async (t) => {
   const traps = [], onTrap = (error) => traps.push(error.message);
   const handler = await loadHandler("shop", { module: rulesPlugin({ "/*": "own" }), onTrap });
   assert.equal(handler.merge(editOf("trap", {}, { n: 1 }, { n: 2 })), undefined);
@@ -203,9 +207,120 @@ for (const [name, answer] of Object.entries({
     browser.goOffline();
     assert.equal(await saveTwice(table, -3, -1), 9);
     browser.isOffline = false;
-    await store.sync();
+    await assert.rejects(store.sync(), { code: "handler_missing", message: /^the writes are delivered, but/ });
     assert.equal((await remote.get("k")).json().n, 6);
     assert.deepEqual(store.status().warnings.map(({ code }) => code), ["handler_missing"]);
-    assert.ok(browser.numDownloads <= 3, "at the start, and once for each connection");
+    assert.ok(browser.numDownloads <= 4, "at the start, and once for each connection and sync");
+    browser.download = (send) => send();
+    await store.sync();
+    assert.deepEqual(store.status().warnings, []);
   });
 }
+
+/** Returns the form of a module that pages get. */
+async function metered(module) {
+  const { sha256 } = await client.installPlugin("exported", module);
+  command("plugin", "export", sha256, "metered.wasm", "--metered", "--force", "--addr", node.address);
+  return readFileSync(join(directory, "metered.wasm"));
+}
+
+test("a metered module gives the same bytes and overlaps as in a node", LIMIT, async () => {
+  const forms = new Map();
+  await compareAllModes(async (base64, merges) => {
+    if (!forms.has(base64)) forms.set(base64, await metered(Buffer.from(base64, "base64")));
+    return atDevice(forms.get(base64).toString("base64"), merges);
+  }, randomMerges(3, 30), BUILT_IN_RULES);
+});
+
+test("a metered rule has the fuel and the memory that it has in a node", LIMIT, async () => {
+  const tasks = ["loop", "allocate", "recurse", "work", "measure", "other"], module = greedyPlugin();
+  const merges = [0, 200_000].flatMap((size) => tasks.map((task) => {
+    const older = JSON.stringify({ task: "x".repeat(size) });
+    return { base: '{"task":"none"}', older, newer: JSON.stringify({ task }) };
+  }));
+  const got = await atDevice((await metered(module)).toString("base64"), merges);
+  assertSameOutcomes(merges, got, outcomesAtNode(module, merges));
+  const succeeded = merges.filter((_, i) => got[i]).map(({ newer }) => JSON.parse(newer).task);
+  assert.deepEqual(succeeded, ["measure", "other", "work", "measure", "other"]);
+  assert.equal(got[4].value, '{"task":256}', "16 MiB");
+});
+
+test("a whole handler that is exported with --metered has its limits", LIMIT, async () => {
+  const traps = [], onTrap = (error) => traps.push(error.message);
+  const module = await metered(readFileSync("plugins/examples/jsonmerge/jsonmerge.wasm"));
+  const handler = await loadHandler("own", { module, onTrap }), edit = editOf("", {}, { a: 1 }, { b: 1 });
+  assert.equal(handler.merge({ ...edit, limits: { fuel: 100 } }), undefined);
+  assert.deepEqual([parsed(handler.merge(edit)), traps], [{ a: 1, b: 1 }, ["out of fuel: more than 100 units"]]);
+});
+
+test("a metered module that a page of 0.5.0 has stored still runs", async () => {
+  const module = gunzipSync(readFileSync(new URL("testdata/metered-0.5.0.wasm.gz", import.meta.url)));
+  const handler = await loadHandler("shop", { module });
+  const merge = (task) => parsed(handler.merge(editOf("", { n: 1 }, { n: 2, task: "rest" }, { n: 3, task })));
+  assert.deepEqual(["loop", "measure"].map(merge), [undefined, { n: 4, task: 256 }]);
+});
+
+/** Saves two edits of a key from different forms, and returns what is then shown. */
+async function saveTasks(table, key, task) {
+  const form = await table.get(key);
+  await table.save(form, { n: 7, task: "rest", a: 1 });
+  await table.save(form, { n: 9, task, b: 1 });
+  return (await table.get(key)).json();
+}
+
+async function setUpGreedy(name, keys, limits) {
+  await client.installPlugin(name, greedyPlugin(), limits);
+  const remote = await client.table(name).create({ documents: true, handler: name });
+  await remote.putMany(keys.map((key) => [key, { n: 10, task: "none" }]));
+  return { remote, browser: new Browser([node]) };
+}
+
+test("a rule that loops or allocates fails at the table's limits, and hides no save", LIMIT, async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const results = { loop: "loop", allocate: "allocate", recurse: "recurse", work: "rest", measure: 32, other: "rest" };
+  const limits = { fuel: 200e6, memoryBytes: 2 << 20 };
+  const { browser } = await setUpGreedy("greedy", Object.keys(results), limits);
+  const [store, table] = await openTab(t, browser, "greedy");
+  await store.sync();
+  browser.goOffline();
+  for (const [key, task] of Object.entries(results)) {
+    assert.deepEqual(await saveTasks(table, key, key), { n: 6, task, a: 1, b: 1 }, key);
+  }
+  const { pending, warnings } = store.status();
+  assert.equal(pending.length, 2 * Object.keys(results).length);
+  assert.deepEqual(warnings.map(({ code }) => code), ["handler_failed"]);
+  assert.match(warnings[0].message, /out of fuel.*in the rule for "\/task"/);
+});
+
+test("sync waits for a slow download, and no save hides another meanwhile", LIMIT, async (t) => {
+  const { remote, browser } = await setUpGreedy("slow", ["early", "late"]);
+  let release, hasSynced = false;
+  const released = new Promise((resolve) => { release = resolve; });
+  browser.intercept = (path, send) => path.endsWith("/module") ? released.then(send) : send();
+  const [store, table] = await openTab(t, browser, "slow");
+  const synced = store.sync().then(() => { hasSynced = true; });
+  assert.deepEqual(await saveTasks(table, "early", "other"), { n: 6, task: "other", a: 1, b: 1 });
+  await until(async () => (await remote.get("early")).json().n === 6);
+  assert.equal(hasSynced, false);
+  release();
+  await synced;
+  browser.goOffline();
+  assert.deepEqual(await saveTasks(table, "late", "other"), { n: 6, task: "rest", a: 1, b: 1 });
+});
+
+test("a module that was stored as it is installed serves offline, and is then replaced", LIMIT, async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const { browser } = await setUpGreedy("earlier", ["other", "loop"]), module = greedyPlugin();
+  const hash = createHash("sha256").update(module).digest("hex");
+  const [first] = await openTab(t, browser, "earlier");
+  await first.sync();
+  await first.database.transact("write", ({ records }) => records.put(`h${hash}`, { hash, module })); // as 0.4.0 did
+  await first.close();
+  browser.goOffline();
+  const [store, table] = await openTab(t, browser, "earlier");
+  assert.equal((await saveTasks(table, "other", "other")).task, "rest");
+  browser.isOffline = false;
+  await store.sync();
+  browser.goOffline();
+  assert.equal((await saveTasks(table, "loop", "loop")).task, "loop");
+});

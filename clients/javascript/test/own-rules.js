@@ -29,7 +29,16 @@ export function unlinkedPlugin(rules, root = ".") {
 
 /** Returns it as `kvnode plugin build` leaves it. */
 export function rulesPlugin(rules, root = ".") {
-  const module = unlinkedPlugin(rules, root), name = "kvnode.json-merge";
+  return linked(unlinkedPlugin(rules, root), root);
+}
+
+/** Returns the plugin whose rule for /task loops or allocates on request; see rulesplugin.Greedy. */
+export function greedyPlugin(root = ".") {
+  return linked(readFileSync(join(root, "internal/dev/test/rulesplugin/testdata/greedy.wasm")), root);
+}
+
+function linked(module, root) {
+  const name = "kvnode.json-merge";
   module.write("kv_own_version", module.indexOf("kv_abi_version"));
   const jsonMerge = readFileSync(join(root, "plugins/examples/jsonmerge/jsonmerge.wasm"));
   const size = 1 + name.length + jsonMerge.length;

@@ -1,6 +1,6 @@
 // Calls one WebAssembly module of a handler. plugins/abi in kvnode's repository describes the frame that it gets.
 //
-// Unlike a node, this host does not meter the module, so an endless loop would freeze the page.
+// This host cannot interrupt a module. A metered one stops by itself, at the limits that handler-limits.js sets.
 
 import { toBytes } from "../encoding.js";
 

@@ -1,6 +1,9 @@
 package systemtest_test
 
 import (
+	"bytes"
+	"compress/gzip"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -12,7 +15,9 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/dev/test/rulesplugin"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 	"github.com/kvnode/kvnode/internal/model/pluginlimits"
+	"github.com/kvnode/kvnode/internal/plugintools/metered"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -65,7 +70,7 @@ func TestADeviceMergesByAPluginsOwnRules(t *testing.T) {
 	file := d.awaitOnlyModule(sha)
 	d.disconnect()
 	overwrite(t, file, "damaged")
-	require.Equal(t, `{"n":9}`, d.saveTwice("rice", `{"n":7}`, `{"n":9}`))
+	require.JSONEq(t, `{"n":9,"a":1}`, d.saveTwice("rice", `{"n":10,"a":1}`, `{"n":9}`), "json-merge stands in")
 	require.NoError(t, d.deliverTo(n))
 	d.awaitOnlyModule(sha)
 	d.disconnect()
@@ -99,6 +104,9 @@ func TestADeviceThatCannotDownloadAPluginLeavesTheMergeToTheCluster(t *testing.T
 		if !strings.HasSuffix(r.URL.Path, "/module") {
 			return false
 		}
+		if r.Header.Get("Accept-Encoding") != "gzip" {
+			t.Error("the device does not ask for a compressed module")
+		}
 		if numDownloads.Add(1) == 1 {
 			_, _ = w.Write(rulesplugin.Module(`{"/n":"max"}`)) // not the one that was asked for
 		} else {
@@ -109,10 +117,54 @@ func TestADeviceThatCannotDownloadAPluginLeavesTheMergeToTheCluster(t *testing.T
 	activateRules(t, n, `{"/n":"own"}`)
 	await(t, func() bool { return numDownloads.Load() >= 2 })
 	d.disconnect()
-	require.Equal(t, `{"n":9}`, d.saveTwice("tea", `{"n":7}`, `{"n":9}`))
-	require.NoError(t, d.deliverTo(n))
+	require.JSONEq(t, `{"n":9,"a":1,"b":1}`, d.saveTwice("tea", `{"n":7,"a":1}`, `{"n":9,"b":1}`), "neither save is hidden")
+	require.ErrorContains(t, d.deliverTo(n), "the writes are delivered, but the device cannot download the plugin of table stock")
 	awaitStock(t, "tea", 6, n, d)
 	require.Equal(t, 1, strings.Count(logged(), "cannot download a handler"))
+
+	d.link.intercept.Store(nil)
+	require.NoError(t, d.deliverTo(n))
+	d.disconnect()
+	require.JSONEq(t, `{"n":3}`, d.saveTwice("tea", `{"n":5}`, `{"n":4}`), "the plugin has arrived by then")
+}
+
+func TestADeviceRunsARuleWithinTheLimitsOfItsTable(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createStock(t, n, "loop", "allocate", "work")
+	sha := must(n.InstallPlugin(ctx, "shop", rulesplugin.Greedy(), kv.Limits{Fuel: 200_000_000})).SHA256
+	must(n.ActivateWith(ctx, "stock", sha, kv.Activation{Config: new("")}))
+	d := openDevice(t, n, kvnode.ReplicaConfig{})
+	require.NoError(t, d.deliverTo(n))
+	d.disconnect()
+	for task, want := range map[string]string{"loop": "loop", "allocate": "allocate", "work": "rest"} {
+		shown := d.saveTwice(task, `{"n":7,"task":"rest","a":1}`, `{"n":9,"task":"`+task+`","b":1}`)
+		require.JSONEq(t, `{"n":6,"task":"`+want+`","a":1,"b":1}`, shown, task)
+	}
+}
+
+func TestAModuleIsServedInTheFormThatIsAskedFor(t *testing.T) {
+	t.Parallel()
+	n := open(t, local(t, "a"))
+	createStock(t, n)
+	sha, installed := activateRules(t, n, `{"/n":"own"}`), rulesplugin.Module(`{"/n":"own"}`)
+	forms := map[string][]byte{"*/*": installed, httpwire.TypeMetered + ", application/wasm": must(metered.Build(installed))}
+	for accept, want := range forms {
+		for encoding, isGzipped := range map[string]bool{"identity": false, "gzip;q=0": false, "br, gzip": true} {
+			r := must(http.NewRequestWithContext(testContext(t), http.MethodGet, "http://"+n.HTTPAddr()+"/v1/plugins/"+sha+"/module", nil))
+			r.Header.Set("Accept", accept)
+			r.Header.Set("Accept-Encoding", encoding)
+			answer := must(http.DefaultClient.Do(r))
+			body := must(io.ReadAll(answer.Body))
+			require.NoError(t, answer.Body.Close())
+			require.Equal(t, isGzipped, answer.Header.Get("Content-Encoding") == "gzip", encoding)
+			if isGzipped {
+				require.Less(t, len(body), len(want)/2)
+				body = must(io.ReadAll(must(gzip.NewReader(bytes.NewReader(body)))))
+			}
+			require.True(t, bytes.Equal(want, body), "%s as %s", accept, encoding)
+		}
+	}
 }
 
 func TestAnEndUserDownloadsOnlyTheRulesOrBuiltInHandlerOfATableThatTheyMayRead(t *testing.T) {

@@ -83,6 +83,31 @@ func TestAKeyThatLeavesTheTrashIsCheckedAgainstItsDeletedValue(t *testing.T) {
 	}
 }
 
+func TestAClientCannotChooseTheDeletedValue(t *testing.T) {
+	t.Parallel()
+	o := withHistory()
+	o.Removals = kv.RemovalsWin
+	ctx, s := testContext(t), openCheckedSpace(t, o)
+	key := s.prefix + "k"
+	must(s.ben.Put(ctx, "stock", oneKey(key, `{"paid":false}`)))
+	seen := must(s.ben.Get(ctx, "stock", key))
+	// His delete and his late edit both claim that he has read a paid order. Whether they are accepted does not matter.
+	for _, claim := range []push.Write{{Delete: true}, {Value: []byte(`{"paid":true,"n":2}`)}} {
+		claim.Key, claim.Base, claim.Context = key, []byte(paidValue), seen.Context
+		_ = pushTo(ctx, push.Via(s.ben), claim)
+		must(s.ben.Delete(ctx, "stock", []string{key}))
+	}
+	claim := push.Write{Key: key, Value: []byte(paidValue), IsNew: true, Context: push.RestoreContext}
+	requireRefused(t, pushTo(ctx, push.Via(s.ben), claim), onlyStaff)
+	madeUp := kv.OverlapReport{Table: "stock", Key: key, Base: []byte(paidValue)}
+	madeUp.Loser.Value, madeUp.Winner.Removed = []byte(`{"paid":true,"n":3}`), true
+	_, _ = s.ben.RestoreEdit(ctx, madeUp)
+	for _, deleted := range must(s.ben.Trash(ctx, "stock", kv.TrashQuery{Prefix: s.prefix})).Keys {
+		_, _ = s.ben.Undo(ctx, "stock", key, deleted.ID)
+	}
+	require.Contains(t, stockValue(t, s.ben, key), `"paid":false`)
+}
+
 func TestTheCheckStillSeesAnUndoFromTheTrash(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, onDisk(t, "a", t.TempDir()))
