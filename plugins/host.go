@@ -33,7 +33,7 @@ type Config struct {
 	// CacheDir keeps compiled modules across restarts, which makes loading about ten times faster.
 	// It is created with mode 0700, and is refused if others can write to it, because its contents
 	// are executed. The host trims the cache to 256 MiB, least recently used first. Empty disables
-	// the cache.
+	// the cache. On Linux, large modules also run from nameless files there, which saves memory.
 	CacheDir string
 	// Logger receives the handlers' output and the host's own messages. Nil discards both.
 	Logger *slog.Logger
@@ -287,6 +287,7 @@ func (h *Host) build(ctx context.Context, m *Module, prepared *meter.Result) err
 	if err := h.compileExclusively(ctx, m, prepared.Module); err != nil {
 		return err
 	}
+	h.shrink(m)
 	if err := instantiateImports(ctx, m.runtime, prepared.Imports); err != nil {
 		return fmt.Errorf("%w: instantiate imports: %w", ErrHost, err)
 	}

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package plugins
+
+import "errors"
+
+func moveCodeToFile([]byte, string) error { return errors.ErrUnsupported }
