@@ -3,6 +3,7 @@ package rawjson
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,8 +16,26 @@ func Decode[T any](text string) (T, error) {
 	if text == "" {
 		return value, nil
 	}
-	err := json.Unmarshal([]byte(fieldCache{}.known(text, reflect.TypeFor[T]())), &value)
-	return value, err
+	d := decoder{text: text, plans: map[reflect.Type]*plan{}}
+	if d.decode(reflect.ValueOf(&value).Elem(), d.planOf(reflect.TypeFor[T]())) {
+		return value, nil
+	}
+	var explained T
+	err := unmarshal(text, &explained) // its error says where the value does not fit
+	return explained, err
+}
+
+// unmarshal defines what Decode does. It reads the text several times, and so takes four times as long.
+func unmarshal(text string, pointer any) error {
+	return json.Unmarshal([]byte(fieldCache{}.known(text, reflect.TypeOf(pointer))), pointer)
+}
+
+// MemberNames returns the sorted names that a struct's fields have in JSON. Other types have none.
+func MemberNames(t reflect.Type) []string {
+	if t = dereference(t); t.Kind() != reflect.Struct {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(fieldsOf(t)))
 }
 
 // fieldCache has the types of each struct's fields, by their names in JSON.

@@ -139,8 +139,14 @@ func unquote(text string) string {
 
 // cutValue splits the inside of a container after its first value and the separators that follow.
 func cutValue(text string) (value, rest string) {
+	end := valueLength(text)
+	return text[:end], skipSeparators(text[end:])
+}
+
+// valueLength returns the length of the value or name with which a text begins.
+func valueLength(text string) int {
 	end, depth := 0, 0
-	for ; depth > 0 || !endsValue(text[end]); end++ {
+	for ; depth > 0 || end < len(text) && !endsValue(text[end]); end++ {
 		switch text[end] {
 		case '{', '[':
 			depth++
@@ -154,7 +160,7 @@ func cutValue(text string) (value, rest string) {
 			}
 		}
 	}
-	return text[:end], skipSeparators(text[end:])
+	return end
 }
 
 func endsValue(c byte) bool   { return isSeparator(c) || c == '}' || c == ']' }
