@@ -65,7 +65,7 @@ func (m singleMerge) measure(ctx context.Context, s *site) (f figures, err error
 	if err != nil {
 		return nil, err
 	}
-	return files.measureHandler(ctx, s, module)
+	return files.measureHandler(ctx, s, module, "")
 }
 
 func (m singleMerge) files() mergeFiles {
@@ -90,9 +90,9 @@ func (m singleMerge) encode(d document) []byte {
 	return fmt.Appendf(nil, "{\"records\":[\n%s\n]}\n", bytes.Join(lines, []byte(",\n")))
 }
 
-func (files mergeFiles) measureHandler(ctx context.Context, s *site, module *plugins.Module) (figures, error) {
+func (files mergeFiles) measureHandler(ctx context.Context, s *site, module *plugins.Module, config string) (figures, error) {
 	input := plugins.Input{
-		Key: []byte(keyOf(0)), Base: &plugins.Version{Value: files.base, Time: 1},
+		Key: []byte(keyOf(0)), Config: []byte(config), Base: &plugins.Version{Value: files.base, Time: 1},
 		Versions: []plugins.Version{{Value: files.ours, Time: 2}, {Value: files.theirs, Time: 3}},
 	}
 	return files.repeat(s, func() (time.Duration, error) { return processorTime(os.Getpid()) }, func() ([]byte, error) {

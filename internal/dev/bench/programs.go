@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// programs are the paths of the servers.
-type programs struct{ KVNode, Redis, Etcd, NATS, CouchDB string }
+// programs are the paths of the servers, and of the folder with the shop's plugins.
+type programs struct{ KVNode, Redis, Etcd, NATS, CouchDB, Shops string }
 
 // prepare builds the programs that the trials need and no flag names, and returns their versions.
 // One that is missing is reported here, and fails its own trials later.
@@ -30,6 +30,7 @@ func (p *programs) prepare(ctx context.Context, trials []trial, dir string, talk
 		}
 		versions = append(versions, firstLine(p.KVNode, "version"))
 	}
+	p.prepareShops(ctx, trials, dir, talk)
 	if needs(redisSystem) {
 		version, _, _ := strings.Cut(firstLine(p.Redis, "--version"), " sha=")
 		versions = append(versions, version)
@@ -57,6 +58,24 @@ func (p *programs) prepare(ctx context.Context, trials []trial, dir string, talk
 		versions = append(versions, firstLine("git", "--version"))
 	}
 	return versions
+}
+
+func (p *programs) prepareShops(ctx context.Context, trials []trial, dir string, talk io.Writer) {
+	var languages []string
+	for _, system := range shopSystems()[1:] {
+		if slices.ContainsFunc(trials, func(t trial) bool { return t.System == system }) {
+			languages = append(languages, strings.TrimPrefix(system, "kvnode-"))
+		}
+	}
+	if p.Shops != "" || len(languages) == 0 {
+		return
+	}
+	_, _ = fmt.Fprintln(talk, "building the shop's plugins")
+	p.Shops = dir
+	cmd := exec.CommandContext(ctx, "../scripts/orders/build-shops.sh", append([]string{dir}, languages...)...)
+	kvnode, _ := filepath.Abs(p.KVNode) // without it, the script builds one
+	cmd.Env = append(cmd.Environ(), "KVNODE="+kvnode)
+	firstLineOf(cmd, talk)
 }
 
 // firstLineOf runs a command and returns the first line of its output. Errors go to talk.

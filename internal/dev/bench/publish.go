@@ -19,6 +19,7 @@ const (
 	resultsPage     = "internal/dev/bench/RESULTS.md"
 	performancePage = "docs/reference/performance.md"
 	frontPage       = "README.md"
+	rulesPage       = "docs/guides/rules.md"
 
 	partialNotice = "**Not a full run.** "
 	typingHeading = "\n## Typing together\n"
@@ -34,17 +35,18 @@ type publication struct {
 	only *separateTable
 }
 
-// separateTable is a table of the page on performance that can be measured and published by itself.
+// separateTable is a table that can be measured and published by itself.
 type separateTable struct {
-	marker, section string
-	trials          func(options) []trial
-	lines           []comparison
+	page, marker, section string
+	trials                func(options) []trial
+	text                  func(publication) string
 }
 
 func separateTables() []separateTable {
 	return []separateTable{
-		{"app", appSection, appTrials, appSummary()},
-		{"documents", largeDocumentSection, largeDocumentTrials, largeDocumentSummary()},
+		{performancePage, "app", appSection, appTrials, func(p publication) string { return p.peerTable(appSummary()) }},
+		{performancePage, "documents", largeDocumentSection, largeDocumentTrials, func(p publication) string { return p.peerTable(largeDocumentSummary()) }},
+		{rulesPage, "shop", shopSection, shopTrials, publication.shopTable},
 	}
 }
 
@@ -109,12 +111,13 @@ func (p publication) publish(root string, allowsGaps bool) error {
 		"costs":     p.costTable(),
 	})
 	front, frontErr := fillPage(root, frontPage, map[string]string{"speed": p.notice() + p.headlines()})
+	rules, rulesErr := fillPage(root, rulesPage, map[string]string{"shop": p.shopTable() + p.notice() + p.provenance()})
 	typing, typingErr := typingSection(root)
-	if err := errors.Join(performanceErr, frontErr, typingErr); err != nil {
+	if err := errors.Join(performanceErr, frontErr, rulesErr, typingErr); err != nil {
 		return err
 	}
 	write := func(name, text string) error { return os.WriteFile(filepath.Join(root, name), []byte(text), 0o644) }
-	return errors.Join(write(resultsPage, p.results()+typing), write(performancePage, performance), write(frontPage, front))
+	return errors.Join(write(resultsPage, p.results()+typing), write(performancePage, performance), write(frontPage, front), write(rulesPage, rules))
 }
 
 // typingSection returns the end of the present RESULTS.md, from the heading of internal/dev/bench/typing's figures.
@@ -127,12 +130,12 @@ func typingSection(root string) (string, error) {
 }
 
 func (p publication) publishTable(root string) error {
-	text := p.peerTable(p.only.lines) + p.notice() + "This table is from a separate run. " + p.provenance()
-	performance, err := fillPage(root, performancePage, map[string]string{p.only.marker: text})
+	text := p.only.text(p) + p.notice() + "This table is from a separate run. " + p.provenance()
+	filled, err := fillPage(root, p.only.page, map[string]string{p.only.marker: text})
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(root, performancePage), []byte(performance), 0o644)
+	return os.WriteFile(filepath.Join(root, p.only.page), []byte(filled), 0o644)
 }
 
 // fillPage returns a page with each text between its markers, <!--NAME--> and <!--/-->.

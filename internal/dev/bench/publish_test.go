@@ -18,7 +18,7 @@ var rewrite = flag.Bool("rewrite", false, "write the golden page again")
 func repositoryWith(t *testing.T, performance, front string) string {
 	t.Helper()
 	root := t.TempDir()
-	for name, text := range map[string]string{performancePage: performance, frontPage: front, resultsPage: "untouched"} {
+	for name, text := range map[string]string{performancePage: performance, frontPage: front, resultsPage: "untouched", rulesPage: readPage(t, "../../..", rulesPage)} {
 		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(root, name)), 0o700))
 		require.NoError(t, os.WriteFile(filepath.Join(root, name), []byte(text), 0o600))
 	}
@@ -50,7 +50,7 @@ func madeUpRun(t *testing.T, rounds func(trialID) []float64) report {
 	for _, tr := range trials {
 		for _, v := range rounds(tr.trialID) {
 			f := figures{}
-			for _, m := range []metric{rate, p50, totalCPU, clientCPU, keyCPU, valueCPU, setCPU, nodeWire, clientWire, keptBytes, diskBytes, historyBytes, resident, elapsed, firstReturn, serverResident} {
+			for _, m := range []metric{rate, p50, totalCPU, serverCPU, clientCPU, keyCPU, valueCPU, setCPU, nodeWire, clientWire, keptBytes, diskBytes, historyBytes, resident, elapsed, firstReturn, serverResident} {
 				f[m] = v
 			}
 			samples = append(samples, sample{trialID: tr.trialID, Figures: f})
@@ -152,6 +152,15 @@ func TestTheApplicationsRowsAloneReplaceOnlyTheirTable(t *testing.T) {
 	require.Contains(t, table, r.Commit)
 	r.result(trialID{"app-save", couchSystem}).Rounds = 0
 	require.ErrorContains(t, publishFrom(t, r, root), "app-save on couchdb has 0 of 3")
+}
+
+func TestTheShopsRowsAloneReplaceOnlyTheTableOfTheGuide(t *testing.T) {
+	root, r := copyOfRepository(t), fullRun(t, 50)
+	r.Results = slices.DeleteFunc(r.Results, func(res *result) bool { return res.Section != shopSection })
+	others := readPages(t, root)
+	require.NoError(t, publishFrom(t, r, root))
+	require.Equal(t, others, readPages(t, root))
+	require.Contains(t, readPage(t, root, rulesPage), "| a checked edit of a line, 100 kB | 0.05 | 0.05 | 0.05 | 0.05 | 0.1 |")
 }
 
 func TestARunWithGapsIsNotPublished(t *testing.T) {

@@ -26,6 +26,7 @@ func publishedSet() []selection {
 		{rows: "edit-*", maxRounds: 3},
 
 		{rows: "app-*"},
+		{rows: "shop-*"},
 
 		{rows: "core-get", systems: []string{setSystem, putSystem, mapSystem}},
 		{rows: "core-put", systems: []string{setSystem, mapSystem}},

@@ -28,6 +28,8 @@ type site struct {
 	filled  data  // by the first round of a load
 	round   int   // the number of rounds that were measured here
 	second  *site // of a row that compares two clusters
+	// customer is set by the first round of the shop's edits.
+	customer *customer
 }
 
 func (s *site) try(ctx context.Context, t trial) sample {

@@ -17,13 +17,6 @@ torture() {
 		--shop "$1" --episodes "$2" --browser "node internal/dev/scripts/forms/browser.mjs" "${@:3}"
 }
 
-# build_shop LANGUAGE: build WORK/LANGUAGE/shop.wasm.
-build_shop() {
-	in_project . "$KVNODE" plugin new shop "$1" --lang "$1" --rules
-	cp -r "testdata/shop/$1/." testdata/shop/fixtures.json "$WORK/$1"
-	in_project "$1" "$KVNODE" plugin build
-}
-
 check_shop() {
 	local episodes=3 client
 	[[ $1 != typescript ]] || episodes=8

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Creates the projects of the handlers in testdata/orders as a reader of the guide would.
+# Creates the projects of the handlers in testdata/orders and testdata/shop as a reader of the guide would.
 
 # shellcheck disable=SC2034 # for the scripts
 readonly HANDLERS=(go-json go-yaml go-protobuf rust typescript)
@@ -27,6 +27,13 @@ use_debian_crates() {
 		source.crates-io.replace-with = "debian"
 		source.debian.directory = "/usr/share/cargo/registry"
 	END
+}
+
+# build_shop LANGUAGE: build WORK/LANGUAGE/shop.wasm.
+build_shop() {
+	in_project . "$KVNODE" plugin new shop "$1" --lang "$1" --rules
+	cp -r "testdata/shop/$1/." testdata/shop/fixtures.json "$WORK/$1"
+	in_project "$1" "$KVNODE" plugin build
 }
 
 # build_project HANDLER: create WORK/HANDLER with one small fixture, and build orders.wasm there.
