@@ -2,6 +2,7 @@ package sdk_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
 	"os"
 	"slices"
@@ -138,4 +139,23 @@ func TestACheckThatCannotReadRefuses(t *testing.T) {
 	} {
 		require.ErrorContains(t, writes.Run(func(writes.Write) error { read(); return nil }, w), message)
 	}
+}
+
+func TestADerivedFieldNamesItsInputsByItsType(t *testing.T) {
+	type inputs struct {
+		Lines    []orderLine `json:"lines"`
+		Discount float64
+	}
+	total := rules.Derived(func(in inputs) (float64, error) { return float64(len(in.Lines)) / in.Discount, nil })
+	paths := rules.Paths{"/a": total, "/b": rules.List{rules.DeleteWins, total}}
+	config, err := json.Marshal(paths)
+	require.NoError(t, err)
+	require.JSONEq(t, `{"/a":["own","from:Discount","from:lines"],"/b":["delete-wins","own","from:Discount","from:lines"]}`, string(config))
+	of := func(inputs string) sdk.Verdict {
+		return paths.Resolve(sdk.NewConflict("k", "null", "null").WithPlace("/b", "/b", inputs))
+	}
+	require.Equal(t, sdk.Set([]byte("0.5")), of(`{"lines":[{}],"Discount":2}`))
+	require.Equal(t, sdk.Fail("the rule returned a value that JSON cannot store: json: unsupported value: NaN"), of(`{}`))
+	require.Contains(t, fmt.Sprintf("%s", of(`{"lines":7}`)), "decode the inputs")
+	require.Panics(t, func() { rules.Derived(func([]orderLine) (int, error) { return 0, nil }) })
 }

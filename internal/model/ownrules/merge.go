@@ -11,6 +11,9 @@
 //     changed (places.go).
 //  2. [Apply] asks the plugin about each of them, inner ones first, and puts its answers into the result.
 //
+// A derived field needs no further step. If it must be computed, json-merge writes an object with its inputs in place of
+// its value, and lists that as a place. The plugin gets the object as the merged value, and its answer replaces it.
+//
 // This package runs no module: package plugins does, and the JavaScript client repeats step 2 for browsers.
 package ownrules
 
@@ -138,7 +141,9 @@ func (m *merge) decide(p *listedPlace, offset int) error {
 	}
 	m.out = append(m.out[:offset], answer.Value...)
 	m.withdrawOverlaps(p)
-	m.addOverlaps(p, answer)
+	if p.flags&flagCopy == 0 {
+		m.addOverlaps(p, answer)
+	}
 	return m.checkSize()
 }
 

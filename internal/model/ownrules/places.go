@@ -15,12 +15,15 @@ import (
 //	overlaps       how many json-merge has reported at this very place
 //	rule, pointer, older, newer, base     each a length and its bytes; an empty base is absent
 //
-// Installed plugins contain the writer of this format, so it can never change.
+// Installed plugins contain the writer of this format, so it can only gain flags that a reader may ignore.
 const (
 	// flagManual means that the rule manual applies at the place.
 	flagManual = 1
 	// flagNeedsDecision means that it would have stopped the merge there.
 	flagNeedsDecision = 2
+	// flagCopy means that the place is within the inputs of a derived field, and repeats one in the document. Only that
+	// one reports overlaps.
+	flagCopy = 4
 
 	maxPlaces = 16384
 )

@@ -48,7 +48,7 @@ static struct {
 	struct cursor text[2];
 	const uint8_t *equal_until[2]; // where the last run of equal bytes ends
 	struct level levels[STAMPED_LEVELS + 1];
-	struct cursor own_values[STAMPED_LEVELS + 1][2]; // where the values with the rule own around the cursors begin
+	struct cursor own_values[STAMPED_LEVELS + 1][2]; // where values with own rules begin, around the cursors
 	struct buffer children;                          // of all containers around the cursors
 } comparer;
 
@@ -269,7 +269,7 @@ static inline bool has_stamped_children(const struct scope *s, enum shape shape)
 // compare_values compares the values at the cursors, and moves past them.
 static void compare_values(struct scope *s) {
 	struct cursor before = comparer.text[BEFORE], after = comparer.text[AFTER];
-	if (s->own) __builtin_memcpy(comparer.own_values[s->depth], comparer.text, sizeof comparer.text);
+	if (s->own || s->derives) __builtin_memcpy(comparer.own_values[s->depth], comparer.text, sizeof comparer.text);
 	enum shape shape = shape_of(s, peek(&after));
 	bool are_merged = shape != WHOLE && shape == shape_of(s, peek(&before));
 	if (are_merged && has_stamped_children(s, shape)) return compare_containers(s, shape == MERGED_OBJECT);

@@ -12,10 +12,11 @@
 // handler lists for each edit (changes.h).
 //
 // A copy of this module is linked into each plugin that has rules of its own. It then also lists the places that those
-// decide (own.h).
+// decide (own.h), and keeps derived fields up to date (derived.h).
 //
 // The walk calls itself for 100 levels on a stack of 16 KiB, so whatever needs arrays or spans on the stack is in functions that are not inlined.
 #include "changes.h"
+#include "derived.h"
 #include "move_stamps.h"
 #include "moves.h"
 #include "own.h"
@@ -251,7 +252,9 @@ static uint32_t merge_containers(struct scope *s, uint32_t older, uint32_t newer
 	if (!c) return 0;
 	if (s->has_sum) s->is_new = !has_kind(base, kind);
 	if (moves.is_any) prefer_newer_insertions(c);
+	uint32_t start = merger.out.len;
 	uint32_t flags = merge_children(s, c, kind, has_children(newer) ? newer : has_children(older) || !has_kind(base, kind) ? older : base);
+	if (s->derives && kind == OBJECT) note_deriving(s, older, newer, &merger.out, start);
 	if (c->is_keyed) return c->suits_rule * SUITS_RULE | (flags & STEP_REPLACED ? IS_DOUBTFUL : 0);
 	uint32_t found = flags & STEP_CHOSEN ? HAS_DROPPED : is_miscounted(c) * IS_DOUBTFUL;
 	return found | c->suits_rule * SUITS_RULE | (flags & STEP_AGREED ? HAS_AGREED : 0);
@@ -301,7 +304,8 @@ static bool merge_changes(struct scope *s, uint32_t older, uint32_t newer, uint3
 		if (merger.typed) return write_typed(s, merger.typed, &merger.out);
 		if (s->rule->action == NEWEST) return copy(s, latest_of(s, older, newer, base));
 	}
-	if (are_equal && !s->has_sum) return merge_agreed(s, older, newer, base);
+	bool may_outdate_field = s->has_own && s->has_derived; // its rule can make an input that neither side has
+	if (are_equal && !s->has_sum && !may_outdate_field) return merge_agreed(s, older, newer, base);
 	if (s->rule && merge_by_rule(s, older, newer, base)) return true;
 	if (!s->rule && !moves.is_any && wraps_array(older) && wraps_array(newer) && wraps_array(base)) {
 		append_byte(&merger.out, '['), merge_changes(enter(s, 0, 0), older + 1, newer + 1, base + 1);
@@ -397,6 +401,7 @@ static struct span merge_pair(const struct span in[3], uint32_t first) {
 		merged = parse_and_merge(in, first);
 	else if (may_have_changed_back())
 		merged = keep_changes_back(in, merged);
+	if (scopes->has_derived && count_places() > 0 && !call.error) merged = with_derived_fields(merged);
 	return count_places() > 0 && !call.error ? with_places(merged) : merged;
 }
 

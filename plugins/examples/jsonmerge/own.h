@@ -99,4 +99,16 @@ static __attribute__((noinline)) void note_rewritten(const struct scope *s, uint
 	place->end = out->len;
 }
 
+// note_deriving lists an object with derived fields that has just been written, unless it is that of one side.
+static __attribute__((noinline)) void note_deriving(const struct scope *s, uint32_t older, uint32_t newer,
+                                                    const struct buffer *out, uint32_t start) {
+	if (call.error) return;
+	struct span written = {out->at + start, out->len - start};
+	bool is_of_one_side = is_same(written, node(older)->text) || is_same(written, node(newer)->text);
+	if (is_of_one_side && !s->has_own) return; // a rule can still change what both sides have made alike
+	swap_budgets();
+	add_deriving_object(s, node(older)->text, node(newer)->text, start, out->len);
+	swap_budgets();
+}
+
 #endif

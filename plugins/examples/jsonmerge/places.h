@@ -11,12 +11,21 @@ enum {
 	FUEL_PER_SEARCHED_PLACE = 20,
 	FUEL_FOR_ALL_PLACES = 100000000
 };
-enum { PLACE_IS_MANUAL = 1, PLACE_NEEDS_DECISION = 2 };
+// PLACE_HAS_DERIVED marks an object whose derived fields may be out of date. The host never gets those (derived.h).
+enum { PLACE_IS_MANUAL = 1, PLACE_NEEDS_DECISION = 2, PLACE_IS_COPY = 4, PLACE_HAS_DERIVED = 8 };
+
+// A token is the name and the index of a scope.
+struct token {
+	uint32_t name, index;
+};
 
 struct own_place {
 	uint32_t start, end; // in the result; end is 0 unless the result has the place
 	uint32_t flags, num_overlaps;
 	struct span rule, pointer, side[3];
+	// With PLACE_HAS_DERIVED, these replace the rule and the pointer.
+	const struct token *path;
+	uint32_t depth;
 };
 
 // A budget has the fields of call that a merge uses up.
@@ -62,37 +71,60 @@ static inline void swap_budgets(void) {
 	call.spare_comparisons = other.spare_comparisons;
 }
 
-// add_place returns a place without a position, or null after an error. It is valid until the next one is added.
-static struct own_place *add_place(const struct scope *s, struct span older, struct span newer, struct span base) {
+// append_place returns the listed place, or null after an error. It is valid until the next one is added.
+static struct own_place *append_place(const struct own_place *from) {
 	if (count_places() == MAX_OWN_PLACES)
 		fail("both sides have changed more than 16,384 values that have rules: give the rule to the array or object "
 		     "around them");
-	struct buffer pointer = {0};
-	append(&pointer, place_of(s));
 	struct own_place *place = (struct own_place *)reserve(&own.places, sizeof *place);
-	if (!spend(FUEL_PER_OWN_PLACE + s->own->path.len)) return 0;
+	if (!spend(FUEL_PER_OWN_PLACE + from->rule.len)) return 0;
 	own.places.len += sizeof *place;
-	*place = (struct own_place){
-	    .flags = s->is_manual * PLACE_IS_MANUAL,
-	    .rule = s->own->path,
-	    .pointer = contents(&pointer),
-	    .side = {[OLDER] = older, [NEWER] = newer, [BASE] = base},
-	};
+	*place = *from;
 	return place;
 }
 
-// place_at returns the place that begins at an offset of the result, or null.
-static struct own_place *place_at(uint32_t start) {
+// add_place is append_place for a value that has no position yet.
+static struct own_place *add_place(const struct scope *s, struct span older, struct span newer, struct span base) {
+	struct buffer pointer = {0};
+	append(&pointer, place_of(s));
+	return append_place(&(struct own_place){
+	    .flags = s->is_manual * PLACE_IS_MANUAL,
+	    .rule = s->own ? s->own->path : SPAN(""),
+	    .pointer = contents(&pointer),
+	    .side = {[OLDER] = older, [NEWER] = newer, [BASE] = base},
+	});
+}
+
+// add_deriving_object lists an object of the result that has derived fields, with its text on both sides.
+static __attribute__((noinline)) void add_deriving_object(const struct scope *s, struct span older, struct span newer,
+                                                          uint32_t start, uint32_t end) {
+	struct token *path = allocate((s->depth + 1) * sizeof *path);
+	if (!path) return;
+	for (uint32_t i = 0; i < s->depth; i++) path[i] = (struct token){scopes[i + 1].name, scopes[i + 1].index};
+	append_place(&(struct own_place){
+	    .start = start,
+	    .end = end,
+	    .flags = PLACE_HAS_DERIVED,
+	    .side = {[OLDER] = older, [NEWER] = newer},
+	    .path = path,
+	    .depth = s->depth,
+	});
+}
+
+// place_at returns the place that begins at an offset of the result, or null. kind is PLACE_HAS_DERIVED or 0.
+static struct own_place *place_at(uint32_t start, uint32_t kind) {
 	if (!spend(FUEL_PER_SEARCHED_PLACE * count_places())) return 0;
-	for (uint32_t i = 0; i < count_places(); i++)
-		if (nth_place(i)->end && nth_place(i)->start == start) return nth_place(i);
+	for (uint32_t i = 0; i < count_places(); i++) {
+		struct own_place *p = nth_place(i);
+		if (p->end && p->start == start && (p->flags & PLACE_HAS_DERIVED) == kind) return p;
+	}
 	return 0;
 }
 
-// shift_places follows the replacement of a value of the result by one of len bytes.
-static void shift_places(uint32_t start, uint32_t end, uint32_t len) {
+// shift_places lets a range of the places follow the replacement of a value of the result by one of len bytes.
+static void shift_places(uint32_t from, uint32_t to, uint32_t start, uint32_t end, uint32_t len) {
 	uint32_t growth = len - (end - start);
-	for (uint32_t i = 0; i < count_places(); i++) {
+	for (uint32_t i = from; i < to; i++) {
 		struct own_place *p = nth_place(i);
 		if (p->start > start && p->start < end) p->end = 0; // it was within the value
 		if (p->start >= end) p->start += growth;

@@ -8,14 +8,19 @@ enum action { BY_DEFAULT, SUM, MAXIMUM, MINIMUM, SET, LIST, LINES, TEXT, PROSE, 
 
 static inline bool is_text_action(enum action action) { return action >= LINES && action <= PROSE; }
 
+enum { MAX_INPUTS = 32 };
+
 // A rule is all that the configuration says about one path. One that has only delete-wins, edit-wins or own has no action.
 struct rule {
 	enum action action;
 	bool is_manual, is_delete_wins, is_edit_wins, is_own;
-	struct span path; // if is_own
+	struct span path; // if is_own, or if it has inputs
 	struct span id;   // the member that BY_ID matches elements by
 	struct span *tokens;
 	uint32_t depth;
+	// A derived field has the names of its inputs. Its rank is higher than theirs, if they are derived too.
+	struct span *inputs;
+	uint32_t num_inputs, rank;
 };
 
 // A scope is one place in the result, with what the configuration says about it.
@@ -30,6 +35,8 @@ struct scope {
 	bool has_sum, has_cells; // a sum applies here or below; the children are summed or compared
 	bool has_prose;          // the rule prose applies below
 	bool has_own;            // the rule own applies below
+	bool has_derived;        // a field below is derived
+	bool derives;            // one of its own members is
 	bool has_built_in;       // another rule does
 	bool is_new;             // it has sums below it, and is not in the base
 	// For field stamps.
@@ -42,6 +49,7 @@ struct scope {
 static struct scope *scopes;
 static struct buffer index_text;
 static bool has_id_rule;
+static uint32_t highest_rank;
 
 static inline bool is_wildcard(struct span token) { return token.len == 1 && *token.at == '*'; }
 
@@ -49,6 +57,29 @@ static inline bool is_wildcard(struct span token) { return token.len == 1 && *to
 static inline bool is_more_specific(const struct rule *rule, const struct rule *other) {
 	for (uint32_t i = 0; i < rule->depth; i++)
 		if (is_wildcard(rule->tokens[i]) != is_wildcard(other->tokens[i])) return is_wildcard(other->tokens[i]);
+	return false;
+}
+
+static inline struct span field_of(const struct rule *rule) { return rule->tokens[rule->depth - 1]; }
+
+static inline bool derives_in(const struct scope *object, const struct rule *rule) {
+	return rule->num_inputs > 0 && rule->depth == object->depth + 1;
+}
+
+static uint32_t index_of_input(const struct rule *rule, struct span name) {
+	spend(rule->num_inputs * (40ull + min(name.len, 1000)));
+	for (uint32_t i = 0; i < rule->num_inputs; i++)
+		if (is_same(rule->inputs[i], name)) return i;
+	return NONE;
+}
+
+// is_derived_or_input reports whether a member of an object is a derived field, or an input of one.
+static __attribute__((noinline)) bool is_derived_or_input(const struct scope *object, struct span name) {
+	for (uint32_t i = 0; i < object->num_deeper && spend(40); i++) {
+		const struct rule *rule = object->deeper[i];
+		if (!derives_in(object, rule)) continue;
+		if (is_same(field_of(rule), name) || index_of_input(rule, name) != NONE) return true;
+	}
 	return false;
 }
 
@@ -63,6 +94,8 @@ static inline void add_to_scope(struct scope *s, const struct rule *rule) {
 	s->deeper[s->num_deeper++] = rule;
 	s->has_sum |= rule->action == SUM, s->has_manual |= rule->is_manual;
 	s->has_own |= rule->is_own;
+	s->has_derived |= rule->num_inputs > 0;
+	s->derives |= derives_in(s, rule);
 	s->has_built_in |= rule->action != BY_DEFAULT || rule->is_delete_wins;
 	s->has_prose |= rule->action == PROSE;
 	s->has_cells |= rule->depth == s->depth + 1 && rule->action >= SUM && rule->action <= MINIMUM;
@@ -145,6 +178,22 @@ static inline void read_own(struct rule *rule, uint32_t path) {
 	rule->is_own = true;
 }
 
+// read_input adds the NAME of from:NAME to a rule.
+static void read_input(struct rule *rule, uint32_t path, struct span name) {
+	struct span quoted = node(path)->text;
+	struct buffer copy = {0};
+	append(&copy, name);
+	read_own(rule, path);
+	if (!rule->inputs) rule->inputs = allocate(MAX_INPUTS * sizeof *rule->inputs);
+	if (rule->depth == 0 || is_wildcard(field_of(rule)))
+		fail_about(SPAN("the derived field "), quoted, SPAN(" has no name: end its path with one, as in \"/total\""));
+	else if (begins_with(name, SPAN("/")) || is_wildcard(name))
+		fail_about(SPAN("the inputs of "), quoted, SPAN(" are members of the same object: name them, as in \"lines\""));
+	else if (rule->num_inputs == MAX_INPUTS)
+		fail_about(SPAN("the derived field "), quoted, SPAN(" has more than 32 inputs: put them into one object"));
+	if (!call.error && index_of_input(rule, name) == NONE) rule->inputs[rule->num_inputs++] = contents(&copy);
+}
+
 // read_removal reports whether a name is delete-wins or edit-wins, and adds it to a rule.
 static inline bool read_removal(struct rule *rule, uint32_t path, struct span name) {
 	if (is_same(name, SPAN("delete-wins")))
@@ -158,10 +207,12 @@ static inline bool read_removal(struct rule *rule, uint32_t path, struct span na
 	return true;
 }
 
-// read_action adds what one name says to a rule. Only manual, delete-wins, edit-wins and own go with others.
+// read_action adds what one name says to a rule. Only manual, delete-wins, edit-wins, own and from:NAME go with
+// others.
 static void read_action(struct rule *rule, uint32_t path, uint32_t name) {
 	struct span text = has_kind(name, STRING) ? bytes_of(node(name)->class) : SPAN("");
 	if (is_same(text, SPAN("own"))) return read_own(rule, path);
+	if (begins_with(text, SPAN("from:"))) return read_input(rule, path, (struct span){text.at + 5, text.len - 5});
 	if (read_removal(rule, path, text)) return;
 	bool has_action = rule->action != BY_DEFAULT && rule->action != MANUAL;
 	enum action action = action_named(rule, text);
@@ -185,14 +236,47 @@ static inline void read_rule(struct rule *rule, uint32_t name) {
 		return fail_about(SPAN("the path "), path, SPAN(" is not a JSON Pointer: begin with /, as in \"/items/*/price\", and write ~ as ~0"));
 	bool is_list = has_kind(value, ARRAY) && node(value)->next > value + 1;
 	for (uint32_t n = value + is_list; n < node(value)->next; n = node(n)->next) read_action(rule, name, n);
+	if (rule->num_inputs == 0) return;
+	// Two values of a derived field are no overlap, and no reason to call the plugin. Only its inputs are (derived.h).
+	rule->is_own = false;
+	if (rule->action == BY_DEFAULT || rule->action == MANUAL) rule->action = NEWEST;
 }
 
-static inline bool has_own_rules(void) { return scopes->own || scopes->has_own; }
+// is_input_of reports whether one derived field can be an input of another.
+static bool is_input_of(const struct rule *input, const struct rule *rule) {
+	if (input->num_inputs == 0 || input->depth != rule->depth || !spend(100 * rule->depth)) return false;
+	for (uint32_t i = 0; i + 1 < rule->depth; i++) {
+		struct span a = input->tokens[i], b = rule->tokens[i];
+		if (!is_wildcard(a) && !is_wildcard(b) && !is_same(a, b)) return false;
+	}
+	return index_of_input(rule, field_of(input)) != NONE;
+}
+
+// rank_derived_fields raises ranks until each is above those of its inputs. Only in a cycle do they keep rising.
+static __attribute__((noinline)) void rank_derived_fields(struct rule *rules, uint32_t count) {
+	for (bool has_risen = true; has_risen && !call.error;) {
+		has_risen = false;
+		for (struct rule *rule = rules; rule < rules + count; rule++) {
+			if (rule->num_inputs == 0 || !spend(40ull * count)) continue;
+			for (const struct rule *input = rules; input < rules + count; input++) {
+				if (input->rank < rule->rank || !is_input_of(input, rule)) continue;
+				rule->rank = input->rank + 1;
+				has_risen = true;
+			}
+			highest_rank = max(highest_rank, rule->rank);
+			if (rule->rank < count) continue;
+			return fail_about(SPAN("the inputs of \""), rule->path, SPAN("\" lead to a field that is derived from itself"));
+		}
+	}
+}
+
+static inline bool has_own_rules(void) { return scopes->own || scopes->has_own || scopes->has_derived; }
 
 // read_rules reads the call's configuration, and sets the scope of the whole document.
 static void read_rules(struct span config) {
 	uint32_t root = 0, num_rules = 0;
 	index_text = (struct buffer){0}, has_id_rule = false;
+	highest_rank = 0;
 
 	if (config.len > 0) {
 		begin_classes(config.len), begin_nodes(config.len);
@@ -210,6 +294,7 @@ static void read_rules(struct span config) {
 		if (!call.error) add_to_scope(scopes, &rules[i]);
 	}
 	finish_scope(scopes);
+	if (scopes->has_derived) rank_derived_fields(rules, num_rules);
 }
 
 #endif

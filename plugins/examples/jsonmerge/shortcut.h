@@ -23,11 +23,14 @@ static bool merge_changes(struct scope *s, uint32_t older, uint32_t newer, uint3
 // A container that has been entered.
 struct container {
 	const struct entry *first;
+	const uint8_t *start[2]; // on each side
+	uint32_t offset;         // in the result
 	struct span first_space; // before the newer side's first child
 	uint32_t index;          // of the next child of the base
 	uint32_t num_written;    // children
 	uint32_t first_added;    // where its part of shortcut.added begins
 	uint32_t changed;        // by which sides
+	uint32_t outdated;       // the sides whose derived fields or inputs have other bytes than the result's
 	uint32_t num_edited[2];  // children of the base
 	bool is_object, has_more[2];
 };
@@ -142,6 +145,7 @@ static __attribute__((noinline)) void copy_added(const struct scope *s, struct c
 		if (c->is_object) {
 			if (!has_kind(n, STRING) || is_id_in(s, node(n)->class)) return (void)decline();
 			if (s->has_prose && is_name_of_runs(s, bytes_of(node(n)->class))) return (void)decline();
+			if (s->derives && is_derived_or_input(s, bytes_of(node(n)->class))) c->outdated |= 1u << !side;
 			pass_colon(rest);
 			parse_next(rest, s->depth + 1);
 		}
@@ -212,6 +216,17 @@ static inline bool is_paired_in_place(const struct scope *s, const struct contai
 
 static uint32_t merge_value(struct scope *s, const struct entry *e, const uint8_t *value);
 
+static inline struct span passed_since(enum side side, const uint8_t *start) {
+	return (struct span){start, (uint32_t)(sides[side].rest.at - start)};
+}
+
+// outdated_by returns the sides that have other bytes than the result for the child that has just been passed.
+static __attribute__((noinline)) uint32_t outdated_by(uint32_t changed, const uint8_t *of_older,
+                                                      const uint8_t *of_newer) {
+	if (changed) return changed == BY_BOTH ? BY_BOTH : changed ^ BY_BOTH;
+	return is_same(passed_since(OLDER, of_older), passed_since(NEWER, of_newer)) ? 0 : BY_OLDER;
+}
+
 static inline void merge_shared_child(struct scope *s, struct container *c, const struct entry *e) {
 	const uint8_t *of_older = sides[OLDER].rest.at, *of_newer = sides[NEWER].rest.at, *value = e->start;
 	uint32_t name = c->is_object ? parse_in_base(value, 0) : 0;
@@ -235,17 +250,29 @@ static inline void merge_shared_child(struct scope *s, struct container *c, cons
 		write_shared(c, changed == BY_OLDER ? of_older : of_newer, sides[changed != BY_OLDER].rest.at);
 	}
 	c->changed |= changed;
+	if (s->derives && name && is_derived_or_input(s, bytes_of(inner->name)))
+		c->outdated |= outdated_by(changed, of_older, of_newer);
 	for (enum side side = OLDER; side <= NEWER; side++) {
 		c->num_edited[side] += changed >> side & 1;
 		pass_comma(c, side);
 	}
 }
 
+// note_shared_object lists the object that has just been written. Its derived fields are up to date unless both sides
+// are outdated, so an edit of a note against one of a line costs nothing more.
+static __attribute__((noinline)) void note_shared_object(const struct scope *s, const struct container *c) {
+	swap_budgets();
+	add_deriving_object(s, passed_since(OLDER, c->start[OLDER]), passed_since(NEWER, c->start[NEWER]), c->offset,
+	                    shortcut.out->len);
+	swap_budgets();
+}
+
 static inline uint32_t merge_shared_container(struct scope *s, const struct entry *e, uint8_t opening) {
 	struct container *c = &shortcut.containers[s->depth];
 	*c = (struct container){.first = ++e, .first_added = count_added(), .is_object = opening == '{'};
+	c->offset = shortcut.out->len;
 	for (enum side side = OLDER; side <= NEWER; side++) {
-		sides[side].rest.at++;
+		c->start[side] = sides[side].rest.at++;
 		skip_space_in(&sides[side].rest);
 		c->has_more[side] = !is_closing(peek(&sides[side].rest));
 	}
@@ -266,6 +293,7 @@ static inline uint32_t merge_shared_container(struct scope *s, const struct entr
 	append(shortcut.out, space_before(sides[NEWER].rest.at));
 	append_byte(shortcut.out, opening + 2);
 	for (enum side side = OLDER; side <= NEWER; side++) sides[side].rest.at++;
+	if (c->outdated == BY_BOTH && c->changed == BY_BOTH) note_shared_object(s, c);
 	return c->changed;
 }
 
@@ -361,6 +389,7 @@ static __attribute__((noinline)) struct span take_shortcut(const struct span in[
 	if (is_certain) return merged;
 	*scopes = root;
 	withdraw_overlaps(reported);
+	forget_places();
 	return (struct span){0};
 }
 

@@ -144,16 +144,26 @@ static struct span value_at(struct cursor c) {
 	return (struct span){start, (uint32_t)(c.at - start)};
 }
 
+// add_object_around lists an object with derived fields around a reversal, which may have hit a field or its input.
+static void add_object_around(const struct scope *s) {
+	const struct cursor *values = comparer.own_values[s->depth];
+	uint32_t start = (uint32_t)(values[AFTER].at - reversals.result);
+	if (peek(&values[AFTER]) != '{' || place_at(start, PLACE_HAS_DERIVED)) return;
+	struct span before_reversal = value_at(values[AFTER]);
+	add_deriving_object(s, before_reversal, value_at(values[BEFORE]), start, start + before_reversal.len);
+}
+
 // add_places_around lists the values with the rule own at and around a reversal, since both sides have changed them
 // after all. A count goes from 10 to 11 on Monday, and elsewhere to 12 and back on Tuesday: its rule must be able to
 // keep the 11.
 static __attribute__((noinline)) void add_places_around(const struct scope *reversed) {
 	swap_budgets();
 	for (const struct scope *s = scopes; s <= reversed && !call.error; s++) {
+		if (s->derives && s < reversed) add_object_around(s);
 		if (!s->own) continue;
 		const struct cursor *values = comparer.own_values[s->depth];
 		uint32_t start = (uint32_t)(values[AFTER].at - reversals.result);
-		struct own_place *place = place_at(start);
+		struct own_place *place = place_at(start, 0);
 		if (!place) {
 			struct span of_edit = value_at(values[AFTER]), of_other = value_at(values[BEFORE]);
 			place = add_place(s, of_edit, of_other, of_other);
@@ -169,8 +179,8 @@ static __attribute__((noinline)) void add_places_around(const struct scope *reve
 static inline void shift_places_by_reversals(void) {
 	for (uint32_t i = reversals.count; i-- > 0;) {
 		const struct reversal *r = &reversals.all[i];
-		shift_places((uint32_t)(r->of_result.at - reversals.result), (uint32_t)(r->of_result.end - reversals.result),
-		             bytes_left(&r->of_other));
+		shift_places(0, count_places(), (uint32_t)(r->of_result.at - reversals.result),
+		             (uint32_t)(r->of_result.end - reversals.result), bytes_left(&r->of_other));
 	}
 }
 

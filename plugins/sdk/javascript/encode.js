@@ -2,12 +2,13 @@
 //
 // The result is compared with its sources, which are the values that the rule has read. A part that equals what a
 // source parses to gets that source's text. Only the objects and arrays that differ are taken apart.
-import { childrenOf, elementsOf, escapeName, isEqual } from "./json.js";
+import { childrenLike, elementsOf, escapeName, isEqual } from "./json.js";
 
 // INVALID marks the values that JSON lacks, which JSON.stringify would turn into null or {}.
 const INVALID = "\uffffinvalid ";
 // A double keeps 15 digits.
 const LONG_NUMBER = /\d[\d.]{15}|\de\+/;
+const LONG_INTEGER = /(?:^|[^.\d])\d{16}|\de\+/;
 // It matches at least the numbers that JSON.stringify would spell differently.
 const UNUSUAL_NUMBER = /\.\d*0\b|\.0{6}|-0\b|\d(?:e[-+]?\d+[\s,\]}]|[\d.]{15})/i;
 const STRINGS_AND_NUMBERS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
@@ -19,6 +20,16 @@ const STRINGS_AND_NUMBERS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
  */
 export function encode(result, texts) {
   return new Encoder(texts).changed(result, texts.map((text) => new Source(text)), "");
+}
+
+/**
+ * Encodes the value of a derived field. It looks at the inputs only for a long integer, which may be a copy of an ID.
+ * @param {unknown} result
+ * @param {string} inputs
+ */
+export function encodeDerived(result, inputs) {
+  const plain = stringify(result);
+  return new Encoder(LONG_INTEGER.test(plain) ? [inputs] : []).value(result, [], "", plain);
 }
 
 class Source {
@@ -53,8 +64,7 @@ class Encoder {
   }
 
   /** @param {unknown} value @param {Source[]} sources @param {string} pointer @returns {string} */
-  value(value, sources, pointer) {
-    const plain = stringify(value);
+  value(value, sources, pointer, plain = stringify(value)) {
     const same = sources.find((source) => source.text === plain || source.roundTrip === plain);
     if (same) return same.text;
     const invalid = describeInvalid(value);
@@ -68,8 +78,12 @@ class Encoder {
 
   /** @param {object} value @param {Source[]} sources @param {string} pointer */
   object(value, sources, pointer) {
-    const texts = sources.map(({ text }) => text).filter((text) => text[0] === "{"), objects = texts.map(childrenOf);
     const names = Object.keys(value).filter((name) => value[name] !== undefined), members = [];
+    // A member that the rule has left alone usually prints as its source has it, which then need not be scanned.
+    const plains = new Map();
+    for (const name of names) if (typeof value[name] === "object") plains.set(name, stringify(value[name]));
+    const texts = sources.map(({ text }) => text).filter((text) => text[0] === "{");
+    const objects = texts.map((text) => childrenLike(text, plains));
     for (const name of names) {
       const first = objects[0]?.get(name);
       if (isSameScalar(value[name], first)) {
@@ -77,7 +91,7 @@ class Encoder {
         continue;
       }
       const inSources = objects.filter((object) => object.has(name)).map((object) => new Source(object.get(name)));
-      members.push(this.value(value[name], inSources, `${pointer}/${escapeName(name)}`));
+      members.push(this.value(value[name], inSources, `${pointer}/${escapeName(name)}`, plains.get(name)));
     }
     const isSame = (object) => object.size === names.length && names.every((k, i) => object.get(k) === members[i]);
     return texts[objects.findIndex(isSame)] ?? `{${names.map((name, i) => JSON.stringify(name) + ":" + members[i])}}`;

@@ -18,6 +18,16 @@ export const escapeName = (name) => name.replaceAll("~", "~0").replaceAll("/", "
  * @returns {Map<string, string>}
  */
 export function childrenOf(text) {
+  return childrenLike(text, undefined);
+}
+
+/**
+ * Is childrenOf with a guess of what some children are, because comparing is faster than scanning.
+ * @param {string | undefined} text
+ * @param {Map<string, string> | undefined} likely
+ * @returns {Map<string, string>}
+ */
+export function childrenLike(text, likely) {
   const children = new Map();
   if (!isContainer(text)) return children;
   CHILD.lastIndex = 1;
@@ -25,7 +35,8 @@ export function childrenOf(text) {
     const name = match[1] ?? String(children.size);
     let child = match[2];
     if (child === "{" || child === "[") {
-      child = containerAt(text, CHILD.lastIndex - 1);
+      const start = CHILD.lastIndex - 1, guess = likely?.get(name);
+      child = guess && text.startsWith(guess, start) ? guess : containerAt(text, start);
       CHILD.lastIndex += child.length - 1;
     }
     children.set(name.includes("\\") ? JSON.parse(`"${name}"`) : name, child);

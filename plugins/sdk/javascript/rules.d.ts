@@ -13,10 +13,27 @@ export declare function jsonMerge<T = any>(rules: Rules<T>): Handler;
 /** Rules by JSON Pointer. `*` matches any member or element, and "" is the whole document. */
 export type Rules<T> = unknown extends T
   ? { [path: string]: Rule<any> }
-  : { [P in Paths<T> as P["path"]]?: Rule<P["type"]> };
+  : { [P in Paths<T> as P["path"]]?: Rule<P["type"], P["parent"]> };
 
 /** A list combines a function with built-in rules, which then produce `merged`. */
-export type Rule<T> = BuiltInRule | OwnRule<T> | readonly (BuiltInRule | OwnRule<T>)[];
+export type Rule<T, Parent = any> = SingleRule<T, Parent> | readonly SingleRule<T, Parent>[];
+
+type SingleRule<T, Parent> = BuiltInRule | OwnRule<T> | Derived<T, Parent>;
+
+/**
+ * Makes a field a function of other members of its object. If a merge leaves those inputs as one side has them, the
+ * field is that side's. Otherwise `compute` is called, with only the inputs. An exception leaves the key unresolved.
+ */
+export declare function derived<T, Parent, Input extends keyof Parent & string>(
+  inputs: readonly Input[],
+  compute: (inputs: Pick<Parent, Input>, place: Pick<Place, "key" | "pointer" | "raw">) => T,
+): Derived<T, Parent>;
+
+/** The result of `derived`. */
+export interface Derived<T, Parent = any> {
+  readonly inputs: readonly string[];
+  readonly compute: (inputs: Parent) => T;
+}
 
 export type BuiltInRule =
   | "sum" | "max" | "min" | "set" | "list" | `id:${string}` | "lines" | "text" | "prose" | "newest" | "delete-wins"
@@ -51,16 +68,16 @@ declare class Picked {
 }
 
 /** Every path of T with its type. Below five levels, and within unknown values, any path is allowed. */
-type Paths<T, Path extends string = "", Depth extends 0[] = []> =
-  | { path: Path; type: T }
+type Paths<T, Path extends string = "", Depth extends 0[] = [], Parent = unknown> =
+  | { path: Path; type: T; parent: Parent }
   | (unknown extends T ? AnyPath<Path> : Depth["length"] extends 5 ? AnyPath<Path> : Below<T, Path, [...Depth, 0]>);
 
-type AnyPath<Path extends string> = { path: `${Path}/${string}`; type: any };
+type AnyPath<Path extends string> = { path: `${Path}/${string}`; type: any; parent: any };
 
 type Below<T, Path extends string, Depth extends 0[]> = T extends readonly (infer Element)[]
   ? Paths<Element, `${Path}/*`, Depth>
   : T extends object
-    ? { [K in keyof T]-?: Paths<Exclude<T[K], undefined>, `${Path}/${Segment<K>}`, Depth> }[keyof T]
+    ? { [K in keyof T]-?: Paths<Exclude<T[K], undefined>, `${Path}/${Segment<K>}`, Depth, T> }[keyof T]
     : never;
 
 type Segment<K> = string extends K ? "*" : (K & (string | number)) | "*";

@@ -1,5 +1,5 @@
 // Rules of your own on top of json-merge. A plugin imports this file, and rules.d.ts describes it.
-import { encode } from "./encode.js";
+import { encode, encodeDerived } from "./encode.js";
 
 /** @typedef {import("./kvnode.js").Conflict} Conflict */
 
@@ -11,21 +11,60 @@ export function jsonMerge(rules) {
   const functions = new Map(), mergeRules = {};
   for (const [path, rule] of Object.entries(rules)) {
     const list = [rule].flat(), own = list.filter((item) => typeof item !== "string" || item === "own");
-    if (own.length > 1 || own.some((item) => typeof item !== "function")) {
+    if (own.length > 1 || own.some((item) => typeof item !== "function" && !(item instanceof Derived))) {
       throw new TypeError(`the rule for "${path}" must be a built-in rule, a function, or a list with one function`);
     }
     functions.set(path, own[0]);
-    const names = list.map((item) => (item === own[0] ? "own" : item));
-    mergeRules[path] = Array.isArray(rule) ? names : names[0];
+    const names = list.flatMap((item) => (item === own[0] ? namesOf(item) : item));
+    mergeRules[path] = Array.isArray(rule) || names.length > 1 ? names : names[0];
   }
   /** @param {Conflict} c */
   function handler(c) {
     const place = c.place;
     if (!place) return c.fail("these rules need json-merge: build the module with 'kvnode plugin build'");
     const rule = functions.get(place.rule);
+    if (rule instanceof Derived) return derive(rule, new Place(c, place));
     return rule ? decide(rule, new Place(c, place)) : c.fail(`the rule for "${place.rule}" is not a function`);
   }
   return Object.assign(handler, { mergeRules });
+}
+
+/** @param {readonly string[]} inputs @param {(inputs: any, place: Place) => unknown} compute */
+export function derived(inputs, compute) {
+  const hasNames = Array.isArray(inputs) && inputs.length > 0 && inputs.every((name) => typeof name === "string");
+  if (!hasNames || typeof compute !== "function") {
+    throw new TypeError('derived takes the names of its inputs and a function, as in derived(["lines"], total)');
+  }
+  return new Derived(inputs, compute);
+}
+
+class Derived {
+  /** @param {readonly string[]} inputs @param {(inputs: any, place: Place) => unknown} compute */
+  constructor(inputs, compute) {
+    this.inputs = inputs;
+    this.compute = compute;
+  }
+}
+
+/** Returns what a function is called in the configuration of json-merge. @param {unknown} rule */
+function namesOf(rule) {
+  return rule instanceof Derived ? ["own", ...rule.inputs.map((name) => `from:${name}`)] : ["own"];
+}
+
+/** @param {Derived} rule @param {Place} place its merged value has the inputs */
+function derive({ inputs, compute }, place) {
+  // A member that is not an input would look absent, and the field would silently be wrong.
+  const guarded = new Proxy(place.merged, {
+    get(object, name) {
+      const isKnown = typeof name !== "string" || name in object || name === "toJSON" || inputs.includes(name);
+      if (!isKnown) throw new TypeError(`the derived field reads "${name}": add that to its inputs`);
+      return object[name];
+    },
+  });
+  const c = place.raw, result = compute(guarded, place);
+  if (result === undefined) return c.fail("the derived field returned nothing: return a value, or null");
+  if (result instanceof Promise) return c.fail("the derived field returned a Promise: it cannot be async");
+  return c.set(encodeDerived(result, place._read.merged.text));
 }
 
 /** @param {(place: Place) => unknown} rule @param {Place} place */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { jsonMerge } from "./rules.js";
+import { derived, jsonMerge } from "./rules.js";
 import { conflict, judge, runCheck, runListChanges, runRule } from "./testing.mjs";
 
 const run = (rule, place) => runRule(jsonMerge({ "": rule }), "", { older: "not JSON", newer: "not JSON", ...place });
@@ -40,6 +40,25 @@ test("what a rule has not changed keeps its text", () => {
   const mixed = run(({ merged, older }) => ({ ...merged, p: older.p }), { merged: b, older: a });
   assert.equal(mixed.text, '{"id":"b","p":19.90,"n":1}');
   assert.throws(() => edited("[9007199254740993,9007199254740992]", (m) => ({ a: m[0] })), /cannot tell apart/);
+});
+
+test("a derived field names its inputs, and gets only those", () => {
+  const of = (compute, merged) => run(derived(["a", "b"], compute), { merged }).text;
+  assert.deepEqual(jsonMerge({ "/t": derived(["a", "b"], () => 0) }).mergeRules, { "/t": ["own", "from:a", "from:b"] });
+  assert.equal(of(({ a, b = 0.2 }) => a + b, '{"a":0.10}'), "0.30000000000000004");
+  assert.equal(of(({ a }) => ({ first: a[0] }), '{"a":[9007199254740993]}'), '{"first":9007199254740993}');
+  assert.equal(of((inputs) => inputs, '{"a":1}'), '{"a":1}');
+  assert.throws(() => of(({ c }) => c ?? 0, "{}"), /reads "c": add that to its inputs/);
+  assert.throws(() => of(({ a }) => a + 1, "{}"), /NaN/);
+  assert.throws(() => of(({ a }) => a, "{}"), /returned nothing/);
+  assert.throws(() => derived("a", () => 0), /names of its inputs/);
+});
+
+test("a member that a rule has left alone is not scanned", (t) => {
+  const lines = JSON.stringify(Array.from({ length: 1000 }, (_, id) => ({ id })));
+  const scan = t.mock.method(RegExp.prototype, "test");
+  assert.equal(edited(`{"n":1.0,"l":${lines},"t":1}`, (m) => ({ ...m, t: 2 })), `{"n":1.0,"l":${lines},"t":2}`);
+  assert.ok(scan.mock.callCount() < 20);
 });
 
 test("a rule's mistakes are errors", () => {

@@ -1,7 +1,7 @@
 // Compiled by internal/dev/scripts/clients.sh, and never run. Each expected error is a mistake that the declarations must catch.
 
 import type { ConfigCheck, Handler, PluginFunction } from "./kvnode.js";
-import { jsonMerge, type WriteCheck } from "./rules.js";
+import { derived, jsonMerge, type WriteCheck } from "./rules.js";
 import { conflict, functions, judge, pairwise, refusal } from "./testing.mjs";
 
 const newest: Handler = (c) => c.pick(c.versions.length - 1);
@@ -40,6 +40,18 @@ jsonMerge<Order>({
   "/extra/a": "newest",
   "/paid": ({ pick }) => pick("older"),
 });
+type Bill = { lines: { qty: number; price: number; amount: number }[]; total: number; note: string };
+jsonMerge<Bill>({
+  "/lines/*/amount": derived(["qty", "price"], ({ qty, price }) => qty * price),
+  "/total": ["delete-wins", derived(["lines"], ({ lines }) => lines.reduce((sum, line) => sum + line.amount, 0))],
+});
+jsonMerge({ "/total": derived(["lines"], ({ lines }) => lines.length) });
+// @ts-expect-error a misspelled input
+jsonMerge<Bill>({ "/total": derived(["line"], () => 0) });
+// @ts-expect-error a member that is not an input
+jsonMerge<Bill>({ "/total": derived(["lines"], ({ note }) => note.length) });
+// @ts-expect-error a result of another type
+jsonMerge<Bill>({ "/total": derived(["note"], ({ note }) => note) });
 // @ts-expect-error a misspelled path
 jsonMerge<Order>({ "/payd": "newest" });
 // @ts-expect-error a misspelled rule

@@ -1,17 +1,21 @@
 // Package rules adds rules of your own to json-merge, which still merges everything else:
 //
 //	func init() {
-//		rules.Handle(rules.Paths{"/notes": rules.Prose, "/total": rules.Newest, "": rules.Own(total)})
+//		rules.Handle(rules.Paths{"/notes": rules.Prose, "/status": rules.Own(status), "/total": rules.Derived(total)})
 //	}
 //
-//	func total(p *rules.Place[Order]) (Order, error) {
-//		order := p.Merged()
-//		order.Total = sum(order.Lines)
-//		return order, nil
+//	func status(p *rules.Place[string]) (string, error) {
+//		if p.Older() == "shipped" {
+//			return p.PickOlder()
+//		}
+//		return p.PickNewer()
 //	}
+//
+//	func total(in struct{ Lines []Line `json:"lines"` }) (float64, error) { return sum(in.Lines), nil }
 //
 // A rule is called where both sides have changed the value at its path, inner places first. Its error leaves the key
-// unresolved, and its panic is a trap. Test it with [Run].
+// unresolved, and its panic is a trap. Test it with [Run]. A [Derived] field is computed only if its inputs are those
+// of neither side.
 //
 // A type needs only the fields that the rule uses. Their names must match exactly, so give them json tags. Other
 // members are kept, and so are the digits of numbers that the rule leaves alone. If a rule both edits and moves an
@@ -32,10 +36,12 @@ import (
 // Paths has the rules by JSON Pointer. * matches any member or element, and "" is the whole document.
 type Paths map[string]Rule
 
-// Rule is a [BuiltIn], a [Raw] such as the result of [Own], or a [List].
+// Rule is a [BuiltIn], a [Raw] such as the result of [Own], the result of [Derived], or a [List].
 type Rule interface {
 	// handler returns nil unless the rule has a function.
 	handler() Raw
+	// names returns what it is called in json-merge's configuration.
+	names() []string
 }
 
 // BuiltIn is one of json-merge's rules. Besides the constants, there is BuiltIn("id:NAME").
@@ -57,12 +63,14 @@ const (
 	Manual     BuiltIn = "manual"
 )
 
-func (BuiltIn) handler() Raw { return nil }
+func (BuiltIn) handler() Raw      { return nil }
+func (b BuiltIn) names() []string { return []string{string(b)} }
 
 // Raw is a rule that works on bytes. Its conflict has a Place, and sdk.Keep takes what json-merge offers.
 type Raw func(sdk.Conflict) sdk.Verdict
 
-func (r Raw) handler() Raw { return r }
+func (r Raw) handler() Raw  { return r }
+func (Raw) names() []string { return []string{"own"} }
 
 // MarshalText returns the name of the rule in json-merge's configuration.
 func (Raw) MarshalText() ([]byte, error) { return []byte("own"), nil }
@@ -78,6 +86,17 @@ func (l List) handler() Raw {
 	}
 	return nil
 }
+
+func (l List) names() []string {
+	names := []string{}
+	for _, rule := range l {
+		names = append(names, rule.names()...)
+	}
+	return names
+}
+
+// MarshalJSON returns the names of the rules in json-merge's configuration.
+func (l List) MarshalJSON() ([]byte, error) { return json.Marshal(l.names()) }
 
 // registered is what the export returns.
 //

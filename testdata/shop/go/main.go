@@ -15,18 +15,17 @@ type line struct {
 	Price float64 `json:"price"`
 }
 
-type order struct {
-	Lines []line   `json:"lines"`
-	Total *float64 `json:"total"` // a pointer, so that a missing total can become 0
+// totalInputs names the members from which the total is derived.
+type totalInputs struct {
+	Lines []line `json:"lines"`
 }
 
 func init() {
 	rules.Handle(rules.Paths{
 		"/notes":       rules.Prose,
 		"/lines/*/qty": rules.Sum,
-		"/total":       rules.Newest,
 		"/status":      rules.Own(status),
-		"":             rules.Own(total),
+		"/total":       rules.Derived(total),
 	})
 	writes.Handle(check)
 }
@@ -39,12 +38,7 @@ func status(p *rules.Place[string]) (string, error) {
 	return p.Newer(), nil
 }
 
-func total(p *rules.Place[order]) (order, error) {
-	o := p.Merged()
-	sum := sumOf(o.Lines)
-	o.Total = &sum
-	return o, nil
-}
+func total(in totalInputs) (float64, error) { return sumOf(in.Lines), nil }
 
 func sumOf(lines []line) (sum float64) {
 	for _, l := range lines {

@@ -1,4 +1,4 @@
-import { jsonMerge, type Write } from "./kvnode/javascript/rules.js";
+import { derived, jsonMerge, type Write } from "./kvnode/javascript/rules.js";
 
 type Line = { qty: number; price: number };
 type Order = { status: string; paid: boolean; notes: string; lines?: Line[]; total: number };
@@ -9,9 +9,8 @@ const sum = (lines: Line[] = []) => Math.round(100 * lines.reduce((n, line) => n
 export default jsonMerge<Order>({
   "/notes": "prose",
   "/lines/*/qty": "sum",
-  "/total": "newest",
   "/status": ({ older, newer }) => (rank(older) > rank(newer) ? older : newer),
-  "": ({ merged }) => ({ ...merged, total: sum(merged.lines) }),
+  "/total": derived(["lines"], ({ lines }) => sum(lines)),
 });
 
 export function checkWrite(write: Write<Order>) {

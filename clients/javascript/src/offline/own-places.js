@@ -27,8 +27,11 @@ import { MAX_OVERLAP_BYTES, MAX_VALUE_BYTES } from "./guest.js";
 
 /** @typedef {(place: Place, merged: Uint8Array) => Result | undefined} Rule Undefined takes the offered value. */
 
-/** MANUAL means that the rule manual applies, and NEEDS_DECISION that it would have stopped the merge here. */
-const Flag = { MANUAL: 1, NEEDS_DECISION: 2 };
+/**
+ * MANUAL means that the rule manual applies, and NEEDS_DECISION that it would have stopped the merge here. A COPY is
+ * within the inputs of a derived field, and its overlaps are reported by the place that it repeats.
+ */
+const Flag = { MANUAL: 1, NEEDS_DECISION: 2, COPY: 4 };
 const MAX_PLACES = 16384;
 const IMPOSSIBLE_PLACES = "the plugin's copy of json-merge has listed impossible places";
 /** A byte order mark is not JSON, so it must not be skipped. */
@@ -118,7 +121,7 @@ class Merge {
     if (!answer) return merged;
     if (!isJSON(answer.value)) throw new MergeError(`the result for "${pointer}" is not JSON`);
     this.#withdrawOverlaps(pointer, place.numOverlaps);
-    this.#addOverlaps(pointer, answer);
+    if (!(place.flags & Flag.COPY)) this.#addOverlaps(pointer, answer);
     this.#size += answer.value.length - merged.length;
     checkSize(this.#size);
     return answer.value;

@@ -43,6 +43,8 @@ pub use stamps::{hash, Change, ChangeKind, Changes, Edit, Stamp};
 pub use write::{Field, User, Write};
 
 #[cfg(feature = "json")]
+pub use json::derived::{derived, Derived};
+#[cfg(feature = "json")]
 pub use json::rules::{Place, Rule, Rules};
 
 /// What a handler decides about.

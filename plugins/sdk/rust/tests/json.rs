@@ -73,6 +73,30 @@ fn the_rule_of_the_place_is_called() {
 }
 
 #[test]
+fn a_derived_field_names_its_inputs_by_their_type() {
+    #[derive(Deserialize)]
+    struct Inputs {
+        #[serde(default)]
+        lines: Vec<Line>,
+        #[serde(rename = "per")]
+        people: f64,
+    }
+    let share = kvnode::derived(|inputs: Inputs| Ok(inputs.lines.len() as f64 / inputs.people));
+    let rules = Rules::default().with("/share", ("delete-wins", share));
+    assert_eq!(rules.config(), r#"{"/share":["delete-wins","own","from:lines","from:per"]}"#);
+    let versions = [Version::new("null", 1, 1), Version::new("null", 2, 2)];
+    for (inputs, want) in [
+        (r#"{"lines":[{}],"per":2}"#, Verdict::set("0.5")),
+        (r#"{"per":0}"#, Verdict::error("the rule returned a value that JSON cannot store: NaN")),
+        ("{}", Verdict::error("decode the inputs: missing field `per`")),
+    ] {
+        let mut cx = Context::new("");
+        cx.place = Some(RawPlace { rule: b"/share", pointer: b"/share", merged: inputs.as_bytes() });
+        assert_eq!(rules.resolve(Conflict::new("k", &versions), &mut cx), Ok(want));
+    }
+}
+
+#[test]
 fn changed_is_exact() {
     let cases: Vec<serde_json::Value> = serde_json::from_str(include_str!("../../testdata/changed.json")).unwrap();
     for case in &cases {

@@ -1,26 +1,25 @@
 //! The shop's rules and its check of writes.
 use kvnode::{Place, Write};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
-#[derive(Deserialize, Serialize)]
+#[derive(Deserialize)]
 struct Line {
     qty: f64,
     price: f64,
 }
 
-#[derive(Deserialize, Serialize)]
-struct Order {
+/// The members from which the total is derived.
+#[derive(Deserialize)]
+struct TotalInputs {
     #[serde(default)]
     lines: Vec<Line>,
-    total: Option<f64>,
 }
 
 kvnode::json_merge! {
     "/notes" => "prose",
     "/lines/*/qty" => "sum",
-    "/total" => "newest",
     "/status" => status,
-    "" => total,
+    "/total" => kvnode::derived(total),
 }
 kvnode::check_write!(check);
 
@@ -29,9 +28,8 @@ fn status(place: &Place<String>) -> Result<String, String> {
     Ok(std::cmp::max_by_key(place.older()?, place.newer()?, rank))
 }
 
-fn total(place: &Place<Order>) -> Result<Order, String> {
-    let order = place.merged()?;
-    Ok(Order { total: Some(sum(&order.lines)), ..order })
+fn total(inputs: TotalInputs) -> Result<f64, String> {
+    Ok(sum(&inputs.lines))
 }
 
 fn sum(lines: &[Line]) -> f64 {

@@ -2,6 +2,7 @@
 //!
 //! Every text here is valid JSON without white space around it, or empty for a value that is absent.
 
+pub mod derived;
 mod encode;
 mod restore;
 pub mod rules;

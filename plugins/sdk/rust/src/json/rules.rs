@@ -150,24 +150,25 @@ impl<'a, T: Serialize + DeserializeOwned> Place<'a, T> {
     }
 }
 
-type Function = Box<dyn for<'a> Fn(Conflict<'a>, RawPlace<'a>, &mut Context<'a>) -> Verdict<'a>>;
+pub(super) type Function = Box<dyn for<'a> Fn(Conflict<'a>, RawPlace<'a>, &mut Context<'a>) -> Verdict<'a>>;
 
-/// The name of a built-in rule, a function, or a tuple of two or three of those. `Kind` only tells them apart.
+/// The name of a built-in rule, a function, a [`derived`](crate::derived) field, or a tuple of two or three of those.
+/// `Kind` only tells them apart.
 pub trait Rule<Kind> {
     #[doc(hidden)]
-    fn add_to(self, names: &mut Vec<&'static str>) -> Option<Function>;
+    fn add_to(self, names: &mut Vec<String>) -> Option<Function>;
 }
 
 impl Rule<()> for &'static str {
-    fn add_to(self, names: &mut Vec<&'static str>) -> Option<Function> {
-        names.push(self);
+    fn add_to(self, names: &mut Vec<String>) -> Option<Function> {
+        names.push(self.into());
         None
     }
 }
 
 impl<T: Serialize + DeserializeOwned, F: Fn(&Place<T>) -> Result<T, String> + 'static> Rule<(T,)> for F {
-    fn add_to(self, names: &mut Vec<&'static str>) -> Option<Function> {
-        names.push("own");
+    fn add_to(self, names: &mut Vec<String>) -> Option<Function> {
+        names.push("own".into());
         Some(Box::new(move |c, raw, cx| {
             let base = c.base.map(|base| base.value()).unwrap_or_default();
             let values = [raw.merged, c.versions[1].value(), c.versions[0].value(), base];
@@ -184,13 +185,13 @@ impl<T: Serialize + DeserializeOwned, F: Fn(&Place<T>) -> Result<T, String> + 's
 }
 
 impl<KA, KB, A: Rule<KA>, B: Rule<KB>> Rule<(KA, KB)> for (A, B) {
-    fn add_to(self, names: &mut Vec<&'static str>) -> Option<Function> {
+    fn add_to(self, names: &mut Vec<String>) -> Option<Function> {
         self.0.add_to(names).or(self.1.add_to(names))
     }
 }
 
 impl<KA, KB, KC, A: Rule<KA>, B: Rule<KB>, C: Rule<KC>> Rule<(KA, KB, KC)> for (A, B, C) {
-    fn add_to(self, names: &mut Vec<&'static str>) -> Option<Function> {
+    fn add_to(self, names: &mut Vec<String>) -> Option<Function> {
         ((self.0, self.1), self.2).add_to(names)
     }
 }
@@ -198,7 +199,7 @@ impl<KA, KB, KC, A: Rule<KA>, B: Rule<KB>, C: Rule<KC>> Rule<(KA, KB, KC)> for (
 /// The rules of a plugin. For the macro.
 #[doc(hidden)]
 #[derive(Default)]
-pub struct Rules(Vec<(&'static str, Vec<&'static str>, Option<Function>)>);
+pub struct Rules(Vec<(&'static str, Vec<String>, Option<Function>)>);
 
 impl Rules {
     pub fn with<Kind>(mut self, path: &'static str, rule: impl Rule<Kind>) -> Self {
@@ -209,8 +210,8 @@ impl Rules {
     }
 
     pub fn config(&self) -> String {
-        let members = self.0.iter().map(|(path, names, _)| match names[..] {
-            [name] => (*path, serde_json::Value::from(name)),
+        let members = self.0.iter().map(|(path, names, _)| match &names[..] {
+            [name] => (*path, serde_json::Value::from(name.as_str())),
             _ => (*path, names[..].into()),
         });
         members.collect::<serde_json::Value>().to_string()
