@@ -181,6 +181,10 @@ func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int
 		return 0, err
 	}
 	if undone.Exists {
+		undone.Bytes, err = e.withDerivedFields(ctx, t, u, now.Value, undone.Bytes)
+		if err != nil {
+			return 0, err
+		}
 		if err := cmp.Or(checkValue(edit.Key, undone.Bytes), caller.AdmitValue(ctx, len(undone.Bytes))); err != nil {
 			return 0, err
 		}

@@ -263,6 +263,7 @@ func (c Config) withDefaults() Config {
 	if c.Builtin == nil {
 		c.Builtin = d.Builtin
 	}
+	c.Builtin = rememberBuiltins(c.Builtin)
 	if c.Random == nil {
 		c.Random = rand.New(rand.NewPCG(c.Actor.Origin(), 1))
 	}

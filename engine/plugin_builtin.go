@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/kv"
@@ -34,11 +35,37 @@ type Builtin struct {
 	// Previous returns the handler as the previous release has it, or false if that has none. If Previous
 	// is nil, Module is installed whatever the members' releases are.
 	Previous func() (Builtin, bool)
+
+	sha string // of Module, if it is known
+}
+
+// rememberBuiltins makes a lookup copy and hash each module only once. Every change of the catalogue looks up the
+// handler of each table several times.
+func rememberBuiltins(lookUp func(name string) (Builtin, bool)) func(name string) (Builtin, bool) {
+	var found sync.Map
+	return func(name string) (Builtin, bool) {
+		if known, ok := found.Load(name); ok {
+			return known.(Builtin), true
+		}
+		b, ok := lookUp(name)
+		if ok {
+			b.sha = b.hash()
+			found.Store(name, b)
+		}
+		return b, ok
+	}
+}
+
+func (b Builtin) hash() string {
+	if b.sha != "" {
+		return b.sha
+	}
+	return hashOf(b.Module)
 }
 
 // lists reports whether a module is known to be this handler, in some release.
 func (b Builtin) lists(sha string) bool {
-	return slices.Contains(b.Hashes, sha) || hashOf(b.Module) == sha
+	return slices.Contains(b.Hashes, sha) || b.hash() == sha
 }
 
 // builtinOf returns the built-in handler of which a module is a version. It takes no lock.
@@ -79,7 +106,7 @@ func (sh *sharedState) moduleToActivate(ref string) (catalogue.Plugin, error) {
 // release's, or the newest while some member is older.
 func (sh *sharedState) currentVersion(name string, own Builtin) (catalogue.Plugin, bool) {
 	if sh.store.understands(sh.cfg.Release) {
-		return sh.store.plugin(catalogue.PluginKey(name, hashOf(own.Module)))
+		return sh.store.plugin(catalogue.PluginKey(name, own.hash()))
 	}
 	for _, p := range slices.Backward(sh.store.plugins()) {
 		if p.Name == name && (own.Hashes == nil || own.lists(p.SHA256)) {
@@ -183,7 +210,7 @@ func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
 	if !ok {
 		return nil
 	}
-	sha := hashOf(own.Module)
+	sha := own.hash()
 	if e.shared.rolledBackFrom(before) != "" {
 		return nil
 	}
@@ -208,7 +235,7 @@ func (sh *sharedState) rolledBackFrom(h catalogue.Handler) string {
 	if !ok {
 		return ""
 	}
-	sha := hashOf(own.Module)
+	sha := own.hash()
 	if held, installed := sh.store.plugin(catalogue.PluginKey(h.Plugin, sha)); sha != h.SHA256 && installed && h.Time > held.Time {
 		return sha
 	}
@@ -272,10 +299,10 @@ func (e *Engine) checkBuiltinName(ctx context.Context, name string, module []byt
 		return nil
 	case !own.lists(sha):
 		return fmt.Errorf("%w (asked for %q)", kv.ErrBuiltinName, name)
-	case sha != hashOf(own.Module):
+	case sha != own.hash():
 		return nil
 	}
-	if agreed, err := e.shared.installableVersion(name, own); err != nil || hashOf(agreed.Module) == sha {
+	if agreed, err := e.shared.installableVersion(name, own); err != nil || agreed.hash() == sha {
 		return err
 	}
 	return e.shared.requireProtocolLevel(e.shared.cfg.Release, "this version of the built-in handler "+name)

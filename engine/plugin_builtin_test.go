@@ -428,3 +428,25 @@ func TestAModuleThatATableUsesIsLoadedWhenTheInstallationAnswers(t *testing.T) {
 		require.NoError(t, peers.Close())
 	})
 }
+
+func TestABuiltinModuleIsReadOnceForAllTables(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reads atomic.Int64
+		a := enginetest.NewCluster(t, 1).Start("a", func(cfg *engine.Config) {
+			cfg.Builtin = func(name string) (engine.Builtin, bool) {
+				if name != "set-union" {
+					return engine.Builtin{}, false
+				}
+				reads.Add(1)
+				return engine.Builtin{Module: []byte("union")}, true
+			}
+		})
+		require.NoError(t, a.AwaitReady(t.Context()))
+		for i := range 10 {
+			_, err := a.CreateTable(t.Context(), "t"+strconv.Itoa(i), kv.TableOptions{Handler: "set-union"})
+			require.NoError(t, err)
+			synctest.Wait()
+		}
+		require.EqualValues(t, 1, reads.Load())
+	})
+}

@@ -102,7 +102,7 @@ func (sh *sharedState) moduleAskedFor(t *table, name string, o kv.TableOptions) 
 		return sh.store.plugin(catalogue.PluginKey(current.Plugin, current.SHA256))
 	}
 	if own, isBuiltin := sh.builtin(o.Handler); isBuiltin {
-		return catalogue.Plugin{Name: o.Handler, SHA256: hashOf(own.Module)}, true
+		return catalogue.Plugin{Name: o.Handler, SHA256: own.hash()}, true
 	}
 	name = cmp.Or(o.Handler, name)
 	if isActivation := hasHandler || asksForConfig(o.HandlerConfig); isActivation {

@@ -191,7 +191,7 @@ func (o *restoration) activates(matches func(archive.Handler) bool) bool {
 // get here. An upgrade ends any other rollback too.
 func (sh *sharedState) keepsRollback(h archive.Handler) bool {
 	own, ok := sh.builtinOf(h.Plugin, h.SHA256)
-	return ok && h.RolledBackFrom == hashOf(own.Module) && sh.store.understands(sh.cfg.Release)
+	return ok && h.RolledBackFrom == own.hash() && sh.store.understands(sh.cfg.Release)
 }
 
 // installRestored installs a module of the backup; see installAfter.

@@ -53,6 +53,8 @@ type Module struct {
 	// jsonMerge is the copy that a plugin with rules is linked with, or nil, and rules is its configuration.
 	jsonMerge *Module
 	rules     []byte
+	// derives is set in a plugin that has derived fields, and in its copy of json-merge.
+	derives bool
 
 	runtime  wazero.Runtime
 	compiled wazero.CompiledModule
@@ -75,11 +77,13 @@ func (m *Module) Limits() Limits { return m.limits }
 // for other calls that may use more than 64 MiB. A running call is bounded by fuel alone, so that it
 // ends the same way on every node.
 //
+// A plugin with derived fields also takes a single version. It computes those whose inputs differ from the base's.
+//
 // It returns a *Trap if the call was aborted, ErrHost if this node cannot run it now, and ErrInput
 // if the versions are not a valid conflict. Everything else is a Verdict, including an error
 // reported by the handler, and a call that was aborted on larger values than the module declares.
 func (m *Module) Resolve(ctx context.Context, in Input) (Verdict, error) {
-	if err := in.validate(); err != nil {
+	if err := in.validate(m.derives); err != nil {
 		return Verdict{}, err
 	}
 	var frame abi.Frame

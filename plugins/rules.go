@@ -94,6 +94,8 @@ func (h *Host) loadRules(ctx context.Context, m *Module, exports *meter.Info, js
 	if err == nil {
 		m.info.ThreeWay = true
 		m.info.ListsChanges = true
+		m.derives = mergerules.Parse(string(m.rules)).HasDerived()
+		m.jsonMerge.derives = m.derives
 		err = m.checkRules(ctx)
 	}
 	if trap, ok := errors.AsType[*Trap](err); ok {
@@ -183,6 +185,9 @@ func (m *Module) resolveByRules(ctx context.Context, in Input, frameBytes uint64
 
 // mergeRange merges versions two at a time, in the same order as json-merge does. A nil value is a delete.
 func (r *ruleMerge) mergeRange(ctx context.Context, versions []Version) (ownrules.Result, error) {
+	if len(versions) == 1 { // only its derived fields are asked for
+		return r.mergePair(ctx, versions)
+	}
 	var earlier ownrules.Result
 	pair := make([]Version, 2)
 	middle := (len(versions) + 1) / 2

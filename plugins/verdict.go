@@ -114,8 +114,8 @@ func (v Verdict) String() string {
 }
 
 // validate returns ErrInput unless there are at least two versions in strictly ascending order.
-func (in *Input) validate() error {
-	if len(in.Versions) < 2 {
+func (in *Input) validate(takesOneVersion bool) error {
+	if len(in.Versions) == 0 || len(in.Versions) == 1 && !takesOneVersion {
 		return fmt.Errorf("%w: it has %d", ErrInput, len(in.Versions))
 	}
 	for i := range in.Versions[1:] {

@@ -35,6 +35,15 @@ test("random merges have the same bytes and overlaps as in a node", LIMIT, async
   assert.ok(count("older", (outcome, i) => outcome && !outcomes[""][i]) > 0, "a decision satisfies the rule manual");
 });
 
+test("derived fields are computed as in a node", LIMIT, async () => {
+  const module = rulesPlugin({ "/x": ["from:l", "from:o"], "/*/*/x": "from:n", "/o/s": "own" });
+  const modes = ["wrap", "overlap", "fail"];
+  const merges = randomMerges(2, 60).flatMap((one) => modes.map((config) => ({ ...one, config })));
+  const got = await atDevice(module.toString("base64"), merges);
+  assertSameOutcomes(merges, got, outcomesAtNode(module, merges));
+  assert.ok(got.filter((outcome) => /"x": ?\[\{"l"/.test(outcome?.value)).length > 20);
+});
+
 test("overlaps that do not fit into a verdict are counted as in a node", LIMIT, async () => {
   const module = rulesPlugin({ "/*": "own" });
   const [base, older, newer] = [0, 1, 2].map((value) => JSON.stringify(members(600, value)));

@@ -248,7 +248,7 @@ func (u *bulk) undoKey(ctx context.Context, key string) (kv.UndoneKey, error) {
 // write makes the write that a replay decides on. The key must be locked.
 func (u *bulk) write(ctx context.Context, r *replay, decide func(Shown, Handler) (*Result, error)) (acked int, _ error) {
 	defer func() { u.limiter.ChargeRead(0, r.bytesRead) }()
-	undo := &Undo{Edit: r.newest, ID: r.id, Needs: r.heads[r.start():]}
+	undo := &Undo{Edit: r.newest, ID: r.id, IsSpliced: true, Needs: r.heads[r.start():]}
 	undo.Decide = func(shown Shown, handler Handler) (*Result, error) {
 		if err := u.checkUnchanged(ctx, r.k); err != nil {
 			return nil, err

@@ -67,7 +67,7 @@ func (s *Service) RestoreEdit(ctx context.Context, report kv.OverlapReport) (cha
 		err = x.restoreByReplay(ctx, s, t)
 	}
 	if err == nil && x.known != keyHasIt {
-		_, err = s.engine.Undo(ctx, t, &Undo{Edit: x.asEdit(), ID: x.id, Role: AsClient, Decide: x.decideFromReport})
+		_, err = s.engine.Undo(ctx, t, &Undo{Edit: x.asEdit(), ID: x.id, Role: AsClient, IsSpliced: true, Decide: x.decideFromReport})
 	}
 	if err != nil {
 		return false, err
@@ -140,7 +140,7 @@ func (x *editRestore) restoreByReplay(ctx context.Context, s *Service, t *Table)
 		return err
 	}
 	_, err = u.rewrite(ctx, x.Key, func(r *replay) (*Undo, error) {
-		undo := &Undo{Edit: x.asEdit(), Needs: r.latestHeads()}
+		undo := &Undo{Edit: x.asEdit(), IsSpliced: true, Needs: r.latestHeads()}
 		undo.Decide = func(shown Shown, _ Handler) (*Result, error) { return x.decideByReplay(r, undo, shown) }
 		return undo, nil
 	})

@@ -36,6 +36,9 @@ type Undo struct {
 	// ID is the write ID. Decide may still set it, and Role.
 	ID   ID
 	Role Role
+	// IsSpliced says that the result may have a part that no merge has put there, such as a restored line of an order. The
+	// engine then brings its derived fields up to date. Decide may still set it.
+	IsSpliced bool
 	// Needs are the edits that must have arrived at this node.
 	Needs []*Head
 	// Decide returns what to write, or nil.

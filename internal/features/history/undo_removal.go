@@ -36,6 +36,7 @@ func (s *Service) undoRemoving(ctx context.Context, t *Table, e *Edit) (acked in
 			if err != nil {
 				return nil, err
 			}
+			undo.IsSpliced = completed != e
 			return r.k.guardAfterGoingBack(e, completed.decideUndo)(shown, handler)
 		}
 		return undo, nil

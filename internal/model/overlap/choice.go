@@ -9,7 +9,7 @@ package overlap
 //
 // A wrong choice would lose somebody's work, whereas without a choice the person can still edit the key. So
 // there is none if either step is uncertain, or if the place has since been given a value that the merge
-// does not know.
+// does not know. There is also none that would change the inputs of a derived field, which only the handler can compute.
 
 import (
 	"bytes"
@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/kvnode/kvnode/internal/model/mergerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -39,9 +40,10 @@ func Choices(c kv.Conflict, o kv.Overlap, current []byte) (choices []Choice) {
 		return nil
 	}
 	m := &merge{MergeCall: call, describer: &Describer{Config: cmp.Or(c.Rules, c.Config)}}
-	size := 0
+	rules, size := mergerules.Parse(c.Rules), 0
 	for side := range call.Versions {
 		value, ok := m.choose(o.Place, firstSide+side, current)
+		ok = ok && !rules.HasOutdatedField(value, current, call.Versions[side].Value)
 		if ok && !isSameValue(value, current) && size < maxChoiceBytes {
 			choices, size = append(choices, Choice{Side: side, Value: value}), size+len(value)
 		}

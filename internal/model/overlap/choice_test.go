@@ -113,6 +113,17 @@ func TestAChoiceChangesOnlyItsPlace(t *testing.T) {
 	}
 }
 
+func TestNoChoiceOutdatesADerivedField(t *testing.T) {
+	order := func(note, price, total string) string {
+		return `{"note":"` + note + `","lines":[{"id":1,"price":` + price + `}],"total":` + total + `}`
+	}
+	for place, want := range map[string]int{"/note": 1, "/lines/0/price": 0, "": 1} {
+		conflict := conflictOf("", call(order("", "1", "1"), order("a", "2", "2"), order("b", "3", "3"), order("b", "3", "3"), place))
+		conflict.Rules = `{"/total":["own","from:lines"]}`
+		require.Len(t, overlap.Choices(conflict, conflict.Details[0], conflict.Value), want, place)
+	}
+}
+
 func TestACallThatIsNoLongerListedHasNoChoices(t *testing.T) {
 	conflict := conflictOf("", call(`{"t":0}`, `{"t":1}`, `{"t":2}`, `{"t":2}`, "/t"))
 	conflict.NumCalls = 2

@@ -7,9 +7,13 @@
 //
 // An input may have places itself, whose rules have not run yet. They are listed again for the copy, so that the
 // plugin gets their results.
+//
+// A node may also put a part into a document without a merge, as when it restores a line. It then makes a call with
+// that one version, in which each field is computed whose inputs are not those of the base.
 #ifndef DERIVED_H
 #define DERIVED_H
 
+#include "elements.h"
 #include "places.h"
 #include "runs.h"
 #include "scan.h"
@@ -283,6 +287,29 @@ static __attribute__((noinline)) struct span with_derived_fields(struct span mer
 	write_derived(0, merged.len);
 	swap_budgets();
 	return contents(&deriver.out);
+}
+
+static __attribute__((noinline)) void add_changed_object(const struct scope *s, uint32_t before, uint32_t after) {
+	struct span old = before ? node(before)->text : SPAN("{}");
+	uint32_t start = (uint32_t)(node(after)->text.at - call.frame->version[0].value);
+	add_deriving_object(s, old, old, start, start + node(after)->text.len);
+}
+
+// find_changed_objects lists the objects with derived fields in which the only version differs from the base.
+static void find_changed_objects(struct scope *s, uint32_t before, uint32_t after) {
+	enum kind kind = kind_of(node(after)->class);
+	if (kind < ARRAY || !s->has_derived || node(before)->class == node(after)->class || s->depth == MAX_DEPTH) return;
+	if (!has_kind(before, kind)) before = 0;
+	if (s->derives && kind == OBJECT) add_changed_object(s, before, after);
+	uint32_t base = before ? before : after;
+	const struct children *c = match_children(s, kind, base, after, base);
+	for (uint32_t i = 0; c && i < c->steps.len && !call.error; i++) {
+		const struct step *step = &c->steps.at[i];
+		uint32_t child = child_of(c, step, NEWER);
+		if (!child) continue;
+		struct scope *inner = enter(s, kind == OBJECT ? node(child - 1)->class : 0, step->index[NEWER]);
+		find_changed_objects(inner, before ? child_of(c, step, BASE) : 0, child);
+	}
 }
 
 #endif

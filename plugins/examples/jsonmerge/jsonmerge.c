@@ -405,6 +405,21 @@ static struct span merge_pair(const struct span in[3], uint32_t first) {
 	return count_places() > 0 && !call.error ? with_places(merged) : merged;
 }
 
+// update_derived_fields is the call with one version (derived.h). It leaves a value that is not JSON as it is.
+static __attribute__((noinline)) int32_t update_derived_fields(struct kv_frame *f) {
+	struct span base = value_of(kv_base(f)), value = value_of(&f->version[0]);
+	differ.workspace = (struct buffer){0};
+	begin_round();
+	begin_classes((uint64_t)base.len + value.len);
+	begin_nodes((uint64_t)base.len + value.len);
+	uint32_t before = parse(base, 0), after = parse(value, before);
+	find_moves((const uint32_t[3]){0}); // it finds none, and only resets its state
+	if (after && !call.error) find_changed_objects(scopes, before, after);
+	if (count_places() > 0 && !call.error) value = with_derived_fields(value);
+	if (count_places() > 0 && !call.error) value = with_places(value);
+	return call.error ? kv_fail(f, call.error) : kv_set(f, value.at, value.len);
+}
+
 static void begin(struct kv_frame *f) {
 	begin_call(f);
 	__builtin_memset(&merger, 0, sizeof merger);
@@ -436,4 +451,7 @@ static int32_t list_changes(struct kv_frame *f) {
 
 KV_LIST_CHANGES(list_changes)
 
-int32_t kv_handle(struct kv_frame *f) { return begin(f), merge_versions(f); }
+int32_t kv_handle(struct kv_frame *f) {
+	begin(f);
+	return f->n == 1 && !call.error && scopes->has_derived ? update_derived_fields(f) : merge_versions(f);
+}

@@ -48,6 +48,25 @@ func TestDerivedFieldsFollowTheirInputs(t *testing.T) {
 	}
 }
 
+func TestOneVersionGetsTheFieldsWhoseInputsHaveChanged(t *testing.T) {
+	m := load(t, rulesplugin.Module(`{"/t":"from:l","/l/*/t":"from:a"}`))
+	const base = `{"l":[{"id":1,"a":1,"t":1},{"id":2,"a":2,"t":2}],"t":3,"x":0}`
+	for _, c := range []struct{ base, value, want string }{
+		{base, strings.Replace(base, `"x":0`, `"x":1`, 1), strings.Replace(base, `"x":0`, `"x":1`, 1)},
+		{base, `{"l":[{"id":2,"a":2,"t":2,"x":1}],"t":3}`, `{"l":[{"id":2,"a":2,"t":2,"x":1}],"t":"/t /t"}`},
+		{
+			base, `{"l":[{"id":3,"a":1,"t":0},{"id":1,"a":1,"t":1},{"id":2,"a":5,"t":2}],"t":3}`,
+			`{"l":[{"id":3,"a":1,"t":"/l/*/t /l/0/t"},{"id":1,"a":1,"t":1},{"id":2,"a":5,"t":"/l/*/t /l/2/t"}],"t":"/t /t"}`,
+		},
+		{"not JSON", `{"l":[{"a":1}]}`, `{"l":[{"a":1,"t":"/l/*/t /l/0/t"}],"t":"/t /t"}`},
+		{base, "not JSON", "not JSON"},
+	} {
+		in := withConfig(conflict(c.base, c.value, ""), "names")
+		in.Versions = in.Versions[:1]
+		require.Equal(t, c.want+" 0 []", outcomeOf(t, m, in))
+	}
+}
+
 func TestDerivedFieldsSeeNoRuns(t *testing.T) {
 	m := load(t, rulesplugin.Module(`{"/t":["from:a","from:b"],"/a/*":"prose"}`))
 	runs := `"note~":"` + anonymous("hi").runs() + `"`
