@@ -22,10 +22,10 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// appIssuer is appended to the users file. The benchmark's user is busier than the default limit allows a person to be.
+// appIssuer is appended to the users file. The benchmark's user is busier than the default limits allow a person to be.
 const appIssuer = `
 issuers:
-- {name: app, issuer: 'urn:app', audience: kvnode, keys: %q, write: ['bench:user/{sub}/', 'bench:team/{teams}/'], limits: {requests_per_second: 1000}}
+- {name: app, issuer: 'urn:app', audience: kvnode, keys: %q, write: ['bench:user/{sub}/', 'bench:team/{teams}/'], limits: {requests_per_second: 1000, cpu_percent: 1000}}
 `
 
 type kvnodeApp struct {

@@ -166,7 +166,7 @@ func measureShopMerge(ctx context.Context, s *site, files mergeFiles) (_ figures
 	if err != nil {
 		return nil, err
 	}
-	module, err := host.Load(ctx, code, plugins.Limits{})
+	module, err := host.Load(ctx, code, plugins.Limits{FuelPerByte: plugins.DefaultFuelPerByte, MemoryPerByte: plugins.DefaultMemoryPerByte})
 	if err != nil {
 		return nil, err
 	}
