@@ -11,7 +11,7 @@ import "embed"
 //go:embed internal rules writes
 //go:embed assemblyscript/README.md assemblyscript/*.sh assemblyscript/*.ts
 //go:embed c/README.md c/*.h c/*.hpp c/*.sh
-//go:embed javascript/NOTICE javascript/README.md javascript/adapter.wat javascript/package.json javascript/*.sh
+//go:embed javascript/NOTICE javascript/README.md javascript/*.wat javascript/package.json javascript/*.sh
 //go:embed javascript/build.mjs javascript/kvnode.js javascript/testing.mjs javascript/kvnode.d.ts javascript/testing.d.mts
 //go:embed javascript/bundle.mjs javascript/locate.js javascript/encode.js javascript/json.js javascript/rules.js javascript/rules.d.ts javascript/write.js
 //go:embed javascript/clone.js javascript/locale.js javascript/sandbox.mjs javascript/supplies.mjs javascript/tools.mjs

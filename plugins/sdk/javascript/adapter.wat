@@ -21,6 +21,15 @@
   (import "qjs" "JS_SetPropertyStr" (func $set (param i32 i64 i32 i64) (result i32)))
   (import "qjs" "JS_Call" (func $call (param i32 i64 i64 i32 i32) (result i64)))
   (import "qjs" "JS_FreeValue" (func $free_value (param i32 i64)))
+  (import "qjs" "JS_ParseJSON" (func $parse_json (param i32 i32 i32 i32) (result i64)))
+  (import "qjs" "JS_NewNumber" (func $new_number (param i32 f64) (result i64)))
+  (import "qjs" "JS_NewObject" (func $new_object (param i32) (result i64)))
+  (import "qjs" "JS_NewArray" (func $new_list (param i32) (result i64)))
+  (import "qjs" "JS_NewAtomLen" (func $new_atom (param i32 i32 i32) (result i32)))
+  (import "qjs" "JS_ValueToAtom" (func $to_atom (param i32 i64) (result i32)))
+  (import "qjs" "JS_NewAtomUInt32" (func $index_atom (param i32 i32) (result i32)))
+  (import "qjs" "JS_FreeAtom" (func $free_atom (param i32 i32)))
+  (import "qjs" "JS_DefinePropertyValue" (func $define (param i32 i64 i32 i64 i32) (result i32)))
   (import "qjs" "JS_NewUint8Array" (func $new_array (param i32 i32 i32 i32 i32 i32) (result i64)))
   (import "qjs" "JS_NewUint8ArrayCopy" (func $new_array_copy (param i32 i32 i32) (result i64)))
   (import "qjs" "JS_GetUint8Array" (func $get_array (param i32 i32 i64) (result i32)))
@@ -94,6 +103,7 @@
     (call $give (local.get $global) (i32.const @AT_LOG@) (i32.const 3))
     (call $give (local.get $global) (i32.const @AT_NESTING@) (i32.const 7))
     (call $give (local.get $global) (i32.const @AT_HASH@) (i32.const 4))
+    (call $give (local.get $global) (i32.const @AT_PARSE@) (i32.const 5))
     (local.set $promise (call $check (call $eval (global.get $context)
       (call $name (i32.const @AT_MAIN@)) (i32.const @MAIN_BYTES@) (call $name (i32.const @AT_KVNODE@)) (i32.const 1))))
     ;; 0 is pending: the handler awaits at its top level, and nothing will ever come.
@@ -256,6 +266,8 @@
     (global.set $depth (i32.sub (global.get $depth) (i32.const 1)))
     (local.get $result))
 
+  @PARSER@
+
   ;; How deep brackets and braces outside of strings nest in JSON text.
   (func $nesting (param $at i32) (param $n i32) (result i32)
     (local $end i32) (local $byte i32) (local $quoted i32) (local $now i32) (local $most i32)
@@ -318,7 +330,10 @@
           (else
             (if (i32.eq (local.get $first) (i32.const 0x6e)) ;; "nesting": string to number
               (then (local.set $result (i64.extend_i32_u (call $nesting (local.get $at) (i32.load (global.get $scratch))))))
-              (else (call $log (i32.const 1) (local.get $at) (i32.load (global.get $scratch)))))))
+              (else
+                (if (i32.eq (local.get $first) (i32.const 0x70)) ;; "parse": string to its value, or undefined
+                  (then (local.set $result (call $parse (local.get $at) (i32.load (global.get $scratch)))))
+                  (else (call $log (i32.const 1) (local.get $at) (i32.load (global.get $scratch)))))))))
         (call $free_utf8 (global.get $context) (local.get $at))))
     (if (call $is_exception (local.get $result)) (then (return (i32.const 0))))
     (local.set $at (call $must_alloc (i32.const 8)))

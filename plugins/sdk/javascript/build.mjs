@@ -41,7 +41,7 @@ const terminated = (text) => Buffer.from(text + "\0");
 function names(main) {
   const texts = {
     TEXT: "__text", UTF8: "__utf8", LOG: "__log", NESTING: "__nesting", DEEP: "calls nest too deep", KVNODE: "__kvnode", ATTACH: "attach", JUDGE: "judge",
-    HASH: "__hash", WRITE: "write", CHANGES: "changes", RULES: "rules",
+    HASH: "__hash", PARSE: "__parse", WRITE: "write", CHANGES: "changes", RULES: "rules",
     CHECK: "check", COMMAND: "command", QUERY: "query", MAIN: main,
   };
   const fields = {}, parts = [];
@@ -74,7 +74,8 @@ const segment = (name, bytes) => ({ [name]: escaped(bytes), [name + "_BYTES"]: b
 function adapter({ table, plugin, sdkBytes, handlerBytes }) {
   const main = mainModule(table, plugin.checkWrite !== undefined);
   const fields = { ...names(main), ...segment("SDK", sdkBytes), ...segment("HANDLER", handlerBytes) };
-  return readFileSync(join(sdk, "adapter.wat"), "utf8").replace(/@(\w+)@/g, (_, name) => {
+  const [frame, parser] = ["adapter.wat", "parse.wat"].map((file) => readFileSync(join(sdk, file), "utf8"));
+  return frame.replace("@PARSER@", () => parser).replace(/@(\w+)@/g, (_, name) => {
     if (!(name in fields)) throw new Error(`adapter.wat: nobody fills @${name}@`);
     return fields[name];
   });

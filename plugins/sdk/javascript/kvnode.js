@@ -13,8 +13,8 @@
 
 // What the engine gives, or its likes in node. __text is undefined for bytes that are no UTF-8.
 const isEngine = "__text" in globalThis;
-const { __text, __utf8, __log, __nesting, __hash } = isEngine ? globalThis : forNode();
-for (const name of ["__text", "__utf8", "__log", "__nesting", "__hash"]) delete globalThis[name];
+const { __text, __utf8, __log, __nesting, __hash, __parse } = isEngine ? globalThis : forNode();
+for (const name of ["__text", "__utf8", "__log", "__nesting", "__hash", "__parse"]) delete globalThis[name];
 
 class Encoder {
   encode(text = "") {
@@ -78,7 +78,7 @@ function forNode() {
     }
     return deepest;
   };
-  return { __hash, __nesting, __text: decode, __utf8: (text) => encoder.encode(text) };
+  return { __hash, __nesting, __parse: () => undefined, __text: decode, __utf8: (text) => encoder.encode(text) };
 }
 
 function print(...args) {
@@ -88,7 +88,8 @@ function print(...args) {
 // shallow refuses JSON for which there may be no stack: a value must not be able to trap a handler.
 function shallow(parse) {
   return (text, reviver) => {
-    const s = String(text);
+    const s = String(text), value = reviver === undefined ? __parse(s) : undefined;
+    if (value !== undefined) return value;
     if (__nesting(s) > 128) throw new RangeError("JSON nests deeper than 128");
     return parse(s, reviver);
   };
