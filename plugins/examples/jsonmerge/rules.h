@@ -32,13 +32,13 @@ struct scope {
 	uint32_t num_deeper, depth;
 	uint32_t name, index;       // the class of a member's name, or 0 and the index of an element
 	bool is_manual, has_manual; // an overlap here is an error; one somewhere below is
-	bool has_sum, has_cells; // a sum applies here or below; the children are summed or compared
-	bool has_prose;          // the rule prose applies below
-	bool has_own;            // the rule own applies below
-	bool has_derived;        // a field below is derived
-	bool derives;            // one of its own members is
-	bool has_built_in;       // another rule does
-	bool is_new;             // it has sums below it, and is not in the base
+	bool has_sum, has_cells;    // a sum applies here or below; the children are summed or compared
+	bool has_prose;             // the rule prose applies below
+	bool has_own;               // the rule own applies below
+	bool has_derived;           // a field below is derived
+	bool derives;               // one of its own members is
+	bool has_built_in;          // a built-in rule applies below
+	bool is_new;                // it has sums below it, and is not in the base
 	// For field stamps.
 	bool is_located;    // its place has been hashed
 	bool has_unique_id; // no other object has the ID of the nearest element around it

@@ -227,6 +227,10 @@ static __attribute__((noinline)) uint32_t outdated_by(uint32_t changed, const ui
 	return is_same(passed_since(OLDER, of_older), passed_since(NEWER, of_newer)) ? 0 : BY_OLDER;
 }
 
+static inline bool affects_derived_field(const struct scope *s, uint32_t name) {
+	return s->derives && name && is_derived_or_input(s, bytes_of(node(name)->class));
+}
+
 static inline void merge_shared_child(struct scope *s, struct container *c, const struct entry *e) {
 	const uint8_t *of_older = sides[OLDER].rest.at, *of_newer = sides[NEWER].rest.at, *value = e->start;
 	uint32_t name = c->is_object ? parse_in_base(value, 0) : 0;
@@ -250,8 +254,7 @@ static inline void merge_shared_child(struct scope *s, struct container *c, cons
 		write_shared(c, changed == BY_OLDER ? of_older : of_newer, sides[changed != BY_OLDER].rest.at);
 	}
 	c->changed |= changed;
-	if (s->derives && name && is_derived_or_input(s, bytes_of(inner->name)))
-		c->outdated |= outdated_by(changed, of_older, of_newer);
+	if (affects_derived_field(s, name)) c->outdated |= outdated_by(changed, of_older, of_newer);
 	for (enum side side = OLDER; side <= NEWER; side++) {
 		c->num_edited[side] += changed >> side & 1;
 		pass_comma(c, side);
@@ -293,7 +296,7 @@ static inline uint32_t merge_shared_container(struct scope *s, const struct entr
 	append(shortcut.out, space_before(sides[NEWER].rest.at));
 	append_byte(shortcut.out, opening + 2);
 	for (enum side side = OLDER; side <= NEWER; side++) sides[side].rest.at++;
-	if (c->outdated == BY_BOTH && c->changed == BY_BOTH) note_shared_object(s, c);
+	if ((c->outdated & c->changed) == BY_BOTH) note_shared_object(s, c);
 	return c->changed;
 }
 

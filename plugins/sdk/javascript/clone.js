@@ -49,7 +49,10 @@ function copyChildren(original, copy, copyOf) {
   }
 }
 
-/** An assignment to __proto__ would change the prototype. @param {any} object @param {string} name @param {any} value */
+/**
+ * An assignment to __proto__ would change the prototype.
+ * @param {any} object @param {string} name @param {any} value
+ */
 function setMember(object, name, value) {
   if (name !== "__proto__") object[name] = value;
   else Object.defineProperty(object, name, { value, writable: true, enumerable: true, configurable: true });

@@ -51,13 +51,5 @@ type derived struct {
 
 func (d derived) handler() Raw { return d.raw }
 
-func (d derived) names() []string {
-	names := d.raw.names()
-	for _, input := range d.inputs {
-		names = append(names, "from:"+input)
-	}
-	return names
-}
-
 // MarshalJSON returns the names of the rule in json-merge's configuration.
-func (d derived) MarshalJSON() ([]byte, error) { return json.Marshal(d.names()) }
+func (d derived) MarshalJSON() ([]byte, error) { return json.Marshal(appendNames(nil, d)) }

@@ -40,8 +40,6 @@ type Paths map[string]Rule
 type Rule interface {
 	// handler returns nil unless the rule has a function.
 	handler() Raw
-	// names returns what it is called in json-merge's configuration.
-	names() []string
 }
 
 // BuiltIn is one of json-merge's rules. Besides the constants, there is BuiltIn("id:NAME").
@@ -63,14 +61,12 @@ const (
 	Manual     BuiltIn = "manual"
 )
 
-func (BuiltIn) handler() Raw      { return nil }
-func (b BuiltIn) names() []string { return []string{string(b)} }
+func (BuiltIn) handler() Raw { return nil }
 
 // Raw is a rule that works on bytes. Its conflict has a Place, and sdk.Keep takes what json-merge offers.
 type Raw func(sdk.Conflict) sdk.Verdict
 
-func (r Raw) handler() Raw  { return r }
-func (Raw) names() []string { return []string{"own"} }
+func (r Raw) handler() Raw { return r }
 
 // MarshalText returns the name of the rule in json-merge's configuration.
 func (Raw) MarshalText() ([]byte, error) { return []byte("own"), nil }
@@ -87,16 +83,28 @@ func (l List) handler() Raw {
 	return nil
 }
 
-func (l List) names() []string {
-	names := []string{}
-	for _, rule := range l {
-		names = append(names, rule.names()...)
+// MarshalJSON returns the names of the rules in json-merge's configuration.
+func (l List) MarshalJSON() ([]byte, error) { return json.Marshal(appendNames([]string{}, l)) }
+
+// appendNames appends what a rule is called in json-merge's configuration.
+func appendNames(names []string, rule Rule) []string {
+	switch r := rule.(type) {
+	case BuiltIn:
+		names = append(names, string(r))
+	case List:
+		for _, inner := range r {
+			names = appendNames(names, inner)
+		}
+	case Raw:
+		names = append(names, "own")
+	case derived:
+		names = append(names, "own")
+		for _, input := range r.inputs {
+			names = append(names, "from:"+input)
+		}
 	}
 	return names
 }
-
-// MarshalJSON returns the names of the rules in json-merge's configuration.
-func (l List) MarshalJSON() ([]byte, error) { return json.Marshal(l.names()) }
 
 // registered is what the export returns.
 //

@@ -92,7 +92,7 @@ func TestAClientCannotChooseTheDeletedValue(t *testing.T) {
 	must(s.ben.Put(ctx, "stock", oneKey(key, `{"paid":false}`)))
 	seen := must(s.ben.Get(ctx, "stock", key))
 	// His delete and his late edit both claim that he has read a paid order. Whether they are accepted does not matter.
-	for _, claim := range []push.Write{{Delete: true}, {Value: []byte(`{"paid":true,"n":2}`)}} {
+	for _, claim := range []push.Write{{IsDelete: true}, {Value: []byte(`{"paid":true,"n":2}`)}} {
 		claim.Key, claim.Base, claim.Context = key, []byte(paidValue), seen.Context
 		_ = pushTo(ctx, push.Via(s.ben), claim)
 		must(s.ben.Delete(ctx, "stock", []string{key}))
