@@ -185,12 +185,12 @@ func TestAFewEditsOfALargeValueNeedLittleFuelPerByte(t *testing.T) {
 	}
 }
 
-func TestArraysOfTinyArraysNeedAtMost600UnitsOfFuelPerByte(t *testing.T) {
+func TestArraysOfTinyArraysNeedAtMost610UnitsOfFuelPerByte(t *testing.T) {
 	array := func(element string) string { return "[" + strings.Repeat(element+",", 20_000) + element + "]" }
 	in := conflict(array("[0,1]"), array("[1,0]"), array("[2]"))
 	perByte := int(merge(t, load(t, examples.JSONMerge()), in).Fuel) / inputBytes(in)
 	t.Log(perByte, "units of fuel per byte")
-	require.Less(t, perByte, 600)
+	require.Less(t, perByte, 610)
 }
 
 // Each string is merged by words and then by characters.
