@@ -43,7 +43,7 @@ func (e *Engine) TableDefinitions() ([]kv.TableInfo, error) {
 		if t.mergeMode() == kv.MergeThreeWay {
 			handler, _ := e.shared.store.handler(t) // a three-way table has one
 			all[i].Options.Merge = kv.MergeThreeWay
-			all[i].Active = &kv.Handler{Plugin: handler.Plugin, SHA256: handler.SHA256, Disabled: handler.Disabled, Config: handler.Config}
+			all[i].Active = &kv.Handler{Plugin: handler.Plugin, SHA256: handler.SHA256, Disabled: handler.Disabled, Config: handler.Config, Limits: handler.Limits}
 			all[i].Active.RemovalsWin = handler.RemovalsWin()
 			all[i].Active.HasRules = e.shared.loader.sectionsOf(handler.SHA256).hasRules
 		}

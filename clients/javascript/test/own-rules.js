@@ -131,7 +131,8 @@ export async function outcomesAtDevice(folder, base64, merges) {
       const { value, overlaps, numOverlaps } = output;
       return { value: value ? decoder.decode(value) : null, overlaps, numOverlaps };
     } catch (error) {
-      if (error.cause instanceof WebAssembly.RuntimeError) return null;
+      const exhaustsStack = error.cause instanceof RangeError;
+      if (exhaustsStack || error.cause instanceof WebAssembly.RuntimeError) return null;
       throw error;
     }
   });
