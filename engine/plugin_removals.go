@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -58,7 +59,8 @@ func (sh *sharedState) withFirstRemovals(first *catalogue.Handler, o kv.TableOpt
 		rec = p.Handler(0, sh.unixMilli())
 		rec.Merge = sh.modeFor(o, p, catalogue.Handler{}, mode)
 	}
-	if asked == kv.RemovalsLose || asked == "" && o.Type == kv.Redis || !sh.canLetRemovalsWin(rec.SHA256) {
+	losesByDefault := asked == "" && kinds.Has(o, kinds.TypedValues)
+	if asked == kv.RemovalsLose || losesByDefault || !sh.canLetRemovalsWin(rec.SHA256) {
 		return first, sh.checkRemovals(rec.SHA256, asked)
 	}
 	return new(rec.WithRemovals(true)), sh.checkRemovals(rec.SHA256, asked)

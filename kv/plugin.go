@@ -20,8 +20,7 @@ type Handler struct {
 	Time     time.Time `json:"time"`
 	Limits   Limits    `json:"limits"`
 	Rewriter int       `json:"rewriter"`
-	// Disabled reports that the handler was disabled by hand or for trapping too often. Readers
-	// then see the unresolved siblings.
+	// Disabled reports that the handler was disabled by hand. Readers then see the unresolved siblings.
 	Disabled bool `json:"disabled,omitempty"`
 	// Reason says why the handler is disabled.
 	Reason string `json:"reason,omitempty"`

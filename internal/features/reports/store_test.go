@@ -122,7 +122,7 @@ func TestOnePersonsRowsEvictOnlyHerOwn(t *testing.T) {
 		}
 		require.Len(t, shownTo(s, "anna"), 1)
 		newest := slices.MaxFunc(s.Of(kv.Person{User: "eve"}), func(a, b reports.Row) int { return int(a.Order - b.Order) })
-		require.Equal(t, "1199", newest.Public().Key)
+		require.Equal(t, "k1199", newest.Public().Key)
 		info, err := os.Stat(path)
 		require.NoError(t, err)
 		require.Less(t, info.Size(), 2*bound+2<<20)

@@ -81,7 +81,7 @@ func resize(r *rand.Rand, m []byte, at int) []byte {
 // i64.
 func Importers(signatures map[string]string) map[string][]byte {
 	types := func(letters string) []byte {
-		return []byte(strings.NewReplacer("i", string(rune(wasm.I32)), "I", string(rune(wasm.I64))).Replace(letters))
+		return []byte(strings.NewReplacer("i", string(rune(wasm.I32)), "I", string(rune(wasm.I64)), "F", string(rune(wasm.F64))).Replace(letters))
 	}
 	modules := map[string][]byte{}
 	for full, signature := range signatures {

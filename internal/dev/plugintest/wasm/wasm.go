@@ -26,6 +26,7 @@ const (
 const (
 	I32     = 0x7f
 	I64     = 0x7e
+	F64     = 0x7c
 	FuncRef = 0x70
 )
 

@@ -95,7 +95,7 @@ func TestAClientCannotChooseTheDeletedValue(t *testing.T) {
 	for _, claim := range []push.Write{{IsDelete: true}, {Value: []byte(`{"paid":true,"n":2}`)}} {
 		claim.Key, claim.Base, claim.Context = key, []byte(paidValue), seen.Context
 		_ = pushTo(ctx, push.Via(s.ben), claim)
-		must(s.ben.Delete(ctx, "stock", []string{key}))
+		must(s.anna.Delete(ctx, "stock", []string{key}))
 	}
 	claim := push.Write{Key: key, Value: []byte(paidValue), IsNew: true, Context: push.RestoreContext}
 	requireRefused(t, pushTo(ctx, push.Via(s.ben), claim), onlyStaff)
