@@ -40,7 +40,7 @@ func languages() []language {
 	return []language{
 		{
 			name: "go", title: "Go", templates: []string{"lines", "go"}, what: lineSet, source: "main.go", test: "go test .",
-			guide: "kvnode/plugins/sdk/sdk.go", needs: "Go 1.24 or later",
+			guide: "kvnode/plugins/sdk/sdk.go", needs: "Go 1.27 or later",
 		},
 		{
 			name: "rust", title: "Rust", templates: []string{"lines", "rust"}, what: lineSet, source: "src/lib.rs", test: "cargo test",
