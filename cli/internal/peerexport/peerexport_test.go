@@ -117,7 +117,7 @@ func TestWrongFilesAreRefusedWithTheirLine(t *testing.T) {
 		{peerexport.CouchDB, `{"rows":[{"_id":"a"},` + "\n", "truncated"},
 		{peerexport.CouchDB, `{"rows":[{"_id":"a"}`, "truncated"},
 		{peerexport.CouchDB, `{"rows":[{"_id":"a"}` + "\n" + `{"_id":"b"}]}`, "line 2: a comma is missing"},
-		{peerexport.CouchDB, `{"rows":[{"_id":"a"},]}`, "remove the comma"},
+		{peerexport.CouchDB, `{"rows":[{"_id":"a"},]}`, "remove this comma"},
 		{peerexport.CouchDB, `{"rows":[{"_id":"\ud800"}]}`, "not valid Unicode"},
 		{peerexport.CouchDB, `{"rows":[7]}`, "neither a row nor a document"},
 		{peerexport.Firebase, `{"a":{"b":{}` + "\n" + `"c":{}}}`, "line 2: a comma is missing"},

@@ -109,24 +109,24 @@ func TestValuesAreFoundInAnyLayoutWithTheirLines(t *testing.T) {
 
 func TestMistakesAreNamedWithTheirLineAndWhatToDo(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
-		{"key,value\na,1", "line 1: invalid character 'k' looking for beginning of value: this is not JSON"},
-		{"```json\n{}", "line 1: invalid character '`' looking for beginning of value: this is not JSON"},
-		{"{}\n{\"a\":1,}", "1{} line 2: invalid character '}' looking for beginning of object key string: remove the comma before it"},
-		{"[{},\r{},\r]", "1{} 2{} line 3: invalid character ']' looking for beginning of value: remove the comma before it"},
-		{`{"a":NaN}`, "line 1: invalid character 'N' looking for beginning of value: JSON has neither NaN nor Infinity, and text needs quotes"},
+		{"key,value\na,1", "line 1: invalid character 'k' at start of value: this is not JSON"},
+		{"```json\n{}", "line 1: invalid character '`' at start of value: this is not JSON"},
+		{"{}\n{\"a\":1,}", "1{} line 2: invalid character '}' at start of string: remove the comma before it"},
+		{"[{},\r{},\r]", "1{} 2{} line 2: invalid character ',' at start of value: remove this comma before the closing bracket"},
+		{`{"a":NaN}`, "line 1: invalid character 'N' at start of value: JSON has neither NaN nor Infinity, and text needs quotes"},
 		{"[{}\n{}]", "1{} line 2: a comma is missing before this element of the array"},
-		{"{},\n{}", "1{} line 1: invalid character ',' looking for beginning of value: separate values without commas, or enclose them in [ and ]"},
-		{"{}\n{\"a\":“1”}", "1{} line 2: invalid character '“': strings need straight double quotes"},
-		{"{\n'a':1}", "line 2: invalid character '\\'' looking for beginning of object key string: strings need straight double quotes"},
-		{"// all\n{}", "line 1: invalid character '/' looking for beginning of value: JSON has no comments: remove it"},
-		{"{}\n{\"a\":\"b\n}", "1{} line 2: invalid character '\\n' in string literal: a quote is missing, or a line break inside a string is not written as \\n"},
-		{`{"a":"C:\x"}`, `line 1: invalid character 'x' in string escape code: write a backslash inside a string as \\`},
-		{"{\"a\":1\n{\"b\":2}", "line 2: invalid character '{' after object key:value pair"},
-		{"{}\n\ufeff{}", "1{} line 2: invalid character '\\ufeff': this is a byte order mark inside the text, perhaps from concatenating files: remove it"},
-		{"{\n\u00a0\"a\":1}", "line 2: invalid character '\\u00a0': it looks like a space but is not one: replace it"},
+		{"{},\n{}", "1{} line 1: invalid character ',' at start of value: separate values without commas, or enclose them in [ and ]"},
+		{"{}\n{\"a\":“1”}", "1{} line 2: invalid character '“' at start of value: strings need straight double quotes"},
+		{"{\n'a':1}", "line 2: invalid character '\\'' at start of string: strings need straight double quotes"},
+		{"// all\n{}", "line 1: invalid character '/' at start of value: JSON has no comments: remove it"},
+		{"{}\n{\"a\":\"b\n}", "1{} line 2: invalid character '\\n' in string: a quote is missing, or a line break inside a string is not written as \\n"},
+		{`{"a":"C:\x"}`, "line 1: invalid escape sequence `\\x` in string: write a backslash inside a string as \\\\"},
+		{"{\"a\":1\n{\"b\":2}", "line 2: invalid character '{' after object value (expecting ',' or '}')"},
+		{"{}\n\ufeff{}", "1{} line 2: invalid character '\\ufeff' at start of value: this is a byte order mark inside the text, perhaps from concatenating files: remove it"},
+		{"{\n\u00a0\"a\":1}", "line 2: invalid character '\\u00a0' at start of string: it looks like a space but is not one: replace it"},
 		{"{}\n{\"a\":", "1{} line 2: the text ends inside a JSON value: the file is truncated, or a closing bracket or quote is missing"},
 		{"[{}", "1{} line 1: the text ends inside a JSON value: the file is truncated, or a closing bracket or quote is missing"},
-		{"{}\n]", "1{} line 2: invalid character ']' looking for beginning of value: there is no matching opening bracket"},
+		{"{}\n]", "1{} line 2: invalid character ']' at start of value: there is no matching opening bracket"},
 		{"{}\n{\"a\":\"\xeb\"}", "1{} line 2: the text is not UTF-8, and may be in an older code page such as Windows-1252: save it as UTF-8, and encode binary data as base64"},
 	} {
 		require.Equal(t, c.want, read(c.text, ""), "%q", c.text)
@@ -168,9 +168,9 @@ func TestValueWithoutEndIsRefusedBeforeItFillsTheMemory(t *testing.T) {
 func TestDocumentIsOneValueOrNone(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "", "\ufeff\r\n": "", "\ufeff {\"a\":1}\r\n": `{"a":1}`, "\xff\xfe[\x00]\x00": "[]",
-		"{\"a\":1,\r\n}":     "line 2: invalid character '}' looking for beginning of object key string: remove the comma before it",
+		"{\"a\":1,\r\n}":     "line 2: invalid character '}' at start of string: remove the comma before it",
 		"{\"a\":\n":          "line 2: the text ends inside a JSON value: the file is truncated, or a closing bracket or quote is missing",
-		"{}\r{}":             "line 2: invalid character '{' after top-level value",
+		"{}\r{}":             "line 2: invalid character '{' after the end of the value",
 		"{\n\"a\":\"\xeb\"}": "line 2: the text is not UTF-8, and may be in an older code page such as Windows-1252: save it as UTF-8, and encode binary data as base64",
 	} {
 		got, err := input.Document([]byte(text))
@@ -199,10 +199,10 @@ func TestMembersOfAnObjectComeOneAtATime(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "", "{}": "",
 		"{\"a\":1,\n\"\\u00e9\":\n{\"c\":[]}}\n{\"d\":null}": `1 a 1;2 é {"c":[]};4 d null;`,
-		"// all\n{}":           "line 1: invalid character '/' looking for beginning of value: JSON has no comments",
+		"// all\n{}":           "line 1: invalid character '/' at start of value: JSON has no comments",
 		"[1]":                  "line 1: expected { to begin a JSON object",
 		"{\"a\":1\n\"b\":2}":   "1 a 1;line 2: a comma is missing",
-		"{\"a\":1,\n}":         "1 a 1;line 2: invalid character '}' looking for beginning of value: remove the comma",
+		"{\"a\":1,\n}":         "1 a 1;line 1: invalid character ',' at start of value: remove this comma",
 		"{\"a\":1,\n\"b\":\"2": "1 a 1;line 2: the text ends inside",
 		`{"\ud800":1}`:         "line 1: this name is not valid Unicode",
 	} {

@@ -64,12 +64,10 @@ func Document(raw []byte) (json.RawMessage, error) {
 	if len(bytes.TrimSpace(text)) == 0 {
 		return nil, nil
 	}
-	var value json.RawMessage
-	if err := json.Unmarshal(text, &value); err != nil {
-		at, explained := jsonstream.Explain("", text, err)
-		return nil, &Error{Line: jsonstream.LineAt(text, at), Err: explained}
+	if at, err := jsonstream.Explain(text); err != nil {
+		return nil, &Error{Line: jsonstream.LineAt(text, at), Err: err}
 	}
-	return value, nil
+	return bytes.TrimSpace(text), nil
 }
 
 // unsupportedFormat returns an error if head is the signature of an unsupported file format.

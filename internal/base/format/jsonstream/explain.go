@@ -1,9 +1,11 @@
 package jsonstream
 
 import (
-	"encoding/json"
+	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -14,32 +16,39 @@ var (
 	errNoComma   = errors.New("a comma is missing before this element of the array")
 )
 
-// Explain locates the syntax error in text, which starts with an invalid JSON value, and adds
-// advice on how to fix it. before is the text that precedes the value.
-func Explain(before string, text []byte, err error) (at int, explained error) {
-	syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage)))
-	switch {
-	case !ok || syntax.Offset < 1:
-		return 0, err
-	case strings.HasPrefix(syntax.Error(), "unexpected end"):
+// Explain locates the mistake in a text that should be one JSON value, and adds advice on how to fix it. It returns no error for a valid text.
+func Explain(text []byte) (at int, explained error) {
+	d := newDecoder(bytes.NewReader(text))
+	_, err := d.ReadValue()
+	if rest := trimSpace(text[d.InputOffset():]); err == nil && len(rest) > 0 {
+		at = len(text) - len(rest)
+		char, _ := utf8.DecodeRune(rest)
+		return at, explain(fmt.Errorf("invalid character %q after the end of the value", char), text, at, false)
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return len(text), errTruncated
 	}
-	at = int(syntax.Offset) - 1
-	char, size := utf8.DecodeRune(text[at:])
-	what := syntax.Error()
-	if size > 1 { // package json reports only the first byte
-		what = fmt.Sprintf("invalid character %q", char)
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return int(syntax.ByteOffset), explain(syntax.Err, text, int(syntax.ByteOffset), false)
 	}
-	if advice := adviceOn(char, before+string(text[:at]), what); advice != "" {
-		what += ": " + advice
-	}
-	return at, errors.New(what)
+	return 0, err
 }
 
-// adviceOn suggests a fix for an unexpected character. before is the preceding text, and what is
-// the message from package json.
-func adviceOn(char rune, before, what string) string {
-	before = strings.TrimRight(before, " \t\r\n")
+// explain adds advice to the mistake at text[at]. isInside says that text begins inside an object or array.
+func explain(mistake error, text []byte, at int, isInside bool) error {
+	before := bytes.TrimRight(text[:at], space)
+	advice := adviceOn(mistake.Error(), before, text[at:], isInside || len(before) > 0)
+	if advice == "" {
+		return mistake
+	}
+	what, _, _ := strings.Cut(mistake.Error(), " (expecting")
+	return errors.New(what + ": " + advice)
+}
+
+// adviceOn suggests a fix for the unexpected character with which rest begins. what is the decoder's message.
+func adviceOn(what string, before, rest []byte, isInside bool) string {
+	char, size := utf8.DecodeRune(rest)
+	next, _ := utf8.DecodeRune(trimSpace(rest[size:]))
 	switch {
 	case strings.Contains(what, "in string"):
 		if char < ' ' {
@@ -50,21 +59,25 @@ func adviceOn(char rune, before, what string) string {
 		return "strings need straight double quotes"
 	case char == '/' || char == '#':
 		return "JSON has no comments: remove it"
-	case (char == '}' || char == ']') && strings.HasSuffix(before, ","):
+	case isClosing(char) && bytes.HasSuffix(before, []byte(",")):
 		return "remove the comma before it"
+	case char == ',' && isClosing(next):
+		return "remove this comma before the closing bracket"
 	case char == ',':
 		return "separate values without commas, or enclose them in [ and ]"
-	case (char == 'N' || char == 'I') && strings.Contains(what, "beginning of value") && before != "":
+	case (char == 'N' || char == 'I') && strings.Contains(what, "start of value") && isInside:
 		return "JSON has neither NaN nor Infinity, and text needs quotes"
 	case char == '\ufeff':
 		return "this is a byte order mark inside the text, perhaps from concatenating files: remove it"
 	case unicode.IsSpace(char) || char == 0:
 		return "it looks like a space but is not one: replace it"
-	case before != "":
-	case char == '}' || char == ']':
+	case isInside:
+	case isClosing(char):
 		return "there is no matching opening bracket"
 	default:
 		return "this is not JSON"
 	}
 	return ""
 }
+
+func isClosing(char rune) bool { return char == '}' || char == ']' }

@@ -49,9 +49,9 @@ func (s *scanner) nextMember() (Member, error) {
 		case !s.inArray && (c == '/' || c == '#' || c == '`'):
 			return s.member() // fails with an explanation of the character
 		case !s.inArray:
-			return Member{}, s.errorAt(s.json.InputOffset(), errNoObject)
+			return Member{}, s.errorAt(s.nextOffset(), errNoObject)
 		case s.hasElement && c == '"':
-			return Member{}, s.errorAt(s.json.InputOffset(), errNoMemberComma)
+			return Member{}, s.errorAt(s.nextOffset(), errNoMemberComma)
 		default:
 			return s.member()
 		}
@@ -63,21 +63,19 @@ func (s *scanner) member() (Member, error) {
 	if err != nil {
 		return Member{}, err
 	}
-	if err := s.json.Decode(&s.value); err != nil {
-		return Member{}, s.explainError(err)
-	}
-	s.hasElement = true
-	return Member{Name: name, Value: Value{Raw: s.value, Line: line}}, nil
+	v, err := s.value()
+	v.Line = line
+	return Member{Name: name, Value: v}, err
 }
 
 func (s *scanner) name() (name string, line int, _ error) {
-	token, err := s.json.Token()
+	token, err := s.json.ReadToken()
 	if err != nil {
 		return "", 0, s.explainError(err)
 	}
-	name, _ = token.(string)
+	name = token.String()
 	line = s.lines.at(s.json.InputOffset() - 1)
-	if strings.ContainsRune(name, utf8.RuneError) { // package json substitutes it for a lone surrogate
+	if strings.ContainsRune(name, utf8.RuneError) { // the decoder substitutes it for a lone surrogate
 		return "", 0, &Error{Line: line, Err: errName}
 	}
 	return name, line, nil

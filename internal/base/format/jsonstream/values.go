@@ -5,18 +5,20 @@ package jsonstream
 import (
 	"bufio"
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 )
 
+// space has the white space of JSON.
+const space = " \t\r\n"
+
 // headBytes is how much of a text is examined for an object that wraps the list.
 const headBytes = 512
 
-// maxSpaceBytes limits the white space before a value, because json.Decoder rescans all of it after
-// each read.
+// maxSpaceBytes limits the white space before a value, which the decoder keeps in memory.
 const maxSpaceBytes = 1 << 20
 
 var (
@@ -27,7 +29,7 @@ var (
 // Value is one JSON value of a text.
 type Value struct {
 	// Raw is the value as written, in UTF-8. It is valid until the next value is read.
-	Raw json.RawMessage
+	Raw jsontext.Value
 	// Line is the line on which the value begins.
 	Line int
 }
@@ -58,29 +60,33 @@ func Values(r io.Reader, list string, limit int) iter.Seq2[Value, error] {
 // scanner splits a text into JSON values and tracks their lines.
 type scanner struct {
 	lines *lineCounter
-	json  *json.Decoder
+	json  *jsontext.Decoder
 	// inArray is set inside an array, and inObject if that array is wrapped in an object. hasElement is
 	// set once the array has had an element.
 	inArray, inObject, hasElement bool
-	value                         json.RawMessage
 }
 
 func newScanner(r io.Reader, list string, limit int) *scanner {
 	text := bufio.NewReaderSize(r, headBytes)
 	s := &scanner{lines: &lineCounter{r: text, line: 1, limit: int64(limit)}}
-	s.json = json.NewDecoder(s.lines)
+	s.json = newDecoder(s.lines)
 	if head, _ := text.Peek(headBytes); list != "" && beginsWithList(head, list) { // the next read repeats any error
 		s.inArray, s.inObject = true, true
 		for range 3 { // skip the brace, the name and the bracket
-			_, _ = s.json.Token()
+			_, _ = s.json.ReadToken()
 		}
 	}
 	return s
 }
 
+// newDecoder returns a decoder that checks only the syntax. Whoever gets a value decides about a repeated name or a lone surrogate.
+func newDecoder(r io.Reader) *jsontext.Decoder {
+	return jsontext.NewDecoder(r, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+}
+
 func beginsWithList(head []byte, field string) bool {
 	for _, token := range []string{"{", `"` + field + `"`, ":", "["} {
-		rest, ok := bytes.CutPrefix(bytes.TrimLeft(head, " \t\r\n"), []byte(token))
+		rest, ok := bytes.CutPrefix(trimSpace(head), []byte(token))
 		if !ok {
 			return false
 		}
@@ -104,45 +110,51 @@ func (s *scanner) next() (Value, error) {
 			}
 			continue
 		case s.inArray && s.hasElement && c != ',':
-			return Value{}, s.errorAt(s.json.InputOffset(), errNoComma)
+			return Value{}, s.errorAt(s.nextOffset(), errNoComma)
 		}
-		s.lines.from = s.json.InputOffset()
-		if err := s.json.Decode(&s.value); err != nil {
-			return Value{}, s.explainError(err)
-		}
-		s.hasElement = true
-		if s.inArray || string(s.value) != "null" {
-			return Value{Raw: s.value, Line: s.lines.at(s.json.InputOffset() - int64(len(s.value)))}, nil
+		v, err := s.value()
+		if err != nil || s.inArray || string(v.Raw) != "null" {
+			return v, err
 		}
 	}
 }
 
-// peek returns the next byte that is not white space.
+// value reads the next value whole.
+func (s *scanner) value() (Value, error) {
+	raw, err := s.json.ReadValue()
+	if err != nil {
+		return Value{}, s.explainError(err)
+	}
+	s.hasElement = true
+	return Value{Raw: raw, Line: s.lines.at(s.json.InputOffset() - int64(len(raw)))}, nil
+}
+
+// peek returns the next byte that is not white space. The limit of a value counts from there.
 func (s *scanner) peek() (byte, error) {
 	s.lines.from, s.lines.inSpace = s.json.InputOffset(), true
-	defer func() { s.lines.inSpace = false }()
-	s.json.More()
-	var next [1]byte
-	if _, err := s.json.Buffered().Read(next[:]); err == nil && !isSpace(next[0]) {
-		return next[0], nil
+	s.json.PeekKind()
+	s.lines.inSpace = false
+	if rest := trimSpace(s.json.UnreadBuffer()); len(rest) > 0 {
+		s.lines.from = s.nextOffset()
+		return rest[0], nil
 	}
-	_, err := s.json.Token() // only an error can be left
+	_, err := s.json.ReadToken() // only an error can be left
 	return 0, err
+}
+
+// nextOffset returns the offset of the byte that peek has returned.
+func (s *scanner) nextOffset() int64 {
+	unread := s.json.UnreadBuffer()
+	return s.json.InputOffset() + int64(len(unread)-len(trimSpace(unread)))
 }
 
 // bracket consumes the bracket that opens or closes an array. After a wrapped list, it skips the
 // rest of the object.
 func (s *scanner) bracket() error {
-	_, err := s.json.Token()
+	_, err := s.json.ReadToken()
 	s.inArray, s.hasElement = !s.inArray, false
-	for depth := 1; s.inObject && depth > 0 && err == nil; {
-		var token json.Token
-		switch token, err = s.json.Token(); token {
-		case json.Delim('{'), json.Delim('['):
-			depth++
-		case json.Delim('}'), json.Delim(']'):
-			depth--
-		}
+	for s.inObject && s.json.StackDepth() > 0 && err == nil {
+		_, err = s.json.ReadToken()
 	}
 	s.inObject = false
 	return err
@@ -150,22 +162,30 @@ func (s *scanner) bracket() error {
 
 // explainError converts a decoding error to an *Error with the line and an explanation.
 func (s *scanner) explainError(err error) error {
-	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
-		left, _ := io.ReadAll(s.json.Buffered()) // cannot fail: it reads from memory
-		before := ""
-		if s.inArray && s.hasElement {
-			before = ","
-		}
-		at, err := Explain(before, left, err)
-		return s.errorAt(s.json.InputOffset()+int64(at), err)
-	}
 	switch {
+	case errors.Is(err, errTooLong):
+		return s.errorAt(s.unfinishedAt(), errTooLong)
+	case errors.Is(err, errSpace):
+		return s.errorAt(s.lines.from, errSpace)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return s.errorAt(s.json.InputOffset(), errTruncated)
-	case errors.Is(err, errTooLong), errors.Is(err, errSpace):
-		return s.errorAt(s.lines.from, err)
+		return s.errorAt(s.unfinishedAt(), errTruncated)
+	case s.lines.err != nil && errors.Is(err, s.lines.err):
+		return s.errorAt(s.lines.numRead, s.lines.err)
+	}
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		at := int(syntax.ByteOffset - s.json.InputOffset())
+		return s.errorAt(syntax.ByteOffset, explain(syntax.Err, s.json.UnreadBuffer(), at, s.json.StackDepth() > 0))
 	}
 	return s.errorAt(s.lines.numRead, err)
+}
+
+// unfinishedAt returns the offset of the value that the decoder could not finish, or else that of the end of the last one.
+func (s *scanner) unfinishedAt() int64 {
+	unread := s.json.UnreadBuffer()
+	if rest := bytes.TrimLeft(unread, space+",:"); len(rest) > 0 {
+		return s.json.InputOffset() + int64(len(unread)-len(rest))
+	}
+	return s.json.InputOffset()
 }
 
 func (s *scanner) errorAt(at int64, err error) error { return &Error{Line: s.lines.at(at), Err: err} }
@@ -186,6 +206,7 @@ type lineCounter struct {
 	lineStarts []int64 // offsets of the line starts not yet counted in line
 	line       int     // line of the offset last given to at
 	isCR       bool    // the last byte was a CR
+	err        error   // of the last read from r
 	// inSpace is set while the white space before a value is being read.
 	inSpace bool
 }
@@ -210,7 +231,7 @@ func (l *lineCounter) Read(p []byte) (int, error) {
 		}
 		l.isCR = c == '\r'
 	}
-	l.numRead += int64(n)
+	l.numRead, l.err = l.numRead+int64(n), err
 	return n, err
 }
 
@@ -223,4 +244,4 @@ func (l *lineCounter) at(offset int64) int {
 	return l.line
 }
 
-func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
+func trimSpace(text []byte) []byte { return bytes.TrimLeft(text, space) }

@@ -1,16 +1,11 @@
 package jsonstream
 
 import (
-	"encoding/json"
 	"errors"
 	"io"
 	"iter"
 	"strconv"
-	"strings"
-	"unicode/utf8"
 )
-
-var errString = errors.New("this string is not valid Unicode, or contains the replacement character U+FFFD")
 
 // Node is a value inside a text.
 type Node struct {
@@ -27,7 +22,6 @@ type Node struct {
 func Walk(r io.Reader, limit int, enters func(path []string) bool) iter.Seq2[Node, error] {
 	return func(yield func(Node, error) bool) {
 		w := &walker{scanner: newScanner(r, "", limit), enters: enters}
-		w.scanner.json.UseNumber()
 		for {
 			n, err := w.next()
 			if errors.Is(err, io.EOF) || !yield(n, err) || err != nil {
@@ -75,7 +69,7 @@ func (w *walker) next() (Node, error) {
 }
 
 func (w *walker) leave() error {
-	if _, err := w.scanner.json.Token(); err != nil {
+	if _, err := w.scanner.json.ReadToken(); err != nil {
 		return w.scanner.explainError(err)
 	}
 	w.open = w.open[:len(w.open)-1]
@@ -90,32 +84,17 @@ func (w *walker) child(c byte) (Node, error) {
 	if err != nil {
 		return Node{}, err
 	}
-	n := Node{Path: w.path, IsElement: isElement}
-	if !w.enters(w.path) {
-		if err := s.json.Decode(&s.value); err != nil {
-			return Node{}, s.explainError(err)
-		}
-		n.Value = Value{Raw: s.value, Line: s.lines.at(s.json.InputOffset() - int64(len(s.value)))}
-		return n, nil
+	kind := s.json.PeekKind()
+	if isContainer := kind == '{' || kind == '['; !isContainer || !w.enters(w.path) {
+		v, err := s.value()
+		return Node{Path: w.path, IsElement: isElement, Value: v}, err
 	}
-	token, err := s.json.Token()
-	if err != nil {
+	if _, err := s.json.ReadToken(); err != nil {
 		return Node{}, s.explainError(err)
 	}
-	if bracket, isContainer := token.(json.Delim); isContainer {
-		if bracket != '{' && bracket != '[' {
-			return Node{}, s.errorAt(s.json.InputOffset()-1, errors.New("a value is missing before this bracket"))
-		}
-		w.open = append(w.open, container{isArray: bracket == '['})
-		w.path = append(w.path, "")
-		return Node{}, nil
-	}
-	n.Line = s.lines.at(s.json.InputOffset() - 1)
-	if text, _ := token.(string); strings.ContainsRune(text, utf8.RuneError) { // package json substitutes it for a lone surrogate
-		return Node{}, &Error{Line: n.Line, Err: errString}
-	}
-	n.Raw, err = json.Marshal(token)
-	return n, err
+	w.open = append(w.open, container{isArray: kind == '['})
+	w.path = append(w.path, "")
+	return Node{}, nil
 }
 
 // advancePath moves to the next child of the innermost container, and reads its name if it has one.
@@ -127,13 +106,12 @@ func (w *walker) advancePath(c byte) (isElement bool, _ error) {
 	parent := &w.open[last]
 	index := parent.numChildren
 	parent.numChildren++
-	s.inArray, s.hasElement = true, index > 0 // for the explanation of an error
 	lacksComma := index > 0 && c != ','
 	switch {
 	case lacksComma && parent.isArray:
-		return false, s.errorAt(s.json.InputOffset(), errNoComma)
+		return false, s.errorAt(s.nextOffset(), errNoComma)
 	case lacksComma:
-		return false, s.errorAt(s.json.InputOffset(), errNoMemberComma)
+		return false, s.errorAt(s.nextOffset(), errNoMemberComma)
 	case parent.isArray:
 		w.path[last] = strconv.Itoa(index)
 		return true, nil
