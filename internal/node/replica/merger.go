@@ -96,7 +96,14 @@ func (m *merger) merge(table feed.Access, key string, sides queue.Sides) (_ queu
 func (m *merger) resolveWithoutPlugin(table feed.Access, in plugins.Input) (plugins.Verdict, error) {
 	rules := mergerules.Parse(cmp.Or(feed.FullAccessOf(table).RunRules, table.HandlerConfig))
 	in.Config = []byte(rules.Automatic().String())
-	return m.resolve(feed.Access{Handler: mergerules.Handler}, in)
+	standIn := feed.Access{Handler: mergerules.Handler}
+	verdict, err := m.resolve(standIn, in)
+	if err == nil && verdict.Kind != plugins.Failed {
+		return verdict, nil
+	}
+	// The node may have named no rules, and the table's configuration may be the plugin's own, such as {"currency":"EUR"}.
+	in.Config = nil
+	return m.resolve(standIn, in)
 }
 
 func (m *merger) close() error {
