@@ -58,7 +58,7 @@ func (s *store) alignChecksLocked() (events []Event) {
 		shadow, hasShadow := s.facts.Shadow(t.name, t.epoch)
 		t.checks.isActive.Store(hasHandler && handler.ChecksWrites())
 		t.checks.isShadowed.Store(hasShadow && shadow.ChecksWrites() && handler.Merge == kv.MergeThreeWay)
-		events = append(events, t.checks.warnings.noteHandler(t.name, handler)...)
+		events = append(events, t.checks.warnings.noteHandler(t.name, handler, s.facts.Handlers[t.name].Earlier)...)
 	}
 	slices.SortFunc(events, func(a, b Event) int { return cmp.Compare(a.Table, b.Table) })
 	return events

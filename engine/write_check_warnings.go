@@ -6,6 +6,7 @@ package engine
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,8 +38,14 @@ type pluginWarnings struct {
 	numFailures int
 	lastFailure time.Time
 	reason      string
-	// uncheckedUntil is the time of the last write that its check has missed, or zero.
-	uncheckedUntil time.Time
+	// unchecked outlasts later activations, as long as the table has a check.
+	unchecked uncheckedWrites
+}
+
+// uncheckedWrites is the period in which this node has accepted writes without a plugin's check. The zero value is none.
+type uncheckedWrites struct {
+	plugin      string
+	from, until time.Time
 }
 
 func (w *pluginWarnings) noteWrite(at time.Time) {
@@ -47,28 +54,37 @@ func (w *pluginWarnings) noteWrite(at time.Time) {
 	}
 }
 
-// noteHandler takes the table's active handler, and returns an event if that is new and has missed writes.
-func (w *pluginWarnings) noteHandler(table string, h catalogue.Handler) []Event {
+// noteHandler takes the table's active handler and those before it, oldest first. It returns an event if this node has accepted
+// writes before it heard of a check.
+func (w *pluginWarnings) noteHandler(table string, h catalogue.Handler, earlier []catalogue.Handler) []Event {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if h.SameActivation(w.handler) {
 		return nil
 	}
-	hasNewCheck := h.ChecksWrites() && !h.Disabled && !h.DecidesAlike(w.handler)
+	known := w.handler
 	w.handler = h
 	w.numFailures = 0
-	w.uncheckedUntil = time.Time{}
-	lastWrite := time.Unix(w.lastWrite.Load(), 0)
-	if !hasNewCheck || lastWrite.Sub(w.activationTime()) <= activationGrace {
+	if !h.ChecksWrites() {
+		w.unchecked = uncheckedWrites{}
 		return nil
 	}
-	w.uncheckedUntil = lastWrite.Add(time.Second)
-	return []Event{{Kind: writecheck.MissedEvent, Table: table, Attrs: []slog.Attr{
-		slog.String("plugin", h.Plugin), slog.Time("from", w.activationTime()), slog.Time("until", w.uncheckedUntil),
-	}}}
+	// A node that was cut off during several activations gets only the last record. Its writes may precede that one.
+	unheard := slices.DeleteFunc(slices.Clone(earlier), func(e catalogue.Handler) bool { return e.Epoch <= known.Epoch })
+	lastWrite := time.Unix(w.lastWrite.Load(), 0)
+	for _, activation := range append(unheard, h) {
+		hasNewCheck := activation.ChecksWrites() && !activation.Disabled && !activation.DecidesAlike(known)
+		activated := time.UnixMilli(int64(activation.Time))
+		if !hasNewCheck || lastWrite.Sub(activated) <= activationGrace {
+			continue
+		}
+		w.unchecked = uncheckedWrites{plugin: activation.Plugin, from: activated, until: lastWrite.Add(time.Second)}
+		return []Event{{Kind: writecheck.MissedEvent, Table: table, Attrs: []slog.Attr{
+			slog.String("plugin", w.unchecked.plugin), slog.Time("from", w.unchecked.from), slog.Time("until", w.unchecked.until),
+		}}}
+	}
+	return nil
 }
-
-func (w *pluginWarnings) activationTime() time.Time { return time.UnixMilli(int64(w.handler.Time)) }
 
 func (w *pluginWarnings) noteFailure(reason string, now time.Time) {
 	w.mu.Lock()
@@ -108,10 +124,10 @@ func (w *pluginWarnings) describe(table string, now time.Time) (all []string) {
 	if hasRecentFailure && !w.keepsFailingLocked(now) {
 		all = append(all, "in table "+table+", the "+w.describeFailuresLocked())
 	}
-	if now.Sub(w.uncheckedUntil) <= uncheckedWarningPeriod {
+	if now.Sub(w.unchecked.until) <= uncheckedWarningPeriod {
 		all = append(all, fmt.Sprintf("table %s has writes that plugin %s has not checked, because this node was cut off when that was activated: "+
-			"review what has changed between %s and %s", table, w.handler.Plugin,
-			w.activationTime().UTC().Format(time.RFC3339), w.uncheckedUntil.UTC().Format(time.RFC3339)))
+			"review what has changed between %s and %s", table, w.unchecked.plugin,
+			w.unchecked.from.UTC().Format(time.RFC3339), w.unchecked.until.UTC().Format(time.RFC3339)))
 	}
 	return all
 }
