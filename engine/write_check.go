@@ -231,7 +231,9 @@ func (c writeCheck) conclude(key, refusal string, err error) error {
 
 // reportRefused tells the operator that a write was refused because the plugin has failed on it. A trap restarts nothing then.
 func (sh *sharedState) reportRefused(kind EventKind, t *table, rec catalogue.Handler, key, reason string) {
-	t.checks.warnings.noteFailure(validText(reason), sh.cfg.Now())
+	if !isManualOverlap(kind, reason) {
+		t.checks.warnings.noteFailure(validText(reason), sh.cfg.Now())
+	}
 	lastReport := &t.checks.lastTrapReport
 	if kind == writecheck.FailureEvent {
 		lastReport = &t.checks.lastFailureReport

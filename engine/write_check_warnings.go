@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -84,6 +85,12 @@ func (w *pluginWarnings) noteHandler(table string, h catalogue.Handler, earlier 
 		}}}
 	}
 	return nil
+}
+
+// isManualOverlap reports whether a merge has stopped because two people have changed a place with the rule manual. The plugin
+// then works as configured. A handler can only say so with an error, which json-merge and text-merge begin alike.
+func isManualOverlap(kind EventKind, reason string) bool {
+	return kind == writecheck.FailureEvent && strings.HasPrefix(reason, "the changes overlap at ")
 }
 
 func (w *pluginWarnings) noteFailure(reason string, now time.Time) {

@@ -564,3 +564,18 @@ func TestARuleThatFailsOnWritesShowsInTheLogAndTheHealth(t *testing.T) {
 	require.NotContains(t, strings.Join(warningsOf(t, n), " "), "plugin")
 	awaitStatusz(t, n, http.StatusOK)
 }
+
+func TestAnOverlapThatIsLeftToAPersonIsNotAFailureOfThePlugin(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	createChecked(t, n, kv.TableOptions{}, "tea", `{"name":"a"}`)
+	sha := must(n.InstallPlugin(ctx, "shop", rulesplugin.Checking(`{"/name":"manual"}`), kv.Limits{})).SHA256
+	must(n.Activate(ctx, "stock", sha))
+	form := must(n.Get(ctx, "stock", "tea"))
+	must(n.Save(ctx, "stock", form, []byte(`{"name":"b"}`)))
+	for range 10 {
+		requireRefused(t, errOf(n.Save(ctx, "stock", form, []byte(`{"name":"c"}`))), "the changes overlap")
+	}
+	require.Empty(t, must(n.Status(ctx)).Unwritable)
+	require.NotContains(t, strings.Join(warningsOf(t, n), " "), "plugin")
+}
