@@ -131,8 +131,8 @@ func (e *Engine) changeHandler(ctx context.Context, t *table, decide func(catalo
 
 // Rollback reactivates a table's previous handler, merge mode and configuration, with the limits that its
 // module has now. Each further call goes back one more. A handler that an operator disabled counts as
-// the previous one, but one that was disabled for trapping too often does not. Modules that are no
-// longer installed are skipped. Errors: ErrNoTable, ErrNoEarlier, ErrNotReady.
+// the previous one. Modules that are no longer installed are skipped. Errors: ErrNoTable, ErrNoEarlier,
+// ErrNotReady.
 func (e *Engine) Rollback(ctx context.Context, table string) (kv.Handler, error) {
 	t, err := e.readable(ctx, table)
 	if err != nil {

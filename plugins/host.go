@@ -48,7 +48,7 @@ type Config struct {
 	// touches. Workers does not affect compilation, which handles one module at a time on one
 	// goroutine.
 	Workers int
-	// Now is the clock of the log's rate limit; default time.Now. Handlers see no clock.
+	// Now is the clock of the log's rate limit; default time.Now. Plugins never see it.
 	Now func() time.Time
 	// Random draws a number below n, to choose which calls of modules with ResetNone are repeated;
 	// it must be safe for concurrent use. Default math/rand/v2.Uint64N.

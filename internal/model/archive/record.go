@@ -262,8 +262,8 @@ type Handler struct {
 	Plugin   string `cbor:"1,keyasint"`
 	SHA256   string `cbor:"2,keyasint"`
 	Disabled bool   `cbor:"3,keyasint,omitempty"`
-	// ByHand reports that a user disabled the handler. If it is false, a disabled handler has
-	// trapped too often.
+	// ByHand reports that a user disabled the handler. If it is false, version 0.4.0 or an earlier
+	// one has disabled it for its traps, and it runs again after a restore.
 	ByHand bool `cbor:"4,keyasint,omitempty"`
 	// Merge is the merge mode. Empty means kv.MergeSiblings that nobody has chosen. Since version 1.4.
 	Merge kv.MergeMode `cbor:"5,keyasint,omitempty"`
