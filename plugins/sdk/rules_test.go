@@ -6,6 +6,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -138,6 +139,15 @@ func TestACheckThatCannotReadRefuses(t *testing.T) {
 		"not a JSON Pointer":              func() bool { return w.Changed("paid") },
 	} {
 		require.ErrorContains(t, writes.Run(func(writes.Write) error { read(); return nil }, w), message)
+	}
+}
+
+func TestACheckReadsOnlyOneWholeValueAsJSON(t *testing.T) {
+	for text, isJSON := range map[string]bool{
+		" [1] ": true, `"\ud800"`: true, `[{"a":1,"a":2}]`: true, "": false, "[1] 2": false, "[1]]": false, "[1,]": false, strings.Repeat("[", 16<<10): false,
+	} {
+		err := writes.Run(func(w writes.Write) error { writes.After[any](w, ""); return nil }, writes.Write{After: []byte(text)})
+		require.Equal(t, isJSON, err == nil, "%.20q: %v", text, err)
 	}
 }
 

@@ -17,7 +17,6 @@
 package writes
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -161,7 +160,7 @@ func (s side) at(path []string) (text string, isJSON bool) {
 	switch {
 	case len(path) > 0 && len(s.members) > 0:
 		text, path = s.member(path[0]), path[1:]
-	case s.value == nil || json.Valid(s.value):
+	case s.value == nil || rawjson.IsValid(s.value):
 		text = strings.TrimSpace(string(s.value))
 	default:
 		return "", false

@@ -5,7 +5,11 @@
 package rawjson
 
 import (
+	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	"errors"
+	"io"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -72,6 +76,20 @@ func Pairs(before, after string) []Pair {
 		}
 	}
 	return pairs
+}
+
+// IsValid is like json.Valid, whose recursion would exhaust the module's stack on a value such as 10,000 opening brackets.
+func IsValid(text []byte) bool {
+	d := jsontext.NewDecoder(bytes.NewBuffer(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	_, err := d.ReadToken()
+	for err == nil && d.StackDepth() > 0 {
+		_, err = d.ReadToken()
+	}
+	if err != nil {
+		return false
+	}
+	_, err = d.ReadToken()
+	return errors.Is(err, io.EOF)
 }
 
 // IsObject reports whether text is an object.
