@@ -232,7 +232,7 @@ func (c writeCheck) conclude(key, refusal string, err error) error {
 // reportRefused tells the operator that a write was refused because the plugin has failed on it. A trap restarts nothing then.
 func (sh *sharedState) reportRefused(kind EventKind, t *table, rec catalogue.Handler, key, reason string) {
 	if !isManualOverlap(kind, reason) {
-		t.checks.warnings.noteFailure(validText(reason), sh.cfg.Now())
+		t.checks.warnings.noteFailure(key, validText(reason), sh.cfg.Now())
 	}
 	lastReport := &t.checks.lastTrapReport
 	if kind == writecheck.FailureEvent {

@@ -19,8 +19,9 @@ import (
 const (
 	// failureWarningPeriod is how long the last failure is remembered. A device repeats a blocked write more often.
 	failureWarningPeriod = time.Hour
-	// A table counts as unwritable after manyFailures, with less than failurePause between them and since the last.
-	manyFailures, failurePause = 10, 10 * time.Minute
+	// A table counts as unwritable if its plugin has failed on manyFailingKeys within failingPeriod. Keys are counted, because
+	// a device repeats one blocked write every minute.
+	manyFailingKeys, failingPeriod = 10, 10 * time.Minute
 	// activationGrace is the time in which an activation reaches a connected member, with the difference of their clocks.
 	activationGrace = 5 * time.Second
 	// uncheckedWarningPeriod is how long a node warns of unchecked writes.
@@ -35,12 +36,16 @@ type pluginWarnings struct {
 	mu sync.Mutex // guards the fields below
 	// handler is the activation that they describe.
 	handler catalogue.Handler
-	// numFailures counts the latest series of writes on which it has failed.
-	numFailures int
-	lastFailure time.Time
-	reason      string
+	// failures has its latest failure on each of up to manyFailingKeys, oldest first.
+	failures []writeFailure
 	// unchecked outlasts later activations, as long as the table has a check.
 	unchecked uncheckedWrites
+}
+
+// writeFailure is a write that was refused because the plugin has failed on it.
+type writeFailure struct {
+	key, reason string
+	at          time.Time
 }
 
 // uncheckedWrites is the period in which this node has accepted writes without a plugin's check. The zero value is none.
@@ -65,7 +70,7 @@ func (w *pluginWarnings) noteHandler(table string, h catalogue.Handler, earlier 
 	}
 	known := w.handler
 	w.handler = h
-	w.numFailures = 0
+	w.failures = nil
 	if !h.ChecksWrites() {
 		w.unchecked = uncheckedWrites{}
 		return nil
@@ -93,15 +98,12 @@ func isManualOverlap(kind EventKind, reason string) bool {
 	return kind == writecheck.FailureEvent && strings.HasPrefix(reason, "the changes overlap at ")
 }
 
-func (w *pluginWarnings) noteFailure(reason string, now time.Time) {
+func (w *pluginWarnings) noteFailure(key, reason string, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if now.Sub(w.lastFailure) > failurePause {
-		w.numFailures = 0
-	}
-	w.numFailures++
-	w.lastFailure = now
-	w.reason = fmt.Sprintf("%.200q", reason)
+	others := slices.DeleteFunc(w.failures, func(f writeFailure) bool { return f.key == key })
+	others = others[max(0, len(others)-manyFailingKeys+1):]
+	w.failures = append(others, writeFailure{key: strings.Clone(key), reason: fmt.Sprintf("%.200q", reason), at: now})
 }
 
 // whyUnwritable returns an error while the plugin keeps failing on writes.
@@ -115,19 +117,20 @@ func (w *pluginWarnings) whyUnwritable(now time.Time) error {
 }
 
 func (w *pluginWarnings) keepsFailingLocked(now time.Time) bool {
-	return w.numFailures >= manyFailures && now.Sub(w.lastFailure) <= failurePause
+	return len(w.failures) == manyFailingKeys && now.Sub(w.failures[0].at) <= failingPeriod
 }
 
 func (w *pluginWarnings) describeFailuresLocked() string {
-	return fmt.Sprintf("plugin has failed on %d of the latest writes, which were refused (%s): "+
-		"see 'kvnode plugin logs %s', and activate a corrected one", w.numFailures, w.reason, w.handler.Plugin)
+	last := w.failures[len(w.failures)-1]
+	return fmt.Sprintf("plugin has failed on recent writes, which were refused (the last with %s): "+
+		"see 'kvnode plugin logs %s', and activate a corrected one", last.reason, w.handler.Plugin)
 }
 
 // describe leaves out what whyUnwritable says.
 func (w *pluginWarnings) describe(table string, now time.Time) (all []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	hasRecentFailure := w.numFailures > 0 && now.Sub(w.lastFailure) <= failureWarningPeriod
+	hasRecentFailure := len(w.failures) > 0 && now.Sub(w.failures[len(w.failures)-1].at) <= failureWarningPeriod
 	if hasRecentFailure && !w.keepsFailingLocked(now) {
 		all = append(all, "in table "+table+", the "+w.describeFailuresLocked())
 	}

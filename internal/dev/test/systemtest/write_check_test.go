@@ -548,11 +548,15 @@ func TestARuleThatFailsOnWritesShowsInTheLogAndTheHealth(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))
 	createChecked(t, n, kv.TableOptions{HandlerConfig: new("fail")}, "tea", `{"own":10}`)
-	form := must(n.Get(ctx, "stock", "tea"))
-	must(n.Save(ctx, "stock", form, []byte(`{"own":9}`)))
-	for range 10 {
-		require.Empty(t, must(n.Status(ctx)).Unwritable)
-		requireRefused(t, errOf(n.Save(ctx, "stock", form, []byte(`{"own":8}`))), "cannot merge")
+	for i := range 10 {
+		require.Empty(t, must(n.Status(ctx)).Unwritable, "a repeated write counts once")
+		key := "tea" + strings.Repeat("s", i)
+		must(n.Put(ctx, "stock", key, []byte(`{"own":10}`)))
+		form := must(n.Get(ctx, "stock", key))
+		must(n.Save(ctx, "stock", form, []byte(`{"own":9}`)))
+		for range 3 {
+			requireRefused(t, errOf(n.Save(ctx, "stock", form, []byte(`{"own":8}`))), "cannot merge")
+		}
 		require.Contains(t, strings.Join(warningsOf(t, n), " "), "plugin has failed on")
 	}
 	awaitStatusz(t, n, http.StatusServiceUnavailable)
