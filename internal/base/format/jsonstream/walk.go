@@ -7,6 +7,8 @@ import (
 	"strconv"
 )
 
+var errString = errors.New("this string is not valid Unicode")
+
 // Node is a value inside a text.
 type Node struct {
 	// Path has the names of the members and the indexes of the elements that lead to the value. It is valid until the next
@@ -85,8 +87,12 @@ func (w *walker) child(c byte) (Node, error) {
 		return Node{}, err
 	}
 	kind := s.json.PeekKind()
-	if isContainer := kind == '{' || kind == '['; !isContainer || !w.enters(w.path) {
+	isEntered := w.enters(w.path)
+	if isContainer := kind == '{' || kind == '['; !isContainer || !isEntered {
 		v, err := s.value()
+		if err == nil && isEntered && !v.Raw.IsValid() {
+			return Node{}, &Error{Line: v.Line, Err: errString}
+		}
 		return Node{Path: w.path, IsElement: isElement, Value: v}, err
 	}
 	if _, err := s.json.ReadToken(); err != nil {
