@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/clock"
@@ -356,6 +357,7 @@ func TestTrapsDuringAHealAffectNoOtherKey(t *testing.T) {
 			for i := range numKeys {
 				put(t, c.Node(name), "carts", fmt.Sprint("k", i), name, kv.WithAck(kv.AckLocal))
 			}
+			c.Pass(time.Second) // so that c's version is the latest
 		}
 		c.Net().Heal()
 		states := map[kv.State]int{}
@@ -366,7 +368,7 @@ func TestTrapsDuringAHealAffectNoOtherKey(t *testing.T) {
 				for i := 0; i < numKeys && c.Node(name).Ready(); i++ {
 					e := get(t, c.Node(name), fmt.Sprint("k", i))
 					states[e.State]++
-					require.Contains(t, []kv.State{kv.Single, kv.Resolved, kv.Quarantined}, e.State, "%s at %s", e.Key, name)
+					requireMergedUnlessItTraps(t, e, name)
 				}
 			}
 		}
@@ -374,6 +376,17 @@ func TestTrapsDuringAHealAffectNoOtherKey(t *testing.T) {
 		require.Greater(t, states[kv.Quarantined], 3*4)
 		require.Greater(t, states[kv.Resolved], 3*numKeys/2)
 	})
+}
+
+// requireMergedUnlessItTraps checks a key that a, b and c have written under the handler "some 25".
+func requireMergedUnlessItTraps(t *testing.T, e kv.Entry, node string) {
+	t.Helper()
+	if traps := xxh3.HashString(e.Key)%100 < 25; traps {
+		require.Equal(t, kv.Quarantined, e.State, "%s at %s", e.Key, node)
+		return
+	}
+	require.Contains(t, []kv.State{kv.Single, kv.Resolved}, e.State, "%s at %s", e.Key, node)
+	require.Equal(t, "c", string(e.Value), "%s at %s", e.Key, node)
 }
 
 func TestRestartsMoreThanAMinuteApartDoNotPause(t *testing.T) {

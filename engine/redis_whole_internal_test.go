@@ -78,7 +78,7 @@ func TestHandlerGetsWholeValuesInEveryKindOfConflict(t *testing.T) {
 		{"", "SADD k a", "INCR k", `set,counter|["a"]|1|`, `["a","1"]`, `set ["1","a"]`},
 		{"", `SET k {"f":"a"}`, "HSET k f b", `string,hash|{"f":"a"}|{"f":"b"}|`, `{"f":"a"}`, `string {"f":"a"}`},
 		{"HSET k f o", "SET k a", "SET k b", `string,string,hash|a|b|{"f":"o"}`, `{"f":"o"}`, `string {"f":"o"}`},
-		{"", "SADD k \xff", "SADD k \xfe", `set,set|["\udcff"]|["\udcfe"]|`, `["\udcff","\udcfe"]`, `set ["\ufffd","\ufffd"]`},
+		{"", "SADD k \xff", "SADD k \xfe", `set,set|["\udcff"]|["\udcfe"]|`, `["\udcff","\udcfe"]`, "set [\"\ufffd\",\"\ufffd\"]"},
 		{"INCRBYFLOAT k 1.5", "INCRBYFLOAT k 0.25", "INCRBYFLOAT k -2", "counter,counter,counter|1.75|-0.5|1.5", "-0.125", "counter -0.125"},
 		// A side that has not changed the value yields without a call.
 		{"SET k o", "SET k a", "EXPIRE k 1000", "", "", "string a"},
