@@ -165,9 +165,9 @@ export function isUnresolved(entry) {
 /** @param {Entry} entry */
 export function unresolvedError({ state, reason, conflict }) {
   const cause = reason ? `${state}: ${reason}` : state;
-  const advice = state === "disabled"
-    ? "enable the table's handler with 'kvnode plugin rollback'"
-    : `choose a value with 'kvnode conflict resolve ${conflict}'`;
+  let advice = `choose a value with 'kvnode conflict resolve ${conflict}'`;
+  if (state === "quarantined") advice = `activate a corrected plugin, or ${advice}`;
+  if (state === "disabled") advice = "enable the table's handler with 'kvnode plugin rollback'";
   const message = `the key is unresolved (${cause}), so nothing was written: ${advice}`;
   return new ConflictError("conflict", message, { details: { state, reason, conflict } });
 }

@@ -197,7 +197,9 @@ def is_unresolved(entry: Entry) -> bool:
 def unresolved_error(entry: Entry) -> ConflictError:
     cause = f"{entry.state}: {entry.reason}" if entry.reason else entry.state
     advice = f"choose a value with 'kvnode conflict resolve {entry.conflict}'"
-    if entry.state == "disabled":
+    if entry.state == "quarantined":
+        advice = f"activate a corrected plugin, or {advice}"
+    elif entry.state == "disabled":
         advice = "enable the table's handler with 'kvnode plugin rollback'"
     message = f"the key is unresolved ({cause}), so nothing was written: {advice}"
     details = {"state": entry.state, "reason": entry.reason, "conflict": entry.conflict}
