@@ -214,12 +214,14 @@ func join(kept, other Row) Row {
 	return out
 }
 
-// outranks prefers, of equal orders, the report that covers more edits, and that of a table's later epoch.
+// outranks prefers, of equal orders, the report that covers more edits, and that of a table's later epoch. Ben's one
+// removal may win against several edits of Anna's, so then it prefers the latest of those.
 func (r *Row) outranks(o *Row) bool {
 	if r.Order != o.Order || r.Report == nil || o.Report == nil {
 		return r.Order > o.Order
 	}
-	return cmp.Or(cmp.Compare(r.Report.Epoch, o.Report.Epoch), cmp.Compare(o.Report.Since, r.Report.Since)) > 0
+	a, b := r.Report, o.Report
+	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(b.Since, a.Since), cmp.Compare(a.Loser.Time, b.Loser.Time)) > 0
 }
 
 // continuing joins the reports of two lost edits of which the second was based on the first. Anna votes for a card that

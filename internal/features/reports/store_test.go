@@ -70,6 +70,17 @@ func TestAnOverlapIsShownOnceHoweverOftenItIsFound(t *testing.T) {
 	require.Equal(t, []string{`k lost: ben "Fri" < carl "Sat"`}, shownTo(s, "ben"), "the loss of a change that had won is news")
 }
 
+func TestTheWinnerIsShownTheLatestEditThatHasLost(t *testing.T) {
+	t.Parallel()
+	ben := edit{"ben", "Fri", 20}
+	first, second := rowsOf("k", edit{"anna", "Tue", 10}, ben), rowsOf("k", edit{"anna", "Wed", 11}, ben)
+	for _, rows := range [][]reports.Row{slices.Concat(first, second), slices.Concat(second, first)} {
+		s := reports.Open(reports.Config{})
+		s.Add(rows...)
+		require.Equal(t, []string{`k won: anna "Wed" < ben "Fri"`}, shownTo(s, "ben"))
+	}
+}
+
 func TestADismissalMayArriveBeforeItsReport(t *testing.T) {
 	t.Parallel()
 	s, rows := reports.Open(reports.Config{}), rowsOf("k", edit{"anna", "Tue", 10}, edit{"ben", "Fri", 20})
