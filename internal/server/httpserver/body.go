@@ -300,7 +300,13 @@ func (s *Server) drainBody(ctx context.Context, w *responseWriter) {
 	ctx, cancel := s.untilClosing(ctx, func() {})
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = w.controller.SetReadDeadline(time.Now()) })()
-	if _, err := io.CopyN(io.Discard, w.body.body, maxDrainBytes); !errors.Is(err, io.EOF) {
+	_, err := io.CopyN(io.Discard, w.body.body, maxDrainBytes)
+	if errors.Is(err, http.ErrBodyReadAfterClose) && w.conn != nil {
+		// net/http has closed the body of a client that expected "100 Continue". That may be sending anyway, as curl does
+		// after a second, and a reset would discard the response before it is read.
+		_, _ = io.CopyN(io.Discard, w.conn.accepted, maxDrainBytes)
+	}
+	if !errors.Is(err, io.EOF) {
 		panic(http.ErrAbortHandler)
 	}
 }

@@ -300,14 +300,19 @@ func TestLargeHeadersNeedFreeMemory(t *testing.T) {
 		awaitReleased(t, memory)
 	}
 
+	unfinished := newPersistentSender(t, addr).conn
+	_, err := io.WriteString(unfinished, "GET /healthz HTTP/1.1\r\nCookie: "+cookie+cookie)
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return reservedOf(memory) > 3<<20 }, time.Minute, time.Millisecond)
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+"/healthz", http.NoBody)
 	require.NoError(t, err)
-	req.Header["A"] = make([]string, 100_000)
+	req.Header.Set("Cookie", cookie)
 	resp, err := http.DefaultTransport.RoundTrip(req)
 	if err == nil {
 		_ = resp.Body.Close()
 	}
 	require.Error(t, err)
+	require.NoError(t, unfinished.Close())
 	awaitReleased(t, memory)
 }
 
