@@ -63,7 +63,7 @@ func TestJSONMergeDecidesWholeValuesInTwoSuccessiveSplits(t *testing.T) {
 	}, map[string]string{
 		"t": "HSET cart egg 6 tea 3; SADD tags \xfe; SREM tags old; HSET session seen 1", "together": "HSET ann zip 53113", "plain": "HSET ann b 1; SADD tags b; INCR n",
 	})
-	const binary = ` tags=["\ufffd","\ufffd"]`
+	const binary = " tags=[\"\ufffd\",\"\ufffd\"]"
 	for _, n := range []*kvnode.Node{a, b} {
 		awaitContents(t, n, "t", `cart={"egg":"6","tea":"3"} session={"seen":"1","user":"ann"}`+binary)
 		awaitContents(t, n, "together", `ann={"city":"Bonn","zip":"53113"}`)
@@ -86,7 +86,7 @@ func TestJSONMergeDecidesWholeValuesInTwoSuccessiveSplits(t *testing.T) {
 
 	split(map[string]string{"t": "HDEL cart egg; SREM tags \xfe; DEL session", "together": "HSET ann zip 53115"},
 		map[string]string{"t": "HSET cart fig 1; SADD tags new; EXPIRE session 3000", "together": "HSET ann city Ulm zip 89073"})
-	const want = `cart={"fig":"1","tea":"3"} tags=["new","\ufffd"]`
+	const want = `cart={"fig":"1","tea":"3"} tags=["new","` + "\ufffd" + `"]`
 	for _, n := range []*kvnode.Node{a, b} {
 		awaitContents(t, n, "t", want)
 		awaitContents(t, n, "together", `ann={"city":"Ulm","zip":"89073"}`)
