@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -300,10 +301,12 @@ func TestLargeHeadersNeedFreeMemory(t *testing.T) {
 		awaitReleased(t, memory)
 	}
 
-	unfinished := newPersistentSender(t, addr).conn
-	_, err := io.WriteString(unfinished, "GET /healthz HTTP/1.1\r\nCookie: "+cookie+cookie)
-	require.NoError(t, err)
-	require.Eventually(t, func() bool { return reservedOf(memory) > 3<<20 }, time.Minute, time.Millisecond)
+	unfinished := []net.Conn{newPersistentSender(t, addr).conn, newPersistentSender(t, addr).conn}
+	for _, conn := range unfinished {
+		_, err := io.WriteString(conn, "GET /healthz HTTP/1.1\r\nCookie: "+cookie+cookie)
+		require.NoError(t, err)
+	}
+	require.Eventually(t, func() bool { return reservedOf(memory) > 7<<20 }, time.Minute, time.Millisecond)
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+"/healthz", http.NoBody)
 	require.NoError(t, err)
 	req.Header.Set("Cookie", cookie)
@@ -312,7 +315,7 @@ func TestLargeHeadersNeedFreeMemory(t *testing.T) {
 		_ = resp.Body.Close()
 	}
 	require.Error(t, err)
-	require.NoError(t, unfinished.Close())
+	require.NoError(t, errors.Join(unfinished[0].Close(), unfinished[1].Close()))
 	awaitReleased(t, memory)
 }
 

@@ -52,9 +52,9 @@ func medianBytes(nodes []*kvnode.Node, operation func(i int)) uint64 {
 
 func statsOf(n *kvnode.Node) engine.Stats { return nodetest.Engine(n).Stats() }
 
+// It runs alone, because heartbeats count too, and a slow edit meets more of them.
 func TestEditSendsAboutWhatItChanges(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	t.Parallel()
 	ctx, l := testContext(t), lab(t, nil, "a", "b", "c")
 	a, b := l.Node("a"), l.Node("b")
 	nodes := []*kvnode.Node{a, b, l.Node("c")}

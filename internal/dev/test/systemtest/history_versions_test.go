@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -144,19 +145,24 @@ func TestGoingBackRestoringAndUndoingAtSeveralNodesCountOnce(t *testing.T) {
 	ctx, h := t.Context(), startSpaceHistory(t, 1)
 	must(h.nodes["a"].CreateTable(ctx, "photos", kv.TableOptions{Documents: true, History: "1d", HandlerConfig: new(cardRules)}))
 	d, atB, atC := h.shareDocs(h.nodes["a"], h.nodes["a"]), h.as("anna", h.nodes["b"]), h.as("eve", h.nodes["c"])
-	mayLose := func(err error) { assert.True(t, err == nil || errors.Is(err, kv.ErrConflict), err) }
+	mayLose := func(change func() error) func() {
+		return func() {
+			err := onceReady(change)
+			assert.True(t, err == nil || errors.Is(err, kv.ErrConflict), err)
+		}
+	}
 	for round := range 5 {
 		sum, board := d.create(fmt.Sprint("sum", round), `{"n":3}`), d.loseVotes(fmt.Sprint("board", round), `{"todo":[],"done":[]}`)
 		d.putAll(d.anna, sum, `{"n":10}`)
 		ofBen, ofEve, removal, edits := d.lostEdit(d.ben, board), d.lostEdit(d.eve, board), d.edits(board, false)[2].ID, d.edits(sum, false)
 		h.heal()
 		runAtOnce(t, []func(){
-			func() { mayLose(errOf(d.ben.RestoreEdit(ctx, ofBen))) },
-			func() { mayLose(errOf(atC.RestoreEdit(ctx, ofEve))) },
-			func() { mayLose(errOf(atB.Undo(ctx, "photos", board, removal))) },
-			func() { mayLose(errOf(d.ben.GoBack(ctx, "photos", sum, kv.VersionQuery{ID: edits[1].ID}))) },
-			func() { mayLose(errOf(atC.GoBack(ctx, "photos", sum, kv.VersionQuery{ID: edits[1].ID}))) },
-			func() { mayLose(errOf(atB.Undo(ctx, "photos", sum, edits[0].ID))) },
+			mayLose(func() error { return errOf(d.ben.RestoreEdit(ctx, ofBen)) }),
+			mayLose(func() error { return errOf(atC.RestoreEdit(ctx, ofEve)) }),
+			mayLose(func() error { return errOf(atB.Undo(ctx, "photos", board, removal)) }),
+			mayLose(func() error { return errOf(d.ben.GoBack(ctx, "photos", sum, kv.VersionQuery{ID: edits[1].ID})) }),
+			mayLose(func() error { return errOf(atC.GoBack(ctx, "photos", sum, kv.VersionQuery{ID: edits[1].ID})) }),
+			mayLose(func() error { return errOf(atB.Undo(ctx, "photos", sum, edits[0].ID)) }),
 		})
 		h.heal()
 		d.requireValue(sum, `{"n":3}`)
@@ -169,5 +175,14 @@ func TestGoingBackRestoringAndUndoingAtSeveralNodesCountOnce(t *testing.T) {
 	require.ErrorIs(t, errOf(atC.GoBack(ctx, "photos", key, first)), kv.ErrNotReady)
 	first.AsOf = must(d.anna.History(ctx, "photos", key, kv.HistoryQuery{})).AsOf
 	h.heal()
-	require.ErrorContains(t, errOf(d.anna.GoBack(ctx, "photos", key, first)), "list the history again")
+	require.ErrorContains(t, onceReady(func() error { return errOf(d.anna.GoBack(ctx, "photos", key, first)) }), "list the history again")
+}
+
+// onceReady repeats a change that needs a majority. On a busy machine, nodes may take each other for gone for a while.
+func onceReady(change func() error) error {
+	err := change()
+	for deadline := time.Now().Add(time.Minute); errors.Is(err, kv.ErrNotReady) && time.Now().Before(deadline); err = change() {
+		time.Sleep(100 * time.Millisecond)
+	}
+	return err
 }
