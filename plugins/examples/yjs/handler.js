@@ -39,7 +39,7 @@ function checked(update, index) {
     ds.clients.forEach((deletes, client) => deletes.forEach(({ clock, len }) => checkRange(client, clock, len)));
     return update;
   } catch (cause) {
-    throw new Error(`version ${index} is not a Yjs update: ${cause.message}`, { cause });
+    throw new Error(`version ${index} is not a Yjs update: ${/** @type {Error} */ (cause).message}`, { cause });
   }
 }
 

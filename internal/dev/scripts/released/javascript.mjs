@@ -2,26 +2,33 @@
 //
 //   node internal/dev/scripts/released/javascript.mjs DIRECTORY
 //
-// The directory is a copy of clients/javascript in which `npm ci` has installed TypeScript. A line names an export,
+// The directory is a copy of clients/javascript in which `npm ci` has installed the peers. A line names an export,
 // a base class, a member, a property of a type, or an option of a method. Adding any of these only adds lines, so a
 // later version must print every line of a release. The lines of an entry point other than the main one start with
 // its path, such as "./offline".
 
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 
-/** @import { Signature, Symbol, Type } from "typescript" */
+/** @import { Signature, Symbol, Type } from "typescript/sync" */
+
+// TypeScript is always that of the work tree, because an older commit may have a version with another API.
+const require = createRequire(new URL("../../../../clients/javascript/", import.meta.url));
+/** @type {typeof import("typescript/sync")} */
+const ts = require("typescript/sync");
+/** @type {typeof import("typescript/ast/utils")} */
+const { getCombinedModifierFlags } = require("typescript/ast/utils");
 
 const directory = resolve(process.argv[2]);
-const require = createRequire(`${directory}/`);
 /** @type {Record<string, {default: string}>} */
-const entryPoints = require("./package.json").exports;
+const entryPoints = JSON.parse(readFileSync(`${directory}/package.json`, "utf8")).exports;
 const files = Object.values(entryPoints).map((entryPoint) => resolve(directory, entryPoint.default));
-/** @type {typeof import("typescript")} */
-const ts = require("typescript");
-const program = ts.createProgram(files, { checkJs: true, strict: true, types: [], target: ts.ScriptTarget.ES2022,
-  module: ts.ModuleKind.NodeNext });
-const checker = program.getTypeChecker();
+using api = new ts.API();
+const program = api.createProgram(files, {
+  checkJs: true, strict: true, target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.NodeNext,
+});
+const { checker } = program.getProject();
 
 /** @returns {Iterable<string>} */
 function* packageNames() {
@@ -35,7 +42,7 @@ function* packageNames() {
  * @returns {Iterable<string>}
  */
 function* moduleNames(file) {
-  for (const exported of checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)))) {
+  for (const exported of checker.getExportsOfModule(checker.getSymbolOfSourceFile(file))) {
     const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
     const type = checker.getDeclaredTypeOfSymbol(symbol);
     yield exported.name;
@@ -56,8 +63,9 @@ function* moduleNames(file) {
  * @returns {Iterable<string>}
  */
 function* baseNames(name, base) {
-  const isExported = ts.getCombinedModifierFlags(base.symbol.declarations[0]) & ts.ModifierFlags.Export;
-  if (isExported || !isOwn(base.symbol)) yield `${name} extends ${base.symbol.name}`;
+  const symbol = base.getSymbol();
+  const isExported = getCombinedModifierFlags(symbol.declarations[0].resolve()) & ts.ModifierFlags.Export;
+  if (isExported || !isOwn(symbol)) yield `${name} extends ${symbol.name}`;
   for (const next of base.getBaseTypes() ?? []) yield* baseNames(name, next);
 }
 
@@ -81,14 +89,19 @@ function* memberNames(name, type) {
  * @returns {Iterable<string>}
  */
 function* optionNames(name, signatures) {
-  for (const { parameters } of signatures) {
-    for (const [i, parameter] of parameters.entries()) {
+  for (const signature of signatures) {
+    for (const [i, parameter] of signature.getParameters().entries()) {
       const type = checker.getTypeOfSymbol(parameter).getNonNullableType();
-      if (type.isClass()) continue;
-      const accepted = type.isUnion() ? [type, ...type.types.filter((member) => !member.isClass())] : [type];
+      if (isClass(type)) continue;
+      const accepted = type.isUnionType() ? [type, ...type.getTypes().filter((member) => !isClass(member))] : [type];
       for (const option of accepted.flatMap(publicProperties)) yield `${name}(${i + 1}: {${option.name}})`;
     }
   }
+}
+
+/** @param {Type} type */
+function isClass(type) {
+  return type.isClassOrInterface() && (type.objectFlags & ts.ObjectFlags.Class) !== 0;
 }
 
 /**
@@ -105,7 +118,7 @@ function publicProperties(type) {
  * @returns {boolean}
  */
 function isOwn(symbol) {
-  return (symbol.declarations ?? []).some((node) => !program.isSourceFileDefaultLibrary(node.getSourceFile()));
+  return symbol.declarations.some(({ path }) => !program.getSourceFileMetadataByPath(path).isDefaultLibrary);
 }
 
 console.log([...new Set(packageNames())].sort().join("\n"));

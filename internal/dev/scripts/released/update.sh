@@ -27,7 +27,8 @@ GOOS=wasip1 GOARCH=wasm "$WORK/released" -module "$SOURCE" ./plugins/sdk/... >"$
 
 PYTHONPATH=$SOURCE/clients/python/src python3 internal/dev/scripts/released/python.py | LC_ALL=C sort -u >"$NAMES/python.txt"
 
-check "install TypeScript" npm ci --prefix "$SOURCE/clients/javascript" --prefer-offline --ignore-scripts
+check "install TypeScript" npm ci --prefix clients/javascript --prefer-offline --ignore-scripts
+check "install the peers of the JavaScript client" npm ci --prefix "$SOURCE/clients/javascript" --prefer-offline --ignore-scripts
 node internal/dev/scripts/released/javascript.mjs "$SOURCE/clients/javascript" | LC_ALL=C sort -u >"$NAMES/javascript.txt"
 
 cp -r "$NAMES/." testdata/released

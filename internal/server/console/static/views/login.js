@@ -46,7 +46,9 @@ function loginForm(onLogin, otherButton) {
     try {
       onLogin(await logIn(login));
     } catch (error) {
-      if (error instanceof TypeError) throw new Error("this is not an access token: for a password, enter the user");
+      if (error instanceof TypeError) {
+        throw new Error("this is not an access token: for a password, enter the user", { cause: error });
+      }
       throw hasCode(error, "unauthenticated") ? new Error("the node did not accept this login") : error;
     }
   };
