@@ -23,7 +23,8 @@ const removed = Object.getOwnPropertyNames(globalThis).filter((name) => !ENGINE_
 /** @type {[object, string][]} The properties that differ between Node.js and a module. */
 const places = [
   ...[...removed, "Date"].map((name) => [globalThis, name]),
-  [Date, "now"], [Date.prototype, "constructor"], [JSON, "parse"], [Math, "random"],
+  [Date, "now"], [Date.prototype, "constructor"], [Date.prototype, "toTemporalInstant"],
+  [JSON, "parse"], [Math, "random"],
   ...[BigInt, Date, Number, String].flatMap(({ prototype }) =>
     Object.getOwnPropertyNames(prototype).filter((name) => /locale/i.test(name)).map((name) => [prototype, name])),
 ];
@@ -96,6 +97,7 @@ function install() {
 function installClock() {
   const RealDate = Date, now = () => running?.now ?? RealDate.now();
   RealDate.now = now;
+  delete RealDate.prototype.toTemporalInstant;
   globalThis.Date = new Proxy(RealDate, {
     apply: () => new RealDate(now()).toString(),
     construct: (_, args, target) => Reflect.construct(RealDate, args.length > 0 ? args : [now()], target),

@@ -44,12 +44,14 @@ const FIXED = {
   "[Date.now(), new Date(), new Date(2020, 0, 1)]": '[0,"1970-01-01T00:00:00.000Z","2020-01-01T00:00:00.000Z"]',
   "Intl.DateTimeFormat().resolvedOptions().timeZone": '"UTC"',
   "Math.random()": "0.8833108082136426",
+  '"toTemporalInstant" in new Date()': "false",
 };
 
 // These fail, with an error that contains the given name.
 const MISSING = {
   "Buffer.from([])": "Buffer", "process.env.A": "process", "setTimeout(() => {})": "setTimeout", "fetch()": "fetch",
   "performance.now()": "performance", "new WeakRef({})": "WeakRef", 'new TextDecoder("latin1")': "latin1",
+  "Temporal.Now.instant()": "Temporal", "navigator.language": "navigator", "localStorage.length": "localStorage",
   "new Intl.NumberFormat()": "Intl.NumberFormat", "(1234.5).toLocaleString()": "toLocaleString",
   "new Date(0).toLocaleDateString()": "toLocaleDateString", '"a".localeCompare("b", "sv")': "localeCompare",
   'new Intl.DateTimeFormat("en", { timeZone: "Europe/Paris" })': "Europe/Paris",
