@@ -261,7 +261,7 @@ bench-devices: ## Measure the traffic, memory and processor time of offline devi
 	$(GO) test -C internal/dev/bench -run '^$$' -bench '^BenchmarkDevices($(BENCH))' -benchtime 1x -timeout 30m -v $(ARGS)
 
 .PHONY: bench-browsers
-bench-browsers: ## Measure kvnode/offline beside PouchDB (Node.js 20, Chromium, CouchDB).
+bench-browsers: ## Measure kvnode/offline beside PouchDB (Node.js 26, Chromium, CouchDB).
 	BROWSERS=chromium internal/dev/scripts/browsers.sh bench
 
 # SQLite's binding is compiled here, with the headers that came with Node.js, so that no binary is downloaded.
@@ -272,7 +272,7 @@ $(TYPING_SQLITE)/build/Release/better_sqlite3.node: internal/dev/bench/typing/pa
 
 .PHONY: bench-typing
 bench-typing: build $(TYPING_SQLITE)/build/Release/better_sqlite3.node
-bench-typing: ## Measure typists beside y-websocket and Hocuspocus, and publish that unless there are ARGS (Linux, Node.js 20, g++; 6 minutes).
+bench-typing: ## Measure typists beside y-websocket and Hocuspocus, and publish that unless there are ARGS (Linux, Node.js 26, g++; 6 minutes).
 	node internal/dev/bench/typing/main.js --kvnode bin/kvnode $(or $(ARGS),--json bin/typing.json --publish .)
 
 .PHONY: snapshot

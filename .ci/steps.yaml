@@ -121,8 +121,8 @@ steps:
     in: [gate]
     run: |
       node clients/javascript/pack-handlers.js
-      for name in rules feed random folds short editor own-rules; do node --test-reporter=spec "clients/javascript/test/offline-$name.test.js"; done
-      node --test-reporter=spec clients/javascript/test/typists/trials.test.js
+      for name in rules feed random folds short editor own-rules; do node "clients/javascript/test/offline-$name.test.js"; done
+      node clients/javascript/test/typists/trials.test.js
     needs: [build]
     packages: [npm]
 
@@ -235,7 +235,7 @@ steps:
     in: [long]
     run: |
       node clients/javascript/pack-handlers.js
-      TRIALS=2000 node --test-reporter=spec clients/javascript/test/typists/trials.test.js
+      TRIALS=2000 node clients/javascript/test/typists/trials.test.js
     packages: [npm]
     inputs: {files: [clients/javascript, plugins/examples, internal/plugintools/builtin/previous]}
     limit: 45m

@@ -170,7 +170,7 @@ func (w *formWorkload) openClients(ctx context.Context, browserLinks *bus.Links)
 	}
 	browser, err := formcheck.StartBrowser(ctx, w.options.Browser, filepath.Join(w.run.o.Logs, browserName), via, w.run.log)
 	if err != nil {
-		return fmt.Errorf("%w: the browser's store needs Node.js 20 or later, and torture.log has its errors: %w", ErrOptions, err)
+		return fmt.Errorf("%w: the browser's store needs Node.js 26 or later, and torture.log has its errors: %w", ErrOptions, err)
 	}
 	w.clients = append(w.clients, &formClient{name: browserName, kind: "the browser", editor: browser, links: browserLinks})
 	return nil

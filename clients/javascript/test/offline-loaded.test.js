@@ -22,8 +22,7 @@ async function returningBrowser(t, text = "Agenda") {
 
 /** Lets the requests whose paths have an ending wait until the returned function is called. */
 function holdRequests(browser, ending = "") {
-  let release;
-  const released = new Promise((resolve) => { release = resolve; });
+  const { promise: released, resolve: release } = Promise.withResolvers();
   browser.intercept = (path, send) => path.endsWith(ending) ? released.then(send) : send();
   return release;
 }

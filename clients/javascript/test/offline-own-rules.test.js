@@ -303,8 +303,8 @@ test("a rule that loops or allocates fails at the table's limits, and hides no s
 
 test("sync waits for a slow download, and no save hides another meanwhile", LIMIT, async (t) => {
   const { remote, browser } = await setUpGreedy("slow", ["early", "late"]);
-  let release, hasSynced = false;
-  const released = new Promise((resolve) => { release = resolve; });
+  let hasSynced = false;
+  const { promise: released, resolve: release } = Promise.withResolvers();
   browser.intercept = (path, send) => path.endsWith("/module") ? released.then(send) : send();
   const [store, table] = await openTab(t, browser, "slow");
   const synced = store.sync().then(() => { hasSynced = true; });

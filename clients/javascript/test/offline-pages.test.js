@@ -132,3 +132,14 @@ test("on a server, open says where to call it", async () => {
     await assert.rejects(open({ url: node.url, tables: ["notes"], locks }), /only in a browser/);
   }
 });
+
+test("with storage alone, the locks of Node.js elect a leader, and the next one when it closes", LIMIT, async (t) => {
+  const browser = new Browser([node], { locks: undefined }), [leader] = await openTab(t, browser);
+  await leader.sync();
+  const [store, table] = await openTab(t, browser), { held, pending } = await navigator.locks.query();
+  assert.deepEqual([held.length, pending.length], [1, 1]);
+  await leader.close();
+  await table.put("team/1/locks", { n: 1 });
+  await store.sync();
+  assert.deepEqual((await remote.get("team/1/locks")).json(), { n: 1 });
+});

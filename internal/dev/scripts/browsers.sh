@@ -38,7 +38,7 @@ picture) BROWSER=$(command -v "${browsers[0]}") node picture.js ;;
 	files=("${@/%/.test.js}")
 	(($# > 0)) || files=(*.test.js)
 	for browser in "${browsers[@]}"; do
-		BROWSER=$(command -v "$browser") node --test --test-concurrency 1 --test-timeout 900000 --test-reporter spec "${files[@]}"
+		BROWSER=$(command -v "$browser") node --test --test-concurrency 1 --test-timeout 900000 "${files[@]}"
 		ok "$browser"
 	done
 	;;

@@ -25,7 +25,7 @@ cd internal/server/console
 case ${1:-check} in
 check)
 	# The timeout applies to a whole file. Each step has its own, in harness.js.
-	node --test --test-concurrency 2 --test-timeout 900000 --test-reporter spec test/*.test.js
+	node --test --test-concurrency 2 --test-timeout 900000 test/*.test.js
 	ok "tests"
 	;;
 picture | scale) node "test/$1.js" ;;

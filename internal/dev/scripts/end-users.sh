@@ -16,5 +16,5 @@ export CHROMIUM PYTHON WORK
 
 cd internal/dev/scripts/end-users
 [[ node_modules/.package-lock.json -nt package-lock.json ]] || npm ci --ignore-scripts --no-audit --no-fund
-node --test --test-concurrency 1 --test-timeout 280000 --test-reporter spec ./*.test.js
+node --test --test-concurrency 1 --test-timeout 280000 ./*.test.js
 ok "end users"

@@ -49,5 +49,5 @@ cd internal/dev/scripts/end-users
 [[ node_modules/.package-lock.json -nt package-lock.json ]] || npm ci --ignore-scripts
 export CHROMIUM INIT PAGE ROOT WORK
 export -f blocks fail follow inside offer_later
-nsenter --target "$INIT" --net node --test --test-timeout 600000 --test-reporter spec going-live.js
+nsenter --target "$INIT" --net node --test --test-timeout 600000 going-live.js
 ok "going live"

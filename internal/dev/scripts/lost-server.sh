@@ -20,5 +20,5 @@ echo "SEED=$SEED"
 node clients/javascript/pack-handlers.js
 cd internal/dev/scripts/end-users
 [[ node_modules/.package-lock.json -nt package-lock.json ]] || npm ci --ignore-scripts --no-audit --no-fund
-node --test-reporter spec --test-name-pattern "${1:-.}" lost-server/scenarios.js
+node --test-name-pattern "${1:-.}" lost-server/scenarios.js
 ok "lost server"

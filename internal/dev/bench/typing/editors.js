@@ -1,7 +1,6 @@
 // One client of each system, behind a common interface.
 
 import { Buffer } from "node:buffer";
-import { WebSocket } from "ws";
 import * as Y from "yjs";
 
 /** @import { Script } from "./script.js" */
@@ -61,14 +60,14 @@ export const OPENERS = {
 
   async "y-websocket"({ address, document, typist }) {
     const { WebsocketProvider } = await import("y-websocket");
-    const doc = newDoc(typist), options = { WebSocketPolyfill: WebSocket, disableBc: true };
+    const doc = newDoc(typist), options = { disableBc: true };
     const provider = new WebsocketProvider(`ws://${address}`, document, doc, options);
     return { ...editing(doc), isSaved: () => true, close: () => destroy(provider, doc) };
   },
 
   async "hocuspocus"({ address, document, typist }) {
     const { HocuspocusProvider } = await import("@hocuspocus/provider");
-    const doc = newDoc(typist), options = { url: `ws://${address}`, WebSocketPolyfill: WebSocket };
+    const doc = newDoc(typist), options = { url: `ws://${address}` };
     const provider = new HocuspocusProvider({ ...options, name: document, document: doc });
     return { ...editing(doc), isSaved: () => !provider.hasUnsyncedChanges, close: () => destroy(provider, doc) };
   },

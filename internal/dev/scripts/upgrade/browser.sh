@@ -21,7 +21,7 @@ pack() {
 }
 
 # run_tests FILE
-run_tests() { PACKAGE_DIR=$WORK BROWSER=$(command -v "$CHROMIUM") node --test --test-timeout 900000 --test-reporter spec "$1"; }
+run_tests() { PACKAGE_DIR=$WORK BROWSER=$(command -v "$CHROMIUM") node --test --test-timeout 900000 "$1"; }
 
 need go git tar node npm "${CHROMIUM:=chromium}"
 export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false npm_config_prefer_offline=true

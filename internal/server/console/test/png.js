@@ -1,7 +1,7 @@
 // Draws a picture for the tests, so that the repository needs no image files.
 
 import { Buffer } from "node:buffer";
-import { deflateSync, gzipSync } from "node:zlib";
+import { crc32, deflateSync } from "node:zlib";
 
 /** Returns a PNG file with a gradient. */
 export function png(width, height) {
@@ -17,7 +17,6 @@ export function png(width, height) {
 function chunk(type, data) {
   const bytes = Buffer.concat([Buffer.alloc(4), Buffer.from(type), data, Buffer.alloc(4)]);
   bytes.writeUInt32BE(data.length, 0);
-  const checksum = gzipSync(bytes.subarray(4, -4)).subarray(-8).readUInt32LE(); // crc32 needs Node.js 20.15
-  bytes.writeUInt32BE(checksum, bytes.length - 4);
+  bytes.writeUInt32BE(crc32(bytes.subarray(4, -4)), bytes.length - 4);
   return bytes;
 }
