@@ -12,7 +12,7 @@ readonly PYTHON=${PYTHON:-/usr/bin/python3} ROOT=$PWD
 need git node npm "$PYTHON"
 make_work_dir
 use_kvnode
-readonly TSC=("$WORK/javascript/node_modules/.bin/tsc" --noEmit --module nodenext --target es2023 --skipDefaultLibCheck)
+readonly TSC=("$WORK/javascript/node_modules/.bin/tsc" --ignoreConfig --noEmit --module nodenext --target es2023 --skipDefaultLibCheck)
 export PYTHONPATH=$WORK/site PYTHONDONTWRITEBYTECODE=1
 export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false
 
@@ -89,7 +89,7 @@ check_sdk_types() {
 	cp "$ROOT/plugins/examples/profile/profile.js" .
 	sed -i -E "s|^(export .*)?function \w+\(c\)|/** @param {import('$sdk/kvnode.js').Conflict} c */ &|" ./*.js
 	sed -i 's/\.Conflict}/.Call}/' Functions.js
-	check "JavaScript SDK: types of the examples" "${TSC[@]}" --checkJs ./*.js
+	check "JavaScript SDK: types of the examples" "${TSC[@]}" --strict false --checkJs ./*.js
 }
 
 build_python() {
