@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { Guest } from "../src/offline/guest.js";
 
-const module = new WebAssembly.Module(readFileSync(new URL("../../../testdata/modules/system.wasm", import.meta.url)));
+const { Guest } = await import(new URL("guest.js", import.meta.resolve("kvnode/offline")));
+const module = new WebAssembly.Module(readFileSync("testdata/modules/system.wasm"));
 
 /** @param {string} key */
 function resolve(key) {
