@@ -255,19 +255,24 @@ test("an upload that is cut, or meets a login page, is repeated without asking",
   await assert.rejects(photos.get("cut/other"), { code: "bad_answer" });
 });
 
-test("a value that is moved away, edited and moved back does not count twice", LIMIT, async (t) => {
-  await notes.put("back/a", { n: 100 });
-  const { browser, store, table } = await logIn(t, "back");
-  browser.goOffline();
-  await table.move("back/a", "back/b");
-  await table.put("back/b", { n: 100, note: "x" });
-  await table.move("back/b", "back/a");
-  await notes.put("back/a", { n: 99 });
-  browser.isOffline = false;
-  await assert.rejects(store.sync(), { details: { reason: "conflict" } });
-  assert.deepEqual((await notes.get("back/a")).json(), { n: 99 });
-  assert.deepEqual((await notes.get("back/b")).json(), { n: 100, note: "x" });
-});
+for (const [removals, atOldKey] of [["lose", { n: 99 }], ["win", null]]) {
+  test(`a value that is moved away, edited and moved back does not count twice: ${removals}`, LIMIT, async (t) => {
+    const [a, b] = [`${removals}/a`, `${removals}/b`];
+    await notes.alter({ removals });
+    t.after(() => notes.alter({ removals: "win" }));
+    await notes.put(a, { n: 100 });
+    const { browser, store, table } = await logIn(t, removals);
+    browser.goOffline();
+    await table.move(a, b);
+    await table.put(b, { n: 100, note: "x" });
+    await table.move(b, a);
+    await notes.put(a, { n: 99 });
+    browser.isOffline = false;
+    await assert.rejects(store.sync(), { details: { reason: "conflict" } });
+    assert.deepEqual((await notes.get(a)).json(), atOldKey);
+    assert.deepEqual((await notes.get(b)).json(), { n: 100, note: "x" });
+  });
+}
 
 test("an attachment is not read under another user's cookie", LIMIT, async (t) => {
   let cookie = tokenOf("anna");
