@@ -92,7 +92,7 @@ scenario("a store finds its overlaps without the values of siblings", async ({ r
     assert.deepEqual(hashed.siblings.map(({ dot, value }) => [dot, value]), withoutValues);
     assert.throws(() => hashed.siblings[0].text(), /left out/);
     assert.deepEqual([hashed.text(), hashed.overlaps], [whole.text(), ["/title"]]);
-    assert.ok(other.status().overlaps.some((overlap) => overlap.key === key));
+    await until(() => other.status().overlaps.some((overlap) => overlap.key === key));
   }
 });
 
@@ -165,7 +165,7 @@ scenario("an older offline edit loses an overlap, and is told so", async ({ remo
   await until(() => Date.now() > edited + 1000);
   await remote.modify("k", () => ({ n: 10, title: "new" }));
   await reconnect();
-  const [overlap] = store.status().overlaps;
+  const overlap = await until(() => store.status().overlaps[0]); // the feed's node may get the report after the key
   assert.deepEqual([(await table.get("k")).json().title, overlap.key, overlap.places], ["new", "k", ["/title"]]);
   await store.dismiss(overlap);
   assert.deepEqual(store.status().overlaps, []);
