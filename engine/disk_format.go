@@ -237,6 +237,9 @@ func (s *store) reopen(d volume, self clock.Actor, spiller *startSpiller) (damag
 		}
 	}
 	damage = errors.Join(damage, loadPartitions(d, self, set, parts...))
+	for _, t := range s.allTables() {
+		t.recallLastWrite()
+	}
 	all, err := partitionsOn(d)
 	set.markStale(slices.DeleteFunc(all, func(id catalogue.PartitionID) bool { return isThere[id] })...)
 	return errors.Join(damage, err)

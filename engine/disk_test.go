@@ -101,6 +101,24 @@ func TestTableOnDiskIsThereAfterAllProcessesHaveExited(t *testing.T) {
 	})
 }
 
+// A node that was cut off may restart before it hears of a plugin's check.
+func TestRestartedNodeKnowsWhenItHasLastAcceptedAWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, disk := enginetest.NewCluster(t, 1), &enginetest.Disk{}
+		require.NoError(t, c.Start("a", disk.Use).AwaitReady(t.Context()))
+		createOnDisk(t, c.Node("a"))
+		c.Pass(time.Minute)
+		_, err := putTo(t, c.Node("a"), "k", "v", kv.AckLocal)
+		require.NoError(t, err)
+		written := engine.LastWrite(c.Node("a").Engine, "t")
+		require.NotZero(t, written)
+		c.Crash("a")
+		c.Pass(time.Minute)
+		require.NoError(t, c.Start("a", disk.Use).AwaitReady(t.Context()))
+		require.Equal(t, written, engine.LastWrite(c.Node("a").Engine, "t"))
+	})
+}
+
 func TestTableOnDiskIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)

@@ -33,6 +33,12 @@ func IsPartial(e *Engine, table, key, context string) bool {
 	return err == nil && got.IsPartial
 }
 
+// LastWrite returns the time up to which a node would warn of unchecked writes to a table.
+func LastWrite(e *Engine, table string) int64 {
+	t, _ := e.shared.store.table(table)
+	return t.checks.warnings.lastWrite.Load()
+}
+
 // NumQuarantines counts the quarantine records of the catalogue.
 func NumQuarantines(e *Engine) int {
 	return e.shared.store.numQuarantines()

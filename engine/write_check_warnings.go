@@ -12,7 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
 )
 
@@ -58,6 +60,16 @@ func (w *pluginWarnings) noteWrite(at time.Time) {
 	if seconds := at.Unix(); w.lastWrite.Load() != seconds {
 		w.lastWrite.Store(seconds)
 	}
+}
+
+// recallLastWrite is for a table that has been read from the disk. A node may restart before it hears of a check. Its newest
+// version may be another member's, but that was then cut off too.
+func (t *table) recallLastWrite() {
+	var newest clock.Timestamp
+	for _, p := range t.parts {
+		p.view(func(r *replica.Replica) { newest = max(newest, r.NewestRestored()) })
+	}
+	t.checks.warnings.noteWrite(newest.Time())
 }
 
 // noteHandler takes the table's active handler and those before it, oldest first. It returns an event if this node has accepted

@@ -336,10 +336,16 @@ func (r *Replica) restoreObject(key string, b []byte, buf *Buffer, contexts rest
 			return err
 		}
 	}
+	for _, v := range d.Objects[0].Object.Versions {
+		r.newestRestored = max(r.newestRestored, v.Stamp)
+	}
 	at := hashed(key)
 	r.swap(r.objects.load(at, nil), contexts.take(r, at, d.Objects[0].Object))
 	return nil
 }
+
+// NewestRestored returns the highest stamp among the versions that [Restore] has read.
+func (r *Replica) NewestRestored() clock.Timestamp { return r.newestRestored }
 
 func (s sum128) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, s[0]), s[1])

@@ -104,6 +104,8 @@ type Replica struct {
 	isStateDirty  bool                // the clock or its metadata has changed since Keep
 	outdated      []uint64            // hashes of keys; see spill_contexts.go
 	restoredClock *clock.Clock        // the clock at Restore, until all members cover it
+	// newestRestored is the result of NewestRestored.
+	newestRestored clock.Timestamp
 
 	storesPatches, hasStoredPatches bool // see StorePatches
 	dependents                      dependentRecords
