@@ -174,6 +174,9 @@ func (e *Engine) entry(ctx context.Context, t *table, key string, versions []rep
 	e.shared.showExpiry(&out, t, versions)
 	if len(versions) > 1 {
 		out.Conflict, out.Merged = conflictID(t.name, t.epoch, key, siblingsHash(versions)), v.state == kv.Resolved && t.isThreeWay()
+		if isUnmerged := v.state == kv.Quarantined || v.state == kv.Disabled; isUnmerged && t.isThreeWay() {
+			v.origin, _ = t.soleOrigin(key, versions) // so that a copy of the key can be merged
+		}
 		out.Base, out.New = orDefault(v.origin, originOf(versions)).public()
 		t.showOverlaps(&out, v, versions)
 	} else {

@@ -599,6 +599,22 @@ func TestTrapInTheThirdCallRestartsOneNodeOnce(t *testing.T) {
 	})
 }
 
+func TestQuarantinedKeyShowsTheBaseThatACopyNeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openSums(t, kv.TableOptions{})
+		original := get(t, c.Node("a"), "k")
+		edit(t, c.Node("a"), original, 1)
+		edit(t, c.Node("a"), original, -676)
+		c.Await("a restart", func() bool { return c.Count(engine.EventRestart) > 0 })
+		c.Restarted(eventsOf(c, "", engine.EventRestart)[0].Node)
+		c.Converge()
+		e := get(t, c.Node("c"), "k")
+		require.Equal(t, kv.Quarantined, e.State)
+		require.NotNil(t, e.Base)
+		require.Equal(t, original.Value, e.Base.Value)
+	})
+}
+
 func TestEditWithoutAConflictSendsNoMoreThanInAnotherTable(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
