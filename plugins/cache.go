@@ -20,8 +20,8 @@ import (
 
 const (
 	// maxCacheBytes is the size to which the cache directory is trimmed when a host starts, and
-	// whenever it adds a module. Evicted modules are compiled again on demand.
-	maxCacheBytes = 256 << 20
+	// whenever it adds a module. Evicted modules are compiled again on demand. A plugin in Go takes about 20 MB.
+	maxCacheBytes = 1 << 30
 
 	cacheFolder  = "wazero-modules" // in the cache directory; has one folder per module
 	checksumFile = "seal"           // the checksum file in a module's folder, written last

@@ -56,7 +56,7 @@ package plugins
 //
 // Its contents are executed, and wazero's checksum does not cover the function offsets. So each module has its own
 // directory with a checksum of all its files, and is recompiled on a mismatch. Directories are renamed into place,
-// so processes can share the cache. At startup, the least recently used are removed until 256 MiB remain.
+// so processes can share the cache. At startup, the least recently used are removed until 1 GiB remains.
 //
 // Why is a handler's memory reset between calls?
 //

@@ -32,7 +32,7 @@ const Rewriter = meter.Version
 type Config struct {
 	// CacheDir keeps compiled modules across restarts, which makes loading about ten times faster.
 	// It is created with mode 0700, and is refused if others can write to it, because its contents
-	// are executed. The host trims the cache to 256 MiB, least recently used first. Empty disables
+	// are executed. The host trims the cache to 1 GiB, least recently used first. Empty disables
 	// the cache. On Linux, large modules also run from nameless files there, which saves memory.
 	CacheDir string
 	// Logger receives the handlers' output and the host's own messages. Nil discards both.
