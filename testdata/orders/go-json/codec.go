@@ -1,6 +1,11 @@
 package main
 
-import "encoding/json"
+import (
+	"bytes"
+	"encoding/json"
+	"encoding/json/jsontext"
+	"errors"
+)
 
 // Order has its prices in cents.
 type Order struct {
@@ -18,6 +23,23 @@ type Line struct {
 	Price    int64  `json:"price"`
 }
 
-func decode(value []byte, order *Order) error { return json.Unmarshal(value, order) }
+func decode(value []byte, order *Order) error {
+	if nestsTooDeep(value) {
+		return errors.New("it is nested too deep")
+	}
+	return json.Unmarshal(value, order)
+}
+
+// nestsTooDeep guards encoding/json, whose recursion would exhaust the module's stack.
+func nestsTooDeep(value []byte) bool {
+	const maxNesting = 100
+	d := jsontext.NewDecoder(bytes.NewBuffer(value), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	for d.StackDepth() <= maxNesting {
+		if _, err := d.ReadToken(); err != nil {
+			return false
+		}
+	}
+	return true
+}
 
 func encode(order *Order) ([]byte, error) { return json.Marshal(order) }
