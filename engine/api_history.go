@@ -189,6 +189,11 @@ func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int
 			return 0, err
 		}
 	}
+	return e.writeUndone(ctx, t, u, &shown, undone)
+}
+
+func (e *Engine) writeUndone(ctx context.Context, t *table, u *history.Undo, shown *kv.Entry, undone *history.Result) (acked int, _ error) {
+	edit := u.Edit
 	ws := []replica.Write{{Key: edit.Key, Value: undone.Bytes, Delete: !undone.Exists, IsForced: true, Ends: instantAt(shown.Expires)}}
 	w, o := &ws[0], kv.WriteOptions{Context: shown.Context, Base: &shown.Value}
 	if !shown.Exists() {

@@ -159,7 +159,7 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 	if kinds.Of(saved.Options) != kinds.Of(present.options) {
 		return checkOtherKind(saved, present, checksWrites)
 	}
-	hasRules := active.Config != "" || hasHandler && o.shared.loader.sectionsOf(active.SHA256).hasRules
+	hasRules := hasHandler && o.shared.hasRules(active)
 	info := o.shared.info(present)
 	// A script creates its tables in a new cluster, and then the backup is restored. Its keys need their own rules.
 	isInNewCluster := info.Keys == 0 && !o.isOfThisCluster()
@@ -179,6 +179,11 @@ func (o *restoration) keepSettings(saved *archive.Table) error {
 	keepHistory(saved, present.options)
 	keepIndexes(saved, info.Indexes)
 	return nil
+}
+
+// hasRules reports whether a handler has rules in its configuration or its module.
+func (sh *sharedState) hasRules(h catalogue.Handler) bool {
+	return h.Config != "" || sh.loader.sectionsOf(h.SHA256).hasRules
 }
 
 // keepRemovals applies only to the same plugin. saved may be nil.

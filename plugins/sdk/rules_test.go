@@ -2,7 +2,6 @@ package sdk_test
 
 import (
 	"encoding/json"
-	"fmt"
 	"math"
 	"os"
 	"slices"
@@ -166,6 +165,6 @@ func TestADerivedFieldNamesItsInputsByItsType(t *testing.T) {
 	}
 	require.Equal(t, sdk.Set([]byte("0.5")), of(`{"lines":[{}],"Discount":2}`))
 	require.Equal(t, sdk.Fail("the rule returned a value that JSON cannot store: json: unsupported value: NaN"), of(`{}`))
-	require.Contains(t, fmt.Sprintf("%s", of(`{"lines":7}`)), "decode the inputs")
+	require.Contains(t, of(`{"lines":7}`).String(), "decode the inputs")
 	require.Panics(t, func() { rules.Derived(func([]orderLine) (int, error) { return 0, nil }) })
 }

@@ -192,11 +192,8 @@ func (sh *commands) del(c *cli.Context) error {
 		return sh.delValue(c)
 	}
 	if slices.ContainsFunc(SelectingFlags(), c.IsSet) {
-		if c.IsSet(shell.IdempotencyKeyName) {
-			return shell.Usagef("deleting by pattern takes many writes, but --%s identifies a single one: omit it, or name the keys", shell.IdempotencyKeyName)
-		}
-		if c.Bool(shell.SkipCheckName) {
-			return shell.Usagef("deleting by pattern is always checked: omit --%s, or name the keys", shell.SkipCheckName)
+		if err := checkDeletingByPattern(c); err != nil {
+			return err
 		}
 		return sh.delMatching(c, opts)
 	}
@@ -218,6 +215,16 @@ func (sh *commands) del(c *cli.Context) error {
 		}
 		return sh.showWritten(c, "deleted", args[1:], written)
 	})
+}
+
+func checkDeletingByPattern(c *cli.Context) error {
+	if c.IsSet(shell.IdempotencyKeyName) {
+		return shell.Usagef("deleting by pattern takes many writes, but --%s identifies a single one: omit it, or name the keys", shell.IdempotencyKeyName)
+	}
+	if c.Bool(shell.SkipCheckName) {
+		return shell.Usagef("deleting by pattern is always checked: omit --%s, or name the keys", shell.SkipCheckName)
+	}
+	return nil
 }
 
 // showWritten prints the result of a write in JSON. The text format is silent, except for a note

@@ -165,7 +165,7 @@ func report(c *cli.Context, job *copier, asOf time.Time) error {
 			job.sh.Notef("not copied: %s: %s", shell.Quoted(key), job.skipped[key])
 		}
 		return fmt.Errorf("%s lacks %s: change or delete them in %s, and run the command again with --replace. "+
-			"If a plugin's check has refused them, an administrator can add --skip-check instead",
+			"If a plugin's check has refused them, an administrator can run it with --replace --skip-check",
 			r.To, shell.Plural(len(job.skipped), "key"), r.From)
 	}
 	return job.sh.Show(c, r, func(w *shell.TableWriter) {

@@ -206,9 +206,9 @@ func encodeBody(c *kv.Conflict) ([]byte, sizes) {
 	})
 	values := codec.Encode(storeValues(c))
 	if len(values) < largeValuesBytes {
-		values = s2.Encode(nil, values)
+		values = s2.Encode(nil, values) //nolint:staticcheck // S2 is part of the format, which earlier releases must read
 	} else {
-		values = s2.EncodeBetter(nil, values)
+		values = s2.EncodeBetter(nil, values) //nolint:staticcheck // likewise
 	}
 	s := sizes{Summary: uint32(len(summary) + crc32.Size), Values: uint32(len(values) + crc32.Size)}
 	return appendChecked(appendChecked(make([]byte, 0, s.total()), summary), values), s

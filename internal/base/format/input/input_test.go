@@ -113,6 +113,7 @@ func TestMistakesAreNamedWithTheirLineAndWhatToDo(t *testing.T) {
 		{"```json\n{}", "line 1: invalid character '`' at start of value: this is not JSON"},
 		{"{}\n{\"a\":1,}", "1{} line 2: invalid character '}' at start of string: remove the comma before it"},
 		{"[{},\r{},\r]", "1{} 2{} line 2: invalid character ',' at start of value: remove this comma before the closing bracket"},
+		{"\"a\tb\"", `line 1: invalid character '\t' in string: write a tab inside a string as \t`},
 		{`{"a":NaN}`, "line 1: invalid character 'N' at start of value: JSON has neither NaN nor Infinity, and text needs quotes"},
 		{"[{}\n{}]", "1{} line 2: a comma is missing before this element of the array"},
 		{"{},\n{}", "1{} line 1: invalid character ',' at start of value: separate values without commas, or enclose them in [ and ]"},

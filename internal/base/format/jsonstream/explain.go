@@ -51,6 +51,9 @@ func adviceOn(what string, before, rest []byte, isInside bool) string {
 	next, _ := utf8.DecodeRune(trimSpace(rest[size:]))
 	switch {
 	case strings.Contains(what, "in string"):
+		if char == '\t' {
+			return "write a tab inside a string as \\t"
+		}
 		if char < ' ' {
 			return "a quote is missing, or a line break inside a string is not written as \\n"
 		}

@@ -202,8 +202,8 @@ func TestOwnRulesDoNotSeeRuns(t *testing.T) {
 	older, newer := base.edit(1, "a", "", "b"), base.edit(2, "", "", "c")
 	in := conflict(base.document(), older.document(), newer.document())
 	around := load(t, rulesplugin.Module(`{"":"own","/note":"prose"}`))
-	const sides = `[{"note":"ab"},{"note":"ca"},{"note":"a"}]`
-	require.Equal(t, sides+" 0 []", outcomeOf(t, around, withConfig(in, "sides")))
+	const sides = `[{"note":"ab"},{"note":"ca"},{"note":"a"}] 0 []`
+	require.Equal(t, sides, outcomeOf(t, around, withConfig(in, "sides")))
 	merged := older.edit(2, "", "", "c").document() + " 0 []"
 	require.Equal(t, merged, outcomeOf(t, around, in))
 

@@ -233,7 +233,7 @@ func TestASmallWriteWaitsForOnePartOfALargeOne(t *testing.T) {
 	d := openDevice(t, n, kvnode.ReplicaConfig{})
 	var numParts atomic.Int64
 	var hasOvertaken atomic.Bool
-	onPart := func(_ http.ResponseWriter, r *http.Request) bool { //nolint:unparam // it lets every request pass
+	onPart := func(_ http.ResponseWriter, r *http.Request) bool {
 		if r.URL.Path != "/v1/push/parts" {
 			return false
 		}

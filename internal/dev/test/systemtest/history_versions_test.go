@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/internal/model/push"
@@ -147,8 +146,9 @@ func TestGoingBackRestoringAndUndoingAtSeveralNodesCountOnce(t *testing.T) {
 	d, atB, atC := h.shareDocs(h.nodes["a"], h.nodes["a"]), h.as("anna", h.nodes["b"]), h.as("eve", h.nodes["c"])
 	mayLose := func(change func() error) func() {
 		return func() {
-			err := onceReady(change)
-			assert.True(t, err == nil || errors.Is(err, kv.ErrConflict), err)
+			if err := onceReady(change); !errors.Is(err, kv.ErrConflict) {
+				must(0, err)
+			}
 		}
 	}
 	for round := range 5 {
@@ -182,7 +182,7 @@ func TestGoingBackRestoringAndUndoingAtSeveralNodesCountOnce(t *testing.T) {
 func onceReady(change func() error) error {
 	err := change()
 	for deadline := time.Now().Add(time.Minute); errors.Is(err, kv.ErrNotReady) && time.Now().Before(deadline); err = change() {
-		time.Sleep(100 * time.Millisecond)
+		<-time.After(100 * time.Millisecond)
 	}
 	return err
 }

@@ -211,7 +211,8 @@ func TestTheHeaderThatSkipsTheCheckIsNeverIgnored(t *testing.T) {
 	for path, value := range map[string]string{"/incr?key=k": "true", "/entries/delete": "false"} {
 		r := must(http.NewRequestWithContext(testContext(t), http.MethodPost, "http://"+n.HTTPAddr()+"/v1/tables/stock"+path, nil))
 		r.Header.Set("Kvnode-Skip-Check", value)
-		answer := must(http.DefaultClient.Do(r))
+		answer, err := http.DefaultClient.Do(r)
+		require.NoError(t, err)
 		body := must(io.ReadAll(answer.Body))
 		require.NoError(t, answer.Body.Close())
 		require.Equal(t, http.StatusBadRequest, answer.StatusCode, path)

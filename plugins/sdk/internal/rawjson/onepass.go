@@ -41,16 +41,14 @@ func (d *decoder) planOf(t reflect.Type) *plan {
 		return p
 	}
 	p := &plan{kind: plainKind(t)}
-	d.plans[t] = p // now, because the type may contain itself
-	switch p.kind {
+	d.plans[t] = p  // now, because the type may contain itself
+	switch p.kind { //nolint:exhaustive // the others are scalars
 	case reflect.Pointer, reflect.Slice, reflect.Map:
 		p.elem = d.planOf(t.Elem())
 	case reflect.Struct:
 		if !d.planFields(p, t) {
 			p.kind = reflect.Invalid
 		}
-	default:
-		// A scalar has no parts.
 	}
 	return p
 }

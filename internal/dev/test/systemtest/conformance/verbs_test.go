@@ -159,7 +159,7 @@ func verbs() []verb {
 
 func tableVerbs() []verb {
 	drop := func(f *fixture) error { return f.node.DropTable(f.ctx, f.table) }
-	backUp := func(f *fixture, s store) (any, error) { //nolint:unparam // A verb has this signature.
+	backUp := func(f *fixture, s store) (any, error) {
 		var file bytes.Buffer
 		err := s.Backup(f.ctx, &file, kv.BackupTables(f.table))
 		return nil, errors.Join(err, os.WriteFile(f.file, file.Bytes(), 0o600))
