@@ -45,11 +45,11 @@ func shopRows() (rows []shopRow) {
 		name, title string
 		metric      metric
 		peers       []string
-		measure     func(order, context.Context, *site) (figures, error)
+		measure     func(shopOrder, context.Context, *site) (figures, error)
 	}{
-		{"edit", "a checked edit of a line", serverCPU, []string{couchSystem}, order.measureEdits},
-		{"note", "merge a note and a line", totalCPU, nil, order.measureNoteAgainstLine},
-		{"lines", "merge two lines", totalCPU, nil, order.measureLineAgainstLine},
+		{"edit", "a checked edit of a line", serverCPU, []string{couchSystem}, shopOrder.measureEdits},
+		{"note", "merge a note and a line", totalCPU, nil, shopOrder.measureNoteAgainstLine},
+		{"lines", "merge two lines", totalCPU, nil, shopOrder.measureLineAgainstLine},
 	} {
 		for _, kB := range []int{1, 10, 100} {
 			r := row{section: shopSection, title: fmt.Sprintf("%s, %d kB", kind.title, kB), maxRounds: 5, keepsCluster: kind.peers != nil}
@@ -94,7 +94,7 @@ func shopModule(s *site) ([]byte, error) {
 	return os.ReadFile(filepath.Join(s.Programs.Shops, strings.TrimPrefix(s.System, "kvnode-")+".wasm"))
 }
 
-type order struct {
+type shopOrder struct {
 	Rev    string      `json:"_rev,omitempty"` // for CouchDB
 	Status string      `json:"status"`
 	Paid   bool        `json:"paid"`
@@ -111,9 +111,9 @@ type orderLine struct {
 }
 
 // newOrder returns an order of about so many bytes, nearly all of them in its lines.
-func newOrder(size int) order {
+func newOrder(size int) shopOrder {
 	const lineBytes = len(`{"id":"line-0000","name":"product 00000000","qty":1,"price":12.34},`)
-	o, random := order{Status: "open", Notes: "Ring twice."}, rand.New(rand.NewPCG(uint64(size), 0))
+	o, random := shopOrder{Status: "open", Notes: "Ring twice."}, rand.New(rand.NewPCG(uint64(size), 0))
 	for i := range size / lineBytes {
 		o.Lines = append(o.Lines, orderLine{
 			ID: fmt.Sprintf("line-%04d", i), Name: fmt.Sprintf("product %08x", random.Uint32()),
@@ -124,7 +124,7 @@ func newOrder(size int) order {
 }
 
 // withOneMore returns a copy with a higher quantity in one line, and with the right total.
-func (o order) withOneMore(line int) order {
+func (o shopOrder) withOneMore(line int) shopOrder {
 	o.Lines = slices.Clone(o.Lines)
 	o.Lines[line%len(o.Lines)].Qty++
 	sum := 0.0
@@ -135,19 +135,19 @@ func (o order) withOneMore(line int) order {
 	return o
 }
 
-func (o order) encode() []byte {
+func (o shopOrder) encode() []byte {
 	text, _ := json.Marshal(o) //nolint:errchkjson // its numbers are finite
 	return text
 }
 
-func (o order) measureNoteAgainstLine(ctx context.Context, s *site) (figures, error) {
+func (o shopOrder) measureNoteAgainstLine(ctx context.Context, s *site) (figures, error) {
 	noted := o
 	noted.Notes += " Leave it with the neighbours."
 	line := len(o.Lines) / 4
 	return measureShopMerge(ctx, s, mergeFiles{o.encode(), o.withOneMore(line).encode(), noted.encode(), noted.withOneMore(line).encode()})
 }
 
-func (o order) measureLineAgainstLine(ctx context.Context, s *site) (figures, error) {
+func (o shopOrder) measureLineAgainstLine(ctx context.Context, s *site) (figures, error) {
 	ours, theirs := o.withOneMore(len(o.Lines)/4), o.withOneMore(len(o.Lines)*3/4)
 	want := ours.withOneMore(len(o.Lines) * 3 / 4)
 	if s.System == shopWithoutPlugin {

@@ -32,13 +32,13 @@ const couchShopCheck = `function (after, before, user) {
 
 // customer is the state that the rounds of an edit share.
 type customer struct {
-	order order
+	order shopOrder
 	// save sends the whole order, as an edit of the last one that was accepted.
-	save func(context.Context, order) error
+	save func(context.Context, shopOrder) error
 }
 
 // measureEdits counts the processor time of the server and of its child processes, in which CouchDB runs its checks.
-func (o order) measureEdits(ctx context.Context, s *site) (figures, error) {
+func (o shopOrder) measureEdits(ctx context.Context, s *site) (figures, error) {
 	if s.customer == nil {
 		if err := o.openShop(ctx, s); err != nil {
 			return nil, err
@@ -57,7 +57,7 @@ func (o order) measureEdits(ctx context.Context, s *site) (figures, error) {
 }
 
 // openShop starts the server, warms it up, and makes sure that it checks.
-func (o order) openShop(ctx context.Context, s *site) (err error) {
+func (o shopOrder) openShop(ctx context.Context, s *site) (err error) {
 	c := &customer{order: o}
 	if s.System == couchSystem {
 		c.save, err = openCouchShop(ctx, s)
@@ -92,7 +92,7 @@ func (c *customer) edit(ctx context.Context, times int) error {
 	return nil
 }
 
-func openKVNodeShop(ctx context.Context, s *site) (func(context.Context, order) error, error) {
+func openKVNodeShop(ctx context.Context, s *site) (func(context.Context, shopOrder) error, error) {
 	server, err := newKVNodeApp(ctx, s)
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func openKVNodeShop(ctx context.Context, s *site) (func(context.Context, order) 
 	token, signErr := a.key.Sign(devkey.Claims{Issuer: "urn:app", Audience: "kvnode", Subject: "anna", Expires: time.Now().Add(time.Hour)})
 	client, err := rest.NewClientWith(rest.ClientConfig{Addrs: []string{a.addr}, Token: token})
 	var read []rest.WriteOption
-	return func(ctx context.Context, o order) error {
+	return func(ctx context.Context, o shopOrder) error {
 		written, err := client.Put(ctx, table, []kv.KV{{Key: "user/anna/order", Value: o.encode()}}, read...)
 		if err == nil {
 			read = []rest.WriteOption{rest.WithContext(written.Contexts[0])}
@@ -132,7 +132,7 @@ func (a *kvnodeApp) addShop(ctx context.Context) error {
 	return err
 }
 
-func openCouchShop(ctx context.Context, s *site) (func(context.Context, order) error, error) {
+func openCouchShop(ctx context.Context, s *site) (func(context.Context, shopOrder) error, error) {
 	server, err := newCouchApp(ctx, s)
 	if err != nil {
 		return nil, err
@@ -148,7 +148,7 @@ func openCouchShop(ctx context.Context, s *site) (func(context.Context, order) e
 	link := newAppLink(new(atomic.Int64))
 	link.url = "http://" + a.addr
 	var last couchRevision
-	return func(ctx context.Context, o order) error {
+	return func(ctx context.Context, o shopOrder) error {
 		o.Rev = last.Rev
 		return link.callJSON(ctx, http.MethodPut, "/orders/anna", json.RawMessage(o.encode()), &last)
 	}, err
