@@ -26,7 +26,7 @@ func (e *Engine) Erase(ctx context.Context, table string, keys []string, remove 
 	}
 	r := erasureRequest{after: e.shared.latestTimeOf(t, slices.Values(keys))}
 	for _, key := range keys {
-		r.marks = append(r.marks, erasure.Named{Name: erasure.OfKey(key), Record: erasure.Record{Owner: t.ownerOf(key)}})
+		r.marks = append(r.marks, erasure.Named{Name: erasure.OfKey(key), Owner: t.ownerOf(key)})
 	}
 	return e.erase(ctx, t, &r, remove)
 }
@@ -47,7 +47,7 @@ func (e *Engine) ErasePrefix(ctx context.Context, table, prefix string, remove f
 	}
 	sh, name := e.shared, e.shared.markTable(t)
 	r := erasureRequest{
-		marks:       []erasure.Named{{Name: erasure.OfPrefix(prefix), Record: erasure.Record{Owner: t.ownerOf(prefix)}}},
+		marks:       []erasure.Named{{Name: erasure.OfPrefix(prefix), Owner: t.ownerOf(prefix)}},
 		isOfAllKeys: prefix == "",
 		after:       max(sh.latestTimeOf(t, t.keysWithPrefix(prefix)), sh.store.marks.Latest(name)),
 	}

@@ -172,7 +172,7 @@ func (sh *sharedState) isOfForgottenActor(edit *history.Head) bool {
 func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int, _ error) {
 	edit := u.Edit
 	shown := e.read(ctx, t, edit.Key)
-	now := history.Shown{Value: history.Value{Bytes: shown.Value, Exists: shown.Exists()}, Expires: shown.Expires}
+	now := history.Shown{Bytes: shown.Value, Exists: shown.Exists(), Expires: shown.Expires}
 	if len(shown.Siblings) > 1 && !isDecided(shown) {
 		now.Conflict = shown.State
 	}

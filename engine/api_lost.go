@@ -212,7 +212,7 @@ func (sh *sharedState) verdictOfEntry(k *lostKey, entry *lost.Entry) (_ lost.Ver
 	t, key := k.table, string(entry.Key)
 	backupAt, formerAt := sh.restoreTime(backupEvent(t)), sh.restoreTime(formerBackupEvent(t))
 	hasWrite := func(id merge.ID) bool {
-		return t.hasAttempt(replica.Write{Key: key, Edit: &merge.Edit{Attempt: merge.Attempt{ID: id}}})
+		return t.hasAttempt(replica.Write{Key: key, Edit: &merge.Edit{ID: id}})
 	}
 	switch {
 	case sh.isErasedOrExpired(t, entry):
@@ -324,7 +324,7 @@ func (e *Engine) mergeLost(ctx context.Context, t *table, present []byte, entry 
 	}
 	from := origin{isNew: true}
 	if entry.Base != nil {
-		from = origin{base: &replica.Ancestor{Version: replica.Version{Value: entry.Base}}}
+		from = origin{base: &replica.Ancestor{Value: entry.Base}}
 	}
 	versions := []replica.Version{{Value: entry.Value, Stamp: clock.TimestampOf(time.UnixMilli(entry.EditedAt))}, {Value: present, Stamp: e.shared.stamp()}}
 	if isEntryNewer {

@@ -115,7 +115,7 @@ func TestKeysAtWhichReadersSeeNothingAreNeitherListedNorCounted(t *testing.T) {
 		_, err = a.Delete(t.Context(), "t", []string{"outvoted"}, kv.WithContext(unseen))
 		require.NoError(t, err)
 		require.Equal(t, []string{"stays"}, paged(t, "t", kv.Query{KeysOnly: true}, a))
-		require.Equal(t, []string{"outvoted", "stays"}, paged(t, "t", kv.Query{Pattern: kv.Pattern{Deleted: true}}, a))
+		require.Equal(t, []string{"outvoted", "stays"}, paged(t, "t", kv.Query{Deleted: true}, a))
 		n, err := a.Count(t.Context(), "t", kv.Query{})
 		require.NoError(t, err)
 		require.Equal(t, 1, n)
@@ -194,7 +194,7 @@ func TestAScanThatFindsNothingEndsWithItsContext(t *testing.T) {
 		put(t, a, "carts", "k", "v")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		_, err := a.Count(ctx, "carts", kv.Query{Pattern: kv.Pattern{JSONKey: "[1]"}})
+		_, err := a.Count(ctx, "carts", kv.Query{JSONKey: "[1]"})
 		require.ErrorIs(t, err, context.Canceled)
 	})
 }

@@ -22,7 +22,7 @@ import (
 )
 
 func tableDirectory(version uint64, names ...string) backend.TableDirectory {
-	return backend.TableDirectory{Group: backend.Group{Origin: 7}, Version: version, Voters: 3, Names: names}
+	return backend.TableDirectory{Origin: 7, Version: version, Voters: 3, Names: names}
 }
 
 func confirmed() bool { return true }

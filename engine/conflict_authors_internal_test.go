@@ -16,8 +16,8 @@ import (
 func TestWritesAreMarkedWithTheirUserAndDevice(t *testing.T) {
 	f := newTestCluster(t, "a")
 	f.run(6 * time.Second)
-	c, pushed := f.core("a"), &receipt.Receipt{Sender: receipt.Sender{User: "anna", Device: [16]byte{0xab, 15: 1}}}
-	pushedWithoutUser := &receipt.Receipt{Sender: receipt.Sender{Device: pushed.Device}}
+	c, pushed := f.core("a"), &receipt.Receipt{User: "anna", Device: [16]byte{0xab, 15: 1}}
+	pushedWithoutUser := &receipt.Receipt{Device: pushed.Device}
 	const device = "ab000000000000000000000000000001"
 	for _, tc := range []struct {
 		name, user string

@@ -69,7 +69,7 @@ func TestSearchForABaseWaitsForAMemberThatOnlyAPeerReaches(t *testing.T) {
 	carts, err := c.shared.store.table("carts")
 	require.NoError(t, err)
 	numAttempts := func(key string) (n int) {
-		job := Job{t: carts, key: key, siblings: "x y", origin: origin{base: &replica.Ancestor{Lacks: true}}}
+		job := Job{t: carts, key: key, siblings: "x y", base: &replica.Ancestor{Lacks: true}}
 		for ; c.conflicts.fetchBase(job); n++ {
 			c.now = c.now.Add(handlerRetry)
 		}

@@ -74,7 +74,7 @@ type Core struct {
 // NewCore builds the state machine of one incarnation. The resolver also runs handlers for readers.
 func NewCore(cfg Config, resolver Resolver) *Core {
 	c := &Core{
-		env:        env{shared: newSharedState(cfg, resolver), runAll: runInOrder},
+		shared: newSharedState(cfg, resolver), runAll: runInOrder,
 		members:    newMembership(),
 		outgoing:   newOutgoing(),
 		ackTracker: newAckTracker(),

@@ -68,7 +68,7 @@ func (d *Driver) Home(table, key string) clock.Actor {
 // If the call would wait for acknowledgements at this node, it ends as in Call. The node must be
 // ready.
 func (d *Driver) Go(call func(ctx context.Context, e *Engine), sent func(Ticket)) {
-	c := &coroutine{parking: parking{d: d, acked: func(int, error) {}}, sent: sent}
+	c := &coroutine{d: d, acked: func(int, error) {}, sent: sent}
 	c.resume, c.stop = iter.Pull(func(yield func(struct{}) bool) {
 		c.yield = yield
 		call(c, d.engine)
@@ -172,7 +172,7 @@ func (d *Driver) Push(user string, writes []push.Write, answered func([]push.Ans
 // after each Step, which reports whether it is still running, or cancels it with stop. Either way done
 // gets its outcome. The node must be ready.
 func (d *Driver) Restore(backup io.ReadSeeker, mode kv.RestoreMode, done func(error)) (next func() bool, stop func()) {
-	ctx := &stepping{parking: parking{d: d}}
+	ctx := &stepping{d: d}
 	resume, stop := iter.Pull(func(yield func(struct{}) bool) {
 		ctx.yield = yield
 		_, err := d.engine.Restore(ctx, backup, kv.RestoreAs(mode))

@@ -130,7 +130,7 @@ func sendEdits(ws []replica.Write) []sentEdit {
 }
 
 func (s sentEdit) edit() *merge.Edit {
-	e := &merge.Edit{Attempt: merge.Attempt{ID: s.ID, RetryAge: s.RetryAge}, Parents: s.Parents, Base: merge.Value{Bytes: s.Base, Kind: s.BaseKind}}
+	e := &merge.Edit{ID: s.ID, RetryAge: s.RetryAge, Parents: s.Parents, Base: merge.Value{Bytes: s.Base, Kind: s.BaseKind}}
 	e.Mark, e.KeepsLast = s.notes.Role, s.notes.KeepsLast
 	if s.notes.IsListed {
 		e.Listed = &merge.Listed{Changes: s.notes.Changes}

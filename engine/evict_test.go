@@ -76,7 +76,7 @@ func (c cacheCluster) fill(node, table, prefix string, n int, meanwhile ...func(
 // numLeft counts the keys of carts with a prefix. A scan does not count as a use.
 func (c cacheCluster) numLeft(node, prefix string) int {
 	c.t.Helper()
-	n, err := c.Node(node).Count(c.t.Context(), "carts", kv.Query{Pattern: kv.Pattern{Key: prefix + "*"}})
+	n, err := c.Node(node).Count(c.t.Context(), "carts", kv.Query{Key: prefix + "*"})
 	require.NoError(c.t, err)
 	return n
 }

@@ -69,7 +69,7 @@ func TestIndexHasAWriteAtOnceAndItsMemoryComesBack(t *testing.T) {
 
 		require.NoError(t, a.ClearTable(t.Context(), "carts"))
 		c.Pass(time.Second) // without a lookup
-		require.Equal(t, []kv.IndexInfo{{Index: kv.Index{Field: "x"}, Ready: true}}, info(t, b, "carts").Indexes)
+		require.Equal(t, []kv.IndexInfo{{Field: "x", Ready: true}}, info(t, b, "carts").Indexes)
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 func TestViewsOfAllTablesShareOneBudget(t *testing.T) {
-	c := &Core{env: env{shared: &sharedState{cfg: Config{Memory: memlimit.New(memlimit.MinBytes)}}}}
+	c := &Core{shared: &sharedState{cfg: Config{Memory: memlimit.New(memlimit.MinBytes)}}}
 	const budget = memlimit.MinBytes / viewsDivisor
 	var tables []*table
 	for _, numViews := range []int{100, 100, 3} {

@@ -99,7 +99,7 @@ func (rb *pushedRebase) applyChange(ctx context.Context, listed *merge.Listed) (
 		return w.Value, nil
 	}
 	edited := replica.Version{Value: w.Value, Stamp: rb.editTime()}.WithAuthor(newAuthor(w.Receipt.User, w.Receipt.Device))
-	edit := merge.Edit{Attempt: merge.Attempt{ID: w.Receipt.ID}, Base: merge.Value{Bytes: rb.base}, Listed: listed}
+	edit := merge.Edit{ID: w.Receipt.ID, Base: merge.Value{Bytes: rb.base}, Listed: listed}
 	if err := rb.merge(ctx, edited, &edit); err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (rb *pushedRebase) mergeUnchanged(ctx context.Context, value []byte) (view,
 	job := rb.job
 	job.versions = slices.Clone(job.versions)
 	job.versions[1].Value = value
-	job.origin = origin{base: &replica.Ancestor{Version: replica.Version{Value: value}}}
+	job.origin = origin{base: &replica.Ancestor{Value: value}}
 	job.previewed = nil
 	return rb.engine.shared.loader.run(ctx, job)
 }

@@ -30,7 +30,7 @@ func (sh *sharedState) receiptOf(user string, w *push.Write) *receipt.Receipt {
 		b = append(b, part[:]...)
 	}
 	return &receipt.Receipt{
-		Sender: receipt.Sender{User: user, Device: w.Device}, Number: w.Number, Mark: min(w.Mark, w.Number),
+		User: user, Device: w.Device, Number: w.Number, Mark: min(w.Mark, w.Number),
 		ID: hash128(b), Time: sh.time().UnixMilli(), SendTime: w.SendTime,
 	}
 }

@@ -78,7 +78,7 @@ func restoredMarks(saved *archive.Erasures) ([]erasure.Named, error) {
 		if !ok || m.Time <= 0 {
 			return nil, fmt.Errorf("%w: an erasure of table %.128q is malformed", kv.ErrBadBackup, saved.Table)
 		}
-		marks[i] = erasure.Named{Name: name, Record: erasure.Record{Time: erasure.Time(m.Time), Owner: erasure.Owner(m.Owner)}}
+		marks[i] = erasure.Named{Name: name, Time: erasure.Time(m.Time), Owner: erasure.Owner(m.Owner)}
 	}
 	return marks, nil
 }

@@ -159,7 +159,7 @@ func restoreReceipts(rep *replica.Replica, key string, saved *archive.Entry, don
 	isVersionFree := done.New && len(done.Versions) == 1
 	watermarks := saved.Notes().Watermarks
 	for i, s := range saved.Receipts {
-		r := receipt.Receipt{Sender: receipt.Sender{User: s.User, Device: s.Device}, Number: s.Number, ID: s.ID, Time: s.Time, SendTime: s.SendTime}
+		r := receipt.Receipt{User: s.User, Device: s.Device, Number: s.Number, ID: s.ID, Time: s.Time, SendTime: s.SendTime}
 		if i < len(watermarks) { // a backup of version 0.3.0 has none
 			r.Mark = watermarks[i]
 		}

@@ -111,7 +111,7 @@ func newStore(self clock.Actor) *store {
 		self:         self,
 		catalogue:    &partition{rep: newCatalogue(self)},
 		tables:       map[string]*table{},
-		stagedTables: stagedTables{staged: map[tableID]*table{}},
+		staged:       map[tableID]*table{},
 		facts:        catalogue.NewFacts(),
 		creations:    map[string][]creation{},
 		codec:        record.NewCodec(),

@@ -155,7 +155,7 @@ func goldenFrames() []struct {
 		}},
 		{"refusal", frameRefusal, refusalFrame{Table: "orders", Record: "9c", ID: []byte{7}, Key: []byte{'k', 0xff}, User: "anna", Message: "no"}},
 		{"reports", frameReports, reportsFrame{Last: 7, Rows: []reports.Row{{Person: "p", ID: "i", Found: 1, Order: 3, Report: &reports.Report{
-			Source: reports.Source{Table: "boards", Epoch: 2, Key: []byte{'k', 0xff}}, Place: []byte("[]"), Outcome: kv.OverlapLost,
+			Table: "boards", Epoch: 2, Key: []byte{'k', 0xff}, Place: []byte("[]"), Outcome: kv.OverlapLost,
 			Loser: reports.Side{User: "anna", Value: []byte("1")}, Winner: reports.Side{User: "ben", IsRemoved: true},
 		}}}}},
 	}

@@ -80,11 +80,11 @@ func (rb *rebase) merge(ctx context.Context, edited replica.Version, edit *merge
 		shared: sh, t: rb.t, key: rb.shown.Key, versions: []replica.Version{present, edited}, handler: handler, rules: sh.planRules(rb.t),
 		isShadow: true, // these are not the key's siblings, so the result must not be cached
 		siblings: siblingsHash(versions) + string(edit.ID[:]),
-		origin:   origin{isNew: true},
+		isNew:    true,
 		rebased:  append([]replica.Version{}, versions...),
 	}
 	if edit.Base.Kind != merge.Absent {
-		rb.job.origin = origin{base: &replica.Ancestor{Version: replica.Version{Value: edit.Base.Bytes}}}
+		rb.job.origin = origin{base: &replica.Ancestor{Value: edit.Base.Bytes}}
 	}
 	rb.job.previewed = new(merge.PlanOfChange(siblings, first, edited.ForMerge(), edit))
 	var err error

@@ -15,7 +15,7 @@ import (
 
 func stampedConflict() plugins.Input {
 	in := conflict("k", "a", "b")
-	in.Stamps, in.Edit = []abi.Stamp{{Change: abi.Change{Place: 9}, Time: 2}, {Change: abi.Change{Place: 3}, Time: 1}}, 1
+	in.Stamps, in.Edit = []abi.Stamp{{Place: 9, Time: 2}, {Place: 3, Time: 1}}, 1
 	return in
 }
 

@@ -225,7 +225,7 @@ func (s *devices) noteExpiry(n *node, p *pushedWrite, made *replica.Version) {
 		s.w.fail("%s stores %v with an expiry time that its key did not have", n.name, p.changes[0])
 	}
 	if k := s.documents[p.key()]; p.Table == editTable {
-		s.x.noteRemovals(&edit{basis: basis{key: k, value: made.Value}, index: len(k.edits), written: made.Value, expires: true})
+		s.x.noteRemovals(&edit{key: k, value: made.Value, index: len(k.edits), written: made.Value, expires: true})
 	}
 }
 

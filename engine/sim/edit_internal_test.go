@@ -40,7 +40,7 @@ func TestOracleOfEditsDetectsInjectedBugs(t *testing.T) {
 func TestEditMayCountTwiceOnlyWithinTheStatedLimits(t *testing.T) {
 	x := &editors{w: newWorld(Options{Seed: 1}), forgotten: []string{"n0"}}
 	k := &editedKey{exceptions: forgottenMember}
-	e := &edit{basis: basis{key: k}, written: []byte{}, attempts: []*trackedDot{{at: holder{name: "n0"}}, {at: holder{name: "n1"}}}}
+	e := &edit{key: k, written: []byte{}, attempts: []*trackedDot{{at: holder{name: "n0"}}, {at: holder{name: "n1"}}}}
 	isAllowed := func(times int8, c presence) bool {
 		return x.problemWith(e, contribution{times: times}, []presence{c}, true) == ""
 	}
@@ -69,7 +69,7 @@ func TestEditMayCountTwiceOnlyWithinTheStatedLimits(t *testing.T) {
 
 func TestDeletedEditMayRemainOnlyAsACopyThatCountsSeparately(t *testing.T) {
 	x := &editors{w: newWorld(Options{Seed: 1})}
-	e := &edit{basis: basis{key: &editedKey{}}, written: []byte{}, attempts: []*trackedDot{{}, {}}}
+	e := &edit{key: &editedKey{}, written: []byte{}, attempts: []*trackedDot{{}, {}}}
 	e.removedBy = []*edit{{index: 1}}
 	isAllowed := func(times int8, c presence) bool {
 		return x.problemWith(e, contribution{times: times}, []presence{c, present}, true) == ""
@@ -83,9 +83,9 @@ func TestDeletedEditMayRemainOnlyAsACopyThatCountsSeparately(t *testing.T) {
 
 func TestRemovedFieldMayReturnOnlyWithACopyThatItsRemovalHadNotSeen(t *testing.T) {
 	x := &editors{w: newWorld(Options{Seed: 1})}
-	e := &edit{basis: basis{key: &editedKey{}}, written: []byte{}, attempts: []*trackedDot{{}, {}}}
+	e := &edit{key: &editedKey{}, written: []byte{}, attempts: []*trackedDot{{}, {}}}
 	removal := func(index int, times int8) *edit {
-		return &edit{index: index, basis: basis{value: document{contributions: []contribution{{times: times, hasField: true}}}.encode()}}
+		return &edit{index: index, value: document{contributions: []contribution{{times: times, hasField: true}}}.encode()}
 	}
 	e.addsField, e.fieldRemovedBy = true, []*edit{removal(1, 1), removal(2, 2)}
 	isAllowed := func(times int8, coverage ...presence) bool {
@@ -121,7 +121,7 @@ func TestOracleOfEditsDetectsARemovedFieldAfterAMemberIsForgotten(t *testing.T) 
 func TestDeletedEditMayReturnOnlyIfItsTombstoneWentWithoutAForgottenMember(t *testing.T) {
 	k := &editedKey{name: deletedKey}
 	x := &editors{w: newWorld(Options{Seed: 1}), keys: []*editedKey{k}, forgotten: []string{"n2"}}
-	e := &edit{basis: basis{key: k}, written: []byte{}, attempts: []*trackedDot{{at: holder{name: "n0"}}}, removedBy: []*edit{{index: 1}}}
+	e := &edit{key: k, written: []byte{}, attempts: []*trackedDot{{at: holder{name: "n0"}}}, removedBy: []*edit{{index: 1}}}
 	k.edits = []*edit{e}
 	isAllowed := func(times int8) bool {
 		return x.problemWith(e, contribution{times: times}, []presence{present, present}, true) == ""
@@ -138,7 +138,7 @@ func TestDeletedEditMayReturnOnlyIfItsTombstoneWentWithoutAForgottenMember(t *te
 func TestContestedEditMustAgreeWithItsDecision(t *testing.T) {
 	x, k := &editors{}, &editedKey{name: deletedKey}
 	put, deletion := &edit{index: 1, written: []byte{}}, &edit{index: 2}
-	e := &edit{basis: basis{key: k}, contestedBy: []*edit{deletion}, decision: decision{by: put, times: 1}}
+	e := &edit{key: k, contestedBy: []*edit{deletion}, decision: decision{by: put, times: 1}}
 	covered := []presence{present, present, present}
 	require.NotEmpty(t, e.problemWithDecided(contribution{}, covered, true))
 	require.Empty(t, e.problemWithDecided(contribution{}, []presence{present, absent, present}, true), "the node lacks the decision")

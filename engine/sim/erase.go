@@ -75,7 +75,7 @@ type erasers struct {
 func (h *history) startErasers() *erasers {
 	s := &erasers{w: h.world, x: h.editors}
 	for _, name := range []string{"anna/1", "anna/2", "bob/1"} {
-		s.keys = append(s.keys, &erasedKey{editedKey: editedKey{name: name}})
+		s.keys = append(s.keys, &erasedKey{name: name})
 	}
 	h.after(formationTime, func() {
 		h.repeat(pick(s.w, []time.Duration{time.Second, 4 * time.Second}), func() {

@@ -130,7 +130,7 @@ func (s *devices) mayBlockAsErased(key queue.Key) bool {
 }
 
 func (n *node) asEditHolder() editHolder {
-	return editHolder{holder: holder{name: n.name, memory: n.memory}, reopened: n.reopened}
+	return editHolder{name: n.name, memory: n.memory, reopened: n.reopened}
 }
 
 func (s *erasers) noteErasure(n *node, k *erasedKey, seen []*lateWrite) {

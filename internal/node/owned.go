@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/internal/node/router/eventualkind"
 	"github.com/kvnode/kvnode/internal/users/access"
@@ -107,7 +106,7 @@ func (n *Node) possibleOwners(ctx context.Context, table string) (c owned.Cluste
 	right := access.On(access.Write, table)
 	for _, r := range replicas {
 		if r.State != kv.ReadReplicaOffline && slices.Contains(r.Tables, table) && n.credentials.Users.Allows(r.User, right) {
-			c.Replicas = append(c.Replicas, owned.Replica{Claim: caller.Claim{Name: r.Name, Started: r.Started.UnixMicro()}, Silence: r.Silence})
+			c.Replicas = append(c.Replicas, owned.Replica{Name: r.Name, Started: r.Started.UnixMicro(), Silence: r.Silence})
 		}
 	}
 	return c, err

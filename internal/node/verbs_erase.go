@@ -41,7 +41,7 @@ func (n *Node) ErasePrefix(ctx context.Context, table, prefix string, o kv.Write
 
 // deletePrefix deletes by name, since DeleteMatching refuses this node's own keys of an owned table.
 func (n *Node) deletePrefix(ctx context.Context, table, prefix string, o kv.WriteOptions) (deleted int, _ error) {
-	for q := (kv.Query{Pattern: kv.Pattern{Key: tablerules.QuoteGlob(prefix) + "*"}, AnyOrder: true, KeysOnly: true, Limit: kv.MaxBatch}); ; {
+	for q := (kv.Query{Key: tablerules.QuoteGlob(prefix) + "*", AnyOrder: true, KeysOnly: true, Limit: kv.MaxBatch}); ; {
 		var keys []string
 		next, err := backend.EachOfPage(ctx, n, table, q, func(e kv.Entry) error {
 			keys = append(keys, e.Key)

@@ -57,8 +57,8 @@ func frames() map[string]abi.Frame {
 			Versions: []abi.Sibling{{Value: []byte("left"), Time: 4, Origin: 1}, {Value: []byte("right"), Time: 5, Origin: 2}},
 			Base:     &abi.Sibling{Value: []byte("trunk"), Time: 3, Origin: 9},
 			Stamps: []abi.Stamp{
-				{Change: abi.Change{Place: 0x1111111111111111, Value: 0x2222222222222222}, Time: 4, Earliest: 3},
-				{Change: abi.Change{Place: 0x3333333333333333, Kind: abi.Removed}, Time: 5, Earliest: 5},
+				{Place: 0x1111111111111111, Value: 0x2222222222222222, Time: 4, Earliest: 3},
+				{Place: 0x3333333333333333, Kind: abi.Removed, Time: 5, Earliest: 5},
 			},
 		},
 		"edit": {Key: []byte("doc"), Seed: 2, Versions: []abi.Sibling{{Value: []byte("left")}}, Base: &abi.Sibling{Value: []byte("trunk")}},

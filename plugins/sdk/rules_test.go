@@ -123,7 +123,7 @@ func TestChangedIsExact(t *testing.T) {
 func TestACheckReadsWhatJSONMergeReads(t *testing.T) {
 	after := `{"paid":true,"PAID":false,"deposit":{"paid":true},"deposit":{},"lines":[{"qty":1,"Qty":2}],"line\u017f":[]}`
 	w := writes.New(writes.User{Claims: []byte(`{"a/b":3}`)}, nil, []byte(after))
-	want := order{payment: payment{Paid: true}, Deposit: &payment{}, Lines: []orderLine{{Qty: 1}}}
+	want := order{Paid: true, Deposit: &payment{}, Lines: []orderLine{{Qty: 1}}}
 	require.Equal(t, want, writes.After[order](w, ""))
 	require.Equal(t, 1, writes.After[int](w, "/lines/0/qty"))
 	require.Nil(t, writes.Before[*bool](w, "/paid"))

@@ -15,7 +15,7 @@ func ExampleConflict_StampAt() {
 	}
 	c := sdk.NewConflict("lamp", "12", "11").WithBase("10")
 	fmt.Println(sdk.Run(latest, c))
-	c.Stamps = []sdk.Stamp{{Change: sdk.Change{Place: sdk.Hash("price"), Value: sdk.Hash("12")}}}
+	c.Stamps = []sdk.Stamp{{Place: sdk.Hash("price"), Value: sdk.Hash("12")}}
 	fmt.Println(sdk.Run(latest, c))
 	// Output:
 	// pick 1 <nil>

@@ -66,7 +66,7 @@ func TestBenchEndsUnderOverloadAndCountsWhatItCouldNotSend(t *testing.T) {
 func TestBenchCountsBillionsOfMissedRequestsInBulk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := benchLoad{benchPlan: benchPlan{Rate: 1_000_000, Time: 24 * time.Hour, Reads: 25}, began: time.Now()}
+		l := benchLoad{Rate: 1_000_000, Time: 24 * time.Hour, Reads: 25, began: time.Now()}
 		<-time.After(l.Time)
 		f := l.finish(false)
 		require.Equal(t, []int64{21_600_000_000, 64_800_000_000}, []int64{f.Get.Missed, f.Put.Missed})

@@ -23,7 +23,7 @@ func TestAnExportedCallHasItsFieldStamps(t *testing.T) {
 	var stamps fieldstamp.Union
 	stamps.AddEdit([]fieldstamp.Change{{Place: 1, Value: 2}}, 4, 3)
 	in := callInput(kv.Conflict{}, kv.MergeCall{Stamps: []byte(stamps.List()), Edit: 2})
-	require.Equal(t, []abi.Stamp{{Change: abi.Change{Place: 1, Value: 2}, Time: 4, Earliest: 3}}, in.Stamps)
+	require.Equal(t, []abi.Stamp{{Place: 1, Value: 2, Time: 4, Earliest: 3}}, in.Stamps)
 	require.Equal(t, 1, in.Edit)
 }
 

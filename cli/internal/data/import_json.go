@@ -85,7 +85,7 @@ func (l *layout) parseEntry(v input.Value, seen map[role]bool) (importEntry, err
 	if v.Raw[0] != '{' {
 		return importEntry{}, &input.Error{Line: v.Line, Err: fmt.Errorf("%s is not an entry", shell.Truncate(string(v.Raw)))}
 	}
-	row := jsonRow{importRow: importRow{layout: l}}
+	row := jsonRow{layout: l}
 	err := row.setFields(v.Raw, seen)
 	if e := &row.entry; e.Merged && e.Deleted && len(e.Siblings) > 0 && e.ValueBase64 == nil {
 		e.Absent, e.Siblings = true, nil // the result of the merge is a delete
@@ -266,5 +266,5 @@ func parseMember(m input.Member) (importEntry, error) {
 	if err != nil {
 		return importEntry{}, &input.Error{Line: m.Line, Err: fmt.Errorf("key %s: %w", shell.Quoted(m.Name), err)}
 	}
-	return importEntry{KV: kv.KV{Key: m.Name, Value: value}, line: m.Line, size: len(m.Name) + len(value)}, nil
+	return importEntry{Key: m.Name, Value: value, line: m.Line, size: len(m.Name) + len(value)}, nil
 }

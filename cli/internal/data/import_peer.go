@@ -15,7 +15,6 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/peerexport"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/format/input"
-	"github.com/kvnode/kvnode/kv"
 )
 
 const keyDepthName = "key-depth"
@@ -47,7 +46,7 @@ func (l *layout) setPeer(c *cli.Context) error {
 func (l *layout) peerEntries(file io.Reader) iter.Seq2[importEntry, error] {
 	return func(yield func(importEntry, error) bool) {
 		for d, err := range l.peer.Documents(file) {
-			if !yield(importEntry{KV: kv.KV{Key: d.Key, Value: d.Value}, line: d.Line, size: len(d.Key) + len(d.Value)}, err) {
+			if !yield(importEntry{Key: d.Key, Value: d.Value, line: d.Line, size: len(d.Key) + len(d.Value)}, err) {
 				return
 			}
 		}

@@ -28,7 +28,7 @@ type replicaOptions struct {
 
 func defaultReplicaOptions() replicaOptions {
 	defaults := kvnode.DefaultReplicaConfig()
-	return replicaOptions{ReplicaConfig: kvnode.ReplicaConfig{MaxBytes: defaults.MaxBytes, PendingBytes: defaults.PendingBytes}, read: "majority"}
+	return replicaOptions{MaxBytes: defaults.MaxBytes, PendingBytes: defaults.PendingBytes, read: "majority"}
 }
 
 func (o *replicaOptions) settings() []setting {

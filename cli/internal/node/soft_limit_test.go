@@ -58,7 +58,7 @@ type fullNode struct {
 }
 
 func newFullNode() *fullNode {
-	n := &fullNode{softLimit: softLimit{processBytes: 512 * mib, outside: 64 * mib}, now: time.Unix(0, 0)}
+	n := &fullNode{processBytes: 512 * mib, outside: 64 * mib, now: time.Unix(0, 0)}
 	n.isCollecting.Store(true) // no real collection may measure the test's own heap
 	n.run(10, 320, admitted)
 	return n

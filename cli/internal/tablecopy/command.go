@@ -54,8 +54,8 @@ func run(sh *shell.Shell, c *cli.Context) error {
 		return shell.Usagef("bad table name: FROM or TO is empty")
 	}
 	c.Context = shell.WithSkipCheck(c)
-	from := &source{table: table{name: args[0], timeout: c.Duration("timeout")}}
-	to := &destination{table: table{name: args[1], timeout: from.timeout}, isRemote: c.IsSet(toAddr), label: args[1]}
+	from := &source{name: args[0], timeout: c.Duration("timeout")}
+	to := &destination{name: args[1], timeout: from.timeout, isRemote: c.IsSet(toAddr), label: args[1]}
 	if to.isRemote {
 		to.label += " in the other cluster"
 	}

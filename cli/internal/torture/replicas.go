@@ -67,7 +67,7 @@ func (c *cluster) addReplica(name, logs string, addrs []string) (*replica, error
 		return nil, fmt.Errorf("logs: %w", err)
 	}
 	rep := &replica{
-		node: node{name: name, log: log, up: make(chan struct{})}, links: bus.NewLinks(),
+		name: name, log: log, up: make(chan struct{}), links: bus.NewLinks(),
 		args: []string{"--name", name},
 	}
 	c.replicas = append(c.replicas, rep)

@@ -95,7 +95,7 @@ func (f *Facts) Indexes(table string, epoch uint64) (all []IndexFact) {
 	}
 	for field, r := range f.indexes[table] {
 		if r.Live && r.Epoch == epoch {
-			all = append(all, IndexFact{Index: kv.Index{Field: field, Each: r.Each}, Stamp: r.Stamp})
+			all = append(all, IndexFact{Field: field, Each: r.Each, Stamp: r.Stamp})
 		}
 	}
 	slices.SortFunc(all, func(a, b IndexFact) int { return cmp.Or(cmp.Compare(a.Stamp, b.Stamp), cmp.Compare(a.Field, b.Field)) })

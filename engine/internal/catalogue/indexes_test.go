@@ -10,7 +10,6 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/internal/model/jsonindex"
-	"github.com/kvnode/kvnode/kv"
 )
 
 // Disks have these bytes, so they must stay readable.
@@ -19,7 +18,7 @@ func TestIndexRecordIsStable(t *testing.T) {
 	const stored = "\x84\x02\x18\x64\xf5\xf5"
 	f := catalogue.NewFacts()
 	f.Learn("i/posts/a/b", []replica.Version{{Value: []byte(stored)}})
-	want := catalogue.IndexFact{Index: kv.Index{Field: "a/b", Each: true}, Stamp: 100}
+	want := catalogue.IndexFact{Field: "a/b", Each: true, Stamp: 100}
 	require.Equal(t, []catalogue.IndexFact{want}, f.Indexes("posts", 2))
 	require.Empty(t, f.Indexes("posts", 3))
 	require.Equal(t, stored, string(record.NewCodec().Encode(want.Record(2))))

@@ -31,7 +31,7 @@ func TestWinningTableRecord(t *testing.T) {
 		want    catalogue.TableFact
 	}{
 		"of two creations the earlier":     {[]catalogue.Table{first, {Epoch: 1, Live: true, Options: one}}, catalogue.TableFact{Table: first, Rejected: []kv.TableOptions{one}}},
-		"a drop over what it did not see":  {[]catalogue.Table{{Epoch: 2}, first}, catalogue.TableFact{Table: catalogue.Table{Epoch: 2, Options: kv.TableOptions{}}}},
+		"a drop over what it did not see":  {[]catalogue.Table{{Epoch: 2}, first}, catalogue.TableFact{Epoch: 2, Options: kv.TableOptions{}}},
 		"what exists over what is dropped": {[]catalogue.Table{{Epoch: 1}, first}, catalogue.TableFact{Table: first}},
 	} {
 		t.Run(name, func(t *testing.T) {

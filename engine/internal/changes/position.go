@@ -297,7 +297,7 @@ func (g gaps) append(b []byte) []byte {
 func (p *parser) gaps() (g gaps) {
 	for n := p.bytes(1)[0]; n > 0 && !p.isBad; n-- {
 		head := p.bytes(2)
-		e := gappedEntry{Entry: clock.Entry{Base: p.uvarint()}, isDelivered: head[0]&0x80 != 0}
+		e := gappedEntry{Base: p.uvarint(), isDelivered: head[0]&0x80 != 0}
 		for range min(head[1], maxGaps) {
 			iv := clock.Interval{Lo: p.uvarint(), Hi: p.uvarint()}
 			p.need(iv.Lo > e.Max() && iv.Lo-e.Max() > 1 && iv.Lo <= iv.Hi)

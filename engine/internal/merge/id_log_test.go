@@ -59,7 +59,7 @@ func (l *storedLog) restart() error {
 
 // reachesBack reports whether a retry of that age, which is not in the log, would be applied.
 func (l *storedLog) reachesBack(age int64) bool {
-	return l.CheckAttempt(&merge.Key{Name: "k"}, merge.Edit{Attempt: merge.Attempt{ID: merge.ID{2}, RetryAge: age}}, nil) == nil
+	return l.CheckAttempt(&merge.Key{Name: "k"}, merge.Edit{ID: merge.ID{2}, RetryAge: age}, nil) == nil
 }
 
 func TestStoredLogMatchesGoldenFile(t *testing.T) {

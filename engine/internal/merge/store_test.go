@@ -51,7 +51,7 @@ func TestRetryThatCannotWaitForAnOvertakenRecordIsUndecidable(t *testing.T) {
 		Name: "k", Versions: receiveEdit(&s, clock.Dot{Actor: a, Counter: 2}, overtaken),
 		Lacks: func(d clock.Dot) bool { return d == overtaken }, IsRetired: func(clock.Actor) bool { return false },
 	}
-	retry := merge.Edit{Attempt: merge.Attempt{ID: merge.ID{1}, RetryAge: 1}}
+	retry := merge.Edit{ID: merge.ID{1}, RetryAge: 1}
 	_, err := s.Draft(k, retry, nil, nil)
 	require.ErrorIs(t, err, merge.ErrParentsMissing)
 	retry.Waived = merge.MissingRead

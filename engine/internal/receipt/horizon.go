@@ -12,7 +12,7 @@ const HorizonUser = "\x00horizon"
 
 // OfHorizon returns the receipt, without its dots, that raises the horizon of a partition.
 func OfHorizon(unixMilli int64) Receipt {
-	return Receipt{Sender: Sender{User: HorizonUser}, Number: uint64(unixMilli), Mark: uint64(unixMilli)}
+	return Receipt{User: HorizonUser, Number: uint64(unixMilli), Mark: uint64(unixMilli)}
 }
 
 // IsHorizon reports whether this is the sender of OfHorizon, and not a device.

@@ -250,7 +250,7 @@ func (s *Store) ascend(from *Stored) iter.Seq[*Stored] {
 
 // AppendCarriedBy appends the receipts of a key that have this carrier.
 func (s *Store) AppendCarriedBy(out []Receipt, key Key, carrier clock.Dot) []Receipt {
-	for r := range s.ascend(&Stored{Key: key, Receipt: Receipt{Carrier: carrier}}) {
+	for r := range s.ascend(&Stored{Key: key, Carrier: carrier}) {
 		if r.Key != key || r.Carrier != carrier {
 			break
 		}
@@ -262,7 +262,7 @@ func (s *Store) AppendCarriedBy(out []Receipt, key Key, carrier clock.Dot) []Rec
 // Before yields the receipts of a key whose carriers are earlier dots of d's actor, newest first.
 func (s *Store) Before(key Key, d clock.Dot, yield func(*Receipt) bool) {
 	if s.HasCarrierBy(d.Actor) {
-		ordered.Descend(s.keys, &Stored{Key: key, Receipt: Receipt{Carrier: d}}, func(r *Stored) bool {
+		ordered.Descend(s.keys, &Stored{Key: key, Carrier: d}, func(r *Stored) bool {
 			return r.Key == key && r.Carrier.Actor == d.Actor && yield(&r.Receipt)
 		})
 	}

@@ -236,7 +236,7 @@ func (t *Totals) Device(from Sender) *Device { return t.devices.get(from) }
 
 // DevicesFrom yields the devices by ID and user, from an ID on.
 func (t *Totals) DevicesFrom(id [16]byte) iter.Seq[*Device] {
-	return func(yield func(*Device) bool) { ordered.Ascend(t.byID, &Device{Sender: Sender{Device: id}}, yield) }
+	return func(yield func(*Device) bool) { ordered.Ascend(t.byID, &Device{Device: id}, yield) }
 }
 
 // Count returns the number of the device's receipts in all tables.

@@ -126,7 +126,7 @@ func (lw lateWriter) ancestry(old, kept []Version, isAhead bool) *Ancestry {
 		return p
 	}
 	survivor := kept[max(trunkOf(kept), 0)]
-	name := ancestorRef{Ancestor: &Ancestor{Version: Version{Dot: survivor.Dot}, Lacks: true}}
+	name := ancestorRef{Ancestor: &Ancestor{Dot: survivor.Dot, Lacks: true}}
 	last, isSure := lw.lastSeen(survivor)
 	isAll := isSure && !isAhead && len(kept) == len(old) && !slices.ContainsFunc(kept, lw.hasSeenOutside(survivor))
 	switch {
@@ -251,7 +251,7 @@ func oldestFirst(refs []ancestorRef) []ancestorRef {
 	slices.Reverse(refs)
 	if len(refs) > 1 {
 		for i, e := range refs {
-			refs[i] = ancestorRef{Ancestor: &Ancestor{Version: Version{Dot: e.Dot, Stamp: e.Stamp}, Lacks: true}}
+			refs[i] = ancestorRef{Ancestor: &Ancestor{Dot: e.Dot, Stamp: e.Stamp, Lacks: true}}
 		}
 	}
 	return refs

@@ -87,7 +87,7 @@ func (r *Replica) Mend(key string, theirs []Version) bool {
 // replicated, so the caller must be sure that right is correct. The values are copied.
 func (r *Replica) Correct(key string, right []Version) bool {
 	old, _ := r.objects.get(key)
-	next := entry{Object: Object{Versions: corrected(old.Versions, right), Context: old.Context}}
+	next := entry{Versions: corrected(old.Versions, right), Context: old.Context}
 	next.sum = fingerprint(key, next.Versions)
 	r.store(&old, &next)
 	if next.sum != old.sum {

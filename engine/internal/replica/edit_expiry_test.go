@@ -62,7 +62,7 @@ func TestRecordWithExpiredParentsMatchesGoldenFile(t *testing.T) {
 		t.Helper()
 		delta := parseMessage(t, d.Input)
 		delta.Objects[0].Records = []merge.Record{{
-			Version: merge.Version{Dot: dot(1, 3)}, Parents: []clock.Dot{dot(2, 1), dot(1, 2)}, Start: dot(1, 1), NumExpired: 1, HasExpiredInRun: true,
+			Dot: dot(1, 3), Parents: []clock.Dot{dot(2, 1), dot(1, 2)}, Start: dot(1, 1), NumExpired: 1, HasExpiredInRun: true,
 		}}
 		b := delta.AppendBinary(nil)
 		parsed, err := replica.ParseDelta(b)

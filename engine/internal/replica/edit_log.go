@@ -87,7 +87,7 @@ func valueForLog(value []byte) []byte {
 
 // logExpiry logs that a key with these versions has expired.
 func (r *Replica) logExpiry(key string, versions []Version, at clock.Timestamp) {
-	e := LoggedEdit{Record: merge.Record{Version: merge.Version{Stamp: at, Value: merge.Value{Kind: merge.Expired}}}, Key: key}
+	e := LoggedEdit{Stamp: at, Value: merge.Value{Kind: merge.Expired}, Key: key}
 	e.isLate = len(versions) > 1 // previous is only one of them
 	end := r.expiryRule.ExpiryOf(versions)
 	for _, v := range versions {

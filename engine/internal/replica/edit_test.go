@@ -18,7 +18,7 @@ func TestRecordOfALostWriteIsCollected(t *testing.T) {
 		t.Helper()
 		r := replica.New(self, replica.Options{})
 		r.SetThreeWay(true)
-		fetched := merge.Record{Version: merge.Version{Dot: clock.Dot{Actor: dead, Counter: 1}, Stamp: 1}}
+		fetched := merge.Record{Dot: clock.Dot{Actor: dead, Counter: 1}, Stamp: 1}
 		r.Edits().Receive("k", []merge.Record{fetched}, nil, nil)
 		r.CollectEdits(withWriter)
 		require.True(t, r.Edits().HasRecordsBy(dead), "the write may still arrive")

@@ -228,7 +228,7 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 	buf[0].EditTime = r.editTimeOf(w, &s.key, d, old.Versions, buf[0].Stamp)
 	// A flat cell copies the value into itself. Any other value is copied here, once for the key and for the edit log.
 	mayBeFlat := len(kept) == 0 && len(w.Value) <= maxFlatValue
-	next := entry{Object: Object{Context: r.stripped(old.Context)}, isBorrowed: mayBeFlat}
+	next := entry{Context: r.stripped(old.Context), isBorrowed: mayBeFlat}
 	if !w.Delete {
 		buf[0].Value, buf[0].Ends = w.Value, w.Ends
 		if !next.isBorrowed {

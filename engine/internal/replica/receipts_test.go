@@ -15,15 +15,15 @@ import (
 
 // creation returns a device's write that creates a key.
 func creation(key string, number uint64) replica.Write {
-	made := &receipt.Receipt{Sender: receipt.Sender{User: "shop"}, Number: number, Mark: 1, ID: [16]byte{1, byte(number), byte(number >> 8)}}
-	edit := &merge.Edit{Read: merge.FullRead, Writer: merge.Device, Attempt: merge.Attempt{ID: made.ID}, Base: merge.Value{Kind: merge.Absent}}
+	made := &receipt.Receipt{User: "shop", Number: number, Mark: 1, ID: [16]byte{1, byte(number), byte(number >> 8)}}
+	edit := &merge.Edit{Read: merge.FullRead, Writer: merge.Device, ID: made.ID, Base: merge.Value{Kind: merge.Absent}}
 	return replica.Write{Key: key, Value: []byte("pushed"), Context: clock.Context{}, Edit: edit, Receipt: made}
 }
 
 // sampleReceipt returns a receipt for the golden file.
 func sampleReceipt(d, carrier clock.Dot) receipt.Receipt {
 	r := receipt.Receipt{
-		Sender: receipt.Sender{User: "shop", Device: [16]byte{0xde, 15: 0xde}}, Number: 1000, Mark: 990, ID: [16]byte{0x1d, 15: 0x1d},
+		User: "shop", Device: [16]byte{0xde, 15: 0xde}, Number: 1000, Mark: 990, ID: [16]byte{0x1d, 15: 0x1d},
 		Dot: d, Time: 5000, Carrier: carrier,
 	}
 	if carrier != d {

@@ -161,7 +161,7 @@ func (r *Replica) Unspill(s *Spilled, v Version) {
 
 // recode replaces a cell by another form of its only version.
 func (s *store) recode(keyHash uint64, old *cell, v Version) *cell {
-	e := entry{Object: Object{Versions: []Version{v}, Context: s.context(old)}, sum: old.sum, at: hashedKey{keyHash, old.ownedKey(old.key())}}
+	e := entry{Versions: []Version{v}, Context: s.context(old), sum: old.sum, at: hashedKey{keyHash, old.ownedKey(old.key())}}
 	c := s.replace(old, &e)
 	if c != old {
 		s.trie.change(e.at, c)

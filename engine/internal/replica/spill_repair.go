@@ -63,7 +63,7 @@ func (r *Replica) readFor(p *Plan, at hashedKey, c *cell, buf *[1]Version) entry
 	if c.isSpilled() {
 		if v, ok := r.providedFor(p, c); ok && v.Value != nil {
 			buf[0] = v
-			return entry{Object: Object{Versions: buf[:], Context: r.objects.context(c)}, sum: c.sum, at: at, cell: c}
+			return entry{Versions: buf[:], Context: r.objects.context(c), sum: c.sum, at: at, cell: c}
 		}
 	}
 	return r.objects.read(at, c, buf)

@@ -107,7 +107,7 @@ func (s *store) read(at hashedKey, c *cell, buf *[1]Version) entry {
 	if w := c.wide(); w != nil {
 		at.key = w.name // so that all logs share one copy
 	}
-	return entry{Object: Object{Versions: s.versions(c, buf), Context: s.context(c)}, sum: c.sum, at: at, cell: c}
+	return entry{Versions: s.versions(c, buf), Context: s.context(c), sum: c.sum, at: at, cell: c}
 }
 
 // put replaces old with e. old.sum must be the fingerprint that the trie has counted. e.Versions is

@@ -318,7 +318,7 @@ func (cs *cells) replace(old *cell, e *entry) *cell {
 	}
 	w := old.wide()
 	if w == nil {
-		w = &wideCell{cell: cell{flags: cellWide}, name: e.at.key}
+		w = &wideCell{flags: cellWide, name: e.at.key}
 	}
 	if e.isSummed {
 		w.parity = e.sum[0] ^ e.sum[1] ^ e.at.keyHash

@@ -32,7 +32,7 @@ func TestAbbreviatedDeltaIsReadLikeTheWholeOne(t *testing.T) {
 			}
 		}
 		if len(d.Objects) > 0 && rapid.Bool().Draw(t, "three-way") {
-			d.Objects[0].Records = []merge.Record{{Version: merge.Version{Dot: dot(7, 99)}, Parents: []clock.Dot{dot(8, 2)}, Past: past}}
+			d.Objects[0].Records = []merge.Record{{Dot: dot(7, 99), Parents: []clock.Dot{dot(8, 2)}, Past: past}}
 		}
 		set := abbreviation.NewSet(7, entries)
 		whole, short := d.AppendBinary(nil), d.AppendAbbreviated(nil, set)

@@ -43,7 +43,7 @@ func markFromRoot(ancestors []ancestorRef, vs []Version) []ancestorRef {
 		if v.Past == nil || !v.Past.fromRoot {
 			continue
 		}
-		sentinel := ancestorRef{Ancestor: &Ancestor{Version: Version{Dot: v.Dot, Deleted: true}}}
+		sentinel := ancestorRef{Ancestor: &Ancestor{Dot: v.Dot, Deleted: true}}
 		all := Ancestry{ancestors: ancestors}
 		if i, found := all.search(sentinel.Version); found {
 			ancestors[i] = sentinel

@@ -155,7 +155,7 @@ func (r *Replica) Write(w Write) (Written, error) {
 	if dot, ok := r.isNoOp(&w, &old, kept); ok {
 		return Written{Dot: dot, Previous: old.Versions, Versions: old.Versions, Context: r.filled(old.Object)}, nil
 	}
-	next := entry{Object: Object{Versions: kept}}
+	next := entry{Versions: kept}
 	dot := r.mutate(&w, &old, &next, &buf.next)
 	return Written{Dot: dot, New: true, Previous: old.Versions, Versions: next.Versions, Context: r.filled(next.Object)}, nil
 }
@@ -177,7 +177,7 @@ func (r *Replica) Set(w Write) (Done, error) {
 		return Done{Dot: dot, NumPrevious: len(old.Versions)}, nil
 	}
 	old.at.key = old.cell.ownedKey(w.Key)
-	next := entry{Object: Object{Versions: kept}}
+	next := entry{Versions: kept}
 	return Done{Dot: r.mutate(&w, &old, &next, &r.scratch.next), New: true, NumPrevious: len(old.Versions)}, nil
 }
 

@@ -60,7 +60,7 @@ func (r *Replica) ancestryOfFork(w Write, stamp clock.Timestamp) *Ancestry {
 	}
 	base := Version{Dot: r.newDot(w.Key), Stamp: stamp, Value: w.Fork.Base.Value, Deleted: w.Fork.Base.Deleted}
 	r.outbox.add(hashed(w.Key), base.Dot, false)
-	return r.ancestryOf(&Write{Key: w.Key}, &entry{Object: Object{Versions: []Version{base}}}, nil)
+	return r.ancestryOf(&Write{Key: w.Key}, &entry{Versions: []Version{base}}, nil)
 }
 
 // isNoOpFork reports whether the key already has exactly the fork's siblings and, if the fork has

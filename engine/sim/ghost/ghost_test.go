@@ -108,7 +108,7 @@ func TestBaseMayBeALostWriteOnlyIfAllAuthorsHadReadIt(t *testing.T) {
 	s.Add(ghost.Event{Dot: dot(2), Past: setOf(0)})
 	s.Add(ghost.Event{Dot: dot(3), Lapsed: setOf(0)})
 	s.Add(ghost.Event{Dot: dot(4)})
-	milk := &replica.Ancestor{Version: replica.Version{Dot: dot(1), Value: []byte("milk")}}
+	milk := &replica.Ancestor{Dot: dot(1), Value: []byte("milk")}
 
 	require.NoError(t, s.CheckBase([]replica.Version{{Dot: dot(2)}, {Dot: dot(3)}}, milk))
 	require.ErrorContains(t, s.CheckBase([]replica.Version{{Dot: dot(2)}, {Dot: dot(4)}}, milk), "not all of 2 siblings")

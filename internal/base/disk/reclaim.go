@@ -274,11 +274,11 @@ func regionsOf(levels [][]pebble.SSTableInfo) (all []region) {
 	from := whole.From
 	for _, t := range levels[len(levels)-1] {
 		if end := t.Largest.UserKey; bytes.Compare(from, end) < 0 && bytes.Compare(end, whole.To) < 0 {
-			all = append(all, region{Span: Span{From: from, To: end}})
+			all = append(all, region{From: from, To: end})
 			from = after(end)
 		}
 	}
-	return append(all, region{Span: Span{From: from, To: after(whole.To)}})
+	return append(all, region{From: from, To: after(whole.To)})
 }
 
 // spread attributes the garbage in a span to the regions, by their share of the data in the span.

@@ -37,7 +37,7 @@ func chunkOf(text string) ref.Chunk {
 }
 
 func replacing(table string, chunks ...string) content.Incoming {
-	in := content.Incoming{Table: source.Table{Name: table, Copies: 2}, Replaces: true}
+	in := content.Incoming{Name: table, Copies: 2, Replaces: true}
 	for _, text := range chunks {
 		in.Chunks = append(in.Chunks, chunkOf(text))
 	}

@@ -163,7 +163,7 @@ func (k *keyHistory) firstPart(entries []placedEntry) (part savedPart, found boo
 		if e.entry.snapshot() != snapshot || size >= maxSavedBytes {
 			break
 		}
-		saved := savedEdit{Head: Head{Position: e.at, Details: e.entry.Details}, Values: e.entry.Values}
+		saved := savedEdit{Position: e.at, Details: e.entry.Details, Values: e.entry.Values}
 		saved.Actor, saved.Counter = [16]byte{}, 0
 		saved.Delivery = ""
 		part.Edits = append(part.Edits, saved)

@@ -105,11 +105,13 @@ func (k *keyHistory) addExpiry(e *Edit) {
 	}
 	// It comes after the value, whose expiry time may have been in the past, and before anything that has seen it expired.
 	at := max(clock.TimestampOf(time.UnixMilli(last.Expires))-1, last.Accepted+1)
-	deleted := Edit{Key: k.key, Base: last.Value}
-	deleted.Position = Position{Time: at, Accepted: at, ID: k.idOfExpiry(at)}
-	deleted.Details = Details{
-		Kind: Deleted, Actor: last.Actor, Counter: last.Counter, User: user, Device: device, Creation: last.Creation, Read: last.Accepted,
-		IsCurrent: e.IsCurrent,
+	deleted := Edit{
+		Key: k.key, Base: last.Value,
+		Position: Position{Time: at, Accepted: at, ID: k.idOfExpiry(at)},
+		Details: Details{
+			Kind: Deleted, Actor: last.Actor, Counter: last.Counter, User: user, Device: device, Creation: last.Creation, Read: last.Accepted,
+			IsCurrent: e.IsCurrent,
+		},
 	}
 	k.add(deleted)
 }

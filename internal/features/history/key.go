@@ -130,7 +130,7 @@ func (k *keyHistory) add(e Edit) {
 	if k.Bytes == 0 {
 		k.Bytes = k.emptyBytes()
 	}
-	stored := entry{entryHead: entryHead{Details: e.Details}}
+	stored := entry{Details: e.Details}
 	stored.Number = k.log(logItem{ID: e.ID})
 	k.pack(&e, &stored)
 	k.b.put(k.row(idTag, e.ID[:]), e.attempt())

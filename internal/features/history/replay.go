@@ -357,7 +357,7 @@ func (r *replay) hasSetExpiry(shown Shown) bool {
 	if shown.Expires.IsZero() || !s.explains(shown.Expires.UnixMilli()) {
 		return false
 	}
-	return r.span.has(&Head{Position: Position{Accepted: s.Accepted}, Details: Details{User: s.User, Device: s.Device}})
+	return r.span.has(&Head{Accepted: s.Accepted, User: s.User, Device: s.Device})
 }
 
 func (r *replay) load(i int) (*Edit, error) {

@@ -65,7 +65,7 @@ func (s *sweep) isDue(key string, sum *summary) bool {
 
 // hasObsolete reports whether the key may have an obsolete entry.
 func (s *summary) hasObsolete(t *Table, key string) bool {
-	earliest := Head{Position: Position{Accepted: s.Oldest}, Details: Details{Creation: s.Creation}}
+	earliest := Head{Accepted: s.Oldest, Creation: s.Creation}
 	return s.Edits > 0 && !t.keeps(key, &earliest, s.Expired)
 }
 

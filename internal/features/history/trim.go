@@ -53,7 +53,7 @@ func (k *keyHistory) items() (all []*item) {
 			e.Places = []string{field}
 		}
 		all = append(all, &item{
-			Head: Head{Position: positionAtEnd(row), Details: e.Details}, number: e.Number, snapshot: e.snapshot(),
+			Position: positionAtEnd(row), Details: e.Details, number: e.Number, snapshot: e.snapshot(),
 			bytes: int64(len(row)+len(value)+len(k.key)) + indexBytes, snapshotBytes: e.SnapshotBytes,
 		})
 	})

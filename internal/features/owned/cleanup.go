@@ -108,7 +108,7 @@ func (c *Cleaner) clean(ctx context.Context, t Table, state *cleanedTable) error
 // none.
 func (c *Cleaner) listOwners(ctx context.Context, t Table) (owners []string, _ error) {
 	for from := ""; ; {
-		keys, err := keysOf(ctx, c.Store, t, kv.Query{Pattern: kv.Pattern{Key: "*/*"}, From: from, Limit: 1})
+		keys, err := keysOf(ctx, c.Store, t, kv.Query{Key: "*/*", From: from, Limit: 1})
 		if err != nil || len(keys) == 0 {
 			return owners, err
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -24,7 +23,7 @@ func TestCleanupDeletesOnlyAfterAWholeGracePeriod(t *testing.T) {
 		if name := owners[random.IntN(len(owners))]; name != "b" && random.IntN(3) == 0 {
 			isUp[name] = !isUp[name]
 		}
-		cluster := owned.Cluster{Replicas: []owned.Replica{{Claim: caller.Claim{Name: "r"}, Silence: time.Minute}}}
+		cluster := owned.Cluster{Replicas: []owned.Replica{{Name: "r", Silence: time.Minute}}}
 		for _, name := range owners[:4] {
 			cluster.Members = append(cluster.Members, kv.Member{Name: name, Self: name == "b", Connected: isUp[name], Ready: isUp[name]})
 		}
@@ -47,7 +46,7 @@ func TestNameBelongsToTheCoreOrTheLaterReplica(t *testing.T) {
 	t.Parallel()
 	cluster := owned.Cluster{
 		Members:  []kv.Member{{Name: "up", Connected: true}, {Name: "down"}},
-		Replicas: []owned.Replica{{Claim: caller.Claim{Name: "r", Started: 5}}, {Claim: caller.Claim{Name: "r", Started: 9}, Silence: time.Minute}},
+		Replicas: []owned.Replica{{Name: "r", Started: 5}, {Name: "r", Started: 9, Silence: time.Minute}},
 	}
 	for header, want := range map[string]error{
 		"up; started=7": kv.ErrNameTaken, "r; started=4": kv.ErrNameTaken, "r": kv.ErrNameTaken,

@@ -261,7 +261,7 @@ func (r *Row) Public() kv.OverlapReport {
 }
 
 func (s *Side) public() kv.OverlapSide {
-	out := kv.OverlapSide{Person: kv.Person{User: s.User, Device: s.Device}, Value: s.Value, Removed: s.IsRemoved, MovedTo: s.MovedTo}
+	out := kv.OverlapSide{User: s.User, Device: s.Device, Value: s.Value, Removed: s.IsRemoved, MovedTo: s.MovedTo}
 	if s.Time != 0 {
 		out.Time = time.UnixMilli(s.Time).UTC()
 	}

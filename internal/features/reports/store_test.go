@@ -30,7 +30,7 @@ func rowsOf(key string, loser, winner edit) []reports.Row {
 	var writers [][]reports.Writer
 	for _, e := range []edit{loser, winner} {
 		c.Sides = append(c.Sides, overlap.Side{Value: []byte(`"` + e.value + `"`), HasChanged: true})
-		writers = append(writers, []reports.Writer{{Person: kv.Person{User: e.user}, Time: time.Unix(e.second, 0)}})
+		writers = append(writers, []reports.Writer{{User: e.user, Time: time.Unix(e.second, 0)}})
 	}
 	return reports.RowsOf(reports.Source{Table: "t", Key: []byte(key), Conflict: "c"}, time.Unix(winner.second, 0), &c, writers)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func mark(name erasure.Name, at erasure.Time, scope erasure.Scope) erasure.Named {
-	return erasure.Named{Name: name, Record: erasure.Record{Time: at, Scope: scope}}
+	return erasure.Named{Name: name, Time: at, Scope: scope}
 }
 
 func TestLookupCombinesTheMarksOfAKeyAndItsPrefixes(t *testing.T) {

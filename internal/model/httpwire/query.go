@@ -90,7 +90,7 @@ func (j queryJSON) query() (kv.Query, error) {
 	value, valueErr := j.DecodeValue()
 	prefix, prefixErr := joinBytes("prefix", j.Prefix, j.PrefixBase64)
 	q := kv.Query{
-		Pattern: kv.Pattern{Key: string(key), Value: string(value), JSONKey: string(j.JSONKey)}, Prefix: string(prefix),
+		Key: string(key), Value: string(value), JSONKey: string(j.JSONKey), Prefix: string(prefix),
 		Limit: j.Limit, Reverse: j.Reverse, KeysOnly: j.KeysOnly, After: j.After,
 	}
 	var errs [3]error

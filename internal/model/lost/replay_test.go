@@ -89,9 +89,9 @@ func (o *outage) sibling(c *click) lost.Sibling {
 func (o *outage) applyAtOld(c *click) {
 	old := o.states[len(o.states)-1]
 	dot := lost.Dot{Actor: 1 + o.random.Uint32N(o.numActors), Counter: uint64(o.now)}
-	c.answer = &view{Read: lost.Read{Dots: lost.Dots{dot}}, clicks: c.base.clicks | c.bit, editedAt: c.madeAt}
+	c.answer = &view{Dots: lost.Dots{dot}, clicks: c.base.clicks | c.bit, editedAt: c.madeAt}
 	next := view{
-		Read: lost.Read{Dots: lost.Dots{dot}, IsFull: true}, clicks: old.clicks | c.bit,
+		Dots: lost.Dots{dot}, IsFull: true, clicks: old.clicks | c.bit,
 		siblings: []lost.Sibling{o.sibling(c)}, editedAt: max(old.editedAt, c.madeAt),
 	}
 	for i, d := range old.Dots {
@@ -161,7 +161,7 @@ func (o *outage) tryRecovery(v view) bool {
 func (o *outage) run(t *testing.T, seed uint64) (numRefused int) {
 	t.Helper()
 	o.now = 1
-	o.states = []view{{Read: lost.Read{Dots: lost.Dots{{Actor: 1, Counter: 1}}, IsFull: true}, siblings: make([]lost.Sibling, 1)}}
+	o.states = []view{{Dots: lost.Dots{{Actor: 1, Counter: 1}}, IsFull: true, siblings: make([]lost.Sibling, 1)}}
 	for i := range o.devices {
 		o.devices[i].view = o.states[0]
 	}

@@ -203,5 +203,5 @@ func (d *Describer) excerpt(p part) kv.Excerpt {
 	for end < len(p.value) && end > maxExcerptBytes-utf8.UTFMax && !utf8.RuneStart(p.value[end]) {
 		end--
 	}
-	return kv.Excerpt{Version: kv.Version{Value: bytes.Clone(p.value[:end])}, At: p.at, Cut: end < len(p.value)}
+	return kv.Excerpt{Value: bytes.Clone(p.value[:end]), At: p.at, Cut: end < len(p.value)}
 }

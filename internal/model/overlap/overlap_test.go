@@ -118,7 +118,7 @@ func TestPartOfAMergedSideIsTracedToItsEdit(t *testing.T) {
 	var both, alone overlap.Describer
 	both.Add(1, first, second)
 	require.Equal(t, 2, both.Details[0].Call)
-	require.Equal(t, kv.Excerpt{Version: kv.Version{Value: []byte("1"), Dot: "anna"}, At: "/x"}, both.Details[0].Sides[0])
+	require.Equal(t, kv.Excerpt{Value: []byte("1"), Dot: "anna", At: "/x"}, both.Details[0].Sides[0])
 	alone.Add(2, second)
 	require.True(t, alone.Details[0].Sides[0].Merged)
 }

@@ -49,8 +49,10 @@ type listedPlace struct {
 func splitPlaces(output []byte) (document []byte, places []listedPlace, err error) {
 	document, records, _ := bytes.Cut(output, []byte{0})
 	for r := (recordReader{rest: records}); len(r.rest) > 0; {
-		p := listedPlace{start: r.number(), end: r.number(), flags: r.number(), numOverlaps: r.number()}
-		p.Place = Place{Rule: r.text(), Pointer: r.text(), Older: r.text(), Newer: r.text(), Base: r.text()}
+		p := listedPlace{
+			start: r.number(), end: r.number(), flags: r.number(), numOverlaps: r.number(),
+			Place: Place{Rule: r.text(), Pointer: r.text(), Older: r.text(), Newer: r.text(), Base: r.text()},
+		}
 		if r.isCut || p.start >= p.end || p.end > len(document) || len(places) == maxPlaces {
 			return nil, nil, errPlaces
 		}

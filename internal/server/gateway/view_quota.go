@@ -267,7 +267,7 @@ func (p *writePlan) measure(ctx context.Context, prefix userlimit.Prefix) error 
 	ctx, began := withLocalReads(ctx), time.Now()
 	defer func() { p.view.chargeScan(ctx, prefix.Table, time.Since(began)) }()
 	var bytes int64
-	for e, err := range p.view.gateway.store.Scan(ctx, prefix.Table, kv.Query{Pattern: kv.Pattern{Deleted: true}, Prefix: prefix.Prefix, AnyOrder: true}) {
+	for e, err := range p.view.gateway.store.Scan(ctx, prefix.Table, kv.Query{Deleted: true, Prefix: prefix.Prefix, AnyOrder: true}) {
 		if err != nil {
 			return err
 		}

@@ -96,7 +96,7 @@ type hijackServer struct {
 
 func newHijackServer(t *testing.T, config httpserver.Config) hijackServer {
 	t.Helper()
-	l := hijackServer{echoStore: echoStore{resume: make(chan struct{}), tidied: new(atomic.Int32)}, listener: make(pipeListener)}
+	l := hijackServer{resume: make(chan struct{}), tidied: new(atomic.Int32), listener: make(pipeListener)}
 	config.Store = l.echoStore
 	var err error
 	l.Server, err = httpserver.NewServer(config)

@@ -47,7 +47,7 @@ func (s *Server) scanConflicts(w *responseWriter, r *http.Request) error {
 		return writeJSON(w, page)
 	}
 	limit := int(min(cmp.Or(wanted, maxOpenConflicts), maxOpenConflicts))
-	q := kv.Query{Pattern: kv.Pattern{Deleted: true}, AnyOrder: readsAll, After: r.URL.Query().Get("after")}
+	q := kv.Query{Deleted: true, AnyOrder: readsAll, After: r.URL.Query().Get("after")}
 	var last string
 	for e, err := range w.store().ScanReadable(r.Context(), table.Name, q) {
 		if err != nil {

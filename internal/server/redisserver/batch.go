@@ -69,7 +69,7 @@ func (c *conn) runPending() {
 			c.countMemory() // the batch may have to wait
 		}
 		c.runAll(&p.batch)
-		p.batch = batch{Batch: redis.Batch{Commands: emptied(buffer, minBatchBytes)}}
+		p.batch = batch{Commands: emptied(buffer, minBatchBytes)}
 		c.server.usage.spares.put(buffer)
 		c.releaseRequestCopies()
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/kvnode/kvnode/internal/base/disk"
 	"github.com/kvnode/kvnode/internal/strong"
 	"github.com/kvnode/kvnode/internal/strong/internal/codec"
-	"github.com/kvnode/kvnode/internal/strong/shard"
 	"github.com/kvnode/kvnode/internal/strong/store"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -149,7 +148,7 @@ func TestNodesThatDoNotReportALostLeaderAreCounted(t *testing.T) {
 		s := new(hub).start(t, "a")
 		bootstrapBank(t, s)
 		hear := func(name string) {
-			h := hello{Address: shard.Address{Node: name, Disc: 2}, origin: 7, weight: 3, tables: []string{"bank"}}
+			h := hello{Node: name, Disc: 2, origin: 7, weight: 3, tables: []string{"bank"}}
 			s.network.receiveHello(name, 0, codec.Encode(h.code))
 			s.Member().refresh(t.Context())
 		}

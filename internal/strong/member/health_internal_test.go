@@ -19,7 +19,7 @@ func TestLosingAndRegainingTheMajorityIsOneWarningEach(t *testing.T) {
 	var w majorityWatch
 	cfg := Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	config := shard.Configuration{Voters: []uint64{1, 2}, Members: []shard.Member{
-		{ID: 1, Seat: shard.Seat{Address: shard.Address{Node: "a", Disc: 1}}}, {ID: 2, Seat: shard.Seat{Address: shard.Address{Node: "b", Disc: 2}}},
+		{ID: 1, Node: "a", Disc: 1}, {ID: 2, Node: "b", Disc: 2},
 	}}
 	for second, leader := range []uint64{0, 1, 0, 2, 0, 0, 0, 0, 0, 1, 1} { // the first two gaps are ordinary elections
 		data := shard.Status{Applied: 1, Roster: config, Reign: shard.Leadership{Leader: leader}}

@@ -21,9 +21,9 @@ func TestNodeOfOtherGroupsRaisesOneAlarm(t *testing.T) {
 	t.Parallel()
 	var alarms []error
 	n := newNetwork(func(err error) { alarms = append(alarms, err) })
-	n.announce(hello{Address: shard.Address{Node: "a", Disc: 1}, origin: 7})
+	n.announce(hello{Node: "a", Disc: 1, origin: 7})
 	of := func(name string, origin uint64) []byte {
-		return codec.Encode((&hello{Address: shard.Address{Node: name, Disc: 2}, origin: origin}).code)
+		return codec.Encode((&hello{Node: name, Disc: 2, origin: origin}).code)
 	}
 	n.receiveHello("1", 0, of("b", 7))
 	n.receiveHello("2", 0, of("c", 8))
@@ -38,9 +38,9 @@ func TestNodeOfOtherGroupsRaisesOneAlarm(t *testing.T) {
 func TestGroupIsExtinctWhenAllNodesSayThatTheyHaveNoCopy(t *testing.T) {
 	t.Parallel()
 	s, g := &Slot{network: newNetwork(nil)}, backend.Group{Origin: 7}
-	s.network.announce(hello{Address: shard.Address{Node: "a", Disc: 1}})
+	s.network.announce(hello{Node: "a", Disc: 1})
 	hear := func(origin uint64, ago time.Duration) {
-		s.network.peers["b"] = peer{hello: hello{Address: shard.Address{Node: "b"}, origin: origin}, heard: time.Now().Add(-ago)}
+		s.network.peers["b"] = peer{Node: "b", origin: origin, heard: time.Now().Add(-ago)}
 	}
 	hear(7, -time.Hour)
 	require.False(t, s.IsExtinct(g, []string{"a"}))
@@ -54,9 +54,9 @@ func TestGroupIsExtinctWhenAllNodesSayThatTheyHaveNoCopy(t *testing.T) {
 func TestWriterWaitsForTheCopiesThatAreConnectedAndForNoOthers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n, own := newNetwork(func(error) {}), hello{Address: shard.Address{Node: "a", Disc: 1}, origin: 7}
+		n, own := newNetwork(func(error) {}), hello{Node: "a", Disc: 1, origin: 7}
 		hear := func(name string, origin uint64, version shard.Version) {
-			h := hello{Address: shard.Address{Node: name, Disc: 2}, origin: origin, version: version}
+			h := hello{Node: name, Disc: 2, origin: origin, version: version}
 			n.receiveHello(name, 0, codec.Encode(h.code))
 		}
 		await := func(timeout time.Duration) (int, error) {
@@ -87,7 +87,7 @@ func TestHealthNamesTheLeaderOrWhatIsWrong(t *testing.T) {
 	t.Parallel()
 	of := func(applied, leader uint64, err error) kv.ReplicaStatus {
 		data := shard.Status{Applied: applied, Reign: shard.Leadership{Leader: leader}, Err: err}
-		data.Roster.Members = []shard.Member{{ID: 1, Seat: shard.Seat{Address: shard.Address{Node: "a"}}}}
+		data.Roster.Members = []shard.Member{{ID: 1, Node: "a"}}
 		return *healthOf(voters.View{Status: strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: data}}})
 	}
 	require.Equal(t, kv.ReplicaStatus{Leader: "a"}, of(1, 1, nil))
@@ -98,7 +98,7 @@ func TestHealthNamesTheLeaderOrWhatIsWrong(t *testing.T) {
 
 func TestRecoveryRequestAppliesToOneGenerationOnly(t *testing.T) {
 	t.Parallel()
-	n, own := newNetwork(nil), hello{Address: shard.Address{Node: "a", Disc: 1}, origin: 7}
+	n, own := newNetwork(nil), hello{Node: "a", Disc: 1, origin: 7}
 	n.announce(own)
 	n.requestRecovery("a")
 	n.announce(own)

@@ -11,7 +11,7 @@ import (
 )
 
 func TestChoosingAMemberThatIsDownIsNotABadOption(t *testing.T) {
-	r := shard.Configuration{Members: []shard.Member{{Seat: shard.Seat{Address: shard.Address{Node: "down"}}}}}
+	r := shard.Configuration{Members: []shard.Member{{Node: "down"}}}
 	_, err := seats.Choose(r, nil, []string{"down"})
 	require.ErrorIs(t, err, kv.ErrNoQuorum)
 	_, err = seats.Choose(r, nil, []string{"unknown"})

@@ -16,10 +16,10 @@ func TestRecoveryUsesTheLatestLogAndNeedsALostMajority(t *testing.T) {
 	config := shard.Configuration{Voters: []uint64{1, 2, 3}}
 	for i, name := range []string{"a", "b", "c", "learner"} {
 		id := uint64(i + 1)
-		config.Members = append(config.Members, shard.Member{ID: id, Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}}})
+		config.Members = append(config.Members, shard.Member{ID: id, Node: name, Disc: id})
 	}
 	at := func(name string, disk, term, index uint64) seats.Copy {
-		node := seats.Node{Address: shard.Address{Node: name, Disc: disk}}
+		node := seats.Node{Node: name, Disc: disk}
 		return seats.Copy{Node: node, Reach: shard.LogPosition{Term: term, Index: index}, Version: shard.Version(index)}
 	}
 	plan := func(copies ...seats.Copy) (kv.Recovery, error) {

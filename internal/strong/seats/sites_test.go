@@ -42,7 +42,7 @@ func newGroup(t *testing.T, siteOf map[string]string, nodes, voters string) *gro
 
 func nodesOf(names string) (all []seats.Node) {
 	for _, name := range names {
-		all = append(all, seats.Node{Address: shard.Address{Node: string(name), Disc: uint64(name)}})
+		all = append(all, seats.Node{Node: string(name), Disc: uint64(name)})
 	}
 	return all
 }

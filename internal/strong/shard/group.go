@@ -154,7 +154,7 @@ func (ls *leaderState) maybeRaise() {
 		common = min(common, n.report.understood)
 	}
 	if common > s.level {
-		p := Proposal{Request: Request{Verb: raise, levelRaise: levelRaise{common, s.config.Epoch}}}
+		p := Proposal{Verb: raise, levelRaise: levelRaise{common, s.config.Epoch}}
 		ls.enqueueCoded(p.code)
 	}
 }

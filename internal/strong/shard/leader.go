@@ -181,7 +181,7 @@ func (ls *leaderState) evictSilent() {
 			return ok && n.start == session.start
 		}
 		if slices.ContainsFunc(s.locks.sets, owns) && !slices.ContainsFunc(s.config.Members, hosts) && !slices.Contains(ls.r.host.Clients, session.start) {
-			p := Proposal{Session: session.id, Request: Request{Verb: evict}}
+			p := Proposal{Session: session.id, Verb: evict}
 			ls.enqueueCoded(p.code)
 		}
 	}

@@ -82,9 +82,9 @@ func TestEncodingOfPreviousValuesIsStable(t *testing.T) {
 	requireEncoding(t, lines[0], Proposal{1, 2, 2, Request{Writes: []Write{recording("k", "v", 0)}}}, (*Proposal).code)
 	requireEncoding(t, lines[1], Entry{Value: []byte("v"), Version: 7, Ends: 9, RecordsPrevious: true}, (*Entry).code)
 	requireEncoding(t, lines[2], []change{
-		{Entry: Entry{Key: k, Version: 7, RecordsPrevious: true, Previous: &Previous{IsAbsent: true}}},
-		{Entry: Entry{Key: k, Version: 8, RecordsPrevious: true, Previous: &Previous{IsOmitted: true}}},
-		{Entry: Entry{Key: k, Version: 9, Fate: Expired, RecordsPrevious: true, Previous: &Previous{Value: []byte("v")}}},
+		{Key: k, Version: 7, RecordsPrevious: true, Previous: &Previous{IsAbsent: true}},
+		{Key: k, Version: 8, RecordsPrevious: true, Previous: &Previous{IsOmitted: true}},
+		{Key: k, Version: 9, Fate: Expired, RecordsPrevious: true, Previous: &Previous{Value: []byte("v")}},
 	}, func(all *[]change, c *codec.Coder) { codec.Rest(c, all, (*change).code) })
 }
 

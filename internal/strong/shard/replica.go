@@ -377,7 +377,7 @@ func (r *Replica) OpenSession() { r.OpenSessionFor(r.host.Start) }
 
 // OpenSessionFor is like OpenSession, for the incarnation of any node.
 func (r *Replica) OpenSessionFor(start uint64) {
-	r.Propose(&Proposal{Session: start, Request: Request{Verb: open}})
+	r.Propose(&Proposal{Session: start, Verb: open})
 }
 
 // Session returns the ID of this incarnation's session, or 0.

@@ -297,7 +297,7 @@ func TestRequestsBeyondTheLimitsAreRefused(t *testing.T) {
 		{Request{Writes: []Write{{Key: a, TTL: -1}}}, kv.ErrBadTTL},
 		{Request{Writes: []Write{{Key: a}, {Key: a}}}, ErrBadRequest},
 		{Request{Verb: evict}, ErrBadRequest},
-		{Request{Verb: Reseat, Seating: Seating{Seats: []Seat{{Address: Address{"a", 1}}}}}, ErrBadRequest},
+		{Request{Verb: Reseat, Seats: []Seat{{Address: Address{"a", 1}}}}, ErrBadRequest},
 	} {
 		require.ErrorIs(t, is.Validate(), is.err, i)
 	}

@@ -37,7 +37,7 @@ func TestSeriesWhoseLengthsDoNotDivideItsWritesIsRefused(t *testing.T) {
 	t.Parallel()
 	w := put("k").Writes[0]
 	for _, lengths := range [][]int{nil, {1}, {1, 2}, {3, -1}, {2}, append(make([]int, MaxSeries), 1, 1)} {
-		p := Proposal{Request: Request{Verb: Series, Writes: []Write{w, w}, Lengths: lengths}}
+		p := Proposal{Verb: Series, Writes: []Write{w, w}, Lengths: lengths}
 		require.ErrorIs(t, p.Validate(), ErrBadRequest, lengths)
 		require.False(t, isProposal(codec.Encode(p.code)), lengths)
 	}

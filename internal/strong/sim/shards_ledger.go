@@ -58,7 +58,7 @@ func (l *shardLedger) addKeys(keys ...string) {
 	for _, key := range keys {
 		l.keys, l.byKey[key] = append(l.keys, key), &keyLedger{values: map[uint64]string{}}
 		if strings.HasSuffix(key, constantSuffix) {
-			l.add(&shardAccess{keys: []string{key}, Access: check.Access{Writes: true, Value: constantValue}})
+			l.add(&shardAccess{keys: []string{key}, Writes: true, Value: constantValue})
 		}
 	}
 }
@@ -74,7 +74,7 @@ func (l *shardLedger) predatesLoss(at int64) bool { return at < l.lostAt }
 // begin records a write of a new value, whose outcome is unknown so far.
 func (l *shardLedger) begin(minTTL time.Duration, keys ...string) *shardAccess {
 	now := l.w.nextSeq()
-	a := &shardAccess{keys: keys, minTTL: minTTL, Access: check.Access{Began: now, Writes: true, Value: strconv.FormatInt(now, 10), IsUnknown: true}}
+	a := &shardAccess{keys: keys, minTTL: minTTL, Began: now, Writes: true, Value: strconv.FormatInt(now, 10), IsUnknown: true}
 	l.writes[a.Value] = a
 	l.add(a)
 	return a
@@ -124,7 +124,7 @@ func (l *shardLedger) see(key string, e kv.Entry) uint64 {
 
 // read records a linearizable read that ends now.
 func (l *shardLedger) read(key string, began int64, e kv.Entry) {
-	l.add(&shardAccess{keys: []string{key}, version: l.see(key, e), Access: check.Access{Began: began, Ended: l.w.nextSeq(), Value: valueOf(e)}})
+	l.add(&shardAccess{keys: []string{key}, version: l.see(key, e), Began: began, Ended: l.w.nextSeq(), Value: valueOf(e)})
 }
 
 // readAll records a read of whole key groups.

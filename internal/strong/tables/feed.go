@@ -91,7 +91,7 @@ func (v *feedView) Get(t feed.Table, key string) (kv.Entry, error) {
 
 // entryOf converts a row. Its expiry time stays in the shard's time, which is the same on all nodes.
 func (v *feedView) entryOf(t feed.Table, e shard.Entry) *kv.Entry {
-	r := (&record{options: t.Options, layout: layout{restoredAt: v.restoredAt[t.ID]}}).row(e, e.Fate == shard.Stored)
+	r := (&record{options: t.Options, restoredAt: v.restoredAt[t.ID]}).row(e, e.Fate == shard.Stored)
 	r.Ends = 0
 	if v.entry = v.store.entry(r); r.exists && e.Ends != 0 {
 		v.entry.Expires = feedTime(e.Ends)

@@ -31,7 +31,7 @@ func TestEncodingOfRowsAndTokensIsStable(t *testing.T) {
 
 func TestEncodingOfLayoutsJobsAndPagesIsStable(t *testing.T) {
 	t.Parallel()
-	indexes := []index{{Index: kv.Index{Field: "a.b", Unique: true}, table: 18}, {Index: kv.Index{Field: "c"}, table: 19, isReady: true}}
+	indexes := []index{{Field: "a.b", Unique: true, table: 18}, {Field: "c", table: 19, isReady: true}}
 	failed := job{kv.Job{Table: "t", ID: 2, Kind: kv.TransformJob, State: kv.JobFailed, Plugin: "p", SHA256: "s", Code: "refused", Message: "m", Done: 7}, ""}
 	pages := []page{{[]row{{shard.Entry{Key: "k", Version: 7}, true, false, true, false}}, true, "n"}}
 	for want, fields := range map[string]func(*codec.Coder){
@@ -74,7 +74,7 @@ func TestStagingAndTheRecordOfARestoredTableAreStable(t *testing.T) {
 	const restored = "\x01\x01t\x10\x01\x00\x00\x00\x00\x01\x24\x11\x00\x00\x07"
 	var r record
 	require.NoError(t, codec.Decode([]byte(restored), r.code))
-	require.Equal(t, record{name: "t", number: 16, isLive: true, revision: 1, layout: layout{movedTo: 17, restoredAt: 7}}, r)
+	require.Equal(t, record{name: "t", number: 16, isLive: true, revision: 1, movedTo: 17, restoredAt: 7}, r)
 	require.Equal(t, restored, string(codec.Encode(r.code)))
 }
 
@@ -83,13 +83,13 @@ func TestIndexWithEachHasOneMoreFlag(t *testing.T) {
 	const stored = "\x04tags\x12\x06"
 	var x index
 	require.NoError(t, decode(shard.Entry{Value: []byte(stored)}, x.code))
-	require.Equal(t, index{Index: kv.Index{Field: "tags", Each: true}, path: []string{"tags"}, table: 18, isReady: true}, x)
+	require.Equal(t, index{Field: "tags", Each: true, path: []string{"tags"}, table: 18, isReady: true}, x)
 	require.Equal(t, stored, string(codec.Encode(x.code)))
 }
 
 func TestNamesOfIndexRowsAreStable(t *testing.T) {
 	t.Parallel()
-	r := record{layout: layout{indexes: []index{{path: []string{"a"}, table: 1}, {Index: kv.Index{Unique: true}, path: []string{"a"}, table: 2}}}}
+	r := record{indexes: []index{{path: []string{"a"}, table: 1}, {Unique: true, path: []string{"a"}, table: 2}}}
 	for value, want := range map[string][]string{`{"a":"x"}`: {"\x07x\x00\x01k", "\x07x\x00\x01"}, `{"a":null}`: {"\x01k", "\x01k"}} {
 		rows := r.indexRows(shard.Entry{Key: r.rows().Key("k"), Value: []byte(value)})
 		require.Equal(t, want, []string{rows[0].key.Name(), rows[1].key.Name()})

@@ -185,7 +185,7 @@ func (s *Store) input(arg []byte, rows []row) functions.Input {
 // other. A node whose release has no functions can still read it, and concludes that it belongs to
 // another request.
 func (o *outcome) setAnswer(e effect, module string, text []byte) {
-	o.effect, o.rows = e, []row{{Entry: shard.Entry{Key: shard.Key(module), Value: text}}}
+	o.effect, o.rows = e, []row{{Key: shard.Key(module), Value: text}}
 }
 
 // answer returns what setAnswer has recorded.

@@ -22,8 +22,10 @@ func (e oneEntry) Get(shard.Key) (shard.Entry, error) { return shard.Entry(e), n
 func TestScanParsesAKeyOfABagOnceForAllItsHits(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	const n = 300
-	table := record{number: 16, options: kv.TableOptions{Type: kv.Bag}}
-	table.indexes = []index{{Index: kv.Index{Field: "x"}, path: jsonindex.PathOf("x"), table: shard.FirstHidden + 1, isReady: true}}
+	table := record{
+		number: 16, options: kv.TableOptions{Type: kv.Bag},
+		indexes: []index{{Field: "x", path: jsonindex.PathOf("x"), table: shard.FirstHidden + 1, isReady: true}},
+	}
 	e := shard.Entry{Key: table.rows().Key("k"), Version: 1}
 	for i := range n {
 		e.Value = bag.Add(e.Value, fmt.Appendf(nil, `{"x":%d}`, i))

@@ -156,7 +156,7 @@ func (s *Store) changeLayout(ctx context.Context, table string, req request, cha
 			return errRedisLayout
 		}
 		j, err := change(tx.raw, t)
-		out.rows = []row{{Entry: shard.Entry{Value: codec.Encode(j.code)}}}
+		out.rows = []row{{Value: codec.Encode(j.code)}}
 		return err
 	})
 	if _, isSharded := errors.AsType[*shardedError](err); isSharded {

@@ -106,7 +106,7 @@ func (r *receipt) maybeShorten(ctx context.Context, tx *Tx, place shard.Key) err
 	if err != nil || r.isSmall() && ttl == receiptTTL || !tx.allowsShortReceipts(ctx) {
 		return err
 	}
-	short := receipt{outcome: outcome{effect: r.effect, waitsForAll: r.waitsForAll}, digest: r.digest}
+	short := receipt{effect: r.effect, waitsForAll: r.waitsForAll, digest: r.digest}
 	if !r.isOptional {
 		short.isShortened, short.source = true, r.sourceTable(tx)
 		switch key := short.resultKey(tx, place); {

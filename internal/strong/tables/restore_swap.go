@@ -103,7 +103,7 @@ func (s *Store) decideSwap(ctx context.Context, st staging, old record) error {
 		if r.number != old.number || r.revision != old.revision {
 			return errSwapOvertaken
 		}
-		*r = record{name: st.name, isLive: true, options: st.options, revision: restoredRevision, layout: layout{movedTo: st.number}}
+		*r = record{name: st.name, isLive: true, options: st.options, revision: restoredRevision, movedTo: st.number}
 		r.number, err = s.nextNumber(tx)
 		return err
 	})
@@ -130,7 +130,7 @@ func (p *publication) isRestore() bool { return p.movedTo != 0 && p.number > p.o
 
 // swapIn publishes the decision of a restore.
 func (p *publication) swapIn(tx *strong.Tx) error {
-	st, err := (&staging{record: record{name: p.name, number: p.movedTo}}).reload(tx)
+	st, err := (&staging{name: p.name, number: p.movedTo}).reload(tx)
 	switch {
 	case err != nil || !st.isComplete:
 		return cmp.Or(err, errStagingLost)

@@ -160,7 +160,7 @@ func (s *Store) prepareShards(ctx context.Context, p *publication) error {
 		return err
 	}
 	if p.isRestore() { // see discardStaging
-		switch err := s.renew(ctx, staging{record: record{name: p.name, number: p.movedTo}}, nil); {
+		switch err := s.renew(ctx, staging{name: p.name, number: p.movedTo}, nil); {
 		case errors.Is(err, errStagingLost):
 			return nil // the next attempt finds out whether another node has published it
 		case err != nil:

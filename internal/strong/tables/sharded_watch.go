@@ -76,8 +76,8 @@ type shardedWatcher struct {
 }
 
 func (t shardedTable) watch(ctx context.Context, selection backend.Selection, since string) (iter.Seq2[kv.Change, error], error) {
-	w := &shardedWatcher{of: t, watcher: watcher{store: t.store, Selection: selection, isLocal: isLocalRead(ctx)}}
-	w.token = func() resumeToken { return resumeToken{position: position{key: string(codec.Encode(w.code))}} }
+	w := &shardedWatcher{of: t, store: t.store, Selection: selection, isLocal: isLocalRead(ctx)}
+	w.token = func() resumeToken { return resumeToken{key: string(codec.Encode(w.code))} }
 	chain, err := w.openChain(ctx)
 	if err != nil {
 		return nil, err

@@ -40,7 +40,7 @@ func (x *erasures) add(some *archive.Erasures) {
 		if name, ok := erasure.ParseName(m.Name); ok && m.Time > x.marks[some.Table][m.Name].Time {
 			x.marks[some.Table][m.Name] = m
 			x.numChanges[some.Table]++
-			x.index.Set(some.Table, erasure.Named{Name: name, Record: erasure.Record{Time: erasure.Time(m.Time)}}, 0)
+			x.index.Set(some.Table, erasure.Named{Name: name, Time: erasure.Time(m.Time)}, 0)
 		}
 	}
 }

@@ -81,7 +81,7 @@ func (s *step) save(b batch, isFirst bool, obstacle error) (kv.Written, error) {
 	item := b.items[0]
 	key := queue.Key{Table: b.table, Key: item.Key}
 	request := queue.Save{
-		Edit: queue.Edit{Table: b.table, Key: item.Key, Value: item.Value, Context: b.options.Context, IdempotencyKey: b.call.IdempotencyKey},
+		Table: b.table, Key: item.Key, Value: item.Value, Context: b.options.Context, IdempotencyKey: b.call.IdempotencyKey,
 		Base: b.options.Base, IsFirst: isFirst, RetryAge: b.call.Retry,
 	}
 	written := kv.Written{Previous: []kv.Entry{{Key: item.Key}}, Pending: true}

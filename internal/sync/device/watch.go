@@ -272,7 +272,7 @@ func (w *watcher) isNews(old, e kv.Entry) bool {
 
 // allKeys yields the selected keys of the current table, and then those that it has lost.
 func (w *watcher) allKeys(ctx context.Context, current follower.Reader) iter.Seq[string] {
-	q := kv.Query{Pattern: kv.Pattern{Key: w.pattern.Key, JSONKey: w.pattern.JSONKey}, KeysOnly: true}
+	q := kv.Query{Key: w.pattern.Key, JSONKey: w.pattern.JSONKey, KeysOnly: true}
 	return func(yield func(string) bool) {
 		continues := true
 		_ = current.Scan(ctx, q, func(e kv.Entry) bool { // it fails only when ctx is done

@@ -44,7 +44,7 @@ func goldenEntries() []kv.Entry {
 
 func goldenFrames() map[string]feed.Frame {
 	cluster := &feed.Cluster{Name: "shop", Self: "a", Cores: []feed.Core{{Name: "a", HTTP: "10.0.0.1:7070", IsReached: true}, {Name: "b"}}}
-	strong := &feed.StrongState{Position: feed.Position{History: 9, Version: 300}, Time: goldenTime(), Staleness: kv.Forever}
+	strong := &feed.StrongState{History: 9, Version: 300, Time: goldenTime(), Staleness: kv.Forever}
 	return map[string]feed.Frame{
 		"device":  goldenDeviceFrame(),
 		"patches": goldenPatchedFrame(),

@@ -147,7 +147,7 @@ func (p *parser) addPatched(s *Section) {
 
 // patched charges the parser for the expanded values, so that a small message cannot claim much memory.
 func (p *parser) patched() (Patched, kv.Entry) {
-	patched := Patched{Reference: Reference{Bytes: int(p.UpTo(MaxFrameBytes)), Sum: p.sum()}, forms: p.Bytes()}
+	patched := Patched{Bytes: int(p.UpTo(MaxFrameBytes)), Sum: p.sum(), forms: p.Bytes()}
 	p.Need(p.Byte() == storedEntry)
 	packed := p.entry(storedEntry)
 	values := valuesOf(&packed)

@@ -23,7 +23,7 @@ func counting() (p *passwords, begun *atomic.Int64, gate chan struct{}) {
 }
 
 func try(user, password, from string) attempt {
-	return attempt{Credentials: Credentials{User: user, Password: password, From: from}, hash: "right"}
+	return attempt{User: user, Password: password, From: from, hash: "right"}
 }
 
 func TestAPasswordIsHashedOnceAndTwoAtATime(t *testing.T) {

@@ -209,7 +209,7 @@ func TestWatcherHasATransactionWithItsLastKey(t *testing.T) {
 
 func TestWatcherOfAShardedTableChecksOnlyTheAccounts(t *testing.T) {
 	t.Parallel()
-	w := &watcher{recorder: &recorder{layout: layout{isSharded: true}}}
+	w := &watcher{recorder: &recorder{isSharded: true}}
 	w.take(kv.Change{Entry: entry(counterKey, 9, "1")})
 	w.take(kv.Change{Mark: kv.Synced, Token: "1"})
 	w.take(kv.Change{Entry: entry("bank/a", 5, "5 0"), Token: "2"})
@@ -222,7 +222,7 @@ func TestWatcherOfAShardedTableChecksOnlyTheAccounts(t *testing.T) {
 
 func TestScanOfAShardedTableIsRefusedIfItsAccountsAreTorn(t *testing.T) {
 	t.Parallel()
-	b := &bank{recorder: &recorder{layout: layout{isSharded: true}}}
+	b := &bank{recorder: &recorder{isSharded: true}}
 	entries := []kv.Entry{entry(counterKey, 9, "1"), entry("bank/a", 5, "5 3"), entry("bank/b", 5, "5 -3")}
 	b.checkSum(b.accountsIn(b.accountNames(), entries))
 	require.NoError(t, b.Broken())

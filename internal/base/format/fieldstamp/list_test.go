@@ -33,7 +33,7 @@ func TestVersionWithoutStampsVoidsOlderOnesAlsoAfterItIsReplaced(t *testing.T) {
 	var u fieldstamp.Union
 	u.AddVersion(replaced.List(), 9)
 	u.AddVersion(edited(edited("", 5, fieldstamp.Change{Place: 1}), 7, fieldstamp.Change{Place: 2}), 7)
-	require.Equal(t, []fieldstamp.Stamp{{Change: fieldstamp.Change{Place: 2}, Time: 7, Earliest: 6}}, u.List().Stamps())
+	require.Equal(t, []fieldstamp.Stamp{{Place: 2, Time: 7, Earliest: 6}}, u.List().Stamps())
 }
 
 func TestFullListDropsAdditionsAndThenTheOldest(t *testing.T) {

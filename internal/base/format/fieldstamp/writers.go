@@ -114,7 +114,7 @@ func (l List) appendTo(out []Stamp) []Stamp {
 	}
 	for ; len(rest) >= editedBytes; rest = rest[editedBytes:] {
 		const counterMask = 1<<48 - 1
-		s := Stamp{Change: Change{Place: rest.number(0), Kind: Edited}, Time: clock.Timestamp(rest.number(8)), Writer: nameOf(rest[editedBytes-1])}
+		s := Stamp{Place: rest.number(0), Kind: Edited, Time: clock.Timestamp(rest.number(8)), Writer: nameOf(rest[editedBytes-1])}
 		s.Origin = Origin{Actor: uint32(rest.number(16) >> 32), Counter: rest.number(18) & counterMask}
 		out = append(out, s)
 	}

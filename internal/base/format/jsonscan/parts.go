@@ -35,7 +35,7 @@ func EachChild(text []byte, visit func(name, value []byte) bool) (isValid bool) 
 // Find returns the value at a path of member names, or nil if there is none or the text is not valid. Of several members
 // with one name, the last counts. isNamed compares a name as it is written, with its quotes, to one of the path.
 func Find(text []byte, path []string, isNamed func(quoted []byte, name string) bool) []byte {
-	f := finder{scanner: scanner{text: trimSpace(text), maxDepth: MaxDepth, ignoresEncoding: true}, isNamed: isNamed}
+	f := finder{text: trimSpace(text), maxDepth: MaxDepth, ignoresEncoding: true, isNamed: isNamed}
 	if found, end := f.find(0, 0, path); end == len(f.text) {
 		return found
 	}

@@ -60,9 +60,10 @@ type write struct {
 // Begin starts the clients, and End stops them. hasCrashes says that nodes will be killed.
 func (t *Table) Begin(ctx context.Context, hasCrashes bool) *Round {
 	t.rounds++
-	r := &Round{table: t, history: history{
+	r := &Round{
+		table:  t,
 		before: t.contents, after: generationA, earlier: t.written, mayRevert: hasCrashes && t.Options.Consistency != kv.Strong,
-	}}
+	}
 	if r.before == generationA {
 		r.after = generationB
 	}

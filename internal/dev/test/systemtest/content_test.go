@@ -231,7 +231,7 @@ func referencesAreHidden(t *testing.T, n *kvnode.Node, table string) {
 		nextChanges(t, must(c.WatchSince(ctx, table, kv.Pattern{}, kv.SinceStart)), 1),
 		must(c.Explain(ctx, table, "k")), must(c.Conflicts(ctx)), must(n.Delete(ctx, table, []string{"k"})),
 	}
-	require.ErrorIs(t, errOf(n.Count(ctx, table, kv.Query{Pattern: kv.Pattern{Value: "*kvref*"}})), kv.ErrUnsupported)
+	require.ErrorIs(t, errOf(n.Count(ctx, table, kv.Query{Value: "*kvref*"})), kv.ErrUnsupported)
 	require.NoError(t, n.DropTable(ctx, table))
 	for _, result := range append(results, must(n.Conflict(ctx, id))) {
 		requireHidden(t, result, noise("left", 200))

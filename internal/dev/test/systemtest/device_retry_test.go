@@ -29,7 +29,7 @@ func TestAClientsRetryCountsOnceWhereverItArrives(t *testing.T) {
 	absent, _ := d.client.Get(ctx, "stock", "absent")
 	contexts := map[string]string{
 		"read at the device": must(d.client.Get(ctx, "stock", "read at the device")).Context,
-		"scanned":            must(d.ScanPage(ctx, "stock", kv.Query{Pattern: kv.Pattern{Key: "scanned"}})).Entries[0].Context,
+		"scanned":            must(d.ScanPage(ctx, "stock", kv.Query{Key: "scanned"})).Entries[0].Context,
 		"absent":             absent.Context, "no context": "",
 	}
 	for key, context := range contexts {

@@ -58,7 +58,7 @@ func TestErasuresOnDiskAndInABackupRefuseOldForms(t *testing.T) {
 			form.Siblings = []kv.Version{{Value: form.Value}}
 			require.ErrorIs(t, errOf(client.Save(ctx, "patients", form, bytes.Replace(form.Value, []byte("1"), []byte("2"), 1))), kv.ErrErased)
 		}
-		require.Equal(t, 1, must(n.Count(ctx, "patients", kv.Query{Pattern: kv.Pattern{Key: "*"}})))
+		require.Equal(t, 1, must(n.Count(ctx, "patients", kv.Query{Key: "*"})))
 		again := must(client.Get(ctx, "patients", "anna"))
 		require.JSONEq(t, `{}`, string(again.Value))
 		must(client.Save(ctx, "patients", again, []byte(`{"phone":"2"}`)))

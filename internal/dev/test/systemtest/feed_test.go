@@ -306,12 +306,12 @@ func TestFeedWaitsForAStrongReplicaThatIsStillStarting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		c.StartAll("a")
-		directory := backend.TableDirectory{Group: backend.Group{Origin: 7}, Version: 5, Voters: 1, Names: []string{"bank"}}
+		directory := backend.TableDirectory{Origin: 7, Version: 5, Voters: 1, Names: []string{"bank"}}
 		require.NoError(t, c.Node("a").NoteCensus(t.Context(), directory))
 		for state, want := range map[feed.StrongState][]string{
-			{Position: feed.Position{History: 7, Version: 4}, Staleness: kv.Forever}:  {"bank"},
-			{Position: feed.Position{History: 7, Version: 5}, Staleness: kv.Forever}:  nil,
-			{Position: feed.Position{History: 7, Version: 4}, Staleness: time.Second}: nil,
+			{History: 7, Version: 4, Staleness: kv.Forever}:  {"bank"},
+			{History: 7, Version: 5, Staleness: kv.Forever}:  nil,
+			{History: 7, Version: 4, Staleness: time.Second}: nil,
 		} {
 			source := nodesource.Source{Engine: c.Node("a").Engine, StrongView: func() feed.StrongView { return viewAt{state: state} }}
 			view, pending := source.Strong()

@@ -54,7 +54,7 @@ func requirePosts(t *testing.T, table string, from ...pager) {
 		{Index: all}:                                                "b a b a c",
 		{Index: all, Reverse: true}:                                 "c a b a b",
 		{Index: all, Prefix: "a", KeysOnly: true}:                   "a a",
-		{Index: all, Pattern: kv.Pattern{Value: "*7*"}}:             "b b",
+		{Index: all, Value: "*7*"}:                                  "b b",
 		{Index: kv.IndexQuery{Field: "tags", Equal: "go"}}:          "a c",
 		{Index: kv.IndexQuery{Field: "tags", From: "db", To: "go"}}: "a b",
 	} {

@@ -340,7 +340,7 @@ func TestErasingAUserSparesTheSpacesOfOthers(t *testing.T) {
 	awaitPairs(t, n, "stock", shared.Prefix+"k=1 user/anna2/k=1")
 	await(t, func() bool { return must(n.Count(ctx, "members", kv.Query{Prefix: "deleted/"})) == 0 })
 	require.Zero(t, must(n.Count(ctx, "photos", kv.Query{})))
-	require.Zero(t, must(n.Count(ctx, "members", kv.Query{Pattern: kv.Pattern{Key: "*anna*"}})))
+	require.Zero(t, must(n.Count(ctx, "members", kv.Query{Key: "*anna*"})))
 }
 
 func TestRestoringSpacesEndsInvitationsAndMergingChangesNoMember(t *testing.T) {

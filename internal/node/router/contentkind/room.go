@@ -6,7 +6,6 @@ import (
 	"io"
 
 	"github.com/kvnode/kvnode/internal/features/content"
-	"github.com/kvnode/kvnode/internal/features/content/source"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/ref"
 	"github.com/kvnode/kvnode/kv"
@@ -96,7 +95,7 @@ func (l *Link) incomingTables(ctx context.Context, backup io.Reader, o kv.Restor
 
 // incoming takes the number of copies from the present table, unless that is replaced.
 func (l *Link) incoming(t *archive.Table, mode kv.RestoreMode) content.Incoming {
-	in := content.Incoming{Table: source.Table{Name: t.Name, Copies: t.Options.Copies}, Replaces: mode == kv.RestoreReplace}
+	in := content.Incoming{Name: t.Name, Copies: t.Options.Copies, Replaces: mode == kv.RestoreReplace}
 	if present, isContent := l.source.Options(t.Name); isContent && !in.Replaces {
 		in.Copies = present.Copies
 	}

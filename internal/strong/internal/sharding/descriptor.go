@@ -225,7 +225,7 @@ type snapshot struct {
 }
 
 func snapshotOf(view *shard.View) (*snapshot, error) {
-	s := &snapshot{view: view, summary: summary{isSuspended: view.IsSuspended()}}
+	s := &snapshot{view: view, isSuspended: view.IsSuspended()}
 	var err error
 	if s.descriptorVersion, err = readRow(view, DescriptorKey, s.Code); err != nil {
 		return nil, err

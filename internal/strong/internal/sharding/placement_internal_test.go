@@ -20,5 +20,5 @@ func TestACopyTakesTheNewNameOfItsNodeOnceTheOldOneIsGone(t *testing.T) {
 	m.nodes[2].Node = "x"
 	next, _ := p.nextMove()
 	require.Equal(t, "a, b, x", describeSeats(next.seats))
-	require.Equal(t, shard.Seat{Address: shard.Address{Node: "x", Disc: 'c'}, Votes: true}, next.seats[2])
+	require.Equal(t, shard.Seat{Node: "x", Disc: 'c', Votes: true}, next.seats[2])
 }

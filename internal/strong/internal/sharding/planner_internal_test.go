@@ -31,9 +31,9 @@ func mapOf(connected string, voters ...string) *shardMap {
 		s.Descriptor = Descriptor{Table: Definition{ID: 1}, IsServing: true, Range: keys, Next: s.id + 1}
 		for _, node := range nodes {
 			at, config := addressOf(node), s.config()
-			config.Members = append(config.Members, shard.Member{ID: at.Disc, Seat: shard.Seat{Address: at, Votes: true}})
+			config.Members = append(config.Members, shard.Member{ID: at.Disc, Address: at, Votes: true})
 			if config.Voters = append(config.Voters, at.Disc); strings.ContainsRune(connected, node) {
-				s.replicas = append(s.replicas, replica{at, &multiraft.Replica{Status: shard.Status{ID: at.Disc}}})
+				s.replicas = append(s.replicas, replica{at, &multiraft.Replica{ID: at.Disc}})
 			}
 		}
 		m.all, m.byID[s.id] = append(m.all, s), s
@@ -44,7 +44,7 @@ func mapOf(connected string, voters ...string) *shardMap {
 
 // plannerAfter returns a planner that has observed a map for some time, with the default delays.
 func plannerAfter(observed time.Duration, m *shardMap, policy kv.ShardPolicy) *planner {
-	main := &mainState{Environment: Environment{Voters: []string{"a", "b", "c"}}, tables: []Table{{Definition{ID: 1}, policy}}}
+	main := &mainState{Voters: []string{"a", "b", "c"}, tables: []Table{{Definition{ID: 1}, policy}}}
 	main.byID = map[uint64]*Table{main.tables[0].ID: &main.tables[0]}
 	for _, n := range m.nodes {
 		main.disks = append(main.disks, disk{Address: n.Address})

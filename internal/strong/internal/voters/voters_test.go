@@ -18,9 +18,9 @@ func view(leader uint64, disks ...uint64) voters.View {
 	var v voters.View
 	for i, name := range []string{"a", "b", "c"} {
 		id := uint64(i + 1)
-		s.Roster.Members = append(s.Roster.Members, shard.Member{Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}, Votes: true}, ID: id})
+		s.Roster.Members = append(s.Roster.Members, shard.Member{Node: name, Disc: id, Votes: true, ID: id})
 		if disks[i] != 0 {
-			v.Peers = append(v.Peers, voters.Peer{Address: shard.Address{Node: name, Disc: disks[i]}, LastIndex: 10 * id})
+			v.Peers = append(v.Peers, voters.Peer{Node: name, Disc: disks[i], LastIndex: 10 * id})
 		}
 	}
 	v.Status.Shards = map[shard.ID]shard.Status{strong.Data: s, strong.Meta: s}
@@ -47,7 +47,7 @@ func TestSeatsShowWhoVotesLeadsLagsAndHasLostItsDisk(t *testing.T) {
 	s := shard.Status{Reign: shard.Leadership{Leader: 2}, Roster: shard.Configuration{Voters: []uint64{1, 2, 3}, Learners: []uint64{4}}}
 	for i, name := range []string{"a", "b", "c", "a"} {
 		id := uint64(i + 1)
-		s.Roster.Members = append(s.Roster.Members, shard.Member{ID: id, Seat: shard.Seat{Address: shard.Address{Node: name, Disc: id}, Votes: id < 4}})
+		s.Roster.Members = append(s.Roster.Members, shard.Member{ID: id, Node: name, Disc: id, Votes: id < 4})
 	}
 	status := strong.Status{Shards: map[shard.ID]shard.Status{strong.Data: s}}
 	require.True(t, voters.View{Status: status}.Voters().Changing, "the meta group has not followed")

@@ -138,7 +138,7 @@ func (s writeSet) lowestNumber(w *write) uint64 {
 
 // firstOfSequence returns what compareNumbers sorts before all writes with the table and the device ID of w.
 func firstOfSequence(w *write) *write {
-	return &write{Write: push.Write{Table: w.Table, Device: w.Device}}
+	return &write{Table: w.Table, Device: w.Device}
 }
 
 func (w *write) isInSequenceOf(other *write) bool {

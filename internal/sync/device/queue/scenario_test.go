@@ -232,7 +232,7 @@ func (p *player) read(name, key string) string {
 	} else if isAbsent {
 		context = issuer.AbsentContext(keyOf(key), 1)
 	}
-	p.entries[name] = queue.Save{Edit: queue.Edit{Key: key, Context: context}, Base: &value}
+	p.entries[name] = queue.Save{Key: key, Context: context, Base: &value}
 	return valueText(value, isAbsent)
 }
 
@@ -247,7 +247,7 @@ func (p *player) saveEntry(name, value, result string) {
 	if shown, ok := p.Shown(keyOf(seen.Key)); ok {
 		s.TTL = shown.TTL
 	}
-	p.entries[result] = queue.Save{Edit: queue.Edit{Key: seen.Key, Context: p.mustSave(s).context}, Base: &s.Value}
+	p.entries[result] = queue.Save{Key: seen.Key, Context: p.mustSave(s).context, Base: &s.Value}
 }
 
 func (p *player) answer(words []string) {

@@ -262,7 +262,7 @@ func (q *Queue) successor(last *write, e *Edit) *write {
 	if e.branch != nil {
 		return e.branch
 	}
-	w := &write{Write: push.Write{Table: e.Table, Key: e.Key}, state: kv.PendingWaiting}
+	w := &write{Table: e.Table, Key: e.Key, state: kv.PendingWaiting}
 	switch {
 	case last == nil:
 		w.TableID, w.Base, w.IsNew, w.Context = e.Copy.TableID, e.Copy.Value, !e.Copy.Exists, e.Copy.Context

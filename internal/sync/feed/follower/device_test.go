@@ -454,7 +454,7 @@ func goldenDevice(t *testing.T) *script {
 	conflict.State, conflict.Siblings = kv.Resolved, []kv.Version{{Value: []byte("x")}, {Deleted: true}}
 	conflict.Base, conflict.Overlaps, conflict.NumOverlaps = &kv.Version{Value: []byte("base")}, []string{"/n"}, 1
 	s := newDevice(t, plain, conflict)
-	s.receive(feed.Frame{Strong: &feed.StrongState{Position: feed.Position{History: 9, Version: 300}, Time: noon()}})
+	s.receive(feed.Frame{Strong: &feed.StrongState{History: 9, Version: 300, Time: noon()}})
 	s.copy("ts", kv.TableOptions{Consistency: kv.Strong}, entry("k", "strong"))
 	s.show(delivered(plain))
 	s.receive(feed.Frame{Answered: s.sync.Request.ID, Confirmed: []bool{true}})

@@ -246,7 +246,7 @@ func (m *Machine) request(now time.Duration, dl *download, a *awaited) {
 	if r.Offset == 0 && dl.pause == 0 {
 		r.More = m.requestsAfter(dl, a)
 	}
-	m.out.Fetches = append(m.out.Fetches, Fetch{Core: Core{Addr: c.Addr, Stream: m.lastStream}, Feed: c.Feed, Request: r})
+	m.out.Fetches = append(m.out.Fetches, Fetch{Addr: c.Addr, Stream: m.lastStream, Feed: c.Feed, Request: r})
 }
 
 // showDownload publishes a complete entry, and reports whether it has.

@@ -322,7 +322,7 @@ func TestStalenessCountsFromWhenTheSyncWasSent(t *testing.T) {
 
 func TestStalenessOfAStrongTableIncludesThatOfTheCore(t *testing.T) {
 	s := newScript(t, follower.Config{})
-	s.receive(feed.Frame{Strong: &feed.StrongState{Position: feed.Position{Version: 7}, Staleness: time.Minute}})
+	s.receive(feed.Frame{Strong: &feed.StrongState{Version: 7, Staleness: time.Minute}})
 	s.copy("t", kv.TableOptions{Consistency: kv.Strong})
 	r, err := s.reader("t")
 	require.NoError(t, err)
@@ -339,7 +339,7 @@ func TestStalenessOfAStrongTableIncludesThatOfTheCore(t *testing.T) {
 func TestPositionOutlastsTheStrongTables(t *testing.T) {
 	s := newScript(t, follower.Config{})
 	at := func(version uint64) *feed.StrongState {
-		return &feed.StrongState{Position: feed.Position{History: 1, Version: version}}
+		return &feed.StrongState{History: 1, Version: version}
 	}
 	s.receive(feed.Frame{Strong: at(7)})
 	s.copy("t", kv.TableOptions{Consistency: kv.Strong})
@@ -518,10 +518,10 @@ func TestScansOfTheCopy(t *testing.T) {
 	} {
 		require.Equal(t, want, scan(r, q), "%+v", q)
 	}
-	for _, q := range []kv.Query{{AnyOrder: true, Limit: 1}, {Pattern: kv.Pattern{Deleted: true}}, {Index: kv.IndexQuery{Field: "f", From: kv.Null{}}}} {
+	for _, q := range []kv.Query{{AnyOrder: true, Limit: 1}, {Deleted: true}, {Index: kv.IndexQuery{Field: "f", From: kv.Null{}}}} {
 		require.False(t, r.CanScan(q), "%+v", q)
 	}
-	require.Equal(t, "k y2", scan(bags, kv.Query{Pattern: kv.Pattern{Value: "y*"}}))
+	require.Equal(t, "k y2", scan(bags, kv.Query{Value: "y*"}))
 	require.Equal(t, "k x1 y2", scan(bags, kv.Query{}))
 	_, err = bags.Value("k")
 	require.ErrorIs(t, err, kv.ErrUnsupported)

@@ -170,7 +170,7 @@ func (c *core) Resume(_ context.Context, t feed.Table, token string) (feed.Log, 
 	case given < c.floor[eventual] || seen > c.applied[eventual]:
 		return nil, feed.ErrCannotResume
 	}
-	return &catchUpLog{liveLog: liveLog{core: c, table: t}, keys: found.changedAfter(given)}, nil
+	return &catchUpLog{core: c, table: t, keys: found.changedAfter(given)}, nil
 }
 
 func (c *core) Copy(t feed.Table) (feed.Log, error) {
@@ -181,7 +181,7 @@ func (c *core) Copy(t feed.Table) (feed.Log, error) {
 		return nil, err
 	}
 	keys := slices.DeleteFunc(found.changedAfter(-1), func(key int) bool { return !found.keys[key].exists })
-	return &catchUpLog{liveLog: liveLog{core: c, table: t}, keys: keys}, nil
+	return &catchUpLog{core: c, table: t, keys: keys}, nil
 }
 
 func (c *core) CatchUp(ctx context.Context) error {
@@ -305,7 +305,7 @@ func (v *strongView) Tables() []feed.Table { return v.last().tables(strong) }
 func (*strongView) Close()                 {}
 
 func (v *strongView) State() feed.StrongState {
-	return feed.StrongState{Position: feed.Position{History: 1, Version: uint64(len(v.history) - 1)}, Time: time.Now()}
+	return feed.StrongState{History: 1, Version: uint64(len(v.history) - 1), Time: time.Now()}
 }
 
 func (v *strongView) Changes(after uint64, tables map[uint64]feed.Table, visit func(table, version uint64, e *kv.Entry) bool) error {

@@ -223,7 +223,7 @@ func (w *deviceWorld) write(ctx context.Context) {
 	}
 	next[table].keys[key] = cell{version, w.random.IntN(4) > 0}
 	w.history[eventual], c.applied[eventual] = append(w.history[eventual], &next), version
-	q := &queuedWrite{Pending: follower.Pending{Table: name, Key: strconv.Itoa(key), Entry: w.asDocument(next[table].entry(key))}, version: version}
+	q := &queuedWrite{Table: name, Key: strconv.Itoa(key), Entry: w.asDocument(next[table].entry(key)), version: version}
 	w.queue[table][key] = q
 	w.noteLocked("the device writes", name, key, version, "at", c.name)
 	w.mu.Unlock()

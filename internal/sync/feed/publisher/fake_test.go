@@ -214,7 +214,7 @@ type fakeView struct {
 }
 
 func (v *fakeView) State() feed.StrongState {
-	return feed.StrongState{Position: feed.Position{History: 1, Version: v.version}}
+	return feed.StrongState{History: 1, Version: v.version}
 }
 
 func (v *fakeView) Tables() []feed.Table { return v.tables }

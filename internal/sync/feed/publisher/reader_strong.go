@@ -106,7 +106,7 @@ func (r *strongReader) readChanges(b *batch) (isDone bool, err error) {
 			b.add(newSection(t, slices.Clone(feed.EndSection(s.encoded, "")), s.changes, s.patcher.entries))
 		}
 	}
-	r.state = &feed.StrongState{Position: feed.Position{History: end.History, Version: reached}, Time: end.Time, Staleness: r.state.Staleness}
+	r.state = &feed.StrongState{History: end.History, Version: reached, Time: end.Time, Staleness: r.state.Staleness}
 	return isDone, nil
 }
 

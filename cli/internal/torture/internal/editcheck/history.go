@@ -101,7 +101,7 @@ func (h *History) beginAt(place ledger.Place, editor string, nodes []string, lev
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	a := &Attempt{
-		Edit:   Edit{Nodes: nodes, Table: place.Table, Key: place.Key, Ack: levels[r.IntN(len(levels))]},
+		Nodes: nodes, Table: place.Table, Key: place.Key, Ack: levels[r.IntN(len(levels))],
 		editor: editor, begun: time.Now(), lossesBefore: h.lossesEnded, history: h,
 	}
 	if !h.keys[place].begin(a, r) {

@@ -53,7 +53,7 @@ type Workload struct {
 
 // New returns a workload. It makes no calls yet.
 func New(replicas []Replica, isStrong bool) *Workload {
-	return &Workload{replicas: replicas, history: history{isStrong: isStrong, counts: map[string]int{}}}
+	return &Workload{replicas: replicas, isStrong: isStrong, counts: map[string]int{}}
 }
 
 // Round is the work of the clients during one episode of faults.

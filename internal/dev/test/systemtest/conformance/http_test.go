@@ -133,7 +133,7 @@ func testQueriesOfTheClient(f *fixture) {
 	f.indexScalars()
 	queries := []kv.Query{
 		{Index: kv.IndexQuery{Field: "x", From: false, To: "8"}, Reverse: true, Limit: 2},
-		{Index: kv.IndexQuery{Field: "x", From: kv.Null{}}, Pattern: kv.Pattern{Key: "[b-f]", Value: "*7*"}},
+		{Index: kv.IndexQuery{Field: "x", From: kv.Null{}}, Key: "[b-f]", Value: "*7*"},
 		{Index: kv.IndexQuery{Field: "x", From: kv.Null{}}, Prefix: "c", KeysOnly: true},
 		{From: "c", To: "\xff", Limit: 3},
 	}

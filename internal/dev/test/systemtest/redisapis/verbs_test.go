@@ -37,7 +37,7 @@ func TestReadsShowValuesWithTheirTypes(t *testing.T) {
 			c := clientOf(t, addr)
 			require.Equal(t, everyTypeShown, contents(ctx, c, "t"))
 			require.Equal(t, 5, must(c.Count(ctx, "t", kv.Query{})))
-			require.Equal(t, 1, must(c.Count(ctx, "t", kv.Query{Pattern: kv.Pattern{Value: `{"a":"x"}`}})))
+			require.Equal(t, 1, must(c.Count(ctx, "t", kv.Query{Value: `{"a":"x"}`})))
 			require.Equal(t, kv.SetValue, must(c.Get(ctx, "t", "set")).Siblings[0].Type)
 			require.ErrorIs(t, errOf(c.Get(ctx, "t", "empty")), kv.ErrNotFound)
 			response, err := http.DefaultClient.Do(must(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/v1/tables/t/keys/hash", nil)))

@@ -106,7 +106,7 @@ func readCaseFiles(t *testing.T) (files []caseFile) {
 func parseCase(t *testing.T, index int, line string) edgeCase {
 	t.Helper()
 	command, want, _ := strings.Cut(line, "=>")
-	c := edgeCase{step: step{commands: [][]string{nil}}, lineIndex: index, want: strings.TrimSpace(want)}
+	c := edgeCase{commands: [][]string{nil}, lineIndex: index, want: strings.TrimSpace(want)}
 	if rest, isOther := strings.CutPrefix(command, "other:"); isOther {
 		c.conn, command = 1, rest
 	}
