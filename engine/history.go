@@ -100,11 +100,9 @@ func setExpiry(t *table, e *history.Edit, ends replica.Instant) {
 func (sh *sharedState) editOfRecord(l *replica.LoggedEdit) history.Edit {
 	e := history.Edit{
 		Key: l.Key, Base: l.Base.Bytes, Value: l.Value.Bytes,
-		Position: history.Position{Time: l.Time(), Accepted: l.Stamp, ID: history.ID(l.ID)},
-		Details: history.Details{
-			Actor: l.Dot.Actor.Bytes(), Counter: l.Dot.Counter, User: sh.userOf(l.Version),
-			LacksBase: l.Base.Kind == merge.Missing || l.Base.Kind == merge.Unknown,
-		},
+		Time: l.Time(), Accepted: l.Stamp, ID: history.ID(l.ID),
+		Actor: l.Dot.Actor.Bytes(), Counter: l.Dot.Counter, User: sh.userOf(l.Version),
+		LacksBase: l.Base.Kind == merge.Missing || l.Base.Kind == merge.Unknown,
 	}
 	role := merge.NotesOf(l.Version).Mark()
 	e.IsUndo = role == merge.Undo

@@ -216,7 +216,7 @@ func TestARatioToPutsIsALowerBound(t *testing.T) {
 }
 
 func TestSetFailsOnceAMemberWasMissing(t *testing.T) {
-	ctx, s := t.Context(), &site{trialID: trialID{System: setSystem}}
+	ctx, s := t.Context(), &site{System: setSystem}
 	defer s.close()
 	c := &kvnodeCluster{site: s}
 	require.NoError(t, c.grow(ctx))
@@ -237,7 +237,7 @@ func TestSetFailsOnceAMemberWasMissing(t *testing.T) {
 func TestOnlyTheServersOfOneSystemAreHeldToOneCore(t *testing.T) {
 	t.Setenv("GOMAXPROCS", "7")
 	for system, want := range map[string]string{httpSystem: "7", oneCoreSystem: "1"} {
-		s := &site{trialID: trialID{System: system}, dir: t.TempDir()}
+		s := &site{System: system, dir: t.TempDir()}
 		t.Cleanup(s.close)
 		addr, _, err := s.ports.reservePair()
 		require.NoError(t, err)

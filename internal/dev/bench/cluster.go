@@ -61,11 +61,11 @@ func newCluster(s *site) cluster {
 	case etcdLibSystem, etcdGRPCSystem:
 		return &etcdCluster{site: s}
 	case strongLibSystem, strongHTTPSystem:
-		return &strongCluster{kvnodeCluster: kvnodeCluster{site: s}}
+		return &strongCluster{site: s}
 	case replicaSystem, replicaLibSystem:
-		return &replicaCluster{kvnodeCluster: kvnodeCluster{site: s}}
+		return &replicaCluster{site: s}
 	case respSystem:
-		return &respCluster{kvnodeCluster: kvnodeCluster{site: s}}
+		return &respCluster{site: s}
 	case natsSystem:
 		return &natsCluster{site: s}
 	case mapSystem:

@@ -205,7 +205,7 @@ type contentCluster struct {
 
 func newContentCluster(b *testing.B, numNodes int, hasDisks bool, flags ...string) contentCluster {
 	b.Helper()
-	s := &site{dir: b.TempDir(), options: options{Programs: programs{KVNode: *contentProgram}}}
+	s := &site{dir: b.TempDir(), Programs: programs{KVNode: *contentProgram}}
 	b.Cleanup(s.close)
 	b.ReportMetric(0, "ns/op") // hides it
 	c := contentCluster{kvnodeCluster: &kvnodeCluster{site: s, flags: flags}, b: b, hasDisks: hasDisks}

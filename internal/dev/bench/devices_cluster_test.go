@@ -72,7 +72,7 @@ type devicesCluster struct {
 // newDevicesCluster starts the cores. Each shop may write the keys with its prefix, or all if that is empty.
 func newDevicesCluster(b *testing.B, prefixes ...string) *devicesCluster {
 	b.Helper()
-	s := &site{dir: b.TempDir(), options: options{Programs: programs{KVNode: *contentProgram}}}
+	s := &site{dir: b.TempDir(), Programs: programs{KVNode: *contentProgram}}
 	c := &devicesCluster{
 		sitesCluster: &sitesCluster{kvnodeCluster: &kvnodeCluster{site: s}, b: b, links: links.New()},
 		random:       rand.New(rand.NewPCG(1, 2)), want: map[string]order{},

@@ -40,7 +40,7 @@ func TestEverySystemGetsTheSameScript(t *testing.T) {
 
 func TestAMergeThatDropsASideGetsNoFigures(t *testing.T) {
 	for _, format := range []string{"text", "json"} {
-		files, s := singleMerge{format, 1_000}.files(), &site{options: options{Duration: time.Millisecond}}
+		files, s := singleMerge{format, 1_000}.files(), &site{Duration: time.Millisecond}
 		noTime := func() (time.Duration, error) { return 0, nil }
 		_, err := files.repeat(s, noTime, func() ([]byte, error) { return files.want, nil })
 		require.NoError(t, err)

@@ -106,7 +106,7 @@ func (o options) trials(ctx context.Context) ([]trial, error) {
 // isOptional reports whether a row, or a pattern of rows, is about one of the features beyond eventual tables.
 // These rows take minutes, so only such a pattern selects them.
 func isOptional(name string) bool {
-	return slices.ContainsFunc([]string{strongPrefix, functionPrefix, replicaPrefix, shardPrefix, respPrefix, documentPrefix, appPrefix, shopPrefix}, func(prefix string) bool {
+	return slices.ContainsFunc([]string{strongPrefix, functionPrefix, replicaPrefix, shardPrefix, respPrefix, documentPrefix, appPrefix, shopTrialPrefix}, func(prefix string) bool {
 		return strings.HasPrefix(name, prefix)
 	})
 }

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	shopPrefix  = "shop-"
-	shopSection = "The manual's shop"
+	shopTrialPrefix = "shop-"
+	shopSection     = "The manual's shop"
 	// shopWithoutPlugin has only the built-in rules of the shop. The other systems are named after their languages.
 	shopWithoutPlugin = "kvnode-json-merge"
 	shopBuiltInRules  = `{"/notes":"prose","/lines/*/qty":"sum","/total":"newest"}`
@@ -54,7 +54,7 @@ func shopRows() (rows []shopRow) {
 		for _, kB := range []int{1, 10, 100} {
 			r := row{section: shopSection, title: fmt.Sprintf("%s, %d kB", kind.title, kB), maxRounds: 5, keepsCluster: kind.peers != nil}
 			r.measure = func(ctx context.Context, s *site) (figures, error) { return kind.measure(newOrder(1000*kB), ctx, s) }
-			rows = append(rows, shopRow{r, fmt.Sprintf("%s%s-%dk", shopPrefix, kind.name, kB), kind.metric, kind.peers})
+			rows = append(rows, shopRow{r, fmt.Sprintf("%s%s-%dk", shopTrialPrefix, kind.name, kB), kind.metric, kind.peers})
 		}
 	}
 	return rows
@@ -95,15 +95,15 @@ func shopModule(s *site) ([]byte, error) {
 }
 
 type shopOrder struct {
-	Rev    string      `json:"_rev,omitempty"` // for CouchDB
-	Status string      `json:"status"`
-	Paid   bool        `json:"paid"`
-	Notes  string      `json:"notes"`
-	Lines  []orderLine `json:"lines"`
-	Total  float64     `json:"total"`
+	Rev    string     `json:"_rev,omitempty"` // for CouchDB
+	Status string     `json:"status"`
+	Paid   bool       `json:"paid"`
+	Notes  string     `json:"notes"`
+	Lines  []shopLine `json:"lines"`
+	Total  float64    `json:"total"`
 }
 
-type orderLine struct {
+type shopLine struct {
 	ID    string  `json:"id"`
 	Name  string  `json:"name"`
 	Qty   float64 `json:"qty"`
@@ -115,7 +115,7 @@ func newOrder(size int) shopOrder {
 	const lineBytes = len(`{"id":"line-0000","name":"product 00000000","qty":1,"price":12.34},`)
 	o, random := shopOrder{Status: "open", Notes: "Ring twice."}, rand.New(rand.NewPCG(uint64(size), 0))
 	for i := range size / lineBytes {
-		o.Lines = append(o.Lines, orderLine{
+		o.Lines = append(o.Lines, shopLine{
 			ID: fmt.Sprintf("line-%04d", i), Name: fmt.Sprintf("product %08x", random.Uint32()),
 			Qty: float64(1 + random.IntN(5)), Price: float64(100+random.IntN(9900)) / 100,
 		})

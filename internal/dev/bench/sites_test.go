@@ -154,7 +154,7 @@ type sitesCluster struct {
 
 func newSitesCluster(b *testing.B, roundTrip time.Duration, sites ...string) *sitesCluster {
 	b.Helper()
-	s := &site{dir: b.TempDir(), options: options{Programs: programs{KVNode: *contentProgram}}}
+	s := &site{dir: b.TempDir(), Programs: programs{KVNode: *contentProgram}}
 	c := &sitesCluster{kvnodeCluster: &kvnodeCluster{site: s}, b: b, links: links.New(), names: make([][]string, len(sites))}
 	b.Cleanup(c.links.Close)
 	b.Cleanup(s.close)

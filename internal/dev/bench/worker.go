@@ -35,7 +35,7 @@ type worker struct {
 }
 
 func startWorker(ctx context.Context, o options, id trialID) (_ sampler, err error) {
-	w, program := &worker{assignment: assignment{Options: o, Trial: id}}, thisProgram
+	w, program := &worker{Options: o, Trial: id}, thisProgram
 	for _, b := range o.bases() {
 		if system, ok := strings.CutSuffix(id.System, baseSeparator+b.name()); ok {
 			if w.Trial.System = system; !id.needsOnlyServer() {

@@ -107,11 +107,9 @@ func (k *keyHistory) addExpiry(e *Edit) {
 	at := max(clock.TimestampOf(time.UnixMilli(last.Expires))-1, last.Accepted+1)
 	deleted := Edit{
 		Key: k.key, Base: last.Value,
-		Position: Position{Time: at, Accepted: at, ID: k.idOfExpiry(at)},
-		Details: Details{
-			Kind: Deleted, Actor: last.Actor, Counter: last.Counter, User: user, Device: device, Creation: last.Creation, Read: last.Accepted,
-			IsCurrent: e.IsCurrent,
-		},
+		Time: at, Accepted: at, ID: k.idOfExpiry(at),
+		Kind: Deleted, Actor: last.Actor, Counter: last.Counter, User: user, Device: device, Creation: last.Creation, Read: last.Accepted,
+		IsCurrent: e.IsCurrent,
 	}
 	k.add(deleted)
 }

@@ -130,8 +130,7 @@ func (k *keyHistory) add(e Edit) {
 	if k.Bytes == 0 {
 		k.Bytes = k.emptyBytes()
 	}
-	stored := entry{Details: e.Details}
-	stored.Number = k.log(logItem{ID: e.ID})
+	stored := entry{Details: e.Details, Number: k.log(logItem{ID: e.ID})}
 	k.pack(&e, &stored)
 	k.b.put(k.row(idTag, e.ID[:]), e.attempt())
 	k.Bytes += k.b.put(k.row(entryTag, e.encode()), stored) + indexBytes + int64(len(k.key))

@@ -51,7 +51,7 @@ func splitPlaces(output []byte) (document []byte, places []listedPlace, err erro
 	for r := (recordReader{rest: records}); len(r.rest) > 0; {
 		p := listedPlace{
 			start: r.number(), end: r.number(), flags: r.number(), numOverlaps: r.number(),
-			Place: Place{Rule: r.text(), Pointer: r.text(), Older: r.text(), Newer: r.text(), Base: r.text()},
+			Rule: r.text(), Pointer: r.text(), Older: r.text(), Newer: r.text(), Base: r.text(),
 		}
 		if r.isCut || p.start >= p.end || p.end > len(document) || len(places) == maxPlaces {
 			return nil, nil, errPlaces

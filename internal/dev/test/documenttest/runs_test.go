@@ -203,7 +203,7 @@ func TestOwnRulesDoNotSeeRuns(t *testing.T) {
 	in := conflict(base.document(), older.document(), newer.document())
 	around := load(t, rulesplugin.Module(`{"":"own","/note":"prose"}`))
 	const sides = `[{"note":"ab"},{"note":"ca"},{"note":"a"}] 0 []`
-	require.Equal(t, sides, outcomeOf(t, around, withConfig(in, "sides")))
+	require.Equal(t, sides, outcomeOf(t, around, withConfig(in, "sides"))) //nolint:testifylint // an outcome only begins with JSON
 	merged := older.edit(2, "", "", "c").document() + " 0 []"
 	require.Equal(t, merged, outcomeOf(t, around, in))
 
