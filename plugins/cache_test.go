@@ -135,7 +135,7 @@ func TestTheCacheEvictsTheLeastRecentlyUsed(t *testing.T) {
 	large := filepath.Join(dir, "wazero-before", "large")
 	require.NoError(t, os.Mkdir(filepath.Dir(large), 0o700))
 	require.NoError(t, os.WriteFile(large, nil, 0o600))
-	require.NoError(t, os.Truncate(large, 256<<20-stat.Size()-100))
+	require.NoError(t, os.Truncate(large, 1<<30-stat.Size()-100))
 	newHost(t, plugins.Config{CacheDir: dir})
 	require.FileExists(t, needed, "it was written first, and used last")
 	files := 0
@@ -153,7 +153,7 @@ func TestTheCacheIsTrimmedWhileTheHostRuns(t *testing.T) {
 	large := filepath.Join(dir, "wazero-modules", "large")
 	require.NoError(t, os.Mkdir(filepath.Dir(large), 0o700))
 	require.NoError(t, os.WriteFile(large, nil, 0o600))
-	require.NoError(t, os.Truncate(large, 256<<20))
+	require.NoError(t, os.Truncate(large, 1<<30))
 	ageByAnHour(t, dir)
 	_, err := h.Load(t.Context(), examples.Union(), plugins.Limits{})
 	require.NoError(t, err)

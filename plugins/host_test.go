@@ -99,7 +99,7 @@ func TestTheCacheIsBoundedWhenAHostBegins(t *testing.T) {
 	newest, middle, oldest := filepath.Join(now, "newest"), filepath.Join(before, "middle"), filepath.Join(now, "oldest")
 	foreign := filepath.Join(dir, "somebody's")
 	write(foreign, 1000, 9*time.Hour)
-	write(newest, 100, time.Hour)
+	write(newest, 868, time.Hour)
 	write(oldest, 57, 3*time.Hour)
 	write(middle, 100, 2*time.Hour)
 	newHost(t, plugins.Config{CacheDir: dir})
