@@ -38,8 +38,17 @@ func TestMain(m *testing.M) {
 		os.Exit(runChild(kind))
 	}
 	raiseParallelism()
-	goleak.VerifyTestMain(m)
+	cache := must(os.MkdirTemp("", "kvnode-systemtest-"))
+	must(0, os.Setenv(cacheVariable, cache))
+	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
+		must(0, os.RemoveAll(cache))
+		os.Exit(code)
+	}))
 }
+
+// cacheVariable names the folder of compiled handlers that the nodes share. Compiling json-merge at each of them would take
+// half of the tests' processor time, and starve the timers of the others.
+const cacheVariable = "SYSTEMTEST_CACHE"
 
 // raiseParallelism runs more tests at a time than there are processors, because they mostly wait
 // for timeouts. The command line can override it.
@@ -84,7 +93,7 @@ func local(tb testing.TB, name string) kvnode.Config {
 }
 
 func inCluster(cluster, name string) kvnode.Config {
-	return kvnode.Config{Name: name, HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", Cluster: cluster}
+	return kvnode.Config{Name: name, HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", Cluster: cluster, CacheDir: os.Getenv(cacheVariable)}
 }
 
 // asSample moves a node into the cluster to which the data directories under testdata belong.
@@ -119,7 +128,7 @@ func open(t *testing.T, cfg kvnode.Config) *kvnode.Node {
 func lab(t *testing.T, configure func(*kvnode.Config), names ...string) *kvnode.Lab {
 	t.Helper()
 	l, err := kvnode.OpenLab(testContext(t), names, func(cfg *kvnode.Config) {
-		cfg.Internal.ShardDelays = shortShardDelays()
+		cfg.Internal.ShardDelays, cfg.CacheDir = shortShardDelays(), os.Getenv(cacheVariable)
 		if cfg.Cluster = clusterOf(t); configure != nil {
 			configure(cfg)
 		}
