@@ -154,7 +154,7 @@ func TestGoingBackRestoringAndUndoingAtSeveralNodesCountOnce(t *testing.T) {
 	for round := range 5 {
 		sum, board := d.create(fmt.Sprint("sum", round), `{"n":3}`), d.loseVotes(fmt.Sprint("board", round), `{"todo":[],"done":[]}`)
 		d.putAll(d.anna, sum, `{"n":10}`)
-		ofBen, ofEve, removal, edits := d.lostEdit(d.ben, board), d.lostEdit(d.eve, board), d.edits(board, false)[2].ID, d.edits(sum, false)
+		ofBen, ofEve, removal, edits := d.lostEdit(d.ben, board), d.lostEdit(d.eve, board), d.lastEditOfAnna(board), d.edits(sum, false)
 		h.heal()
 		runAtOnce(t, []func(){
 			mayLose(func() error { return errOf(d.ben.RestoreEdit(ctx, ofBen)) }),

@@ -85,6 +85,12 @@ func (d *sharedDocs) loseVotes(name, afterRemoval string) (key string) {
 	return key
 }
 
+// lastEditOfAnna returns an ID. Its place in the list varies, because quick edits get times that are ahead of the clock.
+func (d *sharedDocs) lastEditOfAnna(key string) string {
+	edits := d.edits(key, false)
+	return edits[slices.IndexFunc(edits, func(e kv.Edit) bool { return e.User == "app:anna" })].ID
+}
+
 func TestARestoredCardHasEachEditOnce(t *testing.T) {
 	t.Parallel()
 	d, whole := openCards(t, "1d"), boardWith(cardWith(10, "milk and eggs"))
@@ -95,7 +101,7 @@ func TestARestoredCardHasEachEditOnce(t *testing.T) {
 	require.NotEmpty(t, d.edits(key, false)[0].Undoes, "it counts as the undo of the removal")
 
 	key = d.loseVotes("undone", boardWith(""))
-	must(d.anna.Undo(t.Context(), "photos", key, d.edits(key, false)[2].ID))
+	must(d.anna.Undo(t.Context(), "photos", key, d.lastEditOfAnna(key)))
 	require.False(t, d.restore(d.ben, key))
 	d.requireValue(key, whole)
 

@@ -72,7 +72,7 @@ func TestTheUndoOfTwoRemovalsBringsBackTheOneThatIsNotRestored(t *testing.T) {
 	t.Parallel()
 	d := openCards(t, "1d")
 	key := d.loseVotes("k", `{"todo":[{"id":"z"}],"done":[]}`)
-	removal := d.edits(key, false)[2].ID
+	removal := d.lastEditOfAnna(key)
 	require.True(t, d.restore(d.ben, key))
 	must(d.anna.Undo(t.Context(), "photos", key, removal))
 	for _, part := range []string{`{"id":"a"}`, cardWith(10, "milk and eggs")} {
