@@ -34,6 +34,9 @@ function merge(older, newer, base) {
 export class Room {
   now = 1_000_000;
   pages = [];
+  /** The letters that the people have typed, and those that their Backspace has erased. */
+  typed = "";
+  erased = "";
   #events = [];
   #numEdits = 0;
   /** What each context names: some edits, all their ancestors, and their merged value. */

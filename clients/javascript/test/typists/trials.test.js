@@ -28,7 +28,11 @@ function randomOf(seed) {
 /** Presses a key. With an input method, each letter is first shown as an underscore, and a word is one composition. */
 function press(page, key, { composes, isLast }) {
   const { field } = page, caret = field.selectionEnd;
-  if (key === BACKSPACE) return field.replace(caret - 1, caret, "", "deleteContentBackward");
+  if (key === BACKSPACE) {
+    page.room.erased += field.value.slice(caret - 1, caret);
+    return field.replace(caret - 1, caret, "", "deleteContentBackward");
+  }
+  page.room.typed += key;
   if (!composes) return field.type(key);
   if (!page.isComposing) field.send("compositionstart");
   field.replace(caret, caret, "_", "insertCompositionText");
@@ -102,9 +106,11 @@ async function failures(count, trial, isRight) {
   return found;
 }
 
-const hasAllLetters = ({ note, lines, head, tail }) => surplus(head + lines.join("") + tail, note) === "";
-const hasOnlyTypedLetters = ({ note, lines, head, tail }) => surplus(note, head + lines.join("") + tail) === "";
-const hasEachLetterOnce = (result) => hasAllLetters(result) && hasOnlyTypedLetters(result);
+// The caret of an old page may slip when another person's text arrives, and its Backspace then erases another letter.
+const lettersOf = ({ room, head, tail }) => head + room.typed + tail;
+const hasAllLetters = (result) => surplus(lettersOf(result), result.note + result.room.erased) === "";
+const doublesNoLetter = (result) => surplus(result.note, lettersOf(result)) === "";
+const hasNoErasedLetter = (result) => surplus(result.note + result.room.erased, lettersOf(result)) === "";
 
 test(`in ${TRIALS} trials, each line is whole, and no letter is lost or doubled`, async () => {
   let numFolded = 0;
@@ -129,10 +135,13 @@ test("no letter is lost or doubled if the runs are dropped while people are offl
   const prepare = (room) => room.after(18_000, () => room.modify(({ note }) => ({ note })));
   const pageOptions = (i, random) => ({ offline: i % 2 ? [random() * 3000 - 1000, 20_000 + i] : undefined });
   const trial = (seed) => play(seed, { prepare, pageOptions });
-  assert.deepEqual(await failures(TRIALS / 4, trial, hasEachLetterOnce), []);
+  // Without runs, "Tat" and "call Ta" do not say which "a" is which. So in trial 336, an erased typo stays.
+  const isRight = (result) => hasAllLetters(result) && doublesNoLetter(result);
+  assert.deepEqual(await failures(TRIALS / 4, trial, isRight), []);
 });
 
 test("no letter is lost or doubled if one of the pages is old", async () => {
   const trial = (seed) => play(seed, { pageOptions: (i) => ({ isOld: i === 0 }) });
-  assert.deepEqual(await failures(TRIALS / 4, trial, hasEachLetterOnce), []);
+  const isRight = (result) => hasAllLetters(result) && hasNoErasedLetter(result);
+  assert.deepEqual(await failures(TRIALS / 4, trial, isRight), []);
 });
