@@ -57,7 +57,7 @@ need jq node
 make_work_dir
 use_kvnode
 assign_ports "${PORT:-24100}" n1
-start_node n1
+start_node n1 --data "$WORK/n1"
 await 60 "the node starts" has_started n1
 for language; do
 	in_project . "$KVNODE" plugin new libraries "$language" --lang "$language" --rules
