@@ -7,7 +7,7 @@ import "embed"
 // Sources holds the files of the SDKs in all languages, including this package, so that they can be
 // copied into a new project. It is not built into WebAssembly modules.
 //
-//go:embed LICENSE build.sh function.go function_guest.go guest.go native.go panic_guest.go sdk.go stamps.go changes command config query threeway
+//go:embed LICENSE build.sh function.go function_guest.go guest.go native.go nesting.go panic_guest.go sdk.go stamps.go changes command config query threeway
 //go:embed internal rules writes
 //go:embed assemblyscript/README.md assemblyscript/*.sh assemblyscript/*.ts
 //go:embed c/README.md c/*.h c/*.hpp c/*.sh

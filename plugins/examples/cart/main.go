@@ -5,7 +5,6 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"encoding/json/jsontext"
 	"errors"
 	"maps"
 	"slices"
@@ -76,7 +75,7 @@ func merge(c sdk.Conflict) sdk.Verdict {
 
 // parse refuses what a merge would drop, such as the price of a line.
 func parse(value []byte) (c cart, err error) {
-	if nestsTooDeep(value) {
+	if sdk.NestsTooDeep(value) {
 		return cart{}, errors.New("it is nested too deep")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(value))
@@ -88,18 +87,6 @@ func parse(value []byte) (c cart, err error) {
 		return cart{}, errors.New("text follows the JSON value")
 	}
 	return c, nil
-}
-
-// nestsTooDeep guards encoding/json, whose recursion would exhaust the module's stack.
-func nestsTooDeep(value []byte) bool {
-	const maxNesting = 100
-	d := jsontext.NewDecoder(bytes.NewBuffer(value), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	for d.StackDepth() <= maxNesting {
-		if _, err := d.ReadToken(); err != nil {
-			return false
-		}
-	}
-	return true
 }
 
 // quantities holds a quantity for each SKU.

@@ -1,10 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
-	"encoding/json/jsontext"
 	"errors"
+
+	"github.com/kvnode/kvnode/plugins/sdk"
 )
 
 // Order has its prices in cents.
@@ -24,22 +24,10 @@ type Line struct {
 }
 
 func decode(value []byte, order *Order) error {
-	if nestsTooDeep(value) {
+	if sdk.NestsTooDeep(value) {
 		return errors.New("it is nested too deep")
 	}
 	return json.Unmarshal(value, order)
-}
-
-// nestsTooDeep guards encoding/json, whose recursion would exhaust the module's stack.
-func nestsTooDeep(value []byte) bool {
-	const maxNesting = 100
-	d := jsontext.NewDecoder(bytes.NewBuffer(value), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	for d.StackDepth() <= maxNesting {
-		if _, err := d.ReadToken(); err != nil {
-			return false
-		}
-	}
-	return true
 }
 
 func encode(order *Order) ([]byte, error) { return json.Marshal(order) }
