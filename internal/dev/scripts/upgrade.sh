@@ -97,7 +97,8 @@ prepare_eventual() {
 	kv released b table create carts --handler json-merge --merge siblings --deletes visible --storage disk >/dev/null
 	kv released a plugin install fields "$WORK/source/plugins/examples/jsonmerge/jsonmerge.wasm" 2>/dev/null
 	kv released a table create profiles --handler fields --merge siblings --storage disk >/dev/null
-	for ((i = 0; i < 300; i++)); do printf '{"key":"k%03d","value":"value %d"}\n' "$i" "$i"; done | kv released c put plain --from - >/dev/null 2>&1
+	# Built with Go 1.27, 0.4.0 cannot read white space between entries.
+	for ((i = 0; i < 300; i++)); do printf '{"key":"k%03d","value":"value %d"}' "$i" "$i"; done | kv released c put plain --from - >/dev/null 2>&1
 	kv released b del plain k007 k100 >/dev/null
 	for i in 1 2 3; do
 		fork both "k$i" base left right

@@ -9,9 +9,8 @@ build() {
 	git archive "$RELEASED" | tar -x -C "$WORK/source"
 	# The changelog of a commit from before the first release names no version.
 	RELEASED_VERSION=$(grep -m 1 -oP '^## \K[0-9.]+' "$WORK/source/CHANGELOG.md") || RELEASED_VERSION=0
-	# Without -trimpath the temporary directory would be part of the build cache's keys. The imports of 0.4.0 rely on the
-	# encoding/json of Go 1.26.
-	(cd "$WORK/source" && GOEXPERIMENT=nojsonv2 build_kvnode "$WORK/released" -trimpath)
+	# Without -trimpath the temporary directory would be part of the build cache's keys.
+	(cd "$WORK/source" && build_kvnode "$WORK/released" -trimpath)
 	use_kvnode
 	ln -s "$KVNODE" "$WORK/today"
 	ok "$RELEASED and today's kvnode are built"
