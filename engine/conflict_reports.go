@@ -150,9 +150,9 @@ func (r *reporter) stampsOf(ctx context.Context, side *overlap.Side, isApplied b
 	}
 	changes, err := r.listChanges(ctx, handler, side.Edits...)
 	isExplained := make([]bool, len(changes))
-	for _, s := range r.stamps {
+	for i, s := range r.stamps {
 		at := slices.IndexFunc(changes, s.Describes)
-		if at >= 0 && r.isOfSide(s, isApplied, plan, isExplained[at]) {
+		if at >= 0 && (r.isOfSide(s, isApplied, plan, isExplained[at]) || r.isRepeatedBy(i, found, changes[at])) {
 			isExplained[at] = true
 			found = append(found, s)
 		}
@@ -169,6 +169,17 @@ func (r *reporter) stampsOf(ctx context.Context, side *overlap.Side, isApplied b
 		slices.SortStableFunc(found, newestFirst)
 	}
 	return found, err
+}
+
+// isRepeatedBy reports whether one of the stamps found has made the same change as the older one with an index, and nobody has
+// changed the place in between. Anna and Carl have both moved a card to one lane, so both lose against its removal.
+func (r *reporter) isRepeatedBy(index int, found []fieldstamp.Stamp, c fieldstamp.Change) bool {
+	for _, newer := range slices.Backward(r.stamps[:index]) {
+		if newer.Place == c.Place && newer.Time != r.stamps[index].Time {
+			return r.stamps[index].Kind != fieldstamp.Edited && newer.Describes(c) && slices.Contains(found, newer)
+		}
+	}
+	return false
 }
 
 func (r *reporter) listChanges(ctx context.Context, handler StampHandler, edits ...overlap.Edit) (changes []fieldstamp.Change, _ error) {

@@ -3,6 +3,7 @@ package systemtest_test
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -168,6 +169,29 @@ func TestBothPeopleOfAnOverlapAreToldAndNobodyElse(t *testing.T) {
 	m.form(n, "anna", "own")(`"Mon"`, `"Tue"`)
 	phone(`"Mon"`, `"Fri"`)
 	require.Equal(t, []string{`lost ["todo",{"id":"a"},"due"]: anna "Tue" < anna "Fri"`}, m.told(n, "anna", "own"))
+}
+
+func TestEachOfTwoPeopleWhoHaveMadeTheSameChangeIsTold(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	n := m.open(configWithDir(t, "a", t.TempDir()))
+	card := strings.TrimSuffix(cardA, ",")
+	date, move, removal := []string{`"Mon"`, `"Tue"`}, []string{cardA, "", `"done":[`, `"done":[` + card}, []string{cardA, ""}
+	cases := map[string]struct{ same, ofBen []string }{
+		"date and date": {date, []string{`"Mon"`, `"Fri"`}}, "date and removal": {date, removal}, "move and removal": {move, removal},
+	}
+	m.createBoard(n, slices.Collect(maps.Keys(cases))...)
+	for key, c := range cases {
+		anna, ben, carl := m.form(n, "anna", key), m.form(n, "ben", key), m.form(n, "carl", key)
+		anna(c.same...)
+		carl(c.same...)
+		ben(c.ofBen...)
+		for _, user := range []string{"anna", "carl"} {
+			told := m.told(n, user, key)
+			require.Len(t, told, 1, "%s: %s", key, user)
+			require.Regexp(t, "^lost .*: "+user+" .* < ben ", told[0])
+		}
+	}
 }
 
 // Anna saves first, and Carl changes something else. Ben has read the document before both.
