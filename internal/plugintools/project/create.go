@@ -159,7 +159,7 @@ func copySDK(l language, files map[string][]byte) error {
 		return nil
 	}
 	for _, part := range []string{
-		"function.go", "function_guest.go", "guest.go", "native.go", "panic_guest.go", "sdk.go", "stamps.go",
+		"function.go", "function_guest.go", "guest.go", "native.go", "nesting.go", "panic_guest.go", "sdk.go", "stamps.go",
 		"changes", "command", "config", "internal", "query", "rules", "threeway", "writes",
 	} {
 		if err := copyFiles(sdk.Sources, part, sdkFolder+"/plugins/sdk", files); err != nil {
