@@ -12,6 +12,9 @@ source internal/dev/scripts/lib.sh
 source internal/dev/scripts/orders/projects.sh
 
 export KVNODE_TOOLCHAINS=${KVNODE_TOOLCHAINS:-$HOME/.cache/kvnode-toolchains}/newest
+# The system's gcc needs the system's linker, which the packages below would hide.
+COMPILER_PATH=$(dirname "$(command -v ld)")
+export COMPILER_PATH
 
 # use_conda PACKAGE=VERSION...: install the packages, and put their programs first on the PATH.
 use_conda() {
