@@ -158,10 +158,8 @@ func copySDK(l language, files map[string][]byte) error {
 	if l.name != "go" {
 		return nil
 	}
-	for _, part := range []string{
-		"function.go", "function_guest.go", "guest.go", "native.go", "nesting.go", "panic_guest.go", "sdk.go", "stamps.go",
-		"changes", "command", "config", "internal", "query", "rules", "threeway", "writes",
-	} {
+	topFiles, _ := fs.Glob(sdk.Sources, "*.go") // only a bad pattern fails
+	for _, part := range append(topFiles, "changes", "command", "config", "internal", "query", "rules", "threeway", "writes") {
 		if err := copyFiles(sdk.Sources, part, sdkFolder+"/plugins/sdk", files); err != nil {
 			return err
 		}
