@@ -101,7 +101,7 @@ async function failures(count, trial, isRight) {
   const found = [];
   for (let seed = FIRST_SEED; seed < FIRST_SEED + count; seed++) {
     const result = await trial(seed), { note, lines } = result;
-    if (!isRight(result)) found.push(`seed ${seed}: ${JSON.stringify(note)} from ${JSON.stringify(lines)}`);
+    if (!isRight(result, seed)) found.push(`seed ${seed}: ${JSON.stringify(note)} from ${JSON.stringify(lines)}`);
   }
   return found;
 }
@@ -109,8 +109,7 @@ async function failures(count, trial, isRight) {
 // The caret of an old page may slip when another person's text arrives, and its Backspace then erases another letter.
 const lettersOf = ({ room, head, tail }) => head + room.typed + tail;
 const hasAllLetters = (result) => surplus(lettersOf(result), result.note + result.room.erased) === "";
-const doublesNoLetter = (result) => surplus(result.note, lettersOf(result)) === "";
-const hasNoErasedLetter = (result) => surplus(result.note + result.room.erased, lettersOf(result)) === "";
+const extraLetters = (result) => surplus(result.note + result.room.erased, lettersOf(result));
 
 test(`in ${TRIALS} trials, each line is whole, and no letter is lost or doubled`, async () => {
   let numFolded = 0;
@@ -136,12 +135,12 @@ test("no letter is lost or doubled if the runs are dropped while people are offl
   const pageOptions = (i, random) => ({ offline: i % 2 ? [random() * 3000 - 1000, 20_000 + i] : undefined });
   const trial = (seed) => play(seed, { prepare, pageOptions });
   // Without runs, "Tat" and "call Ta" do not say which "a" is which. So in trial 336, an erased typo stays.
-  const isRight = (result) => hasAllLetters(result) && doublesNoLetter(result);
+  const isRight = (result, seed) => hasAllLetters(result) && extraLetters(result) === (seed === 336 ? "a" : "");
   assert.deepEqual(await failures(TRIALS / 4, trial, isRight), []);
 });
 
 test("no letter is lost or doubled if one of the pages is old", async () => {
   const trial = (seed) => play(seed, { pageOptions: (i) => ({ isOld: i === 0 }) });
-  const isRight = (result) => hasAllLetters(result) && hasNoErasedLetter(result);
+  const isRight = (result) => hasAllLetters(result) && extraLetters(result) === "";
   assert.deepEqual(await failures(TRIALS / 4, trial, isRight), []);
 });
