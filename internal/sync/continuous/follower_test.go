@@ -292,7 +292,8 @@ func TestALongLogIsFoundAndRead(t *testing.T) {
 func TestAnEncryptedBackupNeedsItsKey(t *testing.T) {
 	inBubble(t, func(w *world) {
 		newKey := func() continuous.Key {
-			return must(continuous.ParseKey([]byte("\ufeff# created today\r\n" + must(age.GenerateHybridIdentity()).String() + " \r\n")))
+			identity := must(age.GenerateX25519Identity()) //nolint:staticcheck // users have such keys
+			return must(continuous.ParseKey([]byte("\ufeff# created today\r\n" + identity.String() + " \r\n")))
 		}
 		w.cfg.Destination.Key = newKey()
 		w.edit(w.follower(), "a", "secret")

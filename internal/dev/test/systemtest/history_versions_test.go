@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -146,7 +145,7 @@ func TestGoingBackRestoringAndUndoingAtSeveralNodesCountOnce(t *testing.T) {
 	d, atB, atC := h.shareDocs(h.nodes["a"], h.nodes["a"]), h.as("anna", h.nodes["b"]), h.as("eve", h.nodes["c"])
 	mayLose := func(change func() error) func() {
 		return func() {
-			if err := onceReady(change); !errors.Is(err, kv.ErrConflict) {
+			if err := onceReady(t, change); !errors.Is(err, kv.ErrConflict) {
 				must(0, err)
 			}
 		}
@@ -175,14 +174,15 @@ func TestGoingBackRestoringAndUndoingAtSeveralNodesCountOnce(t *testing.T) {
 	require.ErrorIs(t, errOf(atC.GoBack(ctx, "photos", key, first)), kv.ErrNotReady)
 	first.AsOf = must(d.anna.History(ctx, "photos", key, kv.HistoryQuery{})).AsOf
 	h.heal()
-	require.ErrorContains(t, onceReady(func() error { return errOf(d.anna.GoBack(ctx, "photos", key, first)) }), "list the history again")
+	require.ErrorContains(t, onceReady(t, func() error { return errOf(d.anna.GoBack(ctx, "photos", key, first)) }), "list the history again")
 }
 
 // onceReady repeats a change that needs a majority. On a busy machine, nodes may take each other for gone for a while.
-func onceReady(change func() error) error {
-	err := change()
-	for deadline := time.Now().Add(time.Minute); errors.Is(err, kv.ErrNotReady) && time.Now().Before(deadline); err = change() {
-		<-time.After(100 * time.Millisecond)
-	}
+func onceReady(t *testing.T, change func() error) (err error) {
+	t.Helper()
+	await(t, func() bool {
+		err = change()
+		return !errors.Is(err, kv.ErrNotReady)
+	})
 	return err
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -106,7 +105,7 @@ func TestRandomRestoresCountNoVoteTwice(t *testing.T) {
 	t.Parallel()
 	for _, history := range []kv.TTL{"", "1d"} {
 		d, numRestored := openCards(t, history), 0
-		for seed := range testsize.Pick[uint64](8, 25) {
+		for seed := range uint64(25) {
 			v := &cardUsers{sharedDocs: d, random: rand.New(rand.NewPCG(seed, 1)), next: 1, steps: []string{fmt.Sprint(history, " seed ", seed)}}
 			v.key = d.create(fmt.Sprint("seed", seed), `{"todo":[{"id":"c","votes":0}],"done":[]}`)
 			first := d.get(v.key)
@@ -123,6 +122,6 @@ func TestRandomRestoresCountNoVoteTwice(t *testing.T) {
 			}
 			numRestored += v.numRestored
 		}
-		require.Greater(t, numRestored, testsize.Pick(3, 10), history)
+		require.Greater(t, numRestored, 10, history)
 	}
 }

@@ -551,7 +551,7 @@ func TestARuleThatFailsOnWritesShowsInTheLogAndTheHealth(t *testing.T) {
 	for i := range 10 {
 		require.Empty(t, must(n.Status(ctx)).Unwritable, "a repeated write counts once")
 		key := "tea" + strings.Repeat("s", i)
-		must(n.Put(ctx, "stock", []kv.KV{{Key: key, Value: []byte(`{"own":10}`)}}))
+		must(n.Put(ctx, "stock", oneKey(key, `{"own":10}`)))
 		form := must(n.Get(ctx, "stock", key))
 		must(n.Save(ctx, "stock", form, []byte(`{"own":9}`)))
 		for range 3 {
